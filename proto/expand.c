@@ -8,8 +8,12 @@
 
 #include <string.h>
 
-/* Size limits for the contents of a secret or config, and for one field of a container's spec. */
-enum { MAX_CONTENT = 1024000, MAX_TEXT = 64 * 1024, MAX_HOSTNAME = 64 };
+/* Size limits after expansion. */
+enum {
+	MAX_CONTENT = 1024000, /* a secret or config */
+	MAX_FIELD = 64 * 1024, /* one field of a container's spec */
+	MAX_HOSTNAME = 64,
+};
 
 static const struct template_rules check_only = {.check = true};
 
@@ -56,18 +60,18 @@ struct expansion {
 	struct sw_error *err;
 };
 
-/* Expands the text in place. `label` and `subject` identify it in error messages. */
+/* Expands the text in place. Error messages identify it by `label` followed by `name`. */
 static int expand_in_place(const struct expansion *e, char **text, const char *label,
-			   const char *subject)
+			   const char *name)
 {
-	struct sw_buf out = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf out = SW_BUF_INIT(MAX_FIELD);
 	int rc;
 
 	if (strstr(*text, "{{") == NULL)
 		return 0;
 	rc = template_expand(*text, e->rules, e->data, &out, e->err);
 	if (rc != 0)
-		sw_wrap(e->err, "%s%.80s", label, subject);
+		sw_wrap(e->err, "%s%.80s", label, name);
 	else if (!e->rules->check)
 		msg_set_str(text, sw_buf_str(&out));
 	sw_buf_fini(&out);
@@ -148,7 +152,7 @@ int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *
 int expand_text(const char *text, const json_t *data, char **ret, struct sw_error *err)
 {
 	static const struct template_rules rules = {.check = false};
-	struct sw_buf out = SW_BUF_INIT(MAX_TEXT);
+	struct sw_buf out = SW_BUF_INIT(MAX_FIELD);
 	int rc = template_expand(text, &rules, data, &out, err);
 
 	if (rc == 0)
@@ -167,9 +171,9 @@ int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err)
 	return rc;
 }
 
-/* ---- contents ---- */
+/* ---- secrets and configs ---- */
 
-static const char *const lookups[] = {"env", "secret", "config", NULL};
+static const char *const lookup_functions[] = {"env", "secret", "config", NULL};
 
 static int fail_not_found(const char *kind, const char *key, struct sw_error *err)
 {
@@ -177,15 +181,16 @@ static int fail_not_found(const char *kind, const char *key, struct sw_error *er
 }
 
 /*
- * Docker identifies a secret or config by its target path. We also accept its name, but a matching
- * target wins.
+ * In Docker, a template refers to a secret or config by its target path. We also accept its name,
+ * but a matching target takes precedence.
  */
-static int lookup_file(const struct expand_files *files, bool secret, const char *key, json_t **ret,
-		       struct sw_error *err)
+static int lookup_file(const struct expand_files *files, bool is_secret, const char *key,
+		       json_t **ret, struct sw_error *err)
 {
-	Pb__FileRef *const *refs = secret ? files->container->secrets : files->container->configs;
-	size_t n = secret ? files->container->n_secrets : files->container->n_configs;
-	const char *kind = secret ? "secret" : "config";
+	Pb__FileRef *const *refs =
+		is_secret ? files->container->secrets : files->container->configs;
+	size_t n = is_secret ? files->container->n_secrets : files->container->n_configs;
+	const char *kind = is_secret ? "secret" : "config";
 	const Pb__FileRef *found = NULL;
 	const ProtobufCBinaryData *data;
 
@@ -197,7 +202,7 @@ static int lookup_file(const struct expand_files *files, bool secret, const char
 			found = refs[i];
 	if (found == NULL)
 		return fail_not_found(kind, key, err);
-	data = files->data(files->arg, found, secret);
+	data = files->data(files->arg, found, is_secret);
 	if (data == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "%s %.60s has not arrived from the manager", kind,
 			       key);
@@ -209,15 +214,15 @@ static int template_lookup(void *arg, const char *function, const char *key, jso
 			   struct sw_error *err)
 {
 	const struct expand_files *files = arg;
-	size_t n = strlen(key);
+	size_t key_len = strlen(key);
 
 	if (!sw_streq(function, "env"))
 		return lookup_file(files, sw_streq(function, "secret"), key, ret, err);
 	*ret = NULL;
 	for (size_t i = files->container->n_env; i-- > 0 && *ret == NULL;)
-		if (strncmp(files->container->env[i], key, n) == 0 &&
-		    files->container->env[i][n] == '=')
-			*ret = json_string_nocheck(files->container->env[i] + n + 1);
+		if (strncmp(files->container->env[i], key, key_len) == 0 &&
+		    files->container->env[i][key_len] == '=')
+			*ret = json_string_nocheck(files->container->env[i] + key_len + 1);
 	if (*ret == NULL)
 		*ret = json_string("");
 	return 0;
@@ -242,7 +247,7 @@ int expand_content(const ProtobufCBinaryData *in, const struct expand_files *fil
 		   const json_t *data, char **ret, size_t *ret_n, struct sw_error *err)
 {
 	const struct template_rules rules = {
-		.lookups = lookups, .lookup = template_lookup, .arg = (void *)files};
+		.lookups = lookup_functions, .lookup = template_lookup, .arg = (void *)files};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
 	int rc = render_content(in, &rules, data, &out, err);
 
@@ -257,7 +262,7 @@ int expand_content(const ProtobufCBinaryData *in, const struct expand_files *fil
 
 int expand_check_content(const ProtobufCBinaryData *in, struct sw_error *err)
 {
-	const struct template_rules rules = {.check = true, .lookups = lookups};
+	const struct template_rules rules = {.check = true, .lookups = lookup_functions};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
 	json_t *empty_data = expand_data(NULL);
 	int rc = render_content(in, &rules, empty_data, &out, err);

@@ -20,15 +20,18 @@ struct expand_values {
 	const char *service_name, *hostname, *os, *arch;
 	Pb__KeyValue *const *labels;
 	size_t n_labels;
-	uint32_t slot; /* 0 for a global service, which uses the node's ID instead */
+	uint32_t slot; /* 0 for a global service; .Task.Slot is then the node's ID */
 };
 
-/** Returns "SERVICE.SLOT.TASK". The caller frees the result. */
+/**
+ * Returns "SERVICE.SLOT.TASK", or "SERVICE.NODE.TASK" for a global service. The caller frees the
+ * result.
+ */
 char *expand_task_name(const struct expand_values *values);
 
 /**
- * Returns a new reference to the template's data. `values` is NULL when no values are known yet, as
- * for expand_check_*.
+ * Builds the JSON object in which placeholders are looked up: the `data` argument of the functions
+ * below. If `values` is NULL, all its fields are empty. The caller owns the reference.
  */
 json_t *expand_data(const struct expand_values *values);
 /** Expands one string; the caller frees *ret. */
@@ -42,9 +45,10 @@ int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err) SW_
 struct expand_files {                       /* what a secret's or config's template can look up */
 	const Pb__ContainerSpec *container; /* with its own placeholders filled in */
 	/**
-	 * The bytes of a secret or config of the container, or NULL if they have not arrived yet.
+	 * Returns the content of one of the container's secrets or configs, or NULL if it has not
+	 * arrived from the manager yet.
 	 */
-	const ProtobufCBinaryData *(*data)(void *arg, const Pb__FileRef *ref, bool secret);
+	const ProtobufCBinaryData *(*data)(void *arg, const Pb__FileRef *ref, bool is_secret);
 	void *arg;
 };
 
@@ -52,4 +56,5 @@ struct expand_files {                       /* what a secret's or config's templ
 int expand_content(const ProtobufCBinaryData *in, const struct expand_files *files,
 		   const json_t *data, char **ret, size_t *ret_n,
 		   struct sw_error *err) SW_MUST_CHECK;
+/** Like expand_check_container, for the content of a secret or config. */
 int expand_check_content(const ProtobufCBinaryData *in, struct sw_error *err) SW_MUST_CHECK;

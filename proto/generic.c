@@ -17,7 +17,7 @@ static Pb__GenericResource *new_generic(const char *kind, uint64_t amount, const
 	return g;
 }
 
-static bool is_word(const char *s)
+static bool is_valid_name(const char *s)
 {
 	for (const char *p = s; *p != 0; p++)
 		if (!isalnum((unsigned char)*p) && strchr("_.:-", *p) == NULL)
@@ -25,8 +25,10 @@ static bool is_word(const char *s)
 	return *s != 0;
 }
 
-/* A value that begins with a sign or a digit is a number; any other value is a name. A kind is
- * either counted or named. */
+/*
+ * A value that begins with a sign or a digit is a number; any other value is a name. A kind has
+ * either one count or a list of names, never both.
+ */
 int generic_add(Pb__Resources *r, const char *text, struct sw_error *err)
 {
 	size_t kind_len = strcspn(text, "=");
@@ -35,7 +37,7 @@ int generic_add(Pb__Resources *r, const char *text, struct sw_error *err)
 	bool is_number = isdigit((unsigned char)value[0]) || value[0] == '-' || value[0] == '+';
 	uint64_t amount = 0;
 
-	if (!is_word(kind) || !is_word(value) ||
+	if (!is_valid_name(kind) || !is_valid_name(value) ||
 	    (is_number && (!sw_parse_u64(value, INT64_MAX, &amount) || amount == 0)))
 		return sw_fail(err, SW_EINVAL,
 			       "generic resource \"%.80s\": expected KIND=NUMBER or KIND=NAME",
@@ -47,10 +49,11 @@ int generic_add(Pb__Resources *r, const char *text, struct sw_error *err)
 
 		if (sw_streq(g->kind, kind) &&
 		    (is_number || g->value[0] == 0 || sw_streq(g->value, value)))
-			return sw_fail(err, SW_EINVAL,
-				       "generic resource \"%.80s\": "
-				       "a kind has either one number or distinct names",
-				       text);
+			return sw_fail(
+				err, SW_EINVAL,
+				"generic resource \"%.80s\": "
+				"each kind takes either one number or a list of distinct names",
+				text);
 	}
 	msg_add(&r->generic, &r->n_generic, new_generic(kind, amount, is_number ? "" : value));
 	return 0;
@@ -66,7 +69,8 @@ uint64_t generic_count(Pb__GenericResource *const *list, size_t n, const char *k
 	return total;
 }
 
-static bool has_name(Pb__GenericResource *const *list, size_t n, const Pb__GenericResource *g)
+static bool has_named_resource(Pb__GenericResource *const *list, size_t n,
+			       const Pb__GenericResource *g)
 {
 	for (size_t i = 0; i < n; i++)
 		if (sw_streq(list[i]->kind, g->kind) && sw_streq(list[i]->value, g->value))
@@ -74,26 +78,28 @@ static bool has_name(Pb__GenericResource *const *list, size_t n, const Pb__Gener
 	return false;
 }
 
-void generic_claim(const Pb__Resources *available, const Pb__Resources *want,
+void generic_claim(const Pb__Resources *available, const Pb__Resources *requested,
 		   Pb__GenericResource *const *taken, size_t n_taken, Pb__GenericResource ***ret,
 		   size_t *ret_n)
 {
-	for (size_t i = 0; available != NULL && want != NULL && i < want->n_generic; i++) {
-		const Pb__GenericResource *wanted = want->generic[i];
-		uint64_t remaining = wanted->amount;
+	for (size_t i = 0; available != NULL && requested != NULL && i < requested->n_generic;
+	     i++) {
+		const Pb__GenericResource *request = requested->generic[i];
+		uint64_t remaining = request->amount;
 
 		for (size_t k = 0; k < available->n_generic && remaining > 0; k++) {
 			const Pb__GenericResource *g = available->generic[k];
 
-			if (!sw_streq(g->kind, wanted->kind))
+			if (!sw_streq(g->kind, request->kind))
 				continue;
 			if (g->value[0] == 0) {
-				msg_add(ret, ret_n, new_generic(wanted->kind, remaining, ""));
+				msg_add(ret, ret_n, new_generic(request->kind, remaining, ""));
 				break;
 			}
-			if (has_name(taken, n_taken, g) || has_name(*ret, *ret_n, g))
+			if (has_named_resource(taken, n_taken, g) ||
+			    has_named_resource(*ret, *ret_n, g))
 				continue;
-			msg_add(ret, ret_n, new_generic(wanted->kind, 0, g->value));
+			msg_add(ret, ret_n, new_generic(request->kind, 0, g->value));
 			remaining--;
 		}
 	}

@@ -1,7 +1,7 @@
 /**
  * Generic resources are node resources that tasks may reserve by kind. A node either has a count
- * for a kind (fpga=2), or lists them by name (gpu=UUID1,gpu=UUID2). A task that reserves named
- * resources receives their names.
+ * for a kind (fpga=2), or lists the resources of that kind by name (gpu=UUID1,gpu=UUID2). A task
+ * that reserves named resources receives their names.
  */
 #pragma once
 
@@ -17,10 +17,10 @@ int generic_add(Pb__Resources *r, const char *text, struct sw_error *err) SW_MUS
 uint64_t generic_count(Pb__GenericResource *const *list, size_t n, const char *kind);
 
 /**
- * Picks the resources in `want` from the node's `available` ones, in order and skipping those in
+ * Picks the `requested` resources from the node's `available` ones, in order and skipping those in
  * `taken`, and appends them to *ret. If there are not enough, it appends fewer than requested, so
  * call generic_count first.
  */
-void generic_claim(const Pb__Resources *available, const Pb__Resources *want,
+void generic_claim(const Pb__Resources *available, const Pb__Resources *requested,
 		   Pb__GenericResource *const *taken, size_t n_taken, Pb__GenericResource ***ret,
 		   size_t *ret_n);

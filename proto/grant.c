@@ -7,32 +7,32 @@
 #include <fnmatch.h>
 #include <string.h>
 
-static bool wants_privileged(const Pb__ContainerSpec *c)
+static bool needs_privileged(const Pb__ContainerSpec *c)
 {
 	return c->privileged;
 }
 
-static bool wants_pid(const Pb__ContainerSpec *c)
+static bool needs_host_pid(const Pb__ContainerSpec *c)
 {
 	return sw_streq(c->pid_mode, "host");
 }
 
-static bool wants_ipc(const Pb__ContainerSpec *c)
+static bool needs_host_ipc(const Pb__ContainerSpec *c)
 {
 	return sw_streq(c->ipc_mode, "host");
 }
 
-static bool wants_cgroupns(const Pb__ContainerSpec *c)
+static bool needs_host_cgroupns(const Pb__ContainerSpec *c)
 {
 	return sw_streq(c->cgroupns_mode, "host");
 }
 
-static bool wants_userns(const Pb__ContainerSpec *c)
+static bool needs_host_userns(const Pb__ContainerSpec *c)
 {
 	return sw_streq(c->userns_mode, "host");
 }
 
-static bool wants_unconfined(const Pb__ContainerSpec *c)
+static bool needs_unconfined(const Pb__ContainerSpec *c)
 {
 	for (size_t i = 0; i < c->n_security_opt; i++)
 		if (strstr(c->security_opt[i], "unconfined") != NULL ||
@@ -41,15 +41,15 @@ static bool wants_unconfined(const Pb__ContainerSpec *c)
 	return false;
 }
 
-static const char devices[] = "devices";
+static const char devices_grant[] = "devices";
 
 static const struct grant {
 	const char *name;
-	bool (*is_wanted)(const Pb__ContainerSpec *c);
+	bool (*is_needed)(const Pb__ContainerSpec *c);
 } grants[] = {
-	{"privileged", wants_privileged}, {"pid-host", wants_pid},
-	{"ipc-host", wants_ipc},          {"cgroupns-host", wants_cgroupns},
-	{"userns-host", wants_userns},    {"unconfined", wants_unconfined},
+	{"privileged", needs_privileged},   {"pid-host", needs_host_pid},
+	{"ipc-host", needs_host_ipc},       {"cgroupns-host", needs_host_cgroupns},
+	{"userns-host", needs_host_userns}, {"unconfined", needs_unconfined},
 };
 
 static bool is_granted(const char *name, char *const *allowed, size_t n)
@@ -65,29 +65,31 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 	for (size_t i = 0; i < n; i++) {
 		const char *pattern = sw_after(allowed[i], "devices=");
 
-		/* Paths with ".." are refused, because a wildcard would match that component. */
+		/*
+		 * A wildcard would match "..", so such paths could escape the allowed folder.
+		 */
 		if (pattern != NULL && strstr(path, "/..") == NULL &&
 		    fnmatch(pattern, path, FNM_PATHNAME) == 0)
 			return true;
 	}
-	return is_granted(devices, allowed, n);
+	return is_granted(devices_grant, allowed, n);
 }
 
 const char *grant_missing(const Pb__ContainerSpec *c, char *const *allowed, size_t n)
 {
 	for (size_t i = 0; c != NULL && i < SW_COUNT(grants); i++)
-		if (grants[i].is_wanted(c) && !is_granted(grants[i].name, allowed, n))
+		if (grants[i].is_needed(c) && !is_granted(grants[i].name, allowed, n))
 			return grants[i].name;
 	for (size_t i = 0; c != NULL && i < c->n_devices; i++)
 		if (!is_device_allowed(c->devices[i]->source, allowed, n))
-			return devices;
+			return devices_grant;
 	return NULL;
 }
 
 int grant_check(const char *text, struct sw_error *err)
 {
 	struct sw_buf known = SW_BUF_INIT(512);
-	bool found = sw_streq(text, devices) || sw_after(text, "devices=/") != NULL;
+	bool found = sw_streq(text, devices_grant) || sw_after(text, "devices=/") != NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < SW_COUNT(grants); i++) {
@@ -96,7 +98,7 @@ int grant_check(const char *text, struct sw_error *err)
 	}
 	if (!found)
 		rc = sw_fail(err, SW_EINVAL, "allow \"%.80s\": expected %s%s or devices=/PATTERN",
-			     text, sw_buf_str(&known), devices);
+			     text, sw_buf_str(&known), devices_grant);
 	sw_buf_fini(&known);
 	return rc;
 }

@@ -1,6 +1,6 @@
 /**
  * Grants are privileges that a container gets only if the node's administrator allows them with
- * `allow = WORD` in agent.conf.
+ * `allow = GRANT` in agent.conf.
  *
  *	privileged        all capabilities and devices
  *	devices[=GLOB]    the host's devices, or only those whose path matches GLOB

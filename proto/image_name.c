@@ -9,12 +9,13 @@
 char *image_host(const char *image)
 {
 	size_t n = strcspn(image, "/");
-	sw_autofree char *first = sw_strndup(image, n);
+	sw_autofree char *first_part = sw_strndup(image, n);
 
-	if (image[n] == 0 || (strpbrk(first, ".:") == NULL && !sw_streq(first, "localhost")) ||
-	    sw_streq(first, "index.docker.io"))
+	if (image[n] == 0 ||
+	    (strpbrk(first_part, ".:") == NULL && !sw_streq(first_part, "localhost")) ||
+	    sw_streq(first_part, "index.docker.io"))
 		return sw_strdup("docker.io");
-	return take_ptr(&first);
+	return take_ptr(&first_part);
 }
 
 /* Returns "app:latest" for both "app" and "app@sha256:…". */
@@ -42,13 +43,13 @@ char *image_full_name(const char *image)
 	return sw_asprintf("docker.io/%s%s", strchr(path, '/') != NULL ? "" : "library/", path);
 }
 
-char *image_familiar_name(const char *full)
+char *image_familiar_name(const char *full_name)
 {
-	const char *path = sw_after(full, "docker.io/library/");
+	const char *path = sw_after(full_name, "docker.io/library/");
 
 	if (path == NULL || strchr(path, '/') != NULL)
-		path = sw_after(full, "docker.io/");
-	return sw_strdup(path != NULL ? path : full);
+		path = sw_after(full_name, "docker.io/");
+	return sw_strdup(path != NULL ? path : full_name);
 }
 
 char *image_pin(const char *image, const char *digest)
@@ -76,9 +77,9 @@ char *image_without_digest(const char *image)
 
 bool image_same_tag(const char *a, const char *b)
 {
-	sw_autofree char *x = image_full_name(a), *y = image_full_name(b);
+	sw_autofree char *full_a = image_full_name(a), *full_b = image_full_name(b);
 
-	return sw_streq(x, y);
+	return sw_streq(full_a, full_b);
 }
 
 bool image_matches(const char *image, const char *pattern)
@@ -86,6 +87,7 @@ bool image_matches(const char *image, const char *pattern)
 	sw_autofree char *name = sw_strdup(image);
 	char *last_part = strrchr(name, '/') ?: name;
 
+	/* Try the whole name, then without its digest, then without its tag as well. */
 	for (const char *separator = "@:"; fnmatch(pattern, name, FNM_PATHNAME) != 0; separator++) {
 		if (*separator == 0)
 			return false;

@@ -1,4 +1,4 @@
-/** Image names as text, for code that only names images and does not pull them. Does no I/O. */
+/** String operations on image names, for code that refers to images without pulling them. */
 #pragma once
 
 #include <stdbool.h>
@@ -17,12 +17,13 @@ char *image_full_name(const char *image);
  * The reverse of image_full_name: omits the host and "library/" where they are the defaults. The
  * caller frees the result.
  */
-char *image_familiar_name(const char *full);
+char *image_familiar_name(const char *full_name);
 /**
  * Returns "app:latest@sha256:…": the name as written, with its tag, followed by the digest. An
  * earlier digest is replaced. The caller frees the result.
  */
 char *image_pin(const char *image, const char *digest);
+/** Whether the name includes a digest. */
 bool image_is_pinned(const char *image);
 /**
  * The name as shown in lists, with the digest only if there is no tag. The caller frees the result.

@@ -14,9 +14,8 @@ const uint32_t level_highest = LEVEL(0, 1), level_lowest = LEVEL(0, 1);
 #endif
 
 /*
- * Add a row for each new kind of object, and for each new field that would make an older manager
- * behave differently if it ignored the field. Node descriptions are exempt: the leader stores them
- * unchanged.
+ * Add a row for each new kind of object, and for each new field that an older manager could not
+ * safely ignore. Node descriptions are exempt: the leader stores them unchanged.
  */
 const struct level_change level_changes[] = {
 #ifdef SW_NEXT
@@ -45,10 +44,10 @@ uint32_t level_of_cluster(const Pb__Cluster *cluster)
 
 uint32_t level_of_node(const Pb__Node *n)
 {
-	uint32_t agent =
+	uint32_t agent_level =
 		n->description != NULL ? level_or_default(n->description->level) : UINT32_MAX;
-	uint32_t manager = n->raft_id != 0 ? level_or_default(n->manager_level) : UINT32_MAX;
-	uint32_t lower = manager < agent ? manager : agent;
+	uint32_t manager_level = n->raft_id != 0 ? level_or_default(n->manager_level) : UINT32_MAX;
+	uint32_t lower = manager_level < agent_level ? manager_level : agent_level;
 
 	return lower != UINT32_MAX ? lower : 0;
 }
@@ -78,14 +77,14 @@ int level_check_lowest(uint32_t lowest, const Pb__Cluster *cluster, struct sw_er
 
 /* ---- searching a message for newer fields ---- */
 
-struct search {
+struct change_search {
 	const struct level_change *changes, *found;
 	uint32_t level;
 };
 
 static enum msg_search search_on_field(void *arg, const ProtobufCMessage *m, const char *field)
 {
-	struct search *s = arg;
+	struct change_search *s = arg;
 
 	if (m->descriptor == &pb__node_description__descriptor)
 		return MSG_SKIP;
@@ -100,7 +99,7 @@ static enum msg_search search_on_field(void *arg, const ProtobufCMessage *m, con
 const struct level_change *level_find_newer(const struct level_change *changes, uint32_t level,
 					    const ProtobufCMessage *m)
 {
-	struct search s = {.changes = changes, .level = level};
+	struct change_search s = {.changes = changes, .level = level};
 
 	(void)msg_find(m, search_on_field, &s);
 	return s.found;

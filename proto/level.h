@@ -37,7 +37,8 @@ struct level_text {
 struct level_text level_text(uint32_t level);
 
 /**
- * Returns level_highest if `cluster` is NULL, because a new cluster starts at the highest level.
+ * Returns the cluster's level, or level_highest if `cluster` is NULL, because a new cluster starts
+ * at the highest level.
  */
 uint32_t level_of_cluster(const Pb__Cluster *cluster);
 /**

@@ -6,12 +6,12 @@
 
 #include <string.h>
 
+/* A name with a .Node placeholder is excluded, because it means a different volume on each node. */
 static bool is_local_volume(const Pb__Mount *m)
 {
 	return m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0 && !m->cache &&
 	       m->n_driver_opts == 0 && (*m->driver == 0 || sw_streq(m->driver, "local")) &&
-	       strstr(m->source, ".Node") ==
-		       NULL; /* a per-node name is a different volume on each node */
+	       strstr(m->source, ".Node") == NULL;
 }
 
 bool local_data_is_used(const Pb__TaskSpec *spec)
@@ -25,7 +25,8 @@ bool local_data_is_used(const Pb__TaskSpec *spec)
 }
 
 /*
- * Expands "data-{{.Task.Slot}}" to "data-1". Returns NULL for a template that the node will refuse.
+ * Expands "data-{{.Task.Slot}}" to "data-1". Returns NULL for an invalid template, which the node
+ * will refuse too.
  */
 static char *expand_volume_name(const char *source, const Pb__Service *s, const Pb__Task *t)
 {

@@ -1,7 +1,7 @@
 /**
- * Volumes whose content exists on one node only: named volumes that use the "local" driver, except
- * those whose options put them on a server and those that the stack file marks as a cache
- * (x-cache).
+ * Finds the volumes whose content exists on one node only. These are named volumes that use the
+ * "local" driver, except those with driver options (which may point to a file server) and those
+ * that the stack file marks as a cache (x-cache).
  */
 #pragma once
 
@@ -13,7 +13,7 @@
 bool local_data_is_used(const Pb__TaskSpec *spec);
 /**
  * Returns the names of the task's local volumes, with placeholders expanded; free the list with
- * sw_strv_free. Returns NULL if there are none, as for tasks of global services, which never leave
+ * sw_strv_free. Returns NULL if there are none, and for tasks of global services, which never leave
  * their node.
  */
 char **local_data_volumes(const Pb__Service *s, const Pb__TaskSpec *spec, const Pb__Task *t);

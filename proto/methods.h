@@ -1,6 +1,6 @@
 /**
  * The methods of the Control service, for servers and clients. Each row gives the name, the name in
- * lower case, the request and reply types, an enum rpc_kind, and an enum rpc_routing, which says
+ * snake case, the request and reply types, an enum rpc_kind, and an enum rpc_routing, which says
  * whether the call goes to the leader and may be retried (rpc.h).
  */
 #pragma once
@@ -50,6 +50,7 @@
 	  RPC_LEADER)                                                                             \
 	X(OperatorRemove, operator_remove, ref, id_reply, RPC_UNARY, RPC_LEADER)
 
+/* These calls are answered by a manager. Except for Recover, they change nothing. */
 #define CONTROL_READS(X)                                                                      \
 	X(ClusterGet, cluster_get, empty, cluster_reply, RPC_UNARY, RPC_LEADER_RETRY)         \
 	X(List, list, list_request, list_reply, RPC_SERVER_STREAM, RPC_LEADER_RETRY)          \

@@ -23,19 +23,20 @@ size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret)
 }
 
 /*
- * An empty submessage takes two bytes packed and a hundred in memory. So unpacking may allocate
- * only MAX_GROWTH times the packed size, plus BASE_BUDGET. Our own messages stay far below that.
+ * An empty submessage takes two bytes packed and about a hundred in memory, so a small hostile
+ * message could exhaust memory. Unpacking may therefore allocate at most MAX_GROWTH times the
+ * packed size, plus BASE_BUDGET. Our own messages stay far below that.
  */
 enum { MAX_GROWTH = 32, BASE_BUDGET = 64 * 1024 };
 enum { MALLOC_OVERHEAD = 16 }; /* estimated bytes per allocation */
 
 static void *bounded_alloc(void *budget, size_t n)
 {
-	size_t *bytes = budget;
+	size_t *bytes_left = budget;
 
-	if (*bytes < n)
+	if (*bytes_left < n)
 		return NULL;
-	*bytes -= n;
+	*bytes_left -= n;
 	return malloc(n);
 }
 
@@ -87,7 +88,7 @@ static const void *field_at(const ProtobufCMessage *m, const ProtobufCFieldDescr
 }
 
 /* Whether the field is a member of a oneof, but not the one that is set. */
-static bool is_absent(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
+static bool is_unset_oneof(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	uint32_t oneof_case;
 
@@ -105,7 +106,8 @@ static size_t element_count(const ProtobufCMessage *m, const ProtobufCFieldDescr
 	return n;
 }
 
-static bool is_shared_empty(const char *s, const void *default_value)
+/* Whether the string is NULL or a static default, and so is not owned by its message. */
+static bool is_static_string(const char *s, const void *default_value)
 {
 	return s == NULL || s == protobuf_c_empty_string || s == default_value;
 }
@@ -119,19 +121,19 @@ static void copy_element(const ProtobufCFieldDescriptor *f, void *dst, const voi
 	const ProtobufCBinaryData *bin;
 	char *const *str;
 	ProtobufCMessage *const *sub;
-	void *out;
+	void *copy;
 
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
 		str = src;
-		if (!is_shared_empty(*str, f->default_value)) {
-			out = sw_strdup(*str);
-			memcpy(dst, &out, sizeof out);
+		if (!is_static_string(*str, f->default_value)) {
+			copy = sw_strdup(*str);
+			memcpy(dst, &copy, sizeof copy);
 		} else if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-			out = sw_strdup("");
-			memcpy(dst, &out, sizeof out);
+			copy = sw_strdup("");
+			memcpy(dst, &copy, sizeof copy);
 		} else {
-			memcpy(dst, src, sizeof out);
+			memcpy(dst, src, sizeof copy);
 		}
 		return;
 	case PROTOBUF_C_TYPE_BYTES:
@@ -143,8 +145,8 @@ static void copy_element(const ProtobufCFieldDescriptor *f, void *dst, const voi
 		return;
 	case PROTOBUF_C_TYPE_MESSAGE:
 		sub = src;
-		out = *sub != NULL ? clone_message(*sub, keep_unknown) : NULL;
-		memcpy(dst, &out, sizeof out);
+		copy = *sub != NULL ? clone_message(*sub, keep_unknown) : NULL;
+		memcpy(dst, &copy, sizeof copy);
 		return;
 	default:
 		memcpy(dst, src, msg_width(f->type));
@@ -170,7 +172,7 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 	ProtobufCMessage *copy = sw_alloc(d->sizeof_message);
 
 	/*
-	 * Copy scalars, quantifiers and oneof cases in one go, and then deep-copy the pointers.
+	 * Copy scalars, element counts and oneof cases at once; the loop deep-copies the rest.
 	 */
 	memcpy(copy, m, d->sizeof_message);
 	copy->n_unknown_fields = 0;
@@ -182,22 +184,23 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 		char *dst = (char *)copy + f->offset;
 		const char *src = field_at(m, f);
 		size_t n, width = msg_width(f->type);
-		const char *from;
-		char *to = NULL;
+		const char *src_elements;
+		char *dst_elements = NULL;
 
 		if (f->label != PROTOBUF_C_LABEL_REPEATED) {
-			if (!is_absent(m, f))
+			if (!is_unset_oneof(m, f))
 				copy_element(f, dst, src, keep_unknown);
 			continue;
 		}
 		n = element_count(m, f);
-		memcpy(&from, src, sizeof from);
+		memcpy(&src_elements, src, sizeof src_elements);
 		if (n > 0) {
-			to = sw_alloc(n * width);
+			dst_elements = sw_alloc(n * width);
 			for (size_t k = 0; k < n; k++)
-				copy_element(f, to + k * width, from + k * width, keep_unknown);
+				copy_element(f, dst_elements + k * width, src_elements + k * width,
+					     keep_unknown);
 		}
-		memcpy(dst, &to, sizeof to);
+		memcpy(dst, &dst_elements, sizeof dst_elements);
 	}
 	return copy;
 }
@@ -214,15 +217,16 @@ void *msg_clone_with_unknown(const ProtobufCMessage *m)
 
 bool msg_equal(const ProtobufCMessage *a, const ProtobufCMessage *b)
 {
-	sw_autofree uint8_t *pa = NULL;
-	sw_autofree uint8_t *pb = NULL;
-	size_t na, nb;
+	sw_autofree uint8_t *packed_a = NULL;
+	sw_autofree uint8_t *packed_b = NULL;
+	size_t len_a, len_b;
 
 	if (a == NULL || b == NULL)
 		return a == b;
-	na = msg_pack(a, &pa);
-	nb = msg_pack(b, &pb);
-	return a->descriptor == b->descriptor && na == nb && memcmp(pa, pb, na) == 0;
+	len_a = msg_pack(a, &packed_a);
+	len_b = msg_pack(b, &packed_b);
+	return a->descriptor == b->descriptor && len_a == len_b &&
+	       memcmp(packed_a, packed_b, len_a) == 0;
 }
 
 static size_t element_heap_size(const ProtobufCFieldDescriptor *f, const void *src)
@@ -233,8 +237,9 @@ static size_t element_heap_size(const ProtobufCFieldDescriptor *f, const void *s
 
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
-		return is_shared_empty(*str, f->default_value) ? 0
-							       : strlen(*str) + 1 + MALLOC_OVERHEAD;
+		return is_static_string(*str, f->default_value)
+			       ? 0
+			       : strlen(*str) + 1 + MALLOC_OVERHEAD;
 	case PROTOBUF_C_TYPE_BYTES:
 		return bin->len > 0 ? bin->len + MALLOC_OVERHEAD : 0;
 	case PROTOBUF_C_TYPE_MESSAGE:
@@ -251,20 +256,20 @@ size_t msg_heap_size(const ProtobufCMessage *m)
 
 	for (unsigned i = 0; i < d->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
-		const char *from;
+		const char *elements;
 		size_t n;
 
 		if (f->label != PROTOBUF_C_LABEL_REPEATED) {
-			if (!is_absent(m, f))
+			if (!is_unset_oneof(m, f))
 				total += element_heap_size(f, field_at(m, f));
 			continue;
 		}
 		n = element_count(m, f);
-		memcpy(&from, field_at(m, f), sizeof from);
+		memcpy(&elements, field_at(m, f), sizeof elements);
 		if (n > 0)
 			total += n * msg_width(f->type) + MALLOC_OVERHEAD;
 		for (size_t k = 0; k < n; k++)
-			total += element_heap_size(f, from + k * msg_width(f->type));
+			total += element_heap_size(f, elements + k * msg_width(f->type));
 	}
 	return total;
 }
@@ -295,8 +300,8 @@ bool msg_find(const ProtobufCMessage *m,
 
 		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
 			n = element_count(m, f);
-			memcpy(&p, p, sizeof p);
-		} else if (in_oneof ? is_absent(m, f) : is_default(f, p)) {
+			memcpy(&p, p, sizeof p); /* follow the pointer to the elements */
+		} else if (in_oneof ? is_unset_oneof(m, f) : is_default(f, p)) {
 			n = 0;
 		}
 		if (n > 0 && visit(arg, m, f->name) == MSG_FOUND)

@@ -1,5 +1,7 @@
-/** Generic operations on protobuf-c messages, driven by their descriptors, so that no type needs
- * its own code. */
+/**
+ * Generic operations on protobuf-c messages, driven by their descriptors, so that no type needs its
+ * own code.
+ */
 #pragma once
 
 #include <protobuf-c/protobuf-c.h>
@@ -9,7 +11,7 @@
 
 /** An empty message, which the caller frees with msg_free. */
 void *msg_new(const ProtobufCMessageDescriptor *d);
-/** The size of a field of this type, or of one element if it is repeated. */
+/** The size in memory of a field of this type, or of one element if it is repeated. */
 size_t msg_width(ProtobufCType t);
 
 /** Packs a message and returns its size; the caller frees *ret. */
@@ -19,13 +21,15 @@ size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret);
  * memory than its packed form. The depth is bounded, since the schema has no recursion.
  */
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
-/** A deep copy, field by field. */
+/** Returns a deep copy, without any unknown fields. */
 void *msg_clone(const ProtobufCMessage *m);
-/** Like msg_clone, but keeps unknown fields from a newer release. Use it for objects that are
- * written back. */
+/**
+ * Like msg_clone, but keeps unknown fields from a newer release. Use it for objects that will be
+ * stored again.
+ */
 void *msg_clone_with_unknown(const ProtobufCMessage *m);
 bool msg_equal(const ProtobufCMessage *a, const ProtobufCMessage *b);
-/** NULL is allowed. */
+/** Does nothing if `m` is NULL. */
 void msg_free(ProtobufCMessage *m);
 static inline void msg_free_p(void *pp)
 {
@@ -48,9 +52,10 @@ size_t msg_heap_size(const ProtobufCMessage *m);
 
 /** Replaces a string field (frees the old one unless it is protobuf-c's shared empty string). */
 void msg_set_str(char **field, const char *s);
-/** Appends to a repeated field. */
+/** Appends a copy of `s` to a repeated field. */
 void msg_add_str(char ***vec, size_t *n, const char *s);
-void msg_add(void *vec, size_t *n, void *m); /* `vec` is the address of the pointer array */
+/** Appends a message to a repeated field, which then owns it. `vec` is the field's address. */
+void msg_add(void *vec, size_t *n, void *m);
 
 struct Pb__KeyValue;
 /** Looks up a key in a KeyValue list (the last entry wins); returns NULL if it is absent. */

@@ -9,22 +9,24 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { MAX_TEXT = 200, MAX_PATH = 256, MAX_ELEMENT = 4 << 20 };
+enum { MAX_SHOWN_TEXT = 200, MAX_PATH = 256, MAX_ELEMENT = 4 << 20 };
 
 struct diff {
-	size_t max, emitted;
+	size_t max_lines, n_changes;
 	void (*on_line)(void *arg, const char *line);
 	void *arg;
 };
 
+/* Emits "path: a -> b" or, if `b` is NULL, "path: " followed by `mark` and `a`. */
 static void emit_change(struct diff *d, const char *path, const char *mark, const char *a,
 			const char *b)
 {
-	if (d->emitted++ >= d->max)
+	if (d->n_changes++ >= d->max_lines)
 		return;
-	sw_autofree char *line =
-		b != NULL ? sw_asprintf("%s: %.*s -> %.*s", path, MAX_TEXT, a, MAX_TEXT, b)
-			  : sw_asprintf("%s: %s%.*s", path, mark, MAX_TEXT, a);
+	sw_autofree char *line = b != NULL
+					 ? sw_asprintf("%s: %.*s -> %.*s", path, MAX_SHOWN_TEXT, a,
+						       MAX_SHOWN_TEXT, b)
+					 : sw_asprintf("%s: %s%.*s", path, mark, MAX_SHOWN_TEXT, a);
 	d->on_line(d->arg, line);
 }
 
@@ -38,7 +40,7 @@ static uint32_t element_count(const ProtobufCMessage *m, const ProtobufCFieldDes
 	return (uint32_t) * (const size_t *)((const char *)m + f->quantifier_offset);
 }
 
-/* A oneof member that is not set counts as absent. */
+/* Returns false only for a oneof member that is not the selected one. */
 static bool is_set(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0)
@@ -120,7 +122,10 @@ static bool is_empty(const ProtobufCFieldDescriptor *f, const void *p)
 	}
 }
 
-/* Formats a message as "{source: a, target: b}", or as "a=b" for a pair. IDs are left out. */
+/*
+ * Formats a message as "{source: a, target: b}", or as "a=b" for a KeyValue. IDs and repeated
+ * fields are left out.
+ */
 static void format_message(const ProtobufCMessage *m, struct sw_buf *out)
 {
 	const char *sep = "{";
@@ -163,24 +168,27 @@ static char **element_texts(const ProtobufCMessage *m, const ProtobufCFieldDescr
 	return texts;
 }
 
-/* Lists the items of one list that the other lacks; each match counts once. */
-static size_t emit_missing(struct diff *d, const char *path, const char *mark, char *const *in,
+/*
+ * Emits the `items` that `other` lacks, and returns their number. Each item of `other` can match
+ * only once.
+ */
+static size_t emit_missing(struct diff *d, const char *path, const char *mark, char *const *items,
 			   uint32_t n, char *const *other, uint32_t n_other)
 {
-	sw_autofree bool *used = sw_new_n(bool, n_other + 1);
-	size_t emitted = 0;
+	sw_autofree bool *matched = sw_new_n(bool, n_other + 1);
+	size_t n_missing = 0;
 
 	for (uint32_t i = 0; i < n; i++) {
 		bool found = false;
 
 		for (uint32_t k = 0; !found && k < n_other; k++)
-			if (!used[k] && sw_streq(in[i], other[k]))
-				found = used[k] = true;
+			if (!matched[k] && sw_streq(items[i], other[k]))
+				found = matched[k] = true;
 		if (!found)
-			emit_change(d, path, mark, in[i], NULL);
-		emitted += !found;
+			emit_change(d, path, mark, items[i], NULL);
+		n_missing += !found;
 	}
-	return emitted;
+	return n_missing;
 }
 
 static void free_texts(char **texts, uint32_t n)
@@ -190,7 +198,7 @@ static void free_texts(char **texts, uint32_t n)
 	free(texts);
 }
 
-static bool same_elements(const ProtobufCMessage *a, const ProtobufCMessage *b,
+static bool same_messages(const ProtobufCMessage *a, const ProtobufCMessage *b,
 			  const ProtobufCFieldDescriptor *f, uint32_t n)
 {
 	ProtobufCMessage *const *x = *(ProtobufCMessage * *const *)field_pointer(a, f);
@@ -202,7 +210,7 @@ static bool same_elements(const ProtobufCMessage *a, const ProtobufCMessage *b,
 	return true;
 }
 
-static bool same_order(char *const *x, char *const *y, uint32_t n)
+static bool same_texts(char *const *x, char *const *y, uint32_t n)
 {
 	for (uint32_t i = 0; i < n; i++)
 		if (!sw_streq(x[i], y[i]))
@@ -215,13 +223,13 @@ static void diff_list(struct diff *d, const char *path, const ProtobufCMessage *
 {
 	uint32_t n_old = element_count(a, f), n_new = element_count(b, f);
 	char **old = element_texts(a, f, n_old), **new = element_texts(b, f, n_new);
-	size_t emitted = emit_missing(d, path, "- ", old, n_old, new, n_new);
+	size_t n_changes = emit_missing(d, path, "- ", old, n_old, new, n_new);
 
-	emitted += emit_missing(d, path, "+ ", new, n_new, old, n_old);
-	if (emitted == 0 && !same_order(old, new, n_old))
+	n_changes += emit_missing(d, path, "+ ", new, n_new, old, n_old);
+	if (n_changes == 0 && !same_texts(old, new, n_old))
 		emit_change(d, path, "", "reordered", NULL);
-	else if (emitted == 0 && !same_elements(a, b, f, n_old))
-		emit_change(d, path, "", "another version of the same", NULL);
+	else if (n_changes == 0 && !same_messages(a, b, f, n_old))
+		emit_change(d, path, "", "same entries, new content", NULL);
 	free_texts(old, n_old);
 	free_texts(new, n_new);
 }
@@ -254,11 +262,11 @@ static void diff_field(struct diff *d, const char *path, const ProtobufCMessage 
 static void diff_messages(struct diff *d, const char *path, const ProtobufCMessageDescriptor *desc,
 			  const ProtobufCMessage *a, const ProtobufCMessage *b)
 {
-	sw_autofree ProtobufCMessage *none = sw_alloc(desc->sizeof_message);
+	sw_autofree ProtobufCMessage *empty = sw_alloc(desc->sizeof_message);
 
-	desc->message_init(none);
-	a = a != NULL ? a : none;
-	b = b != NULL ? b : none;
+	desc->message_init(empty);
+	a = a != NULL ? a : empty;
+	b = b != NULL ? b : empty;
 	for (unsigned i = 0; i < desc->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &desc->fields[i];
 		char field_path[MAX_PATH];
@@ -280,11 +288,11 @@ void msg_diff(const ProtobufCMessageDescriptor *desc, const ProtobufCMessage *a,
 	      const ProtobufCMessage *b, size_t max, void (*on_line)(void *arg, const char *line),
 	      void *arg)
 {
-	struct diff d = {.max = max, .on_line = on_line, .arg = arg};
+	struct diff d = {.max_lines = max, .on_line = on_line, .arg = arg};
 
 	diff_messages(&d, "", desc, a, b);
-	if (d.emitted > max) {
-		sw_autofree char *more = sw_asprintf("… and %zu more", d.emitted - max);
+	if (d.n_changes > max) {
+		sw_autofree char *more = sw_asprintf("… and %zu more", d.n_changes - max);
 
 		on_line(arg, more);
 	}

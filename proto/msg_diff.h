@@ -7,8 +7,9 @@
 /**
  * Calls `on_line` for each difference, in field order. After `max` differences, a final line reads
  * "… and N more". List elements are matched by content ("a.b: + x", "a.b: - y"); a KeyValue is
- * shown as "key=value". For bytes fields, only the length is shown. fixed64 fields are IDs: they
- * are ignored unless nothing else in the element differs. Either message may be NULL.
+ * shown as "key=value". For bytes fields, only the length is shown. IDs (fixed64 fields) are never
+ * shown; a list whose elements differ only in their IDs is reported as having new content. Either
+ * message may be NULL.
  */
 void msg_diff(const ProtobufCMessageDescriptor *d, const ProtobufCMessage *a,
 	      const ProtobufCMessage *b, size_t max, void (*on_line)(void *arg, const char *line),

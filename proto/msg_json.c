@@ -8,7 +8,7 @@
 #include <inttypes.h>
 
 /* The largest integer that JavaScript represents exactly. */
-#define EXACT_MAX ((INT64_C(1) << 53) - 1)
+#define MAX_SAFE_INTEGER ((INT64_C(1) << 53) - 1)
 
 json_t *msg_json_text(const char *text)
 {
@@ -49,11 +49,11 @@ static json_t *value_to_json(const ProtobufCFieldDescriptor *f, const void *p)
 	case PROTOBUF_C_TYPE_FIXED64:
 		return *as_unsigned != 0 ? json_string(sw_id(*as_unsigned).s) : json_string("");
 	case PROTOBUF_C_TYPE_UINT64:
-		return *as_unsigned <= EXACT_MAX ? json_integer(*as_signed)
-						 : json_sprintf("%" PRIu64, *as_unsigned);
+		return *as_unsigned <= MAX_SAFE_INTEGER ? json_integer(*as_signed)
+							: json_sprintf("%" PRIu64, *as_unsigned);
 	case PROTOBUF_C_TYPE_INT64:
 	case PROTOBUF_C_TYPE_SINT64:
-		return *as_signed >= -EXACT_MAX && *as_signed <= EXACT_MAX
+		return *as_signed >= -MAX_SAFE_INTEGER && *as_signed <= MAX_SAFE_INTEGER
 			       ? json_integer(*as_signed)
 			       : json_sprintf("%" PRId64, *as_signed);
 	case PROTOBUF_C_TYPE_UINT32:

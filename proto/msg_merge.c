@@ -9,8 +9,8 @@
 #define FIELD_AT(type, m, offset) (*(type *)((char *)(m) + (offset)))
 
 /*
- * Hashes a message into a key. Sorting or looking up such keys keeps comparisons of long lists from
- * being quadratic.
+ * Hashes a message into a key, so that long lists can be compared by sorting or lookup rather than
+ * in quadratic time.
  */
 static struct omap_key message_key(const ProtobufCMessage *m)
 {
@@ -43,9 +43,9 @@ bool msg_same_set(ProtobufCMessage *const *a, size_t n_a, ProtobufCMessage *cons
 {
 	if (n_a != n_b)
 		return false;
-	sw_autofree struct omap_key *x = sorted_keys(a, n_a), *y = sorted_keys(b, n_b);
+	sw_autofree struct omap_key *keys_a = sorted_keys(a, n_a), *keys_b = sorted_keys(b, n_b);
 
-	return memcmp(x, y, n_a * sizeof *x) == 0;
+	return memcmp(keys_a, keys_b, n_a * sizeof *keys_a) == 0;
 }
 
 /* Makes a shallow copy of the field. */
@@ -64,6 +64,7 @@ static void assign_field(ProtobufCMessage *to, const ProtobufCMessage *from,
 			FIELD_AT(uint32_t, from, f->quantifier_offset);
 }
 
+/* Like message_key, but hashes only one field. */
 static struct omap_key field_key(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	sw_autofree ProtobufCMessage *single_field = msg_new(m->descriptor);
@@ -81,14 +82,16 @@ static void swap_field(ProtobufCMessage *a, ProtobufCMessage *b, const ProtobufC
 	assign_field(b, tmp, f);
 }
 
-/* The three messages of a merge. `result` begins as a copy of the stored message, and changed
- * fields are moved into it from `sent`. */
+/*
+ * The three messages of a merge. `result` begins as a copy of the stored message, and changed
+ * fields are moved into it from `sent`.
+ */
 struct merge {
 	ProtobufCMessage *result, *sent;
 	const ProtobufCMessage *shown;
 };
 
-static void merge_message(const struct merge *m, const ProtobufCFieldDescriptor *f)
+static void merge_submessage(const struct merge *m, const ProtobufCFieldDescriptor *f)
 {
 	sw_automsg ProtobufCMessage *empty = msg_new(f->descriptor);
 	sw_automsg ProtobufCMessage *stored = FIELD_AT(ProtobufCMessage *, m->result, f->offset);
@@ -103,6 +106,7 @@ static void merge_message(const struct merge *m, const ProtobufCFieldDescriptor 
 	FIELD_AT(ProtobufCMessage *, m->result, f->offset) = merged;
 }
 
+/* Returns the field that identifies an element of a list, or NULL if its type has none. */
 static const ProtobufCFieldDescriptor *identity_field(const ProtobufCMessageDescriptor *d)
 {
 	const ProtobufCFieldDescriptor *f =
@@ -119,24 +123,25 @@ static void merge_list(const struct merge *m, const ProtobufCFieldDescriptor *f)
 	ProtobufCMessage **sent = FIELD_AT(ProtobufCMessage **, m->sent, f->offset);
 	size_t n_shown = FIELD_AT(size_t, m->shown, f->quantifier_offset),
 	       n_sent = FIELD_AT(size_t, m->sent, f->quantifier_offset);
-	bool paired =
+	bool can_pair =
 		identity != NULL && n_shown == FIELD_AT(size_t, m->result, f->quantifier_offset);
-	sw_auto(omap) struct omap equal = {0}, similar = {0}; /* values point into `shown` */
+	/* The values of both maps point into `shown`. */
+	sw_auto(omap) struct omap by_content = {0}, by_identity = {0};
 
 	if (msg_same_set(shown, n_shown, sent, n_sent))
 		return;
-	for (size_t i = 0; paired && i < n_shown; i++) {
-		omap_set(&equal, message_key(shown[i]), &shown[i]);
-		omap_set(&similar, field_key(shown[i], identity), &shown[i]);
+	for (size_t i = 0; can_pair && i < n_shown; i++) {
+		omap_set(&by_content, message_key(shown[i]), &shown[i]);
+		omap_set(&by_identity, field_key(shown[i], identity), &shown[i]);
 	}
-	for (size_t i = 0; paired && i < n_sent; i++) {
-		ProtobufCMessage **previous = omap_get(&equal, message_key(sent[i])), *merged;
+	for (size_t i = 0; can_pair && i < n_sent; i++) {
+		ProtobufCMessage **match = omap_get(&by_content, message_key(sent[i])), *merged;
 
-		if (previous == NULL)
-			previous = omap_get(&similar, field_key(sent[i], identity));
-		if (previous == NULL)
+		if (match == NULL)
+			match = omap_get(&by_identity, field_key(sent[i], identity));
+		if (match == NULL)
 			continue;
-		merged = msg_merge(stored[previous - shown], *previous, sent[i]);
+		merged = msg_merge(stored[match - shown], *match, sent[i]);
 		msg_free(sent[i]);
 		sent[i] = merged;
 	}
@@ -160,7 +165,7 @@ void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 		else if (f->label == PROTOBUF_C_LABEL_REPEATED)
 			merge_list(&m, f);
 		else
-			merge_message(&m, f);
+			merge_submessage(&m, f);
 	}
 	msg_free(m.sent);
 	return m.result;

@@ -8,13 +8,13 @@
 #include <stdbool.h>
 
 /**
- * `stored` is the whole message, `shown` what the client can see of it, and `sent` what the client
- * wants. The result, which the caller frees, is `stored` with the differences between `shown` and
- * `sent` applied to it.
+ * `stored` is the whole message, `shown` is the part of it that the client can see, and `sent` is
+ * the client's edited version of that part. The result, which the caller frees, is `stored` with
+ * the differences between `shown` and `sent` applied to it.
  *
  * Reordering a list of messages does not count as a change. Each element of such a list is merged
- * with the stored one that has the same `target`, or else the same `name`; this requires `shown`
- * and `stored` to list the elements in the same order.
+ * with the stored one that has the same `target` (or `name`, if its type has no `target`). This
+ * requires `shown` and `stored` to list the elements in the same order.
  */
 void *msg_merge(const ProtobufCMessage *stored, const ProtobufCMessage *shown,
 		const ProtobufCMessage *sent);

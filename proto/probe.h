@@ -5,5 +5,5 @@ enum {
 	PROBE_TARGETS_MAX = 1024,  /* limit for one node */
 	PROBE_CONCURRENT_MAX = 64, /* sockets that a node has open at a time */
 	PROBE_TCP_MS = 1000,       /* how long to wait for a TCP connection */
-	PROBE_UDP_MS = 200,        /* how long to wait for a UDP refusal */
+	PROBE_UDP_MS = 200,        /* how long to wait for an ICMP "port unreachable" */
 };

@@ -14,7 +14,10 @@ bool service_is_job(const Pb__Service *s);
 bool service_is_rolling(const Pb__Service *s);
 /** Whether an update or a rollback has failed and is waiting for an operator. */
 bool service_is_paused(const Pb__Service *s);
-/** A job's latest run, or NULL if the job has not run since it was changed. */
+/**
+ * A job's latest run. Returns NULL if it has never run, or if it has no schedule and has changed
+ * since that run.
+ */
 const Pb__JobRun *service_last_run(const Pb__Service *s);
 bool service_last_run_is(const Pb__Service *s, Pb__JobState state);
 
@@ -25,7 +28,7 @@ struct service_progress {
 };
 
 /**
- * Returns a word for display, such as "updating" or "converged". The result may point into the
- * service.
+ * Returns a short label for display, such as "updating" or "converged". The result may point into
+ * the service.
  */
 const char *service_state_label(const Pb__Service *s, const struct service_progress *p);

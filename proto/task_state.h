@@ -40,8 +40,8 @@ static inline int64_t task_up_since(const Pb__Task *t)
 }
 
 /**
- * Whether the task's slot has been restarted at least three times. Fewer restarts prove little,
- * because its dependencies may still be starting.
+ * Whether the task's slot has been restarted at least three times. One or two restarts are normal
+ * while the task's dependencies are still starting.
  */
 static inline bool task_is_crash_looping(const Pb__Task *t)
 {
@@ -58,9 +58,9 @@ static inline bool task_holds_resources(const Pb__Task *t)
 }
 
 /**
- * Returns the node's port for `p`, which is port number `i` of the task's revision and is published
- * in host mode: the one in the spec, or else the one chosen when the task was placed. Returns 0 if
- * none has been chosen yet.
+ * `p` is the port at index `i` of the task's revision, and is published in host mode. Returns its
+ * port on the host: the one in the spec, or else the one chosen when the task was placed. Returns 0
+ * if none has been chosen yet.
  */
 static inline uint32_t task_host_port(const Pb__Task *t, const Pb__PortConfig *p, size_t i)
 {

@@ -7,5 +7,5 @@
 extern const char *const words_node_state[],
 	*const words_availability[], *const words_role[], *const words_update_state[];
 
-/** Returns "unknown" for a value from a later release. */
+/** Returns words[value], or "unknown" for a value from a later release. */
 const char *word_of(const char *const *words, size_t value);

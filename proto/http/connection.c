@@ -11,9 +11,9 @@
 #include <sys/socket.h>
 
 enum {
-	IN_MAX = 64 << 10,
-	OUT_FULL = 256 << 10,
-	OUT_MAX = 256 << 20,
+	IN_MAX = 64 << 10,    /* reading pauses at this many unparsed bytes */
+	OUT_FULL = 256 << 10, /* http_write returns false at this many queued bytes */
+	OUT_MAX = 256 << 20,  /* the connection is aborted at this many queued bytes */
 	/*
 	 * Closing a socket with unread input resets it, and the client may lose the response. So we
 	 * keep reading for this long after the last response.
@@ -90,7 +90,7 @@ static void request_refuse(struct http_request *r, int status, const char *messa
 		http_reply_text(r, status, message);
 }
 
-static bool request_wants_input(const struct http_request *r)
+static bool request_accepts_input(const struct http_request *r)
 {
 	return !r->connection->broken && !r->paused && r->output != HTTP_OUTPUT_DONE &&
 	       r->input != HTTP_INPUT_PENDING && r->input != HTTP_INPUT_DONE;
@@ -115,15 +115,15 @@ static void request_parse_head(struct http_request *r)
 		c->server->options.on_request(r, c->server->options.arg);
 }
 
-/* Passes bytes of a stream to the handler, and then its end. */
+/* Passes streamed bytes to on_data and then, if `at_end` is set, calls on_data_end. */
 static void request_deliver(struct http_request *r, struct sw_buf *bytes, bool at_end)
 {
-	enum http_input before = r->input;
+	enum http_input input_before = r->input;
 
 	if (bytes->len > 0 && r->ops->on_data != NULL)
 		r->ops->on_data(r, bytes->data, bytes->len, r->arg);
 	sw_buf_reset(bytes);
-	if (!at_end || r->input != before || !request_wants_input(r))
+	if (!at_end || r->input != input_before || !request_accepts_input(r))
 		return;
 	r->input = HTTP_INPUT_DONE;
 	if (r->ops->on_data_end != NULL)
@@ -157,20 +157,21 @@ static void request_advance(struct http_request *r)
 {
 	struct http_connection *c = r->connection;
 
-	if (request_wants_input(r) && r->input == HTTP_INPUT_HEAD)
+	if (request_accepts_input(r) && r->input == HTTP_INPUT_HEAD)
 		request_parse_head(r);
-	if (request_wants_input(r) &&
+	if (request_accepts_input(r) &&
 	    (r->input == HTTP_INPUT_COLLECT || r->input == HTTP_INPUT_STREAM))
 		request_parse_body(r);
-	if (request_wants_input(r) && r->input == HTTP_INPUT_RAW)
+	if (request_accepts_input(r) && r->input == HTTP_INPUT_RAW)
 		request_deliver(r, &c->in, c->eof);
-	if (request_wants_input(r) && c->eof)
+	if (request_accepts_input(r) && c->eof)
 		request_refuse(r, 400, "the request is incomplete");
-	else if (request_wants_input(r) && c->expired)
+	else if (request_accepts_input(r) && c->expired)
 		request_refuse(r, 408, "the rest of the request did not arrive in time");
-	/* Over TCP a client that has disconnected looks like one that has only stopped sending,
-	 * until we write. Treat both as disconnected, or an idle stream would stay open
-	 * forever. */
+	/*
+	 * Over TCP a client that has disconnected looks like one that has only stopped sending,
+	 * until we write. Treat both as disconnected, or an idle stream would stay open forever.
+	 */
 	if (c->eof && c->is_tcp && r->output == HTTP_OUTPUT_STREAM)
 		c->broken = true;
 	if (r->output == HTTP_OUTPUT_DONE)
@@ -193,8 +194,10 @@ static void connection_on_deadline(struct sw_timer *t)
 	struct http_connection *c = container_of(t, struct http_connection, deadline);
 	bool waits_for_bytes = c->request != NULL || (queued_bytes(c) == 0 && !c->last_request);
 
-	/* Our own loop may have been stalled, in which case the client's bytes are waiting in the
-	 * socket. */
+	/*
+	 * Our own loop may have been stalled, in which case the client's bytes are waiting in the
+	 * socket.
+	 */
 	if (waits_for_bytes && c->in.len == 0)
 		connection_read(c);
 	if (!waits_for_bytes || c->in.len == 0) {
@@ -204,18 +207,18 @@ static void connection_on_deadline(struct sw_timer *t)
 	sw_later_call(&c->step);
 }
 
-static void connection_wait(struct http_connection *c)
+static void connection_update_waits(struct http_connection *c)
 {
 	const struct http_request *r = c->request;
 	/*
 	 * libuv has no hang-up event: it reports a hang-up as whichever events are being watched.
-	 * So we watch for urgent data in order to see hang-ups.
+	 * So when we are not reading, we watch for urgent data just to see hang-ups.
 	 */
 	int events = !c->eof && c->in.len < IN_MAX ? UV_READABLE : UV_PRIORITIZED;
 
 	uv_poll_start(&c->poll, events | (queued_bytes(c) > 0 ? UV_WRITABLE : 0),
 		      connection_on_poll);
-	if (r != NULL && (!request_wants_input(r) || r->input == HTTP_INPUT_RAW))
+	if (r != NULL && (!request_accepts_input(r) || r->input == HTTP_INPUT_RAW))
 		sw_timer_stop(&c->deadline);
 	else if (!sw_timer_is_set(&c->deadline))
 		sw_timer_set(&c->deadline,
@@ -249,8 +252,10 @@ static void connection_close(struct http_connection *c)
 	sw_closer_close(&c->closer, connection_on_closed);
 }
 
-/* Called once all output has been written. The next request is not read until then, so that a
- * client that never reads can't fill the queue. */
+/*
+ * Called once all output has been written. The next request is not read until then, so that a
+ * client that never reads can't fill the queue.
+ */
 static void connection_on_drained(struct http_connection *c)
 {
 	struct http_request *r = c->request;
@@ -287,16 +292,16 @@ static void connection_on_step(struct sw_later *l)
 	if (c->broken)
 		connection_close(c);
 	else
-		connection_wait(c);
+		connection_update_waits(c);
 }
 
-void http_connection_open(struct http_server *s, int takes_fd, bool surplus)
+void http_connection_open(struct http_server *s, int takes_fd, bool over_limit)
 {
 	struct http_connection *c = sw_new(struct http_connection);
 
 	c->server = s;
 	c->fd = takes_fd;
-	c->surplus = surplus;
+	c->surplus = over_limit;
 	c->is_tcp = setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0;
 	c->in.max = IN_MAX;
 	c->out.max = OUT_MAX;
@@ -305,5 +310,5 @@ void http_connection_open(struct http_server *s, int takes_fd, bool surplus)
 	sw_later_init(&c->step, s->loop, &c->closer, connection_on_step);
 	sw_timer_init(&c->deadline, s->loop, &c->closer, connection_on_deadline);
 	sw_list_append(&s->connections, &c->link);
-	connection_wait(c);
+	connection_update_waits(c);
 }

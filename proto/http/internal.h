@@ -27,7 +27,7 @@ struct http_connection {
 	struct sw_list link;
 	int fd;
 	uv_poll_t poll;
-	struct sw_later step; /* the only caller of a request's callbacks */
+	struct sw_later step; /* all of a request's callbacks are called from here */
 	struct sw_timer deadline;
 	struct sw_closer closer;
 	struct sw_buf in, out;
@@ -39,9 +39,10 @@ struct http_connection {
 	bool expired;         /* the deadline has passed */
 	bool last_request;    /* no further request is read */
 	bool write_shut_down; /* we have closed our side */
-	bool broken;          /* the next step closes it */
+	bool broken;          /* the next step closes the connection */
 };
 
+/* How the client's bytes are being handled. */
 enum http_input {
 	HTTP_INPUT_HEAD,
 	HTTP_INPUT_PENDING, /* the handler has not asked for the body */
@@ -51,6 +52,7 @@ enum http_input {
 	HTTP_INPUT_DONE,
 };
 
+/* How far the response has progressed. */
 enum http_output {
 	HTTP_OUTPUT_NONE,
 	HTTP_OUTPUT_STREAM,
@@ -74,7 +76,7 @@ struct http_request {
 
 void http_server_on_connection_closed(struct http_server *s);
 
-void http_connection_open(struct http_server *s, int takes_fd, bool surplus);
+void http_connection_open(struct http_server *s, int takes_fd, bool over_limit);
 /** Queues bytes. Returns false if the queue is full. */
 bool http_connection_send(struct http_connection *c, const void *p, size_t n);
 void http_connection_abort(struct http_connection *c);

@@ -24,7 +24,7 @@ static int parser_on_url(llhttp_t *llhttp, const char *data, size_t n)
 	return sw_buf_add(&parser_of(llhttp)->target, data, n) ? 0 : -1;
 }
 
-/* Trailers arrive here too, and are dropped. */
+/* Receives parts of header names and values. Trailers arrive here too, and are dropped. */
 static int parser_on_header_text(llhttp_t *llhttp, const char *data, size_t n)
 {
 	struct http_parser *p = parser_of(llhttp);
@@ -32,6 +32,7 @@ static int parser_on_header_text(llhttp_t *llhttp, const char *data, size_t n)
 	return p->has_head || sw_buf_add(&p->headers, data, n) ? 0 : -1;
 }
 
+/* Trims trailing whitespace from a name or value, and appends its terminating NUL. */
 static int parser_on_header_text_end(llhttp_t *llhttp)
 {
 	struct sw_buf *b = &parser_of(llhttp)->headers;
@@ -49,7 +50,7 @@ static int parser_on_head(llhttp_t *llhttp)
 
 static int parser_on_body(llhttp_t *llhttp, const char *data, size_t n)
 {
-	/* The owner of the buffer checks its `overflow`. */
+	/* If the body is too large, the caller finds the buffer's `overflow` flag set. */
 	sw_buf_add(parser_of(llhttp)->body, data, n);
 	return 0;
 }
@@ -127,7 +128,7 @@ static int finish_head(struct http_parser *p, struct sw_error *err)
 	h->has_body = h->length > 0 || (p->llhttp.flags & F_TRANSFER_ENCODING) != 0;
 	h->http_1_0 = p->llhttp.http_minor == 0;
 	h->keep_alive = !h->http_1_0 && llhttp_should_keep_alive(&p->llhttp);
-	if (http_head_header(h, "Host", 1) != NULL)
+	if (http_head_header(h, "Host", 1) != NULL) /* a second one */
 		return sw_fail(err, SW_EINVAL, "expected one Host header, found several");
 	return 0;
 }

@@ -1,5 +1,7 @@
-/** Turns the bytes of one HTTP/1.1 request into its head and its body. It is a wrapper around
- * llhttp, and does no I/O. */
+/**
+ * Turns the bytes of one HTTP/1.1 request into its head and its body. It is a wrapper around
+ * llhttp, and does no I/O.
+ */
 #pragma once
 
 #include "base/buf.h"
@@ -16,9 +18,9 @@ struct http_head {
 };
 
 enum http_parsed {
-	HTTP_PARSED_MORE, /* all input was consumed, and more is needed */
-	HTTP_PARSED_HEAD,
-	HTTP_PARSED_END,
+	HTTP_PARSED_MORE,  /* all input was consumed, and more is needed */
+	HTTP_PARSED_HEAD,  /* the request line and headers are complete */
+	HTTP_PARSED_END,   /* the whole request is complete */
 	HTTP_PARSED_ERROR, /* SW_ETOOBIG for a head over the limit, else SW_EINVAL */
 };
 

@@ -160,11 +160,11 @@ void http_add_header(struct http_request *r, const char *name, const char *value
 }
 
 /*
- * `framing` contains the header lines that delimit the response body. `last` is set if the
+ * `framing` contains the header lines that delimit the response body. `close_after` is set if the
  * connection ends with this response.
  */
 static void response_begin(struct http_request *r, int status, const char *type,
-			   const char *framing, bool last)
+			   const char *framing, bool close_after)
 {
 	struct http_connection *c = r->connection;
 	sw_autofree char *head = NULL;
@@ -172,7 +172,7 @@ static void response_begin(struct http_request *r, int status, const char *type,
 	if (c == NULL || r->output == HTTP_OUTPUT_DONE)
 		return;
 	SW_ASSERT(r->output == HTTP_OUTPUT_NONE);
-	c->last_request |= last || !r->head->keep_alive;
+	c->last_request |= close_after || !r->head->keep_alive;
 	/*
 	 * An unread body forces us to close the connection. Tell the client, or it would try to
 	 * reuse the connection.
@@ -212,10 +212,10 @@ static bool response_is_chunked(const struct http_request *r)
 void http_reply(struct http_request *r, int status, const char *type, const void *body, size_t n)
 {
 	bool has_length = status != 204 && status != 304;
-	char length[48];
+	char length_header[48];
 
-	snprintf(length, sizeof length, "Content-Length: %zu\r\n", n);
-	response_begin(r, status, type, has_length ? length : "", !r->body_complete);
+	snprintf(length_header, sizeof length_header, "Content-Length: %zu\r\n", n);
+	response_begin(r, status, type, has_length ? length_header : "", !r->body_complete);
 	if (has_length && response_has_body(r))
 		request_send(r, body, n);
 	response_end(r);
@@ -248,13 +248,13 @@ void http_hijack(struct http_request *r, const char *protocol, const char *type)
 
 bool http_write(struct http_request *r, const void *p, size_t n)
 {
-	char size[24];
+	char chunk_header[24];
 
 	if (n == 0 || !response_has_body(r))
 		return !r->queue_full;
 	if (response_is_chunked(r)) {
-		snprintf(size, sizeof size, "%zx\r\n", n);
-		request_send_text(r, size);
+		snprintf(chunk_header, sizeof chunk_header, "%zx\r\n", n);
+		request_send_text(r, chunk_header);
 	}
 	r->queue_full |= !request_send(r, p, n);
 	if (response_is_chunked(r))

@@ -6,9 +6,10 @@
 #include <sys/socket.h>
 
 enum {
-	SURPLUS_MAX = 16, /* connections over the limit that get a 503; further ones are closed */
+	/* This many connections over the limit get a 503; further ones are closed at once. */
+	OVER_LIMIT_MAX = 16,
 	ACCEPTS_PER_TURN = 64,
-	RETRY_MS = 100,
+	ACCEPT_RETRY_MS = 100,
 };
 
 static void server_report_count(struct http_server *s)
@@ -34,15 +35,15 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 
 		if (fd < 0 && errno != EAGAIN) {
 			/*
-			 * Without free descriptors the socket stays readable, and the loop would
-			 * spin.
+			 * Pause listening. If we are out of file descriptors, the socket stays
+			 * readable, and the loop would spin.
 			 */
 			uv_poll_stop(&s->poll);
-			sw_timer_set(&s->retry, RETRY_MS);
+			sw_timer_set(&s->retry, ACCEPT_RETRY_MS);
 		}
 		if (fd < 0)
 			return;
-		if (s->n_connections >= s->options.max_connections + SURPLUS_MAX)
+		if (s->n_connections >= s->options.max_connections + OVER_LIMIT_MAX)
 			continue;
 		sw_closer_hold(&s->closer);
 		http_connection_open(s, take_fd(&fd),

@@ -1,8 +1,8 @@
 /**
  * The project's HTTP/1.1 server, without TLS. Everything runs on one libuv loop.
  *
- * A connection has one request at a time. The handler gets it when its head has arrived, and
- * answers now or later in one of three ways:
+ * A connection has one request at a time. The handler gets it when its head (the request line and
+ * headers) has arrived, and answers now or later in one of three ways:
  *
  *     http_reply                                 the whole response at once
  *     http_begin,  http_write ..., http_finish   a stream of chunks
@@ -82,8 +82,10 @@ const char *http_query_nth(const struct http_request *r, const char *name, size_
 
 /** Any callback may be NULL. After http_reply, http_finish or http_abort only on_end is called. */
 struct http_request_ops {
-	/** Receives the whole body, NUL-terminated, after http_read_body. It lives as long as the
-	 * request. */
+	/**
+	 * Receives the whole body, NUL-terminated, after http_read_body. It lives as long as the
+	 * request.
+	 */
 	void (*on_body)(struct http_request *r, const char *body, size_t n, void *arg);
 	/** Receives the next bytes, after http_stream_body or http_hijack. */
 	void (*on_data)(struct http_request *r, const void *p, size_t n, void *arg);
@@ -92,16 +94,18 @@ struct http_request_ops {
 	 * sending side.
 	 */
 	void (*on_data_end)(struct http_request *r, void *arg);
-	/** The queue is empty again after http_write returned false. */
+	/** The output queue is empty again after http_write returned false. */
 	void (*on_writable)(struct http_request *r, void *arg);
-	/** The final callback. It is called once, when the request has been answered or refused,
-	 * its client has disconnected, or the server is closing. */
+	/**
+	 * The final callback. It is called once, when the request has been answered or refused, its
+	 * client has disconnected, or the server is closing.
+	 */
 	void (*on_end)(struct http_request *r, void *arg);
 };
 
 /**
- * `ops` is not copied, and can be replaced. A handler that wants on_end sets it before on_request
- * returns.
+ * `ops` is not copied, and can be replaced. A handler that needs on_end must call this before
+ * on_request returns.
  */
 void http_set_ops(struct http_request *r, const struct http_request_ops *ops, void *arg);
 /**
@@ -115,8 +119,9 @@ void http_read_body(struct http_request *r, size_t max);
  * ends.
  */
 void http_stream_body(struct http_request *r);
-/** Pauses and resumes on_data and on_data_end; the socket then applies backpressure to the
- * client. */
+/**
+ * Pauses and resumes on_data and on_data_end; the socket then applies backpressure to the client.
+ */
 void http_pause(struct http_request *r, bool paused);
 
 /* ---- The response ---- */

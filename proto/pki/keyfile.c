@@ -16,12 +16,15 @@
 
 #define MAGIC "SWLOCK1\n"
 
-enum { MAGIC_SIZE = sizeof MAGIC - 1, SALT_SIZE = 16, HEAD_SIZE = MAGIC_SIZE + SALT_SIZE };
-enum { SECRET_SIZE = 32, MAX_FILE = 64 * 1024 };
+/* An encrypted file has a header (MAGIC and a salt), followed by a single sealed chunk. */
+enum { MAGIC_SIZE = sizeof MAGIC - 1, SALT_SIZE = 16, HEADER_SIZE = MAGIC_SIZE + SALT_SIZE };
+enum { SECRET_SIZE = 32, MAX_FILE_SIZE = 64 * 1024 };
 
 static char disk_key_path[PATH_MAX];
-/* Prevents a thread that rewrites a file from restoring a key that another thread has just
- * replaced. */
+/*
+ * Without this lock, a thread that rewrites a file could bring back a private key that another
+ * thread has just replaced.
+ */
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
 /* Memory that is wiped at the end of its scope. */
@@ -39,11 +42,11 @@ static void secret_buf_fini(struct secret_buf *b)
 
 char *keyfile_new_secret(void)
 {
-	sw_auto(secret_buf) struct secret_buf bits = {sw_alloc(SECRET_SIZE), SECRET_SIZE},
+	sw_auto(secret_buf) struct secret_buf random_bytes = {sw_alloc(SECRET_SIZE), SECRET_SIZE},
 					      text = {0};
 
-	sw_rand_secret(bits.data, bits.len);
-	text.data = sw_base64(bits.data, bits.len);
+	sw_rand_secret(random_bytes.data, random_bytes.len);
+	text.data = sw_base64(random_bytes.data, random_bytes.len);
 	text.len = strcspn(text.data, "=");
 	return sw_asprintf("SWMKEY-1-%.*s", (int)text.len, text.data);
 }
@@ -56,7 +59,7 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 
 	if (n < MAGIC_SIZE || memcmp(file, MAGIC, MAGIC_SIZE) != 0) {
 		memcpy(plain.data, file, n);
-	} else if (n < HEAD_SIZE + PASS_TAG_SIZE) {
+	} else if (n < HEADER_SIZE + PASS_TAG_SIZE) {
 		return sw_fail(err, SW_ECORRUPT, "the file is truncated");
 	} else if (secret == NULL) {
 		return sw_fail(err, SW_EAUTH, "the file is encrypted: run swarmctl unlock");
@@ -64,9 +67,9 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 		struct pass_key *key = pass_key_of_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
 		bool decrypted;
 
-		plain.len = n - HEAD_SIZE - PASS_TAG_SIZE;
-		decrypted =
-			pass_open(key, 0, true, file + HEAD_SIZE, plain.len, (uint8_t *)plain.data);
+		plain.len = n - HEADER_SIZE - PASS_TAG_SIZE;
+		decrypted = pass_open(key, 0, true, file + HEADER_SIZE, plain.len,
+				      (uint8_t *)plain.data);
 		pass_key_free(key);
 		if (!decrypted)
 			return sw_fail(err, SW_EAUTH,
@@ -82,7 +85,7 @@ int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *
 		      struct sw_error *err)
 {
 	sw_auto(secret_buf) struct secret_buf file = {0};
-	int rc = sw_read_file(path, MAX_FILE, &file.data, &file.len, err);
+	int rc = sw_read_file(path, MAX_FILE_SIZE, &file.data, &file.len, err);
 
 	if (rc != 0)
 		return rc;
@@ -98,10 +101,10 @@ int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *
  */
 static void wipe_unlinked_file(int fd)
 {
-	sw_autofree char *zeros = sw_alloc(MAX_FILE);
+	sw_autofree char *zeros = sw_alloc(MAX_FILE_SIZE);
 	struct stat st;
 
-	if (fstat(fd, &st) == 0 && st.st_nlink == 0 && st.st_size <= MAX_FILE &&
+	if (fstat(fd, &st) == 0 && st.st_nlink == 0 && st.st_size <= MAX_FILE_SIZE &&
 	    sw_write_all(fd, zeros, (size_t)st.st_size) == 0)
 		(void)fdatasync(fd);
 }
@@ -110,22 +113,22 @@ int keyfile_write_with(const char *secret, const char *path, const void *p, size
 		       struct sw_error *err)
 {
 	sw_autofree uint8_t *file = NULL;
-	sw_autoclose int old = -1;
+	sw_autoclose int old_fd = -1;
 	struct pass_key *key;
 	int rc;
 
 	if (secret == NULL)
 		return sw_write_file(path, p, n, mode, err);
-	file = sw_alloc(HEAD_SIZE + n + PASS_TAG_SIZE);
+	file = sw_alloc(HEADER_SIZE + n + PASS_TAG_SIZE);
 	memcpy(file, MAGIC, MAGIC_SIZE);
 	sw_rand_secret(file + MAGIC_SIZE, SALT_SIZE);
 	key = pass_key_of_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
-	pass_seal(key, 0, true, p, n, file + HEAD_SIZE);
+	pass_seal(key, 0, true, p, n, file + HEADER_SIZE);
 	pass_key_free(key);
-	old = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
-	rc = sw_write_file(path, file, HEAD_SIZE + n + PASS_TAG_SIZE, mode, err);
-	if (rc == 0 && old >= 0)
-		wipe_unlinked_file(old);
+	old_fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+	rc = sw_write_file(path, file, HEADER_SIZE + n + PASS_TAG_SIZE, mode, err);
+	if (rc == 0 && old_fd >= 0)
+		wipe_unlinked_file(old_fd);
 	return rc;
 }
 
@@ -141,7 +144,7 @@ static int read_disk_key(struct secret_buf *ret, struct sw_error *err)
 {
 	if (!sw_path_exists(disk_key_path))
 		return 0;
-	return sw_read_file(disk_key_path, MAX_FILE, &ret->data, &ret->len, err);
+	return sw_read_file(disk_key_path, MAX_FILE_SIZE, &ret->data, &ret->len, err);
 }
 
 int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *err)
@@ -178,7 +181,7 @@ int keyfile_protect(const char *path, mode_t mode, struct sw_error *err)
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0 && disk_key.data != NULL)
-		rc = sw_read_file(path, MAX_FILE, &file.data, &file.len, err);
+		rc = sw_read_file(path, MAX_FILE_SIZE, &file.data, &file.len, err);
 	if (rc == 0 && file.data != NULL && sw_after(file.data, MAGIC) == NULL)
 		rc = keyfile_write_with(disk_key.data, path, file.data, file.len, mode, err);
 	pthread_mutex_unlock(&lock);
@@ -187,15 +190,15 @@ int keyfile_protect(const char *path, mode_t mode, struct sw_error *err)
 
 int keyfile_release(const char *path, mode_t mode, struct sw_error *err)
 {
-	sw_auto(secret_buf) struct secret_buf disk_key = {0}, key = {0};
+	sw_auto(secret_buf) struct secret_buf disk_key = {0}, plain = {0};
 	int rc;
 
 	pthread_mutex_lock(&lock);
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0)
-		rc = keyfile_read_with(disk_key.data, path, &key.data, &key.len, err);
+		rc = keyfile_read_with(disk_key.data, path, &plain.data, &plain.len, err);
 	if (rc == 0)
-		rc = sw_write_file(path, key.data, key.len, mode, err);
+		rc = sw_write_file(path, plain.data, plain.len, mode, err);
 	if (rc == 0 && disk_key.data != NULL && unlink(disk_key_path) != 0)
 		rc = sw_fail_sys(err, errno, "remove %s", disk_key_path);
 	pthread_mutex_unlock(&lock);

@@ -2,8 +2,8 @@
  * Files that hold private keys, encrypted or not (docs/formats/key-file.md).
  *
  * A node that uses autolock keeps a secret, the *disk key*, in a file in its run folder, which is
- * in memory. While that file exists, these functions encrypt the files that they write with the
- * disk key. All of them block, and any thread may call them.
+ * kept in memory (tmpfs). While that file exists, these functions encrypt the files that they write
+ * with the disk key. All of them block, and any thread may call them.
  */
 #pragma once
 

@@ -9,7 +9,7 @@
 #include <string.h>
 
 enum { KEY_SIZE = 32, NONCE_SIZE = 12 };
-/* scrypt's cost: 128 * N * R bytes. */
+/* scrypt's cost parameters. It needs about 128 * N * R bytes of memory. */
 enum { COST_N = 1 << 17, COST_R = 8, COST_P = 1 };
 
 struct pass_key {
@@ -28,7 +28,7 @@ int pass_key_new(const char *passphrase, const void *salt, size_t salt_size, str
 		free(k);
 		return sw_fail(
 			err, SW_EINTERNAL,
-			"no key can be derived from the passphrase: that takes %llu MiB of memory",
+			"cannot derive a key from the passphrase: this needs %llu MiB of memory",
 			(unsigned long long)(memory >> 20));
 	}
 	k->cipher = EVP_CIPHER_CTX_new();

@@ -19,7 +19,7 @@
 #include <openssl/x509v3.h>
 
 enum { MAX_PEM = 64 * 1024, HOUR_S = 3600 };
-#define ROOT_LIFE_S (20LL * 365 * 24 * HOUR_S)
+#define ROOT_LIFETIME_S (20LL * 365 * 24 * HOUR_S)
 
 static void free_pkey(EVP_PKEY **p)
 {
@@ -45,7 +45,7 @@ static void free_bio(BIO **p)
 /* ---- PEM ---- */
 
 /* Never prompts for a password, because a daemon has no terminal. */
-static int no_password(char *buf, int size, int rw, void *arg)
+static int refuse_password(char *buf, int size, int rw, void *arg)
 {
 	(void)buf, (void)size, (void)rw, (void)arg;
 	return -1;
@@ -70,7 +70,7 @@ static X509 *read_cert(const char *pem, struct sw_error *err)
 
 	if (bio == NULL)
 		return NULL;
-	x509 = PEM_read_bio_X509(bio, NULL, no_password, NULL);
+	x509 = PEM_read_bio_X509(bio, NULL, refuse_password, NULL);
 	if (x509 == NULL)
 		pki_fail_ssl(err, SW_EINVAL, "not a PEM certificate");
 	return x509;
@@ -83,7 +83,7 @@ static EVP_PKEY *read_key(const char *pem, struct sw_error *err)
 
 	if (bio == NULL)
 		return NULL;
-	pkey = PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL);
+	pkey = PEM_read_bio_PrivateKey(bio, NULL, refuse_password, NULL);
 	if (pkey == NULL)
 		pki_fail_ssl(err, SW_EINVAL, "not a PEM private key");
 	return pkey;
@@ -132,7 +132,7 @@ static bool is_p256(const EVP_PKEY *pkey)
 	       sw_streq(group, "prime256v1");
 }
 
-static bool add_name(X509_NAME *name, const char *field, const char *value)
+static bool add_name_entry(X509_NAME *name, const char *field, const char *value)
 {
 	return X509_NAME_add_entry_by_txt(name, field, MBSTRING_UTF8, (const unsigned char *)value,
 					  -1, -1, 0) == 1;
@@ -142,28 +142,29 @@ static bool set_subject(X509 *x509, const char *cn, const char *ou, const char *
 {
 	X509_NAME *name = X509_get_subject_name(x509);
 
-	return add_name(name, "O", o) && add_name(name, "OU", ou) && add_name(name, "CN", cn);
+	return add_name_entry(name, "O", o) && add_name_entry(name, "OU", ou) &&
+	       add_name_entry(name, "CN", cn);
 }
 
-static bool set_serial(X509 *x509)
+static bool set_random_serial(X509 *x509)
 {
 	uint8_t bytes[16];
 	BIGNUM *bn;
 	bool ok;
 
 	sw_rand_secret(bytes, sizeof bytes);
-	bytes[0] =
-		(uint8_t)((bytes[0] & 0x7f) | 0x40); /* positive, and always of the same length */
+	/* Make the number positive, and always of the same length. */
+	bytes[0] = (uint8_t)((bytes[0] & 0x7f) | 0x40);
 	bn = BN_bin2bn(bytes, sizeof bytes, NULL);
 	ok = bn != NULL && BN_to_ASN1_INTEGER(bn, X509_get_serialNumber(x509)) != NULL;
 	BN_free(bn);
 	return ok;
 }
 
-static bool set_times(X509 *x509, int64_t from_s, int64_t to_s)
+static bool set_validity(X509 *x509, int64_t not_before_s, int64_t not_after_s)
 {
-	return ASN1_TIME_set(X509_getm_notBefore(x509), (time_t)from_s) != NULL &&
-	       ASN1_TIME_set(X509_getm_notAfter(x509), (time_t)to_s) != NULL;
+	return ASN1_TIME_set(X509_getm_notBefore(x509), (time_t)not_before_s) != NULL &&
+	       ASN1_TIME_set(X509_getm_notAfter(x509), (time_t)not_after_s) != NULL;
 }
 
 struct extension {
@@ -192,14 +193,14 @@ static const struct extension leaf_extensions[] = {
 	{NID_authority_key_identifier, "keyid"},      {0, NULL},
 };
 
-static bool add_extensions(X509 *x509, X509 *issuer, const struct extension *e)
+static bool add_extensions(X509 *x509, X509 *issuer, const struct extension *spec)
 {
 	X509V3_CTX ctx;
 
 	X509V3_set_ctx_nodb(&ctx);
 	X509V3_set_ctx(&ctx, issuer, x509, NULL, NULL, 0);
-	for (; e->value != NULL; e++) {
-		X509_EXTENSION *ext = X509V3_EXT_conf_nid(NULL, &ctx, e->nid, e->value);
+	for (; spec->value != NULL; spec++) {
+		X509_EXTENSION *ext = X509V3_EXT_conf_nid(NULL, &ctx, spec->nid, spec->value);
 		bool ok = ext != NULL && X509_add_ext(x509, ext, -1) == 1;
 
 		X509_EXTENSION_free(ext);
@@ -218,8 +219,8 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct
 
 	ERR_clear_error();
 	if (key == NULL || x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
-	    !set_serial(x509) || !set_subject(x509, "swarm-ca", PKI_OU_CA, cluster_id) ||
-	    !set_times(x509, now - HOUR_S, now + ROOT_LIFE_S) ||
+	    !set_random_serial(x509) || !set_subject(x509, "swarm-ca", PKI_OU_CA, cluster_id) ||
+	    !set_validity(x509, now - HOUR_S, now + ROOT_LIFETIME_S) ||
 	    X509_set_issuer_name(x509, X509_get_subject_name(x509)) != 1 ||
 	    X509_set_pubkey(x509, key) != 1 || !add_extensions(x509, x509, root_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
@@ -236,22 +237,23 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct
 	return 0;
 }
 
-int pki_cross_sign(const char *next_ca, const char *ca_cert, const char *ca_key, char **ret_cert,
+int pki_cross_sign(const char *new_ca, const char *ca_cert, const char *ca_key, char **ret_cert,
 		   struct sw_error *err)
 {
-	auto_x509 *next = read_cert(next_ca, err);
-	auto_x509 *ca = next != NULL ? read_cert(ca_cert, err) : NULL;
+	auto_x509 *new_root = read_cert(new_ca, err);
+	auto_x509 *ca = new_root != NULL ? read_cert(ca_cert, err) : NULL;
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
 	auto_x509 *x509 = X509_new();
 
 	if (key == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
-	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 || !set_serial(x509) ||
-	    X509_set_subject_name(x509, X509_get_subject_name(next)) != 1 ||
-	    X509_set1_notBefore(x509, X509_get0_notBefore(next)) != 1 ||
+	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
+	    !set_random_serial(x509) ||
+	    X509_set_subject_name(x509, X509_get_subject_name(new_root)) != 1 ||
+	    X509_set1_notBefore(x509, X509_get0_notBefore(new_root)) != 1 ||
 	    X509_set1_notAfter(x509, X509_get0_notAfter(ca)) != 1 ||
 	    X509_set_issuer_name(x509, X509_get_subject_name(ca)) != 1 ||
-	    X509_set_pubkey(x509, X509_get0_pubkey(next)) != 1 ||
+	    X509_set_pubkey(x509, X509_get0_pubkey(new_root)) != 1 ||
 	    !add_extensions(x509, ca, cross_signed_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot sign the new root certificate");
@@ -292,16 +294,18 @@ int pki_new_request(char **ret_key, char **ret_csr, struct sw_error *err)
 	return rc;
 }
 
-/* Returns the request's public key, after checking that the sender has the private key. The key is
- * owned by *ret_req. */
-static EVP_PKEY *request_key(const char *csr, X509_REQ **ret_req, struct sw_error *err)
+/*
+ * Returns the request's public key, after checking that the sender has the private key. The key is
+ * owned by *ret_req.
+ */
+static EVP_PKEY *verified_request_key(const char *csr, X509_REQ **ret_req, struct sw_error *err)
 {
 	auto_bio *bio = pem_bio(csr, "certificate request", err);
 	EVP_PKEY *pkey;
 
 	if (bio == NULL)
 		return NULL;
-	*ret_req = PEM_read_bio_X509_REQ(bio, NULL, no_password, NULL);
+	*ret_req = PEM_read_bio_X509_REQ(bio, NULL, refuse_password, NULL);
 	if (*ret_req == NULL) {
 		pki_fail_ssl(err, SW_EINVAL, "not a PEM certificate request");
 		return NULL;
@@ -334,7 +338,7 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	auto_x509 *ca = read_cert(ca_cert, err);
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
 	auto_req *req = NULL;
-	EVP_PKEY *subject_key = key != NULL ? request_key(csr, &req, err) : NULL;
+	EVP_PKEY *subject_key = key != NULL ? verified_request_key(csr, &req, err) : NULL;
 	auto_x509 *x509 = X509_new();
 	int64_t now = sw_wall_ms() / 1000, not_after = now + lifetime_ms / 1000;
 	char *pem;
@@ -346,8 +350,9 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 				    "the CA's key does not belong to its certificate");
 	if (not_after > unix_time(X509_get0_notAfter(ca)))
 		not_after = unix_time(X509_get0_notAfter(ca));
-	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 || !set_serial(x509) ||
-	    !set_subject(x509, cn, ou, o) || !set_times(x509, now - HOUR_S, not_after) ||
+	if (x509 == NULL || X509_set_version(x509, X509_VERSION_3) != 1 ||
+	    !set_random_serial(x509) || !set_subject(x509, cn, ou, o) ||
+	    !set_validity(x509, now - HOUR_S, not_after) ||
 	    X509_set_issuer_name(x509, X509_get_subject_name(ca)) != 1 ||
 	    X509_set_pubkey(x509, subject_key) != 1 || !add_extensions(x509, ca, leaf_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
@@ -365,7 +370,7 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
  * Requires exactly one entry of `nid`: with two OUs, the reader and the signer could disagree on
  * the role.
  */
-static bool get_name(const X509_NAME *name, int nid, char *out, size_t size)
+static bool get_name_entry(const X509_NAME *name, int nid, char *out, size_t size)
 {
 	int index = X509_NAME_get_index_by_NID(name, nid, -1);
 	const ASN1_STRING *s;
@@ -388,9 +393,9 @@ int pki_subject_of_x509(const X509 *x509, struct pki_subject *ret, struct sw_err
 	const ASN1_INTEGER *serial = X509_get0_serialNumber(x509);
 	struct pki_subject s = {0};
 
-	if (!get_name(name, NID_commonName, s.cn, sizeof s.cn) ||
-	    !get_name(name, NID_organizationalUnitName, s.ou, sizeof s.ou) ||
-	    !get_name(name, NID_organizationName, s.o, sizeof s.o))
+	if (!get_name_entry(name, NID_commonName, s.cn, sizeof s.cn) ||
+	    !get_name_entry(name, NID_organizationalUnitName, s.ou, sizeof s.ou) ||
+	    !get_name_entry(name, NID_organizationName, s.o, sizeof s.o))
 		return sw_fail(err, SW_EINVAL,
 			       "the certificate's subject must have one CN, one OU and one O");
 	if (ASN1_STRING_length(serial) * 2 >= (int)sizeof s.serial)
@@ -433,7 +438,7 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
 		not_before = unix_time(X509_get0_notBefore(x509));
 	if (unix_time(X509_get0_notAfter(x509)) > not_after)
 		not_after = unix_time(X509_get0_notAfter(x509));
-	if (!set_serial(x509) || !set_times(x509, not_before, not_after) ||
+	if (!set_random_serial(x509) || !set_validity(x509, not_before, not_after) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot extend a certificate");
 	*ret_cert = write_cert(x509);
@@ -455,7 +460,7 @@ static STACK_OF(X509) * read_certs(const char *pem, struct sw_error *err)
 
 	if (bio == NULL)
 		return NULL;
-	for (X509 *x509; (x509 = PEM_read_bio_X509(bio, NULL, no_password, NULL)) != NULL;) {
+	for (X509 *x509; (x509 = PEM_read_bio_X509(bio, NULL, refuse_password, NULL)) != NULL;) {
 		if (sk_X509_push(certs, x509) <= 0) {
 			X509_free(x509);
 			break;
@@ -481,7 +486,7 @@ int pki_verify(X509_STORE *roots, X509 *x509, STACK_OF(X509) * chain, unsigned l
 		X509_STORE_CTX_set_flags(ctx, flags);
 		if (X509_verify_cert(ctx) != 1)
 			rc = pki_fail_ssl(
-				err, SW_EAUTH, "the certificate is not valid here: %s",
+				err, SW_EAUTH, "the certificate failed verification: %s",
 				X509_verify_cert_error_string(X509_STORE_CTX_get_error(ctx)));
 	}
 	X509_STORE_CTX_free(ctx);
@@ -548,7 +553,7 @@ int pki_check_request(const char *csr, const char *cert, struct sw_error *err)
 {
 	auto_x509 *x509 = read_cert(cert, err);
 	auto_req *req = NULL;
-	EVP_PKEY *pkey = x509 != NULL ? request_key(csr, &req, err) : NULL;
+	EVP_PKEY *pkey = x509 != NULL ? verified_request_key(csr, &req, err) : NULL;
 
 	if (pkey == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
@@ -567,15 +572,15 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
 	if (x509 == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (X509_digest(x509, EVP_sha256(), sha, &n) != 1 || n != sizeof sha)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot digest the root certificate");
+		return pki_fail_ssl(err, SW_EINTERNAL, "cannot hash the root certificate");
 	pki_digest36(sha, ret_digest);
 	return 0;
 }
 
-int pki_root_matching_digest(const char *sent, const char digest[51], char **ret_cert,
+int pki_root_matching_digest(const char *received, const char digest[51], char **ret_cert,
 			     struct sw_error *err)
 {
-	auto_x509 *x509 = read_cert(sent, err);
+	auto_x509 *x509 = read_cert(received, err);
 	sw_autofree char *cert = x509 != NULL ? write_cert(x509) : NULL;
 	char actual[51];
 
@@ -585,7 +590,7 @@ int pki_root_matching_digest(const char *sent, const char digest[51], char **ret
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot read the root certificate");
 	if (!sw_streq(actual, digest))
 		return sw_fail(err, SW_EAUTH, "the root certificate does not match the join token");
-	if (!sw_streq(cert, sent))
+	if (!sw_streq(cert, received))
 		return sw_fail(err, SW_EAUTH,
 			       "the answer contains more than the cluster's root certificate: "
 			       "an attacker on the network may have added to it");

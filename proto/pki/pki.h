@@ -23,8 +23,9 @@
 
 struct pki_subject {
 	char cn[65], ou[33], o[33];
-	char serial[41];   /* hex */
-	int64_t issued_ms; /* Unix time, like the next two; not_before_ms is an hour earlier */
+	char serial[41]; /* hex */
+	/* Unix times. Certificates are backdated, so not_before_ms is an hour before issued_ms. */
+	int64_t issued_ms;
 	int64_t not_before_ms, not_after_ms;
 	uint8_t key[SW_SHA256_SIZE]; /* digest of the public key */
 };
@@ -54,7 +55,7 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
  * certificate from the new root, so that peers that trust only the previous root can verify that
  * certificate.
  */
-int pki_cross_sign(const char *next_ca, const char *ca_cert, const char *ca_key, char **ret_cert,
+int pki_cross_sign(const char *new_ca, const char *ca_cert, const char *ca_key, char **ret_cert,
 		   struct sw_error *err) SW_MUST_CHECK;
 int pki_subject_of(const char *cert, struct pki_subject *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Whether `cert` was signed directly by the first certificate in `ca`. */
@@ -75,10 +76,13 @@ int pki_check_ignoring_time(const char *cert, const char *key, const char *ca,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Checks that the request is signed with the certificate's key. */
 int pki_check_request(const char *csr, const char *cert, struct sw_error *err) SW_MUST_CHECK;
+/** Wipes and frees a private key or other secret string. NULL is allowed. */
 void pki_free_key(char *key_pem);
 
-/** Returns a join token: SWMTKN-1-<50 base36 digits: SHA-256 of the root's DER>-<25 base36 digits:
- * the secret>. */
+/**
+ * Returns a join token: SWMTKN-1-<50 base36 digits: SHA-256 of the root's DER>-<25 base36 digits:
+ * the secret>.
+ */
 char *pki_token(const char *ca_cert, const char *secret, struct sw_error *err);
 /** A new secret of 25 base36 digits. */
 char *pki_token_secret(void);
@@ -88,11 +92,11 @@ int pki_token_parse(const char *token, char ret_digest[51], char ret_secret[26],
 /** The root certificate's digest as it appears in a token: 50 base36 digits. */
 int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that `sent`, which came from an unauthenticated peer, is the root certificate with the
- * join token's digest, and returns a copy. Returns SW_EAUTH if the digest differs or if `sent`
+ * Checks that `received`, which came from an unauthenticated peer, is the root certificate with the
+ * join token's digest, and returns a copy. Returns SW_EAUTH if the digest differs or if `received`
  * contains anything else, since extra certificates would be trusted too.
  */
-int pki_root_matching_digest(const char *sent, const char digest[51], char **ret_cert,
+int pki_root_matching_digest(const char *received, const char digest[51], char **ret_cert,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** Compares in constant time. */
 bool pki_secret_equal(const char *a, const char *b);

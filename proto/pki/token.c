@@ -15,7 +15,7 @@ static const char prefix[] = "SWMTKN-1-";
 static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyz";
 
 /* Converts the big-endian number to base 36 by long division, overwriting it. */
-static void base36(uint8_t *number, size_t n, char *out, size_t len)
+static void format_base36(uint8_t *number, size_t n, char *out, size_t len)
 {
 	for (size_t d = len; d-- > 0;) {
 		unsigned remainder = 0;
@@ -32,10 +32,10 @@ static void base36(uint8_t *number, size_t n, char *out, size_t len)
 
 void pki_digest36(const uint8_t sha256[32], char ret_digest[51])
 {
-	uint8_t b[SW_SHA256_SIZE];
+	uint8_t number[SW_SHA256_SIZE];
 
-	memcpy(b, sha256, sizeof b);
-	base36(b, sizeof b, ret_digest, DIGEST_LEN);
+	memcpy(number, sha256, sizeof number);
+	format_base36(number, sizeof number, ret_digest, DIGEST_LEN);
 }
 
 char *pki_token(const char *ca_cert, const char *secret, struct sw_error *err)
@@ -54,8 +54,8 @@ char *pki_token_secret(void)
 
 	for (size_t i = 0; i < SECRET_LEN;) {
 		sw_rand_secret(&byte, 1);
-		if (byte <
-		    252) /* the largest multiple of 36, so that all digits are equally likely */
+		/* 252 is 7 * 36. Skipping larger bytes makes all digits equally likely. */
+		if (byte < 252)
 			secret[i++] = digits[byte % 36];
 	}
 	return secret;
@@ -105,11 +105,11 @@ int pki_token_parse(const char *token, char ret_digest[51], char ret_secret[26],
 
 bool pki_secret_equal(const char *a, const char *b)
 {
-	size_t na = strlen(a), nb = strlen(b);
-	unsigned char diff = na != nb;
+	size_t len_a = strlen(a), len_b = strlen(b);
+	unsigned char diff = len_a != len_b;
 
 	/* Timing may reveal the length, but not the content. */
-	for (size_t i = 0; i < na && nb > 0; i++)
-		diff |= (unsigned char)(a[i] ^ b[i % nb]);
+	for (size_t i = 0; i < len_a && len_b > 0; i++)
+		diff |= (unsigned char)(a[i] ^ b[i % len_b]);
 	return diff == 0;
 }

@@ -37,33 +37,32 @@ static bool is_same_host(const struct conn *a, const struct conn *b)
 	return n == host_length(b->address) && memcmp(a->address, b->address, n) == 0;
 }
 
-/* Whether to close `a` rather than `b`, which connected later. */
-static bool evicts_first(const struct conn *a, const struct conn *b)
+static bool prefer_evicting_older(const struct conn *older, const struct conn *newer)
 {
-	return !a->received_data || b->received_data;
+	return !older->received_data || newer->received_data;
 }
 
 static void evict_if_full(struct rpc_server *s, const struct conn *c)
 {
-	struct conn *victim = NULL, *victim_of_host = NULL;
+	struct conn *victim = NULL, *same_host_victim = NULL;
 	struct sw_error err;
-	unsigned n_of_host = 0;
+	unsigned n_same_host = 0;
 
 	sw_list_each (l, &s->anonymous) {
 		struct conn *other = sw_list_entry(l, struct conn, anonymous_link);
 
-		if (victim == NULL || !evicts_first(victim, other))
+		if (victim == NULL || !prefer_evicting_older(victim, other))
 			victim = other;
 		if (!is_same_host(c, other))
 			continue;
-		if (victim_of_host == NULL || !evicts_first(victim_of_host, other))
-			victim_of_host = other;
-		n_of_host++;
+		if (same_host_victim == NULL || !prefer_evicting_older(same_host_victim, other))
+			same_host_victim = other;
+		n_same_host++;
 	}
-	if (n_of_host < ANONYMOUS_PER_ADDRESS && s->n_anonymous < ANONYMOUS_MAX)
+	if (n_same_host < ANONYMOUS_PER_ADDRESS && s->n_anonymous < ANONYMOUS_MAX)
 		return;
 	sw_fail(&err, SW_EFULL, "too many connections without a certificate");
-	conn_fail(n_of_host >= ANONYMOUS_PER_ADDRESS ? victim_of_host : victim, &err);
+	conn_fail(n_same_host >= ANONYMOUS_PER_ADDRESS ? same_host_victim : victim, &err);
 }
 
 void admission_begin(struct conn *c)
@@ -99,6 +98,9 @@ static int check_quota(const struct conn *c, struct sw_error *err)
 		       CONNECTIONS_PER_PEER);
 }
 
+/*
+ * Resets the peer's role to that of its certificate, and lets `admit` lower it or refuse the peer.
+ */
 static int check_peer(struct conn *c, struct sw_error *err)
 {
 	const struct rpc_server *s = c->server;
@@ -137,8 +139,8 @@ static void abort_forbidden_streams(struct conn *c)
 }
 
 /*
- * Starts a disconnect timer if the peer's root is no longer trusted. A legitimate peer reconnects
- * before then, with its new certificate.
+ * Starts a disconnect timer if the root that signed the peer's certificate is no longer trusted. A
+ * legitimate peer reconnects with its new certificate before the timer fires.
  */
 static void check_root(struct conn *c)
 {

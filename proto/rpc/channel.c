@@ -28,7 +28,7 @@ struct rpc_channel {
 	struct sw_timer retry;
 	struct sw_backoff backoff;
 	struct sw_rand rand;
-	bool keep_connected, closing, closed_hub;
+	bool keep_connected, closing, hub_closed;
 	bool notified_up;       /* the last state reported by on_state */
 	struct sw_error reason; /* cause of the last failure */
 	void (*close_cb)(void *);
@@ -140,10 +140,10 @@ static void conn_on_connect(uv_connect_t *req, int status)
 	conn_handshake(conn);
 }
 
-static void connect_tcp(struct conn *conn, const struct sockaddr *a)
+static void connect_tcp(struct conn *conn, const struct sockaddr *address)
 {
 	struct sw_error err;
-	int rc = uv_tcp_connect(&conn->connecting, &conn->uv.tcp, a, conn_on_connect);
+	int rc = uv_tcp_connect(&conn->connecting, &conn->uv.tcp, address, conn_on_connect);
 
 	if (rc == 0)
 		return;
@@ -156,15 +156,18 @@ struct resolve {
 	struct conn *conn;
 };
 
-/* A name may resolve to several hosts, some of which are down. Picks a random address from the
- * family that this host prefers. */
+/*
+ * A name may resolve to several hosts, some of which are down. Picks a random address of the
+ * preferred address family, which is that of the first result.
+ */
 static const struct sockaddr *choose_address(struct rpc_channel *c, const struct addrinfo *found)
 {
 	const struct addrinfo *chosen = found;
-	size_t n = 0;
+	size_t n_candidates = 0;
 
 	for (const struct addrinfo *a = found; a != NULL; a = a->ai_next)
-		if (a->ai_family == found->ai_family && sw_rand_below(&c->rand, ++n) == 0)
+		if (a->ai_family == found->ai_family &&
+		    sw_rand_below(&c->rand, ++n_candidates) == 0)
 			chosen = a;
 	return chosen->ai_addr;
 }
@@ -190,22 +193,22 @@ static void resolve_on_done(uv_getaddrinfo_t *uv, int status, struct addrinfo *f
 static int split_host_port(const char *address, char host[256], int *ret_port, struct sw_error *err)
 {
 	const char *colon = strrchr(address, ':');
-	size_t n = colon != NULL ? (size_t)(colon - address) : 0;
-	uint64_t number;
+	size_t host_len = colon != NULL ? (size_t)(colon - address) : 0;
+	uint64_t port;
 
-	if (n == 0 || n > 255 || !sw_parse_u64(colon + 1, 65535, &number))
+	if (host_len == 0 || host_len > 255 || !sw_parse_u64(colon + 1, 65535, &port))
 		return sw_fail(err, SW_EINVAL, "%s is not host:port", address);
-	if (n > 2 && address[0] == '[' && address[n - 1] == ']') {
+	if (host_len > 2 && address[0] == '[' && address[host_len - 1] == ']') {
 		address++;
-		n -= 2;
+		host_len -= 2;
 	}
-	memcpy(host, address, n);
-	host[n] = 0;
-	*ret_port = (int)number;
+	memcpy(host, address, host_len);
+	host[host_len] = 0;
+	*ret_port = (int)port;
 	return 0;
 }
 
-static void resolve_address(struct conn *conn)
+static void resolve_and_connect(struct conn *conn)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
 	char host[256], service[6];
@@ -239,8 +242,10 @@ static void resolve_address(struct conn *conn)
 
 static void connect_now(struct rpc_channel *c)
 {
-	/* A node chooses its own address, and must not be able to point us to a unix socket on this
-	 * host. */
+	/*
+	 * A node chooses the address that it advertises, and must not be able to point us to a unix
+	 * socket on this host.
+	 */
 	bool is_node = c->options.any_node || c->options.node_id != 0;
 	const char *path = is_node ? NULL : sw_after(c->address, "unix:");
 	struct conn *conn = conn_new(&c->hub, &conn_ops);
@@ -263,7 +268,7 @@ static void connect_now(struct rpc_channel *c)
 	if (conn->is_unix)
 		uv_pipe_connect(&conn->connecting, &conn->uv.pipe, path, conn_on_connect);
 	else
-		resolve_address(conn);
+		resolve_and_connect(conn);
 }
 
 static void channel_on_retry(struct sw_timer *t)
@@ -290,8 +295,9 @@ static void start_waiting_calls(struct rpc_channel *c)
 		stream_attach(s, conn);
 		if (stream_start_request(s) > 0)
 			continue;
-		/* The connection has used up its 2^30 stream IDs, so this call waits for a new
-		 * one. */
+		/*
+		 * The connection has used up its 2^30 stream IDs, so this call waits for a new one.
+		 */
 		s->id = 0;
 		stream_detach(s);
 		sw_list_insert(&c->waiting, &s->link);
@@ -301,8 +307,11 @@ static void start_waiting_calls(struct rpc_channel *c)
 	}
 }
 
-/* A connection that accepts no new calls closes by itself, so the next one can be opened now. */
-static void release_conn(struct rpc_channel *c)
+/*
+ * After a GOAWAY, a connection accepts no new calls and closes by itself, so its replacement can be
+ * opened now.
+ */
+static void retire_conn_after_goaway(struct rpc_channel *c)
 {
 	struct conn *conn = c->current;
 
@@ -335,15 +344,15 @@ static void channel_after_turn(struct hub *h)
 {
 	struct rpc_channel *c = container_of(h, struct rpc_channel, hub);
 
-	release_conn(c);
+	retire_conn_after_goaway(c);
 	if (!c->closing)
 		notify_state(c);
 	if (c->current == NULL && needs_connection(c) && !sw_timer_is_set(&c->retry))
 		connect_now(c);
 	start_waiting_calls(c);
-	if (!c->closing || c->closed_hub || c->n_conns > 0 || h->n_streams > 0)
+	if (!c->closing || c->hub_closed || c->n_conns > 0 || h->n_streams > 0)
 		return;
-	c->closed_hub = true;
+	c->hub_closed = true;
 	sw_timer_close(&c->retry);
 	hub_close(h);
 }
@@ -451,9 +460,10 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 		return s;
 	}
 	if (deadline_ms != 0) {
-		uint64_t ms = deadline_ms < RPC_MAX_TIMEOUT_MS ? deadline_ms : RPC_MAX_TIMEOUT_MS;
+		uint64_t timeout_ms =
+			deadline_ms < RPC_MAX_TIMEOUT_MS ? deadline_ms : RPC_MAX_TIMEOUT_MS;
 
-		stream_set_deadline(s, uv_now(c->hub.loop) + ms);
+		stream_set_deadline(s, uv_now(c->hub.loop) + timeout_ms);
 	}
 	if (c->n_waiting >= RPC_MAX_WAITING) {
 		sw_fail(&err, SW_EFULL, "%zu calls are already waiting for %s", c->n_waiting,

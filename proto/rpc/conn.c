@@ -18,7 +18,7 @@
 
 enum {
 	TLS_RECORD_SIZE = 16 * 1024,
-	READ_BUF = 64 * 1024,
+	READ_BUF_SIZE = 64 * 1024,
 	USER_TIMEOUT_MS = 30000,
 	TCP_KEEPALIVE_S = 20
 };
@@ -113,20 +113,20 @@ static void fail_with_message(struct conn *c, int code, const char *text)
 
 /* ---- Sending ---- */
 
-struct write {
+struct pending_write {
 	uv_write_t uv;
 	struct conn *conn;
-	size_t n;
+	size_t len;
 	char data[];
 };
 
 static void conn_on_written(uv_write_t *uv, int status)
 {
-	struct write *w = container_of(uv, struct write, uv);
+	struct pending_write *w = container_of(uv, struct pending_write, uv);
 	struct conn *c = w->conn;
 	struct sw_error err;
 
-	c->writing -= w->n;
+	c->writing -= w->len;
 	free(w);
 	if (c->dead)
 		return;
@@ -144,7 +144,7 @@ static void flush_bio(struct conn *c)
 	char *p;
 	long pending = BIO_get_mem_data(c->out, &p);
 	size_t n = pending > 0 ? (size_t)pending : 0;
-	struct write *w;
+	struct pending_write *w;
 	uv_buf_t buf;
 	int rc;
 
@@ -166,7 +166,7 @@ static void flush_bio(struct conn *c)
 		w = sw_alloc(sizeof *w + n);
 		memcpy(w->data, p, n);
 		w->conn = c;
-		w->n = n;
+		w->len = n;
 		c->writing += n;
 		buf = uv_buf_init(w->data, (unsigned)n);
 		rc = uv_write(&w->uv, &c->uv.stream, &buf, 1, conn_on_written);
@@ -183,7 +183,7 @@ static void flush_bio(struct conn *c)
 	(void)BIO_reset(c->out);
 }
 
-static bool put_record(struct conn *c, const uint8_t *p, size_t n)
+static bool write_record(struct conn *c, const uint8_t *p, size_t n)
 {
 	if (n == 0)
 		return true;
@@ -196,7 +196,10 @@ static bool put_record(struct conn *c, const uint8_t *p, size_t n)
 	return false;
 }
 
-/* Returns false if the connection has ended. Sets *ret_more if there may be more to send. */
+/*
+ * Moves nghttp2's pending frames into the outgoing BIO. Returns false if the connection has ended.
+ * Sets *ret_more if there may be more to send.
+ */
 static bool gather_output(struct conn *c, bool *ret_more)
 {
 	uint8_t record[TLS_RECORD_SIZE];
@@ -215,7 +218,7 @@ static bool gather_output(struct conn *c, bool *ret_more)
 			memcpy(record + used, p + offset, count);
 			used += count;
 			offset += count;
-			if (used == TLS_RECORD_SIZE && !put_record(c, record, used))
+			if (used == TLS_RECORD_SIZE && !write_record(c, record, used))
 				return false;
 			used %= TLS_RECORD_SIZE;
 		}
@@ -225,12 +228,14 @@ static bool gather_output(struct conn *c, bool *ret_more)
 		return false;
 	}
 	*ret_more = n > 0;
-	return put_record(c, record, used);
+	return write_record(c, record, used);
 }
 
-/* Once the PING sent by conn_drain has been acknowledged, the final GOAWAY can't cut off a request
- * in flight. */
-static void drain_step(struct conn *c)
+/*
+ * Once the PING sent by conn_drain has been acknowledged, the final GOAWAY can't cut off a request
+ * in flight.
+ */
+static void maybe_send_final_goaway(struct conn *c)
 {
 	if (!c->draining || !c->drain_acked || c->goaway)
 		return;
@@ -247,7 +252,7 @@ void conn_flush(struct conn *c)
 	if (c->dead)
 		return;
 	if (c->h2 != NULL) {
-		drain_step(c);
+		maybe_send_final_goaway(c);
 		if (!gather_output(c, &more))
 			return;
 	}
@@ -256,8 +261,9 @@ void conn_flush(struct conn *c)
 		return;
 	if (c->refused)
 		return; /* stay open until the peer has read the reason */
-	/* The socket accepted everything at once, so no write callback will trigger the next
-	 * flush. */
+	/*
+	 * The socket accepted everything at once, so no write callback will trigger the next flush.
+	 */
 	if (more && c->writing == 0) {
 		conn_mark_dirty(c);
 		return;
@@ -424,7 +430,7 @@ static void conn_on_alloc(uv_handle_t *h, size_t hint, uv_buf_t *buf)
 	struct conn *c = h->data;
 
 	(void)hint;
-	*buf = uv_buf_init(c->hub->read_buf, READ_BUF);
+	*buf = uv_buf_init(c->hub->read_buf, READ_BUF_SIZE);
 }
 
 static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
@@ -445,8 +451,10 @@ static void conn_on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 
 /* ---- Timers ---- */
 
-/* Disconnects from a server whose certificate was signed by a former root. The calls are cancelled
- * first, so that the server does not treat them as lost. */
+/*
+ * Disconnects from a server whose certificate was signed by a root that we no longer trust. The
+ * calls are cancelled first, so that the server does not treat them as lost.
+ */
 static void disconnect_from_old_root(struct conn *c)
 {
 	struct sw_error err;
@@ -461,7 +469,7 @@ static void disconnect_from_old_root(struct conn *c)
 
 static void check_keepalive(struct conn *c)
 {
-	uint64_t idle = uv_now(c->hub->loop) - c->last_received_ms;
+	uint64_t idle_ms = uv_now(c->hub->loop) - c->last_received_ms;
 
 	if (!rpc_tls_trusts(c)) {
 		disconnect_from_old_root(c);
@@ -471,8 +479,8 @@ static void check_keepalive(struct conn *c)
 		fail_with_message(c, SW_EUNAVAIL, "no answer to a keepalive in time");
 		return;
 	}
-	if (idle < c->keepalive_ms) {
-		sw_timer_set(&c->timer, c->keepalive_ms - idle);
+	if (idle_ms < c->keepalive_ms) {
+		sw_timer_set(&c->timer, c->keepalive_ms - idle_ms);
 		return;
 	}
 	c->ping_pending = true;
@@ -502,14 +510,14 @@ static void conn_on_timer(struct sw_timer *t)
 
 static void tune_socket(struct conn *c)
 {
-	unsigned ms = USER_TIMEOUT_MS;
+	unsigned timeout_ms = USER_TIMEOUT_MS;
 	int fd;
 
 	if (c->is_unix || uv_fileno(&c->uv.handle, &fd) != 0)
 		return;
 	uv_tcp_nodelay(&c->uv.tcp, 1);
 	uv_tcp_keepalive(&c->uv.tcp, 1, TCP_KEEPALIVE_S);
-	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
+	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms);
 }
 
 void conn_start(struct conn *c, SSL_CTX *ctx)

@@ -63,11 +63,14 @@ struct rpc_peer *forward_caller(const struct rpc_stream *s)
 }
 
 /*
- * A leader is elected within a second. A call can wait for several elections, and retries every
- * POLL_MS. It gives up FINAL_STATUS_MS before its caller's deadline.
+ * An election takes less than a second, and a call can wait through several. A waiting call is
+ * retried every POLL_MS, and gives up DEADLINE_MARGIN_MS before its caller's deadline.
  */
-enum { POLL_MS = 50, FINAL_STATUS_MS = 100 };
-/* Limits the memory for requests that may be retried, since anybody may ask for a certificate. */
+enum { POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
+/*
+ * These limit the memory held by requests that are kept for a retry, since even anonymous callers
+ * can have calls forwarded (to request a certificate).
+ */
 enum { MAX_FORWARDS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
 /*
  * The connection to the leader carries 1000 calls at a time (RPC_MAX_STREAMS). No single node, and
@@ -81,18 +84,18 @@ struct forward {
 	bool half_closed;       /* the caller has sent everything */
 	bool answered;          /* a reply has arrived, so the call can't be retried */
 
-	/* The rest is for calls that go to the leader rather than to a given server. */
+	/* The remaining members are for calls to the leader; `server` is NULL for other calls. */
 	struct sw_list link; /* server->forwards */
 	struct rpc_server *server;
 	char *caller; /* its key in server->callers */
 	struct rpc_channel *upstream;
 	uint8_t *request; /* the single message of such a call; NULL until it has arrived */
 	size_t request_size;
-	uint64_t wait_until;    /* deadline for finding a leader, on uv_now's clock */
+	uint64_t give_up_at_ms; /* deadline for finding a leader, on uv_now's clock */
 	struct sw_error reason; /* why it is waiting */
 };
 
-/* ---- each caller's share ---- */
+/* ---- limits per caller ---- */
 
 static char *caller_key(const struct rpc_peer *p)
 {
@@ -109,7 +112,7 @@ static size_t max_calls(const struct rpc_peer *p)
 }
 
 /* Adds `delta` to the number of this caller's open calls, and returns the new count. */
-static size_t count_call(struct forward *f, int delta)
+static size_t adjust_call_count(struct forward *f, int delta)
 {
 	struct sw_strmap *callers = &f->server->callers;
 	uintptr_t n = (uintptr_t)sw_strmap_get(callers, f->caller) + (uintptr_t)delta;
@@ -127,7 +130,7 @@ static void forward_maybe_free(struct forward *f)
 		return;
 	sw_list_remove(&f->link);
 	if (f->server != NULL) {
-		count_call(f, -1);
+		adjust_call_count(f, -1);
 		free(f->caller);
 		f->server->n_forwards--;
 		f->server->forward_bytes -= f->request_size;
@@ -245,6 +248,7 @@ static bool has_final_status(const struct rpc_stream *out, const struct sw_error
 	       status->code == SW_EREVOKED;
 }
 
+/* Whether the other end certainly did not start to process the call. */
 static bool is_unprocessed(const struct rpc_stream *out, const struct sw_error *status)
 {
 	if (has_final_status(out, status))
@@ -255,8 +259,8 @@ static bool is_unprocessed(const struct rpc_stream *out, const struct sw_error *
 static void out_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct forward *f = arg;
-	bool retry = is_unprocessed(s, status) || s->method->lead == RPC_LEADER_RETRY;
-	struct sw_error err, unknown;
+	bool can_retry = is_unprocessed(s, status) || s->method->lead == RPC_LEADER_RETRY;
+	struct sw_error err, outcome_unknown;
 
 	f->out = NULL;
 	if (f->in == NULL) {
@@ -270,18 +274,18 @@ static void out_on_end(struct rpc_stream *s, const struct sw_error *status, void
 	}
 	if (f->server == NULL || (has_final_status(s, status) && status->code != SW_ENOTLEADER)) {
 		finish_forward(f, status);
-	} else if (retry && !f->answered) {
+	} else if (can_retry && !f->answered) {
 		f->reason = *status;
 		rpc_stream_pause(f->in, false);
 		sw_timer_set(&f->server->leader_poll, POLL_MS);
-	} else if (retry) {
+	} else if (can_retry) {
 		finish_forward(f, status);
 	} else {
-		sw_fail(&unknown, SW_EUNKNOWN,
-			"the leader was lost while this was under way (%s): "
+		sw_fail(&outcome_unknown, SW_EUNKNOWN,
+			"the leader was lost while the request was under way (%s): "
 			"it may or may not have been done; check, and try again if necessary",
 			status->msg);
-		finish_forward(f, &unknown);
+		finish_forward(f, &outcome_unknown);
 	}
 }
 
@@ -367,23 +371,24 @@ static void handle_locally(struct forward *f)
 	forward_maybe_free(f);
 }
 
+/* Forwards, retries, handles or fails the call, depending on who is the leader now. */
 static void recheck_leader(struct forward *f)
 {
 	struct rpc_server *server = f->server;
 	struct sw_error err = {0};
 	struct rpc_channel *leader = server->options.leader(server->options.arg, &err);
-	bool leading = leader == NULL && err.code == 0, timed_out;
+	bool we_are_leader = leader == NULL && err.code == 0, timed_out;
 
 	if (f->in == NULL || !stream_can_send(f->in))
 		return;
 	if (f->out != NULL) {
 		/* A former leader may be partitioned from us, and not answer for a long time. */
-		if (leading || (leader != NULL && leader != f->upstream))
+		if (we_are_leader || (leader != NULL && leader != f->upstream))
 			rpc_stream_cancel(f->out);
 		return;
 	}
-	timed_out = f->reason.code != 0 && uv_now(server->hub.loop) >= f->wait_until;
-	if (leading) {
+	timed_out = f->reason.code != 0 && uv_now(server->hub.loop) >= f->give_up_at_ms;
+	if (we_are_leader) {
 		handle_locally(f);
 	} else if (!f->half_closed) {
 		return; /* in_on_half_close checks again */
@@ -399,14 +404,14 @@ static void recheck_leader(struct forward *f)
 
 static int check_limits(struct forward *f, struct sw_error *err)
 {
-	size_t n = count_call(f, 1), max = max_calls(rpc_stream_peer(f->in));
+	size_t n = adjust_call_count(f, 1), max = max_calls(rpc_stream_peer(f->in));
 
 	if (f->server->n_forwards > MAX_FORWARDS)
 		return sw_fail(err, SW_EFULL, "already forwarding %d calls to the leader",
 			       MAX_FORWARDS);
 	if (n > max)
 		return sw_fail(err, SW_EFULL,
-			       "%zu calls of %s to the leader are already in progress", max,
+			       "%zu calls from %s to the leader are already in progress", max,
 			       f->caller);
 	return 0;
 }
@@ -425,12 +430,15 @@ void forward_to_leader(struct rpc_stream *s)
 		finish_forward(f, &err);
 		return;
 	}
-	f->wait_until = now + f->server->leader_wait_ms;
-	/* Give up shortly before the caller's deadline, so that the caller gets the reason instead
-	 * of a bare timeout. */
-	if (s->deadline != 0 && s->deadline < f->wait_until + FINAL_STATUS_MS)
-		f->wait_until =
-			s->deadline > now + FINAL_STATUS_MS ? s->deadline - FINAL_STATUS_MS : now;
+	f->give_up_at_ms = now + f->server->leader_wait_ms;
+	/*
+	 * Give up shortly before the caller's deadline, so that the caller gets the reason instead
+	 * of a bare timeout.
+	 */
+	if (s->deadline != 0 && s->deadline < f->give_up_at_ms + DEADLINE_MARGIN_MS)
+		f->give_up_at_ms = s->deadline > now + DEADLINE_MARGIN_MS
+					   ? s->deadline - DEADLINE_MARGIN_MS
+					   : now;
 	recheck_leader(f);
 }
 

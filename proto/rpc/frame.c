@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-static uint8_t *put_head(struct sw_buf *out, size_t n)
+/* Appends a frame for a message of `n` bytes. Returns where to write the message, or NULL. */
+static uint8_t *append_frame(struct sw_buf *out, size_t n)
 {
 	uint8_t *p = n <= UINT32_MAX ? sw_buf_reserve(out, RPC_FRAME_HEAD + n) : NULL;
 
@@ -20,7 +21,7 @@ static uint8_t *put_head(struct sw_buf *out, size_t n)
 
 bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m)
 {
-	uint8_t *p = put_head(out, protobuf_c_message_get_packed_size(m));
+	uint8_t *p = append_frame(out, protobuf_c_message_get_packed_size(m));
 
 	if (p == NULL)
 		return false;
@@ -30,7 +31,7 @@ bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m)
 
 bool frame_wrap(struct sw_buf *out, const void *p, size_t n)
 {
-	uint8_t *payload = put_head(out, n);
+	uint8_t *payload = append_frame(out, n);
 
 	if (payload == NULL)
 		return false;
@@ -52,8 +53,8 @@ int frame_next(const struct sw_buf *in, size_t *offset, size_t max, const void *
 		return sw_fail(err, SW_EUNSUPP, "compressed messages are not supported");
 	n = (size_t)p[1] << 24 | (size_t)p[2] << 16 | (size_t)p[3] << 8 | p[4];
 	if (n > max)
-		return sw_fail(err, SW_ETOOBIG, "a message of %zu bytes; at most %zu are allowed",
-			       n, max);
+		return sw_fail(err, SW_ETOOBIG,
+			       "the message has %zu bytes; at most %zu are allowed", n, max);
 	if (available - RPC_FRAME_HEAD < n)
 		return 0;
 	*ret_p = p + RPC_FRAME_HEAD;

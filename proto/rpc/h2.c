@@ -6,6 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
+enum { MAX_REASON_LEN = 200 }; /* how much of a GOAWAY's text is quoted */
+
 static struct rpc_stream *find_stream(nghttp2_session *h2, int32_t id)
 {
 	return id > 0 ? nghttp2_session_get_stream_user_data(h2, id) : NULL;
@@ -28,7 +30,7 @@ static int h2_on_begin_headers(nghttp2_session *h2, const nghttp2_frame *f, void
 }
 
 static int h2_on_header(nghttp2_session *h2, const nghttp2_frame *f, const uint8_t *name,
-			size_t n_name, const uint8_t *value, size_t n_value, uint8_t flags,
+			size_t name_len, const uint8_t *value, size_t value_len, uint8_t flags,
 			void *arg)
 {
 	struct rpc_stream *s = find_stream(h2, f->hd.stream_id);
@@ -36,29 +38,30 @@ static int h2_on_header(nghttp2_session *h2, const nghttp2_frame *f, const uint8
 	(void)flags, (void)arg;
 	if (s == NULL)
 		return 0;
-	if (!stream_receive_header(s, (const char *)name, n_name, (const char *)value, n_value))
+	if (!stream_receive_header(s, (const char *)name, name_len, (const char *)value, value_len))
 		return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
 	return 0;
 }
 
 static void handle_headers(struct conn *c, struct rpc_stream *s, const nghttp2_frame *f)
 {
-	bool last = (f->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
+	bool ends_stream = (f->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
 
 	if (s->server_side) {
 		if (f->headers.cat == NGHTTP2_HCAT_REQUEST && s->timeout_ms != 0)
 			stream_set_deadline(s, uv_now(c->hub->loop) + s->timeout_ms);
 	} else {
-		s->got_trailers |= last;
+		s->got_trailers |= ends_stream;
 	}
-	if (last)
+	if (ends_stream)
 		stream_on_remote_end(s);
 	stream_ready(s);
 }
 
 static void handle_goaway(struct conn *c, const nghttp2_goaway *goaway)
 {
-	size_t n = goaway->opaque_data_len < 200 ? goaway->opaque_data_len : 200;
+	size_t n =
+		goaway->opaque_data_len < MAX_REASON_LEN ? goaway->opaque_data_len : MAX_REASON_LEN;
 
 	c->goaway = true;
 	/* The peer is authenticated, so the reason that it gives (conn_refuse) can be trusted. */
@@ -112,8 +115,10 @@ static int h2_on_data(nghttp2_session *h2, uint8_t flags, int32_t id, const uint
 	struct rpc_stream *s = find_stream(h2, id);
 
 	(void)flags, (void)arg;
-	/* A slow or paused stream must not hold up the others: the connection's window is
-	 * replenished at once, and the stream's only when its messages have been handled. */
+	/*
+	 * A slow or paused stream must not hold up the others: the connection's window is
+	 * replenished at once, and the stream's only when its messages have been handled.
+	 */
 	nghttp2_session_consume_connection(h2, n);
 	if (s != NULL)
 		stream_receive_data(s, p, n);
@@ -175,8 +180,9 @@ int h2_start(struct conn *c)
 	nghttp2_option_set_no_closed_streams(options, 1);
 	nghttp2_option_set_max_continuations(options, 8);
 	/*
-	 * nghttp2's default limit (1000, then 33/s) is meant for anonymous clients. Cancelled calls
-	 * are normal here, and hitting the limit would end the whole connection.
+	 * nghttp2's default limit on stream resets (a burst of 1000, then 33 per second) is meant
+	 * for anonymous clients. Cancelled calls are normal here, and hitting the limit would end
+	 * the whole connection.
 	 */
 	if (c->peer.role != RPC_ROLE_NONE)
 		nghttp2_option_set_stream_reset_rate_limit(options, 10000, 1000);
@@ -195,7 +201,7 @@ void h2_settings(struct conn *c)
 		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, RPC_STREAM_WINDOW},
 		{NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, RPC_MAX_HEADERS},
 		{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, max_streams(c)},
-		{NGHTTP2_SETTINGS_ENABLE_PUSH, 0}, /* client only */
+		{NGHTTP2_SETTINGS_ENABLE_PUSH, 0}, /* must be last: servers omit it */
 	};
 	size_t n = SW_COUNT(settings) - (c->server != NULL ? 1 : 0);
 
