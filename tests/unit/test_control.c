@@ -167,7 +167,7 @@ static void a_plan_changes_nothing(void **state)
 		has_change(find_plan_item(reply, "service shop_web"), "task.container.env: + A=1"));
 	assert_true(has_change(find_plan_item(reply, "service shop_web"), "replicas: 1 -> 3"));
 	assert_true(has_change(find_plan_item(reply, "service shop_web"),
-			       "task.container.secrets: another version of the same"));
+			       "task.container.secrets: same entries, new content"));
 	assert_int_equal(find_plan_item(reply, "service shop_web")->restarts, 1);
 	assert_string_equal(find_plan_item(reply, "secret shop_key")->action, "replace");
 	assert_null(find_plan_item(reply, "service shop_db"));

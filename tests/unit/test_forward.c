@@ -585,7 +585,7 @@ static void anonymous_callers_share_the_quota_of_their_address(void **state)
 		for (int k = 0; k < RPC_MAX_STREAMS_ANONYMOUS; k++)
 			start_call(w, &methods[OPEN]);
 	}
-	expect_end(w, 4, SW_EFULL, "16 calls of 127.0.0.1 to");
+	expect_end(w, 4, SW_EFULL, "16 calls from 127.0.0.1 to");
 	for (size_t i = 0; i < SW_COUNT(earlier); i++)
 		rpc_channel_close(earlier[i], NULL, NULL);
 }

@@ -86,7 +86,7 @@ static void every_kind_of_field_is_compared(void **state)
 		{"dns: \"a\" dns: \"a\" dns: \"b\"", "dns: \"a\" dns: \"b\" dns: \"a\"",
 		 "dns: reordered\n"},
 		{"secrets { } secrets { object_id: 1 }", "secrets { } secrets { object_id: 2 }",
-		 "secrets: another version of the same\n"},
+		 "secrets: same entries, new content\n"},
 	};
 
 	(void)state;
