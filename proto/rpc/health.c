@@ -1,4 +1,7 @@
-/* grpc.health.v1: https://github.com/grpc/grpc/blob/master/doc/health-checking.md */
+/*
+ * The standard health service, grpc.health.v1:
+ * https://github.com/grpc/grpc/blob/master/doc/health-checking.md
+ */
 #include "base/str.h"
 #include "proto/health.pb-c.h"
 #include "proto/rpc/internal.h"
@@ -7,8 +10,10 @@
 #define NOT_SERVING     PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING
 #define SERVICE_UNKNOWN PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN
 
-/* The name "" means the whole server. Any other name must be that of a service with a registered
- * method. */
+/*
+ * The name "" means the whole server. Any other name must be that of a service with a registered
+ * method.
+ */
 static bool is_known_service(const struct rpc_server *s, const char *service)
 {
 	size_t n = strlen(service);
@@ -81,7 +86,7 @@ void health_changed(struct rpc_server *s)
 	sw_list_each_safe (l, &s->watchers) {
 		struct rpc_stream *watcher = sw_list_entry(l, struct rpc_stream, watch_link);
 
-		/* A client with 512 KB of unread updates is no longer watching. */
+		/* Drop a client that has let its queue fill up with unread updates. */
 		if (!send_status(watcher, s->serving ? SERVING : NOT_SERVING))
 			rpc_stream_cancel(watcher);
 	}

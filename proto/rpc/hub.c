@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "proto/rpc/internal.h"
 
-enum { READ_BUF = 64 * 1024 };
+enum { READ_BUF_BYTES = 64 * 1024 };
 
 static void move_all(struct sw_list *from, struct sw_list *to)
 {
@@ -20,8 +20,10 @@ void hub_turn(struct hub *h)
 {
 	struct sw_list batch, *l;
 
-	/* Streams that become ready now are served in the next turn, so that a busy one can't
-	 * starve the others. */
+	/*
+	 * Streams that become ready during this turn are served in the next turn, so that a busy
+	 * one can't starve the others.
+	 */
 	move_all(&h->ready, &batch);
 	while ((l = sw_list_pop(&batch)) != NULL)
 		stream_step(sw_list_entry(l, struct rpc_stream, ready));
@@ -93,7 +95,7 @@ void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
 	sw_list_init(&h->dirty);
 	sw_later_init(&h->later, loop, closer, hub_on_later);
 	sw_timer_init(&h->timer, loop, closer, hub_on_timer);
-	h->read_buf = sw_alloc(READ_BUF);
+	h->read_buf = sw_alloc(READ_BUF_BYTES);
 }
 
 void hub_wake(struct hub *h)

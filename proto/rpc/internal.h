@@ -1,12 +1,12 @@
 /**
- * Shared by the files of proto/rpc.
+ * Internal declarations shared by the files of proto/rpc.
  *
  * Each server or channel has one hub, which runs streams and flushes connections at the end of a
  * loop iteration (a turn). Every callback to a stream's owner comes from the hub, never from inside
  * one of the owner's calls. A `struct conn` holds a connection's socket, TLS state and nghttp2
  * session. A stream represents one call.
  *
- * nghttp2's callbacks only record events and put the stream on the hub's list.
+ * nghttp2's callbacks only record events and put the stream on the hub's list of ready streams.
  */
 #pragma once
 
@@ -22,7 +22,7 @@
 #include <openssl/ssl.h>
 
 enum {
-	RPC_QUEUE_BYTES = 512 * 1024, /* bytes queued in a stream, or in a connection */
+	RPC_QUEUE_BYTES = 512 * 1024, /* send queue limit, per stream and per connection */
 	RPC_STREAM_WINDOW = 1 << 20,
 	RPC_CONN_WINDOW = 4 << 20,
 	RPC_MAX_STREAMS = 1000,
@@ -33,14 +33,17 @@ enum {
 	RPC_MAX_MESSAGE = 4 << 20,
 	RPC_MAX_MESSAGE_ANONYMOUS = 64 * 1024,
 	RPC_MAX_WAITING = 10000, /* calls that wait for a channel to connect */
-	RPC_FRAME_HEAD = 5,
+	RPC_FRAME_HEAD = 5,      /* gRPC's message prefix: a flags byte and the length */
 	RPC_HANDSHAKE_MS = 10000,
 	/* a connection without a certificate is only for joining the cluster */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
 	RPC_PING_ANSWER_MS = 10000,
-	RPC_LINGER_MS = 1000,
-	/* Clients check for a new root at each keepalive, so a legitimate peer has reconnected
-	 * within this time. */
+	RPC_LINGER_MS = 1000, /* time for a refused peer to read the reason */
+	/*
+	 * How long a connection may stay open once the peer's root certificate is no longer
+	 * trusted. Clients check for a new root at each keepalive, so a legitimate peer reconnects
+	 * within this time.
+	 */
 	RPC_OLD_ROOT_MS = 60000,
 };
 
@@ -88,7 +91,7 @@ struct conn_ops {
 
 struct conn {
 	struct sw_list link;           /* in the server's or channel's list */
-	struct sw_list dirty;          /* hub->dirty */
+	struct sw_list dirty;          /* in the hub's list of connections to flush */
 	struct sw_list anonymous_link; /* in server->anonymous */
 	struct hub *hub;
 	struct rpc_server *server; /* either server or channel is set */
@@ -101,7 +104,7 @@ struct conn {
 		uv_pipe_t pipe;
 	} uv;
 	uv_connect_t connecting;
-	/* times the handshake, and then keepalives or the lifetime of a bootstrap connection */
+	/* the handshake's timeout; later, the keepalive or an anonymous connection's lifetime */
 	struct sw_timer timer;
 	struct sw_closer closer;
 	SSL *ssl; /* NULL on unix sockets */
@@ -111,29 +114,34 @@ struct conn {
 	BIO *out;             /* to the wire; owned by ssl if there is one */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
 	char expected_node[14];    /* node that the peer must be; "" = any */
-	bool want_manager;
-	bool any_node;      /* client: the peer may be an agent */
-	bool is_unix, sink; /* a sink has no socket and is used by the fuzzer */
-	bool handshaken, ready, dead;
-	bool goaway; /* no new streams */
-	bool draining, drain_acked, ping_pending;
+	bool want_manager;         /* client: the peer must be a manager */
+	bool any_node;             /* client: the peer may be an agent */
+	bool is_unix;
+	bool sink;          /* has no socket and discards its output; for tests and the fuzzer */
+	bool handshaken;    /* the TLS handshake, if any, has completed */
+	bool ready;         /* can carry calls */
+	bool dead;          /* conn_fail was called */
+	bool goaway;        /* takes no new streams, usually because of a GOAWAY */
+	bool draining;      /* conn_drain has sent the first GOAWAY and a PING */
+	bool drain_acked;   /* the peer has answered that PING */
+	bool ping_pending;  /* a keepalive PING is unanswered */
 	bool refused;       /* conn_refuse was called, so reading has stopped */
 	bool received_data; /* the peer has sent something */
 	bool distrusted;    /* client: the server does not trust the root of our certificate */
-	/* server: the root that signed the peer's certificate was dropped, and `timer` is
-	 * running */
+	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
 	bool has_old_root;
 	nghttp2_session *h2;
-	size_t writing;                          /* bytes given to uv_write and not yet written */
-	size_t held;                             /* bytes received but not yet handled */
-	uint64_t last_received_ms, keepalive_ms; /* a time on uv_now's clock; an interval */
+	size_t writing;            /* bytes given to uv_write and not yet written */
+	size_t held;               /* bytes received but not yet handled */
+	uint64_t last_received_ms; /* on uv_now's clock */
+	uint64_t keepalive_ms;     /* the idle time before a PING is sent */
 	size_t max_message;
 	struct sw_list streams;
 	size_t n_streams;
 	struct rpc_peer peer;
 	enum rpc_role cert_role; /* from the certificate; peer.role is the effective role */
-	char name[65], serial[41], address[300];
-	/* set by the certificate check; more precise than OpenSSL's error */
+	char name[65], serial[41], address[300]; /* storage for the strings in `peer` */
+	/* why the peer's certificate was rejected; more precise than OpenSSL's error */
 	struct sw_error reason;
 };
 
@@ -154,8 +162,12 @@ void conn_flush(struct conn *c);
 void conn_fail(struct conn *c, const struct sw_error *reason);
 /** Sends the reason to the peer, and then closes the connection. */
 void conn_refuse(struct conn *c, const struct sw_error *reason);
-/** Sends a two-step GOAWAY; the connection closes itself when its streams have ended. */
+/**
+ * Shuts down gracefully: sends GOAWAY and a PING, and the final GOAWAY once the PING is answered.
+ * The connection closes itself when its streams have ended.
+ */
 void conn_drain(struct conn *c);
+/** Call this when a stream has ended, so that a draining connection closes after its last one. */
 void conn_maybe_drained(struct conn *c);
 
 /* ---- admission.c ---- */
@@ -164,7 +176,7 @@ void conn_maybe_drained(struct conn *c);
 void admission_begin(struct conn *c);
 /** After the handshake: admits the peer in its current role, or refuses it. */
 void admission_authenticated(struct conn *c);
-/** Undoes admission_begin, once the connection has presented a certificate or has ended. */
+/** Undoes admission_begin once the connection has presented a certificate or has ended. */
 void admission_end(struct conn *c);
 /** The length of the host in "host:port". */
 size_t host_length(const char *address);
@@ -173,6 +185,7 @@ void admission_recheck(struct rpc_server *s);
 
 /* ---- h2.c ---- */
 
+/** Creates the connection's nghttp2 session. */
 int h2_start(struct conn *c);
 void h2_settings(struct conn *c);
 
@@ -183,6 +196,7 @@ SSL_CTX *rpc_tls_ctx(const struct rpc_tls *t); /* borrowed */
 void rpc_tls_prepare(struct rpc_tls *t, struct conn *c);
 /** Whether the peer's certificate is still valid under the current roots. */
 bool rpc_tls_trusts(struct conn *c);
+/** Whether `t` has both a certificate and a CA, as a server must. */
 bool rpc_tls_can_serve(const struct rpc_tls *t);
 /** Fills c->peer from the certificate after the handshake, and checks ALPN. */
 int rpc_tls_peer(struct conn *c, struct sw_error *err) SW_MUST_CHECK;
@@ -190,8 +204,8 @@ int rpc_tls_peer(struct conn *c, struct sw_error *err) SW_MUST_CHECK;
 /* ---- stream.c, frame.c ---- */
 
 /**
- * The phases of a stream; stream.c has a diagram. Compared by order: later phases have greater
- * values.
+ * The phases of a stream; stream.c has a diagram. Later phases have greater values, so phases can
+ * be compared with < and >.
  */
 enum phase {
 	/* a client is waiting for a connection; a server has not dispatched the request yet */
@@ -202,22 +216,23 @@ enum phase {
 	PHASE_NOTIFIED, /* on_end was called */
 };
 
-/** One direction of a stream. */
+/** The state of one direction of a stream. */
 enum side {
 	SIDE_SENDING,
-	SIDE_ENDING, /* the last message was queued (local) or received (remote), but not yet passed on */
+	/* the last message was queued (local) or received (remote), but not yet passed on */
+	SIDE_ENDING,
 	SIDE_ENDED,
 };
 
 struct rpc_stream {
-	struct sw_list link;       /* conn->streams, or channel->waiting */
-	struct sw_list ready;      /* hub->ready */
+	struct sw_list link;       /* in conn->streams or channel->waiting */
+	struct sw_list ready;      /* in the hub's list of ready streams */
 	struct sw_list watch_link; /* in server->watchers, for a health watch */
 	struct hub *hub;
 	struct conn *conn; /* NULL before it connects and after it ends */
 	struct rpc_server *server;
 	struct rpc_channel *channel;
-	int32_t id;
+	int32_t id; /* HTTP/2 stream ID; 0 until a client has submitted the request */
 	const struct rpc_method *method;
 	const struct rpc_stream_ops *ops;
 	void *arg;
@@ -234,19 +249,19 @@ struct rpc_stream {
 	enum phase phase;
 	enum side local, remote;
 	bool server_side;
-	bool handled;      /* server: a handler or a forwarder owns it */
-	bool answered;     /* the owner has finished or cancelled it */
+	bool handled;      /* server: the call was passed to its handler, or is being forwarded */
+	bool answered;     /* the owner has finished or cancelled the call */
 	bool headers_sent; /* used only by servers */
-	bool deferred;     /* nghttp2 waits for data until it is resumed */
+	bool deferred;     /* the queue ran empty, so nghttp2 must be resumed when there is data */
 	bool paused;
 	bool full, notify_empty; /* call on_writable when the queue has room / is empty */
 	bool fail_fast;          /* client: does not wait for another attempt to connect */
 	bool got_trailers;       /* client: the server has reported a status */
-	bool refused;            /* client: the peer's HTTP/2 layer refused it before it began */
+	bool refused; /* client: got REFUSED_STREAM, so the server never began the call */
 
-	struct sw_error *status;            /* how it ended; NULL = OK */
+	struct sw_error *status;            /* how the call ended; NULL = OK */
 	struct sw_error *trailer_status;    /* server: what to put in the trailers; NULL = OK */
-	uint64_t deadline, deadline_serial; /* its key in hub->deadlines */
+	uint64_t deadline, deadline_serial; /* the stream's key in hub->deadlines */
 	size_t max_message, max_in;         /* size limits for outgoing and incoming messages */
 
 	/* Request and response headers. */
@@ -254,8 +269,9 @@ struct rpc_stream {
 	struct sw_strmap headers;
 	char *path, *message, *content_type;
 	bool is_post;
-	int http_status, grpc_status, sw_code;
-	uint64_t timeout_ms;
+	int http_status, grpc_status; /* 0 and -1, respectively, until they are received */
+	int sw_code;                  /* our own error code, from the swarm-code trailer */
+	uint64_t timeout_ms;          /* from grpc-timeout */
 
 	struct rpc_peer *on_behalf_of; /* the original caller of a forwarded call */
 };
@@ -268,16 +284,19 @@ bool stream_can_send(const struct rpc_stream *s);
 /** The peer has sent its last frame. */
 void stream_on_remote_end(struct rpc_stream *s);
 /**
- * Ends the stream at once and drops its queued messages; on_end is called later. If `rst` is 0, no
- * RST_STREAM is sent.
+ * Ends the stream at once and drops its queued messages; on_end is called later. Sends RST_STREAM
+ * with the code `h2_error`, unless that is NGHTTP2_NO_ERROR.
  */
-void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t rst);
+void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2_error);
+/** Delivers the stream's pending events to its owner. Frees the stream after the last one. */
 void stream_step(struct rpc_stream *s);
 void stream_on_closed(struct rpc_stream *s, uint32_t h2_error);
 void stream_on_deadline(struct rpc_stream *s);
-/** Server: ends the call because of a local error. Reports it to the caller and, through on_end, to
- * the owner. */
-void stream_abort(struct rpc_stream *s, const struct sw_error *e);
+/**
+ * Server: ends the call because of a local error. Reports the error to the client and, through
+ * on_end, to the stream's owner.
+ */
+void stream_abort(struct rpc_stream *s, const struct sw_error *err);
 /** `deadline` is a time on uv_now's clock; 0 cancels the deadline. */
 void stream_set_deadline(struct rpc_stream *s, uint64_t deadline);
 void stream_attach(struct rpc_stream *s, struct conn *c);
@@ -289,11 +308,12 @@ int stream_start_request(struct rpc_stream *s);
 /** nghttp2's callbacks use these to fill `in` and to drain `out`. */
 void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n);
 ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags);
-/** Adds one header line. Returns false if there are too many. */
-bool stream_receive_header(struct rpc_stream *s, const char *name, size_t n_name, const char *value,
-			   size_t n_value);
-/** Packs a message after a 5-byte head. */
+/** Records one received header. Returns false if the headers exceed RPC_MAX_HEADERS. */
+bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len, const char *value,
+			   size_t value_len);
+/** Packs a message and appends it to `out`, preceded by gRPC's 5-byte prefix. */
 bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m);
+/** Like frame_pack, for a message that is already packed. */
 bool frame_wrap(struct sw_buf *out, const void *p, size_t n);
 /**
  * Returns 1 and advances *offset if a whole message begins there, 0 if more bytes are needed, or a
@@ -324,14 +344,15 @@ struct rpc_server {
 	struct sw_closer closer;
 	struct rpc_server_options options;
 	struct sw_strmap methods; /* path -> struct method_entry */
-	struct sw_list conns, listeners, watchers;
-	struct sw_list anonymous; /* a subset of the connections; the oldest first */
+	struct sw_list conns, listeners;
+	struct sw_list watchers;  /* streams that watch the health service */
+	struct sw_list anonymous; /* connections without a certificate, oldest first */
 	unsigned n_anonymous;
-	bool recheck_admission;
+	bool recheck_admission;           /* call admission_recheck at the end of the turn */
 	struct sw_list forwards;          /* calls being forwarded to the leader */
 	uint64_t leader_wait_ms;          /* how long a call waits for a leader */
-	size_t n_forwards, forward_bytes; /* their number, and the bytes of their requests */
-	struct sw_strmap callers;         /* open calls per caller */
+	size_t n_forwards, forward_bytes; /* length of `forwards`; size of their requests */
+	struct sw_strmap callers;         /* caller -> number of its calls in `forwards` */
 	struct sw_timer leader_poll;      /* retries calls that wait for a leader */
 	size_t n_conns;
 	bool serving, closing, closed_hub;
@@ -340,20 +361,24 @@ struct rpc_server {
 	void *close_arg;
 };
 
-/** Called when a request's headers have arrived. Finds the method, checks the caller and calls the
- * handler. */
+/**
+ * Called when a request's headers have arrived. Finds the method, checks the caller and calls the
+ * handler.
+ */
 void server_accept(struct rpc_stream *s);
+/** Calls the method's handler. `m` is NULL if the client sends a stream of messages. */
 void server_call(struct rpc_stream *s, const ProtobufCMessage *m);
 struct conn *server_new_conn(struct rpc_server *s);
-void server_conn_started(struct conn *c);
 
 extern const struct rpc_method health_methods[];
 void health_changed(struct rpc_server *s);
 
 /* ---- forward.c ---- */
 
-/** Takes over a single-message call and forwards it to the leader, waiting for an election if
- * necessary. */
+/**
+ * Takes over a single-message call and forwards it to the leader, waiting for an election if
+ * necessary.
+ */
 void forward_to_leader(struct rpc_stream *s);
 /** Call this when the leader may have changed. */
 void forward_recheck(struct rpc_server *s);
@@ -376,7 +401,7 @@ struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *
 				const struct rpc_stream_ops *ops, void *arg);
 /** After the handshake: checks that this is the right server, and that it is still trusted. */
 int channel_admit(struct conn *conn, struct sw_error *err) SW_MUST_CHECK;
-/** Call this when a stream has ended before it got a connection. */
+/** Call this when a stream ends while it is still waiting for a connection. */
 void channel_forget_waiting(struct rpc_channel *c);
 /** The reason for the last failure to connect. */
 const char *channel_error(const struct rpc_channel *c);

@@ -24,8 +24,10 @@ struct rpc_server;
 struct rpc_channel;
 struct rpc_tls;
 
-/** Bits of struct rpc_method.roles. The certificate's OU determines the role; a peer on a unix
- * socket has RPC_ROLE_LOCAL. */
+/**
+ * Bits of struct rpc_method.roles. The certificate's OU determines the role; a peer on a unix
+ * socket has RPC_ROLE_LOCAL.
+ */
 enum rpc_role {
 	RPC_ROLE_NONE = 1, /* no certificate: may only call what a joining node needs */
 	RPC_ROLE_WORKER = 2,
@@ -41,16 +43,19 @@ static inline bool rpc_role_is_person(enum rpc_role role)
 	return role == RPC_ROLE_OPERATOR || role == RPC_ROLE_VIEWER;
 }
 
-/** The peer. Strings live as long as the connection. */
+/** The other end of a connection. The strings live as long as the connection. */
 struct rpc_peer {
 	enum rpc_role role;
 	uint64_t node_id;    /* from the CN; 0 for operators and unix sockets */
-	const char *name;    /* CN */
-	const char *address; /* "10.0.0.1:2377", "unix" */
+	const char *name;    /* the CN */
+	const char *address; /* such as "10.0.0.1:2377", or "unix" */
 	/* From its certificate: */
 	const char *serial;
 	int64_t issued_ms, not_after_ms;
-	/* A manager whose node is not known here yet. It can't make calls on behalf of others. */
+	/*
+	 * Set by `admit` if the certificate is a manager's, but our copy of the cluster's state
+	 * does not list the node as one yet. Such a peer can't make calls on behalf of others.
+	 */
 	bool unknown;
 };
 
@@ -67,7 +72,7 @@ struct rpc_stream_ops {
 	/** The peer has sent its last message. */
 	void (*on_half_close)(struct rpc_stream *s, void *arg);
 	/**
-	 * The queue has room again after rpc_stream_send returned false, or is empty after
+	 * The send queue has room again after rpc_stream_send returned false, or is empty after
 	 * rpc_stream_notify_empty.
 	 */
 	void (*on_writable)(struct rpc_stream *s, void *arg);
@@ -101,10 +106,10 @@ struct rpc_method {
 	const char *path; /* "/swarm.v1.Control/List" */
 	const ProtobufCMessageDescriptor *in, *out;
 	enum rpc_kind kind;
-	unsigned roles; /* who may call it */
+	unsigned roles; /* who may call it: a mask of enum rpc_role */
 	enum rpc_routing lead;
 	void (*handle)(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-	size_t max_in; /* a lower size limit for requests, or 0 to use the server's limit */
+	size_t max_in; /* a stricter size limit for requests than the server's, or 0 */
 };
 
 /* ---- Streams, both sides ---- */
@@ -117,11 +122,11 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m) SW_MUST_CHECK;
 /** Like rpc_stream_send, for a message that is already packed. */
 bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n) SW_MUST_CHECK;
-/** Bytes in the queue. */
+/** The number of bytes in the send queue. */
 size_t rpc_stream_queued(const struct rpc_stream *s);
 /**
- * Requests a single on_writable call for when the queue is empty. If it already is, the call is
- * made on a later loop iteration.
+ * Requests a single on_writable call for when the queue is empty. If it is empty already, the call
+ * is made on a later loop iteration.
  */
 void rpc_stream_notify_empty(struct rpc_stream *s);
 /** Client: ends the sending side. */
@@ -131,8 +136,8 @@ void rpc_stream_cancel(struct rpc_stream *s);
 /** Pauses and resumes incoming messages; flow control then holds the sender back. */
 void rpc_stream_pause(struct rpc_stream *s, bool paused);
 /**
- * The peer. Copy anything that on_end needs, because by then the connection may be closed, in which
- * case this returns an anonymous peer.
+ * Returns the peer, or the original caller if the call was forwarded. Once the connection has
+ * closed, the peer is anonymous, so copy anything that on_end needs beforehand.
  */
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s);
 /** Returns the absolute deadline on uv_now's clock, or 0 if there is none. */
@@ -153,10 +158,10 @@ void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMe
  * Ends a call. The status is OK if `err` is NULL or its code is 0. Queued messages are sent first.
  */
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err);
-/** Sends one message and OK: the whole answer of a unary call. */
+/** Completes a unary call: sends the reply, then the status OK. */
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m);
 
-/** Methods and the argument of their handlers. */
+/** A table of methods, and the `arg` that is passed to their handlers. */
 struct rpc_table {
 	const struct rpc_method *methods; /* terminated by a row without a path */
 	void *arg;
@@ -164,7 +169,7 @@ struct rpc_table {
 
 struct rpc_server_options {
 	const struct rpc_table *tables; /* terminated by a table without methods */
-	void *arg;                      /* argument of `leader` and `admit` */
+	void *arg;                      /* passed to the callbacks below */
 	size_t max_message;             /* 0 = 4 MiB */
 	unsigned max_connections;       /* 0 = 4096 */
 	bool need_certificate; /* refuse peers without a certificate during the handshake */
@@ -192,22 +197,26 @@ int rpc_server_listen_tls(struct rpc_server *s, const char *address, struct rpc_
 /** Listens on a unix socket, replacing any stale socket file. */
 int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode,
 			   struct sw_error *err) SW_MUST_CHECK;
-/** The port of the first TLS listener: with "address:0" the kernel chooses one. */
+/**
+ * The port of the first TLS listener. Useful with "address:0", where the kernel chooses the port.
+ */
 int rpc_server_port(const struct rpc_server *s);
-/** Call this when the leader has changed. It retries waiting calls, and those that the old leader
- * did not answer. */
+/**
+ * Call this when the leader has changed. It retries waiting calls, and those that the old leader
+ * did not answer.
+ */
 void rpc_server_leader_changed(struct rpc_server *s);
 void rpc_server_set_serving(struct rpc_server *s, bool serving); /* for health checks */
 /**
- * Call this when a node or an operator was removed, a role has changed, or a root is no longer
- * trusted. `admit` is called again for every connection. Refused connections are closed, with
- * SW_EREVOKED at the peer's end; calls that the new role does not allow are ended. Connections
+ * Call this when a node or an operator was removed, a role has changed, or a root certificate is no
+ * longer trusted. `admit` is called again for every connection. Refused connections are closed,
+ * with SW_EREVOKED at the peer's end; calls that the new role does not allow are ended. Connections
  * whose certificate was signed by a former root are closed after a minute.
  */
 void rpc_server_recheck_admission(struct rpc_server *s);
 /**
- * Sends a two-step GOAWAY and waits up to grace_ms for open calls, then closes. cb is called once,
- * and `s` is freed after it.
+ * Shuts down gracefully: sends GOAWAY, waits up to grace_ms for open calls to end, and then closes
+ * the connections. Finally frees `s` and calls cb (may be NULL).
  */
 void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *), void *arg);
 
@@ -238,7 +247,7 @@ struct rpc_channel_options {
 	uint64_t node_id;
 	/**
 	 * Refuses a manager whose certificate is no longer valid, or lowers its role, like
-	 * rpc_server_options.admit. No call is sent to it. May be NULL.
+	 * rpc_server_options.admit. No call is sent to a refused manager. May be NULL.
 	 */
 	int (*admit)(void *arg, struct rpc_peer *peer, struct sw_error *err);
 	/** Called when the connection is established or lost. May be NULL. */
@@ -247,8 +256,9 @@ struct rpc_channel_options {
 };
 
 /**
- * Connects at the first call, and reconnects with a back-off (100 ms to 5 s) while there are calls
- * or `rpc_channel_keep_connected` is on. Calls wait until their deadline.
+ * Creates a channel to one server. It connects at the first call, and reconnects with a back-off
+ * (100 ms to 5 s) while there are calls or `rpc_channel_keep_connected` is on. Calls wait for the
+ * connection until their deadline.
  */
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o);
 /** Keeps the channel connected even without calls. */
@@ -260,14 +270,14 @@ const struct rpc_peer *rpc_channel_peer(const struct rpc_channel *c);
 void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg);
 
 /**
- * `deadline_ms` is relative to now; streams may pass 0 for no deadline. Never returns NULL; a
- * failure is reported by on_end.
+ * Starts a call. `deadline_ms` is relative to now; a streaming call may pass 0 for no deadline.
+ * Never returns NULL; a failure is reported by on_end.
  */
 struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
 			    const struct rpc_stream_ops *ops, void *arg);
 /**
- * A unary call. cb is called exactly once, with the reply (NULL on failure), which is valid until
- * cb returns.
+ * Starts a unary call. cb is called exactly once, with the reply (NULL on failure), which is valid
+ * until cb returns.
  */
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
 	       uint64_t deadline_ms,
@@ -281,8 +291,9 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
  * requested and, if presented, must be signed by `ca`; a client without one has RPC_ROLE_NONE.
  * Client side: the server must present a manager certificate (OU swarm-manager) that is signed by
  * `ca` and belongs to the same cluster. Without `ca` (bootstrap) the client accepts any server, as
- * RPC_ROLE_NONE: its answers must be checked by other means (Ca.Root against the digest in the join
- * token). For a client without a certificate, `cert` and `key` are NULL. TLS 1.3 only, ALPN "h2".
+ * RPC_ROLE_NONE: its answers must be checked by other means (a joining node compares the reply of
+ * Ca.Root with the digest in its join token). For a client without a certificate, `cert_pem` and
+ * `key_pem` are NULL. TLS 1.3 only, ALPN "h2".
  */
 struct rpc_tls *rpc_tls_new(const char *cert_pem, const char *key_pem, const char *ca_pem,
 			    struct sw_error *err);

@@ -40,6 +40,9 @@ static void add_table(struct rpc_server *s, const struct rpc_method *m, void *ar
 	}
 }
 
+/*
+ * Rechecks admission if that was requested. A closing server closes its hub once nothing uses it.
+ */
 static void server_after_turn(struct hub *h)
 {
 	struct rpc_server *s = container_of(h, struct rpc_server, hub);
@@ -55,7 +58,7 @@ static void server_after_turn(struct hub *h)
 	hub_close(h);
 }
 
-static void server_on_grace(struct sw_timer *t)
+static void server_on_grace_expired(struct sw_timer *t)
 {
 	struct rpc_server *s = container_of(t, struct rpc_server, grace);
 	struct sw_error err;
@@ -94,7 +97,7 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	sw_list_init(&s->watchers);
 	sw_list_init(&s->forwards);
 	hub_init(&s->hub, loop, &s->closer, server_after_turn);
-	sw_timer_init(&s->grace, loop, &s->closer, server_on_grace);
+	sw_timer_init(&s->grace, loop, &s->closer, server_on_grace_expired);
 	sw_timer_init(&s->leader_poll, loop, &s->closer, server_on_leader_poll);
 	add_table(s, health_methods, s);
 	for (const struct rpc_table *t = o->tables; t != NULL && t->methods != NULL; t++)
@@ -215,12 +218,12 @@ static void format_address(const struct sockaddr_storage *addr, char *out, size_
 static int identify_unix_peer(struct conn *c, struct sw_error *err)
 {
 	struct ucred cred;
-	socklen_t n = sizeof cred;
+	socklen_t len = sizeof cred;
 	int fd;
 
 	snprintf(c->address, sizeof c->address, "unix");
 	if (uv_fileno(&c->uv.handle, &fd) != 0 ||
-	    getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &cred, &n) != 0)
+	    getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &cred, &len) != 0)
 		return sw_fail(err, SW_EDENIED,
 			       "the caller's credentials can't be read from the socket");
 	if (cred.uid != 0 && cred.uid != geteuid())
@@ -235,7 +238,7 @@ static void start_conn(struct listener *l, struct conn *c)
 {
 	struct sockaddr_storage addr;
 	struct sw_error err;
-	int n = sizeof addr, rc;
+	int len = sizeof addr, rc;
 
 	if (c->is_unix) {
 		rc = identify_unix_peer(c, &err);
@@ -245,7 +248,7 @@ static void start_conn(struct listener *l, struct conn *c)
 			conn_fail(c, &err);
 		return;
 	}
-	if (uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&addr, &n) == 0)
+	if (uv_tcp_getpeername(&c->uv.tcp, (struct sockaddr *)&addr, &len) == 0)
 		format_address(&addr, c->address, sizeof c->address);
 	admission_begin(c);
 	sw_timer_set(&c->timer, RPC_HANDSHAKE_MS);
@@ -343,10 +346,10 @@ int rpc_server_port(const struct rpc_server *s)
 	sw_list_each (link, &s->listeners) {
 		struct listener *l = sw_list_entry(link, struct listener, link);
 		struct sockaddr_storage addr;
-		int n = sizeof addr;
+		int len = sizeof addr;
 
 		if (l->tls != NULL &&
-		    uv_tcp_getsockname(&l->uv.tcp, (struct sockaddr *)&addr, &n) == 0)
+		    uv_tcp_getsockname(&l->uv.tcp, (struct sockaddr *)&addr, &len) == 0)
 			return ntohs(((struct sockaddr_in *)&addr)->sin_port);
 	}
 	return 0;
@@ -366,16 +369,16 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 {
 	static const enum rpc_role roles[] = {RPC_ROLE_WORKER, RPC_ROLE_MANAGER, RPC_ROLE_OPERATOR,
 					      RPC_ROLE_LOCAL, RPC_ROLE_NONE};
-	const struct rpc_peer *p = rpc_stream_peer(s);
+	const struct rpc_peer *peer = rpc_stream_peer(s);
 	char required[96] = "";
 
-	if ((m->roles & (unsigned)p->role) != 0)
+	if ((m->roles & (unsigned)peer->role) != 0)
 		return 0;
-	if (p->role == RPC_ROLE_VIEWER)
+	if (peer->role == RPC_ROLE_VIEWER)
 		return sw_fail(err, SW_EDENIED,
 			       "the context of %s is read-only: "
 			       "%s needs one that was issued without --look",
-			       p->name, strrchr(m->path, '/') + 1);
+			       peer->name, strrchr(m->path, '/') + 1);
 	for (size_t i = 0; i < SW_COUNT(roles); i++) {
 		size_t n = strlen(required);
 
@@ -383,9 +386,9 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 			snprintf(required + n, sizeof required - n, "%s%s", n > 0 ? " or " : "",
 				 role_name(roles[i]));
 	}
-	return sw_fail(err, p->role == RPC_ROLE_NONE ? SW_EAUTH : SW_EDENIED,
+	return sw_fail(err, peer->role == RPC_ROLE_NONE ? SW_EAUTH : SW_EDENIED,
 		       "%s requires the role %s; the caller has the role %s", m->path, required,
-		       role_name(p->role));
+		       role_name(peer->role));
 }
 
 void server_call(struct rpc_stream *s, const ProtobufCMessage *m)
@@ -396,7 +399,10 @@ void server_call(struct rpc_stream *s, const ProtobufCMessage *m)
 	s->method->handle(s, m, entry->arg);
 }
 
-/* Forwards the call if it is for the leader. Returns true if it was forwarded or refused. */
+/*
+ * Forwards a call that only the leader may handle, unless we are the leader. Returns true if the
+ * call was forwarded or refused.
+ */
 static bool route_to_leader(struct rpc_stream *s)
 {
 	struct rpc_server *server = s->server;

@@ -77,7 +77,10 @@ static const struct unit units[] = {
 	{'n', 1},
 };
 
-/* Parses at most 8 digits and a unit. The result is rounded up to a millisecond and capped. */
+/*
+ * Parses grpc-timeout: at most 8 digits and a unit. The result is rounded up to a whole millisecond
+ * and capped at RPC_MAX_TIMEOUT_MS.
+ */
 bool timeout_parse(const char *p, size_t n, uint64_t *ret_ms)
 {
 	char digits[9];

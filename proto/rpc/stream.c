@@ -8,11 +8,11 @@
  * WAITING: a client's stream has no connection yet, or a server's stream is new.
  * CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered.
  * ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
- * NOTIFIED: on_end was called. The stream is freed then, or once its owner finishes it.
+ * NOTIFIED: on_end was called. The stream is freed at once, or when its owner finishes it.
  *
  * A server's stream that is refused before its first stream_step goes from WAITING to CLOSED.
  *
- * Each direction of an open stream, with the events that advance it:
+ * The states of each direction of an open stream, with the events that advance it:
  *
  *	local:  SENDING -- half_close, finish --> ENDING -- the queue is empty ------> ENDED
  *	remote: SENDING -- END_STREAM ----------> ENDING -- all messages handled ----> ENDED
@@ -28,6 +28,7 @@
 
 #include <stdio.h>
 
+/* A header's name and value, in nghttp2's format. */
 #define NV(k, v) \
 	((nghttp2_nv){(uint8_t *)(k), (uint8_t *)(v), strlen(k), strlen(v), NGHTTP2_NV_FLAG_NONE})
 
@@ -45,7 +46,7 @@ struct rpc_stream *stream_new(struct hub *h, size_t max_message)
 }
 
 /* The only function that changes the phase. */
-static void stream_set_phase(struct rpc_stream *s, enum phase to)
+static void stream_set_phase(struct rpc_stream *s, enum phase phase)
 {
 	static const unsigned predecessors[] = {
 		[PHASE_OPEN] = 1 << PHASE_WAITING,
@@ -54,8 +55,8 @@ static void stream_set_phase(struct rpc_stream *s, enum phase to)
 		[PHASE_NOTIFIED] = 1 << PHASE_CLOSED | 1 << PHASE_ABORTED,
 	};
 
-	SW_ASSERT((predecessors[to] & 1U << s->phase) != 0);
-	s->phase = to;
+	SW_ASSERT((predecessors[phase] & 1U << s->phase) != 0);
+	s->phase = phase;
 }
 
 static void stream_free(struct rpc_stream *s)
@@ -113,12 +114,13 @@ void stream_detach(struct rpc_stream *s)
 	conn_maybe_drained(c);
 }
 
+/* Returns NULL if `err` is NULL or means success. */
 static struct sw_error *copy_error(const struct sw_error *err)
 {
 	return err != NULL && err->code != 0 ? sw_memdup(err, sizeof *err) : NULL;
 }
 
-void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t rst)
+void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2_error)
 {
 	struct conn *c = s->conn;
 
@@ -127,8 +129,8 @@ void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t rs
 	stream_set_phase(s, PHASE_ABORTED);
 	free(s->status);
 	s->status = copy_error(status);
-	if (c != NULL && !c->dead && s->id > 0 && rst != NGHTTP2_NO_ERROR) {
-		nghttp2_submit_rst_stream(c->h2, NGHTTP2_FLAG_NONE, s->id, rst);
+	if (c != NULL && !c->dead && s->id > 0 && h2_error != NGHTTP2_NO_ERROR) {
+		nghttp2_submit_rst_stream(c->h2, NGHTTP2_FLAG_NONE, s->id, h2_error);
 		conn_mark_dirty(c);
 	}
 	stream_detach(s);
@@ -140,24 +142,25 @@ void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t rs
 
 /* ---- Sending ---- */
 
+/* With `trailers_only`, the status is the whole response: no headers or messages precede it. */
 static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 {
 	const struct sw_error *err = s->trailer_status;
-	sw_autofree char *text = status_encode(err != NULL ? err->msg : "");
-	const char *name = sw_code_name(err != NULL ? err->code : 0);
-	char number[12];
+	sw_autofree char *message = status_encode(err != NULL ? err->msg : "");
+	const char *code_name = sw_code_name(err != NULL ? err->code : 0);
+	char grpc_status[12];
 	nghttp2_nv nv[5];
 	size_t n = 0;
 
-	snprintf(number, sizeof number, "%d", err != NULL ? sw_code_grpc(err->code) : 0);
+	snprintf(grpc_status, sizeof grpc_status, "%d", err != NULL ? sw_code_grpc(err->code) : 0);
 	if (trailers_only) {
 		nv[n++] = NV(":status", "200");
 		nv[n++] = NV("content-type", "application/grpc");
 	}
-	nv[n++] = NV("grpc-status", number);
+	nv[n++] = NV("grpc-status", grpc_status);
 	if (err != NULL) {
-		nv[n++] = NV("grpc-message", text);
-		nv[n++] = NV("swarm-code", name);
+		nv[n++] = NV("grpc-message", message);
+		nv[n++] = NV("swarm-code", code_name);
 	}
 	SW_ASSERT(s->local == SIDE_ENDING);
 	s->local = SIDE_ENDED;
@@ -182,8 +185,8 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 		memcpy(buf, s->out.data + s->out_sent, count);
 		s->out_sent += count;
 		/*
-		 * Moves the remaining bytes to the front only when that is cheap compared to what
-		 * was sent.
+		 * Dropping the sent bytes means moving the unsent ones, so wait until there are
+		 * none, or until enough was sent to justify the cost.
 		 */
 		if (s->out_sent == s->out.len || s->out_sent > RPC_QUEUE_BYTES / 2) {
 			sw_buf_drop(&s->out, s->out_sent);
@@ -208,8 +211,8 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 	return (ssize_t)count;
 }
 
-static ssize_t stream_on_read(nghttp2_session *h2, int32_t id, uint8_t *buf, size_t n,
-			      uint32_t *flags, nghttp2_data_source *source, void *arg)
+static ssize_t stream_on_data_request(nghttp2_session *h2, int32_t id, uint8_t *buf, size_t n,
+				      uint32_t *flags, nghttp2_data_source *source, void *arg)
 {
 	struct rpc_stream *s = nghttp2_session_get_stream_user_data(h2, id);
 
@@ -220,7 +223,7 @@ static ssize_t stream_on_read(nghttp2_session *h2, int32_t id, uint8_t *buf, siz
 
 static void schedule_send(struct rpc_stream *s)
 {
-	nghttp2_data_provider data = {.read_callback = stream_on_read};
+	nghttp2_data_provider data = {.read_callback = stream_on_data_request};
 	struct conn *c = s->conn;
 
 	if (c == NULL || s->id == 0)
@@ -239,7 +242,7 @@ static void schedule_send(struct rpc_stream *s)
 
 int stream_start_request(struct rpc_stream *s)
 {
-	nghttp2_data_provider data = {.read_callback = stream_on_read};
+	nghttp2_data_provider data = {.read_callback = stream_on_data_request};
 	uint64_t now = uv_now(s->hub->loop);
 	nghttp2_nv nv[12];
 	char timeout[16];
@@ -275,12 +278,12 @@ bool stream_can_send(const struct rpc_stream *s)
 
 static void fail_call(struct rpc_stream *s, const struct sw_error *err);
 
-/* Called after a message was queued, or refused because of its size. */
-static void after_send(struct rpc_stream *s, bool ok)
+/* Schedules sending if the message was queued. Otherwise it was too big, and the call fails. */
+static void after_send(struct rpc_stream *s, bool queued)
 {
 	struct sw_error err;
 
-	if (ok) {
+	if (queued) {
 		schedule_send(s);
 		return;
 	}
@@ -348,7 +351,7 @@ void rpc_stream_half_close(struct rpc_stream *s)
 }
 
 /* Sends the status: after the queued messages, or alone if nothing was sent. */
-static void send_end(struct rpc_stream *s, const struct sw_error *err)
+static void send_status(struct rpc_stream *s, const struct sw_error *err)
 {
 	s->local = SIDE_ENDING;
 	s->trailer_status = copy_error(err);
@@ -371,7 +374,7 @@ void stream_abort(struct rpc_stream *s, const struct sw_error *err)
 	s->status = copy_error(err);
 	sw_buf_reset(&s->out);
 	s->out_sent = 0;
-	send_end(s, err);
+	send_status(s, err);
 }
 
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
@@ -379,10 +382,10 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 	if (s->answered)
 		return;
 	s->answered = true;
-	if (s->phase == PHASE_NOTIFIED) /* the call ended before its owner was ready */
+	if (s->phase == PHASE_NOTIFIED) /* already ended: let stream_step free it */
 		stream_ready(s);
 	else if (stream_can_send(s))
-		send_end(s, err);
+		send_status(s, err);
 }
 
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
@@ -437,12 +440,13 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 }
 
 /*
- * Releases flow-control window for handled messages, but not for messages held back by a pause.
- * `all` also releases it for the bytes that are still in s->in.
+ * Credits received bytes to the stream's flow-control window, so that the peer can send more. The
+ * bytes that are still in s->in are credited only if `include_buffered` is true. A paused stream
+ * passes false, which holds the sender back.
  */
-static void consume_window(struct rpc_stream *s, bool all)
+static void consume_window(struct rpc_stream *s, bool include_buffered)
 {
-	size_t keep = all ? 0 : s->in.len, n;
+	size_t keep = include_buffered ? 0 : s->in.len, n;
 
 	if (s->conn == NULL || s->unconsumed <= keep)
 		return;
@@ -530,7 +534,7 @@ static void deliver_messages(struct rpc_stream *s)
 	consume_window(s, !s->paused);
 }
 
-/* ---- The end ---- */
+/* ---- Ending and event delivery ---- */
 
 /* Returns the status from the trailers, or an error if they are missing. */
 static struct sw_error *client_status(const struct rpc_stream *s)
@@ -592,19 +596,23 @@ static void notify_end(struct rpc_stream *s)
 {
 	static const struct sw_error ok = {0};
 	const struct rpc_stream_ops *ops = s->ops;
-	bool reply_due = s->server_side && s->handled && !s->answered &&
-			 (ops == NULL || ops->on_end == NULL);
+	bool awaits_finish = s->server_side && s->handled && !s->answered &&
+			     (ops == NULL || ops->on_end == NULL);
 
-	/* A call that the server has finished ends normally, even if the client disconnected
-	 * before it received the status. */
+	/*
+	 * A call that the server has finished ends normally, even if the client disconnected before
+	 * it received the status.
+	 */
 	bool ended_normally = s->server_side && s->answered && s->local != SIDE_SENDING;
 
 	stream_set_phase(s, PHASE_NOTIFIED);
 	if (ops != NULL && ops->on_end != NULL)
 		ops->on_end(s, s->status != NULL && !ended_normally ? s->status : &ok, s->arg);
-	/* An owner without on_end does not know that the call has ended, so the stream stays
-	 * allocated until the owner finishes it. */
-	if (!reply_due)
+	/*
+	 * An owner without on_end does not know that the call has ended, so the stream stays
+	 * allocated until the owner finishes it.
+	 */
+	if (!awaits_finish)
 		stream_free(s);
 }
 
@@ -700,12 +708,13 @@ const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name)
 
 /* ---- Headers ---- */
 
-static bool header_is(const char *p, size_t n, const char *expected)
+static bool text_equals(const char *p, size_t n, const char *expected)
 {
 	return strlen(expected) == n && memcmp(p, expected, n) == 0;
 }
 
-static int header_number(const char *p, size_t n)
+/* Returns -1 if the text is not a status code. */
+static int parse_status_code(const char *p, size_t n)
 {
 	int64_t value;
 	char text[8];
@@ -723,43 +732,43 @@ static void set_header_field(char **field, const char *p, size_t n)
 	*field = sw_strndup(p, n);
 }
 
-static void store_metadata(struct rpc_stream *s, const char *key, size_t n_key, const char *value,
-			   size_t n_value)
+static void store_metadata(struct rpc_stream *s, const char *key, size_t key_len, const char *value,
+			   size_t value_len)
 {
 	static const char *const ignored[] = {"te", "user-agent", "grpc-encoding",
 					      "grpc-accept-encoding", "accept-encoding"};
 	sw_autofree char *name = NULL;
 
 	for (size_t i = 0; i < SW_COUNT(ignored); i++)
-		if (header_is(key, n_key, ignored[i]))
+		if (text_equals(key, key_len, ignored[i]))
 			return;
-	name = sw_strndup(key, n_key);
-	free(sw_strmap_set(&s->headers, name, sw_strndup(value, n_value)));
+	name = sw_strndup(key, key_len);
+	free(sw_strmap_set(&s->headers, name, sw_strndup(value, value_len)));
 }
 
-bool stream_receive_header(struct rpc_stream *s, const char *key, size_t n_key, const char *value,
-			   size_t n_value)
+bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len, const char *value,
+			   size_t value_len)
 {
-	s->headers_size += n_key + n_value + 32; /* RFC 9113, 6.5.2 */
+	s->headers_size += key_len + value_len + 32; /* 32 bytes of overhead: RFC 9113, 6.5.2 */
 	if (s->headers_size > RPC_MAX_HEADERS)
 		return false;
-	if (header_is(key, n_key, ":path"))
-		set_header_field(&s->path, value, n_value);
-	else if (header_is(key, n_key, ":method"))
-		s->is_post = header_is(value, n_value, "POST");
-	else if (header_is(key, n_key, ":status"))
-		s->http_status = header_number(value, n_value);
-	else if (header_is(key, n_key, "content-type"))
-		set_header_field(&s->content_type, value, n_value);
-	else if (header_is(key, n_key, "grpc-timeout"))
-		timeout_parse(value, n_value, &s->timeout_ms);
-	else if (header_is(key, n_key, "grpc-status"))
-		s->grpc_status = header_number(value, n_value);
-	else if (header_is(key, n_key, "swarm-code"))
-		s->sw_code = status_code_by_name(value, n_value);
-	else if (header_is(key, n_key, "grpc-message"))
-		free(s->message), s->message = status_decode(value, n_value);
-	else if (n_key > 0 && key[0] != ':')
-		store_metadata(s, key, n_key, value, n_value);
+	if (text_equals(key, key_len, ":path"))
+		set_header_field(&s->path, value, value_len);
+	else if (text_equals(key, key_len, ":method"))
+		s->is_post = text_equals(value, value_len, "POST");
+	else if (text_equals(key, key_len, ":status"))
+		s->http_status = parse_status_code(value, value_len);
+	else if (text_equals(key, key_len, "content-type"))
+		set_header_field(&s->content_type, value, value_len);
+	else if (text_equals(key, key_len, "grpc-timeout"))
+		timeout_parse(value, value_len, &s->timeout_ms);
+	else if (text_equals(key, key_len, "grpc-status"))
+		s->grpc_status = parse_status_code(value, value_len);
+	else if (text_equals(key, key_len, "swarm-code"))
+		s->sw_code = status_code_by_name(value, value_len);
+	else if (text_equals(key, key_len, "grpc-message"))
+		free(s->message), s->message = status_decode(value, value_len);
+	else if (key_len > 0 && key[0] != ':')
+		store_metadata(s, key, key_len, value, value_len);
 	return true;
 }

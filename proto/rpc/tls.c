@@ -21,29 +21,30 @@ struct rpc_tls {
 	unsigned refs;
 	unsigned version; /* increases when the certificate or the roots change */
 	SSL_CTX *ctx;
-	char cluster[33]; /* the O field of our certificate, or else of the CA */
+	char cluster[33]; /* cluster ID: the O field of our certificate, or else the CA's */
 	bool has_cert, has_ca;
 };
 
 /* ---- Building a context ---- */
 
+/* The "" below is an empty passphrase, which keeps OpenSSL from prompting for one. */
 static int use_cert(SSL_CTX *ctx, const char *cert_pem, const char *key_pem, struct sw_error *err)
 {
-	BIO *bio = BIO_new_mem_buf(cert_pem, -1);
+	BIO *cert_bio = BIO_new_mem_buf(cert_pem, -1);
 	BIO *key_bio = BIO_new_mem_buf(key_pem, -1);
-	X509 *x509 = PEM_read_bio_X509(bio, NULL, NULL, (void *)"");
+	X509 *x509 = PEM_read_bio_X509(cert_bio, NULL, NULL, (void *)"");
 	EVP_PKEY *key = PEM_read_bio_PrivateKey(key_bio, NULL, NULL, (void *)"");
-	X509 *extra;
+	X509 *chain_cert;
 	int ok = x509 != NULL && key != NULL && SSL_CTX_use_certificate(ctx, x509) == 1 &&
 		 SSL_CTX_use_PrivateKey(ctx, key) == 1 && SSL_CTX_check_private_key(ctx) == 1;
 
-	while (ok && (extra = PEM_read_bio_X509(bio, NULL, NULL, (void *)"")) != NULL) {
-		ok = SSL_CTX_add1_chain_cert(ctx, extra) == 1;
-		X509_free(extra);
+	while (ok && (chain_cert = PEM_read_bio_X509(cert_bio, NULL, NULL, (void *)"")) != NULL) {
+		ok = SSL_CTX_add1_chain_cert(ctx, chain_cert) == 1;
+		X509_free(chain_cert);
 	}
 	X509_free(x509);
 	EVP_PKEY_free(key);
-	BIO_free(bio);
+	BIO_free(cert_bio);
 	BIO_free(key_bio);
 	if (!ok)
 		return pki_fail_ssl(err, SW_EINVAL, "cannot use the node's certificate and key");
@@ -72,7 +73,7 @@ static int use_ca(SSL_CTX *ctx, const char *ca_pem, struct sw_error *err)
 	return 0;
 }
 
-/* Fail closed: a peer that does not offer h2 is not one of our programs. */
+/* Selects h2 from the client's length-prefixed protocol names. Without h2, the handshake fails. */
 static int tls_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *n_out,
 		       const unsigned char *in, unsigned n_in, void *arg)
 {
@@ -197,6 +198,7 @@ static const struct {
 	{PKI_OU_VIEWER, RPC_ROLE_VIEWER},
 };
 
+/* Checks that the certificate has the expected cluster and node, and an acceptable role. */
 static int check_subject(const struct conn *c, const X509 *x509, struct pki_subject *ret,
 			 enum rpc_role *ret_role, struct sw_error *err)
 {
@@ -238,7 +240,7 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 				X509_verify_cert_error_string(X509_STORE_CTX_get_error(store)));
 		return 0;
 	}
-	if (X509_STORE_CTX_get_error_depth(store) > 0)
+	if (X509_STORE_CTX_get_error_depth(store) > 0) /* a CA's certificate, not the peer's own */
 		return 1;
 	if (check_subject(c, X509_STORE_CTX_get_current_cert(store), &subject, &role, &c->reason) ==
 	    0)
@@ -288,11 +290,11 @@ int rpc_tls_peer(struct conn *c, struct sw_error *err)
 	const unsigned char *alpn;
 	struct pki_subject subject;
 	enum rpc_role role;
-	unsigned n;
+	unsigned alpn_len;
 	X509 *x509;
 
-	SSL_get0_alpn_selected(c->ssl, &alpn, &n);
-	if (n != 2 || memcmp(alpn, "h2", 2) != 0)
+	SSL_get0_alpn_selected(c->ssl, &alpn, &alpn_len);
+	if (alpn_len != 2 || memcmp(alpn, "h2", 2) != 0)
 		return sw_fail(err, SW_EUNSUPP, "the other end does not speak HTTP/2");
 	x509 = SSL_get0_peer_certificate(c->ssl);
 	/*
