@@ -17,16 +17,16 @@ struct build {
 	const struct bld_options *options;
 	struct bld_file file;
 	struct bld_program program;
-	char **meta;      /* NAME=value of the ARGs before the first FROM */
-	char created[32]; /* SOURCE_DATE_EPOCH as text, or "" if it was not given */
-	char *mounts, *secrets_dir;
-	struct stage *stages; /* one for each of program.stages */
+	char **meta;                /* NAME=value of the ARGs before the first FROM */
+	char created[32];           /* SOURCE_DATE_EPOCH as text, or "" if it was not given */
+	char *mounts, *secrets_dir; /* folders for mount points, and for the files of secrets */
+	struct stage *stages;       /* one for each of program.stages */
 	pthread_mutex_t lock;
-	pthread_cond_t changed; /* a slot has become free, or a stage has ended */
-	unsigned slots;         /* how many more steps may start */
+	pthread_cond_t changed; /* signalled when a step or a stage ends */
+	unsigned slots;         /* how many more steps may run concurrently */
 	unsigned vertex; /* the last number given to a step; it identifies the step in events */
-	char **held;     /* layers held until the end */
-	char **pinned;   /* images pinned until the end */
+	char **held;     /* diff IDs of the layers that are held until the build ends */
+	char **pinned;   /* IDs of the images that are pinned until the build ends */
 	struct bld_warnings warnings;
 	/* The first failure. Steps read `failed` without the lock. */
 	atomic_bool failed;
@@ -34,8 +34,8 @@ struct build {
 	struct bld_pos err_pos;
 };
 
-/** Sends an event to the host. May be called from any thread. */
+/** Sends a struct bld_event with these fields to b->host. May be called from any thread. */
 void build_event(struct build *b, enum bld_event_kind kind, unsigned vertex, const char *name,
-		 const char *text, uint64_t ms);
+		 const char *text, uint64_t duration_ms);
 /** The --build-context of this name, or NULL. */
 const struct bld_named_context *build_find_named_context(const struct build *b, const char *name);

@@ -1,13 +1,13 @@
 /*
- * A step is a RUN instruction that is being executed. A folder holds the files of one of its
- * --mount=type=cache mounts; it lies in `caches_dir`, and is named after a hash of the cache's ID.
+ * A step is a RUN instruction that is being executed. Each of its --mount=type=cache mounts is
+ * backed by a folder in `caches_dir`, which is named after a hash of the cache's ID.
  *
  * A step locks the folder that it uses with flock, shared or exclusive as requested; removing a
  * folder requires an exclusive lock. The kernel releases the lock when a process is killed. Since a
- * folder may be removed before it is locked, the path is checked again afterwards. A folder is
- * renamed before it is emptied, so that a new step gets either the whole folder or a new one, never
- * a partly deleted one. If a process is killed while it empties a renamed folder, the next
- * bld_caches_prune deletes the rest.
+ * folder may be removed between opening and locking it, the path is checked again once the lock is
+ * held. A folder is renamed before it is emptied, so that a new step gets either the whole folder
+ * or a new one, never a partly deleted one. If a process is killed while it empties a renamed
+ * folder, the next bld_caches_prune deletes the rest.
  */
 #include "runtime/builder/caches.h"
 
@@ -39,10 +39,10 @@ static int lock_folder(int fd, int lock_mode)
 
 static bool is_still_at_path(int fd, const char *dir)
 {
-	struct stat opened, named;
+	struct stat opened, at_path;
 
-	return fstat(fd, &opened) == 0 && lstat(dir, &named) == 0 &&
-	       opened.st_dev == named.st_dev && opened.st_ino == named.st_ino;
+	return fstat(fd, &opened) == 0 && lstat(dir, &at_path) == 0 &&
+	       opened.st_dev == at_path.st_dev && opened.st_ino == at_path.st_ino;
 }
 
 /* Returns 1 if another step holds a conflicting lock. */
@@ -66,7 +66,7 @@ static int open_and_lock_folder(const char *dir, const char *id, int lock_mode, 
 			return rc;
 		}
 		if (is_still_at_path(fd, dir)) {
-			(void)!futimens(fd, NULL);
+			(void)!futimens(fd, NULL); /* the mtime records the last use */
 			*ret_fd = fd;
 			return 0;
 		}
@@ -96,7 +96,7 @@ int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing shar
 
 void bld_cache_close(int fd)
 {
-	(void)!futimens(fd, NULL);
+	(void)!futimens(fd, NULL); /* the mtime records the last use */
 	close(fd);
 }
 
@@ -104,16 +104,16 @@ void bld_cache_close(int fd)
 
 struct folder {
 	char *name;
-	int64_t used_ms;
+	int64_t last_used_ms;
 };
 
 static int by_most_recent_use(const void *a, const void *b)
 {
 	const struct folder *x = a, *y = b;
 
-	return x->used_ms < y->used_ms   ? 1
-	       : x->used_ms > y->used_ms ? -1
-					 : strcmp(x->name, y->name);
+	return x->last_used_ms < y->last_used_ms   ? 1
+	       : x->last_used_ms > y->last_used_ms ? -1
+						   : strcmp(x->name, y->name);
 }
 
 /* Disk usage; the size of a file with several links is divided among them. */
@@ -183,7 +183,7 @@ static int remove_folder(const char *caches_dir, const char *name, struct sw_err
 	/*
 	 * Downgrade the lock for the slow deletion. A step that opened the folder just before the
 	 * rename can then get a shared lock, see that the folder has moved, and create a new one.
-	 * Other prunes still stay out, because they need an exclusive lock.
+	 * Concurrent prunes are still locked out, because they need an exclusive lock.
 	 */
 	if (lock_folder(fd, LOCK_SH | LOCK_NB) == 0) {
 		rc = sw_remove_tree(trash, err);
@@ -204,7 +204,7 @@ int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_by
 	for (size_t i = 0; i < n; i++) {
 		sw_autofree char *dir = sw_asprintf("%s/%s", caches_dir, folders[i].name);
 		bool is_trash_or_stale =
-			*folders[i].name == TRASH_PREFIX || folders[i].used_ms < before_ms;
+			*folders[i].name == TRASH_PREFIX || folders[i].last_used_ms < before_ms;
 		uint64_t bytes =
 			is_trash_or_stale || keep_bytes != UINT64_MAX ? disk_usage(dir) : 0;
 		struct sw_error folder_err = {0};

@@ -1,7 +1,7 @@
 /**
  * The folders of RUN --mount=type=cache, which are kept between builds. A step (a running RUN
- * instruction) holds a lock on each folder that it uses, so that only unused ones are removed. Safe
- * across threads and processes.
+ * instruction) holds a lock on each folder that it uses, so that only unused ones are removed.
+ * These functions may be called concurrently from several threads and processes.
  */
 #pragma once
 
@@ -20,9 +20,9 @@ enum bld_sharing {
 enum { BLD_MAX_PRIVATE_COPIES = 64 }; /* the maximum number of private folders per ID */
 
 /**
- * Opens the cache folder for an ID, creating it if necessary. It can't be removed before
- * bld_cache_close(*ret_fd). The caller frees *ret_dir. Returns 1 if another step holds a
- * conflicting lock: try again later.
+ * Opens the cache folder for an ID, creating it if necessary. The folder stays locked, and can't be
+ * removed, until bld_cache_close(*ret_fd). The caller frees *ret_dir. Returns 1 if another step
+ * holds a conflicting lock: try again later.
  */
 int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing sharing, char **ret_dir,
 		   int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
@@ -32,7 +32,7 @@ void bld_cache_close(int fd);
 /**
  * Removes folders that have not been used since the Unix time `before_ms`, then the least recently
  * used ones until the rest take at most `keep_bytes`. A folder that a step is using is never
- * removed. Continues after a failure, and reports the first. Adds the number and size of the
+ * removed. Continues after a failure, and reports the first one. Adds the number and size of the
  * removed folders to *ret_n and *ret_bytes.
  */
 int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,

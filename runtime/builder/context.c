@@ -1,6 +1,6 @@
 /*
  * A build context is the list of files that a client sends for a build. Their contents are stored
- * in the pool, a folder that builds share, in which files are named by digest. The tree is the
+ * in the pool, a folder shared by all builds, whose files are named by digest. The tree is the
  * context as a real folder, made on demand from hard links into the pool.
  */
 #include "runtime/builder/context.h"
@@ -25,33 +25,33 @@
 enum { KEEP_RECENT_S = 600, SENDFILE_MAX = 64 << 20 };
 
 struct entry {
-	char *path, *target;
+	char *path;
+	char *target; /* of a symbolic link, or NULL */
 	mode_t mode;
 	uint64_t size;
 	int64_t mtime; /* seconds; not part of any digest */
 	uint8_t digest[SW_SHA256_SIZE];
-	uint32_t index;
+	uint32_t index; /* the entry's position in the sender's list */
 };
 
 struct bld_context {
 	char *pool;
-	struct entry *entries;
+	struct entry *entries; /* sorted by path once the context is sealed */
 	size_t n, cap;
-	size_t path_bytes; /* including link targets */
-	uint32_t *order;   /* maps the sender's index to the index in `entries` */
-	/* the content that is being received */
-	int fd;
-	uint32_t receiving;
-	uint64_t received;
+	size_t path_bytes;      /* including link targets */
+	uint32_t *sorted_index; /* maps the sender's index to the index in `entries` */
+				/* the file that is being received */
+	int fd;                 /* -1 if there is none */
+	uint32_t receiving_index;
+	uint64_t received_bytes;
 	struct sw_sha256 *hash;
-	char *tmp;
-	/* the tree */
-	pthread_mutex_t lock;
-	char *tree;
+	char *tmp_path;
+	pthread_mutex_t lock; /* guards `tree` */
+	char *tree;           /* the tree's path; NULL until it is needed */
 };
 
 /* Totals over all contexts, for the quota. */
-static atomic_size_t entries_held, path_bytes_held;
+static atomic_size_t total_entries, total_path_bytes;
 
 struct bld_context *bld_context_new(const char *pool)
 {
@@ -69,9 +69,9 @@ static void stop_receiving(struct bld_context *c)
 	c->fd = -1;
 	if (c->hash != NULL)
 		sw_sha256_end(take_ptr(&c->hash), NULL);
-	if (c->tmp != NULL)
-		unlink(c->tmp);
-	free(take_ptr(&c->tmp));
+	if (c->tmp_path != NULL)
+		unlink(c->tmp_path);
+	free(take_ptr(&c->tmp_path));
 }
 
 void bld_context_free(struct bld_context *c)
@@ -85,11 +85,11 @@ void bld_context_free(struct bld_context *c)
 	}
 	if (c->tree != NULL)
 		img_store_drop_tmp(c->tree);
-	atomic_fetch_sub(&entries_held, c->n);
-	atomic_fetch_sub(&path_bytes_held, c->path_bytes);
+	atomic_fetch_sub(&total_entries, c->n);
+	atomic_fetch_sub(&total_path_bytes, c->path_bytes);
 	free(c->tree);
 	free(c->entries);
-	free(c->order);
+	free(c->sorted_index);
 	free(c->pool);
 	pthread_mutex_destroy(&c->lock);
 	free(c);
@@ -107,15 +107,15 @@ static bool is_valid_path(const char *path)
 /* Counts an entry against the quota. Fails if the quota would be exceeded. */
 static int charge_quota(struct bld_context *c, size_t bytes, struct sw_error *err)
 {
-	size_t n = atomic_fetch_add(&entries_held, 1) + 1;
-	size_t total_bytes = atomic_fetch_add(&path_bytes_held, bytes) + bytes;
+	size_t n = atomic_fetch_add(&total_entries, 1) + 1;
+	size_t total_bytes = atomic_fetch_add(&total_path_bytes, bytes) + bytes;
 
 	if (n <= BLD_CONTEXT_ENTRIES_MAX && total_bytes <= BLD_CONTEXT_PATHS_MAX) {
 		c->path_bytes += bytes;
 		return 0;
 	}
-	atomic_fetch_sub(&entries_held, 1);
-	atomic_fetch_sub(&path_bytes_held, bytes);
+	atomic_fetch_sub(&total_entries, 1);
+	atomic_fetch_sub(&total_path_bytes, bytes);
 	return sw_fail(err, SW_ETOOBIG,
 		       "context: all builds of a node together may hold %d entries with %d MiB of "
 		       "paths, and this one has %zu so far: exclude files in .dockerignore, or "
@@ -157,9 +157,9 @@ int bld_context_seal(struct bld_context *c, struct sw_error *err)
 {
 	if (c->n > 1)
 		qsort(c->entries, c->n, sizeof *c->entries, by_path);
-	c->order = sw_new_n(uint32_t, c->n + 1);
+	c->sorted_index = sw_new_n(uint32_t, c->n + 1);
 	for (size_t i = 0; i < c->n; i++) {
-		c->order[c->entries[i].index] = (uint32_t)i;
+		c->sorted_index[c->entries[i].index] = (uint32_t)i;
 		if (i > 0 && sw_streq(c->entries[i - 1].path, c->entries[i].path))
 			return sw_fail(err, SW_EINVAL, "context: %.200s occurs twice",
 				       c->entries[i].path);
@@ -169,14 +169,17 @@ int bld_context_seal(struct bld_context *c, struct sw_error *err)
 
 static const struct entry *find_entry(const struct bld_context *c, const char *path)
 {
-	const struct entry want = {.path = (char *)path};
+	const struct entry key = {.path = (char *)path};
 
-	return c->n > 0 ? bsearch(&want, c->entries, c->n, sizeof *c->entries, by_path) : NULL;
+	return c->n > 0 ? bsearch(&key, c->entries, c->n, sizeof *c->entries, by_path) : NULL;
 }
 
 /* ---- the pool ---- */
 
-/* The mode is part of the name, because files in trees are hard links to those in the pool. */
+/*
+ * The mode is part of the name, because a tree's files are hard links to the pool's and so share
+ * their mode.
+ */
 static char *pool_path(const struct bld_context *c, const struct entry *e)
 {
 	char hex[SW_SHA256_HEX];
@@ -185,8 +188,11 @@ static char *pool_path(const struct bld_context *c, const struct entry *e)
 	return sw_asprintf("%s/%.2s/%s-%o", c->pool, hex, hex, (unsigned)(e->mode & 07777));
 }
 
-/* Existing files are marked as used, so that they are not pruned before the build has read them. */
-static bool in_pool(const struct bld_context *c, const struct entry *e)
+/*
+ * Whether the pool has the entry's content. If so, refreshes the file's mtime, so that it is not
+ * pruned before the build has read it.
+ */
+static bool touch_if_in_pool(const struct bld_context *c, const struct entry *e)
 {
 	sw_autofree char *path = pool_path(c, e);
 	struct stat st;
@@ -197,7 +203,7 @@ static bool in_pool(const struct bld_context *c, const struct entry *e)
 	       utimensat(AT_FDCWD, path, NULL, 0) == 0;
 }
 
-static int by_digest(const void *a, const void *b)
+static int by_digest_and_mode(const void *a, const void *b)
 {
 	const struct entry *x = *(const struct entry *const *)a,
 			   *y = *(const struct entry *const *)b;
@@ -209,48 +215,50 @@ static int by_digest(const void *a, const void *b)
 size_t bld_context_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes)
 {
 	const struct entry **files = sw_new_n(const struct entry *, c->n + 1);
-	size_t n = 0, missing = 0;
+	size_t n_files = 0, n_missing = 0;
 
 	for (size_t i = 0; i < c->n; i++)
 		if (S_ISREG(c->entries[i].mode))
-			files[n++] = &c->entries[i];
-	if (n > 1)
-		qsort(files, n, sizeof *files, by_digest);
-	*ret = sw_new_n(uint32_t, n + 1);
+			files[n_files++] = &c->entries[i];
+	if (n_files > 1)
+		qsort(files, n_files, sizeof *files, by_digest_and_mode);
+	*ret = sw_new_n(uint32_t, n_files + 1);
 	*ret_bytes = 0;
-	for (size_t i = 0; i < n; i++) {
-		if ((i > 0 && by_digest(&files[i - 1], &files[i]) == 0) || in_pool(c, files[i]))
+	for (size_t i = 0; i < n_files; i++) {
+		if ((i > 0 && by_digest_and_mode(&files[i - 1], &files[i]) == 0) ||
+		    touch_if_in_pool(c, files[i]))
 			continue;
-		(*ret)[missing++] = files[i]->index;
+		(*ret)[n_missing++] = files[i]->index;
 		*ret_bytes = files[i]->size <= UINT64_MAX - *ret_bytes ? *ret_bytes + files[i]->size
 								       : UINT64_MAX;
 	}
 	free(files);
-	return missing;
+	return n_missing;
 }
 
-static int begin_put(struct bld_context *c, uint32_t index, struct sw_error *err)
+static int begin_receiving(struct bld_context *c, uint32_t index, struct sw_error *err)
 {
-	sw_autofree char *path = pool_path(c, &c->entries[c->order[index]]), *dir = sw_strdup(path);
+	sw_autofree char *path = pool_path(c, &c->entries[c->sorted_index[index]]),
+			 *dir = sw_strdup(path);
 	int rc;
 
 	*strrchr(dir, '/') = 0;
 	rc = sw_mkdir_p(dir, 0700, err);
 	if (rc < 0)
 		return rc;
-	c->tmp = sw_asprintf("%s.XXXXXX", path);
-	c->fd = mkostemp(c->tmp, O_CLOEXEC);
+	c->tmp_path = sw_asprintf("%s.XXXXXX", path);
+	c->fd = mkostemp(c->tmp_path, O_CLOEXEC);
 	if (c->fd < 0) {
-		free(take_ptr(&c->tmp));
+		free(take_ptr(&c->tmp_path));
 		return sw_fail_sys(err, errno, "store a file of the context");
 	}
 	c->hash = sw_sha256_new();
-	c->receiving = index;
-	c->received = 0;
+	c->receiving_index = index;
+	c->received_bytes = 0;
 	return 0;
 }
 
-static int end_put(struct bld_context *c, const struct entry *e, struct sw_error *err)
+static int finish_receiving(struct bld_context *c, const struct entry *e, struct sw_error *err)
 {
 	sw_autofree char *path = pool_path(c, e);
 	uint8_t digest[SW_SHA256_SIZE];
@@ -260,29 +268,30 @@ static int end_put(struct bld_context *c, const struct entry *e, struct sw_error
 	if (memcmp(digest, e->digest, sizeof digest) != 0)
 		rc = sw_fail(err, SW_ECONFLICT, "context: %s changed while it was being sent",
 			     e->path);
-	else if (fchmod(c->fd, e->mode & 07777) < 0 || rename(c->tmp, path) < 0)
+	else if (fchmod(c->fd, e->mode & 07777) < 0 || rename(c->tmp_path, path) < 0)
 		rc = sw_fail_sys(err, errno, "store a file of the context");
 	if (rc == 0)
-		free(take_ptr(&c->tmp));
+		free(take_ptr(&c->tmp_path));
 	stop_receiving(c);
 	return rc;
 }
 
-int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t n, bool end,
+int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t n, bool is_last,
 		    struct sw_error *err)
 {
 	const struct entry *e;
 	int rc = 0;
 
-	if (index >= c->n || c->order == NULL || !S_ISREG(c->entries[c->order[index]].mode))
+	if (index >= c->n || c->sorted_index == NULL ||
+	    !S_ISREG(c->entries[c->sorted_index[index]].mode))
 		return sw_fail(err, SW_EINVAL, "context: no file has the number %u", index);
-	e = &c->entries[c->order[index]];
-	if (c->fd >= 0 && c->receiving != index)
-		return sw_fail(err, SW_EINVAL, "context: the parts of two files are mixed");
+	e = &c->entries[c->sorted_index[index]];
+	if (c->fd >= 0 && c->receiving_index != index)
+		return sw_fail(err, SW_EINVAL, "context: the parts of two files are interleaved");
 	if (c->fd < 0)
-		rc = begin_put(c, index, err);
-	c->received += n;
-	if (rc == 0 && (c->received > e->size || (end && c->received != e->size)))
+		rc = begin_receiving(c, index, err);
+	c->received_bytes += n;
+	if (rc == 0 && (c->received_bytes > e->size || (is_last && c->received_bytes != e->size)))
 		rc = sw_fail(err, SW_ECONFLICT, "context: %s changed while it was being sent",
 			     e->path);
 	if (rc == 0 && n > 0) {
@@ -292,8 +301,8 @@ int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t
 			rc = sw_fail_sys(err, -write_rc, "store a file of the context");
 		sw_sha256_add(c->hash, p, n);
 	}
-	if (rc == 0 && end)
-		rc = end_put(c, e, err);
+	if (rc == 0 && is_last)
+		rc = finish_receiving(c, e, err);
 	if (rc < 0)
 		stop_receiving(c);
 	return rc;
@@ -315,8 +324,8 @@ int bld_context_text(const struct bld_context *c, const char *path, size_t max, 
 
 	if (e == NULL || !S_ISREG(e->mode))
 		return sw_fail(err, SW_ENOTFOUND, "the context has no file %s", clean);
-	sw_autofree char *from = pool_path(c, e);
-	return sw_read_file(from, max, ret, ret_n, err);
+	sw_autofree char *pool_file = pool_path(c, e);
+	return sw_read_file(pool_file, max, ret, ret_n, err);
 }
 
 /* ---- digests ---- */
@@ -341,7 +350,7 @@ static void digest_below(struct sw_sha256 *hash, const struct bld_context *c, co
 			 const struct bld_ignore *exclude)
 {
 	sw_autofree char *prefix = *dir != 0 ? sw_asprintf("%s/", dir) : sw_strdup("");
-	size_t n = strlen(prefix), lo = 0, hi = c->n;
+	size_t prefix_len = strlen(prefix), lo = 0, hi = c->n;
 
 	while (lo < hi) {
 		size_t mid = (lo + hi) / 2;
@@ -351,15 +360,18 @@ static void digest_below(struct sw_sha256 *hash, const struct bld_context *c, co
 		else
 			hi = mid;
 	}
-	for (; lo < c->n && strncmp(c->entries[lo].path, prefix, n) == 0; lo++) {
-		const char *rel = c->entries[lo].path + n;
+	for (; lo < c->n && strncmp(c->entries[lo].path, prefix, prefix_len) == 0; lo++) {
+		const char *rel = c->entries[lo].path + prefix_len;
 
 		if (exclude == NULL || !bld_ignore_match(exclude, rel))
 			digest_entry(hash, &c->entries[lo], rel);
 	}
 }
 
-/* If the path or a folder above it is a link, it can only be resolved in a file system. */
+/*
+ * Whether the path or one of its parents is a symbolic link. Such a path can only be resolved in
+ * the tree.
+ */
 static bool crosses_link(const struct bld_context *c, const char *path)
 {
 	sw_autofree char *prefix = sw_strdup(path);
@@ -388,18 +400,18 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 	struct sw_sha256 *hash = sw_sha256_new();
 	uint8_t digest[SW_SHA256_SIZE];
 	struct bld_glob *glob = NULL;
-	size_t found = 0;
+	size_t n_matches = 0;
 	int rc = 0;
 
 	if (*path == 0) {
 		digest_below(hash, c, "", exclude);
-		found = 1;
+		n_matches = 1;
 	} else if (crosses_link(c, path)) {
 		rc = sw_fail(err, SW_EUNSUPP, "the path contains a link");
 	} else if (!bld_glob_has_wildcard(path)) {
 		const struct entry *e = find_entry(c, path);
 
-		found = e != NULL;
+		n_matches = e != NULL;
 		if (e != NULL)
 			digest_entry(hash, e, S_ISDIR(e->mode) ? "" : path);
 		if (e != NULL && S_ISDIR(e->mode))
@@ -411,7 +423,7 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 
 			if (!bld_glob_match(glob, e->path))
 				continue;
-			found++;
+			n_matches++;
 			if (S_ISLNK(e->mode))
 				rc = sw_fail(err, SW_EUNSUPP, "the path contains a link");
 			digest_entry(hash, e, e->path);
@@ -422,29 +434,31 @@ int bld_context_digest(const struct bld_context *c, const char *pattern,
 	}
 	sw_sha256_end(hash, digest);
 	sw_hex(digest, SW_SHA256_SIZE, hex);
-	if (rc == 0 && found == 0)
+	if (rc == 0 && n_matches == 0)
 		rc = sw_fail(err, SW_ENOTFOUND, "\"%s\": not found in the context", pattern);
 	return rc;
 }
 
 /* ---- the tree ---- */
 
-static int make_parents(int root, const char *path, struct sw_error *err)
+static int make_parents(int root_fd, const char *path, struct sw_error *err)
 {
 	sw_autofree char *parent = sw_strdup(path);
 
 	for (char *slash = strchr(parent, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
 		*slash = 0;
-		if (mkdirat(root, parent, 0755) < 0 && errno != EEXIST)
+		if (mkdirat(root_fd, parent, 0755) < 0 && errno != EEXIST)
 			return sw_fail_sys(err, errno, "create %s", parent);
 		*slash = '/';
 	}
 	return 0;
 }
 
-/* File systems limit the number of hard links to a file (65,000 on ext4). At the limit, the pool
- * gets a fresh copy of the file, and existing links keep the old one. */
-static int renew_pool_file(const char *path, struct sw_error *err)
+/*
+ * File systems limit the number of hard links to a file (65,000 on ext4). At the limit, the pool
+ * gets a fresh copy of the file, and existing links keep the old one.
+ */
+static int replace_with_copy(const char *path, struct sw_error *err)
 {
 	sw_autofree char *tmp = sw_asprintf("%s.XXXXXX", path);
 	sw_autoclose int in = open(path, O_RDONLY | O_CLOEXEC), out = -1;
@@ -466,48 +480,48 @@ static int renew_pool_file(const char *path, struct sw_error *err)
 	return err->code;
 }
 
-static int make_entry(const struct bld_context *c, int root, const struct entry *e,
+static int make_entry(const struct bld_context *c, int root_fd, const struct entry *e,
 		      struct sw_error *err)
 {
-	sw_autofree char *from = NULL;
+	sw_autofree char *pool_file = NULL;
 
 	if (S_ISDIR(e->mode)) {
-		if (mkdirat(root, e->path, 0755) < 0 && errno != EEXIST)
+		if (mkdirat(root_fd, e->path, 0755) < 0 && errno != EEXIST)
 			return sw_fail_sys(err, errno, "create %s", e->path);
-		return fchmodat(root, e->path, e->mode & 07777, 0) < 0
+		return fchmodat(root_fd, e->path, e->mode & 07777, 0) < 0
 			       ? sw_fail_sys(err, errno, "chmod %s", e->path)
 			       : 0;
 	}
 	if (S_ISLNK(e->mode))
-		return symlinkat(e->target, root, e->path) < 0
+		return symlinkat(e->target, root_fd, e->path) < 0
 			       ? sw_fail_sys(err, errno, "link %s", e->path)
 			       : 0;
-	from = pool_path(c, e);
-	if (linkat(AT_FDCWD, from, root, e->path, 0) < 0) {
-		int rc = errno == EMLINK ? renew_pool_file(from, err)
+	pool_file = pool_path(c, e);
+	if (linkat(AT_FDCWD, pool_file, root_fd, e->path, 0) < 0) {
+		int rc = errno == EMLINK ? replace_with_copy(pool_file, err)
 					 : sw_fail_sys(err, errno, "content of %s", e->path);
 
 		if (rc < 0)
 			return rc;
-		if (linkat(AT_FDCWD, from, root, e->path, 0) < 0)
+		if (linkat(AT_FDCWD, pool_file, root_fd, e->path, 0) < 0)
 			return sw_fail_sys(err, errno, "content of %s", e->path);
 	}
-	(void)utimensat(AT_FDCWD, from, NULL, 0); /* mark it as recently used */
+	(void)utimensat(AT_FDCWD, pool_file, NULL, 0); /* mark it as recently used */
 	return 0;
 }
 
 /* Symbolic links are created after all folders and files, so that no path leads through one. */
 static int make_tree(const struct bld_context *c, const char *dir, struct sw_error *err)
 {
-	sw_autoclose int root = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	int rc = root < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
+	sw_autoclose int root_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	int rc = root_fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
 
 	for (int pass = 0; pass < 2; pass++)
 		for (size_t i = 0; rc == 0 && i < c->n; i++) {
 			if (pass == 0)
-				rc = make_parents(root, c->entries[i].path, err);
+				rc = make_parents(root_fd, c->entries[i].path, err);
 			if (rc == 0 && S_ISLNK(c->entries[i].mode) == (pass == 1))
-				rc = make_entry(c, root, &c->entries[i], err);
+				rc = make_entry(c, root_fd, &c->entries[i], err);
 		}
 	return rc;
 }
@@ -537,7 +551,7 @@ int bld_context_tree(struct bld_context *c, struct img_store *store, const char 
 
 struct pool_file {
 	char *path;
-	int64_t used_s;
+	int64_t last_used_s;
 	uint64_t size;
 };
 
@@ -545,9 +559,14 @@ static int by_most_recent_use(const void *a, const void *b)
 {
 	const struct pool_file *x = a, *y = b;
 
-	return x->used_s < y->used_s ? 1 : x->used_s > y->used_s ? -1 : strcmp(x->path, y->path);
+	return x->last_used_s < y->last_used_s   ? 1
+	       : x->last_used_s > y->last_used_s ? -1
+						 : strcmp(x->path, y->path);
 }
 
+/*
+ * Appends the pool's files to *files. They are one level down, in the folders that pool_path names.
+ */
 static void list_pool(const char *dir, struct pool_file **files, size_t *n, size_t *cap, int depth)
 {
 	DIR *d = opendir(dir);
@@ -576,17 +595,17 @@ int bld_pool_prune(const char *pool, uint64_t keep_bytes, struct sw_error *err)
 {
 	struct pool_file *files = NULL;
 	size_t n = 0, cap = 0;
-	uint64_t total = 0;
-	int64_t cutoff = sw_wall_ms() / 1000 - KEEP_RECENT_S;
+	uint64_t total_bytes = 0;
+	int64_t cutoff_s = sw_wall_ms() / 1000 - KEEP_RECENT_S;
 	int rc = 0;
 
 	list_pool(pool, &files, &n, &cap, 0);
 	if (n > 1)
 		qsort(files, n, sizeof *files, by_most_recent_use);
 	for (size_t i = 0; i < n; i++) {
-		total += files[i].size;
-		if (total > keep_bytes && files[i].used_s < cutoff && unlink(files[i].path) < 0 &&
-		    rc == 0)
+		total_bytes += files[i].size;
+		if (total_bytes > keep_bytes && files[i].last_used_s < cutoff_s &&
+		    unlink(files[i].path) < 0 && rc == 0)
 			rc = sw_fail_sys(err, errno, "remove %s", files[i].path);
 		free(files[i].path);
 	}

@@ -24,7 +24,9 @@ struct bld_context;
 struct bld_context *bld_context_new(const char *pool);
 void bld_context_free(struct bld_context *c);
 
-/** Adds a folder, file or link. `hex` is a file's content digest, `target` a link's target. */
+/**
+ * Adds a folder, file or link. `hex` is the SHA-256 of a file's content, `target` a link's target.
+ */
 int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64_t size,
 		    int64_t mtime, const char *hex, const char *target,
 		    struct sw_error *err) SW_MUST_CHECK;
@@ -33,16 +35,16 @@ int bld_context_seal(struct bld_context *c, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Finds the files whose content is not in the pool, and returns their count. *ret receives their
- * indexes (entries are numbered as they are added), and *ret_bytes their total size. Identical
- * files are listed only once. The caller frees *ret. Checks the pool for each file, so don't call
- * it on an event loop.
+ * indexes (entries are numbered in the order they were added), and *ret_bytes their total size.
+ * Identical files are listed only once. The caller frees *ret. Checks the pool for each file, so
+ * don't call it on an event loop.
  */
 size_t bld_context_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes);
 /**
- * Stores the next part of a missing file. `end` marks the last part, and makes this check the file
- * against its digest.
+ * Stores the next part of a missing file. `is_last` marks the last part, after which the file is
+ * checked against its digest.
  */
-int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t n, bool end,
+int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t n, bool is_last,
 		    struct sw_error *err) SW_MUST_CHECK;
 
 /** The file's modification time in seconds, as given by the sender; -1 if there is no such file. */
@@ -52,18 +54,20 @@ int bld_context_text(const struct bld_context *c, const char *path, size_t max, 
 		     size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Computes a digest of everything that matches the pattern and is not excluded. Returns
- * SW_ENOTFOUND if the pattern matches nothing, and SW_EUNSUPP if a path passes through a link, in
- * which case the caller must read the tree instead.
+ * SW_ENOTFOUND if the pattern matches nothing. Returns SW_EUNSUPP if a path passes through a
+ * symbolic link; the caller must then hash the files in bld_context_tree instead.
  */
 int bld_context_digest(const struct bld_context *c, const char *pattern,
 		       const struct bld_ignore *exclude, char *hex,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** Returns a folder that holds the context's files. It is created on first use and removed with the
- * context. */
+/**
+ * Returns a folder that holds the context's files. It is created on first use and removed with the
+ * context.
+ */
 int bld_context_tree(struct bld_context *c, struct img_store *store, const char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the least recently used contents from the pool, down to `keep_bytes`. Contents used in
- * the last few minutes are kept, because a build may be about to read them.
+ * Removes the least recently used files until the pool is no larger than `keep_bytes`. Files used
+ * in the last few minutes are kept, because a build may be about to read them.
  */
 int bld_pool_prune(const char *pool, uint64_t keep_bytes, struct sw_error *err) SW_MUST_CHECK;

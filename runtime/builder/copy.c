@@ -15,7 +15,13 @@
 #include <sys/ioctl.h>
 #include <sys/xattr.h>
 
-enum { BLOCK_BYTES = 64 << 10, DEPTH_MAX = 500, NAMES_MAX = 4 << 20, TARGET_MAX = 4096 };
+enum {
+	BLOCK_BYTES = 64 << 10,
+	COPY_RANGE_BYTES = 64 << 20, /* per call of copy_file_range */
+	DEPTH_MAX = 500,
+	NAMES_MAX = 4 << 20, /* entries per folder */
+	LINK_TARGET_MAX = 4096,
+};
 
 /* ---- walking ---- */
 
@@ -67,11 +73,11 @@ static int copy_data(const struct bld_copy *c, int in, int out, const char *name
 {
 	char block[BLOCK_BYTES];
 
-	/* Tries a reflink first, then a copy within the kernel, and finally read and write. */
+	/* Try a reflink first, then a copy within the kernel, and finally read and write. */
 	if (ioctl(out, FICLONE, in) == 0)
 		return 0;
 	for (;;) {
-		ssize_t n = copy_file_range(in, NULL, out, NULL, 64 << 20, 0);
+		ssize_t n = copy_file_range(in, NULL, out, NULL, COPY_RANGE_BYTES, 0);
 
 		if (n == 0)
 			return 0;
@@ -103,19 +109,20 @@ static int copy_data(const struct bld_copy *c, int in, int out, const char *name
 	}
 }
 
+/* Copies the user.* attributes and file capabilities, ignoring failures. */
 static void copy_xattrs(int in, int out)
 {
 	char names[4096], value[4096];
 	ssize_t n = flistxattr(in, names, sizeof names);
 
-	for (char *s = names; n > 0 && s < names + n; s += strlen(s) + 1) {
+	for (char *name = names; n > 0 && name < names + n; name += strlen(name) + 1) {
 		ssize_t len;
 
-		if (sw_after(s, "user.") == NULL && !sw_streq(s, "security.capability"))
+		if (sw_after(name, "user.") == NULL && !sw_streq(name, "security.capability"))
 			continue;
-		len = fgetxattr(in, s, value, sizeof value);
+		len = fgetxattr(in, name, value, sizeof value);
 		if (len >= 0)
-			(void)!fsetxattr(out, s, value, (size_t)len, 0);
+			(void)!fsetxattr(out, name, value, (size_t)len, 0);
 	}
 }
 
@@ -126,16 +133,17 @@ static void copy_xattrs(int in, int out)
 static int64_t source_mtime(const struct bld_copy *c, const char *rel, const struct stat *st)
 {
 	sw_autofree char *path = c->times != NULL ? join_path(c->source, rel) : NULL;
-	int64_t time = path != NULL ? bld_context_time(c->times, path) : -1;
+	int64_t mtime = path != NULL ? bld_context_time(c->times, path) : -1;
 
-	return time >= 0 ? time : st->st_mtime;
+	return mtime >= 0 ? mtime : st->st_mtime;
 }
 
+/* Sets the owner, mode and times. For a regular file, the caller has set the owner already. */
 static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
 			const struct stat *st, struct sw_error *err)
 {
-	int64_t time = st->st_mtime < c->epoch ? st->st_mtime : c->epoch;
-	const struct timespec ts[2] = {{.tv_sec = time}, {.tv_sec = time}};
+	int64_t mtime = st->st_mtime < c->epoch ? st->st_mtime : c->epoch;
+	const struct timespec ts[2] = {{.tv_sec = mtime}, {.tv_sec = mtime}};
 	uid_t uid = c->set_owner ? c->uid : st->st_uid;
 	gid_t gid = c->set_owner ? c->gid : st->st_gid;
 	mode_t mode = bld_mode_apply(&c->mode, st->st_mode, S_ISDIR(st->st_mode));
@@ -168,101 +176,100 @@ static int fill_file(const struct bld_copy *c, int in, int out, const char *name
 	return 0;
 }
 
-static int copy_file(const struct bld_copy *c, int from, const char *name, int to,
+static int copy_file(const struct bld_copy *c, int from_dir, const char *name, int to_dir,
 		     const char *to_name, struct sw_error *err)
 {
-	sw_autoclose int in = openat(from, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+	sw_autoclose int in =
+		openat(from_dir, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 	sw_autoclose int out = -1;
 
 	if (in < 0)
 		return sw_fail_sys(err, errno, "open %s", name);
-	out = openat(to, to_name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+	out = openat(to_dir, to_name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", to_name);
 	return fill_file(c, in, out, to_name, err);
 }
 
-static int copy_special_file(int from, const char *name, int to, const char *to_name,
+static int copy_special_file(int from_dir, const char *name, int to_dir, const char *to_name,
 			     const struct stat *st, struct sw_error *err)
 {
-	char target[TARGET_MAX];
+	char target[LINK_TARGET_MAX];
 	ssize_t n;
 
 	if (S_ISLNK(st->st_mode)) {
-		n = readlinkat(from, name, target, sizeof target - 1);
+		n = readlinkat(from_dir, name, target, sizeof target - 1);
 		if (n < 0)
 			return sw_fail_sys(err, errno, "read link %s", name);
 		target[n] = 0;
-		return symlinkat(target, to, to_name) < 0
+		return symlinkat(target, to_dir, to_name) < 0
 			       ? sw_fail_sys(err, errno, "link %s", to_name)
 			       : 0;
 	}
-	if (mknodat(to, to_name, st->st_mode, st->st_rdev) < 0)
+	if (mknodat(to_dir, to_name, st->st_mode, st->st_rdev) < 0)
 		return sw_fail_sys(err, errno, "create %s", to_name);
 	return 0;
 }
 
-/*
- * Removes a file that is in the way. `folder` is true if the source is a folder. A file can't
- * replace a folder, or vice versa.
- */
-static int clear_target(int to, const char *to_name, bool folder, struct sw_error *err)
+/* Removes a file that is in the way. A file can't replace a folder, or vice versa. */
+static int clear_dest(int to_dir, const char *to_name, bool source_is_folder, struct sw_error *err)
 {
 	struct stat st;
 
-	if (fstatat(to, to_name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+	if (fstatat(to_dir, to_name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT ? 0 : sw_fail_sys(err, errno, "stat %s", to_name);
-	if (folder && S_ISDIR(st.st_mode))
+	if (source_is_folder && S_ISDIR(st.st_mode))
 		return 0;
 	if (S_ISDIR(st.st_mode))
 		return sw_fail(err, SW_EINVAL, "cannot copy a file over the folder %s", to_name);
-	if (folder)
+	if (source_is_folder)
 		return sw_fail(err, SW_EINVAL, "cannot copy a folder over the file %s", to_name);
-	return unlinkat(to, to_name, 0) < 0 ? sw_fail_sys(err, errno, "replace %s", to_name) : 0;
+	return unlinkat(to_dir, to_name, 0) < 0 ? sw_fail_sys(err, errno, "replace %s", to_name)
+						: 0;
 }
 
-static int copy_tree(const struct bld_copy *c, int from, int to, const char *rel, unsigned depth,
-		     struct sw_error *err);
+static int copy_tree(const struct bld_copy *c, int from_dir, int to_dir, const char *rel,
+		     unsigned depth, struct sw_error *err);
 
-static int copy_folder(const struct bld_copy *c, int from, const char *name, int to,
+static int copy_folder(const struct bld_copy *c, int from_dir, const char *name, int to_dir,
 		       const char *to_name, const char *rel, unsigned depth, struct sw_error *err)
 {
-	sw_autoclose int in = openat(from, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	sw_autoclose int in = openat(from_dir, name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	sw_autoclose int out = -1;
 
 	if (in < 0)
 		return sw_fail_sys(err, errno, "open %s", name);
-	if (mkdirat(to, to_name, 0755) < 0 && errno != EEXIST)
+	if (mkdirat(to_dir, to_name, 0755) < 0 && errno != EEXIST)
 		return sw_fail_sys(err, errno, "create %s", to_name);
-	out = openat(to, to_name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+	out = openat(to_dir, to_name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "open %s", to_name);
 	return copy_tree(c, in, out, rel, depth + 1, err);
 }
 
-static int copy_entry(const struct bld_copy *c, int from, const char *name, int to,
+static int copy_entry(const struct bld_copy *c, int from_dir, const char *name, int to_dir,
 		      const char *to_name, const char *rel, unsigned depth, struct sw_error *err)
 {
 	struct stat st;
-	bool folder;
+	bool is_folder;
 	int rc;
 
 	if (c->cancel != NULL && atomic_load(c->cancel))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
-	if (fstatat(from, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+	if (fstatat(from_dir, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return sw_fail_sys(err, errno, "stat %s", rel);
 	if (S_ISSOCK(st.st_mode))
 		return 0;
 	st.st_mtime = source_mtime(c, rel, &st);
-	folder = S_ISDIR(st.st_mode);
-	rc = clear_target(to, to_name, folder, err);
-	if (rc == 0 && folder)
-		rc = copy_folder(c, from, name, to, to_name, rel, depth, err);
+	is_folder = S_ISDIR(st.st_mode);
+	rc = clear_dest(to_dir, to_name, is_folder, err);
+	if (rc == 0 && is_folder)
+		rc = copy_folder(c, from_dir, name, to_dir, to_name, rel, depth, err);
 	else if (rc == 0 && S_ISREG(st.st_mode))
-		rc = copy_file(c, from, name, to, to_name, err);
+		rc = copy_file(c, from_dir, name, to_dir, to_name, err);
 	else if (rc == 0)
-		rc = copy_special_file(from, name, to, to_name, &st, err);
-	return rc == 0 ? set_metadata(c, to, to_name, &st, err) : rc;
+		rc = copy_special_file(from_dir, name, to_dir, to_name, &st, err);
+	return rc == 0 ? set_metadata(c, to_dir, to_name, &st, err) : rc;
 }
 
 static bool is_excluded(const struct bld_ignore *exclude, const char *rel)
@@ -270,25 +277,27 @@ static bool is_excluded(const struct bld_ignore *exclude, const char *rel)
 	return exclude != NULL && bld_ignore_match(exclude, rel);
 }
 
-static int copy_tree(const struct bld_copy *c, int from, int to, const char *rel, unsigned depth,
-		     struct sw_error *err)
+static int copy_tree(const struct bld_copy *c, int from_dir, int to_dir, const char *rel,
+		     unsigned depth, struct sw_error *err)
 {
 	char **names = NULL;
 	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "folders are nested too deeply")
-				   : list_names(from, &names, err);
+				   : list_names(from_dir, &names, err);
 
-	for (char **n = names; rc == 0 && n != NULL && *n != NULL; n++) {
-		sw_autofree char *path = join_path(rel, *n);
+	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
+		sw_autofree char *path = join_path(rel, *name);
 
 		if (!is_excluded(c->exclude, path))
-			rc = copy_entry(c, from, *n, to, *n, path, depth, err);
+			rc = copy_entry(c, from_dir, *name, to_dir, *name, path, depth, err);
 	}
 	sw_strv_free(names);
 	return rc;
 }
 
-/* Opens the folder that holds `path`, creating any missing folders, and returns the last component
- * of the path. */
+/*
+ * Opens the folder that holds `path`, creating any missing folders, and returns the last component
+ * of the path.
+ */
 static int open_parent(const struct bld_copy *c, const char *path, int *ret_fd, char **ret_name,
 		       struct sw_error *err)
 {
@@ -313,9 +322,12 @@ static bool dest_is_folder(const struct bld_copy *c, const char *dest)
 	       (bld_root_stat(c->to, dest, &st) && S_ISDIR(st.st_mode));
 }
 
-/* Opens a file's destination: either dest itself, or the file's own name inside dest. */
-static int open_target(const struct bld_copy *c, const char *source, const char *dest, int *ret_fd,
-		       char **ret_name, struct sw_error *err)
+/*
+ * Like open_parent, for the destination of a file: dest itself or, if dest is a folder, the file's
+ * own name inside it.
+ */
+static int open_dest_parent(const struct bld_copy *c, const char *source, const char *dest,
+			    int *ret_fd, char **ret_name, struct sw_error *err)
 {
 	sw_autofree char *inside = NULL;
 
@@ -325,29 +337,31 @@ static int open_target(const struct bld_copy *c, const char *source, const char 
 	return open_parent(c, inside, ret_fd, ret_name, err);
 }
 
-/* `in` is an O_PATH descriptor of the source. A link at the destination is replaced, not
- * followed. */
-static int copy_one_file(const struct bld_copy *c, int in, const struct stat *st,
+/*
+ * `path_fd` is an O_PATH descriptor of the source. A link at the destination is replaced, not
+ * followed.
+ */
+static int copy_one_file(const struct bld_copy *c, int path_fd, const struct stat *st,
 			 const char *source, const char *dest, struct sw_error *err)
 {
-	sw_autoclose int to = -1, out = -1, src = -1;
+	sw_autoclose int to_dir = -1, out = -1, in = -1;
 	sw_autofree char *name = NULL;
 	char fd_path[48];
-	int rc = open_target(c, source, dest, &to, &name, err);
+	int rc = open_dest_parent(c, source, dest, &to_dir, &name, err);
 
 	if (rc == 0)
-		rc = clear_target(to, name, false, err);
+		rc = clear_dest(to_dir, name, false, err);
 	if (rc < 0)
 		return rc;
-	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", in);
-	src = open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-	if (src < 0)
+	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", path_fd);
+	in = open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+	if (in < 0)
 		return sw_fail_sys(err, errno, "open %s", source);
-	out = openat(to, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	out = openat(to_dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", dest);
-	rc = fill_file(c, src, out, source, err);
-	return rc == 0 ? set_metadata(c, to, name, st, err) : rc;
+	rc = fill_file(c, in, out, source, err);
+	return rc == 0 ? set_metadata(c, to_dir, name, st, err) : rc;
 }
 
 int bld_copy_path(const struct bld_copy *options, const char *source, const char *dest,
@@ -355,7 +369,7 @@ int bld_copy_path(const struct bld_copy *options, const char *source, const char
 {
 	struct bld_copy with_source = *options;
 	const struct bld_copy *c = &with_source;
-	sw_autoclose int in = bld_root_openat(c->from, source, O_PATH), out = -1;
+	sw_autoclose int in = bld_root_openat(c->from, source, O_PATH), to_dir = -1;
 	uid_t uid = c->set_owner ? c->uid : 0;
 	gid_t gid = c->set_owner ? c->gid : 0;
 	struct stat st;
@@ -370,45 +384,45 @@ int bld_copy_path(const struct bld_copy *options, const char *source, const char
 	if (!S_ISDIR(st.st_mode)) {
 		sw_autofree char *name = NULL;
 
-		rc = open_target(c, source, dest, &out, &name, err);
+		rc = open_dest_parent(c, source, dest, &to_dir, &name, err);
 		if (rc == 0)
-			rc = clear_target(out, name, false, err);
-		if (rc == 0 && mknodat(out, name, st.st_mode, st.st_rdev) < 0)
+			rc = clear_dest(to_dir, name, false, err);
+		if (rc == 0 && mknodat(to_dir, name, st.st_mode, st.st_rdev) < 0)
 			rc = sw_fail_sys(err, errno, "create %s", dest);
-		return rc == 0 ? set_metadata(c, out, name, &st, err) : rc;
+		return rc == 0 ? set_metadata(c, to_dir, name, &st, err) : rc;
 	}
-	rc = bld_root_mkdir(c->to, dest, uid, gid, &out, err);
-	return rc == 0 ? copy_tree(c, in, out, "", 0, err) : rc;
+	rc = bld_root_mkdir(c->to, dest, uid, gid, &to_dir, err);
+	return rc == 0 ? copy_tree(c, in, to_dir, "", 0, err) : rc;
 }
 
 int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mode, const char *dest,
 		   struct sw_error *err)
 {
 	struct stat st = {.st_mode = S_IFREG | mode, .st_mtime = sw_wall_ms() / 1000};
-	sw_autoclose int to = -1, out = -1;
+	sw_autoclose int to_dir = -1, out = -1;
 	sw_autofree char *name = NULL;
-	int rc = open_parent(c, dest, &to, &name, err);
+	int rc = open_parent(c, dest, &to_dir, &name, err);
 
 	if (rc == 0)
-		rc = clear_target(to, name, false, err);
+		rc = clear_dest(to_dir, name, false, err);
 	if (rc < 0)
 		return rc;
-	out = openat(to, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+	out = openat(to_dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", dest);
 	if (c->set_owner && fchown(out, c->uid, c->gid) < 0)
 		return sw_fail_sys(err, errno, "chown %s", dest);
 	for (const char *s = p; n > 0;) {
-		ssize_t w = write(out, s, n);
+		ssize_t written = write(out, s, n);
 
-		if (w < 0 && errno == EINTR)
+		if (written < 0 && errno == EINTR)
 			continue;
-		if (w < 0)
+		if (written < 0)
 			return sw_fail_sys(err, errno, "write %s", dest);
-		s += w;
-		n -= (size_t)w;
+		s += written;
+		n -= (size_t)written;
 	}
-	return set_metadata(c, to, name, &st, err);
+	return set_metadata(c, to_dir, name, &st, err);
 }
 
 /* ---- patterns ---- */
@@ -418,17 +432,17 @@ static void collect_matches(const struct bld_root *from, char **parts, const cha
 			    char ***found)
 {
 	sw_autoclose int fd = bld_root_openat(from, dir, O_PATH | O_DIRECTORY);
-	struct bld_glob *g = NULL;
+	struct bld_glob *glob = NULL;
 	struct sw_error ignored;
 	char **names = NULL;
 
-	if (fd < 0 || bld_glob_new(*parts, false, &g, &ignored) < 0)
+	if (fd < 0 || bld_glob_new(*parts, false, &glob, &ignored) < 0)
 		return;
 	if (list_names(fd, &names, &ignored) == 0) {
-		for (char **n = names; n != NULL && *n != NULL; n++) {
-			sw_autofree char *path = join_path(dir, *n);
+		for (char **name = names; name != NULL && *name != NULL; name++) {
+			sw_autofree char *path = join_path(dir, *name);
 
-			if (!bld_glob_match(g, *n))
+			if (!bld_glob_match(glob, *name))
 				continue;
 			if (parts[1] == NULL)
 				*found = sw_strv_add(*found, path);
@@ -437,13 +451,13 @@ static void collect_matches(const struct bld_root *from, char **parts, const cha
 		}
 	}
 	sw_strv_free(names);
-	bld_glob_free(g);
+	bld_glob_free(glob);
 }
 
 char **bld_copy_match(const struct bld_root *from, const char *pattern)
 {
-	sw_autofree char *joined = sw_asprintf("/%s", pattern);
-	sw_autofree char *clean = bld_path_clean(joined);
+	sw_autofree char *rooted = sw_asprintf("/%s", pattern);
+	sw_autofree char *clean = bld_path_clean(rooted);
 	char **found = NULL, **parts;
 	struct stat st;
 
@@ -459,7 +473,7 @@ char **bld_copy_match(const struct bld_root *from, const char *pattern)
 
 /* ---- digests ---- */
 
-static void add_number(struct sw_sha256 *h, uint64_t v)
+static void digest_number(struct sw_sha256 *h, uint64_t v)
 {
 	sw_sha256_add(h, &v, sizeof v);
 }
@@ -488,16 +502,16 @@ static int digest_entry(struct sw_sha256 *h, int dir_fd, const char *name, const
 			const struct bld_ignore *exclude, unsigned depth, struct sw_error *err)
 {
 	sw_autoclose int fd = openat(dir_fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-	char target[TARGET_MAX], fd_path[48];
+	char target[LINK_TARGET_MAX], fd_path[48];
 	struct stat st;
 	ssize_t n;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
 		return sw_fail_sys(err, errno, "stat %s", rel);
 	sw_sha256_add(h, rel, strlen(rel) + 1);
-	add_number(h, st.st_mode);
-	add_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
-	add_number(h, S_ISREG(st.st_mode) ? (uint64_t)st.st_size : st.st_rdev);
+	digest_number(h, st.st_mode);
+	digest_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
+	digest_number(h, S_ISREG(st.st_mode) ? (uint64_t)st.st_size : st.st_rdev);
 	if (S_ISDIR(st.st_mode))
 		return digest_tree(h, fd, rel, exclude, depth + 1, err);
 	if (S_ISLNK(st.st_mode)) {
@@ -518,11 +532,11 @@ static int digest_tree(struct sw_sha256 *h, int dir_fd, const char *rel,
 	int rc = depth > DEPTH_MAX ? sw_fail(err, SW_ETOOBIG, "folders are nested too deeply")
 				   : list_names(dir_fd, &names, err);
 
-	for (char **n = names; rc == 0 && n != NULL && *n != NULL; n++) {
-		sw_autofree char *path = join_path(rel, *n);
+	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
+		sw_autofree char *path = join_path(rel, *name);
 
 		if (!is_excluded(exclude, path))
-			rc = digest_entry(h, dir_fd, *n, path, exclude, depth, err);
+			rc = digest_entry(h, dir_fd, *name, path, exclude, depth, err);
 	}
 	sw_strv_free(names);
 	return rc;
@@ -545,8 +559,8 @@ int bld_copy_digest(const struct bld_root *from, const char *source,
 	if (S_ISDIR(st.st_mode)) {
 		rc = digest_tree(h, fd, "", exclude, 0, err);
 	} else {
-		add_number(h, st.st_mode);
-		add_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
+		digest_number(h, st.st_mode);
+		digest_number(h, (uint64_t)st.st_uid << 32 | st.st_gid);
 		snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 		sw_autoclose int in =
 			S_ISREG(st.st_mode) ? open(fd_path, O_RDONLY | O_CLOEXEC) : -1;

@@ -14,10 +14,10 @@
 struct bld_copy {
 	const struct bld_root *from, *to;
 	bool set_owner;
-	uid_t uid, gid; /* used if set_owner is true */
-	struct bld_mode mode;
+	uid_t uid, gid;       /* used if set_owner is true */
+	struct bld_mode mode; /* --chmod */
 	int64_t epoch; /* in seconds since 1970; later modification times are clamped to it */
-	/* supplies the files' times; if NULL, those in `from` are used */
+	/* supplies the files' modification times; if NULL, those in `from` are used */
 	const struct bld_context *times;
 	const char *source;               /* set internally by bld_copy_path */
 	const struct bld_ignore *exclude; /* paths relative to the source; may be NULL */
@@ -25,13 +25,13 @@ struct bld_copy {
 };
 
 /**
- * Copies one source path, which is not a pattern, to the absolute path `dest`. A folder's contents
- * are copied into dest. A file is copied to dest itself, or into it if dest ends with a slash or is
- * a folder.
+ * Copies one source path (not a pattern) to the absolute path `dest`. A folder's contents are
+ * copied into dest. A file is copied to dest itself, or into it if dest ends with a slash or is a
+ * folder.
  */
 int bld_copy_path(const struct bld_copy *c, const char *source, const char *dest,
 		  struct sw_error *err) SW_MUST_CHECK;
-/** Writes the bytes to a file with the given mode, which c->mode may change. */
+/** Writes the bytes to the file `dest`. Its permissions are `mode`, with c->mode applied on top. */
 int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mode, const char *dest,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -39,8 +39,10 @@ int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mod
  * result.
  */
 char **bld_copy_match(const struct bld_root *from, const char *pattern);
-/** Hashes the names, types, modes, owners and contents of the files that would be copied. `hex`
- * must have room for 65 bytes. */
+/**
+ * Hashes the names, types, modes, owners and contents of the files that would be copied. `hex` must
+ * have room for 65 bytes.
+ */
 int bld_copy_digest(const struct bld_root *from, const char *source,
 		    const struct bld_ignore *exclude, char *hex,
 		    struct sw_error *err) SW_MUST_CHECK;

@@ -13,7 +13,7 @@
 #include <stdio.h>
 #include <sys/mount.h>
 
-enum { OPTIONS_MAX = 4000, TEXT_MAX = 4 << 20 };
+enum { LOWERDIR_MAX = 4000, TEXT_MAX = 4 << 20 };
 
 int bld_root_openat(const struct bld_root *r, const char *path, int flags)
 {
@@ -38,7 +38,7 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 
 	for (char *s = prefix; parent_fd >= 0 && *s != 0;) {
 		char *end = strchrnul(s, '/');
-		char c = *end;
+		char separator = *end;
 		int fd;
 
 		if (end == s) {
@@ -57,7 +57,7 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 			return sw_fail_sys(err, errno, "folder %s", prefix);
 		close(parent_fd);
 		parent_fd = fd;
-		*end = c;
+		*end = separator;
 		s = end;
 	}
 	if (parent_fd < 0)
@@ -74,29 +74,29 @@ char *bld_root_read_text(const struct bld_root *r, const char *path)
 }
 
 /* Builds the lowerdir list for overlayfs ("a:b:c"), with the topmost layer first. */
-static int lower_dirs(struct img_store *store, char *const *layers, struct sw_buf *b,
-		      struct sw_error *err)
+static int format_lower_dirs(struct img_store *store, char *const *layers, struct sw_buf *out,
+			     struct sw_error *err)
 {
-	for (size_t n = sw_strv_len(layers); n-- > 0;) {
+	for (size_t i = sw_strv_len(layers); i-- > 0;) {
 		sw_autofree char *dir = NULL;
-		int rc = img_store_layer(store, layers[n], &dir, NULL, err);
+		int rc = img_store_layer(store, layers[i], &dir, NULL, err);
 
 		if (rc < 0)
 			return rc;
-		sw_buf_addf(b, "%s%s", b->len > 0 ? ":" : "", dir);
+		sw_buf_addf(out, "%s%s", out->len > 0 ? ":" : "", dir);
 	}
-	return b->overflow ? sw_fail(err, SW_ETOOBIG, "%zu layers do not fit in one mount",
-				     sw_strv_len(layers))
-			   : 0;
+	return out->overflow ? sw_fail(err, SW_ETOOBIG, "%zu layers do not fit in one mount",
+				       sw_strv_len(layers))
+			     : 0;
 }
 
-static char *make_mount_point(const char *mounts, struct sw_error *err)
+static char *make_mount_point(const char *mounts_dir, struct sw_error *err)
 {
-	uint64_t suffix;
+	uint64_t random_id;
 	char *path;
 
-	sw_rand_secret(&suffix, sizeof suffix);
-	path = sw_asprintf("%s/%016llx", mounts, (unsigned long long)suffix);
+	sw_rand_secret(&random_id, sizeof random_id);
+	path = sw_asprintf("%s/%016llx", mounts_dir, (unsigned long long)random_id);
 	if (mkdir(path, 0700) == 0)
 		return path;
 	sw_fail_sys(err, errno, "create %s", path);
@@ -104,7 +104,7 @@ static char *make_mount_point(const char *mounts, struct sw_error *err)
 	return NULL;
 }
 
-static int mount_overlay(struct bld_root *r, const char *mounts, const char *lower,
+static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char *lower,
 			 struct sw_error *err)
 {
 	sw_autofree char *options =
@@ -114,7 +114,7 @@ static int mount_overlay(struct bld_root *r, const char *mounts, const char *low
 				      lower, r->upper, r->work)
 			: sw_asprintf("index=off,metacopy=off,lowerdir=%s", lower);
 
-	r->mount = make_mount_point(mounts, err);
+	r->mount = make_mount_point(mounts_dir, err);
 	if (r->mount == NULL)
 		return err->code;
 	r->path = sw_strdup(r->mount);
@@ -128,8 +128,8 @@ static int mount_overlay(struct bld_root *r, const char *mounts, const char *low
 	return 0;
 }
 
-static int open_root(struct img_store *store, const char *mounts, const char *lower, bool writable,
-		     struct bld_root *ret, struct sw_error *err)
+static int open_root(struct img_store *store, const char *mounts_dir, const char *lower,
+		     bool writable, struct bld_root *ret, struct sw_error *err)
 {
 	struct bld_root r = {.fd = -1};
 	int rc = 0;
@@ -147,7 +147,7 @@ static int open_root(struct img_store *store, const char *mounts, const char *lo
 	if (rc == 0 && !writable && strchr(lower, ':') == NULL)
 		r.path = sw_strdup(lower);
 	else if (rc == 0)
-		rc = mount_overlay(&r, mounts, lower, err);
+		rc = mount_overlay(&r, mounts_dir, lower, err);
 	if (rc == 0) {
 		r.fd = open(r.path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 		if (r.fd < 0)
@@ -160,19 +160,19 @@ static int open_root(struct img_store *store, const char *mounts, const char *lo
 	return rc;
 }
 
-int bld_root_open(struct img_store *store, const char *mounts, char *const *layers, bool writable,
-		  struct bld_root *ret, struct sw_error *err)
+int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
+		  bool writable, struct bld_root *ret, struct sw_error *err)
 {
-	sw_auto(sw_buf) struct sw_buf lower = SW_BUF_INIT(OPTIONS_MAX);
-	int rc = lower_dirs(store, layers, &lower, err);
+	sw_auto(sw_buf) struct sw_buf lower = SW_BUF_INIT(LOWERDIR_MAX);
+	int rc = format_lower_dirs(store, layers, &lower, err);
 
-	return rc == 0 ? open_root(store, mounts, sw_buf_str(&lower), writable, ret, err) : rc;
+	return rc == 0 ? open_root(store, mounts_dir, sw_buf_str(&lower), writable, ret, err) : rc;
 }
 
-int bld_root_over_dir(struct img_store *store, const char *mounts, const char *dir,
+int bld_root_over_dir(struct img_store *store, const char *mounts_dir, const char *dir,
 		      struct bld_root *ret, struct sw_error *err)
 {
-	return open_root(store, mounts, dir, true, ret, err);
+	return open_root(store, mounts_dir, dir, true, ret, err);
 }
 
 int bld_root_of_dir(const char *dir, struct bld_root *ret, struct sw_error *err)
@@ -212,12 +212,12 @@ void bld_root_close(struct bld_root *r, char **ret_upper)
 	*r = (struct bld_root){.fd = -1};
 }
 
-void bld_root_sweep(const char *mounts)
+void bld_root_sweep(const char *mounts_dir)
 {
-	DIR *d = opendir(mounts);
+	DIR *d = opendir(mounts_dir);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
-		sw_autofree char *path = sw_asprintf("%s/%s", mounts, e->d_name);
+		sw_autofree char *path = sw_asprintf("%s/%s", mounts_dir, e->d_name);
 
 		if (*e->d_name == '.')
 			continue;

@@ -1,7 +1,7 @@
 /**
  * A root is the file system that a build step (a Dockerfile instruction) sees, usually an overlay
- * mount of image layers. Every access is confined to it: no link in an image or a context can
- * escape from it, whatever its target.
+ * mount of image layers. Every access is confined to it: no symbolic link in an image or a build
+ * context can escape from it, whatever its target.
  */
 #pragma once
 
@@ -13,7 +13,7 @@ struct bld_root {
 	int fd; /* an O_PATH descriptor of the root */
 	char *path;
 	char *mount; /* the mount point, or NULL if nothing is mounted */
-	/* folder for written files, from img_store_tmp; NULL if the root is read-only */
+	/* overlayfs's upper folder, which receives all changes; NULL if the root is read-only */
 	char *upper;
 	/* overlayfs's work folder, and an empty lower folder if there are no layers; may be NULL */
 	char *work, *empty;
@@ -21,14 +21,14 @@ struct bld_root {
 
 /**
  * Mounts layers given by diff ID, lowest first. The caller must have called img_store_hold_layer
- * for each, or pinned their image. `mounts` is the folder for mount points.
+ * for each, or pinned their image. The mount point is created in `mounts_dir`.
  */
-int bld_root_open(struct img_store *store, const char *mounts, char *const *layers, bool writable,
-		  struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
+int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
+		  bool writable, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Uses an existing folder as a root, without a mount. The caller must not write to it. */
 int bld_root_of_dir(const char *dir, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Mounts a writable overlay on an existing folder, which stays unchanged. */
-int bld_root_over_dir(struct img_store *store, const char *mounts, const char *dir,
+int bld_root_over_dir(struct img_store *store, const char *mounts_dir, const char *dir,
 		      struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Unmounts the root. The folder with the changes is returned in *ret_upper, or removed if
@@ -36,11 +36,11 @@ int bld_root_over_dir(struct img_store *store, const char *mounts, const char *d
  */
 void bld_root_close(struct bld_root *r, char **ret_upper);
 /** Removes mounts and mount points that a killed agent left behind. */
-void bld_root_sweep(const char *mounts);
+void bld_root_sweep(const char *mounts_dir);
 
 /**
- * Calls openat2 inside the root. On failure, returns -1 and sets errno. The path may lead to a
- * device, so pass O_PATH. To read a file, use sw_open_regular instead.
+ * Calls openat2 inside the root. On failure, returns -1 and sets errno. Pass O_PATH, because the
+ * path may lead to a device, which must not be opened. To read a file, use sw_open_regular instead.
  */
 int bld_root_openat(const struct bld_root *r, const char *path, int flags);
 bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret);

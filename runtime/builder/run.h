@@ -10,7 +10,7 @@
 
 struct run_mount { /* one --mount flag */
 	enum { MOUNT_BIND, MOUNT_CACHE, MOUNT_TMPFS, MOUNT_SECRET } type;
-	char *target, *source, *id, *env, *from;
+	char *target, *source, *id, *env, *from; /* the options of these names; NULL if not given */
 	bool read_only, required;
 	enum bld_sharing sharing; /* for a cache */
 	uint64_t size;            /* for a tmpfs */
@@ -23,7 +23,7 @@ struct run {
 	char **argv, **env;
 	const char *network; /* "default", "none" or "host" */
 	char *script;        /* the text of a heredoc that starts with #!, or NULL */
-	char *id, *bundle;   /* the container's ID, and its folder */
+	char *id, *bundle;   /* the container's ID, and the path of its OCI bundle */
 	struct run_mount *mounts;
 	size_t n_mounts;
 	/* for run_mounts.c, while the command runs */
@@ -37,7 +37,7 @@ struct run {
 	size_t n_caches;
 };
 
-/** Reads the --mount flags. */
+/** Parses the --mount flags into r->mounts. */
 int run_mounts_read(struct run *r) SW_MUST_CHECK;
 /**
  * Adds the mounts to the step's cache key: bind mounts with a digest of their content, caches and
@@ -45,10 +45,10 @@ int run_mounts_read(struct run *r) SW_MUST_CHECK;
  */
 int run_mounts_key(struct run *r) SW_MUST_CHECK;
 /**
- * Prepares r->binds. Waits for a cache that another step has locked. `resolv` is true if
+ * Prepares r->binds. Waits for a cache that another step has locked. `has_resolv_conf` says whether
  * /etc/resolv.conf will be mounted too.
  */
-int run_mounts_make(struct run *r, const struct bld_root *root, bool resolv) SW_MUST_CHECK;
+int run_mounts_make(struct run *r, const struct bld_root *root, bool has_resolv_conf) SW_MUST_CHECK;
 /** Adds a bind mount. Takes ownership of `takes_source`. */
 void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source,
 		  const char *target, bool read_only);

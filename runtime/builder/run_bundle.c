@@ -21,6 +21,7 @@ static int write_bundle_file(const struct run *r, const char *name, const char *
 	return sw_write_file_fast(path, text, strlen(text), mode, r->step->err);
 }
 
+/* If the command is a heredoc with a #! line, mounts it where BuildKit does. */
 static int write_script(struct run *r, const struct bld_root *root)
 {
 	sw_autofree char *path = sw_asprintf("%s/script", r->bundle);
@@ -34,9 +35,12 @@ static int write_script(struct run *r, const struct bld_root *root)
 	return rc;
 }
 
-/* Fills in the task spec of a container that runs this command. */
-static void fill_task(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec *container,
-		      Pb__Resources *limits, Pb__Mount *mounts, Pb__Mount **list)
+/*
+ * Fills in the task spec of a container that runs this command. The other arguments provide storage
+ * for the parts of the spec.
+ */
+static void fill_task_spec(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec *container,
+			   Pb__Resources *limits, Pb__Mount *mounts, Pb__Mount **mount_ptrs)
 {
 	pb__task_spec__init(task);
 	pb__container_spec__init(container);
@@ -60,12 +64,13 @@ static void fill_task(struct run *r, Pb__TaskSpec *task, Pb__ContainerSpec *cont
 		mounts[k].type = PB__MOUNT_TYPE__MOUNT_TMPFS;
 		mounts[k].target = m->target;
 		mounts[k].tmpfs_size = m->size;
-		list[container->n_mounts++] = &mounts[k];
+		mount_ptrs[container->n_mounts++] = &mounts[k];
 	}
-	container->mounts = list;
+	container->mounts = mount_ptrs;
 }
 
-static int write_config(struct run *r, const struct bld_root *root, const char *netns, bool resolv)
+static int write_config(struct run *r, const struct bld_root *root, const char *netns,
+			bool has_resolv_conf)
 {
 	struct step *s = r->step;
 	sw_autofree char *passwd = bld_root_read_text(root, "/etc/passwd");
@@ -73,7 +78,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 	sw_autofree char *json = NULL;
 	sw_autofree char *cgroup = sw_asprintf("%s/build-%s", s->build->host->cgroup_parent, r->id);
 	sw_autofree Pb__Mount *mounts = sw_new_n(Pb__Mount, r->n_mounts + 1);
-	sw_autofree Pb__Mount **list = sw_new_n(Pb__Mount *, r->n_mounts + 1);
+	sw_autofree Pb__Mount **mount_ptrs = sw_new_n(Pb__Mount *, r->n_mounts + 1);
 	struct img_config empty_config = {0};
 	struct rt_user user = {0};
 	Pb__TaskSpec task;
@@ -89,7 +94,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 			       .cgroup = cgroup,
 			       .etc = r->bundle,
 			       .own_hosts = true,
-			       .own_resolv = resolv,
+			       .own_resolv = has_resolv_conf,
 			       .shim = s->build->host->shim,
 			       .env = r->env,
 			       .mounts = r->binds,
@@ -101,7 +106,7 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 	int rc = rt_user_resolve(bld_state_text(s->image, "User"), NULL, passwd, group, &user,
 				 s->err);
 
-	fill_task(r, &task, &container, &limits, mounts, list);
+	fill_task_spec(r, &task, &container, &limits, mounts, mount_ptrs);
 	if (rc == 0)
 		rc = rt_config_json(&plan, &json, s->err);
 	if (rc == 0)
@@ -112,21 +117,21 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 
 int run_bundle_write(struct run *r, const struct bld_root *root)
 {
-	const char *netns = "none", *resolv = "";
-	sw_autofree char *host_resolv = NULL;
+	const char *netns = "none", *resolv_conf = "";
+	sw_autofree char *host_resolv_conf = NULL;
 	int rc = 0;
 
 	if (sw_streq(r->network, "host"))
-		netns = "";
+		netns = ""; /* the host's namespace */
 	else if (sw_streq(r->network, "default"))
-		rc = r->step->build->host->network(r->step->build->host->ctx, &netns, &resolv,
+		rc = r->step->build->host->network(r->step->build->host->ctx, &netns, &resolv_conf,
 						   r->step->err);
 	if (rc < 0)
 		return rc;
 	if (sw_streq(r->network, "host") &&
-	    sw_read_file("/etc/resolv.conf", RESOLV_MAX, &host_resolv, NULL, NULL) == 0)
-		resolv = host_resolv;
-	rc = run_mounts_make(r, root, *resolv != 0);
+	    sw_read_file("/etc/resolv.conf", RESOLV_MAX, &host_resolv_conf, NULL, NULL) == 0)
+		resolv_conf = host_resolv_conf;
+	rc = run_mounts_make(r, root, *resolv_conf != 0);
 	if (rc == 0)
 		rc = write_script(r, root);
 	if (rc == 0)
@@ -134,7 +139,7 @@ int run_bundle_write(struct run *r, const struct bld_root *root)
 	if (rc == 0)
 		rc = write_bundle_file(
 			r, "hosts", "127.0.0.1\tlocalhost buildkitsandbox\n::1\tlocalhost\n", 0644);
-	if (rc == 0 && *resolv != 0)
-		rc = write_bundle_file(r, "resolv.conf", resolv, 0644);
-	return rc == 0 ? write_config(r, root, netns, *resolv != 0) : rc;
+	if (rc == 0 && *resolv_conf != 0)
+		rc = write_bundle_file(r, "resolv.conf", resolv_conf, 0644);
+	return rc == 0 ? write_config(r, root, netns, *resolv_conf != 0) : rc;
 }

@@ -27,13 +27,13 @@ enum { CACHE_RETRY_MS = 20 };
 
 struct run_stub {
 	char *path;
-	bool folder;
+	bool is_folder;
 };
 
 struct run_cache {
 	const char *id;
 	char *dir;
-	int lock;
+	int lock_fd;
 };
 
 /* ---- parsing ---- */
@@ -81,7 +81,7 @@ static int parse_size(struct step *s, const char *value, uint64_t *ret)
 	int64_t bytes;
 
 	if (!unit_bytes(value, 1024, &bytes) || bytes < 0)
-		return fail_mount(s, "size", "is not a size");
+		return fail_mount(s, "size", "must be a size in bytes, such as 64m");
 	*ret = (uint64_t)bytes;
 	return 0;
 }
@@ -118,26 +118,26 @@ static int parse_sharing(struct step *s, const char *value, struct run_mount *m)
 	return fail_mount(s, "sharing", "must be shared, private or locked");
 }
 
-static void set_text(char **to, const char *value)
+static void replace_string(char **field, const char *value)
 {
-	free(*to);
-	*to = sw_strdup(value);
+	free(*field);
+	*field = sw_strdup(value);
 }
 
 static int parse_field(struct step *s, const char *key, const char *value, struct run_mount *m)
 {
 	const struct {
 		const char *key;
-		char **to;
-	} texts[] = {{"target", &m->target}, {"dst", &m->target}, {"destination", &m->target},
-		     {"source", &m->source}, {"src", &m->source}, {"id", &m->id},
-		     {"env", &m->env},       {"from", &m->from}};
+		char **field;
+	} strings[] = {{"target", &m->target}, {"dst", &m->target}, {"destination", &m->target},
+		       {"source", &m->source}, {"src", &m->source}, {"id", &m->id},
+		       {"env", &m->env},       {"from", &m->from}};
 	bool rw;
 	int rc;
 
-	for (size_t k = 0; k < SW_COUNT(texts); k++) {
-		if (sw_streq(texts[k].key, key)) {
-			set_text(texts[k].to, value);
+	for (size_t k = 0; k < SW_COUNT(strings); k++) {
+		if (sw_streq(strings[k].key, key)) {
+			replace_string(strings[k].field, value);
 			return 0;
 		}
 	}
@@ -168,7 +168,8 @@ static int parse_field(struct step *s, const char *key, const char *value, struc
 	return sw_fail(s->err, SW_EINVAL, "RUN --mount: unexpected key '%.60s'", key);
 }
 
-static int check_mount(struct step *s, struct run_mount *m)
+/* Fills in a secret's defaults, checks the target and makes it absolute. */
+static int complete_mount(struct step *s, struct run_mount *m)
 {
 	sw_autofree char *path = NULL;
 
@@ -191,7 +192,7 @@ static int check_mount(struct step *s, struct run_mount *m)
 	path = bld_path_join(bld_state_workdir(s->image), m->target);
 	if (sw_streq(path, "/"))
 		return fail_mount(s, "the target", "can't be the root");
-	set_text(&m->target, path);
+	replace_string(&m->target, path);
 	return 0;
 }
 
@@ -210,7 +211,7 @@ static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
 		sw_autofree char *key = sw_strndup(*f, strcspn(*f, "="));
 		const char *eq = strchr(*f, '=');
 
-		for (char *c = key; *c != 0; c++)
+		for (char *c = key; *c != 0; c++) /* keys are case-insensitive */
 			*c = *c >= 'A' && *c <= 'Z' ? (char)(*c | 0x20) : *c;
 		access_given |=
 			sw_strv_has((char *[]){"ro", "readonly", "rw", "readwrite", NULL}, key);
@@ -218,7 +219,7 @@ static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
 	}
 	sw_strv_free(fields);
 	if (rc == 0)
-		rc = check_mount(s, &m);
+		rc = complete_mount(s, &m);
 	if (m.type == MOUNT_BIND && !access_given)
 		m.read_only = true;
 	if (rc < 0)
@@ -289,46 +290,47 @@ int run_mounts_key(struct run *r)
 
 /* ---- mount points ---- */
 
-static void record_stub(struct run *r, const struct bld_root *root, const char *path, bool folder)
+/* Records each component of `path` that the image lacks, because the runtime will create it. */
+static void record_stubs(struct run *r, const struct bld_root *root, const char *path,
+			 bool is_folder)
 {
 	sw_autofree char *prefix = sw_strdup(path);
 
-	/* Starts at the top: any folder that is missing now will be created by the runtime. */
 	for (char *s = prefix + 1;; s++) {
 		struct stat st;
-		char c = *s;
+		char saved = *s;
 
-		if (c != '/' && c != 0)
+		if (saved != '/' && saved != 0)
 			continue;
 		*s = 0;
 		if (!bld_root_stat(root, prefix, &st)) {
 			sw_grow(r->stubs, r->cap_stubs, r->n_stubs + 1);
 			r->stubs[r->n_stubs++] =
-				(struct run_stub){sw_strdup(prefix), c == '/' || folder};
+				(struct run_stub){sw_strdup(prefix), saved == '/' || is_folder};
 		}
-		*s = c;
-		if (c == 0)
+		*s = saved;
+		if (saved == 0)
 			return;
 	}
 }
 
 /* Records the mount points that the runtime creates in every container. */
-static void record_base_stubs(struct run *r, const struct bld_root *root, bool resolv)
+static void record_base_stubs(struct run *r, const struct bld_root *root, bool has_resolv_conf)
 {
 	static const char *const folders[] = {"/proc", "/dev", "/sys"};
 
 	for (size_t k = 0; k < SW_COUNT(folders); k++)
-		record_stub(r, root, folders[k], true);
-	record_stub(r, root, "/etc/hostname", false);
-	record_stub(r, root, "/etc/hosts", false);
-	if (resolv)
-		record_stub(r, root, "/etc/resolv.conf", false);
-	record_stub(r, root, bld_state_workdir(r->step->image), true);
+		record_stubs(r, root, folders[k], true);
+	record_stubs(r, root, "/etc/hostname", false);
+	record_stubs(r, root, "/etc/hosts", false);
+	if (has_resolv_conf)
+		record_stubs(r, root, "/etc/resolv.conf", false);
+	record_stubs(r, root, bld_state_workdir(r->step->image), true);
 }
 
 /*
- * Removes the stubs, deepest first. Keeps the working folder and any folder that the command has
- * written to.
+ * Removes the stubs, deepest first. Keeps the working folder and its parents, and any stub that is
+ * no longer empty.
  */
 static void remove_stubs(struct run *r, const struct bld_root *root)
 {
@@ -338,12 +340,13 @@ static void remove_stubs(struct run *r, const struct bld_root *root)
 		const char *path = r->stubs[k].path, *slash = strrchr(path, '/');
 		sw_autofree char *dir = sw_strndup(path, (size_t)(slash - path));
 		sw_autoclose int dir_fd = bld_root_openat(root, dir, O_PATH | O_DIRECTORY);
-		const char *rest = sw_after(workdir, path);
+		const char *workdir_rest = sw_after(workdir, path);
 		struct stat st;
 
-		if (dir_fd < 0 || (rest != NULL && (*rest == 0 || *rest == '/')))
+		if (dir_fd < 0 ||
+		    (workdir_rest != NULL && (*workdir_rest == 0 || *workdir_rest == '/')))
 			continue;
-		if (r->stubs[k].folder)
+		if (r->stubs[k].is_folder)
 			unlinkat(dir_fd, slash + 1, AT_REMOVEDIR);
 		else if (fstatat(dir_fd, slash + 1, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
 			 S_ISREG(st.st_mode) && st.st_size == 0)
@@ -357,9 +360,9 @@ void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source
 		  const char *target, bool read_only)
 {
 	struct stat st;
-	bool folder = stat(takes_source, &st) == 0 && S_ISDIR(st.st_mode);
+	bool is_folder = stat(takes_source, &st) == 0 && S_ISDIR(st.st_mode);
 
-	record_stub(r, root, target, folder);
+	record_stubs(r, root, target, is_folder);
 	sw_grow(r->binds, r->cap_binds, r->n_binds + 1);
 	r->binds[r->n_binds++] =
 		(struct rt_mount){takes_source, sw_strdup(target), read_only, NULL};
@@ -369,7 +372,7 @@ void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source
 static int bind_source(struct run *r, const struct bld_root *root, const struct run_mount *m)
 {
 	struct step *s = r->step;
-	struct bld_root *from;
+	struct bld_root *source_root;
 	struct source src;
 	sw_autoclose int fd = -1;
 	char fd_path[48], path[4096];
@@ -379,14 +382,14 @@ static int bind_source(struct run *r, const struct bld_root *root, const struct 
 	if (rc < 0)
 		return rc;
 	r->sources = sw_realloc(r->sources, sizeof *r->sources * (r->n_sources + 1));
-	from = &r->sources[r->n_sources];
-	rc = source_open(s, &src, !m->read_only, from);
+	source_root = &r->sources[r->n_sources];
+	rc = source_open(s, &src, !m->read_only, source_root);
 	if (rc == 0)
 		r->n_sources++;
 	source_fini(&src);
 	if (rc < 0)
 		return rc;
-	fd = bld_root_openat(from, m->source != NULL ? m->source : "/", O_PATH);
+	fd = bld_root_openat(source_root, m->source != NULL ? m->source : "/", O_PATH);
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 	n = fd >= 0 ? readlink(fd_path, path, sizeof path - 1) : -1;
 	if (n < 0)
@@ -405,9 +408,9 @@ static int compare_caches(const void *a, const void *b)
 {
 	const struct run_mount *x = *(const struct run_mount *const *)a,
 			       *y = *(const struct run_mount *const *)b;
-	int d = strcmp(cache_id(x), cache_id(y));
+	int cmp = strcmp(cache_id(x), cache_id(y));
 
-	return d != 0 ? d : (int)y->sharing - (int)x->sharing;
+	return cmp != 0 ? cmp : (int)y->sharing - (int)x->sharing;
 }
 
 /* Waits while another step holds the cache's lock. */
@@ -418,7 +421,7 @@ static int open_cache(struct run *r, const struct run_mount *m, struct run_cache
 	int rc;
 
 	while ((rc = bld_cache_open(s->build->host->cache_dir, cache_id(m), m->sharing, &ret->dir,
-				    &ret->lock, s->err)) == 1) {
+				    &ret->lock_fd, s->err)) == 1) {
 		if (step_cancelled(s))
 			return sw_fail(s->err, SW_ECANCELED, "cancelled");
 		if (!announced) {
@@ -483,7 +486,7 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 	struct step *s = r->step;
 	const struct bld_secret *secret = find_secret(s->build, m->id);
 	sw_autofree char *path = NULL, *value = NULL;
-	uint64_t number;
+	uint64_t random_id;
 	int rc;
 
 	if (secret == NULL && m->required)
@@ -498,8 +501,8 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 	}
 	if (m->target == NULL)
 		return 0;
-	sw_rand_secret(&number, sizeof number);
-	path = sw_asprintf("%s/%016llx", s->build->secrets_dir, (unsigned long long)number);
+	sw_rand_secret(&random_id, sizeof random_id);
+	path = sw_asprintf("%s/%016llx", s->build->secrets_dir, (unsigned long long)random_id);
 	rc = sw_write_file_fast(path, secret->data, secret->n,
 				m->mode_given ? m->mode & 0777 : 0400, s->err);
 	if (rc == 0 && chown(path, m->uid, m->gid) < 0)
@@ -509,11 +512,11 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 	return rc;
 }
 
-int run_mounts_make(struct run *r, const struct bld_root *root, bool resolv)
+int run_mounts_make(struct run *r, const struct bld_root *root, bool has_resolv_conf)
 {
 	int rc;
 
-	record_base_stubs(r, root, resolv);
+	record_base_stubs(r, root, has_resolv_conf);
 	rc = open_caches(r);
 	for (size_t k = 0; rc == 0 && k < r->n_mounts; k++) {
 		const struct run_mount *m = &r->mounts[k];
@@ -529,7 +532,7 @@ int run_mounts_make(struct run *r, const struct bld_root *root, bool resolv)
 			rc = bind_secret(r, root, m);
 			break;
 		case MOUNT_TMPFS:
-			record_stub(r, root, m->target, true);
+			record_stubs(r, root, m->target, true);
 			break;
 		}
 	}
@@ -540,7 +543,7 @@ void run_mounts_undo(struct run *r, const struct bld_root *root)
 {
 	remove_stubs(r, root);
 	for (size_t k = 0; k < r->n_caches; k++) {
-		bld_cache_close(r->caches[k].lock);
+		bld_cache_close(r->caches[k].lock_fd);
 		free(r->caches[k].dir);
 	}
 	for (size_t k = 0; k < r->n_sources; k++)

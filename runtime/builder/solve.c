@@ -18,9 +18,9 @@
 enum { STAGES_MAX = 200, DEFAULT_SLOTS = 2 };
 
 void build_event(struct build *b, enum bld_event_kind kind, unsigned vertex, const char *name,
-		 const char *text, uint64_t ms)
+		 const char *text, uint64_t duration_ms)
 {
-	const struct bld_event e = {kind, vertex, name, text, ms};
+	const struct bld_event e = {kind, vertex, name, text, duration_ms};
 
 	b->host->event(b->host->ctx, &e);
 }
@@ -33,42 +33,46 @@ const struct bld_named_context *build_find_named_context(const struct build *b, 
 	return NULL;
 }
 
-static int build_manifest(struct build *b, const struct bld_state *image, const char *config,
-			  char **ret, struct sw_error *err)
+static int format_manifest(struct build *b, const struct bld_state *image, const char *config,
+			   char **ret, struct sw_error *err)
 {
 	char hex[SW_SHA256_HEX];
-	sw_autofree char *id = sw_asprintf("sha256:%s", sw_sha256_hex(config, strlen(config), hex));
+	sw_autofree char *config_digest =
+		sw_asprintf("sha256:%s", sw_sha256_hex(config, strlen(config), hex));
 	json_t *layers = json_array(), *manifest;
 	int rc = 0;
 
-	for (char **l = image->layers; rc == 0 && l != NULL && *l != NULL; l++) {
+	for (char **diff_id = image->layers; rc == 0 && diff_id != NULL && *diff_id != NULL;
+	     diff_id++) {
 		uint64_t size = 0;
 
-		rc = img_store_layer(b->host->store, *l, NULL, &size, err);
-		json_array_append_new(layers, json_pack("{s:s, s:s, s:I}", "mediaType",
-							"application/vnd.oci.image.layer.v1.tar",
-							"digest", *l, "size", (json_int_t)size));
+		rc = img_store_layer(b->host->store, *diff_id, NULL, &size, err);
+		json_array_append_new(layers,
+				      json_pack("{s:s, s:s, s:I}", "mediaType",
+						"application/vnd.oci.image.layer.v1.tar", "digest",
+						*diff_id, "size", (json_int_t)size));
 	}
-	manifest = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
-			     IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG,
-			     "digest", id, "size", (json_int_t)strlen(config), "layers", layers);
+	manifest =
+		json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:o}", "schemaVersion", 2, "mediaType",
+			  IMG_MT_OCI_MANIFEST, "config", "mediaType", IMG_MT_OCI_CONFIG, "digest",
+			  config_digest, "size", (json_int_t)strlen(config), "layers", layers);
 	*ret = json_dumps(manifest, JSON_COMPACT | JSON_SORT_KEYS);
 	json_decref(manifest);
 	return rc;
 }
 
-static int write_image(struct build *b, struct stage *st, char **ret_id, struct sw_error *err)
+static int write_image(struct build *b, struct stage *stage, char **ret_id, struct sw_error *err)
 {
-	struct bld_state *image = &st->image;
+	struct bld_state *image = &stage->image;
 	sw_autofree char *config = NULL, *manifest = NULL;
 	int rc;
 
-	for (char *const *l = b->options->labels; l != NULL && *l != NULL; l++) {
+	for (char *const *label = b->options->labels; label != NULL && *label != NULL; label++) {
 		json_t *labels = json_object_get(bld_state_config(image), "Labels");
-		sw_autofree char *key = sw_strndup(*l, strcspn(*l, "="));
-		const char *eq = strchr(*l, '=');
+		sw_autofree char *key = sw_strndup(*label, strcspn(*label, "="));
+		const char *eq = strchr(*label, '=');
 
-		rc = sw_utf8_check(*l, "a label", err);
+		rc = sw_utf8_check(*label, "a label", err);
 		if (rc < 0)
 			return rc;
 		if (labels == NULL) {
@@ -83,7 +87,7 @@ static int write_image(struct build *b, struct stage *st, char **ret_id, struct 
 	if (config == NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "the image's configuration contains text that is not UTF-8");
-	rc = build_manifest(b, image, config, &manifest, err);
+	rc = format_manifest(b, image, config, &manifest, err);
 	if (rc == 0)
 		rc = img_store_add_image(b->host->store, config, strlen(config), manifest,
 					 strlen(manifest), b->options->tags, ret_id, err);
@@ -115,7 +119,7 @@ static void join_stages(struct build *b)
 	}
 }
 
-static int solve(struct build *b, char **ret_id, struct sw_error *err)
+static int build_target(struct build *b, char **ret_id, struct sw_error *err)
 {
 	size_t target;
 	int rc = find_target(b, &target, err);
@@ -127,7 +131,7 @@ static int solve(struct build *b, char **ret_id, struct sw_error *err)
 	stage_start(b, target);
 	rc = stage_wait(b, target, err);
 	join_stages(b);
-	if (rc < 0 && b->failed) {
+	if (rc < 0 && b->failed) { /* report the first failure rather than its consequence */
 		*err = b->err;
 		rc = err->code;
 	}
@@ -141,31 +145,31 @@ static int solve(struct build *b, char **ret_id, struct sw_error *err)
 
 static int create_dirs(struct build *b, struct sw_error *err)
 {
-	sw_autofree char *secrets = sw_asprintf("%s/secrets", b->host->run_dir);
-	uint64_t suffix;
+	sw_autofree char *secrets_root = sw_asprintf("%s/secrets", b->host->run_dir);
+	uint64_t random_id;
 	int rc;
 
-	sw_rand_secret(&suffix, sizeof suffix);
+	sw_rand_secret(&random_id, sizeof random_id);
 	b->mounts = sw_asprintf("%s/mounts", b->host->run_dir);
-	b->secrets_dir = sw_asprintf("%s/%016llx", secrets, (unsigned long long)suffix);
+	b->secrets_dir = sw_asprintf("%s/%016llx", secrets_root, (unsigned long long)random_id);
 	rc = sw_mkdir_p(b->mounts, 0700, err);
 	if (rc == 0)
-		rc = rt_files_dir(secrets, err);
+		rc = rt_files_dir(secrets_root, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(b->secrets_dir, 0700, err);
 	return rc;
 }
 
-static void close_build(struct build *b)
+static void build_fini(struct build *b)
 {
 	struct sw_error ignored;
 
 	for (size_t k = 0; b->stages != NULL && k < b->program.n; k++)
 		bld_state_fini(&b->stages[k].image);
-	for (char **h = b->held; h != NULL && *h != NULL; h++)
-		img_store_release_layer(b->host->store, *h);
-	for (char **p = b->pinned; p != NULL && *p != NULL; p++)
-		img_store_unpin(b->host->store, *p);
+	for (char **diff_id = b->held; diff_id != NULL && *diff_id != NULL; diff_id++)
+		img_store_release_layer(b->host->store, *diff_id);
+	for (char **image_id = b->pinned; image_id != NULL && *image_id != NULL; image_id++)
+		img_store_unpin(b->host->store, *image_id);
 	if (b->secrets_dir != NULL)
 		(void)!sw_remove_tree(b->secrets_dir, &ignored);
 	free(b->secrets_dir);
@@ -193,7 +197,10 @@ static void emit_warnings(struct build *b)
 	}
 }
 
-/* Emits the line that caused the error, with a caret under the column. */
+/*
+ * Emits the Dockerfile line that caused the error, with a caret under the column, and adds its
+ * position to `err`.
+ */
 static void emit_error(struct build *b, struct sw_error *err)
 {
 	sw_autofree char *diagnostic = NULL;
@@ -230,11 +237,11 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 		b.stages = sw_new_n(struct stage, b.program.n);
 		for (size_t k = 0; k < b.program.n; k++)
 			b.stages[k] = (struct stage){.build = &b, .index = k};
-		rc = solve(&b, ret_id, err);
+		rc = build_target(&b, ret_id, err);
 		emit_warnings(&b);
 	}
 	if (rc < 0)
 		emit_error(&b, err);
-	close_build(&b);
+	build_fini(&b);
 	return rc;
 }

@@ -35,13 +35,16 @@ struct bld_event {
 	uint64_t ms;      /* the step's duration; set for DONE and FAILED */
 };
 
-/** What the host provides to a build. Callbacks run on the build's threads and may block. */
+/**
+ * The resources and callbacks that the node provides to a build. Callbacks run on the build's
+ * threads and may block.
+ */
 struct bld_host {
 	struct img_store *store;
-	const char *run_dir;   /* below /run: mount points, secrets, the OCI runtime's state */
-	const char *cache_dir; /* for RUN --mount=type=cache */
-	/* `runtime` and `shim` are programs: the OCI runtime and swarm-shim */
-	const char *runtime, *shim, *cgroup_parent;
+	const char *run_dir;        /* below /run: mount points, secrets, the OCI runtime's state */
+	const char *cache_dir;      /* for RUN --mount=type=cache */
+	const char *runtime, *shim; /* programs: the OCI runtime and swarm-shim */
+	const char *cgroup_parent;
 	unsigned slots; /* how many steps may run at once; 0 selects the default of 2 */
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
 	int (*image)(void *ctx, const char *name, bool pull, struct img_image **ret,
@@ -49,7 +52,7 @@ struct bld_host {
 	/**
 	 * Returns the network namespace path and the resolv.conf text (possibly "") for RUN steps.
 	 */
-	int (*network)(void *ctx, const char **ret_netns, const char **ret_resolv,
+	int (*network)(void *ctx, const char **ret_netns, const char **ret_resolv_conf,
 		       struct sw_error *err);
 	void (*event)(void *ctx, const struct bld_event *e);
 	void *ctx;
@@ -65,9 +68,9 @@ struct bld_named_context { /* --build-context */
 struct bld_options {
 	const char *file_name; /* for messages */
 	const char *text;      /* the Dockerfile */
-	size_t n;
-	const char *target; /* the stage to build, or "" for the last one */
-	char *const *args;  /* NAME=value */
+	size_t n;              /* its length */
+	const char *target;    /* the stage to build, or "" for the last one */
+	char *const *args;     /* --build-arg, as NAME=value */
 	char *const *labels;
 	char *const *tags;   /* NULL-terminated, or NULL */
 	bool no_cache, pull; /* ignore cached steps; pull base images even if they are stored */
@@ -82,8 +85,9 @@ struct bld_options {
 	uint64_t memory, nano_cpus; /* limits of each RUN; 0 means no limit */
 };
 
-/** Runs the build, and blocks until it ends. Leaves no mounts, processes or files behind, except
- * the image and cached layers. The caller frees *ret_id.
+/**
+ * Runs the build, and blocks until it ends. Leaves no mounts, processes or files behind, except the
+ * image and cached layers. The caller frees *ret_id, the image's ID.
  */
 int bld_build(const struct bld_host *host, const struct bld_options *options, char **ret_id,
 	      struct sw_error *err) SW_MUST_CHECK;

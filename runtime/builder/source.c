@@ -22,25 +22,25 @@ int source_find(struct step *s, const char *name, struct source *ret)
 	struct build *b = s->build;
 	const struct bld_named_context *named =
 		*name != 0 ? build_find_named_context(b, name) : NULL;
-	struct step load = {.build = b, .stage = s->stage, .err = s->err};
+	struct step load_step = {.build = b, .stage = s->stage, .err = s->err};
 	struct bld_state image = {0};
-	int from, rc;
+	int stage_index, rc;
 
 	*ret = (struct source){0};
 	if (*name == 0 || (named != NULL && named->context != NULL)) {
 		ret->context = *name == 0 ? b->options->context : named->context;
 		return 0;
 	}
-	from = named == NULL ? bld_stage_find(&b->program, name, s->stage->index) : -1;
-	if (from >= 0) {
-		rc = stage_wait(b, (size_t)from, s->err);
+	stage_index = named == NULL ? bld_stage_find(&b->program, name, s->stage->index) : -1;
+	if (stage_index >= 0) {
+		rc = stage_wait(b, (size_t)stage_index, s->err);
 		if (rc == 0)
-			ret->layers = copy_list(b->stages[from].image.layers);
+			ret->layers = copy_list(b->stages[stage_index].image.layers);
 		return rc;
 	}
 	if (sw_streq(name, "scratch"))
 		return 0;
-	rc = stage_load_image(&load, named != NULL ? named->image : name, &image);
+	rc = stage_load_image(&load_step, named != NULL ? named->image : name, &image);
 	ret->layers = take_ptr(&image.layers);
 	bld_state_fini(&image);
 	return rc;
@@ -70,20 +70,20 @@ int source_open(struct step *s, const struct source *src, bool writable, struct 
 static int digest_in_root(struct step *s, const struct bld_root *root, const char *pattern,
 			  const struct bld_ignore *exclude, char hex[65])
 {
-	char **found = bld_copy_match(root, pattern);
+	char **matches = bld_copy_match(root, pattern);
 	struct sw_buf listing = SW_BUF_INIT(STEP_KEY_MAX);
-	int rc = found != NULL ? 0 : sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", pattern);
+	int rc = matches != NULL ? 0 : sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", pattern);
 
-	for (char **f = found; rc == 0 && f != NULL && *f != NULL; f++) {
+	for (char **path = matches; rc == 0 && path != NULL && *path != NULL; path++) {
 		char digest[65];
 
-		rc = bld_copy_digest(root, *f, exclude, digest, s->err);
-		sw_buf_addf(&listing, "%s %s\n", digest, *f);
+		rc = bld_copy_digest(root, *path, exclude, digest, s->err);
+		sw_buf_addf(&listing, "%s %s\n", digest, *path);
 	}
 	if (rc == 0)
 		sw_sha256_hex(sw_buf_str(&listing), listing.len, hex);
 	sw_buf_fini(&listing);
-	sw_strv_free(found);
+	sw_strv_free(matches);
 	return rc;
 }
 

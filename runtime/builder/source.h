@@ -15,12 +15,12 @@ struct source {
 };
 
 /**
- * Finds a stage by name or number, a named context, or an image; "" is the build's context. If the
- * source is a stage, waits for it to finish.
+ * Resolves `name` to a named context (--build-context), a stage (by name or number) or an image, in
+ * that order; "" means the build's main context. If the source is a stage, waits for it to finish.
  */
 int source_find(struct step *s, const char *name, struct source *ret) SW_MUST_CHECK;
 void source_fini(struct source *src);
-/** A digest of the files that match the pattern. Returns SW_ENOTFOUND when none does. */
+/** A digest of the files that match the pattern. Returns SW_ENOTFOUND if there are none. */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65]) SW_MUST_CHECK;
 /** Opens the tree. bld_root_close closes it, and discards any changes. */

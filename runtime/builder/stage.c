@@ -25,26 +25,26 @@ static const char *scope_get(void *ctx, const char *name)
 
 static char **platform_args(const struct build *b)
 {
-	static const char *const sides[] = {"BUILD", "TARGET"};
-	struct img_platform p = img_platform_host();
+	static const char *const prefixes[] = {"BUILD", "TARGET"};
+	struct img_platform host = img_platform_host();
 	char **args = NULL;
 
-	for (size_t i = 0; i < SW_COUNT(sides); i++) {
+	for (size_t i = 0; i < SW_COUNT(prefixes); i++) {
 		const struct {
 			const char *name;
 			char *value;
 		} rows[] = {
 			{"PLATFORM",
-			 sw_asprintf("%s/%s%s%s", p.os, p.arch,
-				     *p.variant != 0 && !sw_streq(p.arch, "arm64") ? "/" : "",
-				     !sw_streq(p.arch, "arm64") ? p.variant : "")},
-			{"OS", sw_strdup(p.os)},
-			{"ARCH", sw_strdup(p.arch)},
-			{"VARIANT", sw_strdup(p.variant)},
+			 sw_asprintf("%s/%s%s%s", host.os, host.arch,
+				     *host.variant != 0 && !sw_streq(host.arch, "arm64") ? "/" : "",
+				     !sw_streq(host.arch, "arm64") ? host.variant : "")},
+			{"OS", sw_strdup(host.os)},
+			{"ARCH", sw_strdup(host.arch)},
+			{"VARIANT", sw_strdup(host.variant)},
 		};
 
 		for (size_t k = 0; k < SW_COUNT(rows); k++) {
-			sw_autofree char *name = sw_asprintf("%s%s", sides[i], rows[k].name);
+			sw_autofree char *name = sw_asprintf("%s%s", prefixes[i], rows[k].name);
 
 			bld_env_set(&args, name, rows[k].value);
 			free(rows[k].value);
@@ -61,29 +61,31 @@ int stage_read_args(struct build *b, struct sw_error *err)
 
 	b->meta = platform_args(b);
 	for (size_t k = 0; rc == 0 && k < b->program.n_meta; k++) {
-		const struct bld_node *n = b->program.meta[k].node;
+		const struct bld_node *node = b->program.meta[k].node;
 
-		for (char **a = n->args; rc == 0 && *a != NULL; a++) {
+		for (char **arg = node->args; rc == 0 && *arg != NULL; arg++) {
 			struct scope scope = {b->meta};
 			struct bld_shell shell = {
 				.escape = b->file.escape, .get = scope_get, .ctx = &scope};
-			sw_autofree char *name = sw_strndup(*a, strcspn(*a, "=")), *value = NULL;
-			const char *given = bld_env_get(b->options->args, name);
+			sw_autofree char *name = sw_strndup(*arg, strcspn(*arg, "=")),
+					 *value = NULL;
+			const char *build_arg = bld_env_get(b->options->args, name);
 
-			if (given != NULL)
-				value = sw_strdup(given);
-			else if (strchr(*a, '=') != NULL)
-				rc = bld_shell_word(&shell, strchr(*a, '=') + 1, &value, err);
+			if (build_arg != NULL)
+				value = sw_strdup(build_arg);
+			else if (strchr(*arg, '=') != NULL)
+				rc = bld_shell_word(&shell, strchr(*arg, '=') + 1, &value, err);
 			if (rc == 0 && value != NULL)
 				bld_env_set(&b->meta, name, value);
 			if (rc < 0)
-				b->err_pos = n->pos;
+				b->err_pos = node->pos;
 		}
 	}
 	return rc;
 }
 
-static int expand_from_word(struct build *b, const char *text, char **ret, struct sw_error *err)
+/* Expands a word of a FROM line, where only the global ARGs are in scope. */
+static int expand_global_args(struct build *b, const char *text, char **ret, struct sw_error *err)
 {
 	struct scope scope = {b->meta};
 	struct bld_shell shell = {.escape = b->file.escape, .get = scope_get, .ctx = &scope};
@@ -97,34 +99,35 @@ static void *stage_thread(void *ctx);
 
 int stage_wait(struct build *b, size_t index, struct sw_error *err)
 {
-	struct stage *st = &b->stages[index];
+	struct stage *stage = &b->stages[index];
 	int rc = 0;
 
 	pthread_mutex_lock(&b->lock);
-	if (st->state == STAGE_IDLE) {
-		st->state = STAGE_RUNNING;
-		if (pthread_create(&st->thread, NULL, stage_thread, st) == 0)
-			st->started = true;
+	if (stage->state == STAGE_IDLE) {
+		stage->state = STAGE_RUNNING;
+		if (pthread_create(&stage->thread, NULL, stage_thread, stage) == 0)
+			stage->started = true;
 		else
-			st->state = STAGE_FAILED;
+			stage->state = STAGE_FAILED;
 	}
-	while (st->state == STAGE_RUNNING)
+	while (stage->state == STAGE_RUNNING)
 		pthread_cond_wait(&b->changed, &b->lock);
-	if (st->state == STAGE_FAILED)
+	if (stage->state == STAGE_FAILED)
 		rc = sw_fail(err, SW_ECANCELED, "a stage that this one needs has failed");
 	pthread_mutex_unlock(&b->lock);
 	return rc;
 }
 
 /* Starts a stage without waiting. If no thread can be created, stage_wait tries again. */
-static void start_stage(struct build *b, size_t index)
+static void start_thread(struct build *b, size_t index)
 {
-	struct stage *st = &b->stages[index];
+	struct stage *stage = &b->stages[index];
 
 	pthread_mutex_lock(&b->lock);
-	if (st->state == STAGE_IDLE && pthread_create(&st->thread, NULL, stage_thread, st) == 0) {
-		st->state = STAGE_RUNNING;
-		st->started = true;
+	if (stage->state == STAGE_IDLE &&
+	    pthread_create(&stage->thread, NULL, stage_thread, stage) == 0) {
+		stage->state = STAGE_RUNNING;
+		stage->started = true;
 	}
 	pthread_mutex_unlock(&b->lock);
 }
@@ -134,7 +137,7 @@ int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
 	struct build *b = s->build;
 	struct img_image *image = NULL;
 	sw_autofree char *config = NULL, *manifest = NULL;
-	size_t n, manifest_n;
+	size_t config_len, manifest_len;
 	uint64_t start_ms = sw_mono_ms();
 	int rc;
 
@@ -146,11 +149,11 @@ int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
 		pthread_mutex_lock(&b->lock);
 		b->pinned = sw_strv_add(b->pinned, image->id);
 		pthread_mutex_unlock(&b->lock);
-		rc = img_store_documents(b->host->store, image->id, &config, &n, &manifest,
-					 &manifest_n, s->err);
+		rc = img_store_documents(b->host->store, image->id, &config, &config_len, &manifest,
+					 &manifest_len, s->err);
 	}
 	if (rc == 0)
-		rc = bld_state_init(ret, config, n, NULL, s->err);
+		rc = bld_state_init(ret, config, config_len, NULL, s->err);
 	build_event(b, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s->vertex, NULL,
 		    rc == 0 ? NULL : s->err->msg, sw_mono_ms() - start_ms);
 	img_image_free(image);
@@ -160,27 +163,27 @@ int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
 
 static bool is_host_platform(const char *platform)
 {
-	struct img_platform p = img_platform_host();
+	struct img_platform host = img_platform_host();
 	char **parts = sw_strv_split(platform, '/');
-	bool matches = *platform == 0 || (sw_strv_len(parts) >= 2 && sw_streq(parts[0], p.os) &&
-					  sw_streq(parts[1], p.arch));
+	bool matches = *platform == 0 || (sw_strv_len(parts) >= 2 && sw_streq(parts[0], host.os) &&
+					  sw_streq(parts[1], host.arch));
 
 	sw_strv_free(parts);
 	return matches;
 }
 
 /* The base of a stage is another stage, "scratch", or an image. */
-static int load_base(struct stage *st, struct bld_state *ret, struct sw_error *err)
+static int load_base(struct stage *stage, struct bld_state *ret, struct sw_error *err)
 {
-	struct build *b = st->build;
-	const struct bld_stage *parsed = &b->program.stages[st->index];
-	struct step s = {.build = b, .stage = st, .err = err};
+	struct build *b = stage->build;
+	const struct bld_stage *parsed = &b->program.stages[stage->index];
+	struct step s = {.build = b, .stage = stage, .err = err};
 	sw_autofree char *base = NULL, *platform = NULL;
 	const struct bld_named_context *named;
-	int from, rc = expand_from_word(b, parsed->base, &base, err);
+	int base_index, rc = expand_global_args(b, parsed->base, &base, err);
 
 	if (rc == 0)
-		rc = expand_from_word(
+		rc = expand_global_args(
 			b, parsed->platform != NULL ? parsed->platform : b->options->platform,
 			&platform, err);
 	if (rc == 0 && *base == 0)
@@ -193,7 +196,7 @@ static int load_base(struct stage *st, struct bld_state *ret, struct sw_error *e
 	if (rc < 0)
 		return rc;
 	named = build_find_named_context(b, base);
-	from = bld_stage_find(&b->program, base, st->index);
+	base_index = bld_stage_find(&b->program, base, stage->index);
 	if (named != NULL && named->context != NULL)
 		return sw_fail(
 			err, SW_EUNSUPP,
@@ -201,10 +204,10 @@ static int load_base(struct stage *st, struct bld_state *ret, struct sw_error *e
 			base);
 	if (named != NULL)
 		return stage_load_image(&s, named->image, ret);
-	if (from >= 0 && b->program.stages[from].name != NULL) {
-		rc = stage_wait(b, (size_t)from, err);
+	if (base_index >= 0 && b->program.stages[base_index].name != NULL) {
+		rc = stage_wait(b, (size_t)base_index, err);
 		if (rc == 0)
-			bld_state_clone(ret, &b->stages[from].image);
+			bld_state_clone(ret, &b->stages[base_index].image);
 		return rc;
 	}
 	if (sw_streq(base, "scratch"))
@@ -212,21 +215,23 @@ static int load_base(struct stage *st, struct bld_state *ret, struct sw_error *e
 	return stage_load_image(&s, base, ret);
 }
 
-/* An ARG takes its value from the first of these that exists: --build-arg, its own default, or an
- * ARG before the first FROM. */
-static int step_arg(struct step *s)
+/*
+ * An ARG takes its value from the first of these that exists: --build-arg, its own default, or an
+ * ARG before the first FROM.
+ */
+static int execute_arg(struct step *s)
 {
-	for (char **a = s->instr->node->args; *a != NULL; a++) {
+	for (char **arg = s->instr->node->args; *arg != NULL; arg++) {
 		sw_autofree char *name = NULL, *value = NULL, *expanded = NULL;
-		const char *given;
-		int rc = step_expand_word(s, *a, &expanded);
+		const char *build_arg;
+		int rc = step_expand_word(s, *arg, &expanded);
 
 		if (rc < 0)
 			return rc;
 		name = sw_strndup(expanded, strcspn(expanded, "="));
-		given = bld_env_get(s->build->options->args, name);
-		if (given != NULL)
-			value = sw_strdup(given);
+		build_arg = bld_env_get(s->build->options->args, name);
+		if (build_arg != NULL)
+			value = sw_strdup(build_arg);
 		else if (strchr(expanded, '=') != NULL)
 			value = sw_strdup(strchr(expanded, '=') + 1);
 		else
@@ -246,7 +251,7 @@ static int execute_step(struct step *s)
 		return sw_fail(s->err, SW_ECANCELED, "cancelled");
 	switch (s->instr->kind) {
 	case BLD_ARG:
-		return step_arg(s);
+		return execute_arg(s);
 	case BLD_ADD:
 	case BLD_COPY:
 		return step_copy(s);
@@ -262,49 +267,52 @@ static int execute_step(struct step *s)
 	}
 }
 
-/* Warns once for each variable that is used but not set, unless it has a modifier (${x:-y}). */
+/*
+ * Warns about the unset variables that the instruction has used, except those with a modifier, as
+ * in ${x:-y}.
+ */
 static void warn_unset(struct step *s)
 {
-	for (char **u = s->image->unset; u != NULL && *u != NULL; u++) {
-		sw_autofree char *with_colon = sw_asprintf("${%s:", *u),
-				 *with_minus = sw_asprintf("${%s-", *u);
-		sw_autofree char *with_plus = sw_asprintf("${%s+", *u);
+	for (char **name = s->image->unset; name != NULL && *name != NULL; name++) {
+		sw_autofree char *with_colon = sw_asprintf("${%s:", *name),
+				 *with_minus = sw_asprintf("${%s-", *name);
+		sw_autofree char *with_plus = sw_asprintf("${%s+", *name);
 
 		if (strstr(s->instr->node->original, with_colon) == NULL &&
 		    strstr(s->instr->node->original, with_minus) == NULL &&
 		    strstr(s->instr->node->original, with_plus) == NULL)
-			step_warn(s, "UndefinedVar", "Usage of undefined variable '$%s'", *u);
+			step_warn(s, "UndefinedVar", "Usage of undefined variable '$%s'", *name);
 	}
 	sw_strv_free(take_ptr(&s->image->unset));
 }
 
-static void record_failure(struct build *b, const struct bld_node *n, const struct sw_error *err)
+static void record_failure(struct build *b, const struct bld_node *node, const struct sw_error *err)
 {
 	pthread_mutex_lock(&b->lock);
 	if (!b->failed) {
 		b->failed = true;
 		b->err = *err;
-		b->err_pos = n->pos;
+		b->err_pos = node->pos;
 	}
 	pthread_mutex_unlock(&b->lock);
 }
 
-static int run_instr(struct stage *st, struct bld_state *image, const struct bld_instr *instr,
-		     char escape, size_t nth, size_t total, struct sw_error *err)
+static int run_instr(struct stage *stage, struct bld_state *image, const struct bld_instr *instr,
+		     char escape, size_t number, size_t total, struct sw_error *err)
 {
-	struct step s = {.build = st->build,
-			 .stage = st,
+	struct step s = {.build = stage->build,
+			 .stage = stage,
 			 .image = image,
 			 .instr = instr,
 			 .escape = escape,
 			 .key = SW_BUF_INIT(STEP_KEY_MAX),
 			 .err = err};
-	const struct bld_stage *parsed = &st->build->program.stages[st->index];
-	sw_autofree char *default_name = sw_asprintf("stage-%zu", st->index);
+	const struct bld_stage *parsed = &stage->build->program.stages[stage->index];
+	sw_autofree char *default_name = sw_asprintf("stage-%zu", stage->index);
 	int rc;
 
 	s.name = sw_asprintf("[%s %zu/%zu] %.200s",
-			     parsed->name != NULL ? parsed->name : default_name, nth, total,
+			     parsed->name != NULL ? parsed->name : default_name, number, total,
 			     instr->node->original);
 	rc = execute_step(&s);
 	warn_unset(&s);
@@ -314,28 +322,29 @@ static int run_instr(struct stage *st, struct bld_state *image, const struct bld
 }
 
 /* The ONBUILD instructions of the base image run before the stage's own instructions. */
-static int run_triggers(struct stage *st, struct bld_state *image, struct sw_error *err)
+static int run_triggers(struct stage *stage, struct bld_state *image, struct sw_error *err)
 {
 	char **triggers = bld_state_take_triggers(image);
 	int rc = 0;
 
-	for (char **t = triggers; rc == 0 && t != NULL && *t != NULL; t++) {
-		struct bld_file f;
+	for (char **trigger = triggers; rc == 0 && trigger != NULL && *trigger != NULL; trigger++) {
+		struct bld_file file;
 		struct bld_instr instr;
 
-		rc = bld_file_parse(*t, strlen(*t), &f, NULL, err);
+		rc = bld_file_parse(*trigger, strlen(*trigger), &file, NULL, err);
 		if (rc < 0)
 			break;
-		for (size_t k = 0; rc == 0 && k < f.n; k++) {
-			f.nodes[k].pos = st->build->program.stages[st->index].node->pos;
-			rc = bld_instr_make(&f.nodes[k], &instr, err);
+		for (size_t k = 0; rc == 0 && k < file.n; k++) {
+			file.nodes[k].pos = stage->build->program.stages[stage->index].node->pos;
+			rc = bld_instr_make(&file.nodes[k], &instr, err);
 			if (rc == 0 && instr.kind == BLD_FROM)
 				rc = sw_fail(err, SW_EINVAL,
 					     "FROM isn't allowed as an ONBUILD trigger");
 			if (rc == 0)
-				rc = run_instr(st, image, &instr, f.escape, k + 1, f.n, err);
+				rc = run_instr(stage, image, &instr, file.escape, k + 1, file.n,
+					       err);
 		}
-		bld_file_fini(&f);
+		bld_file_fini(&file);
 		if (rc < 0)
 			sw_wrap(err, "ONBUILD of the base image");
 	}
@@ -343,19 +352,19 @@ static int run_triggers(struct stage *st, struct bld_state *image, struct sw_err
 	return rc;
 }
 
-static int run_stage(struct stage *st, struct bld_state *image)
+static int run_stage(struct stage *stage, struct bld_state *image)
 {
-	struct build *b = st->build;
-	const struct bld_stage *parsed = &b->program.stages[st->index];
+	struct build *b = stage->build;
+	const struct bld_stage *parsed = &b->program.stages[stage->index];
 	const struct bld_node *node = parsed->node;
 	struct sw_error err = {0};
-	int rc = load_base(st, image, &err);
+	int rc = load_base(stage, image, &err);
 
 	if (rc == 0)
-		rc = run_triggers(st, image, &err);
+		rc = run_triggers(stage, image, &err);
 	for (size_t k = 0; rc == 0 && k < parsed->n; k++) {
 		node = parsed->instr[k].node;
-		rc = run_instr(st, image, &parsed->instr[k], b->file.escape, k + 1, parsed->n,
+		rc = run_instr(stage, image, &parsed->instr[k], b->file.escape, k + 1, parsed->n,
 			       &err);
 	}
 	if (rc < 0)
@@ -365,18 +374,18 @@ static int run_stage(struct stage *st, struct bld_state *image)
 
 static void *stage_thread(void *ctx)
 {
-	struct stage *st = ctx;
+	struct stage *stage = ctx;
 	struct bld_state image = {0};
-	int rc = run_stage(st, &image);
+	int rc = run_stage(stage, &image);
 
-	pthread_mutex_lock(&st->build->lock);
-	st->state = rc == 0 ? STAGE_DONE : STAGE_FAILED;
+	pthread_mutex_lock(&stage->build->lock);
+	stage->state = rc == 0 ? STAGE_DONE : STAGE_FAILED;
 	if (rc == 0)
-		st->image = image;
+		stage->image = image;
 	else
 		bld_state_fini(&image);
-	pthread_cond_broadcast(&st->build->changed);
-	pthread_mutex_unlock(&st->build->lock);
+	pthread_cond_broadcast(&stage->build->changed);
+	pthread_mutex_unlock(&stage->build->lock);
 	return NULL;
 }
 
@@ -387,33 +396,33 @@ static void *stage_thread(void *ctx)
 static void start_needed_stages(struct build *b, size_t index, bool *seen)
 {
 	const struct bld_stage *parsed = &b->program.stages[index];
-	int from = bld_stage_find(&b->program, parsed->base, index);
+	int needed = bld_stage_find(&b->program, parsed->base, index);
 
 	if (seen[index])
 		return;
 	seen[index] = true;
-	if (from >= 0 && b->program.stages[from].name != NULL)
-		start_needed_stages(b, (size_t)from, seen);
+	if (needed >= 0 && b->program.stages[needed].name != NULL)
+		start_needed_stages(b, (size_t)needed, seen);
 	for (size_t k = 0; k < parsed->n; k++) {
-		const char *flag = parsed->instr[k].flag[BLD_F_FROM];
+		const char *from_flag = parsed->instr[k].flag[BLD_F_FROM];
 		const char *mount;
 
-		from = flag != NULL ? bld_stage_find(&b->program, flag, index) : -1;
-		if (from >= 0 && build_find_named_context(b, flag) == NULL)
-			start_needed_stages(b, (size_t)from, seen);
+		needed = from_flag != NULL ? bld_stage_find(&b->program, from_flag, index) : -1;
+		if (needed >= 0 && build_find_named_context(b, from_flag) == NULL)
+			start_needed_stages(b, (size_t)needed, seen);
 		for (size_t m = 0;
 		     (mount = bld_instr_list(&parsed->instr[k], BLD_F_MOUNT, m)) != NULL; m++) {
 			const char *option = strstr(mount, "from=");
+			const char *value = option != NULL ? option + strlen("from=") : NULL;
 			sw_autofree char *name =
-				option != NULL ? sw_strndup(option + 5, strcspn(option + 5, ","))
-					       : NULL;
+				value != NULL ? sw_strndup(value, strcspn(value, ",")) : NULL;
 
-			from = name != NULL ? bld_stage_find(&b->program, name, index) : -1;
-			if (from >= 0)
-				start_needed_stages(b, (size_t)from, seen);
+			needed = name != NULL ? bld_stage_find(&b->program, name, index) : -1;
+			if (needed >= 0)
+				start_needed_stages(b, (size_t)needed, seen);
 		}
 	}
-	start_stage(b, index);
+	start_thread(b, index);
 }
 
 void stage_start(struct build *b, size_t index)

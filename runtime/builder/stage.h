@@ -19,12 +19,12 @@ struct stage {
 	pthread_t thread;
 	bool started; /* there is a thread to join */
 	enum stage_state state;
-	struct bld_state image; /* valid when DONE */
+	struct bld_state image; /* the result; valid in STAGE_DONE */
 };
 
 /**
- * Sets build->meta: the predefined arguments and the ARGs before the first FROM. Call before a
- * stage starts.
+ * Sets the global arguments: the predefined ones and the ARGs before the first FROM. Call this
+ * before any stage starts.
  */
 int stage_read_args(struct build *b, struct sw_error *err) SW_MUST_CHECK;
 /**

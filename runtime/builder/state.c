@@ -18,7 +18,7 @@ enum { UNSET_NAMES_MAX = 100 };
 int bld_state_init(struct bld_state *s, const char *config, size_t n, const char *arch,
 		   struct sw_error *err)
 {
-	json_t *doc, *ids, *id;
+	json_t *doc, *diff_ids, *diff_id;
 	size_t k;
 
 	*s = (struct bld_state){0};
@@ -41,9 +41,9 @@ int bld_state_init(struct bld_state *s, const char *config, size_t n, const char
 	json_object_del(doc, "container");
 	json_object_del(doc, "container_config");
 	s->doc = doc;
-	ids = json_object_get(json_object_get(doc, "rootfs"), "diff_ids");
-	json_array_foreach (ids, k, id)
-		s->layers = sw_strv_add(s->layers, json_string_value(id));
+	diff_ids = json_object_get(json_object_get(doc, "rootfs"), "diff_ids");
+	json_array_foreach (diff_ids, k, diff_id)
+		s->layers = sw_strv_add(s->layers, json_string_value(diff_id));
 	return 0;
 }
 
@@ -79,16 +79,16 @@ json_t *bld_state_config(const struct bld_state *s)
 
 const char *bld_state_text(const struct bld_state *s, const char *key)
 {
-	const char *v = json_string_value(json_object_get(bld_state_config(s), key));
+	const char *value = json_string_value(json_object_get(bld_state_config(s), key));
 
-	return v != NULL ? v : "";
+	return value != NULL ? value : "";
 }
 
 const char *bld_state_workdir(const struct bld_state *s)
 {
-	const char *w = bld_state_text(s, "WorkingDir");
+	const char *workdir = bld_state_text(s, "WorkingDir");
 
-	return *w != 0 ? w : "/";
+	return *workdir != 0 ? workdir : "/";
 }
 
 /* ---- variables ---- */
@@ -108,26 +108,26 @@ void bld_env_set(char ***list, const char *name, const char *value)
 	size_t n = strlen(name);
 	sw_autofree char *text = sw_asprintf("%s=%s", name, value);
 
-	for (char **v = *list; v != NULL && *v != NULL; v++) {
-		if (strncmp(*v, name, n) == 0 && (*v)[n] == '=') {
-			free(*v);
-			*v = take_ptr(&text);
+	for (char **entry = *list; entry != NULL && *entry != NULL; entry++) {
+		if (strncmp(*entry, name, n) == 0 && (*entry)[n] == '=') {
+			free(*entry);
+			*entry = take_ptr(&text);
 			return;
 		}
 	}
 	*list = sw_strv_add(*list, text);
 }
 
-static const char *config_env(const struct bld_state *s, const char *name)
+static const char *image_env_get(const struct bld_state *s, const char *name)
 {
-	json_t *e;
+	json_t *entry;
 	size_t k, n = strlen(name);
 
-	json_array_foreach (json_object_get(bld_state_config(s), "Env"), k, e) {
-		const char *v = json_string_value(e);
+	json_array_foreach (json_object_get(bld_state_config(s), "Env"), k, entry) {
+		const char *text = json_string_value(entry);
 
-		if (v != NULL && strncmp(v, name, n) == 0 && v[n] == '=')
-			return v + n + 1;
+		if (text != NULL && strncmp(text, name, n) == 0 && text[n] == '=')
+			return text + n + 1;
 	}
 	return NULL;
 }
@@ -135,29 +135,29 @@ static const char *config_env(const struct bld_state *s, const char *name)
 const char *bld_state_get(void *state, const char *name)
 {
 	struct bld_state *s = state;
-	const char *v = config_env(s, name);
+	const char *value = image_env_get(s, name);
 
-	if (v == NULL)
-		v = bld_env_get(s->args, name);
-	if (v == NULL && sw_strv_len(s->unset) < UNSET_NAMES_MAX)
+	if (value == NULL)
+		value = bld_env_get(s->args, name);
+	if (value == NULL && sw_strv_len(s->unset) < UNSET_NAMES_MAX)
 		s->unset = sw_strv_add(s->unset, name);
-	return v;
+	return value;
 }
 
 char **bld_state_env(const struct bld_state *s)
 {
 	char **env = NULL;
-	json_t *e;
+	json_t *entry;
 	size_t k;
 
-	json_array_foreach (json_object_get(bld_state_config(s), "Env"), k, e)
-		if (json_is_string(e))
-			env = sw_strv_add(env, json_string_value(e));
-	for (char **a = s->args; a != NULL && *a != NULL; a++) {
-		sw_autofree char *name = sw_strndup(*a, strcspn(*a, "="));
+	json_array_foreach (json_object_get(bld_state_config(s), "Env"), k, entry)
+		if (json_is_string(entry))
+			env = sw_strv_add(env, json_string_value(entry));
+	for (char **arg = s->args; arg != NULL && *arg != NULL; arg++) {
+		sw_autofree char *name = sw_strndup(*arg, strcspn(*arg, "="));
 
 		if (bld_env_get(env, name) == NULL)
-			env = sw_strv_add(env, *a);
+			env = sw_strv_add(env, *arg);
 	}
 	if (bld_env_get(env, "PATH") == NULL)
 		env = sw_strv_add(env, "PATH=" DEFAULT_PATH);
@@ -166,13 +166,13 @@ char **bld_state_env(const struct bld_state *s)
 
 char **bld_state_shell(const struct bld_state *s)
 {
-	json_t *array = json_object_get(bld_state_config(s), "Shell"), *e;
+	json_t *array = json_object_get(bld_state_config(s), "Shell"), *word;
 	char **shell = NULL;
 	size_t k;
 
-	json_array_foreach (array, k, e)
-		if (json_is_string(e))
-			shell = sw_strv_add(shell, json_string_value(e));
+	json_array_foreach (array, k, word)
+		if (json_is_string(word))
+			shell = sw_strv_add(shell, json_string_value(word));
 	return shell != NULL ? shell : sw_strv_add(sw_strv_add(NULL, "/bin/sh"), "-c");
 }
 
@@ -194,6 +194,7 @@ void bld_state_add_step(struct bld_state *s, const char *created_by, const char 
 			      json_string(diff_id));
 }
 
+/* The arguments of the apply_* functions, each of which executes one kind of instruction. */
 struct apply {
 	struct bld_state *state;
 	const struct bld_instr *instr;
@@ -201,9 +202,9 @@ struct apply {
 	struct sw_error *err;
 };
 
-static int check_text(struct apply *a, const char *text, const char *what)
+static int check_utf8(struct apply *a, const char *text, const char *description)
 {
-	return sw_utf8_check(text, what, a->err) == 0
+	return sw_utf8_check(text, description, a->err) == 0
 		       ? 0
 		       : sw_wrap(a->err, "%s", bld_kind_name(a->instr->kind));
 }
@@ -214,29 +215,29 @@ static int check_args(struct apply *a)
 	int rc = 0;
 
 	for (char **arg = a->instr->node->args; rc == 0 && arg != NULL && *arg != NULL; arg++)
-		rc = check_text(a, *arg, "its text");
+		rc = check_utf8(a, *arg, "its text");
 	return rc;
 }
 
 static int expand_word(struct apply *a, const char *text, char **ret)
 {
-	return bld_shell_word(&a->shell, text, ret, a->err) ?: check_text(a, *ret, "its value");
+	return bld_shell_word(&a->shell, text, ret, a->err) ?: check_utf8(a, *ret, "its value");
 }
 
-static json_t *config_child(struct apply *a, const char *key)
+static json_t *ensure_config_object(struct apply *a, const char *key)
 {
-	json_t *config = bld_state_config(a->state), *o = json_object_get(config, key);
+	json_t *config = bld_state_config(a->state), *object = json_object_get(config, key);
 
-	if (!json_is_object(o)) {
-		o = json_object();
-		json_object_set_new(config, key, o);
+	if (!json_is_object(object)) {
+		object = json_object();
+		json_object_set_new(config, key, object);
 	}
-	return o;
+	return object;
 }
 
 static int set_env(struct apply *a, const char *name, const char *value)
 {
-	json_t *config = bld_state_config(a->state), *env = json_object_get(config, "Env"), *e;
+	json_t *config = bld_state_config(a->state), *env = json_object_get(config, "Env"), *entry;
 	sw_autofree char *text = sw_asprintf("%s=%s", name, value);
 	size_t k, n = strlen(name);
 
@@ -246,10 +247,10 @@ static int set_env(struct apply *a, const char *name, const char *value)
 		env = json_array();
 		json_object_set_new(config, "Env", env);
 	}
-	json_array_foreach (env, k, e) {
-		const char *v = json_string_value(e);
+	json_array_foreach (env, k, entry) {
+		const char *existing = json_string_value(entry);
 
-		if (v != NULL && strncmp(v, name, n) == 0 && v[n] == '=') {
+		if (existing != NULL && strncmp(existing, name, n) == 0 && existing[n] == '=') {
 			json_array_set_new(env, k, json_string(text));
 			return 0;
 		}
@@ -260,25 +261,25 @@ static int set_env(struct apply *a, const char *name, const char *value)
 
 static int set_label(struct apply *a, const char *name, const char *value)
 {
-	int rc = check_text(a, name, "a name") ?: check_text(a, value, "a value");
+	int rc = check_utf8(a, name, "a name") ?: check_utf8(a, value, "a value");
 
 	if (rc == 0)
-		json_object_set_new(config_child(a, "Labels"), name, json_string(value));
+		json_object_set_new(ensure_config_object(a, "Labels"), name, json_string(value));
 	return rc;
 }
 
 /* All values in one ENV are expanded before any of its variables is set. */
-static int apply_pairs(struct apply *a)
+static int apply_env_or_label(struct apply *a)
 {
 	char **args = a->instr->node->args, **expanded = NULL;
 	int rc = 0;
 
 	for (size_t k = 0; rc == 0 && args[k] != NULL; k++) {
-		sw_autofree char *v = NULL;
+		sw_autofree char *word = NULL;
 
-		rc = bld_shell_word(&a->shell, args[k], &v, a->err);
+		rc = bld_shell_word(&a->shell, args[k], &word, a->err);
 		if (rc == 0)
-			expanded = sw_strv_add(expanded, v);
+			expanded = sw_strv_add(expanded, word);
 	}
 	for (size_t k = 0; rc == 0 && expanded[k] != NULL; k += 2) {
 		if (a->instr->kind == BLD_ENV)
@@ -290,7 +291,8 @@ static int apply_pairs(struct apply *a)
 	return rc;
 }
 
-static json_t *command_json(const struct apply *a, size_t from)
+/* The instruction's arguments from index `first` on. In the shell form, the shell precedes them. */
+static json_t *command_json(const struct apply *a, size_t first)
 {
 	char **args = a->instr->node->args;
 	json_t *command = json_array();
@@ -298,7 +300,7 @@ static json_t *command_json(const struct apply *a, size_t from)
 	if (!a->instr->node->json) {
 		char **shell = bld_state_shell(a->state);
 
-		if (sw_strv_len(args) <= from) {
+		if (sw_strv_len(args) <= first) {
 			sw_strv_free(shell);
 			return command;
 		}
@@ -306,14 +308,14 @@ static json_t *command_json(const struct apply *a, size_t from)
 			json_array_append_new(command, json_string(*s));
 		sw_strv_free(shell);
 	}
-	for (size_t k = from; k < sw_strv_len(args); k++)
+	for (size_t k = first; k < sw_strv_len(args); k++)
 		json_array_append_new(command, json_string(args[k]));
 	return command;
 }
 
 /*
  * ENTRYPOINT clears a CMD inherited from the base image, but not one set in this stage. The
- * temporary key "swarm.cmd" marks the latter.
+ * temporary key "swarm.cmd" records that this stage has set one.
  */
 static int apply_command(struct apply *a)
 {
@@ -332,16 +334,16 @@ static int apply_command(struct apply *a)
 	return 0;
 }
 
-static int apply_health(struct apply *a)
+static int apply_healthcheck(struct apply *a)
 {
 	const struct bld_health *h = &a->instr->health;
 	const struct {
 		const char *key;
 		uint64_t ns;
-	} times[] = {{"Interval", h->interval_ns},
-		     {"Timeout", h->timeout_ns},
-		     {"StartPeriod", h->start_period_ns},
-		     {"StartInterval", h->start_interval_ns}};
+	} durations[] = {{"Interval", h->interval_ns},
+			 {"Timeout", h->timeout_ns},
+			 {"StartPeriod", h->start_period_ns},
+			 {"StartInterval", h->start_interval_ns}};
 	json_t *check, *test;
 
 	if (check_args(a) < 0)
@@ -355,10 +357,10 @@ static int apply_health(struct apply *a)
 	for (char **arg = a->instr->node->args + 1; *arg != NULL; arg++)
 		json_array_append_new(test, json_string(*arg));
 	check = json_pack("{s:o}", "Test", test);
-	for (size_t k = 0; k < SW_COUNT(times); k++)
-		if (times[k].ns != 0)
-			json_object_set_new(check, times[k].key,
-					    json_integer((json_int_t)times[k].ns));
+	for (size_t k = 0; k < SW_COUNT(durations); k++)
+		if (durations[k].ns != 0)
+			json_object_set_new(check, durations[k].key,
+					    json_integer((json_int_t)durations[k].ns));
 	if (h->retries != 0)
 		json_object_set_new(check, "Retries", json_integer(h->retries));
 	json_object_set_new(bld_state_config(a->state), "Healthcheck", check);
@@ -371,29 +373,31 @@ static int expose_port_range(struct apply *a, const char *text)
 	size_t n = strcspn(text, "/");
 	const char *proto = text[n] == '/' ? text + n + 1 : "tcp";
 	sw_autofree char *range = sw_strndup(text, n);
-	char *dash = strchr(range, '-'), lower[8] = "";
-	uint64_t lo, hi;
+	char *dash = strchr(range, '-'), lower_proto[8] = "";
+	uint64_t first, last;
 
-	for (size_t k = 0; proto[k] != 0 && k + 1 < sizeof lower; k++)
-		lower[k] = (char)(proto[k] | 0x20);
+	for (size_t k = 0; proto[k] != 0 && k + 1 < sizeof lower_proto; k++)
+		lower_proto[k] = (char)(proto[k] | 0x20);
 	if (dash != NULL)
 		*dash++ = 0;
-	if (!sw_parse_u64(range, 65535, &lo) || lo == 0 ||
-	    (dash != NULL && (!sw_parse_u64(dash, 65535, &hi) || hi < lo)) ||
-	    (!sw_streq(lower, "tcp") && !sw_streq(lower, "udp") && !sw_streq(lower, "sctp")))
+	if (!sw_parse_u64(range, 65535, &first) || first == 0 ||
+	    (dash != NULL && (!sw_parse_u64(dash, 65535, &last) || last < first)) ||
+	    (!sw_streq(lower_proto, "tcp") && !sw_streq(lower_proto, "udp") &&
+	     !sw_streq(lower_proto, "sctp")))
 		return sw_fail(
 			a->err, SW_EINVAL,
 			"EXPOSE: \"%.60s\" is not a port: expected PORT[-PORT][/tcp|udp|sctp]",
 			text);
-	for (uint64_t p = lo; p <= (dash != NULL ? hi : lo); p++) {
-		sw_autofree char *key = sw_asprintf("%llu/%s", (unsigned long long)p, lower);
+	for (uint64_t port = first; port <= (dash != NULL ? last : first); port++) {
+		sw_autofree char *key =
+			sw_asprintf("%llu/%s", (unsigned long long)port, lower_proto);
 
-		json_object_set_new(config_child(a, "ExposedPorts"), key, json_object());
+		json_object_set_new(ensure_config_object(a, "ExposedPorts"), key, json_object());
 	}
 	return 0;
 }
 
-static int apply_ports(struct apply *a)
+static int apply_expose(struct apply *a)
 {
 	int rc = 0;
 
@@ -401,8 +405,8 @@ static int apply_ports(struct apply *a)
 		char **words = NULL;
 
 		rc = bld_shell_words(&a->shell, *arg, &words, a->err);
-		for (char **w = words; rc == 0 && w != NULL && *w != NULL; w++)
-			rc = expose_port_range(a, *w);
+		for (char **word = words; rc == 0 && word != NULL && *word != NULL; word++)
+			rc = expose_port_range(a, *word);
 		sw_strv_free(words);
 	}
 	return rc;
@@ -417,12 +421,14 @@ static int apply_volumes(struct apply *a)
 
 		rc = expand_word(a, *arg, &path);
 		if (rc == 0)
-			json_object_set_new(config_child(a, "Volumes"), path, json_object());
+			json_object_set_new(ensure_config_object(a, "Volumes"), path,
+					    json_object());
 	}
 	return rc;
 }
 
-static int apply_text(struct apply *a)
+/* MAINTAINER, USER and STOPSIGNAL. */
+static int apply_single_value(struct apply *a)
 {
 	json_t *config = bld_state_config(a->state);
 	sw_autofree char *value = NULL;
@@ -462,7 +468,7 @@ static int apply_onbuild(struct apply *a)
 	json_t *config = bld_state_config(a->state), *list = json_object_get(config, "OnBuild");
 	sw_autofree char *text = bld_instr_trigger(a->instr);
 
-	if (check_text(a, text, "its text") < 0)
+	if (check_utf8(a, text, "its text") < 0)
 		return a->err->code;
 	if (!json_is_array(list)) {
 		list = json_array();
@@ -473,12 +479,18 @@ static int apply_onbuild(struct apply *a)
 }
 
 static int (*const appliers[BLD_KIND_NR])(struct apply *) = {
-	[BLD_ENV] = apply_pairs,          [BLD_LABEL] = apply_pairs,
-	[BLD_CMD] = apply_command,        [BLD_ENTRYPOINT] = apply_command,
-	[BLD_HEALTHCHECK] = apply_health, [BLD_EXPOSE] = apply_ports,
-	[BLD_VOLUME] = apply_volumes,     [BLD_USER] = apply_text,
-	[BLD_STOPSIGNAL] = apply_text,    [BLD_MAINTAINER] = apply_text,
-	[BLD_SHELL] = apply_shell,        [BLD_ONBUILD] = apply_onbuild,
+	[BLD_ENV] = apply_env_or_label,
+	[BLD_LABEL] = apply_env_or_label,
+	[BLD_CMD] = apply_command,
+	[BLD_ENTRYPOINT] = apply_command,
+	[BLD_HEALTHCHECK] = apply_healthcheck,
+	[BLD_EXPOSE] = apply_expose,
+	[BLD_VOLUME] = apply_volumes,
+	[BLD_USER] = apply_single_value,
+	[BLD_STOPSIGNAL] = apply_single_value,
+	[BLD_MAINTAINER] = apply_single_value,
+	[BLD_SHELL] = apply_shell,
+	[BLD_ONBUILD] = apply_onbuild,
 };
 
 bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
@@ -499,15 +511,15 @@ bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char es
 
 char **bld_state_take_triggers(struct bld_state *s)
 {
-	json_t *config = bld_state_config(s), *e;
+	json_t *config = bld_state_config(s), *trigger;
 	char **triggers = NULL;
 	size_t k;
 
-	json_array_foreach (json_object_get(config, "OnBuild"), k, e)
-		if (json_is_string(e))
-			triggers = sw_strv_add(triggers, json_string_value(e));
+	json_array_foreach (json_object_get(config, "OnBuild"), k, trigger)
+		if (json_is_string(trigger))
+			triggers = sw_strv_add(triggers, json_string_value(trigger));
 	json_object_del(config, "OnBuild");
-	json_object_del(s->doc, "swarm.cmd");
+	json_object_del(s->doc, "swarm.cmd"); /* a new stage begins: see apply_command */
 	return triggers;
 }
 

@@ -9,7 +9,7 @@
 #include <jansson.h>
 
 struct bld_state {
-	json_t *doc;   /* the image's configuration, in the OCI format */
+	json_t *doc;   /* the image's OCI configuration document */
 	char **layers; /* diff IDs, lowest first; NULL-terminated, or NULL if empty */
 	char **args;   /* NAME=value of ARGs in scope */
 	char **unset;  /* names of variables that are used but not set */
@@ -26,15 +26,17 @@ json_t *bld_state_config(const struct bld_state *s);
 /** Returns a string field of "config", or "" if it is missing. */
 const char *bld_state_text(const struct bld_state *s, const char *key);
 /**
- * Looks the name up in the environment, then in the arguments. Returns NULL if it is unset. This
- * serves as bld_shell's `get`, with the state as its context.
+ * Looks the name up in the environment, then in the arguments. If it is unset, records the name for
+ * a later warning and returns NULL. This function is the `get` callback of struct bld_shell.
  */
 const char *bld_state_get(void *state, const char *name);
-/** Sets NAME=value in a list. */
+/** These set and look up a variable in a NULL-terminated list of NAME=value strings. */
 void bld_env_set(char ***list, const char *name, const char *value);
 const char *bld_env_get(char *const *list, const char *name);
-/** The environment of a RUN: the image's variables plus the build arguments; the caller frees the
- * result. */
+/**
+ * The environment of a RUN: the image's variables plus the build arguments; the caller frees the
+ * result.
+ */
 char **bld_state_env(const struct bld_state *s);
 /** Returns the shell set by SHELL, or the default shell; the caller frees the result. */
 char **bld_state_shell(const struct bld_state *s);
@@ -45,9 +47,9 @@ const char *bld_state_workdir(const struct bld_state *s);
 void bld_state_add_step(struct bld_state *s, const char *created_by, const char *created,
 			const char *diff_id);
 /**
- * Executes an instruction that changes only the configuration. Stores its result in *ret_rc and
- * returns true. Returns false for any other instruction. `created` is the time for the history
- * entry.
+ * Executes an instruction that changes only the configuration. Stores 0 or an error code in *ret_rc
+ * and returns true. Returns false for any other kind of instruction. `created` is the time for the
+ * history entry.
  */
 bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
 		     const char *created, int *ret_rc, struct sw_error *err);

@@ -17,7 +17,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-enum { SECRET_MASK_MIN = 3 };
+enum { SECRET_MASK_MIN = 3 }; /* shorter secrets are not masked in the output */
 
 void step_emit_line(struct step *s, const char *line)
 {
@@ -86,17 +86,20 @@ void step_begin(struct step *s, enum bld_event_kind kind)
 	build_event(s->build, kind, s->vertex, s->name, NULL, 0);
 }
 
-/* Returns SOURCE_DATE_EPOCH if it is set, or else the time of the last layer, which stays the same
- * when all steps come from the cache. */
+/*
+ * Returns SOURCE_DATE_EPOCH if it is set, or else the time of the last layer, which stays the same
+ * when all steps come from the cache.
+ */
 const char *step_created_at(const struct step *s)
 {
-	const char *last = json_string_value(json_object_get(s->image->doc, "created"));
+	const char *last_layer_time = json_string_value(json_object_get(s->image->doc, "created"));
 
 	return s->build->created[0] != 0 ? s->build->created
-	       : last != NULL            ? last
+	       : last_layer_time != NULL ? last_layer_time
 					 : "1970-01-01T00:00:00Z";
 }
 
+/* Remembers a hold on a layer, so that it is released when the build ends. */
 static void record_held_layer(struct build *b, const char *diff_id)
 {
 	pthread_mutex_lock(&b->lock);
@@ -104,7 +107,8 @@ static void record_held_layer(struct build *b, const char *diff_id)
 	pthread_mutex_unlock(&b->lock);
 }
 
-static void acquire_slot(struct build *b)
+/* Waits until the limit on concurrent steps allows one more. */
+static void acquire_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
 	while (b->slots == 0)
@@ -113,7 +117,7 @@ static void acquire_slot(struct build *b)
 	pthread_mutex_unlock(&b->lock);
 }
 
-static void release_slot(struct build *b)
+static void release_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
 	b->slots++;
@@ -124,9 +128,9 @@ static void release_slot(struct build *b)
 /* Packs the files that the step wrote as a layer. *ret_diff_id stays NULL if it wrote none. */
 static int store_layer(struct step *s, char *upper, char **ret_diff_id)
 {
-	sw_autofree char *split = sw_asprintf("%s.split", upper);
+	sw_autofree char *split_path = sw_asprintf("%s.split", upper);
 	struct img_pack_result packed;
-	int rc = img_pack(upper, s->build->options->epoch, split, NULL, NULL, &packed, s->err);
+	int rc = img_pack(upper, s->build->options->epoch, split_path, NULL, NULL, &packed, s->err);
 
 	if (rc < 0 || packed.entries == 0) {
 		img_store_drop_tmp(upper);
@@ -158,6 +162,7 @@ static int build_layer(struct step *s, bool from_scratch,
 	return rc == 0 ? store_layer(s, upper, ret_diff_id) : rc;
 }
 
+/* Dates the image by the mtime of its newest layer's folder, unless SOURCE_DATE_EPOCH is set. */
 static void set_created_time(struct step *s, const char *diff_id)
 {
 	sw_autofree char *dir = NULL;
@@ -190,18 +195,17 @@ int step_layer(struct step *s, bool from_scratch, const char *created_by,
 	if (!s->build->options->no_cache &&
 	    img_store_step_find(store, key, &diff_id, &ignored) == 0) {
 		step_begin(s, BLD_EV_CACHED);
-		if (diff_id != NULL)
-			record_held_layer(s->build,
-					  diff_id); /* img_store_step_find took the hold */
+		if (diff_id != NULL) /* img_store_step_find has taken a hold on the layer */
+			record_held_layer(s->build, diff_id);
 		set_created_time(s, diff_id);
 		bld_state_add_step(s->image, created_by, step_created_at(s), diff_id);
 		return 0;
 	}
-	acquire_slot(s->build);
+	acquire_step_slot(s->build);
 	step_begin(s, BLD_EV_START);
 	rc = step_cancelled(s) ? sw_fail(s->err, SW_ECANCELED, "cancelled")
 			       : build_layer(s, from_scratch, work, arg, &diff_id);
-	release_slot(s->build);
+	release_step_slot(s->build);
 	if (rc == 0)
 		rc = img_store_step_add(store, key, diff_id, s->err);
 	if (rc < 0) {

@@ -20,14 +20,14 @@ struct step {
 	struct stage *stage;
 	struct bld_state *image; /* the stage's image so far, which the step updates */
 	const struct bld_instr *instr;
-	char escape;     /* the Dockerfile's escape character */
-	unsigned vertex; /* the step's number in events */
-	char *name;
+	char escape;       /* the Dockerfile's escape character */
+	unsigned vertex;   /* the step's number in events */
+	char *name;        /* for the progress display, such as "[build 2/5] RUN make" */
 	struct sw_buf key; /* its digest is the cache key */
 	struct sw_error *err;
 };
 
-/** Adds a named string or list to the key. */
+/** Adds a named string or list to the cache key. */
 void step_key_add(struct step *s, const char *name, const char *value);
 void step_key_add_list(struct step *s, const char *name, char *const *list);
 /** Expands the stage's variables in a word. The caller frees *ret. */
@@ -37,6 +37,7 @@ int step_expand_word(struct step *s, const char *text, char **ret) SW_MUST_CHECK
 void step_begin(struct step *s, enum bld_event_kind kind);
 /** Sends a line of the step's output, with asterisks in place of secrets. */
 void step_emit_line(struct step *s, const char *line);
+/** Records a warning about the instruction, unless the Dockerfile skips the check `rule`. */
 void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 /** Whether the build was cancelled, or another step has failed. */
@@ -53,7 +54,7 @@ int step_layer(struct step *s, bool from_scratch, const char *created_by,
 	       int (*work)(struct step *s, struct bld_root *root, void *arg),
 	       void *arg) SW_MUST_CHECK;
 
-/* One function for each instruction that may change files. */
+/* These execute the instructions that may change files. */
 int step_copy(struct step *s) SW_MUST_CHECK;    /* step_copy.c: ADD, COPY */
 int step_run(struct step *s) SW_MUST_CHECK;     /* step_run.c */
 int step_workdir(struct step *s) SW_MUST_CHECK; /* step_copy.c */

@@ -21,39 +21,40 @@
 
 enum { DOWNLOAD_MAX = 1 << 30, MAGIC_BYTES = 512 };
 
+/* A parsed ADD or COPY instruction. */
 struct copy {
-	struct source src;
-	char **sources; /* with variables expanded; NULL if there are none */
-	char *dest;     /* absolute; a trailing slash is kept */
-	char *owner;    /* "user:group", or NULL to keep the owner */
+	struct source src; /* the tree that the files come from */
+	char **patterns;   /* the source paths, with variables expanded; NULL if there are none */
+	char *dest;        /* absolute; a trailing slash is kept */
+	char *owner;       /* "user:group", or NULL to keep the owner */
 	struct bld_mode mode;
-	char *mode_text; /* NULL to keep the mode */
-	bool parents, unpack;
+	char *mode_text;      /* the value of --chmod, or NULL to keep the mode */
+	bool parents, unpack; /* --parents and --unpack */
 	struct bld_ignore *exclude;
 	char **urls;     /* the sources that are URLs */
 	char **heredocs; /* the names and texts of heredocs, alternating */
 	struct download {
 		char *name, *data;
-		size_t n;
-	} * fetched;
-	size_t n_fetched;
+		size_t size;
+	} * downloads;
+	size_t n_downloads;
 };
 
 static void copy_fini(struct copy *c)
 {
 	source_fini(&c->src);
-	sw_strv_free(c->sources);
+	sw_strv_free(c->patterns);
 	sw_strv_free(c->heredocs);
 	sw_strv_free(c->urls);
 	free(c->dest);
 	free(c->owner);
 	free(c->mode_text);
 	bld_ignore_free(c->exclude);
-	for (size_t k = 0; k < c->n_fetched; k++) {
-		free(c->fetched[k].name);
-		free(c->fetched[k].data);
+	for (size_t k = 0; k < c->n_downloads; k++) {
+		free(c->downloads[k].name);
+		free(c->downloads[k].data);
 	}
-	free(c->fetched);
+	free(c->downloads);
 }
 
 static bool is_url(const char *s)
@@ -61,13 +62,13 @@ static bool is_url(const char *s)
 	return sw_after(s, "http://") != NULL || sw_after(s, "https://") != NULL;
 }
 
-static bool is_git(const char *s)
+static bool is_git_url(const char *s)
 {
 	return sw_after(s, "git@") != NULL || sw_after(s, "git://") != NULL ||
 	       (is_url(s) && (sw_ends_with(s, ".git") || strstr(s, ".git#") != NULL));
 }
 
-/* ---- reading the instruction ---- */
+/* ---- parsing the instruction ---- */
 
 static int add_heredoc(struct step *s, struct copy *c, const struct bld_heredoc *h)
 {
@@ -85,18 +86,18 @@ static int add_heredoc(struct step *s, struct copy *c, const struct bld_heredoc 
 	return rc;
 }
 
-static int parse_source(struct step *s, struct copy *c, size_t arg)
+static int parse_source(struct step *s, struct copy *c, size_t arg_index)
 {
-	int heredoc = bld_heredoc_index(s->instr->node, arg);
+	int heredoc_index = bld_heredoc_index(s->instr->node, arg_index);
 	sw_autofree char *word = NULL;
 	int rc;
 
-	if (heredoc >= 0)
-		return add_heredoc(s, c, &s->instr->node->heredocs[heredoc]);
-	rc = step_expand_word(s, s->instr->node->args[arg], &word);
+	if (heredoc_index >= 0)
+		return add_heredoc(s, c, &s->instr->node->heredocs[heredoc_index]);
+	rc = step_expand_word(s, s->instr->node->args[arg_index], &word);
 	if (rc < 0)
 		return rc;
-	if (is_git(word))
+	if (is_git_url(word))
 		return sw_fail(
 			s->err, SW_EUNSUPP,
 			"ADD of a git repository is not supported: clone it in a RUN step, or "
@@ -106,23 +107,23 @@ static int parse_source(struct step *s, struct copy *c, size_t arg)
 	else if (is_url(word))
 		return sw_fail(s->err, SW_EINVAL, "source can't be a URL for COPY");
 	else
-		c->sources = sw_strv_add(c->sources, word);
+		c->patterns = sw_strv_add(c->patterns, word);
 	return 0;
 }
 
 static int parse_dest(struct step *s, struct copy *c, const char *arg)
 {
 	sw_autofree char *word = NULL, *path = NULL;
-	bool folder;
+	bool is_folder;
 	int rc = step_expand_word(s, arg, &word);
 
 	if (rc < 0)
 		return rc;
-	folder = *word == 0 || sw_ends_with(word, "/") || sw_streq(word, ".") ||
-		 sw_ends_with(word, "/.");
+	is_folder = *word == 0 || sw_ends_with(word, "/") || sw_streq(word, ".") ||
+		    sw_ends_with(word, "/.");
 	path = bld_path_join(bld_state_workdir(s->image), word);
-	c->dest = folder && !sw_streq(path, "/") ? sw_asprintf("%s/", path) : sw_strdup(path);
-	if (sw_strv_len(c->sources) + sw_strv_len(c->heredocs) / 2 + sw_strv_len(c->urls) > 1 &&
+	c->dest = is_folder && !sw_streq(path, "/") ? sw_asprintf("%s/", path) : sw_strdup(path);
+	if (sw_strv_len(c->patterns) + sw_strv_len(c->heredocs) / 2 + sw_strv_len(c->urls) > 1 &&
 	    !sw_ends_with(c->dest, "/"))
 		return sw_fail(
 			s->err, SW_EINVAL,
@@ -161,7 +162,7 @@ static int parse_excludes(struct step *s, struct copy *c)
 	return rc;
 }
 
-static int read_instruction(struct step *s, struct copy *c)
+static int parse_instruction(struct step *s, struct copy *c)
 {
 	const char *from = s->instr->flag[BLD_F_FROM], *chown = s->instr->flag[BLD_F_CHOWN];
 	char **args = s->instr->node->args;
@@ -193,13 +194,15 @@ static int read_instruction(struct step *s, struct copy *c)
 
 /* ---- URLs ---- */
 
+/* The last component of the URL's path, or NULL if there is none. */
 static char *url_file_name(const char *url)
 {
 	sw_autofree char *path = sw_strndup(url, strcspn(url, "?#"));
 	const char *slash = strrchr(path, '/');
-	bool bare = slash == NULL || slash[1] == 0 || slash - path < 8;
+	/* A slash among the first 8 characters is taken to be part of "https://". */
+	bool has_no_name = slash == NULL || slash[1] == 0 || slash - path < 8;
 
-	return bare ? NULL : sw_strdup(slash + 1);
+	return has_no_name ? NULL : sw_strdup(slash + 1);
 }
 
 static int verify_checksum(struct step *s, const struct download *download, const char *url)
@@ -216,7 +219,7 @@ static int verify_checksum(struct step *s, const struct download *download, cons
 		return rc;
 	if (!img_digest_is_sha256(word))
 		return sw_fail(s->err, SW_EINVAL, "--checksum=%.100s: expected sha256:…", word);
-	if (!sw_streq(sw_sha256_hex(download->data, download->n, hex), word + strlen("sha256:")))
+	if (!sw_streq(sw_sha256_hex(download->data, download->size, hex), word + strlen("sha256:")))
 		return sw_fail(s->err, SW_ECORRUPT, "%s is sha256:%s, not %s", url, hex, word);
 	return 0;
 }
@@ -237,16 +240,16 @@ static int fetch_urls(struct step *s, struct copy *c)
 			return sw_fail(s->err, SW_EINVAL,
 				       "%s has no file name: give one as the destination", *url);
 		rc = bld_fetch(*url, DOWNLOAD_MAX, s->build->host->cancel, &download.data,
-			       &download.n, s->err);
+			       &download.size, s->err);
 		if (rc == 0)
 			rc = verify_checksum(s, &download, *url);
 		if (rc == 0) {
-			sw_sha256_hex(download.data, download.n, hex);
+			sw_sha256_hex(download.data, download.size, hex);
 			step_key_add(s, "url", hex);
 			step_key_add(s, "name", download.name ?: "");
 		}
-		c->fetched = sw_realloc(c->fetched, sizeof download * (c->n_fetched + 1));
-		c->fetched[c->n_fetched++] = download;
+		c->downloads = sw_realloc(c->downloads, sizeof download * (c->n_downloads + 1));
+		c->downloads[c->n_downloads++] = download;
 	}
 	return rc;
 }
@@ -258,16 +261,17 @@ static int resolve_owner(struct step *s, const struct bld_root *root, const char
 {
 	sw_autofree char *passwd = bld_root_read_text(root, "/etc/passwd");
 	sw_autofree char *group = bld_root_read_text(root, "/etc/group");
-	struct rt_user u = {0};
-	int rc = rt_user_resolve(owner, NULL, passwd, group, &u, s->err);
+	struct rt_user user = {0};
+	int rc = rt_user_resolve(owner, NULL, passwd, group, &user, s->err);
 
 	if (rc < 0)
 		return sw_wrap(s->err, "--chown=%s", owner);
-	*uid = u.uid;
-	/* As in Docker, a single number also sets the group. */
-	*gid = strchr(owner, ':') == NULL && strspn(owner, "0123456789") == strlen(owner) ? u.uid
-											  : u.gid;
-	rt_user_fini(&u);
+	*uid = user.uid;
+	/* As in Docker, a numeric user without a group is also used as the group ID. */
+	*gid = strchr(owner, ':') == NULL && strspn(owner, "0123456789") == strlen(owner)
+		       ? user.uid
+		       : user.gid;
+	rt_user_fini(&user);
 	return 0;
 }
 
@@ -284,12 +288,12 @@ static bool is_archive(const unsigned char *p, size_t n)
 static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const char *source,
 			     const char *dest)
 {
-	sw_autoclose int fd = sw_open_regular(copy->from->fd, source, SW_LINKS_ALL), to = -1;
+	sw_autoclose int fd = sw_open_regular(copy->from->fd, source, SW_LINKS_ALL), dest_fd = -1;
 	unsigned char magic[MAGIC_BYTES];
 	struct img_unpack_result result;
 	struct stat st;
 	char fd_path[48], path[4096];
-	bool existed;
+	bool dest_existed;
 	ssize_t n;
 	int rc;
 
@@ -298,12 +302,12 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
 	n = pread(fd, magic, sizeof magic, 0);
 	if (n <= 0 || !is_archive(magic, (size_t)n))
 		return 0;
-	existed = bld_root_stat(copy->to, dest, &st);
-	rc = bld_root_mkdir(copy->to, dest, 0, 0, &to, s->err);
+	dest_existed = bld_root_stat(copy->to, dest, &st);
+	rc = bld_root_mkdir(copy->to, dest, 0, 0, &dest_fd, s->err);
 	if (rc < 0)
 		return rc;
-	/* The unpacking child inherits no descriptors, so it needs the folder's path. */
-	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", to);
+	/* The unpacking process does not inherit dest_fd, so it needs the folder's path. */
+	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", dest_fd);
 	n = readlink(fd_path, path, sizeof path - 1);
 	if (n < 0)
 		return sw_fail_sys(s->err, errno, "path of %s", dest);
@@ -311,7 +315,7 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
 	rc = img_unpack_fd(fd, path, TAR_ARCHIVE, NULL, &result, s->err);
 	/* A compressed file that is not an archive is copied as it is. */
 	if (rc == SW_ECORRUPT && strstr(s->err->msg, "not a readable tar") != NULL) {
-		if (!existed)
+		if (!dest_existed)
 			rmdir(path);
 		return 0;
 	}
@@ -321,47 +325,48 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
 /*
  * For --parents: appends the source's path to dest, or only the part after "/./" if there is one.
  */
-static char *dest_with_parents(const char *pattern, const char *found, const char *dest)
+static char *dest_with_parents(const char *pattern, const char *match, const char *dest)
 {
 	const char *pivot = strstr(pattern, "/./");
-	size_t skip = 0;
-	sw_autofree char *before = NULL;
+	size_t prefix_len = 0;
+	sw_autofree char *prefix = NULL;
 
 	if (pivot != NULL) {
 		sw_autofree char *head = sw_strndup(pattern, (size_t)(pivot - pattern));
 
-		before = bld_path_clean(*head == '/' ? head + 1 : head);
-		skip = strncmp(found, before, strlen(before)) == 0 ? strlen(before) : 0;
+		prefix = bld_path_clean(*head == '/' ? head + 1 : head);
+		prefix_len = strncmp(match, prefix, strlen(prefix)) == 0 ? strlen(prefix) : 0;
 	}
-	return sw_asprintf("%s/%s", dest, found + skip);
+	return sw_asprintf("%s/%s", dest, match + prefix_len);
 }
 
 static int copy_matched_path(struct step *s, struct copy *c, const struct bld_copy *copy,
-			     const char *pattern, const char *found)
+			     const char *pattern, const char *match)
 {
 	sw_autofree char *dest =
-		c->parents ? dest_with_parents(pattern, found, c->dest) : sw_strdup(c->dest);
-	int rc = c->unpack && c->src.context != NULL ? unpack_if_archive(s, copy, found, dest) : 0;
+		c->parents ? dest_with_parents(pattern, match, c->dest) : sw_strdup(c->dest);
+	int rc = c->unpack && c->src.context != NULL ? unpack_if_archive(s, copy, match, dest) : 0;
 
-	return rc == 0 ? bld_copy_path(copy, found, dest, s->err) : rc < 0 ? rc : 0;
+	return rc == 0 ? bld_copy_path(copy, match, dest, s->err) : rc < 0 ? rc : 0;
 }
 
 static int copy_sources(struct step *s, struct copy *c, const struct bld_copy *copy)
 {
 	int rc = 0;
 
-	for (char **p = c->sources; rc == 0 && p != NULL && *p != NULL; p++) {
-		char **found = bld_copy_match(copy->from, *p);
+	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
+	     pattern++) {
+		char **matches = bld_copy_match(copy->from, *pattern);
 
-		if (found == NULL)
-			rc = sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", *p);
-		if (sw_strv_len(found) > 1 && !sw_ends_with(c->dest, "/"))
+		if (matches == NULL)
+			rc = sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", *pattern);
+		if (sw_strv_len(matches) > 1 && !sw_ends_with(c->dest, "/"))
 			rc = sw_fail(s->err, SW_EINVAL,
-				     "\"%s\" names %zu files: the destination must end with a /",
-				     *p, sw_strv_len(found));
-		for (char **f = found; rc == 0 && *f != NULL; f++)
-			rc = copy_matched_path(s, c, copy, *p, *f);
-		sw_strv_free(found);
+				     "\"%s\" matches %zu files: the destination must end with a /",
+				     *pattern, sw_strv_len(matches));
+		for (char **match = matches; rc == 0 && *match != NULL; match++)
+			rc = copy_matched_path(s, c, copy, *pattern, *match);
+		sw_strv_free(matches);
 	}
 	return rc;
 }
@@ -370,14 +375,15 @@ static int write_to_dest(struct step *s, struct copy *c, const struct bld_copy *
 			 const char *name, const void *p, size_t n, mode_t mode)
 {
 	struct stat st;
-	bool inside = sw_ends_with(c->dest, "/") ||
-		      (bld_root_stat(copy->to, c->dest, &st) && S_ISDIR(st.st_mode));
-	sw_autofree char *dest = inside ? sw_asprintf("%s/%s", c->dest, name) : sw_strdup(c->dest);
+	bool dest_is_folder = sw_ends_with(c->dest, "/") ||
+			      (bld_root_stat(copy->to, c->dest, &st) && S_ISDIR(st.st_mode));
+	sw_autofree char *dest =
+		dest_is_folder ? sw_asprintf("%s/%s", c->dest, name) : sw_strdup(c->dest);
 
 	return bld_copy_bytes(copy, p, n, mode, dest, s->err);
 }
 
-static int copy_work(struct step *s, struct bld_root *root, void *arg)
+static int copy_in_root(struct step *s, struct bld_root *root, void *arg)
 {
 	struct copy *c = arg;
 	struct bld_root from = {.fd = -1};
@@ -393,22 +399,22 @@ static int copy_work(struct step *s, struct bld_root *root, void *arg)
 
 	if (c->owner != NULL)
 		rc = resolve_owner(s, root, c->owner, &copy.uid, &copy.gid);
-	if (rc == 0 && c->sources != NULL)
+	if (rc == 0 && c->patterns != NULL)
 		rc = source_open(s, &c->src, false, &from);
 	if (rc == 0)
 		rc = copy_sources(s, c, &copy);
 	for (char **h = c->heredocs; rc == 0 && h != NULL && *h != NULL; h += 2)
 		rc = write_to_dest(s, c, &copy, h[0], h[1], strlen(h[1]), 0644);
-	for (size_t n = 0; rc == 0 && n < c->n_fetched; n++)
+	for (size_t k = 0; rc == 0 && k < c->n_downloads; k++)
 		rc = write_to_dest(s, c, &copy,
-				   c->fetched[n].name != NULL ? c->fetched[n].name : "",
-				   c->fetched[n].data, c->fetched[n].n, 0600);
+				   c->downloads[k].name != NULL ? c->downloads[k].name : "",
+				   c->downloads[k].data, c->downloads[k].size, 0600);
 	if (from.path != NULL)
 		bld_root_close(&from, NULL);
 	return rc;
 }
 
-static int copy_cache_key(struct step *s, struct copy *c)
+static int fill_cache_key(struct step *s, struct copy *c)
 {
 	char options[16];
 	int rc = 0;
@@ -420,11 +426,12 @@ static int copy_cache_key(struct step *s, struct copy *c)
 	snprintf(options, sizeof options, "%d %d", c->parents, c->unpack);
 	step_key_add(s, "how", options);
 	step_key_add_list(s, "heredocs", c->heredocs);
-	for (char **p = c->sources; rc == 0 && p != NULL && *p != NULL; p++) {
+	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
+	     pattern++) {
 		char hex[65] = "";
 
-		rc = source_digest(s, &c->src, *p, c->exclude, hex);
-		step_key_add(s, "source", *p);
+		rc = source_digest(s, &c->src, *pattern, c->exclude, hex);
+		step_key_add(s, "source", *pattern);
 		step_key_add(s, "content", hex);
 	}
 	return rc;
@@ -434,24 +441,26 @@ int step_copy(struct step *s)
 {
 	struct copy c = {0};
 	char epoch[24];
-	int rc = read_instruction(s, &c);
+	int rc = parse_instruction(s, &c);
 
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
 	step_key_add(s, "epoch", epoch);
 	if (rc == 0)
 		rc = fetch_urls(s, &c);
 	if (rc == 0)
-		rc = copy_cache_key(s, &c);
+		rc = fill_cache_key(s, &c);
+	/* --link builds on an empty root, unless --chown needs the image's /etc/passwd. */
 	if (rc == 0)
 		rc = step_layer(s, bld_instr_has_flag(s->instr, BLD_F_LINK) && c.owner == NULL,
-				s->instr->node->original, copy_work, &c);
+				s->instr->node->original, copy_in_root, &c);
 	copy_fini(&c);
 	return rc;
 }
 
 /* ---- WORKDIR ---- */
 
-static int workdir_work(struct step *s, struct bld_root *root, void *arg)
+/* `arg` is the folder's path. */
+static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 {
 	const char *user = bld_state_text(s->image, "User");
 	uid_t uid = 0;
@@ -488,5 +497,5 @@ int step_workdir(struct step *s)
 	step_key_add(s, "user", bld_state_text(s->image, "User"));
 	step_key_add(s, "epoch", epoch);
 	json_object_set_new(bld_state_config(s->image), "WorkingDir", json_string(path));
-	return step_layer(s, false, s->instr->node->original, workdir_work, path);
+	return step_layer(s, false, s->instr->node->original, create_workdir, path);
 }

@@ -21,44 +21,48 @@
 
 enum {
 	LINE_MAX_LEN = 4096,
-	LINES_MAX = 100000, /* maximum number of output lines that a step sends to the caller */
-	DELETE_MS = 30000,
+	LINES_MAX = 100000, /* per step; further lines of output are dropped */
+	DELETE_TIMEOUT_MS = 30000,
+	POLL_MS = 50, /* how often a running command is checked for exit and cancellation */
 };
 
 /* ---- the command and its cache key ---- */
 
-/* With a bare "RUN <<EOF", the heredoc is the script. In "RUN cat <<EOF" the shell reads the
- * heredoc itself. */
+/*
+ * With a bare "RUN <<EOF", the heredoc is the script. In "RUN cat <<EOF" the shell reads the
+ * heredoc itself.
+ */
 static void build_command(struct run *r)
 {
 	struct step *s = r->step;
-	const struct bld_node *n = s->instr->node;
-	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX * 2);
-	bool bare;
+	const struct bld_node *node = s->instr->node;
+	struct sw_buf command = SW_BUF_INIT(BLD_FILE_MAX * 2);
+	bool is_bare;
 
-	if (n->json) {
-		for (char **a = n->args; a != NULL && *a != NULL; a++)
-			r->argv = sw_strv_add(r->argv, *a);
+	if (node->json) {
+		for (char **arg = node->args; arg != NULL && *arg != NULL; arg++)
+			r->argv = sw_strv_add(r->argv, *arg);
 		return;
 	}
 	r->argv = bld_state_shell(s->image);
-	bare = n->n_heredocs == 1 && sw_after(n->args[0], "<<") != NULL &&
-	       strpbrk(n->args[0], " \t;|&>") == NULL;
-	if (bare && sw_after(n->heredocs[0].text, "#!") != NULL) {
+	is_bare = node->n_heredocs == 1 && sw_after(node->args[0], "<<") != NULL &&
+		  strpbrk(node->args[0], " \t;|&>") == NULL;
+	if (is_bare && sw_after(node->heredocs[0].text, "#!") != NULL) {
 		sw_strv_free(r->argv);
 		r->argv = sw_strv_add(NULL, "/dev/pipes/script");
-		r->script = sw_strdup(n->heredocs[0].text);
+		r->script = sw_strdup(node->heredocs[0].text);
 		return;
 	}
-	if (bare) {
-		sw_buf_adds(&b, n->heredocs[0].text);
+	if (is_bare) {
+		sw_buf_adds(&command, node->heredocs[0].text);
 	} else {
-		sw_buf_adds(&b, sw_strv_len(n->args) > 0 ? n->args[0] : "");
-		for (size_t k = 0; k < n->n_heredocs; k++)
-			sw_buf_addf(&b, "\n%s%s", n->heredocs[k].text, n->heredocs[k].name);
+		sw_buf_adds(&command, sw_strv_len(node->args) > 0 ? node->args[0] : "");
+		for (size_t k = 0; k < node->n_heredocs; k++)
+			sw_buf_addf(&command, "\n%s%s", node->heredocs[k].text,
+				    node->heredocs[k].name);
 	}
-	r->argv = sw_strv_add(r->argv, sw_buf_str(&b));
-	sw_buf_fini(&b);
+	r->argv = sw_strv_add(r->argv, sw_buf_str(&command));
+	sw_buf_fini(&command);
 }
 
 /* As in Docker, proxy settings need no ARG and are not part of the cache key. */
@@ -68,18 +72,19 @@ static char **proxy_env(const struct step *s)
 					    "all_proxy"};
 	char **env = NULL;
 
-	for (char *const *a = s->build->options->args; a != NULL && *a != NULL; a++) {
+	for (char *const *arg = s->build->options->args; arg != NULL && *arg != NULL; arg++) {
 		for (size_t k = 0; k < SW_COUNT(names); k++) {
 			size_t n = strlen(names[k]);
 
-			if (strncasecmp(*a, names[k], n) == 0 && (*a)[n] == '=')
-				env = sw_strv_add(env, *a);
+			if (strncasecmp(*arg, names[k], n) == 0 && (*arg)[n] == '=')
+				env = sw_strv_add(env, *arg);
 		}
 	}
 	return env;
 }
 
-static int read_network(struct run *r)
+/* Sets r->network from RUN --network, or else from the build's option. Also checks --security. */
+static int select_network(struct run *r)
 {
 	const char *flag = r->step->instr->flag[BLD_F_NETWORK];
 	const char *network = !sw_is_empty(flag) && !sw_streq(flag, "default")
@@ -96,8 +101,8 @@ static int read_network(struct run *r)
 		return sw_fail(r->step->err, SW_EINVAL,
 			       "network \"%.40s\": expected default, none or host", network);
 	/*
-	 * The author of a Dockerfile is not trusted with the node's network: the caller must allow
-	 * it.
+	 * The author of a Dockerfile is not trusted with the node's network: whoever starts the
+	 * build must allow access to it.
 	 */
 	if (sw_streq(network, "host") && !sw_streq(r->step->build->options->network, "host"))
 		return sw_fail(r->step->err, SW_EDENIED,
@@ -107,7 +112,7 @@ static int read_network(struct run *r)
 	return 0;
 }
 
-static int run_cache_key(struct run *r)
+static int fill_cache_key(struct run *r)
 {
 	struct step *s = r->step;
 	char epoch[64];
@@ -127,71 +132,71 @@ static int run_cache_key(struct run *r)
 /* ---- running ---- */
 
 struct output {
-	char line[LINE_MAX_LEN];
-	size_t n, lines;
-	char last[200]; /* the last line, for the error message */
+	char line[LINE_MAX_LEN]; /* the line that is being collected */
+	size_t line_len, n_lines;
+	char last_line[200]; /* for the error message */
 };
 
 static void flush_line(struct run *r, struct output *output)
 {
-	if (output->n == 0)
+	if (output->line_len == 0)
 		return;
-	output->line[output->n] = 0;
-	for (size_t k = 0; k < output->n; k++)
+	output->line[output->line_len] = 0;
+	for (size_t k = 0; k < output->line_len; k++)
 		if ((unsigned char)output->line[k] < ' ' && output->line[k] != '\t' &&
 		    output->line[k] != '\033')
 			output->line[k] = ' ';
-	if (output->lines++ < LINES_MAX)
+	if (output->n_lines++ < LINES_MAX)
 		step_emit_line(r->step, output->line);
-	snprintf(output->last, sizeof output->last, "%.190s", output->line);
-	output->n = 0;
+	snprintf(output->last_line, sizeof output->last_line, "%.190s", output->line);
+	output->line_len = 0;
 }
 
 static void append_output(struct run *r, struct output *output, const char *p, size_t n)
 {
 	for (size_t k = 0; k < n; k++) {
-		if (p[k] == '\n' || p[k] == '\r' || output->n == LINE_MAX_LEN - 1)
+		if (p[k] == '\n' || p[k] == '\r' || output->line_len == LINE_MAX_LEN - 1)
 			flush_line(r, output);
 		if (p[k] != '\n' && p[k] != '\r')
-			output->line[output->n++] = p[k];
+			output->line[output->line_len++] = p[k];
 	}
 }
 
-static int spawn_runtime(struct run *r, int out, pid_t *ret)
+static int spawn_runtime(struct run *r, int output_fd, pid_t *ret)
 {
-	sw_autofree char *root = sw_asprintf("%s/oci", r->step->build->host->run_dir);
+	sw_autofree char *state_dir = sw_asprintf("%s/oci", r->step->build->host->run_dir);
 	char *argv[] = {(char *)r->step->build->host->runtime,
 			(char *)"--root",
-			root,
+			state_dir,
 			(char *)"run",
 			(char *)"--bundle",
 			r->bundle,
 			r->id,
 			NULL};
-	const int files[] = {-1, out, out};
+	const int fds[] = {-1, output_fd, output_fd};
 
-	return sw_spawn(argv, files, 3, ret, r->step->err);
+	return sw_spawn(argv, fds, 3, ret, r->step->err);
 }
 
-/* The runtime's "run" deletes the container itself, unless it was killed. */
+/* The runtime's "run" command normally deletes the container, but not if the runtime was killed. */
 static void delete_container(const char *runtime, const char *run_dir, const char *id)
 {
-	sw_autofree char *root = sw_asprintf("%s/oci", run_dir);
-	sw_autofree char *state = sw_asprintf("%s/%s", root, id);
-	char *argv[] = {(char *)runtime,   (char *)"--root", root, (char *)"delete",
+	sw_autofree char *state_dir = sw_asprintf("%s/oci", run_dir);
+	sw_autofree char *container_dir = sw_asprintf("%s/%s", state_dir, id);
+	char *argv[] = {(char *)runtime,   (char *)"--root", state_dir, (char *)"delete",
 			(char *)"--force", (char *)id,       NULL};
 	struct sw_error ignored;
 	char out[200];
-	int code;
+	int exit_code;
 
-	if (!sw_path_exists(state))
+	if (!sw_path_exists(container_dir))
 		return;
-	(void)!rt_run(argv, DELETE_MS, out, sizeof out, &code, &ignored);
+	(void)!rt_run(argv, DELETE_TIMEOUT_MS, out, sizeof out, &exit_code, &ignored);
 }
 
 /*
- * Forwards output until the runtime has exited. A process that the command left running may keep
- * the pipe open, so this can't just wait for end of file.
+ * Forwards output until the runtime has exited, and returns its exit code. A process that the
+ * command left running may keep the pipe open, so this can't just wait for end of file.
  */
 static int forward_output(struct run *r, int fd, pid_t pid, struct output *output)
 {
@@ -209,7 +214,7 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 					 r->step->build->host->run_dir, r->id);
 			kill(pid, SIGKILL);
 		}
-		if (poll(&p, 1, 50) > 0) {
+		if (poll(&p, 1, POLL_MS) > 0) {
 			n = read(fd, buf, sizeof buf);
 			if (n > 0)
 				append_output(r, output, buf, (size_t)n);
@@ -233,24 +238,25 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
  * The message includes the last line of the output, unless the build has secrets, because the line
  * might reveal one.
  */
-static int report_failure(struct run *r, const struct output *output, int code)
+static int fail_with_exit_code(struct run *r, const struct output *output, int exit_code)
 {
 	enum { SHOWN_MAX = 150 };
 	struct sw_buf command = SW_BUF_INIT(2 * BLD_FILE_MAX);
 	const char *text;
-	bool with_last = r->step->build->options->n_secrets == 0 && *output->last != 0;
-	int n, rc;
+	bool show_last_line = r->step->build->options->n_secrets == 0 && *output->last_line != 0;
+	int shown_len, rc;
 
-	for (char **a = r->argv; *a != NULL; a++)
-		sw_buf_addf(&command, "%s%s", a != r->argv ? " " : "", *a);
+	for (char **arg = r->argv; *arg != NULL; arg++)
+		sw_buf_addf(&command, "%s%s", arg != r->argv ? " " : "", *arg);
 	text = sw_buf_str(&command);
-	n = (int)strnlen(text, SHOWN_MAX);
-	while (n > 0 && ((unsigned char)text[n] & 0xc0) == 0x80) /* don't split a character */
-		n--;
+	shown_len = (int)strnlen(text, SHOWN_MAX);
+	while (shown_len > 0 &&
+	       ((unsigned char)text[shown_len] & 0xc0) == 0x80) /* don't split a character */
+		shown_len--;
 	rc = sw_fail(r->step->err, SW_EPRECOND,
-		     "process \"%.*s%s\" did not complete successfully: exit code: %d%s%s", n, text,
-		     text[n] != 0 ? "…" : "", code, with_last ? ": " : "",
-		     with_last ? output->last : "");
+		     "process \"%.*s%s\" did not complete successfully: exit code: %d%s%s",
+		     shown_len, text, text[shown_len] != 0 ? "…" : "", exit_code,
+		     show_last_line ? ": " : "", show_last_line ? output->last_line : "");
 	sw_buf_fini(&command);
 	return rc;
 }
@@ -258,7 +264,7 @@ static int report_failure(struct run *r, const struct output *output, int code)
 static int run_process(struct run *r)
 {
 	struct output *output = sw_new(struct output);
-	int fds[2], code, rc;
+	int fds[2], exit_code, rc;
 	pid_t pid;
 
 	if (pipe2(fds, O_CLOEXEC) < 0) {
@@ -268,28 +274,28 @@ static int run_process(struct run *r)
 	rc = spawn_runtime(r, fds[1], &pid);
 	close(fds[1]);
 	if (rc == 0) {
-		code = forward_output(r, fds[0], pid, output);
+		exit_code = forward_output(r, fds[0], pid, output);
 		delete_container(r->step->build->host->runtime, r->step->build->host->run_dir,
 				 r->id);
 		if (step_cancelled(r->step))
 			rc = sw_fail(r->step->err, SW_ECANCELED, "cancelled");
-		else if (code != 0)
-			rc = report_failure(r, output, code);
+		else if (exit_code != 0)
+			rc = fail_with_exit_code(r, output, exit_code);
 	}
 	close(fds[0]);
 	free(output);
 	return rc;
 }
 
-static int run_work(struct step *s, struct bld_root *root, void *arg)
+static int run_in_root(struct step *s, struct bld_root *root, void *arg)
 {
 	struct run *r = arg;
 	struct sw_error ignored;
-	uint64_t number;
+	uint64_t random_id;
 	int rc;
 
-	sw_rand_secret(&number, sizeof number);
-	r->id = sw_asprintf("b%016llx", (unsigned long long)number);
+	sw_rand_secret(&random_id, sizeof random_id);
+	r->id = sw_asprintf("b%016llx", (unsigned long long)random_id);
 	r->bundle = sw_asprintf("%s/bundles/%s", s->build->host->run_dir, r->id);
 	rc = sw_mkdir_p(r->bundle, 0700, s->err);
 	if (rc == 0)
@@ -325,11 +331,11 @@ int step_run(struct step *s)
 	build_command(&r);
 	r.env = bld_state_env(s->image);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
-	rc = read_network(&r);
+	rc = select_network(&r);
 	if (rc == 0)
 		rc = run_mounts_read(&r);
 	if (rc == 0)
-		rc = run_cache_key(&r);
+		rc = fill_cache_key(&r);
 	for (char **proxy = proxies; rc == 0 && proxy != NULL && *proxy != NULL; proxy++) {
 		sw_autofree char *name = sw_strndup(*proxy, strcspn(*proxy, "="));
 
@@ -340,12 +346,14 @@ int step_run(struct step *s)
 		bld_env_set(&r.env, "SOURCE_DATE_EPOCH", epoch);
 	created_by = sw_asprintf("RUN %s", r.argv[sw_strv_len(r.argv) - 1]);
 	if (rc == 0)
-		rc = step_layer(s, false, created_by, run_work, &r);
+		rc = step_layer(s, false, created_by, run_in_root, &r);
 	free(created_by);
 	sw_strv_free(proxies);
 	run_fini(&r);
 	return rc;
 }
+
+/* ---- cleaning up after a crash ---- */
 
 void bld_sweep(const char *run_dir, const char *runtime)
 {
@@ -357,7 +365,7 @@ void bld_sweep(const char *run_dir, const char *runtime)
 	struct sw_error ignored;
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;)
-		if (*e->d_name == 'b')
+		if (*e->d_name == 'b') /* see the IDs that run_in_root generates */
 			delete_container(runtime, run_dir, e->d_name);
 	if (d != NULL)
 		closedir(d);

@@ -19,8 +19,10 @@ struct check {
 			bld_warn((c)->warnings, pos, rule, __VA_ARGS__); \
 	} while (0)
 
-/* Returns the value of `key` in a check directive such as "skip=A,B;error=true", or NULL if the key
- * is absent. The caller frees the result. */
+/*
+ * Returns the value of `key` in a check directive such as "skip=A,B;error=true", or NULL if the key
+ * is absent. The caller frees the result.
+ */
 static char *directive_setting(const struct bld_file *f, const char *key)
 {
 	char **parts = f->check != NULL ? sw_strv_split(f->check, ';') : NULL, *found = NULL;
@@ -51,8 +53,8 @@ bool bld_check_skips(const struct bld_file *f, const char *rule)
 	char **names = value != NULL ? sw_strv_split(value, ',') : NULL;
 	bool skips = false;
 
-	for (char **n = names; n != NULL && *n != NULL; n++) {
-		char *name = *n + strspn(*n, " \t");
+	for (char **entry = names; entry != NULL && *entry != NULL; entry++) {
+		char *name = *entry + strspn(*entry, " \t");
 
 		name[strcspn(name, " \t")] = 0;
 		skips |= strcasecmp(name, rule) == 0 || strcasecmp(name, "all") == 0;
@@ -63,6 +65,7 @@ bool bld_check_skips(const struct bld_file *f, const char *rule)
 
 enum letter_case { LOWER = 1, UPPER = 2 };
 
+/* Returns which cases occur in the string, as a mask of enum letter_case. */
 static unsigned letter_cases(const char *s)
 {
 	unsigned found = 0;
@@ -74,28 +77,28 @@ static unsigned letter_cases(const char *s)
 
 static void check_casing(const struct check *c)
 {
-	size_t lower = 0, upper = 0;
-	bool want_upper;
+	size_t n_lower = 0, n_upper = 0;
+	bool expect_upper;
 
 	for (size_t i = 0; i < c->file->n; i++) {
 		unsigned cases = letter_cases(c->file->nodes[i].name);
 
-		lower += cases == LOWER;
-		upper += cases == UPPER;
+		n_lower += cases == LOWER;
+		n_upper += cases == UPPER;
 	}
-	want_upper = upper >= lower;
+	expect_upper = n_upper >= n_lower;
 	for (size_t i = 0; i < c->file->n; i++) {
-		const struct bld_node *n = &c->file->nodes[i];
-		unsigned cases = letter_cases(n->name);
+		const struct bld_node *node = &c->file->nodes[i];
+		unsigned cases = letter_cases(node->name);
 
-		if (cases == (LOWER | UPPER) || cases != (want_upper ? UPPER : LOWER))
-			WARN(c, n->pos, "ConsistentInstructionCasing",
+		if (cases == (LOWER | UPPER) || cases != (expect_upper ? UPPER : LOWER))
+			WARN(c, node->pos, "ConsistentInstructionCasing",
 			     "Command '%s' should match the case of the command majority (%s)",
-			     n->name, want_upper ? "uppercase" : "lowercase");
+			     node->name, expect_upper ? "uppercase" : "lowercase");
 	}
 }
 
-static bool is_declared_arg(const struct bld_program *p, const char *name, size_t n)
+static bool is_declared_arg(const struct bld_program *p, const char *name, size_t len)
 {
 	static const char *const built_in[] = {
 		"TARGETPLATFORM", "TARGETOS", "TARGETARCH", "TARGETVARIANT", "TARGETSTAGE",
@@ -103,16 +106,19 @@ static bool is_declared_arg(const struct bld_program *p, const char *name, size_
 	};
 
 	for (size_t i = 0; i < SW_COUNT(built_in); i++)
-		if (strncmp(built_in[i], name, n) == 0 && built_in[i][n] == 0)
+		if (strncmp(built_in[i], name, len) == 0 && built_in[i][len] == 0)
 			return true;
 	for (size_t i = 0; i < p->n_meta; i++)
-		for (char **a = p->meta[i].node->args; *a != NULL; a++)
-			if (strncmp(*a, name, n) == 0 && ((*a)[n] == 0 || (*a)[n] == '='))
+		for (char **arg = p->meta[i].node->args; *arg != NULL; arg++)
+			if (strncmp(*arg, name, len) == 0 &&
+			    ((*arg)[len] == 0 || (*arg)[len] == '='))
 				return true;
 	return false;
 }
 
-static void check_from_variables(const struct check *c, const struct bld_node *n, const char *text)
+/* Warns about undeclared variables in a FROM line, except those with a modifier, as in ${x:-y}. */
+static void check_from_variables(const struct check *c, const struct bld_node *node,
+				 const char *text)
 {
 	for (const char *s = strchr(text, '$'); s != NULL; s = strchr(s + 1, '$')) {
 		const char *name = s + 1 + (s[1] == '{');
@@ -121,7 +127,7 @@ static void check_from_variables(const struct check *c, const struct bld_node *n
 
 		if (len > 0 && name[len] != ':' && name[len] != '-' &&
 		    !is_declared_arg(c->program, name, len))
-			WARN(c, n->pos, "UndefinedArgInFrom",
+			WARN(c, node->pos, "UndefinedArgInFrom",
 			     "FROM argument '%.*s' is not declared", (int)len, name);
 	}
 }
@@ -130,42 +136,45 @@ static void check_stage(const struct check *c, size_t index)
 {
 	static const char *const reserved[] = {"scratch", "context"};
 	const struct bld_stage *s = &c->program->stages[index];
-	const struct bld_node *n = s->node;
+	const struct bld_node *node = s->node;
 
-	check_from_variables(c, n, s->base);
+	check_from_variables(c, node, s->base);
 	if (s->platform != NULL) {
 		if (sw_streq(s->platform, "$TARGETPLATFORM") ||
 		    sw_streq(s->platform, "${TARGETPLATFORM}"))
-			WARN(c, n->pos, "RedundantTargetPlatform",
+			WARN(c, node->pos, "RedundantTargetPlatform",
 			     "Setting platform to predefined %s in FROM is redundant as this is "
 			     "the default behavior",
 			     s->platform);
 		else if (strchr(s->platform, '$') == NULL)
-			WARN(c, n->pos, "FromPlatformFlagConstDisallowed",
+			WARN(c, node->pos, "FromPlatformFlagConstDisallowed",
 			     "FROM --platform flag should not use constant value \"%s\"",
 			     s->platform);
 	}
 	if (s->name == NULL)
 		return;
-	if (letter_cases(n->args[2]) & UPPER)
-		WARN(c, n->pos, "StageNameCasing", "Stage name '%s' should be lowercase",
-		     n->args[2]);
-	if (letter_cases(n->args[1]) != letter_cases(n->name))
-		WARN(c, n->pos, "FromAsCasing", "'%s' and '%s' keywords' casing do not match",
-		     n->args[1], n->name);
+	/* The arguments are the base, "AS" and the stage's name as written. */
+	if (letter_cases(node->args[2]) & UPPER)
+		WARN(c, node->pos, "StageNameCasing", "Stage name '%s' should be lowercase",
+		     node->args[2]);
+	if (letter_cases(node->args[1]) != letter_cases(node->name))
+		WARN(c, node->pos, "FromAsCasing", "'%s' and '%s' keywords' casing do not match",
+		     node->args[1], node->name);
 	for (size_t i = 0; i < SW_COUNT(reserved); i++)
 		if (sw_streq(s->name, reserved[i]))
-			WARN(c, n->pos, "ReservedStageName",
+			WARN(c, node->pos, "ReservedStageName",
 			     "Stage name should not use the same name as reserved stage \"%s\"",
 			     s->name);
 	for (size_t i = 0; i < index; i++)
 		if (c->program->stages[i].name != NULL &&
 		    sw_streq(c->program->stages[i].name, s->name))
-			WARN(c, n->pos, "DuplicateStageName",
+			WARN(c, node->pos, "DuplicateStageName",
 			     "Duplicate stage name \"%s\", stage names should be unique", s->name);
 }
 
-/* Whether a word in the name suggests a secret: PASSWORD, DB_TOKEN, "api-key". */
+/*
+ * Whether a word in the name suggests a secret, as in DB_TOKEN or api-key, but not in PUBLIC_KEY.
+ */
 static bool looks_like_secret(const char *name)
 {
 	static const char *const words[] = {"apikey", "auth",     "credential", "credentials",
@@ -197,45 +206,46 @@ static void check_secret(const struct check *c, const struct bld_instr *instr, c
 
 static void check_expose(const struct check *c, const struct bld_instr *instr)
 {
-	for (char **a = instr->node->args; *a != NULL; a++) {
-		const char *slash = strchr(*a, '/');
+	for (char **arg = instr->node->args; *arg != NULL; arg++) {
+		const char *slash = strchr(*arg, '/');
 
-		if (strchr(*a, '$') != NULL)
+		if (strchr(*arg, '$') != NULL)
 			continue;
 		if (slash != NULL && (letter_cases(slash) & UPPER))
 			WARN(c, instr->node->pos, "ExposeProtoCasing",
-			     "Defined protocol '%s' in EXPOSE instruction should be lowercase", *a);
-		if (strchr(*a, ':') != NULL)
+			     "Defined protocol '%s' in EXPOSE instruction should be lowercase",
+			     *arg);
+		if (strchr(*arg, ':') != NULL)
 			WARN(c, instr->node->pos, "ExposeInvalidFormat",
 			     "EXPOSE instruction should not define an IP address or host-port "
 			     "mapping, found '%s'",
-			     *a);
+			     *arg);
 	}
 }
 
 /* Runs the checks that look at a single instruction. */
 static void check_instr(const struct check *c, const struct bld_instr *instr)
 {
-	const struct bld_node *n = instr->node;
+	const struct bld_node *node = instr->node;
 
 	switch (instr->kind) {
 	case BLD_MAINTAINER:
-		WARN(c, n->pos, "MaintainerDeprecated",
+		WARN(c, node->pos, "MaintainerDeprecated",
 		     "Maintainer instruction is deprecated in favor of using label");
 		return;
 	case BLD_ENV:
 	case BLD_LABEL:
-		if (n->pair_form == BLD_PAIR_SPACE)
-			WARN(c, n->pos, "LegacyKeyValueFormat",
+		if (node->pair_form == BLD_PAIR_SPACE)
+			WARN(c, node->pos, "LegacyKeyValueFormat",
 			     "\"%s key=value\" should be used instead of legacy \"%s key value\" "
 			     "format",
 			     bld_kind_name(instr->kind), bld_kind_name(instr->kind));
-		for (char **a = n->args; instr->kind == BLD_ENV && *a != NULL; a += 2)
-			check_secret(c, instr, *a);
+		for (char **arg = node->args; instr->kind == BLD_ENV && *arg != NULL; arg += 2)
+			check_secret(c, instr, *arg);
 		return;
 	case BLD_ARG:
-		for (char **a = n->args; *a != NULL; a++)
-			check_secret(c, instr, *a);
+		for (char **arg = node->args; *arg != NULL; arg++)
+			check_secret(c, instr, *arg);
 		return;
 	case BLD_EXPOSE:
 		check_expose(c, instr);
@@ -263,24 +273,25 @@ static void check_not_repeated(const struct check *c, const struct bld_stage *s,
 
 static void check_stage_body(const struct check *c, const struct bld_stage *s)
 {
-	bool absolute = false, shell = false;
+	bool has_absolute_workdir = false, has_shell = false;
 
 	for (size_t k = 0; k < s->n; k++) {
 		const struct bld_instr *instr = &s->instr[k];
-		const char *first = sw_strv_len(instr->node->args) > 0 ? instr->node->args[0] : "";
+		const char *first_arg =
+			sw_strv_len(instr->node->args) > 0 ? instr->node->args[0] : "";
 
 		check_instr(c, instr);
-		shell |= instr->kind == BLD_SHELL;
+		has_shell |= instr->kind == BLD_SHELL;
 		if (instr->kind == BLD_WORKDIR) {
-			absolute |= *first == '/' || *first == '$';
-			if (!absolute)
+			has_absolute_workdir |= *first_arg == '/' || *first_arg == '$';
+			if (!has_absolute_workdir)
 				WARN(c, instr->node->pos, "WorkdirRelativePath",
 				     "Relative workdir \"%s\" can have unexpected results if the "
 				     "base image changes",
-				     first);
+				     first_arg);
 		}
-		if ((instr->kind == BLD_CMD || instr->kind == BLD_ENTRYPOINT) && !shell &&
-		    !instr->node->json && *first != 0)
+		if ((instr->kind == BLD_CMD || instr->kind == BLD_ENTRYPOINT) && !has_shell &&
+		    !instr->node->json && *first_arg != 0)
 			WARN(c, instr->node->pos, "JSONArgsRecommended",
 			     "JSON arguments recommended for %s to prevent unintended behavior "
 			     "related to OS signals",

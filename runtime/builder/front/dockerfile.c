@@ -13,16 +13,21 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { ONBUILD_DEPTH_MAX = 4, ONBUILD_PREFIX_LEN = 8, WARNINGS_MAX = 1000 };
-
-struct lines {
-	const char *cursor, *end;
-	int number; /* number of the last line that was read */
+enum {
+	ONBUILD_DEPTH_MAX = 4,
+	ONBUILD_PREFIX_LEN = 8, /* "ONBUILD" and a blank */
+	FD_DIGITS_MAX = 6,      /* for the 3 in 3<<EOF */
+	WARNINGS_MAX = 1000,
 };
 
-struct parse {
+struct line_reader {
+	const char *cursor, *end;
+	int line_number; /* of the last line that was read */
+};
+
+struct parser {
 	struct bld_file *file;
-	struct lines in;
+	struct line_reader in;
 	bool directives_done;
 	bool escape_seen, syntax_seen, check_seen;
 	struct sw_error *err;
@@ -81,7 +86,7 @@ void bld_file_fini(struct bld_file *f)
 /* ---- lines ---- */
 
 /* Reads the next line, with its newline. Returns false at the end. */
-static bool read_raw_line(struct lines *in, const char **ret, size_t *ret_n)
+static bool read_raw_line(struct line_reader *in, const char **ret, size_t *ret_n)
 {
 	const char *nl;
 
@@ -91,7 +96,7 @@ static bool read_raw_line(struct lines *in, const char **ret, size_t *ret_n)
 	*ret = in->cursor;
 	*ret_n = nl != NULL ? (size_t)(nl + 1 - in->cursor) : (size_t)(in->end - in->cursor);
 	in->cursor += *ret_n;
-	in->number++;
+	in->line_number++;
 	return true;
 }
 
@@ -105,7 +110,7 @@ static size_t length_without_newline(const char *p, size_t n)
 }
 
 /* Like read_raw_line, but returns a string without the newline. The caller frees the result. */
-static char *read_line(struct lines *in)
+static char *read_line(struct line_reader *in)
 {
 	const char *p;
 	size_t n;
@@ -125,7 +130,10 @@ static bool is_comment(const char *line)
 	return *skip_blank(line) == '#';
 }
 
-/* Removes a trailing escape character: "a \" continues on the next line, "a \\" does not. */
+/*
+ * If the line continues on the next one, removes its trailing escape character and returns true. A
+ * doubled escape character does not continue the line.
+ */
 static bool cut_continuation(char *line, char escape)
 {
 	size_t n = strlen(line);
@@ -140,7 +148,7 @@ static bool cut_continuation(char *line, char escape)
 
 /* ---- directives ---- */
 
-static int set_escape(struct parse *p, const char *value)
+static int set_escape(struct parser *p, const char *value)
 {
 	if (!sw_streq(value, "\\") && !sw_streq(value, "`"))
 		return sw_fail(p->err, SW_EINVAL,
@@ -149,8 +157,8 @@ static int set_escape(struct parse *p, const char *value)
 	return 0;
 }
 
-/* Parses "# name=value", which is valid only at the top of the file. */
-static int parse_directive(struct parse *p, const char *line)
+/* Parses "# name=value". The first line that is not a known directive ends the directives. */
+static int parse_directive(struct parser *p, const char *line)
 {
 	const char *s = skip_blank(line), *eq;
 	sw_autofree char *name = NULL, *value = NULL;
@@ -181,7 +189,7 @@ static int parse_directive(struct parse *p, const char *line)
 		return 0;
 	p->directives_done = false;
 	if (*seen) {
-		for (char *c = name; *c != 0; c++)
+		for (char *c = name; *c != 0; c++) /* convert to lower case */
 			*c |= 0x20;
 		return sw_fail(p->err, SW_EINVAL, "only one %s parser directive can be used", name);
 	}
@@ -197,23 +205,23 @@ static int parse_directive(struct parse *p, const char *line)
 /* Returns true and fills *ret if the word starts a heredoc, as <<EOF, <<-'EOF' and 3<<EOF do. */
 static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 {
-	struct bld_shell raw = {.raw_quotes = true, .skip_unset = true};
-	struct bld_shell plain = {.skip_unset = true};
+	struct bld_shell keep_quotes = {.raw_quotes = true, .skip_unset = true};
+	struct bld_shell strip_quotes = {.skip_unset = true};
 	struct sw_error ignored;
-	size_t digits = strspn(word, "0123456789");
-	const char *name = sw_after(word + digits, "<<");
+	size_t n_digits = strspn(word, "0123456789");
+	const char *name = sw_after(word + n_digits, "<<");
 	char **raw_words = NULL, **words = NULL;
 	bool chomp, ok = false;
 
-	if (name == NULL || digits > 6)
+	if (name == NULL || n_digits > FD_DIGITS_MAX)
 		return false;
 	chomp = *name == '-';
 	name += chomp;
 	if (*name == 0 || strchr(name, '<') != NULL)
 		return false;
-	if (bld_shell_words(&raw, name, &raw_words, &ignored) == 0 &&
-	    bld_shell_words(&plain, name, &words, &ignored) == 0 && sw_strv_len(raw_words) == 1 &&
-	    sw_strv_len(words) == 1) {
+	if (bld_shell_words(&keep_quotes, name, &raw_words, &ignored) == 0 &&
+	    bld_shell_words(&strip_quotes, name, &words, &ignored) == 0 &&
+	    sw_strv_len(raw_words) == 1 && sw_strv_len(words) == 1) {
 		*ret = (struct bld_heredoc){.name = sw_strdup(words[0]),
 					    .expand = sw_streq(raw_words[0], words[0]),
 					    .chomp = chomp,
@@ -233,9 +241,9 @@ static bool may_have_heredoc(const struct bld_node *n)
 			    strcasecmp(n->name, "run") == 0);
 }
 
-static int read_heredoc(struct parse *p, struct bld_heredoc *h)
+static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 {
-	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
+	struct sw_buf text = SW_BUF_INIT(BLD_FILE_MAX);
 	size_t name_len = strlen(h->name), n;
 	const char *line;
 
@@ -246,19 +254,19 @@ static int read_heredoc(struct parse *p, struct bld_heredoc *h)
 			line++, n--;
 		len = length_without_newline(line, n);
 		if (len == name_len && memcmp(line, h->name, name_len) == 0) {
-			h->text = b.len > 0 ? sw_buf_take(&b) : sw_strdup("");
-			sw_buf_fini(&b);
+			h->text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
+			sw_buf_fini(&text);
 			return 0;
 		}
-		sw_buf_add(&b, line, n);
+		sw_buf_add(&text, line, n);
 	}
-	sw_buf_fini(&b);
+	sw_buf_fini(&text);
 	return sw_fail(p->err, SW_EINVAL, "unterminated heredoc: no line is \"%.100s\"", h->name);
 }
 
-static int read_heredocs(struct parse *p, struct bld_node *n)
+static int read_heredocs(struct parser *p, struct bld_node *n)
 {
-	struct bld_shell lex = {.raw_quotes = true, .raw_escapes = true, .skip_unset = true};
+	struct bld_shell tokenizer = {.raw_quotes = true, .raw_escapes = true, .skip_unset = true};
 	struct bld_node *owner = n->trigger != NULL ? n->trigger : n;
 	struct sw_error ignored;
 	char **words = NULL;
@@ -266,12 +274,12 @@ static int read_heredocs(struct parse *p, struct bld_node *n)
 
 	if (!may_have_heredoc(n) || strstr(n->original, "<<") == NULL)
 		return 0;
-	if (bld_shell_words(&lex, n->original, &words, &ignored) < 0)
+	if (bld_shell_words(&tokenizer, n->original, &words, &ignored) < 0)
 		return 0;
-	for (char **w = words; rc == 0 && w != NULL && *w != NULL; w++) {
+	for (char **word = words; rc == 0 && word != NULL && *word != NULL; word++) {
 		struct bld_heredoc h;
 
-		if (!parse_heredoc_marker(*w, &h))
+		if (!parse_heredoc_marker(*word, &h))
 			continue;
 		if (owner->n_heredocs == BLD_HEREDOCS_MAX) {
 			free(h.name);
@@ -289,6 +297,7 @@ static int read_heredocs(struct parse *p, struct bld_node *n)
 
 /* ---- instructions ---- */
 
+/* Counts the ONBUILD keywords at the start of the line. */
 static unsigned onbuild_depth(const char *line)
 {
 	unsigned n = 0;
@@ -308,12 +317,12 @@ int bld_node_parse(const char *line, char escape, struct bld_node *ret, struct s
 	return bld_split(line, escape, ret, err);
 }
 
-/* Appends an instruction's continuation lines to `b`. Sets *ret_empty_line if one is blank. */
-static int join_lines(struct parse *p, struct sw_buf *b, bool *ret_empty_line)
+/* Appends an instruction's continuation lines to `b`. Sets *ret_has_blank_line if one is blank. */
+static int join_lines(struct parser *p, struct sw_buf *b, bool *ret_has_blank_line)
 {
-	bool more = true;
+	bool continues = true;
 
-	while (more) {
+	while (continues) {
 		sw_autofree char *line = read_line(&p->in);
 
 		if (line == NULL)
@@ -321,58 +330,58 @@ static int join_lines(struct parse *p, struct sw_buf *b, bool *ret_empty_line)
 		if (is_comment(line))
 			continue;
 		if (*skip_blank(line) == 0) {
-			*ret_empty_line = true;
+			*ret_has_blank_line = true;
 			continue;
 		}
-		more = cut_continuation(line, p->file->escape);
+		continues = cut_continuation(line, p->file->escape);
 		sw_buf_adds(b, line);
 	}
 	return b->overflow ? sw_fail(p->err, SW_ETOOBIG, "an instruction is too long") : 0;
 }
 
-static int add_node(struct parse *p, const char *line, int first_line, bool empty_line)
+static int add_node(struct parser *p, const char *line, int first_line, bool has_blank_line)
 {
 	struct bld_file *f = p->file;
-	struct bld_node *n;
+	struct bld_node *node;
 	int rc;
 
 	if (f->n == BLD_INSTRUCTIONS_MAX)
 		return sw_fail(p->err, SW_ETOOBIG, "more than %d instructions",
 			       BLD_INSTRUCTIONS_MAX);
 	sw_grow(f->nodes, f->cap, f->n + 1);
-	n = &f->nodes[f->n++];
-	*n = (struct bld_node){0};
-	n->pos = (struct bld_pos){first_line, p->in.number, 0};
-	rc = bld_node_parse(line, f->escape, n, p->err);
-	if (rc == 0 && empty_line)
-		bld_warn(&f->warnings, n->pos, "NoEmptyContinuation",
+	node = &f->nodes[f->n++];
+	*node = (struct bld_node){0};
+	node->pos = (struct bld_pos){first_line, p->in.line_number, 0};
+	rc = bld_node_parse(line, f->escape, node, p->err);
+	if (rc == 0 && has_blank_line)
+		bld_warn(&f->warnings, node->pos, "NoEmptyContinuation",
 			 "Empty continuation line found in: %.200s", line);
 	if (rc == 0)
-		rc = read_heredocs(p, n);
-	n->pos.last_line = p->in.number;
-	if (n->trigger != NULL)
-		n->trigger->pos = n->pos;
+		rc = read_heredocs(p, node);
+	node->pos.last_line = p->in.line_number;
+	if (node->trigger != NULL)
+		node->trigger->pos = node->pos;
 	return rc;
 }
 
-static int read_instruction(struct parse *p, char *line)
+static int read_instruction(struct parser *p, char *line)
 {
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
-	bool more = cut_continuation(line, p->file->escape), empty_line = false;
-	int first_line = p->in.number, rc = 0;
+	bool continues = cut_continuation(line, p->file->escape), has_blank_line = false;
+	int first_line = p->in.line_number, rc = 0;
 
-	if (!more && *line == 0)
+	if (!continues && *line == 0)
 		return 0;
 	sw_buf_adds(&b, line);
-	if (more)
-		rc = join_lines(p, &b, &empty_line);
+	if (continues)
+		rc = join_lines(p, &b, &has_blank_line);
 	if (rc == 0 && *skip_blank(sw_buf_str(&b)) != 0)
-		rc = add_node(p, sw_buf_str(&b), first_line, empty_line);
+		rc = add_node(p, sw_buf_str(&b), first_line, has_blank_line);
 	sw_buf_fini(&b);
 	return rc;
 }
 
-static int parse_lines(struct parse *p)
+static int parse_lines(struct parser *p)
 {
 	char *line;
 	int rc = 0;
@@ -381,7 +390,7 @@ static int parse_lines(struct parse *p)
 		char *text = line;
 
 		/* Skip a UTF-8 byte order mark. */
-		if (p->in.number == 1 && memcmp(text, "\xef\xbb\xbf", strnlen(text, 3)) == 0 &&
+		if (p->in.line_number == 1 && memcmp(text, "\xef\xbb\xbf", strnlen(text, 3)) == 0 &&
 		    strlen(text) >= 3)
 			text += 3;
 		text = (char *)skip_blank(text);
@@ -397,7 +406,7 @@ int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_
 		   struct sw_error *err)
 {
 	struct bld_file f = {.escape = '\\'};
-	struct parse p = {.file = &f, .in = {text, text + n, 0}, .err = err};
+	struct parser p = {.file = &f, .in = {text, text + n, 0}, .err = err};
 	int rc;
 
 	if (n > BLD_FILE_MAX)
@@ -411,10 +420,12 @@ int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_
 	if (rc == 0 && f.n == 0)
 		rc = sw_fail(err, SW_EINVAL, "file with no instructions");
 	if (rc < 0) {
+		/* The error is in the last instruction, unless the parser has read past it. */
 		if (ret_pos != NULL)
-			*ret_pos = f.n > 0 && f.nodes[f.n - 1].pos.last_line >= p.in.number
-					   ? f.nodes[f.n - 1].pos
-					   : (struct bld_pos){p.in.number, p.in.number, 0};
+			*ret_pos =
+				f.n > 0 && f.nodes[f.n - 1].pos.last_line >= p.in.line_number
+					? f.nodes[f.n - 1].pos
+					: (struct bld_pos){p.in.line_number, p.in.line_number, 0};
 		bld_file_fini(&f);
 		return rc;
 	}
@@ -422,15 +433,15 @@ int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_
 	return 0;
 }
 
-char *bld_format_diagnostic(const char *file, const char *text, size_t n, struct bld_pos pos,
+char *bld_format_diagnostic(const char *file_name, const char *text, size_t n, struct bld_pos pos,
 			    const char *message)
 {
-	struct lines in = {text, text + n, 0};
+	struct line_reader in = {text, text + n, 0};
 	struct sw_buf b = SW_BUF_INIT(64 << 10);
 	char *line = NULL;
 
-	sw_buf_addf(&b, "%s:%d: %s\n", file, pos.line, message);
-	while (in.number < pos.line) {
+	sw_buf_addf(&b, "%s:%d: %s\n", file_name, pos.line, message);
+	while (in.line_number < pos.line) {
 		free(line);
 		line = read_line(&in);
 		if (line == NULL)

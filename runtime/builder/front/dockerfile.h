@@ -25,7 +25,7 @@ struct bld_pos {
 
 struct bld_heredoc {
 	char *name;  /* the terminator */
-	char *text;  /* as in the file, except that `chomp` removes leading tabs */
+	char *text;  /* as in the file, except that <<- removes leading tabs */
 	bool expand; /* variables in it are expanded, because the terminator was not quoted */
 	bool chomp;  /* written as <<- */
 	int fd;      /* the 3 in 3<<EOF, or 0 if no number was given */
@@ -36,16 +36,16 @@ enum bld_pair_form {
 	BLD_PAIR_SPACE,  /* NAME value */
 };
 
-/** One instruction, as it was written. */
+/** A node of the syntax tree: one instruction, as it was written. */
 struct bld_node {
 	struct bld_pos pos;
-	char *name;     /* as written */
-	char *original; /* the whole instruction on one line */
-	char **flags;   /* such as "--from=x"; NULL-terminated, or NULL if empty */
-	char **args;    /* for ENV and LABEL: name, value, name, value, … */
-	enum bld_pair_form pair_form;
-	bool json;                /* written as ["a", "b"] */
-	struct bld_node *trigger; /* ONBUILD's instruction */
+	char *name;                   /* the keyword, such as "RUN" or "run" */
+	char *original;               /* the whole instruction on one line */
+	char **flags;                 /* such as "--from=x"; NULL-terminated, or NULL if empty */
+	char **args;                  /* for ENV and LABEL: name, value, name, value, … */
+	enum bld_pair_form pair_form; /* for ENV and LABEL */
+	bool json;                    /* written as ["a", "b"] */
+	struct bld_node *trigger;     /* ONBUILD's instruction */
 	struct bld_heredoc *heredocs;
 	size_t n_heredocs;
 };
@@ -62,9 +62,11 @@ struct bld_warnings {
 };
 
 void bld_warnings_fini(struct bld_warnings *w);
+/** Appends a warning, unless the list has reached its limit. */
 void bld_warn(struct bld_warnings *w, struct bld_pos pos, const char *rule, const char *fmt, ...)
 	__attribute__((format(printf, 4, 5)));
 
+/** A parsed Dockerfile. */
 struct bld_file {
 	char escape;  /* the escape character: a backslash or a backtick */
 	char *syntax; /* the value of "# syntax=", or NULL */
@@ -76,7 +78,9 @@ struct bld_file {
 
 void bld_file_fini(struct bld_file *f);
 
-/** On failure, stores the error's position in *ret_pos, unless ret_pos is NULL. */
+/**
+ * Parses a Dockerfile. On failure, stores the error's position in *ret_pos, unless ret_pos is NULL.
+ */
 int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_pos *ret_pos,
 		   struct sw_error *err) SW_MUST_CHECK;
 
@@ -94,5 +98,5 @@ void bld_node_fini(struct bld_node *n);
  *
  * The caller frees the result.
  */
-char *bld_format_diagnostic(const char *file, const char *text, size_t n, struct bld_pos pos,
+char *bld_format_diagnostic(const char *file_name, const char *text, size_t n, struct bld_pos pos,
 			    const char *message);
