@@ -4,7 +4,7 @@
 
 #include <isa-l/igzip_lib.h>
 
-enum { OUT_SIZE = 256 << 10, LEVEL = 1 };
+enum { OUT_SIZE = 256 << 10, COMPRESSION_LEVEL = 1 };
 
 struct img_deflate {
 	struct isal_zstream stream;
@@ -20,7 +20,7 @@ struct img_deflate *img_deflate_new(img_sink sink, void *ctx)
 
 	isal_deflate_init(&z->stream);
 	z->stream.gzip_flag = IGZIP_GZIP;
-	z->stream.level = LEVEL;
+	z->stream.level = COMPRESSION_LEVEL;
 	z->stream.level_buf = z->level_buf;
 	z->stream.level_buf_size = sizeof z->level_buf;
 	z->sink = sink;
@@ -33,12 +33,12 @@ void img_deflate_free(struct img_deflate *z)
 	free(z);
 }
 
-static int run_deflate(struct img_deflate *z, const void *p, size_t n, bool end,
+static int run_deflate(struct img_deflate *z, const void *p, size_t n, bool finish,
 		       struct sw_error *err)
 {
 	z->stream.next_in = (uint8_t *)p;
 	z->stream.avail_in = (uint32_t)n;
-	z->stream.end_of_stream = end;
+	z->stream.end_of_stream = finish;
 	do {
 		int rc;
 
@@ -53,7 +53,7 @@ static int run_deflate(struct img_deflate *z, const void *p, size_t n, bool end,
 		if (rc < 0)
 			return rc;
 	} while (z->stream.avail_in > 0 || z->stream.avail_out == 0 ||
-		 (end && z->stream.internal_state.state != ZSTATE_END));
+		 (finish && z->stream.internal_state.state != ZSTATE_END));
 	return 0;
 }
 
@@ -62,7 +62,7 @@ int img_deflate_add(struct img_deflate *z, const void *p, size_t n, struct sw_er
 	const char *cursor = p;
 
 	while (n > 0) {
-		size_t chunk = n < 1u << 30 ? n : 1u << 30;
+		size_t chunk = n < 1u << 30 ? n : 1u << 30; /* ISA-L's lengths have 32 bits */
 		int rc = run_deflate(z, cursor, chunk, false, err);
 
 		if (rc < 0)

@@ -8,16 +8,16 @@
 
 enum { OUT_SIZE = 256 << 10, MAGIC_BYTES = 4, ZSTD_WINDOW_LOG_MAX = 27 };
 
-enum kind { UNKNOWN, PLAIN, GZIP, ZSTD };
+enum format { UNKNOWN, PLAIN, GZIP, ZSTD };
 
 struct img_inflate {
-	enum kind kind;
+	enum format format;
 	img_sink sink;
 	void *ctx;
-	unsigned char magic[MAGIC_BYTES];
-	size_t magic_n;
+	unsigned char magic[MAGIC_BYTES]; /* the first bytes of the stream */
+	size_t magic_len;
 	bool in_frame;     /* inside a gzip member or zstd frame */
-	bool member_ended; /* a member has ended; zero padding may follow */
+	bool member_ended; /* a gzip member has ended; zero padding may follow */
 	struct inflate_state gzip;
 	ZSTD_DStream *zstd;
 	unsigned char out[OUT_SIZE];
@@ -47,7 +47,8 @@ static void gzip_begin(struct img_inflate *z)
 	z->in_frame = true;
 }
 
-static int add_gzip(struct img_inflate *z, const unsigned char *p, size_t n, struct sw_error *err)
+static int decompress_gzip(struct img_inflate *z, const unsigned char *p, size_t n,
+			   struct sw_error *err)
 {
 	while (n > 0) {
 		int rc;
@@ -87,21 +88,21 @@ static int add_gzip(struct img_inflate *z, const unsigned char *p, size_t n, str
 	return 0;
 }
 
-static int add_zstd(struct img_inflate *z, const void *p, size_t n, struct sw_error *err)
+static int decompress_zstd(struct img_inflate *z, const void *p, size_t n, struct sw_error *err)
 {
 	ZSTD_inBuffer in = {p, n, 0};
 
 	for (;;) {
 		ZSTD_outBuffer out = {z->out, OUT_SIZE, 0};
-		size_t left = ZSTD_decompressStream(z->zstd, &out, &in);
+		size_t hint = ZSTD_decompressStream(z->zstd, &out, &in);
 		int rc;
 
-		if (ZSTD_isError(left))
+		if (ZSTD_isError(hint))
 			return sw_fail(err, SW_ECORRUPT, "zstd data is damaged: %s",
-				       ZSTD_getErrorName(left));
+				       ZSTD_getErrorName(hint));
 		if (out.pos > 0 && (rc = z->sink(z->ctx, z->out, out.pos, err)) < 0)
 			return rc;
-		z->in_frame = left != 0;
+		z->in_frame = hint != 0; /* zstd returns 0 at the end of a frame */
 		if (in.pos == in.size && (out.pos < OUT_SIZE || !z->in_frame))
 			return 0;
 	}
@@ -111,11 +112,11 @@ static int decompress(struct img_inflate *z, const void *p, size_t n, struct sw_
 {
 	if (n == 0)
 		return 0;
-	switch (z->kind) {
+	switch (z->format) {
 	case GZIP:
-		return add_gzip(z, p, n, err);
+		return decompress_gzip(z, p, n, err);
 	case ZSTD:
-		return add_zstd(z, p, n, err);
+		return decompress_zstd(z, p, n, err);
 	default:
 		return z->sink(z->ctx, p, n, err);
 	}
@@ -123,15 +124,15 @@ static int decompress(struct img_inflate *z, const void *p, size_t n, struct sw_
 
 static void detect_format(struct img_inflate *z)
 {
-	if (z->magic_n >= 2 && memcmp(z->magic, "\x1f\x8b", 2) == 0) {
-		z->kind = GZIP;
-	} else if (z->magic_n == MAGIC_BYTES && memcmp(z->magic, "\x28\xb5\x2f\xfd", 4) == 0) {
-		z->kind = ZSTD;
+	if (z->magic_len >= 2 && memcmp(z->magic, "\x1f\x8b", 2) == 0) {
+		z->format = GZIP;
+	} else if (z->magic_len == MAGIC_BYTES && memcmp(z->magic, "\x28\xb5\x2f\xfd", 4) == 0) {
+		z->format = ZSTD;
 		z->zstd = ZSTD_createDStream();
 		/* The stream chooses its own window size, so cap it at 128 MiB. */
 		ZSTD_DCtx_setParameter(z->zstd, ZSTD_d_windowLogMax, ZSTD_WINDOW_LOG_MAX);
 	} else {
-		z->kind = PLAIN;
+		z->format = PLAIN;
 	}
 }
 
@@ -140,15 +141,15 @@ int img_inflate_add(struct img_inflate *z, const void *p, size_t n, struct sw_er
 	const unsigned char *cursor = p;
 	int rc;
 
-	if (z->kind == UNKNOWN) {
-		while (z->magic_n < MAGIC_BYTES && n > 0) {
-			z->magic[z->magic_n++] = *cursor++;
+	if (z->format == UNKNOWN) {
+		while (z->magic_len < MAGIC_BYTES && n > 0) {
+			z->magic[z->magic_len++] = *cursor++;
 			n--;
 		}
-		if (z->magic_n < MAGIC_BYTES)
+		if (z->magic_len < MAGIC_BYTES)
 			return 0;
 		detect_format(z);
-		rc = decompress(z, z->magic, z->magic_n, err);
+		rc = decompress(z, z->magic, z->magic_len, err);
 		if (rc < 0)
 			return rc;
 	}
@@ -157,11 +158,11 @@ int img_inflate_add(struct img_inflate *z, const void *p, size_t n, struct sw_er
 
 int img_inflate_end(struct img_inflate *z, struct sw_error *err)
 {
-	if (z->kind == UNKNOWN && z->magic_n > 0) {
+	if (z->format == UNKNOWN && z->magic_len > 0) {
 		int rc;
 
 		detect_format(z);
-		rc = decompress(z, z->magic, z->magic_n, err);
+		rc = decompress(z, z->magic, z->magic_len, err);
 		if (rc < 0)
 			return rc;
 	}

@@ -11,7 +11,8 @@
 struct img_inflate;
 
 /**
- * Receives decompressed bytes. If it returns a negative value, decompression fails with that code.
+ * Receives the next bytes of a stream. If it returns a negative value, the function that called it
+ * fails with that code.
  */
 typedef int (*img_sink)(void *ctx, const void *p, size_t n, struct sw_error *err);
 

@@ -9,11 +9,11 @@
 
 static json_t *list_json(char *const *list)
 {
-	json_t *a = json_array();
+	json_t *array = json_array();
 
 	for (size_t i = 0; list != NULL && list[i] != NULL; i++)
-		json_array_append_new(a, json_string(list[i]));
-	return a;
+		json_array_append_new(array, json_string(list[i]));
+	return array;
 }
 
 static json_t *list_or_null(char *const *list)
@@ -45,7 +45,7 @@ static json_t *set_json(char *const *list)
 	return object;
 }
 
-static json_t *text_json(const char *s)
+static json_t *string_or_empty(const char *s)
 {
 	return json_string(s != NULL ? s : "");
 }
@@ -56,17 +56,17 @@ static json_t *health_json(const struct img_config *c)
 	const struct {
 		const char *key;
 		uint64_t ms;
-	} times[] = {{"Interval", c->health_interval_ms},
-		     {"Timeout", c->health_timeout_ms},
-		     {"StartPeriod", c->health_start_ms},
-		     {"StartInterval", c->health_start_interval_ms}};
+	} durations[] = {{"Interval", c->health_interval_ms},
+			 {"Timeout", c->health_timeout_ms},
+			 {"StartPeriod", c->health_start_ms},
+			 {"StartInterval", c->health_start_interval_ms}};
 	json_t *object = json_object();
 
 	json_object_set_new(object, "Test", list_json(c->health));
-	for (size_t i = 0; i < SW_COUNT(times); i++)
-		if (times[i].ms > 0)
-			json_object_set_new(object, times[i].key,
-					    json_integer((json_int_t)times[i].ms * 1000000));
+	for (size_t i = 0; i < SW_COUNT(durations); i++)
+		if (durations[i].ms > 0)
+			json_object_set_new(object, durations[i].key,
+					    json_integer((json_int_t)durations[i].ms * 1000000));
 	if (c->health_retries > 0)
 		json_object_set_new(object, "Retries", json_integer(c->health_retries));
 	return object;
@@ -76,12 +76,12 @@ static json_t *config_json(const struct img_config *c)
 {
 	json_t *object = json_object();
 
-	json_object_set_new(object, "User", text_json(c->user));
+	json_object_set_new(object, "User", string_or_empty(c->user));
 	json_object_set_new(object, "ExposedPorts", set_json(c->ports));
 	json_object_set_new(object, "Env", list_json(c->env));
 	json_object_set_new(object, "Cmd", list_or_null(c->cmd));
 	json_object_set_new(object, "Volumes", set_json(c->volumes));
-	json_object_set_new(object, "WorkingDir", text_json(c->workdir));
+	json_object_set_new(object, "WorkingDir", string_or_empty(c->workdir));
 	json_object_set_new(object, "Entrypoint", list_or_null(c->entrypoint));
 	json_object_set_new(object, "Labels", pairs_json(c->labels));
 	if (c->stop_signal != NULL)
@@ -102,11 +102,11 @@ char *img_image_json(const struct img_image *image)
 	if (image->digest != NULL && image->digest[0] != 0)
 		json_array_append_new(digests, json_string(image->digest));
 	json_object_set_new(object, "RepoDigests", digests);
-	json_object_set_new(object, "Created", text_json(image->config.created));
+	json_object_set_new(object, "Created", string_or_empty(image->config.created));
 	json_object_set_new(object, "Added", json_string(sw_time_rfc3339(image->added_ms, added)));
 	json_object_set_new(object, "Config", config_json(&image->config));
-	json_object_set_new(object, "Architecture", text_json(image->config.platform.arch));
-	json_object_set_new(object, "Os", text_json(image->config.platform.os));
+	json_object_set_new(object, "Architecture", string_or_empty(image->config.platform.arch));
+	json_object_set_new(object, "Os", string_or_empty(image->config.platform.os));
 	json_object_set_new(object, "Size", json_integer((json_int_t)image->size));
 	json_object_set_new(rootfs, "Type", json_string("layers"));
 	json_object_set_new(rootfs, "Layers", list_json(image->config.diff_ids));
@@ -120,38 +120,39 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 {
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_image *image = NULL;
-	json_t *doc, *entries, *out = json_array();
-	size_t n, manifest_n, layer = 0;
+	json_t *doc, *entries, *history = json_array();
+	size_t config_n, manifest_n, layer = 0;
 	int rc = img_store_get(s, name, &image, err);
 
 	if (rc == 0)
-		rc = img_store_documents(s, image->id, &config, &n, &manifest, &manifest_n, err);
-	doc = rc == 0 ? json_loadb(config, n, 0, NULL) : NULL;
+		rc = img_store_documents(s, image->id, &config, &config_n, &manifest, &manifest_n,
+					 err);
+	doc = rc == 0 ? json_loadb(config, config_n, 0, NULL) : NULL;
 	entries = json_object_get(doc, "history");
-	for (size_t k = 0; rc == 0 && k < json_array_size(entries); k++) {
-		json_t *entry = json_array_get(entries, k);
+	for (size_t i = 0; rc == 0 && i < json_array_size(entries); i++) {
+		json_t *entry = json_array_get(entries, i);
 		const char *created_by = json_string_value(json_object_get(entry, "created_by"));
 		const char *created = json_string_value(json_object_get(entry, "created"));
 		const char *comment = json_string_value(json_object_get(entry, "comment"));
 		bool empty = json_is_true(json_object_get(entry, "empty_layer"));
-		char *const *ids = image->config.diff_ids;
+		char *const *diff_ids = image->config.diff_ids;
 		uint64_t size = 0;
 
-		if (!empty && layer < sw_strv_len(ids))
-			rc = img_store_layer(s, ids[layer++], NULL, &size, err);
-		json_array_insert_new(out, 0,
+		if (!empty && layer < sw_strv_len(diff_ids))
+			rc = img_store_layer(s, diff_ids[layer++], NULL, &size, err);
+		json_array_insert_new(history, 0,
 				      json_pack("{s:s, s:s, s:I, s:s}", "CreatedBy",
 						created_by != NULL ? created_by : "", "Created",
 						created != NULL ? created : "", "Size",
 						(json_int_t)size, "Comment",
 						comment != NULL ? comment : ""));
 	}
-	if (rc == 0 && json_array_size(out) > 0)
-		json_object_set_new(json_array_get(out, 0), "ID", json_string(image->id));
+	if (rc == 0 && json_array_size(history) > 0)
+		json_object_set_new(json_array_get(history, 0), "ID", json_string(image->id));
 	if (rc == 0)
-		*ret = json_dumps(out, JSON_COMPACT);
+		*ret = json_dumps(history, JSON_COMPACT);
 	json_decref(doc);
-	json_decref(out);
+	json_decref(history);
 	img_image_free(image);
 	return rc;
 }

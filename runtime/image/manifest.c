@@ -8,13 +8,12 @@
 #include <stdio.h>
 #include <sys/utsname.h>
 
-/* Errors name the path of the field: "layers[3].size". */
-struct ctx {
-	const char *path;
+struct parse_ctx {
+	const char *path; /* the prefix of error messages, such as "image manifest: layers[3]" */
 	struct sw_error *err;
 };
 
-static int fail_field(const struct ctx *c, const char *field, const char *reason)
+static int fail_field(const struct parse_ctx *c, const char *field, const char *reason)
 {
 	return sw_fail(c->err, SW_EINVAL, "%s: %s: %s", c->path, field, reason);
 }
@@ -26,7 +25,7 @@ static void json_free_p(json_t **doc)
 
 #define autojson __attribute__((cleanup(json_free_p))) json_t
 
-static int parse_doc(const struct ctx *c, const void *p, size_t n, json_t **ret)
+static int parse_doc(const struct parse_ctx *c, const void *p, size_t n, json_t **ret)
 {
 	json_error_t json_error;
 	json_t *doc;
@@ -47,7 +46,7 @@ static int parse_doc(const struct ctx *c, const void *p, size_t n, json_t **ret)
 }
 
 /* Leaves *ret unchanged if the field is absent or null. */
-static int get_str(const struct ctx *c, const json_t *object, const char *key, char **ret)
+static int get_str(const struct parse_ctx *c, const json_t *object, const char *key, char **ret)
 {
 	const json_t *value = json_object_get(object, key);
 
@@ -60,7 +59,7 @@ static int get_str(const struct ctx *c, const json_t *object, const char *key, c
 	return 0;
 }
 
-static int get_int(const struct ctx *c, const json_t *object, const char *key, int64_t *ret)
+static int get_int(const struct parse_ctx *c, const json_t *object, const char *key, int64_t *ret)
 {
 	const json_t *value = json_object_get(object, key);
 
@@ -72,7 +71,7 @@ static int get_int(const struct ctx *c, const json_t *object, const char *key, i
 	return 0;
 }
 
-static int get_list(const struct ctx *c, const json_t *object, const char *key, char ***ret)
+static int get_list(const struct parse_ctx *c, const json_t *object, const char *key, char ***ret)
 {
 	const json_t *value = json_object_get(object, key);
 
@@ -86,21 +85,21 @@ static int get_list(const struct ctx *c, const json_t *object, const char *key, 
 	*ret = sw_strv_add(*ret, "");
 	free(take_ptr(&(*ret)[0]));
 	for (size_t i = 0; i < json_array_size(value); i++) {
-		const json_t *s = json_array_get(value, i);
+		const json_t *item = json_array_get(value, i);
 
-		if (!json_is_string(s))
+		if (!json_is_string(item))
 			return fail_field(c, key, "must contain only strings");
-		*ret = sw_strv_add(*ret, json_string_value(s));
+		*ret = sw_strv_add(*ret, json_string_value(item));
 	}
 	return 0;
 }
 
-/* Lists the keys of an object or, if `values` is set, its entries as "key=value". */
-static int get_map(const struct ctx *c, const json_t *object, const char *key, bool values,
-		   char ***ret)
+/* Lists the keys of an object or, if `with_values` is set, its entries as "key=value". */
+static int get_map(const struct parse_ctx *c, const json_t *object, const char *key,
+		   bool with_values, char ***ret)
 {
 	json_t *value = json_object_get(object, key);
-	const char *k;
+	const char *name;
 	json_t *item;
 
 	if (value == NULL || json_is_null(value))
@@ -109,14 +108,14 @@ static int get_map(const struct ctx *c, const json_t *object, const char *key, b
 		return fail_field(c, key, "must be an object");
 	if (json_object_size(value) > IMG_LIST_MAX)
 		return fail_field(c, key, "has too many entries");
-	json_object_foreach (value, k, item) {
-		sw_autofree char *kv = NULL;
+	json_object_foreach (value, name, item) {
+		sw_autofree char *pair = NULL;
 
-		if (values && !json_is_string(item))
+		if (with_values && !json_is_string(item))
 			return fail_field(c, key, "must contain only strings");
-		if (values)
-			kv = sw_asprintf("%s=%s", k, json_string_value(item));
-		*ret = sw_strv_add(*ret, values ? kv : k);
+		if (with_values)
+			pair = sw_asprintf("%s=%s", name, json_string_value(item));
+		*ret = sw_strv_add(*ret, with_values ? pair : name);
 	}
 	return 0;
 }
@@ -200,7 +199,7 @@ static bool is_valid_media_type(const char *s)
 	return *s == 0;
 }
 
-static int parse_platform(const struct ctx *c, const json_t *object, struct img_platform *p)
+static int parse_platform(const struct parse_ctx *c, const json_t *object, struct img_platform *p)
 {
 	if (!json_is_object(object))
 		return fail_field(c, "platform", "must be an object");
@@ -213,7 +212,7 @@ static int parse_platform(const struct ctx *c, const json_t *object, struct img_
 	return 0;
 }
 
-static int check_urls(const struct ctx *c, const json_t *object)
+static int check_urls(const struct parse_ctx *c, const json_t *object)
 {
 	char **urls = NULL;
 	int rc = get_list(c, object, "urls", &urls);
@@ -222,7 +221,7 @@ static int check_urls(const struct ctx *c, const json_t *object)
 	return rc;
 }
 
-static int check_annotations(const struct ctx *c, const json_t *object)
+static int check_annotations(const struct parse_ctx *c, const json_t *object)
 {
 	char **annotations = NULL;
 	int rc = get_map(c, object, "annotations", true, &annotations);
@@ -234,26 +233,27 @@ static int check_annotations(const struct ctx *c, const json_t *object)
 /* Accepts any algorithm in OCI's grammar. Callers require sha256 for the blobs that they fetch. */
 static bool is_valid_digest(const char *s)
 {
-	size_t alg = strcspn(s, ":");
-	const char *rest = s + alg + 1;
+	size_t algorithm_len = strcspn(s, ":");
+	const char *encoded = s + algorithm_len + 1;
 
 	if (sw_after(s, "sha256:") != NULL || sw_after(s, "sha512:") != NULL)
 		return img_digest_valid(s);
-	if (alg == 0 || s[alg] == 0 || *rest == 0 ||
-	    strspn(s, "abcdefghijklmnopqrstuvwxyz0123456789+._-") != alg)
+	if (algorithm_len == 0 || s[algorithm_len] == 0 || *encoded == 0 ||
+	    strspn(s, "abcdefghijklmnopqrstuvwxyz0123456789+._-") != algorithm_len)
 		return false;
-	for (size_t i = 0; i < alg; i++)
+	for (size_t i = 0; i < algorithm_len; i++)
 		if (strchr("+._-", s[i]) != NULL &&
-		    (i == 0 || i + 1 == alg || strchr("+._-", s[i + 1]) != NULL))
+		    (i == 0 || i + 1 == algorithm_len || strchr("+._-", s[i + 1]) != NULL))
 			return false;
-	for (; *rest != 0; rest++)
-		if (!(*rest >= 'a' && *rest <= 'z') && !(*rest >= 'A' && *rest <= 'Z') &&
-		    !(*rest >= '0' && *rest <= '9') && strchr("=_-", *rest) == NULL)
+	for (; *encoded != 0; encoded++)
+		if (!(*encoded >= 'a' && *encoded <= 'z') &&
+		    !(*encoded >= 'A' && *encoded <= 'Z') &&
+		    !(*encoded >= '0' && *encoded <= '9') && strchr("=_-", *encoded) == NULL)
 			return false;
 	return true;
 }
 
-static int parse_desc_fields(const struct ctx *c, const json_t *object, struct img_desc *d)
+static int parse_desc_fields(const struct parse_ctx *c, const json_t *object, struct img_desc *d)
 {
 	const json_t *platform = json_object_get(object, "platform");
 	const json_t *annotations = json_object_get(object, "annotations");
@@ -289,7 +289,7 @@ static int parse_desc_fields(const struct ctx *c, const json_t *object, struct i
 	return 0;
 }
 
-static int parse_desc(const struct ctx *c, const json_t *object, const char *field,
+static int parse_desc(const struct parse_ctx *c, const json_t *object, const char *field,
 		      struct img_desc *ret)
 {
 	struct img_desc d = {0};
@@ -299,7 +299,7 @@ static int parse_desc(const struct ctx *c, const json_t *object, const char *fie
 	snprintf(path, sizeof path, "%s: %s", c->path, field);
 	if (!json_is_object(object))
 		return fail_field(c, field, "missing or not an object");
-	rc = parse_desc_fields(&(struct ctx){path, c->err}, object, &d);
+	rc = parse_desc_fields(&(struct parse_ctx){path, c->err}, object, &d);
 	if (rc < 0)
 		img_desc_fini(&d);
 	else
@@ -307,8 +307,8 @@ static int parse_desc(const struct ctx *c, const json_t *object, const char *fie
 	return rc;
 }
 
-static int parse_descs(const struct ctx *c, const json_t *object, const char *field, size_t max,
-		       struct img_desc **ret, size_t *ret_n)
+static int parse_descs(const struct parse_ctx *c, const json_t *object, const char *field,
+		       size_t max, struct img_desc **ret, size_t *ret_n)
 {
 	const json_t *value = json_object_get(object, field);
 	size_t n = json_array_size(value);
@@ -329,7 +329,7 @@ static int parse_descs(const struct ctx *c, const json_t *object, const char *fi
 	return 0;
 }
 
-static int check_common_fields(const struct ctx *c, const json_t *object)
+static int check_common_fields(const struct parse_ctx *c, const json_t *object)
 {
 	int64_t version = 0;
 	const json_t *subject = json_object_get(object, "subject");
@@ -354,7 +354,7 @@ static int check_common_fields(const struct ctx *c, const json_t *object)
 
 int img_desc_parse(const void *p, size_t n, struct img_desc *ret, struct sw_error *err)
 {
-	struct ctx c = {"descriptor", err};
+	struct parse_ctx c = {"descriptor", err};
 	autojson *doc = NULL;
 	int rc = parse_doc(&c, p, n, &doc);
 
@@ -363,7 +363,7 @@ int img_desc_parse(const void *p, size_t n, struct img_desc *ret, struct sw_erro
 
 int img_index_parse(const void *p, size_t n, struct img_index *ret, struct sw_error *err)
 {
-	struct ctx c = {"image index", err};
+	struct parse_ctx c = {"image index", err};
 	struct img_index index = {0};
 	autojson *doc = NULL;
 	int rc = parse_doc(&c, p, n, &doc);
@@ -382,7 +382,7 @@ int img_index_parse(const void *p, size_t n, struct img_index *ret, struct sw_er
 
 int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret, struct sw_error *err)
 {
-	struct ctx c = {"image manifest", err};
+	struct parse_ctx c = {"image manifest", err};
 	struct img_manifest m = {0};
 	autojson *doc = NULL;
 	int rc = parse_doc(&c, p, n, &doc);
@@ -405,7 +405,8 @@ int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret, struct
 	return 0;
 }
 
-static int parse_diff_ids(const struct ctx *c, const json_t *object, struct img_config *config)
+static int parse_diff_ids(const struct parse_ctx *c, const json_t *object,
+			  struct img_config *config)
 {
 	const json_t *rootfs = json_object_get(object, "rootfs");
 	char *type = NULL;
@@ -429,12 +430,12 @@ static int parse_diff_ids(const struct ctx *c, const json_t *object, struct img_
 	return 0;
 }
 
-static int parse_health(const struct ctx *c, const json_t *object, struct img_config *config)
+static int parse_health(const struct parse_ctx *c, const json_t *object, struct img_config *config)
 {
 	static const struct {
 		const char *key;
 		size_t offset;
-	} times[] = {
+	} durations[] = {
 		{"Interval", offsetof(struct img_config, health_interval_ms)},
 		{"Timeout", offsetof(struct img_config, health_timeout_ms)},
 		{"StartPeriod", offsetof(struct img_config, health_start_ms)},
@@ -450,17 +451,18 @@ static int parse_health(const struct ctx *c, const json_t *object, struct img_co
 	    get_int(c, object, "Retries", &retries) < 0)
 		return SW_EINVAL;
 	config->health_retries = (uint32_t)(retries > 1000000 ? 1000000 : retries);
-	for (size_t i = 0; i < SW_COUNT(times); i++) {
+	for (size_t i = 0; i < SW_COUNT(durations); i++) {
 		int64_t ns = 0;
 
-		if (get_int(c, object, times[i].key, &ns) < 0)
+		if (get_int(c, object, durations[i].key, &ns) < 0)
 			return SW_EINVAL;
-		*(uint64_t *)((char *)config + times[i].offset) = (uint64_t)(ns / 1000000);
+		*(uint64_t *)((char *)config + durations[i].offset) = (uint64_t)(ns / 1000000);
 	}
 	return 0;
 }
 
-static int parse_run_config(const struct ctx *c, const json_t *object, struct img_config *config)
+static int parse_run_config(const struct parse_ctx *c, const json_t *object,
+			    struct img_config *config)
 {
 	if (object == NULL || json_is_null(object))
 		return 0;
@@ -485,7 +487,7 @@ static int parse_run_config(const struct ctx *c, const json_t *object, struct im
 
 int img_config_parse(const void *p, size_t n, struct img_config *ret, struct sw_error *err)
 {
-	struct ctx c = {"image config", err};
+	struct parse_ctx c = {"image config", err};
 	struct img_config config = {0};
 	autojson *doc = NULL;
 	int rc = parse_doc(&c, p, n, &doc);
@@ -512,7 +514,7 @@ int img_config_parse(const void *p, size_t n, struct img_config *ret, struct sw_
 
 int img_layout_parse(const void *p, size_t n, struct sw_error *err)
 {
-	struct ctx c = {"oci-layout", err};
+	struct parse_ctx c = {"oci-layout", err};
 	autojson *doc = NULL;
 	sw_autofree char *version = NULL;
 	int rc = parse_doc(&c, p, n, &doc);
@@ -526,9 +528,9 @@ int img_layout_parse(const void *p, size_t n, struct sw_error *err)
 
 bool img_is_index(const char *media_type, const void *p, size_t n)
 {
-	struct ctx c = {"image", NULL};
+	struct parse_ctx c = {"image", NULL};
 	autojson *doc = NULL;
-	const char *inner;
+	const char *declared_type;
 
 	if (media_type != NULL && (sw_after(media_type, IMG_MT_OCI_INDEX) != NULL ||
 				   sw_after(media_type, IMG_MT_DOCKER_LIST) != NULL))
@@ -538,38 +540,40 @@ bool img_is_index(const char *media_type, const void *p, size_t n)
 		return false;
 	if (parse_doc(&c, p, n, &doc) < 0)
 		return false;
-	inner = json_string_value(json_object_get(doc, "mediaType"));
-	if (inner != NULL)
-		return sw_streq(inner, IMG_MT_OCI_INDEX) || sw_streq(inner, IMG_MT_DOCKER_LIST);
+	declared_type = json_string_value(json_object_get(doc, "mediaType"));
+	if (declared_type != NULL)
+		return sw_streq(declared_type, IMG_MT_OCI_INDEX) ||
+		       sw_streq(declared_type, IMG_MT_DOCKER_LIST);
 	return json_is_array(json_object_get(doc, "manifests"));
 }
 
 /*
- * A higher rank is better, and -1 means no match. An image without a variant matches any variant.
+ * Rates how well an image's platform fits the target: higher is better, and -1 means no match. An
+ * image without a variant matches any variant.
  */
-static int platform_rank(const struct img_platform *have, const struct img_platform *want)
+static int platform_rank(const struct img_platform *image, const struct img_platform *target)
 {
-	if (have->os == NULL || have->arch == NULL || !sw_streq(have->os, want->os) ||
-	    !sw_streq(have->arch, want->arch))
+	if (image->os == NULL || image->arch == NULL || !sw_streq(image->os, target->os) ||
+	    !sw_streq(image->arch, target->arch))
 		return -1;
-	if (have->variant == NULL || *have->variant == 0)
+	if (image->variant == NULL || *image->variant == 0)
 		return 1;
-	if (want->variant != NULL && *want->variant != 0)
-		return sw_streq(have->variant, want->variant) ? 2 : -1;
+	if (target->variant != NULL && *target->variant != 0)
+		return sw_streq(image->variant, target->variant) ? 2 : -1;
 	/* Every machine of the architecture supports these baseline variants. */
-	if (sw_streq(have->variant, "v8") || sw_streq(have->variant, "v1"))
+	if (sw_streq(image->variant, "v8") || sw_streq(image->variant, "v1"))
 		return 1;
 	return 0;
 }
 
 const struct img_desc *img_index_choose(const struct img_index *index,
-					const struct img_platform *want)
+					const struct img_platform *target)
 {
 	const struct img_desc *best = NULL;
 	int best_rank = -1;
 
 	for (size_t i = 0; i < index->n; i++) {
-		int rank = platform_rank(&index->manifests[i].platform, want);
+		int rank = platform_rank(&index->manifests[i].platform, target);
 
 		if (rank > best_rank) {
 			best_rank = rank;
@@ -603,20 +607,20 @@ struct img_platform img_platform_host(void)
 
 int img_layer_check(const char *media_type, struct sw_error *err)
 {
-	static const char *const layers[] = {
+	static const char *const layer_types[] = {
 		"application/vnd.oci.image.layer.v1.tar",
 		"application/vnd.oci.image.layer.nondistributable.v1.tar",
 		"application/vnd.docker.image.rootfs.diff.tar",
 		"application/vnd.docker.image.rootfs.foreign.diff.tar",
 	};
 
-	for (size_t i = 0; i < SW_COUNT(layers); i++) {
-		const char *rest = sw_after(media_type, layers[i]);
+	for (size_t i = 0; i < SW_COUNT(layer_types); i++) {
+		const char *suffix = sw_after(media_type, layer_types[i]);
 
-		if (rest == NULL)
+		if (suffix == NULL)
 			continue;
-		if (*rest == 0 || sw_streq(rest, "+gzip") || sw_streq(rest, ".gzip") ||
-		    sw_streq(rest, "+zstd") || sw_streq(rest, ".zstd"))
+		if (*suffix == 0 || sw_streq(suffix, "+gzip") || sw_streq(suffix, ".gzip") ||
+		    sw_streq(suffix, "+zstd") || sw_streq(suffix, ".zstd"))
 			return 0;
 	}
 	if (sw_streq(media_type, "application/octet-stream"))

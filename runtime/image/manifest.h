@@ -13,8 +13,8 @@
 enum {
 	IMG_DOC_MAX = 4 << 20, /* maximum size of a document in bytes */
 	IMG_LAYERS_MAX = 500,  /* overlayfs accepts this many lower folders */
-	IMG_INDEX_MAX = 1000,
-	IMG_LIST_MAX = 4096, /* maximum length of any list in a configuration */
+	IMG_INDEX_MAX = 1000,  /* maximum number of manifests in an index */
+	IMG_LIST_MAX = 4096,   /* maximum length of any list in a configuration */
 };
 
 #define IMG_MT_OCI_INDEX     "application/vnd.oci.image.index.v1+json"
@@ -28,13 +28,14 @@ struct img_platform {
 	char *os, *arch, *variant; /* NULL if not given */
 };
 
+/** An OCI descriptor: a reference to a blob or a manifest. */
 struct img_desc {
 	char *media_type;
 	char *digest;
 	int64_t size;
 	struct img_platform platform;
-	char *ref_name; /* annotation org.opencontainers.image.ref.name, or containerd's image name
-			 */
+	/* the annotation io.containerd.image.name, or else org.opencontainers.image.ref.name */
+	char *ref_name;
 };
 
 struct img_index {
@@ -49,10 +50,10 @@ struct img_manifest {
 	size_t n;
 };
 
-/** String lists are NULL-terminated and may be NULL. */
+/** An image's configuration. String lists are NULL-terminated and may be NULL. */
 struct img_config {
 	struct img_platform platform;
-	char *created;
+	char *created;   /* an RFC 3339 timestamp, or NULL */
 	char **diff_ids; /* "sha256:…", lowest layer first */
 	char **env;
 	char **entrypoint;
@@ -89,10 +90,12 @@ int img_layout_parse(const void *p, size_t n, struct sw_error *err) SW_MUST_CHEC
  */
 bool img_is_index(const char *media_type, const void *p, size_t n);
 
-/** Returns the entry that best matches the platform, or NULL if none does. The variant in `want`
- * may be NULL. */
+/**
+ * Returns the entry that best matches the platform `target`, whose variant may be NULL. Returns
+ * NULL if no entry matches.
+ */
 const struct img_desc *img_index_choose(const struct img_index *index,
-					const struct img_platform *want);
+					const struct img_platform *target);
 
 /** Returns this machine's platform. Its strings are static. */
 struct img_platform img_platform_host(void);

@@ -16,6 +16,7 @@
 #include <sys/sysmacros.h>
 #include <sys/xattr.h>
 
+/* The entry types of the tar format. */
 enum {
 	TYPE_FILE = '0',
 	TYPE_HARDLINK = '1',
@@ -34,11 +35,11 @@ struct pack {
 	img_sink sink;
 	void *ctx;
 	uint64_t size, entries;
-	int64_t epoch;
-	struct omap links; /* hard-linked files: (device, inode) -> first name */
-	struct sw_buf path;
+	int64_t epoch;      /* later modification times are clamped to this, in seconds */
+	struct omap links;  /* hard-linked files: (device, inode) -> first name */
+	struct sw_buf path; /* of the current entry, relative to the layer's root */
 	unsigned depth;
-	char *block, *names, *value; /* buffers for content and attributes, allocated once */
+	char *block, *xattr_names, *xattr_value; /* scratch buffers, allocated once */
 	struct sw_error *err;
 };
 
@@ -53,12 +54,12 @@ static int write_outputs(void *ctx, const void *p, size_t n, struct sw_error *er
 	return pack->sink != NULL ? pack->sink(pack->ctx, p, n, err) : 0;
 }
 
-/* ---- attributes ---- */
+/* ---- extended attributes ---- */
 
 struct xattrs {
 	struct img_tar_xattr *items;
 	size_t n, cap;
-	bool opaque;
+	bool opaque; /* the folder hides the contents of lower layers */
 };
 
 static void xattrs_free(struct xattrs *x)
@@ -76,10 +77,14 @@ static int compare_xattrs(const void *a, const void *b)
 		      ((const struct img_tar_xattr *)b)->name);
 }
 
-/* Uses a path through /proc/self/fd, because the l*xattr calls have no *at variant. */
+/*
+ * Collects the attributes that belong in the archive. Also removes overlayfs's attributes from the
+ * file, except for the opaque marker. `proc_path` goes through /proc/self/fd, because the l*xattr
+ * calls have no *at variant.
+ */
 static int read_xattrs(struct pack *pack, const char *proc_path, struct xattrs *x)
 {
-	char *names = pack->names, *value = pack->value;
+	char *names = pack->xattr_names, *value = pack->xattr_value;
 	ssize_t n = llistxattr(proc_path, names, XATTR_MAX);
 
 	if (n < 0)
@@ -111,6 +116,10 @@ static int read_xattrs(struct pack *pack, const char *proc_path, struct xattrs *
 
 /* ---- entries ---- */
 
+/*
+ * Returns the name under which a hard-linked file was already packed. If this is its first name,
+ * records the name and returns NULL.
+ */
 static const char *first_link_name(struct pack *pack, const struct stat *st)
 {
 	if (st->st_nlink < 2 || S_ISDIR(st->st_mode))
@@ -128,9 +137,9 @@ static int64_t clamp_time(const struct pack *pack, const struct stat *st)
 	return st->st_mtime > pack->epoch ? pack->epoch : st->st_mtime > 0 ? st->st_mtime : 0;
 }
 
-static void set_time(int dir_fd, const char *name, int64_t t)
+static void set_time(int dir_fd, const char *name, int64_t seconds)
 {
-	const struct timespec ts[2] = {{.tv_sec = t}, {.tv_sec = t}};
+	const struct timespec ts[2] = {{.tv_sec = seconds}, {.tv_sec = seconds}};
 
 	(void)utimensat(dir_fd, name, ts, AT_SYMLINK_NOFOLLOW);
 }
@@ -191,21 +200,21 @@ static int put_dir(struct pack *pack, int dir_fd, const char *name, bool opaque)
 	return rc;
 }
 
-static char tar_type(mode_t m)
+static char tar_type(mode_t mode)
 {
-	return S_ISDIR(m)    ? TYPE_DIR
-	       : S_ISLNK(m)  ? TYPE_SYMLINK
-	       : S_ISCHR(m)  ? TYPE_CHAR
-	       : S_ISBLK(m)  ? TYPE_BLOCK
-	       : S_ISFIFO(m) ? TYPE_FIFO
-			     : TYPE_FILE;
+	return S_ISDIR(mode)    ? TYPE_DIR
+	       : S_ISLNK(mode)  ? TYPE_SYMLINK
+	       : S_ISCHR(mode)  ? TYPE_CHAR
+	       : S_ISBLK(mode)  ? TYPE_BLOCK
+	       : S_ISFIFO(mode) ? TYPE_FIFO
+				: TYPE_FILE;
 }
 
 static int put_entry(struct pack *pack, int dir_fd, const char *name, const struct stat *st)
 {
 	sw_autofree char *proc_path = sw_asprintf("/proc/self/fd/%d/%s", dir_fd, name);
 	char target[PATH_LEN_MAX];
-	struct xattrs x = {0};
+	struct xattrs xattrs = {0};
 	struct img_tar_entry e = {.path = sw_buf_str(&pack->path),
 				  .type = tar_type(st->st_mode),
 				  .mode = st->st_mode & 07777,
@@ -214,8 +223,8 @@ static int put_entry(struct pack *pack, int dir_fd, const char *name, const stru
 				  .mtime = clamp_time(pack, st),
 				  .major = major(st->st_rdev),
 				  .minor = minor(st->st_rdev)};
-	const char *first = first_link_name(pack, st);
-	int rc = read_xattrs(pack, proc_path, &x);
+	const char *first_name = first_link_name(pack, st);
+	int rc = read_xattrs(pack, proc_path, &xattrs);
 
 	if (e.type == TYPE_FILE)
 		e.size = (uint64_t)st->st_size;
@@ -227,22 +236,22 @@ static int put_entry(struct pack *pack, int dir_fd, const char *name, const stru
 		target[n < 0 ? 0 : n] = 0;
 		e.target = target;
 	}
-	if (first != NULL) {
+	if (first_name != NULL) {
 		e.type = TYPE_HARDLINK;
-		e.target = first;
+		e.target = first_name;
 		e.size = 0;
 	}
-	e.xattrs = x.items;
-	e.n_xattrs = first != NULL ? 0 : x.n;
+	e.xattrs = xattrs.items;
+	e.n_xattrs = first_name != NULL ? 0 : xattrs.n;
 	if (rc == 0)
 		rc = img_tar_entry(&pack->tar, &e, pack->err);
 	pack->entries++;
 	if (rc == 0 && e.size > 0)
 		rc = put_content(pack, dir_fd, name, e.size);
 	if (rc == 0 && e.type == TYPE_DIR)
-		rc = put_dir(pack, dir_fd, name, x.opaque);
+		rc = put_dir(pack, dir_fd, name, xattrs.opaque);
 	set_time(dir_fd, name, e.mtime);
-	xattrs_free(&x);
+	xattrs_free(&xattrs);
 	return rc;
 }
 
@@ -279,27 +288,27 @@ static int pack_tree(struct pack *pack, int fd)
 	char **names = NULL;
 	int rc = list_names(pack, fd, &names);
 
-	for (char **n = names; rc == 0 && n != NULL && *n != NULL; n++) {
+	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++) {
 		struct stat st;
 
-		if (fstatat(fd, *n, &st, AT_SYMLINK_NOFOLLOW) < 0) {
+		if (fstatat(fd, *name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
 			rc = sw_fail_sys(pack->err, errno, "stat %s/%s", sw_buf_str(&pack->path),
-					 *n);
+					 *name);
 			break;
 		}
-		if (S_ISCHR(st.st_mode) && st.st_rdev == 0) {
-			rc = put_whiteout(pack, sw_buf_str(&pack->path), *n);
+		if (S_ISCHR(st.st_mode) && st.st_rdev == 0) { /* an overlayfs whiteout */
+			rc = put_whiteout(pack, sw_buf_str(&pack->path), *name);
 			continue;
 		}
 		if (S_ISSOCK(st.st_mode))
 			continue;
 		if (parent_len > 0)
 			sw_buf_addc(&pack->path, '/');
-		if (!sw_buf_adds(&pack->path, *n))
+		if (!sw_buf_adds(&pack->path, *name))
 			rc = sw_fail(pack->err, SW_ETOOBIG, "a path is longer than %d bytes",
 				     PATH_LEN_MAX);
 		else
-			rc = put_entry(pack, fd, *n, &st);
+			rc = put_entry(pack, fd, *name, &st);
 		pack->path.len = parent_len;
 		if (pack->path.data != NULL)
 			pack->path.data[parent_len] = 0;
@@ -308,7 +317,7 @@ static int pack_tree(struct pack *pack, int fd)
 	return rc;
 }
 
-int img_pack(const char *dir, int64_t epoch, const char *split, img_sink sink, void *ctx,
+int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink sink, void *ctx,
 	     struct img_pack_result *ret, struct sw_error *err)
 {
 	struct pack pack = {.sink = sink,
@@ -317,25 +326,26 @@ int img_pack(const char *dir, int64_t epoch, const char *split, img_sink sink, v
 			    .path = SW_BUF_INIT(PATH_LEN_MAX - 1),
 			    .hash = sw_sha256_new(),
 			    .block = sw_alloc(BLOCK_BYTES),
-			    .names = sw_alloc(XATTR_MAX),
-			    .value = sw_alloc(XATTR_MAX),
+			    .xattr_names = sw_alloc(XATTR_MAX),
+			    .xattr_value = sw_alloc(XATTR_MAX),
 			    .err = err};
 	sw_autoclose int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	sw_autofree char *root = sw_asprintf("/proc/self/fd/%d", fd);
 	uint8_t digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX];
-	struct xattrs x = {0};
+	struct xattrs xattrs = {0};
 	struct omap_iter it;
 	int rc = fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;
 
 	pack.tar = (struct img_tar){.sink = write_outputs, .ctx = &pack};
-	if (rc == 0 && split != NULL)
-		rc = img_split_new(split, &pack.split, err);
+	if (rc == 0 && split_path != NULL)
+		rc = img_split_new(split_path, &pack.split, err);
 	if (rc == 0) {
 		sw_autofree char *proc_path = sw_asprintf("%s/.", root);
 
-		rc = read_xattrs(&pack, proc_path, &x); /* only to remove overlayfs's attributes */
-		xattrs_free(&x);
+		/* The root gets no entry; this call only removes overlayfs's attributes. */
+		rc = read_xattrs(&pack, proc_path, &xattrs);
+		xattrs_free(&xattrs);
 	}
 	if (rc == 0)
 		rc = pack_tree(&pack, fd);
@@ -352,8 +362,8 @@ int img_pack(const char *dir, int64_t epoch, const char *split, img_sink sink, v
 		free(path);
 	omap_fini(&pack.links);
 	free(pack.block);
-	free(pack.names);
-	free(pack.value);
+	free(pack.xattr_names);
+	free(pack.xattr_value);
 	sw_buf_fini(&pack.path);
 	if (rc < 0)
 		return rc;

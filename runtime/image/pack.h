@@ -10,15 +10,16 @@
 
 struct img_pack_result {
 	char diff_id[72];
-	uint64_t size, entries; /* `entries` is 0 if the folder is empty */
+	uint64_t size;    /* of the archive, in bytes */
+	uint64_t entries; /* number of entries in the archive; 0 if the folder is empty */
 };
 
-#define IMG_KEEP_TIMES INT64_MAX /* an epoch later than any file */
+#define IMG_KEEP_TIMES INT64_MAX /* pass this as `epoch` to clamp nothing */
 
 /**
- * Packs `dir`, and blocks while doing so. `split` (may be NULL) names a file to write for
- * img_split_join. `sink` (may be NULL) receives the archive as well. Modification times later than
- * `epoch` (in seconds) are clamped to it, both in the archive and on disk.
+ * Packs `dir`, and blocks while doing so. `split_path` (may be NULL) is where to write the layer's
+ * split file (split.h). `sink` (may be NULL) receives the archive as well. Modification times later
+ * than `epoch` (in seconds) are clamped to it, both in the archive and on disk.
  */
-int img_pack(const char *dir, int64_t epoch, const char *split, img_sink sink, void *ctx,
+int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink sink, void *ctx,
 	     struct img_pack_result *ret, struct sw_error *err) SW_MUST_CHECK;

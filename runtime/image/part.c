@@ -12,31 +12,32 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-enum { PART_MIN = 1 << 20, BLOCK_BYTES = 256 << 10 };
+enum { BLOB_MIN_BYTES = 1 << 20, BLOCK_BYTES = 256 << 10 };
 /*
  * Free disk space needed, as a multiple of the part's size: for a compressed blob, and for an
  * uncompressed layer.
  */
-enum { SPACE_FACTOR_PACKED = 4, SPACE_FACTOR_PLAIN = 8 };
+enum { SPACE_FACTOR_COMPRESSED = 4, SPACE_FACTOR_PLAIN = 8 };
 
 struct img_part { /* holds the lock on the file until it is freed */
 	int fd;
 	char *path;
-	int64_t stored, size;
-	bool failed; /* writing failed, and the file was deleted */
+	int64_t stored, max_size; /* in bytes */
+	bool failed;              /* writing failed, and the file was deleted */
 };
 
-static int64_t size_limit(const char *store, unsigned factor)
+static int64_t size_limit(const char *store_dir, unsigned factor)
 {
 	struct statvfs s;
 
-	return statvfs(store, &s) == 0 ? (int64_t)((uint64_t)s.f_bavail * s.f_frsize / factor) : 0;
+	return statvfs(store_dir, &s) == 0 ? (int64_t)((uint64_t)s.f_bavail * s.f_frsize / factor)
+					   : 0;
 }
 
-struct img_part *img_part_open(const char *store, const char *digest, int64_t size)
+struct img_part *img_part_open(const char *store_dir, const char *digest, int64_t size)
 {
 	const char *hex = sw_after(digest, "sha256:");
-	sw_autofree char *dir = sw_asprintf("%s/part", store);
+	sw_autofree char *dir = sw_asprintf("%s/part", store_dir);
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, hex != NULL ? hex : "");
 	sw_autoclose int fd = -1;
 	struct sw_error ignored;
@@ -44,10 +45,10 @@ struct img_part *img_part_open(const char *store, const char *digest, int64_t si
 	struct stat st;
 
 	if (size < 0)
-		size = size_limit(store, SPACE_FACTOR_PLAIN);
-	else if (size >= size_limit(store, SPACE_FACTOR_PACKED))
+		size = size_limit(store_dir, SPACE_FACTOR_PLAIN);
+	else if (size >= size_limit(store_dir, SPACE_FACTOR_COMPRESSED))
 		return NULL;
-	if (hex == NULL || size < PART_MIN || sw_mkdir_p(dir, 0700, &ignored) < 0)
+	if (hex == NULL || size < BLOB_MIN_BYTES || sw_mkdir_p(dir, 0700, &ignored) < 0)
 		return NULL;
 	fd = open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
 	/* The previous holder of the lock may have removed the file. */
@@ -59,7 +60,7 @@ struct img_part *img_part_open(const char *store, const char *digest, int64_t si
 	p->fd = take_fd(&fd);
 	p->path = take_ptr(&path);
 	p->stored = st.st_size;
-	p->size = size;
+	p->max_size = size;
 	return p;
 }
 
@@ -107,7 +108,7 @@ void img_part_add(struct img_part *p, const void *data, size_t n)
 
 	if (p == NULL || p->failed)
 		return;
-	if ((int64_t)n > p->size - p->stored)
+	if ((int64_t)n > p->max_size - p->stored)
 		discard_part(p);
 	while (n > 0 && !p->failed) {
 		ssize_t written = pwrite(p->fd, cursor, n, p->stored);
@@ -129,9 +130,9 @@ int64_t img_part_size(const struct img_part *p)
 	return p != NULL ? p->stored : 0;
 }
 
-void img_parts_drop(const char *store, int64_t before_ms)
+void img_parts_drop(const char *store_dir, int64_t before_ms)
 {
-	sw_autofree char *dir = sw_asprintf("%s/part", store);
+	sw_autofree char *dir = sw_asprintf("%s/part", store_dir);
 	DIR *d = opendir(dir);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {

@@ -17,11 +17,12 @@ struct img_part;
 
 /**
  * Opens the blob's partial download, including any bytes kept earlier. Returns NULL if no part will
- * be kept because the blob is small, the disk is nearly full, or another pull uses the part. All
- * functions accept NULL. `store` is the store's folder. `size` is -1 if it is not known, as for
- * uncompressed blobs; the part then is limited to a fraction of the free disk space.
+ * be kept because the blob is small, the disk is nearly full, or another pull uses the part. The
+ * other functions accept a NULL part. `store_dir` is the image store's folder. `size` is -1 if it
+ * is not known, as for uncompressed blobs; the part is then limited to a fraction of the free disk
+ * space.
  */
-struct img_part *img_part_open(const char *store, const char *digest, int64_t size);
+struct img_part *img_part_open(const char *store_dir, const char *digest, int64_t size);
 /** Closes the part, and deletes its file unless `keep` is set. */
 void img_part_end(struct img_part *p, bool keep);
 
@@ -37,4 +38,4 @@ int64_t img_part_size(const struct img_part *p);
 /**
  * Removes parts that no pull uses and that have not grown since the wall-clock time `before_ms`.
  */
-void img_parts_drop(const char *store, int64_t before_ms);
+void img_parts_drop(const char *store_dir, int64_t before_ms);

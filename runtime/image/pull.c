@@ -12,13 +12,13 @@
 
 enum { PARALLEL_LAYERS = 3, PARALLEL_PULLS = 4 };
 
-struct waiter {
+struct waiter { /* one caller of img_pull; several may share a pull */
 	struct sw_list link;
 	img_pull_done done;
 	void *ctx;
 };
 
-/* ---- on the threads ---- */
+/* ---- on a pull's threads ---- */
 
 static void record_error(struct img_pull *pull, int rc, const struct sw_error *err)
 {
@@ -78,8 +78,8 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 }
 
 /* Fetches this platform's manifest, through the index if there is one; *ret is its text. */
-static int get_manifest(struct img_registry *registry, const struct img_ref *ref, char **ret,
-			size_t *ret_n, struct sw_error *err)
+static int fetch_manifest(struct img_registry *registry, const struct img_ref *ref, char **ret,
+			  size_t *ret_n, struct sw_error *err)
 {
 	struct img_platform host = img_platform_host();
 	sw_autofree char *doc = NULL, *type = NULL;
@@ -110,8 +110,9 @@ static int get_manifest(struct img_registry *registry, const struct img_ref *ref
 	return rc;
 }
 
-static int get_config(struct img_pull *pull, struct img_registry *registry, struct sw_buf *config,
-		      struct sw_error *err)
+/* Fetches, verifies and parses the configuration, and checks that every layer is supported. */
+static int fetch_config(struct img_pull *pull, struct img_registry *registry, struct sw_buf *config,
+			struct sw_error *err)
 {
 	char hex[SW_SHA256_HEX];
 	int rc = 0;
@@ -141,7 +142,7 @@ static int get_config(struct img_pull *pull, struct img_registry *registry, stru
 	return rc;
 }
 
-static int get_layers(struct img_pull *pull, struct sw_error *err)
+static int fetch_layers(struct img_pull *pull, struct sw_error *err)
 {
 	pthread_t threads[PARALLEL_LAYERS];
 	size_t n = 0;
@@ -159,18 +160,18 @@ static int get_layers(struct img_pull *pull, struct sw_error *err)
 }
 
 static int fetch_and_store(struct img_pull *pull, const struct sw_buf *config, const char *manifest,
-			   size_t n, struct sw_error *err)
+			   size_t manifest_n, struct sw_error *err)
 {
-	sw_autofree char *full = img_ref_full(&pull->ref);
-	char *names[] = {full, pull->tagged, NULL};
+	sw_autofree char *full_name = img_ref_full(&pull->ref);
+	char *names[] = {full_name, pull->tagged, NULL};
 	int rc;
 
 	for (size_t i = 0; i < n_layers(pull); i++)
 		img_store_hold_layer(pull->puller->store, pull->config.diff_ids[i]);
-	rc = get_layers(pull, err);
+	rc = fetch_layers(pull, err);
 	if (rc == 0)
 		rc = img_store_add_image(pull->puller->store, config->data, config->len, manifest,
-					 n, names, &pull->id, err);
+					 manifest_n, names, &pull->id, err);
 	for (size_t i = 0; i < n_layers(pull); i++)
 		img_store_release_layer(pull->puller->store, pull->config.diff_ids[i]);
 	return rc;
@@ -180,27 +181,29 @@ static int pull_from_registry(struct img_pull *pull, struct img_registry *regist
 			      struct sw_error *err)
 {
 	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX);
-	sw_autofree char *doc = NULL;
-	size_t n = 0;
-	int rc = get_manifest(registry, &pull->ref, &doc, &n, err);
+	sw_autofree char *manifest = NULL;
+	size_t manifest_n = 0;
+	int rc = fetch_manifest(registry, &pull->ref, &manifest, &manifest_n, err);
 
 	if (rc == 0)
-		rc = img_manifest_parse(doc, n, &pull->manifest, err);
+		rc = img_manifest_parse(manifest, manifest_n, &pull->manifest, err);
 	if (rc == 0)
-		rc = get_config(pull, registry, &config, err);
+		rc = fetch_config(pull, registry, &config, err);
 	if (rc == 0)
-		rc = fetch_and_store(pull, &config, doc, n, err);
+		rc = fetch_and_store(pull, &config, manifest, manifest_n, err);
 	sw_buf_fini(&config);
 	return rc;
 }
 
-/* Checks that the manifest belongs to the image. A node could otherwise combine a manifest with
- * another image's configuration, and so make a digest resolve to an image of its choice. */
-static int check_manifest(const struct img_pull *pull, const char *manifest, size_t n,
+/*
+ * Checks that the manifest belongs to the image. A node could otherwise combine a manifest with
+ * another image's configuration, and so make a digest resolve to an image of its choice.
+ */
+static int check_manifest(const struct img_pull *pull, const char *manifest, size_t manifest_n,
 			  struct sw_error *err)
 {
 	struct img_manifest m = {0};
-	int rc = img_manifest_parse(manifest, n, &m, err);
+	int rc = img_manifest_parse(manifest, manifest_n, &m, err);
 
 	if (rc == 0 && !sw_streq(m.config.digest, pull->found.id))
 		rc = sw_fail(err, SW_ECORRUPT, "a node sent the manifest of %.19s with image %.19s",
@@ -209,9 +212,9 @@ static int check_manifest(const struct img_pull *pull, const char *manifest, siz
 	return rc;
 }
 
-/* Documents are checked against their digests, even if they come from a node. */
+/* Verifies the configuration and manifest that a node sent, and parses the configuration. */
 static int check_documents(struct img_pull *pull, const struct sw_buf *config, const char *manifest,
-			   size_t n, struct sw_error *err)
+			   size_t manifest_n, struct sw_error *err)
 {
 	char hex[SW_SHA256_HEX];
 
@@ -221,32 +224,32 @@ static int check_documents(struct img_pull *pull, const struct sw_buf *config, c
 			       pull->found.id, hex);
 	/* An image that has no manifest is referred to by the digest of its configuration. */
 	if (pull->ref.digest != NULL && !sw_streq(pull->ref.digest, pull->found.id) &&
-	    (manifest == NULL ||
-	     !sw_streq(sw_sha256_hex(manifest, n, hex), pull->ref.digest + strlen("sha256:"))))
+	    (manifest == NULL || !sw_streq(sw_sha256_hex(manifest, manifest_n, hex),
+					   pull->ref.digest + strlen("sha256:"))))
 		return sw_fail(err, SW_ECORRUPT, "a node sent a manifest other than %.19s",
 			       pull->ref.digest);
-	if (manifest != NULL && check_manifest(pull, manifest, n, err) != 0)
+	if (manifest != NULL && check_manifest(pull, manifest, manifest_n, err) != 0)
 		return err->code;
 	return img_config_parse(sw_buf_str(config), config->len, &pull->config, err);
 }
 
 static int fetch_documents(struct img_pull *pull, const char *peer, struct sw_buf *config,
-			   char **ret_manifest, size_t *ret_n, struct sw_error *err)
+			   char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err)
 {
-	const struct img_peers *p = pull->puller->options.peers;
-	sw_autofree char *text = NULL, *manifest = NULL;
-	size_t text_n = 0, n = 0;
-	int rc = p->documents(p->ctx, peer, pull->found.id, &pull->stop, &text, &text_n, &manifest,
-			      &n, err);
+	const struct img_peers *peers = pull->puller->options.peers;
+	sw_autofree char *config_text = NULL, *manifest = NULL;
+	size_t config_n = 0, manifest_n = 0;
+	int rc = peers->documents(peers->ctx, peer, pull->found.id, &pull->stop, &config_text,
+				  &config_n, &manifest, &manifest_n, err);
 
 	if (rc < 0)
 		return sw_wrap(err, "from %s", peer);
 	sw_buf_reset(config);
-	sw_buf_add(config, text, text_n);
-	rc = check_documents(pull, config, manifest, n, err);
+	sw_buf_add(config, config_text, config_n);
+	rc = check_documents(pull, config, manifest, manifest_n, err);
 	if (rc == 0) {
 		*ret_manifest = take_ptr(&manifest);
-		*ret_n = n;
+		*ret_manifest_n = manifest_n;
 	}
 	return rc < 0 ? sw_wrap(err, "from %s", peer) : 0;
 }
@@ -255,15 +258,15 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 {
 	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX);
 	sw_autofree char *manifest = NULL;
-	size_t n = 0;
+	size_t manifest_n = 0;
 	int rc = sw_fail(err, SW_ENOTFOUND, "no node has it");
 
-	for (char **p = pull->found.peers; rc < 0 && rc != SW_ECANCELED && p != NULL && *p != NULL;
-	     p++)
-		rc = fetch_documents(pull, *p, &config, &manifest, &n, err);
+	for (char **peer = pull->found.peers;
+	     rc < 0 && rc != SW_ECANCELED && peer != NULL && *peer != NULL; peer++)
+		rc = fetch_documents(pull, *peer, &config, &manifest, &manifest_n, err);
 	if (rc == 0) {
 		pull->peers_only = true;
-		rc = fetch_and_store(pull, &config, manifest, n, err);
+		rc = fetch_and_store(pull, &config, manifest, manifest_n, err);
 		pull->peers_only = false;
 	}
 	if (rc == 0 && pull->found.local)
@@ -272,7 +275,7 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 	return rc;
 }
 
-/* Clears `pull` after a failed attempt. */
+/* Prepares `pull` for another source after a failed attempt. */
 static void reset_attempt(struct img_pull *pull)
 {
 	img_config_fini(&pull->config);
@@ -309,7 +312,8 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *regi
 	rc = pull_from_registry(pull, registry, peers_first ? &fallback_err : err);
 	if (rc == 0 || (!peers_first && rc == SW_EFULL) || atomic_load(&pull->puller->cancel))
 		return rc;
-	if (peers_first) { /* both failed: report the error from the source that should have the image */
+	/* If both sources failed, report the error from the one that should have the image. */
+	if (peers_first) {
 		if (!pull->found.local)
 			*err = fallback_err;
 		return err->code;
@@ -342,7 +346,7 @@ static void *pull_thread(void *ctx)
 	return NULL;
 }
 
-/* ---- on the loop ---- */
+/* ---- on the event loop ---- */
 
 static void free_pull(struct img_pull *pull)
 {
@@ -403,10 +407,10 @@ static void wake_on_close(uv_handle_t *h)
 static void puller_on_wake(uv_async_t *h)
 {
 	struct img_puller *p = container_of(h, struct img_puller, wake);
-	bool more = true;
+	bool rescan = true;
 
-	while (more) {
-		more = false;
+	while (rescan) { /* finish_pull changes the list, so the scan starts over after each call */
+		rescan = false;
 		sw_list_each (i, &p->pulls) {
 			struct img_pull *pull = sw_list_entry(i, struct img_pull, link);
 
@@ -420,7 +424,7 @@ static void puller_on_wake(uv_async_t *h)
 						   pull->name);
 			}
 			finish_pull(pull);
-			more = true;
+			rescan = true;
 			break;
 		}
 	}
@@ -454,14 +458,14 @@ void img_puller_close(struct img_puller *p, void (*cb)(void *ctx), void *ctx)
 	uv_async_send(&p->wake);
 }
 
-static struct img_pull *find_pull(struct img_puller *p, const char *full, const char *auth)
+static struct img_pull *find_pull(struct img_puller *p, const char *full_name, const char *auth)
 {
 	sw_list_each (i, &p->pulls) {
 		struct img_pull *pull = sw_list_entry(i, struct img_pull, link);
 		bool same_auth = auth == NULL ? pull->auth == NULL
 					      : pull->auth != NULL && sw_streq(auth, pull->auth);
 
-		if (same_auth && sw_streq(pull->name, full))
+		if (same_auth && sw_streq(pull->name, full_name))
 			return pull;
 	}
 	return NULL;
@@ -491,17 +495,17 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	struct img_ref ref = {0};
 	struct img_pull *pull;
 	struct waiter *w;
-	sw_autofree char *full = NULL;
+	sw_autofree char *full_name = NULL;
 	int rc = img_ref_parse_pull(name, &ref, err);
 
 	if (rc < 0)
 		return rc;
-	full = img_ref_full(&ref);
-	pull = find_pull(p, full, auth);
+	full_name = img_ref_full(&ref);
+	pull = find_pull(p, full_name, auth);
 	if (pull == NULL) {
 		pull = sw_new(struct img_pull);
 		pull->puller = p;
-		pull->name = take_ptr(&full);
+		pull->name = take_ptr(&full_name);
 		pull->tagged = name_without_digest(name);
 		pull->auth = sw_strdup(auth);
 		pull->ref = ref;

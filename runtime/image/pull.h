@@ -9,9 +9,9 @@ struct img_puller;
 struct img_pull;
 
 struct img_location { /* an image that other nodes have */
-	char *id;     /* NULL if no node has it */
+	char *id;     /* the image's ID, or NULL if no node has the image */
 	bool local;   /* it was built or loaded on a node, not pulled from a registry */
-	char **peers; /* NULL-terminated addresses, in order of preference */
+	char **peers; /* the nodes' addresses, in order of preference; NULL-terminated */
 };
 
 void img_location_fini(struct img_location *l);
@@ -21,23 +21,25 @@ void img_location_fini(struct img_location *l);
  * return early when *cancel is set.
  */
 struct img_peers {
-	/** Finds nodes that have the image. After a failure, the result is empty. `name` is a
-	 * full reference. */
+	/**
+	 * Finds the nodes that have the image. `name` is a full reference or an image ID. On
+	 * failure, *ret is empty.
+	 */
 	int (*find)(void *ctx, const char *name, const atomic_bool *cancel,
 		    struct img_location *ret, struct sw_error *err);
 	/**
-	 * Gets the image's configuration and manifest, which the caller frees. *ret_manifest may be
-	 * NULL.
+	 * Gets the image's configuration and manifest, which the caller frees. *ret_manifest is
+	 * NULL if the image has no manifest.
 	 */
-	int (*documents)(void *ctx, const char *peer, const char *id, const atomic_bool *cancel,
-			 char **ret_config, size_t *ret_config_n, char **ret_manifest,
-			 size_t *ret_manifest_n, struct sw_error *err);
+	int (*documents)(void *ctx, const char *peer, const char *image_id,
+			 const atomic_bool *cancel, char **ret_config, size_t *ret_config_n,
+			 char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err);
 	/**
-	 * Gets a layer as an uncompressed archive, starting at offset `from`. Returns SW_EUNAVAIL
+	 * Gets a layer as an uncompressed archive, starting at `offset`. Returns SW_EUNAVAIL
 	 * if the node is unreachable or busy; the puller then keeps the bytes received so far, and
 	 * resumes after them.
 	 */
-	int (*layer)(void *ctx, const char *peer, const char *diff_id, int64_t from,
+	int (*layer)(void *ctx, const char *peer, const char *diff_id, int64_t offset,
 		     const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 		     struct sw_error *err);
 	/**
@@ -79,8 +81,8 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	     void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Reports the stored and total layer counts of the pull started with `ctx`. Returns false if that
- * is not known yet.
+ * Reports the stored and total layer counts of the pull started with `ctx`. Returns false if they
+ * are not known yet.
  */
 bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *ret_done,
 		       unsigned *ret_total);

@@ -13,7 +13,7 @@ struct img_puller {
 	struct sw_list pulls; /* all requests, in the order of arrival */
 	unsigned running;     /* number of pulls that have a thread */
 	uv_async_t wake;      /* signaled when a pull finishes, or the puller closes */
-	atomic_bool cancel;
+	atomic_bool cancel;   /* a copy of `closing` for the pulls' threads */
 	bool closing;
 	void (*closed)(void *);
 	void *closed_ctx;
@@ -22,21 +22,23 @@ struct img_puller {
 struct img_pull {
 	struct sw_list link, waiters;
 	struct img_puller *puller;
-	char *name, *auth;
+	char *name; /* the full reference */
+	char *auth; /* registry credentials, or NULL */
 	struct img_ref ref;
-	char *tagged; /* the "repository:tag" that was written before the digest, or NULL */
+	char *tagged; /* "repository:tag" if the request had both a tag and a digest, or NULL */
 	pthread_t thread;
 	bool started;
 	atomic_bool finished;
 	atomic_uint layers, layers_done; /* for img_pull_progress */
 	atomic_bool stop;                /* a layer failed, or the puller is closing */
-	/* owned by the thread until `finished` */
+	/* The rest belongs to the pull's threads until `finished` is set. */
 	struct img_manifest manifest;
 	struct img_config config;
 	struct img_location found; /* the nodes that have the image */
-	bool peers_only; /* the documents came from a node, so no registry was contacted */
-	atomic_size_t next_layer;
-	pthread_mutex_t lock; /* guards `found`, `err` and `rc` among the layer threads */
+	bool peers_only; /* a node supplied the configuration, so the registry is not used */
+	atomic_size_t next_layer; /* index of the next layer for a thread to fetch */
+	/* protects `location`, `err` and `rc`, which the layer threads share */
+	pthread_mutex_t lock;
 	struct sw_error err;
 	int rc;
 	char *id; /* the result: the ID of the stored image */
@@ -44,13 +46,13 @@ struct img_pull {
 
 /**
  * Asks the managers which nodes have the image. Returns true if there are any. Stores the result in
- * pull->found.
+ * pull->location.
  */
 bool img_pull_find_peers(struct img_pull *pull);
 
 /**
- * Fetches layer `i` into the store, from any source. If `registry` is NULL, only nodes are used.
- * Any of the pull's threads may call it.
+ * Fetches the layer at index `layer` into the store, from any source. If `registry` is NULL, only
+ * nodes are used. Any of the pull's threads may call it.
  */
-int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t i,
+int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t layer,
 		   struct sw_error *err) SW_MUST_CHECK;

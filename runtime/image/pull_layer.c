@@ -21,7 +21,7 @@ struct fetch { /* one attempt to fetch the layer from one source */
 	const char *peer, *diff_id;
 	struct img_unpack *unpack;
 	struct img_part *part; /* keeps the received bytes; may be NULL */
-	int64_t from;          /* the offset to resume from */
+	int64_t resume_offset; /* the size of the part when the attempt began */
 };
 
 static char *const *peers_of(struct img_pull *pull)
@@ -36,18 +36,18 @@ static char *const *peers_of(struct img_pull *pull)
 
 bool img_pull_find_peers(struct img_pull *pull)
 {
-	const struct img_peers *p = pull->puller->options.peers;
+	const struct img_peers *peers = pull->puller->options.peers;
 	/*
 	 * Search by ID once the registry has supplied it: managers track every ID, but only some
 	 * names.
 	 */
-	const char *id = pull->manifest.config.digest;
+	const char *image_id = pull->manifest.config.digest;
 	struct img_location found = {0};
 	struct sw_error ignored;
 	bool has_peers;
 
-	if (p == NULL ||
-	    p->find(p->ctx, id != NULL ? id : pull->name, &pull->stop, &found, &ignored) != 0)
+	if (peers == NULL || peers->find(peers->ctx, image_id != NULL ? image_id : pull->name,
+					 &pull->stop, &found, &ignored) != 0)
 		return false;
 	pthread_mutex_lock(&pull->lock);
 	has_peers = found.id != NULL && found.peers != NULL;
@@ -61,12 +61,13 @@ bool img_pull_find_peers(struct img_pull *pull)
 }
 
 /*
- * Makes one attempt: `fetch` feeds the unpacker. If `digest` is NULL, anything that unpacks to the
- * diff ID is accepted.
+ * Makes one attempt to add the layer to the store; `stream` feeds its bytes to the unpacker. If
+ * `digest` is NULL, anything that unpacks to the diff ID is accepted.
  */
-static int unpack_from(struct img_pull *pull, const char *diff_id, const char *digest,
-		       int (*fetch)(struct fetch *f, struct img_unpack *u, struct sw_error *err),
-		       struct fetch *f, struct sw_error *err)
+static int unpack_and_store(struct img_pull *pull, const char *diff_id, const char *digest,
+			    int (*stream)(struct fetch *f, struct img_unpack *u,
+					  struct sw_error *err),
+			    struct fetch *f, struct sw_error *err)
 {
 	struct img_unpack_result unpacked;
 	struct img_unpack *u;
@@ -77,7 +78,7 @@ static int unpack_from(struct img_pull *pull, const char *diff_id, const char *d
 		return rc;
 	rc = img_unpack_start(tmp, TAR_LAYER, NULL, &u, err);
 	if (rc == 0) {
-		rc = fetch(f, u, err);
+		rc = stream(f, u, err);
 		if (rc == 0)
 			rc = img_unpack_end(u, &unpacked, err);
 		else
@@ -95,7 +96,7 @@ static int unpack_from(struct img_pull *pull, const char *diff_id, const char *d
 	return img_store_add_layer(pull->puller->store, diff_id, tmp, unpacked.size, err);
 }
 
-static int replay_part(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int replay_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct fetch *f = ctx;
 
@@ -104,7 +105,7 @@ static int replay_part(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return img_unpack_add(f->unpack, p, n, err);
 }
 
-static int unpack_and_part_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int download_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	struct fetch *f = ctx;
 
@@ -116,34 +117,34 @@ static int unpack_and_part_sink(void *ctx, const void *p, size_t n, struct sw_er
  * Replays the bytes kept from an interrupted attempt into the unpacker, because that attempt's
  * folder is gone and the digest covers the whole layer.
  */
-static int begin_from_part(struct fetch *f, struct img_unpack *u, const char *digest, int64_t size,
-			   struct sw_error *err)
+static int resume_from_part(struct fetch *f, struct img_unpack *u, const char *digest, int64_t size,
+			    struct sw_error *err)
 {
 	f->unpack = u;
 	f->part = img_part_open(img_store_dir(f->pull->puller->store), digest, size);
-	f->from = img_part_size(f->part);
-	return img_part_replay(f->part, replay_part, f, err);
+	f->resume_offset = img_part_size(f->part);
+	return img_part_replay(f->part, replay_sink, f, err);
 }
 
-static int fetch_registry(struct fetch *f, struct img_unpack *u, struct sw_error *err)
+static int stream_from_registry(struct fetch *f, struct img_unpack *u, struct sw_error *err)
 {
 	int64_t size = f->desc->size;
-	int rc = begin_from_part(f, u, f->desc->digest, size, err);
+	int rc = resume_from_part(f, u, f->desc->digest, size, err);
 
-	if (rc == 0 && (f->from == 0 || f->from < size))
-		rc = img_registry_blob(f->registry, f->desc->digest, f->from, size,
-				       unpack_and_part_sink, f, err);
+	if (rc == 0 && (f->resume_offset == 0 || f->resume_offset < size))
+		rc = img_registry_blob(f->registry, f->desc->digest, f->resume_offset, size,
+				       download_sink, f, err);
 	return rc;
 }
 
-static int fetch_peer(struct fetch *f, struct img_unpack *u, struct sw_error *err)
+static int stream_from_peer(struct fetch *f, struct img_unpack *u, struct sw_error *err)
 {
-	const struct img_peers *p = f->pull->puller->options.peers;
-	int rc = begin_from_part(f, u, f->diff_id, -1, err);
+	const struct img_peers *peers = f->pull->puller->options.peers;
+	int rc = resume_from_part(f, u, f->diff_id, -1, err);
 
 	if (rc == 0)
-		rc = p->layer(p->ctx, f->peer, f->diff_id, f->from, &f->pull->stop,
-			      unpack_and_part_sink, f, err);
+		rc = peers->layer(peers->ctx, f->peer, f->diff_id, f->resume_offset, &f->pull->stop,
+				  download_sink, f, err);
 	if (rc == SW_ECANCELED && !atomic_load(&f->pull->stop)) /* cancelled by the peer */
 		rc = sw_fail(err, SW_EUNAVAIL, "the node has ended the transfer");
 	return rc;
@@ -165,10 +166,10 @@ struct sources { /* the nodes that one layer can be fetched from */
 	struct img_pull *pull;
 	const char *diff_id;
 	char *const *peers;
-	size_t n;
+	size_t n_peers;
 	bool *excluded; /* for each node: whether to stop asking it */
-	const char *
-		last_peer; /* the node that last added to the part, or NULL if an earlier pull did */
+	/* the node that last added to the part, or NULL if an earlier pull did */
+	const char *last_peer;
 	int64_t high_water; /* the largest size that the part has reached */
 	bool progressed;    /* `high_water` rose in this round of attempts */
 	/*
@@ -181,59 +182,60 @@ struct sources { /* the nodes that one layer can be fetched from */
 };
 
 /*
- * If a resumed layer has the wrong digest, requests the whole layer again, because the kept part
- * may have come from another node or been damaged by a power failure.
+ * Gets the layer from one node. If a resumed layer has the wrong digest, requests the whole layer
+ * again, because the kept part may have come from another node or been damaged by a power failure.
  */
-static int get_from_peer(struct sources *src, size_t k, struct sw_error *err)
+static int get_from_peer(struct sources *src, size_t peer_index, struct sw_error *err)
 {
-	const struct img_peers *p = src->pull->puller->options.peers;
-	const char *peer = src->peers[k];
+	const struct img_peers *peers = src->pull->puller->options.peers;
+	const char *peer = src->peers[peer_index];
 
 	for (;;) {
 		struct fetch f = {.pull = src->pull, .diff_id = src->diff_id, .peer = peer};
-		int rc = unpack_from(src->pull, src->diff_id, NULL, fetch_peer, &f, err);
+		int rc = unpack_and_store(src->pull, src->diff_id, NULL, stream_from_peer, &f, err);
 		int64_t part_size = img_part_size(f.part);
 
 		img_part_end(f.part, is_resumable(rc));
-		if (rc == SW_ECORRUPT && f.from > 0) {
+		if (rc == SW_ECORRUPT && f.resume_offset > 0) {
 			src->suspect_error = *err;
 			src->suspect = src->last_peer;
 			continue;
 		}
 		if (rc == SW_ECORRUPT) {
-			src->excluded[k] = true;
+			src->excluded[peer_index] = true;
 			src->suspect_error.code = 0; /* this node may have caused that error too */
-			p->on_corrupt(p->ctx, peer, src->diff_id, err);
+			peers->on_corrupt(peers->ctx, peer, src->diff_id, err);
 		} else if (rc == 0 && src->suspect_error.code != 0) {
-			p->on_corrupt(p->ctx, src->suspect, src->diff_id, &src->suspect_error);
+			peers->on_corrupt(peers->ctx, src->suspect, src->diff_id,
+					  &src->suspect_error);
 		}
 		src->progressed |= part_size > src->high_water;
 		src->high_water = part_size > src->high_water ? part_size : src->high_water;
-		if (part_size > f.from)
+		if (part_size > f.resume_offset)
 			src->last_peer = peer;
 		return rc;
 	}
 }
 
 /*
- * Tries each node once, starting with a different one for each layer. Sets *ret_retry if a node was
- * temporarily unavailable.
+ * Tries each node once, beginning at index `start`, which differs by layer to spread the load. Sets
+ * *ret_unavailable if a node was temporarily unavailable.
  */
-static int try_peers(struct sources *src, size_t start, bool *ret_retry, struct sw_error *err)
+static int try_peers(struct sources *src, size_t start, bool *ret_unavailable, struct sw_error *err)
 {
 	int rc = sw_fail(err, SW_ENOTFOUND, "no node has layer %.19s", src->diff_id);
 
-	*ret_retry = false;
-	for (size_t k = 0; k < src->n && !atomic_load(&src->pull->stop); k++) {
-		size_t peer = (start + k) % src->n;
+	*ret_unavailable = false;
+	for (size_t k = 0; k < src->n_peers && !atomic_load(&src->pull->stop); k++) {
+		size_t peer_index = (start + k) % src->n_peers;
 
-		if (src->excluded[peer])
+		if (src->excluded[peer_index])
 			continue;
-		rc = get_from_peer(src, peer, err);
+		rc = get_from_peer(src, peer_index, err);
 		if (rc == 0 || is_local_error(rc))
 			return rc;
-		sw_wrap(err, "from %s", src->peers[peer]);
-		*ret_retry |= rc == SW_EUNAVAIL;
+		sw_wrap(err, "from %s", src->peers[peer_index]);
+		*ret_unavailable |= rc == SW_EUNAVAIL;
 	}
 	return rc;
 }
@@ -242,15 +244,15 @@ static int try_peers(struct sources *src, size_t start, bool *ret_retry, struct 
  * Gets the layer from the nodes that have the image. `may_retry` means that there is no other
  * source, so unreachable nodes are retried for some time, as long as there is progress.
  */
-static int get_from_peers(struct img_pull *pull, size_t i, bool may_retry, struct sw_error *err)
+static int get_from_peers(struct img_pull *pull, size_t layer, bool may_retry, struct sw_error *err)
 {
 	char *const *peers = peers_of(pull);
 	size_t n = sw_strv_len(peers);
 	sw_autofree bool *excluded = sw_new_n(bool, n + 1);
 	struct sources src = {.pull = pull,
-			      .diff_id = pull->config.diff_ids[i],
+			      .diff_id = pull->config.diff_ids[layer],
 			      .peers = peers,
-			      .n = n,
+			      .n_peers = n,
 			      .excluded = excluded};
 	struct img_retry retry;
 	struct sw_rand rand;
@@ -259,67 +261,67 @@ static int get_from_peers(struct img_pull *pull, size_t i, bool may_retry, struc
 	sw_rand_init(&rand, sw_rand_seed());
 	img_retry_begin(&retry, sw_mono_ms());
 	for (;;) {
-		int rc = try_peers(&src, i, &any_unavailable, err);
-		int64_t ms;
+		int rc = try_peers(&src, layer, &any_unavailable, err);
+		int64_t delay_ms;
 
 		if (rc == 0 || is_local_error(rc) || !any_unavailable || !may_retry)
 			return rc;
 		if (src.progressed)
 			img_retry_begin(&retry, sw_mono_ms());
 		src.progressed = false;
-		ms = img_retry_wait(&retry, sw_mono_ms(), 0, &rand);
-		if (ms < 0)
+		delay_ms = img_retry_wait(&retry, sw_mono_ms(), 0, &rand);
+		if (delay_ms < 0)
 			return rc;
-		img_pause((uint64_t)ms, &pull->stop);
+		img_pause((uint64_t)delay_ms, &pull->stop);
 	}
 }
 
-static int get_from_registry(struct img_pull *pull, struct img_registry *registry, size_t i,
+static int get_from_registry(struct img_pull *pull, struct img_registry *registry, size_t layer,
 			     struct sw_error *err)
 {
 	for (;;) {
 		struct fetch f = {
-			.pull = pull, .registry = registry, .desc = &pull->manifest.layers[i]};
-		int rc = unpack_from(pull, pull->config.diff_ids[i], f.desc->digest, fetch_registry,
-				     &f, err);
+			.pull = pull, .registry = registry, .desc = &pull->manifest.layers[layer]};
+		int rc = unpack_and_store(pull, pull->config.diff_ids[layer], f.desc->digest,
+					  stream_from_registry, &f, err);
 
 		img_part_end(f.part, is_resumable(rc));
 		/* The kept part may be what is corrupt, for example after a power failure. */
-		if (rc != SW_ECORRUPT || f.from == 0)
+		if (rc != SW_ECORRUPT || f.resume_offset == 0)
 			return rc;
 	}
 }
 
 /*
  * Waits for `ms`, polling for nodes that have pulled the image during the wait. Returns true if one
- * of them supplied the layer.
+ * of them supplied the layer. Once *peer_err holds an error, the nodes are not tried again.
  */
-static bool wait_polling_peers(struct img_pull *pull, size_t i, int64_t ms,
+static bool wait_polling_peers(struct img_pull *pull, size_t layer, int64_t ms,
 			       struct sw_error *peer_err)
 {
 	while (ms > 0 && !atomic_load(&pull->stop)) {
-		int64_t step = ms < PEER_POLL_MS ? ms : PEER_POLL_MS;
+		int64_t step_ms = ms < PEER_POLL_MS ? ms : PEER_POLL_MS;
 
-		img_pause((uint64_t)step, &pull->stop);
-		ms -= step;
+		img_pause((uint64_t)step_ms, &pull->stop);
+		ms -= step_ms;
 		if (ms > 0 && peer_err->code == 0 && img_pull_find_peers(pull) &&
-		    get_from_peers(pull, i, false, peer_err) == 0)
+		    get_from_peers(pull, layer, false, peer_err) == 0)
 			return true;
 	}
 	return false;
 }
 
-int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t i,
+int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t layer,
 		   struct sw_error *err)
 {
 	struct sw_error peer_err = {0};
 	struct img_retry retry;
 	int rc;
 
-	if (img_store_has_layer(pull->puller->store, pull->config.diff_ids[i]))
+	if (img_store_has_layer(pull->puller->store, pull->config.diff_ids[layer]))
 		return 0;
 	if (peers_of(pull) != NULL) {
-		rc = get_from_peers(pull, i, registry == NULL, &peer_err);
+		rc = get_from_peers(pull, layer, registry == NULL, &peer_err);
 		if (rc == 0 || is_local_error(rc) || registry == NULL) {
 			*err = peer_err;
 			return rc;
@@ -327,23 +329,25 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 	}
 	img_retry_begin(&retry, sw_mono_ms());
 	for (;;) {
-		int64_t retry_after, ms;
+		int64_t retry_after_s, delay_ms;
 
-		rc = get_from_registry(pull, registry, i, err);
+		rc = get_from_registry(pull, registry, layer, err);
 		if (rc == 0 || is_local_error(rc))
 			return rc;
-		retry_after = img_registry_retry_after(registry);
+		retry_after_s = img_registry_retry_after(registry);
 		/*
-		 * The image may have reached other nodes meanwhile, and the registry may be down or
-		 * ask us to wait.
+		 * The registry failed or asked us to wait. Other nodes may have pulled the image by
+		 * now, so try them, unless they have already failed.
 		 */
 		if (peer_err.code == 0 && img_pull_find_peers(pull) &&
-		    get_from_peers(pull, i, retry_after == 0, &peer_err) == 0)
+		    get_from_peers(pull, layer, retry_after_s == 0, &peer_err) == 0)
 			return 0;
-		ms = retry_after > 0 ? img_retry_wait(&retry, sw_mono_ms(), retry_after, NULL) : -1;
-		if (ms < 0)
+		delay_ms = retry_after_s > 0
+				   ? img_retry_wait(&retry, sw_mono_ms(), retry_after_s, NULL)
+				   : -1;
+		if (delay_ms < 0)
 			return rc;
-		if (wait_polling_peers(pull, i, ms, &peer_err))
+		if (wait_polling_peers(pull, layer, delay_ms, &peer_err))
 			return 0;
 	}
 }

@@ -13,9 +13,9 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#define LAYER_TYPE "application/vnd.oci.image.layer.v1.tar+gzip"
+#define LAYER_MEDIA_TYPE "application/vnd.oci.image.layer.v1.tar+gzip"
 
-struct layer {
+struct layer { /* a layer as the pushed manifest describes it */
 	char digest[72];
 	uint64_t size;
 	const char *media_type;
@@ -31,7 +31,7 @@ struct push {
 	/* the manifest that the image was pulled with; empty if there is none */
 	struct img_manifest original;
 	struct layer *layers;
-	bool changed; /* a layer was compressed again, so a new manifest is needed */
+	bool layers_changed; /* a layer has a new digest, so a new manifest is needed */
 	struct sw_error *err;
 };
 
@@ -49,9 +49,9 @@ static void report_progress(const struct push *p, const char *fmt, ...)
 	p->options->line(p->options->ctx, line);
 }
 
-/* ---- packing a layer ---- */
+/* ---- compressing a layer ---- */
 
-struct packed_layer {
+struct layer_file {
 	int fd;
 	struct sw_sha256 *hash;
 	uint64_t size;
@@ -59,11 +59,11 @@ struct packed_layer {
 
 static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
-	struct packed_layer *packed = ctx;
-	int rc = sw_write_all(packed->fd, p, n);
+	struct layer_file *file = ctx;
+	int rc = sw_write_all(file->fd, p, n);
 
-	sw_sha256_add(packed->hash, p, n);
-	packed->size += n;
+	sw_sha256_add(file->hash, p, n);
+	file->size += n;
 	return rc < 0 ? sw_fail_sys(err, -rc, "pack a layer") : 0;
 }
 
@@ -76,12 +76,12 @@ static int deflate_sink(void *ctx, const void *p, size_t n, struct sw_error *err
  * Compresses the layer into an unnamed temporary file, because the digest is needed before the
  * upload.
  */
-static int pack_layer(struct push *p, const char *diff_id, int *ret_fd, struct layer *ret)
+static int compress_layer(struct push *p, const char *diff_id, int *ret_fd, struct layer *ret)
 {
 	sw_autofree char *dir = sw_asprintf("%s/tmp", img_store_dir(p->store));
 	sw_autoclose int fd = open(dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
-	struct packed_layer packed = {.fd = fd, .hash = sw_sha256_new()};
-	struct img_deflate *z = img_deflate_new(file_sink, &packed);
+	struct layer_file file = {.fd = fd, .hash = sw_sha256_new()};
+	struct img_deflate *z = img_deflate_new(file_sink, &file);
 	uint8_t digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX];
 	int rc = fd < 0 ? sw_fail_sys(p->err, errno, "create a temporary file in %s", dir) : 0;
@@ -91,19 +91,20 @@ static int pack_layer(struct push *p, const char *diff_id, int *ret_fd, struct l
 	if (rc == 0)
 		rc = img_deflate_end(z, p->err);
 	img_deflate_free(z);
-	sw_sha256_end(packed.hash, digest);
+	sw_sha256_end(file.hash, digest);
 	if (rc < 0)
 		return rc;
 	snprintf(ret->digest, sizeof ret->digest, "sha256:%s", sw_hex(digest, SW_SHA256_SIZE, hex));
-	ret->size = packed.size;
-	ret->media_type = LAYER_TYPE;
+	ret->size = file.size;
+	ret->media_type = LAYER_MEDIA_TYPE;
 	*ret_fd = take_fd(&fd);
 	return 0;
 }
 
-/* ---- layers ---- */
+/* ---- uploading ---- */
 
-static bool blob_exists(struct push *p, const char *digest)
+/* Returns true if the repository has the blob already, or could mount it from another one. */
+static bool reuse_blob(struct push *p, const char *digest)
 {
 	if (img_registry_has_blob(p->registry, digest)) {
 		report_progress(p, "%.19s: Layer already exists", digest);
@@ -116,30 +117,30 @@ static bool blob_exists(struct push *p, const char *digest)
 	return false;
 }
 
-static int push_layer(struct push *p, size_t k)
+static int push_layer(struct push *p, size_t i)
 {
-	const char *diff_id = p->image->config.diff_ids[k];
-	struct layer *l = &p->layers[k];
+	const char *diff_id = p->image->config.diff_ids[i];
+	struct layer *l = &p->layers[i];
 	sw_autoclose int fd = -1;
 	int rc;
 
 	/* The registry may still have a layer under the digest that it was pulled with. */
-	if (k < p->original.n && !sw_streq(p->original.layers[k].digest, diff_id)) {
-		const struct img_desc *d = &p->original.layers[k];
+	if (i < p->original.n && !sw_streq(p->original.layers[i].digest, diff_id)) {
+		const struct img_desc *d = &p->original.layers[i];
 
-		if (blob_exists(p, d->digest)) {
+		if (reuse_blob(p, d->digest)) {
 			snprintf(l->digest, sizeof l->digest, "%s", d->digest);
 			l->size = (uint64_t)d->size;
 			l->media_type = d->media_type;
 			return 0;
 		}
 	}
-	rc = pack_layer(p, diff_id, &fd, l);
+	rc = compress_layer(p, diff_id, &fd, l);
 	if (rc < 0)
 		return rc;
-	if (k >= p->original.n || !sw_streq(p->original.layers[k].digest, l->digest))
-		p->changed = true;
-	if (blob_exists(p, l->digest))
+	if (i >= p->original.n || !sw_streq(p->original.layers[i].digest, l->digest))
+		p->layers_changed = true;
+	if (reuse_blob(p, l->digest))
 		return 0;
 	rc = img_registry_send_blob(p->registry, l->digest, fd, l->size, p->err);
 	if (rc == 0)
@@ -190,7 +191,7 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 	char hex[SW_SHA256_HEX];
 	int rc;
 
-	if (p->changed || text == NULL) {
+	if (p->layers_changed || text == NULL) {
 		generated = new_manifest(p);
 		text = generated;
 		n = strlen(generated);
@@ -205,16 +206,16 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 	return 0;
 }
 
-/* Another repository of the same registry in which this image has a name. */
+/* Returns another repository of the same registry in which this image has a name, or NULL. */
 static char *sibling_repository(const struct img_image *image, const struct img_ref *ref)
 {
 	char *found = NULL;
 
-	for (char **n = image->names; found == NULL && n != NULL && *n != NULL; n++) {
+	for (char **name = image->names; found == NULL && name != NULL && *name != NULL; name++) {
 		struct img_ref sibling = {0};
 		struct sw_error ignored;
 
-		if (img_ref_parse(*n, &sibling, &ignored) == 0 &&
+		if (img_ref_parse(*name, &sibling, &ignored) == 0 &&
 		    sw_streq(sibling.domain, ref->domain) && !sw_streq(sibling.path, ref->path))
 			found = sw_strdup(sibling.path);
 		img_ref_fini(&sibling);
@@ -254,7 +255,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 {
 	struct push p = {.store = s, .options = options, .err = err};
 	struct img_ref ref = {0};
-	sw_autofree char *from = NULL;
+	sw_autofree char *mount_from = NULL;
 	int rc = img_ref_parse_pull(name, &ref, err);
 
 	if (rc < 0)
@@ -266,8 +267,8 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 	if (rc == 0) {
 		p.registry =
 			img_registry_new(&ref, options->registries, options->auth, options->cancel);
-		from = sibling_repository(p.image, &ref);
-		img_registry_for_push(p.registry, from);
+		mount_from = sibling_repository(p.image, &ref);
+		img_registry_for_push(p.registry, mount_from);
 		report_progress(&p, "The push refers to repository [%s/%s]", ref.domain, ref.path);
 		rc = push_all(&p, &ref, ret_digest);
 		if (rc == 0)

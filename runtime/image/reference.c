@@ -74,7 +74,8 @@ static bool is_valid_path(const char *s)
 	}
 }
 
-static bool is_valid_port(const char *s)
+/* Accepts ":PORT", or an empty string. */
+static bool is_valid_port_suffix(const char *s)
 {
 	if (*s == 0)
 		return true;
@@ -95,7 +96,7 @@ static bool is_valid_domain(const char *s)
 		for (const char *p = s + 1; p < end; p++)
 			if (!isxdigit((unsigned char)*p) && *p != ':')
 				return false;
-		return is_valid_port(end + 1);
+		return is_valid_port_suffix(end + 1);
 	}
 	for (;;) {
 		const char *start = s;
@@ -105,7 +106,7 @@ static bool is_valid_domain(const char *s)
 		if (s == start || *start == '-' || s[-1] == '-')
 			return false;
 		if (*s != '.')
-			return is_valid_port(s);
+			return is_valid_port_suffix(s);
 		s++;
 	}
 }
@@ -137,11 +138,11 @@ bool img_digest_valid(const char *s)
 	if (colon == NULL || colon == s)
 		return false;
 	for (const char *p = s; p < colon; p++) {
-		bool sep = strchr("-_+.", *p) != NULL;
+		bool is_separator = strchr("-_+.", *p) != NULL;
 
-		if (!is_alnum(*p) && !sep)
+		if (!is_alnum(*p) && !is_separator)
 			return false;
-		if (sep && (p == s || p + 1 == colon || !is_alnum(p[1])))
+		if (is_separator && (p == s || p + 1 == colon || !is_alnum(p[1])))
 			return false;
 	}
 	if (sw_after(s, "sha256:") != NULL)
@@ -323,9 +324,9 @@ char *img_ref_full(const struct img_ref *r)
 
 char *img_ref_familiar(const struct img_ref *r)
 {
-	const char *tail = sw_after(r->path, "library/");
+	const char *name = sw_after(r->path, "library/");
 
 	if (!sw_streq(r->domain, "docker.io"))
 		return format_reference(r->domain, r->path, r);
-	return format_reference("", tail != NULL && strchr(tail, '/') == NULL ? tail : r->path, r);
+	return format_reference("", name != NULL && strchr(name, '/') == NULL ? name : r->path, r);
 }

@@ -1,12 +1,15 @@
-/** Image names: the grammar of distribution/reference, and Docker's normalized form. Does no
- * I/O. */
+/**
+ * Image names: the grammar of distribution/reference, and Docker's normalized form. Does no I/O.
+ */
 #pragma once
 
 #include "base/buf.h"
 #include "base/error.h"
 
-/** A reference owns its strings. A zeroed reference is empty. `tag` and `digest` are NULL if not
- * given. */
+/**
+ * A reference owns its strings. A zeroed reference is empty. `tag` and `digest` are NULL if not
+ * given.
+ */
 struct img_ref {
 	char *domain; /* "docker.io", "host:5000"; "" only from img_ref_parse_raw */
 	char *path;   /* "library/redis" */
@@ -29,7 +32,7 @@ int img_ref_parse_pull(const char *s, struct img_ref *ret, struct sw_error *err)
 
 /** Formats the reference as "domain/path[:tag][@digest]"; the caller frees the result. */
 char *img_ref_full(const struct img_ref *r);
-/** The short form for display: without docker.io and library/. */
+/** Returns Docker's "familiar" form, without docker.io and library/; the caller frees it. */
 char *img_ref_familiar(const struct img_ref *r);
 
 /** Whether `s` has the form "algorithm:hex". A sha256 digest must have 64 lower-case hex digits. */

@@ -16,11 +16,11 @@
 
 enum {
 	ATTEMPTS_MAX = 5,
-	RETRY_AFTER_MAX_S = 60,  /* the longest that a registry may ask us to wait */
+	RETRY_AFTER_MAX_S = 60,  /* the longest Retry-After delay that we wait for */
 	RETRY_AFTER_SHORT_S = 5, /* the limit when there is another source */
 };
 
-#define ACCEPT                                                                       \
+#define ACCEPT_MANIFESTS                                                             \
 	"Accept: " IMG_MT_OCI_INDEX ", " IMG_MT_OCI_MANIFEST ", " IMG_MT_DOCKER_LIST \
 	", " IMG_MT_DOCKER_V2
 
@@ -41,25 +41,27 @@ static void add_url(struct img_registry *r, char *url)
 	r->urls[r->n_urls++] = url;
 }
 
-struct img_registry *img_registry_new(const struct img_ref *ref, const struct img_registries *known,
-				      const char *auth, const atomic_bool *cancel)
+struct img_registry *img_registry_new(const struct img_ref *ref,
+				      const struct img_registries *registries, const char *auth,
+				      const atomic_bool *cancel)
 {
-	const struct img_registry_host *hosts = known->hosts;
+	const struct img_registry_host *hosts = registries->hosts;
 	struct img_registry *r = sw_new(struct img_registry);
 	const char *host =
 		sw_streq(ref->domain, "docker.io") ? "registry-1.docker.io" : ref->domain;
 
 	r->path = sw_strdup(ref->path);
 	r->domain = sw_strdup(ref->domain);
-	r->cert_dirs = known->certs;
+	r->cert_dirs = registries->certs;
 	r->cancel = cancel;
 	r->insecure = is_loopback(ref->domain);
 	sw_rand_init(&r->rand, sw_rand_seed());
-	for (size_t i = 0; i < known->n; i++) {
+	for (size_t i = 0; i < registries->n; i++) {
 		if (!sw_streq(hosts[i].host, ref->domain))
 			continue;
-		for (char *const *m = hosts[i].mirrors; m != NULL && *m != NULL; m++)
-			add_url(r, sw_strdup(*m));
+		for (char *const *mirror = hosts[i].mirrors; mirror != NULL && *mirror != NULL;
+		     mirror++)
+			add_url(r, sw_strdup(*mirror));
 		r->insecure |= hosts[i].insecure;
 		if (auth == NULL)
 			auth = hosts[i].auth;
@@ -134,10 +136,10 @@ static size_t registry_on_header(char *p, size_t size, size_t n, void *ctx)
 		if (i != RETRY_AFTER) {
 			char **const fields[] = {&c->type,     &c->challenge,      NULL,
 						 &c->location, &c->accepted_range, &c->digest};
-			char **to = fields[i];
+			char **field = fields[i];
 
-			free(*to);
-			*to = sw_strdup(value);
+			free(*field);
+			*field = sw_strdup(value);
 		}
 	}
 	return size * n;
@@ -175,13 +177,14 @@ static size_t registry_on_body(char *p, size_t size, size_t n, void *ctx)
 /* Returns "reg:5000" for "https://user@reg:5000/v2/". */
 static char *url_host(const char *url)
 {
-	const char *from = strstr(url, "://"), *at;
+	const char *start = strstr(url, "://"), *at_sign;
 	size_t n;
 
-	from = from != NULL ? from + 3 : url;
-	n = strcspn(from, "/?#");
-	at = memrchr(from, '@', n);
-	return at != NULL ? sw_strndup(at + 1, n - (size_t)(at + 1 - from)) : sw_strndup(from, n);
+	start = start != NULL ? start + 3 : url;
+	n = strcspn(start, "/?#");
+	at_sign = memrchr(start, '@', n);
+	return at_sign != NULL ? sw_strndup(at_sign + 1, n - (size_t)(at_sign + 1 - start))
+			       : sw_strndup(start, n);
 }
 
 static CURLcode registry_on_ssl_ctx(CURL *h, void *ctx, void *arg)
@@ -192,13 +195,13 @@ static CURLcode registry_on_ssl_ctx(CURL *h, void *ctx, void *arg)
 }
 
 /*
- * Uses the certificates for the host of this URL. A token server without certificates of its own
- * gets the registry's, as in Docker.
+ * Gives curl the certificates for the host of this URL. A token server without certificates of its
+ * own gets the registry's, as in Docker.
  */
-static int use_certs(struct img_registry *r, const char *url, struct sw_error *err)
+static int configure_certs(struct img_registry *r, const char *url, struct sw_error *err)
 {
-	sw_autofree char *host = url_host(url), *base = url_host(r->urls[r->last]);
-	const char *const hosts[] = {host, r->last >= r->origin ? r->domain : base};
+	sw_autofree char *host = url_host(url), *registry_host = url_host(r->urls[r->last]);
+	const char *const hosts[] = {host, r->last >= r->origin ? r->domain : registry_host};
 	int rc = 0;
 
 	if (r->certs_host == NULL || !sw_streq(r->certs_host, host)) {
@@ -222,8 +225,10 @@ static int use_certs(struct img_registry *r, const char *url, struct sw_error *e
 	return 0;
 }
 
-/* Reports a transport error. A certificate error is not retried, and its message says where to put
- * certificates. */
+/*
+ * Reports a transport error. A certificate error is not retried, and its message says where to put
+ * certificates.
+ */
 static int fail_transport(const struct call *c, const char *message, struct sw_error *err)
 {
 	const struct img_registry *r = c->registry;
@@ -237,7 +242,7 @@ static int fail_transport(const struct call *c, const char *message, struct sw_e
 }
 
 /* Sends one request. Returns 0 if there was any response; the caller checks c->status. */
-static int send_request(struct call *c, const char *auth_header, const char *accept, int64_t from,
+static int send_request(struct call *c, const char *auth_header, const char *accept, int64_t offset,
 			struct sw_error *err)
 {
 	struct curl_slist *headers = NULL;
@@ -256,7 +261,7 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 	lib = c->registry->lib;
 	handle = c->registry->curl;
 	sw_curl_prepare(lib, handle, c->url, message, c->registry->cancel);
-	setup_rc = use_certs(c->registry, c->url, err);
+	setup_rc = configure_certs(c->registry, c->url, err);
 	if (setup_rc < 0)
 		return setup_rc;
 	if (auth_header != NULL)
@@ -269,15 +274,15 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 			c->content_type != NULL ? c->content_type : "application/octet-stream");
 
 		headers = lib->slist_append(headers, type);
-		headers = lib->slist_append(headers, "Expect:");
+		headers = lib->slist_append(headers, "Expect:"); /* don't wait for 100 Continue */
 	}
 	if (c->range != NULL) {
-		sw_autofree char *text = sw_asprintf("Content-Range: %s", c->range);
+		sw_autofree char *header = sw_asprintf("Content-Range: %s", c->range);
 
-		headers = lib->slist_append(headers, text);
+		headers = lib->slist_append(headers, header);
 	}
-	c->resumed = from > 0;
-	c->skip = from;
+	c->resumed = offset > 0;
+	c->skip = offset;
 	lib->easy_setopt(handle, CURLOPT_HTTPHEADER, headers);
 	lib->easy_setopt(handle, CURLOPT_BUFFERSIZE, 256L << 10);
 	lib->easy_setopt(handle, CURLOPT_HEADERFUNCTION, registry_on_header);
@@ -288,8 +293,8 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 		lib->easy_setopt(handle, CURLOPT_SSL_VERIFYPEER, 0L);
 		lib->easy_setopt(handle, CURLOPT_SSL_VERIFYHOST, 0L);
 	}
-	if (from > 0) {
-		snprintf(range, sizeof range, "%lld-", (long long)from);
+	if (offset > 0) {
+		snprintf(range, sizeof range, "%lld-", (long long)offset);
 		lib->easy_setopt(handle, CURLOPT_RANGE, range);
 	}
 	if (c->method != NULL && !sw_streq(c->method, "HEAD")) {
@@ -335,13 +340,14 @@ static bool is_transient(long status)
 	return status == 429 || status >= 500;
 }
 
-/* *ret_after receives the number of seconds that the token server asks us to wait. */
+/* *ret_retry_after_s receives the number of seconds that the token server asks us to wait. */
 static int get_token(struct img_registry *r, const char *challenge, bool with_auth,
-		     int64_t *ret_after, struct sw_error *err)
+		     int64_t *ret_retry_after_s, struct sw_error *err)
 {
-	sw_autofree char *realm = challenge_value(challenge, "realm"), *url = NULL, *basic = NULL;
+	sw_autofree char *realm = challenge_value(challenge, "realm"), *url = NULL,
+			 *auth_header = NULL;
 	sw_autofree char *service = challenge_value(challenge, "service");
-	char *escaped;
+	char *escaped_service;
 	struct call c = {.registry = r, .body = SW_BUF_INIT(1 << 20)};
 	const char *token;
 	json_t *reply;
@@ -349,25 +355,26 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 
 	if (realm == NULL)
 		return sw_fail(err, SW_EAUTH, "registry asks for a token but names no realm");
-	escaped = service != NULL ? r->lib->easy_escape(r->curl, service, 0) : NULL;
-	url = sw_asprintf(
-		"%s%cservice=%s&scope=repository:%s:pull%s%s%s%s", realm,
-		strchr(realm, '?') != NULL ? '&' : '?', escaped != NULL ? escaped : "", r->path,
-		r->push ? ",push" : "", r->mount_from != NULL ? "&scope=repository:" : "",
-		r->mount_from != NULL ? r->mount_from : "", r->mount_from != NULL ? ":pull" : "");
+	escaped_service = service != NULL ? r->lib->easy_escape(r->curl, service, 0) : NULL;
+	url = sw_asprintf("%s%cservice=%s&scope=repository:%s:pull%s%s%s%s", realm,
+			  strchr(realm, '?') != NULL ? '&' : '?',
+			  escaped_service != NULL ? escaped_service : "", r->path,
+			  r->push ? ",push" : "", r->mount_from != NULL ? "&scope=repository:" : "",
+			  r->mount_from != NULL ? r->mount_from : "",
+			  r->mount_from != NULL ? ":pull" : "");
 	if (*r->path == 0) /* a login needs no repository scope */
 		*strrchr(url, '&') = 0;
-	if (escaped != NULL)
-		r->lib->free(escaped);
+	if (escaped_service != NULL)
+		r->lib->free(escaped_service);
 	c.url = url;
 	if (with_auth && r->auth != NULL)
-		basic = sw_asprintf("Authorization: Basic %s", r->auth);
-	rc = send_request(&c, basic, NULL, 0, err);
+		auth_header = sw_asprintf("Authorization: Basic %s", r->auth);
+	rc = send_request(&c, auth_header, NULL, 0, err);
 	if (rc == 0 && c.status != 200)
 		rc = sw_fail(err, is_transient(c.status) ? SW_EUNAVAIL : SW_EAUTH,
 			     "token server %s answered %ld: %.150s", realm, c.status,
 			     sw_buf_str(&c.body));
-	*ret_after = c.retry_after;
+	*ret_retry_after_s = c.retry_after;
 	if (rc == 0) {
 		reply = json_loadb(sw_buf_str(&c.body), c.body.len, 0, NULL);
 		token = json_string_value(json_object_get(reply, "token"));
@@ -387,63 +394,63 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 /*
  * Builds an error like "404 MANIFEST_UNKNOWN: manifest unknown" from the registry's error document.
  */
-static int fail_with_response(const struct call *c, const char *base, struct sw_error *err)
+static int fail_with_response(const struct call *c, const char *base_url, struct sw_error *err)
 {
 	json_t *reply = json_loadb(sw_buf_str(&c->body), c->body.len, 0, NULL);
-	const json_t *e = json_array_get(json_object_get(reply, "errors"), 0);
-	const char *code = json_string_value(json_object_get(e, "code"));
-	const char *msg = json_string_value(json_object_get(e, "message"));
+	const json_t *first_error = json_array_get(json_object_get(reply, "errors"), 0);
+	const char *code = json_string_value(json_object_get(first_error, "code"));
+	const char *msg = json_string_value(json_object_get(first_error, "message"));
 	int rc = c->status == 404          ? SW_ENOTFOUND
 		 : c->status == 401        ? SW_EAUTH
 		 : c->status == 403        ? SW_EDENIED
 		 : is_transient(c->status) ? SW_EUNAVAIL
 					   : SW_EIO;
 
-	rc = sw_fail(err, rc, "registry %s answered %ld%s%s%s%s", base, c->status,
+	rc = sw_fail(err, rc, "registry %s answered %ld%s%s%s%s", base_url, c->status,
 		     code != NULL ? " " : "", code != NULL ? code : "", msg != NULL ? ": " : "",
 		     msg != NULL ? msg : "");
 	json_decref(reply);
 	return rc;
 }
 
-int img_registry_request(struct call *c, size_t i, const char *accept, int64_t from,
+int img_registry_request(struct call *c, size_t url_index, const char *accept, int64_t offset,
 			 struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
-	bool origin = i >= r->origin;
+	bool is_origin = url_index >= r->origin;
 	sw_autofree char *header = NULL;
 
-	if (r->last != i) {
+	if (r->last != url_index) {
 		free(take_ptr(&r->token));
-		r->last = i;
+		r->last = url_index;
 	}
-	for (int round = 0;; round++) {
+	for (int attempt = 0;; attempt++) {
 		int rc;
 
 		free(take_ptr(&header));
 		if (r->token != NULL)
 			header = sw_asprintf("Authorization: Bearer %s", r->token);
-		else if (round > 0 && origin && r->auth != NULL)
+		else if (attempt > 0 && is_origin && r->auth != NULL)
 			header = sw_asprintf("Authorization: Basic %s", r->auth);
 		free(take_ptr(&c->challenge));
 		free(take_ptr(&c->digest));
 		free(take_ptr(&c->location));
 		free(take_ptr(&c->accepted_range));
 		sw_buf_reset(&c->body);
-		rc = send_request(c, header, accept, from, err);
+		rc = send_request(c, header, accept, offset, err);
 		if (rc < 0)
 			return rc;
 		if (c->status >= 200 && c->status < 300)
 			return 0;
-		if (c->status != 401 || round == 1 || c->challenge == NULL)
-			return fail_with_response(c, r->urls[i], err);
+		if (c->status != 401 || attempt == 1 || c->challenge == NULL)
+			return fail_with_response(c, r->urls[url_index], err);
 		free(take_ptr(&r->token));
 		if (strncasecmp(c->challenge, "Bearer", 6) == 0) {
-			rc = get_token(r, c->challenge, origin, &c->retry_after, err);
+			rc = get_token(r, c->challenge, is_origin, &c->retry_after, err);
 			if (rc < 0)
 				return rc;
-		} else if (!origin || r->auth == NULL) {
-			return fail_with_response(c, r->urls[i], err);
+		} else if (!is_origin || r->auth == NULL) {
+			return fail_with_response(c, r->urls[url_index], err);
 		}
 	}
 }
@@ -462,9 +469,10 @@ static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw
 }
 
 /*
- * Tries all URLs in order, up to ATTEMPTS_MAX times while a retry can help. A manifest request that
- * gets no response fails at once, because other nodes may have the image. A blob request is
- * retried, because a registry that disappears in the middle of a pull may be restarting.
+ * Tries all URLs in order, up to ATTEMPTS_MAX times while a retry can help. `kind` is "manifests"
+ * or "blobs". A manifest request that gets no response fails at once, because other nodes may have
+ * the image. A blob request is retried, because a registry that disappears in the middle of a pull
+ * may be restarting.
  */
 static int fetch_with_retry(struct call *c, const char *kind, const char *reference,
 			    const char *accept, struct sw_error *err)
@@ -481,20 +489,17 @@ static int fetch_with_retry(struct call *c, const char *kind, const char *refere
 		for (size_t i = 0; i < r->n_urls; i++) {
 			sw_autofree char *url =
 				sw_asprintf("%s/v2/%s/%s/%s", r->urls[i], r->path, kind, reference);
-			struct sw_error e = {0};
+			struct sw_error url_err = {0};
 
 			c->url = url;
-			rc = img_registry_request(c, i, accept, c->received, &e);
+			rc = img_registry_request(c, i, accept, c->received, &url_err);
 			if (rc == 0)
 				return 0;
-			*err = e;
+			*err = url_err;
 			if (rc == SW_ECANCELED || c->sink_rc < 0)
 				return rc;
 			retry |= sw_code_is_retryable(rc) && (streaming || c->status != 0);
-			/*
-			 * Fall back to http only if the registry has no https, not if it refused
-			 * the request.
-			 */
+			/* Fall back to HTTP only if there was no response over HTTPS. */
 			if (i >= r->origin && c->status != 0)
 				break;
 		}
@@ -541,11 +546,11 @@ int img_registry_manifest(struct img_registry *r, const char *reference, char **
 {
 	struct call c = {.registry = r, .body = SW_BUF_INIT(IMG_DOC_MAX)};
 	char hex[SW_SHA256_HEX];
-	const char *want = sw_after(reference, "sha256:");
-	int rc = fetch_with_retry(&c, "manifests", reference, ACCEPT, err);
+	const char *expected_hex = sw_after(reference, "sha256:");
+	int rc = fetch_with_retry(&c, "manifests", reference, ACCEPT_MANIFESTS, err);
 
-	if (rc == 0 && want != NULL &&
-	    !sw_streq(sw_sha256_hex(sw_buf_str(&c.body), c.body.len, hex), want))
+	if (rc == 0 && expected_hex != NULL &&
+	    !sw_streq(sw_sha256_hex(sw_buf_str(&c.body), c.body.len, hex), expected_hex))
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "registry %s: manifest %s has the actual digest sha256:%s",
 			     r->urls[r->last], reference, hex);
@@ -568,7 +573,7 @@ int img_registry_resolve(struct img_registry *r, const char *tag, char **ret, st
 	sw_autofree char *doc = NULL, *type = NULL;
 	char hex[SW_SHA256_HEX];
 	size_t n;
-	int rc = fetch_with_retry(&c, "manifests", tag, ACCEPT, err);
+	int rc = fetch_with_retry(&c, "manifests", tag, ACCEPT_MANIFESTS, err);
 
 	if (rc == 0 && c.digest != NULL && img_digest_is_sha256(c.digest))
 		*ret = take_ptr(&c.digest);
@@ -578,13 +583,13 @@ int img_registry_resolve(struct img_registry *r, const char *tag, char **ret, st
 	return rc;
 }
 
-int img_registry_blob(struct img_registry *r, const char *digest, int64_t from, int64_t size,
+int img_registry_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
 		      img_sink sink, void *ctx, struct sw_error *err)
 {
 	struct call c = {.registry = r,
 			 .sink = sink,
 			 .ctx = ctx,
-			 .received = from,
+			 .received = offset,
 			 .size = size,
 			 .body = SW_BUF_INIT(1 << 20)};
 	int rc = fetch_with_retry(&c, "blobs", digest, NULL, err);

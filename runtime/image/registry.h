@@ -1,5 +1,7 @@
-/** A libcurl client for Distribution v2 and OCI registries. Its calls block. Use one object per
- * thread and repository. */
+/**
+ * A libcurl client for Distribution v2 and OCI registries. Its calls block. Use one client per
+ * thread and repository.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -21,17 +23,18 @@ struct img_registry_host {    /* how to reach one registry; the lists are NULL-t
 struct img_registries { /* all configured registries */
 	const struct img_registry_host *hosts;
 	size_t n;
-	char *const *certs; /* folders for runtime/image/certs.h; NULL if there are none */
+	char *const *certs; /* folders with TLS certificates (certs.h), or NULL */
 };
 
 struct img_registry;
 
 /**
- * Creates a client for the repository in `ref`. `known` and `cancel` (may be NULL) must outlive the
- * object. `auth` overrides the credentials in `known`.
+ * Creates a client for the repository in `ref`. `registries` and `cancel` (may be NULL) must
+ * outlive the client. `auth`, unless it is NULL, overrides the credentials in `registries`.
  */
-struct img_registry *img_registry_new(const struct img_ref *ref, const struct img_registries *known,
-				      const char *auth, const atomic_bool *cancel);
+struct img_registry *img_registry_new(const struct img_ref *ref,
+				      const struct img_registries *registries, const char *auth,
+				      const atomic_bool *cancel);
 void img_registry_free(struct img_registry *r);
 
 /**
@@ -40,18 +43,23 @@ void img_registry_free(struct img_registry *r);
  */
 int img_registry_login(struct img_registry *r, struct sw_error *err) SW_MUST_CHECK;
 
-/** Gets a manifest or index by tag or digest. A document requested by digest is verified against
- * that digest. The caller frees the result. */
+/**
+ * Gets a manifest or index by tag or digest. A document requested by digest is verified against
+ * that digest. The caller frees the result.
+ */
 int img_registry_manifest(struct img_registry *r, const char *reference, char **ret, size_t *ret_n,
 			  char **ret_type, struct sw_error *err) SW_MUST_CHECK;
-/** The tag's current digest: that of the index if there is one. The caller frees the result. */
+/**
+ * Returns the tag's current digest, which is that of the index if there is one. The caller frees
+ * the result.
+ */
 int img_registry_resolve(struct img_registry *r, const char *tag, char **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Streams a blob starting at offset `from`, and resumes it after an interruption. The caller checks
+ * Streams a blob starting at `offset`, and resumes it after an interruption. The caller checks
  * the digest. Returns SW_ECORRUPT if its size is not `size` (pass -1 if the size is unknown).
  */
-int img_registry_blob(struct img_registry *r, const char *digest, int64_t from, int64_t size,
+int img_registry_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
 		      img_sink sink, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**
@@ -64,8 +72,10 @@ int64_t img_registry_retry_after(const struct img_registry *r);
 
 /* ---- pushing ---- */
 
-/** Prepares this object for pushing. Layers may be mounted from the repository `mount_from`, unless
- * that is NULL. */
+/**
+ * Prepares the client for pushing. Layers may be mounted from the repository `mount_from`, unless
+ * that is NULL.
+ */
 void img_registry_for_push(struct img_registry *r, const char *mount_from);
 /** Whether the registry has the blob; also false if the registry can't be reached. */
 bool img_registry_has_blob(struct img_registry *r, const char *digest);

@@ -8,24 +8,25 @@
 #include "runtime/image/registry.h"
 
 struct img_registry {
-	char *path;          /* repository */
-	char **urls;         /* base URLs, in the order to try */
-	size_t n_urls, last; /* `last` is the index of the URL used most recently */
-	size_t origin;       /* first URL that is not a mirror; mirrors get no credentials */
+	char *path;  /* repository */
+	char **urls; /* base URLs, in the order to try */
+	size_t n_urls;
+	size_t last;   /* index of the URL used most recently */
+	size_t origin; /* index of the first non-mirror URL; mirrors get no credentials */
 	bool insecure;
 	char *domain; /* as in references */
 	char *const *cert_dirs;
-	struct img_certs certs; /* for certs_host, if that is set */
+	struct img_certs certs; /* loaded for `certs_host`, unless that is NULL */
 	char *certs_host;
-	char *auth;  /* base64 */
-	char *token; /* bearer token for urls[last] */
+	char *auth;  /* base64 of "user:password", or NULL */
+	char *token; /* bearer token for the URL used most recently */
 	const atomic_bool *cancel;
 	const struct curl *lib; /* NULL before the first request */
 	CURL *curl;             /* NULL before the first request */
 	struct sw_rand rand;
 	bool has_other_source; /* set by img_registry_set_other_source */
 	uint64_t retry_at_ms;  /* monotonic time at which Retry-After expires, or 0 */
-	bool push;             /* requests tokens for pushing, too */
+	bool push;             /* whether tokens must also allow pushing */
 	char *mount_from;      /* repository to mount blobs from, or NULL if there is none */
 };
 
@@ -34,20 +35,21 @@ struct call {
 	struct img_registry *registry;
 	const char *url;
 	const char *method; /* NULL means GET */
-	const void *data;   /* the body, or NULL if there is none */
+	const void *data;   /* the request body, or NULL if there is none */
 	size_t data_n;
-	const char *content_type; /* type of the body */
-	const char *range;        /* Content-Range of the body, or NULL if there is none */
+	const char *content_type; /* Content-Type of the request */
+	const char *range;        /* Content-Range of the request, or NULL */
 	char *location;           /* Location header of the response */
 	char *accepted_range;     /* Range header of the response to an upload */
 	img_sink sink; /* receives a blob's bytes; if NULL, the response goes to `body` */
 	void *ctx;
-	struct sw_buf body;              /* bodies of error responses and of documents */
-	char *type, *challenge, *digest; /* headers of the response */
-	int64_t retry_after;             /* in seconds */
-	int64_t received;                /* bytes of the blob so far */
-	int64_t size;                    /* size of the requested blob; 0 if not known */
-	long status;
+	struct sw_buf body; /* the response body, unless it went to `sink` */
+	/* the response's Content-Type, WWW-Authenticate and Docker-Content-Digest headers */
+	char *type, *challenge, *digest;
+	int64_t retry_after; /* the response's Retry-After delay, or 0 */
+	int64_t received;    /* bytes of the blob so far */
+	int64_t size;        /* expected size of the blob; 0 or -1 if not known */
+	long status;         /* the HTTP status, or 0 if there was no response */
 	int sink_rc;
 	struct sw_error sink_err;
 	bool resumed; /* a Range was requested */
@@ -55,10 +57,10 @@ struct call {
 };
 
 /**
- * Requests one URL, with the authentication that the server demands; `i` is the index of its base
- * URL in `urls`. `accept` is a whole Accept header, or NULL. `from` is the offset to download from.
- * Returns 0 for a 2xx status.
+ * Requests one URL, with the authentication that the server demands; `url_index` is the index of
+ * its base URL in `urls`. `accept` is a whole Accept header, or NULL. The download starts at
+ * `offset`. Returns 0 for a 2xx status.
  */
-int img_registry_request(struct call *c, size_t i, const char *accept, int64_t from,
+int img_registry_request(struct call *c, size_t url_index, const char *accept, int64_t offset,
 			 struct sw_error *err) SW_MUST_CHECK;
 void img_registry_call_fini(struct call *c);

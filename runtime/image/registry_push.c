@@ -1,8 +1,8 @@
 /*
  * Uploads blobs and manifests to a registry. A blob is sent in chunks, unless the registry can link
  * ("mount") it from another repository. Only the registry itself is contacted, never a mirror.
- * Rate-limited requests are retried according to retry.h, separately for each call and for each
- * chunk of a blob.
+ * Requests that fail temporarily are retried as retry.h describes, separately for each call and for
+ * each chunk of a blob.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -25,16 +25,17 @@ void img_registry_for_push(struct img_registry *r, const char *mount_from)
 }
 
 /*
- * Tries HTTPS, then HTTP if that is allowed. `path` is relative to /v2/REPOSITORY/, or a whole URL.
+ * Tries HTTPS, then HTTP if that is allowed. `path` is a whole URL, an absolute path, or a path
+ * relative to /v2/REPOSITORY/.
  */
 static int call_once(struct call *c, const char *path, struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
 	int rc = SW_EUNAVAIL;
-	size_t from = r->last >= r->origin ? r->last : r->origin;
+	size_t first_url = r->last >= r->origin ? r->last : r->origin;
 
 	c->retry_after = 0;
-	for (size_t i = from; i < r->n_urls; i++) {
+	for (size_t i = first_url; i < r->n_urls; i++) {
 		sw_autofree char *url =
 			strstr(path, "://") != NULL ? sw_strdup(path)
 			: *path == '/'              ? sw_asprintf("%s%s", r->urls[i], path)
@@ -49,18 +50,19 @@ static int call_once(struct call *c, const char *path, struct sw_error *err)
 	return rc;
 }
 
-/* Waits after a failure of `c`. Returns 0 to try again, or the error. */
+/* Waits after `c` has failed with `rc`. Returns 0 if it should be retried, or else an error. */
 static int wait_for_retry(const struct call *c, struct img_retry *retry, int rc,
 			  struct sw_error *err)
 {
-	int64_t ms = img_retry_wait(retry, sw_mono_ms(), c->retry_after, &c->registry->rand);
+	int64_t delay_ms = img_retry_wait(retry, sw_mono_ms(), c->retry_after, &c->registry->rand);
 
 	if (retry->delay_too_long)
-		return sw_wrap(err, "it asks to retry in %lld s, too late for this push",
+		return sw_wrap(err,
+			       "the registry asks to retry in %lld s, which is too long to wait",
 			       (long long)c->retry_after);
-	if (ms < 0)
+	if (delay_ms < 0)
 		return rc;
-	img_pause((uint64_t)ms, c->registry->cancel);
+	img_pause((uint64_t)delay_ms, c->registry->cancel);
 	if (c->registry->cancel != NULL && atomic_load(c->registry->cancel))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	return 0;
@@ -90,10 +92,10 @@ bool img_registry_has_blob(struct img_registry *r, const char *digest)
 	struct call c = {.registry = r, .method = "HEAD", .body = SW_BUF_INIT(BODY_MAX)};
 	struct sw_error ignored;
 	unsigned failures;
-	bool has = call_with_retry(&c, path, &failures, &ignored) == 0;
+	bool exists = call_with_retry(&c, path, &failures, &ignored) == 0;
 
 	img_registry_call_fini(&c);
-	return has;
+	return exists;
 }
 
 bool img_registry_mount(struct img_registry *r, const char *digest)
@@ -110,16 +112,19 @@ bool img_registry_mount(struct img_registry *r, const char *digest)
 	return mounted;
 }
 
-/* Returns the offset that follows the registry's Range header (such as "0-1023"), or -1 if there is
- * no such header. */
+/*
+ * Returns the offset that follows the registry's Range header (such as "0-1023"), or -1 if there is
+ * no such header.
+ */
 static int64_t next_offset(const struct call *c)
 {
 	const char *dash = c->accepted_range != NULL ? strchr(c->accepted_range, '-') : NULL;
-	int64_t last;
+	int64_t last_byte;
 
-	if (dash == NULL || !sw_parse_i64(dash + 1, 0, INT64_MAX - 1, &last))
+	if (dash == NULL || !sw_parse_i64(dash + 1, 0, INT64_MAX - 1, &last_byte))
 		return -1;
-	return sw_streq(c->accepted_range, "0-0") ? 0 : last + 1;
+	/* Registries report an empty upload as "0-0". */
+	return sw_streq(c->accepted_range, "0-0") ? 0 : last_byte + 1;
 }
 
 static int read_chunk(int fd, char *buf, size_t n, uint64_t offset, struct sw_error *err)
@@ -147,7 +152,7 @@ struct upload {
 	struct img_retry retry;
 };
 
-/* Asks how much of the upload has arrived, after a failure. */
+/* Asks the registry how much of the upload has arrived, and moves u->offset there. */
 static int query_upload_offset(struct upload *u, struct sw_error *err)
 {
 	struct call c = {.registry = u->registry, .body = SW_BUF_INIT(BODY_MAX)};

@@ -16,20 +16,21 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 
-enum { OPTIONS_MAX = 4000 };
+enum { MOUNT_OPTIONS_MAX = 4000 };
+enum { TYPE_FILE = '0' }; /* tar's entry type for a regular file */
 
 struct save {
 	struct img_store *store;
 	struct img_tar tar;
-	struct sw_strmap blobs; /* files that are already in the archive */
-	json_t *index, *docker;
-	bool oci;
+	struct sw_strmap blobs; /* digests of the blobs that are already in the archive */
+	json_t *index_entries;  /* for the OCI layout's index.json */
+	json_t *docker_entries; /* for Docker's manifest.json */
 	struct sw_error *err;
 };
 
 static int put_file(struct save *save, const char *path, const void *p, size_t n)
 {
-	const struct img_tar_entry e = {.path = path, .type = '0', .mode = 0644, .size = n};
+	const struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0644, .size = n};
 	int rc = img_tar_entry(&save->tar, &e, save->err);
 
 	return rc == 0 && n > 0 ? img_tar_data(&save->tar, p, n, save->err) : rc;
@@ -58,7 +59,7 @@ static int tar_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 static int put_layer(struct save *save, const char *diff_id, uint64_t *ret_size)
 {
 	sw_autofree char *path = blob_path(diff_id);
-	struct img_tar_entry e = {.path = path, .type = '0', .mode = 0644};
+	struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0644};
 	int rc = img_store_layer(save->store, diff_id, NULL, &e.size, save->err);
 
 	*ret_size = e.size;
@@ -80,7 +81,7 @@ static char *digest_of(const char *text)
 	return sw_asprintf("sha256:%s", sw_sha256_hex(text, strlen(text), hex));
 }
 
-/* Layers are uncompressed here, so they need a new manifest. */
+/* The archive's layers are uncompressed, so the image's original manifest can't be used. */
 static char *build_manifest(const struct img_image *image, size_t config_n, json_t *layers)
 {
 	json_t *m = json_pack("{s:i, s:s, s:{s:s, s:s, s:I}, s:O}", "schemaVersion", 2, "mediaType",
@@ -92,50 +93,52 @@ static char *build_manifest(const struct img_image *image, size_t config_n, json
 	return text;
 }
 
-static void add_index_entry(struct save *save, const char *name, const char *digest, size_t n)
+static void add_index_entry(struct save *save, const char *name, const char *digest,
+			    size_t manifest_n)
 {
 	json_t *desc = json_pack("{s:s, s:s, s:I}", "mediaType", IMG_MT_OCI_MANIFEST, "digest",
-				 digest, "size", (json_int_t)n);
+				 digest, "size", (json_int_t)manifest_n);
 
 	if (name != NULL)
 		json_object_set_new(desc, "annotations",
 				    json_pack("{s:s, s:s}", "io.containerd.image.name", name,
 					      "org.opencontainers.image.ref.name",
 					      strrchr(name, ':') + 1));
-	json_array_append_new(save->index, desc);
+	json_array_append_new(save->index_entries, desc);
 }
 
 /* Adds one entry per tag, or a single unnamed entry if the image has no tags. */
 static void add_index_entries(struct save *save, const struct img_image *image, const char *digest,
-			      size_t n)
+			      size_t manifest_n)
 {
-	size_t before = json_array_size(save->index);
+	size_t n_before = json_array_size(save->index_entries);
 
 	for (char **name = image->names; name != NULL && *name != NULL; name++)
 		if (strchr(*name, '@') == NULL)
-			add_index_entry(save, *name, digest, n);
-	if (json_array_size(save->index) == before)
-		add_index_entry(save, NULL, digest, n);
+			add_index_entry(save, *name, digest, manifest_n);
+	if (json_array_size(save->index_entries) == n_before)
+		add_index_entry(save, NULL, digest, manifest_n);
 }
 
-static void add_docker_entry(struct save *save, const struct img_image *image, json_t *paths)
+static void add_docker_entry(struct save *save, const struct img_image *image, json_t *layer_paths)
 {
-	sw_autofree char *config = blob_path(image->id);
+	sw_autofree char *config_path = blob_path(image->id);
 	json_t *tags = json_array();
 
-	for (char **n = image->names; n != NULL && *n != NULL; n++) {
+	for (char **name = image->names; name != NULL && *name != NULL; name++) {
 		struct img_ref r = {0};
 		struct sw_error ignored;
 
-		if (img_ref_parse(*n, &r, &ignored) == 0 && r.digest == NULL) {
+		if (img_ref_parse(*name, &r, &ignored) == 0 && r.digest == NULL) {
 			sw_autofree char *familiar = img_ref_familiar(&r);
 
 			json_array_append_new(tags, json_string(familiar));
 		}
 		img_ref_fini(&r);
 	}
-	json_array_append_new(save->docker, json_pack("{s:s, s:o, s:O}", "Config", config,
-						      "RepoTags", tags, "Layers", paths));
+	json_array_append_new(save->docker_entries,
+			      json_pack("{s:s, s:o, s:O}", "Config", config_path, "RepoTags", tags,
+					"Layers", layer_paths));
 }
 
 /* As in Docker, only the requested name is saved. An ID selects all of the image's names. */
@@ -158,60 +161,60 @@ static void keep_requested_name(struct img_image *image, const char *ref)
 static int save_image(struct save *save, const char *ref)
 {
 	sw_autofree char *config = NULL, *ignored = NULL, *manifest = NULL, *digest = NULL;
-	json_t *layers = json_array(), *paths = json_array();
+	json_t *layers = json_array(), *layer_paths = json_array();
 	struct img_image *image = NULL;
-	size_t n = 0, ignored_n;
+	size_t config_n = 0, ignored_n;
 	int rc = img_store_get(save->store, ref, &image, save->err);
 
 	if (rc == 0)
 		keep_requested_name(image, ref);
 	if (rc == 0)
-		rc = img_store_documents(save->store, image->id, &config, &n, &ignored, &ignored_n,
-					 save->err);
-	for (char **d = rc == 0 ? image->config.diff_ids : NULL; rc == 0 && d != NULL && *d != NULL;
-	     d++) {
-		sw_autofree char *path = blob_path(*d);
+		rc = img_store_documents(save->store, image->id, &config, &config_n, &ignored,
+					 &ignored_n, save->err);
+	for (char **diff_id = rc == 0 ? image->config.diff_ids : NULL;
+	     rc == 0 && diff_id != NULL && *diff_id != NULL; diff_id++) {
+		sw_autofree char *path = blob_path(*diff_id);
 		uint64_t size;
 
-		rc = put_layer(save, *d, &size);
-		json_array_append_new(layers, json_pack("{s:s, s:s, s:I}", "mediaType",
-							"application/vnd.oci.image.layer.v1.tar",
-							"digest", *d, "size", (json_int_t)size));
-		json_array_append_new(paths, json_string(path));
+		rc = put_layer(save, *diff_id, &size);
+		json_array_append_new(layers,
+				      json_pack("{s:s, s:s, s:I}", "mediaType",
+						"application/vnd.oci.image.layer.v1.tar", "digest",
+						*diff_id, "size", (json_int_t)size));
+		json_array_append_new(layer_paths, json_string(path));
 	}
 	if (rc == 0)
-		rc = put_blob(save, image->id, config, n);
+		rc = put_blob(save, image->id, config, config_n);
 	if (rc == 0) {
-		manifest = build_manifest(image, n, layers);
+		manifest = build_manifest(image, config_n, layers);
 		digest = digest_of(manifest);
 		rc = put_blob(save, digest, manifest, strlen(manifest));
 	}
 	if (rc == 0) {
 		add_index_entries(save, image, digest, strlen(manifest));
-		add_docker_entry(save, image, paths);
+		add_docker_entry(save, image, layer_paths);
 	}
 	json_decref(layers);
-	json_decref(paths);
+	json_decref(layer_paths);
 	img_image_free(image);
 	return rc;
 }
 
-static int put_json(struct save *save, const char *path, json_t *j)
+static int put_json(struct save *save, const char *path, json_t *json)
 {
-	sw_autofree char *text = json_dumps(j, JSON_COMPACT | JSON_SORT_KEYS);
+	sw_autofree char *text = json_dumps(json, JSON_COMPACT | JSON_SORT_KEYS);
 
 	return put_file(save, path, text, strlen(text));
 }
 
-int img_save(struct img_store *s, char *const *refs, bool oci, img_sink sink, void *ctx,
+int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sink, void *ctx,
 	     struct sw_error *err)
 {
 	static const char layout[] = "{\"imageLayoutVersion\":\"1.0.0\"}";
 	struct save save = {.store = s,
 			    .tar = {.sink = sink, .ctx = ctx},
-			    .index = json_array(),
-			    .docker = json_array(),
-			    .oci = oci,
+			    .index_entries = json_array(),
+			    .docker_entries = json_array(),
 			    .err = err};
 	json_t *index;
 	int rc = put_file(&save, "oci-layout", layout, strlen(layout));
@@ -219,16 +222,16 @@ int img_save(struct img_store *s, char *const *refs, bool oci, img_sink sink, vo
 	for (; rc == 0 && refs != NULL && *refs != NULL; refs++)
 		rc = save_image(&save, *refs);
 	index = json_pack("{s:i, s:s, s:O}", "schemaVersion", 2, "mediaType", IMG_MT_OCI_INDEX,
-			  "manifests", save.index);
+			  "manifests", save.index_entries);
 	if (rc == 0)
 		rc = put_json(&save, "index.json", index);
-	if (rc == 0 && !oci)
-		rc = put_json(&save, "manifest.json", save.docker);
+	if (rc == 0 && !oci_only)
+		rc = put_json(&save, "manifest.json", save.docker_entries);
 	if (rc == 0)
 		rc = img_tar_end(&save.tar, err);
 	json_decref(index);
-	json_decref(save.index);
-	json_decref(save.docker);
+	json_decref(save.index_entries);
+	json_decref(save.docker_entries);
 	sw_strmap_fini(&save.blobs, NULL);
 	return rc;
 }
@@ -236,26 +239,27 @@ int img_save(struct img_store *s, char *const *refs, bool oci, img_sink sink, vo
 int img_save_root(struct img_store *s, const char *id, img_sink sink, void *ctx,
 		  struct sw_error *err)
 {
-	struct sw_buf options = SW_BUF_INIT(OPTIONS_MAX);
+	struct sw_buf options = SW_BUF_INIT(MOUNT_OPTIONS_MAX);
 	struct img_pack_result ignored;
 	struct img_image *image = NULL;
 	sw_autofree char *mount_point = NULL;
-	size_t n;
+	size_t n_layers;
 	int rc = img_store_get_pinned(s, id, &image, err);
 
 	if (rc < 0)
 		return rc;
-	n = sw_strv_len(image->layers);
-	if (n == 1) {
+	n_layers = sw_strv_len(image->layers);
+	if (n_layers == 1) {
 		rc = img_pack(image->layers[0], IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
 	} else {
 		rc = img_store_tmp(s, &mount_point, err);
 		sw_buf_adds(&options, "lowerdir=");
-		for (size_t k = n; k-- > 0;)
+		for (size_t k = n_layers; k-- > 0;)
 			sw_buf_addf(&options, "%s%s", image->layers[k], k > 0 ? ":" : "");
 		if (rc == 0 && options.overflow)
-			rc = sw_fail(err, SW_ETOOBIG, "%zu layers do not fit in one mount", n);
-		if (rc == 0 && n > 0 &&
+			rc = sw_fail(err, SW_ETOOBIG, "%zu layers do not fit in one mount",
+				     n_layers);
+		if (rc == 0 && n_layers > 0 &&
 		    mount("overlay", mount_point, "overlay", MS_RDONLY, sw_buf_str(&options)) < 0)
 			rc = sw_fail_sys(err, errno, "merge the image's layers");
 		else if (rc == 0)

@@ -17,21 +17,22 @@ enum {
 	META_MAX = 1 << 20, /* maximum size of a pax header or a long name */
 	RECORD_MAX = 256 << 10,
 	PATH_MAX_LEN = 4096,
-	LEVEL = 3,
+	COMPRESSION_LEVEL = 3,
 };
 
-/* ---- names seen ---- */
+/* ---- a set of hashed file names, for detecting duplicates ---- */
 
 struct hash_set { /* open addressing; 0 marks an empty slot */
 	uint64_t *hashes;
 	size_t n, cap;
 };
 
-static bool hash_set_put(struct hash_set *s, uint64_t h)
+/* Returns false if the hash is already in the set. There must be an empty slot. */
+static bool hash_set_insert(struct hash_set *s, uint64_t h)
 {
 	size_t i;
 
-	h |= h == 0;
+	h |= h == 0; /* 0 is reserved, so store it as 1 */
 	for (i = h & (s->cap - 1); s->hashes[i] != 0; i = (i + 1) & (s->cap - 1))
 		if (s->hashes[i] == h)
 			return false;
@@ -40,7 +41,7 @@ static bool hash_set_put(struct hash_set *s, uint64_t h)
 	return true;
 }
 
-static bool hash_set_add(struct hash_set *s, const char *path)
+static bool hash_set_add_path(struct hash_set *s, const char *path)
 {
 	if (s->n * 2 >= s->cap) {
 		struct hash_set larger = {.cap = s->cap > 0 ? s->cap * 2 : 1024};
@@ -48,14 +49,14 @@ static bool hash_set_add(struct hash_set *s, const char *path)
 		larger.hashes = sw_new_n(uint64_t, larger.cap);
 		for (size_t i = 0; i < s->cap; i++)
 			if (s->hashes[i] != 0)
-				hash_set_put(&larger, s->hashes[i]);
+				hash_set_insert(&larger, s->hashes[i]);
 		free(s->hashes);
 		*s = larger;
 	}
-	return hash_set_put(s, sw_hash_str(path));
+	return hash_set_insert(s, sw_hash_str(path));
 }
 
-/* ---- writing ---- */
+/* ---- writing a split file ---- */
 
 /* Offsets and lengths of the fields of a tar header. */
 enum {
@@ -68,7 +69,15 @@ enum {
 	TAR_PREFIX_LEN = 155,
 };
 
-enum state { HEADER, RAW_PAYLOAD, META, FILE_PAYLOAD, PADDING, DISCARD };
+/* What the next bytes of the archive are. */
+enum state {
+	HEADER,
+	RAW_PAYLOAD,  /* the payload of an entry other than a regular file */
+	META,         /* the payload of a pax header or a GNU long name */
+	FILE_PAYLOAD, /* a regular file's content, which the split file omits */
+	PADDING,
+	DISCARD, /* ignored, because the archive can't be rebuilt */
+};
 
 struct img_split {
 	char *path;
@@ -76,36 +85,36 @@ struct img_split {
 	ZSTD_CStream *zstd;
 	struct sw_buf raw; /* archive bytes collected for the next 'R' record (split.h) */
 	enum state state;
-	unsigned char block[BLOCK_BYTES];
-	size_t len;         /* bytes in the block */
-	uint64_t remaining; /* bytes left in the current payload or padding */
-	uint64_t padding;
+	unsigned char header[BLOCK_BYTES];
+	size_t header_len;    /* bytes of `header` received so far */
+	uint64_t remaining;   /* bytes left in the current payload or padding */
+	uint64_t padding;     /* bytes of padding after the current payload */
 	char meta_kind;       /* the tar type of the META payload, such as 'x' or 'L' */
-	struct sw_buf meta;   /* the bytes collected from it */
-	char *next_path;      /* from a pax or long name header */
-	int64_t next_size;    /* from a pax header, or -1 */
+	struct sw_buf meta;   /* that payload, as far as it has been received */
+	char *next_path;      /* the next entry's path from a META payload, or NULL */
+	int64_t next_size;    /* the next entry's size from a pax header, or -1 */
 	bool sparse;          /* the next entry is sparse, and can't be split */
-	bool broken;          /* the archive can't be rebuilt */
+	bool unreproducible;  /* the archive can't be rebuilt */
 	int write_errno;      /* errno of a failed write */
 	struct hash_set seen; /* the files' names, to detect duplicates */
 };
 
 static void write_compressed(struct img_split *s, const void *p, size_t n, ZSTD_EndDirective mode)
 {
-	ZSTD_inBuffer in = {p, n, 0};
+	ZSTD_inBuffer zstd_in = {p, n, 0};
 	char out[64 << 10];
 	size_t remaining;
 
 	do {
-		ZSTD_outBuffer o = {out, sizeof out, 0};
+		ZSTD_outBuffer zstd_out = {out, sizeof out, 0};
 
-		remaining = ZSTD_compressStream2(s->zstd, &o, &in, mode);
+		remaining = ZSTD_compressStream2(s->zstd, &zstd_out, &zstd_in, mode);
 		if (ZSTD_isError(remaining))
 			s->write_errno = EIO;
-		else if (fwrite(out, 1, o.pos, s->out) != o.pos)
+		else if (fwrite(out, 1, zstd_out.pos, s->out) != zstd_out.pos)
 			s->write_errno = errno != 0 ? errno : EIO;
 	} while (s->write_errno == 0 &&
-		 (in.pos < in.size || (mode == ZSTD_e_end && remaining != 0)));
+		 (zstd_in.pos < zstd_in.size || (mode == ZSTD_e_end && remaining != 0)));
 }
 
 static size_t encode_varint(uint64_t v, unsigned char *out)
@@ -149,7 +158,7 @@ static void put_raw(struct img_split *s, const void *p, size_t n)
 	}
 }
 
-static void put_file(struct img_split *s, uint64_t size, const char *path)
+static void put_file_record(struct img_split *s, uint64_t size, const char *path)
 {
 	unsigned char len[10];
 
@@ -159,9 +168,12 @@ static void put_file(struct img_split *s, uint64_t size, const char *path)
 	write_compressed(s, path, strlen(path), ZSTD_e_continue);
 }
 
-/* ---- the archive ---- */
+/* ---- parsing the tar archive ---- */
 
-/* Parses an octal number, or base 256 if the first bit is set. Returns -1 if invalid. */
+/*
+ * Parses an octal number, or base 256 if the top bit of the first byte is set. Returns -1 if
+ * invalid.
+ */
 static int64_t tar_number(const unsigned char *p, size_t n)
 {
 	int64_t v = 0;
@@ -198,7 +210,7 @@ static char *header_path(const unsigned char *h)
 }
 
 /* Parses "LEN key=value\n" records. */
-static void read_pax(struct img_split *s)
+static void parse_pax(struct img_split *s)
 {
 	const char *p = sw_buf_str(&s->meta), *end = p + s->meta.len;
 
@@ -227,13 +239,13 @@ static void read_pax(struct img_split *s)
 static void end_meta(struct img_split *s)
 {
 	if (s->meta_kind == 'x') {
-		read_pax(s);
+		parse_pax(s);
 	} else if (s->meta_kind == 'L') {
 		free(s->next_path);
 		s->next_path = sw_strdup(sw_buf_str(&s->meta));
 	}
 	if (s->meta.overflow)
-		s->broken = true;
+		s->unreproducible = true;
 	sw_buf_fini(&s->meta);
 	s->meta = (struct sw_buf)SW_BUF_INIT(META_MAX);
 }
@@ -250,28 +262,30 @@ static void begin_payload(struct img_split *s, enum state state, uint64_t size)
 static void handle_file(struct img_split *s, int64_t size)
 {
 	sw_autofree char *path =
-		s->next_path != NULL ? take_ptr(&s->next_path) : header_path(s->block);
-	char clean[PATH_MAX_LEN];
+		s->next_path != NULL ? take_ptr(&s->next_path) : header_path(s->header);
+	char normalized[PATH_MAX_LEN];
 
-	if (s->sparse || !tar_normalize_name(path, clean) || !hash_set_add(&s->seen, clean))
-		s->broken = true;
-	if (size > 0 && !s->broken)
-		put_file(s, (uint64_t)size, clean);
-	begin_payload(s, s->broken ? DISCARD : FILE_PAYLOAD, (uint64_t)size);
-	if (s->broken)
+	if (s->sparse || !tar_normalize_name(path, normalized) ||
+	    !hash_set_add_path(&s->seen, normalized))
+		s->unreproducible = true;
+	if (size > 0 && !s->unreproducible)
+		put_file_record(s, (uint64_t)size, normalized);
+	begin_payload(s, s->unreproducible ? DISCARD : FILE_PAYLOAD, (uint64_t)size);
+	if (s->unreproducible)
 		s->state = DISCARD;
 }
 
 static void handle_header(struct img_split *s)
 {
 	static const unsigned char zero[BLOCK_BYTES];
-	const unsigned char *h = s->block;
+	const unsigned char *h = s->header;
 	int64_t size = tar_number(h + TAR_SIZE_OFFSET, TAR_SIZE_LEN);
 	char kind = (char)h[TAR_TYPE_OFFSET];
 
 	put_raw(s, h, BLOCK_BYTES);
 	if (memcmp(h, zero, BLOCK_BYTES) == 0)
 		return;
+	/* A pax header (x, g), or a GNU long name or link target (L, K). */
 	if (strchr("xgLK", kind) != NULL && kind != 0) {
 		s->meta_kind = kind;
 		begin_payload(s, META, size >= 0 ? (uint64_t)size : 0);
@@ -280,18 +294,20 @@ static void handle_header(struct img_split *s)
 	if (s->next_size >= 0)
 		size = s->next_size;
 	s->next_size = -1;
-	if (kind == '0' || kind == 0 || kind == '7') {
+	if (kind == '0' || kind == 0 || kind == '7') { /* a regular file */
 		handle_file(s, size);
 	} else {
 		/*
-		 * Other entries with a payload do not occur in images, and are not worth splitting.
+		 * In images, only regular files have a payload, so any other entry with a nonzero
+		 * size is not supported. The size of devices, folders and FIFOs (types 3 to 6) is
+		 * ignored.
 		 */
 		if (size != 0 && strchr("23456", kind) == NULL)
-			s->broken = true;
+			s->unreproducible = true;
 		else if (kind == '1' || kind == '2')
-			s->broken |= size > 0;
+			s->unreproducible |= size > 0;
 		begin_payload(s, RAW_PAYLOAD, strchr("23456", kind) != NULL ? 0 : (uint64_t)size);
-		if (s->broken)
+		if (s->unreproducible)
 			s->state = DISCARD;
 	}
 	free(take_ptr(&s->next_path));
@@ -314,15 +330,15 @@ void img_split_add(struct img_split *s, const void *p, size_t n)
 {
 	const unsigned char *cursor = p;
 
-	while (n > 0 && s->state != DISCARD && !s->broken) {
+	while (n > 0 && s->state != DISCARD && !s->unreproducible) {
 		size_t chunk;
 
 		if (s->state == HEADER) {
-			chunk = BLOCK_BYTES - s->len < n ? BLOCK_BYTES - s->len : n;
-			memcpy(s->block + s->len, cursor, chunk);
-			s->len += chunk;
-			if (s->len == BLOCK_BYTES) {
-				s->len = 0;
+			chunk = BLOCK_BYTES - s->header_len < n ? BLOCK_BYTES - s->header_len : n;
+			memcpy(s->header + s->header_len, cursor, chunk);
+			s->header_len += chunk;
+			if (s->header_len == BLOCK_BYTES) {
+				s->header_len = 0;
 				handle_header(s);
 			}
 		} else {
@@ -351,7 +367,7 @@ int img_split_new(const char *path, struct img_split **ret, struct sw_error *err
 	s->path = sw_strdup(path);
 	s->out = fdopen(fd, "w");
 	s->zstd = ZSTD_createCStream();
-	ZSTD_CCtx_setParameter(s->zstd, ZSTD_c_compressionLevel, LEVEL);
+	ZSTD_CCtx_setParameter(s->zstd, ZSTD_c_compressionLevel, COMPRESSION_LEVEL);
 	s->raw = (struct sw_buf)SW_BUF_INIT(RECORD_MAX);
 	s->meta = (struct sw_buf)SW_BUF_INIT(META_MAX);
 	s->next_size = -1;
@@ -376,9 +392,9 @@ int img_split_end(struct img_split *s, struct sw_error *err)
 {
 	int rc = 0;
 
-	if (s->len > 0) /* the last block was cut short */
-		put_raw(s, s->block, s->len);
-	if (s->broken)
+	if (s->header_len > 0) /* the last block was cut short */
+		put_raw(s, s->header, s->header_len);
+	if (s->unreproducible)
 		put_record_header(s, 'X', 0);
 	else
 		flush_raw(s);
@@ -401,10 +417,10 @@ void img_split_abort(struct img_split *s)
 	split_free(s);
 }
 
-/* ---- reading ---- */
+/* ---- rebuilding the archive from a split file ---- */
 
 struct join {
-	int dir;
+	int dir_fd; /* the layer's folder */
 	FILE *in;
 	ZSTD_DStream *zstd;
 	unsigned char compressed[64 << 10], plain[128 << 10];
@@ -415,7 +431,10 @@ struct join {
 	struct sw_error *err;
 };
 
-/* Returns 1 if there are bytes at plain[position], 0 at the end. */
+/*
+ * Decompresses more of the split file if `plain` is used up. Returns 1 if there are bytes to read,
+ * 0 at the end of the file, or an error.
+ */
 static int refill(struct join *j)
 {
 	while (j->position == j->len) {
@@ -439,7 +458,7 @@ static int refill(struct join *j)
 	return 1;
 }
 
-static int fail_damaged(const struct join *j)
+static int fail_truncated(const struct join *j)
 {
 	return sw_fail(j->err, SW_ECORRUPT, "split file is truncated");
 }
@@ -452,14 +471,14 @@ static int read_varint(struct join *j, uint64_t *ret)
 		int rc = refill(j);
 
 		if (rc <= 0)
-			return rc < 0 ? rc : fail_damaged(j);
+			return rc < 0 ? rc : fail_truncated(j);
 		v |= (uint64_t)(j->plain[j->position] & 0x7f) << shift;
 		if ((j->plain[j->position++] & 0x80) == 0) {
 			*ret = v;
 			return 0;
 		}
 	}
-	return fail_damaged(j);
+	return fail_truncated(j);
 }
 
 static int join_raw(struct join *j, uint64_t n)
@@ -469,7 +488,7 @@ static int join_raw(struct join *j, uint64_t n)
 		size_t chunk = j->len - j->position < n ? j->len - j->position : (size_t)n;
 
 		if (rc <= 0)
-			return rc < 0 ? rc : fail_damaged(j);
+			return rc < 0 ? rc : fail_truncated(j);
 		rc = j->sink(j->ctx, j->plain + j->position, chunk, j->err);
 		if (rc < 0)
 			return rc;
@@ -485,11 +504,11 @@ static int read_path(struct join *j, char path[PATH_MAX_LEN])
 	int rc = read_varint(j, &n);
 
 	if (rc == 0 && (n == 0 || n >= PATH_MAX_LEN))
-		rc = fail_damaged(j);
+		rc = fail_truncated(j);
 	for (uint64_t i = 0; rc == 0 && i < n; i++) {
 		rc = refill(j);
 		if (rc == 0)
-			rc = fail_damaged(j);
+			rc = fail_truncated(j);
 		if (rc > 0) {
 			path[i] = (char)j->plain[j->position++];
 			rc = 0;
@@ -510,7 +529,7 @@ static int join_file(struct join *j, uint64_t size)
 
 	if (rc < 0)
 		return rc;
-	fd = sw_open_regular(j->dir, path, SW_LINKS_NOT_LAST);
+	fd = sw_open_regular(j->dir_fd, path, SW_LINKS_NOT_LAST);
 	if (fd < 0 ? errno != ENXIO : fstat(fd, &st) < 0)
 		return sw_fail_sys(j->err, errno, "layer file %s", path);
 	if (fd < 0 || (uint64_t)st.st_size != size)
@@ -549,7 +568,7 @@ static int join_all(struct join *j)
 				     "the layer's archive can't be reproduced: it contains a name "
 				     "twice, or sparse files");
 		else if (rc == 0)
-			rc = fail_damaged(j);
+			rc = fail_truncated(j);
 		if (rc < 0)
 			return rc;
 	}
@@ -566,15 +585,15 @@ int img_split_join(const char *path, const char *dir, img_sink sink, void *ctx,
 	j->ctx = ctx;
 	j->err = err;
 	j->in = fopen(path, "re");
-	j->dir = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	if (j->in == NULL || j->dir < 0)
+	j->dir_fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	if (j->in == NULL || j->dir_fd < 0)
 		rc = sw_fail_sys(err, errno, "open layer %s", dir);
 	j->zstd = ZSTD_createDStream();
 	if (rc == 0)
 		rc = join_all(j);
 	if (j->in != NULL)
 		fclose(j->in);
-	sw_close_p(&j->dir);
+	sw_close_p(&j->dir_fd);
 	ZSTD_freeDStream(j->zstd);
 	free(j);
 	return rc;

@@ -1,7 +1,7 @@
 /**
- * A split file holds the parts of a layer's tar that its unpacked files lack: headers, padding,
- * order. With this file and the folder, the archive can be rebuilt byte for byte. A layer is thus
- * stored only once, yet can still be sent as an archive.
+ * A split file holds everything in a layer's tar archive that the unpacked files lack: the headers,
+ * the padding and the order of the entries. With this file and the folder, the archive can be
+ * rebuilt byte for byte. A layer is thus stored only once, yet can still be sent as an archive.
  *
  * The file is one zstd stream of records, each consisting of a type letter, a varint size, and:
  *	R  that many bytes of the archive
@@ -18,7 +18,7 @@
 
 struct img_split;
 
-/** Writes to `path`, which must not exist. */
+/** Starts writing a split file at `path`, which must not exist. */
 int img_split_new(const char *path, struct img_split **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Consumes the bytes of the (decompressed) tar as they arrive. img_split_end reports write errors.

@@ -23,17 +23,21 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 
-/* Layers are deleted without holding a lock, because deletion can take minutes, and tasks that
- * start meanwhile need the database. */
+/*
+ * In the store's folder, l/ holds the unpacked layers and s/ their split files (split.h).
+ *
+ * Layers are deleted without holding a lock, because deletion can take minutes, and tasks that
+ * start meanwhile need the database.
+ */
 struct img_store {
 	char *dir;
 	struct img_db *db;
 	pthread_mutex_t lock; /* protects the database and `damaged` */
-	int lock_fd;
+	int lock_fd;          /* the lock file, which keeps other processes out */
 	atomic_uint_fast64_t changes;
 	struct sw_strmap damaged;     /* diff IDs of layers whose content was found to be wrong */
 	pthread_mutex_t uses_lock;    /* protects `pins` and `holds`; never held during I/O */
-	struct sw_strmap pins, holds; /* ID or diff ID -> count, as a pointer-sized number */
+	struct sw_strmap pins, holds; /* image ID or diff ID -> count, cast to a pointer */
 };
 
 static void lock_store(struct img_store *s)
@@ -47,14 +51,14 @@ static void unlock_store(struct img_store *s)
 	pthread_mutex_unlock(&s->lock);
 }
 
-static void count_add(struct sw_strmap *m, const char *key, intptr_t delta)
+static void count_add(struct sw_strmap *counts, const char *key, intptr_t delta)
 {
-	intptr_t n = (intptr_t)sw_strmap_get(m, key) + delta;
+	intptr_t n = (intptr_t)sw_strmap_get(counts, key) + delta;
 
 	if (n > 0)
-		sw_strmap_set(m, key, (void *)n);
+		sw_strmap_set(counts, key, (void *)n);
 	else
-		sw_strmap_remove(m, key);
+		sw_strmap_remove(counts, key);
 }
 
 void img_image_free(struct img_image *image)
@@ -93,12 +97,12 @@ static int sweep_splits(const char *dir, struct sw_error *err)
 }
 
 /* Removes mounts that a killed process left while it combined an image's layers. */
-static void unmount_all(const char *tmp)
+static void unmount_all(const char *tmp_dir)
 {
-	DIR *d = opendir(tmp);
+	DIR *d = opendir(tmp_dir);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
-		sw_autofree char *path = sw_asprintf("%s/%s", tmp, e->d_name);
+		sw_autofree char *path = sw_asprintf("%s/%s", tmp_dir, e->d_name);
 
 		if (*e->d_name != '.')
 			while (umount2(path, MNT_DETACH) == 0)
@@ -111,12 +115,12 @@ static void unmount_all(const char *tmp)
 int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err)
 {
 	struct img_store *s = sw_new(struct img_store);
-	sw_autofree char *layers = sw_asprintf("%s/l", dir);
-	sw_autofree char *splits = sw_asprintf("%s/s", dir);
-	sw_autofree char *tmp = sw_asprintf("%s/tmp", dir);
-	sw_autofree char *db = sw_asprintf("%s/images.db", dir);
-	sw_autofree char *lock = sw_asprintf("%s/lock", dir);
-	sw_autofree char *boot = NULL;
+	sw_autofree char *layers_dir = sw_asprintf("%s/l", dir);
+	sw_autofree char *splits_dir = sw_asprintf("%s/s", dir);
+	sw_autofree char *tmp_dir = sw_asprintf("%s/tmp", dir);
+	sw_autofree char *db_path = sw_asprintf("%s/images.db", dir);
+	sw_autofree char *lock_path = sw_asprintf("%s/lock", dir);
+	sw_autofree char *boot_id = NULL;
 	size_t n;
 	int rc;
 
@@ -124,24 +128,24 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	s->lock_fd = -1;
 	pthread_mutex_init(&s->lock, NULL);
 	pthread_mutex_init(&s->uses_lock, NULL);
-	rc = sw_mkdir_p(layers, 0700, err);
+	rc = sw_mkdir_p(layers_dir, 0700, err);
 	if (rc == 0)
-		rc = sw_mkdir_p(splits, 0700, err);
+		rc = sw_mkdir_p(splits_dir, 0700, err);
 	if (rc == 0)
-		rc = sw_lock_file(lock, &s->lock_fd, err);
+		rc = sw_lock_file(lock_path, &s->lock_fd, err);
 	if (rc == 0)
-		unmount_all(tmp);
+		unmount_all(tmp_dir);
 	if (rc == 0)
-		rc = sw_remove_tree(tmp, err);
+		rc = sw_remove_tree(tmp_dir, err);
 	if (rc == 0)
-		rc = sw_mkdir_p(tmp, 0700, err);
+		rc = sw_mkdir_p(tmp_dir, 0700, err);
 	img_reserve_release(dir);
 	if (rc == 0)
-		rc = img_db_open(db, &s->db, err);
+		rc = img_db_open(db_path, &s->db, err);
 	if (rc == 0)
-		rc = sw_read_file("/proc/sys/kernel/random/boot_id", 100, &boot, &n, err);
+		rc = sw_read_file("/proc/sys/kernel/random/boot_id", 100, &boot_id, &n, err);
 	if (rc == 0)
-		rc = img_db_sweep(s->db, layers, boot, err);
+		rc = img_db_sweep(s->db, layers_dir, boot_id, err);
 	if (rc == 0)
 		rc = sweep_splits(dir, err);
 	if (rc == 0)
@@ -171,9 +175,10 @@ void img_store_close(struct img_store *s)
 }
 
 /*
- * The name under which a reference is looked up: with the digest if it has one, else with the tag.
+ * Returns the form in which a name is stored: a full reference with the digest if there is one,
+ * otherwise with the tag.
  */
-static int lookup_name(const char *name, char **ret, struct sw_error *err)
+static int normalize_name(const char *name, char **ret, struct sw_error *err)
 {
 	struct img_ref r = {0};
 	int rc = img_ref_parse_pull(name, &r, err);
@@ -184,24 +189,26 @@ static int lookup_name(const char *name, char **ret, struct sw_error *err)
 	return rc;
 }
 
-/* *ret_full is the full reference if `name` matched a stored name, and NULL otherwise. */
-static int find_id(struct img_store *s, const char *name, char **ret_id, char **ret_full,
-		   struct sw_error *err)
+/* *ret_full_name is the full reference if `name` matched a stored name, and NULL otherwise. */
+static int find_image_id(struct img_store *s, const char *name, char **ret_id, char **ret_full_name,
+			 struct sw_error *err)
 {
 	const char *hex = sw_after(name, "sha256:");
 	struct sw_error ignored;
-	sw_autofree char *full = NULL;
+	sw_autofree char *full_name = NULL;
 
-	*ret_full = NULL;
-	if (hex == NULL && lookup_name(name, &full, &ignored) == 0 &&
-	    img_db_find_by_name(s->db, full, ret_id, &ignored) == 0) {
-		*ret_full = take_ptr(&full);
+	*ret_full_name = NULL;
+	if (hex == NULL && normalize_name(name, &full_name, &ignored) == 0 &&
+	    img_db_find_by_name(s->db, full_name, ret_id, &ignored) == 0) {
+		*ret_full_name = take_ptr(&full_name);
 		return 0;
 	}
-	/* An image can be found by digest even if it was never pulled under that name. An image
-	 * that was loaded without a manifest is identified by the digest of its configuration. */
-	if (hex == NULL && full != NULL && strchr(full, '@') != NULL) {
-		const char *digest = strchr(full, '@') + 1;
+	/*
+	 * An image can be found by digest even if it was never pulled under that name. An image
+	 * that was loaded without a manifest is identified by the digest of its configuration.
+	 */
+	if (hex == NULL && full_name != NULL && strchr(full_name, '@') != NULL) {
+		const char *digest = strchr(full_name, '@') + 1;
 
 		if (img_db_find_by_digest(s->db, digest, ret_id, &ignored) == 0)
 			return 0;
@@ -218,11 +225,11 @@ static int find_id(struct img_store *s, const char *name, char **ret_id, char **
 static int get_image(struct img_store *s, const char *name, bool pin, struct img_image **ret,
 		     struct sw_error *err)
 {
-	sw_autofree char *id = NULL, *full = NULL;
+	sw_autofree char *id = NULL, *full_name = NULL;
 	int rc;
 
 	lock_store(s);
-	rc = find_id(s, name, &id, &full, err);
+	rc = find_image_id(s, name, &id, &full_name, err);
 	if (rc == 0)
 		rc = img_db_image(s->db, s->dir, id, ret, err);
 	if (rc == 0 && pin)
@@ -283,24 +290,24 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 
 int img_store_tag(struct img_store *s, const char *id, const char *name, struct sw_error *err)
 {
-	sw_autofree char *full = NULL;
-	int rc = lookup_name(name, &full, err);
+	sw_autofree char *full_name = NULL;
+	int rc = normalize_name(name, &full_name, err);
 
 	if (rc < 0)
 		return rc;
 	lock_store(s);
-	rc = img_db_set_name(s->db, full, id, err);
+	rc = img_db_set_name(s->db, full_name, id, err);
 	unlock_store(s);
 	atomic_fetch_add(&s->changes, 1);
 	return rc;
 }
 
-static bool is_in_use(struct img_store *s, const struct sw_strmap *m, const char *key)
+static bool is_in_use(struct img_store *s, const struct sw_strmap *counts, const char *key)
 {
 	bool found;
 
 	pthread_mutex_lock(&s->uses_lock);
-	found = sw_strmap_has(m, key);
+	found = sw_strmap_has(counts, key);
 	pthread_mutex_unlock(&s->uses_lock);
 	return found;
 }
@@ -309,7 +316,7 @@ static bool is_in_use(struct img_store *s, const struct sw_strmap *m, const char
  * The folder's ctime shows when the layer was added: the rename sets it, and nothing changes it
  * while no image uses the layer.
  */
-static bool is_older(const char *path, int64_t before_ms)
+static bool was_added_before(const char *path, int64_t before_ms)
 {
 	struct stat st;
 
@@ -317,17 +324,17 @@ static bool is_older(const char *path, int64_t before_ms)
 }
 
 /*
- * Collects the diff IDs of layers that nothing uses. Interrupted pulls and builds left them, and
- * may still resume with them.
+ * Collects the diff IDs of layers that nothing uses. They are leftovers of interrupted pulls and
+ * builds, and the next attempt can reuse them.
  */
 static int collect_unused(struct img_store *s, struct sw_strmap *ret, struct sw_error *err)
 {
-	char **layers = NULL, **diff_ids = NULL;
-	int rc = img_db_unused_layers(s->db, &layers, &diff_ids, err);
+	char **dir_names = NULL, **diff_ids = NULL;
+	int rc = img_db_unused_layers(s->db, &dir_names, &diff_ids, err);
 
-	for (char **d = diff_ids; d != NULL && *d != NULL; d++)
-		sw_strmap_set(ret, *d, s);
-	sw_strv_free(layers);
+	for (char **diff_id = diff_ids; diff_id != NULL && *diff_id != NULL; diff_id++)
+		sw_strmap_set(ret, *diff_id, s);
+	sw_strv_free(dir_names);
 	sw_strv_free(diff_ids);
 	return rc;
 }
@@ -340,26 +347,26 @@ static int collect_unused(struct img_store *s, struct sw_strmap *ret, struct sw_
 static int drop_unused(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 		       char ***trash, struct sw_error *err)
 {
-	char **layers = NULL, **diff_ids = NULL;
-	int rc = img_db_unused_layers(s->db, &layers, &diff_ids, err);
+	char **dir_names = NULL, **diff_ids = NULL;
+	int rc = img_db_unused_layers(s->db, &dir_names, &diff_ids, err);
 
-	for (size_t i = 0; rc == 0 && layers != NULL && layers[i] != NULL; i++) {
-		sw_autofree char *path = NULL, *trash_path = NULL, *split = NULL;
+	for (size_t i = 0; rc == 0 && dir_names != NULL && dir_names[i] != NULL; i++) {
+		sw_autofree char *path = NULL, *trash_path = NULL, *split_path = NULL;
 
-		path = sw_asprintf("%s/l/%s", s->dir, layers[i]);
+		path = sw_asprintf("%s/l/%s", s->dir, dir_names[i]);
 		if (is_in_use(s, &s->holds, diff_ids[i]) || sw_strmap_has(keep, diff_ids[i]) ||
-		    !is_older(path, before_ms))
+		    !was_added_before(path, before_ms))
 			continue;
-		rc = img_db_drop_layer(s->db, layers[i], err);
-		split = sw_asprintf("%s/s/%s", s->dir, layers[i]);
-		trash_path = sw_asprintf("%s/tmp/old-%s", s->dir, layers[i]);
+		rc = img_db_drop_layer(s->db, dir_names[i], err);
+		split_path = sw_asprintf("%s/s/%s", s->dir, dir_names[i]);
+		trash_path = sw_asprintf("%s/tmp/old-%s", s->dir, dir_names[i]);
 		if (rc == 0) {
-			unlink(split);
+			unlink(split_path);
 			if (rename(path, trash_path) == 0)
 				*trash = sw_strv_add(*trash, trash_path);
 		}
 	}
-	sw_strv_free(layers);
+	sw_strv_free(dir_names);
 	sw_strv_free(diff_ids);
 	return rc;
 }
@@ -372,9 +379,9 @@ static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 {
 	int rc = 0;
 
-	for (char **t = trash; t != NULL && *t != NULL; t++) {
-		struct sw_error *e = rc == 0 ? err : &(struct sw_error){0};
-		int remove_rc = sw_remove_tree(*t, e);
+	for (char **path = trash; path != NULL && *path != NULL; path++) {
+		struct sw_error *remove_err = rc == 0 ? err : &(struct sw_error){0};
+		int remove_rc = sw_remove_tree(*path, remove_err);
 
 		rc = rc == 0 ? remove_rc : rc;
 	}
@@ -405,18 +412,18 @@ static int remove_image(struct img_store *s, const char *id, char ***trash, stru
 
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err)
 {
-	sw_autofree char *id = NULL, *full = NULL;
+	sw_autofree char *id = NULL, *full_name = NULL;
 	char **trash = NULL;
-	size_t others = 0;
+	size_t other_tags = 0;
 	int rc, trash_rc;
 
 	lock_store(s);
 	img_reserve_release(s->dir);
-	rc = find_id(s, name, &id, &full, err);
-	if (rc == 0 && full != NULL)
-		rc = img_db_count_other_names(s->db, id, full, &others, err);
-	if (rc == 0 && full != NULL && others > 0) {
-		rc = img_db_drop_name(s->db, full, err);
+	rc = find_image_id(s, name, &id, &full_name, err);
+	if (rc == 0 && full_name != NULL)
+		rc = img_db_count_other_names(s->db, id, full_name, &other_tags, err);
+	if (rc == 0 && full_name != NULL && other_tags > 0) {
+		rc = img_db_drop_name(s->db, full_name, err);
 		atomic_fetch_add(&s->changes, 1);
 	} else if (rc == 0) {
 		rc = remove_image(s, id, &trash, err);
@@ -482,11 +489,11 @@ int img_store_tidy(struct img_store *s, int64_t before_ms, struct sw_error *err)
 	return rc != 0 ? rc : trash_rc;
 }
 
-static void adjust_use_count(struct img_store *s, struct sw_strmap *m, const char *key,
+static void adjust_use_count(struct img_store *s, struct sw_strmap *counts, const char *key,
 			     intptr_t delta)
 {
 	pthread_mutex_lock(&s->uses_lock);
-	count_add(m, key, delta);
+	count_add(counts, key, delta);
 	pthread_mutex_unlock(&s->uses_lock);
 }
 
@@ -534,12 +541,12 @@ void img_store_drop_tmp(const char *dir)
 
 bool img_store_has_layer(struct img_store *s, const char *diff_id)
 {
-	bool has;
+	bool found;
 
 	lock_store(s);
-	has = img_db_has_layer(s->db, diff_id) && !sw_strmap_has(&s->damaged, diff_id);
+	found = img_db_has_layer(s->db, diff_id) && !sw_strmap_has(&s->damaged, diff_id);
 	unlock_store(s);
-	return has;
+	return found;
 }
 
 /*
@@ -550,20 +557,20 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp,
 			 struct sw_error *err)
 {
-	sw_autofree char *name = NULL, *dir = NULL, *split = NULL, *new_split = NULL;
+	sw_autofree char *dir_name = NULL, *dir = NULL, *split = NULL, *new_split = NULL;
 	uint64_t size;
-	int rc = img_db_layer(s->db, diff_id, &name, &size, err);
+	int rc = img_db_layer(s->db, diff_id, &dir_name, &size, err);
 
 	if (rc < 0)
 		return rc;
-	dir = sw_asprintf("%s/l/%s", s->dir, name);
-	split = sw_asprintf("%s/s/%s", s->dir, name);
+	dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
+	split = sw_asprintf("%s/s/%s", s->dir, dir_name);
 	new_split = sw_asprintf("%s.split", tmp);
 	if (renameat2(AT_FDCWD, tmp, AT_FDCWD, dir, RENAME_EXCHANGE) < 0 ||
 	    rename(new_split, split) < 0)
 		return sw_fail_sys(err, errno, "replace layer %.19s", diff_id);
 	sw_strmap_remove(&s->damaged, diff_id);
-	return SW_EEXIST; /* tmp is now the old layer */
+	return SW_EEXIST; /* makes the caller delete `tmp`, which now holds the damaged layer */
 }
 
 int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp, uint64_t size,
@@ -587,22 +594,21 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 int img_store_layer(struct img_store *s, const char *diff_id, char **ret_dir, uint64_t *ret_size,
 		    struct sw_error *err)
 {
-	sw_autofree char *name = NULL;
+	sw_autofree char *dir_name = NULL;
 	uint64_t size;
 	int rc;
 
 	lock_store(s);
-	rc = img_db_layer(s->db, diff_id, &name, &size, err);
+	rc = img_db_layer(s->db, diff_id, &dir_name, &size, err);
 	unlock_store(s);
 	if (rc == 0 && ret_dir != NULL)
-		*ret_dir = sw_asprintf("%s/l/%s", s->dir, name);
+		*ret_dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
 	if (rc == 0 && ret_size != NULL)
 		*ret_size = size;
 	return rc;
 }
 
-struct export
-{
+struct layer_export {
 	struct sw_sha256 *hash;
 	img_sink sink;
 	void *ctx;
@@ -610,7 +616,7 @@ struct export
 
 static int export_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
-	struct export *e = ctx;
+	struct layer_export *e = ctx;
 
 	sw_sha256_add(e->hash, p, n);
 	return e->sink(e->ctx, p, n, err);
@@ -619,8 +625,8 @@ static int export_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink sink, void *ctx,
 			   struct sw_error *err)
 {
-	struct export e = {.hash = sw_sha256_new(), .sink = sink, .ctx = ctx};
-	sw_autofree char *name = NULL, *dir = NULL, *split = NULL;
+	struct layer_export e = {.hash = sw_sha256_new(), .sink = sink, .ctx = ctx};
+	sw_autofree char *dir_name = NULL, *dir = NULL, *split = NULL;
 	uint8_t digest[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX];
 	uint64_t size;
@@ -628,11 +634,11 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 
 	img_store_hold_layer(s, diff_id);
 	lock_store(s);
-	rc = img_db_layer(s->db, diff_id, &name, &size, err);
+	rc = img_db_layer(s->db, diff_id, &dir_name, &size, err);
 	unlock_store(s);
 	if (rc == 0) {
-		dir = sw_asprintf("%s/l/%s", s->dir, name);
-		split = sw_asprintf("%s/s/%s", s->dir, name);
+		dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
+		split = sw_asprintf("%s/s/%s", s->dir, dir_name);
 		rc = img_split_join(split, dir, export_sink, &e, err);
 	}
 	img_store_release_layer(s, diff_id);
@@ -656,10 +662,10 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_n
 	char hex[SW_SHA256_HEX];
 	sw_autofree char *id = sw_asprintf("sha256:%s", sw_sha256_hex(config, config_n, hex));
 	sw_autofree char *digest = NULL;
-	struct img_config c = {0};
+	struct img_config parsed = {0};
 	sw_autoclose int fd = -1;
-	int64_t synced;
-	int rc = img_config_parse(config, config_n, &c, err);
+	int64_t last_synced_layer;
+	int rc = img_config_parse(config, config_n, &parsed, err);
 
 	if (rc < 0)
 		return rc;
@@ -667,7 +673,7 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_n
 			 ? sw_strdup("")
 			 : sw_asprintf("sha256:%s", sw_sha256_hex(manifest, manifest_n, hex));
 	lock_store(s);
-	synced = img_db_last_layer(s->db);
+	last_synced_layer = img_db_last_layer(s->db);
 	unlock_store(s);
 	/* The files of the layers must be on disk before a row refers to them. */
 	fd = open(s->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -676,9 +682,9 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_n
 	lock_store(s);
 	if (rc == 0)
 		rc = img_db_add_image(s->db, id, digest, config, config_n, manifest, manifest_n,
-				      c.diff_ids, names, synced, err);
+				      parsed.diff_ids, names, last_synced_layer, err);
 	unlock_store(s);
-	img_config_fini(&c);
+	img_config_fini(&parsed);
 	atomic_fetch_add(&s->changes, 1);
 	if (rc == 0 && ret_id != NULL)
 		*ret_id = take_ptr(&id);

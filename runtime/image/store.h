@@ -53,15 +53,15 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 int img_store_tag(struct img_store *s, const char *id, const char *name,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the name, and the image if that was its last one. Given an ID, removes all names and the
+ * Removes the name, and the image if it has no other tag. Given an ID, removes all names and the
  * image. Returns SW_EPRECOND while a container uses it.
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes unused images without a name; with `all`, also those with one. Returns their number in
- * *ret_n, and the size of the removed layers in *ret_bytes. With `all`, also removes what
- * interrupted pulls and builds left behind, which is otherwise removed only when it is old
- * (img_store_tidy).
+ * *ret_n, and the size of the removed layers in *ret_bytes. Also removes the leftovers of
+ * interrupted pulls and builds that are older than IMG_UNFINISHED_KEEP_MS; with `all`, their age
+ * does not matter.
  */
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
 		    struct sw_error *err) SW_MUST_CHECK;
@@ -83,7 +83,7 @@ void img_store_unpin(struct img_store *s, const char *id);
 
 /** Marks an image that did not come from a registry. */
 int img_store_mark_local(struct img_store *s, const char *id, struct sw_error *err) SW_MUST_CHECK;
-/** A counter that increases whenever images or names change; thread-safe. */
+/** Returns a counter that increases whenever images or names change. */
 uint64_t img_store_changes(const struct img_store *s);
 
 /* ---- for pulls and builds ---- */
@@ -102,10 +102,11 @@ void img_store_drop_tmp(const char *dir);
  */
 void img_store_hold_layer(struct img_store *s, const char *diff_id);
 void img_store_release_layer(struct img_store *s, const char *diff_id);
+/** A layer that was found to be damaged counts as missing. */
 bool img_store_has_layer(struct img_store *s, const char *diff_id);
 /**
- * Adds the unpacked layer in `tmp`. Takes ownership of that folder and its split file (DIR.split),
- * even if the call fails or the layer exists already.
+ * Adds the unpacked layer in `tmp`. Takes ownership of that folder and its split file (`tmp` plus
+ * ".split"), even if the call fails or the layer exists already.
  */
 int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tmp, uint64_t size,
 			struct sw_error *err) SW_MUST_CHECK;
@@ -131,8 +132,10 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_n
 			const void *manifest, size_t manifest_n, char *const *names, char **ret_id,
 			struct sw_error *err) SW_MUST_CHECK;
 
-/** The image's documents, which the caller frees. *ret_manifest is NULL if it has
- * none. */
+/**
+ * Returns the image's configuration and manifest, which the caller frees. *ret_manifest is NULL if
+ * the image has no manifest.
+ */
 int img_store_documents(struct img_store *s, const char *id, char **ret_config,
 			size_t *ret_config_n, char **ret_manifest, size_t *ret_manifest_n,
 			struct sw_error *err) SW_MUST_CHECK;
@@ -145,12 +148,12 @@ int img_store_documents(struct img_store *s, const char *id, char **ret_config,
  */
 int img_store_step_find(struct img_store *s, const char *key, char **ret_diff_id,
 			struct sw_error *err) SW_MUST_CHECK;
-/** `diff_id` is NULL if the step changed no files. */
+/** Caches the result of a step. `diff_id` is NULL if the step changed no files. */
 int img_store_step_add(struct img_store *s, const char *key, const char *diff_id,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Evicts steps that have not been used since `before_ms`, then the least recently used ones until
- * their layers take at most `keep_bytes`.
+ * their layers take at most `keep_bytes`. *ret_n is the number of evicted steps.
  */
 int img_store_step_prune(struct img_store *s, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 			 struct sw_error *err) SW_MUST_CHECK;

@@ -11,7 +11,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-enum { VERSION = 1 };
+enum { SCHEMA_VERSION = 1 };
 
 struct img_db {
 	sqlite3 *sql;
@@ -61,10 +61,10 @@ static int db_exec(struct img_db *db, const char *sql, struct sw_error *err)
 }
 
 /*
- * Binds values according to type letters: s string, i int64, b blob (pointer, size_t). Returns NULL
- * on failure.
+ * Prepares a statement and binds the arguments. `types` has one letter for each: 's' for a string,
+ * 'i' for an int64_t, 'b' for a blob (a pointer and a size_t). Returns NULL on failure.
  */
-static sqlite3_stmt *db_query(struct img_db *db, const char *sql, const char *types, ...)
+static sqlite3_stmt *db_prepare(struct img_db *db, const char *sql, const char *types, ...)
 {
 	sqlite3_stmt *st = NULL;
 	va_list ap;
@@ -107,7 +107,7 @@ static int db_run(struct img_db *db, sqlite3_stmt *st, struct sw_error *err)
 	return ret;
 }
 
-/* Collects the first column of every row. */
+/* Collects the first column of every row, and frees the statement. */
 static int query_strings(struct img_db *db, sqlite3_stmt *st, char ***ret, struct sw_error *err)
 {
 	char **rows = NULL;
@@ -141,16 +141,17 @@ static int query_one_string(struct img_db *db, sqlite3_stmt *st, char **ret, str
 }
 
 /*
- * Commits of layers and build steps are not synced, since a power failure may lose their files
- * anyway. The commit of an image is synced, which makes the earlier commits durable too.
+ * Sets whether commits wait for the disk. Commits of layers and build steps are not synced, since a
+ * power failure may lose their files anyway. The commit of an image is synced, which makes the
+ * earlier commits durable too.
  */
-static void set_synchronous(struct img_db *db, bool full)
+static void set_synchronous(struct img_db *db, bool sync)
 {
-	sqlite3_exec(db->sql, full ? "PRAGMA synchronous=FULL" : "PRAGMA synchronous=NORMAL", NULL,
+	sqlite3_exec(db->sql, sync ? "PRAGMA synchronous=FULL" : "PRAGMA synchronous=NORMAL", NULL,
 		     NULL, NULL);
 }
 
-static int db_commit(struct img_db *db, int rc, struct sw_error *err)
+static int commit_or_rollback(struct img_db *db, int rc, struct sw_error *err)
 {
 	if (rc == 0)
 		rc = db_exec(db, "COMMIT", err);
@@ -161,7 +162,7 @@ static int db_commit(struct img_db *db, int rc, struct sw_error *err)
 
 static int schema_version(struct img_db *db)
 {
-	sqlite3_stmt *st = db_query(db, "PRAGMA user_version", "");
+	sqlite3_stmt *st = db_prepare(db, "PRAGMA user_version", "");
 	int version = st != NULL && sqlite3_step(st) == SQLITE_ROW ? sqlite3_column_int(st, 0) : 0;
 
 	sqlite3_finalize(st);
@@ -181,7 +182,7 @@ int img_db_open(const char *path, struct img_db **ret, struct sw_error *err)
 	}
 	sqlite3_busy_timeout(db->sql, 5000);
 	rc = db_exec(db, schema, err);
-	if (rc == 0 && schema_version(db) != VERSION) /* avoid a write on every open */
+	if (rc == 0 && schema_version(db) != SCHEMA_VERSION) /* avoid a write on every open */
 		rc = db_exec(db, "PRAGMA user_version=1", err);
 	if (rc < 0) {
 		img_db_close(db);
@@ -199,8 +200,10 @@ void img_db_close(struct img_db *db)
 	free(db);
 }
 
-/* Folder names are the row numbers in base 36, which keeps them short, so that many fit in one
- * mount option. */
+/*
+ * Folder names are the row numbers in base 36, which keeps them short, so that many fit in one
+ * mount option.
+ */
 static char *layer_dir_name(int64_t n)
 {
 	char s[16];
@@ -214,7 +217,7 @@ static char *layer_dir_name(int64_t n)
 	return sw_strdup(s + i);
 }
 
-/* Returns the first column of the first row, or -1. */
+/* Returns the first column of the first row, or -1. Frees the statement. */
 static int64_t query_number(sqlite3_stmt *st)
 {
 	int64_t n = st != NULL && sqlite3_step(st) == SQLITE_ROW ? sqlite3_column_int64(st, 0) : -1;
@@ -227,11 +230,11 @@ static int64_t query_number(sqlite3_stmt *st)
  * After a reboot, drops unused layers and unsynced build steps, whose files may be incomplete. The
  * table `life` holds the last boot ID, and the number of the last layer that was synced.
  */
-static int drop_unsynced(struct img_db *db, const char *boot, struct sw_error *err)
+static int drop_unsynced(struct img_db *db, const char *boot_id, struct sw_error *err)
 {
 	int rc;
 
-	if (query_number(db_query(db, "SELECT boot = ? FROM life", "s", boot)) == 1)
+	if (query_number(db_prepare(db, "SELECT boot = ? FROM life", "s", boot_id)) == 1)
 		return 0;
 	rc = db_exec(db, "BEGIN IMMEDIATE", err);
 	if (rc < 0)
@@ -240,39 +243,40 @@ static int drop_unsynced(struct img_db *db, const char *boot, struct sw_error *e
 	if (rc == 0)
 		rc = db_exec(db, "DELETE FROM layers WHERE n IN (" UNUSED_LAYERS ")", err);
 	if (rc == 0)
-		rc = db_run(db, db_query(db, "UPDATE life SET boot = ?", "s", boot), err);
-	return db_commit(db, rc, err);
+		rc = db_run(db, db_prepare(db, "UPDATE life SET boot = ?", "s", boot_id), err);
+	return commit_or_rollback(db, rc, err);
 }
 
 int64_t img_db_last_layer(struct img_db *db)
 {
-	return query_number(db_query(db, "SELECT coalesce(max(n), 0) FROM layers", ""));
+	return query_number(db_prepare(db, "SELECT coalesce(max(n), 0) FROM layers", ""));
 }
 
 uint64_t img_db_layer_bytes(struct img_db *db)
 {
 	return (uint64_t)query_number(
-		db_query(db, "SELECT coalesce(sum(size), 0) FROM layers", ""));
+		db_prepare(db, "SELECT coalesce(sum(size), 0) FROM layers", ""));
 }
 
-int img_db_sweep(struct img_db *db, const char *layers, const char *boot, struct sw_error *err)
+int img_db_sweep(struct img_db *db, const char *layers_dir, const char *boot_id,
+		 struct sw_error *err)
 {
-	int rc = drop_unsynced(db, boot, err);
-	DIR *d = rc == 0 ? opendir(layers) : NULL;
+	int rc = drop_unsynced(db, boot_id, err);
+	DIR *d = rc == 0 ? opendir(layers_dir) : NULL;
 
 	if (rc == 0 && d == NULL)
-		return sw_fail_sys(err, errno, "open %s", layers);
+		return sw_fail_sys(err, errno, "open %s", layers_dir);
 	for (struct dirent *e; rc == 0 && (e = readdir(d)) != NULL;) {
 		sqlite3_stmt *st;
 		sw_autofree char *path = NULL;
 
 		if (*e->d_name == '.')
 			continue;
-		st = db_query(db, "SELECT 1 FROM layers WHERE n = ?", "i",
-			      (int64_t)strtoll(e->d_name, NULL, 36));
+		st = db_prepare(db, "SELECT 1 FROM layers WHERE n = ?", "i",
+				(int64_t)strtoll(e->d_name, NULL, 36));
 		if (st == NULL)
 			rc = db_fail(db, err);
-		path = sw_asprintf("%s/%s", layers, e->d_name);
+		path = sw_asprintf("%s/%s", layers_dir, e->d_name);
 		if (st != NULL && sqlite3_step(st) == SQLITE_DONE)
 			rc = sw_remove_tree(path, err);
 		sqlite3_finalize(st);
@@ -282,44 +286,47 @@ int img_db_sweep(struct img_db *db, const char *layers, const char *boot, struct
 	return rc;
 }
 
-int img_db_find_by_name(struct img_db *db, const char *full, char **ret_id, struct sw_error *err)
+int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
+			struct sw_error *err)
 {
 	return query_one_string(
-		db, db_query(db, "SELECT image FROM names WHERE name = ?", "s", full), ret_id, err);
+		db, db_prepare(db, "SELECT image FROM names WHERE name = ?", "s", full_name),
+		ret_id, err);
 }
 
 int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 			     struct sw_error *err)
 {
 	sw_autofree char *lo = sw_asprintf("sha256:%s", hex);
-	sw_autofree char *hi = sw_asprintf("sha256:%sg", hex);
+	sw_autofree char *hi = sw_asprintf("sha256:%sg", hex); /* 'g' sorts after all hex digits */
 
 	return query_one_string(db,
-				db_query(db,
-					 "SELECT id FROM images WHERE id >= ? AND id < ? LIMIT 2",
-					 "ss", lo, hi),
+				db_prepare(db,
+					   "SELECT id FROM images WHERE id >= ? AND id < ? LIMIT 2",
+					   "ss", lo, hi),
 				ret_id, err);
 }
 
 int img_db_ids(struct img_db *db, char ***ret, struct sw_error *err)
 {
-	return query_strings(
-		db, db_query(db, "SELECT id FROM images ORDER BY added_ms DESC, id", ""), ret, err);
+	return query_strings(db,
+			     db_prepare(db, "SELECT id FROM images ORDER BY added_ms DESC, id", ""),
+			     ret, err);
 }
 
-static int load_image_layers(struct img_db *db, const char *dir, struct img_image *image,
+static int load_image_layers(struct img_db *db, const char *store_dir, struct img_image *image,
 			     struct sw_error *err)
 {
 	sqlite3_stmt *st =
-		db_query(db,
-			 "SELECT l.n, l.size FROM image_layers JOIN layers l ON l.n = layer"
-			 " WHERE image = ? ORDER BY pos",
-			 "s", image->id);
+		db_prepare(db,
+			   "SELECT l.n, l.size FROM image_layers JOIN layers l ON l.n = layer"
+			   " WHERE image = ? ORDER BY pos",
+			   "s", image->id);
 	int rc = SQLITE_ERROR;
 
 	while (st != NULL && (rc = sqlite3_step(st)) == SQLITE_ROW) {
 		sw_autofree char *name = layer_dir_name(sqlite3_column_int64(st, 0));
-		sw_autofree char *path = sw_asprintf("%s/l/%s", dir, name);
+		sw_autofree char *path = sw_asprintf("%s/l/%s", store_dir, name);
 
 		image->layers = sw_strv_add(image->layers, path);
 		image->size += (uint64_t)sqlite3_column_int64(st, 1);
@@ -329,10 +336,10 @@ static int load_image_layers(struct img_db *db, const char *dir, struct img_imag
 	return rc;
 }
 
-int img_db_image(struct img_db *db, const char *dir, const char *id, struct img_image **ret,
+int img_db_image(struct img_db *db, const char *store_dir, const char *id, struct img_image **ret,
 		 struct sw_error *err)
 {
-	sqlite3_stmt *st = db_query(
+	sqlite3_stmt *st = db_prepare(
 		db, "SELECT digest, added_ms, config, local FROM images WHERE id = ?", "s", id);
 	struct img_image *image = sw_new(struct img_image);
 	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
@@ -350,13 +357,13 @@ int img_db_image(struct img_db *db, const char *dir, const char *id, struct img_
 	}
 	sqlite3_finalize(st);
 	if (rc == 0)
-		rc = load_image_layers(db, dir, image, err);
+		rc = load_image_layers(db, store_dir, image, err);
 	if (rc == 0)
-		rc = query_strings(db,
-				   db_query(db,
-					    "SELECT name FROM names WHERE image = ? ORDER BY name",
-					    "s", id),
-				   &image->names, err);
+		rc = query_strings(
+			db,
+			db_prepare(db, "SELECT name FROM names WHERE image = ? ORDER BY name", "s",
+				   id),
+			&image->names, err);
 	if (rc < 0) {
 		img_image_free(image);
 		return rc;
@@ -365,29 +372,30 @@ int img_db_image(struct img_db *db, const char *dir, const char *id, struct img_
 	return 0;
 }
 
-int img_db_set_name(struct img_db *db, const char *full, const char *id, struct sw_error *err)
+int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err)
 {
 	return db_run(db,
-		      db_query(db, "INSERT OR REPLACE INTO names(name, image) VALUES(?, ?)", "ss",
-			       full, id),
+		      db_prepare(db, "INSERT OR REPLACE INTO names(name, image) VALUES(?, ?)", "ss",
+				 full_name, id),
 		      err);
 }
 
-int img_db_drop_name(struct img_db *db, const char *full, struct sw_error *err)
+int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *err)
 {
-	return db_run(db, db_query(db, "DELETE FROM names WHERE name = ?", "s", full), err);
+	return db_run(db, db_prepare(db, "DELETE FROM names WHERE name = ?", "s", full_name), err);
 }
 
-int img_db_count_other_names(struct img_db *db, const char *id, const char *full, size_t *ret,
+int img_db_count_other_names(struct img_db *db, const char *id, const char *full_name, size_t *ret,
 			     struct sw_error *err)
 {
 	char **rows = NULL;
-	int rc = query_strings(db,
-			       db_query(db,
-					"SELECT name FROM names WHERE image = ?1 AND name != ?2 AND"
-					" instr(name, '@') = 0",
-					"ss", id, full),
-			       &rows, err);
+	int rc = query_strings(
+		db,
+		db_prepare(db,
+			   "SELECT name FROM names WHERE image = ?1 AND name != ?2 AND"
+			   " instr(name, '@') = 0",
+			   "ss", id, full_name),
+		&rows, err);
 
 	if (rc == 0)
 		*ret = sw_strv_len(rows);
@@ -397,20 +405,20 @@ int img_db_count_other_names(struct img_db *db, const char *id, const char *full
 
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err)
 {
-	return db_run(db, db_query(db, "DELETE FROM images WHERE id = ?", "s", id), err);
+	return db_run(db, db_prepare(db, "DELETE FROM images WHERE id = ?", "s", id), err);
 }
 
-int img_db_unused_layers(struct img_db *db, char ***ret_layers, char ***ret_diff_ids,
+int img_db_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
 			 struct sw_error *err)
 {
 	sqlite3_stmt *st =
-		db_query(db, "SELECT n, diff_id FROM layers WHERE n IN (" UNUSED_LAYERS ")", "");
+		db_prepare(db, "SELECT n, diff_id FROM layers WHERE n IN (" UNUSED_LAYERS ")", "");
 	int rc = SQLITE_ERROR;
 
 	while (st != NULL && (rc = sqlite3_step(st)) == SQLITE_ROW) {
 		sw_autofree char *name = layer_dir_name(sqlite3_column_int64(st, 0));
 
-		*ret_layers = sw_strv_add(*ret_layers, name);
+		*ret_dir_names = sw_strv_add(*ret_dir_names, name);
 		*ret_diff_ids = sw_strv_add(*ret_diff_ids, column_text(st, 1));
 	}
 	rc = rc == SQLITE_DONE ? 0 : db_fail(db, err);
@@ -420,14 +428,14 @@ int img_db_unused_layers(struct img_db *db, char ***ret_layers, char ***ret_diff
 
 bool img_db_has_layer(struct img_db *db, const char *diff_id)
 {
-	sqlite3_stmt *st = db_query(db, "SELECT 1 FROM layers WHERE diff_id = ?", "s", diff_id);
-	bool has = st != NULL && sqlite3_step(st) == SQLITE_ROW;
+	sqlite3_stmt *st = db_prepare(db, "SELECT 1 FROM layers WHERE diff_id = ?", "s", diff_id);
+	bool found = st != NULL && sqlite3_step(st) == SQLITE_ROW;
 
 	sqlite3_finalize(st);
-	return has;
+	return found;
 }
 
-int img_db_add_layer(struct img_db *db, const char *dir, const char *diff_id, const char *tmp,
+int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id, const char *tmp,
 		     uint64_t size, struct sw_error *err)
 {
 	sw_autofree char *name = NULL, *path = NULL;
@@ -437,36 +445,36 @@ int img_db_add_layer(struct img_db *db, const char *dir, const char *diff_id, co
 	rc = db_exec(db, "BEGIN IMMEDIATE", err);
 	if (rc == 0)
 		rc = db_run(db,
-			    db_query(db, "INSERT INTO layers(diff_id, size) VALUES(?, ?)", "si",
-				     diff_id, (int64_t)size),
+			    db_prepare(db, "INSERT INTO layers(diff_id, size) VALUES(?, ?)", "si",
+				       diff_id, (int64_t)size),
 			    err);
 	if (rc == 0) {
-		sw_autofree char *from = sw_asprintf("%s.split", tmp), *to = NULL;
+		sw_autofree char *tmp_split = sw_asprintf("%s.split", tmp), *split_path = NULL;
 
 		name = layer_dir_name(sqlite3_last_insert_rowid(db->sql));
-		path = sw_asprintf("%s/l/%s", dir, name);
-		to = sw_asprintf("%s/s/%s", dir, name);
-		if (rename(from, to) < 0)
-			rc = sw_fail_sys(err, errno, "rename %s to %s", from, to);
+		path = sw_asprintf("%s/l/%s", store_dir, name);
+		split_path = sw_asprintf("%s/s/%s", store_dir, name);
+		if (rename(tmp_split, split_path) < 0)
+			rc = sw_fail_sys(err, errno, "rename %s to %s", tmp_split, split_path);
 	}
 	if (rc == 0) {
 		if (rename(tmp, path) < 0)
 			rc = sw_fail_sys(err, errno, "rename %s to %s", tmp, path);
 	}
-	rc = db_commit(db, rc, err);
+	rc = commit_or_rollback(db, rc, err);
 	set_synchronous(db, true);
 	return rc;
 }
 
-int img_db_layer(struct img_db *db, const char *diff_id, char **ret_name, uint64_t *ret_size,
+int img_db_layer(struct img_db *db, const char *diff_id, char **ret_dir_name, uint64_t *ret_size,
 		 struct sw_error *err)
 {
 	sqlite3_stmt *st =
-		db_query(db, "SELECT n, size FROM layers WHERE diff_id = ?", "s", diff_id);
+		db_prepare(db, "SELECT n, size FROM layers WHERE diff_id = ?", "s", diff_id);
 	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
 
 	if (rc == SQLITE_ROW) {
-		*ret_name = layer_dir_name(sqlite3_column_int64(st, 0));
+		*ret_dir_name = layer_dir_name(sqlite3_column_int64(st, 0));
 		*ret_size = (uint64_t)sqlite3_column_int64(st, 1);
 	}
 	rc = rc == SQLITE_ROW ? 0
@@ -477,17 +485,17 @@ int img_db_layer(struct img_db *db, const char *diff_id, char **ret_name, uint64
 	return rc;
 }
 
-int img_db_drop_layer(struct img_db *db, const char *name, struct sw_error *err)
+int img_db_drop_layer(struct img_db *db, const char *dir_name, struct sw_error *err)
 {
 	return db_run(db,
-		      db_query(db, "DELETE FROM layers WHERE n = ?", "i",
-			       (int64_t)strtoll(name, NULL, 36)),
+		      db_prepare(db, "DELETE FROM layers WHERE n = ?", "i",
+				 (int64_t)strtoll(dir_name, NULL, 36)),
 		      err);
 }
 
 int img_db_add_image(struct img_db *db, const char *id, const char *digest, const void *config,
 		     size_t config_n, const void *manifest, size_t manifest_n,
-		     char *const *diff_ids, char *const *names, int64_t synced,
+		     char *const *diff_ids, char *const *names, int64_t last_synced_layer,
 		     struct sw_error *err)
 {
 	int rc = db_exec(db, "BEGIN IMMEDIATE", err);
@@ -495,31 +503,31 @@ int img_db_add_image(struct img_db *db, const char *id, const char *digest, cons
 	if (rc < 0)
 		return rc;
 	rc = db_run(db,
-		    db_query(db,
-			     "INSERT INTO images(id, digest, config, manifest, added_ms)"
-			     " VALUES(?, ?, ?, ?, ?) ON CONFLICT(id) DO UPDATE SET"
-			     " digest = CASE excluded.digest WHEN '' THEN digest ELSE "
-			     "excluded.digest END,"
-			     " manifest = coalesce(excluded.manifest, manifest)",
-			     "ssbbi", id, digest, config, config_n, manifest, manifest_n,
-			     sw_wall_ms()),
+		    db_prepare(db,
+			       "INSERT INTO images(id, digest, config, manifest, added_ms)"
+			       " VALUES(?, ?, ?, ?, ?) ON CONFLICT(id) DO UPDATE SET"
+			       " digest = CASE excluded.digest WHEN '' THEN digest ELSE "
+			       "excluded.digest END,"
+			       " manifest = coalesce(excluded.manifest, manifest)",
+			       "ssbbi", id, digest, config, config_n, manifest, manifest_n,
+			       sw_wall_ms()),
 		    err);
 	for (size_t i = 0; rc == 0 && diff_ids != NULL && diff_ids[i] != NULL; i++)
 		rc = db_run(db,
-			    db_query(db,
-				     "INSERT OR REPLACE INTO image_layers(image, pos, layer) "
-				     "VALUES(?, ?,"
-				     " (SELECT n FROM layers WHERE diff_id = ?))",
-				     "sis", id, (int64_t)i, diff_ids[i]),
+			    db_prepare(db,
+				       "INSERT OR REPLACE INTO image_layers(image, pos, layer) "
+				       "VALUES(?, ?,"
+				       " (SELECT n FROM layers WHERE diff_id = ?))",
+				       "sis", id, (int64_t)i, diff_ids[i]),
 			    err);
 	for (size_t i = 0; rc == 0 && names != NULL && names[i] != NULL; i++)
 		rc = img_db_set_name(db, names[i], id, err);
 	if (rc == 0)
-		rc = db_run(
-			db,
-			db_query(db, "UPDATE life SET synced = ?1 WHERE synced < ?1", "i", synced),
-			err);
-	return db_commit(db, rc, err);
+		rc = db_run(db,
+			    db_prepare(db, "UPDATE life SET synced = ?1 WHERE synced < ?1", "i",
+				       last_synced_layer),
+			    err);
+	return commit_or_rollback(db, rc, err);
 }
 
 static char *column_blob(sqlite3_stmt *st, int col, size_t *ret_n)
@@ -538,7 +546,7 @@ int img_db_documents(struct img_db *db, const char *id, char **ret_config, size_
 		     char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err)
 {
 	sqlite3_stmt *st =
-		db_query(db, "SELECT config, manifest FROM images WHERE id = ?", "s", id);
+		db_prepare(db, "SELECT config, manifest FROM images WHERE id = ?", "s", id);
 	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
 
 	if (rc == SQLITE_ROW) {
@@ -557,10 +565,11 @@ int img_db_documents(struct img_db *db, const char *id, char **ret_config, size_
 
 int img_db_step_find(struct img_db *db, const char *key, char **ret_diff_id, struct sw_error *err)
 {
-	sqlite3_stmt *st = db_query(db,
-				    "SELECT l.diff_id FROM steps LEFT JOIN layers l ON l.n = layer"
-				    " WHERE key = ?",
-				    "s", key);
+	sqlite3_stmt *st =
+		db_prepare(db,
+			   "SELECT l.diff_id FROM steps LEFT JOIN layers l ON l.n = layer"
+			   " WHERE key = ?",
+			   "s", key);
 	int rc = st != NULL ? sqlite3_step(st) : SQLITE_ERROR;
 
 	if (rc == SQLITE_ROW) {
@@ -577,10 +586,10 @@ int img_db_step_find(struct img_db *db, const char *key, char **ret_diff_id, str
 	 */
 	if (rc == 0)
 		rc = db_run(db,
-			    db_query(db,
-				     "UPDATE steps SET used_ms = ?2 WHERE key = ?1"
-				     " AND used_ms < ?2 - 3600000",
-				     "si", key, sw_wall_ms()),
+			    db_prepare(db,
+				       "UPDATE steps SET used_ms = ?2 WHERE key = ?1"
+				       " AND used_ms < ?2 - 3600000",
+				       "si", key, sw_wall_ms()),
 			    err);
 	return rc;
 }
@@ -591,10 +600,10 @@ int img_db_step_add(struct img_db *db, const char *key, const char *diff_id, str
 
 	set_synchronous(db, false);
 	rc = db_run(db,
-		    db_query(db,
-			     "INSERT OR REPLACE INTO steps(key, layer, used_ms)"
-			     " VALUES(?1, (SELECT n FROM layers WHERE diff_id = ?2), ?3)",
-			     "ssi", key, diff_id != NULL ? diff_id : "", sw_wall_ms()),
+		    db_prepare(db,
+			       "INSERT OR REPLACE INTO steps(key, layer, used_ms)"
+			       " VALUES(?1, (SELECT n FROM layers WHERE diff_id = ?2), ?3)",
+			       "ssi", key, diff_id != NULL ? diff_id : "", sw_wall_ms()),
 		    err);
 	set_synchronous(db, true);
 	return rc;
@@ -603,33 +612,33 @@ int img_db_step_add(struct img_db *db, const char *key, const char *diff_id, str
 int img_db_step_prune(struct img_db *db, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		      struct sw_error *err)
 {
-	int before = sqlite3_total_changes(db->sql);
-	int rc = db_run(db, db_query(db, "DELETE FROM steps WHERE used_ms < ?", "i", before_ms),
+	int changes_before = sqlite3_total_changes(db->sql);
+	int rc = db_run(db, db_prepare(db, "DELETE FROM steps WHERE used_ms < ?", "i", before_ms),
 			err);
 
 	if (rc == 0)
 		rc = db_run(
 			db,
-			db_query(
+			db_prepare(
 				db,
 				"DELETE FROM steps WHERE key IN (SELECT key FROM (SELECT key,"
 				" sum(coalesce(size, 0)) OVER (ORDER BY used_ms DESC, key) AS total"
 				" FROM steps LEFT JOIN layers ON n = layer) WHERE total > ?)",
 				"i", (int64_t)keep_bytes),
 			err);
-	*ret_n = (size_t)(sqlite3_total_changes(db->sql) - before);
+	*ret_n = (size_t)(sqlite3_total_changes(db->sql) - changes_before);
 	return rc;
 }
 
 int img_db_mark_local(struct img_db *db, const char *id, struct sw_error *err)
 {
-	return db_run(db, db_query(db, "UPDATE images SET local = 1 WHERE id = ?", "s", id), err);
+	return db_run(db, db_prepare(db, "UPDATE images SET local = 1 WHERE id = ?", "s", id), err);
 }
 
 int img_db_find_by_digest(struct img_db *db, const char *digest, char **ret_id,
 			  struct sw_error *err)
 {
 	return query_one_string(
-		db, db_query(db, "SELECT id FROM images WHERE digest = ? LIMIT 1", "s", digest),
+		db, db_prepare(db, "SELECT id FROM images WHERE digest = ? LIMIT 1", "s", digest),
 		ret_id, err);
 }

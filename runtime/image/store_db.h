@@ -1,6 +1,6 @@
 /**
  * The image store's database. These functions do no locking: only the store calls them, and it
- * serialises the calls.
+ * serializes the calls.
  */
 #pragma once
 
@@ -11,11 +11,11 @@ struct img_db;
 int img_db_open(const char *path, struct img_db **ret, struct sw_error *err) SW_MUST_CHECK;
 void img_db_close(struct img_db *db);
 /**
- * Removes folders in `layers` that have no row. If the host has rebooted (the boot ID `boot`
- * differs from the stored value), first removes the layers added since the last image, and their
- * build steps, because their files may not have reached the disk.
+ * Removes folders in `layers_dir` that have no row. If the host has rebooted (`boot_id` differs
+ * from the stored value), recent layers may not have reached the disk. In that case, it first drops
+ * the build steps whose layers were never synced, and all unused layers.
  */
-int img_db_sweep(struct img_db *db, const char *layers, const char *boot,
+int img_db_sweep(struct img_db *db, const char *layers_dir, const char *boot_id,
 		 struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the newest layer's number. Read it before syncing the file system and pass it to
@@ -25,34 +25,37 @@ int64_t img_db_last_layer(struct img_db *db);
 /** Returns the total size of all layers. */
 uint64_t img_db_layer_bytes(struct img_db *db);
 
-int img_db_find_by_name(struct img_db *db, const char *full, char **ret_id, struct sw_error *err);
+int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
+			struct sw_error *err);
 int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 			     struct sw_error *err);
 int img_db_ids(struct img_db *db, char ***ret, struct sw_error *err);
-int img_db_image(struct img_db *db, const char *dir, const char *id, struct img_image **ret,
+int img_db_image(struct img_db *db, const char *store_dir, const char *id, struct img_image **ret,
 		 struct sw_error *err);
-int img_db_set_name(struct img_db *db, const char *full, const char *id, struct sw_error *err);
-int img_db_drop_name(struct img_db *db, const char *full, struct sw_error *err);
-/** Counts the image's tags other than the reference `full`. Names with a digest don't count. */
-int img_db_count_other_names(struct img_db *db, const char *id, const char *full, size_t *ret,
+int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err);
+int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *err);
+/**
+ * Counts the image's tags other than the reference `full_name`. Names with a digest don't count.
+ */
+int img_db_count_other_names(struct img_db *db, const char *id, const char *full_name, size_t *ret,
 			     struct sw_error *err);
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err);
 /** Returns the folder names and diff IDs of the layers that no image or build step uses. */
-int img_db_unused_layers(struct img_db *db, char ***ret_layers, char ***ret_diff_ids,
+int img_db_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
 			 struct sw_error *err);
 bool img_db_has_layer(struct img_db *db, const char *diff_id);
 /**
- * Renames `tmp` to dir/l/NAME and its split file (split.h) to dir/s/NAME, and commits the row. NAME
- * is the layer's number in base 36.
+ * Renames `tmp` to l/NAME in `store_dir` and its split file (split.h) to s/NAME, and commits the
+ * row. NAME is the layer's number in base 36.
  */
-int img_db_add_layer(struct img_db *db, const char *dir, const char *diff_id, const char *tmp,
+int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id, const char *tmp,
 		     uint64_t size, struct sw_error *err);
-int img_db_layer(struct img_db *db, const char *diff_id, char **ret_name, uint64_t *ret_size,
+int img_db_layer(struct img_db *db, const char *diff_id, char **ret_dir_name, uint64_t *ret_size,
 		 struct sw_error *err);
-int img_db_drop_layer(struct img_db *db, const char *short_name, struct sw_error *err);
+int img_db_drop_layer(struct img_db *db, const char *dir_name, struct sw_error *err);
 int img_db_add_image(struct img_db *db, const char *id, const char *digest, const void *config,
 		     size_t config_n, const void *manifest, size_t manifest_n,
-		     char *const *diff_ids, char *const *names, int64_t synced,
+		     char *const *diff_ids, char *const *names, int64_t last_synced_layer,
 		     struct sw_error *err);
 int img_db_documents(struct img_db *db, const char *id, char **ret_config, size_t *ret_config_n,
 		     char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err);

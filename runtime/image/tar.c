@@ -6,8 +6,23 @@
 
 #include <stdio.h>
 
-enum { BLOCK = 512, PAX_MAX = 2 << 20, NAME_LEN = 100 };
+enum { BLOCK_BYTES = 512, PAX_MAX = 2 << 20, NAME_LEN = 100 };
 #define OCTAL_MAX(digits) ((1ull << (3 * (digits))) - 1)
+
+/* Offsets of the fields of a ustar header. */
+enum {
+	MODE_OFFSET = 100,
+	UID_OFFSET = 108,
+	GID_OFFSET = 116,
+	SIZE_OFFSET = 124,
+	MTIME_OFFSET = 136,
+	CHECKSUM_OFFSET = 148,
+	TYPE_OFFSET = 156,
+	TARGET_OFFSET = 157,
+	MAGIC_OFFSET = 257,
+	MAJOR_OFFSET = 329,
+	MINOR_OFFSET = 337,
+};
 
 static void put_octal(char *field, int digits, uint64_t value)
 {
@@ -29,89 +44,89 @@ static bool is_ascii(const char *s)
 }
 
 /* Appends the record "LEN key=value\n", where LEN includes its own digits. */
-static void add_pax(struct sw_buf *b, const char *key, const void *value, size_t n)
+static void add_pax(struct sw_buf *pax, const char *key, const void *value, size_t n)
 {
-	size_t rest = strlen(key) + n + 3, len = rest + 1;
+	size_t text_len = strlen(key) + n + 3, len = text_len + 1;
 	char digits[24];
 
-	while (rest + (size_t)snprintf(digits, sizeof digits, "%zu", len) != len)
+	while (text_len + (size_t)snprintf(digits, sizeof digits, "%zu", len) != len)
 		len++;
-	sw_buf_addf(b, "%zu %s=", len, key);
-	sw_buf_add(b, value, n);
-	sw_buf_addc(b, '\n');
+	sw_buf_addf(pax, "%zu %s=", len, key);
+	sw_buf_add(pax, value, n);
+	sw_buf_addc(pax, '\n');
 }
 
-static void add_pax_number(struct sw_buf *b, const char *key, uint64_t value)
+static void add_pax_number(struct sw_buf *pax, const char *key, uint64_t value)
 {
 	char text[24];
 
-	add_pax(b, key, text,
+	add_pax(pax, key, text,
 		(size_t)snprintf(text, sizeof text, "%llu", (unsigned long long)value));
 }
 
-static void build_pax(const struct img_tar_entry *e, const char *path, struct sw_buf *b)
+static void build_pax(const struct img_tar_entry *e, const char *path, struct sw_buf *pax)
 {
 	if (e->gid > OCTAL_MAX(7))
-		add_pax_number(b, "gid", e->gid);
+		add_pax_number(pax, "gid", e->gid);
 	if (e->target != NULL && (strlen(e->target) > NAME_LEN || !is_ascii(e->target)))
-		add_pax(b, "linkpath", e->target, strlen(e->target));
+		add_pax(pax, "linkpath", e->target, strlen(e->target));
 	if (strlen(path) > NAME_LEN || !is_ascii(path))
-		add_pax(b, "path", path, strlen(path));
+		add_pax(pax, "path", path, strlen(path));
 	if (e->size > OCTAL_MAX(11))
-		add_pax_number(b, "size", e->size);
+		add_pax_number(pax, "size", e->size);
 	if (e->uid > OCTAL_MAX(7))
-		add_pax_number(b, "uid", e->uid);
+		add_pax_number(pax, "uid", e->uid);
 	for (size_t i = 0; i < e->n_xattrs; i++) {
 		sw_autofree char *key = sw_asprintf("SCHILY.xattr.%s", e->xattrs[i].name);
 
-		add_pax(b, key, e->xattrs[i].value, e->xattrs[i].n);
+		add_pax(pax, key, e->xattrs[i].value, e->xattrs[i].n);
 	}
 }
 
 static int put_header(struct img_tar *t, const struct img_tar_entry *e, const char *path, char type,
 		      uint64_t size, struct sw_error *err)
 {
-	char header[BLOCK] = {0};
-	unsigned sum = 0;
+	char header[BLOCK_BYTES] = {0};
+	unsigned checksum = 0;
 
 	put_text(header, NAME_LEN, path);
-	put_octal(header + 100, 7, e->mode & 07777);
-	put_octal(header + 108, 7, e->uid > OCTAL_MAX(7) ? 0 : e->uid);
-	put_octal(header + 116, 7, e->gid > OCTAL_MAX(7) ? 0 : e->gid);
-	put_octal(header + 124, 11, size > OCTAL_MAX(11) ? 0 : size);
-	put_octal(header + 136, 11, e->mtime > 0 ? (uint64_t)e->mtime : 0);
-	memset(header + 148, ' ', 8);
-	header[156] = type;
+	put_octal(header + MODE_OFFSET, 7, e->mode & 07777);
+	put_octal(header + UID_OFFSET, 7, e->uid > OCTAL_MAX(7) ? 0 : e->uid);
+	put_octal(header + GID_OFFSET, 7, e->gid > OCTAL_MAX(7) ? 0 : e->gid);
+	put_octal(header + SIZE_OFFSET, 11, size > OCTAL_MAX(11) ? 0 : size);
+	put_octal(header + MTIME_OFFSET, 11, e->mtime > 0 ? (uint64_t)e->mtime : 0);
+	memset(header + CHECKSUM_OFFSET, ' ', 8);
+	header[TYPE_OFFSET] = type;
 	if (e->target != NULL)
-		put_text(header + 157, NAME_LEN, e->target);
-	memcpy(header + 257, "ustar\00000", 8);
-	if (type == '3' || type == '4') {
-		put_octal(header + 329, 7, e->major);
-		put_octal(header + 337, 7, e->minor);
+		put_text(header + TARGET_OFFSET, NAME_LEN, e->target);
+	memcpy(header + MAGIC_OFFSET, "ustar\00000", 8); /* "ustar", a NUL and the version "00" */
+	if (type == '3' || type == '4') {                /* a device */
+		put_octal(header + MAJOR_OFFSET, 7, e->major);
+		put_octal(header + MINOR_OFFSET, 7, e->minor);
 	}
-	for (size_t i = 0; i < BLOCK; i++)
-		sum += (unsigned char)header[i];
-	put_octal(header + 148, 6, sum);
-	header[154] = 0;
-	return t->sink(t->ctx, header, BLOCK, err);
+	for (size_t i = 0; i < BLOCK_BYTES; i++)
+		checksum += (unsigned char)header[i];
+	put_octal(header + CHECKSUM_OFFSET, 6, checksum);
+	header[CHECKSUM_OFFSET + 6] = 0;
+	return t->sink(t->ctx, header, BLOCK_BYTES, err);
 }
 
 static int put_padding(struct img_tar *t, size_t n, struct sw_error *err)
 {
-	static const char zero[BLOCK];
-	size_t rest = (BLOCK - n % BLOCK) % BLOCK;
+	static const char zero[BLOCK_BYTES];
+	size_t padding = (BLOCK_BYTES - n % BLOCK_BYTES) % BLOCK_BYTES;
 
-	return rest > 0 ? t->sink(t->ctx, zero, rest, err) : 0;
+	return padding > 0 ? t->sink(t->ctx, zero, padding, err) : 0;
 }
 
-static int put_pax(struct img_tar *t, const struct sw_buf *b, struct sw_error *err)
+static int put_pax(struct img_tar *t, const struct sw_buf *pax, struct sw_error *err)
 {
 	const struct img_tar_entry e = {.path = "PaxHeaders.0", .mode = 0644};
-	int rc = put_header(t, &e, e.path, 'x', b->len, err);
+	int rc = put_header(t, &e, e.path, 'x', pax->len, err);
 
 	if (rc == 0)
-		rc = t->sink(t->ctx, b->data, b->len, err);
-	return rc == 0 ? put_padding(t, b->len, err) : rc;
+		rc = t->sink(t->ctx, pax->data, pax->len, err);
+	return rc == 0 ? put_padding(t, pax->len, err) : rc;
 }
 
 int img_tar_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_error *err)
@@ -129,13 +144,13 @@ int img_tar_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_er
 		rc = put_header(t, e, path, e->type, e->type == '0' ? e->size : 0, err);
 	sw_buf_fini(&pax);
 	t->left = e->type == '0' ? e->size : 0;
-	t->padding = (unsigned)((BLOCK - t->left % BLOCK) % BLOCK);
+	t->padding = (unsigned)((BLOCK_BYTES - t->left % BLOCK_BYTES) % BLOCK_BYTES);
 	return rc;
 }
 
 int img_tar_data(struct img_tar *t, const void *p, size_t n, struct sw_error *err)
 {
-	static const char zero[BLOCK];
+	static const char zero[BLOCK_BYTES];
 	int rc;
 
 	if (n > t->left)
@@ -149,7 +164,7 @@ int img_tar_data(struct img_tar *t, const void *p, size_t n, struct sw_error *er
 
 int img_tar_end(struct img_tar *t, struct sw_error *err)
 {
-	static const char zero[2 * BLOCK];
+	static const char zero[2 * BLOCK_BYTES];
 
 	return t->sink(t->ctx, zero, sizeof zero, err);
 }

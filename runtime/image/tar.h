@@ -1,6 +1,7 @@
 /**
- * A tar writer whose output depends only on its input: ustar, with pax headers for values that
- * don't fit, numeric owners, and only modification times, in whole seconds.
+ * A tar writer whose output depends only on its input. It writes the ustar format, with pax headers
+ * for values that don't fit. Owners are numeric, and the only timestamp is the modification time,
+ * in whole seconds.
  *
  * We have our own writer because the digest of its output identifies a layer: two nodes must agree
  * on every byte, whatever library versions they have.
@@ -20,8 +21,8 @@ struct img_tar_xattr {
 
 struct img_tar_entry {
 	const char *path; /* without a leading slash; for a folder, without a trailing one */
-	char type; /* '0' file, '1' hard link, '2' symbolic link, '3' '4' devices, '5' folder,
-		      '6' fifo */
+	/* '0' file, '1' hard link, '2' symbolic link, '3' and '4' devices, '5' folder, '6' FIFO */
+	char type;
 	mode_t mode;
 	uid_t uid;
 	gid_t gid;
@@ -37,12 +38,14 @@ struct img_tar_entry {
 struct img_tar {
 	img_sink sink;
 	void *ctx;
-	uint64_t left; /* remaining bytes of the entry's content */
-	unsigned padding;
+	uint64_t left;    /* remaining bytes of the entry's content */
+	unsigned padding; /* number of zero bytes to write after the content */
 };
 
 /** Writes an entry's header. */
 int img_tar_entry(struct img_tar *t, const struct img_tar_entry *e,
 		  struct sw_error *err) SW_MUST_CHECK;
+/** Writes the next bytes of the current entry's content. */
 int img_tar_data(struct img_tar *t, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
+/** Writes the end-of-archive marker. */
 int img_tar_end(struct img_tar *t, struct sw_error *err) SW_MUST_CHECK;

@@ -23,8 +23,8 @@ struct img_unpack {
 	struct tar_limits limits;
 	struct img_inflate *inflate;
 	struct img_split *split; /* only for a layer */
-	struct sw_sha256 *packed_hash, *plain_hash;
-	uint64_t packed, plain; /* byte counts before and after decompression */
+	struct sw_sha256 *compressed_hash, *plain_hash;
+	uint64_t compressed_bytes, plain_bytes; /* before and after decompression */
 };
 
 /* Reports the exit status of a child that closed its socket without answering. */
@@ -64,16 +64,16 @@ static int read_child_answer(const struct img_unpack *u, struct sw_error *err)
 
 	while (n < sizeof msg - 1) {
 		int rc = wait_for_child(u, POLLIN, err);
-		ssize_t got;
+		ssize_t n_read;
 
 		if (rc < 0)
 			return rc;
-		got = recv(u->sock, msg + n, sizeof msg - 1 - n, 0);
-		if (got < 0 && errno == EINTR)
+		n_read = recv(u->sock, msg + n, sizeof msg - 1 - n, 0);
+		if (n_read < 0 && errno == EINTR)
 			continue;
-		if (got <= 0)
+		if (n_read <= 0)
 			break;
-		n += (size_t)got;
+		n += (size_t)n_read;
 	}
 	msg[n] = 0;
 	if (*msg == TAR_DONE)
@@ -115,16 +115,16 @@ static int child_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	sw_sha256_add(u->plain_hash, p, n);
 	if (u->split != NULL)
 		img_split_add(u->split, p, n);
-	u->plain += n;
-	if (u->plain > u->limits.bytes)
+	u->plain_bytes += n;
+	if (u->plain_bytes > u->limits.bytes)
 		return sw_fail(err, SW_ETOOBIG, "unpack: more than %llu bytes when decompressed",
 			       (unsigned long long)u->limits.bytes);
 	return send_all(u, p, n, err);
 }
 
-static struct tar_limits limits_with_defaults(const struct tar_limits *given)
+static struct tar_limits limits_with_defaults(const struct tar_limits *requested)
 {
-	struct tar_limits limits = given != NULL ? *given : (struct tar_limits){0};
+	struct tar_limits limits = requested != NULL ? *requested : (struct tar_limits){0};
 
 	limits.bytes = limits.bytes != 0 ? limits.bytes : 64ull << 30;
 	limits.entries = limits.entries != 0 ? limits.entries : 4u << 20;
@@ -149,6 +149,7 @@ static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode
 	snprintf(mode_text, sizeof mode_text, "%u", (unsigned)mode % TAR_MODES);
 	snprintf(bytes, sizeof bytes, "%llu", (unsigned long long)u->limits.bytes);
 	snprintf(entries, sizeof entries, "%llu", (unsigned long long)u->limits.entries);
+	/* The child gets the socket as its standard input, and the folder as descriptor 3. */
 	rc = sw_spawn(argv, (const int[]){fds[1], -1, -1, root}, 4, &u->child, err);
 	close(fds[1]);
 	if (rc < 0)
@@ -178,7 +179,7 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 		free(u);
 		return rc;
 	}
-	u->packed_hash = sw_sha256_new();
+	u->compressed_hash = sw_sha256_new();
 	u->plain_hash = sw_sha256_new();
 	u->inflate = img_inflate_new(child_sink, u);
 	*ret = u;
@@ -187,29 +188,29 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 
 int img_unpack_add(struct img_unpack *u, const void *p, size_t n, struct sw_error *err)
 {
-	sw_sha256_add(u->packed_hash, p, n);
-	u->packed += n;
+	sw_sha256_add(u->compressed_hash, p, n);
+	u->compressed_bytes += n;
 	return img_inflate_add(u->inflate, p, n, err);
 }
 
-static void finish_unpack(struct img_unpack *u, bool abort, struct img_unpack_result *result)
+static void finish_unpack(struct img_unpack *u, bool kill_child, struct img_unpack_result *result)
 {
-	uint8_t packed[SW_SHA256_SIZE], plain[SW_SHA256_SIZE];
+	uint8_t compressed[SW_SHA256_SIZE], plain[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX];
 
-	sw_sha256_end(u->packed_hash, packed);
+	sw_sha256_end(u->compressed_hash, compressed);
 	sw_sha256_end(u->plain_hash, plain);
 	if (result != NULL) {
 		snprintf(result->digest, sizeof result->digest, "sha256:%s",
-			 sw_hex(packed, SW_SHA256_SIZE, hex));
+			 sw_hex(compressed, SW_SHA256_SIZE, hex));
 		snprintf(result->diff_id, sizeof result->diff_id, "sha256:%s",
 			 sw_hex(plain, SW_SHA256_SIZE, hex));
-		result->packed = u->packed;
-		result->size = u->plain;
+		result->packed = u->compressed_bytes;
+		result->size = u->plain_bytes;
 	}
 	img_inflate_free(u->inflate);
 	img_split_abort(u->split);
-	if (abort)
+	if (kill_child)
 		kill(u->child, SIGKILL);
 	close(u->sock);
 	(void)sw_child_wait(u->child);
@@ -222,13 +223,13 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 	int rc = img_inflate_end(u->inflate, err);
 
 	/*
-	 * Some writers (umoci) leave the last block unpadded; most tar readers accept that, but
-	 * libarchive does not.
+	 * Some tools, such as umoci, leave the last block unpadded; most tar readers accept that,
+	 * but libarchive does not.
 	 */
-	if (rc == 0 && u->plain % 512 != 0) {
+	if (rc == 0 && u->plain_bytes % 512 != 0) {
 		static const char zeros[512];
 
-		rc = send_all(u, zeros, 512 - u->plain % 512, err);
+		rc = send_all(u, zeros, 512 - u->plain_bytes % 512, err);
 	}
 	if (rc == 0) {
 		shutdown(u->sock, SHUT_WR);
@@ -251,22 +252,22 @@ void img_unpack_abort(struct img_unpack *u)
 int img_unpack_fd(int fd, const char *dir, enum tar_mode mode, const struct tar_limits *limits,
 		  struct img_unpack_result *ret, struct sw_error *err)
 {
-	enum { BLOCK = 128 << 10 };
-	sw_autofree char *block = sw_alloc(BLOCK);
+	enum { BLOCK_BYTES = 128 << 10 };
+	sw_autofree char *block = sw_alloc(BLOCK_BYTES);
 	struct img_unpack *u;
 	int rc = img_unpack_start(dir, mode, limits, &u, err);
 
 	while (rc == 0) {
-		ssize_t got = read(fd, block, BLOCK);
+		ssize_t n_read = read(fd, block, BLOCK_BYTES);
 
-		if (got < 0 && errno == EINTR)
+		if (n_read < 0 && errno == EINTR)
 			continue;
-		if (got == 0)
+		if (n_read == 0)
 			return img_unpack_end(u, ret, err);
-		if (got < 0)
+		if (n_read < 0)
 			rc = sw_fail_sys(err, errno, "read the archive");
 		else
-			rc = img_unpack_add(u, block, (size_t)got, err);
+			rc = img_unpack_add(u, block, (size_t)n_read, err);
 		if (rc < 0)
 			img_unpack_abort(u);
 	}

@@ -1,6 +1,6 @@
 /**
- * Unpacks untrusted layers and archives with swarm-tar (runtime/tar), whose root is the target
- * folder: whatever names the archive contains, it can reach nothing else.
+ * Unpacks untrusted layers and archives with swarm-tar (runtime/tar). That program runs with the
+ * target folder as its root, so no name in the archive can reach anything outside it.
  *
  * The caller passes compressed bytes as they arrive. Hashing and decompression happen in the
  * caller's thread, and swarm-tar, a child process, writes the files. Only a socket buffer lies

@@ -11,11 +11,11 @@
 
 /* BUDGET limits what one call reads, because callers run on an event loop. */
 enum {
-	STAMP_LEN = 30,
+	TIMESTAMP_LEN = 30,
 	LINE_MAX_LEN = 16384 + 64,
 	FILES_MAX = 1000,
-	BUDGET = 512 << 10,
-	CHUNK = 64 << 10, /* more than twice the longest line */
+	BUDGET_BYTES = 512 << 10,
+	CHUNK_BYTES = 64 << 10, /* more than twice the longest line */
 };
 
 /*
@@ -28,50 +28,51 @@ struct log_reader {
 	int fd; /* -1 if the next file must be opened */
 	ino_t inode;
 	off_t pos;     /* offset of the next read */
-	size_t budget; /* how much this call may still read */
+	size_t budget; /* bytes that this call may still read */
 	/* searching for the start */
 	bool seeking;
-	bool start_in_file; /* no older file needs to be searched */
-	off_t from;         /* offset in this file before which all records are too old */
-	int64_t lines;      /* lines counted so far, for `tail` */
+	bool search_ends_here; /* no older file needs to be searched */
+	off_t min_offset;      /* in this file, the records before this offset are too old */
+	int64_t lines;         /* lines counted so far, for `tail` */
 	/* where reading ends, unless `follow` is set */
 	ino_t end_inode;
 	off_t end_pos;
 	/* reading */
-	size_t unread_offset, unread_len; /* in buf */
+	size_t unread_offset, unread_len; /* the part of `buf` that has not been returned yet */
 	char buf[LINE_MAX_LEN * 2];
 };
 
 bool log_parse(const char *line, size_t n, struct log_record *ret)
 {
-	char stamp[STAMP_LEN + 1];
+	char stamp[TIMESTAMP_LEN + 1];
 	struct tm tm = {0};
 	unsigned ns;
 
 	/* "2026-11-23T23:05:05.123456789Z stdout F " and the text */
-	if (n < STAMP_LEN + 10 || line[STAMP_LEN] != ' ' || line[STAMP_LEN + 7] != ' ' ||
-	    line[STAMP_LEN + 9] != ' ')
+	if (n < TIMESTAMP_LEN + 10 || line[TIMESTAMP_LEN] != ' ' ||
+	    line[TIMESTAMP_LEN + 7] != ' ' || line[TIMESTAMP_LEN + 9] != ' ')
 		return false;
-	memcpy(stamp, line, STAMP_LEN);
-	stamp[STAMP_LEN] = 0;
+	memcpy(stamp, line, TIMESTAMP_LEN);
+	stamp[TIMESTAMP_LEN] = 0;
 	if (sscanf(stamp, "%4d-%2d-%2dT%2d:%2d:%2d.%9uZ", &tm.tm_year, &tm.tm_mon, &tm.tm_mday,
 		   &tm.tm_hour, &tm.tm_min, &tm.tm_sec, &ns) != 7)
 		return false;
 	tm.tm_year -= 1900;
 	tm.tm_mon -= 1;
-	if (memcmp(line + STAMP_LEN + 1, "stdout", 6) == 0)
+	if (memcmp(line + TIMESTAMP_LEN + 1, "stdout", 6) == 0)
 		ret->stream = LOG_STDOUT;
-	else if (memcmp(line + STAMP_LEN + 1, "stderr", 6) == 0)
+	else if (memcmp(line + TIMESTAMP_LEN + 1, "stderr", 6) == 0)
 		ret->stream = LOG_STDERR;
 	else
 		return false;
 	ret->time_ns = (int64_t)timegm(&tm) * 1000000000 + ns;
-	ret->partial = line[STAMP_LEN + 8] == 'P';
-	ret->text = line + STAMP_LEN + 10;
-	ret->n = n - STAMP_LEN - 10;
+	ret->partial = line[TIMESTAMP_LEN + 8] == 'P';
+	ret->text = line + TIMESTAMP_LEN + 10;
+	ret->n = n - TIMESTAMP_LEN - 10;
 	return true;
 }
 
+/* Index 0 is the current log file; a higher index is an older, rotated file. */
 static char *file_name(const char *path, int i)
 {
 	return i == 0 ? sw_strdup(path) : sw_asprintf("%s.%d", path, i);
@@ -80,7 +81,7 @@ static char *file_name(const char *path, int i)
 /* Returns the index of the file with this inode, or -1. Inode 0 means the oldest file. */
 static int file_index(const char *path, ino_t inode)
 {
-	int last = -1;
+	int oldest = -1;
 
 	for (int i = 0; i < FILES_MAX; i++) {
 		sw_autofree char *name = file_name(path, i);
@@ -92,11 +93,11 @@ static int file_index(const char *path, ino_t inode)
 				break;
 			continue;
 		}
-		last = i;
+		oldest = i;
 		if (inode != 0 && st.st_ino == inode)
 			return i;
 	}
-	return inode != 0 ? -1 : last;
+	return inode != 0 ? -1 : oldest;
 }
 
 static bool open_file(struct log_reader *r, int i)
@@ -118,17 +119,21 @@ static bool open_file(struct log_reader *r, int i)
 
 static ssize_t read_at(struct log_reader *r, char *buf, size_t n, off_t offset)
 {
-	ssize_t got;
+	ssize_t n_read;
 
 	do
-		got = pread(r->fd, buf, n, offset);
-	while (got < 0 && errno == EINTR);
-	r->budget -= got > 0 && (size_t)got < r->budget ? (size_t)got : got > 0 ? r->budget : 0;
-	return got;
+		n_read = pread(r->fd, buf, n, offset);
+	while (n_read < 0 && errno == EINTR);
+	r->budget -= n_read > 0 && (size_t)n_read < r->budget ? (size_t)n_read
+		     : n_read > 0                             ? r->budget
+							      : 0;
+	return n_read;
 }
 
-/* Whether the first record after `offset` is older than `since_ns`. *ret_line is its offset. */
-static bool is_before_since(struct log_reader *r, char *chunk, off_t offset, off_t *ret_line)
+/*
+ * Whether the first record after `offset` is older than `since_ns`. *ret_line_offset is its offset.
+ */
+static bool is_before_since(struct log_reader *r, char *chunk, off_t offset, off_t *ret_line_offset)
 {
 	ssize_t n = read_at(r, chunk, 2 * LINE_MAX_LEN, offset);
 	const char *line = offset == 0 ? chunk : n > 0 ? memchr(chunk, '\n', (size_t)n) : NULL;
@@ -139,23 +144,26 @@ static bool is_before_since(struct log_reader *r, char *chunk, off_t offset, off
 		return false;
 	line += offset != 0;
 	end = memchr(line, '\n', (size_t)(chunk + n - line));
-	*ret_line = offset + (line - chunk);
+	*ret_line_offset = offset + (line - chunk);
 	return end != NULL && log_parse(line, (size_t)(end - line), &rec) &&
 	       rec.time_ns < r->options.since_ns;
 }
 
-/* Binary search. The result may be slightly early; earlier records are skipped while reading. */
-static off_t find_time(struct log_reader *r, char *chunk, off_t end)
+/*
+ * Finds the offset of `since_ns` by binary search. The result may be slightly early; earlier
+ * records are skipped while reading.
+ */
+static off_t find_since_offset(struct log_reader *r, char *chunk, off_t end)
 {
-	off_t low = 0, line;
+	off_t low = 0, line_offset;
 
-	if (r->options.since_ns == 0 || !is_before_since(r, chunk, 0, &line))
+	if (r->options.since_ns == 0 || !is_before_since(r, chunk, 0, &line_offset))
 		return 0;
-	while (end - low > CHUNK) {
+	while (end - low > CHUNK_BYTES) {
 		off_t mid = low + (end - low) / 2;
 
-		if (is_before_since(r, chunk, mid, &line))
-			low = line;
+		if (is_before_since(r, chunk, mid, &line_offset))
+			low = line_offset;
 		else
 			end = mid;
 	}
@@ -163,13 +171,14 @@ static off_t find_time(struct log_reader *r, char *chunk, off_t end)
 }
 
 /*
- * Counts lines backwards from r->pos to r->from. Returns true when there are enough; r->pos is then
- * their start.
+ * Counts lines backwards from r->pos to r->min_offset. Returns true once it has found `tail` lines;
+ * r->pos is then the start of the earliest one.
  */
-static bool count_lines(struct log_reader *r, char *chunk)
+static bool find_tail_start(struct log_reader *r, char *chunk)
 {
-	while (r->budget > 0 && r->pos > r->from) {
-		off_t offset = r->pos - r->from > CHUNK ? r->pos - CHUNK : r->from;
+	while (r->budget > 0 && r->pos > r->min_offset) {
+		off_t offset =
+			r->pos - r->min_offset > CHUNK_BYTES ? r->pos - CHUNK_BYTES : r->min_offset;
 		ssize_t n = read_at(r, chunk, (size_t)(r->pos - offset), offset);
 
 		/* The newline at the very end does not start another line. */
@@ -186,10 +195,10 @@ static bool count_lines(struct log_reader *r, char *chunk)
 }
 
 /* Prepares the search in a file that was just opened. */
-static void begin_file(struct log_reader *r, char *chunk, off_t end)
+static void begin_search(struct log_reader *r, char *chunk, off_t end)
 {
-	r->from = find_time(r, chunk, end);
-	r->start_in_file = r->from > 0;
+	r->min_offset = find_since_offset(r, chunk, end);
+	r->search_ends_here = r->min_offset > 0;
 	r->pos = end;
 }
 
@@ -197,32 +206,33 @@ static bool open_newest(struct log_reader *r, char *chunk)
 {
 	struct stat st;
 
-	if (!open_file(r, 0) && !open_file(r, 1)) /* log may be missing during a rotation */
+	/* During a rotation, the current file may be missing. */
+	if (!open_file(r, 0) && !open_file(r, 1))
 		return false;
 	r->end_inode = r->inode;
 	r->end_pos = fstat(r->fd, &st) == 0 ? st.st_size : 0;
-	begin_file(r, chunk, r->end_pos);
+	begin_search(r, chunk, r->end_pos);
 	return true;
 }
 
 /* Returns LOG_RECORD once the start is found; reading begins at r->fd and r->pos. */
 static int seek_start(struct log_reader *r)
 {
-	sw_autofree char *chunk = sw_alloc(CHUNK);
+	sw_autofree char *chunk = sw_alloc(CHUNK_BYTES);
 
 	if (r->fd < 0 && !open_newest(r, chunk))
 		return LOG_END;
 	for (;;) {
 		struct stat st;
 
-		if (r->options.tail >= 0 && count_lines(r, chunk))
+		if (r->options.tail >= 0 && find_tail_start(r, chunk))
 			break;
 		if (r->budget == 0)
 			return LOG_LATER;
-		r->pos = r->from;
-		if (r->start_in_file || !open_file(r, file_index(r->path, r->inode) + 1))
+		r->pos = r->min_offset;
+		if (r->search_ends_here || !open_file(r, file_index(r->path, r->inode) + 1))
 			break;
-		begin_file(r, chunk, fstat(r->fd, &st) == 0 ? st.st_size : 0);
+		begin_search(r, chunk, fstat(r->fd, &st) == 0 ? st.st_size : 0);
 	}
 	r->seeking = false;
 	/* If the search ran out of older files, start at the beginning of the oldest. */
@@ -238,8 +248,10 @@ static bool next_file(struct log_reader *r)
 {
 	int i = file_index(r->path, r->inode);
 
-	/* Without follow, reading stops at the recorded end, whose file may have been deleted
-	 * since. */
+	/*
+	 * Without `follow`, reading stops at the recorded end, whose file may have been deleted
+	 * since.
+	 */
 	if (i == 0 || (!r->options.follow &&
 		       (r->inode == r->end_inode || file_index(r->path, r->end_inode) < 0)))
 		return false;
@@ -247,7 +259,7 @@ static bool next_file(struct log_reader *r)
 	return open_file(r, i > 0 ? i - 1 : file_index(r->path, 0));
 }
 
-/* How much may be read next. */
+/* Returns how many bytes the next read may add to the buffer. */
 static size_t read_limit(const struct log_reader *r)
 {
 	size_t space = sizeof r->buf - r->unread_len;
@@ -264,7 +276,7 @@ static int next_line(struct log_reader *r, const char **ret, size_t *ret_n, stru
 		char *end = r->unread_len > 0
 				    ? memchr(r->buf + r->unread_offset, '\n', r->unread_len)
 				    : NULL;
-		ssize_t got;
+		ssize_t n_read;
 
 		if (end != NULL || r->unread_len >= LINE_MAX_LEN) {
 			size_t len = end != NULL ? (size_t)(end - (r->buf + r->unread_offset))
@@ -280,12 +292,12 @@ static int next_line(struct log_reader *r, const char **ret, size_t *ret_n, stru
 			return LOG_LATER;
 		memmove(r->buf, r->buf + r->unread_offset, r->unread_len);
 		r->unread_offset = 0;
-		got = read_at(r, r->buf + r->unread_len, read_limit(r), r->pos);
-		if (got < 0)
+		n_read = read_at(r, r->buf + r->unread_len, read_limit(r), r->pos);
+		if (n_read < 0)
 			return sw_fail_sys(err, errno, "read the log %s", r->path);
-		r->unread_len += (size_t)got;
-		r->pos += got;
-		if (got == 0 && !next_file(r))
+		r->unread_len += (size_t)n_read;
+		r->pos += n_read;
+		if (n_read == 0 && !next_file(r))
 			return LOG_END;
 	}
 }
@@ -296,7 +308,7 @@ int log_reader_next(struct log_reader *r, struct log_record *ret, struct sw_erro
 	size_t n = 0;
 	int rc;
 
-	r->budget = BUDGET;
+	r->budget = BUDGET_BYTES;
 	if (r->seeking && (rc = seek_start(r)) != LOG_RECORD)
 		return rc;
 	while ((rc = next_line(r, &line, &n, err)) == LOG_RECORD)

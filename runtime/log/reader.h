@@ -1,5 +1,7 @@
-/** Reads the container logs that swarm-shim writes, including rotated files. Format:
- * docs/formats/container-log.md. */
+/**
+ * Reads the container logs that swarm-shim writes, including rotated files. Format:
+ * docs/formats/container-log.md.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -13,7 +15,7 @@ struct log_record {
 	int64_t time_ns; /* since 1970 */
 	enum log_stream stream;
 	bool partial;     /* the line continues in the stream's next record */
-	const char *text; /* n bytes without a newline, valid until the next call */
+	const char *text; /* excludes the newline; valid until the next log_reader_next */
 	size_t n;
 };
 
@@ -26,7 +28,7 @@ struct log_options {
 struct log_reader;
 
 /** `path` comes from rt_log_path. A log that does not exist yet counts as empty. */
-struct log_reader *log_reader_open(const char *path, const struct log_options *o);
+struct log_reader *log_reader_open(const char *path, const struct log_options *options);
 void log_reader_close(struct log_reader *r);
 
 enum log_result {

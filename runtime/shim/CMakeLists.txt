@@ -1,8 +1,8 @@
-# Linked statically against musl, so that a container's parent costs tens of KiB and depends on nothing.
+# Linked statically against musl, so that each container's shim uses only tens of KiB and needs no libraries.
 file(GLOB shim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
 file(GLOB shim_headers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.h)
 set(shim ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/swarm-shim)
-# Kernel headers come after musl's own: both have some of the same names.
+# The kernel's headers are searched after musl's (-idirafter), because some file names occur in both.
 execute_process(COMMAND ${MUSL_GCC} -print-multiarch OUTPUT_VARIABLE multiarch OUTPUT_STRIP_TRAILING_WHITESPACE)
 add_custom_command(OUTPUT ${shim}
 	COMMAND ${CMAKE_COMMAND} -E make_directory ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}

@@ -10,17 +10,17 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-enum { FINAL_PIPE_SIZE = 1 << 20 };
+enum { ENLARGED_PIPE_SIZE = 1 << 20 };
 
 int attach_listen(struct attach *a, const char *dir)
 {
-	struct sockaddr_un name = {.sun_family = AF_UNIX, .sun_path = ATTACH_SOCKET};
+	struct sockaddr_un addr = {.sun_family = AF_UNIX, .sun_path = ATTACH_SOCKET};
 
 	a->socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (a->socket < 0 || chdir(dir) < 0)
 		return -1;
 	unlink(ATTACH_SOCKET);
-	return bind(a->socket, (struct sockaddr *)&name, sizeof name) < 0 ? -1 : chdir("/");
+	return bind(a->socket, (struct sockaddr *)&addr, sizeof addr) < 0 ? -1 : chdir("/");
 }
 
 static void drop_client(struct attach *a, int i)
@@ -31,6 +31,7 @@ static void drop_client(struct attach *a, int i)
 	memmove(a->pipes[i], a->pipes[a->n], sizeof a->pipes[i]);
 }
 
+/* Even when no events are requested, poll reports a pipe whose reader is gone. */
 static void drop_disconnected(struct attach *a)
 {
 	for (int i = a->n; i-- > 0;)
@@ -81,7 +82,7 @@ void attach_enlarge_pipes(const struct attach *a)
 {
 	for (int i = 0; i < a->n; i++)
 		for (int k = 0; k < 2; k++)
-			fcntl(a->pipes[i][k], F_SETPIPE_SZ, FINAL_PIPE_SIZE);
+			fcntl(a->pipes[i][k], F_SETPIPE_SZ, ENLARGED_PIPE_SIZE);
 }
 
 void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n)

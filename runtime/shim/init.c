@@ -7,7 +7,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-static int print_error(const char *name, const char *reason)
+/* Prints the error, and returns the exit code that a shell would use for it. */
+static int report_exec_error(const char *name, const char *reason)
 {
 	(void)!write(2, name, strlen(name));
 	(void)!write(2, ": ", 2);
@@ -26,13 +27,13 @@ int init_main(char **argv)
 	sigprocmask(SIG_BLOCK, &all, NULL);
 	child = fork();
 	if (child < 0)
-		return print_error(argv[0], strerror(errno));
+		return report_exec_error(argv[0], strerror(errno));
 	if (child == 0) {
 		setpgid(0, 0);
 		tcsetpgrp(0, getpid());
 		sigprocmask(SIG_SETMASK, &none, NULL);
 		execvp(argv[0], argv);
-		_exit(print_error(argv[0], strerror(errno)));
+		_exit(report_exec_error(argv[0], strerror(errno)));
 	}
 	for (;;) {
 		int sig = sigwaitinfo(&all, NULL), status;

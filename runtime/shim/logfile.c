@@ -19,11 +19,13 @@ void log_open(struct logfile *l)
 	l->size = l->fd >= 0 && fstat(l->fd, &st) == 0 ? st.st_size : 0;
 }
 
-/* Renames log to log.1, log.1 to log.2, and so on; the oldest is deleted. Readers find a renamed
- * file by its inode. */
+/*
+ * Renames log to log.1, log.1 to log.2, and so on; the oldest is deleted. Readers find a renamed
+ * file by its inode.
+ */
 static void rotate(struct logfile *l)
 {
-	char from[4200], to[4200];
+	char from[PATH_BUF_SIZE], to[PATH_BUF_SIZE];
 
 	close(l->fd);
 	for (int i = l->max_files - 1; i > 0; i--) {

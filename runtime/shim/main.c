@@ -10,10 +10,18 @@
  *	                             fd 4: a lock that is held until the shim exits
  *	swarm-shim init -- COMMAND…  process 1 of a container with init
  *
- * Keys: dir bundle id runtime root log log_size log_files overlay merged netns shared tty stdin
- * attach. With tty=1 the container has a terminal, whose output is logged as stdout; with stdin=1
- * its input stays open, and with attach=1 clients can write to it and get the output
- * (runtime/shim/attach.h).
+ * Keys:
+ *	dir                  the container's folder, for "exit" and the shim's other files
+ *	runtime, root        the OCI runtime and its state folder
+ *	bundle, id           the container's OCI bundle and ID
+ *	log                  the log file
+ *	log_size, log_files  the size at which the log is rotated, and how many files to keep
+ *	overlay, merged      the overlayfs options and the mount point of the container's root
+ *	netns                the path of the container's network namespace
+ *	shared=1             stay in the host's mount namespace
+ *	tty=1                the container has a terminal, whose output is logged as stdout
+ *	stdin=1              the container's input stays open
+ *	attach=1             clients can attach to the input and output (attach.h)
  */
 #include "runtime/shim/attach.h"
 #include "runtime/shim/shim.h"
@@ -34,24 +42,26 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { STATUS_FD = 3, LOCK_FD = 4, DRAIN_MS = 200, LATE_READS = 64, REASON_MAX = 2000 };
+enum { STATUS_FD = 3, LOCK_FD = 4, DRAIN_MS = 200, LATE_READS = 64, RUNTIME_OUTPUT_MAX = 2000 };
 
 struct shim {
 	const char *dir, *bundle, *id, *runtime, *root, *overlay, *merged, *netns;
-	/* With `shared`, the shim stays in the host's mount namespace, so mounts can propagate. */
-	bool shared, tty, input, attachable;
+	/* The shim stays in the host's mount namespace, so that mounts can propagate. */
+	bool shared_mounts;
+	bool tty, open_stdin, attachable;
 	struct attach attach;
-	int console; /* the socket on which the runtime sends the terminal, or -1 */
+	int console_listener; /* the socket on which the runtime sends the terminal, or -1 */
 	struct logfile log;
 	struct stream out, err;
-	int signals;
-	pid_t creator;   /* the runtime's "create" process, or 0 once it has exited */
-	pid_t container; /* 0 until created */
+	int signal_fd;
+	pid_t create_pid;    /* the runtime's "create" process, or 0 once it has exited */
+	pid_t container_pid; /* 0 until created */
 	bool exited;
-	int status;              /* exit status of the container, as returned by waitpid */
-	long long deadline_ms;   /* after the exit: monotonic time to stop waiting for output */
-	char reason[REASON_MAX]; /* the runtime's output while it created the container */
-	size_t reason_n;
+	int status; /* exit status of the container, as returned by waitpid */
+	/* after the container has exited: the monotonic time at which to stop waiting for output */
+	long long drain_deadline_ms;
+	char runtime_output[RUNTIME_OUTPUT_MAX]; /* what the runtime printed during "create" */
+	size_t runtime_output_len;
 };
 
 static long long now_ms(clockid_t clock)
@@ -62,10 +72,10 @@ static long long now_ms(clockid_t clock)
 	return (long long)t.tv_sec * 1000 + t.tv_nsec / 1000000;
 }
 
-static void write_status_line(const char *word, const char *text)
+static void write_status_line(const char *status, const char *text)
 {
-	char buf[REASON_MAX + 64];
-	int n = snprintf(buf, sizeof buf, "%s %s\n", word, text);
+	char buf[RUNTIME_OUTPUT_MAX + 64];
+	int n = snprintf(buf, sizeof buf, "%s %s\n", status, text);
 
 	(void)!write(STATUS_FD, buf, (size_t)n);
 	close(STATUS_FD);
@@ -83,7 +93,7 @@ static int fail_startup(const char *action)
 /* Writes a file atomically, by renaming a temporary one. */
 static int write_file(const char *dir, const char *name, const char *text, bool sync)
 {
-	char path[4200], tmp[4200];
+	char path[PATH_BUF_SIZE], tmp[PATH_BUF_SIZE];
 	int fd, rc;
 
 	snprintf(path, sizeof path, "%s/%s", dir, name);
@@ -127,11 +137,11 @@ static void parse_arguments(struct shim *s, char **argv)
 		if (strncmp(*argv, "log_files=", 10) == 0)
 			s->log.max_files = (int)strtol(*argv + 10, NULL, 10);
 		if (strcmp(*argv, "shared=1") == 0)
-			s->shared = true;
+			s->shared_mounts = true;
 		if (strcmp(*argv, "tty=1") == 0)
 			s->tty = true;
 		if (strcmp(*argv, "stdin=1") == 0)
-			s->input = true;
+			s->open_stdin = true;
 		if (strcmp(*argv, "attach=1") == 0)
 			s->attachable = true;
 	}
@@ -144,7 +154,7 @@ static void parse_arguments(struct shim *s, char **argv)
  */
 static int keep_only_netns(const char *path)
 {
-	char folder[4200], source[32];
+	char folder[PATH_BUF_SIZE], source[32];
 	int fd = open(path, O_RDONLY | O_CLOEXEC), rc = 0;
 
 	if (fd < 0)
@@ -162,28 +172,30 @@ static int mount_root(const struct shim *s)
 {
 	if (s->overlay == NULL)
 		return 0;
-	/* The host's mounts still appear here (slave). Ours don't appear there, and disappear with
-	 * this process. */
-	if (!s->shared &&
+	/*
+	 * With slave propagation, the host's mounts still appear in the new namespace. Our mounts
+	 * don't appear on the host, and disappear with this process.
+	 */
+	if (!s->shared_mounts &&
 	    (unshare(CLONE_NEWNS) < 0 || mount(NULL, "/", NULL, MS_REC | MS_SLAVE, NULL) < 0))
 		return -1;
-	if (!s->shared && s->netns != NULL && keep_only_netns(s->netns) < 0)
+	if (!s->shared_mounts && s->netns != NULL && keep_only_netns(s->netns) < 0)
 		return -1;
 	return mount("overlay", s->merged, "overlay", 0, s->overlay);
 }
 
-static int start_create(struct shim *s)
+static int spawn_runtime_create(struct shim *s)
 {
-	char pid_file[4200];
+	char pid_file[PATH_BUF_SIZE];
 	int out[2], err[2], in[2] = {-1, -1};
-	pid_t pid, shim = getpid();
+	pid_t pid, shim_pid = getpid();
 
 	snprintf(pid_file, sizeof pid_file, "%s/pid", s->dir);
 	if (pipe2(out, O_CLOEXEC) < 0 || pipe2(err, O_CLOEXEC) < 0)
 		return -1;
-	if (s->tty && (s->console = console_listen(s->dir)) < 0)
+	if (s->tty && (s->console_listener = console_listen(s->dir)) < 0)
 		return -1;
-	if (s->input && !s->tty && pipe2(in, O_CLOEXEC) < 0)
+	if (s->open_stdin && !s->tty && pipe2(in, O_CLOEXEC) < 0)
 		return -1;
 	pid = fork();
 	if (pid < 0)
@@ -203,7 +215,7 @@ static int start_create(struct shim *s)
 
 		/* A runtime that outlived its shim would create an untracked container. */
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
-		if (getppid() != shim)
+		if (getppid() != shim_pid)
 			_exit(127);
 		sigemptyset(&none);
 		sigprocmask(SIG_SETMASK, &none, NULL);
@@ -226,11 +238,15 @@ static int start_create(struct shim *s)
 	}
 	s->out = (struct stream){.fd = out[0], .name = "stdout"};
 	s->err = (struct stream){.fd = err[0], .name = "stderr"};
-	s->creator = pid;
+	s->create_pid = pid;
 	return 0;
 }
 
-/* Until the runtime has created the container, output on stderr is the runtime's. */
+/*
+ * Copies output to the log and to attached clients. Until the container has been created, any
+ * output is the runtime's, and is kept for an error message. While clients are attached, reads at
+ * most PIPE_BUF bytes, because their pipes may have no room for more.
+ */
 static void read_stream(struct shim *s, struct stream *stream)
 {
 	char buf[LINE_MAX_BYTES];
@@ -244,25 +260,25 @@ static void read_stream(struct shim *s, struct stream *stream)
 		log_flush(&s->log, stream);
 		return;
 	}
-	if (s->container == 0) {
-		size_t space = REASON_MAX - 1 - s->reason_n;
-		size_t part = (size_t)n < space ? (size_t)n : space;
+	if (s->container_pid == 0) {
+		size_t space = RUNTIME_OUTPUT_MAX - 1 - s->runtime_output_len;
+		size_t len = (size_t)n < space ? (size_t)n : space;
 
-		memcpy(s->reason + s->reason_n, buf, part);
-		s->reason_n += part;
+		memcpy(s->runtime_output + s->runtime_output_len, buf, len);
+		s->runtime_output_len += len;
 		return;
 	}
 	log_add(&s->log, stream, buf, (size_t)n);
 	attach_write(&s->attach, stream == &s->err, buf, (size_t)n);
 }
 
-/* The container writes to the terminal from here on. */
+/* Receives the container's terminal, which replaces the pipes for stdin and stdout. */
 static void switch_to_console(struct shim *s)
 {
-	int fd = console_receive(s->console);
+	int fd = console_receive(s->console_listener);
 
-	close(s->console);
-	s->console = -1;
+	close(s->console_listener);
+	s->console_listener = -1;
 	if (fd < 0)
 		return;
 	if (s->out.fd >= 0)
@@ -279,7 +295,7 @@ static int exit_code(int wait_status)
 
 static int read_pid(const struct shim *s)
 {
-	char path[4200], buf[32] = {0};
+	char path[PATH_BUF_SIZE], buf[32] = {0};
 	int fd;
 
 	snprintf(path, sizeof path, "%s/pid", s->dir);
@@ -291,7 +307,7 @@ static int read_pid(const struct shim *s)
 	return (int)strtol(buf, NULL, 10);
 }
 
-static void drain_reason(struct shim *s)
+static void drain_runtime_output(struct shim *s)
 {
 	struct pollfd p = {.fd = s->err.fd, .events = POLLIN};
 
@@ -301,99 +317,103 @@ static void drain_reason(struct shim *s)
 	}
 }
 
-/* Returns false when the container could not be created. */
+/* Reports the result of "create" to the agent. Returns false if it failed. */
 static bool handle_create_exit(struct shim *s, int status)
 {
 	char text[32];
 	int pid;
 
-	drain_reason(s);
-	s->creator = 0;
+	drain_runtime_output(s);
+	s->create_pid = 0;
 	pid = WIFEXITED(status) && WEXITSTATUS(status) == 0 ? read_pid(s) : 0;
 	if (pid <= 0) {
-		if (s->reason_n == 0)
-			s->reason_n = (size_t)snprintf(s->reason, REASON_MAX,
-						       "OCI runtime %s create ended with status %d",
-						       s->runtime, exit_code(status));
-		while (s->reason_n > 0 && s->reason[s->reason_n - 1] == '\n')
-			s->reason_n--;
-		s->reason[s->reason_n] = 0;
-		write_status_line("err", s->reason);
+		if (s->runtime_output_len == 0)
+			s->runtime_output_len =
+				(size_t)snprintf(s->runtime_output, RUNTIME_OUTPUT_MAX,
+						 "OCI runtime %s create ended with status %d",
+						 s->runtime, exit_code(status));
+		while (s->runtime_output_len > 0 &&
+		       s->runtime_output[s->runtime_output_len - 1] == '\n')
+			s->runtime_output_len--;
+		s->runtime_output[s->runtime_output_len] = 0;
+		write_status_line("err", s->runtime_output);
 		return false;
 	}
-	s->container = pid;
+	s->container_pid = pid;
 	snprintf(text, sizeof text, "%d", pid);
 	write_status_line("ok", text);
 	return true;
 }
 
-/* Returns false when there is nothing left to do. */
+/* Returns false if the container could not be created. */
 static bool reap_children(struct shim *s)
 {
 	struct signalfd_siginfo info;
 	int status;
 	pid_t pid;
 
-	(void)!read(s->signals, &info, sizeof info);
+	(void)!read(s->signal_fd, &info, sizeof info);
 	while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
-		if (pid == s->creator && !handle_create_exit(s, status))
+		if (pid == s->create_pid && !handle_create_exit(s, status))
 			return false;
-		if (s->container != 0 && pid == s->container) {
+		if (s->container_pid != 0 && pid == s->container_pid) {
 			s->exited = true;
 			attach_enlarge_pipes(&s->attach);
 			s->status = status;
-			s->deadline_ms = now_ms(CLOCK_MONOTONIC) + DRAIN_MS;
+			s->drain_deadline_ms = now_ms(CLOCK_MONOTONIC) + DRAIN_MS;
 		}
 	}
 	return true;
 }
 
 /*
- * A grandchild may hold the pipes open forever, so after the exit the shim waits for output for
- * only DRAIN_MS. On a busy host, output may still be unread by then; up to LATE_READS more reads
- * collect it.
+ * A grandchild may hold the pipes open forever, so after the container exits, the shim waits for
+ * output for only DRAIN_MS. On a busy host, output may still be unread by then; up to LATE_READS
+ * more reads collect it.
  */
 static void event_loop(struct shim *s)
 {
+	enum { SIGNALS, STDOUT, STDERR, CONSOLE, ATTACH, FULL_PIPE, N_FDS }; /* indexes in `fds` */
 	int late_reads = 0;
 
 	for (;;) {
 		/* A slow client blocks the container's output, as in a pipeline. */
 		int full_pipe = s->exited ? -1 : attach_find_full_pipe(&s->attach);
-		struct pollfd fds[6] = {{.fd = s->signals, .events = POLLIN},
-					{.fd = full_pipe < 0 ? s->out.fd : -1, .events = POLLIN},
-					{.fd = full_pipe < 0 ? s->err.fd : -1, .events = POLLIN},
-					{.fd = s->console, .events = POLLIN},
-					{.fd = s->attach.socket, .events = POLLIN},
-					{.fd = full_pipe, .events = POLLOUT}};
+		struct pollfd fds[N_FDS] = {
+			{.fd = s->signal_fd, .events = POLLIN},
+			{.fd = full_pipe < 0 ? s->out.fd : -1, .events = POLLIN},
+			{.fd = full_pipe < 0 ? s->err.fd : -1, .events = POLLIN},
+			{.fd = s->console_listener, .events = POLLIN},
+			{.fd = s->attach.socket, .events = POLLIN},
+			{.fd = full_pipe, .events = POLLOUT}};
 		int timeout_ms = -1, ready;
 
 		if (s->exited) {
-			long long left = s->deadline_ms - now_ms(CLOCK_MONOTONIC);
+			long long remaining_ms = s->drain_deadline_ms - now_ms(CLOCK_MONOTONIC);
 
 			if ((s->out.fd < 0 && s->err.fd < 0) ||
-			    (left <= 0 && ++late_reads > LATE_READS))
+			    (remaining_ms <= 0 && ++late_reads > LATE_READS))
 				return;
-			timeout_ms = left > 0 ? (int)left : 0;
+			timeout_ms = remaining_ms > 0 ? (int)remaining_ms : 0;
 		}
-		ready = poll(fds, 6, timeout_ms);
+		ready = poll(fds, N_FDS, timeout_ms);
 		if (ready == 0)
 			return;
 		if (ready < 0)
 			continue;
-		if (fds[3].revents != 0) {
+		if (fds[CONSOLE].revents != 0) {
 			switch_to_console(s);
 			continue;
 		}
-		if (fds[4].revents != 0) {
+		if (fds[ATTACH].revents != 0) {
 			attach_accept(&s->attach);
 			continue;
 		}
-		if (fds[1].revents != 0)
+		if (fds[STDOUT].revents != 0)
 			read_stream(s, &s->out);
-		if (fds[2].revents != 0)
+		if (fds[STDERR].revents != 0)
 			read_stream(s, &s->err);
-		if (fds[0].revents != 0 && !reap_children(s))
+		if (fds[SIGNALS].revents != 0 && !reap_children(s))
 			return;
 	}
 }
@@ -401,7 +421,7 @@ static void event_loop(struct shim *s)
 static int run_shim(struct shim *s)
 {
 	char text[96];
-	sigset_t chld;
+	sigset_t sigchld;
 	int fd;
 
 	setsid();
@@ -410,10 +430,10 @@ static int run_shim(struct shim *s)
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
 	signal(SIGPIPE, SIG_IGN);
 	signal(SIGHUP, SIG_IGN);
-	sigemptyset(&chld);
-	sigaddset(&chld, SIGCHLD);
-	sigprocmask(SIG_SETMASK, &chld, NULL);
-	s->signals = signalfd(-1, &chld, SFD_CLOEXEC | SFD_NONBLOCK);
+	sigemptyset(&sigchld);
+	sigaddset(&sigchld, SIGCHLD);
+	sigprocmask(SIG_SETMASK, &sigchld, NULL);
+	s->signal_fd = signalfd(-1, &sigchld, SFD_CLOEXEC | SFD_NONBLOCK);
 	fcntl(STATUS_FD, F_SETFD, FD_CLOEXEC);
 	fcntl(LOCK_FD, F_SETFD, FD_CLOEXEC);
 
@@ -425,9 +445,12 @@ static int run_shim(struct shim *s)
 	if (s->attachable && attach_listen(&s->attach, s->dir) < 0)
 		return fail_startup("listen for clients");
 	log_open(&s->log);
-	if (start_create(s) < 0)
+	if (spawn_runtime_create(s) < 0)
 		return fail_startup("start the OCI runtime");
-	/* The container keeps its own OOM score; only the shim is protected. */
+	/*
+	 * Protect the shim from the OOM killer. This comes after the fork, so that the container
+	 * does not inherit the score.
+	 */
 	fd = open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC);
 	if (fd >= 0) {
 		(void)!write(fd, "-999", 4);
@@ -445,7 +468,8 @@ static int run_shim(struct shim *s)
 
 int main(int argc, char **argv)
 {
-	static struct shim s = {.log = {.max_files = 1}, .console = -1, .attach = {.socket = -1}};
+	static struct shim s = {
+		.log = {.max_files = 1}, .console_listener = -1, .attach = {.socket = -1}};
 
 	if (argc > 3 && strcmp(argv[1], "init") == 0)
 		return init_main(argv + 3);

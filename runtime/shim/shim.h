@@ -7,13 +7,15 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+enum { PATH_BUF_SIZE = 4200 }; /* room for PATH_MAX bytes and a file name */
+
 /* ---- logfile.c: the rotated log (docs/formats/container-log.md) ---- */
 
 enum { LINE_MAX_BYTES = 16384 };
 
 struct stream {
-	int fd; /* read end of the container's pipe, -1 after EOF */
-	const char *name;
+	int fd;           /* read end of the container's pipe, -1 after EOF */
+	const char *name; /* "stdout" or "stderr" */
 	size_t n;
 	char line[LINE_MAX_BYTES]; /* the incomplete last line */
 };
@@ -31,14 +33,17 @@ void log_add(struct logfile *l, struct stream *s, const char *p, size_t n);
 /** Writes the last line, even without a newline. */
 void log_flush(struct logfile *l, struct stream *s);
 
-/* ---- console.c: a terminal, made by the runtime and handed over on a socket in the container's folder
- * (https://github.com/opencontainers/runc/blob/main/docs/terminals.md) ---- */
+/* ---- console.c: the container's terminal (see docs/terminals.md in runc's repository) ---- */
 
 #define CONSOLE_NAME "console.sock"
-/** Creates the socket to which the runtime must connect. On failure, returns -1 and sets errno. */
+/**
+ * Creates the socket on which the OCI runtime sends the terminal. On failure, returns -1 and sets
+ * errno.
+ */
 int console_listen(const char *dir);
-/** Accepts the runtime's connection, and returns the master side of the terminal, or -1 on
- * failure. */
+/**
+ * Accepts the runtime's connection, and returns the master side of the terminal, or -1 on failure.
+ */
 int console_receive(int listener);
 
 /* ---- attach.c: copies of the container's output for clients (runtime/shim/attach.h) ---- */
@@ -55,7 +60,7 @@ struct attach {
 int attach_listen(struct attach *a, const char *dir);
 /** Receives a new client's pipes from the socket. */
 void attach_accept(struct attach *a);
-/** Returns a pipe that has no room for PIPE_BUF bytes, or -1. */
+/** Returns a client's pipe that has no room for PIPE_BUF bytes, or -1 if there is none. */
 int attach_find_full_pipe(const struct attach *a);
 /** Enlarges the clients' pipes to hold the remaining output of a container that has exited. */
 void attach_enlarge_pipes(const struct attach *a);
@@ -64,5 +69,5 @@ void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n);
 
 /* ---- init.c: process 1 inside a container that asked for one ---- */
 
-/** Runs argv, forwards signals, reaps orphans, and exits with the command's status. */
+/** Runs argv, forwards signals, reaps orphans, and returns the command's exit code. */
 int init_main(char **argv);
