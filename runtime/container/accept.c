@@ -4,27 +4,30 @@
 
 #include <inttypes.h>
 
-enum { LINE_MAX_LEN = 512, LISTEN = 0x0a };
+enum { LINE_MAX_LEN = 512, STATE_LISTEN = 0x0a /* the kernel's TCP_LISTEN */ };
 
-/* Lines have the form "SLOT: LOCAL:PORT REMOTE:PORT STATE TXQUEUE:RXQUEUE ..." in hexadecimal. The
- * kernel lists listening sockets first; their receive queue is the accept queue. */
+/*
+ * Lines have the form "SLOT: LOCAL:PORT REMOTE:PORT STATE TXQUEUE:RXQUEUE ..." in hexadecimal. The
+ * kernel lists listening sockets first; their receive queue is the accept queue.
+ */
 unsigned rt_parse_accept_queue_length(FILE *tcp)
 {
 	char line[LINE_MAX_LEN];
-	unsigned sum = 0, state, waiting;
+	unsigned sum = 0, state, n_queued;
 
-	if (fgets(line, sizeof line, tcp) == NULL)
+	if (fgets(line, sizeof line, tcp) == NULL) /* skip the header line */
 		return 0;
 	while (fgets(line, sizeof line, tcp) != NULL &&
-	       sscanf(line, " %*u: %*[0-9A-F]:%*x %*[0-9A-F]:%*x %x %*x:%x", &state, &waiting) ==
+	       sscanf(line, " %*u: %*[0-9A-F]:%*x %*[0-9A-F]:%*x %x %*x:%x", &state, &n_queued) ==
 		       2 &&
-	       state == LISTEN)
-		sum += waiting;
+	       state == STATE_LISTEN)
+		sum += n_queued;
 	return sum;
 }
 
-/* The file has one "Tcp:" line with names and another with values. PassiveOpens is the sixth
- * value. */
+/*
+ * The file has one "Tcp:" line with names and another with values. PassiveOpens is the sixth value.
+ */
 uint64_t rt_parse_accepted(FILE *snmp)
 {
 	char line[LINE_MAX_LEN];
@@ -36,7 +39,7 @@ uint64_t rt_parse_accepted(FILE *snmp)
 	return 0;
 }
 
-static FILE *open_net(pid_t pid, const char *name)
+static FILE *open_proc_net(pid_t pid, const char *name)
 {
 	char path[48];
 
@@ -46,7 +49,7 @@ static FILE *open_net(pid_t pid, const char *name)
 
 uint64_t rt_accepted(pid_t pid)
 {
-	FILE *f = open_net(pid, "snmp");
+	FILE *f = open_proc_net(pid, "snmp");
 	uint64_t n;
 
 	if (f == NULL)
@@ -62,7 +65,7 @@ unsigned rt_accept_queue_length(pid_t pid)
 	unsigned sum = 0;
 
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
-		FILE *f = open_net(pid, names[i]);
+		FILE *f = open_proc_net(pid, names[i]);
 
 		if (f == NULL)
 			continue;

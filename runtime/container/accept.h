@@ -1,4 +1,6 @@
-/** Counts connections that a container's programs have not accepted yet. */
+/**
+ * Counts a container's incoming TCP connections: those still waiting for accept(), and the total.
+ */
 #pragma once
 
 #include <stdint.h>

@@ -19,32 +19,33 @@ int rt_attach_input(const struct rt_container *c)
 		       : -1;
 }
 
-int rt_attach_output(const struct rt_container *c, int out, int error, bool last_input,
+int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool close_input,
 		     struct sw_error *err)
 {
-	sw_autoclose int dir = open(c->dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	sw_autoclose int dir_fd = open(c->dir, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	sw_autoclose int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-	const int pipes[] = {out, error};
-	char request = last_input ? ATTACH_CLOSE_INPUT : ATTACH_KEEP_INPUT;
-	struct sockaddr_un name = {.sun_family = AF_UNIX};
+	const int pipes[] = {out_fd, err_fd};
+	char request = close_input ? ATTACH_CLOSE_INPUT : ATTACH_KEEP_INPUT;
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
 	union {
 		struct cmsghdr h;
 		char buffer[CMSG_SPACE(sizeof pipes)];
-	} rights = {.h = {.cmsg_len = CMSG_LEN(sizeof pipes),
-			  .cmsg_level = SOL_SOCKET,
-			  .cmsg_type = SCM_RIGHTS}};
+	} control = {.h = {.cmsg_len = CMSG_LEN(sizeof pipes),
+			   .cmsg_level = SOL_SOCKET,
+			   .cmsg_type = SCM_RIGHTS}};
 	struct iovec iov = {&request, 1};
-	const struct msghdr message = {.msg_name = &name,
-				       .msg_namelen = sizeof name,
+	const struct msghdr message = {.msg_name = &address,
+				       .msg_namelen = sizeof address,
 				       .msg_iov = &iov,
 				       .msg_iovlen = 1,
-				       .msg_control = &rights,
-				       .msg_controllen = sizeof rights};
+				       .msg_control = &control,
+				       .msg_controllen = sizeof control};
 
-	/* The folder's own path may be too long for a socket address. */
-	snprintf(name.sun_path, sizeof name.sun_path, "/proc/self/fd/%d/" ATTACH_SOCKET, dir);
-	memcpy(CMSG_DATA(&rights.h), pipes, sizeof pipes);
-	if (fcntl(out, F_SETFL, O_NONBLOCK) < 0 || fcntl(error, F_SETFL, O_NONBLOCK) < 0 ||
+	/* Go through /proc, because the folder's real path may be too long for a socket address. */
+	snprintf(address.sun_path, sizeof address.sun_path, "/proc/self/fd/%d/" ATTACH_SOCKET,
+		 dir_fd);
+	memcpy(CMSG_DATA(&control.h), pipes, sizeof pipes);
+	if (fcntl(out_fd, F_SETFL, O_NONBLOCK) < 0 || fcntl(err_fd, F_SETFL, O_NONBLOCK) < 0 ||
 	    sendmsg(fd, &message, 0) < 0)
 		return sw_fail_sys(err, errno, "attach to container %s", c->record.id);
 	return 0;

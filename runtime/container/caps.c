@@ -57,6 +57,7 @@ static const struct {
 	{"CHECKPOINT_RESTORE", false},
 };
 
+/* Enables or disables the named capabilities in `enabled`, which is indexed like `caps`. */
 static int set_caps(char *const *names, size_t n, bool enable, bool *enabled, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++) {
@@ -75,7 +76,7 @@ static int set_caps(char *const *names, size_t n, bool enable, bool *enabled, st
 	return 0;
 }
 
-static bool has_all(char *const *names, size_t n)
+static bool has_all_keyword(char *const *names, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		if (strcasecmp(names[i], "ALL") == 0)
@@ -84,7 +85,7 @@ static bool has_all(char *const *names, size_t n)
 }
 
 /* Fails if `add` names a capability that root on this host does not have. */
-static int check_available(char *const *add, size_t n_add, uint64_t host, struct sw_error *err)
+static int check_available(char *const *add, size_t n_add, uint64_t host_caps, struct sw_error *err)
 {
 	for (size_t i = 0; i < n_add; i++) {
 		bool enabled[SW_COUNT(caps)] = {false};
@@ -92,8 +93,8 @@ static int check_available(char *const *add, size_t n_add, uint64_t host, struct
 
 		if (rc < 0)
 			return rc;
-		for (size_t c = 0; !has_all(&add[i], 1) && c < SW_COUNT(caps); c++)
-			if (enabled[c] && (host >> c & 1) == 0)
+		for (size_t c = 0; !has_all_keyword(&add[i], 1) && c < SW_COUNT(caps); c++)
+			if (enabled[c] && (host_caps >> c & 1) == 0)
 				return sw_fail(err, SW_EUNSUPP,
 					       "capability %s: this host does not have it", add[i]);
 	}
@@ -102,27 +103,27 @@ static int check_available(char *const *add, size_t n_add, uint64_t host, struct
 
 uint64_t rt_host_caps(void)
 {
-	uint64_t host = 0;
+	uint64_t mask = 0;
 
 	for (size_t c = 0; c < SW_COUNT(caps); c++)
 		if (prctl(PR_CAPBSET_READ, c, 0, 0, 0) == 1)
-			host |= (uint64_t)1 << c;
-	return host;
+			mask |= (uint64_t)1 << c;
+	return mask;
 }
 
 int rt_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop, bool privileged,
-	    uint64_t host, json_t **ret, struct sw_error *err)
+	    uint64_t host_caps, json_t **ret, struct sw_error *err)
 {
 	bool enabled[SW_COUNT(caps)];
 	json_t *list;
-	int rc = check_available(add, n_add, host, err);
+	int rc = check_available(add, n_add, host_caps, err);
 
 	if (rc < 0)
 		return rc;
 	for (size_t c = 0; c < SW_COUNT(caps); c++)
 		enabled[c] = caps[c].is_default || privileged;
 	/* "drop ALL, add X" leaves only X, and "add ALL, drop X" leaves everything but X. */
-	if (has_all(drop, n_drop)) {
+	if (has_all_keyword(drop, n_drop)) {
 		rc = set_caps(drop, n_drop, false, enabled, err);
 		if (rc == 0)
 			rc = set_caps(add, n_add, true, enabled, err);
@@ -137,7 +138,7 @@ int rt_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop, bo
 	for (size_t c = 0; c < SW_COUNT(caps); c++) {
 		char name[40];
 
-		if (!enabled[c] || (host >> c & 1) == 0)
+		if (!enabled[c] || (host_caps >> c & 1) == 0)
 			continue;
 		snprintf(name, sizeof name, "CAP_%s", caps[c].name);
 		json_array_append_new(list, json_string(name));
@@ -148,7 +149,7 @@ int rt_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop, bo
 
 int rt_signal_number(const char *name)
 {
-	enum { RTMIN = 34, RTMAX = 64 };
+	enum { RTMIN = 34, RTMAX = 64 }; /* the real-time signals, as glibc numbers them */
 	uint64_t number;
 
 	if (sw_parse_u64(name, RTMAX, &number))

@@ -41,15 +41,16 @@ const char *rt_state_name(enum rt_state s)
 bool rt_kill_remaining(const struct rt_container *c, int pid_fd)
 {
 	struct pollfd p = {.fd = pid_fd, .events = POLLIN};
-	bool any = c->record.memory_cgroup != NULL && rt_cgroup_kill(c->record.memory_cgroup);
+	bool any_killed =
+		c->record.memory_cgroup != NULL && rt_cgroup_kill(c->record.memory_cgroup);
 
-	if (pid_fd < 0 || poll(&p, 1, 0) != 0)
-		return any;
+	if (pid_fd < 0 || poll(&p, 1, 0) != 0) /* a pidfd is readable once its process has exited */
+		return any_killed;
 	(void)syscall(SYS_pidfd_send_signal, pid_fd, SIGKILL, NULL, 0);
 	return true;
 }
 
-static void read_exit(struct rt_container *c)
+static void mark_exited(struct rt_container *c)
 {
 	rt_record_exit(c->dir, &c->record, &c->exit);
 	c->state = c->state == RT_REMOVING ? RT_REMOVING : RT_EXITED;
@@ -73,7 +74,7 @@ static void finish_exit(struct rt_container *c)
 		sw_timer_set(&c->grace, c->poll_ms);
 		return;
 	}
-	read_exit(c);
+	mark_exited(c);
 	if (c->state != RT_REMOVING)
 		c->rt->on_exit(c, &c->exit, c->rt->ctx);
 }
@@ -84,9 +85,9 @@ static void shim_on_end(struct sw_child *shim, int status)
 
 	(void)status;
 	if (c->closer.closing)
-		return; /* the container was removed before the loop handled this */
+		return; /* the container was removed before the shim's exit was handled */
 	if (c->state == RT_REMOVING)
-		read_exit(c);
+		mark_exited(c);
 	else if (c->state != RT_EXITED && c->state != RT_CREATING)
 		finish_exit(c);
 }
@@ -98,7 +99,7 @@ static void watch_shim(struct rt_container *c)
 	(void)!sw_child_watch(&c->shim, c->rt->loop, &c->closer, pid, shim_on_end);
 }
 
-static void watch_container(struct rt_container *c, pid_t pid)
+static void open_first_process(struct rt_container *c, pid_t pid)
 {
 	c->pid = pid;
 	c->pid_fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
@@ -134,7 +135,7 @@ static void finish_create(struct rt_op *op)
 	watch_shim(c);
 	if (op->rc == 0) {
 		c->state = RT_CREATED;
-		watch_container(c, op->pid);
+		open_first_process(c, op->pid);
 		return;
 	}
 	c->state = RT_EXITED;
@@ -172,7 +173,7 @@ static void begin_op(struct rt_container *c, enum rt_op_kind kind, rt_done done,
 
 /* ---- the API ---- */
 
-static void grace_on_expired(struct sw_timer *t)
+static void container_on_stop_timer(struct sw_timer *t)
 {
 	struct rt_container *c = container_of(t, struct rt_container, grace);
 	struct sw_error ignored;
@@ -193,7 +194,7 @@ static struct rt_container *container_new(struct rt *rt, const char *id)
 	c->files = sw_asprintf("%s/%s", rt->files_dir, id);
 	c->log = sw_asprintf("%s/log/log", c->dir);
 	c->pid_fd = c->lock_fd = -1;
-	sw_timer_init(&c->grace, rt->loop, &c->closer, grace_on_expired);
+	sw_timer_init(&c->grace, rt->loop, &c->closer, container_on_stop_timer);
 	sw_strmap_set(&rt->containers, id, c);
 	return c;
 }
@@ -283,15 +284,15 @@ int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 {
-	int64_t grace = grace_ms >= 0 ? grace_ms : c->record.grace_ms;
+	int64_t delay_ms = grace_ms >= 0 ? grace_ms : c->record.grace_ms;
 	struct sw_error ignored;
 
 	if (c->pid_fd < 0 || c->ending)
 		return;
 	if (signal == 0)
 		signal = c->record.stop_signal != 0 ? c->record.stop_signal : SIGTERM;
-	(void)!rt_kill(c, grace == 0 ? SIGKILL : signal, &ignored);
-	sw_timer_set(&c->grace, (uint64_t)grace);
+	(void)!rt_kill(c, delay_ms == 0 ? SIGKILL : signal, &ignored);
+	sw_timer_set(&c->grace, (uint64_t)delay_ms);
 }
 
 struct rt_container *rt_find(struct rt *rt, const char *id)
@@ -344,8 +345,8 @@ const struct rt_health *rt_health(const struct rt_container *c)
 
 const char *rt_label(const struct rt_container *c, const char *key)
 {
-	for (char **l = c->record.labels; l != NULL && *l != NULL; l++) {
-		const char *rest = sw_after(*l, key);
+	for (char **label = c->record.labels; label != NULL && *label != NULL; label++) {
+		const char *rest = sw_after(*label, key);
 
 		if (rest != NULL && *rest == '=')
 			return rest + 1;
@@ -376,7 +377,7 @@ void rt_set_ctx(struct rt_container *c, void *ctx)
 int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error *err)
 {
 	char *argv[] = {(char *)runtime, (char *)"--version", NULL};
-	int code, rc = rt_run(argv, 10000, buf, n, &code, err);
+	int code, rc = rt_run(argv, /* timeout_ms */ 10000, buf, n, &code, err);
 
 	if (rc == 0 && code != 0)
 		rc = sw_fail(err, SW_EPRECOND, "%s --version ended with status %d", runtime, code);
@@ -385,24 +386,26 @@ int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error
 	return rc;
 }
 
-/* ---- open, take over, close ---- */
+/* ---- startup: taking over the containers of earlier agents ---- */
 
 static void adopt_container(struct rt *rt, const char *id)
 {
 	struct rt_container *c = container_new(rt, id);
-	sw_autofree char *lock = rt_container_path(c, "lock");
-	struct sw_error error;
+	sw_autofree char *lock_path = rt_container_path(c, "lock");
+	struct sw_error err;
 	char **volume;
 	int fd;
 
-	if (rt_record_load(c->dir, &c->record, &error) < 0)
-		snprintf(c->exit.reason, sizeof c->exit.reason, "%.190s", error.msg);
+	if (rt_record_load(c->dir, &c->record, &err) < 0)
+		snprintf(c->exit.reason, sizeof c->exit.reason, "%.190s", err.msg);
 	if (c->record.image != NULL)
 		img_store_pin(rt->images, c->record.image);
 	for (volume = c->record.volumes; volume != NULL && *volume != NULL; volume++)
 		vol_hold(rt->volumes, *volume, id);
-	/* The shim holds this lock for as long as it runs. */
-	if (sw_lock_file(lock, &fd, &error) == 0) {
+	/*
+	 * The shim holds this lock while it runs, so a free lock means that it has exited.
+	 */
+	if (sw_lock_file(lock_path, &fd, &err) == 0) {
 		close(fd);
 		c->state = RT_EXITED;
 		rt_record_exit(c->dir, &c->record, &c->exit);
@@ -410,11 +413,14 @@ static void adopt_container(struct rt *rt, const char *id)
 		return;
 	}
 	watch_shim(c);
-	watch_container(c, rt_record_pid(c->dir, "pid"));
+	open_first_process(c, rt_record_pid(c->dir, "pid"));
 	c->state = c->pid > 0 && rt_record_started(c->pid) ? RT_RUNNING : RT_CREATED;
 }
 
-/* A container's record lists only its named volumes. */
+/*
+ * A container's record lists only its named volumes, so the owner of an anonymous volume is derived
+ * from the volume's name.
+ */
 static void hold_anonymous_volumes(struct rt *rt, char *const *volumes)
 {
 	for (; volumes != NULL && *volumes != NULL; volumes++) {
@@ -425,7 +431,7 @@ static void hold_anonymous_volumes(struct rt *rt, char *const *volumes)
 	}
 }
 
-static void rt_on_ended_later(struct sw_later *l)
+static void rt_on_report_exits(struct sw_later *l)
 {
 	struct rt *rt = container_of(l, struct rt, ended_later);
 
@@ -449,7 +455,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err)
 {
 	struct rt *rt = sw_new(struct rt);
-	sw_autofree char *containers = sw_asprintf("%s/containers", options->state_dir);
+	sw_autofree char *containers_dir = sw_asprintf("%s/containers", options->state_dir);
 	sw_autostrv char **volume_names = NULL;
 	char **ids = NULL;
 	int rc;
@@ -472,10 +478,10 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->volumes = volumes;
 	rt_lanes_open(rt);
 	sw_list_init(&rt->processes);
-	sw_later_init(&rt->ended_later, loop, NULL, rt_on_ended_later);
+	sw_later_init(&rt->ended_later, loop, NULL, rt_on_report_exits);
 	rc = rt_processes_clear(rt, err);
 	if (rc == 0)
-		rc = sw_mkdir_p(containers, 0700, err);
+		rc = sw_mkdir_p(containers_dir, 0700, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(rt->runtime_root, 0700, err);
 	if (rc == 0)
@@ -483,7 +489,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	if (rc == 0)
 		rc = vol_list(volumes, &volume_names, err);
 	if (rc == 0)
-		rc = rt_record_list(containers, &ids, err);
+		rc = rt_record_list(containers_dir, &ids, err);
 	if (rc < 0)
 		return rc; /* no cleanup: the agent exits on this error */
 	rt->sealed = rt_sealed_new(rt->runtime, rt->run_dir);

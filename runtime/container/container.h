@@ -15,7 +15,7 @@
 #include "runtime/image/store.h"
 #include "runtime/volume/volume.h"
 
-struct rt;
+struct rt; /* the set of all containers on this node */
 struct rt_container;
 struct rt_health; /* health.h */
 
@@ -36,9 +36,9 @@ struct rt_exit {
 struct rt_options {
 	const char *state_dir;     /* survives a reboot: container folders and logs */
 	const char *run_dir;       /* need not survive a reboot: runtime state and secrets */
-	const char *runtime;       /* program name or path; NULL selects "crun" */
+	const char *runtime;       /* the OCI runtime's name or path; NULL selects "crun" */
 	const char *shim;          /* path of swarm-shim */
-	const char *cgroup_parent; /* "/swarm-NODE": unique per agent on a host */
+	const char *cgroup_parent; /* "/swarm-NODE"; differs between agents on one host */
 	int64_t log_max_size;      /* bytes per file; 0 selects the default of 10 MiB */
 	int log_max_files;         /* 0 selects the default of 3 */
 	void *ctx;
@@ -61,10 +61,12 @@ struct rt_spec {
 	const char *id;                  /* [a-z0-9][a-z0-9_.-]{0,63}: the task's ID as text */
 	const char *image;               /* reference or ID in the store */
 	const struct Pb__TaskSpec *task; /* with templates filled in */
-	/* if NULL, the task's hostname or else the ID's first 12 characters */
+	/* If NULL, the task's hostname is used, or failing that, the ID's first 12 characters. */
 	const char *hostname;
-	/* The path of a network namespace, "" for the host's, or "none" for a new one. It must not
-	 * be NULL. */
+	/*
+	 * The path of a network namespace, "" for the host's, or "none" for a new one. It must not
+	 * be NULL.
+	 */
 	const char *netns;
 	const char *hosts, *resolv_conf; /* file contents, or NULL to keep the image's files */
 	char *const *env;                /* extra NAME=value pairs, NULL-terminated; may be NULL */
@@ -74,15 +76,18 @@ struct rt_spec {
 };
 
 /**
- * Opens the runtime and takes over the containers of earlier agents. This blocks. Containers that
- * have exited are reported on a later turn of the loop.
+ * Sets up container management, and takes over the containers of earlier agents. This blocks.
+ * Containers that have exited are reported on a later turn of the loop.
  */
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err) SW_MUST_CHECK;
-/** Kills the commands that run in containers (rt_exec, process.h). Call this at shutdown. */
+/** Kills all commands started by rt_exec or rt_process_start. Call this at shutdown. */
 void rt_processes_kill(struct rt *rt);
 
-/** Writes a version such as "crun 1.8.1", or fails with the reason why the runtime can't be run. */
+/**
+ * Stores the OCI runtime's version, such as "crun 1.8.1", in `buf`. Fails if the runtime can't be
+ * run.
+ */
 int rt_runtime_version(const char *runtime, char *buf, size_t n,
 		       struct sw_error *err) SW_MUST_CHECK;
 
@@ -90,9 +95,9 @@ int rt_runtime_version(const char *runtime, char *buf, size_t n,
 typedef void (*rt_done)(struct rt_container *c, const struct sw_error *err, void *ctx);
 
 /**
- * Creates a container: image, volumes, root, namespaces, cgroup. Its process waits to be started.
- * If this fails (`err` is set in the callback), the container is EXITED and must be removed like
- * any other.
+ * Creates a container with its volumes, root file system, namespaces and cgroup. Its first process
+ * waits for rt_start. If this fails (`err` is set in the callback), the container is EXITED and
+ * must be removed like any other.
  */
 int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err) SW_MUST_CHECK;
@@ -105,7 +110,7 @@ int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Cleans up an EXITED container but keeps its files and its log, which the next rt_create
+ * Cleans up an EXITED container but keeps its writable layer and its log, which the next rt_create
  * with the same ID reuses. On success, the container is freed and the callback's `c` is NULL.
  */
 int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
@@ -138,7 +143,7 @@ struct rt_container *rt_next(struct rt *rt, struct rt_container *after);
 
 const char *rt_id(const struct rt_container *c);
 enum rt_state rt_state_of(const struct rt_container *c);
-/** Valid only in the state EXITED. */
+/** How the container exited. Valid only in the state EXITED. */
 const struct rt_exit *rt_exit_of(const struct rt_container *c);
 /**
  * Describes the current operation for display, such as "mounting its volumes". Returns NULL if
@@ -158,6 +163,6 @@ const char *rt_image_id(const struct rt_container *c);
  * long as `c`.
  */
 const struct rt_health *rt_health(const struct rt_container *c);
-const char *rt_label(const struct rt_container *c, const char *key); /* NULL if it does not exist */
+const char *rt_label(const struct rt_container *c, const char *key); /* NULL if it is not set */
 void *rt_ctx(const struct rt_container *c);                          /* for the caller's use */
 void rt_set_ctx(struct rt_container *c, void *ctx);

@@ -1,4 +1,4 @@
-/** The state of rt and rt_container, and functions shared by the files of this folder. */
+/** Defines struct rt and struct rt_container, and declares functions private to this folder. */
 #pragma once
 
 #include "base/list.h"
@@ -8,30 +8,33 @@
 #include "runtime/container/filter.h"
 #include "runtime/container/record.h"
 
+/* The top of ops.c explains why there are two lanes. */
 enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANES };
 
 /** A queue of blocking operations, of which a limited number run at once, each on a thread. */
 struct rt_lane {
 	struct sw_list queue; /* list of struct rt_op */
-	unsigned busy, slots; /* how many operations are running, and how many may */
+	unsigned busy, slots; /* counts of operations */
 };
 
 struct rt {
 	uv_loop_t *loop;
-	char *state_dir, *run_dir, *runtime, *runtime_root, *shim, *cgroup_parent, *files_dir;
+	char *state_dir, *run_dir, *runtime, *shim, *cgroup_parent; /* as in struct rt_options */
+	char *runtime_root; /* the OCI runtime's state folder (--root) */
+	char *files_dir;    /* on tmpfs; holds the secrets and configs of all containers */
 	int64_t log_max_size;
 	int log_max_files;
 	void *ctx;
 	void (*on_exit)(struct rt_container *, const struct rt_exit *, void *);
 	struct img_store *images;
 	struct vol_store *volumes;
-	struct rt_filters *filters; /* NULL if not supported by this runtime */
+	struct rt_filters *filters; /* compiled seccomp profiles; NULL unless the runtime is crun */
 	/*
 	 * The sealed copy of the OCI runtime (`runtime` is then its path), or NULL if the installed
 	 * program is used.
 	 */
 	struct rt_sealed *sealed;
-	struct sw_strmap containers;
+	struct sw_strmap containers; /* ID -> struct rt_container */
 	struct rt_lane lanes[RT_LANES];
 	struct sw_list processes; /* list of struct rt_process */
 	unsigned n_processes;
@@ -41,14 +44,16 @@ struct rt {
 struct rt_container {
 	struct rt *rt;
 	struct rt_record record; /* the part that is also on disk */
-	char *dir, *files, *log; /* paths: its folder, its secrets and configs, its log */
+	char *dir, *log;         /* its folder and its log file */
+	char *files;             /* the folder of its secrets and configs */
 	enum rt_state state;
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */
-	pid_t pid;
-	int pid_fd, lock_fd;
+	pid_t pid;            /* of its first process */
+	int pid_fd;
+	int lock_fd; /* its lock file, held during creation and then by the shim */
 	struct sw_child shim;
-	struct sw_timer grace;   /* ends the stop grace period; while `ending`, polls instead */
+	struct sw_timer grace;   /* sends SIGKILL, or polls for remaining processes */
 	struct sw_closer closer; /* counts the handles above */
 	bool ending;             /* the shim has exited, but processes are still alive */
 	uint64_t poll_ms;        /* delay until the next check for those processes */
@@ -60,7 +65,7 @@ struct rt_container {
 /** The path of a file in the container's folder. The caller frees the result. */
 char *rt_container_path(const struct rt_container *c, const char *name);
 
-/* How long killed processes may take to exit, and how often this is checked. */
+/* How long killed processes may take to exit, and the shortest and longest delay between checks. */
 enum { RT_END_MS = 10000, RT_POLL_MS = 20, RT_POLL_MAX_MS = 1000 };
 /**
  * Kills the container's remaining processes. Returns false if there are none. A helper thread must
@@ -77,19 +82,18 @@ enum rt_op_kind { RT_OP_CREATE, RT_OP_START, RT_OP_RESET, RT_OP_REMOVE };
 struct rt_op {
 	enum rt_op_kind kind;
 	struct rt_container *container;
-	rt_done done; /* to be called by `ended` */
+	rt_done done; /* the API caller's callback */
 	void *ctx;
 	struct rt_spec spec; /* for RT_OP_CREATE; rt_op_begin copies it */
-	/** Called on the loop when the op has ended, before it is freed. */
+	/** Called on the loop when the operation has ended, before it is freed. It calls `done`. */
 	void (*ended)(struct rt_op *op);
 	/* results */
 	int rc;
 	struct sw_error err;
 	struct img_image *image;
 	pid_t pid;
-	/* for ops.c only */
-	/* Duplicates of the container's descriptors, which the loop may close at any time. */
-	int pid_fd, shim_fd;
+	/* private to ops.c */
+	int pid_fd, shim_fd; /* duplicates, because the loop may close the originals at any time */
 	struct sw_list link;
 	struct sw_job job;
 	unsigned stage; /* index of the operation's current stage */

@@ -18,43 +18,43 @@
 enum { CREATE_TIMEOUT_MS = 120000, CGROUP_DEPTH_MAX = 16 };
 
 /*
- * Reads until the end of the stream or the deadline. Returns false at the
- * deadline.
+ * Reads to the end of the stream, keeping what fits in `out`. Returns false if the deadline passes
+ * first.
  */
-static bool collect_output(int fd, uint64_t deadline, char *out, size_t out_n)
+static bool collect_output(int fd, uint64_t deadline_ms, char *out, size_t out_size)
 {
-	size_t n = 0;
+	size_t len = 0;
 
 	for (;;) {
 		char buf[4096];
-		uint64_t now = sw_mono_ms();
+		uint64_t now_ms = sw_mono_ms();
 		struct pollfd p = {.fd = fd, .events = POLLIN};
 		ssize_t n_read;
 
-		out[n] = 0;
-		if (now >= deadline)
+		out[len] = 0;
+		if (now_ms >= deadline_ms)
 			return false;
-		if (poll(&p, 1, (int)(deadline - now)) <= 0)
+		if (poll(&p, 1, (int)(deadline_ms - now_ms)) <= 0)
 			continue;
 		n_read = read(fd, buf, sizeof buf);
 		if (n_read < 0 && errno == EINTR)
 			continue;
 		if (n_read <= 0)
 			return true;
-		size_t space = out_n - 1 - n,
+		size_t space = out_size - 1 - len,
 		       n_copy = (size_t)n_read < space ? (size_t)n_read : space;
 
-		memcpy(out + n, buf, n_copy);
-		n += n_copy;
-		out[n] = 0;
+		memcpy(out + len, buf, n_copy);
+		len += n_copy;
+		out[len] = 0;
 	}
 }
 
-int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_n, int *ret_code,
+int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size, int *ret_code,
 	   struct sw_error *err)
 {
 	int fds[2], status, rc;
-	uint64_t deadline = sw_mono_ms() + timeout_ms;
+	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
 	bool in_time;
 	pid_t pid;
 
@@ -67,7 +67,7 @@ int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_n, int 
 		close(fds[0]);
 		return rc;
 	}
-	in_time = collect_output(fds[0], deadline, out, out_n);
+	in_time = collect_output(fds[0], deadline_ms, out, out_size);
 	close(fds[0]);
 	if (!in_time)
 		kill(-pid, SIGKILL);
@@ -76,24 +76,25 @@ int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_n, int 
 	return 0;
 }
 
-int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_container, struct sw_error *err)
+int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_error *err)
 {
 	char reply[2200];
 	const char *text;
 	uint64_t pid;
 	int fds[2], rc;
-	pid_t shim;
+	pid_t shim_pid;
 
 	if (pipe2(fds, O_CLOEXEC) < 0)
 		return sw_fail_sys(err, errno, "pipe");
-	rc = sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], lock_fd}, 5, &shim, err);
+	/* The shim replies "ok PID" or "err MESSAGE" on descriptor 3, and gets the lock as 4. */
+	rc = sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], lock_fd}, 5, &shim_pid, err);
 	close(fds[1]);
 	if (rc < 0) {
 		close(fds[0]);
 		return rc;
 	}
 	if (!collect_output(fds[0], sw_mono_ms() + CREATE_TIMEOUT_MS, reply, sizeof reply)) {
-		kill(-shim, SIGKILL); /* kill the runtime along with the shim */
+		kill(-shim_pid, SIGKILL); /* kill the runtime along with the shim */
 		rc = sw_fail(err, SW_ETIMEOUT,
 			     "the OCI runtime did not create the container in %d s",
 			     CREATE_TIMEOUT_MS / 1000);
@@ -104,10 +105,10 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_container, struct s
 	reply[strcspn(reply, "\n")] = 0;
 	text = sw_after(reply, "ok ");
 	if (text != NULL && sw_parse_u64(text, INT32_MAX, &pid)) {
-		*ret_container = (pid_t)pid;
+		*ret_pid = (pid_t)pid;
 		return 0;
 	}
-	(void)sw_child_wait(shim);
+	(void)sw_child_wait(shim_pid);
 	text = sw_after(reply, "err ");
 	if (text == NULL)
 		return sw_fail(err, SW_EIO, "swarm-shim died before the container was created");
@@ -213,34 +214,35 @@ static bool kill_cgroup_procs(const char *folder)
 {
 	sw_autofree char *path = sw_asprintf("%s/cgroup.procs", folder);
 	FILE *f = fopen(path, "re");
-	bool any = false;
+	bool any_killed = false;
 	int pid;
 
 	while (f != NULL && fscanf(f, "%d", &pid) == 1) {
-		any = any || pid > 0; /* a process in another PID namespace is listed as 0 */
+		/* A process in another PID namespace is listed as 0. */
+		any_killed = any_killed || pid > 0;
 		if (pid > 0)
 			(void)kill(pid, SIGKILL);
 	}
 	if (f != NULL)
 		fclose(f);
-	return any;
+	return any_killed;
 }
 
-/* Only privileged containers can create nested cgroups. */
-static bool kill_cgroup_tree(const char *folder, int depth)
+/* Descends into nested cgroups, which a privileged container can create. */
+static bool kill_cgroup_tree(const char *folder, int max_depth)
 {
-	DIR *d = depth > 0 ? opendir(folder) : NULL;
-	bool any = kill_cgroup_procs(folder);
+	DIR *d = max_depth > 0 ? opendir(folder) : NULL;
+	bool any_killed = kill_cgroup_procs(folder);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
 		sw_autofree char *path = sw_asprintf("%s/%s", folder, e->d_name);
 
 		if (e->d_type == DT_DIR && *e->d_name != '.')
-			any = kill_cgroup_tree(path, depth - 1) || any;
+			any_killed = kill_cgroup_tree(path, max_depth - 1) || any_killed;
 	}
 	if (d != NULL)
 		closedir(d);
-	return any;
+	return any_killed;
 }
 
 bool rt_cgroup_kill(const char *folder)
@@ -250,7 +252,7 @@ bool rt_cgroup_kill(const char *folder)
 
 uint64_t rt_cgroup_ooms(const char *folder)
 {
-	static const char *const files[] = {"memory.events", "memory.oom_control"};
+	static const char *const files[] = {"memory.events", "memory.oom_control"}; /* v2, v1 */
 
 	for (size_t i = 0; i < SW_COUNT(files); i++) {
 		sw_autofree char *path = sw_asprintf("%s/%s", folder, files[i]);

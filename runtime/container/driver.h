@@ -1,6 +1,6 @@
 /**
- * Runs other programs: the OCI runtime, and the shim that runs it. Running them blocks, so do it on
- * a worker thread. Also reads the host's settings and cgroups.
+ * Runs the OCI runtime and the shim. Both block the caller, which should be a worker thread. Also
+ * reads the host's settings and cgroups.
  */
 #pragma once
 
@@ -14,14 +14,20 @@
  * Runs argv until it exits. On a timeout, kills it and sets *ret_code to -1. `out` receives the
  * first bytes of stdout and stderr, NUL-terminated.
  */
-int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_n, int *ret_code,
+int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size, int *ret_code,
 	   struct sw_error *err) SW_MUST_CHECK;
 
-/** Starts the shim and waits until the container has been created. The shim inherits lock_fd. */
-int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_container,
+/**
+ * Starts the shim and waits until the container has been created. The shim inherits lock_fd.
+ * *ret_pid receives the PID of the container's first process.
+ */
+int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid,
 		  struct sw_error *err) SW_MUST_CHECK;
 
-/** Removes the timestamps and levels that runtimes put around their messages, in place. */
+/**
+ * Strips the timestamp and log level from an OCI runtime's message, in place. Returns a pointer
+ * into `msg`.
+ */
 char *rt_clean_message(char *msg);
 
 /** The name of Docker's AppArmor profile if this host has loaded it, else NULL. */
@@ -32,12 +38,17 @@ uint64_t rt_host_file_limit(void);
 
 /** Whether this host uses the unified cgroup v2 hierarchy. */
 bool rt_cgroup_v2(void);
-/** The folder of a process's cgroup for a controller ("memory"), from /proc; NULL when it has none.
+/**
+ * The folder of the process's cgroup for a controller such as "memory", or NULL if there is none.
+ * The caller frees the result.
  */
 char *rt_cgroup(pid_t pid, const char *controller);
 /** Like rt_cgroup, but parses the contents of /proc/PID/cgroup. `text` is modified. */
 char *rt_cgroup_parse(char *text, bool v2, const char *controller);
-/** Sends SIGKILL to every process in the cgroup and below. Returns false if there were none. */
+/**
+ * Sends SIGKILL to every process in the cgroup and its descendants. Returns false if there were
+ * none.
+ */
 bool rt_cgroup_kill(const char *folder);
 /**
  * The number of processes that the kernel has killed in the cgroup for lack of memory; 0 if it

@@ -1,5 +1,8 @@
-/* Runs a command in a container with a deadline, and captures its output. Other processes that hold
- * its pipe, such as a daemon that the command started, are not waited for. */
+/*
+ * Runs a command in a container with a deadline, and captures its output. The result is reported as
+ * soon as the command exits, even if another process, such as a daemon that it started, still holds
+ * the output pipe open.
+ */
 #include "base/assert.h"
 #include "base/mem.h"
 #include "runtime/container/container_internal.h"
@@ -13,10 +16,10 @@
 
 struct rt_exec {
 	struct rt_process *process;
-	int fd;
+	int fd; /* the read end of the output pipe */
 	uv_poll_t readable;
 	struct sw_timer deadline;
-	unsigned handles; /* how many are still open */
+	unsigned n_open_handles;
 	size_t output_len;
 	struct rt_exec_result result;
 	rt_exec_done done;
@@ -25,7 +28,7 @@ struct rt_exec {
 
 static void exec_on_handle_closed(struct rt_exec *e)
 {
-	if (--e->handles > 0)
+	if (--e->n_open_handles > 0)
 		return;
 	close(e->fd);
 	free(e);
@@ -89,11 +92,12 @@ static void exec_on_end(const struct rt_process_end *end, void *ctx)
 		e->done(&e->result, e->ctx);
 }
 
-static int start_exec(struct rt_exec *e, struct rt_container *c, char *const *argv, int fd,
+static int start_exec(struct rt_exec *e, struct rt_container *c, char *const *argv, int output_fd,
 		      struct sw_error *err)
 {
 	static const struct rt_process_ops ops = {.on_end = exec_on_end};
-	const struct rt_process_spec spec = {.argv = argv, .in = -1, .out = fd, .err = fd};
+	const struct rt_process_spec spec = {
+		.argv = argv, .in = -1, .out = output_fd, .err = output_fd};
 
 	return rt_process_start(c, &spec, &ops, e, &e->process, err);
 }
@@ -121,7 +125,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 	fcntl(e->fd, F_SETFL, O_NONBLOCK);
 	SW_ASSERT(uv_poll_init(c->rt->loop, &e->readable, e->fd) == 0);
 	sw_timer_init(&e->deadline, c->rt->loop, NULL, exec_on_deadline);
-	e->handles = 2;
+	e->n_open_handles = 2; /* `readable` and `deadline` */
 	uv_poll_start(&e->readable, UV_READABLE, exec_on_readable);
 	sw_timer_set(&e->deadline, timeout_ms);
 	*ret = e;

@@ -18,7 +18,7 @@
  * Profiles vary only with the capabilities, so a host has just a handful. The cache holds at most
  * PROFILES_MAX.
  */
-enum { PROFILES_MAX = 32, PROGRAM_MAX = 1 << 20, ARCH_MAX = 32 };
+enum { PROFILES_MAX = 32, PROGRAM_SIZE_MAX = 1 << 20, ARCH_NAME_MAX = 32 };
 
 struct rt_filters {
 	uv_mutex_t lock;
@@ -49,15 +49,15 @@ static const char *get_string(const json_t *object, const char *key)
 	return s != NULL ? s : "";
 }
 
-static bool parse_action(const char *name, const json_t *number, uint32_t *ret)
+static bool parse_action(const char *name, const json_t *errno_ret, uint32_t *ret)
 {
 	bool is_errno = sw_streq(name, "SCMP_ACT_ERRNO");
 
 	if (!is_errno && !sw_streq(name, "SCMP_ACT_ALLOW"))
 		return false;
-	*ret = !is_errno        ? SCMP_ACT_ALLOW
-	       : number != NULL ? SCMP_ACT_ERRNO((uint32_t)json_integer_value(number))
-				: SCMP_ACT_ERRNO(EPERM);
+	*ret = !is_errno           ? SCMP_ACT_ALLOW
+	       : errno_ret != NULL ? SCMP_ACT_ERRNO((uint32_t)json_integer_value(errno_ret))
+				   : SCMP_ACT_ERRNO(EPERM);
 	return true;
 }
 
@@ -88,7 +88,7 @@ static bool parse_comparison(const char *name, enum scmp_compare *ret)
 static bool add_arch(scmp_filter_ctx ctx, const char *name)
 {
 	const char *rest = name != NULL ? sw_after(name, "SCMP_ARCH_") : NULL;
-	char lower[ARCH_MAX] = "";
+	char lower[ARCH_NAME_MAX] = "";
 	uint32_t token;
 	int rc;
 
@@ -104,13 +104,13 @@ static bool add_rule(scmp_filter_ctx ctx, const json_t *rule)
 {
 	const json_t *names = json_object_get(rule, "names"), *args = json_object_get(rule, "args");
 	struct scmp_arg_cmp cmp = {0};
-	unsigned n = (unsigned)json_array_size(args);
+	unsigned n_args = (unsigned)json_array_size(args);
 	uint32_t action;
 
 	if (!parse_action(get_string(rule, "action"), json_object_get(rule, "errnoRet"), &action) ||
-	    n > 1)
+	    n_args > 1)
 		return false;
-	if (n == 1) {
+	if (n_args == 1) {
 		const json_t *arg = json_array_get(args, 0);
 
 		if (!parse_comparison(get_string(arg, "op"), &cmp.op))
@@ -120,15 +120,15 @@ static bool add_rule(scmp_filter_ctx ctx, const json_t *rule)
 		cmp.datum_b = (scmp_datum_t)json_integer_value(json_object_get(arg, "valueTwo"));
 	}
 	for (size_t i = 0; i < json_array_size(names); i++) {
-		int call =
+		int syscall_nr =
 			seccomp_syscall_resolve_name(json_string_value(json_array_get(names, i)));
 
 		/*
 		 * If this libseccomp does not know a name, the profile's default action applies, as
 		 * it would if the runtime compiled the profile.
 		 */
-		if (call != __NR_SCMP_ERROR &&
-		    seccomp_rule_add_array(ctx, action, call, n, &cmp) < 0)
+		if (syscall_nr != __NR_SCMP_ERROR &&
+		    seccomp_rule_add_array(ctx, action, syscall_nr, n_args, &cmp) < 0)
 			return false;
 	}
 	return true;
@@ -148,7 +148,7 @@ static bool fill_filter(scmp_filter_ctx ctx, const json_t *profile)
 	return true;
 }
 
-/* libseccomp can only write to a file. */
+/* Returns the BPF program in base64. libseccomp can export it only to a file, hence the memfd. */
 static char *export_program(scmp_filter_ctx ctx)
 {
 	sw_autoclose int fd = memfd_create("seccomp", MFD_CLOEXEC);
@@ -156,7 +156,7 @@ static char *export_program(scmp_filter_ctx ctx)
 	struct stat st;
 
 	if (fd < 0 || seccomp_export_bpf(ctx, fd) < 0 || fstat(fd, &st) < 0 || st.st_size <= 0 ||
-	    st.st_size > PROGRAM_MAX)
+	    st.st_size > PROGRAM_SIZE_MAX)
 		return NULL;
 	bytes = sw_new_n(char, (size_t)st.st_size);
 	if (pread(fd, bytes, (size_t)st.st_size, 0) != st.st_size)
@@ -176,8 +176,10 @@ static char *compile_profile(const json_t *profile)
 	ctx = seccomp_init(action);
 	if (ctx == NULL)
 		return NULL;
-	/* Build a binary tree instead of a list. It loads faster, because the kernel runs a new
-	 * filter once for each system call number. */
+	/*
+	 * Build a binary tree instead of a list. It loads faster, because on loading a filter, the
+	 * kernel evaluates it once for every system call number.
+	 */
 	(void)seccomp_attr_set(ctx, SCMP_FLTATR_CTL_OPTIMIZE, 2);
 	if (fill_filter(ctx, profile))
 		program = export_program(ctx);

@@ -1,18 +1,18 @@
 /**
  * Compiles seccomp profiles in advance. crun compiles the profile for every container, which takes
- * a third of the creation time, but it also accepts a compiled profile in an annotation. Other
- * runtimes ignore the annotation, so the profile itself stays in the config.
+ * a third of the time needed to create one. However, it also accepts a compiled profile in an
+ * annotation. Other runtimes ignore the annotation, so the profile itself stays in the config.
  */
 #pragma once
 
 #include <jansson.h>
 
-struct rt_filters;
+struct rt_filters; /* a cache of compiled profiles */
 
 struct rt_filters *rt_filters_new(void);
 void rt_filters_free(struct rt_filters *f);
 
-/** The name of the annotation. */
+/** The annotation in which crun expects the compiled profile. */
 #define RT_FILTER_ANNOTATION "run.oci.seccomp_bpf_data"
 
 /**

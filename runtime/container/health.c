@@ -4,15 +4,17 @@
 #include "base/mem.h"
 #include "base/str.h"
 
+/* Docker's defaults. */
 enum { INTERVAL_MS = 30000, TIMEOUT_MS = 30000, START_INTERVAL_MS = 5000, RETRIES = 3 };
 
 #define DURATION_MAX_MS (365ULL * 24 * 3600 * 1000) /* so that sums can't overflow */
 
-static uint64_t first_nonzero(uint64_t a, uint64_t b, uint64_t fallback)
+/* Returns the first nonzero value, capped at DURATION_MAX_MS. */
+static uint64_t choose_setting(uint64_t from_task, uint64_t from_image, uint64_t fallback)
 {
-	uint64_t ms = a != 0 ? a : b != 0 ? b : fallback;
+	uint64_t value = from_task != 0 ? from_task : from_image != 0 ? from_image : fallback;
 
-	return ms < DURATION_MAX_MS ? ms : DURATION_MAX_MS;
+	return value < DURATION_MAX_MS ? value : DURATION_MAX_MS;
 }
 
 static char **append_words(char **argv, char *const *words, size_t n)
@@ -22,10 +24,13 @@ static char **append_words(char **argv, char *const *words, size_t n)
 	return argv;
 }
 
-/* A test is either CMD and a command, or CMD-SHELL and a script for the image's shell. */
+/*
+ * `test` is either CMD followed by a command, or CMD-SHELL followed by a script for the image's
+ * shell. Returns NULL for anything else, such as NONE.
+ */
 static char **build_command(char *const *test, size_t n, char *const *shell)
 {
-	static char *const sh[] = {(char *)"/bin/sh", (char *)"-c", NULL};
+	static char *const default_shell[] = {(char *)"/bin/sh", (char *)"-c", NULL};
 
 	if (n < 2)
 		return NULL;
@@ -34,7 +39,7 @@ static char **build_command(char *const *test, size_t n, char *const *shell)
 	if (!sw_streq(test[0], "CMD-SHELL"))
 		return NULL;
 	if (shell == NULL || *shell == NULL)
-		shell = sh;
+		shell = default_shell;
 	return append_words(append_words(NULL, shell, sw_strv_len(shell)), test + 1, n - 1);
 }
 
@@ -46,12 +51,12 @@ struct rt_health rt_health_of(const Pb__Healthcheck *spec, const struct img_conf
 	const Pb__Healthcheck *s = spec != NULL ? spec : &none;
 	struct rt_health h = {
 		.interval_ms =
-			first_nonzero(s->interval_ms, image->health_interval_ms, INTERVAL_MS),
-		.timeout_ms = first_nonzero(s->timeout_ms, image->health_timeout_ms, TIMEOUT_MS),
-		.start_period_ms = first_nonzero(s->start_period_ms, image->health_start_ms, 0),
-		.start_interval_ms = first_nonzero(
+			choose_setting(s->interval_ms, image->health_interval_ms, INTERVAL_MS),
+		.timeout_ms = choose_setting(s->timeout_ms, image->health_timeout_ms, TIMEOUT_MS),
+		.start_period_ms = choose_setting(s->start_period_ms, image->health_start_ms, 0),
+		.start_interval_ms = choose_setting(
 			s->start_interval_ms, image->health_start_interval_ms, START_INTERVAL_MS),
-		.retries = (uint32_t)first_nonzero(s->retries, image->health_retries, RETRIES),
+		.retries = (uint32_t)choose_setting(s->retries, image->health_retries, RETRIES),
 	};
 
 	if (s->n_test > 0)

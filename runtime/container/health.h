@@ -13,7 +13,10 @@ struct rt_health {
 	uint32_t retries;
 };
 
-/** `spec` may be NULL. As in Docker, each field that the task omits is taken from the image. */
+/**
+ * Combines the task's health check (`spec`, which may be NULL) with the image's. As in Docker, each
+ * field that the task omits is taken from the image.
+ */
 struct rt_health rt_health_of(const Pb__Healthcheck *spec, const struct img_config *image);
 void rt_health_fini(struct rt_health *h);
 

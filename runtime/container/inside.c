@@ -38,7 +38,7 @@ int rt_inside_netns(const struct rt_container *c, int *ret_fd, struct sw_error *
 	return open_proc_file(c, "ns/net", O_RDONLY, ret_fd, err);
 }
 
-static bool is_below(const char *path, const char *mount_point)
+static bool is_at_or_below(const char *path, const char *mount_point)
 {
 	size_t n = sw_streq(mount_point, "/") ? 0 : strlen(mount_point);
 
@@ -56,14 +56,14 @@ static bool is_network_fs(const char *type)
 	return false;
 }
 
-enum rt_locality rt_locality_of(const char *path, char *mounts)
+enum rt_locality rt_locality_of(const char *path, char *mountinfo)
 {
 	enum rt_locality locality = RT_PATH_LOCAL;
 	bool any_remote = false;
-	size_t longest = 0;
+	size_t longest_match = 0;
 
-	/* "36 35 98:0 /root /mount/point options - type source options" */
-	for (char *save = NULL, *line = strtok_r(mounts, "\n", &save); line != NULL;
+	/* Lines have the form "36 35 98:0 /root /mount/point options - type source options". */
+	for (char *save = NULL, *line = strtok_r(mountinfo, "\n", &save); line != NULL;
 	     line = strtok_r(NULL, "\n", &save)) {
 		const char *type = strstr(line, " - ");
 		char mount_point[4096];
@@ -71,27 +71,27 @@ enum rt_locality rt_locality_of(const char *path, char *mounts)
 		if (type == NULL || sscanf(line, "%*s %*s %*s %*s %4095s", mount_point) != 1)
 			continue;
 		any_remote = any_remote || is_network_fs(type + 3);
-		if (!is_below(path, mount_point) || strlen(mount_point) < longest)
+		if (!is_at_or_below(path, mount_point) || strlen(mount_point) < longest_match)
 			continue;
-		longest = strlen(mount_point);
+		longest_match = strlen(mount_point);
 		locality = is_network_fs(type + 3) ? RT_PATH_REMOTE : RT_PATH_LOCAL;
 	}
 	return locality == RT_PATH_LOCAL && any_remote ? RT_PATH_MAYBE_REMOTE : locality;
 }
 
-char *rt_inside_text(const struct rt_container *c, int root, const char *path)
+char *rt_inside_text(const struct rt_container *c, int root_fd, const char *path)
 {
 	sw_autofree char *mountinfo_path = sw_asprintf("/proc/%d/mountinfo", (int)c->pid);
-	sw_autofree char *mounts = NULL;
+	sw_autofree char *mountinfo = NULL;
 	struct sw_error ignored;
 	char *text = NULL;
 	enum rt_locality locality;
 
-	if (sw_read_file(mountinfo_path, TEXT_MAX, &mounts, NULL, &ignored) < 0)
+	if (sw_read_file(mountinfo_path, TEXT_MAX, &mountinfo, NULL, &ignored) < 0)
 		return sw_strdup("");
-	locality = rt_locality_of(path, mounts);
+	locality = rt_locality_of(path, mountinfo);
 	if (locality != RT_PATH_REMOTE)
-		text = sw_read_regular(root, path,
+		text = sw_read_regular(root_fd, path,
 				       locality == RT_PATH_LOCAL ? SW_LINKS_ALL : SW_LINKS_NONE,
 				       TEXT_MAX);
 	return text != NULL ? text : sw_strdup("");

@@ -1,6 +1,6 @@
 /**
- * Accesses a running container's file system, including its volumes. Links can't escape from its
- * root.
+ * Accesses a running container's file system, including its volumes. Symbolic links can't escape
+ * from its root.
  */
 #pragma once
 
@@ -14,16 +14,19 @@ int rt_inside_root(const struct rt_container *c, int *ret_fd, struct sw_error *e
 /** Opens the container's network namespace, which may be the host's. */
 int rt_inside_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Reads a small regular file below `root`, a descriptor from rt_inside_root. Returns "" if that
+ * Reads a small regular file below `root_fd`, a descriptor from rt_inside_root. Returns "" if that
  * fails. The caller frees the result. Files on a network file system are not read, because the
  * event loop would wait for as long as the server is down.
  */
-char *rt_inside_text(const struct rt_container *c, int root, const char *path);
+char *rt_inside_text(const struct rt_container *c, int root_fd, const char *path);
 
 enum rt_locality {
 	RT_PATH_LOCAL,
 	RT_PATH_MAYBE_REMOTE, /* local, but a symbolic link could lead to a network file system */
 	RT_PATH_REMOTE,
 };
-/** Classifies a path using the text of mountinfo, which is modified in place. Does no I/O. */
-enum rt_locality rt_locality_of(const char *path, char *mounts);
+/**
+ * Determines whether `path` is on a network file system. `mountinfo` is the text of
+ * /proc/PID/mountinfo, and is modified. Does no I/O.
+ */
+enum rt_locality rt_locality_of(const char *path, char *mountinfo);

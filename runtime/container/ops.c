@@ -1,11 +1,11 @@
 /*
- * Runs the blocking operations on containers on threads. Operations wait in two queues ("lanes"),
+ * Runs blocking container operations on worker threads. Operations wait in two queues ("lanes"),
  * each with its own limit on how many run at once.
  *
  * The limit of the runtime lane is proportional to the number of processors, because the OCI
- * runtime is CPU-bound and more parallelism only adds latency. Mounting volumes and deleting files
- * may wait for a server or a disk for minutes. That happens in a lane of its own, so that one dead
- * file server does not keep other containers from starting.
+ * runtime is mostly CPU-bound and more parallelism only adds latency. Mounting volumes and deleting
+ * files may wait for a server or a disk for minutes. That happens in a lane of its own, so that one
+ * dead file server does not keep other containers from starting.
  */
 #include "runtime/container/container_internal.h"
 
@@ -29,13 +29,14 @@
 enum {
 	RUNTIME_TIMEOUT_MS = 60000,
 	/*
-	 * The runtime often waits for the kernel, so one job per processor would leave the
-	 * processors idle.
+	 * The OCI runtime also waits for the kernel at times, so one job per processor would leave
+	 * the processors idle.
 	 */
-	RUNTIME_SLOTS_PER_CPU = 2,
-	RUNTIME_SLOTS_MAX =
-		16,           /* more would only contend for the kernel's mount and cgroup locks */
-	FILE_LANE_SLOTS = 64, /* these jobs spend most of their time waiting */
+	RUNTIME_JOBS_PER_CPU = 2,
+	/* More jobs would only contend for the kernel's mount and cgroup locks. */
+	RUNTIME_JOBS_MAX = 16,
+	/* File jobs spend most of their time waiting. */
+	FILE_JOBS_MAX = 64,
 	REMOVAL_NICENESS = 10,
 };
 
@@ -44,12 +45,12 @@ char *rt_container_path(const struct rt_container *c, const char *name)
 	return sw_asprintf("%s/%s", c->dir, name);
 }
 
-static int run_runtime(const struct rt_container *c, const char *verb, const char *option,
+static int run_runtime(const struct rt_container *c, const char *subcommand, const char *option,
 		       struct sw_error *err)
 {
 	const struct rt *rt = c->rt;
 	char out[2000];
-	char *argv[8] = {rt->runtime, (char *)"--root", rt->runtime_root, (char *)verb};
+	char *argv[8] = {rt->runtime, (char *)"--root", rt->runtime_root, (char *)subcommand};
 	int code, n = 4, rc;
 
 	if (option != NULL)
@@ -57,12 +58,12 @@ static int run_runtime(const struct rt_container *c, const char *verb, const cha
 	argv[n++] = c->record.id;
 	rc = rt_run(argv, RUNTIME_TIMEOUT_MS, out, sizeof out, &code, err);
 	if (rc == 0 && code != 0)
-		rc = sw_fail(err, code < 0 ? SW_ETIMEOUT : SW_EPRECOND, "%s: %s", verb,
+		rc = sw_fail(err, code < 0 ? SW_ETIMEOUT : SW_EPRECOND, "%s: %s", subcommand,
 			     rt_clean_message(out));
 	return rc;
 }
 
-static int spawn_shim(struct rt_op *op, const char *overlay, struct sw_error *err)
+static int spawn_shim(struct rt_op *op, const char *overlay_options, struct sw_error *err)
 {
 	struct rt_container *c = op->container;
 	const struct rt *rt = c->rt;
@@ -70,30 +71,31 @@ static int spawn_shim(struct rt_op *op, const char *overlay, struct sw_error *er
 	sw_autofree char *merged = rt_container_path(c, "merged");
 	const struct {
 		const char *key, *value;
-	} rows[] = {
+	} options[] = {
 		{"dir", c->dir},
 		{"bundle", c->dir},
 		{"id", c->record.id},
 		{"runtime", rt->runtime},
 		{"root", rt->runtime_root},
-		{"overlay", overlay},
+		{"overlay", overlay_options},
 		{"merged", merged},
 		{"netns", *op->spec.netns == '/' ? op->spec.netns : NULL},
 		{"log", c->record.keep_log ? c->log : NULL},
 	};
-	sw_autofree char *size = sw_asprintf("log_size=%lld", (long long)c->record.log_max_size);
-	sw_autofree char *files = sw_asprintf("log_files=%d", c->record.log_max_files);
+	sw_autofree char *log_size_arg =
+		sw_asprintf("log_size=%lld", (long long)c->record.log_max_size);
+	sw_autofree char *log_files_arg = sw_asprintf("log_files=%d", c->record.log_max_files);
 	int rc;
 
-	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		const char *value = rows[i].value;
+	for (size_t i = 0; i < SW_COUNT(options); i++) {
+		const char *value = options[i].value;
 		sw_autofree char *arg =
-			value != NULL ? sw_asprintf("%s=%s", rows[i].key, value) : NULL;
+			value != NULL ? sw_asprintf("%s=%s", options[i].key, value) : NULL;
 
 		if (arg != NULL)
 			argv = sw_strv_add(argv, arg);
 	}
-	argv = sw_strv_add(sw_strv_add(argv, size), files);
+	argv = sw_strv_add(sw_strv_add(argv, log_size_arg), log_files_arg);
 	if (c->record.shared_mounts)
 		argv = sw_strv_add(argv, "shared=1");
 	if (op->spec.task->container->tty)
@@ -111,7 +113,8 @@ static int work_create(struct rt_op *op)
 {
 	struct rt_container *c = op->container;
 	struct rt *rt = c->rt;
-	sw_autofree char *overlay = NULL, *lock = rt_container_path(c, "lock"), *memory = NULL;
+	sw_autofree char *overlay_options = NULL, *lock_path = rt_container_path(c, "lock"),
+			 *memory_cgroup = NULL;
 	struct rt_prepare prepare = {.spec = &op->spec,
 				     .dir = c->dir,
 				     .files = c->files,
@@ -130,15 +133,15 @@ static int work_create(struct rt_op *op)
 		rc = sw_mkdir_p(c->dir, 0700, &op->err);
 	}
 	if (rc == 0)
-		rc = sw_lock_file(lock, &c->lock_fd, &op->err);
+		rc = sw_lock_file(lock_path, &c->lock_fd, &op->err);
 	if (rc == 0)
 		rc = rt_record_save(c->dir, &c->record, &op->err);
 	if (rc == 0)
-		rc = rt_prepare(&prepare, &overlay, &op->err);
+		rc = rt_prepare(&prepare, &overlay_options, &op->err);
 	if (rc == 0)
-		rc = spawn_shim(op, overlay, &op->err);
-	if (rc == 0 && (memory = rt_cgroup(op->pid, "memory")) != NULL) {
-		c->record.memory_cgroup = take_ptr(&memory);
+		rc = spawn_shim(op, overlay_options, &op->err);
+	if (rc == 0 && (memory_cgroup = rt_cgroup(op->pid, "memory")) != NULL) {
+		c->record.memory_cgroup = take_ptr(&memory_cgroup);
 		rc = rt_record_save_memory(c->dir, c->record.memory_cgroup, &op->err);
 	}
 	rt_unmount_subpaths(c->dir);
@@ -179,8 +182,8 @@ static int work_clean_up(struct rt_op *op)
 	/* Errors are ignored, because this also fails if the container was never created. */
 	(void)!run_runtime(c, "delete", "--force", &ignored);
 	wait_for_shim(op);
-	for (int waited = 0; rt_kill_remaining(c, op->pid_fd); waited += RT_POLL_MS) {
-		if (waited >= RT_END_MS)
+	for (int waited_ms = 0; rt_kill_remaining(c, op->pid_fd); waited_ms += RT_POLL_MS) {
+		if (waited_ms >= RT_END_MS)
 			return sw_fail(&op->err, SW_ETIMEOUT,
 				       "processes of the container can't be killed: they are "
 				       "waiting for a disk or a file server");
@@ -192,7 +195,10 @@ static int work_clean_up(struct rt_op *op)
 	return 0;
 }
 
-/* The next run must not find this run's exit file. */
+/*
+ * Removes the secrets and configs, releases the volumes, and deletes the exit and shim.pid files,
+ * which would mislead the next run.
+ */
 static int work_reset(struct rt_op *op)
 {
 	static const char *const leftovers[] = {"exit", "shim.pid"};
@@ -230,7 +236,7 @@ static int work_remove(struct rt_op *op)
 
 /* ---- lanes ---- */
 
-/* `activity` is shown to users if the operation is slow. */
+/* The stages of each operation, in order. `activity` is shown to users if a stage is slow. */
 static const struct stage {
 	enum rt_lane_kind lane;
 	int (*work)(struct rt_op *op);
@@ -247,41 +253,41 @@ static const struct stage {
 			  {RT_LANE_FILES, work_remove, "removing its files"}},
 };
 
-static const struct stage *stage_of(const struct rt_op *op)
+static const struct stage *current_stage(const struct rt_op *op)
 {
 	return &stages[op->kind][op->stage];
 }
 
-static void enter_lane(struct rt_op *op);
-static void run_lane(struct rt *rt, enum rt_lane_kind kind);
+static void enqueue_stage(struct rt_op *op);
+static void start_queued_ops(struct rt *rt, enum rt_lane_kind kind);
 
 static void op_on_work(struct sw_job *job)
 {
 	struct rt_op *op = container_of(job, struct rt_op, job);
 
-	op->rc = stage_of(op)->work(op);
+	op->rc = current_stage(op)->work(op);
 }
 
 static void op_on_done(struct sw_job *job)
 {
 	struct rt_op *op = container_of(job, struct rt_op, job);
-	enum rt_lane_kind lane = stage_of(op)->lane;
+	enum rt_lane_kind lane = current_stage(op)->lane;
 	struct rt *rt = op->container->rt;
 
 	rt->lanes[lane].busy--;
 	op->container->mounting = false;
 	op->stage++;
-	if (op->rc == 0 && stage_of(op)->work != NULL) {
-		enter_lane(op);
+	if (op->rc == 0 && current_stage(op)->work != NULL) {
+		enqueue_stage(op);
 	} else {
 		op->container->activity = NULL;
 		op->ended(op);
 		rt_op_free(op);
 	}
-	run_lane(rt, lane);
+	start_queued_ops(rt, lane);
 }
 
-static void run_lane(struct rt *rt, enum rt_lane_kind kind)
+static void start_queued_ops(struct rt *rt, enum rt_lane_kind kind)
 {
 	struct rt_lane *lane = &rt->lanes[kind];
 
@@ -289,20 +295,20 @@ static void run_lane(struct rt *rt, enum rt_lane_kind kind)
 		struct rt_op *op = sw_list_entry(sw_list_pop(&lane->queue), struct rt_op, link);
 
 		lane->busy++;
-		op->container->activity = stage_of(op)->activity;
-		op->container->mounting = stage_of(op)->work == work_mount_volumes;
+		op->container->activity = current_stage(op)->activity;
+		op->container->mounting = current_stage(op)->work == work_mount_volumes;
 		sw_job_start_dedicated(&op->job, rt->loop, NULL, op_on_work, op_on_done);
 	}
 }
 
-static void enter_lane(struct rt_op *op)
+static void enqueue_stage(struct rt_op *op)
 {
 	struct rt *rt = op->container->rt;
-	enum rt_lane_kind kind = stage_of(op)->lane;
+	enum rt_lane_kind kind = current_stage(op)->lane;
 
 	op->container->activity = "waiting for other containers to be created or removed";
 	sw_list_append(&rt->lanes[kind].queue, &op->link);
-	run_lane(rt, kind);
+	start_queued_ops(rt, kind);
 }
 
 void rt_lanes_open(struct rt *rt)
@@ -312,11 +318,11 @@ void rt_lanes_open(struct rt *rt)
 	for (int i = 0; i < RT_LANES; i++)
 		sw_list_init(&rt->lanes[i].queue);
 	rt->lanes[RT_LANE_RUNTIME].slots =
-		(unsigned)MIN(MAX(cpus, 1) * RUNTIME_SLOTS_PER_CPU, RUNTIME_SLOTS_MAX);
-	rt->lanes[RT_LANE_FILES].slots = FILE_LANE_SLOTS;
+		(unsigned)MIN(MAX(cpus, 1) * RUNTIME_JOBS_PER_CPU, RUNTIME_JOBS_MAX);
+	rt->lanes[RT_LANE_FILES].slots = FILE_JOBS_MAX;
 }
 
-/* ---- ops ---- */
+/* ---- creating and freeing operations ---- */
 
 static void free_spec(struct rt_spec *s)
 {
@@ -336,25 +342,25 @@ static void free_spec(struct rt_spec *s)
 	free((void *)s->files);
 }
 
-static void copy_spec(struct rt_spec *to, const struct rt_spec *s)
+static void copy_spec(struct rt_spec *to, const struct rt_spec *from)
 {
-	struct rt_file *files = sw_new_n(struct rt_file, s->n_files + 1);
+	struct rt_file *files = sw_new_n(struct rt_file, from->n_files + 1);
 
-	for (size_t i = 0; i < s->n_files; i++) {
-		files[i] = s->files[i];
-		files[i].path = sw_strdup(s->files[i].path);
-		files[i].data = sw_memdup(s->files[i].data, s->files[i].n);
+	for (size_t i = 0; i < from->n_files; i++) {
+		files[i] = from->files[i];
+		files[i].path = sw_strdup(from->files[i].path);
+		files[i].data = sw_memdup(from->files[i].data, from->files[i].n);
 	}
-	*to = (struct rt_spec){.id = sw_strdup(s->id),
-			       .image = sw_strdup(s->image),
-			       .task = msg_clone_of(Pb__TaskSpec, s->task),
-			       .hostname = sw_strdup(s->hostname),
-			       .netns = sw_strdup(s->netns),
-			       .hosts = sw_strdup(s->hosts),
-			       .resolv_conf = sw_strdup(s->resolv_conf),
+	*to = (struct rt_spec){.id = sw_strdup(from->id),
+			       .image = sw_strdup(from->image),
+			       .task = msg_clone_of(Pb__TaskSpec, from->task),
+			       .hostname = sw_strdup(from->hostname),
+			       .netns = sw_strdup(from->netns),
+			       .hosts = sw_strdup(from->hosts),
+			       .resolv_conf = sw_strdup(from->resolv_conf),
 			       .files = files,
-			       .n_files = s->n_files};
-	for (char *const *e = s->env; e != NULL && *e != NULL; e++)
+			       .n_files = from->n_files};
+	for (char *const *e = from->env; e != NULL && *e != NULL; e++)
 		to->env = sw_strv_add((char **)to->env, *e);
 }
 
@@ -376,17 +382,17 @@ void rt_op_begin(struct rt_op op)
 {
 	const struct rt_container *c = op.container;
 	struct rt_op *queued = sw_new(struct rt_op);
-	const struct rt_spec given = op.spec;
+	const struct rt_spec spec = op.spec;
 
 	*queued = op;
 	queued->pid_fd = duplicate_fd(c->pid_fd);
 	queued->shim_fd = duplicate_fd(sw_child_is_watched(&c->shim) ? c->shim.pidfd : -1);
 	if (op.kind == RT_OP_CREATE) {
-		copy_spec(&queued->spec, &given);
+		copy_spec(&queued->spec, &spec);
 		/* Skip the first stage if there is nothing to mount. */
-		queued->stage = has_mount_sources(given.task->container) ? 0 : 1;
+		queued->stage = has_mount_sources(spec.task->container) ? 0 : 1;
 	}
-	enter_lane(queued);
+	enqueue_stage(queued);
 }
 
 void rt_op_free(struct rt_op *op)

@@ -5,7 +5,7 @@
  *
  *	STARTING --pid file--> RUNNING --exec exits--> on_end
  *
- * A stop that is requested before the pid file exists is retried until it does.
+ * If a stop is requested before the pid file exists, it is retried until the file appears.
  */
 #include "runtime/container/process.h"
 
@@ -41,35 +41,38 @@ struct rt_process {
 	char *dir;
 	struct sw_child exec; /* the runtime's exec process */
 	int listen_fd, console_fd;
-	uv_poll_t listen, console;
-	bool listening, receiving; /* `listen` and `console` are open */
-	struct sw_timer stop;
+	uv_poll_t listen_poll, console_poll;
+	bool listen_poll_open, console_poll_open;
+	struct sw_timer stop_timer;
 	struct sw_closer closer;
 	bool signaled; /* the first stop signal has been sent */
 	uint64_t grace_ms;
 };
 
-static char *process_file(const struct rt_process *p, const char *name)
+static char *process_file_path(const struct rt_process *p, const char *name)
 {
 	return sw_asprintf("%s/%s", p->dir, name);
 }
 
-/* ---- the runtime's input ---- */
+/* ---- process.json ---- */
 
-/* fill_process checks the encoding later, once all variables are set. */
-static void env_set(json_t *env, const char *kv)
+/*
+ * Adds or replaces a NAME=value entry. fill_process checks the encoding later, once all variables
+ * are set.
+ */
+static void env_set(json_t *env, const char *entry)
 {
-	size_t n = strcspn(kv, "=") + 1;
+	size_t prefix_len = strcspn(entry, "=") + 1;
 
 	for (size_t i = 0; i < json_array_size(env); i++) {
 		const char *old = json_string_value(json_array_get(env, i));
 
-		if (old != NULL && strncmp(old, kv, n) == 0) {
-			json_array_set_new(env, i, json_string_nocheck(kv));
+		if (old != NULL && strncmp(old, entry, prefix_len) == 0) {
+			json_array_set_new(env, i, json_string_nocheck(entry));
 			return;
 		}
 	}
-	json_array_append_new(env, json_string_nocheck(kv));
+	json_array_append_new(env, json_string_nocheck(entry));
 }
 
 static json_t *number_array(const uint32_t *numbers, size_t n)
@@ -82,14 +85,14 @@ static json_t *number_array(const uint32_t *numbers, size_t n)
 }
 
 /*
- * A different user gets the capabilities that it would have if the container had been started as
- * that user.
+ * Makes the process run as the user `name`, who gets the capabilities that would apply if the
+ * container had been started as that user.
  */
-static int set_user(json_t *process, const struct rt_container *c, int root, const char *name,
+static int set_user(json_t *process, const struct rt_container *c, int root_fd, const char *name,
 		    struct sw_error *err)
 {
-	sw_autofree char *passwd = rt_inside_text(c, root, "/etc/passwd");
-	sw_autofree char *group = rt_inside_text(c, root, "/etc/group");
+	sw_autofree char *passwd = rt_inside_text(c, root_fd, "/etc/passwd");
+	sw_autofree char *group = rt_inside_text(c, root_fd, "/etc/group");
 	json_t *caps = json_object_get(process, "capabilities");
 	struct rt_user u;
 	int rc = rt_user_resolve(name, NULL, passwd, group, &u, err);
@@ -104,12 +107,12 @@ static int set_user(json_t *process, const struct rt_container *c, int root, con
 				      number_array(u.groups, u.n)));
 	env_set(json_object_get(process, "env"), home);
 	for (size_t i = 0; i < 2; i++) {
-		const char *set = i == 0 ? "effective" : "permitted";
+		const char *cap_set = i == 0 ? "effective" : "permitted";
 
 		if (u.uid == 0)
-			json_object_set(caps, set, json_object_get(caps, "bounding"));
+			json_object_set(caps, cap_set, json_object_get(caps, "bounding"));
 		else
-			json_object_del(caps, set);
+			json_object_del(caps, cap_set);
 	}
 	rt_user_fini(&u);
 	return 0;
@@ -117,7 +120,7 @@ static int set_user(json_t *process, const struct rt_container *c, int root, con
 
 /* Overrides the container's own process settings with those in `spec`. */
 static int fill_process(json_t *process, const struct rt_container *c,
-			const struct rt_process_spec *spec, int root, struct sw_error *err)
+			const struct rt_process_spec *spec, int root_fd, struct sw_error *err)
 {
 	json_t *env = json_object_get(process, "env");
 	size_t n_args = sw_strv_len(spec->argv);
@@ -139,7 +142,7 @@ static int fill_process(json_t *process, const struct rt_container *c,
 				    json_pack("{s:i, s:i}", "height", (int)spec->rows, "width",
 					      (int)spec->columns));
 	if (!sw_is_empty(spec->user))
-		rc = set_user(process, c, root, spec->user, err);
+		rc = set_user(process, c, root_fd, spec->user, err);
 	for (char *const *e = spec->env; e != NULL && *e != NULL; e++)
 		env_set(env, *e);
 	for (size_t i = 0; rc == 0 && i < json_array_size(env); i++)
@@ -147,30 +150,31 @@ static int fill_process(json_t *process, const struct rt_container *c,
 	return rc;
 }
 
-static int write_process(const struct rt_process *p, const struct rt_container *c,
-			 const struct rt_process_spec *spec, struct sw_error *err)
+static int write_process_json(const struct rt_process *p, const struct rt_container *c,
+			      const struct rt_process_spec *spec, struct sw_error *err)
 {
-	sw_autofree char *config = sw_asprintf("%s/config.json", c->dir);
-	sw_autofree char *path = process_file(p, "process.json"), *text = NULL, *out = NULL;
-	sw_autoclose int root = -1;
-	json_t *doc = NULL, *process;
-	int rc = rt_inside_root(c, &root, err);
+	sw_autofree char *config_path = sw_asprintf("%s/config.json", c->dir);
+	sw_autofree char *path = process_file_path(p, "process.json"), *config_text = NULL,
+			 *process_text = NULL;
+	sw_autoclose int root_fd = -1;
+	json_t *config = NULL, *process;
+	int rc = rt_inside_root(c, &root_fd, err);
 
 	if (rc == 0)
-		rc = sw_read_file(config, CONFIG_MAX, &text, NULL, err);
+		rc = sw_read_file(config_path, CONFIG_MAX, &config_text, NULL, err);
 	if (rc < 0)
 		return rc;
-	doc = json_loads(text, 0, NULL);
-	process = json_object_get(doc, "process");
+	config = json_loads(config_text, 0, NULL);
+	process = json_object_get(config, "process");
 	if (!json_is_array(json_object_get(process, "env")))
-		rc = sw_fail(err, SW_ECORRUPT, "%s can't be read", config);
+		rc = sw_fail(err, SW_ECORRUPT, "%s can't be read", config_path);
 	if (rc == 0)
-		rc = fill_process(process, c, spec, root, err);
-	if (rc == 0 && (out = json_dumps(process, JSON_COMPACT)) == NULL)
+		rc = fill_process(process, c, spec, root_fd, err);
+	if (rc == 0 && (process_text = json_dumps(process, JSON_COMPACT)) == NULL)
 		rc = sw_fail(err, SW_EINVAL, "the command contains text that is not UTF-8");
 	if (rc == 0)
-		rc = sw_write_file_fast(path, out, strlen(out), 0600, err);
-	json_decref(doc);
+		rc = sw_write_file_fast(path, process_text, strlen(process_text), 0600, err);
+	json_decref(config);
 	return rc;
 }
 
@@ -205,47 +209,48 @@ static void process_close(struct rt_process *p)
 	remove_dir(p);
 	sw_list_remove(&p->link);
 	p->rt->n_processes--;
-	sw_timer_close(&p->stop);
-	if (p->listening)
-		uv_close((uv_handle_t *)&p->listen, poll_on_close);
-	if (p->receiving)
-		uv_close((uv_handle_t *)&p->console, poll_on_close);
+	sw_timer_close(&p->stop_timer);
+	if (p->listen_poll_open)
+		uv_close((uv_handle_t *)&p->listen_poll, poll_on_close);
+	if (p->console_poll_open)
+		uv_close((uv_handle_t *)&p->console_poll, poll_on_close);
 	sw_closer_close(&p->closer, process_on_closed);
 }
 
-static void read_exit_result(const struct rt_process *p, int status, struct rt_process_end *e)
+static void read_exit_result(const struct rt_process *p, int status, struct rt_process_end *end)
 {
-	sw_autofree char *log = process_file(p, "log"), *pid = process_file(p, "pid"), *text = NULL;
+	sw_autofree char *log_path = process_file_path(p, "log"),
+			 *pid_path = process_file_path(p, "pid"), *text = NULL;
 	struct sw_error ignored;
-	bool missing;
+	bool not_found;
 
-	e->started = sw_path_exists(pid);
-	e->code = status;
-	if (e->started)
+	end->started = sw_path_exists(pid_path);
+	end->code = status;
+	if (end->started)
 		return;
-	if (sw_read_file(log, 65536, &text, NULL, &ignored) < 0 || *text == 0) {
+	if (sw_read_file(log_path, 65536, &text, NULL, &ignored) < 0 || *text == 0) {
 		free(text);
-		text = sw_asprintf("the OCI runtime's exec ended with status %d", e->code);
+		text = sw_asprintf("the OCI runtime's exec ended with status %d", end->code);
 	}
-	snprintf(e->reason, sizeof e->reason, "%.290s", rt_clean_message(text));
-	missing = strstr(text, "not found") != NULL || strstr(text, "No such file") != NULL ||
-		  strstr(text, "no such file") != NULL;
-	e->code = missing ? 127 : 126; /* as in a shell: not found, or not executable */
+	snprintf(end->reason, sizeof end->reason, "%.290s", rt_clean_message(text));
+	not_found = strstr(text, "not found") != NULL || strstr(text, "No such file") != NULL ||
+		    strstr(text, "no such file") != NULL;
+	end->code = not_found ? 127 : 126; /* as in a shell: not found, or not executable */
 }
 
 static void exec_on_end(struct sw_child *exec, int status)
 {
 	struct rt_process *p = container_of(exec, struct rt_process, exec);
-	struct rt_process_end e = {0};
+	struct rt_process_end end = {0};
 
-	read_exit_result(p, status, &e);
+	read_exit_result(p, status, &end);
 	process_close(p);
-	p->ops->on_end(&e, p->ctx);
+	p->ops->on_end(&end, p->ctx);
 }
 
 /* ---- the terminal ---- */
 
-static int receive_fd(int from)
+static int receive_fd(int socket_fd)
 {
 	char data[64];
 	union {
@@ -260,7 +265,7 @@ static int receive_fd(int from)
 	struct cmsghdr *h;
 	int fd = -1;
 
-	if (recvmsg(from, &message, MSG_CMSG_CLOEXEC | MSG_DONTWAIT) <= 0)
+	if (recvmsg(socket_fd, &message, MSG_CMSG_CLOEXEC | MSG_DONTWAIT) <= 0)
 		return -1;
 	h = CMSG_FIRSTHDR(&message);
 	if (h != NULL && h->cmsg_type == SCM_RIGHTS && h->cmsg_len == CMSG_LEN(sizeof fd))
@@ -270,7 +275,7 @@ static int receive_fd(int from)
 
 static void process_on_console(uv_poll_t *h, int status, int events)
 {
-	struct rt_process *p = container_of(h, struct rt_process, console);
+	struct rt_process *p = container_of(h, struct rt_process, console_poll);
 	int fd = receive_fd(p->console_fd);
 
 	(void)status;
@@ -290,7 +295,7 @@ static void watch_fd(struct rt_process *p, uv_poll_t *h, int fd, uv_poll_cb cb)
 
 static void process_on_connection(uv_poll_t *h, int status, int events)
 {
-	struct rt_process *p = container_of(h, struct rt_process, listen);
+	struct rt_process *p = container_of(h, struct rt_process, listen_poll);
 
 	(void)status;
 	(void)events;
@@ -298,13 +303,13 @@ static void process_on_connection(uv_poll_t *h, int status, int events)
 	if (p->console_fd < 0)
 		return;
 	uv_poll_stop(h);
-	p->receiving = true;
-	watch_fd(p, &p->console, p->console_fd, process_on_console);
+	p->console_poll_open = true;
+	watch_fd(p, &p->console_poll, p->console_fd, process_on_console);
 }
 
 static int listen_for_console(struct rt_process *p, struct sw_error *err)
 {
-	sw_autofree char *path = process_file(p, "console.sock");
+	sw_autofree char *path = process_file_path(p, "console.sock");
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 
 	if (strlen(path) >= sizeof address.sun_path)
@@ -320,7 +325,10 @@ static int listen_for_console(struct rt_process *p, struct sw_error *err)
 
 /* ---- stopping ---- */
 
-/* Signals the process if it exists and is still a child of the runtime's exec command. */
+/*
+ * Signals the process. Returns false if it does not exist or is not a child of the runtime's exec
+ * command.
+ */
 static bool signal_process(const struct rt_process *p, int sig)
 {
 	sw_autofree char *path = NULL, *stat = NULL;
@@ -328,7 +336,7 @@ static bool signal_process(const struct rt_process *p, int sig)
 	pid_t pid = rt_record_pid(p->dir, "pid");
 	sw_autoclose int fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
 	struct sw_error ignored;
-	long parent, group;
+	long ppid, pgid;
 
 	if (fd < 0)
 		return false;
@@ -336,28 +344,27 @@ static bool signal_process(const struct rt_process *p, int sig)
 	if (sw_read_file(path, 4096, &stat, NULL, &ignored) < 0)
 		return false;
 	text = strrchr(stat, ')');
-	if (text == NULL || sscanf(text, ") %*c %ld %ld", &parent, &group) != 2 ||
-	    parent != p->exec.pid)
+	if (text == NULL || sscanf(text, ") %*c %ld %ld", &ppid, &pgid) != 2 || ppid != p->exec.pid)
 		return false;
 	/*
 	 * The process's whole group gets the signal; with crun, an intermediate process leads that
-	 * group. If it is the group of the runtime's exec command itself, only the process gets the
-	 * signal.
+	 * group. But if the process shares the group of the runtime's exec command, it is signaled
+	 * alone.
 	 */
-	if (group > 1 && group != p->exec.pid)
-		(void)kill((pid_t)-group, sig);
+	if (pgid > 1 && pgid != p->exec.pid)
+		(void)kill((pid_t)-pgid, sig);
 	else
 		(void)syscall(SYS_pidfd_send_signal, fd, sig, NULL, 0);
 	return true;
 }
 
 /*
- * Sends SIGHUP, then SIGKILL; the runtime's exec command is killed only if the process survives
- * both.
+ * Sends SIGHUP, and then SIGKILL until the process is gone. If the runtime's exec command outlives
+ * the process, it is killed too.
  */
-static void process_on_stop(struct sw_timer *t)
+static void process_on_stop_timer(struct sw_timer *t)
 {
-	struct rt_process *p = container_of(t, struct rt_process, stop);
+	struct rt_process *p = container_of(t, struct rt_process, stop_timer);
 
 	if (!p->signaled) {
 		p->signaled = signal_process(p, p->grace_ms == 0 ? SIGKILL : SIGHUP);
@@ -373,7 +380,7 @@ void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 {
 	p->grace_ms = grace_ms;
 	if (!p->signaled)
-		process_on_stop(&p->stop);
+		process_on_stop_timer(&p->stop_timer);
 }
 
 void rt_processes_kill(struct rt *rt)
@@ -394,11 +401,11 @@ static bool is_in_container(const struct rt *rt, pid_t pid)
 
 int rt_processes_clear(struct rt *rt, struct sw_error *err)
 {
-	sw_autofree char *execs = sw_asprintf("%s/exec", rt->run_dir);
-	DIR *d = opendir(execs);
+	sw_autofree char *exec_dir = sw_asprintf("%s/exec", rt->run_dir);
+	DIR *d = opendir(exec_dir);
 
 	for (struct dirent *entry; d != NULL && (entry = readdir(d)) != NULL;) {
-		sw_autofree char *dir = sw_asprintf("%s/%s", execs, entry->d_name);
+		sw_autofree char *dir = sw_asprintf("%s/%s", exec_dir, entry->d_name);
 		pid_t pid = entry->d_name[0] != '.' ? rt_record_pid(dir, "pid") : 0;
 
 		if (pid > 1 && is_in_container(rt, pid))
@@ -406,39 +413,41 @@ int rt_processes_clear(struct rt *rt, struct sw_error *err)
 	}
 	if (d != NULL)
 		closedir(d);
-	return sw_remove_tree(execs, err);
+	return sw_remove_tree(exec_dir, err);
 }
 
 /* ---- starting ---- */
 
 static int spawn_exec(const struct rt_process *p, const struct rt_container *c,
-		      const struct rt_process_spec *spec, pid_t *ret, struct sw_error *err)
+		      const struct rt_process_spec *spec, pid_t *ret_pid, struct sw_error *err)
 {
-	sw_autofree char *process = process_file(p, "process.json"), *pid = process_file(p, "pid");
-	sw_autofree char *log = process_file(p, "log"), *console = process_file(p, "console.sock");
+	sw_autofree char *process_path = process_file_path(p, "process.json"),
+			 *pid_path = process_file_path(p, "pid");
+	sw_autofree char *log_path = process_file_path(p, "log"),
+			 *console_path = process_file_path(p, "console.sock");
 	char *argv[16] = {p->rt->runtime,
 			  (char *)"--root",
 			  p->rt->runtime_root,
 			  (char *)"--log",
-			  log,
+			  log_path,
 			  (char *)"exec",
 			  (char *)"--process",
-			  process,
+			  process_path,
 			  (char *)"--pid-file",
-			  pid};
-	int n = 10;
+			  pid_path};
+	int n = 10; /* the number of arguments above */
 
 	if (spec->detach)
 		argv[n++] = (char *)"--detach";
 	if (spec->tty) {
 		argv[n++] = (char *)"--console-socket";
-		argv[n++] = console;
+		argv[n++] = console_path;
 	}
 	argv[n++] = c->record.id;
 	const int fds[3] = {spec->tty ? -1 : spec->in, spec->tty ? -1 : spec->out,
 			    spec->tty ? -1 : spec->err};
 
-	return sw_spawn(argv, fds, 3, ret, err);
+	return sw_spawn(argv, fds, 3, ret_pid, err);
 }
 
 static struct rt_process *process_new(struct rt *rt, const struct rt_process_ops *ops, void *ctx)
@@ -481,7 +490,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 	p = process_new(rt, ops, ctx);
 	rc = sw_mkdir_p(p->dir, 0700, err);
 	if (rc == 0)
-		rc = write_process(p, c, spec, err);
+		rc = write_process_json(p, c, spec, err);
 	if (rc == 0 && spec->tty)
 		rc = listen_for_console(p, err);
 	if (rc == 0)
@@ -493,10 +502,10 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 	SW_ASSERT(sw_child_watch(&p->exec, rt->loop, &p->closer, pid, exec_on_end));
 	sw_list_append(&rt->processes, &p->link);
 	rt->n_processes++;
-	sw_timer_init(&p->stop, rt->loop, &p->closer, process_on_stop);
+	sw_timer_init(&p->stop_timer, rt->loop, &p->closer, process_on_stop_timer);
 	if (spec->tty) {
-		p->listening = true;
-		watch_fd(p, &p->listen, p->listen_fd, process_on_connection);
+		p->listen_poll_open = true;
+		watch_fd(p, &p->listen_poll, p->listen_fd, process_on_connection);
 	}
 	*ret = p;
 	return 0;

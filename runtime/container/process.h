@@ -15,8 +15,10 @@ struct rt_process;
 struct rt_process_spec {
 	char *const *argv;
 	char *const *env; /* extra NAME=value pairs, NULL-terminated; may be NULL */
-	/* If NULL or empty, the container's settings apply. See rt_user_resolve for the format of
-	 * `user`. */
+	/*
+	 * If NULL or empty, the container's settings apply. See rt_user_resolve for the format of
+	 * `user`.
+	 */
 	const char *user, *cwd;
 	bool tty; /* use a terminal instead of `in`, `out` and `err` */
 	/*
@@ -35,10 +37,12 @@ struct rt_process_end {
 };
 
 struct rt_process_ops {
-	/** Called once if `tty` is set, with the other end of the terminal. The callback owns
-	 * `fd`. */
+	/**
+	 * Called once if `tty` is set, with the master side of the terminal. The callback owns
+	 * `fd`.
+	 */
 	void (*on_terminal)(int fd, void *ctx);
-	/** Called exactly once, as the last callback. The process is freed afterwards. */
+	/** Called exactly once, as the last callback. The rt_process is freed afterwards. */
 	void (*on_end)(const struct rt_process_end *e, void *ctx);
 };
 

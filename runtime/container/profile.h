@@ -1,5 +1,7 @@
-/** Docker's default confinement as JSON for the OCI config: capabilities, seccomp, hidden paths.
- * Does no I/O. */
+/**
+ * Builds Docker's default capabilities and seccomp profile as JSON for the OCI config, and parses
+ * signal names. Does no I/O.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -8,13 +10,13 @@
 #include <stdint.h>
 
 /**
- * The capability names of a container, as a JSON list: Docker's 14 defaults, with `add` and `drop`
- * applied ("NET_ADMIN", "CAP_NET_ADMIN", "ALL"). Returns SW_EINVAL for a name that the kernel does
- * not know. Capabilities that are missing from the bit mask `host` are left out; naming one in
- * `add` is an error.
+ * Computes a container's capabilities, as a JSON list of names: Docker's 14 defaults, with `add`
+ * and `drop` applied. Those may contain names such as "NET_ADMIN" or "CAP_NET_ADMIN", or "ALL".
+ * Returns SW_EINVAL for an unknown name. Capabilities that are missing from the bit mask
+ * `host_caps` are left out; naming one in `add` is an error.
  */
 int rt_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop, bool privileged,
-	    uint64_t host, json_t **ret, struct sw_error *err) SW_MUST_CHECK;
+	    uint64_t host_caps, json_t **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /** The capability bounding set of this process, as a bit mask. */
 uint64_t rt_host_caps(void);

@@ -27,7 +27,7 @@ void rt_record_fini(struct rt_record *r)
 	*r = (struct rt_record){0};
 }
 
-static char *boot_id(void)
+static char *read_boot_id(void)
 {
 	struct sw_error ignored;
 	char *text = NULL;
@@ -40,7 +40,7 @@ static char *boot_id(void)
 
 static int parse_log_options(struct rt_record *r, const Pb__LogDriver *log, struct sw_error *err)
 {
-	uint64_t n;
+	uint64_t max_files;
 
 	for (size_t i = 0; log != NULL && i < log->n_options; i++) {
 		const char *key = log->options[i]->key, *value = log->options[i]->value;
@@ -52,12 +52,12 @@ static int parse_log_options(struct rt_record *r, const Pb__LogDriver *log, stru
 					"log option max-size \"%s\": expected a size, such as 10m",
 					value);
 		} else if (sw_streq(key, "max-file")) {
-			if (!sw_parse_u64(value, 1000, &n) || n == 0)
+			if (!sw_parse_u64(value, 1000, &max_files) || max_files == 0)
 				return sw_fail(err, SW_EINVAL,
 					       "log option max-file \"%s\": expected a number from "
 					       "1 to 1000",
 					       value);
-			r->log_max_files = (int)n;
+			r->log_max_files = (int)max_files;
 		}
 	}
 	return 0;
@@ -69,7 +69,7 @@ int rt_record_from(struct rt_record *r, const struct rt_spec *s, int64_t log_siz
 	const Pb__ContainerSpec *c = s->task->container;
 	const Pb__LogDriver *log = s->task->log;
 
-	r->boot_id = boot_id();
+	r->boot_id = read_boot_id();
 	r->grace_ms = c->_stop_grace_case == PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS
 			      ? (int64_t)c->stop_grace_ms
 			      : GRACE_DEFAULT_MS;
@@ -82,8 +82,8 @@ int rt_record_from(struct rt_record *r, const struct rt_spec *s, int64_t log_siz
 	r->keep_log = log == NULL || !sw_streq(log->name, "none");
 	r->log_max_size = log_size;
 	r->log_max_files = log_files;
-	for (char *const *l = s->labels; l != NULL && *l != NULL; l++)
-		r->labels = sw_strv_add(r->labels, *l);
+	for (char *const *label = s->labels; label != NULL && *label != NULL; label++)
+		r->labels = sw_strv_add(r->labels, *label);
 	for (size_t i = 0; i < c->n_mounts; i++) {
 		const Pb__Mount *m = c->mounts[i];
 
@@ -109,13 +109,13 @@ static json_t *strv_to_json(char *const *strv)
 	return sw_json_strings((const char *const *)strv, sw_strv_len(strv));
 }
 
-static char **json_to_strv(const json_t *a)
+static char **json_to_strv(const json_t *array)
 {
 	char **strv = NULL;
 
-	for (size_t i = 0; i < json_array_size(a); i++)
-		if (json_is_string(json_array_get(a, i)))
-			strv = sw_strv_add(strv, json_string_value(json_array_get(a, i)));
+	for (size_t i = 0; i < json_array_size(array); i++)
+		if (json_is_string(json_array_get(array, i)))
+			strv = sw_strv_add(strv, json_string_value(json_array_get(array, i)));
 	return strv;
 }
 
@@ -156,7 +156,7 @@ static char *load_memory_cgroup(const char *dir, const json_t *json)
 
 	if (sw_read_file(path, 4096, &text, NULL, &ignored) == 0)
 		return text;
-	/* Earlier versions stored the cgroup in the record. */
+	/* Earlier versions stored the cgroup in container.json. */
 	return sw_strdup(json_string_value(json_object_get(json, "memory_cgroup")));
 }
 
@@ -185,12 +185,12 @@ int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err)
 	return 0;
 }
 
-int rt_record_list(const char *containers, char ***ret, struct sw_error *err)
+int rt_record_list(const char *containers_dir, char ***ret, struct sw_error *err)
 {
-	DIR *d = opendir(containers);
+	DIR *d = opendir(containers_dir);
 
 	if (d == NULL)
-		return sw_fail_sys(err, errno, "open %s", containers);
+		return sw_fail_sys(err, errno, "open %s", containers_dir);
 	for (struct dirent *e; (e = readdir(d)) != NULL;)
 		if (*e->d_name != '.')
 			*ret = sw_strv_add(*ret, e->d_name);
@@ -228,7 +228,7 @@ bool rt_record_started(pid_t pid)
 void rt_record_exit(const char *dir, const struct rt_record *r, struct rt_exit *e)
 {
 	sw_autofree char *path = sw_asprintf("%s/exit", dir);
-	sw_autofree char *text = NULL, *boot = boot_id();
+	sw_autofree char *text = NULL, *current_boot_id = read_boot_id();
 	struct sw_error ignored;
 	long long exit_ms = 0;
 	bool rebooted;
@@ -251,7 +251,7 @@ void rt_record_exit(const char *dir, const struct rt_record *r, struct rt_exit *
 	}
 	e->lost = true;
 	e->code = 128 + SIGKILL;
-	rebooted = r->boot_id != NULL && !sw_streq(r->boot_id, boot);
+	rebooted = r->boot_id != NULL && !sw_streq(r->boot_id, current_boot_id);
 	e->incomplete = !rebooted && rt_record_pid(dir, "pid") == 0;
 	snprintf(e->reason, sizeof e->reason, "lost: %s",
 		 rebooted        ? "the host was restarted"

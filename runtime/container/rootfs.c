@@ -19,21 +19,25 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 
-/* Mount points for folders of volumes, used while the container is created. */
+/* The folder of the temporary mount points for subfolders of volumes; see mount_subpath. */
 #define SUBPATHS "subpaths"
 
-enum { ACCOUNTS_MAX = 4 << 20, OPTIONS_MAX = 4000 };
+enum {
+	PASSWD_FILE_MAX = 4 << 20, /* also applies to /etc/group */
+	MOUNT_OPTIONS_MAX = 4000,  /* mount(2) accepts at most one page */
+};
 
 struct binds {
 	struct rt_mount *items;
 	size_t n, cap;
 };
 
-static void add_bind(struct binds *b, char *source, const char *target, bool read_only,
+static void add_bind(struct binds *b, char *takes_source, const char *target, bool read_only,
 		     const char *propagation)
 {
 	sw_grow(b->items, b->cap, b->n + 1);
-	b->items[b->n++] = (struct rt_mount){source, sw_strdup(target), read_only, propagation};
+	b->items[b->n++] =
+		(struct rt_mount){takes_source, sw_strdup(target), read_only, propagation};
 }
 
 static void free_binds(struct binds *b)
@@ -69,9 +73,9 @@ static char *read_image_file(const struct img_image *image, const char *path)
 {
 	for (size_t n = sw_strv_len(image->layers); n-- > 0;) {
 		sw_autoclose int dir = open(image->layers[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
-		char *text = sw_read_regular(dir, path, SW_LINKS_ALL, ACCOUNTS_MAX);
+		char *text = sw_read_regular(dir, path, SW_LINKS_ALL, PASSWD_FILE_MAX);
 
-		/* A whiteout, or a file that can't be read, still hides those below it. */
+		/* A whiteout, or a file that can't be read, still hides the lower layers' files. */
 		if (text != NULL || errno == ENXIO || errno == EIO)
 			return text;
 	}
@@ -84,22 +88,24 @@ static int resolve_user(const struct rt_prepare *p, struct rt_user *u, struct sw
 	const char *name = *c->user != 0 ? c->user : p->image->config.user;
 	sw_autofree char *passwd = read_image_file(p->image, "etc/passwd");
 	sw_autofree char *group = read_image_file(p->image, "etc/group");
-	char **add = NULL;
+	char **extra_groups = NULL;
 	int rc;
 
 	for (size_t i = 0; i < c->n_group_add; i++)
-		add = sw_strv_add(add, c->group_add[i]);
-	rc = rt_user_resolve(name, add, passwd != NULL ? passwd : "", group != NULL ? group : "", u,
-			     err);
-	sw_strv_free(add);
+		extra_groups = sw_strv_add(extra_groups, c->group_add[i]);
+	rc = rt_user_resolve(name, extra_groups, passwd != NULL ? passwd : "",
+			     group != NULL ? group : "", u, err);
+	sw_strv_free(extra_groups);
 	return rc;
 }
 
-/* Builds the mount options, "lowerdir=top:…:bottom,upperdir=…,workdir=…". We chose the names, so
- * nothing needs escaping. */
-static int overlay_options(const struct rt_prepare *p, char **ret, struct sw_error *err)
+/*
+ * Builds the mount options, "lowerdir=top:…:bottom,upperdir=…,workdir=…". The agent chooses these
+ * paths, so nothing needs escaping.
+ */
+static int build_overlay_options(const struct rt_prepare *p, char **ret, struct sw_error *err)
 {
-	struct sw_buf b = SW_BUF_INIT(OPTIONS_MAX);
+	struct sw_buf b = SW_BUF_INIT(MOUNT_OPTIONS_MAX);
 
 	sw_buf_adds(&b, "index=off,metacopy=off,lowerdir=");
 	for (size_t n = sw_strv_len(p->image->layers); n-- > 0;)
@@ -143,16 +149,16 @@ static int write_file_in(const char *dir, const char *name, const char *text, st
 	return sw_write_file_fast(path, text, strlen(text), 0644, err);
 }
 
-static int write_etc_files(const struct rt_prepare *p, const char *etc, const char *hostname,
+static int write_etc_files(const struct rt_prepare *p, const char *etc_dir, const char *hostname,
 			   struct sw_error *err)
 {
 	sw_autofree char *line = sw_asprintf("%s\n", hostname);
-	int rc = write_file_in(etc, "hostname", line, err);
+	int rc = write_file_in(etc_dir, "hostname", line, err);
 
 	if (rc == 0 && p->spec->hosts != NULL)
-		rc = write_file_in(etc, "hosts", p->spec->hosts, err);
+		rc = write_file_in(etc_dir, "hosts", p->spec->hosts, err);
 	if (rc == 0 && p->spec->resolv_conf != NULL)
-		rc = write_file_in(etc, "resolv.conf", p->spec->resolv_conf, err);
+		rc = write_file_in(etc_dir, "resolv.conf", p->spec->resolv_conf, err);
 	return rc;
 }
 
@@ -179,8 +185,8 @@ static int write_secret_files(const struct rt_prepare *p, struct binds *b, struc
  * Copies the image's own files at `target` into a new volume, through a temporary mount of the
  * container's root.
  */
-static int fill_volume(const struct rt_prepare *p, const char *overlay, const char *volume,
-		       const char *target, struct sw_error *err)
+static int populate_volume(const struct rt_prepare *p, const char *overlay, const char *volume_path,
+			   const char *target, struct sw_error *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
 			       .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
@@ -190,13 +196,13 @@ static int fill_volume(const struct rt_prepare *p, const char *overlay, const ch
 	if (mount("overlay", merged, "overlay", 0, overlay) < 0)
 		return sw_fail_sys(err, errno, "mount the image to fill a volume");
 	{
-		sw_autoclose int root = open(merged, O_PATH | O_DIRECTORY | O_CLOEXEC);
-		sw_autoclose int fd = sw_openat2(root, target, &how);
+		sw_autoclose int root_fd = open(merged, O_PATH | O_DIRECTORY | O_CLOEXEC);
+		sw_autoclose int fd = sw_openat2(root_fd, target, &how);
 		char fd_path[48];
 
 		snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 		if (fd >= 0)
-			rc = vol_fill(volume, fd_path, err);
+			rc = vol_fill(volume_path, fd_path, err);
 	}
 	umount2(merged, MNT_DETACH);
 	return rc;
@@ -211,7 +217,7 @@ static bool is_read_only_mount(const char *path)
 }
 
 static int use_volume(struct vol_store *volumes, const Pb__Mount *m, const char *name,
-		      const char *user, char **ret, struct sw_error *err)
+		      const char *container_id, char **ret_path, struct sw_error *err)
 {
 	char **options = NULL;
 	int rc;
@@ -225,7 +231,7 @@ static int use_volume(struct vol_store *volumes, const Pb__Mount *m, const char 
 
 		options = sw_strv_add(options, option);
 	}
-	rc = vol_use(volumes, name, options, user, ret, err);
+	rc = vol_use(volumes, name, options, container_id, ret_path, err);
 	sw_strv_free(options);
 	return rc;
 }
@@ -241,7 +247,9 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0)
 			rc = use_volume(volumes, m, m->source, s->id, &path, err);
-		/* Touch the path, so that any wait for an unresponsive file server happens here. */
+		/*
+		 * Access the path now, so that any wait for a dead file server happens here.
+		 */
 		if (rc == 0)
 			(void)is_read_only_mount(path != NULL ? path : m->source);
 	}
@@ -254,39 +262,40 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
  * path is therefore resolved with the volume as its root, and the result is mounted where no
  * container can change it; the OCI runtime uses that mount.
  */
-static int mount_subpath(const struct rt_prepare *p, const char *name, const char *subpath,
-			 size_t i, char **path, struct sw_error *err)
+static int mount_subpath(const struct rt_prepare *p, const char *volume_name, const char *subpath,
+			 size_t mount_index, char **path, struct sw_error *err)
 {
 	const struct open_how how = {.flags = O_PATH | O_CLOEXEC,
 				     .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
-	sw_autoclose int root = open(*path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-	sw_autoclose int fd = sw_openat2(root, subpath, &how);
+	sw_autoclose int root_fd = open(*path, O_PATH | O_DIRECTORY | O_CLOEXEC);
+	sw_autoclose int fd = sw_openat2(root_fd, subpath, &how);
 	sw_autofree char *dir = sw_asprintf("%s/" SUBPATHS, p->dir);
-	sw_autofree char *mount_point = sw_asprintf("%s/%zu", dir, i);
+	sw_autofree char *mount_point = sw_asprintf("%s/%zu", dir, mount_index);
 	char fd_path[48];
 	struct stat st;
 	int rc;
 
 	if (fd < 0 || fstat(fd, &st) < 0)
-		return sw_fail(err, SW_ENOTFOUND, "volume %s has no folder %s", name, subpath);
+		return sw_fail(err, SW_ENOTFOUND, "volume %s has no folder %s", volume_name,
+			       subpath);
 	rc = sw_mkdir_p(S_ISDIR(st.st_mode) ? mount_point : dir, 0700, err);
 	if (rc == 0 && !S_ISDIR(st.st_mode))
 		rc = sw_write_file_fast(mount_point, "", 0, 0600, err);
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 	if (rc == 0 && mount(fd_path, mount_point, NULL, MS_BIND | MS_REC, NULL) < 0)
-		rc = sw_fail_sys(err, errno, "mount folder %s of volume %s", subpath, name);
+		rc = sw_fail_sys(err, errno, "mount folder %s of volume %s", subpath, volume_name);
 	free(*path);
 	*path = take_ptr(&mount_point);
 	return rc;
 }
 
-void rt_unmount_subpaths(const char *container)
+void rt_unmount_subpaths(const char *dir)
 {
-	sw_autofree char *dir = sw_asprintf("%s/" SUBPATHS, container);
-	DIR *d = opendir(dir);
+	sw_autofree char *subpaths = sw_asprintf("%s/" SUBPATHS, dir);
+	DIR *d = opendir(subpaths);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
-		sw_autofree char *mount_point = sw_asprintf("%s/%s", dir, e->d_name);
+		sw_autofree char *mount_point = sw_asprintf("%s/%s", subpaths, e->d_name);
 
 		while (*e->d_name != '.' && umount2(mount_point, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
 			;
@@ -296,18 +305,18 @@ void rt_unmount_subpaths(const char *container)
 }
 
 static int add_volume_mount(const struct rt_prepare *p, const char *overlay, const Pb__Mount *m,
-			    size_t i, struct binds *b, struct sw_error *err)
+			    size_t mount_index, struct binds *b, struct sw_error *err)
 {
-	sw_autofree char *name =
-		*m->source != 0 ? sw_strdup(m->source) : vol_anonymous_name(p->spec->id, i);
+	sw_autofree char *name = *m->source != 0 ? sw_strdup(m->source)
+						 : vol_anonymous_name(p->spec->id, mount_index);
 	char *path = NULL;
 	int rc;
 
 	rc = use_volume(p->volumes, m, name, p->spec->id, &path, err);
 	if (rc == 0 && !m->no_copy && *m->subpath == 0 && vol_is_empty(path))
-		rc = fill_volume(p, overlay, path, m->target, err);
+		rc = populate_volume(p, overlay, path, m->target, err);
 	if (rc == 0 && *m->subpath != 0)
-		rc = mount_subpath(p, name, m->subpath, i, &path, err);
+		rc = mount_subpath(p, name, m->subpath, mount_index, &path, err);
 	if (rc == 0) {
 		bool read_only = m->read_only || is_read_only_mount(path);
 
@@ -340,8 +349,10 @@ static int prepare_mounts(const struct rt_prepare *p, const char *overlay, struc
 					 *m->propagation != 0 ? m->propagation : NULL);
 		}
 	}
-	/* Each VOLUME of the image gets an anonymous volume, unless something is already mounted
-	 * there. */
+	/*
+	 * Each VOLUME of the image gets an anonymous volume, unless something is already mounted
+	 * there.
+	 */
 	for (size_t i = 0; rc == 0 && i < sw_strv_len(p->image->config.volumes); i++) {
 		const char *target = p->image->config.volumes[i];
 		Pb__Mount m = PB__MOUNT__INIT;
@@ -356,20 +367,21 @@ static int prepare_mounts(const struct rt_prepare *p, const char *overlay, struc
 	return rc;
 }
 
-static bool has_swap(void)
+static bool host_has_swap(void)
 {
 	sw_autofree char *text = NULL;
 	struct sw_error ignored;
 
 	if (sw_read_file("/proc/swaps", 65536, &text, NULL, &ignored) < 0)
 		return false;
+	/* The first line is a header; each further line is a swap area. */
 	char *first_newline = strchr(text, '\n');
 
 	return first_newline != NULL && first_newline[1] != 0;
 }
 
-static int write_runtime_config(const struct rt_prepare *p, const char *etc, const char *hostname,
-				const struct binds *b, struct sw_error *err)
+static int write_runtime_config(const struct rt_prepare *p, const char *etc_dir,
+				const char *hostname, const struct binds *b, struct sw_error *err)
 {
 	sw_autofree char *merged = sw_asprintf("%s/merged", p->dir);
 	sw_autofree char *cgroup = sw_asprintf("%s/%s", p->cgroup_parent, p->spec->id);
@@ -383,7 +395,7 @@ static int write_runtime_config(const struct rt_prepare *p, const char *etc, con
 			       .rootfs = merged,
 			       .netns = p->spec->netns,
 			       .cgroup = cgroup,
-			       .etc = etc,
+			       .etc = etc_dir,
 			       .own_hosts = p->spec->hosts != NULL,
 			       .own_resolv = p->spec->resolv_conf != NULL,
 			       .shim = p->shim,
@@ -394,7 +406,7 @@ static int write_runtime_config(const struct rt_prepare *p, const char *etc, con
 			       .host_caps = rt_host_caps(),
 			       .host_file_limit = rt_host_file_limit(),
 			       .apparmor = rt_apparmor(),
-			       .swap = has_swap(),
+			       .swap = host_has_swap(),
 			       .filters = p->filters};
 	int rc = resolve_user(p, &user, err);
 
@@ -409,10 +421,10 @@ static int write_runtime_config(const struct rt_prepare *p, const char *etc, con
 int rt_prepare(const struct rt_prepare *p, char **ret_overlay, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;
-	sw_autofree char *etc = sw_asprintf("%s/etc", p->dir);
+	sw_autofree char *etc_dir = sw_asprintf("%s/etc", p->dir);
 	sw_autofree char *overlay = NULL;
 	char hostname[65];
-	struct binds b = {0};
+	struct binds binds = {0};
 	int rc;
 
 	if (p->spec->hostname != NULL)
@@ -423,16 +435,16 @@ int rt_prepare(const struct rt_prepare *p, char **ret_overlay, struct sw_error *
 		snprintf(hostname, sizeof hostname, "%.12s", p->spec->id);
 	rc = make_dirs(p, err);
 	if (rc == 0)
-		rc = overlay_options(p, &overlay, err);
+		rc = build_overlay_options(p, &overlay, err);
 	if (rc == 0)
-		rc = write_etc_files(p, etc, hostname, err);
+		rc = write_etc_files(p, etc_dir, hostname, err);
 	if (rc == 0)
-		rc = prepare_mounts(p, overlay, &b, err);
+		rc = prepare_mounts(p, overlay, &binds, err);
 	if (rc == 0)
-		rc = write_secret_files(p, &b, err);
+		rc = write_secret_files(p, &binds, err);
 	if (rc == 0)
-		rc = write_runtime_config(p, etc, hostname, &b, err);
-	free_binds(&b);
+		rc = write_runtime_config(p, etc_dir, hostname, &binds, err);
+	free_binds(&binds);
 	if (rc == 0)
 		*ret_overlay = take_ptr(&overlay);
 	return rc;

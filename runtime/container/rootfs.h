@@ -6,10 +6,10 @@
 
 #include "runtime/container/container.h"
 
-struct rt_prepare { /* the inputs of rt_prepare */
+struct rt_prepare {
 	const struct rt_spec *spec;
-	const char *dir;   /* STATE/containers/ID, created here */
-	const char *files; /* RUN/files/ID, on tmpfs, created here if there are files */
+	const char *dir;   /* state_dir/containers/ID; will be created */
+	const char *files; /* run_dir/files/ID, on tmpfs; created if there are secrets or configs */
 	const char *shim, *cgroup_parent;
 	struct img_store *images;
 	struct vol_store *volumes;
@@ -24,13 +24,16 @@ struct rt_prepare { /* the inputs of rt_prepare */
 int rt_prepare(const struct rt_prepare *p, char **ret_overlay, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes the temporary mounts that rt_prepare made for subfolders of volumes. Call it once the OCI
- * runtime has created the container. `container` is the container's folder.
+ * runtime has created the container. `dir` is the container's folder.
  */
-void rt_unmount_subpaths(const char *container);
+void rt_unmount_subpaths(const char *dir);
 
 /** Creates and mounts the named volumes, before rt_prepare. May wait for file servers. */
 int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s,
 		     struct sw_error *err) SW_MUST_CHECK;
 
-/** Makes sure that secrets never reach a disk: mounts a tmpfs unless the folder is on one. */
+/**
+ * Creates `dir` and mounts a tmpfs there unless it is already on one, so that secrets never reach a
+ * disk.
+ */
 int rt_files_dir(const char *dir, struct sw_error *err) SW_MUST_CHECK;

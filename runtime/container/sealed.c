@@ -20,13 +20,14 @@
 enum { SEALS = F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE };
 
 struct rt_sealed {
-	char *file, *path;    /* the installed program, and the link to its copy */
+	char *installed_path; /* the program on disk */
+	char *link_path;      /* the symbolic link to the copy */
 	pthread_mutex_t lock; /* guards the fields below */
-	struct stat copied;   /* the file's status when it was copied */
-	int fd;               /* its number does not change, because the link refers to it */
+	struct stat copied;   /* the installed file's status when it was copied */
+	int fd;               /* the copy; the link names this number, so it must not change */
 };
 
-static bool same_file(const struct stat *a, const struct stat *b)
+static bool is_unchanged(const struct stat *a, const struct stat *b)
 {
 	return a->st_dev == b->st_dev && a->st_ino == b->st_ino && a->st_size == b->st_size &&
 	       a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
@@ -35,13 +36,13 @@ static bool same_file(const struct stat *a, const struct stat *b)
 /* Returns -1 if the file can't be read completely, or the kernel can't execute a memfd. */
 static int copy_to_memfd(const char *file, struct stat *st)
 {
-	sw_autoclose int from = open(file, O_RDONLY | O_CLOEXEC);
+	sw_autoclose int source_fd = open(file, O_RDONLY | O_CLOEXEC);
 	const char *slash = strrchr(file, '/');
 	const char *name = slash != NULL ? slash + 1 : file;
 	off_t offset = 0;
 	int fd;
 
-	if (from < 0 || fstat(from, st) < 0)
+	if (source_fd < 0 || fstat(source_fd, st) < 0)
 		return -1;
 	fd = memfd_create(name, MFD_CLOEXEC | MFD_ALLOW_SEALING | MFD_EXEC);
 	if (fd < 0 && errno == EINVAL)
@@ -49,7 +50,7 @@ static int copy_to_memfd(const char *file, struct stat *st)
 	if (fd < 0)
 		return -1;
 	while (offset < st->st_size &&
-	       sendfile(fd, from, &offset, (size_t)(st->st_size - offset)) > 0)
+	       sendfile(fd, source_fd, &offset, (size_t)(st->st_size - offset)) > 0)
 		;
 	if (offset != st->st_size || fchmod(fd, 0755) < 0 || fcntl(fd, F_ADD_SEALS, SEALS) < 0)
 		sw_close_p(&fd);
@@ -66,14 +67,14 @@ struct rt_sealed *rt_sealed_new(const char *program, const char *folder)
 	if (fd < 0)
 		return NULL;
 	s = sw_new(struct rt_sealed);
-	s->path = sw_asprintf("%s%s", folder, strrchr(file, '/'));
-	s->file = take_ptr(&file);
+	s->link_path = sw_asprintf("%s%s", folder, strrchr(file, '/'));
+	s->installed_path = take_ptr(&file);
 	s->copied = st;
 	s->fd = fd;
 	pthread_mutex_init(&s->lock, NULL);
 	target = sw_asprintf("/proc/%d/fd/%d", (int)getpid(), fd);
-	(void)unlink(s->path); /* left by an earlier agent */
-	if (symlink(target, s->path) == 0 && access(s->path, X_OK) == 0)
+	(void)unlink(s->link_path); /* left by an earlier agent */
+	if (symlink(target, s->link_path) == 0 && access(s->link_path, X_OK) == 0)
 		return s;
 	rt_sealed_free(s);
 	return NULL;
@@ -81,7 +82,7 @@ struct rt_sealed *rt_sealed_new(const char *program, const char *folder)
 
 const char *rt_sealed_path(const struct rt_sealed *s)
 {
-	return s->path;
+	return s->link_path;
 }
 
 void rt_sealed_renew(struct rt_sealed *s)
@@ -89,8 +90,8 @@ void rt_sealed_renew(struct rt_sealed *s)
 	struct stat st;
 
 	pthread_mutex_lock(&s->lock);
-	if (stat(s->file, &st) == 0 && !same_file(&st, &s->copied)) {
-		sw_autoclose int fd = copy_to_memfd(s->file, &st);
+	if (stat(s->installed_path, &st) == 0 && !is_unchanged(&st, &s->copied)) {
+		sw_autoclose int fd = copy_to_memfd(s->installed_path, &st);
 
 		/* dup3 is atomic, so a concurrent exec finds either the old copy or the new one. */
 		if (fd >= 0 && dup3(fd, s->fd, O_CLOEXEC) >= 0)
@@ -103,10 +104,10 @@ void rt_sealed_free(struct rt_sealed *s)
 {
 	if (s == NULL)
 		return;
-	(void)unlink(s->path);
+	(void)unlink(s->link_path);
 	sw_close_p(&s->fd);
 	pthread_mutex_destroy(&s->lock);
-	free(s->path);
-	free(s->file);
+	free(s->link_path);
+	free(s->installed_path);
 	free(s);
 }

@@ -1,22 +1,22 @@
 /**
  * Starts the OCI runtime from a sealed (unmodifiable) copy in memory, made only once.
  *
- * crun and runc run only from a file that no container can write to. Whenever they are started from
- * their installed file, they make such a copy and re-execute themselves from it. That doubles the
- * cost of `start`, `exec` and every health check.
+ * crun and runc insist on running from a file that no container can write to. Whenever they are
+ * started from their installed file, they make a sealed copy and re-execute themselves from it.
+ * That doubles the cost of `start`, `exec` and every health check.
  */
 #pragma once
 
 struct rt_sealed;
 
 /**
- * `program` is a name or a path. Creates the link `folder`/NAME, which points to the copy for as
- * long as this process lives. Returns NULL if that is impossible (no such program, or the kernel
- * can't run programs from memory); in that case, start the program itself.
+ * `program` is a name or a path. Creates the symbolic link `folder`/NAME, which points to the copy
+ * for as long as this process lives. Returns NULL if that is impossible (no such program, or the
+ * kernel can't run programs from memory); in that case, run the installed program instead.
  */
 struct rt_sealed *rt_sealed_new(const char *program, const char *folder);
 
-/** The path of the link. */
+/** The path of the link, which is what to execute. */
 const char *rt_sealed_path(const struct rt_sealed *s);
 
 /** Copies the program again if an upgrade has replaced it. Thread-safe. */

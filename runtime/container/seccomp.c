@@ -401,9 +401,9 @@ static const struct {
 static const json_int_t personalities[] = {0x0, 0x0008, 0x20000, 0x20008, 0xffffffff};
 
 enum {
-	NEW_NAMESPACES = 0x7e020000, /* CLONE_NEW{NS,CGROUP,UTS,IPC,USER,PID,NET} */
-	FAMILY_VSOCK = 40,           /* AF_VSOCK */
-	FAMILY_ALG = 38,             /* AF_ALG */
+	NAMESPACE_FLAGS = 0x7e020000, /* CLONE_NEW{NS,CGROUP,UTS,IPC,USER,PID,NET} */
+	FAMILY_VSOCK = 40,            /* AF_VSOCK */
+	FAMILY_ALG = 38,              /* AF_ALG */
 };
 
 static bool has_capability(const json_t *caps, const char *name)
@@ -428,12 +428,14 @@ static json_t *single_name(const char *name)
 	return json_pack("[s]", name);
 }
 
+/* Returns a rule's "args": one comparison with the system call's first argument. */
 static json_t *arg_condition(json_int_t value, json_int_t value_two, const char *op)
 {
 	return json_pack("[{s:i, s:I, s:I, s:s}]", "index", 0, "value", value, "valueTwo",
 			 value_two, "op", op);
 }
 
+/* Adds the rules for calls that are allowed only with certain arguments. */
 static void add_filtered_calls(const json_t *caps, json_t *rules)
 {
 	for (size_t i = 0; i < SW_COUNT(personalities); i++)
@@ -452,16 +454,17 @@ static void add_filtered_calls(const json_t *caps, json_t *rules)
 					      arg_condition(FAMILY_VSOCK, 0, "SCMP_CMP_GT")));
 	if (has_capability(caps, "CAP_SYS_ADMIN"))
 		return;
+	/* Without that capability, clone must not create namespaces. */
 	json_array_append_new(rules,
 			      new_rule(single_name("clone"), "SCMP_ACT_ALLOW",
-				       arg_condition(NEW_NAMESPACES, 0, "SCMP_CMP_MASKED_EQ")));
+				       arg_condition(NAMESPACE_FLAGS, 0, "SCMP_CMP_MASKED_EQ")));
 	json_t *clone3 = new_rule(single_name("clone3"), "SCMP_ACT_ERRNO", NULL);
 
 	json_object_set_new(clone3, "errnoRet", json_integer(ENOSYS));
 	json_array_append_new(rules, clone3);
 }
 
-static json_t *architectures(void)
+static json_t *host_architectures(void)
 {
 	struct utsname u = {0};
 
@@ -470,7 +473,7 @@ static json_t *architectures(void)
 		return json_pack("[sss]", "SCMP_ARCH_X86_64", "SCMP_ARCH_X86", "SCMP_ARCH_X32");
 	if (sw_streq(u.machine, "aarch64"))
 		return json_pack("[ss]", "SCMP_ARCH_AARCH64", "SCMP_ARCH_ARM");
-	return NULL; /* the runtime uses the native one */
+	return NULL; /* the runtime defaults to the native architecture */
 }
 
 json_t *rt_seccomp(const json_t *caps)
@@ -478,14 +481,14 @@ json_t *rt_seccomp(const json_t *caps)
 	json_t *rules = json_array(), *names = json_array();
 	json_t *profile = json_pack("{s:s, s:i}", "defaultAction", "SCMP_ACT_ERRNO",
 				    "defaultErrnoRet", EPERM);
-	json_t *archs = architectures();
+	json_t *archs = host_architectures();
 
 	for (size_t i = 0; i < SW_COUNT(always_allowed); i++)
 		json_array_append_new(names, json_string(always_allowed[i]));
 	for (size_t i = 0; i < SW_COUNT(allowed_with_cap); i++)
-		for (const char *const *c = allowed_with_cap[i].calls;
-		     has_capability(caps, allowed_with_cap[i].cap) && *c != NULL; c++)
-			json_array_append_new(names, json_string(*c));
+		for (const char *const *call = allowed_with_cap[i].calls;
+		     has_capability(caps, allowed_with_cap[i].cap) && *call != NULL; call++)
+			json_array_append_new(names, json_string(*call));
 	json_array_append_new(rules, new_rule(names, "SCMP_ACT_ALLOW", NULL));
 	add_filtered_calls(caps, rules);
 	json_object_set_new(profile, "syscalls", rules);

@@ -13,8 +13,14 @@
 #define INIT_PATH    "/dev/.swarm-init"
 #define DEFAULT_PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
-enum { CPU_PERIOD_US = 100000, SHM_DEFAULT = 64 << 20, FILES_SOFT = 1024, FILES_HARD = 524288 };
-enum { PTS_MAJOR = 136, PATH_DEPTH_MAX = 2048 };
+enum {
+	CPU_PERIOD_US = 100000,
+	DEFAULT_SHM_SIZE = 64 << 20,
+	DEFAULT_NOFILE_SOFT = 1024,
+	DEFAULT_NOFILE_HARD = 524288,
+	PTS_MAJOR = 136, /* the major number of the devices in /dev/pts */
+	PATH_DEPTH_MAX = 2048,
+};
 
 static const char *const masked_paths[] = {
 	"/proc/asound",      "/proc/acpi",          "/proc/kcore",
@@ -28,7 +34,7 @@ static const char *const read_only_paths[] = {
 };
 
 /*
- * Mounts of every container, in this order. In privileged containers, sysfs and cgroup are
+ * Every container gets these mounts, in this order. In privileged containers, sysfs and cgroup are
  * writable.
  */
 static const struct {
@@ -49,7 +55,7 @@ struct draft {
 	json_t *mounts;
 };
 
-static json_t *split_to_array(const char *s)
+static json_t *split_options(const char *s)
 {
 	char **items = sw_strv_split(s, ',');
 	json_t *array = sw_json_strings((const char *const *)items, sw_strv_len(items));
@@ -77,18 +83,19 @@ static void add_bind(const struct draft *d, const char *source, const char *targ
 
 /* ---- process ---- */
 
-static void env_set(char ***env, const char *kv)
+/* Adds or replaces a NAME=value entry. */
+static void env_set(char ***env, const char *entry)
 {
-	size_t n = strcspn(kv, "=") + 1;
+	size_t prefix_len = strcspn(entry, "=") + 1;
 
 	for (char **e = *env; e != NULL && *e != NULL; e++) {
-		if (strncmp(*e, kv, n) != 0)
+		if (strncmp(*e, entry, prefix_len) != 0)
 			continue;
 		free(*e);
-		*e = sw_strdup(kv);
+		*e = sw_strdup(entry);
 		return;
 	}
-	*env = sw_strv_add(*env, kv);
+	*env = sw_strv_add(*env, entry);
 }
 
 static void env_unset(char **env, const char *name)
@@ -105,26 +112,28 @@ static void env_unset(char **env, const char *name)
 		env[kept] = NULL;
 }
 
-static bool env_has(char *const *env, const char *name)
+static bool env_has_prefix(char *const *env, const char *prefix)
 {
 	for (; env != NULL && *env != NULL; env++)
-		if (strncmp(*env, name, strlen(name)) == 0)
+		if (strncmp(*env, prefix, strlen(prefix)) == 0)
 			return true;
 	return false;
 }
 
-/* Variables come from the image, the spec and the caller, in that order. Later values replace
- * earlier ones. */
+/*
+ * Variables come from the image, the spec and the caller, in that order. Later values replace
+ * earlier ones.
+ */
 static json_t *build_environment(const struct draft *d)
 {
 	const struct rt_plan *p = d->plan;
 	char **env = NULL;
-	sw_autofree char *host = sw_asprintf("HOSTNAME=%s", p->hostname);
+	sw_autofree char *hostname = sw_asprintf("HOSTNAME=%s", p->hostname);
 	sw_autofree char *home = sw_asprintf("HOME=%s", p->user->home);
 	json_t *array;
 
 	env_set(&env, DEFAULT_PATH);
-	env_set(&env, host);
+	env_set(&env, hostname);
 	if (d->spec->tty)
 		env_set(&env, "TERM=xterm");
 	for (char **e = p->image->env; e != NULL && *e != NULL; e++)
@@ -137,18 +146,17 @@ static json_t *build_environment(const struct draft *d)
 	}
 	for (char *const *e = p->env; e != NULL && *e != NULL; e++)
 		env_set(&env, *e);
-	if (!env_has(env, "HOME="))
+	if (!env_has_prefix(env, "HOME="))
 		env_set(&env, home);
 	array = sw_json_strings((const char *const *)env, sw_strv_len(env));
 	sw_strv_free(env);
 	return array;
 }
 
-/* Takes ownership of `more`. */
-static void extend_array(json_t *array, json_t *more)
+static void extend_array(json_t *array, json_t *takes_items)
 {
-	json_array_extend(array, more);
-	json_decref(more);
+	json_array_extend(array, takes_items);
+	json_decref(takes_items);
 }
 
 /* Combines the entrypoint and the command. Setting the entrypoint clears the image's command. */
@@ -190,18 +198,22 @@ static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t 
 						 (json_int_t)soft, "hard", (json_int_t)hard));
 }
 
-/* Applies systemd's default limits, which Docker's containers also get. Otherwise containers would
- * inherit the agent's limit, and programs that close all descriptors up to the limit would take
- * seconds to start. */
-static void limit_open_files(const struct draft *d, json_t *rlimits)
+/*
+ * Unless the spec limits open files, applies systemd's default limits, which Docker's containers
+ * also get. Otherwise containers would inherit the agent's limit, and programs that close all
+ * descriptors up to the limit would take seconds to start.
+ */
+static void add_default_nofile(const struct draft *d, json_t *rlimits)
 {
-	int64_t hard = d->plan->host_file_limit < FILES_HARD ? (int64_t)d->plan->host_file_limit
-							     : FILES_HARD;
+	int64_t hard = d->plan->host_file_limit < DEFAULT_NOFILE_HARD
+			       ? (int64_t)d->plan->host_file_limit
+			       : DEFAULT_NOFILE_HARD;
 
 	for (size_t i = 0; i < d->spec->n_ulimits; i++)
 		if (sw_streq(d->spec->ulimits[i]->name, "nofile"))
 			return;
-	add_rlimit(rlimits, "RLIMIT_NOFILE", hard < FILES_SOFT ? hard : FILES_SOFT, hard);
+	add_rlimit(rlimits, "RLIMIT_NOFILE",
+		   hard < DEFAULT_NOFILE_SOFT ? hard : DEFAULT_NOFILE_SOFT, hard);
 }
 
 static int build_rlimits(const struct draft *d, json_t *process, struct sw_error *err)
@@ -224,10 +236,10 @@ static int build_rlimits(const struct draft *d, json_t *process, struct sw_error
 			return sw_fail(err, SW_EINVAL, "unknown ulimit \"%s\"", u->name);
 		}
 		for (size_t j = 0; known[k][j] != 0; j++)
-			name[7 + j] = (char)(known[k][j] - 'a' + 'A');
+			name[strlen("RLIMIT_") + j] = (char)(known[k][j] - 'a' + 'A');
 		add_rlimit(rlimits, name, u->soft, u->hard);
 	}
-	limit_open_files(d, rlimits);
+	add_default_nofile(d, rlimits);
 	json_object_set_new(process, "rlimits", rlimits);
 	return 0;
 }
@@ -254,7 +266,7 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 	const struct rt_user *u = d->plan->user;
 	const char *cwd = *d->spec->workdir != 0 ? d->spec->workdir : d->plan->image->workdir;
 	json_t *args = NULL, *groups = json_array(), *process;
-	bool root = u->uid == 0;
+	bool is_root = u->uid == 0;
 	int rc = build_args(d, &args, err);
 
 	if (rc < 0) {
@@ -276,7 +288,7 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 	 */
 	json_t *cap_sets = json_object();
 	json_object_set(cap_sets, "bounding", (json_t *)caps);
-	if (root) {
+	if (is_root) {
 		json_object_set(cap_sets, "effective", (json_t *)caps);
 		json_object_set(cap_sets, "permitted", (json_t *)caps);
 	}
@@ -311,7 +323,7 @@ static size_t path_depth(const char *path)
 
 static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
 {
-	json_t *opts = split_to_array("nosuid,nodev,noexec,rprivate");
+	json_t *opts = split_options("nosuid,nodev,noexec,rprivate");
 	char text[64];
 
 	snprintf(text, sizeof text, "mode=%o", m->tmpfs_mode != 0 ? m->tmpfs_mode : 01777);
@@ -326,7 +338,10 @@ static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
 	return 0;
 }
 
-/* Shallow targets are mounted first, so that /a does not cover /a/b. */
+/*
+ * Shallow targets are mounted first, so that /a does not cover /a/b. Only tmpfs mounts are taken
+ * from the spec; its other mounts are in the plan, so they are just counted off at depth 0.
+ */
 static void add_user_mounts(const struct draft *d)
 {
 	for (size_t depth = 0, remaining = d->plan->n_mounts + d->spec->n_mounts;
@@ -361,26 +376,29 @@ static void add_etc_mount(const struct draft *d, const char *name)
 
 static void build_mounts(const struct draft *d)
 {
-	uint64_t shm = d->spec->shm_size != 0 ? d->spec->shm_size : SHM_DEFAULT;
+	uint64_t shm_size = d->spec->shm_size != 0 ? d->spec->shm_size : DEFAULT_SHM_SIZE;
 	char text[96];
 
 	for (size_t i = 0; i < SW_COUNT(base_mounts); i++) {
 		sw_autofree char *opts = sw_strdup(base_mounts[i].options);
 		char *ro = strstr(opts, ",ro");
 
+		/*
+		 * For a privileged container, drop a trailing "ro" or turn a leading one into "rw".
+		 */
 		if (d->spec->privileged && ro != NULL && ro[3] == 0)
 			*ro = 0;
 		if (d->spec->privileged && sw_after(opts, "ro,") != NULL)
 			opts[1] = 'w';
 		add_mount(d, base_mounts[i].target, base_mounts[i].type, base_mounts[i].source,
-			  split_to_array(opts));
+			  split_options(opts));
 	}
 	if (sw_streq(d->spec->ipc_mode, "host")) {
 		add_bind(d, "/dev/shm", "/dev/shm", false, NULL);
 	} else {
 		snprintf(text, sizeof text, "nosuid,noexec,nodev,mode=1777,size=%llu",
-			 (unsigned long long)shm);
-		add_mount(d, "/dev/shm", "tmpfs", "shm", split_to_array(text));
+			 (unsigned long long)shm_size);
+		add_mount(d, "/dev/shm", "tmpfs", "shm", split_options(text));
 	}
 	add_etc_mount(d, "hostname");
 	if (d->plan->own_hosts)
@@ -439,11 +457,12 @@ static int add_device(const Pb__Device *device, json_t *devices, json_t *rules,
 	return 0;
 }
 
-/* Docker's device rules: any device node may be created, but only the harmless ones can be
- * opened. */
+/*
+ * Docker's device rules: any device node may be created, but only the harmless ones can be opened.
+ */
 static json_t *device_rules(bool privileged)
 {
-	/* null, zero, full, random, urandom, tty, console, ptmx */
+	/* Major and minor numbers of null, zero, full, random, urandom, tty, console, ptmx */
 	static const int char_devices[][2] = {{1, 3}, {1, 5}, {1, 7}, {1, 8},
 					      {1, 9}, {5, 0}, {5, 1}, {5, 2}};
 	json_t *rules = json_pack("[{s:b, s:s}]", "allow", privileged, "access", "rwm");
@@ -474,20 +493,22 @@ static json_t *build_resources(const struct draft *d)
 	if (limits->memory != 0) {
 		json_t *memory = json_pack("{s:I}", "limit", (json_int_t)limits->memory);
 
-		/* As in Docker, the same amount of swap is added, if the kernel can limit swap. */
+		/*
+		 * As in Docker, allow as much swap as memory. The "swap" limit is their sum.
+		 */
 		if (d->plan->swap)
 			json_object_set_new(memory, "swap",
 					    json_integer((json_int_t)limits->memory * 2));
 		json_object_set_new(resources, "memory", memory);
 	}
 	if (limits->nano_cpus != 0) {
-		uint64_t quota = limits->nano_cpus / 1000 * CPU_PERIOD_US / 1000000;
+		uint64_t quota_us = limits->nano_cpus / 1000 * CPU_PERIOD_US / 1000000;
 
 		/* The kernel accepts no quota below 1 ms. */
 		json_object_set_new(resources, "cpu",
 				    json_pack("{s:I, s:i}", "quota",
-					      (json_int_t)(quota < 1000 ? 1000 : quota), "period",
-					      CPU_PERIOD_US));
+					      (json_int_t)(quota_us < 1000 ? 1000 : quota_us),
+					      "period", CPU_PERIOD_US));
 	}
 	if (limits->pids != 0)
 		json_object_set_new(resources, "pids",
@@ -497,7 +518,7 @@ static json_t *build_resources(const struct draft *d)
 
 /*
  * The mount propagation that the container's root needs, so that mounts can propagate between the
- * host and a bind. Otherwise the OCI runtime makes all mounts private first.
+ * host and a bind mount. Otherwise the OCI runtime makes all mounts private first.
  */
 static const char *root_propagation(const struct draft *d)
 {
@@ -563,7 +584,10 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
 	return 0;
 }
 
-/* Text from the image's configuration is not checked, because it came from JSON. */
+/*
+ * Text from the image's configuration is not checked, because it came from JSON and is therefore
+ * valid UTF-8.
+ */
 static int check_encoding(const struct draft *d, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = d->spec;
@@ -626,20 +650,20 @@ static void add_seccomp_annotation(const struct draft *d, json_t *config)
 int rt_config_json(const struct rt_plan *p, char **ret, struct sw_error *err)
 {
 	struct draft d = {.plan = p, .spec = p->task->container, .mounts = json_array()};
-	json_t *caps = NULL, *proc = NULL, *linux_config = NULL, *config;
+	json_t *caps = NULL, *process = NULL, *linux_config = NULL, *config;
 	int rc = check_spec(&d, err);
 
 	if (rc == 0)
 		rc = rt_caps(d.spec->cap_add, d.spec->n_cap_add, d.spec->cap_drop,
 			     d.spec->n_cap_drop, d.spec->privileged, p->host_caps, &caps, err);
 	if (rc == 0)
-		rc = build_process(&d, caps, &proc, err);
+		rc = build_process(&d, caps, &process, err);
 	if (rc == 0)
 		rc = build_linux(&d, caps, &linux_config, err);
 	if (rc == 0) {
 		build_mounts(&d);
 		config = json_pack("{s:s, s:O, s:{s:s, s:b}, s:s, s:O, s:O}", "ociVersion", "1.0.2",
-				   "process", proc, "root", "path", p->rootfs, "readonly",
+				   "process", process, "root", "path", p->rootfs, "readonly",
 				   d.spec->read_only, "hostname", p->hostname, "mounts", d.mounts,
 				   "linux", linux_config);
 		if (*d.spec->domainname != 0)
@@ -652,7 +676,7 @@ int rt_config_json(const struct rt_plan *p, char **ret, struct sw_error *err)
 				     "the container's spec contains text that is not UTF-8");
 	}
 	json_decref(caps);
-	json_decref(proc);
+	json_decref(process);
 	json_decref(linux_config);
 	json_decref(d.mounts);
 	return rc;

@@ -1,5 +1,7 @@
-/** Creates the OCI config.json from a task's spec, the image's configuration and the prepared
- * files. Does no I/O. */
+/**
+ * Creates the OCI config.json from a task's spec, the image's configuration and the prepared files.
+ * Does no I/O, except to look up the host's devices that the spec names.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -21,15 +23,16 @@ struct rt_plan {
 	const struct img_config *image;
 	const struct rt_user *user;
 	const char *rootfs, *netns, *cgroup; /* netns as in struct rt_spec */
-	/* The folder with the hostname file, plus hosts and resolv.conf if the flags below are
-	 * set. */
+	/*
+	 * The folder with the hostname file, plus hosts and resolv.conf if the flags below are set.
+	 */
 	const char *etc;
 	bool own_hosts, own_resolv;
 	const char *shim; /* path of swarm-shim, which also serves as the init process */
 	char *const *env; /* extra NAME=value pairs, which override all others; may be NULL */
-	const struct rt_mount *mounts; /* binds, volumes, files; tmpfs comes from the spec */
+	const struct rt_mount *mounts; /* all but tmpfs mounts, which come from `task` */
 	size_t n_mounts;
-	bool cgroup_v2, swap;       /* whether the host uses cgroup v2, and whether it has swap */
+	bool cgroup_v2, swap;       /* properties of the host */
 	const char *apparmor;       /* AppArmor profile, or NULL */
 	uint64_t host_caps;         /* from rt_host_caps */
 	uint64_t host_file_limit;   /* from rt_host_file_limit */

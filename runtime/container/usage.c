@@ -33,36 +33,38 @@ static uint64_t read_number(const char *folder, const char *name)
 	return strtoull(text, NULL, 10);
 }
 
-uint64_t rt_usage_field(const char *text, const char *word)
+uint64_t rt_usage_field(const char *text, const char *key)
 {
-	size_t n = strlen(word);
+	size_t n = strlen(key);
 
 	for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
 		line += *line == '\n';
-		if (strncmp(line, word, n) == 0 && line[n] == ' ')
+		if (strncmp(line, key, n) == 0 && line[n] == ' ')
 			return strtoull(line + n + 1, NULL, 10);
 	}
 	return 0;
 }
 
-/* The text has two header lines, then a line per interface: its name, eight receive counters and
- * eight transmit counters. Each group begins with the byte count. */
+/*
+ * The text has two header lines, then a line per interface: its name, eight receive counters and
+ * eight transmit counters. Each group begins with the byte count.
+ */
 void rt_usage_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent)
 {
 	*ret_received = *ret_sent = 0;
 	for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
-		uint64_t in, out;
+		uint64_t received, sent;
 		const char *colon;
 
 		line += *line == '\n' || *line == ' ';
 		line += strspn(line, " ");
 		colon = line + strcspn(line, ":\n");
 		if (*colon != ':' || (colon - line == 2 && strncmp(line, "lo", 2) == 0) ||
-		    sscanf(colon + 1, "%" SCNu64 " %*u %*u %*u %*u %*u %*u %*u %" SCNu64, &in,
-			   &out) != 2)
+		    sscanf(colon + 1, "%" SCNu64 " %*u %*u %*u %*u %*u %*u %*u %" SCNu64, &received,
+			   &sent) != 2)
 			continue;
-		*ret_received += in;
-		*ret_sent += out;
+		*ret_received += received;
+		*ret_sent += sent;
 	}
 }
 
@@ -106,15 +108,15 @@ static void read_processes(pid_t pid, struct rt_usage *u)
 
 static void read_network(pid_t pid, struct rt_usage *u)
 {
-	sw_autofree char *proc = sw_asprintf("/proc/%d", (int)pid), *text = NULL;
-	sw_autofree char *ns = sw_asprintf("%s/ns/net", proc);
+	sw_autofree char *proc_dir = sw_asprintf("/proc/%d", (int)pid), *text = NULL;
+	sw_autofree char *netns_path = sw_asprintf("%s/ns/net", proc_dir);
 	struct stat container, host;
 
-	u->own_network = stat(ns, &container) == 0 && stat("/proc/self/ns/net", &host) == 0 &&
-			 container.st_ino != host.st_ino;
+	u->own_network = stat(netns_path, &container) == 0 &&
+			 stat("/proc/self/ns/net", &host) == 0 && container.st_ino != host.st_ino;
 	if (!u->own_network)
 		return;
-	text = read_text(proc, "net/dev");
+	text = read_text(proc_dir, "net/dev");
 	rt_usage_net(text, &u->received, &u->sent);
 }
 

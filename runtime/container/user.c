@@ -3,10 +3,11 @@
 #include "base/mem.h"
 #include "base/str.h"
 
-enum { FIELDS = 7, LINE_MAX_LEN = 4096, GROUPS_MAX = 1024, ID_MAX = INT32_MAX };
+enum { FIELDS_MAX = 7, LINE_MAX_LEN = 4096, GROUPS_MAX = 1024, ID_MAX = INT32_MAX };
 
 /*
- * Calls `visit` for each line that has at least `min_fields` fields, until it returns true.
+ * Splits each line of a passwd or group file into fields, and calls `visit` until it returns true.
+ * Skips lines with fewer than `min_fields` fields.
  */
 static void for_each_line(const char *text, int min_fields, bool (*visit)(char **field, void *ctx),
 			  void *ctx)
@@ -15,13 +16,13 @@ static void for_each_line(const char *text, int min_fields, bool (*visit)(char *
 
 	while (*text != 0) {
 		size_t n = strcspn(text, "\n");
-		char *field[FIELDS] = {0};
+		char *field[FIELDS_MAX] = {0};
 		int n_fields = 0;
 
 		if (n < sizeof line && *text != '#') {
 			memcpy(line, text, n);
 			line[n] = 0;
-			for (char *s = line; s != NULL && n_fields < FIELDS; n_fields++) {
+			for (char *s = line; s != NULL && n_fields < FIELDS_MAX; n_fields++) {
 				field[n_fields] = s;
 				s = strchr(s, ':');
 				if (s != NULL)
@@ -45,15 +46,17 @@ static bool parse_id(const char *s, uint32_t *ret)
 	return true;
 }
 
+/* A lookup in the passwd or group file. */
 struct search {
 	const char *name;
-	bool by_id;
-	uint32_t id;
+	bool by_id;  /* match `id` instead of `name` */
+	uint32_t id; /* match_group stores its result here */
 	bool found;
-	struct rt_user *user;
-	char *found_name;
+	struct rt_user *user; /* receives the results of the other visitors */
+	char *found_name;     /* the name in the matching passwd line */
 };
 
+/* The fields are name:password:uid:gid:comment:home:shell. */
 static bool match_passwd(char **field, void *ctx)
 {
 	struct search *s = ctx;
@@ -72,6 +75,7 @@ static bool match_passwd(char **field, void *ctx)
 	return true;
 }
 
+/* The fields are name:password:gid:members. */
 static bool match_group(char **field, void *ctx)
 {
 	struct search *s = ctx;
@@ -113,11 +117,12 @@ static bool add_if_member(char **field, void *ctx)
 	return false;
 }
 
-static int group_id(const char *name, const char *group, uint32_t *ret, struct sw_error *err)
+static int resolve_group(const char *name, const char *group_text, uint32_t *ret,
+			 struct sw_error *err)
 {
 	struct search s = {.name = name};
 
-	for_each_line(group, 3, match_group, &s);
+	for_each_line(group_text, 3, match_group, &s);
 	if (s.found)
 		*ret = s.id;
 	else if (!parse_id(name, ret))
@@ -133,44 +138,44 @@ void rt_user_fini(struct rt_user *u)
 	*u = (struct rt_user){0};
 }
 
-static int resolve_ids(const char *name, const char *group_name, char *const *add,
-		       const char *passwd, const char *group, struct rt_user *u,
+static int resolve_ids(const char *name, const char *group_name, char *const *extra_groups,
+		       const char *passwd_text, const char *group_text, struct rt_user *u,
 		       struct sw_error *err)
 {
 	struct search s = {.name = name, .user = u};
 	int rc = 0;
 
 	/* As in Docker, a number is looked up as a name first. */
-	for_each_line(passwd, 4, match_passwd, &s);
+	for_each_line(passwd_text, 4, match_passwd, &s);
 	if (!s.found && parse_id(name, &s.id)) {
 		u->uid = s.id;
 		u->gid = 0;
 		s.by_id = true;
-		for_each_line(passwd, 4, match_passwd, &s);
+		for_each_line(passwd_text, 4, match_passwd, &s);
 	} else if (!s.found) {
 		return sw_fail(err, SW_EINVAL, "user \"%s\" is not in the image's /etc/passwd",
 			       name);
 	}
 	if (group_name != NULL) {
-		rc = group_id(group_name, group, &u->gid, err);
+		rc = resolve_group(group_name, group_text, &u->gid, err);
 	} else if (s.found_name != NULL) {
-		struct search member = {.name = s.found_name, .user = u};
+		struct search membership = {.name = s.found_name, .user = u};
 
-		for_each_line(group, 4, add_if_member, &member);
+		for_each_line(group_text, 4, add_if_member, &membership);
 	}
 	free(s.found_name);
-	for (; rc == 0 && add != NULL && *add != NULL; add++) {
+	for (; rc == 0 && extra_groups != NULL && *extra_groups != NULL; extra_groups++) {
 		uint32_t gid;
 
-		rc = group_id(*add, group, &gid, err);
+		rc = resolve_group(*extra_groups, group_text, &gid, err);
 		if (rc == 0)
 			add_group(u, gid);
 	}
 	return rc;
 }
 
-int rt_user_resolve(const char *user, char *const *add, const char *passwd, const char *group,
-		    struct rt_user *ret, struct sw_error *err)
+int rt_user_resolve(const char *user, char *const *extra_groups, const char *passwd,
+		    const char *group, struct rt_user *ret, struct sw_error *err)
 {
 	struct rt_user u = {.home = sw_strdup("/")};
 	sw_autofree char *name = sw_strdup(sw_is_empty(user) ? "0" : user);
@@ -179,8 +184,8 @@ int rt_user_resolve(const char *user, char *const *add, const char *passwd, cons
 
 	if (colon != NULL)
 		*colon++ = 0;
-	rc = resolve_ids(*name != 0 ? name : "0", sw_is_empty(colon) ? NULL : colon, add, passwd,
-			 group, &u, err);
+	rc = resolve_ids(*name != 0 ? name : "0", sw_is_empty(colon) ? NULL : colon, extra_groups,
+			 passwd, group, &u, err);
 	if (rc < 0) {
 		rt_user_fini(&u);
 		return rc;

@@ -1,5 +1,7 @@
-/** Resolves a container's user and groups from the image's passwd and group files, which may be
- * hostile. Does no I/O. */
+/**
+ * Resolves a container's user and groups from the image's passwd and group files, which may be
+ * hostile. Does no I/O.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -18,8 +20,8 @@ void rt_user_fini(struct rt_user *u);
 
 /**
  * `user` is "", "name", "uid", "name:group" or "uid:gid". `passwd` and `group` are the contents of
- * those files, or "" if the image has none. `add` is a NULL-terminated list of supplementary
- * groups, by name or number, and may be NULL.
+ * those files, or "" if the image has none. `extra_groups` is a NULL-terminated list of
+ * supplementary groups, by name or number, and may be NULL.
  */
-int rt_user_resolve(const char *user, char *const *add, const char *passwd, const char *group,
-		    struct rt_user *ret, struct sw_error *err) SW_MUST_CHECK;
+int rt_user_resolve(const char *user, char *const *extra_groups, const char *passwd,
+		    const char *group, struct rt_user *ret, struct sw_error *err) SW_MUST_CHECK;

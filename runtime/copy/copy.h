@@ -2,10 +2,9 @@
  * Turns a file or folder into a tar stream, and a tar stream into files, for `cp` between a
  * container and another host.
  *
- * These functions block and may change the process's working folder, so the caller must not depend
- * on it. On a node, swarm-tar runs them after changing its root to the container's, so that no path
- * or link can escape from it. When they run in the command-line client, no link below the target is
- * followed.
+ * These functions block and may change the process's working folder. On a node, swarm-tar runs them
+ * after changing its root to the container's, so that no path or symbolic link can escape from the
+ * container. When they run in the command-line client, no link below the destination is followed.
  */
 #pragma once
 
@@ -15,10 +14,10 @@
 
 /**
  * Writes `path` to `fd`. All names in the stream begin with the last component of the path, or with
- * "." if it ends in "/." (which selects only a folder's contents). With `follow`, a link at the end
- * of the path is followed.
+ * "." if it ends in "/." (which selects only a folder's contents). With `follow_link`, a symbolic
+ * link at the end of the path is followed.
  */
-int copy_out(const char *path, bool follow, int fd, struct sw_error *err) SW_MUST_CHECK;
+int copy_out(const char *path, bool follow_link, int fd, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * The first component of all names that copy_out writes for `path`. The caller frees the result.
@@ -27,15 +26,15 @@ char *copy_top_name(const char *path);
 
 /**
  * Reads a stream written by copy_out from `fd`. Like cp, it writes into `dest` if that is a folder,
- * and otherwise under that name. If the stream holds only a folder's contents, they go into `dest`,
- * which is created if necessary. With `owners`, the owners recorded in the stream are kept;
- * otherwise files belong to the caller.
+ * and otherwise to the name `dest`. If the stream holds only a folder's contents, they go into
+ * `dest`, which is created if necessary. With `keep_owners`, the owners recorded in the stream are
+ * kept; otherwise files belong to the caller.
  *
  * `source` is the path that was requested from the sender. It alone determines the name created in
  * `dest`, and whether the stream holds a folder's contents. If it is NULL, the sender is trusted to
  * decide both.
  */
-int copy_in(int fd, const char *source, const char *dest, bool owners,
+int copy_in(int fd, const char *source, const char *dest, bool keep_owners,
 	    struct sw_error *err) SW_MUST_CHECK;
 
 /**
@@ -46,7 +45,8 @@ int copy_in(int fd, const char *source, const char *dest, bool owners,
 int copy_extract(int fd, const char *dest, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Writes "MODE SIZE MTIME TARGET" to `fd`, or nothing if there is no such file. The numbers are
- * decimal; TARGET is the path that a link leads to.
+ * Describes `path` by writing "MODE SIZE MTIME TARGET" to `fd`; writes nothing if there is no such
+ * file. The numbers are decimal; TARGET is the resolved path of a symbolic link, and empty for
+ * other files.
  */
 int copy_stat(const char *path, int fd, struct sw_error *err) SW_MUST_CHECK;

@@ -13,18 +13,18 @@
 enum { BLOCK_BYTES = 64 * 1024 };
 
 struct copy_in {
-	struct archive *tar, *disk;
-	const char *source; /* the requested path, or NULL */
-	char *prefix;       /* replaces the first component of each name in the stream */
-	bool dest_chosen;
-	bool keep_names; /* copy_extract: names stay as they are */
+	struct archive *tar, *disk; /* the reader and the writer */
+	const char *source;         /* the path requested from the sender, or NULL */
+	char *prefix;               /* replaces the first component of each name in the stream */
+	bool dest_chosen;           /* the working folder and `prefix` are set */
+	bool keep_names;            /* for copy_extract: `prefix` is not used */
 };
 
-static int fail_extract(struct archive *a, const char *what, struct sw_error *err)
+static int fail_extract(struct archive *a, const char *context, struct sw_error *err)
 {
 	const char *reason = archive_error_string(a);
 
-	return sw_fail(err, SW_EIO, "%s: %s", what, reason != NULL ? reason : "unknown error");
+	return sw_fail(err, SW_EIO, "%s: %s", context, reason != NULL ? reason : "unknown error");
 }
 
 /* Whether the path is relative, not empty, and has no ".." component. */
@@ -40,8 +40,10 @@ static bool is_safe_path(const char *name)
 	return true;
 }
 
-/* The local name for a name in the stream. */
-static char *local_name(const struct copy_in *in, const char *name)
+/*
+ * Maps a name in the stream to a path relative to the working folder. The caller frees the result.
+ */
+static char *to_local_path(const struct copy_in *in, const char *name)
 {
 	const char *rest = strchr(name, '/');
 
@@ -78,23 +80,23 @@ static int choose_destination(struct copy_in *in, const char *dest, struct archi
 			      struct sw_error *err)
 {
 	const char *name = archive_entry_pathname(e);
-	sw_autofree char *top = in->source != NULL ? copy_top_name(in->source)
-						   : sw_strndup(name, strcspn(name, "/"));
-	bool contents_only = sw_streq(top, ".");
-	bool folder = archive_entry_filetype(e) == AE_IFDIR;
+	sw_autofree char *top_name = in->source != NULL ? copy_top_name(in->source)
+							: sw_strndup(name, strcspn(name, "/"));
+	bool contents_only = sw_streq(top_name, ".");
+	bool source_is_folder = archive_entry_filetype(e) == AE_IFDIR;
 	struct stat st;
-	bool exists = stat(dest, &st) == 0;
+	bool dest_exists = stat(dest, &st) == 0;
 
-	if (!is_safe_path(top))
-		return sw_fail(err, SW_EDENIED, "\"%.200s\" would leave the folder", top);
+	if (!is_safe_path(top_name))
+		return sw_fail(err, SW_EDENIED, "\"%.200s\" would leave the folder", top_name);
 	in->dest_chosen = true;
-	if (contents_only && !exists && mkdir(dest, 0755) != 0)
+	if (contents_only && !dest_exists && mkdir(dest, 0755) != 0)
 		return sw_fail_sys(err, errno, "%s", dest);
-	if (contents_only || (exists && S_ISDIR(st.st_mode))) {
-		in->prefix = take_ptr(&top);
+	if (contents_only || (dest_exists && S_ISDIR(st.st_mode))) {
+		in->prefix = take_ptr(&top_name);
 		return enter_dir(dest, err);
 	}
-	if (exists && folder)
+	if (dest_exists && source_is_folder)
 		return sw_fail(err, SW_EINVAL, "%s is a file: a folder can't replace it", dest);
 	return enter_parent(in, dest, err);
 }
@@ -115,29 +117,29 @@ static int copy_content(struct copy_in *in, const char *name, struct sw_error *e
 static int copy_entry(struct copy_in *in, const char *dest, struct archive_entry *e,
 		      struct sw_error *err)
 {
-	const char *name = archive_entry_pathname(e), *link = archive_entry_hardlink(e);
-	sw_autofree char *local = NULL, *target = NULL;
+	const char *name = archive_entry_pathname(e), *hardlink = archive_entry_hardlink(e);
+	sw_autofree char *local_path = NULL, *local_hardlink = NULL;
 	int rc = 0;
 
 	while (in->keep_names && name != NULL && *name == '/')
 		name = name[1] != 0 ? name + 1 : ".";
-	if (name == NULL || !is_safe_path(name) || (link != NULL && !is_safe_path(link)))
+	if (name == NULL || !is_safe_path(name) || (hardlink != NULL && !is_safe_path(hardlink)))
 		return sw_fail(err, SW_EDENIED, "\"%.200s\" would leave the folder",
 			       name != NULL ? name : "?");
 	if (!in->dest_chosen && (rc = choose_destination(in, dest, e, err)) != 0)
 		return rc;
-	local = local_name(in, name);
-	archive_entry_set_pathname(e, local);
-	if (link != NULL) {
-		target = local_name(in, link);
-		archive_entry_set_hardlink(e, target);
+	local_path = to_local_path(in, name);
+	archive_entry_set_pathname(e, local_path);
+	if (hardlink != NULL) {
+		local_hardlink = to_local_path(in, hardlink);
+		archive_entry_set_hardlink(e, local_hardlink);
 	}
 	if (archive_write_header(in->disk, e) < ARCHIVE_WARN)
-		return fail_extract(in->disk, local, err);
+		return fail_extract(in->disk, local_path, err);
 	if (archive_entry_size(e) > 0)
-		rc = copy_content(in, local, err);
+		rc = copy_content(in, local_path, err);
 	if (rc == 0 && archive_write_finish_entry(in->disk) < ARCHIVE_WARN)
-		rc = fail_extract(in->disk, local, err);
+		rc = fail_extract(in->disk, local_path, err);
 	return rc;
 }
 
@@ -157,8 +159,8 @@ static int read_entries(struct copy_in *in, const char *dest, struct sw_error *e
 	return rc;
 }
 
-static int unpack_stream(int fd, const char *source, const char *dest, bool owners, bool keep_names,
-			 struct sw_error *err)
+static int unpack_stream(int fd, const char *source, const char *dest, bool keep_owners,
+			 bool keep_names, struct sw_error *err)
 {
 	struct copy_in in = {.tar = archive_read_new(),
 			     .disk = archive_write_disk_new(),
@@ -174,7 +176,7 @@ static int unpack_stream(int fd, const char *source, const char *dest, bool owne
 		archive_read_support_filter_gzip(in.tar);
 	else
 		flags |= ARCHIVE_EXTRACT_SECURE_SYMLINKS;
-	if (owners)
+	if (keep_owners)
 		flags |= ARCHIVE_EXTRACT_OWNER;
 	archive_write_disk_set_options(in.disk, flags);
 	if (archive_read_open_fd(in.tar, fd, BLOCK_BYTES) != ARCHIVE_OK)
@@ -189,14 +191,16 @@ static int unpack_stream(int fd, const char *source, const char *dest, bool owne
 	return rc;
 }
 
-int copy_in(int fd, const char *source, const char *dest, bool owners, struct sw_error *err)
+int copy_in(int fd, const char *source, const char *dest, bool keep_owners, struct sw_error *err)
 {
-	return unpack_stream(fd, source, dest, owners, false, err);
+	return unpack_stream(fd, source, dest, keep_owners, /* keep_names */ false, err);
 }
 
 int copy_extract(int fd, const char *dest, struct sw_error *err)
 {
 	int rc = enter_dir(dest, err);
 
-	return rc != 0 ? rc : unpack_stream(fd, NULL, dest, true, true, err);
+	return rc != 0 ? rc
+		       : unpack_stream(fd, NULL, dest, /* keep_owners */ true,
+				       /* keep_names */ true, err);
 }

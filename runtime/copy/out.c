@@ -15,27 +15,31 @@
 enum { BLOCK_BYTES = 64 * 1024 };
 
 struct copy_out {
-	struct archive *disk, *tar;
+	struct archive *disk, *tar; /* the reader and the writer */
 	struct archive_entry_linkresolver *links;
-	char *path; /* the path as given, without a trailing slash */
-	char *top;  /* the prefix that replaces it in the stream */
+	char *path;     /* the path as given, without a trailing slash */
+	char *top_name; /* replaces `path` at the start of each name in the stream */
 };
 
-/* Sets `path` and `top`. For example: "/a/b/" -> "/a/b" and "b"; "/a/." -> "/a" and "."; "/" -> "/"
- * and ".". */
-static void split_path(const char *given, struct copy_out *out)
+/*
+ * Sets `path` and `top_name`. For example:
+ *	"/a/b/" -> "/a/b" and "b"
+ *	"/a/."  -> "/a" and "."
+ *	"/"     -> "/" and "."
+ */
+static void split_path(const char *path, struct copy_out *out)
 {
-	size_t n = strlen(given);
-	bool contents_only = n >= 2 && given[n - 1] == '.' && given[n - 2] == '/';
+	size_t n = strlen(path);
+	bool contents_only = n >= 2 && path[n - 1] == '.' && path[n - 2] == '/';
 	const char *slash;
 
 	n -= contents_only ? 1 : 0;
-	while (n > 1 && given[n - 1] == '/')
+	while (n > 1 && path[n - 1] == '/')
 		n--;
-	out->path = n > 0 ? sw_strndup(given, n) : sw_strdup(".");
+	out->path = n > 0 ? sw_strndup(path, n) : sw_strdup(".");
 	slash = strrchr(out->path, '/');
 	contents_only = contents_only || sw_streq(out->path, "/") || sw_streq(out->path, ".");
-	out->top = sw_strdup(contents_only ? "." : slash != NULL ? slash + 1 : out->path);
+	out->top_name = sw_strdup(contents_only ? "." : slash != NULL ? slash + 1 : out->path);
 }
 
 char *copy_top_name(const char *path)
@@ -44,14 +48,14 @@ char *copy_top_name(const char *path)
 
 	split_path(path, &out);
 	free(out.path);
-	return out.top;
+	return out.top_name;
 }
 
-static int fail_archive(struct archive *a, const char *what, struct sw_error *err)
+static int fail_archive(struct archive *a, const char *context, struct sw_error *err)
 {
 	const char *reason = archive_error_string(a);
 
-	return sw_fail(err, SW_EIO, "%s: %s", what, reason != NULL ? reason : "unknown error");
+	return sw_fail(err, SW_EIO, "%s: %s", context, reason != NULL ? reason : "unknown error");
 }
 
 /* Kernel file systems have no real content, and may be endless. */
@@ -71,23 +75,23 @@ static bool is_kernel_fs(const char *dir)
 
 static int copy_content(struct copy_out *out, const char *name, struct sw_error *err)
 {
-	sw_autofree char *buf = NULL;
+	sw_autofree char *zeros_buf = NULL;
 	const void *p;
 	int64_t position = 0, offset;
 	size_t n;
 	int rc;
 
 	while ((rc = archive_read_data_block(out->disk, &p, &n, &offset)) == ARCHIVE_OK) {
-		if (offset > position && buf == NULL)
-			buf = sw_alloc(BLOCK_BYTES);
-		while (position < offset) { /* a hole */
-			size_t zeros = (size_t)(offset - position) < BLOCK_BYTES
-					       ? (size_t)(offset - position)
-					       : BLOCK_BYTES;
+		if (offset > position && zeros_buf == NULL)
+			zeros_buf = sw_alloc(BLOCK_BYTES);
+		while (position < offset) { /* fill a hole with zeros */
+			size_t n_zeros = (size_t)(offset - position) < BLOCK_BYTES
+						 ? (size_t)(offset - position)
+						 : BLOCK_BYTES;
 
-			if (archive_write_data(out->tar, buf, zeros) < 0)
+			if (archive_write_data(out->tar, zeros_buf, n_zeros) < 0)
 				return fail_archive(out->tar, name, err);
-			position += (int64_t)zeros;
+			position += (int64_t)n_zeros;
 		}
 		if (archive_write_data(out->tar, p, n) < 0)
 			return fail_archive(out->tar, name, err);
@@ -101,10 +105,10 @@ static int copy_entry(struct copy_out *out, struct archive_entry *e, struct sw_e
 	const char *path = archive_entry_pathname(e);
 	const char *rest = sw_streq(out->path, "/") ? path : path + strlen(out->path);
 	sw_autofree char *name =
-		sw_asprintf("%s%s%s", out->top, *rest != '/' && *rest != 0 ? "/" : "",
+		sw_asprintf("%s%s%s", out->top_name, *rest != '/' && *rest != 0 ? "/" : "",
 			    sw_streq(rest, "/") ? "" : rest);
 	struct archive_entry *deferred = NULL;
-	bool file;
+	bool has_content;
 
 	if (archive_entry_filetype(e) == AE_IFSOCK)
 		return 0; /* tar can't represent it */
@@ -112,10 +116,10 @@ static int copy_entry(struct copy_out *out, struct archive_entry *e, struct sw_e
 	archive_entry_sparse_clear(e);
 	/* Additional hard links to a file are stored as links to its first entry. */
 	archive_entry_linkify(out->links, &e, &deferred);
-	file = archive_entry_filetype(e) == AE_IFREG && archive_entry_hardlink(e) == NULL;
+	has_content = archive_entry_filetype(e) == AE_IFREG && archive_entry_hardlink(e) == NULL;
 	if (archive_write_header(out->tar, e) < ARCHIVE_WARN)
 		return fail_archive(out->tar, name, err);
-	return file && archive_entry_size(e) > 0 ? copy_content(out, name, err) : 0;
+	return has_content && archive_entry_size(e) > 0 ? copy_content(out, name, err) : 0;
 }
 
 static int walk_source(struct copy_out *out, struct sw_error *err)
@@ -145,7 +149,7 @@ static int walk_source(struct copy_out *out, struct sw_error *err)
 	return rc;
 }
 
-int copy_out(const char *path, bool follow, int fd, struct sw_error *err)
+int copy_out(const char *path, bool follow_link, int fd, struct sw_error *err)
 {
 	struct copy_out out = {.disk = archive_read_disk_new(),
 			       .tar = archive_write_new(),
@@ -154,12 +158,12 @@ int copy_out(const char *path, bool follow, int fd, struct sw_error *err)
 	int rc = 0;
 
 	split_path(path, &out);
-	if ((follow ? stat : lstat)(out.path, &st) != 0)
+	if ((follow_link ? stat : lstat)(out.path, &st) != 0)
 		rc = sw_fail_sys(err, errno, "%s", path);
 	archive_read_disk_set_behavior(out.disk, ARCHIVE_READDISK_NO_ACL |
 							 ARCHIVE_READDISK_NO_FFLAGS |
 							 ARCHIVE_READDISK_NO_SPARSE);
-	if (follow)
+	if (follow_link)
 		archive_read_disk_set_symlink_hybrid(out.disk);
 	else
 		archive_read_disk_set_symlink_physical(out.disk);
@@ -178,7 +182,7 @@ int copy_out(const char *path, bool follow, int fd, struct sw_error *err)
 	archive_write_free(out.tar);
 	archive_read_free(out.disk);
 	free(out.path);
-	free(out.top);
+	free(out.top_name);
 	return rc;
 }
 

@@ -18,25 +18,25 @@
 #include <linux/openat2.h>
 #include <stdio.h>
 
-struct load {
+struct loader {
 	struct img_store *store;
-	int dir; /* folder of the unpacked archive */
-	char **ids;
+	int dir_fd;       /* folder of the unpacked archive */
+	char **image_ids; /* of the images loaded so far */
 };
 
-static int open_member(const struct load *l, const char *path, int *ret, struct sw_error *err)
+static int open_member(const struct loader *l, const char *path, int *ret_fd, struct sw_error *err)
 {
 	struct open_how how = {.flags = O_RDONLY | O_CLOEXEC,
 			       .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
-	long fd = sw_openat2(l->dir, path, &how);
+	long fd = sw_openat2(l->dir_fd, path, &how);
 
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open %s in the archive", path);
-	*ret = (int)fd;
+	*ret_fd = (int)fd;
 	return 0;
 }
 
-static int read_member(const struct load *l, const char *path, char **ret, size_t *ret_n,
+static int read_member(const struct loader *l, const char *path, char **ret, size_t *ret_len,
 		       struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
@@ -46,7 +46,7 @@ static int read_member(const struct load *l, const char *path, char **ret, size_
 	if (rc < 0)
 		return rc;
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
-	rc = sw_read_file(fd_path, IMG_DOC_MAX, ret, ret_n, err);
+	rc = sw_read_file(fd_path, IMG_DOC_MAX, ret, ret_len, err);
 	return rc < 0 ? sw_wrap(err, "%s in the archive", path) : 0;
 }
 
@@ -55,7 +55,7 @@ static char *blob_path(const char *digest)
 	return sw_asprintf("blobs/sha256/%s", digest + strlen("sha256:"));
 }
 
-static int read_blob(const struct load *l, const char *digest, char **ret, size_t *ret_n,
+static int read_blob(const struct loader *l, const char *digest, char **ret, size_t *ret_len,
 		     struct sw_error *err)
 {
 	sw_autofree char *path = NULL;
@@ -65,8 +65,8 @@ static int read_blob(const struct load *l, const char *digest, char **ret, size_
 	if (!img_digest_is_sha256(digest))
 		return sw_fail(err, SW_EUNSUPP, "digest %s: only sha256 is supported", digest);
 	path = blob_path(digest);
-	rc = read_member(l, path, ret, ret_n, err);
-	if (rc == 0 && !sw_streq(sw_sha256_hex(*ret, *ret_n, hex), digest + strlen("sha256:"))) {
+	rc = read_member(l, path, ret, ret_len, err);
+	if (rc == 0 && !sw_streq(sw_sha256_hex(*ret, *ret_len, hex), digest + strlen("sha256:"))) {
 		free(take_ptr(ret));
 		rc = sw_fail(err, SW_ECORRUPT, "blob %s has the actual digest sha256:%s", digest,
 			     hex);
@@ -74,12 +74,12 @@ static int read_blob(const struct load *l, const char *digest, char **ret, size_
 	return rc;
 }
 
-/* `digest` is NULL if it is not known. */
-static int load_layer(const struct load *l, const char *path, const char *digest,
+/* Unpacks a layer into the store and verifies it. `digest` is NULL if it is not known. */
+static int load_layer(const struct loader *l, const char *path, const char *digest,
 		      const char *diff_id, struct sw_error *err)
 {
 	struct img_unpack_result unpacked;
-	sw_autofree char *tmp = NULL;
+	sw_autofree char *tmp_dir = NULL;
 	sw_autoclose int fd = -1;
 	int rc;
 
@@ -87,33 +87,33 @@ static int load_layer(const struct load *l, const char *path, const char *digest
 		return 0;
 	rc = open_member(l, path, &fd, err);
 	if (rc == 0)
-		rc = img_store_tmp(l->store, &tmp, err);
+		rc = img_store_tmp(l->store, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_fd(fd, tmp, TAR_LAYER, NULL, &unpacked, err);
+	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);
 	if (rc == 0 && digest != NULL && !sw_streq(unpacked.digest, digest))
 		rc = sw_fail(err, SW_ECORRUPT, "has the actual digest %s", unpacked.digest);
 	if (rc == 0 && !sw_streq(unpacked.diff_id, diff_id))
 		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
 			     unpacked.diff_id, diff_id);
 	if (rc < 0) {
-		img_store_drop_tmp(tmp);
+		img_store_drop_tmp(tmp_dir);
 		return sw_wrap(err, "layer %s", path);
 	}
-	return img_store_add_layer(l->store, diff_id, tmp, unpacked.size, err);
+	return img_store_add_layer(l->store, diff_id, tmp_dir, unpacked.size, err);
 }
 
 /*
- * Loads the layers. Holds every layer against removal, even on failure. The caller must call
- * release_layers.
+ * Loads the image's layers, and protects them all from removal. The caller must call
+ * release_layers, even on failure.
  */
-static int load_layers(const struct load *l, const struct img_config *c, char *const *paths,
+static int load_layers(const struct loader *l, const struct img_config *c, char *const *paths,
 		       char *const *digests, struct sw_error *err)
 {
 	int rc = 0;
 
-	for (char **d = c->diff_ids; d != NULL && *d != NULL; d++)
-		img_store_hold_layer(l->store, *d);
+	for (char **diff_id = c->diff_ids; diff_id != NULL && *diff_id != NULL; diff_id++)
+		img_store_hold_layer(l->store, *diff_id);
 	if (sw_strv_len(c->diff_ids) != sw_strv_len(paths))
 		return sw_fail(err, SW_EINVAL, "the manifest has %zu layers, the config %zu",
 			       sw_strv_len(paths), sw_strv_len(c->diff_ids));
@@ -123,24 +123,25 @@ static int load_layers(const struct load *l, const struct img_config *c, char *c
 	return rc;
 }
 
-static void release_layers(const struct load *l, const struct img_config *c)
+static void release_layers(const struct loader *l, const struct img_config *c)
 {
-	for (char **d = c->diff_ids; d != NULL && *d != NULL; d++)
-		img_store_release_layer(l->store, *d);
+	for (char **diff_id = c->diff_ids; diff_id != NULL && *diff_id != NULL; diff_id++)
+		img_store_release_layer(l->store, *diff_id);
 }
 
-static int add_loaded_image(struct load *l, const char *config, size_t config_n,
-			    const char *manifest, size_t manifest_n, char *const *names,
+static int add_loaded_image(struct loader *l, const char *config, size_t config_len,
+			    const char *manifest, size_t manifest_len, char *const *names,
 			    struct sw_error *err)
 {
 	sw_autofree char *id = NULL;
-	int rc = img_store_add_image(l->store, config, config_n, manifest, manifest_n, names, &id,
-				     err);
+	int rc = img_store_add_image(l->store, config, config_len, manifest, manifest_len, names,
+				     &id, err);
 
 	if (rc == 0)
 		rc = img_store_mark_local(l->store, id, err);
-	if (rc == 0 && !sw_strv_has(l->ids, id)) /* an image appears once for each of its names */
-		l->ids = sw_strv_add(l->ids, id);
+	/* The archive lists an image once for each of its names. */
+	if (rc == 0 && !sw_strv_has(l->image_ids, id))
+		l->image_ids = sw_strv_add(l->image_ids, id);
 	return rc;
 }
 
@@ -157,21 +158,22 @@ static char *normalize_name(const char *name)
 	return full;
 }
 
-static int load_manifest(struct load *l, const char *digest, const char *name, struct sw_error *err)
+static int load_manifest(struct loader *l, const char *digest, const char *name,
+			 struct sw_error *err)
 {
-	sw_autofree char *doc = NULL, *config = NULL, *full = normalize_name(name);
-	char **paths = NULL, **digests = NULL, *names[2] = {full, NULL};
+	sw_autofree char *manifest = NULL, *config = NULL, *full_name = normalize_name(name);
+	char **paths = NULL, **digests = NULL, *names[2] = {full_name, NULL};
 	struct img_manifest m = {0};
 	struct img_config c = {0};
-	size_t n, config_n = 0;
-	int rc = read_blob(l, digest, &doc, &n, err);
+	size_t manifest_len, config_len = 0;
+	int rc = read_blob(l, digest, &manifest, &manifest_len, err);
 
 	if (rc == 0)
-		rc = img_manifest_parse(doc, n, &m, err);
+		rc = img_manifest_parse(manifest, manifest_len, &m, err);
 	if (rc == 0)
-		rc = read_blob(l, m.config.digest, &config, &config_n, err);
+		rc = read_blob(l, m.config.digest, &config, &config_len, err);
 	if (rc == 0)
-		rc = img_config_parse(config, config_n, &c, err);
+		rc = img_config_parse(config, config_len, &c, err);
 	for (size_t i = 0; rc == 0 && i < m.n; i++) {
 		sw_autofree char *path = NULL;
 
@@ -188,7 +190,8 @@ static int load_manifest(struct load *l, const char *digest, const char *name, s
 	if (rc == 0) {
 		rc = load_layers(l, &c, paths, digests, err);
 		if (rc == 0)
-			rc = add_loaded_image(l, config, config_n, doc, n, names, err);
+			rc = add_loaded_image(l, config, config_len, manifest, manifest_len, names,
+					      err);
 		release_layers(l, &c);
 	}
 	sw_strv_free(paths);
@@ -198,9 +201,12 @@ static int load_manifest(struct load *l, const char *digest, const char *name, s
 	return rc;
 }
 
-/* An index may contain another index (a multi-platform image); only one level is followed. */
-static int load_desc(struct load *l, const struct img_desc *d, const char *name,
-		     struct sw_error *err)
+/*
+ * The entry is a manifest, or the index of a multi-platform image. Indexes nested any deeper are
+ * not followed.
+ */
+static int load_index_entry(struct loader *l, const struct img_desc *d, const char *name,
+			    struct sw_error *err)
 {
 	struct img_platform host = img_platform_host();
 	sw_autofree char *doc = NULL;
@@ -226,7 +232,7 @@ static int load_desc(struct load *l, const struct img_desc *d, const char *name,
 	return rc;
 }
 
-static int load_oci(struct load *l, struct sw_error *err)
+static int load_oci_archive(struct loader *l, struct sw_error *err)
 {
 	sw_autofree char *layout = NULL, *doc = NULL;
 	struct img_index index = {0};
@@ -242,7 +248,7 @@ static int load_oci(struct load *l, struct sw_error *err)
 	if (rc == 0 && index.n == 0)
 		rc = sw_fail(err, SW_EINVAL, "the archive's index is empty");
 	for (size_t i = 0; rc == 0 && i < index.n; i++)
-		rc = load_desc(l, &index.manifests[i], index.manifests[i].ref_name, err);
+		rc = load_index_entry(l, &index.manifests[i], index.manifests[i].ref_name, err);
 	img_index_fini(&index);
 	return rc;
 }
@@ -260,29 +266,29 @@ static char **json_to_strv(const json_t *array)
 	return strv;
 }
 
-static int load_docker_image(struct load *l, const json_t *entry, struct sw_error *err)
+static int load_docker_image(struct loader *l, const json_t *entry, struct sw_error *err)
 {
 	const char *config_path = json_string_value(json_object_get(entry, "Config"));
 	char **paths = json_to_strv(json_object_get(entry, "Layers"));
 	char **tags = json_to_strv(json_object_get(entry, "RepoTags")), **names = NULL;
 	struct img_config c = {0};
 	sw_autofree char *config = NULL;
-	size_t n = 0;
-	int rc = config_path != NULL ? read_member(l, config_path, &config, &n, err)
+	size_t config_len = 0;
+	int rc = config_path != NULL ? read_member(l, config_path, &config, &config_len, err)
 				     : sw_fail(err, SW_EINVAL, "manifest.json: Config is missing");
 
 	if (rc == 0)
-		rc = img_config_parse(config, n, &c, err);
-	for (char **t = tags; t != NULL && *t != NULL; t++) {
-		sw_autofree char *full = normalize_name(*t);
+		rc = img_config_parse(config, config_len, &c, err);
+	for (char **tag = tags; tag != NULL && *tag != NULL; tag++) {
+		sw_autofree char *full_name = normalize_name(*tag);
 
-		if (full != NULL)
-			names = sw_strv_add(names, full);
+		if (full_name != NULL)
+			names = sw_strv_add(names, full_name);
 	}
 	if (rc == 0) {
 		rc = load_layers(l, &c, paths, NULL, err);
 		if (rc == 0)
-			rc = add_loaded_image(l, config, n, NULL, 0, names, err);
+			rc = add_loaded_image(l, config, config_len, NULL, 0, names, err);
 		release_layers(l, &c);
 	}
 	img_config_fini(&c);
@@ -292,7 +298,7 @@ static int load_docker_image(struct load *l, const json_t *entry, struct sw_erro
 	return rc;
 }
 
-static int load_docker(struct load *l, struct sw_error *err)
+static int load_docker_archive(struct loader *l, struct sw_error *err)
 {
 	sw_autofree char *doc = NULL;
 	json_t *images;
@@ -314,38 +320,38 @@ static int load_docker(struct load *l, struct sw_error *err)
 
 int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 {
-	struct load l = {.store = s, .dir = -1};
+	struct loader l = {.store = s, .dir_fd = -1};
 	struct img_unpack_result unpacked;
-	sw_autofree char *tmp = NULL;
-	int rc = img_store_tmp(s, &tmp, err);
+	sw_autofree char *tmp_dir = NULL;
+	int rc = img_store_tmp(s, &tmp_dir, err);
 
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_fd(fd, tmp, TAR_FILES, NULL, &unpacked, err);
+	rc = img_unpack_fd(fd, tmp_dir, TAR_FILES, NULL, &unpacked, err);
 	if (rc == 0) {
-		l.dir = open(tmp, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-		if (l.dir < 0)
-			rc = sw_fail_sys(err, errno, "open %s", tmp);
-		else if (faccessat(l.dir, "oci-layout", F_OK, 0) == 0)
-			rc = load_oci(&l, err);
-		else if (faccessat(l.dir, "manifest.json", F_OK, 0) == 0)
-			rc = load_docker(&l, err);
+		l.dir_fd = open(tmp_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+		if (l.dir_fd < 0)
+			rc = sw_fail_sys(err, errno, "open %s", tmp_dir);
+		else if (faccessat(l.dir_fd, "oci-layout", F_OK, 0) == 0)
+			rc = load_oci_archive(&l, err);
+		else if (faccessat(l.dir_fd, "manifest.json", F_OK, 0) == 0)
+			rc = load_docker_archive(&l, err);
 		else
 			rc = sw_fail(err, SW_EINVAL,
 				     "the archive has neither oci-layout nor manifest.json: for a "
 				     "plain file system use image import");
-		sw_close_p(&l.dir);
+		sw_close_p(&l.dir_fd);
 	}
-	img_store_drop_tmp(tmp);
+	img_store_drop_tmp(tmp_dir);
 	if (rc < 0) {
-		sw_strv_free(l.ids);
+		sw_strv_free(l.image_ids);
 		return sw_wrap(err, "image load");
 	}
-	*ret_ids = l.ids;
+	*ret_ids = l.image_ids;
 	return 0;
 }
 
-static char *import_config(const char *diff_id)
+static char *build_import_config(const char *diff_id)
 {
 	struct img_platform p = img_platform_host();
 	json_t *config =
@@ -362,23 +368,23 @@ static char *import_config(const char *diff_id)
 int img_import(struct img_store *s, int fd, const char *name, char **ret_id, struct sw_error *err)
 {
 	struct img_unpack_result unpacked;
-	sw_autofree char *tmp = NULL, *config = NULL, *full = normalize_name(name);
-	char *names[2] = {full, NULL};
+	sw_autofree char *tmp_dir = NULL, *config = NULL, *full_name = normalize_name(name);
+	char *names[2] = {full_name, NULL};
 	int rc;
 
-	if (name != NULL && full == NULL)
+	if (name != NULL && full_name == NULL)
 		return sw_fail(err, SW_EINVAL, "image import: \"%s\" is not an image name", name);
-	rc = img_store_tmp(s, &tmp, err);
+	rc = img_store_tmp(s, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
-	rc = img_unpack_fd(fd, tmp, TAR_LAYER, NULL, &unpacked, err);
+	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);
 	if (rc < 0) {
-		img_store_drop_tmp(tmp);
+		img_store_drop_tmp(tmp_dir);
 		return sw_wrap(err, "image import");
 	}
-	config = import_config(unpacked.diff_id);
+	config = build_import_config(unpacked.diff_id);
 	img_store_hold_layer(s, unpacked.diff_id);
-	rc = img_store_add_layer(s, unpacked.diff_id, tmp, unpacked.size, err);
+	rc = img_store_add_layer(s, unpacked.diff_id, tmp_dir, unpacked.size, err);
 	if (rc == 0)
 		rc = img_store_add_image(s, config, strlen(config), NULL, 0, names, ret_id, err);
 	if (rc == 0)

@@ -1,5 +1,7 @@
-/** Loads images from files: docker save archives, OCI archives, and plain file systems. All
- * functions block. */
+/**
+ * Loads images from files: docker save archives, OCI archives, and tars of a root file system. All
+ * functions block.
+ */
 #pragma once
 
 #include "runtime/image/store.h"

@@ -41,7 +41,7 @@ static bool is_valid_host(const char *host)
 
 static int add_ca(struct img_certs *c, const char *path, struct sw_error *err)
 {
-	sw_autofree char *pem = NULL, *before = take_ptr(&c->ca);
+	sw_autofree char *pem = NULL, *old_ca = take_ptr(&c->ca);
 	size_t n;
 	int rc = sw_read_file(path, FILE_MAX, &pem, &n, err);
 
@@ -50,12 +50,12 @@ static int add_ca(struct img_certs *c, const char *path, struct sw_error *err)
 			     c->dir, CA_BYTES_MAX);
 	if (rc < 0)
 		return rc;
-	c->ca = sw_asprintf("%s%s\n", before != NULL ? before : "", pem);
+	c->ca = sw_asprintf("%s%s\n", old_ca != NULL ? old_ca : "", pem);
 	c->ca_n = strlen(c->ca);
 	return 0;
 }
 
-/* Checks that a certificate's key file exists, or vice versa. */
+/* Checks that the other half of a certificate/key pair exists, and optionally returns its path. */
 static int check_pair(const char *path, const char *suffix, const char *other_suffix,
 		      char **ret_other, struct sw_error *err)
 {
@@ -70,13 +70,14 @@ static int check_pair(const char *path, const char *suffix, const char *other_su
 }
 
 /* An encrypted key is useless here: there is nobody to ask for its passphrase. */
-static int no_password(char *buf, int size, int for_writing, void *arg)
+static int refuse_passphrase(char *buf, int size, int for_writing, void *arg)
 {
 	(void)buf, (void)size, (void)for_writing, (void)arg;
 	return -1;
 }
 
-static int load_pem(const char *path, BIO **ret, char **ret_text, struct sw_error *err)
+/* Returns a BIO that reads from *ret_text. The caller frees both. */
+static int open_pem(const char *path, BIO **ret, char **ret_text, struct sw_error *err)
 {
 	size_t n;
 	int rc = sw_read_file(path, FILE_MAX, ret_text, &n, err);
@@ -92,14 +93,14 @@ static int load_cert(struct img_cert *cert, const char *path, struct sw_error *e
 	sw_autofree char *pem = NULL;
 	BIO *bio = NULL;
 	X509 *issuer;
-	int rc = load_pem(path, &bio, &pem, err);
+	int rc = open_pem(path, &bio, &pem, err);
 
 	if (rc < 0)
 		return rc;
-	cert->leaf = PEM_read_bio_X509(bio, NULL, no_password, NULL);
+	cert->leaf = PEM_read_bio_X509(bio, NULL, refuse_passphrase, NULL);
 	cert->chain = sk_X509_new_null();
 	while (cert->leaf != NULL && sk_X509_num(cert->chain) < CHAIN_MAX &&
-	       (issuer = PEM_read_bio_X509(bio, NULL, no_password, NULL)) != NULL)
+	       (issuer = PEM_read_bio_X509(bio, NULL, refuse_passphrase, NULL)) != NULL)
 		sk_X509_push(cert->chain, issuer);
 	BIO_free(bio);
 	ERR_clear_error(); /* the end of the file counts as an error */
@@ -110,11 +111,11 @@ static int load_key(struct img_cert *cert, const char *path, struct sw_error *er
 {
 	sw_autofree char *pem = NULL;
 	BIO *bio = NULL;
-	int rc = load_pem(path, &bio, &pem, err);
+	int rc = open_pem(path, &bio, &pem, err);
 
 	if (rc < 0)
 		return rc;
-	cert->key = PEM_read_bio_PrivateKey(bio, NULL, no_password, NULL);
+	cert->key = PEM_read_bio_PrivateKey(bio, NULL, refuse_passphrase, NULL);
 	BIO_free(bio);
 	explicit_bzero(pem, strlen(pem));
 	ERR_clear_error();
@@ -125,9 +126,9 @@ static int load_key(struct img_cert *cert, const char *path, struct sw_error *er
 
 static int add_client_cert(struct img_certs *c, const char *path, struct sw_error *err)
 {
-	sw_autofree char *key = NULL;
+	sw_autofree char *key_path = NULL;
 	struct img_cert cert = {0};
-	int rc = check_pair(path, ".cert", ".key", &key, err);
+	int rc = check_pair(path, ".cert", ".key", &key_path, err);
 
 	if (rc == 0 && c->n_client_certs == CLIENT_CERTS_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "%s: more than %d certificates", c->dir,
@@ -135,10 +136,10 @@ static int add_client_cert(struct img_certs *c, const char *path, struct sw_erro
 	if (rc == 0)
 		rc = load_cert(&cert, path, err);
 	if (rc == 0)
-		rc = load_key(&cert, key, err);
+		rc = load_key(&cert, key_path, err);
 	if (rc == 0 && X509_check_private_key(cert.leaf, cert.key) != 1) {
 		ERR_clear_error();
-		rc = sw_fail(err, SW_EPRECOND, "%s is not the key of %s", key, path);
+		rc = sw_fail(err, SW_EPRECOND, "%s is not the key of %s", key_path, path);
 	}
 	if (rc < 0) {
 		cert_fini(&cert);
@@ -170,24 +171,24 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret, s
 {
 	struct img_certs c = {0};
 	struct dirent **entries = NULL;
-	int n = -1, rc = 0;
+	int n_entries = -1, rc = 0; /* n_entries is negative until a folder is found */
 
-	for (; n < 0 && is_valid_host(host) && dirs != NULL && *dirs != NULL; dirs++) {
+	for (; n_entries < 0 && is_valid_host(host) && dirs != NULL && *dirs != NULL; dirs++) {
 		free(c.dir);
 		c.dir = sw_asprintf("%s/%s", *dirs, host);
-		n = scandir(c.dir, &entries, NULL, alphasort);
-		if (n < 0 && errno != ENOENT && errno != ENOTDIR) {
+		n_entries = scandir(c.dir, &entries, NULL, alphasort);
+		if (n_entries < 0 && errno != ENOENT && errno != ENOTDIR) {
 			rc = sw_fail_sys(err, errno, "read %s", c.dir);
 			break;
 		}
 	}
-	for (int i = 0; i < n; i++) {
+	for (int i = 0; i < n_entries; i++) {
 		if (rc == 0)
 			rc = add_file(&c, entries[i]->d_name, err);
 		free(entries[i]);
 	}
 	free(entries);
-	if (rc < 0 || n < 0)
+	if (rc < 0 || n_entries < 0)
 		img_certs_fini(&c);
 	if (rc == 0)
 		*ret = c;
@@ -205,7 +206,7 @@ static bool has_listed_issuer(const STACK_OF(X509_NAME) * cas, const X509 *cert)
 }
 
 /* If the registry names no CA, it accepts any. */
-static bool matches_cas(const struct img_cert *cert, const STACK_OF(X509_NAME) * cas)
+static bool is_accepted_by_cas(const struct img_cert *cert, const STACK_OF(X509_NAME) * cas)
 {
 	if (sk_X509_NAME_num(cas) <= 0 || has_listed_issuer(cas, cert->leaf))
 		return true;
@@ -221,11 +222,11 @@ static int certs_on_cert_request(SSL *ssl, void *arg)
 	const STACK_OF(X509_NAME) *cas = SSL_get0_peer_CA_list(ssl);
 
 	for (size_t i = 0; i < c->n_client_certs; i++)
-		if (matches_cas(&c->client_certs[i], cas))
+		if (is_accepted_by_cas(&c->client_certs[i], cas))
 			return SSL_use_cert_and_key(ssl, c->client_certs[i].leaf,
 						    c->client_certs[i].key,
-						    c->client_certs[i].chain, 1);
-	return 1;
+						    c->client_certs[i].chain, /* override */ 1);
+	return 1; /* continue the handshake without a certificate */
 }
 
 void img_certs_offer(const struct img_certs *c, SSL_CTX *ctx)

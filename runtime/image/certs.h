@@ -10,9 +10,9 @@
 #include <openssl/types.h>
 #include <stddef.h>
 
-struct img_cert { /* one certificate with its key */
+struct img_cert { /* a client certificate with its key */
 	X509 *leaf;
-	/* its chain up to the CA, without the leaf, or NULL if there is none */
+	/* the chain from the leaf's issuer up to the CA; may be empty */
 	STACK_OF(X509) * chain;
 	EVP_PKEY *key;
 };
@@ -30,14 +30,15 @@ void img_certs_fini(struct img_certs *c);
 /**
  * Loads the certificates from the first of `dirs` (NULL-terminated or NULL) that has a folder for
  * `host`. Files are read each time, so new ones take effect at once. Returns SW_EPRECOND for a
- * certificate without its key, a key without its certificate, or two that don't match.
+ * certificate without its key, a key without its certificate, or a key that does not match its
+ * certificate.
  */
 int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Call this with a new `ctx` for each connection. As in Docker, the connection presents the first
- * client certificate, in file name order, whose CA the registry accepts. If no certificate matches,
- * it presents none. `c` must outlive ctx.
+ * Offers the client certificates in TLS handshakes. Call this with a new `ctx` for each connection.
+ * As in Docker, the connection presents the first client certificate, in file name order, whose CA
+ * the registry accepts. If no certificate matches, it presents none. `c` must outlive ctx.
  */
 void img_certs_offer(const struct img_certs *c, SSL_CTX *ctx);

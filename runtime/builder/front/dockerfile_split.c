@@ -36,8 +36,10 @@ static char *trimmed_copy(const char *s)
 	return sw_strndup(s, n);
 }
 
-/* Parses one --flag[=value]: quotes group words and are removed, and a backslash escapes the next
- * character. Returns the end of the flag. */
+/*
+ * Parses one --flag[=value]: quotes group words and are removed, and a backslash escapes the next
+ * character. Returns the end of the flag.
+ */
 static const char *parse_flag(const char *s, char **ret)
 {
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
@@ -77,7 +79,7 @@ static const char *parse_flags(const char *s, char ***flags)
 }
 
 /* Splits the text at white space into words, which keep their quotes and escapes. */
-static char **quoted_words(const char *s, char escape)
+static char **parse_quoted_words(const char *s, char escape)
 {
 	char **words = NULL;
 
@@ -106,21 +108,24 @@ static char **quoted_words(const char *s, char escape)
 	}
 }
 
-static char **plain_words(const char *s)
+static char **parse_plain_words(const char *s)
 {
 	char **words = NULL;
 
 	for (s = skip_blank(s); *s != 0; s = skip_blank(s)) {
 		const char *end = skip_word(s);
-		sw_autofree char *w = sw_strndup(s, (size_t)(end - s));
+		sw_autofree char *word = sw_strndup(s, (size_t)(end - s));
 
-		words = sw_strv_add(words, w);
+		words = sw_strv_add(words, word);
 		s = end;
 	}
 	return words;
 }
 
-/* Parses the JSON form, ["a", "b"]: returns 1 after filling `n`, or 0 if the text is not JSON. */
+/*
+ * Parses the JSON form, ["a", "b"], into n->args. Returns 1 on success, 0 if the text is not a JSON
+ * array, or a negative error code.
+ */
 static int parse_json_list(const char *rest, struct bld_node *n, struct sw_error *err)
 {
 	json_t *array;
@@ -154,13 +159,15 @@ static int parse_json_list(const char *rest, struct bld_node *n, struct sw_error
 	return rc;
 }
 
-static int split_none(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+/* ---- splitters: each fills in `n` from `rest`, the text after the name and the flags ---- */
+
+static int split_unknown(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
 	(void)rest, (void)escape, (void)n, (void)err;
 	return 0;
 }
 
-static int split_whole(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+static int split_single_arg(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
 	(void)escape, (void)err;
 	if (*rest != 0)
@@ -171,17 +178,19 @@ static int split_whole(const char *rest, char escape, struct bld_node *n, struct
 static int split_words(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
 	(void)escape, (void)err;
-	n->args = plain_words(rest);
+	n->args = parse_plain_words(rest);
 	return 0;
 }
 
+/* Accepts a JSON array, or else treats the whole text as one shell command. */
 static int split_command(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
 	int rc = parse_json_list(rest, n, err);
 
-	return rc == 0 ? split_whole(rest, escape, n, err) : rc < 0 ? rc : 0;
+	return rc == 0 ? split_single_arg(rest, escape, n, err) : rc < 0 ? rc : 0;
 }
 
+/* Accepts a JSON array, or else words separated by white space. */
 static int split_list(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
 	int rc = parse_json_list(rest, n, err);
@@ -189,17 +198,18 @@ static int split_list(const char *rest, char escape, struct bld_node *n, struct 
 	return rc == 0 ? split_words(rest, escape, n, err) : rc < 0 ? rc : 0;
 }
 
-static int split_args(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+static int split_quoted_words(const char *rest, char escape, struct bld_node *n,
+			      struct sw_error *err)
 {
 	(void)err;
-	n->args = quoted_words(rest, escape);
+	n->args = parse_quoted_words(rest, escape);
 	return 0;
 }
 
 /* The first word determines the form: "NAME=value ..." or "NAME value". */
 static int split_pairs(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
-	char **words = quoted_words(rest, escape);
+	char **words = parse_quoted_words(rest, escape);
 	int rc = 0;
 
 	if (words != NULL && strchr(words[0], '=') == NULL) {
@@ -233,7 +243,8 @@ static int split_pairs(const char *rest, char escape, struct bld_node *n, struct
 	return rc;
 }
 
-static int split_health(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
+static int split_healthcheck(const char *rest, char escape, struct bld_node *n,
+			     struct sw_error *err)
 {
 	const char *end = skip_word(rest);
 	sw_autofree char *kind = sw_strndup(rest, (size_t)(end - rest));
@@ -248,7 +259,7 @@ static int split_trigger(const char *rest, char escape, struct bld_node *n, stru
 {
 	if (*rest == 0)
 		return 0;
-	/* Nested triggers are refused later. Here, the recursion only has to be bounded. */
+	/* Nested ONBUILD is rejected later, in program.c. Here, only the length is limited. */
 	if (strlen(rest) > BLD_FILE_MAX)
 		return sw_fail(err, SW_ETOOBIG, "ONBUILD is too long");
 	n->trigger = sw_new(struct bld_node);
@@ -258,13 +269,25 @@ static int split_trigger(const char *rest, char escape, struct bld_node *n, stru
 static const struct {
 	const char *name;
 	int (*split)(const char *rest, char escape, struct bld_node *n, struct sw_error *err);
-} kinds[] = {
-	{"add", split_list},     {"arg", split_args},           {"cmd", split_command},
-	{"copy", split_list},    {"entrypoint", split_command}, {"env", split_pairs},
-	{"expose", split_words}, {"from", split_words},         {"healthcheck", split_health},
-	{"label", split_pairs},  {"maintainer", split_whole},   {"onbuild", split_trigger},
-	{"run", split_command},  {"shell", split_command},      {"stopsignal", split_whole},
-	{"user", split_whole},   {"volume", split_list},        {"workdir", split_whole},
+} splitters[] = {
+	{"add", split_list},
+	{"arg", split_quoted_words},
+	{"cmd", split_command},
+	{"copy", split_list},
+	{"entrypoint", split_command},
+	{"env", split_pairs},
+	{"expose", split_words},
+	{"from", split_words},
+	{"healthcheck", split_healthcheck},
+	{"label", split_pairs},
+	{"maintainer", split_single_arg},
+	{"onbuild", split_trigger},
+	{"run", split_command},
+	{"shell", split_command},
+	{"stopsignal", split_single_arg},
+	{"user", split_single_arg},
+	{"volume", split_list},
+	{"workdir", split_single_arg},
 };
 
 int bld_split(const char *line, char escape, struct bld_node *n, struct sw_error *err)
@@ -275,8 +298,8 @@ int bld_split(const char *line, char escape, struct bld_node *n, struct sw_error
 
 	n->name = sw_strndup(trimmed, (size_t)(end - trimmed));
 	rest = trimmed_copy(parse_flags(end, &n->flags));
-	for (size_t i = 0; i < SW_COUNT(kinds); i++)
-		if (strcasecmp(kinds[i].name, n->name) == 0)
-			return kinds[i].split(rest, escape, n, err);
-	return split_none(rest, escape, n, err);
+	for (size_t i = 0; i < SW_COUNT(splitters); i++)
+		if (strcasecmp(splitters[i].name, n->name) == 0)
+			return splitters[i].split(rest, escape, n, err);
+	return split_unknown(rest, escape, n, err);
 }

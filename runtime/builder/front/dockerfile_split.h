@@ -1,9 +1,9 @@
-/** Splits the arguments of an instruction according to its kind. For the parser only. */
+/** Splits a Dockerfile instruction into its name, flags and arguments. Private to dockerfile.c. */
 #pragma once
 
 #include "runtime/builder/front/dockerfile.h"
 
-/** Splits `line`, and sets name, flags, args, json, pair_form and trigger in `n`. */
+/** Fills in `n` from `line`, except for its position, original text and heredocs. */
 int bld_split(const char *line, char escape, struct bld_node *n, struct sw_error *err);
 
 bool bld_is_blank(char c);

@@ -6,11 +6,11 @@
 
 enum { PATTERN_MAX = 4096 };
 
-enum kind {
+enum token_kind {
 	LITERAL,  /* one character */
 	ANY_CHAR, /* any character but a slash */
 	STAR,     /* any number of characters other than a slash */
-	CLASS,
+	CLASS,    /* one character from a set, such as [a-z] */
 	FOLDERS,  /* the empty string, or any text that ends in a slash */
 	ANY_TEXT, /* anything at all */
 };
@@ -20,11 +20,11 @@ struct range {
 };
 
 struct token {
-	enum kind kind;
-	uint32_t c;
-	bool negated;
-	struct range *ranges;
-	size_t n;
+	enum token_kind kind;
+	uint32_t c;           /* for LITERAL */
+	bool negated;         /* for CLASS */
+	struct range *ranges; /* for CLASS */
+	size_t n_ranges;
 };
 
 struct bld_glob {
@@ -35,9 +35,10 @@ struct bld_glob {
 	 * results sometimes differ from those of the GENERAL algorithm.
 	 */
 	enum { GENERAL, EXACT, PREFIX, SUFFIX } form;
-	char *text;
+	char *pattern;
 };
 
+/* Decodes one UTF-8 character and advances *s. An invalid byte counts as one character. */
 static uint32_t next_char(const char **s)
 {
 	const unsigned char *u = (const unsigned char *)*s;
@@ -55,7 +56,7 @@ static uint32_t next_char(const char **s)
 	return c;
 }
 
-static struct token *append_token(struct bld_glob *g, enum kind kind, uint32_t c)
+static struct token *append_token(struct bld_glob *g, enum token_kind kind, uint32_t c)
 {
 	sw_grow(g->tokens, g->cap, g->n + 1);
 	g->tokens[g->n] = (struct token){.kind = kind, .c = c};
@@ -88,7 +89,7 @@ static bool parse_class(struct bld_glob *g, const char **s)
 		t->negated = true;
 		(*s)++;
 	}
-	while (t->n == 0 || **s != ']') {
+	while (t->n_ranges == 0 || **s != ']') {
 		struct range r;
 
 		if (!read_class_char(s, &r.lo))
@@ -101,14 +102,15 @@ static bool parse_class(struct bld_glob *g, const char **s)
 		}
 		if (r.hi < r.lo)
 			return false;
-		sw_grow(t->ranges, cap, t->n + 1);
-		t->ranges[t->n++] = r;
+		sw_grow(t->ranges, cap, t->n_ranges + 1);
+		t->ranges[t->n_ranges++] = r;
 	}
 	(*s)++;
 	return true;
 }
 
-static void parse_stars(struct bld_glob *g, const char **s, bool first, bool globstar)
+/* Parses "*" or "**"; the first star has been read. */
+static void parse_stars(struct bld_glob *g, const char **s, bool at_start, bool globstar)
 {
 	if (!globstar || **s != '*') {
 		append_token(g, STAR, 0);
@@ -125,7 +127,7 @@ static void parse_stars(struct bld_glob *g, const char **s, bool first, bool glo
 		append_token(g, FOLDERS, 0);
 		g->form = GENERAL;
 	}
-	if (first)
+	if (at_start)
 		g->form = SUFFIX;
 }
 
@@ -139,7 +141,7 @@ int bld_glob_new(const char *pattern, bool globstar, struct bld_glob **ret, stru
 		return sw_fail(err, SW_ETOOBIG, "a pattern is longer than %d bytes", PATTERN_MAX);
 	g = sw_new(struct bld_glob);
 	g->form = EXACT;
-	g->text = sw_strdup(pattern);
+	g->pattern = sw_strdup(pattern);
 	while (ok && *s != 0) {
 		const char *start = s;
 		uint32_t c = next_char(&s);
@@ -176,7 +178,7 @@ void bld_glob_free(struct bld_glob *g)
 	for (size_t i = 0; i < g->n; i++)
 		free(g->tokens[i].ranges);
 	free(g->tokens);
-	free(g->text);
+	free(g->pattern);
 	free(g);
 }
 
@@ -184,16 +186,16 @@ static bool in_class(const struct token *t, uint32_t c)
 {
 	bool in = false;
 
-	for (size_t i = 0; i < t->n && !in; i++)
+	for (size_t i = 0; i < t->n_ranges && !in; i++)
 		in = c >= t->ranges[i].lo && c <= t->ranges[i].hi;
 	return in != t->negated;
 }
 
 /*
- * Adds a token index to `set`, the pattern positions that the match has reached, along with any
- * that can be reached by skipping tokens that match the empty string.
+ * Adds `position`, a token index, to the set of positions that the match has reached. Also adds
+ * those reached by skipping tokens that can match the empty string.
  */
-static void add_state(const struct bld_glob *g, bool *set, size_t position)
+static void add_position(const struct bld_glob *g, bool *set, size_t position)
 {
 	set[position] = true;
 	while (position < g->n && g->tokens[position].kind != LITERAL &&
@@ -201,43 +203,44 @@ static void add_state(const struct bld_glob *g, bool *set, size_t position)
 		set[++position] = true;
 }
 
-static void advance_state(const struct bld_glob *g, bool *next, size_t k, uint32_t c)
+/* Adds to `next` the positions that the character `c` leads to from `position`. */
+static void advance_position(const struct bld_glob *g, bool *next, size_t position, uint32_t c)
 {
-	const struct token *t = &g->tokens[k];
+	const struct token *t = &g->tokens[position];
 
 	switch (t->kind) {
 	case LITERAL:
 		if (c == t->c)
-			add_state(g, next, k + 1);
+			add_position(g, next, position + 1);
 		return;
 	case ANY_CHAR:
 		if (c != '/')
-			add_state(g, next, k + 1);
+			add_position(g, next, position + 1);
 		return;
 	case CLASS:
 		if (in_class(t, c))
-			add_state(g, next, k + 1);
+			add_position(g, next, position + 1);
 		return;
 	case STAR:
 		if (c != '/')
-			add_state(g, next, k);
+			add_position(g, next, position);
 		return;
 	case ANY_TEXT:
-		add_state(g, next, k);
+		add_position(g, next, position);
 		return;
 	case FOLDERS:
-		next[k] = true; /* only a slash can end this token */
+		next[position] = true; /* only a slash can end this token */
 		if (c == '/')
-			add_state(g, next, k + 1);
+			add_position(g, next, position + 1);
 		return;
 	}
 }
 
 static bool match_general(const struct bld_glob *g, const char *path)
 {
-	bool *current = sw_new_n(bool, g->n + 1), *next = sw_new_n(bool, g->n + 1), found;
+	bool *current = sw_new_n(bool, g->n + 1), *next = sw_new_n(bool, g->n + 1), matched;
 
-	add_state(g, current, 0);
+	add_position(g, current, 0);
 	while (*path != 0) {
 		uint32_t c = next_char(&path);
 		bool *swap = current;
@@ -245,25 +248,25 @@ static bool match_general(const struct bld_glob *g, const char *path)
 		memset(next, 0, g->n + 1);
 		for (size_t k = 0; k < g->n; k++)
 			if (current[k])
-				advance_state(g, next, k, c);
+				advance_position(g, next, k, c);
 		current = next;
 		next = swap;
 	}
-	found = current[g->n];
+	matched = current[g->n];
 	free(current);
 	free(next);
-	return found;
+	return matched;
 }
 
 bool bld_glob_match(const struct bld_glob *g, const char *path)
 {
-	const char *tail = g->text + 2;
+	const char *tail = g->pattern + 2; /* for SUFFIX: the text after the leading "**" */
 
 	switch (g->form) {
 	case EXACT:
-		return sw_streq(g->text, path);
+		return sw_streq(g->pattern, path);
 	case PREFIX:
-		return strncmp(g->text, path, strcspn(g->text, "*")) == 0;
+		return strncmp(g->pattern, path, strcspn(g->pattern, "*")) == 0;
 	case SUFFIX:
 		return sw_ends_with(path, tail) || (*tail == '/' && sw_streq(path, tail + 1));
 	default:
@@ -285,24 +288,24 @@ bool bld_glob_has_wildcard(const char *pattern)
 char *bld_path_clean(const char *path)
 {
 	struct sw_buf b = SW_BUF_INIT(64 << 10);
-	bool root = *path == '/';
-	size_t floor = root; /* length of the prefix that ".." can't remove */
+	bool absolute = *path == '/';
+	size_t min_len = absolute; /* length of the prefix that ".." can't remove */
 
-	if (root)
+	if (absolute)
 		sw_buf_addc(&b, '/');
 	while (*path != 0) {
 		size_t n = strcspn(path, "/");
 
 		if (n == 2 && memcmp(path, "..", 2) == 0) {
-			if (b.len > floor) {
-				while (b.len > floor && b.data[b.len - 1] != '/')
+			if (b.len > min_len) {
+				while (b.len > min_len && b.data[b.len - 1] != '/')
 					b.len--;
-				if (b.len > floor)
+				if (b.len > min_len)
 					b.len--;
 				b.data[b.len] = 0;
-			} else if (!root) {
+			} else if (!absolute) {
 				sw_buf_adds(&b, b.len > 0 ? "/.." : "..");
-				floor = b.len;
+				min_len = b.len;
 			}
 		} else if (n > 0 && !(n == 1 && *path == '.')) {
 			if (b.len > 0 && b.data[b.len - 1] != '/')

@@ -9,7 +9,10 @@
 
 struct bld_glob;
 
-/** With `globstar`, `**` crosses folders. Returns SW_EINVAL for an invalid pattern. */
+/**
+ * Compiles a pattern. With `globstar`, `**` also matches slashes. Returns SW_EINVAL for an invalid
+ * pattern.
+ */
 int bld_glob_new(const char *pattern, bool globstar, struct bld_glob **ret,
 		 struct sw_error *err) SW_MUST_CHECK;
 void bld_glob_free(struct bld_glob *g);
@@ -22,6 +25,7 @@ bool bld_glob_has_wildcard(const char *pattern);
  * becomes ".". The caller frees the result.
  */
 char *bld_path_clean(const char *path);
-/** Joins `path` to `base` unless it is absolute, and cleans the result. The caller frees the
- * result. */
+/**
+ * Joins `path` to `base` unless it is absolute, and cleans the result. The caller frees the result.
+ */
 char *bld_path_join(const char *base, const char *path);

@@ -16,7 +16,7 @@ struct bld_ignore {
 	bool any_negated;
 };
 
-static char *trimmed_line(const char *s, size_t n)
+static char *trimmed_copy(const char *s, size_t n)
 {
 	while (n > 0 && (*s == ' ' || (*s >= '\t' && *s <= '\r')))
 		s++, n--;
@@ -28,7 +28,7 @@ static char *trimmed_line(const char *s, size_t n)
 static char *normalize_line(const char *text)
 {
 	bool negated = *text == '!';
-	sw_autofree char *body = trimmed_line(text + negated, strlen(text + negated));
+	sw_autofree char *body = trimmed_copy(text + negated, strlen(text + negated));
 	sw_autofree char *clean = *body != 0 ? bld_path_clean(body) : sw_strdup("");
 	const char *s = clean[0] == '/' && clean[1] != 0 ? clean + 1 : clean;
 
@@ -41,14 +41,14 @@ char **bld_ignore_lines(const char *text, size_t n)
 	char **lines = NULL;
 
 	if (n >= 3 && memcmp(cursor, "\xef\xbb\xbf", 3) == 0)
-		cursor += 3;
+		cursor += 3; /* skip the UTF-8 byte order mark */
 	while (cursor < end) {
 		const char *nl = memchr(cursor, '\n', (size_t)(end - cursor));
 		const char *line_end = nl != NULL ? nl : end;
 		sw_autofree char *line = NULL;
 
 		if (*cursor != '#') {
-			line = trimmed_line(cursor, (size_t)(line_end - cursor));
+			line = trimmed_copy(cursor, (size_t)(line_end - cursor));
 			if (*line != 0) {
 				sw_autofree char *normalized = normalize_line(line);
 
@@ -75,7 +75,7 @@ int bld_ignore_new(char *const *patterns, struct bld_ignore **ret, struct sw_err
 	for (size_t i = 0; rc == 0 && i < count; i++) {
 		struct pattern *p = &ignore->patterns[ignore->n];
 		const char *text = patterns[i];
-		sw_autofree char *trimmed = trimmed_line(text, strlen(text));
+		sw_autofree char *trimmed = trimmed_copy(text, strlen(text));
 		sw_autofree char *clean = NULL;
 
 		if (*trimmed == 0)
@@ -86,7 +86,7 @@ int bld_ignore_new(char *const *patterns, struct bld_ignore **ret, struct sw_err
 			break;
 		}
 		clean = bld_path_clean(trimmed + p->negated);
-		rc = bld_glob_new(clean, true, &p->glob, err);
+		rc = bld_glob_new(clean, /* globstar */ true, &p->glob, err);
 		if (rc < 0)
 			break;
 		p->text = take_ptr(&clean);
@@ -115,20 +115,20 @@ void bld_ignore_free(struct bld_ignore *ignore)
 
 /*
  * Returns whether `path` is excluded. It is called for each parent folder in turn, and then for the
- * whole path. `hit` marks the patterns that matched the parent folder, and is updated. A pattern
- * that could not change the result is skipped, and then counts as not matching at deeper levels:
- * Docker does the same, and some results depend on it.
+ * whole path. `matched` marks the patterns that matched the parent folder, and is updated. A
+ * pattern that could not change the result is skipped, and then counts as not matching at deeper
+ * levels: Docker does the same, and some results depend on it.
  */
-static bool match_level(const struct bld_ignore *ignore, const char *path, bool *hit)
+static bool is_prefix_excluded(const struct bld_ignore *ignore, const char *path, bool *matched)
 {
 	bool excluded = false;
 
 	for (size_t i = 0; i < ignore->n; i++) {
 		const struct pattern *p = &ignore->patterns[i];
 
-		if (!hit[i] && p->negated == excluded)
-			hit[i] = bld_glob_match(p->glob, path);
-		if (hit[i])
+		if (!matched[i] && p->negated == excluded)
+			matched[i] = bld_glob_match(p->glob, path);
+		if (matched[i])
 			excluded = !p->negated;
 	}
 	return excluded;
@@ -136,25 +136,25 @@ static bool match_level(const struct bld_ignore *ignore, const char *path, bool 
 
 bool bld_ignore_match(const struct bld_ignore *ignore, const char *path)
 {
-	sw_autofree bool *hit = sw_new_n(bool, ignore->n + 1);
-	sw_autofree char *level = sw_strdup(path);
-	size_t n = strlen(level);
+	sw_autofree bool *matched = sw_new_n(bool, ignore->n + 1);
+	sw_autofree char *prefix = sw_strdup(path);
+	size_t n = strlen(prefix);
 
-	if (n > 1 && level[n - 1] == '/')
-		level[n - 1] = 0;
+	if (n > 1 && prefix[n - 1] == '/')
+		prefix[n - 1] = 0;
 	if (n == 0)
 		return false;
-	for (char *s = strchr(level + 1, '/'); s != NULL; s = strchr(s + 1, '/')) {
+	for (char *s = strchr(prefix + 1, '/'); s != NULL; s = strchr(s + 1, '/')) {
 		*s = 0;
-		match_level(ignore, level, hit);
+		is_prefix_excluded(ignore, prefix, matched);
 		*s = '/';
 	}
-	return match_level(ignore, level, hit);
+	return is_prefix_excluded(ignore, prefix, matched);
 }
 
 bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir)
 {
-	size_t n = strlen(dir);
+	size_t dir_len = strlen(dir);
 
 	if (!ignore->any_negated)
 		return false;
@@ -164,9 +164,10 @@ bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir)
 
 		if (!ignore->patterns[i].negated)
 			continue;
-		/* The pattern's literal prefix must be compatible with the folder's path. */
-		if (literal_len <= n ? strncmp(text, dir, literal_len) == 0
-				     : strncmp(text, dir, n) == 0 && text[n] == '/')
+		/* Up to its first wildcard, the pattern must agree with the folder's path. */
+		if (literal_len <= dir_len
+			    ? strncmp(text, dir, literal_len) == 0
+			    : strncmp(text, dir, dir_len) == 0 && text[dir_len] == '/')
 			return true;
 	}
 	return false;

@@ -1,5 +1,7 @@
-/** Decides which files .dockerignore excludes, by Docker's rules, and defines the limits of a build
- * context. */
+/**
+ * Decides which files .dockerignore excludes, by Docker's rules, and defines the limits of a build
+ * context.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -8,16 +10,23 @@
 
 struct bld_ignore;
 
+/* Limits of a .dockerignore file: its size in bytes, and the number of patterns. */
 enum { BLD_IGNORE_MAX = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
-/* Limits of one context on the client, and of all contexts together on a node that builds. */
+/*
+ * On the client, these limit each build context. On the node that builds, they limit all contexts
+ * together.
+ */
 enum {
 	BLD_CONTEXT_ENTRIES_MAX = 2 << 20,
 	BLD_CONTEXT_PATH_MAX = 4095,
 	BLD_CONTEXT_GIB_MAX = 64, /* total size of the files' contents, including holes */
 };
 
-/** Splits the file into cleaned patterns. A leading "!" is kept. The caller frees the result. */
+/**
+ * Splits the text of a .dockerignore file into normalized patterns. A leading "!" is kept. The
+ * caller frees the result.
+ */
 char **bld_ignore_lines(const char *text, size_t n);
 
 /** Compiles the patterns. `patterns` comes from bld_ignore_lines, and may be NULL. */

@@ -5,7 +5,7 @@
 
 enum { ALL_BITS = 07777 };
 
-static mode_t class_bits(char c)
+static mode_t user_class_mask(char c)
 {
 	return c == 'u' ? 04700 : c == 'g' ? 02070 : c == 'o' ? 01007 : c == 'a' ? ALL_BITS : 0;
 }
@@ -44,13 +44,15 @@ static bool parse_bits(const char **s, struct bld_mode_op *op)
 	return true;
 }
 
-/* Parses a clause such as "go=rX" or "u+w-x": user classes, followed by operations that apply to
- * them. */
+/*
+ * Parses a clause such as "go=rX" or "u+w-x": user classes, followed by operations that apply to
+ * them.
+ */
 static bool parse_clause(const char **s, struct bld_mode *m)
 {
 	mode_t who = 0;
 
-	for (mode_t mask; (mask = class_bits(**s)) != 0; (*s)++)
+	for (mode_t mask; (mask = user_class_mask(**s)) != 0; (*s)++)
 		who |= mask;
 	if (**s == 0 || strchr("=+-", **s) == NULL)
 		return false;
@@ -73,7 +75,8 @@ static bool parse_mode(const char *s, struct bld_mode *m)
 	long octal = strtol(s, &end, 8);
 
 	if (*s >= '0' && *s <= '9') {
-		m->op[m->n++] = (struct bld_mode_op){'=', ALL_BITS, (mode_t)octal, false, 0};
+		m->op[m->n++] =
+			(struct bld_mode_op){.op = '=', .who = ALL_BITS, .bits = (mode_t)octal};
 		return *end == 0 && octal >= 0 && octal <= ALL_BITS;
 	}
 	do
@@ -95,6 +98,7 @@ int bld_mode_parse(const char *text, struct bld_mode *ret, struct sw_error *err)
 		       text);
 }
 
+/* For modes like "g=u": repeats the rwx bits of the user class `from` for all three classes. */
 static mode_t copied_bits(mode_t mode, char from)
 {
 	mode_t rwx = (from == 'u' ? mode >> 6 : from == 'g' ? mode >> 3 : mode) & 7;
@@ -102,14 +106,14 @@ static mode_t copied_bits(mode_t mode, char from)
 	return rwx << 6 | rwx << 3 | rwx;
 }
 
-mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool folder)
+mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_folder)
 {
 	mode &= ALL_BITS;
 	for (size_t i = 0; i < m->n; i++) {
 		const struct bld_mode_op *op = &m->op[i];
 		mode_t bits = op->copy != 0 ? copied_bits(mode, op->copy) : op->bits;
 
-		if (op->search && (folder || (mode & 0111) != 0))
+		if (op->search && (is_folder || (mode & 0111) != 0))
 			bits |= 0111;
 		bits &= op->who;
 		if (op->op == '=')

@@ -7,11 +7,13 @@
 
 enum { BLD_MODE_OPS_MAX = 16 };
 
+/** One operation of a symbolic mode, such as "go+r". */
 struct bld_mode_op {
-	char op;          /* '=', '+', '-' */
-	mode_t who, bits; /* `who` masks the bits of the selected user classes */
-	bool search;      /* "X": the execute bit, but only for folders and executable files */
-	char copy;        /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */
+	char op;     /* '=', '+', '-' */
+	mode_t who;  /* the mask of the selected user classes (u, g, o) */
+	mode_t bits; /* the permissions named after the operator */
+	bool search; /* "X": the execute bit, but only for folders and executable files */
+	char copy;   /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */
 };
 
 /** A zeroed bld_mode leaves the mode unchanged. */
@@ -21,5 +23,5 @@ struct bld_mode {
 };
 
 int bld_mode_parse(const char *text, struct bld_mode *ret, struct sw_error *err) SW_MUST_CHECK;
-/** The new permission bits of a file or folder that has `mode`. */
-mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool folder);
+/** Returns the permission bits that result from applying `m` to a file or folder with `mode`. */
+mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_folder);

@@ -7,31 +7,33 @@
 #include <limits.h>
 #include <stdio.h>
 
+/* An instruction is suggested for a misspelled name if their edit distance is below this. */
 enum { SUGGEST_DISTANCE = 3 };
-enum form { FORM_TEXT, FORM_BOOL, FORM_LIST };
+
+enum flag_type { FLAG_TEXT, FLAG_BOOL, FLAG_LIST };
 
 static const struct {
 	const char *name;
-	enum form form;
+	enum flag_type type;
 } flags[BLD_FLAG_NR] = {
-	[BLD_F_PLATFORM] = {"platform", FORM_TEXT},
-	[BLD_F_FROM] = {"from", FORM_TEXT},
-	[BLD_F_CHOWN] = {"chown", FORM_TEXT},
-	[BLD_F_CHMOD] = {"chmod", FORM_TEXT},
-	[BLD_F_LINK] = {"link", FORM_BOOL},
-	[BLD_F_PARENTS] = {"parents", FORM_BOOL},
-	[BLD_F_KEEP_GIT] = {"keep-git-dir", FORM_BOOL},
-	[BLD_F_CHECKSUM] = {"checksum", FORM_TEXT},
-	[BLD_F_UNPACK] = {"unpack", FORM_BOOL},
-	[BLD_F_EXCLUDE] = {"exclude", FORM_LIST},
-	[BLD_F_MOUNT] = {"mount", FORM_LIST},
-	[BLD_F_NETWORK] = {"network", FORM_TEXT},
-	[BLD_F_SECURITY] = {"security", FORM_TEXT},
-	[BLD_F_INTERVAL] = {"interval", FORM_TEXT},
-	[BLD_F_TIMEOUT] = {"timeout", FORM_TEXT},
-	[BLD_F_START_PERIOD] = {"start-period", FORM_TEXT},
-	[BLD_F_START_INTERVAL] = {"start-interval", FORM_TEXT},
-	[BLD_F_RETRIES] = {"retries", FORM_TEXT},
+	[BLD_F_PLATFORM] = {"platform", FLAG_TEXT},
+	[BLD_F_FROM] = {"from", FLAG_TEXT},
+	[BLD_F_CHOWN] = {"chown", FLAG_TEXT},
+	[BLD_F_CHMOD] = {"chmod", FLAG_TEXT},
+	[BLD_F_LINK] = {"link", FLAG_BOOL},
+	[BLD_F_PARENTS] = {"parents", FLAG_BOOL},
+	[BLD_F_KEEP_GIT] = {"keep-git-dir", FLAG_BOOL},
+	[BLD_F_CHECKSUM] = {"checksum", FLAG_TEXT},
+	[BLD_F_UNPACK] = {"unpack", FLAG_BOOL},
+	[BLD_F_EXCLUDE] = {"exclude", FLAG_LIST},
+	[BLD_F_MOUNT] = {"mount", FLAG_LIST},
+	[BLD_F_NETWORK] = {"network", FLAG_TEXT},
+	[BLD_F_SECURITY] = {"security", FLAG_TEXT},
+	[BLD_F_INTERVAL] = {"interval", FLAG_TEXT},
+	[BLD_F_TIMEOUT] = {"timeout", FLAG_TEXT},
+	[BLD_F_START_PERIOD] = {"start-period", FLAG_TEXT},
+	[BLD_F_START_INTERVAL] = {"start-interval", FLAG_TEXT},
+	[BLD_F_RETRIES] = {"retries", FLAG_TEXT},
 };
 
 enum arity { ANY_ARGS, AT_LEAST_ONE, EXACTLY_ONE, AT_LEAST_TWO };
@@ -41,7 +43,7 @@ enum arity { ANY_ARGS, AT_LEAST_ONE, EXACTLY_ONE, AT_LEAST_TWO };
 static int check_from(struct bld_instr *instr, struct sw_error *err);
 static int check_arg(struct bld_instr *instr, struct sw_error *err);
 static int check_pairs(struct bld_instr *instr, struct sw_error *err);
-static int parse_health(struct bld_instr *instr, struct sw_error *err);
+static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err);
 static int check_onbuild(struct bld_instr *instr, struct sw_error *err);
 static int check_shell(struct bld_instr *instr, struct sw_error *err);
 static int check_volume(struct bld_instr *instr, struct sw_error *err);
@@ -49,7 +51,7 @@ static int check_volume(struct bld_instr *instr, struct sw_error *err);
 static const struct {
 	const char *name;
 	enum arity arity;
-	unsigned flags;
+	unsigned allowed_flags;
 	int (*check)(struct bld_instr *instr, struct sw_error *err);
 } kinds[BLD_KIND_NR] = {
 	[BLD_FROM] = {"FROM", ANY_ARGS, BIT(BLD_F_PLATFORM), check_from},
@@ -67,7 +69,7 @@ static const struct {
 	[BLD_HEALTHCHECK] = {"HEALTHCHECK", AT_LEAST_ONE,
 			     BIT(BLD_F_INTERVAL) | BIT(BLD_F_TIMEOUT) | BIT(BLD_F_START_PERIOD) |
 				     BIT(BLD_F_START_INTERVAL) | BIT(BLD_F_RETRIES),
-			     parse_health},
+			     parse_healthcheck},
 	[BLD_LABEL] = {"LABEL", AT_LEAST_ONE, 0, check_pairs},
 	[BLD_MAINTAINER] = {"MAINTAINER", EXACTLY_ONE, 0},
 	[BLD_ONBUILD] = {"ONBUILD", ANY_ARGS, 0, check_onbuild},
@@ -111,13 +113,13 @@ static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error
 	size_t f = 0;
 
 	while (f < BLD_FLAG_NR &&
-	       (!sw_streq(flags[f].name, name) || (kinds[instr->kind].flags & BIT(f)) == 0))
+	       (!sw_streq(flags[f].name, name) || (kinds[instr->kind].allowed_flags & BIT(f)) == 0))
 		f++;
 	if (f == BLD_FLAG_NR)
 		return sw_fail(err, SW_EINVAL, "unknown flag: --%.100s", name);
-	if (instr->flag[f] != NULL && flags[f].form != FORM_LIST)
+	if (instr->flag[f] != NULL && flags[f].type != FLAG_LIST)
 		return sw_fail(err, SW_EINVAL, "duplicate flag specified: --%s", name);
-	if (flags[f].form == FORM_BOOL) {
+	if (flags[f].type == FLAG_BOOL) {
 		bool on = value == NULL || strcasecmp(value + 1, "true") == 0;
 
 		if (!on && strcasecmp(value + 1, "false") != 0)
@@ -153,30 +155,30 @@ static bool is_valid_stage_name(const char *s)
 
 static int check_from(struct bld_instr *instr, struct sw_error *err)
 {
-	char **a = instr->node->args;
+	char **args = instr->node->args;
 
-	if (n_args(instr) != 1 && (n_args(instr) != 3 || strcasecmp(a[1], "AS") != 0))
+	if (n_args(instr) != 1 && (n_args(instr) != 3 || strcasecmp(args[1], "AS") != 0))
 		return sw_fail(err, SW_EINVAL, "FROM requires either one or three arguments");
-	if (n_args(instr) == 3 && !is_valid_stage_name(a[2]))
+	if (n_args(instr) == 3 && !is_valid_stage_name(args[2]))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid name for build stage: \"%.100s\", name can't start with a "
 			       "number or contain symbols",
-			       a[2]);
+			       args[2]);
 	return 0;
 }
 
 static int check_arg(struct bld_instr *instr, struct sw_error *err)
 {
-	for (char **a = instr->node->args; *a != NULL; a++)
-		if (**a == '=' || **a == 0)
+	for (char **arg = instr->node->args; *arg != NULL; arg++)
+		if (**arg == '=' || **arg == 0)
 			return sw_fail(err, SW_EINVAL, "ARG names can not be blank");
 	return 0;
 }
 
 static int check_pairs(struct bld_instr *instr, struct sw_error *err)
 {
-	for (char **a = instr->node->args; *a != NULL; a += 2)
-		if (**a == 0)
+	for (char **pair = instr->node->args; *pair != NULL; pair += 2)
+		if (**pair == 0)
 			return sw_fail(err, SW_EINVAL, "%s names can not be blank",
 				       kinds[instr->kind].name);
 	return 0;
@@ -191,8 +193,8 @@ static int check_shell(struct bld_instr *instr, struct sw_error *err)
 
 static int check_volume(struct bld_instr *instr, struct sw_error *err)
 {
-	for (char **a = instr->node->args; *a != NULL; a++)
-		if (**a == 0)
+	for (char **arg = instr->node->args; *arg != NULL; arg++)
+		if (**arg == 0)
 			return sw_fail(err, SW_EINVAL,
 				       "VOLUME specified can not be an empty string");
 	return 0;
@@ -206,7 +208,7 @@ int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err)
 	} units[] = {{"ns", 1},   {"us", 1e3}, {"\xc2\xb5s", 1e3}, {"\xce\xbcs", 1e3},
 		     {"ms", 1e6}, {"s", 1e9},  {"m", 60e9},        {"h", 3600e9}};
 	const char *cursor = s;
-	double total = 0;
+	double total_ns = 0;
 
 	if (sw_streq(s, "0")) {
 		*ret_ns = 0;
@@ -215,54 +217,54 @@ int bld_parse_duration(const char *s, uint64_t *ret_ns, struct sw_error *err)
 	if (*s == 0)
 		return sw_fail(err, SW_EINVAL, "time: invalid duration \"\"");
 	while (*cursor != 0) {
-		size_t n = strspn(cursor, "0123456789."), k = 0, len;
+		size_t number_len = strspn(cursor, "0123456789."), k = 0, unit_len;
 		double value = strtod(cursor, NULL);
 
-		if (n == 0 || n > 18)
+		if (number_len == 0 || number_len > 18)
 			return sw_fail(err, SW_EINVAL, "time: invalid duration \"%.40s\"", s);
-		cursor += n;
+		cursor += number_len;
 		if (*cursor == 0)
 			return sw_fail(err, SW_EINVAL, "time: missing unit in duration \"%.40s\"",
 				       s);
-		len = strcspn(cursor, "0123456789.");
-		while (k < SW_COUNT(units) &&
-		       (strlen(units[k].unit) != len || strncmp(units[k].unit, cursor, len) != 0))
+		unit_len = strcspn(cursor, "0123456789.");
+		while (k < SW_COUNT(units) && (strlen(units[k].unit) != unit_len ||
+					       strncmp(units[k].unit, cursor, unit_len) != 0))
 			k++;
 		if (k == SW_COUNT(units))
 			return sw_fail(err, SW_EINVAL, "time: unknown unit in duration \"%.40s\"",
 				       s);
-		total += value * units[k].ns;
-		cursor += len;
+		total_ns += value * units[k].ns;
+		cursor += unit_len;
 	}
-	if (total > 9e18)
+	if (total_ns > 9e18) /* about INT64_MAX, Go's limit */
 		return sw_fail(err, SW_EINVAL, "time: invalid duration \"%.40s\"", s);
-	*ret_ns = (uint64_t)total;
+	*ret_ns = (uint64_t)total_ns;
 	return 0;
 }
 
-static int parse_health_duration(const struct bld_instr *instr, enum bld_flag f, uint64_t *ret,
+static int parse_health_duration(const struct bld_instr *instr, enum bld_flag f, uint64_t *ret_ns,
 				 struct sw_error *err)
 {
 	int rc;
 
 	if (sw_is_empty(instr->flag[f]))
 		return 0;
-	rc = bld_parse_duration(instr->flag[f], ret, err);
-	if (rc == 0 && *ret != 0 && *ret < 1000000)
+	rc = bld_parse_duration(instr->flag[f], ret_ns, err);
+	if (rc == 0 && *ret_ns != 0 && *ret_ns < 1000000)
 		return sw_fail(err, SW_EINVAL, "Interval \"%s\" cannot be less than 1ms",
 			       flags[f].name);
 	return rc;
 }
 
-static int parse_health(struct bld_instr *instr, struct sw_error *err)
+static int parse_healthcheck(struct bld_instr *instr, struct sw_error *err)
 {
-	static const enum bld_flag times[] = {BLD_F_INTERVAL, BLD_F_TIMEOUT, BLD_F_START_PERIOD,
-					      BLD_F_START_INTERVAL};
-	uint64_t *fields[] = {&instr->health.interval_ns, &instr->health.timeout_ns,
-			      &instr->health.start_period_ns, &instr->health.start_interval_ns};
+	static const enum bld_flag duration_flags[] = {BLD_F_INTERVAL, BLD_F_TIMEOUT,
+						       BLD_F_START_PERIOD, BLD_F_START_INTERVAL};
+	uint64_t *durations[] = {&instr->health.interval_ns, &instr->health.timeout_ns,
+				 &instr->health.start_period_ns, &instr->health.start_interval_ns};
 	const char *kind = instr->node->args[0];
-	const char *retries = instr->flag[BLD_F_RETRIES];
-	int64_t n = 0;
+	const char *retries_text = instr->flag[BLD_F_RETRIES];
+	int64_t retries = 0;
 
 	if (strcasecmp(kind, "NONE") == 0) {
 		if (n_args(instr) > 1)
@@ -274,17 +276,18 @@ static int parse_health(struct bld_instr *instr, struct sw_error *err)
 			       kind);
 	if (n_args(instr) == 1)
 		return sw_fail(err, SW_EINVAL, "Missing command after HEALTHCHECK CMD");
-	for (size_t k = 0; k < SW_COUNT(times); k++) {
-		int rc = parse_health_duration(instr, times[k], fields[k], err);
+	for (size_t k = 0; k < SW_COUNT(duration_flags); k++) {
+		int rc = parse_health_duration(instr, duration_flags[k], durations[k], err);
 
 		if (rc < 0)
 			return rc;
 	}
-	if (!sw_is_empty(retries) && !sw_parse_i64(retries, INT_MIN, INT_MAX, &n))
-		return sw_fail(err, SW_EINVAL, "--retries=%.40s is not a number", retries);
-	if (n < 0)
-		return sw_fail(err, SW_EINVAL, "--retries cannot be negative (%lld)", (long long)n);
-	instr->health.retries = (int)n;
+	if (!sw_is_empty(retries_text) && !sw_parse_i64(retries_text, INT_MIN, INT_MAX, &retries))
+		return sw_fail(err, SW_EINVAL, "--retries=%.40s is not a number", retries_text);
+	if (retries < 0)
+		return sw_fail(err, SW_EINVAL, "--retries cannot be negative (%lld)",
+			       (long long)retries);
+	instr->health.retries = (int)retries;
 	return 0;
 }
 
@@ -358,7 +361,7 @@ static int edit_distance(const char *a, const char *b)
 	return row[n];
 }
 
-static int unknown_instruction(const char *name, struct sw_error *err)
+static int fail_unknown_instruction(const char *name, struct sw_error *err)
 {
 	const char *best = NULL;
 	char suggestion[32] = "";
@@ -374,6 +377,7 @@ static int unknown_instruction(const char *name, struct sw_error *err)
 	}
 	if (best == NULL)
 		return sw_fail(err, SW_EINVAL, "unknown instruction: %.60s", name);
+	/* The suggestion is in lower case if the user's word starts in lower case. */
 	for (size_t i = 0; best[i] != 0; i++)
 		suggestion[i] = (char)(*name >= 'a' && *name <= 'z' ? best[i] | 0x20 : best[i]);
 	return sw_fail(err, SW_EINVAL, "unknown instruction: %.60s (did you mean %s?)", name,
@@ -414,8 +418,8 @@ int bld_instr_make(const struct bld_node *n, struct bld_instr *ret, struct sw_er
 	while (instr.kind < BLD_KIND_NR && strcasecmp(kinds[instr.kind].name, n->name) != 0)
 		instr.kind++;
 	if (instr.kind == BLD_KIND_NR)
-		return unknown_instruction(n->name, err);
-	/* Flags are checked before the argument count. FROM counts its own arguments. */
+		return fail_unknown_instruction(n->name, err);
+	/* Errors in flags are reported before a wrong number of arguments. */
 	for (char **f = n->flags; rc == 0 && f != NULL && *f != NULL; f++)
 		rc = parse_flag(&instr, *f, err);
 	if (rc == 0)
@@ -431,9 +435,9 @@ int bld_instr_make(const struct bld_node *n, struct bld_instr *ret, struct sw_er
 
 void bld_program_fini(struct bld_program *p)
 {
-	for (size_t s = 0; s < p->n; s++) {
-		free(p->stages[s].name);
-		free(p->stages[s].instr);
+	for (size_t i = 0; i < p->n; i++) {
+		free(p->stages[i].name);
+		free(p->stages[i].instr);
 	}
 	free(p->stages);
 	free(p->meta);
@@ -501,7 +505,7 @@ int bld_stage_find(const struct bld_program *p, const char *name, size_t before)
 {
 	uint64_t number;
 
-	/* If several stages have the name, the latest one is used. */
+	/* If several stages have the name, the last one is used. */
 	for (size_t k = before < p->n ? before : p->n; k-- > 0;)
 		if (p->stages[k].name != NULL && strcasecmp(p->stages[k].name, name) == 0)
 			return (int)k;

@@ -42,8 +42,8 @@ enum bld_flag {
 	BLD_F_KEEP_GIT,
 	BLD_F_CHECKSUM,
 	BLD_F_UNPACK,
-	BLD_F_EXCLUDE, /* a list */
-	BLD_F_MOUNT,   /* a list */
+	BLD_F_EXCLUDE, /* may be repeated */
+	BLD_F_MOUNT,   /* may be repeated */
 	BLD_F_NETWORK,
 	BLD_F_SECURITY,
 	BLD_F_INTERVAL,
@@ -63,16 +63,17 @@ struct bld_instr {
 	enum bld_kind kind;
 	const struct bld_node *node;
 	/**
-	 * The value of a flag that may be given once; "true" or "false" for a boolean one. It is
-	 * NULL if the flag was not given.
+	 * The value of each flag, or NULL if it was not given. Boolean flags are "true" or "false".
+	 * For flags that may be repeated, use bld_instr_list.
 	 */
 	const char *flag[BLD_FLAG_NR];
-	struct bld_health health;
+	struct bld_health health; /* HEALTHCHECK's options */
 };
 
 struct bld_stage {
-	const struct bld_node *node; /* FROM */
-	const char *base, *platform; /* `platform` is NULL if not given */
+	const struct bld_node *node; /* its FROM instruction */
+	const char *base;            /* the image or stage named by FROM */
+	const char *platform;        /* NULL if not given */
 	char *name;                  /* in lower case, or NULL if the stage has no name */
 	struct bld_instr *instr;
 	size_t n, cap;
@@ -87,16 +88,19 @@ struct bld_program {
 };
 
 void bld_program_fini(struct bld_program *p);
-/** On failure, stores the error's position in *ret_pos, unless ret_pos is NULL. */
+/**
+ * Interprets the parsed file. On failure, stores the error's position in *ret_pos, unless ret_pos
+ * is NULL.
+ */
 int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct bld_pos *ret_pos,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Interprets one instruction, which may be an ONBUILD trigger. */
 int bld_instr_make(const struct bld_node *n, struct bld_instr *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
-/** The k-th value of a list flag, or NULL past the end. */
+/** The k-th value of a flag that may be repeated, or NULL if there are no more. */
 const char *bld_instr_list(const struct bld_instr *instr, enum bld_flag flag, size_t k);
-/** Whether a boolean flag is on. */
+/** Whether a boolean flag was given and is true. */
 bool bld_instr_has_flag(const struct bld_instr *instr, enum bld_flag flag);
 /** The text of ONBUILD's trigger, with its heredocs. The caller frees the result. */
 char *bld_instr_trigger(const struct bld_instr *instr);

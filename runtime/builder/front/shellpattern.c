@@ -1,7 +1,7 @@
 /*
- * Matches the patterns in variable substitutions such as ${x#p}. It avoids backtracking by tracking
- * the set of pattern positions that are reachable at each character. The cost is at most the
- * product of the two lengths, and is capped at STEPS_MAX.
+ * Matches the patterns in variable substitutions such as ${x#p}. The matcher avoids backtracking by
+ * tracking the set of pattern positions that are reachable at each character. The cost is at most
+ * the length of the pattern times that of the value, and is capped at STEPS_MAX.
  */
 #include "runtime/builder/front/shellpattern.h"
 
@@ -18,14 +18,14 @@ struct text { /* decoded characters; an invalid UTF-8 byte counts as one charact
 	size_t n;
 };
 
-struct match {
+struct matcher {
 	const struct text *pattern, *value;
-	bool *current, *next;
+	bool *current, *next; /* the reachable pattern positions, before and after a character */
 	uint64_t steps;
 };
 
-/* Decodes one character of s; *n is set to its length in bytes, at least 1. */
-static uint32_t decode_char(const char *s, size_t *n)
+/* Decodes one character of s; *ret_len is set to its length in bytes, at least 1. */
+static uint32_t decode_char(const char *s, size_t *ret_len)
 {
 	const unsigned char *u = (const unsigned char *)s;
 	size_t len = u[0] < 0x80 ? 1 : u[0] >= 0xf0 ? 4 : u[0] >= 0xe0 ? 3 : u[0] >= 0xc0 ? 2 : 1;
@@ -33,16 +33,16 @@ static uint32_t decode_char(const char *s, size_t *n)
 
 	for (size_t i = 1; i < len; i++) {
 		if ((u[i] & 0xc0) != 0x80) {
-			*n = 1;
+			*ret_len = 1;
 			return u[0];
 		}
 		c = c << 6 | (u[i] & 0x3f);
 	}
-	*n = len;
+	*ret_len = len;
 	return c;
 }
 
-static struct text decode_text(const char *s, bool pattern)
+static struct text decode_text(const char *s, bool is_pattern)
 {
 	struct text t = {sw_new_n(uint32_t, strlen(s) + 1), 0};
 
@@ -50,11 +50,11 @@ static struct text decode_text(const char *s, bool pattern)
 		size_t len;
 		uint32_t c = decode_char(s, &len);
 
-		if (pattern && c == '\\' && s[1] != 0)
+		if (is_pattern && c == '\\' && s[1] != 0)
 			c = decode_char(++s, &len);
-		else if (pattern && c == '*')
+		else if (is_pattern && c == '*')
 			c = ANY_TEXT;
-		else if (pattern && c == '?')
+		else if (is_pattern && c == '?')
 			c = ANY_CHAR;
 		t.chars[t.n++] = c;
 		s += len;
@@ -72,8 +72,11 @@ static void reverse_text(struct text *t)
 	}
 }
 
-/* A star can match the empty string, so the position after it is added too. */
-static void add_position(const struct match *m, bool *set, size_t position)
+/*
+ * Adds `position` to `set`. A star can match the empty string, so the position after a star is
+ * added too.
+ */
+static void add_position(const struct matcher *m, bool *set, size_t position)
 {
 	set[position] = true;
 	while (position < m->pattern->n && m->pattern->chars[position] == ANY_TEXT)
@@ -84,7 +87,7 @@ static void add_position(const struct match *m, bool *set, size_t position)
  * Returns the end of the shortest (or `longest`) match that starts at `from`. Otherwise returns
  * NO_MATCH or TOO_MANY_STEPS.
  */
-static ssize_t match_at(struct match *m, size_t from, bool longest)
+static ssize_t match_at(struct matcher *m, size_t from, bool longest)
 {
 	size_t pattern_len = m->pattern->n;
 	ssize_t end = NO_MATCH;
@@ -92,7 +95,7 @@ static ssize_t match_at(struct match *m, size_t from, bool longest)
 	memset(m->current, 0, pattern_len + 1);
 	add_position(m, m->current, 0);
 	for (size_t i = from;; i++) {
-		bool alive = false;
+		bool can_continue = false;
 
 		if (m->current[pattern_len]) {
 			end = (ssize_t)i;
@@ -103,17 +106,18 @@ static ssize_t match_at(struct match *m, size_t from, bool longest)
 			return end;
 		memset(m->next, 0, pattern_len + 1);
 		for (size_t k = 0; k < pattern_len; k++) {
-			uint32_t p = m->pattern->chars[k];
+			uint32_t expected = m->pattern->chars[k];
 
-			if (!m->current[k] || (p < ANY_TEXT && p != m->value->chars[i]))
+			if (!m->current[k] ||
+			    (expected < ANY_TEXT && expected != m->value->chars[i]))
 				continue;
-			add_position(m, m->next, p == ANY_TEXT ? k : k + 1);
-			alive = true;
+			add_position(m, m->next, expected == ANY_TEXT ? k : k + 1);
+			can_continue = true;
 		}
 		m->steps += pattern_len + 1;
 		if (m->steps > STEPS_MAX)
 			return TOO_MANY_STEPS;
-		if (!alive)
+		if (!can_continue)
 			return end;
 		bool *swap = m->current;
 
@@ -122,12 +126,12 @@ static ssize_t match_at(struct match *m, size_t from, bool longest)
 	}
 }
 
-static struct match match_new(const struct text *value, const struct text *pattern)
+static struct matcher matcher_new(const struct text *value, const struct text *pattern)
 {
-	return (struct match){.pattern = pattern,
-			      .value = value,
-			      .current = sw_new_n(bool, pattern->n + 1),
-			      .next = sw_new_n(bool, pattern->n + 1)};
+	return (struct matcher){.pattern = pattern,
+				.value = value,
+				.current = sw_new_n(bool, pattern->n + 1),
+				.next = sw_new_n(bool, pattern->n + 1)};
 }
 
 static int fail_too_large(struct sw_error *err)
@@ -135,7 +139,7 @@ static int fail_too_large(struct sw_error *err)
 	return sw_fail(err, SW_ETOOBIG, "pattern and value of a substitution are too large");
 }
 
-/* The byte where the n-th character of s starts. */
+/* The offset in bytes of the n-th character of s. */
 static size_t byte_offset(const char *s, size_t n)
 {
 	size_t offset = 0, len;
@@ -150,44 +154,46 @@ static size_t byte_offset(const char *s, size_t n)
 int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool longest, char **ret,
 		     struct sw_error *err)
 {
-	struct text subject = decode_text(value, false), p = decode_text(pattern, true);
-	struct match m;
+	struct text value_text = decode_text(value, false),
+		    pattern_text = decode_text(pattern, true);
+	struct matcher m;
 	ssize_t end;
 	int rc = 0;
 
 	if (suffix) {
-		reverse_text(&subject);
-		reverse_text(&p);
+		reverse_text(&value_text);
+		reverse_text(&pattern_text);
 	}
-	m = match_new(&subject, &p);
+	m = matcher_new(&value_text, &pattern_text);
 	end = match_at(&m, 0, longest);
 	if (end == TOO_MANY_STEPS)
 		rc = fail_too_large(err);
 	else if (end < 0)
 		*ret = sw_strdup(value);
 	else if (suffix)
-		*ret = sw_strndup(value, byte_offset(value, subject.n - (size_t)end));
+		*ret = sw_strndup(value, byte_offset(value, value_text.n - (size_t)end));
 	else
 		*ret = sw_strdup(value + byte_offset(value, (size_t)end));
 	free(m.current);
 	free(m.next);
-	free(subject.chars);
-	free(p.chars);
+	free(value_text.chars);
+	free(pattern_text.chars);
 	return rc;
 }
 
 int bld_pattern_replace(const char *value, const char *pattern, const char *replacement, bool all,
 			char **ret, struct sw_error *err)
 {
-	struct text subject = decode_text(value, false), p = decode_text(pattern, true);
-	struct match m = match_new(&subject, &p);
+	struct text value_text = decode_text(value, false),
+		    pattern_text = decode_text(pattern, true);
+	struct matcher m = matcher_new(&value_text, &pattern_text);
 	struct sw_buf out = SW_BUF_INIT(RESULT_MAX);
-	bool done = false;
+	bool stop_replacing = false;
 	int rc = 0;
 	const char *cursor = value;
 
-	for (size_t i = 0; i < subject.n;) {
-		ssize_t end = done ? NO_MATCH : match_at(&m, i, true);
+	for (size_t i = 0; i < value_text.n;) {
+		ssize_t end = stop_replacing ? NO_MATCH : match_at(&m, i, true);
 		size_t len;
 
 		if (end == TOO_MANY_STEPS) {
@@ -198,7 +204,7 @@ int bld_pattern_replace(const char *value, const char *pattern, const char *repl
 			sw_buf_adds(&out, replacement);
 			cursor += byte_offset(cursor, (size_t)end - i);
 			i = (size_t)end;
-			done = !all;
+			stop_replacing = !all;
 			continue;
 		}
 		decode_char(cursor, &len);
@@ -213,7 +219,7 @@ int bld_pattern_replace(const char *value, const char *pattern, const char *repl
 	sw_buf_fini(&out);
 	free(m.current);
 	free(m.next);
-	free(subject.chars);
-	free(p.chars);
+	free(value_text.chars);
+	free(pattern_text.chars);
 	return rc;
 }

@@ -1,5 +1,6 @@
-/** The patterns of ${x#p}, ${x%p} and ${x/p/r}: `*`, `?`, and backslash escapes. Does
- * no I/O.
+/**
+ * Pattern matching for the shell substitutions ${x#p}, ${x%p} and ${x/p/r}. Patterns may contain
+ * `*`, `?` and backslash escapes. Does no I/O.
  */
 #pragma once
 

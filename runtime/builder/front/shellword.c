@@ -1,7 +1,7 @@
 /*
- * Expands quotes, escapes and variables in one pass. struct out collects the result both as one
- * string and as a list of words. The string can't be split afterwards, because blanks from an
- * expanded variable split words and quoted ones do not.
+ * Expands quotes, escapes and variables in one pass. The result is collected both as one string and
+ * as a list of words. The string can't be split afterwards, because it no longer shows which blanks
+ * were quoted.
  */
 #include "runtime/builder/front/shellword.h"
 
@@ -14,11 +14,11 @@ struct lex {
 	const struct bld_shell *shell;
 	const char *cursor;
 	bool raw_escapes;
-	unsigned depth;
+	unsigned depth; /* of nested ${…} */
 	struct sw_error *err;
 };
 
-struct out {
+struct output {
 	struct sw_buf text; /* the whole text as one word */
 	struct sw_buf word; /* the unfinished next element of `words` */
 	bool in_word;
@@ -40,19 +40,19 @@ static bool is_letter(char c)
 	return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (unsigned char)c >= 0x80;
 }
 
-static void out_init(struct out *o)
+static void output_init(struct output *o)
 {
-	*o = (struct out){.text = SW_BUF_INIT(BLD_WORD_MAX), .word = SW_BUF_INIT(BLD_WORD_MAX)};
+	*o = (struct output){.text = SW_BUF_INIT(BLD_WORD_MAX), .word = SW_BUF_INIT(BLD_WORD_MAX)};
 }
 
-static void out_fini(struct out *o)
+static void output_fini(struct output *o)
 {
 	sw_buf_fini(&o->text);
 	sw_buf_fini(&o->word);
 	sw_strv_free(o->words);
 }
 
-static void end_word(struct out *o)
+static void end_word(struct output *o)
 {
 	if (o->in_word && o->word.len > 0)
 		o->words = sw_strv_add(o->words, sw_buf_str(&o->word));
@@ -60,14 +60,14 @@ static void end_word(struct out *o)
 	o->in_word = false;
 }
 
-static void append_literal(struct out *o, const char *s, size_t n)
+static void append_literal(struct output *o, const char *s, size_t n)
 {
 	sw_buf_add(&o->text, s, n);
 	sw_buf_add(&o->word, s, n);
 	o->in_word = true;
 }
 
-static void append_with_splitting(struct out *o, const char *s, size_t n)
+static void append_with_splitting(struct output *o, const char *s, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
 		if (!is_blank(s[i])) {
@@ -80,10 +80,12 @@ static void append_with_splitting(struct out *o, const char *s, size_t n)
 	}
 }
 
-static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct out *o);
+static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct output *o);
 
-/* Reads the variable name at the cursor: an identifier, a run of digits, or a special character.
- * The caller frees the result. */
+/*
+ * Reads the variable name at the cursor: an identifier, a run of digits, or a special character.
+ * The caller frees the result.
+ */
 static char *read_name(struct lex *lex)
 {
 	const char *start = lex->cursor;
@@ -104,61 +106,62 @@ static const char *lookup_variable(const struct lex *lex, const char *name)
 	return lex->shell->get != NULL ? lex->shell->get(lex->shell->ctx, name) : NULL;
 }
 
-/* Reads the text up to `stop` as one string. */
-static int read_part(struct lex *lex, char stop, bool raw_escapes, char **ret)
+/* Expands the text up to `stop` into one string. */
+static int expand_until(struct lex *lex, char stop, bool raw_escapes, char **ret)
 {
-	struct out o;
+	struct output o;
 	int rc;
 
-	out_init(&o);
+	output_init(&o);
 	rc = lex_until(lex, stop, raw_escapes, &o);
 	if (rc == 0)
 		*ret = sw_strdup(sw_buf_str(&o.text));
-	out_fini(&o);
+	output_fini(&o);
 	return rc;
 }
 
+/* Implements ${name?message}. */
 static int require_value(const struct lex *lex, const char *name, const char *value,
-			 bool null_is_unset, const char *word)
+			 bool empty_is_unset, const char *message)
 {
 	if (value == NULL)
 		return sw_fail(lex->err, SW_EINVAL, "%s: %.200s", name,
-			       *word != 0 ? word : "is not allowed to be unset");
-	if (null_is_unset && *value == 0)
+			       *message != 0 ? message : "is not allowed to be unset");
+	if (empty_is_unset && *value == 0)
 		return sw_fail(lex->err, SW_EINVAL, "%s: %.200s", name,
-			       *word != 0 ? word : "is not allowed to be empty");
+			       *message != 0 ? message : "is not allowed to be empty");
 	return 0;
 }
 
 /* Expands ${name-word} and similar forms; the operator has been read. */
-static int expand_modifier(struct lex *lex, const char *name, char op, bool null_is_unset,
+static int expand_modifier(struct lex *lex, const char *name, char op, bool empty_is_unset,
 			   char **ret)
 {
 	const char *value;
 	sw_autofree char *word = NULL;
-	bool set, doubled;
-	int rc = read_part(lex, '}', op == '#' || op == '%', &word);
+	bool is_set, longest;
+	int rc = expand_until(lex, '}', op == '#' || op == '%', &word);
 
 	if (rc < 0)
 		return rc;
 	value = lookup_variable(lex, name);
-	set = value != NULL && !(null_is_unset && *value == 0);
+	is_set = value != NULL && !(empty_is_unset && *value == 0);
 	switch (op) {
 	case '-':
-		*ret = sw_strdup(set ? value : word);
+		*ret = sw_strdup(is_set ? value : word);
 		return 0;
 	case '+':
-		*ret = sw_strdup(set ? word : "");
+		*ret = sw_strdup(is_set ? word : "");
 		return 0;
 	case '?':
-		rc = require_value(lex, name, value, null_is_unset, word);
+		rc = require_value(lex, name, value, empty_is_unset, word);
 		if (rc == 0)
 			*ret = sw_strdup(value);
 		return rc;
-	default:
-		doubled = *word == op;
-		return bld_pattern_trim(value != NULL ? value : "", word + doubled, op == '%',
-					doubled, ret, lex->err);
+	default: /* '#' or '%'; a doubled operator selects the longest match */
+		longest = *word == op;
+		return bld_pattern_trim(value != NULL ? value : "", word + longest, op == '%',
+					longest, ret, lex->err);
 	}
 }
 
@@ -171,9 +174,9 @@ static int expand_replacement(struct lex *lex, const char *name, char **ret)
 	int rc;
 
 	lex->cursor += all;
-	rc = read_part(lex, '/', true, &pattern);
+	rc = expand_until(lex, '/', true, &pattern);
 	if (rc == 0)
-		rc = read_part(lex, '}', true, &replacement);
+		rc = expand_until(lex, '}', true, &replacement);
 	if (rc < 0)
 		return rc;
 	value = lookup_variable(lex, name);
@@ -185,12 +188,13 @@ static int expand_replacement(struct lex *lex, const char *name, char **ret)
 				   lex->err);
 }
 
+/* Expands any ${…} form; the opening brace has been read. */
 static int expand_braced(struct lex *lex, char **ret)
 {
 	sw_autofree char *name = NULL;
 	const char *value;
 	bool colon;
-	char op[3] = {0};
+	char op[3] = {0}; /* such as "-" or ":-"; op[colon] skips the colon */
 
 	if (*lex->cursor == 0)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
@@ -218,7 +222,7 @@ static int expand_braced(struct lex *lex, char **ret)
 	return expand_modifier(lex, name, op[colon], colon, ret);
 }
 
-/* The cursor is on the dollar sign. */
+/* Expands $name or ${…}; the cursor is on the dollar sign. */
 static int expand_dollar(struct lex *lex, char **ret)
 {
 	sw_autofree char *name = NULL;
@@ -246,7 +250,11 @@ static int expand_dollar(struct lex *lex, char **ret)
 	return 0;
 }
 
-static int lex_quoted(struct lex *lex, char quote, struct out *o)
+/*
+ * Reads a quoted string; the cursor is on the opening quote. Passing a bool as the length to
+ * append_literal keeps the character only if the bool is true.
+ */
+static int lex_quoted(struct lex *lex, char quote, struct output *o)
 {
 	char escape = lex->shell->escape != 0 ? lex->shell->escape : '\\';
 
@@ -290,7 +298,8 @@ static int lex_quoted(struct lex *lex, char quote, struct out *o)
 	return 0;
 }
 
-static int lex_next(struct lex *lex, struct out *o)
+/* Reads one substitution, quoted string, escape sequence or plain character. */
+static int lex_next(struct lex *lex, struct output *o)
 {
 	char escape = lex->shell->escape != 0 ? lex->shell->escape : '\\';
 
@@ -316,7 +325,7 @@ static int lex_next(struct lex *lex, struct out *o)
 }
 
 /* Reads up to and including `stop`, or to the end if stop is 0. */
-static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct out *o)
+static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct output *o)
 {
 	bool saved_raw_escapes = lex->raw_escapes;
 	int rc = 0;
@@ -335,13 +344,13 @@ static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct out *o
 	return rc;
 }
 
-static int lex_text(const struct bld_shell *s, const char *text, struct out *o,
+static int lex_text(const struct bld_shell *s, const char *text, struct output *o,
 		    struct sw_error *err)
 {
 	struct lex lex = {.shell = s, .cursor = text, .err = err};
 	int rc;
 
-	out_init(o);
+	output_init(o);
 	rc = lex_until(&lex, 0, s->raw_escapes, o);
 	if (rc == 0)
 		end_word(o);
@@ -350,22 +359,22 @@ static int lex_text(const struct bld_shell *s, const char *text, struct out *o,
 
 int bld_shell_word(const struct bld_shell *s, const char *text, char **ret, struct sw_error *err)
 {
-	struct out o;
+	struct output o;
 	int rc = lex_text(s, text, &o, err);
 
 	if (rc == 0)
 		*ret = sw_strdup(sw_buf_str(&o.text));
-	out_fini(&o);
+	output_fini(&o);
 	return rc;
 }
 
 int bld_shell_words(const struct bld_shell *s, const char *text, char ***ret, struct sw_error *err)
 {
-	struct out o;
+	struct output o;
 	int rc = lex_text(s, text, &o, err);
 
 	if (rc == 0)
 		*ret = take_ptr(&o.words);
-	out_fini(&o);
+	output_fini(&o);
 	return rc;
 }

@@ -13,14 +13,17 @@ enum {
 	BLD_WORD_DEPTH = 64,    /* maximum nesting, as in ${a:-${b:-…}} */
 };
 
+/** The options and variables of an expansion. */
 struct bld_shell {
 	char escape;      /* the file's escape character; 0 means a backslash */
 	bool raw_quotes;  /* quotes stay in the result */
 	bool raw_escapes; /* escape characters stay in the result */
 	bool skip_unset;  /* leaves $x as it is if x is unset */
 	bool no_quotes;   /* quotes are ordinary characters, as in a heredoc */
-	/** Returns a variable's value, or NULL if it is unset. If `get` itself is NULL, all
-	 * variables are unset. */
+	/**
+	 * Returns a variable's value, or NULL if it is unset. If this callback is NULL, all
+	 * variables are unset.
+	 */
 	const char *(*get)(void *ctx, const char *name);
 	void *ctx;
 };
