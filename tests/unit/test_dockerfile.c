@@ -983,15 +983,14 @@ static void a_value_begins_after_the_first_equals_sign(void **state)
 	bld_node_fini(&n);
 }
 
-/* Each ONBUILD is parsed by one more level of recursion. */
-static void a_long_chain_of_onbuild_is_refused_regardless_of_letter_case(void **state)
+/* Each ONBUILD would be parsed by one more level of recursion. */
+static void a_chain_of_onbuild_is_refused_regardless_of_case_and_flags(void **state)
 {
 	struct bld_node n = {0};
 
 	(void)state;
-	assert_int_equal(
-		bld_node_parse("onbuild ONBUILD  Onbuild\tONBUILD onbuild RUN a", '\\', &n, NULL),
-		SW_EINVAL);
+	assert_int_equal(bld_node_parse("onbuild -- Onbuild\t-- ONBUILD RUN a", '\\', &n, NULL),
+			 SW_EINVAL);
 	bld_node_fini(&n);
 }
 
@@ -1020,7 +1019,7 @@ int main(void)
 		cmocka_unit_test(docker_build_checks_give_warnings),
 		cmocka_unit_test(a_clean_file_gives_no_warning),
 		cmocka_unit_test(a_value_begins_after_the_first_equals_sign),
-		cmocka_unit_test(a_long_chain_of_onbuild_is_refused_regardless_of_letter_case),
+		cmocka_unit_test(a_chain_of_onbuild_is_refused_regardless_of_case_and_flags),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,9 +14,7 @@
 #include <stdio.h>
 
 enum {
-	ONBUILD_DEPTH_MAX = 4,
-	ONBUILD_PREFIX_LEN = 8, /* "ONBUILD" and a blank */
-	FD_DIGITS_MAX = 6,      /* for the 3 in 3<<EOF */
+	FD_DIGITS_MAX = 6, /* for the 3 in 3<<EOF */
 	WARNINGS_MAX = 1000,
 };
 
@@ -297,22 +295,8 @@ static int read_heredocs(struct parser *p, struct bld_node *n)
 
 /* ---- instructions ---- */
 
-/* Counts the ONBUILD keywords at the start of the line. */
-static unsigned onbuild_depth(const char *line)
-{
-	unsigned n = 0;
-
-	for (line = skip_blank(line); strncasecmp(line, "onbuild", 7) == 0 && bld_is_blank(line[7]);
-	     line = skip_blank(line + ONBUILD_PREFIX_LEN))
-		n++;
-	return n;
-}
-
 int bld_node_parse(const char *line, char escape, struct bld_node *ret, struct sw_error *err)
 {
-	if (onbuild_depth(line) > ONBUILD_DEPTH_MAX)
-		return sw_fail(err, SW_EINVAL,
-			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
 	ret->original = sw_strdup(line);
 	return bld_split(line, escape, ret, err);
 }

@@ -257,9 +257,14 @@ static int split_healthcheck(const char *rest, char escape, struct bld_node *n,
 
 static int split_trigger(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
+	sw_autofree char *keyword = sw_strndup(rest, (size_t)(skip_word(rest) - rest));
+
 	if (*rest == 0)
 		return 0;
-	/* Nested ONBUILD is rejected later, in program.c. Here, only the length is limited. */
+	/* Refusing this here limits the recursion through bld_node_parse to one level. */
+	if (strcasecmp(keyword, "ONBUILD") == 0)
+		return sw_fail(err, SW_EINVAL,
+			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
 	if (strlen(rest) > BLD_FILE_MAX)
 		return sw_fail(err, SW_ETOOBIG, "ONBUILD is too long");
 	n->trigger = sw_new(struct bld_node);

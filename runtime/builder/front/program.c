@@ -297,9 +297,6 @@ static int check_onbuild(struct bld_instr *instr, struct sw_error *err)
 
 	if (trigger == NULL || sw_is_empty(trigger->name))
 		return sw_fail(err, SW_EINVAL, "ONBUILD requires at least one argument");
-	if (strcasecmp(trigger->name, "ONBUILD") == 0)
-		return sw_fail(err, SW_EINVAL,
-			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
 	if (strcasecmp(trigger->name, "FROM") == 0 || strcasecmp(trigger->name, "MAINTAINER") == 0)
 		return sw_fail(err, SW_EINVAL, "%s isn't allowed as an ONBUILD trigger",
 			       strcasecmp(trigger->name, "FROM") == 0 ? "FROM" : "MAINTAINER");
