@@ -564,7 +564,10 @@ int bld_copy_digest(const struct bld_root *from, const char *source,
 		snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 		sw_autoclose int in =
 			S_ISREG(st.st_mode) ? open(fd_path, O_RDONLY | O_CLOEXEC) : -1;
-		rc = in >= 0 ? digest_data(h, in, err) : 0;
+		if (in >= 0)
+			rc = digest_data(h, in, err);
+		else
+			rc = S_ISREG(st.st_mode) ? sw_fail_sys(err, errno, "open %s", source) : 0;
 	}
 	sw_sha256_end(h, digest);
 	sw_hex(digest, SW_SHA256_SIZE, hex);

@@ -39,7 +39,7 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 	for (char *s = prefix; parent_fd >= 0 && *s != 0;) {
 		char *end = strchrnul(s, '/');
 		char separator = *end;
-		int fd;
+		sw_autoclose int fd = -1;
 
 		if (end == s) {
 			s++;
@@ -56,7 +56,7 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 		if (fd < 0)
 			return sw_fail_sys(err, errno, "folder %s", prefix);
 		close(parent_fd);
-		parent_fd = fd;
+		parent_fd = take_fd(&fd);
 		*end = separator;
 		s = end;
 	}
