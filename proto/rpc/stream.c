@@ -137,6 +137,7 @@ void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2
 	stream_set_deadline(s, 0);
 	sw_buf_fini(&s->in);
 	sw_buf_fini(&s->out);
+	s->out_sent = 0;
 	stream_ready(s);
 }
 
