@@ -109,7 +109,7 @@ static int record_cgroup(const struct agent *a, struct sw_error *err)
 	sw_autofree char *path = sw_asprintf("%s/cgroup", a->options.run_dir);
 	const char *name = a->cgroup_parent + 1; /* without the leading slash */
 
-	return sw_write_file_fast(path, name, strlen(name), 0644, err);
+	return sw_write_file_nosync(path, name, strlen(name), 0644, err);
 }
 
 static int find_manager_user(struct agent *a, struct sw_error *err)
@@ -143,7 +143,7 @@ static void agent_on_network_applied(void *arg, uint64_t network_id, uint64_t ve
 	if (err != NULL)
 		sw_warn("network could not be reconciled", SW_ID("network", network_id),
 			SW_ERR(err));
-	session_ack(a->session, network_id, version, err);
+	session_send_ack(a->session, network_id, version, err);
 }
 
 static uint32_t parse_ipv4(const char *s)
@@ -164,14 +164,14 @@ static int open_net(struct agent *a, struct sw_error *err)
 	const struct net_options options = {
 		.run_dir = run_dir,
 		.isolate_mounts = true,
-		.prefix = a->interface_prefix,
+		.name_prefix = a->interface_prefix,
 		.node_id = a->id.node_id,
-		.underlay = parse_ipv4(a->id.address),
+		.underlay_address = parse_ipv4(a->id.address),
 		.agent_port = (uint16_t)a->options.peer_port,
 		.egress_subnet =
 			a->options.egress_subnet != NULL ? a->options.egress_subnet : egress,
 		.on_applied = agent_on_network_applied,
-		.on_underlay = send_description,
+		.on_mtu_change = send_description,
 		.arg = a,
 	};
 
@@ -240,14 +240,14 @@ static int start_cluster_parts(void *arg, struct sw_error *err)
 	rc = tasks_load(a->tasks, err);
 	if (rc != 0)
 		return rc;
-	net_settle(a->net);
+	net_remove_leftovers(a->net);
 	if (is_manager)
 		managerd_start(a->managerd);
 	else /* wipe any manager state that an earlier run left behind */
 		managerd_stop(a->managerd, true, NULL, NULL);
 	session_start(a->session);
-	turn_check(a->turn);
-	peers_start(a->peers);
+	turn_request_if_outdated(a->turn);
+	peers_reset_report(a->peers);
 	server_start(a->server);
 	renew_start(a->renew);
 	sw_info("node started", SW_ID("node", a->id.node_id),
@@ -261,7 +261,7 @@ static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 {
 	SW_MAY_BLOCK(); /* the node has no session yet, so it can't miss a heartbeat */
 	struct agent *a = arg;
-	int rc = autolock_open(a->autolock, unlock_key, err);
+	int rc = autolock_unlock(a->autolock, unlock_key, err);
 
 	if (rc == SW_EAUTH) {
 		a->id.locked = true;
@@ -388,7 +388,7 @@ static Pb__NodeDescription *build_description(void *arg)
 {
 	const struct agent *a = arg;
 	const char *disk_error = disk_problem(a->disk);
-	const struct describe_host host = {
+	const struct describe_input host = {
 		.hostname = a->options.hostname,
 		.address = a->id.address,
 		.runtime = oci_version(a->oci),
@@ -396,7 +396,7 @@ static Pb__NodeDescription *build_description(void *arg)
 		.disk_full = disk_error != NULL,
 		.labels = a->options.labels,
 		.allow = a->options.allow,
-		.generic = a->options.generic,
+		.generic_resources = a->options.generic_resources,
 		.reserve_nano_cpus = a->options.reserve_nano_cpus,
 		.reserve_memory = a->options.reserve_memory,
 		.peer_port = a->options.peer_port,
@@ -434,12 +434,12 @@ static void reload_manager(void *arg)
 
 static void agent_on_roots_changed(void *arg)
 {
-	server_roots_changed(((struct agent *)arg)->server);
+	server_on_roots_changed(((struct agent *)arg)->server);
 }
 
 static void agent_on_distrusted(void *arg)
 {
-	renew_distrusted(((struct agent *)arg)->renew);
+	renew_on_distrusted(((struct agent *)arg)->renew);
 }
 
 static void agent_on_role(void *arg, Pb__NodeRole role)
@@ -466,14 +466,14 @@ static void create_cluster_parts(struct agent *a)
 		.id = &a->id,
 		.identity_dir = a->identity_dir,
 		.tls = &a->tls,
-		.trust = verify_manager,
+		.verify_manager = verify_manager,
 		.describe = build_description,
-		.attached = agent_on_attached,
-		.assign = agent_on_assign,
-		.roster = agent_on_roster,
-		.role = agent_on_role,
-		.removed = agent_on_removed,
-		.distrusted = agent_on_distrusted,
+		.on_attached = agent_on_attached,
+		.on_assign = agent_on_assign,
+		.on_roster = agent_on_roster,
+		.on_role = agent_on_role,
+		.on_removed = agent_on_removed,
+		.on_distrusted = agent_on_distrusted,
 		.arg = a,
 	};
 	const struct managerd_env managerd_env = {
@@ -494,7 +494,7 @@ static void create_cluster_parts(struct agent *a)
 		.manager_dir = a->manager_dir,
 		.run_dir = a->options.run_dir,
 		.manager_gid = a->manager_gid,
-		.protect = reload_manager,
+		.on_disk_key = reload_manager,
 		.arg = a,
 	};
 
@@ -512,9 +512,9 @@ static void create_cluster_parts(struct agent *a)
 		.tls = &a->tls,
 		.session = a->session,
 		.managerd = a->managerd,
-		.trust = verify_manager,
-		.removed = agent_on_removed,
-		.roots_changed = agent_on_roots_changed,
+		.verify_manager = verify_manager,
+		.on_removed = agent_on_removed,
+		.on_roots_changed = agent_on_roots_changed,
 		.arg = a,
 	};
 	a->renew = renew_new(&renew_env);
@@ -528,7 +528,8 @@ static void create_cluster_parts(struct agent *a)
  */
 static void configure_registries(struct agent *a)
 {
-	size_t n = sw_strv_len(a->options.mirrors) + sw_strv_len(a->options.insecure), n_hosts = 0;
+	size_t n = sw_strv_len(a->options.mirrors) + sw_strv_len(a->options.insecure_registries),
+	       n_hosts = 0;
 	struct img_registry_host *hosts = sw_new_n(struct img_registry_host, n);
 
 	for (size_t i = 0; a->options.mirrors != NULL && a->options.mirrors[i] != NULL; i++) {
@@ -540,12 +541,16 @@ static void configure_registries(struct agent *a)
 			sw_strndup(a->options.mirrors[i], (size_t)(eq - a->options.mirrors[i]));
 		hosts[n_hosts++].mirrors = sw_strv_add(NULL, eq + 1);
 	}
-	for (size_t i = 0; a->options.insecure != NULL && a->options.insecure[i] != NULL; i++) {
-		hosts[n_hosts].host = sw_strdup(a->options.insecure[i]);
+	for (size_t i = 0;
+	     a->options.insecure_registries != NULL && a->options.insecure_registries[i] != NULL;
+	     i++) {
+		hosts[n_hosts].host = sw_strdup(a->options.insecure_registries[i]);
 		hosts[n_hosts++].insecure = true;
 	}
-	a->pull_options = (struct img_puller_options){
-		.registries = {.hosts = hosts, .n = n_hosts, .certs = a->options.registry_certs}};
+	a->pull_options =
+		(struct img_puller_options){.registries = {.hosts = hosts,
+							   .n_hosts = n_hosts,
+							   .cert_dirs = a->options.registry_certs}};
 }
 
 static void create_image_parts(struct agent *a)
@@ -554,7 +559,7 @@ static void create_image_parts(struct agent *a)
 		.loop = a->loop,
 		.store = a->images,
 		.state_dir = a->options.state_dir,
-		.watermark = a->options.disk_watermark,
+		.watermark_percent = a->options.disk_watermark,
 		.session = a->session,
 	};
 	const struct peers_env peers_env = {
@@ -647,7 +652,7 @@ static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event eve
 
 static void mount_docker_socket(void *arg, Pb__Mount *m)
 {
-	docker_socket_mount(((struct agent *)arg)->docker, m);
+	docker_socket_prepare_mount(((struct agent *)arg)->docker, m);
 }
 
 static void agent_on_disk_changed(void *arg, bool full)
@@ -670,13 +675,13 @@ static void create_tasks(struct agent *a)
 		.records_dir = a->records_dir,
 		.hostname = a->hostname,
 		.arch = describe_arch(),
-		.allow = a->options.allow,
+		.grants = a->options.allow,
 		.net = &a->net,
 		.address = &a->id.address,
-		.status = agent_on_task_status,
-		.pulled = agent_on_pulled,
-		.event = agent_on_task_event,
-		.mount_docker = a->options.docker_socket ? mount_docker_socket : NULL,
+		.on_status = agent_on_task_status,
+		.on_pulled = agent_on_pulled,
+		.on_event = agent_on_task_event,
+		.on_docker_mount = a->options.docker_socket ? mount_docker_socket : NULL,
 		.arg = a,
 	};
 	a->tasks = tasks_new(&tasks_env);
@@ -759,7 +764,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 		.manager_user = a->options.manager_user,
 		.manager_uid = a->manager_uid,
 		.manager_gid = a->manager_gid,
-		.begin = start_cluster_parts,
+		.start_node = start_cluster_parts,
 		.arg = a,
 	};
 	a->check_env = (struct host_check_env){

@@ -13,32 +13,32 @@ struct agent_options {
 	const char *run_dir;   /* /run/swarm: sockets and namespaces */
 	/* This host's address or interface. If NULL, the one given to init or join is used. */
 	const char *advertise;
-	char *const *managers;       /* fallback managers, tried when no known one answers */
-	const char *listen;          /* listen address of the manager */
-	const char *runtime;         /* OCI runtime */
-	const char *shim;            /* path of swarm-shim */
-	const char *managerd;        /* path of swarm-managerd */
-	const char *manager_user;    /* user that the manager runs as */
-	const char *hostname;        /* overrides the host's name; may be NULL */
-	const char *egress_subnet;   /* subnet of the host's bridge; chosen automatically if NULL */
-	bool docker_socket;          /* whether to serve the Docker API */
-	const char *docker_group;    /* the group that may use the API, or NULL for root only */
-	char *const *mirrors;        /* such as "docker.io=http://10.0.0.1:5000" */
-	char *const *insecure;       /* registries that may be used without verified HTTPS */
-	char *const *registry_certs; /* folders like Docker's certs.d */
+	char *const *managers;     /* fallback managers, tried when no known one answers */
+	const char *listen;        /* listen address of the manager */
+	const char *runtime;       /* OCI runtime */
+	const char *shim;          /* path of swarm-shim */
+	const char *managerd;      /* path of swarm-managerd */
+	const char *manager_user;  /* user that the manager runs as */
+	const char *hostname;      /* overrides the host's name; may be NULL */
+	const char *egress_subnet; /* subnet of the host's bridge; chosen automatically if NULL */
+	bool docker_socket;        /* whether to serve the Docker API */
+	const char *docker_group;  /* the group that may use the API, or NULL for root only */
+	char *const *mirrors;      /* such as "docker.io=http://10.0.0.1:5000" */
+	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
+	char *const *registry_certs;      /* folders like Docker's certs.d */
 	/*
 	 * Unused images are removed when disk usage exceeds this percentage. 0 disables the
 	 * removal.
 	 */
 	unsigned disk_watermark;
-	unsigned peer_port;           /* port where other nodes fetch layers, or 0 for none */
-	char *const *labels;          /* engine labels, "key=value" */
-	char *const *allow;           /* privileges allowed to containers (proto/grant.h) */
-	char *const *generic;         /* generic resources, "kind=number" or "kind=name" */
-	uint64_t reserve_nano_cpus;   /* reserved for the host: tasks can't use them */
-	uint64_t reserve_memory;      /* likewise, in bytes */
-	const char *metrics_addr;     /* where /metrics is served, or "off" */
-	const struct sw_pulse *pulse; /* detects stalls of the event loop */
+	unsigned peer_port;             /* port where other nodes fetch layers, or 0 for none */
+	char *const *labels;            /* engine labels, "key=value" */
+	char *const *allow;             /* privileges allowed to containers (proto/grant.h) */
+	char *const *generic_resources; /* generic resources, "kind=number" or "kind=name" */
+	uint64_t reserve_nano_cpus;     /* reserved for the host: tasks can't use them */
+	uint64_t reserve_memory;        /* likewise, in bytes */
+	const char *metrics_addr;       /* where /metrics is served, or "off" */
+	const struct sw_pulse *pulse;   /* detects stalls of the event loop */
 };
 
 int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret,

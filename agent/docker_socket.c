@@ -165,7 +165,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 	return 0;
 }
 
-void docker_socket_mount(struct docker_socket *d, Pb__Mount *m)
+void docker_socket_prepare_mount(struct docker_socket *d, Pb__Mount *m)
 {
 	if ((sw_streq(m->source, "/var/run/docker.sock") ||
 	     sw_streq(m->source, "/run/docker.sock")) &&

@@ -21,4 +21,4 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
  * socket and the host has none, the mount is changed to use our socket. A mount of one of our
  * sockets starts swarm-dockerd.
  */
-void docker_socket_mount(struct docker_socket *d, Pb__Mount *m);
+void docker_socket_prepare_mount(struct docker_socket *d, Pb__Mount *m);

@@ -35,7 +35,7 @@ static void host_check_finish(struct host_check *check)
 	Pb__HostCheckReply *r = sw_new(Pb__HostCheckReply);
 
 	pb__host_check_reply__init(r);
-	host_findings(&check->facts, r);
+	host_evaluate_facts(&check->facts, r);
 	if (check->stream != NULL) {
 		rpc_stream_set_ops(check->stream, NULL, NULL);
 		rpc_stream_reply(check->stream, &r->base);
@@ -79,7 +79,7 @@ static void host_check_on_root_reply(const ProtobufCMessage *reply, const struct
 					     ? "refuses connections"
 					     : "does not answer");
 	else if (((const Pb__RootReply *)reply)->now_ms != 0)
-		m->ahead_ms = ((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();
+		m->clock_ahead_ms = ((const Pb__RootReply *)reply)->now_ms - sw_wall_ms();
 	if (reply != NULL) {
 		request.padding = (ProtobufCBinaryData){sizeof padding, padding};
 		rpc_unary(check->channel, &join_root_method, &request.base, CALL_TIMEOUT_MS,

@@ -158,7 +158,7 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
 			     const char *listen, struct sw_error *err)
 {
 	const char *requested = !sw_is_empty(advertise) ? advertise : enrollment->env->advertise;
-	int rc = host_address(requested, 0, enrollment->host, &enrollment->port, err);
+	int rc = host_address_parse(requested, 0, enrollment->host, &enrollment->port, err);
 
 	if (rc != 0)
 		return rc;
@@ -212,7 +212,7 @@ static int install_identity(struct enrollment *enrollment, char *takes_cert, cha
 	env->id->listen = sw_strdup(enrollment->listen);
 	(void)identity_set_managers(env->id, managers, n_managers);
 	rc = identity_save_addresses(env->id, env->identity_dir, err);
-	return rc != 0 ? rc : env->begin(env->arg, err);
+	return rc != 0 ? rc : env->start_node(env->arg, err);
 }
 
 /* ---- init ---- */

@@ -22,7 +22,7 @@ struct join_env {
 	uid_t manager_uid;
 	gid_t manager_gid;
 	/** Starts everything that needs an identity. Called once the identity is on disk. */
-	int (*begin)(void *arg, struct sw_error *err);
+	int (*start_node)(void *arg, struct sw_error *err);
 	void *arg;
 };
 

@@ -48,7 +48,7 @@ static int check_generic_resources(char *const *list, struct sw_error *err)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && list != NULL && list[i] != NULL; i++)
-		rc = generic_add(&r, list[i], err);
+		rc = generic_parse_and_add(&r, list[i], err);
 	while (r.n_generic > 0)
 		msg_free(&r.generic[--r.n_generic]->base);
 	free(r.generic);
@@ -74,7 +74,7 @@ static int check_grants(char *const *list, struct sw_error *err)
 	int rc = 0;
 
 	for (; rc == 0 && list != NULL && *list != NULL; list++)
-		rc = grant_check(*list, err);
+		rc = grant_check_name(*list, err);
 	return rc;
 }
 
@@ -84,13 +84,13 @@ static int parse_reservations(const char *cpus, const char *memory, struct agent
 {
 	int64_t nano_cpus = 0, bytes = 0;
 
-	if (cpus != NULL && (!unit_nano_cpus(cpus, &nano_cpus) || nano_cpus < 0 ||
+	if (cpus != NULL && (!unit_parse_nano_cpus(cpus, &nano_cpus) || nano_cpus < 0 ||
 			     (uint64_t)nano_cpus >= describe_nano_cpus()))
 		return sw_fail(err, SW_EINVAL,
 			       "reserve-cpus %s: expected a number of processors (0.5), fewer than "
 			       "the host has",
 			       cpus);
-	if (memory != NULL && (!unit_bytes(memory, 1024, &bytes) || bytes < 0 ||
+	if (memory != NULL && (!unit_parse_bytes(memory, 1024, &bytes) || bytes < 0 ||
 			       (uint64_t)bytes >= describe_memory()))
 		return sw_fail(err, SW_EINVAL,
 			       "reserve-memory %s: expected a size (512M), less than the host has",
@@ -241,16 +241,16 @@ int main(int argc, char **argv)
 		.hostname = hostname,
 		.egress_subnet = egress_subnet,
 		.mirrors = mirrors,
-		.insecure = insecure,
+		.insecure_registries = insecure,
 		.registry_certs = certs,
 		.labels = labels,
 		.allow = allow,
-		.generic = generic,
+		.generic_resources = generic,
 		.metrics_addr = metrics_addr,
 		.pulse = &program.pulse,
 		.docker_group = docker_group,
 	};
-	if (!unit_bool(docker_socket, &config.docker_socket)) {
+	if (!unit_parse_bool(docker_socket, &config.docker_socket)) {
 		sw_err("bad options", SW_STR("docker-socket", docker_socket));
 		return 2;
 	}
@@ -273,6 +273,6 @@ int main(int argc, char **argv)
 		(void)send(notify_fd, "READY=1", strlen("READY=1"), 0);
 	sw_close_p(&notify_fd);
 	sw_pulse_start(&program.pulse, &program.loop);
-	(void)sw_blocks_watch(true); /* from here on, this thread must not block */
+	(void)sw_mark_loop_thread(true); /* from here on, this thread must not block */
 	return uv_run(&program.loop, UV_RUN_DEFAULT);
 }

@@ -68,7 +68,7 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 				(double)fs.f_bavail / (double)fs.f_blocks);
 	sw_metric_gauge(out, "swarm_networks_pending",
 			"Networks whose last change is not in the kernel yet.",
-			*env->net != NULL ? net_pending(*env->net) : 0);
+			*env->net != NULL ? net_count_pending(*env->net) : 0);
 	m = sw_metric_begin(out, "swarm_loop_stall_seconds_total", "counter",
 			    "Time that the agent has lost in stalls of a second or more.");
 	sw_metric_add(m, (double)env->pulse->stalled_ms / 1000, NULL);
@@ -165,7 +165,7 @@ static int open_port(const char *configured, int *ret_fd, struct sw_error *err)
 	sw_autofree char *address = NULL;
 	unsigned port;
 	char host[64];
-	int rc = host_address(configured, DEFAULT_PORT, host, &port, err);
+	int rc = host_address_parse(configured, DEFAULT_PORT, host, &port, err);
 
 	if (rc != 0)
 		return rc;

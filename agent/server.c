@@ -90,7 +90,7 @@ static int admit_peer(void *arg, struct rpc_peer *peer, struct sw_error *err)
 int server_verify_manager(const struct server *s, const struct rpc_peer *manager,
 			  struct sw_error *err)
 {
-	return trust_manager(s->trust, manager, err);
+	return trust_check_manager(s->trust, manager, err);
 }
 
 /* ---- saving and loading the roster ---- */
@@ -153,7 +153,7 @@ bool server_set_roster(struct server *s, const Pb__Roster *roster)
 	return true;
 }
 
-void server_roots_changed(struct server *s)
+void server_on_roots_changed(struct server *s)
 {
 	if (s->rpc != NULL)
 		rpc_server_recheck_admission(s->rpc);

@@ -36,7 +36,7 @@ void server_forget_cluster(struct server *s);
  */
 bool server_set_roster(struct server *s, const Pb__Roster *roster);
 /** Checks the open connections again. Call this when the root certificates have changed. */
-void server_roots_changed(struct server *s);
-/** Returns 0 if assignments may be accepted from this manager (see trust_manager). */
+void server_on_roots_changed(struct server *s);
+/** Returns 0 if assignments may be accepted from this manager (see trust_check_manager). */
 int server_verify_manager(const struct server *s, const struct rpc_peer *manager,
 			  struct sw_error *err) SW_MUST_CHECK;

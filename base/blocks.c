@@ -6,7 +6,7 @@
 
 static _Thread_local bool runs_event_loop;
 
-bool sw_blocks_watch(bool is_loop_thread)
+bool sw_mark_loop_thread(bool is_loop_thread)
 {
 	bool previous = runs_event_loop;
 
@@ -14,7 +14,7 @@ bool sw_blocks_watch(bool is_loop_thread)
 	return previous;
 }
 
-void sw_blocks(const char *function)
+void sw_warn_if_on_loop(const char *function)
 {
 	if (runs_event_loop)
 		sw_warn("blocking call on the event loop", SW_STR("in", function));

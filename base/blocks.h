@@ -8,20 +8,20 @@
 
 #include <stdbool.h>
 
-#define SW_BLOCKS() sw_blocks(__func__)
+#define SW_BLOCKS() sw_warn_if_on_loop(__func__)
 
 /** Logs a warning if this thread runs an event loop. */
-void sw_blocks(const char *function);
+void sw_warn_if_on_loop(const char *function);
 
 /** Records whether this thread runs an event loop. Returns the previous value. */
-bool sw_blocks_watch(bool is_loop_thread);
+bool sw_mark_loop_thread(bool is_loop_thread);
 
 static inline void sw_blocks_restore(const bool *previous)
 {
-	(void)sw_blocks_watch(*previous);
+	(void)sw_mark_loop_thread(*previous);
 }
 
 /** Allows blocking calls until the end of the scope. Explain each use in a comment. */
 #define SW_MAY_BLOCK()                                                         \
 	__attribute__((cleanup(sw_blocks_restore), unused)) bool sw_watched_ = \
-		sw_blocks_watch(false)
+		sw_mark_loop_thread(false)

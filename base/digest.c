@@ -39,7 +39,7 @@ void sw_sha256_of(const void *p, size_t n, uint8_t out[SW_SHA256_SIZE])
 	SW_ASSERT(EVP_Digest(p, n, out, NULL, EVP_sha256(), NULL) == 1);
 }
 
-char *sw_sha256_hex(const void *p, size_t n, char out[SW_SHA256_HEX])
+char *sw_sha256_hex(const void *p, size_t n, char out[SW_SHA256_HEX_SIZE])
 {
 	uint8_t digest[SW_SHA256_SIZE];
 

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { SW_SHA256_SIZE = 32, SW_SHA256_HEX = 65 /* includes the NUL */ };
+enum { SW_SHA256_SIZE = 32, SW_SHA256_HEX_SIZE = 65 /* includes the NUL */ };
 
 struct sw_sha256;
 
@@ -14,4 +14,4 @@ void sw_sha256_add(struct sw_sha256 *h, const void *p, size_t n);
 void sw_sha256_end(struct sw_sha256 *h, uint8_t out[SW_SHA256_SIZE]);
 void sw_sha256_of(const void *p, size_t n, uint8_t out[SW_SHA256_SIZE]);
 /** Writes the digest of `p` to `out` in hexadecimal, and returns `out`. */
-char *sw_sha256_hex(const void *p, size_t n, char out[SW_SHA256_HEX]);
+char *sw_sha256_hex(const void *p, size_t n, char out[SW_SHA256_HEX_SIZE]);

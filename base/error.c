@@ -68,7 +68,7 @@ int sw_fail(struct sw_error *err, int code, const char *fmt, ...)
 	if (err == NULL)
 		return code;
 	err->code = code;
-	err->sys = 0;
+	err->sys_errno = 0;
 	va_start(ap, fmt);
 	vsnprintf(err->msg, sizeof err->msg, fmt, ap);
 	va_end(ap);
@@ -84,7 +84,7 @@ int sw_fail_sys(struct sw_error *err, int errnum, const char *fmt, ...)
 	if (err == NULL)
 		return code;
 	err->code = code;
-	err->sys = errnum;
+	err->sys_errno = errnum;
 	va_start(ap, fmt);
 	vsnprintf(err->msg, sizeof err->msg, fmt, ap);
 	va_end(ap);

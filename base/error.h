@@ -40,8 +40,8 @@ enum sw_code {
  * `code` for programs.
  */
 struct sw_error {
-	int code; /* an enum sw_code, or 0 if there is no error */
-	int sys;  /* the errno that caused the error, if any */
+	int code;      /* an enum sw_code, or 0 if there is no error */
+	int sys_errno; /* the errno that caused the error, if any */
 	char msg[488];
 };
 

@@ -155,7 +155,8 @@ int sw_write_file(const char *path, const void *p, size_t n, mode_t mode, struct
 	return write_file(path, p, n, mode, true, err);
 }
 
-int sw_write_file_fast(const char *path, const void *p, size_t n, mode_t mode, struct sw_error *err)
+int sw_write_file_nosync(const char *path, const void *p, size_t n, mode_t mode,
+			 struct sw_error *err)
 {
 	return write_file(path, p, n, mode, false, err);
 }

@@ -22,8 +22,8 @@ int sw_write_file(const char *path, const void *p, size_t n, mode_t mode,
  * Like sw_write_file without fsync, for files that need not survive a reboot, such as those in
  * /run.
  */
-int sw_write_file_fast(const char *path, const void *p, size_t n, mode_t mode,
-		       struct sw_error *err) SW_MUST_CHECK;
+int sw_write_file_nosync(const char *path, const void *p, size_t n, mode_t mode,
+			 struct sw_error *err) SW_MUST_CHECK;
 
 /** Renames the file, then fsyncs the destination folder. */
 int sw_rename(const char *from, const char *to, struct sw_error *err) SW_MUST_CHECK;

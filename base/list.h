@@ -26,7 +26,7 @@ static inline bool sw_list_linked(const struct sw_list *l)
 	return l->next != NULL && l->next != l;
 }
 
-static inline void sw_list_insert(struct sw_list *after, struct sw_list *l)
+static inline void sw_list_insert_after(struct sw_list *after, struct sw_list *l)
 {
 	l->next = after->next;
 	l->prev = after;
@@ -36,7 +36,7 @@ static inline void sw_list_insert(struct sw_list *after, struct sw_list *l)
 
 static inline void sw_list_append(struct sw_list *head, struct sw_list *l)
 {
-	sw_list_insert(head->prev, l);
+	sw_list_insert_after(head->prev, l);
 }
 
 /** Does nothing if `l` is not in a list. */

@@ -9,15 +9,15 @@
 void sw_closer_hold(struct sw_closer *c)
 {
 	if (c != NULL)
-		c->pending++;
+		c->n_open++;
 }
 
 void sw_closer_drop(struct sw_closer *c)
 {
 	if (c == NULL)
 		return;
-	SW_ASSERT(c->pending > 0);
-	if (--c->pending == 0 && c->closing)
+	SW_ASSERT(c->n_open > 0);
+	if (--c->n_open == 0 && c->closing)
 		c->cb(c);
 }
 
@@ -26,7 +26,7 @@ void sw_closer_close(struct sw_closer *c, void (*cb)(struct sw_closer *))
 	SW_ASSERT(!c->closing);
 	c->closing = true;
 	c->cb = cb;
-	if (c->pending == 0)
+	if (c->n_open == 0)
 		cb(c);
 }
 
@@ -82,9 +82,9 @@ static void later_on_check(uv_check_t *check)
 {
 	struct sw_later *l = container_of(check, struct sw_later, check);
 
-	if (!l->due)
+	if (!l->scheduled)
 		return;
-	l->due = false;
+	l->scheduled = false;
 	uv_idle_stop(&l->idle);
 	uv_check_stop(&l->check);
 	l->cb(l);
@@ -116,16 +116,16 @@ void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer
 	SW_ASSERT(uv_idle_init(loop, &l->idle) == 0);
 	l->cb = cb;
 	l->closer = closer;
-	l->due = false;
+	l->scheduled = false;
 	sw_closer_hold(closer); /* once for each handle */
 	sw_closer_hold(closer);
 }
 
-void sw_later_call(struct sw_later *l)
+void sw_later_schedule(struct sw_later *l)
 {
-	if (l->due)
+	if (l->scheduled)
 		return;
-	l->due = true;
+	l->scheduled = true;
 	uv_idle_start(&l->idle, later_on_idle);
 	uv_check_start(&l->check, later_on_check);
 }

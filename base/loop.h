@@ -17,7 +17,7 @@
  * count is zero.
  */
 struct sw_closer {
-	unsigned pending;
+	unsigned n_open;
 	bool closing;
 	void (*cb)(struct sw_closer *);
 };
@@ -49,12 +49,12 @@ struct sw_later {
 	uv_idle_t idle; /* keeps the loop from blocking while a call is pending */
 	void (*cb)(struct sw_later *);
 	struct sw_closer *closer;
-	bool due;
+	bool scheduled;
 };
 
 void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer,
 		   void (*cb)(struct sw_later *));
-void sw_later_call(struct sw_later *l);
+void sw_later_schedule(struct sw_later *l);
 void sw_later_close(struct sw_later *l);
 
 /**

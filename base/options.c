@@ -37,7 +37,7 @@ static bool set_option(const struct sw_option *option, const char *value, bool k
 {
 	switch (option->kind) {
 	case SW_OPTION_FLAG:
-		return unit_bool(value, option->value);
+		return unit_parse_bool(value, option->value);
 	case SW_OPTION_LIST:
 		*(char ***)option->value = sw_strv_add(*(char ***)option->value, value);
 		return true;
@@ -110,7 +110,7 @@ int sw_options_parse(const char *program, const struct sw_option *table, int arg
 	const char *config_path = NULL;
 
 	for (int i = 1; i < argc; i++) {
-		const char *name = sw_after(argv[i], "--"), *value;
+		const char *name = sw_skip_prefix(argv[i], "--"), *value;
 		const struct sw_option *option;
 		size_t name_len;
 

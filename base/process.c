@@ -49,9 +49,9 @@ static int call_posix_spawn(char *const *argv, const int *fds, int n, short flag
 static int spawn_with_fds(char *const *argv, const int *fds, size_t n, short flags, pid_t *ret,
 			  struct sw_error *err)
 {
-	int sources[SW_SPAWN_FILES] = {-1, -1, -1, -1, -1}, rc = 0;
+	int sources[SW_SPAWN_MAX_FDS] = {-1, -1, -1, -1, -1}, rc = 0;
 
-	SW_ASSERT(n <= SW_SPAWN_FILES);
+	SW_ASSERT(n <= SW_SPAWN_MAX_FDS);
 	/*
 	 * The descriptors are first duplicated to high numbers, so that no dup2 in the child
 	 * overwrites the source of a later one.
@@ -109,7 +109,7 @@ int sw_child_wait(pid_t pid)
 	return status;
 }
 
-bool sw_child_ended(pid_t pid, int *ret_status)
+bool sw_child_try_wait(pid_t pid, int *ret_status)
 {
 	return reap_child(pid, WNOHANG, ret_status);
 }
@@ -159,7 +159,7 @@ bool sw_child_is_watched(const struct sw_child *c)
 
 /* ---- finding programs ---- */
 
-char *sw_program(const char *name)
+char *sw_find_program(const char *name)
 {
 	const char *path = getenv("PATH");
 	char **dirs, *found = NULL;

@@ -10,7 +10,7 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-enum { SW_SPAWN_FILES = 5 }; /* the maximum number of descriptors that sw_spawn can pass on */
+enum { SW_SPAWN_MAX_FDS = 5 }; /* the maximum number of descriptors that sw_spawn can pass on */
 
 /**
  * Starts argv (looked up in PATH) in a new session, so that kill(-PID) also reaches its children.
@@ -39,7 +39,7 @@ int sw_spawn_attached(char *const *argv, const int *fds, size_t n, pid_t *ret,
 /** Waits until a child has ended. Returns its exit status, or 128 + the signal that ended it. */
 int sw_child_wait(pid_t pid);
 /** Like sw_child_wait, but does not wait. Returns false while the child is running. */
-bool sw_child_ended(pid_t pid, int *ret_status);
+bool sw_child_try_wait(pid_t pid, int *ret_status);
 
 /** A process whose exit is reported on an event loop. Embedded in its owner. */
 struct sw_child {
@@ -64,7 +64,7 @@ bool sw_child_is_watched(const struct sw_child *c);
  * Returns the path of the executable that `name` refers to, either as a path or through PATH, or
  * NULL if there is none. The caller frees the result.
  */
-char *sw_program(const char *name);
+char *sw_find_program(const char *name);
 
 /** Returns the path of `name` in the folder of the running executable. The caller frees it. */
 char *sw_sibling_path(const char *name);

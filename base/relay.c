@@ -23,9 +23,9 @@ static size_t pending_bytes(const struct relay *r)
 /* Passes the bytes that were read to the owner. Reading pauses until the owner accepts them. */
 static void offer_input(struct relay *r)
 {
-	r->held = r->n > 0 && !r->ops->on_data(r, r->chunk, r->n);
-	if (!r->held)
-		r->n = 0;
+	r->paused = r->chunk_len > 0 && !r->ops->on_data(r, r->chunk, r->chunk_len);
+	if (!r->paused)
+		r->chunk_len = 0;
 }
 
 static void read_input(struct relay *r)
@@ -35,7 +35,7 @@ static void read_input(struct relay *r)
 	if (n < 0 && (errno == EINTR || errno == EAGAIN))
 		return;
 	if (n > 0) {
-		r->n = (size_t)n;
+		r->chunk_len = (size_t)n;
 		offer_input(r);
 		return;
 	}
@@ -64,7 +64,7 @@ static void write_output(struct relay *r)
 	}
 	sw_buf_reset(&r->out);
 	r->out_offset = 0;
-	if (r->half_close)
+	if (r->output_ended)
 		end_writing(r);
 	if (!r->closing && r->ops->on_drained != NULL)
 		r->ops->on_drained(r);
@@ -80,14 +80,14 @@ static void relay_on_poll(uv_poll_t *h, int status, int events)
 		write_output(r);
 	if (r->closing)
 		return;
-	if ((events & UV_READABLE) != 0 && r->reading && !r->eof && !r->held)
+	if ((events & UV_READABLE) != 0 && r->readable && !r->eof && !r->paused)
 		read_input(r);
 	update_poll(r);
 }
 
 static void update_poll(struct relay *r)
 {
-	int events = (r->reading && !r->eof && !r->held ? UV_READABLE : 0) |
+	int events = (r->readable && !r->eof && !r->paused ? UV_READABLE : 0) |
 		     (pending_bytes(r) > 0 ? UV_WRITABLE : 0);
 
 	if (r->closing)
@@ -104,7 +104,7 @@ int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool read, const struct
 	int rc;
 
 	*r = (struct relay){
-		.fd = -1, .ops = ops, .reading = read, .out = SW_BUF_INIT(WRITE_QUEUE_MAX)};
+		.fd = -1, .ops = ops, .readable = read, .out = SW_BUF_INIT(WRITE_QUEUE_MAX)};
 	rc = uv_poll_init(loop, &r->poll, fd);
 	if (rc != 0)
 		return sw_fail(err, SW_EUNSUPP, "file descriptor %d can't be polled: %s", fd,
@@ -119,9 +119,9 @@ bool relay_is_open(const struct relay *r)
 	return r->fd >= 0 && !r->closing;
 }
 
-bool relay_is_finished(const struct relay *r)
+bool relay_input_has_ended(const struct relay *r)
 {
-	return r->fd < 0 || r->closing || r->eof || !r->reading;
+	return r->fd < 0 || r->closing || r->eof || !r->readable;
 }
 
 bool relay_is_drained(const struct relay *r)
@@ -131,7 +131,7 @@ bool relay_is_drained(const struct relay *r)
 
 void relay_resume(struct relay *r)
 {
-	if (!relay_is_open(r) || !r->held)
+	if (!relay_is_open(r) || !r->paused)
 		return;
 	offer_input(r);
 	update_poll(r);
@@ -141,7 +141,7 @@ bool relay_write(struct relay *r, const void *p, size_t n)
 {
 	size_t offset = 0;
 
-	if (!relay_is_open(r) || r->half_close)
+	if (!relay_is_open(r) || r->output_ended)
 		return true;
 	while (pending_bytes(r) == 0 && offset < n) {
 		ssize_t written = write(r->fd, (const char *)p + offset, n - offset);
@@ -160,11 +160,11 @@ bool relay_write(struct relay *r, const void *p, size_t n)
 	return false;
 }
 
-void relay_finish(struct relay *r)
+void relay_end_output(struct relay *r)
 {
-	if (!relay_is_open(r) || r->half_close)
+	if (!relay_is_open(r) || r->output_ended)
 		return;
-	r->half_close = true;
+	r->output_ended = true;
 	if (pending_bytes(r) == 0)
 		end_writing(r);
 }

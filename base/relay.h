@@ -10,7 +10,7 @@
 
 #include <uv.h>
 
-enum { RELAY_CHUNK = 32 * 1024 };
+enum { RELAY_CHUNK_SIZE = 32 * 1024 };
 
 struct relay;
 
@@ -35,15 +35,15 @@ struct relay {
 	uv_poll_t poll;
 	int fd; /* owned by the relay; -1 unless the relay is open */
 	const struct relay_ops *ops;
-	bool reading; /* opened for reading as well as writing */
+	bool readable; /* opened for reading as well as writing */
 	bool eof;
-	bool held; /* on_data has refused `chunk`, so reading waits for relay_resume */
+	bool paused; /* on_data has refused `chunk`, so reading waits for relay_resume */
 	bool closing;
-	bool half_close;         /* relay_finish was called */
-	size_t n;                /* bytes of `chunk` that on_data has not accepted yet */
-	struct sw_buf out;       /* the write queue */
-	size_t out_offset;       /* bytes of `out` that have been written */
-	char chunk[RELAY_CHUNK]; /* the read buffer */
+	bool output_ended;            /* relay_end_output was called */
+	size_t chunk_len;             /* bytes of `chunk` that on_data has not accepted yet */
+	struct sw_buf out;            /* the write queue */
+	size_t out_offset;            /* bytes of `out` that have been written */
+	char chunk[RELAY_CHUNK_SIZE]; /* the read buffer */
 };
 
 /**
@@ -55,7 +55,7 @@ int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool read, const struct
 	       struct sw_error *err) SW_MUST_CHECK;
 bool relay_is_open(const struct relay *r);
 /** Whether nothing more will be read: the file has ended, is closed, or is only for writing. */
-bool relay_is_finished(const struct relay *r);
+bool relay_input_has_ended(const struct relay *r);
 /** Whether the write queue is empty. */
 bool relay_is_drained(const struct relay *r);
 /** Resumes reading after on_data returned false. */
@@ -69,7 +69,7 @@ bool relay_write(struct relay *r, const void *p, size_t n);
  * Shuts down the writing side once everything queued has been written. A file that is not a socket
  * is closed entirely.
  */
-void relay_finish(struct relay *r);
+void relay_end_output(struct relay *r);
 /**
  * Closes the file and later calls on_closed. Queued data is lost. Does nothing if the file is
  * already closed.

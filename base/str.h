@@ -14,7 +14,7 @@ static inline bool sw_is_empty(const char *s)
 }
 
 /** Returns the text after the prefix, or NULL if `s` does not begin with it. */
-static inline const char *sw_after(const char *s, const char *prefix)
+static inline const char *sw_skip_prefix(const char *s, const char *prefix)
 {
 	size_t n = strlen(prefix);
 

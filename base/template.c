@@ -70,7 +70,7 @@ static int fail_at(struct eval *e, const char *fmt, ...)
 
 static bool is_check_only(const struct eval *e)
 {
-	return e->rules != NULL && e->rules->check;
+	return e->rules != NULL && e->rules->check_only;
 }
 
 static void skip_spaces(struct eval *e)
@@ -123,7 +123,7 @@ static struct targets read_targets(struct eval *e)
 		targets.names[targets.n++] = e->p;
 		e->p += name_length(e->p);
 		skip_spaces(e);
-		targets.declares = sw_after(e->p, ":=") != NULL;
+		targets.declares = sw_skip_prefix(e->p, ":=") != NULL;
 		if (targets.declares || *e->p == '=') {
 			e->p += targets.declares ? 2 : 1;
 			return targets;
@@ -227,7 +227,7 @@ static int eval_field_path(struct eval *e, const json_t *from, json_t **ret)
 
 static int eval_string(struct eval *e, json_t **ret)
 {
-	struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
+	struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
 	char quote = *e->p++;
 
 	for (; *e->p != 0 && *e->p != quote; e->p++) {
@@ -241,7 +241,7 @@ static int eval_string(struct eval *e, json_t **ret)
 	}
 	if (*e->p == quote) {
 		e->p++;
-		*ret = template_string(sw_buf_str(&b), b.len);
+		*ret = template_new_string(sw_buf_str(&b), b.len);
 		sw_buf_fini(&b);
 		return 0;
 	}
@@ -252,7 +252,7 @@ static int eval_string(struct eval *e, json_t **ret)
 /* Parses the literals true and false. */
 static bool eval_boolean(struct eval *e, json_t **ret)
 {
-	const char *yes = sw_after(e->p, "true"), *no = sw_after(e->p, "false");
+	const char *yes = sw_skip_prefix(e->p, "true"), *no = sw_skip_prefix(e->p, "false");
 	const char *rest = yes != NULL ? yes : no;
 
 	if (rest == NULL || isalnum((unsigned char)*rest))
@@ -317,7 +317,7 @@ static int eval_operand(struct eval *e, const json_t *dot, json_t **ret)
 
 static bool is_lookup_function(const struct eval *e, const char *name)
 {
-	const char *const *lookup = e->rules != NULL ? e->rules->lookups : NULL;
+	const char *const *lookup = e->rules != NULL ? e->rules->lookup_names : NULL;
 
 	while (lookup != NULL && *lookup != NULL && !sw_streq(*lookup, name))
 		lookup++;
@@ -357,7 +357,7 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 	if (n < f->min_args || n > f->max_args)
 		return fail_at(e, "wrong number of args for %s", name);
 	for (size_t i = 0; i < n; i++) {
-		if (json_string_length(args[i]) > TEMPLATE_MAX_VALUE)
+		if (json_string_length(args[i]) > TEMPLATE_MAX_STRING)
 			return fail_at(e, "an argument of %s is too long", name);
 		e->steps += count_steps(args[i]);
 	}
@@ -375,7 +375,7 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 
 static bool ends_arguments(const char *p)
 {
-	return *p == 0 || strchr("|)}", *p) != NULL || sw_after(p, "-}}") != NULL;
+	return *p == 0 || strchr("|)}", *p) != NULL || sw_skip_prefix(p, "-}}") != NULL;
 }
 
 /* `piped` is the value from the left of a |, or NULL. It becomes the last argument. */
@@ -601,8 +601,9 @@ static int eval_range(struct eval *e, const json_t *dot)
 		n = keys != NULL ? json_object_size(v) : json_array_size(v);
 	}
 	for (size_t i = 0; i < n && rc == 0; i++) {
-		sw_autojson json_t *key = keys != NULL ? template_string(keys[i], strlen(keys[i]))
-						       : json_integer((json_int_t)i);
+		sw_autojson json_t *key = keys != NULL
+						  ? template_new_string(keys[i], strlen(keys[i]))
+						  : json_integer((json_int_t)i);
 
 		e->p = body;
 		rc = eval_iteration(e, &targets, key,
@@ -636,7 +637,7 @@ static const char *read_keyword(struct eval *e)
 	static const char *const words[] = {"if", "with", "range", "else", "end"};
 
 	for (size_t i = 0; i < SW_COUNT(words); i++) {
-		const char *rest = sw_after(e->p, words[i]);
+		const char *rest = sw_skip_prefix(e->p, words[i]);
 
 		if (rest == NULL || isalnum((unsigned char)*rest))
 			continue;

@@ -26,9 +26,9 @@ struct template_rules {
 	 * known. A null in the data stands for a value that is not known yet and may have any
 	 * field. `lookup` is not called.
 	 */
-	bool check;
+	bool check_only;
 	/** The names of additional functions that map a string to a string; NULL-terminated. */
-	const char *const *lookups;
+	const char *const *lookup_names;
 	/**
 	 * Implements those functions: applies the one named `function` to `key`, and sets *ret to a
 	 * new reference to a string.

@@ -65,7 +65,7 @@ void template_format(const json_t *v, struct sw_buf *b, unsigned depth)
 
 static char *value_text(const json_t *v)
 {
-	struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
+	struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
 
 	template_format(v, &b, 0);
 	return sw_buf_take(&b);
@@ -73,7 +73,7 @@ static char *value_text(const json_t *v)
 
 /* ---- functions ---- */
 
-json_t *template_string(const char *s, size_t n)
+json_t *template_new_string(const char *s, size_t n)
 {
 	/* Secrets and configs, which templates can include, need not be valid UTF-8. */
 	json_t *v = json_stringn_nocheck(s, n);
@@ -88,7 +88,7 @@ static json_t *change_case(const json_t *v, int (*convert)(int), bool initials_o
 	for (size_t i = 0; s[i] != 0; i++)
 		if (!initials_only || i == 0 || s[i - 1] == ' ')
 			s[i] = (char)convert((unsigned char)s[i]);
-	return template_string(s, strlen(s));
+	return template_new_string(s, strlen(s));
 }
 
 static json_t *fn_upper(json_t *const *args, size_t n)
@@ -114,24 +114,24 @@ static json_t *fn_json(json_t *const *args, size_t n)
 	sw_autofree char *s = dump_json(args[0]);
 
 	(void)n;
-	return template_string(s, strlen(s));
+	return template_new_string(s, strlen(s));
 }
 
 static json_t *fn_println(json_t *const *args, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
 
 	for (size_t i = 0; i < n; i++) {
 		sw_buf_adds(&b, i > 0 ? " " : "");
 		template_format(args[i], &b, 0);
 	}
 	sw_buf_addc(&b, '\n');
-	return template_string(sw_buf_str(&b), b.len);
+	return template_new_string(sw_buf_str(&b), b.len);
 }
 
 static json_t *fn_print(json_t *const *args, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
 
 	for (size_t i = 0; i < n; i++) {
 		bool needs_space =
@@ -140,7 +140,7 @@ static json_t *fn_print(json_t *const *args, size_t n)
 		sw_buf_adds(&b, needs_space ? " " : "");
 		template_format(args[i], &b, 0);
 	}
-	return template_string(sw_buf_str(&b), b.len);
+	return template_new_string(sw_buf_str(&b), b.len);
 }
 
 /*
@@ -185,7 +185,7 @@ static const char *format_conversion(const char *p, const json_t *v, struct sw_b
 
 static json_t *fn_printf(json_t *const *args, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
 	sw_autofree char *format = value_text(args[0]);
 	size_t next_arg = 1;
 
@@ -200,12 +200,12 @@ static json_t *fn_printf(json_t *const *args, size_t n)
 			next_arg++;
 		}
 	}
-	return template_string(sw_buf_str(&b), b.len);
+	return template_new_string(sw_buf_str(&b), b.len);
 }
 
 static json_t *fn_join(json_t *const *args, size_t n)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_VALUE);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEMPLATE_MAX_STRING);
 	json_t *element;
 	size_t i;
 
@@ -215,7 +215,7 @@ static json_t *fn_join(json_t *const *args, size_t n)
 			template_format(args[1], &b, 0);
 		template_format(element, &b, 0);
 	}
-	return template_string(sw_buf_str(&b), b.len);
+	return template_new_string(sw_buf_str(&b), b.len);
 }
 
 static json_t *fn_split(json_t *const *args, size_t n)
@@ -228,8 +228,8 @@ static json_t *fn_split(json_t *const *args, size_t n)
 	(void)n;
 	for (const char *match; sep[0] != 0 && (match = strstr(p, sep)) != NULL;
 	     p = match + strlen(sep))
-		json_array_append_new(list, template_string(p, (size_t)(match - p)));
-	json_array_append_new(list, template_string(p, strlen(p)));
+		json_array_append_new(list, template_new_string(p, (size_t)(match - p)));
+	json_array_append_new(list, template_new_string(p, strlen(p)));
 	return list;
 }
 
@@ -240,7 +240,7 @@ static json_t *fn_truncate(json_t *const *args, size_t n)
 	size_t len = strlen(s);
 
 	(void)n;
-	return template_string(s, max >= 0 && (size_t)max < len ? (size_t)max : len);
+	return template_new_string(s, max >= 0 && (size_t)max < len ? (size_t)max : len);
 }
 
 static json_t *fn_pad(json_t *const *args, size_t n)
@@ -253,7 +253,7 @@ static json_t *fn_pad(json_t *const *args, size_t n)
 	sw_autofree char *padded =
 		s[0] == 0 ? sw_strdup("") : sw_asprintf("%*s%s%*s", n_left, "", s, n_right, "");
 
-	return template_string(padded, strlen(padded));
+	return template_new_string(padded, strlen(padded));
 }
 
 static json_t *fn_len(json_t *const *args, size_t n)
@@ -287,7 +287,7 @@ static json_t *fn_slice(json_t *const *args, size_t n)
 		return NULL;
 	if (!json_is_array(args[0]))
 		return json_is_string(args[0])
-			       ? template_string(json_string_value(args[0]) + from, to - from)
+			       ? template_new_string(json_string_value(args[0]) + from, to - from)
 			       : NULL;
 	list = json_array();
 	for (size_t i = from; i < to; i++)

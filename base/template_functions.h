@@ -6,7 +6,7 @@
 #include <jansson.h>
 
 enum { TEMPLATE_MAX_DEPTH = 16, TEMPLATE_MAX_ARGS = 8 };
-enum { TEMPLATE_MAX_VALUE = 1 << 20 }; /* the length of a string value, in bytes */
+enum { TEMPLATE_MAX_STRING = 1 << 20 }; /* the length of a string value, in bytes */
 
 struct template_function {
 	const char *name;
@@ -26,4 +26,4 @@ bool template_is_true(const json_t *v);
  */
 void template_format(const json_t *v, struct sw_buf *b, unsigned depth);
 /** Returns a new JSON string, which may contain any bytes. */
-json_t *template_string(const char *s, size_t n);
+json_t *template_new_string(const char *s, size_t n);

@@ -53,7 +53,7 @@ static const char *parse_duration_unit(const char *p, double *ret_ns)
 	return NULL;
 }
 
-bool unit_duration(const char *s, int64_t *ret_ns)
+bool unit_parse_duration(const char *s, int64_t *ret_ns)
 {
 	bool negative = *s == '-';
 	double total_ns = 0, value, unit_ns;
@@ -100,7 +100,7 @@ static size_t format_fraction(uint64_t v, int decimals, char *out, size_t n)
 	return len;
 }
 
-void unit_duration_text(int64_t ns, char out[40])
+void unit_format_duration(int64_t ns, char out[40])
 {
 	uint64_t abs_ns = ns < 0 ? 0 - (uint64_t)ns : (uint64_t)ns;
 	uint64_t seconds = abs_ns / 1000000000;
@@ -128,7 +128,7 @@ void unit_duration_text(int64_t ns, char out[40])
 	snprintf(out + len, 40 - len, "%s", unit);
 }
 
-uint64_t unit_ms(int64_t ns)
+uint64_t unit_ns_to_ms(int64_t ns)
 {
 	if (ns <= 0)
 		return 0;
@@ -154,7 +154,7 @@ static bool parse_size_suffix(const char *s, unsigned *ret)
 	return s[1] == 0 || strcasecmp(s + 1, "b") == 0 || strcasecmp(s + 1, "ib") == 0;
 }
 
-bool unit_bytes(const char *s, unsigned base, int64_t *ret)
+bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret)
 {
 	double value;
 	unsigned exponent;
@@ -176,7 +176,7 @@ bool unit_bytes(const char *s, unsigned base, int64_t *ret)
 }
 
 /* Parses decimal digits exactly, because a double would introduce rounding errors. */
-bool unit_nano_cpus(const char *s, int64_t *ret)
+bool unit_parse_nano_cpus(const char *s, int64_t *ret)
 {
 	int64_t v = 0;
 	int decimals = -1; /* digits read after the point; -1 before the point */
@@ -206,7 +206,7 @@ bool unit_nano_cpus(const char *s, int64_t *ret)
 	return has_digit;
 }
 
-bool unit_bool(const char *s, bool *ret)
+bool unit_parse_bool(const char *s, bool *ret)
 {
 	static const char *const yes[] = {"true", "y", "yes", "on"};
 	static const char *const no[] = {"false", "n", "no", "off"};
@@ -238,7 +238,7 @@ static unsigned parse_base_prefix(const char **s)
 	return 8;
 }
 
-bool unit_int(const char *s, int64_t *ret)
+bool unit_parse_int(const char *s, int64_t *ret)
 {
 	char text[80];
 	size_t n = 0;
@@ -284,7 +284,7 @@ static bool is_float_text(const char *s)
 	return *s && s[strspn(s, "0123456789")] == 0;
 }
 
-bool unit_float(const char *s, double *ret)
+bool unit_parse_float(const char *s, double *ret)
 {
 	int64_t whole;
 	double v;
@@ -296,7 +296,7 @@ bool unit_float(const char *s, double *ret)
 		*ret = v;
 		return true;
 	}
-	if (!unit_int(s, &whole))
+	if (!unit_parse_int(s, &whole))
 		return false;
 	*ret = (double)whole;
 	return true;
@@ -326,16 +326,16 @@ static void format_float(double v, char out[64])
 	snprintf(out, 64, "%.*e", precision - 1, v);
 }
 
-bool unit_number_text(const char *s, char out[64])
+bool unit_normalize_number(const char *s, char out[64])
 {
 	int64_t whole;
 	double v;
 
-	if (unit_int(s, &whole)) {
+	if (unit_parse_int(s, &whole)) {
 		snprintf(out, 64, "%lld", (long long)whole);
 		return true;
 	}
-	if (!is_float_text(s) || !unit_float(s, &v))
+	if (!is_float_text(s) || !unit_parse_float(s, &v))
 		return false;
 	format_float(v, out);
 	return true;
@@ -365,7 +365,7 @@ static bool parse_word(const char **s, struct sw_buf *b)
 	return quote == 0;
 }
 
-char **unit_words(const char *s)
+char **unit_split_words(const char *s)
 {
 	char **words = sw_alloc(sizeof *words);
 

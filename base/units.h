@@ -9,37 +9,37 @@
 #include <stdint.h>
 
 /** Parses a duration in Go's syntax ("1h30m", "1.5s", "500ms", "0") into nanoseconds. */
-bool unit_duration(const char *s, int64_t *ret_ns);
+bool unit_parse_duration(const char *s, int64_t *ret_ns);
 /** Formats a duration as Go does: "1m30s", "1.5ms", "0s". */
-void unit_duration_text(int64_t ns, char out[40]);
+void unit_format_duration(int64_t ns, char out[40]);
 /** Converts `ns` to whole milliseconds. A positive duration is never rounded down to 0. */
-uint64_t unit_ms(int64_t ns);
+uint64_t unit_ns_to_ms(int64_t ns);
 /**
  * Parses a size such as "50M", "1.5 GiB" or "1024". Units are powers of `base` (1024 for memory,
  * 1000 for disks).
  */
-bool unit_bytes(const char *s, unsigned base, int64_t *ret);
+bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret);
 /**
  * Converts a number of CPUs, such as "0.5", exactly to billionths; returns false when it has more
  * than 9 decimals.
  */
-bool unit_nano_cpus(const char *s, int64_t *ret);
+bool unit_parse_nano_cpus(const char *s, int64_t *ret);
 /** Parses true, false and their YAML 1.1 synonyms: y, yes, on, n, no, off, ignoring case. */
-bool unit_bool(const char *s, bool *ret);
+bool unit_parse_bool(const char *s, bool *ret);
 /** Parses an integer in YAML's notation: 12, -3, 0x1f, 0o17, 017, 0b11, 1_000. */
-bool unit_int(const char *s, int64_t *ret);
-bool unit_float(const char *s, double *ret);
+bool unit_parse_int(const char *s, int64_t *ret);
+bool unit_parse_float(const char *s, double *ret);
 /**
  * Formats a numeric scalar as Docker does (1.50 → "1.5", 0x10 → "16", 1e3 → "1000") into `out`.
  * Returns false if `s` is not a number.
  */
-bool unit_number_text(const char *s, char out[64]);
+bool unit_normalize_number(const char *s, char out[64]);
 /**
  * Splits `s` into a NULL-terminated vector of shell words, without expansion. Returns NULL if a
  * quote is left open. The caller frees the vector with sw_strv_free. Quoting follows Docker: a
  * backslash quotes any character except inside '…', and a '#' at the start of a word begins a
  * comment that runs to the end of the line.
  */
-char **unit_words(const char *s);
+char **unit_split_words(const char *s);
 /** Returns the edit distance between two words, for "did you mean" suggestions. */
 unsigned unit_edit_distance(const char *a, const char *b);

@@ -109,7 +109,7 @@ static int decrypt_chunks(struct backup *b, struct pass_key *key, const uint8_t 
 
 		if (chunk == NULL || n < PASS_TAG_SIZE || n > CHUNK_SIZE + PASS_TAG_SIZE ||
 		    !pass_open(key, i, p == end, chunk, n - PASS_TAG_SIZE,
-			       (uint8_t *)b->content + b->n)) {
+			       (uint8_t *)b->content + b->content_size)) {
 			if (i == 0)
 				return sw_fail(err, SW_EAUTH,
 					       "%s can't be decrypted: the passphrase is wrong, "
@@ -118,14 +118,14 @@ static int decrypt_chunks(struct backup *b, struct pass_key *key, const uint8_t 
 			return sw_fail(err, SW_ECORRUPT, "%s is damaged or cut off after %llu MiB",
 				       path, (unsigned long long)i);
 		}
-		b->n += n - PASS_TAG_SIZE;
+		b->content_size += n - PASS_TAG_SIZE;
 	}
 	return 0;
 }
 
 static int split_sections(struct backup *b, const char *path, struct sw_error *err)
 {
-	const uint8_t *p = (const uint8_t *)b->content, *end = p + b->n;
+	const uint8_t *p = (const uint8_t *)b->content, *end = p + b->content_size;
 
 	b->head.data = (uint8_t *)(uintptr_t)read_block(&p, end, &b->head.len);
 	if (b->head.data == NULL)
@@ -175,7 +175,7 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 void backup_fini(struct backup *b)
 {
 	if (b->content != NULL)
-		explicit_bzero(b->content, b->n);
+		explicit_bzero(b->content, b->content_size);
 	free(b->content);
 	msg_free(b->label != NULL ? &b->label->base : NULL);
 	*b = (struct backup){0};

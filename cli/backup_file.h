@@ -13,7 +13,7 @@ struct backup {
 	ProtobufCBinaryData head;  /* a packed ManagerBootstrap message */
 	ProtobufCBinaryData state; /* a snapshot of the store */
 	char *content;             /* the buffer that head and state point into */
-	size_t n;                  /* the size of `content` */
+	size_t content_size;       /* the size of `content` */
 };
 
 /**

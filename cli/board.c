@@ -83,7 +83,7 @@ static void format_row(struct sw_buf *b, const struct board_row *r, unsigned nam
 	char tasks[48];
 
 	snprintf(tasks, sizeof tasks, " %3llu/%-3llu ", (unsigned long long)r->running,
-		 (unsigned long long)r->wanted);
+		 (unsigned long long)r->desired);
 	line_put(&l, r->name);
 	line_pad(&l, name_width);
 	line_put(&l, tasks);
@@ -95,7 +95,7 @@ static void format_row(struct sw_buf *b, const struct board_row *r, unsigned nam
 	sw_buf_add(b, "\n", 1);
 }
 
-void board_plain(struct sw_buf *b, const struct board_row *rows, size_t n)
+void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
 		format_row(b, &rows[i], PLAIN_NAME_WIDTH, 0 /* no width limit */);
@@ -109,7 +109,7 @@ static bool has_line(const char *text, const char *line, size_t n)
 	return false;
 }
 
-void board_changes(struct sw_buf *b, const char *before, const char *after)
+void board_add_changes(struct sw_buf *b, const char *before, const char *after)
 {
 	for (const char *end; (end = strchr(after, '\n')) != NULL; after = end + 1)
 		if (!has_line(before, after, (size_t)(end - after)))
@@ -165,8 +165,8 @@ static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, siz
 	sw_buf_add(b, "\n", 1);
 }
 
-void board_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
-		 unsigned height)
+void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
+			unsigned height)
 {
 	unsigned name_width = name_column_width(rows, n);
 	sw_autofree bool *shown = sw_new_n(bool, n + 1);
@@ -191,7 +191,7 @@ void board_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsig
 		summarize_hidden(b, rows, n, shown, width);
 }
 
-unsigned board_lines(const char *text, unsigned width)
+unsigned board_count_lines(const char *text, unsigned width)
 {
 	unsigned lines = 0, column = 0;
 

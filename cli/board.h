@@ -17,7 +17,7 @@
 /** The strings are borrowed. Unprintable characters in them are shown as "?". */
 struct board_row {
 	const char *name;
-	uint64_t running, wanted; /* numbers of tasks */
+	uint64_t running, desired; /* numbers of tasks */
 	const char *state;
 	const char *reason; /* may be empty */
 	bool settled;       /* the service has converged; such rows are hidden first */
@@ -26,17 +26,19 @@ struct board_row {
 /** Appends the text, with "?" for characters that could control a terminal. */
 void board_add_printable(struct sw_buf *b, const char *text);
 /** Appends all rows in full, without a header. Used when the output is not a terminal. */
-void board_plain(struct sw_buf *b, const struct board_row *rows, size_t n);
-/** Appends the lines of `after` that are not in `before`. Both texts come from board_plain. */
-void board_changes(struct sw_buf *b, const char *before, const char *after);
+void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n);
+/**
+ * Appends the lines of `after` that are not in `before`. Both texts come from board_format_plain.
+ */
+void board_add_changes(struct sw_buf *b, const char *before, const char *after);
 /**
  * Appends at most `height` lines of at most `width` columns, each ended by a line feed. Smaller
  * sizes are raised to 2 lines and 10 columns.
  */
-void board_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
-		 unsigned height);
+void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
+			unsigned height);
 /**
- * Returns the number of lines that the output of board_table occupies after the terminal has been
- * resized to `width` columns.
+ * Returns the number of lines that the output of board_format_table occupies after the terminal has
+ * been resized to `width` columns.
  */
-unsigned board_lines(const char *text, unsigned width);
+unsigned board_count_lines(const char *text, unsigned width);

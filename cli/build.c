@@ -47,7 +47,7 @@ struct exchange {
 
 struct build_request build_request_new(void)
 {
-	struct build_request b = {.output = -1, .start = sw_new(Pb__BuildStart)};
+	struct build_request b = {.output_fd = -1, .start = sw_new(Pb__BuildStart)};
 
 	pb__build_start__init(b.start);
 	return b;
@@ -63,9 +63,9 @@ void build_request_fini(struct build_request *b)
 				       b->start->secrets[k]->data.len);
 	free(b->files);
 	msg_free(b->start != NULL ? &b->start->base : NULL);
-	if (b->output >= 0)
-		close(b->output);
-	*b = (struct build_request){.output = -1};
+	if (b->output_fd >= 0)
+		close(b->output_fd);
+	*b = (struct build_request){.output_fd = -1};
 }
 
 static Pb__BuildContext *add_context(struct build_request *b, const char *name)
@@ -118,7 +118,8 @@ static int read_dockerfile(struct build_request *b, const char *path, struct sw_
 	return 0;
 }
 
-int build_read(struct build_request *b, const char *context, const char *file, struct sw_error *err)
+int build_read_inputs(struct build_request *b, const char *context, const char *file,
+		      struct sw_error *err)
 {
 	sw_autofree char *default_path = sw_asprintf("%s/Dockerfile", context);
 	const char *path = file != NULL ? file : default_path;
@@ -131,7 +132,7 @@ int build_read(struct build_request *b, const char *context, const char *file, s
 		add_context(b, "");
 		return read_dockerfile(b, "-", err);
 	}
-	if (strstr(context, "://") != NULL || sw_after(context, "git@") != NULL)
+	if (strstr(context, "://") != NULL || sw_skip_prefix(context, "git@") != NULL)
 		return sw_fail(err, SW_EUNSUPP,
 			       "context %s: expected a folder: clone the repository first",
 			       context);
@@ -173,8 +174,8 @@ static int next_entries(struct exchange *ex, ProtobufCMessage **ret)
 		entry->mode = file->mode;
 		entry->size = file->size;
 		entry->mtime = file->mtime;
-		if (file->target != NULL)
-			entry->target = file->target;
+		if (file->link_target != NULL)
+			entry->target = file->link_target;
 		if (S_ISREG(file->mode))
 			entry->digest =
 				(ProtobufCBinaryData){sizeof file->digest, (uint8_t *)file->digest};
@@ -199,7 +200,7 @@ static int next_file_chunk(struct exchange *ex, ProtobufCMessage **ret, struct s
 	ssize_t n;
 
 	if (ex->fd < 0) {
-		ex->fd = openat(files->root, files->items[missing->index].path,
+		ex->fd = openat(files->root_fd, files->items[missing->index].path,
 				O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
 		if (ex->fd < 0)
 			return sw_fail_sys(err, errno, "open %s",
@@ -272,8 +273,8 @@ static void build_on_event(const ProtobufCMessage *m, void *arg)
 		queue_missing_files(ex, e->need);
 	for (size_t k = 0; k < e->n_steps; k++)
 		ex->observer->on_step(e->steps[k], ex->observer->arg);
-	if (e->output.len > 0 && ex->build->output >= 0) {
-		int rc = sw_write_all(ex->build->output, e->output.data, e->output.len);
+	if (e->output.len > 0 && ex->build->output_fd >= 0) {
+		int rc = sw_write_all(ex->build->output_fd, e->output.data, e->output.len);
 
 		if (rc < 0 && ex->err.code == 0) {
 			sw_fail_sys(&ex->err, -rc, "write the output");
@@ -302,10 +303,10 @@ static void build_on_tick(void *arg)
 
 static void warn_skipped(const struct build_files *f)
 {
-	if (f->skipped > 0)
+	if (f->n_skipped > 0)
 		fprintf(stderr,
 			"%zu sockets, pipes or devices are left out of the context, such as %s\n",
-			f->skipped, f->first_skipped);
+			f->n_skipped, f->first_skipped);
 }
 
 static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
@@ -360,7 +361,7 @@ static int read_source_date_epoch(Pb__BuildStart *s, struct sw_error *err)
 	const char *value = getenv("SOURCE_DATE_EPOCH");
 
 	for (size_t k = 0; k < s->n_args; k++) {
-		const char *from_arg = sw_after(s->args[k], "SOURCE_DATE_EPOCH=");
+		const char *from_arg = sw_skip_prefix(s->args[k], "SOURCE_DATE_EPOCH=");
 
 		value = from_arg != NULL ? from_arg : value;
 	}

@@ -14,7 +14,7 @@ struct build_request {
 	bool live;        /* redraw the progress in place, for a terminal */
 	bool quiet;       /* show only warnings */
 	bool via_manager; /* a manager forwards the build to start->node, or else to any node */
-	int output;       /* file descriptor for --output, or -1 */
+	int output_fd;    /* file descriptor for --output, or -1 */
 };
 
 /** Returns an empty request; free it with build_request_fini. */
@@ -31,8 +31,8 @@ void build_add_string(char ***list, size_t *n, const char *text);
  * Reads the Dockerfile, its ignore file and the context's files. `file` is the Dockerfile's path;
  * NULL means CONTEXT/Dockerfile.
  */
-int build_read(struct build_request *b, const char *context, const char *file,
-	       struct sw_error *err) SW_MUST_CHECK;
+int build_read_inputs(struct build_request *b, const char *context, const char *file,
+		      struct sw_error *err) SW_MUST_CHECK;
 /**
  * Sends the request and its files, and shows the progress until the build ends. Unless `ret` is
  * NULL, sets *ret to a summary of the image; free it with msg_free.

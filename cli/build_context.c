@@ -62,8 +62,8 @@ static int check_limits(struct walk *w, const char *rel_path, const struct stat 
 			       "more than %d files in the context: "
 			       "exclude what the build does not need in .dockerignore",
 			       BLD_CONTEXT_ENTRIES_MAX);
-	w->files->bytes += size;
-	if (w->files->bytes > (uint64_t)BLD_CONTEXT_GIB_MAX << 30)
+	w->files->total_size += size;
+	if (w->files->total_size > (uint64_t)BLD_CONTEXT_GIB_MAX << 30)
 		return sw_fail(w->err, SW_ETOOBIG,
 			       "more than %d GiB of files in the context, with %s of %llu MiB: "
 			       "exclude what the build does not need in .dockerignore",
@@ -85,11 +85,11 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 
 	if (fstatat(dir_fd, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT ? 0 : sw_fail_sys(w->err, errno, "stat %s", rel_path);
-	excluded = w->ignore != NULL && bld_ignore_match(w->ignore, rel_path);
+	excluded = w->ignore != NULL && bld_ignore_excludes(w->ignore, rel_path);
 	if (excluded && (!S_ISDIR(st.st_mode) || !bld_ignore_may_reinclude(w->ignore, rel_path)))
 		return 0;
 	if (!S_ISDIR(st.st_mode) && !S_ISREG(st.st_mode) && !S_ISLNK(st.st_mode)) {
-		if (w->files->skipped++ == 0)
+		if (w->files->n_skipped++ == 0)
 			w->files->first_skipped = sw_strdup(rel_path);
 		return 0;
 	}
@@ -103,7 +103,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 		ssize_t n = readlinkat(dir_fd, name, target, sizeof target - 1);
 
 		target[n > 0 ? n : 0] = 0;
-		file.target = sw_strdup(target);
+		file.link_target = sw_strdup(target);
 	} else {
 		sw_autoclose int fd =
 			openat(dir_fd, name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
@@ -118,7 +118,7 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 	/* An excluded folder is not listed. It was searched only for files that "!" re-includes. */
 	if (rc < 0 || excluded) {
 		free(file.path);
-		free(file.target);
+		free(file.link_target);
 		return rc;
 	}
 	sw_grow(w->files->items, w->files->cap, w->files->n + 1);
@@ -161,12 +161,12 @@ int build_files_read(const char *root, const struct bld_ignore *ignore, struct b
 		     struct sw_error *err)
 {
 	sw_autofree char *read_buffer = sw_alloc(READ_SIZE);
-	struct build_files f = {.root = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
+	struct build_files f = {.root_fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)};
 	struct walk w = {&f, ignore, read_buffer, err};
-	int rc = f.root < 0 ? sw_fail_sys(err, errno, "context %s", root) : 0;
+	int rc = f.root_fd < 0 ? sw_fail_sys(err, errno, "context %s", root) : 0;
 
 	if (rc == 0)
-		rc = walk_folder(&w, fcntl(f.root, F_DUPFD_CLOEXEC, 3), "", 0);
+		rc = walk_folder(&w, fcntl(f.root_fd, F_DUPFD_CLOEXEC, 3), "", 0);
 	if (rc < 0) {
 		build_files_fini(&f);
 		return rc;
@@ -181,12 +181,12 @@ void build_files_fini(struct build_files *f)
 {
 	for (size_t k = 0; k < f->n; k++) {
 		free(f->items[k].path);
-		free(f->items[k].target);
+		free(f->items[k].link_target);
 	}
 	free(f->items);
 	free(f->first_skipped);
-	if (f->root > 0)
-		close(f->root);
+	if (f->root_fd > 0)
+		close(f->root_fd);
 	*f = (struct build_files){0};
 }
 
@@ -203,10 +203,10 @@ int build_ignore_read(const char *root, const char *dockerfile, struct bld_ignor
 	*ret = NULL;
 	if (!sw_path_exists(path))
 		return 0;
-	rc = sw_read_file(path, BLD_IGNORE_MAX, &text, &n, err);
+	rc = sw_read_file(path, BLD_IGNORE_FILE_MAX, &text, &n, err);
 	if (rc < 0)
 		return rc;
-	lines = bld_ignore_lines(text, n);
+	lines = bld_ignore_parse(text, n);
 	rc = bld_ignore_new(lines, ret, err);
 	sw_strv_free(lines);
 	return rc < 0 ? sw_wrap(err, "%s", path) : 0;

@@ -9,8 +9,8 @@
 #include <sys/types.h>
 
 struct build_file {
-	char *path;   /* path in the context */
-	char *target; /* NULL unless this is a symbolic link */
+	char *path;        /* path in the context */
+	char *link_target; /* NULL unless this is a symbolic link */
 	mode_t mode;
 	uint64_t size;
 	int64_t mtime;      /* seconds since 1970 */
@@ -18,11 +18,11 @@ struct build_file {
 };
 
 struct build_files {
-	int root; /* file descriptor of the folder, or 0 until it is opened */
+	int root_fd; /* file descriptor of the folder, or 0 until it is opened */
 	struct build_file *items;
 	size_t n, cap;
-	uint64_t bytes;      /* total size of the regular files */
-	size_t skipped;      /* number of sockets, pipes and devices, which can't be sent */
+	uint64_t total_size; /* total size of the regular files */
+	size_t n_skipped;    /* number of sockets, pipes and devices, which can't be sent */
 	char *first_skipped; /* the path of the first of them, or NULL */
 };
 

@@ -31,12 +31,13 @@ static int read_files(struct build_request *b, const struct compose_build *build
 {
 	sw_autofree char *path = NULL;
 
-	if (*build->inline_text != 0) {
+	if (*build->dockerfile_inline != 0) {
 		struct bld_ignore *ignore;
 		int rc;
 
-		b->start->text = (ProtobufCBinaryData){strlen(build->inline_text),
-						       (uint8_t *)sw_strdup(build->inline_text)};
+		b->start->text =
+			(ProtobufCBinaryData){strlen(build->dockerfile_inline),
+					      (uint8_t *)sw_strdup(build->dockerfile_inline)};
 		msg_set_str(&b->start->file, "dockerfile_inline");
 		path = sw_asprintf("%s/Dockerfile", build->context);
 		rc = build_ignore_read(build->context, path, &ignore, err);
@@ -49,7 +50,7 @@ static int read_files(struct build_request *b, const struct compose_build *build
 		path = *build->dockerfile == '/'
 			       ? sw_strdup(build->dockerfile)
 			       : sw_asprintf("%s/%s", build->context, build->dockerfile);
-	return build_read(b, build->context, path, err);
+	return build_read_inputs(b, build->context, path, err);
 }
 
 static int build_service_image(struct cli *cli, const struct compose_build *build,
@@ -101,7 +102,7 @@ int build_stack(struct cli *cli, struct compose_result *r, struct sw_error *err)
 	return rc;
 }
 
-void build_stack_warn(const struct compose_result *r)
+void build_stack_warn_unbuilt(const struct compose_result *r)
 {
 	for (size_t i = 0; i < r->n_builds; i++)
 		for (size_t k = 0; k < r->spec->n_services; k++) {

@@ -17,4 +17,4 @@ int build_stack(struct cli *cli, struct compose_result *r, struct sw_error *err)
  * Suggests --build for each service with a build section whose image could not be resolved to a
  * digest.
  */
-void build_stack_warn(const struct compose_result *r);
+void build_stack_warn_unbuilt(const struct compose_result *r);

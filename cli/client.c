@@ -144,7 +144,7 @@ static int connect_agent(struct client *c, struct sw_error *err)
 	rc = open_unix(c, path, true /* fail_fast */, &c->agent, err);
 	if (rc == 0)
 		return 0;
-	if (err->sys == EACCES)
+	if (err->sys_errno == EACCES)
 		return sw_fail(err, SW_EDENIED, "%s: permission denied: run it as root", path);
 	return sw_fail(err, SW_EUNAVAIL,
 		       "no agent answers at %s: is swarm-agentd running on this host?", path);
@@ -198,7 +198,7 @@ static int connect_local_manager(struct client *c, struct sw_error *err)
 	bool starting;
 
 	while (open_unix(c, path, false /* no fail_fast */, &c->control, err) != 0) {
-		if (err->sys == EACCES)
+		if (err->sys_errno == EACCES)
 			return sw_fail(err, SW_EDENIED, "%s: permission denied: run it as root",
 				       path);
 		explain_no_manager(c, path, &starting, err);
@@ -354,7 +354,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	c->arg = arg;
 	c->finished = c->stopped = c->interrupted = c->half_closed = false;
 	c->status = (struct sw_error){0};
-	c->stream = rpc_call(ch, &cli_methods[m], ops->deadline_ms, &stream_ops, c);
+	c->stream = rpc_call(ch, &cli_methods[m], ops->timeout_ms, &stream_ops, c);
 	uv_timer_init(&c->loop, &c->tick_timer);
 	c->tick_timer.data = c;
 	if (tick_ms != 0)
@@ -398,7 +398,7 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 
 	for (char **address = c->context.addresses; *address != NULL; address++) {
 		Pb__Empty request = PB__EMPTY__INIT;
-		const struct client_stream_ops ops = {.deadline_ms = PROBE_TIMEOUT_MS};
+		const struct client_stream_ops ops = {.timeout_ms = PROBE_TIMEOUT_MS};
 		struct rpc_channel *ch = open_channel(c, *address);
 		int rc = run_call(c, ch, METHOD_ClusterGet, &request.base, &ops, NULL, err);
 
@@ -424,8 +424,8 @@ static int connect_manager(struct client *c, struct sw_error *err)
 	return c->remote ? connect_remote_manager(c, err) : connect_local_manager(c, err);
 }
 
-int client_open(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop,
-		struct sw_error *err)
+int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop,
+			   struct sw_error *err)
 {
 	int rc = connect_manager(c, err);
 
@@ -466,7 +466,7 @@ bool client_may_retry(enum cli_method m, const struct sw_error *err)
 {
 	if (m >= METHOD_CONTROL_NR)
 		return false;
-	if (cli_methods[m].lead == RPC_LEADER_RETRY)
+	if (cli_methods[m].routing == RPC_LEADER_RETRY)
 		return err->code == SW_EUNAVAIL || err->code == SW_EUNKNOWN ||
 		       err->code == SW_ENOTLEADER;
 	return err->code == SW_ENOTLEADER;
@@ -523,8 +523,8 @@ int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *req
 	bool is_long = m == METHOD_ImagePrune || m == METHOD_ImageRemove || m == METHOD_HostStop ||
 		       m == METHOD_ClusterLeave;
 	const struct client_stream_ops ops = {.on_message = keep_reply,
-					      .deadline_ms = is_long ? LONG_CALL_TIMEOUT_MS
-								     : CALL_TIMEOUT_MS};
+					      .timeout_ms = is_long ? LONG_CALL_TIMEOUT_MS
+								    : CALL_TIMEOUT_MS};
 	ProtobufCMessage *reply = NULL;
 	struct retry retry = {0};
 	int rc;
@@ -614,7 +614,7 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct objects
 		struct sw_error *err)
 {
 	static const struct client_stream_ops ops = {.on_message = collect_page,
-						     .deadline_ms = CALL_TIMEOUT_MS};
+						     .timeout_ms = CALL_TIMEOUT_MS};
 	struct collector collector = {.descriptor = client_kind_descriptor(request->kind)};
 	struct retry retry = {0};
 	int rc;

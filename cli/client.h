@@ -50,7 +50,7 @@ struct client_stream_ops {
 	 * the call with *err.
 	 */
 	int (*next)(ProtobufCMessage **ret, void *arg, struct sw_error *err);
-	uint64_t deadline_ms; /* relative to the start of the call; 0 means no deadline */
+	uint64_t timeout_ms; /* relative to the start of the call; 0 means no deadline */
 };
 /**
  * Makes a streaming call, and blocks until it ends. `request` is NULL if ops->next supplies the
@@ -70,8 +70,8 @@ void client_backoff_sleep(struct sw_backoff *b);
  * Connects to a manager, and returns the channel and the client's loop. This is for callers that
  * run the loop themselves, to handle files and sockets at the same time. The client owns both.
  */
-int client_open(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop,
-		struct sw_error *err) SW_MUST_CHECK;
+int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop,
+			   struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Opens another channel on the client's loop. Its calls fail at once while its manager is down. It

@@ -17,7 +17,7 @@ cmd_handler cmd_cluster_backup;
 cmd_handler cmd_cluster_recover;
 cmd_handler cmd_ca;
 cmd_handler cmd_ca_rotate;
-cmd_handler cmd_update;
+cmd_handler cmd_cluster_update;
 cmd_handler cmd_cluster_inspect;
 cmd_handler cmd_info;
 cmd_handler cmd_version;

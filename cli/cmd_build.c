@@ -29,16 +29,16 @@ static void read_list_options(struct cli *cli, Pb__BuildStart *s)
 {
 	const char *option;
 
-	for (size_t i = 0; (option = cli_nth(cli, "build-arg", i)) != NULL; i++) {
+	for (size_t i = 0; (option = cli_get_nth(cli, "build-arg", i)) != NULL; i++) {
 		const char *value = strchr(option, '=') == NULL ? getenv(option) : NULL;
 		sw_autofree char *pair = value != NULL ? sw_asprintf("%s=%s", option, value) : NULL;
 
 		if (pair != NULL || strchr(option, '=') != NULL)
 			build_add_string(&s->args, &s->n_args, pair != NULL ? pair : option);
 	}
-	for (size_t i = 0; (option = cli_nth(cli, "tag", i)) != NULL; i++)
+	for (size_t i = 0; (option = cli_get_nth(cli, "tag", i)) != NULL; i++)
 		build_add_string(&s->tags, &s->n_tags, option);
-	for (size_t i = 0; (option = cli_nth(cli, "label", i)) != NULL; i++)
+	for (size_t i = 0; (option = cli_get_nth(cli, "label", i)) != NULL; i++)
 		build_add_string(&s->labels, &s->n_labels, option);
 }
 
@@ -46,7 +46,7 @@ static void read_list_options(struct cli *cli, Pb__BuildStart *s)
 static char *field_value(char *const *fields, const char *key)
 {
 	for (; *fields != NULL; fields++) {
-		const char *value = sw_after(*fields, key);
+		const char *value = sw_skip_prefix(*fields, key);
 
 		if (value != NULL && *value == '=')
 			return (char *)value + 1;
@@ -87,7 +87,7 @@ static int read_secrets(struct cli *cli, Pb__BuildStart *s, struct sw_error *err
 	const char *option;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && (option = cli_nth(cli, "secret", i)) != NULL; i++) {
+	for (size_t i = 0; rc == 0 && (option = cli_get_nth(cli, "secret", i)) != NULL; i++) {
 		Pb__BuildSecret *secret = sw_new(Pb__BuildSecret);
 		char **fields = sw_strv_split(option, ',');
 
@@ -105,10 +105,12 @@ static int read_named_contexts(struct cli *cli, struct build_request *b, struct 
 	const char *option;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && (option = cli_nth(cli, "build-context", i)) != NULL; i++) {
+	for (size_t i = 0; rc == 0 && (option = cli_get_nth(cli, "build-context", i)) != NULL;
+	     i++) {
 		sw_autofree char *name = sw_strndup(option, strcspn(option, "="));
 		const char *equals = strchr(option, '=');
-		const char *image = equals != NULL ? sw_after(equals + 1, "docker-image://") : NULL;
+		const char *image =
+			equals != NULL ? sw_skip_prefix(equals + 1, "docker-image://") : NULL;
 
 		if (equals == NULL || *name == 0 || equals[1] == 0)
 			rc = sw_fail(err, SW_EINVAL,
@@ -132,7 +134,7 @@ static int read_limits(struct cli *cli, Pb__BuildStart *s, struct sw_error *err)
 	if (memory != NULL) {
 		int64_t bytes;
 
-		if (!unit_bytes(memory, 1024, &bytes) || bytes < 0)
+		if (!unit_parse_bytes(memory, 1024, &bytes) || bytes < 0)
 			return sw_fail(err, SW_EINVAL, "--memory %s: expected a size, such as 512m",
 				       memory);
 		s->memory = (uint64_t)bytes;
@@ -223,8 +225,8 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
  */
 static int close_output(struct output *o, struct build_request *b, int rc, struct sw_error *err)
 {
-	if (b->output >= 0)
-		close(take_fd(&b->output));
+	if (b->output_fd >= 0)
+		close(take_fd(&b->output_fd));
 	if (o->tar_pid != 0 && sw_child_wait(o->tar_pid) != 0 && rc == 0)
 		rc = sw_fail(err, SW_EIO, "tar could not unpack into %s", o->dest);
 	free(o->dest);
@@ -251,7 +253,7 @@ static int read_build_options(struct cli *cli, struct build_request *b, struct s
 	    !sw_streq(progress, "plain") && !sw_streq(progress, "quiet"))
 		return sw_fail(err, SW_EINVAL, "--progress %s: expected auto, tty, plain or quiet",
 			       progress);
-	if (cli_flag(cli, "push") && cli_nth(cli, "tag", 0) == NULL)
+	if (cli_flag(cli, "push") && cli_get_nth(cli, "tag", 0) == NULL)
 		return sw_fail(err, SW_EINVAL, "--push needs a --tag to push to");
 	read_list_options(cli, s);
 	msg_set_str(&s->target, cli_get(cli, "target") != NULL ? cli_get(cli, "target") : "");
@@ -298,7 +300,7 @@ static int publish_and_report(struct cli *cli, const struct build_request *b,
 	if (iidfile != NULL)
 		rc = sw_write_file(iidfile, image->id, strlen(image->id), 0644, err);
 	for (size_t i = 0;
-	     rc == 0 && cli_flag(cli, "push") && (tag = cli_nth(cli, "tag", i)) != NULL; i++)
+	     rc == 0 && cli_flag(cli, "push") && (tag = cli_get_nth(cli, "tag", i)) != NULL; i++)
 		rc = push_image(cli, tag, b->quiet, err);
 	if (rc == 0 && b->quiet)
 		printf("%s\n", image->id);
@@ -321,9 +323,9 @@ int cmd_image_build(struct cli *cli, struct sw_error *err)
 	msg_set_str(&b.start->node, cli_get(cli, "on") != NULL ? cli_get(cli, "on") : "");
 	rc = read_build_options(cli, &b, err);
 	if (rc == 0 && output != NULL)
-		rc = open_output(output, &out, &b.output, err);
+		rc = open_output(output, &out, &b.output_fd, err);
 	if (rc == 0)
-		rc = build_read(&b, cli->args[0], cli_get(cli, "file"), err);
+		rc = build_read_inputs(&b, cli->args[0], cli_get(cli, "file"), err);
 	if (rc == 0)
 		rc = read_named_contexts(cli, &b, err);
 	msg_set_str(&b.start->output, out.type);

@@ -122,16 +122,16 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 {
 	struct context old = {0}, renewed = {0};
 	struct pki_subject subject = {0};
-	int rc = context_load(cli->where.context, &old, err);
+	int rc = context_load(cli->client_options.context, &old, err);
 
 	if (rc == 0)
 		rc = pki_subject_of(old.cert, &subject, err);
 	if (rc == 0)
 		rc = operator_issue(c, subject.cn, false /* not read-only */, &renewed, err);
 	if (rc == 0) {
-		char *text = context_text(&renewed);
+		char *text = context_serialize(&renewed);
 
-		rc = context_save(cli->where.context, text, err);
+		rc = context_save(cli->client_options.context, text, err);
 		pki_free_key(text);
 	}
 	context_fini(&old);
@@ -140,7 +140,7 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 		       : sw_wrap(err,
 				 "the root CA is being rotated, but the context %s has no new "
 				 "certificate. Issue one on a manager (swarmctl operator issue)",
-				 cli->where.context);
+				 cli->client_options.context);
 }
 
 int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
@@ -149,7 +149,7 @@ int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 	sw_automsg Pb__IdReply *r = NULL;
 	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
 	struct client *c;
-	int rc = wait_timeout(cli, &timeout_ms, err);
+	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);

@@ -59,7 +59,7 @@ static int read_network_options(struct cli *cli, Pb__InitRequest *request, struc
 	const char *pool;
 	int rc = read_number_option(cli, size_option, 30, &request->subnet_size, err);
 
-	for (size_t i = 0; (pool = cli_nth(cli, "default-addr-pool", i)) != NULL; i++)
+	for (size_t i = 0; (pool = cli_get_nth(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request->address_pools, &request->n_address_pools, pool);
 	return rc != 0 ? rc
 		       : read_number_option(cli, "data-path-port", 65535, &request->vxlan_port,
@@ -121,12 +121,12 @@ int cmd_init(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cmd_call(cli, METHOD_ClusterInit, &request.base, &r, err);
 	if (request.restore.data != NULL)
-		restore_clean(cli);
+		restore_remove_state(cli);
 	init_request_fini(&request);
 	if (rc != 0)
 		return rc;
 	print_welcome(r);
-	if (settings_are_given(cli) && (rc = settings_change(cli, err)) != 0)
+	if (settings_has_options(cli) && (rc = settings_change(cli, err)) != 0)
 		return sw_wrap(err, "the cluster was created, but with default settings");
 	if (!cli_flag(cli, "autolock"))
 		return 0;
@@ -293,7 +293,7 @@ int cmd_manual(struct cli *cli, struct sw_error *err)
 
 int cmd_completion(struct cli *cli, struct sw_error *err)
 {
-	const char *script = cli_completion(cli->args[0]);
+	const char *script = cli_completion_script(cli->args[0]);
 
 	if (script == NULL)
 		return sw_fail(err, SW_EINVAL, "expected bash, zsh or fish, not \"%s\"",

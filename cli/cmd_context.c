@@ -40,7 +40,7 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
 		rc = operator_issue(c, cli->args[0], cli_flag(cli, "look") /* read-only */, &ctx,
 				    err);
 	if (rc == 0) {
-		char *text = context_text(&ctx);
+		char *text = context_serialize(&ctx);
 
 		rc = write_context(cli, text, err);
 		pki_free_key(text); /* wipes the text, which contains the private key */

@@ -122,7 +122,7 @@ static void cp_on_end(struct rpc_stream *s, const struct sw_error *status, void 
 	c->stream = NULL;
 	c->status = *status;
 	if (c->pipe_open && !c->upload)
-		relay_finish(&c->pipe);
+		relay_end_output(&c->pipe);
 }
 
 /* ---- one copy ---- */
@@ -146,7 +146,7 @@ static int open_local_side(struct cp *c, struct sw_error *err)
 	if (sw_streq(c->local_path, "-") && !c->upload)
 		return 0; /* the data is written as it arrives */
 	if (sw_streq(c->local_path, "-")) {
-		rc = terminal_input(STDIN_FILENO, &fds[0], err);
+		rc = terminal_open_pollable(STDIN_FILENO, &fds[0], err);
 		return rc != 0 ? rc : open_relay(c, fds[0], err);
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)

@@ -32,7 +32,7 @@ static int resolve_on_thread(void *arg, const struct compose_result *loaded,
 		return sw_fail(err, SW_EFULL, "out of memory");
 	cli.client = NULL;
 	/* Keep the context that the dashboard started with, even after a later `context use`. */
-	cli.default_context = (char *)(cli.where.context ?: "");
+	cli.default_context = (char *)(cli.client_options.context ?: "");
 	cli_redirect_warnings(warning_stream);
 	rc = resolve_stack(&cli, loaded, RESOLVE_ALWAYS, err);
 	cli_redirect_warnings(NULL);
@@ -55,17 +55,17 @@ static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *
 
 	if (rc == 0)
 		rc = client_call(c, METHOD_Quorum, &request.base, &reply, err);
-	return rc != 0 ? rc : client_open(c, &unused, ret_loop, err);
+	return rc != 0 ? rc : client_connect_manager(c, &unused, ret_loop, err);
 }
 
 int cmd_dashboard(struct cli *cli, struct sw_error *err)
 {
 	struct dashboard_env env = {
-		.write = cli_flag(cli, "write"),
+		.allow_writes = cli_flag(cli, "write"),
 		.methods = cli_methods,
 		.n_methods = METHOD_CONTROL_NR,
 		.connect = connect_manager,
-		.resolve = resolve_on_thread,
+		.resolve_images = resolve_on_thread,
 		.arg = cli,
 	};
 	sw_autofree char *link = NULL;
@@ -78,12 +78,12 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 	env.port = (unsigned)port;
 	if (check_access(cli, &env.loop, err) != 0 || (d = dashboard_start(&env, err)) == NULL)
 		return err->code;
-	link = dashboard_link(d);
+	link = dashboard_url(d);
 	puts(link);
 	fflush(stdout);
 	fprintf(stderr, "%s Press Ctrl-C to stop.\n",
-		env.write ? "Whoever has this link can change the cluster."
-			  : "The page is read-only; --write allows changes.");
+		env.allow_writes ? "Whoever has this link can change the cluster."
+				 : "The page is read-only; --write allows changes.");
 	uv_run(env.loop, UV_RUN_DEFAULT);
 	return 0;
 }

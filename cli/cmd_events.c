@@ -30,7 +30,8 @@ struct event_watcher {
 
 static int parse_time(const char *option, const char *text, int64_t *ret_ms, struct sw_error *err)
 {
-	return human_time(text, sw_wall_ms(), ret_ms, err) != 0 ? sw_wrap(err, "%s", option) : 0;
+	return human_parse_time(text, sw_wall_ms(), ret_ms, err) != 0 ? sw_wrap(err, "%s", option)
+								      : 0;
 }
 
 static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e)
@@ -38,9 +39,9 @@ static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e
 	char time[32], id[16];
 
 	return json_pack("{sssssssssssssssI}", "Time", sw_time_rfc3339(e->created_ms, time), "Type",
-			 e->kind, "Action", e->action, "ID", cmd_id(watcher->cli, e->object_id, id),
-			 "Name", e->name, "Message", e->message, "By", e->actor, "TimeMs",
-			 (json_int_t)e->created_ms);
+			 e->kind, "Action", e->action, "ID",
+			 cmd_format_id(watcher->cli, e->object_id, id), "Name", e->name, "Message",
+			 e->message, "By", e->actor, "TimeMs", (json_int_t)e->created_ms);
 }
 
 /*
@@ -71,10 +72,10 @@ static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 	for (char **name = names; *name != NULL; name++)
 		json_object_set_new(known_keys, *name + strspn(*name, " "), json_true());
 	for (const char *filter;
-	     (filter = cli_nth(watcher->cli, "filter", watcher->n_filters)) != NULL;) {
+	     (filter = cli_get_nth(watcher->cli, "filter", watcher->n_filters)) != NULL;) {
 		if (watcher->n_filters == FILTERS_MAX)
 			return sw_fail(err, SW_EINVAL, "more than %d filters", FILTERS_MAX);
-		if (strchr(filter, '=') == NULL || !filter_known(known_keys, filter))
+		if (strchr(filter, '=') == NULL || !filter_key_is_known(known_keys, filter))
 			return sw_fail(err, SW_EINVAL,
 				       "invalid filter \"%s\": expected KEY=VALUE, with one of the "
 				       "keys %s",

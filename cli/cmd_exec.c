@@ -127,7 +127,7 @@ static bool send_start(struct exec *e, Pb__TaskLocation *location)
 	start.at = location;
 	start.command = cli->args + 1;
 	start.n_command = cli->n_args - 1;
-	for (const char *variable; (variable = cli_nth(cli, "env", start.n_env)) != NULL;)
+	for (const char *variable; (variable = cli_get_nth(cli, "env", start.n_env)) != NULL;)
 		msg_add_str(&start.env, &start.n_env, variable);
 	start.user = (char *)(cli_get(cli, "user") != NULL ? cli_get(cli, "user") : "");
 	start.workdir = (char *)(cli_get(cli, "workdir") != NULL ? cli_get(cli, "workdir") : "");
@@ -154,7 +154,7 @@ static int open_input(struct exec *e, struct sw_error *err)
 			rpc_stream_half_close(e->stream);
 		return 0;
 	}
-	rc = terminal_input(STDIN_FILENO, &fd, err);
+	rc = terminal_open_pollable(STDIN_FILENO, &fd, err);
 	if (rc != 0)
 		return rc;
 	rc = relay_open(&e->input, e->loop, fd, true, &ops, err);
@@ -169,10 +169,10 @@ static int check_exec_options(struct exec *e, struct sw_error *err)
 	unsigned rows, columns;
 
 	e->tty = cli_flag(e->cli, "tty");
-	for (size_t i = 0; cli_nth(e->cli, "env", i) != NULL; i++)
-		if (strchr(cli_nth(e->cli, "env", i), '=') == NULL)
+	for (size_t i = 0; cli_get_nth(e->cli, "env", i) != NULL; i++)
+		if (strchr(cli_get_nth(e->cli, "env", i), '=') == NULL)
 			return sw_fail(err, SW_EINVAL, "--env %s: expected NAME=VALUE",
-				       cli_nth(e->cli, "env", i));
+				       cli_get_nth(e->cli, "env", i));
 	if (cli_flag(e->cli, "detach") && (e->tty || cli_flag(e->cli, "interactive")))
 		return sw_fail(err, SW_EINVAL, "--detach can't be combined with -i or -t");
 	if (e->tty && cli_flag(e->cli, "interactive") &&
@@ -233,7 +233,7 @@ int cmd_exec(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = open_input(&e, err);
 	if (rc == 0 && e.input_open && e.tty)
-		rc = terminal_raw(STDIN_FILENO, err);
+		rc = terminal_set_raw(STDIN_FILENO, err);
 	if (rc != 0)
 		rpc_stream_cancel(e.stream);
 	run_session(&e);

@@ -93,7 +93,7 @@ static void forward_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 	if (m->data.len > 0 && !relay_write(&c->relay, m->data.data, m->data.len))
 		rpc_stream_pause(s, true);
 	if (m->end)
-		relay_finish(&c->relay);
+		relay_end_output(&c->relay);
 }
 
 static void forward_on_writable(struct rpc_stream *s, void *arg)

@@ -33,7 +33,7 @@ static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 	request.n_managers = n_managers;
 	if (sw_parse_u64(option_or_empty(cli, "data-path-port"), UINT16_MAX, &port))
 		request.vxlan_port = (uint32_t)port; /* `init` itself rejects an invalid port */
-	for (size_t i = 0; (pool = cli_nth(cli, "default-addr-pool", i)) != NULL; i++)
+	for (size_t i = 0; (pool = cli_get_nth(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request.address_pools, &request.n_address_pools, pool);
 	/* Without managers to join, the host would create a cluster, which has a default pool. */
 	if (request.n_address_pools == 0 && n_managers == 0)
@@ -91,7 +91,7 @@ static bool is_skipped(const struct cli *cli, const char *item)
 {
 	const char *skipped;
 
-	for (size_t i = 0; (skipped = cli_nth(cli, "skip-check", i)) != NULL; i++)
+	for (size_t i = 0; (skipped = cli_get_nth(cli, "skip-check", i)) != NULL; i++)
 		if (sw_streq(skipped, item))
 			return true;
 	return false;
@@ -103,7 +103,7 @@ static int validate_skip_options(const struct cli *cli, const Pb__HostCheckReply
 {
 	const char *skipped;
 
-	for (size_t i = 0; (skipped = cli_nth(cli, "skip-check", i)) != NULL; i++) {
+	for (size_t i = 0; (skipped = cli_get_nth(cli, "skip-check", i)) != NULL; i++) {
 		bool known = false;
 
 		for (size_t k = 0; k < r->n_findings && !known; k++)

@@ -20,7 +20,7 @@ enum { CHUNK_SIZE = 128 * 1024, SHORT_ID_LEN = 12, FULL_ID_LEN = sizeof "sha256:
 
 static const char *bare_digest(const char *id)
 {
-	const char *hex = sw_after(id, "sha256:");
+	const char *hex = sw_skip_prefix(id, "sha256:");
 
 	return hex != NULL ? hex : id;
 }
@@ -65,8 +65,8 @@ static const char *matching_reference(const struct cli *cli, const char *full_na
 	sw_autofree char *name = image_familiar_name(full_name);
 	const char *filter, *pattern;
 
-	for (size_t i = 0; (filter = cli_nth(cli, "filter", i)) != NULL; i++)
-		if ((pattern = sw_after(filter, "reference=")) != NULL &&
+	for (size_t i = 0; (filter = cli_get_nth(cli, "filter", i)) != NULL; i++)
+		if ((pattern = sw_skip_prefix(filter, "reference=")) != NULL &&
 		    image_matches(name, pattern))
 			return pattern;
 	return "";

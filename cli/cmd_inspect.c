@@ -77,11 +77,11 @@ static void add_network_containers(struct cli *cli, ProtobufCMessage *network, s
 	sw_automsg Pb__ContainersReply *local = NULL;
 	struct sw_error ignored;
 
-	if (host_containers(cli, "", &local, &ignored) != 0)
+	if (host_list_containers(cli, "", &local, &ignored) != 0)
 		return;
 	for (size_t i = 0; i < local->n_containers; i++) {
-		docker_network_add(f->printed, local->containers[i], &v);
-		docker_network_add(f->all_fields, local->containers[i], &v);
+		docker_network_add_container(f->printed, local->containers[i], &v);
+		docker_network_add_container(f->all_fields, local->containers[i], &v);
 	}
 }
 
@@ -94,7 +94,7 @@ static int find_object(struct inspection *inspection, Pb__Kind kind, const char 
 
 	if (rc == 0)
 		rc = kind == PB__KIND__KIND_NODE
-			     ? host_node(inspection->cli, ref, (Pb__Node **)&object, err)
+			     ? host_get_node(inspection->cli, ref, (Pb__Node **)&object, err)
 			     : client_get(c, kind, ref, &object, err);
 	if (rc != 0 || (rc = load_related(inspection, kind, err)) != 0)
 		return rc;
@@ -112,7 +112,7 @@ static int find_container(struct cli *cli, const char *ref, struct json_forms *r
 {
 	sw_automsg Pb__ContainersReply *found = NULL;
 	sw_autojson json_t *image = NULL;
-	int rc = *ref != 0 ? host_containers(cli, ref, &found, err)
+	int rc = *ref != 0 ? host_list_containers(cli, ref, &found, err)
 			   : sw_fail(err, SW_EINVAL, "a name must not be empty");
 
 	if (rc != 0)
@@ -121,7 +121,7 @@ static int find_container(struct cli *cli, const char *ref, struct json_forms *r
 		.networks = {(ProtobufCMessage **)found->networks, found->n_networks}};
 
 	if (*found->containers[0]->image_id != 0 &&
-	    (rc = host_image(cli, found->containers[0]->image_id, &image, err)) != 0)
+	    (rc = host_get_image(cli, found->containers[0]->image_id, &image, err)) != 0)
 		return rc;
 	ret->printed = docker_container(found->containers[0], image, &v);
 	v.all_fields = true;
@@ -132,7 +132,7 @@ static int find_container(struct cli *cli, const char *ref, struct json_forms *r
 static int find_image(struct cli *cli, const char *ref, struct json_forms *ret,
 		      struct sw_error *err)
 {
-	int rc = host_image(cli, ref, &ret->printed, err);
+	int rc = host_get_image(cli, ref, &ret->printed, err);
 
 	ret->all_fields = json_incref(ret->printed);
 	return rc;

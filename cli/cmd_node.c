@@ -73,7 +73,7 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *r, uint64
 	 * --format and --quiet show the full ID, because scripts compare it with the one from
 	 * `info`.
 	 */
-	shown_id = sw_asprintf("%s%s", as_table ? cmd_id(cli, n->id, id) : sw_id(n->id).s,
+	shown_id = sw_asprintf("%s%s", as_table ? cmd_format_id(cli, n->id, id) : sw_id(n->id).s,
 			       is_self && as_table ? " *" : "");
 	return json_pack(
 		"{sssssbssssssssssssso}", "ID", shown_id, "Hostname", d != NULL ? d->hostname : "",
@@ -116,7 +116,7 @@ int cmd_node_ls(struct cli *cli, struct sw_error *err)
 		json_object_set_new(row, "TLSStatus",
 				    json_string(has_current_ca ? "Ready" : "Needs Rotation"));
 		json_object_set_new(row, "LabelMap",
-				    cmd_labels(n->spec->labels, n->spec->n_labels));
+				    cmd_labels_to_json(n->spec->labels, n->spec->n_labels));
 		json_object_set_new(
 			row, "FilterOnly",
 			json_pack("{ssss}", "ID", sw_id(n->id).s, "Membership", "accepted"));
@@ -139,8 +139,8 @@ int cmd_node_ps(struct cli *cli, struct sw_error *err)
 		sw_auto(objects) struct objects node_tasks = {0};
 		sw_automsg Pb__Node *n = NULL;
 
-		if (host_node(cli, cli->n_args > 0 ? cli->args[i] : "self", &n, err) != 0 ||
-		    cmd_list_of(cli, PB__KIND__KIND_TASK, 0, 0, n->id, &node_tasks, err) != 0)
+		if (host_get_node(cli, cli->n_args > 0 ? cli->args[i] : "self", &n, err) != 0 ||
+		    cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0, 0, n->id, &node_tasks, err) != 0)
 			return err->code;
 		for (size_t k = 0; k < node_tasks.n; k++)
 			msg_add(&tasks.items, &tasks.n, take_ptr(&node_tasks.items[k]));
@@ -152,7 +152,7 @@ static int apply_label_options(struct cli *cli, Pb__NodeSpec *spec, struct sw_er
 {
 	const char *label;
 
-	for (size_t i = 0; (label = cli_nth(cli, "label-add", i)) != NULL; i++) {
+	for (size_t i = 0; (label = cli_get_nth(cli, "label-add", i)) != NULL; i++) {
 		size_t key_len = strcspn(label, "=");
 		sw_autofree char *key = sw_strndup(label, key_len);
 
@@ -161,7 +161,7 @@ static int apply_label_options(struct cli *cli, Pb__NodeSpec *spec, struct sw_er
 		msg_kv_set(&spec->labels, &spec->n_labels, key,
 			   label[key_len] == '=' ? label + key_len + 1 : "");
 	}
-	for (size_t i = 0; (label = cli_nth(cli, "label-rm", i)) != NULL; i++) {
+	for (size_t i = 0; (label = cli_get_nth(cli, "label-rm", i)) != NULL; i++) {
 		for (size_t k = 0; k < spec->n_labels; k++) {
 			if (!sw_streq(spec->labels[k]->key, label))
 				continue;
@@ -200,11 +200,12 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 	}
 	if (cli_flag(cli, "force"))
 		spec->drain_ms = 1; /* the shortest deadline; 0 selects the default */
-	else if (deadline != NULL && (!unit_duration(deadline, &deadline_ns) || deadline_ns <= 0))
+	else if (deadline != NULL &&
+		 (!unit_parse_duration(deadline, &deadline_ns) || deadline_ns <= 0))
 		return sw_fail(err, SW_EINVAL,
 			       "--drain-deadline: expected a duration (5m), not \"%s\"", deadline);
 	else if (deadline != NULL)
-		spec->drain_ms = unit_ms(deadline_ns);
+		spec->drain_ms = unit_ns_to_ms(deadline_ns);
 	return apply_label_options(cli, spec, err);
 }
 
@@ -269,7 +270,7 @@ static int warn_about_local_data(struct cli *cli, const char *ref, struct sw_err
 		bool is_used = false;
 
 		for (size_t k = 0; k < copy->n_users; k++)
-			is_used |= cmd_find(&services, copy->users[k]->service_id) != NULL;
+			is_used |= cmd_find_by_id(&services, copy->users[k]->service_id) != NULL;
 		if (is_used && copy->node_id == n->id)
 			cli_warn("%s has its data (volume %s) on this node, "
 				 "and will wait until the node is active again",

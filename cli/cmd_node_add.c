@@ -85,7 +85,8 @@ static int add_join_command(struct cli *cli, struct sw_buf *script, struct sw_er
 	sw_buf_adds(script, "swarmctl join --token");
 	add_quoted(script, r->token);
 	for (size_t i = 0; i < SW_COUNT(forwarded_options); i++) {
-		for (size_t k = 0; (value = cli_nth(cli, forwarded_options[i], k)) != NULL; k++) {
+		for (size_t k = 0; (value = cli_get_nth(cli, forwarded_options[i], k)) != NULL;
+		     k++) {
 			sw_buf_addf(script, " --%s", forwarded_options[i]);
 			add_quoted(script, value);
 		}
@@ -103,7 +104,7 @@ static int run_over_ssh(const struct cli *cli, const char *host, const struct sw
 			struct sw_error *err)
 {
 	const char *ssh = cli_get(cli, "ssh");
-	sw_autostrv char **argv = unit_words(
+	sw_autostrv char **argv = unit_split_words(
 		ssh != NULL ? ssh : "ssh -o ConnectTimeout=30 -o ServerAliveInterval=30");
 	sw_autoclose int script_fd = memfd_create("script", MFD_CLOEXEC);
 	const int stdio_fds[] = {script_fd, STDOUT_FILENO, STDERR_FILENO};

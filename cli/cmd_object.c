@@ -79,17 +79,17 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	case PB__KIND__KIND_NETWORK:
 		name = network->spec->name;
 		driver = network->spec->driver[0] != 0 ? network->spec->driver : "overlay";
-		labels = cmd_labels(network->spec->labels, network->spec->n_labels);
+		labels = cmd_labels_to_json(network->spec->labels, network->spec->n_labels);
 		break;
 	case PB__KIND__KIND_SECRET:
 		name = ((const Pb__Secret *)object)->spec->name;
-		labels = cmd_labels(((const Pb__Secret *)object)->spec->labels,
-				    ((const Pb__Secret *)object)->spec->n_labels);
+		labels = cmd_labels_to_json(((const Pb__Secret *)object)->spec->labels,
+					    ((const Pb__Secret *)object)->spec->n_labels);
 		break;
 	case PB__KIND__KIND_CONFIG:
 		name = ((const Pb__Config *)object)->spec->name;
-		labels = cmd_labels(((const Pb__Config *)object)->spec->labels,
-				    ((const Pb__Config *)object)->spec->n_labels);
+		labels = cmd_labels_to_json(((const Pb__Config *)object)->spec->labels,
+					    ((const Pb__Config *)object)->spec->n_labels);
 		break;
 	case PB__KIND__KIND_OPERATOR:
 		name = ((const Pb__Operator *)object)->name;
@@ -100,8 +100,8 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 	human_ago(network->created_ms, sw_wall_ms(), created);
 	human_ago(network->updated_ms, sw_wall_ms(), updated);
 	row = json_pack("{ssssssssssss}", "ID",
-			kind == PB__KIND__KIND_NETWORK ? cmd_id(cli, network->id, id)
-						       : cmd_quiet_id(cli, network->id, id),
+			kind == PB__KIND__KIND_NETWORK ? cmd_format_id(cli, network->id, id)
+						       : cmd_full_id_if_quiet(cli, network->id, id),
 			"Name", name, "Driver", driver, "Scope",
 			sw_streq(driver, "bridge") ? "local" : "swarm", "CreatedAt", created,
 			"UpdatedAt", updated);
@@ -205,7 +205,7 @@ static void parse_key_values(struct cli *cli, const char *option, Pb__KeyValue *
 {
 	const char *pair;
 
-	for (size_t i = 0; (pair = cli_nth(cli, option, i)) != NULL; i++) {
+	for (size_t i = 0; (pair = cli_get_nth(cli, option, i)) != NULL; i++) {
 		size_t key_len = strcspn(pair, "=");
 		sw_autofree char *key = sw_strndup(pair, key_len);
 
@@ -244,7 +244,7 @@ static int create_network(struct cli *cli, const struct object_kind *k, struct s
 
 	if (cli_get(cli, "gateway") != NULL && cli_get(cli, "subnet") == NULL)
 		return sw_fail(err, SW_EINVAL, "--gateway requires --subnet");
-	if (cli_nth(cli, "subnet", 1) != NULL || cli_nth(cli, "gateway", 1) != NULL)
+	if (cli_get_nth(cli, "subnet", 1) != NULL || cli_get_nth(cli, "gateway", 1) != NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "a network has one subnet: give --subnet and --gateway only once");
 	s = sw_new(Pb__NetworkSpec);
@@ -347,7 +347,7 @@ static void remove_labels(struct cli *cli, Pb__SecretSpec *s)
 {
 	const char *key;
 
-	for (size_t i = 0; (key = cli_nth(cli, "label-rm", i)) != NULL; i++) {
+	for (size_t i = 0; (key = cli_get_nth(cli, "label-rm", i)) != NULL; i++) {
 		for (size_t k = 0; k < s->n_labels; k++) {
 			if (!sw_streq(s->labels[k]->key, key))
 				continue;

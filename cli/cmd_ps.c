@@ -23,7 +23,7 @@ static const json_t *cached_image(struct cli *cli, const Pb__Container *c, json_
 	json_t *image;
 
 	if (*c->image_id != 0 && json_object_get(cache, c->image_id) == NULL &&
-	    host_image(cli, c->image_id, &image, &ignored) == 0)
+	    host_get_image(cli, c->image_id, &image, &ignored) == 0)
 		json_object_set_new(cache, c->image_id, image);
 	return json_object_get(cache, c->image_id);
 }
@@ -54,8 +54,8 @@ static json_t *container_row(struct cli *cli, const Pb__Container *c, json_t *im
 	sw_autofree char *name = container_name(c),
 			 *image = image_without_digest(container_image(c));
 	sw_autofree char *ports =
-		cmd_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
-			  c->assignment->task);
+		cmd_format_ports(c->revision->ports, container_is_up(c) ? c->revision->n_ports : 0,
+				 c->assignment->task);
 	bool no_trunc = cli_flag(cli, "no-trunc");
 	sw_autofree char *command = quote_command(map_text(summary, "Command"), no_trunc);
 	json_t *row = json_object();
@@ -86,12 +86,12 @@ int cmd_ps(struct cli *cli, struct sw_error *err)
 	sw_autojson json_t *rows = json_array(), *image_cache = json_object();
 	bool include_stopped = cli_flag(cli, "all");
 	const char *filter;
-	int rc = host_containers(cli, "", &reply, err);
+	int rc = host_list_containers(cli, "", &reply, err);
 
 	if (rc != 0)
 		return rc;
-	for (size_t i = 0; (filter = cli_nth(cli, "filter", i)) != NULL; i++)
-		include_stopped |= sw_after(filter, "status=") != NULL;
+	for (size_t i = 0; (filter = cli_get_nth(cli, "filter", i)) != NULL; i++)
+		include_stopped |= sw_skip_prefix(filter, "status=") != NULL;
 	for (size_t i = 0; i < reply->n_containers; i++)
 		if (include_stopped || container_is_up(reply->containers[i]))
 			json_array_append_new(

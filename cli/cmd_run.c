@@ -144,8 +144,8 @@ static int parse_env_options(const struct cli *cli, Pb__ServiceRunRequest *reque
 	char *variable;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && (value = cli_nth(cli, "env", i)) != NULL; i++) {
-		rc = env_flag(value, &variable, err);
+	for (size_t i = 0; rc == 0 && (value = cli_get_nth(cli, "env", i)) != NULL; i++) {
+		rc = env_flag_parse(value, &variable, err);
 		if (rc == 0)
 			msg_add_str(&request->env, &request->n_env, variable);
 		if (rc == 0)
@@ -178,10 +178,10 @@ static int start_from_image(struct run *r, struct sw_error *err)
 	const char *name = cli_get(r->cli, "name");
 	int rc;
 
-	request.spec = service_flags_spec();
+	request.spec = service_flags_new_spec();
 	msg_set_str(&request.spec->name, name != NULL ? name : "");
-	service_flags_command(request.spec, r->cli->args + 1, r->cli->n_args - 1);
-	rc = service_flags_image(request.spec, r->cli->args[0], err);
+	service_flags_set_command(request.spec, r->cli->args + 1, r->cli->n_args - 1);
+	rc = service_flags_set_image(request.spec, r->cli->args[0], err);
 	if (rc == 0)
 		rc = service_flags_apply(r->cli, request.spec, err);
 	/* For a one-off task, --entrypoint "" removes the image's entrypoint. */

@@ -61,15 +61,17 @@ static char *format_replicas(const Pb__Service *s, const struct objects *tasks)
 static json_t *service_row(const struct cli *cli, const Pb__Service *s, const struct objects *tasks)
 {
 	const Pb__ContainerSpec *c = s->spec->task->container;
-	sw_autofree char *ports = cmd_ports(s->ports, s->n_ports, NULL);
+	sw_autofree char *ports = cmd_format_ports(s->ports, s->n_ports, NULL);
 	sw_autofree char *image = image_without_digest(c->image);
 	sw_autofree char *replicas = format_replicas(s, tasks);
 	char id[16];
 	json_t *row;
 
-	row = json_pack("{ssssssssssss}", "ID", cmd_id(cli, s->id, id), "Name", s->spec->name,
-			"Mode", mode_name(s), "Replicas", replicas, "Image", image, "Ports", ports);
-	json_object_set_new(row, "LabelMap", cmd_labels(s->spec->labels, s->spec->n_labels));
+	row = json_pack("{ssssssssssss}", "ID", cmd_format_id(cli, s->id, id), "Name",
+			s->spec->name, "Mode", mode_name(s), "Replicas", replicas, "Image", image,
+			"Ports", ports);
+	json_object_set_new(row, "LabelMap",
+			    cmd_labels_to_json(s->spec->labels, s->spec->n_labels));
 	json_object_set_new(row, "FilterOnly", json_pack("{ss}", "ID", sw_id(s->id).s));
 	return row;
 }
@@ -124,8 +126,8 @@ int cmd_service_ps(struct cli *cli, struct sw_error *err)
 
 		rc = get_service(cli, cli->args[i], &s, err);
 		if (rc == 0)
-			rc = cmd_list_of(cli, PB__KIND__KIND_TASK, 0, s->id, 0, &service_tasks,
-					 err);
+			rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0, s->id, 0,
+					       &service_tasks, err);
 		tasks.items =
 			sw_realloc(tasks.items, (tasks.n + service_tasks.n) * sizeof *tasks.items);
 		for (size_t k = 0; k < service_tasks.n; k++)
@@ -167,9 +169,9 @@ static int fill_new_spec(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *e
 	int rc = apply_mode_option(cli, s, err);
 
 	msg_set_str(&s->name, name != NULL ? name : generated_name);
-	service_flags_command(s, cli->args + 1, cli->n_args - 1);
+	service_flags_set_command(s, cli->args + 1, cli->n_args - 1);
 	if (rc == 0)
-		rc = service_flags_image(s, cli->args[0], err);
+		rc = service_flags_set_image(s, cli->args[0], err);
 	return rc != 0 ? rc : service_flags_apply(cli, s, err);
 }
 
@@ -182,7 +184,7 @@ static void print_warnings(const Pb__IdReply *r)
 int cmd_service_create(struct cli *cli, struct sw_error *err)
 {
 	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
-	Pb__ServiceSpec *spec = service_flags_spec();
+	Pb__ServiceSpec *spec = service_flags_new_spec();
 	Pb__IdReply *r = NULL;
 	struct client *c;
 	uint64_t id = 0;
@@ -249,12 +251,12 @@ int cmd_service_scale(struct cli *cli, struct sw_error *err)
 static int apply_args_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	const char *text = cli_get(cli, "args");
-	char **words = text != NULL ? unit_words(text) : NULL;
+	char **words = text != NULL ? unit_split_words(text) : NULL;
 
 	if (text != NULL && words == NULL)
 		return sw_fail(err, SW_EINVAL, "--args: a quote is not closed in \"%s\"", text);
 	if (words != NULL)
-		service_flags_command(s, words, sw_strv_len(words));
+		service_flags_set_command(s, words, sw_strv_len(words));
 	sw_strv_free(words);
 	return 0;
 }
@@ -265,7 +267,7 @@ static int apply_update_options(struct cli *cli, Pb__ServiceSpec *s, struct sw_e
 	int rc = apply_args_option(cli, s, err);
 
 	if (rc == 0 && image != NULL)
-		rc = service_flags_image(s, image, err);
+		rc = service_flags_set_image(s, image, err);
 	if (cli_flag(cli, "force"))
 		s->task->force_update++;
 	return rc != 0 ? rc : service_flags_apply(cli, s, err);
@@ -385,7 +387,7 @@ static void print_prefix(const struct logs *l, const Pb__LogLine *line, FILE *ou
 	char id[16];
 	sw_autofree char *text =
 		sw_asprintf("%s%s%s@%s", line->task, with_id ? "." : "",
-			    with_id ? cmd_id(l->cli, line->task_id, id) : "",
+			    with_id ? cmd_format_id(l->cli, line->task_id, id) : "",
 			    cli_flag(l->cli, "no-resolve") ? sw_id(line->node_id).s : line->node);
 
 	fprintf(out, "%-40s | ", text);
@@ -433,14 +435,14 @@ static int fill_logs_request(struct cli *cli, Pb__LogsRequest *request, struct s
 	const char *tail = cli_get(cli, "tail"), *since = cli_get(cli, "since");
 
 	request->ref = cli->args[0];
-	request->is_stack = sw_after(cli->command->words, "stack") != NULL;
+	request->is_stack = sw_skip_prefix(cli->command->words, "stack") != NULL;
 	request->follow = cli_flag(cli, "follow");
 	request->tail = -1; /* all lines */
 	if (tail != NULL && !sw_streq(tail, "all") &&
 	    !sw_parse_i64(tail, 0, 1 << 30, &request->tail))
 		return sw_fail(err, SW_EINVAL, "--tail: expected a number or all, not \"%s\"",
 			       tail);
-	if (since != NULL && human_time(since, sw_wall_ms(), &request->since_ms, err) != 0)
+	if (since != NULL && human_parse_time(since, sw_wall_ms(), &request->since_ms, err) != 0)
 		return sw_wrap(err, "--since");
 	return 0;
 }
@@ -455,7 +457,7 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 	uint64_t task_id;
 	int rc = fill_logs_request(cli, &request, err);
 
-	if (!request.is_stack && host_task_of(cli, request.ref, &task_id)) {
+	if (!request.is_stack && host_find_task(cli, request.ref, &task_id)) {
 		task_id_text = sw_id(task_id);
 		request.ref = task_id_text.s;
 		l.is_container = true;

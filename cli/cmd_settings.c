@@ -31,10 +31,10 @@ static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *
 {
 	int64_t ns;
 
-	if (!unit_duration(value, &ns) || ns <= 0)
+	if (!unit_parse_duration(value, &ns) || ns <= 0)
 		return sw_fail(err, SW_EINVAL, "expected a duration (5s, 2160h), not \"%s\"",
 			       value);
-	*ret = unit_ms(ns);
+	*ret = unit_ns_to_ms(ns);
 	return 0;
 }
 
@@ -176,7 +176,7 @@ static const struct {
 	{"webhook-only", set_webhook_filter},
 };
 
-bool settings_are_given(const struct cli *cli)
+bool settings_has_options(const struct cli *cli)
 {
 	for (size_t i = 0; i < SW_COUNT(setting_options); i++)
 		if (cli_get(cli, setting_options[i].option) != NULL)
@@ -189,7 +189,7 @@ static int apply_options(const struct cli *cli, Pb__Cluster *c, struct sw_error 
 	const char *value;
 
 	for (size_t i = 0; i < SW_COUNT(setting_options); i++)
-		for (size_t k = 0; (value = cli_nth(cli, setting_options[i].option, k)) != NULL;
+		for (size_t k = 0; (value = cli_get_nth(cli, setting_options[i].option, k)) != NULL;
 		     k++)
 			if (setting_options[i].apply(c, value, err) != 0)
 				return sw_wrap(err, "--%s", setting_options[i].option);
@@ -249,15 +249,15 @@ int settings_check(const struct cli *cli, struct sw_error *err)
 	return rc != 0 ? rc : cluster_check(&c, err);
 }
 
-int cmd_update(struct cli *cli, struct sw_error *err)
+int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 {
 	int rc;
 
-	if (!settings_are_given(cli))
+	if (!settings_has_options(cli))
 		return sw_fail(err, SW_EINVAL,
 			       "no changes were specified: see swarmctl update --help");
 	if (cli_get(cli, "webhook-only") != NULL &&
-	    (cli_get(cli, "webhook-add") == NULL || cli_nth(cli, "webhook-add", 1) != NULL))
+	    (cli_get(cli, "webhook-add") == NULL || cli_get_nth(cli, "webhook-add", 1) != NULL))
 		return sw_fail(err, SW_EINVAL, "--webhook-only needs exactly one --webhook-add");
 	if ((rc = settings_change(cli, err)) != 0)
 		return rc;

@@ -24,11 +24,11 @@ static const char **option_values(struct cli *cli, const char *option, size_t *r
 {
 	const char **values;
 
-	for (*ret_n = 0; cli_nth(cli, option, *ret_n) != NULL;)
+	for (*ret_n = 0; cli_get_nth(cli, option, *ret_n) != NULL;)
 		++*ret_n;
 	values = sw_new_n(const char *, *ret_n + 1);
 	for (size_t i = 0; i < *ret_n; i++)
-		values[i] = cli_nth(cli, option, i);
+		values[i] = cli_get_nth(cli, option, i);
 	return values;
 }
 
@@ -184,7 +184,8 @@ static int share_credentials(struct cli *cli, const Pb__StackSpec *s, struct sw_
 
 int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 {
-	struct compose_options options = {.name = cli->args[0], .builds = cli_flag(cli, "build")};
+	struct compose_options options = {.name = cli->args[0],
+					  .with_builds = cli_flag(cli, "build")};
 	struct compose_result loaded = {0};
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *r = NULL;
@@ -200,8 +201,8 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = cli_client(cli, &c, err);
 	if (rc == 0)
-		rc = client_open(c, &manager, &loop, err); /* fail before a long build */
-	if (rc == 0 && options.builds)
+		rc = client_connect_manager(c, &manager, &loop, err); /* fail before a long build */
+	if (rc == 0 && options.with_builds)
 		rc = build_stack(cli, &loaded, err);
 	if (rc == 0)
 		rc = resolve_stack(cli, &loaded, policy, err);
@@ -229,7 +230,8 @@ int cmd_stack_config(struct cli *cli, struct sw_error *err)
 	struct compose_options options = {
 		.no_interpolation = cli_flag(cli, "skip-interpolation"),
 		.config_only = true,
-		.config = format != NULL && sw_streq(format, "json") ? COMPOSE_JSON : COMPOSE_YAML,
+		.config_format =
+			format != NULL && sw_streq(format, "json") ? COMPOSE_JSON : COMPOSE_YAML,
 	};
 	sw_auto(compose_result) struct compose_result loaded = {0};
 	int rc;
@@ -266,8 +268,9 @@ int cmd_stack_ls(struct cli *cli, struct sw_error *err)
 		for (size_t k = 0; k < services.n; k++)
 			n_services += ((const Pb__Service *)services.items[k])->stack_id == s->id;
 		snprintf(count, sizeof count, "%zu", n_services);
-		json_array_append_new(rows, json_pack("{ssssss}", "ID", cmd_id(cli, s->id, id),
-						      "Name", s->name, "Services", count));
+		json_array_append_new(rows,
+				      json_pack("{ssssss}", "ID", cmd_format_id(cli, s->id, id),
+						"Name", s->name, "Services", count));
 	}
 	if (rc == 0)
 		rc = cmd_print_rows(cli, rows, "table {{.Name}}\t{{.Services}}", NULL, err);
@@ -310,8 +313,8 @@ int cmd_stack_history(struct cli *cli, struct sw_error *err)
 	int rc = get_stack(cli, cli->args[0], &s, err);
 
 	if (rc == 0)
-		rc = cmd_list_of(cli, PB__KIND__KIND_STACK_GENERATION, s->id, 0, 0, &generations,
-				 err);
+		rc = cmd_list_filtered(cli, PB__KIND__KIND_STACK_GENERATION, s->id, 0, 0,
+				       &generations, err);
 	if (generations.n > 0)
 		qsort(generations.items, generations.n, sizeof *generations.items,
 		      by_generation_descending);
@@ -332,7 +335,7 @@ int cmd_stack_ps(struct cli *cli, struct sw_error *err)
 	int rc = get_stack(cli, cli->args[0], &s, err);
 
 	if (rc == 0)
-		rc = cmd_list_of(cli, PB__KIND__KIND_TASK, s->id, 0, 0, &tasks, err);
+		rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, s->id, 0, 0, &tasks, err);
 	if (rc == 0)
 		rc = cmd_print_tasks(cli, &tasks, err);
 	return rc;
@@ -349,7 +352,7 @@ int cmd_stack_services(struct cli *cli, struct sw_error *err)
 		return 0;
 	}
 	if (rc == 0)
-		rc = cmd_list_of(cli, PB__KIND__KIND_SERVICE, s->id, 0, 0, &services, err);
+		rc = cmd_list_filtered(cli, PB__KIND__KIND_SERVICE, s->id, 0, 0, &services, err);
 	if (rc == 0)
 		rc = cmd_print_services(cli, &services, err);
 	return rc;

@@ -37,7 +37,7 @@ static void status_on_log_line(const ProtobufCMessage *m, void *arg)
 static void print_alert(struct client *c, const Pb__Need *alert, int64_t now_ms)
 {
 	static const struct client_stream_ops ops = {.on_message = status_on_log_line,
-						     .deadline_ms = LOGS_TIMEOUT_MS};
+						     .timeout_ms = LOGS_TIMEOUT_MS};
 	Pb__LogsRequest logs_request = PB__LOGS_REQUEST__INIT;
 	struct sw_id_text task_id = sw_id(alert->task_id);
 	struct sw_error ignored;

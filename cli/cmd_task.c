@@ -118,14 +118,15 @@ static json_t *task_row(const struct cli *cli, const struct named_task *named, b
 
 	sw_autofree char *image = image_text(cli, r);
 	sw_autofree char *ports = r != NULL && named->task->state == PB__TASK_STATE__TASK_RUNNING
-					  ? cmd_ports(r->ports, r->n_ports, named->task)
+					  ? cmd_format_ports(r->ports, r->n_ports, named->task)
 					  : sw_strdup("");
 
 	return json_pack("{sssssssssssssssssss{ssssss}}", "ID",
-			 cmd_quiet_id(cli, named->task->id, id), "Name", name, "Image", image,
-			 "Node", node, "DesiredState", desired, "CurrentState", current, "Error",
-			 error, "Ports", ports, "Health", health_text(named->task), "FilterOnly",
-			 "ID", sw_id(named->task->id).s, "Name", named->name, "Node", node_id.s);
+			 cmd_full_id_if_quiet(cli, named->task->id, id), "Name", name, "Image",
+			 image, "Node", node, "DesiredState", desired, "CurrentState", current,
+			 "Error", error, "Ports", ports, "Health", health_text(named->task),
+			 "FilterOnly", "ID", sw_id(named->task->id).s, "Name", named->name, "Node",
+			 node_id.s);
 }
 
 int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_error *err)
@@ -133,7 +134,7 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 	sw_auto(objects) struct objects services = {0}, revisions = {0}, nodes = {0};
 	struct named_task *sorted = sw_new_n(struct named_task, tasks->n + 1);
 	sw_autojson json_t *rows = json_array();
-	bool is_table = sw_after(cli_get(cli, "format") ?: "table", "table") != NULL;
+	bool is_table = sw_skip_prefix(cli_get(cli, "format") ?: "table", "table") != NULL;
 	size_t n = 0;
 	int rc;
 
@@ -143,8 +144,8 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 	for (size_t i = 0; rc == 0 && i < tasks->n; i++) {
 		const Pb__Task *t = (const Pb__Task *)tasks->items[i];
 
-		sorted[n++] =
-			(struct named_task){t, task_name(t, cmd_find(&services, t->service_id))};
+		sorted[n++] = (struct named_task){
+			t, task_name(t, cmd_find_by_id(&services, t->service_id))};
 	}
 	qsort(sorted, n, sizeof *sorted, by_name_then_age);
 	for (size_t i = 0; i < n; i++) {
@@ -152,8 +153,8 @@ int cmd_print_tasks(struct cli *cli, const struct objects *tasks, struct sw_erro
 		bool is_older = is_table && i > 0 && sw_streq(sorted[i].name, sorted[i - 1].name);
 
 		json_array_append_new(rows, task_row(cli, &sorted[i], is_older,
-						     cmd_find(&revisions, t->revision_id),
-						     cmd_find(&nodes, t->node_id)));
+						     cmd_find_by_id(&revisions, t->revision_id),
+						     cmd_find_by_id(&nodes, t->node_id)));
 	}
 	if (rc == 0)
 		rc = cmd_print_rows(cli, rows,

@@ -49,10 +49,10 @@ static double cpu_percent(const Pb__UsageReply *before, const Pb__NodeUsage *n,
 /* `ref` may be a service, a stack, a node, or a prefix of a task's ID. */
 static bool matches_task(const char *ref, const Pb__NodeUsage *n, const Pb__TaskUsage *t)
 {
-	const char *rest = sw_after(t->name, ref);
+	const char *rest = sw_skip_prefix(t->name, ref);
 
 	return sw_streq(n->node, ref) || sw_streq(t->name, ref) ||
-	       sw_after(sw_id(t->task_id).s, ref) != NULL ||
+	       sw_skip_prefix(sw_id(t->task_id).s, ref) != NULL ||
 	       (rest != NULL && (*rest == '_' || rest == strchr(t->name, '.')));
 }
 
@@ -122,9 +122,10 @@ static json_t *row_to_json(const struct cli *cli, const struct row *r)
 				      human_size(r->task->sent, sent))
 			: sw_strdup("host's");
 
-	return json_pack("{sssssssssssssssi}", "ID", cmd_id(cli, r->task->task_id, id), "Name",
-			 r->task->name, "Node", r->node->node, "CPUPerc", cpu, "MemUsage", memory,
-			 "MemPerc", memory_percent, "NetIO", net, "PIDs", (int)r->task->processes);
+	return json_pack("{sssssssssssssssi}", "ID", cmd_format_id(cli, r->task->task_id, id),
+			 "Name", r->task->name, "Node", r->node->node, "CPUPerc", cpu, "MemUsage",
+			 memory, "MemPerc", memory_percent, "NetIO", net, "PIDs",
+			 (int)r->task->processes);
 }
 
 static int print_usage_table(struct cli *cli, const Pb__UsageReply *before,
@@ -178,7 +179,7 @@ static int parse_top_options(const struct cli *cli, int64_t *ret_interval_ms, st
 	if (!is_valid_order)
 		return sw_fail(err, SW_EINVAL,
 			       "--sort: expected cpu, memory, net or name, not \"%s\"", order);
-	if (interval != NULL && (!unit_duration(interval, &interval_ns) ||
+	if (interval != NULL && (!unit_parse_duration(interval, &interval_ns) ||
 				 interval_ns < 100000000 || interval_ns > 3600 * 1000000000LL))
 		return sw_fail(err, SW_EINVAL,
 			       "--interval: expected a duration between 100ms and 1h, not \"%s\"",

@@ -92,7 +92,7 @@ static json_t *volume_row(const char *name, const struct volume *v)
 			  join_with_commas(v->nodes), "UsedBy", join_with_commas(v->users));
 
 	json_object_set_new(row, "LabelMap",
-			    v->spec != NULL ? cmd_labels(v->spec->labels, v->spec->n_labels)
+			    v->spec != NULL ? cmd_labels_to_json(v->spec->labels, v->spec->n_labels)
 					    : json_object());
 	return row;
 }
@@ -176,8 +176,10 @@ static json_t *describe_volume(const char *name, const struct objects *declared,
 	}
 	object = json_pack(
 		"{ss, ss, ss, so, so}", "Name", name, "Driver", "local", "Scope", "local", "Labels",
-		spec != NULL ? cmd_labels(spec->labels, spec->n_labels) : json_object(), "Options",
-		spec != NULL ? cmd_labels(spec->driver_opts, spec->n_driver_opts) : json_object());
+		spec != NULL ? cmd_labels_to_json(spec->labels, spec->n_labels) : json_object(),
+		"Options",
+		spec != NULL ? cmd_labels_to_json(spec->driver_opts, spec->n_driver_opts)
+			     : json_object());
 	json_object_set(object, "Mountpoint",
 			json_object_get(json_array_get(nodes, 0), "Mountpoint"));
 	json_object_set_new(object, "Nodes", nodes);
@@ -341,7 +343,7 @@ int cmd_volume_prune(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		collect_volumes(&volumes, usage);
 	for (size_t i = 0; i < volumes.n; i++)
-		if (sw_after(volumes.entries[i].key, "anon-") != NULL &&
+		if (sw_skip_prefix(volumes.entries[i].key, "anon-") != NULL &&
 		    ((struct volume *)volumes.entries[i].value)->users == NULL)
 			unused = sw_strv_add(unused, volumes.entries[i].key);
 	if (rc == 0 && unused != NULL)

@@ -32,9 +32,9 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	int rc;
 
 	dir = !sw_is_empty(dir) ? dir : getenv("SWARM_RUN_DIR");
-	cli->where.run_dir = !sw_is_empty(dir) ? dir : "/run/swarm";
-	cli->where.context = cli_context(cli);
-	rc = cli->client != NULL ? 0 : client_new(&cli->where, &cli->client, err);
+	cli->client_options.run_dir = !sw_is_empty(dir) ? dir : "/run/swarm";
+	cli->client_options.context = cli_context(cli);
+	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
 	if (rc == 0)
 		*ret = cli->client;
 	return rc;
@@ -45,7 +45,7 @@ bool cli_is_remote(struct cli *cli)
 	struct client *ignored;
 	struct sw_error err;
 
-	return cli_client(cli, &ignored, &err) == 0 && !sw_is_empty(cli->where.context);
+	return cli_client(cli, &ignored, &err) == 0 && !sw_is_empty(cli->client_options.context);
 }
 
 void cli_print_error(const struct cli *cli, const struct sw_error *err)
@@ -211,7 +211,7 @@ int cli_main(int argc, char **argv)
 		return 0;
 	}
 	/* An invalid --timeout must be refused before the command changes anything. */
-	rc = wait_timeout(&cli, &(uint64_t){0}, &err);
+	rc = wait_parse_timeout(&cli, &(uint64_t){0}, &err);
 	if (rc == 0)
 		rc = run_command(command, &cli, &err);
 	fflush(stdout);

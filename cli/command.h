@@ -37,7 +37,7 @@ struct command {
 	const struct cli_option *options; /* terminated by an empty entry; may be NULL */
 	int (*run)(struct cli *cli, struct sw_error *err);
 	size_t min_args, max_args; /* limits on the number of positional arguments */
-	bool stop_at_arg;          /* options end at the first positional argument */
+	bool stop_at_first_arg;    /* options end at the first positional argument */
 };
 
 /** An option as given on the command line, by its long name. A bare flag has the value "true". */
@@ -52,10 +52,10 @@ struct cli {
 	size_t n_values, cap_values;
 	char **args; /* the positional arguments */
 	size_t n_args;
-	struct client_options where; /* how to reach the cluster; set by cli_client */
-	struct client *client;       /* created by cli_client */
-	char *default_context;       /* used if no context was named */
-	int exit_status;             /* if not 0, overrides the default exit status */
+	struct client_options client_options; /* how to reach the cluster; set by cli_client */
+	struct client *client;                /* created by cli_client */
+	char *default_context;                /* used if no context was named */
+	int exit_status;                      /* if not 0, overrides the default exit status */
 };
 
 extern const struct command cli_commands[]; /* terminated by an empty entry */
@@ -71,7 +71,7 @@ const char *cli_get(const struct cli *cli, const char *name);
 /** Whether a flag is on: it was given, and its last value is not "false". */
 bool cli_flag(const struct cli *cli, const char *name);
 /** The i-th value of an option that may be repeated, or NULL after the last. */
-const char *cli_nth(const struct cli *cli, const char *name, size_t i);
+const char *cli_get_nth(const struct cli *cli, const char *name, size_t i);
 /** Prints why the command failed. The caller decides on the exit status. */
 void cli_print_error(const struct cli *cli, const struct sw_error *err);
 /** Prints a warning to standard error. */
@@ -114,6 +114,6 @@ bool cli_help_group(const char *word, struct sw_buf *out);
 /** Appends the manual page in troff format. */
 void cli_manual(struct sw_buf *out);
 /** Returns the completion script for `shell`, or NULL if the shell is not supported. */
-const char *cli_completion(const char *shell);
+const char *cli_completion_script(const char *shell);
 /** Appends the completion candidates for the last word, one per line. */
 void cli_complete(int argc, char **argv, struct sw_buf *out);

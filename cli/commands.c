@@ -184,7 +184,7 @@ static const struct cli_option run_options[] = {
 	SERVICE_TASK_VALUES(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
-	SERVICE_ADDITIONS(VALUE_OPTION)
+	SERVICE_REPEATABLE(VALUE_OPTION)
 	SERVICE_LISTS(LIST_OPTION)
 	// clang-format on
 	{"env-file", 0, "FILE", "Read environment variables from a file (can be repeated)"},
@@ -203,7 +203,7 @@ static const struct cli_option service_create_options[] = {
 	SERVICE_VALUES(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
-	SERVICE_ADDITIONS(VALUE_OPTION)
+	SERVICE_REPEATABLE(VALUE_OPTION)
 	SERVICE_LISTS(LIST_OPTION)
 	// clang-format on
 	{"env-file", 0, "FILE", "Read environment variables from a file (can be repeated)"},
@@ -224,7 +224,7 @@ static const struct cli_option service_update_options[] = {
 	SERVICE_VALUES(VALUE_OPTION)
 	SERVICE_SHORT_OPTIONS(LETTER_OPTION)
 	SERVICE_SWITCHES(SWITCH_OPTION)
-	SERVICE_ADDITIONS(VALUE_OPTION)
+	SERVICE_REPEATABLE(VALUE_OPTION)
 	SERVICE_LISTS(ADD_RM_OPTIONS)
 	// clang-format on
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
@@ -404,8 +404,8 @@ const struct command cli_commands[] = {
 	{"leave", "[OPTIONS]", "Leave the cluster",
 	 OPTIONS({"force", 'f', NULL, "Leave even if this node is a manager"}), cmd_leave, 0, 0,
 	 false},
-	{"update", "[OPTIONS]", "Update the cluster's settings", cluster_update_options, cmd_update,
-	 0, 0, false},
+	{"update", "[OPTIONS]", "Update the cluster's settings", cluster_update_options,
+	 cmd_cluster_update, 0, 0, false},
 	{"unlock", "", "Unlock this manager after a reboot", NULL, cmd_unlock, 0, 0, false},
 	{"unlock-key", "[OPTIONS]", "Manage the unlock key",
 	 OPTIONS({"rotate", 0, NULL, "Rotate the unlock key"},

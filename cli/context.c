@@ -51,10 +51,10 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 	int rc;
 
 	for (const char *p = text; *p != 0;) {
-		const char *address = sw_after(p, "address ");
+		const char *address = sw_skip_prefix(p, "address ");
 		size_t line_len = strcspn(p, "\n");
 
-		if (sw_after(p, "-----BEGIN CERTIFICATE") != NULL) {
+		if (sw_skip_prefix(p, "-----BEGIN CERTIFICATE") != NULL) {
 			char **field = c.ca == NULL ? &c.ca : c.cert == NULL ? &c.cert : NULL;
 			char *pem = read_pem_block(&p);
 
@@ -65,7 +65,7 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 			*field = pem;
 			continue;
 		}
-		if (sw_after(p, "-----BEGIN ") != NULL) {
+		if (sw_skip_prefix(p, "-----BEGIN ") != NULL) {
 			char *pem = c.key == NULL ? read_pem_block(&p) : NULL;
 
 			if (pem == NULL)
@@ -88,7 +88,7 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err)
 	return rc;
 }
 
-char *context_text(const struct context *c)
+char *context_serialize(const struct context *c)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_CONTEXT_BYTES);
 

@@ -18,7 +18,7 @@ struct context {
 void context_fini(struct context *c);
 int context_parse(const char *text, struct context *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Serializes a context. The caller frees the result. */
-char *context_text(const struct context *c);
+char *context_serialize(const struct context *c);
 /**
  * Names are used as file names, so they may contain only letters, digits, '-', '_' and '.', and
  * must not begin with a dot.

@@ -56,7 +56,7 @@ static json_t *enum_value(const ProtobufCEnumDescriptor *d, int value)
 
 	/* Removes the enum's prefix, so that TASK_RUNNING becomes "running". */
 	for (size_t i = 0; i < SW_COUNT(prefixes); i++) {
-		const char *rest = sw_after(s, prefixes[i]);
+		const char *rest = sw_skip_prefix(s, prefixes[i]);
 
 		if (rest != NULL) {
 			s = rest;
@@ -161,7 +161,7 @@ static json_t *describe_list(const ProtobufCFieldDescriptor *f, const char *p, s
 		f->type == PROTOBUF_C_TYPE_MESSAGE && f->descriptor == &pb__key_value__descriptor;
 	json_t *json = is_map ? json_object() : json_array();
 
-	for (size_t i = 0; i < n; i++, p += msg_width(f->type)) {
+	for (size_t i = 0; i < n; i++, p += msg_type_size(f->type)) {
 		if (is_map) {
 			const Pb__KeyValue *kv = *(Pb__KeyValue *const *)p;
 

@@ -10,7 +10,7 @@
 
 enum { ENV_FILE_MAX_BYTES = 1 << 20 };
 
-int env_flag(const char *text, char **ret, struct sw_error *err)
+int env_flag_parse(const char *text, char **ret, struct sw_error *err)
 {
 	const char *inherited = strchr(text, '=') == NULL ? getenv(text) : NULL;
 
@@ -33,7 +33,7 @@ static int parse_line(const char *line, env_flag_fn on_variable, void *arg, stru
 	return line[name_len] == 0 && getenv(line) == NULL ? 0 : on_variable(arg, line, err);
 }
 
-int env_flag_file(const char *path, env_flag_fn on_variable, void *arg, struct sw_error *err)
+int env_flag_read_file(const char *path, env_flag_fn on_variable, void *arg, struct sw_error *err)
 {
 	sw_autofree char *text = NULL;
 	char *line, *next;

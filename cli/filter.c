@@ -90,14 +90,14 @@ bool filter_match(const json_t *row, const char *const *filters, size_t n)
 	return true;
 }
 
-bool filter_known(const json_t *row, const char *filter)
+bool filter_key_is_known(const json_t *row, const char *filter)
 {
 	size_t key_len = strcspn(filter, "=");
 	const char *field;
 	json_t *value;
 
 	json_object_foreach ((json_t *)row, field, value) {
-		if (sw_streq(field, "FilterOnly") ? filter_known(value, filter)
+		if (sw_streq(field, "FilterOnly") ? filter_key_is_known(value, filter)
 						  : key_selects_field(field, filter, key_len))
 			return true;
 	}

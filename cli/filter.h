@@ -15,7 +15,7 @@
  */
 bool filter_match(const json_t *row, const char *const *filters, size_t n);
 /** Whether rows like this one have the filter's key. */
-bool filter_known(const json_t *row, const char *filter);
+bool filter_key_is_known(const json_t *row, const char *filter);
 /**
  * The keys of rows like this one, as the user types them: "id, name, desired-state". The caller
  * frees.

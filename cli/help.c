@@ -72,7 +72,7 @@ static void add_options_help(const struct cli_option *options, size_t width, str
 static bool is_in_group(const struct command *c)
 {
 	for (size_t i = 0; i < SW_COUNT(groups); i++) {
-		const char *rest = sw_after(c->words, groups[i].word);
+		const char *rest = sw_skip_prefix(c->words, groups[i].word);
 
 		if (rest != NULL && *rest == ' ')
 			return true;
@@ -113,7 +113,7 @@ bool cli_help_group(const char *word, struct sw_buf *out)
 	bool found = false;
 
 	for (const struct command *c = cli_commands; c->words != NULL; c++) {
-		const char *rest = sw_after(c->words, word);
+		const char *rest = sw_skip_prefix(c->words, word);
 
 		if (rest == NULL || *rest != ' ')
 			continue;
@@ -127,7 +127,7 @@ bool cli_help_group(const char *word, struct sw_buf *out)
 
 /* ---- completion ---- */
 
-const char *cli_completion(const char *shell)
+const char *cli_completion_script(const char *shell)
 {
 	if (sw_streq(shell, "bash"))
 		return "_swarmctl() {\n"

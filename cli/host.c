@@ -8,8 +8,8 @@
 #include "proto/container.h"
 #include "proto/msg.h"
 
-int host_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
-		    struct sw_error *err)
+int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
+			 struct sw_error *err)
 {
 	Pb__ContainersRequest req = PB__CONTAINERS_REQUEST__INIT;
 	sw_automsg Pb__ContainersReply *all = NULL;
@@ -38,7 +38,7 @@ int host_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
 	return 0;
 }
 
-int host_image(struct cli *cli, const char *ref, json_t **ret, struct sw_error *err)
+int host_get_image(struct cli *cli, const char *ref, json_t **ret, struct sw_error *err)
 {
 	Pb__ImageRef req = PB__IMAGE_REF__INIT;
 	sw_automsg Pb__ImageInspectReply *reply = NULL;
@@ -50,7 +50,7 @@ int host_image(struct cli *cli, const char *ref, json_t **ret, struct sw_error *
 	return rc;
 }
 
-int host_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_error *err)
+int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_error *err)
 {
 	Pb__InfoRequest req = PB__INFO_REQUEST__INIT;
 	sw_automsg Pb__InfoReply *info = NULL;
@@ -64,7 +64,7 @@ int host_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_error 
 				    info != NULL ? sw_id(info->node_id).s : ref, ret, err);
 }
 
-bool host_task_of(struct cli *cli, const char *ref, uint64_t *ret_task_id)
+bool host_find_task(struct cli *cli, const char *ref, uint64_t *ret_task_id)
 {
 	sw_automsg Pb__ContainersReply *found = NULL;
 	const char *dot = strrchr(ref, '.');
@@ -77,7 +77,7 @@ bool host_task_of(struct cli *cli, const char *ref, uint64_t *ret_task_id)
 	if (container_id_parse(ref, ret_task_id) ||
 	    (dot != strchr(ref, '.') && sw_id_parse(dot + 1, ret_task_id)))
 		return true;
-	if (!container_is_short_id(ref) || host_containers(cli, ref, &found, &ignored) != 0)
+	if (!container_is_short_id(ref) || host_list_containers(cli, ref, &found, &ignored) != 0)
 		return false;
 	*ret_task_id = found->containers[0]->assignment->task->id;
 	return true;

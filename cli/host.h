@@ -7,14 +7,16 @@
 #include <jansson.h>
 
 /** Returns the container that `ref` names. If `ref` is "", returns all containers, newest first. */
-int host_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
-		    struct sw_error *err) SW_MUST_CHECK;
+int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
+			 struct sw_error *err) SW_MUST_CHECK;
 /** Returns the image as Docker's JSON, which the caller releases with json_decref. */
-int host_image(struct cli *cli, const char *ref, json_t **ret, struct sw_error *err) SW_MUST_CHECK;
+int host_get_image(struct cli *cli, const char *ref, json_t **ret,
+		   struct sw_error *err) SW_MUST_CHECK;
 /** Like client_get for a node, but "self" refers to the local node. */
-int host_node(struct cli *cli, const char *ref, Pb__Node **ret, struct sw_error *err) SW_MUST_CHECK;
+int host_get_node(struct cli *cli, const char *ref, Pb__Node **ret,
+		  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Finds the task for a container ID or name. Returns false if `ref` is neither. A short ID is only
  * recognized if its container is on this host.
  */
-bool host_task_of(struct cli *cli, const char *ref, uint64_t *ret_task_id);
+bool host_find_task(struct cli *cli, const char *ref, uint64_t *ret_task_id);

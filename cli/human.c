@@ -153,11 +153,11 @@ static bool parse_date(const char *text, int64_t *ret_seconds)
  * A small number, such as "10", is not accepted as a timestamp, because it is probably a duration
  * that lacks its unit.
  */
-int human_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
+int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms, struct sw_error *err)
 {
 	int64_t n = 0;
 
-	if (sw_streq(text, "now") || (unit_duration(text, &n) && n >= 0))
+	if (sw_streq(text, "now") || (unit_parse_duration(text, &n) && n >= 0))
 		*ret_ms = now_ms - n / 1000000;
 	else if (sw_parse_i64(text, 100000000, UINT32_MAX, &n) || parse_date(text, &n))
 		*ret_ms = n * 1000;

@@ -26,5 +26,5 @@ int human_compare(const char *a, const char *b);
  * Parses "now", a duration before now (10m), seconds since 1970, or a date with an optional time
  * and zone. Without a zone, local time is assumed.
  */
-int human_time(const char *text, int64_t now_ms, int64_t *ret_ms,
-	       struct sw_error *err) SW_MUST_CHECK;
+int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms,
+		     struct sw_error *err) SW_MUST_CHECK;

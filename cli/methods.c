@@ -5,12 +5,12 @@
 #include "proto/local.pb-c.h"
 
 const struct rpc_method cli_methods[METHOD_NR] = {
-#define X(name, lower, in_, out_, kind_, lead_)              \
+#define X(name, lower, in_, out_, kind_, routing_)           \
 	[METHOD_##name] = {.path = CONTROL_PATH #name,       \
 			   .in = &pb__##in_##__descriptor,   \
 			   .out = &pb__##out_##__descriptor, \
 			   .kind = kind_,                    \
-			   .lead = lead_},
+			   .routing = routing_},
 	CONTROL_METHODS(X)
 #undef X
 #define X(name, in_, out_, kind_)                            \

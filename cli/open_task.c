@@ -13,7 +13,7 @@
 /* Whether `ref` is SERVICE or SERVICE.SUFFIX for this service. */
 static bool has_service_prefix(const Pb__Service *s, const char *ref, const char **ret_suffix)
 {
-	const char *rest = sw_after(ref, s->spec->name);
+	const char *rest = sw_skip_prefix(ref, s->spec->name);
 
 	if (rest == NULL || (*rest != 0 && (*rest != '.' || rest[1] == 0)))
 		return false;
@@ -42,14 +42,14 @@ static const Pb__Service *find_named_service(const struct objects *services, con
 
 static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const struct objects *nodes)
 {
-	const Pb__Node *n = cmd_find(nodes, t->node_id);
+	const Pb__Node *n = cmd_find_by_id(nodes, t->node_id);
 	uint64_t slot;
 
 	if (*suffix == 0)
 		return true;
 	if (t->slot != 0)
 		return sw_parse_u64(suffix, UINT32_MAX, &slot) && slot == t->slot;
-	return sw_after(sw_id(t->node_id).s, suffix) != NULL ||
+	return sw_skip_prefix(sw_id(t->node_id).s, suffix) != NULL ||
 	       (n != NULL && n->description != NULL && sw_streq(n->description->hostname, suffix));
 }
 
@@ -74,7 +74,7 @@ static int find_in_service(struct cli *cli, const Pb__Service *s, const char *su
 {
 	sw_auto(objects) struct objects tasks = {0}, nodes = {0};
 	const Pb__Task *best = NULL;
-	int rc = cmd_list_of(cli, PB__KIND__KIND_TASK, 0, s->id, 0, &tasks, err);
+	int rc = cmd_list_filtered(cli, PB__KIND__KIND_TASK, 0, s->id, 0, &tasks, err);
 
 	if (rc == 0)
 		rc = cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err);
@@ -130,11 +130,11 @@ int cmd_open_task(struct cli *cli, const char *ref, Pb__TaskLocation *ret,
 	if (rc != 0)
 		return rc;
 	s = find_named_service(&services, ref, &suffix);
-	if (host_task_of(cli, ref, &task_id))
+	if (host_find_task(cli, ref, &task_id))
 		rc = find_by_id(c, sw_id(task_id).s, ret, err);
 	else
 		rc = s != NULL ? find_in_service(cli, s, suffix, ret, err)
 			       : find_by_id(c, ref, ret, err);
 	objects_fini(&services);
-	return rc != 0 ? rc : client_open(c, ret_channel, ret_loop, err);
+	return rc != 0 ? rc : client_connect_manager(c, ret_channel, ret_loop, err);
 }

@@ -13,7 +13,7 @@ enum {
 static struct outcome_tally count_job_tasks(const struct outcome *o, const Pb__Service *s)
 {
 	const Pb__JobRun *run = service_last_run(s);
-	struct outcome_tally tally = {.wanted = s->spec->replicas};
+	struct outcome_tally tally = {.desired = s->spec->replicas};
 	struct omap_iter it = omap_begin(&o->tasks);
 
 	if (run == NULL)
@@ -23,9 +23,10 @@ static struct outcome_tally count_job_tasks(const struct outcome *o, const Pb__S
 		if (t->service_id != s->id || t->run != run->run)
 			continue;
 		if (t->message[0] != 0 &&
-		    (tally.failing == NULL || t->state_ms > tally.failing->state_ms))
-			tally.failing = t;
-		tally.wanted += service_is_global(s) && t->desired <= PB__TASK_STATE__TASK_COMPLETE;
+		    (tally.failing_task == NULL || t->state_ms > tally.failing_task->state_ms))
+			tally.failing_task = t;
+		tally.desired +=
+			service_is_global(s) && t->desired <= PB__TASK_STATE__TASK_COMPLETE;
 		tally.running += run->state == PB__JOB_STATE__JOB_ACTIVE &&
 				 t->state == PB__TASK_STATE__TASK_COMPLETE;
 	}
@@ -58,7 +59,7 @@ static bool has_proved_stable(const struct outcome *o, const Pb__Service *s)
 
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id && is_up(t) &&
-		    o->began_ms - task_up_since(t) >= monitor_period_ms(o, s))
+		    o->began_ms - task_up_since_ms(t) >= monitor_period_ms(o, s))
 			return true;
 	return false;
 }
@@ -73,11 +74,11 @@ struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s
 	 * Once an update has finished, tasks of an earlier revision also count, because that
 	 * revision can differ only in placement.
 	 */
-	bool rolling = service_is_rolling(s);
+	bool rolling = service_is_updating(s);
 
 	if (service_is_job(s))
 		return count_job_tasks(o, s);
-	tally.wanted = s->spec->replicas;
+	tally.desired = s->spec->replicas;
 	monitor_ms = has_proved_stable(o, s) ? 0 : monitor_period_ms(o, s);
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;) {
 		if (t->service_id != s->id)
@@ -85,16 +86,16 @@ struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING && t->state_ms < o->began_ms)
 			continue; /* failed before this deploy began */
 		if (t->message[0] != 0 && (t->down || t->state != PB__TASK_STATE__TASK_RUNNING) &&
-		    (tally.failing == NULL || t->state_ms > tally.failing->state_ms))
-			tally.failing = t;
+		    (tally.failing_task == NULL || t->state_ms > tally.failing_task->state_ms))
+			tally.failing_task = t;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING ||
 		    (rolling && t->revision_id != s->revision_id))
 			continue;
-		tally.wanted += service_is_global(s);
+		tally.desired += service_is_global(s);
 		tally.running += is_up(t);
 		tally.ready += is_up(t) && t->reachable &&
 			       (t->health == PB__TASK_HEALTH__HEALTH_HEALTHY ||
-				o->now_ms - task_up_since(t) >= monitor_ms);
+				o->now_ms - task_up_since_ms(t) >= monitor_ms);
 	}
 	return tally;
 }
@@ -107,14 +108,14 @@ bool outcome_converged(const struct outcome *o, const Pb__Service *s)
 		return true;
 	if (service_is_job(s))
 		return service_last_run_is(s, PB__JOB_STATE__JOB_SUCCEEDED);
-	return tally.ready >= tally.wanted &&
-	       (service_is_global(s) ? tally.wanted > 0 : tally.running <= tally.wanted) &&
-	       !service_is_rolling(s);
+	return tally.ready >= tally.desired &&
+	       (service_is_global(s) ? tally.desired > 0 : tally.running <= tally.desired) &&
+	       !service_is_updating(s);
 }
 
 bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s)
 {
-	return !o->rollback && s->update != NULL &&
+	return !o->rollback_requested && s->update != NULL &&
 	       s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED;
 }
 
@@ -139,7 +140,7 @@ static bool has_given_up(const struct outcome *o, const Pb__Service *s)
 	}
 	return n_failed > 0 && n_pending == 0 &&
 	       outcome_count(o, s).running + n_failed >= s->spec->replicas &&
-	       !outcome_converged(o, s) && !service_is_rolling(s);
+	       !outcome_converged(o, s) && !service_is_updating(s);
 }
 
 const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service *s)
@@ -152,14 +153,14 @@ const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service
 	for (const Pb__Task *t; (t = omap_next(&it)) != NULL;)
 		if (t->service_id == s->id && t->revision_id == s->revision_id &&
 		    t->desired <= PB__TASK_STATE__TASK_RUNNING && task_is_crash_looping(t) &&
-		    (!is_up(t) || o->now_ms - task_up_since(t) < monitor_ms))
+		    (!is_up(t) || o->now_ms - task_up_since_ms(t) < monitor_ms))
 			return t;
 	return NULL;
 }
 
 bool outcome_failed(const struct outcome *o, const Pb__Service *s)
 {
-	return service_is_paused(s) || outcome_rolled_back(o, s) || has_given_up(o, s) ||
+	return service_update_is_paused(s) || outcome_rolled_back(o, s) || has_given_up(o, s) ||
 	       outcome_crashing_task(o, s) != NULL ||
 	       (service_last_run_is(s, PB__JOB_STATE__JOB_FAILED) && s->spec->schedule == NULL);
 }
@@ -169,7 +170,7 @@ const char *outcome_label(const struct outcome *o, const Pb__Service *s)
 	struct outcome_tally tally = outcome_count(o, s);
 	const struct service_progress progress = {
 		.running = tally.running,
-		.wanted = tally.wanted,
+		.desired = tally.desired,
 		.converged = outcome_converged(o, s),
 		.failed = outcome_failed(o, s),
 		.rolled_back = outcome_rolled_back(o, s),

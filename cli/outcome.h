@@ -16,15 +16,16 @@ struct outcome {
 	int64_t now_ms, began_ms;
 	int64_t monitor_ms; /* overrides the services' monitor time; ignored if negative */
 	/* The user requested a rollback, so a completed one counts as success. */
-	bool rollback;
+	bool rollback_requested;
 };
 
 /** Task counts of one service. */
 struct outcome_tally {
 	uint64_t running; /* for a job, the number of completed tasks */
-	uint64_t wanted;
-	uint64_t ready;          /* reachable, and either healthy or up for the monitor time */
-	const Pb__Task *failing; /* the newest task that failed, or is waiting for a known reason */
+	uint64_t desired;
+	uint64_t ready; /* reachable, and either healthy or up for the monitor time */
+	const Pb__Task
+		*failing_task; /* the newest task that failed, or is waiting for a known reason */
 };
 
 struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s);

@@ -12,16 +12,16 @@
 
 enum { MAX_OUTPUT_BYTES = 256 << 20, SHORT_ID_LEN = 12, MAX_FILTERS = 64 };
 
-char *cmd_id(const struct cli *cli, uint64_t id, char out[16])
+char *cmd_format_id(const struct cli *cli, uint64_t id, char out[16])
 {
 	snprintf(out, 16, "%.*s", cli_flag(cli, "no-trunc") ? SW_ID_LEN : SHORT_ID_LEN,
 		 sw_id(id).s);
 	return out;
 }
 
-char *cmd_quiet_id(const struct cli *cli, uint64_t id, char out[16])
+char *cmd_full_id_if_quiet(const struct cli *cli, uint64_t id, char out[16])
 {
-	return cli_flag(cli, "quiet") ? strcpy(out, sw_id(id).s) : cmd_id(cli, id, out);
+	return cli_flag(cli, "quiet") ? strcpy(out, sw_id(id).s) : cmd_format_id(cli, id, out);
 }
 
 int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
@@ -46,12 +46,12 @@ static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 	const char *filters[MAX_FILTERS];
 	size_t n = 0;
 
-	for (const char *f; (f = cli_nth(cli, "filter", n)) != NULL;) {
+	for (const char *f; (f = cli_get_nth(cli, "filter", n)) != NULL;) {
 		if (n == MAX_FILTERS)
 			return sw_fail(err, SW_EINVAL, "more than %d filters", MAX_FILTERS);
 		if (strchr(f, '=') == NULL)
 			return sw_fail(err, SW_EINVAL, "filter \"%s\": expected KEY=VALUE", f);
-		if (json_array_size(rows) > 0 && !filter_known(json_array_get(rows, 0), f))
+		if (json_array_size(rows) > 0 && !filter_key_is_known(json_array_get(rows, 0), f))
 			return fail_unknown_filter(json_array_get(rows, 0), f, err);
 		filters[n++] = f;
 	}
@@ -84,7 +84,7 @@ int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const cha
 	return rc;
 }
 
-int cmd_for_each_arg(struct cli *cli, cmd_step *step, void *ctx, struct sw_error *err)
+int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *step, void *ctx, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -103,7 +103,7 @@ int cmd_for_each_arg(struct cli *cli, cmd_step *step, void *ctx, struct sw_error
 	return rc;
 }
 
-int cmd_begin_and_await_each(struct cli *cli, cmd_step *begin, cmd_step *await, void *ctx,
+int cmd_begin_and_await_each(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *await, void *ctx,
 			     struct sw_error *err)
 {
 	struct sw_error await_err;
@@ -139,8 +139,8 @@ int cmd_print_inspected(struct cli *cli, const json_t *objects, struct sw_error 
 	return rc;
 }
 
-int cmd_list_of(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
-		uint64_t node_id, struct objects *ret, struct sw_error *err)
+int cmd_list_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
+		      uint64_t node_id, struct objects *ret, struct sw_error *err)
 {
 	Pb__ListRequest req = PB__LIST_REQUEST__INIT;
 	struct client *c;
@@ -155,7 +155,7 @@ int cmd_list_of(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t serv
 
 int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret, struct sw_error *err)
 {
-	return cmd_list_of(cli, kind, 0, 0, 0, ret, err);
+	return cmd_list_filtered(cli, kind, 0, 0, 0, ret, err);
 }
 
 /* Every kind of object begins with its ID (proto/types.proto), so one cast serves for all. */
@@ -164,7 +164,7 @@ static uint64_t id_of(const ProtobufCMessage *m)
 	return ((const Pb__Node *)m)->id;
 }
 
-void *cmd_find(const struct objects *list, uint64_t id)
+void *cmd_find_by_id(const struct objects *list, uint64_t id)
 {
 	size_t lo = 0, hi = list->n;
 
@@ -179,7 +179,7 @@ void *cmd_find(const struct objects *list, uint64_t id)
 	return lo < list->n && id_of(list->items[lo]) == id ? list->items[lo] : NULL;
 }
 
-json_t *cmd_labels(Pb__KeyValue *const *kv, size_t n)
+json_t *cmd_labels_to_json(Pb__KeyValue *const *kv, size_t n)
 {
 	json_t *labels = json_object();
 
@@ -188,7 +188,7 @@ json_t *cmd_labels(Pb__KeyValue *const *kv, size_t n)
 	return labels;
 }
 
-char *cmd_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t)
+char *cmd_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t)
 {
 	static const char *const protocols[] = {"tcp", "udp", "sctp"};
 	struct sw_buf b = SW_BUF_INIT(1 << 16);

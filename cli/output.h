@@ -9,26 +9,26 @@
 #include <jansson.h>
 
 /** Handles the command's argument number `i`. */
-typedef int cmd_step(struct cli *cli, size_t i, void *ctx, struct sw_error *err);
+typedef int cmd_arg_fn(struct cli *cli, size_t i, void *ctx, struct sw_error *err);
 /**
  * Calls `step` for each argument. A failure is reported and does not stop the remaining arguments.
  * Returns the last error.
  */
-int cmd_for_each_arg(struct cli *cli, cmd_step *step, void *ctx,
+int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *step, void *ctx,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Like cmd_for_each_arg, but in two rounds: `begin` for all arguments, then `await`, so that the
  * changes proceed in parallel.
  */
-int cmd_begin_and_await_each(struct cli *cli, cmd_step *begin, cmd_step *await, void *ctx,
+int cmd_begin_and_await_each(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *await, void *ctx,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** Formats an ID for display: its first 12 characters, unless --no-trunc is given. */
-char *cmd_id(const struct cli *cli, uint64_t id, char out[16]);
+char *cmd_format_id(const struct cli *cli, uint64_t id, char out[16]);
 /**
- * Like cmd_id, but --quiet also disables truncation. This is how Docker prints the IDs of nodes,
- * tasks, secrets and configs.
+ * Like cmd_format_id, but --quiet also disables truncation. This is how Docker prints the IDs of
+ * nodes, tasks, secrets and configs.
  */
-char *cmd_quiet_id(const struct cli *cli, uint64_t id, char out[16]);
+char *cmd_full_id_if_quiet(const struct cli *cli, uint64_t id, char out[16]);
 /** Like client_call, using the command's client. */
 int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, void *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -46,17 +46,17 @@ int cmd_print_inspected(struct cli *cli, const json_t *objects, struct sw_error 
 int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
 /** Like cmd_list, but limited to a stack, service or node (0 = any). */
-int cmd_list_of(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
-		uint64_t node_id, struct objects *ret, struct sw_error *err) SW_MUST_CHECK;
+int cmd_list_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
+		      uint64_t node_id, struct objects *ret, struct sw_error *err) SW_MUST_CHECK;
 /** The object with this ID in a list sorted by ID, or NULL. */
-void *cmd_find(const struct objects *list, uint64_t id);
+void *cmd_find_by_id(const struct objects *list, uint64_t id);
 /** Converts labels to a JSON object. */
-json_t *cmd_labels(Pb__KeyValue *const *kv, size_t n);
+json_t *cmd_labels_to_json(Pb__KeyValue *const *kv, size_t n);
 /**
  * Formats the ports that are published on every node, as in "*:80->8080/tcp, …". Given a task,
  * formats its host-mode ports instead.
  */
-char *cmd_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t);
+char *cmd_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t);
 /** Counts a service's running and desired tasks. */
 void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
 		     uint64_t *ret_desired);
@@ -70,7 +70,7 @@ bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint
  * Finds the task that `ref` refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global
  * service, or just SERVICE (its first running task). If a slot has several tasks, the one that
  * should be running is preferred. Also returns a channel for calls to the task, and the channel's
- * loop (see client_open).
+ * loop (see client_connect_manager).
  */
 int cmd_open_task(struct cli *cli, const char *ref, struct Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop,

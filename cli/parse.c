@@ -172,7 +172,7 @@ int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, s
 		else {
 			cli->args = sw_strv_add(cli->args, arg);
 			cli->n_args++;
-			options_ended = options_ended || (c != NULL && c->stop_at_arg);
+			options_ended = options_ended || (c != NULL && c->stop_at_first_arg);
 		}
 		if (rc != 0)
 			return rc;
@@ -184,7 +184,7 @@ int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv, s
 	return 0;
 }
 
-const char *cli_nth(const struct cli *cli, const char *name, size_t i)
+const char *cli_get_nth(const struct cli *cli, const char *name, size_t i)
 {
 	for (size_t k = 0; k < cli->n_values; k++)
 		if (sw_streq(cli->values[k].name, name) && i-- == 0)

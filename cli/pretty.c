@@ -177,7 +177,7 @@ static void print_value(enum format format, const json_t *value, struct sw_buf *
 	char text[40];
 
 	if (format == DURATION) {
-		unit_duration_text(json_integer_value(value), text);
+		unit_format_duration(json_integer_value(value), text);
 		sw_buf_addf(out, " %s", text);
 	} else if (format == BYTES) {
 		sw_buf_addf(out, " %s", human_memory((uint64_t)json_integer_value(value), text));

@@ -62,7 +62,7 @@ static const char *find_stored_auth(const json_t *config, const char *host)
 	return auth;
 }
 
-char *registry_auth_of(const char *host)
+char *registry_auth_for_host(const char *host)
 {
 	sw_autofree char *path = config_path();
 	json_t *config = json_load_file(path, 0, NULL);
@@ -82,7 +82,7 @@ char *registry_auth(const char *image)
 {
 	sw_autofree char *host = image_host(image);
 
-	return registry_auth_of(host);
+	return registry_auth_for_host(host);
 }
 
 static int load_config(const char *path, json_t **ret, struct sw_error *err)

@@ -16,7 +16,7 @@ char *registry_auth(const char *image);
  * Like registry_auth, given the registry's host name. If a helper fails, its message is shown as a
  * warning.
  */
-char *registry_auth_of(const char *host);
+char *registry_auth_for_host(const char *host);
 
 /**
  * Stores the credentials in config.json, which only this user can read. A NULL `auth` removes them.

@@ -12,7 +12,7 @@ int registry_share_host(struct cli *cli, const char *host, struct sw_error *err)
 {
 	Pb__RegistrySetRequest req = PB__REGISTRY_SET_REQUEST__INIT;
 	Pb__RegistrySpec spec = PB__REGISTRY_SPEC__INIT;
-	sw_autofree char *auth = registry_auth_of(host);
+	sw_autofree char *auth = registry_auth_for_host(host);
 	Pb__IdReply *reply = NULL;
 	struct client *c;
 	int rc;

@@ -37,7 +37,8 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum res
 	if (rc == 0)
 		rc = client_get(c, PB__KIND__KIND_STACK, loaded->spec->name, &stack, err);
 	if (rc == 0)
-		rc = cmd_list_of(cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &existing, err);
+		rc = cmd_list_filtered(cli, PB__KIND__KIND_SERVICE, stack->id, 0, 0, &existing,
+				       err);
 	else if (rc == SW_ENOTFOUND)
 		rc = 0;
 	if (rc == 0)
@@ -46,6 +47,6 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum res
 		rc = resolve_images(cli, loaded->spec->services, loaded->spec->n_services,
 				    &existing, policy, err);
 	if (rc == 0)
-		build_stack_warn(loaded);
+		build_stack_warn_unbuilt(loaded);
 	return rc;
 }

@@ -90,10 +90,10 @@ static int check_old_cluster_down(const ProtobufCBinaryData *head, struct sw_err
 /* The path from which the agent reads the restored state. */
 static char *state_path(const struct cli *cli)
 {
-	return sw_asprintf("%s/restore", cli->where.run_dir);
+	return sw_asprintf("%s/restore", cli->client_options.run_dir);
 }
 
-void restore_clean(const struct cli *cli)
+void restore_remove_state(const struct cli *cli)
 {
 	sw_autofree char *file = state_path(cli);
 
@@ -122,7 +122,7 @@ int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryDat
 		return rc;
 	rc = cli_flag(cli, "force") ? 0 : check_old_cluster_down(&backup.head, err);
 	if (rc == 0)
-		rc = sw_write_file_fast(file, backup.state.data, backup.state.len, 0600, err);
+		rc = sw_write_file_nosync(file, backup.state.data, backup.state.len, 0600, err);
 	if (rc == 0) {
 		*ret_head = (ProtobufCBinaryData){backup.head.len,
 						  sw_memdup(backup.head.data, backup.head.len)};

@@ -8,7 +8,7 @@
 static int check_health_flags(const struct cli *cli, struct sw_error *err)
 {
 	for (size_t i = 0; cli_flag(cli, "no-healthcheck") && i < cli->n_values; i++)
-		if (sw_after(cli->values[i].name, "health-") != NULL)
+		if (sw_skip_prefix(cli->values[i].name, "health-") != NULL)
 			return sw_fail(err, SW_EINVAL, "--no-healthcheck conflicts with --%s",
 				       cli->values[i].name);
 	return 0;
@@ -27,11 +27,11 @@ static char *target_path(const char *option, const char *value)
 	Pb__FileRef *ref;
 	Pb__Mount *m;
 
-	if ((is_config || is_secret) && spec_file_ref(value, &ref, NULL) == 0) {
+	if ((is_config || is_secret) && spec_parse_file_ref(value, &ref, NULL) == 0) {
 		target = sw_asprintf("%s%s", is_config && *ref->target != '/' ? "/" : "",
 				     ref->target);
 		msg_free(&ref->base);
-	} else if (is_mount && spec_mount(value, &m, NULL) == 0) {
+	} else if (is_mount && spec_parse_mount(value, &m, NULL) == 0) {
 		target = sw_strdup(m->target);
 		msg_free(&m->base);
 	}
@@ -87,7 +87,7 @@ static int check_mode_conflicts(const struct cli *cli, const Pb__ServiceSpec *s,
 {
 	for (size_t i = 0; i < cli->n_values; i++)
 		for (size_t k = 0; k < SW_COUNT(mode_conflicts); k++)
-			if (sw_after(cli->values[i].name, mode_conflicts[k].prefix) != NULL &&
+			if (sw_skip_prefix(cli->values[i].name, mode_conflicts[k].prefix) != NULL &&
 			    (mode_conflicts[k].modes >> s->mode & 1) != 0)
 				return sw_fail(err, SW_EINVAL, "--%s would have no effect: %s",
 					       cli->values[i].name, mode_conflicts[k].reason);

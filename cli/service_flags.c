@@ -7,23 +7,23 @@
 #include "cli/service_checks.h"
 #include "proto/msg.h"
 
-Pb__ServiceSpec *service_flags_spec(void)
+Pb__ServiceSpec *service_flags_new_spec(void)
 {
 	Pb__ServiceSpec *s = sw_new(Pb__ServiceSpec);
 
 	pb__service_spec__init(s);
 	s->task = sw_new(Pb__TaskSpec);
 	pb__task_spec__init(s->task);
-	ENSURE(s->task->container, Pb__ContainerSpec, container_spec);
+	ENSURE_MSG(s->task->container, Pb__ContainerSpec, container_spec);
 	return s;
 }
 
-int flag_expected(const char *expected, const char *value, struct sw_error *err)
+int flag_fail_expected(const char *expected, const char *value, struct sw_error *err)
 {
 	return sw_fail(err, SW_EINVAL, "expected %s, not \"%s\"", expected, value);
 }
 
-void flag_clear_texts(char **strings, size_t *n)
+void flag_clear_strings(char **strings, size_t *n)
 {
 	while (*n > 0)
 		free(strings[--*n]);
@@ -46,7 +46,7 @@ static const struct flag flags[] = {
 			SERVICE_SWITCHES(X)
 #undef X
 #define X(name, arg, fn, help) {name, flag_add_##fn, NULL},
-				SERVICE_ADDITIONS(X)
+				SERVICE_REPEATABLE(X)
 #undef X
 #define X(name, letter, update, arg, rm_arg, fn, help)                     \
 	{name, flag_add_##fn, NULL}, {update "-add", flag_add_##fn, NULL}, \
@@ -73,8 +73,8 @@ static int read_env_files(const struct cli *cli, Pb__ServiceSpec *spec, struct s
 	const char *path;
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && (path = cli_nth(cli, "env-file", i)) != NULL; i++)
-		rc = env_flag_file(path, add_env_line, spec, err);
+	for (size_t i = 0; rc == 0 && (path = cli_get_nth(cli, "env-file", i)) != NULL; i++)
+		rc = env_flag_read_file(path, add_env_line, spec, err);
 	return rc != 0 ? sw_wrap(err, "--env-file") : 0;
 }
 
@@ -84,7 +84,7 @@ static bool is_overridden_cap_drop(const struct cli *cli, const struct cli_value
 	const char *added;
 
 	for (size_t i = 0;
-	     sw_streq(option->name, "cap-drop") && (added = cli_nth(cli, "cap-add", i)) != NULL;
+	     sw_streq(option->name, "cap-drop") && (added = cli_get_nth(cli, "cap-add", i)) != NULL;
 	     i++)
 		if (flag_same_cap(added, option->value) && !flag_same_cap(added, "RESET"))
 			return true;
@@ -179,10 +179,10 @@ int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec, struct sw_
 	return rc;
 }
 
-int service_flags_image(Pb__ServiceSpec *spec, const char *image, struct sw_error *err)
+int service_flags_set_image(Pb__ServiceSpec *spec, const char *image, struct sw_error *err)
 {
 	sw_autofree char *normalized = NULL;
-	int rc = spec_image(image, &normalized, err);
+	int rc = spec_normalize_image(image, &normalized, err);
 
 	if (rc != 0)
 		return rc;
@@ -190,11 +190,11 @@ int service_flags_image(Pb__ServiceSpec *spec, const char *image, struct sw_erro
 	return 0;
 }
 
-void service_flags_command(Pb__ServiceSpec *spec, char *const *words, size_t n_words)
+void service_flags_set_command(Pb__ServiceSpec *spec, char *const *words, size_t n_words)
 {
 	Pb__ContainerSpec *c = spec->task->container;
 
-	flag_clear_texts(c->command, &c->n_command);
+	flag_clear_strings(c->command, &c->n_command);
 	for (size_t i = 0; i < n_words; i++)
 		msg_add_str(&c->command, &c->n_command, words[i]);
 	c->command_set = n_words > 0;

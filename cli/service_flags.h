@@ -100,7 +100,7 @@
 	X("tty", 't', tty, "Allocate a pseudo-TTY")
 
 /* Options that accumulate when repeated, and have the same name in both commands. */
-#define SERVICE_ADDITIONS(X)                                                               \
+#define SERVICE_REPEATABLE(X)                                                              \
 	X("cap-add", "CAPABILITY", cap_add, "Add a Linux capability (can be repeated)")    \
 	X("cap-drop", "CAPABILITY", cap_drop, "Drop a Linux capability (can be repeated)") \
 	X("log-opt", "KEY=VALUE", log_opt, "Logging driver option (can be repeated)")
@@ -134,12 +134,12 @@
 	X("ulimit", 0, "ulimit", "NAME=SOFT[:HARD]", "NAME", ulimit, "a ulimit option")
 
 /** Creates an empty spec for the functions below. */
-Pb__ServiceSpec *service_flags_spec(void);
+Pb__ServiceSpec *service_flags_new_spec(void);
 /** Sets the image. Returns SW_EINVAL for an invalid reference. */
-int service_flags_image(Pb__ServiceSpec *spec, const char *image,
-			struct sw_error *err) SW_MUST_CHECK;
+int service_flags_set_image(Pb__ServiceSpec *spec, const char *image,
+			    struct sw_error *err) SW_MUST_CHECK;
 /** Sets the container's command. If `n_words` is 0, the image's command is used. */
-void service_flags_command(Pb__ServiceSpec *spec, char *const *words, size_t n_words);
+void service_flags_set_command(Pb__ServiceSpec *spec, char *const *words, size_t n_words);
 /**
  * Applies the options to the spec: removals first, then the others in the order of the command
  * line.

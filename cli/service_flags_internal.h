@@ -8,7 +8,7 @@
  * Creates the submessage `field` if it is NULL. `snake_name` is the type's name as it appears in
  * its init function, such as log_driver in pb__log_driver__init.
  */
-#define ENSURE(field, Type, snake_name)                  \
+#define ENSURE_MSG(field, Type, snake_name)              \
 	do {                                             \
 		if ((field) == NULL) {                   \
 			(field) = sw_new(Type);          \
@@ -17,9 +17,9 @@
 	} while (0)
 
 /** Returns SW_EINVAL with a message such as: expected a number, not "abc". */
-int flag_expected(const char *expected, const char *value, struct sw_error *err);
+int flag_fail_expected(const char *expected, const char *value, struct sw_error *err);
 /** Frees the strings of a repeated field and sets *n to 0. */
-void flag_clear_texts(char **strings, size_t *n);
+void flag_clear_strings(char **strings, size_t *n);
 
 /* service_values.c: single values and switches. */
 #define X(name, arg, fn, help) \
@@ -42,7 +42,7 @@ bool flag_same_cap(const char *existing, const char *value);
 /* These add to and remove from lists. They return SW_ENOTFOUND if there is nothing to remove. */
 #define X(name, arg, fn, help) \
 	int flag_add_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err);
-SERVICE_ADDITIONS(X)
+SERVICE_REPEATABLE(X)
 #undef X
 #define X(name, letter, update, arg, rm_arg, fn, help)                                  \
 	int flag_add_##fn(Pb__ServiceSpec *s, const char *value, struct sw_error *err); \

@@ -106,7 +106,7 @@ static bool is_ip_address(const char *s)
 ADD(dns)
 {
 	if (!is_ip_address(value))
-		return flag_expected("an address", value, err);
+		return flag_fail_expected("an address", value, err);
 	upsert_string(&s->task->container->dns, &s->task->container->n_dns, value, same_string);
 	return 0;
 }
@@ -114,7 +114,7 @@ ADD(dns)
 ADD(env)
 {
 	sw_autofree char *line = NULL;
-	int rc = env_flag(value, &line, err);
+	int rc = env_flag_parse(value, &line, err);
 
 	if (rc == 0)
 		upsert_string(&s->task->container->env, &s->task->container->n_env, line,
@@ -135,7 +135,7 @@ ADD(host)
 		address[len - 2] = 0;
 	}
 	if (name_len == 0 || (!is_ip_address(address) && !sw_streq(address, "host-gateway")))
-		return flag_expected("NAME:ADDRESS", value, err);
+		return flag_fail_expected("NAME:ADDRESS", value, err);
 	line = sw_asprintf("%.*s:%s", (int)name_len, value, address);
 	upsert_string(&s->task->container->extra_hosts, &s->task->container->n_extra_hosts, line,
 		      same_string);
@@ -155,7 +155,7 @@ static int add_cap(char ***list, size_t *n, char **opposite, size_t *n_opposite,
 		if (flag_same_cap((*list)[i], value))
 			return 0;
 	if (flag_same_cap(value, "RESET"))
-		flag_clear_texts(*list, n);
+		flag_clear_strings(*list, n);
 	else if (remove_string(opposite, n_opposite, value, flag_same_cap, &ignored) != 0)
 		upsert_string(list, n, value, flag_same_cap);
 	return 0;
@@ -195,7 +195,7 @@ static bool same_constraint(const char *existing, const char *value)
 ADD(constraint)
 {
 	(void)err;
-	ENSURE(s->task->placement, Pb__Placement, placement);
+	ENSURE_MSG(s->task->placement, Pb__Placement, placement);
 	upsert_string(&s->task->placement->constraints, &s->task->placement->n_constraints, value,
 		      same_constraint);
 	return 0;
@@ -203,15 +203,16 @@ ADD(constraint)
 
 RM(constraint)
 {
-	ENSURE(s->task->placement, Pb__Placement, placement);
+	ENSURE_MSG(s->task->placement, Pb__Placement, placement);
 	return remove_string(s->task->placement->constraints, &s->task->placement->n_constraints,
 			     value, same_constraint, err);
 }
 
 static int parse_preference(const char *value, const char **ret_key, struct sw_error *err)
 {
-	*ret_key = sw_after(value, "spread=");
-	return *ret_key != NULL && **ret_key != 0 ? 0 : flag_expected("spread=KEY", value, err);
+	*ret_key = sw_skip_prefix(value, "spread=");
+	return *ret_key != NULL && **ret_key != 0 ? 0
+						  : flag_fail_expected("spread=KEY", value, err);
 }
 
 ADD(preference)
@@ -219,7 +220,7 @@ ADD(preference)
 	const char *key;
 	int rc = parse_preference(value, &key, err);
 
-	ENSURE(s->task->placement, Pb__Placement, placement);
+	ENSURE_MSG(s->task->placement, Pb__Placement, placement);
 	if (rc == 0)
 		msg_add_str(&s->task->placement->spread, &s->task->placement->n_spread, key);
 	return rc;
@@ -230,7 +231,7 @@ RM(preference)
 	const char *key;
 	int rc = parse_preference(value, &key, err);
 
-	ENSURE(s->task->placement, Pb__Placement, placement);
+	ENSURE_MSG(s->task->placement, Pb__Placement, placement);
 	return rc != 0 ? rc
 		       : remove_string(s->task->placement->spread, &s->task->placement->n_spread,
 				       key, same_string, err);
@@ -244,7 +245,7 @@ static int add_pair(Pb__KeyValue ***pairs, size_t *n, const char *value, struct 
 	sw_autofree char *key = sw_strndup(value, key_len);
 
 	if (key_len == 0)
-		return flag_expected("KEY=VALUE", value, err);
+		return flag_fail_expected("KEY=VALUE", value, err);
 	msg_kv_set(pairs, n, key, value[key_len] == '=' ? value + key_len + 1 : "");
 	return 0;
 }
@@ -310,7 +311,7 @@ ADD(sysctl)
 	Pb__ContainerSpec *c = s->task->container;
 
 	return strchr(value, '=') != NULL ? add_pair(&c->sysctls, &c->n_sysctls, value, err)
-					  : flag_expected("KEY=VALUE", value, err);
+					  : flag_fail_expected("KEY=VALUE", value, err);
 }
 
 RM(sysctl)
@@ -326,7 +327,7 @@ ADD(log_opt)
 	if (!spec_supports_log_option(key))
 		cli_warn("--log-opt: %s has no effect: only max-size and max-file are supported",
 			 key);
-	ENSURE(s->task->log, Pb__LogDriver, log_driver);
+	ENSURE_MSG(s->task->log, Pb__LogDriver, log_driver);
 	return add_pair(&s->task->log->options, &s->task->log->n_options, value, err);
 }
 
@@ -340,7 +341,7 @@ static int add_file_ref(Pb__FileRef ***refs, size_t *n, const char *value, bool 
 			struct sw_error *err)
 {
 	Pb__FileRef *ref;
-	int rc = spec_file_ref(value, &ref, err);
+	int rc = spec_parse_file_ref(value, &ref, err);
 
 	if (rc != 0)
 		return rc;
@@ -398,7 +399,7 @@ ADD(mount)
 {
 	Pb__ContainerSpec *c = s->task->container;
 	Pb__Mount *m;
-	int rc = spec_mount(value, &m, err);
+	int rc = spec_parse_mount(value, &m, err);
 
 	if (rc == 0)
 		upsert_item(&c->mounts, &c->n_mounts, mount_matches, m->target, m);
@@ -430,7 +431,7 @@ static Pb__NetworkUse *find_network(const Pb__TaskSpec *t, const char *value)
 ADD(network)
 {
 	Pb__NetworkUse *network;
-	int rc = spec_network(value, &network, err);
+	int rc = spec_parse_network(value, &network, err);
 
 	if (rc == 0 && network->n_driver_opts > 0)
 		cli_warn("--network: driver-opt has no effect: interfaces have no options");
@@ -461,7 +462,7 @@ ADD(port)
 {
 	Pb__PortConfig **ports = NULL;
 	size_t n = 0;
-	int rc = spec_publish(value, &ports, &n, err);
+	int rc = spec_parse_publish(value, &ports, &n, err);
 
 	for (size_t i = 0; i < n; i++) {
 		bool exists = false;
@@ -488,7 +489,7 @@ static bool port_matches(const ProtobufCMessage *m, const char *value)
 	size_t n = 0;
 	bool found = false;
 
-	if (spec_publish(value, &ports, &n, NULL) != 0)
+	if (spec_parse_publish(value, &ports, &n, NULL) != 0)
 		n = 0;
 	for (size_t i = 0; i < n; i++) {
 		const Pb__PortConfig *pattern = ports[i];
@@ -505,7 +506,7 @@ static bool port_matches(const ProtobufCMessage *m, const char *value)
 RM(port)
 {
 	/* Adding the port to a scratch spec checks its syntax. */
-	Pb__ServiceSpec *scratch = service_flags_spec();
+	Pb__ServiceSpec *scratch = service_flags_new_spec();
 	int rc = flag_add_port(scratch, value, err);
 
 	msg_free(&scratch->base);
@@ -521,7 +522,7 @@ ADD(ulimit)
 {
 	Pb__ContainerSpec *c = s->task->container;
 	Pb__Ulimit *u;
-	int rc = spec_ulimit(value, &u, err);
+	int rc = spec_parse_ulimit(value, &u, err);
 
 	if (rc == 0)
 		upsert_item(&c->ulimits, &c->n_ulimits, ulimit_matches, u->name, u);
@@ -547,8 +548,8 @@ ADD(generic)
 
 	if (kind_len == 0 || value[kind_len] == 0 ||
 	    !sw_parse_u64(value + kind_len + 1, INT64_MAX, &amount) || amount == 0)
-		return flag_expected("KIND=N", value, err);
-	ENSURE(s->task->reservations, Pb__Resources, resources);
+		return flag_fail_expected("KIND=N", value, err);
+	ENSURE_MSG(s->task->reservations, Pb__Resources, resources);
 	g = sw_new(Pb__GenericResource);
 	pb__generic_resource__init(g);
 	g->kind = sw_strndup(value, kind_len);
@@ -560,7 +561,7 @@ ADD(generic)
 
 RM(generic)
 {
-	ENSURE(s->task->reservations, Pb__Resources, resources);
+	ENSURE_MSG(s->task->reservations, Pb__Resources, resources);
 	return remove_if(s->task->reservations->generic, &s->task->reservations->n_generic,
 			 generic_matches, value, err);
 }

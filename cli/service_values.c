@@ -8,16 +8,16 @@
 
 static int parse_u64(const char *value, uint64_t *ret, struct sw_error *err)
 {
-	return sw_parse_u64(value, INT64_MAX, ret) ? 0 : flag_expected("a number", value, err);
+	return sw_parse_u64(value, INT64_MAX, ret) ? 0 : flag_fail_expected("a number", value, err);
 }
 
 static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t ns;
 
-	if (!unit_duration(value, &ns) || ns < 0)
-		return flag_expected("a duration (10s, 1m30s)", value, err);
-	*ret = unit_ms(ns);
+	if (!unit_parse_duration(value, &ns) || ns < 0)
+		return flag_fail_expected("a duration (10s, 1m30s)", value, err);
+	*ret = unit_ns_to_ms(ns);
 	return 0;
 }
 
@@ -25,8 +25,8 @@ static int parse_cpus(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t nano_cpus;
 
-	if (!unit_nano_cpus(value, &nano_cpus) || nano_cpus < 0)
-		return flag_expected("a number of CPUs (0.5)", value, err);
+	if (!unit_parse_nano_cpus(value, &nano_cpus) || nano_cpus < 0)
+		return flag_fail_expected("a number of CPUs (0.5)", value, err);
 	*ret = (uint64_t)nano_cpus;
 	return 0;
 }
@@ -35,8 +35,8 @@ static int parse_bytes(const char *value, uint64_t *ret, struct sw_error *err)
 {
 	int64_t n;
 
-	if (!unit_bytes(value, 1024, &n) || n < 0)
-		return flag_expected("a size (50M)", value, err);
+	if (!unit_parse_bytes(value, 1024, &n) || n < 0)
+		return flag_fail_expected("a size (50M)", value, err);
 	*ret = (uint64_t)n;
 	return 0;
 }
@@ -45,8 +45,8 @@ static int parse_ratio(const char *value, double *ret, struct sw_error *err)
 {
 	double ratio;
 
-	if (!unit_float(value, &ratio) || ratio < 0 || ratio > 1)
-		return flag_expected("a number from 0 to 1", value, err);
+	if (!unit_parse_float(value, &ratio) || ratio < 0 || ratio > 1)
+		return flag_fail_expected("a number from 0 to 1", value, err);
 	*ret = ratio;
 	return 0;
 }
@@ -69,7 +69,7 @@ static int parse_enum(const char *const *words, const char *value, int *ret, str
 						   : " or ",
 			    words[i]);
 	}
-	rc = flag_expected(sw_buf_str(&choices), value, err);
+	rc = flag_fail_expected(sw_buf_str(&choices), value, err);
 	sw_buf_fini(&choices);
 	return rc;
 }
@@ -106,7 +106,7 @@ static int parse_enum(const char *const *words, const char *value, int *ret, str
 #define SET_NESTED(name, parent, Type, snake_name, field, parse) \
 	SET(name)                                                \
 	{                                                        \
-		ENSURE(s->parent, Type, snake_name);             \
+		ENSURE_MSG(s->parent, Type, snake_name);         \
 		return parse(value, &s->parent->field, err);     \
 	}
 
@@ -134,11 +134,11 @@ SET_NESTED(restart_window, task->restart, Pb__RestartPolicy, restart_policy, win
 SET(entrypoint)
 {
 	Pb__ContainerSpec *c = s->task->container;
-	char **words = unit_words(value);
+	char **words = unit_split_words(value);
 
 	if (words == NULL)
-		return flag_expected("a command line with balanced quotes", value, err);
-	flag_clear_texts(c->entrypoint, &c->n_entrypoint);
+		return flag_fail_expected("a command line with balanced quotes", value, err);
+	flag_clear_strings(c->entrypoint, &c->n_entrypoint);
 	for (size_t i = 0; i < sw_strv_len(words); i++)
 		msg_add_str(&c->entrypoint, &c->n_entrypoint, words[i]);
 	c->entrypoint_set = c->n_entrypoint > 0;
@@ -151,7 +151,7 @@ SET(oom_score_adj)
 	int64_t n;
 
 	if (!sw_parse_i64(value, -1000, 1000, &n))
-		return flag_expected("a number from -1000 to 1000", value, err);
+		return flag_fail_expected("a number from -1000 to 1000", value, err);
 	s->task->container->oom_score_adj = (int32_t)n;
 	return 0;
 }
@@ -171,7 +171,7 @@ SET(log_driver)
 		cli_warn("--log-driver: \"%s\" has no effect: "
 			 "logs are kept on the node, for \"swarmctl service logs\"",
 			 value);
-	ENSURE(s->task->log, Pb__LogDriver, log_driver);
+	ENSURE_MSG(s->task->log, Pb__LogDriver, log_driver);
 	msg_set_str(&s->task->log->name, value);
 	return 0;
 }
@@ -181,7 +181,7 @@ SET(restart_condition)
 	static const char *const words[] = {"any", "on-failure", "none", NULL};
 	int i, rc = parse_enum(words, value, &i, err);
 
-	ENSURE(s->task->restart, Pb__RestartPolicy, restart_policy);
+	ENSURE_MSG(s->task->restart, Pb__RestartPolicy, restart_policy);
 	if (rc == 0)
 		s->task->restart->condition = (Pb__RestartCondition)i;
 	return rc;
@@ -189,7 +189,7 @@ SET(restart_condition)
 
 SET(restart_delay)
 {
-	ENSURE(s->task->restart, Pb__RestartPolicy, restart_policy);
+	ENSURE_MSG(s->task->restart, Pb__RestartPolicy, restart_policy);
 	s->task->restart->_delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
 	return parse_duration_ms(value, &s->task->restart->delay_ms, err);
 }
@@ -199,7 +199,7 @@ SET(restart_delay)
 static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 {
 	if (*c == NULL) {
-		ENSURE(*c, Pb__UpdateConfig, update_config);
+		ENSURE_MSG(*c, Pb__UpdateConfig, update_config);
 		(*c)->parallelism = 1;
 	}
 	return *c;
@@ -264,10 +264,10 @@ static Pb__Healthcheck *ensure_healthcheck(Pb__ServiceSpec *s)
 {
 	Pb__Healthcheck *h;
 
-	ENSURE(s->task->container->healthcheck, Pb__Healthcheck, healthcheck);
+	ENSURE_MSG(s->task->container->healthcheck, Pb__Healthcheck, healthcheck);
 	h = s->task->container->healthcheck;
 	if (h->n_test > 0 && sw_streq(h->test[0], "NONE"))
-		flag_clear_texts(h->test, &h->n_test);
+		flag_clear_strings(h->test, &h->n_test);
 	return h;
 }
 
@@ -277,7 +277,7 @@ SET(health_cmd)
 	Pb__Healthcheck *h = ensure_healthcheck(s);
 
 	(void)err;
-	flag_clear_texts(h->test, &h->n_test);
+	flag_clear_strings(h->test, &h->n_test);
 	if (*value != 0) {
 		msg_add_str(&h->test, &h->n_test, "CMD-SHELL");
 		msg_add_str(&h->test, &h->n_test, value);
@@ -290,7 +290,7 @@ SET(health_retries)
 	uint64_t n;
 
 	if (!sw_parse_u64(value, 10000, &n))
-		return flag_expected("a number", value, err);
+		return flag_fail_expected("a number", value, err);
 	ensure_healthcheck(s)->retries = (uint32_t)n;
 	return 0;
 }
@@ -319,7 +319,7 @@ SET(health_start_interval)
 
 static Pb__Schedule *ensure_schedule(Pb__ServiceSpec *s)
 {
-	ENSURE(s->schedule, Pb__Schedule, schedule);
+	ENSURE_MSG(s->schedule, Pb__Schedule, schedule);
 	return s->schedule;
 }
 
@@ -357,8 +357,8 @@ SET(schedule_suspend)
 {
 	bool suspend;
 
-	if (!unit_bool(value, &suspend))
-		return flag_expected("true or false", value, err);
+	if (!unit_parse_bool(value, &suspend))
+		return flag_fail_expected("true or false", value, err);
 	ensure_schedule(s)->suspend = suspend;
 	return 0;
 }
@@ -379,7 +379,7 @@ void flag_switch_no_healthcheck(Pb__ServiceSpec *s, bool on)
 		return;
 	msg_free(c->healthcheck != NULL ? &c->healthcheck->base : NULL);
 	c->healthcheck = NULL;
-	ENSURE(c->healthcheck, Pb__Healthcheck, healthcheck);
+	ENSURE_MSG(c->healthcheck, Pb__Healthcheck, healthcheck);
 	msg_add_str(&c->healthcheck->test, &c->healthcheck->n_test, "NONE");
 }
 

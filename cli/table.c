@@ -146,7 +146,7 @@ int table_print(const json_t *rows, const char *format, const char *default_form
 	if (sw_streq(format, "json"))
 		format = "{{json .}}";
 	unescaped = unescape(format);
-	table_format = sw_after(unescaped, "table ");
+	table_format = sw_skip_prefix(unescaped, "table ");
 	if (table_format != NULL) {
 		json_t *header = header_row(table_format, headers);
 

@@ -28,7 +28,7 @@ void terminal_restore(void)
 	raw_fd = -1;
 }
 
-int terminal_raw(int fd, struct sw_error *err)
+int terminal_set_raw(int fd, struct sw_error *err)
 {
 	struct termios raw;
 
@@ -99,7 +99,7 @@ static bool is_pollable(int fd)
 	return epoll_fd >= 0 && epoll_ctl(epoll_fd, EPOLL_CTL_ADD, fd, &e) == 0;
 }
 
-int terminal_input(int fd, int *ret_fd, struct sw_error *err)
+int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err)
 {
 	sw_autoclose int duplicate = fcntl(fd, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
 	int fds[2];
@@ -123,7 +123,7 @@ int terminal_input(int fd, int *ret_fd, struct sw_error *err)
 	return 0;
 }
 
-int terminal_ask(const char *prompt, bool secret, char **ret, struct sw_error *err)
+int terminal_prompt(const char *prompt, bool secret, char **ret, struct sw_error *err)
 {
 	struct termios saved, modified;
 	bool is_tty = isatty(STDIN_FILENO) && tcgetattr(STDIN_FILENO, &saved) == 0;
@@ -145,7 +145,7 @@ int terminal_ask(const char *prompt, bool secret, char **ret, struct sw_error *e
 	if (sw_is_empty(*ret)) {
 		free(take_ptr(ret));
 		return sw_fail(err, SW_EINVAL, "no %s was given",
-			       sw_after(prompt, "Enter ") ?: prompt);
+			       sw_skip_prefix(prompt, "Enter ") ?: prompt);
 	}
 	return 0;
 }

@@ -7,7 +7,7 @@
 #include <stddef.h>
 
 /** Puts the terminal in raw mode until terminal_restore is called or the program exits. */
-int terminal_raw(int fd, struct sw_error *err) SW_MUST_CHECK;
+int terminal_set_raw(int fd, struct sw_error *err) SW_MUST_CHECK;
 void terminal_restore(void);
 /**
  * Writes to standard output or error without buffering. Blocks even if `fd` is non-blocking, as it
@@ -21,9 +21,10 @@ bool terminal_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
  * Reads a line from standard input, and prompts first if the input is a terminal. With `secret`,
  * the input is not echoed.
  */
-int terminal_ask(const char *prompt, bool secret, char **ret, struct sw_error *err) SW_MUST_CHECK;
+int terminal_prompt(const char *prompt, bool secret, char **ret,
+		    struct sw_error *err) SW_MUST_CHECK;
 /**
  * Opens a pollable descriptor that delivers the input of `fd`. This is a duplicate of `fd` or, if
  * `fd` can't be polled (a regular file), a pipe that a thread fills.
  */
-int terminal_input(int fd, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
+int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;

@@ -54,24 +54,24 @@ static int read_monitor_override(int64_t *ret_ms, struct sw_error *err)
 	*ret_ms = -1;
 	if (sw_is_empty(text))
 		return 0;
-	if (!unit_duration(text, &ns) || ns < 0)
+	if (!unit_parse_duration(text, &ns) || ns < 0)
 		return sw_fail(err, SW_EINVAL, "SWARM_MONITOR=%s: expected a duration, such as 5s",
 			       text);
 	*ret_ms = ns / 1000000;
 	return 0;
 }
 
-int wait_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err)
+int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err)
 {
 	const char *text = cli_get(cli, "timeout");
 	int64_t ns;
 
 	if (text == NULL)
 		return 0;
-	if (!unit_duration(text, &ns) || ns <= 0)
+	if (!unit_parse_duration(text, &ns) || ns <= 0)
 		return sw_fail(err, SW_EINVAL,
 			       "--timeout: expected a duration (90s, 10m), not \"%s\"", text);
-	*ret_ms = unit_ms(ns);
+	*ret_ms = unit_ns_to_ms(ns);
 	return 0;
 }
 
@@ -87,7 +87,7 @@ static void evaluate_services(struct wait *w)
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
 		all_settled &= outcome_converged(&w->outcome, s) || outcome_failed(&w->outcome, s);
 		w->failed |= outcome_failed(&w->outcome, s);
-		w->paused |= service_is_paused(s);
+		w->paused |= service_update_is_paused(s);
 		w->rolled_back |= outcome_rolled_back(&w->outcome, s);
 	}
 	w->done = all_settled;
@@ -103,9 +103,9 @@ static struct board_row progress_row(const struct wait *w, const Pb__Service *s)
 	return (struct board_row){
 		.name = s->spec->name,
 		.running = tally.running,
-		.wanted = tally.wanted,
+		.desired = tally.desired,
 		.state = outcome_label(&w->outcome, s),
-		.reason = tally.failing != NULL && !settled ? tally.failing->message : "",
+		.reason = tally.failing_task != NULL && !settled ? tally.failing_task->message : "",
 		.settled = settled};
 }
 
@@ -128,9 +128,9 @@ static void redraw(struct wait *w, const struct board_row *rows, size_t n)
 	if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0 || size.ws_row == 0)
 		size = (struct winsize){.ws_col = 80, .ws_row = 24};
 	/* Leave the terminal's last line free for the cursor. */
-	board_table(&b, rows, n, size.ws_col, size.ws_row - 1u);
+	board_format_table(&b, rows, n, size.ws_col, size.ws_row - 1u);
 	if (w->last_printed != NULL) /* move the cursor up, and erase everything below it */
-		printf("\033[%uA\033[J", board_lines(w->last_printed, size.ws_col));
+		printf("\033[%uA\033[J", board_count_lines(w->last_printed, size.ws_col));
 	fputs(sw_buf_str(&b), stdout);
 	free(w->last_printed);
 	w->last_printed = sw_strdup(sw_buf_str(&b));
@@ -141,9 +141,9 @@ static void print_changes(struct wait *w, const struct board_row *rows, size_t n
 	sw_auto(sw_buf) struct sw_buf current = SW_BUF_INIT(1 << 20),
 				      changes = SW_BUF_INIT(1 << 20);
 
-	board_plain(&current, rows, n);
-	board_changes(&changes, w->last_printed != NULL ? w->last_printed : "",
-		      sw_buf_str(&current));
+	board_format_plain(&current, rows, n);
+	board_add_changes(&changes, w->last_printed != NULL ? w->last_printed : "",
+			  sw_buf_str(&current));
 	fputs(sw_buf_str(&changes), stdout);
 	free(w->last_printed);
 	w->last_printed = sw_strdup(sw_buf_str(&current));
@@ -186,13 +186,14 @@ static void print_reasons(const struct wait *w)
 		for (const Pb__Task *t; (t = omap_next(&tasks)) != NULL;)
 			if (t->service_id == s->id && t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 			    (t->down || t->state != PB__TASK_STATE__TASK_RUNNING) &&
-			    t != tally.failing)
+			    t != tally.failing_task)
 				fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, t->slot,
 					task_state_of(t->state)->name,
 					t->message[0] != 0 ? t->message : "no reason given yet");
-		if (tally.failing != NULL && !outcome_converged(&w->outcome, s))
-			fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, tally.failing->slot,
-				task_state_of(tally.failing->state)->name, tally.failing->message);
+		if (tally.failing_task != NULL && !outcome_converged(&w->outcome, s))
+			fprintf(stderr, "%s.%u: %s: %s\n", s->spec->name, tally.failing_task->slot,
+				task_state_of(tally.failing_task->state)->name,
+				tally.failing_task->message);
 	}
 }
 
@@ -211,12 +212,12 @@ static void wait_on_log_line(const ProtobufCMessage *m, void *arg)
 static void print_log_tails(struct wait *w)
 {
 	const struct client_stream_ops ops = {.on_message = wait_on_log_line,
-					      .deadline_ms = LOG_TIMEOUT_MS};
+					      .timeout_ms = LOG_TIMEOUT_MS};
 	struct omap_iter it = omap_begin(&w->outcome.services);
 
 	for (const Pb__Service *s; (s = omap_next(&it)) != NULL;) {
 		const Pb__Task *t = outcome_crashing_task(&w->outcome, s),
-			       *failing = outcome_count(&w->outcome, s).failing;
+			       *failing = outcome_count(&w->outcome, s).failing_task;
 		Pb__LogsRequest req = PB__LOGS_REQUEST__INIT;
 		struct sw_id_text id;
 		struct sw_error ignored;
@@ -348,7 +349,7 @@ static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_erro
 static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 {
 	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
-	int rc = wait_timeout(cli, &timeout_ms, err);
+	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
 		rc = read_monitor_override(&w->outcome.monitor_ms, err);
@@ -382,7 +383,7 @@ int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool
 {
 	Pb__Kind kinds[] = {PB__KIND__KIND_SERVICE, PB__KIND__KIND_TASK};
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct wait w = {.outcome.rollback = rollback};
+	struct wait w = {.outcome.rollback_requested = rollback};
 	int rc = wait_init(&w, cli, err);
 
 	req.kinds = kinds;

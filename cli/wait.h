@@ -4,7 +4,7 @@
 #include "cli/cmd.h"
 
 /** Reads --timeout. Leaves *ret_ms unchanged if the option was not given. */
-int wait_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;
+int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Watches the services of a stack, or a single service (the other ID is 0), until each runs

@@ -131,7 +131,7 @@ int wait_drained(struct cli *cli, const char *node_ref, struct sw_error *err)
 	struct drain d = {.cli = cli, .printed_count = SIZE_MAX};
 	Pb__Node *node = NULL;
 	uint64_t timeout_ms = DEFAULT_TIMEOUT_MS;
-	int rc = wait_timeout(cli, &timeout_ms, err);
+	int rc = wait_parse_timeout(cli, &timeout_ms, err);
 
 	if (rc == 0)
 		rc = cli_client(cli, &d.client, err);

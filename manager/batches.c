@@ -25,7 +25,7 @@ static void apply_reports(struct manager *m, const Pb__StatusBatch *batch)
 			leader_record_status(m->leader, r->node_id, r->statuses[k]);
 	}
 	if (leader_has_work(m->leader))
-		sw_later_call(&m->pass);
+		sw_later_schedule(&m->pass);
 	else if (leader_is_batching(m->leader))
 		manager_arm_pass_timer(m);
 }
@@ -97,7 +97,7 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
 {
 	struct manager *m = arg;
 	struct sw_error err = {0};
-	const struct link *leader = links_leader(m, &err);
+	const struct link *leader = links_find_leader(m, &err);
 	struct report *r = sw_new(struct report);
 	Pb__StatusBatch with_digest = *batch;
 

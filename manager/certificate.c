@@ -158,7 +158,7 @@ int certificate_load(struct manager *m, struct sw_error *err)
 	return rc;
 }
 
-void certificate_protect_log(struct manager *m)
+void certificate_protect_log_key(struct manager *m)
 {
 	SW_MAY_BLOCK(); /* writes one small file, once */
 	struct sw_error err;
@@ -173,7 +173,7 @@ void certificate_check(struct manager *m)
 
 	if (!pki_is_valid_at(&m->cert, sw_wall_ms()) && certificate_load(m, &err) != 0)
 		sw_err("identity not reloaded", SW_ERR(&err));
-	certificate_protect_log(m);
+	certificate_protect_log_key(m);
 	sw_timer_set(&m->cert_timer, CHECK_INTERVAL_MS);
 }
 

@@ -42,7 +42,7 @@ void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *
 {
 	if (batch->index == store_index(m->store) && batch->digest == store_digest(m->store))
 		omap_remove(&m->diverged, omap_id(node_id)); /* the states agree again */
-	if (!store_differs(m->store, batch->index, batch->digest) ||
+	if (!store_digest_differs(m->store, batch->index, batch->digest) ||
 	    omap_has(&m->diverged, omap_id(node_id)))
 		return;
 	omap_set(&m->diverged, omap_id(node_id), m);

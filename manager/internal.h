@@ -28,13 +28,13 @@ struct link {
 	uint64_t raft_id;
 	char address[MAX_ADDRESS];
 	/* the last index of our Raft log at the time the member announced its address, or 0 */
-	uint64_t announced_index;
-	char configured[MAX_ADDRESS]; /* as in the last Raft configuration */
-	struct rpc_channel *channel;  /* for Raft frames and agents' reports */
+	uint64_t index_at_announcement;
+	char configured_address[MAX_ADDRESS]; /* as in the last Raft configuration */
+	struct rpc_channel *channel;          /* for Raft frames and agents' reports */
 	/* for forwarded calls; a separate channel, so that they can't starve Raft traffic */
-	struct rpc_channel *calls;
+	struct rpc_channel *call_channel;
 	struct rpc_stream *stream; /* outgoing Raft frames; NULL while there is no stream */
-	unsigned closing;          /* number of channels that are still closing */
+	unsigned n_closing;        /* number of channels that are still closing */
 };
 
 /** A callback to be called at the end of this turn of the event loop. */
@@ -63,17 +63,17 @@ struct manager {
 	struct ca *ca;
 	struct rpc_server *server;
 	struct webhooks *webhooks;
-	struct census census;        /* used only by the leader */
-	struct sw_histogram latency; /* latency of our own proposals */
+	struct census census;                 /* used only by the leader */
+	struct sw_histogram proposal_latency; /* latency of our own proposals */
 
 	struct store_watcher watcher;
 	struct sw_later pass; /* runs the leader's next pass */
 	struct sw_later members_changed;
-	struct sw_timer due;   /* fires when the leader's next pass is due */
-	struct sw_later defer; /* runs the callbacks in `deferred` */
+	struct sw_timer pass_timer;   /* fires when the leader's next pass is due */
+	struct sw_later run_deferred; /* runs the callbacks in `deferred` */
 	struct sw_list deferred;
 	/* (Raft index, 0) -> struct sw_error: our own entries that the store refused to apply */
-	struct omap failures;
+	struct omap apply_errors;
 	bool leading, bootstrapping;
 	uint64_t leaderless_since_ms;    /* monotonic time at which the leader was lost, or 0 */
 	bool was_leaderless;             /* the last election followed a long time with no leader */
@@ -93,8 +93,8 @@ struct manager {
 	struct omap diverged;   /* (node ID, 0): managers already reported as diverged */
 	struct sw_list probes;  /* probes of silent nodes' hosts */
 	struct sw_strmap zones; /* name -> struct sw_zone */
-	void (*closed)(void *);
-	void *closed_arg;
+	void (*close_cb)(void *);
+	void *close_arg;
 };
 
 /* manager.c */
@@ -115,10 +115,10 @@ void certificate_init(struct manager *m);
  */
 int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the key of the Raft log once the agent has turned autolock on. */
-void certificate_protect_log(struct manager *m);
+void certificate_protect_log_key(struct manager *m);
 /**
- * Extends the certificate if it has expired, and calls certificate_protect_log. Runs again every
- * minute.
+ * Extends the certificate if it has expired, and calls certificate_protect_log_key. Runs again
+ * every minute.
  */
 void certificate_check(struct manager *m);
 
@@ -142,9 +142,9 @@ bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t 
  * Returns the link to the leader, or NULL if we are the leader. If there is no leader, returns NULL
  * and sets *err.
  */
-struct link *links_leader(const struct manager *m, struct sw_error *err);
-/** Like links_leader, but returns the channel for calls to the leader. */
-struct rpc_channel *links_leader_calls(void *arg, struct sw_error *err);
+struct link *links_find_leader(const struct manager *m, struct sw_error *err);
+/** Like links_find_leader, but returns the channel for calls to the leader. */
+struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err);
 
 /* membership.c */
 void membership_init(struct manager *m);
@@ -174,13 +174,13 @@ size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
  */
 int recovery_schedule(void *arg, struct sw_error *err);
 /** Carries out the recovery at startup, if recovery_schedule has requested one. */
-int recovery_run_if_marked(struct manager *m, const char *raft_dir, struct sw_error *err);
+int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw_error *err);
 /**
  * Creates the Raft group in `raft_dir` from the backup's state, which `swarmctl init` has put into
  * the state folder.
  */
 int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_error *err);
-void recovery_drop_backup(const struct manager *m);
+void recovery_delete_backup(const struct manager *m);
 
 /* hosts.c */
 /**

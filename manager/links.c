@@ -46,7 +46,7 @@ static void outbound_on_end(struct rpc_stream *s, const struct sw_error *status,
 	(void)s;
 	l->stream = NULL;
 	if (status->code == SW_EREVOKED && !l->manager->closer.closing)
-		cons_disowned(l->manager->cons);
+		cons_membership_revoked(l->manager->cons);
 }
 
 static const struct rpc_stream_ops outbound_ops = {.on_end = outbound_on_end};
@@ -105,8 +105,8 @@ static struct link *link_add(struct manager *m, uint64_t raft_id, const char *ad
 	l->channel = rpc_channel_new(m->loop, &options);
 	rpc_channel_keep_connected(l->channel, true);
 	options.on_state = NULL;
-	l->calls = rpc_channel_new(m->loop, &options);
-	rpc_channel_keep_connected(l->calls, true);
+	l->call_channel = rpc_channel_new(m->loop, &options);
+	rpc_channel_keep_connected(l->call_channel, true);
 	omap_set(&m->links, omap_id(raft_id), l);
 	return l;
 }
@@ -116,7 +116,7 @@ static void link_on_closed(void *arg)
 	struct link *l = arg;
 	struct manager *m = l->manager;
 
-	if (--l->closing > 0)
+	if (--l->n_closing > 0)
 		return;
 	free(l);
 	sw_closer_drop(&m->closer);
@@ -126,8 +126,8 @@ static void link_remove(struct link *l)
 {
 	omap_remove(&l->manager->links, omap_id(l->raft_id));
 	sw_closer_hold(&l->manager->closer);
-	l->closing = 2;
-	rpc_channel_close(l->calls, link_on_closed, l);
+	l->n_closing = 2;
+	rpc_channel_close(l->call_channel, link_on_closed, l);
 	rpc_channel_close(l->channel, link_on_closed, l);
 }
 
@@ -165,8 +165,9 @@ static void link_move(struct link *l, const char *address)
 	sw_info("a manager has moved", SW_STR("from", l->address), SW_STR("to", address));
 	link_remove(l);
 	moved = link_add(l->manager, l->raft_id, address);
-	snprintf(moved->configured, sizeof moved->configured, "%s", l->configured);
-	sw_later_call(&l->manager->members_changed); /* agents need the address, too */
+	snprintf(moved->configured_address, sizeof moved->configured_address, "%s",
+		 l->configured_address);
+	sw_later_schedule(&l->manager->members_changed); /* agents need the address, too */
 }
 
 /*
@@ -182,8 +183,9 @@ static void apply_configured_address(struct manager *m, const struct cons_member
 
 	if (l == NULL)
 		l = link_add(m, member->raft_id, member->address);
-	changed = !sw_streq(l->configured, member->address) && conf_index > l->announced_index;
-	snprintf(l->configured, sizeof l->configured, "%s", member->address);
+	changed = !sw_streq(l->configured_address, member->address) &&
+		  conf_index > l->index_at_announcement;
+	snprintf(l->configured_address, sizeof l->configured_address, "%s", member->address);
 	if (changed)
 		link_move(l, member->address);
 }
@@ -212,7 +214,7 @@ void links_update(struct manager *m)
 		link_remove(l);
 }
 
-struct link *links_leader(const struct manager *m, struct sw_error *err)
+struct link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
 	const char *address;
 	uint64_t leader_id = cons_leader(m->cons, &address);
@@ -227,11 +229,11 @@ struct link *links_leader(const struct manager *m, struct sw_error *err)
 	return l;
 }
 
-struct rpc_channel *links_leader_calls(void *arg, struct sw_error *err)
+struct rpc_channel *links_leader_channel(void *arg, struct sw_error *err)
 {
-	const struct link *l = links_leader(arg, err);
+	const struct link *l = links_find_leader(arg, err);
 
-	return l != NULL ? l->calls : NULL;
+	return l != NULL ? l->call_channel : NULL;
 }
 
 /* ---- incoming frames ---- */
@@ -270,7 +272,7 @@ static void apply_announced_address(struct manager *m, uint64_t raft_id, const c
 		link_add(m, raft_id, address);
 	else
 		link_move(l, address);
-	cons_last_entry(m->cons, &term, &find_link(m, raft_id)->announced_index);
+	cons_last_entry(m->cons, &term, &find_link(m, raft_id)->index_at_announcement);
 }
 
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,

@@ -146,7 +146,7 @@ int main(int argc, char **argv)
 	sw_info("manager started", SW_STR("listen", settings.listen),
 		SW_STR("advertise", settings.advertise), SW_STR("version", SW_VERSION));
 	sw_pulse_start(&program.pulse, &program.loop);
-	(void)sw_blocks_watch(true);
+	(void)sw_mark_loop_thread(true);
 	uv_run(&program.loop, UV_RUN_DEFAULT);
 	uv_loop_close(&program.loop);
 	free(state_dir);

@@ -28,7 +28,7 @@ enum { LONG_LEADERLESS_MS = 5000 };
 
 static void manager_on_defer(struct sw_later *l)
 {
-	struct manager *m = container_of(l, struct manager, defer);
+	struct manager *m = container_of(l, struct manager, run_deferred);
 
 	for (struct sw_list *link; (link = sw_list_pop(&m->deferred)) != NULL;) {
 		struct deferred *d = sw_list_entry(link, struct deferred, link);
@@ -44,7 +44,7 @@ void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, 
 
 	*d = (struct deferred){.cb = cb, .arg = arg, .rc = rc};
 	sw_list_append(&m->deferred, &d->link);
-	sw_later_call(&m->defer);
+	sw_later_schedule(&m->run_deferred);
 }
 
 /* ---- proposals ---- */
@@ -95,8 +95,9 @@ static void proposal_on_committed(void *arg, int status, uint64_t index)
 		proposal_finish(p, status, &err);
 		return;
 	}
-	sw_histogram_observe(&p->manager->latency, (double)(uv_hrtime() - p->started_ns) / 1e9);
-	failure = omap_remove(&p->manager->failures, omap_id(index));
+	sw_histogram_observe(&p->manager->proposal_latency,
+			     (double)(uv_hrtime() - p->started_ns) / 1e9);
+	failure = omap_remove(&p->manager->apply_errors, omap_id(index));
 	if (failure != NULL)
 		err = *failure;
 	free(failure);
@@ -141,7 +142,7 @@ int64_t manager_wall_ms(void *arg)
 static void schedule_pass_if_needed(struct manager *m)
 {
 	if (leader_has_work(m->leader) && !m->closer.closing)
-		sw_later_call(&m->pass);
+		sw_later_schedule(&m->pass);
 }
 
 void manager_arm_pass_timer(struct manager *m)
@@ -151,9 +152,9 @@ void manager_arm_pass_timer(struct manager *m)
 	if (m->closer.closing)
 		return;
 	if (delay_ms == UINT64_MAX)
-		sw_timer_stop(&m->due);
+		sw_timer_stop(&m->pass_timer);
 	else
-		sw_timer_set(&m->due, delay_ms);
+		sw_timer_set(&m->pass_timer, delay_ms);
 }
 
 static void pass_on_done(void *arg, int rc, const struct sw_error *err)
@@ -192,7 +193,7 @@ static void manager_on_pass(struct sw_later *l)
 
 static void manager_on_due(struct sw_timer *t)
 {
-	run_pass(container_of(t, struct manager, due));
+	run_pass(container_of(t, struct manager, pass_timer));
 }
 
 /* ---- bootstrap ---- */
@@ -281,13 +282,13 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 	if (rc == 0 || !cons_is_leader(m->cons))
 		return;
 	/* Keeps the error for proposal_on_committed. At the limit, the oldest is dropped. */
-	if (omap_count(&m->failures) >= MAX_FAILURES) {
-		struct omap_iter it = omap_begin(&m->failures);
+	if (omap_count(&m->apply_errors) >= MAX_FAILURES) {
+		struct omap_iter it = omap_begin(&m->apply_errors);
 
 		free(omap_next(&it));
-		omap_remove(&m->failures, it.key);
+		omap_remove(&m->apply_errors, it.key);
 	}
-	free(omap_set(&m->failures, omap_id(index), sw_memdup(&err, sizeof err)));
+	free(omap_set(&m->apply_errors, omap_id(index), sw_memdup(&err, sizeof err)));
 }
 
 static void *fsm_snapshot_begin(void *arg)
@@ -379,7 +380,7 @@ static void fsm_on_members(void *arg)
 	struct manager *m = arg;
 
 	if (!m->closer.closing)
-		sw_later_call(&m->members_changed);
+		sw_later_schedule(&m->members_changed);
 }
 
 static void fsm_on_fatal(void *arg, const struct sw_error *reason)
@@ -413,7 +414,7 @@ static void manager_on_change(void *arg, const struct store_change *c, uint64_t 
 	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&
 	    ((const Pb__Node *)c->new)->raft_id != 0 && !m->closer.closing)
 		membership_reconcile(m);
-	if (access_is_affected(c))
+	if (access_is_affected_by(c))
 		recheck_admission(m);
 }
 
@@ -429,7 +430,7 @@ int manager_reload(struct manager *m, struct sw_error *err)
 {
 	int rc = certificate_load(m, err);
 
-	certificate_protect_log(m);
+	certificate_protect_log_key(m);
 	recheck_admission(m); /* a root CA may have been dropped */
 	return rc;
 }
@@ -475,7 +476,7 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 		 * The backup is deleted before the bootstrap file; otherwise a crash could leave
 		 * the backup behind.
 		 */
-		recovery_drop_backup(m);
+		recovery_delete_backup(m);
 		drop_bootstrap(m);
 	}
 	return rc;
@@ -501,7 +502,7 @@ static int open_consensus(struct manager *m, struct sw_error *err)
 		.seed = sw_rand_seed(),
 	};
 
-	int rc = recovery_run_if_marked(m, dir, err);
+	int rc = recovery_run_if_scheduled(m, dir, err);
 
 	return rc == 0 ? cons_open(m->loop, &options, &m->cons, err) : rc;
 }
@@ -545,13 +546,13 @@ static void create_parts(struct manager *m)
 		.store = m->store,
 		.leader = m->leader,
 		.proposer = proposer,
-		.managers = membership_status,
-		.leader_channel = links_leader_calls,
-		.newest = get_last_entry,
+		.list_managers = membership_status,
+		.leader_channel = links_leader_channel,
+		.get_last_entry = get_last_entry,
 		.recover = recovery_schedule,
-		.barrier = read_barrier,
-		.zone = zones_get,
-		.self_node = m->node_id,
+		.read_barrier = read_barrier,
+		.find_zone = zones_get,
+		.self_node_id = m->node_id,
 		.loop = m->loop,
 		.tls = m->tls,
 		.arg = m,
@@ -560,13 +561,13 @@ static void create_parts(struct manager *m)
 		.store = m->store,
 		.loop = m->loop,
 		.report = batches_send,
-		.managers = membership_addresses,
+		.manager_addresses = membership_addresses,
 		.arg = m,
 	};
 	const struct ca_env ca_env = {
 		.store = m->store,
 		.proposer = proposer,
-		.managers = membership_addresses,
+		.manager_addresses = membership_addresses,
 		.arg = m,
 	};
 
@@ -593,7 +594,7 @@ static int open_server(struct manager *m, struct sw_error *err)
 		.tables = tables,
 		.arg = m,
 		.max_message = 16 << 20,
-		.leader = links_leader_calls,
+		.leader_channel = links_leader_channel,
 		.admit = admit_caller,
 	};
 	int rc;
@@ -621,9 +622,9 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	m->leader = leader_new(m->store, sw_rand_seed());
 	leader_set_zones(m->leader, zones_get, m);
 	sw_later_init(&m->pass, loop, &m->closer, manager_on_pass);
-	sw_later_init(&m->defer, loop, &m->closer, manager_on_defer);
+	sw_later_init(&m->run_deferred, loop, &m->closer, manager_on_defer);
 	sw_later_init(&m->members_changed, loop, &m->closer, manager_on_members_changed);
-	sw_timer_init(&m->due, loop, &m->closer, manager_on_due);
+	sw_timer_init(&m->pass_timer, loop, &m->closer, manager_on_due);
 	m->watcher = (struct store_watcher){
 		.on_change = manager_on_change, .on_reset = manager_on_reset, .arg = m};
 	store_watch(m->store, &m->watcher);
@@ -654,13 +655,13 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 static void manager_on_all_closed(struct sw_closer *c)
 {
 	struct manager *m = container_of(c, struct manager, closer);
-	void (*cb)(void *) = m->closed;
-	void *arg = m->closed_arg;
-	struct omap_iter it = omap_begin(&m->failures);
+	void (*cb)(void *) = m->close_cb;
+	void *arg = m->close_arg;
+	struct omap_iter it = omap_begin(&m->apply_errors);
 
 	for (void *failure; (failure = omap_next(&it)) != NULL;)
 		free(failure);
-	omap_fini(&m->failures);
+	omap_fini(&m->apply_errors);
 	omap_fini(&m->links);
 	compare_reset(m);
 	ca_free(m->ca);
@@ -678,12 +679,12 @@ static void cons_on_closed(void *arg)
 {
 	struct manager *m = arg;
 
-	manager_on_defer(&m->defer);
+	manager_on_defer(&m->run_deferred);
 	store_unwatch(m->store, &m->watcher);
 	sw_later_close(&m->pass);
-	sw_later_close(&m->defer);
+	sw_later_close(&m->run_deferred);
 	sw_later_close(&m->members_changed);
-	sw_timer_close(&m->due);
+	sw_timer_close(&m->pass_timer);
 	sw_timer_close(&m->cert_timer);
 	sw_closer_close(&m->closer, manager_on_all_closed);
 }
@@ -715,10 +716,10 @@ static void server_on_closed(void *arg)
 
 void manager_close(struct manager *m, void (*cb)(void *), void *arg)
 {
-	m->closed = cb;
-	m->closed_arg = arg;
+	m->close_cb = cb;
+	m->close_arg = arg;
 	if (cons_is_leader(m->cons))
-		cons_transfer(m->cons);
+		cons_transfer_leadership(m->cons);
 	control_end_logs(m->control);
 	control_end_overviews(m->control);
 	hosts_close(m);

@@ -104,7 +104,7 @@ static void join_on_recorded(void *arg, int rc, const struct sw_error *err)
 	if (rc != 0)
 		join_finish(j, err);
 	else
-		cons_add(j->manager->cons, j->raft_id, j->address, join_on_added, j);
+		cons_add_member(j->manager->cons, j->raft_id, j->address, join_on_added, j);
 }
 
 static void join_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -147,7 +147,7 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 		return sw_fail(
 			err, SW_EPRECOND,
 			"another manager is running with this node's identity: stop it first");
-	return level_check(req->level, store_cluster(m->store), err);
+	return level_check_highest(req->level, store_cluster(m->store), err);
 }
 
 /*
@@ -156,7 +156,7 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 static void forward_to_leader(struct manager *m, struct rpc_stream *s, const ProtobufCMessage *msg)
 {
 	struct sw_error err = {0};
-	struct rpc_channel *leader = links_leader_calls(m, &err);
+	struct rpc_channel *leader = links_leader_channel(m, &err);
 
 	if (leader != NULL && rpc_stream_metadata(s, "swarm-forwarded") == NULL) {
 		rpc_forward(s, leader, msg);
@@ -193,7 +193,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	j->raft_id = req->raft_id;
 	j->level = req->level;
 	snprintf(j->address, sizeof j->address, "%s", req->address);
-	turns_started(&m->turns, node_id);
+	turns_release(&m->turns, node_id);
 	/* A member whose Raft ID is not in its node's row must join like a new one. */
 	member.voter &= n->raft_id == req->raft_id;
 	if (member.voter && sw_streq(member.address, req->address) &&
@@ -209,7 +209,7 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 	}
 	j->has_moved = member.voter;
 	if (j->has_moved)
-		cons_add(m->cons, j->raft_id, j->address, join_on_added, j);
+		cons_add_member(m->cons, j->raft_id, j->address, join_on_added, j);
 	else
 		record_member(j, join_on_recorded);
 }
@@ -250,7 +250,7 @@ static void join_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 		return;
 	drop_join_channel(m);
 	if (reply != NULL) {
-		raft_id_drop_old_log(m->options.state_dir);
+		raft_id_delete_old_log(m->options.state_dir);
 		sw_info("joined the managers");
 		return;
 	}
@@ -389,7 +389,7 @@ void membership_reconcile(struct manager *m)
 	}
 	if (id_to_remove != 0) {
 		m->removing_member = true;
-		cons_remove(m->cons, id_to_remove, removal_on_removed, m);
+		cons_remove_member(m->cons, id_to_remove, removal_on_removed, m);
 	}
 }
 

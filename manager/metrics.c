@@ -8,7 +8,7 @@ enum { MAX_METRICS_BYTES = 15 << 20 };
 
 static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 {
-	uint64_t term, last_index, applied = cons_applied(m->cons);
+	uint64_t term, last_index, applied = cons_applied_index(m->cons);
 	const char *leader_address;
 
 	cons_last_entry(m->cons, &term, &last_index);
@@ -22,7 +22,7 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 	sw_metric_gauge(out, "swarm_raft_disk_trouble",
 			"Whether writes to the Raft log are failing.",
 			cons_has_disk_error(m->cons));
-	sw_histogram_write(&m->latency, out, "swarm_raft_transaction_latency_seconds",
+	sw_histogram_write(&m->proposal_latency, out, "swarm_raft_transaction_latency_seconds",
 			   "Time from proposing a change to applying it.");
 }
 
@@ -48,7 +48,7 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 	sw_metric_gauge(out, "swarm_store_diverged",
 			"Managers whose state differs from the leader's.", diverged);
 	sw_metric_gauge(out, "swarm_webhooks_failing", "Webhooks whose last post failed.",
-			webhooks_failing(m->webhooks));
+			webhooks_count_failing(m->webhooks));
 	census_write(&m->census, m->store, out);
 }
 

@@ -74,7 +74,7 @@ void raft_id_retire(const char *state_dir)
 		sw_warn("Raft ID not retired", SW_ERR(&err));
 }
 
-void raft_id_drop_old_log(const char *state_dir)
+void raft_id_delete_old_log(const char *state_dir)
 {
 	SW_MAY_BLOCK(); /* a few files, which rarely exist */
 	sw_autofree char *old_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);

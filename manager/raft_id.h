@@ -17,4 +17,4 @@ int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err);
 /* Marks the ID as retired, because the group has removed this member. */
 void raft_id_retire(const char *state_dir);
 /* Deletes the log of a retired ID. Call this once this manager has joined the group again. */
-void raft_id_drop_old_log(const char *state_dir);
+void raft_id_delete_old_log(const char *state_dir);

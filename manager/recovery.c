@@ -172,7 +172,7 @@ static struct cons_fsm recovery_fsm(struct recovery *r)
 				 .arg = r};
 }
 
-int recovery_run_if_marked(struct manager *m, const char *raft_dir, struct sw_error *err)
+int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
 	struct recovery r = {.manager = m};
 	const struct cons_fsm fsm = recovery_fsm(&r);
@@ -229,7 +229,7 @@ int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_e
 	return rc;
 }
 
-void recovery_drop_backup(const struct manager *m)
+void recovery_delete_backup(const struct manager *m)
 {
 	sw_autofree char *path = backup_path(m);
 

@@ -10,25 +10,25 @@ static void restarts_on_turn_request(struct rpc_stream *s, const ProtobufCMessag
 {
 	struct manager *m = arg;
 	Pb__TurnReply reply = PB__TURN_REPLY__INIT;
-	struct turn_request req = {.node = rpc_stream_peer(s)->node_id};
+	struct turn_request req = {.node_id = rpc_stream_peer(s)->node_id};
 	struct cons_member members[MAX_MEMBERS];
 	size_t n = cons_members(m->cons, members, MAX_MEMBERS);
 	const char *reason;
 
 	(void)msg;
-	req.is_leader = req.node == m->node_id;
+	req.is_leader = req.node_id == m->node_id;
 	for (size_t i = 0; i < n; i++) {
-		bool is_other = membership_node_id(m, members[i].raft_id) != req.node;
+		bool is_other = membership_node_id(m, members[i].raft_id) != req.node_id;
 
-		req.others += is_other;
-		req.caught_up += is_other && members[i].reachable && members[i].caught_up;
+		req.n_others += is_other;
+		req.n_caught_up += is_other && members[i].reachable && members[i].caught_up;
 	}
 	reason = turns_request(&m->turns, &req, sw_mono_ms());
 	reply.granted = reason == NULL;
 	if (reason != NULL)
 		reply.why = (char *)reason;
 	else
-		sw_info("manager may restart", SW_ID("node", req.node));
+		sw_info("manager may restart", SW_ID("node", req.node_id));
 	rpc_stream_reply(s, &reply.base);
 }
 

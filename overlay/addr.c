@@ -9,7 +9,7 @@
 /* fd6e:86b3:4c05::/48; the 40-bit global ID was chosen at random (RFC 4193, 3.2). */
 static const uint8_t prefix[12] = {0xfd, 0x6e, 0x86, 0xb3, 0x4c, 0x05};
 
-struct in6_addr addr_ipv6(uint32_t address)
+struct in6_addr addr_to_ipv6(uint32_t address)
 {
 	uint32_t low = htonl(address);
 	struct in6_addr a;
@@ -19,7 +19,7 @@ struct in6_addr addr_ipv6(uint32_t address)
 	return a;
 }
 
-uint32_t addr_of_ipv6(const void *ipv6)
+uint32_t addr_from_ipv6(const void *ipv6)
 {
 	uint32_t low;
 
@@ -32,7 +32,7 @@ uint32_t addr_of_ipv6(const void *ipv6)
 struct addr_text addr_text(enum addr_family family, uint32_t address)
 {
 	struct in_addr ipv4 = {htonl(address)};
-	struct in6_addr ipv6 = addr_ipv6(address);
+	struct in6_addr ipv6 = addr_to_ipv6(address);
 	struct addr_text t;
 
 	if (family == ADDR_IPV4)
@@ -56,7 +56,7 @@ uint32_t addr_embedded_ipv4(const struct in6_addr *a)
 	uint32_t low;
 
 	memcpy(&low, a->s6_addr + 12, sizeof low);
-	return IN6_IS_ADDR_V4MAPPED(a) ? ntohl(low) : addr_of_ipv6(a);
+	return IN6_IS_ADDR_V4MAPPED(a) ? ntohl(low) : addr_from_ipv6(a);
 }
 
 /* ---- where a port is published ---- */
@@ -65,22 +65,22 @@ bool addr_bind_parse(const char *text, const char *interface, struct addr_bind *
 {
 	struct in_addr ipv4;
 
-	*ret = (struct addr_bind){.any = sw_is_empty(text)};
+	*ret = (struct addr_bind){.any_address = sw_is_empty(text)};
 	if (!sw_is_empty(interface) && !sw_is_interface_name(interface))
 		return false;
 	if (!sw_is_empty(interface))
 		snprintf(ret->interface, sizeof ret->interface, "%s", interface);
-	if (ret->any)
+	if (ret->any_address)
 		return true;
 	if (inet_pton(AF_INET, text, &ipv4) != 1)
-		return inet_pton(AF_INET6, text, &ret->at) == 1;
-	ret->at = addr_mapped(ntohl(ipv4.s_addr));
+		return inet_pton(AF_INET6, text, &ret->address) == 1;
+	ret->address = addr_mapped(ntohl(ipv4.s_addr));
 	return true;
 }
 
 bool addr_bind_has_family(const struct addr_bind *b, enum addr_family family)
 {
-	return b->any || IN6_IS_ADDR_V4MAPPED(&b->at) == (family == ADDR_IPV4);
+	return b->any_address || IN6_IS_ADDR_V4MAPPED(&b->address) == (family == ADDR_IPV4);
 }
 
 static bool is_unspecified(const struct in6_addr *a)
@@ -93,23 +93,23 @@ static bool is_unspecified(const struct in6_addr *a)
 
 bool addr_bind_is_specific(const struct addr_bind *b)
 {
-	return !b->any && !is_unspecified(&b->at);
+	return !b->any_address && !is_unspecified(&b->address);
 }
 
 struct addr_text addr_bind_text(const struct addr_bind *b)
 {
 	struct addr_text t;
 
-	if (IN6_IS_ADDR_V4MAPPED(&b->at))
-		inet_ntop(AF_INET, b->at.s6_addr + 12, t.s, sizeof t.s);
+	if (IN6_IS_ADDR_V4MAPPED(&b->address))
+		inet_ntop(AF_INET, b->address.s6_addr + 12, t.s, sizeof t.s);
 	else
-		inet_ntop(AF_INET6, &b->at, t.s, sizeof t.s);
+		inet_ntop(AF_INET6, &b->address, t.s, sizeof t.s);
 	return t;
 }
 
-bool addr_bind_same(const struct addr_bind *a, const struct addr_bind *b)
+bool addr_bind_equal(const struct addr_bind *a, const struct addr_bind *b)
 {
-	return a->any == b->any && IN6_ARE_ADDR_EQUAL(&a->at, &b->at) &&
+	return a->any_address == b->any_address && IN6_ARE_ADDR_EQUAL(&a->address, &b->address) &&
 	       strcmp(a->interface, b->interface) == 0;
 }
 
@@ -117,10 +117,10 @@ bool addr_bind_conflicts(const struct addr_bind *a, const struct addr_bind *b)
 {
 	if (a->interface[0] != 0 && b->interface[0] != 0 && strcmp(a->interface, b->interface) != 0)
 		return false;
-	if (a->any || b->any)
+	if (a->any_address || b->any_address)
 		return true;
-	if (IN6_IS_ADDR_V4MAPPED(&a->at) != IN6_IS_ADDR_V4MAPPED(&b->at))
+	if (IN6_IS_ADDR_V4MAPPED(&a->address) != IN6_IS_ADDR_V4MAPPED(&b->address))
 		return false;
-	return is_unspecified(&a->at) || is_unspecified(&b->at) ||
-	       IN6_ARE_ADDR_EQUAL(&a->at, &b->at);
+	return is_unspecified(&a->address) || is_unspecified(&b->address) ||
+	       IN6_ARE_ADDR_EQUAL(&a->address, &b->address);
 }

@@ -24,9 +24,9 @@ struct addr_text {
 /** Formats the IPv4 address, which is in host byte order, or its IPv6 counterpart. */
 struct addr_text addr_text(enum addr_family family, uint32_t address);
 /** Returns the IPv6 counterpart of an IPv4 address. */
-struct in6_addr addr_ipv6(uint32_t address);
+struct in6_addr addr_to_ipv6(uint32_t address);
 /** Returns the IPv4 counterpart of an address with our prefix, or 0 for any other. */
-uint32_t addr_of_ipv6(const void *ipv6);
+uint32_t addr_from_ipv6(const void *ipv6);
 /** Returns the IPv4-mapped IPv6 address, ::ffff:a.b.c.d. */
 struct in6_addr addr_mapped(uint32_t address);
 /** Returns the IPv4 address inside a mapped address or an address with our prefix, otherwise 0. */
@@ -34,12 +34,12 @@ uint32_t addr_embedded_ipv4(const struct in6_addr *a);
 
 /** Where a port is published. */
 struct addr_bind {
-	bool any; /* on every address of both families */
+	bool any_address; /* on every address of both families */
 	/*
 	 * An IPv4 address is stored as ::ffff:a.b.c.d. The unspecified address stands for all
 	 * addresses of its family.
 	 */
-	struct in6_addr at;
+	struct in6_addr address;
 	char interface[16]; /* "" = any interface */
 };
 
@@ -50,6 +50,6 @@ bool addr_bind_has_family(const struct addr_bind *b, enum addr_family family);
 bool addr_bind_is_specific(const struct addr_bind *b);
 /** The bound address as text. */
 struct addr_text addr_bind_text(const struct addr_bind *b);
-bool addr_bind_same(const struct addr_bind *a, const struct addr_bind *b);
+bool addr_bind_equal(const struct addr_bind *a, const struct addr_bind *b);
 /** Whether the two bindings would conflict if they used the same port. */
 bool addr_bind_conflicts(const struct addr_bind *a, const struct addr_bind *b);

@@ -1,7 +1,7 @@
 /*
  * Appliers are the threads that change the kernel's network state. The event loop sends them
- * orders, which are batches of work (struct sync). The appliers share a file descriptor table that
- * is separate from the rest of the process.
+ * orders, which are batches of work (struct sync_order). The appliers share a file descriptor table
+ * that is separate from the rest of the process.
  *
  * libnftables waits with select, which aborts the process for a descriptor over 1,023. An agent has
  * thousands of descriptors, whereas the appliers' table holds only a few dozen. Pointers to orders
@@ -28,14 +28,14 @@ struct applier {
 	/* ends of the socket; `thread_fd` is a descriptor in the appliers' table */
 	int loop_fd, thread_fd;
 	struct worker worker;
-	void (*on_done)(void *arg, struct sync *order);
+	void (*on_done)(void *arg, struct sync_order *order);
 	void (*on_stopped)(void *arg);
 	void *arg;
 };
 
 /** A message from the thread: a socket for a sandbox's resolver, or the finished order. */
 struct answer {
-	struct sync *order;
+	struct sync_order *order;
 	struct sync_sandbox *sandbox; /* NULL if the order is complete */
 };
 
@@ -49,12 +49,12 @@ union fd_message {
  * Orders pass between threads through a socket. C's memory model does not treat socket reads and
  * writes as synchronization, so these two functions provide it.
  */
-static void release_order(struct sync *order)
+static void release_order(struct sync_order *order)
 {
 	atomic_fetch_add_explicit(&order->handovers, 1, memory_order_release);
 }
 
-static struct sync *acquire_order(struct sync *order)
+static struct sync_order *acquire_order(struct sync_order *order)
 {
 	(void)atomic_load_explicit(&order->handovers, memory_order_acquire);
 	return order;
@@ -95,12 +95,12 @@ static void send_answer(const struct applier *applier, struct answer answer, int
 		SW_ASSERT(errno == EINTR);
 }
 
-static void send_results(const struct applier *a, struct sync *order)
+static void send_results(const struct applier *a, struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_sandboxes; i++) {
-		sw_autoclose int fd = order->sandboxes[i].udp;
+		sw_autoclose int fd = order->sandboxes[i].resolver_fd;
 
-		order->sandboxes[i].udp = -1;
+		order->sandboxes[i].resolver_fd = -1;
 		if (fd >= 0)
 			send_answer(a, (struct answer){order, &order->sandboxes[i]}, fd);
 	}
@@ -108,9 +108,9 @@ static void send_results(const struct applier *a, struct sync *order)
 }
 
 /** Returns NULL when there are no more orders. */
-static struct sync *next_order(const struct applier *a)
+static struct sync_order *next_order(const struct applier *a)
 {
-	struct sync *order = NULL;
+	struct sync_order *order = NULL;
 	ssize_t n;
 
 	do
@@ -123,7 +123,7 @@ static void applier_run(void *arg)
 {
 	struct applier *a = arg;
 
-	for (struct sync *order; (order = next_order(a)) != NULL;) {
+	for (struct sync_order *order; (order = next_order(a)) != NULL;) {
 		sync_run(&a->worker, order);
 		send_results(a, order);
 	}
@@ -211,12 +211,12 @@ static void applier_on_answer(uv_poll_t *poll, int status, int events)
 	fd = receive_answer(applier, &answer);
 	acquire_order(answer.order);
 	if (answer.sandbox != NULL)
-		answer.sandbox->udp = fd;
+		answer.sandbox->resolver_fd = fd;
 	else
 		applier->on_done(applier->arg, answer.order);
 }
 
-int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync *s),
+int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync_order *s),
 		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err)
 {
 	struct startup startup = {.appliers = ret, .err = err};
@@ -247,7 +247,7 @@ int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, stru
 	return startup.result;
 }
 
-void applier_submit(struct applier *a, struct sync *takes_order)
+void applier_submit(struct applier *a, struct sync_order *takes_order)
 {
 	release_order(takes_order);
 	SW_ASSERT(write(a->loop_fd, &takes_order, sizeof takes_order) == sizeof takes_order);

@@ -91,9 +91,9 @@ static bool read_extra_records(const uint8_t *p, size_t n, size_t offset, unsign
 			return false;
 		len = get16(p + offset + 8);
 		if (get16(p + offset) == DNS_OPT) {
-			if (q->edns)
+			if (q->has_edns)
 				return false;
-			q->edns = true;
+			q->has_edns = true;
 			if (get16(p + offset + 2) > q->udp_size)
 				q->udp_size = get16(p + offset + 2);
 		}
@@ -110,11 +110,11 @@ bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret)
 	struct dns_query q = {.udp_size = DNS_UDP_SIZE};
 	size_t offset;
 
-	if (n < DNS_HEADER_SIZE || n > DNS_MAX || (p[2] & QR) != 0)
+	if (n < DNS_HEADER_SIZE || n > DNS_MESSAGE_MAX || (p[2] & QR) != 0)
 		return false;
 	q.id = get16(p);
 	q.opcode = p[2] >> 3 & 15;
-	q.rd = (p[2] & RD) != 0;
+	q.recursion_desired = (p[2] & RD) != 0;
 	if (get16(p + 4) != 1 || get16(p + 6) != 0) /* expect one question and no answers */
 		return false;
 	offset = read_name(p, n, DNS_HEADER_SIZE, q.name);
@@ -129,8 +129,8 @@ bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret)
 	return true;
 }
 
-bool dns_is_answer(const uint8_t *query, size_t query_len, size_t question_end,
-		   const uint8_t *answer, size_t n)
+bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_end,
+		      const uint8_t *answer, size_t n)
 {
 	if (question_end > query_len || n < DNS_HEADER_SIZE || (answer[2] & QR) == 0 ||
 	    memcmp(query, answer, 2) != 0)
@@ -181,7 +181,7 @@ static size_t encode_name(const char *name, uint8_t out[WIRE_NAME_MAX])
 size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max)
 {
-	size_t offset = q->question_end, limit = max - (q->edns ? OPT_RECORD_SIZE : 0),
+	size_t offset = q->question_end, limit = max - (q->has_edns ? OPT_RECORD_SIZE : 0),
 	       n_records = 0, name_len;
 	uint8_t name[WIRE_NAME_MAX];
 	bool truncated = false;
@@ -198,20 +198,21 @@ size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const s
 		offset += 4;
 		n_records++;
 	}
-	name_len = a->ptr != NULL ? encode_name(a->ptr, name) : 0;
+	name_len = a->ptr_name != NULL ? encode_name(a->ptr_name, name) : 0;
 	if (name_len > 0 && offset + RECORD_HEADER_SIZE + name_len <= limit) {
 		offset = put_record_header(out, offset, DNS_PTR, a->ttl, name_len);
 		memcpy(out + offset, name, name_len);
 		offset += name_len;
 		n_records++;
 	}
-	out[2] = (uint8_t)(QR | q->opcode << 3 | AA | (truncated ? TC : 0) | (q->rd ? RD : 0));
+	out[2] = (uint8_t)(QR | q->opcode << 3 | AA | (truncated ? TC : 0) |
+			   (q->recursion_desired ? RD : 0));
 	out[3] = (uint8_t)(RA | a->rcode);
 	/* the numbers of answer, authority and additional records */
 	put16(out + 6, (uint32_t)n_records);
 	put16(out + 8, 0);
-	put16(out + 10, q->edns);
-	if (q->edns) {
+	put16(out + 10, q->has_edns);
+	if (q->has_edns) {
 		/* the root name, the type, and a payload size of 4096 */
 		static const uint8_t opt[OPT_RECORD_SIZE] = {0, 0, DNS_OPT, 0x10, 0};
 

@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { DNS_NAME_SIZE = 256, DNS_MAX = 65535, DNS_UDP_SIZE = 512, DNS_HEADER_SIZE = 12 };
+enum { DNS_NAME_SIZE = 256, DNS_MESSAGE_MAX = 65535, DNS_UDP_SIZE = 512, DNS_HEADER_SIZE = 12 };
 /* record types, and the Internet class */
 enum { DNS_A = 1, DNS_PTR = 12, DNS_AAAA = 28, DNS_OPT = 41, DNS_IN = 1 };
 /* response codes */
@@ -23,8 +23,8 @@ enum {
 
 struct dns_query {
 	uint16_t id, type, class;
-	bool rd;   /* the RD flag */
-	bool edns; /* the query has an OPT record */
+	bool recursion_desired; /* the RD flag */
+	bool has_edns;          /* the query has an OPT record */
 	uint8_t opcode;
 	uint16_t udp_size; /* largest answer that the client accepts, at least 512 */
 	/*
@@ -44,8 +44,8 @@ bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret);
  * Checks that `answer` is an upstream server's answer to the query: the same ID, and the same
  * question except for case.
  */
-bool dns_is_answer(const uint8_t *query, size_t query_len, size_t question_end,
-		   const uint8_t *answer, size_t n);
+bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_end,
+		      const uint8_t *answer, size_t n);
 
 struct dns_answer {
 	uint8_t rcode;
@@ -53,7 +53,7 @@ struct dns_answer {
 	uint32_t ttl;
 	const uint32_t *addresses; /* for A records, in host byte order */
 	size_t n_addresses;
-	const char *ptr; /* the name for a PTR record, or NULL */
+	const char *ptr_name; /* the name for a PTR record, or NULL */
 };
 
 /**

@@ -33,7 +33,7 @@ struct dns_server {
 	unsigned in_flight;
 	unsigned n_sandboxes;            /* the number of sandboxes with open handles */
 	struct sw_list deferred_queries; /* queries for names that can't be reached yet */
-	char recv_buffer[DNS_MAX + 1];
+	char recv_buffer[DNS_MESSAGE_MAX + 1];
 	bool uses_resolv_conf; /* `upstreams` was read from /etc/resolv.conf */
 	/* These two identify the version of that file, so that changes are noticed. */
 	struct timespec resolv_mtime;
@@ -266,8 +266,8 @@ static void forward_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 		return;
 	}
 	if (from == NULL || (flags & UV_UDP_PARTIAL) != 0 ||
-	    !dns_is_answer(f->query, f->query_len, f->parsed.question_end, (uint8_t *)buf->base,
-			   (size_t)n))
+	    !dns_is_answer_to(f->query, f->query_len, f->parsed.question_end, (uint8_t *)buf->base,
+			      (size_t)n))
 		return;
 	buf->base[0] = (char)(f->parsed.id >> 8);
 	buf->base[1] = (char)f->parsed.id;
@@ -372,8 +372,8 @@ static void answer_query(struct dns_sandbox *sandbox, const uint8_t *query, size
 		break;
 	}
 	answer.addresses = result.addresses;
-	answer.n_addresses = result.n;
-	answer.ptr = result.ptr[0] != 0 ? result.ptr : NULL;
+	answer.n_addresses = result.n_addresses;
+	answer.ptr_name = result.ptr_name[0] != 0 ? result.ptr_name : NULL;
 	send_datagram(sandbox, from, out,
 		      dns_write_answer(query, &q, &answer, out,
 				       q.udp_size < UDP_ANSWER_MAX ? q.udp_size : UDP_ANSWER_MAX));

@@ -21,11 +21,11 @@ static void add_address(struct search *s, uint32_t address)
 		s->has_unreachable = true;
 		return;
 	}
-	for (size_t i = 0; i < result->n; i++)
+	for (size_t i = 0; i < result->n_addresses; i++)
 		if (result->addresses[i] == address)
 			return;
-	if (result->n < ZONE_ADDRESSES_MAX)
-		result->addresses[result->n++] = address;
+	if (result->n_addresses < ZONE_ADDRESSES_MAX)
+		result->addresses[result->n_addresses++] = address;
 }
 
 static void collect_endpoint(void *arg, const Pb__Endpoint *e)
@@ -41,7 +41,7 @@ static void collect_vip(void *arg, const Pb__ServiceView *service)
 
 static void shuffle(struct zone_result *result, struct sw_rand *rand)
 {
-	for (size_t i = result->n; i > 1; i--) {
+	for (size_t i = result->n_addresses; i > 1; i--) {
 		size_t k = (size_t)sw_rand_below(rand, i);
 		uint32_t swapped = result->addresses[i - 1];
 
@@ -115,15 +115,15 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
 	size_t n_matches = 0;
 	uint32_t address;
 
-	ret->n = 0;
-	ret->ptr[0] = 0;
+	ret->n_addresses = 0;
+	ret->ptr_name[0] = 0;
 	if (q->class != DNS_IN)
 		return ZONE_FORWARD;
 	if (q->type == DNS_PTR) {
 		if (!parse_reverse_name(q->name, &address))
 			return ZONE_FORWARD;
 		for (size_t i = 0; i < n_views; i++)
-			if (reverse_lookup(views[i], address, ret->ptr, sizeof ret->ptr))
+			if (reverse_lookup(views[i], address, ret->ptr_name, sizeof ret->ptr_name))
 				return ZONE_ANSWER;
 		return ZONE_FORWARD;
 	}
@@ -138,8 +138,8 @@ enum zone_verdict zone_answer(const struct view *const *views, size_t n_views,
 	if (n_matches == 0)
 		return ZONE_FORWARD;
 	if (q->type != DNS_A)
-		ret->n = 0;
-	else if (ret->n == 0 && s.has_unreachable)
+		ret->n_addresses = 0;
+	else if (ret->n_addresses == 0 && s.has_unreachable)
 		return ZONE_WAIT;
 	shuffle(ret, rand);
 	return ZONE_ANSWER;

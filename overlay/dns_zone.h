@@ -15,8 +15,8 @@ enum zone_verdict {
 
 struct zone_result {
 	uint32_t addresses[ZONE_ADDRESSES_MAX]; /* shuffled */
-	size_t n;
-	char ptr[DNS_NAME_SIZE]; /* the name for a PTR record, or empty */
+	size_t n_addresses;
+	char ptr_name[DNS_NAME_SIZE]; /* the name for a PTR record, or empty */
 };
 
 /** Looks up the query in the views of the sandbox's networks. `rand` shuffles the addresses. */

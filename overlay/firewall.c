@@ -19,10 +19,10 @@ struct firewall *firewall_new(void)
 
 void firewall_free(struct firewall *f)
 {
-	for (size_t i = 0; i < f->n; i++) {
+	for (size_t i = 0; i < f->n_chains; i++) {
 		struct chain *c = &f->chains[i];
 
-		for (size_t k = 0; k < c->n; k++)
+		for (size_t k = 0; k < c->n_rules; k++)
 			free(c->rules[k].target);
 		free(c->rules);
 		free(c->table);
@@ -35,22 +35,22 @@ void firewall_free(struct firewall *f)
 static struct chain *find_chain(const struct firewall *f, const char *family, const char *table,
 				const char *name)
 {
-	for (size_t i = 0; i < f->n; i++)
+	for (size_t i = 0; i < f->n_chains; i++)
 		if (sw_streq(f->chains[i].name, name) && sw_streq(f->chains[i].table, table) &&
 		    sw_streq(f->chains[i].family, family))
 			return &f->chains[i];
 	return NULL;
 }
 
-struct chain *firewall_chain(struct firewall *f, const char *family, const char *table,
-			     const char *name)
+struct chain *firewall_ensure_chain(struct firewall *f, const char *family, const char *table,
+				    const char *name)
 {
 	struct chain *c = find_chain(f, family, table, name);
 
 	if (c != NULL)
 		return c;
-	sw_grow(f->chains, f->cap, f->n + 1);
-	c = &f->chains[f->n++];
+	sw_grow(f->chains, f->cap_chains, f->n_chains + 1);
+	c = &f->chains[f->n_chains++];
 	*c = (struct chain){.table = sw_strdup(table), .name = sw_strdup(name)};
 	snprintf(c->family, sizeof c->family, "%s", family);
 	return c;
@@ -58,14 +58,14 @@ struct chain *firewall_chain(struct firewall *f, const char *family, const char 
 
 struct rule *firewall_add_rule(struct chain *c)
 {
-	sw_grow(c->rules, c->cap, c->n + 1);
-	c->rules[c->n] = (struct rule){0};
-	return &c->rules[c->n++];
+	sw_grow(c->rules, c->cap_rules, c->n_rules + 1);
+	c->rules[c->n_rules] = (struct rule){0};
+	return &c->rules[c->n_rules++];
 }
 
 bool firewall_next_table(const struct firewall *f, size_t *position, struct firewall_table *ret)
 {
-	for (; *position < f->n; ++*position) {
+	for (; *position < f->n_chains; ++*position) {
 		const struct chain *c = &f->chains[*position];
 		bool seen = false;
 
@@ -87,7 +87,7 @@ bool firewall_next_table(const struct firewall *f, size_t *position, struct fire
 
 static bool is_unconditional(const struct rule *r)
 {
-	return !r->has_other_matches && r->in[0] == 0 && r->out[0] == 0;
+	return !r->has_other_matches && r->in_interface[0] == 0 && r->out_interface[0] == 0;
 }
 
 /** The chain that the rule jumps to, or NULL if it does not jump or the chain is unknown. */
@@ -107,7 +107,7 @@ static bool denies_all(const struct firewall *f, const struct chain *c, const st
 
 	if (!is_unconditional(r) || target == NULL || depth == DEPTH_MAX)
 		return is_unconditional(r) && r->verdict == DENIES;
-	for (size_t i = 0; i < target->n; i++) {
+	for (size_t i = 0; i < target->n_rules; i++) {
 		if (denies_all(f, target, &target->rules[i], depth + 1))
 			return true;
 		if (is_unconditional(&target->rules[i]) && target->rules[i].verdict != CONTINUES &&
@@ -125,7 +125,7 @@ static bool has_verdict(const struct firewall *f, const struct chain *c, const s
 
 	if (r->verdict == ACCEPTS || r->verdict == DENIES || depth == DEPTH_MAX)
 		return true;
-	for (size_t i = 0; target != NULL && i < target->n; i++)
+	for (size_t i = 0; target != NULL && i < target->n_rules; i++)
 		if (has_verdict(f, target, &target->rules[i], depth + 1))
 			return true;
 	return false;
@@ -133,7 +133,7 @@ static bool has_verdict(const struct firewall *f, const struct chain *c, const s
 
 static bool jumps_to_our_chain(const struct rule *r, const struct firewall_path *path)
 {
-	return !sw_is_empty(r->target) && sw_streq(r->target, path->chain);
+	return !sw_is_empty(r->target) && sw_streq(r->target, path->chain_name);
 }
 
 /**
@@ -145,10 +145,10 @@ static bool find_jump_position(const struct firewall *f, const struct chain *c,
 {
 	size_t position = 0;
 
-	while (position < c->n && (jumps_to_our_chain(&c->rules[position], path) ||
-				   !denies_all(f, c, &c->rules[position], 0)))
+	while (position < c->n_rules && (jumps_to_our_chain(&c->rules[position], path) ||
+					 !denies_all(f, c, &c->rules[position], 0)))
 		position++;
-	if (position == c->n && !c->drops_by_policy)
+	if (position == c->n_rules && !c->drops_by_policy)
 		return false;
 	while (position > 0 && (jumps_to_our_chain(&c->rules[position - 1], path) ||
 				!has_verdict(f, c, &c->rules[position - 1], 0)))
@@ -171,14 +171,14 @@ static bool may_accept(const struct firewall *f, const struct chain *c, const st
 static bool is_already_permitted(const struct firewall *f, const struct chain *c,
 				 const struct firewall_path *path)
 {
-	for (size_t i = 0; i < f->n; i++) {
+	for (size_t i = 0; i < f->n_chains; i++) {
 		const struct chain *other = &f->chains[i];
 
 		if (!sw_streq(other->table, c->table) || !sw_streq(other->family, c->family) ||
-		    sw_streq(other->name, path->chain))
+		    sw_streq(other->name, path->chain_name))
 			continue;
-		for (size_t k = 0; k < other->n; k++)
-			if (sw_streq(other->rules[k].in, path->up) &&
+		for (size_t k = 0; k < other->n_rules; k++)
+			if (sw_streq(other->rules[k].in_interface, path->gate_interface) &&
 			    may_accept(f, other, &other->rules[k]))
 				return true;
 	}
@@ -187,11 +187,11 @@ static bool is_already_permitted(const struct firewall *f, const struct chain *c
 
 char **firewall_dropping_chains(const struct firewall *f)
 {
-	static const struct firewall_path none = {.chain = ""};
+	static const struct firewall_path none = {.chain_name = ""};
 	char **names = NULL;
 	size_t position;
 
-	for (size_t i = 0; i < f->n; i++) {
+	for (size_t i = 0; i < f->n_chains; i++) {
 		const struct chain *c = &f->chains[i];
 		sw_autofree char *name = sw_asprintf("%s %s %s", c->family, c->table, c->name);
 
@@ -228,10 +228,11 @@ static bool desired_rule(const struct firewall_path *path, size_t i, struct rule
 	size_t n_bridges = path->foreign_bridges != NULL ? sw_strv_len(path->foreign_bridges) : 0;
 
 	*ret = (struct rule){.verdict = ACCEPTS};
-	snprintf(i == 0 ? ret->out : ret->in, IF_NAMESIZE, "%s", path->up);
+	snprintf(i == 0 ? ret->out_interface : ret->in_interface, IF_NAMESIZE, "%s",
+		 path->gate_interface);
 	if (i > 0 && i <= n_bridges) {
 		ret->verdict = RETURNS;
-		snprintf(ret->out, IF_NAMESIZE, "%s", path->foreign_bridges[i - 1]);
+		snprintf(ret->out_interface, IF_NAMESIZE, "%s", path->foreign_bridges[i - 1]);
 	}
 	return i <= n_bridges + 1;
 }
@@ -242,13 +243,13 @@ static bool has_desired_rules(const struct chain *our_chain, const struct firewa
 	size_t i;
 
 	for (i = 0; desired_rule(path, i, &r); i++)
-		if (our_chain == NULL || i == our_chain->n ||
+		if (our_chain == NULL || i == our_chain->n_rules ||
 		    our_chain->rules[i].has_other_matches ||
 		    our_chain->rules[i].verdict != r.verdict ||
-		    !sw_streq(our_chain->rules[i].in, r.in) ||
-		    !sw_streq(our_chain->rules[i].out, r.out))
+		    !sw_streq(our_chain->rules[i].in_interface, r.in_interface) ||
+		    !sw_streq(our_chain->rules[i].out_interface, r.out_interface))
 			return false;
-	return our_chain->n == i;
+	return our_chain->n_rules == i;
 }
 
 /* ---- the differences ---- */
@@ -268,7 +269,7 @@ static size_t count_our_jumps(const struct chain *c, const struct firewall_path 
 {
 	size_t n = 0;
 
-	for (size_t i = 0; i < c->n; i++)
+	for (size_t i = 0; i < c->n_rules; i++)
 		n += jumps_to_our_chain(&c->rules[i], path);
 	return n;
 }
@@ -279,7 +280,7 @@ static bool table_needs_our_chain(const struct firewall *f, const struct chain *
 {
 	size_t position;
 
-	for (size_t i = 0; !path->remove_all && i < f->n; i++)
+	for (size_t i = 0; !path->remove_all && i < f->n_chains; i++)
 		if (f->chains[i].on_forward_hook && sw_streq(f->chains[i].table, c->table) &&
 		    sw_streq(f->chains[i].family, c->family) && !is_already_permitted(f, c, path) &&
 		    find_jump_position(f, &f->chains[i], path, &position))
@@ -289,7 +290,7 @@ static bool table_needs_our_chain(const struct firewall *f, const struct chain *
 
 static bool is_last_forward_chain(const struct firewall *f, const struct chain *c)
 {
-	for (const struct chain *later = c + 1; later < f->chains + f->n; later++)
+	for (const struct chain *later = c + 1; later < f->chains + f->n_chains; later++)
 		if (later->on_forward_hook && sw_streq(later->table, c->table) &&
 		    sw_streq(later->family, c->family))
 			return false;
@@ -299,7 +300,7 @@ static bool is_last_forward_chain(const struct firewall *f, const struct chain *
 static struct change diff_chain(const struct firewall *f, const struct chain *c,
 				const struct firewall_path *path)
 {
-	const struct chain *our_chain = find_chain(f, c->family, c->table, path->chain);
+	const struct chain *our_chain = find_chain(f, c->family, c->table, path->chain_name);
 	struct change change = {.chain = c, .path = path};
 	size_t n_jumps = count_our_jumps(c, path);
 
@@ -313,7 +314,7 @@ static struct change diff_chain(const struct firewall *f, const struct chain *c,
 	}
 	change.write_chain = !has_desired_rules(our_chain, path);
 	change.add_jump = change.remove_jumps =
-		n_jumps != 1 || change.position == c->n ||
+		n_jumps != 1 || change.position == c->n_rules ||
 		!jumps_to_our_chain(&c->rules[change.position], path);
 	return change;
 }
@@ -321,10 +322,10 @@ static struct change diff_chain(const struct firewall *f, const struct chain *c,
 static void add_interfaces(const struct rule *r, const char *in_format, const char *out_format,
 			   struct sw_buf *out)
 {
-	if (r->in[0] != 0)
-		sw_buf_addf(out, in_format, r->in);
-	if (r->out[0] != 0)
-		sw_buf_addf(out, out_format, r->out);
+	if (r->in_interface[0] != 0)
+		sw_buf_addf(out, in_format, r->in_interface);
+	if (r->out_interface[0] != 0)
+		sw_buf_addf(out, out_format, r->out_interface);
 }
 
 /* The rules use no sets, because iptables must be able to list them. */
@@ -332,7 +333,7 @@ static void add_nft_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
 	sw_autofree char *table = sw_asprintf("%s %s", c->family, c->table);
-	const char *our_chain = change->path->chain;
+	const char *our_chain = change->path->chain_name;
 	size_t position = change->position;
 	struct rule r;
 
@@ -344,13 +345,13 @@ static void add_nft_change(const struct change *change, struct sw_buf *out)
 		add_interfaces(&r, "iifname \"%s\" ", "oifname \"%s\" ", out);
 		sw_buf_addf(out, "counter %s\n", r.verdict == ACCEPTS ? "accept" : "return");
 	}
-	for (size_t i = 0; change->remove_jumps && i < c->n; i++)
+	for (size_t i = 0; change->remove_jumps && i < c->n_rules; i++)
 		if (jumps_to_our_chain(&c->rules[i], change->path))
 			sw_buf_addf(out, "delete rule %s %s handle %" PRIu64 "\n", table, c->name,
 				    c->rules[i].handle);
-	while (position < c->n && jumps_to_our_chain(&c->rules[position], change->path))
+	while (position < c->n_rules && jumps_to_our_chain(&c->rules[position], change->path))
 		position++;
-	if (change->add_jump && position < c->n)
+	if (change->add_jump && position < c->n_rules)
 		sw_buf_addf(out, "insert rule %s %s handle %" PRIu64, table, c->name,
 			    c->rules[position].handle);
 	else if (change->add_jump)
@@ -365,7 +366,7 @@ static void add_nft_change(const struct change *change, struct sw_buf *out)
 void firewall_nft_text(const struct firewall *f, const struct firewall_path *path,
 		       struct sw_buf *out)
 {
-	for (size_t i = 0; i < f->n; i++)
+	for (size_t i = 0; i < f->n_chains; i++)
 		if (f->chains[i].on_forward_hook) {
 			struct change change = diff_chain(f, &f->chains[i], path);
 
@@ -377,7 +378,7 @@ void firewall_nft_text(const struct firewall *f, const struct firewall_path *pat
 static void add_iptables_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;
-	const char *our_chain = change->path->chain;
+	const char *our_chain = change->path->chain_name;
 	size_t n_preceding = 0;
 	struct rule r;
 
@@ -392,7 +393,7 @@ static void add_iptables_change(const struct change *change, struct sw_buf *out)
 		add_interfaces(&r, "-i %s ", "-o %s ", out);
 		sw_buf_addf(out, "-j %s\n", r.verdict == ACCEPTS ? "ACCEPT" : "RETURN");
 	}
-	for (size_t i = c->n; change->remove_jumps && i > 0; i--)
+	for (size_t i = c->n_rules; change->remove_jumps && i > 0; i--)
 		if (jumps_to_our_chain(&c->rules[i - 1], change->path))
 			sw_buf_addf(out, "-D %s %zu\n", c->name, i);
 	for (size_t i = 0; i < change->position; i++)
@@ -408,7 +409,7 @@ static void add_iptables_change(const struct change *change, struct sw_buf *out)
 void firewall_iptables_text(const struct firewall *f, const struct firewall_path *path,
 			    struct sw_buf *out)
 {
-	for (size_t i = 0; i < f->n; i++)
+	for (size_t i = 0; i < f->n_chains; i++)
 		if (f->chains[i].on_forward_hook) {
 			struct change change = diff_chain(f, &f->chains[i], path);
 

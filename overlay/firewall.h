@@ -36,8 +36,8 @@ bool firewall_next_table(const struct firewall *f, size_t *position, struct fire
 
 /** The path to open through the firewall: which traffic our chain accepts, and the chain's name. */
 struct firewall_path {
-	const char *up;    /* the host's interface to the gate, our routing namespace */
-	const char *chain; /* name of our chain */
+	const char *gate_interface; /* the host's interface to the gate, our routing namespace */
+	const char *chain_name;     /* name of our chain */
 	/*
 	 * Bridges that lead to other programs' containers, which our containers may only reach
 	 * through published ports.

@@ -19,10 +19,11 @@ enum verdict {
 
 struct rule {
 	enum verdict verdict;
-	char in[IF_NAMESIZE], out[IF_NAMESIZE]; /* interfaces that it matches; "" = any */
-	bool has_other_matches;                 /* conditions other than the interfaces */
-	char *target;                           /* chain that it jumps to, or NULL */
-	uint64_t handle;                        /* the rule's nftables handle */
+	char in_interface[IF_NAMESIZE],
+		out_interface[IF_NAMESIZE]; /* interfaces that it matches; "" = any */
+	bool has_other_matches;             /* conditions other than the interfaces */
+	char *target;                       /* chain that it jumps to, or NULL */
+	uint64_t handle;                    /* the rule's nftables handle */
 };
 
 struct chain {
@@ -30,15 +31,15 @@ struct chain {
 	char *table, *name;
 	bool on_forward_hook, drops_by_policy;
 	struct rule *rules;
-	size_t n, cap;
+	size_t n_rules, cap_rules;
 };
 
 struct firewall {
 	struct chain *chains;
-	size_t n, cap;
+	size_t n_chains, cap_chains;
 };
 
 /** Finds or adds a chain. The pointer is valid until another chain is added. */
-struct chain *firewall_chain(struct firewall *f, const char *family, const char *table,
-			     const char *name);
+struct chain *firewall_ensure_chain(struct firewall *f, const char *family, const char *table,
+				    const char *name);
 struct rule *firewall_add_rule(struct chain *c);

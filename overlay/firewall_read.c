@@ -40,8 +40,8 @@ static void read_match(struct rule *r, const json_t *match)
 {
 	const json_t *meta = json_object_get(json_object_get(match, "left"), "meta");
 	const char *key = get_string(meta, "key"), *name = get_string(match, "right");
-	char *interface = sw_streq(key, "iifname")   ? r->in
-			  : sw_streq(key, "oifname") ? r->out
+	char *interface = sw_streq(key, "iifname")   ? r->in_interface
+			  : sw_streq(key, "oifname") ? r->out_interface
 						     : NULL;
 
 	if (interface == NULL || *interface != 0 || *name == 0 ||
@@ -80,9 +80,9 @@ static void read_statement(struct rule *r, const char *key, const json_t *value)
 
 static void read_rule(struct firewall *f, const json_t *object)
 {
-	struct rule *r = firewall_add_rule(firewall_chain(f, get_string(object, "family"),
-							  get_string(object, "table"),
-							  get_string(object, "chain")));
+	struct rule *r = firewall_add_rule(firewall_ensure_chain(f, get_string(object, "family"),
+								 get_string(object, "table"),
+								 get_string(object, "chain")));
 	const json_t *expr = json_object_get(object, "expr");
 
 	r->handle = (uint64_t)json_integer_value(json_object_get(object, "handle"));
@@ -98,8 +98,8 @@ static void read_rule(struct firewall *f, const json_t *object)
 static void read_chain(struct firewall *f, const json_t *object)
 {
 	const char *family = get_string(object, "family");
-	struct chain *c =
-		firewall_chain(f, family, get_string(object, "table"), get_string(object, "name"));
+	struct chain *c = firewall_ensure_chain(f, family, get_string(object, "table"),
+						get_string(object, "name"));
 
 	c->on_forward_hook =
 		sw_streq(get_string(object, "hook"), "forward") &&
@@ -153,8 +153,8 @@ static const char *next_token(char **cursor)
 static void read_options(struct rule *r, char *cursor)
 {
 	for (const char *token; *(token = next_token(&cursor)) != 0;) {
-		char *interface = sw_streq(token, "-i")   ? r->in
-				  : sw_streq(token, "-o") ? r->out
+		char *interface = sw_streq(token, "-i")   ? r->in_interface
+				  : sw_streq(token, "-o") ? r->out_interface
 							  : NULL;
 
 		if (interface != NULL) {
@@ -191,7 +191,7 @@ void firewall_read_iptables(struct firewall *f, const char *family, const char *
 
 		if (*command != '-' || (name = next_token(&cursor), *name == 0))
 			continue;
-		c = firewall_chain(f, family, "filter", name);
+		c = firewall_ensure_chain(f, family, "filter", name);
 		if (sw_streq(command, "-P")) {
 			c->on_forward_hook = sw_streq(name, "FORWARD");
 			c->drops_by_policy = sw_streq(next_token(&cursor), "DROP");

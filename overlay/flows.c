@@ -16,7 +16,7 @@
 struct search {
 	bool (*matches)(const struct search *s, const struct nf_conntrack *ct);
 	/* for matches_any_flow */
-	const struct lb_flow *flows;
+	const struct flow_filter *flows;
 	size_t n_flows;
 	/* for matches_udp_filter */
 	bool (*should_end)(const void *arg, const struct udp_flow *f);
@@ -45,12 +45,13 @@ static struct in6_addr reply_source(const struct nf_conntrack *ct)
 	return address_of(ct, ATTR_REPL_IPV4_SRC, ATTR_REPL_IPV6_SRC);
 }
 
-static bool flow_matches(const struct lb_flow *f, const struct nf_conntrack *ct)
+static bool flow_matches(const struct flow_filter *f, const struct nf_conntrack *ct)
 {
 	bool is_udp = nfct_get_attr_u8(ct, ATTR_L4PROTO) == IPPROTO_UDP;
 	struct in6_addr vip = original_destination(ct), backend = reply_source(ct);
 
-	return (is_udp || f->all) && (f->vip == 0 || addr_embedded_ipv4(&vip) == f->vip) &&
+	return (is_udp || f->all_protocols) &&
+	       (f->vip == 0 || addr_embedded_ipv4(&vip) == f->vip) &&
 	       (f->backend == 0 || addr_embedded_ipv4(&backend) == f->backend) &&
 	       (nfct_get_attr_u32(ct, ATTR_MARK) & f->mask) == f->mark &&
 	       (f->port == 0 || ntohs(nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST)) == f->port);
@@ -195,7 +196,7 @@ static int search_and_end(struct search *s, struct sw_error *err)
 	return rc;
 }
 
-int flows_end(const struct lb_flow *flows, size_t n, struct sw_error *err)
+int flows_end(const struct flow_filter *flows, size_t n, struct sw_error *err)
 {
 	struct search s = {.matches = matches_any_flow, .flows = flows, .n_flows = n};
 

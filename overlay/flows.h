@@ -13,7 +13,7 @@
  * Ends the connections that match any of `flows`. Clients whose TCP connection has lost its task
  * get a reset at once; otherwise they would wait until they time out.
  */
-int flows_end(const struct lb_flow *flows, size_t n, struct sw_error *err) SW_MUST_CHECK;
+int flows_end(const struct flow_filter *flows, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
 /** A client's UDP flow. IPv4 addresses are stored as ::ffff:a.b.c.d. */
 struct udp_flow {

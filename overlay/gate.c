@@ -11,7 +11,7 @@ struct gate *gate_new(uint32_t (*local_address)(void *arg, uint64_t task_id), vo
 {
 	struct gate *g = sw_new(struct gate);
 
-	g->local = local_address;
+	g->local_address = local_address;
 	g->arg = arg;
 	return g;
 }
@@ -19,9 +19,9 @@ struct gate *gate_new(uint32_t (*local_address)(void *arg, uint64_t task_id), vo
 static void gate_service_free(struct gate_service *s)
 {
 	free(s->ports);
-	free(s->slots);
-	free(s->locals);
-	free(s->present);
+	free(s->marks);
+	free(s->backends);
+	free(s->local_addresses);
 	free(s);
 }
 
@@ -35,11 +35,11 @@ void gate_free(struct gate *g)
 	for (struct gate_service *s; (s = omap_next(&it)) != NULL;)
 		gate_service_free(s);
 	omap_fini(&g->services);
-	omap_fini(&g->down);
+	omap_fini(&g->down_nodes);
 	omap_fini(&g->serving);
 	omap_fini(&g->stopped);
 	free(g->peers);
-	free(g->log);
+	free(g->stale_flows);
 	free(g->removals);
 	free(g);
 }
@@ -56,7 +56,7 @@ void gate_set_serving(struct gate *g, uint64_t task_id, bool serving)
 	omap_set(serving ? &g->serving : &g->stopped, omap_id(task_id), g);
 }
 
-uint32_t gate_number(const struct gate *g)
+uint32_t gate_node_number(const struct gate *g)
 {
 	return g->number;
 }
@@ -72,31 +72,31 @@ uint64_t gate_state(const struct gate *g)
 	return g->state;
 }
 
-uint64_t gate_layout(const struct gate *g)
+uint64_t gate_layout_state(const struct gate *g)
 {
-	return g->layout;
+	return g->layout_state;
 }
 
-static bool is_same_flow(const struct lb_flow *a, const struct lb_flow *b)
+static bool is_same_flow(const struct flow_filter *a, const struct flow_filter *b)
 {
 	return a->vip == b->vip && a->backend == b->backend && a->mark == b->mark &&
-	       a->mask == b->mask && a->port == b->port && a->all == b->all;
+	       a->mask == b->mask && a->port == b->port && a->all_protocols == b->all_protocols;
 }
 
 /*
  * Records connections that must be ended in the next state. Entries are unique, so that even
  * repeated failures can't make the list longer than the number of addresses and ports.
  */
-static void record_stale_flow(struct gate *g, struct lb_flow flow)
+static void record_stale_flow(struct gate *g, struct flow_filter flow)
 {
-	for (size_t i = 0; i < g->n_log; i++) {
-		if (is_same_flow(&g->log[i].flow, &flow)) {
-			g->log[i].state = g->state + 1;
+	for (size_t i = 0; i < g->n_stale_flows; i++) {
+		if (is_same_flow(&g->stale_flows[i].flow, &flow)) {
+			g->stale_flows[i].state = g->state + 1;
 			return;
 		}
 	}
-	sw_grow(g->log, g->cap_log, g->n_log + 1);
-	g->log[g->n_log++] = (struct gate_stale_flow){g->state + 1, flow};
+	sw_grow(g->stale_flows, g->cap_stale_flows, g->n_stale_flows + 1);
+	g->stale_flows[g->n_stale_flows++] = (struct gate_stale_flow){g->state + 1, flow};
 }
 
 static void record_removal(struct gate *g, struct gate_removal removal)
@@ -105,8 +105,8 @@ static void record_removal(struct gate *g, struct gate_removal removal)
 	for (size_t i = 0; i < g->n_removals; i++) {
 		struct gate_removal *entry = &g->removals[i];
 
-		if (entry->node == removal.node && entry->protocol == removal.protocol &&
-		    entry->published == removal.published) {
+		if (entry->node_number == removal.node_number &&
+		    entry->protocol == removal.protocol && entry->published == removal.published) {
 			*entry = removal;
 			return;
 		}
@@ -133,11 +133,13 @@ static int compare_peers(const void *a, const void *b)
 /** Ends connections to and from a node that died, so that clients notice at once. */
 static void end_node_flows(struct gate *g, uint32_t number)
 {
-	if (omap_set(&g->down, omap_id(number), g) != NULL)
+	if (omap_set(&g->down_nodes, omap_id(number), g) != NULL)
 		return;
-	record_stale_flow(g, (struct lb_flow){.mark = number, .mask = UINT32_MAX, .all = true});
 	record_stale_flow(
-		g, (struct lb_flow){.mark = GATE_REMOTE | number, .mask = UINT32_MAX, .all = true});
+		g, (struct flow_filter){.mark = number, .mask = UINT32_MAX, .all_protocols = true});
+	record_stale_flow(g, (struct flow_filter){.mark = GATE_REMOTE | number,
+						  .mask = UINT32_MAX,
+						  .all_protocols = true});
 }
 
 /**
@@ -161,7 +163,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		if (p->down)
 			end_node_flows(g, p->number);
 		else
-			omap_remove(&g->down, omap_id(p->number));
+			omap_remove(&g->down_nodes, omap_id(p->number));
 		peers[n++] = (struct plan_peer){plan_identity(p->number), p->address};
 	}
 	qsort(peers, n, sizeof *peers, compare_peers);
@@ -173,10 +175,11 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		if (k < n && peers[k].address == g->peers[i].address)
 			continue;
 		end_node_flows(g, gate_peer_number(&g->peers[i]));
-		record_removal(g, (struct gate_removal){.node = gate_peer_number(&g->peers[i])});
+		record_removal(
+			g, (struct gate_removal){.node_number = gate_peer_number(&g->peers[i])});
 	}
 	if (g->number != number)
-		g->rebuilt = g->state + 1;
+		g->rebuild_state = g->state + 1;
 	free(g->peers);
 	g->peers = peers;
 	g->n_peers = n;
@@ -217,7 +220,7 @@ static bool same_ports(const struct gate_service *a, const struct gate_service *
 		const struct gate_mapping *p = &a->ports[i], *q = &b->ports[i];
 
 		if (p->protocol != q->protocol || p->published != q->published ||
-		    p->target != q->target || !addr_bind_same(&p->host, &q->host))
+		    p->target != q->target || !addr_bind_equal(&p->binding, &q->binding))
 			return false;
 	}
 	return a->n_ports == b->n_ports;
@@ -241,7 +244,7 @@ static struct gate_mapping *ingress_ports(const Pb__ServiceView *service_view, s
 			.target = (uint16_t)p->target,
 		};
 		/* Managers accept only valid bindings. */
-		if (addr_bind_parse(p->host_ip, p->interface, &mapping->host))
+		if (addr_bind_parse(p->host_ip, p->interface, &mapping->binding))
 			n++;
 	}
 	*ret_n = n;
@@ -266,27 +269,29 @@ static void record_stale_flows(struct gate *g, const struct gate_service *old,
 {
 	bool has_udp = publishes_udp(old);
 
-	for (size_t i = 0; has_udp && i < old->n_locals; i++)
-		if (!contains_u32(new->locals, new->n_locals, old->locals[i]))
-			record_stale_flow(g, (struct lb_flow){.backend = old->locals[i]});
+	for (size_t i = 0; has_udp && i < old->n_backends; i++)
+		if (!contains_u32(new->backends, new->n_backends, old->backends[i]))
+			record_stale_flow(g, (struct flow_filter){.backend = old->backends[i]});
 	/*
 	 * If a task is gone, end all its flows: connection attempts are then retried, and open
 	 * connections are reset.
 	 */
-	for (size_t i = 0; i < old->n_present; i++)
-		if (!contains_u32(new->present, new->n_present, old->present[i]))
-			record_stale_flow(
-				g, (struct lb_flow){.backend = old->present[i], .all = true});
-	for (size_t i = 0; has_udp && i < old->n_slots; i++) {
-		uint32_t mark = old->slots[i];
+	for (size_t i = 0; i < old->n_local_addresses; i++)
+		if (!contains_u32(new->local_addresses, new->n_local_addresses,
+				  old->local_addresses[i]))
+			record_stale_flow(g,
+					  (struct flow_filter){.backend = old->local_addresses[i],
+							       .all_protocols = true});
+	for (size_t i = 0; has_udp && i < old->n_marks; i++) {
+		uint32_t mark = old->marks[i];
 
-		if ((i > 0 && old->slots[i - 1] == mark) ||
-		    contains_u32(new->slots, new->n_slots, mark))
+		if ((i > 0 && old->marks[i - 1] == mark) ||
+		    contains_u32(new->marks, new->n_marks, mark))
 			continue;
 		for (size_t k = 0; k < old->n_ports; k++)
-			record_stale_flow(g, (struct lb_flow){.mark = mark,
-							      .mask = UINT32_MAX,
-							      .port = old->ports[k].published});
+			record_stale_flow(g, (struct flow_filter){.mark = mark,
+								  .mask = UINT32_MAX,
+								  .port = old->ports[k].published});
 	}
 }
 
@@ -310,7 +315,7 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_id)) != NULL;)
 		if (e->node_id == self_id && readiness_of(g, e) < best &&
-		    g->local(g->arg, e->task_id) != 0)
+		    g->local_address(g->arg, e->task_id) != 0)
 			best = readiness_of(g, e);
 	return best;
 }
@@ -332,29 +337,31 @@ static struct gate_service *build_service(const struct gate *g, const struct vie
 	s->ports = ingress_ports(service_view, &s->n_ports);
 	best = best_local_readiness(g, v, service_view->service_id, self_id);
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_view->service_id)) != NULL;) {
-		uint32_t local_address = e->node_id == self_id ? g->local(g->arg, e->task_id) : 0;
+		uint32_t local_address =
+			e->node_id == self_id ? g->local_address(g->arg, e->task_id) : 0;
 		uint32_t mark = e->node_id == self_id ? (local_address != 0 ? GATE_LOCAL : 0)
 						      : live_node_number(v, e->node_id);
 
 		if (local_address != 0) {
-			sw_grow(s->present, cap_local_addresses, s->n_present + 1);
-			s->present[s->n_present++] = local_address;
+			sw_grow(s->local_addresses, cap_local_addresses, s->n_local_addresses + 1);
+			s->local_addresses[s->n_local_addresses++] = local_address;
 		}
 		if (local_address != 0 && readiness_of(g, e) == best) {
-			sw_grow(s->locals, cap_backends, s->n_locals + 1);
-			s->locals[s->n_locals++] = local_address;
+			sw_grow(s->backends, cap_backends, s->n_backends + 1);
+			s->backends[s->n_backends++] = local_address;
 		}
 		if (mark != 0 && view_accepts_connections(e)) {
-			sw_grow(s->slots, cap_marks, s->n_slots + 1);
-			s->slots[s->n_slots++] = mark;
+			sw_grow(s->marks, cap_marks, s->n_marks + 1);
+			s->marks[s->n_marks++] = mark;
 		}
 	}
-	if (s->n_slots > 0)
-		qsort(s->slots, s->n_slots, sizeof *s->slots, compare_u32);
-	if (s->n_present > 0)
-		qsort(s->present, s->n_present, sizeof *s->present, compare_u32);
-	if (s->n_locals > 0)
-		qsort(s->locals, s->n_locals, sizeof *s->locals, compare_u32);
+	if (s->n_marks > 0)
+		qsort(s->marks, s->n_marks, sizeof *s->marks, compare_u32);
+	if (s->n_local_addresses > 0)
+		qsort(s->local_addresses, s->n_local_addresses, sizeof *s->local_addresses,
+		      compare_u32);
+	if (s->n_backends > 0)
+		qsort(s->backends, s->n_backends, sizeof *s->backends, compare_u32);
 	return s;
 }
 
@@ -397,22 +404,22 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 		return LAYOUT_CHANGED;
 	}
 	new = build_service(g, v, service_view, self_id);
-	change = old == NULL || !same_ports(old, new) || (old->n_slots > 0) != (new->n_slots > 0)
+	change = old == NULL || !same_ports(old, new) || (old->n_marks > 0) != (new->n_marks > 0)
 			 ? LAYOUT_CHANGED
-		 : same_u32_array(old->slots, old->n_slots, new->slots, new->n_slots) &&
-				 same_u32_array(old->locals, old->n_locals, new->locals,
-						new->n_locals) &&
-				 same_u32_array(old->present, old->n_present, new->present,
-						new->n_present)
+		 : same_u32_array(old->marks, old->n_marks, new->marks, new->n_marks) &&
+				 same_u32_array(old->backends, old->n_backends, new->backends,
+						new->n_backends) &&
+				 same_u32_array(old->local_addresses, old->n_local_addresses,
+						new->local_addresses, new->n_local_addresses)
 			 ? UNCHANGED
 			 : TASKS_CHANGED;
 	if (change == UNCHANGED) {
 		gate_service_free(new);
 		return change;
 	}
-	new->state = g->state + 1;
-	new->ports_state = change == LAYOUT_CHANGED ? new->state : old->ports_state;
-	new->rotate = (size_t)(rotation % (new->n_slots > 0 ? new->n_slots : 1));
+	new->changed_state = g->state + 1;
+	new->ports_state = change == LAYOUT_CHANGED ? new->changed_state : old->ports_state;
+	new->rotation = (size_t)(rotation % (new->n_marks > 0 ? new->n_marks : 1));
 	omap_set(&g->services, omap_id(service_id), new);
 	if (old != NULL) {
 		record_stale_flows(g, old, new);
@@ -425,8 +432,8 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 /** Whether any flow has been recorded for the next state. */
 static bool has_new_stale_flows(const struct gate *g)
 {
-	for (size_t i = 0; i < g->n_log; i++)
-		if (g->log[i].state > g->state)
+	for (size_t i = 0; i < g->n_stale_flows; i++)
+		if (g->stale_flows[i].state > g->state)
 			return true;
 	return false;
 }
@@ -434,9 +441,9 @@ static bool has_new_stale_flows(const struct gate *g)
 void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rotation)
 {
 	bool peers_changed = refresh_peers(g, v, self_id),
-	     refresh_all = peers_changed || v->touched_all;
+	     refresh_all = peers_changed || v->all_changed;
 	struct omap service_ids = {0};
-	struct omap_iter it = omap_begin(refresh_all ? &v->services : &v->touched);
+	struct omap_iter it = omap_begin(refresh_all ? &v->services : &v->changed_services);
 	enum change_level max_change = peers_changed ? LAYOUT_CHANGED : UNCHANGED;
 
 	while (omap_next(&it) != NULL)
@@ -451,39 +458,39 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rot
 		max_change = change > max_change ? change : max_change;
 	}
 	omap_fini(&service_ids);
-	omap_fini(&v->touched);
-	v->touched_all = false;
+	omap_fini(&v->changed_services);
+	v->all_changed = false;
 	if (max_change == UNCHANGED && !has_new_stale_flows(g))
 		return;
 	g->state++;
 	if (max_change == LAYOUT_CHANGED)
-		g->layout = g->state;
+		g->layout_state = g->state;
 	if (peers_changed)
-		g->nodes_changed = g->state;
+		g->nodes_state = g->state;
 }
 
-void gate_flows(const struct gate *g, uint64_t since, struct lb_flow **flows, size_t *n,
-		size_t *cap)
+void gate_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **flows, size_t *n,
+		      size_t *cap)
 {
-	for (size_t i = 0; i < g->n_log; i++) {
-		if (g->log[i].state <= since)
+	for (size_t i = 0; i < g->n_stale_flows; i++) {
+		if (g->stale_flows[i].state <= since)
 			continue;
 		sw_grow(*flows, *cap, *n + 1);
-		(*flows)[(*n)++] = g->log[i].flow;
+		(*flows)[(*n)++] = g->stale_flows[i].flow;
 	}
 }
 
-void gate_forget(struct gate *g, uint64_t state)
+void gate_trim_history(struct gate *g, uint64_t state)
 {
 	size_t n_flows = 0, n_removals = 0;
 
-	for (size_t i = 0; i < g->n_log; i++)
-		if (g->log[i].state > state)
-			g->log[n_flows++] = g->log[i];
+	for (size_t i = 0; i < g->n_stale_flows; i++)
+		if (g->stale_flows[i].state > state)
+			g->stale_flows[n_flows++] = g->stale_flows[i];
 	for (size_t i = 0; i < g->n_removals; i++)
 		if (g->removals[i].state > state)
 			g->removals[n_removals++] = g->removals[i];
-	g->n_log = n_flows;
+	g->n_stale_flows = n_flows;
 	g->n_removals = n_removals;
 }
 
@@ -498,11 +505,11 @@ static int compare_ports(const void *a, const void *b)
 	return (int)x->protocol - (int)y->protocol;
 }
 
-bool gate_is_open(const struct gate *g, uint64_t service_id)
+bool gate_service_is_open(const struct gate *g, uint64_t service_id)
 {
 	const struct gate_service *s = omap_get(&g->services, omap_id(service_id));
 
-	return s != NULL && s->n_slots > 0;
+	return s != NULL && s->n_marks > 0;
 }
 
 size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **ret)
@@ -513,10 +520,10 @@ size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **
 
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;)
 		for (size_t i = 0;
-		     i < s->n_ports && g->number != 0 && (include_closed || s->n_slots > 0); i++) {
+		     i < s->n_ports && g->number != 0 && (include_closed || s->n_marks > 0); i++) {
 			sw_grow(ports, cap, n + 1);
 			ports[n++] = (struct gate_port){s->ports[i].protocol, s->ports[i].published,
-							s->ports[i].host};
+							s->ports[i].binding};
 		}
 	if (n > 0)
 		qsort(ports, n, sizeof *ports, compare_ports);

@@ -48,12 +48,12 @@ void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rot
  * These return this node's number (0 while it has none) and the sorted list of other gates, which
  * is valid until the next refresh.
  */
-uint32_t gate_number(const struct gate *g);
+uint32_t gate_node_number(const struct gate *g);
 const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n);
 /** Returns the number of the current state. It starts at 0 and increases with each change. */
 uint64_t gate_state(const struct gate *g);
 /** Returns the last state in which the layout (the ports or the nodes) changed. */
-uint64_t gate_layout(const struct gate *g);
+uint64_t gate_layout_state(const struct gate *g);
 
 /**
  * Appends the commands that take the gate from state `since` to the current state. If `since` is 0,
@@ -73,25 +73,25 @@ void gate_text_takeover(const struct gate *g, struct sw_buf *out);
  * those connections after applying the commands. *flows is a growing array of length *n and
  * capacity *cap.
  */
-void gate_flows(const struct gate *g, uint64_t since, struct lb_flow **flows, size_t *n,
-		size_t *cap);
+void gate_stale_flows(const struct gate *g, uint64_t since, struct flow_filter **flows, size_t *n,
+		      size_t *cap);
 /**
  * Discards the stale flows and removals recorded up to and including `state`. Call it once the gate
  * has reached the state and stale connections have been ended.
  */
-void gate_forget(struct gate *g, uint64_t state);
+void gate_trim_history(struct gate *g, uint64_t state);
 
 /** A port that this node accepts connections on. */
 struct gate_port {
 	Pb__Protocol protocol;
 	uint16_t published;
-	struct addr_bind host;
+	struct addr_bind binding;
 };
 /**
  * Whether the service is open: at least one of its tasks accepts connections. While none does, the
  * host's programs may use its ports.
  */
-bool gate_is_open(const struct gate *g, uint64_t service_id);
+bool gate_service_is_open(const struct gate *g, uint64_t service_id);
 /**
  * Stores the sorted ports of all open services in *ret, which the caller frees, and returns their
  * number. Set `include_closed` to get the ports of all services while the tasks are not known yet.

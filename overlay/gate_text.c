@@ -34,17 +34,17 @@ static void add_node_choice(const struct gate_service *s, const struct gate_mapp
 		 protocol_name(port->protocol), port->published);
 	sw_buf_addf(out, "flush chain inet gate c_%s_%u\n", protocol_name(port->protocol),
 		    port->published);
-	if (s->n_slots == 0)
+	if (s->n_marks == 0)
 		return; /* the forward chain rejects unmarked connections */
-	if (s->n_slots == 1) {
-		sw_buf_addf(out, "%s set 0x%x\n", prefix, s->slots[0]);
+	if (s->n_marks == 1) {
+		sw_buf_addf(out, "%s set 0x%x\n", prefix, s->marks[0]);
 		return;
 	}
-	sw_buf_addf(out, "%s set numgen inc mod %zu map { ", prefix, s->n_slots);
-	for (size_t i = 0; i < s->n_slots; i++)
-		sw_buf_addf(out, "%s%zu : 0x%x", i > 0 ? ", " : "", (i + s->rotate) % s->n_slots,
-			    s->slots[i]);
-	sw_buf_addf(out, " }\n%s 0 ct mark set 0x%x\n", prefix, s->slots[s->n_slots - 1]);
+	sw_buf_addf(out, "%s set numgen inc mod %zu map { ", prefix, s->n_marks);
+	for (size_t i = 0; i < s->n_marks; i++)
+		sw_buf_addf(out, "%s%zu : 0x%x", i > 0 ? ", " : "", (i + s->rotation) % s->n_marks,
+			    s->marks[i]);
+	sw_buf_addf(out, " }\n%s 0 ct mark set 0x%x\n", prefix, s->marks[s->n_marks - 1]);
 }
 
 static void add_dnat_rules(const struct gate_service *s, const struct gate_mapping *port,
@@ -58,15 +58,15 @@ static void add_dnat_rules(const struct gate_service *s, const struct gate_mappi
 	snprintf(prefix, sizeof prefix,
 		 "add rule inet gate l_%s_%u meta nfproto %s meta l4proto %s dnat %s to ", proto,
 		 port->published, family_names[family][0], proto, family_names[family][1]);
-	if (s->n_locals > 1) {
-		sw_buf_addf(out, "%snumgen inc mod %zu map { ", prefix, s->n_locals);
-		for (size_t i = 0; i < s->n_locals; i++)
+	if (s->n_backends > 1) {
+		sw_buf_addf(out, "%snumgen inc mod %zu map { ", prefix, s->n_backends);
+		for (size_t i = 0; i < s->n_backends; i++)
 			sw_buf_addf(out, "%s%zu : %s", i > 0 ? ", " : "", i,
-				    addr_text(family, s->locals[i]).s);
+				    addr_text(family, s->backends[i]).s);
 		sw_buf_addf(out, " } : %u\n", port->target);
 	}
 	sw_buf_addf(out, family == ADDR_IPV6 ? "%s[%s]:%u\n" : "%s%s:%u\n", prefix,
-		    addr_text(family, s->locals[s->n_locals - 1]).s, port->target);
+		    addr_text(family, s->backends[s->n_backends - 1]).s, port->target);
 }
 
 /* Rewrites the port's chain l_PROTO_PORT, which translates the address to a local task's. */
@@ -75,7 +75,7 @@ static void add_task_choice(const struct gate_service *s, const struct gate_mapp
 {
 	sw_buf_addf(out, "flush chain inet gate l_%s_%u\n", protocol_name(port->protocol),
 		    port->published);
-	for (enum addr_family family = 0; family < ADDR_FAMILIES && s->n_locals > 0; family++)
+	for (enum addr_family family = 0; family < ADDR_FAMILIES && s->n_backends > 0; family++)
 		add_dnat_rules(s, port, family, out);
 }
 
@@ -200,9 +200,9 @@ static bool is_published(const struct gate *g, Pb__Protocol protocol, uint16_t p
 static void add_removal(const struct gate *g, const struct gate_removal *removal,
 			struct sw_buf *out)
 {
-	if (removal->node != 0) {
-		add_node_elements(removal->node, "add", out);
-		add_node_elements(removal->node, "delete", out);
+	if (removal->node_number != 0) {
+		add_node_elements(removal->node_number, "add", out);
+		add_node_elements(removal->node_number, "delete", out);
 	} else if (!is_published(g, removal->protocol, removal->published)) {
 		add_port_creation(removal->protocol, removal->published, out);
 		add_port_deletion(removal->protocol, removal->published, out);
@@ -252,12 +252,12 @@ static void add_contents(const struct gate *g, uint64_t since, struct sw_buf *ou
 {
 	struct omap_iter it = omap_begin(&g->services);
 
-	for (size_t i = 0; i < g->n_peers && g->nodes_changed > since; i++)
+	for (size_t i = 0; i < g->n_peers && g->nodes_state > since; i++)
 		add_node_elements(gate_peer_number(&g->peers[i]), "add", out);
 	for (const struct gate_service *s; (s = omap_next(&it)) != NULL;) {
 		for (size_t i = 0; i < s->n_ports && s->ports_state > since; i++)
 			add_port_creation(s->ports[i].protocol, s->ports[i].published, out);
-		if (s->state > since)
+		if (s->changed_state > since)
 			add_service(s, out);
 	}
 }
@@ -273,7 +273,7 @@ void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out)
 {
 	if (g->number == 0)
 		return;
-	if (since < g->rebuilt) {
+	if (since < g->rebuild_state) {
 		uint64_t hash = add_tables(g, out);
 
 		since = 0;

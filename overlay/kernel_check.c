@@ -17,7 +17,7 @@ static const struct plan_step test_devices[] = {
 	{.op = PLAN_ADD_BRIDGE, .name = "br0", .index = PLAN_BR_INDEX, .mtu = MTU},
 	{.op = PLAN_ADD_VETH,
 	 .name = "v0",
-	 .inner = "eth0",
+	 .inner_name = "eth0",
 	 .inner_index = PLAN_UP_INDEX,
 	 .mtu = MTU,
 	 .mac = {2, 0, 0, 0, 0, 1}},
@@ -63,23 +63,23 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 {
 	static const char egress[] = "table netdev t { chain c { type filter hook egress device "
 				     "\"lo\" priority 0; }\n}\n";
-	const struct plan_host host = {.address = 0xac120001, /* 172.18.0.1 */
+	const struct plan_host host = {.gateway = 0xac120001, /* 172.18.0.1 */
 				       .prefix = 16,
-				       .underlay = 0xc0000201, /* 192.0.2.1 */
-				       .up = "up",
-				       .wireguard = "wg",
+				       .underlay_address = 0xc0000201, /* 192.0.2.1 */
+				       .gate_interface = "up",
+				       .wireguard_interface = "wg",
 				       .agent_port = 1,
-				       .port = 2,
-				       .wireguard_port = 3,
-				       .number = 1};
+				       .vxlan_port = 2,
+				       .encrypted_vxlan_port = 3,
+				       .node_number = 1};
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct sw_error err;
 
 	nat_base_text("t", &host, &text);
 	nat_ports_text("t", &host, NULL, 0, NULL, 0, &text);
-	if (nat_run(nft, sw_buf_str(&text), NULL, &err) < 0)
+	if (nftables_run(nft, sw_buf_str(&text), NULL, &err) < 0)
 		add_problem(missing_features, "nf_tables with NAT", &err);
-	if (nat_run(nft, egress, NULL, &err) < 0)
+	if (nftables_run(nft, egress, NULL, &err) < 0)
 		add_problem(missing_features, "nf_tables with egress hooks (Linux 5.16)", &err);
 }
 

@@ -24,7 +24,7 @@ struct service {
 
 struct stale_flow {          /* connections to a backend that was removed or began to drain */
 	uint64_t generation; /* the generation in which that happened */
-	struct lb_flow flow;
+	struct flow_filter flow;
 };
 
 struct lb {
@@ -86,7 +86,7 @@ static size_t collect_members(const struct view *v, uint64_t service_id, struct 
 	size_t n = 0, cap = 0;
 
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_id)) != NULL;) {
-		if (e->address == 0 || view_is_down(v, e->node_id))
+		if (e->address == 0 || view_node_is_down(v, e->node_id))
 			continue;
 		sw_grow(members, cap, n + 1);
 		members[n++] = (struct member){e->address, view_accepts_connections(e)};
@@ -104,16 +104,17 @@ static size_t collect_members(const struct view *v, uint64_t service_id, struct 
 static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all_protocols)
 {
 	for (size_t i = 0; i < lb->n_stale; i++) {
-		const struct lb_flow *f = &lb->stale[i].flow;
+		const struct flow_filter *f = &lb->stale[i].flow;
 
-		if (f->vip == vip && f->backend == backend && f->all == all_protocols) {
+		if (f->vip == vip && f->backend == backend && f->all_protocols == all_protocols) {
 			lb->stale[i].generation = lb->generation + 1;
 			return;
 		}
 	}
 	sw_grow(lb->stale, lb->cap_stale, lb->n_stale + 1);
 	lb->stale[lb->n_stale++] = (struct stale_flow){
-		lb->generation + 1, {.vip = vip, .backend = backend, .all = all_protocols}};
+		lb->generation + 1,
+		{.vip = vip, .backend = backend, .all_protocols = all_protocols}};
 }
 
 /**
@@ -179,20 +180,20 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 
 void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation)
 {
-	struct omap_iter it = omap_begin(&v->touched), known = omap_begin(&lb->services);
+	struct omap_iter it = omap_begin(&v->changed_services), known = omap_begin(&lb->services);
 	bool changed = false;
 
-	while (!v->touched_all && omap_next(&it) != NULL)
+	while (!v->all_changed && omap_next(&it) != NULL)
 		lb_refresh_service(lb, v, it.key.a, rotation);
-	if (v->touched_all) {
+	if (v->all_changed) {
 		while (omap_next(&known) != NULL)
 			lb_refresh_service(lb, v, known.key.a, rotation);
 		it = omap_begin(&v->services);
 		while (omap_next(&it) != NULL)
 			lb_refresh_service(lb, v, it.key.a, rotation);
 	}
-	omap_fini(&v->touched);
-	v->touched_all = false;
+	omap_fini(&v->changed_services);
+	v->all_changed = false;
 	known = omap_begin(&lb->services);
 	for (const struct service *s; (s = omap_next(&known)) != NULL && !changed;)
 		changed = s->changed_in > lb->generation;
@@ -200,7 +201,7 @@ void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation)
 		lb->generation++;
 }
 
-void lb_forget_before(struct lb *lb, uint64_t generation)
+void lb_trim_history(struct lb *lb, uint64_t generation)
 {
 	struct omap_iter it = omap_begin(&lb->services);
 	struct omap removed = {0};
@@ -332,7 +333,8 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
 			append_service(lb, s, out);
 }
 
-void lb_flows(const struct lb *lb, uint64_t since, struct lb_flow **flows, size_t *n, size_t *cap)
+void lb_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **flows, size_t *n,
+		    size_t *cap)
 {
 	for (size_t i = 0; since != 0 && i < lb->n_stale; i++) {
 		if (lb->stale[i].generation <= since)

@@ -33,7 +33,7 @@ uint64_t lb_generation(const struct lb *lb);
 /**
  * Discards the changes that led up to `generation`. Call it once all sandboxes have applied them.
  */
-void lb_forget_before(struct lb *lb, uint64_t generation);
+void lb_trim_history(struct lb *lb, uint64_t generation);
 
 /**
  * Appends the commands that take a sandbox from generation `since` to the current one. If `since`
@@ -45,15 +45,16 @@ void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out)
  * Selects tracked connections that have become stale. Those that match all fields must be ended
  * once the new rules have been applied.
  */
-struct lb_flow {
+struct flow_filter {
 	uint32_t vip, backend; /* 0 = any */
 	uint32_t mark, mask;   /* the connection's mark, in the bits of `mask`; mask 0 = any */
 	uint16_t port;         /* 0 = any */
 	/* true: all protocols match (the backend is gone); false: only UDP (it is draining) */
-	bool all;
+	bool all_protocols;
 };
 /**
  * Appends the filters for the connections that have become stale after generation `since`; none if
  * `since` is 0. *flows is a growing array of length *n and capacity *cap.
  */
-void lb_flows(const struct lb *lb, uint64_t since, struct lb_flow **flows, size_t *n, size_t *cap);
+void lb_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **flows, size_t *n,
+		    size_t *cap);

@@ -43,13 +43,13 @@ void nat_remove_table_text(const char *prefix, enum addr_family f, struct sw_buf
 static void add_host_port(const struct nat_port *p, enum addr_family f, const char *rule_start,
 			  struct sw_buf *out)
 {
-	if ((size_t)p->protocol >= SW_COUNT(protocols) || !addr_bind_has_family(&p->host, f))
+	if ((size_t)p->protocol >= SW_COUNT(protocols) || !addr_bind_has_family(&p->binding, f))
 		return;
 	sw_buf_adds(out, rule_start);
-	if (p->host.interface[0] != 0)
-		sw_buf_addf(out, "iifname \"%s\" ", p->host.interface);
-	if (addr_bind_is_specific(&p->host))
-		sw_buf_addf(out, "%s daddr %s ", families[f].name, addr_bind_text(&p->host).s);
+	if (p->binding.interface[0] != 0)
+		sw_buf_addf(out, "iifname \"%s\" ", p->binding.interface);
+	if (addr_bind_is_specific(&p->binding))
+		sw_buf_addf(out, "%s daddr %s ", families[f].name, addr_bind_text(&p->binding).s);
 	sw_buf_addf(
 		out,
 		f == ADDR_IPV6 ? "%s dport %u dnat to [%s]:%u\n" : "%s dport %u dnat to %s:%u\n",
@@ -74,18 +74,18 @@ static bool has_binding_kind(const struct gate_port *port, const struct binding_
 			     enum addr_family f)
 {
 	return (size_t)port->protocol < SW_COUNT(protocols) &&
-	       addr_bind_has_family(&port->host, f) &&
-	       addr_bind_is_specific(&port->host) == kind->has_address &&
-	       (port->host.interface[0] != 0) == kind->has_interface;
+	       addr_bind_has_family(&port->binding, f) &&
+	       addr_bind_is_specific(&port->binding) == kind->has_address &&
+	       (port->binding.interface[0] != 0) == kind->has_interface;
 }
 
 static void add_set_element(const struct gate_port *port, const struct binding_kind *kind,
 			    struct sw_buf *out)
 {
 	if (kind->has_interface)
-		sw_buf_addf(out, "\"%s\" . ", port->host.interface);
+		sw_buf_addf(out, "\"%s\" . ", port->binding.interface);
 	if (kind->has_address)
-		sw_buf_addf(out, "%s . ", addr_bind_text(&port->host).s);
+		sw_buf_addf(out, "%s . ", addr_bind_text(&port->binding).s);
 	sw_buf_addf(out, "%s . %u", protocols[port->protocol].name, port->published);
 }
 
@@ -133,7 +133,7 @@ static void add_ingress_rules(const char *prefix, const struct plan_host *host, 
 			    families[f].name, prefix, kind->has_interface ? "iifname . " : "",
 			    kind->has_address ? families[f].name : "",
 			    kind->has_address ? " daddr . " : "", kind->set_name,
-			    addr_text(f, plan_identity(host->number)).s);
+			    addr_text(f, plan_identity(host->node_number)).s);
 }
 
 /*
@@ -150,7 +150,7 @@ static void add_ports(const char *prefix, const struct plan_host *host, enum add
 	add_set_elements(prefix, ingress_ports, n_ingress, f, out);
 	for (size_t i = 0; i < n_ports; i++)
 		add_host_port(&ports[i], f, rule, out);
-	if (host->number != 0)
+	if (host->node_number != 0)
 		add_ingress_rules(prefix, host, f, out);
 }
 
@@ -184,13 +184,14 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 		    "chain raw { type filter hook prerouting priority raw;\n"
 		    "iifname != { \"lo\", \"%s\", \"%s\" } %s daddr %s/%u drop\n"
 		    "iifname \"%s\" %s daddr %s/%u drop\n",
-		    host->up, host->wireguard, families[f].name, addr_text(f, plan_identity(0)).s,
-		    PLAN_IDENTITY_PREFIX + extra_prefix_bits, host->up, families[f].name,
-		    addr_text(f, plan_mesh_address(0)).s, 16 + extra_prefix_bits);
+		    host->gate_interface, host->wireguard_interface, families[f].name,
+		    addr_text(f, plan_identity(0)).s, PLAN_IDENTITY_PREFIX + extra_prefix_bits,
+		    host->gate_interface, families[f].name, addr_text(f, plan_mesh_address(0)).s,
+		    16 + extra_prefix_bits);
 	if (host->agent_port != 0)
 		sw_buf_addf(out,
 			    "iifname \"%s\" tcp dport %u tcp flags & (syn | ack) == syn drop\n",
-			    host->up, host->agent_port);
+			    host->gate_interface, host->agent_port);
 	if (f == ADDR_IPV4)
 		/*
 		 * Loopback addresses are routable on the link to the gate, so that the host gets
@@ -205,8 +206,10 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 			    "iifname != \"%s\" udp dport %u drop\n}\n"
 			    "chain guard { type filter hook output priority filter;\n"
 			    "oifname != \"%s\" udp dport %u drop\n",
-			    host->up, host->up, host->port, host->wireguard_port, host->wireguard,
-			    host->wireguard_port, host->wireguard, host->wireguard_port);
+			    host->gate_interface, host->gate_interface, host->vxlan_port,
+			    host->encrypted_vxlan_port, host->wireguard_interface,
+			    host->encrypted_vxlan_port, host->wireguard_interface,
+			    host->encrypted_vxlan_port);
 	sw_buf_adds(out, "}\n");
 }
 
@@ -218,8 +221,8 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
  */
 static void add_forwarding(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
-	uint32_t subnet = host->address & (UINT32_MAX << (32 - host->prefix));
-	struct addr_text host_address = addr_text(f, host->underlay);
+	uint32_t subnet = host->gateway & (UINT32_MAX << (32 - host->prefix));
+	struct addr_text host_address_parse = addr_text(f, host->underlay_address);
 	char subnet_text[INET6_ADDRSTRLEN + 4];
 
 	snprintf(subnet_text, sizeof subnet_text, "%s/%u", addr_text(f, subnet).s,
@@ -228,17 +231,18 @@ static void add_forwarding(const struct plan_host *host, enum addr_family f, str
 		    "chain forward { type filter hook forward priority filter;\n"
 		    "oifname \"%s\" ct state new ct status & dnat == 0 drop\n}\n"
 		    "chain post { type nat hook postrouting priority srcnat - 10;\n",
-		    host->up);
+		    host->gate_interface);
 	if (f == ADDR_IPV4)
 		sw_buf_addf(out,
 			    "oifname \"%s\" ip saddr 127.0.0.0/8 snat to %s\n"
 			    "oifname \"%s\" ip saddr @others snat to %s\n",
-			    host->up, host_address.s, host->up, host_address.s);
+			    host->gate_interface, host_address_parse.s, host->gate_interface,
+			    host_address_parse.s);
 	sw_buf_addf(out,
 		    "oifname \"%s\" %s saddr %s snat to %s\n"
 		    "%s saddr %s masquerade\n}\n",
-		    host->up, families[f].name, subnet_text, host_address.s, families[f].name,
-		    subnet_text);
+		    host->gate_interface, families[f].name, subnet_text, host_address_parse.s,
+		    families[f].name, subnet_text);
 }
 
 void nat_base_text(const char *prefix, const struct plan_host *host, struct sw_buf *out)
@@ -298,14 +302,14 @@ static int open_probe_socket(const struct nat_port *p, int domain, struct sw_err
 
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open a socket to try port %u", p->published);
-	if (p->host.interface[0] != 0 &&
-	    setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, p->host.interface,
-		       (socklen_t)strlen(p->host.interface)) < 0) {
+	if (p->binding.interface[0] != 0 &&
+	    setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, p->binding.interface,
+		       (socklen_t)strlen(p->binding.interface)) < 0) {
 		int saved_errno = errno;
 
 		close(fd);
 		return sw_fail_sys(err, saved_errno, "publish port %u at interface %s of this node",
-				   p->published, p->host.interface);
+				   p->published, p->binding.interface);
 	}
 	if (domain == AF_INET6)
 		setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof on);
@@ -317,14 +321,15 @@ static int open_probe_socket(const struct nat_port *p, int domain, struct sw_err
 static int probe_port(const struct nat_port *p, enum addr_family f, struct sw_error *err)
 {
 	struct sockaddr_in ipv4 = {.sin_family = AF_INET, .sin_port = htons(p->published)};
-	struct sockaddr_in6 ipv6 = {
-		.sin6_family = AF_INET6, .sin6_port = htons(p->published), .sin6_addr = p->host.at};
+	struct sockaddr_in6 ipv6 = {.sin6_family = AF_INET6,
+				    .sin6_port = htons(p->published),
+				    .sin6_addr = p->binding.address};
 	sw_autoclose int fd = open_probe_socket(p, f == ADDR_IPV6 ? AF_INET6 : AF_INET, err);
 	int rc;
 
 	if (fd < 0)
 		return fd;
-	memcpy(&ipv4.sin_addr, p->host.at.s6_addr + 12, sizeof ipv4.sin_addr);
+	memcpy(&ipv4.sin_addr, p->binding.address.s6_addr + 12, sizeof ipv4.sin_addr);
 	rc = f == ADDR_IPV6 ? bind(fd, (struct sockaddr *)&ipv6, sizeof ipv6)
 			    : bind(fd, (struct sockaddr *)&ipv4, sizeof ipv4);
 	if (rc == 0)
@@ -338,7 +343,7 @@ static int probe_port(const struct nat_port *p, enum addr_family f, struct sw_er
 			   protocols[p->protocol].name);
 }
 
-int nat_probe(const struct nat_port *p, bool ipv6, struct sw_error *err)
+int nat_probe_port(const struct nat_port *p, bool ipv6, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -346,13 +351,13 @@ int nat_probe(const struct nat_port *p, bool ipv6, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "published port %u of protocol %d is not valid",
 			       p->published, (int)p->protocol);
 	for (enum addr_family f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0; f++)
-		if (addr_bind_has_family(&p->host, f))
+		if (addr_bind_has_family(&p->binding, f))
 			rc = probe_port(p, f, err);
 	/* If the kernel does not support SCTP, no program can be using the port. */
 	return rc < 0 && p->protocol == PB__PROTOCOL__SCTP && err->code != SW_EEXIST ? 0 : rc;
 }
 
-int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_output, struct sw_error *err)
+int nftables_run(struct nft_ctx *ctx, const char *commands, char **ret_output, struct sw_error *err)
 {
 	const char *output;
 
@@ -383,7 +388,7 @@ int nat_list(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret, str
 			sw_asprintf("list table %s %s_net\n", families[f].name, prefix);
 		sw_autofree char *table = NULL, *previous = take_ptr(&listing);
 
-		rc = nat_run(ctx, command, &table, err);
+		rc = nftables_run(ctx, command, &table, err);
 		listing = sw_asprintf("%s%s", previous, rc == 0 ? table : "");
 	}
 	if (rc == 0)

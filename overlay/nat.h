@@ -1,8 +1,8 @@
 /**
  * An agent's nftables tables on the host, one per address family. They masquerade egress traffic,
  * forward published ports and drop forbidden traffic. The *_text functions only append nftables
- * commands to `out`; nat_run executes them. `prefix` is the agent's interface prefix, which is part
- * of the tables' names.
+ * commands to `out`; nftables_run executes them. `prefix` is the agent's interface prefix, which is
+ * part of the tables' names.
  */
 #pragma once
 
@@ -16,7 +16,7 @@ struct nat_port {
 	uint64_t task_id;
 	Pb__Protocol protocol;
 	uint16_t published, target;
-	struct addr_bind host;
+	struct addr_bind binding;
 	uint32_t address; /* address of the container on the gate's bridge */
 };
 
@@ -44,11 +44,11 @@ int nat_list(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret,
  * Tries to bind the port in the thread's namespace. If the port is already in use, the error names
  * the port and the protocol.
  */
-int nat_probe(const struct nat_port *p, bool ipv6, struct sw_error *err) SW_MUST_CHECK;
+int nat_probe_port(const struct nat_port *p, bool ipv6, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Runs nftables commands in the thread's namespace. Unless `ret_output` is NULL, it receives their
  * output, which the caller frees.
  */
-int nat_run(struct nft_ctx *ctx, const char *commands, char **ret_output,
-	    struct sw_error *err) SW_MUST_CHECK;
+int nftables_run(struct nft_ctx *ctx, const char *commands, char **ret_output,
+		 struct sw_error *err) SW_MUST_CHECK;

@@ -21,16 +21,17 @@ static bool is_in_subnet(uint32_t address, uint32_t subnet, unsigned prefix)
 
 static bool is_local(const struct nat_mappings *m, const struct in6_addr *a)
 {
-	for (size_t i = 0; i < m->n_local; i++)
-		if (same_address(&m->local[i], a))
+	for (size_t i = 0; i < m->n_local_addresses; i++)
+		if (same_address(&m->local_addresses[i], a))
 			return true;
 	return IN6_IS_ADDR_V4MAPPED(a) && a->s6_addr[12] == IN_LOOPBACKNET;
 }
 
 static bool is_ingress_port(const struct nat_mappings *m, uint16_t port)
 {
-	for (size_t i = 0; i < m->n_entries; i++)
-		if (m->entries[i].protocol == PB__PROTOCOL__UDP && m->entries[i].published == port)
+	for (size_t i = 0; i < m->n_ingress; i++)
+		if (m->ingress_ports[i].protocol == PB__PROTOCOL__UDP &&
+		    m->ingress_ports[i].published == port)
 			return true;
 	return false;
 }
@@ -38,14 +39,14 @@ static bool is_ingress_port(const struct nat_mappings *m, uint16_t port)
 /** Whether the local task with this address publishes the UDP port. Address 0 matches any task. */
 static bool is_host_port(const struct nat_mappings *m, uint16_t port, uint32_t address)
 {
-	for (size_t i = 0; i < m->n; i++)
+	for (size_t i = 0; i < m->n_ports; i++)
 		if (m->ports[i].protocol == PB__PROTOCOL__UDP && m->ports[i].published == port &&
 		    (address == 0 || m->ports[i].address == address))
 			return true;
 	return false;
 }
 
-bool nat_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
+bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 {
 	uint32_t receiver = addr_embedded_ipv4(&f->receiver);
 
@@ -55,14 +56,15 @@ bool nat_is_stale(const struct nat_mappings *m, const struct udp_flow *f)
 		       is_local(m, &f->destination);
 	/* A translated flow is stale if its port no longer leads to the same address. */
 	if (is_in_subnet(receiver, plan_identity(0), PLAN_IDENTITY_PREFIX))
-		return receiver != plan_identity(m->host->number) || !is_ingress_port(m, f->port);
-	return is_in_subnet(receiver, m->host->address, m->host->prefix) &&
+		return receiver != plan_identity(m->host->node_number) ||
+		       !is_ingress_port(m, f->port);
+	return is_in_subnet(receiver, m->host->gateway, m->host->prefix) &&
 	       !is_host_port(m, f->port, receiver);
 }
 
 static bool should_end(const void *arg, const struct udp_flow *f)
 {
-	return nat_is_stale(arg, f);
+	return nat_flow_is_stale(arg, f);
 }
 
 /** Returns the number of IP addresses. If `out` is NULL, they are only counted. */
@@ -86,7 +88,7 @@ static size_t copy_addresses(const struct ifaddrs *interfaces, struct in6_addr *
 	return n;
 }
 
-int nat_end_flows(const struct nat_mappings *m, struct sw_error *err)
+int nat_end_stale_flows(const struct nat_mappings *m, struct sw_error *err)
 {
 	struct nat_mappings with_local = *m;
 	struct in6_addr *local;
@@ -96,8 +98,8 @@ int nat_end_flows(const struct nat_mappings *m, struct sw_error *err)
 	if (getifaddrs(&interfaces) < 0)
 		return sw_fail_sys(err, errno, "list the host's addresses");
 	local = sw_new_n(struct in6_addr, copy_addresses(interfaces, NULL) + 1);
-	with_local.n_local = copy_addresses(interfaces, local);
-	with_local.local = local;
+	with_local.n_local_addresses = copy_addresses(interfaces, local);
+	with_local.local_addresses = local;
 	freeifaddrs(interfaces);
 	rc = flows_end_udp(should_end, &with_local, err);
 	free(local);

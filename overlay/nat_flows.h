@@ -12,14 +12,15 @@
 
 struct nat_mappings { /* the contents of the host's rules; borrowed */
 	const struct plan_host *host;
-	const struct nat_port *ports;    /* ports of local tasks */
-	const struct gate_port *entries; /* ports that are published on every node */
-	size_t n, n_entries;
-	const struct in6_addr *local; /* the host's own addresses; IPv4 as ::ffff:a.b.c.d */
-	size_t n_local;
+	const struct nat_port *ports;          /* ports of local tasks */
+	const struct gate_port *ingress_ports; /* ports that are published on every node */
+	size_t n_ports, n_ingress;
+	const struct in6_addr
+		*local_addresses; /* the host's own addresses; IPv4 as ::ffff:a.b.c.d */
+	size_t n_local_addresses;
 };
 
 /** Whether the current rules would send the flow elsewhere. Does no I/O. */
-bool nat_is_stale(const struct nat_mappings *m, const struct udp_flow *f);
+bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f);
 /** Ends the stale flows in the thread's namespace. Looks up the local addresses itself. */
-int nat_end_flows(const struct nat_mappings *m, struct sw_error *err) SW_MUST_CHECK;
+int nat_end_stale_flows(const struct nat_mappings *m, struct sw_error *err) SW_MUST_CHECK;

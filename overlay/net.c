@@ -42,11 +42,11 @@ struct network *network_add(struct net *n, uint64_t id)
 	return network;
 }
 
-void net_kick(struct net *n)
+void net_schedule_order(struct net *n)
 {
 	n->dirty = true;
 	if (!n->closing)
-		sw_later_call(&n->later);
+		sw_later_schedule(&n->later);
 }
 
 void net_mark_all_dirty(struct net *n)
@@ -55,13 +55,13 @@ void net_mark_all_dirty(struct net *n)
 	struct network *network;
 	struct sandbox *sandbox;
 
-	n->verify = true;
+	n->verify_host = true;
 	while ((sandbox = omap_next(&it)) != NULL)
 		sandbox->dirty = true;
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
 		network->dirty = true;
-	net_kick(n);
+	net_schedule_order(n);
 }
 
 /* ---- removals ---- */
@@ -80,9 +80,9 @@ static void count_removal(struct net *n, uint64_t id, enum removal_kind kind, in
 
 static void count_drop(struct net *n, const struct sync_drop *d, intptr_t delta)
 {
-	count_removal(n, d->id, d->sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
-	if (!d->sandbox)
-		count_removal(n, d->number, REMOVAL_VNI, delta);
+	count_removal(n, d->id, d->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
+	if (!d->is_sandbox)
+		count_removal(n, d->offset_or_vni, REMOVAL_VNI, delta);
 }
 
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind)
@@ -104,27 +104,29 @@ bool network_awaits_removal(const struct net *n, const struct network *network)
 		 net_is_removing(n, 0, REMOVAL_VNI)));
 }
 
-void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t offset_or_vni,
-		   bool is_sandbox)
+void net_drop_namespace(struct net *n, char *takes_path, uint64_t id, uint32_t offset_or_vni,
+			bool is_sandbox)
 {
 	sw_grow(n->drops, n->cap_drops, n->n_drops + 1);
-	n->drops[n->n_drops] = (struct sync_drop){
-		.path = takes_path, .id = id, .number = offset_or_vni, .sandbox = is_sandbox};
+	n->drops[n->n_drops] = (struct sync_drop){.path = takes_path,
+						  .id = id,
+						  .offset_or_vni = offset_or_vni,
+						  .is_sandbox = is_sandbox};
 	count_drop(n, &n->drops[n->n_drops++], 1);
-	net_kick(n);
+	net_schedule_order(n);
 }
 
 /** Returns the next cleanup order, and creates it if necessary. */
-static struct sync *pending_cleanup(struct net *n)
+static struct sync_order *pending_cleanup(struct net *n)
 {
 	if (n->cleanup == NULL) {
-		n->cleanup = sync_new(n->run_dir, n->prefix);
+		n->cleanup = sync_new(n->run_dir, n->name_prefix);
 		n->cleanup->cleanup = true;
 	}
 	return n->cleanup;
 }
 
-static void add_drops(struct sync *order, struct sync_drop *takes_drops, size_t count)
+static void add_drops(struct sync_order *order, struct sync_drop *takes_drops, size_t count)
 {
 	for (size_t i = 0; i < count; i++) {
 		sw_grow(order->drops, order->cap_drops, order->n_drops + 1);
@@ -137,13 +139,13 @@ static void add_drops(struct sync *order, struct sync_drop *takes_drops, size_t 
  * Queues the cleanup after an order: removing the namespaces that it disconnected, and closing its
  * unused sockets.
  */
-static void queue_cleanup(struct net *n, const struct sync *order)
+static void queue_cleanup(struct net *n, const struct sync_order *order)
 {
-	size_t count = n->n_leaving;
+	size_t count = n->n_disconnecting;
 
-	n->n_leaving = 0;
+	n->n_disconnecting = 0;
 	if (count > 0)
-		add_drops(pending_cleanup(n), take_ptr(&n->leaving), count);
+		add_drops(pending_cleanup(n), take_ptr(&n->disconnecting), count);
 	for (size_t i = 0; i < order->to_close.n; i++) {
 		struct sync_close_list *list = &pending_cleanup(n)->to_close;
 
@@ -171,8 +173,8 @@ static void run_completions(struct sw_list *completions)
 	while ((l = sw_list_pop(&batch)) != NULL) {
 		struct completion *c = sw_list_entry(l, struct completion, link);
 
-		if (c->created != NULL)
-			c->created(c->arg, NULL, &c->err);
+		if (c->on_created != NULL)
+			c->on_created(c->arg, NULL, &c->err);
 		free(c);
 	}
 }
@@ -181,33 +183,33 @@ static void run_completions(struct sw_list *completions)
 
 static void maybe_submit_order(struct net *n)
 {
-	struct sync *order;
+	struct sync_order *order;
 
 	if (n->order_running || n->closing || !n->dirty)
 		return;
 	/*
-	 * Until the caller has declared what to keep (net_keep, net_settle), an order would remove
-	 * the ports that the agent published before it restarted.
+	 * Until the caller has declared what to keep (net_sandbox_keep, net_remove_leftovers), an
+	 * order would remove the ports that the agent published before it restarted.
 	 */
-	if (!n->settled && n->n_drops == 0 && omap_count(&n->networks) == 0 &&
+	if (!n->leftovers_removed && n->n_drops == 0 && omap_count(&n->networks) == 0 &&
 	    omap_count(&n->sandboxes) == 0)
 		return;
 	n->dirty = false;
-	order = sync_new(n->run_dir, n->prefix);
+	order = sync_new(n->run_dir, n->name_prefix);
 	order->host = n->host;
-	order->verify = n->verify;
-	n->verify = false;
-	n->ordered_ms = sw_mono_ms();
-	net_order_networks(n, order);
-	net_order_sandboxes(n, order);
-	if (order->full) { /* this order disconnects everything in `drops` */
-		n->leaving = take_ptr(&n->drops);
-		n->n_leaving = n->n_drops;
+	order->verify_host = n->verify_host;
+	n->verify_host = false;
+	n->order_started_ms = sw_mono_ms();
+	order_add_networks(n, order);
+	order_add_sandboxes(n, order);
+	if (order->update_all) { /* this order disconnects everything in `drops` */
+		n->disconnecting = take_ptr(&n->drops);
+		n->n_disconnecting = n->n_drops;
 		n->n_drops = n->cap_drops = 0;
 	}
-	gate_order(n, order);
-	wireguard_order(n, order);
-	sandboxes_order_serving(n);
+	order_add_gate(n, order);
+	order_add_wireguard(n, order);
+	serving_callbacks_assign(n);
 	n->order_running = true;
 	applier_submit(n->appliers[APPLIER_CREATE], order);
 }
@@ -229,7 +231,7 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
 	 * The addresses are marked reachable even after an error, so that an unrelated failure does
 	 * not break name resolution.
 	 */
-	view_applied(network->view, version);
+	view_mark_applied(network->view, version);
 	if (!n->closing)
 		n->on_applied(n->arg, network->view->network_id, version, err);
 }
@@ -237,7 +239,7 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
 /**
  * A version of a network counts as applied only when all sandboxes have been updated to it, too.
  */
-static void record_network_results(struct net *n, const struct sync *order)
+static void record_network_results(struct net *n, const struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 
@@ -250,14 +252,14 @@ static void record_network_results(struct net *n, const struct sync *order)
 		else if (network != NULL)
 			network->kernel_version = result->version;
 	}
-	for (struct network *network; order->full && (network = omap_next(&it)) != NULL;
+	for (struct network *network; order->update_all && (network = omap_next(&it)) != NULL;
 	     network->update_failed = false)
 		if (network->kernel_version != 0 && !network->update_failed)
 			notify_applied(n, network, network->kernel_version, NULL);
 	dns_server_retry_deferred(n->dns);
 }
 
-unsigned net_pending(const struct net *n)
+unsigned net_count_pending(const struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	unsigned pending = 0;
@@ -273,36 +275,36 @@ const char *net_firewall_error(const struct net *n)
 }
 
 /** Logs a firewall error only once, however often the change is retried. */
-static void record_firewall_result(struct net *n, const struct sync *order)
+static void record_firewall_result(struct net *n, const struct sync_order *order)
 {
-	const char *reason = order->firewall.code != 0 ? order->firewall.msg : "";
+	const char *reason = order->firewall_err.code != 0 ? order->firewall_err.msg : "";
 
-	if (!order->verify || order->err.code != 0)
+	if (!order->verify_host || order->err.code != 0)
 		return;
-	n->iptables = order->iptables;
+	n->has_legacy_iptables = order->has_legacy_iptables;
 	if (*reason != 0 && !sw_streq(reason, n->firewall_error))
 		sw_warn("the host's firewall may stop containers' traffic",
-			SW_ERR(&order->firewall));
+			SW_ERR(&order->firewall_err));
 	free(n->firewall_error);
 	n->firewall_error = sw_strdup(reason);
 }
 
 static void continue_closing(struct net *n);
 
-static void net_on_order_done(void *arg, struct sync *order)
+static void net_on_order_done(void *arg, struct sync_order *order)
 {
 	struct net *n = arg;
 
 	n->order_running = false;
 	if (order->err.code != 0) {
 		sw_warn("host network not applied", SW_ERR(&order->err));
-		n->verify = true;
+		n->verify_host = true;
 	}
 	queue_cleanup(n, order);
 	order->to_close.n = 0;
-	if (order->full) /* limits such orders to a third of the time; see net_order.c */
-		n->next_full_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->ordered_ms);
-	balance_record_results(n, order);
+	if (order->update_all) /* limits such orders to a third of the time; see net_order.c */
+		n->update_all_due_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->order_started_ms);
+	net_lb_record_results(n, order);
 	record_network_results(n, order);
 	gate_record_result(n, order);
 	record_firewall_result(n, order);
@@ -313,7 +315,7 @@ static void net_on_order_done(void *arg, struct sync *order)
 		continue_closing(n);
 		return;
 	}
-	sandboxes_notify_serving(n);
+	serving_callbacks_run(n);
 	start_cleanup(n);
 	maybe_submit_order(n);
 }
@@ -322,7 +324,7 @@ static void net_on_order_done(void *arg, struct sync *order)
  * Sandboxes that were waiting for these removals are still marked dirty, so the next order includes
  * them.
  */
-static void net_on_cleanup_done(void *arg, struct sync *order)
+static void net_on_cleanup_done(void *arg, struct sync_order *order)
 {
 	struct net *n = arg;
 
@@ -332,8 +334,8 @@ static void net_on_cleanup_done(void *arg, struct sync *order)
 	for (size_t i = 0; i < order->n_drops; i++) {
 		const struct sync_drop *d = &order->drops[i];
 
-		if (d->sandbox && d->number != 0)
-			omap_remove(&n->offsets, omap_id(d->number));
+		if (d->is_sandbox && d->offset_or_vni != 0)
+			omap_remove(&n->used_offsets, omap_id(d->offset_or_vni));
 		count_drop(n, d, -1);
 	}
 	bool had_drops = order->n_drops > 0;
@@ -344,20 +346,20 @@ static void net_on_cleanup_done(void *arg, struct sync *order)
 	}
 	start_cleanup(n);
 	if (had_drops)
-		net_kick(n);
+		net_schedule_order(n);
 }
 
 static void time_out_sandbox(struct net *n, struct sandbox *sandbox)
 {
 	struct completion *c = sw_new(struct completion);
 
-	c->created = take_ptr(&sandbox->done);
-	c->arg = sandbox->arg;
+	c->on_created = take_ptr(&sandbox->on_created);
+	c->arg = sandbox->created_arg;
 	(void)sw_fail(&c->err, SW_ETIMEOUT,
 		      "the managers did not send the task's networks within 30 s");
 	sw_list_append(&n->completions, &c->link);
 	sandbox_drop(n, sandbox);
-	net_kick(n);
+	net_schedule_order(n);
 }
 
 static void fail_overdue_sandboxes(struct net *n)
@@ -380,42 +382,43 @@ static void net_on_tick(struct sw_timer *t)
 	struct net *n = container_of(t, struct net, tick);
 	bool full_check = ++n->ticks % TICKS_PER_FULL_CHECK == 0;
 	uint32_t generation = rules_generation(n->rules_fd),
-		 fingerprint = n->iptables ? rules_iptables_fingerprint() : 0;
-	bool rules_changed = generation != n->rules || fingerprint != n->legacy_rules;
+		 fingerprint = n->has_legacy_iptables ? rules_iptables_fingerprint() : 0;
+	bool rules_changed =
+		generation != n->host_nft_generation || fingerprint != n->iptables_fingerprint;
 
 	fail_overdue_sandboxes(n);
-	net_follow_underlay(n, full_check);
+	net_check_underlay(n, full_check);
 	dns_server_retry_deferred(n->dns);
 	if (full_check)
 		net_mark_all_dirty(n);
 	if (full_check)
-		balance_trim_history(n);
-	n->rules = generation;
-	n->legacy_rules = fingerprint;
-	n->verify = n->verify || rules_changed;
-	if (full_check || n->lb_failed || rules_changed)
-		net_kick(n);
+		net_lb_trim_history(n);
+	n->host_nft_generation = generation;
+	n->iptables_fingerprint = fingerprint;
+	n->verify_host = n->verify_host || rules_changed;
+	if (full_check || n->retry_rules || rules_changed)
+		net_schedule_order(n);
 	sw_timer_set(&n->tick, TICK_MS);
 }
 
 /* ---- networks ---- */
 
-void net_apply(struct net *n, const Pb__NetworkView *v)
+void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
 	struct network *network = network_add(n, v->network_id);
 
 	if (!view_merge(network->view, v))
 		return;
 	network->dirty = true;
-	network->found = false;
-	n->host.port = (uint16_t)network->view->vxlan_port;
-	n->host.wireguard_port = (uint16_t)(n->host.port + 1);
+	network->leftover = false;
+	n->host.vxlan_port = (uint16_t)network->view->vxlan_port;
+	n->host.encrypted_vxlan_port = (uint16_t)(n->host.vxlan_port + 1);
 	if (v->network_id == PB__NETWORK_ID__NETWORK_INGRESS) {
 		n->gate_from_saved_state = false;
-		gate_changed(n);
+		gate_update(n);
 	} else
 		lb_refresh(network->lb, network->view, sw_rand_u64(&n->rand));
-	net_kick(n);
+	net_schedule_order(n);
 }
 
 static void network_free(struct network *network)
@@ -425,7 +428,7 @@ static void network_free(struct network *network)
 	free(network);
 }
 
-void net_forget(struct net *n, uint64_t network_id)
+void net_forget_network(struct net *n, uint64_t network_id)
 {
 	struct network *network = omap_remove(&n->networks, omap_id(network_id));
 	uint32_t vni;
@@ -434,18 +437,18 @@ void net_forget(struct net *n, uint64_t network_id)
 		return;
 	vni = network->view->network != NULL ? network->view->network->vni : 0;
 	network_free(network);
-	net_drop_path(n, sync_net_path(n->run_dir, network_id), network_id, vni,
-		      /* is_sandbox */ false);
+	net_drop_namespace(n, sync_net_path(n->run_dir, network_id), network_id, vni,
+			   /* is_sandbox */ false);
 }
 
-void net_settle(struct net *n)
+void net_remove_leftovers(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct sandbox *sandbox;
 	struct network *network;
 
 	while ((sandbox = omap_next(&it)) != NULL) {
-		if (sandbox->state != SANDBOX_FOUND)
+		if (sandbox->state != SANDBOX_LEFTOVER)
 			continue;
 		it = omap_seek(&n->sandboxes, omap_id(sandbox->task_id));
 		sandbox_drop(n, sandbox);
@@ -453,13 +456,13 @@ void net_settle(struct net *n)
 	}
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL) {
-		if (!network->found)
+		if (!network->leftover)
 			continue;
-		net_forget(n, network->view->network_id);
+		net_forget_network(n, network->view->network_id);
 		it = omap_begin(&n->networks);
 	}
-	n->settled = true;
-	net_kick(n);
+	n->leftovers_removed = true;
+	net_schedule_order(n);
 }
 
 /* ---- lifecycle ---- */
@@ -482,21 +485,21 @@ static void free_sandboxes_and_networks(struct net *n)
 
 static void net_free(struct net *n)
 {
-	omap_fini(&n->offsets);
+	omap_fini(&n->used_offsets);
 	omap_fini(&n->removals);
-	omap_fini(&n->serving_next);
-	omap_fini(&n->serving_ordered);
+	omap_fini(&n->notify_after_next);
+	omap_fini(&n->notify_after_current);
 	if (n->cleanup != NULL)
 		sync_free(n->cleanup);
 	for (size_t i = 0; i < n->n_drops; i++)
 		free(n->drops[i].path);
 	free(n->drops);
 	gate_free(n->gate);
-	explicit_bzero(&n->key, sizeof n->key);
+	explicit_bzero(&n->wireguard_key, sizeof n->wireguard_key);
 	free(n->wireguard_error);
 	free(n->firewall_error);
 	free(n->run_dir);
-	free(n->prefix);
+	free(n->name_prefix);
 	sw_close_p(&n->rules_fd);
 	free(n);
 }
@@ -508,8 +511,8 @@ char *net_gate_interface(const char *prefix)
 
 static int net_setup(struct net *n, const struct net_options *options, struct sw_error *err)
 {
-	sw_autofree char *gate_interface = net_gate_interface(n->prefix);
-	void (*const on_done[APPLIERS])(void *, struct sync *) = {
+	sw_autofree char *gate_interface = net_gate_interface(n->name_prefix);
+	void (*const on_done[APPLIERS])(void *, struct sync_order *) = {
 		[APPLIER_CREATE] = net_on_order_done,
 		[APPLIER_REMOVE] = net_on_cleanup_done,
 	};
@@ -518,24 +521,26 @@ static int net_setup(struct net *n, const struct net_options *options, struct sw
 								    : "172.18.0.0/16",
 				     &n->host, err);
 
-	n->mtu = options->underlay_mtu;
-	n->mtu_configured = n->mtu != 0;
+	n->underlay_mtu = options->underlay_mtu;
+	n->mtu_configured = n->underlay_mtu != 0;
 	if (rc == 0 && !n->mtu_configured)
-		rc = find_underlay_mtu(options->underlay, n->underlay_name, &n->mtu, err);
-	n->host.underlay = n->underlay;
-	n->host.underlay_mtu = n->mtu;
-	net_set_smallest_mtu(n, n->mtu);
-	snprintf(n->host.up, sizeof n->host.up, "%s", gate_interface);
-	snprintf(n->host.wireguard, sizeof n->host.wireguard, "%.5swg", n->prefix);
+		rc = find_underlay_mtu(options->underlay_address, n->underlay_name,
+				       &n->underlay_mtu, err);
+	n->host.underlay_address = n->underlay_address;
+	n->host.underlay_mtu = n->underlay_mtu;
+	net_set_smallest_mtu(n, n->underlay_mtu);
+	snprintf(n->host.gate_interface, sizeof n->host.gate_interface, "%s", gate_interface);
+	snprintf(n->host.wireguard_interface, sizeof n->host.wireguard_interface, "%.5swg",
+		 n->name_prefix);
 	n->host.agent_port = options->agent_port;
-	n->host.port = VXLAN_PORT;
-	n->host.wireguard_port = VXLAN_PORT + 1;
+	n->host.vxlan_port = VXLAN_PORT;
+	n->host.encrypted_vxlan_port = VXLAN_PORT + 1;
 	if (rc == 0)
 		rc = find_existing_namespaces(n, err);
 	if (rc == 0 && options->isolate_mounts)
 		ns_isolate_folder(folder);
 	if (rc == 0)
-		wireguard_open(n);
+		wireguard_init_key(n);
 	return rc < 0 ? rc : appliers_start(n->loop, on_done, n, n->appliers, err);
 }
 
@@ -545,25 +550,25 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	struct net *n;
 	int rc;
 
-	if (sw_is_empty(options->prefix) || strlen(options->prefix) > PREFIX_MAX ||
-	    strspn(options->prefix, "abcdefghijklmnopqrstuvwxyz0123456789") !=
-		    strlen(options->prefix))
+	if (sw_is_empty(options->name_prefix) || strlen(options->name_prefix) > PREFIX_MAX ||
+	    strspn(options->name_prefix, "abcdefghijklmnopqrstuvwxyz0123456789") !=
+		    strlen(options->name_prefix))
 		return sw_fail(err, SW_EINVAL, "interface prefix must be 1 to %d of a-z and 0-9",
 			       PREFIX_MAX);
 	n = sw_new(struct net);
 	n->loop = loop;
 	n->run_dir = sw_strdup(options->run_dir);
-	n->prefix = sw_strdup(options->prefix);
+	n->name_prefix = sw_strdup(options->name_prefix);
 	n->node_id = options->node_id;
-	n->underlay = options->underlay;
+	n->underlay_address = options->underlay_address;
 	n->on_applied = options->on_applied;
-	n->on_underlay = options->on_underlay;
+	n->on_mtu_change = options->on_mtu_change;
 	n->arg = options->arg;
 	sw_rand_init(&n->rand, sw_rand_seed());
 	n->gate = gate_new(gate_local_address, n);
 	n->rules_fd = rules_open();
 	n->firewall_error = sw_strdup("");
-	n->verify = true;
+	n->verify_host = true;
 	rc = net_setup(n, options, err);
 	if (rc < 0) {
 		free_sandboxes_and_networks(n);
@@ -575,7 +580,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	sw_timer_init(&n->tick, loop, &n->closer, net_on_tick);
 	sw_timer_set(&n->tick, TICK_MS);
 	n->dns = dns_server_new(loop, &n->closer, options->upstream_dns, sandbox_views, n);
-	gate_load(n);
+	gate_load_saved(n);
 	*ret = n;
 	return 0;
 }
@@ -583,7 +588,7 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 static void net_on_closed(struct sw_closer *c)
 {
 	struct net *n = container_of(c, struct net, closer);
-	void (*cb)(void *) = n->closed;
+	void (*cb)(void *) = n->on_closed;
 	void *arg = n->closed_arg;
 	sw_autofree char *folder = namespace_folder(n);
 
@@ -607,19 +612,19 @@ static void net_on_applier_stopped(void *arg)
  */
 static void submit_teardown(struct net *n)
 {
-	struct sync *order = take_ptr(&n->cleanup);
+	struct sync_order *order = take_ptr(&n->cleanup);
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct network *network;
 	struct sandbox *sandbox;
 
-	order = order != NULL ? order : sync_new(n->run_dir, n->prefix);
+	order = order != NULL ? order : sync_new(n->run_dir, n->name_prefix);
 	while ((sandbox = omap_next(&it)) != NULL)
-		net_drop_path(n, sw_strdup(sandbox->path), sandbox->task_id, sandbox->offset,
-			      /* is_sandbox */ true);
+		net_drop_namespace(n, sw_strdup(sandbox->path), sandbox->task_id, sandbox->offset,
+				   /* is_sandbox */ true);
 	it = omap_begin(&n->networks);
 	while ((network = omap_next(&it)) != NULL)
-		net_drop_path(n, sync_net_path(n->run_dir, network->view->network_id),
-			      network->view->network_id, 0, /* is_sandbox */ false);
+		net_drop_namespace(n, sync_net_path(n->run_dir, network->view->network_id),
+				   network->view->network_id, 0, /* is_sandbox */ false);
 	gate_remove_saved(n);
 	wireguard_forget_key(n->run_dir);
 	order->host = n->host;
@@ -645,11 +650,11 @@ static void continue_closing(struct net *n)
 		return;
 	}
 	while ((sandbox = omap_next(&it)) != NULL)
-		if (sandbox->done != NULL) {
+		if (sandbox->on_created != NULL) {
 			struct completion *c = sw_new(struct completion);
 
-			c->created = take_ptr(&sandbox->done);
-			c->arg = sandbox->arg;
+			c->on_created = take_ptr(&sandbox->on_created);
+			c->arg = sandbox->created_arg;
 			(void)sw_fail(&c->err, SW_ECANCELED, "the agent is stopping");
 			sw_list_append(&n->completions, &c->link);
 		}
@@ -668,7 +673,7 @@ static void continue_closing(struct net *n)
 void net_close(struct net *n, void (*cb)(void *), void *arg)
 {
 	n->closing = true;
-	n->closed = cb;
+	n->on_closed = cb;
 	n->closed_arg = arg;
 	continue_closing(n);
 }

@@ -26,9 +26,9 @@ struct net_options {
 	 * Distinguishes the interface names of several agents on one host; up to 5 characters from
 	 * [a-z0-9].
 	 */
-	const char *prefix;
+	const char *name_prefix;
 	uint64_t node_id;          /* this node's ID in views */
-	uint32_t underlay;         /* the local IPv4 address for VXLAN, in host byte order */
+	uint32_t underlay_address; /* the local IPv4 address for VXLAN, in host byte order */
 	uint32_t underlay_mtu;     /* if 0, the MTU of the underlay's interface is used */
 	uint16_t agent_port;       /* the agents' port, which containers can't reach; 0 = none */
 	const char *egress_subnet; /* must be unused on this host; defaults to 172.18.0.0/16 */
@@ -40,13 +40,13 @@ struct net_options {
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
 	/** Called when net_underlay_mtu has changed, so that the managers can be notified. */
-	void (*on_underlay)(void *arg);
+	void (*on_mtu_change)(void *arg);
 	void *arg;
 };
 
 /**
- * Adopts the namespaces that an earlier run left behind. The first net_settle removes sandboxes
- * that were not passed to net_keep.
+ * Adopts the namespaces that an earlier run left behind. The first net_remove_leftovers removes
+ * sandboxes that were not passed to net_sandbox_keep.
  */
 int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -80,19 +80,19 @@ const char *net_wireguard_key(const struct net *n, const char **ret_error);
 /** Why the host's firewall may block container traffic, or "" if it does not. */
 const char *net_firewall_error(const struct net *n);
 /** The number of networks whose last change is waiting to be applied, or has failed. */
-unsigned net_pending(const struct net *n);
+unsigned net_count_pending(const struct net *n);
 
 /** Applies a snapshot or a delta from the manager. The view is copied. */
-void net_apply(struct net *n, const Pb__NetworkView *v);
+void net_apply_view(struct net *n, const Pb__NetworkView *v);
 /** Call this when no task on this node uses the network any more. */
-void net_forget(struct net *n, uint64_t network_id);
+void net_forget_network(struct net *n, uint64_t network_id);
 
 /* ---- sandboxes ---- */
 
 struct net_port {
 	Pb__Protocol protocol;
 	uint16_t target, published;
-	struct addr_bind host;
+	struct addr_bind binding;
 };
 
 /** The desired state of a sandbox. */
@@ -135,9 +135,9 @@ void net_sandbox_remove(struct net *n, uint64_t task_id);
  * must be the one that it was created with. Returns the path of its namespace, valid until the next
  * call into this module, or NULL if there is none.
  */
-const char *net_keep(struct net *n, const struct net_sandbox *spec);
+const char *net_sandbox_keep(struct net *n, const struct net_sandbox *spec);
 /**
  * Removes whatever else the earlier run left behind. Call it once every sandbox that is still
- * needed has been passed to net_keep.
+ * needed has been passed to net_sandbox_keep.
  */
-void net_settle(struct net *n);
+void net_remove_leftovers(struct net *n);

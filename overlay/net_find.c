@@ -96,23 +96,23 @@ int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *
 			       "(/8 to /29)",
 			       text);
 	h->prefix = (uint8_t)prefix;
-	h->address = (ntohl(in.s_addr) & (UINT32_MAX << (32 - prefix))) + 1;
+	h->gateway = (ntohl(in.s_addr) & (UINT32_MAX << (32 - prefix))) + 1;
 	return 0;
 }
 
 /** Parses the name of a mount: "n-ID" for a network, or "s-ID-OFFSET" for a sandbox. */
 static void register_namespace(struct net *n, const char *name)
 {
-	const char *rest = sw_after(name, "n-");
+	const char *rest = sw_skip_prefix(name, "n-");
 	char id_text[SW_ID_SIZE] = "";
 	uint64_t id, offset;
 	struct sandbox *sandbox;
 
 	if (rest != NULL && sw_id_parse(rest, &id)) {
-		network_add(n, id)->found = true;
+		network_add(n, id)->leftover = true;
 		return;
 	}
-	rest = sw_after(name, "s-");
+	rest = sw_skip_prefix(name, "s-");
 	if (rest == NULL || strlen(rest) < SW_ID_LEN + 2 || rest[SW_ID_LEN] != '-')
 		return;
 	memcpy(id_text, rest, SW_ID_LEN);
@@ -122,12 +122,12 @@ static void register_namespace(struct net *n, const char *name)
 		return;
 	sandbox = sw_new(struct sandbox);
 	sandbox->task_id = id;
-	sandbox->state = SANDBOX_FOUND;
+	sandbox->state = SANDBOX_LEFTOVER;
 	sandbox->offset = (uint32_t)offset;
 	sandbox->path = sandbox_path(n, id, sandbox->offset);
 	omap_set(&n->sandboxes, omap_id(id), sandbox);
 	if (offset != 0)
-		omap_set(&n->offsets, omap_id(offset), n);
+		omap_set(&n->used_offsets, omap_id(offset), n);
 }
 
 char *namespace_folder(const struct net *n)

@@ -26,28 +26,28 @@ uint32_t gate_local_address(void *arg, uint64_t task_id)
 	return sandbox != NULL && sandbox->offset != 0 &&
 			       (sandbox->state == SANDBOX_READY ||
 				sandbox->state == SANDBOX_CREATING)
-		       ? n->host.address - 1 + sandbox->offset
+		       ? n->host.gateway - 1 + sandbox->offset
 		       : 0;
 }
 
-void gate_changed(struct net *n)
+void gate_update(struct net *n)
 {
 	struct network *ingress = find_ingress(n);
 
 	if (ingress == NULL || ingress->view->network == NULL)
 		return;
-	net_follow_cluster_mtu(n, ingress->view);
+	net_update_cluster_mtu(n, ingress->view);
 	gate_refresh(n->gate, ingress->view, n->node_id, sw_rand_u64(&n->rand));
-	n->host.number = gate_number(n->gate);
+	n->host.node_number = gate_node_number(n->gate);
 	n->host.vni = ingress->view->network->vni;
-	n->host.port = (uint16_t)ingress->view->vxlan_port;
-	n->host.wireguard_port = (uint16_t)(n->host.port + 1);
-	n->verify = true;
+	n->host.vxlan_port = (uint16_t)ingress->view->vxlan_port;
+	n->host.encrypted_vxlan_port = (uint16_t)(n->host.vxlan_port + 1);
+	n->verify_host = true;
 	ingress->dirty = true;
-	net_kick(n);
+	net_schedule_order(n);
 }
 
-bool gate_task_changed(struct net *n, uint64_t task_id)
+bool gate_update_task(struct net *n, uint64_t task_id)
 {
 	struct network *ingress = find_ingress(n);
 	const Pb__Endpoint *e =
@@ -55,8 +55,8 @@ bool gate_task_changed(struct net *n, uint64_t task_id)
 
 	if (e == NULL)
 		return false;
-	omap_set(&ingress->view->touched, omap_id(e->service_id), n);
-	gate_changed(n);
+	omap_set(&ingress->view->changed_services, omap_id(e->service_id), n);
+	gate_update(n);
 	return true;
 }
 
@@ -87,20 +87,20 @@ static void gate_save(struct net *n)
 	saved.services = sw_new_n(Pb__ServiceView *, omap_count(&v->services) + 1);
 	saved.peers = sw_new_n(Pb__NodePeer *, omap_count(&v->peers) + 1);
 	for (Pb__ServiceView *s; (s = omap_next(&it)) != NULL;)
-		if (gate_is_open(n->gate, s->service_id))
+		if (gate_service_is_open(n->gate, s->service_id))
 			saved.services[saved.n_services++] = s;
 	it = omap_begin(&v->peers);
 	for (Pb__NodePeer *peer; (peer = omap_next(&it)) != NULL;)
 		saved.peers[saved.n_peers++] = peer;
 	packed = sw_alloc(protobuf_c_message_get_packed_size(&saved.base) + 1);
-	if (sw_write_file_fast(path, packed, protobuf_c_message_pack(&saved.base, packed), 0600,
-			       &err) != 0)
+	if (sw_write_file_nosync(path, packed, protobuf_c_message_pack(&saved.base, packed), 0600,
+				 &err) != 0)
 		sw_warn("published ports not stored", SW_ERR(&err));
 	free(saved.services);
 	free(saved.peers);
 }
 
-void gate_load(struct net *n)
+void gate_load_saved(struct net *n)
 {
 	sw_autofree char *path = saved_state_path(n), *data = NULL;
 	Pb__NetworkView *saved;
@@ -114,7 +114,7 @@ void gate_load(struct net *n)
 	n->gate_from_saved_state = true;
 	view_merge(network_add(n, PB__NETWORK_ID__NETWORK_INGRESS)->view, saved);
 	pb__network_view__free_unpacked(saved, NULL);
-	gate_changed(n);
+	gate_update(n);
 }
 
 void gate_remove_saved(const struct net *n)
@@ -126,39 +126,39 @@ void gate_remove_saved(const struct net *n)
 
 /* ---- orders ---- */
 
-void gate_order(struct net *n, struct sync *order)
+void order_add_gate(struct net *n, struct sync_order *order)
 {
 	const struct network *ingress = find_ingress(n);
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX), takeover = SW_BUF_INIT(TEXT_MAX);
 	const struct plan_peer *peers;
 
-	if (n->host.number == 0)
+	if (n->host.node_number == 0)
 		return;
 	peers = gate_peers(n->gate, &order->host.n_peers);
 	order->host.peers = sw_memdup(peers, order->host.n_peers * sizeof *peers);
-	order->n_entries = gate_ports(n->gate, n->gate_from_saved_state, &order->entries);
+	order->n_ingress = gate_ports(n->gate, n->gate_from_saved_state, &order->ingress_ports);
 	if (n->gate_from_saved_state)
 		return; /* keep the existing rules, since the saved state has no tasks */
-	if (n->gate_saved_layout != gate_layout(n->gate)) {
+	if (n->gate_saved_layout != gate_layout_state(n->gate)) {
 		gate_save(n);
-		n->gate_saved_layout = gate_layout(n->gate);
+		n->gate_saved_layout = gate_layout_state(n->gate);
 	}
-	order->gate.rules = n->gate_rules;
+	order->gate.nft_generation = n->gate_nft_generation;
 	order->gate.version = ingress != NULL ? ingress->view->version : 0;
 	order->gate.state = gate_state(n->gate);
-	if (order->gate.state == n->gate_applied)
+	if (order->gate.state == n->gate_applied_state)
 		return;
-	gate_text(n->gate, n->gate_applied, &text);
+	gate_text(n->gate, n->gate_applied_state, &text);
 	if (!n->gate_taken_over) {
 		gate_text_takeover(n->gate, &takeover);
-		order->gate.takeover = sw_buf_take(&takeover);
+		order->gate.takeover_text = sw_buf_take(&takeover);
 	}
-	gate_flows(n->gate, n->gate_applied, &order->gate.flows, &order->gate.n_flows,
-		   &order->gate.cap_flows);
+	gate_stale_flows(n->gate, n->gate_applied_state, &order->gate.flows, &order->gate.n_flows,
+			 &order->gate.cap_flows);
 	order->gate.text = text.len > 0 ? sw_buf_take(&text) : sw_strdup("");
 }
 
-void gate_record_result(struct net *n, const struct sync *order)
+void gate_record_result(struct net *n, const struct sync_order *order)
 {
 	const struct sw_error *err = order->gate.err.code != 0 ? &order->gate.err
 				     : order->err.code != 0    ? &order->err
@@ -166,21 +166,21 @@ void gate_record_result(struct net *n, const struct sync *order)
 
 	if (order->gate.version == 0)
 		return;
-	n->gate_taken_over = n->gate_taken_over || order->gate.takeover != NULL;
+	n->gate_taken_over = n->gate_taken_over || order->gate.takeover_text != NULL;
 	if (order->gate.text != NULL) {
-		n->gate_applied = order->gate.err.code == 0 ? order->gate.state : 0;
-		n->gate_rules = order->gate.err.code == 0 ? order->gate.rules : 0;
-		gate_forget(n->gate, n->gate_applied);
+		n->gate_applied_state = order->gate.err.code == 0 ? order->gate.state : 0;
+		n->gate_nft_generation = order->gate.err.code == 0 ? order->gate.nft_generation : 0;
+		gate_trim_history(n->gate, n->gate_applied_state);
 	}
 	if (order->gate.rules_changed) {
 		sw_info("rules in the gate were changed by another program");
-		n->gate_applied = n->gate_rules = 0;
-		net_kick(n);
+		n->gate_applied_state = n->gate_nft_generation = 0;
+		net_schedule_order(n);
 	}
 	if (order->gate.err.code != 0)
-		n->lb_failed = true; /* retried on the next tick */
-	if (n->closing || (err == NULL && n->gate_reported == order->gate.version))
+		n->retry_rules = true; /* retried on the next tick */
+	if (n->closing || (err == NULL && n->gate_reported_version == order->gate.version))
 		return;
-	n->gate_reported = err == NULL ? order->gate.version : 0;
+	n->gate_reported_version = err == NULL ? order->gate.version : 0;
 	n->on_applied(n->arg, PB__NETWORK_ID__NETWORK_INGRESS, order->gate.version, err);
 }

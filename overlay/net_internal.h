@@ -1,6 +1,6 @@
 /**
- * The definition of struct net, private to net*.c. An order (struct sync) is a batch of work for an
- * applier thread. The gate is the namespace that routes egress and published ports.
+ * The definition of struct net, private to net*.c. An order (struct sync_order) is a batch of work
+ * for an applier thread. The gate is the namespace that routes egress and published ports.
  */
 #pragma once
 
@@ -21,7 +21,7 @@ struct network {
 	struct lb *lb;
 	struct view *view; /* empty for a leftover network, until its view arrives */
 	bool dirty;        /* must be included in the next order */
-	bool found;        /* left by an earlier run, and not known to be needed yet */
+	bool leftover;     /* left by an earlier run, and not known to be needed yet */
 	/* version that is in the kernel, but not in all sandboxes yet; 0 = none */
 	uint64_t kernel_version;
 	bool failed;        /* the last attempt to apply it failed */
@@ -29,7 +29,7 @@ struct network {
 };
 
 enum sandbox_state {
-	SANDBOX_FOUND,    /* left by an earlier run, and not passed to net_keep yet */
+	SANDBOX_LEFTOVER, /* left by an earlier run, and not passed to net_sandbox_keep yet */
 	SANDBOX_WAITING,  /* requested, but not part of an order yet */
 	SANDBOX_CREATING, /* part of the order in progress */
 	SANDBOX_READY
@@ -44,15 +44,17 @@ struct sandbox {
 	bool dirty;                /* must be included in the next order */
 	bool egress;               /* attached to the egress bridge in the gate */
 	Pb__TaskNetwork *networks; /* shallow copies */
-	uint64_t *balanced; /* for each network: the lb_generation that the namespace has applied */
-	uint32_t rules;     /* rules_generation after our last update, or 0 if there was none */
+	uint64_t *
+		lb_generations; /* for each network: the lb_generation that the namespace has applied */
+	uint32_t
+		nft_generation; /* rules_generation after our last update, or 0 if there was none */
 	size_t n_networks;
 	struct net_port *ports;
 	size_t n_ports;
 	char **dns;           /* upstream DNS servers */
 	uint64_t deadline_ms; /* monotonic time by which its networks' views must arrive */
-	void (*done)(void *arg, const char *netns, const struct sw_error *err);
-	void *arg;
+	void (*on_created)(void *arg, const char *netns, const struct sw_error *err);
+	void *created_arg;
 	void (*on_serving)(void *arg); /* see net_sandbox_set_serving */
 	void *serving_arg;
 	struct dns_sandbox *resolver;
@@ -64,7 +66,7 @@ enum removal_kind { REMOVAL_SANDBOX, REMOVAL_NETWORK, REMOVAL_VNI };
 /** Reports, on a later turn of the loop, that a sandbox could not be created. */
 struct completion {
 	struct sw_list link;
-	void (*created)(void *arg, const char *netns, const struct sw_error *err);
+	void (*on_created)(void *arg, const char *netns, const struct sw_error *err);
 	void *arg;
 	struct sw_error err;
 };
@@ -72,9 +74,9 @@ struct completion {
 struct net {
 	uv_loop_t *loop;
 	struct sw_closer closer;
-	char *run_dir, *prefix;
+	char *run_dir, *name_prefix;
 	uint64_t node_id;
-	uint32_t underlay, mtu; /* of the host interface that carries VXLAN */
+	uint32_t underlay_address, underlay_mtu; /* of the host interface that carries VXLAN */
 	/*
 	 * name of the underlay's interface; empty if the MTU was configured or the interface is not
 	 * known yet
@@ -83,35 +85,36 @@ struct net {
 	bool mtu_configured;
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
-	uint64_t ignored_mtu_node; /* a node whose MTU is ignored, or 0 */
-	struct plan_host host;     /* without the list of peers */
-	struct wireguard_key key;
+	uint64_t ignored_mtu_node_id; /* a node whose MTU is ignored, or 0 */
+	struct plan_host host;        /* without the list of peers */
+	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
-	bool gate_taken_over;       /* gate_text_takeover has been tried */
-	bool gate_from_saved_state; /* the ingress view is still the saved one */
-	uint64_t gate_saved_layout; /* the gate_layout that was last saved */
-	uint64_t gate_applied;      /* the gate_state that is in the kernel */
-	uint64_t gate_reported;     /* the version of the ingress view last passed to on_applied */
-	int rules_fd;               /* socket for rules_generation */
-	uint32_t gate_rules;        /* the gate's rules_generation after our last update */
-	uint32_t rules;             /* the host's rules_generation at the last tick */
-	bool iptables;              /* the host also has iptables-legacy rules */
-	uint32_t legacy_rules;      /* last result of rules_iptables_fingerprint */
-	char *firewall_error;       /* why the host's firewall may block our traffic, or empty */
-	uint32_t last_offset;       /* the sandbox offset that was allocated last */
+	bool gate_taken_over;        /* gate_text_takeover has been tried */
+	bool gate_from_saved_state;  /* the ingress view is still the saved one */
+	uint64_t gate_saved_layout;  /* the gate_layout_state that was last saved */
+	uint64_t gate_applied_state; /* the gate_state that is in the kernel */
+	uint64_t
+		gate_reported_version; /* the version of the ingress view last passed to on_applied */
+	int rules_fd;                  /* socket for rules_generation */
+	uint32_t gate_nft_generation;  /* the gate's rules_generation after our last update */
+	uint32_t host_nft_generation;  /* the host's rules_generation at the last tick */
+	bool has_legacy_iptables;      /* the host also has iptables-legacy rules */
+	uint32_t iptables_fingerprint; /* last result of rules_iptables_fingerprint */
+	char *firewall_error;          /* why the host's firewall may block our traffic, or empty */
+	uint32_t last_offset;          /* the sandbox offset that was allocated last */
 	void (*on_applied)(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err);
-	void (*on_underlay)(void *arg);
+	void (*on_mtu_change)(void *arg);
 	void *arg;
 	struct omap networks, sandboxes; /* (id, 0) → network, sandbox */
-	struct omap offsets;             /* (offset, 0) → non-NULL while the offset is in use */
+	struct omap used_offsets;        /* (offset, 0) → non-NULL while the offset is in use */
 	/* namespaces to remove, once an order has disconnected them by updating all rules */
 	struct sync_drop *drops;
 	size_t n_drops, cap_drops;
-	struct sync_drop *leaving; /* drops that the order in progress is disconnecting */
-	size_t n_leaving;
-	struct sync *cleanup; /* removals waiting for the applier, or NULL */
+	struct sync_drop *disconnecting; /* drops that the order in progress is disconnecting */
+	size_t n_disconnecting;
+	struct sync_order *cleanup; /* removals waiting for the applier, or NULL */
 	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
 	struct omap removals;
 	struct sw_list completions; /* due at the end of this turn */
@@ -119,19 +122,19 @@ struct net {
 	struct sw_timer tick;
 	unsigned ticks;
 	struct sw_rand rand;
-	uint64_t ordered_ms;   /* monotonic time at which the last order began */
-	uint64_t next_full_ms; /* monotonic time when all sandboxes are next updated */
-	bool verify;           /* the next order must check the gate and the host's rules, too */
-	bool dirty;            /* a new order is needed */
-	bool settled;          /* net_settle has been called */
+	uint64_t order_started_ms;  /* monotonic time at which the last order began */
+	uint64_t update_all_due_ms; /* monotonic time when all sandboxes are next updated */
+	bool verify_host;       /* the next order must check the gate and the host's rules, too */
+	bool dirty;             /* a new order is needed */
+	bool leftovers_removed; /* net_remove_leftovers has been called */
 	bool order_running, cleanup_running, closing, destroying;
 	/* (task ID, 0): sandboxes whose on_serving is due after the next or the running order */
-	struct omap serving_next, serving_ordered;
-	bool destroyed; /* the order that removes everything has been submitted */
-	bool lb_failed; /* updating a sandbox or the gate failed; retry on the next tick */
+	struct omap notify_after_next, notify_after_current;
+	bool destroyed;   /* the order that removes everything has been submitted */
+	bool retry_rules; /* updating a sandbox or the gate failed; retry on the next tick */
 	struct applier *appliers[APPLIERS];
 	struct dns_server *dns;
-	void (*closed)(void *arg);
+	void (*on_closed)(void *arg);
 	void *closed_arg;
 };
 
@@ -146,48 +149,50 @@ bool sandbox_can_be_created(const struct net *n, const struct sandbox *sandbox);
 size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
 /** Adds the sandbox's desired state to the order. */
-void sandbox_plan(const struct net *n, const struct sandbox *sandbox, struct sync *order);
+void order_add_sandbox(const struct net *n, const struct sandbox *sandbox,
+		       struct sync_order *order);
 /** Adds the ports that the sandbox publishes in host mode to the order. */
-void sandbox_order_ports(const struct net *n, const struct sandbox *sandbox, struct sync *order);
+void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
 /** Assigns the waiting on_serving callbacks to the order that is being submitted. */
-void sandboxes_order_serving(struct net *n);
+void serving_callbacks_assign(struct net *n);
 /** Runs the on_serving callbacks of the order that has just finished. */
-void sandboxes_notify_serving(struct net *n);
+void serving_callbacks_run(struct net *n);
 void sandbox_record_result(struct net *n, struct sync_sandbox *result);
 
 /* net_gate.c: the ingress network */
 /** Returns a local task's address on the gate's bridge, or 0. This is gate_new's callback. */
 uint32_t gate_local_address(void *arg, uint64_t task_id);
 /** Call this when the view of the ingress network, or this node's part in it, has changed. */
-void gate_changed(struct net *n);
+void gate_update(struct net *n);
 /** Refreshes the task's service in the gate. Returns false if the task has no published port. */
-bool gate_task_changed(struct net *n, uint64_t task_id);
+bool gate_update_task(struct net *n, uint64_t task_id);
 /**
  * Loads the state of the previous run, so that published ports keep working until a manager is
  * connected.
  */
-void gate_load(struct net *n);
+void gate_load_saved(struct net *n);
 void gate_remove_saved(const struct net *n);
-void gate_order(struct net *n, struct sync *order);
-void gate_record_result(struct net *n, const struct sync *order);
+void order_add_gate(struct net *n, struct sync_order *order);
+void gate_record_result(struct net *n, const struct sync_order *order);
 
 /* net_wireguard.c: the WireGuard interface */
 /** Loads or creates this host's key, or records why the host can't encrypt. */
-void wireguard_open(struct net *n);
-void wireguard_order(const struct net *n, struct sync *order);
+void wireguard_init_key(struct net *n);
+void order_add_wireguard(const struct net *n, struct sync_order *order);
 /** This node's number in the ingress network according to the view, or 0 if it is not known. */
 uint32_t wireguard_own_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
 /**
- * Adds the load-balancing rules that the sandbox lacks to the order. Call it after sandbox_plan.
+ * Adds the load-balancing rules that the sandbox lacks to the order. Call it after
+ * order_add_sandbox.
  */
-void sandbox_balance(const struct net *n, const struct sandbox *sandbox, struct sync *order);
-void balance_record_results(struct net *n, struct sync *order);
+void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
+void net_lb_record_results(struct net *n, struct sync_order *order);
 /** For each network, drops the load-balancing history that all of its sandboxes have applied. */
-void balance_trim_history(struct net *n);
+void net_lb_trim_history(struct net *n);
 /** Marks the sandbox's rules as unknown, so that the next order rewrites them all. */
-void balance_reset(struct net *n, struct sandbox *sandbox);
+void net_lb_reset(struct net *n, struct sandbox *sandbox);
 
 /* net_find.c: inspecting the host at startup */
 /**
@@ -209,8 +214,8 @@ struct network *network_get(const struct net *n, uint64_t id);
 /** Returns the network with this ID, and creates it if necessary. */
 struct network *network_add(struct net *n, uint64_t id);
 /** Schedules the removal of a namespace. The parameters are the members of struct sync_drop. */
-void net_drop_path(struct net *n, char *takes_path, uint64_t id, uint32_t offset_or_vni,
-		   bool is_sandbox);
+void net_drop_namespace(struct net *n, char *takes_path, uint64_t id, uint32_t offset_or_vni,
+			bool is_sandbox);
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
 /**
  * Whether the network must wait for a pending removal: its own, or that of another network with the
@@ -218,23 +223,23 @@ bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind);
  */
 bool network_awaits_removal(const struct net *n, const struct network *network);
 /** Schedules a new order. */
-void net_kick(struct net *n);
+void net_schedule_order(struct net *n);
 /** Marks everything dirty, so that it is compared with the kernel again. */
 void net_mark_all_dirty(struct net *n);
 
 /* net_mtu.c */
 void net_set_smallest_mtu(struct net *n, uint32_t mtu);
 /** Recomputes the smallest MTU from the ingress network's view, which lists all nodes. */
-void net_follow_cluster_mtu(struct net *n, const struct view *ingress);
+void net_update_cluster_mtu(struct net *n, const struct view *ingress);
 /** Checks this host's MTU. With `rescan`, also looks up the underlay's interface again. */
-void net_follow_underlay(struct net *n, bool rescan);
+void net_check_underlay(struct net *n, bool rescan);
 /** The MTU of the network's interfaces. */
 uint32_t net_mtu_of(const struct net *n, const struct view *v);
 
 /* net_order.c */
-void net_order_networks(struct net *n, struct sync *order);
+void order_add_networks(struct net *n, struct sync_order *order);
 /**
  * Adds the dirty sandboxes to the order, and decides whether it updates the rules of all sandboxes.
- * Call it after net_order_networks.
+ * Call it after order_add_networks.
  */
-void net_order_sandboxes(struct net *n, struct sync *order);
+void order_add_sandboxes(struct net *n, struct sync_order *order);

@@ -11,11 +11,11 @@
 
 enum { TEXT_MAX = 16 << 20 };
 
-void sandbox_balance(const struct net *n, const struct sandbox *sandbox, struct sync *order)
+void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	uint64_t *generations = sw_new_n(uint64_t, sandbox->n_networks + 1);
-	struct lb_flow *flows = NULL;
+	struct flow_filter *flows = NULL;
 	size_t n_flows = 0, cap_flows = 0;
 
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
@@ -25,10 +25,11 @@ void sandbox_balance(const struct net *n, const struct sandbox *sandbox, struct 
 		    !view_has_devices(network->view))
 			continue;
 		generations[i] = lb_generation(network->lb);
-		if (generations[i] == sandbox->balanced[i])
+		if (generations[i] == sandbox->lb_generations[i])
 			continue;
-		lb_append_commands(network->lb, sandbox->balanced[i], &text);
-		lb_flows(network->lb, sandbox->balanced[i], &flows, &n_flows, &cap_flows);
+		lb_append_commands(network->lb, sandbox->lb_generations[i], &text);
+		lb_stale_flows(network->lb, sandbox->lb_generations[i], &flows, &n_flows,
+			       &cap_flows);
 	}
 	if (text.len == 0 && n_flows == 0) {
 		sw_buf_fini(&text);
@@ -43,10 +44,10 @@ void sandbox_balance(const struct net *n, const struct sandbox *sandbox, struct 
 						      .flows = flows,
 						      .n_flows = n_flows,
 						      .cap_flows = cap_flows,
-						      .states = generations};
+						      .lb_generations = generations};
 }
 
-static void mark_update_failed(const struct net *n, struct sync *order, uint64_t network_id,
+static void mark_update_failed(const struct net *n, struct sync_order *order, uint64_t network_id,
 			       const struct sw_error *err)
 {
 	struct network *network = network_get(n, network_id);
@@ -58,9 +59,9 @@ static void mark_update_failed(const struct net *n, struct sync *order, uint64_t
 			order->nets[i].err = *err;
 }
 
-void balance_record_results(struct net *n, struct sync *order)
+void net_lb_record_results(struct net *n, struct sync_order *order)
 {
-	n->lb_failed = false;
+	n->retry_rules = false;
 	for (size_t i = 0; i < order->n_lbs; i++) {
 		const struct sync_lb *result = &order->lbs[i];
 		struct sandbox *sandbox = sandbox_get(n, result->task_id);
@@ -68,31 +69,32 @@ void balance_record_results(struct net *n, struct sync *order)
 		/* The sandbox was removed meanwhile, so its result no longer matters. */
 		if (sandbox == NULL || sandbox->state == SANDBOX_WAITING)
 			continue;
-		sandbox->rules = result->err.code == 0 ? result->rules : 0;
+		sandbox->nft_generation = result->err.code == 0 ? result->nft_generation : 0;
 		for (size_t k = 0; k < sandbox->n_networks; k++) {
-			sandbox->balanced[k] = result->err.code == 0 ? result->states[k] : 0;
+			sandbox->lb_generations[k] =
+				result->err.code == 0 ? result->lb_generations[k] : 0;
 			if (result->err.code != 0)
 				mark_update_failed(n, order, sandbox->networks[k].network_id,
 						   &result->err);
 		}
 		if (result->err.code == 0)
 			continue;
-		n->lb_failed = true;
+		n->retry_rules = true;
 		sw_warn("failed to update a sandbox's load balancer", SW_ERR(&result->err));
 	}
 }
 
-void balance_reset(struct net *n, struct sandbox *sandbox)
+void net_lb_reset(struct net *n, struct sandbox *sandbox)
 {
 	sw_info("rules in a sandbox were changed by another program",
 		SW_ID("task", sandbox->task_id));
 	for (size_t i = 0; i < sandbox->n_networks; i++)
-		sandbox->balanced[i] = 0;
-	sandbox->rules = 0;
-	net_kick(n);
+		sandbox->lb_generations[i] = 0;
+	sandbox->nft_generation = 0;
+	net_schedule_order(n);
 }
 
-void balance_trim_history(struct net *n)
+void net_lb_trim_history(struct net *n)
 {
 	struct omap_iter it = omap_begin(&n->networks), sandboxes;
 	struct network *network;
@@ -105,8 +107,8 @@ void balance_trim_history(struct net *n)
 		while ((sandbox = omap_next(&sandboxes)) != NULL)
 			for (size_t i = 0; i < sandbox->n_networks; i++)
 				if (sandbox->networks[i].network_id == network->view->network_id &&
-				    sandbox->balanced[i] < oldest_generation)
-					oldest_generation = sandbox->balanced[i];
-		lb_forget_before(network->lb, oldest_generation);
+				    sandbox->lb_generations[i] < oldest_generation)
+					oldest_generation = sandbox->lb_generations[i];
+		lb_trim_history(network->lb, oldest_generation);
 	}
 }

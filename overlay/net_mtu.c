@@ -17,16 +17,16 @@ void net_set_smallest_mtu(struct net *n, uint32_t mtu)
 	n->host.ipv6 = is_ipv6_usable(n->host.mtu);
 }
 
-void net_follow_cluster_mtu(struct net *n, const struct view *ingress)
+void net_update_cluster_mtu(struct net *n, const struct view *ingress)
 {
 	uint64_t ignored_node_id;
-	uint32_t mtu = view_smallest_mtu(ingress, n->mtu, &ignored_node_id);
+	uint32_t mtu = view_smallest_mtu(ingress, n->underlay_mtu, &ignored_node_id);
 
-	if (ignored_node_id != n->ignored_mtu_node && ignored_node_id != 0)
+	if (ignored_node_id != n->ignored_mtu_node_id && ignored_node_id != 0)
 		sw_warn("a node's underlay has an MTU below 1,330, which is too small for "
 			"overlays: large packets to it are lost; give its interface a larger one",
 			SW_ID("node", ignored_node_id));
-	n->ignored_mtu_node = ignored_node_id;
+	n->ignored_mtu_node_id = ignored_node_id;
 	if (mtu == n->smallest_mtu)
 		return;
 	sw_info("overlay MTU adjusted to the smallest underlay MTU", SW_INT("mtu", mtu),
@@ -40,7 +40,7 @@ void net_follow_cluster_mtu(struct net *n, const struct view *ingress)
  * are checked periodically. While no interface has the address, the MTU is left unchanged, since
  * the node is disconnected anyway.
  */
-void net_follow_underlay(struct net *n, bool rescan)
+void net_check_underlay(struct net *n, bool rescan)
 {
 	const struct network *ingress =
 		omap_get(&n->networks, omap_id(PB__NETWORK_ID__NETWORK_INGRESS));
@@ -49,26 +49,27 @@ void net_follow_underlay(struct net *n, bool rescan)
 	if (rescan)
 		n->underlay_name[0] = 0;
 	if (n->mtu_configured ||
-	    find_underlay_mtu(n->underlay, n->underlay_name, &mtu, NULL) != 0 || mtu == n->mtu)
+	    find_underlay_mtu(n->underlay_address, n->underlay_name, &mtu, NULL) != 0 ||
+	    mtu == n->underlay_mtu)
 		return;
-	sw_warn("the underlay's MTU has changed", SW_INT("mtu", mtu), SW_INT("previous", n->mtu),
-		SW_STR("interface", n->underlay_name));
-	n->mtu = n->host.underlay_mtu = mtu;
+	sw_warn("the underlay's MTU has changed", SW_INT("mtu", mtu),
+		SW_INT("previous", n->underlay_mtu), SW_STR("interface", n->underlay_name));
+	n->underlay_mtu = n->host.underlay_mtu = mtu;
 	if (ingress != NULL)
-		net_follow_cluster_mtu(n, ingress->view);
+		net_update_cluster_mtu(n, ingress->view);
 	else
 		net_set_smallest_mtu(n, mtu);
 	net_mark_all_dirty(n);
-	if (n->on_underlay != NULL)
-		n->on_underlay(n->arg);
+	if (n->on_mtu_change != NULL)
+		n->on_mtu_change(n->arg);
 }
 
 uint32_t net_mtu_of(const struct net *n, const struct view *v)
 {
-	return view_mtu(v, view_is_overlay(v) ? n->smallest_mtu : n->mtu);
+	return view_mtu(v, view_is_overlay(v) ? n->smallest_mtu : n->underlay_mtu);
 }
 
 uint32_t net_underlay_mtu(const struct net *n)
 {
-	return n->mtu;
+	return n->underlay_mtu;
 }

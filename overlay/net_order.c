@@ -32,7 +32,7 @@ static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 		       : 0;
 }
 
-static void add_network(const struct net *n, const struct view *v, struct sync *order)
+static void add_network(const struct net *n, const struct view *v, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&v->endpoints);
 	const Pb__Endpoint *e;
@@ -44,21 +44,21 @@ static void add_network(const struct net *n, const struct view *v, struct sync *
 	*item = (struct sync_net){.version = v->version,
 				  .encrypted = view_is_encrypted(v),
 				  .plan = {.id = v->network_id,
-					   .vxlan = view_is_overlay(v),
+					   .has_vxlan = view_is_overlay(v),
 					   .vni = v->network->vni,
-					   .local = n->underlay,
+					   .local_address = n->underlay_address,
 					   .mtu = net_mtu_of(n, v),
 					   .port = (uint16_t)v->vxlan_port}};
 	if (item->encrypted) {
-		item->plan.local = wireguard_address(wireguard_own_number(n, v));
-		item->plan.port = n->host.wireguard_port;
+		item->plan.local_address = wireguard_address(wireguard_own_number(n, v));
+		item->plan.port = n->host.encrypted_vxlan_port;
 	}
 	item->plan.peers = sw_new_n(struct plan_peer, omap_count(&v->endpoints) + 1);
 	while ((e = omap_next(&it)) != NULL) {
 		uint32_t node_address =
 			item->encrypted ? node_wireguard_address(v, e->node_id) : e->node_address;
 
-		if (e->address != 0 && node_address != 0 && e->node_address != n->underlay)
+		if (e->address != 0 && node_address != 0 && e->node_address != n->underlay_address)
 			item->plan.peers[item->plan.n_peers++] =
 				(struct plan_peer){e->address, node_address};
 	}
@@ -70,7 +70,7 @@ static void add_network(const struct net *n, const struct view *v, struct sync *
 	item->plan.n_peers = n_unique;
 }
 
-void net_order_networks(struct net *n, struct sync *order)
+void order_add_networks(struct net *n, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	struct network *network;
@@ -88,15 +88,16 @@ void net_order_networks(struct net *n, struct sync *order)
 		 * Without devices there is nothing to apply. If the gate uses the ingress network,
 		 * gate_record_result reports that one.
 		 */
-		view_applied(network->view, network->view->version);
+		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
-		    n->host.number == 0)
+		    n->host.node_number == 0)
 			n->on_applied(n->arg, network->view->network_id, network->view->version,
 				      NULL);
 	}
 }
 
-static void add_sandboxes_in_state(struct net *n, enum sandbox_state state, struct sync *order)
+static void add_sandboxes_in_state(struct net *n, enum sandbox_state state,
+				   struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
@@ -111,7 +112,7 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state, stru
 		if (state == SANDBOX_WAITING)
 			sandbox->state = SANDBOX_CREATING;
 		sandbox->dirty = false;
-		sandbox_plan(n, sandbox, order);
+		order_add_sandbox(n, sandbox, order);
 	}
 }
 
@@ -120,19 +121,19 @@ static void add_sandboxes_in_state(struct net *n, enum sandbox_state state, stru
  * takes longer than creating a new sandbox. So while new sandboxes are waiting, these updates are
  * limited to a third of the applier's time.
  */
-void net_order_sandboxes(struct net *n, struct sync *order)
+void order_add_sandboxes(struct net *n, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
 	add_sandboxes_in_state(n, SANDBOX_WAITING, order); /* first, since tasks wait for them */
-	order->full = order->n_sandboxes == 0 || n->ordered_ms >= n->next_full_ms;
+	order->update_all = order->n_sandboxes == 0 || n->order_started_ms >= n->update_all_due_ms;
 	add_sandboxes_in_state(n, SANDBOX_READY, order);
-	n->dirty = n->dirty || !order->full;
+	n->dirty = n->dirty || !order->update_all;
 	for (struct sandbox *sandbox; (sandbox = omap_next(&it)) != NULL;) {
 		if (sandbox->state != SANDBOX_CREATING && sandbox->state != SANDBOX_READY)
 			continue;
-		sandbox_order_ports(n, sandbox, order);
-		if (order->full || sandbox->state == SANDBOX_CREATING)
-			sandbox_balance(n, sandbox, order);
+		order_add_ports(n, sandbox, order);
+		if (order->update_all || sandbox->state == SANDBOX_CREATING)
+			order_add_lb(n, sandbox, order);
 	}
 }

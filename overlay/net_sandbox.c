@@ -33,7 +33,7 @@ void sandbox_free(struct net *n, struct sandbox *sandbox)
 		dns_sandbox_close(sandbox->resolver);
 	free(sandbox->path);
 	free(sandbox->networks);
-	free(sandbox->balanced);
+	free(sandbox->lb_generations);
 	free(sandbox->ports);
 	sw_strv_free(sandbox->dns);
 	free(sandbox);
@@ -43,10 +43,10 @@ void sandbox_drop(struct net *n, struct sandbox *sandbox)
 {
 	omap_remove(&n->sandboxes, omap_id(sandbox->task_id));
 	if (sandbox->state == SANDBOX_WAITING && sandbox->offset != 0)
-		omap_remove(&n->offsets, omap_id(sandbox->offset));
+		omap_remove(&n->used_offsets, omap_id(sandbox->offset));
 	if (sandbox->state != SANDBOX_WAITING)
-		net_drop_path(n, take_ptr(&sandbox->path), sandbox->task_id, sandbox->offset,
-			      /* is_sandbox */ true);
+		net_drop_namespace(n, take_ptr(&sandbox->path), sandbox->task_id, sandbox->offset,
+				   /* is_sandbox */ true);
 	sandbox_free(n, sandbox);
 }
 
@@ -54,12 +54,12 @@ static void fail_creation(struct net *n, struct sandbox *sandbox, const struct s
 {
 	struct completion *c = sw_new(struct completion);
 
-	c->created = sandbox->done;
-	c->arg = sandbox->arg;
+	c->on_created = sandbox->on_created;
+	c->arg = sandbox->created_arg;
 	c->err = *err;
-	sandbox->done = NULL;
+	sandbox->on_created = NULL;
 	sw_list_append(&n->completions, &c->link);
-	sw_later_call(&n->later);
+	sw_later_schedule(&n->later);
 }
 
 static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox *spec)
@@ -70,7 +70,7 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox 
 	for (size_t i = 0; i < spec->n_networks; i++)
 		sandbox->networks[i] = *spec->networks[i];
 	sandbox->n_networks = spec->n_networks;
-	sandbox->balanced = sw_new_n(uint64_t, spec->n_networks + 1);
+	sandbox->lb_generations = sw_new_n(uint64_t, spec->n_networks + 1);
 	sandbox->ports = sw_memdup(spec->ports, spec->n_ports * sizeof *spec->ports);
 	sandbox->n_ports = spec->n_ports;
 	for (size_t i = 0; i < spec->n_dns; i++)
@@ -97,9 +97,9 @@ static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 										    : offset + 1;
 		else
 			offset = i - main_bridge_max + 1;
-		if (offset > max_offset || omap_has(&n->offsets, omap_id(offset)))
+		if (offset > max_offset || omap_has(&n->used_offsets, omap_id(offset)))
 			continue;
-		omap_set(&n->offsets, omap_id(offset), n);
+		omap_set(&n->used_offsets, omap_id(offset), n);
 		n->last_offset = *ret = offset;
 		return 0;
 	}
@@ -110,7 +110,7 @@ static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 static bool ports_conflict(const struct net_port *a, const struct net_port *b)
 {
 	return a->protocol == b->protocol && a->published == b->published &&
-	       addr_bind_conflicts(&a->host, &b->host);
+	       addr_bind_conflicts(&a->binding, &b->binding);
 }
 
 /**
@@ -147,7 +147,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 	struct sw_error err = {0};
 	int rc = 0;
 
-	if (sandbox != NULL && sandbox->state == SANDBOX_FOUND) {
+	if (sandbox != NULL && sandbox->state == SANDBOX_LEFTOVER) {
 		sandbox_drop(n, sandbox);
 		sandbox = NULL;
 	}
@@ -155,8 +155,8 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 		rc = sw_fail(&err, SW_EEXIST, "task %s already has a sandbox",
 			     sw_id(spec->task_id).s);
 	sandbox = sw_new(struct sandbox);
-	sandbox->done = on_created;
-	sandbox->arg = arg;
+	sandbox->on_created = on_created;
+	sandbox->created_arg = arg;
 	sandbox_copy_spec(sandbox, spec);
 	if (rc == 0)
 		rc = check_ports(n, spec, &err);
@@ -172,7 +172,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 	sandbox->dirty = true;
 	sandbox->deadline_ms = sw_mono_ms() + VIEW_WAIT_MS;
 	omap_set(&n->sandboxes, omap_id(sandbox->task_id), sandbox);
-	net_kick(n);
+	net_schedule_order(n);
 }
 
 /**
@@ -199,31 +199,31 @@ bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 	if (sandbox == NULL)
 		return false;
 	gate_set_serving(n->gate, task_id, serving);
-	if (!gate_task_changed(n, task_id) || gate_state(n->gate) == n->gate_applied)
+	if (!gate_update_task(n, task_id) || gate_state(n->gate) == n->gate_applied_state)
 		return false;
 	sandbox->on_serving = on_applied;
 	sandbox->serving_arg = arg;
-	omap_set(&n->serving_next, omap_id(task_id), n);
+	omap_set(&n->notify_after_next, omap_id(task_id), n);
 	return true;
 }
 
-void sandboxes_order_serving(struct net *n)
+void serving_callbacks_assign(struct net *n)
 {
-	n->serving_ordered = n->serving_next;
-	n->serving_next = (struct omap){0};
+	n->notify_after_current = n->notify_after_next;
+	n->notify_after_next = (struct omap){0};
 }
 
-void sandboxes_notify_serving(struct net *n)
+void serving_callbacks_run(struct net *n)
 {
-	sw_auto(omap) struct omap due = n->serving_ordered;
+	sw_auto(omap) struct omap due = n->notify_after_current;
 	struct omap_iter it = omap_begin(&due);
 
-	n->serving_ordered = (struct omap){0};
+	n->notify_after_current = (struct omap){0};
 	while (omap_next(&it) != NULL) {
 		const struct sandbox *sandbox = sandbox_get(n, it.key.a);
 
 		if (sandbox != NULL && sandbox->on_serving != NULL &&
-		    !omap_has(&n->serving_next, it.key))
+		    !omap_has(&n->notify_after_next, it.key))
 			sandbox->on_serving(sandbox->serving_arg);
 	}
 }
@@ -235,22 +235,22 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 
 	if (sandbox == NULL)
 		return;
-	if (sandbox->done != NULL) {
+	if (sandbox->on_created != NULL) {
 		(void)sw_fail(&err, SW_ECANCELED, "removed while it was being created");
 		fail_creation(n, sandbox, &err);
 	}
 	drop_endpoints(n, sandbox);
 	sandbox_drop(n, sandbox);
 	gate_forget_task(n->gate, task_id);
-	gate_task_changed(n, task_id);
-	net_kick(n);
+	gate_update_task(n, task_id);
+	net_schedule_order(n);
 }
 
-const char *net_keep(struct net *n, const struct net_sandbox *spec)
+const char *net_sandbox_keep(struct net *n, const struct net_sandbox *spec)
 {
 	struct sandbox *sandbox = sandbox_get(n, spec->task_id);
 
-	if (sandbox == NULL || sandbox->state != SANDBOX_FOUND ||
+	if (sandbox == NULL || sandbox->state != SANDBOX_LEFTOVER ||
 	    spec->egress != (sandbox->offset != 0))
 		return NULL;
 	sandbox_copy_spec(sandbox, spec);
@@ -259,12 +259,12 @@ const char *net_keep(struct net *n, const struct net_sandbox *spec)
 		struct network *network = network_get(n, sandbox->networks[i].network_id);
 
 		if (network != NULL)
-			network->found = false;
+			network->leftover = false;
 	}
 	sandbox->state = SANDBOX_READY;
 	sandbox->dirty = true;
-	gate_task_changed(n, sandbox->task_id);
-	net_kick(n);
+	gate_update_task(n, sandbox->task_id);
+	net_schedule_order(n);
 	return sandbox->path;
 }
 
@@ -297,7 +297,7 @@ size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_
 	return count;
 }
 
-void sandbox_plan(const struct net *n, const struct sandbox *sandbox, struct sync *order)
+void order_add_sandbox(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
 {
 	struct sync_sandbox *item;
 	struct plan_if *interface;
@@ -306,9 +306,9 @@ void sandbox_plan(const struct net *n, const struct sandbox *sandbox, struct syn
 	item = &order->sandboxes[order->n_sandboxes++];
 	*item = (struct sync_sandbox){.plan.task_id = sandbox->task_id,
 				      .path = sw_strdup(sandbox->path),
-				      .probe = sandbox->state == SANDBOX_CREATING,
-				      .rules = sandbox->rules,
-				      .want_dns = sandbox->resolver == NULL};
+				      .is_new = sandbox->state == SANDBOX_CREATING,
+				      .nft_generation = sandbox->nft_generation,
+				      .needs_resolver = sandbox->resolver == NULL};
 	item->plan.ifs = sw_new_n(struct plan_if, sandbox->n_networks + 1);
 	for (size_t i = 0; i < sandbox->n_networks; i++) {
 		const struct view *v = network_get(n, sandbox->networks[i].network_id)->view;
@@ -320,23 +320,23 @@ void sandbox_plan(const struct net *n, const struct sandbox *sandbox, struct syn
 		interface->address = sandbox->networks[i].address;
 		interface->prefix = (uint8_t)(v->network->prefix <= 32 ? v->network->prefix : 32);
 		interface->mtu = net_mtu_of(n, v);
-		snprintf(interface->outer, sizeof interface->outer, "v%s",
+		snprintf(interface->outer_name, sizeof interface->outer_name, "v%s",
 			 sw_id(sandbox->task_id).s);
-		snprintf(interface->bridge, sizeof interface->bridge, "br0");
+		snprintf(interface->bridge_name, sizeof interface->bridge_name, "br0");
 	}
 	if (!sandbox->egress)
 		return;
 	interface = &item->plan.ifs[item->plan.n_ifs++];
-	interface->address = n->host.address - 1 + sandbox->offset;
+	interface->address = n->host.gateway - 1 + sandbox->offset;
 	interface->prefix = n->host.prefix;
 	interface->mtu = n->host.mtu;
-	plan_outer_name(interface->outer, n->prefix, sandbox->offset);
-	plan_bridge_name(interface->bridge, sandbox->offset);
-	item->plan.gateway = n->host.address;
+	plan_outer_name(interface->outer_name, n->name_prefix, sandbox->offset);
+	plan_bridge_name(interface->bridge_name, sandbox->offset);
+	item->plan.gateway = n->host.gateway;
 	item->plan.ipv6 = n->host.ipv6;
 }
 
-void sandbox_order_ports(const struct net *n, const struct sandbox *sandbox, struct sync *order)
+void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order)
 {
 	for (size_t i = 0; sandbox->egress && i < sandbox->n_ports; i++) {
 		const struct net_port *p = &sandbox->ports[i];
@@ -347,8 +347,8 @@ void sandbox_order_ports(const struct net *n, const struct sandbox *sandbox, str
 					  .protocol = p->protocol,
 					  .published = p->published,
 					  .target = p->target,
-					  .host = p->host,
-					  .address = n->host.address - 1 + sandbox->offset};
+					  .binding = p->binding,
+					  .address = n->host.gateway - 1 + sandbox->offset};
 	}
 }
 
@@ -363,26 +363,26 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 	 * sandbox of the same task, which was removed.
 	 */
 	if (sandbox == NULL || sandbox->state == SANDBOX_WAITING) {
-		sw_close_p(&result->udp);
+		sw_close_p(&result->resolver_fd);
 		return;
 	}
-	if (result->udp >= 0)
-		sandbox->resolver = dns_sandbox_open(n->dns, sandbox->task_id, result->udp,
+	if (result->resolver_fd >= 0)
+		sandbox->resolver = dns_sandbox_open(n->dns, sandbox->task_id, result->resolver_fd,
 						     sandbox->dns, sandbox->egress);
-	on_created = sandbox->done;
-	arg = sandbox->arg;
-	sandbox->done = NULL;
+	on_created = sandbox->on_created;
+	arg = sandbox->created_arg;
+	sandbox->on_created = NULL;
 	if (sandbox->state == SANDBOX_CREATING && result->err.code != 0) {
 		sandbox_drop(n, sandbox);
-		net_kick(n);
+		net_schedule_order(n);
 		if (on_created != NULL)
 			on_created(arg, NULL, &result->err);
 		return;
 	}
 	if (result->rules_changed)
-		balance_reset(n, sandbox);
+		net_lb_reset(n, sandbox);
 	if (sandbox->state != SANDBOX_READY)
-		gate_task_changed(n, sandbox->task_id);
+		gate_update_task(n, sandbox->task_id);
 	sandbox->state = SANDBOX_READY;
 	if (result->err.code != 0)
 		sw_warn("failed to repair a sandbox", SW_ID("task", sandbox->task_id),

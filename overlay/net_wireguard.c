@@ -8,24 +8,25 @@
 
 enum { TEXT_MAX = 4 << 20 };
 
-void wireguard_open(struct net *n)
+void wireguard_init_key(struct net *n)
 {
 	struct sw_error err = {0};
 
-	if (wireguard_check(&err) < 0 || wireguard_load_key(n->run_dir, &n->key, &err) < 0)
+	if (wireguard_check(&err) < 0 ||
+	    wireguard_load_key(n->run_dir, &n->wireguard_key, &err) < 0)
 		n->wireguard_error = sw_strdup(err.msg);
 }
 
 const char *net_wireguard_key(const struct net *n, const char **ret_error)
 {
 	*ret_error = n->wireguard_error != NULL ? n->wireguard_error : "";
-	return n->wireguard_error == NULL ? n->key.public : "";
+	return n->wireguard_error == NULL ? n->wireguard_key.public : "";
 }
 
 static int by_number(const void *a, const void *b)
 {
-	uint32_t x = ((const struct wireguard_peer *)a)->number;
-	uint32_t y = ((const struct wireguard_peer *)b)->number;
+	uint32_t x = ((const struct wireguard_peer *)a)->node_number;
+	uint32_t y = ((const struct wireguard_peer *)b)->node_number;
 
 	return (x > y) - (x < y);
 }
@@ -43,20 +44,20 @@ static void add_peers(const struct net *n, const struct view *v, struct wireguar
 	struct omap_iter it = omap_begin(&v->peers);
 
 	for (const Pb__NodePeer *p; (p = omap_next(&it)) != NULL;) {
-		if (p->address == n->underlay || p->number == 0 ||
+		if (p->address == n->underlay_address || p->number == 0 ||
 		    !wireguard_is_key(p->wireguard_key))
 			continue;
 		sw_grow(*peers, *cap, *n_peers + 1);
 		(*peers)[*n_peers] = (struct wireguard_peer){
-			.number = p->number,
-			.underlay = p->address,
+			.node_number = p->number,
+			.underlay_address = p->address,
 			.port = (uint16_t)(p->wireguard_port != 0 ? p->wireguard_port
 								  : WIREGUARD_PORT)};
 		memcpy((*peers)[(*n_peers)++].key, p->wireguard_key, WIREGUARD_KEY_LEN + 1);
 	}
 }
 
-void wireguard_order(const struct net *n, struct sync *order)
+void order_add_wireguard(const struct net *n, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->networks);
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -66,24 +67,24 @@ void wireguard_order(const struct net *n, struct sync *order)
 	for (const struct network *network; (network = omap_next(&it)) != NULL;) {
 		if (network->view->network == NULL || !view_is_encrypted(network->view))
 			continue;
-		order->wireguard.want = true;
-		order->wireguard.number = wireguard_own_number(n, network->view);
+		order->wireguard.needed = true;
+		order->wireguard.node_number = wireguard_own_number(n, network->view);
 		add_peers(n, network->view, &peers, &n_peers, &cap);
 	}
-	if (!order->wireguard.want)
+	if (!order->wireguard.needed)
 		return;
 	if (n_peers > 0)
 		qsort(peers, n_peers, sizeof *peers, by_number);
 	for (size_t i = 0; i < n_peers; i++)
-		if (n_unique == 0 || peers[n_unique - 1].number != peers[i].number)
+		if (n_unique == 0 || peers[n_unique - 1].node_number != peers[i].node_number)
 			peers[n_unique++] = peers[i];
-	wireguard_text(&n->key, peers, n_unique, &text);
-	order->wireguard.text = sw_buf_take(&text);
+	wireguard_config_text(&n->wireguard_key, peers, n_unique, &text);
+	order->wireguard.config = sw_buf_take(&text);
 	order->wireguard.mtu = n->smallest_mtu - WIREGUARD_OVERHEAD;
 	if (n->wireguard_error != NULL)
 		(void)sw_fail(&order->wireguard.err, SW_EUNSUPP, "%s", n->wireguard_error);
-	else if (order->wireguard.number == 0)
+	else if (order->wireguard.node_number == 0)
 		(void)sw_fail(&order->wireguard.err, SW_EUNAVAIL, "this node has no number yet");
-	order->wireguard.want = order->wireguard.err.code == 0;
+	order->wireguard.needed = order->wireguard.err.code == 0;
 	free(peers);
 }

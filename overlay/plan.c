@@ -110,7 +110,7 @@ struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side 
 
 	sw_grow(p->steps, p->cap, p->n + 1);
 	s = &p->steps[p->n++];
-	*s = (struct plan_step){.op = op, .where = side};
+	*s = (struct plan_step){.op = op, .side = side};
 	if (name != NULL)
 		snprintf(s->name, sizeof s->name, "%s", name);
 	return s;
@@ -166,9 +166,9 @@ static bool vxlan_diff(const struct plan_net *net, const struct plan_state *actu
 	const struct plan_link *bridge = plan_find_link(actual, "br0");
 	struct plan_step *s;
 
-	if (vxlan != NULL && net->vxlan && vxlan->kind == PLAN_VXLAN && vxlan->vni == net->vni &&
-	    vxlan->port == net->port && vxlan->local == net->local &&
-	    vxlan->index == PLAN_VX_INDEX) {
+	if (vxlan != NULL && net->has_vxlan && vxlan->kind == PLAN_VXLAN &&
+	    vxlan->vni == net->vni && vxlan->port == net->port &&
+	    vxlan->local_address == net->local_address && vxlan->index == PLAN_VX_INDEX) {
 		if (vxlan->mtu != net->mtu || !vxlan->up || vxlan->master != PLAN_BR_INDEX ||
 		    bridge == NULL) {
 			s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
@@ -179,13 +179,13 @@ static bool vxlan_diff(const struct plan_net *net, const struct plan_state *actu
 	}
 	if (vxlan != NULL)
 		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vxlan0");
-	if (!net->vxlan)
+	if (!net->has_vxlan)
 		return false;
 	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_AT_BRIDGE, "vxlan0");
 	s->index = PLAN_VX_INDEX;
 	s->vni = net->vni;
 	s->port = net->port;
-	s->address = net->local;
+	s->address = net->local_address;
 	s->mtu = net->mtu;
 	s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vxlan0");
 	s->mtu = net->mtu;
@@ -231,7 +231,7 @@ static void add_fdb_step(struct plan *p, enum plan_op op, const char *device, co
 
 	s->index = is_gate ? PLAN_MESH_INDEX : PLAN_VX_INDEX;
 	memcpy(s->mac, mac, 6);
-	s->node = node_address;
+	s->node_address = node_address;
 	if (op == PLAN_DEL_FDB && !is_gate)
 		forget_learned_mac(p, device, mac);
 }
@@ -260,17 +260,19 @@ static void fdb_merge(const struct plan_peer *peers, size_t n_peers, const char 
 		int cmp;
 
 		if (j < n_actual && memcmp(actual[j].mac, our_mac_prefix, 2) != 0) {
-			add_fdb_step(p, PLAN_DEL_FDB, device, actual[j].mac, actual[j].node);
+			add_fdb_step(p, PLAN_DEL_FDB, device, actual[j].mac,
+				     actual[j].node_address);
 			j++;
 			continue;
 		}
 		if (i < n_peers)
 			plan_mac(peers[i].address, mac);
 		cmp = i >= n_peers ? 1 : j >= n_actual ? -1 : memcmp(mac, actual[j].mac, 6);
-		if (cmp < 0 || (cmp == 0 && actual[j].node != peers[i].node))
-			add_fdb_step(p, PLAN_PUT_FDB, device, mac, peers[i].node);
+		if (cmp < 0 || (cmp == 0 && actual[j].node_address != peers[i].node_address))
+			add_fdb_step(p, PLAN_PUT_FDB, device, mac, peers[i].node_address);
 		if (cmp > 0)
-			add_fdb_step(p, PLAN_DEL_FDB, device, actual[j].mac, actual[j].node);
+			add_fdb_step(p, PLAN_DEL_FDB, device, actual[j].mac,
+				     actual[j].node_address);
 		i += cmp <= 0;
 		j += cmp >= 0;
 	}
@@ -316,7 +318,7 @@ void plan_net_diff(const struct plan_net *desired, const struct plan_state *actu
 
 	bridge_diff(desired, actual, p);
 	device_kept = vxlan_diff(desired, actual, p);
-	if (!desired->vxlan)
+	if (!desired->has_vxlan)
 		return;
 	plan_fdb_diff(desired->peers, desired->n_peers, "vxlan0", actual, device_kept, p);
 	neighs = sw_memdup(actual->neighs, actual->n_neighs * sizeof *neighs);
@@ -330,8 +332,9 @@ void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct pla
 		  const struct plan_state *outer, struct plan *p)
 {
 	const struct plan_if *desired = &sandbox->ifs[i];
-	const struct plan_link *bridge = plan_find_link(outer, desired->bridge);
-	const struct plan_link *outer_link = plan_find_link(outer, desired->outer), *inner_link;
+	const struct plan_link *bridge = plan_find_link(outer, desired->bridge_name);
+	const struct plan_link *outer_link = plan_find_link(outer, desired->outer_name),
+			       *inner_link;
 	int index = PLAN_ETH_INDEX + (int)i, master = bridge != NULL ? bridge->index : 0;
 	bool isolated = desired->network_id == 0;
 	static const struct plan_state empty_state;
@@ -347,11 +350,11 @@ void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct pla
 		if (inner_link != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_SANDBOX, name);
 		else if (outer_link != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, desired->outer)
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, desired->outer_name)
 				->network_id = desired->network_id;
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, desired->outer);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, desired->outer_name);
 		s->network_id = desired->network_id;
-		snprintf(s->inner, sizeof s->inner, "%s", name);
+		snprintf(s->inner_name, sizeof s->inner_name, "%s", name);
 		s->inner_index = index;
 		s->mtu = desired->mtu;
 		memcpy(s->mac, mac, 6);
@@ -359,7 +362,7 @@ void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct pla
 	}
 	if (outer_link == NULL || outer_link->mtu != desired->mtu || !outer_link->up ||
 	    outer_link->master != master) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, desired->outer);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, desired->outer_name);
 		s->network_id = desired->network_id;
 		s->mtu = desired->mtu;
 		s->master = master;
@@ -369,7 +372,7 @@ void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct pla
 	 * joined the bridge.
 	 */
 	if (outer_link == NULL ? isolated : outer_link->isolated != isolated) {
-		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, desired->outer);
+		s = plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, desired->outer_name);
 		s->network_id = desired->network_id;
 		s->isolated = isolated;
 	}
@@ -398,7 +401,7 @@ void plan_sandbox_diff(const struct plan_sandbox *sandbox, const struct plan_sta
 	for (size_t i = 0; i < p->n; i++)
 		links_changed =
 			links_changed || p->steps[i].op == PLAN_ADD_VETH ||
-			(p->steps[i].op == PLAN_SET_LINK && p->steps[i].where == PLAN_IN_SANDBOX);
+			(p->steps[i].op == PLAN_SET_LINK && p->steps[i].side == PLAN_IN_SANDBOX);
 	if (lo == NULL || !lo->up)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "lo");
 	for (enum addr_family f = ADDR_IPV4;

@@ -42,17 +42,17 @@ enum {
 
 /* ---- current state ---- */
 
-enum plan_kind { PLAN_OTHER, PLAN_BRIDGE, PLAN_VXLAN, PLAN_VETH };
+enum plan_link_kind { PLAN_OTHER, PLAN_BRIDGE, PLAN_VXLAN, PLAN_VETH };
 
 struct plan_link {
 	char name[PLAN_NAME_SIZE];
-	enum plan_kind kind;
+	enum plan_link_kind kind;
 	int index, master;
 	uint32_t mtu;
 	bool up, isolated;
 	uint8_t mac[6];
-	uint32_t vni, local; /* VXLAN only */
-	uint16_t port;       /* VXLAN only */
+	uint32_t vni, local_address; /* VXLAN only */
+	uint16_t port;               /* VXLAN only */
 };
 
 /*
@@ -75,7 +75,7 @@ struct plan_neigh {
 /** A forwarding entry: frames for `mac` go to the node with this IPv4 address. */
 struct plan_fdb {
 	uint8_t mac[6];
-	uint32_t node;
+	uint32_t node_address;
 };
 
 /**
@@ -102,15 +102,15 @@ bool plan_is_foreign_bridge(const struct plan_state *host, int index);
 
 /* ---- desired state ---- */
 
-struct plan_peer {              /* an endpoint on another node */
-	uint32_t address, node; /* IPv4 addresses of the endpoint and of its host */
+struct plan_peer {                      /* an endpoint on another node */
+	uint32_t address, node_address; /* IPv4 addresses of the endpoint and of its host */
 };
 
 /** A network's namespace. */
 struct plan_net {
 	uint64_t id;
-	bool vxlan;
-	uint32_t vni, local, mtu;
+	bool has_vxlan;
+	uint32_t vni, local_address, mtu;
 	uint16_t port;
 	struct plan_peer *peers; /* sorted by address, without duplicates */
 	size_t n_peers;
@@ -121,8 +121,8 @@ struct plan_if {
 	uint64_t network_id; /* 0 = the egress bridge in the gate */
 	uint32_t address, mtu;
 	uint8_t prefix;
-	char outer[PLAN_NAME_SIZE]; /* the veth end that is attached to the bridge */
-	char bridge[PLAN_NAME_SIZE];
+	char outer_name[PLAN_NAME_SIZE]; /* the veth end that is attached to the bridge */
+	char bridge_name[PLAN_NAME_SIZE];
 };
 
 struct plan_sandbox {
@@ -135,20 +135,20 @@ struct plan_sandbox {
 
 /** The gate, and the host's end of the link into it. */
 struct plan_host {
-	uint32_t address; /* address of gw0, the sandboxes' gateway; the same on every node */
+	uint32_t gateway; /* address of gw0, the sandboxes' gateway; the same on every node */
 	uint8_t prefix;
-	uint32_t mtu;                    /* of the gate's bridges and VXLAN device */
-	uint32_t underlay, underlay_mtu; /* of the host interface that carries VXLAN */
-	char up[PLAN_NAME_SIZE];         /* name of the host's end of the link */
-	char wireguard[PLAN_NAME_SIZE];  /* name of the WireGuard interface */
-	bool ipv6;                       /* this host has IPv6 */
+	uint32_t mtu;                             /* of the gate's bridges and VXLAN device */
+	uint32_t underlay_address, underlay_mtu;  /* of the host interface that carries VXLAN */
+	char gate_interface[PLAN_NAME_SIZE];      /* name of the host's end of the link */
+	char wireguard_interface[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
+	bool ipv6;                                /* this host has IPv6 */
 	/* the agents' port, on this and other nodes, which containers can't reach; 0 = none */
 	uint16_t agent_port;
 	/* the UDP port for VXLAN inside WireGuard; unencrypted packets to it are dropped */
-	uint16_t wireguard_port;
-	uint32_t number; /* this node's number in the ingress network; 0 = it has none (yet) */
-	uint32_t vni;    /* of the mesh between gates */
-	uint16_t port;
+	uint16_t encrypted_vxlan_port;
+	uint32_t node_number; /* this node's number in the ingress network; 0 = it has none (yet) */
+	uint32_t vni;         /* of the mesh between gates */
+	uint16_t vxlan_port;
 	/* the other gates: identity and underlay address; sorted by identity */
 	struct plan_peer *peers;
 	size_t n_peers;
@@ -176,8 +176,8 @@ uint32_t plan_mesh_address(uint32_t node_number);
  * The addresses of the two ends of the link between host and gate. They lie in the last /30 of the
  * sandboxes' subnet.
  */
-uint32_t plan_link_host(const struct plan_host *h);
-uint32_t plan_link_gate(const struct plan_host *h);
+uint32_t plan_host_end_address(const struct plan_host *h);
+uint32_t plan_gate_end_address(const struct plan_host *h);
 
 /* ---- steps ---- */
 
@@ -209,12 +209,12 @@ enum plan_side { PLAN_AT_BRIDGE, PLAN_IN_SANDBOX };
 
 struct plan_step {
 	enum plan_op op;
-	enum plan_side where;
+	enum plan_side side;
 	enum addr_family family; /* for addresses, routes, rules and neighbours */
 	uint64_t network_id;     /* the bridge's network; 0 = the gate or the host */
-	char name[PLAN_NAME_SIZE], inner[PLAN_NAME_SIZE];
+	char name[PLAN_NAME_SIZE], inner_name[PLAN_NAME_SIZE];
 	int index, inner_index, master;
-	uint32_t mtu, address, node, vni, gateway, table;
+	uint32_t mtu, address, node_address, vni, gateway, table;
 	uint16_t port;
 	uint8_t prefix, mac[6];
 	bool isolated;
@@ -267,8 +267,8 @@ void plan_branch_diff(const struct plan_host *desired, const char *name,
 const char *plan_conflicting_interface(const struct plan_host *desired,
 				       const struct plan_state *host);
 /** Plans the link between the host (PLAN_AT_BRIDGE) and the gate (PLAN_IN_SANDBOX). */
-void plan_link_diff(const struct plan_host *desired, const struct plan_state *host,
-		    const struct plan_state *gate, struct plan *p);
+void plan_host_link_diff(const struct plan_host *desired, const struct plan_state *host,
+			 const struct plan_state *gate, struct plan *p);
 /** Plans a network's bridge and VXLAN device, with their entries. */
 void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p);
 /**

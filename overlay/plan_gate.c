@@ -40,15 +40,15 @@ uint32_t plan_mesh_address(uint32_t node_number)
 
 static uint32_t last_address(const struct plan_host *h)
 {
-	return h->address | ~(UINT32_MAX << (32 - h->prefix));
+	return h->gateway | ~(UINT32_MAX << (32 - h->prefix));
 }
 
-uint32_t plan_link_host(const struct plan_host *h)
+uint32_t plan_host_end_address(const struct plan_host *h)
 {
 	return last_address(h) - 2;
 }
 
-uint32_t plan_link_gate(const struct plan_host *h)
+uint32_t plan_gate_end_address(const struct plan_host *h)
 {
 	return last_address(h) - 1;
 }
@@ -67,12 +67,12 @@ static void gate_bridge_diff(const struct plan_host *h, const struct plan_state 
 		s = plan_add_step(p, PLAN_ADD_BRIDGE, PLAN_AT_BRIDGE, "gw0");
 		s->index = PLAN_BR_INDEX;
 		s->mtu = h->mtu;
-		plan_mac(h->address, s->mac);
+		plan_mac(h->gateway, s->mac);
 	} else if (link->mtu != h->mtu || !link->up) {
 		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "gw0")->mtu = h->mtu;
 	}
 	plan_put_addr(p, PLAN_AT_BRIDGE, link != NULL ? actual : &empty_state, PLAN_BR_INDEX,
-		      h->address, h->prefix, h->ipv6);
+		      h->gateway, h->prefix, h->ipv6);
 }
 
 /** Returns true if the existing device is kept, along with its entries. */
@@ -83,9 +83,10 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
 	uint8_t mac[6];
 	struct plan_step *s;
 
-	plan_mac(plan_identity(h->number), mac);
-	if (link != NULL && h->number != 0 && link->kind == PLAN_VXLAN && link->vni == h->vni &&
-	    link->port == h->port && link->local == h->underlay && link->index == PLAN_MESH_INDEX &&
+	plan_mac(plan_identity(h->node_number), mac);
+	if (link != NULL && h->node_number != 0 && link->kind == PLAN_VXLAN &&
+	    link->vni == h->vni && link->port == h->vxlan_port &&
+	    link->local_address == h->underlay_address && link->index == PLAN_MESH_INDEX &&
 	    memcmp(link->mac, mac, 6) == 0) {
 		if (link->mtu != h->mtu || !link->up)
 			plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vx")->mtu = h->mtu;
@@ -93,13 +94,13 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
 	}
 	if (link != NULL)
 		plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, "vx");
-	if (h->number == 0)
+	if (h->node_number == 0)
 		return false;
 	s = plan_add_step(p, PLAN_ADD_VXLAN, PLAN_AT_BRIDGE, "vx");
 	s->index = PLAN_MESH_INDEX;
 	s->vni = h->vni;
-	s->port = h->port;
-	s->address = h->underlay;
+	s->port = h->vxlan_port;
+	s->address = h->underlay_address;
 	s->mtu = h->mtu;
 	memcpy(s->mac, mac, 6);
 	plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, "vx")->mtu = h->mtu;
@@ -147,7 +148,7 @@ static void branch_link_diff(const struct plan_host *h, unsigned branch,
 	link = plan_find_link(actual, gw0_end);
 	if (link == NULL) {
 		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, branch_end);
-		snprintf(s->inner, sizeof s->inner, "%s", gw0_end);
+		snprintf(s->inner_name, sizeof s->inner_name, "%s", gw0_end);
 		s->inner_index = PLAN_BRANCH_LINK_INDEX + (int)branch;
 		s->mtu = h->mtu;
 		plan_mac(~branch, s->mac);
@@ -204,7 +205,7 @@ static void add_isolation(const struct plan_host *h, struct plan *p)
 		struct plan_step *s = plan_add_step(p, PLAN_PUT_BLOCK_RULE, PLAN_AT_BRIDGE, "gw0");
 
 		s->family = f;
-		s->address = h->address & (UINT32_MAX << (32 - h->prefix));
+		s->address = h->gateway & (UINT32_MAX << (32 - h->prefix));
 		s->prefix = h->prefix;
 	}
 }
@@ -220,14 +221,14 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 	branches_diff(h, actual, p);
 	add_isolation(h, p);
 	vxlan_kept = gate_vxlan_diff(h, actual, p);
-	if (h->number == 0)
+	if (h->node_number == 0)
 		return;
 	/*
 	 * The gate uses an address other than the node's identity, because ICMP errors that
 	 * originate here need a source that other nodes don't mistake for their own.
 	 */
 	plan_put_addr(p, PLAN_AT_BRIDGE, vxlan_kept ? actual : &empty_state, PLAN_MESH_INDEX,
-		      plan_mesh_address(h->number), 32, h->ipv6);
+		      plan_mesh_address(h->node_number), 32, h->ipv6);
 	add_mesh_route(ADDR_IPV4, p);
 	if (h->ipv6)
 		add_mesh_route(ADDR_IPV6, p);
@@ -254,11 +255,11 @@ const char *plan_conflicting_interface(const struct plan_host *h, const struct p
 		const struct plan_addr *a = &host->addrs[i];
 
 		if (a->family != ADDR_IPV4 ||
-		    !cidr_overlaps(a->address, a->prefix, h->address, h->prefix))
+		    !cidr_overlaps(a->address, a->prefix, h->gateway, h->prefix))
 			continue;
 		for (size_t k = 0; k < host->n_links; k++)
 			if (host->links[k].index == a->index &&
-			    strcmp(host->links[k].name, h->up) != 0)
+			    strcmp(host->links[k].name, h->gate_interface) != 0)
 				return host->links[k].name;
 	}
 	return NULL;
@@ -268,35 +269,40 @@ const char *plan_conflicting_interface(const struct plan_host *h, const struct p
  * The kernel chooses the index of the host's end of the link. So a plan that creates the link can't
  * assign its addresses; that takes a second call.
  */
-void plan_link_diff(const struct plan_host *h, const struct plan_state *host,
-		    const struct plan_state *gate, struct plan *p)
+void plan_host_link_diff(const struct plan_host *h, const struct plan_state *host,
+			 const struct plan_state *gate, struct plan *p)
 {
-	const struct plan_link *host_end = plan_find_link(host, h->up),
+	const struct plan_link *host_end = plan_find_link(host, h->gate_interface),
 			       *gate_end = plan_find_link(gate, "up0");
-	uint32_t subnet = h->address & (UINT32_MAX << (32 - h->prefix));
+	uint32_t subnet = h->gateway & (UINT32_MAX << (32 - h->prefix));
 	struct plan_step *s;
 
 	if (host_end == NULL || gate_end == NULL || gate_end->index != PLAN_UP_INDEX) {
 		if (gate_end != NULL)
 			plan_add_step(p, PLAN_DEL_LINK, PLAN_IN_SANDBOX, "up0");
 		else if (host_end != NULL)
-			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, h->up);
-		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, h->up);
-		snprintf(s->inner, sizeof s->inner, "up0");
+			plan_add_step(p, PLAN_DEL_LINK, PLAN_AT_BRIDGE, h->gate_interface);
+		s = plan_add_step(p, PLAN_ADD_VETH, PLAN_AT_BRIDGE, h->gate_interface);
+		snprintf(s->inner_name, sizeof s->inner_name, "up0");
 		s->inner_index = PLAN_UP_INDEX;
 		s->mtu = h->underlay_mtu;
-		plan_mac(plan_link_gate(h), s->mac);
+		plan_mac(plan_gate_end_address(h), s->mac);
 		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "up0")->mtu = h->underlay_mtu;
 		return;
 	}
 	if (!host_end->up || host_end->mtu != h->underlay_mtu)
-		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->up)->mtu = h->underlay_mtu;
+		plan_add_step(p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->gate_interface)->mtu =
+			h->underlay_mtu;
 	if (!gate_end->up || gate_end->mtu != h->underlay_mtu)
 		plan_add_step(p, PLAN_SET_LINK, PLAN_IN_SANDBOX, "up0")->mtu = h->underlay_mtu;
-	plan_put_addr(p, PLAN_AT_BRIDGE, host, host_end->index, plan_link_host(h), 30, h->ipv6);
-	plan_put_addr(p, PLAN_IN_SANDBOX, gate, PLAN_UP_INDEX, plan_link_gate(h), 30, h->ipv6);
-	add_route(h, p, PLAN_IN_SANDBOX, 0, 0, plan_link_host(h)); /* the gate's default route */
-	add_route(h, p, PLAN_AT_BRIDGE, subnet, h->prefix, plan_link_gate(h));
-	if (h->number != 0)
-		add_route(h, p, PLAN_AT_BRIDGE, plan_identity(h->number), 32, plan_link_gate(h));
+	plan_put_addr(p, PLAN_AT_BRIDGE, host, host_end->index, plan_host_end_address(h), 30,
+		      h->ipv6);
+	plan_put_addr(p, PLAN_IN_SANDBOX, gate, PLAN_UP_INDEX, plan_gate_end_address(h), 30,
+		      h->ipv6);
+	add_route(h, p, PLAN_IN_SANDBOX, 0, 0,
+		  plan_host_end_address(h)); /* the gate's default route */
+	add_route(h, p, PLAN_AT_BRIDGE, subnet, h->prefix, plan_gate_end_address(h));
+	if (h->node_number != 0)
+		add_route(h, p, PLAN_AT_BRIDGE, plan_identity(h->node_number), 32,
+			  plan_gate_end_address(h));
 }

@@ -22,7 +22,7 @@ static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_e
 	char reason[REASON_MAX + 1] = "";
 	int status;
 
-	while (!sw_child_ended(pid, &status)) {
+	while (!sw_child_try_wait(pid, &status)) {
 		if (sw_mono_ms() > deadline_ms) {
 			kill(pid, SIGKILL);
 			(void)sw_child_wait(pid);

@@ -183,7 +183,7 @@ static struct nl_msg *veth_message(const struct plan_step *s,
 				   const struct rtnetlink_namespaces *namespaces)
 {
 	struct nl_msg *m = link_message(RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL, s->inner_index,
-					s->inner, false);
+					s->inner_name, false);
 	struct ifinfomsg h = {.ifi_family = AF_UNSPEC};
 	struct nlattr *data, *info, *peer;
 
@@ -234,7 +234,7 @@ static uint8_t prefix_length(const struct plan_step *s)
 static void put_address(struct nl_msg *m, int attribute, const struct plan_step *s,
 			uint32_t address)
 {
-	struct in6_addr ipv6 = addr_ipv6(address);
+	struct in6_addr ipv6 = addr_to_ipv6(address);
 
 	if (s->family == ADDR_IPV6)
 		nla_put(m, attribute, sizeof ipv6, &ipv6);
@@ -332,7 +332,7 @@ static struct nl_msg *neigh_message(const struct plan_step *s)
 	if (is_fdb || is_put)
 		nla_put(m, NDA_LLADDR, 6, s->mac);
 	if (is_fdb)
-		nla_put_u32(m, NDA_DST, htonl(s->node));
+		nla_put_u32(m, NDA_DST, htonl(s->node_address));
 	else
 		put_address(m, NDA_DST, s, s->address);
 	return m;
@@ -483,7 +483,7 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 
 /* ---- reading ---- */
 
-static enum plan_kind parse_link_kind(const char *name)
+static enum plan_link_kind parse_link_kind(const char *name)
 {
 	if (name == NULL)
 		return PLAN_OTHER;
@@ -516,9 +516,9 @@ static void read_link_info(struct plan_link *link, struct nlattr *info)
 	link->port = vxlan_attrs[IFLA_VXLAN_PORT] != NULL
 			     ? ntohs(nla_get_u16(vxlan_attrs[IFLA_VXLAN_PORT]))
 			     : 0;
-	link->local = vxlan_attrs[IFLA_VXLAN_LOCAL] != NULL
-			      ? ntohl(nla_get_u32(vxlan_attrs[IFLA_VXLAN_LOCAL]))
-			      : 0;
+	link->local_address = vxlan_attrs[IFLA_VXLAN_LOCAL] != NULL
+				      ? ntohl(nla_get_u32(vxlan_attrs[IFLA_VXLAN_LOCAL]))
+				      : 0;
 }
 
 static void read_link(struct plan_state *state, struct nlmsghdr *h)
@@ -546,7 +546,7 @@ static uint32_t parse_ip_attribute(const struct nlattr *a, enum addr_family f)
 {
 	if (a == NULL || nla_len(a) != (f == ADDR_IPV6 ? 16 : 4))
 		return 0;
-	return f == ADDR_IPV6 ? addr_of_ipv6(nla_data(a)) : ntohl(nla_get_u32(a));
+	return f == ADDR_IPV6 ? addr_from_ipv6(nla_data(a)) : ntohl(nla_get_u32(a));
 }
 
 static bool parse_family(unsigned char af, enum addr_family *ret)
@@ -603,7 +603,7 @@ static void read_neigh(struct plan_state *state, struct nlmsghdr *h)
 		return;
 	if (m->ndm_family == AF_BRIDGE && (m->ndm_flags & NTF_SELF) != 0) {
 		sw_grow(state->fdb, state->cap_fdb, state->n_fdb + 1);
-		state->fdb[state->n_fdb].node = ntohl(nla_get_u32(attrs[NDA_DST]));
+		state->fdb[state->n_fdb].node_address = ntohl(nla_get_u32(attrs[NDA_DST]));
 		memcpy(state->fdb[state->n_fdb++].mac, nla_data(attrs[NDA_LLADDR]), 6);
 	}
 	if (m->ndm_family == AF_INET && (m->ndm_state & NUD_PERMANENT) != 0) {

@@ -32,16 +32,16 @@ enum { DEFERRED_FD_MAX = 511 };
 enum { DROP_BATCH = 100 };
 enum { RESOLVER_ADDRESS = INADDR_LOOPBACK + 10 }; /* 127.0.0.11 */
 
-struct sync *sync_new(const char *run_dir, const char *prefix)
+struct sync_order *sync_new(const char *run_dir, const char *prefix)
 {
-	struct sync *order = sw_new(struct sync);
+	struct sync_order *order = sw_new(struct sync_order);
 
 	order->run_dir = run_dir;
-	order->prefix = prefix;
+	order->name_prefix = prefix;
 	return order;
 }
 
-void sync_free(struct sync *order)
+void sync_free(struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_nets; i++)
 		free(order->nets[i].plan.peers);
@@ -55,19 +55,19 @@ void sync_free(struct sync *order)
 		free(order->lbs[i].path);
 		free(order->lbs[i].text);
 		free(order->lbs[i].flows);
-		free(order->lbs[i].states);
+		free(order->lbs[i].lb_generations);
 	}
 	free(order->lbs);
 	/* The descriptors are in the appliers' table: closing them here would close other files. */
 	free(order->to_close.fds);
 	free(order->host.peers);
 	free(order->gate.text);
-	free(order->gate.takeover);
-	if (order->wireguard.text != NULL)
-		explicit_bzero(order->wireguard.text, strlen(order->wireguard.text));
-	free(order->wireguard.text);
+	free(order->gate.takeover_text);
+	if (order->wireguard.config != NULL)
+		explicit_bzero(order->wireguard.config, strlen(order->wireguard.config));
+	free(order->wireguard.config);
 	free(order->gate.flows);
-	free(order->entries);
+	free(order->ingress_ports);
 	free(order->nets);
 	free(order->sandboxes);
 	free(order->drops);
@@ -109,14 +109,14 @@ int netns_open(struct worker *w, struct netns *netns, const char *path, enum net
 
 	netns->created = rc == SW_ENOTFOUND && mode != NETNS_FIND;
 	if (netns->created)
-		rc = ns_create(path, w->home, mode == NETNS_CREATE_IPV6, &netns->fd, &reason);
+		rc = ns_create(path, w->home_fd, mode == NETNS_CREATE_IPV6, &netns->fd, &reason);
 	if (rc < 0)
 		return sw_fail(err, reason.code, "%s", reason.msg);
 	rc = ns_enter(netns->fd, err);
 	if (rc < 0)
 		return rc;
 	rc = rtnetlink_open(&netns->rtnl, err);
-	ns_return(w->home);
+	ns_return(w->home_fd);
 	return rc;
 }
 
@@ -130,7 +130,7 @@ int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
 
 	for (size_t i = 0; i < p->n && rc == 0; i++) {
 		const struct plan_step *s = &p->steps[i];
-		bool in_sandbox = s->where == PLAN_IN_SANDBOX || s->op == PLAN_ADD_VETH;
+		bool in_sandbox = s->side == PLAN_IN_SANDBOX || s->op == PLAN_ADD_VETH;
 		struct rtnetlink *rtnl = s->op == PLAN_ADD_VXLAN ? w->host.rtnl
 					 : in_sandbox            ? sandbox->rtnl
 								 : bridge->rtnl;
@@ -149,11 +149,11 @@ int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
 	return rc;
 }
 
-bool sandbox_creation_failed(const struct sync *order, uint64_t task_id)
+bool sandbox_creation_failed(const struct sync_order *order, uint64_t task_id)
 {
 	for (size_t i = 0; i < order->n_sandboxes; i++)
 		if (order->sandboxes[i].plan.task_id == task_id)
-			return order->sandboxes[i].probe && order->sandboxes[i].err.code != 0;
+			return order->sandboxes[i].is_new && order->sandboxes[i].err.code != 0;
 	return false;
 }
 
@@ -165,7 +165,7 @@ static struct netns *find_cached_namespace(struct worker *w, uint64_t network_id
 	if (network_id == 0)
 		return &w->gate;
 	for (size_t i = 0; i < w->n_namespaces; i++)
-		if (w->namespaces[i].id == network_id)
+		if (w->namespaces[i].network_id == network_id)
 			return &w->namespaces[i];
 	return NULL;
 }
@@ -178,11 +178,11 @@ static void close_namespaces(struct worker *w)
 }
 
 /** Returns a network's namespace. The pointer is valid until the next call. */
-static struct netns *get_namespace(struct worker *w, const struct sync *order, uint64_t network_id,
-				   enum netns_mode mode, struct sw_error *err)
+static struct netns *get_namespace(struct worker *w, const struct sync_order *order,
+				   uint64_t network_id, enum netns_mode mode, struct sw_error *err)
 {
 	struct netns *netns = find_cached_namespace(w, network_id),
-		     opened = {.fd = -1, .id = network_id};
+		     opened = {.fd = -1, .network_id = network_id};
 	sw_autofree char *path = NULL;
 
 	if (netns != NULL)
@@ -198,8 +198,8 @@ static struct netns *get_namespace(struct worker *w, const struct sync *order, u
 	return &w->namespaces[w->n_namespaces++];
 }
 
-static int apply_network(struct worker *w, const struct sync *order, const struct plan_net *desired,
-			 struct sw_error *err)
+static int apply_network(struct worker *w, const struct sync_order *order,
+			 const struct plan_net *desired, struct sw_error *err)
 {
 	struct netns *netns = get_namespace(w, order, desired->id, NETNS_CREATE, err);
 	struct plan plan = {0};
@@ -233,7 +233,7 @@ static int open_resolver_socket(struct worker *w, int ns_fd, int *ret_fd, struct
 	fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0)
 		saved_errno = errno;
-	ns_return(w->home);
+	ns_return(w->home_fd);
 	if (fd < 0)
 		return sw_fail_sys(err, saved_errno, "open the resolver's socket");
 	if (bind(fd, (struct sockaddr *)&address, sizeof address) < 0)
@@ -248,9 +248,9 @@ static int open_resolver_socket(struct worker *w, int ns_fd, int *ret_fd, struct
 static int read_outer_end(const struct netns *bridge_ns, const struct plan_if *interface,
 			  struct plan_state *ret, struct sw_error *err)
 {
-	int rc = rtnetlink_find(bridge_ns->rtnl, interface->bridge, ret, err);
+	int rc = rtnetlink_find(bridge_ns->rtnl, interface->bridge_name, ret, err);
 
-	return rc == 0 ? rtnetlink_find(bridge_ns->rtnl, interface->outer, ret, err) : rc;
+	return rc == 0 ? rtnetlink_find(bridge_ns->rtnl, interface->outer_name, ret, err) : rc;
 }
 
 /** Adds a branch, an extra bridge linked to gw0. Each one holds PLAN_BRANCH_SIZE sandboxes. */
@@ -267,7 +267,7 @@ static int create_branch(struct worker *w, const struct plan_host *h, const char
 	return rc;
 }
 
-static int apply_interfaces(struct worker *w, const struct sync *order,
+static int apply_interfaces(struct worker *w, const struct sync_order *order,
 			    const struct plan_sandbox *desired, struct netns *sandbox,
 			    struct sw_error *err)
 {
@@ -285,8 +285,8 @@ static int apply_interfaces(struct worker *w, const struct sync *order,
 			return SW_EIO;
 		rc = read_outer_end(bridge_ns, &desired->ifs[i], &outer, err);
 		if (rc == 0 && network_id == 0 &&
-		    plan_find_link(&outer, desired->ifs[i].bridge) == NULL) {
-			rc = create_branch(w, &order->host, desired->ifs[i].bridge, err);
+		    plan_find_link(&outer, desired->ifs[i].bridge_name) == NULL) {
+			rc = create_branch(w, &order->host, desired->ifs[i].bridge_name, err);
 			if (rc == 0)
 				rc = read_outer_end(bridge_ns, &desired->ifs[i], &outer, err);
 		}
@@ -322,7 +322,7 @@ static void defer_close(struct sync_close_list *to_close, int fd)
 	to_close->fds[to_close->n++] = fd;
 }
 
-uint32_t current_generation(struct sync_close_list *to_close)
+uint32_t current_rules_generation(struct sync_close_list *to_close)
 {
 	int fd = rules_open();
 	uint32_t generation = rules_generation(fd);
@@ -334,27 +334,27 @@ uint32_t current_generation(struct sync_close_list *to_close)
 	return generation;
 }
 
-bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns_fd,
-		    uint32_t generation)
+bool rules_unchanged(struct worker *w, struct sync_close_list *to_close, int ns_fd,
+		     uint32_t generation)
 {
 	uint32_t current;
 
 	if (generation == 0 || ns_enter(ns_fd, NULL) < 0)
 		return true;
-	current = current_generation(to_close);
-	ns_return(w->home);
+	current = current_rules_generation(to_close);
+	ns_return(w->home_fd);
 	return current == 0 || current == generation;
 }
 
-static int apply_sandbox(struct worker *w, const struct sync *order, struct sync_sandbox *sandbox,
-			 struct sw_error *err)
+static int apply_sandbox(struct worker *w, const struct sync_order *order,
+			 struct sync_sandbox *sandbox, struct sw_error *err)
 {
 	struct netns netns = {.fd = -1};
 	int rc = 0;
 
-	for (size_t i = 0; sandbox->probe && i < order->n_ports && rc == 0; i++)
+	for (size_t i = 0; sandbox->is_new && i < order->n_ports && rc == 0; i++)
 		if (order->ports[i].task_id == sandbox->plan.task_id)
-			rc = nat_probe(&order->ports[i], order->host.ipv6, err);
+			rc = nat_probe_port(&order->ports[i], order->host.ipv6, err);
 	if (rc == 0)
 		rc = netns_open(w, &netns, sandbox->path,
 				sandbox->plan.ipv6 ? NETNS_CREATE_IPV6 : NETNS_CREATE, err);
@@ -363,9 +363,10 @@ static int apply_sandbox(struct worker *w, const struct sync *order, struct sync
 	if (rc == 0)
 		rc = apply_interfaces(w, order, &sandbox->plan, &netns, err);
 	if (rc == 0)
-		sandbox->rules_changed = !has_generation(w, NULL, netns.fd, sandbox->rules);
-	if (rc == 0 && sandbox->want_dns)
-		rc = open_resolver_socket(w, netns.fd, &sandbox->udp, err);
+		sandbox->rules_changed =
+			!rules_unchanged(w, NULL, netns.fd, sandbox->nft_generation);
+	if (rc == 0 && sandbox->needs_resolver)
+		rc = open_resolver_socket(w, netns.fd, &sandbox->resolver_fd, err);
 	netns_fini(&netns);
 	return rc;
 }
@@ -400,7 +401,7 @@ int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_er
 	ctx = nft_ctx_new(NFT_CTX_DEFAULT);
 	if (ctx == NULL)
 		return sw_fail(err, SW_EIO, "libnftables can't be initialized");
-	rc = nat_run(ctx, commands, NULL, err);
+	rc = nftables_run(ctx, commands, NULL, err);
 	duplicate_fd = lowest_free_fd >= 0 && is_nft_socket(lowest_free_fd)
 			       ? fcntl(lowest_free_fd, F_DUPFD_CLOEXEC, 0)
 			       : -1;
@@ -410,7 +411,8 @@ int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_er
 	return rc;
 }
 
-static int apply_lb(struct worker *w, struct sync *order, struct sync_lb *lb, struct sw_error *err)
+static int apply_lb(struct worker *w, struct sync_order *order, struct sync_lb *lb,
+		    struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
 	struct sw_error reason;
@@ -422,11 +424,11 @@ static int apply_lb(struct worker *w, struct sync *order, struct sync_lb *lb, st
 	if (rc < 0)
 		return rc;
 	rc = run_nft(&order->to_close, lb->text, err);
-	lb->rules = current_generation(&order->to_close);
+	lb->nft_generation = current_rules_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(lb->flows, lb->n_flows, err);
-	ns_return(w->home);
+	ns_return(w->home_fd);
 	return rc;
 }
 
@@ -461,7 +463,7 @@ static int drop_namespace(struct worker *w, const struct sync_drop *d, struct sw
  * Removes the sandboxes' egress interfaces, all at once. A sandbox's other interfaces are removed
  * with its namespace or with their network.
  */
-static void drop_egress_links(struct worker *w, const struct sync *order)
+static void drop_egress_links(struct worker *w, const struct sync_order *order)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	struct netns gate = {.fd = -1};
@@ -469,10 +471,10 @@ static void drop_egress_links(struct worker *w, const struct sync *order)
 	struct sw_error err;
 
 	for (size_t i = 0; i < order->n_drops; i++) {
-		if (!order->drops[i].sandbox || order->drops[i].number == 0)
+		if (!order->drops[i].is_sandbox || order->drops[i].offset_or_vni == 0)
 			continue;
 		plan_outer_name(plan_add_step(&plan, PLAN_MARK_LINK, PLAN_AT_BRIDGE, NULL)->name,
-				order->prefix, order->drops[i].number);
+				order->name_prefix, order->drops[i].offset_or_vni);
 		if (plan.n % DROP_BATCH == 0)
 			plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
 	}
@@ -486,7 +488,7 @@ static void drop_egress_links(struct worker *w, const struct sync *order)
 	plan_fini(&plan);
 }
 
-static void tear_down(struct worker *w, struct sync *order, struct sw_error *err)
+static void tear_down(struct worker *w, struct sync_order *order, struct sw_error *err)
 {
 	tear_down_wireguard(w, &order->host);
 	if (tear_down_gate(w, order, err) == 0 && tear_down_nat(w, order, err) == 0 &&
@@ -494,16 +496,16 @@ static void tear_down(struct worker *w, struct sync *order, struct sw_error *err
 		err->code = 0;
 }
 
-static void drop_namespaces(struct worker *w, struct sync *order, bool sandboxes)
+static void drop_namespaces(struct worker *w, struct sync_order *order, bool sandboxes)
 {
 	for (size_t i = 0; i < order->n_drops; i++)
-		if (order->drops[i].sandbox == sandboxes &&
+		if (order->drops[i].is_sandbox == sandboxes &&
 		    drop_namespace(w, &order->drops[i], &order->err) < 0)
 			continue; /* the removal is retried when the agent restarts */
 }
 
 /* Removes networks first, because a network with the same VNI may be waiting to be created. */
-static void clean_up(struct worker *w, struct sync *order)
+static void clean_up(struct worker *w, struct sync_order *order)
 {
 	drop_namespaces(w, order, false); /* networks */
 	drop_egress_links(w, order);
@@ -513,19 +515,19 @@ static void clean_up(struct worker *w, struct sync *order)
 	order->to_close.n = 0;
 }
 
-void sync_run(struct worker *w, struct sync *order)
+void sync_run(struct worker *w, struct sync_order *order)
 {
 	for (size_t i = 0; i < order->n_sandboxes; i++)
-		order->sandboxes[i].udp = -1;
+		order->sandboxes[i].resolver_fd = -1;
 	if (order->cleanup || order->teardown) {
 		clean_up(w, order);
 		if (order->teardown)
 			tear_down(w, order, &order->err);
 		return;
 	}
-	if ((order->verify || w->gate.fd < 0) && apply_gate(w, order, &order->err) < 0)
+	if ((order->verify_host || w->gate.fd < 0) && apply_gate(w, order, &order->err) < 0)
 		sw_wrap(&order->err, "the egress network");
-	if (order->wireguard.want &&
+	if (order->wireguard.needed &&
 	    apply_wireguard(w, &order->host, &order->wireguard, &order->wireguard.err) < 0)
 		sw_wrap(&order->wireguard.err, "encryption");
 	for (size_t i = 0; i < order->n_nets; i++)
@@ -552,18 +554,18 @@ void sync_run(struct worker *w, struct sync *order)
 		sw_wrap(&order->gate.err, "published ports in the gate");
 	if (apply_nat(w, order, &order->err) < 0)
 		sw_wrap(&order->err, "published ports");
-	else if (order->verify) /* net_firewall_error reports a failure */
-		(void)!apply_firewall(w, order, /* remove_all */ false, &order->firewall);
+	else if (order->verify_host) /* net_firewall_error reports a failure */
+		(void)!apply_firewall(w, order, /* remove_all */ false, &order->firewall_err);
 	close_namespaces(w);
 }
 
 int worker_init(struct worker *w, struct sw_error *err)
 {
 	*w = (struct worker){.host.fd = -1, .gate.fd = -1};
-	w->home = ns_self();
-	if (w->home < 0)
+	w->home_fd = ns_self();
+	if (w->home_fd < 0)
 		return sw_fail_sys(err, errno, "open this process's network namespace");
-	w->host.fd = fcntl(w->home, F_DUPFD_CLOEXEC, 3);
+	w->host.fd = fcntl(w->home_fd, F_DUPFD_CLOEXEC, 3);
 	return rtnetlink_open(&w->host.rtnl, err);
 }
 
@@ -572,5 +574,5 @@ void worker_fini(struct worker *w)
 	netns_fini(&w->host);
 	netns_fini(&w->gate);
 	nat_fini(w);
-	sw_close_p(&w->home);
+	sw_close_p(&w->home_fd);
 }

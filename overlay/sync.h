@@ -1,8 +1,8 @@
 /**
  * An applier is a thread that changes the kernel's state, one order at a time.
  *
- * An order (struct sync) is a batch of work. It is plain data, owned by the applier while it runs,
- * and handed back with its results filled in. Only appliers ever leave the host's namespace.
+ * An order (struct sync_order) is a batch of work. It is plain data, owned by the applier while it
+ * runs, and handed back with its results filled in. Only appliers ever leave the host's namespace.
  *
  * There are two appliers: one creates things and the other removes them. The kernel needs tens of
  * milliseconds to remove an interface, which must not delay the creation of new ones.
@@ -28,53 +28,54 @@ struct sync_net {
 /** A sandbox (a container's network namespace) to create or repair. */
 struct sync_sandbox {
 	struct plan_sandbox plan;
-	char *path;         /* path of its mount; owned */
-	bool probe;         /* the sandbox is new, so its ports must be free */
-	bool want_dns;      /* open the socket of its resolver */
-	int udp;            /* result: the resolver's socket, or -1 */
-	uint32_t rules;     /* rules_generation after our last update; 0 = none */
-	bool rules_changed; /* result: another program changed the rules */
+	char *path;              /* path of its mount; owned */
+	bool is_new;             /* the sandbox is new, so its ports must be free */
+	bool needs_resolver;     /* open the socket of its resolver */
+	int resolver_fd;         /* result: the resolver's socket, or -1 */
+	uint32_t nft_generation; /* rules_generation after our last update; 0 = none */
+	bool rules_changed;      /* result: another program changed the rules */
 	struct sw_error err;
 };
 
 struct sync_lb { /* an update of a sandbox's load-balancing rules */
 	uint64_t task_id;
-	char *path, *text;     /* the sandbox's mount, and nftables commands; owned */
-	struct lb_flow *flows; /* owned: connections to end after the update */
+	char *path, *text;         /* the sandbox's mount, and nftables commands; owned */
+	struct flow_filter *flows; /* owned: connections to end after the update */
 	size_t n_flows, cap_flows;
 	/*
 	 * owned; for each of the sandbox's networks, the lb_generation that is reached on success
 	 */
-	uint64_t *states;
-	uint32_t rules; /* result: rules_generation after this update */
+	uint64_t *lb_generations;
+	uint32_t nft_generation; /* result: rules_generation after this update */
 	struct sw_error err;
 };
 
 struct sync_wireguard { /* the WireGuard interface, if a network needs it */
-	bool want;
-	uint32_t number, mtu;
-	char *text; /* the configuration, including the private key; owned */
+	bool needed;
+	uint32_t node_number, mtu;
+	char *config; /* the configuration, including the private key; owned */
 	struct sw_error err;
 };
 
-struct sync_gate {      /* an update of the gate's rules for published ports */
-	char *text;     /* nftables commands, or NULL if there are none; owned */
-	char *takeover; /* commands to try first on a gate from an earlier run, or NULL; owned */
-	struct lb_flow *flows;
+struct sync_gate {           /* an update of the gate's rules for published ports */
+	char *text;          /* nftables commands, or NULL if there are none; owned */
+	char *takeover_text; /* commands to try first on a gate from an earlier run, or NULL; owned */
+	struct flow_filter *flows;
 	size_t n_flows, cap_flows;
 	/* the gate_state and the version of the ingress view that are reached if this succeeds */
 	uint64_t state, version;
-	uint32_t rules;     /* rules_generation after our last update; also a result */
-	bool rules_changed; /* result: another program changed the rules */
+	uint32_t nft_generation; /* rules_generation after our last update; also a result */
+	bool rules_changed;      /* result: another program changed the rules */
 	struct sw_error err;
 };
 
 /** A namespace to remove. */
 struct sync_drop {
-	char *path;      /* owned */
-	uint64_t id;     /* ID of the task or the network */
-	uint32_t number; /* the sandbox's offset, or the network's VNI; 0 = none, or not known */
-	bool sandbox;    /* true for a sandbox, false for a network */
+	char *path;  /* owned */
+	uint64_t id; /* ID of the task or the network */
+	uint32_t
+		offset_or_vni; /* the sandbox's offset, or the network's VNI; 0 = none, or not known */
+	bool is_sandbox;       /* true for a sandbox, false for a network */
 };
 
 /**
@@ -87,13 +88,13 @@ struct sync_close_list {
 };
 
 /** An order. */
-struct sync {
+struct sync_order {
 	struct plan_host host; /* the order owns host.peers */
 	struct sync_gate gate;
 	struct sync_wireguard wireguard;
-	struct gate_port *entries; /* owned: ports published on every node */
-	size_t n_entries;
-	const char *run_dir, *prefix; /* these outlive the order */
+	struct gate_port *ingress_ports; /* owned: ports published on every node */
+	size_t n_ingress;
+	const char *run_dir, *name_prefix; /* these outlive the order */
 	struct sync_net *nets;
 	struct sync_sandbox *sandboxes;
 	struct sync_drop *drops;         /* what a cleanup or teardown order removes */
@@ -102,8 +103,8 @@ struct sync {
 	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
 	size_t n_nets, cap_nets, n_sandboxes, cap_sandboxes, n_lbs, cap_lbs, n_drops, cap_drops,
 		n_ports, cap_ports;
-	bool full;           /* updates the rules of every sandbox, not only the new ones */
-	bool verify;         /* checks the gate and the host's rules */
+	bool update_all;     /* updates the rules of every sandbox, not only the new ones */
+	bool verify_host;    /* checks the gate and the host's rules */
 	bool cleanup;        /* includes only removals and sockets to close */
 	bool teardown;       /* removes the gate and the tables as well, after the sandboxes */
 	struct sw_error err; /* result of the changes on the host */
@@ -111,13 +112,13 @@ struct sync {
 	 * Results of checking the host's rules: whether the host has iptables-legacy rules, and why
 	 * a firewall may block our traffic.
 	 */
-	bool iptables;
-	struct sw_error firewall;
+	bool has_legacy_iptables;
+	struct sw_error firewall_err;
 	atomic_uint handovers; /* counts the handovers between threads; see applier.c */
 };
 
-struct sync *sync_new(const char *run_dir, const char *prefix);
-void sync_free(struct sync *order);
+struct sync_order *sync_new(const char *run_dir, const char *prefix);
+void sync_free(struct sync_order *order);
 
 /** The paths at which the namespaces of a network and of the gate are mounted. The caller frees. */
 char *sync_net_path(const char *run_dir, uint64_t network_id);
@@ -130,10 +131,11 @@ enum { APPLIER_CREATE, APPLIER_REMOVE, APPLIERS };
  * Starts both appliers. `on_done[i]` is called on the loop with each order that applier i has
  * finished.
  */
-int appliers_start(uv_loop_t *loop, void (*const on_done[APPLIERS])(void *arg, struct sync *order),
-		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err) SW_MUST_CHECK;
+int appliers_start(uv_loop_t *loop,
+		   void (*const on_done[APPLIERS])(void *arg, struct sync_order *order), void *arg,
+		   struct applier *ret[APPLIERS], struct sw_error *err) SW_MUST_CHECK;
 /** Takes ownership of the order. Call this only after the previous order's `on_done`. */
-void applier_submit(struct applier *a, struct sync *takes_order);
+void applier_submit(struct applier *a, struct sync_order *takes_order);
 /**
  * Call this after the last `on_done`. `cb` is called on a later loop iteration, once the applier
  * has been freed.

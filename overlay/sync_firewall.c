@@ -24,7 +24,7 @@ static int read_nft(struct nft_ctx *nft, const char *command, struct firewall *f
 	int rc;
 
 	nft_ctx_output_set_flags(nft, flags | NFT_CTX_OUTPUT_JSON);
-	rc = nat_run(nft, command, &json, err);
+	rc = nftables_run(nft, command, &json, err);
 	nft_ctx_output_set_flags(nft, flags);
 	return rc == 0 ? firewall_read_nft(f, json, err) : rc;
 }
@@ -62,12 +62,13 @@ static int explain_table_error(const struct firewall_table *table, const struct 
 			       "firewalld does not accept rules from other programs; run "
 			       "firewall-cmd --permanent --zone=trusted --add-interface=%s, and "
 			       "firewall-cmd --reload",
-			       path->up);
+			       path->gate_interface);
 	return sw_fail(
 		err, SW_EPRECOND,
 		"table %s %s can't be changed (%.*s); add rules that accept traffic forwarded "
 		"from and to interface %s",
-		table->family, table->name, (int)strcspn(reason.msg, "\n"), reason.msg, path->up);
+		table->family, table->name, (int)strcspn(reason.msg, "\n"), reason.msg,
+		path->gate_interface);
 }
 
 static int permit_in_table(struct worker *w, const struct firewall_table *table,
@@ -80,7 +81,7 @@ static int permit_in_table(struct worker *w, const struct firewall_table *table,
 
 	if (rc == 0)
 		firewall_nft_text(f, path, &text);
-	if (text.len > 0 && (rc = nat_run(w->nft, sw_buf_str(&text), NULL, err)) < 0)
+	if (text.len > 0 && (rc = nftables_run(w->nft, sw_buf_str(&text), NULL, err)) < 0)
 		rc = explain_table_error(table, path, err);
 	firewall_free(f);
 	return rc;
@@ -149,13 +150,14 @@ static int permit_in_iptables(const struct family *family, const struct firewall
 	return text.len > 0 ? program_run(restore_argv, sw_buf_str(&text), NULL, err) : 0;
 }
 
-int apply_firewall(struct worker *w, struct sync *order, bool remove_all, struct sw_error *err)
+int apply_firewall(struct worker *w, struct sync_order *order, bool remove_all,
+		   struct sw_error *err)
 {
-	sw_autofree char *chain = firewall_chain_name(order->prefix);
-	sw_autofree char *own_table = sw_asprintf("%s_net", order->prefix);
+	sw_autofree char *chain = firewall_chain_name(order->name_prefix);
+	sw_autofree char *own_table = sw_asprintf("%s_net", order->name_prefix);
 	sw_autostrv char **foreign_bridges = firewall_foreign_bridges(&w->host.state);
-	const struct firewall_path path = {.up = order->host.up,
-					   .chain = chain,
+	const struct firewall_path path = {.gate_interface = order->host.gate_interface,
+					   .chain_name = chain,
 					   .foreign_bridges = foreign_bridges,
 					   .remove_all = remove_all};
 	int rc = permit_in_nftables(w, own_table, &path, err);
@@ -165,7 +167,7 @@ int apply_firewall(struct worker *w, struct sync *order, bool remove_all, struct
 			struct sw_error reason;
 			int family_rc = permit_in_iptables(&families[i], &path, &reason);
 
-			order->iptables = true;
+			order->has_legacy_iptables = true;
 			if (family_rc < 0)
 				*err = reason;
 			rc = family_rc < 0 ? family_rc : rc;

@@ -60,7 +60,7 @@ static int apply_gate_settings(struct worker *w, struct sw_error *err)
 	if (rc < 0)
 		return rc;
 	write_gate_settings();
-	ns_return(w->home);
+	ns_return(w->home_fd);
 	return 0;
 }
 
@@ -107,13 +107,13 @@ static void enable_ipv6_forwarding(void)
  */
 static void write_host_settings(const struct plan_host *h)
 {
-	set_interface_sysctl("ipv4", h->up, "route_localnet", "1");
+	set_interface_sysctl("ipv4", h->gate_interface, "route_localnet", "1");
 	ns_set_sysctl("/proc/sys/net/ipv4/ip_forward", "1");
 	if (!h->ipv6)
 		return;
-	set_interface_sysctl("ipv6", h->up, "disable_ipv6", "0");
-	set_interface_sysctl("ipv6", h->up, "accept_ra", "0");
-	set_interface_sysctl("ipv6", h->up, "accept_dad", "0");
+	set_interface_sysctl("ipv6", h->gate_interface, "disable_ipv6", "0");
+	set_interface_sysctl("ipv6", h->gate_interface, "accept_ra", "0");
+	set_interface_sysctl("ipv6", h->gate_interface, "accept_dad", "0");
 	enable_ipv6_forwarding();
 }
 
@@ -140,7 +140,7 @@ static int check_route_conflict(const struct plan_host *h, const struct plan_sta
 	return sw_fail(err, SW_EPRECOND,
 		       "interface %s has an address in %s/%u, the subnet of the containers: give "
 		       "them another one with egress-subnet in agent.conf",
-		       conflict, addr_text(ADDR_IPV4, h->address & cidr_mask(h->prefix)).s,
+		       conflict, addr_text(ADDR_IPV4, h->gateway & cidr_mask(h->prefix)).s,
 		       h->prefix);
 }
 
@@ -154,11 +154,11 @@ static int apply_host_link(struct worker *w, const struct plan_host *h, struct s
 
 	for (int round = 0; round < 2 && rc == 0; round++) {
 		bool existed = plan_find_link(&w->gate.state, "up0") != NULL &&
-			       plan_find_link(&w->host.state, h->up) != NULL;
+			       plan_find_link(&w->host.state, h->gate_interface) != NULL;
 		struct plan p = {0};
 
 		write_host_settings(h);
-		plan_link_diff(h, &w->host.state, &w->gate.state, &p);
+		plan_host_link_diff(h, &w->host.state, &w->gate.state, &p);
 		rc = execute_plan(w, &w->host, &w->gate, &p, err);
 		if (rc == 0 && plan_changes_state(&p)) {
 			rc = netns_load(&w->gate, err);
@@ -172,7 +172,7 @@ static int apply_host_link(struct worker *w, const struct plan_host *h, struct s
 	return rc == 0 ? check_route_conflict(h, &w->host.state, err) : rc;
 }
 
-int apply_gate(struct worker *w, struct sync *order, struct sw_error *err)
+int apply_gate(struct worker *w, struct sync_order *order, struct sw_error *err)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	int rc = 0;
@@ -193,11 +193,11 @@ int apply_gate(struct worker *w, struct sync *order, struct sw_error *err)
 		return rc;
 	}
 	order->gate.rules_changed =
-		!has_generation(w, &order->to_close, w->gate.fd, order->gate.rules);
+		!rules_unchanged(w, &order->to_close, w->gate.fd, order->gate.nft_generation);
 	return apply_gate_settings(w, err);
 }
 
-int apply_gate_ports(struct worker *w, struct sync *order, struct sw_error *err)
+int apply_gate_ports(struct worker *w, struct sync_order *order, struct sw_error *err)
 {
 	struct sync_gate *gate = &order->gate;
 	int rc;
@@ -207,17 +207,17 @@ int apply_gate_ports(struct worker *w, struct sync *order, struct sw_error *err)
 	rc = ns_enter(w->gate.fd, err);
 	if (rc < 0)
 		return rc;
-	if (gate->takeover == NULL || run_nft(&order->to_close, gate->takeover, NULL) < 0)
+	if (gate->takeover_text == NULL || run_nft(&order->to_close, gate->takeover_text, NULL) < 0)
 		rc = run_nft(&order->to_close, gate->text, err);
-	gate->rules = current_generation(&order->to_close);
+	gate->nft_generation = current_rules_generation(&order->to_close);
 	ns_shorten_conntrack_timeouts();
 	if (rc == 0)
 		rc = flows_end(gate->flows, gate->n_flows, err);
-	ns_return(w->home);
+	ns_return(w->home_fd);
 	return rc;
 }
 
-int tear_down_gate(struct worker *w, const struct sync *order, struct sw_error *err)
+int tear_down_gate(struct worker *w, const struct sync_order *order, struct sw_error *err)
 {
 	sw_autofree char *path = sync_gate_path(order->run_dir);
 	struct plan_step step = {.op = PLAN_DEL_LINK};
@@ -232,7 +232,7 @@ int tear_down_gate(struct worker *w, const struct sync *order, struct sw_error *
 	if (w->gate.fd < 0 && netns_open(w, &w->gate, path, NETNS_FIND, NULL) < 0)
 		return ns_remove(path, err);
 	rc = execute_plan(w, &w->gate, NULL, &p, err);
-	snprintf(step.name, sizeof step.name, "%s", order->host.up);
+	snprintf(step.name, sizeof step.name, "%s", order->host.gate_interface);
 	if (rc == 0)
 		rc = execute_plan(w, &w->host, NULL, &p, err);
 	netns_fini(&w->gate);

@@ -1,5 +1,5 @@
 /**
- * The state of an applier, a thread that executes orders (struct sync) to change the kernel's
+ * The state of an applier, a thread that executes orders (struct sync_order) to change the kernel's
  * network state. Private to sync*.c and applier.c.
  */
 #pragma once
@@ -7,8 +7,8 @@
 #include "overlay/rtnetlink.h"
 #include "overlay/sync.h"
 
-struct netns {       /* an open network namespace */
-	uint64_t id; /* 0 for the host, the gate and sandboxes */
+struct netns {               /* an open network namespace */
+	uint64_t network_id; /* 0 for the host, the gate and sandboxes */
 	int fd;
 	bool created; /* it has just been created, so it is empty */
 	struct rtnetlink *rtnl;
@@ -18,20 +18,22 @@ struct netns {       /* an open network namespace */
 struct worker;
 
 /** sync_gate.c: creates or repairs the gate and its links. */
-int apply_gate(struct worker *w, struct sync *order, struct sw_error *err) SW_MUST_CHECK;
+int apply_gate(struct worker *w, struct sync_order *order, struct sw_error *err) SW_MUST_CHECK;
 /** Loads the rules for published ports, after the sandboxes have been created. */
-int apply_gate_ports(struct worker *w, struct sync *order, struct sw_error *err) SW_MUST_CHECK;
+int apply_gate_ports(struct worker *w, struct sync_order *order,
+		     struct sw_error *err) SW_MUST_CHECK;
 /**
  * sync_nat.c: loads the host's tables if they are out of date or another program has changed them.
  */
-int apply_nat(struct worker *w, struct sync *order, struct sw_error *err) SW_MUST_CHECK;
-int tear_down_nat(struct worker *w, const struct sync *order, struct sw_error *err) SW_MUST_CHECK;
+int apply_nat(struct worker *w, struct sync_order *order, struct sw_error *err) SW_MUST_CHECK;
+int tear_down_nat(struct worker *w, const struct sync_order *order,
+		  struct sw_error *err) SW_MUST_CHECK;
 void nat_fini(struct worker *w);
 /**
  * sync_firewall.c: adds rules that permit our traffic to other programs' firewalls, or removes them
  * if `remove_all` is set. Call it after apply_nat.
  */
-int apply_firewall(struct worker *w, struct sync *order, bool remove_all,
+int apply_firewall(struct worker *w, struct sync_order *order, bool remove_all,
 		   struct sw_error *err) SW_MUST_CHECK;
 struct nft_ctx;
 /** The chains in the thread's namespace that drop by default (firewall_dropping_chains). */
@@ -40,14 +42,15 @@ char **list_dropping_chains(struct nft_ctx *nft);
 int apply_wireguard(struct worker *w, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err) SW_MUST_CHECK;
 void tear_down_wireguard(struct worker *w, const struct plan_host *h);
-int tear_down_gate(struct worker *w, const struct sync *order, struct sw_error *err) SW_MUST_CHECK;
+int tear_down_gate(struct worker *w, const struct sync_order *order,
+		   struct sw_error *err) SW_MUST_CHECK;
 
 /* sync.c */
 /**
  * Whether the order failed to create the sandbox. A failed repair does not count, because that
  * sandbox is still in use.
  */
-bool sandbox_creation_failed(const struct sync *order, uint64_t task_id);
+bool sandbox_creation_failed(const struct sync_order *order, uint64_t task_id);
 void netns_fini(struct netns *netns);
 /** Reads the current state. The cost grows with the number of interfaces. */
 int netns_load(struct netns *netns, struct sw_error *err) SW_MUST_CHECK;
@@ -66,14 +69,14 @@ int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
  * Whether the namespace's rules_generation is still `generation`. Also returns true if either value
  * is unknown (0).
  */
-bool has_generation(struct worker *w, struct sync_close_list *to_close, int ns_fd,
-		    uint32_t generation);
+bool rules_unchanged(struct worker *w, struct sync_close_list *to_close, int ns_fd,
+		     uint32_t generation);
 /**
  * The kernel's count of rule changes in the thread's namespace. The socket that this opens is added
  * to `to_close`. If `to_close` is NULL, the socket is closed at once, which is slow if rules were
  * recently deleted in the namespace.
  */
-uint32_t current_generation(struct sync_close_list *to_close);
+uint32_t current_rules_generation(struct sync_close_list *to_close);
 /**
  * Runs nftables commands in the thread's current namespace, and adds their socket to `to_close`.
  */
@@ -84,7 +87,7 @@ enum { WORKER_NAMESPACES = 32 }; /* each one uses two file descriptors */
 
 /** What an applier thread keeps between orders. */
 struct worker {
-	int home; /* descriptor of the host's namespace */
+	int home_fd; /* descriptor of the host's namespace */
 	struct netns host;
 	struct netns gate;                          /* opened when first needed */
 	struct netns namespaces[WORKER_NAMESPACES]; /* of networks; cached during one order */
@@ -102,4 +105,4 @@ struct worker {
 int worker_init(struct worker *w, struct sw_error *err) SW_MUST_CHECK;
 void worker_fini(struct worker *w);
 /** Executes the order, and stores the results in it. */
-void sync_run(struct worker *w, struct sync *order);
+void sync_run(struct worker *w, struct sync_order *order);

@@ -28,32 +28,32 @@ static int ensure_nft(struct worker *w, struct sw_error *err)
 }
 
 /** Whether the host's tables are still exactly as we loaded them. */
-static bool tables_unchanged(struct worker *w, const struct sync *order)
+static bool tables_unchanged(struct worker *w, const struct sync_order *order)
 {
 	sw_autofree char *current = NULL;
 
 	return w->nat_listing != NULL &&
-	       nat_list(w->nft, order->prefix, order->host.ipv6, &current, NULL) == 0 &&
+	       nat_list(w->nft, order->name_prefix, order->host.ipv6, &current, NULL) == 0 &&
 	       sw_streq(current, w->nat_listing);
 }
 
-static int remove_table(struct worker *w, const struct sync *order, enum addr_family f,
+static int remove_table(struct worker *w, const struct sync_order *order, enum addr_family f,
 			struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(NAT_TEXT_MAX);
 
-	nat_remove_table_text(order->prefix, f, &text);
-	return nat_run(w->nft, sw_buf_str(&text), NULL, err);
+	nat_remove_table_text(order->name_prefix, f, &text);
+	return nftables_run(w->nft, sw_buf_str(&text), NULL, err);
 }
 
-static bool publishes_udp(const struct sync *order)
+static bool publishes_udp(const struct sync_order *order)
 {
 	bool has_udp = false;
 
 	for (size_t i = 0; i < order->n_ports; i++)
 		has_udp = has_udp || order->ports[i].protocol == PB__PROTOCOL__UDP;
-	for (size_t i = 0; i < order->n_entries; i++)
-		has_udp = has_udp || order->entries[i].protocol == PB__PROTOCOL__UDP;
+	for (size_t i = 0; i < order->n_ingress; i++)
+		has_udp = has_udp || order->ingress_ports[i].protocol == PB__PROTOCOL__UDP;
 	return has_udp;
 }
 
@@ -61,21 +61,21 @@ static bool publishes_udp(const struct sync *order)
  * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call it after the rules
  * have changed.
  */
-static int end_host_flows(struct worker *w, const struct sync *order, struct sw_error *err)
+static int end_host_flows(struct worker *w, const struct sync_order *order, struct sw_error *err)
 {
 	struct nat_mappings mappings = {.host = &order->host,
 					.ports = order->ports,
-					.entries = order->entries,
-					.n = order->n_ports,
-					.n_entries = order->n_entries};
+					.ingress_ports = order->ingress_ports,
+					.n_ports = order->n_ports,
+					.n_ingress = order->n_ingress};
 	bool has_udp = publishes_udp(order);
-	int rc = has_udp || !w->no_udp_ports ? nat_end_flows(&mappings, err) : 0;
+	int rc = has_udp || !w->no_udp_ports ? nat_end_stale_flows(&mappings, err) : 0;
 
 	w->no_udp_ports = rc == 0 && !has_udp;
 	return rc;
 }
 
-static int load_nat(struct worker *w, const struct sync *order, const struct sw_buf *base,
+static int load_nat(struct worker *w, const struct sync_order *order, const struct sw_buf *base,
 		    const struct sw_buf *ports, struct sw_error *err)
 {
 	bool reload_all = w->nat_base == NULL || !sw_streq(w->nat_base, sw_buf_str(base));
@@ -83,16 +83,16 @@ static int load_nat(struct worker *w, const struct sync *order, const struct sw_
 	int rc;
 
 	if (!reload_all && sw_streq(w->nat_ports, sw_buf_str(ports)) &&
-	    (!order->verify || tables_unchanged(w, order)))
+	    (!order->verify_host || tables_unchanged(w, order)))
 		return 0;
 	reload_all = reload_all || !tables_unchanged(w, order);
 	if (reload_all && !order->host.ipv6)
 		remove_table(w, order, ADDR_IPV6, NULL); /* IPv6 may have been enabled earlier */
 	text = sw_asprintf("%s%s", reload_all ? sw_buf_str(base) : "", sw_buf_str(ports));
 	clear_nat_cache(w);
-	rc = nat_run(w->nft, text, NULL, err);
+	rc = nftables_run(w->nft, text, NULL, err);
 	if (rc == 0)
-		rc = nat_list(w->nft, order->prefix, order->host.ipv6, &w->nat_listing, err);
+		rc = nat_list(w->nft, order->name_prefix, order->host.ipv6, &w->nat_listing, err);
 	if (rc == 0)
 		rc = end_host_flows(w, order, err);
 	if (rc == 0) {
@@ -102,7 +102,7 @@ static int load_nat(struct worker *w, const struct sync *order, const struct sw_
 	return rc;
 }
 
-int apply_nat(struct worker *w, struct sync *order, struct sw_error *err)
+int apply_nat(struct worker *w, struct sync_order *order, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf base = SW_BUF_INIT(NAT_TEXT_MAX),
 				      ports = SW_BUF_INIT(NAT_TEXT_MAX);
@@ -113,16 +113,16 @@ int apply_nat(struct worker *w, struct sync *order, struct sw_error *err)
 		if (!sandbox_creation_failed(order, order->ports[i].task_id))
 			order->ports[n_kept++] = order->ports[i];
 	order->n_ports = n_kept;
-	nat_base_text(order->prefix, &order->host, &base);
-	nat_ports_text(order->prefix, &order->host, order->ports, order->n_ports, order->entries,
-		       order->n_entries, &ports);
-	nat_foreign_subnets_text(order->prefix, &w->host.state, &ports);
+	nat_base_text(order->name_prefix, &order->host, &base);
+	nat_ports_text(order->name_prefix, &order->host, order->ports, order->n_ports,
+		       order->ingress_ports, order->n_ingress, &ports);
+	nat_foreign_subnets_text(order->name_prefix, &w->host.state, &ports);
 	if (rc == 0)
 		rc = load_nat(w, order, &base, &ports, err);
 	return rc;
 }
 
-int tear_down_nat(struct worker *w, const struct sync *order, struct sw_error *err)
+int tear_down_nat(struct worker *w, const struct sync_order *order, struct sw_error *err)
 {
 	int rc = ensure_nft(w, err);
 

@@ -22,19 +22,20 @@ static int create_device(struct worker *w, const char *name, struct sw_error *er
 static int configure_device(struct worker *w, const struct plan_host *h,
 			    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
-	const struct plan_link *link = plan_find_link(&w->host.state, h->wireguard);
+	const struct plan_link *link = plan_find_link(&w->host.state, h->wireguard_interface);
 	struct plan p = {0};
 	struct plan_step *s;
 	int rc;
 
 	if (link == NULL)
 		return sw_fail(err, SW_EIO, "the WireGuard interface %s did not appear",
-			       h->wireguard);
-	s = plan_add_step(&p, PLAN_PUT_ADDR, PLAN_AT_BRIDGE, h->wireguard);
+			       h->wireguard_interface);
+	s = plan_add_step(&p, PLAN_PUT_ADDR, PLAN_AT_BRIDGE, h->wireguard_interface);
 	s->index = link->index;
-	s->address = wireguard_address(wireguard->number);
+	s->address = wireguard_address(wireguard->node_number);
 	s->prefix = 16;
-	plan_add_step(&p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->wireguard)->mtu = wireguard->mtu;
+	plan_add_step(&p, PLAN_SET_LINK, PLAN_AT_BRIDGE, h->wireguard_interface)->mtu =
+		wireguard->mtu;
 	rc = execute_plan(w, &w->host, NULL, &p, err);
 	plan_fini(&p);
 	return rc;
@@ -44,18 +45,18 @@ int apply_wireguard(struct worker *w, const struct plan_host *h,
 		    const struct sync_wireguard *wireguard, struct sw_error *err)
 {
 	/* The lowest bit is always set, because a digest of 0 means "none". */
-	uint64_t digest = (sw_hash_str(wireguard->text) ^ (uint64_t)wireguard->mtu << 32) | 1;
+	uint64_t digest = (sw_hash_str(wireguard->config) ^ (uint64_t)wireguard->mtu << 32) | 1;
 	int rc = 0;
 
-	if (plan_find_link(&w->host.state, h->wireguard) == NULL) {
+	if (plan_find_link(&w->host.state, h->wireguard_interface) == NULL) {
 		w->wireguard_digest = 0;
-		rc = create_device(w, h->wireguard, err);
+		rc = create_device(w, h->wireguard_interface, err);
 		if (rc == 0)
 			rc = netns_load(&w->host, err);
 	}
 	if (rc < 0 || w->wireguard_digest == digest)
 		return rc;
-	rc = wireguard_configure(h->wireguard, wireguard->text, err);
+	rc = wireguard_configure(h->wireguard_interface, wireguard->config, err);
 	if (rc == 0)
 		rc = configure_device(w, h, wireguard, err);
 	w->wireguard_digest = rc == 0 ? digest : 0;
@@ -69,7 +70,7 @@ void tear_down_wireguard(struct worker *w, const struct plan_host *h)
 	struct sw_error err;
 
 	/* wireguard-go exits when its interface is deleted. */
-	snprintf(step.name, sizeof step.name, "%s", h->wireguard);
+	snprintf(step.name, sizeof step.name, "%s", h->wireguard_interface);
 	if (execute_plan(w, &w->host, NULL, &p, &err) < 0)
 		return; /* at worst, an unused interface is left behind */
 }

@@ -127,7 +127,7 @@ static bool update_name_index(void *arg, const char *name)
 
 static void mark_service_changed(struct view *v, uint64_t service_id)
 {
-	omap_set(&v->touched, omap_id(service_id), v);
+	omap_set(&v->changed_services, omap_id(service_id), v);
 }
 
 bool view_drop_endpoint(struct view *v, uint64_t task_id)
@@ -168,7 +168,7 @@ static void mark_all_pending(struct view *v, const Pb__NetworkView *update)
 		mark_pending(v, update->services[i]->vip, update->version);
 }
 
-void view_applied(struct view *v, uint64_t version)
+void view_mark_applied(struct view *v, uint64_t version)
 {
 	struct omap still_pending = {0};
 	struct omap_iter it = omap_begin(&v->pending_addresses);
@@ -257,7 +257,7 @@ static void mark_node_services_changed(struct view *v, uint64_t node_id)
 
 static void put_peer(struct view *v, const Pb__NodePeer *update)
 {
-	if (view_is_down(v, update->node_id) != update->down)
+	if (view_node_is_down(v, update->node_id) != update->down)
 		mark_node_services_changed(v, update->node_id);
 	drop_peer(v, update->node_id);
 	omap_set(&v->peers, omap_id(update->node_id), msg_clone_of(Pb__NodePeer, update));
@@ -282,7 +282,7 @@ static void drop_all(struct view *v)
 	omap_fini(&v->service_names);
 	omap_fini(&v->vips);
 	omap_fini(&v->members);
-	v->touched_all = true;
+	v->all_changed = true;
 }
 
 void view_free(struct view *v)
@@ -290,7 +290,7 @@ void view_free(struct view *v)
 	if (v == NULL)
 		return;
 	drop_all(v);
-	omap_fini(&v->touched);
+	omap_fini(&v->changed_services);
 	omap_fini(&v->pending_addresses);
 	if (v->network != NULL)
 		msg_free(&v->network->base);
@@ -327,7 +327,7 @@ bool view_merge(struct view *v, const Pb__NetworkView *update)
 	return true;
 }
 
-bool view_is_down(const struct view *v, uint64_t node_id)
+bool view_node_is_down(const struct view *v, uint64_t node_id)
 {
 	const Pb__NodePeer *p = omap_get(&v->peers, omap_id(node_id));
 

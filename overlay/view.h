@@ -29,8 +29,8 @@ struct view {
 	 * (service ID, 0): services that changed, or whose endpoints did; cleared by lb_refresh or
 	 * gate_refresh
 	 */
-	struct omap touched;
-	bool touched_all; /* a snapshot arrived, so every service counts as changed */
+	struct omap changed_services;
+	bool all_changed; /* a snapshot arrived, so every service counts as changed */
 };
 
 struct view *view_new(uint64_t network_id);
@@ -43,7 +43,7 @@ bool view_drop_endpoint(struct view *v, uint64_t task_id);
 /** Merges a snapshot or a delta. Returns false, changing nothing, for an outdated delta. */
 bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */
-void view_applied(struct view *v, uint64_t version);
+void view_mark_applied(struct view *v, uint64_t version);
 /** Returns false while the version that added the address has not been applied to the kernel. */
 bool view_can_reach(const struct view *v, uint32_t address);
 
@@ -81,7 +81,7 @@ const Pb__ServiceView *view_service(const struct view *v, uint64_t service_id);
 /** The service that has this virtual address, or NULL. */
 const Pb__ServiceView *view_service_at(const struct view *v, uint32_t address);
 /** Whether the managers consider the node down. */
-bool view_is_down(const struct view *v, uint64_t node_id);
+bool view_node_is_down(const struct view *v, uint64_t node_id);
 /** Whether the endpoint may get new connections. */
 bool view_accepts_connections(const Pb__Endpoint *e);
 const Pb__Endpoint *view_endpoint_at(const struct view *v, uint32_t address);

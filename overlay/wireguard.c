@@ -86,7 +86,7 @@ int wireguard_load_key(const char *run_dir, struct wireguard_key *ret, struct sw
 	EVP_PKEY_free(key);
 	if (!ok)
 		return sw_fail(err, SW_EINTERNAL, "failed to generate a WireGuard key");
-	return created ? sw_write_file_fast(path, ret->private, WIREGUARD_KEY_LEN, 0600, err) : 0;
+	return created ? sw_write_file_nosync(path, ret->private, WIREGUARD_KEY_LEN, 0600, err) : 0;
 }
 
 void wireguard_forget_key(const char *run_dir)
@@ -96,13 +96,14 @@ void wireguard_forget_key(const char *run_dir)
 	unlink(path);
 }
 
-void wireguard_text(const struct wireguard_key *key, const struct wireguard_peer *peers, size_t n,
-		    struct sw_buf *out)
+void wireguard_config_text(const struct wireguard_key *key, const struct wireguard_peer *peers,
+			   size_t n, struct sw_buf *out)
 {
 	sw_buf_addf(out, "[Interface]\nPrivateKey = %s\nListenPort = %d\n", key->private,
 		    WIREGUARD_PORT);
 	for (size_t i = 0; i < n; i++) {
-		uint32_t inner = wireguard_address(peers[i].number), outer = peers[i].underlay;
+		uint32_t inner = wireguard_address(peers[i].node_number),
+			 outer = peers[i].underlay_address;
 
 		sw_buf_addf(out,
 			    "[Peer]\nPublicKey = %s\nAllowedIPs = %u.%u.%u.%u/32\n"
@@ -132,7 +133,7 @@ int wireguard_configure(const char *name, const char *text, struct sw_error *err
 
 static bool is_installed(const char *name)
 {
-	sw_autofree char *path = sw_program(name);
+	sw_autofree char *path = sw_find_program(name);
 
 	return path != NULL;
 }

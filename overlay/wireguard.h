@@ -18,7 +18,8 @@ struct wireguard_key {
 
 struct wireguard_peer {
 	char key[WIREGUARD_KEY_LEN + 1];
-	uint32_t number, underlay; /* number in the ingress network; the host's IPv4 address */
+	uint32_t node_number,
+		underlay_address; /* number in the ingress network; the host's IPv4 address */
 	uint16_t port;
 };
 
@@ -40,8 +41,8 @@ void wireguard_forget_key(const char *run_dir);
 int wireguard_check(struct sw_error *err) SW_MUST_CHECK;
 
 /** Writes the input for `wg syncconf`: key, port and peers. Does no I/O. */
-void wireguard_text(const struct wireguard_key *key, const struct wireguard_peer *peers, size_t n,
-		    struct sw_buf *out);
+void wireguard_config_text(const struct wireguard_key *key, const struct wireguard_peer *peers,
+			   size_t n, struct sw_buf *out);
 
 /**
  * Starts wireguard-go, which creates the interface, for kernels without WireGuard.

@@ -8,7 +8,7 @@ static const uint64_t HOUR_MS = 3600ULL * 1000, MAX_CERT_HOURS = 10 * 365 * 24;
 
 void cluster_set_defaults(Pb__Cluster *c)
 {
-	c->task_history_limit = CLUSTER_HISTORY;
+	c->task_history_limit = CLUSTER_TASK_HISTORY;
 	c->heartbeat_ms = CLUSTER_HEARTBEAT_MS;
 	c->node_cert_ms = CLUSTER_CERT_HOURS * HOUR_MS;
 	c->placement = PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD;

@@ -25,7 +25,7 @@ struct container_id container_id(uint64_t task_id)
 
 bool container_id_has_prefix(uint64_t task_id, const char *prefix)
 {
-	return *prefix != 0 && sw_after(container_id(task_id).s, prefix) != NULL;
+	return *prefix != 0 && sw_skip_prefix(container_id(task_id).s, prefix) != NULL;
 }
 
 bool container_id_parse(const char *id, uint64_t *ret_task_id)
@@ -99,7 +99,7 @@ void container_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n)
 		container_task_labels(c->assignment, list, n);
 }
 
-bool container_mounts_docker_socket(const Pb__Mount *m)
+bool mount_is_docker_socket(const Pb__Mount *m)
 {
 	return m->type == PB__MOUNT_TYPE__MOUNT_BIND &&
 	       (sw_ends_with(m->source, "/docker.sock") ||

@@ -46,4 +46,4 @@ void container_task_labels(const Pb__TaskAssignment *a, Pb__KeyValue ***list, si
 void container_labels(const Pb__Container *c, Pb__KeyValue ***list, size_t *n);
 
 /** Whether this is a bind mount of a Docker API socket, regardless of the socket's folder. */
-bool container_mounts_docker_socket(const Pb__Mount *m);
+bool mount_is_docker_socket(const Pb__Mount *m);

@@ -15,7 +15,7 @@ enum {
 	MAX_HOSTNAME = 64,
 };
 
-static const struct template_rules check_only = {.check = true};
+static const struct template_rules check_only = {.check_only = true};
 
 char *expand_task_name(const struct expand_values *values)
 {
@@ -26,7 +26,7 @@ char *expand_task_name(const struct expand_values *values)
 			   sw_id(values->task_id).s);
 }
 
-json_t *expand_data(const struct expand_values *values)
+json_t *expand_build_data(const struct expand_values *values)
 {
 	sw_autofree char *name = NULL, *slot = NULL;
 	json_t *labels;
@@ -72,7 +72,7 @@ static int expand_in_place(const struct expansion *e, char **text, const char *l
 	rc = template_expand(*text, e->rules, e->data, &out, e->err);
 	if (rc != 0)
 		sw_wrap(e->err, "%s%.80s", label, name);
-	else if (!e->rules->check)
+	else if (!e->rules->check_only)
 		msg_set_str(text, sw_buf_str(&out));
 	sw_buf_fini(&out);
 	return rc;
@@ -106,7 +106,7 @@ static int expand_mount(const struct expansion *e, Pb__Mount *m)
 
 	if (rc == 0)
 		rc = expand_in_place(e, &m->target, "target of mount ", target);
-	if (rc == 0 && !e->rules->check && m->target[0] != '/')
+	if (rc == 0 && !e->rules->check_only && m->target[0] != '/')
 		rc = sw_fail(
 			e->err, SW_EINVAL,
 			"target of mount %.80s expands to \"%.80s\", which is not an absolute path",
@@ -122,7 +122,7 @@ static int expand_hostname(const struct expansion *e, Pb__ContainerSpec *c)
 {
 	int rc = expand_in_place(e, &c->hostname, "hostname", "");
 
-	if (rc == 0 && !e->rules->check && strlen(c->hostname) > MAX_HOSTNAME)
+	if (rc == 0 && !e->rules->check_only && strlen(c->hostname) > MAX_HOSTNAME)
 		rc = sw_fail(e->err, SW_EINVAL,
 			     "hostname expands to \"%s\", which has %zu characters; "
 			     "at most %d are allowed",
@@ -143,7 +143,7 @@ static int expand_fields(const struct expansion *e, Pb__ContainerSpec *c)
 
 int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *err)
 {
-	static const struct template_rules rules = {.check = false};
+	static const struct template_rules rules = {.check_only = false};
 	const struct expansion e = {&rules, data, err};
 
 	return expand_fields(&e, c);
@@ -151,7 +151,7 @@ int expand_container(Pb__ContainerSpec *c, const json_t *data, struct sw_error *
 
 int expand_text(const char *text, const json_t *data, char **ret, struct sw_error *err)
 {
-	static const struct template_rules rules = {.check = false};
+	static const struct template_rules rules = {.check_only = false};
 	struct sw_buf out = SW_BUF_INIT(MAX_FIELD);
 	int rc = template_expand(text, &rules, data, &out, err);
 
@@ -163,7 +163,7 @@ int expand_text(const char *text, const json_t *data, char **ret, struct sw_erro
 
 int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err)
 {
-	json_t *empty_data = expand_data(NULL);
+	json_t *empty_data = expand_build_data(NULL);
 	const struct expansion e = {&check_only, empty_data, err};
 	int rc = expand_fields(&e, (Pb__ContainerSpec *)c); /* a check does not modify the spec */
 
@@ -202,7 +202,7 @@ static int lookup_file(const struct expand_files *files, bool is_secret, const c
 			found = refs[i];
 	if (found == NULL)
 		return fail_not_found(kind, key, err);
-	data = files->data(files->arg, found, is_secret);
+	data = files->get_content(files->arg, found, is_secret);
 	if (data == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "%s %.60s has not arrived from the manager", kind,
 			       key);
@@ -247,7 +247,7 @@ int expand_content(const ProtobufCBinaryData *in, const struct expand_files *fil
 		   const json_t *data, char **ret, size_t *ret_n, struct sw_error *err)
 {
 	const struct template_rules rules = {
-		.lookups = lookup_functions, .lookup = template_lookup, .arg = (void *)files};
+		.lookup_names = lookup_functions, .lookup = template_lookup, .arg = (void *)files};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
 	int rc = render_content(in, &rules, data, &out, err);
 
@@ -262,9 +262,9 @@ int expand_content(const ProtobufCBinaryData *in, const struct expand_files *fil
 
 int expand_check_content(const ProtobufCBinaryData *in, struct sw_error *err)
 {
-	const struct template_rules rules = {.check = true, .lookups = lookup_functions};
+	const struct template_rules rules = {.check_only = true, .lookup_names = lookup_functions};
 	struct sw_buf out = SW_BUF_INIT(MAX_CONTENT);
-	json_t *empty_data = expand_data(NULL);
+	json_t *empty_data = expand_build_data(NULL);
 	int rc = render_content(in, &rules, empty_data, &out, err);
 
 	json_decref(empty_data);

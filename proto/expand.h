@@ -33,7 +33,7 @@ char *expand_task_name(const struct expand_values *values);
  * Builds the JSON object in which placeholders are looked up: the `data` argument of the functions
  * below. If `values` is NULL, all its fields are empty. The caller owns the reference.
  */
-json_t *expand_data(const struct expand_values *values);
+json_t *expand_build_data(const struct expand_values *values);
 /** Expands one string; the caller frees *ret. */
 int expand_text(const char *text, const json_t *data, char **ret,
 		struct sw_error *err) SW_MUST_CHECK;
@@ -48,7 +48,8 @@ struct expand_files {                       /* what a secret's or config's templ
 	 * Returns the content of one of the container's secrets or configs, or NULL if it has not
 	 * arrived from the manager yet.
 	 */
-	const ProtobufCBinaryData *(*data)(void *arg, const Pb__FileRef *ref, bool is_secret);
+	const ProtobufCBinaryData *(*get_content)(void *arg, const Pb__FileRef *ref,
+						  bool is_secret);
 	void *arg;
 };
 

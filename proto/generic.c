@@ -29,7 +29,7 @@ static bool is_valid_name(const char *s)
  * A value that begins with a sign or a digit is a number; any other value is a name. A kind has
  * either one count or a list of names, never both.
  */
-int generic_add(Pb__Resources *r, const char *text, struct sw_error *err)
+int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *err)
 {
 	size_t kind_len = strcspn(text, "=");
 	const char *value = text[kind_len] == '=' ? text + kind_len + 1 : "";

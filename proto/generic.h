@@ -11,7 +11,7 @@
 enum { GENERIC_MAX = 1000 }; /* limit for one node */
 
 /** Parses a node's "KIND=N" or "KIND=NAME" option, and adds the resource to `r`. */
-int generic_add(Pb__Resources *r, const char *text, struct sw_error *err) SW_MUST_CHECK;
+int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *err) SW_MUST_CHECK;
 
 /** Counts the resources of one kind in a list. */
 uint64_t generic_count(Pb__GenericResource *const *list, size_t n, const char *kind);

@@ -63,7 +63,7 @@ static bool is_granted(const char *name, char *const *allowed, size_t n)
 static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		const char *pattern = sw_after(allowed[i], "devices=");
+		const char *pattern = sw_skip_prefix(allowed[i], "devices=");
 
 		/*
 		 * A wildcard would match "..", so such paths could escape the allowed folder.
@@ -75,7 +75,7 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 	return is_granted(devices_grant, allowed, n);
 }
 
-const char *grant_missing(const Pb__ContainerSpec *c, char *const *allowed, size_t n)
+const char *grant_find_missing(const Pb__ContainerSpec *c, char *const *allowed, size_t n)
 {
 	for (size_t i = 0; c != NULL && i < SW_COUNT(grants); i++)
 		if (grants[i].is_needed(c) && !is_granted(grants[i].name, allowed, n))
@@ -86,10 +86,10 @@ const char *grant_missing(const Pb__ContainerSpec *c, char *const *allowed, size
 	return NULL;
 }
 
-int grant_check(const char *text, struct sw_error *err)
+int grant_check_name(const char *text, struct sw_error *err)
 {
 	struct sw_buf known = SW_BUF_INIT(512);
-	bool found = sw_streq(text, devices_grant) || sw_after(text, "devices=/") != NULL;
+	bool found = sw_streq(text, devices_grant) || sw_skip_prefix(text, "devices=/") != NULL;
 	int rc = 0;
 
 	for (size_t i = 0; i < SW_COUNT(grants); i++) {

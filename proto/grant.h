@@ -17,6 +17,6 @@
 #include "proto/types.pb-c.h"
 
 /** The first grant that the container needs and that is not in `allowed`, or NULL. */
-const char *grant_missing(const Pb__ContainerSpec *c, char *const *allowed, size_t n);
+const char *grant_find_missing(const Pb__ContainerSpec *c, char *const *allowed, size_t n);
 /** Rejects an unknown grant with an error that lists the known ones. */
-int grant_check(const char *text, struct sw_error *err) SW_MUST_CHECK;
+int grant_check_name(const char *text, struct sw_error *err) SW_MUST_CHECK;

@@ -32,10 +32,10 @@ static char *with_tag(const char *image)
 char *image_full_name(const char *image)
 {
 	sw_autofree char *name = with_tag(image), *host = image_host(name);
-	const char *path = sw_after(name, "index.docker.io/");
+	const char *path = sw_skip_prefix(name, "index.docker.io/");
 
 	if (path == NULL)
-		path = sw_after(name, "docker.io/");
+		path = sw_skip_prefix(name, "docker.io/");
 	if (path == NULL && !sw_streq(host, "docker.io"))
 		return take_ptr(&name);
 	if (path == NULL)
@@ -45,10 +45,10 @@ char *image_full_name(const char *image)
 
 char *image_familiar_name(const char *full_name)
 {
-	const char *path = sw_after(full_name, "docker.io/library/");
+	const char *path = sw_skip_prefix(full_name, "docker.io/library/");
 
 	if (path == NULL || strchr(path, '/') != NULL)
-		path = sw_after(full_name, "docker.io/");
+		path = sw_skip_prefix(full_name, "docker.io/");
 	return sw_strdup(path != NULL ? path : full_name);
 }
 

@@ -52,7 +52,7 @@ uint32_t level_of_node(const Pb__Node *n)
 	return lower != UINT32_MAX ? lower : 0;
 }
 
-int level_check(uint32_t level, const Pb__Cluster *cluster, struct sw_error *err)
+int level_check_highest(uint32_t level, const Pb__Cluster *cluster, struct sw_error *err)
 {
 	uint32_t needed = level_of_cluster(cluster);
 

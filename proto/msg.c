@@ -60,7 +60,7 @@ void msg_free(ProtobufCMessage *m)
 		protobuf_c_message_free_unpacked(m, NULL);
 }
 
-size_t msg_width(ProtobufCType t)
+size_t msg_type_size(ProtobufCType t)
 {
 	switch (t) {
 	case PROTOBUF_C_TYPE_INT64:
@@ -149,7 +149,7 @@ static void copy_element(const ProtobufCFieldDescriptor *f, void *dst, const voi
 		memcpy(dst, &copy, sizeof copy);
 		return;
 	default:
-		memcpy(dst, src, msg_width(f->type));
+		memcpy(dst, src, msg_type_size(f->type));
 	}
 }
 
@@ -183,7 +183,7 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 		const ProtobufCFieldDescriptor *f = &d->fields[i];
 		char *dst = (char *)copy + f->offset;
 		const char *src = field_at(m, f);
-		size_t n, width = msg_width(f->type);
+		size_t n, width = msg_type_size(f->type);
 		const char *src_elements;
 		char *dst_elements = NULL;
 
@@ -267,9 +267,9 @@ size_t msg_heap_size(const ProtobufCMessage *m)
 		n = element_count(m, f);
 		memcpy(&elements, field_at(m, f), sizeof elements);
 		if (n > 0)
-			total += n * msg_width(f->type) + MALLOC_OVERHEAD;
+			total += n * msg_type_size(f->type) + MALLOC_OVERHEAD;
 		for (size_t k = 0; k < n; k++)
-			total += element_heap_size(f, elements + k * msg_width(f->type));
+			total += element_heap_size(f, elements + k * msg_type_size(f->type));
 	}
 	return total;
 }
@@ -280,7 +280,7 @@ static bool is_default(const ProtobufCFieldDescriptor *f, const void *p)
 	char *const *str = p;
 
 	return f->type == PROTOBUF_C_TYPE_STRING ? *str == NULL || **str == 0
-						 : memcmp(p, zero, msg_width(f->type)) == 0;
+						 : memcmp(p, zero, msg_type_size(f->type)) == 0;
 }
 
 bool msg_find(const ProtobufCMessage *m,

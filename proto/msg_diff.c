@@ -154,7 +154,7 @@ static char *element_text(const ProtobufCFieldDescriptor *f, const void *element
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_ELEMENT);
 
-	format_value(f, (const char *)elements + i * msg_width(f->type), &b);
+	format_value(f, (const char *)elements + i * msg_type_size(f->type), &b);
 	return sw_buf_take(&b);
 }
 

@@ -10,7 +10,7 @@
 /* The largest integer that JavaScript represents exactly. */
 #define MAX_SAFE_INTEGER ((INT64_C(1) << 53) - 1)
 
-json_t *msg_json_text(const char *text)
+json_t *msg_json_string(const char *text)
 {
 	json_t *json = json_string(text);
 	sw_autofree char *ascii = json == NULL ? sw_strdup(text) : NULL;
@@ -32,7 +32,7 @@ static json_t *value_to_json(const ProtobufCFieldDescriptor *f, const void *p)
 
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
-		return msg_json_text(*(char *const *)p);
+		return msg_json_string(*(char *const *)p);
 	case PROTOBUF_C_TYPE_BYTES:
 		base64 = sw_base64(bytes->data, bytes->len);
 		return json_string(base64);
@@ -78,8 +78,9 @@ json_t *msg_to_json(const ProtobufCMessage *m)
 			value = json_array();
 			for (size_t k = 0; k < *(const size_t *)quantifier; k++)
 				json_array_append_new(
-					value, value_to_json(f, *(char *const *)p +
-									k * msg_width(f->type)));
+					value,
+					value_to_json(f, *(char *const *)p +
+								 k * msg_type_size(f->type)));
 		} else if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0 ||
 			   *(const uint32_t *)quantifier == f->id) {
 			value = value_to_json(f, p);
@@ -169,7 +170,7 @@ static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *
 			   const json_t *json, struct sw_error *err)
 {
 	void *p = (char *)m + f->offset, *quantifier = (char *)m + f->quantifier_offset;
-	size_t width = msg_width(f->type);
+	size_t width = msg_type_size(f->type);
 
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
 		if (*(uint32_t *)quantifier != 0)

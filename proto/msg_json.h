@@ -24,4 +24,4 @@ void *msg_from_json(const ProtobufCMessageDescriptor *d, const json_t *object,
  * Converts any text to a JSON string. If the text is not UTF-8, "?" replaces all bytes outside
  * ASCII.
  */
-json_t *msg_json_text(const char *text);
+json_t *msg_json_string(const char *text);

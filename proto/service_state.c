@@ -33,13 +33,13 @@ static bool update_state_is_either(const Pb__Service *s, Pb__UpdateState a, Pb__
 	return s->update != NULL && (s->update->state == a || s->update->state == b);
 }
 
-bool service_is_rolling(const Pb__Service *s)
+bool service_is_updating(const Pb__Service *s)
 {
 	return update_state_is_either(s, PB__UPDATE_STATE__UPDATE_RUNNING,
 				      PB__UPDATE_STATE__ROLLBACK_RUNNING);
 }
 
-bool service_is_paused(const Pb__Service *s)
+bool service_update_is_paused(const Pb__Service *s)
 {
 	return update_state_is_either(s, PB__UPDATE_STATE__UPDATE_PAUSED,
 				      PB__UPDATE_STATE__ROLLBACK_PAUSED);
@@ -51,7 +51,7 @@ const char *service_state_label(const Pb__Service *s, const struct service_progr
 		return "being removed";
 	if (p->rolled_back)
 		return "rolled back";
-	if (service_is_paused(s))
+	if (service_update_is_paused(s))
 		return "paused";
 	if (p->failed)
 		return "failed";
@@ -61,10 +61,10 @@ const char *service_state_label(const Pb__Service *s, const struct service_progr
 		return service_is_job(s) ? "completed" : "converged";
 	if (s->blocked[0] != 0)
 		return s->blocked;
-	if (service_is_rolling(s))
+	if (service_is_updating(s))
 		return s->update->state == PB__UPDATE_STATE__ROLLBACK_RUNNING ? "rolling back"
 									      : "updating";
-	if (p->running > p->wanted)
+	if (p->running > p->desired)
 		return "stopping";
-	return p->running == p->wanted && p->wanted > 0 ? "running" : "starting";
+	return p->running == p->desired && p->desired > 0 ? "running" : "starting";
 }

@@ -11,9 +11,9 @@
 bool service_is_global(const Pb__Service *s);
 bool service_is_job(const Pb__Service *s);
 /** Whether an update or a rollback is in progress. */
-bool service_is_rolling(const Pb__Service *s);
+bool service_is_updating(const Pb__Service *s);
 /** Whether an update or a rollback has failed and is waiting for an operator. */
-bool service_is_paused(const Pb__Service *s);
+bool service_update_is_paused(const Pb__Service *s);
 /**
  * A job's latest run. Returns NULL if it has never run, or if it has no schedule and has changed
  * since that run.
@@ -23,7 +23,7 @@ bool service_last_run_is(const Pb__Service *s, Pb__JobState state);
 
 /** A summary of the service's tasks, computed by the caller. */
 struct service_progress {
-	uint64_t running, wanted;
+	uint64_t running, desired;
 	bool converged, failed, rolled_back;
 };
 

@@ -34,7 +34,7 @@ static inline bool task_is_dead(const Pb__Task *t)
  * Returns the time at which a running task last started. Restarting its container updates the task,
  * so after a restart that time is updated_ms.
  */
-static inline int64_t task_up_since(const Pb__Task *t)
+static inline int64_t task_up_since_ms(const Pb__Task *t)
 {
 	return t->restarts > 0 ? t->updated_ms : t->running_ms;
 }

@@ -12,7 +12,7 @@ const char *const words_update_state[] = {"",
 					  "rollback_completed",
 					  NULL};
 
-const char *word_of(const char *const *words, size_t value)
+const char *words_lookup(const char *const *words, size_t value)
 {
 	for (size_t i = 0; words[i] != NULL; i++)
 		if (i == value)

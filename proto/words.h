@@ -8,4 +8,4 @@ extern const char *const words_node_state[],
 	*const words_availability[], *const words_role[], *const words_update_state[];
 
 /** Returns words[value], or "unknown" for a value from a later release. */
-const char *word_of(const char *const *words, size_t value);
+const char *words_lookup(const char *const *words, size_t value);

@@ -27,7 +27,7 @@ static void attach_close(struct attach *a)
 
 static void attach_finish(struct attach *a, const struct sw_error *err)
 {
-	call_answer(&a->call, err);
+	call_finish(&a->call, err);
 	attach_close(a);
 }
 
@@ -49,9 +49,9 @@ static void io_on_eof(struct stdio *io)
 
 static int connect_to_container(struct attach *a, const Pb__Container *c, struct sw_error *err)
 {
-	static const bool wanted[STDIO_FILES] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
+	static const bool wanted[STDIO_CHANNELS] = {[STDIO_OUT] = true, [STDIO_ERR] = true};
 	const struct rt_container *container =
-		tasks_inspectable_container(a->call.env->tasks, a->watch.task, err);
+		tasks_inspectable_container(a->call.env->tasks, a->watch.task_id, err);
 	const Pb__TaskSpec *spec = c->revision->task;
 	bool stdin_once = a->has_input && spec->standalone->stdin_once && !spec->container->tty;
 	struct stdio_pipes pipes;
@@ -61,7 +61,7 @@ static int connect_to_container(struct attach *a, const Pb__Container *c, struct
 		return err->code;
 	rc = stdio_make_pipes(&pipes, wanted, err);
 	if (a->has_input && spec->container->stdin_open)
-		pipes.ours[STDIO_IN] = rt_attach_input(container);
+		pipes.parent[STDIO_IN] = rt_attach_input(container);
 	if (rc == 0)
 		rc = rt_attach_output(container, pipes.child[STDIO_OUT], pipes.child[STDIO_ERR],
 				      stdin_once, err);
@@ -90,7 +90,7 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 	Pb__ExecReply ready = PB__EXEC_REPLY__INIT;
 	Pb__Container container;
 
-	if (a->watch.task != 0 || start->at == NULL)
+	if (a->watch.task_id != 0 || start->at == NULL)
 		return sw_fail(err, SW_EINVAL, "the first message, and no other, must name a task");
 	if (tasks_describe(a->call.env->tasks, start->at->task_id, &container, err) != 0)
 		return err->code;
@@ -99,7 +99,8 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 			       "attaching to a task of a service is not supported: use docker logs "
 			       "--follow or docker exec");
 	a->has_input = start->input;
-	a->watch = (struct journal_watch){.task = start->at->task_id, .on_event = attach_on_event};
+	a->watch =
+		(struct journal_watch){.task_id = start->at->task_id, .on_event = attach_on_event};
 	(void)!rpc_stream_send(a->call.stream, &ready.base);
 	if (container.state == PB__CONTAINER_STATE__CONTAINER_RUNNING)
 		return connect_to_container(a, &container, err);
@@ -129,8 +130,8 @@ static void attach_on_half_close(struct rpc_stream *s, void *arg)
 	(void)s;
 	a->input_ended = true;
 	stdio_end_input(&a->io);
-	if (a->watch.task == 0) {
-		call_ended_early(&a->call);
+	if (a->watch.task_id == 0) {
+		call_fail_no_request(&a->call);
 		attach_close(a);
 	}
 }

@@ -8,13 +8,13 @@ void *call_new(const struct call_env *env, struct rpc_stream *s, const struct rp
 	struct sw_error err;
 	struct call *c;
 
-	if (kind->open >= kind->max_open) {
+	if (kind->n_open >= kind->max_open) {
 		sw_fail(&err, SW_EFULL, "node %s already has %u %s open: try again later",
-			env->hostname, kind->open, kind->plural);
+			env->hostname, kind->n_open, kind->plural);
 		rpc_stream_finish(s, &err);
 		return NULL;
 	}
-	kind->open++;
+	kind->n_open++;
 	c = sw_alloc(size);
 	c->env = env;
 	c->kind = kind;
@@ -23,7 +23,7 @@ void *call_new(const struct call_env *env, struct rpc_stream *s, const struct rp
 	return c;
 }
 
-void call_answer(struct call *c, const struct sw_error *err)
+void call_finish(struct call *c, const struct sw_error *err)
 {
 	struct rpc_stream *s = take_ptr(&c->stream);
 
@@ -39,19 +39,19 @@ void call_reply(struct call *c, const ProtobufCMessage *m)
 	rpc_stream_reply(s, m);
 }
 
-void call_ended_early(struct call *c)
+void call_fail_no_request(struct call *c)
 {
 	struct sw_error err;
 
 	sw_fail(&err, SW_EINVAL, "the stream ended without a request");
-	call_answer(c, &err);
+	call_finish(c, &err);
 }
 
 static void call_on_closed(struct sw_closer *closer)
 {
 	struct call *c = container_of(closer, struct call, closer);
 
-	c->kind->open--;
+	c->kind->n_open--;
 	free(c);
 }
 

@@ -44,8 +44,8 @@ void journal_on_events(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 
 /** Limits the number of concurrent calls of one kind. */
 struct call_kind {
-	const char *plural;      /* the name in error messages, such as "copies" */
-	unsigned max_open, open; /* how many such calls may be open, and how many are */
+	const char *plural;        /* the name in error messages, such as "copies" */
+	unsigned max_open, n_open; /* how many such calls may be open, and how many are */
 };
 
 /**
@@ -67,11 +67,11 @@ struct call { /* must be the first member of its owner */
 void *call_new(const struct call_env *env, struct rpc_stream *s, const struct rpc_stream_ops *ops,
 	       struct call_kind *kind, size_t size);
 /** Ends the stream, which must still exist. A NULL `err` means success. */
-void call_answer(struct call *c, const struct sw_error *err);
+void call_finish(struct call *c, const struct sw_error *err);
 /** Ends the stream with a single message as the whole answer. */
 void call_reply(struct call *c, const ProtobufCMessage *m);
 /** Ends the stream with an error, because the caller closed its side without sending a request. */
-void call_ended_early(struct call *c);
+void call_fail_no_request(struct call *c);
 /**
  * Frees the owner once its handles have closed and its jobs have finished. After this call, the
  * owner must not open handles or start jobs.

@@ -39,7 +39,8 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 			break;
 		}
 		if (container_id_has_prefix(task_id, ref) ||
-		    (strlen(ref) == HOSTNAME_DIGITS && sw_after(sw_id(task_id).s, ref) != NULL)) {
+		    (strlen(ref) == HOSTNAME_DIGITS &&
+		     sw_skip_prefix(sw_id(task_id).s, ref) != NULL)) {
 			found = c;
 			n_matches++;
 		}
@@ -81,7 +82,7 @@ void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		return;
 	}
 	for (const Pb__Network *network;
-	     (network = tasks_network_next(tasks, network_id)) != NULL && network->id > network_id;
+	     (network = tasks_next_network(tasks, network_id)) != NULL && network->id > network_id;
 	     network_id = network->id)
 		msg_add(&reply->networks, &reply->n_networks, msg_clone(&network->base));
 	rpc_stream_reply(s, &reply->base);
@@ -115,7 +116,7 @@ static void action_succeed(struct action *a, const Pb__Container *c)
 
 static void action_fail(struct action *a, const struct sw_error *err)
 {
-	call_answer(&a->call, err);
+	call_finish(&a->call, err);
 	action_close(a);
 }
 
@@ -218,7 +219,7 @@ void containers_on_act(struct rpc_stream *s, const ProtobufCMessage *m, void *ar
 		return;
 	}
 	(void)!rpc_stream_send(s, &accepted.base);
-	a->watch = (struct journal_watch){.task = request->task_id, .on_event = action_on_event};
+	a->watch = (struct journal_watch){.task_id = request->task_id, .on_event = action_on_event};
 	if (rc == ACTION_COMPLETE)
 		action_succeed(a, &c);
 	else

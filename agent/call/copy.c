@@ -45,7 +45,7 @@ static void copy_maybe_close(struct copy *c)
 
 static void copy_finish(struct copy *c, const struct sw_error *err)
 {
-	call_answer(&c->call, err);
+	call_finish(&c->call, err);
 	copy_maybe_close(c);
 }
 
@@ -134,7 +134,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 	char *argv[] = {program, (char *)verb, start->path, NULL};
 	struct rt_container *container =
 		tasks_inspectable_container(c->call.env->tasks, start->at->task_id, err);
-	const bool wanted[STDIO_FILES] = {
+	const bool wanted[STDIO_CHANNELS] = {
 		[STDIO_IN] = start->put, [STDIO_OUT] = !start->put, [STDIO_ERR] = true};
 	struct stdio_pipes pipes;
 	int rc;
@@ -142,7 +142,7 @@ static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_erro
 
 	if (container == NULL)
 		return err->code;
-	rc = rt_inside_root(container, &root_fd, err);
+	rc = rt_inside_open_root(container, &root_fd, err);
 	if (rc != 0)
 		return rc;
 	rc = stdio_make_pipes(&pipes, wanted, err);
@@ -191,7 +191,7 @@ static void copy_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	if (!c->started) {
-		call_ended_early(&c->call);
+		call_fail_no_request(&c->call);
 		copy_maybe_close(c);
 	} else {
 		stdio_end_input(&c->io);

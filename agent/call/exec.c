@@ -55,7 +55,7 @@ static void exec_maybe_close(struct exec *e)
 
 static void exec_finish(struct exec *e, const struct sw_error *err)
 {
-	call_answer(&e->call, err);
+	call_finish(&e->call, err);
 	exec_maybe_close(e);
 }
 
@@ -95,14 +95,15 @@ static bool has_unsent_output(const struct relay *r)
 {
 	int unread = 0;
 
-	return r->held || (relay_is_open(r) && ioctl(r->fd, FIONREAD, &unread) == 0 && unread > 0);
+	return r->paused ||
+	       (relay_is_open(r) && ioctl(r->fd, FIONREAD, &unread) == 0 && unread > 0);
 }
 
 static void exec_on_drain_timeout(struct sw_timer *t)
 {
 	struct exec *e = container_of(t, struct exec, drain_timer);
 
-	for (int i = STDIO_OUT; i < STDIO_FILES; i++) {
+	for (int i = STDIO_OUT; i < STDIO_CHANNELS; i++) {
 		struct stdio_file *file = &e->io.files[i];
 
 		if (!file->open)
@@ -153,7 +154,7 @@ static bool task_is_gone(const struct exec *e)
 	struct rt_container *c = tasks_container(e->call.env->tasks, e->task_id, &ignored);
 	sw_autoclose int root_fd = -1;
 
-	return c == NULL || rt_inside_root(c, &root_fd, &ignored) != 0;
+	return c == NULL || rt_inside_open_root(c, &root_fd, &ignored) != 0;
 }
 
 static void process_on_end(const struct rt_process_end *end, void *ctx)
@@ -182,7 +183,7 @@ static int start_process(struct exec *e, const Pb__ExecStart *start, struct sw_e
 	sw_autofree char **argv = sw_new_n(char *, start->n_command + 1);
 	sw_autofree char **env = sw_new_n(char *, start->n_env + 1);
 	bool piped = !start->tty && !start->detach;
-	const bool wanted[STDIO_FILES] = {piped && start->input, piped, piped};
+	const bool wanted[STDIO_CHANNELS] = {piped && start->input, piped, piped};
 	struct stdio_pipes pipes;
 	int rc;
 	struct rt_process_spec spec = {.argv = argv,
@@ -283,7 +284,7 @@ static void exec_on_half_close(struct rpc_stream *s, void *arg)
 
 	(void)s;
 	if (e->task_id == 0) {
-		call_ended_early(&e->call);
+		call_fail_no_request(&e->call);
 		exec_maybe_close(e);
 	} else if (e->tty) {
 		write_input(e, &end_of_input, 1);

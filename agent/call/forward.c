@@ -48,7 +48,7 @@ static void forward_maybe_close(struct forward *f)
 
 static void forward_finish(struct forward *f, const struct sw_error *err)
 {
-	call_answer(&f->call, err);
+	call_finish(&f->call, err);
 	forward_maybe_close(f);
 }
 
@@ -183,7 +183,7 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 	c = tasks_container(f->call.env->tasks, f->task_id, err);
 	if (c == NULL)
 		return err->code;
-	rc = rt_inside_netns(c, &f->netns_fd, err);
+	rc = rt_inside_open_netns(c, &f->netns_fd, err);
 	if (rc != 0)
 		return rc;
 	f->connecting = true;
@@ -215,12 +215,12 @@ static void forward_on_half_close(struct rpc_stream *s, void *arg)
 	(void)s;
 	f->input_ended = true;
 	if (f->task_id == 0) {
-		call_ended_early(&f->call);
+		call_fail_no_request(&f->call);
 		forward_maybe_close(f);
 		return;
 	}
 	if (f->connected)
-		relay_finish(&f->relay);
+		relay_end_output(&f->relay);
 	forward_maybe_finish(f);
 }
 
@@ -232,7 +232,7 @@ static void forward_on_writable(struct rpc_stream *s, void *arg)
 	if (!f->connected)
 		return;
 	relay_resume(&f->relay);
-	if (relay_is_finished(&f->relay))
+	if (relay_input_has_ended(&f->relay))
 		send_eof(f);
 }
 

@@ -78,7 +78,7 @@ static bool reader_send(struct reader *r, const struct entry *e)
 	if (rpc_stream_send(r->call.stream, &m.base))
 		return true;
 	sw_fail(&err, SW_EFULL, "the event reader fell behind");
-	call_answer(&r->call, &err);
+	call_finish(&r->call, &err);
 	reader_close(r);
 	return false;
 }
@@ -125,7 +125,7 @@ void journal_add(struct journal *j, uint64_t task_id, enum task_event event)
 	sw_list_each_safe (l, &j->watches) {
 		struct journal_watch *w = sw_list_entry(l, struct journal_watch, link);
 
-		if (w->task == task_id)
+		if (w->task_id == task_id)
 			w->on_event(w, &c, event);
 	}
 	if (action_names[event] == NULL)

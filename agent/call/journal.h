@@ -18,7 +18,7 @@ void journal_add(struct journal *j, uint64_t task_id, enum task_event event);
  */
 struct journal_watch {
 	struct sw_list link;
-	uint64_t task;
+	uint64_t task_id;
 	void (*on_event)(struct journal_watch *w, const Pb__Container *c, enum task_event event);
 };
 void journal_watch(struct journal *j, struct journal_watch *w);

@@ -103,7 +103,7 @@ static void logs_on_container(const Pb__TaskAssignment *a, const struct rt_conta
 	src = sw_new(struct source);
 	src->task_id = task_id;
 	src->last_scan = sub->n_scans;
-	src->task_name = tasks_name(a);
+	src->task_name = task_display_name(a);
 	src->reader = log_reader_open(rt_log_path(c), &options);
 	omap_set(&sub->sources, omap_id(task_id), src);
 }
@@ -121,7 +121,7 @@ static Pb__LogLine *new_log_line(const struct subscription *sub, const struct so
 	line->node_id = *sub->env->node_id;
 	line->is_stderr = record->stream == LOG_STDERR;
 	line->time_ms = record->time_ns / 1000000;
-	line->line = (ProtobufCBinaryData){record->n, sw_memdup(record->text, record->n)};
+	line->line = (ProtobufCBinaryData){record->len, sw_memdup(record->text, record->len)};
 	line->task = sw_strdup(src->task_name);
 	line->node = sw_strdup(sub->env->hostname);
 	return line;
@@ -209,7 +209,7 @@ static void send_lines(struct subscription *sub)
 		case LOG_RECORD:
 			n_idle = 0;
 			break;
-		case LOG_LATER:
+		case LOG_AGAIN:
 			n_idle = 0;
 			/* The reader has reached its limit for one call, so yield now. */
 			n_lines = LINES_PER_TURN;

@@ -23,8 +23,9 @@ static const struct transport {
 	uint64_t timeout_ms;
 	Pb__ProbeOutcome timeout_outcome; /* the outcome if there is no answer */
 } transports[] = {
-	[PB__PROTOCOL__TCP] = {SOCK_STREAM, PROBE_TCP_MS, PB__PROBE_OUTCOME__PROBE_SILENT},
-	[PB__PROTOCOL__UDP] = {SOCK_DGRAM, PROBE_UDP_MS, PB__PROBE_OUTCOME__PROBE_NO_REFUSAL},
+	[PB__PROTOCOL__TCP] = {SOCK_STREAM, PROBE_TCP_TIMEOUT_MS, PB__PROBE_OUTCOME__PROBE_SILENT},
+	[PB__PROTOCOL__UDP] = {SOCK_DGRAM, PROBE_UDP_TIMEOUT_MS,
+			       PB__PROBE_OUTCOME__PROBE_NO_REFUSAL},
 };
 
 struct attempt {

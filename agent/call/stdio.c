@@ -55,11 +55,11 @@ void stdio_open(struct stdio *io, enum stdio_channel channel, int takes_fd)
 	sw_closer_hold(&io->call->closer);
 }
 
-int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_FILES], struct sw_error *err)
+int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_CHANNELS], struct sw_error *err)
 {
-	for (int i = 0; i < STDIO_FILES; i++)
-		p->child[i] = p->ours[i] = -1;
-	for (int i = 0; i < STDIO_FILES; i++) {
+	for (int i = 0; i < STDIO_CHANNELS; i++)
+		p->child[i] = p->parent[i] = -1;
+	for (int i = 0; i < STDIO_CHANNELS; i++) {
 		int fds[2];
 
 		if (!wanted[i])
@@ -67,19 +67,19 @@ int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_FILES], stru
 		if (pipe2(fds, O_CLOEXEC) != 0)
 			return sw_fail_sys(err, errno, "pipe");
 		p->child[i] = fds[i == STDIO_IN ? 0 : 1];
-		p->ours[i] = fds[i == STDIO_IN ? 1 : 0];
+		p->parent[i] = fds[i == STDIO_IN ? 1 : 0];
 	}
 	return 0;
 }
 
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started)
 {
-	for (int i = 0; i < STDIO_FILES; i++) {
+	for (int i = 0; i < STDIO_CHANNELS; i++) {
 		sw_close_p(&p->child[i]);
-		if (started && p->ours[i] >= 0)
-			stdio_open(io, (enum stdio_channel)i, take_fd(&p->ours[i]));
+		if (started && p->parent[i] >= 0)
+			stdio_open(io, (enum stdio_channel)i, take_fd(&p->parent[i]));
 		else
-			sw_close_p(&p->ours[i]);
+			sw_close_p(&p->parent[i]);
 	}
 }
 
@@ -92,27 +92,27 @@ void stdio_write(struct stdio *io, enum stdio_channel channel, const void *p, si
 void stdio_end_input(struct stdio *io)
 {
 	if (io->files[STDIO_IN].open)
-		relay_finish(&io->files[STDIO_IN].relay);
+		relay_end_output(&io->files[STDIO_IN].relay);
 }
 
 void stdio_resume(struct stdio *io)
 {
-	for (int i = STDIO_OUT; i < STDIO_FILES; i++)
+	for (int i = STDIO_OUT; i < STDIO_CHANNELS; i++)
 		if (io->files[i].open)
 			relay_resume(&io->files[i].relay);
 }
 
 bool stdio_is_finished(const struct stdio *io)
 {
-	for (int i = STDIO_OUT; i < STDIO_FILES; i++)
-		if (io->files[i].open && !relay_is_finished(&io->files[i].relay))
+	for (int i = STDIO_OUT; i < STDIO_CHANNELS; i++)
+		if (io->files[i].open && !relay_input_has_ended(&io->files[i].relay))
 			return false;
 	return true;
 }
 
 void stdio_close(struct stdio *io)
 {
-	for (int i = 0; i < STDIO_FILES; i++)
+	for (int i = 0; i < STDIO_CHANNELS; i++)
 		if (io->files[i].open)
 			relay_close(&io->files[i].relay);
 }

@@ -36,7 +36,7 @@ static void usage_on_container(const Pb__TaskAssignment *a, const struct rt_cont
 	pb__task_usage__init(t);
 	t->task_id = a->task->id;
 	t->service_id = a->task->service_id;
-	t->name = tasks_name(a);
+	t->name = task_display_name(a);
 	sw_grow(u->pids, u->pids_cap, u->reply->n_tasks + 1);
 	u->pids[u->reply->n_tasks] = rt_pid(c);
 	msg_add(&u->reply->tasks, &u->reply->n_tasks, t);
@@ -104,10 +104,10 @@ static void usage_work(struct sw_job *job)
 		t->cpu_ns = counters.cpu_ns;
 		t->memory = counters.memory;
 		t->memory_limit = counters.memory_limit;
-		t->received = counters.received;
-		t->sent = counters.sent;
-		t->processes = counters.processes;
-		t->own_network = counters.own_network;
+		t->received = counters.received_bytes;
+		t->sent = counters.sent_bytes;
+		t->processes = counters.n_processes;
+		t->own_network = counters.has_own_netns;
 	}
 }
 

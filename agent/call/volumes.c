@@ -27,7 +27,7 @@ static void volumes_on_container(const Pb__TaskAssignment *a, const struct rt_co
 {
 	struct scan *scan = arg;
 
-	free(sw_strmap_set(&scan->task_names, rt_id(c), tasks_name(a)));
+	free(sw_strmap_set(&scan->task_names, rt_id(c), task_display_name(a)));
 	if (a->task->desired <= PB__TASK_STATE__TASK_RUNNING)
 		sw_strmap_set(&scan->live_containers, rt_id(c), scan);
 }

@@ -45,8 +45,8 @@ static int interface_address(const char *name, char ret[64], struct sw_error *er
 	return 0;
 }
 
-int host_address(const char *text, unsigned default_port, char ret_host[64], unsigned *ret_port,
-		 struct sw_error *err)
+int host_address_parse(const char *text, unsigned default_port, char ret_host[64],
+		       unsigned *ret_port, struct sw_error *err)
 {
 	const char *colon = text != NULL ? strrchr(text, ':') : NULL;
 	sw_autofree char *host = NULL;
@@ -107,7 +107,7 @@ int host_address_resolve(const char *advertise, const char *previous, char ret_h
 		snprintf(ret_host, 64, "%s", previous);
 		return 0;
 	}
-	if (host_address(advertise, 1, ret_host, &unused_port, err) == 0 ||
+	if (host_address_parse(advertise, 1, ret_host, &unused_port, err) == 0 ||
 	    (sw_is_empty(advertise) && default_route_address(ret_host)))
 		return 0;
 	return err->code;

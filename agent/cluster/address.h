@@ -9,8 +9,8 @@
  * Converts "10.0.0.1", "10.0.0.1:2377" or an interface name to an address and a port. NULL selects
  * the only address that this host has besides loopback.
  */
-int host_address(const char *text, unsigned default_port, char ret_host[64], unsigned *ret_port,
-		 struct sw_error *err) SW_MUST_CHECK;
+int host_address_parse(const char *text, unsigned default_port, char ret_host[64],
+		       unsigned *ret_port, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Resolves `advertise`, the address or interface that was given to init or join. The agent does
  * this at each start, because an interface's address may change. If nothing was given, the result

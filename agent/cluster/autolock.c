@@ -37,7 +37,7 @@ static int share_with_manager(const struct autolock *a, const char *path, struct
 static int publish_disk_key(const struct autolock *a, const char *disk_key, struct sw_error *err)
 {
 	sw_autofree char *temporary = sw_asprintf("%s.new", a->unlocked_path);
-	int rc = sw_write_file_fast(temporary, disk_key, strlen(disk_key), KEY_MODE, err);
+	int rc = sw_write_file_nosync(temporary, disk_key, strlen(disk_key), KEY_MODE, err);
 	struct statfs fs;
 
 	if (statfs(a->env.run_dir, &fs) == 0 && fs.f_type != TMPFS_MAGIC)
@@ -48,7 +48,7 @@ static int publish_disk_key(const struct autolock *a, const char *disk_key, stru
 	return rc != 0 ? rc : sw_rename(temporary, a->unlocked_path, err);
 }
 
-int autolock_open(struct autolock *a, const char *unlock_key, struct sw_error *err)
+int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
 	char *disk_key = NULL;
 	int rc = 0;
@@ -119,11 +119,11 @@ static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_err
 	int rc;
 
 	if ((rc = store_disk_key(a, unlock_key, err)) != 0 ||
-	    (rc = autolock_open(a, unlock_key, err)) != 0 ||
-	    (rc = keyfile_protect(a->node_key_path, KEY_MODE, err)) != 0 ||
+	    (rc = autolock_unlock(a, unlock_key, err)) != 0 ||
+	    (rc = keyfile_encrypt(a->node_key_path, KEY_MODE, err)) != 0 ||
 	    (rc = share_with_manager(a, a->node_key_path, err)) != 0)
 		return rc;
-	a->env.protect(a->env.arg);
+	a->env.on_disk_key(a->env.arg);
 	return 0;
 }
 
@@ -139,7 +139,7 @@ static int discard_disk_key(struct autolock *a, struct sw_error *err)
 		sw_timer_set(&a->retry, RETRY_MS);
 		return 0;
 	}
-	if ((rc = keyfile_release(a->node_key_path, KEY_MODE, err)) != 0 ||
+	if ((rc = keyfile_disable_encryption(a->node_key_path, KEY_MODE, err)) != 0 ||
 	    (rc = share_with_manager(a, a->node_key_path, err)) != 0)
 		return rc;
 	return sw_remove_tree(a->stored_path, err);

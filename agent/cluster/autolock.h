@@ -21,7 +21,7 @@ struct autolock_env {
 	const char *identity_dir, *manager_dir, *run_dir;
 	gid_t manager_gid; /* group that may read the keys */
 	/** Called once a disk key exists. The manager must then encrypt the key of its log. */
-	void (*protect)(void *arg);
+	void (*on_disk_key)(void *arg);
 	void *arg;
 };
 
@@ -31,7 +31,7 @@ struct autolock *autolock_new(const struct autolock_env *env);
  * Makes the keys readable. `unlock_key` may be NULL. Returns SW_EAUTH if the node stays locked.
  * Blocks.
  */
-int autolock_open(struct autolock *a, const char *unlock_key, struct sw_error *err) SW_MUST_CHECK;
+int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error *err) SW_MUST_CHECK;
 /** Changes the files to match the cluster's setting, now or as soon as that is possible. */
 void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting);
 /**

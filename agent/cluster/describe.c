@@ -65,10 +65,10 @@ static void add_routes(Pb__NodeDescription *d)
 		 * Skip host routes, and the routes in 198.18.0.0/15, which we use internally
 		 * (overlay/plan_gate.c).
 		 */
-		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix == 32)
+		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix_len == 32)
 			continue;
 		inet_ntop(AF_INET, &in, address, sizeof address);
-		snprintf(text, sizeof text, "%s/%u", address, routes[i].prefix);
+		snprintf(text, sizeof text, "%s/%u", address, routes[i].prefix_len);
 		for (size_t k = 0; k < d->n_routes && !is_duplicate; k++)
 			is_duplicate = sw_streq(d->routes[k], text);
 		if (!is_duplicate)
@@ -112,10 +112,10 @@ uint64_t describe_memory(void)
 	return sysinfo(&si) == 0 ? (uint64_t)si.totalram * si.mem_unit : 0;
 }
 
-Pb__NodeDescription *describe_node(const struct describe_host *info)
+Pb__NodeDescription *describe_node(const struct describe_input *info)
 {
 	Pb__NodeDescription *description = sw_new(Pb__NodeDescription);
-	char *const *labels = info->labels, *const *generic = info->generic;
+	char *const *labels = info->labels, *const *generic = info->generic_resources;
 	char kernel_hostname[256] = "";
 	struct utsname u;
 
@@ -137,7 +137,7 @@ Pb__NodeDescription *describe_node(const struct describe_host *info)
 		add_label(description, labels[i]);
 	/* main.c has already validated these resources. */
 	for (size_t i = 0; generic != NULL && generic[i] != NULL; i++)
-		(void)!generic_add(description->resources, generic[i], NULL);
+		(void)!generic_parse_and_add(description->resources, generic[i], NULL);
 	msg_set_str(&description->version, level_release);
 	description->level = level_highest;
 	msg_set_str(&description->runtime, info->runtime);

@@ -8,7 +8,7 @@
 #include "proto/types.pb-c.h"
 
 /** The facts that the agent supplies; the rest are read from the kernel. */
-struct describe_host {
+struct describe_input {
 	const char *hostname; /* if NULL, the kernel's host name is used */
 	const char *address;  /* address in the cluster */
 	const char *runtime;  /* the OCI runtime's name and version, or "" if there is no runtime */
@@ -16,15 +16,15 @@ struct describe_host {
 	bool disk_full;       /* `trouble` is about a full disk */
 	char *const *labels;  /* engine labels, "key=value" */
 	char *const *allow;   /* privileges allowed to containers (proto/grant.h) */
-	char *const *generic; /* generic resources, already validated */
-	uint64_t reserve_nano_cpus; /* reserved for the host */
+	char *const *generic_resources; /* generic resources, already validated */
+	uint64_t reserve_nano_cpus;     /* reserved for the host */
 	uint64_t reserve_memory;
 	unsigned peer_port;    /* port where other nodes fetch layers */
 	const struct net *net; /* NULL until the node joins a cluster */
 };
 
 /** The caller frees the result. */
-Pb__NodeDescription *describe_node(const struct describe_host *info);
+Pb__NodeDescription *describe_node(const struct describe_input *info);
 /** The host's total CPUs (in billionths) and memory (in bytes), whether in use or not. */
 uint64_t describe_nano_cpus(void);
 uint64_t describe_memory(void);

@@ -34,7 +34,7 @@ static bool parse_route(const char *line, struct egress_route *ret)
 	    mask == 0)
 		return false;
 	ret->address = ntohl(destination);
-	ret->prefix = (unsigned)__builtin_popcount(mask);
+	ret->prefix_len = (unsigned)__builtin_popcount(mask);
 	return true;
 }
 
@@ -67,7 +67,7 @@ static const struct egress_route *find_route(const struct egress_route *routes, 
 {
 	for (size_t i = 0; i < n; i++)
 		if (sw_streq(routes[i].interface, gate_link) == via_gate &&
-		    cidr_overlaps(routes[i].address, routes[i].prefix, address, prefix))
+		    cidr_overlaps(routes[i].address, routes[i].prefix_len, address, prefix))
 			return &routes[i];
 	return NULL;
 }

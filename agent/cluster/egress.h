@@ -15,7 +15,7 @@ enum { EGRESS_TEXT_SIZE = 20 };
 struct egress_route {
 	char interface[IF_NAMESIZE];
 	uint32_t address;
-	unsigned prefix;
+	unsigned prefix_len;
 };
 
 /** Returns this host's IPv4 routes, except default routes. The caller frees the result. */

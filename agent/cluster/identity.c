@@ -242,7 +242,7 @@ int identity_remove(struct identity *id, const char *dir, struct sw_error *err)
 	return sw_remove_tree(dir, err);
 }
 
-int64_t identity_renew_at(const struct identity *id, uint64_t rand)
+int64_t identity_renewal_time_ms(const struct identity *id, uint64_t rand)
 {
 	int64_t lifetime_ms = id->not_after_ms - id->not_before_ms;
 

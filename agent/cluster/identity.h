@@ -70,4 +70,4 @@ int identity_remove(struct identity *id, const char *dir, struct sw_error *err) 
  * The wall-clock time at which to renew the certificate: after 50% to 80% of its lifetime,
  * depending on the random number `rand`.
  */
-int64_t identity_renew_at(const struct identity *id, uint64_t rand);
+int64_t identity_renewal_time_ms(const struct identity *id, uint64_t rand);

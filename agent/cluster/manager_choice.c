@@ -33,7 +33,7 @@ const char *manager_choice_next(struct manager_choice *c, char *const *managers,
 	return NULL;
 }
 
-void manager_choice_failed(struct manager_choice *c, const char *manager)
+void manager_choice_mark_failed(struct manager_choice *c, const char *manager)
 {
 	if (!sw_strv_has(c->failed, manager))
 		c->failed = sw_strv_add(c->failed, manager);

@@ -16,7 +16,7 @@ struct manager_choice {
 /** The result points into `managers` or `fallbacks`, or is NULL if both are empty. */
 const char *manager_choice_next(struct manager_choice *c, char *const *managers,
 				char *const *fallbacks, struct sw_rand *r);
-void manager_choice_failed(struct manager_choice *c, const char *manager);
+void manager_choice_mark_failed(struct manager_choice *c, const char *manager);
 /**
  * Frees the list of failed managers, so that they may be tried again. Call this when a manager has
  * answered.

@@ -76,7 +76,7 @@ void managerd_mark_outdated(const struct managerd *m)
 	sw_autofree char *path = outdated_marker_path(m);
 
 	if (m->pid != 0)
-		(void)!sw_write_file_fast(path, "", 0, 0644, NULL);
+		(void)!sw_write_file_nosync(path, "", 0, 0644, NULL);
 }
 
 bool managerd_is_outdated(const struct managerd *m)
@@ -228,7 +228,7 @@ static bool is_managerd(pid_t pid)
 	exe[n] = 0;
 	name = strrchr(exe, '/');
 	/* The name ends in " (deleted)" if an upgrade has replaced the file. */
-	return name != NULL && sw_after(name, "/swarm-managerd") != NULL;
+	return name != NULL && sw_skip_prefix(name, "/swarm-managerd") != NULL;
 }
 
 /*
@@ -373,7 +373,7 @@ static void ensure_running(struct managerd *m)
 	}
 	unlink(marker);
 	snprintf(pid_text, sizeof pid_text, "%d\n", (int)pid);
-	if (sw_write_file_fast(pid_file, pid_text, strlen(pid_text), 0644, &err) != 0)
+	if (sw_write_file_nosync(pid_file, pid_text, strlen(pid_text), 0644, &err) != 0)
 		sw_warn("failed to record the manager's pid", SW_ERR(&err));
 	sw_info("manager started", SW_INT("pid", pid));
 }
@@ -433,7 +433,7 @@ void managerd_reload(struct managerd *m)
 		kill(m->pid, SIGHUP);
 }
 
-bool managerd_is_wanted(const struct managerd *m)
+bool managerd_should_run(const struct managerd *m)
 {
 	return m->should_run;
 }

@@ -49,6 +49,6 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 /** Makes the manager reload its identity. */
 void managerd_reload(struct managerd *m);
 /** Whether the manager should be running: it was started, and has not been stopped since. */
-bool managerd_is_wanted(const struct managerd *m);
+bool managerd_should_run(const struct managerd *m);
 /** Returns the host:port at which other nodes reach this node's manager. */
 char *managerd_address(const struct identity *id);

@@ -63,11 +63,11 @@ static void renew_on_manager_stopped(void *arg)
 static void apply_role(const struct renew_env *env)
 {
 	if (env->id->role == PB__NODE_ROLE__MANAGER) {
-		if (managerd_is_wanted(env->managerd))
+		if (managerd_should_run(env->managerd))
 			managerd_reload(env->managerd);
 		else
 			managerd_start(env->managerd);
-	} else if (managerd_is_wanted(env->managerd)) {
+	} else if (managerd_should_run(env->managerd)) {
 		managerd_stop(env->managerd, true, renew_on_manager_stopped, NULL);
 	}
 }
@@ -94,7 +94,7 @@ static void renewal_fail(struct renewal *renewal, const char *message, const str
 {
 	sw_warn(message, SW_ERR(err));
 	if (renewal->manager != NULL)
-		manager_choice_failed(&renewal->owner->choice, renewal->manager);
+		manager_choice_mark_failed(&renewal->owner->choice, renewal->manager);
 	retry_later(renewal->owner);
 	renewal_free(renewal);
 }
@@ -144,7 +144,7 @@ static void renewal_on_written(struct sw_job *j)
 	else
 		sw_info("certificate renewed", SW_INT("not_after_ms", env->id->not_after_ms));
 	apply_role(env);
-	env->roots_changed(env->arg);
+	env->on_roots_changed(env->arg);
 	schedule_renewal(owner);
 }
 
@@ -169,7 +169,7 @@ static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error
 		renewal_free(renewal);
 	} else if (status->code == SW_EREVOKED) {
 		renewal_free(renewal);
-		env->removed(env->arg);
+		env->on_removed(env->arg);
 	} else if (issued == NULL) {
 		renewal_fail(renewal, "certificate not renewed", status);
 	} else {
@@ -199,7 +199,7 @@ static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 		.tls = tls,
 		.connect_ms = CONNECT_TIMEOUT_MS,
 		.fail_fast = true,
-		.admit = env->trust,
+		.admit = env->verify_manager,
 		.arg = env->arg,
 	};
 	renewal->channel = rpc_channel_new(env->loop, &o);
@@ -237,7 +237,7 @@ static int build_request(struct renewal *renewal, Pb__IssueRequest *request, cha
 		request->expired = (ProtobufCBinaryData){strlen(id->cert), (uint8_t *)id->cert};
 	if (cert_is_unusable(renewal->owner) || is_signed_by_old_root(renewal->owner)) {
 		renewal->key = sw_strdup(id->key);
-		rc = pki_request(renewal->key, ret_csr, err);
+		rc = pki_csr_for_key(renewal->key, ret_csr, err);
 	} else {
 		rc = pki_new_request(&renewal->key, ret_csr, err);
 	}
@@ -312,7 +312,7 @@ static bool has_old_roots(const struct renew *r)
  */
 static void schedule_renewal(struct renew *r)
 {
-	r->renew_at_ms = identity_renew_at(r->env.id, sw_rand_u64(r->env.rand));
+	r->renew_at_ms = identity_renewal_time_ms(r->env.id, sw_rand_u64(r->env.rand));
 	if (has_wrong_role(r) || has_old_roots(r) || is_signed_by_old_root(r)) {
 		retry_later(r);
 		return;
@@ -354,7 +354,7 @@ void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots)
 		sw_timer_set(&r->timer, sw_rand_below(r->env.rand, JITTER_MS));
 }
 
-void renew_distrusted(struct renew *r)
+void renew_on_distrusted(struct renew *r)
 {
 	r->distrusted = true;
 	request_renewal(r);

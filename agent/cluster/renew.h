@@ -25,14 +25,14 @@ struct renew_env {
 	const struct session *session;
 	struct managerd *managerd;
 	/** Checks a manager before a request is sent to it (rpc_channel_options.admit). */
-	int (*trust)(void *arg, struct rpc_peer *manager, struct sw_error *err);
+	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Called when the managers have removed this node. */
-	void (*removed)(void *arg);
+	void (*on_removed)(void *arg);
 	/**
 	 * Called when the root certificates in `tls` have changed, so that connections can be
 	 * checked again.
 	 */
-	void (*roots_changed)(void *arg);
+	void (*on_roots_changed)(void *arg);
 	void *arg;
 };
 
@@ -50,6 +50,6 @@ void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots);
  * Requests a new certificate. Call this when a manager does not trust the root that signed our
  * certificate.
  */
-void renew_distrusted(struct renew *r);
+void renew_on_distrusted(struct renew *r);
 /** Stops renewing. Call this when the node leaves its cluster or is stopped. */
 void renew_stop(struct renew *r);

@@ -145,7 +145,7 @@ static void session_on_flush(struct sw_later *l)
 void session_send_description(struct session *s)
 {
 	s->description_changed = true;
-	sw_later_call(&s->flush);
+	sw_later_schedule(&s->flush);
 }
 
 static void session_on_heartbeat(struct sw_timer *t)
@@ -170,11 +170,11 @@ void session_send_status(struct session *s, const Pb__TaskStatus *status)
 		omap_set(&s->statuses, omap_id(status->task_id), msg_clone(&status->base));
 
 	msg_free(old != NULL ? &old->base : NULL);
-	sw_later_call(&s->flush);
+	sw_later_schedule(&s->flush);
 }
 
-void session_ack(struct session *s, uint64_t network_id, uint64_t version,
-		 const struct sw_error *err)
+void session_send_ack(struct session *s, uint64_t network_id, uint64_t version,
+		      const struct sw_error *err)
 {
 	struct ack *ack = sw_new(struct ack), *old;
 
@@ -183,7 +183,7 @@ void session_ack(struct session *s, uint64_t network_id, uint64_t version,
 	old = omap_set(&s->acks, omap_id(network_id), ack);
 	if (old != NULL)
 		ack_free(old);
-	sw_later_call(&s->flush);
+	sw_later_schedule(&s->flush);
 }
 
 /* ---- messages from the manager ---- */
@@ -231,7 +231,7 @@ static void apply_assignments(struct session *s, const Pb__Assignments *m)
 {
 	if (m->version > s->seen_version)
 		s->seen_version = m->version;
-	s->env.assign(s->env.arg, m);
+	s->env.on_assign(s->env.arg, m);
 }
 
 static void drop_parts(struct session *s)
@@ -275,11 +275,11 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		manager_choice_reset(&s->choice);
 		sw_backoff_reset(&s->backoff);
 		sw_info("attached", SW_STR("manager", s->manager));
-		s->env.attached(s->env.arg);
-		sw_later_call(&s->flush); /* send what has changed since send_hello */
+		s->env.on_attached(s->env.arg);
+		sw_later_schedule(&s->flush); /* send what has changed since send_hello */
 	}
 	if (m->removed) {
-		s->env.removed(s->env.arg);
+		s->env.on_removed(s->env.arg);
 		return;
 	}
 	if (m->heartbeat_ms != 0 && m->heartbeat_ms != s->heartbeat_ms) {
@@ -288,13 +288,13 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	}
 	update_managers(s, m);
 	if (m->roster != NULL)
-		s->env.roster(s->env.arg, m->roster, m->autolock);
+		s->env.on_roster(s->env.arg, m->roster, m->autolock);
 	if (m->assignments != NULL)
 		apply_assignments(s, m->assignments);
 	if (m->assignments_part.len > 0)
 		receive_assignments_part(s, m);
 	if (m->role_set)
-		s->env.role(s->env.arg, m->role);
+		s->env.on_role(s->env.arg, m->role);
 }
 
 /* ---- connection ---- */
@@ -326,16 +326,16 @@ static void session_on_end(struct rpc_stream *stream, const struct sw_error *sta
 
 	(void)stream;
 	s->stream = NULL;
-	manager_choice_failed(&s->choice, s->manager);
+	manager_choice_mark_failed(&s->choice, s->manager);
 	if (s->running)
 		sw_warn("detached", SW_STR("manager", s->manager), SW_ERR(status));
 	drop_channel(s);
 	if (status->code == SW_EREVOKED && s->running) {
-		s->env.removed(s->env.arg);
+		s->env.on_removed(s->env.arg);
 		return;
 	}
 	if (status->code == SW_EAUTH && s->running)
-		s->env.distrusted(s->env.arg);
+		s->env.on_distrusted(s->env.arg);
 	retry_later(s);
 }
 
@@ -386,7 +386,7 @@ static void dial(struct session *s)
 		 */
 		.keepalive_ms = 1000,
 		.fail_fast = true, /* rather than retry this manager, try another */
-		.admit = s->env.trust,
+		.admit = s->env.verify_manager,
 		.arg = s->env.arg,
 	};
 	s->channel = rpc_channel_new(s->env.loop, &o);

@@ -24,27 +24,27 @@ struct session_env {
 	const char *identity_dir;
 	struct rpc_tls *const *tls; /* *tls is NULL until this node first joins */
 	/** Checks a manager before assignments are accepted from it (rpc_channel_options.admit). */
-	int (*trust)(void *arg, struct rpc_peer *manager, struct sw_error *err);
+	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
 	/** Describes this host as it is now; the session frees the result. */
 	Pb__NodeDescription *(*describe)(void *arg);
 	/** Called when a manager has answered. That manager needs every task's status. */
-	void (*attached)(void *arg);
+	void (*on_attached)(void *arg);
 	/** Delivers the assignments that a manager has sent. */
-	void (*assign)(void *arg, const Pb__Assignments *m);
+	void (*on_assign)(void *arg, const Pb__Assignments *m);
 	/**
 	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
 	 * reflects the same cluster state, and may be NULL.
 	 */
-	void (*roster)(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock);
+	void (*on_roster)(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock);
 	/** Called with the role that the managers have assigned to this node. */
-	void (*role)(void *arg, Pb__NodeRole role);
+	void (*on_role)(void *arg, Pb__NodeRole role);
 	/**
 	 * Called when the managers have removed this node. It may be called repeatedly until
 	 * session_stop.
 	 */
-	void (*removed)(void *arg);
+	void (*on_removed)(void *arg);
 	/** Called when a manager does not trust the root that signed this node's certificate. */
-	void (*distrusted)(void *arg);
+	void (*on_distrusted)(void *arg);
 	void *arg;
 };
 
@@ -58,8 +58,8 @@ void session_send_status(struct session *s, const Pb__TaskStatus *status);
  * Reports that the kernel has applied this version of the network or, if `err` is set, why it has
  * not.
  */
-void session_ack(struct session *s, uint64_t network_id, uint64_t version,
-		 const struct sw_error *err);
+void session_send_ack(struct session *s, uint64_t network_id, uint64_t version,
+		      const struct sw_error *err);
 /** Sends this host's changed description to the managers, if there is a session. */
 void session_send_description(struct session *s);
 const char *session_manager(const struct session *s); /* NULL while detached */

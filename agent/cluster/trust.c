@@ -53,7 +53,7 @@ static int check_revoked(const struct trust *t, const struct rpc_peer *peer, str
 		       peer->name);
 }
 
-int trust_manager(const struct trust *t, const struct rpc_peer *manager, struct sw_error *err)
+int trust_check_manager(const struct trust *t, const struct rpc_peer *manager, struct sw_error *err)
 {
 	if (check_revoked(t, manager, err) != 0)
 		return err->code;

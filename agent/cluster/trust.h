@@ -22,8 +22,8 @@ bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_serv
  * roster is accepted if its certificate is newer than the roster, because it may have been promoted
  * since.
  */
-int trust_manager(const struct trust *t, const struct rpc_peer *manager,
-		  struct sw_error *err) SW_MUST_CHECK;
+int trust_check_manager(const struct trust *t, const struct rpc_peer *manager,
+			struct sw_error *err) SW_MUST_CHECK;
 /**
  * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed. A demoted node
  * that still has a manager's certificate is treated as a worker, so that it can't make calls on

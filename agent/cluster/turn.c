@@ -71,7 +71,7 @@ static void turn_on_timer(struct sw_timer *timer)
 		rpc_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, turn_on_reply, t);
 }
 
-void turn_check(struct turn *t)
+void turn_request_if_outdated(struct turn *t)
 {
 	t->answered_at_ms = sw_mono_ms();
 	if (managerd_is_outdated(t->managerd))

@@ -18,4 +18,4 @@ struct turn *turn_new(uv_loop_t *loop, const struct session *session, struct man
  * Asks for a turn if the manager is from the previous release. Call this after starting the
  * manager.
  */
-void turn_check(struct turn *t);
+void turn_request_if_outdated(struct turn *t);

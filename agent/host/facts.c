@@ -114,9 +114,9 @@ static void read_port(struct host_port *p, unsigned number, bool udp, const char
 		inode = find_socket(udp ? "/proc/net/udp6" : "/proc/net/tcp6", number, !udp);
 	if (inode == 0 || is_own_socket(inode))
 		return;
-	p->user = socket_owner(inode);
-	if (p->user == NULL && kernel_owner != NULL)
-		p->user = sw_strdup(kernel_owner);
+	p->used_by = socket_owner(inode);
+	if (p->used_by == NULL && kernel_owner != NULL)
+		p->used_by = sw_strdup(kernel_owner);
 }
 
 static void read_ports(const struct host_query *query, struct host_facts *facts)
@@ -126,7 +126,7 @@ static void read_ports(const struct host_query *query, struct host_facts *facts)
 	unsigned vxlan_port =
 		query->request->vxlan_port != 0 ? query->request->vxlan_port : VXLAN_PORT;
 
-	facts->listen_given = listen != NULL;
+	facts->has_listen_addr = listen != NULL;
 	read_port(&facts->ports[HOST_PORT_MANAGER],
 		  host_port(listen != NULL ? listen : "", MANAGER_PORT), false, "the kernel");
 	read_port(&facts->ports[HOST_PORT_NODE], query->peer_port, false, "the kernel");
@@ -171,11 +171,11 @@ static void read_address(const struct host_query *query, struct host_facts *fact
 	unsigned port;
 
 	/* A DHCP lease matters only if the address was given literally, not as an interface. */
-	if (host_address(advertise, MANAGER_PORT, host, &port, &err) != 0)
+	if (host_address_parse(advertise, MANAGER_PORT, host, &port, &err) != 0)
 		facts->address_error = sw_strdup(err.msg);
 	else if (advertise != NULL && strncmp(advertise, host, strlen(host)) == 0 &&
 		 inet_pton(AF_INET, host, &in) == 1)
-		facts->leased_interface = find_leased_interface(ntohl(in.s_addr));
+		facts->dhcp_interface = find_leased_interface(ntohl(in.s_addr));
 }
 
 static void read_resolvers(struct host_facts *facts)
@@ -205,7 +205,7 @@ static bool has_controller(const char *text, const char *name, bool is_table)
 	sw_autostrv char **parts = sw_strv_split(text, is_table ? '\n' : ' ');
 
 	for (char **p = parts; *p != NULL; p++) {
-		const char *rest = sw_after(*p, name);
+		const char *rest = sw_skip_prefix(*p, name);
 
 		if (rest != NULL && (is_table ? *rest == '\t' && sw_ends_with(rest, "\t1")
 					      : *rest == 0 || *rest == '\n'))
@@ -270,7 +270,7 @@ static void read_disk(const char *state_dir, struct host_facts *facts)
 		    strstr(filesystems, "\toverlay\n") == NULL)
 			facts->missing_features = sw_strv_add(facts->missing_features, "overlayfs");
 		else
-			facts->overlay_error = sw_strdup(err.msg);
+			facts->overlayfs_error = sw_strdup(err.msg);
 	}
 	(void)!sw_remove_tree(dir, &err);
 }
@@ -303,11 +303,11 @@ static void read_all_facts(void *arg)
 	facts->routes = egress_routes(&facts->n_routes);
 	read_resolvers(facts);
 	read_controllers(facts);
-	facts->unsynchronised = adjtimex(&clock) == TIME_ERROR;
+	facts->clock_unsynchronised = adjtimex(&clock) == TIME_ERROR;
 	if (wireguard_check(&err) != 0)
 		facts->encryption_error = sw_strdup(err.msg);
 	read_disk(query->state_dir, facts);
-	net_check_kernel(&facts->dropping, &missing_features);
+	net_check_kernel(&facts->dropping_chains, &missing_features);
 	for (char **feature = missing_features; feature != NULL && *feature != NULL; feature++)
 		facts->missing_features = sw_strv_add(facts->missing_features, *feature);
 	sw_strv_free(missing_features);

@@ -15,8 +15,8 @@ enum { SKEW_WARNING_S = 5, SKEW_MAX_S = 3600, GIB = 1 << 30, FREE_MIN_GIB = 5, T
 
 void host_facts_fini(struct host_facts *facts)
 {
-	for (size_t i = 0; i < HOST_PORTS; i++)
-		free(facts->ports[i].user);
+	for (size_t i = 0; i < HOST_PORT_COUNT; i++)
+		free(facts->ports[i].used_by);
 	for (size_t i = 0; i < facts->n_managers; i++) {
 		free(facts->managers[i].address);
 		free(facts->managers[i].error);
@@ -24,14 +24,14 @@ void host_facts_fini(struct host_facts *facts)
 	free(facts->managers);
 	sw_strv_free(facts->missing_features);
 	sw_strv_free(facts->missing_controllers);
-	sw_strv_free(facts->dropping);
+	sw_strv_free(facts->dropping_chains);
 	sw_strv_free(facts->pools);
 	sw_strv_free(facts->resolvers);
 	free(facts->encryption_error);
 	free(facts->firewall_error);
 	free(facts->address_error);
-	free(facts->leased_interface);
-	free(facts->overlay_error);
+	free(facts->dhcp_interface);
+	free(facts->overlayfs_error);
 	free(facts->routes);
 }
 
@@ -96,21 +96,21 @@ static void check_listen_ports(const struct host_facts *facts, const struct item
 	const struct host_port *ports = facts->ports;
 	const char *program;
 
-	if ((program = ports[HOST_PORT_MANAGER].user) != NULL && facts->listen_given)
+	if ((program = ports[HOST_PORT_MANAGER].used_by) != NULL && facts->has_listen_addr)
 		REFUSE("%u/tcp is in use by %s; choose another port with --listen-addr "
 		       "0.0.0.0:PORT",
 		       ports[HOST_PORT_MANAGER].number, program);
 	else if (program != NULL)
 		WARN("%u/tcp is in use by %s; this host's manager listens on 2387 instead",
 		     ports[HOST_PORT_MANAGER].number, program);
-	if ((program = ports[HOST_PORT_NODE].user) != NULL)
+	if ((program = ports[HOST_PORT_NODE].used_by) != NULL)
 		REFUSE("%u/tcp is in use by %s; choose another port with peer-port in agent.conf",
 		       ports[HOST_PORT_NODE].number, program);
-	if ((program = ports[HOST_PORT_VXLAN].user) != NULL)
+	if ((program = ports[HOST_PORT_VXLAN].used_by) != NULL)
 		REFUSE("%u/udp is in use by %s; choose another port for the whole cluster with "
 		       "init --data-path-port",
 		       ports[HOST_PORT_VXLAN].number, program);
-	if ((program = ports[HOST_PORT_WIREGUARD].user) != NULL)
+	if ((program = ports[HOST_PORT_WIREGUARD].used_by) != NULL)
 		WARN("%u/udp is in use by %s; tasks in encrypted networks can't run here",
 		     ports[HOST_PORT_WIREGUARD].number, program);
 }
@@ -120,7 +120,8 @@ static void check_firewall(const struct host_facts *facts, const struct item *it
 {
 	sw_autofree char *chains = sw_strdup("");
 
-	for (char *const *chain = facts->dropping; chain != NULL && *chain != NULL; chain++) {
+	for (char *const *chain = facts->dropping_chains; chain != NULL && *chain != NULL;
+	     chain++) {
 		char *extended = sw_asprintf("%s%s%s", chains, *chains != 0 ? ", " : "", *chain);
 
 		free(chains);
@@ -139,7 +140,7 @@ static void check_clock(const struct host_facts *facts, const struct item *item,
 {
 	for (size_t i = 0; i < facts->n_managers; i++) {
 		const struct host_manager *manager = &facts->managers[i];
-		int64_t skew_s = llabs(manager->ahead_ms) / 1000;
+		int64_t skew_s = llabs(manager->clock_ahead_ms) / 1000;
 
 		if (manager->error != NULL || skew_s < SKEW_WARNING_S)
 			continue;
@@ -149,10 +150,10 @@ static void check_clock(const struct host_facts *facts, const struct item *item,
 			    "this host's clock is %" PRId64
 			    " s %s that of the manager at %s; synchronise "
 			    "both, for example with chrony",
-			    skew_s, manager->ahead_ms > 0 ? "behind" : "ahead of",
+			    skew_s, manager->clock_ahead_ms > 0 ? "behind" : "ahead of",
 			    manager->address);
 	}
-	if (facts->unsynchronised)
+	if (facts->clock_unsynchronised)
 		WARN("this host's clock is not synchronised; install chrony or "
 		     "systemd-timesyncd");
 }
@@ -162,10 +163,10 @@ static void check_address(const struct host_facts *facts, const struct item *ite
 {
 	if (facts->address_error != NULL)
 		REFUSE("%s", facts->address_error);
-	if (facts->leased_interface != NULL)
+	if (facts->dhcp_interface != NULL)
 		WARN("the address is assigned by DHCP and may change; give the interface instead: "
 		     "--advertise-addr %s",
-		     facts->leased_interface);
+		     facts->dhcp_interface);
 }
 
 /**
@@ -206,7 +207,8 @@ static const char *overlapping_pool(const struct host_facts *facts, uint32_t add
 	unsigned prefix;
 
 	for (size_t i = 0; i < facts->n_routes; i++)
-		if (cidr_overlaps(facts->routes[i].address, facts->routes[i].prefix, address, 32))
+		if (cidr_overlaps(facts->routes[i].address, facts->routes[i].prefix_len, address,
+				  32))
 			return NULL;
 	for (char *const *p = facts->pools; p != NULL && *p != NULL; p++)
 		if (cidr_parse(*p, &pool, &prefix, NULL) == 0 &&
@@ -235,10 +237,10 @@ static void check_pools(const struct host_facts *facts, const struct item *item,
 static void check_disk_space(const struct host_facts *facts, const struct item *item,
 			     Pb__HostCheckReply *reply)
 {
-	if (facts->overlay_error != NULL)
+	if (facts->overlayfs_error != NULL)
 		REFUSE("%s is on a file system that overlayfs does not accept (%s); mount ext4 or "
 		       "xfs there",
-		       facts->state_dir, facts->overlay_error);
+		       facts->state_dir, facts->overlayfs_error);
 	if (facts->free_bytes < (uint64_t)FREE_MIN_GIB * GIB)
 		WARN("%s has %.1f GiB of free space; images and volumes need at least %d GiB",
 		     facts->state_dir, (double)facts->free_bytes / GIB, FREE_MIN_GIB);
@@ -256,7 +258,7 @@ static const struct item items[] = {
 	{"disk", check_disk_space},
 };
 
-void host_findings(const struct host_facts *facts, Pb__HostCheckReply *ret)
+void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret)
 {
 	for (const struct item *item = items; item < items + SW_COUNT(items); item++) {
 		size_t n_before = ret->n_findings;

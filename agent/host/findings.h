@@ -11,18 +11,18 @@ enum host_port_use {
 	HOST_PORT_NODE, /* the agent's port for calls from other nodes */
 	HOST_PORT_VXLAN,
 	HOST_PORT_WIREGUARD,
-	HOST_PORTS
+	HOST_PORT_COUNT
 };
 
 struct host_port {
 	unsigned number; /* 0 if this node does not need the port */
-	char *user;      /* the other program that is using the port, or NULL */
+	char *used_by;   /* the other program that is using the port, or NULL */
 };
 
 struct host_manager {             /* a manager of the cluster to join */
 	char *address, *error;    /* `error` is NULL or a phrase such as "does not answer" */
 	bool drops_large_packets; /* it answers, but not to packets of full size */
-	int64_t ahead_ms;         /* how far its clock is ahead of this host's */
+	int64_t clock_ahead_ms;   /* how far its clock is ahead of this host's */
 };
 
 /** The struct owns its strings and lists. A NULL member means that there is nothing to report. */
@@ -31,14 +31,14 @@ struct host_facts {
 	char **missing_features;    /* networking features that the kernel lacks */
 	char **missing_controllers; /* cgroup controllers that are missing */
 	char *encryption_error;     /* why this host can't encrypt networks */
-	struct host_port ports[HOST_PORTS];
-	bool listen_given;      /* the manager's port was chosen by the user */
-	char **dropping;        /* firewall chains that drop forwarded packets */
-	char *firewall_error;   /* why the firewall may block container traffic */
-	bool unsynchronised;    /* the clock is not synchronised */
-	char *address_error;    /* why this host has no address to advertise */
-	char *leased_interface; /* the advertised address's interface, if it uses DHCP */
-	char *overlay_error;    /* why overlayfs does not work on the state folder */
+	struct host_port ports[HOST_PORT_COUNT];
+	bool has_listen_addr;      /* the manager's port was chosen by the user */
+	char **dropping_chains;    /* firewall chains that drop forwarded packets */
+	char *firewall_error;      /* why the firewall may block container traffic */
+	bool clock_unsynchronised; /* the clock is not synchronised */
+	char *address_error;       /* why this host has no address to advertise */
+	char *dhcp_interface;      /* the advertised address's interface, if it uses DHCP */
+	char *overlayfs_error;     /* why overlayfs does not work on the state folder */
 	const char *state_dir;
 	uint64_t free_bytes;         /* free space in the state folder */
 	char **pools;                /* address pools of the new cluster */
@@ -55,4 +55,4 @@ void host_facts_fini(struct host_facts *facts);
  * Adds at least one finding for each item checked (kernel, ports, clock and so on). This function
  * does no I/O.
  */
-void host_findings(const struct host_facts *facts, Pb__HostCheckReply *ret);
+void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret);

@@ -108,7 +108,7 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 
 	event->kind = e->kind;
 	event->vertex = e->vertex;
-	event->ms = e->ms;
+	event->ms = e->duration_ms;
 	event->name = sw_strdup(e->name);
 	event->text = sw_strdup(e->text);
 	enqueue_event(ctx, event);
@@ -223,7 +223,7 @@ static int export_image(struct build_call *call, struct sw_error *err)
 	if (*call->start->output == 0)
 		return 0;
 	if (sw_streq(call->start->output, "tar"))
-		return img_save_root(call->env->store, call->image_id, write_output, call, err);
+		return img_save_rootfs(call->env->store, call->image_id, write_output, call, err);
 	return img_save(call->env->store, ids, sw_streq(call->start->output, "oci"), write_output,
 			call, err);
 }
@@ -238,7 +238,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 	     **labels = copy_to_strv(start->labels, start->n_labels);
 	struct bld_options options = {.file_name = call->dockerfile_name,
 				      .text = call->dockerfile,
-				      .n = call->dockerfile_size,
+				      .text_len = call->dockerfile_size,
 				      .target = start->target,
 				      .args = args,
 				      .labels = labels,
@@ -246,7 +246,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 				      .no_cache = start->no_cache,
 				      .pull = start->pull,
 				      .context = call->contexts[0],
-				      .named = named,
+				      .named_contexts = named,
 				      .secrets = secrets,
 				      .n_secrets = start->n_secrets,
 				      .network = start->network,
@@ -257,7 +257,7 @@ static int run_build(struct build_call *call, const struct bld_host *host, char 
 	int rc;
 
 	for (size_t i = 1; i < call->n_contexts; i++)
-		named[options.n_named++] = (struct bld_named_context){
+		named[options.n_named_contexts++] = (struct bld_named_context){
 			.name = start->contexts[i]->name,
 			.context = *start->contexts[i]->image == 0 ? call->contexts[i] : NULL,
 			.image = start->contexts[i]->image};
@@ -282,10 +282,10 @@ static void *build_thread(void *ctx)
 				      .runtime = call->env->runtime,
 				      .shim = call->env->shim,
 				      .cgroup_parent = call->env->cgroup_parent,
-				      .slots = (unsigned)sysconf(_SC_NPROCESSORS_ONLN),
-				      .image = build_on_image,
-				      .network = build_on_network,
-				      .event = build_on_event,
+				      .max_parallel_steps = (unsigned)sysconf(_SC_NPROCESSORS_ONLN),
+				      .get_image = build_on_image,
+				      .get_network = build_on_network,
+				      .on_event = build_on_event,
 				      .ctx = call,
 				      .cancel = &call->cancel};
 	struct sw_error err = {0};
@@ -555,8 +555,8 @@ static int load_dockerfile(struct build_call *call, struct sw_error *err)
 		call->dockerfile_size = start->text.len;
 		return 0;
 	}
-	rc = bld_context_text(call->contexts[0], call->dockerfile_name, DOCKERFILE_MAX,
-			      &call->dockerfile, &call->dockerfile_size, err);
+	rc = bld_context_read_file(call->contexts[0], call->dockerfile_name, DOCKERFILE_MAX,
+				   &call->dockerfile, &call->dockerfile_size, err);
 	return rc < 0 ? sw_wrap(err, "Dockerfile") : 0;
 }
 

@@ -6,8 +6,8 @@
  *
  * A run also trims the build cache, the cache folders (RUN --mount=type=cache) and the stored build
  * contexts, but at most once per INTERVAL_MS, because it must check every file. It removes entries
- * that no build has used for BUILD_KEEP_MS, and then the least recently used ones until the rest
- * fit the limit.
+ * that no build has used for BUILD_CACHE_KEEP_MS, and then the least recently used ones until the
+ * rest fit the limit.
  *
  * If the images' file system is fuller than the watermark, the collector frees space until usage is
  * SLACK_PERCENT below it. It first removes the whole build cache and all unused cache folders, and
@@ -44,7 +44,7 @@ struct cache_limits {
 	uint64_t step_bytes, context_bytes, folder_bytes;
 };
 
-static const struct cache_limits normal_limits = {BUILD_KEEP_MS, 10ull << 30, 4ull << 30,
+static const struct cache_limits normal_limits = {BUILD_CACHE_KEEP_MS, 10ull << 30, 4ull << 30,
 						  10ull << 30};
 static const struct cache_limits zero_limits = {0, 0, 0, 0};
 
@@ -88,7 +88,7 @@ static unsigned disk_used_percent(const struct image_gc_env *env)
 
 static unsigned low_watermark(const struct image_gc_env *env)
 {
-	return env->watermark > SLACK_PERCENT ? env->watermark - SLACK_PERCENT : 0;
+	return env->watermark_percent > SLACK_PERCENT ? env->watermark_percent - SLACK_PERCENT : 0;
 }
 
 /* ---- the job ---- */
@@ -147,9 +147,10 @@ static void gc_work(struct sw_job *j)
 
 	gc->err = (struct sw_error){0};
 	gc->images_removed = gc->steps_removed = gc->folders_removed = 0;
-	if (img_store_tidy(gc->env.store,
-			   gc->over_watermark ? INT64_MAX : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS,
-			   &gc->err) != 0)
+	if (img_store_prune_unfinished(gc->env.store,
+				       gc->over_watermark ? INT64_MAX
+							  : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS,
+				       &gc->err) != 0)
 		return;
 	if (gc->over_watermark || gc->cache_check_due)
 		prune_build_cache(gc, gc->over_watermark ? &zero_limits : &normal_limits);
@@ -167,7 +168,7 @@ static void image_gc_on_collected(struct sw_job *j)
 	gc->busy = false;
 	if (gc->over_watermark)
 		sw_warn("disk usage was above the watermark", SW_INT("percent", gc->percent_before),
-			SW_INT("watermark", gc->env.watermark),
+			SW_INT("watermark", gc->env.watermark_percent),
 			SW_INT("images removed", gc->images_removed),
 			SW_INT("build steps removed", gc->steps_removed),
 			SW_INT("cache folders removed", gc->folders_removed),
@@ -216,7 +217,8 @@ void image_gc_now(struct image_gc *gc)
 	if (gc->busy)
 		return;
 	gc->percent_before = disk_used_percent(&gc->env);
-	gc->over_watermark = gc->env.watermark != 0 && gc->percent_before > gc->env.watermark;
+	gc->over_watermark =
+		gc->env.watermark_percent != 0 && gc->percent_before > gc->env.watermark_percent;
 	gc->busy = true;
 	gc->cache_check_due = uv_now(gc->env.loop) >= gc->next_cache_check_ms;
 	if (gc->cache_check_due)

@@ -10,14 +10,15 @@
 
 struct image_gc;
 
-#define BUILD_KEEP_MS (14ll * 24 * 3600 * 1000) /* how long an unused build cache is kept */
+#define BUILD_CACHE_KEEP_MS (14ll * 24 * 3600 * 1000) /* how long an unused build cache is kept */
 
 /** Everything referenced here must outlive the object. */
 struct image_gc_env {
 	uv_loop_t *loop;
 	struct img_store *store;
 	const char *state_dir;
-	unsigned watermark; /* disk usage limit in percent; if 0, images are never removed */
+	unsigned
+		watermark_percent; /* disk usage limit in percent; if 0, images are never removed */
 	const struct session *session; /* used to ask the managers which images are needed */
 };
 

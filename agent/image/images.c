@@ -150,7 +150,7 @@ static void remove_one_image(struct answer *a)
 	}
 	r = sw_new(Pb__ImageRemoveReply);
 	pb__image_remove_reply__init(r);
-	if (sw_after(image->id, ref) == NULL)
+	if (sw_skip_prefix(image->id, ref) == NULL)
 		msg_add_str(&r->untagged, &r->n_untagged, ref);
 	if (img_store_get(store, image->id, &remaining, NULL) != 0)
 		msg_add_str(&r->deleted, &r->n_deleted, image->id);
@@ -270,7 +270,7 @@ static int push_work(void *arg, img_sink sink, void *ctx, const atomic_bool *can
 	struct line_sink line_sink = {sink, ctx};
 	struct img_push_options options = {.registries = job->env->registries,
 					   .auth = job->auth,
-					   .line = push_on_line,
+					   .on_progress = push_on_line,
 					   .ctx = &line_sink,
 					   .cancel = cancel};
 

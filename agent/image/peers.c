@@ -10,9 +10,9 @@ struct peers *peers_new(const struct peers_env *env)
 	return p;
 }
 
-void peers_start(struct peers *p)
+void peers_reset_report(struct peers *p)
 {
-	p->reported_once = false;
+	p->full_report_sent = false;
 	peers_report_soon(p);
 }
 

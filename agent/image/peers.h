@@ -23,7 +23,7 @@ struct peers *peers_new(const struct peers_env *env);
 /** Returns the interface through which the puller fetches from other nodes. */
 const struct img_peers *peers_source(const struct peers *p);
 /** Makes the next report list all images. Call this when the node has joined a cluster. */
-void peers_start(struct peers *p);
+void peers_reset_report(struct peers *p);
 /**
  * Calls cb once all current images have been reported to the managers, or the report has failed. If
  * the managers are already up to date, cb is called immediately. After a successful report, any

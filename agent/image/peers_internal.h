@@ -28,13 +28,13 @@ struct peers {
 	struct img_image **images;
 	size_t n_images;
 	struct sw_error list_error;
-	uint64_t listed_changes;   /* img_store_changes() when `images` was listed */
-	uint64_t reported_changes; /* listed_changes of the last successful report */
-	struct sw_strmap reported; /* image ID -> fingerprint of what was last reported */
-	bool reporting;            /* images are being listed, or a report awaits its reply */
-	bool reported_once;        /* if false, the next report lists all images */
-	struct sw_list waiters;    /* struct waiter: callers of peers_report, not yet called back */
-	unsigned uploads;          /* layers that peers_serve.c is sending */
+	uint64_t listed_changes;          /* img_store_change_count() when `images` was listed */
+	uint64_t reported_changes;        /* listed_changes of the last successful report */
+	struct sw_strmap reported_images; /* image ID -> fingerprint of what was last reported */
+	bool reporting;         /* images are being listed, or a report awaits its reply */
+	bool full_report_sent;  /* if false, the next report lists all images */
+	struct sw_list waiters; /* struct waiter: callers of peers_report, not yet called back */
+	unsigned n_uploads;     /* layers that peers_serve.c is sending */
 };
 
 void peers_fetch_init(struct peers *p);

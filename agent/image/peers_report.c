@@ -17,7 +17,7 @@ enum {
 
 struct waiter { /* a caller that is waiting for the next report */
 	struct sw_list link;
-	uint64_t changes; /* the value of img_store_changes() that the report must cover */
+	uint64_t changes; /* the value of img_store_change_count() that the report must cover */
 	void (*cb)(void *arg);
 	void *arg;
 };
@@ -83,19 +83,19 @@ static void fill_report(struct peers *p, Pb__ImageReport *r)
 	for (size_t i = 0; i < p->n_images && r->n_images < CHANGES_MAX; i++) {
 		const struct img_image *image = p->images[i];
 
-		if (!r->full && (uintptr_t)sw_strmap_get(&p->reported, image->id) ==
+		if (!r->full && (uintptr_t)sw_strmap_get(&p->reported_images, image->id) ==
 					(uintptr_t)fingerprint_of(image))
 			continue;
 		msg_add(&r->images, &r->n_images, change_of(image));
 	}
-	for (size_t i = 0; !r->full && i < p->reported.n && r->n_images < CHANGES_MAX; i++) {
+	for (size_t i = 0; !r->full && i < p->reported_images.n && r->n_images < CHANGES_MAX; i++) {
 		Pb__ImageChange *change;
 
-		if (is_listed(p, p->reported.entries[i].key))
+		if (is_listed(p, p->reported_images.entries[i].key))
 			continue;
 		change = sw_new(Pb__ImageChange);
 		pb__image_change__init(change);
-		msg_set_str(&change->image_id, p->reported.entries[i].key);
+		msg_set_str(&change->image_id, p->reported_images.entries[i].key);
 		change->gone = true;
 		msg_add(&r->images, &r->n_images, change);
 	}
@@ -119,7 +119,7 @@ static void peers_report_on_timer(struct sw_timer *t);
 
 static bool is_up_to_date(const struct peers *p)
 {
-	return p->reported_once && p->reported_changes == img_store_changes(p->env.store);
+	return p->full_report_sent && p->reported_changes == img_store_change_count(p->env.store);
 }
 
 void peers_report_soon(struct peers *p)
@@ -136,7 +136,7 @@ void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
 		return;
 	}
 	w = sw_new(struct waiter);
-	*w = (struct waiter){.changes = img_store_changes(p->env.store), .cb = cb, .arg = arg};
+	*w = (struct waiter){.changes = img_store_change_count(p->env.store), .cb = cb, .arg = arg};
 	sw_list_append(&p->waiters, &w->link);
 	peers_report_on_timer(&p->report_timer);
 }
@@ -149,12 +149,12 @@ static void peers_report_on_reply(const ProtobufCMessage *reply, const struct sw
 	(void)reply;
 	p->reporting = false;
 	if (status->code == 0) {
-		sw_strmap_fini(&p->reported, NULL);
-		p->reported = (struct sw_strmap){0};
+		sw_strmap_fini(&p->reported_images, NULL);
+		p->reported_images = (struct sw_strmap){0};
 		for (size_t i = 0; i < p->n_images; i++)
-			sw_strmap_set(&p->reported, p->images[i]->id,
+			sw_strmap_set(&p->reported_images, p->images[i]->id,
 				      (void *)(uintptr_t)fingerprint_of(p->images[i]));
-		p->reported_once = true;
+		p->full_report_sent = true;
 		p->reported_changes = p->listed_changes;
 	}
 	free_images(p);
@@ -168,7 +168,7 @@ static void list_work(struct sw_job *j)
 {
 	struct peers *p = container_of(j, struct peers, list_job);
 
-	p->listed_changes = img_store_changes(p->env.store);
+	p->listed_changes = img_store_change_count(p->env.store);
 	p->list_error.code = 0;
 	if (img_store_list(p->env.store, &p->images, &p->n_images, &p->list_error) != 0)
 		p->n_images = 0;
@@ -182,11 +182,11 @@ static void peers_report_on_listed(struct sw_job *j)
 	struct sw_error status = {0};
 
 	pb__image_report__init(r);
-	r->full = !p->reported_once;
+	r->full = !p->full_report_sent;
 	fill_report(p, r);
 	/* If some changes may have been left out, start over with a full report. */
 	if (!r->full && r->n_images == CHANGES_MAX) {
-		p->reported_once = false;
+		p->full_report_sent = false;
 		msg_free(&r->base);
 		peers_report_on_listed(j);
 		return;

@@ -134,7 +134,7 @@ static void upload_free(void *arg)
 {
 	struct upload *u = arg;
 
-	u->peers->uploads--;
+	u->peers->n_uploads--;
 	free(u->diff_id);
 	free(u);
 }
@@ -148,12 +148,12 @@ void peers_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	struct upload *u;
 	struct sw_error err;
 
-	if (p->uploads >= UPLOADS_MAX) {
-		sw_fail(&err, SW_EUNAVAIL, "the node is already sending %u layers", p->uploads);
+	if (p->n_uploads >= UPLOADS_MAX) {
+		sw_fail(&err, SW_EUNAVAIL, "the node is already sending %u layers", p->n_uploads);
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	p->uploads++;
+	p->n_uploads++;
 	u = sw_new(struct upload);
 	u->peers = p;
 	u->diff_id = sw_strdup(request->diff_id);

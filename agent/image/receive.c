@@ -219,7 +219,7 @@ static void list_work(struct sw_job *j)
 
 		if (bld_context_seal(r->contexts[i], &r->err) < 0)
 			return;
-		missing->n = bld_context_missing(r->contexts[i], &missing->index, &bytes);
+		missing->n = bld_context_find_missing(r->contexts[i], &missing->index, &bytes);
 		r->n_missing += missing->n;
 		total_bytes = bytes <= UINT64_MAX - total_bytes ? total_bytes + bytes : UINT64_MAX;
 	}

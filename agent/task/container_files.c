@@ -21,7 +21,7 @@ static const char *resolve_host_gateway(const struct task *t, const char *addres
 	return sw_streq(address, "host-gateway") ? *t->env->address : address;
 }
 
-char *task_hosts(const struct task *t, const char *hostname)
+char *task_hosts_file(const struct task *t, const char *hostname)
 {
 	const Pb__Task *assigned = t->assignment->task;
 	const Pb__ContainerSpec *spec = t->revision->task->container;
@@ -77,7 +77,7 @@ char *task_resolv_conf(const struct task *t)
 	return sw_buf_take(&b);
 }
 
-struct expand_values task_values(const struct task *t)
+struct expand_values task_template_values(const struct task *t)
 {
 	const Pb__Task *assigned = t->assignment->task;
 

@@ -42,7 +42,7 @@ static void describe_container(struct task *t, Pb__Container *c)
 	c->state = state_of(t);
 	c->started_ms =
 		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
-	c->failing_streak = t->health.streak;
+	c->failing_streak = t->health.failing_streak;
 	/* During RT_CREATING, a worker thread writes to the container: reading it would race. */
 	if (t->container == NULL || rt_state_of(t->container) == RT_CREATING)
 		return;
@@ -81,7 +81,7 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 
 	if (t != NULL && (t->step == STEP_CREATED || t->step == STEP_STARTING))
 		return t->container;
-	if (t != NULL && task_is_kept_stopped(t) && t->step == STEP_WAITING) {
+	if (t != NULL && task_is_kept_stopped(t) && t->step == STEP_AWAITING_RESTART) {
 		sw_fail(err, SW_EPRECOND, "container %s is not running: start it first",
 			t->revision->task->standalone->name);
 		return NULL;
@@ -99,10 +99,10 @@ static void set_desired_running(struct task *t, bool running)
 		return;
 	t->desired_running = running;
 	tasks_save(t->tasks, t);
-	if (t->step != STEP_WAITING)
+	if (t->step != STEP_AWAITING_RESTART)
 		return;
 	t->restart_at_ms = running ? sw_mono_ms() : UINT64_MAX;
-	tasks_timer_changed(t->tasks);
+	tasks_rearm_timer(t->tasks);
 }
 
 int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
@@ -118,7 +118,7 @@ int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 			       "the container belongs to a service, which starts it: use docker "
 			       "service update --force %s",
 			       t->assignment->service_name);
-	if (t->step >= STEP_ENDED || task_wants_stop(t))
+	if (t->step >= STEP_ENDED || task_should_stop(t))
 		return sw_fail(err, SW_EPRECOND, "the container can't be started again: %s",
 			       t->step >= STEP_ENDED && *t->status.message != 0
 				       ? t->status.message

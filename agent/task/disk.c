@@ -162,7 +162,7 @@ static void disk_on_container(const Pb__TaskAssignment *a, const struct rt_conta
 {
 	struct disk *d = arg;
 
-	free(sw_strmap_set(&d->task_names, rt_id(c), tasks_name(a)));
+	free(sw_strmap_set(&d->task_names, rt_id(c), task_display_name(a)));
 }
 
 static void start_search(struct disk *d)

@@ -11,33 +11,33 @@ struct health health_begin(const struct rt_health *check, uint64_t started_ms, u
 {
 	struct health h = {
 		.state = HEALTH_STARTING,
-		.counted_ms = started_ms + check->start_period_ms + check->interval_ms,
+		.count_from_ms = started_ms + check->start_period_ms + check->interval_ms,
 	};
 
-	h.next_ms = now_ms + probe_interval_ms(&h, check);
+	h.next_probe_ms = now_ms + probe_interval_ms(&h, check);
 	return h;
 }
 
 struct health health_resume(uint64_t now_ms, uint64_t delay_ms)
 {
-	return (struct health){.state = HEALTH_HEALTHY, .next_ms = now_ms + delay_ms};
+	return (struct health){.state = HEALTH_HEALTHY, .next_probe_ms = now_ms + delay_ms};
 }
 
 bool health_record_probe(struct health *h, const struct rt_health *check, bool success,
 			 uint64_t began_ms, uint64_t now_ms)
 {
-	bool counts = success || h->state != HEALTH_STARTING || began_ms >= h->counted_ms;
+	bool counts = success || h->state != HEALTH_STARTING || began_ms >= h->count_from_ms;
 
 	if (success) {
 		h->state = HEALTH_HEALTHY;
-		h->streak = 0;
+		h->failing_streak = 0;
 	} else if (counts) {
-		h->streak++;
-		h->counted_ms = began_ms + check->interval_ms;
-		if (h->streak >= check->retries)
+		h->failing_streak++;
+		h->count_from_ms = began_ms + check->interval_ms;
+		if (h->failing_streak >= check->retries)
 			h->state = HEALTH_UNHEALTHY;
 	}
-	h->next_ms =
+	h->next_probe_ms =
 		h->state == HEALTH_UNHEALTHY ? UINT64_MAX : now_ms + probe_interval_ms(h, check);
 	return counts;
 }

@@ -19,9 +19,9 @@ enum health_state { HEALTH_STARTING, HEALTH_HEALTHY, HEALTH_UNHEALTHY };
 
 struct health {
 	enum health_state state;
-	uint32_t streak;     /* consecutive counted failures */
-	uint64_t next_ms;    /* time of the next probe, or UINT64_MAX if there is none */
-	uint64_t counted_ms; /* in HEALTH_STARTING, failures before this time don't count */
+	uint32_t failing_streak; /* consecutive counted failures */
+	uint64_t next_probe_ms;  /* time of the next probe, or UINT64_MAX if there is none */
+	uint64_t count_from_ms;  /* in HEALTH_STARTING, failures before this time don't count */
 };
 
 /** The initial health of a container that started at `started_ms`. */

@@ -34,9 +34,9 @@ static void arm_probe_timer(struct probes *p)
 
 static void schedule_probe(struct probes *p, struct task *t)
 {
-	t->probe_ms = t->health.next_ms;
-	if (t->probe_ms != UINT64_MAX)
-		omap_set(&p->schedule, omap_pair(t->probe_ms, t->id), t);
+	t->probe_at_ms = t->health.next_probe_ms;
+	if (t->probe_at_ms != UINT64_MAX)
+		omap_set(&p->schedule, omap_pair(t->probe_at_ms, t->id), t);
 }
 
 /* Turns a failed probe's output into one line for display. */
@@ -52,7 +52,7 @@ static char *format_output(const struct task *t, const struct rt_exec_result *r)
 		output[--n] = 0;
 	if (r->timed_out)
 		return sw_asprintf("no result within %.1f s%s%s",
-				   (double)t->check->timeout_ms / 1000, sep, output);
+				   (double)t->health_check->timeout_ms / 1000, sep, output);
 	if (output[0] != 0)
 		return sw_strdup(output);
 	return sw_asprintf("exit status %d, without output", r->code);
@@ -61,22 +61,22 @@ static char *format_output(const struct task *t, const struct rt_exec_result *r)
 static void apply_result(struct task *t, const struct rt_exec_result *r)
 {
 	enum health_state previous_state = t->health.state;
-	bool success = r->code == 0 && !r->timed_out, was_failing = t->failing;
-	bool counted =
-		health_record_probe(&t->health, t->check, success, t->probe_ms, sw_mono_ms());
+	bool success = r->code == 0 && !r->timed_out, was_failing = t->probe_failing;
+	bool counted = health_record_probe(&t->health, t->health_check, success, t->probe_at_ms,
+					   sw_mono_ms());
 	sw_autofree char *text = success ? sw_strdup("") : format_output(t, r);
 
 	/* An unhealthy standalone container is not stopped and may recover, so keep probing. */
 	if (task_is_standalone(t) && t->health.state == HEALTH_UNHEALTHY)
-		t->health.next_ms = sw_mono_ms() + t->check->interval_ms;
+		t->health.next_probe_ms = sw_mono_ms() + t->health_check->interval_ms;
 	/*
 	 * Only state changes, recoveries, the first failure and the first counted failure are
 	 * reported to the managers.
 	 */
-	t->failing = !success;
+	t->probe_failing = !success;
 	if (t->health.state != previous_state || (success && was_failing) ||
-	    (!success && (!was_failing || (counted && t->health.streak == 1))))
-		task_health_changed(t, text);
+	    (!success && (!was_failing || (counted && t->health.failing_streak == 1))))
+		task_report_health(t, text);
 }
 
 static void probe_on_result(const struct rt_exec_result *r, void *ctx)
@@ -87,7 +87,7 @@ static void probe_on_result(const struct rt_exec_result *r, void *ctx)
 	p->n_running--;
 	t->probe = NULL;
 	apply_result(t, r);
-	if (t->check != NULL)
+	if (t->health_check != NULL)
 		schedule_probe(p, t);
 	arm_probe_timer(p);
 }
@@ -97,15 +97,15 @@ static void run_probe(struct probes *p, struct task *t)
 	struct rt_exec_result r = {.code = -1};
 	struct sw_error err;
 
-	t->probe_ms = sw_mono_ms();
-	if (rt_exec(t->container, t->check->argv, t->check->timeout_ms, probe_on_result, t,
-		    &t->probe, &err) == 0) {
+	t->probe_at_ms = sw_mono_ms();
+	if (rt_exec(t->container, t->health_check->argv, t->health_check->timeout_ms,
+		    probe_on_result, t, &t->probe, &err) == 0) {
 		p->n_running++;
 		return;
 	}
 	snprintf(r.output, sizeof r.output, "%s", err.msg);
 	apply_result(t, &r);
-	if (t->check != NULL)
+	if (t->health_check != NULL)
 		schedule_probe(p, t);
 }
 
@@ -140,30 +140,31 @@ void probes_begin(struct probes *p, struct task *t, bool resume)
 	uint64_t now_ms = sw_mono_ms(), age_ms;
 	int64_t running_for_ms = sw_wall_ms() - t->started_wall_ms;
 
-	t->check = rt_health(t->container);
-	if (t->check == NULL)
+	t->health_check = rt_health(t->container);
+	if (t->health_check == NULL)
 		return;
 	age_ms = running_for_ms > 0 ? (uint64_t)running_for_ms : 0;
 	/* A random delay keeps the probes from all running at once after the agent restarts. */
-	t->health =
-		resume ? health_resume(now_ms, sw_rand_below(p->rand, t->check->interval_ms + 1))
-		       : health_begin(t->check, age_ms < now_ms ? now_ms - age_ms : 0, now_ms);
-	t->failing = false;
+	t->health = resume ? health_resume(now_ms,
+					   sw_rand_below(p->rand, t->health_check->interval_ms + 1))
+			   : health_begin(t->health_check, age_ms < now_ms ? now_ms - age_ms : 0,
+					  now_ms);
+	t->probe_failing = false;
 	schedule_probe(p, t);
 	arm_probe_timer(p);
 }
 
 void probes_end(struct probes *p, struct task *t)
 {
-	if (t->check == NULL)
+	if (t->health_check == NULL)
 		return;
 	if (t->probe != NULL) {
 		rt_exec_cancel(t->probe);
 		t->probe = NULL;
 		p->n_running--;
 	} else {
-		omap_remove(&p->schedule, omap_pair(t->probe_ms, t->id));
+		omap_remove(&p->schedule, omap_pair(t->probe_at_ms, t->id));
 	}
-	t->check = NULL;
+	t->health_check = NULL;
 	arm_probe_timer(p);
 }

@@ -33,7 +33,7 @@ int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest
 	memcpy(&short_digest, digest, sizeof short_digest);
 	if (short_digest == *last_digest)
 		return 0;
-	rc = sw_write_file_fast(path, packed, n, 0600, err);
+	rc = sw_write_file_nosync(path, packed, n, 0600, err);
 	*last_digest = rc == 0 ? short_digest : 0;
 	return rc;
 }

@@ -57,7 +57,7 @@ static uint64_t restart_delay_ms(struct task *t, const Pb__RestartPolicy *p)
 	return delay_ms + sw_rand_below(t->env->rand, delay_ms / 10 + 1);
 }
 
-bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms)
+bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms)
 {
 	const Pb__RestartPolicy *p = policy_of(t);
 	uint64_t now_ms = sw_mono_ms();
@@ -75,7 +75,7 @@ bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_
 	    (p->max_attempts > 0 &&
 	     t->assignment->task->attempt + t->status.restarts >= p->max_attempts))
 		return false;
-	if (t->started_ms != 0 && now_ms - t->started_ms >= STABLE_MS)
+	if (t->up_since_ms != 0 && now_ms - t->up_since_ms >= STABLE_MS)
 		t->consecutive_restarts = 0;
 	if (t->consecutive_restarts >= CONSECUTIVE_MAX && !task_is_standalone(t))
 		return false;
@@ -86,7 +86,7 @@ bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_
 	return true;
 }
 
-uint64_t restart_next(const struct task *t)
+uint64_t restart_due_ms(const struct task *t)
 {
-	return t->step == STEP_WAITING ? t->restart_at_ms : UINT64_MAX;
+	return t->step == STEP_AWAITING_RESTART ? t->restart_at_ms : UINT64_MAX;
 }

@@ -67,10 +67,10 @@ static int load_content(const struct file_context *ctx, struct rt_file *file,
 			       ref->name);
 	if (!is_template(ctx->tasks, ref, is_secret)) {
 		file->data = sw_memdup(data->data, data->len);
-		file->n = data->len;
+		file->size = data->len;
 		return 0;
 	}
-	rc = expand_content(data, &ctx->sources, ctx->values, &expanded, &file->n, err);
+	rc = expand_content(data, &ctx->sources, ctx->values, &expanded, &file->size, err);
 	if (rc != 0)
 		return sw_wrap(err, "%s %s", kind, ref->name);
 	file->data = expanded;
@@ -94,8 +94,8 @@ static int fill_file(const struct file_context *ctx, struct rt_file *file, const
 	return 0;
 }
 
-int task_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t *values,
-	       struct rt_file **ret, size_t *ret_n, struct sw_error *err)
+int task_load_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t *values,
+		    struct rt_file **ret, size_t *ret_n, struct sw_error *err)
 {
 	const struct file_context ctx = {t->tasks, {spec, data_of, t->tasks}, values};
 	struct rt_file *files = sw_new_n(struct rt_file, spec->n_secrets + spec->n_configs);
@@ -116,7 +116,7 @@ int task_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t
 void task_files_free(struct rt_file *files, size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		explicit_bzero((void *)files[i].data, files[i].n);
+		explicit_bzero((void *)files[i].data, files[i].size);
 		free((void *)files[i].data);
 		free((char *)files[i].path);
 	}

@@ -6,7 +6,7 @@
  */
 static uint64_t idle_ms(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted)
 {
-	uint64_t gap_ms = now_ms - d->polled_ms;
+	uint64_t gap_ms = now_ms - d->last_poll_ms;
 
 	if (accepted != d->accepted)
 		return 0;
@@ -25,11 +25,11 @@ bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted,
 		d->deadline_ms = now_ms + STOP_DELAY_MAX_MS;
 	d->idle_ms = idle_ms(d, now_ms, accepted);
 	d->accepted = accepted;
-	d->polled_ms = now_ms;
+	d->last_poll_ms = now_ms;
 	if (accepted == 0 || now_ms >= d->deadline_ms ||
 	    (queue_length == 0 && d->idle_ms >= STOP_DELAY_IDLE_MS))
-		d->poll_ms = 0;
+		d->next_poll_ms = 0;
 	else
-		d->poll_ms = now_ms + STOP_DELAY_POLL_MS;
-	return d->poll_ms == 0;
+		d->next_poll_ms = now_ms + STOP_DELAY_POLL_MS;
+	return d->next_poll_ms == 0;
 }

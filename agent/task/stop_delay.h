@@ -21,11 +21,11 @@ enum {
 
 /** A zeroed struct means that no check has run yet. Times are monotonic. */
 struct stop_delay {
-	uint64_t deadline_ms; /* time at which the signal is sent at the latest */
-	uint64_t poll_ms;     /* time of the next check, or 0 if none is needed */
-	uint64_t accepted;    /* number of connections so far */
-	uint64_t polled_ms;   /* time of the last check */
-	uint64_t idle_ms;     /* time without a new connection, up to the last check */
+	uint64_t deadline_ms;  /* time at which the signal is sent at the latest */
+	uint64_t next_poll_ms; /* time of the next check, or 0 if none is needed */
+	uint64_t accepted;     /* number of connections so far */
+	uint64_t last_poll_ms; /* time of the last check */
+	uint64_t idle_ms;      /* time without a new connection, up to the last check */
 };
 
 /**

@@ -63,7 +63,7 @@ static void send_status(void *arg)
 {
 	struct task *t = arg;
 
-	t->env->status(t->env->arg, &t->status);
+	t->env->on_status(t->env->arg, &t->status);
 }
 
 /*
@@ -93,7 +93,7 @@ static void report_state(struct task *t, Pb__TaskState state, const char *messag
 	if (state != PB__TASK_STATE__TASK_RUNNING || t->stop_requested ||
 	    !set_serving(t, !t->status.down))
 		send_status(t);
-	tasks_task_changed(t->tasks, t);
+	tasks_save_if_needed(t->tasks, t);
 }
 
 bool task_check_stall(struct task *t)
@@ -103,9 +103,9 @@ bool task_check_stall(struct task *t)
 							: NULL;
 	sw_autofree char *reason = NULL;
 
-	t->polls = t->step == t->polled_step ? t->polls + 1 : 0;
+	t->polls_in_step = t->step == t->polled_step ? t->polls_in_step + 1 : 0;
 	t->polled_step = t->step;
-	if (t->polls >= STALL_POLLS && task_state_of(t->status.state)->live)
+	if (t->polls_in_step >= STALL_POLLS && task_state_of(t->status.state)->live)
 		reason = wait_reason(t->step, activity, t->status.message);
 	/*
 	 * A mount may wait for a file server, so the task gives up its turn (turns.h) to let others
@@ -118,7 +118,7 @@ bool task_check_stall(struct task *t)
 	return t->step == STEP_ENDED && t->cleanup_attempts > 0;
 }
 
-bool task_wants_stop(const struct task *t)
+bool task_should_stop(const struct task *t)
 {
 	return t->removed || t->assignment->task->desired > PB__TASK_STATE__TASK_RUNNING;
 }
@@ -167,9 +167,9 @@ static void task_on_pulled(struct img_pull *p, const char *image_id, const struc
 
 	(void)p;
 	(void)image_id;
-	t->env->pulled(t->env->arg);
+	t->env->on_pulled(t->env->arg);
 	t->busy = false;
-	if (err != NULL && !task_wants_stop(t)) {
+	if (err != NULL && !task_should_stop(t)) {
 		fail_task(t, err);
 	} else {
 		t->step = STEP_JOINING;
@@ -196,7 +196,7 @@ static void task_on_image_lookup(struct sw_job *j)
 
 	free(lookup->name);
 	free(lookup);
-	if (task_wants_stop(t) || (found && !sw_streq(policy, "always"))) {
+	if (task_should_stop(t) || (found && !sw_streq(policy, "always"))) {
 		t->busy = false;
 		t->step = STEP_JOINING;
 		task_advance(t);
@@ -227,9 +227,9 @@ static void task_on_image_lookup(struct sw_job *j)
  */
 static bool check_grants(struct task *t)
 {
-	char *const *allow = t->env->allow;
+	char *const *allow = t->env->grants;
 	const char *missing_grant =
-		grant_missing(t->revision->task->container, allow, sw_strv_len(allow));
+		grant_find_missing(t->revision->task->container, allow, sw_strv_len(allow));
 	struct sw_error err;
 
 	if (missing_grant == NULL)
@@ -276,7 +276,7 @@ static void task_on_joined(void *arg, const char *netns, const struct sw_error *
 	struct task *t = arg;
 
 	t->busy = false;
-	if (err != NULL && !task_wants_stop(t)) {
+	if (err != NULL && !task_should_stop(t)) {
 		fail_task(t, err);
 	} else {
 		t->netns = sw_strdup(netns);
@@ -315,7 +315,7 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *ret)
 				.target = (uint16_t)revision->ports[i]->target,
 				.published = (uint16_t)task_host_port(t->assignment->task,
 								      revision->ports[i], i),
-				.host = host,
+				.binding = host,
 			};
 	}
 	return true;
@@ -339,7 +339,7 @@ static void begin_join(struct task *t)
 	}
 	t->busy = t->sandboxed = true;
 	report_state(t, PB__TASK_STATE__TASK_PREPARING, "joining networks");
-	tasks_task_changed(t->tasks, t);
+	tasks_save_if_needed(t->tasks, t);
 	net_sandbox_create(*t->env->net, &sandbox, task_on_joined, t);
 	free((void *)sandbox.ports);
 }
@@ -352,7 +352,7 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
 
 	t->container = c;
 	t->busy = false;
-	if (err != NULL && !task_wants_stop(t))
+	if (err != NULL && !task_should_stop(t))
 		fail_task(t, err);
 	else
 		t->step = err != NULL ? STEP_ENDED : STEP_CREATED;
@@ -364,24 +364,24 @@ static void task_on_created(struct rt_container *c, const struct sw_error *err, 
 /* `task_spec` is a copy of the task's spec; this function fills in its placeholders. */
 static int create_container(struct task *t, Pb__TaskSpec *task_spec, struct sw_error *err)
 {
-	const struct expand_values template_values = task_values(t);
+	const struct expand_values template_values = task_template_values(t);
 	Pb__ContainerSpec *container_spec = task_spec->container;
 	struct sw_id_text id = sw_id(t->id);
-	json_t *values = expand_data(&template_values);
+	json_t *values = expand_build_data(&template_values);
 	struct rt_file *files = NULL;
 	size_t n_files = 0;
 	char short_id[13];
 	int rc = expand_container(container_spec, values, err);
 
 	if (rc == 0)
-		rc = task_files(t, container_spec, values, &files, &n_files, err);
-	for (size_t i = 0; t->env->mount_docker != NULL && i < container_spec->n_mounts; i++)
-		if (container_mounts_docker_socket(container_spec->mounts[i]))
-			t->env->mount_docker(t->env->arg, container_spec->mounts[i]);
+		rc = task_load_files(t, container_spec, values, &files, &n_files, err);
+	for (size_t i = 0; t->env->on_docker_mount != NULL && i < container_spec->n_mounts; i++)
+		if (mount_is_docker_socket(container_spec->mounts[i]))
+			t->env->on_docker_mount(t->env->arg, container_spec->mounts[i]);
 	snprintf(short_id, sizeof short_id, "%.12s", id.s);
 	const char *hostname =
 		container_spec->hostname[0] != 0 ? container_spec->hostname : short_id;
-	sw_autofree char *hosts = task_hosts(t, hostname);
+	sw_autofree char *hosts = task_hosts_file(t, hostname);
 	sw_autofree char *resolv_conf = task_resolv_conf(t);
 	char **labels = task_labels(t), **env = task_resource_env(t);
 	const struct rt_spec spec = {
@@ -436,7 +436,7 @@ static const char health_wait_message[] = "waiting for its health check";
 static void begin_health_checks(struct task *t)
 {
 	t->step = STEP_RUNNING;
-	t->started_ms = 0; /* set when the first probe succeeds */
+	t->up_since_ms = 0; /* set when the first probe succeeds */
 	t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
 	probes_begin(tasks_probes(t->tasks), t, false);
 	tasks_save(t->tasks, t);
@@ -457,13 +457,13 @@ static void mark_healthy(struct task *t)
 	t->status.down = false;
 	if (became_healthy) {
 		task_emit_event(t, TASK_EVENT_HEALTHY);
-		t->started_ms = sw_mono_ms();
+		t->up_since_ms = sw_mono_ms();
 		tasks_save(t->tasks, t);
 	}
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
 }
 
-/* Takes the task out of service at once. task_exited is called once its container has stopped. */
+/* Takes the task out of service at once. task_on_exit is called once its container has stopped. */
 static void stop_unhealthy(struct task *t, const char *probe_output)
 {
 	probes_end(tasks_probes(t->tasks), t);
@@ -476,7 +476,7 @@ static void stop_unhealthy(struct task *t, const char *probe_output)
 	rt_stop(t->container, 0, -1); /* default signal and grace period */
 }
 
-void task_health_changed(struct task *t, const char *probe_output)
+void task_report_health(struct task *t, const char *probe_output)
 {
 	sw_autofree char *message = NULL;
 
@@ -492,7 +492,7 @@ void task_health_changed(struct task *t, const char *probe_output)
 		report_state(t, t->status.state, "unhealthy");
 		return;
 	case HEALTH_HEALTHY:
-		if (t->health.streak == 0) {
+		if (t->health.failing_streak == 0) {
 			mark_healthy(t);
 			return;
 		}
@@ -500,10 +500,11 @@ void task_health_changed(struct task *t, const char *probe_output)
 	case HEALTH_STARTING:
 		break;
 	}
-	message = t->health.streak == 0
+	message = t->health.failing_streak == 0
 			  ? sw_asprintf("health check failed: %s", probe_output)
-			  : sw_asprintf("health check failed (%u of %u): %s", t->health.streak,
-					t->check->retries, probe_output);
+			  : sw_asprintf("health check failed (%u of %u): %s",
+					t->health.failing_streak, t->health_check->retries,
+					probe_output);
 	report_state(t, t->status.state, message);
 }
 
@@ -523,7 +524,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 	t->busy = false;
 	tasks_end_turn(t->tasks, t);
 	if (t->step != STEP_STARTING) {
-		task_advance(t); /* task_exited has already been called */
+		task_advance(t); /* task_on_exit has already been called */
 		return;
 	}
 	if (err == NULL)
@@ -539,7 +540,7 @@ static void task_on_started(struct rt_container *c, const struct sw_error *err, 
 	} else {
 		t->step = STEP_RUNNING;
 		t->status.down = false;
-		t->started_ms = sw_mono_ms();
+		t->up_since_ms = sw_mono_ms();
 		report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
 	}
 	task_advance(t);
@@ -571,12 +572,12 @@ static bool schedule_restart(struct task *t, const struct rt_exit *e, const char
 {
 	uint64_t delay_ms;
 
-	if (task_wants_stop(t) || !restart_begin(t, e, &delay_ms))
+	if (task_should_stop(t) || !restart_schedule(t, e, &delay_ms))
 		return false;
 	sw_autofree char *message =
 		sw_asprintf("restart %u in %.1f s%s%s", t->status.restarts, (double)delay_ms / 1000,
 			    reason[0] != 0 ? ": " : "", reason);
-	t->step = STEP_WAITING;
+	t->step = STEP_AWAITING_RESTART;
 	t->status.down = true;
 	/*
 	 * A healthy task must pass its check again, and an unhealthy one stays unhealthy until it
@@ -590,7 +591,7 @@ static bool schedule_restart(struct task *t, const struct rt_exit *e, const char
 		     t->status.health == PB__TASK_HEALTH__HEALTH_NONE ? PB__TASK_STATE__TASK_RUNNING
 								      : t->status.state,
 		     message);
-	tasks_timer_changed(t->tasks);
+	tasks_rearm_timer(t->tasks);
 	return true;
 }
 
@@ -600,10 +601,10 @@ static bool schedule_restart(struct task *t, const struct rt_exit *e, const char
  */
 static bool keep_exited_standalone(struct task *t)
 {
-	if (!task_is_standalone(t) || task_wants_stop(t) ||
+	if (!task_is_standalone(t) || task_should_stop(t) ||
 	    t->revision->task->standalone->auto_remove)
 		return false;
-	t->step = STEP_WAITING;
+	t->step = STEP_AWAITING_RESTART;
 	t->restart_at_ms = UINT64_MAX;
 	t->desired_running = false;
 	t->status.down = true;
@@ -629,7 +630,7 @@ static void task_on_reset(struct rt_container *c, const struct sw_error *err, vo
 
 	(void)c;
 	t->busy = false;
-	if (err != NULL && !task_wants_stop(t)) {
+	if (err != NULL && !task_should_stop(t)) {
 		fail_task(t, err);
 	} else if (err == NULL) {
 		t->container = NULL;
@@ -654,7 +655,7 @@ void task_restart(struct task *t)
 	task_advance(t);
 }
 
-void task_exited(struct task *t, const struct rt_exit *e)
+void task_on_exit(struct task *t, const struct rt_exit *e)
 {
 	char reason[600] = "";
 	bool stop_requested = t->stop_requested, unhealthy = t->health_error != NULL;
@@ -740,7 +741,7 @@ static void begin_cleanup(struct task *t)
 /* Whether the task's connections have drained, so that the stop signal can be sent. */
 static bool connections_have_drained(struct task *t, pid_t pid)
 {
-	uint64_t now_ms = sw_mono_ms(), accepted = rt_accepted(pid);
+	uint64_t now_ms = sw_mono_ms(), accepted = rt_accepted_count(pid);
 	unsigned queue_length = stop_delay_needs_queue_length(&t->stop_delay, now_ms, accepted)
 					? rt_accept_queue_length(pid)
 					: 0;
@@ -754,7 +755,7 @@ void task_stop_when_idle(struct task *t)
 
 	if (t->sandboxed && pid > 0 && !connections_have_drained(t, pid))
 		return;
-	t->stop_delay.poll_ms = 0;
+	t->stop_delay.next_poll_ms = 0;
 	set_serving(t, false);
 	task_emit_event(t, TASK_EVENT_KILL);
 	rt_stop(t->container, 0, -1); /* default signal and grace period */
@@ -770,11 +771,11 @@ static void advance_shutdown(struct task *t)
 		t->stop_requested = true;
 		probes_end(tasks_probes(t->tasks), t);
 		task_stop_when_idle(t);
-		tasks_timer_changed(t->tasks);
+		tasks_rearm_timer(t->tasks);
 		return;
 	case STEP_STOPPING:
 		return;
-	case STEP_WAITING:
+	case STEP_AWAITING_RESTART:
 	case STEP_ENDED:
 		t->step = STEP_ENDED;
 		t->status.down = false;
@@ -838,13 +839,13 @@ void task_advance(struct task *t)
 {
 	if (t->busy)
 		return;
-	if (task_wants_stop(t))
+	if (task_should_stop(t))
 		advance_shutdown(t);
 	else
 		advance_startup(t);
 }
 
-/* Takes over a container recorded as running; if it has exited, task_exited follows. */
+/* Takes over a container recorded as running; if it has exited, task_on_exit follows. */
 static void adopt_running(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
 	t->step = STEP_RUNNING;
@@ -922,7 +923,7 @@ void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *re
 	switch (rt_state_of(c)) {
 	case RT_RUNNING:
 	case RT_STARTING:
-	case RT_EXITED: /* task_exited follows, even if it exited while no agent was running */
+	case RT_EXITED: /* task_on_exit follows, even if it exited while no agent was running */
 		adopt_running(t, c, record);
 		return;
 	case RT_CREATED:

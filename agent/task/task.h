@@ -23,10 +23,10 @@ enum task_step {
 	STEP_CREATED,
 	STEP_STARTING,
 	STEP_RUNNING,
-	STEP_STOPPING, /* it is being stopped; task_exited follows */
-	STEP_WAITING,  /* it has exited, and awaits a restart in place (restart.c) */
-	STEP_ENDED,    /* its container is kept for its log */
-	STEP_CLEANING, /* its container is being removed */
+	STEP_STOPPING,         /* it is being stopped; task_on_exit follows */
+	STEP_AWAITING_RESTART, /* it has exited, and awaits a restart in place (restart.c) */
+	STEP_ENDED,            /* its container is kept for its log */
+	STEP_CLEANING,         /* its container is being removed */
 	STEP_REMOVED,
 };
 
@@ -39,13 +39,13 @@ struct task {
 	Pb__TaskStatus status; /* owns its message */
 	enum task_step step;
 	enum task_step polled_step; /* its step at the last task_check_stall */
-	unsigned polls;             /* how many times it was checked in that step */
+	unsigned polls_in_step;     /* how many times it was checked in that step */
 	struct rt_container *container;
 	char *netns;    /* path of its network namespace; "" for the host's, or "none" */
 	bool sandboxed; /* its network namespace was requested or taken over, and must be removed */
 	bool egress;    /* it may reach addresses outside its networks */
 	bool removed;   /* no longer assigned: remove everything */
-	bool stop_requested;   /* it is being stopped because task_wants_stop is true */
+	bool stop_requested;   /* it is being stopped because task_should_stop is true */
 	bool stopped_manually; /* tasks_stop was called for this run */
 	bool desired_running;  /* standalone only: it was started, and not stopped since */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
@@ -54,29 +54,29 @@ struct task {
 	 * Monotonic times: when it last started (or, with a health check, became healthy), and when
 	 * the next restart in place is due.
 	 */
-	uint64_t started_ms, restart_at_ms;
+	uint64_t up_since_ms, restart_at_ms;
 	struct stop_delay stop_delay;
 	struct turn turn;          /* its permission to be created now, or its place in the queue */
 	uint32_t cleanup_attempts; /* failed attempts to remove its container */
 	uint32_t consecutive_restarts; /* restarts in place without a stable run in between */
 	struct health health;
-	const struct rt_health *check; /* the container's health check, while it is probed */
-	struct rt_exec *probe;         /* the running probe, or NULL */
-	uint64_t probe_ms;             /* when the probe began, or when the next is due */
-	bool failing;                  /* the last probe failed */
-	int64_t started_wall_ms;       /* wall clock: when the container was last started */
-	uint64_t recorded;             /* digest of the last saved record, or 0 if none was saved */
-	char *health_error;            /* why it is being stopped as unhealthy, or NULL */
+	const struct rt_health *health_check; /* the container's health check, while it is probed */
+	struct rt_exec *probe;                /* the running probe, or NULL */
+	uint64_t probe_at_ms;                 /* when the probe began, or when the next is due */
+	bool probe_failing;                   /* the last probe failed */
+	int64_t started_wall_ms;              /* wall clock: when the container was last started */
+	uint64_t record_digest; /* digest of the last saved record, or 0 if none was saved */
+	char *health_error;     /* why it is being stopped as unhealthy, or NULL */
 };
 
 struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t id);
 void task_free(struct task *t);
 /** Whether the task was removed from this node, or the managers want it shut down. */
-bool task_wants_stop(const struct task *t);
+bool task_should_stop(const struct task *t);
 /** Begins the next step, unless one is in progress. Level-triggered: may be called at any time. */
 void task_advance(struct task *t);
 /** Handles the exit of the task's container. */
-void task_exited(struct task *t, const struct rt_exit *e);
+void task_on_exit(struct task *t, const struct rt_exit *e);
 /**
  * After the agent restarts, restores the task from its record and its container, which may be NULL.
  */
@@ -86,7 +86,7 @@ void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *r)
  * true if its container could not be removed, and task_advance must retry.
  */
 bool task_check_stall(struct task *t);
-/** Restarts a task in STEP_WAITING whose restart delay has passed. */
+/** Restarts a task in STEP_AWAITING_RESTART whose restart delay has passed. */
 void task_restart(struct task *t);
 /**
  * Sends the stop signal to a task in STEP_STOPPING once it has no more connections. Until then,
@@ -97,7 +97,7 @@ void task_stop_when_idle(struct task *t);
  * Reports a change in the task's health, or a failed probe. `text` is the output of the last
  * probe.
  */
-void task_health_changed(struct task *t, const char *text);
+void task_report_health(struct task *t, const char *text);
 /**
  * Fills in the description of the task's network namespace. Returns false if the task uses the
  * host's network or has no network. The caller frees ret->ports.
@@ -126,8 +126,8 @@ static inline bool task_is_kept_stopped(const struct task *t)
 
 static inline void task_emit_event(const struct task *t, enum task_event event)
 {
-	if (t->env->event != NULL)
-		t->env->event(t->env->arg, t->id, event);
+	if (t->env->on_event != NULL)
+		t->env->on_event(t->env->arg, t->id, event);
 }
 
 /* probe.c: health checks. */
@@ -157,11 +157,11 @@ char *wait_reason(enum task_step step, const char *activity, const char *status_
  * Decides whether a task whose container has exited is restarted in place. If so, counts the
  * restart, sets its time and returns true.
  */
-bool restart_begin(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms);
+bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms);
 /**
  * Returns the monotonic time at which the restart is due, or UINT64_MAX if no restart is pending.
  */
-uint64_t restart_next(const struct task *t);
+uint64_t restart_due_ms(const struct task *t);
 
 /* tasks.c: functions for the other files in this folder. */
 /** Whether tasks_drain has been called and some tasks remain. */
@@ -186,7 +186,7 @@ bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id);
  * Saves the task's record if the agent will need it after a restart. Call this when the task's
  * status has changed.
  */
-void tasks_task_changed(struct tasks *tasks, struct task *t);
+void tasks_save_if_needed(struct tasks *tasks, struct task *t);
 /** Removes the task and its record, and frees it. */
 void tasks_delete_task(struct tasks *tasks, struct task *t);
 struct probes *tasks_probes(const struct tasks *tasks);
@@ -196,7 +196,7 @@ void tasks_save(struct tasks *tasks, struct task *t);
  * Sets the timer for the task that is due first. Call this when a task starts to wait for its
  * restart or for its connections to drain.
  */
-void tasks_timer_changed(struct tasks *tasks);
+void tasks_rearm_timer(struct tasks *tasks);
 /**
  * Whether another task of the same slot is still being stopped here. The two must not run together,
  * because they share the slot's volumes. The result is also stored in t->awaits_slot, so that
@@ -217,7 +217,7 @@ void tasks_end_turn(struct tasks *tasks, struct task *t);
 
 /* container_files.c: generated files, labels and variables. The caller frees the results. */
 /** Returns the contents of /etc/hosts. */
-char *task_hosts(const struct task *t, const char *hostname);
+char *task_hosts_file(const struct task *t, const char *hostname);
 /**
  * Returns the contents of /etc/resolv.conf, or NULL if the host's file is used and can't be read.
  */
@@ -230,13 +230,13 @@ char **task_labels(const struct task *t);
  */
 char **task_resource_env(const struct task *t);
 /** Returns the values for template placeholders. The result points into the task. */
-struct expand_values task_values(const struct task *t);
+struct expand_values task_template_values(const struct task *t);
 
 /* secret_files.c */
 /**
  * Returns the task's secrets and configs as files, with placeholders filled in from `values`. The
  * caller frees them with task_files_free, even after a failure.
  */
-int task_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t *values,
-	       struct rt_file **ret, size_t *ret_n, struct sw_error *err);
+int task_load_files(const struct task *t, const Pb__ContainerSpec *spec, const json_t *values,
+		    struct rt_file **ret, size_t *ret_n, struct sw_error *err);
 void task_files_free(struct rt_file *files, size_t n);

@@ -43,12 +43,12 @@ struct tasks {
  */
 static uint64_t next_due_ms(const struct task *t)
 {
-	if (t->step == STEP_STOPPING && t->stop_delay.poll_ms != 0)
-		return t->stop_delay.poll_ms;
-	return restart_next(t);
+	if (t->step == STEP_STOPPING && t->stop_delay.next_poll_ms != 0)
+		return t->stop_delay.next_poll_ms;
+	return restart_due_ms(t);
 }
 
-void tasks_timer_changed(struct tasks *tasks)
+void tasks_rearm_timer(struct tasks *tasks)
 {
 	struct omap_iter it = omap_begin(&tasks->tasks);
 	uint64_t earliest_ms = UINT64_MAX, now_ms = sw_mono_ms();
@@ -79,7 +79,7 @@ static void tasks_on_due(struct sw_timer *timer)
 			task_restart(t);
 	}
 	omap_fini(&due_tasks);
-	tasks_timer_changed(tasks);
+	tasks_rearm_timer(tasks);
 }
 
 static void tasks_on_stall_check(struct sw_timer *timer)
@@ -121,7 +121,7 @@ bool tasks_take_turn(struct tasks *tasks, struct task *t)
 void tasks_end_turn(struct tasks *tasks, struct task *t)
 {
 	if (turns_end(&tasks->turns, &t->turn))
-		sw_later_call(&tasks->resume);
+		sw_later_schedule(&tasks->resume);
 }
 
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
@@ -136,7 +136,7 @@ bool tasks_slot_is_taken(struct tasks *tasks, struct task *t)
 			other->assignment->task->service_id == t->assignment->task->service_id &&
 			other->assignment->task->slot == t->assignment->task->slot &&
 			(other->step == STEP_STOPPING ||
-			 (other->step == STEP_RUNNING && task_wants_stop(other)));
+			 (other->step == STEP_RUNNING && task_should_stop(other)));
 	return t->awaits_slot;
 }
 
@@ -145,7 +145,7 @@ void tasks_release_slot(struct tasks *tasks, const struct task *t)
 	if (t->assignment->task->slot == 0)
 		return;
 	tasks->slot_released = true;
-	sw_later_call(&tasks->resume);
+	sw_later_schedule(&tasks->resume);
 }
 
 struct tasks *tasks_new(const struct tasks_env *env)
@@ -180,11 +180,11 @@ void tasks_save(struct tasks *tasks, struct task *t)
 		record.health_error = t->health_error;
 	if (!task_state_of(t->status.state)->live)
 		record.status = (Pb__TaskStatus *)&t->status;
-	if (records_save(tasks->env.records_dir, &record, &t->recorded, &err) != 0)
+	if (records_save(tasks->env.records_dir, &record, &t->record_digest, &err) != 0)
 		sw_warn("task not recorded", SW_ID("task", t->id), SW_ERR(&err));
 }
 
-void tasks_task_changed(struct tasks *tasks, struct task *t)
+void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 {
 	/*
 	 * A queued task leaves nothing for a restarted agent to take over, and writing a thousand
@@ -235,7 +235,7 @@ static void adopt_record(void *arg, Pb__TaskRecord *takes_record)
 	omap_set(&tasks->tasks, omap_id(t->id), t);
 	if (t->step >= STEP_CREATED && t->step <= STEP_STOPPING && *tasks->env.net != NULL &&
 	    task_fill_sandbox(t, &sandbox)) {
-		const char *netns = net_keep(*tasks->env.net, &sandbox);
+		const char *netns = net_sandbox_keep(*tasks->env.net, &sandbox);
 
 		t->sandboxed = netns != NULL;
 		t->netns = netns != NULL ? sw_strdup(netns) : NULL;
@@ -309,7 +309,7 @@ static void forget_network(struct tasks *tasks, uint64_t network_id)
 	omap_remove(&tasks->networks, omap_id(network_id));
 	msg_free(omap_remove(&tasks->network_specs, omap_id(network_id)));
 	if (*tasks->env.net != NULL)
-		net_forget(*tasks->env.net, network_id);
+		net_forget_network(*tasks->env.net, network_id);
 }
 
 static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
@@ -321,7 +321,7 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 			store_copy(&tasks->network_specs, view->network_id, &view->network->base);
 		omap_set(&tasks->networks, omap_id(view->network_id), tasks);
 		if (*tasks->env.net != NULL)
-			net_apply(*tasks->env.net, view);
+			net_apply_view(*tasks->env.net, view);
 	}
 	for (size_t i = 0; i < m->n_removed_networks; i++)
 		forget_network(tasks, m->removed_networks[i]);
@@ -495,7 +495,7 @@ void tasks_report_all(struct tasks *tasks)
 	struct omap_iter it = omap_begin(&tasks->tasks);
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
-		tasks->env.status(tasks->env.arg, &t->status);
+		tasks->env.on_status(tasks->env.arg, &t->status);
 }
 
 void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_exit *e)
@@ -504,7 +504,7 @@ void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_
 	struct task *t = sw_id_parse(rt_id(c), &id) ? omap_get(&tasks->tasks, omap_id(id)) : NULL;
 
 	if (t != NULL && t->container == c && t->step < STEP_ENDED)
-		task_exited(t, e);
+		task_on_exit(t, e);
 }
 
 void tasks_drain(struct tasks *tasks, void (*cb)(void *), void *arg)
@@ -571,7 +571,7 @@ static void *first_after(const struct omap *map, uint64_t id)
 	return omap_next(&it);
 }
 
-const Pb__Network *tasks_network_next(const struct tasks *tasks, uint64_t after)
+const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after)
 {
 	return first_after(&tasks->network_specs, after);
 }
@@ -604,7 +604,7 @@ bool tasks_task_ended(const struct tasks *tasks, uint64_t task_id)
 	       (task_is_kept_stopped(t) && t->step != STEP_RUNNING);
 }
 
-char *tasks_name(const Pb__TaskAssignment *a)
+char *task_display_name(const Pb__TaskAssignment *a)
 {
 	return a->task->slot != 0 ? sw_asprintf("%s.%u", a->service_name, a->task->slot)
 				  : sw_strdup(a->service_name);
@@ -630,7 +630,7 @@ struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id
 	if (t == NULL)
 		sw_fail(err, SW_ENOTFOUND, "task %s is not on node %s", sw_id(task_id).s,
 			tasks->env.hostname);
-	else if (t->step == STEP_WAITING)
+	else if (t->step == STEP_AWAITING_RESTART)
 		sw_fail(err, SW_EPRECOND, "task %s is waiting to be restarted", sw_id(task_id).s);
 	else if (t->step > STEP_RUNNING)
 		sw_fail(err, SW_EPRECOND, "task %s has ended, or is being stopped",

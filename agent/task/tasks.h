@@ -43,23 +43,23 @@ struct tasks_env {
 	struct img_puller *puller;
 	const char *records_dir, *hostname;
 	const char *arch;       /* the kernel's name for the architecture */
-	char *const *allow;     /* privileges that agent.conf allows (proto/grant.h) */
+	char *const *grants;    /* privileges that agent.conf allows (proto/grant.h) */
 	struct net *const *net; /* *net is NULL while this node is in no cluster */
 	char *const *address;   /* this host's address in the cluster */
 	/**
 	 * Called when a task's status has changed and must be sent to the managers. It may be
 	 * called within any of the functions below.
 	 */
-	void (*status)(void *arg, const Pb__TaskStatus *status);
+	void (*on_status)(void *arg, const Pb__TaskStatus *status);
 	/** Called after each pull, which may have filled the disk. */
-	void (*pulled)(void *arg);
+	void (*on_pulled)(void *arg);
 	/** Reports a container event. The callback must not change the task. May be NULL. */
-	void (*event)(void *arg, uint64_t task_id, enum task_event event);
+	void (*on_event)(void *arg, uint64_t task_id, enum task_event event);
 	/**
 	 * Called before a container mounts a socket of the Docker API. The callback may replace the
 	 * mount's source. May be NULL.
 	 */
-	void (*mount_docker)(void *arg, Pb__Mount *m);
+	void (*on_docker_mount)(void *arg, Pb__Mount *m);
 	void *arg;
 };
 
@@ -86,7 +86,7 @@ bool tasks_task_ended(const struct tasks *tasks, uint64_t task_id);
 struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
 				     struct sw_error *err);
 /** The task's display name: "web.1". The caller frees the result. */
-char *tasks_name(const Pb__TaskAssignment *a);
+char *task_display_name(const Pb__TaskAssignment *a);
 /** Calls back for every task that has a container, in the order of their IDs. */
 void tasks_each_container(const struct tasks *tasks,
 			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
@@ -103,7 +103,7 @@ bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Containe
 int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 /** The first network of this node with an ID above `after`, or NULL. */
-const Pb__Network *tasks_network_next(const struct tasks *tasks, uint64_t after);
+const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after);
 /**
  * Returns the task's container if it is running or waiting to be started. Otherwise returns NULL
  * and sets `err`.

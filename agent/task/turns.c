@@ -18,13 +18,13 @@ bool turns_take(struct turns *t, struct turn *turn)
 {
 	if (turn->granted)
 		return true;
-	if (t->active == t->limit) {
+	if (t->n_granted == t->limit) {
 		if (!sw_list_linked(&turn->link))
 			sw_list_append(&t->waiting, &turn->link);
 		return false;
 	}
 	sw_list_remove(&turn->link);
-	t->active++;
+	t->n_granted++;
 	turn->granted = true;
 	return true;
 }
@@ -35,13 +35,13 @@ bool turns_end(struct turns *t, struct turn *turn)
 	if (!turn->granted)
 		return false;
 	turn->granted = false;
-	t->active--;
+	t->n_granted--;
 	return !sw_list_empty(&t->waiting);
 }
 
 struct turn *turns_next(struct turns *t)
 {
-	struct sw_list *l = t->active < t->limit ? sw_list_pop(&t->waiting) : NULL;
+	struct sw_list *l = t->n_granted < t->limit ? sw_list_pop(&t->waiting) : NULL;
 
 	return l != NULL ? sw_list_entry(l, struct turn, link) : NULL;
 }

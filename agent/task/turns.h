@@ -14,7 +14,7 @@
 
 struct turns {
 	struct sw_list waiting;
-	unsigned active, limit; /* turns that are granted now, and their maximum */
+	unsigned n_granted, limit; /* turns that are granted now, and their maximum */
 };
 
 /** Embedded in the task that takes a turn. */

@@ -19,7 +19,7 @@ static bool is_known_key(const char *key)
 	for (size_t i = 0; i < SW_COUNT(known_keys); i++)
 		if (sw_streq(known_keys[i], key))
 			return true;
-	return sw_after(key, "x-") != NULL;
+	return sw_skip_prefix(key, "x-") != NULL;
 }
 
 /*
@@ -56,7 +56,7 @@ static char **read_tags(struct load *l, const struct yaml_node *build,
 		sw_autofree char *normalized = NULL;
 		struct sw_error err = {0};
 
-		if (spec_image(list->items[i]->text, &normalized, &err) != 0)
+		if (spec_normalize_image(list->items[i]->text, &normalized, &err) != 0)
 			diag_at(l->diag, DIAG_ERROR, list->items[i], &item_path, "%s", err.msg);
 		else
 			tags = sw_strv_add(tags, list->items[i]->text);
@@ -68,7 +68,7 @@ char *load_build_context(const struct load *l, const struct yaml_node *context)
 {
 	if (strstr(context->text, "://") != NULL)
 		return sw_strdup(context->text);
-	return scope_path(scope_of(l, context), context->text);
+	return scope_resolve_path(scope_of(l, context), context->text);
 }
 
 static char *copy_text(const struct yaml_node *map, const char *key)
@@ -102,9 +102,9 @@ static void fill_build(struct load *l, const struct yaml_node *build,
 	const struct yaml_node *context = yaml_get(build, "context");
 
 	b->context = context != NULL ? load_build_context(l, context)
-				     : scope_path(scope_of(l, build), ".");
+				     : scope_resolve_path(scope_of(l, build), ".");
 	b->dockerfile = copy_text(build, "dockerfile");
-	b->inline_text = copy_text(build, "dockerfile_inline");
+	b->dockerfile_inline = copy_text(build, "dockerfile_inline");
 	b->target = copy_text(build, "target");
 	b->network = copy_text(build, "network");
 	b->args = read_pairs(l, build, "args");
@@ -127,7 +127,7 @@ static void add_build(struct load *l, const char *stack, const char *service,
 	b.service = sw_asprintf("%s_%s", stack, service);
 	b.image = image != NULL && *image != 0 ? sw_strdup(image)
 					       : sw_asprintf("%s-%s", stack, service);
-	if (l->options->builds) {
+	if (l->options->with_builds) {
 		warn_ignored_keys(l, build, &path);
 		fill_build(l, build, &path, &b);
 	}
@@ -155,7 +155,7 @@ void compose_build_fini(struct compose_build *b)
 	free(b->image);
 	free(b->context);
 	free(b->dockerfile);
-	free(b->inline_text);
+	free(b->dockerfile_inline);
 	free(b->target);
 	free(b->network);
 	sw_strv_free(b->args);

@@ -27,7 +27,7 @@ static struct yaml_node *report_wrong_type(struct check *c, const struct yaml_no
 static void set_text(struct check *c, struct yaml_node *n, const char *text)
 {
 	n->len = strlen(text);
-	n->text = yaml_pool_str(c->pool, text, n->len);
+	n->text = yaml_pool_strndup(c->pool, text, n->len);
 	n->quoted = true;
 }
 
@@ -52,25 +52,25 @@ static struct yaml_node *check_scalar(struct check *c, enum schema_type type, st
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
 		return report_wrong_type(c, n, path, schema_type_text(type));
 	if (type == ST_INT) {
-		valid = unit_int(n->text, &integer);
+		valid = unit_parse_int(n->text, &integer);
 		if (valid)
 			snprintf(text, sizeof text, "%lld", (long long)integer);
 	} else if (type == ST_NUMBER) {
-		valid = unit_float(n->text, &real) && unit_number_text(n->text, text);
+		valid = unit_parse_float(n->text, &real) && unit_normalize_number(n->text, text);
 	} else if (type == ST_BOOL) {
-		valid = unit_bool(n->text, &boolean);
+		valid = unit_parse_bool(n->text, &boolean);
 		if (valid)
 			strcpy(text, boolean ? "true" : "false");
 	} else if (type == ST_DURATION) {
-		valid = unit_duration(n->text, &integer) && integer >= 0;
+		valid = unit_parse_duration(n->text, &integer) && integer >= 0;
 	} else if (type == ST_BYTES) {
-		valid = unit_bytes(n->text, 1024, &integer) && !is_fractional_bytes(n->text);
+		valid = unit_parse_bytes(n->text, 1024, &integer) && !is_fractional_bytes(n->text);
 	}
 	if (!valid)
 		return report_wrong_type(c, n, path, schema_type_text(type));
 	if (type == ST_INT || type == ST_NUMBER || type == ST_BOOL) {
 		set_text(c, n, text);
-		n->number = true;
+		n->bare_literal = true;
 	}
 	n->quoted = true; /* so that later steps treat "" and "null" as strings */
 	return n;
@@ -85,10 +85,10 @@ static struct yaml_node *check_text_list(struct check *c, struct yaml_node *n,
 	if (n->kind == YAML_SCALAR && !yaml_is_null(n)) {
 		list = yaml_new(c->pool, YAML_SEQ, n);
 		list->override = n->override;
-		yaml_push(c->pool, list, n);
+		yaml_append_item(c->pool, list, n);
 	}
 	if (list->kind != YAML_SEQ)
-		return report_wrong_type(c, n, path, schema_type_text(ST_TEXTS));
+		return report_wrong_type(c, n, path, schema_type_text(ST_TEXT_LIST));
 	for (size_t i = 0; i < list->n; i++) {
 		struct compose_path child_path = {path, NULL, i};
 		struct yaml_node *item = check_scalar(c, ST_TEXT, list->items[i], &child_path);
@@ -110,7 +110,7 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
 		return check_text_list(c, n, path);
 	if (n->kind != YAML_SCALAR || yaml_is_null(n))
 		return report_wrong_type(c, n, path, schema_type_text(ST_COMMAND));
-	words = unit_words(n->text);
+	words = unit_split_words(n->text);
 	if (words == NULL) {
 		diag_at(c->diag, DIAG_ERROR, n, path, "a quote is not closed in \"%.80s\"",
 			n->text);
@@ -118,7 +118,7 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
 	}
 	list = yaml_new(c->pool, YAML_SEQ, n);
 	for (size_t i = 0; i < sw_strv_len(words); i++)
-		yaml_push(c->pool, list, yaml_new_text(c->pool, words[i], n));
+		yaml_append_item(c->pool, list, yaml_new_text(c->pool, words[i], n));
 	sw_strv_free(words);
 	return list;
 }
@@ -132,7 +132,7 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 		report_wrong_type(c, n, path, "a single value");
 		return false;
 	}
-	if (!n->quoted && unit_number_text(n->text, text))
+	if (!n->quoted && unit_normalize_number(n->text, text))
 		set_text(c, n, text);
 	return true;
 }
@@ -161,7 +161,7 @@ static void add_pair_from_item(struct check *c, const struct schema_key *k, stru
 		existing->value = value;
 		return;
 	}
-	yaml_put(c->pool, map, yaml_new_text(c->pool, key, item), value);
+	yaml_append_pair(c->pool, map, yaml_new_text(c->pool, key, item), value);
 }
 
 bool check_list_length(struct check *c, const struct yaml_node *list,
@@ -250,7 +250,7 @@ static struct yaml_node *check_named_objects(struct check *c, const struct schem
 			n->damaged = true;
 			continue;
 		}
-		check_level(c, k->sub, pair->value, &child_path);
+		check_level(c, k->sublevel, pair->value, &child_path);
 		n->pairs[kept++] = *pair;
 	}
 	n->damaged |= kept < n->n;
@@ -272,7 +272,7 @@ static struct yaml_node *check_object_list(struct check *c, const struct schema_
 			report_wrong_type(c, n->items[i], &child_path, "a mapping");
 			continue;
 		}
-		check_level(c, k->sub, n->items[i], &child_path);
+		check_level(c, k->sublevel, n->items[i], &child_path);
 		n->items[kept++] = n->items[i];
 	}
 	n->n = kept;
@@ -286,15 +286,15 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 
 	if (n->reset || (k->nullable && yaml_is_null(n)))
 		return n;
-	if (k->normal)
-		n = k->normal(c, n, path);
+	if (k->normalize)
+		n = k->normalize(c, n, path);
 	if (n == NULL)
 		return NULL;
 	n->override |= override;
 	switch (k->type) {
 	case ST_ANY:
 		return n;
-	case ST_TEXTS:
+	case ST_TEXT_LIST:
 		return check_text_list(c, n, path);
 	case ST_COMMAND:
 		return check_command(c, n, path);
@@ -307,7 +307,7 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 	case ST_OBJECT:
 		if (n->kind != YAML_MAP)
 			return report_wrong_type(c, n, path, schema_type_text(k->type));
-		check_level(c, k->sub, n, path);
+		check_level(c, k->sublevel, n, path);
 		return n;
 	default:
 		return check_scalar(c, k->type, n, path);
@@ -335,10 +335,11 @@ static bool check_key(struct check *c, const struct schema_level *level, const s
 		diag_at(c->diag, DIAG_ERROR, pair->key, path, "is not supported: %s", k->note);
 		return false;
 	}
-	if (!synthetic && k->since != SCHEMA_SPEC && k->since > c->minor) {
+	if (!synthetic && k->since_minor != SCHEMA_COMPOSE_SPEC &&
+	    k->since_minor > c->minor_version) {
 		diag_at(c->diag, DIAG_ERROR, pair->key, path,
-			"unknown key in version 3.%u; it needs version \"3.%u\" or none", c->minor,
-			k->since);
+			"unknown key in version 3.%u; it needs version \"3.%u\" or none",
+			c->minor_version, k->since_minor);
 		return false;
 	}
 	return true;
@@ -350,8 +351,9 @@ static bool check_pair(struct check *c, const struct schema_level *level, struct
 	const struct schema_key *k = schema_find(level, pair->key->text);
 	struct yaml_node *n;
 
-	if (k == NULL && (level->others == LEVEL_OPEN ||
-			  (level->others == LEVEL_EXTENDED && sw_after(pair->key->text, "x-"))))
+	if (k == NULL &&
+	    (level->unknown_keys == LEVEL_OPEN ||
+	     (level->unknown_keys == LEVEL_EXTENSIBLE && sw_skip_prefix(pair->key->text, "x-"))))
 		return true;
 	if (!check_key(c, level, k, pair, synthetic, path))
 		return false;
@@ -378,7 +380,7 @@ static void check_level(struct check *c, const struct schema_level *level, struc
 			map->damaged = true;
 	}
 	map->n = kept;
-	for (size_t i = 0; i < level->n && !map->damaged; i++)
+	for (size_t i = 0; i < level->n_keys && !map->damaged; i++)
 		if (level->keys[i].required && yaml_get(map, level->keys[i].name) == NULL)
 			diag_at(c->diag, DIAG_ERROR, map, path, "%s is required",
 				level->keys[i].name);

@@ -12,8 +12,8 @@
 struct check {
 	struct yaml_pool *pool;
 	struct diag *diag;
-	unsigned minor;   /* the x in the file's version, 3.x */
-	bool stack_rules; /* the rules of `docker stack deploy` apply, not Compose's */
+	unsigned minor_version; /* the x in the file's version, 3.x */
+	bool stack_rules;       /* the rules of `docker stack deploy` apply, not Compose's */
 };
 
 /** Normalises `root` (a mapping) in place. Reports errors, and drops the invalid values. */

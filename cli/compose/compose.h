@@ -50,27 +50,27 @@ struct compose_options {
 	compose_read_fn read;     /* if NULL, files are read from disk or stdin */
 	void *arg;                /* passed to `getenv` and `read` */
 	bool no_interpolation;    /* leave variables unexpanded */
-	bool builds;              /* fill in all fields of compose_result.builds */
+	bool with_builds;         /* fill in all fields of compose_result.builds */
 	/* Do not create a StackSpec or read the files of configs and secrets. */
 	bool config_only;
 	/* The format of compose_result.config. */
-	enum { COMPOSE_NO_CONFIG, COMPOSE_YAML, COMPOSE_JSON } config;
+	enum { COMPOSE_NO_CONFIG, COMPOSE_YAML, COMPOSE_JSON } config_format;
 };
 
 struct compose_build { /* a service's `build:` */
 	char *service; /* full name: STACK_SERVICE */
 	char *image;   /* name for the image: the service's `image`, or STACK-SERVICE */
 	char *context; /* an absolute path */
-	char *dockerfile, *inline_text, *target, *network; /* empty if not specified */
-	char **args, **labels;                             /* NAME=value */
-	char **tags;                                       /* additional names */
+	char *dockerfile, *dockerfile_inline, *target, *network; /* empty if not specified */
+	char **args, **labels;                                   /* NAME=value */
+	char **tags;                                             /* additional names */
 	bool no_cache, pull;
 };
 void compose_build_fini(struct compose_build *b);
 
-struct compose_place { /* the position of a service, network, volume, secret or config */
-	char *what;    /* how the manager's messages refer to it, e.g. "service shop_web" */
-	char *where;   /* e.g. "stack.yml:12:3: services.web" */
+struct compose_place {  /* the position of a service, network, volume, secret or config */
+	char *object;   /* how the manager's messages refer to it, e.g. "service shop_web" */
+	char *position; /* e.g. "stack.yml:12:3: services.web" */
 };
 
 struct compose_result {

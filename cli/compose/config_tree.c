@@ -58,7 +58,7 @@ static struct yaml_node *unquoted_node(struct load *l, const char *text,
 {
 	struct yaml_node *n = yaml_new_text(l->pool, text, origin);
 
-	n->number = true;
+	n->bare_literal = true;
 	return n;
 }
 
@@ -67,8 +67,8 @@ static struct yaml_node *render_duration(struct load *l, const struct yaml_node 
 	int64_t ns = 0;
 	char text[40];
 
-	(void)unit_duration(n->text, &ns);
-	unit_duration_text(ns, text);
+	(void)unit_parse_duration(n->text, &ns);
+	unit_format_duration(ns, text);
 	return yaml_new_text(l->pool, text, n);
 }
 
@@ -78,7 +78,7 @@ static struct yaml_node *render_bytes(struct load *l, const char *level, const c
 	int64_t bytes = 0;
 	char text[24];
 
-	(void)unit_bytes(n->text, 1024, &bytes);
+	(void)unit_parse_bytes(n->text, 1024, &bytes);
 	snprintf(text, sizeof text, "%lld", (long long)bytes);
 	if (IS_LISTED(sizes_as_strings, level, key))
 		return yaml_new_text(l->pool, text, n);
@@ -95,7 +95,7 @@ static struct yaml_node *render_build_context(struct load *l, struct yaml_node *
 
 static struct yaml_node *render_path(struct load *l, const struct yaml_node *n)
 {
-	sw_autofree char *absolute = scope_path(scope_of(l, n), n->text);
+	sw_autofree char *absolute = scope_resolve_path(scope_of(l, n), n->text);
 
 	return yaml_new_text(l->pool, absolute, n);
 }
@@ -107,18 +107,18 @@ static struct yaml_node *render_untyped(struct load *l, const struct yaml_node *
 	char text[64];
 	bool boolean;
 
-	if (n->kind == YAML_SCALAR && !n->quoted && unit_number_text(n->text, text))
+	if (n->kind == YAML_SCALAR && !n->quoted && unit_normalize_number(n->text, text))
 		return unquoted_node(l, text, n);
-	if (n->kind == YAML_SCALAR && !n->quoted && unit_bool(n->text, &boolean))
+	if (n->kind == YAML_SCALAR && !n->quoted && unit_parse_bool(n->text, &boolean))
 		return unquoted_node(l, boolean ? "true" : "false", n);
 	if (n->kind == YAML_SCALAR)
 		*out = *n;
 	for (size_t i = 0; n->kind != YAML_SCALAR && i < n->n; i++)
 		if (n->kind == YAML_SEQ)
-			yaml_push(l->pool, out, render_untyped(l, n->items[i]));
+			yaml_append_item(l->pool, out, render_untyped(l, n->items[i]));
 		else
-			yaml_put(l->pool, out, n->pairs[i].key,
-				 render_untyped(l, n->pairs[i].value));
+			yaml_append_pair(l->pool, out, n->pairs[i].key,
+					 render_untyped(l, n->pairs[i].value));
 	return out;
 }
 
@@ -165,15 +165,15 @@ static struct yaml_node *render_named_objects(struct load *l, const struct schem
 		struct yaml_node *key = map->pairs[i].key, *value;
 
 		if (as_list) {
-			yaml_push(l->pool, out, yaml_new_text(l->pool, key->text, key));
+			yaml_append_item(l->pool, out, yaml_new_text(l->pool, key->text, key));
 			continue;
 		}
-		value = short_form(l, k->sub, map->pairs[i].value);
+		value = short_form(l, k->sublevel, map->pairs[i].value);
 		if (value == NULL)
-			value = render_level(l, k->sub, map->pairs[i].value);
+			value = render_level(l, k->sublevel, map->pairs[i].value);
 		if (yaml_get_text(value, "external") && yaml_get(value, "name") == NULL)
 			yaml_set(l->pool, value, "name", yaml_new_text(l->pool, key->text, key));
-		yaml_put(l->pool, out, key, value);
+		yaml_append_pair(l->pool, out, key, value);
 	}
 	return out;
 }
@@ -184,15 +184,15 @@ static struct yaml_node *render_list(struct load *l, const struct schema_key *k,
 	struct yaml_node *out = yaml_new(l->pool, YAML_SEQ, list);
 
 	for (size_t i = 0; i < list->n; i++) {
-		struct yaml_node *item = short_form(l, k->sub, list->items[i]);
+		struct yaml_node *item = short_form(l, k->sublevel, list->items[i]);
 		const char *type;
 
 		if (item == NULL)
-			item = render_level(l, k->sub, list->items[i]);
+			item = render_level(l, k->sublevel, list->items[i]);
 		type = yaml_get_text(item, "type");
 		if (type && sw_streq(type, "bind") && yaml_get_text(item, "source"))
 			yaml_set(l->pool, item, "source", render_path(l, yaml_get(item, "source")));
-		yaml_push(l->pool, out, item);
+		yaml_append_item(l->pool, out, item);
 	}
 	return out;
 }
@@ -218,7 +218,7 @@ static struct yaml_node *render_value(struct load *l, const struct schema_level 
 	if (k->type == ST_LIST && n->kind == YAML_SEQ)
 		return render_list(l, k, n);
 	if (k->type == ST_OBJECT)
-		return n->kind == YAML_MAP ? render_level(l, k->sub, n) : NULL;
+		return n->kind == YAML_MAP ? render_level(l, k->sublevel, n) : NULL;
 	if (k->type == ST_BOOL && sw_streq(n->text, "false") && !may_default_to_true(k->name))
 		return NULL;
 	if (is_zero && IS_LISTED(omitted_if_zero, level->name, k->name))
@@ -246,7 +246,7 @@ static struct yaml_node *render_level(struct load *l, const struct schema_level 
 					    : render_untyped(l, pair->value);
 
 		if (value)
-			yaml_put(l->pool, out, pair->key, value);
+			yaml_append_pair(l->pool, out, pair->key, value);
 	}
 	return out;
 }
@@ -257,12 +257,12 @@ static struct yaml_node *render_level(struct load *l, const struct schema_level 
  */
 static struct yaml_node *escape_text(struct load *l, struct yaml_node *n)
 {
-	bool name_is_deferred = sw_streq(l->name, LOAD_NAME_PLACEHOLDER);
+	bool name_is_deferred = sw_streq(l->stack_name, LOAD_NAME_PLACEHOLDER);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * n->len + 1);
 	struct yaml_node *out = n;
 
 	for (const char *p = n->text; *p; p++) {
-		if (*p == '$' && !(name_is_deferred && sw_after(p, LOAD_NAME_PLACEHOLDER)))
+		if (*p == '$' && !(name_is_deferred && sw_skip_prefix(p, LOAD_NAME_PLACEHOLDER)))
 			sw_buf_addc(&b, '$');
 		sw_buf_addc(&b, *p);
 	}
@@ -280,9 +280,9 @@ static struct yaml_node *escape_tree(struct load *l, struct yaml_node *n)
 		return escape_text(l, n);
 	out = yaml_new(l->pool, n->kind, n);
 	for (size_t i = 0; n->kind == YAML_SEQ && i < n->n; i++)
-		yaml_push(l->pool, out, escape_tree(l, n->items[i]));
+		yaml_append_item(l->pool, out, escape_tree(l, n->items[i]));
 	for (size_t i = 0; n->kind == YAML_MAP && i < n->n; i++)
-		yaml_put(l->pool, out, n->pairs[i].key, escape_tree(l, n->pairs[i].value));
+		yaml_append_pair(l->pool, out, n->pairs[i].key, escape_tree(l, n->pairs[i].value));
 	return out;
 }
 

@@ -28,12 +28,12 @@ bool convert_bool(const struct yaml_node *map, const char *key)
 	return s && sw_streq(s, "true");
 }
 
-uint64_t convert_ms(const struct yaml_node *map, const char *key)
+uint64_t convert_duration_ms(const struct yaml_node *map, const char *key)
 {
 	const char *s = yaml_get_text(map, key);
 	int64_t ns = 0;
 
-	return s && unit_duration(s, &ns) ? unit_ms(ns) : 0;
+	return s && unit_parse_duration(s, &ns) ? unit_ns_to_ms(ns) : 0;
 }
 
 uint64_t convert_bytes(const struct yaml_node *map, const char *key)
@@ -41,7 +41,7 @@ uint64_t convert_bytes(const struct yaml_node *map, const char *key)
 	const char *s = yaml_get_text(map, key);
 	int64_t bytes = 0;
 
-	return s && unit_bytes(s, 1024, &bytes) ? (uint64_t)bytes : 0;
+	return s && unit_parse_bytes(s, 1024, &bytes) ? (uint64_t)bytes : 0;
 }
 
 static int compare_by_key(const void *pa, const void *pb)
@@ -70,7 +70,7 @@ void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue **
 	convert_sort_pairs(*pairs, *n);
 }
 
-void convert_texts(const struct yaml_node *map, const char *key, char ***strings, size_t *n)
+void convert_strings(const struct yaml_node *map, const char *key, char ***strings, size_t *n)
 {
 	const struct yaml_node *list = yaml_get(map, key);
 
@@ -91,8 +91,8 @@ void convert_error(struct convert *c, const struct yaml_node *node, const struct
 	diag_at(c->load->diag, DIAG_ERROR, node, key ? &key_path : path, "%s", message);
 }
 
-uint64_t convert_count(struct convert *c, const struct yaml_node *map, const char *key,
-		       uint64_t fallback, uint64_t max, const struct compose_path *path)
+uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char *key,
+		      uint64_t fallback, uint64_t max, const struct compose_path *path)
 {
 	int64_t value;
 
@@ -132,13 +132,14 @@ bool convert_is_external(const struct yaml_node *object)
 	return convert_bool(object, "external");
 }
 
-char *convert_name(struct convert *c, const struct yaml_node *object, const char *key)
+char *convert_full_name(struct convert *c, const struct yaml_node *object, const char *key)
 {
 	const char *name = yaml_get_text(object, "name");
 
 	if (name && *name)
 		return sw_strdup(name);
-	return convert_is_external(object) ? sw_strdup(key) : sw_asprintf("%s_%s", c->stack, key);
+	return convert_is_external(object) ? sw_strdup(key)
+					   : sw_asprintf("%s_%s", c->stack_name, key);
 }
 
 static int compare_by_name(const void *pa, const void *pb)
@@ -160,7 +161,7 @@ static void find_awaited_services(struct convert *c, const struct yaml_node *ser
 				yaml_get_text(depends_on->pairs[k].value, "condition");
 
 			if (condition && sw_streq(condition, "service_completed_successfully"))
-				sw_strmap_set(&c->awaited, depends_on->pairs[k].key->text,
+				sw_strmap_set(&c->awaited_services, depends_on->pairs[k].key->text,
 					      c /* dummy */);
 		}
 	}
@@ -168,7 +169,7 @@ static void find_awaited_services(struct convert *c, const struct yaml_node *ser
 
 Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml_node *root)
 {
-	struct convert c = {.load = l, .stack = name, .root = root};
+	struct convert c = {.load = l, .stack_name = name, .root = root};
 	const struct yaml_node *services = yaml_get(root, "services");
 
 	c.spec = CONVERT_NEW(Pb__StackSpec, PB__STACK_SPEC__INIT);
@@ -177,7 +178,7 @@ Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml
 	for (size_t i = 0; services && services->kind == YAML_MAP && i < services->n; i++)
 		convert_service(&c, services->pairs[i].key->text, services->pairs[i].value);
 	if (!l->stack_rules)
-		convert_names(&c);
+		convert_aliases(&c);
 	/* Sorted by name, so that reordering the file does not change the stack. */
 	if (c.spec->n_services > 1)
 		qsort(c.spec->services, c.spec->n_services, sizeof *c.spec->services,
@@ -187,6 +188,6 @@ Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml
 	sw_strmap_fini(&c.used_volumes, NULL);
 	sw_strmap_fini(&c.used_secrets, NULL);
 	sw_strmap_fini(&c.used_configs, NULL);
-	sw_strmap_fini(&c.awaited, NULL);
+	sw_strmap_fini(&c.awaited_services, NULL);
 	return c.spec;
 }

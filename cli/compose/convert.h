@@ -9,13 +9,14 @@
 /** The state of one conversion. */
 struct convert {
 	struct load *load;
-	const char *stack;
+	const char *stack_name;
 	const struct yaml_node *root;
 	Pb__StackSpec *spec;
 	/* These maps serve as sets of the file's keys; their values are dummies. */
 	struct sw_strmap used_networks; /* the networks that some service uses */
 	struct sw_strmap used_volumes, used_secrets, used_configs;
-	struct sw_strmap awaited; /* keys of the services that must complete before others start */
+	struct sw_strmap
+		awaited_services; /* keys of the services that must complete before others start */
 };
 
 /** Allocates a protobuf message with the initial value `init`. */
@@ -33,15 +34,15 @@ void *convert_new(const void *initial);
  */
 int64_t convert_int(const struct yaml_node *map, const char *key, int64_t fallback);
 bool convert_bool(const struct yaml_node *map, const char *key);
-uint64_t convert_ms(const struct yaml_node *map, const char *key);
+uint64_t convert_duration_ms(const struct yaml_node *map, const char *key);
 uint64_t convert_bytes(const struct yaml_node *map, const char *key);
 void convert_pairs(const struct yaml_node *map, const char *key, Pb__KeyValue ***pairs, size_t *n);
-void convert_texts(const struct yaml_node *map, const char *key, char ***strings, size_t *n);
+void convert_strings(const struct yaml_node *map, const char *key, char ***strings, size_t *n);
 /**
  * Like convert_int, but reports an error and returns 0 if the number is negative or above `max`.
  */
-uint64_t convert_count(struct convert *c, const struct yaml_node *map, const char *key,
-		       uint64_t fallback, uint64_t max, const struct compose_path *path);
+uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char *key,
+		      uint64_t fallback, uint64_t max, const struct compose_path *path);
 /**
  * Returns the index in `names` (NULL-terminated) of the text under `key`. Returns 0 if the key is
  * missing, and also, after reporting an error, if the text is not listed.
@@ -58,7 +59,7 @@ void convert_sort_pairs(Pb__KeyValue **pairs, size_t n);
  * is its `name` if it has one. Otherwise it is `key`, prefixed with the stack's name and "_" unless
  * the object is external. The caller frees.
  */
-char *convert_name(struct convert *c, const struct yaml_node *object, const char *key);
+char *convert_full_name(struct convert *c, const struct yaml_node *object, const char *key);
 bool convert_is_external(const struct yaml_node *object);
 
 /** Converts the service that is defined under `key`, and appends it to c->spec. */
@@ -67,7 +68,7 @@ void convert_service(struct convert *c, const char *key, const struct yaml_node 
  * Adds the aliases from `container_name` and `links`. Call it once all services have been
  * converted.
  */
-void convert_names(struct convert *c);
+void convert_aliases(struct convert *c);
 /** These convert one part of `service` into `out`. `path` is the service's path. */
 void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *service,
 		       const struct compose_path *path);
@@ -78,7 +79,7 @@ void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_n
 /** Converts the top-level networks, volumes, secrets and configs. Call it after the services. */
 void convert_objects(struct convert *c);
 /** These warn about values that have no effect, and report unsupported ones as errors. */
-void convert_service_effects(struct convert *c, const struct yaml_node *service,
-			     const struct compose_path *path);
-void convert_network_effects(struct convert *c, const struct yaml_node *network,
-			     const struct compose_path *path);
+void convert_check_service(struct convert *c, const struct yaml_node *service,
+			   const struct compose_path *path);
+void convert_check_network(struct convert *c, const struct yaml_node *network,
+			   const struct compose_path *path);

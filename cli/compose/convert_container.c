@@ -64,9 +64,9 @@ static void copy_plain_keys(Pb__ContainerSpec *out, const struct yaml_node *serv
 		*(protobuf_c_boolean *)(void *)(base + bool_keys[i].offset) =
 			convert_bool(service, bool_keys[i].key);
 	for (size_t i = 0; i < SW_COUNT(list_keys); i++)
-		convert_texts(service, list_keys[i].key,
-			      (char ***)(void *)(base + list_keys[i].offset),
-			      (size_t *)(void *)(base + list_keys[i].count_offset));
+		convert_strings(service, list_keys[i].key,
+				(char ***)(void *)(base + list_keys[i].offset),
+				(size_t *)(void *)(base + list_keys[i].count_offset));
 }
 
 static int compare_strings(const void *a, const void *b)
@@ -103,7 +103,7 @@ static void convert_healthcheck(struct convert *c, Pb__ContainerSpec *out,
 		return;
 	health = CONVERT_NEW(Pb__Healthcheck, PB__HEALTHCHECK__INIT);
 	out->healthcheck = health;
-	convert_texts(node, "test", &health->test, &health->n_test);
+	convert_strings(node, "test", &health->test, &health->n_test);
 	if (convert_bool(node, "disable")) {
 		if (test && !(health->n_test == 1 && sw_streq(health->test[0], "NONE")))
 			convert_error(c, test, &key_path, "test",
@@ -116,11 +116,11 @@ static void convert_healthcheck(struct convert *c, Pb__ContainerSpec *out,
 			      "must begin with NONE, CMD or CMD-SHELL, not \"%.60s\"",
 			      health->test[0]);
 	}
-	health->interval_ms = convert_ms(node, "interval");
-	health->timeout_ms = convert_ms(node, "timeout");
-	health->start_period_ms = convert_ms(node, "start_period");
-	health->start_interval_ms = convert_ms(node, "start_interval");
-	health->retries = (uint32_t)convert_count(c, node, "retries", 0, 1000000, &key_path);
+	health->interval_ms = convert_duration_ms(node, "interval");
+	health->timeout_ms = convert_duration_ms(node, "timeout");
+	health->start_period_ms = convert_duration_ms(node, "start_period");
+	health->start_interval_ms = convert_duration_ms(node, "start_interval");
+	health->retries = (uint32_t)convert_uint(c, node, "retries", 0, 1000000, &key_path);
 }
 
 /*
@@ -156,15 +156,15 @@ static void convert_file_refs(struct convert *c, const struct yaml_node *service
 			continue;
 		}
 		sw_strmap_set(used, source, (void *)c /* dummy */);
-		name = convert_name(c, definition, source);
+		name = convert_full_name(c, definition, source);
 		default_target = sw_asprintf("%s%s", target_prefix, source);
 		file = CONVERT_NEW(Pb__FileRef, PB__FILE_REF__INIT);
 		msg_set_str(&file->name, name);
 		msg_set_str(&file->target, target && *target ? target : default_target);
 		msg_set_str(&file->uid, uid && *uid ? uid : "0");
 		msg_set_str(&file->gid, gid && *gid ? gid : "0");
-		file->mode = (uint32_t)convert_count(c, ref, "mode", 0444 /* default */, 07777,
-						     &item_path);
+		file->mode = (uint32_t)convert_uint(c, ref, "mode", 0444 /* default */, 07777,
+						    &item_path);
 		msg_add(out, n, file);
 	}
 }
@@ -211,7 +211,7 @@ static void convert_devices(struct convert *c, Pb__ContainerSpec *out,
 		struct sw_error err = {0};
 		Pb__Device *d;
 
-		if (spec_device(list->items[i]->text, &d, &err))
+		if (spec_parse_device(list->items[i]->text, &d, &err))
 			convert_error(c, list->items[i], &item_path, NULL, "%s", err.msg);
 		else
 			msg_add(&out->devices, &out->n_devices, d);
@@ -242,12 +242,12 @@ void convert_container(struct convert *c, Pb__ContainerSpec *out, const struct y
 	out->entrypoint_set = entrypoint && entrypoint->kind == YAML_SEQ;
 	convert_environment(out, service);
 	convert_pairs(service, "labels", &out->labels, &out->n_labels);
-	msg_kv_set(&out->labels, &out->n_labels, "com.docker.stack.namespace", c->stack);
+	msg_kv_set(&out->labels, &out->n_labels, "com.docker.stack.namespace", c->stack_name);
 	convert_sort_pairs(out->labels, out->n_labels);
 	convert_pairs(service, "sysctls", &out->sysctls, &out->n_sysctls);
 	if (yaml_get_text(service, "stop_grace_period")) {
 		out->_stop_grace_case = PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS;
-		out->stop_grace_ms = convert_ms(service, "stop_grace_period");
+		out->stop_grace_ms = convert_duration_ms(service, "stop_grace_period");
 	}
 	if (yaml_get_text(service, "init")) {
 		out->_init_case = PB__CONTAINER_SPEC___INIT_INIT;

@@ -24,7 +24,7 @@ static bool runs_once(const struct convert *c, const struct yaml_node *service, 
 	const struct yaml_node *deploy = yaml_get(service, "deploy");
 	const char *restart = yaml_get_text(service, "restart");
 
-	return sw_strmap_has(&c->awaited, key) && yaml_get(deploy, "mode") == NULL &&
+	return sw_strmap_has(&c->awaited_services, key) && yaml_get(deploy, "mode") == NULL &&
 	       yaml_get(deploy, "restart_policy") == NULL && yaml_get(deploy, "schedule") == NULL &&
 	       yaml_get(service, "x-cron") == NULL &&
 	       (sw_is_empty(restart) || sw_streq(restart, "no"));
@@ -40,23 +40,23 @@ static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct y
 
 	out->mode = (Pb__ServiceMode)convert_choice(c, deploy, "mode", modes, deploy_path);
 	if (yaml_get_text(deploy, "mode") == NULL &&
-	    (out->schedule != NULL || runs_once(c, service, deploy_path->up->key)))
+	    (out->schedule != NULL || runs_once(c, service, deploy_path->parent->key)))
 		out->mode = PB__SERVICE_MODE__REPLICATED_JOB;
 	if (in_deploy && yaml_get_text(service, "scale") != NULL &&
 	    !sw_streq(yaml_get_text(service, "scale"), yaml_get_text(deploy, "replicas")))
-		convert_error(c, yaml_get(service, "scale"), deploy_path->up, "scale",
+		convert_error(c, yaml_get(service, "scale"), deploy_path->parent, "scale",
 			      "differs from deploy.replicas, which is %.20s",
 			      yaml_get_text(deploy, "replicas"));
 	if (out->mode == PB__SERVICE_MODE__REPLICATED ||
 	    out->mode == PB__SERVICE_MODE__REPLICATED_JOB) {
-		out->replicas = convert_count(c, count_map, count_key, 1, TASKS_MAX,
-					      in_deploy ? deploy_path : deploy_path->up);
+		out->replicas = convert_uint(c, count_map, count_key, 1, TASKS_MAX,
+					     in_deploy ? deploy_path : deploy_path->parent);
 		if (out->mode == PB__SERVICE_MODE__REPLICATED_JOB)
-			out->max_concurrent = convert_count(c, deploy, "max_concurrent",
-							    out->replicas, TASKS_MAX, deploy_path);
+			out->max_concurrent = convert_uint(c, deploy, "max_concurrent",
+							   out->replicas, TASKS_MAX, deploy_path);
 	} else if (yaml_get_text(count_map, count_key)) {
 		convert_error(c, yaml_get(count_map, count_key),
-			      in_deploy ? deploy_path : deploy_path->up, count_key,
+			      in_deploy ? deploy_path : deploy_path->parent, count_key,
 			      "needs mode replicated or replicated-job, not %s", modes[out->mode]);
 	}
 }
@@ -70,12 +70,12 @@ static void convert_history(struct convert *c, Pb__Schedule *out, const struct y
 	if (yaml_get_text(history, "success")) {
 		out->_keep_good_case = PB__SCHEDULE___KEEP_GOOD_KEEP_GOOD;
 		out->keep_good =
-			(uint32_t)convert_count(c, history, "success", 0, HISTORY_MAX, &key_path);
+			(uint32_t)convert_uint(c, history, "success", 0, HISTORY_MAX, &key_path);
 	}
 	if (yaml_get_text(history, "failure")) {
 		out->_keep_bad_case = PB__SCHEDULE___KEEP_BAD_KEEP_BAD;
 		out->keep_bad =
-			(uint32_t)convert_count(c, history, "failure", 0, HISTORY_MAX, &key_path);
+			(uint32_t)convert_uint(c, history, "failure", 0, HISTORY_MAX, &key_path);
 	}
 }
 
@@ -102,7 +102,7 @@ static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node 
 	msg_set_str(&out->timezone, zone ? zone : "");
 	out->overlap = (Pb__Overlap)convert_choice(c, schedule, "overlap", overlaps, &key_path);
 	out->suspend = convert_bool(schedule, "suspend");
-	out->start_deadline_ms = convert_ms(schedule, "start_deadline");
+	out->start_deadline_ms = convert_duration_ms(schedule, "start_deadline");
 	convert_history(c, out, schedule, &key_path);
 	if (cron && sw_cron_parse(cron, &parsed, &err) != 0)
 		convert_error(c, yaml_get(schedule, "cron"), &key_path, "cron", "%s", err.msg);
@@ -120,7 +120,7 @@ static void convert_rebalance(struct convert *c, Pb__ServiceSpec *out,
 			(Pb__Rebalance)convert_choice(c, deploy, "rebalance", words, deploy_path);
 	else
 		out->rebalance = (Pb__Rebalance)convert_choice(c, service, "x-rebalance", words,
-							       deploy_path->up);
+							       deploy_path->parent);
 }
 
 static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct yaml_node *deploy,
@@ -135,22 +135,22 @@ static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct y
 	if (config == NULL)
 		return NULL;
 	out = CONVERT_NEW(Pb__UpdateConfig, PB__UPDATE_CONFIG__INIT);
-	out->parallelism = convert_count(c, config, "parallelism", 1, TASKS_MAX, &key_path);
-	out->delay_ms = convert_ms(config, "delay");
+	out->parallelism = convert_uint(c, config, "parallelism", 1, TASKS_MAX, &key_path);
+	out->delay_ms = convert_duration_ms(config, "delay");
 	out->failure_action = (Pb__FailureAction)convert_choice(c, config, "failure_action",
 								failure_actions, &key_path);
 	out->order = (Pb__UpdateOrder)convert_choice(c, config, "order", update_orders, &key_path);
 	if (yaml_get_text(config, "monitor")) {
 		out->_monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
-		out->monitor_ms = convert_ms(config, "monitor");
+		out->monitor_ms = convert_duration_ms(config, "monitor");
 	}
 	for (size_t i = 0; i < SW_COUNT(deadline_keys); i++) {
 		if (yaml_get_text(config, deadline_keys[i]) == NULL)
 			continue;
 		out->_progress_case = PB__UPDATE_CONFIG___PROGRESS_PROGRESS_MS;
-		out->progress_ms = convert_ms(config, deadline_keys[i]);
+		out->progress_ms = convert_duration_ms(config, deadline_keys[i]);
 	}
-	if (ratio && unit_float(ratio, &out->max_failure_ratio) &&
+	if (ratio && unit_parse_float(ratio, &out->max_failure_ratio) &&
 	    (out->max_failure_ratio < 0 || out->max_failure_ratio > 1))
 		convert_error(c, yaml_get(config, "max_failure_ratio"), &key_path,
 			      "max_failure_ratio", "must be from 0 to 1, not %.40s", ratio);
@@ -173,7 +173,7 @@ static uint64_t convert_cpus(struct convert *c, const struct yaml_node *map,
 
 	if (text == NULL)
 		return 0;
-	if (unit_nano_cpus(text, &nano_cpus) && nano_cpus >= 0)
+	if (unit_parse_nano_cpus(text, &nano_cpus) && nano_cpus >= 0)
 		return (uint64_t)nano_cpus;
 	convert_error(c, yaml_get(map, "cpus"), path, "cpus",
 		      "must be a number of CPUs such as 0.5, not \"%.60s\"", text);
@@ -201,7 +201,7 @@ static void convert_generic_resources(struct convert *c, Pb__Resources *out,
 		}
 		g = CONVERT_NEW(Pb__GenericResource, PB__GENERIC_RESOURCE__INIT);
 		msg_set_str(&g->kind, kind);
-		g->amount = convert_count(c, spec, "value", 0, INT64_MAX, &item_path);
+		g->amount = convert_uint(c, spec, "value", 0, INT64_MAX, &item_path);
 		msg_add(&out->generic, &out->n_generic, g);
 	}
 }
@@ -244,7 +244,7 @@ static void convert_resources(struct convert *c, Pb__TaskSpec *out, const struct
 	if (limits) {
 		ensure_resources(&out->limits)->nano_cpus = convert_cpus(c, limits, &limits_path);
 		out->limits->memory = convert_bytes(limits, "memory");
-		out->limits->pids = convert_count(c, limits, "pids", 0, INT64_MAX, &limits_path);
+		out->limits->pids = convert_uint(c, limits, "pids", 0, INT64_MAX, &limits_path);
 	}
 	if (reservations) {
 		ensure_resources(&out->reservations)->nano_cpus =
@@ -253,19 +253,20 @@ static void convert_resources(struct convert *c, Pb__TaskSpec *out, const struct
 		convert_generic_resources(c, out->reservations, reservations, &reservations_path);
 	}
 	if (yaml_get(service, "cpus"))
-		apply_service_limit(c, service, "cpus", convert_cpus(c, service, deploy_path->up),
-				    yaml_get_text(limits, "cpus"), "limits.cpus",
-				    &ensure_resources(&out->limits)->nano_cpus, deploy_path->up);
+		apply_service_limit(
+			c, service, "cpus", convert_cpus(c, service, deploy_path->parent),
+			yaml_get_text(limits, "cpus"), "limits.cpus",
+			&ensure_resources(&out->limits)->nano_cpus, deploy_path->parent);
 	if (convert_int(service, "pids_limit", -1) > 0)
 		apply_service_limit(c, service, "pids_limit",
 				    (uint64_t)convert_int(service, "pids_limit", 0),
 				    yaml_get_text(limits, "pids"), "limits.pids",
-				    &ensure_resources(&out->limits)->pids, deploy_path->up);
+				    &ensure_resources(&out->limits)->pids, deploy_path->parent);
 	if (yaml_get(service, "mem_reservation"))
-		apply_service_limit(c, service, "mem_reservation",
-				    convert_bytes(service, "mem_reservation"),
-				    yaml_get_text(reservations, "memory"), "reservations.memory",
-				    &ensure_resources(&out->reservations)->memory, deploy_path->up);
+		apply_service_limit(
+			c, service, "mem_reservation", convert_bytes(service, "mem_reservation"),
+			yaml_get_text(reservations, "memory"), "reservations.memory",
+			&ensure_resources(&out->reservations)->memory, deploy_path->parent);
 }
 
 static Pb__RestartPolicy *convert_restart_policy(struct convert *c, const struct yaml_node *policy,
@@ -278,11 +279,11 @@ static Pb__RestartPolicy *convert_restart_policy(struct convert *c, const struct
 	/* "always" (index 3) is an alias of "any". */
 	out->condition = condition == 3 ? PB__RESTART_CONDITION__RESTART_ANY
 					: (Pb__RestartCondition)condition;
-	out->max_attempts = convert_count(c, policy, "max_attempts", 0, INT64_MAX, &key_path);
-	out->window_ms = convert_ms(policy, "window");
+	out->max_attempts = convert_uint(c, policy, "max_attempts", 0, INT64_MAX, &key_path);
+	out->window_ms = convert_duration_ms(policy, "window");
 	if (yaml_get_text(policy, "delay")) {
 		out->_delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-		out->delay_ms = convert_ms(policy, "delay");
+		out->delay_ms = convert_duration_ms(policy, "delay");
 	}
 	return out;
 }
@@ -300,7 +301,7 @@ static Pb__RestartPolicy *convert_restart(struct convert *c, const struct yaml_n
 	if (policy == NULL || *policy == 0)
 		return NULL;
 	out = CONVERT_NEW(Pb__RestartPolicy, PB__RESTART_POLICY__INIT);
-	suffix = sw_after(policy, "on-failure");
+	suffix = sw_skip_prefix(policy, "on-failure");
 	if (sw_streq(policy, "no"))
 		out->condition = PB__RESTART_CONDITION__RESTART_NONE;
 	else if (sw_streq(policy, "always") || sw_streq(policy, "unless-stopped"))
@@ -323,7 +324,7 @@ static bool is_valid_constraint(const char *text)
 {
 	static const char *const operators[] = {"==", "!=", " notin (", " in ("};
 
-	if (sw_after(text, "has ") != NULL || sw_after(text, "!has ") != NULL)
+	if (sw_skip_prefix(text, "has ") != NULL || sw_skip_prefix(text, "!has ") != NULL)
 		return true;
 	for (size_t i = 0; i < SW_COUNT(operators); i++) {
 		const char *op = strstr(text, operators[i]);
@@ -368,7 +369,7 @@ static void convert_placement(struct convert *c, Pb__TaskSpec *out, const struct
 			msg_add_str(&out->placement->spread, &out->placement->n_spread, spread);
 	}
 	out->placement->max_replicas_per_node =
-		convert_count(c, placement, "max_replicas_per_node", 0, INT64_MAX, &key_path);
+		convert_uint(c, placement, "max_replicas_per_node", 0, INT64_MAX, &key_path);
 }
 
 void convert_deploy(struct convert *c, Pb__ServiceSpec *out, const struct yaml_node *service,

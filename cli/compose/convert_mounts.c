@@ -33,7 +33,7 @@ static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_no
 		return;
 	}
 	key = sw_strdup(m->source);
-	name = convert_name(c, volume, key);
+	name = convert_full_name(c, volume, key);
 	msg_set_str(&m->source, name);
 	sw_strmap_set(&c->used_volumes, key, (void *)c /* dummy */);
 	if (convert_is_external(volume))
@@ -42,7 +42,7 @@ static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_no
 	m->cache = convert_bool(volume, "x-cache");
 	convert_pairs(volume, "driver_opts", &m->driver_opts, &m->n_driver_opts);
 	convert_pairs(volume, "labels", &m->labels, &m->n_labels);
-	msg_kv_set(&m->labels, &m->n_labels, "com.docker.stack.namespace", c->stack);
+	msg_kv_set(&m->labels, &m->n_labels, "com.docker.stack.namespace", c->stack_name);
 	convert_sort_pairs(m->labels, m->n_labels);
 }
 
@@ -67,7 +67,7 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 	msg_set_str(&m->subpath, subpath ? subpath : "");
 	convert_pairs(volume, "labels", &m->labels, &m->n_labels);
 	m->tmpfs_size = convert_bytes(tmpfs, "size");
-	m->tmpfs_mode = (uint32_t)convert_count(c, tmpfs, "mode", 0, 07777, path);
+	m->tmpfs_mode = (uint32_t)convert_uint(c, tmpfs, "mode", 0, 07777, path);
 }
 
 /*
@@ -78,7 +78,7 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 static void record_local_folder(struct load *l, const struct yaml_node *source,
 				const struct compose_path *path)
 {
-	sw_autofree char *place = diag_place(l->diag, source, path);
+	sw_autofree char *place = diag_format_place(l->diag, source, path);
 
 	l->local_folders = sw_strv_add(l->local_folders, place);
 }
@@ -108,7 +108,7 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
 		if (m->create_host_path && *source != '/' && *source != '~')
 			record_local_folder(c->load, yaml_get(entry, "source"), path);
 		sw_autofree char *absolute =
-			scope_path(scope_of(c->load, yaml_get(entry, "source")), source);
+			scope_resolve_path(scope_of(c->load, yaml_get(entry, "source")), source);
 
 		msg_set_str(&m->source, absolute);
 	}
@@ -132,11 +132,11 @@ static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struc
 	msg_add(&out->mounts, &out->n_mounts, m);
 	options = option_text && *option_text ? sw_strv_split(option_text, ',') : NULL;
 	for (size_t i = 0; options && options[i]; i++) {
-		const char *size = sw_after(options[i], "size="),
-			   *mode = sw_after(options[i], "mode=");
+		const char *size = sw_skip_prefix(options[i], "size="),
+			   *mode = sw_skip_prefix(options[i], "mode=");
 		int64_t bytes = 0;
 		char *end = NULL;
-		bool valid = size && unit_bytes(size, 1024, &bytes);
+		bool valid = size && unit_parse_bytes(size, 1024, &bytes);
 
 		if (valid)
 			m->tmpfs_size = (uint64_t)bytes;

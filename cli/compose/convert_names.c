@@ -79,7 +79,7 @@ static void add_link(struct name_table *names, size_t service_index, const struc
 				   link->text + target_len + 1, link, path);
 }
 
-void convert_names(struct convert *c)
+void convert_aliases(struct convert *c)
 {
 	struct name_table names = {.convert = c, .services = yaml_get(c->root, "services")};
 	struct compose_path services_path = {NULL, "services", 0};

@@ -15,7 +15,7 @@ static void convert_labels(struct convert *c, const struct yaml_node *object,
 			   Pb__KeyValue ***labels, size_t *n)
 {
 	convert_pairs(object, "labels", labels, n);
-	msg_kv_set(labels, n, STACK_LABEL, c->stack);
+	msg_kv_set(labels, n, STACK_LABEL, c->stack_name);
 	convert_sort_pairs(*labels, *n);
 }
 
@@ -52,7 +52,7 @@ static void convert_ipam(struct convert *c, Pb__NetworkSpec *out, const struct y
 static void convert_network(struct convert *c, const char *key, const struct yaml_node *object,
 			    const struct compose_path *path)
 {
-	sw_autofree char *name = convert_name(c, object, key);
+	sw_autofree char *name = convert_full_name(c, object, key);
 	const char *driver = yaml_get_text(object, "driver");
 	Pb__NetworkSpec *out;
 
@@ -60,7 +60,7 @@ static void convert_network(struct convert *c, const char *key, const struct yam
 		msg_add_str(&c->spec->external_networks, &c->spec->n_external_networks, name);
 		return;
 	}
-	convert_network_effects(c, object, path);
+	convert_check_network(c, object, path);
 	out = CONVERT_NEW(Pb__NetworkSpec, PB__NETWORK_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	msg_set_str(&out->driver, driver && *driver ? driver : "overlay");
@@ -76,7 +76,7 @@ static void convert_network(struct convert *c, const char *key, const struct yam
 
 static void convert_volume(struct convert *c, const char *key, const struct yaml_node *object)
 {
-	sw_autofree char *name = convert_name(c, object, key);
+	sw_autofree char *name = convert_full_name(c, object, key);
 	const char *driver = yaml_get_text(object, "driver");
 	Pb__VolumeSpec *out;
 
@@ -117,8 +117,8 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 		}
 	}
 	if (file) {
-		absolute = scope_path(scope_of(c->load, yaml_get(object, "file")), file);
-		if (load_read(c->load, absolute, max_bytes, &data, &len, &err)) {
+		absolute = scope_resolve_path(scope_of(c->load, yaml_get(object, "file")), file);
+		if (load_read_file(c->load, absolute, max_bytes, &data, &len, &err)) {
 			convert_error(c, yaml_get(object, "file"), path, "file", "%s", err.msg);
 			return false;
 		}
@@ -139,7 +139,7 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 static void convert_secret(struct convert *c, const char *key, const struct yaml_node *object,
 			   const struct compose_path *path)
 {
-	sw_autofree char *name = convert_name(c, object, key);
+	sw_autofree char *name = convert_full_name(c, object, key);
 	const char *template_driver = yaml_get_text(object, "template_driver");
 	Pb__SecretSpec *out;
 
@@ -164,7 +164,7 @@ static void convert_secret(struct convert *c, const char *key, const struct yaml
 static void convert_config(struct convert *c, const char *key, const struct yaml_node *object,
 			   const struct compose_path *path)
 {
-	sw_autofree char *name = convert_name(c, object, key);
+	sw_autofree char *name = convert_full_name(c, object, key);
 	const char *template_driver = yaml_get_text(object, "template_driver");
 	Pb__ConfigSpec *out;
 

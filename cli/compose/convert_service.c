@@ -11,12 +11,12 @@
 static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *key,
 			  const struct yaml_node *service, const struct compose_path *path)
 {
-	sw_autofree char *default_image = sw_asprintf("%s-%s", c->stack, key);
+	sw_autofree char *default_image = sw_asprintf("%s-%s", c->stack_name, key);
 	const char *image = yaml_get_text(service, "image");
 	sw_autofree char *normalized = NULL;
 	struct sw_error err = {0};
 
-	if ((image == NULL || *image == 0) && c->load->options->builds &&
+	if ((image == NULL || *image == 0) && c->load->options->with_builds &&
 	    yaml_get(service, "build") != NULL)
 		image = default_image;
 	if (image == NULL || *image == 0) {
@@ -27,7 +27,7 @@ static void convert_image(struct convert *c, Pb__ServiceSpec *out, const char *k
 					      : "");
 		return;
 	}
-	if (spec_image(image, &normalized, &err)) {
+	if (spec_normalize_image(image, &normalized, &err)) {
 		convert_error(c, yaml_get(service, "image"), path, "image", "%s", err.msg);
 		return;
 	}
@@ -51,18 +51,18 @@ static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct 
 		struct compose_path item_path = {&key_path, NULL, i};
 		Pb__PortConfig *port = CONVERT_NEW(Pb__PortConfig, PB__PORT_CONFIG__INIT);
 
-		port->target = (uint32_t)convert_count(c, entry, "target", 0, 65535, &item_path);
+		port->target = (uint32_t)convert_uint(c, entry, "target", 0, 65535, &item_path);
 		port->published =
-			(uint32_t)convert_count(c, entry, "published", 0, 65535, &item_path);
+			(uint32_t)convert_uint(c, entry, "published", 0, 65535, &item_path);
 		msg_set_str(&port->name, name ? name : "");
 		msg_set_str(&port->host_ip, ip ? ip : "");
 		msg_set_str(&port->interface, interface ? interface : "");
 		if (port->target == 0 && !entry->damaged)
 			convert_error(c, entry, &item_path, NULL, "target is required");
-		if (protocol && !spec_protocol(protocol, &port->protocol))
+		if (protocol && !spec_parse_protocol(protocol, &port->protocol))
 			convert_error(c, yaml_get(entry, "protocol"), &item_path, "protocol",
 				      "\"%.60s\" is not one of tcp, udp, sctp", protocol);
-		if (mode && !spec_publish_mode(mode, &port->mode))
+		if (mode && !spec_parse_publish_mode(mode, &port->mode))
 			convert_error(c, yaml_get(entry, "mode"), &item_path, "mode",
 				      "\"%.60s\" is not one of ingress, host", mode);
 		if (out->endpoint_mode == PB__ENDPOINT_MODE__ENDPOINT_DNSRR &&
@@ -87,7 +87,7 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 	const struct yaml_node *network = yaml_get(networks, network_key);
 	const char *ipv4 = yaml_get_text(settings, "ipv4_address"),
 		   *ipv6 = yaml_get_text(settings, "ipv6_address");
-	sw_autofree char *name = convert_name(c, network, network_key);
+	sw_autofree char *name = convert_full_name(c, network, network_key);
 	Pb__NetworkUse *attachment;
 
 	if (network == NULL && !sw_streq(network_key, "default")) {
@@ -105,7 +105,7 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 	sw_strmap_set(&c->used_networks, network_key, (void *)c /* dummy */);
 	attachment = CONVERT_NEW(Pb__NetworkUse, PB__NETWORK_USE__INIT);
 	msg_set_str(&attachment->name, name);
-	convert_texts(settings, "aliases", &attachment->aliases, &attachment->n_aliases);
+	convert_strings(settings, "aliases", &attachment->aliases, &attachment->n_aliases);
 	msg_add_str(&attachment->aliases, &attachment->n_aliases, service_key);
 	msg_set_str(&attachment->ipv4_address, ipv4 ? ipv4 : "");
 	msg_set_str(&attachment->ipv6_address, ipv6 ? ipv6 : "");
@@ -138,7 +138,8 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 	 * Sharing another service's network may be a security measure (a VPN, for example), so it
 	 * is an error rather than a fallback to a different network.
 	 */
-	if (mode && (sw_after(mode->text, "service:") || sw_after(mode->text, "container:")))
+	if (mode &&
+	    (sw_skip_prefix(mode->text, "service:") || sw_skip_prefix(mode->text, "container:")))
 		convert_error(c, mode, &mode_path, NULL,
 			      "services do not share a network namespace: "
 			      "attach both to the same network, and reach the other by its name");
@@ -171,7 +172,7 @@ static void convert_depends_on(struct convert *c, Pb__ServiceSpec *out, const ch
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		const char *key = map->pairs[i].key->text;
 		struct compose_path item_path = {&key_path, key, 0};
-		sw_autofree char *name = sw_asprintf("%s_%s", c->stack, key);
+		sw_autofree char *name = sw_asprintf("%s_%s", c->stack_name, key);
 
 		if (yaml_get(services, key) == NULL) {
 			const char *required = yaml_get_text(map->pairs[i].value, "required");
@@ -238,21 +239,21 @@ void convert_service(struct convert *c, const char *key, const struct yaml_node 
 {
 	struct compose_path services_path = {NULL, "services", 0}, path = {&services_path, key, 0};
 	Pb__ServiceSpec *out = CONVERT_NEW(Pb__ServiceSpec, PB__SERVICE_SPEC__INIT);
-	sw_autofree char *name = sw_asprintf("%s_%s", c->stack, key);
+	sw_autofree char *name = sw_asprintf("%s_%s", c->stack_name, key);
 
 	out->task = CONVERT_NEW(Pb__TaskSpec, PB__TASK_SPEC__INIT);
 	out->task->container = CONVERT_NEW(Pb__ContainerSpec, PB__CONTAINER_SPEC__INIT);
 	msg_set_str(&out->name, name);
 	convert_deploy(c, out, service, &path);
 	convert_image(c, out, key, service, &path);
-	msg_kv_set(&out->labels, &out->n_labels, STACK_LABEL, c->stack);
+	msg_kv_set(&out->labels, &out->n_labels, STACK_LABEL, c->stack_name);
 	convert_sort_pairs(out->labels, out->n_labels);
 	convert_container(c, out->task->container, service, &path);
 	convert_ports(c, out, service, &path);
 	convert_networks(c, out, key, service, &path);
 	convert_logging(out->task, service);
 	convert_platform(c, out->task, service, &path);
-	convert_service_effects(c, service, &path);
+	convert_check_service(c, service, &path);
 	convert_depends_on(c, out, key, service, &path);
 	msg_add(&c->spec->services, &c->spec->n_services, out);
 }

@@ -81,7 +81,7 @@ static void append_path(struct sw_buf *b, const struct compose_path *p)
 {
 	if (p == NULL)
 		return;
-	append_path(b, p->up);
+	append_path(b, p->parent);
 	if (p->key == NULL)
 		sw_buf_addf(b, "[%zu]", p->index);
 	else
@@ -160,12 +160,12 @@ void diag_note(struct diag *d, const struct yaml_node *n, const char *text)
 	m->note_col = n->col;
 }
 
-size_t diag_errors(const struct diag *d)
+size_t diag_error_count(const struct diag *d)
 {
 	return d->n_errors;
 }
 
-size_t diag_warnings(const struct diag *d)
+size_t diag_warning_count(const struct diag *d)
 {
 	return d->n_warnings;
 }
@@ -235,7 +235,8 @@ static void append_location(struct sw_buf *b, const struct diag *d, uint16_t fil
 		sw_buf_addf(b, "%s:%u:%u: ", diag_source_name(d, file), line, col);
 }
 
-char *diag_place(const struct diag *d, const struct yaml_node *n, const struct compose_path *path)
+char *diag_format_place(const struct diag *d, const struct yaml_node *n,
+			const struct compose_path *path)
 {
 	sw_autofree char *keys = compose_path_text(path);
 

@@ -24,8 +24,8 @@ enum {
  * the tree.
  */
 struct compose_path {
-	const struct compose_path *up; /* NULL for a top-level key */
-	const char *key;               /* if NULL, this step is the list item at `index` */
+	const struct compose_path *parent; /* NULL for a top-level key */
+	const char *key;                   /* if NULL, this step is the list item at `index` */
 	size_t index;
 };
 
@@ -52,11 +52,12 @@ void diag_pos(struct diag *d, enum diag_severity severity, uint16_t file, uint32
 /** Attaches a note, such as "first defined here", to the latest message. The note points at `n`. */
 void diag_note(struct diag *d, const struct yaml_node *n, const char *text);
 
-size_t diag_errors(const struct diag *d);
-size_t diag_warnings(const struct diag *d);
+size_t diag_error_count(const struct diag *d);
+size_t diag_warning_count(const struct diag *d);
 
 /** Returns text such as "stack.yml:12:7: services.web.ports[0]"; the caller frees. */
-char *diag_place(const struct diag *d, const struct yaml_node *n, const struct compose_path *path);
+char *diag_format_place(const struct diag *d, const struct yaml_node *n,
+			const struct compose_path *path);
 /** Returns text such as "services.web.ports[0]"; the caller frees. */
 char *compose_path_text(const struct compose_path *p);
 /**

@@ -121,14 +121,14 @@ struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw)
 	const struct scope *scope = scope_of(l, raw);
 
 	return expand_tree(l->pool, l->diag, l->options->no_interpolation ? NULL : &scope->env, raw,
-			   &l->values);
+			   &l->n_values);
 }
 
 bool document_check(struct load *l, struct yaml_node *root)
 {
 	struct check check = {.pool = l->pool, .diag = l->diag, .stack_rules = l->stack_rules};
 
-	if (!read_version(l, root, &check.minor))
+	if (!read_version(l, root, &check.minor_version))
 		return false;
 	check_file(&check, root);
 	move_external_names(l, root);
@@ -151,8 +151,8 @@ static void report_unreadable(struct load *l, const struct scope *scope, const c
 	if (from)
 		diag_at(l->diag, DIAG_ERROR, from, NULL, "%s", reason);
 	else
-		diag_pos(l->diag, DIAG_ERROR, load_source(l, scope, path, "", 0), 0, 0, NULL, "%s",
-			 reason);
+		diag_pos(l->diag, DIAG_ERROR, load_add_source(l, scope, path, "", 0), 0, 0, NULL,
+			 "%s", reason);
 }
 
 bool document_read(struct load *l, const struct scope *scope, const char *path,
@@ -171,13 +171,13 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 			"more than %d files are included and extended", LOAD_FILES_MAX);
 		return false;
 	}
-	if (load_read(l, path, YAML_BYTES_MAX, &text, &len, &err)) {
+	if (load_read_file(l, path, YAML_BYTES_MAX, &text, &len, &err)) {
 		report_unreadable(l, scope, path, from, err.msg);
 		return false;
 	}
-	file = load_source(l, scope, path, text, len);
+	file = load_add_source(l, scope, path, text, len);
 	reader = yaml_open(l->pool, l->diag, file, text, len);
-	while ((valid = yaml_next(reader, &root)) && root != NULL) {
+	while ((valid = yaml_next_document(reader, &root)) && root != NULL) {
 		if (root->kind != YAML_MAP) {
 			diag_at(l->diag, DIAG_ERROR, root, NULL,
 				"top-level object must be a mapping, not %s", yaml_kind_name(root));
@@ -187,7 +187,7 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 		if (!l->rules_chosen)
 			l->stack_rules = is_version_3(root);
 		l->rules_chosen = true;
-		yaml_push(l->pool, docs, root);
+		yaml_append_item(l->pool, docs, root);
 		if (l->stack_rules) {
 			yaml_warn_extra_document(reader);
 			break;

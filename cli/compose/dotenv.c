@@ -124,7 +124,7 @@ static size_t name_length(const char *p)
 
 static int parse_line(struct parser *parser)
 {
-	const char *start = parser->pos, *after_export = sw_after(start, "export ");
+	const char *start = parser->pos, *after_export = sw_skip_prefix(start, "export ");
 	sw_autofree char *name = NULL;
 	char *value = NULL;
 	int rc = 0;

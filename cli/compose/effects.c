@@ -144,8 +144,8 @@ static void check_logging(struct convert *c, const struct yaml_node *service,
 				     "supported options are max-size and max-file", &key_path);
 }
 
-void convert_service_effects(struct convert *c, const struct yaml_node *service,
-			     const struct compose_path *path)
+void convert_check_service(struct convert *c, const struct yaml_node *service,
+			   const struct compose_path *path)
 {
 	check_value_rules(c, service, path);
 	check_security_options(c, service, path);
@@ -165,8 +165,8 @@ static void check_mtu(struct convert *c, const struct yaml_node *network,
 			      "must be from %d to %d, not \"%.60s\"", MTU_MIN, MTU_MAX, mtu);
 }
 
-void convert_network_effects(struct convert *c, const struct yaml_node *network,
-			     const struct compose_path *path)
+void convert_check_network(struct convert *c, const struct yaml_node *network,
+			   const struct compose_path *path)
 {
 	const char *driver = yaml_get_text(network, "driver");
 

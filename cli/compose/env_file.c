@@ -101,8 +101,8 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	if (file == NULL)
 		return;
 	r->scope = scope_of(r->load, item);
-	absolute = scope_path(r->scope, file);
-	rc = load_read(r->load, absolute, ENV_FILE_BYTES_MAX, &text, &len, &err);
+	absolute = scope_resolve_path(r->scope, file);
+	rc = load_read_file(r->load, absolute, ENV_FILE_BYTES_MAX, &text, &len, &err);
 	if (rc == SW_ENOTFOUND && required && sw_streq(required, "false"))
 		return;
 	if (rc == 0)
@@ -160,10 +160,10 @@ void env_resolve(struct load *l, struct yaml_node *service, const struct compose
 	merged->override = reset || (environment && environment->override);
 	/* The weight is counted only once, before the first iteration. */
 	for (size_t i = 0; load_count_values(l, weight, merged) && i < variables.n; i++, weight = 0)
-		yaml_put(l->pool, merged,
-			 yaml_new_text(l->pool, variables.entries[i].key,
-				       variables.entries[i].value),
-			 variables.entries[i].value);
+		yaml_append_pair(l->pool, merged,
+				 yaml_new_text(l->pool, variables.entries[i].key,
+					       variables.entries[i].value),
+				 variables.entries[i].value);
 	yaml_set(l->pool, service, "environment", merged);
 	sw_strmap_fini(&r.values, free);
 	sw_strmap_fini(&variables, NULL);

@@ -23,8 +23,8 @@ static bool should_interpolate(const struct compose_path *path)
 {
 	if (path == NULL)
 		return true;
-	while (path->up)
-		path = path->up;
+	while (path->parent)
+		path = path->parent;
 	return path->key == NULL || !sw_streq(path->key, "version");
 }
 
@@ -40,18 +40,18 @@ static struct yaml_node *copy_scalar(struct expand *e, const struct yaml_node *n
 	if (e->env == NULL || memchr(n->text, '$', n->len) == NULL || !should_interpolate(path))
 		return copy;
 	/* interpolate appends to env->unset; the names already there have been warned about. */
-	n_warned = e->env->unset ? sw_strv_len(*e->env->unset) : 0;
+	n_warned = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
 	if (interpolate(n->text, e->env, &text, &err)) {
 		diag_at(e->diag, DIAG_ERROR, n, path, "%s", err.msg);
 		return copy;
 	}
-	for (char **unset = e->env->unset ? *e->env->unset : NULL; unset && unset[n_warned];
-	     n_warned++)
+	for (char **unset = e->env->unset_names ? *e->env->unset_names : NULL;
+	     unset && unset[n_warned]; n_warned++)
 		diag_at(e->diag, DIAG_WARNING, n, path,
 			"the \"%.60s\" variable is not set: defaulting to a blank string",
 			unset[n_warned]);
 	copy->len = strlen(text);
-	copy->text = yaml_pool_str(e->pool, text, copy->len);
+	copy->text = yaml_pool_strndup(e->pool, text, copy->len);
 	copy->quoted = true;
 	return copy;
 }
@@ -66,7 +66,7 @@ static struct yaml_node *copy_seq(struct expand *e, const struct yaml_node *n,
 	for (size_t i = 0; i < n->n && !e->too_large; i++) {
 		struct compose_path child_path = {path, NULL, i};
 
-		yaml_push(e->pool, copy, copy_node(e, n->items[i], &child_path));
+		yaml_append_item(e->pool, copy, copy_node(e, n->items[i], &child_path));
 	}
 	return copy;
 }
@@ -95,7 +95,8 @@ static void add_pairs(struct expand *e, struct merge_state *m, const struct yaml
 		if (sw_strmap_has(&m->seen_keys, pair->key->text))
 			continue;
 		sw_strmap_set(&m->seen_keys, pair->key->text, m /* dummy */);
-		yaml_put(e->pool, m->map, pair->key, copy_node(e, pair->value, &child_path));
+		yaml_append_pair(e->pool, m->map, pair->key,
+				 copy_node(e, pair->value, &child_path));
 	}
 	for (size_t i = 0; i < from->n && !e->too_large; i++)
 		if (!from->pairs[i].key->quoted && sw_streq(from->pairs[i].key->text, "<<"))

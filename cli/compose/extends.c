@@ -47,14 +47,14 @@ static struct base_file *load_base_file(struct load *l, const struct base_file *
 
 	if (path == NULL)
 		return NULL;
-	dir = scope_folder(path);
+	dir = scope_dirname(path);
 	for (base_file = l->base_files; base_file; base_file = base_file->next)
 		if (base_file->outer == outer && sw_streq(base_file->path, path))
 			return base_file;
 	base_file = yaml_pool_alloc(l->pool, sizeof *base_file);
 	base_file->next = l->base_files;
 	base_file->outer = outer;
-	base_file->path = yaml_pool_str(l->pool, path, strlen(path));
+	base_file->path = yaml_pool_strndup(l->pool, path, strlen(path));
 	base_file->docs = yaml_new(l->pool, YAML_SEQ, file);
 	l->base_files = base_file;
 	document_read(l, scope_new(l, outer, dir), path, file, raw_docs);
@@ -62,7 +62,7 @@ static struct base_file *load_base_file(struct load *l, const struct base_file *
 		struct yaml_node *root = document_expand(l, raw_docs->items[i]);
 
 		if (root)
-			yaml_push(l->pool, base_file->docs, root);
+			yaml_append_item(l->pool, base_file->docs, root);
 	}
 	base_file->docs->damaged = base_file->docs->n == 0;
 	return base_file;
@@ -80,8 +80,8 @@ static struct yaml_node *check_and_get_service(struct load *l, const struct yaml
 		return NULL;
 	trimmed_root = yaml_new(l->pool, YAML_MAP, root);
 	trimmed_services = yaml_new(l->pool, YAML_MAP, services->value);
-	yaml_put(l->pool, trimmed_services, service->key, service->value);
-	yaml_put(l->pool, trimmed_root, services->key, trimmed_services);
+	yaml_append_pair(l->pool, trimmed_services, service->key, service->value);
+	yaml_append_pair(l->pool, trimmed_root, services->key, trimmed_services);
 	document_check(l, trimmed_root);
 	return yaml_get(yaml_get(trimmed_root, "services"), name);
 }
@@ -193,7 +193,7 @@ void extends_apply(struct load *l, struct yaml_node *root)
 
 	if (services == NULL || services->kind != YAML_MAP)
 		return;
-	yaml_push(l->pool, current.docs, services);
+	yaml_append_item(l->pool, current.docs, services);
 	current.docs->damaged = services->damaged || root->damaged;
 	for (size_t i = 0; i < services->n; i++) {
 		struct yaml_pair *pair = &services->pairs[i];

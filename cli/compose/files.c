@@ -17,7 +17,7 @@ static bool file_exists(struct load *l, const char *path)
 	struct sw_error ignored;
 	size_t len;
 
-	return load_read(l, path, YAML_BYTES_MAX, &text, &len, &ignored) != SW_ENOTFOUND;
+	return load_read_file(l, path, YAML_BYTES_MAX, &text, &len, &ignored) != SW_ENOTFOUND;
 }
 
 /* Returns the first candidate that exists in the folder ("", "../", …), or NULL. */
@@ -32,7 +32,7 @@ static char *first_existing(struct load *l, const char *folder, const char *cons
 	return NULL;
 }
 
-char **files_find(const struct scope *cwd_scope)
+char **files_find_default(const struct scope *cwd_scope)
 {
 	const char *compose_file = scope_get(cwd_scope, "COMPOSE_FILE");
 	const char *separator = scope_get(cwd_scope, "COMPOSE_PATH_SEPARATOR");

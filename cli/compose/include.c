@@ -18,16 +18,16 @@ static struct scope *create_project_scope(struct load *l, const struct yaml_node
 	const struct yaml_node *env_files = yaml_get(item, "env_file");
 	const char *project_directory = yaml_get_text(item, "project_directory");
 	sw_autofree char *dir =
-		project_directory ? sw_strdup(project_directory) : scope_folder(first_path);
+		project_directory ? sw_strdup(project_directory) : scope_dirname(first_path);
 	struct scope *s = scope_new(l, outer, dir);
 
 	if (env_files == NULL)
 		scope_read_dotenv(s, item);
 	for (size_t i = 0; env_files && i < env_files->n; i++) {
-		sw_autofree char *path = scope_path(outer, env_files->items[i]->text);
+		sw_autofree char *path = scope_resolve_path(outer, env_files->items[i]->text);
 
 		if (!sw_streq(path, "/dev/null")) /* /dev/null means no variables */
-			scope_read(s, path, env_files->items[i], true /* required */);
+			scope_read_env_file(s, path, env_files->items[i], true /* required */);
 	}
 	return s;
 }
@@ -38,7 +38,7 @@ static bool may_include(struct load *l, const struct yaml_node *origin, const ch
 {
 	int depth = 0;
 
-	for (; include_chain; include_chain = include_chain->up, depth++)
+	for (; include_chain; include_chain = include_chain->parent, depth++)
 		if (sw_streq(include_chain->path, path)) {
 			diag_at(l->diag, DIAG_ERROR, origin, NULL,
 				"circular include: \"%.200s\" includes this file", origin->text);
@@ -97,7 +97,7 @@ static struct yaml_node *without_duplicates(struct load *l, const struct yaml_no
 		const struct yaml_node *old = yaml_get(existing, map->pairs[i].key->text);
 
 		if (old == NULL || !nodes_equal(old, map->pairs[i].value))
-			yaml_put(l->pool, out, map->pairs[i].key, map->pairs[i].value);
+			yaml_append_pair(l->pool, out, map->pairs[i].key, map->pairs[i].value);
 	}
 	out->damaged = map->damaged;
 	return out;
@@ -115,8 +115,9 @@ static struct yaml_node *included_objects(struct load *l, const struct yaml_node
 		struct yaml_pair *pair = yaml_get_pair(project, kinds[i]);
 
 		if (pair)
-			yaml_put(l->pool, out, pair->key,
-				 without_duplicates(l, pair->value, yaml_get(root, kinds[i])));
+			yaml_append_pair(
+				l->pool, out, pair->key,
+				without_duplicates(l, pair->value, yaml_get(root, kinds[i])));
 	}
 	return out;
 }

@@ -46,8 +46,8 @@ static void record_unset(struct interpolation *state, const char *name, size_t n
 {
 	sw_autofree char *copy = sw_strndup(name, name_len);
 
-	if (state->env->unset && !sw_strv_has(*state->env->unset, copy))
-		*state->env->unset = sw_strv_add(*state->env->unset, copy);
+	if (state->env->unset_names && !sw_strv_has(*state->env->unset_names, copy))
+		*state->env->unset_names = sw_strv_add(*state->env->unset_names, copy);
 }
 
 /*

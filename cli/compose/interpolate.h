@@ -13,7 +13,7 @@ struct interpolate_env {
 	compose_getenv_fn getenv;
 	void *arg;
 	/* collects the distinct names that have neither a value nor a default; may be NULL */
-	char ***unset;
+	char ***unset_names;
 };
 
 /**

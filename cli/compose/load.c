@@ -28,12 +28,12 @@ static int read_stdin(size_t max_bytes, char **ret, size_t *ret_len, struct sw_e
 	return 0;
 }
 
-int load_read(struct load *l, const char *path, size_t max_bytes, char **ret, size_t *ret_len,
-	      struct sw_error *err)
+int load_read_file(struct load *l, const char *path, size_t max_bytes, char **ret, size_t *ret_len,
+		   struct sw_error *err)
 {
 	int rc;
 
-	if (l->bytes > LOAD_BYTES_MAX)
+	if (l->bytes_read > LOAD_BYTES_MAX)
 		return sw_fail(err, SW_ETOOBIG,
 			       "%s is not read: the files before it already exceed %d MB", path,
 			       LOAD_BYTES_MAX >> 20);
@@ -43,37 +43,37 @@ int load_read(struct load *l, const char *path, size_t max_bytes, char **ret, si
 		rc = read_stdin(max_bytes, ret, ret_len, err);
 	else
 		rc = sw_read_file(path, max_bytes, ret, ret_len, err);
-	l->bytes += rc == 0 ? *ret_len : 0;
+	l->bytes_read += rc == 0 ? *ret_len : 0;
 	return rc;
 }
 
 bool load_count_values(struct load *l, size_t n_values, const struct yaml_node *origin)
 {
-	bool was_within_limit = l->values <= YAML_VALUES_MAX;
+	bool was_within_limit = l->n_values <= YAML_VALUES_MAX;
 
-	l->values += n_values;
-	if (was_within_limit && l->values > YAML_VALUES_MAX)
+	l->n_values += n_values;
+	if (was_within_limit && l->n_values > YAML_VALUES_MAX)
 		diag_at(l->diag, DIAG_ERROR, origin, NULL,
 			"the stack becomes too large here: "
 			"more than %d values, counting all referenced files",
 			YAML_VALUES_MAX);
-	return l->values <= YAML_VALUES_MAX;
+	return l->n_values <= YAML_VALUES_MAX;
 }
 
 char *load_local_path(struct load *l, const struct yaml_node *file)
 {
-	if (strstr(file->text, "://") == NULL && sw_after(file->text, "git@") == NULL)
-		return scope_path(scope_of(l, file), file->text);
+	if (strstr(file->text, "://") == NULL && sw_skip_prefix(file->text, "git@") == NULL)
+		return scope_resolve_path(scope_of(l, file), file->text);
 	diag_at(l->diag, DIAG_ERROR, file, NULL,
 		"stack files are not fetched: copy the file to this machine and use its path");
 	return NULL;
 }
 
-uint16_t load_source(struct load *l, const struct scope *scope, const char *path, const char *text,
-		     size_t len)
+uint16_t load_add_source(struct load *l, const struct scope *scope, const char *path,
+			 const char *text, size_t len)
 {
-	sw_autofree char *absolute = scope_path(l->scopes[0], path);
-	const char *relative = sw_after(path, l->scopes[0]->dir);
+	sw_autofree char *absolute = scope_resolve_path(l->scopes[0], path);
+	const char *relative = sw_skip_prefix(path, l->scopes[0]->dir);
 	uint16_t file = diag_add_source(l->diag,
 					sw_streq(path, "-")            ? "stdin"
 					: relative && *relative == '/' ? relative + 1
@@ -82,7 +82,7 @@ uint16_t load_source(struct load *l, const struct scope *scope, const char *path
 
 	sw_grow(l->origins, l->cap_files, (size_t)file + 1);
 	l->origins[file] =
-		(struct origin){scope, yaml_pool_str(l->pool, absolute, strlen(absolute))};
+		(struct origin){scope, yaml_pool_strndup(l->pool, absolute, strlen(absolute))};
 	l->n_files = (size_t)file + 1;
 	return file;
 }
@@ -123,7 +123,7 @@ static void choose_stack_name(struct load *l, const struct scope *scope,
 	if (sw_is_empty(chosen) && l->options->config_only)
 		chosen = LOAD_NAME_PLACEHOLDER;
 	if (!sw_is_empty(chosen))
-		l->name = yaml_pool_str(l->pool, chosen, strlen(chosen));
+		l->stack_name = yaml_pool_strndup(l->pool, chosen, strlen(chosen));
 }
 
 struct yaml_node *load_files(struct load *l, const struct scope *scope, char *const *paths,
@@ -135,7 +135,7 @@ struct yaml_node *load_files(struct load *l, const struct scope *scope, char *co
 
 	for (size_t i = 0; paths[i]; i++)
 		failed |= !document_read(l, scope, paths[i], from ? from->items[i] : NULL, docs);
-	if (l->name == NULL)
+	if (l->stack_name == NULL)
 		choose_stack_name(l, scope, docs);
 	for (size_t i = 0; i < docs->n; i++) {
 		struct yaml_node *root = document_expand(l, docs->items[i]);
@@ -162,7 +162,7 @@ static char *project_folder(char *const *paths)
 {
 	while (paths[1] && sw_streq(*paths, "-"))
 		paths++;
-	return strchr(*paths, '/') ? scope_folder(*paths) : sw_strdup(".");
+	return strchr(*paths, '/') ? scope_dirname(*paths) : sw_strdup(".");
 }
 
 /*
@@ -183,16 +183,16 @@ static struct yaml_node *load_project(struct load *l)
 	struct yaml_node *root;
 
 	for (size_t i = 0; i < options->n_env_files; i++)
-		scope_read(cwd_scope, options->env_files[i], NULL, true /* required */);
+		scope_read_env_file(cwd_scope, options->env_files[i], NULL, true /* required */);
 	if (options->n_files == 0 && options->n_env_files == 0)
 		scope_read_dotenv(cwd_scope, NULL);
 	for (size_t i = 0; i < options->n_files; i++)
 		paths = sw_strv_add(paths, options->files[i]);
 	if (paths == NULL)
-		paths = files_find(cwd_scope);
+		paths = files_find_default(cwd_scope);
 	if (paths == NULL) {
-		diag_pos(l->diag, DIAG_ERROR, load_source(l, cwd_scope, "compose.yaml", "", 0), 0,
-			 0, NULL,
+		diag_pos(l->diag, DIAG_ERROR, load_add_source(l, cwd_scope, "compose.yaml", "", 0),
+			 0, 0, NULL,
 			 "is neither in this folder nor in one above it: "
 			 "name a stack file with -c");
 		return NULL;
@@ -213,20 +213,20 @@ static struct yaml_node *load_project(struct load *l)
 
 static void produce_result(struct load *l, const struct yaml_node *root, struct compose_result *ret)
 {
-	if (!l->options->config_only && l->name) {
-		load_builds(l, l->name, root, ret);
-		ret->spec = convert_stack(l, l->name, root);
-		load_places(l, l->name, root, ret);
+	if (!l->options->config_only && l->stack_name) {
+		load_builds(l, l->stack_name, root, ret);
+		ret->spec = convert_stack(l, l->stack_name, root);
+		load_places(l, l->stack_name, root, ret);
 		ret->local_folders = l->local_folders;
 	} else if (!l->options->config_only) {
 		diag_at(l->diag, DIAG_ERROR, root, NULL,
 			"the stack has no name: give one, or write name: in the file");
 	}
-	if (diag_errors(l->diag) > 0)
+	if (diag_error_count(l->diag) > 0)
 		return;
-	if (l->options->config == COMPOSE_YAML)
+	if (l->options->config_format == COMPOSE_YAML)
 		ret->config = print_yaml(config_tree(l, root));
-	else if (l->options->config == COMPOSE_JSON)
+	else if (l->options->config_format == COMPOSE_JSON)
 		ret->config = print_json(config_tree(l, root));
 }
 
@@ -235,15 +235,15 @@ int compose_load(const struct compose_options *options, struct compose_result *r
 	struct load l = {.options = options,
 			 .pool = yaml_pool_new(),
 			 .diag = diag_new(),
-			 .name = options->name};
+			 .stack_name = options->name};
 	struct yaml_node *root;
 
 	*ret = (struct compose_result){0};
 	root = load_project(&l);
 	if (root)
 		produce_result(&l, root, ret);
-	ret->n_errors = diag_errors(l.diag);
-	ret->n_warnings = diag_warnings(l.diag);
+	ret->n_errors = diag_error_count(l.diag);
+	ret->n_warnings = diag_warning_count(l.diag);
 	ret->diagnostics = diag_render(l.diag);
 	if (ret->n_errors > 0 && ret->spec) {
 		msg_free(&ret->spec->base);
@@ -253,7 +253,7 @@ int compose_load(const struct compose_options *options, struct compose_result *r
 	diag_free(l.diag);
 	yaml_pool_free(l.pool);
 	scope_free_all(&l);
-	sw_strv_free(l.unset);
+	sw_strv_free(l.unset_variables);
 	return ret->n_errors || root == NULL ? SW_EINVAL : 0;
 }
 
@@ -263,8 +263,8 @@ void compose_result_fini(struct compose_result *r)
 		compose_build_fini(&r->builds[i]);
 	free(r->builds);
 	for (size_t i = 0; i < r->n_places; i++) {
-		free(r->places[i].what);
-		free(r->places[i].where);
+		free(r->places[i].object);
+		free(r->places[i].position);
 	}
 	free(r->places);
 	sw_strv_free(r->local_folders);

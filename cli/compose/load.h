@@ -30,16 +30,16 @@ struct load {
 	const struct compose_options *options;
 	struct yaml_pool *pool;
 	struct diag *diag;
-	const char *name; /* name of the stack; NULL while it is not known */
-	char **unset;     /* unset variables that have already been warned about */
+	const char *stack_name; /* name of the stack; NULL while it is not known */
+	char **unset_variables; /* unset variables that have already been warned about */
 	struct scope **scopes;
 	size_t n_scopes, cap_scopes;
 	struct origin *origins; /* indexed by source file number */
 	size_t n_files, cap_files;
 	struct base_file *base_files; /* files that `extends` has read */
-	size_t values;                /* number of values so far, in all files */
-	size_t compared;              /* number of values compared while merging */
-	size_t bytes;                 /* total size of the files read */
+	size_t n_values;              /* number of values so far, in all files */
+	size_t n_comparisons;         /* number of values compared while merging */
+	size_t bytes_read;            /* total size of the files read */
 	char **local_folders;         /* becomes compose_result.local_folders */
 	/*
 	 * Set if the first file has version 3.x. The rules of `docker stack deploy` then apply
@@ -53,8 +53,8 @@ struct load {
  * Reads a file through options->read, or else from disk ("-" is standard input). The caller frees
  * *ret.
  */
-int load_read(struct load *l, const char *path, size_t max_bytes, char **ret, size_t *ret_len,
-	      struct sw_error *err) SW_MUST_CHECK;
+int load_read_file(struct load *l, const char *path, size_t max_bytes, char **ret, size_t *ret_len,
+		   struct sw_error *err) SW_MUST_CHECK;
 /**
  * Adds `n_values` to the total for all files. Returns false if the total exceeds YAML_VALUES_MAX;
  * the first time, it also reports an error at `origin`.
@@ -64,8 +64,8 @@ bool load_count_values(struct load *l, size_t n_values, const struct yaml_node *
  * Like diag_add_source, but also records that the file's relative paths and variables are resolved
  * in `scope`.
  */
-uint16_t load_source(struct load *l, const struct scope *scope, const char *path, const char *text,
-		     size_t len);
+uint16_t load_add_source(struct load *l, const struct scope *scope, const char *path,
+			 const char *text, size_t len);
 
 /**
  * Returns the absolute path of the stack file that the node `file` names; the caller frees. Reports
@@ -77,7 +77,7 @@ char *load_local_path(struct load *l, const struct yaml_node *file);
  * Finds the default stack files. Returns a NULL-terminated list, or NULL if there are none. Free it
  * with sw_strv_free.
  */
-char **files_find(const struct scope *cwd_scope);
+char **files_find_default(const struct scope *cwd_scope);
 
 /**
  * Adds the documents in a file to the list `docs`. If l->stack_rules is set, only the first is
@@ -92,7 +92,7 @@ bool document_check(struct load *l, struct yaml_node *root);
 
 /** The chain of files that include the current one. */
 struct include_chain {
-	const struct include_chain *up;
+	const struct include_chain *parent;
 	const char *path;
 };
 /**

@@ -77,7 +77,7 @@ static char *path_identity(const struct yaml_node *item)
 static char *file_identity(const struct yaml_node *item, const char *default_folder)
 {
 	const char *target = text_or_default(item, "target", text_or_default(item, "source", ""));
-	const char *name = sw_after(target, default_folder);
+	const char *name = sw_skip_prefix(target, default_folder);
 
 	return sw_strdup(name ? name : target);
 }
@@ -98,7 +98,7 @@ static char *device_identity(const struct yaml_node *item)
 	Pb__Device *d;
 	char *target;
 
-	if (spec_device(item->text, &d, &ignored) != 0)
+	if (spec_parse_device(item->text, &d, &ignored) != 0)
 		return sw_strdup(item->text);
 	target = sw_strdup(d->target);
 	msg_free(&d->base);
@@ -163,7 +163,7 @@ static bool path_matches(const struct compose_path *path, const char *pattern)
 {
 	size_t end = strlen(pattern), start;
 
-	for (; path != NULL && path->key != NULL; path = path->up) {
+	for (; path != NULL && path->key != NULL; path = path->parent) {
 		for (start = end; start > 0 && pattern[start - 1] != '.';)
 			start--;
 		if (strncmp(pattern + start, "*", end - start) != 0 &&
@@ -171,7 +171,7 @@ static bool path_matches(const struct compose_path *path, const char *pattern)
 		     strncmp(pattern + start, path->key, end - start) != 0))
 			return false;
 		if (start == 0)
-			return path->up == NULL;
+			return path->parent == NULL;
 		end = start - 1;
 	}
 	return false;
@@ -192,9 +192,9 @@ static struct yaml_node *shallow_copy(struct yaml_pool *pool, const struct yaml_
 
 	for (size_t i = 0; i < n->n; i++)
 		if (n->kind == YAML_SEQ)
-			yaml_push(pool, result, n->items[i]);
+			yaml_append_item(pool, result, n->items[i]);
 		else
-			yaml_put(pool, result, n->pairs[i].key, n->pairs[i].value);
+			yaml_append_pair(pool, result, n->pairs[i].key, n->pairs[i].value);
 	result->damaged = n->damaged;
 	result->override = n->override;
 	return result;
@@ -219,7 +219,7 @@ static struct yaml_node *merge_by_identity(struct yaml_pool *pool, const struct 
 		if (slot)
 			result->items[slot - base->items] = override->items[i];
 		else
-			yaml_push(pool, result, override->items[i]);
+			yaml_append_item(pool, result, override->items[i]);
 	}
 	if (result->n > 1)
 		qsort(result->items, result->n, sizeof *result->items, row->compare);
@@ -244,7 +244,7 @@ static struct yaml_node *merge_lists(struct yaml_pool *pool, const struct yaml_n
 
 	for (size_t i = 0; i < override->n; i++)
 		if (!has_scalar(base, base->n, override->items[i]))
-			yaml_push(pool, result, override->items[i]);
+			yaml_append_item(pool, result, override->items[i]);
 	return result;
 }
 
@@ -268,7 +268,7 @@ static struct yaml_node *merge_maps(struct load *l, const struct compose_path *p
 		else if (old)
 			old->value = merge_value(l, &child_path, old->value, pair->value);
 		else
-			yaml_put(l->pool, result, pair->key, pair->value);
+			yaml_append_pair(l->pool, result, pair->key, pair->value);
 	}
 	return result;
 }
@@ -297,15 +297,15 @@ static struct yaml_node *merge_logging(struct load *l, const struct compose_path
 static bool exceeds_work_limit(struct load *l, const struct yaml_node *base,
 			       const struct yaml_node *override)
 {
-	bool already_exceeded = l->compared > LOAD_COMPARISONS_MAX;
+	bool already_exceeded = l->n_comparisons > LOAD_COMPARISONS_MAX;
 
 	/* Copying an item of the base is counted as 100 comparisons. */
-	l->compared += base->n * (override->n + 100);
-	if (!already_exceeded && l->compared > LOAD_COMPARISONS_MAX)
+	l->n_comparisons += base->n * (override->n + 100);
+	if (!already_exceeded && l->n_comparisons > LOAD_COMPARISONS_MAX)
 		diag_at(l->diag, DIAG_ERROR, override, NULL,
 			"the files are too large to be merged: %zu values here with %zu of others",
 			override->n, base->n);
-	return l->compared > LOAD_COMPARISONS_MAX;
+	return l->n_comparisons > LOAD_COMPARISONS_MAX;
 }
 
 /*

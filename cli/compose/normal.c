@@ -24,7 +24,7 @@ static void put_number(struct check *c, struct yaml_node *map, const char *key, 
 
 	snprintf(text, sizeof text, "%llu", (unsigned long long)value);
 	n = yaml_new_text(c->pool, text, map);
-	n->number = true;
+	n->bare_literal = true;
 	yaml_set(c->pool, map, key, n);
 }
 
@@ -32,7 +32,7 @@ static void put_true(struct check *c, struct yaml_node *map, const char *key)
 {
 	struct yaml_node *n = yaml_new_text(c->pool, "true", map);
 
-	n->number = true;
+	n->bare_literal = true;
 	yaml_set(c->pool, map, key, n);
 }
 
@@ -86,7 +86,7 @@ static void push_ports(struct check *c, struct yaml_node *list, const char *text
 	Pb__PortConfig **ports = NULL;
 	size_t n = 0;
 
-	if (spec_ports(text, &ports, &n, &err))
+	if (spec_parse_ports(text, &ports, &n, &err))
 		diag_at(c->diag, DIAG_ERROR, item, path, "%s", err.msg);
 	for (size_t i = 0; i < n; i++) {
 		struct yaml_node *port;
@@ -94,7 +94,8 @@ static void push_ports(struct check *c, struct yaml_node *list, const char *text
 		if (item->kind == YAML_MAP) { /* long form: copy it for each port */
 			port = yaml_new(c->pool, YAML_MAP, item);
 			for (size_t k = 0; k < item->n; k++)
-				yaml_put(c->pool, port, item->pairs[k].key, item->pairs[k].value);
+				yaml_append_pair(c->pool, port, item->pairs[k].key,
+						 item->pairs[k].value);
 			put_number(c, port, "target", ports[i]->target);
 			put_number(c, port, "published", ports[i]->published);
 		} else {
@@ -102,7 +103,7 @@ static void push_ports(struct check *c, struct yaml_node *list, const char *text
 		}
 		/* Stop one item past the limit, so that check_list_length reports it. */
 		if (list->n <= YAML_MAP_MAX)
-			yaml_push(c->pool, list, port);
+			yaml_append_item(c->pool, list, port);
 		msg_free(&ports[i]->base);
 	}
 	free(ports);
@@ -136,7 +137,7 @@ struct yaml_node *normalize_ports(struct check *c, struct yaml_node *n,
 					    target ? target : "");
 			push_ports(c, list, range, item, &item_path);
 		} else {
-			yaml_push(c->pool, list, item);
+			yaml_append_item(c->pool, list, item);
 		}
 	}
 	return check_list_length(c, list, path) ? list : NULL;
@@ -193,11 +194,11 @@ struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
 
 		if (!is_short_form(n->items[i])) {
 			check_bind_source(c, n->items[i], &item_path);
-			yaml_push(c->pool, list, n->items[i]);
-		} else if (spec_volume(n->items[i]->text, &m, &err)) {
+			yaml_append_item(c->pool, list, n->items[i]);
+		} else if (spec_parse_volume(n->items[i]->text, &m, &err)) {
 			diag_at(c->diag, DIAG_ERROR, n->items[i], &item_path, "%s", err.msg);
 		} else {
-			yaml_push(c->pool, list, mount_node(c, m, n->items[i]));
+			yaml_append_item(c->pool, list, mount_node(c, m, n->items[i]));
 			msg_free(&m->base);
 		}
 	}
@@ -221,7 +222,7 @@ static struct yaml_node *wrap_items(struct check *c, struct yaml_node *n,
 			item = synthetic_map(c, item);
 			put_text(c, item, key, n->items[i]->text);
 		}
-		yaml_push(c->pool, list, item);
+		yaml_append_item(c->pool, list, item);
 	}
 	return list;
 }
@@ -239,7 +240,7 @@ struct yaml_node *normalize_env_file(struct check *c, struct yaml_node *n,
 
 	if (n->kind != YAML_SEQ) {
 		list = yaml_new(c->pool, YAML_SEQ, n);
-		yaml_push(c->pool, list, n);
+		yaml_append_item(c->pool, list, n);
 	}
 	return wrap_items(c, list, path, "path");
 }
@@ -268,7 +269,7 @@ struct yaml_node *normalize_names(struct check *c, struct yaml_node *n,
 			diag_at(c->diag, DIAG_ERROR, item, &item_path, "duplicate item \"%.60s\"",
 				item->text);
 		else
-			yaml_put(c->pool, map, item, yaml_new(c->pool, YAML_SCALAR, item));
+			yaml_append_pair(c->pool, map, item, yaml_new(c->pool, YAML_SCALAR, item));
 	}
 	return map;
 }
@@ -316,8 +317,8 @@ struct yaml_node *normalize_health_test(struct check *c, struct yaml_node *n,
 
 	if (is_short_form(n)) {
 		list = yaml_new(c->pool, YAML_SEQ, n);
-		yaml_push(c->pool, list, yaml_new_text(c->pool, "CMD-SHELL", n));
-		yaml_push(c->pool, list, n);
+		yaml_append_item(c->pool, list, yaml_new_text(c->pool, "CMD-SHELL", n));
+		yaml_append_item(c->pool, list, n);
 		return list;
 	}
 	if (!expect_list(c, n, path))
@@ -349,7 +350,7 @@ static void push_host(struct check *c, struct yaml_node *list, const char *name,
 	sw_autofree char *bare_address = without_brackets(address);
 	sw_autofree char *line = sw_asprintf("%.*s:%s", (int)name_len, name, bare_address);
 
-	yaml_push(c->pool, list, yaml_new_text(c->pool, line, origin));
+	yaml_append_item(c->pool, list, yaml_new_text(c->pool, line, origin));
 }
 
 static int compare_by_text(const void *pa, const void *pb)
@@ -399,7 +400,7 @@ struct yaml_node *normalize_extra_hosts(struct check *c, struct yaml_node *n,
 		const char *sep;
 
 		if (!is_short_form(item)) {
-			yaml_push(c->pool, list, n->items[i]);
+			yaml_append_item(c->pool, list, n->items[i]);
 			continue;
 		}
 		sep = strchr(item->text, '=');
@@ -448,7 +449,7 @@ struct yaml_node *normalize_external(struct check *c, struct yaml_node *n,
 	if (n->kind != YAML_MAP)
 		return n;
 	boolean = yaml_new_text(c->pool, "true", n);
-	boolean->number = true;
+	boolean->bare_literal = true;
 	/*
 	 * The mapping's pairs stay attached to the scalar, where move_external_name finds them
 	 * later.

@@ -20,15 +20,15 @@ static void record_place(struct load *l, const char *section, const char *kind, 
 	struct compose_path top = {NULL, section, 0}, path = {&top, key->text, 0};
 
 	*ret = (struct compose_place){
-		.what = sw_asprintf("%s %s", kind, name),
-		.where = diag_place(l->diag, key, &path),
+		.object = sw_asprintf("%s %s", kind, name),
+		.position = diag_format_place(l->diag, key, &path),
 	};
 }
 
 void load_places(struct load *l, const char *stack_name, const struct yaml_node *root,
 		 struct compose_result *ret)
 {
-	struct convert c = {.load = l, .stack = stack_name};
+	struct convert c = {.load = l, .stack_name = stack_name};
 	size_t n = 0;
 
 	for (size_t k = 0; k < SW_COUNT(sections); k++) {
@@ -44,7 +44,7 @@ void load_places(struct load *l, const char *stack_name, const struct yaml_node 
 			const struct yaml_pair *pair = &map->pairs[i];
 			/* Everything except a service (k == 0) may have a `name` key. */
 			sw_autofree char *name =
-				convert_name(&c, k > 0 ? pair->value : NULL, pair->key->text);
+				convert_full_name(&c, k > 0 ? pair->value : NULL, pair->key->text);
 
 			record_place(l, sections[k].key, sections[k].kind, name, pair->key,
 				     &ret->places[ret->n_places++]);
@@ -58,11 +58,11 @@ const char *compose_place_of(const struct compose_result *r, const char *message
 	size_t longest_match = 0;
 
 	for (size_t i = 0; i < r->n_places; i++) {
-		size_t n = strlen(r->places[i].what);
-		const char *rest = sw_after(message, r->places[i].what);
+		size_t n = strlen(r->places[i].object);
+		const char *rest = sw_skip_prefix(message, r->places[i].object);
 
 		if (rest && (*rest == ':' || *rest == ' ') && n > longest_match) {
-			place = r->places[i].where;
+			place = r->places[i].position;
 			longest_match = n;
 		}
 	}

@@ -88,8 +88,8 @@ void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *
 		if (is_service_active(services->pairs[i].value, active_profiles))
 			services->pairs[kept++] = services->pairs[i];
 		else
-			yaml_put(l->pool, inactive_services, services->pairs[i].key,
-				 services->pairs[i].value);
+			yaml_append_pair(l->pool, inactive_services, services->pairs[i].key,
+					 services->pairs[i].value);
 	services->n = kept;
 	for (size_t i = 0; i < kept; i++)
 		check_dependencies(l, &services->pairs[i], inactive_services);

@@ -18,10 +18,10 @@
 	static const struct schema_key var##_keys[] = {__VA_ARGS__}; \
 	static const struct schema_level var = {title, var##_keys, SW_COUNT(var##_keys), others}
 #define LEVEL(...)            LEVEL_OF(LEVEL_CLOSED, __VA_ARGS__)
-#define EXTENSIBLE_LEVEL(...) LEVEL_OF(LEVEL_EXTENDED, __VA_ARGS__)
-#define SPEC                  SCHEMA_SPEC
-#define SUB(l)                .sub = &(l)
-#define NORMALIZE(f)          .normal = (f)
+#define EXTENSIBLE_LEVEL(...) LEVEL_OF(LEVEL_EXTENSIBLE, __VA_ARGS__)
+#define SPEC                  SCHEMA_COMPOSE_SPEC
+#define SUB(l)                .sublevel = &(l)
+#define NORMALIZE(f)          .normalize = (f)
 #define WARN(text)            .class = SC_WARNED, .note = (text)
 #define WARN_IN_STACKS(text)  .class = SC_WARNED, .stack_rules_only = true, .note = (text)
 #define REFUSE(text)          .class = SC_REFUSED, .note = (text)
@@ -60,7 +60,7 @@ LEVEL(restart_policy, "restart_policy", {"condition", ST_TEXT, 0}, {"delay", ST_
 
 LEVEL(preference, "preferences[]", {"spread", ST_TEXT, 3});
 
-LEVEL(placement, "placement", {"constraints", ST_TEXTS, 0},
+LEVEL(placement, "placement", {"constraints", ST_TEXT_LIST, 0},
       {"preferences", ST_LIST, 3, SUB(preference)}, {"max_replicas_per_node", ST_INT, 8});
 
 LEVEL(schedule_history, "history", {"success", ST_INT, SPEC}, {"failure", ST_INT, SPEC});
@@ -92,17 +92,16 @@ LEVEL(healthcheck, "healthcheck", {"test", ST_ANY, 0, NORMALIZE(normalize_health
 
 LEVEL(logging, "logging", {"driver", ST_TEXT, 0}, {"options", ST_PAIRS, 0, NULLABLE});
 
-EXTENSIBLE_LEVEL(service_network, "networks of a service", {"aliases", ST_TEXTS, 0},
-		 {"driver_opts", ST_PAIRS, 13, WARN("interfaces have no options")},
-		 {"ipv4_address", ST_TEXT, 0},
-		 {"ipv6_address", ST_TEXT, 0, WARN("networks have IPv4 addresses only")},
-		 {"priority", ST_INT, SPEC,
-		  WARN("networks are attached in the order of their names")},
-		 {"gw_priority", ST_INT, SPEC, WARN("the gateway is chosen by the node")},
-		 {"link_local_ips", ST_TEXTS, SPEC, WARN("link-local addresses are not assigned")},
-		 {"mac_address", ST_TEXT, SPEC,
-		  WARN("MAC addresses are derived from IP addresses")},
-		 {"interface_name", ST_TEXT, SPEC, WARN("interfaces are named by the node")});
+EXTENSIBLE_LEVEL(
+	service_network, "networks of a service", {"aliases", ST_TEXT_LIST, 0},
+	{"driver_opts", ST_PAIRS, 13, WARN("interfaces have no options")},
+	{"ipv4_address", ST_TEXT, 0},
+	{"ipv6_address", ST_TEXT, 0, WARN("networks have IPv4 addresses only")},
+	{"priority", ST_INT, SPEC, WARN("networks are attached in the order of their names")},
+	{"gw_priority", ST_INT, SPEC, WARN("the gateway is chosen by the node")},
+	{"link_local_ips", ST_TEXT_LIST, SPEC, WARN("link-local addresses are not assigned")},
+	{"mac_address", ST_TEXT, SPEC, WARN("MAC addresses are derived from IP addresses")},
+	{"interface_name", ST_TEXT, SPEC, WARN("interfaces are named by the node")});
 
 EXTENSIBLE_LEVEL(port, "ports[]", {"target", ST_INT, 2}, {"published", ST_INT, 2},
 		 {"protocol", ST_TEXT, 2}, {"mode", ST_TEXT, 2}, {"name", ST_TEXT, SPEC},
@@ -144,15 +143,15 @@ LEVEL(credential_spec, "credential_spec", {"config", ST_TEXT, 8}, {"file", ST_TE
 
 LEVEL(extends, "extends", {"file", ST_TEXT, 0}, {"service", ST_TEXT, 0, REQUIRED});
 
-LEVEL(include, "include[]", {"path", ST_TEXTS, SPEC, REQUIRED},
-      {"project_directory", ST_TEXT, SPEC}, {"env_file", ST_TEXTS, SPEC});
+LEVEL(include, "include[]", {"path", ST_TEXT_LIST, SPEC, REQUIRED},
+      {"project_directory", ST_TEXT, SPEC}, {"env_file", ST_TEXT_LIST, SPEC});
 
 /* Build options that have no effect are reported at build time (builds.c). */
 LEVEL_OF(LEVEL_OPEN, build, "build", {"context", ST_TEXT, 0}, {"dockerfile", ST_TEXT, 0},
 	 {"dockerfile_inline", ST_TEXT, 0}, {"target", ST_TEXT, 0}, {"network", ST_TEXT, 0},
 	 {"args", ST_PAIRS, 0}, {"labels", ST_PAIRS, 0}, {"additional_contexts", ST_PAIRS, 0},
-	 {"tags", ST_TEXTS, 0, NOTE("additional names for the image")}, {"no_cache", ST_BOOL, 0},
-	 {"pull", ST_BOOL, 0});
+	 {"tags", ST_TEXT_LIST, 0, NOTE("additional names for the image")},
+	 {"no_cache", ST_BOOL, 0}, {"pull", ST_BOOL, 0});
 
 EXTENSIBLE_LEVEL(
 	service, "services", {"image", ST_TEXT, 0}, {"entrypoint", ST_COMMAND, 0, NULLABLE},
@@ -163,15 +162,16 @@ EXTENSIBLE_LEVEL(
 	 NOTE("same as deploy.schedule, for files that other tools read too")},
 	{"x-rebalance", ST_TEXT, 0, NOTE("same as deploy.rebalance")}, {"hostname", ST_TEXT, 0},
 	{"domainname", ST_TEXT, 0}, {"user", ST_TEXT, 0}, {"working_dir", ST_TEXT, 0},
-	{"group_add", ST_TEXTS, SPEC},
-	{"extra_hosts", ST_TEXTS, 0, NORMALIZE(normalize_extra_hosts)}, {"dns", ST_TEXTS, 0},
-	{"dns_search", ST_TEXTS, 0}, {"dns_opt", ST_TEXTS, SPEC},
+	{"group_add", ST_TEXT_LIST, SPEC},
+	{"extra_hosts", ST_TEXT_LIST, 0, NORMALIZE(normalize_extra_hosts)},
+	{"dns", ST_TEXT_LIST, 0}, {"dns_search", ST_TEXT_LIST, 0}, {"dns_opt", ST_TEXT_LIST, SPEC},
 	{"healthcheck", ST_OBJECT, 0, SUB(healthcheck)}, {"init", ST_BOOL, 7},
 	{"logging", ST_OBJECT, 0, SUB(logging)},
 	{"networks", ST_NAMED, 0, SUB(service_network), NORMALIZE(normalize_names)},
 	{"network_mode", ST_TEXT, 0, NOTE("host, none, bridge and default")},
 	{"ports", ST_LIST, 0, SUB(port), NORMALIZE(normalize_ports)},
-	{"volumes", ST_LIST, 0, SUB(mount), NORMALIZE(normalize_volumes)}, {"tmpfs", ST_TEXTS, 0},
+	{"volumes", ST_LIST, 0, SUB(mount), NORMALIZE(normalize_volumes)},
+	{"tmpfs", ST_TEXT_LIST, 0},
 	{"secrets", ST_LIST, 1, SUB(file_ref), NORMALIZE(normalize_refs)},
 	{"configs", ST_LIST, 3, SUB(file_ref), NORMALIZE(normalize_refs)},
 	{"depends_on", ST_NAMED, 0, SUB(dependency), NORMALIZE(normalize_depends_on),
@@ -181,10 +181,10 @@ EXTENSIBLE_LEVEL(
 	{"tty", ST_BOOL, 0}, {"stop_grace_period", ST_DURATION, 0}, {"stop_signal", ST_TEXT, 0},
 	{"sysctls", ST_PAIRS, 0},
 	{"ulimits", ST_NAMED, 0, SUB(ulimit), NORMALIZE(normalize_ulimits)},
-	{"cap_add", ST_TEXTS, 0}, {"cap_drop", ST_TEXTS, 0}, {"privileged", ST_BOOL, 0},
-	{"devices", ST_TEXTS, 0, NORMALIZE(normalize_devices)}, {"security_opt", ST_TEXTS, 0},
-	{"pid", ST_TEXT, 0}, {"ipc", ST_TEXT, 0}, {"userns_mode", ST_TEXT, 0},
-	{"cgroupns_mode", ST_TEXT, 9},
+	{"cap_add", ST_TEXT_LIST, 0}, {"cap_drop", ST_TEXT_LIST, 0}, {"privileged", ST_BOOL, 0},
+	{"devices", ST_TEXT_LIST, 0, NORMALIZE(normalize_devices)},
+	{"security_opt", ST_TEXT_LIST, 0}, {"pid", ST_TEXT, 0}, {"ipc", ST_TEXT, 0},
+	{"userns_mode", ST_TEXT, 0}, {"cgroupns_mode", ST_TEXT, 9},
 	{"cgroup", ST_TEXT, SPEC, NOTE("host or private, like cgroupns_mode")},
 	{"cgroup_parent", ST_TEXT, 0, WARN("containers are in their agent's cgroup")},
 	{"shm_size", ST_BYTES, 0}, {"oom_score_adj", ST_INT, 13},
@@ -203,10 +203,11 @@ EXTENSIBLE_LEVEL(
 	{"container_name", ST_TEXT, 0,
 	 WARN_IN_STACKS("containers are named after their service and task; "
 			"without a `version`, other services can look the name up")},
-	{"expose", ST_TEXTS, 0,
+	{"expose", ST_TEXT_LIST, 0,
 	 WARN("services on one network can reach all of each other's ports")},
-	{"external_links", ST_TEXTS, 0, WARN("services reach each other by name on a network")},
-	{"links", ST_TEXTS, 0, WARN_IN_STACKS("services reach each other by name on a network")},
+	{"external_links", ST_TEXT_LIST, 0, WARN("services reach each other by name on a network")},
+	{"links", ST_TEXT_LIST, 0,
+	 WARN_IN_STACKS("services reach each other by name on a network")},
 	{"annotations", ST_PAIRS, SPEC, WARN("annotations are not supported")},
 	{"attach", ST_BOOL, SPEC, WARN("a deploy does not attach to services")},
 	{"blkio_config", ST_ANY, SPEC, WARN("disk I/O limits are not supported")},
@@ -216,12 +217,13 @@ EXTENSIBLE_LEVEL(
 	{"cpu_rt_period", ST_ANY, SPEC, WARN("real-time scheduling is not supported")},
 	{"cpu_rt_runtime", ST_ANY, SPEC, WARN("real-time scheduling is not supported")},
 	{"develop", ST_ANY, SPEC, WARN(SINGLE_HOST_ONLY)},
-	{"device_cgroup_rules", ST_TEXTS, SPEC, WARN("name the devices in `devices`")},
+	{"device_cgroup_rules", ST_TEXT_LIST, SPEC, WARN("name the devices in `devices`")},
 	{"mem_swappiness", ST_ANY, SPEC, WARN("the node's own setting applies")},
 	{"oom_kill_disable", ST_ANY, SPEC, WARN("the OOM killer can't be disabled")},
 	{"post_start", ST_ANY, SPEC, WARN("hooks are not run")},
 	{"pre_stop", ST_ANY, SPEC, WARN("hooks are not run")},
-	{"profiles", ST_TEXTS, SPEC, NOTE("the service is deployed when one of them is active")},
+	{"profiles", ST_TEXT_LIST, SPEC,
+	 NOTE("the service is deployed when one of them is active")},
 	{"storage_opt", ST_ANY, SPEC, WARN("the node's own settings apply")},
 	{"use_api_socket", ST_ANY, SPEC,
 	 REFUSE("it would give the container control of the whole cluster")},
@@ -282,11 +284,12 @@ static const struct schema_key top_keys[] = {
 	{"models", ST_ANY, SPEC, REFUSE(SINGLE_HOST_ONLY)},
 };
 
-const struct schema_level schema_top = {"top level", top_keys, SW_COUNT(top_keys), LEVEL_EXTENDED};
+const struct schema_level schema_top = {"top level", top_keys, SW_COUNT(top_keys),
+					LEVEL_EXTENSIBLE};
 
 const struct schema_key *schema_find(const struct schema_level *level, const char *name)
 {
-	for (size_t i = 0; i < level->n; i++)
+	for (size_t i = 0; i < level->n_keys; i++)
 		if (sw_streq(level->keys[i].name, name))
 			return &level->keys[i];
 	return NULL;
@@ -299,7 +302,7 @@ const char *schema_nearest(const struct schema_level *level, const char *name)
 	unsigned best_distance = len < 4 ? 2 : len < 8 ? 3 : 4;
 	const char *nearest = NULL;
 
-	for (size_t i = 0; i < level->n; i++) {
+	for (size_t i = 0; i < level->n_keys; i++) {
 		unsigned distance = unit_edit_distance(name, level->keys[i].name);
 
 		if (distance < best_distance && level->keys[i].class != SC_REFUSED) {
@@ -320,7 +323,7 @@ const char *schema_type_text(enum schema_type t)
 		[ST_BOOL] = "true or false",
 		[ST_DURATION] = "a duration such as 1m30s",
 		[ST_BYTES] = "a size such as 50M",
-		[ST_TEXTS] = "a list of single values",
+		[ST_TEXT_LIST] = "a list of single values",
 		[ST_COMMAND] = "a command line or a list of words",
 		[ST_PAIRS] = "a mapping or a list of KEY=VALUE",
 		[ST_OBJECT] = "a mapping",
@@ -343,7 +346,7 @@ void schema_walk(const struct schema_level *root,
 	while (n_pending > 0) {
 		struct walk current = pending[--n_pending];
 
-		for (size_t i = 0; i < current.level->n; i++) {
+		for (size_t i = 0; i < current.level->n_keys; i++) {
 			const struct schema_key *k = &current.level->keys[i];
 			sw_autofree char *path = sw_asprintf("%s%s", current.prefix, k->name);
 			const char *suffix = k->type == ST_NAMED  ? ".*."
@@ -351,9 +354,9 @@ void schema_walk(const struct schema_level *root,
 								  : ".";
 
 			visit(arg, path, k);
-			if (k->sub == NULL || n_pending >= SW_COUNT(pending))
+			if (k->sublevel == NULL || n_pending >= SW_COUNT(pending))
 				continue;
-			pending[n_pending].level = k->sub;
+			pending[n_pending].level = k->sublevel;
 			snprintf(pending[n_pending].prefix, sizeof pending[n_pending].prefix,
 				 "%s%s", path, suffix);
 			n_pending++;

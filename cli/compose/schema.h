@@ -18,14 +18,14 @@ enum schema_type {
 	ST_INT,
 	ST_NUMBER,
 	ST_BOOL,
-	ST_DURATION, /* 1m30s */
-	ST_BYTES,    /* 50M */
-	ST_TEXTS,    /* a list of single values, or just one */
-	ST_COMMAND,  /* a list, or a line that is split as in a shell */
-	ST_PAIRS,    /* a mapping of single values, or a list of KEY=VALUE */
-	ST_OBJECT,   /* a mapping with the keys of `sublevel` */
-	ST_NAMED,    /* a mapping of names to objects with the keys of `sublevel` */
-	ST_LIST,     /* a list of objects with the keys of `sublevel` */
+	ST_DURATION,  /* 1m30s */
+	ST_BYTES,     /* 50M */
+	ST_TEXT_LIST, /* a list of single values, or just one */
+	ST_COMMAND,   /* a list, or a line that is split as in a shell */
+	ST_PAIRS,     /* a mapping of single values, or a list of KEY=VALUE */
+	ST_OBJECT,    /* a mapping with the keys of `sublevel` */
+	ST_NAMED,     /* a mapping of names to objects with the keys of `sublevel` */
+	ST_LIST,      /* a list of objects with the keys of `sublevel` */
 };
 
 /** What happens when a file uses a key. */
@@ -36,21 +36,22 @@ enum schema_class {
 };
 
 /* Values for schema_key.since_minor. SCHEMA_LATEST is the newest minor version of 3.x. */
-enum { SCHEMA_SPEC = 255, SCHEMA_LATEST = 13 };
+enum { SCHEMA_COMPOSE_SPEC = 255, SCHEMA_LATEST = 13 };
 
 struct schema_key {
 	const char *name;
 	enum schema_type type;
 	/*
-	 * The minor version of 3.x that introduced the key, or SCHEMA_SPEC if it comes from the
-	 * Compose specification.
+	 * The minor version of 3.x that introduced the key, or SCHEMA_COMPOSE_SPEC if it comes from
+	 * the Compose specification.
 	 */
-	unsigned char since;
+	unsigned char since_minor;
 	enum schema_class class;
-	const struct schema_level *sub; /* the nested keys of an ST_OBJECT, ST_NAMED or ST_LIST */
+	const struct schema_level
+		*sublevel; /* the nested keys of an ST_OBJECT, ST_NAMED or ST_LIST */
 	/* Replaces short forms with long ones before the type is checked. Returns NULL on error. */
-	struct yaml_node *(*normal)(struct check *c, struct yaml_node *n,
-				    const struct compose_path *path);
+	struct yaml_node *(*normalize)(struct check *c, struct yaml_node *n,
+				       const struct compose_path *path);
 	const char *note; /* explains a warning or an error, or gives a hint */
 	bool required;
 	bool nullable;
@@ -64,12 +65,12 @@ struct schema_key {
 struct schema_level {
 	const char *name; /* name of the level in the documentation */
 	const struct schema_key *keys;
-	size_t n;
+	size_t n_keys;
 	enum {
 		LEVEL_CLOSED,
-		LEVEL_EXTENDED, /* x-… keys are allowed */
-		LEVEL_OPEN,     /* any key is allowed */
-	} others;               /* the policy for keys that are not in the table */
+		LEVEL_EXTENSIBLE, /* x-… keys are allowed */
+		LEVEL_OPEN,       /* any key is allowed */
+	} unknown_keys;           /* the policy for keys that are not in the table */
 };
 
 extern const struct schema_level schema_top;

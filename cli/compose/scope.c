@@ -14,8 +14,8 @@ const char *scope_get(const struct scope *s, const char *name)
 	const struct load *l = s->load;
 	const char *value;
 
-	if (l->name && sw_streq(name, "COMPOSE_PROJECT_NAME"))
-		return l->name;
+	if (l->stack_name && sw_streq(name, "COMPOSE_PROJECT_NAME"))
+		return l->stack_name;
 	if (s->outer)
 		value = scope_get(s->outer, name);
 	else
@@ -35,8 +35,9 @@ struct scope *scope_new(struct load *l, const struct scope *outer, const char *d
 
 	s->load = l;
 	s->outer = outer;
-	s->dir = outer ? scope_path(outer, dir) : sw_strdup(dir);
-	s->env = (struct interpolate_env){.getenv = scope_lookup, .arg = s, .unset = &l->unset};
+	s->dir = outer ? scope_resolve_path(outer, dir) : sw_strdup(dir);
+	s->env = (struct interpolate_env){
+		.getenv = scope_lookup, .arg = s, .unset_names = &l->unset_variables};
 	sw_grow(l->scopes, l->cap_scopes, l->n_scopes + 1);
 	l->scopes[l->n_scopes++] = s;
 	return s;
@@ -58,13 +59,14 @@ const struct scope *scope_of(const struct load *l, const struct yaml_node *n)
 	return l->origins[n->file].scope;
 }
 
-void scope_read(struct scope *s, const char *path, const struct yaml_node *from, bool required)
+void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *from,
+			 bool required)
 {
-	sw_autofree char *text = NULL, *absolute = scope_path(s, path);
+	sw_autofree char *text = NULL, *absolute = scope_resolve_path(s, path);
 	struct dotenv_place place = {0};
 	struct sw_error err = {0};
 	size_t len = 0;
-	int rc = load_read(s->load, absolute, DOTENV_BYTES_MAX, &text, &len, &err);
+	int rc = load_read_file(s->load, absolute, DOTENV_BYTES_MAX, &text, &len, &err);
 
 	if (rc == SW_ENOTFOUND && !required)
 		return;
@@ -76,7 +78,7 @@ void scope_read(struct scope *s, const char *path, const struct yaml_node *from,
 	else if (rc && from)
 		diag_at(s->load->diag, DIAG_ERROR, from, NULL, "%s", err.msg);
 	else if (rc) /* don't quote the line: it may contain a password */
-		diag_pos(s->load->diag, DIAG_ERROR, load_source(s->load, s, absolute, "", 0),
+		diag_pos(s->load->diag, DIAG_ERROR, load_add_source(s->load, s, absolute, "", 0),
 			 place.line, place.col, NULL, "%s", err.msg);
 }
 
@@ -85,7 +87,7 @@ void scope_read_dotenv(struct scope *s, const struct yaml_node *from)
 	const char *disabled = scope_get(s, "COMPOSE_DISABLE_ENV_FILE");
 
 	if (disabled == NULL || !(sw_streq(disabled, "1") || sw_streq(disabled, "true")))
-		scope_read(s, ".env", from, false /* required */);
+		scope_read_env_file(s, ".env", from, false /* required */);
 }
 
 /* Simplifies an absolute path in place, like Go's path.Clean: "/a/./b//../c" becomes "/a/c". */
@@ -114,14 +116,14 @@ static void clean_path(char *path)
 	*out = 0;
 }
 
-char *scope_folder(const char *path)
+char *scope_dirname(const char *path)
 {
 	const char *slash = strrchr(path, '/');
 
 	return sw_strndup(path, slash > path ? (size_t)(slash - path) : 1);
 }
 
-char *scope_path(const struct scope *s, const char *path)
+char *scope_resolve_path(const struct scope *s, const char *path)
 {
 	const char *home =
 		path[0] == '~' && (path[1] == 0 || path[1] == '/') ? scope_get(s, "HOME") : NULL;

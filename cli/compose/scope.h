@@ -31,7 +31,8 @@ void scope_free_all(struct load *l);
  * Adds the variables from an env file. `path` is relative to the scope's folder. `from` is the YAML
  * node that names the file, or NULL. Reports an error if a required file does not exist.
  */
-void scope_read(struct scope *s, const char *path, const struct yaml_node *from, bool required);
+void scope_read_env_file(struct scope *s, const char *path, const struct yaml_node *from,
+			 bool required);
 /** Reads `.env` in the scope's folder, unless COMPOSE_DISABLE_ENV_FILE is "1" or "true". */
 void scope_read_dotenv(struct scope *s, const struct yaml_node *from);
 
@@ -40,6 +41,6 @@ const struct scope *scope_of(const struct load *l, const struct yaml_node *n);
 /** Returns NULL if the variable is not set. */
 const char *scope_get(const struct scope *s, const char *name);
 /** Resolves a path against the scope's folder, and expands "~". The caller frees. */
-char *scope_path(const struct scope *s, const char *path);
+char *scope_resolve_path(const struct scope *s, const char *path);
 /** Returns the folder part of an absolute path. The caller frees. */
-char *scope_folder(const char *path);
+char *scope_dirname(const char *path);

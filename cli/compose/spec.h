@@ -11,22 +11,22 @@
  * Parses "[[ip:]published:]target[/protocol]", where ports may be ranges, and appends one entry per
  * port to the array *ports of length *n.
  */
-int spec_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
-	       struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n,
+		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Parses --publish: either the form that spec_ports accepts, or
+ * Parses --publish: either the form that spec_parse_ports accepts, or
  * target=80,published=8080,protocol=tcp,mode=host.
  */
-int spec_publish(const char *s, Pb__PortConfig ***ports, size_t *n,
-		 struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_publish(const char *s, Pb__PortConfig ***ports, size_t *n,
+		       struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Parses "[source:]target[:options]". A source that begins with '.', '/' or '~' denotes a bind
  * mount. Relative paths are not resolved.
  */
-int spec_volume(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --mount: type=volume,source=…,target=… */
-int spec_mount(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_mount(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns an error message if the mount is invalid, or NULL otherwise. Detects options that belong
  * to another mount type, and a missing source or target.
@@ -34,24 +34,24 @@ int spec_mount(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHE
 const char *spec_mount_error(const Pb__Mount *m);
 
 /** Parses --secret and --config: "name" or source=…,target=…,uid=…,gid=…,mode=0444. */
-int spec_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --network: "name" or name=…,alias=…,driver-opt=k=v,ip=…,ip6=… */
-int spec_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --ulimit: name=soft[:hard], where -1 means unlimited. */
-int spec_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --device: "source[:target[:permissions]]". */
-int spec_device(const char *s, Pb__Device **ret, struct sw_error *err) SW_MUST_CHECK;
+int spec_parse_device(const char *s, Pb__Device **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Converts an image reference to Docker's short form: without "docker.io/library/", and with
  * ":latest" if it has neither a tag nor a digest. The caller frees *ret.
  */
-int spec_image(const char *s, char **ret, struct sw_error *err) SW_MUST_CHECK;
+int spec_normalize_image(const char *s, char **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /** Parses "tcp", "udp" or "sctp". */
-bool spec_protocol(const char *s, Pb__Protocol *ret);
+bool spec_parse_protocol(const char *s, Pb__Protocol *ret);
 /** Parses "ingress" or "host". */
-bool spec_publish_mode(const char *s, Pb__PublishMode *ret);
+bool spec_parse_publish_mode(const char *s, Pb__PublishMode *ret);
 /** Whether a log driver, or a log option, is supported. Unsupported ones have no effect. */
 bool spec_supports_log_driver(const char *driver);
 bool spec_supports_log_option(const char *option);

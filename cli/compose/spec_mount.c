@@ -104,7 +104,7 @@ static void parse_short_options(Pb__Mount *m, const char *options)
 	sw_strv_free(list);
 }
 
-int spec_volume(const char *s, Pb__Mount **ret, struct sw_error *err)
+int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err)
 {
 	Pb__Mount empty = PB__MOUNT__INIT, *m;
 	sw_autofree char *text = sw_strdup(s);
@@ -218,7 +218,7 @@ static int parse_tmpfs_option(struct mount_parser *parser, const char *key, cons
 	char *end;
 
 	parser->has_tmpfs_keys = true;
-	if (value && sw_streq(key, "tmpfs-size") && unit_bytes(value, 1024, &bytes)) {
+	if (value && sw_streq(key, "tmpfs-size") && unit_parse_bytes(value, 1024, &bytes)) {
 		parser->mount->tmpfs_size = (uint64_t)bytes;
 		return 0;
 	}
@@ -242,11 +242,11 @@ static int parse_mount_field(void *arg, const char *key, const char *value, stru
 		return sw_fail(err, SW_EINVAL, "invalid value for '%s': value is empty", key);
 	if (sw_streq(key, "readonly") || sw_streq(key, "ro"))
 		return parse_bool_option(key, value, &parser->mount->read_only, err);
-	if (sw_after(key, "bind-"))
+	if (sw_skip_prefix(key, "bind-"))
 		return parse_bind_option(parser, key, value, err);
-	if (sw_after(key, "volume-"))
+	if (sw_skip_prefix(key, "volume-"))
 		return parse_volume_option(parser, key, value, err);
-	if (sw_after(key, "tmpfs-"))
+	if (sw_skip_prefix(key, "tmpfs-"))
 		return parse_tmpfs_option(parser, key, value, err);
 	if (value && sw_streq(key, "type"))
 		return parse_mount_type(parser->mount, value, err);
@@ -260,7 +260,7 @@ static int parse_mount_field(void *arg, const char *key, const char *value, stru
 	return 0;
 }
 
-int spec_mount(const char *s, Pb__Mount **ret, struct sw_error *err)
+int spec_parse_mount(const char *s, Pb__Mount **ret, struct sw_error *err)
 {
 	Pb__Mount empty = PB__MOUNT__INIT;
 	struct mount_parser parser = {.mount = (Pb__Mount *)msg_clone(&empty.base)};

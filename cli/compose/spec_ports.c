@@ -12,7 +12,7 @@ struct port_range {
 	uint32_t lo, hi;
 };
 
-bool spec_protocol(const char *s, Pb__Protocol *ret)
+bool spec_parse_protocol(const char *s, Pb__Protocol *ret)
 {
 	/* In the order of Pb__Protocol. */
 	static const char *const names[] = {"tcp", "udp", "sctp"};
@@ -25,7 +25,7 @@ bool spec_protocol(const char *s, Pb__Protocol *ret)
 	return false;
 }
 
-bool spec_publish_mode(const char *s, Pb__PublishMode *ret)
+bool spec_parse_publish_mode(const char *s, Pb__PublishMode *ret)
 {
 	bool host = sw_streq(s, "host");
 
@@ -98,7 +98,7 @@ static int add_range(const char *s, const Pb__PortConfig *prototype,
 	return 0;
 }
 
-int spec_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
+int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
 {
 	Pb__PortConfig prototype = PB__PORT_CONFIG__INIT;
 	sw_autofree char *text = sw_strdup(s);
@@ -107,7 +107,7 @@ int spec_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_erro
 
 	if (slash) {
 		*slash = 0;
-		if (!spec_protocol(slash + 1, &prototype.protocol))
+		if (!spec_parse_protocol(slash + 1, &prototype.protocol))
 			return sw_fail(err, SW_EINVAL,
 				       "protocol of port \"%s\" must be tcp, udp or sctp", s);
 	}
@@ -148,12 +148,12 @@ static int parse_publish_field(void *arg, const char *key, const char *value, st
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "option '%s' needs a value", key);
 	if (sw_streq(key, "protocol")) {
-		if (spec_protocol(value, &p->protocol))
+		if (spec_parse_protocol(value, &p->protocol))
 			return 0;
 		return sw_fail(err, SW_EINVAL, "protocol \"%s\": expected tcp, udp or sctp", value);
 	}
 	if (sw_streq(key, "mode")) {
-		if (spec_publish_mode(value, &p->mode))
+		if (spec_parse_publish_mode(value, &p->mode))
 			return 0;
 		return sw_fail(err, SW_EINVAL, "publish mode \"%s\": expected ingress or host",
 			       value);
@@ -178,13 +178,13 @@ static int parse_publish_field(void *arg, const char *key, const char *value, st
 	return 0;
 }
 
-int spec_publish(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
+int spec_parse_publish(const char *s, Pb__PortConfig ***ports, size_t *n, struct sw_error *err)
 {
 	Pb__PortConfig p = PB__PORT_CONFIG__INIT;
 	int rc;
 
 	if (strchr(s, '=') == NULL)
-		return spec_ports(s, ports, n, err);
+		return spec_parse_ports(s, ports, n, err);
 	rc = spec_fields(s, parse_publish_field, &p, err);
 	if (rc == 0 && p.target == 0)
 		rc = sw_fail(err, SW_EINVAL, "missing mandatory field \"target\" in \"%s\"", s);

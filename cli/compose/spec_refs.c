@@ -37,7 +37,7 @@ static int parse_ref_field(void *arg, const char *key, const char *value, struct
 	return 0;
 }
 
-int spec_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
+int spec_parse_file_ref(const char *s, Pb__FileRef **ret, struct sw_error *err)
 {
 	Pb__FileRef empty = PB__FILE_REF__INIT, *ref;
 	int rc = 0;
@@ -92,7 +92,7 @@ static int parse_network_field(void *arg, const char *key, const char *value, st
 	return 0;
 }
 
-int spec_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err)
+int spec_parse_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err)
 {
 	Pb__NetworkUse empty = PB__NETWORK_USE__INIT, *network;
 	int rc = 0;
@@ -114,7 +114,7 @@ int spec_network(const char *s, Pb__NetworkUse **ret, struct sw_error *err)
 
 /* ---- --ulimit, --device ---- */
 
-int spec_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
+int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 {
 	static const char *const names[] = {"core",    "cpu",      "data",   "fsize",      "locks",
 					    "memlock", "msgqueue", "nice",   "nofile",     "nproc",
@@ -155,7 +155,7 @@ static bool is_device_permissions(const char *s)
 	return *s && s[strspn(s, "rwm")] == 0 && strlen(s) <= 3;
 }
 
-int spec_device(const char *s, Pb__Device **ret, struct sw_error *err)
+int spec_parse_device(const char *s, Pb__Device **ret, struct sw_error *err)
 {
 	Pb__Device empty = PB__DEVICE__INIT, *d;
 	char **parts = sw_strv_split(s, ':');
@@ -197,7 +197,7 @@ static bool is_tag(const char *s, size_t n)
 
 static bool is_digest(const char *s)
 {
-	const char *hex = sw_after(s, "sha256:");
+	const char *hex = sw_skip_prefix(s, "sha256:");
 
 	return hex && strlen(hex) == 64 && hex[strspn(hex, "0123456789abcdef")] == 0;
 }
@@ -261,16 +261,16 @@ static const char *without_default_host(const char *s)
 	static const char *const hosts[] = {"docker.io/", "index.docker.io/"};
 
 	for (size_t i = 0; i < SW_COUNT(hosts); i++) {
-		const char *rest = sw_after(s, hosts[i]);
+		const char *rest = sw_skip_prefix(s, hosts[i]);
 
 		if (rest)
-			return sw_after(rest, "library/") && !strchr(rest + 8, '/') ? rest + 8
-										    : rest;
+			return sw_skip_prefix(rest, "library/") && !strchr(rest + 8, '/') ? rest + 8
+											  : rest;
 	}
-	return sw_after(s, "library/") && !strchr(s + 8, '/') ? s + 8 : s;
+	return sw_skip_prefix(s, "library/") && !strchr(s + 8, '/') ? s + 8 : s;
 }
 
-int spec_image(const char *s, char **ret, struct sw_error *err)
+int spec_normalize_image(const char *s, char **ret, struct sw_error *err)
 {
 	const char *at_sign = strchr(s, '@'), *end = at_sign ? at_sign : s + strlen(s),
 		   *tag_colon = NULL;

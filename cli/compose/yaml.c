@@ -52,7 +52,7 @@ void *yaml_pool_alloc(struct yaml_pool *p, size_t n)
 	return block;
 }
 
-char *yaml_pool_str(struct yaml_pool *p, const char *s, size_t n)
+char *yaml_pool_strndup(struct yaml_pool *p, const char *s, size_t n)
 {
 	char *copy = yaml_pool_alloc(p, n + 1);
 
@@ -82,7 +82,7 @@ struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
 	struct yaml_node *n = yaml_new(p, YAML_SCALAR, origin);
 
 	n->len = strlen(text);
-	n->text = yaml_pool_str(p, text, n->len);
+	n->text = yaml_pool_strndup(p, text, n->len);
 	n->quoted = true;
 	return n;
 }
@@ -104,14 +104,14 @@ static void *grow_array(struct yaml_pool *p, void *old, size_t n, size_t *cap, s
 	return grown;
 }
 
-void yaml_push(struct yaml_pool *p, struct yaml_node *seq, struct yaml_node *item)
+void yaml_append_item(struct yaml_pool *p, struct yaml_node *seq, struct yaml_node *item)
 {
 	seq->items = grow_array(p, seq->items, seq->n, &seq->cap, sizeof(struct yaml_node *));
 	seq->items[seq->n++] = item;
 }
 
-void yaml_put(struct yaml_pool *p, struct yaml_node *map, struct yaml_node *key,
-	      struct yaml_node *value)
+void yaml_append_pair(struct yaml_pool *p, struct yaml_node *map, struct yaml_node *key,
+		      struct yaml_node *value)
 {
 	map->pairs = grow_array(p, map->pairs, map->n, &map->cap, sizeof(struct yaml_pair));
 	map->pairs[map->n++] = (struct yaml_pair){key, value};
@@ -148,7 +148,7 @@ void yaml_set(struct yaml_pool *p, struct yaml_node *map, const char *key, struc
 	if (pair)
 		pair->value = value;
 	else
-		yaml_put(p, map, yaml_new_text(p, key, value), value);
+		yaml_append_pair(p, map, yaml_new_text(p, key, value), value);
 }
 
 void yaml_remove(struct yaml_node *map, const char *key)
@@ -275,12 +275,12 @@ static void attach_node(struct yaml_reader *r, struct yaml_node *n, const yaml_e
 	}
 	parent = r->stack[r->depth - 1];
 	if (parent->kind == YAML_SEQ) {
-		yaml_push(r->pool, parent, n);
+		yaml_append_item(r->pool, parent, n);
 		return;
 	}
 	key = &r->pending_keys[r->depth - 1];
 	if (*key) {
-		yaml_put(r->pool, parent, *key, n);
+		yaml_append_pair(r->pool, parent, *key, n);
 		*key = NULL;
 	} else if (n->kind != YAML_SCALAR) {
 		fail_at(r, &e->start_mark, "the key of a mapping must be a single value");
@@ -367,7 +367,7 @@ static void yaml_on_scalar(struct yaml_reader *r, const yaml_event_t *e)
 		return;
 	}
 	n->len = e->data.scalar.length;
-	n->text = yaml_pool_str(r->pool, text, n->len);
+	n->text = yaml_pool_strndup(r->pool, text, n->len);
 	n->quoted = e->data.scalar.style != YAML_PLAIN_SCALAR_STYLE ||
 		    (tag != NULL && sw_streq(tag, YAML_STR_TAG));
 	read_tag(n, e->data.scalar.tag);
@@ -462,7 +462,7 @@ static void clear_anchors(struct yaml_reader *r)
 		free(r->anchors[--r->n_anchors].name);
 }
 
-bool yaml_next(struct yaml_reader *r, struct yaml_node **ret)
+bool yaml_next_document(struct yaml_reader *r, struct yaml_node **ret)
 {
 	bool document_ended = false;
 

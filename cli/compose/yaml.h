@@ -23,7 +23,7 @@ struct yaml_pool *yaml_pool_new(void);
 void yaml_pool_free(struct yaml_pool *p);
 /** Returns zeroed, aligned memory. */
 void *yaml_pool_alloc(struct yaml_pool *p, size_t n);
-char *yaml_pool_str(struct yaml_pool *p, const char *s, size_t n);
+char *yaml_pool_strndup(struct yaml_pool *p, const char *s, size_t n);
 
 enum yaml_kind { YAML_SCALAR, YAML_SEQ, YAML_MAP };
 
@@ -38,7 +38,7 @@ struct yaml_node {
 	bool quoted;        /* a quoted or block scalar, or one in which variables were expanded */
 	bool open;          /* still being parsed, so an alias to it would be a cycle */
 	bool damaged;       /* an invalid child was dropped, so don't report missing keys */
-	bool number;        /* scalar: a number or boolean, printed without quotes */
+	bool bare_literal;  /* scalar: a number or boolean, printed without quotes */
 	bool synthetic;     /* map: generated from a short form; valid in any file version */
 	bool reset;         /* !reset: removes the value set by earlier files */
 	bool override;      /* !override: replaces the value instead of merging */
@@ -58,7 +58,7 @@ struct yaml_reader;
 struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file, const char *text,
 			      size_t n);
 /** Returns false after an error. *ret is NULL if there are no more documents. */
-bool yaml_next(struct yaml_reader *r, struct yaml_node **ret);
+bool yaml_next_document(struct yaml_reader *r, struct yaml_node **ret);
 /** Warns that the next document, if there is one, is ignored. */
 void yaml_warn_extra_document(struct yaml_reader *r);
 void yaml_close(struct yaml_reader *r);
@@ -68,10 +68,10 @@ struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind,
 			   const struct yaml_node *origin);
 struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
 				const struct yaml_node *origin);
-void yaml_push(struct yaml_pool *p, struct yaml_node *seq, struct yaml_node *item);
+void yaml_append_item(struct yaml_pool *p, struct yaml_node *seq, struct yaml_node *item);
 /** Adds a pair without checking whether the key already exists. */
-void yaml_put(struct yaml_pool *p, struct yaml_node *map, struct yaml_node *key,
-	      struct yaml_node *value);
+void yaml_append_pair(struct yaml_pool *p, struct yaml_node *map, struct yaml_node *key,
+		      struct yaml_node *value);
 /** Adds or replaces a pair. */
 void yaml_set(struct yaml_pool *p, struct yaml_node *map, const char *key, struct yaml_node *value);
 void yaml_remove(struct yaml_node *map, const char *key);

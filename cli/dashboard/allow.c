@@ -7,7 +7,7 @@
 
 bool allow_host(const char *host, unsigned port)
 {
-	const char *rest = host == NULL ? NULL : sw_after(host, "127.0.0.1") ?: sw_after(host, "localhost");
+	const char *rest = host == NULL ? NULL : sw_skip_prefix(host, "127.0.0.1") ?: sw_skip_prefix(host, "localhost");
 	char port_suffix[16];
 
 	snprintf(port_suffix, sizeof port_suffix, ":%u", port);
@@ -16,7 +16,7 @@ bool allow_host(const char *host, unsigned port)
 
 bool allow_origin(const char *origin, const char *host)
 {
-	const char *rest = origin != NULL ? sw_after(origin, "http://") : NULL;
+	const char *rest = origin != NULL ? sw_skip_prefix(origin, "http://") : NULL;
 
 	return rest != NULL && sw_streq(rest, host);
 }
@@ -57,7 +57,7 @@ static bool is_dry_run_rollback(const void *request)
 
 static const struct {
 	const char *method;
-	enum allow allow;
+	enum allow_policy allow;
 	/*
 	 * If this returns true, the request is always allowed, whatever `allow` says. May be NULL.
 	 */
@@ -76,7 +76,7 @@ static const struct {
 	{"Exec", ALLOW_WITH_WRITE},
 };
 
-enum allow allow_call(const char *method, const ProtobufCMessage *request)
+enum allow_policy allow_policy_for_call(const char *method, const ProtobufCMessage *request)
 {
 	for (size_t i = 0; i < SW_COUNT(call_rules); i++)
 		if (sw_streq(call_rules[i].method, method))

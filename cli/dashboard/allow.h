@@ -17,10 +17,10 @@ bool allow_host(const char *host, unsigned port);
 bool allow_origin(const char *origin, const char *host);
 
 /** A call marked ALLOW_WITH_WRITE is allowed only if the dashboard was started with --write. */
-enum allow { ALLOW_NEVER, ALLOW_WITH_WRITE, ALLOW_ALWAYS };
+enum allow_policy { ALLOW_NEVER, ALLOW_WITH_WRITE, ALLOW_ALWAYS };
 
 /** Decides whether the page may make this call. `request` must have the method's request type. */
-enum allow allow_call(const char *method, const ProtobufCMessage *request);
+enum allow_policy allow_policy_for_call(const char *method, const ProtobufCMessage *request);
 /**
  * Returns the message descriptor for `kind`, or NULL if the page may not list or watch that kind.
  */

@@ -15,7 +15,7 @@ struct dashboard;
 struct dashboard_env {
 	uv_loop_t *loop;
 	unsigned port;                    /* 0 selects any free port */
-	bool write;                       /* pages may change the cluster */
+	bool allow_writes;                /* pages may change the cluster */
 	const struct rpc_method *methods; /* the methods of the Control service */
 	size_t n_methods;
 	/**
@@ -27,12 +27,12 @@ struct dashboard_env {
 	 * Pins the images of a loaded stack to their digests, and appends any warnings to
 	 * `warnings`. Runs on a dedicated thread.
 	 */
-	int (*resolve)(void *arg, const struct compose_result *loaded, struct sw_buf *warnings,
-		       struct sw_error *err);
+	int (*resolve_images)(void *arg, const struct compose_result *loaded,
+			      struct sw_buf *warnings, struct sw_error *err);
 	void *arg;
 };
 
 /** Starts the server, with a copy of `env`. Returns NULL if the port is unavailable. */
 struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_error *err);
 /** The URL of the page, including the access key. The caller frees. */
-char *dashboard_link(const struct dashboard *d);
+char *dashboard_url(const struct dashboard *d);

@@ -43,7 +43,7 @@ static void serve_file(struct http_request *r)
 	const char *name = sw_streq(http_path(r), "/") ? "index.html" : http_path(r) + 1;
 	const struct embedded_file *f = page_files;
 	sw_autofree char *etag = NULL;
-	char digest[SW_SHA256_HEX];
+	char digest[SW_SHA256_HEX_SIZE];
 	size_t size;
 
 	while (f->name != NULL && !sw_streq(f->name, name))
@@ -118,7 +118,7 @@ struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_err
 	return d;
 }
 
-char *dashboard_link(const struct dashboard *d)
+char *dashboard_url(const struct dashboard *d)
 {
 	return sw_asprintf("http://127.0.0.1:%u/#k=%s", d->env.port, d->key);
 }

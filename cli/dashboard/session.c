@@ -95,7 +95,7 @@ static void session_end_call(struct session *s, json_int_t id, json_t *takes_mes
 		     takes_message != NULL || status->code == 0
 			     ? json_object()
 			     : json_pack("{ss so}", "code", sw_code_name(status->code), "message",
-					 msg_json_text(status->msg)));
+					 msg_json_string(status->msg)));
 }
 
 /* ---- calls to a manager ---- */
@@ -159,10 +159,11 @@ static int call_start(struct session *s, json_int_t id, const char *method_name,
 
 	if (method != NULL && (request = msg_from_json(method->in, message, err)) == NULL)
 		return err->code;
-	if (method == NULL || allow_call(method_name, request) == ALLOW_NEVER)
+	if (method == NULL || allow_policy_for_call(method_name, request) == ALLOW_NEVER)
 		return sw_fail(err, SW_EDENIED, "the dashboard does not allow this %s call",
 			       method_name);
-	if (allow_call(method_name, request) == ALLOW_WITH_WRITE && !s->dashboard->env.write)
+	if (allow_policy_for_call(method_name, request) == ALLOW_WITH_WRITE &&
+	    !s->dashboard->env.allow_writes)
 		return sw_fail(err, SW_EDENIED,
 			       "this page is read-only: start swarmctl dashboard with --write");
 	if (s->n_calls == CALLS_MAX)
@@ -199,7 +200,8 @@ static void load_job_work(struct sw_job *job)
 {
 	struct load_job *load = container_of(job, struct load_job, job);
 
-	load->reply = specs_load(&load->session->dashboard->env, load->request, &load->status);
+	load->reply =
+		specs_load_stack(&load->session->dashboard->env, load->request, &load->status);
 }
 
 static void load_job_on_done(struct sw_job *job)
@@ -251,8 +253,8 @@ static void session_handle_hello(struct session *s, const json_t *frame)
 				    (size_t)json_integer_value(json_object_get(frame, "attempt")),
 				    &manager_name);
 	session_send(s, 0 /* id */, "hello",
-		     json_pack("{sb so}", "write", d->env.write, "manager",
-			       msg_json_text(manager_name)));
+		     json_pack("{sb so}", "write", d->env.allow_writes, "manager",
+			       msg_json_string(manager_name)));
 }
 
 static void session_on_text(void *arg, const char *text, size_t n)

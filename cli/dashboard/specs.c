@@ -38,7 +38,7 @@ static const char *upload_getenv(void *arg, const char *name)
 {
 	struct upload *u = arg;
 
-	if (sw_after(name, "COMPOSE_") == NULL)
+	if (sw_skip_prefix(name, "COMPOSE_") == NULL)
 		add_to_set(u->used_variables, name);
 	return json_string_value(json_object_get(u->variables, name));
 }
@@ -49,7 +49,7 @@ static char *relative_name(const char *path)
 	struct sw_buf name = SW_BUF_INIT(PATH_MAX);
 	size_t common_len = strlen(UPLOAD_DIR "/");
 
-	if (sw_after(path, UPLOAD_ROOT "/") == NULL)
+	if (sw_skip_prefix(path, UPLOAD_ROOT "/") == NULL)
 		return sw_strdup(path);
 	for (; strncmp(path, UPLOAD_DIR "/", common_len) != 0; common_len -= strlen("-/"))
 		sw_buf_adds(&name, "../");
@@ -89,7 +89,8 @@ static int check_self_contained(const struct compose_result *loaded, struct sw_e
 		const Pb__ServiceSpec *s = loaded->spec->services[i];
 
 		for (size_t k = 0; k < s->task->container->n_mounts; k++)
-			if (sw_after(s->task->container->mounts[k]->source, UPLOAD_ROOT) != NULL)
+			if (sw_skip_prefix(s->task->container->mounts[k]->source, UPLOAD_ROOT) !=
+			    NULL)
 				return sw_fail(err, SW_EUNSUPP,
 					       "service %s mounts a relative path, but a dropped "
 					       "file has no folder: write an absolute path, "
@@ -99,7 +100,8 @@ static int check_self_contained(const struct compose_result *loaded, struct sw_e
 	return 0;
 }
 
-json_t *specs_load(const struct dashboard_env *env, const json_t *request, struct sw_error *err)
+json_t *specs_load_stack(const struct dashboard_env *env, const json_t *request,
+			 struct sw_error *err)
 {
 	const json_t *names = json_object_get(request, "stack_files");
 	const char *name = json_string_value(json_object_get(request, "name")),
@@ -130,16 +132,16 @@ json_t *specs_load(const struct dashboard_env *env, const json_t *request, struc
 	rc = compose_load(&options, &loaded);
 	sw_buf_adds(&diagnostics, loaded.diagnostics);
 	if (rc == 0 && (check_self_contained(&loaded, err) != 0 ||
-			env->resolve(env->arg, &loaded, &diagnostics, err) != 0))
+			env->resolve_images(env->arg, &loaded, &diagnostics, err) != 0))
 		return NULL;
 	return json_pack("{so* so sO sO}", "spec", rc == 0 ? msg_to_json(&loaded.spec->base) : NULL,
-			 "diagnostics", msg_json_text(sw_buf_str(&diagnostics)), "missing",
+			 "diagnostics", msg_json_string(sw_buf_str(&diagnostics)), "missing",
 			 missing_paths, "variables", used_variables);
 }
 
 static void changes_add(void *changes, const char *line)
 {
-	json_array_append_new(changes, msg_json_text(line));
+	json_array_append_new(changes, msg_json_string(line));
 }
 
 json_t *specs_diff(const json_t *request, struct sw_error *err)

@@ -11,6 +11,7 @@
  * Loads stack files that the user dragged onto the page. Those files have no access to this host's
  * file system or environment. This function blocks.
  */
-json_t *specs_load(const struct dashboard_env *env, const json_t *request, struct sw_error *err);
+json_t *specs_load_stack(const struct dashboard_env *env, const json_t *request,
+			 struct sw_error *err);
 /** Returns the differences between two ServiceSpecs, worded as in `stack plan`. */
 json_t *specs_diff(const json_t *request, struct sw_error *err);

@@ -20,7 +20,7 @@ static json_int_t to_go_file_mode(unsigned mode)
 
 /* The RPC that copies the files, and the container that it addresses. */
 struct copy {
-	struct container container;
+	struct found_container container;
 	enum cli_method method;
 	Pb__CopyStart start;
 	Pb__CopyRequest first_message;
@@ -49,7 +49,7 @@ static json_t *prepare_and_stat(struct request *r, struct copy *c)
 	c->first_message.part_case = PB__COPY_REQUEST__PART_START;
 	c->first_message.start = &c->start;
 	pb__copy_start__init(&c->start);
-	c->start.at = &c->container.at;
+	c->start.at = &c->container.location;
 	c->start.path = request_text(r, "path");
 	c->start.stat = true;
 	if ((reply = ask(r, c->method, &c->first_message)) == NULL)
@@ -78,7 +78,7 @@ static void archive_get_on_message(struct request *r, const ProtobufCMessage *m)
 
 void archive_get(struct request *r)
 {
-	static const struct flow flow = {.on_message = archive_get_on_message};
+	static const struct request_callbacks callbacks = {.on_message = archive_get_on_message};
 	struct copy c;
 	sw_autojson json_t *path_stat = prepare_and_stat(r, &c);
 
@@ -91,7 +91,7 @@ void archive_get(struct request *r)
 	if (sw_streq(http_method(r->http), "HEAD"))
 		reply_empty(r, 200);
 	else
-		stream_open(r, &flow, c.method, &c.first_message);
+		stream_open(r, &callbacks, c.method, &c.first_message);
 }
 
 static void archive_put_on_data(struct request *r, const void *p, size_t n)
@@ -105,13 +105,13 @@ static void archive_put_on_data(struct request *r, const void *p, size_t n)
 
 void archive_put(struct request *r)
 {
-	static const struct flow flow = {.on_data = archive_put_on_data};
+	static const struct request_callbacks callbacks = {.on_data = archive_put_on_data};
 	struct copy c;
 	sw_autojson json_t *folder_stat = prepare_and_stat(r, &c);
 
 	if (folder_stat == NULL)
 		return;
 	c.start.put = c.start.extract = true;
-	stream_open(r, &flow, c.method, &c.first_message);
+	stream_open(r, &callbacks, c.method, &c.first_message);
 	http_stream_body(r->http);
 }

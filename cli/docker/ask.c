@@ -68,7 +68,7 @@ void ask_retry_in(struct request *r, uint64_t delay_ms)
 	sw_timer_set(&r->timer, delay_ms);
 }
 
-void ask_until(struct request *r, const char *what)
+void ask_poll_for(struct request *r, const char *what)
 {
 	uint64_t delay_ms = POLL_MIN_MS + request_age_ms(r) / 8;
 
@@ -167,8 +167,8 @@ static const struct answer *get_answer(struct request *r, enum cli_method method
 	return NULL;
 }
 
-const void *ask_within(struct request *r, enum cli_method m, const void *message,
-		       uint64_t timeout_ms)
+const void *ask_with_timeout(struct request *r, enum cli_method m, const void *message,
+			     uint64_t timeout_ms)
 {
 	const struct answer *a = get_answer(r, m, message, timeout_ms);
 
@@ -177,8 +177,9 @@ const void *ask_within(struct request *r, enum cli_method m, const void *message
 
 const void *ask(struct request *r, enum cli_method m, const void *message)
 {
-	return ask_within(r, m, message,
-			  cli_methods[m].lead == RPC_LEADER ? WRITE_TIMEOUT_MS : READ_TIMEOUT_MS);
+	return ask_with_timeout(r, m, message,
+				cli_methods[m].routing == RPC_LEADER ? WRITE_TIMEOUT_MS
+								     : READ_TIMEOUT_MS);
 }
 
 const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *ref)

@@ -89,7 +89,7 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 	sw_autofree char *dockerfile_path = realpath(unresolved, NULL),
 			 *real_dir = realpath(dir, NULL);
 	const char *relative = dockerfile_path != NULL && real_dir != NULL
-				       ? sw_after(dockerfile_path, real_dir)
+				       ? sw_skip_prefix(dockerfile_path, real_dir)
 				       : NULL;
 	struct client *client;
 	struct stat st;
@@ -101,7 +101,7 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 	    !S_ISREG(st.st_mode))
 		return sw_fail(err, SW_EINVAL, "Cannot locate specified Dockerfile: %s",
 			       b->dockerfile);
-	if (build_read(&b->build, dir, dockerfile_path, err) != 0 ||
+	if (build_read_inputs(&b->build, dir, dockerfile_path, err) != 0 ||
 	    client_new(&(struct client_options){.run_dir = b->dockerd->run_dir}, &client, err) != 0)
 		return err->code;
 	msg_set_str(&b->build.start->file, b->dockerfile);
@@ -142,7 +142,7 @@ static bool relay_on_data(struct relay *relay, const void *p, size_t n)
 {
 	struct builder *b = container_of(relay, struct builder, relay);
 
-	if (b->request->full)
+	if (b->request->output_full)
 		return false;
 	sw_buf_add(&b->partial_line, p, n);
 	for (const char *end;
@@ -165,7 +165,7 @@ static void send_image_id(struct request *r, const struct builder *b)
 		return;
 	}
 	send_build_line(r, sw_asprintf("Successfully built %.12s\n",
-				       sw_after(b->image->id, "sha256:") ?: b->image->id));
+				       sw_skip_prefix(b->image->id, "sha256:") ?: b->image->id));
 	for (size_t i = 0; i < b->build.start->n_tags; i++) {
 		sw_autofree char *full_name = image_full_name(b->build.start->tags[i]),
 				 *short_name = image_familiar_name(full_name);
@@ -197,7 +197,7 @@ static void builder_on_closed(struct sw_closer *closer)
 {
 	struct builder *b = container_of(closer, struct builder, closer);
 
-	b->dockerd->builds--;
+	b->dockerd->n_builds--;
 	build_request_fini(&b->build);
 	msg_free((ProtobufCMessage *)b->image);
 	sw_buf_fini(&b->partial_line);
@@ -218,7 +218,7 @@ static void builder_on_data(struct request *r, const void *p, size_t n)
 
 static void builder_on_data_end(struct request *r)
 {
-	relay_finish(&((struct builder *)r->state)->relay);
+	relay_end_output(&((struct builder *)r->state)->relay);
 }
 
 static void builder_on_writable(struct request *r)
@@ -329,10 +329,10 @@ static int open_socket_pair(struct builder *b, struct sw_error *err)
 
 void builder_build(struct request *r)
 {
-	static const struct flow flow = {.on_data = builder_on_data,
-					 .on_data_end = builder_on_data_end,
-					 .on_writable = builder_on_writable,
-					 .on_close = builder_on_close};
+	static const struct request_callbacks callbacks = {.on_data = builder_on_data,
+							   .on_data_end = builder_on_data_end,
+							   .on_writable = builder_on_writable,
+							   .on_close = builder_on_close};
 	const char *dockerfile = request_text(r, "dockerfile");
 	struct builder *b = sw_new(struct builder);
 
@@ -344,7 +344,7 @@ void builder_build(struct request *r)
 	b->build = build_request_new();
 	read_options(r, b->build.start);
 	read_registry_logins(r, b->build.start);
-	if (b->dockerd->builds++ >= BUILDS_MAX)
+	if (b->dockerd->n_builds++ >= BUILDS_MAX)
 		sw_fail(&r->err, SW_EFULL, "%d builds are already running: try again later",
 			BUILDS_MAX);
 	if (!request_ok(r) || open_socket_pair(b, &r->err) != 0) {
@@ -352,7 +352,7 @@ void builder_build(struct request *r)
 		return;
 	}
 	r->state = b;
-	r->flow = &flow;
+	r->callbacks = &callbacks;
 	http_stream_body(r->http);
 	sw_job_start_dedicated(&b->job, b->dockerd->loop, &b->closer, builder_work,
 			       builder_on_done);

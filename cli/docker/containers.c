@@ -26,7 +26,7 @@ static const Pb__ContainersReply *ask_containers(struct request *r, const char *
 	return page;
 }
 
-const Pb__Container **find_containers(struct request *r)
+const Pb__Container **find_local_containers(struct request *r)
 {
 	const Pb__Container **all = sw_new(const Pb__Container *);
 	const Pb__ContainersReply *page;
@@ -75,7 +75,7 @@ static Pb__ContainerState state_from_task(const Pb__Task *t)
 }
 
 /* Describes a container on another node, using what the managers know about its task. */
-static void find_remote_container(struct request *r, struct container *ret)
+static void find_remote_container(struct request *r, struct found_container *ret)
 {
 	const Pb__Task *t = find_task(r, r->name);
 
@@ -86,7 +86,7 @@ static void find_remote_container(struct request *r, struct container *ret)
 	ret->remote.revision =
 		(Pb__Revision *)ask_object(r, PB__KIND__KIND_REVISION, sw_id(t->revision_id).s);
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
-	if (!request_ok(r) || t->node_id == 0 || !service_is_shown(s))
+	if (!request_ok(r) || t->node_id == 0 || !service_is_visible(s))
 		return;
 	ret->assignment.task = (Pb__Task *)t;
 	ret->assignment.service_name = s->spec->name;
@@ -103,15 +103,15 @@ static void find_remote_container(struct request *r, struct container *ret)
 	ret->info = &ret->remote;
 }
 
-bool find_container(struct request *r, struct container *ret)
+bool find_container(struct request *r, struct found_container *ret)
 {
 	const Pb__ContainersReply *page = ask_containers(r, r->name, 0);
 
-	*ret = (struct container){.at = PB__TASK_LOCATION__INIT,
-				  .local = page != NULL,
-				  .remote = PB__CONTAINER__INIT,
-				  .assignment = PB__TASK_ASSIGNMENT__INIT,
-				  .status = PB__TASK_STATUS__INIT};
+	*ret = (struct found_container){.location = PB__TASK_LOCATION__INIT,
+					.local = page != NULL,
+					.remote = PB__CONTAINER__INIT,
+					.assignment = PB__TASK_ASSIGNMENT__INIT,
+					.status = PB__TASK_STATUS__INIT};
 	if (page != NULL && page->n_containers == 1)
 		ret->info = page->containers[0];
 	else if (request_ignore_error(r, SW_ENOTFOUND))
@@ -121,21 +121,21 @@ bool find_container(struct request *r, struct container *ret)
 			sw_fail(&r->err, SW_ENOTFOUND, "No such container: %s", r->name);
 		return false;
 	}
-	ret->at.task_id = ret->info->assignment->task->id;
-	ret->at.node_id = ret->info->assignment->task->node_id;
+	ret->location.task_id = ret->info->assignment->task->id;
+	ret->location.node_id = ret->info->assignment->task->node_id;
 	return true;
 }
 
 const Pb__Container *find_local_container(struct request *r)
 {
-	struct container found;
+	struct found_container found;
 	const Pb__Node *node;
 
 	if (!find_container(r, &found))
 		return NULL;
 	if (found.local)
 		return found.info;
-	if ((node = ask_object(r, PB__KIND__KIND_NODE, sw_id(found.at.node_id).s)) != NULL)
+	if ((node = ask_object(r, PB__KIND__KIND_NODE, sw_id(found.location.node_id).s)) != NULL)
 		sw_fail(&r->err, SW_EPRECOND, "container %s is on node %s: run this command there",
 			r->name,
 			node->description != NULL ? node->description->hostname
@@ -161,7 +161,7 @@ static const json_t *cached_image(struct request *r, const Pb__Container *c, jso
 void containers_inspect(struct request *r)
 {
 	sw_autojson json_t *images = json_object();
-	struct container found;
+	struct found_container found;
 
 	if (find_container(r, &found))
 		reply_json(r, 200,
@@ -208,7 +208,7 @@ void containers_list(struct request *r)
 	int64_t limit = request_number(r, "limit", 0);
 	bool include_stopped = request_flag(r, "all") || limit > 0 ||
 			       filters_value(r->filters, "status", 0) != NULL;
-	sw_autofree const Pb__Container **all = find_containers(r);
+	sw_autofree const Pb__Container **all = find_local_containers(r);
 	sw_autojson json_t *images = json_object();
 	json_t *list = json_array();
 

@@ -21,10 +21,10 @@ struct dockerd {
 	struct sw_list execs;   /* oldest first */
 	size_t exec_bytes;      /* memory used by `execs` */
 	size_t read_only_bytes; /* memory used by the RPC replies cached for read-only clients */
-	unsigned builds;        /* number of builds in progress */
+	unsigned n_builds;      /* number of builds in progress */
 };
 
 /** Answers a request, now or later. `read_only` is set if it arrived on the read-only socket. */
 void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only);
 /** Sends an error response: the HTTP `status`, with the body {"message": …}. */
-void dockerd_refuse(struct http_request *http, int status, const char *message);
+void dockerd_reply_error(struct http_request *http, int status, const char *message);

@@ -109,7 +109,7 @@ static void handle_event(struct request *r, const Pb__Event *e)
 	if (event == NULL || e->created_ms < state->since_ms ||
 	    (state->until_ms != 0 && e->created_ms > state->until_ms) || !matches_filters(r, event))
 		return;
-	if (r->body != BODY_NONE)
+	if (r->reply_format != BODY_NONE)
 		reply_line(r, take_ptr(&event));
 	else
 		omap_set(&state->buffered,
@@ -135,7 +135,7 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 		state->replaying &= !from_manager;
 		state->resume_at_ms = state->resume_at_ms ?: update->time_ms;
 	}
-	if (r->body == BODY_NONE &&
+	if (r->reply_format == BODY_NONE &&
 	    (state->unsynced_streams == 0 || omap_count(&state->buffered) > BUFFERED_MAX))
 		flush_events(r);
 }
@@ -156,7 +156,7 @@ static void watch_cluster(struct request *r)
 	message.n_kinds = 1;
 	message.since_ms = state->resume_at_ms;
 	message.snapshot = state->replaying = state->resume_at_ms != 0;
-	stream_open(r, r->flow, METHOD_Watch, &message);
+	stream_open(r, r->callbacks, METHOD_Watch, &message);
 }
 
 static void events_on_tick(struct request *r)
@@ -165,17 +165,18 @@ static void events_on_tick(struct request *r)
 
 	if (state->with_cluster && r->streams[MANAGER_STREAM] == NULL)
 		watch_cluster(r);
-	if (r->body != BODY_NONE || uv_now(r->dockerd->loop) - r->began_ms > SYNC_TIMEOUT_MS)
+	if (r->reply_format != BODY_NONE ||
+	    uv_now(r->dockerd->loop) - r->began_ms > SYNC_TIMEOUT_MS)
 		flush_events(r);
 	sw_timer_set(&r->timer, TICK_MS);
 }
 
 void events_follow(struct request *r)
 {
-	static const struct flow flow = {.on_message = events_on_message,
-					 .on_end = events_on_end,
-					 .on_timer = events_on_tick,
-					 .on_close = events_on_close};
+	static const struct request_callbacks callbacks = {.on_message = events_on_message,
+							   .on_end = events_on_end,
+							   .on_timer = events_on_tick,
+							   .on_close = events_on_close};
 	struct events state = {.since_ms = request_time(r, "since"),
 			       .until_ms = request_time(r, "until")};
 	Pb__ContainerEventsRequest message = PB__CONTAINER_EVENTS_REQUEST__INIT;
@@ -191,6 +192,6 @@ void events_follow(struct request *r)
 	state.unsynced_streams = 1U << AGENT_STREAM | (unsigned)state.with_cluster
 							      << MANAGER_STREAM;
 	r->state = sw_memdup(&state, sizeof state);
-	stream_open(r, &flow, METHOD_ContainerEvents, &message);
+	stream_open(r, &callbacks, METHOD_ContainerEvents, &message);
 	events_on_tick(r);
 }

@@ -40,14 +40,14 @@ static void send_output(struct request *r, const Pb__ExecReply *m, bool with_std
 	reply_output(r, true /* is_stderr */, m->err.data, with_stderr ? m->err.len : 0);
 }
 
-static void open_exec_stream(struct request *r, const struct flow *flow, enum cli_method method,
-			     Pb__ExecStart *start)
+static void open_exec_stream(struct request *r, const struct request_callbacks *callbacks,
+			     enum cli_method method, Pb__ExecStart *start)
 {
 	Pb__ExecRequest m = PB__EXEC_REQUEST__INIT;
 
 	m.part_case = PB__EXEC_REQUEST__PART_START;
 	m.start = start;
-	stream_open(r, flow, method, &m);
+	stream_open(r, callbacks, method, &m);
 }
 
 /* ---- create, inspect, resize ---- */
@@ -123,7 +123,7 @@ static const struct map exec_config = {exec_config_rows, .read = exec_config_rea
 void exec_create(struct request *r)
 {
 	sw_automsg Pb__ExecStart *start = msg_new(&pb__exec_start__descriptor);
-	struct container found;
+	struct found_container found;
 	uint8_t id[32];
 	struct exec *e;
 
@@ -134,7 +134,7 @@ void exec_create(struct request *r)
 		return;
 	}
 	evict_old_execs(r->dockerd);
-	start->at = msg_clone(&found.at.base);
+	start->at = msg_clone(&found.location.base);
 	e = sw_new(struct exec);
 	e->start = take_ptr(&start);
 	e->bytes = sizeof *e + msg_heap_size(&e->start->base);
@@ -233,10 +233,10 @@ static void exec_on_close(struct request *r)
 
 void exec_start(struct request *r)
 {
-	static const struct flow flow = {.on_message = exec_on_message,
-					 .on_data = exec_on_data,
-					 .on_data_end = exec_on_data_end,
-					 .on_close = exec_on_close};
+	static const struct request_callbacks callbacks = {.on_message = exec_on_message,
+							   .on_data = exec_on_data,
+							   .on_data_end = exec_on_data_end,
+							   .on_close = exec_on_close};
 	struct exec *e = find_exec(r);
 
 	if (e != NULL && e->started)
@@ -252,7 +252,7 @@ void exec_start(struct request *r)
 		e->start->tty = e->start->input = e->attach_stdout = e->attach_stderr = false;
 	else
 		reply_hijack(r, map_is_set(r->json, "Tty"));
-	open_exec_stream(r, &flow, e->local ? METHOD_TaskExec : METHOD_Exec, e->start);
+	open_exec_stream(r, &callbacks, e->local ? METHOD_TaskExec : METHOD_Exec, e->start);
 }
 
 /* ---- attach ---- */
@@ -264,7 +264,7 @@ void exec_start(struct request *r)
  */
 static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 {
-	if (r->body == BODY_NONE)
+	if (r->reply_format == BODY_NONE)
 		reply_hijack(r, *(const protobuf_c_boolean *)r->state);
 	send_output(r, (const Pb__ExecReply *)m, request_flag(r, "stdout"),
 		    request_flag(r, "stderr"));
@@ -272,9 +272,10 @@ static void attach_on_message(struct request *r, const ProtobufCMessage *m)
 
 void exec_attach(struct request *r)
 {
-	static const struct flow flow = {.on_message = attach_on_message, .on_data = send_input};
+	static const struct request_callbacks callbacks = {.on_message = attach_on_message,
+							   .on_data = send_input};
 	Pb__ExecStart start = PB__EXEC_START__INIT;
-	struct container found;
+	struct found_container found;
 
 	if (!find_container(r, &found))
 		return;
@@ -282,13 +283,13 @@ void exec_attach(struct request *r)
 	bool replay_logs = request_flag(r, "logs") &&
 			   found.info->state != PB__CONTAINER_STATE__CONTAINER_CREATED;
 
-	start.at = &found.at;
+	start.at = &found.location;
 	start.input = request_flag(r, "stdin");
 	if (!request_flag(r, "stream") || (replay_logs && !start.input)) {
 		reply_hijack(r, spec->tty);
 		logs_send(r, &found, request_flag(r, "stream"));
 	} else if (find_local_container(r) != NULL) {
 		r->state = sw_memdup(&spec->tty, sizeof spec->tty);
-		open_exec_stream(r, &flow, METHOD_ContainerAttach, &start);
+		open_exec_stream(r, &callbacks, METHOD_ContainerAttach, &start);
 	}
 }

@@ -20,7 +20,7 @@ static const struct file_kind *requested_kind(const struct request *r)
 						METHOD_ConfigCreate, METHOD_ConfigUpdate,
 						METHOD_ConfigRemove};
 
-	return sw_after(r->route->path, "/secrets") != NULL ? &secret : &config;
+	return sw_skip_prefix(r->route->path, "/secrets") != NULL ? &secret : &config;
 }
 
 /*
@@ -67,7 +67,7 @@ void files_update(struct request *r)
 {
 	const struct file_kind *kind = requested_kind(r);
 	sw_automsg Pb__SecretUpdateRequest *req = msg_new(cli_methods[kind->update].in);
-	uint64_t version = request_version(r);
+	uint64_t version = request_object_version(r);
 	const Pb__Secret *current = ask_object(r, kind->kind, r->name);
 
 	req->spec = msg_new(kind->spec_type);

@@ -12,7 +12,7 @@
  * Whether Docker's clients see the service. It is hidden if it is being removed, or if it only
  * exists to hold a standalone container (one created by `docker run`).
  */
-bool service_is_shown(const Pb__Service *s);
+bool service_is_visible(const Pb__Service *s);
 const Pb__Service *find_service(struct request *r, const char *ref);
 
 /* ---- containers.c ---- */
@@ -21,9 +21,9 @@ const Pb__Service *find_service(struct request *r, const char *ref);
  * A container that find_container has found. `info` may point to `remote`, so don't copy this
  * struct.
  */
-struct container {
+struct found_container {
 	const Pb__Container *info;
-	Pb__TaskLocation at;
+	Pb__TaskLocation location;
 	bool local; /* it is on this node */
 	/*
 	 * If the task is on another node, the members below are filled in from the managers' data.
@@ -37,14 +37,14 @@ struct container {
  * Finds the container named in the request path. On a manager, other nodes are searched too. Also
  * sets r->view.networks, which is needed to convert the container to JSON.
  */
-bool find_container(struct request *r, struct container *ret);
+bool find_container(struct request *r, struct found_container *ret);
 /** Like find_container, but fails for a container on another node. */
 const Pb__Container *find_local_container(struct request *r);
 /**
  * Returns this node's containers, newest first, NULL-terminated. The caller frees the array. Sets
  * r->view.networks, like find_container.
  */
-const Pb__Container **find_containers(struct request *r);
+const Pb__Container **find_local_containers(struct request *r);
 
 /* ---- images.c ---- */
 
@@ -69,7 +69,7 @@ void check_platform(struct request *r);
 /* ---- logs.c ---- */
 
 /** Responds with the container's log. The response may already have begun. */
-void logs_send(struct request *r, const struct container *c, bool follow);
+void logs_send(struct request *r, const struct found_container *c, bool follow);
 
 /* ---- system.c ---- */
 

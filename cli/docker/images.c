@@ -11,7 +11,7 @@ static const void *ask_image(struct request *r, enum cli_method m, const char *n
 	if (!request_ok(r))
 		return NULL;
 	req.ref = (char *)name;
-	reply = m == METHOD_ImageRemove ? ask_within(r, m, &req, 0 /* no timeout */)
+	reply = m == METHOD_ImageRemove ? ask_with_timeout(r, m, &req, 0 /* no timeout */)
 					: ask(r, m, &req);
 	/*
 	 * Clients recognize a missing image by this exact message. An invalid name counts as
@@ -106,7 +106,7 @@ void images_history(struct request *r)
 		json_t *step = json_array_get(list, i);
 		int64_t created_ms = 0;
 
-		(void)!human_time(map_text(step, "Created"), 0, &created_ms, NULL);
+		(void)!human_parse_time(map_text(step, "Created"), 0, &created_ms, NULL);
 		map_set(step, "Created", json_integer(created_ms / 1000));
 		map_set_text(step, "Id", i == 0 ? map_text(step, "ID") : "<missing>");
 		map_set(step, "Tags", json_null());
@@ -167,7 +167,7 @@ void images_prune(struct request *r)
 	bool include_tagged = !filters_allow_flag(r->filters, "dangling", true);
 	int64_t cutoff_ms = prune_cutoff_ms(r);
 	const Pb__ImageListReply *all = find_images(r);
-	sw_autofree const Pb__Container **containers = find_containers(r);
+	sw_autofree const Pb__Container **containers = find_local_containers(r);
 	json_t *report = json_array();
 	uint64_t reclaimed_bytes = 0;
 
@@ -198,7 +198,7 @@ void images_prune_cache(struct request *r)
 	req.build = true;
 	req.keep_bytes = (uint64_t)request_number(r, "keep-storage", 0);
 	req.before_ms = cutoff_ms != INT64_MAX ? cutoff_ms : 0;
-	if ((reply = ask_within(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) != NULL)
+	if ((reply = ask_with_timeout(r, METHOD_ImagePrune, &req, 0 /* no timeout */)) != NULL)
 		reply_json(r, 200,
 			   json_pack("{s[]sI}", "CachesDeleted", "SpaceReclaimed",
 				     (json_int_t)reply->bytes));
@@ -236,7 +236,8 @@ static void load_on_message(struct request *r, const ProtobufCMessage *m)
 /* Handles `docker load` or, if the parameter `fromSrc` is given, `docker import`. */
 void images_load(struct request *r)
 {
-	static const struct flow flow = {.on_message = load_on_message, .on_data = load_on_data};
+	static const struct request_callbacks callbacks = {.on_message = load_on_message,
+							   .on_data = load_on_data};
 	sw_autofree char *name = image_with_tag(r, request_text(r, "repo"));
 	const char *source = request_text(r, "fromSrc");
 	Pb__ImageLoadRequest req = PB__IMAGE_LOAD_REQUEST__INIT;
@@ -249,7 +250,7 @@ void images_load(struct request *r)
 		return;
 	}
 	req.import_as = name;
-	stream_open(r, &flow, METHOD_ImageLoad, &req);
+	stream_open(r, &callbacks, METHOD_ImageLoad, &req);
 	http_stream_body(r->http);
 }
 
@@ -263,7 +264,7 @@ static void save_on_message(struct request *r, const ProtobufCMessage *m)
 
 void images_save(struct request *r)
 {
-	static const struct flow flow = {.on_message = save_on_message};
+	static const struct request_callbacks callbacks = {.on_message = save_on_message};
 	sw_automsg Pb__ImageSaveRequest *req = msg_new(&pb__image_save_request__descriptor);
 
 	for (const char *name; (name = http_query_nth(r->http, "names", req->n_refs)) != NULL;)
@@ -273,5 +274,5 @@ void images_save(struct request *r)
 	if (req->n_refs == 0)
 		sw_fail(&r->err, SW_EINVAL, "expected the parameter \"names\"");
 	else
-		stream_open(r, &flow, METHOD_ImageSave, req);
+		stream_open(r, &callbacks, METHOD_ImageSave, req);
 }

@@ -52,7 +52,8 @@ static void logs_on_deadline(struct request *r)
 	reply_end(r, NULL);
 }
 
-static const struct flow callbacks = {.on_message = logs_on_line, .on_timer = logs_on_deadline};
+static const struct request_callbacks callbacks = {.on_message = logs_on_line,
+						   .on_timer = logs_on_deadline};
 
 /* Reads the parameters, and begins the response. *follow becomes false if `until` has passed. */
 static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool *follow)
@@ -129,7 +130,7 @@ void logs_of_task(struct request *r)
 		send_service_logs(r, s, t->id, t->version);
 }
 
-void logs_send(struct request *r, const struct container *c, bool follow)
+void logs_send(struct request *r, const struct found_container *c, bool follow)
 {
 	const struct log_options *l = begin_logs(r, c->info->revision->task, &follow);
 	Pb__TaskLogsRequest req = PB__TASK_LOGS_REQUEST__INIT;
@@ -137,11 +138,11 @@ void logs_send(struct request *r, const struct container *c, bool follow)
 	if (l == NULL)
 		return;
 	if (!c->local) {
-		stream_from_manager(r, c->at.task_id, c->info->assignment->task->version, follow,
-				    true);
+		stream_from_manager(r, c->location.task_id, c->info->assignment->task->version,
+				    follow, true);
 		return;
 	}
-	req.task_ids = (uint64_t *)&c->at.task_id;
+	req.task_ids = (uint64_t *)&c->location.task_id;
 	req.n_task_ids = 1;
 	req.follow = follow;
 	req.until_end = true;
@@ -152,7 +153,7 @@ void logs_send(struct request *r, const struct container *c, bool follow)
 
 void logs_of_container(struct request *r)
 {
-	struct container found;
+	struct found_container found;
 
 	if (find_container(r, &found))
 		logs_send(r, &found, request_flag(r, "follow"));

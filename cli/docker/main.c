@@ -43,7 +43,7 @@ static bool any_mounts_socket(const Pb__ContainersReply *page)
 		const Pb__ContainerSpec *c = page->containers[i]->revision->task->container;
 
 		for (size_t k = 0; k < c->n_mounts; k++)
-			if (container_mounts_docker_socket(c->mounts[k]))
+			if (mount_is_docker_socket(c->mounts[k]))
 				return true;
 	}
 	return false;
@@ -62,7 +62,7 @@ static void main_on_containers(const ProtobufCMessage *m, const struct sw_error 
 
 	(void)status;
 	if (sw_timer_is_set(&p->idle_timer) ||
-	    p->listeners[0].connections + p->listeners[1].connections + p->dockerd.builds > 0 ||
+	    p->listeners[0].connections + p->listeners[1].connections + p->dockerd.n_builds > 0 ||
 	    (page != NULL && any_mounts_socket(page)))
 		sw_timer_set(&p->idle_timer, p->idle_timeout_ms);
 	else if (page != NULL && page->more)
@@ -106,7 +106,7 @@ static void listener_on_refusal(struct http_request *http, int status, const cha
 				void *arg)
 {
 	(void)arg;
-	dockerd_refuse(http, status, message);
+	dockerd_reply_error(http, status, message);
 }
 
 static void listener_on_connections(unsigned n, void *arg)
@@ -169,10 +169,10 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 
 	if (rc != 0)
 		return rc;
-	if (!unit_duration(idle, &idle_ns) || idle_ns <= 0)
+	if (!unit_parse_duration(idle, &idle_ns) || idle_ns <= 0)
 		return sw_fail(err, SW_EINVAL, "--idle %s: expected a duration, such as 10m", idle);
 	uv_loop_init(&p->loop);
-	p->idle_timeout_ms = unit_ms(idle_ns);
+	p->idle_timeout_ms = unit_ns_to_ms(idle_ns);
 	p->dockerd = (struct dockerd){.loop = &p->loop,
 				      .run_dir = run_dir,
 				      .builds_dir = sw_asprintf("%s/docker-builds", state_dir)};

@@ -50,7 +50,7 @@ static json_t *find_network(struct request *r)
 	if (found != NULL)
 		return json_incref(found);
 	json_object_foreach (all, name, j) {
-		if (!is_predefined(j) && sw_after(map_text(j, "Id"), r->name) != NULL &&
+		if (!is_predefined(j) && sw_skip_prefix(map_text(j, "Id"), r->name) != NULL &&
 		    n_matches++ == 0)
 			found = j;
 	}
@@ -81,10 +81,10 @@ void networks_list(struct request *r)
 void networks_inspect(struct request *r)
 {
 	sw_autojson json_t *j = find_network(r);
-	sw_autofree const Pb__Container **containers = find_containers(r);
+	sw_autofree const Pb__Container **containers = find_local_containers(r);
 
 	for (size_t i = 0; request_ok(r) && containers[i] != NULL; i++)
-		docker_network_add(j, containers[i], &r->view);
+		docker_network_add_container(j, containers[i], &r->view);
 	reply_json(r, 200, take_ptr(&j));
 }
 

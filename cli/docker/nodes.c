@@ -39,7 +39,7 @@ void nodes_update(struct request *r)
 	if (req->spec->availability != n->spec->availability)
 		req->spec->drain_ms = 0;
 	msg_set_str(&req->ref, r->name);
-	req->version = request_version(r);
+	req->version = request_object_version(r);
 	ask(r, METHOD_NodeUpdate, req);
 	reply_empty(r, 200);
 }

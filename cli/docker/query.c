@@ -104,7 +104,7 @@ static bool value_matches(enum filter_match match, const char *filter_value, con
 	bool found;
 
 	if (match != FILTER_PATTERN)
-		return match == FILTER_PREFIX ? sw_after(text, filter_value) != NULL
+		return match == FILTER_PREFIX ? sw_skip_prefix(text, filter_value) != NULL
 					      : sw_streq(text, filter_value);
 	if (strpbrk(filter_value, ".[\\()*+?|^$") == NULL)
 		return strstr(text, filter_value) != NULL;
@@ -150,11 +150,12 @@ bool filters_allow_labels(const json_t *filters, const char *key, const json_t *
 bool filters_allow_object(const json_t *filters, const struct filter *known, const json_t *object)
 {
 	for (const struct filter *f = known; f->key != NULL; f++) {
-		if (f->json == NULL)
+		if (f->json_path == NULL)
 			continue;
 		if (f->match == FILTER_LABEL
-			    ? !filters_allow_labels(filters, f->key, map_get(object, f->json))
-			    : !filters_allow(filters, f->key, f->match, map_text(object, f->json)))
+			    ? !filters_allow_labels(filters, f->key, map_get(object, f->json_path))
+			    : !filters_allow(filters, f->key, f->match,
+					     map_text(object, f->json_path)))
 			return false;
 	}
 	return true;

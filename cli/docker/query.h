@@ -22,7 +22,7 @@ struct filter {
 	 * The path of the value to compare in each listed object, such as "Spec.Name". NULL if the
 	 * handler applies the filter itself.
 	 */
-	const char *json;
+	const char *json_path;
 	enum filter_match match;
 };
 

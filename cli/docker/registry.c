@@ -93,7 +93,7 @@ static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 	sw_autofree char *full_name = image_with_tag(r, request_text(r, "fromImage")),
 			 *name = image_familiar_name(full_name);
 
-	if (r->body == BODY_NONE)
+	if (r->reply_format == BODY_NONE)
 		send_status_line(r, "Pulling ", name);
 	if (p->image == NULL) {
 		reply_line(r, json_pack("{sssss{sisiss}}", "id", name, "status", "Downloading",
@@ -113,7 +113,7 @@ static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 
 static void pull_image(struct request *r)
 {
-	static const struct flow callbacks = {.on_message = pull_on_message};
+	static const struct request_callbacks callbacks = {.on_message = pull_on_message};
 	sw_autofree char *name = image_with_tag(r, request_text(r, "fromImage")),
 			 *auth = request_auth(r);
 	sw_autojson json_t *previous = find_image(r, name);
@@ -166,7 +166,7 @@ static void push_on_message(struct request *r, const ProtobufCMessage *m)
 
 void registry_push(struct request *r)
 {
-	static const struct flow callbacks = {.on_message = push_on_message};
+	static const struct request_callbacks callbacks = {.on_message = push_on_message};
 	sw_autofree char *name = image_with_tag(r, r->name), *auth = request_auth(r);
 	sw_autojson json_t *image = find_image(r, name);
 	Pb__ImagePushRequest req = PB__IMAGE_PUSH_REQUEST__INIT;

@@ -30,7 +30,7 @@ static char *encode_json(json_t *takes_json, bool redact, const char *prefix, co
 	return sw_asprintf("%s%s%s", prefix, text ?: "null", suffix);
 }
 
-void dockerd_refuse(struct http_request *http, int status, const char *message)
+void dockerd_reply_error(struct http_request *http, int status, const char *message)
 {
 	sw_autofree char *text =
 		encode_json(json_pack("{so}", "message", map_string(message)), false, "", "\n");
@@ -76,18 +76,18 @@ static int http_status_for(const struct request *r, int code)
 
 static const char *content_type(const struct request *r)
 {
-	if (r->body == BODY_FRAMES && r->version >= MULTIPLEXED_TYPE_SINCE)
+	if (r->reply_format == BODY_FRAMES && r->api_minor >= MULTIPLEXED_TYPE_SINCE)
 		return "application/vnd.docker.multiplexed-stream";
-	if (r->body == BODY_FRAMES || r->body == BODY_TERMINAL)
+	if (r->reply_format == BODY_FRAMES || r->reply_format == BODY_TERMINAL)
 		return "application/vnd.docker.raw-stream";
-	return r->body == BODY_TAR ? "application/x-tar" : JSON_TYPE;
+	return r->reply_format == BODY_TAR ? "application/x-tar" : JSON_TYPE;
 }
 
-void reply_begin(struct request *r, enum body body)
+void reply_begin(struct request *r, enum reply_format body)
 {
-	if (r->body != BODY_NONE)
+	if (r->reply_format != BODY_NONE)
 		return;
-	r->body = body;
+	r->reply_format = body;
 	http_begin(r->http, 200, content_type(r));
 	if (sw_streq(http_method(r->http), "HEAD"))
 		reply_end(r, NULL);
@@ -95,7 +95,7 @@ void reply_begin(struct request *r, enum body body)
 
 void reply_hijack(struct request *r, bool tty)
 {
-	r->body = tty ? BODY_TERMINAL : BODY_FRAMES;
+	r->reply_format = tty ? BODY_TERMINAL : BODY_FRAMES;
 	http_hijack(r->http, http_header(r->http, "Upgrade") != NULL ? "tcp" : NULL,
 		    content_type(r));
 }
@@ -103,14 +103,14 @@ void reply_hijack(struct request *r, bool tty)
 void reply_bytes(struct request *r, const void *p, size_t n)
 {
 	if (!r->finished)
-		r->full = !http_write(r->http, p, n);
+		r->output_full = !http_write(r->http, p, n);
 }
 
 /* Each line is sent as one HTTP chunk, because docker-py parses chunks separately. */
 void reply_line(struct request *r, json_t *takes_json)
 {
-	sw_autofree char *text =
-		encode_json(takes_json, r->read_only, "", r->body == BODY_PROGRESS ? "\r\n" : "\n");
+	sw_autofree char *text = encode_json(takes_json, r->read_only, "",
+					     r->reply_format == BODY_PROGRESS ? "\r\n" : "\n");
 
 	reply_bytes(r, text, strlen(text));
 }
@@ -126,7 +126,7 @@ static void write_frame(struct request *r, uint8_t stream, const void *p, size_t
 
 void reply_output(struct request *r, bool is_stderr, const void *p, size_t n)
 {
-	if (n > 0 && r->body == BODY_FRAMES)
+	if (n > 0 && r->reply_format == BODY_FRAMES)
 		write_frame(r, is_stderr ? FRAME_STDERR : FRAME_STDOUT, p, n);
 	else if (n > 0)
 		reply_bytes(r, p, n);
@@ -136,9 +136,9 @@ static void end_with_error(struct request *r, struct sw_error err)
 {
 	if (err.code == SW_ECONFLICT) /* clients retry when they see this phrase */
 		sw_wrap(&err, "update out of sequence");
-	switch (r->body) {
+	switch (r->reply_format) {
 	case BODY_NONE:
-		dockerd_refuse(r->http, http_status_for(r, err.code), err.msg);
+		dockerd_reply_error(r->http, http_status_for(r, err.code), err.msg);
 		return;
 	case BODY_PROGRESS:
 		reply_line(r, json_pack("{s{so}so}", "errorDetail", "message", map_string(err.msg),
@@ -164,7 +164,7 @@ void reply_end(struct request *r, const struct sw_error *status)
 		return;
 	if (status != NULL && status->code != 0)
 		end_with_error(r, *status);
-	else if (r->body == BODY_NONE)
+	else if (r->reply_format == BODY_NONE)
 		http_reply(r->http, 200, NULL, "", 0);
 	else
 		http_finish(r->http);
@@ -183,7 +183,7 @@ static void list_write_batch(struct request *r)
 {
 	struct listing *l = r->state;
 
-	for (int i = 0; i < ITEMS_PER_BATCH && l->next_index < l->n_items && !r->full; i++) {
+	for (int i = 0; i < ITEMS_PER_BATCH && l->next_index < l->n_items && !r->output_full; i++) {
 		sw_autojson json_t *j = l->make_item(r, l->next_index++, l->arg);
 		sw_autofree char *text = NULL;
 
@@ -196,13 +196,13 @@ static void list_write_batch(struct request *r)
 		reply_bytes(r, "]\n", 2);
 		reply_end(r, NULL);
 	} else {
-		sw_timer_set(&r->timer, r->full ? STALL_TIMEOUT_MS : 1);
+		sw_timer_set(&r->timer, r->output_full ? STALL_TIMEOUT_MS : 1);
 	}
 }
 
 static void list_on_timer(struct request *r)
 {
-	if (r->full)
+	if (r->output_full)
 		reply_end(r, &(struct sw_error){.code = SW_ETIMEOUT});
 	else
 		list_write_batch(r);
@@ -212,13 +212,13 @@ void reply_list(struct request *r, size_t n,
 		json_t *(*make_item)(struct request *r, size_t i, const void *arg), const void *arg,
 		size_t arg_size)
 {
-	static const struct flow callbacks = {.on_writable = list_write_batch,
-					      .on_timer = list_on_timer};
+	static const struct request_callbacks callbacks = {.on_writable = list_write_batch,
+							   .on_timer = list_on_timer};
 	struct listing *l;
 
 	if (!request_ok(r))
 		return;
-	r->flow = &callbacks;
+	r->callbacks = &callbacks;
 	r->state = l = sw_alloc(sizeof *l + arg_size);
 	l->n_items = n;
 	l->make_item = make_item;

@@ -13,7 +13,7 @@ enum { BODY_MAX = 4 << 20 }; /* large enough for the largest config in base64 */
  */
 enum { SEND_QUEUE_MAX = 128 * 1024 };
 
-static const struct flow no_callbacks;
+static const struct request_callbacks no_callbacks;
 
 /* ---- parameters ---- */
 
@@ -63,7 +63,7 @@ int64_t request_time(struct request *r, const char *name)
 	return ms;
 }
 
-uint64_t request_version(struct request *r)
+uint64_t request_object_version(struct request *r)
 {
 	int64_t version = request_number(r, "version", 0);
 
@@ -94,9 +94,9 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 {
 	struct request *r = arg;
 
-	if (!r->finished && r->flow->on_message != NULL)
-		r->flow->on_message(r, m);
-	if (r->full)
+	if (!r->finished && r->callbacks->on_message != NULL)
+		r->callbacks->on_message(r, m);
+	if (r->output_full)
 		rpc_stream_pause(s, true);
 }
 
@@ -112,10 +112,10 @@ static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, v
 
 	r->streams[r->streams[0] == s ? 0 : 1] = NULL;
 	if (!r->finished)
-		(r->flow->on_end ?: reply_end)(r, status);
+		(r->callbacks->on_end ?: reply_end)(r, status);
 }
 
-void stream_open(struct request *r, const struct flow *callbacks, enum cli_method m,
+void stream_open(struct request *r, const struct request_callbacks *callbacks, enum cli_method m,
 		 const void *first)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
@@ -125,7 +125,7 @@ void stream_open(struct request *r, const struct flow *callbacks, enum cli_metho
 		rpc_call(m < METHOD_CONTROL_NR ? r->dockerd->manager : r->dockerd->agent,
 			 &cli_methods[m], 0, &ops, r);
 
-	r->flow = callbacks;
+	r->callbacks = callbacks;
 	r->streams[r->streams[0] == NULL ? 0 : 1] = s;
 	(void)!rpc_stream_send(s, first);
 	if (callbacks->on_data == NULL)
@@ -192,7 +192,7 @@ static void request_on_timer(struct sw_timer *t)
 	struct request *r = container_of(t, struct request, timer);
 
 	if (!r->finished)
-		(r->flow->on_timer ?: request_run)(r);
+		(r->callbacks->on_timer ?: request_run)(r);
 }
 
 /*
@@ -222,8 +222,8 @@ static void request_on_data(struct http_request *http, const void *p, size_t n, 
 	struct request *r = arg;
 
 	(void)http;
-	if (r->flow->on_data != NULL)
-		r->flow->on_data(r, p, n);
+	if (r->callbacks->on_data != NULL)
+		r->callbacks->on_data(r, p, n);
 }
 
 static void request_on_data_end(struct http_request *http, void *arg)
@@ -231,9 +231,9 @@ static void request_on_data_end(struct http_request *http, void *arg)
 	struct request *r = arg;
 
 	(void)http;
-	if (r->flow->on_data_end != NULL)
-		r->flow->on_data_end(r);
-	else if (r->flow->on_data != NULL && r->streams[0] != NULL)
+	if (r->callbacks->on_data_end != NULL)
+		r->callbacks->on_data_end(r);
+	else if (r->callbacks->on_data != NULL && r->streams[0] != NULL)
 		rpc_stream_half_close(r->streams[0]);
 }
 
@@ -242,12 +242,12 @@ static void request_on_writable(struct http_request *http, void *arg)
 	struct request *r = arg;
 
 	(void)http;
-	r->full = false;
-	for (int i = 0; i < REQUEST_STREAMS; i++)
+	r->output_full = false;
+	for (int i = 0; i < REQUEST_STREAMS_MAX; i++)
 		if (r->streams[i] != NULL)
 			rpc_stream_pause(r->streams[i], false);
-	if (r->flow->on_writable != NULL)
-		r->flow->on_writable(r);
+	if (r->callbacks->on_writable != NULL)
+		r->callbacks->on_writable(r);
 }
 
 static void request_on_closed(struct sw_closer *closer)
@@ -260,14 +260,14 @@ static void request_on_end(struct http_request *http, void *arg)
 	struct request *r = arg;
 
 	(void)http;
-	for (int i = 0; i < REQUEST_STREAMS; i++) {
+	for (int i = 0; i < REQUEST_STREAMS_MAX; i++) {
 		if (r->streams[i] == NULL)
 			continue;
 		rpc_stream_set_ops(r->streams[i], NULL, NULL);
 		rpc_stream_cancel(r->streams[i]);
 	}
-	if (r->flow->on_close != NULL)
-		r->flow->on_close(r);
+	if (r->callbacks->on_close != NULL)
+		r->callbacks->on_close(r);
 	ask_close(r);
 	json_decref(r->json);
 	json_decref(r->filters);
@@ -293,10 +293,10 @@ void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)
 	r->read_only = read_only;
 	r->began_ms = uv_now(d->loop);
 	r->began_wall_ms = sw_wall_ms();
-	r->flow = &no_callbacks;
+	r->callbacks = &no_callbacks;
 	r->route = match.route;
 	r->name = match.name;
-	r->version = match.version;
+	r->api_minor = match.api_minor;
 	sw_timer_init(&r->timer, d->loop, &r->closer, request_on_timer);
 	http_set_ops(http, &ops, r);
 	if (rc == 0 && r->route->filters != NULL)

@@ -27,12 +27,12 @@
 #include "cli/map/map.h"
 #include "proto/msg.h"
 
-enum { REQUEST_STREAMS = 2 };
+enum { REQUEST_STREAMS_MAX = 2 };
 
 /**
  * The form of a streamed response, which also decides how an error is reported after the headers.
  */
-enum body {
+enum reply_format {
 	BODY_NONE, /* not started */
 	BODY_JSON,
 	BODY_PROGRESS, /* lines of JSON; an error is the last line */
@@ -45,7 +45,7 @@ enum body {
  * Callbacks for a request that continues after its handler's last run. Any may be NULL. Except for
  * on_close, none is called after the response has ended.
  */
-struct flow {
+struct request_callbacks {
 	/** Called with each message from a call that stream_open has started. */
 	void (*on_message)(struct request *r, const ProtobufCMessage *m);
 	/**
@@ -71,22 +71,22 @@ struct request {
 	struct dockerd *dockerd;
 	struct http_request *http;
 	const struct route *route;
-	char *name;        /* the part of the path that matched the route's * */
-	json_t *json;      /* the request body; an empty object if there is none */
-	json_t *filters;   /* the `filters` parameter, as parsed by filters_parse */
-	unsigned version;  /* 47 for API 1.47 */
-	bool read_only;    /* it arrived on the read-only socket */
-	uint64_t began_ms; /* on the loop's clock */
+	char *name;         /* the part of the path that matched the route's * */
+	json_t *json;       /* the request body; an empty object if there is none */
+	json_t *filters;    /* the `filters` parameter, as parsed by filters_parse */
+	unsigned api_minor; /* 47 for API 1.47 */
+	bool read_only;     /* it arrived on the read-only socket */
+	uint64_t began_ms;  /* on the loop's clock */
 	int64_t began_wall_ms;
 	struct docker_view view;
 	struct sw_error err;
 
-	const struct flow *flow;
+	const struct request_callbacks *callbacks;
 	void *state; /* the handler's own data; freed with the request */
-	struct rpc_stream *streams[REQUEST_STREAMS];
+	struct rpc_stream *streams[REQUEST_STREAMS_MAX];
 	struct sw_timer timer;
-	enum body body;
-	bool full; /* the output buffer is full because the client reads slowly */
+	enum reply_format reply_format;
+	bool output_full; /* the output buffer is full because the client reads slowly */
 
 	/* Private to request.c, ask.c and reply.c. */
 	struct answer **answers;
@@ -115,10 +115,10 @@ int64_t request_number(struct request *r, const char *name, int64_t fallback);
 /** Like request_number, for a time. Returns milliseconds since 1970; 0 if it is absent. */
 int64_t request_time(struct request *r, const char *name);
 /**
- * Returns the required parameter `version`: the version of the object that the client has read and
- * wants to update.
+ * Returns the required parameter `api_minor`: the version of the object that the client has read
+ * and wants to update.
  */
-uint64_t request_version(struct request *r);
+uint64_t request_object_version(struct request *r);
 /** Returns the credentials in X-Registry-Auth, or "". The caller frees. */
 char *request_auth(struct request *r);
 /** Whether the object passes the route's filters. */
@@ -130,7 +130,7 @@ void request_run(struct request *r);
  * Starts a call in a free slot of r->streams, sends the message `first`, and delivers the replies
  * to `callbacks`. The stream is paused while the client can't keep up.
  */
-void stream_open(struct request *r, const struct flow *callbacks, enum cli_method m,
+void stream_open(struct request *r, const struct request_callbacks *callbacks, enum cli_method m,
 		 const void *first);
 /** Sends a message on the first stream. The client is paused while the stream can't keep up. */
 void stream_send(struct request *r, const void *message);
@@ -143,8 +143,8 @@ const void *ask(struct request *r, enum cli_method m, const void *message);
  * Like ask, but the call times out after `deadline_ms`. A value of 0 lets the call run until the
  * client disconnects.
  */
-const void *ask_within(struct request *r, enum cli_method m, const void *message,
-		       uint64_t deadline_ms);
+const void *ask_with_timeout(struct request *r, enum cli_method m, const void *message,
+			     uint64_t deadline_ms);
 /** Like ask, for the methods whose request is a Ref: an object's name, ID or ID prefix. */
 const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *ref);
 /** Discards the last answer, so that the next run repeats its call. */
@@ -155,7 +155,7 @@ void ask_retry_in(struct request *r, uint64_t delay_ms);
  * Like ask_retry_in, for polling. After two minutes the request fails with "timed out waiting for
  * `what`".
  */
-void ask_until(struct request *r, const char *what);
+void ask_poll_for(struct request *r, const char *what);
 
 /**
  * Returns all objects of a kind or, if `service_id` is not 0, those of that service. The list is
@@ -183,7 +183,7 @@ void reply_list(struct request *r, size_t n,
 		size_t arg_size);
 
 /** Sends the headers, unless they were already sent. */
-void reply_begin(struct request *r, enum body body);
+void reply_begin(struct request *r, enum reply_format body);
 /** Sends the headers, after which data from the client is passed to the on_data callback. */
 void reply_hijack(struct request *r, bool tty);
 void reply_bytes(struct request *r, const void *p, size_t n);

@@ -202,8 +202,8 @@ static const struct route routes[] = {
 	{"POST", "/exec/*/start", exec_start, ROUTE_JSON | ROUTE_CONFLICT},
 	{"POST", "/exec/*/resize", exec_resize},
 
-	{"GET", "/plugins", system_plugins},
-	{"GET", "/plugins/*/json", system_plugin},
+	{"GET", "/plugins", system_plugin_list},
+	{"GET", "/plugins/*/json", system_plugin_inspect},
 	{NULL, "/plugins/*",
 	 .refusal = "use the built-in drivers; local volumes can mount NFS and CIFS"},
 };
@@ -214,7 +214,7 @@ static const struct route routes[] = {
  */
 static int parse_version_prefix(const char **path, unsigned *ret, struct sw_error *err)
 {
-	const char *text = sw_after(*path, "/v");
+	const char *text = sw_skip_prefix(*path, "/v");
 	unsigned long major, minor = 0;
 	char *end;
 
@@ -259,7 +259,7 @@ int routes_find(const char *method, const char *path, bool read_only, struct rou
 	const struct route *found = NULL;
 
 	*ret = (struct route_match){0};
-	if (parse_version_prefix(&path, &ret->version, err) != 0)
+	if (parse_version_prefix(&path, &ret->api_minor, err) != 0)
 		return err->code;
 	for (size_t i = 0; found == NULL && i < SW_COUNT(routes); i++)
 		if (sw_streq(routes[i].method ?: route_method, route_method) &&

@@ -24,8 +24,8 @@ struct route {
 
 struct route_match {
 	const struct route *route;
-	char *name;       /* the part of the path that matched the star; the caller frees */
-	unsigned version; /* 47 for API 1.47 */
+	char *name;         /* the part of the path that matched the star; the caller frees */
+	unsigned api_minor; /* 47 for API 1.47 */
 };
 
 /** Finds the route for a request. `read_only` means that it arrived on the read-only socket. */
@@ -36,7 +36,8 @@ int routes_find(const char *method, const char *path, bool read_only, struct rou
  * The handlers, grouped by file. files_* serve secrets and configs, and run_* the lifecycle of
  * containers.
  */
-handler system_ping, system_version, system_info, system_df, system_plugins, system_plugin;
+handler system_ping, system_version, system_info, system_df, system_plugin_list,
+	system_plugin_inspect;
 handler events_follow;
 handler swarm_inspect, swarm_init, swarm_join, swarm_leave, swarm_update;
 handler swarm_unlock, swarm_unlock_key;

@@ -43,7 +43,7 @@ static const Pb__Task *await_created(struct request *r, uint64_t service_id)
 		if (ask_by_ref(r, METHOD_ServiceRemove, sw_id(service_id).s) != NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
-		ask_until(r, "the container: see swarmctl service ls and swarmctl explain");
+		ask_poll_for(r, "the container: see swarmctl service ls and swarmctl explain");
 	}
 	return request_ok(r) ? t : NULL;
 }
@@ -111,7 +111,7 @@ static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 	/* Without `t`, the container's own grace period applies. A negative `t` means no limit. */
 	req.grace_ms =
 		*request_text(r, "t") == 0 ? -1 : 1000 * (seconds >= 0 ? seconds : INT32_MAX);
-	ask_within(r, METHOD_ContainerAct, &req, 0);
+	ask_with_timeout(r, METHOD_ContainerAct, &req, 0);
 	/* SW_EEXIST means that the container is already in the requested state. */
 	reply_empty(r, request_ignore_error(r, SW_EEXIST) ? 304 : 204);
 }
@@ -166,15 +166,16 @@ static void wait_on_message(struct request *r, const ProtobufCMessage *m)
 
 static void wait_on_end(struct request *r, const struct sw_error *status)
 {
-	if (r->body != BODY_NONE && status->code != 0)
+	if (r->reply_format != BODY_NONE && status->code != 0)
 		reply_line(r, json_pack("{sis{so}}", "StatusCode", -1, "Error", "Message",
 					map_string(status->msg)));
-	reply_end(r, r->body == BODY_NONE ? status : NULL);
+	reply_end(r, r->reply_format == BODY_NONE ? status : NULL);
 }
 
 void run_wait(struct request *r)
 {
-	static const struct flow callbacks = {.on_message = wait_on_message, .on_end = wait_on_end};
+	static const struct request_callbacks callbacks = {.on_message = wait_on_message,
+							   .on_end = wait_on_end};
 	Pb__ContainerActRequest req =
 		action_request(find_local_container(r), PB__CONTAINER_VERB__VERB_WAIT_NOT_RUNNING);
 	const char *condition = request_text(r, "condition");
@@ -203,7 +204,7 @@ static void act_if_exists(struct request *r, const Pb__Container *c, Pb__Contain
 
 	if (!request_ok(r))
 		return;
-	ask_within(r, METHOD_ContainerAct, &req, 0);
+	ask_with_timeout(r, METHOD_ContainerAct, &req, 0);
 	request_ignore_error(r, SW_EPRECOND);
 	request_ignore_error(r, SW_ENOTFOUND);
 }
@@ -226,7 +227,7 @@ static void remove_standalone(struct request *r, const Pb__Container *c)
 	act_if_exists(r, c, PB__CONTAINER_VERB__VERB_KILL);
 	act_if_exists(r, c, PB__CONTAINER_VERB__VERB_WAIT_REMOVED);
 	if (ask_object(r, PB__KIND__KIND_SERVICE, service_id.s) != NULL)
-		ask_until(r, "the container to be removed");
+		ask_poll_for(r, "the container to be removed");
 	request_ignore_error(r, SW_ENOTFOUND);
 }
 
@@ -258,13 +259,13 @@ void run_remove(struct request *r)
 void run_prune(struct request *r)
 {
 	int64_t cutoff_ms = prune_cutoff_ms(r);
-	sw_autofree const Pb__Container **all = find_containers(r);
+	sw_autofree const Pb__Container **all = find_local_containers(r);
 	json_t *deleted = json_array();
 
 	for (size_t i = 0; request_ok(r) && all[i] != NULL; i++) {
 		const Pb__TaskSpec *spec = all[i]->revision->task;
 		sw_autojson json_t *labels =
-			cmd_labels(spec->container->labels, spec->container->n_labels);
+			cmd_labels_to_json(spec->container->labels, spec->container->n_labels);
 
 		if (spec->standalone == NULL || container_is_up(all[i]) ||
 		    all[i]->assignment->task->created_ms >= cutoff_ms ||

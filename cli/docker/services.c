@@ -8,7 +8,7 @@
 #include "proto/task_state.h"
 #include "proto/words.h"
 
-bool service_is_shown(const Pb__Service *s)
+bool service_is_visible(const Pb__Service *s)
 {
 	return !s->removing && s->spec->task->standalone == NULL;
 }
@@ -17,7 +17,7 @@ const Pb__Service *find_service(struct request *r, const char *ref)
 {
 	const Pb__Service *s = ask_object(r, PB__KIND__KIND_SERVICE, ref);
 
-	if (r->err.code == SW_ENOTFOUND || (s != NULL && !service_is_shown(s)))
+	if (r->err.code == SW_ENOTFOUND || (s != NULL && !service_is_visible(s)))
 		sw_fail(&r->err, SW_ENOTFOUND, "service %s not found", ref);
 	return request_ok(r) ? s : NULL;
 }
@@ -30,9 +30,10 @@ struct object_lists {
 static bool passes_common_filters(const struct request *r, const Pb__Service *s, uint64_t id,
 				  const char *name)
 {
-	sw_autojson json_t *labels = filters_value(r->filters, "label", 0) != NULL
-					     ? cmd_labels(s->spec->labels, s->spec->n_labels)
-					     : NULL;
+	sw_autojson json_t *labels =
+		filters_value(r->filters, "label", 0) != NULL
+			? cmd_labels_to_json(s->spec->labels, s->spec->n_labels)
+			: NULL;
 
 	return filters_allow_labels(r->filters, "label", labels) &&
 	       filters_allow(r->filters, "id", FILTER_PREFIX, sw_id(id).s) &&
@@ -89,8 +90,8 @@ static json_t *service_item(struct request *r, size_t i, const void *arg)
 	const Pb__Service *s = (const Pb__Service *)lists->services.items[i];
 	json_t *j;
 
-	if (!service_is_shown(s) || !passes_common_filters(r, s, s->id, s->spec->name) ||
-	    !filters_allow(r->filters, "mode", FILTER_EQUAL, word_of(modes, s->spec->mode)))
+	if (!service_is_visible(s) || !passes_common_filters(r, s, s->id, s->spec->name) ||
+	    !filters_allow(r->filters, "mode", FILTER_EQUAL, words_lookup(modes, s->spec->mode)))
 		return NULL;
 	j = docker_service(s, &r->view);
 	if (request_flag(r, "status"))
@@ -149,7 +150,7 @@ void services_update(struct request *r)
 	sw_automsg Pb__ServiceUpdateRequest *req = msg_new(&pb__service_update_request__descriptor);
 	const Pb__Service *s = find_service(r, r->name);
 
-	req->version = request_version(r);
+	req->version = request_object_version(r);
 	req->rollback = sw_streq(request_text(r, "rollback"), "previous");
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (!request_ok(r))
@@ -181,14 +182,14 @@ static bool matches_ref_filter(const struct request *r, const char *key, uint64_
 
 	for (const char *ref; (ref = filters_value(r->filters, key, i)) != NULL; i++)
 		if (sw_streq(ref, name) ||
-		    (strlen(ref) >= SHORT_ID_LEN && sw_after(sw_id(id).s, ref) != NULL))
+		    (strlen(ref) >= SHORT_ID_LEN && sw_skip_prefix(sw_id(id).s, ref) != NULL))
 			return true;
 	return i == 0;
 }
 
 static uint64_t revision_family(const struct request *r, uint64_t revision_id)
 {
-	const Pb__Revision *found = cmd_find(&r->view.revisions, revision_id);
+	const Pb__Revision *found = cmd_find_by_id(&r->view.revisions, revision_id);
 
 	return found != NULL && found->family_id != 0 ? found->family_id : revision_id;
 }
@@ -197,8 +198,8 @@ static json_t *task_item(struct request *r, size_t i, const void *arg)
 {
 	const struct object_lists *lists = arg;
 	const Pb__Task *t = (const Pb__Task *)lists->tasks.items[i];
-	const Pb__Service *s = cmd_find(&lists->services, t->service_id);
-	const Pb__Node *n = cmd_find(&lists->nodes, t->node_id);
+	const Pb__Service *s = cmd_find_by_id(&lists->services, t->service_id);
+	const Pb__Node *n = cmd_find_by_id(&lists->nodes, t->node_id);
 	sw_autofree char *name = NULL;
 
 	/*
@@ -206,7 +207,7 @@ static json_t *task_item(struct request *r, size_t i, const void *arg)
 	 * rm --detach=false` hangs if it sees one that later disappears.
 	 */
 	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_is_dead(t)) ||
-	    cmd_find(&r->view.revisions, t->revision_id) == NULL)
+	    cmd_find_by_id(&r->view.revisions, t->revision_id) == NULL)
 		return NULL;
 	name = t->slot != 0 ? sw_asprintf("%s.%u.%s", s->spec->name, t->slot, sw_id(t->id).s)
 			    : sw_asprintf("%s.%s.%s", s->spec->name, sw_id(t->node_id).s,

@@ -84,7 +84,7 @@ void stats_usage(struct request *r)
 		reply_json(r, 200, take_ptr(&j));
 		return;
 	}
-	if (stream && !r->full) {
+	if (stream && !r->output_full) {
 		reply_begin(r, BODY_JSON);
 		reply_line(r, take_ptr(&j));
 	}

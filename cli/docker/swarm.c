@@ -81,13 +81,13 @@ static void change_settings(struct request *r, const json_t *spec, const Pb__Clu
 		ask(r, METHOD_ClusterUpdate, req);
 	if (request_ignore_error(r, SW_ECONFLICT)) {
 		ask_discard_last(r);
-		ask_until(r, "other changes to the swarm to finish");
+		ask_poll_for(r, "other changes to the swarm to finish");
 	}
 }
 
 void swarm_update(struct request *r)
 {
-	uint64_t version = request_version(r);
+	uint64_t version = request_object_version(r);
 	const Pb__ClusterReply *current = ask_cluster(r);
 	Pb__Empty empty = PB__EMPTY__INIT;
 
@@ -189,7 +189,7 @@ void swarm_init(struct request *r)
 	check.vxlan_port = req->vxlan_port;
 	require_no_cluster(r);
 	check_host(r, &check);
-	reply = ask_within(r, METHOD_ClusterInit, req, MEMBERSHIP_TIMEOUT_MS);
+	reply = ask_with_timeout(r, METHOD_ClusterInit, req, MEMBERSHIP_TIMEOUT_MS);
 	if ((current = ask_cluster(r)) == NULL)
 		return;
 	change_settings(r, spec, current->cluster);
@@ -197,7 +197,7 @@ void swarm_init(struct request *r)
 	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, sw_id(reply->node_id).s);
 
 	if (n != NULL && *n->manager_address == 0)
-		ask_until(r, "the manager to start");
+		ask_poll_for(r, "the manager to start");
 	reply_json(r, 200, json_string(sw_id(reply->node_id).s));
 }
 
@@ -229,7 +229,7 @@ void swarm_join(struct request *r)
 	check.n_managers = req->n_managers;
 	require_no_cluster(r);
 	check_host(r, &check);
-	ask_within(r, METHOD_ClusterJoin, req, MEMBERSHIP_TIMEOUT_MS);
+	ask_with_timeout(r, METHOD_ClusterJoin, req, MEMBERSHIP_TIMEOUT_MS);
 	reply_empty(r, 200);
 }
 
@@ -247,6 +247,6 @@ void swarm_leave(struct request *r)
 			"that is participating as a manager. Demote it first. "
 			"Removing the last manager erases all current state of the swarm. "
 			"Use `--force` to ignore this message.");
-	ask_within(r, METHOD_ClusterLeave, &req, MEMBERSHIP_TIMEOUT_MS);
+	ask_with_timeout(r, METHOD_ClusterLeave, &req, MEMBERSHIP_TIMEOUT_MS);
 	reply_empty(r, 200);
 }

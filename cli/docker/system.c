@@ -63,7 +63,7 @@ static json_t *image_usage(const Pb__ImageSummary *image, const Pb__Container *c
 void system_df(struct request *r)
 {
 	const Pb__ImageListReply *images = find_images(r);
-	sw_autofree const Pb__Container **containers = find_containers(r);
+	sw_autofree const Pb__Container **containers = find_local_containers(r);
 	sw_autojson json_t *volumes = find_volumes(r);
 	json_int_t size = 0;
 	json_t *j, *volume;
@@ -88,13 +88,13 @@ void system_df(struct request *r)
 	reply_json(r, 200, j);
 }
 
-void system_plugins(struct request *r)
+void system_plugin_list(struct request *r)
 {
 	reply_json(r, 200, json_array());
 }
 
 /* `docker inspect` tries every kind of object, and continues only after a 404. */
-void system_plugin(struct request *r)
+void system_plugin_inspect(struct request *r)
 {
 	sw_fail(&r->err, SW_ENOTFOUND, "plugin \"%s\" not found", r->name);
 }
@@ -104,7 +104,8 @@ int64_t prune_cutoff_ms(struct request *r)
 	const char *text = filters_value(r->filters, "until", 0);
 	int64_t ms = INT64_MAX;
 
-	if (text != NULL && request_ok(r) && human_time(text, r->began_wall_ms, &ms, &r->err) != 0)
+	if (text != NULL && request_ok(r) &&
+	    human_parse_time(text, r->began_wall_ms, &ms, &r->err) != 0)
 		sw_wrap(&r->err, "invalid filter 'until'");
 	return ms;
 }

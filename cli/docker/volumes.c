@@ -9,7 +9,7 @@ static const Pb__NodeUsage *ask_volumes(struct request *r, const char *name_to_r
 
 	req.remove = (char **)&name_to_remove;
 	req.n_remove = name_to_remove != NULL;
-	return name_to_remove != NULL ? ask_within(r, METHOD_NodeVolumes, &req, 0)
+	return name_to_remove != NULL ? ask_with_timeout(r, METHOD_NodeVolumes, &req, 0)
 				      : ask(r, METHOD_NodeVolumes, &req);
 }
 
@@ -161,7 +161,7 @@ void volumes_prune(struct request *r)
 
 	json_object_foreach (all, name, j) {
 		if (is_used(j) || !request_filters_match(r, j) ||
-		    (!include_named && sw_after(name, "anon-") == NULL))
+		    (!include_named && sw_skip_prefix(name, "anon-") == NULL))
 			continue;
 		remove_volume(r, j);
 		if (!request_ignore_error(r, SW_EPRECOND))

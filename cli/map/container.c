@@ -58,7 +58,7 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 	map_set(j, "HostConfig", json_incref(map_get(config, "HostConfig")));
 	json_object_del(config, "HostConfig");
 	container_labels(c, &label_holder->labels, &label_holder->n_labels);
-	map_set(config, "Labels", cmd_labels(label_holder->labels, label_holder->n_labels));
+	map_set(config, "Labels", cmd_labels_to_json(label_holder->labels, label_holder->n_labels));
 	map_set_text(config, "Image", container_image(c));
 	if (*spec->container->hostname == 0)
 		map_set(config, "Hostname",
@@ -99,7 +99,7 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 		     : spec->n_networks > 0   ? spec->networks[0]->name
 					      : "bridge");
 	map_set_text(host_config, "RestartPolicy.Name",
-		     restart != NULL ? word_of(policies, restart->condition) : "no");
+		     restart != NULL ? words_lookup(policies, restart->condition) : "no");
 	map_set(host_config, "RestartPolicy.MaximumRetryCount",
 		json_integer(restart != NULL ? (json_int_t)restart->max_attempts : 0));
 	map_set(host_config, "AutoRemove",
@@ -107,7 +107,7 @@ static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
 	map_set_text(host_config, "LogConfig.Type",
 		     spec->log != NULL && sw_streq(spec->log->name, "none") ? "none" : "json-file");
 	map_set(host_config, "LogConfig.Config",
-		spec->log != NULL ? cmd_labels(spec->log->options, spec->log->n_options)
+		spec->log != NULL ? cmd_labels_to_json(spec->log->options, spec->log->n_options)
 				  : json_object());
 }
 
@@ -122,8 +122,8 @@ static json_t *mounts_json(const Pb__ContainerSpec *c)
 
 		json_array_append_new(
 			list,
-			json_pack("{ssss*ssssss*sssbss}", "Type", word_of(types, m->type), "Name",
-				  is_volume ? m->source : NULL, "Source",
+			json_pack("{ssss*ssssss*sssbss}", "Type", words_lookup(types, m->type),
+				  "Name", is_volume ? m->source : NULL, "Source",
 				  is_volume ? "" : m->source, "Destination", m->target, "Driver",
 				  is_volume ? "local" : NULL, "Mode", m->read_only ? "ro" : "rw",
 				  "RW", !m->read_only, "Propagation", m->propagation));
@@ -158,7 +158,7 @@ static void write_ports(json_t *j, const Pb__Container *c)
 	for (size_t i = 0; i < c->revision->n_ports; i++) {
 		const Pb__PortConfig *p = c->revision->ports[i];
 		sw_autofree char *key =
-			sw_asprintf("%u/%s", p->target, word_of(map_protocols, p->protocol));
+			sw_asprintf("%u/%s", p->target, words_lookup(map_protocols, p->protocol));
 
 		if (p->mode != PB__PUBLISH_MODE__PUBLISH_HOST)
 			continue;
@@ -182,7 +182,7 @@ static json_t *empty_endpoint_json(const char *network_id)
 static json_t *network_endpoint(const Pb__NetworkUse *use, const Pb__Task *t,
 				const struct docker_view *view)
 {
-	const Pb__Network *n = cmd_find(&view->networks, use->network_id);
+	const Pb__Network *n = cmd_find_by_id(&view->networks, use->network_id);
 	json_t *j = empty_endpoint_json(sw_id(use->network_id).s), *aliases = json_array();
 
 	for (size_t i = 0; n != NULL && i < t->n_networks; i++) {
@@ -223,9 +223,9 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 {
 	bool running = c->state == PB__CONTAINER_STATE__CONTAINER_RUNNING,
 	     restarting = c->state == PB__CONTAINER_STATE__CONTAINER_RESTARTING;
-	json_t *j = json_pack("{sssbsbsbsbsb}", "Status", word_of(state_names, c->state), "Running",
-			      running || restarting, "Paused", false, "Restarting", restarting,
-			      "OOMKilled", c->oom, "Dead", false);
+	json_t *j = json_pack("{sssbsbsbsbsb}", "Status", words_lookup(state_names, c->state),
+			      "Running", running || restarting, "Paused", false, "Restarting",
+			      restarting, "OOMKilled", c->oom, "Dead", false);
 
 	map_set(j, "Pid", json_integer(c->pid));
 	map_set(j, "ExitCode", json_integer(running ? 0 : c->status->exit_code));
@@ -234,8 +234,9 @@ static json_t *state_json(const Pb__Container *c, const struct docker_view *view
 	map_set(j, "FinishedAt", map_time(c->finished_ms));
 	if (c->status->health != PB__TASK_HEALTH__HEALTH_NONE)
 		map_set(j, "Health",
-			json_pack("{sssIs[]}", "Status", word_of(health_names, c->status->health),
-				  "FailingStreak", (json_int_t)c->failing_streak, "Log"));
+			json_pack("{sssIs[]}", "Status",
+				  words_lookup(health_names, c->status->health), "FailingStreak",
+				  (json_int_t)c->failing_streak, "Log"));
 	else
 		map_set_absent(j, "Health", view);
 	return j;
@@ -281,7 +282,7 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 		return json_sprintf(
 			"Up %s%s",
 			human_duration((now_ms - (c->started_ms ?: now_ms)) / 1000, time),
-			word_of(health_suffixes, c->status->health));
+			words_lookup(health_suffixes, c->status->health));
 	case PB__CONTAINER_STATE__CONTAINER_REMOVING:
 		return json_string("Removal In Progress");
 	default:
@@ -354,11 +355,12 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 	map_set(j, "Created", json_integer(c->assignment->task->created_ms / 1000));
 	map_set(j, "Ports", port_list(map_get(inspected, "NetworkSettings.Ports")));
 	map_set(j, "Status", status_text(c, now_ms));
-	map_set_text(j, "Health.Status", word_of(health_names, c->status->health));
+	map_set_text(j, "Health.Status", words_lookup(health_names, c->status->health));
 	return j;
 }
 
-void docker_network_add(json_t *network, const Pb__Container *c, const struct docker_view *view)
+void docker_network_add_container(json_t *network, const Pb__Container *c,
+				  const struct docker_view *view)
 {
 	sw_autojson json_t *all = networks_json(c, view);
 	sw_autofree char *name = container_name(c);

@@ -91,13 +91,14 @@ json_t *docker_container_summary(const Pb__Container *c, const json_t *image, in
 				 const struct docker_view *view);
 
 /** Adds the container to the result of docker_network, if it runs on that network. */
-void docker_network_add(json_t *network, const Pb__Container *c, const struct docker_view *view);
+void docker_network_add_container(json_t *network, const Pb__Container *c,
+				  const struct docker_view *view);
 
 /** What docker_read_container needs besides the request body. */
 struct docker_run {
 	const char *name;
 	const json_t *image; /* from docker_image */
-	uint64_t node;
+	uint64_t node_id;
 	json_t *warnings; /* an array that receives a message for each setting that has no effect */
 };
 /**

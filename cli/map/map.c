@@ -85,7 +85,7 @@ static int check_parents(const json_t *j, const char *path, struct sw_error *err
 	return path[n] != 0 ? check_parents(get_member(j, path, n), path + n + 1, err) : 0;
 }
 
-int map_expect(const json_t *j, const char *path, json_type type, struct sw_error *err)
+int map_check_type(const json_t *j, const char *path, json_type type, struct sw_error *err)
 {
 	const json_t *value = map_get(j, path);
 	int rc = value != NULL && json_typeof(value) != type ? fail_wrong_type(value, type, err)
@@ -198,7 +198,7 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 	case PROTOBUF_C_TYPE_BYTES:
 		return write_bytes(p);
 	case PROTOBUF_C_TYPE_ENUM:
-		return json_string(word_of(row->words, FIELD_AT(unsigned, p, 0)));
+		return json_string(words_lookup(row->words, FIELD_AT(unsigned, p, 0)));
 	case PROTOBUF_C_TYPE_BOOL:
 		return json_boolean(FIELD_AT(protobuf_c_boolean, p, 0));
 	case PROTOBUF_C_TYPE_DOUBLE:
@@ -225,11 +225,12 @@ static json_t *write_value(const struct map_row *row, const ProtobufCFieldDescri
 static json_t *write_list(const struct map_row *row, const ProtobufCFieldDescriptor *f,
 			  const void *list, size_t n, const struct docker_view *view)
 {
-	json_t *j = is_key_value_list(f) ? cmd_labels(list, n) : json_array();
+	json_t *j = is_key_value_list(f) ? cmd_labels_to_json(list, n) : json_array();
 
 	for (size_t i = 0; !is_key_value_list(f) && i < n; i++)
 		json_array_append_new(
-			j, write_value(row, f, (const char *)list + i * msg_width(f->type), view));
+			j,
+			write_value(row, f, (const char *)list + i * msg_type_size(f->type), view));
 	return j;
 }
 
@@ -244,14 +245,14 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 		size_t n = FIELD_AT(size_t, m, f->quantifier_offset);
 
 		if (n > 0 || always)
-			map_set(j, row->json,
+			map_set(j, row->json_path,
 				write_list(row, f, FIELD_AT(void *, m, f->offset), n, view));
 	} else if (is_optional(f) && FIELD_AT(uint32_t, m, f->quantifier_offset) != f->id) {
-		map_set_absent(j, row->json, view);
+		map_set_absent(j, row->json_path, view);
 	} else {
 		value = write_value(row, f, (const char *)m + f->offset, view);
 		if (always || is_optional(f) || is_set(value) || json_is_object(value))
-			map_set(j, row->json, value);
+			map_set(j, row->json_path, value);
 		else
 			json_decref(value);
 	}
@@ -259,7 +260,8 @@ static void write_row(json_t *j, const struct map_row *row, const ProtobufCMessa
 
 static bool has_row(const struct map *map, const char *field)
 {
-	for (const struct map_row *row = map->rows; row->json != NULL || row->field != NULL; row++)
+	for (const struct map_row *row = map->rows; row->json_path != NULL || row->field != NULL;
+	     row++)
 		if (row->field != NULL && sw_streq(row->field, field))
 			return true;
 	return false;
@@ -270,8 +272,9 @@ json_t *map_write(const struct map *map, const void *message, const struct docke
 	const ProtobufCMessage *m = message;
 	json_t *j = json_object();
 
-	for (const struct map_row *row = map->rows; row->json != NULL || row->field != NULL; row++)
-		if (row->json != NULL && row->field != NULL)
+	for (const struct map_row *row = map->rows; row->json_path != NULL || row->field != NULL;
+	     row++)
+		if (row->json_path != NULL && row->field != NULL)
 			write_row(j, row, m, view);
 	if (map->write != NULL)
 		map->write(j, m, view);
@@ -333,7 +336,7 @@ static int read_text(const struct map_row *row, const ProtobufCFieldDescriptor *
 static int read_integer(const ProtobufCFieldDescriptor *f, json_int_t n, void *p,
 			struct sw_error *err)
 {
-	bool wide = msg_width(f->type) == sizeof(int64_t);
+	bool wide = msg_type_size(f->type) == sizeof(int64_t);
 	bool is_unsigned = f->type == PROTOBUF_C_TYPE_UINT64 || f->type == PROTOBUF_C_TYPE_UINT32;
 	json_int_t maximum = wide          ? INT64_MAX
 			     : is_unsigned ? UINT32_MAX
@@ -344,7 +347,8 @@ static int read_integer(const ProtobufCFieldDescriptor *f, json_int_t n, void *p
 		return sw_fail(err, SW_EINVAL, "expected a number from %lld to %lld, found %lld",
 			       minimum, maximum, n);
 	if (wide)
-		FIELD_AT(uint64_t, p, 0) = sw_ends_with(f->name, "_ms") ? unit_ms(n) : (uint64_t)n;
+		FIELD_AT(uint64_t, p, 0) =
+			sw_ends_with(f->name, "_ms") ? unit_ns_to_ms(n) : (uint64_t)n;
 	else
 		FIELD_AT(uint32_t, p, 0) = (uint32_t)n;
 	return 0;
@@ -443,11 +447,11 @@ static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *
 static int read_row(const struct map_row *row, const json_t *j, ProtobufCMessage *m,
 		    struct sw_error *err)
 {
-	const json_t *value = map_get(j, row->json);
+	const json_t *value = map_get(j, row->json_path);
 	const ProtobufCFieldDescriptor *f;
 
 	if (value == NULL)
-		return check_parents(j, row->json, err);
+		return check_parents(j, row->json_path, err);
 	if (row->refusal != NULL)
 		return is_set(value) ? sw_fail(err, SW_EUNSUPP, "not supported: %s", row->refusal)
 				     : 0;
@@ -466,10 +470,11 @@ int map_read(const struct map *map, const json_t *j, void *message, struct sw_er
 {
 	if (!json_is_object(j))
 		return fail_wrong_type(j, JSON_OBJECT, err);
-	for (const struct map_row *row = map->rows; row->json != NULL || row->field != NULL; row++)
-		if (row->json != NULL && (row->flags & MAP_OUTPUT) == 0 &&
+	for (const struct map_row *row = map->rows; row->json_path != NULL || row->field != NULL;
+	     row++)
+		if (row->json_path != NULL && (row->flags & MAP_OUTPUT_ONLY) == 0 &&
 		    read_row(row, j, message, err) != 0)
-			return sw_wrap(err, "%s", row->json);
+			return sw_wrap(err, "%s", row->json_path);
 	return map->read != NULL ? map->read(j, message, err) : 0;
 }
 

@@ -14,15 +14,15 @@
 #include "cli/map/docker.h"
 
 enum map_flag {
-	MAP_ALWAYS = 1,     /* written even if it is zero or empty */
-	MAP_KEEP_EMPTY = 2, /* an empty message is kept, instead of being read as absent */
-	MAP_POSITIVE = 4,   /* a number below 1 is read as if it were absent */
-	MAP_OUTPUT = 8,     /* output only; ignored in requests */
+	MAP_ALWAYS = 1,      /* written even if it is zero or empty */
+	MAP_KEEP_EMPTY = 2,  /* an empty message is kept, instead of being read as absent */
+	MAP_POSITIVE = 4,    /* a number below 1 is read as if it were absent */
+	MAP_OUTPUT_ONLY = 8, /* output only; ignored in requests */
 };
 
 struct map_row {
-	const char *json;  /* such as "File.Name"; if NULL, only hooks convert the field */
-	const char *field; /* the name in our message; NULL if `refusal` is set */
+	const char *json_path; /* such as "File.Name"; if NULL, only hooks convert the field */
+	const char *field;     /* the name in our message; NULL if `refusal` is set */
 	unsigned flags;
 	const struct map *map;    /* for a message field */
 	const char *const *words; /* names of an enum's values; NULL-terminated */
@@ -39,7 +39,7 @@ struct map {
 #define MAP_WORDS(...) .words = ((const char *const[]){__VA_ARGS__, NULL})
 /* The rows for the fields that every stored object begins with. */
 /* clang-format off */
-#define MAP_HEAD {"ID", "id"}, {"Version.Index", "version", MAP_ALWAYS}, \
+#define MAP_COMMON_ROWS {"ID", "id"}, {"Version.Index", "version", MAP_ALWAYS}, \
 	{"CreatedAt", "created_ms", MAP_ALWAYS}, {"UpdatedAt", "updated_ms", MAP_ALWAYS}
 /* clang-format on */
 
@@ -69,8 +69,8 @@ const char *map_text(const json_t *j, const char *path);
 /** Whether the value is present and not false, zero or empty. */
 bool map_is_set(const json_t *j, const char *path);
 /** Fails with SW_EINVAL if the value is present with another type. */
-int map_expect(const json_t *j, const char *path, json_type type,
-	       struct sw_error *err) SW_MUST_CHECK;
+int map_check_type(const json_t *j, const char *path, json_type type,
+		   struct sw_error *err) SW_MUST_CHECK;
 /** Creates missing parent objects. */
 void map_set(json_t *j, const char *path, json_t *takes_value);
 void map_set_text(json_t *j, const char *path, const char *text);

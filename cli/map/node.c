@@ -93,7 +93,7 @@ static void node_write(json_t *j, const void *message, const struct docker_view 
 }
 
 static const struct map_row node_rows[] = {
-	MAP_HEAD,
+	MAP_COMMON_ROWS,
 	{"Spec", "spec", .map = &node_spec},
 	{"Description", "description", .map = &description},
 	{"Status.State", "state", .words = words_node_state},
@@ -126,7 +126,7 @@ static const struct map_row cluster_spec_rows[] = {
 	{"Orchestration.TaskHistoryRetentionLimit", "task_history_limit", MAP_ALWAYS},
 	{"Dispatcher.HeartbeatPeriod", "heartbeat_ms", MAP_POSITIVE},
 	{"CAConfig.NodeCertExpiry", "node_cert_ms", MAP_POSITIVE},
-	{"CAConfig.ForceRotate", "ca_number", MAP_OUTPUT},
+	{"CAConfig.ForceRotate", "ca_number", MAP_OUTPUT_ONLY},
 	{"CAConfig.ExternalCAs", .refusal = "the managers sign all certificates"},
 	{"CAConfig.SigningCACert",
 	 .refusal = "the managers generate the CA: use docker swarm ca --rotate"},
@@ -152,7 +152,7 @@ static void cluster_write(json_t *j, const void *message, const struct docker_vi
 }
 
 static const struct map_row cluster_rows[] = {
-	MAP_HEAD,
+	MAP_COMMON_ROWS,
 	{"DefaultAddrPool", "address_pools"},
 	{"SubnetSize", "subnet_size"},
 	{"DataPathPort", "vxlan_port"},

@@ -126,7 +126,7 @@ static const struct map_row secret_or_config_spec_rows[] = {
 static const struct map secret_or_config_spec = {secret_or_config_spec_rows};
 
 static const struct map_row secret_or_config_rows[] = {
-	MAP_HEAD,
+	MAP_COMMON_ROWS,
 	{"Spec", "spec", .map = &secret_or_config_spec},
 	{0},
 };
@@ -152,8 +152,8 @@ json_t *docker_volume(const Pb__Volume *stored, const Pb__VolumeUsage *local)
 			 "Driver", "local", "Scope", "local", "Mountpoint",
 			 local != NULL ? local->mountpoint : "", "CreatedAt",
 			 map_time(stored != NULL ? stored->created_ms : 0), "Labels",
-			 cmd_labels(s->labels, s->n_labels), "Options",
-			 cmd_labels(s->driver_opts, s->n_driver_opts));
+			 cmd_labels_to_json(s->labels, s->n_labels), "Options",
+			 cmd_labels_to_json(s->driver_opts, s->n_driver_opts));
 }
 
 int docker_read_spec(const json_t *j, ProtobufCMessage *spec, struct sw_error *err)
@@ -261,7 +261,7 @@ json_t *docker_event(const Pb__Event *e)
 		     is_local                      ? container_id(e->object_id).s
 		     : sw_streq(e->kind, "volume") ? e->name
 						   : sw_id(e->object_id).s);
-	map_set(j, "Actor.Attributes", cmd_labels(e->attributes, e->n_attributes));
+	map_set(j, "Actor.Attributes", cmd_labels_to_json(e->attributes, e->n_attributes));
 	map_set_text(j, "Actor.Attributes.name", e->name);
 	if (is_local) { /* for clients from before API 1.22 */
 		map_set_text(j, "status", action);

@@ -104,7 +104,7 @@ static int spec_read(const json_t *j, void *message, struct sw_error *err)
 	if (s->task == NULL || s->task->container == NULL || *s->task->container->image == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "TaskTemplate.ContainerSpec: image reference must be provided");
-	return map_expect(j, "Mode", JSON_OBJECT, err);
+	return map_check_type(j, "Mode", JSON_OBJECT, err);
 }
 
 static const struct map_row spec_rows[] = {
@@ -182,7 +182,7 @@ int docker_read_service(const json_t *body, const Pb__ServiceSpec *stored,
 static const Pb__Network *network_if_assigned(const Pb__TaskNetwork *use,
 					      const struct docker_view *view)
 {
-	const Pb__Network *n = cmd_find(&view->networks, use->network_id);
+	const Pb__Network *n = cmd_find_by_id(&view->networks, use->network_id);
 
 	return n != NULL && n->prefix != 0 && use->address != 0 ? n : NULL;
 }
@@ -237,7 +237,7 @@ static const struct map_row update_status_rows[] = {
 static const struct map update_status = {update_status_rows};
 
 static const struct map_row service_rows[] = {
-	MAP_HEAD,
+	MAP_COMMON_ROWS,
 	{"Spec", "spec", .map = &spec},
 	{"PreviousSpec", "prev_spec", .map = &spec},
 	{"Endpoint.Ports", "ports", .map = &map_port},
@@ -311,7 +311,7 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 				list,
 				json_pack("{s{sss{ssso}}s[o]}", "Network", "ID", sw_id(n->id).s,
 					  "Spec", "Name", n->spec->name, "Labels",
-					  cmd_labels(n->spec->labels, n->spec->n_labels),
+					  cmd_labels_to_json(n->spec->labels, n->spec->n_labels),
 					  "Addresses",
 					  map_address(t->networks[i]->address, n->prefix)));
 	}
@@ -321,7 +321,7 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 static void task_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	const Pb__Task *t = message;
-	const Pb__Revision *revision = cmd_find(&view->revisions, t->revision_id);
+	const Pb__Revision *revision = cmd_find_by_id(&view->revisions, t->revision_id);
 
 	map_set(j, "Labels", json_object());
 	map_set(j, "Spec",
@@ -337,7 +337,7 @@ static void task_write(json_t *j, const void *message, const struct docker_view 
 }
 
 static const struct map_row task_rows[] = {
-	MAP_HEAD,
+	MAP_COMMON_ROWS,
 	{"ServiceID", "service_id"},
 	{"Slot", "slot"},
 	{"NodeID", "node_id"},

@@ -155,14 +155,14 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 	for (size_t i = 0; i < SW_COUNT(custom_fields); i++) {
 		const json_t *value = map_get(j, custom_fields[i].json);
 
-		if (map_expect(j, custom_fields[i].json, custom_fields[i].type, err) != 0)
+		if (map_check_type(j, custom_fields[i].json, custom_fields[i].type, err) != 0)
 			return err->code;
 		if (json_array_size(value) + json_object_size(value) > ENTRIES_MAX)
 			return sw_fail(err, SW_EINVAL, "%s: expected at most %d entries",
 				       custom_fields[i].json, ENTRIES_MAX);
 	}
 	for (size_t i = 0; i < SW_COUNT(namespaces); i++)
-		if (sw_after(map_text(host_config, namespaces[i]), "container:") != NULL)
+		if (sw_skip_prefix(map_text(host_config, namespaces[i]), "container:") != NULL)
 			return sw_fail(err, SW_EUNSUPP,
 				       "%s: containers can't share a namespace: use docker exec, "
 				       "or a common network",
@@ -274,9 +274,10 @@ static int read_tmpfs(Pb__Mount *m, const char *text, struct sw_error *err)
 	int64_t bytes;
 
 	for (char *rest = options, *option; (option = strsep(&rest, ",")) != NULL;) {
-		const char *size = sw_after(option, "size="), *mode = sw_after(option, "mode=");
+		const char *size = sw_skip_prefix(option, "size="),
+			   *mode = sw_skip_prefix(option, "mode=");
 
-		if (size != NULL && unit_bytes(size, 1024, &bytes))
+		if (size != NULL && unit_parse_bytes(size, 1024, &bytes))
 			m->tmpfs_size = (uint64_t)bytes;
 		else if (mode != NULL)
 			m->tmpfs_mode = (uint32_t)strtoul(mode, NULL, 8) & 07777;
@@ -299,7 +300,8 @@ static int read_mounts(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err
 	Pb__Mount *m;
 
 	for (size_t i = 0; i < json_array_size(binds); i++) {
-		if (spec_volume(json_string_value(json_array_get(binds, i)) ?: "", &m, err) != 0)
+		if (spec_parse_volume(json_string_value(json_array_get(binds, i)) ?: "", &m, err) !=
+		    0)
 			return sw_wrap(err, "invalid volume specification");
 		m->create_host_path = m->type == PB__MOUNT_TYPE__MOUNT_BIND;
 		msg_add(&c->mounts, &c->n_mounts, m);
@@ -363,9 +365,9 @@ static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 	uint64_t target, published = 0;
 
 	msg_add(&s->ports, &s->n_ports, p);
-	if (map_expect(binding, "HostPort", JSON_STRING, err) != 0 || s->n_ports > ENTRIES_MAX ||
-	    !sw_parse_u64(target_text, 65535, &target) ||
-	    (*slash != 0 && !spec_protocol(slash + 1, &p->protocol)) ||
+	if (map_check_type(binding, "HostPort", JSON_STRING, err) != 0 ||
+	    s->n_ports > ENTRIES_MAX || !sw_parse_u64(target_text, 65535, &target) ||
+	    (*slash != 0 && !spec_parse_protocol(slash + 1, &p->protocol)) ||
 	    (*host_port != 0 && !sw_parse_u64(host_port, 65535, &published)))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid port specification \"%.20s:%.20s\": "
@@ -410,7 +412,7 @@ int docker_read_container(const json_t *j, const struct docker_run *run, Pb__Ser
 	t->standalone = msg_new(&pb__standalone_container__descriptor);
 	t->placement = msg_new(&pb__placement__descriptor);
 	msg_add(&t->placement->constraints, &t->placement->n_constraints,
-		sw_asprintf("node.id==%s", sw_id(run->node).s));
+		sw_asprintf("node.id==%s", sw_id(run->node_id).s));
 	t->container = msg_new(&pb__container_spec__descriptor);
 	/*
 	 * The image is pinned by ID, because the container's files depend on it and the tag may

@@ -51,7 +51,7 @@ static const struct map_row secret_ref_rows[] = {
 	{"File.UID", "uid", MAP_ALWAYS},
 	{"File.GID", "gid", MAP_ALWAYS},
 	{"File.Mode", "mode", MAP_ALWAYS},
-	{"SecretID", "object_id", MAP_OUTPUT},
+	{"SecretID", "object_id", MAP_OUTPUT_ONLY},
 	{"SecretName", "name"},
 	{0},
 };
@@ -76,7 +76,7 @@ static const struct map_row config_ref_rows[] = {
 	{"File.UID", "uid", MAP_ALWAYS},
 	{"File.GID", "gid", MAP_ALWAYS},
 	{"File.Mode", "mode", MAP_ALWAYS},
-	{"ConfigID", "object_id", MAP_OUTPUT},
+	{"ConfigID", "object_id", MAP_OUTPUT_ONLY},
 	{"ConfigName", "name"},
 	{0},
 };
@@ -255,7 +255,7 @@ static int placement_read(const json_t *j, void *message, struct sw_error *err)
 				       "Preferences: expected a Spread with a SpreadDescriptor");
 		msg_add_str(&p->spread, &p->n_spread, label);
 	}
-	return map_expect(j, "Preferences", JSON_ARRAY, err);
+	return map_check_type(j, "Preferences", JSON_ARRAY, err);
 }
 
 static const struct map_row platform_rows[] = {
@@ -299,11 +299,11 @@ static const struct map log_driver = {log_driver_rows};
 static int network_use_read(const json_t *j, void *message, struct sw_error *err)
 {
 	msg_set_str(&((Pb__NetworkUse *)message)->name, map_text(j, "Target"));
-	return map_expect(j, "Target", JSON_STRING, err);
+	return map_check_type(j, "Target", JSON_STRING, err);
 }
 
 static const struct map_row network_use_rows[] = {
-	{"Target", "network_id", MAP_OUTPUT},
+	{"Target", "network_id", MAP_OUTPUT_ONLY},
 	{"Aliases", "aliases"},
 	{"DriverOpts", "driver_opts"},
 	{0},

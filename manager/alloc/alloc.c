@@ -22,12 +22,12 @@ static void alloc_clear(struct alloc *a)
 	}
 	omap_fini(&a->pools);
 	omap_fini(&a->vnis);
-	omap_fini(&a->ports);
-	omap_fini(&a->tasks);
-	omap_fini(&a->networks);
-	omap_fini(&a->services);
-	omap_fini(&a->numbers);
-	omap_fini(&a->nodes);
+	omap_fini(&a->port_owners);
+	omap_fini(&a->waiting_tasks);
+	omap_fini(&a->waiting_networks);
+	omap_fini(&a->waiting_services);
+	omap_fini(&a->node_numbers);
+	omap_fini(&a->waiting_nodes);
 	omap_fini(&a->routes);
 }
 
@@ -59,7 +59,7 @@ static void mark_addresses(struct alloc *a, const Pb__Task *t, bool used)
 		struct pool *p = pool_ensure(a, t->networks[i]->network_id);
 
 		if (p != NULL)
-			pool_set(p, t->networks[i]->address, used);
+			pool_set_used(p, t->networks[i]->address, used);
 	}
 }
 
@@ -70,14 +70,14 @@ static void alloc_task_changed(struct alloc *a, const Pb__Task *old, const Pb__T
 
 	if (had_addresses && !has_addresses) {
 		mark_addresses(a, old, false);
-		a->freed = true;
+		a->retry_tasks = true;
 	}
 	if (has_addresses)
 		mark_addresses(a, new, true);
 	if (old != NULL && needs_allocation(old))
-		omap_remove(&a->tasks, omap_id(old->id));
+		omap_remove(&a->waiting_tasks, omap_id(old->id));
 	if (new != NULL && needs_allocation(new))
-		omap_set(&a->tasks, omap_id(new->id), a);
+		omap_set(&a->waiting_tasks, omap_id(new->id), a);
 }
 
 /* Services can request addresses only in a subnet that the user chose. */
@@ -92,15 +92,15 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 		omap_remove(&a->vnis, omap_id(old->vni));
 	if (old != NULL && new == NULL) {
 		pool_remove(a, old->id);
-		omap_remove(&a->networks, omap_id(old->id));
-		a->freed = true;
+		omap_remove(&a->waiting_networks, omap_id(old->id));
+		a->retry_tasks = true;
 	}
 	if (new == NULL)
 		return;
 	if (new->vni != 0)
 		omap_set(&a->vnis, omap_id(new->vni), a);
 	if (new->prefix != 0) {
-		omap_remove(&a->networks, omap_id(new->id));
+		omap_remove(&a->waiting_networks, omap_id(new->id));
 		pool_ensure(a, new->id);
 		/*
 		 * Services may have requested addresses before the network had a subnet, and no
@@ -108,9 +108,9 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 		 */
 		if (old != NULL && old->prefix == 0 && has_explicit_subnet(new->spec))
 			alloc_reserve_claims(a, NULL, new->id);
-		a->freed = true;
-	} else if (network_has_subnet(new->spec)) {
-		omap_set(&a->networks, omap_id(new->id), a);
+		a->retry_tasks = true;
+	} else if (network_uses_subnet(new->spec)) {
+		omap_set(&a->waiting_networks, omap_id(new->id), a);
 	}
 }
 
@@ -121,19 +121,19 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 static void alloc_node_changed(struct alloc *a, const Pb__Node *old, const Pb__Node *new)
 {
 	if (old != NULL && old->number != 0)
-		omap_remove(&a->numbers, omap_id(old->number));
+		omap_remove(&a->node_numbers, omap_id(old->number));
 	if (old != NULL)
-		omap_remove(&a->nodes, omap_id(old->id));
+		omap_remove(&a->waiting_nodes, omap_id(old->id));
 	subnet_track_routes(a, old, false);
 	subnet_track_routes(a, new, true);
 	if (new == NULL)
 		return;
 	if (new->number != 0)
-		omap_set(&a->numbers, omap_id(new->number), a);
+		omap_set(&a->node_numbers, omap_id(new->number), a);
 	else
-		omap_set(&a->nodes, omap_id(new->id), a);
-	if (new->number >= a->next_number)
-		a->next_number = new->number + 1;
+		omap_set(&a->waiting_nodes, omap_id(new->id), a);
+	if (new->number >= a->next_node_number)
+		a->next_node_number = new->number + 1;
 }
 
 void alloc_on_change(struct alloc *a, const struct store_change *c)
@@ -162,7 +162,7 @@ void alloc_reset(struct alloc *a)
 					 PB__KIND__KIND_TASK, PB__KIND__KIND_NODE};
 
 	alloc_clear(a);
-	a->next_number = 1;
+	a->next_node_number = 1;
 	for (size_t i = 0; i < SW_COUNT(order); i++) {
 		struct store_iter it = {0};
 
@@ -179,7 +179,7 @@ void alloc_reset(struct alloc *a)
 
 void alloc_retry(struct alloc *a)
 {
-	a->freed = true;
+	a->retry_tasks = true;
 }
 
 /* ---- allocation ---- */
@@ -205,7 +205,7 @@ static void allocate_network(struct alloc *a, struct store_tx *tx, uint64_t id)
 	uint32_t subnet;
 	unsigned prefix;
 
-	if (old == NULL || old->prefix != 0 || !network_has_subnet(old->spec))
+	if (old == NULL || old->prefix != 0 || !network_uses_subnet(old->spec))
 		return;
 	ipam = old->spec->n_ipam > 0 ? old->spec->ipam[0] : NULL;
 	if (ipam != NULL && ipam->subnet[0] != 0) {
@@ -233,14 +233,17 @@ static void allocate_node_number(struct alloc *a, struct store_tx *tx, uint64_t 
 
 	if (old == NULL || old->number != 0)
 		return;
-	/* Tries each number from 1 to NODE_NUMBERS, starting at next_number and wrapping around. */
-	for (uint32_t k = 1; k <= NODE_NUMBERS; k++) {
-		uint32_t number = (a->next_number + k - 2) % NODE_NUMBERS + 1;
+	/*
+	 * Tries each number from 1 to NODE_NUMBER_MAX, starting at next_node_number and wrapping
+	 * around.
+	 */
+	for (uint32_t k = 1; k <= NODE_NUMBER_MAX; k++) {
+		uint32_t number = (a->next_node_number + k - 2) % NODE_NUMBER_MAX + 1;
 
-		if (omap_set(&a->numbers, omap_id(number), a) != NULL)
+		if (omap_set(&a->node_numbers, omap_id(number), a) != NULL)
 			continue;
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, id))->number = number;
-		a->next_number = number + 1;
+		a->next_node_number = number + 1;
 		return;
 	}
 }
@@ -263,7 +266,7 @@ static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__
 		return 0;
 	}
 	if (address != 0) {
-		if (pool_claim(p, address))
+		if (pool_allocate_address(p, address))
 			return address;
 		(void)sw_fail(err, SW_EEXIST,
 			      "address %s of network %s, which this slot needs, is still in use by "
@@ -284,7 +287,7 @@ static bool has_vip_if_needed(const Pb__Service *s, uint64_t network_id)
 		if (s->vips[i]->network_id == network_id)
 			return true;
 	/* Tasks of an earlier revision may be on a network that the service has left. */
-	return s == NULL || !alloc_wants_vip(s, network_id);
+	return s == NULL || !alloc_needs_vip(s, network_id);
 }
 
 /* Gives the task an address in each of its networks. On failure, call release_addresses. */
@@ -302,7 +305,7 @@ static int allocate_addresses(struct alloc *a, const struct store_tx *tx, const 
 		if (n == NULL)
 			return sw_fail(err, SW_ENOTFOUND, "network %s was removed",
 				       spec->networks[i]->name);
-		if (!network_has_subnet(n->spec))
+		if (!network_uses_subnet(n->spec))
 			continue;
 		address = choose_address(a, n, spec->networks[i], t, err);
 		if (address == 0)
@@ -366,7 +369,7 @@ static uint64_t *collect_candidates(const struct store_tx *tx, Pb__Kind kind,
 	const struct store_head *object;
 	struct omap_iter waiting_it;
 
-	while (store_tx_next(tx, kind, &it, &id, &object)) {
+	while (store_tx_next_edit(tx, kind, &it, &id, &object)) {
 		sw_grow(ids, cap, n + 1);
 		ids[n++] = id;
 	}
@@ -392,7 +395,8 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows)
 		{PB__KIND__KIND_SERVICE, allocate_service},
 		{PB__KIND__KIND_TASK, allocate_task},
 	};
-	const struct omap *waiting[] = {&a->nodes, &a->networks, &a->services, &a->tasks};
+	const struct omap *waiting[] = {&a->waiting_nodes, &a->waiting_networks,
+					&a->waiting_services, &a->waiting_tasks};
 	bool has_more = false;
 
 	for (size_t k = 0; k < SW_COUNT(steps); k++) {
@@ -400,19 +404,19 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows)
 		/*
 		 * Tasks that could not get an address are retried when an address has been freed.
 		 */
-		bool retry = steps[k].kind != PB__KIND__KIND_TASK || a->freed;
+		bool retry = steps[k].kind != PB__KIND__KIND_TASK || a->retry_tasks;
 		sw_autofree uint64_t *ids =
 			collect_candidates(tx, steps[k].kind, retry ? waiting[k] : NULL, &n);
 
 		for (size_t i = 0; i < n; i++) {
 			if (steps[k].kind == PB__KIND__KIND_TASK &&
-			    store_tx_rows(tx) > max_rows * 2) {
+			    store_tx_row_count(tx) > max_rows * 2) {
 				has_more = true;
 				break;
 			}
 			steps[k].allocate(a, tx, ids[i]);
 		}
 	}
-	a->freed = has_more;
+	a->retry_tasks = has_more;
 	return has_more;
 }

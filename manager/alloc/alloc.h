@@ -45,7 +45,8 @@ int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
  * Checks services that are created or changed together: no two publish the same port on every node
  * or request the same address.
  */
-int alloc_check_batch(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err) SW_MUST_CHECK;
+int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n,
+			  struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that a service's requested addresses are available for its tasks. `service_id` is 0 for a
  * new service. The networks in `spec` must already be resolved.

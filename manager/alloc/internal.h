@@ -11,7 +11,7 @@ enum {
 	/* the range from which a published port is chosen if the spec names none */
 	PORT_FIRST = 30000,
 	PORT_LAST = 32767,
-	NODE_NUMBERS = 65534, /* the ingress network is a /16 */
+	NODE_NUMBER_MAX = 65534, /* the ingress network is a /16 */
 };
 
 /** The addresses of one network (not one of the cluster's address pools). */
@@ -21,23 +21,23 @@ struct pool {
 	uint64_t *used;        /* bitmap of the addresses in use */
 	uint64_t *claimed;     /* bitmap of the addresses that services request for their slots */
 	/* where the search continues, so that freed addresses are not reused at once */
-	uint32_t next;
+	uint32_t next_offset;
 };
 
 struct alloc {
 	struct store *store;
-	struct omap pools;    /* (network ID, 0) -> struct pool */
-	struct omap vnis;     /* (vni, 0): the VNIs in use */
-	struct omap ports;    /* (protocol << 16 | port, 0) -> service ID as a pointer */
-	struct omap tasks;    /* (task ID, 0): NEW tasks that need addresses */
-	struct omap networks; /* (network ID, 0): networks without a subnet */
-	struct omap services; /* (service ID, 0): those lacking ports or virtual IPs */
-	struct omap numbers;  /* (node number, 0): the numbers in use */
-	struct omap nodes;    /* (node ID, 0): nodes without a number */
-	struct omap routes;   /* (address << 8 | prefix, node ID): the hosts' routes */
+	struct omap pools;            /* (network ID, 0) -> struct pool */
+	struct omap vnis;             /* (vni, 0): the VNIs in use */
+	struct omap port_owners;      /* (protocol << 16 | port, 0) -> service ID as a pointer */
+	struct omap waiting_tasks;    /* (task ID, 0): NEW tasks that need addresses */
+	struct omap waiting_networks; /* (network ID, 0): networks without a subnet */
+	struct omap waiting_services; /* (service ID, 0): those lacking ports or virtual IPs */
+	struct omap node_numbers;     /* (node number, 0): the numbers in use */
+	struct omap waiting_nodes;    /* (node ID, 0): nodes without a number */
+	struct omap routes;           /* (address << 8 | prefix, node ID): the hosts' routes */
 	/* a resource has become available, so the next alloc_run retries waiting tasks */
-	bool freed;
-	uint32_t next_vni, next_number;
+	bool retry_tasks;
+	uint32_t next_vni, next_node_number;
 };
 
 struct pool *pool_get(const struct alloc *a, uint64_t network_id);
@@ -53,10 +53,10 @@ void pool_remove(struct alloc *a, uint64_t network_id);
 /** Allocates a free address. Returns 0 if there is none. */
 uint32_t pool_allocate(struct pool *p);
 /** Allocates this specific address. Returns false if it is already in use or not in the pool. */
-bool pool_claim(struct pool *p, uint32_t address);
-void pool_set(struct pool *p, uint32_t address, bool used);
+bool pool_allocate_address(struct pool *p, uint32_t address);
+void pool_set_used(struct pool *p, uint32_t address, bool used);
 /** Reserves the address for the service that requests it, so that pool_allocate skips it. */
-void pool_reserve(struct pool *p, uint32_t address, bool reserved);
+void pool_set_claimed(struct pool *p, uint32_t address, bool reserved);
 
 /** An IPv4 address in dotted notation. */
 struct alloc_ip_text {
@@ -74,7 +74,7 @@ void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id);
  */
 void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t network_id);
 /** Whether the service should have a virtual IP in the network. */
-bool alloc_wants_vip(const Pb__Service *s, uint64_t network_id);
+bool alloc_needs_vip(const Pb__Service *s, uint64_t network_id);
 /** The address requested for a slot, or 0 if any address will do. */
 uint32_t alloc_requested_address(const Pb__NetworkUse *use, uint32_t slot);
 
@@ -94,4 +94,4 @@ void subnet_track_routes(struct alloc *a, const Pb__Node *n, bool present);
 const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32_t subnet,
 						   unsigned prefix);
 /** Whether the network's driver is one that uses a subnet. */
-bool network_has_subnet(const Pb__NetworkSpec *spec);
+bool network_uses_subnet(const Pb__NetworkSpec *spec);

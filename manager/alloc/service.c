@@ -37,7 +37,7 @@ static const Pb__TaskNetwork *find_vip(const Pb__Service *s, uint64_t network_id
 	return NULL;
 }
 
-bool alloc_wants_vip(const Pb__Service *s, uint64_t network_id)
+bool alloc_needs_vip(const Pb__Service *s, uint64_t network_id)
 {
 	const Pb__TaskSpec *t = s->spec->task;
 
@@ -86,12 +86,12 @@ static bool vips_need_update(const struct store *store, const struct store_tx *t
 			tx != NULL ? store_tx_get(tx, PB__KIND__KIND_NETWORK, network_id)
 				   : store_network(store, network_id);
 
-		if (alloc_wants_vip(s, network_id) && find_vip(s, network_id) == NULL &&
-		    n != NULL && network_has_subnet(n->spec))
+		if (alloc_needs_vip(s, network_id) && find_vip(s, network_id) == NULL &&
+		    n != NULL && network_uses_subnet(n->spec))
 			return true;
 	}
 	for (size_t i = 0; i < s->n_vips; i++)
-		if (!alloc_wants_vip(s, s->vips[i]->network_id))
+		if (!alloc_needs_vip(s, s->vips[i]->network_id))
 			return true;
 	return false;
 }
@@ -125,8 +125,8 @@ static void mark_claims(struct alloc *a, const Pb__Service *s, uint64_t network_
 		    (network_id != 0 && p->network_id != network_id))
 			continue;
 		for (uint32_t slot = 1; slot <= n_claims(s->spec); slot++)
-			pool_reserve(p, alloc_requested_address(t->networks[i], slot), in_use);
-		a->freed |= !in_use;
+			pool_set_claimed(p, alloc_requested_address(t->networks[i], slot), in_use);
+		a->retry_tasks |= !in_use;
 	}
 }
 
@@ -139,7 +139,8 @@ void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t n
 	while ((object = store_next(a->store, PB__KIND__KIND_SERVICE, &it)) != NULL)
 		mark_claims(a, (const Pb__Service *)object, network_id, true);
 	it = (struct store_iter){0};
-	while (tx != NULL && store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &service_id, &object))
+	while (tx != NULL &&
+	       store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &service_id, &object))
 		if (object != NULL)
 			mark_claims(a, (const Pb__Service *)object, network_id, true);
 }
@@ -150,7 +151,7 @@ static void mark_vips(struct alloc *a, const Pb__Service *s, bool in_use)
 		struct pool *p = pool_ensure(a, s->vips[i]->network_id);
 
 		if (p != NULL)
-			pool_set(p, s->vips[i]->address, in_use);
+			pool_set_used(p, s->vips[i]->address, in_use);
 	}
 }
 
@@ -163,9 +164,9 @@ static void mark_ports(struct alloc *a, uint64_t service_id, Pb__PortConfig *con
 		if (!is_ingress(ports[i]) || ports[i]->published == 0)
 			continue;
 		if (in_use)
-			omap_set(&a->ports, key, (void *)(uintptr_t)service_id);
-		else if ((uintptr_t)omap_get(&a->ports, key) == service_id)
-			omap_remove(&a->ports, key);
+			omap_set(&a->port_owners, key, (void *)(uintptr_t)service_id);
+		else if ((uintptr_t)omap_get(&a->port_owners, key) == service_id)
+			omap_remove(&a->port_owners, key);
 	}
 }
 
@@ -209,11 +210,11 @@ void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Se
 	mark_service(a, old, false);
 	mark_service(a, new, true);
 	if (old != NULL && old->n_vips > (new != NULL ? new->n_vips : 0))
-		a->freed = true;
+		a->retry_tasks = true;
 	if (new != NULL && (ports_need_update(new) || vips_need_update(a->store, NULL, new)))
-		omap_set(&a->services, omap_id(new->id), a);
+		omap_set(&a->waiting_services, omap_id(new->id), a);
 	else
-		omap_remove(&a->services, omap_id(old != NULL ? old->id : new->id));
+		omap_remove(&a->waiting_services, omap_id(old != NULL ? old->id : new->id));
 }
 
 /* ---- allocation ---- */
@@ -221,9 +222,9 @@ void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Se
 static uint32_t allocate_dynamic_port(struct alloc *a, Pb__Protocol protocol, uint64_t service_id)
 {
 	for (uint32_t port = PORT_FIRST; port <= PORT_LAST; port++) {
-		if (omap_has(&a->ports, omap_id(port_key(protocol, port))))
+		if (omap_has(&a->port_owners, omap_id(port_key(protocol, port))))
 			continue;
-		omap_set(&a->ports, omap_id(port_key(protocol, port)),
+		omap_set(&a->port_owners, omap_id(port_key(protocol, port)),
 			 (void *)(uintptr_t)service_id);
 		return port;
 	}
@@ -286,12 +287,12 @@ static void release_unused_vips(struct alloc *a, Pb__Service *s)
 	for (size_t i = 0; i < s->n_vips; i++) {
 		struct pool *p = pool_get(a, s->vips[i]->network_id);
 
-		if (alloc_wants_vip(s, s->vips[i]->network_id)) {
+		if (alloc_needs_vip(s, s->vips[i]->network_id)) {
 			s->vips[kept++] = s->vips[i];
 			continue;
 		}
 		if (p != NULL)
-			pool_set(p, s->vips[i]->address, false);
+			pool_set_used(p, s->vips[i]->address, false);
 		msg_free(&s->vips[i]->base);
 	}
 	s->n_vips = kept;
@@ -308,7 +309,7 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 		Pb__TaskNetwork *vip;
 		uint32_t address;
 
-		if (!alloc_wants_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
+		if (!alloc_needs_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
 			continue;
 		address = pool_allocate(p);
 		if (address == 0)
@@ -334,16 +335,16 @@ static bool can_update_vips(struct alloc *a, const Pb__Service *s)
 		struct pool *p = pool_get(a, network_id);
 		uint32_t address;
 
-		if (!alloc_wants_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
+		if (!alloc_needs_vip(s, network_id) || find_vip(s, network_id) != NULL || p == NULL)
 			continue;
 		address = pool_allocate(p);
 		if (address == 0)
 			continue;
-		pool_set(p, address, false);
+		pool_set_used(p, address, false);
 		return true;
 	}
 	for (size_t i = 0; i < s->n_vips; i++)
-		if (!alloc_wants_vip(s, s->vips[i]->network_id))
+		if (!alloc_needs_vip(s, s->vips[i]->network_id))
 			return true;
 	return false;
 }
@@ -424,7 +425,8 @@ int alloc_check_ports(const struct alloc *a, const struct store_tx *tx, uint64_t
 {
 	for (size_t i = 0; i < n; i++) {
 		uint64_t owner_id = (uint64_t)(uintptr_t)omap_get(
-			&a->ports, omap_id(port_key(ports[i]->protocol, ports[i]->published)));
+			&a->port_owners,
+			omap_id(port_key(ports[i]->protocol, ports[i]->published)));
 		const Pb__Service *s =
 			owner_id != 0 ? store_tx_get(tx, PB__KIND__KIND_SERVICE, owner_id) : NULL;
 		int rc;
@@ -488,7 +490,7 @@ static const Pb__ServiceSpec *find_address_conflict(struct omap *claims, const P
 	return NULL;
 }
 
-int alloc_check_batch(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err)
+int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw_error *err)
 {
 	sw_auto(omap) struct omap ingress_ports = {0}, host_ports = {0}, claims = {0};
 	int rc = 0;

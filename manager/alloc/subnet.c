@@ -9,7 +9,7 @@
 #include <arpa/inet.h>
 #include <stdio.h>
 
-bool network_has_subnet(const Pb__NetworkSpec *spec)
+bool network_uses_subnet(const Pb__NetworkSpec *spec)
 {
 	return sw_is_empty(spec->driver) || sw_streq(spec->driver, "overlay") ||
 	       sw_streq(spec->driver, "bridge");
@@ -53,7 +53,7 @@ static bool overlaps_in_tx(const struct store_tx *tx, uint32_t subnet, unsigned 
 	const struct store_head *object;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
+	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
 		const Pb__Network *n = (const Pb__Network *)object;
 
 		if (n != NULL && n->prefix != 0 &&
@@ -146,7 +146,7 @@ static const char *find_overlapping_new_network(const struct store_tx *tx, const
 	const struct store_head *object;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
+	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &object)) {
 		const Pb__Network *n = (const Pb__Network *)object;
 		uint32_t other_subnet;
 		unsigned other_prefix;
@@ -222,7 +222,7 @@ int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
 	const Pb__IpamConfig *ipam = spec->n_ipam > 0 ? spec->ipam[0] : NULL;
 	int rc = 0;
 
-	if (!network_has_subnet(spec))
+	if (!network_uses_subnet(spec))
 		return sw_fail(err, SW_EUNSUPP,
 			       "network %s has the driver \"%.60s\": only overlay and bridge are "
 			       "supported",
@@ -242,7 +242,7 @@ struct pool *pool_get(const struct alloc *a, uint64_t network_id)
 	return omap_get(&a->pools, omap_id(network_id));
 }
 
-void pool_set(struct pool *p, uint32_t address, bool used)
+void pool_set_used(struct pool *p, uint32_t address, bool used)
 {
 	uint32_t i = address - p->subnet;
 
@@ -254,7 +254,7 @@ void pool_set(struct pool *p, uint32_t address, bool used)
 	}
 	p->used[i / 64] |= 1ULL << (i % 64);
 	/* Followers also advance the search position, because they may become the leader. */
-	p->next = i + 1;
+	p->next_offset = i + 1;
 }
 
 struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
@@ -267,10 +267,10 @@ struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, uns
 	p->size = 1U << (32 - prefix);
 	p->used = sw_new_n(uint64_t, (p->size + 63) / 64);
 	p->claimed = sw_new_n(uint64_t, (p->size + 63) / 64);
-	p->next = 2;
-	pool_set(p, subnet, true);
-	pool_set(p, subnet + p->size - 1, true);
-	pool_set(p, gateway, true);
+	p->next_offset = 2;
+	pool_set_used(p, subnet, true);
+	pool_set_used(p, subnet + p->size - 1, true);
+	pool_set_used(p, gateway, true);
 	omap_set(&a->pools, omap_id(network_id), p);
 	return p;
 }
@@ -296,17 +296,17 @@ void pool_remove(struct alloc *a, uint64_t network_id)
 	free(p);
 }
 
-bool pool_claim(struct pool *p, uint32_t address)
+bool pool_allocate_address(struct pool *p, uint32_t address)
 {
 	uint32_t i = address - p->subnet;
 
 	if (i >= p->size || (p->used[i / 64] >> (i % 64) & 1) != 0)
 		return false;
-	pool_set(p, address, true);
+	pool_set_used(p, address, true);
 	return true;
 }
 
-void pool_reserve(struct pool *p, uint32_t address, bool reserved)
+void pool_set_claimed(struct pool *p, uint32_t address, bool reserved)
 {
 	uint32_t i = address - p->subnet;
 
@@ -321,7 +321,7 @@ void pool_reserve(struct pool *p, uint32_t address, bool reserved)
 uint32_t pool_allocate(struct pool *p)
 {
 	for (uint32_t k = 0; k < p->size; k++) {
-		uint32_t i = (p->next + k) % p->size;
+		uint32_t i = (p->next_offset + k) % p->size;
 		uint64_t taken = p->used[i / 64] | p->claimed[i / 64];
 
 		if (taken == UINT64_MAX) {
@@ -329,7 +329,7 @@ uint32_t pool_allocate(struct pool *p)
 			continue;
 		}
 		if ((taken >> (i % 64) & 1) == 0) {
-			pool_set(p, p->subnet + i, true);
+			pool_set_used(p, p->subnet + i, true);
 			return p->subnet + i;
 		}
 	}

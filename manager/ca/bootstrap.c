@@ -45,7 +45,7 @@ static void add_token(struct store_tx *tx, struct sw_rand *rng, Pb__NodeRole rol
 	pb__join_token__init(t);
 	t->id = sw_id_new(rng);
 	t->role = role;
-	t->secret = pki_token_secret();
+	t->secret = pki_token_new_secret();
 	store_tx_create(tx, PB__KIND__KIND_JOIN_TOKEN, t);
 }
 

@@ -65,7 +65,7 @@ static void admit_manager(const struct store *store, struct rpc_peer *peer)
 	if (n != NULL && access_role(n) == PB__NODE_ROLE__MANAGER)
 		return;
 	if (n == NULL || peer->issued_ms > n->manager_cert_ms)
-		peer->unknown = true;
+		peer->unconfirmed = true;
 	else
 		peer->role = RPC_ROLE_WORKER;
 }
@@ -162,8 +162,8 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
  */
 static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subject)
 {
-	return n != NULL && n->cert_key.len == sizeof subject->key &&
-	       memcmp(n->cert_key.data, subject->key, sizeof subject->key) == 0;
+	return n != NULL && n->cert_key.len == sizeof subject->key_digest &&
+	       memcmp(n->cert_key.data, subject->key_digest, sizeof subject->key_digest) == 0;
 }
 
 /*
@@ -224,7 +224,7 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 	if (req->token[0] != 0) {
 		rc = check_token(c, req->token, ret_role, err);
 		if (rc == 0)
-			rc = level_check(req->level, store_cluster(c->env.store), err);
+			rc = level_check_highest(req->level, store_cluster(c->env.store), err);
 		if (rc != 0)
 			return rc;
 		new_node = sw_new(Pb__Node);
@@ -312,8 +312,8 @@ void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_num
 	n->cert_expires_ms = cert->not_after_ms;
 	n->ca_number = ca_number;
 	free(n->cert_key.data);
-	n->cert_key =
-		(ProtobufCBinaryData){sizeof cert->key, sw_memdup(cert->key, sizeof cert->key)};
+	n->cert_key = (ProtobufCBinaryData){sizeof cert->key_digest,
+					    sw_memdup(cert->key_digest, sizeof cert->key_digest)};
 }
 
 /* Signs the certificate, records it in `tx`, and fills in the reply. */
@@ -344,7 +344,7 @@ static int issue_prepare_reply(struct issue *issue, struct store_tx *tx,
 		return rc;
 	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, issue->reply.node_id), &subject,
 		       store_cluster(c->env.store)->ca_number);
-	char **managers = c->env.managers(c->env.arg);
+	char **managers = c->env.manager_addresses(c->env.arg);
 	for (size_t i = 0; managers != NULL && managers[i] != NULL; i++)
 		msg_add_str(&issue->reply.managers, &issue->reply.n_managers, managers[i]);
 	sw_strv_free(managers);

@@ -21,7 +21,7 @@ struct ca_env {
 	struct store *store;
 	struct proposer proposer;
 	/** Returns the managers' addresses as host:port. The caller frees the vector. */
-	char **(*managers)(void *arg);
+	char **(*manager_addresses)(void *arg);
 	void *arg;
 };
 

@@ -32,17 +32,17 @@ static void put_uint(struct sw_buf *b, uint64_t value, size_t bytes)
 
 static void put_append(const struct cons_frame *f, struct sw_buf *b)
 {
-	put_uint(b, f->append.prev, 8);
+	put_uint(b, f->append.prev_index, 8);
 	put_uint(b, f->append.prev_term, 8);
-	put_uint(b, f->append.commit, 8);
+	put_uint(b, f->append.commit_index, 8);
 	put_uint(b, f->append.n, 4);
 	for (uint32_t i = 0; i < f->append.n; i++) {
-		put_uint(b, f->append.rows[i].term, 8);
-		put_uint(b, f->append.rows[i].type, 1);
-		put_uint(b, f->append.rows[i].n, 4);
+		put_uint(b, f->append.entries[i].term, 8);
+		put_uint(b, f->append.entries[i].type, 1);
+		put_uint(b, f->append.entries[i].n, 4);
 	}
 	for (uint32_t i = 0; i < f->append.n; i++)
-		sw_buf_add(b, f->append.rows[i].p, f->append.rows[i].n);
+		sw_buf_add(b, f->append.entries[i].p, f->append.entries[i].n);
 }
 
 static void put_snapshot(const struct cons_frame *f, struct sw_buf *b)
@@ -52,9 +52,9 @@ static void put_snapshot(const struct cons_frame *f, struct sw_buf *b)
 	put_uint(b, f->snapshot.conf_index, 8);
 	put_uint(b, f->snapshot.total, 8);
 	put_uint(b, f->snapshot.offset, 8);
-	put_uint(b, f->snapshot.conf_n, 4);
+	put_uint(b, f->snapshot.conf_len, 4);
 	put_uint(b, f->snapshot.n, 4);
-	sw_buf_add(b, f->snapshot.conf, f->snapshot.conf_n);
+	sw_buf_add(b, f->snapshot.conf, f->snapshot.conf_len);
 	sw_buf_add(b, f->snapshot.p, f->snapshot.n);
 }
 
@@ -69,22 +69,23 @@ void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
 		put_append(f, b);
 		break;
 	case CONS_F_APPEND_RESULT:
-		put_uint(b, f->append_result.rejected, 8);
-		put_uint(b, f->append_result.last, 8);
+		put_uint(b, f->append_result.rejected_index, 8);
+		put_uint(b, f->append_result.last_index, 8);
 		put_uint(b, f->append_result.features, 2);
 		break;
 	case CONS_F_VOTE:
-		put_uint(b, f->vote.candidate, 8);
-		put_uint(b, f->vote.last, 8);
+		put_uint(b, f->vote.candidate_id, 8);
+		put_uint(b, f->vote.last_index, 8);
 		put_uint(b, f->vote.last_term, 8);
 		put_uint(b,
-			 (f->vote.disrupt ? FLAG_DISRUPT : 0u) | (f->vote.pre ? FLAG_PRE_VOTE : 0u),
+			 (f->vote.disrupt_leader ? FLAG_DISRUPT : 0u) |
+				 (f->vote.pre_vote ? FLAG_PRE_VOTE : 0u),
 			 1);
 		break;
 	case CONS_F_VOTE_RESULT:
 		put_uint(b,
 			 (f->vote_result.granted ? FLAG_GRANTED : 0u) |
-				 (f->vote_result.pre ? FLAG_PRE_VOTE : 0u),
+				 (f->vote_result.pre_vote ? FLAG_PRE_VOTE : 0u),
 			 1);
 		put_uint(b, f->vote_result.features, 2);
 		break;
@@ -92,12 +93,12 @@ void cons_frame_encode(const struct cons_frame *f, struct sw_buf *b)
 		put_snapshot(f, b);
 		break;
 	case CONS_F_TIMEOUT_NOW:
-		put_uint(b, f->timeout_now.last, 8);
+		put_uint(b, f->timeout_now.last_index, 8);
 		put_uint(b, f->timeout_now.last_term, 8);
 		break;
 	case CONS_F_SNAPSHOT_ACK:
 		put_uint(b, f->ack.index, 8);
-		put_uint(b, f->ack.have, 8);
+		put_uint(b, f->ack.received_bytes, 8);
 		break;
 	case CONS_F_GONE:
 		put_uint(b, f->gone.conf_index, 8);
@@ -154,7 +155,7 @@ static const uint8_t *get_bytes(struct reader *r, size_t n)
  * member's 8-byte ID, NUL-terminated address and role byte. The result is padded with zeros to a
  * multiple of 8 bytes.
  */
-bool cons_conf_valid(const uint8_t *p, size_t n)
+bool cons_conf_is_valid(const uint8_t *p, size_t n)
 {
 	struct reader r = {.p = p, .remaining = n};
 	uint64_t ids[CONS_MEMBERS_MAX];
@@ -186,35 +187,35 @@ bool cons_conf_valid(const uint8_t *p, size_t n)
 
 static bool is_valid_entry(const struct cons_span *s, uint64_t min_term, uint64_t max_term)
 {
-	if (s->type < CONS_COMMAND || s->type > CONS_CHANGE)
+	if (s->type < CONS_COMMAND || s->type > CONS_CONF_CHANGE)
 		return false;
 	if (s->n > CONS_MAX_ENTRY || s->term < min_term || s->term > max_term || s->term == 0)
 		return false;
-	return s->type != CONS_CHANGE || cons_conf_valid(s->p, s->n);
+	return s->type != CONS_CONF_CHANGE || cons_conf_is_valid(s->p, s->n);
 }
 
 static void get_append(struct reader *r, struct cons_frame *f)
 {
 	uint64_t prev_term;
 
-	f->append.prev = get_index(r);
+	f->append.prev_index = get_index(r);
 	f->append.prev_term = get_index(r);
-	f->append.commit = get_index(r);
+	f->append.commit_index = get_index(r);
 	f->append.n = (uint32_t)get_uint(r, 4);
 	if (f->append.n > r->remaining / ENTRY_HEADER_BYTES ||
-	    (f->append.prev == 0) != (f->append.prev_term == 0))
+	    (f->append.prev_index == 0) != (f->append.prev_term == 0))
 		r->malformed = true;
 	if (r->malformed || f->append.n == 0)
 		return;
-	f->append.rows = sw_new_n(struct cons_span, f->append.n);
+	f->append.entries = sw_new_n(struct cons_span, f->append.n);
 	for (uint32_t i = 0; i < f->append.n; i++) {
-		f->append.rows[i].term = get_uint(r, 8);
-		f->append.rows[i].type = (uint8_t)get_uint(r, 1);
-		f->append.rows[i].n = (uint32_t)get_uint(r, 4);
+		f->append.entries[i].term = get_uint(r, 8);
+		f->append.entries[i].type = (uint8_t)get_uint(r, 1);
+		f->append.entries[i].n = (uint32_t)get_uint(r, 4);
 	}
 	prev_term = f->append.prev_term;
 	for (uint32_t i = 0; i < f->append.n && !r->malformed; i++) {
-		struct cons_span *s = &f->append.rows[i];
+		struct cons_span *s = &f->append.entries[i];
 
 		s->p = get_bytes(r, s->n);
 		if (s->p == NULL || !is_valid_entry(s, prev_term, f->term))
@@ -230,16 +231,16 @@ static void get_snapshot(struct reader *r, struct cons_frame *f)
 	f->snapshot.conf_index = get_index(r);
 	f->snapshot.total = get_uint(r, 8);
 	f->snapshot.offset = get_uint(r, 8);
-	f->snapshot.conf_n = (uint32_t)get_uint(r, 4);
+	f->snapshot.conf_len = (uint32_t)get_uint(r, 4);
 	f->snapshot.n = (uint32_t)get_uint(r, 4);
-	f->snapshot.conf = get_bytes(r, f->snapshot.conf_n);
+	f->snapshot.conf = get_bytes(r, f->snapshot.conf_len);
 	f->snapshot.p = get_bytes(r, f->snapshot.n);
 	if (r->malformed || f->snapshot.index == 0 || f->snapshot.last_term == 0 ||
 	    f->snapshot.last_term > f->term || f->snapshot.conf_index == 0 ||
 	    f->snapshot.conf_index > f->snapshot.index || f->snapshot.total > CONS_SNAPSHOT_MAX ||
 	    f->snapshot.offset > f->snapshot.total ||
 	    f->snapshot.n > f->snapshot.total - f->snapshot.offset ||
-	    !cons_conf_valid(f->snapshot.conf, f->snapshot.conf_n))
+	    !cons_conf_is_valid(f->snapshot.conf, f->snapshot.conf_len))
 		r->malformed = true;
 }
 
@@ -252,34 +253,34 @@ static void get_body(struct reader *r, struct cons_frame *f)
 		get_append(r, f);
 		return;
 	case CONS_F_APPEND_RESULT:
-		f->append_result.rejected = get_index(r);
-		f->append_result.last = get_index(r);
+		f->append_result.rejected_index = get_index(r);
+		f->append_result.last_index = get_index(r);
 		f->append_result.features = (uint16_t)get_uint(r, 2);
 		return;
 	case CONS_F_VOTE:
-		f->vote.candidate = get_uint(r, 8);
-		f->vote.last = get_index(r);
+		f->vote.candidate_id = get_uint(r, 8);
+		f->vote.last_index = get_index(r);
 		f->vote.last_term = get_index(r);
 		flags = get_uint(r, 1);
-		f->vote.disrupt = (flags & FLAG_DISRUPT) != 0;
-		f->vote.pre = (flags & FLAG_PRE_VOTE) != 0;
+		f->vote.disrupt_leader = (flags & FLAG_DISRUPT) != 0;
+		f->vote.pre_vote = (flags & FLAG_PRE_VOTE) != 0;
 		return;
 	case CONS_F_VOTE_RESULT:
 		flags = get_uint(r, 1);
 		f->vote_result.granted = (flags & FLAG_GRANTED) != 0;
-		f->vote_result.pre = (flags & FLAG_PRE_VOTE) != 0;
+		f->vote_result.pre_vote = (flags & FLAG_PRE_VOTE) != 0;
 		f->vote_result.features = (uint16_t)get_uint(r, 2);
 		return;
 	case CONS_F_SNAPSHOT:
 		get_snapshot(r, f);
 		return;
 	case CONS_F_TIMEOUT_NOW:
-		f->timeout_now.last = get_index(r);
+		f->timeout_now.last_index = get_index(r);
 		f->timeout_now.last_term = get_index(r);
 		return;
 	case CONS_F_SNAPSHOT_ACK:
 		f->ack.index = get_index(r);
-		f->ack.have = get_uint(r, 8);
+		f->ack.received_bytes = get_uint(r, 8);
 		return;
 	case CONS_F_GONE:
 		f->gone.conf_index = get_index(r);
@@ -317,7 +318,7 @@ int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret, struct
 void cons_frame_fini(struct cons_frame *f)
 {
 	if (f->type == CONS_F_APPEND) {
-		free(f->append.rows);
-		f->append.rows = NULL;
+		free(f->append.entries);
+		f->append.entries = NULL;
 	}
 }

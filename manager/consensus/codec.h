@@ -42,36 +42,36 @@ struct cons_frame {
 	uint64_t term;
 	union {
 		struct cons_append {
-			uint64_t prev, prev_term, commit;
-			struct cons_span *rows; /* freed by cons_frame_fini */
+			uint64_t prev_index, prev_term, commit_index;
+			struct cons_span *entries; /* freed by cons_frame_fini */
 			uint32_t n;
 		} append;
 		struct cons_append_result {
-			uint64_t rejected; /* the rejected index, or 0 on success */
-			uint64_t last;     /* the follower's last index */
+			uint64_t rejected_index; /* the rejected index, or 0 on success */
+			uint64_t last_index;     /* the follower's last index */
 			uint16_t features;
 		} append_result;
 		struct cons_vote {
-			uint64_t candidate, last, last_term;
-			bool disrupt; /* asks for a vote even if there is a leader */
-			bool pre;
+			uint64_t candidate_id, last_index, last_term;
+			bool disrupt_leader; /* asks for a vote even if there is a leader */
+			bool pre_vote;
 		} vote;
 		struct cons_vote_result {
-			bool granted, pre;
+			bool granted, pre_vote;
 			uint16_t features;
 		} vote_result;
 		struct cons_snapshot_chunk {
 			uint64_t index, last_term, conf_index;
 			uint64_t total, offset;  /* in bytes */
 			const uint8_t *conf, *p; /* the configuration, and this chunk's data */
-			uint32_t conf_n, n;
+			uint32_t conf_len, n;
 		} snapshot;
 		struct cons_timeout_now {
-			uint64_t last, last_term;
+			uint64_t last_index, last_term;
 		} timeout_now;
 		struct cons_snapshot_ack {
 			uint64_t index;
-			uint64_t have; /* number of bytes received so far */
+			uint64_t received_bytes; /* number of bytes received so far */
 		} ack;
 		struct {
 			uint64_t conf_index;
@@ -87,4 +87,4 @@ int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret,
 void cons_frame_fini(struct cons_frame *f);
 
 /** Whether libraft can safely decode this configuration. */
-bool cons_conf_valid(const uint8_t *p, size_t n);
+bool cons_conf_is_valid(const uint8_t *p, size_t n);

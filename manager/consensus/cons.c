@@ -287,7 +287,7 @@ static const struct cons_io io_callbacks = {
 	.set_term = io_set_term,
 	.write = io_write,
 	.snapshot_commit = io_snapshot_commit,
-	.install = io_install,
+	.snapshot_install = io_install,
 	.snapshot_take = io_snapshot_take,
 	.snapshot_discard = io_snapshot_discard,
 	.snapshot_retire = io_snapshot_retire,
@@ -299,7 +299,7 @@ static const struct cons_io io_callbacks = {
 	.restore = io_restore,
 	.on_role = io_on_role,
 	.on_members = io_on_members,
-	.on_changed = io_on_changed,
+	.on_change_done = io_on_changed,
 	.on_fatal = io_on_fatal,
 };
 
@@ -316,8 +316,8 @@ static void queue_answer(struct cons *c, done_cb cb, void *arg, int status)
 static void start_change(struct cons *c, struct event *e)
 {
 	uint64_t now = sw_mono_ms();
-	int rc = e->kind == EV_ADD ? cons_core_add(c->core, now, e->raft_id, e->address)
-				   : cons_core_remove(c->core, now, e->raft_id);
+	int rc = e->kind == EV_ADD ? cons_core_add_member(c->core, now, e->raft_id, e->address)
+				   : cons_core_remove_member(c->core, now, e->raft_id);
 
 	if (rc != 0) {
 		queue_answer(c, e->cb, e->arg, rc);
@@ -341,9 +341,9 @@ static void handle_events(struct cons *c)
 		else if (e->kind == EV_PEER_LOST)
 			cons_core_peer_lost(c->core, now, e->raft_id);
 		else if (e->kind == EV_MEMBERSHIP_REVOKED)
-			cons_core_disowned(c->core, now);
+			cons_core_membership_revoked(c->core, now);
 		else if (e->kind == EV_TRANSFER)
-			cons_core_transfer(c->core, now, 0 /* any voter */);
+			cons_core_transfer_leadership(c->core, now, 0 /* any voter */);
 		else
 			start_change(c, e);
 		free(e);
@@ -527,7 +527,7 @@ int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address, struc
 
 static int open_core(struct cons *c, struct sw_error *err)
 {
-	struct cons_core_options o = {.id = c->options.raft_id,
+	struct cons_core_options o = {.raft_id = c->options.raft_id,
 				      .address = c->address,
 				      .seed = c->options.seed,
 				      .heartbeat_ms = c->options.heartbeat_ms,
@@ -624,7 +624,7 @@ void cons_close(struct cons *c, void (*cb)(void *), void *arg)
 	c->closing = true;
 	c->close_cb = cb;
 	c->close_arg = arg;
-	sw_later_call(&c->later);
+	sw_later_schedule(&c->later);
 }
 
 /* ---- calls ---- */
@@ -643,7 +643,7 @@ static struct event *event_push(struct cons *c, enum event_kind kind, uint64_t r
 		memcpy(e->data, p, n);
 	c->inbound_bytes += n;
 	sw_list_append(&c->events, &e->link);
-	sw_later_call(&c->later);
+	sw_later_schedule(&c->later);
 	return e;
 }
 
@@ -662,7 +662,7 @@ void cons_peer_lost(struct cons *c, uint64_t raft_id)
 		event_push(c, EV_PEER_LOST, raft_id, NULL, NULL, 0);
 }
 
-void cons_disowned(struct cons *c)
+void cons_membership_revoked(struct cons *c)
 {
 	if (!c->closing && !c->fatal)
 		event_push(c, EV_MEMBERSHIP_REVOKED, 0, NULL, NULL, 0);
@@ -675,13 +675,13 @@ static void proposal_push(struct cons *c, struct cons_entry *e, done_cb cb, void
 	*p = (struct proposal){.entry = e, .cb = cb, .arg = arg};
 	sw_list_append(&c->pending, &p->link);
 	c->n_in_flight++;
-	sw_later_call(&c->later);
+	sw_later_schedule(&c->later);
 }
 
 static void refuse_proposal(struct cons *c, done_cb cb, void *arg, int status)
 {
 	queue_answer(c, cb, arg, status);
-	sw_later_call(&c->later);
+	sw_later_schedule(&c->later);
 }
 
 void cons_propose(struct cons *c, const uint8_t *p, size_t n, done_cb cb, void *arg)
@@ -716,17 +716,17 @@ static void change_push(struct cons *c, enum event_kind kind, uint64_t raft_id, 
 	e->arg = arg;
 }
 
-void cons_add(struct cons *c, uint64_t raft_id, const char *address, done_cb cb, void *arg)
+void cons_add_member(struct cons *c, uint64_t raft_id, const char *address, done_cb cb, void *arg)
 {
 	change_push(c, EV_ADD, raft_id, address, cb, arg);
 }
 
-void cons_remove(struct cons *c, uint64_t raft_id, done_cb cb, void *arg)
+void cons_remove_member(struct cons *c, uint64_t raft_id, done_cb cb, void *arg)
 {
 	change_push(c, EV_REMOVE, raft_id, NULL, cb, arg);
 }
 
-void cons_transfer(struct cons *c)
+void cons_transfer_leadership(struct cons *c)
 {
 	if (!c->closing && !c->fatal)
 		event_push(c, EV_TRANSFER, 0, NULL, NULL, 0);
@@ -746,7 +746,7 @@ int cons_protect_key(struct cons *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/key", cons_disk_dir(c->disk));
 
-	return keyfile_protect(path, 0600, err);
+	return keyfile_encrypt(path, 0600, err);
 }
 
 bool cons_has_disk_error(const struct cons *c)
@@ -754,9 +754,9 @@ bool cons_has_disk_error(const struct cons *c)
 	return c->disk_failing;
 }
 
-uint64_t cons_applied(const struct cons *c)
+uint64_t cons_applied_index(const struct cons *c)
 {
-	return cons_core_applied(c->core);
+	return cons_core_applied_index(c->core);
 }
 
 void cons_for_each_unapplied(const struct cons *c,
@@ -764,7 +764,8 @@ void cons_for_each_unapplied(const struct cons *c,
 					      size_t n),
 			     void *arg)
 {
-	for (uint64_t i = cons_core_applied(c->core) + 1; i <= cons_core_last(c->core); i++) {
+	for (uint64_t i = cons_core_applied_index(c->core) + 1; i <= cons_core_last_index(c->core);
+	     i++) {
 		const struct cons_entry *e = cons_core_entry(c->core, i);
 
 		if (e != NULL && e->type == CONS_COMMAND)
@@ -774,7 +775,7 @@ void cons_for_each_unapplied(const struct cons *c,
 
 void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index)
 {
-	*ret_index = cons_core_last(c->core);
+	*ret_index = cons_core_last_index(c->core);
 	*ret_term = cons_core_last_term(c->core);
 }
 

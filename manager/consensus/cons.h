@@ -125,7 +125,7 @@ void cons_receive(struct cons *c, uint64_t from, const char *address, const uint
  */
 void cons_peer_lost(struct cons *c, uint64_t raft_id);
 /** Reports that the leader no longer considers us a member. This leads to `on_fatal`. */
-void cons_disowned(struct cons *c);
+void cons_membership_revoked(struct cons *c);
 
 /**
  * Proposes a copy of this entry. All proposals made in one turn of the event loop are sent as one
@@ -145,7 +145,7 @@ void cons_barrier(struct cons *c, void (*cb)(void *arg, int status, uint64_t ind
 bool cons_is_leader(const struct cons *c);
 /** Returns the leader's Raft ID, or 0 and an empty address if no leader is known. */
 uint64_t cons_leader(const struct cons *c, const char **ret_address);
-uint64_t cons_applied(const struct cons *c);
+uint64_t cons_applied_index(const struct cons *c);
 /** Whether writes to the log are currently failing. */
 bool cons_has_disk_error(const struct cons *c);
 /**
@@ -173,17 +173,17 @@ size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap);
 uint64_t cons_members_index(const struct cons *c);
 /**
  * Only the leader can change the membership, and only one change at a time (SW_EPRECOND while
- * another is in progress). cb is called as for cons_propose. cons_add adds the member as a standby
- * (without a vote), lets it catch up and then makes it a voter. If the member is already a voter,
- * only its address is changed.
+ * another is in progress). cb is called as for cons_propose. cons_add_member adds the member as a
+ * standby (without a vote), lets it catch up and then makes it a voter. If the member is already a
+ * voter, only its address is changed.
  */
-void cons_add(struct cons *c, uint64_t raft_id, const char *address,
-	      void (*cb)(void *arg, int status, uint64_t index), void *arg);
+void cons_add_member(struct cons *c, uint64_t raft_id, const char *address,
+		     void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
  * A leader that is asked to remove itself transfers leadership and then fails with SW_ENOTLEADER.
  * The caller must repeat the request on the new leader.
  */
-void cons_remove(struct cons *c, uint64_t raft_id,
-		 void (*cb)(void *arg, int status, uint64_t index), void *arg);
+void cons_remove_member(struct cons *c, uint64_t raft_id,
+			void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /** Transfers leadership to the most suitable other voter. */
-void cons_transfer(struct cons *c);
+void cons_transfer_leadership(struct cons *c);

@@ -51,7 +51,7 @@ unsigned core_count_voters(const struct raft_configuration *conf)
 
 bool core_is_sole_voter(struct cons_core *c)
 {
-	const struct raft_server *s = core_find_server(&c->raft.configuration, c->options.id);
+	const struct raft_server *s = core_find_server(&c->raft.configuration, c->options.raft_id);
 
 	return s != NULL && s->role == RAFT_VOTER && core_count_voters(&c->raft.configuration) == 1;
 }
@@ -61,22 +61,24 @@ bool core_decode_conf(const uint8_t *p, size_t n, struct raft_configuration *ret
 	struct raft_buffer buf = {.base = (void *)(uintptr_t)p, .len = n};
 
 	raft_configuration_init(ret);
-	return cons_conf_valid(p, n) && raft_configuration_decode(&buf, ret) == 0;
+	return cons_conf_is_valid(p, n) && raft_configuration_decode(&buf, ret) == 0;
 }
 
 bool core_send(struct cons_core *c, uint64_t id, const char *address, const struct cons_frame *f)
 {
-	if (id == 0 || id == c->options.id)
+	if (id == 0 || id == c->options.raft_id)
 		return false; /* S15: never send to ID 0 or to ourselves */
-	cons_frame_encode(f, &c->out);
-	SW_ASSERT(!c->out.overflow);
-	return c->io.send(c->io.arg, id, address, (const uint8_t *)c->out.data, c->out.len);
+	cons_frame_encode(f, &c->frame_buf);
+	SW_ASSERT(!c->frame_buf.overflow);
+	return c->io.send(c->io.arg, id, address, (const uint8_t *)c->frame_buf.data,
+			  c->frame_buf.len);
 }
 
 uint64_t core_queue_disk_op(struct cons_core *c, enum op_kind kind, uint64_t last_index)
 {
 	sw_grow(c->ops, c->cap_ops, c->n_ops + 1);
-	c->ops[c->n_ops++] = (struct disk_op){.kind = kind, .seq = ++c->seq, .last = last_index};
+	c->ops[c->n_ops++] =
+		(struct disk_op){.kind = kind, .seq = ++c->seq, .last_index = last_index};
 	return c->seq;
 }
 
@@ -98,8 +100,8 @@ static void fill_start_entries(struct cons_core *c, struct raft_entry *entries)
 /* Whether we are the only voter in the newest configuration in the snapshot or log. */
 static bool is_sole_voter_in_log(struct cons_core *c)
 {
-	const uint8_t *p = c->snap.conf;
-	size_t n = c->snap.conf_n;
+	const uint8_t *p = c->snapshot.conf;
+	size_t n = c->snapshot.conf_len;
 	struct raft_configuration conf;
 	const struct raft_server *self;
 	bool is_sole_voter;
@@ -107,14 +109,14 @@ static bool is_sole_voter_in_log(struct cons_core *c)
 	for (uint64_t i = c->log.first; i < c->log.first + c->log.n; i++) {
 		struct cons_entry *e = mlog_get(&c->log, i);
 
-		if (e->type == CONS_CHANGE && i > c->snap.conf_index) {
+		if (e->type == CONS_CONF_CHANGE && i > c->snapshot.conf_index) {
 			p = e->data;
 			n = e->n;
 		}
 	}
 	if (p == NULL || !core_decode_conf(p, n, &conf))
 		return false;
-	self = core_find_server(&conf, c->options.id);
+	self = core_find_server(&conf, c->options.raft_id);
 	is_sole_voter = self != NULL && self->role == RAFT_VOTER && core_count_voters(&conf) == 1;
 	raft_configuration_close(&conf);
 	return is_sole_voter;
@@ -128,30 +130,31 @@ static void start_raft(struct cons_core *c)
 
 	/* S5: a sole voter would lead again in its old term, so it begins a new one first. */
 	if (is_sole_voter_in_log(c) && guard_enabled(c, CONS_S5)) {
-		if (!c->io.set_term(c->io.arg, c->term + 1, c->options.id))
+		if (!c->io.set_term(c->io.arg, c->term + 1, c->options.raft_id))
 			return; /* retried on the next tick */
 		c->term++;
-		c->vote = c->options.id;
+		c->vote = c->options.raft_id;
 	}
-	raft_init(&c->raft, NULL, NULL, c->options.id, c->address);
+	raft_init(&c->raft, NULL, NULL, c->options.raft_id, c->address);
 	raft_seed(&c->raft, (unsigned)sw_rand_u64(&c->rand));
 	raft_set_pre_vote(&c->raft, true);
 	raft_set_election_timeout(&c->raft, (unsigned)c->options.election_ms);
 	raft_set_heartbeat_timeout(&c->raft, 1); /* S11: the leader is paced by our own timer */
-	raft_set_install_snapshot_timeout(&c->raft, (unsigned)c->options.install_ms);
+	raft_set_install_snapshot_timeout(&c->raft, (unsigned)c->options.install_timeout_ms);
 	raft_set_max_inflight_entries(&c->raft, MAX_INFLIGHT_ENTRIES);
-	c->up = true;
+	c->started = true;
 	c->restarting = false;
 	c->was_leader = false;
-	c->barrier = 0;
+	c->barrier_index = 0;
 	c->hold_from = c->unsent_from = 0;
-	c->fed = c->snap.index;
-	c->stored = mlog_last(&c->log);
-	if (c->snap.index > 0) {
-		meta.index = c->snap.index;
-		meta.term = c->snap.term;
-		meta.configuration_index = c->snap.conf_index;
-		SW_ASSERT(core_decode_conf(c->snap.conf, c->snap.conf_n, &meta.configuration));
+	c->reported_conf_index = c->snapshot.index;
+	c->durable_index = mlog_last(&c->log);
+	if (c->snapshot.index > 0) {
+		meta.index = c->snapshot.index;
+		meta.term = c->snapshot.term;
+		meta.configuration_index = c->snapshot.conf_index;
+		SW_ASSERT(core_decode_conf(c->snapshot.conf, c->snapshot.conf_len,
+					   &meta.configuration));
 		ev.start.metadata = &meta;
 	}
 	if (c->log.n > 0) {
@@ -189,12 +192,12 @@ void core_restart(struct cons_core *c)
 
 static void restart_if_drained(struct cons_core *c)
 {
-	if (!c->restarting || c->n_ops > 0 || c->stalled || c->snapshot_committing)
+	if (!c->restarting || c->n_ops > 0 || c->stalled || c->committing_snapshot)
 		return;
-	if (c->up) {
+	if (c->started) {
 		raft_close(&c->raft, NULL);
 		memset(&c->raft, 0, sizeof c->raft);
-		c->up = false;
+		c->started = false;
 	}
 	start_raft(c);
 }
@@ -205,18 +208,18 @@ static void restart_if_drained(struct cons_core *c)
 static void report_applied_confs(struct cons_core *c)
 {
 	uint64_t commit_index = raft_commit_index(&c->raft);
-	uint64_t last_index = commit_index < c->applied ? commit_index : c->applied;
+	uint64_t last_index = commit_index < c->applied_index ? commit_index : c->applied_index;
 
-	while (c->fed < last_index && !c->failed && !c->stalled && !c->installing) {
-		const struct cons_entry *e = mlog_get(&c->log, ++c->fed);
+	while (c->reported_conf_index < last_index && !c->failed && !c->stalled && !c->installing) {
+		const struct cons_entry *e = mlog_get(&c->log, ++c->reported_conf_index);
 		struct raft_event ev = {.type = RAFT_CONFIGURATION};
 
-		if (e == NULL || e->type != CONS_CHANGE)
+		if (e == NULL || e->type != CONS_CONF_CHANGE)
 			continue;
-		ev.configuration.index = c->fed;
+		ev.configuration.index = c->reported_conf_index;
 		if (!core_decode_conf(e->data, e->n, &ev.configuration.conf)) {
 			core_fatal(c, SW_ECORRUPT, "the configuration in entry %llu is damaged",
-				   (unsigned long long)c->fed);
+				   (unsigned long long)c->reported_conf_index);
 			return;
 		}
 		core_step(c, &ev);
@@ -228,7 +231,7 @@ static bool conf_has_member(const struct cons_meta *m, uint64_t id)
 	struct raft_configuration conf;
 	bool found;
 
-	if (m->conf == NULL || !core_decode_conf(m->conf, m->conf_n, &conf))
+	if (m->conf == NULL || !core_decode_conf(m->conf, m->conf_len, &conf))
 		return false;
 	found = core_find_server(&conf, id) != NULL;
 	raft_configuration_close(&conf);
@@ -242,21 +245,22 @@ void core_fail_as_removed(struct cons_core *c)
 
 static void apply_entry(struct cons_core *c, struct cons_entry *e)
 {
-	uint64_t index = ++c->applied;
-	bool was_in_conf = e->type == CONS_CHANGE && conf_has_member(&c->conf, c->options.id);
+	uint64_t index = ++c->applied_index;
+	bool was_in_conf = e->type == CONS_CONF_CHANGE &&
+			   conf_has_member(&c->applied_conf, c->options.raft_id);
 
 	c->bytes_since_snapshot += e->n;
-	if (e->type == CONS_CHANGE) {
-		free(c->conf.conf);
-		c->conf.conf = sw_memdup(e->data, e->n);
-		c->conf.conf_n = e->n;
-		c->conf.conf_index = index;
+	if (e->type == CONS_CONF_CHANGE) {
+		free(c->applied_conf.conf);
+		c->applied_conf.conf = sw_memdup(e->data, e->n);
+		c->applied_conf.conf_len = e->n;
+		c->applied_conf.conf_index = index;
 	}
 	c->io.apply(c->io.arg, index, e);
-	if (e->type == CONS_CHANGE)
+	if (e->type == CONS_CONF_CHANGE)
 		c->io.on_members(c->io.arg);
-	members_applied(c, index);
-	if (was_in_conf && !conf_has_member(&c->conf, c->options.id))
+	members_on_applied(c, index);
+	if (was_in_conf && !conf_has_member(&c->applied_conf, c->options.raft_id))
 		core_fail_as_removed(c);
 }
 
@@ -266,9 +270,9 @@ static void apply_committed(struct cons_core *c)
 		struct cons_entry *e;
 
 		report_applied_confs(c);
-		if (c->applied >= c->commit || c->stalled || c->installing)
+		if (c->applied_index >= c->commit_index || c->stalled || c->installing)
 			break;
-		e = mlog_get(&c->log, c->applied + 1);
+		e = mlog_get(&c->log, c->applied_index + 1);
 		if (e == NULL)
 			break;
 		cons_entry_ref(e);
@@ -285,20 +289,21 @@ static void apply_committed(struct cons_core *c)
 static bool is_snapshot_due(const struct cons_core *c)
 {
 	return c->bytes_since_snapshot >= c->options.snapshot_bytes ||
-	       (c->applied >= c->snap.index + c->options.snapshot_every &&
+	       (c->applied_index >= c->snapshot.index + c->options.snapshot_entries &&
 		c->bytes_since_snapshot >= c->last_snapshot_size);
 }
 
 static void maybe_snapshot(struct cons_core *c)
 {
-	if (c->snapshot_taking || c->snapshot_committing || c->installing || c->restarting ||
-	    c->conf.conf == NULL || !is_snapshot_due(c) || mlog_term(&c->log, c->applied) == 0)
+	if (c->taking_snapshot || c->committing_snapshot || c->installing || c->restarting ||
+	    c->applied_conf.conf == NULL || !is_snapshot_due(c) ||
+	    mlog_term(&c->log, c->applied_index) == 0)
 		return;
-	cons_meta_copy(&c->new_snapshot, &c->conf);
-	c->new_snapshot.index = c->applied;
-	c->new_snapshot.term = mlog_term(&c->log, c->applied);
+	cons_meta_copy(&c->new_snapshot, &c->applied_conf);
+	c->new_snapshot.index = c->applied_index;
+	c->new_snapshot.term = mlog_term(&c->log, c->applied_index);
 	c->new_snapshot_bytes = c->bytes_since_snapshot;
-	c->snapshot_taking = true;
+	c->taking_snapshot = true;
 	c->io.snapshot_take(c->io.arg, &c->new_snapshot);
 }
 
@@ -307,14 +312,14 @@ static void notify_role(struct cons_core *c)
 	bool leading = cons_core_is_leader(c);
 	uint64_t leader_id = cons_core_leader(c, NULL);
 
-	if (leading == c->notified_leading && leader_id == c->notified_leader)
+	if (leading == c->notified_leading && leader_id == c->notified_leader_id)
 		return;
 	c->notified_leading = leading;
-	c->notified_leader = leader_id;
+	c->notified_leader_id = leader_id;
 	c->io.on_role(c->io.arg, leading, leader_id);
 }
 
-void core_settle(struct cons_core *c)
+void core_after_event(struct cons_core *c)
 {
 	if (c->failed || c->stalled)
 		return;
@@ -327,18 +332,18 @@ void core_settle(struct cons_core *c)
 	if (c->hold_from != 0 && !c->restarting) {
 		raft_index match = 0;
 
-		if (raft_match_index(&c->raft, c->hold_voter, &match) == 0 &&
+		if (raft_match_index(&c->raft, c->hold_voter_id, &match) == 0 &&
 		    match >= c->hold_from) {
 			uint64_t from = c->hold_from;
 
 			c->hold_from = 0;
-			step_queue_rows(c, from);
-		} else if (c->now >= c->hold_deadline) {
+			step_queue_write(c, from);
+		} else if (c->now >= c->hold_deadline_ms) {
 			core_restart(c);
 		}
 	}
 	restart_if_drained(c);
-	if (!c->up)
+	if (!c->started)
 		return;
 	apply_committed(c);
 	if (c->failed || c->stalled)
@@ -357,10 +362,10 @@ static void report_entries_written(struct cons_core *c, uint64_t last_index)
 
 	if (c->restarting || c->installing)
 		return;
-	if (guard_enabled(c, CONS_S4) && last_index <= c->stored)
+	if (guard_enabled(c, CONS_S4) && last_index <= c->durable_index)
 		return;
-	c->stored = last_index;
-	if (c->unsent_from != 0 && c->stored >= c->unsent_from)
+	c->durable_index = last_index;
+	if (c->unsent_from != 0 && c->durable_index >= c->unsent_from)
 		c->unsent_from = 0;
 	ev.persisted_entries.index = last_index;
 	core_step(c, &ev);
@@ -370,21 +375,21 @@ static void finish_snapshot_commit(struct cons_core *c)
 {
 	struct raft_event ev = {.type = RAFT_SNAPSHOT};
 
-	c->snapshot_committing = false;
-	cons_meta_fini(&c->snap);
-	c->snap = c->new_snapshot;
+	c->committing_snapshot = false;
+	cons_meta_fini(&c->snapshot);
+	c->snapshot = c->new_snapshot;
 	c->new_snapshot = (struct cons_meta){0};
-	mlog_compact_below(&c->log, c->snap.index - c->new_snapshot_keep + 1);
-	c->log.snap_index = c->snap.index;
-	c->log.snap_term = c->snap.term;
-	c->io.snapshot_retire(c->io.arg, c->snap.index);
+	mlog_compact_below(&c->log, c->snapshot.index - c->new_snapshot_keep + 1);
+	c->log.snap_index = c->snapshot.index;
+	c->log.snap_term = c->snapshot.term;
+	c->io.snapshot_retire(c->io.arg, c->snapshot.index);
 	if (c->restarting)
 		return;
-	ev.snapshot.metadata.index = c->snap.index;
-	ev.snapshot.metadata.term = c->snap.term;
-	ev.snapshot.metadata.configuration_index = c->snap.conf_index;
+	ev.snapshot.metadata.index = c->snapshot.index;
+	ev.snapshot.metadata.term = c->snapshot.term;
+	ev.snapshot.metadata.configuration_index = c->snapshot.conf_index;
 	ev.snapshot.trailing = (unsigned)c->new_snapshot_keep;
-	SW_ASSERT(core_decode_conf(c->snap.conf, c->snap.conf_n,
+	SW_ASSERT(core_decode_conf(c->snapshot.conf, c->snapshot.conf_len,
 				   &ev.snapshot.metadata.configuration));
 	core_step(c, &ev);
 }
@@ -401,33 +406,33 @@ static void finish_snapshot_install(struct cons_core *c)
 			   (unsigned long long)incoming->meta.index, err.msg);
 		return;
 	}
-	cons_meta_copy(&c->snap, &incoming->meta);
-	cons_meta_copy(&c->conf, &incoming->meta);
-	c->applied = incoming->meta.index;
+	cons_meta_copy(&c->snapshot, &incoming->meta);
+	cons_meta_copy(&c->applied_conf, &incoming->meta);
+	c->applied_index = incoming->meta.index;
 	c->bytes_since_snapshot = 0;
-	c->fed = incoming->meta.index;
-	if (c->commit < c->applied)
-		c->commit = c->applied;
-	c->stored = incoming->meta.index;
+	c->reported_conf_index = incoming->meta.index;
+	if (c->commit_index < c->applied_index)
+		c->commit_index = c->applied_index;
+	c->durable_index = incoming->meta.index;
 	incoming_free(incoming);
 	c->incoming = NULL;
 	c->installing = false;
-	c->io.snapshot_retire(c->io.arg, c->snap.index);
+	c->io.snapshot_retire(c->io.arg, c->snapshot.index);
 	c->io.on_members(c->io.arg);
 	if (c->restarting)
 		return;
-	ev.persisted_snapshot.metadata.index = c->snap.index;
-	ev.persisted_snapshot.metadata.term = c->snap.term;
-	ev.persisted_snapshot.metadata.configuration_index = c->snap.conf_index;
+	ev.persisted_snapshot.metadata.index = c->snapshot.index;
+	ev.persisted_snapshot.metadata.term = c->snapshot.term;
+	ev.persisted_snapshot.metadata.configuration_index = c->snapshot.conf_index;
 	ev.persisted_snapshot.last = true;
-	SW_ASSERT(core_decode_conf(c->snap.conf, c->snap.conf_n,
+	SW_ASSERT(core_decode_conf(c->snapshot.conf, c->snapshot.conf_len,
 				   &ev.persisted_snapshot.metadata.configuration));
 	core_step(c, &ev);
 }
 
-void core_drain_ops(struct cons_core *c)
+void core_finish_disk_ops(struct cons_core *c)
 {
-	while (c->n_ops > 0 && c->ops[0].seq <= c->done_seq && !c->stalled && !c->failed) {
+	while (c->n_ops > 0 && c->ops[0].seq <= c->durable_seq && !c->stalled && !c->failed) {
 		struct disk_op op = c->ops[0];
 
 		memmove(c->ops, c->ops + 1, --c->n_ops * sizeof *c->ops);
@@ -436,10 +441,10 @@ void core_drain_ops(struct cons_core *c)
 		 * between them.
 		 */
 		if (op.kind == OP_WRITE && c->n_ops > 0 && c->ops[0].kind == OP_WRITE &&
-		    c->ops[0].seq <= c->done_seq && c->ops[0].last >= op.last)
+		    c->ops[0].seq <= c->durable_seq && c->ops[0].last_index >= op.last_index)
 			continue;
 		if (op.kind == OP_WRITE && !op.superseded)
-			report_entries_written(c, op.last);
+			report_entries_written(c, op.last_index);
 		else if (op.kind == OP_SNAPSHOT)
 			finish_snapshot_commit(c);
 		else if (op.kind == OP_INSTALL)
@@ -450,45 +455,45 @@ void core_drain_ops(struct cons_core *c)
 void cons_core_written(struct cons_core *c, uint64_t now, uint64_t seq)
 {
 	c->now = now;
-	if (seq > c->done_seq)
-		c->done_seq = seq;
+	if (seq > c->durable_seq)
+		c->durable_seq = seq;
 	if (c->failed || c->stalled)
 		return;
-	core_drain_ops(c);
-	core_settle(c);
+	core_finish_disk_ops(c);
+	core_after_event(c);
 }
 
 void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t size)
 {
 	c->now = now;
-	c->snapshot_taking = false;
+	c->taking_snapshot = false;
 	if (c->failed)
 		return;
 	/*
 	 * The new snapshot is discarded if it could not be written, or if a snapshot from the
 	 * leader has superseded it. maybe_snapshot starts a new one when it is due.
 	 */
-	if (!ok || c->installing || c->snap.index >= c->new_snapshot.index) {
+	if (!ok || c->installing || c->snapshot.index >= c->new_snapshot.index) {
 		c->io.snapshot_discard(c->io.arg, c->new_snapshot.index);
 		cons_meta_fini(&c->new_snapshot);
 	} else {
-		c->new_snapshot_keep =
-			mlog_count_fitting(&c->log, c->new_snapshot.index, c->options.snapshot_keep,
-					   c->options.snapshot_keep_bytes);
+		c->new_snapshot_keep = mlog_count_fitting(&c->log, c->new_snapshot.index,
+							  c->options.snapshot_keep_entries,
+							  c->options.snapshot_keep_bytes);
 		c->bytes_since_snapshot -= c->new_snapshot_bytes;
 		c->last_snapshot_size = size;
-		c->snapshot_committing = true;
+		c->committing_snapshot = true;
 		c->io.snapshot_commit(c->io.arg, core_queue_disk_op(c, OP_SNAPSHOT, 0),
 				      &c->new_snapshot,
 				      c->new_snapshot.index - c->new_snapshot_keep + 1);
 	}
-	core_settle(c);
+	core_after_event(c);
 }
 
 static void receive_append(struct cons_core *c, uint64_t from, const char *address,
 			   struct cons_frame *f)
 {
-	struct cons_span *spans = f->append.rows;
+	struct cons_span *spans = f->append.entries;
 	uint32_t remaining;
 
 	if (!guard_trim_append(c, f))
@@ -512,9 +517,9 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 		m.server_id = from;
 		m.server_address = address;
 		m.append_entries.term = f->term;
-		m.append_entries.prev_log_index = f->append.prev;
+		m.append_entries.prev_log_index = f->append.prev_index;
 		m.append_entries.prev_log_term = f->append.prev_term;
-		m.append_entries.leader_commit = f->append.commit;
+		m.append_entries.leader_commit = f->append.commit_index;
 		m.append_entries.entries = entries;
 		m.append_entries.n_entries = n;
 		ev.receive.message = &m;
@@ -524,7 +529,7 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 		free(entries);
 		if (n == 0)
 			break;
-		f->append.prev += n;
+		f->append.prev_index += n;
 		f->append.prev_term = spans[n - 1].term;
 		spans += n;
 		remaining -= n;
@@ -544,8 +549,8 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.type = RAFT_APPEND_ENTRIES_RESULT;
 		m.append_entries_result.version = 1;
 		m.append_entries_result.term = f->term;
-		m.append_entries_result.rejected = f->append_result.rejected;
-		m.append_entries_result.last_log_index = f->append_result.last;
+		m.append_entries_result.rejected = f->append_result.rejected_index;
+		m.append_entries_result.last_log_index = f->append_result.last_index;
 		m.append_entries_result.features = f->append_result.features;
 		break;
 	case CONS_F_VOTE:
@@ -554,10 +559,10 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.request_vote.term = f->term;
 		/* the authenticated sender, not the candidate that the frame names */
 		m.request_vote.candidate_id = from;
-		m.request_vote.last_log_index = f->vote.last;
+		m.request_vote.last_log_index = f->vote.last_index;
 		m.request_vote.last_log_term = f->vote.last_term;
-		m.request_vote.disrupt_leader = f->vote.disrupt;
-		m.request_vote.pre_vote = f->vote.pre;
+		m.request_vote.disrupt_leader = f->vote.disrupt_leader;
+		m.request_vote.pre_vote = f->vote.pre_vote;
 		break;
 	case CONS_F_VOTE_RESULT:
 		/*
@@ -569,7 +574,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.request_vote_result.version = 2;
 		m.request_vote_result.term = f->term;
 		m.request_vote_result.vote_granted = f->vote_result.granted;
-		m.request_vote_result.pre_vote = f->vote_result.pre;
+		m.request_vote_result.pre_vote = f->vote_result.pre_vote;
 		m.request_vote_result.features = f->vote_result.features;
 		break;
 	case CONS_F_TIMEOUT_NOW:
@@ -578,7 +583,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 		m.type = RAFT_TIMEOUT_NOW;
 		m.timeout_now.version = 1;
 		m.timeout_now.term = f->term;
-		m.timeout_now.last_log_index = f->timeout_now.last;
+		m.timeout_now.last_log_index = f->timeout_now.last_index;
 		m.timeout_now.last_log_term = f->timeout_now.last_term;
 		break;
 	default:
@@ -619,7 +624,7 @@ static bool send_gone(struct cons_core *c, uint64_t from, const char *address,
 	    c->raft.configuration_uncommitted_index != 0 ||
 	    core_find_server(&c->raft.configuration, from) != NULL)
 		return false;
-	gone.gone.conf_index = c->conf.conf_index;
+	gone.gone.conf_index = c->applied_conf.conf_index;
 	core_send(c, from, address, &gone);
 	return true;
 }
@@ -631,15 +636,16 @@ static bool send_gone(struct cons_core *c, uint64_t from, const char *address,
  */
 static bool was_member(const struct cons_core *c)
 {
-	const struct raft_server *self = core_find_server(&c->raft.configuration, c->options.id);
+	const struct raft_server *self =
+		core_find_server(&c->raft.configuration, c->options.raft_id);
 
-	return conf_has_member(&c->conf, c->options.id) ||
+	return conf_has_member(&c->applied_conf, c->options.raft_id) ||
 	       (self != NULL && self->role == RAFT_VOTER);
 }
 
 static void receive_gone(struct cons_core *c, const struct cons_frame *f)
 {
-	if (f->gone.conf_index > c->conf.conf_index && was_member(c))
+	if (f->gone.conf_index > c->applied_conf.conf_index && was_member(c))
 		core_fail_as_removed(c);
 }
 
@@ -649,8 +655,8 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 	struct cons_frame f;
 
 	c->now = now;
-	if (c->failed || c->stalled || c->restarting || !c->up || from == 0 ||
-	    from == c->options.id)
+	if (c->failed || c->stalled || c->restarting || !c->started || from == 0 ||
+	    from == c->options.raft_id)
 		return;
 	if (cons_frame_decode(p, n, &f, NULL) != 0)
 		return;
@@ -671,15 +677,15 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 	if (f.type == CONS_F_APPEND)
 		receive_append(c, from, address, &f);
 	else if (f.type == CONS_F_SNAPSHOT)
-		incoming_chunk(c, from, address, &f);
+		incoming_on_chunk(c, from, address, &f);
 	else if (f.type == CONS_F_SNAPSHOT_ACK)
-		transfer_ack(c, from, &f);
+		transfer_on_ack(c, from, &f);
 	else if (f.type == CONS_F_GONE)
 		receive_gone(c, &f);
 	else
 		receive_control_frame(c, from, address, &f);
 	cons_frame_fini(&f);
-	core_settle(c);
+	core_after_event(c);
 }
 
 /* ---- proposals ---- */
@@ -706,10 +712,10 @@ static int submit_entries(struct cons_core *c, struct cons_entry **entries, size
 	}
 	ev.submit.entries = raft_entries;
 	ev.submit.n = (unsigned)n;
-	c->submitting = n;
+	c->n_submitted = n;
 	c->submitted = entries;
 	rc = core_step(c, &ev);
-	c->submitting = 0;
+	c->n_submitted = 0;
 	free(raft_entries);
 	if (rc != 0)
 		return rc == RAFT_CANTCHANGE ? SW_EPRECOND : SW_ENOTLEADER;
@@ -732,29 +738,29 @@ int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **ent
 	int rc;
 
 	c->now = now;
-	if (c->failed || c->restarting || !c->up)
+	if (c->failed || c->restarting || !c->started)
 		return SW_ENOTLEADER;
 	if (c->stalled)
 		return SW_EUNAVAIL;
 	rc = submit_entries(c, entries, n, ret_first);
 	if (rc == 0)
 		*ret_term = entries[0]->term;
-	core_settle(c);
+	core_after_event(c);
 	return rc;
 }
 
-int cons_core_transfer(struct cons_core *c, uint64_t now, uint64_t voter_id)
+int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t voter_id)
 {
 	struct raft_event ev = {.type = RAFT_TRANSFER};
 
 	c->now = now;
-	if (c->failed || c->stalled || c->restarting || !c->up ||
+	if (c->failed || c->stalled || c->restarting || !c->started ||
 	    raft_state(&c->raft) != RAFT_LEADER || c->hold_from != 0)
 		return SW_ENOTLEADER;
 	ev.transfer.server_id = voter_id;
 	if (core_step(c, &ev) != 0)
 		return SW_EPRECOND;
-	core_settle(c);
+	core_after_event(c);
 	return 0;
 }
 
@@ -764,12 +770,12 @@ static void set_default_options(struct cons_core_options *o)
 {
 	o->heartbeat_ms = o->heartbeat_ms > 0 ? o->heartbeat_ms : 100;
 	o->election_ms = o->election_ms > 0 ? o->election_ms : 400;
-	o->install_ms = o->install_ms > 0 ? o->install_ms : 60000;
-	o->snapshot_every = o->snapshot_every > 0 ? o->snapshot_every : 8192;
-	o->snapshot_keep = o->snapshot_keep > 0 ? o->snapshot_keep : 4096;
+	o->install_timeout_ms = o->install_timeout_ms > 0 ? o->install_timeout_ms : 60000;
+	o->snapshot_entries = o->snapshot_entries > 0 ? o->snapshot_entries : 8192;
+	o->snapshot_keep_entries = o->snapshot_keep_entries > 0 ? o->snapshot_keep_entries : 4096;
 	o->snapshot_bytes = o->snapshot_bytes > 0 ? o->snapshot_bytes : 64 << 20;
 	o->snapshot_keep_bytes = o->snapshot_keep_bytes > 0 ? o->snapshot_keep_bytes : 16 << 20;
-	o->chunk = o->chunk > 0 ? o->chunk : 512 * 1024;
+	o->chunk_bytes = o->chunk_bytes > 0 ? o->chunk_bytes : 512 * 1024;
 }
 
 int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
@@ -778,8 +784,8 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 {
 	struct cons_core *c;
 
-	if (disk->n > 0 && disk->first == 1 && disk->snapshot.index == 0 &&
-	    disk->entries[0]->type != CONS_CHANGE)
+	if (disk->n_entries > 0 && disk->first_index == 1 && disk->snapshot.index == 0 &&
+	    disk->entries[0]->type != CONS_CONF_CHANGE)
 		return sw_fail(err, SW_ECORRUPT,
 			       "entry 1 of the log is not the first configuration: the data folder "
 			       "is damaged; remove it and join again");
@@ -790,19 +796,19 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 	c->options.address = c->address;
 	c->io = *io;
 	c->now = now;
-	c->out.max = CONS_FRAME_MAX + CONS_CONF_MAX;
+	c->frame_buf.max = CONS_FRAME_MAX + CONS_CONF_MAX;
 	sw_rand_init(&c->rand, o->seed);
 	c->term = disk->term;
 	c->vote = disk->vote;
-	c->snap = disk->snapshot;
+	c->snapshot = disk->snapshot;
 	disk->snapshot = (struct cons_meta){0};
-	if (c->snap.index > 0)
-		cons_meta_copy(&c->conf, &c->snap);
-	c->applied = c->commit = c->snap.index;
-	mlog_reset(&c->log, c->snap.index, c->snap.term);
-	if (disk->n > 0)
-		c->log.first = disk->first;
-	for (size_t i = 0; i < disk->n; i++)
+	if (c->snapshot.index > 0)
+		cons_meta_copy(&c->applied_conf, &c->snapshot);
+	c->applied_index = c->commit_index = c->snapshot.index;
+	mlog_reset(&c->log, c->snapshot.index, c->snapshot.term);
+	if (disk->n_entries > 0)
+		c->log.first = disk->first_index;
+	for (size_t i = 0; i < disk->n_entries; i++)
 		mlog_append(&c->log, cons_entry_ref(disk->entries[i]));
 	cons_disk_state_fini(disk);
 	/*
@@ -819,18 +825,18 @@ void cons_core_free(struct cons_core *c)
 	if (c == NULL)
 		return;
 	transfer_stop_all(c);
-	if (c->up)
+	if (c->started)
 		raft_close(&c->raft, NULL);
-	for (size_t i = 0; i < c->n_held_rows; i++)
-		cons_entry_unref(c->held_rows[i]);
-	free(c->held_rows);
+	for (size_t i = 0; i < c->n_held_entries; i++)
+		cons_entry_unref(c->held_entries[i]);
+	free(c->held_entries);
 	sw_strv_free(c->held_addresses);
 	incoming_free(c->incoming);
-	cons_meta_fini(&c->snap);
-	cons_meta_fini(&c->conf);
+	cons_meta_fini(&c->snapshot);
+	cons_meta_fini(&c->applied_conf);
 	cons_meta_fini(&c->new_snapshot);
 	mlog_fini(&c->log);
-	sw_buf_fini(&c->out);
+	sw_buf_fini(&c->frame_buf);
 	free(c->ops);
 	free(c);
 }

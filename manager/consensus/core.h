@@ -17,7 +17,7 @@
 #include <stdint.h>
 
 /** A command for the state machine, an empty entry, or a new configuration (list of members). */
-enum cons_entry_type { CONS_COMMAND = 1, CONS_BARRIER = 2, CONS_CHANGE = 3 };
+enum cons_entry_type { CONS_COMMAND = 1, CONS_BARRIER = 2, CONS_CONF_CHANGE = 3 };
 
 /**
  * A log entry, shared by the log in memory and pending writes. It is reference-counted and not
@@ -42,7 +42,7 @@ void cons_entry_unref(struct cons_entry *e);
 struct cons_meta {
 	uint64_t index, term, conf_index;
 	uint8_t *conf;
-	size_t conf_n;
+	size_t conf_len;
 };
 
 void cons_meta_fini(struct cons_meta *m);
@@ -55,9 +55,9 @@ void cons_meta_copy(struct cons_meta *to, const struct cons_meta *from);
 struct cons_disk_state {
 	uint64_t term, vote;
 	struct cons_meta snapshot;
-	uint64_t first;
+	uint64_t first_index;
 	struct cons_entry **entries;
-	size_t n;
+	size_t n_entries;
 };
 
 void cons_disk_state_fini(struct cons_disk_state *s);
@@ -89,8 +89,8 @@ struct cons_io {
 	 * Stores a received snapshot, makes it current, and deletes every entry. `p` stays valid
 	 * until the operation is durable.
 	 */
-	void (*install)(void *arg, uint64_t seq, const struct cons_meta *m, const uint8_t *p,
-			size_t n);
+	void (*snapshot_install)(void *arg, uint64_t seq, const struct cons_meta *m,
+				 const uint8_t *p, size_t n);
 
 	/**
 	 * Writes the current state of the state machine to a snapshot file, outside the queue. The
@@ -120,27 +120,27 @@ struct cons_io {
 	void (*on_role)(void *arg, bool leading, uint64_t leader_id);
 	void (*on_members)(void *arg);
 	/** The current membership change has ended. */
-	void (*on_changed)(void *arg, int status, uint64_t index);
+	void (*on_change_done)(void *arg, int status, uint64_t index);
 	/** After this, only cons_core_free may be called. */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	void *arg;
 };
 
 struct cons_core_options {
-	uint64_t id;
+	uint64_t raft_id;
 	const char *address;
 	uint64_t seed;
 	uint64_t heartbeat_ms, election_ms;
 	/* a snapshot transfer that takes longer than this is restarted; 0 selects 60000 */
-	uint64_t install_ms;
+	uint64_t install_timeout_ms;
 	/*
 	 * When to take a snapshot, and how much of the log to keep after it: limits in entries and
 	 * in bytes, whichever is reached first. Zeros select the defaults: 8192 and 4096 entries,
 	 * 64 and 16 MiB. The whole log is in memory.
 	 */
-	uint64_t snapshot_every, snapshot_keep;
+	uint64_t snapshot_entries, snapshot_keep_entries;
 	size_t snapshot_bytes, snapshot_keep_bytes;
-	size_t chunk; /* bytes of a snapshot in one frame; 0 selects 512 KiB */
+	size_t chunk_bytes; /* bytes of a snapshot in one frame; 0 selects 512 KiB */
 };
 
 struct cons_core;
@@ -165,8 +165,8 @@ void cons_core_snapshot_taken(struct cons_core *c, uint64_t now, bool ok, size_t
 void cons_core_tick(struct cons_core *c, uint64_t now);
 uint64_t cons_core_next_tick(const struct cons_core *c);
 void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id);
-/** See cons_disowned. */
-void cons_core_disowned(struct cons_core *c, uint64_t now);
+/** See cons_membership_revoked. */
+void cons_core_membership_revoked(struct cons_core *c, uint64_t now);
 
 /**
  * Proposes n entries (commands or barriers, whose terms are set here) at once. They get consecutive
@@ -178,13 +178,13 @@ int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **ent
 		      uint64_t *ret_first, uint64_t *ret_term);
 
 /**
- * These two add and remove a member. They return 0 if the change has started; on_changed then
+ * These two add and remove a member. They return 0 if the change has started; on_change_done then
  * reports its result. They return SW_EPRECOND while another change is in progress.
  */
-int cons_core_add(struct cons_core *c, uint64_t now, uint64_t id, const char *address);
-int cons_core_remove(struct cons_core *c, uint64_t now, uint64_t id);
+int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const char *address);
+int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id);
 /** Transfers leadership to this voter, or to the most suitable one if `voter_id` is 0. */
-int cons_core_transfer(struct cons_core *c, uint64_t now, uint64_t voter_id);
+int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t voter_id);
 
 /** Whether this member has been elected and has applied the first entry of its term. */
 bool cons_core_is_leader(const struct cons_core *c);
@@ -192,19 +192,19 @@ bool cons_core_is_leader(const struct cons_core *c);
 bool cons_core_is_raft_leader(const struct cons_core *c);
 uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address);
 uint64_t cons_core_term(const struct cons_core *c);
-uint64_t cons_core_applied(const struct cons_core *c);
-uint64_t cons_core_commit(const struct cons_core *c);
-uint64_t cons_core_last(const struct cons_core *c);
+uint64_t cons_core_applied_index(const struct cons_core *c);
+uint64_t cons_core_commit_index(const struct cons_core *c);
+uint64_t cons_core_last_index(const struct cons_core *c);
 uint64_t cons_core_last_term(const struct cons_core *c);
 /** Returns the entry at `index`, or NULL if it is not in the log. */
 const struct cons_entry *cons_core_entry(const struct cons_core *c, uint64_t index);
 uint64_t cons_core_snapshot_index(const struct cons_core *c);
-bool cons_core_failed(const struct cons_core *c);
+bool cons_core_has_failed(const struct cons_core *c);
 size_t cons_core_members(const struct cons_core *c, struct cons_member *out, size_t cap);
 uint64_t cons_core_members_index(const struct cons_core *c);
 
 /** The encoded configuration with a single voter, for a bootstrap; the caller frees the result. */
-uint8_t *cons_core_first_conf(uint64_t id, const char *address, size_t *ret_n);
+uint8_t *cons_core_initial_conf(uint64_t id, const char *address, size_t *ret_n);
 
 /* Bits for cons_core_disable_guards, one per guard (guards.c). For tests only. */
 enum {

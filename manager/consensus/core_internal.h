@@ -19,8 +19,8 @@ enum op_kind { OP_WRITE, OP_SNAPSHOT, OP_INSTALL };
 struct disk_op {
 	enum op_kind kind;
 	uint64_t seq;
-	uint64_t last;   /* OP_WRITE: the last of its entries that is still valid (S4) */
-	bool superseded; /* OP_WRITE: a snapshot was installed after it */
+	uint64_t last_index; /* OP_WRITE: the last of its entries that is still valid (S4) */
+	bool superseded;     /* OP_WRITE: a snapshot was installed after it */
 };
 
 /**
@@ -28,7 +28,7 @@ struct disk_op {
  * acknowledged.
  */
 struct transfer {
-	uint64_t peer;
+	uint64_t peer_id;
 	char address[128];
 	uint64_t index, size, offset;
 	void *snapshot;
@@ -38,7 +38,7 @@ struct transfer {
 
 /** A snapshot being received. */
 struct incoming_snapshot {
-	uint64_t from, term; /* ID and term of the leader that sends it */
+	uint64_t leader_id, term; /* ID and term of the leader that sends it */
 	struct cons_meta meta;
 	uint8_t *p;
 	size_t n, cap, total; /* bytes received, allocated and expected */
@@ -57,15 +57,15 @@ enum change_step {
 struct change {
 	enum change_kind kind;
 	enum change_step step;
-	uint64_t id;
+	uint64_t raft_id;
 	char address[128];
 	uint64_t index; /* index of the configuration entry that was submitted last */
-	uint64_t deadline, next_poll;
+	uint64_t deadline_ms, next_poll_ms;
 };
 
 struct cons_core {
 	struct raft raft;
-	bool up; /* raft has been started */
+	bool started; /* raft has been started */
 	struct cons_core_options options;
 	char address[128];
 	struct cons_io io;
@@ -74,19 +74,19 @@ struct cons_core {
 	struct sw_rand rand;
 
 	struct mlog log;
-	uint64_t term, vote; /* as on disk */
-	uint64_t commit;     /* the highest commit index so far; libraft's may decrease */
-	uint64_t applied;
+	uint64_t term, vote;   /* as on disk */
+	uint64_t commit_index; /* the highest commit index so far; libraft's may decrease */
+	uint64_t applied_index;
 	/* the configurations up to this index have been reported to raft as applied */
-	uint64_t fed;
-	uint64_t stored;       /* the last index reported to raft as durable */
-	struct cons_meta snap; /* the current snapshot; its index is 0 if there is none */
+	uint64_t reported_conf_index;
+	uint64_t durable_index;    /* the last index reported to raft as durable */
+	struct cons_meta snapshot; /* the current snapshot; its index is 0 if there is none */
 	/* the last applied configuration; `index` and `term` are unused */
-	struct cons_meta conf;
+	struct cons_meta applied_conf;
 
 	struct disk_op *ops; /* in order of seq */
 	size_t n_ops, cap_ops;
-	uint64_t seq, done_seq; /* the last queued and the last durable operation */
+	uint64_t seq, durable_seq; /* the last queued and the last durable operation */
 
 	/*
 	 * Set if the term or vote could not be written. All work is then suspended, and raft's
@@ -94,15 +94,15 @@ struct cons_core {
 	 * recipients.
 	 */
 	bool stalled;
-	struct raft_update held;
-	struct cons_entry **held_rows;
-	size_t n_held_rows;
+	struct raft_update held_update;
+	struct cons_entry **held_entries;
+	size_t n_held_entries;
 	char **held_addresses;
 
 	bool failed, restarting;
 	bool installing;                    /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
-	bool snapshot_taking, snapshot_committing;
+	bool taking_snapshot, committing_snapshot;
 	/* bytes of entries applied since the last snapshot; how many of them the new one covers */
 	size_t bytes_since_snapshot, new_snapshot_bytes;
 	size_t last_snapshot_size;  /* size of the last snapshot that this process took */
@@ -112,30 +112,30 @@ struct cons_core {
 	/* S12: the first entry whose local write is held back, or 0 */
 	uint64_t hold_from;
 	/* The write waits until this new voter has the entry. At the deadline, raft restarts. */
-	uint64_t hold_voter, hold_deadline;
+	uint64_t hold_voter_id, hold_deadline_ms;
 	/* S12: entries from this index on are not sent until they are on our own disk. */
 	uint64_t unsent_from;
 
 	bool was_leader; /* according to raft, at the end of the last event */
 	/* what was last reported to cons_io.on_role */
 	bool notified_leading;
-	uint64_t notified_leader;
-	uint64_t barrier;    /* index of the barrier entry of our term, or 0 */
-	uint64_t submitting; /* number of entries being submitted to raft, or 0 */
+	uint64_t notified_leader_id;
+	uint64_t barrier_index; /* index of the barrier entry of our term, or 0 */
+	uint64_t n_submitted;   /* number of entries being submitted to raft, or 0 */
 	struct cons_entry **submitted;
 	const struct cons_frame *receiving; /* the AppendEntries being processed */
 
-	uint64_t next_heartbeat;
-	uint64_t next_election; /* no election before this time */
+	uint64_t next_heartbeat_ms;
+	uint64_t next_election_ms; /* no election before this time */
 	/* start of raft's election timer when this process was last starved of CPU time */
-	uint64_t stalled_timer_start;
-	uint64_t next_removal_check; /* when to check again whether we were removed */
-	uint64_t failover_due;       /* time of the next quick fail-over attempt, or 0 */
+	uint64_t starved_timer_start_ms;
+	uint64_t next_removal_check_ms; /* when to check again whether we were removed */
+	uint64_t failover_due_ms;       /* time of the next quick fail-over attempt, or 0 */
 	unsigned failover_tries;
 
 	struct change change;
 	struct transfer *transfers;
-	struct sw_buf out; /* for encoding outgoing frames */
+	struct sw_buf frame_buf; /* for encoding outgoing frames */
 
 	/*
 	 * S17: the snapshot that raft believes it is sending to a member. It counts as lost if its
@@ -143,7 +143,7 @@ struct cons_core {
 	 * snapshot.
 	 */
 	struct snapshot_request {
-		uint64_t id, index, lost_at;
+		uint64_t peer_id, index, deadline_ms;
 	} snapshot_requests[CONS_MEMBERS_MAX];
 
 	/* When each member was last heard from, for core_is_reachable. */
@@ -161,7 +161,7 @@ static inline bool guard_enabled(const struct cons_core *c, uint32_t bit)
  * Runs after each event: applies entries, takes snapshots, reports role changes, and restarts raft
  * if necessary.
  */
-void core_settle(struct cons_core *c);
+void core_after_event(struct cons_core *c);
 void core_fatal(struct cons_core *c, int code, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 void core_fail_as_removed(struct cons_core *c);
@@ -179,7 +179,7 @@ unsigned core_count_voters(const struct raft_configuration *conf);
 bool core_is_reachable(const struct cons_core *c, uint64_t id);
 
 /** Handles the disk operations that have become durable, in order. */
-void core_drain_ops(struct cons_core *c);
+void core_finish_disk_ops(struct cons_core *c);
 
 /* step.c */
 /** Passes the event to raft and carries out the resulting update. Returns raft's error code. */
@@ -189,14 +189,14 @@ int core_step(struct cons_core *c, struct raft_event *ev);
  */
 bool step_resume(struct cons_core *c);
 /** Queues a write of the entries from index `from` on. */
-void step_queue_rows(struct cons_core *c, uint64_t from);
+void step_queue_write(struct cons_core *c, uint64_t from);
 
 /* guards.c */
 bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f);
 bool guard_trim_append(struct cons_core *c, struct cons_frame *f);
 uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *entries, uint32_t n);
-void guard_cut_writes(struct cons_core *c, uint64_t from);
+void guard_truncate_writes(struct cons_core *c, uint64_t from);
 void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *f);
 void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame *f);
 void guard_outgoing(struct cons_core *c, struct raft_message *m);
@@ -204,25 +204,25 @@ bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_rol
 
 /* members.c */
 void members_tick(struct cons_core *c);
-void members_applied(struct cons_core *c, uint64_t index);
+void members_on_applied(struct cons_core *c, uint64_t index);
 void members_abort_change(struct cons_core *c);
 /** The time at which members_tick is next due, or UINT64_MAX. */
-uint64_t members_next(const struct cons_core *c);
+uint64_t members_next_tick(const struct cons_core *c);
 
 /* transfer.c */
 void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uint64_t index);
-void transfer_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f);
+void transfer_on_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f);
 void transfer_tick(struct cons_core *c);
 /** The time at which transfer_tick is next due, or UINT64_MAX. */
-uint64_t transfer_next(const struct cons_core *c);
+uint64_t transfer_next_tick(const struct cons_core *c);
 void transfer_stop_all(struct cons_core *c);
 /**
  * Returns the index of a snapshot that raft believes it is sending to this member but that will
  * never arrive. Returns 0 if there is none. Each loss is reported once.
  */
-uint64_t transfer_lost(struct cons_core *c, uint64_t peer);
+uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer);
 /** Records that the member has all entries up to `index`. */
-void transfer_matched(struct cons_core *c, uint64_t peer, uint64_t index);
-void incoming_chunk(struct cons_core *c, uint64_t from, const char *address,
-		    const struct cons_frame *f);
+void transfer_record_match(struct cons_core *c, uint64_t peer, uint64_t index);
+void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
+		       const struct cons_frame *f);
 void incoming_free(struct incoming_snapshot *in);

@@ -34,9 +34,9 @@ struct cons_disk {
 
 static void job_free(struct disk_job *j)
 {
-	for (size_t i = 0; i < j->n_rows; i++)
-		cons_entry_unref(j->rows[i]);
-	free(j->rows);
+	for (size_t i = 0; i < j->n_entries; i++)
+		cons_entry_unref(j->entries[i]);
+	free(j->entries);
 	cons_meta_fini(&j->meta);
 	free(j);
 }
@@ -62,8 +62,8 @@ static struct disk_job *batch_dequeue(struct cons_disk *d)
 
 	while (d->head != NULL && bytes < MAX_BATCH_BYTES) {
 		last = d->head;
-		for (size_t i = 0; i < last->n_rows; i++)
-			bytes += last->rows[i]->n;
+		for (size_t i = 0; i < last->n_entries; i++)
+			bytes += last->entries[i]->n;
 		d->head = last->next;
 	}
 	if (last != NULL)
@@ -114,7 +114,7 @@ static void *disk_thread(void *arg)
 			break;
 		pthread_mutex_unlock(&d->lock);
 		pthread_mutex_lock(&d->db_lock);
-		rc = disk_db_batch(d->db, d->batch, &err);
+		rc = disk_db_write_batch(d->db, d->batch, &err);
 		pthread_mutex_unlock(&d->db_lock);
 		pthread_mutex_lock(&d->lock);
 		d->failing = rc != 0;
@@ -148,11 +148,11 @@ void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
 
 	j->kind = DISK_WRITE;
 	j->seq = seq;
-	j->from = from;
-	j->n_rows = n;
-	j->rows = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
+	j->from_index = from;
+	j->n_entries = n;
+	j->entries = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
 	for (size_t i = 0; i < n; i++)
-		j->rows[i] = cons_entry_ref(entries[i]);
+		j->entries[i] = cons_entry_ref(entries[i]);
 	push_job(d, j);
 }
 
@@ -163,7 +163,7 @@ void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct c
 
 	j->kind = DISK_SNAPSHOT;
 	j->seq = seq;
-	j->from = keep_from;
+	j->from_index = keep_from;
 	cons_meta_copy(&j->meta, m);
 	push_job(d, j);
 }

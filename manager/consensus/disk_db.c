@@ -219,13 +219,13 @@ static int put_term(struct disk_db *d, uint64_t term, uint64_t vote, struct sw_e
 
 static int put_meta(struct disk_db *d, const struct cons_meta *m, struct sw_error *err)
 {
-	sw_autofree uint8_t *buf = sw_alloc(META_HEADER_BYTES + m->conf_n);
+	sw_autofree uint8_t *buf = sw_alloc(META_HEADER_BYTES + m->conf_len);
 
 	put_le64(buf, m->index);
 	put_le64(buf + 8, m->term);
 	put_le64(buf + 16, m->conf_index);
-	memcpy(buf + META_HEADER_BYTES, m->conf, m->conf_n);
-	return put_state(d, SEAL_META, buf, META_HEADER_BYTES + m->conf_n, err);
+	memcpy(buf + META_HEADER_BYTES, m->conf, m->conf_len);
+	return put_state(d, SEAL_META, buf, META_HEADER_BYTES + m->conf_len, err);
 }
 
 static int put_entry(struct disk_db *d, uint64_t index, const struct cons_entry *e,
@@ -270,14 +270,14 @@ static int write_job(struct disk_db *d, const struct disk_job *j, struct sw_erro
 
 	switch (j->kind) {
 	case DISK_WRITE:
-		rc = delete_entries(d, Q_DELETE_FROM, j->from, err);
-		for (size_t i = 0; i < j->n_rows && rc == 0; i++)
-			rc = put_entry(d, j->from + i, j->rows[i], err);
+		rc = delete_entries(d, Q_DELETE_FROM, j->from_index, err);
+		for (size_t i = 0; i < j->n_entries && rc == 0; i++)
+			rc = put_entry(d, j->from_index + i, j->entries[i], err);
 		break;
 	case DISK_SNAPSHOT:
 		rc = put_meta(d, &j->meta, err);
 		if (rc == 0)
-			rc = delete_entries(d, Q_DELETE_BELOW, j->from, err);
+			rc = delete_entries(d, Q_DELETE_BELOW, j->from_index, err);
 		break;
 	case DISK_INSTALL:
 		rc = put_meta(d, &j->meta, err);
@@ -288,7 +288,7 @@ static int write_job(struct disk_db *d, const struct disk_job *j, struct sw_erro
 	return rc;
 }
 
-int disk_db_batch(struct disk_db *d, struct disk_job *first, struct sw_error *err)
+int disk_db_write_batch(struct disk_db *d, struct disk_job *first, struct sw_error *err)
 {
 	int rc = 0;
 
@@ -533,13 +533,14 @@ static int load_meta(struct disk_db *d, struct cons_meta *m, struct sw_error *er
 
 	if (rc != 0 || p == NULL)
 		return rc;
-	if (n < META_HEADER_BYTES || !cons_conf_valid(p + META_HEADER_BYTES, n - META_HEADER_BYTES))
+	if (n < META_HEADER_BYTES ||
+	    !cons_conf_is_valid(p + META_HEADER_BYTES, n - META_HEADER_BYTES))
 		return sw_fail(err, SW_ECORRUPT,
 			       "%s/raft.db has damaged snapshot metadata: " REJOIN_ADVICE, d->dir);
 	m->index = get_le64(p);
 	m->term = get_le64(p + 8);
 	m->conf_index = get_le64(p + 16);
-	m->conf_n = n - META_HEADER_BYTES;
+	m->conf_len = n - META_HEADER_BYTES;
 	m->conf = sw_memdup(p + META_HEADER_BYTES, n - META_HEADER_BYTES);
 	return 0;
 }
@@ -554,12 +555,12 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 	struct seal_name name = {SEAL_ENTRY, index, term_and_type};
 	struct cons_entry *e;
 
-	if (state->n == 0)
-		state->first = index;
-	if (index != state->first + state->n)
+	if (state->n_entries == 0)
+		state->first_index = index;
+	if (index != state->first_index + state->n_entries)
 		return sw_fail(err, SW_ECORRUPT,
 			       "%s/raft.db: entry %llu is followed by %llu: " REJOIN_ADVICE, d->dir,
-			       (unsigned long long)(state->first + state->n - 1),
+			       (unsigned long long)(state->first_index + state->n_entries - 1),
 			       (unsigned long long)index);
 	if (n < SEAL_OVERHEAD || n > CONS_MAX_ENTRY + SEAL_OVERHEAD)
 		return sw_fail(err, SW_ECORRUPT,
@@ -571,14 +572,14 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 	e->type = (uint8_t)(term_and_type % 4);
 	e->n = (uint32_t)(n - SEAL_OVERHEAD);
 	if (e->type == 0 || !seal_decrypt(d->seal, name, p, n, e->data) ||
-	    (e->type == CONS_CHANGE && !cons_conf_valid(e->data, e->n))) {
+	    (e->type == CONS_CONF_CHANGE && !cons_conf_is_valid(e->data, e->n))) {
 		cons_entry_unref(e);
 		return sw_fail(err, SW_ECORRUPT,
 			       "%s/raft.db: entry %llu is damaged: " REJOIN_ADVICE, d->dir,
 			       (unsigned long long)index);
 	}
-	sw_grow(state->entries, *cap, state->n + 1);
-	state->entries[state->n++] = e;
+	sw_grow(state->entries, *cap, state->n_entries + 1);
+	state->entries[state->n_entries++] = e;
 	return 0;
 }
 
@@ -608,16 +609,17 @@ static int check_no_gap(const struct disk_db *d, struct cons_disk_state *state,
 {
 	uint64_t snapshot_index = state->snapshot.index;
 
-	if (state->n == 0) {
-		state->first = snapshot_index + 1;
+	if (state->n_entries == 0) {
+		state->first_index = snapshot_index + 1;
 		return 0;
 	}
-	if (state->first > snapshot_index + 1 || state->first + state->n - 1 < snapshot_index)
+	if (state->first_index > snapshot_index + 1 ||
+	    state->first_index + state->n_entries - 1 < snapshot_index)
 		return sw_fail(err, SW_ECORRUPT,
 			       "%s/raft.db has entries %llu to %llu and a snapshot up to %llu: "
 			       "entries are missing: " REJOIN_ADVICE,
-			       d->dir, (unsigned long long)state->first,
-			       (unsigned long long)(state->first + state->n - 1),
+			       d->dir, (unsigned long long)state->first_index,
+			       (unsigned long long)(state->first_index + state->n_entries - 1),
 			       (unsigned long long)snapshot_index);
 	return 0;
 }
@@ -659,7 +661,7 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			struct sw_error *err)
 {
 	struct disk_db *d = NULL;
-	struct disk_job job = {.kind = DISK_WRITE, .from = 1, .n_rows = 1};
+	struct disk_job job = {.kind = DISK_WRITE, .from_index = 1, .n_entries = 1};
 	struct cons_entry *entry;
 	sw_autofree uint8_t *conf = NULL;
 	size_t n = 0;
@@ -673,16 +675,16 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 	rc = sw_mkdir_p(dir, 0700, err);
 	if (rc != 0)
 		return rc;
-	conf = cons_core_first_conf(raft_id, address, &n);
+	conf = cons_core_initial_conf(raft_id, address, &n);
 	if (conf == NULL)
 		return sw_fail(err, SW_EINVAL, "Raft ID %llu at \"%s\" can't be a member",
 			       (unsigned long long)raft_id, address);
 	rc = disk_db_open(dir, raft_id, &d, err);
 	if (rc != 0)
 		return rc;
-	entry = cons_entry_new(1, CONS_CHANGE, conf, n);
-	job.rows = &entry;
-	rc = disk_db_batch(d, &job, err);
+	entry = cons_entry_new(1, CONS_CONF_CHANGE, conf, n);
+	job.entries = &entry;
+	rc = disk_db_write_batch(d, &job, err);
 	if (rc == 0)
 		rc = disk_db_set_term(d, 1, 0, err);
 	cons_entry_unref(entry);

@@ -12,9 +12,10 @@ struct disk_job {
 	enum disk_job_kind kind;
 	struct disk_job *next;
 	uint64_t seq;
-	uint64_t from; /* the first index to overwrite (DISK_WRITE) or to keep (DISK_SNAPSHOT) */
-	struct cons_entry **rows; /* the job holds a reference to each entry */
-	size_t n_rows;
+	uint64_t
+		from_index; /* the first index to overwrite (DISK_WRITE) or to keep (DISK_SNAPSHOT) */
+	struct cons_entry **entries; /* the job holds a reference to each entry */
+	size_t n_entries;
 	struct cons_meta meta;
 	const uint8_t *p; /* the snapshot's data for DISK_INSTALL; not owned */
 	size_t n;
@@ -29,6 +30,7 @@ const char *disk_db_dir(const struct disk_db *db);
 int disk_db_load(struct disk_db *db, struct cons_disk_state *ret, uint8_t **ret_snapshot,
 		 size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 /** Executes the list of jobs that begins at `first`, in one transaction. */
-int disk_db_batch(struct disk_db *db, struct disk_job *first, struct sw_error *err) SW_MUST_CHECK;
+int disk_db_write_batch(struct disk_db *db, struct disk_job *first,
+			struct sw_error *err) SW_MUST_CHECK;
 int disk_db_set_term(struct disk_db *db, uint64_t term, uint64_t vote,
 		     struct sw_error *err) SW_MUST_CHECK;

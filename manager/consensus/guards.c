@@ -15,7 +15,7 @@
 bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f)
 {
-	uint64_t prev = f->type == CONS_F_APPEND ? f->append.prev : f->snapshot.index;
+	uint64_t prev = f->type == CONS_F_APPEND ? f->append.prev_index : f->snapshot.index;
 	uint64_t term = raft_current_term(&c->raft);
 	struct cons_frame answer = {.type = CONS_F_APPEND_RESULT, .term = term};
 
@@ -23,8 +23,8 @@ bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		return false;
 	if (f->term >= term || !guard_enabled(c, CONS_S1))
 		return false;
-	answer.append_result.rejected = prev > 0 ? prev : 1;
-	answer.append_result.last = answer.append_result.rejected - 1;
+	answer.append_result.rejected_index = prev > 0 ? prev : 1;
+	answer.append_result.last_index = answer.append_result.rejected_index - 1;
 	core_send(c, from, address, &answer);
 	return true;
 }
@@ -36,20 +36,20 @@ bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
  */
 bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
 {
-	uint64_t skip, commit = c->commit;
+	uint64_t skip, commit = c->commit_index;
 
-	if (c->installing || f->append.prev >= commit || !guard_enabled(c, CONS_S2))
+	if (c->installing || f->append.prev_index >= commit || !guard_enabled(c, CONS_S2))
 		return true;
 	if (mlog_term(&c->log, commit) == 0)
 		return false;
-	skip = commit - f->append.prev;
+	skip = commit - f->append.prev_index;
 	if (skip > f->append.n)
 		skip = f->append.n;
 	f->append.n -= (uint32_t)skip;
 	if (f->append.n > 0)
-		memmove(f->append.rows, f->append.rows + skip,
-			f->append.n * sizeof *f->append.rows);
-	f->append.prev = commit;
+		memmove(f->append.entries, f->append.entries + skip,
+			f->append.n * sizeof *f->append.entries);
+	f->append.prev_index = commit;
 	f->append.prev_term = mlog_term(&c->log, commit);
 	return true;
 }
@@ -64,7 +64,7 @@ uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *r
 	if (!guard_enabled(c, CONS_S3))
 		return n;
 	for (uint32_t i = 1; i < n; i++)
-		if (rows[i].type == CONS_CHANGE)
+		if (rows[i].type == CONS_CONF_CHANGE)
 			return i;
 	return n;
 }
@@ -74,15 +74,15 @@ uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *r
  * report only the earlier entries. libraft tracks written entries by index alone, and would
  * otherwise acknowledge entries that are not durable.
  */
-void guard_cut_writes(struct cons_core *c, uint64_t from)
+void guard_truncate_writes(struct cons_core *c, uint64_t from)
 {
 	if (!guard_enabled(c, CONS_S4))
 		return;
 	for (size_t i = 0; i < c->n_ops; i++)
-		if (c->ops[i].kind == OP_WRITE && c->ops[i].last >= from)
-			c->ops[i].last = from - 1;
-	if (c->stored >= from)
-		c->stored = from - 1;
+		if (c->ops[i].kind == OP_WRITE && c->ops[i].last_index >= from)
+			c->ops[i].last_index = from - 1;
+	if (c->durable_index >= from)
+		c->durable_index = from - 1;
 }
 
 /*
@@ -98,13 +98,13 @@ void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *
 	if (raft_state(&c->raft) != RAFT_LEADER || f->term != raft_current_term(&c->raft) ||
 	    !guard_enabled(c, CONS_S17))
 		return;
-	if (f->append_result.rejected == 0) {
-		transfer_matched(c, from, f->append_result.last);
+	if (f->append_result.rejected_index == 0) {
+		transfer_record_match(c, from, f->append_result.last_index);
 		return;
 	}
-	lost = transfer_lost(c, from);
+	lost = transfer_take_lost_index(c, from);
 	if (lost != 0)
-		f->append_result.rejected = lost;
+		f->append_result.rejected_index = lost;
 }
 
 /*
@@ -115,16 +115,17 @@ void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame
 {
 	raft_index match_index = 0;
 
-	if (f->append_result.rejected == 0 || raft_state(&c->raft) != RAFT_LEADER ||
+	if (f->append_result.rejected_index == 0 || raft_state(&c->raft) != RAFT_LEADER ||
 	    f->term != raft_current_term(&c->raft) || !guard_enabled(c, CONS_S13))
 		return;
 	if (core_find_server(&c->raft.configuration, from) == NULL ||
 	    raft_match_index(&c->raft, from, &match_index) != 0)
 		return;
-	if (f->append_result.rejected > match_index && f->append_result.last >= match_index)
+	if (f->append_result.rejected_index > match_index &&
+	    f->append_result.last_index >= match_index)
 		return;
-	f->append_result.rejected = 0;
-	f->append_result.last = match_index;
+	f->append_result.rejected_index = 0;
+	f->append_result.last_index = match_index;
 }
 
 /*
@@ -141,10 +142,10 @@ static void guard_conflict_hint(const struct cons_core *c, struct raft_append_en
 	term = mlog_term(&c->log, index);
 	if (term == 0)
 		return;
-	while (index > c->log.first && index > c->commit + 1 &&
+	while (index > c->log.first && index > c->commit_index + 1 &&
 	       mlog_term(&c->log, index - 1) == term)
 		index--;
-	if (index - 1 < r->last_log_index && index - 1 >= c->commit)
+	if (index - 1 < r->last_log_index && index - 1 >= c->commit_index)
 		r->last_log_index = index - 1;
 }
 
@@ -182,8 +183,8 @@ static unsigned count_up_to_date_voters(struct cons_core *c, uint64_t member_id,
 
 		if (conf->servers[i].role != RAFT_VOTER || id == member_id)
 			continue;
-		if (id == c->options.id ||
-		    (raft_match_index(&c->raft, id, &match) == 0 && match >= c->barrier &&
+		if (id == c->options.raft_id ||
+		    (raft_match_index(&c->raft, id, &match) == 0 && match >= c->barrier_index &&
 		     match >= c->raft.configuration_committed_index))
 			up_to_date++;
 		else
@@ -207,7 +208,8 @@ bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_rol
 	if (raft_state(&c->raft) != RAFT_LEADER || raft_transferee(&c->raft) != 0 ||
 	    c->raft.configuration_uncommitted_index != 0)
 		return false;
-	if (guard_enabled(c, CONS_S7_BARRIER) && (c->barrier == 0 || c->applied < c->barrier))
+	if (guard_enabled(c, CONS_S7_BARRIER) &&
+	    (c->barrier_index == 0 || c->applied_index < c->barrier_index))
 		return false;
 	if (same_roles || !guard_enabled(c, CONS_S7_GATE))
 		return true;

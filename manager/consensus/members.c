@@ -17,7 +17,7 @@ enum { CATCH_UP_SLACK = 64 }; /* a member that lacks at most this many entries h
 static void change_end(struct cons_core *c, int status, uint64_t index)
 {
 	c->change = (struct change){0};
-	c->io.on_changed(c->io.arg, status, index);
+	c->io.on_change_done(c->io.arg, status, index);
 }
 
 /*
@@ -50,21 +50,21 @@ static int change_submit(struct cons_core *c, int role)
 		const struct raft_server *s = &old_conf->servers[i];
 		char placeholder[64];
 
-		if (s->id != c->change.id)
+		if (s->id != c->change.raft_id)
 			rc = raft_configuration_add(&conf, s->id,
 						    address_to_record(c, s, placeholder), s->role);
 		else if (role >= 0)
 			rc = raft_configuration_add(&conf, s->id, c->change.address, role);
-		present = present || s->id == c->change.id;
+		present = present || s->id == c->change.raft_id;
 	}
 	if (rc == 0 && !present && role >= 0)
-		rc = raft_configuration_add(&conf, c->change.id, c->change.address, role);
+		rc = raft_configuration_add(&conf, c->change.raft_id, c->change.address, role);
 	if (rc == 0)
 		rc = raft_configuration_encode(&conf, &buf);
 	raft_configuration_close(&conf);
 	if (rc != 0)
 		return rc == RAFT_DUPLICATEADDRESS ? SW_EEXIST : SW_EINTERNAL;
-	rc = core_submit(c, CONS_CHANGE, buf.base, buf.len, &c->change.index);
+	rc = core_submit(c, CONS_CONF_CHANGE, buf.base, buf.len, &c->change.index);
 	raft_free(buf.base);
 	return rc;
 }
@@ -72,10 +72,10 @@ static int change_submit(struct cons_core *c, int role)
 /* Submits the change if guard S7 allows it, and waits if not; a permanent error ends the change. */
 static void change_try(struct cons_core *c, int role, enum change_step next_step)
 {
-	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.id);
+	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 	int rc;
 
-	if (!guard_change_allowed(c, c->change.id,
+	if (!guard_change_allowed(c, c->change.raft_id,
 				  /* same_roles */ s != NULL && (int)s->role == role))
 		return;
 	rc = change_submit(c, role);
@@ -105,13 +105,13 @@ static bool is_caught_up(const struct cons_core *c, uint64_t id)
  */
 static void change_catch_up(struct cons_core *c)
 {
-	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.id);
+	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 
 	if (s == NULL || s->role != RAFT_STANDBY) {
 		change_end(c, SW_EUNKNOWN, 0);
 		return;
 	}
-	if (!is_caught_up(c, c->change.id))
+	if (!is_caught_up(c, c->change.raft_id))
 		return;
 	c->change.step = STEP_PROMOTE;
 	change_try(c, RAFT_VOTER, STEP_PROMOTING);
@@ -119,7 +119,7 @@ static void change_catch_up(struct cons_core *c)
 
 static void change_begin(struct cons_core *c)
 {
-	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.id);
+	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 
 	if (c->change.kind == CHANGE_REMOVE && s == NULL)
 		change_end(c, SW_ENOTFOUND, 0);
@@ -128,7 +128,7 @@ static void change_begin(struct cons_core *c)
 	else if (s == NULL)
 		change_try(c, RAFT_STANDBY, STEP_APPLYING);
 	else if (s->role == RAFT_VOTER && strcmp(s->address, c->change.address) == 0)
-		change_end(c, 0, c->conf.conf_index);
+		change_end(c, 0, c->applied_conf.conf_index);
 	else if (s->role == RAFT_VOTER)
 		change_try(c, RAFT_VOTER, STEP_PROMOTING); /* its address has changed */
 	else
@@ -138,10 +138,10 @@ static void change_begin(struct cons_core *c)
 void members_tick(struct cons_core *c)
 {
 	if (c->change.kind == CHANGE_NONE || raft_state(&c->raft) != RAFT_LEADER ||
-	    c->now < c->change.next_poll)
+	    c->now < c->change.next_poll_ms)
 		return;
-	c->change.next_poll = c->now + POLL_MS;
-	if (c->now >= c->change.deadline) {
+	c->change.next_poll_ms = c->now + POLL_MS;
+	if (c->now >= c->change.deadline_ms) {
 		bool may_still_commit =
 			c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING;
 
@@ -155,13 +155,13 @@ void members_tick(struct cons_core *c)
 	}
 }
 
-void members_applied(struct cons_core *c, uint64_t index)
+void members_on_applied(struct cons_core *c, uint64_t index)
 {
 	if (c->change.kind == CHANGE_NONE || c->change.index != index || index == 0)
 		return;
 	if (c->change.step == STEP_APPLYING && c->change.kind == CHANGE_ADD) {
 		c->change.step = STEP_CATCH_UP;
-		c->change.next_poll = c->now;
+		c->change.next_poll_ms = c->now;
 	} else if (c->change.step == STEP_APPLYING || c->change.step == STEP_PROMOTING) {
 		change_end(c, 0, index);
 	}
@@ -175,51 +175,53 @@ void members_abort_change(struct cons_core *c)
 		change_end(c, may_still_commit ? SW_EUNKNOWN : SW_ENOTLEADER, 0);
 }
 
-uint64_t members_next(const struct cons_core *c)
+uint64_t members_next_tick(const struct cons_core *c)
 {
-	return c->change.kind != CHANGE_NONE ? c->change.next_poll : UINT64_MAX;
+	return c->change.kind != CHANGE_NONE ? c->change.next_poll_ms : UINT64_MAX;
 }
 
 static int change_request(struct cons_core *c, uint64_t now, enum change_kind kind, uint64_t id,
 			  const char *address)
 {
 	c->now = now;
-	if (c->failed || c->stalled || c->restarting || !c->up ||
+	if (c->failed || c->stalled || c->restarting || !c->started ||
 	    raft_state(&c->raft) != RAFT_LEADER)
 		return SW_ENOTLEADER;
 	if (c->change.kind != CHANGE_NONE)
 		return SW_EPRECOND;
-	c->change = (struct change){.kind = kind, .step = STEP_SUBMIT, .id = id, .next_poll = now};
-	c->change.deadline = now + (kind == CHANGE_ADD ? ADD_TIMEOUT_MS : REMOVE_TIMEOUT_MS);
+	c->change = (struct change){
+		.kind = kind, .step = STEP_SUBMIT, .raft_id = id, .next_poll_ms = now};
+	c->change.deadline_ms = now + (kind == CHANGE_ADD ? ADD_TIMEOUT_MS : REMOVE_TIMEOUT_MS);
 	if (address != NULL)
 		strncpy(c->change.address, address, sizeof c->change.address - 1);
 	return 0;
 }
 
-int cons_core_add(struct cons_core *c, uint64_t now, uint64_t id, const char *address)
+int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const char *address)
 {
 	if (id == 0 || address[0] == 0 || strlen(address) > CONS_ADDRESS_MAX)
 		return SW_EINVAL;
-	if (c->up && core_find_server(&c->raft.configuration, id) == NULL &&
+	if (c->started && core_find_server(&c->raft.configuration, id) == NULL &&
 	    c->raft.configuration.n >= CONS_MEMBERS_MAX)
 		return SW_EFULL;
 	return change_request(c, now, CHANGE_ADD, id, address);
 }
 
 /* A leader never removes itself: it transfers leadership, and its successor removes it. */
-int cons_core_remove(struct cons_core *c, uint64_t now, uint64_t id)
+int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id)
 {
-	if (id == c->options.id && c->up && raft_state(&c->raft) == RAFT_LEADER) {
+	if (id == c->options.raft_id && c->started && raft_state(&c->raft) == RAFT_LEADER) {
 		if (core_count_voters(&c->raft.configuration) == 1)
 			return SW_EPRECOND;
-		cons_core_transfer(c, now, 0); /* 0: to any suitable voter */
+		cons_core_transfer_leadership(c, now, 0); /* 0: to any suitable voter */
 		return SW_ENOTLEADER;
 	}
 	/*
 	 * Cancel a pending addition of the same member. A standby that never catches up would
 	 * otherwise block its own removal for ADD_TIMEOUT_MS.
 	 */
-	if (c->change.kind == CHANGE_ADD && c->change.id == id && c->change.step == STEP_CATCH_UP)
+	if (c->change.kind == CHANGE_ADD && c->change.raft_id == id &&
+	    c->change.step == STEP_CATCH_UP)
 		change_end(c, SW_ECANCELED, 0);
 	return change_request(c, now, CHANGE_REMOVE, id, NULL);
 }
@@ -228,12 +230,13 @@ int cons_core_remove(struct cons_core *c, uint64_t now, uint64_t id)
 
 bool cons_core_is_raft_leader(const struct cons_core *c)
 {
-	return c->up && !c->failed && !c->restarting && !c->stalled && c->was_leader;
+	return c->started && !c->failed && !c->restarting && !c->stalled && c->was_leader;
 }
 
 bool cons_core_is_leader(const struct cons_core *c)
 {
-	return cons_core_is_raft_leader(c) && c->barrier != 0 && c->applied >= c->barrier;
+	return cons_core_is_raft_leader(c) && c->barrier_index != 0 &&
+	       c->applied_index >= c->barrier_index;
 }
 
 uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address)
@@ -242,7 +245,7 @@ uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address)
 	const char *address = NULL;
 	raft_id id = 0;
 
-	if (c->up && !c->failed && !c->restarting)
+	if (c->started && !c->failed && !c->restarting)
 		raft_leader(r, &id, &address);
 	if (ret_address != NULL)
 		*ret_address = id != 0 && address != NULL ? address : "";
@@ -251,20 +254,20 @@ uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address)
 
 uint64_t cons_core_term(const struct cons_core *c)
 {
-	return c->up ? raft_current_term(&c->raft) : c->term;
+	return c->started ? raft_current_term(&c->raft) : c->term;
 }
 
-uint64_t cons_core_applied(const struct cons_core *c)
+uint64_t cons_core_applied_index(const struct cons_core *c)
 {
-	return c->applied;
+	return c->applied_index;
 }
 
-uint64_t cons_core_commit(const struct cons_core *c)
+uint64_t cons_core_commit_index(const struct cons_core *c)
 {
-	return c->commit;
+	return c->commit_index;
 }
 
-uint64_t cons_core_last(const struct cons_core *c)
+uint64_t cons_core_last_index(const struct cons_core *c)
 {
 	return mlog_last(&c->log);
 }
@@ -281,10 +284,10 @@ const struct cons_entry *cons_core_entry(const struct cons_core *c, uint64_t ind
 
 uint64_t cons_core_snapshot_index(const struct cons_core *c)
 {
-	return c->snap.index;
+	return c->snapshot.index;
 }
 
-bool cons_core_failed(const struct cons_core *c)
+bool cons_core_has_failed(const struct cons_core *c)
 {
 	return c->failed;
 }
@@ -299,7 +302,7 @@ bool core_is_reachable(const struct cons_core *c, uint64_t id)
 
 uint64_t cons_core_members_index(const struct cons_core *c)
 {
-	return c->conf.conf_index;
+	return c->applied_conf.conf_index;
 }
 
 static void fill_member(const struct cons_core *c, const struct raft_server *s, uint64_t leader_id,
@@ -307,10 +310,10 @@ static void fill_member(const struct cons_core *c, const struct raft_server *s, 
 {
 	*m = (struct cons_member){.raft_id = s->id, .voter = s->role == RAFT_VOTER};
 	strncpy(m->address, s->address, sizeof m->address - 1);
-	m->self = s->id == c->options.id;
+	m->self = s->id == c->options.raft_id;
 	m->leader = s->id == leader_id;
 	m->reachable = m->self || core_is_reachable(c, s->id);
-	m->caught_up = m->self || (c->up && is_caught_up(c, s->id));
+	m->caught_up = m->self || (c->started && is_caught_up(c, s->id));
 }
 
 size_t cons_core_members(const struct cons_core *c, struct cons_member *out, size_t cap)
@@ -323,12 +326,13 @@ size_t cons_core_members(const struct cons_core *c, struct cons_member *out, siz
 	 * After a restart, no entry is applied until there is a leader. Until then, report the
 	 * latest configuration in the log: its members are the ones that can elect a leader.
 	 */
-	if (c->up && leader_id == 0 && c->raft.configuration.n > 0) {
+	if (c->started && leader_id == 0 && c->raft.configuration.n > 0) {
 		for (; n < c->raft.configuration.n && n < cap; n++)
 			fill_member(c, &c->raft.configuration.servers[n], leader_id, &out[n]);
 		return n;
 	}
-	if (c->conf.conf == NULL || !core_decode_conf(c->conf.conf, c->conf.conf_n, &conf))
+	if (c->applied_conf.conf == NULL ||
+	    !core_decode_conf(c->applied_conf.conf, c->applied_conf.conf_len, &conf))
 		return 0;
 	for (; n < conf.n && n < cap; n++)
 		fill_member(c, &conf.servers[n], leader_id, &out[n]);
@@ -336,7 +340,7 @@ size_t cons_core_members(const struct cons_core *c, struct cons_member *out, siz
 	return n;
 }
 
-uint8_t *cons_core_first_conf(uint64_t id, const char *address, size_t *ret_n)
+uint8_t *cons_core_initial_conf(uint64_t id, const char *address, size_t *ret_n)
 {
 	struct raft_configuration conf;
 	struct raft_buffer buf = {0};

@@ -39,7 +39,7 @@ void cons_meta_fini(struct cons_meta *m)
 
 void cons_meta_copy(struct cons_meta *to, const struct cons_meta *from)
 {
-	uint8_t *conf = sw_memdup(from->conf, from->conf_n);
+	uint8_t *conf = sw_memdup(from->conf, from->conf_len);
 
 	cons_meta_fini(to);
 	*to = *from;
@@ -48,7 +48,7 @@ void cons_meta_copy(struct cons_meta *to, const struct cons_meta *from)
 
 void cons_disk_state_fini(struct cons_disk_state *s)
 {
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n_entries; i++)
 		cons_entry_unref(s->entries[i]);
 	free(s->entries);
 	cons_meta_fini(&s->snapshot);

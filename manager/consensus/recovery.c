@@ -30,11 +30,11 @@ static int replay_log(const struct cons_fsm *fsm, const struct cons_disk_state *
 							  snapshot_len, err)
 					   : 0;
 
-	for (size_t i = 0; i < state->n && rc == 0; i++) {
+	for (size_t i = 0; i < state->n_entries && rc == 0; i++) {
 		const struct cons_entry *e = state->entries[i];
 
-		if (state->first + i > state->snapshot.index && e->type == CONS_COMMAND)
-			fsm->apply(fsm->arg, state->first + i, e->data, e->n);
+		if (state->first_index + i > state->snapshot.index && e->type == CONS_COMMAND)
+			fsm->apply(fsm->arg, state->first_index + i, e->data, e->n);
 	}
 	return rc;
 }
@@ -67,7 +67,7 @@ static int write_group(struct disk_db *db, uint64_t term, const struct cons_meta
 			       .n = state->len};
 	int rc = disk_db_set_term(db, term, /* vote */ 0, err);
 
-	return rc == 0 ? disk_db_batch(db, &job, err) : rc;
+	return rc == 0 ? disk_db_write_batch(db, &job, err) : rc;
 }
 
 struct new_group {
@@ -86,7 +86,7 @@ static int create_group(struct disk_db *db, const struct new_group *g, struct sw
 
 	meta.index = meta.conf_index = g->index + INDEX_AHEAD;
 	meta.term = g->term + TERM_AHEAD;
-	meta.conf = cons_core_first_conf(g->raft_id, g->address, &meta.conf_n);
+	meta.conf = cons_core_initial_conf(g->raft_id, g->address, &meta.conf_len);
 	if (meta.conf == NULL)
 		return sw_fail(err, SW_EINVAL, "Raft ID %llu at \"%s\" can't be a member",
 			       (unsigned long long)g->raft_id, g->address);
@@ -112,13 +112,13 @@ int cons_recover(const char *dir, uint64_t raft_id, const char *address, const s
 
 	if (rc == 0)
 		rc = disk_db_load(db, &old, &snapshot, &snapshot_len, err);
-	if (rc == 0 && old.n == 0 && old.snapshot.index == 0)
+	if (rc == 0 && old.n_entries == 0 && old.snapshot.index == 0)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "%s is empty: this manager never became a member of the cluster", dir);
 	if (rc == 0)
 		rc = replay_log(fsm, &old, snapshot, snapshot_len, err);
 	if (rc == 0) {
-		g.index = old.first + old.n - 1;
+		g.index = old.first_index + old.n_entries - 1;
 		g.term = old.term;
 		rc = create_group(db, &g, err);
 	}

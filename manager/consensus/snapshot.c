@@ -244,7 +244,7 @@ void snapshot_remove_below(const char *dir, uint64_t index)
 	struct dirent *e;
 
 	while (d != NULL && (e = readdir(d)) != NULL) {
-		const char *digits = sw_after(e->d_name, "snap-");
+		const char *digits = sw_skip_prefix(e->d_name, "snap-");
 		uint64_t index_in_name;
 
 		if (digits == NULL)

@@ -26,10 +26,10 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	/* S12: a change from two voters to one is sent only once it is on our own disk. */
 	if (c->unsent_from != 0 && end >= c->unsent_from)
 		end = prev >= c->unsent_from ? prev : c->unsent_from - 1;
-	f.append.prev = prev;
+	f.append.prev_index = prev;
 	f.append.prev_term = a->prev_log_term;
-	f.append.commit = a->leader_commit;
-	f.append.rows = rows;
+	f.append.commit_index = a->leader_commit;
+	f.append.entries = rows;
 	do {
 		size_t bytes = 0;
 
@@ -45,7 +45,7 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 		if (!core_send(c, m->server_id, m->server_address, &f) || f.append.n == 0)
 			break;
 		prev += f.append.n;
-		f.append.prev = prev;
+		f.append.prev_index = prev;
 		f.append.prev_term = rows[f.append.n - 1].term;
 	} while (prev < end);
 	free(rows);
@@ -66,30 +66,30 @@ static void send_message(struct cons_core *c, struct raft_message *m)
 	case RAFT_APPEND_ENTRIES_RESULT:
 		f.type = CONS_F_APPEND_RESULT;
 		f.term = m->append_entries_result.term;
-		f.append_result.rejected = m->append_entries_result.rejected;
-		f.append_result.last = m->append_entries_result.last_log_index;
+		f.append_result.rejected_index = m->append_entries_result.rejected;
+		f.append_result.last_index = m->append_entries_result.last_log_index;
 		f.append_result.features = m->append_entries_result.features;
 		break;
 	case RAFT_REQUEST_VOTE:
 		f.type = CONS_F_VOTE;
 		f.term = m->request_vote.term;
-		f.vote.candidate = m->request_vote.candidate_id;
-		f.vote.last = m->request_vote.last_log_index;
+		f.vote.candidate_id = m->request_vote.candidate_id;
+		f.vote.last_index = m->request_vote.last_log_index;
 		f.vote.last_term = m->request_vote.last_log_term;
-		f.vote.disrupt = m->request_vote.disrupt_leader;
-		f.vote.pre = m->request_vote.pre_vote;
+		f.vote.disrupt_leader = m->request_vote.disrupt_leader;
+		f.vote.pre_vote = m->request_vote.pre_vote;
 		break;
 	case RAFT_REQUEST_VOTE_RESULT:
 		f.type = CONS_F_VOTE_RESULT;
 		f.term = m->request_vote_result.term;
 		f.vote_result.granted = m->request_vote_result.vote_granted;
-		f.vote_result.pre = m->request_vote_result.pre_vote;
+		f.vote_result.pre_vote = m->request_vote_result.pre_vote;
 		f.vote_result.features = m->request_vote_result.features;
 		break;
 	case RAFT_TIMEOUT_NOW:
 		f.type = CONS_F_TIMEOUT_NOW;
 		f.term = m->timeout_now.term;
-		f.timeout_now.last = m->timeout_now.last_log_index;
+		f.timeout_now.last_index = m->timeout_now.last_log_index;
 		f.timeout_now.last_term = m->timeout_now.last_log_term;
 		break;
 	default:
@@ -107,22 +107,22 @@ static void collect_entries(struct cons_core *c, struct raft_update *u)
 {
 	unsigned n = u->entries.n;
 
-	c->held_rows = NULL;
-	c->n_held_rows = 0;
+	c->held_entries = NULL;
+	c->n_held_entries = 0;
 	if ((u->flags & (RAFT_UPDATE_ENTRIES)) == 0)
 		return;
-	c->held_rows = sw_new_n(struct cons_entry *, n);
-	c->n_held_rows = n;
+	c->held_entries = sw_new_n(struct cons_entry *, n);
+	c->n_held_entries = n;
 	for (unsigned i = 0; i < n; i++) {
 		const struct raft_entry *e = &u->entries.batch[i];
 
-		if (c->submitting > 0)
-			c->held_rows[i] = cons_entry_ref(c->submitted[i]);
+		if (c->n_submitted > 0)
+			c->held_entries[i] = cons_entry_ref(c->submitted[i]);
 		else
-			c->held_rows[i] =
+			c->held_entries[i] =
 				cons_entry_new(e->term, (uint8_t)e->type, e->buf.base, e->buf.len);
 	}
-	if (c->submitting == 0)
+	if (c->n_submitted == 0)
 		raft_free(u->entries.batch[0].batch); /* from receive_append, or raft's barrier */
 }
 
@@ -138,7 +138,7 @@ static void check_voter_count_change(struct cons_core *c, uint64_t index,
 	struct raft_configuration conf;
 	unsigned old_voters = 0, new_voters;
 
-	if (e->type != CONS_CHANGE || c->submitting == 0 || !guard_enabled(c, CONS_S12))
+	if (e->type != CONS_CONF_CHANGE || c->n_submitted == 0 || !guard_enabled(c, CONS_S12))
 		return;
 	if (!core_decode_conf(e->data, e->n, &conf))
 		return;
@@ -148,15 +148,15 @@ static void check_voter_count_change(struct cons_core *c, uint64_t index,
 			     (c->change.step == STEP_PROMOTE);
 	if (new_voters == 2 && old_voters == 1) {
 		c->hold_from = index;
-		c->hold_voter = c->change.id;
-		c->hold_deadline = c->now + HOLD_MS;
+		c->hold_voter_id = c->change.raft_id;
+		c->hold_deadline_ms = c->now + HOLD_MS;
 	} else if (new_voters == 1 && old_voters == 2) {
 		c->unsent_from = index;
 	}
 	raft_configuration_close(&conf);
 }
 
-void step_queue_rows(struct cons_core *c, uint64_t from)
+void step_queue_write(struct cons_core *c, uint64_t from)
 {
 	uint64_t last = mlog_last(&c->log);
 	size_t n = (size_t)(last + 1 - from);
@@ -164,7 +164,7 @@ void step_queue_rows(struct cons_core *c, uint64_t from)
 
 	for (size_t i = 0; i < n; i++)
 		rows[i] = mlog_get(&c->log, from + i);
-	guard_cut_writes(c, from);
+	guard_truncate_writes(c, from);
 	c->io.write(c->io.arg, core_queue_disk_op(c, OP_WRITE, last), from, rows, n);
 	free(rows);
 }
@@ -173,19 +173,19 @@ static void append_held_entries(struct cons_core *c, uint64_t from)
 {
 	mlog_truncate_from(&c->log, from);
 	SW_ASSERT(from == mlog_last(&c->log) + 1);
-	if (c->unsent_from != 0 && from <= c->unsent_from && c->submitting == 0)
+	if (c->unsent_from != 0 && from <= c->unsent_from && c->n_submitted == 0)
 		c->unsent_from = 0;
-	for (size_t i = 0; i < c->n_held_rows; i++) {
-		mlog_append(&c->log, c->held_rows[i]);
-		check_voter_count_change(c, from + i, c->held_rows[i]);
-		if (c->held_rows[i]->type == CONS_BARRIER && c->submitting == 0 &&
+	for (size_t i = 0; i < c->n_held_entries; i++) {
+		mlog_append(&c->log, c->held_entries[i]);
+		check_voter_count_change(c, from + i, c->held_entries[i]);
+		if (c->held_entries[i]->type == CONS_BARRIER && c->n_submitted == 0 &&
 		    c->receiving == NULL && raft_state(&c->raft) == RAFT_LEADER)
-			c->barrier = from + i;
+			c->barrier_index = from + i;
 	}
-	c->n_held_rows = 0;
+	c->n_held_entries = 0;
 	if (c->hold_from == 0 || from < c->hold_from) {
 		c->hold_from = 0;
-		step_queue_rows(c, from);
+		step_queue_write(c, from);
 	} else if (raft_state(&c->raft) != RAFT_LEADER) {
 		/*
 		 * S12: we lost leadership while our write of a membership change was held back. The
@@ -195,7 +195,7 @@ static void append_held_entries(struct cons_core *c, uint64_t from)
 		uint64_t hold_from = c->hold_from;
 
 		c->hold_from = 0;
-		step_queue_rows(c, hold_from);
+		step_queue_write(c, hold_from);
 	}
 }
 
@@ -209,8 +209,8 @@ static void install_snapshot(struct cons_core *c)
 	for (size_t i = 0; i < c->n_ops; i++)
 		c->ops[i].superseded = c->ops[i].kind == OP_WRITE;
 	mlog_reset(&c->log, incoming->meta.index, incoming->meta.term);
-	c->io.install(c->io.arg, core_queue_disk_op(c, OP_INSTALL, incoming->meta.index),
-		      &incoming->meta, incoming->p, incoming->n);
+	c->io.snapshot_install(c->io.arg, core_queue_disk_op(c, OP_INSTALL, incoming->meta.index),
+			       &incoming->meta, incoming->p, incoming->n);
 }
 
 /* Handles the gain or loss of leadership, if there was one. */
@@ -222,42 +222,42 @@ static void check_leadership_change(struct cons_core *c)
 	if (is_leader == c->was_leader)
 		return;
 	c->was_leader = is_leader;
-	c->failover_due = 0;
+	c->failover_due_ms = 0;
 	if (!is_leader) {
-		c->barrier = 0;
+		c->barrier_index = 0;
 		c->unsent_from = 0;
 		transfer_stop_all(c);
 		return;
 	}
-	c->next_heartbeat = c->now + c->options.heartbeat_ms;
+	c->next_heartbeat_ms = c->now + c->options.heartbeat_ms;
 	/* S7: submit a barrier (the first entry of our term), unless raft has done so itself. */
-	if (c->barrier == 0 && guard_enabled(c, CONS_S7_BARRIER)) {
+	if (c->barrier_index == 0 && guard_enabled(c, CONS_S7_BARRIER)) {
 		static const uint8_t barrier_payload[8];
 
 		if (core_submit(c, CONS_BARRIER, barrier_payload, sizeof barrier_payload, &index) ==
 		    0)
-			c->barrier = index;
+			c->barrier_index = index;
 	}
 }
 
 static void apply_update(struct cons_core *c)
 {
-	struct raft_update u = c->held;
+	struct raft_update u = c->held_update;
 
-	if (c->held_rows != NULL) {
-		if (c->n_held_rows > 0)
+	if (c->held_entries != NULL) {
+		if (c->n_held_entries > 0)
 			append_held_entries(c, u.entries.index);
-		free(c->held_rows);
-		c->held_rows = NULL;
+		free(c->held_entries);
+		c->held_entries = NULL;
 	}
 	if ((u.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)
 		install_snapshot(c);
 	if ((u.flags & (RAFT_UPDATE_MESSAGES)) != 0)
 		for (unsigned i = 0; i < u.messages.n; i++)
 			send_message(c, &u.messages.batch[i]);
-	if (raft_commit_index(&c->raft) > c->commit)
-		c->commit = raft_commit_index(&c->raft);
-	c->submitting = 0;
+	if (raft_commit_index(&c->raft) > c->commit_index)
+		c->commit_index = raft_commit_index(&c->raft);
+	c->n_submitted = 0;
 	c->receiving = NULL;
 	check_leadership_change(c);
 }
@@ -279,11 +279,13 @@ static bool write_term(struct cons_core *c)
  */
 static void stall(struct cons_core *c)
 {
-	unsigned n = (c->held.flags & (RAFT_UPDATE_MESSAGES)) != 0 ? c->held.messages.n : 0;
+	unsigned n = (c->held_update.flags & (RAFT_UPDATE_MESSAGES)) != 0
+			     ? c->held_update.messages.n
+			     : 0;
 
 	c->stalled = true;
 	for (unsigned i = 0; i < n; i++) {
-		struct raft_message *m = &c->held.messages.batch[i];
+		struct raft_message *m = &c->held_update.messages.batch[i];
 
 		c->held_addresses = sw_strv_add(c->held_addresses, m->server_address ?: "");
 		m->server_address = c->held_addresses[i];
@@ -312,7 +314,7 @@ int core_step(struct cons_core *c, struct raft_event *ev)
 		return rc;
 	}
 	collect_entries(c, &u);
-	c->held = u;
+	c->held_update = u;
 	if ((u.flags & ((RAFT_UPDATE_CURRENT_TERM) | (RAFT_UPDATE_VOTED_FOR))) != 0 &&
 	    !write_term(c)) {
 		stall(c);

@@ -34,19 +34,19 @@ static void step_timeout(struct cons_core *c)
 static bool postpone_if_starved(struct cons_core *c)
 {
 	if (c->now < raft_timeout(&c->raft) + STARVED_MS ||
-	    c->stalled_timer_start == c->raft.election_timer_start)
+	    c->starved_timer_start_ms == c->raft.election_timer_start)
 		return false;
-	c->stalled_timer_start = c->raft.election_timer_start;
-	c->next_election = c->now + c->options.heartbeat_ms;
+	c->starved_timer_start_ms = c->raft.election_timer_start;
+	c->next_election_ms = c->now + c->options.heartbeat_ms;
 	return true;
 }
 
 static void tick_election(struct cons_core *c)
 {
-	if (c->now < raft_timeout(&c->raft) || c->now < c->next_election ||
+	if (c->now < raft_timeout(&c->raft) || c->now < c->next_election_ms ||
 	    raft_role(&c->raft) != RAFT_VOTER || postpone_if_starved(c))
 		return;
-	c->next_election = c->now + ELECTION_PAUSE_MS;
+	c->next_election_ms = c->now + ELECTION_PAUSE_MS;
 	/*
 	 * Guard S5 (see guards.c): libraft would let a sole voter lead again in its old term.
 	 * Restarting libraft begins a new term.
@@ -63,8 +63,8 @@ static void tick_election(struct cons_core *c)
  */
 static bool is_excluded(const struct cons_core *c)
 {
-	return c->up && !c->failed && !c->restarting && c->raft.configuration.n > 0 &&
-	       core_find_server(&c->raft.configuration, c->options.id) == NULL;
+	return c->started && !c->failed && !c->restarting && c->raft.configuration.n > 0 &&
+	       core_find_server(&c->raft.configuration, c->options.raft_id) == NULL;
 }
 
 /*
@@ -75,19 +75,19 @@ static void tick_removal_check(struct cons_core *c)
 {
 	struct cons_frame f = {.type = CONS_F_VOTE, .term = raft_current_term(&c->raft)};
 
-	if (!is_excluded(c) || c->now < c->next_removal_check)
+	if (!is_excluded(c) || c->now < c->next_removal_check_ms)
 		return;
-	c->next_removal_check = c->now + c->options.election_ms;
-	f.vote.candidate = c->options.id;
-	f.vote.last = raft_last_index(&c->raft);
-	f.vote.last_term = mlog_term(&c->log, f.vote.last);
-	f.vote.pre = true;
+	c->next_removal_check_ms = c->now + c->options.election_ms;
+	f.vote.candidate_id = c->options.raft_id;
+	f.vote.last_index = raft_last_index(&c->raft);
+	f.vote.last_term = mlog_term(&c->log, f.vote.last_index);
+	f.vote.pre_vote = true;
 	for (unsigned i = 0; i < c->raft.configuration.n; i++)
 		core_send(c, c->raft.configuration.servers[i].id,
 			  c->raft.configuration.servers[i].address, &f);
 }
 
-void cons_core_disowned(struct cons_core *c, uint64_t now)
+void cons_core_membership_revoked(struct cons_core *c, uint64_t now)
 {
 	c->now = now;
 	if (!c->failed)
@@ -102,14 +102,14 @@ static void tick_failover(struct cons_core *c)
 	bool pre_candidate =
 		raft_state(&c->raft) == RAFT_CANDIDATE && c->raft.candidate_state.in_pre_vote;
 
-	if (c->failover_due == 0 || c->now < c->failover_due)
+	if (c->failover_due_ms == 0 || c->now < c->failover_due_ms)
 		return;
-	c->failover_due = 0;
+	c->failover_due_ms = 0;
 	if ((!leaderless_follower && !pre_candidate) || core_is_sole_voter(c) ||
 	    raft_role(&c->raft) != RAFT_VOTER)
 		return;
 	if (++c->failover_tries < FAILOVER_TRIES)
-		c->failover_due = c->now + FAILOVER_RETRY_MS;
+		c->failover_due_ms = c->now + FAILOVER_RETRY_MS;
 	/* Backdate the election timer, so that libraft sees it as expired. */
 	c->raft.election_timer_start =
 		c->now > 2 * c->options.election_ms ? c->now - 2 * c->options.election_ms : 0;
@@ -122,7 +122,7 @@ static void tick_failover(struct cons_core *c)
  */
 static void extend_contact_deadline(struct cons_core *c)
 {
-	uint64_t late_ms = c->now - c->next_heartbeat;
+	uint64_t late_ms = c->now - c->next_heartbeat_ms;
 
 	if (late_ms >= STARVED_MS && c->raft.election_timer_start + late_ms <= c->now)
 		c->raft.election_timer_start += late_ms;
@@ -136,26 +136,26 @@ void cons_core_tick(struct cons_core *c, uint64_t now)
 	if (c->stalled) {
 		if (!step_resume(c))
 			return;
-		core_drain_ops(c);
+		core_finish_disk_ops(c);
 	}
-	if (c->up && !c->restarting && !c->stalled) {
+	if (c->started && !c->restarting && !c->stalled) {
 		if (raft_state(&c->raft) != RAFT_LEADER) {
 			tick_election(c);
-		} else if (c->now >= c->next_heartbeat) {
+		} else if (c->now >= c->next_heartbeat_ms) {
 			extend_contact_deadline(c);
-			c->next_heartbeat = c->now + c->options.heartbeat_ms;
+			c->next_heartbeat_ms = c->now + c->options.heartbeat_ms;
 			step_timeout(c);
 		}
 	}
-	if (c->up && !c->restarting && !c->stalled)
+	if (c->started && !c->restarting && !c->stalled)
 		tick_failover(c);
 	if (!c->stalled)
 		tick_removal_check(c);
-	if (c->up && !c->restarting && !c->stalled) {
+	if (c->started && !c->restarting && !c->stalled) {
 		transfer_tick(c);
 		members_tick(c);
 	}
-	core_settle(c);
+	core_after_event(c);
 }
 
 /* A non-voter never campaigns; libraft's timeout for it is always overdue, so it is ignored. */
@@ -166,7 +166,7 @@ static uint64_t next_election_due(const struct cons_core *c)
 
 	if (raft_role(r) != RAFT_VOTER)
 		return UINT64_MAX;
-	return due > c->next_election ? due : c->next_election;
+	return due > c->next_election_ms ? due : c->next_election_ms;
 }
 
 uint64_t cons_core_next_tick(const struct cons_core *c)
@@ -175,18 +175,18 @@ uint64_t cons_core_next_tick(const struct cons_core *c)
 
 	if (c->failed)
 		return UINT64_MAX;
-	if (c->stalled || c->restarting || !c->up)
+	if (c->stalled || c->restarting || !c->started)
 		return c->now + STALL_RETRY_MS;
-	next = c->was_leader ? c->next_heartbeat : next_election_due(c);
-	if (c->failover_due != 0 && c->failover_due < next)
-		next = c->failover_due;
-	if (c->hold_from != 0 && c->hold_deadline < next)
-		next = c->hold_deadline;
-	if (is_excluded(c) && c->next_removal_check < next)
-		next = c->next_removal_check;
-	due = transfer_next(c);
+	next = c->was_leader ? c->next_heartbeat_ms : next_election_due(c);
+	if (c->failover_due_ms != 0 && c->failover_due_ms < next)
+		next = c->failover_due_ms;
+	if (c->hold_from != 0 && c->hold_deadline_ms < next)
+		next = c->hold_deadline_ms;
+	if (is_excluded(c) && c->next_removal_check_ms < next)
+		next = c->next_removal_check_ms;
+	due = transfer_next_tick(c);
 	next = due < next ? due : next;
-	due = members_next(c);
+	due = members_next_tick(c);
 	return due < next ? due : next;
 }
 
@@ -196,14 +196,14 @@ void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id)
 	uint64_t rank = 0;
 
 	c->now = now;
-	if (c->failed || c->stalled || c->restarting || !c->up ||
+	if (c->failed || c->stalled || c->restarting || !c->started ||
 	    raft_state(&c->raft) != RAFT_FOLLOWER || c->raft.follower_state.current_leader.id != id)
 		return;
 	c->raft.follower_state.current_leader.id = 0;
-	for (unsigned i = 0; i < conf->n && conf->servers[i].id != c->options.id; i++)
+	for (unsigned i = 0; i < conf->n && conf->servers[i].id != c->options.raft_id; i++)
 		rank += conf->servers[i].role == RAFT_VOTER && conf->servers[i].id != id;
 	/* The voters campaign one after another, in order of rank, to avoid a split vote. */
-	c->failover_due = now + FAILOVER_BASE_MS + FAILOVER_RANK_MS * rank;
+	c->failover_due_ms = now + FAILOVER_BASE_MS + FAILOVER_RANK_MS * rank;
 	c->failover_tries = 0;
-	core_settle(c);
+	core_after_event(c);
 }

@@ -19,15 +19,16 @@ static struct snapshot_request *find_or_add_request(struct cons_core *c, uint64_
 	struct snapshot_request *free_slot = NULL;
 
 	for (size_t i = 0; i < CONS_MEMBERS_MAX; i++) {
-		if (c->snapshot_requests[i].id == peer)
+		if (c->snapshot_requests[i].peer_id == peer)
 			return &c->snapshot_requests[i];
 		/* The slots of removed members are reused. */
-		if (c->snapshot_requests[i].id == 0 ||
-		    core_find_server(&c->raft.configuration, c->snapshot_requests[i].id) == NULL)
+		if (c->snapshot_requests[i].peer_id == 0 ||
+		    core_find_server(&c->raft.configuration, c->snapshot_requests[i].peer_id) ==
+			    NULL)
 			free_slot = &c->snapshot_requests[i];
 	}
 	if (free_slot != NULL)
-		*free_slot = (struct snapshot_request){.id = peer};
+		*free_slot = (struct snapshot_request){.peer_id = peer};
 	return free_slot;
 }
 
@@ -42,7 +43,7 @@ static struct transfer **transfer_find(struct cons_core *c, uint64_t peer)
 {
 	struct transfer **link = &c->transfers;
 
-	while (*link != NULL && (*link)->peer != peer)
+	while (*link != NULL && (*link)->peer_id != peer)
 		link = &(*link)->next;
 	return link;
 }
@@ -51,10 +52,10 @@ static struct transfer **transfer_find(struct cons_core *c, uint64_t peer)
 static void transfer_stop(struct cons_core *c, struct transfer **link, uint64_t timeout_ms)
 {
 	struct transfer *t = *link;
-	struct snapshot_request *req = find_or_add_request(c, t->peer);
+	struct snapshot_request *req = find_or_add_request(c, t->peer_id);
 
 	if (req != NULL)
-		req->lost_at = c->now + timeout_ms;
+		req->deadline_ms = c->now + timeout_ms;
 	*link = t->next;
 	transfer_free(c, t);
 }
@@ -66,12 +67,12 @@ void transfer_stop_all(struct cons_core *c)
 	memset(c->snapshot_requests, 0, sizeof c->snapshot_requests);
 }
 
-uint64_t transfer_lost(struct cons_core *c, uint64_t peer)
+uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer)
 {
 	struct snapshot_request *req = find_or_add_request(c, peer);
 	uint64_t index;
 
-	if (req == NULL || req->index == 0 || c->now < req->lost_at ||
+	if (req == NULL || req->index == 0 || c->now < req->deadline_ms ||
 	    *transfer_find(c, peer) != NULL)
 		return 0;
 	index = req->index;
@@ -79,7 +80,7 @@ uint64_t transfer_lost(struct cons_core *c, uint64_t peer)
 	return index;
 }
 
-void transfer_matched(struct cons_core *c, uint64_t peer, uint64_t index)
+void transfer_record_match(struct cons_core *c, uint64_t peer, uint64_t index)
 {
 	struct snapshot_request *req = find_or_add_request(c, peer);
 
@@ -89,27 +90,28 @@ void transfer_matched(struct cons_core *c, uint64_t peer, uint64_t index)
 
 static void transfer_send(struct cons_core *c, struct transfer *t)
 {
-	size_t chunk_len = t->size - t->offset < c->options.chunk ? (size_t)(t->size - t->offset)
-								  : c->options.chunk;
+	size_t chunk_len = t->size - t->offset < c->options.chunk_bytes
+				   ? (size_t)(t->size - t->offset)
+				   : c->options.chunk_bytes;
 	struct cons_frame f = {.type = CONS_F_SNAPSHOT, .term = raft_current_term(&c->raft)};
 	sw_autofree uint8_t *p = sw_alloc(chunk_len + 1);
 
 	t->sent_ms = c->now;
-	if (c->snap.index != t->index)
+	if (c->snapshot.index != t->index)
 		return; /* a newer snapshot has replaced it: transfer_tick ends the transfer */
 	if (chunk_len > 0 &&
 	    c->io.snapshot_read(c->io.arg, t->snapshot, t->offset, p, chunk_len) != chunk_len)
 		return;
 	f.snapshot.index = t->index;
-	f.snapshot.last_term = c->snap.term;
-	f.snapshot.conf_index = c->snap.conf_index;
-	f.snapshot.conf = c->snap.conf;
-	f.snapshot.conf_n = (uint32_t)c->snap.conf_n;
+	f.snapshot.last_term = c->snapshot.term;
+	f.snapshot.conf_index = c->snapshot.conf_index;
+	f.snapshot.conf = c->snapshot.conf;
+	f.snapshot.conf_len = (uint32_t)c->snapshot.conf_len;
 	f.snapshot.total = t->size;
 	f.snapshot.offset = t->offset;
 	f.snapshot.p = p;
 	f.snapshot.n = (uint32_t)chunk_len;
-	core_send(c, t->peer, t->address, &f);
+	core_send(c, t->peer_id, t->address, &f);
 }
 
 void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uint64_t index)
@@ -128,10 +130,10 @@ void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uin
 		return;
 	if (*link != NULL)
 		transfer_stop(c, link, 0);
-	if (c->snap.index != index)
+	if (c->snapshot.index != index)
 		return;
 	t = sw_new(struct transfer);
-	t->peer = peer;
+	t->peer_id = peer;
 	t->index = index;
 	t->started_ms = c->now;
 	strncpy(t->address, address, sizeof t->address - 1);
@@ -145,14 +147,14 @@ void transfer_begin(struct cons_core *c, uint64_t peer, const char *address, uin
 	transfer_send(c, t);
 }
 
-void transfer_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f)
+void transfer_on_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f)
 {
 	struct transfer **link = transfer_find(c, from);
 	struct transfer *t = *link;
 
 	if (t == NULL || t->index != f->ack.index || f->term != raft_current_term(&c->raft))
 		return;
-	if (f->ack.have >= t->size) {
+	if (f->ack.received_bytes >= t->size) {
 		transfer_stop(c, link, RESULT_TIMEOUT_MS);
 		return;
 	}
@@ -160,11 +162,11 @@ void transfer_ack(struct cons_core *c, uint64_t from, const struct cons_frame *f
 	 * A late acknowledgement of an earlier chunk is no reason to send again. If the peer keeps
 	 * reporting an earlier offset, it has restarted and lost the chunks that it had.
 	 */
-	if (f->ack.have < t->offset && c->now < t->sent_ms + CHUNK_RETRY_MS)
+	if (f->ack.received_bytes < t->offset && c->now < t->sent_ms + CHUNK_RETRY_MS)
 		return;
-	if (f->ack.have == t->offset)
+	if (f->ack.received_bytes == t->offset)
 		return;
-	t->offset = f->ack.have;
+	t->offset = f->ack.received_bytes;
 	transfer_send(c, t);
 }
 
@@ -175,9 +177,9 @@ void transfer_tick(struct cons_core *c)
 	while (*link != NULL) {
 		struct transfer *t = *link;
 
-		if (raft_state(&c->raft) != RAFT_LEADER || c->snap.index != t->index ||
-		    core_find_server(&c->raft.configuration, t->peer) == NULL ||
-		    c->now >= t->started_ms + c->options.install_ms) {
+		if (raft_state(&c->raft) != RAFT_LEADER || c->snapshot.index != t->index ||
+		    core_find_server(&c->raft.configuration, t->peer_id) == NULL ||
+		    c->now >= t->started_ms + c->options.install_timeout_ms) {
 			transfer_stop(c, link, 0);
 			continue;
 		}
@@ -188,7 +190,7 @@ void transfer_tick(struct cons_core *c)
 	}
 }
 
-uint64_t transfer_next(const struct cons_core *c)
+uint64_t transfer_next_tick(const struct cons_core *c)
 {
 	uint64_t next = UINT64_MAX;
 
@@ -213,14 +215,14 @@ static void incoming_begin(struct cons_core *c, uint64_t from, const struct cons
 
 	incoming_free(c->incoming);
 	c->incoming = incoming;
-	incoming->from = from;
+	incoming->leader_id = from;
 	incoming->term = f->term;
 	incoming->total = (size_t)f->snapshot.total;
 	incoming->meta.index = f->snapshot.index;
 	incoming->meta.term = f->snapshot.last_term;
 	incoming->meta.conf_index = f->snapshot.conf_index;
-	incoming->meta.conf = sw_memdup(f->snapshot.conf, f->snapshot.conf_n);
-	incoming->meta.conf_n = f->snapshot.conf_n;
+	incoming->meta.conf = sw_memdup(f->snapshot.conf, f->snapshot.conf_len);
+	incoming->meta.conf_len = f->snapshot.conf_len;
 }
 
 /* Passes the complete snapshot to raft as an InstallSnapshot message. */
@@ -237,7 +239,8 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 	m.install_snapshot.last_index = incoming->meta.index;
 	m.install_snapshot.last_term = incoming->meta.term;
 	m.install_snapshot.conf_index = incoming->meta.conf_index;
-	if (!core_decode_conf(incoming->meta.conf, incoming->meta.conf_n, &m.install_snapshot.conf))
+	if (!core_decode_conf(incoming->meta.conf, incoming->meta.conf_len,
+			      &m.install_snapshot.conf))
 		return;
 	m.install_snapshot.data.base = raft_malloc(1); /* a placeholder: raft only frees it */
 	m.install_snapshot.data.len = 1;
@@ -248,7 +251,7 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 	 * written), we must free the message's configuration and data. Otherwise raft has freed
 	 * them.
 	 */
-	if (c->installing || (c->stalled && (c->held.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)) {
+	if (c->installing || (c->stalled && (c->held_update.flags & (RAFT_UPDATE_SNAPSHOT)) != 0)) {
 		raft_configuration_close(&m.install_snapshot.conf);
 		raft_free(m.install_snapshot.data.base);
 	}
@@ -258,8 +261,8 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 	}
 }
 
-void incoming_chunk(struct cons_core *c, uint64_t from, const char *address,
-		    const struct cons_frame *f)
+void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
+		       const struct cons_frame *f)
 {
 	struct cons_frame ack = {.type = CONS_F_SNAPSHOT_ACK, .term = f->term};
 	struct incoming_snapshot *incoming = c->incoming;
@@ -268,20 +271,20 @@ void incoming_chunk(struct cons_core *c, uint64_t from, const char *address,
 	 * S8: incoming chunks are dropped while a received snapshot is being installed, or one that
 	 * we took is being committed to disk.
 	 */
-	if (c->installing || c->snapshot_committing)
+	if (c->installing || c->committing_snapshot)
 		return;
-	if (f->snapshot.index <= c->commit) {
+	if (f->snapshot.index <= c->commit_index) {
 		/*
 		 * We already have everything in this snapshot, so acknowledge all of it. The
 		 * leader's raft finds out when we answer its next heartbeat, which refers to this
 		 * index.
 		 */
 		ack.ack.index = f->snapshot.index;
-		ack.ack.have = f->snapshot.total;
+		ack.ack.received_bytes = f->snapshot.total;
 		core_send(c, from, address, &ack);
 		return;
 	}
-	if (incoming == NULL || incoming->from != from || incoming->term != f->term ||
+	if (incoming == NULL || incoming->leader_id != from || incoming->term != f->term ||
 	    incoming->meta.index != f->snapshot.index || incoming->total != f->snapshot.total) {
 		incoming_begin(c, from, f);
 		incoming = c->incoming;
@@ -292,7 +295,7 @@ void incoming_chunk(struct cons_core *c, uint64_t from, const char *address,
 		incoming->n += f->snapshot.n;
 	}
 	ack.ack.index = f->snapshot.index;
-	ack.ack.have = incoming->n;
+	ack.ack.received_bytes = incoming->n;
 	core_send(c, from, address, &ack);
 	if (incoming->n == incoming->total)
 		incoming_deliver(c, from, address);

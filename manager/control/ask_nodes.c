@@ -13,7 +13,7 @@ static void drop_pending(struct ctl_ask *ask)
 {
 	struct sw_closer *closer = &ask->control->closer;
 
-	if (--ask->pending > 0)
+	if (--ask->n_pending > 0)
 		return;
 	if (ask->stream != NULL) {
 		rpc_stream_set_ops(ask->stream, NULL, NULL);
@@ -43,7 +43,7 @@ static void ask_node(struct ctl_ask *ask, size_t index, const Pb__Node *n)
 {
 	ProtobufCMessage *request = ask->build_request(ask, index, n);
 	struct sw_error err;
-	struct rpc_channel *agent = control_agent(ask->control, n->id, &err);
+	struct rpc_channel *agent = control_agent_channel(ask->control, n->id, &err);
 
 	if (agent == NULL) {
 		ask->on_reply(ask, index, NULL, err.msg);
@@ -51,8 +51,8 @@ static void ask_node(struct ctl_ask *ask, size_t index, const Pb__Node *n)
 		struct node_call *call = sw_new(struct node_call);
 
 		*call = (struct node_call){ask, index};
-		ask->pending++;
-		rpc_unary(agent, ask->method, request, ask->wait_ms, ask_on_reply, call);
+		ask->n_pending++;
+		rpc_unary(agent, ask->method, request, ask->timeout_ms, ask_on_reply, call);
 	}
 	msg_free(request);
 }
@@ -64,23 +64,23 @@ static void ask_on_end(struct rpc_stream *s, const struct sw_error *status, void
 	((struct ctl_ask *)arg)->stream = NULL;
 }
 
-void ctl_ask_all(struct control *c, struct rpc_stream *s, struct ctl_ask *ask)
+void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_ask *ask)
 {
 	static const struct rpc_stream_ops ops = {.on_end = ask_on_end};
 	struct store_iter it = {0};
 	sw_auto(omap) struct omap chosen = {0};
 	size_t index = 0;
 
-	for (size_t i = 0; i < ask->n_nodes; i++)
-		omap_set(&chosen, omap_id(ask->nodes[i]), ask);
+	for (size_t i = 0; i < ask->n_node_ids; i++)
+		omap_set(&chosen, omap_id(ask->node_ids[i]), ask);
 	ask->control = c;
 	ask->stream = s;
-	ask->pending = 1; /* delays the reply until all requests have been sent */
+	ask->n_pending = 1; /* delays the reply until all requests have been sent */
 	sw_closer_hold(&c->closer);
 	rpc_stream_set_ops(s, &ops, ask);
 	for (const struct store_head *node;
 	     (node = store_next(c->env.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (ask->n_nodes == 0 || omap_has(&chosen, omap_id(node->id)))
+		if (ask->n_node_ids == 0 || omap_has(&chosen, omap_id(node->id)))
 			ask_node(ask, index++, (const Pb__Node *)node);
 	drop_pending(ask);
 }

@@ -79,11 +79,11 @@ static void pack_head(struct control *c, const Pb__Cluster *cluster, ProtobufCBi
 	head.ca_key = cluster->ca_key;
 	head.ca_cert = cluster->ca_cert;
 	head.saved_ms = sw_wall_ms();
-	head.n_managers = c->env.managers(c->env.arg, statuses, SW_COUNT(statuses));
+	head.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
 	for (size_t i = 0; i < head.n_managers; i++)
 		managers[i] = statuses[i].address;
 	head.managers = managers;
-	c->env.newest(c->env.arg, &head.term, &last_index);
+	c->env.get_last_entry(c->env.arg, &head.term, &last_index);
 	ret->len = msg_pack(&head.base, &ret->data);
 }
 
@@ -136,7 +136,7 @@ void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	pb__backup_part__init(&b->part);
 	b->part.data.data = b->data;
 	rpc_stream_set_ops(s, &backup_ops, b);
-	c->env.barrier(c->env.arg, backup_on_barrier, b);
+	c->env.read_barrier(c->env.arg, backup_on_barrier, b);
 }
 
 /*

@@ -22,8 +22,8 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 	if (index >= CLUSTER_WEBHOOKS_MAX)
 		return sw_fail(err, SW_EINVAL, "%zu webhooks: expected at most %d", c->n_webhooks,
 			       CLUSTER_WEBHOOKS_MAX);
-	if ((sw_is_empty(sw_after(w->url, "http://")) &&
-	     sw_is_empty(sw_after(w->url, "https://"))) ||
+	if ((sw_is_empty(sw_skip_prefix(w->url, "http://")) &&
+	     sw_is_empty(sw_skip_prefix(w->url, "https://"))) ||
 	    strlen(w->url) > MAX_URL_LEN || strpbrk(w->url, " \t\r\n") != NULL)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\": expected an http or https URL",
 			       w->url);
@@ -96,8 +96,8 @@ uint64_t ctl_longest_cert_ms(const Pb__Cluster *c)
 static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *next,
 				  bool *ret_unchanged, struct sw_error *err)
 {
-	Pb__Cluster *copy = (Pb__Cluster *)ctl_public_copy(PB__KIND__KIND_CLUSTER,
-							   (const struct store_head *)old);
+	Pb__Cluster *copy = (Pb__Cluster *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
+							     (const struct store_head *)old);
 	bool allowed;
 
 	*ret_unchanged = msg_equal(&copy->base, &next->base);

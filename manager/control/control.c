@@ -8,10 +8,10 @@ static void control_on_change(void *arg, const struct store_change *change, uint
 {
 	struct control *c = arg;
 
-	ctl_watch_change(c, change, index);
-	ctl_writes_changed(c, change->kind);
+	ctl_watch_on_change(c, change, index);
+	ctl_writes_on_change(c, change->kind);
 	if (change->kind == PB__KIND__KIND_TASK || change->kind == PB__KIND__KIND_NODE)
-		ctl_logs_changed(c);
+		ctl_logs_on_change(c);
 }
 
 static void control_on_reset(void *arg)
@@ -37,7 +37,7 @@ struct control *control_new(const struct control_env *env)
 static void control_on_closed(struct sw_closer *closer)
 {
 	struct control *c = container_of(closer, struct control, closer);
-	void (*cb)(void *) = c->closed;
+	void (*cb)(void *) = c->on_closed;
 	void *arg = c->closed_arg;
 
 	free(c);
@@ -46,12 +46,12 @@ static void control_on_closed(struct sw_closer *closer)
 
 void control_free(struct control *c, void (*cb)(void *), void *arg)
 {
-	c->closed = cb;
+	c->on_closed = cb;
 	c->closed_arg = arg;
 	store_unwatch(c->env.store, &c->watcher);
 	ctl_watch_reset(c);
 	control_end_overviews(c);
-	ctl_close_agents(c);
+	ctl_close_agent_channels(c);
 	ctl_writes_close(c);
 	ctl_logs_close(c);
 	sw_closer_close(&c->closer, control_on_closed);

@@ -20,18 +20,18 @@ struct control_env {
 	struct leader *leader;
 	struct proposer proposer;
 	/** Fills `out` with the members of the Raft group, and returns their number. */
-	size_t (*managers)(void *arg, Pb__ManagerStatus *out, size_t cap);
+	size_t (*list_managers)(void *arg, Pb__ManagerStatus *out, size_t cap);
 	/** Returns the channel to the leader, like rpc_server_options.leader. May be NULL. */
 	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
 	/** Gets the term and index of the last entry in this manager's log, committed or not. */
-	void (*newest)(void *arg, uint64_t *ret_term, uint64_t *ret_index);
+	void (*get_last_entry)(void *arg, uint64_t *ret_term, uint64_t *ret_index);
 	/** Restarts this manager as the only member of a new Raft group. */
 	int (*recover)(void *arg, struct sw_error *err);
 	/** Linearizable read: cb is called when the state includes every acknowledged write. */
-	void (*barrier)(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg);
+	void (*read_barrier)(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg);
 	/** Finds a time zone by name, or returns NULL. The caller must not free the result. */
-	const struct sw_zone *(*zone)(void *arg, const char *name);
-	uint64_t self_node; /* this manager's node */
+	const struct sw_zone *(*find_zone)(void *arg, const char *name);
+	uint64_t self_node_id; /* this manager's node */
 	uv_loop_t *loop;
 	struct rpc_tls *tls; /* for calls to agents */
 	void *arg;
@@ -49,7 +49,8 @@ void control_free(struct control *c, void (*cb)(void *), void *arg);
  * Returns the channel to a node's agent; the caller must not close it. Returns NULL if there is
  * none; the error then completes a sentence about the node ("is down").
  */
-struct rpc_channel *control_agent(struct control *c, uint64_t node_id, struct sw_error *err);
+struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id,
+					  struct sw_error *err);
 
 /** The methods for the server, whose handler argument must be the struct control. */
 extern const struct rpc_method control_methods[];

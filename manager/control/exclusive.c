@@ -56,11 +56,11 @@ static bool claims_resources(const struct store_tx *tx)
 	const struct store_head *next;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &id, &next))
+	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &next))
 		if (claims_port_or_address(store_service(s, id), (const Pb__Service *)next))
 			return true;
 	it = (struct store_iter){0};
-	while (store_tx_next(tx, PB__KIND__KIND_NETWORK, &it, &id, &next))
+	while (store_tx_next_edit(tx, PB__KIND__KIND_NETWORK, &it, &id, &next))
 		if (claims_subnet(store_network(s, id), (const Pb__Network *)next))
 			return true;
 	it = (struct store_iter){0};
@@ -68,7 +68,7 @@ static bool claims_resources(const struct store_tx *tx)
 	 * A stack that is created from an object's label (stack_label.c) has generation 0. Two
 	 * concurrent writes with the same label would each create that stack.
 	 */
-	while (store_tx_next(tx, PB__KIND__KIND_STACK, &it, &id, &next))
+	while (store_tx_next_edit(tx, PB__KIND__KIND_STACK, &it, &id, &next))
 		if (next != NULL && store_stack(s, id) == NULL &&
 		    ((const Pb__Stack *)next)->generation == 0)
 			return true;
@@ -85,7 +85,7 @@ bool ctl_is_exclusive(const struct store_tx *tx)
 		const struct store_head *next;
 		uint64_t id;
 
-		while (store_tx_next(tx, referenced_kinds[k], &it, &id, &next))
+		while (store_tx_next_edit(tx, referenced_kinds[k], &it, &id, &next))
 			if (is_removed_or_replaced(
 				    referenced_kinds[k],
 				    store_get(store_tx_store(tx), referenced_kinds[k], id), next))

@@ -60,7 +60,7 @@ static Pb__ExplainRefusal *find_or_add_refusal(Pb__ExplainTask *task, const stru
 			return task->refusals[i];
 	refusal = msg_new(&pb__explain_refusal__descriptor);
 	refusal->reason = sw_strdup(a->reason);
-	refusal->wanted = a->wanted != NULL ? msg_clone(&a->wanted->base) : NULL;
+	refusal->wanted = a->requested != NULL ? msg_clone(&a->requested->base) : NULL;
 	refusal->nodes = sw_new_n(Pb__ExplainNode *, NODES_PER_REASON + 1);
 	msg_add(&task->refusals, &task->n_refusals, refusal);
 	return refusal;
@@ -247,7 +247,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 	struct omap running_by_slot = {0}; /* slot_key -> its running task */
 	size_t n_running = 0, n_live = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(c->env.store, s->id, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;) {
 		n_live += task_is_live(t);
 		if (is_running(t)) {
 			if (n_running++ < TASKS_MAX)
@@ -265,7 +265,7 @@ static void explain_service(struct control *c, Pb__ExplainReply *reply, const Pb
 		add_line(reply, "  %s", s->update->message);
 	explain_job(reply, s);
 	it = (struct store_iter){0};
-	for (const Pb__Task *t; (t = store_next_of_service(c->env.store, s->id, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(c->env.store, s->id, &it)) != NULL;)
 		if (needs_explaining(s, t, omap_get(&running_by_slot, slot_key(t))))
 			add_task(c, reply, t);
 	omap_fini(&running_by_slot);
@@ -293,7 +293,7 @@ static void find_replacements(const struct store *store, Pb__ExplainReply *reply
 			continue;
 		service_id = it.key.a;
 		for (const Pb__Task *t;
-		     (t = store_next_of_service(store, service_id, &tasks)) != NULL;) {
+		     (t = store_next_service_task(store, service_id, &tasks)) != NULL;) {
 			Pb__ExplainTask *lost = omap_get(&slots, omap_pair(service_id, t->slot));
 
 			if (lost != NULL && is_running(t))
@@ -313,7 +313,7 @@ static void explain_node(const struct store *store, Pb__ExplainReply *reply, con
 		add_line(reply, "  %s", n->message);
 	if (n->description != NULL && n->description->trouble[0] != 0)
 		add_line(reply, "  %s", n->description->trouble);
-	for (const Pb__Task *t; (t = store_next_of_node(store, n->id, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_node_task(store, n->id, &it)) != NULL;)
 		if (!task_is_dead(t) && reply->n_tasks < TASKS_MAX)
 			msg_add(&reply->tasks, &reply->n_tasks, describe_task(store, t));
 		else

@@ -97,17 +97,17 @@ enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Ki
 	const Pb__Secret *old;
 	uint64_t id;
 
-	if (ctl_find_named(tx, kind, s->name, &id) != 0) {
+	if (ctl_find_by_name(tx, kind, s->name, &id) != 0) {
 		*ret_id = create_file_object(c, tx, kind, spec, stack_id);
 		return CTL_FILE_CREATED;
 	}
 	*ret_id = id;
 	old = store_tx_get(tx, kind, id);
 	if (msg_equal(&old->spec->base, spec))
-		return CTL_FILE_SAME;
+		return CTL_FILE_UNCHANGED;
 	if (same_content(old->spec, s)) {
 		update_labels(tx, kind, id, spec);
-		return CTL_FILE_LABELED;
+		return CTL_FILE_RELABELED;
 	}
 	stack_id = old->stack_id;
 	ctl_retire_file(tx, kind, id);

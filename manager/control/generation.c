@@ -41,17 +41,17 @@ static void replace_data_with_ids(const struct store_tx *tx, Pb__StackGeneration
 	g->n_config_ids = s->n_configs;
 	for (size_t i = 0; i < s->n_secrets; i++) {
 		wipe_data(&s->secrets[i]->data);
-		(void)ctl_find_named(tx, PB__KIND__KIND_SECRET, s->secrets[i]->name,
-				     &g->secret_ids[i]);
+		(void)ctl_find_by_name(tx, PB__KIND__KIND_SECRET, s->secrets[i]->name,
+				       &g->secret_ids[i]);
 	}
 	for (size_t i = 0; i < s->n_configs; i++) {
 		wipe_data(&s->configs[i]->data);
-		(void)ctl_find_named(tx, PB__KIND__KIND_CONFIG, s->configs[i]->name,
-				     &g->config_ids[i]);
+		(void)ctl_find_by_name(tx, PB__KIND__KIND_CONFIG, s->configs[i]->name,
+				       &g->config_ids[i]);
 	}
 }
 
-void ctl_keep_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
+void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
 			 uint64_t generation, const Pb__StackSpec *spec)
 {
 	Pb__StackGeneration *g = sw_new(Pb__StackGeneration);

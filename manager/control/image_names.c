@@ -87,7 +87,7 @@ static void remove_reassigned_names(const struct image_names *n, struct store_tx
 	image->n_names = n_kept;
 }
 
-void image_names_put(struct image_names *n, struct store_tx *tx, bool keep_existing)
+void image_names_apply(struct image_names *n, struct store_tx *tx, bool keep_existing)
 {
 	struct omap_iter names = omap_begin(&n->names);
 	struct store_iter it = {0};

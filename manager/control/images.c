@@ -33,7 +33,7 @@ enum { FIND_BYTES_MAX = 4096 };
  */
 static uint64_t image_row_id(const char *image_id)
 {
-	const char *hex = sw_after(image_id, "sha256:");
+	const char *hex = sw_skip_prefix(image_id, "sha256:");
 	uint8_t raw[8];
 	uint64_t n = 0;
 
@@ -182,7 +182,7 @@ int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufC
 	names = image_names_new();
 	for (size_t i = 0; i < r->n_names; i++)
 		image_names_add(names, r->names[i], id);
-	image_names_put(names, tx, /* keep_existing */ false);
+	image_names_apply(names, tx, /* keep_existing */ false);
 	image_names_free(names);
 	return 0;
 }
@@ -254,7 +254,7 @@ static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 		     j++)
 			image_names_add(names, change->names[j], id);
 	}
-	image_names_put(names, tx, /* keep_existing */ r->full);
+	image_names_apply(names, tx, /* keep_existing */ r->full);
 	image_names_free(names);
 }
 
@@ -381,7 +381,7 @@ static bool node_runs_image(const struct store *s, uint64_t node_id, const Pb__I
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t; (t = store_next_of_node(s, node_id, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_node_task(s, node_id, &it)) != NULL;) {
 		const Pb__Revision *r = store_revision(s, t->revision_id);
 		const char *name =
 			r != NULL && r->task->container != NULL ? r->task->container->image : "";
@@ -393,7 +393,7 @@ static bool node_runs_image(const struct store *s, uint64_t node_id, const Pb__I
 	return false;
 }
 
-bool ctl_may_have_image(const struct store *s, uint64_t node_id, const char *image_id)
+bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *image_id)
 {
 	const Pb__Image *image = store_image(s, image_row_id(image_id));
 	const Pb__Node *n = store_node(s, node_id);
@@ -414,8 +414,8 @@ static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage 
 	const Pb__ImageAccess *request = (const Pb__ImageAccess *)m;
 	Pb__ImageAccessReply r = PB__IMAGE_ACCESS_REPLY__INIT;
 
-	r.may = ctl_may_have_image(((struct control *)arg)->env.store, request->node_id,
-				   request->image_id);
+	r.may = ctl_may_fetch_image(((struct control *)arg)->env.store, request->node_id,
+				    request->image_id);
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -488,7 +488,7 @@ static size_t count_node_tasks(const struct store *s, uint64_t node_id)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_node(s, node_id, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_node_task(s, node_id, &it)) != NULL;)
 		n += t->desired == PB__TASK_STATE__TASK_RUNNING;
 	return n;
 }
@@ -526,12 +526,12 @@ static const Pb__Node *choose_build_node(struct control *c, const char *ref, str
 	return best;
 }
 
-struct rpc_channel *ctl_agent_channel(struct control *c, const Pb__Node *n)
+struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n)
 {
 	sw_autofree char *address =
 		sw_asprintf("%s:%u", n->description->address, n->description->peer_port);
 	sw_autofree char *key = sw_asprintf("%s %s", address, sw_id(n->id).s);
-	struct rpc_channel *ch = sw_strmap_get(&c->agents, key);
+	struct rpc_channel *ch = sw_strmap_get(&c->agent_channels, key);
 	const struct rpc_channel_options options = {.address = address,
 						    .tls = c->env.tls,
 						    .connect_ms = 3000,
@@ -541,17 +541,17 @@ struct rpc_channel *ctl_agent_channel(struct control *c, const Pb__Node *n)
 
 	if (ch == NULL) {
 		ch = rpc_channel_new(c->env.loop, &options);
-		sw_strmap_set(&c->agents, key, ch);
+		sw_strmap_set(&c->agent_channels, key, ch);
 	}
 	return ch;
 }
 
-void ctl_close_agents(struct control *c)
+void ctl_close_agent_channels(struct control *c)
 {
-	for (size_t i = 0; i < c->agents.n; i++)
-		rpc_channel_close(c->agents.entries[i].value, NULL, NULL);
-	sw_strmap_fini(&c->agents, NULL);
-	c->agents = (struct sw_strmap){0};
+	for (size_t i = 0; i < c->agent_channels.n; i++)
+		rpc_channel_close(c->agent_channels.entries[i].value, NULL, NULL);
+	sw_strmap_fini(&c->agent_channels, NULL);
+	c->agent_channels = (struct sw_strmap){0};
 }
 
 /*
@@ -570,7 +570,7 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	else
 		n = choose_build_node(c, r->start->node, &err);
 	if (n != NULL) {
-		rpc_forward(s, ctl_agent_channel(c, n), m);
+		rpc_forward(s, ctl_get_or_open_channel(c, n), m);
 		return;
 	}
 	rpc_stream_set_ops(s, NULL, NULL);

@@ -10,19 +10,20 @@ struct control {
 	struct control_env env;
 	struct store_watcher watcher;
 	struct sw_closer closer;
-	struct sw_later later; /* retries the waiting writes */
+	struct sw_later writes_later; /* retries the waiting writes */
 	/* fails waiting writes just before their deadline, so that callers learn the reason */
 	struct sw_timer poll_timer;
-	struct sw_list waiting;   /* writes that wait for the state to change, or for their turn */
-	size_t proposed;          /* number of writes in flight */
-	const void *exclusive;    /* the write that the others wait for (exclusive.c) */
-	struct sw_list watches;   /* open Watch streams */
-	struct sw_list overviews; /* open Overview streams */
-	struct sw_list logs;      /* list of struct log_reader */
-	struct sw_later logs_later; /* opens log streams after tasks or nodes have changed */
-	struct sw_timer logs_retry; /* reopens broken log streams */
-	struct sw_strmap agents;    /* "ADDRESS NODE_ID" -> struct rpc_channel */
-	void (*closed)(void *);
+	struct sw_list
+		waiting_writes; /* writes that wait for the state to change, or for their turn */
+	size_t n_proposed;      /* number of writes in flight */
+	const void *exclusive_write;     /* the write that the others wait for (exclusive.c) */
+	struct sw_list watches;          /* open Watch streams */
+	struct sw_list overviews;        /* open Overview streams */
+	struct sw_list log_readers;      /* list of struct log_reader */
+	struct sw_later logs_later;      /* opens log streams after tasks or nodes have changed */
+	struct sw_timer logs_retry;      /* reopens broken log streams */
+	struct sw_strmap agent_channels; /* "ADDRESS NODE_ID" -> struct rpc_channel */
+	void (*on_closed)(void *);
 	void *closed_arg;
 };
 
@@ -43,7 +44,7 @@ void ctl_write_start(struct control *c, struct rpc_stream *s, const ProtobufCMes
 		     const struct ctl_write *w);
 void ctl_writes_init(struct control *c);
 /** Retries the writes that may be waiting for an object of this kind to change. */
-void ctl_writes_changed(struct control *c, Pb__Kind kind);
+void ctl_writes_on_change(struct control *c, Pb__Kind kind);
 void ctl_writes_close(struct control *c);
 uint64_t ctl_new_id(struct control *c);
 
@@ -51,7 +52,7 @@ uint64_t ctl_new_id(struct control *c);
 void ctl_logs_init(struct control *c);
 void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Call this when a task or a node has changed. */
-void ctl_logs_changed(struct control *c);
+void ctl_logs_on_change(struct control *c);
 void ctl_logs_close(struct control *c);
 
 /* exclusive.c */
@@ -68,14 +69,14 @@ int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
 
 /* images.c */
 /** The channel to the node's agent. The node must have an address and a port. */
-struct rpc_channel *ctl_agent_channel(struct control *c, const Pb__Node *n);
-/** Closes all channels that ctl_agent_channel has opened. */
-void ctl_close_agents(struct control *c);
+struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n);
+/** Closes all channels that ctl_get_or_open_channel has opened. */
+void ctl_close_agent_channels(struct control *c);
 /** Finds an image by full name, "repository@digest" or ID; returns NULL if no node has it. */
 const Pb__Image *ctl_find_image(const struct store *s, const char *name);
 
 /** Whether the node may fetch the image from another node. */
-bool ctl_may_have_image(const struct store *s, uint64_t node_id, const char *image_id);
+bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *image_id);
 
 /* image_names.c */
 struct image_names;
@@ -89,22 +90,22 @@ void image_names_add(struct image_names *n, const char *text, uint64_t image_id)
  * `keep_existing` is set, a name that another image already has stays with that image. Makes a
  * single pass over the images, regardless of the number of names.
  */
-void image_names_put(struct image_names *n, struct store_tx *tx, bool keep_existing);
+void image_names_apply(struct image_names *n, struct store_tx *tx, bool keep_existing);
 
 /* resolve.c */
 void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* ask_nodes.c */
 /**
- * A request that is sent to all nodes' agents in parallel. The replies that arrive within `wait_ms`
- * make up the result. Once `reply` has been sent, both it and this struct are freed, so an
- * enclosing struct must have this one as its first member.
+ * A request that is sent to all nodes' agents in parallel. The replies that arrive within
+ * `timeout_ms` make up the result. Once `reply` has been sent, both it and this struct are freed,
+ * so an enclosing struct must have this one as its first member.
  */
 struct ctl_ask {
 	const struct rpc_method *method; /* the method to call on the agents */
-	uint64_t wait_ms;
-	const uint64_t *nodes; /* the nodes to ask; all nodes if n_nodes is 0 */
-	size_t n_nodes;
+	uint64_t timeout_ms;
+	const uint64_t *node_ids; /* the nodes to ask; all nodes if n_node_ids is 0 */
+	size_t n_node_ids;
 	ProtobufCMessage *reply; /* the reply that the caller will get */
 	/**
 	 * Creates a node's request, which ask_nodes.c frees. `index` is the node's position,
@@ -120,9 +121,9 @@ struct ctl_ask {
 	/* for ask_nodes.c only */
 	struct control *control;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
-	size_t pending;
+	size_t n_pending;
 };
-void ctl_ask_all(struct control *c, struct rpc_stream *s, struct ctl_ask *takes_ask);
+void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_ask *takes_ask);
 
 /* net_check.c */
 void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -136,9 +137,9 @@ enum { CTL_PROBES_MAX = 80000 };
  */
 int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetCheckReply *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** Builds the request for plan->nodes[node_index]. The caller frees it. */
-Pb__ProbeRequest *ctl_build_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
-					  size_t node_index);
+/** Builds the request for plan->node_ids[node_index]. The caller frees it. */
+Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
+					size_t node_index);
 
 /* cluster.c */
 /** The longest lifetime of any certificate issued so far. */
@@ -162,9 +163,9 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /**
  * Returns a copy of the object without its secret data and keys, which operators may not read back.
  */
-struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *object);
+struct store_head *ctl_redacted_copy(Pb__Kind kind, const struct store_head *object);
 /**
- * Like ctl_public_copy, but if the stream's caller is a viewer (a read-only operator), also hides
+ * Like ctl_redacted_copy, but if the stream's caller is a viewer (a read-only operator), also hides
  * the URLs of webhooks, which often contain a token.
  */
 struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
@@ -179,7 +180,7 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 /* watch.c */
 void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Sends a committed change to the streams that watch it. */
-void ctl_watch_change(struct control *c, const struct store_change *ch, uint64_t index);
+void ctl_watch_on_change(struct control *c, const struct store_change *ch, uint64_t index);
 /** Ends all watches, because the store's state has been replaced. */
 void ctl_watch_reset(struct control *c);
 
@@ -203,10 +204,10 @@ int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, con
 
 /* files.c: secrets and configs. `spec` is a SecretSpec or a ConfigSpec, depending on `kind`. */
 enum ctl_file_change {
-	CTL_FILE_SAME,
+	CTL_FILE_UNCHANGED,
 	CTL_FILE_CREATED,
-	CTL_FILE_LABELED,  /* only the labels changed, so no service is affected */
-	CTL_FILE_REPLACED, /* a new object under the old name */
+	CTL_FILE_RELABELED, /* only the labels changed, so no service is affected */
+	CTL_FILE_REPLACED,  /* a new object under the old name */
 };
 int ctl_check_file(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -251,10 +252,10 @@ static inline bool ctl_has_seen_spec(uint64_t read_version, uint64_t spec_versio
 }
 
 /* plan.c: describes what the transaction would change, as readable items. */
-void ctl_plan(const struct store_tx *tx, Pb__StackApplyReply *reply);
+void ctl_describe_plan(const struct store_tx *tx, Pb__StackApplyReply *reply);
 
 /* generation.c: previous versions of a stack. */
-void ctl_keep_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
+void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
 			 uint64_t generation, const Pb__StackSpec *spec);
 /**
  * Loads the spec of a saved generation (0 selects the latest earlier one that did not fail), with
@@ -268,9 +269,9 @@ int ctl_load_generation(const struct control *c, const Pb__Stack *s, uint64_t ge
  * Replaces names in the spec with IDs, taking the changes in `tx` into account. The error
  * identifies the missing object.
  */
-int ctl_resolve(const struct store_tx *tx, Pb__ServiceSpec *spec,
-		struct sw_error *err) SW_MUST_CHECK;
-enum { CTL_SERVICE_SAME, CTL_SERVICE_CREATED, CTL_SERVICE_UPDATED };
+int ctl_resolve_names(const struct store_tx *tx, Pb__ServiceSpec *spec,
+		      struct sw_error *err) SW_MUST_CHECK;
+enum { CTL_SERVICE_UNCHANGED, CTL_SERVICE_CREATED, CTL_SERVICE_UPDATED };
 /**
  * Creates or updates a service by name, with a resolved spec. Sets *ret_change to a CTL_SERVICE_
  * value.
@@ -286,7 +287,7 @@ int ctl_check_same_mode(const Pb__Service *old, const Pb__ServiceSpec *next,
 void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				   uint64_t id);
 /** Finds an object by its exact name, as of `tx`. Returns 0 or SW_ENOTFOUND. */
-int ctl_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id);
+int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id);
 /** Finds a service by name or ID. Returns SW_EPRECOND if it is being removed. */
 int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
@@ -303,38 +304,38 @@ uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceS
 bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const *b, size_t n_b);
 
 /** Each of these fills a transaction from a request: one function per write method (methods.c). */
-typedef int ctl_build(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
-		      ProtobufCMessage *reply, struct sw_error *err);
-ctl_build ctl_build_stack_apply;
-ctl_build ctl_build_stack_rollback;
-ctl_build ctl_build_stack_remove;
-ctl_build ctl_build_service_create;
-ctl_build ctl_build_service_update;
-ctl_build ctl_build_service_scale;
-ctl_build ctl_build_service_remove;
-ctl_build ctl_build_service_run;
-ctl_build ctl_build_cluster_update;
-ctl_build ctl_build_ca_rotate;
-ctl_build ctl_build_unlock_key_get;
-ctl_build ctl_build_backup_done;
-ctl_build ctl_build_node_update;
-ctl_build ctl_build_node_remove;
-ctl_build ctl_build_rebalance;
-ctl_build ctl_build_network_create;
-ctl_build ctl_build_network_remove;
-ctl_build ctl_build_image_name;
-ctl_build ctl_build_image_report;
-ctl_build ctl_build_registry_set;
-ctl_build ctl_build_registry_remove;
-ctl_build ctl_build_secret_create;
-ctl_build ctl_build_secret_update;
-ctl_build ctl_build_secret_remove;
-ctl_build ctl_build_config_create;
-ctl_build ctl_build_config_update;
-ctl_build ctl_build_config_remove;
-ctl_build ctl_build_volume_create;
-ctl_build ctl_build_volume_remove;
-ctl_build ctl_build_volume_forget;
-ctl_build ctl_build_join_token_get;
-ctl_build ctl_build_operator_issue;
-ctl_build ctl_build_operator_remove;
+typedef int ctl_build_fn(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
+			 ProtobufCMessage *reply, struct sw_error *err);
+ctl_build_fn ctl_build_stack_apply;
+ctl_build_fn ctl_build_stack_rollback;
+ctl_build_fn ctl_build_stack_remove;
+ctl_build_fn ctl_build_service_create;
+ctl_build_fn ctl_build_service_update;
+ctl_build_fn ctl_build_service_scale;
+ctl_build_fn ctl_build_service_remove;
+ctl_build_fn ctl_build_service_run;
+ctl_build_fn ctl_build_cluster_update;
+ctl_build_fn ctl_build_ca_rotate;
+ctl_build_fn ctl_build_unlock_key_get;
+ctl_build_fn ctl_build_backup_done;
+ctl_build_fn ctl_build_node_update;
+ctl_build_fn ctl_build_node_remove;
+ctl_build_fn ctl_build_rebalance;
+ctl_build_fn ctl_build_network_create;
+ctl_build_fn ctl_build_network_remove;
+ctl_build_fn ctl_build_image_name;
+ctl_build_fn ctl_build_image_report;
+ctl_build_fn ctl_build_registry_set;
+ctl_build_fn ctl_build_registry_remove;
+ctl_build_fn ctl_build_secret_create;
+ctl_build_fn ctl_build_secret_update;
+ctl_build_fn ctl_build_secret_remove;
+ctl_build_fn ctl_build_config_create;
+ctl_build_fn ctl_build_config_update;
+ctl_build_fn ctl_build_config_remove;
+ctl_build_fn ctl_build_volume_create;
+ctl_build_fn ctl_build_volume_remove;
+ctl_build_fn ctl_build_volume_forget;
+ctl_build_fn ctl_build_join_token_get;
+ctl_build_fn ctl_build_operator_issue;
+ctl_build_fn ctl_build_operator_remove;

@@ -30,7 +30,7 @@ static const struct rpc_method logs_method = {
 };
 
 struct log_reader {
-	struct sw_list link; /* in control.logs */
+	struct sw_list link; /* in control.log_readers */
 	struct control *control;
 	struct rpc_stream *stream;
 	Pb__LogsRequest *request;
@@ -202,7 +202,7 @@ static void open_source(struct source *src)
 	struct rpc_channel *channel;
 	struct sw_error err;
 
-	channel = control_agent(r->control, src->node_id, &err);
+	channel = control_agent_channel(r->control, src->node_id, &err);
 	if (channel == NULL) {
 		src->finished = !follows_forever(r);
 		report_missing_lines(src, err.msg);
@@ -231,7 +231,7 @@ static void open_source(struct source *src)
 		service_ids[request.n_service_ids++] = r->service_id;
 	for (const Pb__Service *s;
 	     r->stack_id != 0 &&
-	     (s = store_next_in_stack(r->control->env.store, r->stack_id, &it)) != NULL;)
+	     (s = store_next_stack_service(r->control->env.store, r->stack_id, &it)) != NULL;)
 		service_ids[request.n_service_ids++] = s->id;
 	src->stream = rpc_call(channel, &logs_method, /* no timeout */ 0, &ops, src);
 	(void)!rpc_stream_send(src->stream, &request.base); /* the first message always fits */
@@ -266,7 +266,7 @@ static void track_service_tasks(struct log_reader *r, uint64_t service_id)
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t;
-	     (t = store_next_of_service(r->control->env.store, service_id, &it)) != NULL;)
+	     (t = store_next_service_task(r->control->env.store, service_id, &it)) != NULL;)
 		track_task(r, t);
 }
 
@@ -283,7 +283,7 @@ static void track_tasks(struct log_reader *r)
 		track_service_tasks(r, r->service_id);
 	for (const Pb__Service *s;
 	     r->stack_id != 0 &&
-	     (s = store_next_in_stack(r->control->env.store, r->stack_id, &it)) != NULL;)
+	     (s = store_next_stack_service(r->control->env.store, r->stack_id, &it)) != NULL;)
 		track_service_tasks(r, s->id);
 }
 
@@ -365,7 +365,7 @@ static bool refresh_sources(struct log_reader *r)
 
 static void refresh_all(struct control *c)
 {
-	sw_list_each_safe (l, &c->logs)
+	sw_list_each_safe (l, &c->log_readers)
 		(void)refresh_sources(sw_list_entry(l, struct log_reader, link));
 }
 
@@ -379,10 +379,10 @@ static void logs_on_retry(struct sw_timer *t)
 	refresh_all(container_of(t, struct control, logs_retry));
 }
 
-void ctl_logs_changed(struct control *c)
+void ctl_logs_on_change(struct control *c)
 {
-	if (!sw_list_empty(&c->logs))
-		sw_later_call(&c->logs_later);
+	if (!sw_list_empty(&c->log_readers))
+		sw_later_schedule(&c->logs_later);
 }
 
 /* ---- the reader ---- */
@@ -425,7 +425,7 @@ void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	r->request = (Pb__LogsRequest *)msg_clone(m);
 	r->started_ms = sw_wall_ms();
 	sw_list_init(&r->backlog);
-	sw_list_append(&c->logs, &r->link);
+	sw_list_append(&c->log_readers, &r->link);
 	rpc_stream_set_ops(s, &ops, r);
 	if (c->closer.closing) {
 		sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
@@ -437,7 +437,7 @@ void ctl_on_service_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 void ctl_logs_init(struct control *c)
 {
-	sw_list_init(&c->logs);
+	sw_list_init(&c->log_readers);
 	sw_later_init(&c->logs_later, c->env.loop, &c->closer, logs_on_later);
 	sw_timer_init(&c->logs_retry, c->env.loop, &c->closer, logs_on_retry);
 }
@@ -447,8 +447,8 @@ void control_end_logs(struct control *c)
 	struct sw_error err;
 
 	sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
-	while (!sw_list_empty(&c->logs))
-		reader_finish(sw_list_entry(c->logs.next, struct log_reader, link), &err);
+	while (!sw_list_empty(&c->log_readers))
+		reader_finish(sw_list_entry(c->log_readers.next, struct log_reader, link), &err);
 }
 
 void ctl_logs_close(struct control *c)

@@ -26,8 +26,8 @@ static const struct rpc_method probe_method = {
 static ProtobufCMessage *build_probe_request(struct ctl_ask *a, size_t index, const Pb__Node *n)
 {
 	(void)n;
-	return &ctl_build_probe_request(a->control->env.store, (const Pb__NetCheckReply *)a->reply,
-					index)
+	return &ctl_new_probe_request(a->control->env.store, (const Pb__NetCheckReply *)a->reply,
+				      index)
 			->base;
 }
 
@@ -56,7 +56,8 @@ static uint64_t probe_timeout_ms(const Pb__NetCheckReply *plan)
 	for (size_t i = 0; i < plan->n_nodes; i++)
 		max_probes = plan->nodes[i]->n_probes > max_probes ? plan->nodes[i]->n_probes
 								   : max_probes;
-	return (max_probes + PROBE_CONCURRENT_MAX - 1) / PROBE_CONCURRENT_MAX * PROBE_TCP_MS +
+	return (max_probes + PROBE_CONCURRENT_MAX - 1) / PROBE_CONCURRENT_MAX *
+		       PROBE_TCP_TIMEOUT_MS +
 	       MARGIN_MS;
 }
 
@@ -75,9 +76,9 @@ void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	}
 	a = sw_new(struct ctl_ask);
 	*a = (struct ctl_ask){.method = &probe_method,
-			      .wait_ms = probe_timeout_ms(reply),
+			      .timeout_ms = probe_timeout_ms(reply),
 			      .reply = &reply->base,
 			      .build_request = build_probe_request,
 			      .on_reply = store_probe_reply};
-	ctl_ask_all(c, s, a);
+	ctl_ask_nodes(c, s, a);
 }

@@ -215,7 +215,7 @@ static void scan_tasks(struct plan *p, struct candidate *c)
 
 	memset(p->has_task, 0, sizeof *p->has_task * p->reply->n_nodes);
 	for (const Pb__Task *t;
-	     (t = store_next_of_service(p->store, c->service->id, &it)) != NULL;) {
+	     (t = store_next_service_task(p->store, c->service->id, &it)) != NULL;) {
 		size_t index = find_node(p, t->node_id);
 
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING)
@@ -304,8 +304,8 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	return rc;
 }
 
-Pb__ProbeRequest *ctl_build_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
-					  size_t node)
+Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
+					size_t node)
 {
 	const Pb__NetCheckNode *from = plan->nodes[node];
 	Pb__ProbeRequest *r = sw_new(Pb__ProbeRequest);

@@ -157,7 +157,7 @@ static const Pb__JoinToken *find_join_token(const struct store *s, Pb__NodeRole 
 static void add_manager_addresses(struct control *c, char ***list, size_t *n)
 {
 	Pb__ManagerStatus managers[16];
-	size_t n_managers = c->env.managers(c->env.arg, managers, SW_COUNT(managers));
+	size_t n_managers = c->env.list_managers(c->env.arg, managers, SW_COUNT(managers));
 
 	for (size_t i = 0; i < n_managers; i++)
 		msg_add_str(list, n, managers[i].address);
@@ -180,11 +180,11 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
 		Pb__JoinToken *edited = store_tx_edit(tx, PB__KIND__KIND_JOIN_TOKEN, row->id);
 
 		free(secret);
-		secret = pki_token_secret();
+		secret = pki_token_new_secret();
 		msg_set_str(&edited->secret, secret);
 	}
 	ca_cert = sw_strndup((const char *)cluster->ca_cert.data, cluster->ca_cert.len);
-	sw_autofree char *token = pki_token(ca_cert, secret, err);
+	sw_autofree char *token = pki_token_format(ca_cert, secret, err);
 	if (token == NULL)
 		return err != NULL ? err->code : SW_EINTERNAL;
 	msg_set_str(&out->token, token);
@@ -222,7 +222,7 @@ int ctl_build_operator_issue(struct control *c, struct store_tx *tx, const Proto
 		return rc;
 	if (cluster == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
-	if (ctl_find_named(tx, PB__KIND__KIND_OPERATOR, r->name, &existing_id) == 0 &&
+	if (ctl_find_by_name(tx, PB__KIND__KIND_OPERATOR, r->name, &existing_id) == 0 &&
 	    !drop_outdated_operator(tx, cluster, existing_id))
 		return sw_fail(err, SW_EEXIST, "operator %s already exists", r->name);
 

@@ -15,7 +15,7 @@ int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const cha
 	const void *object;
 	uint64_t id;
 
-	if (ctl_find_named(tx, kind, name, &id) != 0)
+	if (ctl_find_by_name(tx, kind, name, &id) != 0)
 		return 0;
 	object = store_tx_get(tx, kind, id);
 	if ((kind == PB__KIND__KIND_SERVICE && ((const Pb__Service *)object)->removing) ||

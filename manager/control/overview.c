@@ -98,11 +98,11 @@ static bool reader_query_leader(struct reader *r)
 static size_t reader_list_managers(const struct reader *r, Pb__ManagerStatus out[MANAGERS_MAX])
 {
 	const struct control_env *env = &r->control->env;
-	size_t n = env->managers(env->arg, out, MANAGERS_MAX);
+	size_t n = env->list_managers(env->arg, out, MANAGERS_MAX);
 	bool is_follower = false;
 
 	for (size_t i = 0; i < n; i++)
-		is_follower |= out[i].leader && out[i].node_id != env->self_node;
+		is_follower |= out[i].leader && out[i].node_id != env->self_node_id;
 	for (size_t i = 0; is_follower && i < n; i++) {
 		out[i].reachable = true;
 		for (size_t k = 0; r->leader_reply != NULL && k < r->leader_reply->n_unreachable;
@@ -141,7 +141,7 @@ static void reader_on_timer(struct sw_timer *t)
 	}
 	if (reader_query_leader(r))
 		return;
-	picture = overview_picture(r->overview, &context, TASKS_PER_TURN);
+	picture = overview_build_picture(r->overview, &context, TASKS_PER_TURN);
 	sw_timer_set(t, picture != NULL ? PICTURE_INTERVAL_MS : 0);
 	if (picture != NULL)
 		reader_send(r, picture);

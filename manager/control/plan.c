@@ -57,7 +57,7 @@ static uint64_t count_restarts(const struct store_tx *tx, const Pb__Service *nex
 	uint64_t n = 0;
 
 	for (const Pb__Task *t;
-	     (t = store_next_of_service(store_tx_store(tx), next->id, &it)) != NULL;)
+	     (t = store_next_service_task(store_tx_store(tx), next->id, &it)) != NULL;)
 		n += task_is_live(t) && (next->removing || is_replaced(tx, next, t));
 	return n;
 }
@@ -68,7 +68,7 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 	const struct store_head *head;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &id, &head)) {
+	while (store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &head)) {
 		const Pb__Service *next = (const Pb__Service *)head;
 		const Pb__Service *old = store_service(store_tx_store(tx), id);
 		Pb__PlanItem *item;
@@ -97,7 +97,7 @@ static void plan_files(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyR
 	const struct store_head *head;
 	uint64_t id;
 
-	while (store_tx_next(tx, kind, &it, &id, &head)) {
+	while (store_tx_next_edit(tx, kind, &it, &id, &head)) {
 		const struct store_head *old = store_get(store_tx_store(tx), kind, id);
 		const char *name = head != NULL ? store_name_of(kind, head) : "";
 		const struct store_head *same_name =
@@ -110,7 +110,7 @@ static void plan_files(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyR
 			add_item(reply, kind, name, same_name != NULL ? "replace" : "create");
 		else if (strchr(name, '~') == NULL)
 			add_item(reply, kind, name, "update");
-		else if (ctl_find_named(tx, kind, store_name_of(kind, old), &successor_id) != 0)
+		else if (ctl_find_by_name(tx, kind, store_name_of(kind, old), &successor_id) != 0)
 			add_item(reply, kind, store_name_of(kind, old), "remove");
 	}
 }
@@ -121,14 +121,14 @@ static void plan_objects(const struct store_tx *tx, Pb__Kind kind, Pb__StackAppl
 	const struct store_head *head;
 	uint64_t id;
 
-	while (store_tx_next(tx, kind, &it, &id, &head)) {
+	while (store_tx_next_edit(tx, kind, &it, &id, &head)) {
 		if (head != NULL)
 			add_item(reply, kind, store_name_of(kind, head),
 				 store_is_retired(kind, head) ? "remove" : "create");
 	}
 }
 
-void ctl_plan(const struct store_tx *tx, Pb__StackApplyReply *reply)
+void ctl_describe_plan(const struct store_tx *tx, Pb__StackApplyReply *reply)
 {
 	plan_objects(tx, PB__KIND__KIND_NETWORK, reply);
 	plan_objects(tx, PB__KIND__KIND_VOLUME, reply);

@@ -28,7 +28,7 @@ static void wipe_bytes(ProtobufCBinaryData *bytes)
 	*bytes = (ProtobufCBinaryData){0};
 }
 
-struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *head)
+struct store_head *ctl_redacted_copy(Pb__Kind kind, const struct store_head *head)
 {
 	struct store_head *copy = msg_clone(&head->base);
 
@@ -55,7 +55,7 @@ struct store_head *ctl_public_copy(Pb__Kind kind, const struct store_head *head)
 struct store_head *ctl_copy_for_caller(const struct rpc_stream *s, Pb__Kind kind,
 				       const struct store_head *head)
 {
-	struct store_head *copy = ctl_public_copy(kind, head);
+	struct store_head *copy = ctl_redacted_copy(kind, head);
 	Pb__Cluster *cluster = (Pb__Cluster *)copy;
 
 	if (kind == PB__KIND__KIND_CLUSTER && rpc_stream_peer(s)->role == RPC_ROLE_VIEWER)
@@ -103,8 +103,8 @@ void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	}
 	copy = ctl_copy_for_caller(s, PB__KIND__KIND_CLUSTER, (const struct store_head *)cluster);
 	r.cluster = (Pb__Cluster *)copy;
-	r.self_id = c->env.self_node;
-	r.n_managers = c->env.managers(c->env.arg, statuses, SW_COUNT(statuses));
+	r.self_id = c->env.self_node_id;
+	r.n_managers = c->env.list_managers(c->env.arg, statuses, SW_COUNT(statuses));
 	r.managers = managers;
 	for (size_t i = 0; i < r.n_managers; i++) {
 		managers[i] = &statuses[i];
@@ -191,9 +191,9 @@ static const struct store_head *next_object(struct list *l, struct store_iter *i
 	const Pb__ListRequest *r = l->request;
 
 	if (r->kind == PB__KIND__KIND_TASK && r->service_id != 0)
-		return (const struct store_head *)store_next_of_service(store, r->service_id, it);
+		return (const struct store_head *)store_next_service_task(store, r->service_id, it);
 	if (r->kind == PB__KIND__KIND_TASK && r->node_id != 0)
-		return (const struct store_head *)store_next_of_node(store, r->node_id, it);
+		return (const struct store_head *)store_next_node_task(store, r->node_id, it);
 	return store_next(store, r->kind, it);
 }
 

@@ -23,7 +23,7 @@ static const char *manager_name(const struct control *c, const Pb__ManagerStatus
 static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus managers[MANAGERS_MAX],
 				 char *ret_names[MANAGERS_MAX])
 {
-	size_t n = c->env.managers(c->env.arg, managers, MANAGERS_MAX), n_lost = 0;
+	size_t n = c->env.list_managers(c->env.arg, managers, MANAGERS_MAX), n_lost = 0;
 	bool has_leader = false;
 
 	for (size_t i = 0; i < n; i++) {
@@ -45,7 +45,7 @@ void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	(void)m;
 	r.unreachable = unreachable;
-	for (size_t i = 0, n = c->env.managers(c->env.arg, managers, MANAGERS_MAX); i < n; i++)
+	for (size_t i = 0, n = c->env.list_managers(c->env.arg, managers, MANAGERS_MAX); i < n; i++)
 		if (!managers[i].reachable && rpc_stream_peer(s)->role == RPC_ROLE_MANAGER)
 			unreachable[r.n_unreachable++] = managers[i].raft_id;
 	r.lost = lost;
@@ -64,7 +64,7 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	r.lost = lost;
 	r.n_lost = find_lost_managers(c, managers, lost);
-	c->env.newest(c->env.arg, &r.term, &r.entry);
+	c->env.get_last_entry(c->env.arg, &r.term, &r.entry);
 	/* A stolen operator certificate must not be enough to split the cluster. */
 	if (rpc_stream_peer(s)->role != RPC_ROLE_LOCAL)
 		rc = sw_fail(&err, SW_EDENIED,

@@ -45,7 +45,7 @@ int ctl_build_registry_set(struct control *c, struct store_tx *tx, const Protobu
 
 	if (rc != 0)
 		return rc;
-	if (ctl_find_named(tx, PB__KIND__KIND_REGISTRY, spec->name, &id) == 0) {
+	if (ctl_find_by_name(tx, PB__KIND__KIND_REGISTRY, spec->name, &id) == 0) {
 		old = store_tx_get(tx, PB__KIND__KIND_REGISTRY, id);
 		((Pb__IdReply *)reply)->id = id;
 		if (!sw_streq(old->spec->auth, spec->auth)) {

@@ -165,7 +165,8 @@ static void resolve_image(struct resolve *r, size_t index)
 	}
 	if (sw_strmap_get(&r->unresponsive, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);
-	else if ((agent = control_agent(r->control, r->control->env.self_node, &err)) == NULL)
+	else if ((agent = control_agent_channel(r->control, r->control->env.self_node_id, &err)) ==
+		 NULL)
 		sw_wrap(&err, "the manager's own node");
 	if (agent == NULL) {
 		set_result(r, index, NULL, &err);

@@ -10,13 +10,13 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
-int ctl_find_named(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id)
+int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name, uint64_t *ret_id)
 {
 	const struct store_head *head, *committed;
 	struct store_iter it = {0};
 	uint64_t id;
 
-	while (store_tx_next(tx, kind, &it, &id, &head)) {
+	while (store_tx_next_edit(tx, kind, &it, &id, &head)) {
 		if (head != NULL && sw_streq(store_name_of(kind, head), name)) {
 			*ret_id = id;
 			return 0;
@@ -37,7 +37,7 @@ static int resolve_files(const struct store_tx *tx, const char *service_name, Pb
 			 Pb__FileRef **refs, size_t n, struct sw_error *err)
 {
 	for (size_t i = 0; i < n; i++)
-		if (ctl_find_named(tx, kind, refs[i]->name, &refs[i]->object_id) != 0)
+		if (ctl_find_by_name(tx, kind, refs[i]->name, &refs[i]->object_id) != 0)
 			return sw_fail(err, SW_ENOTFOUND, "service %s: no such %s: %s",
 				       service_name, store_kinds[kind].name, refs[i]->name);
 	return 0;
@@ -76,7 +76,7 @@ static int resolve_network(const struct store_tx *tx, Pb__NetworkUse *u)
 	const Pb__Network *n = NULL;
 	uint64_t id;
 
-	if (ctl_find_named(tx, PB__KIND__KIND_NETWORK, u->name, &u->network_id) == 0)
+	if (ctl_find_by_name(tx, PB__KIND__KIND_NETWORK, u->name, &u->network_id) == 0)
 		return 0;
 	if (sw_id_parse(u->name, &id))
 		n = store_tx_get(tx, PB__KIND__KIND_NETWORK, id);
@@ -97,7 +97,7 @@ static void resolve_volumes(const struct store_tx *tx, const Pb__ContainerSpec *
 
 		if (m->type != PB__MOUNT_TYPE__MOUNT_VOLUME || *m->driver != 0 ||
 		    m->n_driver_opts > 0 ||
-		    ctl_find_named(tx, PB__KIND__KIND_VOLUME, m->source, &id) != 0)
+		    ctl_find_by_name(tx, PB__KIND__KIND_VOLUME, m->source, &id) != 0)
 			continue;
 		v = store_tx_get(tx, PB__KIND__KIND_VOLUME, id);
 		msg_set_str(&m->driver, v->spec->driver);
@@ -107,7 +107,7 @@ static void resolve_volumes(const struct store_tx *tx, const Pb__ContainerSpec *
 	}
 }
 
-int ctl_resolve(const struct store_tx *tx, Pb__ServiceSpec *spec, struct sw_error *err)
+int ctl_resolve_names(const struct store_tx *tx, Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	Pb__TaskSpec *t = spec->task;
 	Pb__ContainerSpec *c = t->container;
@@ -323,7 +323,7 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ta
 	uint64_t id;
 	const Pb__Service *old;
 
-	if (ctl_find_named(tx, PB__KIND__KIND_SERVICE, takes_spec->name, &id) != 0) {
+	if (ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, takes_spec->name, &id) != 0) {
 		ctl_create_service(c, tx, takes_spec, stack_id);
 		*ret_change = CTL_SERVICE_CREATED;
 		return;
@@ -332,7 +332,7 @@ void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *ta
 	ctl_keep_spelling(old->spec, takes_spec);
 	if (msg_equal(&old->spec->base, &takes_spec->base)) {
 		msg_free(&takes_spec->base);
-		*ret_change = CTL_SERVICE_SAME;
+		*ret_change = CTL_SERVICE_UNCHANGED;
 		return;
 	}
 	begin_update(c, tx, store_tx_edit(tx, PB__KIND__KIND_SERVICE, id), takes_spec);
@@ -441,7 +441,7 @@ int ctl_copy_checked_spec(struct control *c, struct store_tx *tx, uint64_t servi
 	if (rc != 0)
 		return rc;
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
-	rc = ctl_resolve(tx, copy, err);
+	rc = ctl_resolve_names(tx, copy, err);
 	if (rc == 0 && service_id == 0)
 		rc = refuse_retired_networks(tx, copy, err);
 	if (rc == 0)
@@ -457,7 +457,7 @@ void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *t
 			       uint64_t service_id, char ***warnings, size_t *n)
 {
 	sw_autofree char *text =
-		sched_data_left_behind(leader_sched(c->env.leader), tx, service_id);
+		sched_stranded_data_warning(leader_sched(c->env.leader), tx, service_id);
 
 	if (text != NULL)
 		msg_add_str(warnings, n, text);

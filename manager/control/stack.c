@@ -54,7 +54,7 @@ static int apply_network(struct apply *a, const Pb__NetworkSpec *spec, struct sw
 	uint64_t id;
 	int rc;
 
-	if (ctl_find_named(a->tx, PB__KIND__KIND_NETWORK, spec->name, &id) == 0) {
+	if (ctl_find_by_name(a->tx, PB__KIND__KIND_NETWORK, spec->name, &id) == 0) {
 		old = store_tx_get(a->tx, PB__KIND__KIND_NETWORK, id);
 		rc = check_owner(a, PB__KIND__KIND_NETWORK, spec->name, old->stack_id, err);
 		if (rc == 0 && !msg_equal(&old->spec->base, &spec->base)) {
@@ -93,7 +93,7 @@ static int apply_file(struct apply *a, Pb__Kind kind, const ProtobufCMessage *sp
 	uint64_t id;
 	int rc = ctl_check_file(kind, spec, err);
 
-	if (rc == 0 && ctl_find_named(a->tx, kind, name, &id) == 0) {
+	if (rc == 0 && ctl_find_by_name(a->tx, kind, name, &id) == 0) {
 		old = store_tx_get(a->tx, kind, id);
 		rc = check_owner(a, kind, name, ((const Pb__Secret *)old)->stack_id, err);
 	}
@@ -106,7 +106,7 @@ static int apply_file(struct apply *a, Pb__Kind kind, const ProtobufCMessage *sp
 	}
 	if (change == CTL_FILE_CREATED)
 		report_created(a, kind, name);
-	else if (change != CTL_FILE_SAME)
+	else if (change != CTL_FILE_UNCHANGED)
 		add_reply_line(&a->reply->updated, &a->reply->n_updated, store_kinds[kind].name,
 			       name);
 	return 0;
@@ -117,7 +117,7 @@ static int apply_volume(struct apply *a, const Pb__VolumeSpec *spec)
 	Pb__Volume *v;
 	uint64_t id;
 
-	if (ctl_find_named(a->tx, PB__KIND__KIND_VOLUME, spec->name, &id) == 0)
+	if (ctl_find_by_name(a->tx, PB__KIND__KIND_VOLUME, spec->name, &id) == 0)
 		return 0;
 	v = sw_new(Pb__Volume);
 	pb__volume__init(v);
@@ -135,7 +135,7 @@ static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw
 	uint64_t id;
 	int change, rc;
 
-	if (ctl_find_named(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0) {
+	if (ctl_find_by_name(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0) {
 		old = store_tx_get(a->tx, PB__KIND__KIND_SERVICE, id);
 		rc = check_owner(a, PB__KIND__KIND_SERVICE, spec->name, old->stack_id, err);
 		if (rc != 0)
@@ -150,7 +150,7 @@ static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw
 	if (old != NULL && (rc = ctl_check_same_mode(old, spec, err)) != 0)
 		return rc;
 	copy = msg_clone_of(Pb__ServiceSpec, spec);
-	rc = ctl_resolve(a->tx, copy, err);
+	rc = ctl_resolve_names(a->tx, copy, err);
 	if (rc == 0)
 		rc = alloc_check_claims(leader_alloc(a->control->env.leader), a->tx,
 					old != NULL ? old->id : 0, copy, err);
@@ -159,7 +159,7 @@ static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw
 		return rc;
 	}
 	ctl_put_service(a->control, a->tx, copy, a->stack_id, &change);
-	if (ctl_find_named(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0)
+	if (ctl_find_by_name(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) == 0)
 		ctl_warn_of_stranded_data(a->control, a->tx, id, &a->reply->warnings,
 					  &a->reply->n_warnings);
 	if (change == CTL_SERVICE_CREATED)
@@ -174,7 +174,7 @@ static int check_ports_free(struct apply *a, const Pb__ServiceSpec *spec, struct
 {
 	uint64_t id;
 
-	if (ctl_find_named(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) != 0)
+	if (ctl_find_by_name(a->tx, PB__KIND__KIND_SERVICE, spec->name, &id) != 0)
 		return sw_fail(err, SW_EINTERNAL, "service %s was not created", spec->name);
 	return ctl_check_ports_free(a->control, a->tx, id, spec, err);
 }
@@ -200,7 +200,7 @@ static int check_externals(struct apply *a, struct sw_error *err)
 			if (lists[k].kind == PB__KIND__KIND_NETWORK &&
 			    (sw_streq(name, "host") || sw_streq(name, "none")))
 				continue;
-			if (ctl_find_named(a->tx, lists[k].kind, name, &id) != 0)
+			if (ctl_find_by_name(a->tx, lists[k].kind, name, &id) != 0)
 				return sw_fail(err, SW_ENOTFOUND,
 					       "%s %s is declared external, but it does not exist: "
 					       "create it with \"swarmctl %s create\"",
@@ -329,7 +329,7 @@ static void prune_stack(struct apply *a)
 	struct store_iter it = {0};
 
 	for (const Pb__Service *s;
-	     (s = store_next_in_stack(a->control->env.store, a->stack_id, &it)) != NULL;) {
+	     (s = store_next_stack_service(a->control->env.store, a->stack_id, &it)) != NULL;) {
 		if (s->removing || s->one_off || find_spec(a->spec, s->spec->name) != NULL)
 			continue;
 		((Pb__Service *)store_tx_edit(a->tx, PB__KIND__KIND_SERVICE, s->id))->removing =
@@ -349,7 +349,7 @@ static int apply_objects(struct apply *a, struct sw_error *err)
 	if (rc == 0)
 		rc = check_dependencies(s, err);
 	if (rc == 0)
-		rc = alloc_check_batch(s->services, s->n_services, err);
+		rc = alloc_check_conflicts(s->services, s->n_services, err);
 	for (size_t i = 0; rc == 0 && i < s->n_networks; i++)
 		rc = apply_network(a, s->networks[i], err);
 	for (size_t i = 0; rc == 0 && i < s->n_secrets; i++)
@@ -385,7 +385,7 @@ static void put_stack(struct apply *a, const Pb__Stack *old)
 		s = store_tx_edit(a->tx, PB__KIND__KIND_STACK, old->id);
 	}
 	a->reply->generation = ++s->generation;
-	ctl_keep_generation(a->control, a->tx, a->stack_id, s->generation, a->spec);
+	ctl_save_generation(a->control, a->tx, a->stack_id, s->generation, a->spec);
 }
 
 static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
@@ -428,7 +428,7 @@ static uint64_t plan_basis(const struct store *store, const char *name)
 	if (stack == NULL)
 		return 1;
 	basis = stack->id + stack->generation;
-	for (const Pb__Service *s; (s = store_next_in_stack(store, stack->id, &it)) != NULL;) {
+	for (const Pb__Service *s; (s = store_next_stack_service(store, stack->id, &it)) != NULL;) {
 		sw_autofree uint8_t *packed = NULL;
 		size_t n = msg_pack(&s->spec->base, &packed);
 
@@ -459,7 +459,7 @@ static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__Stack
 	draft = store_tx_new(c->env.store, store_tx_now(tx));
 	rc = apply_stack(c, draft, spec, prune, reply, err);
 	if (rc == 0)
-		ctl_plan(draft, reply);
+		ctl_describe_plan(draft, reply);
 	store_tx_free(draft);
 	return rc;
 }
@@ -511,7 +511,7 @@ int ctl_build_stack_remove(struct control *c, struct store_tx *tx, const Protobu
 	if (rc != 0)
 		return rc;
 	for (const Pb__Service *s;
-	     (s = store_next_in_stack(c->env.store, head->id, &it)) != NULL;) {
+	     (s = store_next_stack_service(c->env.store, head->id, &it)) != NULL;) {
 		if (!s->removing)
 			((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))
 				->removing = true;

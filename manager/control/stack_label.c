@@ -21,7 +21,7 @@ int ctl_join_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *
 	*ret = 0;
 	if (name == NULL || ctl_check_name("stack", name, NULL) != 0)
 		return 0;
-	if (ctl_find_named(tx, PB__KIND__KIND_STACK, name, ret) == 0) {
+	if (ctl_find_by_name(tx, PB__KIND__KIND_STACK, name, ret) == 0) {
 		s = store_tx_edit(tx, PB__KIND__KIND_STACK, *ret);
 		return s->removing
 			       ? sw_fail(err, SW_EUNAVAIL, "stack %s is still being removed", name)
@@ -39,7 +39,7 @@ static bool has_services(const struct store_tx *tx, uint64_t stack_id)
 	struct store_iter it = {0};
 
 	for (const Pb__Service *s;
-	     (s = store_next_in_stack(store_tx_store(tx), stack_id, &it)) != NULL;)
+	     (s = store_next_stack_service(store_tx_store(tx), stack_id, &it)) != NULL;)
 		if (!((const Pb__Service *)store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id))
 			     ->removing)
 			return true;

@@ -50,7 +50,7 @@ static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
 	return NULL;
 }
 
-struct rpc_channel *control_agent(struct control *c, uint64_t node_id, struct sw_error *err)
+struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id, struct sw_error *err)
 {
 	const Pb__Node *n = store_node(c->env.store, node_id);
 
@@ -64,7 +64,7 @@ struct rpc_channel *control_agent(struct control *c, uint64_t node_id, struct sw
 		 *n->description->address == 0)
 		sw_fail(err, SW_EPRECOND, "can't be reached: its agent runs without a peer port");
 	else
-		return ctl_agent_channel(c, n);
+		return ctl_get_or_open_channel(c, n);
 	return NULL;
 }
 
@@ -97,7 +97,7 @@ static void task_calls_on_first_message(struct rpc_stream *s, const ProtobufCMes
 
 	if (location == NULL)
 		sw_fail(&err, SW_EINVAL, "the first message must name a task");
-	else if ((agent = control_agent(c, location->node_id, &err)) == NULL)
+	else if ((agent = control_agent_channel(c, location->node_id, &err)) == NULL)
 		err = node_error_for_task(c, location, &err);
 	if (agent != NULL)
 		rpc_forward(s, agent, m);

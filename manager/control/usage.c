@@ -69,15 +69,15 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 	pb__usage_reply__init(reply);
 	query->request = request;
 	query->ask = (struct ctl_ask){.method = method,
-				      .wait_ms = wait_ms,
+				      .timeout_ms = wait_ms,
 				      .reply = &reply->base,
 				      .build_request = build_usage_request,
 				      .on_reply = store_usage_reply};
 	if (method == &usage_method) {
-		query->ask.nodes = ((const Pb__UsageRequest *)request)->nodes;
-		query->ask.n_nodes = ((const Pb__UsageRequest *)request)->n_nodes;
+		query->ask.node_ids = ((const Pb__UsageRequest *)request)->nodes;
+		query->ask.n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;
 	}
-	ctl_ask_all(c, s, &query->ask);
+	ctl_ask_nodes(c, s, &query->ask);
 }
 
 void ctl_on_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)

@@ -151,8 +151,8 @@ static int check_schedule(const struct control *c, const Pb__ServiceSpec *s, str
 		return sw_wrap(err, "service %s", s->name);
 	if (zone[0] == 0 || sw_streq(zone, "UTC"))
 		return 0;
-	if (!sw_zone_name_is_valid(zone) || c->env.zone == NULL ||
-	    c->env.zone(c->env.arg, zone) == NULL)
+	if (!sw_zone_name_is_valid(zone) || c->env.find_zone == NULL ||
+	    c->env.find_zone(c->env.arg, zone) == NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: unknown time zone \"%.64s\": expected a name such as "
 			       "Europe/Berlin (package tzdata)",

@@ -116,7 +116,7 @@ static bool send_event(struct watch *w, Pb__Kind kind, Pb__WatchEvent__Action ac
 	return ok;
 }
 
-void ctl_watch_change(struct control *c, const struct store_change *change, uint64_t index)
+void ctl_watch_on_change(struct control *c, const struct store_change *change, uint64_t index)
 {
 	const struct store_head *head = change->new != NULL ? change->new : change->old;
 
@@ -153,7 +153,7 @@ static void send_page(struct watch *w)
 	     n++) {
 		const struct store_head *head =
 			is_kind_watched(w->request, w->cursor_kind)
-				? store_after(st, w->cursor_kind, w->cursor_id)
+				? store_next_after(st, w->cursor_kind, w->cursor_id)
 				: NULL;
 
 		if (head == NULL)

@@ -21,7 +21,7 @@ enum {
 
 /* One write call, from its request to its reply. */
 struct op {
-	struct sw_list link; /* in control.waiting while it waits */
+	struct sw_list link; /* in control.waiting_writes while it waits */
 	struct control *control;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	const struct ctl_write *write;
@@ -37,10 +37,10 @@ static void release_exclusivity(struct op *op)
 {
 	struct control *c = op->control;
 
-	if (c->exclusive == op)
-		c->exclusive = NULL;
-	if (!sw_list_empty(&c->waiting) && !c->closer.closing)
-		sw_later_call(&c->later);
+	if (c->exclusive_write == op)
+		c->exclusive_write = NULL;
+	if (!sw_list_empty(&c->waiting_writes) && !c->closer.closing)
+		sw_later_schedule(&c->writes_later);
 }
 
 static void op_free(struct op *op)
@@ -77,7 +77,7 @@ static void op_on_proposed(void *arg, int rc, const struct sw_error *err)
 	struct op *op = arg;
 
 	op->in_flight = false;
-	op->control->proposed--;
+	op->control->n_proposed--;
 	release_exclusivity(op);
 	if (rc == SW_ECONFLICT && op->tries < MAX_TRIES && op->stream != NULL) {
 		op_attempt(op);
@@ -90,7 +90,7 @@ static void op_wait(struct op *op, const struct sw_error *reason)
 {
 	op->wait_reason = *reason;
 	if (!sw_list_linked(&op->link))
-		sw_list_append(&op->control->waiting, &op->link);
+		sw_list_append(&op->control->waiting_writes, &op->link);
 	if (!sw_timer_is_set(&op->control->poll_timer))
 		sw_timer_set(&op->control->poll_timer, POLL_MS);
 }
@@ -106,7 +106,7 @@ static void writes_on_poll(struct sw_timer *t)
 {
 	struct control *c = container_of(t, struct control, poll_timer);
 
-	sw_list_each_safe (l, &c->waiting) {
+	sw_list_each_safe (l, &c->waiting_writes) {
 		struct op *op = sw_list_entry(l, struct op, link);
 		struct sw_error err;
 
@@ -115,7 +115,7 @@ static void writes_on_poll(struct sw_timer *t)
 		sw_fail(&err, SW_EPRECOND, "timed out: %s", op->wait_reason.msg);
 		op_finish(op, &err);
 	}
-	if (!sw_list_empty(&c->waiting))
+	if (!sw_list_empty(&c->waiting_writes))
 		sw_timer_set(t, POLL_MS);
 }
 
@@ -127,7 +127,7 @@ static void op_attempt(struct op *op)
 	bool exclusive;
 	int rc;
 
-	if (c->exclusive != NULL && c->exclusive != op && !c->closer.closing) {
+	if (c->exclusive_write != NULL && c->exclusive_write != op && !c->closer.closing) {
 		sw_fail(&err, SW_EUNAVAIL, "another change must finish first");
 		op_wait(op, &err);
 		return;
@@ -143,10 +143,10 @@ static void op_attempt(struct op *op)
 		rc = store_tx_check(tx, &err);
 	exclusive = rc == 0 && ctl_is_exclusive(tx);
 	if (exclusive)
-		c->exclusive = op;
-	else if (c->exclusive == op)
+		c->exclusive_write = op;
+	else if (c->exclusive_write == op)
 		release_exclusivity(op); /* it is no longer exclusive */
-	if ((rc == SW_EUNAVAIL || (exclusive && c->proposed > 0)) && !c->closer.closing) {
+	if ((rc == SW_EUNAVAIL || (exclusive && c->n_proposed > 0)) && !c->closer.closing) {
 		op->tries--; /* waiting does not count as a try */
 		if (rc == 0)
 			sw_fail(&err, SW_EUNAVAIL, "other changes must finish first");
@@ -155,7 +155,7 @@ static void op_attempt(struct op *op)
 		op_finish(op, rc != 0 ? &err : NULL);
 	} else {
 		op->in_flight = true;
-		c->proposed++;
+		c->n_proposed++;
 		events_record_changes(tx, c->env.proposer.rand);
 		events_set_actor(tx, op->actor);
 		c->env.proposer.propose(c->env.proposer.arg, tx, op_on_proposed, op);
@@ -194,15 +194,15 @@ void ctl_write_start(struct control *c, struct rpc_stream *s, const ProtobufCMes
 
 static void writes_on_later(struct sw_later *l)
 {
-	struct control *c = container_of(l, struct control, later);
+	struct control *c = container_of(l, struct control, writes_later);
 	struct sw_list to_retry;
 
 	/*
-	 * Writes that must keep waiting rejoin c->waiting. A separate list ensures that each is
-	 * tried only once.
+	 * Writes that must keep waiting rejoin c->waiting_writes. A separate list ensures that each
+	 * is tried only once.
 	 */
 	sw_list_init(&to_retry);
-	for (struct sw_list *link; (link = sw_list_pop(&c->waiting)) != NULL;)
+	for (struct sw_list *link; (link = sw_list_pop(&c->waiting_writes)) != NULL;)
 		sw_list_append(&to_retry, link);
 	for (struct sw_list *link; (link = sw_list_pop(&to_retry)) != NULL;)
 		op_attempt(sw_list_entry(link, struct op, link));
@@ -210,18 +210,18 @@ static void writes_on_later(struct sw_later *l)
 
 void ctl_writes_init(struct control *c)
 {
-	sw_list_init(&c->waiting);
-	sw_later_init(&c->later, c->env.loop, &c->closer, writes_on_later);
+	sw_list_init(&c->waiting_writes);
+	sw_later_init(&c->writes_later, c->env.loop, &c->closer, writes_on_later);
 	sw_timer_init(&c->poll_timer, c->env.loop, &c->closer, writes_on_poll);
 }
 
-void ctl_writes_changed(struct control *c, Pb__Kind kind)
+void ctl_writes_on_change(struct control *c, Pb__Kind kind)
 {
 	/* Tasks change often, and no write waits for them. */
 	if (kind == PB__KIND__KIND_TASK || kind == PB__KIND__KIND_EVENT)
 		return;
-	if (!sw_list_empty(&c->waiting) && !c->closer.closing)
-		sw_later_call(&c->later);
+	if (!sw_list_empty(&c->waiting_writes) && !c->closer.closing)
+		sw_later_schedule(&c->writes_later);
 }
 
 void ctl_writes_close(struct control *c)
@@ -229,8 +229,8 @@ void ctl_writes_close(struct control *c)
 	struct sw_error err;
 
 	sw_fail(&err, SW_ECANCELED, "this manager is stopping: ask another");
-	for (struct sw_list *link; (link = sw_list_pop(&c->waiting)) != NULL;)
+	for (struct sw_list *link; (link = sw_list_pop(&c->waiting_writes)) != NULL;)
 		op_finish(sw_list_entry(link, struct op, link), &err);
-	sw_later_close(&c->later);
+	sw_later_close(&c->writes_later);
 	sw_timer_close(&c->poll_timer);
 }

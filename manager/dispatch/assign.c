@@ -18,7 +18,7 @@ void session_wake(struct session *s)
 		return;
 	s->awake = true;
 	if (s->owner->on_wake != NULL)
-		s->owner->on_wake(s->owner->arg, s->node);
+		s->owner->on_wake(s->owner->arg, s->node_id);
 }
 
 static struct session *session_of(const struct assign *a, uint64_t node_id)
@@ -31,15 +31,15 @@ static void session_free(struct session *s)
 	struct omap_iter it = omap_begin(&s->networks);
 
 	for (struct net_use *use; (use = omap_next(&it)) != NULL;) {
-		omap_remove(&s->owner->users, omap_pair(it.key.a, s->node));
+		omap_remove(&s->owner->network_users, omap_pair(it.key.a, s->node_id));
 		net_use_free(use);
 	}
 	omap_fini(&s->networks);
-	omap_fini(&s->dirty);
-	omap_fini(&s->sent);
-	omap_fini(&s->revisions);
+	omap_fini(&s->dirty_tasks);
+	omap_fini(&s->sent_tasks);
+	omap_fini(&s->revision_refs);
 	omap_fini(&s->networks_to_remove);
-	omap_fini(&s->logins);
+	omap_fini(&s->dirty_logins);
 	free(s);
 }
 
@@ -60,23 +60,23 @@ void session_ref_network(struct session *s, uint64_t network_id)
 
 	if (use == NULL) {
 		use = sw_new(struct net_use);
-		use->full = true;
+		use->needs_full_view = true;
 		omap_set(&s->networks, omap_id(network_id), use);
-		omap_set(&s->owner->users, omap_pair(network_id, s->node), s);
+		omap_set(&s->owner->network_users, omap_pair(network_id, s->node_id), s);
 		omap_remove(&s->networks_to_remove, omap_id(network_id));
 		session_wake(s);
 	}
-	use->tasks++;
+	use->n_tasks++;
 }
 
 void session_unref_network(struct session *s, uint64_t network_id)
 {
 	struct net_use *use = omap_get(&s->networks, omap_id(network_id));
 
-	if (use == NULL || --use->tasks > 0)
+	if (use == NULL || --use->n_tasks > 0)
 		return;
 	omap_remove(&s->networks, omap_id(network_id));
-	omap_remove(&s->owner->users, omap_pair(network_id, s->node));
+	omap_remove(&s->owner->network_users, omap_pair(network_id, s->node_id));
 	omap_set(&s->networks_to_remove, omap_id(network_id), s);
 	net_use_free(use);
 }
@@ -101,18 +101,18 @@ void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index)
 	assign_detach(a, node_id);
 	s = sw_new(struct session);
 	s->owner = a;
-	s->node = node_id;
-	s->seen = seen_index;
-	s->snapshot = true;
+	s->node_id = node_id;
+	s->seen_index = seen_index;
+	s->needs_snapshot = true;
 	omap_set(&a->sessions, omap_id(node_id), s);
-	for (const Pb__Task *t; (t = store_next_of_node(a->store, node_id, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_node_task(a->store, node_id, &it)) != NULL;) {
 		if (!is_assigned(t))
 			continue;
-		omap_set(&s->dirty, omap_id(t->id), s);
+		omap_set(&s->dirty_tasks, omap_id(t->id), s);
 		if (task_uses_networks(t))
 			ref_networks(s, t);
 	}
-	if (a->ingress)
+	if (a->ingress_enabled)
 		session_ref_network(s, PB__NETWORK_ID__NETWORK_INGRESS);
 	session_wake(s);
 }
@@ -135,7 +135,7 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after)
 	struct omap_iter it = omap_seek(&a->sessions, omap_pair(after, 1));
 	const struct session *s = omap_next(&it);
 
-	return s != NULL ? s->node : 0;
+	return s != NULL ? s->node_id : 0;
 }
 
 /* ---- events ---- */
@@ -179,7 +179,7 @@ static void session_task_changed(struct assign *a, uint64_t node_id, const Pb__T
 	if (used_networks && !uses_networks)
 		unref_networks(s, old);
 	if (agent_needs_update(old, next) && (old != NULL || (next != NULL && is_assigned(next)))) {
-		omap_set(&s->dirty, omap_id(old != NULL ? old->id : next->id), s);
+		omap_set(&s->dirty_tasks, omap_id(old != NULL ? old->id : next->id), s);
 		session_wake(s);
 	}
 }
@@ -211,13 +211,13 @@ static void login_changed(struct assign *a, uint64_t registry_id, const Pb__Regi
 {
 	for (uint64_t node_id = 0; (node_id = assign_next_node(a, node_id)) != 0;) {
 		struct session *s = session_of(a, node_id);
-		struct omap_iter it = omap_begin(&s->revisions);
+		struct omap_iter it = omap_begin(&s->revision_refs);
 		bool affected = next == NULL;
 
 		while (!affected && omap_next(&it) != NULL)
 			affected = pulls_from(store_revision(a->store, it.key.a), next->spec->name);
 		if (affected) {
-			omap_set(&s->logins, omap_id(registry_id), s);
+			omap_set(&s->dirty_logins, omap_id(registry_id), s);
 			session_wake(s);
 		}
 	}
@@ -255,9 +255,9 @@ static void assign_on_reset(void *arg)
 {
 	struct assign *a = arg;
 
-	views_index(a);
+	views_rebuild_indexes(a);
 	for (uint64_t node_id = 0; (node_id = assign_next_node(a, node_id)) != 0;)
-		assign_attach(a, node_id, session_of(a, node_id)->seen);
+		assign_attach(a, node_id, session_of(a, node_id)->seen_index);
 }
 
 struct assign *assign_new(struct store *s)
@@ -268,7 +268,7 @@ struct assign *assign_new(struct store *s)
 	a->watcher = (struct store_watcher){
 		.on_change = assign_on_change, .on_reset = assign_on_reset, .arg = a};
 	store_watch(s, &a->watcher);
-	views_index(a);
+	views_rebuild_indexes(a);
 	return a;
 }
 
@@ -280,7 +280,7 @@ void assign_free(struct assign *a)
 	for (uint64_t node_id; (node_id = assign_next_node(a, 0)) != 0;)
 		assign_detach(a, node_id);
 	omap_fini(&a->sessions);
-	omap_fini(&a->users);
+	omap_fini(&a->network_users);
 	views_fini(a);
 	free(a);
 }
@@ -320,12 +320,12 @@ static void mark_logins_dirty(struct session *s, const Pb__Revision *r)
 	for (const struct store_head *head;
 	     (head = store_next(s->owner->store, PB__KIND__KIND_REGISTRY, &it)) != NULL;)
 		if (pulls_from(r, ((const Pb__Registry *)head)->spec->name))
-			omap_set(&s->logins, omap_id(head->id), s);
+			omap_set(&s->dirty_logins, omap_id(head->id), s);
 }
 
 static void flush_logins(struct session *s, Pb__Assignments *m)
 {
-	struct omap_iter it = omap_begin(&s->logins);
+	struct omap_iter it = omap_begin(&s->dirty_logins);
 
 	while (omap_next(&it) != NULL) {
 		const Pb__Registry *r = store_registry(s->owner->store, it.key.a);
@@ -338,7 +338,7 @@ static void flush_logins(struct session *s, Pb__Assignments *m)
 		}
 		msg_add(&m->registries, &m->n_registries, copy);
 	}
-	omap_fini(&s->logins);
+	omap_fini(&s->dirty_logins);
 }
 
 /*
@@ -347,10 +347,10 @@ static void flush_logins(struct session *s, Pb__Assignments *m)
  */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {
-	uintptr_t refs = (uintptr_t)omap_get(&s->revisions, omap_id(id));
+	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id(id));
 	const Pb__Revision *r = store_revision(s->owner->store, id);
 
-	omap_set(&s->revisions, omap_id(id), (void *)(refs + 1));
+	omap_set(&s->revision_refs, omap_id(id), (void *)(refs + 1));
 	if (refs > 0 || r == NULL)
 		return;
 	msg_add(&m->revisions, &m->n_revisions, msg_clone(&r->base));
@@ -360,12 +360,12 @@ static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 
 static void revision_unref(struct session *s, uint64_t id)
 {
-	uintptr_t refs = (uintptr_t)omap_get(&s->revisions, omap_id(id));
+	uintptr_t refs = (uintptr_t)omap_get(&s->revision_refs, omap_id(id));
 
 	if (refs > 1)
-		omap_set(&s->revisions, omap_id(id), (void *)(refs - 1));
+		omap_set(&s->revision_refs, omap_id(id), (void *)(refs - 1));
 	else
-		omap_remove(&s->revisions, omap_id(id));
+		omap_remove(&s->revision_refs, omap_id(id));
 }
 
 /*
@@ -392,17 +392,17 @@ static void add_task(struct session *s, Pb__Assignments *m, const Pb__Task *t)
 	if (node != NULL && node->description != NULL)
 		msg_set_str(&assignment->node_hostname, node->description->hostname);
 	msg_add(&m->tasks, &m->n_tasks, assignment);
-	if (omap_has(&s->sent, omap_id(t->id)))
+	if (omap_has(&s->sent_tasks, omap_id(t->id)))
 		return;
 	if (task_is_dead(t)) {
-		omap_set(&s->sent, omap_id(t->id), s);
+		omap_set(&s->sent_tasks, omap_id(t->id), s);
 		return;
 	}
-	omap_set(&s->sent, omap_id(t->id), (void *)(uintptr_t)t->revision_id);
+	omap_set(&s->sent_tasks, omap_id(t->id), (void *)(uintptr_t)t->revision_id);
 	revision_ref(s, m, t->revision_id);
 }
 
-void add_id(uint64_t **ids, size_t *n, uint64_t id)
+void append_id(uint64_t **ids, size_t *n, uint64_t id)
 {
 	*ids = sw_realloc(*ids, (*n + 1) * sizeof **ids);
 	(*ids)[(*n)++] = id;
@@ -410,26 +410,26 @@ void add_id(uint64_t **ids, size_t *n, uint64_t id)
 
 static void add_removed_task(struct session *s, Pb__Assignments *m, uint64_t id)
 {
-	void *revision = omap_remove(&s->sent, omap_id(id));
+	void *revision = omap_remove(&s->sent_tasks, omap_id(id));
 
 	if (revision == NULL)
 		return;
 	if (revision != s) /* `s` stands for "no reference" (add_task) */
 		revision_unref(s, (uint64_t)(uintptr_t)revision);
-	add_id(&m->removed_tasks, &m->n_removed_tasks, id);
+	append_id(&m->removed_tasks, &m->n_removed_tasks, id);
 }
 
 static void flush_tasks(struct session *s, Pb__Assignments *m)
 {
-	while (m->n_tasks + m->n_removed_tasks < MESSAGE_MAX_TASKS || s->snapshot) {
-		struct omap_iter it = omap_begin(&s->dirty);
+	while (m->n_tasks + m->n_removed_tasks < MESSAGE_MAX_TASKS || s->needs_snapshot) {
+		struct omap_iter it = omap_begin(&s->dirty_tasks);
 		const Pb__Task *t;
 
 		if (omap_next(&it) == NULL)
 			return;
-		omap_remove(&s->dirty, it.key);
+		omap_remove(&s->dirty_tasks, it.key);
 		t = store_task(s->owner->store, it.key.a);
-		if (t != NULL && t->node_id == s->node && is_assigned(t))
+		if (t != NULL && t->node_id == s->node_id && is_assigned(t))
 			add_task(s, m, t);
 		else
 			add_removed_task(s, m, it.key.a);
@@ -452,17 +452,17 @@ static void flush_networks(struct session *s, Pb__Assignments *m)
 	}
 	it = omap_begin(&s->networks_to_remove);
 	while (omap_next(&it) != NULL)
-		add_id(&m->removed_networks, &m->n_removed_networks, it.key.a);
+		append_id(&m->removed_networks, &m->n_removed_networks, it.key.a);
 	omap_fini(&s->networks_to_remove);
 }
 
-void assign_confirm(struct assign *a, uint64_t node_id, uint64_t leader_index)
+void assign_set_leader_index(struct assign *a, uint64_t node_id, uint64_t leader_index)
 {
 	struct session *s = session_of(a, node_id);
 
-	if (s == NULL || s->seen != ASSIGN_SEEN_UNKNOWN)
+	if (s == NULL || s->seen_index != ASSIGN_SEEN_UNKNOWN)
 		return;
-	s->seen = leader_index;
+	s->seen_index = leader_index;
 	s->awake = false;
 	session_wake(s);
 }
@@ -471,7 +471,7 @@ bool assign_is_behind(const struct assign *a, uint64_t node_id)
 {
 	const struct session *s = session_of(a, node_id);
 
-	return s != NULL && s->snapshot && store_index(a->store) < s->seen;
+	return s != NULL && s->needs_snapshot && store_index(a->store) < s->seen_index;
 }
 
 Pb__Assignments *assign_next(struct assign *a, uint64_t node_id)
@@ -483,7 +483,7 @@ Pb__Assignments *assign_next(struct assign *a, uint64_t node_id)
 		return NULL;
 	m = sw_new(Pb__Assignments);
 	pb__assignments__init(m);
-	m->snapshot = s->snapshot;
+	m->snapshot = s->needs_snapshot;
 	m->version = store_index(a->store);
 	flush_tasks(s, m);
 	flush_logins(s, m);
@@ -495,7 +495,7 @@ Pb__Assignments *assign_next(struct assign *a, uint64_t node_id)
 		s->awake = false;
 		return NULL;
 	}
-	s->snapshot = false;
+	s->needs_snapshot = false;
 	return m;
 }
 
@@ -504,8 +504,8 @@ void assign_ack(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_
 	struct session *s = session_of(a, node_id);
 	struct net_use *use = s != NULL ? omap_get(&s->networks, omap_id(network_id)) : NULL;
 
-	if (use != NULL && version > use->acked)
-		use->acked = version;
+	if (use != NULL && version > use->acked_version)
+		use->acked_version = version;
 }
 
 uint64_t assign_applied_index(const struct assign *a, uint64_t node_id)
@@ -514,11 +514,12 @@ uint64_t assign_applied_index(const struct assign *a, uint64_t node_id)
 	uint64_t index = store_index(a->store);
 	struct omap_iter it;
 
-	if (s == NULL || s->snapshot)
+	if (s == NULL || s->needs_snapshot)
 		return 0;
 	it = omap_begin(&s->networks);
 	for (const struct net_use *use; (use = omap_next(&it)) != NULL;)
-		if ((net_use_is_dirty(use) || use->acked < use->sent) && use->acked < index)
-			index = use->acked;
+		if ((net_use_is_dirty(use) || use->acked_version < use->sent_version) &&
+		    use->acked_version < index)
+			index = use->acked_version;
 	return index;
 }

@@ -34,13 +34,14 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
  * agent stop tasks that were created since, and send connections to tasks that have been released.
  *
  * An agent that does not know this index (because it or its host has just started) passes
- * ASSIGN_SEEN_UNKNOWN. It is sent nothing until assign_confirm has supplied the leader's index.
+ * ASSIGN_SEEN_UNKNOWN. It is sent nothing until assign_set_leader_index has supplied the leader's
+ * index.
  */
 #define ASSIGN_SEEN_UNKNOWN UINT64_MAX
 void assign_attach(struct assign *a, uint64_t node_id, uint64_t seen_index);
 /** Supplies the index of the leader's store, which must have been read after the session began. */
-void assign_confirm(struct assign *a, uint64_t node_id, uint64_t leader_index);
-/** Whether the session is waiting for the store to catch up, or for assign_confirm. */
+void assign_set_leader_index(struct assign *a, uint64_t node_id, uint64_t leader_index);
+/** Whether the session is waiting for the store to catch up, or for assign_set_leader_index. */
 bool assign_is_behind(const struct assign *a, uint64_t node_id);
 void assign_detach(struct assign *a, uint64_t node_id);
 bool assign_is_attached(const struct assign *a, uint64_t node_id);

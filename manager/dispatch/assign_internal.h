@@ -6,26 +6,26 @@
 
 /* A session's use of one network, and the parts of the network's view that must be sent. */
 struct net_use {
-	uint64_t tasks;       /* number of tasks on this node that use it */
-	uint64_t sent;        /* version of the last view that was sent */
-	uint64_t acked;       /* version of the last view that the node's kernel has applied */
-	bool full;            /* the whole view is to be sent */
-	struct omap dirty;    /* (task, 0): endpoints to be sent or removed */
-	struct omap services; /* (service, 0): services to be sent or removed */
-	struct omap peers;    /* (node, 0): peers to be sent or removed */
+	uint64_t n_tasks;       /* number of tasks on this node that use it */
+	uint64_t sent_version;  /* version of the last view that was sent */
+	uint64_t acked_version; /* version of the last view that the node's kernel has applied */
+	bool needs_full_view;   /* the whole view is to be sent */
+	struct omap dirty_endpoints; /* (task, 0): endpoints to be sent or removed */
+	struct omap dirty_services;  /* (service, 0): services to be sent or removed */
+	struct omap dirty_peers;     /* (node, 0): peers to be sent or removed */
 };
 
 struct session {
 	struct assign *owner;
-	uint64_t node;
-	uint64_t seen;     /* no snapshot is sent until the store reaches this index */
-	bool snapshot;     /* the initial snapshot is still to be sent */
-	bool awake;        /* on_wake was called; assign_next has not returned NULL since */
-	struct omap dirty; /* (task, 0): tasks to be sent or removed */
+	uint64_t node_id;
+	uint64_t seen_index;     /* no snapshot is sent until the store reaches this index */
+	bool needs_snapshot;     /* the initial snapshot is still to be sent */
+	bool awake;              /* on_wake was called; assign_next has not returned NULL since */
+	struct omap dirty_tasks; /* (task, 0): tasks to be sent or removed */
 	/* (task, 0) -> revision ID, or this session if the task had ended when it was first sent */
-	struct omap sent;
-	struct omap revisions;          /* (revision, 0) -> how many sent tasks use it */
-	struct omap logins;             /* (registry, 0): credentials to be sent */
+	struct omap sent_tasks;
+	struct omap revision_refs;      /* (revision, 0) -> how many sent tasks use it */
+	struct omap dirty_logins;       /* (registry, 0): credentials to be sent */
 	struct omap networks;           /* (network, 0) -> struct net_use */
 	struct omap networks_to_remove; /* (network, 0): networks to be removed */
 };
@@ -33,13 +33,13 @@ struct session {
 struct assign {
 	struct store *store;
 	struct store_watcher watcher;
-	struct omap sessions; /* (node, 0) -> struct session */
-	struct omap users;    /* (network, node) -> the session that uses the network */
-	struct omap members;  /* (network, task): live tasks with an address or a published port */
+	struct omap sessions;      /* (node, 0) -> struct session */
+	struct omap network_users; /* (network, node) -> the session that uses the network */
+	struct omap members; /* (network, task): live tasks with an address or a published port */
 	/* (network, service): services with a virtual IP or a published port */
 	struct omap services;
 	struct omap member_counts; /* (network, node) -> number of members on that node */
-	bool ingress; /* a port has been published, so all sessions use the ingress network */
+	bool ingress_enabled; /* a port has been published, so all sessions use the ingress network */
 	void (*on_wake)(void *arg, uint64_t node_id);
 	void *arg;
 };
@@ -51,11 +51,11 @@ void session_ref_network(struct session *s, uint64_t network_id);
 void session_unref_network(struct session *s, uint64_t network_id);
 /** True for an assigned task that has not ended: its node needs its networks. */
 bool task_uses_networks(const Pb__Task *t);
-void add_id(uint64_t **ids, size_t *n, uint64_t id);
+void append_id(uint64_t **ids, size_t *n, uint64_t id);
 
 /* views.c */
 /** Rebuilds `members`, `services` and `member_counts` from the store. */
-void views_index(struct assign *a);
+void views_rebuild_indexes(struct assign *a);
 void views_fini(struct assign *a);
 void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *next);
 void views_service_changed(struct assign *a, const Pb__Service *old, const Pb__Service *next);

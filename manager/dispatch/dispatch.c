@@ -83,7 +83,7 @@ static bool send_role(struct session *s)
 {
 	const Pb__Node *n = store_node(s->dispatch->env.store, s->node_id);
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
-	char **managers = s->dispatch->env.managers(s->dispatch->env.arg);
+	char **managers = s->dispatch->env.manager_addresses(s->dispatch->env.arg);
 	bool ok;
 
 	m.heartbeat_ms = cluster_heartbeat_ms(store_cluster(s->dispatch->env.store));
@@ -224,7 +224,7 @@ static void dispatch_on_wake(void *arg, uint64_t node_id)
 
 	(void)node_id;
 	if (!d->closer.closing)
-		sw_later_call(&d->flush);
+		sw_later_schedule(&d->flush);
 }
 
 /* ---- reports to the leader ---- */
@@ -313,12 +313,12 @@ static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
 	for (struct session *s; (s = omap_next(&it)) != NULL;) {
 		any_unsent |= s->has_unsent;
 		if (s->in_report && rc == 0)
-			assign_confirm(d->assign, s->node_id, leader_index);
+			assign_set_leader_index(d->assign, s->node_id, leader_index);
 		s->in_report = false;
 	}
 	/* After a failure, the heartbeat timer retries instead. */
 	if (any_unsent && rc == 0 && !d->closer.closing)
-		sw_later_call(&d->flush);
+		sw_later_schedule(&d->flush);
 	sw_closer_drop(&d->closer);
 }
 
@@ -394,7 +394,7 @@ static void check_lagging_sessions(struct dispatch *d)
 		if (!assign_is_behind(d->assign, node_id) || s == NULL)
 			continue;
 		if (now_ms - s->started_at_ms < MAX_BEHIND_MS)
-			sw_later_call(&d->flush);
+			sw_later_schedule(&d->flush);
 		else
 			end_session(s, SW_EUNAVAIL,
 				    "this manager is behind or has no leader: its state may be "
@@ -489,8 +489,8 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 	(void)stream;
 	if (message->hello != NULL && message->hello->description != NULL &&
 	    (sanitize_description(message->hello->description, &err) != 0 ||
-	     level_check(message->hello->description->level, store_cluster(s->dispatch->env.store),
-			 &err) != 0)) {
+	     level_check_highest(message->hello->description->level,
+				 store_cluster(s->dispatch->env.store), &err) != 0)) {
 		end_session(s, err.code, err.msg);
 		return;
 	}
@@ -504,7 +504,7 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 			   message->acks[i]->version);
 	/* The leader may be waiting for these acknowledgements before it lets a task stop. */
 	s->has_unsent = s->has_unsent || message->n_acks > 0;
-	sw_later_call(&s->dispatch->flush);
+	sw_later_schedule(&s->dispatch->flush);
 }
 
 static void session_free(struct session *s)
@@ -612,7 +612,7 @@ static void broadcast_role(struct dispatch *d)
 	for (struct session *s; (s = omap_next(&it)) != NULL;)
 		s->role_due = true;
 	if (!d->closer.closing)
-		sw_later_call(&d->flush);
+		sw_later_schedule(&d->flush);
 }
 
 static void broadcast_roster(struct dispatch *d)
@@ -621,7 +621,7 @@ static void broadcast_roster(struct dispatch *d)
 
 	for (struct session *s; (s = omap_next(&it)) != NULL;)
 		s->roster_due = true;
-	sw_later_call(&d->flush);
+	sw_later_schedule(&d->flush);
 }
 
 static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t index)
@@ -631,7 +631,7 @@ static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t
 	struct task_report *report;
 
 	(void)index;
-	if (access_is_affected(c))
+	if (access_is_affected_by(c))
 		broadcast_roster(d);
 	if (c->kind == PB__KIND__KIND_CLUSTER &&
 	    !cluster_equal_ignoring_webhooks((const Pb__Cluster *)c->old,
@@ -643,7 +643,7 @@ static void dispatch_on_change(void *arg, const struct store_change *c, uint64_t
 
 		if (next == NULL || (old != NULL && access_role(old) != access_role(next))) {
 			s->role_due = true;
-			sw_later_call(&d->flush);
+			sw_later_schedule(&d->flush);
 		}
 	}
 	if (c->kind == PB__KIND__KIND_TASK && c->new == NULL &&
@@ -672,7 +672,7 @@ void dispatch_resend_reports(struct dispatch *d)
 			report->sent = false;
 	}
 	if (!d->closer.closing)
-		sw_later_call(&d->flush);
+		sw_later_schedule(&d->flush);
 }
 
 void dispatch_managers_changed(struct dispatch *d)

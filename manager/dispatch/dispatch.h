@@ -27,7 +27,7 @@ struct dispatch_env {
 	 * Returns a NULL-terminated list of the managers' addresses (host:port), which the caller
 	 * frees.
 	 */
-	char **(*managers)(void *arg);
+	char **(*manager_addresses)(void *arg);
 	void *arg;
 };
 

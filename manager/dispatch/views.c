@@ -21,16 +21,16 @@ enum { INGRESS = PB__NETWORK_ID__NETWORK_INGRESS, INGRESS_VNI = 4095 };
 
 bool net_use_is_dirty(const struct net_use *use)
 {
-	return use->full || omap_count(&use->dirty) > 0 || omap_count(&use->services) > 0 ||
-	       omap_count(&use->peers) > 0;
+	return use->needs_full_view || omap_count(&use->dirty_endpoints) > 0 ||
+	       omap_count(&use->dirty_services) > 0 || omap_count(&use->dirty_peers) > 0;
 }
 
 static void net_use_mark_clean(struct net_use *use)
 {
-	omap_fini(&use->dirty);
-	omap_fini(&use->services);
-	omap_fini(&use->peers);
-	use->full = false;
+	omap_fini(&use->dirty_endpoints);
+	omap_fini(&use->dirty_services);
+	omap_fini(&use->dirty_peers);
+	use->needs_full_view = false;
 }
 
 void net_use_free(struct net_use *use)
@@ -44,13 +44,14 @@ enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_di
 /** Marks one item of a network as changed in every session that uses it. */
 static void mark_dirty(struct assign *a, uint64_t network_id, enum item_kind kind, uint64_t id)
 {
-	struct omap_iter it = omap_seek(&a->users, omap_pair(network_id, 0));
+	struct omap_iter it = omap_seek(&a->network_users, omap_pair(network_id, 0));
 
 	for (struct session *s; (s = omap_next_in(&it, network_id)) != NULL;) {
 		struct net_use *use = omap_get(&s->networks, omap_id(network_id));
-		struct omap *const sets[] = {&use->dirty, &use->services, &use->peers};
+		struct omap *const sets[] = {&use->dirty_endpoints, &use->dirty_services,
+					     &use->dirty_peers};
 
-		if (use->full)
+		if (use->needs_full_view)
 			continue;
 		omap_set(sets[kind], omap_id(id), s);
 		session_wake(s);
@@ -59,13 +60,13 @@ static void mark_dirty(struct assign *a, uint64_t network_id, enum item_kind kin
 
 void views_network_changed(struct assign *a, uint64_t id)
 {
-	struct omap_iter it = omap_seek(&a->users, omap_pair(id, 0));
+	struct omap_iter it = omap_seek(&a->network_users, omap_pair(id, 0));
 
 	for (struct session *s; (s = omap_next_in(&it, id)) != NULL;) {
 		struct net_use *use = omap_get(&s->networks, omap_id(id));
 
 		net_use_mark_clean(use);
-		use->full = true;
+		use->needs_full_view = true;
 		session_wake(s);
 	}
 }
@@ -197,9 +198,9 @@ static void enable_ingress(struct assign *a)
 {
 	struct omap_iter it = omap_begin(&a->sessions);
 
-	if (a->ingress)
+	if (a->ingress_enabled)
 		return;
-	a->ingress = true;
+	a->ingress_enabled = true;
 	for (struct session *s; (s = omap_next(&it)) != NULL;)
 		session_ref_network(s, INGRESS);
 }
@@ -305,7 +306,7 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 	if (next != NULL)
 		mark_nodes_sharing_address(a, next);
 	for (const Pb__Task *t;
-	     address_changed && (t = store_next_of_node(a->store, n->id, &it)) != NULL;)
+	     address_changed && (t = store_next_node_task(a->store, n->id, &it)) != NULL;)
 		if (task_uses_networks(t))
 			for_each_network(a, t, mark_endpoint);
 }
@@ -319,7 +320,7 @@ void views_fini(struct assign *a)
 	omap_fini(&a->member_counts);
 }
 
-void views_index(struct assign *a)
+void views_rebuild_indexes(struct assign *a)
 {
 	struct store_iter it = {0};
 	const struct store_head *head;
@@ -380,7 +381,7 @@ static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Serv
 
 	if (*hostname == 0 || svc == NULL)
 		return;
-	data = strstr(hostname, "{{") != NULL ? expand_data(&values) : NULL;
+	data = strstr(hostname, "{{") != NULL ? expand_build_data(&values) : NULL;
 	if (data == NULL || expand_text(hostname, data, &expanded, &ignored) == 0)
 		msg_set_str(&e->hostname, expanded != NULL ? expanded : hostname);
 	json_decref(data);
@@ -420,7 +421,7 @@ static void view_add_member(const struct assign *a, Pb__NetworkView *view, uint6
 	if (t != NULL && omap_has(&a->members, omap_pair(view->network_id, task_id)))
 		add_endpoint(a->store, view, t);
 	else
-		add_id(&view->removed, &view->n_removed, task_id);
+		append_id(&view->removed, &view->n_removed, task_id);
 }
 
 static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint64_t service_id)
@@ -430,7 +431,7 @@ static void view_add_service(const struct assign *a, Pb__NetworkView *view, uint
 	Pb__ServiceView *service_view;
 
 	if (s == NULL || !omap_has(&a->services, omap_pair(view->network_id, service_id))) {
-		add_id(&view->removed_services, &view->n_removed_services, service_id);
+		append_id(&view->removed_services, &view->n_removed_services, service_id);
 		return;
 	}
 	use = find_network_use(s->spec->task, view->network_id);
@@ -457,7 +458,7 @@ static void view_add_peer(const struct assign *a, Pb__NetworkView *view, uint64_
 	Pb__NodePeer *p;
 
 	if (n == NULL || n->description == NULL || !on_network || is_replaced(a->store, n)) {
-		add_id(&view->removed_peers, &view->n_removed_peers, node_id);
+		append_id(&view->removed_peers, &view->n_removed_peers, node_id);
 		return;
 	}
 	p = sw_new(Pb__NodePeer);
@@ -493,14 +494,14 @@ static void add_full_view(const struct assign *a, Pb__NetworkView *view)
 
 static void add_changes(const struct assign *a, Pb__NetworkView *view, const struct net_use *use)
 {
-	struct omap_iter it = omap_begin(&use->dirty);
+	struct omap_iter it = omap_begin(&use->dirty_endpoints);
 
 	while (omap_next(&it) != NULL)
 		view_add_member(a, view, it.key.a);
-	it = omap_begin(&use->services);
+	it = omap_begin(&use->dirty_services);
 	while (omap_next(&it) != NULL)
 		view_add_service(a, view, it.key.a);
-	it = omap_begin(&use->peers);
+	it = omap_begin(&use->dirty_peers);
 	while (omap_next(&it) != NULL)
 		view_add_peer(a, view, it.key.a);
 }
@@ -530,17 +531,17 @@ Pb__NetworkView *build_network_view(struct session *s, uint64_t id, struct net_u
 	pb__network_view__init(view);
 	view->network_id = id;
 	view->version = store_index(a->store);
-	view->snapshot = use->full;
+	view->snapshot = use->needs_full_view;
 	view->vxlan_port = c != NULL ? c->vxlan_port : 0;
 	if (id == INGRESS)
 		view->network = ingress_network();
 	else if (n != NULL)
 		view->network = msg_clone(&n->base);
-	if (use->full)
+	if (use->needs_full_view)
 		add_full_view(a, view);
 	else
 		add_changes(a, view, use);
 	net_use_mark_clean(use);
-	use->sent = view->version;
+	use->sent_version = view->version;
 	return view;
 }

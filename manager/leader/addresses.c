@@ -70,7 +70,7 @@ static void find_conflicts(struct addresses *a)
 	omap_fini(&ready_nodes);
 }
 
-uint64_t addresses_holder(struct addresses *a, uint64_t node_id)
+uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id)
 {
 	if (a->stale)
 		find_conflicts(a);

@@ -14,4 +14,4 @@ void addresses_free(struct addresses *a);
 /** Call this when a node's row has changed. */
 void addresses_changed(struct addresses *a);
 /** Returns the ID of the other node that owns this node's address, or 0 if there is no conflict. */
-uint64_t addresses_holder(struct addresses *a, uint64_t node_id);
+uint64_t addresses_conflicting_owner(struct addresses *a, uint64_t node_id);

@@ -46,7 +46,7 @@ static uint64_t listening_time_at(const struct alive *a, uint64_t mono_ms)
 {
 	uint64_t gap_ms = mono_ms > a->mono_ms ? mono_ms - a->mono_ms : 0;
 
-	return a->listening_ms + (gap_ms < ALIVE_GAP_MS ? gap_ms : ALIVE_GAP_MS);
+	return a->listening_ms + (gap_ms < ALIVE_MAX_GAP_MS ? gap_ms : ALIVE_MAX_GAP_MS);
 }
 
 /*
@@ -107,7 +107,7 @@ void alive_begin(struct alive *a, uint64_t mono_ms)
 
 void alive_allow_reconnect_time(struct alive *a)
 {
-	a->reconnect_deadline_ms = a->listening_ms + ALIVE_RETURN_MS;
+	a->reconnect_deadline_ms = a->listening_ms + ALIVE_RECONNECT_MS;
 }
 
 void alive_end(struct alive *a)
@@ -152,7 +152,7 @@ void alive_forget_node(struct alive *a, uint64_t node_id)
 
 static uint64_t grace_ms(const struct alive *a)
 {
-	return ALIVE_GRACE * a->heartbeat_ms;
+	return ALIVE_GRACE_HEARTBEATS * a->heartbeat_ms;
 }
 
 /*
@@ -210,7 +210,7 @@ size_t alive_late_nodes(const struct alive *a, uint64_t *ret, size_t max)
 uint64_t alive_due_in(const struct alive *a, uint64_t mono_ms)
 {
 	struct omap_iter it = omap_begin(&a->contacts);
-	uint64_t now_ms = listening_time_at(a, mono_ms), soonest_ms = ALIVE_GAP_MS;
+	uint64_t now_ms = listening_time_at(a, mono_ms), soonest_ms = ALIVE_MAX_GAP_MS;
 
 	if (omap_count(&a->contacts) == 0)
 		return UINT64_MAX;

@@ -16,13 +16,13 @@
 struct alive;
 
 enum {
-	ALIVE_GRACE = 4,    /* heartbeats that a node may miss */
-	ALIVE_GAP_MS = 500, /* longer gaps between alive_set_time calls count as a pause */
+	ALIVE_GRACE_HEARTBEATS = 4, /* heartbeats that a node may miss */
+	ALIVE_MAX_GAP_MS = 500,     /* longer gaps between alive_set_time calls count as a pause */
 	/* how long a new leader waits for nodes while others are still arriving */
 	ALIVE_GATHER_MS = 60000,
 	ALIVE_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
 	/* how long agents may need to reconnect: they back off, and may try dead managers first */
-	ALIVE_RETURN_MS = 30000,
+	ALIVE_RECONNECT_MS = 30000,
 };
 
 struct alive *alive_new(const struct store *s);
@@ -34,13 +34,13 @@ void alive_free(struct alive *a);
  */
 void alive_begin(struct alive *a, uint64_t mono_ms);
 /**
- * Gives agents ALIVE_RETURN_MS to reconnect. Call this after alive_begin if there has been no
+ * Gives agents ALIVE_RECONNECT_MS to reconnect. Call this after alive_begin if there has been no
  * leader for some time.
  */
 void alive_allow_reconnect_time(struct alive *a);
 /** Forgets all nodes. */
 void alive_end(struct alive *a);
-/** Sets the current time; call at least every ALIVE_GAP_MS. */
+/** Sets the current time; call at least every ALIVE_MAX_GAP_MS. */
 void alive_set_time(struct alive *a, uint64_t mono_ms);
 void alive_record_heartbeat(struct alive *a, uint64_t node_id);
 /**

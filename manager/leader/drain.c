@@ -248,7 +248,7 @@ static void end_waits_in_tx(struct store_tx *tx)
 	const struct store_head *head;
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
+	while (store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
 		const Pb__Task *t = (const Pb__Task *)head;
 
 		/*
@@ -266,7 +266,7 @@ void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t ma
 	uint64_t lowest_applied = omap_count(&d->waiting) > 0 ? lowest_applied_index(d, tx) : 0;
 
 	end_waits_in_tx(tx);
-	for (struct waiter *w; (w = omap_next(&it)) != NULL && store_tx_rows(tx) < max_rows;) {
+	for (struct waiter *w; (w = omap_next(&it)) != NULL && store_tx_row_count(tx) < max_rows;) {
 		const Pb__Task *t = store_tx_get(tx, PB__KIND__KIND_TASK, it.key.a);
 
 		if (w->since_ms == 0)

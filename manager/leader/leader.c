@@ -120,8 +120,8 @@ static struct orch_placement placement_of(const struct leader *l)
 	return (struct orch_placement){
 		.may_stay = sched_may_stay,
 		.is_eligible = sched_is_eligible,
-		.accepts = sched_accepts,
-		.packs = sched_uses_binpack,
+		.accepts = sched_node_accepts,
+		.uses_binpack = sched_uses_binpack,
 		.arg = l->sched,
 	};
 }
@@ -189,7 +189,7 @@ void leader_begin(struct leader *l, uint64_t mono_ms)
 	sw_backoff_reset(&l->backoff);
 	alive_begin(l->alive, mono_ms);
 	drain_begin(l->drain);
-	sched_retry(l->sched);
+	sched_retry_waiting(l->sched);
 	alloc_retry(l->alloc);
 	rescan_all(l);
 }
@@ -225,7 +225,7 @@ static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const 
 	if (s->state == t->state && s->state == PB__TASK_STATE__TASK_RUNNING)
 		return BATCH_MS;
 	if (s->state > PB__TASK_STATE__TASK_RUNNING || service == NULL ||
-	    service->spec->replicas < LARGE_SERVICE_REPLICAS || service_is_rolling(service))
+	    service->spec->replicas < LARGE_SERVICE_REPLICAS || service_is_updating(service))
 		return 0;
 	ms = service->spec->replicas / REPLICAS_PER_MS;
 	return ms < BATCH_MS ? ms : BATCH_MS;
@@ -325,7 +325,7 @@ static void set_ready_message(struct store_tx *tx, const Pb__Node *n, bool host_
 static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Node *n)
 {
 	bool alive = alive_is_node_alive(l->alive, n->id);
-	uint64_t holder_id = alive ? addresses_holder(l->addresses, n->id) : 0;
+	uint64_t holder_id = alive ? addresses_conflicting_owner(l->addresses, n->id) : 0;
 
 	if (holder_id != 0)
 		mark_address_conflict(tx, n, holder_id);
@@ -344,7 +344,7 @@ static bool update_all_liveness(struct leader *l, struct store_tx *tx)
 
 	for (const struct store_head *head;
 	     (head = store_next(l->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
-		if (store_tx_rows(tx) >= l->max_rows)
+		if (store_tx_row_count(tx) >= l->max_rows)
 			return true;
 		update_liveness(l, tx, (const Pb__Node *)head);
 	}
@@ -376,7 +376,7 @@ struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms
 		return NULL;
 	tx = store_tx_new(l->store, wall_ms);
 	set_clock(l, mono_ms);
-	l->urgent = !reports_fold(l->reports, tx, l->max_rows);
+	l->urgent = !reports_apply(l->reports, tx, l->max_rows);
 	upgrade_run(tx);
 	if (!l->urgent)
 		l->batch_due_ms = UINT64_MAX;
@@ -455,7 +455,7 @@ uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms
 {
 	uint64_t drain_in_ms = drain_due_in(l->drain, mono_ms);
 	uint64_t soonest_ms = alive_due_in(l->alive, mono_ms);
-	int64_t due_wall_ms = orch_next_due(l->orch), upgrade_wall_ms = upgrade_due(l->store);
+	int64_t due_wall_ms = orch_next_due_ms(l->orch), upgrade_wall_ms = upgrade_due_ms(l->store);
 
 	if (!l->leading || l->in_flight)
 		return UINT64_MAX;

@@ -21,7 +21,7 @@ void reports_add_description(struct reports *r, uint64_t node_id, const Pb__Node
  * Writes the waiting reports to `tx` until it has `max_rows` rows. Returns false if some are left
  * for the next pass.
  */
-bool reports_fold(struct reports *r, struct store_tx *tx, size_t max_rows);
+bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_rows);
 /**
  * Call this when the pass has been committed or refused. After a refusal, its reports are queued
  * for the next pass.

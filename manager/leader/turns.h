@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 enum {
-	TURN_MS = 60000,       /* the longest that one manager's turn may delay the others */
+	TURN_MAX_MS = 60000,   /* the longest that one manager's turn may delay the others */
 	TURN_SETTLE_MS = 5000, /* how long a new leader grants no turn */
 	/* the leader restarts once no other manager has asked for a turn for this long */
 	TURN_LEADER_WAIT_MS = 3000,
@@ -20,17 +20,17 @@ enum {
 
 /** The leader's record of whose turn it is to restart. Times are monotonic. */
 struct turns {
-	uint64_t node;     /* the node whose turn it is, or 0 */
+	uint64_t node_id;  /* the node whose turn it is, or 0 */
 	uint64_t until_ms; /* no other node gets a turn before this time */
 	/* when a follower last asked for a turn or, if none has, when the leader first asked */
-	uint64_t asked_ms;
+	uint64_t asked_at_ms;
 };
 
 struct turn_request {
-	uint64_t node;
-	bool is_leader;     /* its manager is the leader */
-	unsigned others;    /* number of other managers */
-	unsigned caught_up; /* how many of them are up and have the whole log */
+	uint64_t node_id;
+	bool is_leader;       /* its manager is the leader */
+	unsigned n_others;    /* number of other managers */
+	unsigned n_caught_up; /* how many of them are up and have the whole log */
 };
 
 /** Call this when this manager becomes the leader. */
@@ -38,4 +38,4 @@ void turns_begin(struct turns *t, uint64_t mono_ms);
 /** Returns NULL if the node's manager may restart now, or else the reason why it must wait. */
 const char *turns_request(struct turns *t, const struct turn_request *r, uint64_t mono_ms);
 /** Ends the node's turn. Call this when its manager has started. */
-void turns_started(struct turns *t, uint64_t node_id);
+void turns_release(struct turns *t, uint64_t node_id);

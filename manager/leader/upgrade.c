@@ -40,7 +40,7 @@ void upgrade_run(struct store_tx *tx)
 	Pb__Cluster *edited;
 
 	if (c == NULL ||
-	    (next_level == c->next_level && store_tx_now(tx) < upgrade_due(store_tx_store(tx))))
+	    (next_level == c->next_level && store_tx_now(tx) < upgrade_due_ms(store_tx_store(tx))))
 		return;
 	edited = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, c->id);
 	if (next_level == c->next_level) { /* the wait is over */
@@ -51,7 +51,7 @@ void upgrade_run(struct store_tx *tx)
 	edited->next_level_ms = next_level != 0 ? store_tx_now(tx) + UPGRADE_WAIT_MS : 0;
 }
 
-int64_t upgrade_due(const struct store *s)
+int64_t upgrade_due_ms(const struct store *s)
 {
 	const Pb__Cluster *c = store_cluster(s);
 

@@ -22,6 +22,6 @@ void upgrade_run(struct store_tx *tx);
  * The wall-clock time in ms at which the wait ends, or INT64_MAX if there is no wait or an operator
  * is holding the level.
  */
-int64_t upgrade_due(const struct store *s);
+int64_t upgrade_due_ms(const struct store *s);
 /** The highest level that any node supports. */
 uint32_t upgrade_highest_level(const struct store *s);

@@ -112,7 +112,8 @@ static void write_replicas(const struct store *s, struct sw_buf *out)
 
 		if (!global && svc->spec->mode != PB__SERVICE_MODE__REPLICATED)
 			continue;
-		for (const Pb__Task *t; (t = store_next_of_service(s, svc->id, &tasks)) != NULL;) {
+		for (const Pb__Task *t;
+		     (t = store_next_service_task(s, svc->id, &tasks)) != NULL;) {
 			if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 				continue;
 			desired++;

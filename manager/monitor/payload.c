@@ -11,7 +11,7 @@ enum { LAST_LINE_BYTES = 32 }; /* room for "and 123 more" */
 static bool matches_filter(const Pb__Webhook *hook, const Pb__Event *e)
 {
 	for (size_t i = 0; i < hook->n_only; i++) {
-		const char *rest = sw_after(hook->only[i], e->kind);
+		const char *rest = sw_skip_prefix(hook->only[i], e->kind);
 
 		if (rest != NULL && (*rest == 0 || (*rest == '.' && sw_streq(rest + 1, e->action))))
 			return true;
@@ -47,13 +47,13 @@ static bool add_line(struct sw_buf *text, const Pb__Event *e)
 	sw_autofree char *line = sw_asprintf("%s %s %s%s%s\n", e->kind, e->action, e->name,
 					     sw_is_empty(e->message) ? "" : ": ", e->message);
 
-	return text->len + strlen(line) <= PAYLOAD_TEXT - LAST_LINE_BYTES &&
+	return text->len + strlen(line) <= PAYLOAD_MAX_TEXT - LAST_LINE_BYTES &&
 	       sw_buf_adds(text, line);
 }
 
 char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret_index)
 {
-	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(PAYLOAD_TEXT);
+	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(PAYLOAD_MAX_TEXT);
 	sw_autojson json_t *events = json_array(), *body = NULL;
 	sw_auto(omap) struct omap undelivered = {0};
 	struct store_iter store_it = {0};
@@ -73,7 +73,7 @@ char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret
 		return NULL;
 	it = omap_begin(&undelivered);
 	for (const Pb__Event *e; (e = omap_next(&it)) != NULL; *ret_index = e->version) {
-		if (json_array_size(events) >= PAYLOAD_EVENTS && e->version != *ret_index)
+		if (json_array_size(events) >= PAYLOAD_MAX_EVENTS && e->version != *ret_index)
 			break;
 		json_array_append_new(events, describe_event(e));
 		/* Once one line does not fit, all later ones are omitted too. */

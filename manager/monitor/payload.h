@@ -4,8 +4,8 @@
 #include "manager/store/store.h"
 
 enum {
-	PAYLOAD_EVENTS = 100, /* exceeded only to keep one Raft entry's events together */
-	PAYLOAD_TEXT = 2000,  /* bytes in the text summary; Discord's limit */
+	PAYLOAD_MAX_EVENTS = 100, /* exceeded only to keep one Raft entry's events together */
+	PAYLOAD_MAX_TEXT = 2000,  /* bytes in the text summary; Discord's limit */
 };
 
 /**

@@ -224,7 +224,7 @@ void webhooks_set_leading(struct webhooks *w, bool leading)
 	wake_senders(w);
 }
 
-unsigned webhooks_failing(const struct webhooks *w)
+unsigned webhooks_count_failing(const struct webhooks *w)
 {
 	unsigned n = 0;
 

@@ -17,7 +17,7 @@ struct webhooks *webhooks_new(uv_loop_t *loop, struct sw_closer *closer, struct 
 			      const struct proposer *proposer);
 void webhooks_set_leading(struct webhooks *w, bool leading);
 /** The number of webhooks whose last post failed. */
-unsigned webhooks_failing(const struct webhooks *w);
+unsigned webhooks_count_failing(const struct webhooks *w);
 /** Cancels the posts in flight. Nothing is proposed from now on. */
 void webhooks_close(struct webhooks *w);
 /**

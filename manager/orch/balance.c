@@ -45,7 +45,7 @@ static void measure_loads(struct balance *b, const struct store *s, const struct
 				.accepts = p->accepts(p->arg, svc->id, r->id, head->id, now_ms),
 			};
 	it = (struct store_iter){0};
-	for (const Pb__Task *t; (t = store_next_of_service(s, svc->id, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
 		struct load *l = find_load(b, t->node_id);
 
 		if (l != NULL && task_is_live(t) && !t->moving)
@@ -89,7 +89,7 @@ static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc
 	const Pb__Task *best = NULL;
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t; (t = store_next_of_service(s, svc->id, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
 		if (t->node_id != node_id || !task_is_live(t) || t->moving ||
 		    t->state != PB__TASK_STATE__TASK_RUNNING || is_chosen(chosen, n_chosen, t->id))
 			continue;
@@ -118,7 +118,7 @@ size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 	if (svc->spec->mode != PB__SERVICE_MODE__REPLICATED || svc->removing || r == NULL ||
 	    local_data_is_used(r->task) || /* these tasks must stay with their data */
 	    (r->task->placement != NULL && r->task->placement->n_spread > 0) ||
-	    p->packs(s, r->task))
+	    p->uses_binpack(s, r->task))
 		return 0;
 	measure_loads(&b, s, p, svc, r, now_ms);
 	while (n < max) {
@@ -154,7 +154,7 @@ void balance_reconcile(struct view *v)
 		if (task_is_live(v->tasks[i]) &&
 		    (v->tasks[i]->moving || v->tasks[i]->state < PB__TASK_STATE__TASK_RUNNING))
 			return;
-	if (orch_plan_moves(v->orch->store, &v->orch->placement, v->service, v->now, MIN_RUN_MS,
+	if (orch_plan_moves(v->orch->store, &v->orch->placement, v->service, v->now_ms, MIN_RUN_MS,
 			    &task_id, 1, &due_ms) == 1) {
 		const Pb__Task *t = store_tx_get(v->tx, PB__KIND__KIND_TASK, task_id);
 

@@ -23,7 +23,7 @@ static const struct slot *slot_of_node(const struct view *v, uint64_t node_id)
 
 static bool is_being_removed(const struct slot *s)
 {
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n_tasks; i++)
 		if (s->tasks[i]->desired != PB__TASK_STATE__TASK_REMOVE)
 			return false;
 	return true;
@@ -45,7 +45,7 @@ static void reconcile_node(struct view *v, const Pb__Node *n, const struct slot 
 				 slot_live_task(v, s, SLOT_OUTDATED) != NULL))
 			slot_reconcile(v, s);
 		else
-			for (size_t i = 0; i < s->n; i++)
+			for (size_t i = 0; i < s->n_tasks; i++)
 				view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	if (eligible && (s == NULL || is_being_removed(s)))
@@ -61,12 +61,12 @@ void global_reconcile(struct view *v)
 		return;
 	for (const struct store_head *head;
 	     (head = store_next(v->orch->store, PB__KIND__KIND_NODE, &it)) != NULL &&
-	     !view_is_full(v);)
+	     !view_is_tx_full(v);)
 		reconcile_node(v, (const Pb__Node *)head, slot_of_node(v, head->id));
 	/* Removes the tasks on nodes that no longer exist. */
-	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++)
+	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++)
 		if (store_tx_get(v->tx, PB__KIND__KIND_NODE, v->slots[i].key) == NULL)
-			for (size_t k = 0; k < v->slots[i].n; k++)
+			for (size_t k = 0; k < v->slots[i].n_tasks; k++)
 				view_stop_task(v, v->slots[i].tasks[k],
 					       PB__TASK_STATE__TASK_REMOVE);
 }

@@ -14,14 +14,14 @@
 struct orch {
 	struct store *store;
 	struct orch_placement placement;
-	uint64_t max_rows;   /* row limit for the current pass */
-	struct omap dirty;   /* (service, 0): services to reconcile */
-	bool sweeping;       /* a one-time check of all services is in progress */
-	uint64_t swept;      /* services up to this ID have been checked */
-	struct omap due;     /* (wall-clock ms, service): scheduled checks */
-	struct omap stacks;  /* (stack, 0): stacks to check for unused objects */
-	struct omap waiting; /* (hash of a dependency's name, service that waits for it) */
-	orch_zone_fn zone;
+	uint64_t max_rows;          /* row limit for the current pass */
+	struct omap dirty_services; /* (service, 0): services to reconcile */
+	bool sweeping;              /* a one-time check of all services is in progress */
+	uint64_t sweep_cursor;      /* services up to this ID have been checked */
+	struct omap timers;         /* (wall-clock ms, service): scheduled checks */
+	struct omap dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
+	struct omap dependents;     /* (hash of a dependency's name, service that waits for it) */
+	orch_zone_fn find_zone;
 	void *zone_arg;
 };
 
@@ -29,7 +29,7 @@ struct orch {
 struct slot {
 	uint64_t key; /* slot number or node ID */
 	const Pb__Task **tasks;
-	size_t n;
+	size_t n_tasks;
 };
 
 /** One service and its tasks during a pass, including the transaction's edits. */
@@ -39,10 +39,10 @@ struct view {
 	struct sw_rand *rand;
 	const Pb__Service *service;
 	const Pb__Revision *revision; /* the service's current revision */
-	uint64_t family;              /* the current revision's family */
+	uint64_t family_id;           /* the current revision's family */
 	uint64_t run;                 /* for a job, the run that new tasks belong to */
-	int64_t now;                  /* the transaction's wall-clock time, in ms */
-	int64_t due;                  /* when to check again; INT64_MAX if no check is scheduled */
+	int64_t now_ms;               /* the transaction's wall-clock time, in ms */
+	int64_t due_ms;               /* when to check again; INT64_MAX if no check is scheduled */
 	const Pb__Task **tasks;       /* all its tasks, sorted by slot, age and ID */
 	size_t n_tasks;
 	struct slot *slots;
@@ -51,19 +51,19 @@ struct view {
 
 static inline void view_wake_at(struct view *v, int64_t time_ms)
 {
-	if (time_ms < v->due)
-		v->due = time_ms;
+	if (time_ms < v->due_ms)
+		v->due_ms = time_ms;
 }
 
 /**
  * Whether the transaction has reached the row limit of this pass. If so, also schedules the service
  * for the next pass, which does the remaining work.
  */
-static inline bool view_is_full(struct view *v)
+static inline bool view_is_tx_full(struct view *v)
 {
-	if (store_tx_rows(v->tx) < v->orch->max_rows)
+	if (store_tx_row_count(v->tx) < v->orch->max_rows)
 		return false;
-	view_wake_at(v, v->now);
+	view_wake_at(v, v->now_ms);
 	return true;
 }
 
@@ -90,8 +90,8 @@ bool view_is_excluded(const struct view *v, const Pb__Task *t);
 /** Whether the task should run, has not ended, and is on an available node. */
 bool view_is_live(const struct view *v, const Pb__Task *t);
 /** Whether the task has the service's current revision, or another of the same family. */
-bool view_has_revision(const struct view *v, const Pb__Task *t);
-/** Like view_has_revision, but the task must also be allowed to stay on its node. */
+bool view_has_current_family(const struct view *v, const Pb__Task *t);
+/** Like view_has_current_family, but the task must also be allowed to stay on its node. */
 bool view_is_current(const struct view *v, const Pb__Task *t);
 /**
  * Creates a task in the slot `key`. It does not start before the wall-clock time `not_before_ms`,
@@ -144,7 +144,7 @@ void run_stop(struct view *v, uint64_t run, Pb__TaskState desired);
  * Sets the desired state of the slot's dead and lost tasks to SHUTDOWN, and marks the tasks of
  * removed nodes as ORPHANED.
  */
-void slot_settle(struct view *v, const struct slot *s);
+void slot_retire_dead_tasks(struct view *v, const struct slot *s);
 /** Raises the task's desired state from READY to RUNNING once its restart delay is over. */
 void slot_promote(struct view *v, const Pb__Task *t);
 /**
@@ -195,4 +195,4 @@ void balance_reconcile(struct view *v);
 /* reaper.c */
 void reaper_reconcile(struct view *v);
 /** Stops and removes all tasks of the service; returns true when nothing is left. */
-bool reaper_drain(struct view *v);
+bool reaper_remove_all(struct view *v);

@@ -60,7 +60,7 @@ static void begin_run(struct view *v, int64_t tick_ms)
 	pb__job_run__init(r);
 	r->run = ++job->runs;
 	r->tick_ms = tick_ms;
-	r->started_ms = v->now;
+	r->started_ms = v->now_ms;
 	r->revision_id = v->service->revision_id;
 	r->total = service_is_global(v->service) ? 0 : v->service->spec->replicas;
 	msg_add(&job->history, &job->n_history, r);
@@ -77,7 +77,7 @@ static void mark_active_runs_replaced(struct view *v)
 		if (job->history[i]->state != PB__JOB_STATE__JOB_ACTIVE)
 			continue;
 		job->history[i]->state = PB__JOB_STATE__JOB_REPLACED;
-		job->history[i]->ended_ms = v->now;
+		job->history[i]->ended_ms = v->now_ms;
 	}
 }
 
@@ -106,7 +106,7 @@ static void record_missed(struct view *v, uint64_t n, const char *reason)
 	Pb__JobStatus *job = edit_job(v);
 
 	job->missed += n;
-	job->missed_ms = v->now;
+	job->missed_ms = v->now_ms;
 	msg_set_str(&job->message, reason);
 }
 
@@ -131,7 +131,7 @@ static int64_t last_due_tick(struct view *v, const struct sw_cron *cron, const s
 	uint64_t missed = 0;
 	int64_t next_ms = next_tick_ms(cron, zone, tick_ms);
 
-	while (next_ms <= v->now && missed < MAX_MISSED_TICKS) {
+	while (next_ms <= v->now_ms && missed < MAX_MISSED_TICKS) {
 		missed++;
 		tick_ms = next_ms;
 		next_ms = next_tick_ms(cron, zone, tick_ms);
@@ -141,7 +141,7 @@ static int64_t last_due_tick(struct view *v, const struct sw_cron *cron, const s
 			v, missed,
 			"the cluster had no leader when they were due, and later runs superseded "
 			"them");
-	*ret_next_ms = next_ms > v->now ? next_ms : next_tick_ms(cron, zone, v->now);
+	*ret_next_ms = next_ms > v->now_ms ? next_ms : next_tick_ms(cron, zone, v->now_ms);
 	return tick_ms;
 }
 
@@ -151,9 +151,9 @@ static char *skip_reason(struct view *v, int64_t tick_ms)
 	const Pb__Schedule *s = v->service->spec->schedule;
 	size_t n_active = count_active_runs(v->service->job);
 
-	if (s->start_deadline_ms > 0 && v->now - tick_ms > (int64_t)s->start_deadline_ms)
+	if (s->start_deadline_ms > 0 && v->now_ms - tick_ms > (int64_t)s->start_deadline_ms)
 		return sw_asprintf("noticed %" PRId64 " s late, past its start deadline",
-				   (v->now - tick_ms) / 1000);
+				   (v->now_ms - tick_ms) / 1000);
 	if (s->overlap == PB__OVERLAP__OVERLAP_FORBID && n_active > 0)
 		return sw_strdup("the previous run was still in progress (overlap: forbid)");
 	if (s->overlap == PB__OVERLAP__OVERLAP_ALLOW && n_active >= MAX_ACTIVE_RUNS)
@@ -183,8 +183,8 @@ static const struct sw_zone *schedule_zone(struct view *v, bool *ret_known)
 	const struct sw_zone *zone = NULL;
 
 	*ret_known = name[0] == 0 || sw_streq(name, "UTC");
-	if (!*ret_known && v->orch->zone != NULL) {
-		zone = v->orch->zone(v->orch->zone_arg, name);
+	if (!*ret_known && v->orch->find_zone != NULL) {
+		zone = v->orch->find_zone(v->orch->zone_arg, name);
 		*ret_known = zone != NULL;
 	}
 	return zone;
@@ -211,8 +211,8 @@ static void follow_schedule(struct view *v)
 		return;
 	}
 	if (job == NULL || job->next_ms == 0)
-		edit_job(v)->next_ms = next_tick_ms(&cron, zone, v->now);
-	else if (job->next_ms <= v->now)
+		edit_job(v)->next_ms = next_tick_ms(&cron, zone, v->now_ms);
+	else if (job->next_ms <= v->now_ms)
 		handle_tick(v, &cron, zone);
 	view_wake_at(v, v->service->job->next_ms);
 }
@@ -264,7 +264,7 @@ static void expire_one_off(struct view *v)
 
 	if (!v->service->one_off || r == NULL || r->ended_ms == 0)
 		return;
-	if (v->now >= r->ended_ms + one_off_retention_ms)
+	if (v->now_ms >= r->ended_ms + one_off_retention_ms)
 		view_edit_service(v)->removing = true;
 	else
 		view_wake_at(v, r->ended_ms + one_off_retention_ms);
@@ -295,7 +295,7 @@ void job_reconcile(struct view *v)
 			run_stop(v, r->run, PB__TASK_STATE__TASK_SHUTDOWN);
 	}
 	trim_history(v);
-	for (size_t i = 0; i < v->n_tasks && !view_is_full(v); i++)
+	for (size_t i = 0; i < v->n_tasks && !view_is_tx_full(v); i++)
 		if (!is_in_history(v->service->job, v->tasks[i]->run))
 			view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
 	expire_one_off(v);

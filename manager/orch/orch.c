@@ -25,27 +25,27 @@ void orch_free(struct orch *o)
 {
 	if (o == NULL)
 		return;
-	omap_fini(&o->dirty);
-	omap_fini(&o->due);
-	omap_fini(&o->stacks);
-	omap_fini(&o->waiting);
+	omap_fini(&o->dirty_services);
+	omap_fini(&o->timers);
+	omap_fini(&o->dirty_stacks);
+	omap_fini(&o->dependents);
 	free(o);
 }
 
 void orch_set_zones(struct orch *o, orch_zone_fn zone, void *arg)
 {
-	o->zone = zone;
+	o->find_zone = zone;
 	o->zone_arg = arg;
 }
 
 static void mark_service(struct orch *o, uint64_t service_id)
 {
-	omap_set(&o->dirty, omap_id(service_id), o);
+	omap_set(&o->dirty_services, omap_id(service_id), o);
 }
 
 static void mark_stack(struct orch *o, uint64_t stack_id)
 {
-	omap_set(&o->stacks, omap_id(stack_id), o);
+	omap_set(&o->dirty_stacks, omap_id(stack_id), o);
 }
 
 static void mark_all_stacks(struct orch *o)
@@ -82,24 +82,24 @@ static void mark_node_dependents(struct orch *o)
 static void start_sweep(struct orch *o)
 {
 	o->sweeping = true;
-	o->swept = 0;
+	o->sweep_cursor = 0;
 }
 
 static void mark_node_services(struct orch *o, uint64_t node_id)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t; (t = store_next_of_node(o->store, node_id, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_node_task(o->store, node_id, &it)) != NULL;)
 		mark_service(o, t->service_id);
 	mark_node_dependents(o);
 }
 
 void orch_reset(struct orch *o)
 {
-	omap_fini(&o->dirty);
-	omap_fini(&o->due);
-	omap_fini(&o->stacks);
-	omap_fini(&o->waiting);
+	omap_fini(&o->dirty_services);
+	omap_fini(&o->timers);
+	omap_fini(&o->dirty_stacks);
+	omap_fini(&o->dependents);
 	start_sweep(o);
 	mark_all_stacks(o);
 }
@@ -168,7 +168,7 @@ static void remove_service(struct view *v)
 	 * end and remove a task, and the revision is needed to look up the resources that the task
 	 * held.
 	 */
-	if (!reaper_drain(v) || had_tasks)
+	if (!reaper_remove_all(v) || had_tasks)
 		return;
 	for (const Pb__Revision *r;
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)
@@ -222,8 +222,8 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 		balance_reconcile(&v);
 		reaper_reconcile(&v);
 	}
-	if (v.due != INT64_MAX)
-		omap_set(&o->due, omap_pair((uint64_t)v.due, id), o);
+	if (v.due_ms != INT64_MAX)
+		omap_set(&o->timers, omap_pair((uint64_t)v.due_ms, id), o);
 	view_fini(&v);
 }
 
@@ -233,13 +233,13 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
  */
 static void continue_sweep(struct orch *o)
 {
-	while (o->sweeping && omap_count(&o->dirty) < MAX_SERVICES_PER_RUN) {
+	while (o->sweeping && omap_count(&o->dirty_services) < MAX_SERVICES_PER_RUN) {
 		const struct store_head *head =
-			store_after(o->store, PB__KIND__KIND_SERVICE, o->swept);
+			store_next_after(o->store, PB__KIND__KIND_SERVICE, o->sweep_cursor);
 
 		o->sweeping = head != NULL;
 		if (head != NULL)
-			mark_service(o, o->swept = head->id);
+			mark_service(o, o->sweep_cursor = head->id);
 	}
 }
 
@@ -249,36 +249,36 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 
 	o->max_rows = max_rows;
 	for (;;) {
-		struct omap_iter it = omap_begin(&o->due);
+		struct omap_iter it = omap_begin(&o->timers);
 
 		if (omap_next(&it) == NULL || (int64_t)it.key.a > now_ms)
 			break;
 		mark_service(o, it.key.b);
-		omap_remove(&o->due, it.key);
+		omap_remove(&o->timers, it.key);
 	}
-	while (omap_count(&o->stacks) > 0) {
-		struct omap_iter it = omap_begin(&o->stacks);
+	while (omap_count(&o->dirty_stacks) > 0) {
+		struct omap_iter it = omap_begin(&o->dirty_stacks);
 		struct view v = {.orch = o, .tx = tx};
 
 		omap_next(&it);
-		omap_remove(&o->stacks, it.key);
+		omap_remove(&o->dirty_stacks, it.key);
 		stack_reconcile(&v, it.key.a);
 	}
 	continue_sweep(o);
-	for (unsigned n = 0; n < MAX_SERVICES_PER_RUN && store_tx_rows(tx) < max_rows; n++) {
-		struct omap_iter it = omap_begin(&o->dirty);
+	for (unsigned n = 0; n < MAX_SERVICES_PER_RUN && store_tx_row_count(tx) < max_rows; n++) {
+		struct omap_iter it = omap_begin(&o->dirty_services);
 
 		if (omap_next(&it) == NULL)
 			break;
-		omap_remove(&o->dirty, it.key);
+		omap_remove(&o->dirty_services, it.key);
 		reconcile_service(o, tx, r, it.key.a);
 	}
-	return o->sweeping || omap_count(&o->dirty) > 0;
+	return o->sweeping || omap_count(&o->dirty_services) > 0;
 }
 
-int64_t orch_next_due(const struct orch *o)
+int64_t orch_next_due_ms(const struct orch *o)
 {
-	struct omap_iter it = omap_begin(&o->due);
+	struct omap_iter it = omap_begin(&o->timers);
 
 	return omap_next(&it) != NULL ? (int64_t)it.key.a : INT64_MAX;
 }

@@ -27,7 +27,7 @@ struct orch_placement {
 	bool (*accepts)(void *arg, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
 			int64_t now_ms);
 	/** Whether the spec's tasks are bin-packed rather than spread. */
-	bool (*packs)(const struct store *s, const Pb__TaskSpec *spec);
+	bool (*uses_binpack)(const struct store *s, const Pb__TaskSpec *spec);
 	void *arg; /* the argument of `accepts` */
 };
 
@@ -63,4 +63,4 @@ void orch_reset(struct orch *o);
  */
 bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max_rows);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */
-int64_t orch_next_due(const struct orch *o);
+int64_t orch_next_due_ms(const struct orch *o);

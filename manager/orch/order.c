@@ -35,7 +35,8 @@ static void count_satisfied(const struct view *v, const Pb__Service *s, Pb__Cond
 	sw_auto(omap) struct omap slots = {0};
 
 	*ret_live = 0;
-	for (const Pb__Task *t; (t = store_next_of_service(v->orch->store, s->id, &it)) != NULL;) {
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(v->orch->store, s->id, &it)) != NULL;) {
 		*ret_live += task_is_live(t);
 		if (task_meets_condition(t, c))
 			omap_set(&slots, omap_pair(t->slot, t->slot == 0 ? t->node_id : 0),
@@ -100,9 +101,9 @@ static void set_subscribed(struct view *v, bool subscribed)
 			waiting_key(v->service->spec->depends_on[i]->service, v->service->id);
 
 		if (subscribed)
-			omap_set(&v->orch->waiting, key, v->orch);
+			omap_set(&v->orch->dependents, key, v->orch);
 		else
-			omap_remove(&v->orch->waiting, key);
+			omap_remove(&v->orch->dependents, key);
 	}
 }
 
@@ -136,10 +137,10 @@ void order_mark_dependents(struct orch *o, const Pb__Service *s,
 	uint64_t hash;
 	struct omap_iter it;
 
-	if (omap_count(&o->waiting) == 0)
+	if (omap_count(&o->dependents) == 0)
 		return;
 	hash = waiting_key(s->spec->name, 0).a;
-	it = omap_seek(&o->waiting, omap_id(hash));
+	it = omap_seek(&o->dependents, omap_id(hash));
 	while (omap_next_in(&it, hash) != NULL)
 		mark(o, it.key.b);
 }

@@ -15,7 +15,7 @@ static int64_t history_limit(const struct view *v)
 	const Pb__RestartPolicy *p = v->revision != NULL && v->revision->task != NULL
 					     ? v->revision->task->restart
 					     : NULL;
-	int64_t keep = c != NULL ? c->task_history_limit : CLUSTER_HISTORY;
+	int64_t keep = c != NULL ? c->task_history_limit : CLUSTER_TASK_HISTORY;
 
 	/* restart.c counts restart attempts in the history. */
 	if (keep >= 0 && p != NULL && p->max_attempts > 0 && keep < (int64_t)p->max_attempts + 1)
@@ -25,7 +25,7 @@ static int64_t history_limit(const struct view *v)
 	 * is kept, because update.c counts the failures.
 	 */
 	keep = keep > 0 ? keep - 1 : keep;
-	return keep == 0 && service_is_rolling(v->service) ? 1 : keep;
+	return keep == 0 && service_is_updating(v->service) ? 1 : keep;
 }
 
 /*
@@ -65,14 +65,14 @@ static void trim_slot(struct view *v, const struct slot *s, int64_t keep)
 {
 	int64_t n_history = 0;
 
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n_tasks; i++)
 		n_history += is_history(s->tasks[i]);
-	for (size_t i = 0; i < s->n; i++) {
+	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (t->desired == PB__TASK_STATE__TASK_REMOVE && can_remove(v, t)) {
 			remove_task(v, (size_t)(&s->tasks[i] - v->tasks));
-		} else if (is_history(t) && keep >= 0 && n_history > keep && i + 1 < s->n) {
+		} else if (is_history(t) && keep >= 0 && n_history > keep && i + 1 < s->n_tasks) {
 			remove_task(v, (size_t)(&s->tasks[i] - v->tasks));
 			n_history--;
 		} else if (t->desired > PB__TASK_STATE__TASK_RUNNING && !task_is_dead(t) &&
@@ -84,7 +84,7 @@ static void trim_slot(struct view *v, const struct slot *s, int64_t keep)
 			Pb__Task *edited = view_edit_task(v, t);
 
 			edited->state = PB__TASK_STATE__TASK_SHUTDOWN;
-			edited->state_ms = v->now;
+			edited->state_ms = v->now_ms;
 		}
 	}
 }
@@ -112,16 +112,16 @@ void reaper_reconcile(struct view *v)
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)
 		if (!is_revision_used(v, r->id))
 			store_tx_remove(v->tx, PB__KIND__KIND_REVISION, r->id);
-	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++)
+	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++)
 		trim_slot(v, &v->slots[i], keep);
 }
 
-bool reaper_drain(struct view *v)
+bool reaper_remove_all(struct view *v)
 {
 	bool any_left = false;
 
 	for (size_t i = 0; i < v->n_tasks; i++) {
-		if (view_is_full(v))
+		if (view_is_tx_full(v))
 			return false;
 		view_stop_task(v, v->tasks[i], PB__TASK_STATE__TASK_REMOVE);
 		if (can_remove(v, v->tasks[i]))

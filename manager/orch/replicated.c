@@ -9,7 +9,7 @@
 /* Whether every task in the slot is being stopped for good. */
 static bool is_being_removed(const struct slot *s)
 {
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n_tasks; i++)
 		if (s->tasks[i]->desired != PB__TASK_STATE__TASK_REMOVE)
 			return false;
 	return true;
@@ -70,8 +70,8 @@ static void remove_slots(struct view *v, size_t excess)
 	}
 	rank_by_node(candidates, n);
 	qsort(candidates, n, sizeof *candidates, compare_for_removal);
-	for (size_t i = 0; i < excess && i < n && !view_is_full(v); i++)
-		for (size_t k = 0; k < candidates[i].slot->n; k++)
+	for (size_t i = 0; i < excess && i < n && !view_is_tx_full(v); i++)
+		for (size_t k = 0; k < candidates[i].slot->n_tasks; k++)
 			view_stop_task(v, candidates[i].slot->tasks[k],
 				       PB__TASK_STATE__TASK_REMOVE);
 	free(candidates);
@@ -87,7 +87,7 @@ static void add_slots(struct view *v, uint64_t missing)
 	uint64_t number = 1;
 	size_t i = 0;
 
-	while (missing > 0 && !view_is_full(v)) {
+	while (missing > 0 && !view_is_tx_full(v)) {
 		while (i < v->n_slots && v->slots[i].key < number)
 			i++;
 		if (i == v->n_slots || v->slots[i].key != number ||
@@ -108,7 +108,7 @@ void replicated_reconcile(struct view *v)
 		actual += !is_being_removed(&v->slots[i]);
 	if (actual > desired)
 		remove_slots(v, (size_t)(actual - desired));
-	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++)
+	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++)
 		if (!is_being_removed(&v->slots[i]))
 			slot_reconcile(v, &v->slots[i]);
 	if (actual < desired)

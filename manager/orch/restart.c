@@ -33,9 +33,9 @@ static uint64_t attempts_so_far(const struct view *v, const struct slot *s,
 
 	if (p->window_ms == 0)
 		return (uint64_t)dead->attempt + dead->restarts;
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n_tasks; i++)
 		n += s->tasks[i]->revision_id == dead->revision_id && s->tasks[i]->attempt > 0 &&
-		     s->tasks[i]->created_ms > v->now - (int64_t)p->window_ms;
+		     s->tasks[i]->created_ms > v->now_ms - (int64_t)p->window_ms;
 	return n;
 }
 
@@ -61,7 +61,7 @@ static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 	uint32_t n = 0;
 	bool is_only_dead_task = true;
 
-	for (size_t i = s->n; i-- > 0;) {
+	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (t->revision_id != dead->revision_id || !task_is_dead(t))

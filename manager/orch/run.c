@@ -39,7 +39,7 @@ static void run_view_init(const struct view *v, uint64_t run, struct run_view *r
 		if (r->n_slots == 0 || r->slots[r->n_slots - 1].key != key)
 			r->slots[r->n_slots++] =
 				(struct slot){.key = key, .tasks = &r->tasks[r->n_tasks]};
-		r->slots[r->n_slots - 1].n++;
+		r->slots[r->n_slots - 1].n_tasks++;
 		r->n_tasks++;
 	}
 }
@@ -52,7 +52,7 @@ static void run_view_fini(struct run_view *r)
 
 static const Pb__Task *find_completed(const struct slot *s)
 {
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n_tasks; i++)
 		if (s->tasks[i]->state == PB__TASK_STATE__TASK_COMPLETE)
 			return s->tasks[i];
 	return NULL;
@@ -60,7 +60,7 @@ static const Pb__Task *find_completed(const struct slot *s)
 
 static const Pb__Task *find_live(const struct view *v, const struct slot *s)
 {
-	for (size_t i = s->n; i-- > 0;)
+	for (size_t i = s->n_tasks; i-- > 0;)
 		if (view_is_live(v, s->tasks[i]))
 			return s->tasks[i];
 	return NULL;
@@ -72,7 +72,7 @@ static const Pb__Task *find_live(const struct view *v, const struct slot *s)
  */
 static void stop_other_tasks(struct view *v, const struct slot *s, const Pb__Task *completed)
 {
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n_tasks; i++)
 		if (s->tasks[i] != completed && task_is_live(s->tasks[i]))
 			view_stop_task(v, s->tasks[i], PB__TASK_STATE__TASK_SHUTDOWN);
 }
@@ -95,18 +95,18 @@ static void reconcile_run_slot(struct view *v, struct tally *tally, const struct
 		stop_other_tasks(v, s, completed);
 		return;
 	}
-	slot_settle(v, s);
+	slot_retire_dead_tasks(v, s);
 	live = find_live(v, s);
 	if (live != NULL) {
 		tally->live++;
 		slot_promote(v, live);
-	} else if (restart_is_needed(v, s, s->tasks[s->n - 1], &not_before_ms, &attempt)) {
+	} else if (restart_is_needed(v, s, s->tasks[s->n_tasks - 1], &not_before_ms, &attempt)) {
 		tally->live++;
 		/* As in slot_reconcile, a rejected task gets its successor after the delay. */
-		if (s->tasks[s->n - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
-		    not_before_ms > v->now)
+		if (s->tasks[s->n_tasks - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
+		    not_before_ms > v->now_ms)
 			view_wake_at(v, not_before_ms);
-		else if (!view_is_full(v))
+		else if (!view_is_tx_full(v))
 			view_create_task(v, s->key, not_before_ms, attempt,
 					 /* wait_for_old */ false);
 	} else {
@@ -120,7 +120,7 @@ static void end_run(struct view *v, uint64_t run, const struct tally *tally, Pb_
 
 	r->state = state;
 	r->completed = tally->done;
-	r->ended_ms = v->now;
+	r->ended_ms = v->now_ms;
 }
 
 /*
@@ -129,7 +129,7 @@ static void end_run(struct view *v, uint64_t run, const struct tally *tally, Pb_
  */
 static bool may_create_task(struct view *v, const struct tally *tally)
 {
-	return tally->live == 0 || !view_is_full(v);
+	return tally->live == 0 || !view_is_tx_full(v);
 }
 
 /* New slots are numbered after all earlier ones. */
@@ -242,7 +242,8 @@ static void reconcile_global(struct view *v, const Pb__JobRun *run, const struct
 		if (!completed && is_node_lost(v, s->key))
 			continue;
 		if (!completed && find_live(v, s) == NULL && view_is_excluded(v, s->tasks[0]))
-			slot_settle(v, s); /* a successor could not stay on this node either */
+			slot_retire_dead_tasks(
+				v, s); /* a successor could not stay on this node either */
 		else
 			reconcile_run_slot(v, &tally, s);
 	}
@@ -285,7 +286,7 @@ void run_reconcile(struct view *v, const Pb__JobRun *run)
 /* Completed tasks keep their containers, so that their logs remain available. */
 void run_stop(struct view *v, uint64_t run, Pb__TaskState desired)
 {
-	for (size_t i = 0; i < v->n_tasks && !view_is_full(v); i++) {
+	for (size_t i = 0; i < v->n_tasks && !view_is_tx_full(v); i++) {
 		const Pb__Task *t = v->tasks[i];
 
 		if (t->run != run || (t->state == PB__TASK_STATE__TASK_COMPLETE &&

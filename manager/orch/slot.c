@@ -16,7 +16,7 @@ const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool 
 {
 	const Pb__Task *best = NULL;
 
-	for (size_t i = 0; i < s->n; i++) {
+	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (view_is_live(v, t) && view_is_current(v, t) == current &&
@@ -32,10 +32,10 @@ const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool 
  */
 static const Pb__Task *last_dead_task(const struct view *v, const struct slot *s)
 {
-	for (size_t i = s->n; i-- > 0;) {
+	for (size_t i = s->n_tasks; i-- > 0;) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (view_has_revision(v, t) && !view_is_live(v, t))
+		if (view_has_current_family(v, t) && !view_is_live(v, t))
 			return t->state == PB__TASK_STATE__TASK_SHUTDOWN ? NULL : t;
 	}
 	return NULL;
@@ -63,7 +63,7 @@ static bool is_stopping(struct view *v, const Pb__Task *t)
 	if (t->desired <= PB__TASK_STATE__TASK_RUNNING || task_is_dead(t) || t->node_id == 0 ||
 	    view_is_node_lost(v, t))
 		return false;
-	if (t->updated_ms + timeout_ms <= v->now)
+	if (t->updated_ms + timeout_ms <= v->now_ms)
 		return false;
 	view_wake_at(v, t->updated_ms + timeout_ms);
 	return true;
@@ -73,14 +73,14 @@ static bool has_stopping_task(struct view *v, const struct slot *s)
 {
 	bool any = false;
 
-	for (size_t i = 0; i < s->n; i++)
+	for (size_t i = 0; i < s->n_tasks; i++)
 		any |= is_stopping(v, s->tasks[i]);
 	return any;
 }
 
-void slot_settle(struct view *v, const struct slot *s)
+void slot_retire_dead_tasks(struct view *v, const struct slot *s)
 {
-	for (size_t i = 0; i < s->n; i++) {
+	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (t->desired <= PB__TASK_STATE__TASK_RUNNING && !view_is_live(v, t))
@@ -91,7 +91,7 @@ void slot_settle(struct view *v, const struct slot *s)
 			Pb__Task *edited = view_edit_task(v, t);
 
 			edited->state = PB__TASK_STATE__TASK_ORPHANED;
-			edited->state_ms = v->now;
+			edited->state_ms = v->now_ms;
 		}
 	}
 }
@@ -100,7 +100,7 @@ void slot_promote(struct view *v, const Pb__Task *t)
 {
 	if (t->desired != PB__TASK_STATE__TASK_READY)
 		return;
-	if (t->not_before_ms > v->now)
+	if (t->not_before_ms > v->now_ms)
 		view_wake_at(v, t->not_before_ms);
 	else
 		view_edit_task(v, t)->desired = PB__TASK_STATE__TASK_RUNNING;
@@ -110,15 +110,16 @@ bool slot_starts_first(const struct view *v, const struct slot *s)
 {
 	const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
 
-	return update_starts_first(v) || (old != NULL && old->moving && view_has_revision(v, old) &&
-					  !view_is_excluded(v, old));
+	return update_starts_first(v) ||
+	       (old != NULL && old->moving && view_has_current_family(v, old) &&
+		!view_is_excluded(v, old));
 }
 
 /* With stop-first, the new task waits for the old one to end. */
 static void promote_in_order(struct view *v, const struct slot *s, const Pb__Task *t)
 {
 	/* update.c waits for not_before_ms too, before it stops the old task. */
-	if (t->not_before_ms > v->now)
+	if (t->not_before_ms > v->now_ms)
 		view_wake_at(v, t->not_before_ms);
 	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_starts_first(v, s) &&
 	    (slot_live_task(v, s, SLOT_OUTDATED) != NULL || has_stopping_task(v, s)))
@@ -135,7 +136,7 @@ static void stop_duplicates(struct view *v, const struct slot *s, bool current)
 {
 	const Pb__Task *keep = slot_live_task(v, s, current);
 
-	for (size_t i = 0; i < s->n; i++) {
+	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
 		if (t != keep && view_is_live(v, t) && view_is_current(v, t) == current)
@@ -168,7 +169,7 @@ void slot_reconcile(struct view *v, const struct slot *s)
 	int64_t not_before_ms = 0;
 	uint32_t attempt = 0;
 
-	slot_settle(v, s);
+	slot_retire_dead_tasks(v, s);
 	current = slot_live_task(v, s, SLOT_CURRENT);
 	stop_duplicates(v, s, SLOT_OUTDATED);
 	old = slot_live_task(v, s, SLOT_OUTDATED);
@@ -187,7 +188,7 @@ void slot_reconcile(struct view *v, const struct slot *s)
 	 * after the delay. The successor of a task that ran is prepared during the delay.
 	 */
 	if (last_dead != NULL && last_dead->state == PB__TASK_STATE__TASK_REJECTED &&
-	    not_before_ms > v->now) {
+	    not_before_ms > v->now_ms) {
 		view_wake_at(v, not_before_ms);
 		return;
 	}

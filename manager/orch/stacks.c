@@ -112,7 +112,7 @@ void stack_reconcile(struct view *v, uint64_t stack_id)
 		return;
 	}
 	for (const Pb__Service *svc;
-	     (svc = store_next_in_stack(v->orch->store, stack_id, &it)) != NULL;)
+	     (svc = store_next_stack_service(v->orch->store, stack_id, &it)) != NULL;)
 		if (store_tx_get(v->tx, PB__KIND__KIND_SERVICE, svc->id) != NULL)
 			return;
 	if (remove_unused_objects(v, stack_id, /* removing */ true)) {

@@ -82,10 +82,11 @@ static const Pb__Task *find_failed_task(const struct view *v, const struct slot 
 {
 	int64_t monitor_ms = monitor_period_ms(update_config(v->service));
 
-	for (size_t i = 0; i < s->n; i++) {
+	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (!view_has_revision(v, t) || t->created_ms < v->service->update->started_ms)
+		if (!view_has_current_family(v, t) ||
+		    t->created_ms < v->service->update->started_ms)
 			continue;
 		if (task_state_of(t->state)->failed &&
 		    (t->running_ms == 0 || t->state_ms - t->running_ms <= monitor_ms))
@@ -104,12 +105,13 @@ static bool is_stuck(struct view *v, const struct slot *s)
 {
 	int64_t timeout_ms = progress_timeout_ms(update_config(v->service));
 
-	for (size_t i = 0; i < s->n; i++) {
+	for (size_t i = 0; i < s->n_tasks; i++) {
 		const Pb__Task *t = s->tasks[i];
 
-		if (!view_has_revision(v, t) || t->created_ms < v->service->update->started_ms)
+		if (!view_has_current_family(v, t) ||
+		    t->created_ms < v->service->update->started_ms)
 			continue;
-		if (t->created_ms + timeout_ms <= v->now)
+		if (t->created_ms + timeout_ms <= v->now_ms)
 			return true;
 		view_wake_at(v, t->created_ms + timeout_ms);
 		return false;
@@ -148,7 +150,7 @@ static void tally_running(struct view *v, struct tally *tally, const Pb__Task *c
 
 	if (running_since_ms(current) > tally->last_start_ms)
 		tally->last_start_ms = running_since_ms(current);
-	if (delay_end_ms > v->now &&
+	if (delay_end_ms > v->now_ms &&
 	    (v->service->update == NULL || current->created_ms >= v->service->update->started_ms)) {
 		tally->busy++;
 		view_wake_at(v, delay_end_ms);
@@ -160,7 +162,7 @@ static void tally_slot(struct view *v, struct tally *tally, const struct slot *s
 	const Pb__Task *current = slot_live_task(v, s, SLOT_CURRENT),
 		       *old = slot_live_task(v, s, SLOT_OUTDATED);
 	bool is_running = current != NULL && is_up(current);
-	bool rolling = service_is_rolling(v->service);
+	bool rolling = service_is_updating(v->service);
 	const Pb__Task *failed = rolling ? find_failed_task(v, s) : NULL;
 
 	/* A task with a home_id waits for the unavailable node that has its data. */
@@ -214,13 +216,13 @@ static bool should_stop_old(const struct view *v, const struct slot *s, const Pb
 		return true; /* the new task is up, or needs the data on the old one's node */
 	if (is_unschedulable(current))
 		return !is_on_drained_node(v, old) && (!starts_first || view_is_excluded(v, old));
-	return !starts_first && current->not_before_ms <= v->now &&
+	return !starts_first && current->not_before_ms <= v->now_ms &&
 	       current->state >= PB__TASK_STATE__TASK_READY;
 }
 
 static void stop_replaced_tasks(struct view *v)
 {
-	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++) {
 		const Pb__Task *current = slot_live_task(v, &v->slots[i], SLOT_CURRENT);
 		const Pb__Task *old = slot_live_task(v, &v->slots[i], SLOT_OUTDATED);
 
@@ -233,9 +235,9 @@ static void stop_replaced_tasks(struct view *v)
 /* While no update is in progress, only slots with a task that must move are replaced. */
 static void start_replacements(struct view *v, size_t max_slots)
 {
-	bool rolling = service_is_rolling(v->service);
+	bool rolling = service_is_updating(v->service);
 
-	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !view_is_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !view_is_tx_full(v); i++) {
 		const struct slot *s = &v->slots[i];
 		const Pb__Task *old = slot_live_task(v, s, SLOT_OUTDATED);
 
@@ -247,7 +249,7 @@ static void start_replacements(struct view *v, size_t max_slots)
 		/* Tasks that never ran are replaced without waiting for them. */
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
 			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
-		else if (view_has_revision(v, old) && !old->moving)
+		else if (view_has_current_family(v, old) && !old->moving)
 			/* The move continues even if the node becomes eligible again. */
 			view_edit_task(v, old)->moving = true;
 		view_create_task(v, s->key, /* not_before_ms */ 0, /* attempt */ 0, wait_for_old);
@@ -308,7 +310,7 @@ static void roll_back(struct view *v, const char *reason)
 	s->prev_revision_id = 0;
 	s->update->state = PB__UPDATE_STATE__ROLLBACK_RUNNING;
 	s->update->automatic = true;
-	s->update->started_ms = v->now;
+	s->update->started_ms = v->now_ms;
 	msg_set_str(&s->update->message, text);
 }
 
@@ -340,7 +342,7 @@ static void fail_update(struct view *v, const struct tally *tally)
  */
 static void mark_leftovers_moving(struct view *v)
 {
-	for (size_t i = 0; i < v->n_slots && !view_is_full(v); i++) {
+	for (size_t i = 0; i < v->n_slots && !view_is_tx_full(v); i++) {
 		const Pb__Task *old = slot_live_task(v, &v->slots[i], SLOT_OUTDATED);
 
 		if (old != NULL && !old->moving)
@@ -353,7 +355,7 @@ static void complete_update(struct view *v, const struct tally *tally)
 	bool rollback = is_rolling_back(v->service);
 	Pb__UpdateStatus *u = edit_status(v);
 	const char *operation = rollback ? "rollback" : "update";
-	const char *reason = rollback ? sw_after(u->message, "rolling back: ") : NULL;
+	const char *reason = rollback ? sw_skip_prefix(u->message, "rolling back: ") : NULL;
 	sw_autofree char *text =
 		reason != NULL && tally->failed == 0 ? sw_asprintf("rollback completed: %s", reason)
 		: tally->failed > 0 ? sw_asprintf("%s completed, %zu of %zu new tasks failed",
@@ -362,7 +364,7 @@ static void complete_update(struct view *v, const struct tally *tally)
 
 	u->state = rollback ? PB__UPDATE_STATE__ROLLBACK_COMPLETED
 			    : PB__UPDATE_STATE__UPDATE_COMPLETED;
-	u->completed_ms = v->now;
+	u->completed_ms = v->now_ms;
 	msg_set_str(&u->message, text);
 }
 
@@ -383,13 +385,13 @@ void update_reconcile(struct view *v)
 	parallelism = parallelism_of(c, tally.total);
 	if (tally.old > 0 && parallelism > tally.busy)
 		start_replacements(v, parallelism - tally.busy);
-	if (!service_is_rolling(v->service) || tally.old > 0 || tally.busy > 0)
+	if (!service_is_updating(v->service) || tally.old > 0 || tally.busy > 0)
 		return;
-	if (v->now < tally.last_start_ms + monitor_period_ms(c)) {
+	if (v->now_ms < tally.last_start_ms + monitor_period_ms(c)) {
 		view_wake_at(v, tally.last_start_ms + monitor_period_ms(c));
 		return;
 	}
 	mark_leftovers_moving(v);
-	if (!view_is_full(v))
+	if (!view_is_tx_full(v))
 		complete_update(v, &tally);
 }

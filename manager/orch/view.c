@@ -45,7 +45,7 @@ static void load_tasks(struct view *v)
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t;
-	     (t = store_next_of_service(v->orch->store, v->service->id, &it)) != NULL;) {
+	     (t = store_next_service_task(v->orch->store, v->service->id, &it)) != NULL;) {
 		if (has_edits)
 			t = store_tx_get(v->tx, PB__KIND__KIND_TASK, t->id);
 		if (t == NULL)
@@ -63,7 +63,7 @@ static void load_tasks(struct view *v)
 		if (i == 0 || sorted[i].key != sorted[i - 1].key)
 			v->slots[v->n_slots++] =
 				(struct slot){.key = sorted[i].key, .tasks = &v->tasks[i]};
-		v->slots[v->n_slots - 1].n++;
+		v->slots[v->n_slots - 1].n_tasks++;
 	}
 }
 
@@ -74,10 +74,10 @@ void view_init(struct view *v, struct orch *o, struct store_tx *tx, struct sw_ra
 			   .tx = tx,
 			   .rand = r,
 			   .service = s,
-			   .now = store_tx_now(tx),
-			   .due = INT64_MAX};
+			   .now_ms = store_tx_now(tx),
+			   .due_ms = INT64_MAX};
 	v->revision = store_tx_get(tx, PB__KIND__KIND_REVISION, s->revision_id);
-	v->family = v->revision != NULL ? revision_family(v->revision) : s->revision_id;
+	v->family_id = v->revision != NULL ? revision_family(v->revision) : s->revision_id;
 	load_tasks(v);
 }
 
@@ -102,7 +102,7 @@ Pb__Task *view_edit_task(struct view *v, const Pb__Task *t)
 		else
 			hi = mid;
 	}
-	for (size_t i = 0; lo < v->n_slots && i < v->slots[lo].n; i++)
+	for (size_t i = 0; lo < v->n_slots && i < v->slots[lo].n_tasks; i++)
 		if (v->slots[lo].tasks[i] == t)
 			v->slots[lo].tasks[i] = edited;
 	return edited;
@@ -139,7 +139,7 @@ static const Pb__Node *node_of(const struct view *v, const Pb__Task *t)
 static bool is_lost(const struct view *v, const Pb__Node *n)
 {
 	return n == NULL || n->state == PB__NODE_STATE__NODE_DOWN ||
-	       node_drain_deadline(n) <= v->now;
+	       node_drain_deadline(n) <= v->now_ms;
 }
 
 bool view_is_node_lost(const struct view *v, const Pb__Task *t)
@@ -154,7 +154,7 @@ bool view_is_node_lost(const struct view *v, const Pb__Task *t)
 static bool is_excluded_from(const struct view *v, const Pb__Task *t, const Pb__Node *n)
 {
 	const Pb__Revision *r =
-		view_has_revision(v, t)
+		view_has_current_family(v, t)
 			? v->revision
 			: store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
 
@@ -190,19 +190,19 @@ bool view_is_live(const struct view *v, const Pb__Task *t)
 	       !(t->moving || is_excluded_from(v, t, n));
 }
 
-bool view_has_revision(const struct view *v, const Pb__Task *t)
+bool view_has_current_family(const struct view *v, const Pb__Task *t)
 {
 	const Pb__Revision *r;
 
 	if (t->revision_id == v->service->revision_id)
 		return true;
 	r = store_tx_get(v->tx, PB__KIND__KIND_REVISION, t->revision_id);
-	return r != NULL && revision_family(r) == v->family;
+	return r != NULL && revision_family(r) == v->family_id;
 }
 
 bool view_is_current(const struct view *v, const Pb__Task *t)
 {
-	return view_has_revision(v, t) && !view_must_move(v, t);
+	return view_has_current_family(v, t) && !view_must_move(v, t);
 }
 
 Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,
@@ -221,10 +221,10 @@ Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, 
 		t->slot = (uint32_t)key;
 	t->attempt = attempt;
 	t->not_before_ms = not_before_ms;
-	t->state_ms = v->now;
-	t->desired = not_before_ms > v->now || wait_for_old ? PB__TASK_STATE__TASK_READY
-							    : PB__TASK_STATE__TASK_RUNNING;
-	if (not_before_ms > v->now)
+	t->state_ms = v->now_ms;
+	t->desired = not_before_ms > v->now_ms || wait_for_old ? PB__TASK_STATE__TASK_READY
+							       : PB__TASK_STATE__TASK_RUNNING;
+	if (not_before_ms > v->now_ms)
 		view_wake_at(v, not_before_ms);
 	return store_tx_create(v->tx, PB__KIND__KIND_TASK, t);
 }

@@ -92,7 +92,7 @@ static bool *choose_own_lines(const struct axis *a, struct span span, size_t fre
 {
 	bool *has_own_line = sw_new_n(bool, a->n_items);
 
-	for (enum axis_priority priority = AXIS_SEARCHED; priority > AXIS_HEALTHY; priority--)
+	for (enum axis_priority priority = AXIS_SEARCH_MATCH; priority > AXIS_HEALTHY; priority--)
 		for (size_t i = span.from; i < span.to && free_lines > 0; i++)
 			if (a->items[i].priority == priority) {
 				has_own_line[i] = true;

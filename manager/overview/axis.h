@@ -12,7 +12,7 @@
 enum { AXIS_LINES_MIN = 8, AXIS_LINES_MAX = 64, AXIS_HIDDEN = -1 };
 
 /** When lines are scarce, items with a higher priority are the first to get a separate line. */
-enum axis_priority { AXIS_HEALTHY, AXIS_BUSY, AXIS_PROBLEM, AXIS_SEARCHED };
+enum axis_priority { AXIS_HEALTHY, AXIS_BUSY, AXIS_PROBLEM, AXIS_SEARCH_MATCH };
 
 struct axis_item {
 	uint64_t id;

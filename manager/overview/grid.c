@@ -147,11 +147,11 @@ static void row_describe_service(Pb__OverviewRow *row, const struct verdict *v)
 	const Pb__TaskSpec *task = s->spec->task;
 	const struct service_progress progress = {
 		.running = v->running,
-		.wanted = v->wanted,
+		.desired = v->desired,
 		.converged = service_is_job(s)
 				     ? service_last_run_is(s, PB__JOB_STATE__JOB_SUCCEEDED)
-				     : v->running == v->wanted && !service_is_rolling(s),
-		.failed = v->persistent != NULL ||
+				     : v->running == v->desired && !service_is_updating(s),
+		.failed = v->persistent_failure != NULL ||
 			  (service_last_run_is(s, PB__JOB_STATE__JOB_FAILED) &&
 			   s->spec->schedule == NULL),
 	};
@@ -159,7 +159,7 @@ static void row_describe_service(Pb__OverviewRow *row, const struct verdict *v)
 	row->state = sw_shorten(service_state_label(s, &progress), TEXT_BYTES);
 	row->version = s->version;
 	row->job = service_is_job(s);
-	row->updating = service_is_rolling(s) || service_is_paused(s);
+	row->updating = service_is_updating(s) || service_update_is_paused(s);
 	if (s->job != NULL && s->job->next_ms != INT64_MAX)
 		row->next_run_ms = s->job->next_ms;
 	set_image(&row->image, s->spec);
@@ -185,7 +185,7 @@ static void row_add_verdict(struct picture *p, Pb__OverviewRow *row, const struc
 	row->total->starting += v->total.starting;
 	row->total->failing += v->total.failing;
 	row->total->waiting += v->total.waiting;
-	row->wanted += v->wanted;
+	row->wanted += v->desired;
 	row->trouble |= verdict_is_problem(v);
 	if (stack != NULL && row->heading->group[0] != 0)
 		row->generation = stack->generation;

@@ -12,8 +12,8 @@ enum { TEXT_BYTES = 400 }; /* maximum length of a message or an image's name */
 
 /** The node that comes closest to having room for a task. */
 struct near_miss {
-	uint64_t task;
-	int64_t until_ms;      /* wall-clock time at which this cache entry expires */
+	uint64_t task_id;
+	int64_t expires_ms;    /* wall-clock time at which this cache entry expires */
 	double fit_score;      /* see sched_fit_score; -1 if no node lacks only resources */
 	char text[TEXT_BYTES]; /* empty unless the task is waiting for resources */
 };
@@ -36,12 +36,12 @@ struct overview {
 struct verdict {
 	const Pb__Service *service;
 	Pb__OverviewCell total;
-	uint64_t running, wanted;
+	uint64_t running, desired;
 	const Pb__Task **failing; /* one for each slot that is currently failing */
 	size_t n_failing, cap_failing;
 	/* a task whose slot has failed often or has been failing for a while, or NULL */
-	const Pb__Task *persistent;
-	const Pb__Task *waiting; /* a task without a suitable node, or NULL */
+	const Pb__Task *persistent_failure;
+	const Pb__Task *waiting_task; /* a task without a suitable node, or NULL */
 };
 
 /** A picture (one OverviewReply) under construction. */

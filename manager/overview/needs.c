@@ -110,7 +110,7 @@ static Pb__Need *service_need_new(struct picture *p, const Pb__Service *s, Pb__N
 static void need_add_running_count(Pb__Need *need, const struct verdict *v)
 {
 	need_add_detail(need, "%s of %s %s running.", format_number(v->running).s,
-			format_number(v->wanted).s, tasks_are(v->wanted));
+			format_number(v->desired).s, tasks_are(v->desired));
 }
 
 /* Returns the task's ID, or 0 if `t` is NULL or was rejected and therefore has no logs. */
@@ -130,15 +130,15 @@ static void add_paused_need(struct picture *p, const struct verdict *v)
 		can_roll_back ? "service rollback" : "explain");
 
 	need->can_roll_back = can_roll_back;
-	need->task_id = task_id_for_logs(v->n_failing > 0 ? v->failing[0] : v->persistent);
-	need_add_sentence(need,
-			  sw_after(s->update->message, "update paused: ") ?: s->update->message);
+	need->task_id = task_id_for_logs(v->n_failing > 0 ? v->failing[0] : v->persistent_failure);
+	need_add_sentence(need, sw_skip_prefix(s->update->message, "update paused: ")
+					?: s->update->message);
 	need_add_running_count(need, v);
 }
 
 static void add_failing_need(struct picture *p, const struct verdict *v)
 {
-	const Pb__Task *t = v->persistent;
+	const Pb__Task *t = v->persistent_failure;
 	uint32_t restarts = t->restarts + t->attempt;
 	Pb__Need *need = service_need_new(
 		p, v->service,
@@ -158,9 +158,9 @@ static void add_failing_need(struct picture *p, const struct verdict *v)
 static void near_miss_on_answer(void *arg, const struct sched_answer *a)
 {
 	struct near_miss *m = arg;
-	double fit_score = a->wanted != NULL
-				   ? sched_fit_score(a->wanted, a->free_nano_cpus, a->free_memory)
-				   : -1;
+	double fit_score = a->requested != NULL ? sched_fit_score(a->requested, a->free_nano_cpus,
+								  a->free_memory)
+						: -1;
 
 	if (fit_score <= m->fit_score)
 		return;
@@ -175,38 +175,39 @@ static const char *describe_near_miss(struct picture *p, const Pb__Task *t)
 	struct near_miss *cache = p->overview->near_misses, *free_entry = NULL;
 
 	for (size_t i = 0; i < SW_COUNT(p->overview->near_misses); i++)
-		if (cache[i].until_ms <= p->context->now_ms)
+		if (cache[i].expires_ms <= p->context->now_ms)
 			free_entry = &cache[i];
-		else if (cache[i].task == t->id)
+		else if (cache[i].task_id == t->id)
 			return cache[i].text;
 	/*
 	 * A task that waits for addresses, or for the node with its data, already has a more
 	 * specific message.
 	 */
 	if (free_entry == NULL || p->context->sched == NULL || t->node_id != 0 ||
-	    sw_after(t->message, "no suitable node") == NULL)
+	    sw_skip_prefix(t->message, "no suitable node") == NULL)
 		return "";
-	*free_entry = (struct near_miss){
-		.task = t->id, .until_ms = p->context->now_ms + NEAR_MISS_TTL_MS, .fit_score = -1};
+	*free_entry = (struct near_miss){.task_id = t->id,
+					 .expires_ms = p->context->now_ms + NEAR_MISS_TTL_MS,
+					 .fit_score = -1};
 	sched_explain(p->context->sched, t, near_miss_on_answer, free_entry);
 	return free_entry->text;
 }
 
 static void add_waiting_need(struct picture *p, const struct verdict *v)
 {
-	const char *near_miss = describe_near_miss(p, v->waiting);
+	const char *near_miss = describe_near_miss(p, v->waiting_task);
 	sw_autofree char *problem =
 		sw_asprintf("has no suitable node for %s task%s", format_number(v->total.waiting).s,
 			    v->total.waiting == 1 ? "" : "s");
 	Pb__Need *need = service_need_new(p, v->service,
 					  v->running == 0 ? PB__NEED_KIND__NEED_OUTAGE
 							  : PB__NEED_KIND__NEED_PLACEMENT,
-					  v->waiting->created_ms, problem, "explain");
+					  v->waiting_task->created_ms, problem, "explain");
 
 	if (near_miss[0] != 0)
 		need_add_detail(need, "%s", near_miss);
 	else
-		need_add_sentence(need, v->waiting->message);
+		need_add_sentence(need, v->waiting_task->message);
 	need_add_running_count(need, v);
 }
 
@@ -225,12 +226,12 @@ static void add_service_needs(struct picture *p, const struct verdict *v)
 
 	if (s->removing || s->one_off)
 		return;
-	if (service_is_paused(s))
+	if (service_update_is_paused(s))
 		add_paused_need(p, v);
-	else if (v->persistent != NULL)
+	else if (v->persistent_failure != NULL)
 		add_failing_need(p, v);
-	else if (v->waiting != NULL &&
-		 p->context->now_ms - v->waiting->created_ms >= PLACEMENT_GRACE_MS)
+	else if (v->waiting_task != NULL &&
+		 p->context->now_ms - v->waiting_task->created_ms >= PLACEMENT_GRACE_MS)
 		add_waiting_need(p, v);
 	else if (s->update != NULL && s->update->state == PB__UPDATE_STATE__ROLLBACK_COMPLETED &&
 		 s->update->automatic)
@@ -255,7 +256,7 @@ static void need_add_lost_tasks(Pb__Need *need, const struct tally *tally, uint6
 	struct store_iter it = {0};
 	uint64_t lost = 0, replaced = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_node(tally->store, node_id, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_node_task(tally->store, node_id, &it)) != NULL;)
 		if (t->slot != 0 && tally_class_of(t) != TALLY_ENDED &&
 		    t->desired != PB__TASK_STATE__TASK_REMOVE) {
 			lost++;
@@ -370,8 +371,8 @@ static char *tasks_sentence(const struct picture *p)
 		const struct verdict *v = &p->verdicts[i];
 
 		/* Surplus tasks in one service do not make up for missing tasks in another. */
-		running += v->running < v->wanted ? v->running : v->wanted;
-		desired += v->wanted;
+		running += v->running < v->desired ? v->running : v->desired;
+		desired += v->desired;
 	}
 	if (desired == 0)
 		return sw_strdup("Nothing is running.");

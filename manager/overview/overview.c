@@ -142,7 +142,7 @@ static enum axis_priority priority_of(const struct overview *o, const struct axi
 				      bool has_problem, bool busy)
 {
 	if (o->request->find[0] != 0 && strcasestr(item->name, o->request->find) != NULL)
-		return AXIS_SEARCHED;
+		return AXIS_SEARCH_MATCH;
 	return has_problem ? AXIS_PROBLEM : busy ? AXIS_BUSY : AXIS_HEALTHY;
 }
 
@@ -160,8 +160,8 @@ static void fold_services(struct picture *p, struct omap *failing_nodes)
 		struct verdict *v = &p->verdicts[i];
 
 		verdict_init(v, &o->tally, store_service(o->store, item->id), p->context->now_ms);
-		item->priority =
-			priority_of(o, item, verdict_is_problem(v), service_is_rolling(v->service));
+		item->priority = priority_of(o, item, verdict_is_problem(v),
+					     service_is_updating(v->service));
 		for (size_t k = 0; k < v->n_failing; k++)
 			omap_set(failing_nodes, omap_id(v->failing[k]->node_id), failing_nodes);
 	}
@@ -198,8 +198,8 @@ static bool assign_columns(struct overview *o, size_t max_tasks)
 	return i == o->nodes.n_items;
 }
 
-Pb__OverviewReply *overview_picture(struct overview *o, const struct overview_context *context,
-				    size_t max_tasks)
+Pb__OverviewReply *overview_build_picture(struct overview *o,
+					  const struct overview_context *context, size_t max_tasks)
 {
 	struct picture p = {.overview = o, .context = context};
 	sw_auto(omap) struct omap failing_nodes = {0};

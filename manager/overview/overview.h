@@ -31,8 +31,8 @@ void overview_free(struct overview *o);
  * Builds a complete picture, which the caller frees. Returns NULL if it stopped early, after
  * counting more than `max_tasks` tasks; call it again to continue.
  */
-Pb__OverviewReply *overview_picture(struct overview *o, const struct overview_context *context,
-				    size_t max_tasks);
+Pb__OverviewReply *overview_build_picture(struct overview *o,
+					  const struct overview_context *context, size_t max_tasks);
 /**
  * Removes the rows and columns that have not changed since `previous`, which must be a complete
  * picture.

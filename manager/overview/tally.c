@@ -76,7 +76,8 @@ static size_t tally_count_node(struct tally *t, uint64_t node_id, int sign)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *task; (task = store_next_of_node(t->store, node_id, &it)) != NULL; n++)
+	for (const Pb__Task *task; (task = store_next_node_task(t->store, node_id, &it)) != NULL;
+	     n++)
 		tally_count(t, task, sign);
 	return n;
 }

@@ -12,7 +12,8 @@ void verdict_add_cell(const struct verdict *v, uint64_t revision_id, const struc
 {
 	const Pb__Service *s = v->service;
 
-	if (revision_id == s->revision_id && (service_is_rolling(s) || service_is_paused(s)))
+	if (revision_id == s->revision_id &&
+	    (service_is_updating(s) || service_update_is_paused(s)))
 		to->updated += from->tasks[TALLY_RUNNING];
 	else
 		to->running += from->tasks[TALLY_RUNNING];
@@ -47,14 +48,15 @@ static void verdict_add_suspect(struct verdict *v, const struct tally *t, const 
 		return;
 	if (class == TALLY_RUNNING) {
 		/* The task is in a crash loop, and has recovered only if it stays up. */
-		persistent = now_ms - task_up_since(task) < SETTLE_MS;
+		persistent = now_ms - task_up_since_ms(task) < SETTLE_MS;
 	} else {
 		persistent = task_is_crash_looping(task) || now_ms - task->updated_ms >= SETTLE_MS;
 		sw_grow(v->failing, v->cap_failing, v->n_failing + 1);
 		v->failing[v->n_failing++] = task;
 	}
-	if (persistent && (v->persistent == NULL || tally_class_of(v->persistent) == TALLY_RUNNING))
-		v->persistent = task;
+	if (persistent && (v->persistent_failure == NULL ||
+			   tally_class_of(v->persistent_failure) == TALLY_RUNNING))
+		v->persistent_failure = task;
 }
 
 static void verdict_add_revision(struct verdict *v, const struct tally *t, uint64_t revision_id,
@@ -65,7 +67,7 @@ static void verdict_add_revision(struct verdict *v, const struct tally *t, uint6
 	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision_id)) != NULL;) {
 		verdict_add_cell(v, revision_id, cell, &v->total);
 		for (int class = 0; class < TALLY_STOPPING; class ++)
-			v->wanted += cell->tasks[class];
+			v->desired += cell->tasks[class];
 	}
 	/*
 	 * A one-off task's failure is not shown, because the user who started it sees the result.
@@ -77,7 +79,7 @@ static void verdict_add_revision(struct verdict *v, const struct tally *t, uint6
 		verdict_add_suspect(v, t, store_task(t->store, it.key.b), now_ms);
 	it = omap_seek(&t->waiting, omap_id(revision_id));
 	if (omap_next_in(&it, revision_id) != NULL)
-		v->waiting = store_task(t->store, it.key.b);
+		v->waiting_task = store_task(t->store, it.key.b);
 }
 
 void verdict_init(struct verdict *v, const struct tally *t, const Pb__Service *s, int64_t now_ms)
@@ -90,11 +92,11 @@ void verdict_init(struct verdict *v, const struct tally *t, const Pb__Service *s
 	v->total.failing = (uint32_t)v->n_failing;
 	v->running = v->total.running + v->total.updated;
 	if (s->one_off || s->removing)
-		v->wanted = v->running;
+		v->desired = v->running;
 	else if (s->spec->mode == PB__SERVICE_MODE__REPLICATED)
-		v->wanted = s->spec->replicas;
-	else if (v->wanted < v->running + v->n_failing)
-		v->wanted = v->running + v->n_failing;
+		v->desired = s->spec->replicas;
+	else if (v->desired < v->running + v->n_failing)
+		v->desired = v->running + v->n_failing;
 }
 
 void verdict_fini(struct verdict *v)
@@ -104,6 +106,6 @@ void verdict_fini(struct verdict *v)
 
 bool verdict_is_problem(const struct verdict *v)
 {
-	return v->n_failing > 0 || v->persistent != NULL || v->waiting != NULL ||
-	       service_is_paused(v->service);
+	return v->n_failing > 0 || v->persistent_failure != NULL || v->waiting_task != NULL ||
+	       service_update_is_paused(v->service);
 }

@@ -34,7 +34,7 @@ void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__R
 
 	if (requested == NULL || requested->n_generic == 0 || d == NULL)
 		return;
-	for (const Pb__Task *other; (other = store_next_of_node(s->store, n->id, &it)) != NULL;)
+	for (const Pb__Task *other; (other = store_next_node_task(s->store, n->id, &it)) != NULL;)
 		if (task_holds_resources(other))
 			add_held(&held, other);
 	for (size_t i = 0; i < n_placed; i++)

@@ -105,7 +105,8 @@ int constraint_parse(const char *s, struct constraint *ret, struct sw_error *err
 	const char *key;
 	bool ok;
 
-	if ((key = sw_after(s, "has ")) != NULL || (key = sw_after(s, "!has ")) != NULL) {
+	if ((key = sw_skip_prefix(s, "has ")) != NULL ||
+	    (key = sw_skip_prefix(s, "!has ")) != NULL) {
 		c.op = *s == '!' ? CONSTRAINT_HAS_NOT : CONSTRAINT_HAS;
 		c.key = trimmed_range(key, key + strlen(key));
 		ok = true;
@@ -224,7 +225,7 @@ static bool lists_value(const struct constraint *c, const char *actual)
 	return false;
 }
 
-bool constraint_match(const struct constraint *c, const char *actual)
+bool constraint_matches_value(const struct constraint *c, const char *actual)
 {
 	switch (c->op) {
 	case CONSTRAINT_HAS:
@@ -293,10 +294,10 @@ bool constraint_matches_node(const struct constraint *c, const Pb__Node *n)
 		return false;
 	actual = constraint_node_value(c->key, n, buf);
 	if (c->op == CONSTRAINT_HAS || c->op == CONSTRAINT_HAS_NOT)
-		return constraint_match(c, actual);
+		return constraint_matches_value(c, actual);
 	if (kind == KEY_IP)
 		return ip_matches(c, actual);
 	if (kind == KEY_ARCH)
 		return arch_matches(c, actual);
-	return constraint_match(c, actual);
+	return constraint_matches_value(c, actual);
 }

@@ -37,7 +37,7 @@ int constraint_check_key(const struct constraint *c, struct sw_error *err) SW_MU
  * Whether the node's value `actual` meets the constraint. `actual` is NULL if the node has no such
  * value.
  */
-bool constraint_match(const struct constraint *c, const char *actual);
+bool constraint_matches_value(const struct constraint *c, const char *actual);
 bool constraint_matches_node(const struct constraint *c, const Pb__Node *n);
 /** Returns the node's value for `key`, or NULL. The result may point into `buf`. */
 const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[64]);

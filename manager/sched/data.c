@@ -93,7 +93,7 @@ static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 	struct store_iter it = {0};
 
 	for (const Pb__Task *row;
-	     (row = store_next_of_service(store_tx_store(tx), t->service_id, &it)) != NULL;) {
+	     (row = store_next_service_task(store_tx_store(tx), t->service_id, &it)) != NULL;) {
 		const Pb__Task *other = row->slot == t->slot && row->created_ms > t->created_ms
 						? store_tx_get(tx, PB__KIND__KIND_TASK, row->id)
 						: NULL;
@@ -151,7 +151,7 @@ static void consider_node(struct search *search, enum affinity affinity, uint64_
 		return;
 	search->affinity = affinity;
 	search->used_ms = used_ms;
-	search->best->node = node_id;
+	search->best->node_id = node_id;
 	free(search->best->volume);
 	search->best->volume = sw_strdup(volume);
 }
@@ -192,7 +192,7 @@ static void consider_copies(struct search *search, const char *volume)
 				      : c,
 			      volume);
 	while (search->tx != NULL &&
-	       store_tx_next(search->tx, PB__KIND__KIND_VOLUME_COPY, &tx_it, &id, &head))
+	       store_tx_next_edit(search->tx, PB__KIND__KIND_VOLUME_COPY, &tx_it, &id, &head))
 		consider_copy(search, (const Pb__VolumeCopy *)head, volume);
 }
 
@@ -222,8 +222,8 @@ static bool volume_is_shared(const struct search *search, const char *volume)
 	if (p != NULL && p->max_replicas_per_node != 0)
 		return false;
 	for (const Pb__Service *s;
-	     !found && (s = store_next_in_stack(search->sched->store, search->service->stack_id,
-						&it)) != NULL;) {
+	     !found && (s = store_next_stack_service(search->sched->store,
+						     search->service->stack_id, &it)) != NULL;) {
 		char **names = s->id != search->service->id
 				       ? local_data_volumes(s, s->spec->task, search->task)
 				       : NULL;
@@ -259,14 +259,14 @@ static void consider_stack(struct search *search, const char *volume)
 	for (size_t i = 0; i < search->n_placed; i++)
 		consider_task(search, search->placed[i], volume, shared);
 	for (const Pb__Service *s;
-	     (s = store_next_in_stack(search->sched->store, search->service->stack_id,
-				      &services)) != NULL;) {
+	     (s = store_next_stack_service(search->sched->store, search->service->stack_id,
+					   &services)) != NULL;) {
 		struct store_iter tasks = {0};
 
 		if (!local_data_is_used(s->spec->task))
 			continue;
-		for (const Pb__Task *other;
-		     (other = store_next_of_service(search->sched->store, s->id, &tasks)) != NULL;)
+		for (const Pb__Task *other; (other = store_next_service_task(
+						     search->sched->store, s->id, &tasks)) != NULL;)
 			consider_task(search, other, volume, shared);
 	}
 }
@@ -292,11 +292,11 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
 		if (g->service->stack_id != 0 && search.affinity < AFFINITY_OWN)
 			consider_stack(&search, *name);
 	}
-	return ret->node != 0;
+	return ret->node_id != 0;
 }
 
-bool sched_keeps_together(const struct sched *s, const struct store_tx *tx, const struct group *g,
-			  const Pb__Task *t)
+bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const struct group *g,
+			 const Pb__Task *t)
 {
 	struct search search = {.sched = s, .tx = tx, .service = g->service, .task = t};
 	sw_autostrv char **names = NULL;
@@ -314,7 +314,8 @@ static const char *hostname_of(const struct node_info *n)
 	return n->node->description != NULL ? n->node->description->hostname : "a node";
 }
 
-char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, uint64_t service_id)
+char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *tx,
+				  uint64_t service_id)
 {
 	const Pb__Service *service = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
 	Pb__Task t = PB__TASK__INIT;
@@ -329,7 +330,7 @@ char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, u
 	for (t.slot = 1; warning == NULL && t.slot <= service->spec->replicas; t.slot++) {
 		struct home home;
 		const struct node_info *n = sched_find_home(s, tx, &g, &t, NULL, 0, &home)
-						    ? node_info_get(s, home.node)
+						    ? node_info_get(s, home.node_id)
 						    : NULL;
 
 		if (n != NULL && filter_constraints_exclude(s, &g, n))
@@ -348,7 +349,7 @@ char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, u
 static char *describe_node_problem(const struct node_info *n, int filter_index)
 {
 	struct sw_date d = sw_date_of(n->node->state_ms / 1000);
-	const char *text = sched_filters[filter_index].text;
+	const char *text = sched_filters[filter_index].reason;
 
 	if (n->node->state != PB__NODE_STATE__NODE_READY)
 		return sw_asprintf("has been down since %04lld-%02d-%02d %02d:%02d UTC",
@@ -364,7 +365,7 @@ static char *describe_node_problem(const struct node_info *n, int filter_index)
 
 char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter_index)
 {
-	const struct node_info *n = node_info_get(s, h->node);
+	const struct node_info *n = node_info_get(s, h->node_id);
 	sw_autofree char *problem = describe_node_problem(n, filter_index);
 
 	return sw_asprintf("its data (volume %s) is on %s, which %s. To start with an empty volume "

@@ -42,16 +42,17 @@ void explain_resources(const struct group *g, const struct node_info *n, struct 
 	uint64_t cpus = capacity != NULL ? capacity->nano_cpus : 0;
 	uint64_t memory = capacity != NULL ? capacity->memory : 0;
 
-	if (requested->nano_cpus > saturating_sub(cpus, n->cpus))
+	if (requested->nano_cpus > saturating_sub(cpus, n->reserved_nano_cpus))
 		sw_buf_addf(b, "%sCPUs: %.2f requested, %.2f of %.2f free", b->len > 0 ? "; " : "",
 			    (double)requested->nano_cpus / 1e9,
-			    (double)saturating_sub(cpus, n->cpus) / 1e9, (double)cpus / 1e9);
-	if (requested->memory > saturating_sub(memory, n->memory))
+			    (double)saturating_sub(cpus, n->reserved_nano_cpus) / 1e9,
+			    (double)cpus / 1e9);
+	if (requested->memory > saturating_sub(memory, n->reserved_memory))
 		sw_buf_addf(b,
 			    "%smemory: %" PRIu64 " MiB requested, %" PRIu64 " of %" PRIu64
 			    " MiB free",
 			    b->len > 0 ? "; " : "", requested->memory >> 20,
-			    saturating_sub(memory, n->memory) >> 20, memory >> 20);
+			    saturating_sub(memory, n->reserved_memory) >> 20, memory >> 20);
 	for (size_t i = 0; i < requested->n_generic; i++)
 		sw_buf_addf(b, "%s%s: %" PRIu64 " requested", b->len > 0 ? "; " : "",
 			    requested->generic[i]->kind, requested->generic[i]->amount);
@@ -84,7 +85,7 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 void explain_grants(const struct group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__NodeDescription *d = n->node->description;
-	const char *grant = grant_missing(g->revision->task->container, d->allow, d->n_allow);
+	const char *grant = grant_find_missing(g->revision->task->container, d->allow, d->n_allow);
 
 	sw_buf_addf(b, "it has no \"allow = %s\"", grant);
 }
@@ -120,10 +121,10 @@ void explain_max_replicas(const struct group *g, const struct node_info *n, stru
 /* The filter's text without the placeholder for the number of nodes. */
 static char *reason_of(const struct filter *f)
 {
-	const char *placeholder = strstr(f->text, " %s");
+	const char *placeholder = strstr(f->reason, " %s");
 
-	return sw_strndup(f->text,
-			  placeholder != NULL ? (size_t)(placeholder - f->text) : strlen(f->text));
+	return sw_strndup(f->reason, placeholder != NULL ? (size_t)(placeholder - f->reason)
+							 : strlen(f->reason));
 }
 
 /*
@@ -136,7 +137,8 @@ static const struct filter *refusing_filter(const struct sched *s, const struct 
 	const struct filter *found = NULL;
 
 	for (const struct filter *f = sched_filters; f < sched_filters + sched_n_filters; f++)
-		if ((found == NULL || found->detail == explain_resources) && !f->ok(s, g, n))
+		if ((found == NULL || found->add_detail == explain_resources) &&
+		    !f->accepts(s, g, n))
 			found = f;
 	return found;
 }
@@ -169,16 +171,18 @@ void sched_explain(const struct sched *s, const Pb__Task *t,
 		sw_auto(sw_buf) struct sw_buf detail = SW_BUF_INIT(512);
 		struct sched_answer a = {.node = n->node, .reason = reason ?: "fits"};
 
-		if (f != NULL && f->detail != NULL)
-			f->detail(&g, n, &detail);
-		if (f != NULL && f->detail == explain_resources) {
-			a.wanted = g.revision->task->reservations;
-			a.free_nano_cpus =
-				capacity != NULL ? saturating_sub(capacity->nano_cpus, n->cpus) : 0;
-			a.free_memory =
-				capacity != NULL ? saturating_sub(capacity->memory, n->memory) : 0;
+		if (f != NULL && f->add_detail != NULL)
+			f->add_detail(&g, n, &detail);
+		if (f != NULL && f->add_detail == explain_resources) {
+			a.requested = g.revision->task->reservations;
+			a.free_nano_cpus = capacity != NULL ? saturating_sub(capacity->nano_cpus,
+									     n->reserved_nano_cpus)
+							    : 0;
+			a.free_memory = capacity != NULL ? saturating_sub(capacity->memory,
+									  n->reserved_memory)
+							 : 0;
 		}
-		if (f == NULL && home.node != 0 && home.node != n->id) {
+		if (f == NULL && home.node_id != 0 && home.node_id != n->id) {
 			a.reason = "does not have the task's data";
 			sw_buf_addf(&detail, "volume %s", home.volume);
 		}

@@ -26,7 +26,7 @@ void group_init(struct group *g, const struct sched *s, const struct store_tx *t
 				 : store_revision(s->store, t->revision_id);
 	if (g->revision == NULL || g->revision->task == NULL)
 		return;
-	g->packs = sched_uses_binpack(s->store, g->revision->task);
+	g->binpack = sched_uses_binpack(s->store, g->revision->task);
 	if ((p = g->revision->task->placement) == NULL)
 		return;
 	g->constraints = sw_new_n(struct constraint, p->n_constraints);
@@ -51,7 +51,7 @@ static bool node_accepts_tasks(const Pb__Node *n)
 	       (n->spec == NULL || n->spec->availability == PB__AVAILABILITY__ACTIVE);
 }
 
-bool filter_ready(const struct sched *s, const struct group *g, const struct node_info *n)
+bool filter_node_is_ready(const struct sched *s, const struct group *g, const struct node_info *n)
 {
 	(void)s;
 	(void)g;
@@ -69,15 +69,16 @@ static bool resources_ok(const struct sched *s, const struct group *g, const str
 	if (requested == NULL)
 		return true;
 	if (requested->nano_cpus > 0 &&
-	    (capacity == NULL || n->cpus + requested->nano_cpus > capacity->nano_cpus))
+	    (capacity == NULL ||
+	     n->reserved_nano_cpus + requested->nano_cpus > capacity->nano_cpus))
 		return false;
 	if (requested->memory > 0 &&
-	    (capacity == NULL || n->memory + requested->memory > capacity->memory))
+	    (capacity == NULL || n->reserved_memory + requested->memory > capacity->memory))
 		return false;
 	for (size_t i = 0; i < requested->n_generic; i++) {
 		const char *kind = requested->generic[i]->kind;
-		uint64_t used =
-			(uint64_t)(uintptr_t)omap_get(&n->generic, omap_id(sw_hash_str(kind)));
+		uint64_t used = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic,
+							      omap_id(sw_hash_str(kind)));
 
 		if (used + requested->generic[i]->amount >
 		    (capacity != NULL ? generic_count(capacity->generic, capacity->n_generic, kind)
@@ -145,7 +146,7 @@ static bool max_replicas_ok(const struct sched *s, const struct group *g, const 
 	const Pb__Placement *p = g->revision != NULL ? g->revision->task->placement : NULL;
 
 	return p == NULL || p->max_replicas_per_node == 0 ||
-	       sched_family_count(s, g->revision, n->id) < p->max_replicas_per_node;
+	       sched_family_task_count(s, g->revision, n->id) < p->max_replicas_per_node;
 }
 
 static bool is_encrypted(const Pb__Network *n)
@@ -175,11 +176,11 @@ static bool grants_ok(const struct sched *s, const struct group *g, const struct
 
 	(void)s;
 	return d == NULL || g->revision == NULL || g->revision->task == NULL ||
-	       grant_missing(g->revision->task->container, d->allow, d->n_allow) == NULL;
+	       grant_find_missing(g->revision->task->container, d->allow, d->n_allow) == NULL;
 }
 
 const struct filter sched_filters[] = {
-	{"availability", filter_ready, "not available for new tasks", true, explain_ready},
+	{"availability", filter_node_is_ready, "not available for new tasks", true, explain_ready},
 	{"encryption", encryption_ok, "cannot encrypt the task's network: install wireguard-go",
 	 true, NULL},
 	{"resources", resources_ok, "insufficient resources %s", false, explain_resources},
@@ -196,13 +197,16 @@ const size_t sched_n_filters = SW_COUNT(sched_filters);
 enum { REASON_VOLUME = SW_COUNT(sched_filters), REASON_OTHER };
 _Static_assert(REASON_OTHER + 1 == SCHED_REASONS, "each filter is a reason");
 
-/* In the task's message, the filter that refused the most nodes comes first (filter_explain). */
+/*
+ * In the task's message, the filter that refused the most nodes comes first
+ * (filter_describe_refusals).
+ */
 size_t sched_reason_of(const Pb__Task *t)
 {
 	if (t->home_id != 0)
 		return REASON_VOLUME;
 	for (size_t i = 0; i < sched_n_filters; i++) {
-		const char *text = sched_filters[i].text;
+		const char *text = sched_filters[i].reason;
 
 		if (memmem(t->message, strcspn(t->message, ";"), text, strcspn(text, "%")) != NULL)
 			return i;
@@ -220,7 +224,7 @@ const char *sched_reason_name(size_t reason)
 int filter_first_refusal(const struct sched *s, const struct group *g, const struct node_info *n)
 {
 	for (size_t i = 0; i < sched_n_filters; i++)
-		if (!sched_filters[i].ok(s, g, n))
+		if (!sched_filters[i].accepts(s, g, n))
 			return (int)i;
 	return -1;
 }
@@ -234,16 +238,16 @@ bool filter_constraints_exclude(const struct sched *s, const struct group *g,
 static void add_reason(struct sw_buf *b, const struct filter *f, unsigned n_nodes)
 {
 	const char *noun = n_nodes == 1 ? "node" : "nodes";
-	const char *placeholder = strstr(f->text, "%s");
+	const char *placeholder = strstr(f->reason, "%s");
 
 	if (f->count_first)
-		sw_buf_addf(b, "%u %s %s", n_nodes, noun, f->text);
+		sw_buf_addf(b, "%u %s %s", n_nodes, noun, f->reason);
 	else
-		sw_buf_addf(b, "%.*son %u %s", (int)(placeholder - f->text), f->text, n_nodes,
+		sw_buf_addf(b, "%.*son %u %s", (int)(placeholder - f->reason), f->reason, n_nodes,
 			    noun);
 }
 
-char *filter_explain(const unsigned *counts)
+char *filter_describe_refusals(const unsigned *counts)
 {
 	struct sw_buf b = SW_BUF_INIT(1024);
 	bool listed[SCHED_FILTERS_MAX] = {false};

@@ -18,11 +18,11 @@ enum {
 
 struct node_info {
 	uint64_t id;
-	const Pb__Node *node;  /* owned by the store; replaced after each change */
-	uint64_t tasks;        /* number of tasks that reserve resources */
-	uint64_t cpus, memory; /* reserved by those tasks */
-	struct omap ports;     /* host-mode ports: (protocol << 16 | port, 0) -> count */
-	struct omap generic;   /* generic resources: (hash of kind, 0) -> amount reserved */
+	const Pb__Node *node; /* owned by the store; replaced after each change */
+	uint64_t n_tasks;     /* number of tasks that reserve resources */
+	uint64_t reserved_nano_cpus, reserved_memory; /* reserved by those tasks */
+	struct omap ports;            /* host-mode ports: (protocol << 16 | port, 0) -> count */
+	struct omap reserved_generic; /* generic resources: (hash of kind, 0) -> amount reserved */
 };
 
 struct sched {
@@ -38,8 +38,8 @@ struct sched {
 
 /* The failures of one revision's tasks on one node. */
 struct failures {
-	int64_t at_ms[FAULTY_COUNT]; /* ring buffer of the latest failure times */
-	unsigned n;
+	int64_t times_ms[FAULTY_COUNT]; /* ring buffer of the latest failure times */
+	unsigned n_recorded;
 };
 
 /*
@@ -52,7 +52,7 @@ struct group {
 	const Pb__Revision *revision;
 	struct constraint *constraints;
 	size_t n_constraints;
-	bool packs; /* the tasks are bin-packed rather than spread */
+	bool binpack; /* the tasks are bin-packed rather than spread */
 };
 
 void group_init(struct group *g, const struct sched *s, const struct store_tx *tx,
@@ -62,18 +62,18 @@ void group_fini(struct group *g);
 /** A condition that a node must meet to be given a task. */
 struct filter {
 	const char *name; /* the label used in metrics */
-	bool (*ok)(const struct sched *s, const struct group *g, const struct node_info *n);
+	bool (*accepts)(const struct sched *s, const struct group *g, const struct node_info *n);
 	/**
 	 * The reason for a refusal. A trailing %s is replaced with a count, such as "on 2 nodes".
 	 * If `count_first` is set, there is no %s, and "2 nodes" precedes the reason.
 	 */
-	const char *text;
+	const char *reason;
 	bool count_first;
 	/**
 	 * Appends the figures or names that explain a refusal (see explain.c). NULL if the reason
 	 * needs no details.
 	 */
-	void (*detail)(const struct group *g, const struct node_info *n, struct sw_buf *b);
+	void (*add_detail)(const struct group *g, const struct node_info *n, struct sw_buf *b);
 };
 extern const struct filter sched_filters[];
 extern const size_t sched_n_filters;
@@ -87,22 +87,22 @@ void explain_ports(const struct group *g, const struct node_info *n, struct sw_b
 void explain_max_replicas(const struct group *g, const struct node_info *n, struct sw_buf *b);
 
 /** The first filter: whether the node is up and accepts tasks. */
-bool filter_ready(const struct sched *s, const struct group *g, const struct node_info *n);
+bool filter_node_is_ready(const struct sched *s, const struct group *g, const struct node_info *n);
 /** The index of the first filter that refuses the node, or -1. */
 int filter_first_refusal(const struct sched *s, const struct group *g, const struct node_info *n);
 /** Whether the service's own constraints exclude the node. */
 bool filter_constraints_exclude(const struct sched *s, const struct group *g,
 				const struct node_info *n);
 /** Builds the message "no suitable node (…)" from the number of nodes that each filter refused. */
-char *filter_explain(const unsigned *counts);
+char *filter_describe_refusals(const unsigned *counts);
 
 struct node_info *node_info_get(const struct sched *s, uint64_t id);
-uint64_t sched_service_count(const struct sched *s, uint64_t service_id, uint64_t node_id);
+uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id);
 /**
  * Counts the tasks of the revision's family on the node, except those that are to be stopped or
  * moved.
  */
-uint64_t sched_family_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id);
+uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id);
 /** Whether the revision's tasks have failed FAULTY_COUNT times on the node within FAULTY_MS. */
 bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id, int64_t now_ms);
 /** The share of the node in use, out of SHARE_WHOLE (share.c). */
@@ -113,7 +113,7 @@ void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 
 /** A task's home: the node that has the data of its local volumes (data.c). */
 struct home {
-	uint64_t node;
+	uint64_t node_id;
 	char *volume; /* the volume's name, which the caller frees */
 };
 /**
@@ -126,8 +126,8 @@ bool sched_find_home(const struct sched *s, const struct store_tx *tx, const str
  * Whether all of the service's tasks must be placed on one node, because they share a volume with
  * another service of the stack.
  */
-bool sched_keeps_together(const struct sched *s, const struct store_tx *tx, const struct group *g,
-			  const Pb__Task *t);
+bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const struct group *g,
+			 const Pb__Task *t);
 /**
  * Explains why the task is waiting for its home node, which sched_filters[filter_index] has
  * refused. The caller frees the result.

@@ -36,7 +36,7 @@ static void sched_clear(struct sched *s)
 
 	for (struct node_info *n; (n = omap_next(&it)) != NULL;) {
 		omap_fini(&n->ports);
-		omap_fini(&n->generic);
+		omap_fini(&n->reserved_generic);
 		free(n);
 	}
 	it = omap_begin(&s->failures);
@@ -62,7 +62,7 @@ struct node_info *node_info_get(const struct sched *s, uint64_t id)
 	return omap_get(&s->nodes, omap_id(id));
 }
 
-uint64_t sched_service_count(const struct sched *s, uint64_t service_id, uint64_t node_id)
+uint64_t sched_service_task_count(const struct sched *s, uint64_t service_id, uint64_t node_id)
 {
 	return (uint64_t)(uintptr_t)omap_get(&s->service_tasks, omap_pair(service_id, node_id));
 }
@@ -73,7 +73,7 @@ static struct omap_key family_key(const Pb__Revision *r, uint64_t node_id)
 	return omap_pair(r->family_id != 0 ? r->family_id : r->id, node_id);
 }
 
-uint64_t sched_family_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id)
+uint64_t sched_family_task_count(const struct sched *s, const Pb__Revision *r, uint64_t node_id)
 {
 	return (uint64_t)(uintptr_t)omap_get(&s->family_tasks, family_key(r, node_id));
 }
@@ -106,8 +106,8 @@ bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_
 	const struct failures *f = omap_get(&s->failures, omap_pair(revision_id, node_id));
 	unsigned recent = 0;
 
-	for (unsigned i = 0; f != NULL && i < FAULTY_COUNT && i < f->n; i++)
-		recent += f->at_ms[i] > now_ms - FAULTY_MS;
+	for (unsigned i = 0; f != NULL && i < FAULTY_COUNT && i < f->n_recorded; i++)
+		recent += f->times_ms[i] > now_ms - FAULTY_MS;
 	return recent >= FAULTY_COUNT;
 }
 
@@ -120,7 +120,7 @@ static void record_failure(struct sched *s, const Pb__Task *t)
 		f = sw_new(struct failures);
 		omap_set(&s->failures, key, f);
 	}
-	f->at_ms[f->n++ % FAULTY_COUNT] = t->state_ms;
+	f->times_ms[f->n_recorded++ % FAULTY_COUNT] = t->state_ms;
 }
 
 static struct omap_key port_key(const Pb__PortConfig *p, uint32_t number)
@@ -144,12 +144,13 @@ void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 	count_add(&s->service_tasks, omap_pair(t->service_id, t->node_id), sign);
 	if (n == NULL)
 		return;
-	n->tasks += (uint64_t)sign;
+	n->n_tasks += (uint64_t)sign;
 	if (requested != NULL) {
-		n->cpus += requested->nano_cpus * (uint64_t)sign;
-		n->memory += requested->memory * (uint64_t)sign;
+		n->reserved_nano_cpus += requested->nano_cpus * (uint64_t)sign;
+		n->reserved_memory += requested->memory * (uint64_t)sign;
 		for (size_t i = 0; i < requested->n_generic; i++)
-			count_add(&n->generic, omap_id(sw_hash_str(requested->generic[i]->kind)),
+			count_add(&n->reserved_generic,
+				  omap_id(sw_hash_str(requested->generic[i]->kind)),
 				  (int64_t)requested->generic[i]->amount * sign);
 	}
 	for (size_t i = 0; r != NULL && i < r->n_ports; i++)
@@ -242,7 +243,7 @@ static void sched_node_changed(struct sched *s, const Pb__Node *old, const Pb__N
 			return;
 		omap_remove(&s->nodes, omap_id(n->id));
 		omap_fini(&n->ports);
-		omap_fini(&n->generic);
+		omap_fini(&n->reserved_generic);
 		free(n);
 	} else if (n == NULL) {
 		add_node(s, new);
@@ -296,10 +297,10 @@ void sched_reset(struct sched *s)
 	for (const struct store_head *head;
 	     (head = store_next(s->store, PB__KIND__KIND_TASK, &it)) != NULL;)
 		sched_task_changed(s, NULL, (const Pb__Task *)head);
-	sched_retry(s);
+	sched_retry_waiting(s);
 }
 
-void sched_retry(struct sched *s)
+void sched_retry_waiting(struct sched *s)
 {
 	s->capacity_changed = true;
 }

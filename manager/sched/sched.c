@@ -111,7 +111,7 @@ static struct branch *child_for(struct branch *b, const char *value)
 
 static const char *spread_key(const char *preference)
 {
-	const char *key = sw_after(preference, "spread=");
+	const char *key = sw_skip_prefix(preference, "spread=");
 
 	return key != NULL ? key : preference;
 }
@@ -186,7 +186,7 @@ static struct node_info *tree_place_task(struct pass *p, const struct group *g, 
 	b->heap[0].family_tasks++;
 	b->heap[0].service_tasks++;
 	b->heap[0].all_tasks++;
-	rank_update_shares(&b->heap[0], g->packs);
+	rank_update_shares(&b->heap[0], g->binpack);
 	if (filter_first_refusal(p->sched, g, n) >= 0) {
 		b->heap[0] = b->heap[--b->n_heap];
 		b->n_available--;
@@ -210,11 +210,12 @@ static struct branch *tree_build(struct pass *p, const struct group *g, unsigned
 			refusals[refusal]++;
 			continue;
 		}
-		r.family_tasks =
-			g->revision != NULL ? sched_family_count(p->sched, g->revision, n->id) : 0;
-		r.service_tasks = sched_service_count(p->sched, g->service_id, n->id);
-		r.all_tasks = n->tasks;
-		rank_update_shares(&r, g->packs);
+		r.family_tasks = g->revision != NULL
+					 ? sched_family_task_count(p->sched, g->revision, n->id)
+					 : 0;
+		r.service_tasks = sched_service_task_count(p->sched, g->service_id, n->id);
+		r.all_tasks = n->n_tasks;
+		rank_update_shares(&r, g->binpack);
 		r.faulty = g->revision != NULL &&
 			   sched_is_faulty(p->sched, g->revision->id, n->id, now_ms);
 		tree_add(root, g, &r);
@@ -278,7 +279,7 @@ static void place_preassigned(struct pass *p, const struct group *g, const Pb__T
 
 	if (refusal >= 0) {
 		refusals[refusal]++;
-		sw_autofree char *reason = filter_explain(refusals);
+		sw_autofree char *reason = filter_describe_refusals(refusals);
 		set_pending_reason(p, t->id, reason);
 		return;
 	}
@@ -294,17 +295,19 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
 {
 	struct home home;
 	bool has_home = sched_find_home(p->sched, p->tx, g, t, p->placed, p->n_placed, &home);
-	struct node_info *n = has_home ? node_info_get(p->sched, home.node) : NULL;
+	struct node_info *n = has_home ? node_info_get(p->sched, home.node_id) : NULL;
 	int refusal = n != NULL ? filter_first_refusal(p->sched, g, n) : -1;
 
 	if (n != NULL && filter_constraints_exclude(p->sched, g, n)) {
 		n = NULL;
 	} else if (n != NULL && refusal < 0) {
-		place_on_node(p, g, t->id, home.node);
+		place_on_node(p, g, t->id, home.node_id);
 	} else if (n != NULL) {
 		sw_autofree char *reason = sched_explain_home_wait(p->sched, &home, refusal);
 
-		wait_for_home(p, t, sched_filters[refusal].ok == filter_ready ? home.node : 0,
+		wait_for_home(p, t,
+			      sched_filters[refusal].accepts == filter_node_is_ready ? home.node_id
+										     : 0,
 			      reason);
 	}
 	free(home.volume);
@@ -343,7 +346,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 
 	group_init(&g, p->sched, p->tx, first);
 	n = place_pinned_tasks(p, &g, ids, n);
-	colocate = n > 1 && sched_keeps_together(p->sched, p->tx, &g, first);
+	colocate = n > 1 && sched_must_colocate(p->sched, p->tx, &g, first);
 	for (size_t i = 0; i < n; i++) {
 		if (i > 0 && colocate &&
 		    place_at_home(p, &g, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i]))) {
@@ -368,7 +371,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		 */
 		unsigned final_refusals[SCHED_FILTERS_MAX] = {0};
 		struct branch *empty_tree = tree_build(p, &g, final_refusals);
-		sw_autofree char *reason = filter_explain(final_refusals);
+		sw_autofree char *reason = filter_describe_refusals(final_refusals);
 
 		branch_free(empty_tree);
 		for (; i < n; i++)
@@ -415,7 +418,7 @@ static struct waiting_task *collect_waiting(struct sched *s, struct store_tx *tx
 	struct omap_iter pending_it = omap_begin(&s->pending);
 	uint64_t id;
 
-	while (store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
+	while (store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &head)) {
 		const Pb__Task *t = (const Pb__Task *)head;
 
 		if (!needs_node(t))
@@ -461,8 +464,8 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 	return next < n;
 }
 
-bool sched_accepts(void *sched, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
-		   int64_t now_ms)
+bool sched_node_accepts(void *sched, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
+			int64_t now_ms)
 {
 	const struct sched *s = sched;
 	const Pb__Task t = {.service_id = service_id, .revision_id = revision_id};

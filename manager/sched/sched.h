@@ -31,7 +31,7 @@ void sched_reset(struct sched *s);
  * Makes the next pass retry every waiting task, because a new leader does not know what its
  * predecessor tried.
  */
-void sched_retry(struct sched *s);
+void sched_retry_waiting(struct sched *s);
 
 /**
  * Places as many tasks as possible: committed ones and those that `tx` creates, if they are PENDING
@@ -49,8 +49,8 @@ bool sched_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n);
  * Whether a task of the revision could move to the node: the node passes all filters, and the
  * revision does not keep failing there. `sched` is a struct sched.
  */
-bool sched_accepts(void *sched, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
-		   int64_t now_ms);
+bool sched_node_accepts(void *sched, uint64_t service_id, uint64_t revision_id, uint64_t node_id,
+			int64_t now_ms);
 
 /**
  * Records that the task's node now has the data of its local volumes. Call this when the task
@@ -63,7 +63,8 @@ void sched_record_data_location(struct store_tx *tx, const Pb__Task *t);
  * in which case the service will start with an empty volume elsewhere. Returns NULL if no data is
  * left behind. The caller frees the result.
  */
-char *sched_data_left_behind(const struct sched *s, const struct store_tx *tx, uint64_t service_id);
+char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *tx,
+				  uint64_t service_id);
 
 /** Whether tasks of this spec are bin-packed rather than spread. */
 bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);
@@ -71,9 +72,9 @@ bool sched_uses_binpack(const struct store *s, const Pb__TaskSpec *spec);
 /** Whether one node can run a task and, if not, why. */
 struct sched_answer {
 	const Pb__Node *node;
-	const char *reason;          /* the text of the filter that refused the node, or "fits" */
-	const char *detail;          /* figures or names that explain the reason; may be "" */
-	const Pb__Resources *wanted; /* NULL unless resources are the reason */
+	const char *reason; /* the text of the filter that refused the node, or "fits" */
+	const char *detail; /* figures or names that explain the reason; may be "" */
+	const Pb__Resources *requested; /* NULL unless resources are the reason */
 	uint64_t free_nano_cpus, free_memory;
 };
 

@@ -28,12 +28,12 @@ uint64_t sched_dominant_share(const struct node_info *n)
 
 	if (capacity == NULL)
 		return 0;
-	share = larger(share_of(n->cpus, capacity->nano_cpus),
-		       share_of(n->memory, capacity->memory));
+	share = larger(share_of(n->reserved_nano_cpus, capacity->nano_cpus),
+		       share_of(n->reserved_memory, capacity->memory));
 	for (size_t i = 0; i < capacity->n_generic; i++) {
 		const char *kind = capacity->generic[i]->kind;
-		uint64_t used =
-			(uint64_t)(uintptr_t)omap_get(&n->generic, omap_id(sw_hash_str(kind)));
+		uint64_t used = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic,
+							      omap_id(sw_hash_str(kind)));
 
 		share = larger(share, share_of(used, generic_count(capacity->generic,
 								   capacity->n_generic, kind)));

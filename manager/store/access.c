@@ -32,7 +32,7 @@ static bool same_keys(const Pb__Cluster *a, const Pb__Cluster *b)
 	       same_bytes(&a->former_ca, &b->former_ca) && sw_streq(a->unlock_key, b->unlock_key);
 }
 
-bool access_is_affected(const struct store_change *c)
+bool access_is_affected_by(const struct store_change *c)
 {
 	const Pb__Node *old = (const Pb__Node *)c->old, *next = (const Pb__Node *)c->new;
 

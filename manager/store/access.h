@@ -14,4 +14,4 @@ bool access_is_revoked(const struct store *s, const char *name);
  * Whether the change affects revocations, operators, the set of managers, the trusted roots or the
  * unlock key.
  */
-bool access_is_affected(const struct store_change *c);
+bool access_is_affected_by(const struct store_change *c);

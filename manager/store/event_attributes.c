@@ -25,7 +25,7 @@ static void add_change(Pb__Event *e, const char *key, const char *old, const cha
 static void add_enum_change(Pb__Event *e, const char *key, const char *const *words, size_t old,
 			    size_t new)
 {
-	add_change(e, key, word_of(words, old), word_of(words, new));
+	add_change(e, key, words_lookup(words, old), words_lookup(words, new));
 }
 
 static void add_node_attributes(Pb__Event *e, const Pb__Node *before, const Pb__Node *after)

@@ -157,8 +157,8 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *e
 		e->id = (uint64_t)store_tx_now(tx) << RAND_BITS |
 			sw_rand_below(rand, 1U << RAND_BITS);
 	while (store_tx_get(tx, PB__KIND__KIND_EVENT, e->id) != NULL);
-	e->object_id = event->object;
-	msg_set_str(&e->actor, remover_of(tx, event->object) ?: "");
+	e->object_id = event->object_id;
+	msg_set_str(&e->actor, remover_of(tx, event->object_id) ?: "");
 	msg_set_str(&e->kind, event->kind);
 	msg_set_str(&e->action, event->action);
 	msg_set_str(&e->name, event->name);
@@ -236,18 +236,20 @@ void events_set_actor(struct store_tx *tx, const char *actor)
 	const struct store_head *head;
 	uint64_t id;
 
-	for (struct store_iter it = {0}; store_tx_next(tx, PB__KIND__KIND_EVENT, &it, &id, &head);)
+	for (struct store_iter it = {0};
+	     store_tx_next_edit(tx, PB__KIND__KIND_EVENT, &it, &id, &head);)
 		if (head != NULL)
 			msg_set_str(&((Pb__Event *)head)->actor, actor);
 	for (struct store_iter it = {0};
-	     store_tx_next(tx, PB__KIND__KIND_SERVICE, &it, &id, &head);)
+	     store_tx_next_edit(tx, PB__KIND__KIND_SERVICE, &it, &id, &head);)
 		if (head != NULL && ((Pb__Service *)head)->removing)
 			msg_set_str(&((Pb__Service *)head)->removed_by, actor);
-	for (struct store_iter it = {0}; store_tx_next(tx, PB__KIND__KIND_STACK, &it, &id, &head);)
+	for (struct store_iter it = {0};
+	     store_tx_next_edit(tx, PB__KIND__KIND_STACK, &it, &id, &head);)
 		if (head != NULL && ((Pb__Stack *)head)->removing)
 			msg_set_str(&((Pb__Stack *)head)->removed_by, actor);
 	for (struct store_iter it = {0};
-	     store_tx_next(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &head);)
+	     store_tx_next_edit(tx, PB__KIND__KIND_STACK_GENERATION, &it, &id, &head);)
 		if (head != NULL && store_stack_generation(store_tx_store(tx), id) == NULL)
 			msg_set_str(&((Pb__StackGeneration *)head)->actor, actor);
 }
@@ -288,7 +290,7 @@ int events_check_name(const char *name, struct sw_error *err)
 
 	for (size_t i = 0; i < SW_COUNT(known); i++) {
 		sw_autostrv char **actions = sw_strv_split(known[i].actions, ' ');
-		const char *rest = sw_after(name, known[i].kind);
+		const char *rest = sw_skip_prefix(name, known[i].kind);
 
 		if (rest == NULL || (*rest != 0 && *rest != '.'))
 			continue;

@@ -12,7 +12,7 @@ enum { EVENTS_KEPT = 2000, EVENTS_PER_TX = 100 };
 
 struct event {
 	const char *kind, *action;
-	uint64_t object; /* the object's ID, or 0 if there is no object */
+	uint64_t object_id; /* the object's ID, or 0 if there is no object */
 	const char *name, *message;
 	/** The object before and after the change, for the attributes; either may be NULL. */
 	const struct store_head *old, *new;

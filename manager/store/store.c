@@ -370,7 +370,7 @@ void store_record_digest(struct store *s)
 	s->recent[s->index % RECENT_DIGESTS].digest = s->digest;
 }
 
-bool store_differs(const struct store *s, uint64_t index, uint64_t digest)
+bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest)
 {
 	return index != 0 && s->recent[index % RECENT_DIGESTS].index == index &&
 	       s->recent[index % RECENT_DIGESTS].digest != digest;
@@ -460,13 +460,13 @@ const struct store_head *store_next(const struct store *s, Pb__Kind kind, struct
 {
 	const struct store_obj *o;
 
-	if (it->phase++ == 0)
+	if (it->n_calls++ == 0)
 		it->it = omap_begin(&s->tables[kind].by_id);
 	o = omap_next(&it->it);
 	return o != NULL ? o->head : NULL;
 }
 
-const struct store_head *store_after(const struct store *s, Pb__Kind kind, uint64_t id)
+const struct store_head *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id)
 {
 	struct omap_iter it = omap_seek(&s->tables[kind].by_id, omap_pair(id, UINT64_MAX));
 	const struct store_obj *o = omap_next(&it);
@@ -480,7 +480,7 @@ static const struct store_head *next_by_key(const struct store *s, Pb__Kind kind
 {
 	const struct store_obj *o;
 
-	if (it->phase++ == 0)
+	if (it->n_calls++ == 0)
 		it->it = omap_seek(&s->tables[kind].by_key[index], omap_id(key));
 	o = omap_next_in(&it->it, key);
 	return o != NULL ? o->head : NULL;
@@ -498,13 +498,13 @@ const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *
 	return c;
 }
 
-const Pb__Task *store_next_of_service(const struct store *s, uint64_t service_id,
-				      struct store_iter *it)
+const Pb__Task *store_next_service_task(const struct store *s, uint64_t service_id,
+					struct store_iter *it)
 {
 	return (const Pb__Task *)next_by_key(s, PB__KIND__KIND_TASK, 0, service_id, it);
 }
 
-const Pb__Task *store_next_of_node(const struct store *s, uint64_t node_id, struct store_iter *it)
+const Pb__Task *store_next_node_task(const struct store *s, uint64_t node_id, struct store_iter *it)
 {
 	return (const Pb__Task *)next_by_key(s, PB__KIND__KIND_TASK, 1, node_id, it);
 }
@@ -515,8 +515,8 @@ const Pb__Revision *store_next_revision(const struct store *s, uint64_t service_
 	return (const Pb__Revision *)next_by_key(s, PB__KIND__KIND_REVISION, 0, service_id, it);
 }
 
-const Pb__Service *store_next_in_stack(const struct store *s, uint64_t stack_id,
-				       struct store_iter *it)
+const Pb__Service *store_next_stack_service(const struct store *s, uint64_t stack_id,
+					    struct store_iter *it)
 {
 	return (const Pb__Service *)next_by_key(s, PB__KIND__KIND_SERVICE, 0, stack_id, it);
 }

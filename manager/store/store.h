@@ -130,7 +130,7 @@ uint64_t store_digest(const struct store *s);
  * Whether `digest`, which another store had at `index`, differs from this store's digest at the
  * same index. Returns false if this store's digest at that index is not known.
  */
-bool store_differs(const struct store *s, uint64_t index, uint64_t digest);
+bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest);
 size_t store_count(const struct store *s, Pb__Kind kind);
 const struct store_head *store_get(const struct store *s, Pb__Kind kind, uint64_t id);
 /** Finds an object by its exact name; NULL for kinds without names. */
@@ -148,7 +148,7 @@ int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
  */
 struct store_iter {
 	struct omap_iter it;
-	int phase;
+	int n_calls;
 };
 /** Iterates over the objects of one kind. */
 const struct store_head *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it);
@@ -156,21 +156,22 @@ const struct store_head *store_next(const struct store *s, Pb__Kind kind, struct
  * Returns the object with the lowest ID above `id`. Use it if commands may be applied during the
  * iteration.
  */
-const struct store_head *store_after(const struct store *s, Pb__Kind kind, uint64_t id);
+const struct store_head *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id);
 /** Iterates over the nodes' copies of the local volume of that name. */
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,
 					     struct store_iter *it);
 /**
  * These iterate over the tasks of a service or a node, in ID order. Node 0 has the unplaced tasks.
  */
-const Pb__Task *store_next_of_service(const struct store *s, uint64_t service_id,
-				      struct store_iter *it);
-const Pb__Task *store_next_of_node(const struct store *s, uint64_t node_id, struct store_iter *it);
+const Pb__Task *store_next_service_task(const struct store *s, uint64_t service_id,
+					struct store_iter *it);
+const Pb__Task *store_next_node_task(const struct store *s, uint64_t node_id,
+				     struct store_iter *it);
 /** These iterate over the revisions of a service and the services of a stack. */
 const Pb__Revision *store_next_revision(const struct store *s, uint64_t service_id,
 					struct store_iter *it);
-const Pb__Service *store_next_in_stack(const struct store *s, uint64_t stack_id,
-				       struct store_iter *it);
+const Pb__Service *store_next_stack_service(const struct store *s, uint64_t stack_id,
+					    struct store_iter *it);
 
 /** Iterates over a stack's retained generations, in ID order rather than by number. */
 const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack_id,

@@ -124,7 +124,7 @@ bool store_tx_is_empty(const struct store_tx *tx)
 	return omap_count(&tx->edits) == 0;
 }
 
-size_t store_tx_rows(const struct store_tx *tx)
+size_t store_tx_row_count(const struct store_tx *tx)
 {
 	return omap_count(&tx->edits);
 }
@@ -141,7 +141,7 @@ const struct store *store_tx_store(const struct store_tx *tx)
 
 static const struct edit *next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it)
 {
-	if (it->phase++ == 0)
+	if (it->n_calls++ == 0)
 		it->it = omap_seek(&tx->edits, edit_key(kind, 0));
 	else if (it->it.key.a == kind)
 		omap_resume(&it->it); /* the caller may have added edits since the last call */
@@ -150,8 +150,8 @@ static const struct edit *next_edit(const struct store_tx *tx, Pb__Kind kind, st
 	return omap_next_in(&it->it, kind);
 }
 
-bool store_tx_next(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
-		   uint64_t *ret_id, const struct store_head **ret)
+bool store_tx_next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
+			uint64_t *ret_id, const struct store_head **ret)
 {
 	const struct edit *e = next_edit(tx, kind, it);
 

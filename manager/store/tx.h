@@ -32,7 +32,7 @@ const void *store_tx_get(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 /** Whether the transaction creates, edits or removes the object. */
 bool store_tx_has_row(const struct store_tx *tx, Pb__Kind kind, uint64_t id);
 bool store_tx_is_empty(const struct store_tx *tx);
-size_t store_tx_rows(const struct store_tx *tx);
+size_t store_tx_row_count(const struct store_tx *tx);
 int64_t store_tx_now(const struct store_tx *tx);
 const struct store *store_tx_store(const struct store_tx *tx);
 
@@ -40,9 +40,11 @@ const struct store *store_tx_store(const struct store_tx *tx);
  * Iterates over the edits of one kind in ID order. A NULL in *ret means that the object was
  * removed. Zero `it` before the first call.
  */
-bool store_tx_next(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
-		   uint64_t *ret_id, const struct store_head **ret);
-/** Like store_tx_next, but also returns the object as it is in the store (NULL if it is new). */
+bool store_tx_next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
+			uint64_t *ret_id, const struct store_head **ret);
+/**
+ * Like store_tx_next_edit, but also returns the object as it is in the store (NULL if it is new).
+ */
 bool store_tx_next_change(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 			  struct store_change *ret);
 

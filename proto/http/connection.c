@@ -29,14 +29,14 @@ static size_t queued_bytes(const struct http_connection *c)
 void http_connection_abort(struct http_connection *c)
 {
 	c->broken = true;
-	sw_later_call(&c->step);
+	sw_later_schedule(&c->step);
 }
 
 bool http_connection_send(struct http_connection *c, const void *p, size_t n)
 {
 	if (!c->broken && !sw_buf_add(&c->out, p, n))
 		c->broken = true;
-	sw_later_call(&c->step);
+	sw_later_schedule(&c->step);
 	return !c->broken && queued_bytes(c) < OUT_FULL;
 }
 
@@ -109,7 +109,7 @@ static void request_parse_head(struct http_request *r)
 	sw_timer_stop(&c->deadline);
 	r->input = HTTP_INPUT_PENDING;
 	r->body_complete = !r->head->has_body;
-	if (c->surplus)
+	if (c->over_limit)
 		request_refuse(r, 503, "too many connections: try again later");
 	else
 		c->server->options.on_request(r, c->server->options.arg);
@@ -142,7 +142,7 @@ static void request_parse_body(struct http_request *r)
 		request_refuse(r, 400, err.msg);
 	} else if (r->input == HTTP_INPUT_STREAM) {
 		request_deliver(r, &r->body, r->body_complete);
-	} else if (r->body.overflow || r->head->length > r->body.max) {
+	} else if (r->body.overflow || r->head->content_length > r->body.max) {
 		sw_fail(&err, SW_ETOOBIG, "the request's body is larger than %zu bytes",
 			r->body.max);
 		request_refuse(r, 413, err.msg);
@@ -186,7 +186,7 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 		c->broken = true;
 	else if ((events & UV_READABLE) != 0 && c->in.len < IN_MAX)
 		connection_read(c);
-	sw_later_call(&c->step);
+	sw_later_schedule(&c->step);
 }
 
 static void connection_on_deadline(struct sw_timer *t)
@@ -204,7 +204,7 @@ static void connection_on_deadline(struct sw_timer *t)
 		c->expired = true;
 		c->broken |= c->request == NULL;
 	}
-	sw_later_call(&c->step);
+	sw_later_schedule(&c->step);
 }
 
 static void connection_update_waits(struct http_connection *c)
@@ -268,7 +268,7 @@ static void connection_on_drained(struct http_connection *c)
 			r->ops->on_writable(r, r->arg);
 	} else if (c->in.len > 0) {
 		c->request = http_request_new(c);
-		sw_later_call(&c->step);
+		sw_later_schedule(&c->step);
 	} else if (c->eof) {
 		c->broken = true;
 	} else if (c->last_request && !c->write_shut_down) {
@@ -301,7 +301,7 @@ void http_connection_open(struct http_server *s, int takes_fd, bool over_limit)
 
 	c->server = s;
 	c->fd = takes_fd;
-	c->surplus = over_limit;
+	c->over_limit = over_limit;
 	c->is_tcp = setsockopt(c->fd, IPPROTO_TCP, TCP_NODELAY, &(int){1}, sizeof(int)) == 0;
 	c->in.max = IN_MAX;
 	c->out.max = OUT_MAX;

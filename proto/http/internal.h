@@ -14,7 +14,7 @@ struct http_server {
 	struct http_server_options options;
 	int fd; /* -1 = not listening */
 	uv_poll_t poll;
-	struct sw_timer retry; /* resumes listening after accept has failed */
+	struct sw_timer accept_retry; /* resumes listening after accept has failed */
 	struct sw_list connections;
 	unsigned n_connections;
 	struct sw_closer closer;
@@ -34,7 +34,7 @@ struct http_connection {
 	size_t out_sent;              /* bytes at the start of `out` that have been written */
 	struct http_request *request; /* NULL between requests */
 	bool is_tcp;
-	bool surplus;         /* this connection exceeds max_connections */
+	bool over_limit;      /* this connection exceeds max_connections */
 	bool eof;             /* the client has closed its side */
 	bool expired;         /* the deadline has passed */
 	bool last_request;    /* no further request is read */

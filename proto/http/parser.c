@@ -124,10 +124,10 @@ static int finish_head(struct http_parser *p, struct sw_error *err)
 	h->path = path;
 	h->headers = p->headers;
 	p->headers = (struct sw_buf){0};
-	h->length = p->llhttp.content_length;
-	h->has_body = h->length > 0 || (p->llhttp.flags & F_TRANSFER_ENCODING) != 0;
-	h->http_1_0 = p->llhttp.http_minor == 0;
-	h->keep_alive = !h->http_1_0 && llhttp_should_keep_alive(&p->llhttp);
+	h->content_length = p->llhttp.content_length;
+	h->has_body = h->content_length > 0 || (p->llhttp.flags & F_TRANSFER_ENCODING) != 0;
+	h->is_http_1_0 = p->llhttp.http_minor == 0;
+	h->keep_alive = !h->is_http_1_0 && llhttp_should_keep_alive(&p->llhttp);
 	if (http_head_header(h, "Host", 1) != NULL) /* a second one */
 		return sw_fail(err, SW_EINVAL, "expected one Host header, found several");
 	return 0;

@@ -13,8 +13,8 @@ struct http_head {
 	const char *method, *path;
 	/* Alternating names and values, each NUL-terminated. */
 	struct sw_buf headers, query;
-	uint64_t length; /* Content-Length, or 0 */
-	bool has_body, keep_alive, http_1_0;
+	uint64_t content_length; /* Content-Length, or 0 */
+	bool has_body, keep_alive, is_http_1_0;
 };
 
 enum http_parsed {

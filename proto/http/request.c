@@ -108,7 +108,7 @@ void http_set_ops(struct http_request *r, const struct http_request_ops *ops, vo
 static void request_wake(struct http_request *r)
 {
 	if (r->connection != NULL)
-		sw_later_call(&r->connection->step);
+		sw_later_schedule(&r->connection->step);
 }
 
 static bool request_send(struct http_request *r, const void *p, size_t n)
@@ -127,8 +127,9 @@ static void request_start_body(struct http_request *r, enum http_input mode, siz
 	SW_ASSERT(r->input == HTTP_INPUT_PENDING);
 	r->input = mode;
 	r->body.max = max;
-	if (strcasecmp(http_header(r, "Expect") ?: "", "100-continue") == 0 && !r->head->http_1_0 &&
-	    r->output == HTTP_OUTPUT_NONE && r->head->length <= max)
+	if (strcasecmp(http_header(r, "Expect") ?: "", "100-continue") == 0 &&
+	    !r->head->is_http_1_0 && r->output == HTTP_OUTPUT_NONE &&
+	    r->head->content_length <= max)
 		request_send_text(r, "HTTP/1.1 100 Continue\r\n\r\n");
 	request_wake(r);
 }
@@ -206,7 +207,7 @@ static bool response_has_body(const struct http_request *r)
 
 static bool response_is_chunked(const struct http_request *r)
 {
-	return r->output == HTTP_OUTPUT_STREAM && !r->head->http_1_0 && response_has_body(r);
+	return r->output == HTTP_OUTPUT_STREAM && !r->head->is_http_1_0 && response_has_body(r);
 }
 
 void http_reply(struct http_request *r, int status, const char *type, const void *body, size_t n)
@@ -230,8 +231,8 @@ void http_reply_text(struct http_request *r, int status, const char *line)
 
 void http_begin(struct http_request *r, int status, const char *type)
 {
-	response_begin(r, status, type, r->head->http_1_0 ? "" : "Transfer-Encoding: chunked\r\n",
-		       false);
+	response_begin(r, status, type,
+		       r->head->is_http_1_0 ? "" : "Transfer-Encoding: chunked\r\n", false);
 }
 
 void http_hijack(struct http_request *r, const char *protocol, const char *type)

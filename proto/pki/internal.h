@@ -16,4 +16,4 @@ int pki_subject_of_x509(const X509 *cert, struct pki_subject *ret,
 int pki_verify(X509_STORE *roots, X509 *cert, STACK_OF(X509) * chain, unsigned long flags,
 	       struct sw_error *err) SW_MUST_CHECK;
 /** Formats 256 bits as 50 digits of base 36. */
-void pki_digest36(const uint8_t sha256[32], char ret_digest[51]);
+void pki_digest_to_base36(const uint8_t sha256[32], char ret_digest[51]);

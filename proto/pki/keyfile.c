@@ -64,7 +64,7 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 	} else if (secret == NULL) {
 		return sw_fail(err, SW_EAUTH, "the file is encrypted: run swarmctl unlock");
 	} else {
-		struct pass_key *key = pass_key_of_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
+		struct pass_key *key = pass_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
 		bool decrypted;
 
 		plain.len = n - HEADER_SIZE - PASS_TAG_SIZE;
@@ -122,7 +122,7 @@ int keyfile_write_with(const char *secret, const char *path, const void *p, size
 	file = sw_alloc(HEADER_SIZE + n + PASS_TAG_SIZE);
 	memcpy(file, MAGIC, MAGIC_SIZE);
 	sw_rand_secret(file + MAGIC_SIZE, SALT_SIZE);
-	key = pass_key_of_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
+	key = pass_key_from_secret(secret, file + MAGIC_SIZE, SALT_SIZE);
 	pass_seal(key, 0, true, p, n, file + HEADER_SIZE);
 	pass_key_free(key);
 	old_fd = open(path, O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
@@ -173,7 +173,7 @@ int keyfile_write(const char *path, const void *p, size_t n, mode_t mode, struct
 	return rc;
 }
 
-int keyfile_protect(const char *path, mode_t mode, struct sw_error *err)
+int keyfile_encrypt(const char *path, mode_t mode, struct sw_error *err)
 {
 	sw_auto(secret_buf) struct secret_buf disk_key = {0}, file = {0};
 	int rc;
@@ -182,13 +182,13 @@ int keyfile_protect(const char *path, mode_t mode, struct sw_error *err)
 	rc = read_disk_key(&disk_key, err);
 	if (rc == 0 && disk_key.data != NULL)
 		rc = sw_read_file(path, MAX_FILE_SIZE, &file.data, &file.len, err);
-	if (rc == 0 && file.data != NULL && sw_after(file.data, MAGIC) == NULL)
+	if (rc == 0 && file.data != NULL && sw_skip_prefix(file.data, MAGIC) == NULL)
 		rc = keyfile_write_with(disk_key.data, path, file.data, file.len, mode, err);
 	pthread_mutex_unlock(&lock);
 	return rc;
 }
 
-int keyfile_release(const char *path, mode_t mode, struct sw_error *err)
+int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *err)
 {
 	sw_auto(secret_buf) struct secret_buf disk_key = {0}, plain = {0};
 	int rc;

@@ -26,11 +26,11 @@ int keyfile_write(const char *path, const void *p, size_t n, mode_t mode,
 /**
  * Encrypts a file that was written before there was a disk key. Does nothing while there is none.
  */
-int keyfile_protect(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
+int keyfile_encrypt(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Rewrites the file unencrypted, and removes the disk key. No other file may still need that key.
  */
-int keyfile_release(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
+int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- with an explicit secret, or NULL for no encryption ---- */
 

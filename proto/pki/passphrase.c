@@ -37,7 +37,7 @@ int pass_key_new(const char *passphrase, const void *salt, size_t salt_size, str
 	return 0;
 }
 
-struct pass_key *pass_key_of_secret(const char *secret, const void *salt, size_t salt_size)
+struct pass_key *pass_key_from_secret(const char *secret, const void *salt, size_t salt_size)
 {
 	struct pass_key *k = sw_new(struct pass_key);
 

@@ -262,7 +262,7 @@ int pki_cross_sign(const char *new_ca, const char *ca_cert, const char *ca_key, 
 				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot write a certificate");
 }
 
-int pki_request(const char *key, char **ret_csr, struct sw_error *err)
+int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err)
 {
 	auto_pkey *pkey = read_key(key, err);
 	auto_req *req = X509_REQ_new();
@@ -286,7 +286,7 @@ int pki_new_request(char **ret_key, char **ret_csr, struct sw_error *err)
 
 	if (key_pem == NULL)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot create a private key");
-	rc = pki_request(key_pem, ret_csr, err);
+	rc = pki_csr_for_key(key_pem, ret_csr, err);
 	if (rc != 0)
 		pki_free_key(key_pem);
 	else
@@ -404,7 +404,7 @@ int pki_subject_of_x509(const X509 *x509, struct pki_subject *ret, struct sw_err
 	s.not_before_ms = unix_time(X509_get0_notBefore(x509)) * 1000;
 	s.issued_ms = s.not_before_ms + HOUR_S * 1000;
 	s.not_after_ms = unix_time(X509_get0_notAfter(x509)) * 1000;
-	if (X509_pubkey_digest(x509, EVP_sha256(), s.key, NULL) != 1)
+	if (X509_pubkey_digest(x509, EVP_sha256(), s.key_digest, NULL) != 1)
 		return pki_fail_ssl(err, SW_EINVAL, "the certificate's key can't be read");
 	*ret = s;
 	return 0;
@@ -573,7 +573,7 @@ int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *e
 		return err != NULL ? err->code : SW_EINVAL;
 	if (X509_digest(x509, EVP_sha256(), sha, &n) != 1 || n != sizeof sha)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot hash the root certificate");
-	pki_digest36(sha, ret_digest);
+	pki_digest_to_base36(sha, ret_digest);
 	return 0;
 }
 

@@ -27,7 +27,7 @@ struct pki_subject {
 	/* Unix times. Certificates are backdated, so not_before_ms is an hour before issued_ms. */
 	int64_t issued_ms;
 	int64_t not_before_ms, not_after_ms;
-	uint8_t key[SW_SHA256_SIZE]; /* digest of the public key */
+	uint8_t key_digest[SW_SHA256_SIZE]; /* digest of the public key */
 };
 
 /** Creates a self-signed root that is valid for 20 years. */
@@ -36,7 +36,7 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key,
 /** Creates a key and a signing request for it (the request's subject is ignored by the signer). */
 int pki_new_request(char **ret_key, char **ret_csr, struct sw_error *err) SW_MUST_CHECK;
 /** Creates a signing request for an existing key. */
-int pki_request(const char *key, char **ret_csr, struct sw_error *err) SW_MUST_CHECK;
+int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Issues a certificate that is valid for `lifetime_ms` from now, backdated by an hour. Checks the
  * request's own signature.
@@ -83,9 +83,9 @@ void pki_free_key(char *key_pem);
  * Returns a join token: SWMTKN-1-<50 base36 digits: SHA-256 of the root's DER>-<25 base36 digits:
  * the secret>.
  */
-char *pki_token(const char *ca_cert, const char *secret, struct sw_error *err);
+char *pki_token_format(const char *ca_cert, const char *secret, struct sw_error *err);
 /** A new secret of 25 base36 digits. */
-char *pki_token_secret(void);
+char *pki_token_new_secret(void);
 /** Parses a token. The error explains what is wrong with a mistyped one. */
 int pki_token_parse(const char *token, char ret_digest[51], char ret_secret[26],
 		    struct sw_error *err) SW_MUST_CHECK;

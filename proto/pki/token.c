@@ -30,7 +30,7 @@ static void format_base36(uint8_t *number, size_t n, char *out, size_t len)
 	out[len] = 0;
 }
 
-void pki_digest36(const uint8_t sha256[32], char ret_digest[51])
+void pki_digest_to_base36(const uint8_t sha256[32], char ret_digest[51])
 {
 	uint8_t number[SW_SHA256_SIZE];
 
@@ -38,7 +38,7 @@ void pki_digest36(const uint8_t sha256[32], char ret_digest[51])
 	format_base36(number, sizeof number, ret_digest, DIGEST_LEN);
 }
 
-char *pki_token(const char *ca_cert, const char *secret, struct sw_error *err)
+char *pki_token_format(const char *ca_cert, const char *secret, struct sw_error *err)
 {
 	char digest[DIGEST_LEN + 1];
 
@@ -47,7 +47,7 @@ char *pki_token(const char *ca_cert, const char *secret, struct sw_error *err)
 	return sw_asprintf("%s%s-%s", prefix, digest, secret);
 }
 
-char *pki_token_secret(void)
+char *pki_token_new_secret(void)
 {
 	char *secret = sw_alloc(SECRET_LEN + 1);
 	uint8_t byte;
@@ -77,7 +77,7 @@ int pki_token_parse(const char *token, char ret_digest[51], char ret_secret[26],
 		    struct sw_error *err)
 {
 	char digest[DIGEST_LEN + 1], secret[SECRET_LEN + 1];
-	const char *p = sw_after(token, prefix);
+	const char *p = sw_skip_prefix(token, prefix);
 
 	if (p == NULL)
 		return sw_fail(

@@ -106,7 +106,7 @@ static int check_peer(struct conn *c, struct sw_error *err)
 	const struct rpc_server *s = c->server;
 
 	c->peer.role = c->cert_role;
-	c->peer.unknown = false;
+	c->peer.unconfirmed = false;
 	return s->options.admit != NULL ? s->options.admit(s->options.arg, &c->peer, err) : 0;
 }
 
@@ -144,10 +144,10 @@ static void abort_forbidden_streams(struct conn *c)
  */
 static void check_root(struct conn *c)
 {
-	if (c->has_old_root || c->refused || rpc_tls_trusts(c))
+	if (c->has_old_root || c->refused || rpc_tls_trusts_peer(c))
 		return;
 	c->has_old_root = true;
-	sw_timer_set(&c->timer, RPC_OLD_ROOT_MS);
+	sw_timer_set(&c->timer, RPC_OLD_ROOT_GRACE_MS);
 }
 
 void admission_recheck(struct rpc_server *s)

@@ -143,7 +143,7 @@ static void conn_on_connect(uv_connect_t *req, int status)
 static void connect_tcp(struct conn *conn, const struct sockaddr *address)
 {
 	struct sw_error err;
-	int rc = uv_tcp_connect(&conn->connecting, &conn->uv.tcp, address, conn_on_connect);
+	int rc = uv_tcp_connect(&conn->connect_req, &conn->uv.tcp, address, conn_on_connect);
 
 	if (rc == 0)
 		return;
@@ -247,7 +247,7 @@ static void connect_now(struct rpc_channel *c)
 	 * socket on this host.
 	 */
 	bool is_node = c->options.any_node || c->options.node_id != 0;
-	const char *path = is_node ? NULL : sw_after(c->address, "unix:");
+	const char *path = is_node ? NULL : sw_skip_prefix(c->address, "unix:");
 	struct conn *conn = conn_new(&c->hub, &conn_ops);
 	int rc;
 
@@ -256,7 +256,7 @@ static void connect_now(struct rpc_channel *c)
 	conn->max_message = c->options.max_message;
 	conn->is_unix = path != NULL;
 	snprintf(conn->address, sizeof conn->address, "%s", c->address);
-	conn->connecting.data = conn;
+	conn->connect_req.data = conn;
 	sw_list_append(&c->conns, &conn->link);
 	c->n_conns++;
 	c->current = conn;
@@ -266,7 +266,7 @@ static void connect_now(struct rpc_channel *c)
 	conn->uv.handle.data = conn;
 	sw_timer_set(&conn->timer, c->options.connect_ms);
 	if (conn->is_unix)
-		uv_pipe_connect(&conn->connecting, &conn->uv.pipe, path, conn_on_connect);
+		uv_pipe_connect(&conn->connect_req, &conn->uv.pipe, path, conn_on_connect);
 	else
 		resolve_and_connect(conn);
 }
@@ -300,7 +300,7 @@ static void start_waiting_calls(struct rpc_channel *c)
 		 */
 		s->id = 0;
 		stream_detach(s);
-		sw_list_insert(&c->waiting, &s->link);
+		sw_list_insert_after(&c->waiting, &s->link);
 		c->n_waiting++;
 		conn->goaway = true;
 		conn_mark_dirty(conn);
@@ -317,8 +317,8 @@ static void retire_conn_after_goaway(struct rpc_channel *c)
 
 	if (conn == NULL || !conn->goaway)
 		return;
-	if (conn->reason.code != 0) {
-		conn_fail(conn, &conn->reason);
+	if (conn->verify_error.code != 0) {
+		conn_fail(conn, &conn->verify_error);
 		return;
 	}
 	sw_fail(&c->reason, SW_EUNAVAIL, "%s is going away", c->address);

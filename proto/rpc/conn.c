@@ -37,7 +37,7 @@ static void conn_on_all_closed(struct sw_closer *closer)
 	else
 		BIO_free(c->out);
 	rpc_tls_unref(c->tls);
-	sw_list_remove(&c->dirty);
+	sw_list_remove(&c->dirty_link);
 	sw_list_remove(&c->link);
 	c->ops->on_free(c);
 	free(c);
@@ -72,14 +72,14 @@ void conn_fail(struct conn *c, const struct sw_error *reason)
 	c->dead = true;
 	c->ready = false;
 	sw_fail(&err, SW_EUNAVAIL, "connection to %s lost: %s", c->address,
-		c->reason.code != 0 ? c->reason.msg : reason->msg);
-	sw_list_remove(&c->dirty);
+		c->verify_error.code != 0 ? c->verify_error.msg : reason->msg);
+	sw_list_remove(&c->dirty_link);
 	while (!sw_list_empty(&c->streams))
 		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
 			   NGHTTP2_NO_ERROR);
-	c->ops->on_gone(c, c->reason.code != 0 ? &c->reason : reason);
+	c->ops->on_gone(c, c->verify_error.code != 0 ? &c->verify_error : reason);
 	sw_timer_close(&c->timer);
-	if (!c->sink && !uv_is_closing(&c->uv.handle)) {
+	if (!c->is_sink && !uv_is_closing(&c->uv.handle)) {
 		sw_closer_hold(&c->closer);
 		uv_close(&c->uv.handle, conn_on_close);
 	}
@@ -126,7 +126,7 @@ static void conn_on_written(uv_write_t *uv, int status)
 	struct conn *c = w->conn;
 	struct sw_error err;
 
-	c->writing -= w->len;
+	c->unwritten_bytes -= w->len;
 	free(w);
 	if (c->dead)
 		return;
@@ -150,11 +150,11 @@ static void flush_bio(struct conn *c)
 
 	if (n == 0 || c->dead)
 		return;
-	if (c->sink) {
+	if (c->is_sink) {
 		(void)BIO_reset(c->out);
 		return;
 	}
-	if (c->writing == 0) {
+	if (c->unwritten_bytes == 0) {
 		buf = uv_buf_init(p, (unsigned)n);
 		rc = uv_try_write(&c->uv.stream, &buf, 1);
 		if (rc > 0) {
@@ -167,13 +167,13 @@ static void flush_bio(struct conn *c)
 		memcpy(w->data, p, n);
 		w->conn = c;
 		w->len = n;
-		c->writing += n;
+		c->unwritten_bytes += n;
 		buf = uv_buf_init(w->data, (unsigned)n);
 		rc = uv_write(&w->uv, &c->uv.stream, &buf, 1, conn_on_written);
 		if (rc != 0) {
 			struct sw_error err;
 
-			c->writing -= n;
+			c->unwritten_bytes -= n;
 			free(w);
 			sw_fail_uv(&err, rc, "write");
 			conn_fail(c, &err);
@@ -207,7 +207,7 @@ static bool gather_output(struct conn *c, bool *ret_more)
 	size_t used = 0;
 	ssize_t n = 0;
 
-	while (c->writing + BIO_ctrl_pending(c->out) < RPC_QUEUE_BYTES) {
+	while (c->unwritten_bytes + BIO_ctrl_pending(c->out) < RPC_QUEUE_BYTES) {
 		n = nghttp2_session_mem_send(c->h2, &p);
 		if (n <= 0)
 			break;
@@ -264,11 +264,11 @@ void conn_flush(struct conn *c)
 	/*
 	 * The socket accepted everything at once, so no write callback will trigger the next flush.
 	 */
-	if (more && c->writing == 0) {
+	if (more && c->unwritten_bytes == 0) {
 		conn_mark_dirty(c);
 		return;
 	}
-	if (c->writing == 0 &&
+	if (c->unwritten_bytes == 0 &&
 	    ((c->goaway && c->n_streams == 0) ||
 	     (nghttp2_session_want_read(c->h2) == 0 && nghttp2_session_want_write(c->h2) == 0)))
 		fail_with_message(c, SW_EUNAVAIL,
@@ -279,8 +279,8 @@ void conn_mark_dirty(struct conn *c)
 {
 	if (c->dead)
 		return;
-	if (!sw_list_linked(&c->dirty))
-		sw_list_append(&c->hub->dirty, &c->dirty);
+	if (!sw_list_linked(&c->dirty_link))
+		sw_list_append(&c->hub->dirty, &c->dirty_link);
 	hub_wake(c->hub);
 }
 
@@ -290,7 +290,7 @@ void conn_refuse(struct conn *c, const struct sw_error *reason)
 		conn_fail(c, reason);
 		return;
 	}
-	c->reason = *reason;
+	c->verify_error = *reason;
 	c->refused = true;
 	while (!sw_list_empty(&c->streams))
 		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), reason,
@@ -320,7 +320,7 @@ void conn_drain(struct conn *c)
 	conn_mark_dirty(c);
 }
 
-void conn_maybe_drained(struct conn *c)
+void conn_check_drained(struct conn *c)
 {
 	if (c->n_streams == 0 && (c->goaway || c->draining))
 		conn_mark_dirty(c);
@@ -341,7 +341,7 @@ static void receive_plaintext(struct conn *c, const uint8_t *p, size_t n)
 /* Starts HTTP/2 once the peer is authenticated. */
 static void begin_http2(struct conn *c)
 {
-	c->handshaken = true;
+	c->handshake_done = true;
 	if (c->server != NULL && c->peer.role == RPC_ROLE_NONE &&
 	    c->max_message > RPC_MAX_MESSAGE_ANONYMOUS)
 		c->max_message = RPC_MAX_MESSAGE_ANONYMOUS;
@@ -374,7 +374,8 @@ void conn_handshake(struct conn *c)
 	flush_bio(c);
 	if (rc != 1 || c->dead)
 		return;
-	if (rpc_tls_peer(c, &err) != 0 || (c->channel != NULL && channel_admit(c, &err) != 0)) {
+	if (rpc_tls_identify_peer(c, &err) != 0 ||
+	    (c->channel != NULL && channel_admit(c, &err) != 0)) {
 		conn_fail(c, &err);
 		return;
 	}
@@ -386,9 +387,9 @@ static void receive_tls(struct conn *c)
 	uint8_t buf[TLS_RECORD_SIZE];
 	int n;
 
-	if (!c->handshaken)
+	if (!c->handshake_done)
 		conn_handshake(c);
-	while (!c->dead && !c->refused && c->handshaken) {
+	while (!c->dead && !c->refused && c->handshake_done) {
 		ERR_clear_error();
 		n = SSL_read(c->ssl, buf, sizeof buf);
 		if (n > 0) {
@@ -471,7 +472,7 @@ static void check_keepalive(struct conn *c)
 {
 	uint64_t idle_ms = uv_now(c->hub->loop) - c->last_received_ms;
 
-	if (!rpc_tls_trusts(c)) {
+	if (!rpc_tls_trusts_peer(c)) {
 		disconnect_from_old_root(c);
 		return;
 	}
@@ -487,9 +488,9 @@ static void check_keepalive(struct conn *c)
 	nghttp2_submit_ping(c->h2, NGHTTP2_FLAG_NONE, NULL);
 	conn_mark_dirty(c);
 	/* Connections with short keepalives also get a short time to answer. */
-	sw_timer_set(&c->timer, c->keepalive_ms * 3 / 2 < RPC_PING_ANSWER_MS
+	sw_timer_set(&c->timer, c->keepalive_ms * 3 / 2 < RPC_PING_TIMEOUT_MS
 					? c->keepalive_ms * 3 / 2
-					: RPC_PING_ANSWER_MS);
+					: RPC_PING_TIMEOUT_MS);
 }
 
 static void conn_on_timer(struct sw_timer *t)
@@ -537,7 +538,7 @@ void conn_start(struct conn *c, SSL_CTX *ctx)
 		SW_ASSERT(c->ssl != NULL && c->in != NULL && c->out != NULL);
 		SSL_set_bio(c->ssl, c->in, c->out);
 	}
-	if (!c->sink) {
+	if (!c->is_sink) {
 		rc = uv_read_start(&c->uv.stream, conn_on_alloc, conn_on_read);
 		if (rc != 0) {
 			sw_fail_uv(&err, rc, "read");

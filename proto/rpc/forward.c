@@ -36,15 +36,16 @@ const char *role_name(enum rpc_role r)
 	return "?";
 }
 
-struct rpc_peer *forward_caller(const struct rpc_stream *s)
+struct rpc_peer *forward_original_caller(const struct rpc_stream *s)
 {
 	const char *role = rpc_stream_metadata(s, "swarm-role");
 	const char *caller = rpc_stream_metadata(s, "swarm-caller");
 	struct rpc_peer *p;
 	size_t n;
 
-	if (s->conn == NULL || s->conn->peer.role != RPC_ROLE_MANAGER || s->conn->peer.unknown ||
-	    role == NULL || caller == NULL || rpc_stream_metadata(s, "swarm-forwarded") == NULL)
+	if (s->conn == NULL || s->conn->peer.role != RPC_ROLE_MANAGER ||
+	    s->conn->peer.unconfirmed || role == NULL || caller == NULL ||
+	    rpc_stream_metadata(s, "swarm-forwarded") == NULL)
 		return NULL;
 	n = strlen(caller);
 	p = sw_alloc(sizeof *p + n + 1);
@@ -153,7 +154,7 @@ static void relay_bytes(struct rpc_stream *from, struct rpc_stream *to, const vo
 	if (to == NULL)
 		return;
 	stream_force_send(to, p, n);
-	if (to->full)
+	if (to->queue_full)
 		rpc_stream_pause(from, true);
 }
 
@@ -259,7 +260,7 @@ static bool is_unprocessed(const struct rpc_stream *out, const struct sw_error *
 static void out_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct forward *f = arg;
-	bool can_retry = is_unprocessed(s, status) || s->method->lead == RPC_LEADER_RETRY;
+	bool can_retry = is_unprocessed(s, status) || s->method->routing == RPC_LEADER_RETRY;
 	struct sw_error err, outcome_unknown;
 
 	f->out = NULL;
@@ -330,7 +331,7 @@ static struct forward *forward_new(struct rpc_stream *s)
 	f->in = s;
 	rpc_stream_set_ops(s, &in_ops, f);
 	s->on_raw = in_on_raw;
-	s->handled = true;
+	s->dispatched = true;
 	return f;
 }
 
@@ -341,7 +342,7 @@ void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMe
 	struct forward *f = forward_new(s);
 
 	start_upstream_call(f, to);
-	stream_ready(s); /* the request may be complete already */
+	stream_mark_ready(s); /* the request may be complete already */
 	if (first == NULL)
 		return;
 	protobuf_c_message_pack(first, packed);
@@ -365,8 +366,8 @@ static void handle_locally(struct forward *f)
 	}
 	rpc_stream_set_ops(s, NULL, NULL);
 	s->on_raw = NULL;
-	s->handled = false;
-	stream_ready(s);
+	s->dispatched = false;
+	stream_mark_ready(s);
 	f->in = NULL;
 	forward_maybe_free(f);
 }
@@ -376,7 +377,7 @@ static void recheck_leader(struct forward *f)
 {
 	struct rpc_server *server = f->server;
 	struct sw_error err = {0};
-	struct rpc_channel *leader = server->options.leader(server->options.arg, &err);
+	struct rpc_channel *leader = server->options.leader_channel(server->options.arg, &err);
 	bool we_are_leader = leader == NULL && err.code == 0, timed_out;
 
 	if (f->in == NULL || !stream_can_send(f->in))

@@ -55,7 +55,7 @@ static void handle_headers(struct conn *c, struct rpc_stream *s, const nghttp2_f
 	}
 	if (ends_stream)
 		stream_on_remote_end(s);
-	stream_ready(s);
+	stream_mark_ready(s);
 }
 
 static void handle_goaway(struct conn *c, const nghttp2_goaway *goaway)
@@ -65,8 +65,8 @@ static void handle_goaway(struct conn *c, const nghttp2_goaway *goaway)
 
 	c->goaway = true;
 	/* The peer is authenticated, so the reason that it gives (conn_refuse) can be trusted. */
-	if (goaway->error_code != NGHTTP2_NO_ERROR && c->reason.code == 0)
-		sw_fail(&c->reason,
+	if (goaway->error_code != NGHTTP2_NO_ERROR && c->verify_error.code == 0)
+		sw_fail(&c->verify_error,
 			goaway->error_code == NGHTTP2_INADEQUATE_SECURITY ? SW_EREVOKED
 									  : SW_EUNAVAIL,
 			"refused by the other end: %.*s",
@@ -89,7 +89,7 @@ static int h2_on_frame_recv(nghttp2_session *h2, const nghttp2_frame *f, void *a
 	case NGHTTP2_DATA:
 		if (s != NULL && (f->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0) {
 			stream_on_remote_end(s);
-			stream_ready(s);
+			stream_mark_ready(s);
 		}
 		break;
 	case NGHTTP2_SETTINGS:
@@ -191,15 +191,15 @@ int h2_start(struct conn *c)
 	nghttp2_option_del(options);
 	nghttp2_session_callbacks_del(cb);
 	if (rc == 0)
-		h2_settings(c);
+		h2_send_settings(c);
 	return rc;
 }
 
-void h2_settings(struct conn *c)
+void h2_send_settings(struct conn *c)
 {
 	const nghttp2_settings_entry settings[] = {
 		{NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, RPC_STREAM_WINDOW},
-		{NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, RPC_MAX_HEADERS},
+		{NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, RPC_MAX_HEADER_BYTES},
 		{NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS, max_streams(c)},
 		{NGHTTP2_SETTINGS_ENABLE_PUSH, 0}, /* must be last: servers omit it */
 	};

@@ -81,7 +81,7 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 		rpc_stream_cancel(s);
 }
 
-void health_changed(struct rpc_server *s)
+void health_notify_watchers(struct rpc_server *s)
 {
 	sw_list_each_safe (l, &s->watchers) {
 		struct rpc_stream *watcher = sw_list_entry(l, struct rpc_stream, watch_link);
@@ -97,7 +97,7 @@ void rpc_server_set_serving(struct rpc_server *s, bool serving)
 	if (s->serving == serving)
 		return;
 	s->serving = serving;
-	health_changed(s);
+	health_notify_watchers(s);
 }
 
 #define ALL_ROLES                                                                 \

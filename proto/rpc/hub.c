@@ -26,10 +26,10 @@ void hub_turn(struct hub *h)
 	 */
 	move_all(&h->ready, &batch);
 	while ((l = sw_list_pop(&batch)) != NULL)
-		stream_step(sw_list_entry(l, struct rpc_stream, ready));
+		stream_deliver_events(sw_list_entry(l, struct rpc_stream, ready_link));
 	move_all(&h->dirty, &batch);
 	while ((l = sw_list_pop(&batch)) != NULL)
-		conn_flush(sw_list_entry(l, struct conn, dirty));
+		conn_flush(sw_list_entry(l, struct conn, dirty_link));
 	h->after_turn(h);
 }
 
@@ -100,7 +100,7 @@ void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
 
 void hub_wake(struct hub *h)
 {
-	sw_later_call(&h->later);
+	sw_later_schedule(&h->later);
 }
 
 void hub_close(struct hub *h)

@@ -28,8 +28,8 @@ enum {
 	RPC_MAX_STREAMS = 1000,
 	/* for a peer without a certificate: joining takes one call at a time */
 	RPC_MAX_STREAMS_ANONYMOUS = 4,
-	RPC_MAX_HEADERS = 16 * 1024,
-	RPC_MAX_HELD = 64 << 20, /* bytes received but not yet handled, per connection */
+	RPC_MAX_HEADER_BYTES = 16 * 1024,
+	RPC_MAX_UNHANDLED_BYTES = 64 << 20, /* bytes received but not yet handled, per connection */
 	RPC_MAX_MESSAGE = 4 << 20,
 	RPC_MAX_MESSAGE_ANONYMOUS = 64 * 1024,
 	RPC_MAX_WAITING = 10000, /* calls that wait for a channel to connect */
@@ -37,14 +37,14 @@ enum {
 	RPC_HANDSHAKE_MS = 10000,
 	/* a connection without a certificate is only for joining the cluster */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
-	RPC_PING_ANSWER_MS = 10000,
+	RPC_PING_TIMEOUT_MS = 10000,
 	RPC_LINGER_MS = 1000, /* time for a refused peer to read the reason */
 	/*
 	 * How long a connection may stay open once the peer's root certificate is no longer
 	 * trusted. Clients check for a new root at each keepalive, so a legitimate peer reconnects
 	 * within this time.
 	 */
-	RPC_OLD_ROOT_MS = 60000,
+	RPC_OLD_ROOT_GRACE_MS = 60000,
 };
 
 #define RPC_MAX_TIMEOUT_MS (100ULL * 24 * 3600 * 1000)
@@ -91,7 +91,7 @@ struct conn_ops {
 
 struct conn {
 	struct sw_list link;           /* in the server's or channel's list */
-	struct sw_list dirty;          /* in the hub's list of connections to flush */
+	struct sw_list dirty_link;     /* in the hub's list of connections to flush */
 	struct sw_list anonymous_link; /* in server->anonymous */
 	struct hub *hub;
 	struct rpc_server *server; /* either server or channel is set */
@@ -103,7 +103,7 @@ struct conn {
 		uv_tcp_t tcp;
 		uv_pipe_t pipe;
 	} uv;
-	uv_connect_t connecting;
+	uv_connect_t connect_req;
 	/* the handshake's timeout; later, the keepalive or an anonymous connection's lifetime */
 	struct sw_timer timer;
 	struct sw_closer closer;
@@ -114,25 +114,25 @@ struct conn {
 	BIO *out;             /* to the wire; owned by ssl if there is one */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
 	char expected_node[14];    /* node that the peer must be; "" = any */
-	bool want_manager;         /* client: the peer must be a manager */
+	bool expect_manager;       /* client: the peer must be a manager */
 	bool any_node;             /* client: the peer may be an agent */
 	bool is_unix;
-	bool sink;          /* has no socket and discards its output; for tests and the fuzzer */
-	bool handshaken;    /* the TLS handshake, if any, has completed */
-	bool ready;         /* can carry calls */
-	bool dead;          /* conn_fail was called */
-	bool goaway;        /* takes no new streams, usually because of a GOAWAY */
-	bool draining;      /* conn_drain has sent the first GOAWAY and a PING */
-	bool drain_acked;   /* the peer has answered that PING */
-	bool ping_pending;  /* a keepalive PING is unanswered */
-	bool refused;       /* conn_refuse was called, so reading has stopped */
-	bool received_data; /* the peer has sent something */
-	bool distrusted;    /* client: the server does not trust the root of our certificate */
+	bool is_sink;        /* has no socket and discards its output; for tests and the fuzzer */
+	bool handshake_done; /* the TLS handshake, if any, has completed */
+	bool ready;          /* can carry calls */
+	bool dead;           /* conn_fail was called */
+	bool goaway;         /* takes no new streams, usually because of a GOAWAY */
+	bool draining;       /* conn_drain has sent the first GOAWAY and a PING */
+	bool drain_acked;    /* the peer has answered that PING */
+	bool ping_pending;   /* a keepalive PING is unanswered */
+	bool refused;        /* conn_refuse was called, so reading has stopped */
+	bool received_data;  /* the peer has sent something */
+	bool distrusted;     /* client: the server does not trust the root of our certificate */
 	/* server: the peer's root certificate is no longer trusted, and `timer` is running */
 	bool has_old_root;
 	nghttp2_session *h2;
-	size_t writing;            /* bytes given to uv_write and not yet written */
-	size_t held;               /* bytes received but not yet handled */
+	size_t unwritten_bytes;    /* bytes given to uv_write and not yet written */
+	size_t unhandled_bytes;    /* bytes received but not yet handled */
 	uint64_t last_received_ms; /* on uv_now's clock */
 	uint64_t keepalive_ms;     /* the idle time before a PING is sent */
 	size_t max_message;
@@ -142,7 +142,7 @@ struct conn {
 	enum rpc_role cert_role; /* from the certificate; peer.role is the effective role */
 	char name[65], serial[41], address[300]; /* storage for the strings in `peer` */
 	/* why the peer's certificate was rejected; more precise than OpenSSL's error */
-	struct sw_error reason;
+	struct sw_error verify_error;
 };
 
 struct conn *conn_new(struct hub *h, const struct conn_ops *ops);
@@ -168,7 +168,7 @@ void conn_refuse(struct conn *c, const struct sw_error *reason);
  */
 void conn_drain(struct conn *c);
 /** Call this when a stream has ended, so that a draining connection closes after its last one. */
-void conn_maybe_drained(struct conn *c);
+void conn_check_drained(struct conn *c);
 
 /* ---- admission.c ---- */
 
@@ -187,7 +187,7 @@ void admission_recheck(struct rpc_server *s);
 
 /** Creates the connection's nghttp2 session. */
 int h2_start(struct conn *c);
-void h2_settings(struct conn *c);
+void h2_send_settings(struct conn *c);
 
 /* ---- tls.c ---- */
 
@@ -195,11 +195,11 @@ SSL_CTX *rpc_tls_ctx(const struct rpc_tls *t); /* borrowed */
 /** Configures verification on c->ssl, for a server or a client. */
 void rpc_tls_prepare(struct rpc_tls *t, struct conn *c);
 /** Whether the peer's certificate is still valid under the current roots. */
-bool rpc_tls_trusts(struct conn *c);
+bool rpc_tls_trusts_peer(struct conn *c);
 /** Whether `t` has both a certificate and a CA, as a server must. */
 bool rpc_tls_can_serve(const struct rpc_tls *t);
 /** Fills c->peer from the certificate after the handshake, and checks ALPN. */
-int rpc_tls_peer(struct conn *c, struct sw_error *err) SW_MUST_CHECK;
+int rpc_tls_identify_peer(struct conn *c, struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- stream.c, frame.c ---- */
 
@@ -226,7 +226,7 @@ enum side {
 
 struct rpc_stream {
 	struct sw_list link;       /* in conn->streams or channel->waiting */
-	struct sw_list ready;      /* in the hub's list of ready streams */
+	struct sw_list ready_link; /* in the hub's list of ready streams */
 	struct sw_list watch_link; /* in server->watchers, for a health watch */
 	struct hub *hub;
 	struct conn *conn; /* NULL before it connects and after it ends */
@@ -243,20 +243,20 @@ struct rpc_stream {
 	size_t unconsumed; /* received bytes not yet credited to the flow-control window */
 	struct sw_buf out; /* framed messages to send, starting at out_sent */
 	size_t out_sent;
-	unsigned n_in;             /* number of messages received */
+	unsigned n_received;       /* number of messages received */
 	ProtobufCMessage *request; /* the request of a single-message call */
 
 	enum phase phase;
 	enum side local, remote;
 	bool server_side;
-	bool handled;      /* server: the call was passed to its handler, or is being forwarded */
+	bool dispatched;   /* server: the call was passed to its handler, or is being forwarded */
 	bool answered;     /* the owner has finished or cancelled the call */
 	bool headers_sent; /* used only by servers */
 	bool deferred;     /* the queue ran empty, so nghttp2 must be resumed when there is data */
 	bool paused;
-	bool full, notify_empty; /* call on_writable when the queue has room / is empty */
-	bool fail_fast;          /* client: does not wait for another attempt to connect */
-	bool got_trailers;       /* client: the server has reported a status */
+	bool queue_full, notify_empty; /* call on_writable when the queue has room / is empty */
+	bool fail_fast;                /* client: does not wait for another attempt to connect */
+	bool got_trailers;             /* client: the server has reported a status */
 	bool refused; /* client: got REFUSED_STREAM, so the server never began the call */
 
 	struct sw_error *status;            /* how the call ended; NULL = OK */
@@ -267,7 +267,7 @@ struct rpc_stream {
 	/* Request and response headers. */
 	size_t headers_size;
 	struct sw_strmap headers;
-	char *path, *message, *content_type;
+	char *path, *grpc_message, *content_type;
 	bool is_post;
 	int http_status, grpc_status; /* 0 and -1, respectively, until they are received */
 	int sw_code;                  /* our own error code, from the swarm-code trailer */
@@ -277,8 +277,8 @@ struct rpc_stream {
 };
 
 struct rpc_stream *stream_new(struct hub *h, size_t max_message);
-/** Schedules stream_step, which delivers the stream's pending events to its owner. */
-void stream_ready(struct rpc_stream *s);
+/** Schedules stream_deliver_events, which delivers the stream's pending events to its owner. */
+void stream_mark_ready(struct rpc_stream *s);
 /** Whether the call is still open on both sides and our last message has not been queued. */
 bool stream_can_send(const struct rpc_stream *s);
 /** The peer has sent its last frame. */
@@ -289,7 +289,7 @@ void stream_on_remote_end(struct rpc_stream *s);
  */
 void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2_error);
 /** Delivers the stream's pending events to its owner. Frees the stream after the last one. */
-void stream_step(struct rpc_stream *s);
+void stream_deliver_events(struct rpc_stream *s);
 void stream_on_closed(struct rpc_stream *s, uint32_t h2_error);
 void stream_on_deadline(struct rpc_stream *s);
 /**
@@ -308,7 +308,7 @@ int stream_start_request(struct rpc_stream *s);
 /** nghttp2's callbacks use these to fill `in` and to drain `out`. */
 void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n);
 ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32_t *flags);
-/** Records one received header. Returns false if the headers exceed RPC_MAX_HEADERS. */
+/** Records one received header. Returns false if the headers exceed RPC_MAX_HEADER_BYTES. */
 bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len, const char *value,
 			   size_t value_len);
 /** Packs a message and appends it to `out`, preceded by gRPC's 5-byte prefix. */
@@ -329,8 +329,8 @@ char *status_decode(const char *p, size_t n);
 int status_code_by_name(const char *name, size_t n); /* returns 0 for an unknown name */
 bool timeout_parse(const char *p, size_t n, uint64_t *ret_ms);
 void timeout_format(uint64_t ms, char out[16]);
-void status_of_h2(uint32_t h2_error, struct sw_error *err);
-void status_of_http(int status, struct sw_error *err);
+void status_from_h2(uint32_t h2_error, struct sw_error *err);
+void status_from_http(int status, struct sw_error *err);
 
 /* ---- server.c ---- */
 
@@ -355,8 +355,8 @@ struct rpc_server {
 	struct sw_strmap callers;         /* caller -> number of its calls in `forwards` */
 	struct sw_timer leader_poll;      /* retries calls that wait for a leader */
 	size_t n_conns;
-	bool serving, closing, closed_hub;
-	struct sw_timer grace;
+	bool serving, closing, hub_closed;
+	struct sw_timer grace_timer;
 	void (*close_cb)(void *);
 	void *close_arg;
 };
@@ -365,13 +365,13 @@ struct rpc_server {
  * Called when a request's headers have arrived. Finds the method, checks the caller and calls the
  * handler.
  */
-void server_accept(struct rpc_stream *s);
+void server_accept_call(struct rpc_stream *s);
 /** Calls the method's handler. `m` is NULL if the client sends a stream of messages. */
-void server_call(struct rpc_stream *s, const ProtobufCMessage *m);
+void server_call_handler(struct rpc_stream *s, const ProtobufCMessage *m);
 struct conn *server_new_conn(struct rpc_server *s);
 
 extern const struct rpc_method health_methods[];
-void health_changed(struct rpc_server *s);
+void health_notify_watchers(struct rpc_server *s);
 
 /* ---- forward.c ---- */
 
@@ -387,7 +387,7 @@ void forward_abort_all(struct rpc_server *s);
 /**
  * The original caller of a call that a manager forwarded, or NULL if the call was not forwarded.
  */
-struct rpc_peer *forward_caller(const struct rpc_stream *s);
+struct rpc_peer *forward_original_caller(const struct rpc_stream *s);
 const char *role_name(enum rpc_role r);
 
 /* ---- channel.c ---- */

@@ -56,7 +56,7 @@ struct rpc_peer {
 	 * Set by `admit` if the certificate is a manager's, but our copy of the cluster's state
 	 * does not list the node as one yet. Such a peer can't make calls on behalf of others.
 	 */
-	bool unknown;
+	bool unconfirmed;
 };
 
 enum rpc_kind {
@@ -107,9 +107,9 @@ struct rpc_method {
 	const ProtobufCMessageDescriptor *in, *out;
 	enum rpc_kind kind;
 	unsigned roles; /* who may call it: a mask of enum rpc_role */
-	enum rpc_routing lead;
+	enum rpc_routing routing;
 	void (*handle)(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-	size_t max_in; /* a stricter size limit for requests than the server's, or 0 */
+	size_t max_request; /* a stricter size limit for requests than the server's, or 0 */
 };
 
 /* ---- Streams, both sides ---- */
@@ -178,7 +178,7 @@ struct rpc_server_options {
 	 * leader. If there is no leader, returns NULL and sets *ret_err. It is called repeatedly
 	 * while calls wait. If this callback is NULL, nothing is forwarded.
 	 */
-	struct rpc_channel *(*leader)(void *arg, struct sw_error *ret_err);
+	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
 	/**
 	 * Refuses a peer that has been revoked or belongs to another cluster, or lowers its role
 	 * below that of its certificate. Called when a connection begins, and by

@@ -33,7 +33,7 @@ static void add_table(struct rpc_server *s, const struct rpc_method *m, void *ar
 	for (; m->path != NULL; m++) {
 		struct method_entry *entry = sw_new(struct method_entry);
 
-		SW_ASSERT(m->lead == RPC_ANY_MANAGER || m->kind == RPC_UNARY ||
+		SW_ASSERT(m->routing == RPC_ANY_MANAGER || m->kind == RPC_UNARY ||
 			  m->kind == RPC_SERVER_STREAM);
 		*entry = (struct method_entry){.method = m, .arg = arg};
 		free(sw_strmap_set(&s->methods, m->path, entry));
@@ -49,18 +49,18 @@ static void server_after_turn(struct hub *h)
 
 	if (s->recheck_admission)
 		admission_recheck(s);
-	if (!s->closing || s->closed_hub || s->n_conns > 0 || h->n_streams > 0 ||
+	if (!s->closing || s->hub_closed || s->n_conns > 0 || h->n_streams > 0 ||
 	    !sw_list_empty(&s->listeners))
 		return;
-	s->closed_hub = true;
-	sw_timer_close(&s->grace);
+	s->hub_closed = true;
+	sw_timer_close(&s->grace_timer);
 	sw_timer_close(&s->leader_poll);
 	hub_close(h);
 }
 
 static void server_on_grace_expired(struct sw_timer *t)
 {
-	struct rpc_server *s = container_of(t, struct rpc_server, grace);
+	struct rpc_server *s = container_of(t, struct rpc_server, grace_timer);
 	struct sw_error err;
 
 	sw_fail(&err, SW_EUNAVAIL, "the server has closed");
@@ -97,7 +97,7 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	sw_list_init(&s->watchers);
 	sw_list_init(&s->forwards);
 	hub_init(&s->hub, loop, &s->closer, server_after_turn);
-	sw_timer_init(&s->grace, loop, &s->closer, server_on_grace_expired);
+	sw_timer_init(&s->grace_timer, loop, &s->closer, server_on_grace_expired);
 	sw_timer_init(&s->leader_poll, loop, &s->closer, server_on_leader_poll);
 	add_table(s, health_methods, s);
 	for (const struct rpc_table *t = o->tables; t != NULL && t->methods != NULL; t++)
@@ -154,7 +154,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 	sw_list_each_safe (l, &s->watchers)
 		rpc_stream_finish(sw_list_entry(l, struct rpc_stream, watch_link), NULL);
 	forward_abort_all(s);
-	sw_timer_set(&s->grace, grace_ms);
+	sw_timer_set(&s->grace_timer, grace_ms);
 	sw_closer_close(&s->closer, server_on_closed);
 	hub_wake(&s->hub);
 }
@@ -391,11 +391,11 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 		       role_name(peer->role));
 }
 
-void server_call(struct rpc_stream *s, const ProtobufCMessage *m)
+void server_call_handler(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	struct method_entry *entry = sw_strmap_get(&s->server->methods, s->method->path);
 
-	s->handled = true;
+	s->dispatched = true;
 	s->method->handle(s, m, entry->arg);
 }
 
@@ -408,9 +408,9 @@ static bool route_to_leader(struct rpc_stream *s)
 	struct rpc_server *server = s->server;
 	struct sw_error err = {0};
 
-	if (s->method->lead == RPC_ANY_MANAGER || server->options.leader == NULL)
+	if (s->method->routing == RPC_ANY_MANAGER || server->options.leader_channel == NULL)
 		return false;
-	if (server->options.leader(server->options.arg, &err) == NULL && err.code == 0)
+	if (server->options.leader_channel(server->options.arg, &err) == NULL && err.code == 0)
 		return false;
 	/* Two managers that disagree on who leads must not forward a call back and forth. */
 	if (s->on_behalf_of != NULL || rpc_stream_metadata(s, "swarm-forwarded") != NULL)
@@ -420,7 +420,7 @@ static bool route_to_leader(struct rpc_stream *s)
 	return true;
 }
 
-void server_accept(struct rpc_stream *s)
+void server_accept_call(struct rpc_stream *s)
 {
 	struct method_entry *entry =
 		s->path != NULL ? sw_strmap_get(&s->server->methods, s->path) : NULL;
@@ -428,7 +428,7 @@ void server_accept(struct rpc_stream *s)
 	char text[200];
 
 	if (!s->is_post || s->content_type == NULL ||
-	    sw_after(s->content_type, "application/grpc") == NULL) {
+	    sw_skip_prefix(s->content_type, "application/grpc") == NULL) {
 		refuse_call(s, SW_EINVAL,
 			    "not a gRPC request: expected a POST of application/grpc");
 		return;
@@ -439,16 +439,16 @@ void server_accept(struct rpc_stream *s)
 		refuse_call(s, SW_EUNSUPP, text);
 		return;
 	}
-	s->on_behalf_of = forward_caller(s);
+	s->on_behalf_of = forward_original_caller(s);
 	if (check_role(s, entry->method, &err) != 0) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
 	s->method = entry->method;
-	if (s->method->max_in != 0 && s->method->max_in < s->max_in)
-		s->max_in = s->method->max_in;
+	if (s->method->max_request != 0 && s->method->max_request < s->max_in)
+		s->max_in = s->method->max_request;
 	if (route_to_leader(s))
 		return;
 	if (s->method->kind == RPC_CLIENT_STREAM || s->method->kind == RPC_BIDI)
-		server_call(s, NULL);
+		server_call_handler(s, NULL);
 }

@@ -113,7 +113,7 @@ void timeout_format(uint64_t ms, char out[16])
 		snprintf(out, 16, "%" PRIu64 "S", ms / 1000 <= 99999999 ? ms / 1000 : 99999999);
 }
 
-void status_of_h2(uint32_t h2_error, struct sw_error *err)
+void status_from_h2(uint32_t h2_error, struct sw_error *err)
 {
 	switch (h2_error) {
 	case NGHTTP2_CANCEL:
@@ -132,7 +132,7 @@ void status_of_h2(uint32_t h2_error, struct sw_error *err)
 }
 
 /* https://github.com/grpc/grpc/blob/master/doc/http-grpc-status-mapping.md */
-void status_of_http(int status, struct sw_error *err)
+void status_from_http(int status, struct sw_error *err)
 {
 	int code = SW_EUNKNOWN;
 

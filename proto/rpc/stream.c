@@ -10,14 +10,14 @@
  * ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
  * NOTIFIED: on_end was called. The stream is freed at once, or when its owner finishes it.
  *
- * A server's stream that is refused before its first stream_step goes from WAITING to CLOSED.
+ * A server's stream that is refused before its first stream_deliver_events goes from WAITING to CLOSED.
  *
  * The states of each direction of an open stream, with the events that advance it:
  *
  *	local:  SENDING -- half_close, finish --> ENDING -- the queue is empty ------> ENDED
  *	remote: SENDING -- END_STREAM ----------> ENDING -- all messages handled ----> ENDED
  *
- * nghttp2's callbacks and the owner's calls only record events; stream_step calls the owner (the
+ * nghttp2's callbacks and the owner's calls only record events; stream_deliver_events calls the owner (the
  * code that set the stream's callbacks) at the end of the loop iteration.
  */
 #include "base/assert.h"
@@ -66,14 +66,14 @@ static void stream_free(struct rpc_stream *s)
 	SW_ASSERT(s->conn == NULL);
 	stream_set_deadline(s, 0);
 	sw_list_remove(&s->link);
-	sw_list_remove(&s->ready);
+	sw_list_remove(&s->ready_link);
 	sw_list_remove(&s->watch_link);
 	sw_buf_fini(&s->in);
 	sw_buf_fini(&s->out);
 	sw_strmap_fini(&s->headers, free);
 	msg_free(s->request);
 	free(s->path);
-	free(s->message);
+	free(s->grpc_message);
 	free(s->content_type);
 	free(s->status);
 	free(s->trailer_status);
@@ -82,10 +82,10 @@ static void stream_free(struct rpc_stream *s)
 	h->n_streams--;
 }
 
-void stream_ready(struct rpc_stream *s)
+void stream_mark_ready(struct rpc_stream *s)
 {
-	if (!sw_list_linked(&s->ready))
-		sw_list_append(&s->hub->ready, &s->ready);
+	if (!sw_list_linked(&s->ready_link))
+		sw_list_append(&s->hub->ready, &s->ready_link);
 	hub_wake(s->hub);
 }
 
@@ -108,10 +108,10 @@ void stream_detach(struct rpc_stream *s)
 		return;
 	if (s->id > 0)
 		nghttp2_session_set_stream_user_data(c->h2, s->id, NULL);
-	c->held -= s->in.len < c->held ? s->in.len : c->held;
+	c->unhandled_bytes -= s->in.len < c->unhandled_bytes ? s->in.len : c->unhandled_bytes;
 	c->n_streams--;
 	s->conn = NULL;
-	conn_maybe_drained(c);
+	conn_check_drained(c);
 }
 
 /* Returns NULL if `err` is NULL or means success. */
@@ -138,7 +138,7 @@ void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2
 	sw_buf_fini(&s->in);
 	sw_buf_fini(&s->out);
 	s->out_sent = 0;
-	stream_ready(s);
+	stream_mark_ready(s);
 }
 
 /* ---- Sending ---- */
@@ -173,7 +173,7 @@ static void submit_trailers(struct rpc_stream *s, bool trailers_only)
 
 static bool should_notify_writable(const struct rpc_stream *s)
 {
-	return (s->full && rpc_stream_queued(s) <= RPC_QUEUE_BYTES / 2) ||
+	return (s->queue_full && rpc_stream_queued(s) <= RPC_QUEUE_BYTES / 2) ||
 	       (s->notify_empty && rpc_stream_queued(s) == 0);
 }
 
@@ -194,7 +194,7 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 			s->out_sent = 0;
 		}
 		if (should_notify_writable(s))
-			stream_ready(s);
+			stream_mark_ready(s);
 	}
 	if (count == queued && s->local != SIDE_SENDING) {
 		*flags |= NGHTTP2_DATA_FLAG_EOF;
@@ -297,7 +297,7 @@ static bool check_queue_space(struct rpc_stream *s)
 {
 	if (rpc_stream_queued(s) < RPC_QUEUE_BYTES)
 		return true;
-	s->full = true;
+	s->queue_full = true;
 	return false;
 }
 
@@ -328,7 +328,7 @@ void stream_force_send(struct rpc_stream *s, const void *p, size_t n)
 		return;
 	after_send(s, n <= s->max_message && frame_wrap(&s->out, p, n));
 	if (rpc_stream_queued(s) >= RPC_QUEUE_BYTES)
-		s->full = true;
+		s->queue_full = true;
 }
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
@@ -340,7 +340,7 @@ void rpc_stream_notify_empty(struct rpc_stream *s)
 {
 	s->notify_empty = true;
 	if (stream_can_send(s) && should_notify_writable(s))
-		stream_ready(s);
+		stream_mark_ready(s);
 }
 
 void rpc_stream_half_close(struct rpc_stream *s)
@@ -383,8 +383,8 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 	if (s->answered)
 		return;
 	s->answered = true;
-	if (s->phase == PHASE_NOTIFIED) /* already ended: let stream_step free it */
-		stream_ready(s);
+	if (s->phase == PHASE_NOTIFIED) /* already ended: let stream_deliver_events free it */
+		stream_mark_ready(s);
 	else if (stream_can_send(s))
 		send_status(s, err);
 }
@@ -431,13 +431,13 @@ void stream_receive_data(struct rpc_stream *s, const uint8_t *p, size_t n)
 	s->unconsumed += n;
 	if (!wants_input(s))
 		return;
-	if (s->conn->held + n > RPC_MAX_HELD || !sw_buf_add(&s->in, p, n)) {
+	if (s->conn->unhandled_bytes + n > RPC_MAX_UNHANDLED_BYTES || !sw_buf_add(&s->in, p, n)) {
 		sw_fail(&err, SW_ETOOBIG, "the connection has too much unprocessed data");
 		fail_call(s, &err);
 		return;
 	}
-	s->conn->held += n;
-	stream_ready(s);
+	s->conn->unhandled_bytes += n;
+	stream_mark_ready(s);
 }
 
 /*
@@ -478,12 +478,12 @@ static void handle_message(struct rpc_stream *s, const void *p, size_t n)
 	ProtobufCMessage *m;
 	struct sw_error err;
 
-	s->n_in++;
+	s->n_received++;
 	if (s->on_raw != NULL) {
 		s->on_raw(s, p, n, s->arg);
 		return;
 	}
-	if (expects_one_message(s) && s->n_in > 1) {
+	if (expects_one_message(s) && s->n_received > 1) {
 		sw_fail(&err, s->server_side ? SW_EINVAL : SW_EINTERNAL,
 			"%s takes one message, but got a second one", s->method->path);
 		fail_call(s, &err);
@@ -508,7 +508,8 @@ static void drop_input(struct rpc_stream *s, size_t n)
 	if (n == 0 || s->in.len == 0)
 		return;
 	if (s->conn != NULL)
-		s->conn->held -= n < s->conn->held ? n : s->conn->held;
+		s->conn->unhandled_bytes -=
+			n < s->conn->unhandled_bytes ? n : s->conn->unhandled_bytes;
 	sw_buf_drop(&s->in, n);
 }
 
@@ -543,12 +544,13 @@ static struct sw_error *client_status(const struct rpc_stream *s)
 	struct sw_error err = {0};
 
 	if (s->http_status != 0 && s->http_status != 200 && s->grpc_status < 0)
-		status_of_http(s->http_status, &err);
+		status_from_http(s->http_status, &err);
 	else if (s->grpc_status < 0)
 		sw_fail(&err, SW_EINTERNAL, "the server ended the call without a status");
 	else if (s->grpc_status > 0)
 		sw_fail(&err, s->sw_code != 0 ? s->sw_code : sw_code_from_grpc(s->grpc_status),
-			"%s", s->message != NULL ? s->message : "the server gave no reason");
+			"%s",
+			s->grpc_message != NULL ? s->grpc_message : "the server gave no reason");
 	return copy_error(&err);
 }
 
@@ -559,7 +561,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 	if (s->server_side && s->local != SIDE_SENDING) {
 		stream_set_phase(s, PHASE_CLOSED);
 		stream_detach(s);
-		stream_ready(s);
+		stream_mark_ready(s);
 	} else if (s->server_side) {
 		sw_fail(&err, SW_ECANCELED, "the caller has cancelled");
 		stream_end(s, &err, NGHTTP2_NO_ERROR);
@@ -568,9 +570,9 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 		stream_set_phase(s, PHASE_CLOSED);
 		stream_on_remote_end(s);
 		stream_detach(s);
-		stream_ready(s);
+		stream_mark_ready(s);
 	} else {
-		status_of_h2(h2_error, &err);
+		status_from_h2(h2_error, &err);
 		s->refused = h2_error == NGHTTP2_REFUSED_STREAM;
 		stream_end(s, &err, NGHTTP2_NO_ERROR);
 	}
@@ -597,7 +599,7 @@ static void notify_end(struct rpc_stream *s)
 {
 	static const struct sw_error ok = {0};
 	const struct rpc_stream_ops *ops = s->ops;
-	bool awaits_finish = s->server_side && s->handled && !s->answered &&
+	bool awaits_finish = s->server_side && s->dispatched && !s->answered &&
 			     (ops == NULL || ops->on_end == NULL);
 
 	/*
@@ -632,7 +634,7 @@ static void dispatch_single_request(struct rpc_stream *s)
 	ProtobufCMessage *m = s->request;
 	struct sw_error err;
 
-	if (s->remote == SIDE_SENDING || s->handled || !wants_input(s))
+	if (s->remote == SIDE_SENDING || s->dispatched || !wants_input(s))
 		return;
 	if (m == NULL) {
 		sw_fail(&err, SW_EINVAL, "%s expects a message, but got none", s->method->path);
@@ -640,11 +642,11 @@ static void dispatch_single_request(struct rpc_stream *s)
 		return;
 	}
 	s->request = NULL;
-	server_call(s, m);
+	server_call_handler(s, m);
 	msg_free(m);
 }
 
-void stream_step(struct rpc_stream *s)
+void stream_deliver_events(struct rpc_stream *s)
 {
 	if (s->phase == PHASE_NOTIFIED) {
 		if (s->answered)
@@ -653,7 +655,7 @@ void stream_step(struct rpc_stream *s)
 	}
 	if (s->server_side && s->phase == PHASE_WAITING) {
 		stream_set_phase(s, PHASE_OPEN);
-		server_accept(s);
+		server_accept_call(s);
 	}
 	if (s->phase < PHASE_ABORTED && s->method != NULL)
 		deliver_messages(s);
@@ -662,7 +664,7 @@ void stream_step(struct rpc_stream *s)
 	else if (s->method != NULL)
 		notify_half_close(s);
 	if (stream_can_send(s) && should_notify_writable(s)) {
-		s->full = s->notify_empty = false;
+		s->queue_full = s->notify_empty = false;
 		if (s->ops != NULL && s->ops->on_writable != NULL)
 			s->ops->on_writable(s, s->arg);
 	}
@@ -685,7 +687,7 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 		return;
 	s->paused = paused;
 	if (!paused)
-		stream_ready(s);
+		stream_mark_ready(s);
 }
 
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
@@ -751,7 +753,7 @@ bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len
 			   size_t value_len)
 {
 	s->headers_size += key_len + value_len + 32; /* 32 bytes of overhead: RFC 9113, 6.5.2 */
-	if (s->headers_size > RPC_MAX_HEADERS)
+	if (s->headers_size > RPC_MAX_HEADER_BYTES)
 		return false;
 	if (text_equals(key, key_len, ":path"))
 		set_header_field(&s->path, value, value_len);
@@ -768,7 +770,7 @@ bool stream_receive_header(struct rpc_stream *s, const char *key, size_t key_len
 	else if (text_equals(key, key_len, "swarm-code"))
 		s->sw_code = status_code_by_name(value, value_len);
 	else if (text_equals(key, key_len, "grpc-message"))
-		free(s->message), s->message = status_decode(value, value_len);
+		free(s->grpc_message), s->grpc_message = status_decode(value, value_len);
 	else if (key_len > 0 && key[0] != ':')
 		store_metadata(s, key, key_len, value, value_len);
 	return true;

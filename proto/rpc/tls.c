@@ -213,7 +213,7 @@ static int check_subject(const struct conn *c, const X509 *x509, struct pki_subj
 	if (c->expected_node[0] != 0 && !sw_streq(subject.cn, c->expected_node))
 		return sw_fail(err, SW_EDENIED, "node %s answered, expected node %s", subject.cn,
 			       c->expected_node);
-	if (c->want_manager && !sw_streq(subject.ou, PKI_OU_MANAGER))
+	if (c->expect_manager && !sw_streq(subject.ou, PKI_OU_MANAGER))
 		return sw_fail(err, SW_EDENIED, "%s is a %s, expected a manager", subject.cn,
 			       subject.ou);
 	for (size_t i = 0; i < SW_COUNT(roles); i++) {
@@ -235,15 +235,15 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 	enum rpc_role role;
 
 	if (!ok) {
-		if (c->reason.code == 0)
-			sw_fail(&c->reason, SW_EAUTH, "the other end's certificate: %s",
+		if (c->verify_error.code == 0)
+			sw_fail(&c->verify_error, SW_EAUTH, "the other end's certificate: %s",
 				X509_verify_cert_error_string(X509_STORE_CTX_get_error(store)));
 		return 0;
 	}
 	if (X509_STORE_CTX_get_error_depth(store) > 0) /* a CA's certificate, not the peer's own */
 		return 1;
-	if (check_subject(c, X509_STORE_CTX_get_current_cert(store), &subject, &role, &c->reason) ==
-	    0)
+	if (check_subject(c, X509_STORE_CTX_get_current_cert(store), &subject, &role,
+			  &c->verify_error) == 0)
 		return 1;
 	X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
 	return 0;
@@ -264,13 +264,13 @@ void rpc_tls_prepare(struct rpc_tls *t, struct conn *c)
 			       tls_on_verify);
 		return;
 	}
-	c->want_manager = !c->any_node && c->expected_node[0] == 0;
+	c->expect_manager = !c->any_node && c->expected_node[0] == 0;
 	SSL_set_connect_state(c->ssl);
 	SSL_set_verify(c->ssl, t->has_ca ? SSL_VERIFY_PEER : SSL_VERIFY_NONE,
 		       t->has_ca ? tls_on_verify : NULL);
 }
 
-bool rpc_tls_trusts(struct conn *c)
+bool rpc_tls_trusts_peer(struct conn *c)
 {
 	X509 *x509 = c->ssl != NULL ? SSL_get0_peer_certificate(c->ssl) : NULL;
 	struct sw_error ignored;
@@ -285,7 +285,7 @@ bool rpc_tls_trusts(struct conn *c)
 	return true;
 }
 
-int rpc_tls_peer(struct conn *c, struct sw_error *err)
+int rpc_tls_identify_peer(struct conn *c, struct sw_error *err)
 {
 	const unsigned char *alpn;
 	struct pki_subject subject;

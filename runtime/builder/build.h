@@ -17,16 +17,17 @@ struct build {
 	const struct bld_options *options;
 	struct bld_file file;
 	struct bld_program program;
-	char **meta;                /* NAME=value of the ARGs before the first FROM */
-	char created[32];           /* SOURCE_DATE_EPOCH as text, or "" if it was not given */
-	char *mounts, *secrets_dir; /* folders for mount points, and for the files of secrets */
-	struct stage *stages;       /* one for each of program.stages */
+	char **global_args;             /* NAME=value of the ARGs before the first FROM */
+	char created[32];               /* SOURCE_DATE_EPOCH as text, or "" if it was not given */
+	char *mounts_dir, *secrets_dir; /* folders for mount points, and for the files of secrets */
+	struct stage *stages;           /* one for each of program.stages */
 	pthread_mutex_t lock;
 	pthread_cond_t changed; /* signalled when a step or a stage ends */
-	unsigned slots;         /* how many more steps may run concurrently */
-	unsigned vertex; /* the last number given to a step; it identifies the step in events */
-	char **held;     /* diff IDs of the layers that are held until the build ends */
-	char **pinned;   /* IDs of the images that are pinned until the build ends */
+	unsigned free_slots;    /* how many more steps may run concurrently */
+	unsigned
+		last_step_number; /* the last number given to a step; it identifies the step in events */
+	char **held_layers;       /* diff IDs of the layers that are held until the build ends */
+	char **pinned_images; /* IDs of the images that are pinned until the build ends */
 	struct bld_warnings warnings;
 	/* The first failure. Steps read `failed` without the lock. */
 	atomic_bool failed;

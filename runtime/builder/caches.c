@@ -78,7 +78,7 @@ int bld_cache_open(const char *caches_dir, const char *id, enum bld_sharing shar
 		   int *ret_fd, struct sw_error *err)
 {
 	unsigned n_folders = sharing == BLD_PRIVATE ? BLD_MAX_PRIVATE_COPIES : 1;
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	int rc = 1;
 
 	sw_sha256_hex(id, strlen(id), hex);

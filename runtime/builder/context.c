@@ -101,7 +101,7 @@ static bool is_valid_path(const char *path)
 
 	return *path != 0 && *path != '/' && strlen(path) <= BLD_CONTEXT_PATH_MAX &&
 	       sw_streq(clean, path) && !sw_streq(path, ".") && !sw_streq(path, "..") &&
-	       sw_after(path, "../") == NULL;
+	       sw_skip_prefix(path, "../") == NULL;
 }
 
 /* Counts an entry against the quota. Fails if the quota would be exceeded. */
@@ -182,7 +182,7 @@ static const struct entry *find_entry(const struct bld_context *c, const char *p
  */
 static char *pool_path(const struct bld_context *c, const struct entry *e)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	sw_hex(e->digest, SW_SHA256_SIZE, hex);
 	return sw_asprintf("%s/%.2s/%s-%o", c->pool, hex, hex, (unsigned)(e->mode & 07777));
@@ -212,7 +212,7 @@ static int by_digest_and_mode(const void *a, const void *b)
 	return cmp != 0 ? cmp : (int)(x->mode & 07777) - (int)(y->mode & 07777);
 }
 
-size_t bld_context_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes)
+size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes)
 {
 	const struct entry **files = sw_new_n(const struct entry *, c->n + 1);
 	size_t n_files = 0, n_missing = 0;
@@ -308,7 +308,7 @@ int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t
 	return rc;
 }
 
-int64_t bld_context_time(const struct bld_context *c, const char *path)
+int64_t bld_context_mtime(const struct bld_context *c, const char *path)
 {
 	sw_autofree char *clean = bld_path_clean(path);
 	const struct entry *e = find_entry(c, clean);
@@ -316,8 +316,8 @@ int64_t bld_context_time(const struct bld_context *c, const char *path)
 	return e != NULL && e->mtime > 0 ? e->mtime : -1;
 }
 
-int bld_context_text(const struct bld_context *c, const char *path, size_t max, char **ret,
-		     size_t *ret_n, struct sw_error *err)
+int bld_context_read_file(const struct bld_context *c, const char *path, size_t max, char **ret,
+			  size_t *ret_n, struct sw_error *err)
 {
 	sw_autofree char *clean = bld_path_clean(path);
 	const struct entry *e = find_entry(c, clean);
@@ -363,7 +363,7 @@ static void digest_below(struct sw_sha256 *hash, const struct bld_context *c, co
 	for (; lo < c->n && strncmp(c->entries[lo].path, prefix, prefix_len) == 0; lo++) {
 		const char *rel = c->entries[lo].path + prefix_len;
 
-		if (exclude == NULL || !bld_ignore_match(exclude, rel))
+		if (exclude == NULL || !bld_ignore_excludes(exclude, rel))
 			digest_entry(hash, &c->entries[lo], rel);
 	}
 }
@@ -534,7 +534,7 @@ int bld_context_tree(struct bld_context *c, struct img_store *store, const char 
 
 	pthread_mutex_lock(&c->lock);
 	if (c->tree == NULL) {
-		rc = img_store_tmp(store, &tmp, err);
+		rc = img_store_create_tmp(store, &tmp, err);
 		if (rc == 0)
 			rc = make_tree(c, tmp, err);
 		if (rc == 0)

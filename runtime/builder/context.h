@@ -39,7 +39,7 @@ int bld_context_seal(struct bld_context *c, struct sw_error *err) SW_MUST_CHECK;
  * Identical files are listed only once. The caller frees *ret. Checks the pool for each file, so
  * don't call it on an event loop.
  */
-size_t bld_context_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes);
+size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes);
 /**
  * Stores the next part of a missing file. `is_last` marks the last part, after which the file is
  * checked against its digest.
@@ -48,10 +48,10 @@ int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t
 		    struct sw_error *err) SW_MUST_CHECK;
 
 /** The file's modification time in seconds, as given by the sender; -1 if there is no such file. */
-int64_t bld_context_time(const struct bld_context *c, const char *path);
+int64_t bld_context_mtime(const struct bld_context *c, const char *path);
 /** Reads a file of the context. Returns SW_ENOTFOUND if there is no such file. */
-int bld_context_text(const struct bld_context *c, const char *path, size_t max, char **ret,
-		     size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
+int bld_context_read_file(const struct bld_context *c, const char *path, size_t max, char **ret,
+			  size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Computes a digest of everything that matches the pattern and is not excluded. Returns
  * SW_ENOTFOUND if the pattern matches nothing. Returns SW_EUNSUPP if a path passes through a

@@ -118,7 +118,7 @@ static void copy_xattrs(int in, int out)
 	for (char *name = names; n > 0 && name < names + n; name += strlen(name) + 1) {
 		ssize_t len;
 
-		if (sw_after(name, "user.") == NULL && !sw_streq(name, "security.capability"))
+		if (sw_skip_prefix(name, "user.") == NULL && !sw_streq(name, "security.capability"))
 			continue;
 		len = fgetxattr(in, name, value, sizeof value);
 		if (len >= 0)
@@ -127,13 +127,13 @@ static void copy_xattrs(int in, int out)
 }
 
 /*
- * Returns the modification time from c->times, or else from `st`. `rel` is the file's path relative
- * to c->source.
+ * Returns the modification time from c->mtime_source, or else from `st`. `rel` is the file's path
+ * relative to c->source.
  */
 static int64_t source_mtime(const struct bld_copy *c, const char *rel, const struct stat *st)
 {
-	sw_autofree char *path = c->times != NULL ? join_path(c->source, rel) : NULL;
-	int64_t mtime = path != NULL ? bld_context_time(c->times, path) : -1;
+	sw_autofree char *path = c->mtime_source != NULL ? join_path(c->source, rel) : NULL;
+	int64_t mtime = path != NULL ? bld_context_mtime(c->mtime_source, path) : -1;
 
 	return mtime >= 0 ? mtime : st->st_mtime;
 }
@@ -274,7 +274,7 @@ static int copy_entry(const struct bld_copy *c, int from_dir, const char *name, 
 
 static bool is_excluded(const struct bld_ignore *exclude, const char *rel)
 {
-	return exclude != NULL && bld_ignore_match(exclude, rel);
+	return exclude != NULL && bld_ignore_excludes(exclude, rel);
 }
 
 static int copy_tree(const struct bld_copy *c, int from_dir, int to_dir, const char *rel,
@@ -454,7 +454,7 @@ static void collect_matches(const struct bld_root *from, char **parts, const cha
 	bld_glob_free(glob);
 }
 
-char **bld_copy_match(const struct bld_root *from, const char *pattern)
+char **bld_copy_find_matches(const struct bld_root *from, const char *pattern)
 {
 	sw_autofree char *rooted = sw_asprintf("/%s", pattern);
 	sw_autofree char *clean = bld_path_clean(rooted);

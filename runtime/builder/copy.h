@@ -18,7 +18,7 @@ struct bld_copy {
 	struct bld_mode mode; /* --chmod */
 	int64_t epoch; /* in seconds since 1970; later modification times are clamped to it */
 	/* supplies the files' modification times; if NULL, those in `from` are used */
-	const struct bld_context *times;
+	const struct bld_context *mtime_source;
 	const char *source;               /* set internally by bld_copy_path */
 	const struct bld_ignore *exclude; /* paths relative to the source; may be NULL */
 	const atomic_bool *cancel;
@@ -38,7 +38,7 @@ int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mod
  * The paths in a root that match a pattern, sorted, or NULL if there are none. The caller frees the
  * result.
  */
-char **bld_copy_match(const struct bld_root *from, const char *pattern);
+char **bld_copy_find_matches(const struct bld_root *from, const char *pattern);
 /**
  * Hashes the names, types, modes, owners and contents of the files that would be copied. `hex` must
  * have room for 65 bytes.

@@ -79,7 +79,7 @@ static int format_lower_dirs(struct img_store *store, char *const *layers, struc
 {
 	for (size_t i = sw_strv_len(layers); i-- > 0;) {
 		sw_autofree char *dir = NULL;
-		int rc = img_store_layer(store, layers[i], &dir, NULL, err);
+		int rc = img_store_layer_info(store, layers[i], &dir, NULL, err);
 
 		if (rc < 0)
 			return rc;
@@ -114,15 +114,15 @@ static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char 
 				      lower, r->upper, r->work)
 			: sw_asprintf("index=off,metacopy=off,lowerdir=%s", lower);
 
-	r->mount = make_mount_point(mounts_dir, err);
-	if (r->mount == NULL)
+	r->mount_point = make_mount_point(mounts_dir, err);
+	if (r->mount_point == NULL)
 		return err->code;
-	r->path = sw_strdup(r->mount);
-	if (mount("overlay", r->mount, "overlay", 0, options) < 0) {
+	r->path = sw_strdup(r->mount_point);
+	if (mount("overlay", r->mount_point, "overlay", 0, options) < 0) {
 		int saved_errno = errno;
 
-		rmdir(r->mount);
-		free(take_ptr(&r->mount));
+		rmdir(r->mount_point);
+		free(take_ptr(&r->mount_point));
 		return sw_fail_sys(err, saved_errno, "mount the file system of a step");
 	}
 	return 0;
@@ -135,13 +135,13 @@ static int open_root(struct img_store *store, const char *mounts_dir, const char
 	int rc = 0;
 
 	if (writable) {
-		rc = img_store_tmp(store, &r.upper, err);
+		rc = img_store_create_tmp(store, &r.upper, err);
 		if (rc == 0)
-			rc = img_store_tmp(store, &r.work, err);
+			rc = img_store_create_tmp(store, &r.work, err);
 	}
 	if (rc == 0 && *lower == 0) {
-		rc = img_store_tmp(store, &r.empty, err);
-		lower = r.empty;
+		rc = img_store_create_tmp(store, &r.empty_lower, err);
+		lower = r.empty_lower;
 	}
 	/* A single folder needs no mount, and overlayfs would reject it without an upper folder. */
 	if (rc == 0 && !writable && strchr(lower, ':') == NULL)
@@ -169,13 +169,13 @@ int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *
 	return rc == 0 ? open_root(store, mounts_dir, sw_buf_str(&lower), writable, ret, err) : rc;
 }
 
-int bld_root_over_dir(struct img_store *store, const char *mounts_dir, const char *dir,
-		      struct bld_root *ret, struct sw_error *err)
+int bld_root_overlay_dir(struct img_store *store, const char *mounts_dir, const char *dir,
+			 struct bld_root *ret, struct sw_error *err)
 {
 	return open_root(store, mounts_dir, dir, true, ret, err);
 }
 
-int bld_root_of_dir(const char *dir, struct bld_root *ret, struct sw_error *err)
+int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *err)
 {
 	struct bld_root r = {.fd = open(dir, O_PATH | O_DIRECTORY | O_CLOEXEC)};
 
@@ -188,13 +188,13 @@ int bld_root_of_dir(const char *dir, struct bld_root *ret, struct sw_error *err)
 
 void bld_root_close(struct bld_root *r, char **ret_upper)
 {
-	if (r->path == NULL && r->upper == NULL && r->empty == NULL)
+	if (r->path == NULL && r->upper == NULL && r->empty_lower == NULL)
 		return;
 	if (r->fd >= 0)
 		close(r->fd);
-	if (r->mount != NULL) {
-		umount2(r->mount, MNT_DETACH);
-		rmdir(r->mount);
+	if (r->mount_point != NULL) {
+		umount2(r->mount_point, MNT_DETACH);
+		rmdir(r->mount_point);
 	}
 	if (r->upper != NULL && ret_upper != NULL)
 		*ret_upper = take_ptr(&r->upper);
@@ -202,13 +202,13 @@ void bld_root_close(struct bld_root *r, char **ret_upper)
 		img_store_drop_tmp(r->upper);
 	if (r->work != NULL)
 		img_store_drop_tmp(r->work);
-	if (r->empty != NULL)
-		img_store_drop_tmp(r->empty);
+	if (r->empty_lower != NULL)
+		img_store_drop_tmp(r->empty_lower);
 	free(r->path);
-	free(r->mount);
+	free(r->mount_point);
 	free(r->upper);
 	free(r->work);
-	free(r->empty);
+	free(r->empty_lower);
 	*r = (struct bld_root){.fd = -1};
 }
 

@@ -12,11 +12,11 @@
 struct bld_root {
 	int fd; /* an O_PATH descriptor of the root */
 	char *path;
-	char *mount; /* the mount point, or NULL if nothing is mounted */
+	char *mount_point; /* the mount point, or NULL if nothing is mounted */
 	/* overlayfs's upper folder, which receives all changes; NULL if the root is read-only */
 	char *upper;
 	/* overlayfs's work folder, and an empty lower folder if there are no layers; may be NULL */
-	char *work, *empty;
+	char *work, *empty_lower;
 };
 
 /**
@@ -26,10 +26,10 @@ struct bld_root {
 int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
 		  bool writable, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Uses an existing folder as a root, without a mount. The caller must not write to it. */
-int bld_root_of_dir(const char *dir, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
+int bld_root_open_dir(const char *dir, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /** Mounts a writable overlay on an existing folder, which stays unchanged. */
-int bld_root_over_dir(struct img_store *store, const char *mounts_dir, const char *dir,
-		      struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
+int bld_root_overlay_dir(struct img_store *store, const char *mounts_dir, const char *dir,
+			 struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Unmounts the root. The folder with the changes is returned in *ret_upper, or removed if
  * `ret_upper` is NULL.

@@ -38,25 +38,26 @@ struct run {
 };
 
 /** Parses the --mount flags into r->mounts. */
-int run_mounts_read(struct run *r) SW_MUST_CHECK;
+int run_mounts_parse(struct run *r) SW_MUST_CHECK;
 /**
  * Adds the mounts to the step's cache key: bind mounts with a digest of their content, caches and
  * secrets only by name.
  */
-int run_mounts_key(struct run *r) SW_MUST_CHECK;
+int run_mounts_add_to_key(struct run *r) SW_MUST_CHECK;
 /**
  * Prepares r->binds. Waits for a cache that another step has locked. `has_resolv_conf` says whether
  * /etc/resolv.conf will be mounted too.
  */
-int run_mounts_make(struct run *r, const struct bld_root *root, bool has_resolv_conf) SW_MUST_CHECK;
+int run_mounts_prepare(struct run *r, const struct bld_root *root,
+		       bool has_resolv_conf) SW_MUST_CHECK;
 /** Adds a bind mount. Takes ownership of `takes_source`. */
 void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source,
 		  const char *target, bool read_only);
 /**
- * Undoes run_mounts_make: removes mount points that the image lacked, and releases caches and
+ * Undoes run_mounts_prepare: removes mount points that the image lacked, and releases caches and
  * sources.
  */
-void run_mounts_undo(struct run *r, const struct bld_root *root);
+void run_mounts_release(struct run *r, const struct bld_root *root);
 void run_mounts_fini(struct run *r);
 
 /** Creates the mounts, and writes everything that the OCI runtime reads to r->bundle. */

@@ -18,7 +18,7 @@ static int write_bundle_file(const struct run *r, const char *name, const char *
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", r->bundle, name);
 
-	return sw_write_file_fast(path, text, strlen(text), mode, r->step->err);
+	return sw_write_file_nosync(path, text, strlen(text), mode, r->step->err);
 }
 
 /* If the command is a heredoc with a #! line, mounts it where BuildKit does. */
@@ -92,19 +92,19 @@ static int write_config(struct run *r, const struct bld_root *root, const char *
 			       .rootfs = root->path,
 			       .netns = netns,
 			       .cgroup = cgroup,
-			       .etc = r->bundle,
-			       .own_hosts = true,
-			       .own_resolv = has_resolv_conf,
+			       .etc_dir = r->bundle,
+			       .has_hosts = true,
+			       .has_resolv_conf = has_resolv_conf,
 			       .shim = s->build->host->shim,
 			       .env = r->env,
 			       .mounts = r->binds,
 			       .n_mounts = r->n_binds,
-			       .cgroup_v2 = rt_cgroup_v2(),
+			       .cgroup_v2 = rt_has_cgroup_v2(),
 			       .host_caps = rt_host_caps(),
 			       .host_file_limit = rt_host_file_limit(),
-			       .apparmor = rt_apparmor()};
-	int rc = rt_user_resolve(bld_state_text(s->image, "User"), NULL, passwd, group, &user,
-				 s->err);
+			       .apparmor = rt_apparmor_profile()};
+	int rc = rt_user_resolve(bld_state_config_string(s->image, "User"), NULL, passwd, group,
+				 &user, s->err);
 
 	fill_task_spec(r, &task, &container, &limits, mounts, mount_ptrs);
 	if (rc == 0)
@@ -124,14 +124,14 @@ int run_bundle_write(struct run *r, const struct bld_root *root)
 	if (sw_streq(r->network, "host"))
 		netns = ""; /* the host's namespace */
 	else if (sw_streq(r->network, "default"))
-		rc = r->step->build->host->network(r->step->build->host->ctx, &netns, &resolv_conf,
-						   r->step->err);
+		rc = r->step->build->host->get_network(r->step->build->host->ctx, &netns,
+						       &resolv_conf, r->step->err);
 	if (rc < 0)
 		return rc;
 	if (sw_streq(r->network, "host") &&
 	    sw_read_file("/etc/resolv.conf", RESOLV_MAX, &host_resolv_conf, NULL, NULL) == 0)
 		resolv_conf = host_resolv_conf;
-	rc = run_mounts_make(r, root, *resolv_conf != 0);
+	rc = run_mounts_prepare(r, root, *resolv_conf != 0);
 	if (rc == 0)
 		rc = write_script(r, root);
 	if (rc == 0)

@@ -80,7 +80,7 @@ static int parse_size(struct step *s, const char *value, uint64_t *ret)
 {
 	int64_t bytes;
 
-	if (!unit_bytes(value, 1024, &bytes) || bytes < 0)
+	if (!unit_parse_bytes(value, 1024, &bytes) || bytes < 0)
 		return fail_mount(s, "size", "must be a size in bytes, such as 64m");
 	*ret = (uint64_t)bytes;
 	return 0;
@@ -229,13 +229,13 @@ static int parse_mount(struct step *s, const char *text, struct run_mount *ret)
 	return rc;
 }
 
-int run_mounts_read(struct run *r)
+int run_mounts_parse(struct run *r)
 {
 	const char *text;
 	int rc = 0;
 
 	for (size_t k = 0;
-	     rc == 0 && (text = bld_instr_list(r->step->instr, BLD_F_MOUNT, k)) != NULL; k++) {
+	     rc == 0 && (text = bld_instr_flag_at(r->step->instr, BLD_F_MOUNT, k)) != NULL; k++) {
 		r->mounts = sw_realloc(r->mounts, sizeof *r->mounts * (r->n_mounts + 1));
 		rc = parse_mount(r->step, text, &r->mounts[r->n_mounts]);
 		r->n_mounts += rc == 0;
@@ -279,7 +279,7 @@ static int add_mount_to_key(struct run *r, const struct run_mount *m)
 	return rc;
 }
 
-int run_mounts_key(struct run *r)
+int run_mounts_add_to_key(struct run *r)
 {
 	int rc = 0;
 
@@ -340,7 +340,7 @@ static void remove_stubs(struct run *r, const struct bld_root *root)
 		const char *path = r->stubs[k].path, *slash = strrchr(path, '/');
 		sw_autofree char *dir = sw_strndup(path, (size_t)(slash - path));
 		sw_autoclose int dir_fd = bld_root_openat(root, dir, O_PATH | O_DIRECTORY);
-		const char *workdir_rest = sw_after(workdir, path);
+		const char *workdir_rest = sw_skip_prefix(workdir, path);
 		struct stat st;
 
 		if (dir_fd < 0 ||
@@ -495,7 +495,7 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 	if (secret == NULL)
 		return 0;
 	if (m->env != NULL) {
-		value = sw_strndup(secret->data, secret->n);
+		value = sw_strndup(secret->data, secret->size);
 		bld_env_set(&r->env, m->env, value);
 		explicit_bzero(value, strlen(value));
 	}
@@ -503,8 +503,8 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 		return 0;
 	sw_rand_secret(&random_id, sizeof random_id);
 	path = sw_asprintf("%s/%016llx", s->build->secrets_dir, (unsigned long long)random_id);
-	rc = sw_write_file_fast(path, secret->data, secret->n,
-				m->mode_given ? m->mode & 0777 : 0400, s->err);
+	rc = sw_write_file_nosync(path, secret->data, secret->size,
+				  m->mode_given ? m->mode & 0777 : 0400, s->err);
 	if (rc == 0 && chown(path, m->uid, m->gid) < 0)
 		rc = sw_fail_sys(s->err, errno, "chown a secret");
 	if (rc == 0)
@@ -512,7 +512,7 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 	return rc;
 }
 
-int run_mounts_make(struct run *r, const struct bld_root *root, bool has_resolv_conf)
+int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_resolv_conf)
 {
 	int rc;
 
@@ -539,7 +539,7 @@ int run_mounts_make(struct run *r, const struct bld_root *root, bool has_resolv_
 	return rc;
 }
 
-void run_mounts_undo(struct run *r, const struct bld_root *root)
+void run_mounts_release(struct run *r, const struct bld_root *root)
 {
 	remove_stubs(r, root);
 	for (size_t k = 0; k < r->n_caches; k++) {

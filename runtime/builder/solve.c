@@ -22,21 +22,21 @@ void build_event(struct build *b, enum bld_event_kind kind, unsigned vertex, con
 {
 	const struct bld_event e = {kind, vertex, name, text, duration_ms};
 
-	b->host->event(b->host->ctx, &e);
+	b->host->on_event(b->host->ctx, &e);
 }
 
 const struct bld_named_context *build_find_named_context(const struct build *b, const char *name)
 {
-	for (size_t k = 0; k < b->options->n_named; k++)
-		if (strcasecmp(b->options->named[k].name, name) == 0)
-			return &b->options->named[k];
+	for (size_t k = 0; k < b->options->n_named_contexts; k++)
+		if (strcasecmp(b->options->named_contexts[k].name, name) == 0)
+			return &b->options->named_contexts[k];
 	return NULL;
 }
 
 static int format_manifest(struct build *b, const struct bld_state *image, const char *config,
 			   char **ret, struct sw_error *err)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	sw_autofree char *config_digest =
 		sw_asprintf("sha256:%s", sw_sha256_hex(config, strlen(config), hex));
 	json_t *layers = json_array(), *manifest;
@@ -46,7 +46,7 @@ static int format_manifest(struct build *b, const struct bld_state *image, const
 	     diff_id++) {
 		uint64_t size = 0;
 
-		rc = img_store_layer(b->host->store, *diff_id, NULL, &size, err);
+		rc = img_store_layer_info(b->host->store, *diff_id, NULL, &size, err);
 		json_array_append_new(layers,
 				      json_pack("{s:s, s:s, s:I}", "mediaType",
 						"application/vnd.oci.image.layer.v1.tar", "digest",
@@ -100,10 +100,10 @@ static int find_target(const struct build *b, size_t *ret, struct sw_error *err)
 {
 	int found;
 
-	*ret = b->program.n - 1;
+	*ret = b->program.n_stages - 1;
 	if (*b->options->target == 0)
 		return 0;
-	found = bld_stage_find(&b->program, b->options->target, b->program.n);
+	found = bld_stage_find(&b->program, b->options->target, b->program.n_stages);
 	if (found < 0)
 		return sw_fail(err, SW_ENOTFOUND, "target stage \"%s\" could not be found",
 			       b->options->target);
@@ -113,8 +113,8 @@ static int find_target(const struct build *b, size_t *ret, struct sw_error *err)
 
 static void join_stages(struct build *b)
 {
-	for (size_t k = 0; k < b->program.n; k++) {
-		if (b->stages[k].started)
+	for (size_t k = 0; k < b->program.n_stages; k++) {
+		if (b->stages[k].has_thread)
 			pthread_join(b->stages[k].thread, NULL);
 	}
 }
@@ -125,7 +125,7 @@ static int build_target(struct build *b, char **ret_id, struct sw_error *err)
 	int rc = find_target(b, &target, err);
 
 	if (rc == 0)
-		rc = stage_read_args(b, err);
+		rc = stage_resolve_global_args(b, err);
 	if (rc < 0)
 		return rc;
 	stage_start(b, target);
@@ -150,11 +150,11 @@ static int create_dirs(struct build *b, struct sw_error *err)
 	int rc;
 
 	sw_rand_secret(&random_id, sizeof random_id);
-	b->mounts = sw_asprintf("%s/mounts", b->host->run_dir);
+	b->mounts_dir = sw_asprintf("%s/mounts", b->host->run_dir);
 	b->secrets_dir = sw_asprintf("%s/%016llx", secrets_root, (unsigned long long)random_id);
-	rc = sw_mkdir_p(b->mounts, 0700, err);
+	rc = sw_mkdir_p(b->mounts_dir, 0700, err);
 	if (rc == 0)
-		rc = rt_files_dir(secrets_root, err);
+		rc = rt_ensure_tmpfs(secrets_root, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(b->secrets_dir, 0700, err);
 	return rc;
@@ -164,20 +164,20 @@ static void build_fini(struct build *b)
 {
 	struct sw_error ignored;
 
-	for (size_t k = 0; b->stages != NULL && k < b->program.n; k++)
+	for (size_t k = 0; b->stages != NULL && k < b->program.n_stages; k++)
 		bld_state_fini(&b->stages[k].image);
-	for (char **diff_id = b->held; diff_id != NULL && *diff_id != NULL; diff_id++)
+	for (char **diff_id = b->held_layers; diff_id != NULL && *diff_id != NULL; diff_id++)
 		img_store_release_layer(b->host->store, *diff_id);
-	for (char **image_id = b->pinned; image_id != NULL && *image_id != NULL; image_id++)
+	for (char **image_id = b->pinned_images; image_id != NULL && *image_id != NULL; image_id++)
 		img_store_unpin(b->host->store, *image_id);
 	if (b->secrets_dir != NULL)
 		(void)!sw_remove_tree(b->secrets_dir, &ignored);
 	free(b->secrets_dir);
-	free(b->mounts);
+	free(b->mounts_dir);
 	free(b->stages);
-	sw_strv_free(b->held);
-	sw_strv_free(b->pinned);
-	sw_strv_free(b->meta);
+	sw_strv_free(b->held_layers);
+	sw_strv_free(b->pinned_images);
+	sw_strv_free(b->global_args);
 	bld_warnings_fini(&b->warnings);
 	bld_program_fini(&b->program);
 	bld_file_fini(&b->file);
@@ -190,8 +190,9 @@ static void emit_warnings(struct build *b)
 	for (size_t k = 0; k < b->warnings.n; k++) {
 		const struct bld_warning *w = &b->warnings.items[k];
 		sw_autofree char *text = sw_asprintf("%s: %s", w->rule, w->text);
-		sw_autofree char *diagnostic = bld_format_diagnostic(
-			b->options->file_name, b->options->text, b->options->n, w->pos, text);
+		sw_autofree char *diagnostic =
+			bld_format_diagnostic(b->options->file_name, b->options->text,
+					      b->options->text_len, w->pos, text);
 
 		build_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
 	}
@@ -207,8 +208,8 @@ static void emit_error(struct build *b, struct sw_error *err)
 
 	if (b->err_pos.line == 0 || err->code == SW_ECANCELED)
 		return;
-	diagnostic = bld_format_diagnostic(b->options->file_name, b->options->text, b->options->n,
-					   b->err_pos, err->msg);
+	diagnostic = bld_format_diagnostic(b->options->file_name, b->options->text,
+					   b->options->text_len, b->err_pos, err->msg);
 	build_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
 	sw_wrap(err, "%s:%d", b->options->file_name, b->err_pos.line);
 }
@@ -218,7 +219,8 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 {
 	struct build b = {.host = host,
 			  .options = options,
-			  .slots = host->slots != 0 ? host->slots : DEFAULT_SLOTS};
+			  .free_slots = host->max_parallel_steps != 0 ? host->max_parallel_steps
+								      : DEFAULT_SLOTS};
 	int rc;
 
 	pthread_mutex_init(&b.lock, NULL);
@@ -227,15 +229,15 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 		sw_time_rfc3339(options->epoch * 1000, b.created);
 	rc = create_dirs(&b, err);
 	if (rc == 0)
-		rc = bld_file_parse(options->text, options->n, &b.file, &b.err_pos, err);
+		rc = bld_file_parse(options->text, options->text_len, &b.file, &b.err_pos, err);
 	if (rc == 0)
 		rc = bld_program_make(&b.file, &b.program, &b.err_pos, err);
-	if (rc == 0 && b.program.n > STAGES_MAX)
+	if (rc == 0 && b.program.n_stages > STAGES_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "more than %d stages", STAGES_MAX);
 	if (rc == 0) {
 		bld_check(&b.file, &b.program, &b.warnings);
-		b.stages = sw_new_n(struct stage, b.program.n);
-		for (size_t k = 0; k < b.program.n; k++)
+		b.stages = sw_new_n(struct stage, b.program.n_stages);
+		for (size_t k = 0; k < b.program.n_stages; k++)
 			b.stages[k] = (struct stage){.build = &b, .index = k};
 		rc = build_target(&b, ret_id, err);
 		emit_warnings(&b);

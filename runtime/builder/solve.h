@@ -15,7 +15,7 @@
 struct bld_secret {
 	const char *id;
 	const void *data;
-	size_t n;
+	size_t size;
 };
 
 enum bld_event_kind {
@@ -29,10 +29,10 @@ enum bld_event_kind {
 
 struct bld_event {
 	enum bld_event_kind kind;
-	unsigned vertex;  /* the step's number in the whole build, starting at 1 */
-	const char *name; /* such as "[build 2/5] RUN make"; set for START and CACHED */
-	const char *text; /* a line of output, or the reason for a failure */
-	uint64_t ms;      /* the step's duration; set for DONE and FAILED */
+	unsigned vertex;      /* the step's number in the whole build, starting at 1 */
+	const char *name;     /* such as "[build 2/5] RUN make"; set for START and CACHED */
+	const char *text;     /* a line of output, or the reason for a failure */
+	uint64_t duration_ms; /* the step's duration; set for DONE and FAILED */
 };
 
 /**
@@ -45,16 +45,17 @@ struct bld_host {
 	const char *cache_dir;      /* for RUN --mount=type=cache */
 	const char *runtime, *shim; /* programs: the OCI runtime and swarm-shim */
 	const char *cgroup_parent;
-	unsigned slots; /* how many steps may run at once; 0 selects the default of 2 */
+	unsigned
+		max_parallel_steps; /* how many steps may run at once; 0 selects the default of 2 */
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
-	int (*image)(void *ctx, const char *name, bool pull, struct img_image **ret,
-		     struct sw_error *err);
+	int (*get_image)(void *ctx, const char *name, bool pull, struct img_image **ret,
+			 struct sw_error *err);
 	/**
 	 * Returns the network namespace path and the resolv.conf text (possibly "") for RUN steps.
 	 */
-	int (*network)(void *ctx, const char **ret_netns, const char **ret_resolv_conf,
-		       struct sw_error *err);
-	void (*event)(void *ctx, const struct bld_event *e);
+	int (*get_network)(void *ctx, const char **ret_netns, const char **ret_resolv_conf,
+			   struct sw_error *err);
+	void (*on_event)(void *ctx, const struct bld_event *e);
 	void *ctx;
 	const atomic_bool *cancel;
 };
@@ -68,15 +69,15 @@ struct bld_named_context { /* --build-context */
 struct bld_options {
 	const char *file_name; /* for messages */
 	const char *text;      /* the Dockerfile */
-	size_t n;              /* its length */
+	size_t text_len;       /* its length */
 	const char *target;    /* the stage to build, or "" for the last one */
 	char *const *args;     /* --build-arg, as NAME=value */
 	char *const *labels;
 	char *const *tags;   /* NULL-terminated, or NULL */
 	bool no_cache, pull; /* ignore cached steps; pull base images even if they are stored */
 	struct bld_context *context;
-	const struct bld_named_context *named;
-	size_t n_named;
+	const struct bld_named_context *named_contexts;
+	size_t n_named_contexts;
 	const struct bld_secret *secrets;
 	size_t n_secrets;
 	const char *network;  /* "default" (or ""), "none" or "host" */

@@ -58,19 +58,19 @@ int source_open(struct step *s, const struct source *src, bool writable, struct 
 	int rc;
 
 	if (src->context == NULL)
-		return bld_root_open(s->build->host->store, s->build->mounts, src->layers, writable,
-				     ret, s->err);
+		return bld_root_open(s->build->host->store, s->build->mounts_dir, src->layers,
+				     writable, ret, s->err);
 	rc = bld_context_tree(src->context, s->build->host->store, &tree, s->err);
 	if (rc == 0 && writable)
-		return bld_root_over_dir(s->build->host->store, s->build->mounts, tree, ret,
-					 s->err);
-	return rc == 0 ? bld_root_of_dir(tree, ret, s->err) : rc;
+		return bld_root_overlay_dir(s->build->host->store, s->build->mounts_dir, tree, ret,
+					    s->err);
+	return rc == 0 ? bld_root_open_dir(tree, ret, s->err) : rc;
 }
 
 static int digest_in_root(struct step *s, const struct bld_root *root, const char *pattern,
 			  const struct bld_ignore *exclude, char hex[65])
 {
-	char **matches = bld_copy_match(root, pattern);
+	char **matches = bld_copy_find_matches(root, pattern);
 	struct sw_buf listing = SW_BUF_INIT(STEP_KEY_MAX);
 	int rc = matches != NULL ? 0 : sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", pattern);
 

@@ -55,18 +55,18 @@ static char **platform_args(const struct build *b)
 	return args;
 }
 
-int stage_read_args(struct build *b, struct sw_error *err)
+int stage_resolve_global_args(struct build *b, struct sw_error *err)
 {
 	int rc = 0;
 
-	b->meta = platform_args(b);
-	for (size_t k = 0; rc == 0 && k < b->program.n_meta; k++) {
-		const struct bld_node *node = b->program.meta[k].node;
+	b->global_args = platform_args(b);
+	for (size_t k = 0; rc == 0 && k < b->program.n_global_args; k++) {
+		const struct bld_node *node = b->program.global_args[k].node;
 
 		for (char **arg = node->args; rc == 0 && *arg != NULL; arg++) {
-			struct scope scope = {b->meta};
+			struct scope scope = {b->global_args};
 			struct bld_shell shell = {
-				.escape = b->file.escape, .get = scope_get, .ctx = &scope};
+				.escape = b->file.escape, .get_var = scope_get, .ctx = &scope};
 			sw_autofree char *name = sw_strndup(*arg, strcspn(*arg, "=")),
 					 *value = NULL;
 			const char *build_arg = bld_env_get(b->options->args, name);
@@ -74,9 +74,9 @@ int stage_read_args(struct build *b, struct sw_error *err)
 			if (build_arg != NULL)
 				value = sw_strdup(build_arg);
 			else if (strchr(*arg, '=') != NULL)
-				rc = bld_shell_word(&shell, strchr(*arg, '=') + 1, &value, err);
+				rc = bld_shell_expand(&shell, strchr(*arg, '=') + 1, &value, err);
 			if (rc == 0 && value != NULL)
-				bld_env_set(&b->meta, name, value);
+				bld_env_set(&b->global_args, name, value);
 			if (rc < 0)
 				b->err_pos = node->pos;
 		}
@@ -87,10 +87,10 @@ int stage_read_args(struct build *b, struct sw_error *err)
 /* Expands a word of a FROM line, where only the global ARGs are in scope. */
 static int expand_global_args(struct build *b, const char *text, char **ret, struct sw_error *err)
 {
-	struct scope scope = {b->meta};
-	struct bld_shell shell = {.escape = b->file.escape, .get = scope_get, .ctx = &scope};
+	struct scope scope = {b->global_args};
+	struct bld_shell shell = {.escape = b->file.escape, .get_var = scope_get, .ctx = &scope};
 
-	return bld_shell_word(&shell, text, ret, err);
+	return bld_shell_expand(&shell, text, ret, err);
 }
 
 /* ---- stages ---- */
@@ -106,7 +106,7 @@ int stage_wait(struct build *b, size_t index, struct sw_error *err)
 	if (stage->state == STAGE_IDLE) {
 		stage->state = STAGE_RUNNING;
 		if (pthread_create(&stage->thread, NULL, stage_thread, stage) == 0)
-			stage->started = true;
+			stage->has_thread = true;
 		else
 			stage->state = STAGE_FAILED;
 	}
@@ -127,7 +127,7 @@ static void start_thread(struct build *b, size_t index)
 	if (stage->state == STAGE_IDLE &&
 	    pthread_create(&stage->thread, NULL, stage_thread, stage) == 0) {
 		stage->state = STAGE_RUNNING;
-		stage->started = true;
+		stage->has_thread = true;
 	}
 	pthread_mutex_unlock(&b->lock);
 }
@@ -143,18 +143,18 @@ int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
 
 	s->name = sw_asprintf("FROM %s", name);
 	step_begin(s, BLD_EV_START);
-	rc = b->host->image(b->host->ctx, name, b->options->pull, &image, s->err);
+	rc = b->host->get_image(b->host->ctx, name, b->options->pull, &image, s->err);
 	if (rc == 0) {
 		img_store_pin(b->host->store, image->id);
 		pthread_mutex_lock(&b->lock);
-		b->pinned = sw_strv_add(b->pinned, image->id);
+		b->pinned_images = sw_strv_add(b->pinned_images, image->id);
 		pthread_mutex_unlock(&b->lock);
 		rc = img_store_documents(b->host->store, image->id, &config, &config_len, &manifest,
 					 &manifest_len, s->err);
 	}
 	if (rc == 0)
 		rc = bld_state_init(ret, config, config_len, NULL, s->err);
-	build_event(b, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s->vertex, NULL,
+	build_event(b, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s->number, NULL,
 		    rc == 0 ? NULL : s->err->msg, sw_mono_ms() - start_ms);
 	img_image_free(image);
 	free(take_ptr(&s->name));
@@ -235,7 +235,7 @@ static int execute_arg(struct step *s)
 		else if (strchr(expanded, '=') != NULL)
 			value = sw_strdup(strchr(expanded, '=') + 1);
 		else
-			value = sw_strdup(bld_env_get(s->build->meta, name));
+			value = sw_strdup(bld_env_get(s->build->global_args, name));
 		if (value != NULL)
 			bld_env_set(&s->image->args, name, value);
 	}
@@ -273,7 +273,7 @@ static int execute_step(struct step *s)
  */
 static void warn_unset(struct step *s)
 {
-	for (char **name = s->image->unset; name != NULL && *name != NULL; name++) {
+	for (char **name = s->image->unset_vars; name != NULL && *name != NULL; name++) {
 		sw_autofree char *with_colon = sw_asprintf("${%s:", *name),
 				 *with_minus = sw_asprintf("${%s-", *name);
 		sw_autofree char *with_plus = sw_asprintf("${%s+", *name);
@@ -283,7 +283,7 @@ static void warn_unset(struct step *s)
 		    strstr(s->instr->node->original, with_plus) == NULL)
 			step_warn(s, "UndefinedVar", "Usage of undefined variable '$%s'", *name);
 	}
-	sw_strv_free(take_ptr(&s->image->unset));
+	sw_strv_free(take_ptr(&s->image->unset_vars));
 }
 
 static void record_failure(struct build *b, const struct bld_node *node, const struct sw_error *err)
@@ -334,15 +334,15 @@ static int run_triggers(struct stage *stage, struct bld_state *image, struct sw_
 		rc = bld_file_parse(*trigger, strlen(*trigger), &file, NULL, err);
 		if (rc < 0)
 			break;
-		for (size_t k = 0; rc == 0 && k < file.n; k++) {
+		for (size_t k = 0; rc == 0 && k < file.n_nodes; k++) {
 			file.nodes[k].pos = stage->build->program.stages[stage->index].node->pos;
 			rc = bld_instr_make(&file.nodes[k], &instr, err);
 			if (rc == 0 && instr.kind == BLD_FROM)
 				rc = sw_fail(err, SW_EINVAL,
 					     "FROM isn't allowed as an ONBUILD trigger");
 			if (rc == 0)
-				rc = run_instr(stage, image, &instr, file.escape, k + 1, file.n,
-					       err);
+				rc = run_instr(stage, image, &instr, file.escape, k + 1,
+					       file.n_nodes, err);
 		}
 		bld_file_fini(&file);
 		if (rc < 0)
@@ -362,10 +362,10 @@ static int run_stage(struct stage *stage, struct bld_state *image)
 
 	if (rc == 0)
 		rc = run_triggers(stage, image, &err);
-	for (size_t k = 0; rc == 0 && k < parsed->n; k++) {
-		node = parsed->instr[k].node;
-		rc = run_instr(stage, image, &parsed->instr[k], b->file.escape, k + 1, parsed->n,
-			       &err);
+	for (size_t k = 0; rc == 0 && k < parsed->n_instrs; k++) {
+		node = parsed->instrs[k].node;
+		rc = run_instr(stage, image, &parsed->instrs[k], b->file.escape, k + 1,
+			       parsed->n_instrs, &err);
 	}
 	if (rc < 0)
 		record_failure(b, node, &err);
@@ -403,15 +403,15 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 	seen[index] = true;
 	if (needed >= 0 && b->program.stages[needed].name != NULL)
 		start_needed_stages(b, (size_t)needed, seen);
-	for (size_t k = 0; k < parsed->n; k++) {
-		const char *from_flag = parsed->instr[k].flag[BLD_F_FROM];
+	for (size_t k = 0; k < parsed->n_instrs; k++) {
+		const char *from_flag = parsed->instrs[k].flag[BLD_F_FROM];
 		const char *mount;
 
 		needed = from_flag != NULL ? bld_stage_find(&b->program, from_flag, index) : -1;
 		if (needed >= 0 && build_find_named_context(b, from_flag) == NULL)
 			start_needed_stages(b, (size_t)needed, seen);
 		for (size_t m = 0;
-		     (mount = bld_instr_list(&parsed->instr[k], BLD_F_MOUNT, m)) != NULL; m++) {
+		     (mount = bld_instr_flag_at(&parsed->instrs[k], BLD_F_MOUNT, m)) != NULL; m++) {
 			const char *option = strstr(mount, "from=");
 			const char *value = option != NULL ? option + strlen("from=") : NULL;
 			sw_autofree char *name =
@@ -427,7 +427,7 @@ static void start_needed_stages(struct build *b, size_t index, bool *seen)
 
 void stage_start(struct build *b, size_t index)
 {
-	sw_autofree bool *seen = sw_new_n(bool, b->program.n);
+	sw_autofree bool *seen = sw_new_n(bool, b->program.n_stages);
 
 	start_needed_stages(b, index, seen);
 }

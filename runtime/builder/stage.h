@@ -17,7 +17,7 @@ struct stage {
 	struct build *build;
 	size_t index;
 	pthread_t thread;
-	bool started; /* there is a thread to join */
+	bool has_thread; /* there is a thread to join */
 	enum stage_state state;
 	struct bld_state image; /* the result; valid in STAGE_DONE */
 };
@@ -26,7 +26,7 @@ struct stage {
  * Sets the global arguments: the predefined ones and the ARGs before the first FROM. Call this
  * before any stage starts.
  */
-int stage_read_args(struct build *b, struct sw_error *err) SW_MUST_CHECK;
+int stage_resolve_global_args(struct build *b, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Starts the stage and all stages that it names as a base or a source, so that they run in
  * parallel.

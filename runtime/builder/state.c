@@ -68,7 +68,7 @@ void bld_state_fini(struct bld_state *s)
 	json_decref(s->doc);
 	sw_strv_free(s->layers);
 	sw_strv_free(s->args);
-	sw_strv_free(s->unset);
+	sw_strv_free(s->unset_vars);
 	*s = (struct bld_state){0};
 }
 
@@ -77,7 +77,7 @@ json_t *bld_state_config(const struct bld_state *s)
 	return json_object_get(s->doc, "config");
 }
 
-const char *bld_state_text(const struct bld_state *s, const char *key)
+const char *bld_state_config_string(const struct bld_state *s, const char *key)
 {
 	const char *value = json_string_value(json_object_get(bld_state_config(s), key));
 
@@ -86,7 +86,7 @@ const char *bld_state_text(const struct bld_state *s, const char *key)
 
 const char *bld_state_workdir(const struct bld_state *s)
 {
-	const char *workdir = bld_state_text(s, "WorkingDir");
+	const char *workdir = bld_state_config_string(s, "WorkingDir");
 
 	return *workdir != 0 ? workdir : "/";
 }
@@ -132,15 +132,15 @@ static const char *image_env_get(const struct bld_state *s, const char *name)
 	return NULL;
 }
 
-const char *bld_state_get(void *state, const char *name)
+const char *bld_state_get_var(void *state, const char *name)
 {
 	struct bld_state *s = state;
 	const char *value = image_env_get(s, name);
 
 	if (value == NULL)
 		value = bld_env_get(s->args, name);
-	if (value == NULL && sw_strv_len(s->unset) < UNSET_NAMES_MAX)
-		s->unset = sw_strv_add(s->unset, name);
+	if (value == NULL && sw_strv_len(s->unset_vars) < UNSET_NAMES_MAX)
+		s->unset_vars = sw_strv_add(s->unset_vars, name);
 	return value;
 }
 
@@ -182,7 +182,7 @@ void bld_state_add_step(struct bld_state *s, const char *created_by, const char 
 			const char *diff_id)
 {
 	json_t *entry = json_pack("{s:s, s:o}", "created", created, "created_by",
-				  msg_json_text(created_by));
+				  msg_json_string(created_by));
 
 	if (diff_id == NULL)
 		json_object_set_new(entry, "empty_layer", json_true());
@@ -221,7 +221,7 @@ static int check_args(struct apply *a)
 
 static int expand_word(struct apply *a, const char *text, char **ret)
 {
-	return bld_shell_word(&a->shell, text, ret, a->err) ?: check_utf8(a, *ret, "its value");
+	return bld_shell_expand(&a->shell, text, ret, a->err) ?: check_utf8(a, *ret, "its value");
 }
 
 static json_t *ensure_config_object(struct apply *a, const char *key)
@@ -277,7 +277,7 @@ static int apply_env_or_label(struct apply *a)
 	for (size_t k = 0; rc == 0 && args[k] != NULL; k++) {
 		sw_autofree char *word = NULL;
 
-		rc = bld_shell_word(&a->shell, args[k], &word, a->err);
+		rc = bld_shell_expand(&a->shell, args[k], &word, a->err);
 		if (rc == 0)
 			expanded = sw_strv_add(expanded, word);
 	}
@@ -297,7 +297,7 @@ static json_t *command_json(const struct apply *a, size_t first)
 	char **args = a->instr->node->args;
 	json_t *command = json_array();
 
-	if (!a->instr->node->json) {
+	if (!a->instr->node->is_json) {
 		char **shell = bld_state_shell(a->state);
 
 		if (sw_strv_len(args) <= first) {
@@ -353,7 +353,7 @@ static int apply_healthcheck(struct apply *a)
 				    json_pack("{s:[s]}", "Test", "NONE"));
 		return 0;
 	}
-	test = json_pack("[s]", a->instr->node->json ? "CMD" : "CMD-SHELL");
+	test = json_pack("[s]", a->instr->node->is_json ? "CMD" : "CMD-SHELL");
 	for (char **arg = a->instr->node->args + 1; *arg != NULL; arg++)
 		json_array_append_new(test, json_string(*arg));
 	check = json_pack("{s:o}", "Test", test);
@@ -404,7 +404,7 @@ static int apply_expose(struct apply *a)
 	for (char **arg = a->instr->node->args; rc == 0 && *arg != NULL; arg++) {
 		char **words = NULL;
 
-		rc = bld_shell_words(&a->shell, *arg, &words, a->err);
+		rc = bld_shell_expand_words(&a->shell, *arg, &words, a->err);
 		for (char **word = words; rc == 0 && word != NULL && *word != NULL; word++)
 			rc = expose_port_range(a, *word);
 		sw_strv_free(words);
@@ -466,7 +466,7 @@ static int apply_shell(struct apply *a)
 static int apply_onbuild(struct apply *a)
 {
 	json_t *config = bld_state_config(a->state), *list = json_object_get(config, "OnBuild");
-	sw_autofree char *text = bld_instr_trigger(a->instr);
+	sw_autofree char *text = bld_instr_trigger_text(a->instr);
 
 	if (check_utf8(a, text, "its text") < 0)
 		return a->err->code;
@@ -498,7 +498,7 @@ bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char es
 {
 	struct apply a = {.state = s,
 			  .instr = instr,
-			  .shell = {.escape = escape, .get = bld_state_get, .ctx = s},
+			  .shell = {.escape = escape, .get_var = bld_state_get_var, .ctx = s},
 			  .err = err};
 
 	if (appliers[instr->kind] == NULL)

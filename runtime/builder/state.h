@@ -9,10 +9,10 @@
 #include <jansson.h>
 
 struct bld_state {
-	json_t *doc;   /* the image's OCI configuration document */
-	char **layers; /* diff IDs, lowest first; NULL-terminated, or NULL if empty */
-	char **args;   /* NAME=value of ARGs in scope */
-	char **unset;  /* names of variables that are used but not set */
+	json_t *doc;       /* the image's OCI configuration document */
+	char **layers;     /* diff IDs, lowest first; NULL-terminated, or NULL if empty */
+	char **args;       /* NAME=value of ARGs in scope */
+	char **unset_vars; /* names of variables that are used but not set */
 };
 
 /** Starts from an image's configuration or, if that is NULL, from an empty one for `arch`. */
@@ -24,12 +24,12 @@ void bld_state_fini(struct bld_state *s);
 /** Returns the document's "config" object. */
 json_t *bld_state_config(const struct bld_state *s);
 /** Returns a string field of "config", or "" if it is missing. */
-const char *bld_state_text(const struct bld_state *s, const char *key);
+const char *bld_state_config_string(const struct bld_state *s, const char *key);
 /**
  * Looks the name up in the environment, then in the arguments. If it is unset, records the name for
  * a later warning and returns NULL. This function is the `get` callback of struct bld_shell.
  */
-const char *bld_state_get(void *state, const char *name);
+const char *bld_state_get_var(void *state, const char *name);
 /** These set and look up a variable in a NULL-terminated list of NAME=value strings. */
 void bld_env_set(char ***list, const char *name, const char *value);
 const char *bld_env_get(char *const *list, const char *name);

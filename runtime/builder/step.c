@@ -1,6 +1,6 @@
 /*
  * Builds the cache key and layer of a step (one Dockerfile instruction), and emits its output.
- * step_layer is the main function.
+ * step_add_layer is the main function.
  */
 #include "runtime/builder/step.h"
 
@@ -25,7 +25,7 @@ void step_emit_line(struct step *s, const char *line)
 
 	for (size_t k = 0; k < s->build->options->n_secrets; k++) {
 		const struct bld_secret *secret = &s->build->options->secrets[k];
-		size_t n = secret->n;
+		size_t n = secret->size;
 
 		while (n > 0 && ((const char *)secret->data)[n - 1] == '\n')
 			n--;
@@ -35,7 +35,7 @@ void step_emit_line(struct step *s, const char *line)
 		     (match = memmem(match, strlen(match), secret->data, n)) != NULL; match += n)
 			memset(match, '*', n);
 	}
-	build_event(s->build, BLD_EV_LINE, s->vertex, NULL, text, 0);
+	build_event(s->build, BLD_EV_LINE, s->number, NULL, text, 0);
 }
 
 void step_warn(struct step *s, const char *rule, const char *fmt, ...)
@@ -73,17 +73,18 @@ void step_key_add_list(struct step *s, const char *name, char *const *list)
 
 int step_expand_word(struct step *s, const char *text, char **ret)
 {
-	struct bld_shell shell = {.escape = s->escape, .get = bld_state_get, .ctx = s->image};
+	struct bld_shell shell = {
+		.escape = s->escape, .get_var = bld_state_get_var, .ctx = s->image};
 
-	return bld_shell_word(&shell, text, ret, s->err);
+	return bld_shell_expand(&shell, text, ret, s->err);
 }
 
 void step_begin(struct step *s, enum bld_event_kind kind)
 {
 	pthread_mutex_lock(&s->build->lock);
-	s->vertex = ++s->build->vertex;
+	s->number = ++s->build->last_step_number;
 	pthread_mutex_unlock(&s->build->lock);
-	build_event(s->build, kind, s->vertex, s->name, NULL, 0);
+	build_event(s->build, kind, s->number, s->name, NULL, 0);
 }
 
 /*
@@ -103,7 +104,7 @@ const char *step_created_at(const struct step *s)
 static void record_held_layer(struct build *b, const char *diff_id)
 {
 	pthread_mutex_lock(&b->lock);
-	b->held = sw_strv_add(b->held, diff_id);
+	b->held_layers = sw_strv_add(b->held_layers, diff_id);
 	pthread_mutex_unlock(&b->lock);
 }
 
@@ -111,16 +112,16 @@ static void record_held_layer(struct build *b, const char *diff_id)
 static void acquire_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
-	while (b->slots == 0)
+	while (b->free_slots == 0)
 		pthread_cond_wait(&b->changed, &b->lock);
-	b->slots--;
+	b->free_slots--;
 	pthread_mutex_unlock(&b->lock);
 }
 
 static void release_step_slot(struct build *b)
 {
 	pthread_mutex_lock(&b->lock);
-	b->slots++;
+	b->free_slots++;
 	pthread_cond_broadcast(&b->changed);
 	pthread_mutex_unlock(&b->lock);
 }
@@ -150,7 +151,7 @@ static int build_layer(struct step *s, bool from_scratch,
 {
 	sw_autofree char *upper = NULL;
 	struct bld_root root;
-	int rc = bld_root_open(s->build->host->store, s->build->mounts,
+	int rc = bld_root_open(s->build->host->store, s->build->mounts_dir,
 			       from_scratch ? NULL : s->image->layers, true, &root, s->err);
 
 	if (rc < 0)
@@ -171,18 +172,18 @@ static void set_created_time(struct step *s, const char *diff_id)
 	char text[32];
 
 	if (s->build->created[0] == 0 && diff_id != NULL &&
-	    img_store_layer(s->build->host->store, diff_id, &dir, NULL, &ignored) == 0 &&
+	    img_store_layer_info(s->build->host->store, diff_id, &dir, NULL, &ignored) == 0 &&
 	    stat(dir, &st) == 0)
 		json_object_set_new(s->image->doc, "created",
 				    json_string(sw_time_rfc3339(st.st_mtime * 1000, text)));
 }
 
-int step_layer(struct step *s, bool from_scratch, const char *created_by,
-	       int (*work)(struct step *s, struct bld_root *root, void *arg), void *arg)
+int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
+		   int (*work)(struct step *s, struct bld_root *root, void *arg), void *arg)
 {
 	struct img_store *store = s->build->host->store;
 	sw_autofree char *diff_id = NULL;
-	char key[SW_SHA256_HEX];
+	char key[SW_SHA256_HEX_SIZE];
 	struct sw_error ignored;
 	uint64_t start_ms = sw_mono_ms();
 	int rc;
@@ -209,11 +210,11 @@ int step_layer(struct step *s, bool from_scratch, const char *created_by,
 	if (rc == 0)
 		rc = img_store_step_add(store, key, diff_id, s->err);
 	if (rc < 0) {
-		build_event(s->build, BLD_EV_FAILED, s->vertex, NULL, s->err->msg,
+		build_event(s->build, BLD_EV_FAILED, s->number, NULL, s->err->msg,
 			    sw_mono_ms() - start_ms);
 		return rc;
 	}
-	build_event(s->build, BLD_EV_DONE, s->vertex, NULL, NULL, sw_mono_ms() - start_ms);
+	build_event(s->build, BLD_EV_DONE, s->number, NULL, NULL, sw_mono_ms() - start_ms);
 	set_created_time(s, diff_id);
 	bld_state_add_step(s->image, created_by, step_created_at(s), diff_id);
 	return 0;

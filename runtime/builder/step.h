@@ -1,7 +1,7 @@
 /**
  * A step executes one instruction of a Dockerfile. An instruction that may change files first adds
- * everything that its result depends on to its cache key, then calls step_layer, which takes the
- * layer from the cache or builds it.
+ * everything that its result depends on to its cache key, then calls step_add_layer, which takes
+ * the layer from the cache or builds it.
  */
 #pragma once
 
@@ -21,7 +21,7 @@ struct step {
 	struct bld_state *image; /* the stage's image so far, which the step updates */
 	const struct bld_instr *instr;
 	char escape;       /* the Dockerfile's escape character */
-	unsigned vertex;   /* the step's number in events */
+	unsigned number;   /* the step's number in events */
 	char *name;        /* for the progress display, such as "[build 2/5] RUN make" */
 	struct sw_buf key; /* its digest is the cache key */
 	struct sw_error *err;
@@ -50,9 +50,9 @@ const char *step_created_at(const struct step *s);
  * (or an empty root, with `from_scratch`), packs what it wrote as a layer, and adds that to the
  * cache. Then adds the layer to the image, with `created_by` as the text of its history entry.
  */
-int step_layer(struct step *s, bool from_scratch, const char *created_by,
-	       int (*work)(struct step *s, struct bld_root *root, void *arg),
-	       void *arg) SW_MUST_CHECK;
+int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
+		   int (*work)(struct step *s, struct bld_root *root, void *arg),
+		   void *arg) SW_MUST_CHECK;
 
 /* These execute the instructions that may change files. */
 int step_copy(struct step *s) SW_MUST_CHECK;    /* step_copy.c: ADD, COPY */

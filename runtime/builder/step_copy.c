@@ -59,12 +59,12 @@ static void copy_fini(struct copy *c)
 
 static bool is_url(const char *s)
 {
-	return sw_after(s, "http://") != NULL || sw_after(s, "https://") != NULL;
+	return sw_skip_prefix(s, "http://") != NULL || sw_skip_prefix(s, "https://") != NULL;
 }
 
 static bool is_git_url(const char *s)
 {
-	return sw_after(s, "git@") != NULL || sw_after(s, "git://") != NULL ||
+	return sw_skip_prefix(s, "git@") != NULL || sw_skip_prefix(s, "git://") != NULL ||
 	       (is_url(s) && (sw_ends_with(s, ".git") || strstr(s, ".git#") != NULL));
 }
 
@@ -72,13 +72,15 @@ static bool is_git_url(const char *s)
 
 static int add_heredoc(struct step *s, struct copy *c, const struct bld_heredoc *h)
 {
-	struct bld_shell shell = {
-		.escape = s->escape, .no_quotes = true, .get = bld_state_get, .ctx = s->image};
+	struct bld_shell shell = {.escape = s->escape,
+				  .literal_quotes = true,
+				  .get_var = bld_state_get_var,
+				  .ctx = s->image};
 	sw_autofree char *text = NULL;
 	int rc = 0;
 
 	if (h->expand)
-		rc = bld_shell_word(&shell, h->text, &text, s->err);
+		rc = bld_shell_expand(&shell, h->text, &text, s->err);
 	if (rc == 0) {
 		c->heredocs = sw_strv_add(c->heredocs, h->name);
 		c->heredocs = sw_strv_add(c->heredocs, text != NULL ? text : h->text);
@@ -147,8 +149,8 @@ static int parse_excludes(struct step *s, struct copy *c)
 	const char *value;
 	int rc = 0;
 
-	for (size_t k = 0; rc == 0 && (value = bld_instr_list(s->instr, BLD_F_EXCLUDE, k)) != NULL;
-	     k++) {
+	for (size_t k = 0;
+	     rc == 0 && (value = bld_instr_flag_at(s->instr, BLD_F_EXCLUDE, k)) != NULL; k++) {
 		sw_autofree char *word = NULL;
 
 		rc = step_expand_word(s, value, &word);
@@ -184,9 +186,9 @@ static int parse_instruction(struct step *s, struct copy *c)
 		rc = step_expand_word(s, from != NULL ? from : "", &name);
 	if (rc == 0 && from != NULL && *name == 0)
 		rc = sw_fail(s->err, SW_EINVAL, "COPY --from needs a value");
-	c->parents = bld_instr_has_flag(s->instr, BLD_F_PARENTS);
+	c->parents = bld_instr_flag_is_true(s->instr, BLD_F_PARENTS);
 	c->unpack = s->instr->kind == BLD_ADD && (s->instr->flag[BLD_F_UNPACK] == NULL ||
-						  bld_instr_has_flag(s->instr, BLD_F_UNPACK));
+						  bld_instr_flag_is_true(s->instr, BLD_F_UNPACK));
 	if (rc == 0)
 		rc = source_find(s, name, &c->src);
 	return rc;
@@ -208,7 +210,7 @@ static char *url_file_name(const char *url)
 static int verify_checksum(struct step *s, const struct download *download, const char *url)
 {
 	const char *checksum = s->instr->flag[BLD_F_CHECKSUM];
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	sw_autofree char *word = NULL;
 	int rc;
 
@@ -233,7 +235,7 @@ static int fetch_urls(struct step *s, struct copy *c)
 	int rc = 0;
 
 	for (char **url = c->urls; rc == 0 && url != NULL && *url != NULL; url++) {
-		char hex[SW_SHA256_HEX];
+		char hex[SW_SHA256_HEX_SIZE];
 		struct download download = {.name = url_file_name(*url)};
 
 		if (download.name == NULL && sw_ends_with(c->dest, "/"))
@@ -356,7 +358,7 @@ static int copy_sources(struct step *s, struct copy *c, const struct bld_copy *c
 
 	for (char **pattern = c->patterns; rc == 0 && pattern != NULL && *pattern != NULL;
 	     pattern++) {
-		char **matches = bld_copy_match(copy->from, *pattern);
+		char **matches = bld_copy_find_matches(copy->from, *pattern);
 
 		if (matches == NULL)
 			rc = sw_fail(s->err, SW_ENOTFOUND, "\"%s\": not found", *pattern);
@@ -392,7 +394,7 @@ static int copy_in_root(struct step *s, struct bld_root *root, void *arg)
 				.set_owner = c->owner != NULL,
 				.mode = c->mode,
 				.epoch = s->build->options->epoch,
-				.times = c->src.context,
+				.mtime_source = c->src.context,
 				.exclude = c->exclude,
 				.cancel = s->build->host->cancel};
 	int rc = 0;
@@ -451,8 +453,9 @@ int step_copy(struct step *s)
 		rc = fill_cache_key(s, &c);
 	/* --link builds on an empty root, unless --chown needs the image's /etc/passwd. */
 	if (rc == 0)
-		rc = step_layer(s, bld_instr_has_flag(s->instr, BLD_F_LINK) && c.owner == NULL,
-				s->instr->node->original, copy_in_root, &c);
+		rc = step_add_layer(s,
+				    bld_instr_flag_is_true(s->instr, BLD_F_LINK) && c.owner == NULL,
+				    s->instr->node->original, copy_in_root, &c);
 	copy_fini(&c);
 	return rc;
 }
@@ -462,7 +465,7 @@ int step_copy(struct step *s)
 /* `arg` is the folder's path. */
 static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 {
-	const char *user = bld_state_text(s->image, "User");
+	const char *user = bld_state_config_string(s->image, "User");
 	uid_t uid = 0;
 	gid_t gid = 0;
 	int fd = -1, rc = 0;
@@ -494,8 +497,8 @@ int step_workdir(struct step *s)
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
 	step_key_add(s, "kind", "WORKDIR");
 	step_key_add(s, "path", path);
-	step_key_add(s, "user", bld_state_text(s->image, "User"));
+	step_key_add(s, "user", bld_state_config_string(s->image, "User"));
 	step_key_add(s, "epoch", epoch);
 	json_object_set_new(bld_state_config(s->image), "WorkingDir", json_string(path));
-	return step_layer(s, false, s->instr->node->original, create_workdir, path);
+	return step_add_layer(s, false, s->instr->node->original, create_workdir, path);
 }

@@ -39,15 +39,15 @@ static void build_command(struct run *r)
 	struct sw_buf command = SW_BUF_INIT(BLD_FILE_MAX * 2);
 	bool is_bare;
 
-	if (node->json) {
+	if (node->is_json) {
 		for (char **arg = node->args; arg != NULL && *arg != NULL; arg++)
 			r->argv = sw_strv_add(r->argv, *arg);
 		return;
 	}
 	r->argv = bld_state_shell(s->image);
-	is_bare = node->n_heredocs == 1 && sw_after(node->args[0], "<<") != NULL &&
+	is_bare = node->n_heredocs == 1 && sw_skip_prefix(node->args[0], "<<") != NULL &&
 		  strpbrk(node->args[0], " \t;|&>") == NULL;
-	if (is_bare && sw_after(node->heredocs[0].text, "#!") != NULL) {
+	if (is_bare && sw_skip_prefix(node->heredocs[0].text, "#!") != NULL) {
 		sw_strv_free(r->argv);
 		r->argv = sw_strv_add(NULL, "/dev/pipes/script");
 		r->script = sw_strdup(node->heredocs[0].text);
@@ -122,11 +122,11 @@ static int fill_cache_key(struct run *r)
 	step_key_add_list(s, "environment", r->env);
 	step_key_add(s, "script", r->script != NULL ? r->script : "");
 	step_key_add(s, "folder", bld_state_workdir(s->image));
-	step_key_add(s, "user", bld_state_text(s->image, "User"));
+	step_key_add(s, "user", bld_state_config_string(s->image, "User"));
 	step_key_add(s, "network", r->network);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
 	step_key_add(s, "epoch", epoch);
-	return run_mounts_key(r);
+	return run_mounts_add_to_key(r);
 }
 
 /* ---- running ---- */
@@ -191,7 +191,7 @@ static void delete_container(const char *runtime, const char *run_dir, const cha
 
 	if (!sw_path_exists(container_dir))
 		return;
-	(void)!rt_run(argv, DELETE_TIMEOUT_MS, out, sizeof out, &exit_code, &ignored);
+	(void)!rt_run_program(argv, DELETE_TIMEOUT_MS, out, sizeof out, &exit_code, &ignored);
 }
 
 /*
@@ -219,7 +219,7 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 			if (n > 0)
 				append_output(r, output, buf, (size_t)n);
 		}
-		if (sw_child_ended(pid, &status)) {
+		if (sw_child_try_wait(pid, &status)) {
 			/* The pipe may still hold output. */
 			fcntl(fd, F_SETFL, O_NONBLOCK);
 			while ((n = read(fd, buf, sizeof buf)) > 0)
@@ -302,7 +302,7 @@ static int run_in_root(struct step *s, struct bld_root *root, void *arg)
 		rc = run_bundle_write(r, root);
 	if (rc == 0)
 		rc = run_process(r);
-	run_mounts_undo(r, root);
+	run_mounts_release(r, root);
 	(void)!sw_remove_tree(r->bundle, &ignored);
 	return rc;
 }
@@ -333,7 +333,7 @@ int step_run(struct step *s)
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
 	rc = select_network(&r);
 	if (rc == 0)
-		rc = run_mounts_read(&r);
+		rc = run_mounts_parse(&r);
 	if (rc == 0)
 		rc = fill_cache_key(&r);
 	for (char **proxy = proxies; rc == 0 && proxy != NULL && *proxy != NULL; proxy++) {
@@ -346,7 +346,7 @@ int step_run(struct step *s)
 		bld_env_set(&r.env, "SOURCE_DATE_EPOCH", epoch);
 	created_by = sw_asprintf("RUN %s", r.argv[sw_strv_len(r.argv) - 1]);
 	if (rc == 0)
-		rc = step_layer(s, false, created_by, run_in_root, &r);
+		rc = step_add_layer(s, false, created_by, run_in_root, &r);
 	free(created_by);
 	sw_strv_free(proxies);
 	run_fini(&r);

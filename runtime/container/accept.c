@@ -28,7 +28,7 @@ unsigned rt_parse_accept_queue_length(FILE *tcp)
 /*
  * The file has one "Tcp:" line with names and another with values. PassiveOpens is the sixth value.
  */
-uint64_t rt_parse_accepted(FILE *snmp)
+uint64_t rt_parse_accepted_count(FILE *snmp)
 {
 	char line[LINE_MAX_LEN];
 	uint64_t n;
@@ -47,14 +47,14 @@ static FILE *open_proc_net(pid_t pid, const char *name)
 	return fopen(path, "re");
 }
 
-uint64_t rt_accepted(pid_t pid)
+uint64_t rt_accepted_count(pid_t pid)
 {
 	FILE *f = open_proc_net(pid, "snmp");
 	uint64_t n;
 
 	if (f == NULL)
 		return 0;
-	n = rt_parse_accepted(f);
+	n = rt_parse_accepted_count(f);
 	fclose(f);
 	return n;
 }

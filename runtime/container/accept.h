@@ -18,8 +18,8 @@ unsigned rt_accept_queue_length(pid_t pid);
  * The total number of incoming TCP connections so far in the network namespace of process `pid`,
  * including any that are still queued. Returns 0 if the number can't be read.
  */
-uint64_t rt_accepted(pid_t pid);
+uint64_t rt_accepted_count(pid_t pid);
 
 /** These compute the same counts from the contents of /proc/net/tcp and /proc/net/snmp. */
 unsigned rt_parse_accept_queue_length(FILE *tcp);
-uint64_t rt_parse_accepted(FILE *snmp);
+uint64_t rt_parse_accepted_count(FILE *snmp);

@@ -111,8 +111,8 @@ uint64_t rt_host_caps(void)
 	return mask;
 }
 
-int rt_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop, bool privileged,
-	    uint64_t host_caps, json_t **ret, struct sw_error *err)
+int rt_resolve_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop,
+		    bool privileged, uint64_t host_caps, json_t **ret, struct sw_error *err)
 {
 	bool enabled[SW_COUNT(caps)];
 	json_t *list;

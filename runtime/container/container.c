@@ -52,12 +52,12 @@ bool rt_kill_remaining(const struct rt_container *c, int pid_fd)
 
 static void mark_exited(struct rt_container *c)
 {
-	rt_record_exit(c->dir, &c->record, &c->exit);
+	rt_record_read_exit(c->dir, &c->record, &c->exit);
 	c->state = c->state == RT_REMOVING ? RT_REMOVING : RT_EXITED;
 	c->pid = 0;
 	sw_close_p(&c->pid_fd);
 	c->pid_fd = -1;
-	sw_timer_stop(&c->grace);
+	sw_timer_stop(&c->stop_timer);
 }
 
 /*
@@ -66,12 +66,13 @@ static void mark_exited(struct rt_container *c)
  */
 static void finish_exit(struct rt_container *c)
 {
-	c->ending = rt_kill_remaining(c, c->pid_fd);
-	if (c->ending) {
+	c->killing_remaining = rt_kill_remaining(c, c->pid_fd);
+	if (c->killing_remaining) {
 		/* A process that waits for a file server can take a long time to exit. */
-		c->poll_ms = c->poll_ms == 0 ? RT_POLL_MS : c->poll_ms * 2;
-		c->poll_ms = c->poll_ms < RT_POLL_MAX_MS ? c->poll_ms : RT_POLL_MAX_MS;
-		sw_timer_set(&c->grace, c->poll_ms);
+		c->poll_delay_ms = c->poll_delay_ms == 0 ? RT_POLL_MS : c->poll_delay_ms * 2;
+		c->poll_delay_ms =
+			c->poll_delay_ms < RT_POLL_MAX_MS ? c->poll_delay_ms : RT_POLL_MAX_MS;
+		sw_timer_set(&c->stop_timer, c->poll_delay_ms);
 		return;
 	}
 	mark_exited(c);
@@ -94,7 +95,7 @@ static void shim_on_end(struct sw_child *shim, int status)
 
 static void watch_shim(struct rt_container *c)
 {
-	pid_t pid = rt_record_pid(c->dir, "shim.pid");
+	pid_t pid = rt_read_pid_file(c->dir, "shim.pid");
 
 	(void)!sw_child_watch(&c->shim, c->rt->loop, &c->closer, pid, shim_on_end);
 }
@@ -114,17 +115,17 @@ static void container_on_closed(struct sw_closer *closer)
 	sw_close_p(&c->pid_fd);
 	rt_record_fini(&c->record);
 	free(c->dir);
-	free(c->files);
-	free(c->log);
+	free(c->files_dir);
+	free(c->log_path);
 	free(c);
 }
 
 static void forget_container(struct rt_container *c)
 {
 	sw_strmap_remove(&c->rt->containers, c->record.id);
-	if (c->record.image != NULL)
-		img_store_unpin(c->rt->images, c->record.image);
-	sw_timer_close(&c->grace);
+	if (c->record.image_id != NULL)
+		img_store_unpin(c->rt->images, c->record.image_id);
+	sw_timer_close(&c->stop_timer);
 	sw_closer_close(&c->closer, container_on_closed);
 }
 
@@ -164,21 +165,21 @@ static void container_on_op_ended(struct rt_op *op)
 
 static void begin_op(struct rt_container *c, enum rt_op_kind kind, rt_done done, void *ctx)
 {
-	rt_op_begin((struct rt_op){.kind = kind,
-				   .container = c,
-				   .done = done,
-				   .ctx = ctx,
-				   .ended = container_on_op_ended});
+	rt_op_enqueue((struct rt_op){.kind = kind,
+				     .container = c,
+				     .done = done,
+				     .ctx = ctx,
+				     .on_ended = container_on_op_ended});
 }
 
 /* ---- the API ---- */
 
 static void container_on_stop_timer(struct sw_timer *t)
 {
-	struct rt_container *c = container_of(t, struct rt_container, grace);
+	struct rt_container *c = container_of(t, struct rt_container, stop_timer);
 	struct sw_error ignored;
 
-	if (c->ending)
+	if (c->killing_remaining)
 		finish_exit(c);
 	else
 		(void)!rt_kill(c, SIGKILL, &ignored);
@@ -191,10 +192,10 @@ static struct rt_container *container_new(struct rt *rt, const char *id)
 	c->rt = rt;
 	c->record.id = sw_strdup(id);
 	c->dir = sw_asprintf("%s/containers/%s", rt->state_dir, id);
-	c->files = sw_asprintf("%s/%s", rt->files_dir, id);
-	c->log = sw_asprintf("%s/log/log", c->dir);
+	c->files_dir = sw_asprintf("%s/%s", rt->files_dir, id);
+	c->log_path = sw_asprintf("%s/log/log", c->dir);
 	c->pid_fd = c->lock_fd = -1;
-	sw_timer_init(&c->grace, rt->loop, &c->closer, container_on_stop_timer);
+	sw_timer_init(&c->stop_timer, rt->loop, &c->closer, container_on_stop_timer);
 	sw_strmap_set(&rt->containers, id, c);
 	return c;
 }
@@ -223,17 +224,17 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	if (sw_strmap_has(&rt->containers, spec->id))
 		return sw_fail(err, SW_EEXIST, "container %s already exists", spec->id);
 	c = container_new(rt, spec->id);
-	rc = rt_record_from(&c->record, spec, rt->log_max_size, rt->log_max_files, err);
+	rc = rt_record_from_spec(&c->record, spec, rt->log_max_size, rt->log_max_files, err);
 	if (rc < 0) {
 		forget_container(c);
 		return rc;
 	}
-	rt_op_begin((struct rt_op){.kind = RT_OP_CREATE,
-				   .container = c,
-				   .done = done,
-				   .ctx = ctx,
-				   .ended = container_on_op_ended,
-				   .spec = *spec});
+	rt_op_enqueue((struct rt_op){.kind = RT_OP_CREATE,
+				     .container = c,
+				     .done = done,
+				     .ctx = ctx,
+				     .on_ended = container_on_op_ended,
+				     .spec = *spec});
 	*ret = c;
 	return 0;
 }
@@ -287,12 +288,12 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 	int64_t delay_ms = grace_ms >= 0 ? grace_ms : c->record.grace_ms;
 	struct sw_error ignored;
 
-	if (c->pid_fd < 0 || c->ending)
+	if (c->pid_fd < 0 || c->killing_remaining)
 		return;
 	if (signal == 0)
 		signal = c->record.stop_signal != 0 ? c->record.stop_signal : SIGTERM;
 	(void)!rt_kill(c, delay_ms == 0 ? SIGKILL : signal, &ignored);
-	sw_timer_set(&c->grace, (uint64_t)delay_ms);
+	sw_timer_set(&c->stop_timer, (uint64_t)delay_ms);
 }
 
 struct rt_container *rt_find(struct rt *rt, const char *id)
@@ -330,12 +331,12 @@ pid_t rt_pid(const struct rt_container *c)
 
 const char *rt_log_path(const struct rt_container *c)
 {
-	return c->log;
+	return c->log_path;
 }
 
 const char *rt_image_id(const struct rt_container *c)
 {
-	return c->record.image;
+	return c->record.image_id;
 }
 
 const struct rt_health *rt_health(const struct rt_container *c)
@@ -346,7 +347,7 @@ const struct rt_health *rt_health(const struct rt_container *c)
 const char *rt_label(const struct rt_container *c, const char *key)
 {
 	for (char **label = c->record.labels; label != NULL && *label != NULL; label++) {
-		const char *rest = sw_after(*label, key);
+		const char *rest = sw_skip_prefix(*label, key);
 
 		if (rest != NULL && *rest == '=')
 			return rest + 1;
@@ -356,7 +357,7 @@ const char *rt_label(const struct rt_container *c, const char *key)
 
 const char *rt_activity(const struct rt_container *c)
 {
-	return c->ending ? "killing its remaining processes" : c->activity;
+	return c->killing_remaining ? "killing its remaining processes" : c->activity;
 }
 
 bool rt_is_mounting(const struct rt_container *c)
@@ -377,7 +378,7 @@ void rt_set_ctx(struct rt_container *c, void *ctx)
 int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error *err)
 {
 	char *argv[] = {(char *)runtime, (char *)"--version", NULL};
-	int code, rc = rt_run(argv, /* timeout_ms */ 10000, buf, n, &code, err);
+	int code, rc = rt_run_program(argv, /* timeout_ms */ 10000, buf, n, &code, err);
 
 	if (rc == 0 && code != 0)
 		rc = sw_fail(err, SW_EPRECOND, "%s --version ended with status %d", runtime, code);
@@ -398,8 +399,8 @@ static void adopt_container(struct rt *rt, const char *id)
 
 	if (rt_record_load(c->dir, &c->record, &err) < 0)
 		snprintf(c->exit.reason, sizeof c->exit.reason, "%.190s", err.msg);
-	if (c->record.image != NULL)
-		img_store_pin(rt->images, c->record.image);
+	if (c->record.image_id != NULL)
+		img_store_pin(rt->images, c->record.image_id);
 	for (volume = c->record.volumes; volume != NULL && *volume != NULL; volume++)
 		vol_hold(rt->volumes, *volume, id);
 	/*
@@ -408,13 +409,13 @@ static void adopt_container(struct rt *rt, const char *id)
 	if (sw_lock_file(lock_path, &fd, &err) == 0) {
 		close(fd);
 		c->state = RT_EXITED;
-		rt_record_exit(c->dir, &c->record, &c->exit);
+		rt_record_read_exit(c->dir, &c->record, &c->exit);
 		c->exit_unreported = true;
 		return;
 	}
 	watch_shim(c);
-	open_first_process(c, rt_record_pid(c->dir, "pid"));
-	c->state = c->pid > 0 && rt_record_started(c->pid) ? RT_RUNNING : RT_CREATED;
+	open_first_process(c, rt_read_pid_file(c->dir, "pid"));
+	c->state = c->pid > 0 && rt_command_has_started(c->pid) ? RT_RUNNING : RT_CREATED;
 }
 
 /*
@@ -433,7 +434,7 @@ static void hold_anonymous_volumes(struct rt *rt, char *const *volumes)
 
 static void rt_on_report_exits(struct sw_later *l)
 {
-	struct rt *rt = container_of(l, struct rt, ended_later);
+	struct rt *rt = container_of(l, struct rt, report_exits);
 
 	for (struct rt_container *c = rt_next(rt, NULL), *next; c != NULL; c = next) {
 		next = rt_next(rt, c);
@@ -448,7 +449,7 @@ static bool accepts_compiled_seccomp(const char *runtime)
 {
 	const char *slash = strrchr(runtime, '/');
 
-	return sw_after(slash != NULL ? slash + 1 : runtime, "crun") != NULL;
+	return sw_skip_prefix(slash != NULL ? slash + 1 : runtime, "crun") != NULL;
 }
 
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
@@ -476,16 +477,16 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	rt->on_exit = options->on_exit;
 	rt->images = images;
 	rt->volumes = volumes;
-	rt_lanes_open(rt);
+	rt_lanes_init(rt);
 	sw_list_init(&rt->processes);
-	sw_later_init(&rt->ended_later, loop, NULL, rt_on_report_exits);
-	rc = rt_processes_clear(rt, err);
+	sw_later_init(&rt->report_exits, loop, NULL, rt_on_report_exits);
+	rc = rt_processes_clean_up(rt, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(containers_dir, 0700, err);
 	if (rc == 0)
 		rc = sw_mkdir_p(rt->runtime_root, 0700, err);
 	if (rc == 0)
-		rc = rt_files_dir(rt->files_dir, err);
+		rc = rt_ensure_tmpfs(rt->files_dir, err);
 	if (rc == 0)
 		rc = vol_list(volumes, &volume_names, err);
 	if (rc == 0)
@@ -501,7 +502,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 		adopt_container(rt, *id);
 	hold_anonymous_volumes(rt, volume_names);
 	sw_strv_free(ids);
-	sw_later_call(&rt->ended_later);
+	sw_later_schedule(&rt->report_exits);
 	*ret = rt;
 	return 0;
 }

@@ -52,7 +52,7 @@ struct rt_options {
 struct rt_file {          /* a secret or config: on tmpfs, read-only in the container */
 	const char *path; /* absolute */
 	const void *data;
-	size_t n;
+	size_t size;
 	uint32_t uid, gid, mode;
 };
 

@@ -13,8 +13,8 @@ enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANES };
 
 /** A queue of blocking operations, of which a limited number run at once, each on a thread. */
 struct rt_lane {
-	struct sw_list queue; /* list of struct rt_op */
-	unsigned busy, slots; /* counts of operations */
+	struct sw_list queue;            /* list of struct rt_op */
+	unsigned n_running, max_running; /* counts of operations */
 };
 
 struct rt {
@@ -38,14 +38,14 @@ struct rt {
 	struct rt_lane lanes[RT_LANES];
 	struct sw_list processes; /* list of struct rt_process */
 	unsigned n_processes;
-	struct sw_later ended_later; /* reports the exits that rt_open has found */
+	struct sw_later report_exits; /* reports the exits that rt_open has found */
 };
 
 struct rt_container {
 	struct rt *rt;
 	struct rt_record record; /* the part that is also on disk */
-	char *dir, *log;         /* its folder and its log file */
-	char *files;             /* the folder of its secrets and configs */
+	char *dir, *log_path;    /* its folder and its log file */
+	char *files_dir;         /* the folder of its secrets and configs */
 	enum rt_state state;
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */
@@ -53,12 +53,12 @@ struct rt_container {
 	int pid_fd;
 	int lock_fd; /* its lock file, held during creation and then by the shim */
 	struct sw_child shim;
-	struct sw_timer grace;   /* sends SIGKILL, or polls for remaining processes */
-	struct sw_closer closer; /* counts the handles above */
-	bool ending;             /* the shim has exited, but processes are still alive */
-	uint64_t poll_ms;        /* delay until the next check for those processes */
-	const char *activity;    /* see rt_activity */
-	bool mounting;           /* see rt_is_mounting */
+	struct sw_timer stop_timer; /* sends SIGKILL, or polls for remaining processes */
+	struct sw_closer closer;    /* counts the handles above */
+	bool killing_remaining;     /* the shim has exited, but processes are still alive */
+	uint64_t poll_delay_ms;     /* delay until the next check for those processes */
+	const char *activity;       /* see rt_activity */
+	bool mounting;              /* see rt_is_mounting */
 	void *ctx;
 };
 
@@ -66,7 +66,7 @@ struct rt_container {
 char *rt_container_path(const struct rt_container *c, const char *name);
 
 /* How long killed processes may take to exit, and the shortest and longest delay between checks. */
-enum { RT_END_MS = 10000, RT_POLL_MS = 20, RT_POLL_MAX_MS = 1000 };
+enum { RT_KILL_TIMEOUT_MS = 10000, RT_POLL_MS = 20, RT_POLL_MAX_MS = 1000 };
 /**
  * Kills the container's remaining processes. Returns false if there are none. A helper thread must
  * pass a duplicate of c->pid_fd, because the loop may close the original at any time, and its
@@ -84,9 +84,9 @@ struct rt_op {
 	struct rt_container *container;
 	rt_done done; /* the API caller's callback */
 	void *ctx;
-	struct rt_spec spec; /* for RT_OP_CREATE; rt_op_begin copies it */
+	struct rt_spec spec; /* for RT_OP_CREATE; rt_op_enqueue copies it */
 	/** Called on the loop when the operation has ended, before it is freed. It calls `done`. */
-	void (*ended)(struct rt_op *op);
+	void (*on_ended)(struct rt_op *op);
 	/* results */
 	int rc;
 	struct sw_error err;
@@ -99,12 +99,12 @@ struct rt_op {
 	unsigned stage; /* index of the operation's current stage */
 };
 
-void rt_lanes_open(struct rt *rt);
+void rt_lanes_init(struct rt *rt);
 /** Queues a copy of `op`. */
-void rt_op_begin(struct rt_op op);
+void rt_op_enqueue(struct rt_op op);
 void rt_op_free(struct rt_op *op);
 
 /* ---- process.c ---- */
 
 /** Part of rt_open: kills commands that a killed agent left behind, and removes their folders. */
-int rt_processes_clear(struct rt *rt, struct sw_error *err) SW_MUST_CHECK;
+int rt_processes_clean_up(struct rt *rt, struct sw_error *err) SW_MUST_CHECK;

@@ -50,8 +50,8 @@ static bool collect_output(int fd, uint64_t deadline_ms, char *out, size_t out_s
 	}
 }
 
-int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size, int *ret_code,
-	   struct sw_error *err)
+int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size,
+		   int *ret_code, struct sw_error *err)
 {
 	int fds[2], status, rc;
 	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
@@ -103,13 +103,13 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_erro
 	if (rc < 0)
 		return rc;
 	reply[strcspn(reply, "\n")] = 0;
-	text = sw_after(reply, "ok ");
+	text = sw_skip_prefix(reply, "ok ");
 	if (text != NULL && sw_parse_u64(text, INT32_MAX, &pid)) {
 		*ret_pid = (pid_t)pid;
 		return 0;
 	}
 	(void)sw_child_wait(shim_pid);
-	text = sw_after(reply, "err ");
+	text = sw_skip_prefix(reply, "err ");
 	if (text == NULL)
 		return sw_fail(err, SW_EIO, "swarm-shim died before the container was created");
 	return sw_fail(err, SW_EPRECOND, "create: %s", rt_clean_message((char *)text));
@@ -138,7 +138,7 @@ char *rt_clean_message(char *msg)
 	return msg;
 }
 
-const char *rt_apparmor(void)
+const char *rt_apparmor_profile(void)
 {
 	static const char profile[] = "docker-default";
 	FILE *f = fopen("/sys/kernel/security/apparmor/profiles", "re");
@@ -146,7 +146,7 @@ const char *rt_apparmor(void)
 	bool found = false;
 
 	while (f != NULL && !found && fgets(line, sizeof line, f) != NULL) {
-		const char *rest = sw_after(line, profile);
+		const char *rest = sw_skip_prefix(line, profile);
 
 		found = rest != NULL && *rest == ' ';
 	}
@@ -162,7 +162,7 @@ uint64_t rt_host_file_limit(void)
 	return getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_max : 1024;
 }
 
-bool rt_cgroup_v2(void)
+bool rt_has_cgroup_v2(void)
 {
 	return sw_path_exists("/sys/fs/cgroup/cgroup.controllers");
 }
@@ -199,7 +199,7 @@ char *rt_cgroup_parse(char *text, bool v2, const char *controller)
 	return NULL;
 }
 
-char *rt_cgroup(pid_t pid, const char *controller)
+char *rt_cgroup_path(pid_t pid, const char *controller)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/cgroup", (int)pid);
 	sw_autofree char *text = NULL;
@@ -207,7 +207,7 @@ char *rt_cgroup(pid_t pid, const char *controller)
 
 	if (sw_read_file(path, 65536, &text, NULL, &ignored) < 0)
 		return NULL;
-	return rt_cgroup_parse(text, rt_cgroup_v2(), controller);
+	return rt_cgroup_parse(text, rt_has_cgroup_v2(), controller);
 }
 
 static bool kill_cgroup_procs(const char *folder)
@@ -250,7 +250,7 @@ bool rt_cgroup_kill(const char *folder)
 	return kill_cgroup_tree(folder, CGROUP_DEPTH_MAX);
 }
 
-uint64_t rt_cgroup_ooms(const char *folder)
+uint64_t rt_cgroup_oom_kills(const char *folder)
 {
 	static const char *const files[] = {"memory.events", "memory.oom_control"}; /* v2, v1 */
 

@@ -14,8 +14,8 @@
  * Runs argv until it exits. On a timeout, kills it and sets *ret_code to -1. `out` receives the
  * first bytes of stdout and stderr, NUL-terminated.
  */
-int rt_run(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size, int *ret_code,
-	   struct sw_error *err) SW_MUST_CHECK;
+int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size,
+		   int *ret_code, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Starts the shim and waits until the container has been created. The shim inherits lock_fd.
@@ -31,19 +31,19 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid,
 char *rt_clean_message(char *msg);
 
 /** The name of Docker's AppArmor profile if this host has loaded it, else NULL. */
-const char *rt_apparmor(void);
+const char *rt_apparmor_profile(void);
 
 /** The highest limit on open files that a container can get: the hard limit of this process. */
 uint64_t rt_host_file_limit(void);
 
 /** Whether this host uses the unified cgroup v2 hierarchy. */
-bool rt_cgroup_v2(void);
+bool rt_has_cgroup_v2(void);
 /**
  * The folder of the process's cgroup for a controller such as "memory", or NULL if there is none.
  * The caller frees the result.
  */
-char *rt_cgroup(pid_t pid, const char *controller);
-/** Like rt_cgroup, but parses the contents of /proc/PID/cgroup. `text` is modified. */
+char *rt_cgroup_path(pid_t pid, const char *controller);
+/** Like rt_cgroup_path, but parses the contents of /proc/PID/cgroup. `text` is modified. */
 char *rt_cgroup_parse(char *text, bool v2, const char *controller);
 /**
  * Sends SIGKILL to every process in the cgroup and its descendants. Returns false if there were
@@ -54,4 +54,4 @@ bool rt_cgroup_kill(const char *folder);
  * The number of processes that the kernel has killed in the cgroup for lack of memory; 0 if it
  * can't be read.
  */
-uint64_t rt_cgroup_ooms(const char *folder);
+uint64_t rt_cgroup_oom_kills(const char *folder);

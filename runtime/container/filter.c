@@ -87,7 +87,7 @@ static bool parse_comparison(const char *name, enum scmp_compare *ret)
 /* Profiles use names like "SCMP_ARCH_X86_64", but libseccomp expects "x86_64". */
 static bool add_arch(scmp_filter_ctx ctx, const char *name)
 {
-	const char *rest = name != NULL ? sw_after(name, "SCMP_ARCH_") : NULL;
+	const char *rest = name != NULL ? sw_skip_prefix(name, "SCMP_ARCH_") : NULL;
 	char lower[ARCH_NAME_MAX] = "";
 	uint32_t token;
 	int rc;

@@ -43,7 +43,7 @@ static char **build_command(char *const *test, size_t n, char *const *shell)
 	return append_words(append_words(NULL, shell, sw_strv_len(shell)), test + 1, n - 1);
 }
 
-struct rt_health rt_health_of(const Pb__Healthcheck *spec, const struct img_config *image)
+struct rt_health rt_health_merge(const Pb__Healthcheck *spec, const struct img_config *image)
 {
 	static const Pb__Healthcheck none = {
 		.base = PROTOBUF_C_MESSAGE_INIT(&pb__healthcheck__descriptor),
@@ -53,7 +53,8 @@ struct rt_health rt_health_of(const Pb__Healthcheck *spec, const struct img_conf
 		.interval_ms =
 			choose_setting(s->interval_ms, image->health_interval_ms, INTERVAL_MS),
 		.timeout_ms = choose_setting(s->timeout_ms, image->health_timeout_ms, TIMEOUT_MS),
-		.start_period_ms = choose_setting(s->start_period_ms, image->health_start_ms, 0),
+		.start_period_ms =
+			choose_setting(s->start_period_ms, image->health_start_period_ms, 0),
 		.start_interval_ms = choose_setting(
 			s->start_interval_ms, image->health_start_interval_ms, START_INTERVAL_MS),
 		.retries = (uint32_t)choose_setting(s->retries, image->health_retries, RETRIES),
@@ -61,8 +62,9 @@ struct rt_health rt_health_of(const Pb__Healthcheck *spec, const struct img_conf
 
 	if (s->n_test > 0)
 		h.argv = build_command(s->test, s->n_test, image->shell);
-	else if (image->health != NULL)
-		h.argv = build_command(image->health, sw_strv_len(image->health), image->shell);
+	else if (image->health_test != NULL)
+		h.argv = build_command(image->health_test, sw_strv_len(image->health_test),
+				       image->shell);
 	return h;
 }
 
@@ -72,7 +74,7 @@ void rt_health_fini(struct rt_health *h)
 	h->argv = NULL;
 }
 
-json_t *rt_health_save(const struct rt_health *h)
+json_t *rt_health_to_json(const struct rt_health *h)
 {
 	json_t *argv;
 
@@ -90,7 +92,7 @@ static uint64_t get_number(const json_t *object, const char *key)
 	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
-struct rt_health rt_health_load(const json_t *object)
+struct rt_health rt_health_from_json(const json_t *object)
 {
 	const json_t *argv = json_object_get(object, "argv");
 	struct rt_health h = {

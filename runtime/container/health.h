@@ -17,12 +17,12 @@ struct rt_health {
  * Combines the task's health check (`spec`, which may be NULL) with the image's. As in Docker, each
  * field that the task omits is taken from the image.
  */
-struct rt_health rt_health_of(const Pb__Healthcheck *spec, const struct img_config *image);
+struct rt_health rt_health_merge(const Pb__Healthcheck *spec, const struct img_config *image);
 void rt_health_fini(struct rt_health *h);
 
 /**
  * Converts the health check to the JSON stored with a container; returns NULL if there is no check.
  */
-json_t *rt_health_save(const struct rt_health *h);
-/** Reverses rt_health_save. `object` may be NULL. */
-struct rt_health rt_health_load(const json_t *object);
+json_t *rt_health_to_json(const struct rt_health *h);
+/** Reverses rt_health_to_json. `object` may be NULL. */
+struct rt_health rt_health_from_json(const json_t *object);

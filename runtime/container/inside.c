@@ -28,12 +28,12 @@ static int open_proc_file(const struct rt_container *c, const char *name, int fl
 	return 0;
 }
 
-int rt_inside_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	return open_proc_file(c, "root", O_PATH | O_DIRECTORY, ret_fd, err);
 }
 
-int rt_inside_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_inside_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	return open_proc_file(c, "ns/net", O_RDONLY, ret_fd, err);
 }
@@ -51,7 +51,7 @@ static bool is_network_fs(const char *type)
 					    "fuse", "9p",   "afs", "gluster"};
 
 	for (size_t i = 0; i < SW_COUNT(types); i++)
-		if (sw_after(type, types[i]) != NULL)
+		if (sw_skip_prefix(type, types[i]) != NULL)
 			return true;
 	return false;
 }
@@ -79,7 +79,7 @@ enum rt_locality rt_locality_of(const char *path, char *mountinfo)
 	return locality == RT_PATH_LOCAL && any_remote ? RT_PATH_MAYBE_REMOTE : locality;
 }
 
-char *rt_inside_text(const struct rt_container *c, int root_fd, const char *path)
+char *rt_inside_read_file(const struct rt_container *c, int root_fd, const char *path)
 {
 	sw_autofree char *mountinfo_path = sw_asprintf("/proc/%d/mountinfo", (int)c->pid);
 	sw_autofree char *mountinfo = NULL;

@@ -10,15 +10,17 @@
  * Opens the container's root folder (O_PATH). Returns SW_EPRECOND unless the container is running
  * or waiting to be started.
  */
-int rt_inside_root(const struct rt_container *c, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
+int rt_inside_open_root(const struct rt_container *c, int *ret_fd,
+			struct sw_error *err) SW_MUST_CHECK;
 /** Opens the container's network namespace, which may be the host's. */
-int rt_inside_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
+int rt_inside_open_netns(const struct rt_container *c, int *ret_fd,
+			 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Reads a small regular file below `root_fd`, a descriptor from rt_inside_root. Returns "" if that
- * fails. The caller frees the result. Files on a network file system are not read, because the
+ * Reads a small regular file below `root_fd`, a descriptor from rt_inside_open_root. Returns "" if
+ * that fails. The caller frees the result. Files on a network file system are not read, because the
  * event loop would wait for as long as the server is down.
  */
-char *rt_inside_text(const struct rt_container *c, int root_fd, const char *path);
+char *rt_inside_read_file(const struct rt_container *c, int root_fd, const char *path);
 
 enum rt_locality {
 	RT_PATH_LOCAL,

@@ -56,7 +56,7 @@ static int run_runtime(const struct rt_container *c, const char *subcommand, con
 	if (option != NULL)
 		argv[n++] = (char *)option;
 	argv[n++] = c->record.id;
-	rc = rt_run(argv, RUNTIME_TIMEOUT_MS, out, sizeof out, &code, err);
+	rc = rt_run_program(argv, RUNTIME_TIMEOUT_MS, out, sizeof out, &code, err);
 	if (rc == 0 && code != 0)
 		rc = sw_fail(err, code < 0 ? SW_ETIMEOUT : SW_EPRECOND, "%s: %s", subcommand,
 			     rt_clean_message(out));
@@ -80,7 +80,7 @@ static int spawn_shim(struct rt_op *op, const char *overlay_options, struct sw_e
 		{"overlay", overlay_options},
 		{"merged", merged},
 		{"netns", *op->spec.netns == '/' ? op->spec.netns : NULL},
-		{"log", c->record.keep_log ? c->log : NULL},
+		{"log", c->record.keep_log ? c->log_path : NULL},
 	};
 	sw_autofree char *log_size_arg =
 		sw_asprintf("log_size=%lld", (long long)c->record.log_max_size);
@@ -115,18 +115,18 @@ static int work_create(struct rt_op *op)
 	struct rt *rt = c->rt;
 	sw_autofree char *overlay_options = NULL, *lock_path = rt_container_path(c, "lock"),
 			 *memory_cgroup = NULL;
-	struct rt_prepare prepare = {.spec = &op->spec,
-				     .dir = c->dir,
-				     .files = c->files,
-				     .shim = rt->shim,
-				     .cgroup_parent = rt->cgroup_parent,
-				     .images = rt->images,
-				     .volumes = rt->volumes,
-				     .filters = rt->filters};
+	struct rt_prepare_args prepare = {.spec = &op->spec,
+					  .dir = c->dir,
+					  .files_dir = c->files_dir,
+					  .shim = rt->shim,
+					  .cgroup_parent = rt->cgroup_parent,
+					  .images = rt->images,
+					  .volumes = rt->volumes,
+					  .filters = rt->filters};
 	int rc = img_store_get_pinned(rt->images, op->spec.image, &op->image, &op->err);
 
 	if (rt->sealed != NULL)
-		rt_sealed_renew(rt->sealed);
+		rt_sealed_refresh(rt->sealed);
 	if (rc == 0) {
 		prepare.image = op->image;
 		rt_record_add_image(&c->record, &op->spec, op->image);
@@ -140,9 +140,9 @@ static int work_create(struct rt_op *op)
 		rc = rt_prepare(&prepare, &overlay_options, &op->err);
 	if (rc == 0)
 		rc = spawn_shim(op, overlay_options, &op->err);
-	if (rc == 0 && (memory_cgroup = rt_cgroup(op->pid, "memory")) != NULL) {
+	if (rc == 0 && (memory_cgroup = rt_cgroup_path(op->pid, "memory")) != NULL) {
 		c->record.memory_cgroup = take_ptr(&memory_cgroup);
-		rc = rt_record_save_memory(c->dir, c->record.memory_cgroup, &op->err);
+		rc = rt_record_save_cgroup(c->dir, c->record.memory_cgroup, &op->err);
 	}
 	rt_unmount_subpaths(c->dir);
 	sw_close_p(&c->lock_fd);
@@ -166,7 +166,7 @@ static void wait_for_shim(const struct rt_op *op)
 	struct pollfd p = {.fd = op->shim_fd, .events = POLLIN};
 
 	if (op->shim_fd >= 0)
-		(void)poll(&p, 1, RT_END_MS);
+		(void)poll(&p, 1, RT_KILL_TIMEOUT_MS);
 }
 
 /*
@@ -183,7 +183,7 @@ static int work_clean_up(struct rt_op *op)
 	(void)!run_runtime(c, "delete", "--force", &ignored);
 	wait_for_shim(op);
 	for (int waited_ms = 0; rt_kill_remaining(c, op->pid_fd); waited_ms += RT_POLL_MS) {
-		if (waited_ms >= RT_END_MS)
+		if (waited_ms >= RT_KILL_TIMEOUT_MS)
 			return sw_fail(&op->err, SW_ETIMEOUT,
 				       "processes of the container can't be killed: they are "
 				       "waiting for a disk or a file server");
@@ -202,7 +202,7 @@ static int work_clean_up(struct rt_op *op)
 static int work_reset(struct rt_op *op)
 {
 	static const char *const leftovers[] = {"exit", "shim.pid"};
-	int rc = sw_remove_tree(op->container->files, &op->err);
+	int rc = sw_remove_tree(op->container->files_dir, &op->err);
 
 	vol_release(op->container->rt->volumes, op->container->record.id);
 	for (size_t i = 0; rc == 0 && i < SW_COUNT(leftovers); i++) {
@@ -274,14 +274,14 @@ static void op_on_done(struct sw_job *job)
 	enum rt_lane_kind lane = current_stage(op)->lane;
 	struct rt *rt = op->container->rt;
 
-	rt->lanes[lane].busy--;
+	rt->lanes[lane].n_running--;
 	op->container->mounting = false;
 	op->stage++;
 	if (op->rc == 0 && current_stage(op)->work != NULL) {
 		enqueue_stage(op);
 	} else {
 		op->container->activity = NULL;
-		op->ended(op);
+		op->on_ended(op);
 		rt_op_free(op);
 	}
 	start_queued_ops(rt, lane);
@@ -291,10 +291,10 @@ static void start_queued_ops(struct rt *rt, enum rt_lane_kind kind)
 {
 	struct rt_lane *lane = &rt->lanes[kind];
 
-	while (lane->busy < lane->slots && !sw_list_empty(&lane->queue)) {
+	while (lane->n_running < lane->max_running && !sw_list_empty(&lane->queue)) {
 		struct rt_op *op = sw_list_entry(sw_list_pop(&lane->queue), struct rt_op, link);
 
-		lane->busy++;
+		lane->n_running++;
 		op->container->activity = current_stage(op)->activity;
 		op->container->mounting = current_stage(op)->work == work_mount_volumes;
 		sw_job_start_dedicated(&op->job, rt->loop, NULL, op_on_work, op_on_done);
@@ -311,15 +311,15 @@ static void enqueue_stage(struct rt_op *op)
 	start_queued_ops(rt, kind);
 }
 
-void rt_lanes_open(struct rt *rt)
+void rt_lanes_init(struct rt *rt)
 {
 	long cpus = sysconf(_SC_NPROCESSORS_ONLN);
 
 	for (int i = 0; i < RT_LANES; i++)
 		sw_list_init(&rt->lanes[i].queue);
-	rt->lanes[RT_LANE_RUNTIME].slots =
+	rt->lanes[RT_LANE_RUNTIME].max_running =
 		(unsigned)MIN(MAX(cpus, 1) * RUNTIME_JOBS_PER_CPU, RUNTIME_JOBS_MAX);
-	rt->lanes[RT_LANE_FILES].slots = FILE_JOBS_MAX;
+	rt->lanes[RT_LANE_FILES].max_running = FILE_JOBS_MAX;
 }
 
 /* ---- creating and freeing operations ---- */
@@ -336,7 +336,7 @@ static void free_spec(struct rt_spec *s)
 	sw_strv_free((char **)s->env);
 	for (size_t i = 0; i < s->n_files; i++) {
 		free((char *)s->files[i].path);
-		explicit_bzero((void *)s->files[i].data, s->files[i].n);
+		explicit_bzero((void *)s->files[i].data, s->files[i].size);
 		free((void *)s->files[i].data);
 	}
 	free((void *)s->files);
@@ -349,7 +349,7 @@ static void copy_spec(struct rt_spec *to, const struct rt_spec *from)
 	for (size_t i = 0; i < from->n_files; i++) {
 		files[i] = from->files[i];
 		files[i].path = sw_strdup(from->files[i].path);
-		files[i].data = sw_memdup(from->files[i].data, from->files[i].n);
+		files[i].data = sw_memdup(from->files[i].data, from->files[i].size);
 	}
 	*to = (struct rt_spec){.id = sw_strdup(from->id),
 			       .image = sw_strdup(from->image),
@@ -378,7 +378,7 @@ static int duplicate_fd(int fd)
 	return fd >= 0 ? fcntl(fd, F_DUPFD_CLOEXEC, 0) : -1;
 }
 
-void rt_op_begin(struct rt_op op)
+void rt_op_enqueue(struct rt_op op)
 {
 	const struct rt_container *c = op.container;
 	struct rt_op *queued = sw_new(struct rt_op);

@@ -91,8 +91,8 @@ static json_t *number_array(const uint32_t *numbers, size_t n)
 static int set_user(json_t *process, const struct rt_container *c, int root_fd, const char *name,
 		    struct sw_error *err)
 {
-	sw_autofree char *passwd = rt_inside_text(c, root_fd, "/etc/passwd");
-	sw_autofree char *group = rt_inside_text(c, root_fd, "/etc/group");
+	sw_autofree char *passwd = rt_inside_read_file(c, root_fd, "/etc/passwd");
+	sw_autofree char *group = rt_inside_read_file(c, root_fd, "/etc/group");
 	json_t *caps = json_object_get(process, "capabilities");
 	struct rt_user u;
 	int rc = rt_user_resolve(name, NULL, passwd, group, &u, err);
@@ -104,7 +104,7 @@ static int set_user(json_t *process, const struct rt_container *c, int root_fd, 
 	json_object_set_new(process, "user",
 			    json_pack("{s:I, s:I, s:o}", "uid", (json_int_t)u.uid, "gid",
 				      (json_int_t)u.gid, "additionalGids",
-				      number_array(u.groups, u.n)));
+				      number_array(u.groups, u.n_groups)));
 	env_set(json_object_get(process, "env"), home);
 	for (size_t i = 0; i < 2; i++) {
 		const char *cap_set = i == 0 ? "effective" : "permitted";
@@ -158,7 +158,7 @@ static int write_process_json(const struct rt_process *p, const struct rt_contai
 			 *process_text = NULL;
 	sw_autoclose int root_fd = -1;
 	json_t *config = NULL, *process;
-	int rc = rt_inside_root(c, &root_fd, err);
+	int rc = rt_inside_open_root(c, &root_fd, err);
 
 	if (rc == 0)
 		rc = sw_read_file(config_path, CONFIG_MAX, &config_text, NULL, err);
@@ -173,7 +173,7 @@ static int write_process_json(const struct rt_process *p, const struct rt_contai
 	if (rc == 0 && (process_text = json_dumps(process, JSON_COMPACT)) == NULL)
 		rc = sw_fail(err, SW_EINVAL, "the command contains text that is not UTF-8");
 	if (rc == 0)
-		rc = sw_write_file_fast(path, process_text, strlen(process_text), 0600, err);
+		rc = sw_write_file_nosync(path, process_text, strlen(process_text), 0600, err);
 	json_decref(config);
 	return rc;
 }
@@ -333,7 +333,7 @@ static bool signal_process(const struct rt_process *p, int sig)
 {
 	sw_autofree char *path = NULL, *stat = NULL;
 	const char *text;
-	pid_t pid = rt_record_pid(p->dir, "pid");
+	pid_t pid = rt_read_pid_file(p->dir, "pid");
 	sw_autoclose int fd = pid > 0 ? (int)syscall(SYS_pidfd_open, pid, 0) : -1;
 	struct sw_error ignored;
 	long ppid, pgid;
@@ -399,14 +399,14 @@ static bool is_in_container(const struct rt *rt, pid_t pid)
 	       strstr(text, rt->cgroup_parent) != NULL;
 }
 
-int rt_processes_clear(struct rt *rt, struct sw_error *err)
+int rt_processes_clean_up(struct rt *rt, struct sw_error *err)
 {
 	sw_autofree char *exec_dir = sw_asprintf("%s/exec", rt->run_dir);
 	DIR *d = opendir(exec_dir);
 
 	for (struct dirent *entry; d != NULL && (entry = readdir(d)) != NULL;) {
 		sw_autofree char *dir = sw_asprintf("%s/%s", exec_dir, entry->d_name);
-		pid_t pid = entry->d_name[0] != '.' ? rt_record_pid(dir, "pid") : 0;
+		pid_t pid = entry->d_name[0] != '.' ? rt_read_pid_file(dir, "pid") : 0;
 
 		if (pid > 1 && is_in_container(rt, pid))
 			kill(getpgid(pid) > 1 ? -getpgid(pid) : pid, SIGKILL);

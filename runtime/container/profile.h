@@ -15,14 +15,15 @@
  * Returns SW_EINVAL for an unknown name. Capabilities that are missing from the bit mask
  * `host_caps` are left out; naming one in `add` is an error.
  */
-int rt_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop, bool privileged,
-	    uint64_t host_caps, json_t **ret, struct sw_error *err) SW_MUST_CHECK;
+int rt_resolve_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop,
+		    bool privileged, uint64_t host_caps, json_t **ret,
+		    struct sw_error *err) SW_MUST_CHECK;
 
 /** The capability bounding set of this process, as a bit mask. */
 uint64_t rt_host_caps(void);
 
 /** Returns the config's linux.seccomp object for these capabilities. */
-json_t *rt_seccomp(const json_t *caps);
+json_t *rt_seccomp_profile(const json_t *caps);
 
 /**
  * Converts "SIGTERM", "TERM", "15" or "RTMIN+3" to a number. Returns 0 if there is no such signal.

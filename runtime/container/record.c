@@ -18,7 +18,7 @@ enum { RECORD_MAX = 1 << 20, GRACE_DEFAULT_MS = 10000 };
 void rt_record_fini(struct rt_record *r)
 {
 	free(r->id);
-	free(r->image);
+	free(r->image_id);
 	sw_strv_free(r->labels);
 	sw_strv_free(r->volumes);
 	free(r->memory_cgroup);
@@ -46,7 +46,7 @@ static int parse_log_options(struct rt_record *r, const Pb__LogDriver *log, stru
 		const char *key = log->options[i]->key, *value = log->options[i]->value;
 
 		if (sw_streq(key, "max-size")) {
-			if (!unit_bytes(value, 1024, &r->log_max_size) || r->log_max_size < 0)
+			if (!unit_parse_bytes(value, 1024, &r->log_max_size) || r->log_max_size < 0)
 				return sw_fail(
 					err, SW_EINVAL,
 					"log option max-size \"%s\": expected a size, such as 10m",
@@ -63,8 +63,8 @@ static int parse_log_options(struct rt_record *r, const Pb__LogDriver *log, stru
 	return 0;
 }
 
-int rt_record_from(struct rt_record *r, const struct rt_spec *s, int64_t log_size, int log_files,
-		   struct sw_error *err)
+int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t log_size,
+			int log_files, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = s->task->container;
 	const Pb__LogDriver *log = s->task->log;
@@ -98,8 +98,8 @@ int rt_record_from(struct rt_record *r, const struct rt_spec *s, int64_t log_siz
 void rt_record_add_image(struct rt_record *r, const struct rt_spec *s,
 			 const struct img_image *image)
 {
-	r->image = sw_strdup(image->id);
-	r->health = rt_health_of(s->task->container->healthcheck, &image->config);
+	r->image_id = sw_strdup(image->id);
+	r->health = rt_health_merge(s->task->container->healthcheck, &image->config);
 	if (r->stop_signal == 0 && image->config.stop_signal != NULL)
 		r->stop_signal = rt_signal_number(image->config.stop_signal);
 }
@@ -124,28 +124,28 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
 	sw_autofree char *path = sw_asprintf("%s/container.json", dir);
 	json_t *json =
 		json_pack("{s:s*, s:s*, s:o, s:o, s:i, s:I, s:b, s:I, s:i, s:o*}", "image",
-			  r->image, "boot_id", r->boot_id, "labels", strv_to_json(r->labels),
+			  r->image_id, "boot_id", r->boot_id, "labels", strv_to_json(r->labels),
 			  "volumes", strv_to_json(r->volumes), "stop_signal", r->stop_signal,
 			  "grace_ms", (json_int_t)r->grace_ms, "shared_mounts", r->shared_mounts,
 			  "log_max_size", (json_int_t)r->log_max_size, "log_max_files",
-			  r->log_max_files, "health", rt_health_save(&r->health));
+			  r->log_max_files, "health", rt_health_to_json(&r->health));
 	sw_autofree char *text = json != NULL ? json_dumps(json, JSON_COMPACT) : NULL;
 
 	json_decref(json);
 	if (text == NULL)
 		return sw_fail(err, SW_EINVAL, "a label, volume name or health check is not UTF-8");
-	return sw_write_file_fast(path, text, strlen(text), 0600, err);
+	return sw_write_file_nosync(path, text, strlen(text), 0600, err);
 }
 
 /*
  * The cgroup's path has its own file, because replacing container.json just after writing it would
  * make the kernel flush it to disk.
  */
-int rt_record_save_memory(const char *dir, const char *cgroup, struct sw_error *err)
+int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/memory", dir);
 
-	return sw_write_file_fast(path, cgroup, strlen(cgroup), 0600, err);
+	return sw_write_file_nosync(path, cgroup, strlen(cgroup), 0600, err);
 }
 
 static char *load_memory_cgroup(const char *dir, const json_t *json)
@@ -173,14 +173,14 @@ int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err)
 	json = json_loadb(text, n, 0, NULL);
 	if (json == NULL)
 		return sw_fail(err, SW_ECORRUPT, "%s is not JSON", path);
-	r->image = sw_strdup(json_string_value(json_object_get(json, "image")));
+	r->image_id = sw_strdup(json_string_value(json_object_get(json, "image")));
 	r->memory_cgroup = load_memory_cgroup(dir, json);
 	r->boot_id = sw_strdup(json_string_value(json_object_get(json, "boot_id")));
 	r->labels = json_to_strv(json_object_get(json, "labels"));
 	r->volumes = json_to_strv(json_object_get(json, "volumes"));
 	r->stop_signal = (int)json_integer_value(json_object_get(json, "stop_signal"));
 	r->grace_ms = json_integer_value(json_object_get(json, "grace_ms"));
-	r->health = rt_health_load(json_object_get(json, "health"));
+	r->health = rt_health_from_json(json_object_get(json, "health"));
 	json_decref(json);
 	return 0;
 }
@@ -198,7 +198,7 @@ int rt_record_list(const char *containers_dir, char ***ret, struct sw_error *err
 	return 0;
 }
 
-pid_t rt_record_pid(const char *dir, const char *file)
+pid_t rt_read_pid_file(const char *dir, const char *file)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, file);
 	sw_autofree char *text = NULL;
@@ -210,7 +210,7 @@ pid_t rt_record_pid(const char *dir, const char *file)
 }
 
 /* Until `start`, the first process is still the runtime's executable, blocked on a FIFO. */
-bool rt_record_started(pid_t pid)
+bool rt_command_has_started(pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/exe", (int)pid);
 	char exe[512];
@@ -225,7 +225,7 @@ bool rt_record_started(pid_t pid)
 	return strstr(base, "crun") == NULL && strstr(base, "runc") == NULL;
 }
 
-void rt_record_exit(const char *dir, const struct rt_record *r, struct rt_exit *e)
+void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_exit *e)
 {
 	sw_autofree char *path = sw_asprintf("%s/exit", dir);
 	sw_autofree char *text = NULL, *current_boot_id = read_boot_id();
@@ -241,7 +241,7 @@ void rt_record_exit(const char *dir, const struct rt_record *r, struct rt_exit *
 		 * kill therefore counts if the container failed.
 		 */
 		e->oom = e->code != 0 && r->memory_cgroup != NULL &&
-			 rt_cgroup_ooms(r->memory_cgroup) > 0;
+			 rt_cgroup_oom_kills(r->memory_cgroup) > 0;
 		if (e->oom)
 			snprintf(e->reason, sizeof e->reason,
 				 "out of memory: killed by the kernel");
@@ -252,7 +252,7 @@ void rt_record_exit(const char *dir, const struct rt_record *r, struct rt_exit *
 	e->lost = true;
 	e->code = 128 + SIGKILL;
 	rebooted = r->boot_id != NULL && !sw_streq(r->boot_id, current_boot_id);
-	e->incomplete = !rebooted && rt_record_pid(dir, "pid") == 0;
+	e->incomplete = !rebooted && rt_read_pid_file(dir, "pid") == 0;
 	snprintf(e->reason, sizeof e->reason, "lost: %s",
 		 rebooted        ? "the host was restarted"
 		 : e->incomplete ? "it was never created completely"

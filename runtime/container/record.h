@@ -10,7 +10,7 @@
 
 struct rt_record {
 	char *id;
-	char *image;         /* NULL until the image reference has been resolved */
+	char *image_id;      /* NULL until the image reference has been resolved */
 	char **labels;       /* "key=value" */
 	char **volumes;      /* its named volumes */
 	char *memory_cgroup; /* the cgroup's folder; NULL until the container is created */
@@ -29,8 +29,8 @@ void rt_record_fini(struct rt_record *r);
  * Fills in the fields that come from the spec. `log_size` and `log_files` are defaults, which the
  * spec's log options override.
  */
-int rt_record_from(struct rt_record *r, const struct rt_spec *s, int64_t log_size, int log_files,
-		   struct sw_error *err) SW_MUST_CHECK;
+int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t log_size,
+			int log_files, struct sw_error *err) SW_MUST_CHECK;
 /** Fills in settings that the spec leaves to the image. */
 void rt_record_add_image(struct rt_record *r, const struct rt_spec *s,
 			 const struct img_image *image);
@@ -38,17 +38,17 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
 /**
  * Stores memory_cgroup, which is known later than the rest and is not written by rt_record_save.
  */
-int rt_record_save_memory(const char *dir, const char *cgroup, struct sw_error *err) SW_MUST_CHECK;
+int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err) SW_MUST_CHECK;
 int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
 /** Lists the IDs of the containers that have a folder in `containers_dir`. */
 int rt_record_list(const char *containers_dir, char ***ret, struct sw_error *err) SW_MUST_CHECK;
 
 /** Reads a PID file; returns 0 if the file does not exist. */
-pid_t rt_record_pid(const char *dir, const char *file);
+pid_t rt_read_pid_file(const char *dir, const char *file);
 /** Whether the container's first process has executed the container's command. */
-bool rt_record_started(pid_t pid);
+bool rt_command_has_started(pid_t pid);
 /**
  * Fills in *ret from the exit file and the cgroup's count of OOM kills. Sets `lost` and a reason if
  * there is no exit file.
  */
-void rt_record_exit(const char *dir, const struct rt_record *r, struct rt_exit *ret);
+void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_exit *ret);

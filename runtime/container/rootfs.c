@@ -49,7 +49,7 @@ static void free_binds(struct binds *b)
 	free(b->items);
 }
 
-int rt_files_dir(const char *dir, struct sw_error *err)
+int rt_ensure_tmpfs(const char *dir, struct sw_error *err)
 {
 	struct statfs fs;
 	int rc = sw_mkdir_p(dir, 0700, err);
@@ -71,8 +71,8 @@ int rt_files_dir(const char *dir, struct sw_error *err)
  */
 static char *read_image_file(const struct img_image *image, const char *path)
 {
-	for (size_t n = sw_strv_len(image->layers); n-- > 0;) {
-		sw_autoclose int dir = open(image->layers[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
+	for (size_t n = sw_strv_len(image->layer_dirs); n-- > 0;) {
+		sw_autoclose int dir = open(image->layer_dirs[n], O_PATH | O_DIRECTORY | O_CLOEXEC);
 		char *text = sw_read_regular(dir, path, SW_LINKS_ALL, PASSWD_FILE_MAX);
 
 		/* A whiteout, or a file that can't be read, still hides the lower layers' files. */
@@ -82,7 +82,7 @@ static char *read_image_file(const struct img_image *image, const char *path)
 	return NULL;
 }
 
-static int resolve_user(const struct rt_prepare *p, struct rt_user *u, struct sw_error *err)
+static int resolve_user(const struct rt_prepare_args *p, struct rt_user *u, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;
 	const char *name = *c->user != 0 ? c->user : p->image->config.user;
@@ -103,14 +103,14 @@ static int resolve_user(const struct rt_prepare *p, struct rt_user *u, struct sw
  * Builds the mount options, "lowerdir=top:…:bottom,upperdir=…,workdir=…". The agent chooses these
  * paths, so nothing needs escaping.
  */
-static int build_overlay_options(const struct rt_prepare *p, char **ret, struct sw_error *err)
+static int build_overlay_options(const struct rt_prepare_args *p, char **ret, struct sw_error *err)
 {
 	struct sw_buf b = SW_BUF_INIT(MOUNT_OPTIONS_MAX);
 
 	sw_buf_adds(&b, "index=off,metacopy=off,lowerdir=");
-	for (size_t n = sw_strv_len(p->image->layers); n-- > 0;)
-		sw_buf_addf(&b, "%s%s", p->image->layers[n], n > 0 ? ":" : "");
-	if (p->image->layers == NULL)
+	for (size_t n = sw_strv_len(p->image->layer_dirs); n-- > 0;)
+		sw_buf_addf(&b, "%s%s", p->image->layer_dirs[n], n > 0 ? ":" : "");
+	if (p->image->layer_dirs == NULL)
 		sw_buf_addf(&b, "%s/empty", p->dir);
 	sw_buf_addf(&b, ",upperdir=%s/upper,workdir=%s/work", p->dir, p->dir);
 	if (b.overflow) {
@@ -119,13 +119,13 @@ static int build_overlay_options(const struct rt_prepare *p, char **ret, struct 
 			err, SW_ETOOBIG,
 			"the image's %zu layers do not fit in one mount: use a shorter state "
 			"folder or fewer layers",
-			sw_strv_len(p->image->layers));
+			sw_strv_len(p->image->layer_dirs));
 	}
 	*ret = sw_buf_take(&b);
 	return 0;
 }
 
-static int make_dirs(const struct rt_prepare *p, struct sw_error *err)
+static int make_dirs(const struct rt_prepare_args *p, struct sw_error *err)
 {
 	static const struct {
 		const char *name;
@@ -146,11 +146,11 @@ static int write_file_in(const char *dir, const char *name, const char *text, st
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
 
-	return sw_write_file_fast(path, text, strlen(text), 0644, err);
+	return sw_write_file_nosync(path, text, strlen(text), 0644, err);
 }
 
-static int write_etc_files(const struct rt_prepare *p, const char *etc_dir, const char *hostname,
-			   struct sw_error *err)
+static int write_etc_files(const struct rt_prepare_args *p, const char *etc_dir,
+			   const char *hostname, struct sw_error *err)
 {
 	sw_autofree char *line = sw_asprintf("%s\n", hostname);
 	int rc = write_file_in(etc_dir, "hostname", line, err);
@@ -162,19 +162,20 @@ static int write_etc_files(const struct rt_prepare *p, const char *etc_dir, cons
 	return rc;
 }
 
-static int write_secret_files(const struct rt_prepare *p, struct binds *b, struct sw_error *err)
+static int write_secret_files(const struct rt_prepare_args *p, struct binds *b,
+			      struct sw_error *err)
 {
-	int rc = p->spec->n_files > 0 ? sw_mkdir_p(p->files, 0700, err) : 0;
+	int rc = p->spec->n_files > 0 ? sw_mkdir_p(p->files_dir, 0700, err) : 0;
 
 	for (size_t i = 0; rc == 0 && i < p->spec->n_files; i++) {
 		const struct rt_file *f = &p->spec->files[i];
-		char *path = sw_asprintf("%s/%zu", p->files, i);
+		char *path = sw_asprintf("%s/%zu", p->files_dir, i);
 
 		add_bind(b, path, f->path, true, NULL);
 		if (f->path[0] != '/')
 			return sw_fail(err, SW_EINVAL, "file target \"%s\" is not absolute",
 				       f->path);
-		rc = sw_write_file_fast(path, f->data, f->n, f->mode & 0777, err);
+		rc = sw_write_file_nosync(path, f->data, f->size, f->mode & 0777, err);
 		if (rc == 0 && chown(path, f->uid, f->gid) < 0)
 			rc = sw_fail_sys(err, errno, "chown %s", path);
 	}
@@ -185,8 +186,8 @@ static int write_secret_files(const struct rt_prepare *p, struct binds *b, struc
  * Copies the image's own files at `target` into a new volume, through a temporary mount of the
  * container's root.
  */
-static int populate_volume(const struct rt_prepare *p, const char *overlay, const char *volume_path,
-			   const char *target, struct sw_error *err)
+static int populate_volume(const struct rt_prepare_args *p, const char *overlay,
+			   const char *volume_path, const char *target, struct sw_error *err)
 {
 	struct open_how how = {.flags = O_PATH | O_DIRECTORY | O_CLOEXEC,
 			       .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
@@ -262,8 +263,8 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
  * path is therefore resolved with the volume as its root, and the result is mounted where no
  * container can change it; the OCI runtime uses that mount.
  */
-static int mount_subpath(const struct rt_prepare *p, const char *volume_name, const char *subpath,
-			 size_t mount_index, char **path, struct sw_error *err)
+static int mount_subpath(const struct rt_prepare_args *p, const char *volume_name,
+			 const char *subpath, size_t mount_index, char **path, struct sw_error *err)
 {
 	const struct open_how how = {.flags = O_PATH | O_CLOEXEC,
 				     .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
@@ -280,7 +281,7 @@ static int mount_subpath(const struct rt_prepare *p, const char *volume_name, co
 			       subpath);
 	rc = sw_mkdir_p(S_ISDIR(st.st_mode) ? mount_point : dir, 0700, err);
 	if (rc == 0 && !S_ISDIR(st.st_mode))
-		rc = sw_write_file_fast(mount_point, "", 0, 0600, err);
+		rc = sw_write_file_nosync(mount_point, "", 0, 0600, err);
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 	if (rc == 0 && mount(fd_path, mount_point, NULL, MS_BIND | MS_REC, NULL) < 0)
 		rc = sw_fail_sys(err, errno, "mount folder %s of volume %s", subpath, volume_name);
@@ -304,8 +305,9 @@ void rt_unmount_subpaths(const char *dir)
 		closedir(d);
 }
 
-static int add_volume_mount(const struct rt_prepare *p, const char *overlay, const Pb__Mount *m,
-			    size_t mount_index, struct binds *b, struct sw_error *err)
+static int add_volume_mount(const struct rt_prepare_args *p, const char *overlay,
+			    const Pb__Mount *m, size_t mount_index, struct binds *b,
+			    struct sw_error *err)
 {
 	sw_autofree char *name = *m->source != 0 ? sw_strdup(m->source)
 						 : vol_anonymous_name(p->spec->id, mount_index);
@@ -326,7 +328,7 @@ static int add_volume_mount(const struct rt_prepare *p, const char *overlay, con
 	return rc;
 }
 
-static int prepare_mounts(const struct rt_prepare *p, const char *overlay, struct binds *b,
+static int prepare_mounts(const struct rt_prepare_args *p, const char *overlay, struct binds *b,
 			  struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;
@@ -380,7 +382,7 @@ static bool host_has_swap(void)
 	return first_newline != NULL && first_newline[1] != 0;
 }
 
-static int write_runtime_config(const struct rt_prepare *p, const char *etc_dir,
+static int write_runtime_config(const struct rt_prepare_args *p, const char *etc_dir,
 				const char *hostname, const struct binds *b, struct sw_error *err)
 {
 	sw_autofree char *merged = sw_asprintf("%s/merged", p->dir);
@@ -395,18 +397,18 @@ static int write_runtime_config(const struct rt_prepare *p, const char *etc_dir,
 			       .rootfs = merged,
 			       .netns = p->spec->netns,
 			       .cgroup = cgroup,
-			       .etc = etc_dir,
-			       .own_hosts = p->spec->hosts != NULL,
-			       .own_resolv = p->spec->resolv_conf != NULL,
+			       .etc_dir = etc_dir,
+			       .has_hosts = p->spec->hosts != NULL,
+			       .has_resolv_conf = p->spec->resolv_conf != NULL,
 			       .shim = p->shim,
 			       .env = p->spec->env,
 			       .mounts = b->items,
 			       .n_mounts = b->n,
-			       .cgroup_v2 = rt_cgroup_v2(),
+			       .cgroup_v2 = rt_has_cgroup_v2(),
 			       .host_caps = rt_host_caps(),
 			       .host_file_limit = rt_host_file_limit(),
-			       .apparmor = rt_apparmor(),
-			       .swap = host_has_swap(),
+			       .apparmor = rt_apparmor_profile(),
+			       .has_swap = host_has_swap(),
 			       .filters = p->filters};
 	int rc = resolve_user(p, &user, err);
 
@@ -418,7 +420,7 @@ static int write_runtime_config(const struct rt_prepare *p, const char *etc_dir,
 	return rc;
 }
 
-int rt_prepare(const struct rt_prepare *p, char **ret_overlay, struct sw_error *err)
+int rt_prepare(const struct rt_prepare_args *p, char **ret_overlay, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = p->spec->task->container;
 	sw_autofree char *etc_dir = sw_asprintf("%s/etc", p->dir);

@@ -6,10 +6,11 @@
 
 #include "runtime/container/container.h"
 
-struct rt_prepare {
+struct rt_prepare_args {
 	const struct rt_spec *spec;
-	const char *dir;   /* state_dir/containers/ID; will be created */
-	const char *files; /* run_dir/files/ID, on tmpfs; created if there are secrets or configs */
+	const char *dir; /* state_dir/containers/ID; will be created */
+	const char *
+		files_dir; /* run_dir/files/ID, on tmpfs; created if there are secrets or configs */
 	const char *shim, *cgroup_parent;
 	struct img_store *images;
 	struct vol_store *volumes;
@@ -21,7 +22,8 @@ struct rt_prepare {
  * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay receives the options
  * for mounting the root as an overlay, which the caller frees.
  */
-int rt_prepare(const struct rt_prepare *p, char **ret_overlay, struct sw_error *err) SW_MUST_CHECK;
+int rt_prepare(const struct rt_prepare_args *p, char **ret_overlay,
+	       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes the temporary mounts that rt_prepare made for subfolders of volumes. Call it once the OCI
  * runtime has created the container. `dir` is the container's folder.
@@ -36,4 +38,4 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s,
  * Creates `dir` and mounts a tmpfs there unless it is already on one, so that secrets never reach a
  * disk.
  */
-int rt_files_dir(const char *dir, struct sw_error *err) SW_MUST_CHECK;
+int rt_ensure_tmpfs(const char *dir, struct sw_error *err) SW_MUST_CHECK;

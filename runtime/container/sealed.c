@@ -59,7 +59,7 @@ static int copy_to_memfd(const char *file, struct stat *st)
 
 struct rt_sealed *rt_sealed_new(const char *program, const char *folder)
 {
-	sw_autofree char *file = sw_program(program), *target = NULL;
+	sw_autofree char *file = sw_find_program(program), *target = NULL;
 	struct rt_sealed *s;
 	struct stat st;
 	int fd = file != NULL ? copy_to_memfd(file, &st) : -1;
@@ -85,7 +85,7 @@ const char *rt_sealed_path(const struct rt_sealed *s)
 	return s->link_path;
 }
 
-void rt_sealed_renew(struct rt_sealed *s)
+void rt_sealed_refresh(struct rt_sealed *s)
 {
 	struct stat st;
 

@@ -20,6 +20,6 @@ struct rt_sealed *rt_sealed_new(const char *program, const char *folder);
 const char *rt_sealed_path(const struct rt_sealed *s);
 
 /** Copies the program again if an upgrade has replaced it. Thread-safe. */
-void rt_sealed_renew(struct rt_sealed *s);
+void rt_sealed_refresh(struct rt_sealed *s);
 
 void rt_sealed_free(struct rt_sealed *s);

@@ -476,7 +476,7 @@ static json_t *host_architectures(void)
 	return NULL; /* the runtime defaults to the native architecture */
 }
 
-json_t *rt_seccomp(const json_t *caps)
+json_t *rt_seccomp_profile(const json_t *caps)
 {
 	json_t *rules = json_array(), *names = json_array();
 	json_t *profile = json_pack("{s:s, s:i}", "defaultAction", "SCMP_ACT_ERRNO",

@@ -273,7 +273,7 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 		json_decref(groups);
 		return rc;
 	}
-	for (size_t i = 0; i < u->n; i++)
+	for (size_t i = 0; i < u->n_groups; i++)
 		json_array_append_new(groups, json_integer(u->groups[i]));
 	process = json_pack("{s:b, s:{s:I, s:I, s:o}, s:o, s:o, s:s, s:b}", "terminal",
 			    (int)d->spec->tty, "user", "uid", (json_int_t)u->uid, "gid",
@@ -368,7 +368,7 @@ static void add_user_mounts(const struct draft *d)
 
 static void add_etc_mount(const struct draft *d, const char *name)
 {
-	sw_autofree char *source = sw_asprintf("%s/%s", d->plan->etc, name);
+	sw_autofree char *source = sw_asprintf("%s/%s", d->plan->etc_dir, name);
 	sw_autofree char *target = sw_asprintf("/etc/%s", name);
 
 	add_bind(d, source, target, d->spec->read_only, NULL);
@@ -388,7 +388,7 @@ static void build_mounts(const struct draft *d)
 		 */
 		if (d->spec->privileged && ro != NULL && ro[3] == 0)
 			*ro = 0;
-		if (d->spec->privileged && sw_after(opts, "ro,") != NULL)
+		if (d->spec->privileged && sw_skip_prefix(opts, "ro,") != NULL)
 			opts[1] = 'w';
 		add_mount(d, base_mounts[i].target, base_mounts[i].type, base_mounts[i].source,
 			  split_options(opts));
@@ -401,9 +401,9 @@ static void build_mounts(const struct draft *d)
 		add_mount(d, "/dev/shm", "tmpfs", "shm", split_options(text));
 	}
 	add_etc_mount(d, "hostname");
-	if (d->plan->own_hosts)
+	if (d->plan->has_hosts)
 		add_etc_mount(d, "hosts");
-	if (d->plan->own_resolv)
+	if (d->plan->has_resolv_conf)
 		add_etc_mount(d, "resolv.conf");
 	if (d->spec->_init_case == PB__CONTAINER_SPEC___INIT_INIT && d->spec->init)
 		add_bind(d, d->plan->shim, INIT_PATH, true, NULL);
@@ -496,7 +496,7 @@ static json_t *build_resources(const struct draft *d)
 		/*
 		 * As in Docker, allow as much swap as memory. The "swap" limit is their sum.
 		 */
-		if (d->plan->swap)
+		if (d->plan->has_swap)
 			json_object_set_new(memory, "swap",
 					    json_integer((json_int_t)limits->memory * 2));
 		json_object_set_new(resources, "memory", memory);
@@ -579,7 +579,7 @@ static int build_linux(const struct draft *d, const json_t *caps, json_t **ret,
 				    sw_json_strings(read_only_paths, SW_COUNT(read_only_paths)));
 	}
 	if (!privileged && !has_security_opt(d, "seccomp=unconfined"))
-		json_object_set_new(linux_config, "seccomp", rt_seccomp(caps));
+		json_object_set_new(linux_config, "seccomp", rt_seccomp_profile(caps));
 	*ret = linux_config;
 	return 0;
 }
@@ -654,8 +654,9 @@ int rt_config_json(const struct rt_plan *p, char **ret, struct sw_error *err)
 	int rc = check_spec(&d, err);
 
 	if (rc == 0)
-		rc = rt_caps(d.spec->cap_add, d.spec->n_cap_add, d.spec->cap_drop,
-			     d.spec->n_cap_drop, d.spec->privileged, p->host_caps, &caps, err);
+		rc = rt_resolve_caps(d.spec->cap_add, d.spec->n_cap_add, d.spec->cap_drop,
+				     d.spec->n_cap_drop, d.spec->privileged, p->host_caps, &caps,
+				     err);
 	if (rc == 0)
 		rc = build_process(&d, caps, &process, err);
 	if (rc == 0)

@@ -26,13 +26,13 @@ struct rt_plan {
 	/*
 	 * The folder with the hostname file, plus hosts and resolv.conf if the flags below are set.
 	 */
-	const char *etc;
-	bool own_hosts, own_resolv;
+	const char *etc_dir;
+	bool has_hosts, has_resolv_conf;
 	const char *shim; /* path of swarm-shim, which also serves as the init process */
 	char *const *env; /* extra NAME=value pairs, which override all others; may be NULL */
 	const struct rt_mount *mounts; /* all but tmpfs mounts, which come from `task` */
 	size_t n_mounts;
-	bool cgroup_v2, swap;       /* properties of the host */
+	bool cgroup_v2, has_swap;   /* properties of the host */
 	const char *apparmor;       /* AppArmor profile, or NULL */
 	uint64_t host_caps;         /* from rt_host_caps */
 	uint64_t host_file_limit;   /* from rt_host_file_limit */

@@ -33,7 +33,7 @@ static uint64_t read_number(const char *folder, const char *name)
 	return strtoull(text, NULL, 10);
 }
 
-uint64_t rt_usage_field(const char *text, const char *key)
+uint64_t rt_usage_parse_field(const char *text, const char *key)
 {
 	size_t n = strlen(key);
 
@@ -49,7 +49,7 @@ uint64_t rt_usage_field(const char *text, const char *key)
  * The text has two header lines, then a line per interface: its name, eight receive counters and
  * eight transmit counters. Each group begins with the byte count.
  */
-void rt_usage_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent)
+void rt_usage_parse_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent)
 {
 	*ret_received = *ret_sent = 0;
 	for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
@@ -70,13 +70,13 @@ void rt_usage_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent)
 
 static void read_memory(pid_t pid, bool v2, struct rt_usage *u)
 {
-	sw_autofree char *folder = rt_cgroup(pid, "memory"), *stat = NULL;
+	sw_autofree char *folder = rt_cgroup_path(pid, "memory"), *stat = NULL;
 	uint64_t cache;
 
 	if (folder == NULL)
 		return;
 	stat = read_text(folder, "memory.stat");
-	cache = rt_usage_field(stat, v2 ? "inactive_file" : "total_inactive_file");
+	cache = rt_usage_parse_field(stat, v2 ? "inactive_file" : "total_inactive_file");
 	u->memory = read_number(folder, v2 ? "memory.current" : "memory.usage_in_bytes");
 	u->memory -= cache < u->memory ? cache : u->memory;
 	u->memory_limit = read_number(folder, v2 ? "memory.max" : "memory.limit_in_bytes");
@@ -86,7 +86,7 @@ static void read_memory(pid_t pid, bool v2, struct rt_usage *u)
 
 static void read_cpu(pid_t pid, bool v2, struct rt_usage *u)
 {
-	sw_autofree char *folder = rt_cgroup(pid, "cpuacct"), *stat = NULL;
+	sw_autofree char *folder = rt_cgroup_path(pid, "cpuacct"), *stat = NULL;
 
 	if (folder == NULL)
 		return;
@@ -95,15 +95,15 @@ static void read_cpu(pid_t pid, bool v2, struct rt_usage *u)
 		return;
 	}
 	stat = read_text(folder, "cpu.stat");
-	u->cpu_ns = rt_usage_field(stat, "usage_usec") * 1000;
+	u->cpu_ns = rt_usage_parse_field(stat, "usage_usec") * 1000;
 }
 
 static void read_processes(pid_t pid, struct rt_usage *u)
 {
-	sw_autofree char *folder = rt_cgroup(pid, "pids");
+	sw_autofree char *folder = rt_cgroup_path(pid, "pids");
 
 	if (folder != NULL)
-		u->processes = (uint32_t)read_number(folder, "pids.current");
+		u->n_processes = (uint32_t)read_number(folder, "pids.current");
 }
 
 static void read_network(pid_t pid, struct rt_usage *u)
@@ -112,17 +112,17 @@ static void read_network(pid_t pid, struct rt_usage *u)
 	sw_autofree char *netns_path = sw_asprintf("%s/ns/net", proc_dir);
 	struct stat container, host;
 
-	u->own_network = stat(netns_path, &container) == 0 &&
-			 stat("/proc/self/ns/net", &host) == 0 && container.st_ino != host.st_ino;
-	if (!u->own_network)
+	u->has_own_netns = stat(netns_path, &container) == 0 &&
+			   stat("/proc/self/ns/net", &host) == 0 && container.st_ino != host.st_ino;
+	if (!u->has_own_netns)
 		return;
 	text = read_text(proc_dir, "net/dev");
-	rt_usage_net(text, &u->received, &u->sent);
+	rt_usage_parse_net(text, &u->received_bytes, &u->sent_bytes);
 }
 
 void rt_usage(pid_t pid, struct rt_usage *ret)
 {
-	bool v2 = rt_cgroup_v2();
+	bool v2 = rt_has_cgroup_v2();
 
 	*ret = (struct rt_usage){0};
 	read_memory(pid, v2, ret);

@@ -6,12 +6,13 @@
 #include <sys/types.h>
 
 struct rt_usage {
-	uint64_t cpu_ns;         /* total CPU time so far */
-	uint64_t memory;         /* in bytes, without the inactive page cache */
-	uint64_t memory_limit;   /* 0 if there is no limit */
-	uint64_t received, sent; /* network traffic; 0 in the host's network namespace */
-	uint32_t processes;
-	bool own_network; /* false if it uses the host's network namespace */
+	uint64_t cpu_ns;       /* total CPU time so far */
+	uint64_t memory;       /* in bytes, without the inactive page cache */
+	uint64_t memory_limit; /* 0 if there is no limit */
+	uint64_t received_bytes,
+		sent_bytes; /* network traffic; 0 in the host's network namespace */
+	uint32_t n_processes;
+	bool has_own_netns; /* false if it uses the host's network namespace */
 };
 
 /**
@@ -24,9 +25,9 @@ void rt_usage(pid_t pid, struct rt_usage *ret);
  * Adds up the traffic of the interfaces in the text of /proc/net/dev, except for the loopback
  * interface. Does no I/O.
  */
-void rt_usage_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent);
+void rt_usage_parse_net(const char *text, uint64_t *ret_received, uint64_t *ret_sent);
 /**
  * Returns the number on the line "KEY NUMBER" of `text`, or 0 if there is no such line. Does no
  * I/O.
  */
-uint64_t rt_usage_field(const char *text, const char *key);
+uint64_t rt_usage_parse_field(const char *text, const char *key);

@@ -88,13 +88,13 @@ static bool match_group(char **field, void *ctx)
 
 static void add_group(struct rt_user *u, uint32_t gid)
 {
-	for (size_t i = 0; i < u->n; i++)
+	for (size_t i = 0; i < u->n_groups; i++)
 		if (u->groups[i] == gid)
 			return;
-	if (u->n >= GROUPS_MAX)
+	if (u->n_groups >= GROUPS_MAX)
 		return;
-	u->groups = sw_realloc(u->groups, (u->n + 1) * sizeof *u->groups);
-	u->groups[u->n++] = gid;
+	u->groups = sw_realloc(u->groups, (u->n_groups + 1) * sizeof *u->groups);
+	u->groups[u->n_groups++] = gid;
 }
 
 /* Adds the group if it lists the user as a member. */

@@ -12,7 +12,7 @@
 struct rt_user {
 	uint32_t uid, gid;
 	uint32_t *groups; /* supplementary groups */
-	size_t n;
+	size_t n_groups;
 	char *home; /* the home folder; never NULL */
 };
 

@@ -59,7 +59,7 @@ static int read_blob(const struct loader *l, const char *digest, char **ret, siz
 		     struct sw_error *err)
 {
 	sw_autofree char *path = NULL;
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	int rc;
 
 	if (!img_digest_is_sha256(digest))
@@ -87,7 +87,7 @@ static int load_layer(const struct loader *l, const char *path, const char *dige
 		return 0;
 	rc = open_member(l, path, &fd, err);
 	if (rc == 0)
-		rc = img_store_tmp(l->store, &tmp_dir, err);
+		rc = img_store_create_tmp(l->store, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
 	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);
@@ -174,10 +174,10 @@ static int load_manifest(struct loader *l, const char *digest, const char *name,
 		rc = read_blob(l, m.config.digest, &config, &config_len, err);
 	if (rc == 0)
 		rc = img_config_parse(config, config_len, &c, err);
-	for (size_t i = 0; rc == 0 && i < m.n; i++) {
+	for (size_t i = 0; rc == 0 && i < m.n_layers; i++) {
 		sw_autofree char *path = NULL;
 
-		rc = img_layer_check(m.layers[i].media_type, err);
+		rc = img_layer_type_check(m.layers[i].media_type, err);
 		if (rc == 0 && !img_digest_is_sha256(m.layers[i].digest))
 			rc = sw_fail(err, SW_EUNSUPP, "layer digest %s: only sha256 is supported",
 				     m.layers[i].digest);
@@ -240,14 +240,14 @@ static int load_oci_archive(struct loader *l, struct sw_error *err)
 	int rc = read_member(l, "oci-layout", &layout, &n, err);
 
 	if (rc == 0)
-		rc = img_layout_parse(layout, n, err);
+		rc = img_layout_check(layout, n, err);
 	if (rc == 0)
 		rc = read_member(l, "index.json", &doc, &n, err);
 	if (rc == 0)
 		rc = img_index_parse(doc, n, &index, err);
-	if (rc == 0 && index.n == 0)
+	if (rc == 0 && index.n_manifests == 0)
 		rc = sw_fail(err, SW_EINVAL, "the archive's index is empty");
-	for (size_t i = 0; rc == 0 && i < index.n; i++)
+	for (size_t i = 0; rc == 0 && i < index.n_manifests; i++)
 		rc = load_index_entry(l, &index.manifests[i], index.manifests[i].ref_name, err);
 	img_index_fini(&index);
 	return rc;
@@ -323,7 +323,7 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 	struct loader l = {.store = s, .dir_fd = -1};
 	struct img_unpack_result unpacked;
 	sw_autofree char *tmp_dir = NULL;
-	int rc = img_store_tmp(s, &tmp_dir, err);
+	int rc = img_store_create_tmp(s, &tmp_dir, err);
 
 	if (rc < 0)
 		return rc;
@@ -374,7 +374,7 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 
 	if (name != NULL && full_name == NULL)
 		return sw_fail(err, SW_EINVAL, "image import: \"%s\" is not an image name", name);
-	rc = img_store_tmp(s, &tmp_dir, err);
+	rc = img_store_create_tmp(s, &tmp_dir, err);
 	if (rc < 0)
 		return rc;
 	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);

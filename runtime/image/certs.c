@@ -24,7 +24,7 @@ static void cert_fini(struct img_cert *cert)
 void img_certs_fini(struct img_certs *c)
 {
 	free(c->dir);
-	free(c->ca);
+	free(c->ca_pem);
 	for (size_t i = 0; i < c->n_client_certs; i++)
 		cert_fini(&c->client_certs[i]);
 	free(c->client_certs);
@@ -41,17 +41,17 @@ static bool is_valid_host(const char *host)
 
 static int add_ca(struct img_certs *c, const char *path, struct sw_error *err)
 {
-	sw_autofree char *pem = NULL, *old_ca = take_ptr(&c->ca);
+	sw_autofree char *pem = NULL, *old_ca = take_ptr(&c->ca_pem);
 	size_t n;
 	int rc = sw_read_file(path, FILE_MAX, &pem, &n, err);
 
-	if (rc == 0 && c->ca_n + n > CA_BYTES_MAX)
+	if (rc == 0 && c->ca_pem_len + n > CA_BYTES_MAX)
 		rc = sw_fail(err, SW_ETOOBIG, "%s: the CA certificates take more than %d bytes",
 			     c->dir, CA_BYTES_MAX);
 	if (rc < 0)
 		return rc;
-	c->ca = sw_asprintf("%s%s\n", old_ca != NULL ? old_ca : "", pem);
-	c->ca_n = strlen(c->ca);
+	c->ca_pem = sw_asprintf("%s%s\n", old_ca != NULL ? old_ca : "", pem);
+	c->ca_pem_len = strlen(c->ca_pem);
 	return 0;
 }
 

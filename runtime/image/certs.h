@@ -19,8 +19,8 @@ struct img_cert { /* a client certificate with its key */
 
 struct img_certs { /* zeroed if there are no certificates for this host */
 	char *dir;
-	char *ca; /* all CA certificates, as PEM; NULL if there are none */
-	size_t ca_n;
+	char *ca_pem; /* all CA certificates, as PEM; NULL if there are none */
+	size_t ca_pem_len;
 	struct img_cert *client_certs;
 	size_t n_client_certs;
 };

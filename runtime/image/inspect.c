@@ -58,11 +58,11 @@ static json_t *health_json(const struct img_config *c)
 		uint64_t ms;
 	} durations[] = {{"Interval", c->health_interval_ms},
 			 {"Timeout", c->health_timeout_ms},
-			 {"StartPeriod", c->health_start_ms},
+			 {"StartPeriod", c->health_start_period_ms},
 			 {"StartInterval", c->health_start_interval_ms}};
 	json_t *object = json_object();
 
-	json_object_set_new(object, "Test", list_json(c->health));
+	json_object_set_new(object, "Test", list_json(c->health_test));
 	for (size_t i = 0; i < SW_COUNT(durations); i++)
 		if (durations[i].ms > 0)
 			json_object_set_new(object, durations[i].key,
@@ -86,7 +86,7 @@ static json_t *config_json(const struct img_config *c)
 	json_object_set_new(object, "Labels", pairs_json(c->labels));
 	if (c->stop_signal != NULL)
 		json_object_set_new(object, "StopSignal", json_string(c->stop_signal));
-	if (c->health != NULL)
+	if (c->health_test != NULL)
 		json_object_set_new(object, "Healthcheck", health_json(c));
 	return object;
 }
@@ -139,7 +139,7 @@ int img_history_json(struct img_store *s, const char *name, char **ret, struct s
 		uint64_t size = 0;
 
 		if (!empty && layer < sw_strv_len(diff_ids))
-			rc = img_store_layer(s, diff_ids[layer++], NULL, &size, err);
+			rc = img_store_layer_info(s, diff_ids[layer++], NULL, &size, err);
 		json_array_insert_new(history, 0,
 				      json_pack("{s:s, s:s, s:I, s:s}", "CreatedBy",
 						created_by != NULL ? created_by : "", "Created",

@@ -146,7 +146,7 @@ static void descs_free(struct img_desc *d, size_t n)
 
 void img_index_fini(struct img_index *index)
 {
-	descs_free(index->manifests, index->n);
+	descs_free(index->manifests, index->n_manifests);
 	*index = (struct img_index){0};
 }
 
@@ -154,7 +154,7 @@ void img_manifest_fini(struct img_manifest *m)
 {
 	free(m->media_type);
 	img_desc_fini(&m->config);
-	descs_free(m->layers, m->n);
+	descs_free(m->layers, m->n_layers);
 	*m = (struct img_manifest){0};
 }
 
@@ -170,7 +170,7 @@ void img_config_fini(struct img_config *c)
 	sw_strv_free(c->ports);
 	sw_strv_free(c->labels);
 	sw_strv_free(c->shell);
-	sw_strv_free(c->health);
+	sw_strv_free(c->health_test);
 	free(c->user);
 	free(c->workdir);
 	free(c->stop_signal);
@@ -236,8 +236,8 @@ static bool is_valid_digest(const char *s)
 	size_t algorithm_len = strcspn(s, ":");
 	const char *encoded = s + algorithm_len + 1;
 
-	if (sw_after(s, "sha256:") != NULL || sw_after(s, "sha512:") != NULL)
-		return img_digest_valid(s);
+	if (sw_skip_prefix(s, "sha256:") != NULL || sw_skip_prefix(s, "sha512:") != NULL)
+		return img_digest_is_valid(s);
 	if (algorithm_len == 0 || s[algorithm_len] == 0 || *encoded == 0 ||
 	    strspn(s, "abcdefghijklmnopqrstuvwxyz0123456789+._-") != algorithm_len)
 		return false;
@@ -371,7 +371,8 @@ int img_index_parse(const void *p, size_t n, struct img_index *ret, struct sw_er
 	if (rc == 0)
 		rc = check_common_fields(&c, doc);
 	if (rc == 0)
-		rc = parse_descs(&c, doc, "manifests", IMG_INDEX_MAX, &index.manifests, &index.n);
+		rc = parse_descs(&c, doc, "manifests", IMG_INDEX_MAX, &index.manifests,
+				 &index.n_manifests);
 	if (rc < 0) {
 		img_index_fini(&index);
 		return rc;
@@ -394,8 +395,8 @@ int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret, struct
 	if (rc == 0)
 		rc = parse_desc(&c, json_object_get(doc, "config"), "config", &m.config);
 	if (rc == 0)
-		rc = parse_descs(&c, doc, "layers", IMG_LAYERS_MAX, &m.layers, &m.n);
-	if (rc == 0 && m.n == 0)
+		rc = parse_descs(&c, doc, "layers", IMG_LAYERS_MAX, &m.layers, &m.n_layers);
+	if (rc == 0 && m.n_layers == 0)
 		rc = fail_field(&c, "layers", "must have at least one layer");
 	if (rc < 0) {
 		img_manifest_fini(&m);
@@ -438,7 +439,7 @@ static int parse_health(const struct parse_ctx *c, const json_t *object, struct 
 	} durations[] = {
 		{"Interval", offsetof(struct img_config, health_interval_ms)},
 		{"Timeout", offsetof(struct img_config, health_timeout_ms)},
-		{"StartPeriod", offsetof(struct img_config, health_start_ms)},
+		{"StartPeriod", offsetof(struct img_config, health_start_period_ms)},
 		{"StartInterval", offsetof(struct img_config, health_start_interval_ms)},
 	};
 	int64_t retries = 0;
@@ -447,7 +448,7 @@ static int parse_health(const struct parse_ctx *c, const json_t *object, struct 
 		return 0;
 	if (!json_is_object(object))
 		return fail_field(c, "config.Healthcheck", "must be an object");
-	if (get_list(c, object, "Test", &config->health) < 0 ||
+	if (get_list(c, object, "Test", &config->health_test) < 0 ||
 	    get_int(c, object, "Retries", &retries) < 0)
 		return SW_EINVAL;
 	config->health_retries = (uint32_t)(retries > 1000000 ? 1000000 : retries);
@@ -512,7 +513,7 @@ int img_config_parse(const void *p, size_t n, struct img_config *ret, struct sw_
 	return 0;
 }
 
-int img_layout_parse(const void *p, size_t n, struct sw_error *err)
+int img_layout_check(const void *p, size_t n, struct sw_error *err)
 {
 	struct parse_ctx c = {"oci-layout", err};
 	autojson *doc = NULL;
@@ -532,11 +533,11 @@ bool img_is_index(const char *media_type, const void *p, size_t n)
 	autojson *doc = NULL;
 	const char *declared_type;
 
-	if (media_type != NULL && (sw_after(media_type, IMG_MT_OCI_INDEX) != NULL ||
-				   sw_after(media_type, IMG_MT_DOCKER_LIST) != NULL))
+	if (media_type != NULL && (sw_skip_prefix(media_type, IMG_MT_OCI_INDEX) != NULL ||
+				   sw_skip_prefix(media_type, IMG_MT_DOCKER_LIST) != NULL))
 		return true;
-	if (media_type != NULL && (sw_after(media_type, IMG_MT_OCI_MANIFEST) != NULL ||
-				   sw_after(media_type, IMG_MT_DOCKER_V2) != NULL))
+	if (media_type != NULL && (sw_skip_prefix(media_type, IMG_MT_OCI_MANIFEST) != NULL ||
+				   sw_skip_prefix(media_type, IMG_MT_DOCKER_V2) != NULL))
 		return false;
 	if (parse_doc(&c, p, n, &doc) < 0)
 		return false;
@@ -572,7 +573,7 @@ const struct img_desc *img_index_choose(const struct img_index *index,
 	const struct img_desc *best = NULL;
 	int best_rank = -1;
 
-	for (size_t i = 0; i < index->n; i++) {
+	for (size_t i = 0; i < index->n_manifests; i++) {
 		int rank = platform_rank(&index->manifests[i].platform, target);
 
 		if (rank > best_rank) {
@@ -581,7 +582,7 @@ const struct img_desc *img_index_choose(const struct img_index *index,
 		}
 	}
 	/* Accept a single manifest without a platform, which is common in image layouts. */
-	if (best == NULL && index->n == 1 && index->manifests[0].platform.os == NULL)
+	if (best == NULL && index->n_manifests == 1 && index->manifests[0].platform.os == NULL)
 		best = &index->manifests[0];
 	return best;
 }
@@ -605,7 +606,7 @@ struct img_platform img_platform_host(void)
 	return (struct img_platform){(char *)"linux", (char *)"unknown", (char *)""};
 }
 
-int img_layer_check(const char *media_type, struct sw_error *err)
+int img_layer_type_check(const char *media_type, struct sw_error *err)
 {
 	static const char *const layer_types[] = {
 		"application/vnd.oci.image.layer.v1.tar",
@@ -615,7 +616,7 @@ int img_layer_check(const char *media_type, struct sw_error *err)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(layer_types); i++) {
-		const char *suffix = sw_after(media_type, layer_types[i]);
+		const char *suffix = sw_skip_prefix(media_type, layer_types[i]);
 
 		if (suffix == NULL)
 			continue;

@@ -40,14 +40,14 @@ struct img_desc {
 
 struct img_index {
 	struct img_desc *manifests;
-	size_t n;
+	size_t n_manifests;
 };
 
 struct img_manifest {
 	char *media_type; /* NULL if not given */
 	struct img_desc config;
 	struct img_desc *layers;
-	size_t n;
+	size_t n_layers;
 };
 
 /** An image's configuration. String lists are NULL-terminated and may be NULL. */
@@ -58,12 +58,13 @@ struct img_config {
 	char **env;
 	char **entrypoint;
 	char **cmd;
-	char **volumes; /* paths */
-	char **ports;   /* "80/tcp" */
-	char **labels;  /* "key=value" */
-	char **shell;   /* runs commands in shell form; NULL means /bin/sh -c */
-	char **health;  /* the value of Healthcheck.Test, or NULL */
-	uint64_t health_interval_ms, health_timeout_ms, health_start_ms, health_start_interval_ms;
+	char **volumes;     /* paths */
+	char **ports;       /* "80/tcp" */
+	char **labels;      /* "key=value" */
+	char **shell;       /* runs commands in shell form; NULL means /bin/sh -c */
+	char **health_test; /* the value of Healthcheck.Test, or NULL */
+	uint64_t health_interval_ms, health_timeout_ms, health_start_period_ms,
+		health_start_interval_ms;
 	uint32_t health_retries;
 	char *user, *workdir, *stop_signal; /* NULL if not given */
 };
@@ -83,7 +84,7 @@ int img_manifest_parse(const void *p, size_t n, struct img_manifest *ret,
 int img_config_parse(const void *p, size_t n, struct img_config *ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /** Validates the contents of an oci-layout file. */
-int img_layout_parse(const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
+int img_layout_check(const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Whether the document is an index or a manifest list, according to its media type or its fields.
@@ -104,4 +105,4 @@ struct img_platform img_platform_host(void);
  * Returns SW_EUNSUPP for anything that is not an ordinary layer, such as an encrypted layer or an
  * artifact. The compression is detected from the data, not from the media type.
  */
-int img_layer_check(const char *media_type, struct sw_error *err) SW_MUST_CHECK;
+int img_layer_type_check(const char *media_type, struct sw_error *err) SW_MUST_CHECK;

@@ -95,15 +95,16 @@ static int read_xattrs(struct pack *pack, const char *proc_path, struct xattrs *
 	for (char *s = names; s < names + n; s += strlen(s) + 1) {
 		ssize_t len = lgetxattr(proc_path, s, value, XATTR_MAX);
 
-		if (sw_after(s, "trusted.overlay.") != NULL) {
+		if (sw_skip_prefix(s, "trusted.overlay.") != NULL) {
 			if (sw_streq(s, "trusted.overlay.opaque"))
 				x->opaque = len == 1 && *value == 'y';
 			else
 				lremovexattr(proc_path, s);
 			continue;
 		}
-		if (len < 0 || sw_after(s, "trusted.") != NULL ||
-		    sw_after(s, "system.posix_acl") != NULL || sw_after(s, "user.overlay.") != NULL)
+		if (len < 0 || sw_skip_prefix(s, "trusted.") != NULL ||
+		    sw_skip_prefix(s, "system.posix_acl") != NULL ||
+		    sw_skip_prefix(s, "user.overlay.") != NULL)
 			continue;
 		sw_grow(x->items, x->cap, x->n + 1);
 		x->items[x->n++] = (struct img_tar_xattr){
@@ -332,7 +333,7 @@ int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink si
 	sw_autoclose int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	sw_autofree char *root = sw_asprintf("/proc/self/fd/%d", fd);
 	uint8_t digest[SW_SHA256_SIZE];
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	struct xattrs xattrs = {0};
 	struct omap_iter it;
 	int rc = fd < 0 ? sw_fail_sys(err, errno, "open %s", dir) : 0;

@@ -36,7 +36,7 @@ static int64_t size_limit(const char *store_dir, unsigned factor)
 
 struct img_part *img_part_open(const char *store_dir, const char *digest, int64_t size)
 {
-	const char *hex = sw_after(digest, "sha256:");
+	const char *hex = sw_skip_prefix(digest, "sha256:");
 	sw_autofree char *dir = sw_asprintf("%s/part", store_dir);
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, hex != NULL ? hex : "");
 	sw_autoclose int fd = -1;
@@ -64,7 +64,7 @@ struct img_part *img_part_open(const char *store_dir, const char *digest, int64_
 	return p;
 }
 
-void img_part_end(struct img_part *p, bool keep)
+void img_part_close(struct img_part *p, bool keep)
 {
 	if (p == NULL)
 		return;
@@ -130,7 +130,7 @@ int64_t img_part_size(const struct img_part *p)
 	return p != NULL ? p->stored : 0;
 }
 
-void img_parts_drop(const char *store_dir, int64_t before_ms)
+void img_parts_prune(const char *store_dir, int64_t before_ms)
 {
 	sw_autofree char *dir = sw_asprintf("%s/part", store_dir);
 	DIR *d = opendir(dir);

@@ -24,7 +24,7 @@ struct img_part;
  */
 struct img_part *img_part_open(const char *store_dir, const char *digest, int64_t size);
 /** Closes the part, and deletes its file unless `keep` is set. */
-void img_part_end(struct img_part *p, bool keep);
+void img_part_close(struct img_part *p, bool keep);
 
 /** Passes the kept bytes to the sink. */
 int img_part_replay(struct img_part *p, img_sink sink, void *ctx,
@@ -38,4 +38,4 @@ int64_t img_part_size(const struct img_part *p);
 /**
  * Removes parts that no pull uses and that have not grown since the wall-clock time `before_ms`.
  */
-void img_parts_drop(const char *store_dir, int64_t before_ms);
+void img_parts_prune(const char *store_dir, int64_t before_ms);

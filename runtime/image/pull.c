@@ -56,7 +56,7 @@ static void *layer_thread(void *ctx)
 
 	if (registry != NULL && pull->puller->options.peers != NULL)
 		img_registry_set_other_source(registry);
-	atomic_store(&pull->layers, (unsigned)n_layers(pull));
+	atomic_store(&pull->layers_total, (unsigned)n_layers(pull));
 	for (size_t i; (i = atomic_fetch_add(&pull->next_layer, 1)) < n_layers(pull);) {
 		struct sw_error err = {0};
 		int rc = atomic_load(&pull->stop) ? sw_fail(&err, SW_ECANCELED, "cancelled")
@@ -86,8 +86,8 @@ static int fetch_manifest(struct img_registry *registry, const struct img_ref *r
 	struct img_index index = {0};
 	const struct img_desc *d;
 	size_t n;
-	int rc = img_registry_manifest(registry, ref->digest != NULL ? ref->digest : ref->tag, &doc,
-				       &n, &type, err);
+	int rc = img_registry_get_manifest(registry, ref->digest != NULL ? ref->digest : ref->tag,
+					   &doc, &n, &type, err);
 
 	if (rc == 0 && img_is_index(type, doc, n)) {
 		rc = img_index_parse(doc, n, &index, err);
@@ -100,7 +100,7 @@ static int fetch_manifest(struct img_registry *registry, const struct img_ref *r
 			rc = sw_fail(err, SW_EUNSUPP,
 				     "manifest digest %.100s: only sha256 is supported", d->digest);
 		if (rc == 0)
-			rc = img_registry_manifest(registry, d->digest, &doc, &n, &type, err);
+			rc = img_registry_get_manifest(registry, d->digest, &doc, &n, &type, err);
 		img_index_fini(&index);
 	}
 	if (rc == 0) {
@@ -114,31 +114,31 @@ static int fetch_manifest(struct img_registry *registry, const struct img_ref *r
 static int fetch_config(struct img_pull *pull, struct img_registry *registry, struct sw_buf *config,
 			struct sw_error *err)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	int rc = 0;
 
-	for (size_t i = 0; rc == 0 && i <= pull->manifest.n; i++) {
-		const struct img_desc *d =
-			i < pull->manifest.n ? &pull->manifest.layers[i] : &pull->manifest.config;
+	for (size_t i = 0; rc == 0 && i <= pull->manifest.n_layers; i++) {
+		const struct img_desc *d = i < pull->manifest.n_layers ? &pull->manifest.layers[i]
+								       : &pull->manifest.config;
 
 		if (!img_digest_is_sha256(d->digest))
 			rc = sw_fail(err, SW_EUNSUPP, "digest %.100s: only sha256 is supported",
 				     d->digest);
 	}
 	if (rc == 0)
-		rc = img_registry_blob(registry, pull->manifest.config.digest, 0,
-				       pull->manifest.config.size, buf_sink, config, err);
+		rc = img_registry_get_blob(registry, pull->manifest.config.digest, 0,
+					   pull->manifest.config.size, buf_sink, config, err);
 	if (rc == 0 && !sw_streq(sw_sha256_hex(sw_buf_str(config), config->len, hex),
 				 pull->manifest.config.digest + strlen("sha256:")))
 		rc = sw_fail(err, SW_ECORRUPT, "config %s has the actual digest sha256:%s",
 			     pull->manifest.config.digest, hex);
 	if (rc == 0)
 		rc = img_config_parse(sw_buf_str(config), config->len, &pull->config, err);
-	if (rc == 0 && sw_strv_len(pull->config.diff_ids) != pull->manifest.n)
+	if (rc == 0 && sw_strv_len(pull->config.diff_ids) != pull->manifest.n_layers)
 		rc = sw_fail(err, SW_EINVAL, "the manifest has %zu layers, the config %zu",
-			     pull->manifest.n, sw_strv_len(pull->config.diff_ids));
-	for (size_t i = 0; rc == 0 && i < pull->manifest.n; i++)
-		rc = img_layer_check(pull->manifest.layers[i].media_type, err);
+			     pull->manifest.n_layers, sw_strv_len(pull->config.diff_ids));
+	for (size_t i = 0; rc == 0 && i < pull->manifest.n_layers; i++)
+		rc = img_layer_type_check(pull->manifest.layers[i].media_type, err);
 	return rc;
 }
 
@@ -163,7 +163,7 @@ static int fetch_and_store(struct img_pull *pull, const struct sw_buf *config, c
 			   size_t manifest_n, struct sw_error *err)
 {
 	sw_autofree char *full_name = img_ref_full(&pull->ref);
-	char *names[] = {full_name, pull->tagged, NULL};
+	char *names[] = {full_name, pull->tagged_name, NULL};
 	int rc;
 
 	for (size_t i = 0; i < n_layers(pull); i++)
@@ -171,7 +171,7 @@ static int fetch_and_store(struct img_pull *pull, const struct sw_buf *config, c
 	rc = fetch_layers(pull, err);
 	if (rc == 0)
 		rc = img_store_add_image(pull->puller->store, config->data, config->len, manifest,
-					 manifest_n, names, &pull->id, err);
+					 manifest_n, names, &pull->image_id, err);
 	for (size_t i = 0; i < n_layers(pull); i++)
 		img_store_release_layer(pull->puller->store, pull->config.diff_ids[i]);
 	return rc;
@@ -205,9 +205,9 @@ static int check_manifest(const struct img_pull *pull, const char *manifest, siz
 	struct img_manifest m = {0};
 	int rc = img_manifest_parse(manifest, manifest_n, &m, err);
 
-	if (rc == 0 && !sw_streq(m.config.digest, pull->found.id))
+	if (rc == 0 && !sw_streq(m.config.digest, pull->location.id))
 		rc = sw_fail(err, SW_ECORRUPT, "a node sent the manifest of %.19s with image %.19s",
-			     m.config.digest, pull->found.id);
+			     m.config.digest, pull->location.id);
 	img_manifest_fini(&m);
 	return rc;
 }
@@ -216,14 +216,14 @@ static int check_manifest(const struct img_pull *pull, const char *manifest, siz
 static int check_documents(struct img_pull *pull, const struct sw_buf *config, const char *manifest,
 			   size_t manifest_n, struct sw_error *err)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	if (!sw_streq(sw_sha256_hex(sw_buf_str(config), config->len, hex),
-		      pull->found.id + strlen("sha256:")))
+		      pull->location.id + strlen("sha256:")))
 		return sw_fail(err, SW_ECORRUPT, "image %.19s has the actual digest sha256:%.12s",
-			       pull->found.id, hex);
+			       pull->location.id, hex);
 	/* An image that has no manifest is referred to by the digest of its configuration. */
-	if (pull->ref.digest != NULL && !sw_streq(pull->ref.digest, pull->found.id) &&
+	if (pull->ref.digest != NULL && !sw_streq(pull->ref.digest, pull->location.id) &&
 	    (manifest == NULL || !sw_streq(sw_sha256_hex(manifest, manifest_n, hex),
 					   pull->ref.digest + strlen("sha256:"))))
 		return sw_fail(err, SW_ECORRUPT, "a node sent a manifest other than %.19s",
@@ -239,8 +239,8 @@ static int fetch_documents(struct img_pull *pull, const char *peer, struct sw_bu
 	const struct img_peers *peers = pull->puller->options.peers;
 	sw_autofree char *config_text = NULL, *manifest = NULL;
 	size_t config_n = 0, manifest_n = 0;
-	int rc = peers->documents(peers->ctx, peer, pull->found.id, &pull->stop, &config_text,
-				  &config_n, &manifest, &manifest_n, err);
+	int rc = peers->get_documents(peers->ctx, peer, pull->location.id, &pull->stop,
+				      &config_text, &config_n, &manifest, &manifest_n, err);
 
 	if (rc < 0)
 		return sw_wrap(err, "from %s", peer);
@@ -261,7 +261,7 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 	size_t manifest_n = 0;
 	int rc = sw_fail(err, SW_ENOTFOUND, "no node has it");
 
-	for (char **peer = pull->found.peers;
+	for (char **peer = pull->location.peers;
 	     rc < 0 && rc != SW_ECANCELED && peer != NULL && *peer != NULL; peer++)
 		rc = fetch_documents(pull, *peer, &config, &manifest, &manifest_n, err);
 	if (rc == 0) {
@@ -269,8 +269,8 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 		rc = fetch_and_store(pull, &config, manifest, manifest_n, err);
 		pull->peers_only = false;
 	}
-	if (rc == 0 && pull->found.local)
-		rc = img_store_mark_local(pull->puller->store, pull->id, err);
+	if (rc == 0 && pull->location.local)
+		rc = img_store_mark_local(pull->puller->store, pull->image_id, err);
 	sw_buf_fini(&config);
 	return rc;
 }
@@ -299,7 +299,7 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *regi
 				struct sw_error *err)
 {
 	bool found = img_pull_find_peers(pull);
-	bool peers_first = found && (pull->found.local || pull->ref.digest != NULL);
+	bool peers_first = found && (pull->location.local || pull->ref.digest != NULL);
 	struct sw_error fallback_err = {0};
 	int rc;
 
@@ -314,12 +314,12 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *regi
 		return rc;
 	/* If both sources failed, report the error from the one that should have the image. */
 	if (peers_first) {
-		if (!pull->found.local)
+		if (!pull->location.local)
 			*err = fallback_err;
 		return err->code;
 	}
 	reset_attempt(pull);
-	if ((!found && !img_pull_find_peers(pull)) || pull->found.peers == NULL)
+	if ((!found && !img_pull_find_peers(pull)) || pull->location.peers == NULL)
 		return pull->puller->options.peers != NULL && is_source_error(rc)
 			       ? sw_wrap(err, "no node has it")
 			       : rc;
@@ -353,12 +353,12 @@ static void free_pull(struct img_pull *pull)
 	img_ref_fini(&pull->ref);
 	img_manifest_fini(&pull->manifest);
 	img_config_fini(&pull->config);
-	img_location_fini(&pull->found);
+	img_location_fini(&pull->location);
 	pthread_mutex_destroy(&pull->lock);
 	free(pull->name);
-	free(pull->tagged);
+	free(pull->tagged_name);
 	free(pull->auth);
-	free(pull->id);
+	free(pull->image_id);
 	free(pull);
 }
 
@@ -370,7 +370,7 @@ static void finish_pull(struct img_pull *pull)
 	while ((w = sw_list_pop(&pull->waiters)) != NULL) {
 		struct waiter *waiter = sw_list_entry(w, struct waiter, link);
 
-		waiter->done(pull, pull->rc == 0 ? pull->id : NULL,
+		waiter->done(pull, pull->rc == 0 ? pull->image_id : NULL,
 			     pull->rc < 0 ? &pull->err : NULL, waiter->ctx);
 		free(waiter);
 	}
@@ -382,11 +382,11 @@ static void start_queued(struct img_puller *p)
 	sw_list_each (i, &p->pulls) {
 		struct img_pull *pull = sw_list_entry(i, struct img_pull, link);
 
-		if (pull->started || p->running >= PARALLEL_PULLS)
+		if (pull->started || p->n_running >= PARALLEL_PULLS)
 			continue;
 		pull->started = true;
 		if (pthread_create(&pull->thread, NULL, pull_thread, pull) == 0) {
-			p->running++;
+			p->n_running++;
 			continue;
 		}
 		pull->started = false; /* retried when another pull finishes */
@@ -397,7 +397,7 @@ static void start_queued(struct img_puller *p)
 static void wake_on_close(uv_handle_t *h)
 {
 	struct img_puller *p = container_of((uv_async_t *)h, struct img_puller, wake);
-	void (*closed)(void *) = p->closed;
+	void (*closed)(void *) = p->on_closed;
 	void *ctx = p->closed_ctx;
 
 	free(p);
@@ -418,7 +418,7 @@ static void puller_on_wake(uv_async_t *h)
 				continue;
 			if (pull->started) {
 				pthread_join(pull->thread, NULL);
-				p->running--;
+				p->n_running--;
 			} else {
 				pull->rc = sw_fail(&pull->err, SW_ECANCELED, "pull %s: cancelled",
 						   pull->name);
@@ -451,7 +451,7 @@ void img_puller_close(struct img_puller *p, void (*cb)(void *ctx), void *ctx)
 {
 	p->closing = true;
 	atomic_store(&p->cancel, true);
-	p->closed = cb;
+	p->on_closed = cb;
 	p->closed_ctx = ctx;
 	sw_list_each (i, &p->pulls)
 		atomic_store(&sw_list_entry(i, struct img_pull, link)->stop, true);
@@ -506,7 +506,7 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 		pull = sw_new(struct img_pull);
 		pull->puller = p;
 		pull->name = take_ptr(&full_name);
-		pull->tagged = name_without_digest(name);
+		pull->tagged_name = name_without_digest(name);
 		pull->auth = sw_strdup(auth);
 		pull->ref = ref;
 		sw_list_init(&pull->waiters);
@@ -533,7 +533,7 @@ bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *re
 			if (sw_list_entry(w, struct waiter, link)->ctx != ctx)
 				continue;
 			*ret_done = atomic_load(&pull->layers_done);
-			*ret_total = atomic_load(&pull->layers);
+			*ret_total = atomic_load(&pull->layers_total);
 			return *ret_total > 0;
 		}
 	}

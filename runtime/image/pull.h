@@ -31,17 +31,17 @@ struct img_peers {
 	 * Gets the image's configuration and manifest, which the caller frees. *ret_manifest is
 	 * NULL if the image has no manifest.
 	 */
-	int (*documents)(void *ctx, const char *peer, const char *image_id,
-			 const atomic_bool *cancel, char **ret_config, size_t *ret_config_n,
-			 char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err);
+	int (*get_documents)(void *ctx, const char *peer, const char *image_id,
+			     const atomic_bool *cancel, char **ret_config, size_t *ret_config_n,
+			     char **ret_manifest, size_t *ret_manifest_n, struct sw_error *err);
 	/**
 	 * Gets a layer as an uncompressed archive, starting at `offset`. Returns SW_EUNAVAIL
 	 * if the node is unreachable or busy; the puller then keeps the bytes received so far, and
 	 * resumes after them.
 	 */
-	int (*layer)(void *ctx, const char *peer, const char *diff_id, int64_t offset,
-		     const atomic_bool *cancel, img_sink sink, void *sink_ctx,
-		     struct sw_error *err);
+	int (*get_layer)(void *ctx, const char *peer, const char *diff_id, int64_t offset,
+			 const atomic_bool *cancel, img_sink sink, void *sink_ctx,
+			 struct sw_error *err);
 	/**
 	 * Reports that `peer` sent a corrupt layer, so that its copy can be repaired. `peer` is
 	 * NULL if the bad bytes were left on disk by an earlier pull. The puller itself fetches the

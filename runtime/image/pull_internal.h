@@ -11,11 +11,11 @@ struct img_puller {
 	struct img_store *store;
 	struct img_puller_options options;
 	struct sw_list pulls; /* all requests, in the order of arrival */
-	unsigned running;     /* number of pulls that have a thread */
+	unsigned n_running;   /* number of pulls that have a thread */
 	uv_async_t wake;      /* signaled when a pull finishes, or the puller closes */
 	atomic_bool cancel;   /* a copy of `closing` for the pulls' threads */
 	bool closing;
-	void (*closed)(void *);
+	void (*on_closed)(void *);
 	void *closed_ctx;
 };
 
@@ -25,23 +25,23 @@ struct img_pull {
 	char *name; /* the full reference */
 	char *auth; /* registry credentials, or NULL */
 	struct img_ref ref;
-	char *tagged; /* "repository:tag" if the request had both a tag and a digest, or NULL */
+	char *tagged_name; /* "repository:tag" if the request had both a tag and a digest, or NULL */
 	pthread_t thread;
 	bool started;
 	atomic_bool finished;
-	atomic_uint layers, layers_done; /* for img_pull_progress */
-	atomic_bool stop;                /* a layer failed, or the puller is closing */
+	atomic_uint layers_total, layers_done; /* for img_pull_progress */
+	atomic_bool stop;                      /* a layer failed, or the puller is closing */
 	/* The rest belongs to the pull's threads until `finished` is set. */
 	struct img_manifest manifest;
 	struct img_config config;
-	struct img_location found; /* the nodes that have the image */
+	struct img_location location; /* the nodes that have the image */
 	bool peers_only; /* a node supplied the configuration, so the registry is not used */
 	atomic_size_t next_layer; /* index of the next layer for a thread to fetch */
 	/* protects `location`, `err` and `rc`, which the layer threads share */
 	pthread_mutex_t lock;
 	struct sw_error err;
 	int rc;
-	char *id; /* the result: the ID of the stored image */
+	char *image_id; /* the result: the ID of the stored image */
 };
 
 /**

@@ -29,7 +29,7 @@ static char *const *peers_of(struct img_pull *pull)
 	char *const *peers;
 
 	pthread_mutex_lock(&pull->lock);
-	peers = pull->found.peers;
+	peers = pull->location.peers;
 	pthread_mutex_unlock(&pull->lock);
 	return peers;
 }
@@ -51,8 +51,8 @@ bool img_pull_find_peers(struct img_pull *pull)
 		return false;
 	pthread_mutex_lock(&pull->lock);
 	has_peers = found.id != NULL && found.peers != NULL;
-	if (has_peers && pull->found.id == NULL) {
-		pull->found = found;
+	if (has_peers && pull->location.id == NULL) {
+		pull->location = found;
 		found = (struct img_location){0};
 	}
 	pthread_mutex_unlock(&pull->lock);
@@ -72,7 +72,7 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 	struct img_unpack_result unpacked;
 	struct img_unpack *u;
 	sw_autofree char *tmp = NULL;
-	int rc = img_store_tmp(pull->puller->store, &tmp, err);
+	int rc = img_store_create_tmp(pull->puller->store, &tmp, err);
 
 	if (rc < 0)
 		return rc;
@@ -132,8 +132,8 @@ static int stream_from_registry(struct fetch *f, struct img_unpack *u, struct sw
 	int rc = resume_from_part(f, u, f->desc->digest, size, err);
 
 	if (rc == 0 && (f->resume_offset == 0 || f->resume_offset < size))
-		rc = img_registry_blob(f->registry, f->desc->digest, f->resume_offset, size,
-				       download_sink, f, err);
+		rc = img_registry_get_blob(f->registry, f->desc->digest, f->resume_offset, size,
+					   download_sink, f, err);
 	return rc;
 }
 
@@ -143,8 +143,8 @@ static int stream_from_peer(struct fetch *f, struct img_unpack *u, struct sw_err
 	int rc = resume_from_part(f, u, f->diff_id, -1, err);
 
 	if (rc == 0)
-		rc = peers->layer(peers->ctx, f->peer, f->diff_id, f->resume_offset, &f->pull->stop,
-				  download_sink, f, err);
+		rc = peers->get_layer(peers->ctx, f->peer, f->diff_id, f->resume_offset,
+				      &f->pull->stop, download_sink, f, err);
 	if (rc == SW_ECANCELED && !atomic_load(&f->pull->stop)) /* cancelled by the peer */
 		rc = sw_fail(err, SW_EUNAVAIL, "the node has ended the transfer");
 	return rc;
@@ -195,7 +195,7 @@ static int get_from_peer(struct sources *src, size_t peer_index, struct sw_error
 		int rc = unpack_and_store(src->pull, src->diff_id, NULL, stream_from_peer, &f, err);
 		int64_t part_size = img_part_size(f.part);
 
-		img_part_end(f.part, is_resumable(rc));
+		img_part_close(f.part, is_resumable(rc));
 		if (rc == SW_ECORRUPT && f.resume_offset > 0) {
 			src->suspect_error = *err;
 			src->suspect = src->last_peer;
@@ -269,10 +269,10 @@ static int get_from_peers(struct img_pull *pull, size_t layer, bool may_retry, s
 		if (src.progressed)
 			img_retry_begin(&retry, sw_mono_ms());
 		src.progressed = false;
-		delay_ms = img_retry_wait(&retry, sw_mono_ms(), 0, &rand);
+		delay_ms = img_retry_next_delay(&retry, sw_mono_ms(), 0, &rand);
 		if (delay_ms < 0)
 			return rc;
-		img_pause((uint64_t)delay_ms, &pull->stop);
+		img_sleep((uint64_t)delay_ms, &pull->stop);
 	}
 }
 
@@ -285,7 +285,7 @@ static int get_from_registry(struct img_pull *pull, struct img_registry *registr
 		int rc = unpack_and_store(pull, pull->config.diff_ids[layer], f.desc->digest,
 					  stream_from_registry, &f, err);
 
-		img_part_end(f.part, is_resumable(rc));
+		img_part_close(f.part, is_resumable(rc));
 		/* The kept part may be what is corrupt, for example after a power failure. */
 		if (rc != SW_ECORRUPT || f.resume_offset == 0)
 			return rc;
@@ -302,7 +302,7 @@ static bool wait_polling_peers(struct img_pull *pull, size_t layer, int64_t ms,
 	while (ms > 0 && !atomic_load(&pull->stop)) {
 		int64_t step_ms = ms < PEER_POLL_MS ? ms : PEER_POLL_MS;
 
-		img_pause((uint64_t)step_ms, &pull->stop);
+		img_sleep((uint64_t)step_ms, &pull->stop);
 		ms -= step_ms;
 		if (ms > 0 && peer_err->code == 0 && img_pull_find_peers(pull) &&
 		    get_from_peers(pull, layer, false, peer_err) == 0)
@@ -334,7 +334,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		rc = get_from_registry(pull, registry, layer, err);
 		if (rc == 0 || is_local_error(rc))
 			return rc;
-		retry_after_s = img_registry_retry_after(registry);
+		retry_after_s = img_registry_retry_after_s(registry);
 		/*
 		 * The registry failed or asked us to wait. Other nodes may have pulled the image by
 		 * now, so try them, unless they have already failed.
@@ -343,7 +343,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		    get_from_peers(pull, layer, retry_after_s == 0, &peer_err) == 0)
 			return 0;
 		delay_ms = retry_after_s > 0
-				   ? img_retry_wait(&retry, sw_mono_ms(), retry_after_s, NULL)
+				   ? img_retry_next_delay(&retry, sw_mono_ms(), retry_after_s, NULL)
 				   : -1;
 		if (delay_ms < 0)
 			return rc;

@@ -46,7 +46,7 @@ static void report_progress(const struct push *p, const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(line, sizeof line, fmt, ap);
 	va_end(ap);
-	p->options->line(p->options->ctx, line);
+	p->options->on_progress(p->options->ctx, line);
 }
 
 /* ---- compressing a layer ---- */
@@ -83,7 +83,7 @@ static int compress_layer(struct push *p, const char *diff_id, int *ret_fd, stru
 	struct layer_file file = {.fd = fd, .hash = sw_sha256_new()};
 	struct img_deflate *z = img_deflate_new(file_sink, &file);
 	uint8_t digest[SW_SHA256_SIZE];
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	int rc = fd < 0 ? sw_fail_sys(p->err, errno, "create a temporary file in %s", dir) : 0;
 
 	if (rc == 0)
@@ -125,7 +125,7 @@ static int push_layer(struct push *p, size_t i)
 	int rc;
 
 	/* The registry may still have a layer under the digest that it was pulled with. */
-	if (i < p->original.n && !sw_streq(p->original.layers[i].digest, diff_id)) {
+	if (i < p->original.n_layers && !sw_streq(p->original.layers[i].digest, diff_id)) {
 		const struct img_desc *d = &p->original.layers[i];
 
 		if (reuse_blob(p, d->digest)) {
@@ -138,7 +138,7 @@ static int push_layer(struct push *p, size_t i)
 	rc = compress_layer(p, diff_id, &fd, l);
 	if (rc < 0)
 		return rc;
-	if (i >= p->original.n || !sw_streq(p->original.layers[i].digest, l->digest))
+	if (i >= p->original.n_layers || !sw_streq(p->original.layers[i].digest, l->digest))
 		p->layers_changed = true;
 	if (reuse_blob(p, l->digest))
 		return 0;
@@ -188,7 +188,7 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 	sw_autofree char *generated = NULL;
 	const char *text = p->manifest, *type = p->original.media_type;
 	size_t n = p->manifest_n;
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	int rc;
 
 	if (p->layers_changed || text == NULL) {
@@ -268,7 +268,7 @@ int img_push(struct img_store *s, const char *name, const struct img_push_option
 		p.registry =
 			img_registry_new(&ref, options->registries, options->auth, options->cancel);
 		mount_from = sibling_repository(p.image, &ref);
-		img_registry_for_push(p.registry, mount_from);
+		img_registry_enable_push(p.registry, mount_from);
 		report_progress(&p, "The push refers to repository [%s/%s]", ref.domain, ref.path);
 		rc = push_all(&p, &ref, ret_digest);
 		if (rc == 0)

@@ -6,8 +6,8 @@
 
 struct img_push_options {
 	const struct img_registries *registries;
-	const char *auth;                          /* as in img_registry_host, or NULL */
-	void (*line)(void *ctx, const char *line); /* receives progress messages */
+	const char *auth;                                 /* as in img_registry_host, or NULL */
+	void (*on_progress)(void *ctx, const char *line); /* receives progress messages */
 	void *ctx;
 	const atomic_bool *cancel;
 };

@@ -125,12 +125,12 @@ static bool is_valid_tag(const char *s)
 
 bool img_digest_is_sha256(const char *s)
 {
-	const char *hex = sw_after(s, "sha256:");
+	const char *hex = sw_skip_prefix(s, "sha256:");
 
 	return hex != NULL && strlen(hex) == 64 && is_lower_hex(hex, 64);
 }
 
-bool img_digest_valid(const char *s)
+bool img_digest_is_valid(const char *s)
 {
 	const char *colon = strchr(s, ':');
 	size_t n;
@@ -145,10 +145,10 @@ bool img_digest_valid(const char *s)
 		if (is_separator && (p == s || p + 1 == colon || !is_alnum(p[1])))
 			return false;
 	}
-	if (sw_after(s, "sha256:") != NULL)
+	if (sw_skip_prefix(s, "sha256:") != NULL)
 		return img_digest_is_sha256(s);
 	n = strlen(colon + 1);
-	if (sw_after(s, "sha512:") != NULL)
+	if (sw_skip_prefix(s, "sha512:") != NULL)
 		return n == 128 && is_lower_hex(colon + 1, n);
 	if (n < 32)
 		return false;
@@ -171,7 +171,7 @@ static int cut_suffixes(const char *s, char *name, struct img_ref *r, struct sw_
 
 	if (at != NULL) {
 		*at = 0;
-		if (!img_digest_valid(at + 1))
+		if (!img_digest_is_valid(at + 1))
 			return fail_reference(err, s, "expected a digest (sha256:…) after the @");
 		r->digest = sw_strdup(at + 1);
 	}
@@ -324,7 +324,7 @@ char *img_ref_full(const struct img_ref *r)
 
 char *img_ref_familiar(const struct img_ref *r)
 {
-	const char *name = sw_after(r->path, "library/");
+	const char *name = sw_skip_prefix(r->path, "library/");
 
 	if (!sw_streq(r->domain, "docker.io"))
 		return format_reference(r->domain, r->path, r);

@@ -36,6 +36,6 @@ char *img_ref_full(const struct img_ref *r);
 char *img_ref_familiar(const struct img_ref *r);
 
 /** Whether `s` has the form "algorithm:hex". A sha256 digest must have 64 lower-case hex digits. */
-bool img_digest_valid(const char *s);
+bool img_digest_is_valid(const char *s);
 /** Whether `s` is a valid sha256 digest. */
 bool img_digest_is_sha256(const char *s);

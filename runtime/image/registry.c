@@ -50,13 +50,13 @@ struct img_registry *img_registry_new(const struct img_ref *ref,
 	const char *host =
 		sw_streq(ref->domain, "docker.io") ? "registry-1.docker.io" : ref->domain;
 
-	r->path = sw_strdup(ref->path);
+	r->repository = sw_strdup(ref->path);
 	r->domain = sw_strdup(ref->domain);
-	r->cert_dirs = registries->certs;
+	r->cert_dirs = registries->cert_dirs;
 	r->cancel = cancel;
 	r->insecure = is_loopback(ref->domain);
 	sw_rand_init(&r->rand, sw_rand_seed());
-	for (size_t i = 0; i < registries->n; i++) {
+	for (size_t i = 0; i < registries->n_hosts; i++) {
 		if (!sw_streq(hosts[i].host, ref->domain))
 			continue;
 		for (char *const *mirror = hosts[i].mirrors; mirror != NULL && *mirror != NULL;
@@ -66,7 +66,7 @@ struct img_registry *img_registry_new(const struct img_ref *ref,
 		if (auth == NULL)
 			auth = hosts[i].auth;
 	}
-	r->origin = r->n_urls;
+	r->first_origin_url = r->n_urls;
 	r->auth = sw_strdup(auth);
 	add_url(r, sw_asprintf("https://%s", host));
 	if (r->insecure)
@@ -86,7 +86,7 @@ void img_registry_free(struct img_registry *r)
 	img_certs_fini(&r->certs);
 	free(r->certs_host);
 	free(r->domain);
-	free(r->path);
+	free(r->repository);
 	free(r->auth);
 	free(r->token);
 	free(r->mount_from);
@@ -96,7 +96,7 @@ void img_registry_free(struct img_registry *r)
 void img_registry_call_fini(struct call *c)
 {
 	sw_buf_fini(&c->body);
-	free(c->type);
+	free(c->response_type);
 	free(c->challenge);
 	free(c->digest);
 	free(c->location);
@@ -130,12 +130,12 @@ static size_t registry_on_header(char *p, size_t size, size_t n, void *ctx)
 		while (*value == ' ')
 			value++;
 		if (i == RETRY_AFTER)
-			c->retry_after = sw_parse_u64(value, INT32_MAX, &seconds)
-						 ? (int64_t)seconds
-						 : seconds_until(c->registry->lib, value);
+			c->retry_after_s = sw_parse_u64(value, INT32_MAX, &seconds)
+						   ? (int64_t)seconds
+						   : seconds_until(c->registry->lib, value);
 		if (i != RETRY_AFTER) {
-			char **const fields[] = {&c->type,     &c->challenge,      NULL,
-						 &c->location, &c->accepted_range, &c->digest};
+			char **const fields[] = {&c->response_type, &c->challenge,      NULL,
+						 &c->location,      &c->accepted_range, &c->digest};
 			char **field = fields[i];
 
 			free(*field);
@@ -200,8 +200,9 @@ static CURLcode registry_on_ssl_ctx(CURL *h, void *ctx, void *arg)
  */
 static int configure_certs(struct img_registry *r, const char *url, struct sw_error *err)
 {
-	sw_autofree char *host = url_host(url), *registry_host = url_host(r->urls[r->last]);
-	const char *const hosts[] = {host, r->last >= r->origin ? r->domain : registry_host};
+	sw_autofree char *host = url_host(url), *registry_host = url_host(r->urls[r->current_url]);
+	const char *const hosts[] = {host, r->current_url >= r->first_origin_url ? r->domain
+										 : registry_host};
 	int rc = 0;
 
 	if (r->certs_host == NULL || !sw_streq(r->certs_host, host)) {
@@ -213,8 +214,8 @@ static int configure_certs(struct img_registry *r, const char *url, struct sw_er
 			return rc;
 		r->certs_host = take_ptr(&host);
 	}
-	if (r->certs.ca != NULL) { /* in addition to curl's folder of the system's CAs */
-		struct curl_blob blob = {r->certs.ca, r->certs.ca_n, CURL_BLOB_COPY};
+	if (r->certs.ca_pem != NULL) { /* in addition to curl's folder of the system's CAs */
+		struct curl_blob blob = {r->certs.ca_pem, r->certs.ca_pem_len, CURL_BLOB_COPY};
 
 		r->lib->easy_setopt(r->curl, CURLOPT_CAINFO_BLOB, &blob);
 	}
@@ -255,7 +256,7 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 			       : sw_curl_open(&c->registry->lib, &c->registry->curl, err);
 
 	c->status = 0;
-	c->retry_after = 0;
+	c->retry_after_s = 0;
 	if (setup_rc < 0)
 		return setup_rc;
 	lib = c->registry->lib;
@@ -358,11 +359,11 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 	escaped_service = service != NULL ? r->lib->easy_escape(r->curl, service, 0) : NULL;
 	url = sw_asprintf("%s%cservice=%s&scope=repository:%s:pull%s%s%s%s", realm,
 			  strchr(realm, '?') != NULL ? '&' : '?',
-			  escaped_service != NULL ? escaped_service : "", r->path,
+			  escaped_service != NULL ? escaped_service : "", r->repository,
 			  r->push ? ",push" : "", r->mount_from != NULL ? "&scope=repository:" : "",
 			  r->mount_from != NULL ? r->mount_from : "",
 			  r->mount_from != NULL ? ":pull" : "");
-	if (*r->path == 0) /* a login needs no repository scope */
+	if (*r->repository == 0) /* a login needs no repository scope */
 		*strrchr(url, '&') = 0;
 	if (escaped_service != NULL)
 		r->lib->free(escaped_service);
@@ -374,7 +375,7 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 		rc = sw_fail(err, is_transient(c.status) ? SW_EUNAVAIL : SW_EAUTH,
 			     "token server %s answered %ld: %.150s", realm, c.status,
 			     sw_buf_str(&c.body));
-	*ret_retry_after_s = c.retry_after;
+	*ret_retry_after_s = c.retry_after_s;
 	if (rc == 0) {
 		reply = json_loadb(sw_buf_str(&c.body), c.body.len, 0, NULL);
 		token = json_string_value(json_object_get(reply, "token"));
@@ -417,12 +418,12 @@ int img_registry_request(struct call *c, size_t url_index, const char *accept, i
 			 struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
-	bool is_origin = url_index >= r->origin;
+	bool is_origin = url_index >= r->first_origin_url;
 	sw_autofree char *header = NULL;
 
-	if (r->last != url_index) {
+	if (r->current_url != url_index) {
 		free(take_ptr(&r->token));
-		r->last = url_index;
+		r->current_url = url_index;
 	}
 	for (int attempt = 0;; attempt++) {
 		int rc;
@@ -446,7 +447,7 @@ int img_registry_request(struct call *c, size_t url_index, const char *accept, i
 			return fail_with_response(c, r->urls[url_index], err);
 		free(take_ptr(&r->token));
 		if (strncasecmp(c->challenge, "Bearer", 6) == 0) {
-			rc = get_token(r, c->challenge, is_origin, &c->retry_after, err);
+			rc = get_token(r, c->challenge, is_origin, &c->retry_after_s, err);
 			if (rc < 0)
 				return rc;
 		} else if (!is_origin || r->auth == NULL) {
@@ -487,8 +488,8 @@ static int fetch_with_retry(struct call *c, const char *kind, const char *refere
 		bool retry = false;
 
 		for (size_t i = 0; i < r->n_urls; i++) {
-			sw_autofree char *url =
-				sw_asprintf("%s/v2/%s/%s/%s", r->urls[i], r->path, kind, reference);
+			sw_autofree char *url = sw_asprintf("%s/v2/%s/%s/%s", r->urls[i],
+							    r->repository, kind, reference);
 			struct sw_error url_err = {0};
 
 			c->url = url;
@@ -500,16 +501,17 @@ static int fetch_with_retry(struct call *c, const char *kind, const char *refere
 				return rc;
 			retry |= sw_code_is_retryable(rc) && (streaming || c->status != 0);
 			/* Fall back to HTTP only if there was no response over HTTPS. */
-			if (i >= r->origin && c->status != 0)
+			if (i >= r->first_origin_url && c->status != 0)
 				break;
 		}
 		if (!retry)
 			return rc;
-		if (c->retry_after > RETRY_AFTER_MAX_S || attempt == ATTEMPTS_MAX ||
-		    (c->retry_after > RETRY_AFTER_SHORT_S && r->has_other_source))
-			return c->retry_after > 0 ? prefix_retry_after(r, c->retry_after, err) : rc;
-		img_pause(c->retry_after > 0 ? (uint64_t)c->retry_after * 1000
-					     : sw_backoff_next(&backoff, &r->rand),
+		if (c->retry_after_s > RETRY_AFTER_MAX_S || attempt == ATTEMPTS_MAX ||
+		    (c->retry_after_s > RETRY_AFTER_SHORT_S && r->has_other_source))
+			return c->retry_after_s > 0 ? prefix_retry_after(r, c->retry_after_s, err)
+						    : rc;
+		img_sleep(c->retry_after_s > 0 ? (uint64_t)c->retry_after_s * 1000
+					       : sw_backoff_next(&backoff, &r->rand),
 			  r->cancel);
 	}
 }
@@ -519,7 +521,7 @@ int img_registry_login(struct img_registry *r, struct sw_error *err)
 	struct call c = {.registry = r, .body = SW_BUF_INIT(1 << 20)};
 	int rc = SW_EUNAVAIL;
 
-	for (size_t i = r->origin; i < r->n_urls && c.status == 0; i++) {
+	for (size_t i = r->first_origin_url; i < r->n_urls && c.status == 0; i++) {
 		sw_autofree char *url = sw_asprintf("%s/v2/", r->urls[i]);
 
 		c.url = url;
@@ -534,30 +536,30 @@ void img_registry_set_other_source(struct img_registry *r)
 	r->has_other_source = true;
 }
 
-int64_t img_registry_retry_after(const struct img_registry *r)
+int64_t img_registry_retry_after_s(const struct img_registry *r)
 {
 	int64_t ms = (int64_t)(r->retry_at_ms - sw_mono_ms());
 
 	return r->retry_at_ms == 0 ? 0 : ms > 0 ? (ms + 999) / 1000 : 1;
 }
 
-int img_registry_manifest(struct img_registry *r, const char *reference, char **ret, size_t *ret_n,
-			  char **ret_type, struct sw_error *err)
+int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
+			      size_t *ret_n, char **ret_type, struct sw_error *err)
 {
 	struct call c = {.registry = r, .body = SW_BUF_INIT(IMG_DOC_MAX)};
-	char hex[SW_SHA256_HEX];
-	const char *expected_hex = sw_after(reference, "sha256:");
+	char hex[SW_SHA256_HEX_SIZE];
+	const char *expected_hex = sw_skip_prefix(reference, "sha256:");
 	int rc = fetch_with_retry(&c, "manifests", reference, ACCEPT_MANIFESTS, err);
 
 	if (rc == 0 && expected_hex != NULL &&
 	    !sw_streq(sw_sha256_hex(sw_buf_str(&c.body), c.body.len, hex), expected_hex))
 		rc = sw_fail(err, SW_ECORRUPT,
 			     "registry %s: manifest %s has the actual digest sha256:%s",
-			     r->urls[r->last], reference, hex);
+			     r->urls[r->current_url], reference, hex);
 	if (rc == 0) {
 		*ret_n = c.body.len;
 		*ret = c.body.data != NULL ? sw_buf_take(&c.body) : sw_strdup("");
-		*ret_type = take_ptr(&c.type);
+		*ret_type = take_ptr(&c.response_type);
 	}
 	img_registry_call_fini(&c);
 	return rc;
@@ -571,20 +573,20 @@ int img_registry_resolve(struct img_registry *r, const char *tag, char **ret, st
 {
 	struct call c = {.registry = r, .method = "HEAD", .body = SW_BUF_INIT(IMG_DOC_MAX)};
 	sw_autofree char *doc = NULL, *type = NULL;
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	size_t n;
 	int rc = fetch_with_retry(&c, "manifests", tag, ACCEPT_MANIFESTS, err);
 
 	if (rc == 0 && c.digest != NULL && img_digest_is_sha256(c.digest))
 		*ret = take_ptr(&c.digest);
-	else if (rc == 0 && (rc = img_registry_manifest(r, tag, &doc, &n, &type, err)) == 0)
+	else if (rc == 0 && (rc = img_registry_get_manifest(r, tag, &doc, &n, &type, err)) == 0)
 		*ret = sw_asprintf("sha256:%s", sw_sha256_hex(doc, n, hex));
 	img_registry_call_fini(&c);
 	return rc;
 }
 
-int img_registry_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
-		      img_sink sink, void *ctx, struct sw_error *err)
+int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
+			  img_sink sink, void *ctx, struct sw_error *err)
 {
 	struct call c = {.registry = r,
 			 .sink = sink,
@@ -596,7 +598,8 @@ int img_registry_blob(struct img_registry *r, const char *digest, int64_t offset
 
 	if (rc == 0 && size >= 0 && c.received != size)
 		rc = sw_fail(err, SW_ECORRUPT, "registry %s: blob %s has %lld bytes, expected %lld",
-			     r->urls[r->last], digest, (long long)c.received, (long long)size);
+			     r->urls[r->current_url], digest, (long long)c.received,
+			     (long long)size);
 	img_registry_call_fini(&c);
 	return rc;
 }

@@ -22,8 +22,8 @@ struct img_registry_host {    /* how to reach one registry; the lists are NULL-t
 
 struct img_registries { /* all configured registries */
 	const struct img_registry_host *hosts;
-	size_t n;
-	char *const *certs; /* folders with TLS certificates (certs.h), or NULL */
+	size_t n_hosts;
+	char *const *cert_dirs; /* folders with TLS certificates (certs.h), or NULL */
 };
 
 struct img_registry;
@@ -47,8 +47,8 @@ int img_registry_login(struct img_registry *r, struct sw_error *err) SW_MUST_CHE
  * Gets a manifest or index by tag or digest. A document requested by digest is verified against
  * that digest. The caller frees the result.
  */
-int img_registry_manifest(struct img_registry *r, const char *reference, char **ret, size_t *ret_n,
-			  char **ret_type, struct sw_error *err) SW_MUST_CHECK;
+int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
+			      size_t *ret_n, char **ret_type, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the tag's current digest, which is that of the index if there is one. The caller frees
  * the result.
@@ -59,8 +59,8 @@ int img_registry_resolve(struct img_registry *r, const char *tag, char **ret,
  * Streams a blob starting at `offset`, and resumes it after an interruption. The caller checks
  * the digest. Returns SW_ECORRUPT if its size is not `size` (pass -1 if the size is unknown).
  */
-int img_registry_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
-		      img_sink sink, void *ctx, struct sw_error *err) SW_MUST_CHECK;
+int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
+			  img_sink sink, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * Declares that blobs are also available elsewhere: if the registry asks us to wait for more than a
@@ -68,7 +68,7 @@ int img_registry_blob(struct img_registry *r, const char *digest, int64_t offset
  */
 void img_registry_set_other_source(struct img_registry *r);
 /** Returns the seconds to wait after a call that failed because of Retry-After, otherwise 0. */
-int64_t img_registry_retry_after(const struct img_registry *r);
+int64_t img_registry_retry_after_s(const struct img_registry *r);
 
 /* ---- pushing ---- */
 
@@ -76,7 +76,7 @@ int64_t img_registry_retry_after(const struct img_registry *r);
  * Prepares the client for pushing. Layers may be mounted from the repository `mount_from`, unless
  * that is NULL.
  */
-void img_registry_for_push(struct img_registry *r, const char *mount_from);
+void img_registry_enable_push(struct img_registry *r, const char *mount_from);
 /** Whether the registry has the blob; also false if the registry can't be reached. */
 bool img_registry_has_blob(struct img_registry *r, const char *digest);
 /**

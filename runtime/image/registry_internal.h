@@ -8,11 +8,11 @@
 #include "runtime/image/registry.h"
 
 struct img_registry {
-	char *path;  /* repository */
-	char **urls; /* base URLs, in the order to try */
+	char *repository; /* repository */
+	char **urls;      /* base URLs, in the order to try */
 	size_t n_urls;
-	size_t last;   /* index of the URL used most recently */
-	size_t origin; /* index of the first non-mirror URL; mirrors get no credentials */
+	size_t current_url;      /* index of the URL used most recently */
+	size_t first_origin_url; /* index of the first non-mirror URL; mirrors get no credentials */
 	bool insecure;
 	char *domain; /* as in references */
 	char *const *cert_dirs;
@@ -45,11 +45,11 @@ struct call {
 	void *ctx;
 	struct sw_buf body; /* the response body, unless it went to `sink` */
 	/* the response's Content-Type, WWW-Authenticate and Docker-Content-Digest headers */
-	char *type, *challenge, *digest;
-	int64_t retry_after; /* the response's Retry-After delay, or 0 */
-	int64_t received;    /* bytes of the blob so far */
-	int64_t size;        /* expected size of the blob; 0 or -1 if not known */
-	long status;         /* the HTTP status, or 0 if there was no response */
+	char *response_type, *challenge, *digest;
+	int64_t retry_after_s; /* the response's Retry-After delay, or 0 */
+	int64_t received;      /* bytes of the blob so far */
+	int64_t size;          /* expected size of the blob; 0 or -1 if not known */
+	long status;           /* the HTTP status, or 0 if there was no response */
 	int sink_rc;
 	struct sw_error sink_err;
 	bool resumed; /* a Range was requested */

@@ -16,7 +16,7 @@
 
 enum { CHUNK_BYTES = 8 << 20, BODY_MAX = 1 << 20 };
 
-void img_registry_for_push(struct img_registry *r, const char *mount_from)
+void img_registry_enable_push(struct img_registry *r, const char *mount_from)
 {
 	r->push = true;
 	free(r->mount_from);
@@ -32,14 +32,15 @@ static int call_once(struct call *c, const char *path, struct sw_error *err)
 {
 	struct img_registry *r = c->registry;
 	int rc = SW_EUNAVAIL;
-	size_t first_url = r->last >= r->origin ? r->last : r->origin;
+	size_t first_url =
+		r->current_url >= r->first_origin_url ? r->current_url : r->first_origin_url;
 
-	c->retry_after = 0;
+	c->retry_after_s = 0;
 	for (size_t i = first_url; i < r->n_urls; i++) {
-		sw_autofree char *url =
-			strstr(path, "://") != NULL ? sw_strdup(path)
-			: *path == '/'              ? sw_asprintf("%s%s", r->urls[i], path)
-				       : sw_asprintf("%s/v2/%s/%s", r->urls[i], r->path, path);
+		sw_autofree char *url = strstr(path, "://") != NULL ? sw_strdup(path)
+					: *path == '/' ? sw_asprintf("%s%s", r->urls[i], path)
+						       : sw_asprintf("%s/v2/%s/%s", r->urls[i],
+								     r->repository, path);
 
 		c->url = url;
 		rc = img_registry_request(c, i, NULL, 0, err);
@@ -54,15 +55,16 @@ static int call_once(struct call *c, const char *path, struct sw_error *err)
 static int wait_for_retry(const struct call *c, struct img_retry *retry, int rc,
 			  struct sw_error *err)
 {
-	int64_t delay_ms = img_retry_wait(retry, sw_mono_ms(), c->retry_after, &c->registry->rand);
+	int64_t delay_ms =
+		img_retry_next_delay(retry, sw_mono_ms(), c->retry_after_s, &c->registry->rand);
 
 	if (retry->delay_too_long)
 		return sw_wrap(err,
 			       "the registry asks to retry in %lld s, which is too long to wait",
-			       (long long)c->retry_after);
+			       (long long)c->retry_after_s);
 	if (delay_ms < 0)
 		return rc;
-	img_pause((uint64_t)delay_ms, c->registry->cancel);
+	img_sleep((uint64_t)delay_ms, c->registry->cancel);
 	if (c->registry->cancel != NULL && atomic_load(c->registry->cancel))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	return 0;
@@ -228,7 +230,8 @@ int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, u
 	int rc = call_with_retry(&c, "blobs/uploads/", &failures, err);
 
 	if (rc == 0 && c.location == NULL)
-		rc = sw_fail(err, SW_EIO, "registry %s sent no upload URL", r->urls[r->last]);
+		rc = sw_fail(err, SW_EIO, "registry %s sent no upload URL",
+			     r->urls[r->current_url]);
 	u.location = take_ptr(&c.location);
 	img_registry_call_fini(&c);
 	u.chunk = sw_alloc(CHUNK_BYTES);

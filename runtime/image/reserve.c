@@ -21,7 +21,7 @@ void img_reserve_release(const char *dir)
 	(void)!unlink(path);
 }
 
-void img_reserve_take(const char *dir)
+void img_reserve_acquire(const char *dir)
 {
 	sw_autofree char *path = reserve_path(dir);
 	sw_autoclose int fd = -1;

@@ -7,4 +7,4 @@
 /** Releases the space. Call this before opening the database or removing images. */
 void img_reserve_release(const char *dir);
 /** Reserves the space again, unless the disk is nearly full. */
-void img_reserve_take(const char *dir);
+void img_reserve_acquire(const char *dir);

@@ -10,19 +10,19 @@ enum { BACKOFF_FIRST_MS = 250, BACKOFF_MAX_MS = 8000 };
 void img_retry_begin(struct img_retry *r, uint64_t now_ms)
 {
 	*r = (struct img_retry){.backoff = {.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS},
-				.until_ms = now_ms + IMG_RETRY_MS};
+				.deadline_ms = now_ms + IMG_RETRY_TIMEOUT_MS};
 }
 
-int64_t img_retry_wait(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
-		       struct sw_rand *rand)
+int64_t img_retry_next_delay(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
+			     struct sw_rand *rand)
 {
-	uint64_t remaining_ms = r->until_ms > now_ms ? r->until_ms - now_ms : 0, delay_ms;
+	uint64_t remaining_ms = r->deadline_ms > now_ms ? r->deadline_ms - now_ms : 0, delay_ms;
 
 	if (retry_after_s > 0) {
 		r->delay_too_long = (uint64_t)retry_after_s > remaining_ms / 1000;
 		return r->delay_too_long ? -1 : retry_after_s * 1000;
 	}
-	if (++r->tries >= IMG_RETRY_TRIES)
+	if (++r->failures >= IMG_RETRY_ATTEMPTS)
 		return -1;
 	delay_ms = sw_backoff_next(&r->backoff, rand);
 	return delay_ms <= remaining_ms ? (int64_t)delay_ms : -1;
@@ -35,7 +35,7 @@ bool img_retry_is_retryable(long status, int code)
 	return status == 408 || status == 429 || status >= 500;
 }
 
-void img_pause(uint64_t ms, const atomic_bool *cancel)
+void img_sleep(uint64_t ms, const atomic_bool *cancel)
 {
 	while (ms > 0 && !(cancel != NULL && atomic_load(cancel))) {
 		uint64_t step_ms = ms < 100 ? ms : 100;

@@ -1,7 +1,7 @@
 /**
  * Decides how long to keep retrying when a registry refuses a request or a node is unreachable. A
  * Retry-After delay is honored if it ends before the deadline, and reported as an error if not.
- * Without Retry-After, there are a few attempts with exponential backoff. Only img_pause blocks.
+ * Without Retry-After, there are a few attempts with exponential backoff. Only img_sleep blocks.
  */
 #pragma once
 
@@ -11,30 +11,30 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { IMG_RETRY_MS = 120000, IMG_RETRY_TRIES = 5 };
+enum { IMG_RETRY_TIMEOUT_MS = 120000, IMG_RETRY_ATTEMPTS = 5 };
 
 struct img_retry { /* initialized by img_retry_begin */
 	struct sw_backoff backoff;
-	unsigned tries;      /* failed attempts without a Retry-After */
-	uint64_t until_ms;   /* the deadline, on the same clock as `now_ms` */
-	bool delay_too_long; /* img_retry_wait gave up because of the registry's Retry-After */
+	unsigned failures;    /* failed attempts without a Retry-After */
+	uint64_t deadline_ms; /* the deadline, on the same clock as `now_ms` */
+	bool delay_too_long; /* img_retry_next_delay gave up because of the registry's Retry-After */
 };
 
 /**
- * Resets the attempts, and sets the deadline to IMG_RETRY_MS from now. Call this at the start, and
- * whenever there is progress.
+ * Resets the attempts, and sets the deadline to IMG_RETRY_TIMEOUT_MS from now. Call this at the
+ * start, and whenever there is progress.
  */
 void img_retry_begin(struct img_retry *r, uint64_t now_ms);
 /**
  * Returns the milliseconds to wait after a temporary failure, or -1 to give up. `retry_after_s` is
  * the delay that the registry asked for, or 0.
  */
-int64_t img_retry_wait(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
-		       struct sw_rand *rand);
+int64_t img_retry_next_delay(struct img_retry *r, uint64_t now_ms, int64_t retry_after_s,
+			     struct sw_rand *rand);
 /**
  * Whether another attempt can help. `status` is the HTTP status, or 0 if there was no response, in
  * which case the error `code` decides.
  */
 bool img_retry_is_retryable(long status, int code);
 /** Sleeps for `ms`, or until *cancel (may be NULL) is set. */
-void img_pause(uint64_t ms, const atomic_bool *cancel);
+void img_sleep(uint64_t ms, const atomic_bool *cancel);

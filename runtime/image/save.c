@@ -60,7 +60,7 @@ static int put_layer(struct save *save, const char *diff_id, uint64_t *ret_size)
 {
 	sw_autofree char *path = blob_path(diff_id);
 	struct img_tar_entry e = {.path = path, .type = TYPE_FILE, .mode = 0644};
-	int rc = img_store_layer(save->store, diff_id, NULL, &e.size, save->err);
+	int rc = img_store_layer_info(save->store, diff_id, NULL, &e.size, save->err);
 
 	*ret_size = e.size;
 	if (rc < 0 || sw_strmap_has(&save->blobs, diff_id))
@@ -69,14 +69,14 @@ static int put_layer(struct save *save, const char *diff_id, uint64_t *ret_size)
 	rc = img_tar_entry(&save->tar, &e, save->err);
 	if (rc == 0)
 		rc = img_store_export_layer(save->store, diff_id, tar_sink, &save->tar, save->err);
-	if (rc == 0 && save->tar.left != 0)
+	if (rc == 0 && save->tar.remaining != 0)
 		rc = sw_fail(save->err, SW_ECORRUPT, "layer %.19s became shorter", diff_id);
 	return rc;
 }
 
 static char *digest_of(const char *text)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	return sw_asprintf("sha256:%s", sw_sha256_hex(text, strlen(text), hex));
 }
@@ -236,8 +236,8 @@ int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sin
 	return rc;
 }
 
-int img_save_root(struct img_store *s, const char *id, img_sink sink, void *ctx,
-		  struct sw_error *err)
+int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ctx,
+		    struct sw_error *err)
 {
 	struct sw_buf options = SW_BUF_INIT(MOUNT_OPTIONS_MAX);
 	struct img_pack_result ignored;
@@ -248,14 +248,14 @@ int img_save_root(struct img_store *s, const char *id, img_sink sink, void *ctx,
 
 	if (rc < 0)
 		return rc;
-	n_layers = sw_strv_len(image->layers);
+	n_layers = sw_strv_len(image->layer_dirs);
 	if (n_layers == 1) {
-		rc = img_pack(image->layers[0], IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
+		rc = img_pack(image->layer_dirs[0], IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
 	} else {
-		rc = img_store_tmp(s, &mount_point, err);
+		rc = img_store_create_tmp(s, &mount_point, err);
 		sw_buf_adds(&options, "lowerdir=");
 		for (size_t k = n_layers; k-- > 0;)
-			sw_buf_addf(&options, "%s%s", image->layers[k], k > 0 ? ":" : "");
+			sw_buf_addf(&options, "%s%s", image->layer_dirs[k], k > 0 ? ":" : "");
 		if (rc == 0 && options.overflow)
 			rc = sw_fail(err, SW_ETOOBIG, "%zu layers do not fit in one mount",
 				     n_layers);

@@ -11,5 +11,5 @@
 int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sink, void *ctx,
 	     struct sw_error *err) SW_MUST_CHECK;
 /** Writes the root file system, with all layers combined, as one tar. */
-int img_save_root(struct img_store *s, const char *id, img_sink sink, void *ctx,
-		  struct sw_error *err) SW_MUST_CHECK;
+int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ctx,
+		    struct sw_error *err) SW_MUST_CHECK;

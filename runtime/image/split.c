@@ -222,14 +222,14 @@ static void parse_pax(struct img_split *s)
 		if (len == 0 || len > (size_t)(end - p) || *after != ' ')
 			return;
 		value = after + 1;
-		if (sw_after(value, "path=") != NULL) {
+		if (sw_skip_prefix(value, "path=") != NULL) {
 			value += strlen("path=");
 			free(s->next_path);
 			s->next_path = sw_strndup(value, (size_t)(p + len - 1 - value));
-		} else if (sw_after(value, "size=") != NULL) {
+		} else if (sw_skip_prefix(value, "size=") != NULL) {
 			s->next_size = strtoll(value + strlen("size="), NULL, 10);
-		} else if (sw_after(value, "GNU.sparse.") != NULL ||
-			   sw_after(value, "SUN.holesdata") != NULL) {
+		} else if (sw_skip_prefix(value, "GNU.sparse.") != NULL ||
+			   sw_skip_prefix(value, "SUN.holesdata") != NULL) {
 			s->sparse = true;
 		}
 		p += len;

@@ -68,7 +68,7 @@ void img_image_free(struct img_image *image)
 	free(image->id);
 	free(image->digest);
 	sw_strv_free(image->names);
-	sw_strv_free(image->layers);
+	sw_strv_free(image->layer_dirs);
 	img_config_fini(&image->config);
 	free(image);
 }
@@ -149,8 +149,8 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	if (rc == 0)
 		rc = sweep_splits(dir, err);
 	if (rc == 0)
-		rc = img_store_tidy(s, sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, err);
-	img_reserve_take(dir);
+		rc = img_store_prune_unfinished(s, sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, err);
+	img_reserve_acquire(dir);
 	if (rc < 0) {
 		img_store_close(s);
 		return sw_wrap(err, "image store %s", dir);
@@ -193,7 +193,7 @@ static int normalize_name(const char *name, char **ret, struct sw_error *err)
 static int find_image_id(struct img_store *s, const char *name, char **ret_id, char **ret_full_name,
 			 struct sw_error *err)
 {
-	const char *hex = sw_after(name, "sha256:");
+	const char *hex = sw_skip_prefix(name, "sha256:");
 	struct sw_error ignored;
 	sw_autofree char *full_name = NULL;
 
@@ -231,7 +231,7 @@ static int get_image(struct img_store *s, const char *name, bool pin, struct img
 	lock_store(s);
 	rc = find_image_id(s, name, &id, &full_name, err);
 	if (rc == 0)
-		rc = img_db_image(s->db, s->dir, id, ret, err);
+		rc = img_db_load_image(s->db, s->dir, id, ret, err);
 	if (rc == 0 && pin)
 		img_store_pin(s, id);
 	unlock_store(s);
@@ -256,13 +256,13 @@ static int list_locked(struct img_store *s, struct img_image ***ret, size_t *ret
 	char **ids = NULL;
 	struct img_image **images;
 	size_t n = 0;
-	int rc = img_db_ids(s->db, &ids, err);
+	int rc = img_db_image_ids(s->db, &ids, err);
 
 	if (rc < 0)
 		return rc;
 	images = sw_new_n(struct img_image *, sw_strv_len(ids) + 1);
 	for (char **id = ids; rc == 0 && id != NULL && *id != NULL; id++) {
-		rc = img_db_image(s->db, s->dir, *id, &images[n], err);
+		rc = img_db_load_image(s->db, s->dir, *id, &images[n], err);
 		n += rc == 0;
 	}
 	sw_strv_free(ids);
@@ -387,7 +387,7 @@ static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 	}
 	sw_strv_free(trash);
 	lock_store(s);
-	img_reserve_take(s->dir);
+	img_reserve_acquire(s->dir);
 	unlock_store(s);
 	return rc;
 }
@@ -421,7 +421,7 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	img_reserve_release(s->dir);
 	rc = find_image_id(s, name, &id, &full_name, err);
 	if (rc == 0 && full_name != NULL)
-		rc = img_db_count_other_names(s->db, id, full_name, &other_tags, err);
+		rc = img_db_count_other_tags(s->db, id, full_name, &other_tags, err);
 	if (rc == 0 && full_name != NULL && other_tags > 0) {
 		rc = img_db_drop_name(s->db, full_name, err);
 		atomic_fetch_add(&s->changes, 1);
@@ -437,7 +437,7 @@ static int tidy_locked(struct img_store *s, int64_t before_ms, char ***trash, st
 {
 	const struct sw_strmap none = {0};
 
-	img_parts_drop(s->dir, before_ms);
+	img_parts_prune(s->dir, before_ms);
 	return drop_unused(s, before_ms, &none, trash, err);
 }
 
@@ -477,7 +477,7 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 	return rc;
 }
 
-int img_store_tidy(struct img_store *s, int64_t before_ms, struct sw_error *err)
+int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw_error *err)
 {
 	char **trash = NULL;
 	int rc, trash_rc;
@@ -517,7 +517,7 @@ void img_store_release_layer(struct img_store *s, const char *diff_id)
 	adjust_use_count(s, &s->holds, diff_id, -1);
 }
 
-int img_store_tmp(struct img_store *s, char **ret_dir, struct sw_error *err)
+int img_store_create_tmp(struct img_store *s, char **ret_dir, struct sw_error *err)
 {
 	uint64_t suffix;
 	sw_autofree char *dir = NULL;
@@ -559,7 +559,7 @@ static int replace_layer(struct img_store *s, const char *diff_id, const char *t
 {
 	sw_autofree char *dir_name = NULL, *dir = NULL, *split = NULL, *new_split = NULL;
 	uint64_t size;
-	int rc = img_db_layer(s->db, diff_id, &dir_name, &size, err);
+	int rc = img_db_layer_info(s->db, diff_id, &dir_name, &size, err);
 
 	if (rc < 0)
 		return rc;
@@ -591,15 +591,15 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 	return rc == SW_EEXIST ? 0 : rc;
 }
 
-int img_store_layer(struct img_store *s, const char *diff_id, char **ret_dir, uint64_t *ret_size,
-		    struct sw_error *err)
+int img_store_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,
+			 uint64_t *ret_size, struct sw_error *err)
 {
 	sw_autofree char *dir_name = NULL;
 	uint64_t size;
 	int rc;
 
 	lock_store(s);
-	rc = img_db_layer(s->db, diff_id, &dir_name, &size, err);
+	rc = img_db_layer_info(s->db, diff_id, &dir_name, &size, err);
 	unlock_store(s);
 	if (rc == 0 && ret_dir != NULL)
 		*ret_dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
@@ -628,13 +628,13 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	struct layer_export e = {.hash = sw_sha256_new(), .sink = sink, .ctx = ctx};
 	sw_autofree char *dir_name = NULL, *dir = NULL, *split = NULL;
 	uint8_t digest[SW_SHA256_SIZE];
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	uint64_t size;
 	int rc;
 
 	img_store_hold_layer(s, diff_id);
 	lock_store(s);
-	rc = img_db_layer(s->db, diff_id, &dir_name, &size, err);
+	rc = img_db_layer_info(s->db, diff_id, &dir_name, &size, err);
 	unlock_store(s);
 	if (rc == 0) {
 		dir = sw_asprintf("%s/l/%s", s->dir, dir_name);
@@ -659,7 +659,7 @@ int img_store_add_image(struct img_store *s, const void *config, size_t config_n
 			const void *manifest, size_t manifest_n, char *const *names, char **ret_id,
 			struct sw_error *err)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	sw_autofree char *id = sw_asprintf("sha256:%s", sw_sha256_hex(config, config_n, hex));
 	sw_autofree char *digest = NULL;
 	struct img_config parsed = {0};
@@ -761,7 +761,7 @@ int img_store_mark_local(struct img_store *s, const char *id, struct sw_error *e
 	return rc;
 }
 
-uint64_t img_store_changes(const struct img_store *s)
+uint64_t img_store_change_count(const struct img_store *s)
 {
 	return atomic_load(&s->changes);
 }

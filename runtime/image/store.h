@@ -4,7 +4,7 @@
  * removal, and a hold protects a single layer.
  *
  * Every function may be called from any thread. All of them block on the disk, except those for
- * pins and holds, and img_store_changes. After a crash, an image is either complete or absent,
+ * pins and holds, and img_store_change_count. After a crash, an image is either complete or absent,
  * because folders are renamed into place before their row is committed, and folders without a row
  * are removed when the store is opened. Layers of an unfinished image are kept for a day, for the
  * next pull or build. Format: docs/formats/image-store.md.
@@ -21,13 +21,13 @@
 struct img_store;
 
 struct img_image {
-	char *id;         /* digest of the configuration */
-	char *digest;     /* digest of the manifest, or "" if the image was loaded without one */
-	char **names;     /* full references, with a tag or a digest; NULL if there are none */
-	char **layers;    /* folders, lowest first; NULL if there are none */
-	uint64_t size;    /* bytes in the layers, uncompressed */
-	bool local;       /* built or loaded on a node, rather than pulled from a registry */
-	int64_t added_ms; /* wall-clock time when it entered the store */
+	char *id;          /* digest of the configuration */
+	char *digest;      /* digest of the manifest, or "" if the image was loaded without one */
+	char **names;      /* full references, with a tag or a digest; NULL if there are none */
+	char **layer_dirs; /* folders, lowest first; NULL if there are none */
+	uint64_t size;     /* bytes in the layers, uncompressed */
+	bool local;        /* built or loaded on a node, rather than pulled from a registry */
+	int64_t added_ms;  /* wall-clock time when it entered the store */
 	struct img_config config;
 };
 
@@ -72,7 +72,8 @@ enum { IMG_UNFINISHED_KEEP_MS = 24 * 3600 * 1000 };
  * Removes leftovers of interrupted pulls and builds that date from before the wall-clock time
  * `before_ms`.
  */
-int img_store_tidy(struct img_store *s, int64_t before_ms, struct sw_error *err) SW_MUST_CHECK;
+int img_store_prune_unfinished(struct img_store *s, int64_t before_ms,
+			       struct sw_error *err) SW_MUST_CHECK;
 
 /**
  * A pinned image can't be removed. Pins are counted, and kept only in memory, so they must be set
@@ -84,7 +85,7 @@ void img_store_unpin(struct img_store *s, const char *id);
 /** Marks an image that did not come from a registry. */
 int img_store_mark_local(struct img_store *s, const char *id, struct sw_error *err) SW_MUST_CHECK;
 /** Returns a counter that increases whenever images or names change. */
-uint64_t img_store_changes(const struct img_store *s);
+uint64_t img_store_change_count(const struct img_store *s);
 
 /* ---- for pulls and builds ---- */
 
@@ -92,7 +93,7 @@ uint64_t img_store_changes(const struct img_store *s);
  * Creates an empty folder on the store's file system, for img_store_add_layer or
  * img_store_drop_tmp.
  */
-int img_store_tmp(struct img_store *s, char **ret_dir, struct sw_error *err) SW_MUST_CHECK;
+int img_store_create_tmp(struct img_store *s, char **ret_dir, struct sw_error *err) SW_MUST_CHECK;
 /** Removes the folder, and the split file (split.h) beside it. */
 void img_store_drop_tmp(const char *dir);
 
@@ -115,8 +116,8 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
  * Returns the layer's folder, ready for an overlay mount, and the size of its archive. Either
  * output may be NULL. Hold the layer first. The caller frees *ret_dir.
  */
-int img_store_layer(struct img_store *s, const char *diff_id, char **ret_dir, uint64_t *ret_size,
-		    struct sw_error *err) SW_MUST_CHECK;
+int img_store_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,
+			 uint64_t *ret_size, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Streams the layer as the uncompressed archive that its diff ID identifies. The digest is checked:
  * if this returns 0, the sink received the right bytes.

@@ -307,7 +307,7 @@ int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 				ret_id, err);
 }
 
-int img_db_ids(struct img_db *db, char ***ret, struct sw_error *err)
+int img_db_image_ids(struct img_db *db, char ***ret, struct sw_error *err)
 {
 	return query_strings(db,
 			     db_prepare(db, "SELECT id FROM images ORDER BY added_ms DESC, id", ""),
@@ -328,7 +328,7 @@ static int load_image_layers(struct img_db *db, const char *store_dir, struct im
 		sw_autofree char *name = layer_dir_name(sqlite3_column_int64(st, 0));
 		sw_autofree char *path = sw_asprintf("%s/l/%s", store_dir, name);
 
-		image->layers = sw_strv_add(image->layers, path);
+		image->layer_dirs = sw_strv_add(image->layer_dirs, path);
 		image->size += (uint64_t)sqlite3_column_int64(st, 1);
 	}
 	rc = rc == SQLITE_DONE ? 0 : db_fail(db, err);
@@ -336,8 +336,8 @@ static int load_image_layers(struct img_db *db, const char *store_dir, struct im
 	return rc;
 }
 
-int img_db_image(struct img_db *db, const char *store_dir, const char *id, struct img_image **ret,
-		 struct sw_error *err)
+int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
+		      struct img_image **ret, struct sw_error *err)
 {
 	sqlite3_stmt *st = db_prepare(
 		db, "SELECT digest, added_ms, config, local FROM images WHERE id = ?", "s", id);
@@ -385,8 +385,8 @@ int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *
 	return db_run(db, db_prepare(db, "DELETE FROM names WHERE name = ?", "s", full_name), err);
 }
 
-int img_db_count_other_names(struct img_db *db, const char *id, const char *full_name, size_t *ret,
-			     struct sw_error *err)
+int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_name, size_t *ret,
+			    struct sw_error *err)
 {
 	char **rows = NULL;
 	int rc = query_strings(
@@ -466,8 +466,8 @@ int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_
 	return rc;
 }
 
-int img_db_layer(struct img_db *db, const char *diff_id, char **ret_dir_name, uint64_t *ret_size,
-		 struct sw_error *err)
+int img_db_layer_info(struct img_db *db, const char *diff_id, char **ret_dir_name,
+		      uint64_t *ret_size, struct sw_error *err)
 {
 	sqlite3_stmt *st =
 		db_prepare(db, "SELECT n, size FROM layers WHERE diff_id = ?", "s", diff_id);

@@ -29,16 +29,16 @@ int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
 			struct sw_error *err);
 int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 			     struct sw_error *err);
-int img_db_ids(struct img_db *db, char ***ret, struct sw_error *err);
-int img_db_image(struct img_db *db, const char *store_dir, const char *id, struct img_image **ret,
-		 struct sw_error *err);
+int img_db_image_ids(struct img_db *db, char ***ret, struct sw_error *err);
+int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
+		      struct img_image **ret, struct sw_error *err);
 int img_db_set_name(struct img_db *db, const char *full_name, const char *id, struct sw_error *err);
 int img_db_drop_name(struct img_db *db, const char *full_name, struct sw_error *err);
 /**
  * Counts the image's tags other than the reference `full_name`. Names with a digest don't count.
  */
-int img_db_count_other_names(struct img_db *db, const char *id, const char *full_name, size_t *ret,
-			     struct sw_error *err);
+int img_db_count_other_tags(struct img_db *db, const char *id, const char *full_name, size_t *ret,
+			    struct sw_error *err);
 int img_db_drop_image(struct img_db *db, const char *id, struct sw_error *err);
 /** Returns the folder names and diff IDs of the layers that no image or build step uses. */
 int img_db_unused_layers(struct img_db *db, char ***ret_dir_names, char ***ret_diff_ids,
@@ -50,8 +50,8 @@ bool img_db_has_layer(struct img_db *db, const char *diff_id);
  */
 int img_db_add_layer(struct img_db *db, const char *store_dir, const char *diff_id, const char *tmp,
 		     uint64_t size, struct sw_error *err);
-int img_db_layer(struct img_db *db, const char *diff_id, char **ret_dir_name, uint64_t *ret_size,
-		 struct sw_error *err);
+int img_db_layer_info(struct img_db *db, const char *diff_id, char **ret_dir_name,
+		      uint64_t *ret_size, struct sw_error *err);
 int img_db_drop_layer(struct img_db *db, const char *dir_name, struct sw_error *err);
 int img_db_add_image(struct img_db *db, const char *id, const char *digest, const void *config,
 		     size_t config_n, const void *manifest, size_t manifest_n,

@@ -79,7 +79,7 @@ static void build_pax(const struct img_tar_entry *e, const char *path, struct sw
 	for (size_t i = 0; i < e->n_xattrs; i++) {
 		sw_autofree char *key = sw_asprintf("SCHILY.xattr.%s", e->xattrs[i].name);
 
-		add_pax(pax, key, e->xattrs[i].value, e->xattrs[i].n);
+		add_pax(pax, key, e->xattrs[i].value, e->xattrs[i].value_len);
 	}
 }
 
@@ -143,8 +143,8 @@ int img_tar_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_er
 	if (rc == 0)
 		rc = put_header(t, e, path, e->type, e->type == '0' ? e->size : 0, err);
 	sw_buf_fini(&pax);
-	t->left = e->type == '0' ? e->size : 0;
-	t->padding = (unsigned)((BLOCK_BYTES - t->left % BLOCK_BYTES) % BLOCK_BYTES);
+	t->remaining = e->type == '0' ? e->size : 0;
+	t->padding = (unsigned)((BLOCK_BYTES - t->remaining % BLOCK_BYTES) % BLOCK_BYTES);
 	return rc;
 }
 
@@ -153,11 +153,11 @@ int img_tar_data(struct img_tar *t, const void *p, size_t n, struct sw_error *er
 	static const char zero[BLOCK_BYTES];
 	int rc;
 
-	if (n > t->left)
+	if (n > t->remaining)
 		return sw_fail(err, SW_ECORRUPT, "a file grew while it was being read");
 	rc = t->sink(t->ctx, p, n, err);
-	t->left -= n;
-	if (rc == 0 && t->left == 0 && t->padding > 0)
+	t->remaining -= n;
+	if (rc == 0 && t->remaining == 0 && t->padding > 0)
 		rc = t->sink(t->ctx, zero, t->padding, err);
 	return rc;
 }

@@ -16,7 +16,7 @@
 struct img_tar_xattr {
 	char *name;
 	void *value;
-	size_t n;
+	size_t value_len;
 };
 
 struct img_tar_entry {
@@ -38,8 +38,8 @@ struct img_tar_entry {
 struct img_tar {
 	img_sink sink;
 	void *ctx;
-	uint64_t left;    /* remaining bytes of the entry's content */
-	unsigned padding; /* number of zero bytes to write after the content */
+	uint64_t remaining; /* remaining bytes of the entry's content */
+	unsigned padding;   /* number of zero bytes to write after the content */
 };
 
 /** Writes an entry's header. */

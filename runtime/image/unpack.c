@@ -196,7 +196,7 @@ int img_unpack_add(struct img_unpack *u, const void *p, size_t n, struct sw_erro
 static void finish_unpack(struct img_unpack *u, bool kill_child, struct img_unpack_result *result)
 {
 	uint8_t compressed[SW_SHA256_SIZE], plain[SW_SHA256_SIZE];
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	sw_sha256_end(u->compressed_hash, compressed);
 	sw_sha256_end(u->plain_hash, plain);
@@ -205,7 +205,7 @@ static void finish_unpack(struct img_unpack *u, bool kill_child, struct img_unpa
 			 sw_hex(compressed, SW_SHA256_SIZE, hex));
 		snprintf(result->diff_id, sizeof result->diff_id, "sha256:%s",
 			 sw_hex(plain, SW_SHA256_SIZE, hex));
-		result->packed = u->compressed_bytes;
+		result->compressed_size = u->compressed_bytes;
 		result->size = u->plain_bytes;
 	}
 	img_inflate_free(u->inflate);

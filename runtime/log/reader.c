@@ -68,7 +68,7 @@ bool log_parse(const char *line, size_t n, struct log_record *ret)
 	ret->time_ns = (int64_t)timegm(&tm) * 1000000000 + ns;
 	ret->partial = line[TIMESTAMP_LEN + 8] == 'P';
 	ret->text = line + TIMESTAMP_LEN + 10;
-	ret->n = n - TIMESTAMP_LEN - 10;
+	ret->len = n - TIMESTAMP_LEN - 10;
 	return true;
 }
 
@@ -228,7 +228,7 @@ static int seek_start(struct log_reader *r)
 		if (r->options.tail >= 0 && find_tail_start(r, chunk))
 			break;
 		if (r->budget == 0)
-			return LOG_LATER;
+			return LOG_AGAIN;
 		r->pos = r->min_offset;
 		if (r->search_ends_here || !open_file(r, file_index(r->path, r->inode) + 1))
 			break;
@@ -289,7 +289,7 @@ static int next_line(struct log_reader *r, const char **ret, size_t *ret_n, stru
 			return LOG_RECORD;
 		}
 		if (r->budget == 0)
-			return LOG_LATER;
+			return LOG_AGAIN;
 		memmove(r->buf, r->buf + r->unread_offset, r->unread_len);
 		r->unread_offset = 0;
 		n_read = read_at(r, r->buf + r->unread_len, read_limit(r), r->pos);

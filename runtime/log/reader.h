@@ -16,7 +16,7 @@ struct log_record {
 	enum log_stream stream;
 	bool partial;     /* the line continues in the stream's next record */
 	const char *text; /* excludes the newline; valid until the next log_reader_next */
-	size_t n;
+	size_t len;
 };
 
 struct log_options {
@@ -34,7 +34,7 @@ void log_reader_close(struct log_reader *r);
 enum log_result {
 	LOG_END,    /* no more records for now; to follow the log, call again later */
 	LOG_RECORD, /* a record was stored in *ret */
-	LOG_LATER,  /* the limit for one call was reached without a record: call again */
+	LOG_AGAIN,  /* the limit for one call was reached without a record: call again */
 };
 
 /** Returns an enum log_result or an error. Each call reads a limited part of the log. */

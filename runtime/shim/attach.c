@@ -27,14 +27,14 @@ static void drop_client(struct attach *a, int i)
 {
 	close(a->pipes[i][0]);
 	close(a->pipes[i][1]);
-	a->n--;
-	memmove(a->pipes[i], a->pipes[a->n], sizeof a->pipes[i]);
+	a->n_clients--;
+	memmove(a->pipes[i], a->pipes[a->n_clients], sizeof a->pipes[i]);
 }
 
 /* Even when no events are requested, poll reports a pipe whose reader is gone. */
 static void drop_disconnected(struct attach *a)
 {
-	for (int i = a->n; i-- > 0;)
+	for (int i = a->n_clients; i-- > 0;)
 		if (poll(&(struct pollfd){.fd = a->pipes[i][0]}, 1, 0) > 0)
 			drop_client(a, i);
 }
@@ -58,19 +58,19 @@ void attach_accept(struct attach *a)
 		return;
 	memcpy(pipes, CMSG_DATA(&control.header), sizeof pipes);
 	drop_disconnected(a);
-	if (a->n == ATTACH_CLIENTS) {
+	if (a->n_clients == ATTACH_CLIENTS_MAX) {
 		close(pipes[0]);
 		close(pipes[1]);
 		return;
 	}
-	memcpy(a->pipes[a->n++], pipes, sizeof pipes);
+	memcpy(a->pipes[a->n_clients++], pipes, sizeof pipes);
 	if (request == ATTACH_CLOSE_INPUT)
 		close(ATTACH_INPUT_FD);
 }
 
 int attach_find_full_pipe(const struct attach *a)
 {
-	for (int i = 0; i < a->n; i++)
+	for (int i = 0; i < a->n_clients; i++)
 		for (int k = 0; k < 2; k++)
 			if (poll(&(struct pollfd){.fd = a->pipes[i][k], .events = POLLOUT}, 1, 0) ==
 			    0)
@@ -80,14 +80,14 @@ int attach_find_full_pipe(const struct attach *a)
 
 void attach_enlarge_pipes(const struct attach *a)
 {
-	for (int i = 0; i < a->n; i++)
+	for (int i = 0; i < a->n_clients; i++)
 		for (int k = 0; k < 2; k++)
 			fcntl(a->pipes[i][k], F_SETPIPE_SZ, ENLARGED_PIPE_SIZE);
 }
 
 void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n)
 {
-	for (int i = a->n; i-- > 0;)
+	for (int i = a->n_clients; i-- > 0;)
 		if (write(a->pipes[i][is_stderr], p, n) != (ssize_t)n)
 			drop_client(a, i);
 }

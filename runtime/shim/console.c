@@ -10,12 +10,12 @@
 /* Uses a relative name, since the whole path may be too long for a socket address. */
 int console_listen(const char *dir)
 {
-	struct sockaddr_un addr = {.sun_family = AF_UNIX, .sun_path = CONSOLE_NAME};
+	struct sockaddr_un addr = {.sun_family = AF_UNIX, .sun_path = CONSOLE_SOCKET};
 	int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 	if (fd < 0 || chdir(dir) < 0)
 		return -1;
-	unlink(CONSOLE_NAME);
+	unlink(CONSOLE_SOCKET);
 	if (bind(fd, (struct sockaddr *)&addr, sizeof addr) < 0 || listen(fd, 1) < 0 ||
 	    chdir("/") < 0)
 		return -1;

@@ -53,7 +53,7 @@ static void put_line(struct logfile *l, struct stream *s, char tag)
 	size_t n;
 
 	if (l->fd < 0) {
-		s->n = 0;
+		s->line_len = 0;
 		return;
 	}
 	clock_gettime(CLOCK_REALTIME, &now);
@@ -61,20 +61,20 @@ static void put_line(struct logfile *l, struct stream *s, char tag)
 	n = (size_t)snprintf(buf, sizeof buf, "%04d-%02d-%02dT%02d:%02d:%02d.%09ldZ %s %c ",
 			     tm.tm_year + 1900, tm.tm_mon + 1, tm.tm_mday, tm.tm_hour, tm.tm_min,
 			     tm.tm_sec, now.tv_nsec, s->name, tag);
-	memcpy(buf + n, s->line, s->n);
-	n += s->n;
+	memcpy(buf + n, s->line, s->line_len);
+	n += s->line_len;
 	buf[n++] = '\n';
 	if (l->max_size > 0 && l->size > 0 && l->size + (long long)n > l->max_size)
 		rotate(l);
 	if (l->fd >= 0 && write(l->fd, buf, n) == (ssize_t)n)
 		l->size += (long long)n;
-	s->n = 0;
+	s->line_len = 0;
 }
 
 void log_add(struct logfile *l, struct stream *s, const char *p, size_t n)
 {
 	while (n > 0) {
-		size_t space = LINE_MAX_BYTES - s->n;
+		size_t space = LINE_MAX_BYTES - s->line_len;
 		const char *end = memchr(p, '\n', n);
 		size_t len = end != NULL ? (size_t)(end - p) : n;
 
@@ -82,15 +82,15 @@ void log_add(struct logfile *l, struct stream *s, const char *p, size_t n)
 			len = space;
 			end = NULL;
 		}
-		memcpy(s->line + s->n, p, len);
-		s->n += len;
+		memcpy(s->line + s->line_len, p, len);
+		s->line_len += len;
 		p += len;
 		n -= len;
 		if (end != NULL) {
 			p++;
 			n--;
 			put_line(l, s, 'F');
-		} else if (s->n == LINE_MAX_BYTES) {
+		} else if (s->line_len == LINE_MAX_BYTES) {
 			put_line(l, s, 'P');
 		}
 	}
@@ -98,6 +98,6 @@ void log_add(struct logfile *l, struct stream *s, const char *p, size_t n)
 
 void log_flush(struct logfile *l, struct stream *s)
 {
-	if (s->n > 0)
+	if (s->line_len > 0)
 		put_line(l, s, 'P');
 }

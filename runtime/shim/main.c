@@ -209,7 +209,7 @@ static int spawn_runtime_create(struct shim *s)
 
 		if (s->tty && chdir(s->dir) == 0) {
 			argv[8] = "--console-socket";
-			argv[9] = CONSOLE_NAME;
+			argv[9] = CONSOLE_SOCKET;
 			argv[10] = s->id;
 		}
 
@@ -250,7 +250,8 @@ static int spawn_runtime_create(struct shim *s)
 static void read_stream(struct shim *s, struct stream *stream)
 {
 	char buf[LINE_MAX_BYTES];
-	ssize_t n = read(stream->fd, buf, s->attach.n > 0 && !s->exited ? PIPE_BUF : sizeof buf);
+	ssize_t n = read(stream->fd, buf,
+			 s->attach.n_clients > 0 && !s->exited ? PIPE_BUF : sizeof buf);
 
 	if (n < 0 && (errno == EINTR || errno == EAGAIN))
 		return;

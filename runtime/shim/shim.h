@@ -16,7 +16,7 @@ enum { LINE_MAX_BYTES = 16384 };
 struct stream {
 	int fd;           /* read end of the container's pipe, -1 after EOF */
 	const char *name; /* "stdout" or "stderr" */
-	size_t n;
+	size_t line_len;
 	char line[LINE_MAX_BYTES]; /* the incomplete last line */
 };
 
@@ -35,7 +35,7 @@ void log_flush(struct logfile *l, struct stream *s);
 
 /* ---- console.c: the container's terminal (see docs/terminals.md in runc's repository) ---- */
 
-#define CONSOLE_NAME "console.sock"
+#define CONSOLE_SOCKET "console.sock"
 /**
  * Creates the socket on which the OCI runtime sends the terminal. On failure, returns -1 and sets
  * errno.
@@ -48,12 +48,12 @@ int console_receive(int listener);
 
 /* ---- attach.c: copies of the container's output for clients (runtime/shim/attach.h) ---- */
 
-enum { ATTACH_CLIENTS = 16 };
+enum { ATTACH_CLIENTS_MAX = 16 };
 
 struct attach {
 	int socket; /* -1 if attaching is disabled */
-	int n;
-	int pipes[ATTACH_CLIENTS][2]; /* for standard output and error */
+	int n_clients;
+	int pipes[ATTACH_CLIENTS_MAX][2]; /* for standard output and error */
 };
 
 /** Opens the socket in `dir`. Returns -1 and sets errno on failure. */

@@ -99,7 +99,7 @@ static int apply_whiteout(struct unpacker *u, char *base)
 		base[-1] = 0;
 		return set_opaque(u, u->path);
 	}
-	if (sw_after(base, ".wh..wh.") != NULL)
+	if (sw_skip_prefix(base, ".wh..wh.") != NULL)
 		return 0; /* aufs metadata */
 	if (base[4] == 0 || sw_streq(base, ".wh..") || sw_streq(base, ".wh..."))
 		return fail(u, "whiteout without a name: %s", u->path);
@@ -125,7 +125,8 @@ static void drop_trusted_xattrs(struct archive_entry *entry)
 
 	archive_entry_xattr_reset(entry);
 	while (archive_entry_xattr_next(entry, &name, &value, &size) == ARCHIVE_OK) {
-		if (sw_after(name, "trusted.") != NULL || sw_after(name, "user.overlay.") != NULL)
+		if (sw_skip_prefix(name, "trusted.") != NULL ||
+		    sw_skip_prefix(name, "user.overlay.") != NULL)
 			continue;
 		sw_grow(keep, cap, n + 1);
 		keep[n].name = sw_strdup(name);
@@ -221,7 +222,7 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 	}
 	base = strrchr(u->path, '/');
 	base = base != NULL ? base + 1 : u->path;
-	if (u->mode == TAR_LAYER && sw_after(base, ".wh.") != NULL)
+	if (u->mode == TAR_LAYER && sw_skip_prefix(base, ".wh.") != NULL)
 		return apply_whiteout(u, base);
 	if (type == AE_IFSOCK)
 		return 0;

@@ -77,8 +77,9 @@ int vol_options_check(char *const *options, struct sw_error *err)
 	for (char *const *option = options; option != NULL && *option != NULL; option++) {
 		if (strchr(*option, '\n') != NULL)
 			return sw_fail(err, SW_EINVAL, "a volume's option contains a line break");
-		if (sw_after(*option, "type=") == NULL && sw_after(*option, "o=") == NULL &&
-		    sw_after(*option, "device=") == NULL)
+		if (sw_skip_prefix(*option, "type=") == NULL &&
+		    sw_skip_prefix(*option, "o=") == NULL &&
+		    sw_skip_prefix(*option, "device=") == NULL)
 			return sw_fail(
 				err, SW_EINVAL,
 				"driver option \"%.60s\": the local driver accepts type, o and "
@@ -123,12 +124,12 @@ static int parse_mount_options(struct mount_args *args, const char *mount_option
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && list != NULL && list[i] != NULL; i++) {
-		const char *server = sw_after(list[i], "addr=");
+		const char *server = sw_skip_prefix(list[i], "addr=");
 
 		if (*list[i] == 0 || apply_flag(args, list[i]))
 			continue;
 		sw_buf_adds(&args->data, args->data.len > 0 ? "," : "");
-		has_server |= server != NULL || sw_after(list[i], "ip=") != NULL;
+		has_server |= server != NULL || sw_skip_prefix(list[i], "ip=") != NULL;
 		if (server != NULL && (nfs || cifs)) {
 			sw_buf_adds(&args->data, "addr=");
 			rc = resolve_host(server, strlen(server), &args->data, err);
@@ -137,7 +138,7 @@ static int parse_mount_options(struct mount_args *args, const char *mount_option
 		}
 	}
 	sw_strv_free(list);
-	if (rc == 0 && cifs && !has_server && sw_after(args->device, "//") != NULL) {
+	if (rc == 0 && cifs && !has_server && sw_skip_prefix(args->device, "//") != NULL) {
 		sw_buf_adds(&args->data, args->data.len > 0 ? ",ip=" : "ip=");
 		rc = resolve_host(args->device + 2, strcspn(args->device + 2, "/"), &args->data,
 				  err);

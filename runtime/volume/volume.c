@@ -49,7 +49,7 @@ static void finish_removals(const char *dir)
 		sw_autofree char *path = sw_asprintf("%s/%s", dir, e->d_name);
 		struct sw_error ignored;
 
-		if (sw_after(e->d_name, TRASH_PREFIX) != NULL)
+		if (sw_skip_prefix(e->d_name, TRASH_PREFIX) != NULL)
 			(void)!sw_remove_tree(path, &ignored);
 	}
 	if (d != NULL)
@@ -491,7 +491,8 @@ char *vol_anonymous_name(const char *user, size_t i)
 
 char *vol_anonymous_user(const char *name)
 {
-	const char *user = sw_after(name, "anon-"), *end = user != NULL ? strrchr(user, '-') : NULL;
+	const char *user = sw_skip_prefix(name, "anon-"),
+		   *end = user != NULL ? strrchr(user, '-') : NULL;
 
 	return end != NULL ? sw_strndup(user, (size_t)(end - user)) : NULL;
 }
@@ -503,7 +504,7 @@ int vol_remove_anonymous(struct vol_store *s, const char *user, struct sw_error 
 	int rc = vol_list(s, &names, err);
 
 	for (char **name = names; rc == 0 && name != NULL && *name != NULL; name++)
-		if (sw_after(*name, prefix) != NULL)
+		if (sw_skip_prefix(*name, prefix) != NULL)
 			rc = vol_remove(s, *name, err);
 	sw_strv_free(names);
 	return rc;

@@ -80,7 +80,7 @@ static void announce_network(void)
 	view.network = &network;
 	view.services = &services;
 	view.n_services = 1;
-	net_apply(net, &view);
+	net_apply_view(net, &view);
 }
 
 /** Announces the task as running, so that the service's virtual IP forwards to it. */
@@ -100,7 +100,7 @@ static void announce_task(uint64_t id)
 	view.version = ++last_version;
 	view.endpoints = &endpoints;
 	view.n_endpoints = 1;
-	net_apply(net, &view);
+	net_apply_view(net, &view);
 }
 
 static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
@@ -132,8 +132,10 @@ static void net_on_closed(void *arg)
 int main(int argc, char **argv)
 {
 	char dir[] = "/tmp/bench-net-XXXXXX";
-	struct net_options options = {
-		.run_dir = dir, .prefix = "b", .underlay = UNDERLAY, .on_applied = net_on_applied};
+	struct net_options options = {.run_dir = dir,
+				      .name_prefix = "b",
+				      .underlay_address = UNDERLAY,
+				      .on_applied = net_on_applied};
 	struct sw_error err;
 	uint64_t start;
 	uv_loop_t loop;
@@ -149,7 +151,7 @@ int main(int argc, char **argv)
 	}
 	if (joined)
 		announce_network();
-	net_settle(net);
+	net_remove_leftovers(net);
 	start = sw_mono_ms();
 	for (unsigned i = 0; i < CONCURRENT_REQUESTS; i++)
 		request_sandbox();

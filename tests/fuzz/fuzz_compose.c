@@ -74,7 +74,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 					  .getenv = fake_getenv,
 					  .read = read_input,
 					  .arg = &in,
-					  .config = COMPOSE_YAML};
+					  .config_format = COMPOSE_YAML};
 	struct compose_result result;
 
 	if (memchr(p, 0, n))

@@ -14,8 +14,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 
 	if (constraint_parse(text, &c, &err) == 0) {
 		(void)!constraint_check_key(&c, &err);
-		(void)constraint_match(&c, NULL);
-		(void)constraint_match(&c, "10.0.0.1");
+		(void)constraint_matches_value(&c, NULL);
+		(void)constraint_matches_value(&c, "10.0.0.1");
 		constraint_fini(&c);
 	}
 	return 0;

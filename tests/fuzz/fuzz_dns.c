@@ -43,7 +43,7 @@ static struct view *sample_view(void)
 	update.n_endpoints = SW_COUNT(e);
 	v = view_new(7);
 	SW_ASSERT(view_merge(v, &update));
-	view_applied(v, update.version);
+	view_mark_applied(v, update.version);
 	return v;
 }
 
@@ -61,8 +61,8 @@ static void check_answer(const uint8_t *p, size_t n, const struct dns_query *que
 	if (zone_answer(&v, 1, query, &rng, &result) != ZONE_ANSWER)
 		return;
 	answer.addresses = result.addresses;
-	answer.n_addresses = result.n;
-	answer.ptr = result.ptr[0] != 0 ? result.ptr : NULL;
+	answer.n_addresses = result.n_addresses;
+	answer.ptr_name = result.ptr_name[0] != 0 ? result.ptr_name : NULL;
 	len = dns_write_answer(p, query, &answer, out, max);
 	SW_ASSERT(len <= max && len >= query->question_end);
 	SW_ASSERT(memcmp(out, p, 2) == 0);
@@ -79,6 +79,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		SW_ASSERT(dns_write_error(p, DNS_FORMERR, error) == DNS_HEADER_SIZE);
 	/* Uses the first half as the question and the second half as the upstream's answer. */
 	if (n >= 2 * DNS_HEADER_SIZE && dns_read_query(p, n / 2, &query))
-		(void)dns_is_answer(p, n / 2, query.question_end, p + n / 2, n - n / 2);
+		(void)dns_is_answer_to(p, n / 2, query.question_end, p + n / 2, n - n / 2);
 	return 0;
 }

@@ -40,7 +40,7 @@ static json_t *make_scalar(struct input *in)
 		return json_loads(values[choose(in, SW_COUNT(values))], JSON_DECODE_ANY, NULL);
 	for (size_t i = 0, n = choose(in, sizeof text); i < n; i++)
 		text[i] = (char)choose(in, 256);
-	return msg_json_text(text);
+	return msg_json_string(text);
 }
 
 static json_t *make_value(struct input *in, const ProtobufCMessageDescriptor *d)

@@ -69,7 +69,8 @@ static const struct rpc_method methods[] = {
 
 static void feed(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, size_t n)
 {
-	/* SETTINGS, then stream 1: POST (static 3), http (6), :authority, :path /a/b, content-type.
+	/*
+	 * SETTINGS, then stream 1: POST (static 3), http (6), :authority, :path /a/b, content-type.
 	 */
 	static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 				      "\0\0\0\4\0\0\0\0\0"
@@ -79,7 +80,7 @@ static void feed(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, s
 	struct conn *c = server_new_conn(server);
 	size_t step;
 
-	c->sink = true;
+	c->is_sink = true;
 	c->peer.role = RPC_ROLE_LOCAL;
 	conn_start(c, NULL);
 	if ((p[0] & 0x80) != 0)

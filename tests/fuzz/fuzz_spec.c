@@ -21,7 +21,7 @@ static void try_ports(const char *s, struct sw_error *err)
 	Pb__PortConfig **ports = NULL;
 	size_t count = 0;
 
-	(void)!spec_publish(s, &ports, &count, err);
+	(void)!spec_parse_publish(s, &ports, &count, err);
 	for (size_t i = 0; i < count; i++)
 		msg_free(&ports[i]->base);
 	free(ports);
@@ -45,20 +45,20 @@ static void try_strings(const char *s, struct sw_error *err)
 {
 	struct interpolate_env env = {fake_getenv, NULL};
 	struct img_ref ref;
-	char *out, **words = unit_words(s), number[64], duration[40];
+	char *out, **words = unit_split_words(s), number[64], duration[40];
 	int64_t value, reparsed;
 
 	sw_strv_free(words);
 	if (interpolate(s, &env, &out, err) == 0)
 		free(out);
-	if (unit_duration(s, &value) && value >= 0) {
-		unit_duration_text(value, duration);
+	if (unit_parse_duration(s, &value) && value >= 0) {
+		unit_format_duration(value, duration);
 		/* A printed duration must parse again. */
-		SW_ASSERT(unit_duration(duration, &reparsed));
+		SW_ASSERT(unit_parse_duration(duration, &reparsed));
 	}
-	(void)unit_bytes(s, 1024, &value);
-	(void)unit_nano_cpus(s, &value);
-	(void)unit_number_text(s, number);
+	(void)unit_parse_bytes(s, 1024, &value);
+	(void)unit_parse_nano_cpus(s, &value);
+	(void)unit_normalize_number(s, number);
 	if (img_ref_parse(s, &ref, err) == 0) {
 		sw_autofree char *full = img_ref_full(&ref);
 		struct img_ref reparsed_ref;
@@ -81,22 +81,22 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 		try_ports(s, &err);
 		break;
 	case 1:
-		TRY_PARSER(Pb__Mount, spec_volume);
+		TRY_PARSER(Pb__Mount, spec_parse_volume);
 		break;
 	case 2:
-		TRY_PARSER(Pb__Mount, spec_mount);
+		TRY_PARSER(Pb__Mount, spec_parse_mount);
 		break;
 	case 3:
-		TRY_PARSER(Pb__FileRef, spec_file_ref);
+		TRY_PARSER(Pb__FileRef, spec_parse_file_ref);
 		break;
 	case 4:
-		TRY_PARSER(Pb__NetworkUse, spec_network);
+		TRY_PARSER(Pb__NetworkUse, spec_parse_network);
 		break;
 	case 5:
-		TRY_PARSER(Pb__Ulimit, spec_ulimit);
+		TRY_PARSER(Pb__Ulimit, spec_parse_ulimit);
 		break;
 	case 6:
-		TRY_PARSER(Pb__Device, spec_device);
+		TRY_PARSER(Pb__Device, spec_parse_device);
 		break;
 	default:
 		try_strings(s, &err);

@@ -103,7 +103,7 @@ static void check_repack(const char *dir, const char *split, const char *diff_id
 {
 	struct sw_sha256 *h = sw_sha256_new();
 	uint8_t sum[SW_SHA256_SIZE];
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
 	int rc = img_split_join(split, dir, hash_sink, h, &err);
 

@@ -208,7 +208,7 @@ static int pull_image(struct driver *d, const char *name)
 	if (getenv("RT_MIRROR") != NULL) {
 		urls[0] = getenv("RT_MIRROR");
 		mirror = (struct img_registry_host){.host = "docker.io", .mirrors = urls};
-		options.registries.n = 1;
+		options.registries.n_hosts = 1;
 	}
 	p = img_puller_new(&d->loop, d->images, &options);
 	if (img_pull(p, name, NULL, image_on_pulled, d, &err) < 0)

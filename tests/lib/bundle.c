@@ -84,7 +84,7 @@ static void put_file(const char *path, struct sw_buf *out)
 static void put_health(const Pb__Healthcheck *spec, const struct img_config *image,
 		       struct sw_buf *out)
 {
-	struct rt_health h = rt_health_of(spec, image);
+	struct rt_health h = rt_health_merge(spec, image);
 
 	if (h.argv == NULL)
 		return;
@@ -101,7 +101,7 @@ static void put_record(const struct rt_spec *spec, struct sw_buf *out)
 {
 	struct rt_record r = {0};
 
-	if (rt_record_from(&r, spec, 1000, 3, NULL) == 0)
+	if (rt_record_from_spec(&r, spec, 1000, 3, NULL) == 0)
 		sw_buf_addf(out, "stop signal %d, grace %d ms\nlog in %d files of %d bytes\n",
 			    r.stop_signal, (int)r.grace_ms, r.keep_log ? r.log_max_files : 0,
 			    (int)r.log_max_size);
@@ -123,27 +123,27 @@ static void put_sandbox(struct task *t, struct sw_buf *out)
 
 char **bundle_describe(const Pb__Revision *revision)
 {
-	const struct img_image image = {.layers = (char *[]){"layer", NULL},
+	const struct img_image image = {.layer_dirs = (char *[]){"layer", NULL},
 					.config = {.cmd = (char *[]){"serve", NULL},
 						   .workdir = "/image",
 						   .env = (char *[]){"A=image", "AB=image", NULL}}};
 	sw_automsg Pb__TaskAssignment *assignment =
 		msg_text_read(&pb__task_assignment__descriptor, "task { }");
 	struct task t = {.assignment = assignment, .revision = (Pb__Revision *)revision};
-	sw_autofree char *hosts = task_hosts(&t, "host"), *resolv = task_resolv_conf(&t),
+	sw_autofree char *hosts = task_hosts_file(&t, "host"), *resolv = task_resolv_conf(&t),
 			 *overlay = NULL;
 	const struct rt_spec spec = {.id = "id",
 				     .task = revision->task,
 				     .netns = "/ns",
 				     .hosts = hosts,
 				     .resolv_conf = resolv};
-	const struct rt_prepare prepare = {.spec = &spec,
-					   .dir = "bundle",
-					   .files = "files",
-					   .shim = "/shim",
-					   .cgroup_parent = "/swarm",
-					   .volumes = volumes,
-					   .image = &image};
+	const struct rt_prepare_args prepare = {.spec = &spec,
+						.dir = "bundle",
+						.files_dir = "files",
+						.shim = "/shim",
+						.cgroup_parent = "/swarm",
+						.volumes = volumes,
+						.image = &image};
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 20);
 	struct sw_error err;
 	json_t *config;

@@ -14,7 +14,7 @@ char *canned_next(const char **cursor, const char *word, const char *name)
 
 	while (**cursor != 0) {
 		size_t n = strcspn(*cursor, "\n");
-		const char *rest = sw_after(*cursor, head);
+		const char *rest = sw_skip_prefix(*cursor, head);
 
 		*cursor += n + ((*cursor)[n] == '\n');
 		if (rest != NULL && (*rest == ' ' || *rest == '\n' || *rest == 0))

@@ -27,7 +27,7 @@ static const char *shell_getenv(void *arg, const char *name)
 static int read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
 {
-	const char *name = sw_after(path, "/w/");
+	const char *name = sw_skip_prefix(path, "/w/");
 	const char *text = find_value(((const struct world *)arg)->files, name ? name : path);
 
 	if (text == NULL)
@@ -51,7 +51,7 @@ int world_load(const struct world *w, const char *first, const char *second,
 					  .getenv = shell_getenv,
 					  .read = read_file,
 					  .arg = (void *)w,
-					  .builds = true};
+					  .with_builds = true};
 
 	while (w->profiles && w->profiles[options.n_profiles])
 		options.n_profiles++;
@@ -70,7 +70,7 @@ void world_expect_refused(const struct world *w, const char *message)
 {
 	struct compose_result r;
 
-	if (world_load(w, "a.yml", NULL, &r) == 0 || sw_after(r.diagnostics, message) == NULL)
+	if (world_load(w, "a.yml", NULL, &r) == 0 || sw_skip_prefix(r.diagnostics, message) == NULL)
 		fail_msg("%.1000s\nexpected %s\ngot %s", find_value(w->files, "a.yml"), message,
 			 r.diagnostics);
 	compose_result_fini(&r);

@@ -54,7 +54,7 @@ bool fake_curl_is_tracing(void)
 static char *choose_reply(const struct request *r)
 {
 	sw_autofree char *line = sw_asprintf("%s %s", r->method, r->url), *name = NULL;
-	const char *last = strrchr(r->url, '/') + 1, *hex = sw_after(last, "sha256:");
+	const char *last = strrchr(r->url, '/') + 1, *hex = sw_skip_prefix(last, "sha256:");
 
 	for (size_t i = 0; i < n_replies; i++)
 		if (replies[i].times > 0 && strstr(line, replies[i].part) != NULL) {
@@ -62,7 +62,8 @@ static char *choose_reply(const struct request *r)
 			return sw_strdup(replies[i].text);
 		}
 	if (sw_streq(r->method, "PUT")) {
-		SW_ASSERT(sw_write_file_fast("pushed", r->data, (size_t)r->size, 0600, NULL) == 0);
+		SW_ASSERT(sw_write_file_nosync("pushed", r->data, (size_t)r->size, 0600, NULL) ==
+			  0);
 		return sw_strdup("201");
 	}
 	if (r->data != NULL)
@@ -81,7 +82,7 @@ static void print_request(const struct request *r)
 	if (r->range != NULL)
 		sandbox_print("  Range: %s", r->range);
 	for (struct curl_slist *h = r->headers; h != NULL; h = h->next)
-		if (trace == TRACE_HEADERS || sw_after(h->data, "Authorization") != NULL)
+		if (trace == TRACE_HEADERS || sw_skip_prefix(h->data, "Authorization") != NULL)
 			sandbox_print("  %s", h->data);
 	if (trace == TRACE_HEADERS && r->size > 0)
 		sandbox_print("  %ld bytes: %.*s", (long)r->size, r->size < 10 ? (int)r->size : 10,

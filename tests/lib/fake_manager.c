@@ -54,7 +54,7 @@ static const char *text_field(const ProtobufCMessage *object, const char *part, 
 
 static bool matches_ref(const ProtobufCMessage *object, const char *ref)
 {
-	return *ref == 0 || sw_after(sw_id(id_field(object, "id")).s, ref) != NULL ||
+	return *ref == 0 || sw_skip_prefix(sw_id(id_field(object, "id")).s, ref) != NULL ||
 	       sw_streq(text_field(object, "spec", "name"), ref) ||
 	       sw_streq(text_field(object, NULL, "name"), ref) ||
 	       sw_streq(text_field(object, "description", "hostname"), ref);
@@ -472,7 +472,7 @@ static _Noreturn void serve(const char *dir, int ready)
 			continue;
 		*m = cli_methods[i];
 		m->roles = RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR;
-		m->lead = RPC_ANY_MANAGER;
+		m->routing = RPC_ANY_MANAGER;
 		m->handle = handle_call;
 		canned_methods[i] = (struct canned_method){&fake->canned, m, is_answered};
 		tables[n++] = (struct rpc_table){m, &canned_methods[i]};

@@ -74,7 +74,7 @@ const char *http_header(const struct http_request *r, const char *name)
 const char *http_query_nth(const struct http_request *r, const char *name, size_t i)
 {
 	for (char **p = r->query; p != NULL && *p != NULL; p++) {
-		const char *rest = sw_after(*p, name);
+		const char *rest = sw_skip_prefix(*p, name);
 
 		if (rest != NULL && *rest == '=' && i-- == 0)
 			return rest + 1;

@@ -114,13 +114,13 @@ void mock_loop_wait(char *args)
 
 void sw_closer_hold(struct sw_closer *c)
 {
-	c->pending++;
+	c->n_open++;
 }
 
 void sw_closer_drop(struct sw_closer *c)
 {
-	SW_ASSERT(c->pending > 0);
-	if (--c->pending == 0 && c->closing)
+	SW_ASSERT(c->n_open > 0);
+	if (--c->n_open == 0 && c->closing)
 		c->cb(c);
 }
 
@@ -128,7 +128,7 @@ void sw_closer_close(struct sw_closer *c, void (*cb)(struct sw_closer *))
 {
 	c->closing = true;
 	c->cb = cb;
-	if (c->pending == 0)
+	if (c->n_open == 0)
 		cb(c);
 }
 
@@ -185,7 +185,7 @@ void sw_later_init(struct sw_later *l, uv_loop_t *loop, struct sw_closer *closer
 	sw_closer_hold(closer);
 }
 
-void sw_later_call(struct sw_later *l)
+void sw_later_schedule(struct sw_later *l)
 {
 	SW_ASSERT(l->cb != NULL);
 	if (find_callback(later_on_due, l) == NULL)

@@ -204,7 +204,7 @@ void mock_raft_abandon(void)
 		finish_oldest(SW_EUNKNOWN);
 }
 
-uint64_t cons_applied(const struct cons *c)
+uint64_t cons_applied_index(const struct cons *c)
 {
 	return c->index;
 }
@@ -283,19 +283,20 @@ uint64_t cons_members_index(const struct cons *c)
 	return c->members_index;
 }
 
-void cons_add(struct cons *c, uint64_t raft_id, const char *address, request_cb cb, void *arg)
+void cons_add_member(struct cons *c, uint64_t raft_id, const char *address, request_cb cb,
+		     void *arg)
 {
 	mock_print("raft: add %" PRIu64 " at %s", raft_id, address);
 	request_new(true, cb, arg);
 }
 
-void cons_remove(struct cons *c, uint64_t raft_id, request_cb cb, void *arg)
+void cons_remove_member(struct cons *c, uint64_t raft_id, request_cb cb, void *arg)
 {
 	mock_print("raft: remove %" PRIu64, raft_id);
 	request_new(true, cb, arg);
 }
 
-void cons_transfer(struct cons *c)
+void cons_transfer_leadership(struct cons *c)
 {
 	mock_print("raft: transfer the leadership");
 }
@@ -311,7 +312,7 @@ void cons_peer_lost(struct cons *c, uint64_t raft_id)
 	mock_print("raft: %" PRIu64 " is lost", raft_id);
 }
 
-void cons_disowned(struct cons *c)
+void cons_membership_revoked(struct cons *c)
 {
 	mock_print("raft: we are no longer a member");
 }

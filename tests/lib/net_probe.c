@@ -103,8 +103,8 @@ static char *link_text(const struct plan_state *s, const struct plan_link *l)
 		if (s->links[i].index == l->master)
 			sw_buf_addf(&b, " on %s", s->links[i].name);
 	if (l->kind == PLAN_VXLAN)
-		sw_buf_addf(&b, " vni %u from %s:%u", l->vni, addr_text(ADDR_IPV4, l->local).s,
-			    l->port);
+		sw_buf_addf(&b, " vni %u from %s:%u", l->vni,
+			    addr_text(ADDR_IPV4, l->local_address).s, l->port);
 	for (size_t i = 0; i < s->n_addrs; i++) {
 		const struct plan_addr *a = &s->addrs[i];
 
@@ -132,7 +132,7 @@ void probe_links(char *args)
 	put_sorted_lines();
 	for (size_t i = 0; i < s.n_fdb; i++)
 		add_line(sw_asprintf("MAC :%02x is at %s", s.fdb[i].mac[5],
-				     addr_text(ADDR_IPV4, s.fdb[i].node).s));
+				     addr_text(ADDR_IPV4, s.fdb[i].node_address).s));
 	for (size_t i = 0; i < s.n_neighs; i++)
 		add_line(sw_asprintf("%s has MAC :%02x",
 				     addr_text(ADDR_IPV4, s.neighs[i].address).s,
@@ -228,7 +228,7 @@ static int push_socket(const char *ns, int type, bool binds, const char *address
 	int fd;
 
 	assert_true(addr_bind_parse(address, "", &parsed) && probe.n_sockets < SOCKETS);
-	a.sin6_addr = parsed.at;
+	a.sin6_addr = parsed.address;
 	enter_namespace(ns);
 	fd = probe.sockets[probe.n_sockets++] = socket(AF_INET6, type | SOCK_CLOEXEC, 0);
 	ns_return(probe.home_ns);

@@ -124,14 +124,14 @@ static void handle_get(const struct request *r, struct sw_buf *out)
 {
 	const struct item *item = sw_strmap_get(&reg.items, r->path);
 	sw_autofree char *range = get_header(r, "Range"), *headers = NULL;
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	size_t from = 0, n;
 
 	if (sw_streq(r->path, "/v2/")) { /* a login */
 		reply(out, "200 OK", "", 0);
 		return;
 	}
-	if (sw_after(r->path, "/v2/busy/") != NULL) {
+	if (sw_skip_prefix(r->path, "/v2/busy/") != NULL) {
 		reply(out, "429 Too Many Requests", "Retry-After: 60\r\n", 0);
 		return;
 	}
@@ -180,7 +180,7 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 		reply(out, item != NULL ? "201 Created" : "202 Accepted", headers, 0);
 	} else if (digest != NULL) {
 		sw_autofree char *path = sw_asprintf("%s/blobs/%s", repository, digest + 7);
-		char hex[SW_SHA256_HEX];
+		char hex[SW_SHA256_HEX_SIZE];
 		bool digest_matches =
 			item != NULL && sw_ends_with(digest, sw_sha256_hex(item->content.data,
 									   item->content.len, hex));
@@ -202,9 +202,9 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 {
 	sw_autofree char *auth = get_header(r, "Authorization"),
 			 *type = get_header(r, "Content-Type"), *by_digest = NULL;
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
-	if (sw_after(r->path, "/files/") != NULL) {
+	if (sw_skip_prefix(r->path, "/files/") != NULL) {
 		reply(out, "200 OK", "", strlen(r->path));
 		sw_buf_adds(out, r->path);
 		return;
@@ -318,7 +318,7 @@ unsigned registry_count(const char *method, const char *part)
 	lines = sw_strv_split(sw_buf_str(&reg.log), '\n');
 	pthread_mutex_unlock(&reg.lock);
 	for (char **l = lines; *l != NULL; l++)
-		n += sw_after(*l, method) != NULL && strstr(*l, part) != NULL;
+		n += sw_skip_prefix(*l, method) != NULL && strstr(*l, part) != NULL;
 	return n;
 }
 

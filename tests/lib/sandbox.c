@@ -54,7 +54,7 @@ void sandbox_shell(const char *command)
 		sandbox_print("status %d", WEXITSTATUS(status));
 }
 
-static const char *hash_blob(const char *name, char hex[SW_SHA256_HEX])
+static const char *hash_blob(const char *name, char hex[SW_SHA256_HEX_SIZE])
 {
 	sw_autofree char *path = sw_asprintf("blobs/%s", name), *data = NULL;
 	size_t n;
@@ -66,7 +66,7 @@ static const char *hash_blob(const char *name, char hex[SW_SHA256_HEX])
 char *sandbox_blob_name(const char *hex)
 {
 	DIR *d = opendir("blobs");
-	char *name = NULL, hash[SW_SHA256_HEX];
+	char *name = NULL, hash[SW_SHA256_HEX_SIZE];
 
 	for (struct dirent *e; name == NULL && (e = readdir(d)) != NULL;)
 		if (hash_blob(e->d_name, hash) != NULL && strncmp(hash, hex, SHORT_HASH) == 0)
@@ -78,7 +78,7 @@ char *sandbox_blob_name(const char *hex)
 static char *expand_hashes(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	for (; *s != 0; s++) {
 		sw_autofree char *name = *s == '{' ? sw_strndup(s + 1, strcspn(s + 1, "}")) : NULL;
@@ -98,7 +98,7 @@ static void put_result(struct transcript *t)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	for (const char *s = sw_buf_str(&result); *s != 0;) {
-		if (sw_after(s, temp_dir) != NULL) {
+		if (sw_skip_prefix(s, temp_dir) != NULL) {
 			s += strlen(temp_dir) + 1;
 		} else if (strspn(s, HEX_DIGITS) >= SHORT_HASH) {
 			sw_autofree char *name = sandbox_blob_name(s);

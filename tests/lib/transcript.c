@@ -36,8 +36,8 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 	struct transcript t = {.out = SW_BUF_INIT(MAX_TEXT)};
 
 	while (*text != 0) {
-		bool continues =
-			sw_after(text, "object ") != NULL || sw_after(text, "answer ") != NULL;
+		bool continues = sw_skip_prefix(text, "object ") != NULL ||
+				 sw_skip_prefix(text, "answer ") != NULL;
 		struct sw_buf line = SW_BUF_INIT(MAX_TEXT);
 
 		do {
@@ -48,7 +48,7 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 				sw_buf_add(&line, text, n);
 			}
 			text += n + (text[n] == '\n');
-		} while (sw_after(text, INDENT) != NULL);
+		} while (sw_skip_prefix(text, INDENT) != NULL);
 		if (line.len > 0 && *sw_buf_str(&line) != '#')
 			ops->run(&t, sw_buf_str(&line));
 		sw_buf_fini(&line);
@@ -85,7 +85,7 @@ static bool replay_and_compare(const char *path, const struct transcript_ops *op
 	if (sw_is_empty(getenv("SW_ACCEPT")))
 		show_difference(path, actual);
 	else
-		(void)!sw_write_file_fast(path, actual, strlen(actual), 0644, &err);
+		(void)!sw_write_file_nosync(path, actual, strlen(actual), 0644, &err);
 	return false;
 }
 

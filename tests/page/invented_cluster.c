@@ -194,8 +194,8 @@ int main(int argc, char **argv)
 		{0},
 	};
 	struct control_env env = {.proposer = {propose, wall_ms, &cluster.rand},
-				  .managers = fake_managers,
-				  .self_node = 1,
+				  .list_managers = fake_managers,
+				  .self_node_id = 1,
 				  .loop = uv_default_loop()};
 	struct rpc_table tables[] = {{control_methods}, {agent_methods}, {0}};
 	struct store_watcher watcher = {.on_change = store_on_change};

@@ -42,7 +42,8 @@ static void send_report(struct agent *a)
 	if (leader == NULL)
 		return;
 	leader_record_heartbeat(leader->leader, a->node, a->world->sim.now);
-	assign_confirm(a->world->managers[a->manager].assign, a->node, store_index(leader->store));
+	assign_set_leader_index(a->world->managers[a->manager].assign, a->node,
+				store_index(leader->store));
 	if (!a->mute)
 		leader_record_applied(
 			leader->leader, a->node,

@@ -84,7 +84,7 @@ static uint64_t live_tasks_digest(const struct store *store, uint64_t service)
 	struct store_iter it = {0};
 	uint64_t sum = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(store, service, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(store, service, &it)) != NULL;)
 		if (task_is_live(t))
 			sum += t->id;
 	return sum;
@@ -103,7 +103,7 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t; (t = store_next_of_service(store, service, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(store, service, &it)) != NULL;) {
 		struct agent *a = agent_of(w, t->node_id);
 
 		if (a == NULL || !task_is_live(t) || !host_is_healthy(&a->host, t->id))

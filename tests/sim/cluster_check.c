@@ -221,7 +221,7 @@ static void check_capacity(struct manager *m, const Pb__Node *n)
 	struct store_iter it = {0};
 	uint64_t used = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_node(m->store, n->id, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_node_task(m->store, n->id, &it)) != NULL;) {
 		const Pb__Revision *r = store_revision(m->store, t->revision_id);
 
 		if (task_holds_resources(t) && r != NULL && r->task->reservations != NULL)

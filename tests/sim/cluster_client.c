@@ -127,7 +127,7 @@ static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec 
 	struct sw_error err;
 	int changed;
 
-	if (ctl_resolve(tx, takes_spec, &err) != 0) {
+	if (ctl_resolve_names(tx, takes_spec, &err) != 0) {
 		world_fail(m->world, err.msg, 0, 0);
 		msg_free(&takes_spec->base);
 		return;
@@ -162,7 +162,8 @@ static void create_service(struct world *w, struct manager *leader)
 	if (sim_chance(&w->sim, 50))
 		add_dedicated_network(tx, s, spec, sw_id_new(&w->sim.rand));
 	put_service(leader, tx, spec);
-	if (w->failure[0] == 0 && ctl_find_named(tx, PB__KIND__KIND_SERVICE, s->name, &s->id) != 0)
+	if (w->failure[0] == 0 &&
+	    ctl_find_by_name(tx, PB__KIND__KIND_SERVICE, s->name, &s->id) != 0)
 		world_fail(w, "a service was not created", w->n_services, 0);
 	if (!client_propose(leader, tx, client_on_done, s))
 		w->n_services--;

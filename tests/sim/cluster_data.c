@@ -1,5 +1,7 @@
-/* A service whose slots have data on their nodes: a task must not be placed elsewhere while the
- * store records where its data is. */
+/*
+ * A service whose slots have data on their nodes: a task must not be placed elsewhere while the
+ * store records where its data is.
+ */
 #include "base/mem.h"
 #include "proto/msg.h"
 #include "proto/task_state.h"
@@ -43,7 +45,8 @@ static uint64_t data_node_of(const struct store *s, const Pb__Task *t)
 	const Pb__Task *last = NULL;
 	struct store_iter it = {0};
 
-	for (const Pb__Task *other; (other = store_next_of_service(s, t->service_id, &it)) != NULL;)
+	for (const Pb__Task *other;
+	     (other = store_next_service_task(s, t->service_id, &it)) != NULL;)
 		if (other->slot == t->slot &&
 		    (last == NULL || other->created_ms > last->created_ms) &&
 		    (other->running_ms != 0 || task_state_of(other->state)->started))
@@ -69,7 +72,8 @@ void data_check_end(struct manager *m)
 	struct store_iter it = {0};
 	uint64_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(m->store, m->world->data, &it)) != NULL;)
+	for (const Pb__Task *t;
+	     (t = store_next_service_task(m->store, m->world->data, &it)) != NULL;)
 		n += task_is_live(t) && (t->state == PB__TASK_STATE__TASK_RUNNING ||
 					 strstr(t->message, "its data") != NULL);
 	if (n < REPLICAS)

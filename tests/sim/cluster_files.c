@@ -283,7 +283,7 @@ static void check_file(const struct agent *a, uint64_t task, const struct rt_spe
 	if (file == NULL)
 		world_fail(a->world, "a task starts without a file of its revision", task,
 			   ref->object_id);
-	else if (parse_number(file->data, file->n) !=
+	else if (parse_number(file->data, file->size) !=
 		 (uintptr_t)omap_get(&a->world->versions, omap_id(ref->object_id)))
 		world_fail(a->world, "a task starts with a version other than its revision's", task,
 			   ref->object_id);

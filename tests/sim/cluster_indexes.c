@@ -1,5 +1,7 @@
-/* The managers' indexes of reservations and addresses must always equal indexes rebuilt from the
- * store. A leader's indexes may be ahead by a pass. */
+/*
+ * The managers' indexes of reservations and addresses must always equal indexes rebuilt from the
+ * store. A leader's indexes may be ahead by a pass.
+ */
 #include "manager/alloc/internal.h"
 #include "manager/sched/internal.h"
 #include "tests/sim/cluster.h"
@@ -53,10 +55,11 @@ static bool same_nodes(const struct sched *a, const struct sched *b)
 	for (const struct node_info *n; (n = omap_next(&it)) != NULL;) {
 		const struct node_info *other = node_info_get(b, n->id);
 
-		if (other == NULL || other->node != n->node || other->tasks != n->tasks ||
-		    other->cpus != n->cpus || other->memory != n->memory ||
+		if (other == NULL || other->node != n->node || other->n_tasks != n->n_tasks ||
+		    other->reserved_nano_cpus != n->reserved_nano_cpus ||
+		    other->reserved_memory != n->reserved_memory ||
 		    !same_numbers(&other->ports, &n->ports) ||
-		    !same_numbers(&other->generic, &n->generic))
+		    !same_numbers(&other->reserved_generic, &n->reserved_generic))
 			return false;
 	}
 	return omap_count(&a->nodes) == omap_count(&b->nodes);
@@ -69,18 +72,18 @@ static const char *find_alloc_difference(const struct alloc *a, const struct all
 		const struct omap *a, *b;
 	} sets[] = {
 		{"vnis", &a->vnis, &b->vnis},
-		{"tasks", &a->tasks, &b->tasks},
-		{"networks", &a->networks, &b->networks},
-		{"services", &a->services, &b->services},
-		{"numbers", &a->numbers, &b->numbers},
-		{"nodes", &a->nodes, &b->nodes},
+		{"tasks", &a->waiting_tasks, &b->waiting_tasks},
+		{"networks", &a->waiting_networks, &b->waiting_networks},
+		{"services", &a->waiting_services, &b->waiting_services},
+		{"numbers", &a->node_numbers, &b->node_numbers},
+		{"nodes", &a->waiting_nodes, &b->waiting_nodes},
 		{"routes", &a->routes, &b->routes},
 	};
 
 	for (size_t i = 0; i < SW_COUNT(sets); i++)
 		if (!same_keys(sets[i].a, sets[i].b))
 			return sets[i].name;
-	if (!same_numbers(&a->ports, &b->ports))
+	if (!same_numbers(&a->port_owners, &b->port_owners))
 		return "port owners";
 	return same_pools(a, b) ? NULL : "addresses";
 }

@@ -130,7 +130,7 @@ static void check_logins(struct manager *m)
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t;
-	     r != NULL && (t = store_next_of_service(m->store, m->world->device, &it)) != NULL;) {
+	     r != NULL && (t = store_next_service_task(m->store, m->world->device, &it)) != NULL;) {
 		const struct agent *a = agent_of(m->world, t->node_id);
 
 		if (t->state == PB__TASK_STATE__TASK_RUNNING && task_is_live(t) && a != NULL &&
@@ -163,7 +163,7 @@ void kinds_check_devices(struct manager *m, const Pb__Node *n)
 	struct store_iter it = {0};
 	uint64_t used = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_node(m->store, n->id, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_node_task(m->store, n->id, &it)) != NULL;)
 		used += t->service_id == m->world->device && task_holds_resources(t);
 	if (used > 1)
 		world_fail(m->world, "a device is assigned twice", n->id, used);
@@ -174,7 +174,7 @@ static uint64_t count_running_on(struct manager *m, uint64_t service, uint64_t n
 	struct store_iter it = {0};
 	uint64_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(m->store, service, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(m->store, service, &it)) != NULL;)
 		n += task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
 		     (node == 0 || t->node_id == node);
 	return n;

@@ -104,10 +104,10 @@ void manager_init(struct manager *m, struct world *w, int net_index)
 void manager_boot(struct manager *m)
 {
 	const struct cons_core_options options = {.seed = sw_rand_u64(&m->world->sim.rand),
-						  .install_ms = 3000,
-						  .snapshot_every = 300,
-						  .snapshot_keep = 100,
-						  .chunk = 4096};
+						  .install_timeout_ms = 3000,
+						  .snapshot_entries = 300,
+						  .snapshot_keep_entries = 100,
+						  .chunk_bytes = 4096};
 
 	m->store = store_new();
 	store_set_supported_level(m->store, m->level);

@@ -89,8 +89,8 @@ static void raise_level(struct manager *leader)
 	if (cluster == NULL || cluster->next_level == 0)
 		return;
 	tx = store_tx_new(leader->store, sw_wall_ms());
-	request.cluster = (Pb__Cluster *)ctl_public_copy(PB__KIND__KIND_CLUSTER,
-							 (const struct store_head *)cluster);
+	request.cluster = (Pb__Cluster *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
+							   (const struct store_head *)cluster);
 	request.cluster->level = cluster->next_level;
 	if (ctl_build_cluster_update(&c, tx, &request.base, &reply.base, NULL) != 0)
 		world_fail(leader->world, "the level could not be raised", cluster->level,

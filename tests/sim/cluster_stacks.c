@@ -63,7 +63,7 @@ static uint64_t current_digest(const struct store *store, uint64_t stack)
 	uint64_t common = 0;
 	size_t n = 0;
 
-	for (const Pb__Service *s; (s = store_next_in_stack(store, stack, &it)) != NULL; n++) {
+	for (const Pb__Service *s; (s = store_next_stack_service(store, stack, &it)) != NULL; n++) {
 		const Pb__Revision *r = store_revision(store, s->revision_id);
 		const Pb__ContainerSpec *c = r != NULL ? r->task->container : NULL;
 		uint64_t digest = c == NULL || c->n_secrets != 1
@@ -370,7 +370,8 @@ void stacks_check_end(struct manager *m)
 		world_fail(m->world, "a stack does not match its generation", expected,
 			   current_digest(m->store, s->id));
 	stacks_check_store(m);
-	for (const Pb__Service *svc; (svc = store_next_in_stack(m->store, s->id, &it)) != NULL;)
+	for (const Pb__Service *svc;
+	     (svc = store_next_stack_service(m->store, s->id, &it)) != NULL;)
 		if (count_running(m->world, m->store, svc->id) != REPLICAS)
 			world_fail(m->world, "a stack's service does not run as wanted", svc->id,
 				   count_running(m->world, m->store, svc->id));

@@ -159,13 +159,13 @@ static void boot(struct node *node)
 {
 	const struct cons_core_options options = {
 		.seed = sw_rand_u64(&node->cluster->sim.rand),
-		.install_ms = 600000,
-		.snapshot_every = 60,
-		.snapshot_keep = 20,
-		/* Entries have 8 bytes, so this limit is reached before snapshot_every. */
+		.install_timeout_ms = 600000,
+		.snapshot_entries = 60,
+		.snapshot_keep_entries = 20,
+		/* Entries have 8 bytes, so this limit is reached before snapshot_entries. */
 		.snapshot_bytes = 300,
 		.snapshot_keep_bytes = 80,
-		.chunk = 5};
+		.chunk_bytes = 5};
 
 	node->digest = node->applied = 0;
 	if (sim_member_boot(&node->raft, options))
@@ -246,8 +246,9 @@ static void request_changes(struct cluster *cluster)
 
 		if (node->raft.core == NULL || !cons_core_is_raft_leader(node->raft.core))
 			continue;
-		if ((removal ? cons_core_remove(node->raft.core, cluster->sim.now, id)
-			     : cons_core_add(node->raft.core, cluster->sim.now, id, address)) != 0)
+		if ((removal ? cons_core_remove_member(node->raft.core, cluster->sim.now, id)
+			     : cons_core_add_member(node->raft.core, cluster->sim.now, id,
+						    address)) != 0)
 			continue;
 		node->change.subject = subject->net_index;
 		node->change.removal = removal;
@@ -300,7 +301,7 @@ static void inject_fault(struct cluster *cluster)
 		break;
 	default:
 		if (node->raft.core != NULL)
-			cons_core_transfer(node->raft.core, cluster->sim.now, 0);
+			cons_core_transfer_leadership(node->raft.core, cluster->sim.now, 0);
 	}
 }
 

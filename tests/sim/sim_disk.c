@@ -149,10 +149,10 @@ void sim_disk_free(struct sim_disk *d)
 void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret, const uint8_t **ret_snap,
 		   size_t *ret_n)
 {
-	*ret = (struct cons_disk_state){.term = d->term, .vote = d->vote, .n = d->log.n};
+	*ret = (struct cons_disk_state){.term = d->term, .vote = d->vote, .n_entries = d->log.n};
 	if (d->snap.index > 0)
 		cons_meta_copy(&ret->snapshot, &d->snap);
-	ret->first = d->log.first;
+	ret->first_index = d->log.first;
 	ret->entries = sw_new_n(struct cons_entry *, d->log.n + 1);
 	for (size_t i = 0; i < d->log.n; i++)
 		ret->entries[i] = cons_entry_ref(mlog_get(&d->log, d->log.first + i));

@@ -166,7 +166,7 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	drop_sandbox((struct host *)n, task_id);
 }
 
-const char *net_keep(struct net *n, const struct net_sandbox *s)
+const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
 {
 	struct host *h = (struct host *)n;
 
@@ -176,7 +176,7 @@ const char *net_keep(struct net *n, const struct net_sandbox *s)
 	return "/ns";
 }
 
-void net_apply(struct net *n, const Pb__NetworkView *v)
+void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
 	const struct host *h = (struct host *)n;
 
@@ -184,7 +184,7 @@ void net_apply(struct net *n, const Pb__NetworkView *v)
 		h->ops->on_view(h->arg, v);
 }
 
-void net_forget(struct net *n, uint64_t network_id)
+void net_forget_network(struct net *n, uint64_t network_id)
 {
 	const struct host *h = (struct host *)n;
 
@@ -479,7 +479,7 @@ void rt_set_ctx(struct rt_container *c, void *ctx)
 }
 
 /* Half of the programs have accepted a connection. */
-uint64_t rt_accepted(pid_t pid)
+uint64_t rt_accepted_count(pid_t pid)
 {
 	return (uint64_t)pid % 2;
 }
@@ -620,8 +620,8 @@ void host_start_agent(struct host *h)
 				      .arch = "x86_64",
 				      .net = &h->net,
 				      .address = &h->address,
-				      .status = agent_on_status,
-				      .pulled = agent_on_pulled,
+				      .on_status = agent_on_status,
+				      .on_pulled = agent_on_pulled,
 				      .arg = h};
 	struct sw_error err;
 

@@ -133,15 +133,15 @@ static void later_on_fire(void *owner)
 {
 	struct sw_later *l = owner;
 
-	l->due = false;
+	l->scheduled = false;
 	l->cb(l);
 }
 
-void sw_later_call(struct sw_later *l)
+void sw_later_schedule(struct sw_later *l)
 {
-	if (!l->due)
+	if (!l->scheduled)
 		(void)schedule_once(l->check.loop, 0, later_on_fire, l);
-	l->due = true;
+	l->scheduled = true;
 }
 
 static void job_on_fire(void *owner)

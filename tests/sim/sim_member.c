@@ -179,7 +179,7 @@ void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, i
 	m->disk = sim_disk_new(net->sim, disk_on_written, m);
 	if (members == 0)
 		return;
-	entry = cons_entry_new(1, CONS_CHANGE, conf, encode_configuration(members, conf));
+	entry = cons_entry_new(1, CONS_CONF_CHANGE, conf, encode_configuration(members, conf));
 	sim_disk_write(m->disk, 0, 1, &entry, 1);
 	cons_entry_unref(entry);
 	sim_disk_set_term(m->disk, 1, 0);
@@ -201,7 +201,7 @@ bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
 	const uint8_t *p;
 	size_t n;
 
-	options.id = (uint64_t)m->net_index + 1;
+	options.raft_id = (uint64_t)m->net_index + 1;
 	options.address = "m";
 	m->snapshotting = false;
 	sim_disk_load(m->disk, &state, &p, &n);

@@ -119,7 +119,7 @@ const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc)
 	struct store_iter it = {0};
 	const char *violation = NULL;
 
-	for (const Pb__Task *t; (t = store_next_of_service(s, svc->id, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
 		const struct omap_key run = {t->run, 0};
 		uintptr_t n = (uintptr_t)omap_get(&live, run);
 
@@ -150,7 +150,7 @@ const char *sim_job_check_end(const struct store *s, const Pb__Service *svc, int
 		return "a job did not complete";
 	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_LATE_MS < now)
 		return "a tick is late";
-	while (store_next_of_service(s, svc->id, &it) != NULL)
+	while (store_next_service_task(s, svc->id, &it) != NULL)
 		n++;
 	return n > 60 ? "old tasks of a job are not removed" : NULL;
 }

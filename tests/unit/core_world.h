@@ -266,8 +266,8 @@ static inline bool was_sent(uint64_t index)
 		struct cons_frame f;
 
 		assert_int_equal(cons_frame_decode(w.sent[i].p, w.sent[i].n, &f, NULL), 0);
-		found = found || (f.type == CONS_F_APPEND && f.append.prev < index &&
-				  index <= f.append.prev + f.append.n);
+		found = found || (f.type == CONS_F_APPEND && f.append.prev_index < index &&
+				  index <= f.append.prev_index + f.append.n);
 		cons_frame_fini(&f);
 	}
 	return found;
@@ -319,11 +319,11 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev, u
 		spans[i] = (struct cons_span){
 			rows[i].term, conf[i],
 			rows[i].roles != NULL ? (uint32_t)put_conf(rows[i].roles, conf[i]) : 1,
-			rows[i].roles != NULL ? CONS_CHANGE : CONS_COMMAND};
-	f.append.prev = prev;
+			rows[i].roles != NULL ? CONS_CONF_CHANGE : CONS_COMMAND};
+	f.append.prev_index = prev;
 	f.append.prev_term = prev_term;
-	f.append.commit = commit;
-	f.append.rows = spans;
+	f.append.commit_index = commit;
+	f.append.entries = spans;
 	f.append.n = (uint32_t)n;
 	receive_frame(from, f);
 }
@@ -341,11 +341,13 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 		fake_retire,   fake_open,  fake_read,    fake_close,   fake_send,  fake_apply,
 		fake_restore,  fake_role,  fake_members, fake_changed, fake_fatal, NULL};
 	struct cons_core_options options = next_options;
-	struct cons_disk_state disk = {
-		.term = term, .vote = next_vote, .first = snapshot + 1 - next_overlap, .n = n};
+	struct cons_disk_state disk = {.term = term,
+				       .vote = next_vote,
+				       .first_index = snapshot + 1 - next_overlap,
+				       .n_entries = n};
 	uint8_t conf[CONF_MAX];
 
-	options.id = options.seed = id;
+	options.raft_id = options.seed = id;
 	options.address = "me";
 	next_options = (struct cons_core_options){0};
 	next_vote = next_overlap = 0;
@@ -356,13 +358,13 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 	w.changed = -1;
 	if (snapshot > 0) {
 		disk.snapshot = (struct cons_meta){.index = snapshot, .term = 1, .conf_index = 1};
-		disk.snapshot.conf_n = put_conf(snapshot_roles, conf);
-		disk.snapshot.conf = sw_memdup(conf, disk.snapshot.conf_n);
+		disk.snapshot.conf_len = put_conf(snapshot_roles, conf);
+		disk.snapshot.conf = sw_memdup(conf, disk.snapshot.conf_len);
 	}
 	disk.entries = sw_new_n(struct cons_entry *, n + 1);
 	for (size_t i = 0; i < n; i++)
 		disk.entries[i] = rows[i].roles != NULL
-					  ? cons_entry_new(rows[i].term, CONS_CHANGE, conf,
+					  ? cons_entry_new(rows[i].term, CONS_CONF_CHANGE, conf,
 							   put_conf(rows[i].roles, conf))
 					  : cons_entry_new(rows[i].term, CONS_COMMAND, "c", 1);
 	assert_int_equal(cons_core_new(&options, &io, &disk, w.now, &w.core, NULL), 0);
@@ -389,7 +391,7 @@ static inline void receive_ack(uint64_t from, uint64_t last)
 {
 	struct cons_frame f = {.type = CONS_F_APPEND_RESULT, .term = cons_core_term(w.core)};
 
-	f.append_result.last = last;
+	f.append_result.last_index = last;
 	receive_frame(from, f);
 }
 
@@ -397,8 +399,8 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected, uint64_t 
 {
 	struct cons_frame f = {.type = CONS_F_APPEND_RESULT, .term = cons_core_term(w.core)};
 
-	f.append_result.rejected = rejected;
-	f.append_result.last = last;
+	f.append_result.rejected_index = rejected;
+	f.append_result.last_index = last;
 	receive_frame(from, f);
 }
 
@@ -416,15 +418,15 @@ static inline void become_leader_with(uint64_t voter, uint64_t second)
 		clear_sent();
 		vote.term = request.term;
 		vote.vote_result.granted = true;
-		vote.vote_result.pre = request.vote.pre;
+		vote.vote_result.pre_vote = request.vote.pre_vote;
 		receive_frame(voter, vote);
 		if (second != 0)
 			receive_frame(second, vote);
 	}
 	assert_true(cons_core_is_raft_leader(w.core));
-	receive_ack(voter, cons_core_last(w.core));
+	receive_ack(voter, cons_core_last_index(w.core));
 	if (second != 0)
-		receive_ack(second, cons_core_last(w.core));
+		receive_ack(second, cons_core_last_index(w.core));
 	assert_true(cons_core_is_leader(w.core));
 }
 
@@ -439,7 +441,7 @@ static inline void advance_with_follower(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now + ms; w.now < end;) {
 		advance(20);
-		receive_ack(follower, cons_core_last(w.core));
+		receive_ack(follower, cons_core_last_index(w.core));
 	}
 }
 
@@ -450,7 +452,7 @@ static inline void advance_with_replies(uint64_t follower, uint64_t ms)
 		advance(1);
 		if (sent_to(follower, CONS_F_APPEND, NULL)) {
 			clear_sent();
-			receive_ack(follower, cons_core_last(w.core));
+			receive_ack(follower, cons_core_last_index(w.core));
 		}
 	}
 	clear_sent();

@@ -40,7 +40,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 static void show(const char *name, const char *value)
 {
 	sw_autofree char *bin = sw_sibling_path("");
-	const char *sibling = value != NULL ? sw_after(value, bin) : NULL;
+	const char *sibling = value != NULL ? sw_skip_prefix(value, bin) : NULL;
 
 	if (value != NULL)
 		dprintf(1, "%s: %s%s\n", name, sibling != NULL ? "BIN/" : "", sibling ?: value);

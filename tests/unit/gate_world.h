@@ -122,7 +122,7 @@ static inline void gate_write_next(struct gate_world *g, uint64_t rotate, struct
 	gate_refresh(g->gate, g->seen.view, SELF, rotate);
 	gate_text(g->gate, g->shown, text);
 	g->shown = gate_state(g->gate);
-	gate_forget(g->gate, g->shown);
+	gate_trim_history(g->gate, g->shown);
 }
 
 /** Sets up and applies a state in which WEB has the port and two local tasks. */

@@ -175,7 +175,7 @@ static inline void run(struct world *w, uint64_t ms)
 
 		agents_tick(w);
 		while ((tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL) {
-			if (w->entry_rows != 0 && store_tx_rows(tx) > w->entry_rows) {
+			if (w->entry_rows != 0 && store_tx_row_count(tx) > w->entry_rows) {
 				store_tx_free(tx);
 				leader_finish_pass(w->leader, SW_ETOOBIG);
 				break;
@@ -245,7 +245,7 @@ static inline size_t count_tasks(struct world *w, uint64_t node, const char *ima
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		n += (node == 0 || t->node_id == node) && t->state == state &&
 		     t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 		     (image == NULL ||

@@ -365,7 +365,7 @@ static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)
 	if (w->refuse_all)
 		return sw_fail(err, SW_EDENIED, "revoked yesterday");
 	if (w->peers_are_unknown)
-		peer->unknown = true;
+		peer->unconfirmed = true;
 	if (w->demoted_role != 0)
 		peer->role = w->demoted_role;
 	return 0;

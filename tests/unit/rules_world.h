@@ -58,7 +58,7 @@ static inline void rules_load(struct rules_world *w, struct sw_buf *text)
 {
 	struct sw_error err;
 
-	if (nat_run(w->nft, sw_buf_str(text), NULL, &err) != 0)
+	if (nftables_run(w->nft, sw_buf_str(text), NULL, &err) != 0)
 		fail_msg("%s\n%s", err.msg, sw_buf_str(text));
 	sw_buf_reset(text);
 }
@@ -79,7 +79,7 @@ static inline char *rules_dump(struct rules_world *w)
 	struct sw_error err;
 	size_t n = 0;
 
-	assert_int_equal(nat_run(w->nft, "list ruleset\n", &all, &err), 0);
+	assert_int_equal(nftables_run(w->nft, "list ruleset\n", &all, &err), 0);
 	rest = all;
 	for (char *l; (l = strsep(&rest, "\n")) != NULL;) {
 		assert_true(n < RULES_LINES);

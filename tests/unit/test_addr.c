@@ -19,14 +19,14 @@ enum { TASK = 0xac120005 }; /* 172.18.0.5 */
 
 static void ipv4_and_ipv6_addresses_share_a_number(void **state)
 {
-	struct in6_addr ipv6 = addr_ipv6(TASK), other;
+	struct in6_addr ipv6 = addr_to_ipv6(TASK), other;
 
 	(void)state;
 	assert_string_equal(addr_text(ADDR_IPV4, TASK).s, "172.18.0.5");
 	assert_string_equal(addr_text(ADDR_IPV6, TASK).s, "fd6e:86b3:4c05::ac12:5");
-	assert_int_equal(addr_of_ipv6(&ipv6), TASK);
+	assert_int_equal(addr_from_ipv6(&ipv6), TASK);
 	assert_int_equal(inet_pton(AF_INET6, "fd6e:86b3:4c05:1::ac12:5", &other), 1);
-	assert_int_equal(addr_of_ipv6(&other), 0);
+	assert_int_equal(addr_from_ipv6(&other), 0);
 	assert_int_equal(addr_embedded_ipv4(&other), 0);
 	assert_int_equal(addr_embedded_ipv4(&ipv6), TASK);
 	other = addr_mapped(TASK);
@@ -59,7 +59,7 @@ static void a_port_is_published_at_its_address(void **state)
 	}
 	assert_false(addr_bind_parse("localhost", "", &b));
 	assert_false(addr_bind_parse("[::1]", "", &b));
-	assert_true(addr_bind_parse(NULL, NULL, &b) && b.any);
+	assert_true(addr_bind_parse(NULL, NULL, &b) && b.any_address);
 }
 
 static bool binds_conflict(const char *x, const char *y)
@@ -90,11 +90,11 @@ static void interface_names_are_validated(void **state)
 
 	(void)state;
 	assert_true(addr_bind_parse("", "eth0.12", &a));
-	assert_true(a.any && strcmp(a.interface, "eth0.12") == 0);
+	assert_true(a.any_address && strcmp(a.interface, "eth0.12") == 0);
 	assert_false(addr_bind_parse("", "a\" drop", &b));
 	assert_false(addr_bind_parse("", "sixteen-letters-", &b));
 	assert_true(addr_bind_parse("", "eth1", &b));
-	assert_false(addr_bind_same(&a, &b));
+	assert_false(addr_bind_equal(&a, &b));
 	assert_false(addr_bind_conflicts(&a, &b));
 	assert_true(addr_bind_parse("192.0.2.7", "", &b));
 	assert_true(addr_bind_conflicts(&a, &b));
@@ -182,18 +182,18 @@ static size_t count_ipv6_steps(const struct plan *plan)
 static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 {
 	static const struct plan_state empty;
-	struct plan_host host = {.address = 0xac120001,
+	struct plan_host host = {.gateway = 0xac120001,
 				 .prefix = 16,
 				 .mtu = 1450,
-				 .number = 3,
+				 .node_number = 3,
 				 .vni = 4096,
-				 .port = 4789,
-				 .up = "xup"};
+				 .vxlan_port = 4789,
+				 .gate_interface = "xup"};
 	struct plan plan = {0};
 
 	(void)state;
 	plan_gate_diff(&host, &empty, &plan);
-	plan_link_diff(&host, &empty, &empty, &plan);
+	plan_host_link_diff(&host, &empty, &empty, &plan);
 	assert_int_equal(count_ipv6_steps(&plan), 0);
 	plan_fini(&plan);
 	host.ipv6 = true;

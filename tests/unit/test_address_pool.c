@@ -56,20 +56,20 @@ static void compare_with_model(unsigned prefix)
 			assert_int_equal(pool_allocate(pool), model_take(&m));
 			break;
 		case 1:
-			assert_int_equal(pool_claim(pool, SUBNET + i),
+			assert_int_equal(pool_allocate_address(pool, SUBNET + i),
 					 !m.used[i] && model_use(&m, i));
 			break;
 		case 2:
 			m.reserved[i] = rand_r(&seed) % 2;
-			pool_reserve(pool, SUBNET + i, m.reserved[i]);
+			pool_set_claimed(pool, SUBNET + i, m.reserved[i]);
 			break;
 		default:
 			m.used[i] = false;
-			pool_set(pool, SUBNET + i, false);
+			pool_set_used(pool, SUBNET + i, false);
 		}
 	}
-	assert_false(pool_claim(pool, SUBNET - 1));
-	assert_false(pool_claim(pool, SUBNET + m.size));
+	assert_false(pool_allocate_address(pool, SUBNET - 1));
+	assert_false(pool_allocate_address(pool, SUBNET + m.size));
 	pool_remove(&alloc, NETWORK);
 	omap_fini(&alloc.pools);
 }

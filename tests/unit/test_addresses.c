@@ -72,7 +72,7 @@ static size_t count_running_tasks(struct world *w, uint64_t service)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, service, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, service, &it)) != NULL;)
 		n += t->state == PB__TASK_STATE__TASK_RUNNING;
 	return n;
 }
@@ -143,7 +143,7 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 	run(w, 500); /* checks that no two tasks have the same address */
 	assert_int_equal(count_running_tasks(w, 102), 100);
 	struct store_iter it = {0};
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, 102, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, 102, &it)) != NULL;) {
 		assert_int_not_equal(t->networks[0]->address, vip);
 		assert_int_not_equal(t->networks[0]->address, 0x0a090014);
 		assert_int_not_equal(t->networks[0]->address, 0x0a090015);
@@ -163,7 +163,7 @@ static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 	add_network(w, 1, "10.9.0.0/24");
 	add_service(w, 100, 3, 1, 0, "", NULL);
 	run(w, 200);
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, 100, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, 100, &it)) != NULL;)
 		last = t->networks[0]->address > last ? t->networks[0]->address : last;
 	set_replicas(w, 100, 0);
 	run(w, 200);
@@ -172,7 +172,8 @@ static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 	run(w, 200);
 	assert_int_equal(count_running_tasks(w, 101), 1);
 	it = (struct store_iter){0};
-	assert_int_equal(store_next_of_service(w->store, 101, &it)->networks[0]->address, last + 1);
+	assert_int_equal(store_next_service_task(w->store, 101, &it)->networks[0]->address,
+			 last + 1);
 	world_free(w);
 }
 
@@ -355,7 +356,8 @@ static void a_waiting_task_learns_that_its_network_was_removed(void **state)
 	store_tx_remove(tx, PB__KIND__KIND_NETWORK, 1);
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 20);
-	assert_non_null(strstr(store_next_of_service(w->store, 101, &it)->message, "was removed"));
+	assert_non_null(
+		strstr(store_next_service_task(w->store, 101, &it)->message, "was removed"));
 	world_free(w);
 }
 
@@ -373,7 +375,7 @@ static void a_requested_address_is_not_assigned_to_another_service(void **state)
 	run(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 0);
 	assert_int_equal(count_running_tasks(w, 101), 3);
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, 101, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, 101, &it)) != NULL;)
 		if (t->n_networks > 0)
 			assert_true(t->networks[0]->address != 0x0a090003 &&
 				    t->networks[0]->address != 0x0a090004);
@@ -397,7 +399,7 @@ static void the_gateway_is_at_the_configured_address(void **state)
 	add_service(w, SERVICE, 5, NETWORK, 0, "", NULL); /* takes all other addresses */
 	run(w, 500);
 	assert_int_equal(store_network(w->store, NETWORK)->gateway, GATEWAY);
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, SERVICE, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, SERVICE, &it)) != NULL;) {
 		assert_int_equal(t->state, PB__TASK_STATE__TASK_RUNNING);
 		assert_int_not_equal(t->networks[0]->address, GATEWAY);
 	}
@@ -536,7 +538,7 @@ static void each_slot_gets_the_address_that_it_asked_for(void **state)
 	add_service(w, 100, 2, 1, 0, "10.9.0.20", NULL);
 	run(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 2);
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, 100, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, 100, &it)) != NULL;)
 		assert_int_equal(t->networks[0]->address, 0x0a090013 + t->slot);
 	add_service(w, 101, 1, 1, 0, "10.9.0.21", NULL);
 	run(w, 200);

@@ -113,7 +113,7 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		struct conn *c = server_new_conn(w->server);
 
 		w->refuse_all = refuse;
-		c->sink = true;
+		c->is_sink = true;
 		conn_start(c, NULL);
 		conn_feed(c, call_open, sizeof call_open - 1);
 		hub_turn(c->hub);

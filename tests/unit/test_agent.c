@@ -86,24 +86,24 @@ PART(tasks)
 RECORDED(autolock_apply_setting, struct autolock *a, const Pb__Autolock *setting)
 RECORDED(autolock_forget, struct autolock *a)
 RECORDED(build_sweep, const char *run_dir, const char *program)
-RECORDED(docker_socket_mount, struct docker_socket *d, Pb__Mount *m)
+RECORDED(docker_socket_prepare_mount, struct docker_socket *d, Pb__Mount *m)
 RECORDED(image_gc_now, struct image_gc *gc)
 RECORDED(journal_add, struct journal *j, uint64_t task, enum task_event what)
 RECORDED(managerd_mark_outdated, const struct managerd *m)
 RECORDED(managerd_reload, struct managerd *m)
 RECORDED(managerd_restart, struct managerd *m)
 RECORDED(managerd_start, struct managerd *m)
-RECORDED(net_settle, struct net *n)
+RECORDED(net_remove_leftovers, struct net *n)
 RECORDED(peers_report_soon, struct peers *p)
-RECORDED(peers_start, struct peers *p)
-RECORDED(renew_distrusted, struct renew *r)
+RECORDED(peers_reset_report, struct peers *p)
+RECORDED(renew_on_distrusted, struct renew *r)
 RECORDED(renew_set_role, struct renew *r, Pb__NodeRole role)
 RECORDED(renew_set_roots, struct renew *r, const ProtobufCBinaryData *roots)
 RECORDED(renew_start, struct renew *r)
 RECORDED(renew_stop, struct renew *r)
 RECORDED(rt_processes_kill, struct rt *rt)
 RECORDED(server_forget_cluster, struct server *s)
-RECORDED(server_roots_changed, struct server *s)
+RECORDED(server_on_roots_changed, struct server *s)
 RECORDED(server_start, struct server *s)
 RECORDED(session_send_description, struct session *s)
 RECORDED(session_start, struct session *s)
@@ -131,19 +131,19 @@ struct passwd *getpwnam(const char *name)
 	return &user;
 }
 
-int autolock_open(struct autolock *a, const char *key, struct sw_error *err)
+int autolock_unlock(struct autolock *a, const char *key, struct sw_error *err)
 {
 	if (is_locked && !sw_streq(or_none(key), "right"))
 		return SW_EAUTH;
 	return script_injected_error("autolock", err);
 }
 
-Pb__NodeDescription *describe_node(const struct describe_host *h)
+Pb__NodeDescription *describe_node(const struct describe_input *h)
 {
 	script_print("%s at %s:%u with %s, %s, disk_full=%d net=%d, %s %s %s, reserves %d and %d",
 		     h->hostname, h->address, h->peer_port, h->runtime, h->trouble, h->disk_full,
-		     h->net != NULL, *h->labels, *h->allow, *h->generic, (int)h->reserve_nano_cpus,
-		     (int)h->reserve_memory);
+		     h->net != NULL, *h->labels, *h->allow, *h->generic_resources,
+		     (int)h->reserve_nano_cpus, (int)h->reserve_memory);
 	return NULL;
 }
 
@@ -193,10 +193,10 @@ struct turn *turn_new(uv_loop_t *loop, const struct session *s, struct managerd 
 	return (void *)&turn;
 }
 
-void turn_check(struct turn *t)
+void turn_request_if_outdated(struct turn *t)
 {
 	SW_ASSERT(t == (void *)&turn);
-	script_print("turn_check");
+	script_print("turn_request_if_outdated");
 }
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
@@ -217,11 +217,12 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	     struct sw_error *err)
 {
 	script_print("net_open %s node=%d underlay=%x port=%u egress=%s", options->run_dir,
-		     (int)options->node_id, options->underlay, options->agent_port,
+		     (int)options->node_id, options->underlay_address, options->agent_port,
 		     options->egress_subnet);
 	/* The prefix must suit nftables, and leave room in an interface's name. */
-	SW_ASSERT(strlen(options->prefix) == 5 && islower((unsigned char)options->prefix[0]));
-	SW_ASSERT(sw_streq(sw_after(runtime.cgroup_parent, "/swarm-"), options->prefix));
+	SW_ASSERT(strlen(options->name_prefix) == 5 &&
+		  islower((unsigned char)options->name_prefix[0]));
+	SW_ASSERT(sw_streq(sw_skip_prefix(runtime.cgroup_parent, "/swarm-"), options->name_prefix));
 	net = *options;
 	*ret = (struct net *)&net;
 	return script_injected_error("net", err);
@@ -275,9 +276,10 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	return script_injected_error("runtime", err);
 }
 
-void session_ack(struct session *s, uint64_t network, uint64_t version, const struct sw_error *err)
+void session_send_ack(struct session *s, uint64_t network, uint64_t version,
+		      const struct sw_error *err)
 {
-	script_print("session_ack %d %d %s", (int)network, (int)version, err->msg);
+	script_print("session_send_ack %d %d %s", (int)network, (int)version, err->msg);
 }
 
 int tasks_load(struct tasks *t, struct sw_error *err)
@@ -328,11 +330,11 @@ static void do_start(char *args)
 					.hostname = "n1",
 					.managers = managers,
 					.mirrors = mirrors,
-					.insecure = insecure,
+					.insecure_registries = insecure,
 					.registry_certs = lists[0],
 					.labels = lists[1],
 					.allow = lists[2],
-					.generic = lists[3],
+					.generic_resources = lists[3],
 					.disk_watermark = 85,
 					.peer_port = 2378,
 					.reserve_nano_cpus = 5,
@@ -376,16 +378,16 @@ static void do_settings(char *args)
 	script_print("check: %s %s %s %u", check->advertise, check->listen, check->state_dir,
 		     check->peer_port);
 	script_print("tasks: %s %s %s %s", tasks.records_dir, tasks.hostname, tasks.arch,
-		     *tasks.allow);
+		     *tasks.grants);
 	script_print("disk: %s %s, image_gc: %s %u", disk.state_dir, disk.hostname,
-		     image_gc.state_dir, image_gc.watermark);
+		     image_gc.state_dir, image_gc.watermark_percent);
 	script_print("metrics: %s %s %s", metrics.address, metrics.state_dir, metrics.run_dir);
 	script_print("server: %s %u %s %s", server.identity_dir, server.port,
 		     server.calls->state_dir, server.calls->hostname);
 	script_print("images: %s %s %s %s %s", images->state_dir, images->run_dir, images->runtime,
-		     images->shim, *images->registries->certs);
+		     images->shim, *images->registries->cert_dirs);
 	SW_ASSERT(puller.peers != NULL && sw_streq(images->cgroup_parent, runtime.cgroup_parent));
-	for (size_t k = 0; k < puller.registries.n; k++) {
+	for (size_t k = 0; k < puller.registries.n_hosts; k++) {
 		const struct img_registry_host *h = &puller.registries.hosts[k];
 
 		script_print("registry %s insecure=%d", h->host, h->insecure);
@@ -421,7 +423,7 @@ static void do_wiring(char *args)
 			if (rows[i].references[k] != rows[i].object)
 				script_print("reference %zu in row %zu is wrong", k, i);
 	script_print("hostname %s, manager user %s, mount_docker=%d", tasks.hostname,
-		     local->join->manager_user, tasks.mount_docker != NULL);
+		     local->join->manager_user, tasks.on_docker_mount != NULL);
 }
 
 static void do_state(char *args)
@@ -449,7 +451,7 @@ static void start_after_join(void)
 	struct sw_error err;
 
 	SW_ASSERT(identity_load("state/identity", session.id, &err) == 0);
-	if (local->join->begin(*agent, &err) != 0)
+	if (local->join->start_node(*agent, &err) != 0)
 		script_print("%s", err.msg);
 }
 
@@ -458,7 +460,7 @@ static void do_operator(char *args)
 	const char *verb = transcript_word(&args);
 	struct sw_error err;
 
-	SW_ASSERT(sw_write_file_fast("state/tasks/a", "", 0, 0600, NULL) == 0);
+	SW_ASSERT(sw_write_file_nosync("state/tasks/a", "", 0, 0600, NULL) == 0);
 	if (sw_streq(verb, "unlock"))
 		SW_ASSERT(local->unlock(*agent, args, &err) == 0);
 	else if (sw_streq(verb, "rejoin"))
@@ -472,7 +474,7 @@ static void do_operator(char *args)
 
 static void do_removed(char *args)
 {
-	(sw_streq(args, "renew") ? renew.removed : session.removed)(*agent);
+	(sw_streq(args, "renew") ? renew.on_removed : session.on_removed)(*agent);
 }
 
 static void do_disk(char *args)
@@ -488,21 +490,21 @@ static void do_reports(char *args)
 {
 	const struct sw_error broken = {.msg = "broken"};
 
-	SW_ASSERT(session.trust(session.arg, NULL, NULL) == SW_EDENIED);
-	SW_ASSERT(renew.trust(renew.arg, NULL, NULL) == SW_EDENIED);
-	REPORT(session.attached(session.arg));
-	REPORT(session.assign(session.arg, NULL));
-	REPORT(session.role(session.arg, PB__NODE_ROLE__MANAGER));
-	REPORT(session.distrusted(session.arg));
-	REPORT(renew.roots_changed(renew.arg));
-	REPORT(autolock.protect(autolock.arg));
-	REPORT(tasks.status(tasks.arg, NULL));
-	REPORT(tasks.pulled(tasks.arg));
-	REPORT(tasks.event(tasks.arg, 1, TASK_EVENT_DIE));
-	REPORT(tasks.mount_docker(tasks.arg, NULL));
+	SW_ASSERT(session.verify_manager(session.arg, NULL, NULL) == SW_EDENIED);
+	SW_ASSERT(renew.verify_manager(renew.arg, NULL, NULL) == SW_EDENIED);
+	REPORT(session.on_attached(session.arg));
+	REPORT(session.on_assign(session.arg, NULL));
+	REPORT(session.on_role(session.arg, PB__NODE_ROLE__MANAGER));
+	REPORT(session.on_distrusted(session.arg));
+	REPORT(renew.on_roots_changed(renew.arg));
+	REPORT(autolock.on_disk_key(autolock.arg));
+	REPORT(tasks.on_status(tasks.arg, NULL));
+	REPORT(tasks.on_pulled(tasks.arg));
+	REPORT(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));
+	REPORT(tasks.on_docker_mount(tasks.arg, NULL));
 	REPORT(runtime.on_exit(NULL, NULL, runtime.ctx));
 	REPORT(runtime_changed(*agent));
-	REPORT(net.on_underlay(net.arg));
+	REPORT(net.on_mtu_change(net.arg));
 	REPORT(net.on_applied(net.arg, 3, 4, &broken));
 }
 
@@ -510,7 +512,7 @@ static void do_roster(char *args)
 {
 	sw_automsg Pb__ManagerMessage *m = msg_text_read(&pb__manager_message__descriptor, args);
 
-	session.roster(session.arg, m->roster, m->autolock);
+	session.on_roster(session.arg, m->roster, m->autolock);
 }
 
 static void do_modes(char *args)

@@ -39,7 +39,7 @@ static void timer_on_fire(uv_timer_t *t)
 	show_notification();
 	SW_ASSERT(getenv("NOTIFY_SOCKET") == NULL);
 	SW_ASSERT(getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur == files.rlim_max);
-	SW_ASSERT(sw_blocks_watch(true) && agent.options.pulse->due_ms != 0);
+	SW_ASSERT(sw_mark_loop_thread(true) && agent.options.pulse->due_ms != 0);
 	raise(SIGPIPE);
 	raise(sw_streq(agent.options.hostname ?: "", "interrupted") ? SIGINT : SIGTERM);
 }
@@ -64,11 +64,11 @@ int agent_new(uv_loop_t *loop, const struct agent_options *options, struct agent
 	show("metrics_addr", options->metrics_addr);
 	show_list("managers", options->managers);
 	show_list("mirrors", options->mirrors);
-	show_list("insecure", options->insecure);
+	show_list("insecure", options->insecure_registries);
 	show_list("registry_certs", options->registry_certs);
 	show_list("labels", options->labels);
 	show_list("allow", options->allow);
-	show_list("generic", options->generic);
+	show_list("generic", options->generic_resources);
 	dprintf(1, "docker_socket=%d watermark=%u peer_port=%u nano_cpus=%ju memory=%ju\n",
 		options->docker_socket, options->disk_watermark, options->peer_port,
 		(uintmax_t)options->reserve_nano_cpus, (uintmax_t)options->reserve_memory);

@@ -116,7 +116,7 @@ static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster
 	assert_false(server_set_roster(first, &roster));
 	assert_true(server_set_roster(second, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
-	server_roots_changed(second); /* it has no connections to check */
+	server_on_roots_changed(second); /* it has no connections to check */
 	server_forget_cluster(second);
 	assert_int_equal(server_verify_manager(second, &peer, &err), 0);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);

@@ -177,7 +177,7 @@ static void a_leader_that_stalled_marks_no_node_as_down(void **state)
 	assert_true(alive_due_in(w.alive, w.now) > 0);
 	alive_set_time(w.alive, w.now);
 	assert_true(alive_is_node_alive(w.alive, 1));
-	advance(&w, GRACE_MS - ALIVE_GAP_MS, 0);
+	advance(&w, GRACE_MS - ALIVE_MAX_GAP_MS, 0);
 	assert_false(alive_is_node_alive(w.alive, 1));
 	world_free(&w);
 }
@@ -244,7 +244,7 @@ static void nodes_have_more_time_after_a_long_election(void **state)
 	alive_allow_reconnect_time(w.alive);
 	advance(&w, GRACE_MS + 3000, 1);
 	assert_true(alive_is_node_alive(w.alive, NODES));
-	advance(&w, ALIVE_RETURN_MS - GRACE_MS - 3000, 1);
+	advance(&w, ALIVE_RECONNECT_MS - GRACE_MS - 3000, 1);
 	assert_false(alive_is_node_alive(w.alive, NODES));
 	alive_begin(w.alive, w.now); /* an ordinary change of leader */
 	advance(&w, GRACE_MS + 3000, 1);
@@ -261,7 +261,7 @@ static void unknown_and_removed_nodes_are_not_alive(void **state)
 	alive_record_refusal(w.alive, 77);
 	assert_false(alive_is_host_refusing(w.alive, 77));
 	alive_record_heartbeat(w.alive, 77);
-	assert_int_equal(alive_due_in(w.alive, w.now), ALIVE_GAP_MS);
+	assert_int_equal(alive_due_in(w.alive, w.now), ALIVE_MAX_GAP_MS);
 	alive_begin(w.alive, w.now);
 	assert_false(alive_is_node_alive(w.alive, 77));
 	alive_forget_node(w.alive, 1);

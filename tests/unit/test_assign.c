@@ -92,14 +92,14 @@ static void an_agent_without_state_waits_for_the_leader(void **state)
 
 	assign_attach(w->assign, PULLER, ASSIGN_SEEN_UNKNOWN);
 	expect_auth_sent(w, PULLER, "-");
-	assign_confirm(w->assign, PULLER, w->index + 1);
+	assign_set_leader_index(w->assign, PULLER, w->index + 1);
 	assert_true(assign_is_behind(w->assign, PULLER));
 	expect_auth_sent(w, PULLER, "-");
 	log_in(w, "one");
 	expect_auth_sent(w, PULLER, "one");
 
 	/* A later answer changes nothing. */
-	assign_confirm(w->assign, PULLER, w->index + 5);
+	assign_set_leader_index(w->assign, PULLER, w->index + 5);
 	log_in(w, "two");
 	expect_auth_sent(w, PULLER, "two");
 }
@@ -278,7 +278,7 @@ static void a_node_without_a_session_is_ignored(void **state)
 {
 	struct world *w = *state;
 
-	assign_confirm(w->assign, PULLER, w->index);
+	assign_set_leader_index(w->assign, PULLER, w->index);
 	assign_ack(w->assign, PULLER, PB__NETWORK_ID__NETWORK_INGRESS, w->index);
 	assert_false(assign_is_behind(w->assign, PULLER));
 	assert_int_equal(assign_applied_index(w->assign, PULLER), 0);

@@ -65,7 +65,7 @@ static bool key_is_plaintext(void)
 static bool boots_with(const char *unlock_key)
 {
 	autolock_forget(lock);
-	return autolock_open(lock, unlock_key, &err) == 0 && key_is_readable();
+	return autolock_unlock(lock, unlock_key, &err) == 0 && key_is_readable();
 }
 
 static int reset_node(void **state)
@@ -85,7 +85,7 @@ static void only_the_latest_key_unlocks(void **state)
 	apply_setting(true, "first");
 	assert_false(key_is_plaintext());
 	assert_int_equal(protect_calls, 1);
-	assert_int_equal(autolock_open(lock, NULL, &err), 0); /* the agent restarts */
+	assert_int_equal(autolock_unlock(lock, NULL, &err), 0); /* the agent restarts */
 	assert_false(boots_with(NULL));
 	assert_false(key_is_readable());
 	assert_true(boots_with("first"));
@@ -142,7 +142,7 @@ static void a_node_without_a_key_can_be_unlocked(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	assert_int_equal(unlink(KEY_FILE), 0);
-	assert_int_equal(autolock_open(lock, "first", &err), 0);
+	assert_int_equal(autolock_unlock(lock, "first", &err), 0);
 }
 
 static void a_change_stops_at_a_key_that_cannot_be_read(void **state)
@@ -221,7 +221,7 @@ static int setup(void **state)
 					 .manager_dir = "manager",
 					 .run_dir = "run",
 					 .manager_gid = manager_group(),
-					 .protect = autolock_on_protect};
+					 .on_disk_key = autolock_on_protect};
 
 	(void)state;
 	if (mkdtemp(dir) == NULL || chdir(dir) != 0 || mkdir("identity", 0700) != 0 ||
@@ -273,9 +273,11 @@ static void only_the_manager_can_read_the_keys(void **state)
 	assert_access(KEY_FILE, 0640, manager_group());
 	assert_access("run/disk-key", 0640, manager_group());
 	assert_access("identity/disk-key", 0600, getegid());
-	/* An agent that was killed after rewriting the key may have left it with the wrong group. */
+	/*
+	 * An agent that was killed after rewriting the key may have left it with the wrong group.
+	 */
 	assert_int_equal(chown(KEY_FILE, (uid_t)-1, getegid()), 0);
-	assert_int_equal(autolock_open(lock, NULL, &err), 0);
+	assert_int_equal(autolock_unlock(lock, NULL, &err), 0);
 	assert_access(KEY_FILE, 0640, manager_group());
 	apply_setting(true, "");
 	assert_access(KEY_FILE, 0640, manager_group());
@@ -286,7 +288,7 @@ static void the_unlocked_key_of_a_former_cluster_is_deleted(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	assert_int_equal(unlink("identity/disk-key"), 0);
-	assert_int_equal(autolock_open(lock, NULL, &err), 0);
+	assert_int_equal(autolock_unlock(lock, NULL, &err), 0);
 	assert_false(sw_path_exists("run/disk-key"));
 }
 

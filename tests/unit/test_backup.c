@@ -79,7 +79,7 @@ static void write_damaged(const char *intact, size_t n, size_t offset)
 
 	if (offset < n)
 		p[offset] ^= 1;
-	assert_int_equal(sw_write_file_fast(path, p, n, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(path, p, n, 0600, NULL), 0);
 	free(p);
 }
 

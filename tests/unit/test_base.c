@@ -315,9 +315,9 @@ static void system_errors_are_mapped_to_codes(void **state)
 	sw_fail_sys(&err, ENOENT, "open %s", "a");
 	assert_int_equal(sw_wrap(&err, "config %d", 1), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "config 1: open a: No such file or directory");
-	assert_int_equal(err.sys, ENOENT);
+	assert_int_equal(err.sys_errno, ENOENT);
 	sw_fail(&err, SW_EINVAL, "not a system error");
-	assert_int_equal(err.sys, 0);
+	assert_int_equal(err.sys_errno, 0);
 }
 
 /* Returns what `action` writes to standard error. The result is valid until the next call. */
@@ -350,10 +350,10 @@ static void blocking_is_reported_only_on_a_loop(void **state)
 {
 	(void)state;
 	assert_string_equal(capture_stderr(block), "");
-	sw_blocks_watch(true);
+	sw_mark_loop_thread(true);
 	assert_string_equal(capture_stderr(block_with_permission), "");
 	assert_non_null(strstr(capture_stderr(block), "blocking call on the event loop"));
-	assert_true(sw_blocks_watch(false));
+	assert_true(sw_mark_loop_thread(false));
 }
 
 /* Logs a sample warning, and expects a single line that contains `want`. */

@@ -21,7 +21,7 @@ static struct {
 	int deferred_rc;
 } fake;
 
-struct link *links_leader(const struct manager *m, struct sw_error *err)
+struct link *links_find_leader(const struct manager *m, struct sw_error *err)
 {
 	(void)m, (void)err;
 	return &fake.leader;

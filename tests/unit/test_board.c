@@ -25,7 +25,7 @@ static void expect_board(const struct board_row *rows, size_t n, unsigned width,
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 16);
 
-	board_table(&b, rows, n, width, height);
+	board_format_table(&b, rows, n, width, height);
 	assert_string_equal(sw_buf_str(&b), expected);
 	sw_buf_fini(&b);
 }
@@ -95,12 +95,12 @@ static void no_line_is_wider_than_the_terminal(void **state)
 			struct sw_buf b = SW_BUF_INIT(1 << 16);
 			unsigned lines = 0;
 
-			board_table(&b, rows, 40, width, height);
+			board_format_table(&b, rows, 40, width, height);
 			for (const char *p = sw_buf_str(&b); *p != 0; p++)
 				lines += *p == '\n';
 			assert_true(lines <= height);
-			assert_int_equal(board_lines(sw_buf_str(&b), width), lines);
-			assert_true(board_lines(sw_buf_str(&b), width / 2) >= lines);
+			assert_int_equal(board_count_lines(sw_buf_str(&b), width), lines);
+			assert_true(board_count_lines(sw_buf_str(&b), width / 2) >= lines);
 			sw_buf_fini(&b);
 		}
 }
@@ -158,7 +158,7 @@ static void a_line_that_became_shorter_has_changed(void **state)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(100);
 
 	(void)state;
-	board_changes(&b, "web updating: slow\n", "web updating\n");
+	board_add_changes(&b, "web updating: slow\n", "web updating\n");
 	assert_string_equal(sw_buf_str(&b), "web updating\n");
 }
 
@@ -170,14 +170,14 @@ static void without_a_terminal_only_changes_are_printed(void **state)
 
 	(void)state;
 	memcpy(rows, three_rows, sizeof rows);
-	board_plain(&before, rows, 3);
-	board_changes(&changes, "", sw_buf_str(&before));
+	board_format_plain(&before, rows, 3);
+	board_add_changes(&changes, "", sw_buf_str(&before));
 	assert_string_equal(sw_buf_str(&changes), sw_buf_str(&before));
 	sw_buf_fini(&changes);
 	rows[1].running = 3;
-	board_plain(&now, rows, 3);
+	board_format_plain(&now, rows, 3);
 	changes = (struct sw_buf)SW_BUF_INIT(1 << 16);
-	board_changes(&changes, sw_buf_str(&before), sw_buf_str(&now));
+	board_add_changes(&changes, sw_buf_str(&before), sw_buf_str(&now));
 	assert_string_equal(sw_buf_str(&changes),
 			    "shop_web                   3/6   updating: exit status 1\n");
 	sw_buf_fini(&changes);
@@ -188,12 +188,12 @@ static void without_a_terminal_only_changes_are_printed(void **state)
 static void wrapped_lines_are_counted(void **state)
 {
 	(void)state;
-	assert_int_equal(board_lines("", 10), 0);
-	assert_int_equal(board_lines("ab\n", 0), 2);
-	assert_int_equal(board_lines("\n", 10), 1);
-	assert_int_equal(board_lines("0123456789\n", 10), 1);
-	assert_int_equal(board_lines("0123456789a\nb\n", 10), 3);
-	assert_int_equal(board_lines("\xc3\xa4\xc3\xa4\n", 2), 1);
+	assert_int_equal(board_count_lines("", 10), 0);
+	assert_int_equal(board_count_lines("ab\n", 0), 2);
+	assert_int_equal(board_count_lines("\n", 10), 1);
+	assert_int_equal(board_count_lines("0123456789\n", 10), 1);
+	assert_int_equal(board_count_lines("0123456789a\nb\n", 10), 3);
+	assert_int_equal(board_count_lines("\xc3\xa4\xc3\xa4\n", 2), 1);
 }
 
 int main(void)

@@ -90,7 +90,7 @@ static int teardown(void **state)
 
 static void add_file(struct world *w, const char *path, mode_t mode, const char *text)
 {
-	char hex[SW_SHA256_HEX] = "";
+	char hex[SW_SHA256_HEX_SIZE] = "";
 	bool is_file = S_ISREG(mode);
 
 	if (is_file)
@@ -108,7 +108,7 @@ static void finish_context(struct world *w, const char *const *texts)
 	size_t n;
 
 	assert_int_equal(bld_context_seal(w->context, &w->err), 0);
-	n = bld_context_missing(w->context, &missing, &bytes);
+	n = bld_context_find_missing(w->context, &missing, &bytes);
 	for (size_t i = 0; i < n; i++)
 		assert_int_equal(bld_context_put(w->context, missing[i], texts[missing[i]],
 						 strlen(texts[missing[i]]), true, &w->err),
@@ -125,14 +125,14 @@ static int build(struct world *w, const char *dockerfile)
 				      .runtime = "/bin/false",
 				      .shim = "/bin/false",
 				      .cgroup_parent = "none",
-				      .image = stub_find_image,
-				      .network = stub_network,
-				      .event = build_on_event,
+				      .get_image = stub_find_image,
+				      .get_network = stub_network,
+				      .on_event = build_on_event,
 				      .ctx = w,
 				      .cancel = &w->cancel};
 	const struct bld_options options = {.file_name = "Dockerfile",
 					    .text = dockerfile,
-					    .n = strlen(dockerfile),
+					    .text_len = strlen(dockerfile),
 					    .target = "",
 					    .context = w->context,
 					    .network = "",
@@ -151,8 +151,8 @@ static int build(struct world *w, const char *dockerfile)
 /* Looks up a file in the image, in the topmost layer that has it. */
 static bool find_in_image(const struct world *w, const char *path, struct stat *ret)
 {
-	for (size_t i = sw_strv_len(w->image->layers); i-- > 0;) {
-		sw_autofree char *full_path = sw_asprintf("%s%s", w->image->layers[i], path);
+	for (size_t i = sw_strv_len(w->image->layer_dirs); i-- > 0;) {
+		sw_autofree char *full_path = sw_asprintf("%s%s", w->image->layer_dirs[i], path);
 
 		if (lstat(full_path, ret) == 0)
 			return true;
@@ -252,7 +252,7 @@ static void only_add_unpacks_archives(void **state)
 		skip();
 	for (size_t i = 0; i < 2; i++) {
 		FILE *tar = popen(commands[i], "r");
-		char hex[SW_SHA256_HEX];
+		char hex[SW_SHA256_HEX_SIZE];
 
 		sizes[i] = fread(data[i], 1, sizeof data[i], tar);
 		assert_int_equal(pclose(tar), 0);
@@ -262,7 +262,7 @@ static void only_add_unpacks_archives(void **state)
 				 0);
 	}
 	assert_int_equal(bld_context_seal(w->context, &w->err), 0);
-	assert_int_equal(bld_context_missing(w->context, &missing, &bytes), 2);
+	assert_int_equal(bld_context_find_missing(w->context, &missing, &bytes), 2);
 	for (uint32_t i = 0; i < 2; i++)
 		assert_int_equal(bld_context_put(w->context, i, data[i], sizes[i], true, &w->err),
 				 0);

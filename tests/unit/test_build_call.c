@@ -38,22 +38,23 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 	struct img_image *image;
 
 	if (sw_streq(step, "from"))
-		return host->image(host->ctx, "b.example/base", false, &image, err);
+		return host->get_image(host->ctx, "b.example/base", false, &image, err);
 	if (sw_streq(step, "run")) {
-		if (host->network(host->ctx, &netns, &resolv, err) != 0)
+		if (host->get_network(host->ctx, &netns, &resolv, err) != 0)
 			return err->code;
 		script_print("run in %s with %.21s", netns, resolv);
 	}
 	if (sw_streq(step, "print"))
-		host->event(host->ctx,
-			    &(struct bld_event){.vertex = 2, .ms = 3, .name = "n", .text = "t"});
+		host->on_event(host->ctx,
+			       &(struct bld_event){
+				       .vertex = 2, .duration_ms = 3, .name = "n", .text = "t"});
 	while (sw_streq(step, "stall") && !*host->cancel)
 		usleep(200);
 	for (unsigned n = 0; sw_streq(step, "flood") && !*host->cancel; n++) {
 		SW_ASSERT(n < 1000); /* the stream is full, so the queue must block */
 		if (n == 512)
 			script_print("the queue is full");
-		host->event(host->ctx, &(struct bld_event){0});
+		host->on_event(host->ctx, &(struct bld_event){0});
 	}
 	return 0;
 }
@@ -68,12 +69,14 @@ static void note_options(const struct bld_host *host, const struct bld_options *
 		     (int)options->nano_cpus, sw_strv_len(options->args),
 		     sw_strv_len(options->labels));
 	for (size_t i = 0; i < options->n_secrets; i++)
-		script_print("secret %s=%.*s", options->secrets[i].id, (int)options->secrets[i].n,
-			     (const char *)options->secrets[i].data);
-	for (size_t i = 0; i < options->n_named; i++) {
-		SW_ASSERT(options->named[i].context != options->context);
-		script_print("context %s: %s", options->named[i].name,
-			     options->named[i].context != NULL ? "files" : options->named[i].image);
+		script_print("secret %s=%.*s", options->secrets[i].id,
+			     (int)options->secrets[i].size, (const char *)options->secrets[i].data);
+	for (size_t i = 0; i < options->n_named_contexts; i++) {
+		SW_ASSERT(options->named_contexts[i].context != options->context);
+		script_print("context %s: %s", options->named_contexts[i].name,
+			     options->named_contexts[i].context != NULL
+				     ? "files"
+				     : options->named_contexts[i].image);
 	}
 }
 

@@ -33,7 +33,7 @@ static void set_attributes(const char *path, uid_t uid, gid_t gid, time_t mtime)
 
 static void write_file(const char *path, const char *text)
 {
-	assert_int_equal(sw_write_file_fast(path, text, strlen(text), 0640, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0640, NULL), 0);
 }
 
 static void assert_text(const char *path, const char *expected)
@@ -82,8 +82,8 @@ static int setup(void **state)
 	set_attributes("from/d/link", 3, 4, 200);
 	set_attributes("from/d/pipe", 5, 6, EPOCH + 1);
 	set_attributes("from/d", 7, 8, 300);
-	assert_int_equal(bld_root_of_dir("from", &from, NULL), 0);
-	assert_int_equal(bld_root_of_dir("to", &to, NULL), 0);
+	assert_int_equal(bld_root_open_dir("from", &from, NULL), 0);
+	assert_int_equal(bld_root_open_dir("to", &to, NULL), 0);
 	copy = (struct bld_copy){.from = &from, .to = &to, .uid = 20, .gid = 30, .epoch = EPOCH};
 	return 0;
 }
@@ -101,7 +101,7 @@ static void mount_destination(const char *options)
 {
 	bld_root_close(&to, NULL);
 	assert_int_equal(mount("tmpfs", "to", "tmpfs", 0, options), 0);
-	assert_int_equal(bld_root_of_dir("to", &to, NULL), 0);
+	assert_int_equal(bld_root_open_dir("to", &to, NULL), 0);
 }
 
 static void copies_keep_their_owner_mode_and_time_up_to_the_epoch(void **state)
@@ -144,14 +144,14 @@ static void a_given_owner_applies_to_copies_and_new_folders(void **state)
 static void times_recorded_in_the_context_take_precedence(void **state)
 {
 	struct bld_context *context = bld_context_new("pool");
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)state;
 	sw_sha256_hex("text", 4, hex);
 	assert_int_equal(bld_context_add(context, "d/file", S_IFREG, 4, 77, hex, "", &err), 0);
 	assert_int_equal(bld_context_add(context, "d/link", S_IFLNK, 0, 0, "", "file", &err), 0);
 	assert_int_equal(bld_context_seal(context, &err), 0);
-	copy.times = context;
+	copy.mtime_source = context;
 	assert_int_equal(bld_copy_path(&copy, "d", "/", &err), 0);
 	assert_attributes("to/file", "100640 1:2", 77);
 	assert_attributes("to/link", "120777 3:4", 200);
@@ -239,7 +239,7 @@ static void a_copy_can_be_cancelled(void **state)
 
 static void the_depth_of_folders_is_limited(void **state)
 {
-	char path[2 * DEPTH_MAX + 16] = "from/d", hex[SW_SHA256_HEX];
+	char path[2 * DEPTH_MAX + 16] = "from/d", hex[SW_SHA256_HEX_SIZE];
 
 	(void)state;
 	for (int i = 0; i < DEPTH_MAX; i++)
@@ -262,7 +262,7 @@ static void matches_are_sorted_and_relative(void **state)
 	(void)state;
 	write_file("from/d/more", "");
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		char **found = bld_copy_match(&from, rows[i][0]), joined[64] = "";
+		char **found = bld_copy_find_matches(&from, rows[i][0]), joined[64] = "";
 
 		for (size_t k = 0; k < sw_strv_len(found); k++)
 			strcat(strcat(joined, found[k]), " ");
@@ -283,7 +283,7 @@ static void a_digest_covers_everything_but_times(void **state)
 		    {"chgrp 9 from/d/file", true, true},
 		    {"mv from/d/pipe from/d/queue", false, true},
 		    {"ln -sf else from/d/link && chown -h 3:4 from/d/link", false, true}};
-	char before[2][SW_SHA256_HEX] = {"", ""}, after[2][SW_SHA256_HEX] = {"", ""};
+	char before[2][SW_SHA256_HEX_SIZE] = {"", ""}, after[2][SW_SHA256_HEX_SIZE] = {"", ""};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -309,7 +309,7 @@ static void a_root_confines_links_and_closes_its_descriptor(void **state)
 	fd = bld_root_openat(&from, "up/file", O_PATH);
 	assert_int_equal(fcntl(fd, F_GETFD), FD_CLOEXEC);
 	assert_int_equal(bld_root_openat(&from, "up/file", O_PATH | O_DIRECTORY), -1);
-	assert_failed(bld_root_of_dir("none", &missing, &err), "open none");
+	assert_failed(bld_root_open_dir("none", &missing, &err), "open none");
 	assert_string_equal(from.path, "from");
 	bld_root_close(&from, NULL);
 	assert_int_equal(fcntl(root_fd, F_GETFD), -1);
@@ -325,17 +325,19 @@ static void an_overlay_leaves_nothing_behind(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
-	assert_failed(bld_root_over_dir(store, "mounts", "from", &first, &err), "create mounts/");
+	assert_failed(bld_root_overlay_dir(store, "mounts", "from", &first, &err),
+		      "create mounts/");
 	assert_int_equal(mkdir("mounts", 0700), 0);
-	assert_failed(bld_root_over_dir(store, "mounts", "none", &first, &err), "mount the file");
+	assert_failed(bld_root_overlay_dir(store, "mounts", "none", &first, &err),
+		      "mount the file");
 	assert_int_equal(bld_root_open(store, "mounts", NULL, false, &first, &err), 0);
 	assert_null(first.upper);
-	assert_null(first.mount);
-	empty = sw_strdup(first.empty);
+	assert_null(first.mount_point);
+	empty = sw_strdup(first.empty_lower);
 	bld_root_close(&first, NULL);
 	assert_false(sw_path_exists(empty));
 	assert_int_equal(bld_root_open(store, "mounts", NULL, true, &first, &err), 0);
-	assert_int_equal(bld_root_over_dir(store, "mounts", "from", &second, &err), 0);
+	assert_int_equal(bld_root_overlay_dir(store, "mounts", "from", &second, &err), 0);
 	bld_root_close(&first, NULL);
 	upper = sw_strdup(second.upper);
 	work = sw_strdup(second.work);

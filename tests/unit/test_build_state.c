@@ -45,9 +45,9 @@ static void environment_variables_override_build_arguments(void **state)
 	assert_int_equal(bld_state_init(&s, config, sizeof config - 1, "amd64", &err), 0);
 	bld_env_set(&s.args, "A", "argument");
 	bld_env_set(&s.args, "B", "argument");
-	assert_string_equal(bld_state_get(&s, "A"), "image");
-	assert_string_equal(bld_state_get(&s, "B"), "argument");
-	assert_null(bld_state_get(&s, "C"));
+	assert_string_equal(bld_state_get_var(&s, "A"), "image");
+	assert_string_equal(bld_state_get_var(&s, "B"), "argument");
+	assert_null(bld_state_get_var(&s, "C"));
 	env = bld_state_env(&s);
 	assert_string_equal(bld_env_get(env, "A"), "image");
 	assert_string_equal(bld_env_get(env, "B"), "argument");
@@ -75,7 +75,7 @@ static void entries_that_are_not_strings_are_skipped(void **state)
 
 	(void)state;
 	assert_int_equal(bld_state_init(&s, config, sizeof config - 1, NULL, NULL), 0);
-	assert_string_equal(bld_state_get(&s, "PATH"), "/bin");
+	assert_string_equal(bld_state_get_var(&s, "PATH"), "/bin");
 	assert_string_equal(bld_state_workdir(&s), "/");
 	bld_env_set(&s.args, "PATH", "/argument");
 	env = bld_state_env(&s);
@@ -96,8 +96,8 @@ static void a_limited_number_of_unset_variables_is_remembered(void **state)
 	(void)state;
 	assert_int_equal(bld_state_init(&s, NULL, 0, "amd64", NULL), 0);
 	for (int i = 0; i < 101; i++)
-		assert_null(bld_state_get(&s, "UNSET"));
-	assert_int_equal(sw_strv_len(s.unset), 100);
+		assert_null(bld_state_get_var(&s, "UNSET"));
+	assert_int_equal(sw_strv_len(s.unset_vars), 100);
 	bld_state_fini(&s);
 }
 

@@ -174,11 +174,11 @@ static void prune_store(char *args)
  */
 static void run_triggers(const char *text)
 {
-	if (has_option("cancel") && sw_after(text, option("cancel")) != NULL)
+	if (has_option("cancel") && sw_skip_prefix(text, option("cancel")) != NULL)
 		world.cancel = true;
-	if (has_option("unlock") && sw_after(text, option("unlock")) != NULL)
+	if (has_option("unlock") && sw_skip_prefix(text, option("unlock")) != NULL)
 		bld_cache_close(take_fd(&world.locked_cache_fd));
-	if (has_option("prune") && sw_after(text, option("prune")) != NULL)
+	if (has_option("prune") && sw_skip_prefix(text, option("prune")) != NULL)
 		prune_store(NULL);
 }
 
@@ -207,7 +207,7 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 
 static void add_entry(struct bld_context *c, const char *path, const struct stat *st)
 {
-	char hex[SW_SHA256_HEX] = "", target[100] = "";
+	char hex[SW_SHA256_HEX_SIZE] = "", target[100] = "";
 	sw_autofree char *data = NULL;
 	size_t n = 0;
 
@@ -234,7 +234,7 @@ static struct bld_context *send_context(char *folder)
 	}
 	fts_close(tree);
 	SW_ASSERT(bld_context_seal(c, NULL) == 0);
-	for (size_t i = bld_context_missing(c, &missing, &bytes); i-- > 0;) {
+	for (size_t i = bld_context_find_missing(c, &missing, &bytes); i-- > 0;) {
 		sw_autofree char *data = NULL;
 		size_t n;
 
@@ -263,13 +263,14 @@ static void record_image(const char *id)
 	size_t n, manifest_len;
 
 	SW_ASSERT(img_store_get(world.store, id, &image, NULL) == 0 && image->local);
-	if (image->layers != NULL)
-		SW_ASSERT(symlink(image->layers[sw_strv_len(image->layers) - 1], "top") == 0);
+	if (image->layer_dirs != NULL)
+		SW_ASSERT(symlink(image->layer_dirs[sw_strv_len(image->layer_dirs) - 1], "top") ==
+			  0);
 	img_image_free(image);
 	SW_ASSERT(img_store_documents(world.store, id, &config, &n, &manifest, &manifest_len,
 				      NULL) == 0);
-	SW_ASSERT(sw_write_file_fast("blobs/config", config, n, 0644, NULL) == 0);
-	SW_ASSERT(sw_write_file_fast("manifest", manifest, manifest_len, 0644, NULL) == 0);
+	SW_ASSERT(sw_write_file_nosync("blobs/config", config, n, 0644, NULL) == 0);
+	SW_ASSERT(sw_write_file_nosync("manifest", manifest, manifest_len, 0644, NULL) == 0);
 	json_decref(world.config);
 	world.config = json_loadb(config, n, 0, NULL);
 	if (world.n_done + world.n_cached > 0)
@@ -290,15 +291,15 @@ static void run_build(const char *text, size_t n)
 				      .runtime = RUNTIME,
 				      .shim = "/bin/false",
 				      .cgroup_parent = "parent",
-				      .slots = (unsigned)atoi(option("slots")),
-				      .image = find_image,
-				      .network = find_network,
-				      .event = build_on_event,
+				      .max_parallel_steps = (unsigned)atoi(option("slots")),
+				      .get_image = find_image,
+				      .get_network = find_network,
+				      .on_event = build_on_event,
 				      .cancel = &world.cancel};
 	const struct bld_options options = {
 		.file_name = "Dockerfile",
 		.text = text,
-		.n = n,
+		.text_len = n,
 		.target = option("target"),
 		.args = args,
 		.labels = labels,
@@ -306,8 +307,8 @@ static void run_build(const char *text, size_t n)
 		.no_cache = has_option("no-cache"),
 		.pull = has_option("pull"),
 		.context = send_context("ctx"),
-		.named = named,
-		.n_named = SW_COUNT(named),
+		.named_contexts = named,
+		.n_named_contexts = SW_COUNT(named),
 		.secrets = secrets,
 		.n_secrets = has_option("secrets") ? SW_COUNT(secrets) : 0,
 		.network = option("network"),

@@ -112,7 +112,7 @@ static void a_demoted_manager_is_a_worker(void **state)
 	add_node(w, PB__NODE_ROLE__MANAGER);
 	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
 	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
-	assert_false(peer.unknown);
+	assert_false(peer.unconfirmed);
 	set_role(w, PB__NODE_ROLE__WORKER, 3);
 	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
 	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
@@ -135,13 +135,13 @@ static void a_certificate_newer_than_our_state_decides_the_role(void **state)
 	(void)state;
 	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
 	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
-	assert_true(peer.unknown);
+	assert_true(peer.unconfirmed);
 	add_cluster(w);
 	add_node(w, PB__NODE_ROLE__WORKER);
 	peer = manager_peer(SIGNED_MS);
 	assert_int_equal(ca_admit(w->ca, &peer, &err), 0);
 	assert_int_equal(peer.role, RPC_ROLE_MANAGER);
-	assert_true(peer.unknown);
+	assert_true(peer.unconfirmed);
 	world_free(w);
 }
 
@@ -166,7 +166,7 @@ static void a_promoted_worker_is_a_worker_until_it_has_a_new_certificate(void **
 	(void)state;
 	peer.role = RPC_ROLE_WORKER;
 	assert_int_equal(ca_admit(w->ca, &peer, NULL), 0);
-	assert_false(peer.unknown);
+	assert_false(peer.unconfirmed);
 	add_cluster(w);
 	add_node(w, PB__NODE_ROLE__MANAGER);
 	assert_int_equal(ca_admit(w->ca, &peer, NULL), 0);

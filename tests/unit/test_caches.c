@@ -54,7 +54,7 @@ static char *make_cache(const char *id, int64_t seconds_ago)
 	memset(data, 'x', sizeof data);
 	assert_int_equal(bld_cache_open(cache_root, id, BLD_SHARED, &dir, &fd, &err), 0);
 	sw_autofree char *file = sw_asprintf("%s/file", dir);
-	assert_int_equal(sw_write_file_fast(file, data, sizeof data, 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(file, data, sizeof data, 0644, &err), 0);
 	bld_cache_close(fd);
 	assert_int_equal(utimensat(AT_FDCWD, dir, times, 0), 0);
 	return dir;
@@ -245,7 +245,7 @@ static void a_prune_reports_its_first_failure_and_continues(void **state)
 		set_last_use(dir, sw_wall_ms() / 1000 - i);
 	}
 	assert_true(bld_caches_prune(cache_root, INT64_MAX, 0, &n, &bytes, &err) < 0);
-	assert_int_equal(err.sys, ENAMETOOLONG);
+	assert_int_equal(err.sys_errno, ENAMETOOLONG);
 	assert_non_null(strstr(err.msg, "/10000"));
 	assert_int_equal(n, 1);
 }

@@ -186,7 +186,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 static void run_with_heartbeat(struct group *g)
 {
 	leader_record_heartbeat(g->m[0].manager->leader, WORKER, sw_mono_ms());
-	sw_later_call(&g->m[0].manager->pass);
+	sw_later_schedule(&g->m[0].manager->pass);
 	uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 

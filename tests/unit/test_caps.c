@@ -21,8 +21,8 @@ static bool has_cap(const char *add, const char *drop, uint64_t host_caps, const
 	bool found = false;
 	size_t i;
 
-	if (rt_caps(add_list, add != NULL, drop_list, drop != NULL, false, host_caps, &list,
-		    &err) != 0)
+	if (rt_resolve_caps(add_list, add != NULL, drop_list, drop != NULL, false, host_caps, &list,
+			    &err) != 0)
 		fail_msg("%s", err.msg);
 	json_array_foreach (list, i, name)
 		found |= strcmp(json_string_value(name), cap) == 0;
@@ -55,7 +55,8 @@ static void a_container_gets_no_capability_that_the_host_lacks(void **state)
 	(void)state;
 	assert_false(has_cap(NULL, NULL, host_caps, "CAP_CHOWN"));
 	assert_false(has_cap("ALL", NULL, host_caps, "CAP_SYS_ADMIN"));
-	assert_int_equal(rt_caps(add, 1, NULL, 0, false, host_caps, &list, &err), SW_EUNSUPP);
+	assert_int_equal(rt_resolve_caps(add, 1, NULL, 0, false, host_caps, &list, &err),
+			 SW_EUNSUPP);
 }
 
 static void signals_can_be_names_or_numbers(void **state)
@@ -97,8 +98,8 @@ static void every_added_and_dropped_capability_is_applied(void **state)
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		json_t *list = NULL;
 
-		assert_int_equal(rt_caps(add, rows[i].n_add, drop, rows[i].n_drop,
-					 rows[i].privileged, ALL_CAPS, &list, NULL),
+		assert_int_equal(rt_resolve_caps(add, rows[i].n_add, drop, rows[i].n_drop,
+						 rows[i].privileged, ALL_CAPS, &list, NULL),
 				 rows[i].count > 0 ? 0 : SW_EINVAL);
 		assert_int_equal(json_array_size(list), rows[i].count);
 		json_decref(list);

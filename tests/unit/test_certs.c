@@ -39,7 +39,7 @@ static void write_file(const char *host, const char *name, const char *text)
 			 *path = sw_asprintf("%s/%s", dir, name);
 
 	assert_int_equal(sw_mkdir_p(dir, 0700, NULL), 0);
-	assert_int_equal(sw_write_file_fast(path, text, strlen(text), 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0600, NULL), 0);
 }
 
 static int load(const char *host, struct img_certs *certs)
@@ -67,8 +67,8 @@ static void only_complete_pairs_in_the_host_folder_are_loaded(void **state)
 	assert_int_equal(ERR_peek_error(), 0);
 	write_file("host:5000", "client.key", key);
 	assert_int_equal(load("host:5000", &certs), 0);
-	assert_string_equal(certs.ca, "first\nsecond\n");
-	assert_int_equal(certs.ca_n, strlen(certs.ca));
+	assert_string_equal(certs.ca_pem, "first\nsecond\n");
+	assert_int_equal(certs.ca_pem_len, strlen(certs.ca_pem));
 	assert_int_equal(ERR_peek_error(), 0);
 	assert_int_equal(certs.n_client_certs, 1);
 	write_file("lone", "client.key", key);

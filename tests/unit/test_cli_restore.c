@@ -74,7 +74,7 @@ static int prepare(struct sw_error *err)
 {
 	char dir[] = "/tmp/test_cli_restore.XXXXXX";
 	sw_autofree char *file = sw_asprintf("%s/restore", mkdtemp(dir));
-	struct cli cli = {.where.run_dir = dir};
+	struct cli cli = {.client_options.run_dir = dir};
 	ProtobufCBinaryData head = {0};
 	int rc = restore_prepare(&cli, "backup", &head, err);
 	struct stat st = {0};
@@ -82,7 +82,7 @@ static int prepare(struct sw_error *err)
 	assert_int_equal(stat(file, &st) == 0, rc == 0);
 	assert_int_equal(st.st_mode & 0777, rc == 0 ? 0600 : 0);
 	assert_int_equal(st.st_size, rc == 0 ? 5 : 0);
-	restore_clean(&cli);
+	restore_remove_state(&cli);
 	assert_int_equal(rmdir(dir), 0);
 	free(head.data);
 	return rc;
@@ -109,7 +109,7 @@ static void a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers
 	assert_int_equal(prepare(&err), 0);
 	assert_int_equal(listen(listener, 8), 0);
 	assert_int_equal(prepare(&err), SW_EPRECOND);
-	assert_non_null(sw_after(err.msg, address));
+	assert_non_null(sw_skip_prefix(err.msg, address));
 	is_forced = true;
 	assert_int_equal(prepare(&err), 0);
 	is_forced = false;

@@ -30,7 +30,7 @@ static pid_t child;
 
 static void start_command(const char *line, const char *answers)
 {
-	sw_autostrv char **words = unit_words(line);
+	sw_autostrv char **words = unit_split_words(line);
 
 	snprintf(fake->canned.given, CANNED_TEXT, "object TASK id: 1task10000000 node_id: n\n%s",
 		 answers);
@@ -162,7 +162,7 @@ static void exec_waits_for_a_slow_terminal(void **state)
 static int connect_to_forward(const char *address)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET, .sin_addr.s_addr = inet_addr(address)};
-	const char *colon = sw_after(read_until("\n"), address);
+	const char *colon = sw_skip_prefix(read_until("\n"), address);
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 	assert_non_null(colon);
@@ -255,7 +255,7 @@ static void a_writable_dashboard_prints_its_link_with_a_warning(void **state)
 {
 	(void)state;
 	start_command("swarmctl dashboard --write", "");
-	assert_non_null(sw_after(read_until("\n"), "http://"));
+	assert_non_null(sw_skip_prefix(read_until("\n"), "http://"));
 	assert_non_null(strstr(read_until("Ctrl-C"), "can change the cluster"));
 	kill(child, SIGKILL);
 	wait_for_exit();
@@ -296,8 +296,8 @@ static void a_large_build_context_is_sent_in_parts(void **state)
 
 	(void)state;
 	assert_int_equal(sw_mkdir_p("app", 0700, &err), 0);
-	assert_int_equal(sw_write_file_fast("Dockerfile", "FROM a", 6, 0600, &err), 0);
-	assert_int_equal(sw_write_file_fast("app/a", zeros, sizeof zeros, 0600, &err), 0);
+	assert_int_equal(sw_write_file_nosync("Dockerfile", "FROM a", 6, 0600, &err), 0);
+	assert_int_equal(sw_write_file_nosync("app/a", zeros, sizeof zeros, 0600, &err), 0);
 	assert_int_equal(symlink("a", "link"), 0);
 	for (int i = 1; i <= 1000; i++) {
 		sw_autofree char *name = sw_asprintf("app/b%04d", i);

@@ -142,7 +142,7 @@ int cmd_open_task(struct cli *cli, const char *word, Pb__TaskLocation *ret,
 {
 	struct client *c;
 
-	return cli_client(cli, &c, err) ?: client_open(c, ret_channel, ret_loop, err);
+	return cli_client(cli, &c, err) ?: client_connect_manager(c, ret_channel, ret_loop, err);
 }
 
 static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
@@ -264,7 +264,7 @@ static void a_command_has_one_client_and_a_default_run_directory(void **state)
 
 	setenv("SWARM_RUN_DIR", "", 1);
 	rc = cli_client(&cli, &first, &err);
-	assert_string_equal(cli.where.run_dir, "/run/swarm");
+	assert_string_equal(cli.client_options.run_dir, "/run/swarm");
 	setenv("SWARM_RUN_DIR", dir, 1);
 	assert_int_equal(rc, 0);
 	assert_int_equal(cli_client(&cli, &second, &err), 0);

@@ -33,7 +33,7 @@ static void raw_mode_keeps_the_control_characters_and_is_undone_once(void **stat
 	(void)state;
 	assert_int_equal(openpty(&master, &slave, NULL, NULL, NULL), 0);
 	before = settings_of(slave);
-	assert_int_equal(terminal_raw(slave, NULL), 0);
+	assert_int_equal(terminal_set_raw(slave, NULL), 0);
 	assert_int_equal(settings_of(slave).c_lflag & (ECHO | ICANON), 0);
 	assert_int_equal(settings_of(slave).c_cc[VERASE], before.c_cc[VERASE]);
 	terminal_restore();
@@ -52,9 +52,9 @@ static void bad_descriptors_are_reported_but_a_closed_pipe_is_not(void **state)
 
 	(void)state;
 	signal(SIGPIPE, SIG_IGN);
-	assert_int_not_equal(terminal_raw(-1, &err), 0);
+	assert_int_not_equal(terminal_set_raw(-1, &err), 0);
 	assert_non_null(strstr(err.msg, "read the terminal's settings"));
-	assert_int_not_equal(terminal_input(-1, &input, &err), 0);
+	assert_int_not_equal(terminal_open_pollable(-1, &input, &err), 0);
 	assert_non_null(strstr(err.msg, "standard input"));
 	assert_int_equal(pipe(fds), 0);
 	dup2(fds[0], STDERR_FILENO);
@@ -75,7 +75,7 @@ static void input_from_a_pipe_is_read_without_a_copy(void **state)
 
 	(void)state;
 	assert_int_equal(pipe(fds), 0);
-	assert_int_equal(terminal_input(fds[0], &input, NULL), 0);
+	assert_int_equal(terminal_open_pollable(fds[0], &input, NULL), 0);
 	assert_int_equal(fstat(fds[0], &original), 0);
 	assert_int_equal(fstat(input, &returned), 0);
 	assert_int_equal(returned.st_ino, original.st_ino);

@@ -70,11 +70,11 @@ static void times_are_read_with_or_without_their_smaller_units(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(valid); i++) {
-		assert_int_equal(human_time(valid[i], 0, &ms, &err), 0);
+		assert_int_equal(human_parse_time(valid[i], 0, &ms, &err), 0);
 		assert_int_equal(ms, 24 * 3600 * 1000);
 	}
 	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(human_time(invalid[i], 0, &ms, &err), SW_EINVAL);
+		assert_int_equal(human_parse_time(invalid[i], 0, &ms, &err), SW_EINVAL);
 }
 
 static void help_aligns_the_options_of_a_command_with_the_global_ones(void **state)
@@ -139,7 +139,7 @@ static void a_port_with_an_unknown_protocol_is_still_shown(void **state)
 	port.published = 8080;
 	port.target = 80;
 	port.protocol = (Pb__Protocol)3;
-	text = cmd_ports(ports, 1, NULL);
+	text = cmd_format_ports(ports, 1, NULL);
 	assert_string_equal(text, "*:8080->80/?");
 }
 
@@ -279,7 +279,7 @@ static void live_progress_fits_the_terminal(void **state)
 		close(take_fd(&slave));
 		for (size_t n = 0; !sw_ends_with(text, "\033[J"); n++)
 			assert_int_equal(read(master, &text[n], 1), 1);
-		assert_non_null(sw_after(strchr(text, '\n'), expected));
+		assert_non_null(sw_skip_prefix(strchr(text, '\n'), expected));
 	}
 	build_progress_end(NULL);
 }

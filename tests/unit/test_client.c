@@ -154,7 +154,7 @@ void rpc_stream_cancel(struct rpc_stream *s)
 int cmd_open_task(struct cli *cli, const char *word, Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop, struct sw_error *err)
 {
-	return client_open(client, ret_channel, ret_loop, err);
+	return client_connect_manager(client, ret_channel, ret_loop, err);
 }
 
 static int run_command(const char *line)
@@ -220,7 +220,7 @@ static void expect_new_channel(size_t attempt, const char *address, const char *
 	assert_non_null(client_new_channel(client, attempt, &name));
 	assert_string_equal(name, expected_name);
 	assert_string_equal(peer.options.address, address);
-	assert_int_equal(peer.options.tls == NULL, sw_after(address, "unix:") != NULL);
+	assert_int_equal(peer.options.tls == NULL, sw_skip_prefix(address, "unix:") != NULL);
 	assert_int_equal(peer.options.connect_ms, 4000);
 	assert_true(peer.options.fail_fast);
 }
@@ -236,7 +236,7 @@ static void a_context_reaches_its_managers_in_turn(void **state)
 	assert_int_equal(pki_new_root("c", &cert, &key, &error), 0);
 	context.ca = context.cert = cert;
 	context.key = key;
-	text = context_text(&context);
+	text = context_serialize(&context);
 	assert_int_equal(context_save("ann", text, &error), 0);
 	reconnect(dir, "ann");
 	expect_new_channel(1, "b:2", "b:2");
@@ -254,7 +254,7 @@ static void a_context_reaches_its_managers_in_turn(void **state)
 	assert_int_equal(peer.deadline_ms, 6000);
 	free(text);
 	context.key = "-----BEGIN PRIVATE KEY-----\nAAAA\n-----END PRIVATE KEY-----\n";
-	text = context_text(&context);
+	text = context_serialize(&context);
 	assert_int_equal(context_save("bad", text, &error), 0);
 	assert_int_not_equal(client_new(&(struct client_options){dir, "bad"}, &client, &error), 0);
 }
@@ -494,9 +494,9 @@ static void check_resolver(const struct dashboard_env *env)
 	sw_auto(sw_buf) struct sw_buf warnings = SW_BUF_INIT(1000);
 
 	peer = (struct rpc_stream){.resolved = "images { pinned: \"a@sha256:1\" error: slow }"};
-	assert_int_equal(
-		env->resolve(env->arg, &(struct compose_result){.spec = spec}, &warnings, &error),
-		0);
+	assert_int_equal(env->resolve_images(env->arg, &(struct compose_result){.spec = spec},
+					     &warnings, &error),
+			 0);
 	assert_non_null(peer.options.address);
 	assert_string_equal(spec->services[0]->task->container->image, "a@sha256:1");
 	assert_string_equal(sw_buf_str(&warnings), "warning: image a: slow\n");
@@ -506,7 +506,7 @@ struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_err
 {
 	sw_autofree char *name = NULL;
 
-	assert_true(env->write);
+	assert_true(env->allow_writes);
 	assert_int_equal(env->port, 8123);
 	assert_ptr_equal(env->methods, cli_methods);
 	assert_int_equal(env->n_methods, METHOD_CONTROL_NR);
@@ -516,7 +516,7 @@ struct dashboard *dashboard_start(const struct dashboard_env *env, struct sw_err
 	return NULL;
 }
 
-char *dashboard_link(const struct dashboard *d)
+char *dashboard_url(const struct dashboard *d)
 {
 	return sw_strdup("");
 }

@@ -361,7 +361,7 @@ static void run_line(struct transcript *t, const char *line, bool show_requests)
 		sw_asprintf("%s%s", sw_buf_str(&script.answers), sw_buf_str(&script.objects));
 	sw_autofree char *command_line = sw_asprintf("swarmctl %s", line);
 	const char *input = script.input != NULL ? script.input : "";
-	char **words = unit_words(command_line);
+	char **words = unit_split_words(command_line);
 	struct result r;
 
 	current_command = command_line;
@@ -411,7 +411,7 @@ static void make_file(const char *rest)
 		*strrchr(folder, '/') = 0;
 		assert_int_equal(sw_mkdir_p(folder, 0755, &err), 0);
 	}
-	assert_int_equal(sw_write_file_fast(name, text, strlen(text), 0600, &err), 0);
+	assert_int_equal(sw_write_file_nosync(name, text, strlen(text), 0600, &err), 0);
 	assert_int_equal(utimensat(AT_FDCWD, name, times, 0), 0);
 }
 
@@ -440,7 +440,7 @@ static bool is_for_the_next_command(const char *line)
 	static const char *const words[] = {"answer ", "refuse ", "once ", "later ", "interrupt "};
 
 	for (size_t i = 0; i < SW_COUNT(words); i++)
-		if (sw_after(line, words[i]) != NULL)
+		if (sw_skip_prefix(line, words[i]) != NULL)
 			return true;
 	return false;
 }
@@ -449,27 +449,27 @@ static void handle_line(struct transcript *t, const char *line)
 {
 	const char *rest;
 
-	if ((rest = sw_after(line, "$ ") ?: sw_after(line, "% ")) != NULL)
+	if ((rest = sw_skip_prefix(line, "$ ") ?: sw_skip_prefix(line, "% ")) != NULL)
 		run_line(t, rest, *line == '$');
-	else if ((rest = sw_after(line, "env ")) != NULL)
+	else if ((rest = sw_skip_prefix(line, "env ")) != NULL)
 		set_variable(rest);
-	else if ((rest = sw_after(line, "terminal ")) != NULL)
+	else if ((rest = sw_skip_prefix(line, "terminal ")) != NULL)
 		terminal_fd = *rest - '0';
-	else if ((rest = sw_after(line, "sh ")) != NULL)
+	else if ((rest = sw_skip_prefix(line, "sh ")) != NULL)
 		run_shell(t, rest);
 	else if (sw_streq(line, "disk-full"))
 		disk_full = true;
 	else if (sw_streq(line, "no-reruns"))
 		script.no_reruns = true;
-	else if (sw_after(line, "object ") != NULL)
+	else if (sw_skip_prefix(line, "object ") != NULL)
 		sw_buf_addf(&script.objects, "%s\n", line);
 	else if (is_for_the_next_command(line))
 		sw_buf_addf(&script.answers, "%s\n", line);
-	else if ((rest = sw_after(line, "file ")) != NULL)
+	else if ((rest = sw_skip_prefix(line, "file ")) != NULL)
 		make_file(rest);
-	else if ((rest = sw_after(line, "look ")) != NULL)
+	else if ((rest = sw_skip_prefix(line, "look ")) != NULL)
 		show_file(t, rest);
-	else if ((rest = sw_after(line, "stdin ")) != NULL)
+	else if ((rest = sw_skip_prefix(line, "stdin ")) != NULL)
 		script.input = unescape(rest);
 	else
 		fail_msg("unrecognized line: %s", line);
@@ -526,7 +526,7 @@ static void every_command_and_option_has_a_transcript_and_an_effect(void **state
 			sw_autofree char *name = sw_asprintf("%s --%s", c->words, o->name);
 
 			if (has_effect(name) ||
-			    sw_after(o->help, "Accepted for compatibility") != NULL)
+			    sw_skip_prefix(o->help, "Accepted for compatibility") != NULL)
 				continue;
 			printf(sw_strmap_has(&seen, name) ? "changes nothing: %s\n"
 							  : "no transcript has: %s\n",

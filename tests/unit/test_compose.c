@@ -142,7 +142,7 @@ static int case_read(void *arg, const char *path, size_t max, char **ret, size_t
 		     struct sw_error *err)
 {
 	const struct files *f = arg;
-	const char *name = sw_after(path, WD "/");
+	const char *name = sw_skip_prefix(path, WD "/");
 	const json_t *text = find_text(f, name ? name : path);
 	sw_autofree char *real = NULL;
 
@@ -181,7 +181,7 @@ static json_t *expand_working_dir(const json_t *json)
 	for (rest = text; (match = strstr(rest, "@WD")) != NULL;
 	     rest = strchr(match + 1, '@') + 1) {
 		sw_buf_add(&b, rest, (size_t)(match - rest));
-		sw_buf_adds(&b, sw_after(match, "@WD@") ? WD : "/up");
+		sw_buf_adds(&b, sw_skip_prefix(match, "@WD@") ? WD : "/up");
 	}
 	sw_buf_adds(&b, rest);
 	result = json_loads(sw_buf_str(&b), 0, NULL);
@@ -273,7 +273,7 @@ static char *check_printed(const struct compose_options *options, const json_t *
 	char *failure = NULL;
 
 	o.config_only = true;
-	o.config = COMPOSE_YAML;
+	o.config_format = COMPOSE_YAML;
 	if (compose_load(&o, &result) != 0)
 		failure = sw_asprintf("config: refused: %.300s", result.diagnostics);
 	else if (strstr(result.config, "\nversion:") == NULL || strchr(result.config, '$') == NULL)
@@ -292,7 +292,7 @@ static char *check_config(const json_t *test_case, const struct files *f, const 
 	int rc;
 
 	options.config_only = true;
-	options.config = COMPOSE_JSON;
+	options.config_format = COMPOSE_JSON;
 	rc = compose_load(&options, &result);
 
 	if (sw_streq(json_string_value(json_object_get(test_case, "expect")), "err")) {
@@ -356,7 +356,7 @@ static void normalize_deploy(json_t *deploy)
 
 		json_object_del(container, "Privileges");
 		json_array_foreach (json_object_get(container, "CapabilityAdd"), k, item)
-			json_string_set(item, sw_after(json_string_value(item), "CAP_"));
+			json_string_set(item, sw_skip_prefix(json_string_value(item), "CAP_"));
 		if (json_is_boolean(init))
 			json_object_set_new(container, "Init",
 					    json_string(json_is_true(init) ? "true" : "false"));
@@ -579,7 +579,7 @@ static void drop_extensions(json_t *map)
 	void *next;
 	json_t *value;
 
-	json_object_foreach_safe(map, next, key, value) if (sw_after(key, "x-"))
+	json_object_foreach_safe(map, next, key, value) if (sw_skip_prefix(key, "x-"))
 		json_object_del(map, key);
 }
 
@@ -653,7 +653,7 @@ static char *check_words(const json_t *test_case, const char *output)
 	json_t *word;
 	size_t i;
 
-	if (position && sw_after(output, position) == NULL)
+	if (position && sw_skip_prefix(output, position) == NULL)
 		return sw_asprintf("wanted a message at %s, got %.300s", position, output);
 	json_array_foreach (json_object_get(test_case, "words"), i, word)
 		if (strstr(output, json_string_value(word)) == NULL)
@@ -685,7 +685,7 @@ static char *check_round_trip(struct compose_options *options)
 	char *failure;
 
 	options->config_only = false;
-	options->config = COMPOSE_NO_CONFIG;
+	options->config_format = COMPOSE_NO_CONFIG;
 	if (compose_load(options, &result) != 0) { /* some cases refer to missing files */
 		failure = strstr(result.diagnostics, "no such file")
 				  ? NULL
@@ -709,7 +709,7 @@ static char *check_compose(const json_t *test_case, struct compose_options *opti
 	int rc;
 
 	options->config_only = !expect_error;
-	options->config = expect_error ? COMPOSE_NO_CONFIG : COMPOSE_JSON;
+	options->config_format = expect_error ? COMPOSE_NO_CONFIG : COMPOSE_JSON;
 	rc = compose_load(options, &result);
 	if (expect_error || rc) {
 		failure = !expect_error ? sw_asprintf("refused: %.300s", result.diagnostics)
@@ -745,7 +745,7 @@ static bool has_name(const json_t *files)
 	json_t *text;
 
 	json_object_foreach ((json_t *)files, key, text)
-		if (sw_after(json_string_value(text), "name:") != NULL)
+		if (sw_skip_prefix(json_string_value(text), "name:") != NULL)
 			return true;
 	return false;
 }

@@ -205,15 +205,16 @@ static void no_key_is_silently_ignored(void **state)
 		struct compose_result r;
 		int rc = load(text, &r);
 
-		if (rc != 0 || r.n_warnings != warn || sw_after(r.diagnostics, message) == NULL)
+		if (rc != 0 || r.n_warnings != warn ||
+		    sw_skip_prefix(r.diagnostics, message) == NULL)
 			fail_msg("%s\nexpected %s\ngot %s", text, message, r.diagnostics);
 		compose_result_fini(&r);
 	}
 	for (size_t i = 0; i < SW_COUNT(faulty); i++) {
 		sw_autofree char *diagnostics = load_errors(faulty[i].text);
-		const char *rest = sw_after(diagnostics, "stack.yml:");
+		const char *rest = sw_skip_prefix(diagnostics, "stack.yml:");
 
-		if (rest == NULL || sw_after(rest, faulty[i].message) == NULL)
+		if (rest == NULL || sw_skip_prefix(rest, faulty[i].message) == NULL)
 			fail_msg("%s\nexpected %s\ngot %s", faulty[i].text, faulty[i].message,
 				 diagnostics);
 	}

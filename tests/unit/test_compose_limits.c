@@ -32,14 +32,14 @@ static void expect_load(struct load l, const char *text, const char *message)
 	struct yaml_node *root;
 
 	l.options = &options;
-	l.name = "s";
+	l.stack_name = "s";
 	l.pool = yaml_pool_new();
 	l.diag = diag_new();
 	root = load_files(&l, scope_new(&l, NULL, "/w"), paths, NULL, NULL);
 	if (root != NULL)
 		env_resolve_all(&l, root);
 	report = diag_render(l.diag);
-	if (diag_errors(l.diag) != (message != NULL) || strstr(report, message ?: "") == NULL)
+	if (diag_error_count(l.diag) != (message != NULL) || strstr(report, message ?: "") == NULL)
 		fail_msg("%s\nexpected %s\ngot %s", text, message ?: "no error", report);
 	extends_free_files(&l);
 	diag_free(l.diag);
@@ -49,7 +49,7 @@ static void expect_load(struct load l, const char *text, const char *message)
 
 static struct load with_values_left(size_t n)
 {
-	return (struct load){.values = YAML_VALUES_MAX - n};
+	return (struct load){.n_values = YAML_VALUES_MAX - n};
 }
 
 static void inherited_values_count_once_for_each_service(void **state)
@@ -88,8 +88,8 @@ static void no_file_is_read_beyond_the_total_size(void **state)
 	const size_t room = LOAD_BYTES_MAX - strlen(text);
 
 	(void)state;
-	expect_load((struct load){.bytes = room}, text, NULL);
-	expect_load((struct load){.bytes = room + 1}, text,
+	expect_load((struct load){.bytes_read = room}, text, NULL);
+	expect_load((struct load){.bytes_read = room + 1}, text,
 		    "/w/e is not read: the files before it already exceed 64 MB");
 }
 
@@ -100,10 +100,10 @@ static void the_work_of_merging_is_limited(void **state)
 				   "b: {extends: a, dns: [z], cap_add: [z]}}";
 
 	(void)state;
-	expect_load((struct load){.compared = LOAD_COMPARISONS_MAX - 404}, text, NULL);
-	expect_load((struct load){.compared = LOAD_COMPARISONS_MAX - 403}, text,
+	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX - 404}, text, NULL);
+	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX - 403}, text,
 		    "too large to be merged: 1 values here with 2 of others");
-	expect_load((struct load){.compared = LOAD_COMPARISONS_MAX}, text,
+	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX}, text,
 		    "too large to be merged");
 }
 

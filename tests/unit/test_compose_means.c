@@ -52,9 +52,9 @@ static void an_unset_variable_is_reported_once(void **state)
 		"\"${NO:-}\"}}\n",
 		&r);
 	assert_int_equal(r.n_warnings, 1);
-	assert_non_null(sw_after(r.diagnostics,
-				 "a.yml:2:27: warning: services.a.hostname: the \"NO\" "
-				 "variable is not set"));
+	assert_non_null(sw_skip_prefix(r.diagnostics,
+				       "a.yml:2:27: warning: services.a.hostname: the \"NO\" "
+				       "variable is not set"));
 	compose_result_fini(&r);
 }
 

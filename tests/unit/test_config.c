@@ -28,7 +28,7 @@ static json_t *config_of(Pb__ContainerSpec *container)
 				     .rootfs = "/merged",
 				     .netns = "none",
 				     .cgroup = "/swarm/id",
-				     .etc = "/etc",
+				     .etc_dir = "/etc",
 				     .shim = "/bin/shim",
 				     .apparmor = "docker-default"};
 	sw_autofree char *text = NULL;

@@ -342,7 +342,7 @@ static void add_member(int leader, int id)
 
 	snprintf(address, sizeof address, "m%d:1", id);
 	start_member(id);
-	cons_add(members[leader].cons, (uint64_t)id, address, request_on_done, &waiter);
+	cons_add_member(members[leader].cons, (uint64_t)id, address, request_on_done, &waiter);
 	assert_true(run_until(all_answered, &waiter));
 	assert_int_equal(waiter.last_status, 0);
 }
@@ -572,8 +572,8 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 
 	waiter = (struct waiter){.expected = 1};
 	old_leader = find_leader();
-	cons_remove(members[old_leader].cons, (uint64_t)(old_leader % 3 + 1), request_on_done,
-		    &waiter);
+	cons_remove_member(members[old_leader].cons, (uint64_t)(old_leader % 3 + 1),
+			   request_on_done, &waiter);
 	assert_true(run_until(all_answered, &waiter));
 	assert_int_equal(waiter.last_status, 0);
 	propose(old_leader, 10, 10);
@@ -592,8 +592,10 @@ static bool time_is_up(void *arg)
 	return sw_mono_ms() >= end_ms;
 }
 
-/* The host stalls for longer than an election timeout. The leader's frames are waiting to
- * be read, so no follower may treat the leader as silent. */
+/*
+ * The host stalls for longer than an election timeout. The leader's frames are waiting to be read,
+ * so no follower may treat the leader as silent.
+ */
 static void a_stalled_host_keeps_its_leader(void **state)
 {
 	int leader;
@@ -643,7 +645,7 @@ static bool has_handed_over(void *arg)
 {
 	(void)arg;
 	if (find_leader() == 1)
-		cons_transfer(members[1].cons);
+		cons_transfer_leadership(members[1].cons);
 	return find_leader() == 2;
 }
 
@@ -659,7 +661,8 @@ static void set_member_address(int id, const char *address)
 {
 	struct waiter waiter = {.expected = 1};
 
-	cons_add(members[find_leader()].cons, (uint64_t)id, address, request_on_done, &waiter);
+	cons_add_member(members[find_leader()].cons, (uint64_t)id, address, request_on_done,
+			&waiter);
 	assert_true(run_until(all_answered, &waiter));
 	assert_int_equal(waiter.last_status, 0);
 }
@@ -735,7 +738,7 @@ static void a_removed_member_is_notified(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	members[3].partitioned = true;
-	cons_remove(members[1].cons, 3, request_on_done, &waiter);
+	cons_remove_member(members[1].cons, 3, request_on_done, &waiter);
 	assert_true(run_until(all_answered, &waiter));
 	assert_int_equal(waiter.last_status, 0);
 	members[3].partitioned = false;

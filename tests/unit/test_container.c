@@ -52,7 +52,7 @@ static void write_file(const char *name, const char *text)
 	sw_autofree char *path = path_of(name);
 	struct sw_error err;
 
-	assert_int_equal(sw_write_file_fast(path, text, strlen(text), 0600, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0600, &err), 0);
 }
 
 static void container_on_exit(struct rt_container *c, const struct rt_exit *e, void *ctx)
@@ -82,7 +82,7 @@ static void make_exited_container(void)
 
 	task.container = &container;
 	assert_int_equal(sw_mkdir_p(log, 0700, &err), 0);
-	assert_int_equal(rt_record_from(&record, &spec, 1000, 3, &err), 0);
+	assert_int_equal(rt_record_from_spec(&record, &spec, 1000, 3, &err), 0);
 	record.volumes = sw_strv_add(record.volumes, "data");
 	assert_int_equal(rt_record_save(dir, &record, &err), 0);
 	rt_record_fini(&record);
@@ -183,9 +183,9 @@ static void operations_wait_for_a_free_slot(void **state)
 
 	(void)state;
 	task.container = &container;
-	assert_int_equal(world.rt->lanes[RT_LANE_FILES].slots, 64);
-	assert_in_range(world.rt->lanes[RT_LANE_RUNTIME].slots, 2, 16);
-	world.rt->lanes[RT_LANE_RUNTIME].slots = 1;
+	assert_int_equal(world.rt->lanes[RT_LANE_FILES].max_running, 64);
+	assert_in_range(world.rt->lanes[RT_LANE_RUNTIME].max_running, 2, 16);
+	world.rt->lanes[RT_LANE_RUNTIME].max_running = 1;
 	/* A container without a network is refused. */
 	assert_int_equal(rt_create(world.rt, &spec, count_operation, &pending, &first, NULL),
 			 SW_EINVAL);

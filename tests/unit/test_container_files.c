@@ -64,7 +64,7 @@ static void hosts_file_has_the_container_and_extra_hosts(void **state)
 	world.container.domainname = (char *)"example.org";
 	world.container.extra_hosts = extra;
 	world.container.n_extra_hosts = SW_COUNT(extra);
-	text = task_hosts(&world.task, "web2");
+	text = task_hosts_file(&world.task, "web2");
 	assert_non_null(strstr(text, "127.0.0.1\tlocalhost\n"));
 	assert_non_null(strstr(text, "\n10.0.1.2\tweb2.example.org web2\n"));
 	assert_non_null(strstr(text, "\n10.9.9.9\tdb\n"));
@@ -122,7 +122,7 @@ static void placeholders_describe_the_task_its_service_and_its_node(void **state
 	world.assignment.node_hostname = (char *)"n1";
 	world.assignment.service_labels = labels;
 	world.assignment.n_service_labels = SW_COUNT(labels);
-	values = task_values(&world.task);
+	values = task_template_values(&world.task);
 	assert_int_equal(values.task_id, 5);
 	assert_int_equal(values.service_id, 6);
 	assert_int_equal(values.node_id, 7);

@@ -237,8 +237,8 @@ static void do_read(char *args)
 	sw_autoclose int root = -1;
 	sw_autofree char *text = NULL;
 
-	if (check_result(rt_inside_root(container, &root, &error)))
-		sandbox_print("\"%s\"", text = rt_inside_text(container, root, args));
+	if (check_result(rt_inside_open_root(container, &root, &error)))
+		sandbox_print("\"%s\"", text = rt_inside_read_file(container, root, args));
 }
 
 /* ---- attached clients ---- */

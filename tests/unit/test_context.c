@@ -35,7 +35,7 @@ static int teardown(void **state)
 
 static int add_file(struct bld_context *c, const char *path, const char *text, struct sw_error *err)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	return bld_context_add(c, path, S_IFREG | 0644, strlen(text), 0,
 			       sw_sha256_hex(text, strlen(text), hex), "", err);
@@ -100,14 +100,14 @@ static void each_file_content_is_requested_once(void **state)
 	assert_int_equal(add_file(c, "b", "same", &err), 0);
 	assert_int_equal(add_file(c, "a", "same", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_missing(c, &missing, &bytes), 1);
+	assert_int_equal(bld_context_find_missing(c, &missing, &bytes), 1);
 	assert_int_equal(bytes, 4);
 	assert_int_equal(bld_context_put(c, missing[0], "sam", 3, true, &err), SW_ECONFLICT);
 	assert_int_equal(bld_context_put(c, missing[0], "sane", 4, true, &err), SW_ECONFLICT);
 	assert_int_equal(bld_context_put(c, missing[0], "same!", 5, false, &err), SW_ECONFLICT);
 	assert_int_equal(bld_context_put(c, missing[0], "sa", 2, false, &err), 0);
 	assert_int_equal(bld_context_put(c, missing[0], "me", 2, true, &err), 0);
-	assert_int_equal(bld_context_missing(c, &none, &bytes), 0);
+	assert_int_equal(bld_context_find_missing(c, &none, &bytes), 0);
 	assert_int_equal(bytes, 0);
 	bld_context_free(c);
 }
@@ -126,13 +126,13 @@ static void truncated_content_is_requested_again(void **state)
 	assert_int_equal(system(truncate_command), 0);
 	assert_int_equal(add_file(c, "b", "same", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_missing(c, &missing, &bytes), 1);
+	assert_int_equal(bld_context_find_missing(c, &missing, &bytes), 1);
 	bld_context_free(c);
 }
 
 static char *content_path(const char *dir, const char *text)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	sw_sha256_hex(text, strlen(text), hex);
 	return sw_asprintf("%s/%.2s/%s-644", dir, hex, hex);
@@ -150,14 +150,14 @@ static size_t count_missing(struct bld_context *c)
 	sw_autofree uint32_t *missing = NULL;
 	uint64_t bytes;
 
-	return bld_context_missing(c, &missing, &bytes);
+	return bld_context_find_missing(c, &missing, &bytes);
 }
 
 static void content_is_identified_by_digest_mode_and_size(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/identity", pool), *path = content_path(dir, "one");
 	struct bld_context *c = bld_context_new(dir);
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
 
 	(void)state;
@@ -237,9 +237,9 @@ static void the_tree_is_made_once_from_the_pool(void **state)
 	assert_int_equal(add_file(c, "a/b/c/file", "x", &err), 0);
 	assert_int_equal(bld_context_add(c, "a/b", S_IFDIR | 01770, 0, 42, "", "", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_time(c, "./a/b/"), 42);
-	assert_int_equal(bld_context_time(c, "a/b/c/file"), -1);
-	assert_int_equal(bld_context_text(c, "a/b", 9, &text, NULL, &err), SW_ENOTFOUND);
+	assert_int_equal(bld_context_mtime(c, "./a/b/"), 42);
+	assert_int_equal(bld_context_mtime(c, "a/b/c/file"), -1);
+	assert_int_equal(bld_context_read_file(c, "a/b", 9, &text, NULL, &err), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "the context has no file a/b");
 	assert_true(bld_context_tree(c, store, &tree, &err) < 0);
 	assert_non_null(strstr(err.msg, "content of a/b/c/file"));
@@ -263,7 +263,7 @@ static void file_sizes_do_not_overflow(void **state)
 	struct bld_context *c = bld_context_new(pool);
 	sw_autofree uint32_t *missing = NULL;
 	struct sw_error err;
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	uint64_t bytes;
 
 	(void)state;
@@ -275,7 +275,7 @@ static void file_sizes_do_not_overflow(void **state)
 				 0);
 	}
 	assert_int_equal(bld_context_seal(c, &err), 0);
-	assert_int_equal(bld_context_missing(c, &missing, &bytes), 3);
+	assert_int_equal(bld_context_find_missing(c, &missing, &bytes), 3);
 	assert_true(bytes == UINT64_MAX);
 	bld_context_free(c);
 }
@@ -327,7 +327,7 @@ static void the_digest_of_a_folder_depends_on_its_own_files_only(void **state)
 {
 	static const char *const patterns[] = {"0", "0*"};
 	static const char *const versions[][2] = {{"a", "a"}, {"a", "b"}, {"b", "a"}};
-	char hex[SW_COUNT(versions)][SW_SHA256_HEX];
+	char hex[SW_COUNT(versions)][SW_SHA256_HEX_SIZE];
 	struct sw_error err;
 
 	(void)state;
@@ -446,7 +446,7 @@ static void a_digest_covers_names_modes_contents_and_targets(void **state)
 		    {{"d", "f", 0644, "y", "t", "1"}, "d/f*", "d/f*", false},
 		    {{"d", "g", 0644, "x", "t", "1"}, "d/f", "d/g", false},
 		    {{"e", "f", 0644, "x", "t", "1"}, "d", "e", true}};
-	char before[SW_SHA256_HEX], after[SW_SHA256_HEX];
+	char before[SW_SHA256_HEX_SIZE], after[SW_SHA256_HEX_SIZE];
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -467,7 +467,7 @@ static void a_path_through_or_to_a_link_has_no_digest(void **state)
 		    {"d/link.txt", 0},        {"d/*.txt", 0},           {"d", 0},
 		    {"d/none", SW_ENOTFOUND}, {"d/n*", SW_ENOTFOUND}};
 	struct bld_context *c = bld_context_new(pool);
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
 
 	(void)state;

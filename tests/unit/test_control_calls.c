@@ -124,7 +124,8 @@ static void note_changes(const struct store_tx *tx)
 		struct store_iter it = {0};
 		uint64_t id;
 
-		while (kind != PB__KIND__KIND_EVENT && store_tx_next(tx, kind, &it, &id, &next)) {
+		while (kind != PB__KIND__KIND_EVENT &&
+		       store_tx_next_edit(tx, kind, &it, &id, &next)) {
 			const struct store_head *old = store_get(world.store, kind, id);
 			const char *word = kind_value->name + strlen("KIND_");
 			sw_autofree char *label = sw_asprintf("%s %s", word, sw_id(id).s);
@@ -316,11 +317,11 @@ static void begin_file(const char *file)
 	struct rpc_table filled[SW_COUNT(tables)];
 	const struct rpc_server_options options = {.tables = filled};
 	Pb__Cluster *cluster = sw_new(Pb__Cluster);
-	struct control_env env = {.managers = fake_managers,
-				  .newest = fake_newest,
+	struct control_env env = {.list_managers = fake_managers,
+				  .get_last_entry = fake_newest,
 				  .recover = fake_recover,
-				  .barrier = stub_barrier,
-				  .zone = stub_zone,
+				  .read_barrier = stub_barrier,
+				  .find_zone = stub_zone,
 				  .loop = &world.loop,
 				  .proposer = {propose, wall_ms, &world.rand, NULL}};
 	struct rpc_tls *tls = tls_of("1node10000000", PKI_OU_MANAGER);
@@ -334,7 +335,7 @@ static void begin_file(const char *file)
 	env.store = world.store = store_new();
 	env.leader = leader_new(world.store, 1);
 	env.tls = tls;
-	sw_id_parse("1node10000000", &env.self_node);
+	sw_id_parse("1node10000000", &env.self_node_id);
 	tx = store_tx_new(world.store, NOW);
 	pb__cluster__init(cluster);
 	sw_id_parse("1clu000000000", &cluster->id);
@@ -545,17 +546,18 @@ static void run_line(struct transcript *t, const char *line)
 	const char *rest;
 
 	world.transcript = t;
-	if ((rest = sw_after(line, "object ")) != NULL) {
+	if ((rest = sw_skip_prefix(line, "object ")) != NULL) {
 		create_object(rest);
-	} else if (sw_after(line, "answer ") != NULL || sw_after(line, "refuse ") != NULL) {
+	} else if (sw_skip_prefix(line, "answer ") != NULL ||
+		   sw_skip_prefix(line, "refuse ") != NULL) {
 		snprintf(world.canned->given + given, CANNED_TEXT - given, "%s\n", line);
 	} else if (*line == '$') {
 		sw_autofree char *caller = sw_strndup(line + 1, strcspn(line, " ") - 1);
 
 		call(caller, strchr(line, ' ') + 1);
-	} else if ((rest = sw_after(line, "edit ")) != NULL) {
+	} else if ((rest = sw_skip_prefix(line, "edit ")) != NULL) {
 		edit_object(rest);
-	} else if ((rest = sw_after(line, "meanwhile ")) != NULL) {
+	} else if ((rest = sw_skip_prefix(line, "meanwhile ")) != NULL) {
 		world.concurrent_edit = sw_strdup(rest);
 	} else if (sw_streq(line, "depose")) {
 		world.deposed = true;

@@ -227,7 +227,7 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(copy_stat("missing", fd, &err), 0);
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
 	assert_int_equal(copy_out("f", false, -1, &err), SW_EIO);
-	assert_non_null(sw_after(err.msg, "open the stream: "));
+	assert_non_null(sw_skip_prefix(err.msg, "open the stream: "));
 	assert_int_equal(copy_out_to_full_device("large", full, &err), SW_EIO);
 	assert_string_equal(err.msg, "large: Write error");
 	assert_int_equal(chdir(*state), 0);
@@ -238,11 +238,11 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
 	assert_int_equal(ftruncate(fd, 1024 + 12), 0);
 	assert_int_equal(copy_in(fd, "f", "in", false, &err), SW_EIO);
-	assert_non_null(sw_after(err.msg, "read the stream: "));
+	assert_non_null(sw_skip_prefix(err.msg, "read the stream: "));
 	assert_int_equal(ftruncate(fd, 513), 0);
 	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
 	assert_int_equal(copy_in(fd, "f", "in", false, &err), SW_EIO);
-	assert_non_null(sw_after(err.msg, "f: Truncated"));
+	assert_non_null(sw_skip_prefix(err.msg, "f: Truncated"));
 }
 
 static void an_empty_stream_is_an_error(void **state)

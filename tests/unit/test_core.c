@@ -31,10 +31,10 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	assert_true(sent_to(2, CONS_F_VOTE, NULL));
 	receive_gone(2, 3, 5);
 	assert_string_equal(w.fatal.msg, "");
-	assert_false(cons_core_failed(w.core));
+	assert_false(cons_core_has_failed(w.core));
 	/* It can still be added. */
 	receive_append(2, 3, 3, 3, 4, ROWS({3, "VVVs"}));
-	assert_int_equal(cons_core_applied(w.core), 4);
+	assert_int_equal(cons_core_applied_index(w.core), 4);
 }
 
 static void a_removed_member_is_notified(void **state)
@@ -56,7 +56,7 @@ static struct cons_frame snapshot_frame(uint64_t term, uint64_t index, uint8_t c
 	f.snapshot.last_term = f.snapshot.conf_index = 1;
 	f.snapshot.total = f.snapshot.n = 4;
 	f.snapshot.p = (const uint8_t *)"four";
-	f.snapshot.conf_n = (uint32_t)put_conf("VVV", conf);
+	f.snapshot.conf_len = (uint32_t)put_conf("VVV", conf);
 	f.snapshot.conf = conf;
 	return f;
 }
@@ -75,8 +75,8 @@ static void a_snapshot_from_an_older_leader_is_rejected(void **state)
 	receive_frame(2, snapshot_frame(4, 50, conf));
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
-	assert_int_equal(f.append_result.rejected, 50);
-	assert_int_equal(f.append_result.last, 49);
+	assert_int_equal(f.append_result.rejected_index, 50);
+	assert_int_equal(f.append_result.last_index, 49);
 }
 
 /* S2: the leader may resend entries that we have already replaced with a snapshot. */
@@ -88,9 +88,9 @@ static void an_append_may_begin_before_our_snapshot(void **state)
 	start_core_from_snapshot(1, 5, 50, "VVV", NULL, 0);
 	receive_append(2, 5, 48, 1, 52, ROWS({1, NULL}, {1, NULL}, {5, NULL}, {5, NULL}));
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
-	assert_int_equal(f.append_result.rejected, 0);
-	assert_int_equal(f.append_result.last, 52);
-	assert_int_equal(cons_core_applied(w.core), 52);
+	assert_int_equal(f.append_result.rejected_index, 0);
+	assert_int_equal(f.append_result.last_index, 52);
+	assert_int_equal(cons_core_applied_index(w.core), 52);
 }
 
 static void the_log_on_disk_may_overlap_the_snapshot(void **state)
@@ -98,8 +98,8 @@ static void the_log_on_disk_may_overlap_the_snapshot(void **state)
 	(void)state;
 	next_overlap = 2;
 	start_core_from_snapshot(1, 5, 50, "VVV", ROWS({1, NULL}, {1, NULL}, {5, NULL}));
-	assert_int_equal(cons_core_last(w.core), 51);
-	assert_int_equal(cons_core_applied(w.core), 50);
+	assert_int_equal(cons_core_last_index(w.core), 51);
+	assert_int_equal(cons_core_applied_index(w.core), 50);
 	assert_null(cons_core_entry(w.core, 48));
 	assert_non_null(cons_core_entry(w.core, 49));
 	assert_null(cons_core_entry(w.core, 52));
@@ -113,7 +113,7 @@ static void an_append_from_an_older_leader_is_rejected_at_its_own_index(void **s
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 4, 7, 3, 1, NULL, 0);
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
-	assert_int_equal(f.append_result.rejected, 7);
+	assert_int_equal(f.append_result.rejected_index, 7);
 	assert_string_equal(w.sent[0].address, "m2");
 }
 
@@ -125,8 +125,8 @@ static void a_short_log_is_reported_by_its_length(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}, {4, NULL}, {4, NULL}));
 	receive_append(2, 5, 9, 5, 1, NULL, 0);
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
-	assert_int_equal(f.append_result.rejected, 9);
-	assert_int_equal(f.append_result.last, 3);
+	assert_int_equal(f.append_result.rejected_index, 9);
+	assert_int_equal(f.append_result.last_index, 3);
 }
 
 /* S1: a rejection of index 0 would read as a success. */
@@ -139,8 +139,8 @@ static void an_older_leader_that_starts_at_the_beginning_is_rejected(void **stat
 	receive_append(2, 4, 0, 0, 0, ROWS({1, "VVV"}));
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
-	assert_int_equal(f.append_result.rejected, 1);
-	assert_int_equal(f.append_result.last, 0);
+	assert_int_equal(f.append_result.rejected_index, 1);
+	assert_int_equal(f.append_result.last_index, 0);
 }
 
 /*
@@ -161,10 +161,10 @@ static void an_entry_is_acknowledged_after_it_is_on_disk(void **state)
 	assert_true(w.queued > first);
 	clear_sent();
 	cons_core_written(w.core, w.now, first);
-	assert_false(sent_to(3, CONS_F_APPEND_RESULT, &f) && f.append_result.last > 1);
+	assert_false(sent_to(3, CONS_F_APPEND_RESULT, &f) && f.append_result.last_index > 1);
 	disk_done();
 	assert_true(sent_to(3, CONS_F_APPEND_RESULT, &f));
-	assert_int_equal(f.append_result.last, 3);
+	assert_int_equal(f.append_result.last_index, 3);
 }
 
 /*
@@ -177,7 +177,7 @@ static void the_last_voter_begins_a_new_term(void **state)
 	start_core(1, 3, ROWS({1, "VV"}, {3, NULL}));
 	receive_append(2, 3, 2, 3, 2, ROWS({3, "V"}));
 	receive_append(2, 3, 3, 3, 3, NULL, 0);
-	assert_int_equal(cons_core_applied(w.core), 3);
+	assert_int_equal(cons_core_applied_index(w.core), 3);
 	advance(2000);
 	assert_true(cons_core_is_leader(w.core));
 	assert_int_equal(cons_core_term(w.core), 4);
@@ -195,15 +195,15 @@ static void a_refused_pre_vote_carries_our_term(void **state)
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
-	f.vote.last = f.vote.last_term = 1;
-	f.vote.pre = true;
+	f.vote.last_index = f.vote.last_term = 1;
+	f.vote.pre_vote = true;
 	receive_frame(2, f);
 	assert_true(sent_to(2, CONS_F_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 5);
 	assert_string_equal(w.sent[0].address, "m2");
 	/* A pre-vote for a later term is answered in that term. */
-	receive_frame(2, (struct cons_frame){CONS_F_VOTE, 9, .vote.pre = true});
+	receive_frame(2, (struct cons_frame){CONS_F_VOTE, 9, .vote.pre_vote = true});
 	assert_true(sent_to(2, CONS_F_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 9);
@@ -211,8 +211,8 @@ static void a_refused_pre_vote_carries_our_term(void **state)
 
 static void a_log_must_begin_with_a_configuration(void **state)
 {
-	struct cons_disk_state disk = {.term = 1, .first = 1, .n = 1};
-	const struct cons_core_options options = {.id = 1, .address = "me"};
+	struct cons_disk_state disk = {.term = 1, .first_index = 1, .n_entries = 1};
+	const struct cons_core_options options = {.raft_id = 1, .address = "me"};
 	struct cons_core *core;
 
 	(void)state;
@@ -315,8 +315,8 @@ static void a_conflicting_term_is_skipped_in_one_step(void **state)
 			{4, NULL}, {4, NULL}));
 	receive_append(2, 6, 8, 5, 1, NULL, 0);
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
-	assert_int_equal(f.append_result.rejected, 8);
-	assert_int_equal(f.append_result.last, 1);
+	assert_int_equal(f.append_result.rejected_index, 8);
+	assert_int_equal(f.append_result.last_index, 1);
 }
 
 /* No leader writes such a log, so the whole frame is rejected. */
@@ -325,9 +325,9 @@ static void terms_never_decrease_in_a_log(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 6, 1, 1, 1, ROWS({4, NULL}, {3, NULL}));
-	assert_int_equal(cons_core_last(w.core), 1);
+	assert_int_equal(cons_core_last_index(w.core), 1);
 	receive_append(2, 6, 1, 1, 1, ROWS({3, NULL}, {4, NULL}));
-	assert_int_equal(cons_core_last(w.core), 3);
+	assert_int_equal(cons_core_last_index(w.core), 3);
 }
 
 /* ---- leading ---- */
@@ -340,13 +340,13 @@ static void members_change_only_when_all_voters_are_up_to_date(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
-	last = cons_core_last(w.core);
-	assert_int_equal(cons_core_add(w.core, w.now, 4, "m4"), 0);
+	last = cons_core_last_index(w.core);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 4, "m4"), 0);
 	advance_with_follower(2, 300);
-	assert_int_equal(cons_core_last(w.core), last);
+	assert_int_equal(cons_core_last_index(w.core), last);
 	receive_ack(3, last);
 	advance_with_follower(2, 50);
-	assert_int_equal(cons_core_last(w.core), last + 1);
+	assert_int_equal(cons_core_last_index(w.core), last + 1);
 }
 
 /* Advances the time while members 2 and 3 answer. */
@@ -354,7 +354,7 @@ static void advance_with_two_followers(uint64_t ms)
 {
 	for (uint64_t end = w.now + ms; w.now < end;) {
 		advance_with_follower(2, 20);
-		receive_ack(3, cons_core_last(w.core));
+		receive_ack(3, cons_core_last_index(w.core));
 	}
 }
 
@@ -366,17 +366,17 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVVVV"}));
 	become_leader_with(2, 3);
-	last = cons_core_last(w.core);
-	assert_int_equal(cons_core_remove(w.core, w.now, 5), 0);
+	last = cons_core_last_index(w.core);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 5), 0);
 	advance_with_two_followers(100);
-	assert_int_equal(cons_core_applied(w.core), last + 1);
+	assert_int_equal(cons_core_applied_index(w.core), last + 1);
 	/* A live voter cannot be removed while another voter is dead. */
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance_with_two_followers(11000);
-	assert_int_equal(cons_core_last(w.core), last + 1);
-	assert_int_equal(cons_core_remove(w.core, w.now, 4), 0);
+	assert_int_equal(cons_core_last_index(w.core), last + 1);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 4), 0);
 	advance_with_two_followers(100);
-	assert_int_equal(cons_core_applied(w.core), last + 2);
+	assert_int_equal(cons_core_applied_index(w.core), last + 2);
 }
 
 /* S3: libraft would record the change under the wrong index, and never see it as committed. */
@@ -388,11 +388,11 @@ static void a_change_amid_other_entries_does_not_block_the_next(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}, {5, "VVVs"}, {5, NULL}));
 	become_leader(2);
-	last = cons_core_last(w.core);
+	last = cons_core_last_index(w.core);
 	receive_ack(3, last);
-	assert_int_equal(cons_core_remove(w.core, w.now, 4), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 4), 0);
 	advance_with_follower(2, 100);
-	assert_int_equal(cons_core_last(w.core), last + 1);
+	assert_int_equal(cons_core_last_index(w.core), last + 1);
 	assert_int_equal(w.changed, 0);
 }
 
@@ -405,13 +405,13 @@ static void the_number_of_members_is_bounded(void **state)
 		strcat(roles, i < 3 ? "V" : "S");
 	start_core(1, 5, ROWS({1, roles}));
 	become_leader(2);
-	assert_int_equal(cons_core_add(w.core, w.now, 100, "m"), 0); /* room for one more */
+	assert_int_equal(cons_core_add_member(w.core, w.now, 100, "m"), 0); /* room for one more */
 	teardown(NULL);
 	strcat(roles, "S");
 	start_core(1, 5, ROWS({1, roles}));
 	become_leader(2);
-	assert_int_equal(cons_core_add(w.core, w.now, 100, "m"), SW_EFULL);
-	assert_int_equal(cons_core_add(w.core, w.now, 5, "m5"), 0); /* already a member */
+	assert_int_equal(cons_core_add_member(w.core, w.now, 100, "m"), SW_EFULL);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 5, "m5"), 0); /* already a member */
 }
 
 /* S7: a leader does not write its own removal; it transfers the leadership first. */
@@ -422,12 +422,12 @@ static void a_leader_hands_over_before_it_leaves(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
-	receive_ack(3, cons_core_last(w.core));
-	last = cons_core_last(w.core);
-	assert_int_equal(cons_core_remove(w.core, w.now, 1), SW_ENOTLEADER);
+	receive_ack(3, cons_core_last_index(w.core));
+	last = cons_core_last_index(w.core);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 1), SW_ENOTLEADER);
 	advance_with_follower(2, 100);
 	assert_true(sent_to(0, CONS_F_TIMEOUT_NOW, NULL));
-	assert_int_equal(cons_core_last(w.core), last);
+	assert_int_equal(cons_core_last_index(w.core), last);
 }
 
 /* S9: a follower refuses heartbeats until it has the snapshot. */
@@ -463,14 +463,14 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	assert_int_equal(w.opened, 1);
 	f.term = cons_core_term(w.core);
 	f.ack.index = 100;
-	f.ack.have = 10;
+	f.ack.received_bytes = 10;
 	receive_frame(3, f);
 	/* A success from an earlier term says nothing about this transfer. */
 	f = (struct cons_frame){.type = CONS_F_APPEND_RESULT, .term = 5};
-	f.append_result.last = 100;
+	f.append_result.last_index = 100;
 	receive_frame(3, f);
 	for (int i = 0; i < 30; i++) {
-		receive_rejection(3, cons_core_last(w.core), 0);
+		receive_rejection(3, cons_core_last_index(w.core), 0);
 		advance_with_follower(2, 100);
 	}
 	assert_int_equal(w.opened, 2);
@@ -504,12 +504,12 @@ static void the_second_voter_writes_first(void **state)
 	start_core(1, 5, ROWS({1, "V"}));
 	advance(50);
 	assert_true(cons_core_is_leader(w.core));
-	assert_int_equal(cons_core_add(w.core, w.now, 2, "m2"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
 	advance(50);
-	last = cons_core_last(w.core);
+	last = cons_core_last_index(w.core);
 	receive_ack(2, last);
 	advance(50);
-	assert_int_equal(cons_core_last(w.core), last + 1);
+	assert_int_equal(cons_core_last_index(w.core), last + 1);
 	assert_int_equal(w.last_written, last);
 	receive_ack(2, last + 1);
 	assert_int_equal(w.last_written, last + 1);
@@ -526,9 +526,9 @@ static void a_held_change_is_written_when_the_second_voter_takes_over(void **sta
 	(void)state;
 	start_core(1, 5, ROWS({1, "V"}));
 	advance(50);
-	assert_int_equal(cons_core_add(w.core, w.now, 2, "m2"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
 	advance(50);
-	last = cons_core_last(w.core);
+	last = cons_core_last_index(w.core);
 	term = cons_core_term(w.core);
 	receive_ack(2, last);
 	advance(50);
@@ -547,13 +547,13 @@ static void the_last_voter_writes_first(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVs"}));
 	become_leader(2);
-	last = cons_core_last(w.core);
+	last = cons_core_last_index(w.core);
 	receive_ack(3, last);
-	assert_int_equal(cons_core_remove(w.core, w.now, 2), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 2), 0);
 	w.slow = true;
 	clear_sent();
 	advance(100);
-	assert_int_equal(cons_core_last(w.core), last + 1);
+	assert_int_equal(cons_core_last_index(w.core), last + 1);
 	propose();
 	advance(100);
 	assert_false(was_sent(last + 1) || was_sent(last + 2));
@@ -571,7 +571,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}, {5, NULL}, {5, NULL}));
 	become_leader(2);
-	last = cons_core_last(w.core);
+	last = cons_core_last_index(w.core);
 	receive_ack(3, last);
 	/* Member 3 becomes unreachable, so it receives entries only with heartbeats. */
 	advance_with_follower(2, 1000);
@@ -580,7 +580,7 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	clear_sent();
 	advance_with_follower(2, 200);
 	assert_true(sent_to(3, CONS_F_APPEND, &f));
-	assert_int_equal(f.append.prev, last);
+	assert_int_equal(f.append.prev_index, last);
 	assert_int_equal(f.append.n, 1);
 }
 
@@ -593,16 +593,16 @@ static void only_the_conflicting_term_is_skipped(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}, {2, NULL}, {2, NULL}, {4, NULL}, {4, NULL}));
 	receive_append(2, 6, 5, 5, 1, NULL, 0);
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
-	assert_int_equal(f.append_result.last, 3);
+	assert_int_equal(f.append_result.last_index, 3);
 	/* Committed entries are never skipped. */
 	receive_append(2, 6, 2, 2, 2, NULL, 0);
 	receive_append(2, 6, 3, 3, 2, NULL, 0);
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
-	assert_int_equal(f.append_result.last, 2);
+	assert_int_equal(f.append_result.last_index, 2);
 	receive_append(2, 6, 4, 4, 4, NULL, 0);
 	receive_append(2, 6, 5, 5, 4, NULL, 0);
 	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
-	assert_int_equal(f.append_result.last, 4);
+	assert_int_equal(f.append_result.last_index, 4);
 }
 
 int main(void)

@@ -16,7 +16,7 @@ static void start_as_leader(const char *roles)
 {
 	start_core(1, 5, ROWS({1, roles}));
 	become_leader(2);
-	receive_ack(3, cons_core_last(w.core));
+	receive_ack(3, cons_core_last_index(w.core));
 	clear_sent();
 }
 
@@ -42,8 +42,8 @@ static void expect_no_leadership(int proposal_status)
 {
 	assert_false(cons_core_is_raft_leader(w.core) || cons_core_is_leader(w.core));
 	assert_int_equal(try_propose(), proposal_status);
-	assert_int_equal(cons_core_transfer(w.core, w.now, 2), SW_ENOTLEADER);
-	assert_int_equal(cons_core_add(w.core, w.now, 4, "m4"), SW_ENOTLEADER);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now, 2), SW_ENOTLEADER);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 4, "m4"), SW_ENOTLEADER);
 }
 
 static uint64_t ms_until_tick(void)
@@ -113,14 +113,14 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	assert_int_equal(ms_until_tick(), 100);
 	advance(1000);
 	assert_int_equal(w.n_sent, 0);
-	assert_int_equal(cons_core_applied(w.core), 2);
+	assert_int_equal(cons_core_applied_index(w.core), 2);
 	w.term_fails = false;
 	cons_core_tick(w.core, w.now);
 	assert_int_equal(w.term, 7);
 	assert_int_equal(w.leader, 2);
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 3);
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 3);
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
-	assert_int_equal(cons_core_applied(w.core), 3);
+	assert_int_equal(cons_core_applied_index(w.core), 3);
 }
 
 static void entries_wait_for_their_term_to_be_written(void **state)
@@ -134,7 +134,7 @@ static void entries_wait_for_their_term_to_be_written(void **state)
 	w.term_fails = false;
 	cons_core_tick(w.core, w.now);
 	disk_done();
-	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last, 2);
+	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last_index, 2);
 }
 
 static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
@@ -174,7 +174,7 @@ static void a_sole_voter_restarts_only_after_its_writes_are_durable(void **state
 	assert_int_equal(ms_until_tick(), 100);
 	assert_int_equal(w.leader, 0);
 	assert_int_equal(w.term, 5);
-	assert_int_equal(cons_core_last(w.core), 2);
+	assert_int_equal(cons_core_last_index(w.core), 2);
 	disk_done();
 	assert_int_equal(w.n_sent, 0);
 	assert_true(w.leading);
@@ -191,9 +191,9 @@ static void a_member_that_is_cut_off_does_not_raise_its_term(void **state)
 	assert_int_equal(w.n_sent, 0);
 	advance(3000);
 	f = last_sent(3, CONS_F_VOTE);
-	assert_true(f.vote.pre);
-	assert_int_equal(f.vote.candidate, 1);
-	assert_int_equal(f.vote.last, 2);
+	assert_true(f.vote.pre_vote);
+	assert_int_equal(f.vote.candidate_id, 1);
+	assert_int_equal(f.vote.last_index, 2);
 	assert_int_equal(f.vote.last_term, 4);
 	assert_int_equal(w.term, 5);
 }
@@ -203,7 +203,8 @@ static void only_a_handover_overrides_a_live_leader(void **state)
 	(void)state;
 	start_as_follower();
 	assert_false(grants_vote(3, 6, 1, 1));
-	receive_frame(3, (struct cons_frame){CONS_F_VOTE, 6, .vote = {3, 1, 1, .disrupt = true}});
+	receive_frame(
+		3, (struct cons_frame){CONS_F_VOTE, 6, .vote = {3, 1, 1, .disrupt_leader = true}});
 	assert_true(last_sent(3, CONS_F_VOTE_RESULT).vote_result.granted);
 }
 
@@ -212,7 +213,7 @@ static void the_chosen_successor_campaigns_at_once(void **state)
 	(void)state;
 	start_as_follower();
 	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
-	assert_true(last_sent(3, CONS_F_VOTE).vote.disrupt);
+	assert_true(last_sent(3, CONS_F_VOTE).vote.disrupt_leader);
 }
 
 static void a_handover_goes_to_the_named_voter_and_delays_changes(void **state)
@@ -221,16 +222,16 @@ static void a_handover_goes_to_the_named_voter_and_delays_changes(void **state)
 
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(cons_core_transfer(w.core, w.now, 9), SW_EPRECOND);
-	assert_int_equal(cons_core_transfer(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now, 9), SW_EPRECOND);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now, 3), 0);
 	f = last_sent(3, CONS_F_TIMEOUT_NOW);
 	assert_int_equal(f.term, 6);
-	assert_int_equal(f.timeout_now.last, 2);
+	assert_int_equal(f.timeout_now.last_index, 2);
 	assert_int_equal(f.timeout_now.last_term, 6);
 	assert_int_equal(try_propose(), SW_ENOTLEADER);
-	assert_int_equal(cons_core_add(w.core, w.now, 4, "m4"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 4, "m4"), 0);
 	advance(50);
-	assert_int_equal(cons_core_last(w.core), 2);
+	assert_int_equal(cons_core_last_index(w.core), 2);
 	receive_append(3, 7, 2, 6, 2, NULL, 0);
 	assert_int_equal(w.changed, SW_ENOTLEADER);
 	expect_no_leadership(SW_ENOTLEADER);
@@ -413,10 +414,10 @@ static void large_batches_are_split_into_frames(void **state)
 	propose_large_entries();
 	assert_int_equal(w.n_sent, 2 * 2);
 	f = last_sent(2, CONS_F_APPEND);
-	assert_int_equal(f.append.prev, 4);
+	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
 	assert_int_equal(f.append.n, 1);
-	assert_int_equal(f.append.commit, 2);
+	assert_int_equal(f.append.commit_index, 2);
 }
 
 static void each_frame_of_a_batch_names_the_term_of_the_entry_before_it(void **state)
@@ -430,7 +431,7 @@ static void each_frame_of_a_batch_names_the_term_of_the_entry_before_it(void **s
 	clear_sent();
 	receive_ack(3, 1);
 	f = last_sent(3, CONS_F_APPEND);
-	assert_int_equal(f.append.prev, 4);
+	assert_int_equal(f.append.prev_index, 4);
 	assert_int_equal(f.append.prev_term, 6);
 }
 
@@ -440,7 +441,7 @@ static void a_leader_that_is_elected_again_writes_a_new_barrier(void **state)
 	start_as_leader("VVV");
 	receive_append(2, 7, 2, 6, 2, NULL, 0);
 	become_leader(2);
-	assert_int_equal(cons_core_last(w.core), 3);
+	assert_int_equal(cons_core_last_index(w.core), 3);
 	assert_int_equal(cons_core_last_term(w.core), 8);
 }
 
@@ -452,10 +453,10 @@ static void a_late_rejection_of_matching_entries_changes_nothing(void **state)
 	receive_rejection(3, 2, 9);
 	receive_rejection(3, 3, 1);
 	receive_rejection(9, 3, 1);
-	assert_int_equal(cons_core_commit(w.core), 2);
+	assert_int_equal(cons_core_commit_index(w.core), 2);
 	clear_sent();
 	propose();
-	assert_int_equal(last_sent(3, CONS_F_APPEND).append.prev, 3);
+	assert_int_equal(last_sent(3, CONS_F_APPEND).append.prev_index, 3);
 }
 
 static void the_largest_entry_is_shared_with_the_log_and_sent(void **state)
@@ -482,14 +483,14 @@ static void only_durable_entries_are_acknowledged(void **state)
 	clear_sent();
 	cons_core_written(w.core, w.now, w.queued - 1);
 	assert_int_equal(w.n_sent, 1);
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 3);
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 3);
 	disk_done();
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 4);
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 4);
 	/* A replacement is acknowledged although its index was written before. */
 	receive_append(3, 6, 3, 5, 1, ROWS({6, NULL}));
 	clear_sent();
 	disk_done();
-	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last, 4);
+	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last_index, 4);
 	receive_append(3, 6, 4, 6, 1, ROWS({6, NULL}));
 	receive_append(2, 7, 4, 6, 1, ROWS({7, NULL}));
 	clear_sent();
@@ -512,9 +513,9 @@ static void committed_entries_that_are_sent_again_are_skipped(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}, {2, NULL}, {3, NULL}));
 	receive_append(2, 5, 3, 3, 3, NULL, 0);
 	receive_append(2, 5, 1, 1, 3, ROWS({2, NULL}));
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 3);
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 3);
 	receive_append(2, 5, 1, 1, 3, ROWS({2, NULL}, {3, NULL}, {5, NULL}));
-	assert_int_equal(cons_core_last(w.core), 4);
+	assert_int_equal(cons_core_last_index(w.core), 4);
 	assert_int_equal(cons_core_last_term(w.core), 5);
 	assert_int_equal(w.member_calls, 1);
 }
@@ -535,7 +536,7 @@ static void a_member_that_has_stopped_does_nothing(void **state)
 	w.slow = true;
 	propose();
 	receive_ack(2, 3);
-	cons_core_disowned(w.core, w.now);
+	cons_core_membership_revoked(w.core, w.now);
 	clear_sent();
 	expect_no_leadership(SW_ENOTLEADER);
 	disk_done();
@@ -543,7 +544,7 @@ static void a_member_that_has_stopped_does_nothing(void **state)
 	cons_core_tick(w.core, w.now += 100);
 	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
 	assert_int_equal(w.n_sent, 0);
-	assert_int_equal(cons_core_commit(w.core), 2);
+	assert_int_equal(cons_core_commit_index(w.core), 2);
 }
 
 static void the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused(void **state)
@@ -569,7 +570,7 @@ static void frames_from_impossible_senders_are_ignored(void **state)
 					     .snapshot = {50, 4, 7, 4, 0, conf, conf, n, 2}});
 	assert_int_equal(w.n_sent, 0);
 	assert_true(w.leading);
-	assert_int_equal(cons_core_last(w.core), 2);
+	assert_int_equal(cons_core_last_index(w.core), 2);
 }
 
 /* ---- snapshots ---- */
@@ -577,7 +578,8 @@ static void frames_from_impossible_senders_are_ignored(void **state)
 static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 {
 	(void)state;
-	next_options = (struct cons_core_options){.snapshot_every = 4, .snapshot_keep = 2};
+	next_options =
+		(struct cons_core_options){.snapshot_entries = 4, .snapshot_keep_entries = 2};
 	start_as_leader("VVV");
 	propose();
 	receive_ack(2, 3);
@@ -603,7 +605,7 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 /* Commits an entry of one byte on a follower whose leader is member 2. */
 static void commit_entry(void)
 {
-	uint64_t last = cons_core_last(w.core);
+	uint64_t last = cons_core_last_index(w.core);
 
 	receive_append(2, 5, last, cons_core_last_term(w.core), last, ROWS({5, NULL}));
 	receive_append(2, 5, last + 1, 5, last + 1, NULL, 0);
@@ -634,7 +636,7 @@ static void size_limits_trigger_snapshots_and_bound_the_kept_entries(void **stat
 static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void **state)
 {
 	(void)state;
-	start_with_snapshot((struct cons_core_options){.snapshot_every = 2}, 2);
+	start_with_snapshot((struct cons_core_options){.snapshot_entries = 2}, 2);
 	cons_core_snapshot_taken(w.core, w.now, true, 3);
 	assert_int_equal(w.keep_from, 11);
 	commit_entry();
@@ -649,7 +651,8 @@ static void a_leader_sends_its_newest_snapshot_for_compacted_entries(void **stat
 	struct cons_frame f;
 
 	(void)state;
-	start_with_snapshot((struct cons_core_options){.snapshot_every = 4, .snapshot_keep = 2}, 4);
+	start_with_snapshot(
+		(struct cons_core_options){.snapshot_entries = 4, .snapshot_keep_entries = 2}, 4);
 	cons_core_snapshot_taken(w.core, w.now, true, 1);
 	disk_done();
 	become_leader(2);
@@ -678,7 +681,7 @@ static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes
 	receive_frame(2, (struct cons_frame){CONS_F_SNAPSHOT, 5,
 					     .snapshot = {index, 4, 7, 4, offset, conf,
 							  (const uint8_t *)bytes, n, 2}});
-	return last_sent(2, CONS_F_SNAPSHOT_ACK).ack.have;
+	return last_sent(2, CONS_F_SNAPSHOT_ACK).ack.received_bytes;
 }
 
 static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **state)
@@ -693,8 +696,8 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_string_equal(w.state, "abcd");
 	assert_int_equal(w.retired, 50);
 	assert_int_equal(w.member_calls, 2);
-	assert_int_equal(cons_core_applied(w.core), 50);
-	assert_int_equal(cons_core_commit(w.core), 50);
+	assert_int_equal(cons_core_applied_index(w.core), 50);
+	assert_int_equal(cons_core_commit_index(w.core), 50);
 	assert_int_equal(cons_core_last_term(w.core), 4);
 	assert_int_equal(cons_core_members_index(w.core), 7);
 	assert_int_equal(receive_chunk(50, 0, "ab"), 4);
@@ -703,7 +706,7 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 static void a_superseded_snapshot_is_discarded(void **state)
 {
 	(void)state;
-	next_options.snapshot_every = 1;
+	next_options.snapshot_entries = 1;
 	start_as_follower();
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
@@ -723,10 +726,10 @@ static void a_member_can_lead_right_after_an_installation(void **state)
 	receive_chunk(50, 2, "cd");
 	advance(800);
 	f = last_sent(3, CONS_F_VOTE);
-	assert_int_equal(f.vote.last, 50);
+	assert_int_equal(f.vote.last_index, 50);
 	assert_int_equal(f.vote.last_term, 4);
 	become_leader(2);
-	assert_int_equal(cons_core_applied(w.core), 51);
+	assert_int_equal(cons_core_applied_index(w.core), 51);
 }
 
 static void a_snapshot_of_entries_that_we_have_is_not_installed(void **state)
@@ -754,7 +757,7 @@ static void nothing_is_applied_or_compacted_during_an_installation(void **state)
 	cons_core_written(w.core, w.now, w.queued - 1);
 	assert_int_equal(w.n_sent, 0);
 	disk_done();
-	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last, 50);
+	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 50);
 	commit_entry();
 	disk_done();
 	assert_int_equal(w.taken, 0);
@@ -766,8 +769,8 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 	struct cons_frame f = {CONS_F_SNAPSHOT, 5, .snapshot = {50, 4, 7, 4, 0, conf, conf, 0, 2}};
 
 	(void)state;
-	f.snapshot.conf_n = (uint32_t)put_conf("VVV", conf);
-	start_with_snapshot((struct cons_core_options){.snapshot_every = 1}, 1);
+	f.snapshot.conf_len = (uint32_t)put_conf("VVV", conf);
+	start_with_snapshot((struct cons_core_options){.snapshot_entries = 1}, 1);
 	w.slow = true;
 	w.taken = 0;
 	cons_core_snapshot_taken(w.core, w.now, true, 0);
@@ -794,7 +797,7 @@ static void a_snapshot_with_another_sender_term_or_size_starts_afresh(void **sta
 		receive_frame(rows[i].from, f);
 		f = last_sent(rows[i].from, CONS_F_SNAPSHOT_ACK);
 		assert_int_equal(f.ack.index, 50);
-		assert_int_equal(f.ack.have, 0);
+		assert_int_equal(f.ack.received_bytes, 0);
 	}
 }
 
@@ -823,13 +826,13 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	assert_int_equal(w.fatal.code, SW_ECORRUPT);
-	assert_int_equal(cons_core_applied(w.core), 1);
+	assert_int_equal(cons_core_applied_index(w.core), 1);
 	assert_int_equal(cons_core_leader(w.core, NULL), 0);
 }
 
 static void begin_transfer(void)
 {
-	next_options = (struct cons_core_options){.chunk = 4, .install_ms = 3000};
+	next_options = (struct cons_core_options){.chunk_bytes = 4, .install_timeout_ms = 3000};
 	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
 	become_leader(2);
 	advance_with_follower(2, 40);
@@ -889,7 +892,7 @@ static void a_chunk_is_repeated_on_time_and_a_restarted_receiver_starts_over(voi
 /* Member 3 rejects a heartbeat, as it does while it lacks the snapshot. */
 static void reject_heartbeat(void)
 {
-	receive_rejection(3, cons_core_last(w.core), 0);
+	receive_rejection(3, cons_core_last_index(w.core), 0);
 	advance_with_follower(2, 100);
 }
 
@@ -914,7 +917,7 @@ static void a_delivered_snapshot_is_not_repeated_while_its_result_is_awaited(voi
 static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 {
 	(void)state;
-	next_options.chunk = 4;
+	next_options.chunk_bytes = 4;
 	start_core_from_snapshot(1, 5, 100, "VVVs", ROWS({5, NULL}));
 	become_leader(2);
 	advance_with_follower(2, 40);
@@ -934,7 +937,7 @@ static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 {
 	(void)state;
 	begin_transfer();
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance_with_follower(2, 1200);
 	assert_int_equal(w.changed, 0);
 	assert_int_equal(w.closed, 1);
@@ -943,8 +946,8 @@ static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 {
 	(void)state;
-	next_options =
-		(struct cons_core_options){.chunk = 4, .snapshot_every = 2, .snapshot_keep = 1};
+	next_options = (struct cons_core_options){
+		.chunk_bytes = 4, .snapshot_entries = 2, .snapshot_keep_entries = 1};
 	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
 	become_leader(2);
 	receive_rejection(3, 101, 0);
@@ -1013,18 +1016,18 @@ static void changes_that_need_no_entry_are_answered(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	memset(long_address, 'a', CONS_ADDRESS_MAX + 1);
-	assert_int_equal(cons_core_add(w.core, w.now, 0, "m"), SW_EINVAL);
-	assert_int_equal(cons_core_add(w.core, w.now, 4, ""), SW_EINVAL);
-	assert_int_equal(cons_core_add(w.core, w.now, 4, long_address), SW_EINVAL);
-	assert_int_equal(cons_core_add(w.core, w.now, 2, "m2"), 0);
-	assert_int_equal(cons_core_add(w.core, w.now, 4, long_address + 1), SW_EPRECOND);
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), SW_EPRECOND);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 0, "m"), SW_EINVAL);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 4, ""), SW_EINVAL);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 4, long_address), SW_EINVAL);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 4, long_address + 1), SW_EPRECOND);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), SW_EPRECOND);
 	advance(1);
 	assert_int_equal(w.changed, 0);
-	assert_int_equal(cons_core_remove(w.core, w.now, 9), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 9), 0);
 	advance(1);
 	assert_int_equal(w.changed, SW_ENOTFOUND);
-	assert_int_equal(cons_core_last(w.core), 2);
+	assert_int_equal(cons_core_last_index(w.core), 2);
 }
 
 static void reachability_and_progress_have_exact_limits(void **state)
@@ -1062,7 +1065,7 @@ static void a_blocked_removal_is_polled_and_times_out_after_ten_seconds(void **s
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
-	assert_int_equal(cons_core_remove(w.core, ++w.now, 2), 0);
+	assert_int_equal(cons_core_remove_member(w.core, ++w.now, 2), 0);
 	assert_int_equal(ms_until_tick(), 0);
 	cons_core_tick(w.core, w.now);
 	assert_int_equal(ms_until_tick(), 20);
@@ -1080,8 +1083,8 @@ static void a_change_that_is_not_durable_by_its_deadline_has_an_unknown_outcome(
 			teardown(NULL);
 		start_as_leader("VVs");
 		w.slow = true;
-		assert_int_equal(adding ? cons_core_add(w.core, w.now, 3, "m3")
-					: cons_core_remove(w.core, w.now, 3),
+		assert_int_equal(adding ? cons_core_add_member(w.core, w.now, 3, "m3")
+					: cons_core_remove_member(w.core, w.now, 3),
 				 0);
 		for (int i = 0; i < 601 && w.changed == -1; i++) {
 			advance(100);
@@ -1100,12 +1103,12 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	become_leader(2);
 	receive_ack(4, 2);
 	receive_ack(3, 1);
-	assert_int_equal(cons_core_add(w.core, w.now, 4, "m4"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 4, "m4"), 0);
 	advance(10);
-	assert_int_equal(cons_core_remove(w.core, w.now, 5), SW_EPRECOND);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 5), SW_EPRECOND);
 	advance(50);
-	assert_int_equal(cons_core_remove(w.core, w.now, 4), SW_EPRECOND);
-	assert_int_equal(cons_core_last(w.core), 2);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 4), SW_EPRECOND);
+	assert_int_equal(cons_core_last_index(w.core), 2);
 	receive_ack(3, 2);
 	advance(20);
 	receive_ack(2, 3);
@@ -1113,9 +1116,9 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	assert_int_equal(w.changed, 0);
 	assert_true(get_member(4).voter);
 	/* The next change waits until every voter has this one. */
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance(40);
-	assert_int_equal(cons_core_last(w.core), 3);
+	assert_int_equal(cons_core_last_index(w.core), 3);
 	receive_ack(4, 3);
 	advance(20);
 	assert_true(was_sent(4));
@@ -1128,14 +1131,14 @@ static void a_change_waits_for_the_barrier(void **state)
 	start_as_follower();
 	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
 	receive_frame(2, (struct cons_frame){CONS_F_VOTE_RESULT, 6, .vote_result.granted = true});
-	assert_int_equal(cons_core_add(w.core, w.now, 2, "moved"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "moved"), 0);
 	advance(50);
-	assert_int_equal(cons_core_last(w.core), 2);
+	assert_int_equal(cons_core_last_index(w.core), 2);
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_false(sent_to(4, CONS_F_GONE, NULL));
 	receive_ack(2, 2);
 	advance(20);
-	assert_int_equal(cons_core_last(w.core), 3);
+	assert_int_equal(cons_core_last_index(w.core), 3);
 	/* An uncommitted configuration does not justify a removal notice either. */
 	assert_false(grants_vote(4, 9, 1, 1));
 	assert_false(sent_to(4, CONS_F_GONE, NULL));
@@ -1146,7 +1149,7 @@ static void a_change_ends_only_when_its_own_entry_is_applied(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	propose();
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance(1);
 	receive_ack(2, 3);
 	assert_int_equal(w.changed, -1);
@@ -1161,7 +1164,7 @@ static void a_live_voter_that_lags_does_not_block_its_own_removal(void **state)
 	become_leader(2);
 	receive_ack(3, 1);
 	w.slow = true;
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance(1);
 	assert_true(was_sent(3));
 }
@@ -1170,7 +1173,7 @@ static void an_added_standby_is_promoted_without_delay(void **state)
 {
 	(void)state;
 	start_as_leader("VV");
-	assert_int_equal(cons_core_add(w.core, w.now, 3, "m3"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 3, "m3"), 0);
 	advance(1);
 	receive_ack(3, 3);
 	receive_ack(2, 3);
@@ -1182,7 +1185,7 @@ static void a_new_address_in_a_group_of_two_is_written_at_once(void **state)
 {
 	(void)state;
 	start_as_leader("VV");
-	assert_int_equal(cons_core_add(w.core, w.now, 2, "moved"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "moved"), 0);
 	advance(1);
 	assert_int_equal(w.last_written, 3);
 	assert_true(was_sent(3));
@@ -1193,9 +1196,9 @@ static void begin_promotion(void)
 {
 	start_core(1, 5, ROWS({1, "Vs"}));
 	receive_ack(2, 2);
-	assert_int_equal(cons_core_add(w.core, w.now += 7, 2, "m2"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now += 7, 2, "m2"), 0);
 	advance(21);
-	assert_int_equal(cons_core_last(w.core), 3);
+	assert_int_equal(cons_core_last_index(w.core), 3);
 	assert_int_equal(w.last_written, 2);
 }
 
@@ -1204,7 +1207,7 @@ static void a_held_promotion_is_abandoned_after_two_seconds(void **state)
 	(void)state;
 	next_options.election_ms = 5000;
 	begin_promotion();
-	assert_int_equal(cons_core_transfer(w.core, w.now, 2), SW_ENOTLEADER);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now, 2), SW_ENOTLEADER);
 	advance(1999);
 	assert_int_equal(w.changed, -1);
 	advance(1);
@@ -1237,15 +1240,15 @@ static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(v
 {
 	(void)state;
 	start_as_leader("VV");
-	assert_int_equal(cons_core_add(w.core, w.now, 3, "m3"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 3, "m3"), 0);
 	advance_with_replies(2, 59999);
 	assert_int_equal(w.changed, -1);
 	advance_with_replies(2, 101);
 	assert_int_equal(w.changed, SW_ETIMEOUT);
 	assert_false(get_member(3).voter);
-	assert_int_equal(cons_core_add(w.core, w.now, 3, "m3"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 3, "m3"), 0);
 	advance_with_replies(2, 100);
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	assert_int_equal(w.changed, SW_ECANCELED);
 	advance_with_replies(2, 200);
 	assert_int_equal(w.changed, 0);
@@ -1256,11 +1259,11 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
-	assert_int_equal(cons_core_add(w.core, w.now, 2, "m3"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m3"), 0);
 	advance_with_replies(2, 200);
 	assert_string_equal(get_member(3).address, "moved-3.invalid:1");
 	assert_string_equal(get_member(1).address, "m1");
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance_with_replies(2, 200);
 	assert_int_equal(cons_core_members_index(w.core), 4);
 }
@@ -1269,10 +1272,10 @@ static void a_submitted_change_has_an_unknown_outcome_when_leadership_is_lost(vo
 {
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance(1500);
 	assert_int_equal(w.changed, SW_EUNKNOWN);
-	assert_int_equal(cons_core_remove(w.core, w.now, 3), SW_ENOTLEADER);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), SW_ENOTLEADER);
 }
 
 static void a_sole_voter_leads_again_if_the_second_disappears_during_its_promotion(void **state)
@@ -1280,9 +1283,9 @@ static void a_sole_voter_leads_again_if_the_second_disappears_during_its_promoti
 	(void)state;
 	start_core(1, 5, ROWS({1, "Vs"}));
 	advance(50);
-	assert_int_equal(cons_core_remove(w.core, w.now, 1), SW_EPRECOND);
-	receive_ack(2, cons_core_last(w.core));
-	assert_int_equal(cons_core_add(w.core, w.now, 2, "m2"), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now, 1), SW_EPRECOND);
+	receive_ack(2, cons_core_last_index(w.core));
+	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
 	advance(3000);
 	assert_int_equal(w.changed, SW_EUNKNOWN);
 	assert_true(w.leading);
@@ -1311,9 +1314,9 @@ static void an_excluded_member_asks_once_per_election_timeout(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}, {4, "-VV"}));
 	advance(1);
 	f = last_sent(3, CONS_F_VOTE);
-	assert_true(f.vote.pre);
-	assert_int_equal(f.vote.candidate, 1);
-	assert_int_equal(f.vote.last, 2);
+	assert_true(f.vote.pre_vote);
+	assert_int_equal(f.vote.candidate_id, 1);
+	assert_int_equal(f.vote.last_index, 2);
 	assert_int_equal(f.vote.last_term, 4);
 	clear_sent();
 	cons_core_tick(w.core, w.now += 399);

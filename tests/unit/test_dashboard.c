@@ -51,17 +51,18 @@ static void only_listed_calls_are_forwarded(void **state)
 		const ProtobufCMethodDescriptor *m = &pb__control__descriptor.methods[i];
 		sw_automsg ProtobufCMessage *request = msg_new(m->input);
 
-		if (allow_call(m->name, request) != ALLOW_NEVER)
-			sw_buf_addf(allow_call(m->name, request) == ALLOW_ALWAYS ? &read_only
-										 : &writable,
+		if (allow_policy_for_call(m->name, request) != ALLOW_NEVER)
+			sw_buf_addf(allow_policy_for_call(m->name, request) == ALLOW_ALWAYS
+					    ? &read_only
+					    : &writable,
 				    " %s", m->name);
 	}
 	assert_string_equal(read_only.data, " Explain Overview ServiceLogs Usage");
 	assert_string_equal(writable.data,
 			    " StackApply StackRollback ServiceUpdate NodeUpdate Exec");
-	assert_int_equal(allow_call("StackApply", &plan.base), ALLOW_ALWAYS);
-	assert_int_equal(allow_call("List", &nodes.base), ALLOW_ALWAYS);
-	assert_int_equal(allow_call("List", &configs.base), ALLOW_NEVER);
+	assert_int_equal(allow_policy_for_call("StackApply", &plan.base), ALLOW_ALWAYS);
+	assert_int_equal(allow_policy_for_call("List", &nodes.base), ALLOW_ALWAYS);
+	assert_int_equal(allow_policy_for_call("List", &configs.base), ALLOW_NEVER);
 }
 
 static void record_text(void *log, const char *text, size_t n)
@@ -156,7 +157,7 @@ static int stub_resolve(void *arg, const struct compose_result *loaded, struct s
 
 static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(void **state)
 {
-	static const struct dashboard_env env = {.resolve = stub_resolve};
+	static const struct dashboard_env env = {.resolve_images = stub_resolve};
 	static const char *const cases[][2] = {
 		{"env_file: ../given.env", "\"env\":[\"A=1\"]"},
 		{"env_file: /etc/os-release", "\"missing\":{\"/etc/os-release\":true}"},
@@ -179,7 +180,7 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 			"{ss s[s] s{ssss} s{ss}}", "name", "s", "stack_files", "s.yml", "files",
 			"s.yml", base64, "../given.env", "QT0x", "variables", "GIVEN", "7");
 		struct sw_error err = {0};
-		sw_autojson json_t *reply = specs_load(&env, request, &err);
+		sw_autojson json_t *reply = specs_load_stack(&env, request, &err);
 		sw_autofree char *text =
 			reply != NULL ? json_dumps(reply, JSON_COMPACT) : sw_strdup(err.msg);
 
@@ -191,7 +192,7 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 /* Loads `text` as a stack file that is named `times` times. */
 static json_t *load_dropped(const char *text, unsigned times)
 {
-	static const struct dashboard_env env = {.resolve = stub_resolve};
+	static const struct dashboard_env env = {.resolve_images = stub_resolve};
 	sw_autofree char *base64 = sw_base64(text, strlen(text));
 	sw_autojson json_t *request =
 		json_pack("{ss s[] s{ss}}", "name", "s", "stack_files", "files", "s.yml", base64);
@@ -200,7 +201,7 @@ static json_t *load_dropped(const char *text, unsigned times)
 	while (times-- > 0)
 		json_array_append_new(json_object_get(request, "stack_files"),
 				      json_string("s.yml"));
-	return specs_load(&env, request, &err);
+	return specs_load_stack(&env, request, &err);
 }
 
 static void dropped_files_are_bounded(void **state)

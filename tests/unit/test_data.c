@@ -179,7 +179,7 @@ static void a_task_is_placed_with_the_most_recently_used_copy_of_its_volume(void
 		assert_int_equal(call(w, ctl_build_service_create, &request, &reply), 0);
 		msg_free(&request.spec->base);
 		run_pass(w);
-		t = store_next_of_service(w->store, reply.id, &it);
+		t = store_next_service_task(w->store, reply.id, &it);
 		assert_non_null(t);
 		assert_int_equal(t->node_id, newer);
 		world_free(w);

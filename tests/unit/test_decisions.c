@@ -222,7 +222,7 @@ static void commit_write(struct store_tx *takes_tx)
 		events_set_actor(takes_tx, "ann");
 	}
 	for (struct store_iter it = {0};
-	     store_tx_next(takes_tx, PB__KIND__KIND_EVENT, &it, &id, &head);)
+	     store_tx_next_edit(takes_tx, PB__KIND__KIND_EVENT, &it, &id, &head);)
 		put_change(PB__KIND__KIND_EVENT, NULL, head, &b);
 	show(sw_buf_str(&b));
 	commit(takes_tx);
@@ -376,8 +376,10 @@ static void do_restore(char *args)
 	copy_state(world.store);
 }
 
-/* Runs until nothing is left to do. Each pass is tried three times: first it is refused, then it is
- * dropped when the leadership ends, and finally it is committed after the leadership ends again. */
+/*
+ * Runs until nothing is left to do. Each pass is tried three times: first it is refused, then it is
+ * dropped when the leadership ends, and finally it is committed after the leadership ends again.
+ */
 static void do_run_interrupted(char *args)
 {
 	struct store *before = copy_state(store_new());
@@ -483,10 +485,10 @@ static void show_answer(void *arg, const struct sched_answer *a)
 {
 	(void)arg;
 	show_and_free(sw_asprintf("%s: %s [%s]", sw_id(a->node->id).s, a->reason, a->detail));
-	if (a->wanted != NULL)
+	if (a->requested != NULL)
 		show_and_free(
-			sw_asprintf("  fit %.2f",
-				    sched_fit_score(a->wanted, a->free_nano_cpus, a->free_memory)));
+			sw_asprintf("  fit %.2f", sched_fit_score(a->requested, a->free_nano_cpus,
+								  a->free_memory)));
 }
 
 static void do_explain(char *args)
@@ -551,7 +553,7 @@ static void do_check_together(char *args)
 
 	while (*args != 0 && n < SW_COUNT(specs))
 		specs[n++] = store_service(world.store, parse_id(&args))->spec;
-	if (alloc_check_batch(specs, n, &err) != 0)
+	if (alloc_check_conflicts(specs, n, &err) != 0)
 		show(err.msg);
 }
 
@@ -559,7 +561,7 @@ static void do_check_data(char *args)
 {
 	struct store_tx *tx = begin_tx();
 	sw_autofree char *warning =
-		sched_data_left_behind(leader_sched(world.leader), tx, parse_id(&args));
+		sched_stranded_data_warning(leader_sched(world.leader), tx, parse_id(&args));
 
 	show(warning ?: "");
 	store_tx_free(tx);

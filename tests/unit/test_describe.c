@@ -35,15 +35,15 @@ static void a_node_describes_its_options_and_its_host(void **state)
 {
 	char *labels[] = {(char *)"zone=a=b", (char *)"ssd", NULL};
 	char *generic[] = {(char *)"gpu=2", NULL}, *allow[] = {(char *)"privileged", NULL};
-	const struct describe_host host = {.hostname = "host1",
-					   .address = "10.0.0.7",
-					   .runtime = "crun 1.2",
-					   .labels = labels,
-					   .allow = allow,
-					   .generic = generic,
-					   .reserve_nano_cpus = 1000,
-					   .reserve_memory = 1 << 20,
-					   .peer_port = 2378};
+	const struct describe_input host = {.hostname = "host1",
+					    .address = "10.0.0.7",
+					    .runtime = "crun 1.2",
+					    .labels = labels,
+					    .allow = allow,
+					    .generic_resources = generic,
+					    .reserve_nano_cpus = 1000,
+					    .reserve_memory = 1 << 20,
+					    .peer_port = 2378};
 	Pb__NodeDescription *description = describe_node(&host);
 
 	(void)state;
@@ -82,7 +82,7 @@ static void architectures_have_their_docker_names(void **state)
 					      {"i686", "386"},
 					      {"riscv64", "riscv64"},
 					      {"x86_64", "amd64"}};
-	const struct describe_host host = {.address = "", .runtime = ""};
+	const struct describe_input host = {.address = "", .runtime = ""};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -96,12 +96,12 @@ static void architectures_have_their_docker_names(void **state)
 
 static void reservations_never_make_host_resources_negative(void **state)
 {
-	const struct describe_host host = {.address = "",
-					   .runtime = "",
-					   .trouble = "the disk is full",
-					   .disk_full = true,
-					   .reserve_nano_cpus = UINT64_MAX,
-					   .reserve_memory = UINT64_MAX};
+	const struct describe_input host = {.address = "",
+					    .runtime = "",
+					    .trouble = "the disk is full",
+					    .disk_full = true,
+					    .reserve_nano_cpus = UINT64_MAX,
+					    .reserve_memory = UINT64_MAX};
 	Pb__NodeDescription *description = describe_node(&host);
 	char name[256] = "";
 

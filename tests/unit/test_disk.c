@@ -61,7 +61,7 @@ const char *rt_id(const struct rt_container *c)
 	return (const char *)c;
 }
 
-char *tasks_name(const Pb__TaskAssignment *a)
+char *task_display_name(const Pb__TaskAssignment *a)
 {
 	return sw_strdup(a->service_name);
 }
@@ -141,7 +141,7 @@ static void the_largest_user_of_a_full_disk_is_named(void **state)
 	sw_rand_secret(content, sizeof content); /* random, in case the file system compresses */
 	/* A sparse file uses no space, whatever its apparent size. */
 	assert_int_equal(sw_mkdir_p(sparse_dir, 0700, NULL), 0);
-	assert_int_equal(sw_write_file_fast(sparse_file, "", 0, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(sparse_file, "", 0, 0600, NULL), 0);
 	assert_int_equal(truncate(sparse_file, 100 * MB), 0);
 	fake_disk.size = 320 * MB; /* on a disk this small, the limits are 10 and 20 MB */
 	fake_disk.free = 10 * MB;
@@ -153,7 +153,8 @@ static void the_largest_user_of_a_full_disk_is_named(void **state)
 				 *file = sw_asprintf("%s/file", folder);
 
 		assert_int_equal(sw_mkdir_p(folder, 0700, NULL), 0);
-		assert_int_equal(sw_write_file_fast(file, content, sizeof content, 0600, NULL), 0);
+		assert_int_equal(sw_write_file_nosync(file, content, sizeof content, 0600, NULL),
+				 0);
 		fake_disk.changes = 0;
 		while (changes_with_free_space(&loop, 9 * MB) == 0)
 			continue;

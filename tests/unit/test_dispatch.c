@@ -85,7 +85,7 @@ static void fake_report(void *arg, const Pb__StatusBatch *b,
 	msg_text_put(&b->base, &w->reported_text);
 	w->report_cb = cb;
 	w->report_arg = cb_arg;
-	sw_later_call(&w->reported);
+	sw_later_schedule(&w->reported);
 }
 
 static char **stub_managers(void *arg)
@@ -193,7 +193,7 @@ static void start_dispatcher(struct world *w)
 	const struct dispatch_env env = {.store = w->store,
 					 .loop = &w->loop,
 					 .report = fake_report,
-					 .managers = stub_managers,
+					 .manager_addresses = stub_managers,
 					 .arg = w};
 	struct rpc_table tables[2] = {{dispatch_methods, NULL}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};

@@ -37,7 +37,8 @@ static void a_query_is_read_in_lower_case(void **state)
 
 	(void)state;
 	assert_string_equal(q.name, "web.x");
-	assert_true(q.id == 0x0102 && q.rd && q.edns && q.type == DNS_A && q.class == DNS_IN);
+	assert_true(q.id == 0x0102 && q.recursion_desired && q.has_edns && q.type == DNS_A &&
+		    q.class == DNS_IN);
 	assert_int_equal(q.udp_size, 1024);
 }
 
@@ -82,25 +83,25 @@ static void nothing_is_read_beyond_the_end_of_a_message(void **state)
 				 n == sizeof packet - 1);
 	packet[2] |= 0x80;
 	for (size_t n = 0; n < sizeof packet; n++)
-		assert_int_equal(dns_is_answer(query, QUERY_SIZE, QUESTION_END,
-					       memcpy(pages + page - n, packet, n), n),
+		assert_int_equal(dns_is_answer_to(query, QUERY_SIZE, QUESTION_END,
+						  memcpy(pages + page - n, packet, n), n),
 				 n >= QUESTION_END);
-	assert_false(dns_is_answer(query, QUESTION_END - 1, QUESTION_END, packet, QUESTION_END));
+	assert_false(dns_is_answer_to(query, QUESTION_END - 1, QUESTION_END, packet, QUESTION_END));
 	munmap(pages, 2 * page);
 }
 
 static void messages_and_the_labels_of_records_have_a_maximum_length(void **state)
 {
-	static uint8_t packet[DNS_MAX + 1];
+	static uint8_t packet[DNS_MESSAGE_MAX + 1];
 	struct dns_query q;
 
 	(void)state;
 	memcpy(packet, query, QUESTION_END);
 	packet[QUESTION_END] = 63;
-	assert_true(dns_read_query(packet, DNS_MAX, &q));
-	assert_false(dns_read_query(packet, DNS_MAX + 1, &q));
+	assert_true(dns_read_query(packet, DNS_MESSAGE_MAX, &q));
+	assert_false(dns_read_query(packet, DNS_MESSAGE_MAX + 1, &q));
 	packet[QUESTION_END] = 64;
-	assert_false(dns_read_query(packet, DNS_MAX, &q));
+	assert_false(dns_read_query(packet, DNS_MESSAGE_MAX, &q));
 }
 
 static void an_answer_repeats_the_question(void **state)
@@ -112,7 +113,7 @@ static void an_answer_repeats_the_question(void **state)
 	const struct dns_answer a = {.ttl = 0x10002,
 				     .addresses = &(uint32_t){0x0a000102},
 				     .n_addresses = 1,
-				     .ptr = "x.y"};
+				     .ptr_name = "x.y"};
 	struct dns_query q = parse_query();
 	uint8_t out[DNS_UDP_SIZE];
 
@@ -167,7 +168,7 @@ static void a_record_is_written_only_if_it_is_valid_and_fits(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		const struct dns_answer a = {.addresses = addresses,
 					     .n_addresses = rows[i].n_addresses,
-					     .ptr = rows[i].ptr};
+					     .ptr_name = rows[i].ptr};
 
 		assert_true(dns_write_answer(query, &q, &a, out, rows[i].max) <= rows[i].max);
 		assert_int_equal(out[7], rows[i].n_records);
@@ -204,11 +205,12 @@ static void an_upstream_answer_must_match_its_query(void **state)
 		memcpy(answer, query, QUERY_SIZE);
 		answer[2] |= 0x80;
 		answer[rows[i].offset] = rows[i].value;
-		assert_int_equal(dns_is_answer(query, QUERY_SIZE, QUESTION_END, answer, QUERY_SIZE),
-				 rows[i].matches);
+		assert_int_equal(
+			dns_is_answer_to(query, QUERY_SIZE, QUESTION_END, answer, QUERY_SIZE),
+			rows[i].matches);
 	}
 	dns_write_error(query, DNS_REFUSED, answer);
-	assert_true(dns_is_answer(query, QUERY_SIZE, QUESTION_END, answer, DNS_HEADER_SIZE));
+	assert_true(dns_is_answer_to(query, QUERY_SIZE, QUESTION_END, answer, DNS_HEADER_SIZE));
 }
 
 static void service_names_may_contain_underscores_and_hyphens(void **state)
@@ -250,7 +252,8 @@ static void other_records_are_skipped_but_a_second_opt_is_refused(void **state)
 	struct dns_query q;
 
 	(void)state;
-	assert_true(dns_read_query(with_other_record, sizeof with_other_record - 1, &q) && q.edns);
+	assert_true(dns_read_query(with_other_record, sizeof with_other_record - 1, &q) &&
+		    q.has_edns);
 	assert_int_equal(q.udp_size, DNS_UDP_SIZE); /* smaller sizes are ignored */
 	assert_false(dns_read_query(two_opts, sizeof two_opts - 1, &q));
 }

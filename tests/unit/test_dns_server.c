@@ -62,7 +62,7 @@ static void the_server_outlives_its_sandboxes(void **state)
 	assert_false(closed);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_true(closed);
-	assert_int_equal(closer.pending, 0);
+	assert_int_equal(closer.n_open, 0);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
@@ -138,7 +138,7 @@ static void a_query_waits_for_the_rules_but_not_forever(void **state)
 		uv_run(&loop, UV_RUN_ONCE);
 		assert_int_equal(response_code(fd), -1);
 		if (rules_arrive)
-			view_applied(seen.view, seen.version);
+			view_mark_applied(seen.view, seen.version);
 		for (int i = 0; i < 10 && code < 0; i++) {
 			fake_now_ms += 1000;
 			dns_server_retry_deferred(server);

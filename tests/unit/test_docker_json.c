@@ -167,7 +167,7 @@ static ProtobufCMessage *read_json(const char *type, const json_t *json, json_t 
 				   struct sw_error *err)
 {
 	const Pb__Service *stored = (Pb__Service *)objects[SERVICE];
-	const char *name = sw_after(type, "container:");
+	const char *name = sw_skip_prefix(type, "container:");
 	Pb__ServiceSpec *service = NULL;
 	void *m = NULL;
 	int rc;

@@ -384,7 +384,7 @@ static void a_newer_api_version_is_served_as_the_newest(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		assert_int_equal(routes_find("GET", rows[i].path, false, &match, &err), 0);
-		assert_int_equal(match.version, rows[i].minor);
+		assert_int_equal(match.api_minor, rows[i].minor);
 		free(match.name);
 	}
 	assert_int_equal(routes_find("GET", "/v2x0/info", false, &match, &err), SW_ENOTFOUND);

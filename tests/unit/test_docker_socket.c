@@ -127,7 +127,7 @@ static void expect_source(struct docker_socket *sockets, const char *given, cons
 	sw_automsg Pb__Mount *m = msg_new(&pb__mount__descriptor);
 
 	msg_set_str(&m->source, given);
-	docker_socket_mount(sockets, m);
+	docker_socket_prepare_mount(sockets, m);
 	assert_string_equal(m->source, expected);
 }
 

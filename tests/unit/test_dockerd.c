@@ -107,7 +107,7 @@ static void put_lines(struct transcript *t, const char *mark, char *text,
 		bool found = false;
 
 		for (size_t i = 0; prefixes[i] != NULL; i++)
-			found |= sw_after(line, prefixes[i]) != NULL;
+			found |= sw_skip_prefix(line, prefixes[i]) != NULL;
 		if (found == matching)
 			transcript_put(t, mark, line);
 	}
@@ -135,7 +135,7 @@ static void put_response(struct transcript *t, char *response, const char *field
 	sw_autofree char *body = replace_first(split_at(response, "\n\n"), exec_id, "$ID");
 	sw_autofree char *status = sw_strndup(response + strlen("HTTP/1.1 "), 3);
 	sw_autojson json_t *json = json_loads(body, 0, NULL);
-	sw_autostrv char **fields = unit_words(field_list);
+	sw_autostrv char **fields = unit_split_words(field_list);
 
 	transcript_put(t, "= ", status);
 	put_lines(t, "", response, shown, true);
@@ -186,7 +186,7 @@ static void run_request(struct transcript *t, const char *line)
 {
 	static const char *const lookups[] = {
 		"Info", "List", "ClusterGet", "Containers", "ImageList", "ImageInspect", NULL};
-	const char *read_only_line = sw_after(line, "read-only ");
+	const char *read_only_line = sw_skip_prefix(line, "read-only ");
 	sw_autofree char *method = replace_first(read_only_line ?: line, "$ID", exec_id),
 			 *request = NULL, *response = NULL;
 	char *fields = split_at(method, " | "), *path = split_at(method, " "),
@@ -201,7 +201,7 @@ static void run_request(struct transcript *t, const char *line)
 	request = sw_asprintf("%s %s HTTP/1.0\r\n%sContent-Length: %zu\r\n\r\n", method, path,
 			      sw_buf_str(&headers), content.len);
 	response = send_request(read_only_line != NULL, request, &content);
-	assert_non_null(sw_after(response, "HTTP/1.1 "));
+	assert_non_null(sw_skip_prefix(response, "HTTP/1.1 "));
 	if (sw_ends_with(path, "/exec"))
 		(void)sscanf(response, "%*[^{]{\"Id\":\"%64[0-9a-f]", exec_id);
 	put_lines(t, "> ", fake->canned.requests, lookups, false);
@@ -210,8 +210,8 @@ static void run_request(struct transcript *t, const char *line)
 	 * An exec starts only once, HEAD can't return an error message, and filters add no new
 	 * calls.
 	 */
-	if (read_only_line == NULL && sw_after(response, "HTTP/1.1 2") != NULL &&
-	    sw_after(path, "/exec/") == NULL && !sw_streq(method, "HEAD") &&
+	if (read_only_line == NULL && sw_skip_prefix(response, "HTTP/1.1 2") != NULL &&
+	    sw_skip_prefix(path, "/exec/") == NULL && !sw_streq(method, "HEAD") &&
 	    !sw_streq(body, "tar") && strstr(path, "filters=") == NULL)
 		fail_each_call(t, request, &content);
 	sw_buf_reset(&answers);
@@ -220,12 +220,13 @@ static void run_request(struct transcript *t, const char *line)
 
 static void handle_line(struct transcript *t, const char *line)
 {
-	if (sw_after(line, "object ") != NULL) {
+	if (sw_skip_prefix(line, "object ") != NULL) {
 		sw_buf_addf(&defaults, "%s\n", line);
-	} else if (sw_after(line, "answer ") != NULL || sw_after(line, "refuse ") != NULL) {
+	} else if (sw_skip_prefix(line, "answer ") != NULL ||
+		   sw_skip_prefix(line, "refuse ") != NULL) {
 		sw_buf_addf(&answers, "%s\n", line);
-	} else if (sw_after(line, "header ") != NULL) {
-		sw_buf_addf(&headers, "%s\r\n", sw_after(line, "header "));
+	} else if (sw_skip_prefix(line, "header ") != NULL) {
+		sw_buf_addf(&headers, "%s\r\n", sw_skip_prefix(line, "header "));
 	} else if (sw_streq(line, "keep")) {
 		sw_buf_addf(&answers, "%s", sw_buf_str(&defaults));
 		sw_buf_reset(&defaults);
@@ -345,7 +346,7 @@ static void the_read_only_socket_accepts_half_as_many_connections(void **state)
 		}
 		sw_autofree char *surplus = send_request(i > 0, request, &(struct sw_buf){0});
 
-		assert_non_null(sw_after(surplus, "HTTP/1.1 503"));
+		assert_non_null(sw_skip_prefix(surplus, "HTTP/1.1 503"));
 		assert_int_equal(sw_write_all(last, request, strlen(request)), 0);
 		assert_true(TEMP_FAILURE_RETRY(recv(last, status, sizeof status - 1, MSG_WAITALL)) >
 			    0);
@@ -412,7 +413,7 @@ static void top_omits_the_processes_of_other_cgroups(void **state)
 	assert_response(request, row);
 
 	/* This process now appears to be in another cgroup. */
-	assert_int_equal(sw_write_file_fast(other, "0::/other\n", 10, 0644, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(other, "0::/other\n", 10, 0644, NULL), 0);
 	assert_int_equal(mount(other, own, NULL, MS_BIND, NULL), 0);
 	response = send_request(false, request, &(struct sw_buf){0});
 	assert_int_equal(umount(own), 0);
@@ -439,7 +440,7 @@ static int await_exit_or_calls(unsigned n)
 	unsigned target_calls = fake->calls + n;
 	int status = -1;
 
-	for (unsigned ms = 0; fake->calls < target_calls && !sw_child_ended(dockerd, &status);
+	for (unsigned ms = 0; fake->calls < target_calls && !sw_child_try_wait(dockerd, &status);
 	     ms++) {
 		assert_true(ms < TIMEOUT_S * 1000);
 		usleep(1000);

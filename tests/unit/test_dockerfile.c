@@ -60,7 +60,7 @@ static void run_word_cases(const char *file, bool split)
 	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
 		json_t *env = json_object_get(test_case, "env"),
 		       *expected = json_object_get(test_case, "words"), *item;
-		struct bld_shell shell = {.get = env_get, .ctx = env};
+		struct bld_shell shell = {.get_var = env_get, .ctx = env};
 		const char *input = string_field(test_case, "input");
 		bool ok = sw_streq(string_field(test_case, "expect"), "ok");
 		struct sw_error err = {0};
@@ -70,8 +70,8 @@ static void run_word_cases(const char *file, bool split)
 
 		if (env == NULL)
 			shell.ctx = json_object_get(json, "env");
-		rc = split ? bld_shell_words(&shell, input, &words, &err)
-			   : bld_shell_word(&shell, input, &word, &err);
+		rc = split ? bld_shell_expand_words(&shell, input, &words, &err)
+			   : bld_shell_expand(&shell, input, &word, &err);
 		if ((rc == 0) != ok)
 			fail_msg("%s: %s gave %d %s", file, input, rc, err.msg);
 		if (!ok && string_field(test_case, "error_contains") != NULL)
@@ -114,8 +114,8 @@ static void words_are_expanded_according_to_the_options(void **state)
 		const char *text, *result; /* the word, or the end of the error message */
 		struct bld_shell shell;
 	} rows[] = {
-		{"$u ${u} ${u/a/b} ${u//a/b}", "$u ${u} ${u/a/b} ${u//a/b}", {.skip_unset = true}},
-		{"$z ${z} ${z/a/b}", "aa aa ba", {.skip_unset = true}},
+		{"$u ${u} ${u/a/b} ${u//a/b}", "$u ${u} ${u/a/b} ${u//a/b}", {.keep_unset = true}},
+		{"$z ${z} ${z/a/b}", "aa aa ba", {.keep_unset = true}},
 		{"\"\\a\\$\\\"\"", "\\a\\$\\\"", {.raw_escapes = true}},
 		{"\"`$z\\$z\"", "$z\\aa", {.escape = '`'}},
 		{"${z#a}\\b", "ab", {0}},
@@ -140,9 +140,9 @@ static void words_are_expanded_according_to_the_options(void **state)
 		sw_autofree char *word = NULL;
 		struct sw_error err;
 
-		shell.get = env_get;
+		shell.get_var = env_get;
 		shell.ctx = env;
-		if (bld_shell_word(&shell, rows[i].text, &word, &err) == 0)
+		if (bld_shell_expand(&shell, rows[i].text, &word, &err) == 0)
 			assert_string_equal(word, rows[i].result);
 		else if (!sw_ends_with(err.msg, rows[i].result))
 			fail_msg("%s: %s", rows[i].text, err.msg);
@@ -156,7 +156,7 @@ static void all_white_space_separates_words(void **state)
 	char **words;
 
 	(void)state;
-	assert_int_equal(bld_shell_words(&shell, "a\tb\rc\bd $unset ", &words, NULL), 0);
+	assert_int_equal(bld_shell_expand_words(&shell, "a\tb\rc\bd $unset ", &words, NULL), 0);
 	assert_int_equal(sw_strv_len(words), 3);
 	assert_string_equal(words[2], "c\bd");
 	sw_strv_free(words);
@@ -186,22 +186,22 @@ static void word_nesting_and_size_are_bounded(void **state)
 	(void)state;
 	for (int i = 0; i < 1000; i++)
 		sw_buf_adds(&b, "${a:-");
-	assert_int_equal(bld_shell_word(&shell, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
+	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
 	sw_buf_reset(&b);
-	for (int i = 0; i <= BLD_WORD_DEPTH; i++)
+	for (int i = 0; i <= BLD_WORD_DEPTH_MAX; i++)
 		sw_buf_adds(&b, "${a}");
-	assert_int_equal(bld_shell_word(&shell, sw_buf_str(&b), &ret, &err), 0);
+	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &ret, &err), 0);
 	free(take_ptr(&ret));
 	sw_buf_reset(&b);
 	sw_autofree char *big = sw_alloc(100001);
 	memset(big, 'x', 100000);
 	for (int i = 0; i < 100; i++)
 		sw_buf_adds(&b, "$a");
-	shell.get = constant_value;
+	shell.get_var = constant_value;
 	shell.ctx = big;
-	assert_int_equal(bld_shell_word(&shell, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
+	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
 	/* A pathological pattern also terminates, whether it matches or not. */
-	(void)!bld_shell_word(&shell, "${a//*a*b*c*d*e*f*g*h*i*j*k/y}", &ret, &err);
+	(void)!bld_shell_expand(&shell, "${a//*a*b*c*d*e*f*g*h*i*j*k/y}", &ret, &err);
 	sw_buf_fini(&b);
 }
 
@@ -253,7 +253,7 @@ static char *dump_file(const struct bld_file *f)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 
-	for (size_t i = 0; i < f->n; i++) {
+	for (size_t i = 0; i < f->n_nodes; i++) {
 		if (i > 0)
 			sw_buf_addc(&b, '\n');
 		dump_node(&b, &f->nodes[i]);
@@ -368,7 +368,7 @@ static void put_copy(json_t *object, const struct bld_instr *instr)
 		   sw_is_empty(instr->flag[BLD_F_FROM]) ? NULL : instr->flag[BLD_F_FROM]);
 	put_string(object, "chown", instr->flag[BLD_F_CHOWN]);
 	put_string(object, "chmod", instr->flag[BLD_F_CHMOD]);
-	if (bld_instr_has_flag(instr, BLD_F_LINK))
+	if (bld_instr_flag_is_true(instr, BLD_F_LINK))
 		json_object_set_new(object, "link", json_true());
 	json_object_set_new(object, "sources",
 			    json_array_size(sources) > 0 ? json_incref(sources) : json_null());
@@ -411,7 +411,8 @@ static void put_health(json_t *object, const struct bld_instr *instr)
 		test = json_pack("[s]", "NONE");
 	} else {
 		test = json_array();
-		json_array_append_new(test, json_string(instr->node->json ? "CMD" : "CMD-SHELL"));
+		json_array_append_new(test,
+				      json_string(instr->node->is_json ? "CMD" : "CMD-SHELL"));
 		json_t *rest = string_array(args, 1, sw_strv_len(args));
 		json_array_extend(test, rest);
 		json_decref(rest);
@@ -463,7 +464,7 @@ static json_t *command_json(const struct bld_instr *instr)
 	case BLD_ENTRYPOINT:
 	case BLD_RUN:
 		json_object_set_new(object, "cmd", string_array(args, 0, n));
-		json_object_set_new(object, "shell_form", json_boolean(!instr->node->json));
+		json_object_set_new(object, "shell_form", json_boolean(!instr->node->is_json));
 		if (instr->kind == BLD_RUN)
 			put_run(object, instr);
 		break;
@@ -493,7 +494,7 @@ static json_t *command_json(const struct bld_instr *instr)
 		put_health(object, instr);
 		break;
 	case BLD_ONBUILD:
-		trigger = bld_instr_trigger(instr);
+		trigger = bld_instr_trigger_text(instr);
 		put_string(object, "expression", trigger);
 		break;
 	default:
@@ -519,7 +520,7 @@ static void strip_heredoc_tabs(const struct bld_instr *instr, json_t *command)
 		struct sw_buf b = SW_BUF_INIT(1 << 20);
 		const char *data = json_string_value(json_object_get(f, "data"));
 
-		if (k >= instr->node->n_heredocs || !instr->node->heredocs[k].chomp)
+		if (k >= instr->node->n_heredocs || !instr->node->heredocs[k].strip_tabs)
 			continue;
 		for (const char *s = data; *s != 0; s++)
 			if (*s != '\t' || (s != data && s[-1] != '\n' && s[-1] != '\t'))
@@ -544,8 +545,8 @@ static void drop_nulls(json_t *json)
 
 static void compare_stages(const char *name, const struct bld_program *p, json_t *expected)
 {
-	assert_int_equal(p->n, json_array_size(expected));
-	for (size_t s = 0; s < p->n; s++) {
+	assert_int_equal(p->n_stages, json_array_size(expected));
+	for (size_t s = 0; s < p->n_stages; s++) {
 		json_t *expected_stage = json_array_get(expected, s),
 		       *cmds = json_object_get(expected_stage, "commands");
 		const struct bld_stage *stage = &p->stages[s];
@@ -559,14 +560,14 @@ static void compare_stages(const char *name, const struct bld_program *p, json_t
 				    string_field(expected_stage, "platform") != NULL
 					    ? string_field(expected_stage, "platform")
 					    : "");
-		assert_int_equal(stage->n, json_array_size(cmds));
-		for (size_t k = 0; k < stage->n; k++) {
-			json_t *actual = command_json(&stage->instr[k]),
+		assert_int_equal(stage->n_instrs, json_array_size(cmds));
+		for (size_t k = 0; k < stage->n_instrs; k++) {
+			json_t *actual = command_json(&stage->instrs[k]),
 			       *command = json_array_get(cmds, k);
 
 			drop_nulls(actual);
 			drop_nulls(command);
-			strip_heredoc_tabs(&stage->instr[k], command);
+			strip_heredoc_tabs(&stage->instrs[k], command);
 			if (!json_equal(actual, command))
 				fail_msg("%s: %s\n--- expected %s", name,
 					 json_dumps(actual, JSON_SORT_KEYS),
@@ -620,7 +621,7 @@ static void run_case(const json_t *test_case)
 		if (expected_dump != NULL && !sw_streq(actual, expected_dump))
 			fail_msg("%s:\n%s\n--- wanted\n%s", string_field(test_case, "name"), actual,
 				 expected_dump);
-		assert_int_equal(p.n_meta > 0 ? 1 : 0,
+		assert_int_equal(p.n_global_args > 0 ? 1 : 0,
 				 json_array_size(json_object_get(test_case, "meta_args")) > 0 ? 1
 											      : 0);
 		compare_stages(string_field(test_case, "name"), &p,
@@ -707,7 +708,7 @@ static void unusual_files_are_parsed_or_refused(void **state)
 
 		if (bld_file_parse(rows[i][0], strlen(rows[i][0]), &f, NULL, &err) == 0 &&
 		    bld_program_make(&f, &p, NULL, &err) == 0)
-			dump_node(&result, &f.nodes[f.n - 1]);
+			dump_node(&result, &f.nodes[f.n_nodes - 1]);
 		else
 			sw_buf_adds(&result, err.msg);
 		assert_string_equal(sw_buf_str(&result), rows[i][1]);
@@ -791,8 +792,8 @@ static void instructions_have_the_right_line_numbers(void **state)
 		struct sw_error err;
 
 		assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
-		assert_int_equal(f.n, json_array_size(lines));
-		for (size_t k = 0; k < f.n; k++) {
+		assert_int_equal(f.n_nodes, json_array_size(lines));
+		for (size_t k = 0; k < f.n_nodes; k++) {
 			json_t *range = json_array_get(lines, k);
 
 			assert_int_equal(f.nodes[k].pos.line,
@@ -864,7 +865,7 @@ static void heredocs_keep_their_text(void **state)
 
 	(void)state;
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
-	assert_int_equal(f.n, 3);
+	assert_int_equal(f.n_nodes, 3);
 	assert_int_equal(f.nodes[1].n_heredocs, 1);
 	assert_string_equal(f.nodes[1].heredocs[0].text, "x $y\n");
 	assert_false(f.nodes[1].heredocs[0].expand);

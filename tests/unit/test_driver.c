@@ -111,7 +111,7 @@ static void processes_in_other_pid_namespaces_are_not_killed(void **state)
 	pid_t pid;
 
 	(void)state;
-	assert_int_equal(sw_write_file_fast(procs, "0\n", 2, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(procs, "0\n", 2, 0600, NULL), 0);
 	pid = fork();
 	if (pid == 0)
 		_exit(setsid() < 0 || rt_cgroup_kill(dir));
@@ -119,7 +119,7 @@ static void processes_in_other_pid_namespaces_are_not_killed(void **state)
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 	assert_int_equal(status, 0);
 	assert_false(rt_cgroup_kill(dir));
-	assert_null(rt_cgroup(0, "memory"));
+	assert_null(rt_cgroup_path(0, "memory"));
 }
 
 static void a_runtime_reports_its_status_or_is_killed_at_the_deadline(void **state)
@@ -131,10 +131,10 @@ static void a_runtime_reports_its_status_or_is_killed_at_the_deadline(void **sta
 	int code;
 
 	(void)state;
-	assert_int_equal(rt_run(fail_argv, 100000, out, sizeof out, &code, &err), 0);
+	assert_int_equal(rt_run_program(fail_argv, 100000, out, sizeof out, &code, &err), 0);
 	assert_int_equal(code, 3);
 	assert_string_equal(out, "outerr");
-	assert_int_equal(rt_run(hang_argv, 1, out, sizeof out, &code, &err), 0);
+	assert_int_equal(rt_run_program(hang_argv, 1, out, sizeof out, &code, &err), 0);
 	assert_int_equal(code, -1);
 }
 
@@ -146,7 +146,7 @@ static void the_output_of_a_runtime_is_read_to_its_end(void **state)
 	int code;
 
 	(void)state;
-	assert_int_equal(rt_run(argv, 100000, out, 2 * SIZE, &code, NULL), 0);
+	assert_int_equal(rt_run_program(argv, 100000, out, 2 * SIZE, &code, NULL), 0);
 	assert_int_equal(code, 0);
 	assert_int_equal(strlen(out), SIZE);
 }

@@ -82,12 +82,12 @@ static void a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced(void **s
 	expect_synced(keyfile_write("d/key", "abc", 3, 0600, &err), "key.tmp 600, d 755");
 	sw_autoclose int fd = open("d/key", O_RDONLY);
 
-	expect_synced(sw_write_file_fast("disk-key", "secret", 6, 0600, &err), "");
-	expect_synced(keyfile_protect("d/key", 0640, &err),
+	expect_synced(sw_write_file_nosync("disk-key", "secret", 6, 0600, &err), "");
+	expect_synced(keyfile_encrypt("d/key", 0640, &err),
 		      "key.tmp 640, d 755, key (deleted) 600");
 	assert_int_equal(read(fd, old, 3), 3);
 	assert_memory_equal(old, "\0\0", 3);
-	expect_synced(keyfile_release("d/key", 0600, &err), "key.tmp 600, d 755");
+	expect_synced(keyfile_disable_encryption("d/key", 0600, &err), "key.tmp 600, d 755");
 }
 
 static void every_change_of_the_raft_id_is_synced(void **state)

@@ -25,7 +25,7 @@
 static json_t *profile_with(const char *cap)
 {
 	json_t *caps = cap != NULL ? json_pack("[ss]", "CAP_KILL", cap) : json_array();
-	json_t *profile = rt_seccomp(caps);
+	json_t *profile = rt_seccomp_profile(caps);
 
 	json_decref(caps);
 	return profile;

@@ -17,7 +17,7 @@
 
 enum { TEXT_MAX = 1 << 16 };
 
-static const struct firewall_path our_path = {.up = "abcup", .chain = "swarm-abc"};
+static const struct firewall_path our_path = {.gate_interface = "abcup", .chain_name = "swarm-abc"};
 
 /* Returns the changes that are needed, given this `iptables -S` output. */
 static char *changes_for(const char *listing, const struct firewall_path *path)
@@ -208,7 +208,7 @@ static void each_table_with_a_forward_chain_is_listed_once(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(chains); i++)
-		firewall_chain(firewall, chains[i].family, chains[i].table, chains[i].name)
+		firewall_ensure_chain(firewall, chains[i].family, chains[i].table, chains[i].name)
 			->on_forward_hook = chains[i].forwards;
 	for (size_t cursor = 0; firewall_next_table(firewall, &cursor, &table);)
 		sw_buf_addf(&text, "%s %s;", table.family, table.name);
@@ -226,15 +226,16 @@ static void tables_do_not_affect_each_other(void **state)
 		struct firewall *firewall = firewall_new();
 		struct chain *other;
 
-		firewall_chain(firewall, "ip", "t", "swarm-abc");
-		firewall_chain(firewall, "ip", "t", "c")->on_forward_hook = true;
-		other = firewall_chain(firewall, others[i][0], others[i][1], "c");
+		firewall_ensure_chain(firewall, "ip", "t", "swarm-abc");
+		firewall_ensure_chain(firewall, "ip", "t", "c")->on_forward_hook = true;
+		other = firewall_ensure_chain(firewall, others[i][0], others[i][1], "c");
 		other->on_forward_hook = other->drops_by_policy = true;
 		firewall_nft_text(firewall, &our_path, &text);
 		assert_non_null(strstr(sw_buf_str(&text), "delete chain ip t swarm-abc\n"));
 		/* A packet that one table accepts can still be dropped by another. */
-		*firewall_add_rule(other) = (struct rule){.verdict = ACCEPTS, .in = "abcup"};
-		firewall_chain(firewall, "ip", "t", "c")->drops_by_policy = true;
+		*firewall_add_rule(other) =
+			(struct rule){.verdict = ACCEPTS, .in_interface = "abcup"};
+		firewall_ensure_chain(firewall, "ip", "t", "c")->drops_by_policy = true;
 		sw_buf_reset(&text);
 		firewall_nft_text(firewall, &our_path, &text);
 		assert_non_null(
@@ -306,10 +307,10 @@ static void expect_only_rule(const struct firewall *firewall, const struct expec
 {
 	const struct rule *rule;
 
-	assert_int_equal(firewall->n, 1);
-	assert_int_equal(firewall->chains[0].n, 1);
+	assert_int_equal(firewall->n_chains, 1);
+	assert_int_equal(firewall->chains[0].n_rules, 1);
 	rule = firewall->chains[0].rules;
-	if (!sw_streq(rule->in, want->in) || !sw_streq(rule->out, want->out) ||
+	if (!sw_streq(rule->in_interface, want->in) || !sw_streq(rule->out_interface, want->out) ||
 	    rule->has_other_matches != want->has_other_matches || rule->verdict != want->verdict)
 		fail_msg("misread %s", want->text);
 }

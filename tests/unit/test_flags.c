@@ -44,7 +44,7 @@ static int apply_flags(const char *command, const char *flags, const char *arg,
 /* Returns the spec after both commands, or the error. The caller frees the result. */
 static char *spec_after(const char *create, const char *update)
 {
-	Pb__ServiceSpec *spec = service_flags_spec();
+	Pb__ServiceSpec *spec = service_flags_new_spec();
 	struct sw_error err = {0};
 	int rc = apply_flags("service create", create, "image", spec, &err);
 	json_t *json;

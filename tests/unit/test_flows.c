@@ -67,8 +67,8 @@ static unsigned sum_of_ports(void)
 
 static void only_matching_connections_are_ended(void **state)
 {
-	const struct lb_flow by_port = {.vip = VIP, .port = 53},
-			     by_backend = {.backend = OTHER, .all = true};
+	const struct flow_filter by_port = {.vip = VIP, .port = 53},
+				 by_backend = {.backend = OTHER, .all_protocols = true};
 	struct sw_error err;
 
 	(void)state;
@@ -88,7 +88,7 @@ static void only_matching_connections_are_ended(void **state)
  */
 static bool reconnect(const void *arg, const struct udp_flow *flow)
 {
-	const struct lb_flow old = {.backend = BACKEND};
+	const struct flow_filter old = {.backend = BACKEND};
 	struct sw_error err;
 
 	(void)arg;
@@ -125,10 +125,11 @@ static void add_direct_flow(uint8_t protocol, const char *from, const char *to, 
 
 static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
 {
-	const struct plan_host host = {.address = 0xac120001, .prefix = 16};
+	const struct plan_host host = {.gateway = 0xac120001, .prefix = 16};
 	const struct gate_port entries[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
 					    {.protocol = PB__PROTOCOL__UDP, .published = 10}};
-	const struct nat_mappings mappings = {.host = &host, .entries = entries, .n_entries = 2};
+	const struct nat_mappings mappings = {
+		.host = &host, .ingress_ports = entries, .n_ingress = 2};
 	struct sw_error err;
 
 	(void)state;
@@ -140,7 +141,7 @@ static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
 	add_direct_flow(IPPROTO_UDP, "fd77::1", "fd77::7", 1);
 	add_direct_flow(IPPROTO_UDP, "10.9.0.1", "10.9.0.8", 10);
 	add_direct_flow(IPPROTO_TCP, "10.9.0.1", "10.9.0.7", 10);
-	assert_int_equal(nat_end_flows(&mappings, &err), 0);
+	assert_int_equal(nat_end_stale_flows(&mappings, &err), 0);
 	assert_int_equal(sum_of_ports(), 1020);
 }
 

@@ -31,16 +31,17 @@ static struct world *setup_follower(void **state, const char *ou)
 {
 	struct world *w = *state;
 	const struct rpc_table tables[] = {{follower_methods, w}, {0}};
-	const struct rpc_server_options o = {.tables = tables, .arg = w, .leader = find_leader};
+	const struct rpc_server_options o = {
+		.tables = tables, .arg = w, .leader_channel = find_leader};
 	struct rpc_channel_options to_leader = {0};
 	struct rpc_tls *tls;
 
 	for (int i = 0; i < NR; i++) {
 		follower_methods[i] = methods[i];
-		follower_methods[i].lead =
+		follower_methods[i].routing =
 			i >= LEADER_CALL && i < FORWARDED ? RPC_LEADER : RPC_ANY_MANAGER;
 	}
-	follower_methods[LEADER_IDEMPOTENT].lead = RPC_LEADER_RETRY;
+	follower_methods[LEADER_IDEMPOTENT].routing = RPC_LEADER_RETRY;
 	follower_methods[FORWARDED].handle = forward_call;
 	follower_methods[FORWARDED_WHOLE].handle = forward_call;
 	start_server(w);
@@ -448,7 +449,7 @@ static void only_a_known_manager_may_act_for_others(void **state)
 
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->held != NULL);
-	newest_conn(w->server)->peer.unknown = true;
+	newest_conn(w->server)->peer.unconfirmed = true;
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->role, RPC_ROLE_MANAGER);
 	admission_recheck(w->server);
@@ -566,9 +567,9 @@ static void a_follower_refuses_oversized_and_excess_requests(void **state)
 
 	assert_true(send_request(s, 1) && send_request(s, 2));
 	expect_end(w, 1, SW_EINVAL, "a second one");
-	follower_methods[LEADER_CALL].max_in = 7;
+	follower_methods[LEADER_CALL].max_request = 7;
 	expect_call(w, LEADER_CALL, 0, "");
-	follower_methods[LEADER_CALL].max_in = 6;
+	follower_methods[LEADER_CALL].max_request = 6;
 	expect_call(w, LEADER_CALL, SW_ETOOBIG, "at most 6");
 }
 
@@ -577,7 +578,7 @@ static void anonymous_callers_share_the_quota_of_their_address(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_channel *earlier[5];
 
-	follower_methods[OPEN].lead = RPC_LEADER;
+	follower_methods[OPEN].routing = RPC_LEADER;
 	w->no_leader = true;
 	for (size_t i = 0; i < SW_COUNT(earlier); i++) {
 		earlier[i] = w->channel;
@@ -600,9 +601,9 @@ static void a_slow_caller_throttles_the_leader(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *s = start_call(w, &methods[FLOODS]);
 
-	follower_methods[FLOODS].lead = RPC_LEADER;
+	follower_methods[FLOODS].routing = RPC_LEADER;
 	rpc_stream_pause(s, true);
-	UNTIL(s->in.len == RPC_STREAM_WINDOW && only_stream(w->second)->full);
+	UNTIL(s->in.len == RPC_STREAM_WINDOW && only_stream(w->second)->queue_full);
 	for (int i = 0; i < 10; i++)
 		advance(w, 0);
 	assert_true(w->sent < FLOOD);

@@ -167,7 +167,7 @@ static void removal_does_not_enter_a_tmpfs(void **state)
 		skip();
 	assert_int_equal(mkdir(mount_point, 0700) ?: mount("tmpfs", mount_point, "tmpfs", 0, NULL),
 			 0);
-	assert_int_equal(sw_write_file_fast(file, "", 0, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(file, "", 0, 0600, NULL), 0);
 	assert_int_not_equal(sw_remove_tree(top, NULL), 0);
 	assert_true(sw_path_exists(file));
 	assert_int_equal(umount(mount_point), 0);
@@ -225,7 +225,7 @@ static void a_failed_sync_fails_the_write(void **state)
 	assert_int_equal(sw_rename("a", "d/a", NULL), SW_EIO);
 	assert_int_equal(last_synced, stat_of("d").st_ino);
 	sync_fails_at = "";
-	assert_int_equal(sw_write_file_fast("a", "", 0, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync("a", "", 0, 0600, NULL), 0);
 	assert_string_equal(synced, "ffdd");
 }
 
@@ -282,7 +282,7 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 
 	(void)state;
 	assert_int_equal(mkdir("d", 0700) ?: mkfifo("fifo", 0600), 0);
-	assert_int_equal(sw_write_file_fast("d/f", "text", 4, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync("d/f", "text", 4, 0600, NULL), 0);
 	assert_int_equal(symlink("/d/f", "to-file") ?: symlink("d", "to-folder"), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text = NULL;
@@ -310,7 +310,7 @@ static void a_file_whose_mode_cannot_be_set_is_not_written(void **state)
 
 	(void)state;
 	fchmod_fails = true;
-	rc = sw_write_file_fast("a", "", 0, 0600, NULL);
+	rc = sw_write_file_nosync("a", "", 0, 0600, NULL);
 	fchmod_fails = false;
 	assert_int_equal(rc, SW_EDENIED);
 	assert_false(sw_path_exists("a") || sw_path_exists("a.tmp"));
@@ -361,7 +361,7 @@ static void removal_does_not_enter_a_mount_that_appears_meanwhile(void **state)
 	assert_int_not_equal(sw_remove_tree("tree", &err), 0);
 	assert_int_equal(umount("tree/raced") ?: rmdir("tree/raced/d"), 0);
 	assert_true(sw_path_exists("data/d"));
-	assert_int_equal(err.sys, EBUSY);
+	assert_int_equal(err.sys_errno, EBUSY);
 }
 
 static void removal_reports_errors_except_for_entries_that_vanish(void **state)
@@ -382,7 +382,7 @@ static void removal_reports_errors_except_for_entries_that_vanish(void **state)
 	assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
 	unlink_fault = (struct unlink_fault){3, ENOTEMPTY}; /* a file was added concurrently */
 	assert_int_equal(sw_remove_tree("tree", &err), SW_EIO);
-	assert_int_equal(err.sys, ENOTEMPTY);
+	assert_int_equal(err.sys_errno, ENOTEMPTY);
 }
 
 static void removal_reports_a_lack_of_descriptors(void **state)

@@ -316,7 +316,7 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 		old_row.down = true;
 		feed_peer(&g.seen, &old_row);
 		gate_apply_next(&g, &text);
-		assert_int_equal(gate_number(g.gate), SELF);
+		assert_int_equal(gate_node_number(g.gate), SELF);
 		gate_peers(g.gate, &peers);
 		assert_int_equal(peers, 0);
 		gate_end(&g, &text);
@@ -357,7 +357,7 @@ static void rules_of_an_earlier_run_are_recognized(void **state)
  */
 static void ending_connections_is_retried_until_it_succeeds(void **state)
 {
-	struct lb_flow *flows = NULL;
+	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 	struct gate_world g;
 	struct sw_buf text;
@@ -368,15 +368,15 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	gate_apply_next(&g, &text);
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	gate_flows(g.gate, g.shown, &flows, &n, &cap);
+	gate_stale_flows(g.gate, g.shown, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_int_equal(flows[0].backend, GATEWAY + 1);
 	n = 0; /* that command failed */
-	gate_flows(g.gate, 0, &flows, &n, &cap);
+	gate_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 1);
-	gate_forget(g.gate, gate_state(g.gate));
+	gate_trim_history(g.gate, gate_state(g.gate));
 	n = 0;
-	gate_flows(g.gate, 0, &flows, &n, &cap);
+	gate_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 0);
 	free(flows);
 	gate_end(&g, &text);
@@ -386,16 +386,16 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 static void expect_flows(struct gate_world *g, const char *expected)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
-	struct lb_flow *flows = NULL;
+	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 
 	gate_refresh(g->gate, g->seen.view, SELF, 0);
-	gate_flows(g->gate, g->shown, &flows, &n, &cap);
+	gate_stale_flows(g->gate, g->shown, &flows, &n, &cap);
 	for (size_t i = 0; i < n; i++) {
 		assert_int_equal(flows[i].mask, flows[i].mark != 0 ? UINT32_MAX : 0);
 		sw_buf_addf(&text, "%u/%x/%u/%s ",
 			    flows[i].backend != 0 ? flows[i].backend - GATEWAY : 0, flows[i].mark,
-			    flows[i].port, flows[i].all ? "all" : "udp");
+			    flows[i].port, flows[i].all_protocols ? "all" : "udp");
 	}
 	free(flows);
 	assert_string_equal(sw_buf_str(&text), expected);
@@ -469,11 +469,11 @@ static void history_is_kept_until_its_state_is_applied(void **state)
 	gate_begin(&g, &text);
 	feed_service_removal(&g.seen, WEB);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	gate_forget(g.gate, g.shown);
+	gate_trim_history(g.gate, g.shown);
 	expect_flows(&g, "1/0/0/all 2/0/0/all ");
 	gate_text_takeover(g.gate, &takeover);
 	assert_true(contains(&takeover, "delete chain inet gate l_tcp_8080"));
-	gate_forget(g.gate, g.shown);
+	gate_trim_history(g.gate, g.shown);
 	sw_buf_reset(&takeover);
 	gate_text_takeover(g.gate, &takeover);
 	assert_false(contains(&takeover, "8080"));
@@ -508,7 +508,7 @@ static void only_ports_and_nodes_change_the_layout(void **state)
 	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
 	gate_apply_next(&g, &text);
 	before = gate_state(g.gate);
-	assert_int_equal(gate_layout(g.gate), before);
+	assert_int_equal(gate_layout_state(g.gate), before);
 	put_task(&g.seen, WEB, 1, 0, false);
 	gate_apply_next(&g, &text);
 	assert_int_equal(gate_state(g.gate), before);
@@ -516,11 +516,11 @@ static void only_ports_and_nodes_change_the_layout(void **state)
 	put_service(&g.seen, OTHER, 0, 0); /* unchanged */
 	gate_apply_next(&g, &text);
 	assert_int_equal(gate_state(g.gate), before + 1);
-	assert_int_equal(gate_layout(g.gate), before);
+	assert_int_equal(gate_layout_state(g.gate), before);
 	assert_false(contains(&text, "nodes"));
 	feed_node_removal(&g.seen, SELF + 1);
 	gate_apply_next(&g, &text);
-	assert_int_equal(gate_layout(g.gate), before + 2);
+	assert_int_equal(gate_layout_state(g.gate), before + 2);
 	gate_end(&g, &text);
 }
 
@@ -586,7 +586,7 @@ static void a_snapshot_replaces_all_services(void **state)
 	put_node(&g.seen, SELF, UNDERLAY);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
-	assert_false(g.seen.view->touched_all);
+	assert_false(g.seen.view->all_changed);
 	gate_end(&g, &text);
 }
 
@@ -623,7 +623,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 	assert_int_equal(ports[0].published, PUBLISHED - 1);
 	assert_int_equal(ports[1].protocol, PB__PROTOCOL__TCP);
 	assert_int_equal(ports[2].protocol, PB__PROTOCOL__UDP);
-	assert_false(gate_is_open(g.gate, OTHER + 2));
+	assert_false(gate_service_is_open(g.gate, OTHER + 2));
 	free(ports);
 	gate_end(&g, &text);
 }
@@ -631,7 +631,7 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 /** Even if commands fail forever, the gate's list of connections to end does not keep growing. */
 static void stale_connections_are_recorded_once(void **state)
 {
-	struct lb_flow *flows = NULL;
+	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 	struct gate_world g;
 	struct sw_buf text;
@@ -646,7 +646,7 @@ static void stale_connections_are_recorded_once(void **state)
 		gate_refresh(g.gate, g.seen.view, SELF, 0);
 		assert_true(gate_state(g.gate) > before);
 	}
-	gate_flows(g.gate, g.shown, &flows, &n, &cap);
+	gate_stale_flows(g.gate, g.shown, &flows, &n, &cap);
 	assert_in_range(n, 1, 8);
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < i; k++)
@@ -682,16 +682,16 @@ static void a_port_is_held_while_a_task_can_answer(void **state)
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
-	layout = gate_layout(g.gate);
+	layout = gate_layout_state(g.gate);
 	put_task(&g.seen, WEB, 1, 0, false);
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 1);
-	assert_true(gate_is_open(g.gate, WEB));
-	assert_true(gate_layout(g.gate) > layout); /* the layout is stored for the next run */
+	assert_true(gate_service_is_open(g.gate, WEB));
+	assert_true(gate_layout_state(g.gate) > layout); /* the layout is stored for the next run */
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
-	assert_false(gate_is_open(g.gate, WEB));
+	assert_false(gate_service_is_open(g.gate, WEB));
 	gate_end(&g, &text);
 }
 

@@ -68,7 +68,7 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	put_node(&g.seen, SELF + 50, UNDERLAY);
 	gate_apply_next(&g, &text);
 	gate_text_takeover(g.gate, &takeover);
-	assert_int_not_equal(nat_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
+	assert_int_not_equal(nftables_run(w.nft, sw_buf_str(&takeover), NULL, &err), 0);
 	after = rules_dump(&w);
 	assert_string_equal(before, after);
 	rules_load(&w, &text); /* creates the rules from scratch */
@@ -216,7 +216,7 @@ static void load_next(struct fixture *f, struct rules_world *w)
 
 	gate_write_next(&f->g, 0, &text);
 	rules_load(w, &text);
-	f->loaded_number = gate_number(f->g.gate);
+	f->loaded_number = gate_node_number(f->g.gate);
 	sw_buf_fini(&text);
 }
 
@@ -226,7 +226,7 @@ static void take_over(struct fixture *f, struct rules_world *w)
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
 	gate_refresh(f->g.gate, f->g.seen.view, SELF, 0);
-	if (gate_number(f->g.gate) == f->loaded_number) {
+	if (gate_node_number(f->g.gate) == f->loaded_number) {
 		gate_text_takeover(f->g.gate, &text);
 		rules_load(w, &text);
 		f->g.shown = gate_state(f->g.gate);

@@ -44,7 +44,7 @@ static int parse_resources(const char *list, Pb__Resources *r)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < sw_strv_len(parts); i++)
-		rc = generic_add(r, parts[i], NULL);
+		rc = generic_parse_and_add(r, parts[i], NULL);
 	sw_strv_free(parts);
 	return rc;
 }
@@ -101,13 +101,13 @@ static Pb__Resources *resources_from_json(const json_t *object)
 			sw_autofree char *text =
 				sw_asprintf("%s=%s", kind, json_string_value(name));
 
-			assert_int_equal(generic_add(r, text, NULL), 0);
+			assert_int_equal(generic_parse_and_add(r, text, NULL), 0);
 		}
 		if (json_is_integer(value)) {
 			sw_autofree char *text =
 				sw_asprintf("%s=%lld", kind, (long long)json_integer_value(value));
 
-			assert_int_equal(generic_add(r, text, NULL), 0);
+			assert_int_equal(generic_parse_and_add(r, text, NULL), 0);
 		}
 	}
 	return r;
@@ -181,15 +181,15 @@ static void amounts_and_the_number_of_resources_are_limited(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(generic_add(node, "fpga=2x", NULL), SW_EINVAL);
-	assert_int_equal(generic_add(node, "fpga=9223372036854775808", NULL), SW_EINVAL);
-	assert_int_equal(generic_add(node, "fpga=9223372036854775807", NULL), 0);
+	assert_int_equal(generic_parse_and_add(node, "fpga=2x", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node, "fpga=9223372036854775808", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node, "fpga=9223372036854775807", NULL), 0);
 	for (int i = 1; i < 1000; i++) {
 		sw_autofree char *text = sw_asprintf("gpu=id%d", i);
 
-		assert_int_equal(generic_add(node, text, NULL), 0);
+		assert_int_equal(generic_parse_and_add(node, text, NULL), 0);
 	}
-	assert_int_equal(generic_add(node, "gpu=extra", &err), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node, "gpu=extra", &err), SW_EINVAL);
 	assert_string_equal(err.msg, "more than 1000 generic resources");
 }
 
@@ -200,7 +200,7 @@ static void named_resources_are_reused_when_free(void **state)
 
 	(void)state;
 	assert_int_equal(parse_resources("gpu=one,gpu=two,gpu=three", node), 0);
-	assert_int_equal(generic_add(want, "gpu=2", NULL), 0);
+	assert_int_equal(generic_parse_and_add(want, "gpu=2", NULL), 0);
 	generic_claim(NULL, want, NULL, 0, &a->generic, &a->n_generic);
 	generic_claim(node, NULL, NULL, 0, &a->generic, &a->n_generic);
 	assert_int_equal(a->n_generic, 0);
@@ -212,10 +212,10 @@ static void named_resources_are_reused_when_free(void **state)
 	assert_string_equal(b->generic[0]->value, "three");
 	generic_claim(node, want, b->generic, b->n_generic, &c->generic, &c->n_generic);
 	assert_string_equal(c->generic[1]->value, "two");
-	assert_int_equal(generic_add(node, "gpu=one", NULL), SW_EINVAL);
-	assert_int_equal(generic_add(node, "gpu=4", NULL), SW_EINVAL);
-	assert_int_equal(generic_add(node, "=4", NULL), SW_EINVAL);
-	assert_int_equal(generic_add(node, "gpu", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node, "gpu=one", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node, "gpu=4", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node, "=4", NULL), SW_EINVAL);
+	assert_int_equal(generic_parse_and_add(node, "gpu", NULL), SW_EINVAL);
 	msg_free(&node->base);
 	msg_free(&want->base);
 	msg_free(&a->base);

@@ -13,7 +13,7 @@
 static void expect_missing_grant(Pb__ContainerSpec *c, const char *missing, const char *granted)
 {
 	char *list[] = {(char *)granted};
-	const char *got = grant_missing(c, list, granted != NULL ? 1 : 0);
+	const char *got = grant_find_missing(c, list, granted != NULL ? 1 : 0);
 
 	if (missing == NULL)
 		assert_null(got);
@@ -73,9 +73,9 @@ static void grant_syntax_is_validated(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(valid); i++)
-		assert_int_equal(0, grant_check(valid[i], &err));
+		assert_int_equal(0, grant_check_name(valid[i], &err));
 	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(SW_EINVAL, grant_check(invalid[i], &err));
+		assert_int_equal(SW_EINVAL, grant_check_name(invalid[i], &err));
 }
 
 int main(void)

@@ -25,10 +25,10 @@ static void the_first_success_makes_a_task_healthy_and_slows_the_probes(void **s
 	struct health h = health_begin(&check, 1000, 1000);
 
 	(void)state;
-	assert_int_equal(h.next_ms, 6000);
+	assert_int_equal(h.next_probe_ms, 6000);
 	assert_true(health_record_probe(&h, &check, true, 6000, 6100));
 	assert_int_equal(h.state, HEALTH_HEALTHY);
-	assert_int_equal(h.next_ms, 36100);
+	assert_int_equal(h.next_probe_ms, 36100);
 }
 
 static void early_failures_do_not_count(void **state)
@@ -39,7 +39,7 @@ static void early_failures_do_not_count(void **state)
 	for (uint64_t t = 6000; t < 31000; t += 5000) {
 		assert_false(health_record_probe(&h, &check, false, t, t));
 		assert_int_equal(h.state, HEALTH_STARTING);
-		assert_int_equal(h.next_ms, t + 5000);
+		assert_int_equal(h.next_probe_ms, t + 5000);
 	}
 }
 
@@ -53,10 +53,10 @@ static uint64_t time_until_unhealthy(const struct rt_health *config, uint64_t st
 	uint64_t now = start;
 
 	while (h.state != HEALTH_UNHEALTHY) {
-		now = h.next_ms;
+		now = h.next_probe_ms;
 		health_record_probe(&h, config, false, now, now);
 	}
-	assert_int_equal(h.next_ms, UINT64_MAX);
+	assert_int_equal(h.next_probe_ms, UINT64_MAX);
 	return now - start;
 }
 
@@ -84,7 +84,7 @@ static void every_failure_counts_after_the_task_has_been_healthy(void **state)
 	assert_true(health_record_probe(&h, &check, false, 35000, 35000));
 	assert_true(health_record_probe(&h, &check, false, 65000, 65000));
 	assert_int_equal(h.state, HEALTH_HEALTHY);
-	assert_int_equal(h.streak, 2);
+	assert_int_equal(h.failing_streak, 2);
 	assert_true(health_record_probe(&h, &check, false, 95000, 95000));
 	assert_int_equal(h.state, HEALTH_UNHEALTHY);
 }
@@ -94,14 +94,14 @@ static void a_success_ends_a_streak(void **state)
 	struct health h = health_resume(0, 10);
 
 	(void)state;
-	assert_int_equal(h.next_ms, 10);
+	assert_int_equal(h.next_probe_ms, 10);
 	health_record_probe(&h, &check, false, 10, 10);
 	health_record_probe(&h, &check, false, 20, 20);
 	health_record_probe(&h, &check, true, 30, 30);
 	health_record_probe(&h, &check, false, 40, 40);
 	health_record_probe(&h, &check, false, 50, 50);
 	assert_int_equal(h.state, HEALTH_HEALTHY);
-	assert_int_equal(h.streak, 2);
+	assert_int_equal(h.failing_streak, 2);
 }
 
 /* A restarted agent knows when the container was started. */
@@ -113,7 +113,7 @@ static void an_agent_restart_does_not_reset_the_start_period(void **state)
 	(void)state;
 	config.start_period_ms = 60000;
 	h = health_begin(&config, 1000, 200000);
-	assert_int_equal(h.next_ms, 205000);
+	assert_int_equal(h.next_probe_ms, 205000);
 	assert_true(health_record_probe(&h, &config, false, 205000, 205000));
 }
 
@@ -136,7 +136,7 @@ static void health_check_times_default_to_those_of_the_image(void **state)
 {
 	const struct img_config image = {.health_interval_ms = 1000,
 					 .health_timeout_ms = 2000,
-					 .health_start_ms = 3000,
+					 .health_start_period_ms = 3000,
 					 .health_start_interval_ms = 4000,
 					 .health_retries = 5};
 	Pb__Healthcheck spec = PB__HEALTHCHECK__INIT;
@@ -144,7 +144,7 @@ static void health_check_times_default_to_those_of_the_image(void **state)
 
 	(void)state;
 	spec.timeout_ms = 20;
-	h = rt_health_of(&spec, &image);
+	h = rt_health_merge(&spec, &image);
 	assert_int_equal(h.interval_ms, 1000);
 	assert_int_equal(h.timeout_ms, 20);
 	assert_int_equal(h.start_period_ms, 3000);
@@ -155,9 +155,9 @@ static void health_check_times_default_to_those_of_the_image(void **state)
 static void assert_check(const Pb__Healthcheck *spec, const struct img_config *image,
 			 const char *want)
 {
-	struct rt_health h = rt_health_of(spec, image);
-	json_t *j = rt_health_save(&h);
-	struct rt_health loaded = rt_health_load(j);
+	struct rt_health h = rt_health_merge(spec, image);
+	json_t *j = rt_health_to_json(&h);
+	struct rt_health loaded = rt_health_from_json(j);
 	sw_autofree char *original_argv = join_words((const char *const *)h.argv);
 	sw_autofree char *loaded_argv = join_words((const char *const *)loaded.argv);
 
@@ -194,7 +194,7 @@ static void health_checks_are_commands_or_shell_text(void **state)
 	assert_check(&spec, &image, "[/bin/sh][-c][a b]");
 	image.shell = shell;
 	assert_check(&spec, &image, "[/bin/bash][-ec][a b]");
-	image.health = image_test;
+	image.health_test = image_test;
 	assert_check(NULL, &image, "[image]");
 	spec.test = none, spec.n_test = 1;
 	assert_check(&spec, &image, "");
@@ -204,13 +204,13 @@ static void the_health_check_of_the_image_is_the_default(void **state)
 {
 	char *image_test[] = {(char *)"CMD", (char *)"image", NULL};
 	struct img_config image = {
-		.health = image_test, .health_interval_ms = 1000, .health_retries = 7};
+		.health_test = image_test, .health_interval_ms = 1000, .health_retries = 7};
 	Pb__Healthcheck spec = PB__HEALTHCHECK__INIT;
 	struct rt_health h;
 
 	(void)state;
 	spec.interval_ms = 2000;
-	h = rt_health_of(&spec, &image);
+	h = rt_health_merge(&spec, &image);
 	assert_string_equal(h.argv[0], "image");
 	assert_int_equal(h.interval_ms, 2000);
 	assert_int_equal(h.retries, 7);

@@ -69,7 +69,7 @@ static void an_address_may_have_a_port(void **state)
 		struct sw_error err;
 		unsigned port = 0;
 		char host[64] = "";
-		int rc = host_address(rows[i].given, 2377, host, &port, &err);
+		int rc = host_address_parse(rows[i].given, 2377, host, &port, &err);
 
 		if (rows[i].port == 0) {
 			assert_int_equal(rc, SW_EINVAL);
@@ -134,13 +134,13 @@ static void the_error_says_why_there_is_no_address(void **state)
 
 	(void)state;
 	n_up = 1;
-	assert_int_equal(host_address("tun0", 2377, host, &port, &err), SW_EINVAL);
+	assert_int_equal(host_address_parse("tun0", 2377, host, &port, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "tun0 is neither an IPv4 address nor an interface with one");
-	assert_int_equal(host_address("", 2377, host, &port, &err), SW_EINVAL);
+	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "this host has no IPv4 address other than loopback");
 	n_up = 2;
 	unreadable = true;
-	assert_int_equal(host_address("", 2377, host, &port, &err), SW_EIO);
+	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EIO);
 	unreadable = false;
 }
 
@@ -171,15 +171,15 @@ static void an_address_is_guessed_only_if_there_is_just_one(void **state)
 
 	(void)state;
 	n_up = 1;
-	assert_int_equal(host_address("", 2377, host, &port, &err), SW_EINVAL);
+	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
 	n_up = 3;
-	assert_int_equal(host_address("", 2377, host, &port, &err), SW_EINVAL);
-	assert_int_equal(host_address("eth0", 2377, host, &port, &err), 0);
+	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
+	assert_int_equal(host_address_parse("eth0", 2377, host, &port, &err), 0);
 	assert_string_equal(host, "10.0.0.1");
 	assert_int_equal(host_address_resolve("", "10.0.1.1", host, &err), 0);
 	assert_string_equal(host, "10.0.1.1");
 	n_up = 2;
-	assert_int_equal(host_address("", 2377, host, &port, &err), 0);
+	assert_int_equal(host_address_parse("", 2377, host, &port, &err), 0);
 	assert_string_equal(host, "10.0.0.1");
 }
 

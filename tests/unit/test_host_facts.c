@@ -106,7 +106,7 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	(void)state;
 	assert_null(read_facts("", false)
 			    ->ports[HOST_PORT_NODE]
-			    .user); /* this process is not reported */
+			    .used_by); /* this process is not reported */
 	other = fork();
 	if (other == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -116,14 +116,14 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	for (size_t i = 0; i < SW_COUNT(fds); i++)
 		close(fds[i]);
 	f = read_facts("", false);
-	for (size_t i = 0; i < HOST_PORTS; i++)
-		assert_string_equal(f->ports[i].user, "test_host_facts");
-	assert_true(f->listen_given);
+	for (size_t i = 0; i < HOST_PORT_COUNT; i++)
+		assert_string_equal(f->ports[i].used_by, "test_host_facts");
+	assert_true(f->has_listen_addr);
 	assert_int_equal(f->ports[HOST_PORT_NODE].number, 2001);
 	f = read_facts("listen: \":4789\" vxlan_port: 2000", false);
-	assert_null(f->ports[HOST_PORT_MANAGER].user);
-	assert_null(f->ports[HOST_PORT_VXLAN].user);
-	assert_null(read_facts("", true)->ports[HOST_PORT_NODE].user);
+	assert_null(f->ports[HOST_PORT_MANAGER].used_by);
+	assert_null(f->ports[HOST_PORT_VXLAN].used_by);
+	assert_null(read_facts("", true)->ports[HOST_PORT_NODE].used_by);
 	kill(other, SIGKILL);
 	sw_child_wait(other);
 }
@@ -156,10 +156,10 @@ static void ipv6_and_kernel_sockets_are_found(void **state)
 	const struct host_facts *f = read_facts_from_files(script);
 
 	(void)state;
-	assert_string_equal(f->ports[HOST_PORT_MANAGER].user, "nginx");
-	assert_string_equal(f->ports[HOST_PORT_NODE].user, "the kernel");
-	assert_null(f->ports[HOST_PORT_VXLAN].user);
-	assert_string_equal(f->ports[HOST_PORT_WIREGUARD].user, "another WireGuard interface");
+	assert_string_equal(f->ports[HOST_PORT_MANAGER].used_by, "nginx");
+	assert_string_equal(f->ports[HOST_PORT_NODE].used_by, "the kernel");
+	assert_null(f->ports[HOST_PORT_VXLAN].used_by);
+	assert_string_equal(f->ports[HOST_PORT_WIREGUARD].used_by, "another WireGuard interface");
 	assert_int_equal(f->n_routes, 0);
 	assert_null(f->missing_controllers); /* they are unknown, rather than missing */
 }
@@ -199,7 +199,7 @@ static void a_failed_trial_mount_is_blamed_on_the_kernel_only_if_it_lacks_overla
 		const struct host_facts *f = read_facts_from_files(rows[i].script);
 
 		assert_int_equal(sw_strv_has(f->missing_features, "overlayfs"), rows[i].missing);
-		assert_int_equal(f->overlay_error == NULL, rows[i].missing);
+		assert_int_equal(f->overlayfs_error == NULL, rows[i].missing);
 	}
 }
 
@@ -210,7 +210,7 @@ static void a_host_can_be_checked_without_any_address_options(void **state)
 
 	(void)state;
 	host_facts_read(&(struct host_query){&request, NULL, NULL, dir, 2001}, &facts);
-	assert_false(facts.listen_given);
+	assert_false(facts.has_listen_addr);
 	assert_int_equal(facts.ports[HOST_PORT_MANAGER].number, 2377);
 	assert_non_null(strstr(facts.address_error, "several addresses"));
 	host_facts_fini(&facts);
@@ -219,9 +219,9 @@ static void a_host_can_be_checked_without_any_address_options(void **state)
 static void a_leased_address_is_noted_unless_its_interface_was_given(void **state)
 {
 	(void)state;
-	assert_string_equal(read_facts("advertise: 10.2.0.1", false)->leased_interface, "eth1");
-	assert_null(read_facts("advertise: eth1", false)->leased_interface);
-	assert_null(read_facts("", false)->leased_interface);
+	assert_string_equal(read_facts("advertise: 10.2.0.1", false)->dhcp_interface, "eth1");
+	assert_null(read_facts("advertise: eth1", false)->dhcp_interface);
+	assert_null(read_facts("", false)->dhcp_interface);
 	assert_null(read_facts("", false)->address_error);
 	assert_non_null(read_facts("advertise: eth9", false)->address_error);
 }
@@ -242,21 +242,22 @@ static void the_kernel_and_the_configuration_are_read(void **state)
 	assert_int_equal(sw_strv_len(f->missing_controllers), 2);
 	assert_string_equal(f->missing_controllers[1], "cpu");
 	assert_true(sw_strv_has(f->missing_features, "bridge"));
-	assert_string_equal(f->dropping[0], "FORWARD");
+	assert_string_equal(f->dropping_chains[0], "FORWARD");
 	assert_string_equal(f->encryption_error, "no WireGuard");
-	assert_true(f->unsynchronised && f->n_routes > 0);
+	assert_true(f->clock_unsynchronised && f->n_routes > 0);
 	assert_string_equal(f->state_dir, dir);
-	assert_true(f->overlay_error == NULL || strstr(f->overlay_error, "No such file") == NULL);
+	assert_true(f->overlayfs_error == NULL ||
+		    strstr(f->overlayfs_error, "No such file") == NULL);
 	assert_in_range(f->free_bytes, 60 << 20, 64 << 20);
 	assert_false(sw_path_exists("check"));
 	shell("touch check"); /* the trial mount needs a folder of this name */
 	f = read_facts("", true);
-	assert_true(f->overlay_error != NULL || sw_strv_has(f->missing_features, "overlayfs"));
+	assert_true(f->overlayfs_error != NULL || sw_strv_has(f->missing_features, "overlayfs"));
 }
 
 static void a_description_lists_each_routed_subnet_once(void **state)
 {
-	struct describe_host h = {.address = "", .runtime = "", .net = (struct net *)"key"};
+	struct describe_input h = {.address = "", .runtime = "", .net = (struct net *)"key"};
 	sw_automsg Pb__NodeDescription *d = describe_node(&h), *keyless = NULL;
 
 	(void)state;
@@ -277,7 +278,7 @@ static void a_description_lists_each_routed_subnet_once(void **state)
 
 static void a_description_has_at_most_256_routes(void **state)
 {
-	const struct describe_host h = {.address = "", .runtime = ""};
+	const struct describe_input h = {.address = "", .runtime = ""};
 	sw_automsg Pb__NodeDescription *d = NULL;
 
 	(void)state;
@@ -289,7 +290,7 @@ static void a_description_has_at_most_256_routes(void **state)
 
 static void a_host_with_a_unified_hierarchy_next_to_v1_is_hybrid(void **state)
 {
-	const struct describe_host h = {.address = "", .runtime = ""};
+	const struct describe_input h = {.address = "", .runtime = ""};
 	sw_automsg Pb__NodeDescription *d = NULL;
 
 	(void)state;

@@ -36,7 +36,7 @@ static void expect_finding(const struct host_facts *f, const char *item, int ver
 	bool found = false;
 
 	pb__host_check_reply__init(r);
-	host_findings(f, r);
+	host_evaluate_facts(f, r);
 	for (size_t i = 0; i < r->n_findings; i++) {
 		const Pb__HostFinding *finding = r->findings[i];
 
@@ -58,7 +58,7 @@ static void a_good_host_has_no_findings(void **state)
 	struct host_facts f = good_host();
 
 	(void)state;
-	f.listen_given = true;
+	f.has_listen_addr = true;
 	expect_finding(&f, "kernel", FINE, "");
 }
 
@@ -86,7 +86,7 @@ static void ports_in_use_are_reported(void **state)
 	f.ports[HOST_PORT_MANAGER] = (struct host_port){2377, (char *)"dockerd"};
 	expect_finding(&f, "ports", WARNING,
 		       "2377/tcp is in use by dockerd; this host's manager listens on 2387");
-	f.listen_given = true;
+	f.has_listen_addr = true;
 	expect_finding(&f, "ports", REFUSED, "--listen-addr");
 	f = good_host();
 	f.ports[HOST_PORT_NODE] = (struct host_port){2378, (char *)"nginx"};
@@ -105,7 +105,7 @@ static void chains_that_drop_packets_are_listed(void **state)
 
 	(void)state;
 	expect_finding(&f, "firewall", FINE, "");
-	f.dropping = LIST("ip filter FORWARD", "inet filter forward");
+	f.dropping_chains = LIST("ip filter FORWARD", "inet filter forward");
 	expect_finding(&f, "firewall", FINE, "added to ip filter FORWARD, inet filter forward");
 	f.firewall_error = (char *)"table inet firewalld: not permitted";
 	expect_finding(&f, "firewall", WARNING, "not permitted");
@@ -114,27 +114,27 @@ static void chains_that_drop_packets_are_listed(void **state)
 /* A certificate is valid from an hour before it was issued. */
 static void a_clock_difference_of_a_few_seconds_is_accepted(void **state)
 {
-	struct host_manager m = {.address = (char *)"10.0.0.1:2377", .ahead_ms = 4000};
+	struct host_manager m = {.address = (char *)"10.0.0.1:2377", .clock_ahead_ms = 4000};
 	struct host_facts f = good_host();
 
 	(void)state;
 	f.managers = &m;
 	f.n_managers = 1;
 	expect_finding(&f, "clock", FINE, "");
-	m.ahead_ms = 5000;
+	m.clock_ahead_ms = 5000;
 	expect_finding(&f, "clock", WARNING, "5 s behind");
-	m.ahead_ms = 3600999;
+	m.clock_ahead_ms = 3600999;
 	expect_finding(&f, "clock", WARNING, "3600 s behind");
-	m.ahead_ms = 3601000;
+	m.clock_ahead_ms = 3601000;
 	expect_finding(&f, "clock", REFUSED, "3601 s behind");
-	m.ahead_ms = 60000;
+	m.clock_ahead_ms = 60000;
 	expect_finding(&f, "clock", WARNING, "60 s behind that of the manager at 10.0.0.1:2377");
-	m.ahead_ms = -7200000;
+	m.clock_ahead_ms = -7200000;
 	expect_finding(&f, "clock", REFUSED, "7200 s ahead of");
 	m.error = (char *)"does not answer"; /* so its clock is unknown */
 	expect_finding(&f, "managers", REFUSED, "does not answer");
 	f = good_host();
-	f.unsynchronised = true;
+	f.clock_unsynchronised = true;
 	expect_finding(&f, "clock", WARNING, "chrony");
 }
 
@@ -163,7 +163,7 @@ static void an_ambiguous_address_is_refused_and_a_leased_one_gives_a_warning(voi
 	f.address_error = (char *)"this host has several addresses";
 	expect_finding(&f, "address", REFUSED, "several");
 	f = good_host();
-	f.leased_interface = (char *)"eth0";
+	f.dhcp_interface = (char *)"eth0";
 	expect_finding(&f, "address", WARNING, "--advertise-addr eth0");
 }
 
@@ -207,7 +207,7 @@ static void too_little_disk_space_is_reported(void **state)
 	f.free_bytes = 1 << 30;
 	expect_finding(&f, "disk", WARNING, "1.0 GiB");
 	f = good_host();
-	f.overlay_error = (char *)"mount: Invalid argument";
+	f.overlayfs_error = (char *)"mount: Invalid argument";
 	expect_finding(&f, "disk", REFUSED, "/var/lib/swarm");
 }
 

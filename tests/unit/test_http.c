@@ -179,7 +179,7 @@ static const char *exchange(const char *request)
 
 static int status_of(const char *response)
 {
-	return atoi(sw_after(response, "HTTP/1.1 ") ?: "");
+	return atoi(sw_skip_prefix(response, "HTTP/1.1 ") ?: "");
 }
 
 #define HTTP11    " HTTP/1.1\r\n"

@@ -105,7 +105,7 @@ bool relay_write(struct relay *r, const void *p, size_t n)
 	return false;
 }
 
-void relay_finish(struct relay *r)
+void relay_end_output(struct relay *r)
 {
 	mock_print("the build's input ends");
 }
@@ -132,7 +132,7 @@ bool relay_is_open(const struct relay *r)
 	abort();
 }
 
-bool relay_is_finished(const struct relay *r)
+bool relay_input_has_ended(const struct relay *r)
 {
 	abort();
 }
@@ -185,11 +185,11 @@ static int resolve_images(void *arg, const struct compose_result *loaded, struct
 static void start_dashboard(char *args)
 {
 	const struct dashboard_env env = {.port = (unsigned)atoi(args),
-					  .write = sw_ends_with(args, "write"),
+					  .allow_writes = sw_ends_with(args, "write"),
 					  .methods = cli_methods,
 					  .n_methods = METHOD_CONTROL_NR,
 					  .connect = connect_manager,
-					  .resolve = resolve_images};
+					  .resolve_images = resolve_images};
 	sw_autofree char *link = NULL;
 	struct sw_error err;
 
@@ -198,7 +198,7 @@ static void start_dashboard(char *args)
 		mock_print("%s", err.msg);
 		return;
 	}
-	link = dashboard_link(dashboard);
+	link = dashboard_url(dashboard);
 	snprintf(mock_http_id, sizeof mock_http_id, "%s", strchr(link, '=') + 1);
 	mock_print("%s", link);
 }
@@ -314,7 +314,7 @@ static void end_file(void)
 		sw_list_remove(l);
 		sw_list_append(&old_execs, l);
 	}
-	SW_ASSERT(dockerd.read_only_bytes == 0 && dockerd.builds == 0);
+	SW_ASSERT(dockerd.read_only_bytes == 0 && dockerd.n_builds == 0);
 }
 
 int main(void)

@@ -48,7 +48,7 @@ static void lines_are_parsed_into_patterns(void **state)
 	(void)state;
 	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		const char *text = json_string_value(json_object_get(c, "text"));
-		char **got = bld_ignore_lines(text, strlen(text));
+		char **got = bld_ignore_parse(text, strlen(text));
 		char **want = strv_from_json(json_object_get(c, "patterns"));
 
 		assert_int_equal(sw_strv_len(got), sw_strv_len(want));
@@ -76,7 +76,7 @@ static void patterns_match_the_expected_paths(void **state)
 		if ((rc < 0) != expects_error(c))
 			fail_msg("%s: gave %d", json_dumps(c, 0), rc);
 		if (rc == 0 &&
-		    bld_ignore_match(ignore, text) != json_is_true(json_object_get(c, "match")))
+		    bld_ignore_excludes(ignore, text) != json_is_true(json_object_get(c, "match")))
 			fail_msg("%s: wrong", json_dumps(c, 0));
 		bld_ignore_free(ignore);
 		sw_strv_free(patterns);
@@ -94,11 +94,11 @@ static bool is_sent(const struct bld_ignore *ignore, const char *path)
 
 	for (char *s = strchr(copy, '/'); s != NULL; s = strchr(s + 1, '/')) {
 		*s = 0;
-		if (bld_ignore_match(ignore, copy) && !bld_ignore_may_reinclude(ignore, copy))
+		if (bld_ignore_excludes(ignore, copy) && !bld_ignore_may_reinclude(ignore, copy))
 			return false;
 		*s = '/';
 	}
-	return !bld_ignore_match(ignore, path) || sw_streq(path, "Dockerfile") ||
+	return !bld_ignore_excludes(ignore, path) || sw_streq(path, "Dockerfile") ||
 	       sw_streq(path, ".dockerignore");
 }
 
@@ -123,7 +123,7 @@ static void ignored_files_are_left_out_of_the_context(void **state)
 	(void)state;
 	json_array_foreach (json_object_get(root, "cases"), i, c) {
 		const char *text = json_string_value(json_object_get(c, "dockerignore"));
-		char **lines = bld_ignore_lines(text, strlen(text));
+		char **lines = bld_ignore_parse(text, strlen(text));
 		struct bld_ignore *ignore = NULL;
 		struct sw_error err;
 		int rc = bld_ignore_new(lines, &ignore, &err);
@@ -204,25 +204,25 @@ static void malformed_and_overlong_globs_are_refused(void **state)
 
 static void only_folders_on_the_way_to_an_exception_are_entered(void **state)
 {
-	char **lines = bld_ignore_lines("/ \n", 3);
+	char **lines = bld_ignore_parse("/ \n", 3);
 	char *patterns[] = {"out", " ", "!src/keep", "!doc*/a", NULL};
 	struct bld_ignore *ignore;
 
 	(void)state;
 	assert_string_equal(lines[0], "/");
 	sw_strv_free(lines);
-	assert_null(bld_ignore_lines("\xef\xbb\xbf", 3));
+	assert_null(bld_ignore_parse("\xef\xbb\xbf", 3));
 	assert_int_equal(bld_ignore_new(patterns, &ignore, NULL), 0);
 	assert_true(bld_ignore_may_reinclude(ignore, "src"));
 	assert_true(bld_ignore_may_reinclude(ignore, "doc"));
 	assert_true(bld_ignore_may_reinclude(ignore, "docs"));
 	assert_false(bld_ignore_may_reinclude(ignore, "out"));
 	assert_false(bld_ignore_may_reinclude(ignore, "sr"));
-	assert_false(bld_ignore_match(ignore, "."));
+	assert_false(bld_ignore_excludes(ignore, "."));
 	bld_ignore_free(ignore);
 	assert_int_equal(bld_ignore_new((char *[]){"*", "!a", "a/*", NULL}, &ignore, NULL), 0);
-	assert_false(bld_ignore_match(ignore, "a/"));
-	assert_false(bld_ignore_match(ignore, ""));
+	assert_false(bld_ignore_excludes(ignore, "a/"));
+	assert_false(bld_ignore_excludes(ignore, ""));
 	bld_ignore_free(ignore);
 }
 
@@ -286,7 +286,7 @@ static void the_number_of_patterns_is_limited(void **state)
 		patterns[i] = (char *)"a";
 	assert_int_equal(bld_ignore_new(patterns, &ignore, NULL), SW_ETOOBIG);
 	assert_int_equal(bld_ignore_new(patterns + 1, &ignore, NULL), 0);
-	assert_true(bld_ignore_match(ignore, "a"));
+	assert_true(bld_ignore_excludes(ignore, "a"));
 	bld_ignore_free(ignore);
 }
 

@@ -106,7 +106,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	sw_autofree char *last_copy = add_image(store, "docker.io/library/only:1", true);
 	sw_autofree char *spare_copy = add_image(store, "docker.io/library/twice:1", true);
 	const struct image_gc_env env = {
-		.loop = &w->loop, .store = store, .state_dir = dir, .watermark = 1};
+		.loop = &w->loop, .store = store, .state_dir = dir, .watermark_percent = 1};
 	struct image_gc *gc = image_gc_new(&env);
 
 	manager.images[manager.n_images++] = (char *)"web:1";

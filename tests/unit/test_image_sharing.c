@@ -55,7 +55,7 @@ const char *img_store_dir(const struct img_store *s)
 	return ".";
 }
 
-uint64_t img_store_changes(const struct img_store *s)
+uint64_t img_store_change_count(const struct img_store *s)
 {
 	(void)s;
 	return changes;
@@ -128,7 +128,7 @@ static int note_pruning(const char *label, int64_t before_ms, uint64_t keep_byte
 	return script_injected_error(label, err);
 }
 
-int img_store_tidy(struct img_store *s, int64_t before_ms, struct sw_error *err)
+int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw_error *err)
 {
 	(void)s;
 	return note_pruning("leftovers", before_ms, 0, err);
@@ -219,13 +219,13 @@ static void pull_work(struct sw_job *j)
 		script_print("id=%s local=%d n2=%d n3=%d", location.id ?: "", location.local,
 			     sw_strv_has(location.peers, "n2"), sw_strv_has(location.peers, "n3"));
 	} else if (sw_streq(pull.operation, "documents")) {
-		rc = source->documents(source->ctx, "n2", "i", &pull.cancel, &config, &config_n,
-				       &manifest, &manifest_n, &err);
+		rc = source->get_documents(source->ctx, "n2", "i", &pull.cancel, &config, &config_n,
+					   &manifest, &manifest_n, &err);
 		script_print("%s (%zu), %s (%zu)", config ?: "none", config_n, manifest ?: "none",
 			     manifest_n);
 	} else {
-		rc = source->layer(source->ctx, "n2", "l", 7, &pull.cancel, pull_on_data, NULL,
-				   &err);
+		rc = source->get_layer(source->ctx, "n2", "l", 7, &pull.cancel, pull_on_data, NULL,
+				       &err);
 		script_print("%zu bytes", pull.bytes);
 	}
 	if (rc != 0)
@@ -295,7 +295,7 @@ static void do_session(char *args)
 {
 	is_attached = !sw_streq(args, "off");
 	if (sw_streq(args, "new"))
-		peers_start(peers);
+		peers_reset_report(peers);
 }
 
 static void report_on_done(void *arg)
@@ -313,16 +313,18 @@ static void do_collect(char *args)
 {
 	used_percent = (unsigned)atoi(args);
 	if (gc == NULL)
-		gc = image_gc_new(&(struct image_gc_env){
-			.loop = &script_loop, .state_dir = "state", .watermark = WATERMARK});
+		gc = image_gc_new(&(struct image_gc_env){.loop = &script_loop,
+							 .state_dir = "state",
+							 .watermark_percent = WATERMARK});
 	else
 		image_gc_now(gc);
 }
 
 static void do_watermark(char *args)
 {
-	gc = image_gc_new(&(struct image_gc_env){
-		.loop = &script_loop, .state_dir = "state", .watermark = (unsigned)atoi(args)});
+	gc = image_gc_new(&(struct image_gc_env){.loop = &script_loop,
+						 .state_dir = "state",
+						 .watermark_percent = (unsigned)atoi(args)});
 }
 
 static void slow_work(struct answer *a)

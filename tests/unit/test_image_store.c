@@ -78,12 +78,12 @@ static void do_synced(char *args)
 }
 
 /* These two replace base/blocks.c, to count how often the store takes its lock. */
-void sw_blocks(const char *function)
+void sw_warn_if_on_loop(const char *function)
 {
 	locks_taken += sw_streq(function, "lock_store");
 }
 
-bool sw_blocks_watch(bool enable)
+bool sw_mark_loop_thread(bool enable)
 {
 	return enable;
 }
@@ -221,14 +221,14 @@ static void do_prune(char *args)
 static void do_tidy(char *args)
 {
 	(void)args;
-	ok(img_store_tidy(store, INT64_MAX, &error));
+	ok(img_store_prune_unfinished(store, INT64_MAX, &error));
 }
 
 static void do_changed(char *args)
 {
 	(void)args;
-	sandbox_print(seen_changes != img_store_changes(store) ? "changed" : "unchanged");
-	seen_changes = img_store_changes(store);
+	sandbox_print(seen_changes != img_store_change_count(store) ? "changed" : "unchanged");
+	seen_changes = img_store_change_count(store);
 }
 
 static void do_pin(char *args)
@@ -304,7 +304,7 @@ static void do_save(char *args)
 	sw_autoclose int fd = creat("out", 0600);
 
 	if (sw_streq(format, "root"))
-		ok(img_save_root(store, args, write_to_file, &fd, &error));
+		ok(img_save_rootfs(store, args, write_to_file, &fd, &error));
 	else
 		ok(img_save(store, names, sw_streq(format, "oci"), write_to_file, &fd, &error));
 }
@@ -337,7 +337,7 @@ static void do_manifest(char *args)
 	sw_autofree char *text = NULL, *type = NULL;
 	size_t n;
 
-	if (ok(img_registry_manifest(registry, args, &text, &n, &type, &error)) && type != NULL)
+	if (ok(img_registry_get_manifest(registry, args, &text, &n, &type, &error)) && type != NULL)
 		sandbox_print("%s: %s", type, text);
 }
 
@@ -355,7 +355,7 @@ static void do_download(char *args)
 	int64_t size = atol(transcript_word(&args));
 	sw_autoclose int fd = creat(args, 0600);
 
-	ok(img_registry_blob(registry, "digits", 0, size, write_to_file, &fd, &error));
+	ok(img_registry_get_blob(registry, "digits", 0, size, write_to_file, &fd, &error));
 }
 
 static void do_upload(char *args)
@@ -399,7 +399,7 @@ static int find_nodes(void *ctx, const char *name, const atomic_bool *cancel,
 {
 	size_t n;
 	sw_autofree char *config = read_blob(nodes.image, ".json", &n);
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)ctx, (void)cancel, (void)err;
 	if (fake_curl_is_tracing())
@@ -429,7 +429,7 @@ static int send_layer(void *ctx, const char *peer, const char *diff_id, int64_t 
 		      struct sw_error *err)
 {
 	size_t n;
-	sw_autofree char *name = sandbox_blob_name(sw_after(diff_id, "sha256:")),
+	sw_autofree char *name = sandbox_blob_name(sw_skip_prefix(diff_id, "sha256:")),
 			 *tar = read_blob(name, "", &n);
 
 	(void)ctx, (void)cancel;
@@ -498,7 +498,7 @@ static void push_on_progress(void *ctx, const char *line)
 static void do_push(char *args)
 {
 	const struct img_push_options o = {
-		.registries = &registries, .line = push_on_progress, .cancel = &cancelled};
+		.registries = &registries, .on_progress = push_on_progress, .cancel = &cancelled};
 	sw_autofree char *digest = NULL;
 
 	ok(img_push(store, args, &o, &digest, &error));

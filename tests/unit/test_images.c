@@ -289,12 +289,12 @@ static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 	assert_int_equal(report(w, OTHER_MANAGER, false, make_change(1, 'a', NULL, "sha256:d1")),
 			 0);
 	assert_int_equal(report(w, OTHER_MANAGER, false, local_change), 0);
-	assert_true(ctl_may_have_image(w->store, MANAGER, pulled));
-	assert_true(ctl_may_have_image(w->store, WORKER, built));
-	assert_false(ctl_may_have_image(w->store, WORKER, pulled));
+	assert_true(ctl_may_fetch_image(w->store, MANAGER, pulled));
+	assert_true(ctl_may_fetch_image(w->store, WORKER, built));
+	assert_false(ctl_may_fetch_image(w->store, WORKER, pulled));
 	add_task(w, WORKER, "app:1@sha256:d1");
-	assert_true(ctl_may_have_image(w->store, WORKER, pulled));
-	assert_false(ctl_may_have_image(w->store, WORKER, other));
+	assert_true(ctl_may_fetch_image(w->store, WORKER, pulled));
+	assert_false(ctl_may_fetch_image(w->store, WORKER, other));
 }
 
 /* Regression test: a report with many names kept the leader's only thread busy for minutes. */

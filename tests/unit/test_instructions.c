@@ -130,13 +130,14 @@ static void show_mounts(const json_t *config, const char *root)
 		bool bind = sw_streq(type, "bind");
 		struct stat st;
 
-		if (sw_after(target, "/dev/") != NULL || sw_after(target, "/sys/") != NULL)
+		if (sw_skip_prefix(target, "/dev/") != NULL ||
+		    sw_skip_prefix(target, "/sys/") != NULL)
 			continue; /* in another mount */
 		make_mount_point(root, target,
 				 !bind || (stat(source, &st) == 0 && S_ISDIR(st.st_mode)));
-		if (bind && sw_after(target, "/etc/host") == NULL)
+		if (bind && sw_skip_prefix(target, "/etc/host") == NULL)
 			show_bind(target, source, has_option(m, "ro") ? "ro" : "rw");
-		else if (sw_streq(type, "tmpfs") && sw_after(target, "/dev") == NULL)
+		else if (sw_streq(type, "tmpfs") && sw_skip_prefix(target, "/dev") == NULL)
 			printf("%s tmpfs\n", target);
 	}
 }
@@ -174,7 +175,8 @@ static void show_details(const json_t *config)
 	json_array_foreach (json_object_get(config, "mounts"), i, m) {
 		const char *target = json_string_value(json_object_get(m, "destination"));
 
-		if (sw_after(target, "/etc/host") != NULL || sw_after(target, "/dev/pipes") != NULL)
+		if (sw_skip_prefix(target, "/etc/host") != NULL ||
+		    sw_skip_prefix(target, "/dev/pipes") != NULL)
 			show_bind(target, json_string_value(json_object_get(m, "source")),
 				  has_option(m, "ro") ? "ro" : "rw");
 	}
@@ -205,16 +207,16 @@ static int fake_runtime(int argc, char **argv)
 	       json_integer_value(json_object_get(user, "uid")),
 	       json_integer_value(json_object_get(user, "gid")));
 	json_array_foreach (json_object_get(process, "env"), i, value)
-		if (sw_after(json_string_value(value), "PATH=") == NULL &&
-		    sw_after(json_string_value(value), "HOSTNAME=") == NULL)
+		if (sw_skip_prefix(json_string_value(value), "PATH=") == NULL &&
+		    sw_skip_prefix(json_string_value(value), "HOSTNAME=") == NULL)
 			printf("%s\n", json_string_value(value));
 	show_mounts(config, root);
 	show_limits(config);
 	if (sw_streq(last, "/dev/pipes/script"))
 		show_details(config);
-	if ((rest = sw_after(last, "write ")) != NULL)
+	if ((rest = sw_skip_prefix(last, "write ")) != NULL)
 		make_mount_point(root, rest, false);
-	rest = sw_after(last, "exit ");
+	rest = sw_skip_prefix(last, "exit ");
 	return rest != NULL ? atoi(rest) : 0;
 }
 
@@ -323,13 +325,13 @@ static void build(const char *line)
 				      .runtime = "/proc/self/exe",
 				      .shim = "/bin/false",
 				      .cgroup_parent = "none",
-				      .image = find_image,
-				      .network = fake_network,
-				      .event = build_on_event,
+				      .get_image = find_image,
+				      .get_network = fake_network,
+				      .on_event = build_on_event,
 				      .cancel = &w.cancel};
 	const struct bld_options o = {.file_name = "Dockerfile",
 				      .text = text,
-				      .n = strlen(text),
+				      .text_len = strlen(text),
 				      .target = "",
 				      .args = given_args,
 				      .context = w.context,
@@ -347,7 +349,7 @@ static void build(const char *line)
 		return;
 	}
 	assert_int_equal(img_store_get(w.store, w.image, &image, &err), 0);
-	for (char **layer = image->layers; layer != NULL && *layer != NULL; layer++)
+	for (char **layer = image->layer_dirs; layer != NULL && *layer != NULL; layer++)
 		put_files(*layer, "");
 	img_image_free(image);
 	put_config();
@@ -406,7 +408,7 @@ static char *expand_line(const char *s)
 	for (; *s != 0; s++) {
 		bool newline = s[0] == '\\' && s[1] == 'n';
 
-		if (sw_after(s, "HOST/") != NULL) {
+		if (sw_skip_prefix(s, "HOST/") != NULL) {
 			sw_buf_adds(&b, w.http);
 			s += strlen("HOST") - 1;
 			continue;
@@ -424,15 +426,15 @@ static char *mask_host_details(const char *s)
 
 	while (*s != 0) {
 		static const char *const hidden[] = {"\"Architecture\"", "\"Added\"", DEFAULT_PATH};
-		const char *hex = sw_after(s, "sha256:");
+		const char *hex = sw_skip_prefix(s, "sha256:");
 		size_t n = 1;
 
 		for (size_t i = 0; i < SW_COUNT(hidden); i++)
-			if (sw_after(s, hidden[i]) != NULL)
+			if (sw_skip_prefix(s, hidden[i]) != NULL)
 				n = i < 2 ? strcspn(s, "\n") : strlen(hidden[i]);
 		if (hex != NULL && strspn(hex, "0123456789abcdef") == 64)
 			n = strlen("sha256:") + 64;
-		if (sw_after(s, w.http) != NULL) {
+		if (sw_skip_prefix(s, w.http) != NULL) {
 			sw_buf_adds(&b, "HOST");
 			s += strlen(w.http);
 			continue;
@@ -451,13 +453,13 @@ static void run_line(struct transcript *t, const char *line)
 	sw_autofree char *masked = NULL;
 	const char *rest;
 
-	if ((rest = sw_after(line, "base ")) != NULL) {
+	if ((rest = sw_skip_prefix(line, "base ")) != NULL) {
 		sw_autofree char *text = expand_line(rest);
 
 		sw_buf_addf(&w.base, "%s\n", text);
 		return;
 	}
-	if ((rest = sw_after(line, "steps ")) != NULL) {
+	if ((rest = sw_skip_prefix(line, "steps ")) != NULL) {
 		sw_autofree char *text = expand_line(rest);
 		unsigned n = 0;
 
@@ -468,7 +470,7 @@ static void run_line(struct transcript *t, const char *line)
 			n++;
 		sw_buf_reset(&w.result);
 		sw_buf_addf(&w.result, "%u cached", n);
-	} else if ((rest = sw_after(line, "image ")) != NULL) {
+	} else if ((rest = sw_skip_prefix(line, "image ")) != NULL) {
 		show_image(rest);
 	} else {
 		sw_autofree char *text = expand_line(line);
@@ -514,7 +516,7 @@ static void a_download_is_bounded_and_can_be_cancelled(void **state)
 
 static void add_file(const char *path, const char *text)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
 
 	sw_sha256_hex(text, strlen(text), hex);
@@ -551,7 +553,7 @@ static int setup(void **state)
 	assert_int_equal(bld_context_add(w.context, "l", S_IFLNK | 0777, 0, 0, "", "a", &err), 0);
 	assert_int_equal(bld_context_seal(w.context, &err), 0);
 	sw_autofree uint32_t *missing = NULL;
-	size_t n = bld_context_missing(w.context, &missing, &bytes);
+	size_t n = bld_context_find_missing(w.context, &missing, &bytes);
 
 	for (size_t i = 0; i < n; i++)
 		assert_int_equal(bld_context_put(w.context, missing[i], texts[missing[i]],

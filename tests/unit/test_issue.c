@@ -44,7 +44,7 @@ static void propose(void *arg, const struct store_tx *tx,
 	apply(tx);
 	authority.cb = cb;
 	authority.cb_arg = cb_arg;
-	sw_later_call(&authority.applied);
+	sw_later_schedule(&authority.applied);
 }
 
 static void proposal_on_applied(struct sw_later *l)
@@ -67,7 +67,7 @@ static char **stub_managers(void *arg)
 
 static int fixture_setup(void **state)
 {
-	struct ca_env env = {.managers = stub_managers};
+	struct ca_env env = {.manager_addresses = stub_managers};
 	struct ca_bootstrap b = {.cluster_id = 1, .node_id = NODE, .manager_address = "m:1"};
 	struct rpc_table tables[2] = {{ca_methods, NULL}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
@@ -178,7 +178,8 @@ static void the_token_decides_the_role(void **state)
 	struct world *w = *state;
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *token = pki_token(w->ca, token_row(rows[i].role)->secret, NULL);
+		sw_autofree char *token =
+			pki_token_format(w->ca, token_row(rows[i].role)->secret, NULL);
 
 		assert_int_equal(request_with_token(w, NULL, token), 0);
 		assert_int_equal(authority.role, rows[i].role);
@@ -193,12 +194,12 @@ static void other_tokens_are_refused(void **state)
 {
 	struct world *w = *state;
 	char *other, *key;
-	sw_autofree char *secret = pki_token_secret();
-	sw_autofree char *wrong = pki_token(w->ca, secret, NULL);
+	sw_autofree char *secret = pki_token_new_secret();
+	sw_autofree char *wrong = pki_token_format(w->ca, secret, NULL);
 	sw_autofree char *foreign = NULL;
 
 	assert_int_equal(pki_new_root("cluster1", &other, &key, NULL), 0);
-	foreign = pki_token(other, token_row(PB__NODE_ROLE__MANAGER)->secret, NULL);
+	foreign = pki_token_format(other, token_row(PB__NODE_ROLE__MANAGER)->secret, NULL);
 	free(other);
 	pki_free_key(key);
 	assert_int_equal(request_with_token(w, NULL, wrong), SW_EAUTH);
@@ -211,7 +212,8 @@ static void other_tokens_are_refused(void **state)
 static void a_node_below_the_level_of_the_cluster_cannot_join(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *token = pki_token(w->ca, token_row(PB__NODE_ROLE__WORKER)->secret, NULL);
+	sw_autofree char *token =
+		pki_token_format(w->ca, token_row(PB__NODE_ROLE__WORKER)->secret, NULL);
 	struct store_tx *tx = store_tx_new(authority.store, 1);
 	Pb__Cluster *c =
 		store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(authority.store)->id);
@@ -255,7 +257,7 @@ static int request_with_expired(struct world *w, const char *cert, const char *k
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 	sw_autofree char *csr = NULL;
 
-	assert_int_equal(pki_request(key, &csr, NULL), 0);
+	assert_int_equal(pki_csr_for_key(key, &csr, NULL), 0);
 	request.csr = (ProtobufCBinaryData){strlen(csr), (uint8_t *)csr};
 	request.expired = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	return call_issue(w, NULL, &request);

@@ -35,7 +35,7 @@ static size_t count_live(struct world *w)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		n += task_is_live(t);
 	return n;
 }
@@ -97,7 +97,7 @@ static void late_completions_do_not_count_for_the_next_run(void **state)
 	w->short_ms = 1000000;
 	run(w, 500);
 	for (const Pb__Task *task;
-	     (task = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+	     (task = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (task->slot == 1)
 			first = task;
 	assert_non_null(first);
@@ -128,7 +128,7 @@ static void a_global_job_runs_once_on_each_node(void **state)
 	(void)state;
 	run(w, 1000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, web_id(w), &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;) {
 		assert_int_equal(t->state, PB__TASK_STATE__TASK_COMPLETE);
 		assert_false(seen[t->node_id]);
 		seen[t->node_id] = true;
@@ -347,7 +347,7 @@ static size_t count_service_tasks(struct world *w, uint64_t service)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	while (store_next_of_service(w->store, service, &it) != NULL)
+	while (store_next_service_task(w->store, service, &it) != NULL)
 		n++;
 	return n;
 }
@@ -403,7 +403,7 @@ static void a_large_job_is_created_in_several_passes(void **state)
 
 	(void)state;
 	assert_non_null(tx);
-	assert_in_range(store_tx_rows(tx), 1000, 5000);
+	assert_in_range(store_tx_row_count(tx), 1000, 5000);
 	store_tx_free(tx);
 	world_free(w);
 }

@@ -154,7 +154,7 @@ static int fixture_setup(void **state)
 	struct node *n = sw_new(struct node);
 	const struct rpc_table tables[] = {{server_methods, n}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
-	sw_autofree char *secret = pki_token_secret();
+	sw_autofree char *secret = pki_token_new_secret();
 	struct sw_error err;
 	struct world *w;
 
@@ -166,7 +166,7 @@ static int fixture_setup(void **state)
 	snprintf(n->manager_dir, sizeof n->manager_dir, "%s/manager", n->dir);
 	snprintf(n->run_dir, sizeof n->run_dir, "%s/run", n->dir);
 	sw_rand_init(&n->rand, 1);
-	n->token = pki_token(w->ca, secret, &err);
+	n->token = pki_token_format(w->ca, secret, &err);
 	n->env = (struct join_env){.loop = &w->loop,
 				   .rand = &n->rand,
 				   .id = &n->id,
@@ -177,7 +177,7 @@ static int fixture_setup(void **state)
 				   .manager_user = "its user",
 				   .manager_uid = geteuid(),
 				   .manager_gid = getegid(),
-				   .begin = start_node,
+				   .start_node = start_node,
 				   .arg = n};
 	w->server = rpc_server_new(&w->loop, &o);
 	listen_on(w, w->server, "127.0.0.1:0");
@@ -307,14 +307,14 @@ static void a_refusal_is_final(void **state)
 static void a_manager_of_another_cluster_gets_no_token(void **state)
 {
 	struct node *n = *state;
-	sw_autofree char *secret = pki_token_secret(), *ca = NULL;
+	sw_autofree char *secret = pki_token_new_secret(), *ca = NULL;
 	char *key;
 	struct sw_error err;
 
 	assert_int_equal(pki_new_root("cluster2", &ca, &key, &err), 0);
 	pki_free_key(key);
 	free(n->token);
-	n->token = pki_token(ca, secret, &err);
+	n->token = pki_token_format(ca, secret, &err);
 	assert_int_equal(join(n, NULL, ""), SW_EAUTH);
 	assert_int_equal(n->requests, 0);
 }
@@ -350,7 +350,7 @@ static void write_file(const char *dir, const char *name, const char *text)
 	struct sw_error err;
 
 	assert_int_equal(sw_mkdir_p(dir, 0755, &err), 0);
-	assert_int_equal(sw_write_file_fast(path, text, strlen(text), 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0644, &err), 0);
 }
 
 /* Reads a file in the manager's folder. Returns NULL unless it is private to the manager. */

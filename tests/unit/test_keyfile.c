@@ -100,21 +100,21 @@ static void protecting_wipes_the_plain_key_and_releasing_restores_it(void **stat
 	assert_int_equal(keyfile_write("file", "key", 3, 0640, NULL), 0);
 	expect_key(false);
 	plain_fd = open("file", O_RDONLY);
-	assert_int_equal(sw_write_file_fast("disk-key", SECRET, strlen(SECRET), 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync("disk-key", SECRET, strlen(SECRET), 0600, NULL), 0);
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(keyfile_protect("file", 0640, NULL), 0);
+		assert_int_equal(keyfile_encrypt("file", 0640, NULL), 0);
 		expect_key(true);
 	}
 	assert_int_equal(read(plain_fd, bytes, 3), 3);
 	assert_memory_equal(bytes, "\0\0\0", 3);
 	assert_int_equal(keyfile_write("file", "key", 3, 0640, NULL), 0);
 	assert_int_equal(mkdir("file.tmp", 0700), 0); /* This makes writing fail. */
-	assert_int_not_equal(keyfile_release("file", 0640, NULL), 0);
+	assert_int_not_equal(keyfile_disable_encryption("file", 0640, NULL), 0);
 	assert_int_not_equal(keyfile_write("file", "new", 3, 0640, NULL), 0);
 	expect_key(true);
 	assert_int_equal(rmdir("file.tmp"), 0);
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(keyfile_release("file", 0640, NULL), 0);
+		assert_int_equal(keyfile_disable_encryption("file", 0640, NULL), 0);
 		expect_key(false);
 		assert_false(sw_path_exists("disk-key"));
 	}
@@ -126,7 +126,7 @@ static void the_error_for_a_truncated_file_names_it(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(sw_write_file_fast("file", "SWLOCK1\n", 8, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync("file", "SWLOCK1\n", 8, 0600, NULL), 0);
 	assert_int_equal(keyfile_read_with(SECRET, "file", &key, NULL, &err), SW_ECORRUPT);
 	assert_string_equal(err.msg, "file: the file is truncated");
 	/* A part of the magic number does not mark a file as encrypted. */

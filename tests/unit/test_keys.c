@@ -171,7 +171,7 @@ static const char *value_by_type(enum schema_type t, bool second)
 		[ST_BOOL] = {"true", "false"},
 		[ST_DURATION] = {"\"7s\"", "\"8s\""},
 		[ST_BYTES] = {"\"50M\"", "\"60M\""},
-		[ST_TEXTS] = {"[\"one\"]", "[\"two\"]"},
+		[ST_TEXT_LIST] = {"[\"one\"]", "[\"two\"]"},
 		[ST_COMMAND] = {"[\"one\"]", "[\"two\"]"},
 		[ST_PAIRS] = {"{\"k\": \"one\"}", "{\"k\": \"two\"}"},
 	};
@@ -388,7 +388,7 @@ static char *store_file(const char *text, bool should_deploy, struct sw_buf *out
 
 static bool is_stored(const char *path, const struct schema_key *k)
 {
-	if (k->class != SC_HONOURED || k->sub != NULL)
+	if (k->class != SC_HONOURED || k->sublevel != NULL)
 		return false;
 	for (size_t i = 0; i < SW_COUNT(not_stored); i++)
 		if (matches(not_stored[i].path, path))
@@ -466,7 +466,7 @@ static const char *const not_in_bundle[][2] = {
 
 static void check_key_reaches_runtime(void *arg, const char *path, const struct schema_key *k)
 {
-	const char *key = sw_after(path, "services.*.");
+	const char *key = sw_skip_prefix(path, "services.*.");
 	struct walk *walk = arg;
 	Pb__Revision revisions[2] = {PB__REVISION__INIT, PB__REVISION__INIT};
 	struct compose_result loaded[2];
@@ -522,7 +522,7 @@ static void every_type_has_a_description_for_errors(void **state)
 	assert_string_equal(schema_type_text(ST_BOOL), "true or false");
 	assert_string_equal(schema_type_text(ST_DURATION), "a duration such as 1m30s");
 	assert_string_equal(schema_type_text(ST_BYTES), "a size such as 50M");
-	assert_string_equal(schema_type_text(ST_TEXTS), "a list of single values");
+	assert_string_equal(schema_type_text(ST_TEXT_LIST), "a list of single values");
 	assert_string_equal(schema_type_text(ST_COMMAND), "a command line or a list of words");
 	assert_string_equal(schema_type_text(ST_PAIRS), "a mapping or a list of KEY=VALUE");
 	assert_string_equal(schema_type_text(ST_OBJECT), "a mapping");

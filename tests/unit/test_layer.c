@@ -51,7 +51,7 @@ static void write_file(const char *dir, const char *name, const char *text, mode
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
 	struct sw_error err;
 
-	assert_int_equal(sw_write_file_fast(path, text, strlen(text), mode, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), mode, &err), 0);
 }
 
 static char *make_folder(const char *name)
@@ -132,7 +132,7 @@ static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 	(void)state;
 	assert_int_equal(system(prepare), 0);
 	assert_int_equal(img_pack(dir, 600, NULL, buf_sink, &archive, &packed, NULL), 0);
-	assert_int_equal(sw_write_file_fast(tar, archive.data, archive.len, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(tar, archive.data, archive.len, 0600, NULL), 0);
 	assert_int_equal(system(list), 0);
 	assert_int_equal(sw_read_file(path, 4096, &listing, NULL, NULL), 0);
 	assert_string_equal(listing, "- 00:00 a\n"
@@ -346,7 +346,7 @@ static void the_store_keeps_layers_that_steps_need(void **state)
 
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	assert_int_equal(img_store_tmp(store, &tmp, &err), 0);
+	assert_int_equal(img_store_create_tmp(store, &tmp, &err), 0);
 	write_file(tmp, "file", "12345", 0644);
 	split = sw_asprintf("%s.split", tmp);
 	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &packed, &err), 0);
@@ -363,13 +363,13 @@ static void the_store_keeps_layers_that_steps_need(void **state)
 	n = 0;
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
 	assert_int_equal(n, packed.size);
-	assert_int_equal(img_store_layer(store, packed.diff_id, &dir, NULL, &err), 0);
+	assert_int_equal(img_store_layer_info(store, packed.diff_id, &dir, NULL, &err), 0);
 	write_file(dir, "file", "54321", 0644);
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err),
 			 SW_ECORRUPT);
 	/* The layer counts as missing, and the next download repairs it. */
 	assert_false(img_store_has_layer(store, packed.diff_id));
-	assert_int_equal(img_store_tmp(store, &again, &err), 0);
+	assert_int_equal(img_store_create_tmp(store, &again, &err), 0);
 	write_file(again, "file", "12345", 0644);
 	again_split = sw_asprintf("%s.split", again);
 	assert_int_equal(img_pack(again, 0, again_split, NULL, NULL, &packed, &err), 0);
@@ -389,7 +389,7 @@ static void add_layer(struct img_store *store, const char *text, struct img_pack
 	sw_autofree char *tmp = NULL, *split = NULL;
 	struct sw_error err;
 
-	assert_int_equal(img_store_tmp(store, &tmp, &err), 0);
+	assert_int_equal(img_store_create_tmp(store, &tmp, &err), 0);
 	write_file(tmp, "file", text, 0644);
 	split = sw_asprintf("%s.split", tmp);
 	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, packed, &err), 0);

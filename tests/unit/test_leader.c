@@ -39,8 +39,10 @@ static void one_pass_creates_and_places_tasks(void **state)
 	world_free(w);
 }
 
-/* A deadline in the past would be set again and again, and nothing else on the loop would run. That
- * would cost the leader its leadership. */
+/*
+ * A deadline in the past would be set again and again, and nothing else on the loop would run. That
+ * would cost the leader its leadership.
+ */
 static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 {
 	struct world *w = world_new();
@@ -73,7 +75,7 @@ static const Pb__Task *first_task(struct world *w)
 {
 	struct store_iter it = {0};
 
-	return store_next_of_service(w->store, web_id(w), &it);
+	return store_next_service_task(w->store, web_id(w), &it);
 }
 
 /* A report is never sent again once it has been acknowledged. */
@@ -150,7 +152,7 @@ static void progress_of_a_large_service_is_batched_but_failures_are_not(void **s
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 500, 0);
 	for (struct store_tx *tx; (tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL;)
 		leader_finish_pass(w->leader, commit(w, tx));
-	t = store_next_of_service(w->store, web_id(w), &it);
+	t = store_next_service_task(w->store, web_id(w), &it);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
 	assert_false(leader_has_work(w->leader));
 	assert_int_equal(leader_due_in(w->leader, wall_ms(w), w->now), 50);
@@ -184,7 +186,7 @@ static size_t refuse_pass(struct world *w, int rc)
 	size_t n = 0;
 
 	assert_non_null(tx);
-	for (uint64_t id; store_tx_next(tx, PB__KIND__KIND_TASK, &it, &id, &head);)
+	for (uint64_t id; store_tx_next_edit(tx, PB__KIND__KIND_TASK, &it, &id, &head);)
 		n++;
 	store_tx_free(tx);
 	leader_finish_pass(w->leader, rc);
@@ -358,8 +360,8 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_rows(void **state)
 		leader_record_heartbeat(w->leader, 1, w->now);
 		tx = leader_step(w->leader, wall_ms(w), w->now);
 		assert_non_null(tx);
-		assert_true(i < 2 || store_tx_rows(tx) < rows);
-		rows = store_tx_rows(tx);
+		assert_true(i < 2 || store_tx_row_count(tx) < rows);
+		rows = store_tx_row_count(tx);
 		store_tx_free(tx);
 		leader_finish_pass(w->leader, SW_ETOOBIG);
 	}
@@ -424,7 +426,7 @@ static void tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns(void *
 	assert_int_equal(count_running(w, 0), 6);
 	/* The old tasks have been stopped. */
 	struct store_iter it = {0};
-	for (const Pb__Task *t; (t = store_next_of_node(w->store, 2, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_node_task(w->store, 2, &it)) != NULL;)
 		assert_true(task_is_dead(t));
 	world_free(w);
 }
@@ -730,7 +732,7 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 		for (uint64_t id = 1; id <= NODES && w->now % 100 == 0; id++)
 			leader_record_heartbeat(w->leader, id, w->now);
 		for (const Pb__Task *t;
-		     (t = store_next_of_service(w->store, web_id(w), &it)) != NULL; i++) {
+		     (t = store_next_service_task(w->store, web_id(w), &it)) != NULL; i++) {
 			Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
 			if ((int64_t)w->now < due[i])
@@ -852,7 +854,7 @@ static void addresses_are_returned_to_the_network(void **state)
 	assert_int_equal(count_running(w, 0), 5);
 	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_NEW), 2);
 	struct store_iter it = {0};
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_NEW)
 			assert_non_null(strstr(t->message, "no free address"));
 	assert_int_equal(store_network(w->store, 77)->vni, 1 << 23);
@@ -945,7 +947,7 @@ static void updating_the_messages_of_many_pending_tasks_is_spread_over_passes(vo
 	w->entry_rows = 200;
 	w->dead[3] = true;
 	run(w, 10000);
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		assert_non_null(strstr(t->message, "on 2 nodes"));
 	world_free(w);
 }

@@ -146,7 +146,8 @@ static void note_sandbox(const struct net_sandbox *s)
 	for (size_t i = 0; i < s->n_dns; i++)
 		sw_buf_addf(&out, "(dns %s)", s->dns[i]);
 	for (size_t i = 0; i < s->n_ports; i++)
-		sw_buf_addf(&out, "(%s %u:%u/%d)", s->ports[i].host.any ? "any" : "bound",
+		sw_buf_addf(&out, "(%s %u:%u/%d)",
+			    s->ports[i].binding.any_address ? "any" : "bound",
 			    s->ports[i].published, s->ports[i].target, s->ports[i].protocol);
 }
 
@@ -162,7 +163,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 	note_sandbox(s);
 }
 
-const char *net_keep(struct net *n, const struct net_sandbox *s)
+const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
 {
 	(void)n;
 	begin_note(&host.tasks[s->task_id], "keep");
@@ -190,13 +191,13 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	host.tasks[task_id].in_network = false;
 }
 
-void net_apply(struct net *n, const Pb__NetworkView *v)
+void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
 	(void)n;
 	begin_note(&host.tasks[v->network_id], "view");
 }
 
-void net_forget(struct net *n, uint64_t network_id)
+void net_forget_network(struct net *n, uint64_t network_id)
 {
 	(void)n;
 	begin_note(&host.tasks[network_id], "forget");
@@ -214,8 +215,8 @@ static void note_spec(const struct rt_spec *s)
 	for (size_t i = 0; i < s->n_files; i++) {
 		const struct rt_file *f = &s->files[i];
 
-		sw_buf_addf(&out, "%s %u:%u %o %.*s\n", f->path, f->uid, f->gid, f->mode, (int)f->n,
-			    (const char *)f->data);
+		sw_buf_addf(&out, "%s %u:%u %o %.*s\n", f->path, f->uid, f->gid, f->mode,
+			    (int)f->size, (const char *)f->data);
 	}
 }
 
@@ -383,7 +384,7 @@ bool rt_is_mounting(const struct rt_container *c)
 	return c->state == RT_CREATING;
 }
 
-uint64_t rt_accepted(pid_t pid)
+uint64_t rt_accepted_count(pid_t pid)
 {
 	assert_int_equal(pid, 77);
 	return host.accepted;
@@ -470,13 +471,13 @@ static void do_agent(char *args)
 						     .records_dir = dir,
 						     .hostname = "n1",
 						     .arch = "x86_64",
-						     .allow = allow,
+						     .grants = allow,
 						     .net = &net,
 						     .address = &address,
-						     .status = tasks_on_status,
-						     .pulled = tasks_on_pulled,
-						     .event = tasks_on_event,
-						     .mount_docker = mount_docker});
+						     .on_status = tasks_on_status,
+						     .on_pulled = tasks_on_pulled,
+						     .on_event = tasks_on_event,
+						     .on_docker_mount = mount_docker});
 	assert_int_equal(tasks_load(agent->tasks, &err), 0);
 	tasks_report_all(agent->tasks);
 	for (struct rt_container *c = NULL; (c = rt_next(NULL, c)) != NULL;)
@@ -626,7 +627,7 @@ static void do_docker(char *args)
 
 static void note_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
-	sw_autofree char *name = tasks_name(a);
+	sw_autofree char *name = task_display_name(a);
 
 	(void)arg;
 	begin_note(c, name);
@@ -652,7 +653,7 @@ static void do_list(char *args)
 			c.failing_streak, err.msg);
 	}
 	for (const Pb__Network *n = NULL;
-	     (n = tasks_network_next(agent->tasks, n != NULL ? n->id : 0)) != NULL;)
+	     (n = tasks_next_network(agent->tasks, n != NULL ? n->id : 0)) != NULL;)
 		begin_note(&host.tasks[n->id], "network");
 }
 

@@ -107,7 +107,7 @@ static void devices_are_created_with_their_settings(void **state)
 		 .port = 4790},
 		{.op = PLAN_ADD_VETH,
 		 .name = "outer",
-		 .inner = "inner",
+		 .inner_name = "inner",
 		 .inner_index = 30,
 		 .mtu = 1430,
 		 .mac = {2, 0, 0, 0, 0, 3}},
@@ -214,7 +214,7 @@ static void only_permanent_neighbours_are_read(void **state)
 	assert_int_equal(rtnetlink_read(rtnl, &have, &err), 0);
 	assert_int_equal(have.n_neighs, 1);
 	assert_true(have.neighs[0].address == 0x0a000003 && have.neighs[0].mac[5] == 3);
-	assert_int_equal(plan_find_link(&have, "vxlan0")->local, 0);
+	assert_int_equal(plan_find_link(&have, "vxlan0")->local_address, 0);
 	plan_state_fini(&have);
 	rtnetlink_close(rtnl);
 }
@@ -318,7 +318,8 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 	assert_true(veth->master == bridge->index && !veth->up && !veth->isolated);
 	assert_true(veth->mtu == 1400 && veth->mac[5] == 7);
 	assert_true(tunnel->kind == PLAN_VXLAN && tunnel->isolated);
-	assert_true(tunnel->vni == 5 && tunnel->local == 0x0a000001 && tunnel->port == 4790);
+	assert_true(tunnel->vni == 5 && tunnel->local_address == 0x0a000001 &&
+		    tunnel->port == 4790);
 	assert_int_equal(links.gateways[0], 0x0a000009);
 	assert_int_equal(veth->kind, PLAN_VETH);
 	plan_state_fini(&links);

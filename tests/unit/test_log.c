@@ -66,7 +66,7 @@ static int next_number(struct log_reader *r)
 
 	do
 		got = log_reader_next(r, &line, &err);
-	while (got == LOG_LATER);
+	while (got == LOG_AGAIN);
 	if (got != LOG_RECORD)
 		return -1;
 	assert_int_equal(sscanf(line.text, "line %d", &n), 1);
@@ -130,7 +130,7 @@ static void each_call_reads_a_bounded_amount(void **state)
 		got = log_reader_next(r, &line, &err);
 		assert_true(bytes_read() - before < 1 << 20);
 		calls++;
-	} while (got == LOG_LATER);
+	} while (got == LOG_AGAIN);
 	assert_int_equal(got, LOG_RECORD);
 	assert_true(calls > 10);
 	log_reader_close(r);
@@ -226,7 +226,7 @@ static void skipping_a_large_damaged_part_takes_several_calls(void **state)
 	(void)state;
 	write_lines(name, 0, 0);
 	assert_int_equal(truncate(name, 700 << 10), 0);
-	assert_int_equal(log_reader_next(r, &line, NULL), LOG_LATER);
+	assert_int_equal(log_reader_next(r, &line, NULL), LOG_AGAIN);
 	assert_int_equal(log_reader_next(r, &line, NULL), LOG_END);
 	log_reader_close(r);
 }
@@ -316,7 +316,7 @@ static void a_line_with_any_damaged_part_is_not_a_record(void **state)
 	(void)state;
 	assert_true(log_parse(valid, strlen(valid), &r));
 	assert_int_equal(r.time_ns, 86401000000005);
-	assert_true(r.stream == LOG_STDERR && r.partial && r.n == 1 && *r.text == 'x');
+	assert_true(r.stream == LOG_STDERR && r.partial && r.len == 1 && *r.text == 'x');
 	assert_true(log_parse(valid, strlen(valid) - 1, &r));
 	assert_false(log_parse(valid, strlen(valid) - 2, &r));
 	for (size_t i = 0; i < SW_COUNT(damaged); i++) {

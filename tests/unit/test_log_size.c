@@ -73,7 +73,7 @@ static bool is_leader(const struct cons_core *c)
 
 static bool is_caught_up(const struct cons_core *c)
 {
-	return c->applied == mlog_last(&c->log);
+	return c->applied_index == mlog_last(&c->log);
 }
 
 static void propose(struct sim *s, struct sim_member *m)

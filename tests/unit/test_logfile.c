@@ -121,12 +121,12 @@ static void a_long_line_is_split_and_read_back_with_its_stream_and_time(void **s
 	w->out.name = "stderr";
 	append(w, line);
 	assert_int_equal(log_reader_next(r, &got, NULL), LOG_RECORD);
-	assert_true(got.stream == LOG_STDOUT && got.n == 0 && got.time_ns == 86401000000002);
+	assert_true(got.stream == LOG_STDOUT && got.len == 0 && got.time_ns == 86401000000002);
 	assert_int_equal(log_reader_next(r, &got, NULL), LOG_RECORD);
-	assert_true(got.stream == LOG_STDERR && got.partial && got.n == LINE_MAX_BYTES);
+	assert_true(got.stream == LOG_STDERR && got.partial && got.len == LINE_MAX_BYTES);
 	assert_in_range(got.time_ns / 1000000, before, sw_wall_ms());
 	assert_int_equal(log_reader_next(r, &got, NULL), LOG_RECORD);
-	assert_true(!got.partial && got.n == 2 && got.text[1] == '7');
+	assert_true(!got.partial && got.len == 2 && got.text[1] == '7');
 	log_reader_close(r);
 }
 

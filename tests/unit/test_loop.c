@@ -58,7 +58,7 @@ static void a_timer_that_is_always_due_does_not_block_the_loop(void **state)
 	sw_timer_init(&w.timer, &loop, &w.closer, busy_timer_on_due);
 	sw_later_init(&w.later, &loop, &w.closer, later_on_run);
 	sw_timer_set(&w.timer, 0);
-	sw_later_call(&w.later);
+	sw_later_schedule(&w.later);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	sw_closer_close(&w.closer, world_on_closed);
 	assert_int_equal(uv_loop_close(&loop), 0);
@@ -93,8 +93,8 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	assert_int_equal(w.fired, 1);
 	sw_timer_set(&w.timer, 100);
 	sw_timer_stop(&w.timer);
-	sw_later_call(&w.later);
-	sw_later_call(&w.later);
+	sw_later_schedule(&w.later);
+	sw_later_schedule(&w.later);
 	loop_time_advance(&loop, 100);
 	assert_int_equal(w.fired, 2);
 	assert_false(uv_loop_alive(&loop));

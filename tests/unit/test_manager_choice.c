@@ -25,7 +25,7 @@ static void every_manager_is_tried_before_one_is_repeated(void **state)
 			const char *m = manager_choice_next(&c, managers, NULL, &r);
 
 			seen[*m - 'a']++;
-			manager_choice_failed(&c, m);
+			manager_choice_mark_failed(&c, m);
 		}
 		assert_true(seen[0] == 1 && seen[1] == 1 && seen[2] == 1);
 		assert_non_null(manager_choice_next(&c, managers, NULL, &r));
@@ -57,8 +57,8 @@ static void a_single_manager_is_tried_again(void **state)
 
 	(void)state;
 	sw_rand_init(&r, 1);
-	manager_choice_failed(&c, "a");
-	manager_choice_failed(&c, "gone");
+	manager_choice_mark_failed(&c, "a");
+	manager_choice_mark_failed(&c, "gone");
 	assert_string_equal(manager_choice_next(&c, one, NULL, &r), "a");
 	manager_choice_reset(&c);
 }
@@ -77,7 +77,7 @@ static void names_are_tried_after_known_addresses(void **state)
 			const char *m = manager_choice_next(&c, managers, names, &r);
 
 			assert_int_equal(*m >= 'x', i % 5 >= 3);
-			manager_choice_failed(&c, m);
+			manager_choice_mark_failed(&c, m);
 		}
 		assert_non_null(manager_choice_next(&c, NULL, names, &r));
 		manager_choice_reset(&c);

@@ -47,7 +47,7 @@ int manager_reload(struct manager *m, struct sw_error *err)
 {
 	bool interrupted = sw_streq(m->options.state_dir, "interrupted");
 
-	SW_ASSERT(sw_blocks_watch(true));
+	SW_ASSERT(sw_mark_loop_thread(true));
 	dprintf(1, "reload\n");
 	raise(interrupted ? SIGINT : SIGTERM);
 	return interrupted ? sw_fail(err, SW_EIO, "no key") : 0;

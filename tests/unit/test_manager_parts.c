@@ -431,8 +431,8 @@ static void do_settings(char *args)
 {
 	sw_automsg Pb__ClusterUpdateRequest *r = msg_new(&pb__cluster_update_request__descriptor);
 
-	r->cluster = (void *)ctl_public_copy(PB__KIND__KIND_CLUSTER,
-					     (const void *)store_cluster(w.manager->store));
+	r->cluster = (void *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
+					       (const void *)store_cluster(w.manager->store));
 	msg_text_edit(r->cluster, args);
 	mock_rpc_call("<", "ClusterUpdate", &r->base);
 }
@@ -448,7 +448,7 @@ static void do_digest(char *args)
 
 static void do_enroll(char *args)
 {
-	sw_autofree char *token = pki_token(w.ca, transcript_word(&args), NULL);
+	sw_autofree char *token = pki_token_format(w.ca, transcript_word(&args), NULL);
 
 	run_command(do_call, "Issue token: %s csr: \"%s\" %s", token, w.csr, args);
 }
@@ -475,7 +475,7 @@ static void write_file(const char *path, const void *p, size_t n)
 	sw_autofree char *folder = sw_strndup(path, (size_t)(strrchr(path, '/') - path));
 
 	assert_int_equal(sw_mkdir_p(folder, 0700, NULL), 0);
-	assert_int_equal(sw_write_file_fast(path, p, n, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(path, p, n, 0600, NULL), 0);
 }
 
 int unlink(const char *path)
@@ -679,7 +679,7 @@ static char *expand_line(const char *s)
 		long times = strtol(open + 1, &star, 10);
 
 		sw_buf_add(&b, s, (size_t)(open - s));
-		if (sw_after(open, "<csr>") != NULL)
+		if (sw_skip_prefix(open, "<csr>") != NULL)
 			sw_buf_addf(&b, "\"%s\"", w.csr);
 		for (long i = 1; i <= times; i++)
 			for (const char *p = star + 1; *p != '>'; p++)

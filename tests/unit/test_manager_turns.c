@@ -11,7 +11,7 @@
 static struct turn_request request_from(uint64_t node)
 {
 	return (struct turn_request){
-		.node = node, .is_leader = node == 1, .others = 2, .caught_up = 2};
+		.node_id = node, .is_leader = node == 1, .n_others = 2, .n_caught_up = 2};
 }
 
 static void managers_restart_one_after_the_other_and_the_leader_last(void **state)
@@ -28,12 +28,12 @@ static void managers_restart_one_after_the_other_and_the_leader_last(void **stat
 	assert_null(turns_request(&t, &two, now));
 	assert_null(turns_request(&t, &two, now)); /* the answer was lost */
 	assert_non_null(turns_request(&t, &three, now));
-	turns_started(&t, 3); /* it is not this node's turn */
+	turns_release(&t, 3); /* it is not this node's turn */
 	assert_non_null(turns_request(&t, &three, now));
-	turns_started(&t, 2);
+	turns_release(&t, 2);
 	assert_non_null(turns_request(&t, &one, now));
 	assert_null(turns_request(&t, &three, now));
-	turns_started(&t, 3);
+	turns_release(&t, 3);
 	assert_non_null(turns_request(&t, &one, now));
 	assert_null(turns_request(&t, &one, now + TURN_LEADER_WAIT_MS));
 }
@@ -45,10 +45,10 @@ static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
 
 	(void)state;
 	assert_null(turns_request(&t, &two, 1000));
-	three.caught_up = 1;
-	assert_non_null(turns_request(&t, &three, 1000 + 10 * TURN_MS));
-	three.caught_up = 2;
-	assert_null(turns_request(&t, &three, 1000 + 10 * TURN_MS));
+	three.n_caught_up = 1;
+	assert_non_null(turns_request(&t, &three, 1000 + 10 * TURN_MAX_MS));
+	three.n_caught_up = 2;
+	assert_null(turns_request(&t, &three, 1000 + 10 * TURN_MAX_MS));
 }
 
 static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
@@ -64,18 +64,18 @@ static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
 
 static void a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum(void **state)
 {
-	struct turn_request r = {.node = 2, .others = 4, .caught_up = 3};
+	struct turn_request r = {.node_id = 2, .n_others = 4, .n_caught_up = 3};
 	struct turns t = {0};
 
 	(void)state;
 	assert_null(turns_request(&t, &r, 1000));
-	r.caught_up = 2;
+	r.n_caught_up = 2;
 	assert_non_null(turns_request(&t, &r, 1000));
 }
 
 static void a_single_manager_need_not_wait(void **state)
 {
-	struct turn_request r = {.node = 1, .is_leader = true};
+	struct turn_request r = {.node_id = 1, .is_leader = true};
 	struct turns t = {0};
 
 	(void)state;

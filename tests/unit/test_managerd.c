@@ -240,7 +240,7 @@ static void a_manager_that_exits_is_restarted_with_a_back_off(void **state)
 
 	if (geteuid() != 0)
 		skip();
-	assert_int_equal(sw_write_file_fast(broken, "", 0, 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(broken, "", 0, 0644, &err), 0);
 	managerd_start(w->managerd);
 	run_until_started(w, 3);
 	/* The delays are 200 and 400 ms, minus at most 25 % jitter. */
@@ -329,7 +329,7 @@ static void a_reused_process_id_is_not_mistaken_for_the_manager(void **state)
 
 	if (geteuid() != 0)
 		skip();
-	assert_int_equal(sw_write_file_fast(path, own_pid, strlen(own_pid), 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, own_pid, strlen(own_pid), 0644, &err), 0);
 	managerd_start(w->managerd);
 	run_until_started(w, 1);
 }
@@ -346,7 +346,7 @@ static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void 
 	managerd_stop(w->managerd, false, managerd_on_stopped, w);
 	while (w->stopped == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_false(managerd_is_wanted(w->managerd));
+	assert_false(managerd_should_run(w->managerd));
 	assert_int_equal(count_starts(w), 1);
 }
 
@@ -584,7 +584,8 @@ static void a_pid_file_without_a_process_is_ignored(void **state)
 
 	for (size_t i = 0; i < SW_COUNT(contents); i++) {
 		assert_int_equal(
-			sw_write_file_fast(path, contents[i], strlen(contents[i]), 0644, NULL), 0);
+			sw_write_file_nosync(path, contents[i], strlen(contents[i]), 0644, NULL),
+			0);
 		managerd_stop(w->managerd, false, managerd_on_stopped, w);
 		LOOP_UNTIL(&w->loop, w->stopped == i + 1);
 		assert_false(sw_path_exists(path));

@@ -149,8 +149,8 @@ static void an_error_names_the_field(void **state)
 	assert_int_equal(img_manifest_parse("[]", 2, &m, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "image manifest: not a JSON object");
 	assert_int_equal(img_manifest_parse("{", 1, &m, &err), SW_EINVAL);
-	assert_non_null(sw_after(err.msg, "image manifest: not JSON: "));
-	assert_int_equal(img_layout_parse("{}", 2, &err), SW_EINVAL);
+	assert_non_null(sw_skip_prefix(err.msg, "image manifest: not JSON: "));
+	assert_int_equal(img_layout_check("{}", 2, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "oci-layout: imageLayoutVersion: must be \"1.0.0\"");
 }
 
@@ -171,7 +171,7 @@ static void health_durations_become_milliseconds_and_retries_are_capped(void **s
 		assert_int_equal(c.health_retries, retries[i][1]);
 		assert_int_equal(c.health_interval_ms, 1);
 		assert_int_equal(c.health_timeout_ms, 2);
-		assert_int_equal(c.health_start_ms, 3);
+		assert_int_equal(c.health_start_period_ms, 3);
 		assert_int_equal(c.health_start_interval_ms, 4);
 		img_config_fini(&c);
 	}
@@ -298,7 +298,7 @@ static void docker_and_oci_layer_types_are_accepted(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(types); i++)
-		assert_int_equal(img_layer_check(types[i], NULL), 0);
+		assert_int_equal(img_layer_type_check(types[i], NULL), 0);
 }
 
 static void the_number_of_layers_is_limited(void **state)

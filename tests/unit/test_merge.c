@@ -45,7 +45,7 @@ static char *config_of(const char *const *files, size_t n)
 				    .getenv = stub_getenv,
 				    .read = read_path_as_content,
 				    .config_only = true,
-				    .config = COMPOSE_JSON};
+				    .config_format = COMPOSE_JSON};
 	struct compose_result r;
 	char *text;
 

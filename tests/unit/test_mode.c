@@ -64,7 +64,7 @@ static void invalid_modes_are_refused(void **state)
 
 		if (bld_mode_parse(texts[i], &m, &err) != SW_EINVAL)
 			fail_msg("\"%s\" was accepted", texts[i]);
-		assert_int_equal(m.n, 0);
+		assert_int_equal(m.n_ops, 0);
 	}
 }
 

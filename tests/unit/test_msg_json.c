@@ -26,7 +26,7 @@ static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
 	else if (f->type == PROTOBUF_C_TYPE_ENUM)
 		*(int *)p = e->values[e->n_values - 1].value;
 	else
-		memset(p, byte, msg_width(f->type));
+		memset(p, byte, msg_type_size(f->type));
 }
 
 /* Sets every field, including the first of each oneof. Numbers are filled with `byte`. */
@@ -39,9 +39,9 @@ static void *make_filled(const ProtobufCMessageDescriptor *d, int byte)
 		void *p = m + f->offset, *quantifier = m + f->quantifier_offset;
 
 		if (f->label == PROTOBUF_C_LABEL_REPEATED) {
-			*(char **)p = sw_alloc(2 * msg_width(f->type));
+			*(char **)p = sw_alloc(2 * msg_type_size(f->type));
 			for (size_t *n = quantifier; *n < 2; ++*n)
-				fill_value(f, *(char **)p + *n * msg_width(f->type), byte);
+				fill_value(f, *(char **)p + *n * msg_type_size(f->type), byte);
 		} else if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0) {
 			fill_value(f, p, byte);
 		} else if (*(uint32_t *)quantifier == 0) {

@@ -21,15 +21,15 @@
 
 enum { TEXT_MAX = 1 << 16, TASK = 0xac120005 };
 
-static const struct plan_host host = {.address = 0xac120001,
+static const struct plan_host host = {.gateway = 0xac120001,
 				      .prefix = 16,
 				      .mtu = 1450,
-				      .underlay = 0xc0a84d01,
-				      .number = 3,
-				      .port = 4789,
-				      .wireguard_port = 4790,
-				      .up = "xup",
-				      .wireguard = "xwg"};
+				      .underlay_address = 0xc0a84d01,
+				      .node_number = 3,
+				      .vxlan_port = 4789,
+				      .encrypted_vxlan_port = 4790,
+				      .gate_interface = "xup",
+				      .wireguard_interface = "xwg"};
 
 static bool contains(const struct sw_buf *b, const char *text)
 {
@@ -51,7 +51,7 @@ static void write_rules(bool ipv6, const char *address, const char *interface, s
 	struct nat_port port = {.protocol = PB__PROTOCOL__UDP,
 				.published = 53,
 				.target = 5353,
-				.host = make_bind(address, interface),
+				.binding = make_bind(address, interface),
 				.address = TASK};
 
 	h.ipv6 = ipv6;
@@ -124,7 +124,7 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 		{PB__PROTOCOL__SCTP + 1, 5, make_bind("", "")},
 	};
 	const struct nat_port unknown = {.protocol = PB__PROTOCOL__SCTP + 1,
-					 .host = make_bind("", "")};
+					 .binding = make_bind("", "")};
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 	struct plan_host unnumbered = host;
 
@@ -147,7 +147,7 @@ static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 		"add rule ip x_net published iifname . ip daddr . "
 		"meta l4proto . th dport @bound_at dnat to 198.18.0.3\n");
 	sw_buf_reset(&b);
-	unnumbered.number = 0;
+	unnumbered.node_number = 0;
 	nat_ports_text("x", &unnumbered, NULL, 0, NULL, 0, &b);
 	assert_false(contains(&b, "add rule"));
 	sw_buf_fini(&b);
@@ -265,28 +265,29 @@ static void datagram_flows_to_a_former_task_are_ended(void **state)
 		.protocol = PB__PROTOCOL__UDP, .published = 53, .address = TASK};
 	const struct gate_port entries[] = {{.protocol = PB__PROTOCOL__UDP, .published = 514},
 					    {.protocol = PB__PROTOCOL__TCP, .published = 8080}};
-	const struct in6_addr local[] = {make_bind("10.0.0.1", "").at, make_bind("fd77::1", "").at};
+	const struct in6_addr local[] = {make_bind("10.0.0.1", "").address,
+					 make_bind("fd77::1", "").address};
 	const struct nat_mappings mappings = {.host = &host,
 					      .ports = &port,
-					      .n = 1,
-					      .entries = entries,
-					      .n_entries = 2,
-					      .local = local,
-					      .n_local = 2};
+					      .n_ports = 1,
+					      .ingress_ports = entries,
+					      .n_ingress = 2,
+					      .local_addresses = local,
+					      .n_local_addresses = 2};
 
 	(void)state;
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		struct udp_flow f = {.port = cases[i].port};
 
-		f.destination = make_bind(cases[i].destination, "").at;
-		f.receiver = make_bind(cases[i].receiver, "").at;
-		if (nat_is_stale(&mappings, &f) != cases[i].ended)
+		f.destination = make_bind(cases[i].destination, "").address;
+		f.receiver = make_bind(cases[i].receiver, "").address;
+		if (nat_flow_is_stale(&mappings, &f) != cases[i].ended)
 			fail_msg("%s %u, answered by %s", cases[i].destination, cases[i].port,
 				 cases[i].receiver);
 	}
 }
 
-/* Binds a socket to a free port and returns that port in *ret, for nat_probe. */
+/* Binds a socket to a free port and returns that port in *ret, for nat_probe_port. */
 static int bind_free_port(int type, struct nat_port *ret)
 {
 	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -299,7 +300,7 @@ static int bind_free_port(int type, struct nat_port *ret)
 	*ret = (struct nat_port){.protocol =
 					 type == SOCK_DGRAM ? PB__PROTOCOL__UDP : PB__PROTOCOL__TCP,
 				 .published = ntohs(a.sin_port),
-				 .host = make_bind("127.0.0.1", "")};
+				 .binding = make_bind("127.0.0.1", "")};
 	return fd;
 }
 
@@ -330,19 +331,19 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 
 		assert_int_equal(inet_pton(AF_INET6, rows[i].taken, &taken.sin6_addr), 1);
 		assert_int_equal(bind(fd, (struct sockaddr *)&taken, sizeof taken), 0);
-		port.host = make_bind(rows[i].address, rows[i].interface);
-		assert_int_equal(nat_probe(&port, rows[i].ipv6, &err), rows[i].result);
+		port.binding = make_bind(rows[i].address, rows[i].interface);
+		assert_int_equal(nat_probe_port(&port, rows[i].ipv6, &err), rows[i].result);
 	}
-	port.host = make_bind("", "missing");
-	assert_true(nat_probe(&port, false, &err) < 0);
+	port.binding = make_bind("", "missing");
+	assert_true(nat_probe_port(&port, false, &err) < 0);
 	assert_non_null(strstr(err.msg, "publish port 53 at interface missing of this node"));
 	/* For SCTP, only a conflict is an error, because the kernel may lack the protocol. */
 	port.protocol = PB__PROTOCOL__SCTP;
-	assert_int_equal(nat_probe(&port, false, &err), 0);
+	assert_int_equal(nat_probe_port(&port, false, &err), 0);
 	port.protocol = PB__PROTOCOL__SCTP + 1;
-	assert_int_equal(nat_probe(&port, false, &err), SW_EINVAL);
+	assert_int_equal(nat_probe_port(&port, false, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "published port 53 of protocol 3 is not valid");
-	assert_int_equal(nat_probe(&(struct nat_port){0}, false, &err), SW_EINVAL);
+	assert_int_equal(nat_probe_port(&(struct nat_port){0}, false, &err), SW_EINVAL);
 }
 
 static void tables_are_listed_for_each_family_in_use(void **state)
@@ -355,7 +356,7 @@ static void tables_are_listed_for_each_family_in_use(void **state)
 	if (unshare(CLONE_NEWNET) != 0 || system("ip link set lo up") != 0)
 		skip();
 	nft = nft_ctx_new(NFT_CTX_DEFAULT);
-	assert_int_equal(nat_run(nft, "table ip x_net\ntable ip6 x_net\n", NULL, &err), 0);
+	assert_int_equal(nftables_run(nft, "table ip x_net\ntable ip6 x_net\n", NULL, &err), 0);
 	assert_int_equal(nat_list(nft, "x", false, &one, &err), 0);
 	assert_string_equal(one, "table ip x_net {\n}\n");
 	assert_int_equal(nat_list(nft, "x", true, &both, &err), 0);
@@ -375,13 +376,13 @@ static void a_port_is_free_once_its_socket_is_closed(void **state)
 	char c;
 
 	(void)state;
-	assert_int_equal(nat_probe(&udp, false, &err), SW_EEXIST);
+	assert_int_equal(nat_probe_port(&udp, false, &err), SW_EEXIST);
 	close(fd);
-	assert_int_equal(nat_probe(&udp, false, &err), 0);
+	assert_int_equal(nat_probe_port(&udp, false, &err), 0);
 
 	fd = bind_free_port(SOCK_STREAM, &tcp);
 	assert_int_equal(listen(fd, 1), 0);
-	assert_int_equal(nat_probe(&tcp, false, &err), SW_EEXIST);
+	assert_int_equal(nat_probe_port(&tcp, false, &err), SW_EEXIST);
 	to.sin_port = htons(tcp.published);
 	client = socket(AF_INET, SOCK_STREAM, 0);
 	assert_int_equal(connect(client, (struct sockaddr *)&to, sizeof to), 0);
@@ -390,7 +391,7 @@ static void a_port_is_free_once_its_socket_is_closed(void **state)
 	assert_int_equal(read(client, &c, 1), 0);
 	close(client);
 	close(fd);
-	assert_int_equal(nat_probe(&tcp, false, &err), 0);
+	assert_int_equal(nat_probe_port(&tcp, false, &err), 0);
 }
 
 int main(void)

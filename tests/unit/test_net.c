@@ -71,8 +71,8 @@ static void net_on_applied(void *arg, uint64_t id, uint64_t version, const struc
 
 static void world_init(struct world *w)
 {
-	struct net_options o = {.prefix = "t",
-				.underlay = UNDERLAY,
+	struct net_options o = {.name_prefix = "t",
+				.underlay_address = UNDERLAY,
 				.agent_port = AGENT_PORT,
 				.on_applied = net_on_applied};
 	struct sw_error err;
@@ -87,7 +87,7 @@ static void world_init(struct world *w)
 	o.arg = w;
 	if (net_open(&w->loop, &o, &w->net, &err) != 0)
 		fail_msg("%s", err.msg);
-	net_settle(w->net);
+	net_remove_leftovers(w->net);
 }
 
 static void net_on_closed(void *arg)
@@ -214,7 +214,7 @@ static void feed_network(struct world *w)
 	v.version = 1;
 	v.snapshot = true;
 	v.network = &n;
-	net_apply(w->net, &v);
+	net_apply_view(w->net, &v);
 }
 
 /** Replaces the previous round's service with one that has a different virtual IP. */
@@ -233,7 +233,7 @@ static void feed_service(struct world *w, unsigned round)
 	v.n_removed_services = 1;
 	v.services = &services;
 	v.n_services = 1;
-	net_apply(w->net, &v);
+	net_apply_view(w->net, &v);
 }
 
 /** Returns the result of connecting, or EINPROGRESS if no answer comes in time. */
@@ -345,7 +345,7 @@ static void an_encrypted_network_is_not_created_without_encryption(void **state)
 	v.version = 1;
 	v.snapshot = true;
 	v.network = &n;
-	net_apply(w.net, &v);
+	net_apply_view(w.net, &v);
 	while (w.applied + w.refused == 0)
 		uv_run(&w.loop, UV_RUN_ONCE);
 	assert_int_equal(w.applied, 0);

@@ -230,7 +230,7 @@ static void probes_carry_the_address_and_port_of_their_target(void **state)
 	add_service(w, 11, make_port(5432, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"), 1u << 1,
 		    running);
 	r = make_plan(w, NULL);
-	request = ctl_build_probe_request(w->store, r, 0);
+	request = ctl_new_probe_request(w->store, r, 0);
 	assert_int_equal(request->n_targets, 3);
 	assert_string_equal(request->targets[0]->address, "10.0.0.1");
 	assert_string_equal(request->targets[1]->address, "10.0.0.2");

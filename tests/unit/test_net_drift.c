@@ -20,16 +20,16 @@ enum { NET = 77, LOCAL_ADDR = 0x0a000001, TICKS_PER_MINUTE = 60 };
 
 /* The applier threads are simulated: each order completes at once. */
 static struct {
-	void (*done)(void *arg, struct sync *s);
+	void (*done)(void *arg, struct sync_order *s);
 	void *arg;
-	struct sync *order;        /* the pending order */
+	struct sync_order *order;  /* the pending order */
 	unsigned full_comparisons; /* orders that included the network and a comparison */
 	unsigned orders;
 	char dir[32];
 	uv_loop_t loop;
 } w;
 
-int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync *s),
+int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync_order *s),
 		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err)
 {
 	(void)loop, (void)ret, (void)err;
@@ -38,12 +38,12 @@ int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, stru
 	return 0;
 }
 
-void applier_submit(struct applier *applier, struct sync *takes_sync)
+void applier_submit(struct applier *applier, struct sync_order *takes_sync)
 {
 	(void)applier;
 	w.order = takes_sync;
 	w.orders++;
-	w.full_comparisons += takes_sync->verify && takes_sync->n_nets == 1;
+	w.full_comparisons += takes_sync->verify_host && takes_sync->n_nets == 1;
 }
 
 void applier_stop(struct applier *applier, void (*cb)(void *arg))
@@ -61,7 +61,7 @@ static void net_on_applied(void *arg, uint64_t network, uint64_t version,
 static void settle(uv_loop_t *loop)
 {
 	for (int i = 0; i < 5; i++) {
-		struct sync *s;
+		struct sync_order *s;
 
 		uv_run(loop, UV_RUN_NOWAIT);
 		s = take_ptr(&w.order);
@@ -83,14 +83,14 @@ static void feed_network(struct net *n)
 	m.network_id = NET;
 	m.version = 1;
 	m.snapshot = true;
-	net_apply(n, &m);
+	net_apply_view(n, &m);
 }
 
 static int setup(void **state)
 {
-	struct net_options o = {.prefix = "tst",
+	struct net_options o = {.name_prefix = "tst",
 				.node_id = 1,
-				.underlay = LOCAL_ADDR,
+				.underlay_address = LOCAL_ADDR,
 				.underlay_mtu = 1500,
 				.on_applied = net_on_applied};
 	struct sw_error err;
@@ -133,12 +133,12 @@ static void a_failed_balancer_update_is_retried_at_the_next_tick(void **state)
 
 	/* A change to the firewall of the host that runs this test would cause an order, too. */
 	sw_close_p(&n->rules_fd);
-	n->iptables = false;
+	n->has_legacy_iptables = false;
 	tick(n);
 	w.orders = 0;
 	tick(n);
 	assert_int_equal(w.orders, 0);
-	n->lb_failed = true;
+	n->retry_rules = true;
 	tick(n);
 	assert_int_equal(w.orders, 1);
 	tick(n);

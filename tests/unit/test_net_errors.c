@@ -29,7 +29,7 @@ enum { NOBODY = 65534 };
 
 static void expect_prefix(const char *text, const char *prefix)
 {
-	if (sw_after(text, prefix) == NULL)
+	if (sw_skip_prefix(text, prefix) == NULL)
 		fail_msg("expected \"%s\", got \"%s\"", prefix, text);
 }
 
@@ -51,14 +51,14 @@ static void a_lack_of_descriptors_is_reported(void **state)
 	bool ipv6;
 
 	(void)state;
-	assert_true(addr_bind_parse("", "", &port.host));
+	assert_true(addr_bind_parse("", "", &port.binding));
 	assert_int_equal(getrlimit(RLIMIT_NOFILE, &limit), 0);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, limit.rlim_max}), 0);
 	rc[0] = rtnetlink_open(&rtnl, &err[0]);
 	rc[1] = program_run(argv, "", NULL, &err[1]);
-	rc[2] = nat_probe(&port, false, &err[2]);
-	rc[3] = nat_end_flows(&(struct nat_mappings){0}, &err[3]);
-	rc[4] = flows_end(&(struct lb_flow){.vip = 1}, 1, &err[4]);
+	rc[2] = nat_probe_port(&port, false, &err[2]);
+	rc[3] = nat_end_stale_flows(&(struct nat_mappings){0}, &err[3]);
+	rc[4] = flows_end(&(struct flow_filter){.vip = 1}, 1, &err[4]);
 	rc[5] = find_underlay_mtu(1, name, &mtu, &err[5]);
 	ipv6 = is_ipv6_usable(1500);
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);

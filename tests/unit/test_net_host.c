@@ -38,8 +38,8 @@ enum { NODE_SUBNET = 0x0a000000, MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_ORDERS =
 
 struct applier {
 	struct worker worker;
-	void (*done)(void *arg, struct sync *s);
-	struct sync *order;
+	void (*done)(void *arg, struct sync_order *s);
+	struct sync_order *order;
 };
 
 static struct world {
@@ -65,17 +65,17 @@ static bool is_shown(const char *part)
 static void put_peers(const struct plan_peer *peers, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		PUT(", %s at %s", IP(peers[i].address), IP(peers[i].node));
+		PUT(", %s at %s", IP(peers[i].address), IP(peers[i].node_address));
 	PUT("\n");
 }
 
-static void put_host(const struct sync *s)
+static void put_host(const struct sync_order *s)
 {
 	const struct plan_host *h = &s->host;
 
 	PUT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
-	    s->verify ? " (verify)" : "", IP(h->address), h->prefix, h->mtu, h->underlay_mtu,
-	    h->ipv6 ? " ipv6" : "", h->number, h->vni, h->port, h->wireguard_port);
+	    s->verify_host ? " (verify)" : "", IP(h->gateway), h->prefix, h->mtu, h->underlay_mtu,
+	    h->ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port, h->encrypted_vxlan_port);
 	put_peers(h->peers, h->n_peers);
 }
 
@@ -84,18 +84,18 @@ static void put_network(const struct sync_net *n)
 	const struct plan_net *p = &n->plan;
 
 	PUT("network %s: mtu %u%s", sw_id(p->id).s, p->mtu, n->encrypted ? " encrypted" : "");
-	if (p->vxlan)
-		PUT(" vni %u from %s:%u", p->vni, IP(p->local), p->port);
+	if (p->has_vxlan)
+		PUT(" vni %u from %s:%u", p->vni, IP(p->local_address), p->port);
 	put_peers(p->peers, p->n_peers);
 }
 
 static void put_sandbox(const struct sync_sandbox *b)
 {
-	PUT("%s %s", b->probe ? "create" : "check", sw_id(b->plan.task_id).s);
+	PUT("%s %s", b->is_new ? "create" : "check", sw_id(b->plan.task_id).s);
 	for (const struct plan_if *interface = b->plan.ifs; interface < b->plan.ifs + b->plan.n_ifs;
 	     interface++)
 		PUT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix,
-		    interface->mtu, interface->outer, interface->bridge);
+		    interface->mtu, interface->outer_name, interface->bridge_name);
 	if (b->plan.gateway != 0)
 		PUT(", via %s", IP(b->plan.gateway));
 	PUT("%s\n", b->plan.ipv6 ? " with ipv6" : "");
@@ -106,24 +106,25 @@ static void put_port(Pb__Protocol protocol, unsigned port, const struct addr_bin
 {
 	static const char *const names[] = {"tcp", "udp", "sctp"};
 
-	PUT("publish %s%s%s:%u/%s to %s\n", b->any ? "*" : addr_bind_text(b).s,
+	PUT("publish %s%s%s:%u/%s to %s\n", b->any_address ? "*" : addr_bind_text(b).s,
 	    *b->interface != 0 ? "%" : "", b->interface, port, names[protocol], to);
 }
 
-static void put_ports(const struct sync *s)
+static void put_ports(const struct sync_order *s)
 {
-	for (size_t i = 0; i < s->n_entries; i++)
-		put_port(s->entries[i].protocol, s->entries[i].published, &s->entries[i].host,
-			 "the gate");
+	for (size_t i = 0; i < s->n_ingress; i++)
+		put_port(s->ingress_ports[i].protocol, s->ingress_ports[i].published,
+			 &s->ingress_ports[i].binding, "the gate");
 	for (size_t i = 0; i < s->n_ports; i++) {
 		const struct nat_port *p = &s->ports[i];
 		sw_autofree char *to = sw_asprintf("%s:%u", IP(p->address), p->target);
 
-		put_port(p->protocol, p->published, &p->host, to);
+		put_port(p->protocol, p->published, &p->binding, to);
 	}
 }
 
-static void put_update(const char *target, const char *text, const struct lb_flow *flows, size_t n)
+static void put_update(const char *target, const char *text, const struct flow_filter *flows,
+		       size_t n)
 {
 	/* test_gate.c checks the fixed tables that precede this command. */
 	const char *rest = strstr(text, "add element inet gate identity ");
@@ -134,7 +135,7 @@ static void put_update(const char *target, const char *text, const struct lb_flo
 	if (is_shown("rules"))
 		PUT("%s", rest != NULL ? rest : text);
 	for (size_t i = 0; i < n && is_shown("flows"); i++) {
-		PUT("end %s flows in %s:", flows[i].all ? "all" : "UDP", target);
+		PUT("end %s flows in %s:", flows[i].all_protocols ? "all" : "UDP", target);
 		if (flows[i].vip != 0)
 			PUT(" through %s", IP(flows[i].vip));
 		if (flows[i].backend != 0)
@@ -147,13 +148,13 @@ static void put_update(const char *target, const char *text, const struct lb_flo
 	}
 }
 
-static void put_order(const struct sync *s)
+static void put_order(const struct sync_order *s)
 {
 	if (is_shown("host") && !s->cleanup && !s->teardown)
 		put_host(s);
-	if (is_shown("wireguard") && s->wireguard.want)
-		PUT("wireguard: number %u mtu %u\n%s", s->wireguard.number, s->wireguard.mtu,
-		    s->wireguard.text);
+	if (is_shown("wireguard") && s->wireguard.needed)
+		PUT("wireguard: number %u mtu %u\n%s", s->wireguard.node_number, s->wireguard.mtu,
+		    s->wireguard.config);
 	for (size_t i = 0; i < s->n_nets && is_shown("networks"); i++)
 		put_network(&s->nets[i]);
 	for (size_t i = 0; i < s->n_sandboxes && is_shown("sandboxes"); i++)
@@ -161,15 +162,15 @@ static void put_order(const struct sync *s)
 	for (size_t i = 0; i < s->n_lbs; i++)
 		put_update(sw_id(s->lbs[i].task_id).s, s->lbs[i].text, s->lbs[i].flows,
 			   s->lbs[i].n_flows);
-	if (s->gate.takeover != NULL && is_shown("updates"))
+	if (s->gate.takeover_text != NULL && is_shown("updates"))
 		PUT("try to take over the gate\n");
 	if (s->gate.text != NULL)
 		put_update("gate", s->gate.text, s->gate.flows, s->gate.n_flows);
 	if (is_shown("ports"))
 		put_ports(s);
 	for (size_t i = 0; i < s->n_drops && is_shown("removals"); i++)
-		PUT("remove %s, %s %u\n", s->drops[i].path, s->drops[i].sandbox ? "offset" : "vni",
-		    s->drops[i].number);
+		PUT("remove %s, %s %u\n", s->drops[i].path,
+		    s->drops[i].is_sandbox ? "offset" : "vni", s->drops[i].offset_or_vni);
 }
 
 /* ---- the lower layers ---- */
@@ -188,7 +189,7 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 	PUT("\n");
 }
 
-int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync *s),
+int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync_order *s),
 		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err)
 {
 	(void)loop, (void)arg;
@@ -200,7 +201,7 @@ int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, stru
 	return 0;
 }
 
-void applier_submit(struct applier *a, struct sync *takes_order)
+void applier_submit(struct applier *a, struct sync_order *takes_order)
 {
 	assert_null(a->order);
 	a->order = takes_order;
@@ -220,11 +221,11 @@ static void maybe_fail(const char *part, struct sw_error *err)
 		(void)sw_fail(err, SW_EIO, "%s failed", part);
 }
 
-static void simulate(struct sync *s)
+static void simulate(struct sync_order *s)
 {
 	maybe_fail("host", &s->err);
-	if (s->verify)
-		maybe_fail("firewall", &s->firewall);
+	if (s->verify_host)
+		maybe_fail("firewall", &s->firewall_err);
 	if (s->gate.text != NULL)
 		maybe_fail("gate", &s->gate.err);
 	for (size_t i = 0; i < s->n_nets; i++)
@@ -233,13 +234,13 @@ static void simulate(struct sync *s)
 		maybe_fail("rules", &s->lbs[i].err);
 	for (size_t i = 0; i < s->n_sandboxes; i++) {
 		maybe_fail("sandbox", &s->sandboxes[i].err);
-		s->sandboxes[i].udp = -1;
+		s->sandboxes[i].resolver_fd = -1;
 	}
 }
 
 static bool complete_order(struct applier *a, const char *name)
 {
-	struct sync *s;
+	struct sync_order *s;
 
 	uv_run(&w.loop, UV_RUN_NOWAIT);
 	if (a->order == NULL || sw_strv_has(w.held, name))
@@ -326,15 +327,15 @@ static void run_open(char *args)
 	sw_autostrv char **words = sw_strv_split(args, ' ');
 	const struct net_options o = {
 		.run_dir = "/run",
-		.prefix = sw_streq(key, "prefix") ? args : "t",
+		.name_prefix = sw_streq(key, "prefix") ? args : "t",
 		.node_id = 1,
-		.underlay = NODE_SUBNET + 1,
+		.underlay_address = NODE_SUBNET + 1,
 		.underlay_mtu = sw_streq(key, "mtu") ? (uint32_t)atoi(args) : 0,
 		.agent_port = 2378,
 		.egress_subnet = sw_streq(key, "subnet") ? args : NULL,
 		.upstream_dns = sw_streq(key, "dns") ? words : NULL,
 		.on_applied = net_on_applied,
-		.on_underlay = net_on_underlay,
+		.on_mtu_change = net_on_underlay,
 		.arg = &w,
 	};
 	struct sw_error err;
@@ -359,7 +360,7 @@ static void run_close(char *args)
 static void run_settle(char *args)
 {
 	(void)args;
-	net_settle(w.net);
+	net_remove_leftovers(w.net);
 }
 
 /* pending|firewall|key: prints what the agent would report. */
@@ -368,7 +369,7 @@ static void run_report(char *args)
 	const char *error, *key = net_wireguard_key(w.net, &error);
 
 	if (sw_streq(args, "pending"))
-		PUT("%u pending\n", net_pending(w.net));
+		PUT("%u pending\n", net_count_pending(w.net));
 	else if (sw_streq(args, "firewall"))
 		PUT("\"%s\"\n", net_firewall_error(w.net));
 	else
@@ -409,7 +410,7 @@ static void send_view(const char *network, char *takes_text)
 						     : msg_text_id(network);
 	if (m->version == 0)
 		m->version = ++w.version;
-	net_apply(w.net, m);
+	net_apply_view(w.net, m);
 	free(takes_text);
 }
 
@@ -480,7 +481,7 @@ static void run_many(char *args)
 
 static void run_forget(char *args)
 {
-	net_forget(w.net, msg_text_id(args));
+	net_forget_network(w.net, msg_text_id(args));
 }
 
 /* ---- sandboxes ---- */
@@ -498,7 +499,7 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 	struct net_port p = {protocol, 80, (uint16_t)atoi(strsep(&text, ","))};
 	const char *address = strsep(&text, ",");
 
-	assert_true(addr_bind_parse(address, text, &p.host));
+	assert_true(addr_bind_parse(address, text, &p.binding));
 	return p;
 }
 
@@ -536,7 +537,7 @@ static void declare_sandbox(char *args, bool keep)
 		net_sandbox_create(w.net, &s, sandbox_on_created, sw_strdup(id));
 		return;
 	}
-	path = net_keep(w.net, &s);
+	path = net_sandbox_keep(w.net, &s);
 	PUT("%s: %s\n", id, path != NULL ? path : "not kept");
 }
 
@@ -581,7 +582,7 @@ static void run_line(struct transcript *t, const char *line)
 	sw_autofree char *copy = sw_strdup(line), *result = NULL;
 
 	alarm(120); /* ends the test if something that it waits for never happens */
-	if (sw_after(line, "in ") != NULL)
+	if (sw_skip_prefix(line, "in ") != NULL)
 		probe_shell(copy + strlen("in "));
 	else
 		transcript_run(line, commands, SW_COUNT(commands));
@@ -609,7 +610,7 @@ static const char setup_script[] =
 static void begin_file(const char *file)
 {
 	w = (struct world){.out = SW_BUF_INIT(TEXT_MAX),
-			   .kernel = sw_after(file, "kernel_") != NULL};
+			   .kernel = sw_skip_prefix(file, "kernel_") != NULL};
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
 	assert_int_equal(mount("tmpfs", "/run", "tmpfs", 0, NULL), 0);
 	setenv("PATH", "/run/bin:/usr/sbin:/usr/bin:/sbin:/bin", 1);

@@ -22,7 +22,7 @@ struct world {
 	struct net net;
 	struct network network;
 	struct seen_view seen;
-	struct sync *order;
+	struct sync_order *order;
 };
 
 static void put_task(struct seen_view *s, uint64_t id, uint32_t node)
@@ -44,8 +44,8 @@ static void world_init(struct world *w)
 	*w = (struct world){0};
 	feed_network(&w->seen, NET);
 	w->seen.view->network->vni = VNI;
-	w->net.underlay = LOCAL_ADDR;
-	w->net.mtu = w->net.smallest_mtu = 1500;
+	w->net.underlay_address = LOCAL_ADDR;
+	w->net.underlay_mtu = w->net.smallest_mtu = 1500;
 	w->network.view = w->seen.view;
 	w->network.dirty = true;
 	omap_set(&w->net.networks, omap_id(NET), &w->network);
@@ -70,11 +70,11 @@ static void tasks_of_this_host_are_not_peers(void **state)
 	put_task(&w.seen, 1, LOCAL_ADDR);
 	put_task(&w.seen, 2, REMOTE_ADDR);
 	put_task(&w.seen, 3, LOCAL_ADDR);
-	net_order_networks(&w.net, w.order);
+	order_add_networks(&w.net, w.order);
 	assert_int_equal(w.order->n_nets, 1);
 	assert_int_equal(w.order->nets[0].plan.n_peers, 1);
 	assert_int_equal(w.order->nets[0].plan.peers[0].address, 0x0a090002);
-	assert_int_equal(w.order->nets[0].plan.peers[0].node, REMOTE_ADDR);
+	assert_int_equal(w.order->nets[0].plan.peers[0].node_address, REMOTE_ADDR);
 	world_fini(&w);
 }
 
@@ -99,10 +99,10 @@ static void a_network_waits_until_its_predecessor_is_removed(void **state)
 
 		world_init(&w);
 		omap_set(&w.net.removals, k, (void *)1);
-		net_order_networks(&w.net, w.order);
+		order_add_networks(&w.net, w.order);
 		assert_int_equal(w.order->n_nets, !rows[i].waits);
 		omap_remove(&w.net.removals, k);
-		net_order_networks(&w.net, w.order);
+		order_add_networks(&w.net, w.order);
 		assert_int_equal(w.order->n_nets, 1);
 		world_fini(&w);
 	}
@@ -134,16 +134,16 @@ static void egress_addresses_are_reused_as_late_as_possible(void **state)
 				  .closing = true};
 
 		for (uint32_t offset = 2; offset <= rows[i].used_up_to; offset++)
-			omap_set(&net.offsets, omap_id(offset), &net);
+			omap_set(&net.used_offsets, omap_id(offset), &net);
 		net_sandbox_create(&net, &sandbox, NULL, NULL);
 		assert_int_equal(sandbox_get(&net, 1)->offset, rows[i].expected);
 		net.dirty = false;
 		net_sandbox_remove(&net, 1);
 		assert_true(net.dirty);
-		assert_false(omap_has(&net.offsets, omap_id(rows[i].expected)));
+		assert_false(omap_has(&net.used_offsets, omap_id(rows[i].expected)));
 		gate_free(net.gate);
 		omap_fini(&net.sandboxes);
-		omap_fini(&net.offsets);
+		omap_fini(&net.used_offsets);
 	}
 }
 
@@ -168,12 +168,12 @@ static void a_sandbox_uses_only_networks_whose_views_have_arrived(void **state)
 	assert_false(sandbox_can_be_created(&w.net, &b));
 	assert_false(network_awaits_removal(&w.net, &found));
 	assert_int_equal(gate_local_address(&w.net, 1), 0); /* it has no egress */
-	net_order_networks(&w.net, w.order);
+	order_add_networks(&w.net, w.order);
 	assert_int_equal(w.order->n_nets, 1);
 	assert_true(found.dirty);
 	found.dirty = false;
 	w.network.kernel_version = 1;
-	assert_int_equal(net_pending(&w.net), 1); /* its sandboxes are not up to date yet */
+	assert_int_equal(net_count_pending(&w.net), 1); /* its sandboxes are not up to date yet */
 	view_free(found.view);
 	omap_fini(&w.net.sandboxes);
 	world_fini(&w);
@@ -186,29 +186,29 @@ static void an_order_has_the_ports_and_rules_of_existing_sandboxes(void **state)
 			    .path = "/ns",
 			    .egress = true,
 			    .offset = 3,
-			    .rules = 9,
+			    .nft_generation = 9,
 			    .ports = &port,
 			    .n_ports = 1};
 	struct world w;
 
 	(void)state;
 	world_init(&w);
-	w.net.prefix = "x";
-	w.net.next_full_ms = 1;
+	w.net.name_prefix = "x";
+	w.net.update_all_due_ms = 1;
 	omap_set(&w.net.sandboxes, omap_id(5), &b);
-	net_order_sandboxes(&w.net, w.order);
-	assert_true(w.order->full); /* no new sandbox is waiting */
+	order_add_sandboxes(&w.net, w.order);
+	assert_true(w.order->update_all); /* no new sandbox is waiting */
 	assert_int_equal(w.order->n_ports, 0);
 	b.state = SANDBOX_READY;
 	b.dirty = true;
-	net_order_sandboxes(&w.net, w.order);
+	order_add_sandboxes(&w.net, w.order);
 	assert_int_equal(w.order->n_ports, 1);
 	assert_int_equal(w.order->ports[0].task_id, 5);
-	assert_int_equal(w.order->sandboxes[0].rules, 9);
+	assert_int_equal(w.order->sandboxes[0].nft_generation, 9);
 	b.state = SANDBOX_WAITING;
 	b.dirty = true;
-	net_order_sandboxes(&w.net, w.order);
-	assert_false(w.order->full);
+	order_add_sandboxes(&w.net, w.order);
+	assert_false(w.order->update_all);
 	assert_true(w.net.dirty); /* a full order follows */
 	assert_int_equal(w.order->n_ports, 2);
 	omap_fini(&w.net.sandboxes);
@@ -218,7 +218,7 @@ static void an_order_has_the_ports_and_rules_of_existing_sandboxes(void **state)
 /* The same number names another file in the event loop's descriptor table. */
 static void freeing_an_order_closes_no_descriptors(void **state)
 {
-	struct sync *order = sw_new(struct sync);
+	struct sync_order *order = sw_new(struct sync_order);
 	int fd = dup(STDERR_FILENO);
 
 	(void)state;
@@ -234,7 +234,7 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 	enum { SANDBOXES = 20, BATCH_SIZE = 16 };
 	struct net net = {0};
 	struct sandbox sandboxes[SANDBOXES];
-	struct sync *first = sync_new("/run/x", "x"), *second = sync_new("/run/x", "x");
+	struct sync_order *first = sync_new("/run/x", "x"), *second = sync_new("/run/x", "x");
 
 	(void)state;
 	for (uint64_t i = 0; i < SANDBOXES; i++) {
@@ -244,11 +244,11 @@ static void many_sandboxes_are_created_in_several_batches(void **state)
 						.path = (char *)"x"};
 		omap_set(&net.sandboxes, omap_id(i + 1), &sandboxes[i]);
 	}
-	net_order_sandboxes(&net, first);
+	order_add_sandboxes(&net, first);
 	assert_int_equal(first->n_sandboxes, BATCH_SIZE);
 	assert_true(net.dirty);
 	net.dirty = false;
-	net_order_sandboxes(&net, second);
+	order_add_sandboxes(&net, second);
 	assert_int_equal(second->n_sandboxes, SANDBOXES - BATCH_SIZE);
 	assert_false(net.dirty);
 	sync_free(first);
@@ -276,16 +276,16 @@ static void encrypted_traffic_goes_to_other_hosts_only(void **state)
 	(void)state;
 	world_init(&w);
 	spec = w.seen.view->network->spec;
-	wireguard_order(&w.net, w.order);
-	assert_false(w.order->wireguard.want); /* not for an unencrypted network */
+	order_add_wireguard(&w.net, w.order);
+	assert_false(w.order->wireguard.needed); /* not for an unencrypted network */
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	w.net.node_id = 1;
 	put_peer(&w.seen, 1, LOCAL_ADDR);
 	put_peer(&w.seen, 2, REMOTE_ADDR);
-	wireguard_order(&w.net, w.order);
-	assert_true(w.order->wireguard.want);
-	assert_int_equal(w.order->wireguard.number, 1);
-	peer = strstr(w.order->wireguard.text, "[Peer]");
+	order_add_wireguard(&w.net, w.order);
+	assert_true(w.order->wireguard.needed);
+	assert_int_equal(w.order->wireguard.node_number, 1);
+	peer = strstr(w.order->wireguard.config, "[Peer]");
 	assert_non_null(peer);
 	assert_non_null(strstr(peer, "10.0.0.2:"));
 	assert_null(strstr(peer + 1, "[Peer]"));
@@ -302,10 +302,10 @@ static void encryption_waits_for_node_numbers(void **state)
 	spec = w.seen.view->network->spec;
 	msg_kv_set(&spec->driver_opts, &spec->n_driver_opts, "encrypted", "");
 	put_task(&w.seen, 2, REMOTE_ADDR);
-	net_order_networks(&w.net, w.order);
+	order_add_networks(&w.net, w.order);
 	assert_int_equal(w.order->nets[0].plan.n_peers, 0);
-	wireguard_order(&w.net, w.order);
-	assert_false(w.order->wireguard.want);
+	order_add_wireguard(&w.net, w.order);
+	assert_false(w.order->wireguard.needed);
 	assert_int_equal(w.order->wireguard.err.code, SW_EUNAVAIL);
 	world_fini(&w);
 }
@@ -319,7 +319,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 			    .state = SANDBOX_READY,
 			    .path = (char *)"x",
 			    .networks = &joined,
-			    .balanced = &balanced,
+			    .lb_generations = &balanced,
 			    .n_networks = 1};
 	struct sync_lb *lb = sw_new(struct sync_lb);
 	struct world w;
@@ -328,16 +328,16 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	world_init(&w);
 	joined.network_id = NET;
 	omap_set(&w.net.sandboxes, omap_id(1), &b);
-	net_order_networks(&w.net, w.order);
+	order_add_networks(&w.net, w.order);
 	lb->task_id = 1;
 	lb->path = sw_strdup("x");
-	lb->states = sw_new_n(uint64_t, 1);
+	lb->lb_generations = sw_new_n(uint64_t, 1);
 	sw_fail(&lb->err, SW_EIO, "no rules");
 	w.order->lbs = lb;
 	w.order->n_lbs = w.order->cap_lbs = 1;
-	balance_record_results(&w.net, w.order);
+	net_lb_record_results(&w.net, w.order);
 	assert_int_equal(w.order->nets[0].err.code, SW_EIO);
-	assert_true(w.network.update_failed && w.net.lb_failed);
+	assert_true(w.network.update_failed && w.net.retry_rules);
 	assert_int_equal(balanced, 0); /* all rules are loaded again */
 	omap_fini(&w.net.sandboxes);
 	world_fini(&w);
@@ -352,24 +352,25 @@ static void net_on_underlay(void *arg)
 static void a_new_underlay_mtu_is_reported(void **state)
 {
 	unsigned reported = 0;
-	struct net net = {.underlay = 0x7f000001, /* the loopback interface has an MTU over 9000 */
-			  .mtu = 1500,
+	struct net net = {.underlay_address =
+				  0x7f000001, /* the loopback interface has an MTU over 9000 */
+			  .underlay_mtu = 1500,
 			  .smallest_mtu = 1500,
 			  .closing = true,
-			  .on_underlay = net_on_underlay,
+			  .on_mtu_change = net_on_underlay,
 			  .arg = &reported};
 
 	(void)state;
-	net_follow_underlay(&net, true);
-	assert_int_equal(net.mtu, 9000);
+	net_check_underlay(&net, true);
+	assert_int_equal(net.underlay_mtu, 9000);
 	assert_int_equal(reported, 1);
-	net_follow_underlay(&net, false);
+	net_check_underlay(&net, false);
 	assert_int_equal(reported, 1);
 	/* The MTU stays as it is while no interface has the address. */
-	net.underlay = 0xffffffff;
-	net_follow_underlay(&net, true);
+	net.underlay_address = 0xffffffff;
+	net_check_underlay(&net, true);
 	assert_string_equal(net.underlay_name, "");
-	assert_int_equal(net.mtu, 9000);
+	assert_int_equal(net.underlay_mtu, 9000);
 }
 
 static void put_service(struct seen_view *s)
@@ -388,19 +389,19 @@ static void put_service(struct seen_view *s)
 /* Returns whether the sandbox's rules had to be written. The write ends with `code`. */
 static bool balance(struct world *w, struct sandbox *b, int code)
 {
-	struct sync *s = sync_new("/run/x", "x");
+	struct sync_order *s = sync_new("/run/x", "x");
 	bool written;
 
-	sandbox_balance(&w->net, b, s);
+	order_add_lb(&w->net, b, s);
 	written = s->n_lbs > 0;
 	if (written) {
 		s->lbs[0].err.code = code;
-		s->lbs[0].rules = 7;
+		s->lbs[0].nft_generation = 7;
 	}
-	balance_record_results(&w->net, s);
-	assert_int_equal(b->rules, code == 0 ? 7 : 0);
-	balance_trim_history(&w->net);
-	assert_int_equal(w->net.lb_failed, code != 0);
+	net_lb_record_results(&w->net, s);
+	assert_int_equal(b->nft_generation, code == 0 ? 7 : 0);
+	net_lb_trim_history(&w->net);
+	assert_int_equal(w->net.retry_rules, code != 0);
 	sync_free(s);
 	return written;
 }
@@ -411,7 +412,7 @@ static void balancing_rules_are_written_again_after_a_failure_or_a_foreign_chang
 			    .path = "/ns",
 			    .networks = &(Pb__TaskNetwork){.network_id = NET},
 			    .n_networks = 1,
-			    .balanced = &(uint64_t){0}};
+			    .lb_generations = &(uint64_t){0}};
 	struct world w;
 
 	(void)state;
@@ -426,9 +427,9 @@ static void balancing_rules_are_written_again_after_a_failure_or_a_foreign_chang
 	assert_true(w.network.update_failed);
 	assert_true(balance(&w, &b, 0));
 	assert_false(balance(&w, &b, 0));
-	balance_reset(&w.net, &b);
+	net_lb_reset(&w.net, &b);
 	assert_true(w.net.dirty);
-	assert_int_equal(b.rules, 0);
+	assert_int_equal(b.nft_generation, 0);
 	assert_true(balance(&w, &b, 0));
 	omap_fini(&w.net.sandboxes);
 	lb_free(w.network.lb);
@@ -450,12 +451,12 @@ static void history_is_kept_for_the_sandbox_that_is_furthest_behind(void **state
 				       .path = "/ns",
 				       .networks = joined,
 				       .n_networks = 2,
-				       .balanced = behind},
+				       .lb_generations = behind},
 				      {.task_id = 2,
 				       .path = "/ns",
 				       .networks = joined,
 				       .n_networks = 2,
-				       .balanced = current}};
+				       .lb_generations = current}};
 	struct world w;
 
 	(void)state;
@@ -469,13 +470,13 @@ static void history_is_kept_for_the_sandbox_that_is_furthest_behind(void **state
 	}
 	feed_task_removal(&w.seen, 2);
 	lb_refresh(w.network.lb, w.seen.view, 0);
-	balance_trim_history(&w.net);
-	sandbox_balance(&w.net, &sandboxes[0], w.order);
+	net_lb_trim_history(&w.net);
+	order_add_lb(&w.net, &sandboxes[0], w.order);
 	assert_null(strstr(w.order->lbs[0].text, "delete table"));
 	assert_int_equal(w.order->lbs[0].n_flows, 1);
 	assert_int_equal(w.order->lbs[0].flows[0].backend, 0x0a090002);
 	behind[0] = 1; /* older than the history */
-	sandbox_balance(&w.net, &sandboxes[0], w.order);
+	order_add_lb(&w.net, &sandboxes[0], w.order);
 	assert_non_null(strstr(w.order->lbs[1].text, "delete table"));
 	omap_fini(&w.net.sandboxes);
 	lb_free(w.network.lb);
@@ -491,7 +492,7 @@ static void open_gate(struct world *w, char *run_dir, int *reported)
 	w->net.run_dir = run_dir;
 	w->net.on_applied = net_on_applied;
 	w->net.arg = reported;
-	w->net.host.number = 1;
+	w->net.host.node_number = 1;
 	put_peer(&w->seen, 1, LOCAL_ADDR);
 	put_peer(&w->seen, 2, REMOTE_ADDR);
 	put_service(&w->seen);
@@ -518,12 +519,12 @@ static void the_gate_is_taken_over_once_and_its_generation_is_tracked(void **sta
 	(void)state;
 	open_gate(&w, "/nonexistent", &reported);
 	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
-		struct sync *s = sync_new("/run/x", "x");
+		struct sync_order *s = sync_new("/run/x", "x");
 
-		gate_order(&w.net, s);
-		assert_int_equal(s->gate.takeover != NULL, rounds[i].takeover);
-		assert_int_equal(s->gate.rules, rounds[i].rules);
-		s->gate.rules = s->gate.text != NULL ? 7 : 8;
+		order_add_gate(&w.net, s);
+		assert_int_equal(s->gate.takeover_text != NULL, rounds[i].takeover);
+		assert_int_equal(s->gate.nft_generation, rounds[i].rules);
+		s->gate.nft_generation = s->gate.text != NULL ? 7 : 8;
 		s->gate.err.code = rounds[i].gate_code;
 		s->err.code = rounds[i].host_code;
 		reported = 0;
@@ -541,25 +542,25 @@ static void open_ports_are_saved_for_the_next_run(void **state)
 	char folder[] = "/tmp/net-order-XXXXXX";
 	sw_autofree char *path = sw_asprintf("%s/ingress", mkdtemp(folder)), *data = NULL;
 	struct net next = {.run_dir = folder, .closing = true};
-	struct sync *unchanged = sync_new("/run/x", "x");
+	struct sync_order *unchanged = sync_new("/run/x", "x");
 	Pb__NetworkView *saved;
 	struct world w;
 	size_t size;
 
 	(void)state;
 	open_gate(&w, folder, NULL);
-	gate_order(&w.net, w.order);
+	order_add_gate(&w.net, w.order);
 	assert_int_equal(sw_read_file(path, 4096, &data, &size, NULL), 0);
 	saved = pb__network_view__unpack(NULL, size, (const uint8_t *)data);
 	assert_true(saved->snapshot && saved->network_id == NET);
 	assert_true(saved->n_services == 1 && saved->n_peers == 2);
 	pb__network_view__free_unpacked(saved, NULL);
 	gate_remove_saved(&w.net);
-	gate_order(&w.net, unchanged); /* the same layout is not saved again */
+	order_add_gate(&w.net, unchanged); /* the same layout is not saved again */
 	assert_int_equal(access(path, F_OK), -1);
 
-	assert_int_equal(sw_write_file_fast(path, "\xff", 1, 0600, NULL), 0);
-	gate_load(&next); /* a damaged file is ignored */
+	assert_int_equal(sw_write_file_nosync(path, "\xff", 1, 0600, NULL), 0);
+	gate_load_saved(&next); /* a damaged file is ignored */
 	assert_false(next.gate_from_saved_state);
 	gate_remove_saved(&next);
 	assert_int_equal(rmdir(folder), 0);
@@ -571,7 +572,7 @@ static void open_ports_are_saved_for_the_next_run(void **state)
 static void the_gate_follows_the_sandboxes_of_local_tasks(void **state)
 {
 	const struct net_sandbox sandbox = {.task_id = 3, .egress = true};
-	struct sync_sandbox result = {.plan.task_id = 3, .udp = -1};
+	struct sync_sandbox result = {.plan.task_id = 3, .resolver_fd = -1};
 	struct sandbox *b = sw_new(struct sandbox);
 	struct world w;
 
@@ -579,29 +580,29 @@ static void the_gate_follows_the_sandboxes_of_local_tasks(void **state)
 	open_gate(&w, "/nonexistent", NULL);
 	w.net.closing = true; /* there is no loop to wake */
 	w.net.node_id = 1;
-	w.net.host.address = 0xac120001;
+	w.net.host.gateway = 0xac120001;
 	feed_task_removal(&w.seen, 2);
 	put_task(&w.seen, 3, LOCAL_ADDR);
 	*b = (struct sandbox){
-		.task_id = 3, .state = SANDBOX_FOUND, .offset = 2, .path = sw_strdup("/ns")};
+		.task_id = 3, .state = SANDBOX_LEFTOVER, .offset = 2, .path = sw_strdup("/ns")};
 	omap_set(&w.net.sandboxes, omap_id(3), b);
 	w.network.dirty = false;
-	gate_changed(&w.net);
+	gate_update(&w.net);
 	assert_true(w.network.dirty && w.net.dirty);
-	assert_false(gate_is_open(w.net.gate, 1));
-	assert_string_equal(net_keep(&w.net, &sandbox), "/ns");
-	assert_true(gate_is_open(w.net.gate, 1));
+	assert_false(gate_service_is_open(w.net.gate, 1));
+	assert_string_equal(net_sandbox_keep(&w.net, &sandbox), "/ns");
+	assert_true(gate_service_is_open(w.net.gate, 1));
 
 	b->state = SANDBOX_WAITING;
-	gate_task_changed(&w.net, 3);
-	assert_false(gate_is_open(w.net.gate, 1));
+	gate_update_task(&w.net, 3);
+	assert_false(gate_service_is_open(w.net.gate, 1));
 	b->state = SANDBOX_CREATING;
 	sandbox_record_result(&w.net, &result);
-	assert_true(gate_is_open(w.net.gate, 1));
+	assert_true(gate_service_is_open(w.net.gate, 1));
 
 	b->state = SANDBOX_WAITING; /* leaves no namespace to remove */
 	net_sandbox_remove(&w.net, 3);
-	assert_false(gate_is_open(w.net.gate, 1));
+	assert_false(gate_service_is_open(w.net.gate, 1));
 	sandbox_record_result(&w.net, &result); /* a late result is ignored */
 	omap_fini(&w.net.sandboxes);
 	gate_free(w.net.gate);
@@ -626,25 +627,25 @@ static void a_serving_task_waits_for_an_order_that_began_after_its_change(void *
 	assert_false(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls)); /* no sandbox */
 	omap_set(&w.net.sandboxes, omap_id(3), &b);
 	assert_true(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
-	sandboxes_notify_serving(&w.net); /* an order that was already running */
+	serving_callbacks_run(&w.net); /* an order that was already running */
 	assert_int_equal(calls, 0);
 
-	sandboxes_order_serving(&w.net);
+	serving_callbacks_assign(&w.net);
 	assert_true(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
-	sandboxes_notify_serving(&w.net); /* the second change is not part of this order */
+	serving_callbacks_run(&w.net); /* the second change is not part of this order */
 	assert_int_equal(calls, 0);
-	sandboxes_order_serving(&w.net);
-	sandboxes_notify_serving(&w.net);
+	serving_callbacks_assign(&w.net);
+	serving_callbacks_run(&w.net);
 	assert_int_equal(calls, 1);
 
 	assert_true(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
-	sandboxes_order_serving(&w.net);
+	serving_callbacks_assign(&w.net);
 	omap_remove(&w.net.sandboxes, omap_id(3));
-	sandboxes_notify_serving(&w.net); /* the task may have been freed with its sandbox */
+	serving_callbacks_run(&w.net); /* the task may have been freed with its sandbox */
 	assert_int_equal(calls, 1);
 
 	omap_set(&w.net.sandboxes, omap_id(3), &b);
-	w.net.gate_applied = gate_state(w.net.gate);
+	w.net.gate_applied_state = gate_state(w.net.gate);
 	assert_false(net_sandbox_set_serving(&w.net, 3, true, count_call, &calls));
 	omap_fini(&w.net.sandboxes);
 	gate_free(w.net.gate);
@@ -660,8 +661,8 @@ static void a_saved_state_holds_ports_but_leaves_the_rules_alone(void **state)
 	feed_task_removal(&w.seen, 2);
 	gate_refresh(w.net.gate, w.seen.view, 1, 0);
 	w.net.gate_from_saved_state = true;
-	gate_order(&w.net, w.order);
-	assert_int_equal(w.order->n_entries, 1);
+	order_add_gate(&w.net, w.order);
+	assert_int_equal(w.order->n_ingress, 1);
 	assert_null(w.order->gate.text);
 	gate_free(w.net.gate);
 	world_fini(&w);
@@ -683,10 +684,10 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 	(void)state;
 	open_gate(&w, "/nonexistent", &reported);
 	for (size_t i = 0; i < SW_COUNT(rounds); i++) {
-		struct sync *s = sync_new("/run/x", "x");
+		struct sync_order *s = sync_new("/run/x", "x");
 
-		gate_order(&w.net, s);
-		assert_int_equal(s->n_entries, 1);
+		order_add_gate(&w.net, s);
+		assert_int_equal(s->n_ingress, 1);
 		assert_int_equal(s->gate.text != NULL, rounds[i].written);
 		s->gate.err.code = rounds[i].code;
 		/*
@@ -694,10 +695,10 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 		 * exist here.
 		 */
 		s->gate.rules_changed = w.net.closing = rounds[i].rules_changed;
-		reported = w.net.lb_failed = false;
+		reported = w.net.retry_rules = false;
 		gate_record_result(&w.net, s);
 		assert_int_equal(reported, rounds[i].reported);
-		assert_int_equal(w.net.lb_failed, rounds[i].code != 0);
+		assert_int_equal(w.net.retry_rules, rounds[i].code != 0);
 		sync_free(s);
 	}
 	gate_free(w.net.gate);

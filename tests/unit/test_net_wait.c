@@ -60,7 +60,7 @@ static void all_overdue_sandboxes_fail_at_once(void **state)
 	Pb__TaskNetwork n = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&n};
 	char dir[] = "/tmp/test-net-XXXXXX";
-	struct net_options o = {.prefix = "t", .underlay = 0x7f000001};
+	struct net_options o = {.name_prefix = "t", .underlay_address = 0x7f000001};
 	struct sw_error err;
 	struct net *net;
 	uv_loop_t loop;
@@ -74,7 +74,7 @@ static void all_overdue_sandboxes_fail_at_once(void **state)
 	o.run_dir = dir;
 	if (net_open(&loop, &o, &net, &err) != 0)
 		fail_msg("%s", err.msg);
-	net_settle(net);
+	net_remove_leftovers(net);
 	n.network_id = 77;
 	for (uint64_t i = 1; i <= SANDBOXES; i++) {
 		const struct net_sandbox s = {.task_id = i, .networks = networks, .n_networks = 1};

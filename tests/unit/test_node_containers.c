@@ -34,7 +34,7 @@ int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *r
 		       : sw_fail(err, SW_ENOTFOUND, "no such task");
 }
 
-const Pb__Network *tasks_network_next(const struct tasks *tasks, uint64_t after)
+const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after)
 {
 	static Pb__Network network = PB__NETWORK__INIT;
 

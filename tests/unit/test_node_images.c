@@ -81,7 +81,7 @@ static char *mask_varying(const char *s)
 	struct sw_buf b = SW_BUF_INIT(MAX_BYTES);
 
 	while (*s != 0) {
-		const char *rest = sw_after(s, "sha256:");
+		const char *rest = sw_skip_prefix(s, "sha256:");
 
 		if (rest == NULL)
 			rest = s;
@@ -93,24 +93,24 @@ static char *mask_varying(const char *s)
 		} else if (rest != s && strspn(rest, "0123456789abcdef") == 12) {
 			sw_buf_adds(&b, "#…"); /* compressed digests vary by library */
 			s = rest + 12;
-		} else if ((rest = sw_after(s, " ms: ")) != NULL) {
+		} else if ((rest = sw_skip_prefix(s, " ms: ")) != NULL) {
 			/* The whole field is dropped, because it is absent when it is 0. */
 			s = rest + strspn(rest, "0123456789");
-		} else if ((rest = sw_after(s, w.registry)) != NULL) {
+		} else if ((rest = sw_skip_prefix(s, w.registry)) != NULL) {
 			sw_buf_adds(&b, "HOST");
 			s = rest;
-		} else if ((rest = sw_after(s, "amd64")) != NULL ||
-			   (rest = sw_after(s, "arm64")) != NULL) {
+		} else if ((rest = sw_skip_prefix(s, "amd64")) != NULL ||
+			   (rest = sw_skip_prefix(s, "arm64")) != NULL) {
 			sw_buf_adds(&b, "ARCH");
 			s = rest;
-		} else if (sw_after(s, "20") != NULL && strspn(s, "0123456789-:.TZ") >= 20) {
+		} else if (sw_skip_prefix(s, "20") != NULL && strspn(s, "0123456789-:.TZ") >= 20) {
 			sw_buf_adds(&b, "TIME");
 			s += strspn(s, "0123456789-:.TZ");
 		} else {
 			size_t n = 1;
 
 			for (size_t i = 0; i < SW_COUNT(numbers); i++)
-				if (sw_after(s, numbers[i]) != NULL)
+				if (sw_skip_prefix(s, numbers[i]) != NULL)
 					n = strlen(numbers[i]);
 			sw_buf_add(&b, s, n);
 			s += n;
@@ -130,9 +130,9 @@ static char *expand_placeholders(const char *s)
 	while (*s != 0) {
 		const char *rest;
 
-		if ((rest = sw_after(s, "HOST")) != NULL) {
+		if ((rest = sw_skip_prefix(s, "HOST")) != NULL) {
 			sw_buf_adds(&b, w.registry);
-		} else if ((rest = sw_after(s, "AUTH")) != NULL) {
+		} else if ((rest = sw_skip_prefix(s, "AUTH")) != NULL) {
 			sw_buf_adds(&b, REGISTRY_AUTH);
 		} else if (*s == '#') {
 			char *end;
@@ -166,7 +166,7 @@ static void make_archive(void)
 	struct sw_error err;
 
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(sw_write_file_fast(path, content, strlen(content), 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, content, strlen(content), 0644, &err), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, append_to_archive, NULL, &r, &err), 0);
 }
 
@@ -194,7 +194,7 @@ static void add_cache(const char *id)
 
 	assert_int_equal(bld_cache_open(caches, id, BLD_SHARED, &dir, &fd, NULL), 0);
 	file = sw_asprintf("%s/file", dir);
-	assert_int_equal(sw_write_file_fast(file, id, strlen(id), 0644, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(file, id, strlen(id), 0644, NULL), 0);
 	bld_cache_close(fd);
 }
 
@@ -398,21 +398,21 @@ static void run_line(struct transcript *t, const char *line)
 	const struct rpc_channel_options o = {.address = w.address};
 	sw_autofree char *name = NULL, *text = expand_placeholders(line), *masked = NULL;
 	struct rpc_channel *channel;
-	const char *words = sw_after(text, "$ ");
+	const char *words = sw_skip_prefix(text, "$ ");
 	const struct rpc_method *m;
 	bool has_archive = false;
 
 	if (words == NULL) {
-		if (sw_after(text, "drop ") != NULL)
-			drop_file(sw_after(text, "drop "));
-		else if (sw_after(text, "pin ") != NULL)
-			img_store_pin(w.env.store, sw_after(text, "pin "));
-		else if (sw_after(text, "unpin ") != NULL)
-			img_store_unpin(w.env.store, sw_after(text, "unpin "));
-		else if (sw_after(text, "cache ") != NULL)
-			add_cache(sw_after(text, "cache "));
+		if (sw_skip_prefix(text, "drop ") != NULL)
+			drop_file(sw_skip_prefix(text, "drop "));
+		else if (sw_skip_prefix(text, "pin ") != NULL)
+			img_store_pin(w.env.store, sw_skip_prefix(text, "pin "));
+		else if (sw_skip_prefix(text, "unpin ") != NULL)
+			img_store_unpin(w.env.store, sw_skip_prefix(text, "unpin "));
+		else if (sw_skip_prefix(text, "cache ") != NULL)
+			add_cache(sw_skip_prefix(text, "cache "));
 		else
-			set_role(sw_after(text, "be "));
+			set_role(sw_skip_prefix(text, "be "));
 		return;
 	}
 	uv_update_time(&w.loop);
@@ -492,7 +492,7 @@ static int setup(void **state)
 	make_archive();
 	w.registry = registry_start();
 	w.host = (struct img_registry_host){.host = (char *)w.registry, .auth = REGISTRY_AUTH};
-	w.registries = (struct img_registries){.hosts = &w.host, .n = 1};
+	w.registries = (struct img_registries){.hosts = &w.host, .n_hosts = 1};
 	store = sw_asprintf("%s/images", w.top);
 	volumes = sw_asprintf("%s/volumes", w.top);
 	w.env = (struct images_env){.loop = &w.loop,

@@ -95,7 +95,7 @@ static void do_status(char *args)
 
 static void do_ack(char *args)
 {
-	session_ack(session, msg_text_id(args), 1, NULL);
+	session_send_ack(session, msg_text_id(args), 1, NULL);
 }
 
 /* ---- metrics ---- */
@@ -111,7 +111,7 @@ int statvfs(const char *folder, struct statvfs *s)
 	return script_injected_error("statvfs", &(struct sw_error){0}) ?: strcmp(folder, "state");
 }
 
-unsigned net_pending(const struct net *n)
+unsigned net_count_pending(const struct net *n)
 {
 	(void)n;
 	return 4;
@@ -220,13 +220,13 @@ void host_facts_read(const struct host_query *query, struct host_facts *ret)
 		     query->state_dir, query->peer_port, ret->is_member);
 }
 
-void host_findings(const struct host_facts *f, Pb__HostCheckReply *ret)
+void host_evaluate_facts(const struct host_facts *f, Pb__HostCheckReply *ret)
 {
 	(void)ret;
 	script_print("firewall: %s", f->firewall_error ?: "fine");
 	for (const struct host_manager *m = f->managers; m < f->managers + f->n_managers; m++)
 		script_print("%s %s, ahead_ms=%d drops_large_packets=%d", m->address,
-			     m->error ?: "answers", (int)m->ahead_ms, m->drops_large_packets);
+			     m->error ?: "answers", (int)m->clock_ahead_ms, m->drops_large_packets);
 }
 
 void host_facts_fini(struct host_facts *f)
@@ -325,7 +325,7 @@ static void do_mount(char *args)
 	sw_automsg Pb__Mount *m = msg_new(&pb__mount__descriptor);
 
 	msg_set_str(&m->source, args);
-	docker_socket_mount(docker, m);
+	docker_socket_prepare_mount(docker, m);
 }
 
 /* ---- the runtime ---- */
@@ -382,11 +382,11 @@ int main(void)
 						    .rand = &rand,
 						    .id = &id,
 						    .tls = &tls,
-						    .trust = trust,
+						    .verify_manager = trust,
 						    .describe = describe,
-						    .attached = session_on_attached,
-						    .assign = session_on_assign,
-						    .roster = session_on_roster,
-						    .distrusted = session_on_distrusted});
+						    .on_attached = session_on_attached,
+						    .on_assign = session_on_assign,
+						    .on_roster = session_on_roster,
+						    .on_distrusted = session_on_distrusted});
 	return script_replay(&(struct script){"node_parts", methods, commands, NULL});
 }

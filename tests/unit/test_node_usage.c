@@ -85,7 +85,7 @@ void tasks_each_container(const struct tasks *tasks,
 	}
 }
 
-char *tasks_name(const Pb__TaskAssignment *a)
+char *task_display_name(const Pb__TaskAssignment *a)
 {
 	return sw_asprintf("web.%u", a->task->slot);
 }
@@ -112,10 +112,10 @@ void rt_usage(pid_t pid, struct rt_usage *ret)
 	*ret = (struct rt_usage){.cpu_ns = n + 1,
 				 .memory = n + 2,
 				 .memory_limit = n + 3,
-				 .received = n + 4,
-				 .sent = n + 5,
-				 .processes = (uint32_t)n + 6,
-				 .own_network = true};
+				 .received_bytes = n + 4,
+				 .sent_bytes = n + 5,
+				 .n_processes = (uint32_t)n + 6,
+				 .has_own_netns = true};
 }
 
 /*

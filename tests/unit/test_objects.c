@@ -53,9 +53,9 @@ static void a_service_is_labelled_with_its_most_important_state(void **state)
 		{"waiting", "blocked: \"waiting\" update { state: UPDATE_RUNNING }", {0}},
 		{"updating", "update { state: UPDATE_RUNNING }", {.running = 1}},
 		{"rolling back", "update { state: ROLLBACK_RUNNING }", {0}},
-		{"stopping", "", {.running = 2, .wanted = 1}},
-		{"running", "", {.running = 1, .wanted = 1}},
-		{"starting", "", {.running = 1, .wanted = 2}},
+		{"stopping", "", {.running = 2, .desired = 1}},
+		{"running", "", {.running = 1, .desired = 1}},
+		{"starting", "", {.running = 1, .desired = 2}},
 		{"starting", "", {0}},
 	};
 
@@ -93,7 +93,7 @@ static void task_states_are_classified_by_their_place_in_the_lifecycle(void **st
 		const ProtobufCEnumValue *v = &pb__task_state__descriptor.values[i];
 		const struct task_state *s = task_state_of((Pb__TaskState)v->value);
 
-		assert_int_equal(strcasecmp(s->name, sw_after(v->name, "TASK_")), 0);
+		assert_int_equal(strcasecmp(s->name, sw_skip_prefix(v->name, "TASK_")), 0);
 		assert_int_equal(s->live, v->value <= PB__TASK_STATE__TASK_RUNNING);
 		assert_int_equal(s->placed, s->live && v->value >= PB__TASK_STATE__TASK_ASSIGNED);
 		assert_int_equal(s->started,
@@ -108,7 +108,7 @@ static void update_states_have_the_names_that_docker_uses(void **state)
 
 	(void)state;
 	for (size_t i = 1; i <= PB__UPDATE_STATE__ROLLBACK_COMPLETED + 1; i++)
-		sw_buf_addf(&b, "%s ", word_of(words_update_state, i));
+		sw_buf_addf(&b, "%s ", words_lookup(words_update_state, i));
 	assert_string_equal(b.data, "updating paused completed rollback_started rollback_paused "
 				    "rollback_completed unknown ");
 }
@@ -127,7 +127,7 @@ static void cluster_settings_have_exact_limits(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		cluster_set_defaults(&c);
-		assert_int_equal(c.task_history_limit, CLUSTER_HISTORY);
+		assert_int_equal(c.task_history_limit, CLUSTER_TASK_HISTORY);
 		msg_text_edit(&c, cases[i][0]);
 		assert_int_equal(cluster_check(&c, NULL), 0);
 		assert_int_equal(cluster_heartbeat_ms(&c), c.heartbeat_ms);
@@ -197,7 +197,8 @@ static void only_the_containers_of_services_get_swarm_labels(void **state)
 	(void)state;
 	container_labels(c, &task->labels, &task->n_labels);
 	for (size_t i = 2; i < task->n_labels; i++)
-		sw_buf_addf(&b, "%s=%s ", sw_after(task->labels[i]->key, "com.docker.swarm.") ?: "",
+		sw_buf_addf(&b, "%s=%s ",
+			    sw_skip_prefix(task->labels[i]->key, "com.docker.swarm.") ?: "",
 			    task->labels[i]->value);
 	assert_string_equal(b.data,
 			    "task= task.id=0000000000001 task.name=web.0000000000002.0000000000001 "
@@ -212,14 +213,14 @@ static void both_docker_sockets_are_recognised(void **state)
 	sw_automsg Pb__Mount *m = READ(mount, "source: \"/run/docker.sock\"");
 
 	(void)state;
-	assert_true(container_mounts_docker_socket(m));
+	assert_true(mount_is_docker_socket(m));
 	msg_set_str(&m->source, "/run/swarm/docker-ro.sock");
-	assert_true(container_mounts_docker_socket(m));
+	assert_true(mount_is_docker_socket(m));
 	m->type = PB__MOUNT_TYPE__MOUNT_VOLUME;
-	assert_false(container_mounts_docker_socket(m));
+	assert_false(mount_is_docker_socket(m));
 	m->type = PB__MOUNT_TYPE__MOUNT_BIND;
 	msg_set_str(&m->source, "/run/mydocker.sock");
-	assert_false(container_mounts_docker_socket(m));
+	assert_false(mount_is_docker_socket(m));
 }
 
 static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
@@ -294,8 +295,8 @@ static void other_grants_do_not_replace_a_missing_grant(void **state)
 				   (char *)cases[i][1]};
 
 		c->privileged = true;
-		assert_non_null(grant_missing(c, allowed, 2));
-		assert_null(grant_missing(c, allowed, 3));
+		assert_non_null(grant_find_missing(c, allowed, 2));
+		assert_null(grant_find_missing(c, allowed, 3));
 	}
 }
 
@@ -310,9 +311,9 @@ static void generic_resources_of_different_kinds_are_independent(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(valid); i++)
-		assert_int_equal(generic_add(node, valid[i], NULL), 0);
+		assert_int_equal(generic_parse_and_add(node, valid[i], NULL), 0);
 	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(generic_add(node, invalid[i], NULL), SW_EINVAL);
+		assert_int_equal(generic_parse_and_add(node, invalid[i], NULL), SW_EINVAL);
 	generic_claim(node, want, node->generic, 2, &got->generic, &got->n_generic);
 	expect_message(
 		got,

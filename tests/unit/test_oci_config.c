@@ -53,7 +53,7 @@ static void world_init(struct world *w)
 				   .rootfs = "/r",
 				   .netns = "/ns",
 				   .cgroup = "/c",
-				   .etc = "/e",
+				   .etc_dir = "/e",
 				   .shim = "/shim",
 				   .cgroup_v2 = true,
 				   .apparmor = "docker-default",
@@ -272,7 +272,7 @@ static void the_seccomp_profile_covers_every_abi_of_the_machine(void **state)
 		json_t *profile;
 
 		machine = rows[i][0];
-		profile = rt_seccomp(NULL);
+		profile = rt_seccomp_profile(NULL);
 		machine = NULL;
 		if (rows[i][1] != NULL)
 			expect_json(profile, "architectures", rows[i][1]);
@@ -286,7 +286,7 @@ static void the_seccomp_profile_covers_every_abi_of_the_machine(void **state)
 static void all_socket_families_but_alg_and_vsock_are_allowed(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf allowed = SW_BUF_INIT(200);
-	json_t *profile = rt_seccomp(NULL), *rules = json_at(profile, "syscalls");
+	json_t *profile = rt_seccomp_profile(NULL), *rules = json_at(profile, "syscalls");
 
 	(void)state;
 	for (size_t i = 0; i < json_array_size(rules); i++) {
@@ -633,7 +633,7 @@ static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 		world_init(&w);
 		w.plan.task = task;
 		w.plan.netns = rows[i].netns;
-		w.plan.swap = true;
+		w.plan.has_swap = true;
 		w.plan.cgroup_v2 = false;
 		config = config_of(&w);
 		expect_json(config, rows[i].path, rows[i].wanted);

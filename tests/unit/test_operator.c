@@ -45,7 +45,7 @@ static char *make_context(int64_t ms)
 	assert_int_equal(pki_new_request(&c.key, &csr, &err), 0);
 	assert_int_equal(
 		pki_sign(c.ca, ca_key, csr, "alice", PKI_OU_OPERATOR, "c", ms, &c.cert, &err), 0);
-	text = context_text(&c);
+	text = context_serialize(&c);
 	pki_free_key(ca_key);
 	context_fini(&c);
 	return text;
@@ -65,7 +65,7 @@ static void a_saved_context_is_readable_only_by_its_owner(void **state)
 	assert_int_equal(st.st_mode & 0777, 0600);
 	assert_int_equal(context_load("lab", &c, &err), 0);
 	assert_string_equal(c.addresses[1], "n2:2377");
-	again = context_text(&c);
+	again = context_serialize(&c);
 	assert_string_equal(again, text);
 	context_fini(&c);
 }
@@ -109,7 +109,7 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 		if (rows[i].rc == 0)
 			assert_int_equal(sw_strv_len(c.addresses), 1);
 		else
-			assert_non_null(sw_after(err.msg, "not a context"));
+			assert_non_null(sw_skip_prefix(err.msg, "not a context"));
 		context_fini(&c);
 	}
 	context_fini(&whole);

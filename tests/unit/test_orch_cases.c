@@ -51,7 +51,7 @@ static size_t running_ids(struct world *w, uint64_t *ids, size_t max)
 	size_t n = 0;
 
 	for (const Pb__Task *t;
-	     (t = store_next_of_service(w->store, web_id(w), &it)) != NULL && n < max;)
+	     (t = store_next_service_task(w->store, web_id(w), &it)) != NULL && n < max;)
 		if (task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING)
 			ids[n++] = t->id;
 	return n;
@@ -62,7 +62,7 @@ static uint64_t count_records(struct world *w)
 	struct store_iter it = {0};
 	uint64_t n = 0;
 
-	while (store_next_of_service(w->store, web_id(w), &it) != NULL)
+	while (store_next_service_task(w->store, web_id(w), &it) != NULL)
 		n++;
 	return n;
 }
@@ -152,7 +152,7 @@ static void end_task(struct run *r, const json_t *exit_spec)
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t;
-	     (t = store_next_of_service(r->world->store, web_id(r->world), &it)) != NULL;) {
+	     (t = store_next_service_task(r->world->store, web_id(r->world), &it)) != NULL;) {
 		Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
 		if (!task_is_live(t) || t->state != PB__TASK_STATE__TASK_RUNNING ||

@@ -72,7 +72,7 @@ static int setup(void **state)
 	put_task(f, 1, WEB, "shop_web", 0x0a00000a, true);
 	put_task(f, 2, WEB, "shop_web", 0x0a00000b, true);
 	put_task(f, 3, DB, "shop_db", 0x0a00000c, true);
-	view_applied(f->seen.view, f->seen.version);
+	view_mark_applied(f->seen.view, f->seen.version);
 	*state = f;
 	return 0;
 }
@@ -105,16 +105,16 @@ static void a_service_name_resolves_to_its_virtual_address(void **state)
 {
 	struct zone_result r = lookup(*state, "shop_web", DNS_A, ZONE_ANSWER);
 
-	assert_int_equal(r.n, 1);
+	assert_int_equal(r.n_addresses, 1);
 	assert_int_equal(r.addresses[0], VIP);
 	r = lookup(*state, "FRONT", DNS_A, ZONE_ANSWER);
-	assert_int_equal(r.n, 1);
+	assert_int_equal(r.n_addresses, 1);
 	assert_int_equal(r.addresses[0], VIP);
 }
 
 static void tasks_have_their_own_names(void **state)
 {
-	assert_int_equal(lookup(*state, "tasks.shop_web", DNS_A, ZONE_ANSWER).n, 2);
+	assert_int_equal(lookup(*state, "tasks.shop_web", DNS_A, ZONE_ANSWER).n_addresses, 2);
 	assert_int_equal(lookup(*state, "shop_web.2", DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000b);
 }
 
@@ -138,8 +138,8 @@ static void the_number_of_addresses_is_limited(void **state)
 
 	for (uint32_t i = 0; i < ZONE_ADDRESSES_MAX; i++)
 		put_task(f, 10 + i, DB, "shop_db", 0x0a010000 + i, true);
-	view_applied(f->seen.view, f->seen.version);
-	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n, ZONE_ADDRESSES_MAX);
+	view_mark_applied(f->seen.view, f->seen.version);
+	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, ZONE_ADDRESSES_MAX);
 }
 
 static void a_container_finds_others_by_their_host_names(void **state)
@@ -149,7 +149,7 @@ static void a_container_finds_others_by_their_host_names(void **state)
 	char name[DNS_NAME_SIZE];
 
 	put_task(f, task, DB, "shop_db", 0x0a00000d, true);
-	view_applied(f->seen.view, f->seen.version);
+	view_mark_applied(f->seen.view, f->seen.version);
 	snprintf(name, sizeof name, "%.12s", sw_id(task).s);
 	assert_int_equal(lookup(f, name, DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
@@ -158,7 +158,7 @@ static void a_name_can_be_qualified_by_its_network(void **state)
 {
 	assert_int_equal(lookup(*state, "shop_db.net", DNS_A, ZONE_ANSWER).addresses[0],
 			 0x0a00000c);
-	assert_int_equal(lookup(*state, "tasks.shop_web.NET", DNS_A, ZONE_ANSWER).n, 2);
+	assert_int_equal(lookup(*state, "tasks.shop_web.NET", DNS_A, ZONE_ANSWER).n_addresses, 2);
 	lookup(*state, "shop_db.other", DNS_A, ZONE_FORWARD);
 	lookup(*state, "shop_db.org", DNS_A, ZONE_FORWARD);
 }
@@ -168,7 +168,7 @@ static void a_name_of_one_letter_can_be_qualified(void **state)
 	struct fixture *f = *state;
 
 	put_task(f, 4, 99, "a", 0x0a00000d, true);
-	view_applied(f->seen.view, f->seen.version);
+	view_mark_applied(f->seen.view, f->seen.version);
 	assert_int_equal(lookup(f, "a.net", DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
 
@@ -176,15 +176,15 @@ static void without_a_virtual_address_a_name_resolves_to_the_tasks(void **state)
 {
 	struct zone_result r = lookup(*state, "shop_db", DNS_A, ZONE_ANSWER);
 
-	assert_int_equal(r.n, 1);
+	assert_int_equal(r.n_addresses, 1);
 	assert_int_equal(r.addresses[0], 0x0a00000c);
 }
 
 static void a_task_that_is_not_ready_has_no_address(void **state)
 {
 	put_task(*state, 2, WEB, "shop_web", 0x0a00000b, false);
-	assert_int_equal(lookup(*state, "tasks.shop_web", DNS_A, ZONE_ANSWER).n, 1);
-	assert_int_equal(lookup(*state, "shop_web", DNS_A, ZONE_ANSWER).n, 1);
+	assert_int_equal(lookup(*state, "tasks.shop_web", DNS_A, ZONE_ANSWER).n_addresses, 1);
+	assert_int_equal(lookup(*state, "shop_web", DNS_A, ZONE_ANSWER).n_addresses, 1);
 }
 
 /* Otherwise connections would be lost, because the kernel does not know the address yet. */
@@ -194,24 +194,24 @@ static void a_lookup_waits_until_the_address_works(void **state)
 
 	put_task(f, 4, DB, "shop_db", 0x0a00000d, true);
 	put_task(f, 5, DB + 1, "shop_new", 0x0a00000e, true);
-	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n, 1);
+	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, 1);
 	lookup(f, "shop_new", DNS_A, ZONE_WAIT);
-	assert_int_equal(lookup(f, "shop_new", DNS_AAAA, ZONE_ANSWER).n, 0);
-	view_applied(f->seen.view, f->seen.version - 1);
-	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n, 2);
+	assert_int_equal(lookup(f, "shop_new", DNS_AAAA, ZONE_ANSWER).n_addresses, 0);
+	view_mark_applied(f->seen.view, f->seen.version - 1);
+	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, 2);
 	lookup(f, "shop_new", DNS_A, ZONE_WAIT);
-	view_applied(f->seen.view, f->seen.version);
-	assert_int_equal(lookup(f, "shop_new", DNS_A, ZONE_ANSWER).n, 1);
+	view_mark_applied(f->seen.view, f->seen.version);
+	assert_int_equal(lookup(f, "shop_new", DNS_A, ZONE_ANSWER).n_addresses, 1);
 	/* Repeating an update that has already been applied does not make lookups wait again. */
 	put_task(f, 5, DB + 1, "shop_new", 0x0a00000e, true);
-	assert_int_equal(lookup(f, "shop_new", DNS_A, ZONE_ANSWER).n, 1);
+	assert_int_equal(lookup(f, "shop_new", DNS_A, ZONE_ANSWER).n_addresses, 1);
 }
 
 static void addresses_resolve_to_names(void **state)
 {
-	assert_string_equal(lookup(*state, "5.0.0.10.in-addr.arpa", DNS_PTR, ZONE_ANSWER).ptr,
+	assert_string_equal(lookup(*state, "5.0.0.10.in-addr.arpa", DNS_PTR, ZONE_ANSWER).ptr_name,
 			    "shop_web.net");
-	assert_string_equal(lookup(*state, "11.0.0.10.in-addr.arpa", DNS_PTR, ZONE_ANSWER).ptr,
+	assert_string_equal(lookup(*state, "11.0.0.10.in-addr.arpa", DNS_PTR, ZONE_ANSWER).ptr_name,
 			    "shop_web.2.0000000000002.net");
 	lookup(*state, "9.9.9.9.in-addr.arpa", DNS_PTR, ZONE_FORWARD);
 }
@@ -238,7 +238,7 @@ static void a_reverse_name_consists_of_four_bytes(void **state)
 
 static void known_names_have_no_ipv6_address(void **state)
 {
-	assert_int_equal(lookup(*state, "shop_web", DNS_AAAA, ZONE_ANSWER).n, 0);
+	assert_int_equal(lookup(*state, "shop_web", DNS_AAAA, ZONE_ANSWER).n_addresses, 0);
 	lookup(*state, "example.org", DNS_AAAA, ZONE_FORWARD);
 }
 
@@ -317,20 +317,20 @@ static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(voi
 {
 	struct fixture *f = *state;
 	uint64_t before = lb_generation(f->lb), between;
-	struct lb_flow *flows = NULL;
+	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 
 	put_task(f, 1, WEB, "shop_web", 0x0a00000a, false);
 	between = lb_generation(f->lb);
-	lb_flows(f->lb, before, &flows, &n, &cap);
+	lb_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 1);
-	assert_false(flows[0].all);
+	assert_false(flows[0].all_protocols);
 	assert_int_equal(flows[0].backend, 0x0a00000a);
 	n = 0;
 	remove_task(f, 1);
-	lb_flows(f->lb, between, &flows, &n, &cap);
+	lb_stale_flows(f->lb, between, &flows, &n, &cap);
 	assert_int_equal(n, 1);
-	assert_true(flows[0].all);
+	assert_true(flows[0].all_protocols);
 	free(flows);
 }
 
@@ -340,7 +340,7 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 	struct fixture *f = *state;
 	Pb__NodePeer node = PB__NODE_PEER__INIT;
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
-	struct lb_flow *flows = NULL;
+	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 	uint64_t before;
 
@@ -357,9 +357,9 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 	node.down = true;
 	feed_peer(&f->seen, &node);
 	refresh(f);
-	lb_flows(f->lb, before, &flows, &n, &cap);
+	lb_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 1);
-	assert_true(flows[0].all);
+	assert_true(flows[0].all_protocols);
 	assert_int_equal(flows[0].backend, 0x0a00000d);
 	before = lb_generation(f->lb);
 	node.down = false;
@@ -377,7 +377,7 @@ static void stale_connections_are_recorded_once(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t before = lb_generation(f->lb);
-	struct lb_flow *flows = NULL;
+	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 
 	for (int i = 0; i < 50; i++) {
@@ -385,11 +385,11 @@ static void stale_connections_are_recorded_once(void **state)
 		remove_task(f, 1);
 		put_task(f, 1, WEB, "shop_web", 0x0a00000a, true);
 	}
-	lb_flows(f->lb, before, &flows, &n, &cap);
+	lb_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 2);
-	assert_true(flows[0].all != flows[1].all);
+	assert_true(flows[0].all_protocols != flows[1].all_protocols);
 	n = 0;
-	lb_flows(f->lb, lb_generation(f->lb), &flows, &n, &cap);
+	lb_stale_flows(f->lb, lb_generation(f->lb), &flows, &n, &cap);
 	assert_int_equal(n, 0);
 	free(flows);
 }
@@ -408,18 +408,18 @@ static void a_sandbox_behind_the_history_gets_the_whole_table(void **state)
 	struct fixture *f = *state;
 	uint64_t before = lb_generation(f->lb);
 	sw_autofree char *rules = NULL, *whole = NULL;
-	struct lb_flow *flows = NULL;
+	struct flow_filter *flows = NULL;
 	size_t n = 0, cap = 0;
 
 	remove_task(f, 1);
-	lb_forget_before(f->lb, lb_generation(f->lb));
-	lb_forget_before(f->lb, before); /* does not bring the history back */
+	lb_trim_history(f->lb, lb_generation(f->lb));
+	lb_trim_history(f->lb, before); /* does not bring the history back */
 	rules = rules_since(f, before);
 	whole = rules_since(f, 0);
 	assert_string_equal(rules, whole);
 	assert_non_null(strstr(rules, "dnat to 10.0.0.11\n"));
 	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* no fallback is needed */
-	lb_flows(f->lb, before, &flows, &n, &cap);
+	lb_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 0);
 }
 
@@ -451,9 +451,9 @@ static void a_service_without_tasks_can_return(void **state)
 		sw_autofree char *rules = NULL;
 
 		feed_services(&f->seen, &services, 1);
-		f->seen.view->touched_all = round == 0;
+		f->seen.view->all_changed = round == 0;
 		refresh(f);
-		assert_false(f->seen.view->touched_all);
+		assert_false(f->seen.view->all_changed);
 		rules = rules_since(f, 0);
 		assert_non_null(strstr(rules, "vips { 10.0.0.6 : jump"));
 		feed_service_removal(&f->seen, DB + 1);
@@ -473,7 +473,7 @@ static void removing_a_service_removes_its_chain(void **state)
 	assert_non_null(strstr(rules, "delete chain"));
 	all = rules_since(f, 0);
 	assert_null(strstr(all, "10.0.0.5"));
-	lb_forget_before(f->lb, lb_generation(f->lb));
+	lb_trim_history(f->lb, lb_generation(f->lb));
 	free(take_ptr(&all));
 	all = rules_since(f, 0);
 	assert_null(strstr(all, "s_"));
@@ -534,7 +534,7 @@ static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state
 
 	feed_service_removal(&f->seen, WEB);
 	refresh(f);
-	lb_forget_before(f->lb, before);
+	lb_trim_history(f->lb, before);
 	rules = rules_since(f, before);
 	assert_non_null(strstr(rules, "delete chain"));
 }

@@ -92,7 +92,7 @@ static const Pb__OverviewReply *refresh(void)
 						 SW_COUNT(world.managers)};
 
 	msg_free((ProtobufCMessage *)world.reply);
-	while ((world.reply = overview_picture(world.overview, &context, 10)) == NULL)
+	while ((world.reply = overview_build_picture(world.overview, &context, 10)) == NULL)
 		continue;
 	sw_buf_reset(&world.text);
 	return world.reply;
@@ -529,7 +529,7 @@ static void many_tasks_are_counted_in_several_steps(void **state)
 
 	(void)state;
 	set_view(NULL, "");
-	assert_null(overview_picture(world.overview, &context, 0));
+	assert_null(overview_build_picture(world.overview, &context, 0));
 	assert_string_equal(cells_text(), "1:r 2:r");
 }
 

@@ -57,9 +57,9 @@ static void options_can_be_mixed_with_arguments(void **state)
 	(void)state;
 	assert_int_equal(parse("service ls --filter name=a -q --filter=name=b", &cli, &err), 0);
 	assert_true(cli_flag(&cli, "quiet"));
-	assert_string_equal(cli_nth(&cli, "filter", 0), "name=a");
-	assert_string_equal(cli_nth(&cli, "filter", 1), "name=b");
-	assert_null(cli_nth(&cli, "filter", 2));
+	assert_string_equal(cli_get_nth(&cli, "filter", 0), "name=a");
+	assert_string_equal(cli_get_nth(&cli, "filter", 1), "name=b");
+	assert_null(cli_get_nth(&cli, "filter", 2));
 	free_cli(&cli);
 	assert_int_equal(parse("service ls --colour", &cli, &err), SW_EINVAL);
 	free_cli(&cli);

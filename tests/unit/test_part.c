@@ -60,7 +60,7 @@ static void a_partial_download_is_resumed(void **state)
 	assert_int_equal(img_part_size(p), 0);
 	img_part_add(p, data, 1000);
 	img_part_add(p, data + 1000, 700000);
-	img_part_end(p, true);
+	img_part_close(p, true);
 
 	p = img_part_open(top, DIGEST, SIZE);
 	assert_int_equal(img_part_size(p), 701000);
@@ -68,7 +68,7 @@ static void a_partial_download_is_resumed(void **state)
 	assert_int_equal(img_part_replay(p, buf_sink, &replayed, &err), 0);
 	assert_int_equal(replayed.len, SIZE);
 	assert_memory_equal(replayed.data, data, SIZE);
-	img_part_end(p, false);
+	img_part_close(p, false);
 	assert_false(sw_path_exists(path));
 	sw_buf_fini(&replayed);
 }
@@ -80,9 +80,9 @@ static void a_partial_download_has_only_one_writer(void **state)
 	(void)state;
 	assert_non_null(p);
 	assert_null(img_part_open(top, DIGEST, SIZE));
-	img_parts_drop(top, INT64_MAX); /* keeps a part that is in use */
+	img_parts_prune(top, INT64_MAX); /* keeps a part that is in use */
 	assert_true(sw_path_exists(path));
-	img_part_end(p, false);
+	img_part_close(p, false);
 }
 
 static void bytes_beyond_the_blob_are_discarded(void **state)
@@ -95,15 +95,15 @@ static void bytes_beyond_the_blob_are_discarded(void **state)
 	assert_false(sw_path_exists(path));
 	img_part_add(p, data, 1);
 	assert_int_equal(img_part_size(p), SIZE);
-	img_part_end(p, true);
+	img_part_close(p, true);
 	assert_false(sw_path_exists(path));
 
 	p = img_part_open(top, DIGEST, SIZE);
 	img_part_add(p, data, SIZE);
-	img_part_end(p, true);
+	img_part_close(p, true);
 	p = img_part_open(top, DIGEST, SIZE - 1); /* another manifest gives a smaller size */
 	assert_int_equal(img_part_size(p), 0);
-	img_part_end(p, false);
+	img_part_close(p, false);
 }
 
 static void a_failed_write_frees_the_space_and_spares_the_next_part(void **state)
@@ -124,9 +124,9 @@ static void a_failed_write_frees_the_space_and_spares_the_next_part(void **state
 	img_part_add(p, data, 1);
 	img_part_add(p, data, SIZE);
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
-	img_part_end(p, false);
+	img_part_close(p, false);
 	assert_true(sw_path_exists(path));
-	img_part_end(next, false);
+	img_part_close(next, false);
 }
 
 static void a_truncated_part_cannot_be_replayed(void **state)
@@ -141,7 +141,7 @@ static void a_truncated_part_cannot_be_replayed(void **state)
 	errno = EINTR;
 	assert_int_equal(img_part_replay(p, buf_sink, &replayed, &err), SW_EIO);
 	assert_non_null(strstr(err.msg, strerror(EIO)));
-	img_part_end(p, false);
+	img_part_close(p, false);
 }
 
 static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state)
@@ -150,14 +150,14 @@ static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state
 
 	(void)state;
 	img_part_add(p, data, SIZE);
-	img_part_end(p, true);
+	img_part_close(p, true);
 	p = img_part_open(top, DIGEST, SIZE);
 	assert_int_equal(img_part_size(p), SIZE);
-	img_part_end(p, true);
+	img_part_close(p, true);
 	p = img_part_open(top, DIGEST, SIZE - 1);
 	assert_non_null(p);
 	assert_int_equal(img_part_size(p), 0);
-	img_part_end(p, false);
+	img_part_close(p, false);
 }
 
 static void small_blobs_are_not_kept(void **state)
@@ -174,7 +174,7 @@ static void small_blobs_are_not_kept(void **state)
 	img_part_add(none, data, 10);
 	assert_int_equal(img_part_size(none), 0);
 	assert_int_equal(img_part_replay(none, buf_sink, &replayed, &err), 0);
-	img_part_end(none, true);
+	img_part_close(none, true);
 }
 
 static void a_blob_of_unknown_size_is_kept(void **state)
@@ -185,10 +185,10 @@ static void a_blob_of_unknown_size_is_kept(void **state)
 	assert_non_null(p);
 	img_part_add(p, data, SIZE);
 	img_part_add(p, data, 10);
-	img_part_end(p, true);
+	img_part_close(p, true);
 	p = img_part_open(top, DIGEST, -1);
 	assert_int_equal(img_part_size(p), SIZE + 10);
-	img_part_end(p, false);
+	img_part_close(p, false);
 	assert_false(sw_path_exists(path));
 }
 
@@ -198,10 +198,10 @@ static void old_parts_are_removed(void **state)
 
 	(void)state;
 	img_part_add(p, data, 10);
-	img_part_end(p, true);
-	img_parts_drop(top, sw_wall_ms() - 60000);
+	img_part_close(p, true);
+	img_parts_prune(top, sw_wall_ms() - 60000);
 	assert_true(sw_path_exists(path));
-	img_parts_drop(top, sw_wall_ms() + 60000);
+	img_parts_prune(top, sw_wall_ms() + 60000);
 	assert_false(sw_path_exists(path));
 }
 

@@ -26,7 +26,7 @@ const char *cli_get(const struct cli *cli, const char *name)
 	return NULL;
 }
 
-int terminal_ask(const char *prompt, bool secret, char **ret, struct sw_error *err)
+int terminal_prompt(const char *prompt, bool secret, char **ret, struct sw_error *err)
 {
 	(void)prompt, (void)err;
 	assert_true(secret);
@@ -52,8 +52,8 @@ static void a_new_passphrase_must_be_typed_twice(void **state)
 
 static void a_chunk_opens_only_at_its_position_and_with_its_salt(void **state)
 {
-	struct pass_key *key = pass_key_of_secret("secret", "a", 1),
-			*other = pass_key_of_secret("secret", "b", 1);
+	struct pass_key *key = pass_key_from_secret("secret", "a", 1),
+			*other = pass_key_from_secret("secret", "b", 1);
 	uint8_t plain[4] = "text", sealed[4 + PASS_TAG_SIZE];
 
 	(void)state;

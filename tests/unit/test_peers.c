@@ -173,8 +173,8 @@ static void *run_pull(void *arg)
 		pull->rc = source->find(source->ctx, "docker.io/library/app:2", &pull->cancel,
 					&pull->missing, &err);
 	if (pull->rc == 0)
-		pull->rc = source->layer(source->ctx, pull->found.peers[0], "sha256:2", 0,
-					 &pull->cancel, stalling_sink, pull, &err);
+		pull->rc = source->get_layer(source->ctx, pull->found.peers[0], "sha256:2", 0,
+					     &pull->cancel, stalling_sink, pull, &err);
 	atomic_store(&pull->finished, true);
 	return NULL;
 }
@@ -292,7 +292,7 @@ static void import_image(const char *top, struct img_store *s)
 	struct sw_error err;
 
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(sw_write_file_fast(path, "one", 3, 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, "one", 3, 0644, &err), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, file_sink, &fd, &r, &err), 0);
 	lseek(fd, 0, SEEK_SET);
 	assert_int_equal(img_import(s, fd, "app:1", &node.id, &err), 0);
@@ -370,7 +370,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	assert_int_equal(img_pull(puller, "app:1", NULL, pull_on_done, w, &err), 0);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(img_store_get(target_env.store, "app:1", &image, &err), 0);
-	path = sw_asprintf("%s/a", image->layers[0]);
+	path = sw_asprintf("%s/a", image->layer_dirs[0]);
 	assert_int_equal(sw_read_file(path, 10, &text, NULL, &err), 0);
 	assert_string_equal(text, "one");
 	img_puller_close(puller, puller_on_closed, w);

@@ -180,7 +180,7 @@ static void a_request_proves_possession_of_the_key(void **state)
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", HOUR_MS,
 				  &cert, &err),
 			 0);
-	assert_int_equal(pki_request(key, &same_key_csr, &err), 0);
+	assert_int_equal(pki_csr_for_key(key, &same_key_csr, &err), 0);
 	assert_int_equal(pki_check_request(same_key_csr, cert, &err), 0);
 	assert_int_equal(pki_check_request(other_csr, cert, &err), SW_EAUTH);
 	pki_free_key(key);
@@ -248,15 +248,15 @@ static void invalid_requests_are_not_signed(void **state)
 static void a_token_identifies_its_root(void **state)
 {
 	struct ca *ca = *state;
-	sw_autofree char *secret = pki_token_secret();
-	sw_autofree char *secret2 = pki_token_secret();
+	sw_autofree char *secret = pki_token_new_secret();
+	sw_autofree char *secret2 = pki_token_new_secret();
 	sw_autofree char *token = NULL;
 	char digest[51], actual[51], parsed_secret[26];
 	struct sw_error err;
 
 	assert_int_equal(strlen(secret), 25);
 	assert_string_not_equal(secret, secret2);
-	token = pki_token(ca->cert, secret, &err);
+	token = pki_token_format(ca->cert, secret, &err);
 	assert_non_null(token);
 	assert_int_equal(strlen(token), 9 + 50 + 1 + 25);
 	assert_int_equal(pki_token_parse(token, digest, parsed_secret, &err), 0);
@@ -506,7 +506,7 @@ static void a_subject_with_an_empty_field_is_not_signed(void **state)
 	sw_autofree char *csr = NULL;
 	char *cert, *key;
 
-	assert_int_equal(pki_request(ca->other_key, &csr, NULL), 0);
+	assert_int_equal(pki_csr_for_key(ca->other_key, &csr, NULL), 0);
 	for (size_t i = 0; i < SW_COUNT(subjects); i++)
 		assert_int_not_equal(pki_sign(ca->cert, ca->key, csr, subjects[i][0],
 					      subjects[i][1], subjects[i][2], HOUR_MS, &cert, NULL),
@@ -553,7 +553,7 @@ static void the_first_unreadable_argument_is_explained(void **state)
 		assert_int_equal(pki_sign(cases[i][0], cases[i][1], cases[i][2], "n", "u", "c", 0,
 					  &out, &err),
 				 SW_EINVAL);
-		assert_non_null(sw_after(err.msg, cases[i][3]));
+		assert_non_null(sw_skip_prefix(err.msg, cases[i][3]));
 		assert_int_equal(ERR_peek_error(), 0);
 	}
 	assert_int_equal(pki_extend(ca->cert, "", ca->cert, 0, &out, &err), SW_EINVAL);
@@ -561,7 +561,7 @@ static void the_first_unreadable_argument_is_explained(void **state)
 	assert_int_equal(pki_check("", NULL, ca->cert, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "the certificate is empty");
 	assert_int_equal(pki_check("damaged", NULL, ca->cert, &err), SW_EINVAL);
-	assert_non_null(sw_after(err.msg, "not a PEM certificate"));
+	assert_non_null(sw_skip_prefix(err.msg, "not a PEM certificate"));
 	assert_int_equal(pki_check(ca->cert, NULL, ca->cert, &err), 0);
 	assert_int_equal(pki_fail_ssl(&err, SW_EIO, "no %s", "reason"), SW_EIO);
 	assert_string_equal(err.msg, "no reason");
@@ -585,8 +585,8 @@ static void a_leaf_has_limited_uses_and_its_own_key_digest(void **state)
 	assert_int_equal(pki_subject_of(ca->cert, &root, NULL), 0);
 	assert_int_equal(pki_subject_of(cert, &leaf, NULL), 0);
 	assert_int_equal(pki_subject_of(extended, &later, NULL), 0);
-	assert_memory_not_equal(leaf.key, root.key, sizeof leaf.key);
-	assert_memory_equal(leaf.key, later.key, sizeof leaf.key);
+	assert_memory_not_equal(leaf.key_digest, root.key_digest, sizeof leaf.key_digest);
+	assert_memory_equal(leaf.key_digest, later.key_digest, sizeof leaf.key_digest);
 	assert_int_equal((later.not_after_ms - leaf.not_after_ms) / HOUR_MS, 2);
 	assert_int_equal(root.not_after_ms - root.not_before_ms, (20 * 365 * 24 + 1) * HOUR_MS);
 }
@@ -620,7 +620,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 		assert_false(pki_is_signed_by(texts[i], ca->cert));
 		assert_false(pki_is_signed_by(ca->cert, texts[i]));
 		assert_int_equal(ERR_peek_error(), 0);
-		assert_null(pki_token(texts[i], "secret", &err));
+		assert_null(pki_token_format(texts[i], "secret", &err));
 		/* The code is the same for a caller that does not ask for the message. */
 		for (int quiet = 0; quiet < 2; quiet++) {
 			struct sw_error *e = quiet ? NULL : &err;
@@ -631,7 +631,7 @@ static void damaged_pem_never_passes_a_check(void **state)
 			assert_int_equal(pki_check_request(text, text, e), SW_EINVAL);
 			assert_int_equal(pki_subject_of(text, &(struct pki_subject){0}, e),
 					 SW_EINVAL);
-			assert_int_equal(pki_request(text, &out, e), SW_EINVAL);
+			assert_int_equal(pki_csr_for_key(text, &out, e), SW_EINVAL);
 			assert_int_equal(pki_root_digest(text, digest, e), SW_EINVAL);
 			assert_int_equal(pki_root_matching_digest(text, digest, &out, e),
 					 SW_EINVAL);
@@ -656,7 +656,7 @@ static void a_token_encodes_the_whole_digest(void **state)
 
 	(void)state;
 	memset(sha, 0xff, sizeof sha);
-	pki_digest36(sha, digest);
+	pki_digest_to_base36(sha, digest);
 	assert_string_equal(digest, "6dp5qcb22im238nr3wvp0ic7q99w035jmy2iw7i6n43d37jtof");
 }
 

@@ -30,7 +30,7 @@ static void expect_steps(const struct plan_peer *want, size_t n, const struct pl
 
 	for (size_t i = 0; i < n_existing; i++) {
 		plan_mac(existing[i].address, fdb[i].mac);
-		fdb[i].node = existing[i].node;
+		fdb[i].node_address = existing[i].node_address;
 	}
 	plan_fdb_diff(want, n, "vxlan0", &actual, true, &p);
 	for (size_t i = 0; i < p.n; i++) {
@@ -110,7 +110,7 @@ static void entries_are_compared_in_any_order(void **state)
 		 .master = PLAN_BR_INDEX,
 		 .up = true}};
 	struct plan_neigh neighs[] = {{.address = B}, {.address = A}};
-	const struct plan_net want = {.vxlan = true, .peers = peers, .n_peers = 2};
+	const struct plan_net want = {.has_vxlan = true, .peers = peers, .n_peers = 2};
 	const struct plan_state have = {
 		.links = devices, .n_links = 2, .neighs = neighs, .n_neighs = 2};
 	struct plan p = {0};
@@ -161,8 +161,8 @@ static void a_device_that_differs_is_repaired_or_replaced(void **state)
 		{{.name = "gu1", .kind = PLAN_VETH, .isolated = true}, PLAN_SET_LINK},
 	};
 	const struct plan_host host = {
-		.address = 0xac130001, .prefix = 16, .up = "xup", .number = 3};
-	const struct plan_net net = {.vxlan = true};
+		.gateway = 0xac130001, .prefix = 16, .gate_interface = "xup", .node_number = 3};
+	const struct plan_net net = {.has_vxlan = true};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -173,7 +173,7 @@ static void a_device_that_differs_is_repaired_or_replaced(void **state)
 		plan_net_diff(&net, &have, &p);
 		plan_gate_diff(&host, &have, &p);
 		plan_branch_diff(&host, "gw1", &have, &p);
-		plan_link_diff(&host, &docker_host, &have, &p);
+		plan_host_link_diff(&host, &docker_host, &have, &p);
 		if (!has_step(&p, rows[i].op, link.name))
 			fail_msg("row %zu: no step for %s", i, link.name);
 		plan_fini(&p);
@@ -194,13 +194,14 @@ static void an_address_on_another_interface_does_not_count(void **state)
 
 static void the_uplink_is_replaced_if_the_host_lacks_its_end(void **state)
 {
-	const struct plan_host host = {.address = 0xac130001, .prefix = 16, .up = "yup"};
+	const struct plan_host host = {
+		.gateway = 0xac130001, .prefix = 16, .gate_interface = "yup"};
 	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX};
 	const struct plan_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
 
 	(void)state;
-	plan_link_diff(&host, &docker_host, &gate, &p);
+	plan_host_link_diff(&host, &docker_host, &gate, &p);
 	assert_true(has_step(&p, PLAN_DEL_LINK, "up0") && has_step(&p, PLAN_ADD_VETH, "yup"));
 	plan_fini(&p);
 }
@@ -211,7 +212,8 @@ static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
 		int inner_index;
 		bool has_outer;
 	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
-	struct plan_if interface = {.network_id = 77, .address = A, .prefix = 24, .outer = "va"};
+	struct plan_if interface = {
+		.network_id = 77, .address = A, .prefix = 24, .outer_name = "va"};
 	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = A, .prefix = 24};
 	const struct plan_sandbox sandbox = {.ifs = &interface, .n_ifs = 1};
 
@@ -230,7 +232,7 @@ static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
 			    has_step(&p, PLAN_ADD_VETH, "va"));
 		assert_true(has_step(&p, PLAN_PUT_ADDR, ""));
 		for (size_t k = 0; k < p.n; k++)
-			if (p.steps[k].where == PLAN_AT_BRIDGE)
+			if (p.steps[k].side == PLAN_AT_BRIDGE)
 				assert_int_equal(p.steps[k].network_id, 77);
 		plan_fini(&p);
 	}
@@ -238,8 +240,8 @@ static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
 
 static void foreign_routes_are_left_alone(void **state)
 {
-	struct plan_host taken = {.address = 0xac120001, .prefix = 16, .up = "xup"};
-	struct plan_host unused = {.address = 0xac130001, .prefix = 16, .up = "xup"};
+	struct plan_host taken = {.gateway = 0xac120001, .prefix = 16, .gate_interface = "xup"};
+	struct plan_host unused = {.gateway = 0xac130001, .prefix = 16, .gate_interface = "xup"};
 	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX};
 	const struct plan_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
@@ -248,9 +250,9 @@ static void foreign_routes_are_left_alone(void **state)
 	(void)state;
 	assert_string_equal(plan_conflicting_interface(&taken, &docker_host), "docker_gwbridge");
 	assert_null(plan_conflicting_interface(&unused, &docker_host));
-	plan_link_diff(&unused, &docker_host, &gate, &p);
+	plan_host_link_diff(&unused, &docker_host, &gate, &p);
 	for (size_t i = 0; i < p.n; i++)
-		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].where == PLAN_AT_BRIDGE) {
+		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_AT_BRIDGE) {
 			assert_true(p.steps[i].keep_existing);
 			routes++;
 		}

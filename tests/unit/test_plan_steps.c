@@ -45,7 +45,7 @@ static struct plan_link *find_link(struct plan_state *s, const char *name)
 	return (struct plan_link *)plan_find_link(s, name);
 }
 
-static struct plan_link *add_link(struct plan_state *s, const char *name, enum plan_kind kind,
+static struct plan_link *add_link(struct plan_state *s, const char *name, enum plan_link_kind kind,
 				  int index)
 {
 	struct plan_link *l;
@@ -88,7 +88,7 @@ static void set_fdb(struct plan_state *s, const struct plan_step *step)
 		sw_grow(s->fdb, s->cap_fdb, s->n_fdb + 1);
 		memcpy(s->fdb[s->n_fdb++].mac, step->mac, 6);
 	}
-	s->fdb[i].node = step->node;
+	s->fdb[i].node_address = step->node_address;
 }
 
 static void set_neigh(struct plan_state *s, const struct plan_step *step)
@@ -140,14 +140,14 @@ static void remove_pair(struct plan_state *outside, struct plan_state *inside, c
 		char inner[PLAN_NAME_SIZE];
 
 		snprintf(inner, sizeof inner, "eth%zu", i);
-		if (sw_streq(name, inner) || sw_streq(name, world.ifs[i].outer)) {
+		if (sw_streq(name, inner) || sw_streq(name, world.ifs[i].outer_name)) {
 			remove_link(inside, inner);
-			remove_link(outside, world.ifs[i].outer);
+			remove_link(outside, world.ifs[i].outer_name);
 		}
 	}
-	if (sw_streq(name, "up0") || sw_streq(name, world.want.up)) {
+	if (sw_streq(name, "up0") || sw_streq(name, world.want.gate_interface)) {
 		remove_link(inside, "up0");
-		remove_link(outside, world.want.up);
+		remove_link(outside, world.want.gate_interface);
 	}
 }
 
@@ -155,7 +155,7 @@ static void remove_pair(struct plan_state *outside, struct plan_state *inside, c
 static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		       struct plan_state *inside)
 {
-	struct plan_state *s = step->where == PLAN_IN_SANDBOX ? inside : outside;
+	struct plan_state *s = step->side == PLAN_IN_SANDBOX ? inside : outside;
 	struct plan_link *l;
 
 	switch (step->op) {
@@ -171,12 +171,12 @@ static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		l->mtu = step->mtu;
 		l->vni = step->vni;
 		l->port = step->port;
-		l->local = step->address;
+		l->local_address = step->address;
 		memcpy(l->mac, step->mac, 6);
 		break;
 	case PLAN_ADD_VETH:
 		add_link(outside, step->name, PLAN_VETH, 0)->mtu = step->mtu;
-		l = add_link(inside, step->inner, PLAN_VETH, step->inner_index);
+		l = add_link(inside, step->inner_name, PLAN_VETH, step->inner_index);
 		l->mtu = step->mtu;
 		memcpy(l->mac, step->mac, 6);
 		break;
@@ -223,18 +223,18 @@ static void put_step(struct sw_buf *b, const struct plan_step *step)
 {
 	static const uint8_t none[6];
 
-	sw_buf_addf(b, "%s%s", step->where == PLAN_IN_SANDBOX ? "inside: " : "",
+	sw_buf_addf(b, "%s%s", step->side == PLAN_IN_SANDBOX ? "inside: " : "",
 		    plan_op_name(step->op));
 	if (*step->name != 0)
 		sw_buf_addf(b, " %s", step->name);
-	if (*step->inner != 0)
-		sw_buf_addf(b, " with %s as %d", step->inner, step->inner_index);
+	if (*step->inner_name != 0)
+		sw_buf_addf(b, " with %s as %d", step->inner_name, step->inner_index);
 	put_address(b, step, "", step->address);
 	if (step->prefix != 0)
 		sw_buf_addf(b, "/%u",
 			    step->prefix + (step->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0));
 	put_address(b, step, "by ", step->gateway);
-	put_address(b, step, "at ", step->node);
+	put_address(b, step, "at ", step->node_address);
 	put_number(b, "index", (uint64_t)step->index);
 	put_number(b, "mtu", step->mtu);
 	put_number(b, "master", (uint64_t)step->master);
@@ -257,9 +257,9 @@ static void plan_object(const char *object, struct plan *p, struct plan_state **
 		plan_gate_diff(&world.want, &world.gate, p);
 	} else if (sw_streq(object, "link")) {
 		*ret_outside = &world.host;
-		plan_link_diff(&world.want, &world.host, &world.gate, p);
-	} else if (sw_after(object, "branch ") != NULL) {
-		plan_branch_diff(&world.want, sw_after(object, "branch "), &world.gate, p);
+		plan_host_link_diff(&world.want, &world.host, &world.gate, p);
+	} else if (sw_skip_prefix(object, "branch ") != NULL) {
+		plan_branch_diff(&world.want, sw_skip_prefix(object, "branch "), &world.gate, p);
 	} else if (sw_streq(object, "net")) {
 		*ret_outside = &world.net;
 		plan_net_diff(&world.want_net, &world.net, p);
@@ -320,15 +320,15 @@ static void set_field(const char *text)
 		{"mtu", &world.want.mtu, NULL, NULL},
 		{"underlay_mtu", &world.want.underlay_mtu, NULL, NULL},
 		{"six", NULL, &world.want.ipv6, NULL},
-		{"number", &world.want.number, NULL, NULL},
+		{"number", &world.want.node_number, NULL, NULL},
 		{"vni", &world.want.vni, NULL, NULL},
-		{"port", NULL, NULL, &world.want.port},
-		{"underlay", &world.want.underlay, NULL, NULL},
+		{"port", NULL, NULL, &world.want.vxlan_port},
+		{"underlay", &world.want.underlay_address, NULL, NULL},
 		{"net.port", NULL, NULL, &world.want_net.port},
 		{"net.mtu", &world.want_net.mtu, NULL, NULL},
 		{"net.vni", &world.want_net.vni, NULL, NULL},
-		{"net.vxlan", NULL, &world.want_net.vxlan, NULL},
-		{"net.local", &world.want_net.local, NULL, NULL},
+		{"net.vxlan", NULL, &world.want_net.has_vxlan, NULL},
+		{"net.local", &world.want_net.local_address, NULL, NULL},
 		{"sandbox.six", NULL, &world.want_sandbox.ipv6, NULL},
 		{"sandbox.mtu", &world.ifs[0].mtu, NULL, NULL},
 		{"sandbox.gateway", &world.want_sandbox.gateway, NULL, NULL},
@@ -371,18 +371,18 @@ static void run_line(struct transcript *t, const char *line)
 						 &world.sandbox};
 	const char *rest;
 
-	if ((rest = sw_after(line, "set ")) != NULL) {
+	if ((rest = sw_skip_prefix(line, "set ")) != NULL) {
 		set_field(rest);
-	} else if ((rest = sw_after(line, "peers")) != NULL) {
+	} else if ((rest = sw_skip_prefix(line, "peers")) != NULL) {
 		set_peers(rest);
-	} else if ((rest = sw_after(line, "lose ")) != NULL) {
+	} else if ((rest = sw_skip_prefix(line, "lose ")) != NULL) {
 		for (size_t i = 0; i < SW_COUNT(namespaces); i++)
 			remove_link(namespaces[i], rest);
-	} else if ((rest = sw_after(line, "down ")) != NULL) {
+	} else if ((rest = sw_skip_prefix(line, "down ")) != NULL) {
 		for (size_t i = 0; i < SW_COUNT(namespaces); i++)
 			if (find_link(namespaces[i], rest) != NULL)
 				find_link(namespaces[i], rest)->up = false;
-	} else if ((rest = sw_after(line, "detach ")) != NULL) {
+	} else if ((rest = sw_skip_prefix(line, "detach ")) != NULL) {
 		for (size_t i = 0; i < SW_COUNT(namespaces); i++)
 			if (find_link(namespaces[i], rest) != NULL)
 				find_link(namespaces[i], rest)->master = 0;
@@ -395,22 +395,25 @@ static void begin_file(const char *file)
 {
 	(void)file;
 	world.next_index = 100;
-	world.want = (struct plan_host){.address = 0xac120001,
+	world.want = (struct plan_host){.gateway = 0xac120001,
 					.prefix = 16,
 					.mtu = 1450,
-					.underlay = 0x0a000001,
+					.underlay_address = 0x0a000001,
 					.underlay_mtu = 1500,
-					.up = "swup",
+					.gate_interface = "swup",
 					.peers = world.gates};
 	world.want_net = (struct plan_net){.id = NET,
-					   .vxlan = true,
+					   .has_vxlan = true,
 					   .vni = 4097,
-					   .local = 0x0a000001,
+					   .local_address = 0x0a000001,
 					   .mtu = 1450,
 					   .port = 4789,
 					   .peers = world.tasks};
-	world.ifs[0] = (struct plan_if){
-		.address = 0xac120007, .mtu = 1450, .prefix = 16, .outer = "swe7", .bridge = "gw0"};
+	world.ifs[0] = (struct plan_if){.address = 0xac120007,
+					.mtu = 1450,
+					.prefix = 16,
+					.outer_name = "swe7",
+					.bridge_name = "gw0"};
 	world.want_sandbox = (struct plan_sandbox){
 		.task_id = 7, .ifs = world.ifs, .n_ifs = 1, .gateway = 0xac120001};
 }

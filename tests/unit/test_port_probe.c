@@ -144,7 +144,8 @@ static void a_silent_port_times_out(void **state)
 	elapsed_ms = sw_mono_ms() - started;
 	for (size_t i = 0; i < w->n; i++)
 		assert_int_equal(w->results[i]->outcome, PB__PROBE_OUTCOME__PROBE_SILENT);
-	assert_in_range(elapsed_ms, PROBE_TCP_MS, 2 * PROBE_TCP_MS - 1); /* all in parallel */
+	assert_in_range(elapsed_ms, PROBE_TCP_TIMEOUT_MS,
+			2 * PROBE_TCP_TIMEOUT_MS - 1); /* all in parallel */
 	black_hole_close(&hole);
 	world_free(w);
 }
@@ -158,7 +159,8 @@ static void probes_that_would_miss_the_deadline_are_skipped(void **state)
 	black_hole_open(&hole);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(w, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
-	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + PROBE_TCP_MS * 3 / 2, -1);
+	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + PROBE_TCP_TIMEOUT_MS * 3 / 2,
+		   -1);
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		assert_int_equal(w->results[i]->outcome,
 				 i < PROBE_CONCURRENT_MAX ? PB__PROBE_OUTCOME__PROBE_SILENT
@@ -179,7 +181,7 @@ static void a_cancelled_probe_returns_at_once(void **state)
 	for (size_t i = 0; i < MAX_PROBES; i++)
 		add_probe(w, "127.0.0.1", hole.port, PB__PROTOCOL__TCP);
 	port_probe(w->target_list, w->results, w->n, sw_mono_ms() + 10000, stop);
-	assert_in_range(sw_mono_ms() - started, 0, PROBE_TCP_MS - 1);
+	assert_in_range(sw_mono_ms() - started, 0, PROBE_TCP_TIMEOUT_MS - 1);
 	assert_int_equal(w->results[0]->outcome, PB__PROBE_OUTCOME__PROBE_NOT_TRIED);
 	black_hole_close(&hole);
 	world_free(w);

@@ -34,10 +34,10 @@ static void add_image(void)
 	struct img_pack_result packed;
 	struct sw_error err;
 
-	assert_int_equal(img_store_tmp(images, &tmp, &err), 0);
+	assert_int_equal(img_store_create_tmp(images, &tmp, &err), 0);
 	file = sw_asprintf("%s/file", tmp);
 	split = sw_asprintf("%s.split", tmp);
-	assert_int_equal(sw_write_file_fast(file, "x", 1, 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(file, "x", 1, 0644, &err), 0);
 	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &packed, &err), 0);
 	assert_int_equal(img_store_add_layer(images, packed.diff_id, tmp, packed.size, &err), 0);
 	config = sw_asprintf(
@@ -103,13 +103,13 @@ static void read_only_binds_are_read_only(void **state)
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__Mount mounts[2] = {PB__MOUNT__INIT, PB__MOUNT__INIT}, *all[] = {&mounts[0], &mounts[1]};
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
-	const struct rt_prepare prepare = {.spec = &spec,
-					   .dir = dir,
-					   .files = files,
-					   .shim = "/shim",
-					   .cgroup_parent = "/swarm",
-					   .images = images,
-					   .image = image};
+	const struct rt_prepare_args prepare = {.spec = &spec,
+						.dir = dir,
+						.files_dir = files,
+						.shim = "/shim",
+						.cgroup_parent = "/swarm",
+						.images = images,
+						.image = image};
 	struct sw_error err;
 	json_t *config;
 
@@ -149,10 +149,10 @@ static void the_stop_signal_of_the_image_is_used(void **state)
 
 		task.container = &container;
 		container.stop_signal = (char *)rows[i].spec_signal;
-		assert_int_equal(rt_record_from(&record, &spec, 1, 1, &err), 0);
+		assert_int_equal(rt_record_from_spec(&record, &spec, 1, 1, &err), 0);
 		rt_record_add_image(&record, &spec, image);
 		assert_int_equal(record.stop_signal, rows[i].signal);
-		assert_string_equal(record.image, image->id);
+		assert_string_equal(record.image_id, image->id);
 		rt_record_fini(&record);
 	}
 }
@@ -163,13 +163,13 @@ static void add_passwd_layer(const char *text, struct img_pack_result *ret)
 	sw_autofree char *tmp = NULL, *split = NULL, *etc = NULL, *file = NULL;
 	struct sw_error err;
 
-	assert_int_equal(img_store_tmp(images, &tmp, &err), 0);
+	assert_int_equal(img_store_create_tmp(images, &tmp, &err), 0);
 	etc = sw_asprintf("%s/etc", tmp);
 	file = sw_asprintf("%s/passwd", etc);
 	split = sw_asprintf("%s.split", tmp);
 	assert_int_equal(sw_mkdir_p(etc, 0755, &err), 0);
 	if (text != NULL)
-		assert_int_equal(sw_write_file_fast(file, text, strlen(text), 0644, &err), 0);
+		assert_int_equal(sw_write_file_nosync(file, text, strlen(text), 0644, &err), 0);
 	else
 		assert_int_equal(mknod(file, S_IFCHR, 0), 0); /* an overlayfs whiteout */
 	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, ret, &err), 0);
@@ -185,24 +185,24 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
-	const struct rt_prepare prepare = {.spec = &spec,
-					   .dir = dir,
-					   .files = dir,
-					   .shim = "/shim",
-					   .cgroup_parent = "/swarm",
-					   .images = images,
-					   .image = &layered};
+	const struct rt_prepare_args prepare = {.spec = &spec,
+						.dir = dir,
+						.files_dir = dir,
+						.shim = "/shim",
+						.cgroup_parent = "/swarm",
+						.images = images,
+						.image = &layered};
 	struct sw_error err;
 
 	(void)state;
 	add_passwd_layer("app:x:1000:1000::/:\n", &lower);
 	add_passwd_layer(NULL, &upper);
-	assert_int_equal(img_store_layer(images, lower.diff_id, &layers[0], NULL, &err), 0);
-	layered.layers = layers;
+	assert_int_equal(img_store_layer_info(images, lower.diff_id, &layers[0], NULL, &err), 0);
+	layered.layer_dirs = layers;
 	task.container = &container;
 	container.user = (char *)"app";
 	assert_int_equal(rt_prepare(&prepare, &overlay, &err), 0);
-	assert_int_equal(img_store_layer(images, upper.diff_id, &layers[1], NULL, &err), 0);
+	assert_int_equal(img_store_layer_info(images, upper.diff_id, &layers[1], NULL, &err), 0);
 	free(take_ptr(&overlay));
 	assert_int_equal(rt_prepare(&prepare, &overlay, &err), SW_EINVAL);
 	free(layers[0]);
@@ -210,7 +210,8 @@ static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state
 }
 
 /* Whether a new volume at /etc gets the image's passwd file. */
-static bool new_volume_is_filled(const struct rt_prepare *prepare, Pb__Mount *m, const char *name)
+static bool new_volume_is_filled(const struct rt_prepare_args *prepare, Pb__Mount *m,
+				 const char *name)
 {
 	sw_autofree char *overlay = NULL, *path = NULL;
 	struct sw_error err;
@@ -230,13 +231,13 @@ static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **st
 	Pb__Mount m = PB__MOUNT__INIT, *mounts[] = {&m};
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
 	struct img_image with_etc = *image;
-	struct rt_prepare prepare = {.spec = &spec,
-				     .dir = dir,
-				     .files = dir,
-				     .shim = "/shim",
-				     .cgroup_parent = "/swarm",
-				     .images = images,
-				     .image = &with_etc};
+	struct rt_prepare_args prepare = {.spec = &spec,
+					  .dir = dir,
+					  .files_dir = dir,
+					  .shim = "/shim",
+					  .cgroup_parent = "/swarm",
+					  .images = images,
+					  .image = &with_etc};
 	struct img_pack_result layer;
 	char *layers[2] = {NULL};
 	struct sw_error err;
@@ -247,9 +248,9 @@ static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **st
 	if (mount("tmpfs", dir, "tmpfs", 0, NULL) != 0)
 		skip();
 	add_passwd_layer("root:x:0:0::/:\n", &layer);
-	assert_int_equal(img_store_layer(images, layer.diff_id, &layers[0], NULL, &err), 0);
+	assert_int_equal(img_store_layer_info(images, layer.diff_id, &layers[0], NULL, &err), 0);
 	assert_int_equal(vol_open(volumes, &prepare.volumes, &err), 0);
-	with_etc.layers = layers;
+	with_etc.layer_dirs = layers;
 	task.container = &container;
 	container.mounts = mounts;
 	container.n_mounts = 1;
@@ -298,11 +299,11 @@ static void secrets_are_read_only_and_have_their_owner_and_mode(void **state)
 	struct rt_file secret = {"/run/secrets/key", "hush", 4, 5, 6, 04440};
 	const struct rt_spec spec = {
 		.id = "task", .task = &task, .netns = "", .files = &secret, .n_files = 1};
-	const struct rt_prepare prepare = {.spec = &spec,
-					   .dir = dir,
-					   .files = files,
-					   .cgroup_parent = "/swarm",
-					   .image = image};
+	const struct rt_prepare_args prepare = {.spec = &spec,
+						.dir = dir,
+						.files_dir = files,
+						.cgroup_parent = "/swarm",
+						.image = image};
 	struct sw_error err;
 	json_t *config;
 
@@ -328,22 +329,22 @@ static void the_layers_of_an_image_must_fit_in_one_mount(void **state)
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
 	struct img_image layered = *image;
-	const struct rt_prepare prepare = {.spec = &spec,
-					   .dir = dir,
-					   .files = dir,
-					   .cgroup_parent = "/swarm",
-					   .image = &layered};
+	const struct rt_prepare_args prepare = {.spec = &spec,
+						.dir = dir,
+						.files_dir = dir,
+						.cgroup_parent = "/swarm",
+						.image = &layered};
 
 	(void)state;
 	task.container = &container;
-	layered.layers = (char *[]){long_name, NULL};
+	layered.layer_dirs = (char *[]){long_name, NULL};
 	assert_int_equal(rt_prepare(&prepare, &overlay, NULL), SW_ETOOBIG);
-	layered.layers = (char *[]){"/bottom", "/top", NULL};
+	layered.layer_dirs = (char *[]){"/bottom", "/top", NULL};
 	assert_int_equal(rt_prepare(&prepare, &overlay, NULL), 0);
 	assert_non_null(strstr(overlay, "lowerdir=/top:/bottom,"));
 	free(take_ptr(&overlay));
 	/* An overlay needs a lower folder even if the image has no layers. */
-	layered.layers = NULL;
+	layered.layer_dirs = NULL;
 	assert_int_equal(rt_prepare(&prepare, &overlay, NULL), 0);
 	expected = sw_asprintf(
 		"index=off,metacopy=off,lowerdir=%s/empty,upperdir=%s/upper,workdir=%s/work", dir,
@@ -410,13 +411,13 @@ static void hosts_and_resolver_files_are_mounted_only_if_given(void **state)
 					     .netns = "",
 					     .hosts = given & 1 ? "hosts" : NULL,
 					     .resolv_conf = given & 2 ? "resolver" : NULL};
-		const struct rt_prepare prepare = {.spec = &spec,
-						   .dir = dir,
-						   .files = dir,
-						   .shim = "/shim",
-						   .cgroup_parent = "/swarm",
-						   .images = images,
-						   .image = image};
+		const struct rt_prepare_args prepare = {.spec = &spec,
+							.dir = dir,
+							.files_dir = dir,
+							.shim = "/shim",
+							.cgroup_parent = "/swarm",
+							.images = images,
+							.image = image};
 		struct sw_error err;
 		json_t *config;
 
@@ -441,11 +442,11 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 				 *split = NULL, *file = NULL;
 		struct sw_error err;
 
-		assert_int_equal(img_store_tmp(images, &tmp, &err), 0);
+		assert_int_equal(img_store_create_tmp(images, &tmp, &err), 0);
 		split = sw_asprintf("%s.split", tmp);
 		file = sw_asprintf("%s/file", tmp); /* a folder with content can't be replaced */
-		assert_int_equal(sw_write_file_fast(split, "", 0, 0600, &err), 0);
-		assert_int_equal(sw_write_file_fast(file, "", 0, 0600, &err), 0);
+		assert_int_equal(sw_write_file_nosync(split, "", 0, 0600, &err), 0);
+		assert_int_equal(sw_write_file_nosync(file, "", 0, 0600, &err), 0);
 		assert_int_equal(img_store_add_layer(images, diff_id, tmp, 0, &err), 0);
 	}
 }

@@ -65,7 +65,7 @@ struct probes *tasks_probes(const struct tasks *tasks)
 	return world->probes;
 }
 
-void task_health_changed(struct task *t, const char *text)
+void task_report_health(struct task *t, const char *text)
 {
 	(void)t;
 	snprintf(world->text, sizeof world->text, "%s", text);

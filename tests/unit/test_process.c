@@ -78,7 +78,7 @@ static void a_closed_descriptor_is_an_error(void **state)
 	(void)state;
 	close(fd);
 	assert_int_equal(sw_spawn(argv, &fd, 1, &pid, &err), SW_EIO);
-	assert_int_equal(err.sys, EBADF);
+	assert_int_equal(err.sys_errno, EBADF);
 }
 
 /* Opens a pipe with high descriptor numbers. */
@@ -178,10 +178,10 @@ static void a_status_can_be_read_without_waiting(void **state)
 	int status = -7;
 
 	(void)state;
-	assert_false(sw_child_ended(pid, &status));
+	assert_false(sw_child_try_wait(pid, &status));
 	assert_int_equal(status, -7);
 	kill(pid, SIGKILL);
-	while (!sw_child_ended(pid, &status))
+	while (!sw_child_try_wait(pid, &status))
 		usleep(1000);
 	assert_int_equal(status, 128 + SIGKILL);
 }
@@ -343,11 +343,11 @@ static void the_first_executable_on_the_path_is_found(void **state)
 
 	(void)state;
 	setenv("PATH", "/etc:/bin/.:/bin", 1);
-	first = sw_program("sh");
+	first = sw_find_program("sh");
 	assert_string_equal(first, "/bin/./sh");
-	assert_null(sw_program("group") ?: sw_program("/etc/group"));
+	assert_null(sw_find_program("group") ?: sw_find_program("/etc/group"));
 	unsetenv("PATH");
-	fallback = sw_program("sh");
+	fallback = sw_find_program("sh");
 	assert_non_null(fallback);
 	setenv("PATH", path, 1);
 }

@@ -67,7 +67,7 @@ static void make_layer(void)
 	for (size_t i = 0; i < NOISE_SIZE; i++)
 		noise[i] = (char)((x = x * 1664525u + 1013904223u) >> 24);
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(sw_write_file_fast(path, noise, NOISE_SIZE, 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, noise, NOISE_SIZE, 0644, &err), 0);
 	world.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
 	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &world.layer, &world.packed, &err), 0);
 	world.config =
@@ -115,7 +115,7 @@ static int teardown(void **state)
 static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
 		     struct img_location *ret, struct sw_error *err)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)ctx, (void)name, (void)cancel, (void)err;
 	*ret = (struct img_location){.local = !world.from_registry};
@@ -483,7 +483,7 @@ static void a_corrupt_saved_part_is_fetched_again(void **state)
 /* Creates a manifest that refers to this configuration, and pins the image name to its digest. */
 static void pin_manifest(const char *config_digest)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	free(world.name);
 	free(world.manifest);
@@ -503,7 +503,7 @@ static void pin_manifest(const char *config_digest)
  */
 static void a_manifest_must_match_its_configuration(void **state)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)state;
 	world.n_nodes = 1;
@@ -517,7 +517,7 @@ static void a_manifest_must_match_its_configuration(void **state)
 
 static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)state;
 	world.n_nodes = 1;
@@ -529,7 +529,7 @@ static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
 
 static void the_next_node_supplies_the_documents_after_a_forgery(void **state)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	sw_autofree char *pinned = NULL;
 	struct img_image *image;
 
@@ -565,7 +565,7 @@ static void a_layer_that_is_corrupt_on_every_node_is_reported(void **state)
 
 static void documents_from_a_node_must_match_their_digests(void **state)
 {
-	char hex[SW_SHA256_HEX];
+	char hex[SW_SHA256_HEX_SIZE];
 	struct img_image *image;
 
 	(void)state;

@@ -37,8 +37,8 @@ static struct {
 
 /* ---- the registry ---- */
 
-int img_registry_blob(struct img_registry *r, const char *digest, int64_t from, int64_t size,
-		      img_sink sink, void *ctx, struct sw_error *err)
+int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t from, int64_t size,
+			  img_sink sink, void *ctx, struct sw_error *err)
 {
 	(void)r;
 	assert_string_equal(digest, world.packed.diff_id);
@@ -50,7 +50,7 @@ int img_registry_blob(struct img_registry *r, const char *digest, int64_t from, 
 	return sink(ctx, world.layer.data + from, world.layer.len - (size_t)from, err);
 }
 
-int64_t img_registry_retry_after(const struct img_registry *r)
+int64_t img_registry_retry_after_s(const struct img_registry *r)
 {
 	(void)r;
 	return 0;
@@ -142,7 +142,8 @@ static int setup(void **state)
 	for (size_t i = 0; i < NOISE_SIZE; i++)
 		noise[i] = (char)((x = x * 1664525u + 1013904223u) >> 24);
 	world.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
-	if (mkdir(dir, 0755) != 0 || sw_write_file_fast(path, noise, NOISE_SIZE, 0644, &err) != 0 ||
+	if (mkdir(dir, 0755) != 0 ||
+	    sw_write_file_nosync(path, noise, NOISE_SIZE, 0644, &err) != 0 ||
 	    img_pack(dir, 0, NULL, buf_sink, &world.layer, &world.packed, &err) != 0)
 		return -1;
 	return img_store_open(store, &world.puller.store, &err);
@@ -175,7 +176,7 @@ static void pull_with_part(size_t corrupt_at)
 	if (corrupt_at != 0)
 		part[corrupt_at] ^= 1;
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-	assert_int_equal(sw_write_file_fast(path, part, PART_SIZE, 0600, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, part, PART_SIZE, 0600, &err), 0);
 	pull.manifest.layers = &layer;
 	pull.config.diff_ids = diff_ids;
 	pthread_mutex_init(&pull.lock, NULL);
@@ -198,12 +199,12 @@ static void only_the_missing_part_is_requested(void **state)
 static int pull_from_nodes(const char *script, struct img_registry *registry)
 {
 	static const struct img_peers peers = {
-		.find = fake_find, .layer = fake_layer, .on_corrupt = peers_on_corrupt};
+		.find = fake_find, .get_layer = fake_layer, .on_corrupt = peers_on_corrupt};
 	struct img_desc layer = {.digest = world.packed.diff_id, .size = (int64_t)world.layer.len};
 	struct img_pull pull = {.puller = &world.puller,
 				.manifest.layers = &layer,
 				.config.diff_ids = (char *[]){world.packed.diff_id, NULL},
-				.found.peers = (char *[]){"a", "b", NULL},
+				.location.peers = (char *[]){"a", "b", NULL},
 				.lock = PTHREAD_MUTEX_INITIALIZER};
 	struct sw_error err;
 
@@ -263,7 +264,7 @@ static void a_complete_part_is_verified_without_a_request(void **state)
 
 	(void)state;
 	img_part_add(part, world.layer.data, world.layer.len);
-	img_part_end(part, true);
+	img_part_close(part, true);
 	assert_int_equal(img_pull_layer(&pull, (struct img_registry *)&world, 0, &err),
 			 SW_ECANCELED);
 	atomic_store(&pull.stop, false);

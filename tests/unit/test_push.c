@@ -99,7 +99,7 @@ static int kind_of(const char *request)
 	sw_autofree char *line = sw_strndup(request, strcspn(request, "\r"));
 
 	for (int k = 0; k < KINDS; k++)
-		if (sw_after(line, kinds[k].method) != NULL &&
+		if (sw_skip_prefix(line, kinds[k].method) != NULL &&
 		    strstr(line, kinds[k].path_fragment) != NULL)
 			return k;
 	return -1;
@@ -181,7 +181,7 @@ static struct img_registry *make_client(void)
 	const struct img_registries none = {0};
 	struct img_registry *r = img_registry_new(&ref, &none, NULL, NULL);
 
-	img_registry_for_push(r, "other");
+	img_registry_enable_push(r, "other");
 	return r;
 }
 
@@ -326,16 +326,16 @@ static void retry_after_is_honoured(void **state)
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, now);
 	for (int k = 0; k < 3; k++) { /* these waits do not count as attempts */
-		assert_int_equal(img_retry_wait(&retry, now, 30, &rand), 30000);
+		assert_int_equal(img_retry_next_delay(&retry, now, 30, &rand), 30000);
 		now += 30000;
 	}
-	assert_int_equal(img_retry_wait(&retry, now, 31, &rand), -1);
+	assert_int_equal(img_retry_next_delay(&retry, now, 31, &rand), -1);
 	assert_true(retry.delay_too_long);
-	assert_int_equal(img_retry_wait(&retry, now, 30, &rand), 30000);
-	now += IMG_RETRY_MS;
-	assert_int_equal(img_retry_wait(&retry, now, 1, &rand), -1);
+	assert_int_equal(img_retry_next_delay(&retry, now, 30, &rand), 30000);
+	now += IMG_RETRY_TIMEOUT_MS;
+	assert_int_equal(img_retry_next_delay(&retry, now, 1, &rand), -1);
 	img_retry_begin(&retry, now); /* a chunk was accepted */
-	assert_int_equal(img_retry_wait(&retry, now, 120, &rand), 120000);
+	assert_int_equal(img_retry_next_delay(&retry, now, 120, &rand), 120000);
 }
 
 static void without_retry_after_the_attempts_are_limited(void **state)
@@ -347,16 +347,16 @@ static void without_retry_after_the_attempts_are_limited(void **state)
 	(void)state;
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, 0);
-	for (int k = 1; k < IMG_RETRY_TRIES; k++) {
-		int64_t ms = img_retry_wait(&retry, 0, 0, &rand);
+	for (int k = 1; k < IMG_RETRY_ATTEMPTS; k++) {
+		int64_t ms = img_retry_next_delay(&retry, 0, 0, &rand);
 
 		assert_true(ms > last);
 		last = ms;
 	}
-	assert_int_equal(img_retry_wait(&retry, 0, 0, &rand), -1);
+	assert_int_equal(img_retry_next_delay(&retry, 0, 0, &rand), -1);
 	assert_false(retry.delay_too_long);
 	img_retry_begin(&retry, 0);
-	assert_int_equal(img_retry_wait(&retry, IMG_RETRY_MS, 0, &rand), -1);
+	assert_int_equal(img_retry_next_delay(&retry, IMG_RETRY_TIMEOUT_MS, 0, &rand), -1);
 }
 
 static void only_retryable_statuses_are_retried(void **state)

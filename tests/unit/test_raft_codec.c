@@ -52,13 +52,13 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 {
 	const struct cons_frame frames[] = {
 		APPEND(3, 2, 5, zeros, 3, CONS_COMMAND),
-		APPEND(0, 0, 1, one_voter, sizeof one_voter, CONS_CHANGE),
+		APPEND(0, 0, 1, one_voter, sizeof one_voter, CONS_CONF_CHANGE),
 		SNAPSHOT(9, 5, 9, 6, 4),
 		SNAPSHOT(1ULL << 62, 5, 9, CONS_SNAPSHOT_MAX, 4),
 		{CONS_F_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 6, one_voter, zeros, 24, 0}},
 		{CONS_F_APPEND_RESULT, 5, .append_result = {1ULL << 40, 2, 3}},
-		{CONS_F_VOTE, 5, .vote = {UINT64_MAX, 2, 3, .disrupt = true}},
-		{CONS_F_VOTE, 5, .vote = {1, 2, 3, .pre = true}},
+		{CONS_F_VOTE, 5, .vote = {UINT64_MAX, 2, 3, .disrupt_leader = true}},
+		{CONS_F_VOTE, 5, .vote = {1, 2, 3, .pre_vote = true}},
 		{CONS_F_VOTE_RESULT, 5, .vote_result = {true, false, 3}},
 		{CONS_F_VOTE_RESULT, 5, .vote_result = {false, true, 3}},
 		{CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 2}},
@@ -110,8 +110,8 @@ static void impossible_frames_are_refused(void **state)
 		APPEND(3, 2, 1, zeros, 1, CONS_COMMAND),
 		APPEND(3, 2, 6, zeros, 1, CONS_COMMAND),
 		APPEND(3, 2, 5, zeros, 1, 0),
-		APPEND(3, 2, 5, zeros, 1, CONS_CHANGE + 1),
-		APPEND(3, 2, 5, zeros, 24, CONS_CHANGE),
+		APPEND(3, 2, 5, zeros, 1, CONS_CONF_CHANGE + 1),
+		APPEND(3, 2, 5, zeros, 24, CONS_CONF_CHANGE),
 		APPEND(3, 2, 5, zeros, sizeof zeros, CONS_COMMAND),
 		SNAPSHOT((1ULL << 62) + 1, 5, 9, 6, 4),
 		SNAPSHOT(9, 0, 9, 6, 4),
@@ -154,23 +154,23 @@ static void damaged_configurations_are_refused(void **state)
 	for (size_t i = 0; i < SW_COUNT(damage); i++) {
 		size_t n = put_conf("VV", conf);
 
-		assert_true(cons_conf_valid(conf, n));
+		assert_true(cons_conf_is_valid(conf, n));
 		conf[damage[i].offset] = damage[i].value;
-		assert_false(cons_conf_valid(conf, n));
+		assert_false(cons_conf_is_valid(conf, n));
 	}
 	for (size_t n = 0; n <= CONS_ADDRESS_MAX + 1; n++) {
 		put_conf("V", conf);
 		memset(conf + 17, 0, 4);
 		memset(conf + 17, 'a', n);
-		assert_int_equal(cons_conf_valid(conf, 19 + n), n > 0 && n <= CONS_ADDRESS_MAX);
+		assert_int_equal(cons_conf_is_valid(conf, 19 + n), n > 0 && n <= CONS_ADDRESS_MAX);
 	}
 	for (size_t n = 0; n <= 20; n++) /* the member ends after 20 bytes */
-		assert_int_equal(cons_conf_valid(one_voter, n), n == 20);
+		assert_int_equal(cons_conf_is_valid(one_voter, n), n == 20);
 	memcpy(conf, one_voter, sizeof one_voter);
 	conf[19] = 2; /* the highest role */
-	assert_true(cons_conf_valid(conf, sizeof one_voter));
+	assert_true(cons_conf_is_valid(conf, sizeof one_voter));
 	memset(roles, 'V', CONS_MEMBERS_MAX + 1);
-	assert_false(cons_conf_valid(conf, put_conf(roles, conf)));
+	assert_false(cons_conf_is_valid(conf, put_conf(roles, conf)));
 }
 
 int main(void)

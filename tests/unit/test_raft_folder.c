@@ -124,7 +124,7 @@ static void queue_snapshot(bool received)
 {
 	struct cons_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 
-	meta.conf = cons_core_first_conf(1, "m1", &meta.conf_n);
+	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
 	if (received)
 		cons_disk_install(world.disk, 10, &meta, (const uint8_t *)"S", 1);
 	else
@@ -135,9 +135,9 @@ static void queue_snapshot(bool received)
 static void expect_log(uint64_t first, const char *letters)
 {
 	assert_int_equal(reopen(), 0);
-	assert_int_equal(world.loaded.first, first);
-	assert_int_equal(world.loaded.n, strlen(letters));
-	for (size_t i = 0; i < world.loaded.n; i++) {
+	assert_int_equal(world.loaded.first_index, first);
+	assert_int_equal(world.loaded.n_entries, strlen(letters));
+	for (size_t i = 0; i < world.loaded.n_entries; i++) {
 		assert_int_equal(world.loaded.entries[i]->data[0], letters[i]);
 		assert_int_equal(world.loaded.entries[i]->term, 3);
 	}
@@ -176,7 +176,7 @@ static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void *
 	assert_false(sw_path_exists("raft/snap-9.tmp"));
 	assert_int_equal(world.loaded.snapshot.term, 3);
 	assert_int_equal(world.loaded.snapshot.conf_index, 2);
-	assert_true(cons_conf_valid(world.loaded.snapshot.conf, world.loaded.snapshot.conf_n));
+	assert_true(cons_conf_is_valid(world.loaded.snapshot.conf, world.loaded.snapshot.conf_len));
 	append(7, "abcde");
 	queue_snapshot(false);
 	expect_log(9, "cde");
@@ -216,7 +216,7 @@ static void a_large_received_snapshot_is_stored_whole_and_reported(void **state)
 	(void)state;
 	expect_log(1, "");
 	data[MIB] = 'z';
-	meta.conf = cons_core_first_conf(1, "m1", &meta.conf_n);
+	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
 	cons_disk_install(world.disk, 4, &meta, data, MIB + 1);
 	cons_meta_fini(&meta);
 	while (cons_disk_durable_seq(world.disk) != 4 && sw_mono_ms() < end)
@@ -370,7 +370,8 @@ static void a_database_without_one_of_its_tables_is_refused(void **state)
 static void a_failed_statement_rolls_its_transaction_back(void **state)
 {
 	struct cons_entry *entry = cons_entry_new(3, CONS_COMMAND, "x", 1);
-	struct disk_job job = {.kind = DISK_WRITE, .from = 12, .rows = &entry, .n_rows = 1};
+	struct disk_job job = {
+		.kind = DISK_WRITE, .from_index = 12, .entries = &entry, .n_entries = 1};
 	struct disk_db *db;
 
 	(void)state;
@@ -378,7 +379,7 @@ static void a_failed_statement_rolls_its_transaction_back(void **state)
 	edit_database("CREATE TRIGGER no_entry BEFORE INSERT ON log BEGIN SELECT RAISE(ABORT, 'no "
 		      "entry'); END");
 	assert_int_equal(disk_db_open("raft", 1, &db, NULL), 0);
-	assert_int_equal(disk_db_batch(db, &job, &world.err), SW_EIO);
+	assert_int_equal(disk_db_write_batch(db, &job, &world.err), SW_EIO);
 	assert_non_null(strstr(world.err.msg, "no entry"));
 	assert_int_equal(disk_db_set_term(db, 7, 0, NULL), 0);
 	disk_db_close(db);
@@ -408,7 +409,7 @@ static void a_bootstrap_begins_in_term_one(void **state)
 	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
 	assert_int_equal(reopen(), 0);
 	assert_int_equal(world.loaded.term, 1);
-	assert_int_equal(world.loaded.n, 1);
+	assert_int_equal(world.loaded.n_entries, 1);
 }
 
 static void truncated_zeroed_and_missing_files_are_refused(void **state)
@@ -680,7 +681,7 @@ static void a_non_leader_refuses_requests_and_limits_how_many_are_queued(void **
 	assert_int_equal(cons_open(&world.loop, &options, &world.member, NULL), 0);
 	cons_barrier(world.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	cons_add(world.member, 2, "m2", request_on_answer, &answer);
+	cons_add_member(world.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 	for (int i = 0; i < 8192; i++)
 		cons_barrier(world.member, NULL, NULL);
@@ -705,7 +706,7 @@ static void closing_answers_every_request(void **state)
 	cons_for_each_unapplied(world.member, apply, NULL);
 	assert_string_equal(world.state, "a");
 	cons_propose(world.member, NULL, 0, request_on_answer, &queued);
-	cons_remove(world.member, 2, request_on_answer, &change);
+	cons_remove_member(world.member, 2, request_on_answer, &change);
 	close_all();
 	assert_int_equal(submitted, SW_EUNKNOWN);
 	assert_int_equal(queued, SW_ENOTLEADER);
@@ -772,7 +773,7 @@ static void closing_leaves_the_outcome_of_a_running_change_unknown(void **state)
 
 	(void)state;
 	start_leader();
-	cons_add(world.member, 2, "m2", request_on_answer, &change);
+	cons_add_member(world.member, 2, "m2", request_on_answer, &change);
 	cons_barrier(world.member, request_on_answer, &reader);
 	expect_answer(&reader, 0);
 	close_all();
@@ -791,7 +792,7 @@ static void proposals_get_their_own_indexes_and_readers_share_the_next(void **st
 
 	(void)state;
 	start_leader();
-	last = cons_applied(world.member);
+	last = cons_applied_index(world.member);
 	cons_barrier(world.member, request_on_index, &indexes[0]);
 	cons_propose(world.member, (const uint8_t *)"a", 1, request_on_index, &indexes[1]);
 	cons_propose(world.member, (const uint8_t *)"b", 1, request_on_index, &indexes[2]);
@@ -832,7 +833,7 @@ static void a_large_log_is_replaced_by_a_snapshot(void **state)
 	assert_int_equal(calls, 2);
 	assert_int_equal(reopen(), 0);
 	assert_int_equal(world.loaded.snapshot.index, 8193);
-	assert_int_equal(world.loaded.first, 8193 - 4096 + 1);
+	assert_int_equal(world.loaded.first_index, 8193 - 4096 + 1);
 	assert_int_equal(world.snapshot_size, 1);
 }
 
@@ -842,14 +843,14 @@ static void a_member_that_the_leader_has_disowned_stops(void **state)
 
 	(void)state;
 	start_leader();
-	cons_add(world.member, 2, "m2", request_on_answer, &change);
-	cons_disowned(world.member);
+	cons_add_member(world.member, 2, "m2", request_on_answer, &change);
+	cons_membership_revoked(world.member);
 	cons_barrier(world.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 	assert_int_equal(world.err.code, SW_EREVOKED);
 	assert_int_equal(change, SW_EUNKNOWN);
 	assert_false(cons_is_leader(world.member));
-	cons_add(world.member, 2, "m2", request_on_answer, &answer);
+	cons_add_member(world.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 }
 

@@ -24,7 +24,7 @@ static size_t count_reachable(struct world *w)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		n += t->reachable;
 	return n;
 }
@@ -191,7 +191,7 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 	assert_int_equal(drain_due_in(d, 10501), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	drain_run(d, tx, 10500, 1);
-	assert_int_equal(store_tx_rows(tx), 1);
+	assert_int_equal(store_tx_row_count(tx), 1);
 	store_tx_free(tx);
 
 	/* A wait that began later does not postpone the earliest deadline. */

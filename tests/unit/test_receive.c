@@ -182,7 +182,7 @@ static void files_that_arrive_during_a_write_are_written(void **state)
 	assert_int_equal(w->ready_calls, 1);
 	assert_int_equal(w->err.code, 0);
 	receive_take_contexts(w->receive, &context);
-	assert_int_equal(bld_context_text(context, "three", 100, &text, &n, &w->err), 0);
+	assert_int_equal(bld_context_read_file(context, "three", 100, &text, &n, &w->err), 0);
 	assert_int_equal(n, 5);
 	bld_context_free(context);
 }

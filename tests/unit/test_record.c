@@ -52,15 +52,15 @@ static void the_record_preserves_the_stop_settings(void **state)
 	m.source = (char *)"data";
 	c.mounts = mounts;
 	c.n_mounts = 1;
-	assert_int_equal(rt_record_from(&saved, &spec, 1000, 3, &err), 0);
-	saved.image = sw_strdup("sha256:1");
+	assert_int_equal(rt_record_from_spec(&saved, &spec, 1000, 3, &err), 0);
+	saved.image_id = sw_strdup("sha256:1");
 	saved.health = (struct rt_health){.argv = sw_strv_add(NULL, "check"), .interval_ms = 7};
 	assert_int_equal(rt_record_save(dir, &saved, &err), 0);
-	assert_int_equal(rt_record_save_memory(dir, "/sys/fs/cgroup/x", &err), 0);
+	assert_int_equal(rt_record_save_cgroup(dir, "/sys/fs/cgroup/x", &err), 0);
 	assert_int_equal(rt_record_load(dir, &loaded, &err), 0);
 	assert_int_equal(loaded.grace_ms, 90000);
 	assert_int_equal(loaded.stop_signal, SIGINT);
-	assert_string_equal(loaded.image, "sha256:1");
+	assert_string_equal(loaded.image_id, "sha256:1");
 	assert_int_equal(strlen(saved.boot_id), 36);
 	assert_string_equal(loaded.boot_id, saved.boot_id);
 	assert_string_equal(loaded.memory_cgroup, "/sys/fs/cgroup/x");
@@ -75,14 +75,14 @@ static void the_record_preserves_the_stop_settings(void **state)
 
 static void every_setting_of_an_image_health_check_is_stored(void **state)
 {
-	const struct img_config image = {.health = (char *[]){"CMD-SHELL", "check", NULL},
+	const struct img_config image = {.health_test = (char *[]){"CMD-SHELL", "check", NULL},
 					 .shell = (char *[]){"bash", "-c", NULL},
 					 .health_interval_ms = 1,
 					 .health_timeout_ms = 2,
-					 .health_start_ms = 3,
+					 .health_start_period_ms = 3,
 					 .health_start_interval_ms = 4,
 					 .health_retries = 5};
-	struct rt_record saved = {.health = rt_health_of(NULL, &image)}, loaded = {0};
+	struct rt_record saved = {.health = rt_health_merge(NULL, &image)}, loaded = {0};
 	const struct rt_health *h = &loaded.health;
 
 	(void)state;
@@ -98,19 +98,19 @@ static void every_setting_of_an_image_health_check_is_stored(void **state)
 static void a_health_check_needs_a_known_kind_and_a_command(void **state)
 {
 	char *bare[] = {"CMD-SHELL", NULL}, *unknown[] = {"OTHER", "check", NULL};
-	const struct img_config image = {.health = (char *[]){"CMD-SHELL", "check", NULL},
+	const struct img_config image = {.health_test = (char *[]){"CMD-SHELL", "check", NULL},
 					 .shell = (char *[]){NULL},
 					 .health_interval_ms = UINT64_MAX};
-	struct rt_health health = rt_health_of(NULL, &image);
+	struct rt_health health = rt_health_merge(NULL, &image);
 
 	(void)state;
 	assert_int_equal(sw_strv_len(health.argv), 3);
 	assert_string_equal(health.argv[0], "/bin/sh");
 	assert_int_equal(health.interval_ms, 365ULL * 24 * 3600 * 1000);
 	rt_health_fini(&health);
-	assert_null(rt_health_save(&health));
-	assert_null(rt_health_of(NULL, &(struct img_config){.health = bare}).argv);
-	assert_null(rt_health_of(NULL, &(struct img_config){.health = unknown}).argv);
+	assert_null(rt_health_to_json(&health));
+	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = bare}).argv);
+	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = unknown}).argv);
 }
 
 static void the_record_lists_only_named_volumes(void **state)
@@ -127,7 +127,7 @@ static void the_record_lists_only_named_volumes(void **state)
 	anonymous.type = PB__MOUNT_TYPE__MOUNT_VOLUME;
 	c.mounts = (Pb__Mount *[]){&bind, &anonymous};
 	c.n_mounts = 2;
-	assert_int_equal(rt_record_from(&r, &(struct rt_spec){.task = &task}, 50, 2, NULL), 0);
+	assert_int_equal(rt_record_from_spec(&r, &(struct rt_spec){.task = &task}, 50, 2, NULL), 0);
 	assert_null(r.volumes);
 	assert_true(r.shared_mounts);
 	assert_int_equal(r.log_max_size, 50);
@@ -139,7 +139,7 @@ static void write_file(const char *name, const char *text)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
 
-	assert_int_equal(sw_write_file_fast(path, text, strlen(text), 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0600, NULL), 0);
 }
 
 static void a_record_from_an_earlier_version_is_loaded(void **state)
@@ -164,14 +164,14 @@ static void an_exit_file_counts_only_if_it_is_complete(void **state)
 	(void)state;
 	write_file("exit", "3 0 1234\n");
 	write_file("memory.events", "oom 1\n");
-	rt_record_exit(dir, &r, &failed);
+	rt_record_read_exit(dir, &r, &failed);
 	assert_false(failed.oom || failed.lost);
 	assert_string_equal(failed.reason, "");
 	write_file("memory.oom_control", "oom_kill 1\n");
-	rt_record_exit(dir, &r, &killed);
+	rt_record_read_exit(dir, &r, &killed);
 	assert_true(killed.oom);
 	write_file("exit", "0 0");
-	rt_record_exit(dir, &r, &truncated);
+	rt_record_read_exit(dir, &r, &truncated);
 	assert_true(truncated.lost);
 	assert_int_equal(truncated.code, 137);
 }
@@ -194,7 +194,7 @@ static void the_default_grace_period_is_ten_seconds(void **state)
 	struct rt_record r = {0};
 
 	(void)state;
-	assert_int_equal(rt_record_from(&r, &(struct rt_spec){.task = &task}, 1, 1, NULL), 0);
+	assert_int_equal(rt_record_from_spec(&r, &(struct rt_spec){.task = &task}, 1, 1, NULL), 0);
 	assert_int_equal(r.grace_ms, 10000);
 	rt_record_fini(&r);
 }

@@ -57,7 +57,7 @@ static void a_record_that_could_not_be_written_is_written_later(void **state)
 	assert_int_not_equal(records_save(dir, &record, &last, &err), 0); /* no such folder */
 	assert_int_equal(records_open(dir, &err), 0);
 	assert_int_equal(records_save(dir, &record, &last, &err), 0);
-	assert_int_equal(sw_write_file_fast(damaged, "x", 1, 0600, &err), 0);
+	assert_int_equal(sw_write_file_nosync(damaged, "x", 1, 0600, &err), 0);
 	assert_int_equal(records_load(dir, records_on_load, NULL, &n_damaged, &err), 0);
 	assert_int_equal(loaded, 1);
 	assert_int_equal(n_damaged, 1);
@@ -113,7 +113,7 @@ static void incomplete_records_are_dropped(void **state)
 
 		/* The record is written whole, and then cut short. */
 		for (size_t cut = 0; cut <= 1; cut++) {
-			assert_int_equal(sw_write_file_fast(path, bytes, n - cut, 0600, NULL), 0);
+			assert_int_equal(sw_write_file_nosync(path, bytes, n - cut, 0600, NULL), 0);
 			assert_int_equal(records_load(dir, NULL, NULL, &n_damaged, NULL), 0);
 			assert_int_equal(n_damaged, 1);
 			assert_false(sw_path_exists(path));

@@ -95,7 +95,7 @@ static bool matches_rule(const char *test, const char *input, struct img_ref *re
 	if (sw_streq(test, "TestIdentifierRegexp")) {
 		sw_autofree char *digest = sw_asprintf("sha256:%s", input);
 
-		return img_digest_valid(digest);
+		return img_digest_is_valid(digest);
 	}
 	return img_ref_parse_raw(input, ref, &ignored) == 0 &&
 	       (sw_streq(test, "TestReferenceRegexp") || (ref->tag == NULL && ref->digest == NULL));
@@ -183,9 +183,9 @@ static void a_digest_has_an_algorithm_and_enough_hexadecimal_digits(void **state
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		if (!img_digest_valid(rows[i][0]))
+		if (!img_digest_is_valid(rows[i][0]))
 			fail_msg("%s was refused", rows[i][0]);
-		if (img_digest_valid(rows[i][1]))
+		if (img_digest_is_valid(rows[i][1]))
 			fail_msg("%s was accepted", rows[i][1]);
 	}
 }
@@ -282,7 +282,7 @@ static int parse_doc(const char *type, const char *doc, size_t n, struct sw_erro
 	int rc = sw_streq(type, "manifest")     ? img_manifest_parse(doc, n, &manifest, err)
 		 : sw_streq(type, "imageIndex") ? img_index_parse(doc, n, &index, err)
 		 : sw_streq(type, "config")     ? img_config_parse(doc, n, &config, err)
-		 : sw_streq(type, "layout")     ? img_layout_parse(doc, n, err)
+		 : sw_streq(type, "layout")     ? img_layout_check(doc, n, err)
 						: img_desc_parse(doc, n, &descriptor, err);
 
 	img_manifest_fini(&manifest);
@@ -311,7 +311,7 @@ static void run_docs(const char *file, const char *type)
 		if ((rc == 0) != sw_streq(field(test_case, "expect"), "ok"))
 			fail_msg("%s: %s: %s", file, reason != NULL ? reason : doc, err.msg);
 		if (field(test_case, "digest") != NULL) {
-			char hex[SW_SHA256_HEX];
+			char hex[SW_SHA256_HEX_SIZE];
 
 			assert_string_equal(sw_sha256_hex(doc, strlen(doc), hex),
 					    field(test_case, "digest") + strlen("sha256:"));

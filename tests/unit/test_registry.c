@@ -63,7 +63,7 @@ static void respond(int fd, const char *request)
 	bool has_token = strstr(request, "Bearer of-the-mirror") != NULL;
 	sw_autofree char *text = NULL;
 
-	if (sw_after(request, "GET /token") != NULL) {
+	if (sw_skip_prefix(request, "GET /token") != NULL) {
 		text = sw_strdup(
 			"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 25\r\n\r\n"
 			"{\"token\":\"of-the-mirror\"}");
@@ -127,11 +127,11 @@ static void a_mirror_token_is_sent_only_to_the_mirror(void **state)
 	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
 
 	const struct img_registry_host host = {.host = domain, .mirrors = mirrors};
-	const struct img_registries known = {.hosts = &host, .n = 1};
+	const struct img_registries known = {.hosts = &host, .n_hosts = 1};
 	const struct img_ref ref = {.domain = domain, .path = (char *)"app"};
 	struct img_registry *r = img_registry_new(&ref, &known, NULL, NULL);
 
-	assert_int_equal(img_registry_manifest(r, "1", &doc, &n, &type, &err), SW_ENOTFOUND);
+	assert_int_equal(img_registry_get_manifest(r, "1", &doc, &n, &type, &err), SW_ENOTFOUND);
 	img_registry_free(r);
 	shutdown(server.fd, SHUT_RDWR);
 	shutdown(atomic_load(&server.conn), SHUT_RDWR);

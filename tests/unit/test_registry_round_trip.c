@@ -50,7 +50,7 @@ static void import_image(void)
 	for (size_t i = 0; i < NOISE_SIZE; i++)
 		noise[i] = (char)((x = x * 1664525u + 1013904223u) >> 24);
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(sw_write_file_fast(path, noise, NOISE_SIZE, 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, noise, NOISE_SIZE, 0644, &err), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, file_sink, &fd, &packed, &err), 0);
 	lseek(fd, 0, SEEK_SET);
 	assert_int_equal(img_import(world.store, fd, world.name, &world.id, &err), 0);
@@ -101,7 +101,7 @@ static int push(const char *name, const char *auth, struct sw_error *err)
 {
 	static const struct img_registries none;
 	const struct img_push_options options = {
-		.registries = &none, .auth = auth, .line = push_on_line};
+		.registries = &none, .auth = auth, .on_progress = push_on_line};
 	sw_autofree char *digest = NULL;
 
 	sw_buf_reset(&world.output);
@@ -196,8 +196,8 @@ static void an_image_survives_a_round_trip_with_interrupted_downloads(void **sta
 	assert_string_equal(ps.err.msg, "");
 	assert_string_equal(ps.id, world.id);
 	assert_int_equal(img_store_get(world.store, world.name, &image, &err), 0);
-	assert_int_equal(sw_strv_len(image->layers), 1);
-	sw_autofree char *path = sw_asprintf("%s/noise", image->layers[0]);
+	assert_int_equal(sw_strv_len(image->layer_dirs), 1);
+	sw_autofree char *path = sw_asprintf("%s/noise", image->layer_dirs[0]);
 	assert_int_equal(stat(path, &st), 0);
 	assert_int_equal(st.st_size, NOISE_SIZE);
 	img_image_free(image);

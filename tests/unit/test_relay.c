@@ -106,7 +106,7 @@ static void refused_data_is_offered_again(void **state)
 	struct world *w = *state;
 
 	assert_int_equal(sw_write_all(w->peer_fd, "one", 3), 0);
-	while (w->relay.n == 0 && !w->timed_out)
+	while (w->relay.chunk_len == 0 && !w->timed_out)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(w->received.len, 0);
 	w->accepts = true;
@@ -129,7 +129,7 @@ static void data_is_queued_until_the_socket_is_writable(void **state)
 	memcpy(payload + LARGE_SIZE - 4, "end", 3);
 	assert_false(relay_write(&w->relay, payload, LARGE_SIZE));
 	assert_false(relay_is_drained(&w->relay));
-	relay_finish(&w->relay);
+	relay_end_output(&w->relay);
 	while (k != 0 && !w->timed_out) { /* until end of file, which follows all data */
 		k = read(w->peer_fd, received + n, LARGE_SIZE + 1 - n);
 		n += k > 0 ? (size_t)k : 0;
@@ -151,13 +151,13 @@ static void nothing_is_read_while_data_is_held(void **state)
 	assert_false(uv_is_active((uv_handle_t *)&w->relay.poll));
 	shutdown(w->peer_fd, SHUT_WR);
 	errno = ENOTSOCK; /* an earlier error must not close the socket */
-	relay_finish(&w->relay);
-	assert_false(relay_is_finished(&w->relay));
+	relay_end_output(&w->relay);
+	assert_false(relay_input_has_ended(&w->relay));
 	w->accepts = true;
 	relay_resume(&w->relay);
 	run_until(w, &w->eof);
 	assert_string_equal(sw_buf_str(&w->received), "abc");
-	assert_true(relay_is_finished(&w->relay));
+	assert_true(relay_input_has_ended(&w->relay));
 }
 
 static void later_writes_do_not_overtake_queued_ones(void **state)
@@ -226,8 +226,8 @@ static void finishing_closes_a_pipe(void **state)
 
 	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
 	reopen(w, ends[1], false);
-	assert_true(relay_is_finished(&w->relay));
-	relay_finish(&w->relay);
+	assert_true(relay_input_has_ended(&w->relay));
+	relay_end_output(&w->relay);
 	run_until(w, &w->closed);
 	assert_int_equal(read(ends[0], &(char){0}, 1), 0);
 	close(ends[0]);
@@ -243,7 +243,7 @@ static void a_pipe_is_closed_after_its_queue_without_further_callbacks(void **st
 	assert_int_equal(pipe2(ends, O_NONBLOCK), 0);
 	reopen(w, ends[1], false);
 	assert_false(relay_write(&w->relay, zeros, LARGE_SIZE));
-	relay_finish(&w->relay);
+	relay_end_output(&w->relay);
 	assert_true(relay_write(&w->relay, "late", 4));
 	while ((n = read(ends[0], zeros, LARGE_SIZE)) > 0) {
 		total += n;
@@ -285,7 +285,7 @@ static void a_relay_that_failed_to_open_is_inert(void **state)
 
 	assert_int_equal(relay_open(r, &w->loop, fd, true, &ops, NULL), SW_EUNSUPP);
 	assert_false(relay_is_open(r));
-	assert_true(relay_is_finished(r));
+	assert_true(relay_input_has_ended(r));
 	assert_true(relay_write(r, "x", 1));
 	relay_close(r);
 }
@@ -295,12 +295,12 @@ static void a_closed_relay_neither_offers_nor_writes_data(void **state)
 	struct world *w = *state;
 
 	assert_int_equal(sw_write_all(w->peer_fd, "held", 4), 0);
-	run_until(w, &w->relay.held);
+	run_until(w, &w->relay.paused);
 	w->accepts = true;
 	relay_close(&w->relay);
 	relay_resume(&w->relay);
 	assert_true(relay_write(&w->relay, "x", 1));
-	relay_finish(&w->relay);
+	relay_end_output(&w->relay);
 	assert_int_equal(w->received.len, 0);
 	assert_int_equal(read(w->peer_fd, &(char){0}, 1), -1);
 }
@@ -313,7 +313,7 @@ static void a_failed_connection_does_not_overwrite_held_data(void **state)
 	signal(SIGPIPE, SIG_IGN);
 	w->expected_error = ECONNRESET;
 	assert_int_equal(sw_write_all(w->peer_fd, "one", 3), 0);
-	run_until(w, &w->relay.held);
+	run_until(w, &w->relay.paused);
 	assert_int_equal(sw_write_all(w->peer_fd, "two", 3), 0);
 	assert_false(relay_write(&w->relay, zeros, LARGE_SIZE));
 	sw_close_p(&w->peer_fd);

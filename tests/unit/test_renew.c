@@ -25,7 +25,7 @@ struct rpc_channel *session_channel(const struct session *s)
 	return node.world->channel;
 }
 
-bool managerd_is_wanted(const struct managerd *m)
+bool managerd_should_run(const struct managerd *m)
 {
 	(void)m;
 	return node.starts == node.stops;
@@ -104,7 +104,7 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 						   .identity_dir = identity_dir,
 						   .manager_gid = getgid(),
 						   .tls = &node.tls,
-						   .roots_changed = node_on_roots_changed});
+						   .on_roots_changed = node_on_roots_changed});
 	renew_start(node.renew);
 }
 

@@ -136,7 +136,7 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 	world.reply_arg = arg;
 }
 
-bool managerd_is_wanted(const struct managerd *m)
+bool managerd_should_run(const struct managerd *m)
 {
 	(void)m;
 	return true;
@@ -284,9 +284,9 @@ static int setup(void **state)
 						    .identity_dir = world.identity_dir,
 						    .manager_gid = getgid(),
 						    .tls = &tls,
-						    .trust = trust_any_manager,
-						    .removed = node_on_removed,
-						    .roots_changed = node_on_roots_changed});
+						    .verify_manager = trust_any_manager,
+						    .on_removed = node_on_removed,
+						    .on_roots_changed = node_on_roots_changed});
 	renew_start(world.renew);
 	return 0;
 }
@@ -335,10 +335,10 @@ static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **st
 static void a_distrusted_node_renews_or_learns_that_it_was_removed(void **state)
 {
 	(void)state;
-	renew_distrusted(world.renew);
-	renew_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
 	answer_call(NULL, SW_EREVOKED);
 	assert_int_equal(world.removed, 1);
 }
@@ -370,7 +370,7 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 
 	(void)state;
 	world.outdated = true;
-	turn_check(t);
+	turn_request_if_outdated(t);
 	for (int second = 0; second < 100 + 60; second++) {
 		assert_int_equal(world.restarts, 0);
 		fire_timer();
@@ -378,7 +378,7 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	}
 	assert_int_equal(world.restarts, 1);
 	r.granted = true;
-	turn_check(t);
+	turn_request_if_outdated(t);
 	fire_timer();
 	answer_call(&r.base, 0);
 	assert_int_equal(world.restarts, 2);
@@ -390,7 +390,7 @@ static void retries_back_off_until_a_renewal_succeeds(void **state)
 
 	(void)state;
 	for (int round = 0; round < 2; round++) {
-		renew_distrusted(world.renew);
+		renew_on_distrusted(world.renew);
 		for (size_t i = 0; i < SW_COUNT(delays_ms); i++) {
 			answer_call(NULL, SW_EUNAVAIL);
 			assert_in_range(world.timer_ms, delays_ms[i] * 3 / 4, delays_ms[i] * 5 / 4);
@@ -416,7 +416,7 @@ static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
 	char **managers = take_ptr(&world.id.managers);
 
 	(void)state;
-	renew_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
 	assert_null(world.request);
 	world.id.managers = managers;
 	fire_timer();
@@ -427,7 +427,7 @@ static void no_request_is_sent_with_a_damaged_key(void **state)
 {
 	(void)state;
 	world.id.key[0] = '?';
-	renew_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
 	assert_null(world.request);
 	world.id.key[0] = '-';
 	fire_timer();
@@ -457,7 +457,7 @@ static void roots_that_change_during_a_renewal_are_installed_after_it(void **sta
 static void a_renewal_starts_exactly_when_it_is_due(void **state)
 {
 	struct sw_rand rand = world.rand;
-	const int64_t due_ms = identity_renew_at(&world.id, sw_rand_u64(&rand));
+	const int64_t due_ms = identity_renewal_time_ms(&world.id, sw_rand_u64(&rand));
 
 	(void)state;
 	fake_now_ms = (uint64_t)due_ms - 1234;
@@ -500,7 +500,7 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 {
 	(void)state;
 	world.id.fallbacks = sw_strv_add(NULL, "fallback:1");
-	renew_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	assert_string_equal(world.dialled_address, "fallback:1");
@@ -509,7 +509,7 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_distrusted(world.renew); /* a success clears the earlier failures */
+	renew_on_distrusted(world.renew); /* a success clears the earlier failures */
 	assert_string_equal(world.dialled_address, "m:1");
 	grant_request(WITH_OLD_CERTIFICATE);
 }
@@ -540,14 +540,14 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **state)
 {
 	(void)state;
-	renew_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
 	world.id.leaving = true;
 	reissue();
 	assert_null(world.job);
 	fire_timer();
 	assert_null(world.request);
 	world.id.leaving = false;
-	renew_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
 	reissue();
 	identity_fini(&world.id);
 	finish_job();
@@ -558,7 +558,7 @@ static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **s
 static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity(void **state)
 {
 	(void)state;
-	renew_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
 	reissue();
 	world.id.leaving = true;
 	finish_job();
@@ -569,7 +569,7 @@ static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity(void **st
 static void nothing_is_renewed_without_a_reason(void **state)
 {
 	(void)state;
-	renew_distrusted(world.renew);
+	renew_on_distrusted(world.renew);
 	answer_call(NULL, SW_EUNAVAIL);
 	renew_set_roots(world.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
 	renew_stop(world.renew); /* the reasons above apply only to the former cluster */
@@ -591,7 +591,7 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 
 	(void)state;
 	world.outdated = world.detached = true;
-	turn_check(t);
+	turn_request_if_outdated(t);
 	for (int second = 0; second <= 60; second++)
 		fire_timer();
 	assert_int_equal(world.restarts, 1);
@@ -605,7 +605,7 @@ static void a_current_manager_does_not_ask_for_a_turn(void **state)
 
 	(void)state;
 	world.timer = NULL;
-	turn_check(t);
+	turn_request_if_outdated(t);
 	assert_null(world.timer);
 }
 
@@ -617,9 +617,9 @@ static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
 	(void)state;
 	world.outdated = true;
 	r.granted = true;
-	turn_check(t);
+	turn_request_if_outdated(t);
 	fire_timer();
-	turn_check(t);
+	turn_request_if_outdated(t);
 	world.outdated = false;
 	answer_call(&r.base, 0);
 	fire_timer();

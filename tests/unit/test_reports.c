@@ -25,7 +25,7 @@ static void expect_pass(struct world *w, struct reports *reports, const Pb__Task
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	const Pb__Task *after;
 
-	assert_true(reports_fold(reports, tx, 10));
+	assert_true(reports_apply(reports, tx, 10));
 	assert_int_equal(store_tx_is_empty(tx), want == NULL);
 	after = store_tx_get(tx, PB__KIND__KIND_TASK, t->id);
 	msg_text_put(&after->base, &text);
@@ -42,7 +42,7 @@ static const Pb__Task *running_task(struct world *w)
 	uint64_t service = new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 
 	run(w, 500);
-	return store_next_of_service(w->store, service, &(struct store_iter){0});
+	return store_next_service_task(w->store, service, &(struct store_iter){0});
 }
 
 static void each_status_change_is_stored(void **state)

@@ -36,9 +36,9 @@ static bool run_and_restart(struct task *t, uint64_t run_time_ms, uint64_t *ret_
 {
 	const struct rt_exit failure = {.code = 1};
 
-	t->started_ms = fake_now_ms;
+	t->up_since_ms = fake_now_ms;
 	fake_now_ms += run_time_ms;
-	return restart_begin(t, &failure, ret_delay);
+	return restart_schedule(t, &failure, ret_delay);
 }
 
 static void a_long_run_resets_the_backoff(void **state)

@@ -28,13 +28,13 @@ static void delays_grow_and_attempts_are_limited(void **state)
 	(void)state;
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, 1000);
-	for (int i = 1; i < IMG_RETRY_TRIES; i++) {
-		int64_t ms = img_retry_wait(&retry, 1000, 0, &rand);
+	for (int i = 1; i < IMG_RETRY_ATTEMPTS; i++) {
+		int64_t ms = img_retry_next_delay(&retry, 1000, 0, &rand);
 
 		assert_true(ms > previous_ms);
 		previous_ms = ms;
 	}
-	assert_int_equal(img_retry_wait(&retry, 1000, 0, &rand), -1);
+	assert_int_equal(img_retry_next_delay(&retry, 1000, 0, &rand), -1);
 	assert_false(retry.delay_too_long);
 }
 
@@ -44,9 +44,10 @@ static void retry_after_is_respected(void **state)
 
 	(void)state;
 	img_retry_begin(&retry, 1000);
-	for (int i = 0; i < 2 * IMG_RETRY_TRIES; i++)
-		assert_int_equal(img_retry_wait(&retry, 1000, 5, NULL), 5000);
-	assert_int_equal(img_retry_wait(&retry, 1000, IMG_RETRY_MS / 1000 + 1, NULL), -1);
+	for (int i = 0; i < 2 * IMG_RETRY_ATTEMPTS; i++)
+		assert_int_equal(img_retry_next_delay(&retry, 1000, 5, NULL), 5000);
+	assert_int_equal(img_retry_next_delay(&retry, 1000, IMG_RETRY_TIMEOUT_MS / 1000 + 1, NULL),
+			 -1);
 	assert_true(retry.delay_too_long);
 }
 

@@ -93,8 +93,8 @@ static void filter_keys_are_listed_as_users_type_them(void **state)
 
 	(void)state;
 	assert_string_equal(keys, "id, name, desired-state, label");
-	assert_true(filter_known(row, "desired-state=x"));
-	assert_false(filter_known(row, "desired=x"));
+	assert_true(filter_key_is_known(row, "desired-state=x"));
+	assert_false(filter_key_is_known(row, "desired=x"));
 }
 
 int main(void)

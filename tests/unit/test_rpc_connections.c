@@ -292,7 +292,7 @@ static void idle_clients_and_watchers_do_not_delay_closing(void **state)
 
 	assert_true(rpc_stream_send_packed(watch, "", 0));
 	rpc_stream_half_close(watch);
-	UNTIL(watch->n_in == 1);
+	UNTIL(watch->n_received == 1);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
 	UNTIL(w->server_closed && is_closed(silent) && w->ends == 1);
 }
@@ -545,7 +545,7 @@ static void an_overlong_host_name_is_refused(void **state)
 
 		REOPEN(.address = address);
 		expect_call(w, UNARY, SW_EUNAVAIL, "");
-		assert_int_equal(sw_after(channel_error(w->channel), "look up") != NULL,
+		assert_int_equal(sw_skip_prefix(channel_error(w->channel), "look up") != NULL,
 				 length == 255);
 	}
 }
@@ -587,7 +587,7 @@ static void calls_work_over_ipv6(void **state)
 	snprintf(w->address, sizeof w->address, "[::1]:%d", rpc_server_port(w->server));
 	REOPEN(0);
 	hold_call(w);
-	assert_non_null(sw_after(rpc_stream_peer(w->held)->address, "[::1]:"));
+	assert_non_null(sw_skip_prefix(rpc_stream_peer(w->held)->address, "[::1]:"));
 }
 
 static void listening_needs_a_free_port_and_a_certificate(void **state)
@@ -598,7 +598,7 @@ static void listening_needs_a_free_port_and_a_certificate(void **state)
 
 	start_server(w);
 	assert_int_not_equal(rpc_server_listen_tls(w->server, w->address, tls, &err), 0);
-	assert_int_equal(err.sys, EADDRINUSE);
+	assert_int_equal(err.sys_errno, EADDRINUSE);
 	assert_int_equal(rpc_tls_renew(tls, NULL, NULL, w->ca, &err), 0);
 	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, &err), SW_EINVAL);
 	rpc_tls_unref(tls);
@@ -851,7 +851,7 @@ static void anonymous_connections_from_many_addresses_are_limited(void **state)
 	for (int i = 0; i < 1030; i++) {
 		struct conn *c = server_new_conn(w->server);
 
-		c->sink = true;
+		c->is_sink = true;
 		snprintf(c->address, sizeof c->address, "10.0.0.%d:1", i % 200);
 		admission_begin(c);
 	}
@@ -863,7 +863,7 @@ static struct conn *add_conn(struct world *w, const char *address)
 {
 	struct conn *c = server_new_conn(w->server);
 
-	c->sink = true;
+	c->is_sink = true;
 	snprintf(c->address, sizeof c->address, "%s", address);
 	admission_begin(c);
 	return c;
@@ -972,7 +972,7 @@ static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
 	start_channel(w, NULL);
 	s = rpc_call(w->channel, &methods[BIDI], 0, &cli_ops, w);
 	stream_force_send(s, bytes, RPC_QUEUE_BYTES - RPC_FRAME_HEAD);
-	assert_true(s->full);
+	assert_true(s->queue_full);
 	assert_false(send_request(s, 1));
 	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
 	advance(w, 0);
@@ -990,7 +990,7 @@ static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
 	assert_int_equal(w->writable, 2);
 	assert_int_equal(s->out.len, 0);
 	stream_force_send(s, bytes, 1);
-	assert_false(s->full);
+	assert_false(s->queue_full);
 }
 
 static void a_full_socket_delays_messages_without_losing_them(void **state)
@@ -1003,11 +1003,11 @@ static void a_full_socket_delays_messages_without_losing_them(void **state)
 	uv_read_stop(&s->conn->uv.stream);
 	assert_true(send_reply(w->held, 1000000));
 	rpc_stream_finish(w->held, NULL);
-	UNTIL(c->writing > 0);
+	UNTIL(c->unwritten_bytes > 0);
 	uv_read_start(&s->conn->uv.stream, c->uv.stream.alloc_cb, c->uv.stream.read_cb);
 	expect_end(w, 1, 0, "");
 	assert_int_equal(w->bytes, 1000000);
-	assert_int_equal(c->writing, 0);
+	assert_int_equal(c->unwritten_bytes, 0);
 }
 
 static void both_ends_announce_their_limits(void **state)
@@ -1073,7 +1073,7 @@ static void anonymous_callers_get_small_messages_and_few_calls(void **state)
 static void oversized_headers_and_replies_fail_only_their_call(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	sw_autofree char *text = sw_asprintf("/%0*d", RPC_MAX_HEADERS, 0);
+	sw_autofree char *text = sw_asprintf("/%0*d", RPC_MAX_HEADER_BYTES, 0);
 	struct rpc_method long_path = methods[UNARY];
 
 	w->server->options.max_message = 1000;
@@ -1094,20 +1094,21 @@ static void unprocessed_data_is_counted_and_limited(void **state)
 
 	rpc_stream_pause(s, true);
 	assert_true(send_reply(w->held, 1000));
-	UNTIL(c->held > 1000);
+	UNTIL(c->unhandled_bytes > 1000);
 	expect_call(w, UNARY, 0, "");
-	assert_int_equal(c->held, s->in.len);
+	assert_int_equal(c->unhandled_bytes, s->in.len);
 	w->ends = 0;
 	rpc_stream_cancel(s);
 	expect_end(w, 1, SW_ECANCELED, "");
-	assert_int_equal(c->held, 0);
+	assert_int_equal(c->unhandled_bytes, 0);
 	expect_call(w, UNARY, 0, "");
-	assert_int_equal(newest_conn(w->server)->held, 0);
-	newest_conn(w->server)->held = RPC_MAX_HELD;
+	assert_int_equal(newest_conn(w->server)->unhandled_bytes, 0);
+	newest_conn(w->server)->unhandled_bytes = RPC_MAX_UNHANDLED_BYTES;
 	expect_call(w, UNARY, SW_ETOOBIG, "too much unprocessed data");
-	newest_conn(w->server)->held = RPC_MAX_HELD - RPC_FRAME_HEAD - 7;
+	newest_conn(w->server)->unhandled_bytes = RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_HEAD - 7;
 	expect_call(w, UNARY, 0, "");
-	assert_int_equal(newest_conn(w->server)->held, RPC_MAX_HELD - RPC_FRAME_HEAD - 7);
+	assert_int_equal(newest_conn(w->server)->unhandled_bytes,
+			 RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_HEAD - 7);
 }
 
 static void packed_messages_respect_the_queue_limit(void **state)
@@ -1287,7 +1288,7 @@ static void metadata_excludes_the_headers_of_the_transport(void **state)
 	static const char *const names[] = {
 		"te",     "user-agent", "grpc-encoding", "grpc-accept-encoding", "accept-encoding",
 		":scheme"};
-	static const char filler[RPC_MAX_HEADERS];
+	static const char filler[RPC_MAX_HEADER_BYTES];
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	hold_call(w);
@@ -1296,7 +1297,7 @@ static void metadata_excludes_the_headers_of_the_transport(void **state)
 		assert_null(rpc_stream_metadata(w->held, names[i]));
 	}
 	assert_true(stream_receive_header(w->held, "t", 1, filler,
-					  RPC_MAX_HEADERS - w->held->headers_size - 33));
+					  RPC_MAX_HEADER_BYTES - w->held->headers_size - 33));
 	assert_non_null(rpc_stream_metadata(w->held, "t"));
 	assert_false(stream_receive_header(w->held, "u", 1, "", 0));
 }
@@ -1392,7 +1393,7 @@ static void a_status_without_messages_is_a_complete_grpc_response(void **state)
 	UNTIL(s->got_trailers);
 	assert_non_null(s->content_type);
 	assert_string_equal(s->content_type, "application/grpc");
-	assert_null(s->message);
+	assert_null(s->grpc_message);
 	rpc_stream_pause(s, false);
 	expect_end(w, 1, 0, "");
 }
@@ -1546,7 +1547,7 @@ static void a_health_watch_reports_only_changes_of_a_known_service(void **state)
 	rpc_server_set_serving(w->server, false);
 	health_of(w, "");
 	health_of(w, "");
-	assert_int_equal(s->n_in, 2);
+	assert_int_equal(s->n_received, 2);
 	assert_int_equal(missing, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
 
 	/* A watcher that has fallen too far behind is cancelled. */
@@ -1592,7 +1593,7 @@ static void a_peer_is_known_as_soon_as_the_state_has_caught_up(void **state)
 	for (int known = 0; known < 2; known++) {
 		w->peers_are_unknown = !known;
 		rpc_server_recheck_admission(w->server);
-		UNTIL(newest_conn(w->server)->peer.unknown == !known);
+		UNTIL(newest_conn(w->server)->peer.unconfirmed == !known);
 	}
 }
 

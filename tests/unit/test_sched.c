@@ -58,8 +58,9 @@ static void constraints_parse_and_match(void **state)
 		if ((rc == 0) != expects_ok(c))
 			fail_msg("%s: %d", string_field(c, "input"), rc);
 		if (rc == 0 && json_object_get(c, "match") != NULL)
-			assert_int_equal(constraint_match(&constraint, string_field(c, "value")),
-					 json_is_true(json_object_get(c, "match")));
+			assert_int_equal(
+				constraint_matches_value(&constraint, string_field(c, "value")),
+				json_is_true(json_object_get(c, "match")));
 		constraint_fini(&constraint);
 	}
 	json_decref(root);
@@ -463,7 +464,7 @@ static json_int_t count_tasks(const struct world *w, const char *service, uint64
 	json_int_t n = 0;
 
 	for (const Pb__Task *t;
-	     (t = store_next_of_service(w->store, service_id(w, service), &it)) != NULL;)
+	     (t = store_next_service_task(w->store, service_id(w, service), &it)) != NULL;)
 		n += t->node_id == node && (!new_only || t->id >= w->first_new_task);
 	return n;
 }
@@ -512,14 +513,15 @@ static void check_pending(const struct world *w, const json_t *expect)
 	json_t *part;
 	size_t i;
 
-	for (const Pb__Task *t; (t = store_next_of_node(w->store, 0, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_node_task(w->store, 0, &it)) != NULL;) {
 		if (t->id < w->first_new_task)
 			continue;
 		pending++;
 		if (json_object_get(expect, "error") != NULL)
 			assert_string_equal(t->message, string_field(expect, "error"));
 		if (json_object_get(expect, "error_starts") != NULL)
-			assert_non_null(sw_after(t->message, string_field(expect, "error_starts")));
+			assert_non_null(
+				sw_skip_prefix(t->message, string_field(expect, "error_starts")));
 		json_array_foreach (json_object_get(expect, "error_has"), i, part)
 			assert_non_null(strstr(t->message, json_string_value(part)));
 	}

@@ -206,7 +206,7 @@ static void a_retry_examines_waiting_tasks_again(void **state)
 	commit();
 	schedule();
 	assert_string_equal(store_task(world.store, 1)->message, "stale");
-	sched_retry(world.sched);
+	sched_retry_waiting(world.sched);
 	schedule();
 	assert_string_equal(store_task(world.store, 1)->message,
 			    "no suitable node (insufficient resources on 2 nodes)");
@@ -288,7 +288,7 @@ static void only_host_ports_conflict(void **state)
 	    "ports { published: 80 mode: PUBLISH_INGRESS } ports { published: 81 mode: "
 	    "PUBLISH_HOST }");
 	assert_string_equal(schedule(), "1110");
-	assert_non_null(sw_after(explain(4), "host-mode port already in use (81/tcp);"));
+	assert_non_null(sw_skip_prefix(explain(4), "host-mode port already in use (81/tcp);"));
 }
 
 static void an_invalid_stored_constraint_is_ignored(void **state)
@@ -345,7 +345,7 @@ static void a_task_waits_if_its_preassigned_node_does_not_exist(void **state)
 	put_task(1, 1, "node_id: 9");
 	schedule();
 	assert_int_equal(store_task(world.store, 1)->state, PB__TASK_STATE__TASK_PENDING);
-	assert_false(sched_accepts(world.sched, 1, 1, 9, world.now));
+	assert_false(sched_node_accepts(world.sched, 1, 1, 9, world.now));
 }
 
 static void failures_are_remembered_as_long_as_their_revision(void **state)
@@ -359,13 +359,13 @@ static void failures_are_remembered_as_long_as_their_revision(void **state)
 	commit();
 	PUT(REVISION, 1, "task { placement { } }");
 	commit();
-	assert_false(sched_accepts(world.sched, 1, 1, 1, world.now));
+	assert_false(sched_node_accepts(world.sched, 1, 1, 1, world.now));
 	store_tx_remove(world.tx, PB__KIND__KIND_REVISION, 1);
 	commit();
 	put_service(1, "", "");
 	commit();
-	assert_true(sched_accepts(world.sched, 1, 1, 1, world.now));
-	assert_true(sched_accepts(world.sched, 1, 1, 2, world.now));
+	assert_true(sched_node_accepts(world.sched, 1, 1, 1, world.now));
+	assert_true(sched_node_accepts(world.sched, 1, 1, 2, world.now));
 }
 
 static void the_fit_score_is_that_of_the_scarcest_requested_resource(void **state)
@@ -451,7 +451,7 @@ static void a_task_that_waits_for_its_data_is_written_once(void **state)
 	assert_int_equal(store_task(world.store, 1)->home_id, 2);
 	assert_non_null(
 		strstr(store_task(world.store, 1)->message, "is on a node, which has been down"));
-	sched_retry(world.sched);
+	sched_retry_waiting(world.sched);
 	sched_run(world.sched, world.tx, 100);
 	assert_true(store_tx_is_empty(world.tx));
 }
@@ -524,11 +524,11 @@ static void the_first_slot_that_leaves_its_data_behind_is_reported(void **state)
 
 	(void)state;
 	put_service(1, "container { " MOUNT("rows{{.Task.Slot}}") "} " ON_N1, "");
-	none = sched_data_left_behind(world.sched, world.tx, 1);
+	none = sched_stranded_data_warning(world.sched, world.tx, 1);
 	assert_null(none);
 	PUT(VOLUME_COPY, 1, "name: rows1 node_id: 2");
 	PUT(VOLUME_COPY, 2, "name: rows2 node_id: 2");
-	warning = sched_data_left_behind(world.sched, world.tx, 1);
+	warning = sched_stranded_data_warning(world.sched, world.tx, 1);
 	assert_non_null(warning);
 	assert_non_null(strstr(warning, "exclude n2, which has its data (volume rows1)"));
 }

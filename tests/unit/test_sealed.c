@@ -62,7 +62,7 @@ static void expect_output(const struct world *w, const char *expected)
 	struct sw_error err;
 	int code;
 
-	assert_int_equal(rt_run(argv, 10000, out, sizeof out, &code, &err), 0);
+	assert_int_equal(rt_run_program(argv, 10000, out, sizeof out, &code, &err), 0);
 	assert_int_equal(code, 0);
 	assert_string_equal(out, expected);
 }
@@ -96,11 +96,11 @@ static void an_upgraded_program_is_copied_again(void **state)
 	assert_int_equal(linkat(AT_FDCWD, w->program, AT_FDCWD, old, 0), 0);
 	install(w, "/bin/echo");
 	expect_output(w, "/memfd:program (deleted)\n");
-	rt_sealed_renew(w->sealed);
+	rt_sealed_refresh(w->sealed);
 	expect_output(w, "/proc/self/exe\n");
 	/* The upgrade is undone. */
 	assert_int_equal(rename(old, w->program), 0);
-	rt_sealed_renew(w->sealed);
+	rt_sealed_refresh(w->sealed);
 	expect_output(w, "/memfd:program (deleted)\n");
 }
 
@@ -112,7 +112,7 @@ static bool is_renewed_after(const struct world *w, const char *change)
 	struct stat before, after;
 
 	assert_int_equal(system(command), 0);
-	rt_sealed_renew(w->sealed);
+	rt_sealed_refresh(w->sealed);
 	assert_int_equal(fstat(old, &before), 0);
 	assert_int_equal(stat(rt_sealed_path(w->sealed), &after), 0);
 	assert_int_equal(after.st_mode & 07777, 0755);

@@ -11,7 +11,7 @@
 
 static char **syscalls_allowed_with(const char *cap)
 {
-	json_t *caps = json_pack("[s]", cap), *profile = rt_seccomp(caps);
+	json_t *caps = json_pack("[s]", cap), *profile = rt_seccomp_profile(caps);
 	json_t *names =
 		json_object_get(json_array_get(json_object_get(profile, "syscalls"), 0), "names");
 	char **calls = NULL;

@@ -43,8 +43,8 @@ static Pb__FileRef make_ref(uint64_t id, const char *name)
 static void expect_file(const struct rt_file *f, const char *path, const char *text, uint32_t mode)
 {
 	assert_string_equal(f->path, path);
-	assert_int_equal(f->n, strlen(text));
-	assert_memory_equal(f->data, text, f->n);
+	assert_int_equal(f->size, strlen(text));
+	assert_memory_equal(f->data, text, f->size);
 	assert_int_equal(f->mode, mode);
 }
 
@@ -70,7 +70,7 @@ static void secrets_have_the_requested_path_and_owner(void **state)
 	c.n_secrets = 2;
 	c.configs = configs;
 	c.n_configs = 1;
-	assert_int_equal(task_files(&t, &c, NULL, &files, &n, &err), 0);
+	assert_int_equal(task_load_files(&t, &c, NULL, &files, &n, &err), 0);
 	assert_int_equal(n, 3);
 	expect_file(&files[0], "/run/secrets/key", "1234", 0444);
 	expect_file(&files[1], "/etc/key", "1234", 0400);
@@ -109,7 +109,7 @@ static void the_error_names_the_kind_of_file_and_its_problem(void **state)
 		c.secrets = c.configs = refs;
 		c.n_secrets = rows[i].is_secret;
 		c.n_configs = !rows[i].is_secret;
-		assert_int_not_equal(task_files(&t, &c, NULL, &files, &n, &err), 0);
+		assert_int_not_equal(task_load_files(&t, &c, NULL, &files, &n, &err), 0);
 		assert_string_equal(err.msg, rows[i].message);
 		assert_int_equal(n, 0);
 		task_files_free(files, n);
@@ -128,7 +128,7 @@ static void the_error_names_a_missing_secret(void **state)
 	(void)state;
 	c.secrets = secrets;
 	c.n_secrets = 1;
-	assert_int_equal(task_files(&t, &c, NULL, &files, &n, &err), SW_ENOTFOUND);
+	assert_int_equal(task_load_files(&t, &c, NULL, &files, &n, &err), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "secret key has not arrived from the manager");
 	task_files_free(files, n);
 }

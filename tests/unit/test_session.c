@@ -195,10 +195,10 @@ static struct node *node_new(struct world *w, const char *ou)
 					.identity_dir = node->dir,
 					.tls = &node->tls,
 					.describe = describe,
-					.attached = node_on_attached,
-					.assign = node_on_assign,
-					.role = node_on_role,
-					.removed = node_on_removed,
+					.on_attached = node_on_attached,
+					.on_assign = node_on_assign,
+					.on_role = node_on_role,
+					.on_removed = node_on_removed,
 					.arg = node};
 	node->session = session_new(&env);
 	return node;
@@ -351,12 +351,12 @@ static void the_session_reports_the_host_and_its_networks(void **state)
 	run_until(*state, &node->attached, 1);
 	assert_string_equal(session_manager(node->session), ((struct world *)*state)->address);
 	assert_non_null(session_channel(node->session));
-	session_ack(node->session, 5, 3, NULL);
-	session_ack(node->session, 5, 4, NULL);
+	session_send_ack(node->session, 5, 3, NULL);
+	session_send_ack(node->session, 5, 4, NULL);
 	run_until(*state, &node->manager.acks, 1);
 	assert_string_equal(node->manager.last_ack, "5: 4");
 	sw_fail(&err, SW_EIO, " no VXLAN");
-	session_ack(node->session, 5, 6, &err);
+	session_send_ack(node->session, 5, 6, &err);
 	run_until(*state, &node->manager.acks, 2);
 	assert_string_equal(node->manager.last_ack, "5: 0 no VXLAN");
 	session_send_description(node->session);
@@ -421,7 +421,7 @@ static void a_new_role_is_requested_until_it_is_granted(void **state)
 				      .tls = &node->tls,
 				      .session = node->session,
 				      .managerd = managerd_new(&managerd_env),
-				      .roots_changed = node_on_roots_changed};
+				      .on_roots_changed = node_on_roots_changed};
 	static struct renew *renew;
 
 	renew = renew_new(&env);

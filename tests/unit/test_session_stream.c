@@ -153,10 +153,10 @@ static int setup(void **state)
 						       .id = &w->id,
 						       .tls = &w->tls,
 						       .describe = describe,
-						       .attached = node_on_attached,
-						       .assign = node_on_assign,
-						       .removed = node_on_removed,
-						       .distrusted = node_on_distrusted});
+						       .on_attached = node_on_attached,
+						       .on_assign = node_on_assign,
+						       .on_removed = node_on_removed,
+						       .on_distrusted = node_on_distrusted});
 	return 0;
 }
 

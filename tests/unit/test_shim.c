@@ -59,20 +59,20 @@ static _Noreturn void run_script(char *script)
 	const char *rest;
 
 	for (char *line = strtok(script, "\n"); line != NULL; line = strtok(NULL, "\n")) {
-		if ((rest = sw_after(line, "out ")) != NULL)
+		if ((rest = sw_skip_prefix(line, "out ")) != NULL)
 			dprintf(1, "%s\n", rest);
-		else if ((rest = sw_after(line, "err ")) != NULL)
+		else if ((rest = sw_skip_prefix(line, "err ")) != NULL)
 			dprintf(2, "%s\n", rest);
-		else if ((rest = sw_after(line, "unfinished ")) != NULL)
+		else if ((rest = sw_skip_prefix(line, "unfinished ")) != NULL)
 			dprintf(1, "%s", rest), dprintf(2, "%s", rest);
-		else if ((rest = sw_after(line, "await ")) != NULL)
+		else if ((rest = sw_skip_prefix(line, "await ")) != NULL)
 			close(open(rest, O_RDONLY));
 		else if (sw_streq(line, "orphan") && fork() == 0)
 			/* The poll returns when the shim has exited. */
 			_exit(poll(&(struct pollfd){.fd = 1}, 1, -1));
-		else if ((rest = sw_after(line, "exit ")) != NULL)
+		else if ((rest = sw_skip_prefix(line, "exit ")) != NULL)
 			_exit(atoi(rest));
-		else if ((rest = sw_after(line, "signal ")) != NULL)
+		else if ((rest = sw_skip_prefix(line, "signal ")) != NULL)
 			raise(atoi(rest));
 	}
 	_exit(0);
@@ -121,7 +121,7 @@ static int fake_runtime(int argc, char **argv)
 
 	if (sw_read_file(path, MAX_TEXT, &script, NULL, &err) != 0)
 		return 9;
-	if ((refusal = sw_after(script, "refuse ")) != NULL) {
+	if ((refusal = sw_skip_prefix(script, "refuse ")) != NULL) {
 		fputs(refusal, stderr);
 		return 1;
 	}
@@ -135,8 +135,8 @@ static int fake_runtime(int argc, char **argv)
 		run_script(script);
 	}
 	snprintf(pid, sizeof pid, "%d", (int)child);
-	return sw_write_file_fast(option_value(argc, argv, "--pid-file"), pid, strlen(pid), 0600,
-				  &err);
+	return sw_write_file_nosync(option_value(argc, argv, "--pid-file"), pid, strlen(pid), 0600,
+				    &err);
 }
 
 /* ---- the agent ---- */
@@ -192,7 +192,7 @@ static pid_t start_shim(const char *script, const char *option)
 	ssize_t n;
 	pid_t pid;
 
-	assert_int_equal(sw_write_file_fast(path, script, strlen(script), 0600, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, script, strlen(script), 0600, &err), 0);
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
 	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], null}, 5, &pid, &err), 0);
 	close(fds[1]);
@@ -237,7 +237,7 @@ static void the_shim_keeps_output_and_exit_status(void **state)
 	pid = read_text("pid");
 	ok = sw_asprintf("ok %s\n", pid);
 	assert_string_equal(world.answer, ok);
-	assert_non_null(sw_after(world.exit, "7 0 1"));
+	assert_non_null(sw_skip_prefix(world.exit, "7 0 1"));
 	assert_non_null(strstr(world.log, "stdout F one\n"));
 	assert_non_null(strstr(world.log, "stdout F three\n"));
 	assert_non_null(strstr(world.log, "stderr F two\n"));
@@ -283,7 +283,7 @@ static void a_signal_is_distinguished_from_an_exit_status(void **state)
 {
 	(void)state;
 	run_container("signal 9\n", "log_files=2");
-	assert_non_null(sw_after(world.exit, "137 9 1"));
+	assert_non_null(sw_skip_prefix(world.exit, "137 9 1"));
 }
 
 static void a_runtime_error_is_reported(void **state)
@@ -307,14 +307,14 @@ static void output_is_discarded_without_a_log(void **state)
 
 	(void)state;
 	run_container(script, "log=/no/such/folder/log");
-	assert_non_null(sw_after(world.exit, "7 0 "));
+	assert_non_null(sw_skip_prefix(world.exit, "7 0 "));
 }
 
 static void terminal_output_is_logged_as_stdout(void **state)
 {
 	(void)state;
 	run_container("out one\nerr two\nexit 0\n", "tty=1");
-	assert_non_null(sw_after(world.exit, "0 0 1"));
+	assert_non_null(sw_skip_prefix(world.exit, "0 0 1"));
 	expect_log("stdout F one\nstdout F two\n");
 }
 
@@ -333,14 +333,16 @@ static void unfinished_lines_are_kept_although_an_orphan_holds_the_streams(void 
 {
 	(void)state;
 	run_container("orphan\nunfinished last\nexit 3\n", "log_files=2");
-	assert_non_null(sw_after(world.exit, "3 0 1"));
+	assert_non_null(sw_skip_prefix(world.exit, "3 0 1"));
 	assert_non_null(strstr(world.log, " last\n"));
 	assert_non_null(strstr(world.log, "stdout"));
 	assert_non_null(strstr(world.log, "stderr"));
 }
 
-/* Attaches a client that reads output and errors from `ret`. If `ret` is NULL, the client has
- * already disconnected. */
+/*
+ * Attaches a client that reads output and errors from `ret`. If `ret` is NULL, the client has
+ * already disconnected.
+ */
 static void attach_client(int ret[2])
 {
 	struct sockaddr_un a = {.sun_family = AF_UNIX};
@@ -387,21 +389,21 @@ static void only_connected_clients_count_towards_the_limit(void **state)
 {
 	sw_autofree char *fifo = sw_asprintf("%s/go", world.dir),
 			 *script = sw_asprintf("await %s\nout one\nerr two\n", fifo);
-	int clients[ATTACH_CLIENTS + 1][2];
+	int clients[ATTACH_CLIENTS_MAX + 1][2];
 	pid_t shim;
 
 	(void)state;
 	assert_int_equal(mkfifo(fifo, 0600), 0);
 	shim = start_shim(script, "attach=1");
-	for (int i = 0; i <= ATTACH_CLIENTS; i++) {
+	for (int i = 0; i <= ATTACH_CLIENTS_MAX; i++) {
 		attach_client(NULL);
 		attach_client(clients[i]);
 	}
 	close(open(fifo, O_WRONLY));
 	wait_for_shim(shim);
-	for (int i = 0; i <= ATTACH_CLIENTS; i++) {
-		expect_received(clients[i][0], i < ATTACH_CLIENTS ? "one\n" : "");
-		expect_received(clients[i][1], i < ATTACH_CLIENTS ? "two\n" : "");
+	for (int i = 0; i <= ATTACH_CLIENTS_MAX; i++) {
+		expect_received(clients[i][0], i < ATTACH_CLIENTS_MAX ? "one\n" : "");
+		expect_received(clients[i][1], i < ATTACH_CLIENTS_MAX ? "two\n" : "");
 	}
 }
 
@@ -467,7 +469,7 @@ static void the_exit_file_appears_only_after_it_is_synced(void **state)
 	assert_int_equal(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
 	assert_int_equal(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter), 0);
 	run_container("exit 0\n", "log_files=2");
-	assert_non_null(sw_after(world.answer, "ok "));
+	assert_non_null(sw_skip_prefix(world.answer, "ok "));
 	assert_string_equal(world.exit, "");
 }
 

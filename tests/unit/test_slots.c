@@ -55,7 +55,7 @@ static bool has_tasks(struct world *w, uint64_t service)
 {
 	struct store_iter it = {0};
 
-	return store_next_of_service(w->store, service, &it) != NULL;
+	return store_next_service_task(w->store, service, &it) != NULL;
 }
 
 static void a_dependency_is_met_when_all_replicas_run(void **state)
@@ -146,7 +146,7 @@ static void attempts_are_counted_even_without_task_history(void **state)
 	p->window_ms = 3600000;
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 60000);
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		assert_true(task_is_dead(t) && t->attempt <= 3);
 	world_free(w);
 }

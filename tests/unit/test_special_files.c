@@ -61,14 +61,14 @@ static void preparing_a_container_opens_no_special_file(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-	struct img_image image = {.layers = (char *[]){top, NULL},
+	struct img_image image = {.layer_dirs = (char *[]){top, NULL},
 				  .config.cmd = (char *[]){"x", NULL}};
 	const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
-	const struct rt_prepare p = {.spec = &spec,
-				     .dir = "container",
-				     .shim = "/shim",
-				     .cgroup_parent = "/swarm",
-				     .image = &image};
+	const struct rt_prepare_args p = {.spec = &spec,
+					  .dir = "container",
+					  .shim = "/shim",
+					  .cgroup_parent = "/swarm",
+					  .image = &image};
 	sw_autofree char *overlay = NULL;
 	struct sw_error err;
 
@@ -86,7 +86,7 @@ static void a_build_opens_no_special_file(void **state)
 
 	(void)state;
 	require_exact_events();
-	assert_int_equal(bld_root_of_dir(top, &root, NULL), 0);
+	assert_int_equal(bld_root_open_dir(top, &root, NULL), 0);
 	text = bld_root_read_text(&root, "/etc/passwd");
 	bld_root_close(&root, NULL);
 	assert_string_equal(text, "");
@@ -102,7 +102,7 @@ static void reading_from_a_container_opens_no_special_file(void **state)
 	(void)state;
 	require_exact_events();
 	root = open(top, O_PATH | O_CLOEXEC);
-	text = rt_inside_text(&c, root, "/etc/passwd");
+	text = rt_inside_read_file(&c, root, "/etc/passwd");
 	assert_string_equal(text, "");
 	assert_false(was_opened());
 }

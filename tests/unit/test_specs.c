@@ -164,7 +164,7 @@ static void files_are_checked_against_the_schema(void **state)
 static bool check_size(const json_t *test_case, unsigned base)
 {
 	int64_t bytes = -1;
-	bool ok = unit_bytes(string_field(test_case, "input"), base, &bytes);
+	bool ok = unit_parse_bytes(string_field(test_case, "input"), base, &bytes);
 
 	return ok == expects_ok(test_case) && (!ok || bytes == number_field(test_case, "bytes"));
 }
@@ -227,15 +227,15 @@ static void durations_are_parsed(void **state)
 		int64_t ns;
 		char out[40];
 
-		assert_true(unit_duration(rows[i].in, &ns));
-		unit_duration_text(ns, out);
+		assert_true(unit_parse_duration(rows[i].in, &ns));
+		unit_format_duration(ns, out);
 		assert_string_equal(out, rows[i].out);
 	}
 }
 
 static void words_are_split(void **state)
 {
-	char **words = unit_words("/bin/sh -c \"a ; \\ b\" 'c\\d' e\\ f # g\nh");
+	char **words = unit_split_words("/bin/sh -c \"a ; \\ b\" 'c\\d' e\\ f # g\nh");
 	static const char *const want[] = {"/bin/sh", "-c", "a ;  b", "c\\d", "e f", "h"};
 
 	(void)state;
@@ -244,9 +244,9 @@ static void words_are_split(void **state)
 	for (size_t i = 0; i < SW_COUNT(want); i++)
 		assert_string_equal(words[i], want[i]);
 	sw_strv_free(words);
-	assert_null(unit_words("a 'b"));
+	assert_null(unit_split_words("a 'b"));
 	/* Only the white space that Docker recognizes separates words. */
-	words = unit_words("\v\n\a \f");
+	words = unit_split_words("\v\n\a \f");
 	assert_int_equal(sw_strv_len(words), 3);
 	assert_string_equal(words[0], "\v");
 	sw_strv_free(words);
@@ -280,7 +280,7 @@ static bool check_port_spec(const json_t *test_case)
 	Pb__PortConfig **configs = NULL;
 	struct sw_error err;
 	size_t n = 0;
-	bool ok = spec_ports(string_field(test_case, "input"), &configs, &n, &err) == 0,
+	bool ok = spec_parse_ports(string_field(test_case, "input"), &configs, &n, &err) == 0,
 	     matches = ok == expects_ok(test_case);
 
 	matches = matches && (!ok || n == json_array_size(mappings));
@@ -305,7 +305,7 @@ static bool check_publish(const json_t *test_case)
 	Pb__PortConfig **configs = NULL;
 	struct sw_error err;
 	size_t n = 0;
-	bool ok = spec_publish(string_field(test_case, "input"), &configs, &n, &err) == 0,
+	bool ok = spec_parse_publish(string_field(test_case, "input"), &configs, &n, &err) == 0,
 	     matches = ok == expects_ok(test_case);
 
 	/* Docker says "hostip is not supported", but we support it. */
@@ -334,7 +334,7 @@ static void malformed_ports_are_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(texts); i++)
-		assert_int_equal(spec_publish(texts[i], &configs, &n, &err), SW_EINVAL);
+		assert_int_equal(spec_parse_publish(texts[i], &configs, &n, &err), SW_EINVAL);
 }
 
 static void ports_are_parsed(void **state)
@@ -395,7 +395,7 @@ static bool check_mount(const json_t *test_case)
 {
 	Pb__Mount *m = NULL;
 	struct sw_error err;
-	bool ok = spec_mount(string_field(test_case, "input"), &m, &err) == 0,
+	bool ok = spec_parse_mount(string_field(test_case, "input"), &m, &err) == 0,
 	     matches = ok == expects_ok(test_case);
 
 	if (ok && matches && string_field(test_case, "field"))
@@ -412,7 +412,7 @@ static bool check_volume(const json_t *test_case)
 	const json_t *has_source = json_object_get(test_case, "has_source");
 	Pb__Mount *m = NULL;
 	struct sw_error err;
-	bool ok = spec_volume(string_field(test_case, "input"), &m, &err) == 0, matches;
+	bool ok = spec_parse_volume(string_field(test_case, "input"), &m, &err) == 0, matches;
 
 	if (has_source)
 		matches = (ok && *m->source) == json_is_true(has_source);
@@ -429,14 +429,15 @@ static void invalid_mounts_are_refused_with_a_reason(void **state)
 		int (*parse)(const char *s, Pb__Mount **ret, struct sw_error *err);
 		const char *text, *reason;
 	} rows[] = {
-		{spec_volume, "", "the volume is empty"},
-		{spec_volume, ":/a", "empty section"},
-		{spec_volume, "/a:/b:ro:/d:/e:/f", "too many colons"},
-		{spec_mount, "dst=/a,consistency", "unknown option 'consistency'"},
-		{spec_mount, "type=tmpfs,dst=/a,tmpfs-mode", "invalid option 'tmpfs-mode='"},
-		{spec_mount, "type=tmpfs,dst=/a,tmpfs-mode=78", "invalid option 'tmpfs-mode=78'"},
-		{spec_mount, "type=tmpfs,dst=/a,tmpfs-mode=10000", "invalid option"},
-		{spec_mount, "type=tmpfs,dst=/a,tmpfs-uid=7", "invalid option 'tmpfs-uid=7'"},
+		{spec_parse_volume, "", "the volume is empty"},
+		{spec_parse_volume, ":/a", "empty section"},
+		{spec_parse_volume, "/a:/b:ro:/d:/e:/f", "too many colons"},
+		{spec_parse_mount, "dst=/a,consistency", "unknown option 'consistency'"},
+		{spec_parse_mount, "type=tmpfs,dst=/a,tmpfs-mode", "invalid option 'tmpfs-mode='"},
+		{spec_parse_mount, "type=tmpfs,dst=/a,tmpfs-mode=78",
+		 "invalid option 'tmpfs-mode=78'"},
+		{spec_parse_mount, "type=tmpfs,dst=/a,tmpfs-mode=10000", "invalid option"},
+		{spec_parse_mount, "type=tmpfs,dst=/a,tmpfs-uid=7", "invalid option 'tmpfs-uid=7'"},
 	};
 
 	(void)state;
@@ -454,20 +455,20 @@ static void mount_options_must_suit_the_type(void **state)
 	sw_automsg Pb__Mount *tmpfs = NULL, *volume = NULL;
 
 	(void)state;
-	assert_int_equal(spec_mount("type=tmpfs,dst=/a,tmpfs-mode=7777", &tmpfs, NULL), 0);
+	assert_int_equal(spec_parse_mount("type=tmpfs,dst=/a,tmpfs-mode=7777", &tmpfs, NULL), 0);
 	assert_int_equal(tmpfs->tmpfs_mode, 07777);
 	tmpfs->tmpfs_mode++;
 	assert_string_equal(spec_mount_error(tmpfs), "the mode of a tmpfs is 07777 at most");
 	msg_set_str(&tmpfs->driver, "local");
-	assert_non_null(sw_after(spec_mount_error(tmpfs), "volume options are incompatible"));
+	assert_non_null(sw_skip_prefix(spec_mount_error(tmpfs), "volume options are incompatible"));
 	msg_set_str(&tmpfs->driver, "");
 	msg_kv_set(&tmpfs->driver_opts, &tmpfs->n_driver_opts, "type", "nfs");
-	assert_non_null(sw_after(spec_mount_error(tmpfs), "volume options are incompatible"));
+	assert_non_null(sw_skip_prefix(spec_mount_error(tmpfs), "volume options are incompatible"));
 
-	assert_int_equal(spec_volume("ab/c:/a", &volume, NULL), 0);
+	assert_int_equal(spec_parse_volume("ab/c:/a", &volume, NULL), 0);
 	assert_int_equal(volume->type, PB__MOUNT_TYPE__MOUNT_VOLUME);
 	volume->tmpfs_mode = 0700;
-	assert_non_null(sw_after(spec_mount_error(volume), "tmpfs options are incompatible"));
+	assert_non_null(sw_skip_prefix(spec_mount_error(volume), "tmpfs options are incompatible"));
 }
 
 static void mounts_are_parsed(void **state)
@@ -483,7 +484,7 @@ static bool check_file_ref(const json_t *test_case)
 {
 	Pb__FileRef *r = NULL;
 	struct sw_error err;
-	bool ok = spec_file_ref(string_field(test_case, "input"), &r, &err) == 0;
+	bool ok = spec_parse_file_ref(string_field(test_case, "input"), &r, &err) == 0;
 	bool matches = ok == expects_ok(test_case) &&
 		       (!ok || (sw_streq(r->name, string_field(test_case, "source")) &&
 				sw_streq(r->target, string_field(test_case, "target")) &&
@@ -500,7 +501,7 @@ static bool check_network(const json_t *test_case)
 	const json_t *want = json_array_get(json_object_get(test_case, "attach"), 0);
 	Pb__NetworkUse *use = NULL;
 	struct sw_error err;
-	bool ok = spec_network(string_field(test_case, "input"), &use, &err) == 0,
+	bool ok = spec_parse_network(string_field(test_case, "input"), &use, &err) == 0,
 	     matches = ok == expects_ok(test_case);
 
 	matches = matches && (!ok || sw_streq(use->name, string_field(want, "Target")));
@@ -512,7 +513,7 @@ static bool check_ulimit(const json_t *test_case)
 {
 	Pb__Ulimit *u = NULL;
 	struct sw_error err;
-	bool ok = spec_ulimit(string_field(test_case, "input"), &u, &err) == 0;
+	bool ok = spec_parse_ulimit(string_field(test_case, "input"), &u, &err) == 0;
 	bool matches = ok == expects_ok(test_case) &&
 		       (!ok || (sw_streq(u->name, string_field(test_case, "name")) &&
 				u->soft == number_field(test_case, "soft") &&
@@ -543,7 +544,7 @@ static void image_references_follow_the_grammar_of_docker(void **state)
 		sw_autofree char *text = sw_asprintf("%s%.*d", rows[i].prefix, rows[i].zeros, 0),
 				 *image = NULL;
 
-		if ((spec_image(text, &image, NULL) == 0) != rows[i].valid)
+		if ((spec_normalize_image(text, &image, NULL) == 0) != rows[i].valid)
 			fail_msg("%s should be %s", text, rows[i].valid ? "accepted" : "refused");
 	}
 }
@@ -553,8 +554,8 @@ static void a_device_needs_an_absolute_source_and_at_most_three_parts(void **sta
 	Pb__Device *d;
 
 	(void)state;
-	assert_int_equal(spec_device("sda:/dev/sda", &d, NULL), SW_EINVAL);
-	assert_int_equal(spec_device("/dev/a:/dev/b:r:w", &d, NULL), SW_EINVAL);
+	assert_int_equal(spec_parse_device("sda:/dev/sda", &d, NULL), SW_EINVAL);
+	assert_int_equal(spec_parse_device("/dev/a:/dev/b:r:w", &d, NULL), SW_EINVAL);
 }
 
 static void a_file_reference_takes_a_mode_up_to_7777(void **state)
@@ -562,9 +563,9 @@ static void a_file_reference_takes_a_mode_up_to_7777(void **state)
 	sw_automsg Pb__FileRef *r = NULL;
 
 	(void)state;
-	assert_int_equal(spec_file_ref("source=a,mode=10000", &r, NULL), SW_EINVAL);
-	assert_int_equal(spec_file_ref("source=a,umask=7", &r, NULL), SW_EINVAL);
-	assert_int_equal(spec_file_ref("source=a,mode=7777", &r, NULL), 0);
+	assert_int_equal(spec_parse_file_ref("source=a,mode=10000", &r, NULL), SW_EINVAL);
+	assert_int_equal(spec_parse_file_ref("source=a,umask=7", &r, NULL), SW_EINVAL);
+	assert_int_equal(spec_parse_file_ref("source=a,mode=7777", &r, NULL), 0);
 	assert_int_equal(r->mode, 07777);
 }
 
@@ -588,7 +589,7 @@ static void every_ulimit_that_docker_knows_is_accepted(void **state)
 		sw_autofree char *text = sw_asprintf("%s=1:2", *name);
 		Pb__Ulimit *u;
 
-		assert_int_equal(spec_ulimit(text, &u, NULL), 0);
+		assert_int_equal(spec_parse_ulimit(text, &u, NULL), 0);
 		assert_string_equal(u->name, *name);
 		msg_free(&u->base);
 	}
@@ -599,7 +600,7 @@ static void a_file_reference_refuses_unknown_options(void **state)
 	Pb__FileRef *r;
 
 	(void)state;
-	assert_int_equal(spec_file_ref("source=a,owner=b", &r, NULL), SW_EINVAL);
+	assert_int_equal(spec_parse_file_ref("source=a,owner=b", &r, NULL), SW_EINVAL);
 }
 
 int main(void)

@@ -224,17 +224,17 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
-	assert_int_equal(sw_write_file_fast("a", "one\n", 4, 0600, NULL) ?: mkfifo("fifo", 0600),
+	assert_int_equal(sw_write_file_nosync("a", "one\n", 4, 0600, NULL) ?: mkfifo("fifo", 0600),
 			 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		n = ZSTD_compress(packed, sizeof packed, rows[i].records, strlen(rows[i].records),
 				  1);
-		assert_int_equal(sw_write_file_fast("split", packed, n, 0600, NULL), 0);
+		assert_int_equal(sw_write_file_nosync("split", packed, n, 0600, NULL), 0);
 		assert_int_equal(join_and_remove(&err), rows[i].code);
 		assert_non_null(strstr(err.msg, rows[i].message));
 	}
 	n = ZSTD_compress(packed, sizeof packed, long_name, strlen(long_name), 1);
-	assert_int_equal(sw_write_file_fast("split", packed, n, 0600, NULL), 0);
+	assert_int_equal(sw_write_file_nosync("split", packed, n, 0600, NULL), 0);
 	assert_int_equal(join_and_remove(&err), SW_ECORRUPT);
 	assert_int_equal(img_split_join("a", ".", buf_sink, NULL, &err), SW_ECORRUPT);
 	assert_non_null(strstr(err.msg, "split file is damaged"));

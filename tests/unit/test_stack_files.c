@@ -65,9 +65,9 @@ static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
 	Pb__ContainerSpec *c = s->task->container;
 
 	if (sw_streq(name, "--publish"))
-		return spec_publish(value, &s->ports, &s->n_ports, err);
+		return spec_parse_publish(value, &s->ports, &s->n_ports, err);
 	if (sw_streq(name, "--image"))
-		return spec_image(value, &c->image, err);
+		return spec_normalize_image(value, &c->image, err);
 #define LIST_OPTION(option, parse, owner, field)                             \
 	if (sw_streq(name, option)) {                                        \
 		__typeof__(*(owner)->field) item;                            \
@@ -76,12 +76,12 @@ static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
 			msg_add(&(owner)->field, &(owner)->n_##field, item); \
 		return rc;                                                   \
 	}
-	LIST_OPTION("--mount", spec_mount, c, mounts)
-	LIST_OPTION("--volume", spec_volume, c, mounts)
-	LIST_OPTION("--secret", spec_file_ref, c, secrets)
-	LIST_OPTION("--ulimit", spec_ulimit, c, ulimits)
-	LIST_OPTION("--device", spec_device, c, devices)
-	LIST_OPTION("--network", spec_network, s->task, networks)
+	LIST_OPTION("--mount", spec_parse_mount, c, mounts)
+	LIST_OPTION("--volume", spec_parse_volume, c, mounts)
+	LIST_OPTION("--secret", spec_parse_file_ref, c, secrets)
+	LIST_OPTION("--ulimit", spec_parse_ulimit, c, ulimits)
+	LIST_OPTION("--device", spec_parse_device, c, devices)
+	LIST_OPTION("--network", spec_parse_network, s->task, networks)
 	return sw_fail(err, SW_EINVAL, "the test has no option %s", name);
 }
 

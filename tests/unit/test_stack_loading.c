@@ -20,7 +20,8 @@ enum { ARGUMENTS_MAX = 8 };
 
 static void show_result(const struct compose_options *options, const struct compose_result *result)
 {
-	json_t *json = options->config == COMPOSE_JSON ? json_loads(result->config, 0, NULL) : NULL;
+	json_t *json =
+		options->config_format == COMPOSE_JSON ? json_loads(result->config, 0, NULL) : NULL;
 	sw_autofree char *line = json_dumps(json, 0);
 
 	json_decref(json);
@@ -29,12 +30,13 @@ static void show_result(const struct compose_options *options, const struct comp
 	if (result->spec != NULL)
 		sandbox_print("stack %s", result->spec->name);
 	for (size_t i = 0; i < result->n_places; i++)
-		sandbox_print("%s at %s", result->places[i].what, result->places[i].where);
+		sandbox_print("%s at %s", result->places[i].object, result->places[i].position);
 	for (size_t i = 0; i < sw_strv_len(result->local_folders); i++)
 		sandbox_print("local folder at %s", result->local_folders[i]);
 	for (const struct compose_build *b = result->builds;
 	     result->n_builds > (size_t)(b - result->builds); b++)
-		sandbox_print("build %s for %s: %s", b->image, b->service, b->inline_text ?: "-");
+		sandbox_print("build %s for %s: %s", b->image, b->service,
+			      b->dockerfile_inline ?: "-");
 }
 
 static void load(struct compose_options options, char *args)
@@ -56,9 +58,9 @@ static void load(struct compose_options options, char *args)
 		else if (sw_streq(word, "--in"))
 			SW_ASSERT(chdir(transcript_word(&args)) == 0);
 		else if (sw_streq(word, "--yaml"))
-			options.config = COMPOSE_YAML;
+			options.config_format = COMPOSE_YAML;
 		else if (sw_streq(word, "--build"))
-			options.builds = true;
+			options.with_builds = true;
 		else if (sw_streq(word, "--skip-interpolation"))
 			options.no_interpolation = true;
 		else if (*word == '<')
@@ -83,7 +85,7 @@ static void load(struct compose_options options, char *args)
 
 static void load_config(char *args)
 {
-	load((struct compose_options){.config_only = true, .config = COMPOSE_JSON}, args);
+	load((struct compose_options){.config_only = true, .config_format = COMPOSE_JSON}, args);
 }
 
 static void load_stack(char *args)

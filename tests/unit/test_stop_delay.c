@@ -14,7 +14,7 @@ static void a_task_without_connections_stops_at_once(void **state)
 
 	(void)state;
 	assert_true(stop_delay_poll(&d, 5000, 0, 0));
-	assert_int_equal(d.poll_ms, 0);
+	assert_int_equal(d.next_poll_ms, 0);
 }
 
 /* Polls at the agent's interval; returns the time at which the signal is sent. */
@@ -32,7 +32,7 @@ static void a_stop_waits_for_a_gap_in_new_connections(void **state)
 
 	(void)state;
 	assert_false(stop_delay_poll(&d, 5000, 9, 0));
-	assert_int_equal(d.poll_ms, 5000 + STOP_DELAY_POLL_MS);
+	assert_int_equal(d.next_poll_ms, 5000 + STOP_DELAY_POLL_MS);
 	assert_false(stop_delay_poll(&d, 5040, 10, 0));
 	assert_int_equal(poll_until_stop(&d, 5050, 10, 0), 5040 + STOP_DELAY_IDLE_MS);
 }

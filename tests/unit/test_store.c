@@ -190,18 +190,18 @@ static void tasks_are_found_by_service_and_node(void **state)
 		store_tx_create(tx, PB__KIND__KIND_TASK, new_task(i, 7 + i % 2, i % 3));
 	assert_int_equal(commit(s, tx), 0);
 	size_t n = 0;
-	for (const Pb__Task *t; (t = store_next_of_service(s, 8, &it)) != NULL; n++)
+	for (const Pb__Task *t; (t = store_next_service_task(s, 8, &it)) != NULL; n++)
 		assert_int_equal(t->id % 2, 1);
 	assert_int_equal(n, 150);
 	it = (struct store_iter){0};
-	for (n = 0; store_next_of_node(s, 0, &it) != NULL; n++)
+	for (n = 0; store_next_node_task(s, 0, &it) != NULL; n++)
 		;
 	assert_int_equal(n, 100);
 	tx = store_tx_new(s, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 3))->node_id = 2;
 	assert_int_equal(commit(s, tx), 0);
 	it = (struct store_iter){0};
-	for (n = 0; store_next_of_node(s, 0, &it) != NULL; n++)
+	for (n = 0; store_next_node_task(s, 0, &it) != NULL; n++)
 		;
 	assert_int_equal(n, 99);
 	store_free(s);
@@ -565,20 +565,21 @@ static void stores_are_compared_at_the_same_entry(void **state)
 
 	(void)state;
 	set_level(s, LEVEL_FIRST);
-	assert_false(store_differs(s, 1, old_digest));
-	assert_true(store_differs(s, 1, old_digest + 1));
-	assert_true(store_differs(s, 2, old_digest));
-	assert_false(store_differs(s, 3, old_digest)); /* not known yet */
-	assert_false(store_differs(s, 0, old_digest));
+	assert_false(store_digest_differs(s, 1, old_digest));
+	assert_true(store_digest_differs(s, 1, old_digest + 1));
+	assert_true(store_digest_differs(s, 2, old_digest));
+	assert_false(store_digest_differs(s, 3, old_digest)); /* not known yet */
+	assert_false(store_digest_differs(s, 0, old_digest));
 	store_free(s);
 }
 
 static void a_revocation_makes_managers_check_their_peers_again(void **state)
 {
 	(void)state;
-	assert_true(access_is_affected(&(struct store_change){.kind = PB__KIND__KIND_REVOCATION}));
-	assert_true(access_is_affected(&(struct store_change){.kind = PB__KIND__KIND_OPERATOR}));
-	assert_false(access_is_affected(&(struct store_change){.kind = PB__KIND__KIND_TASK}));
+	assert_true(
+		access_is_affected_by(&(struct store_change){.kind = PB__KIND__KIND_REVOCATION}));
+	assert_true(access_is_affected_by(&(struct store_change){.kind = PB__KIND__KIND_OPERATOR}));
+	assert_false(access_is_affected_by(&(struct store_change){.kind = PB__KIND__KIND_TASK}));
 }
 
 static void an_edit_conflicts_with_a_removal_in_either_order(void **state)
@@ -633,7 +634,7 @@ static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 	store_snapshot_end(snapshot);
 	assert_int_equal(store_restore(to, data, n, NULL), 0);
 	assert_null(store_find_name(to, PB__KIND__KIND_SERVICE, "old"));
-	assert_false(store_differs(to, 1, store_digest(from)));
+	assert_false(store_digest_differs(to, 1, store_digest(from)));
 	for (size_t size = 0; size <= n + 1; size++) {
 		assert_int_equal(store_restore(to, data, size, NULL), size == n ? 0 : SW_ECORRUPT);
 		assert_true(size != n || store_index(to) == 1);

@@ -234,7 +234,7 @@ static void apply_backends(struct world *w, struct lb_world *lb_world, unsigned 
 	lb_append_commands(lb_world->lb, lb_world->shown, &text);
 	rules_load(&w->rules, &text);
 	lb_world->shown = lb_generation(lb_world->lb);
-	lb_forget_before(lb_world->lb, lb_world->shown);
+	lb_trim_history(lb_world->lb, lb_world->shown);
 	sw_buf_fini(&text);
 }
 
@@ -426,7 +426,7 @@ static void changing_the_gate_refuses_no_connection(void **state)
 		put_task(&g.seen, WEB, i, 0, false);
 	apply_gate(w, &g, 0);
 	expect_none_refused(w, addr_mapped(plan_identity(SELF)), PUBLISHED, r->change, &g);
-	expect_none_refused(w, addr_ipv6(plan_identity(SELF)), PUBLISHED, r->change, &g);
+	expect_none_refused(w, addr_to_ipv6(plan_identity(SELF)), PUBLISHED, r->change, &g);
 	gate_world_fini(&g);
 }
 
@@ -434,20 +434,20 @@ static void changing_the_gate_refuses_no_connection(void **state)
 
 static void change_entries(struct world *w, void *arg, unsigned round)
 {
-	static const struct plan_host host = {.address = GATEWAY,
+	static const struct plan_host host = {.gateway = GATEWAY,
 					      .prefix = 16,
 					      .mtu = 1450,
-					      .underlay = UNDERLAY,
-					      .number = SELF,
-					      .port = 4789,
-					      .wireguard_port = 4790,
-					      .up = "xup",
-					      .wireguard = "xwg"};
+					      .underlay_address = UNDERLAY,
+					      .node_number = SELF,
+					      .vxlan_port = 4789,
+					      .encrypted_vxlan_port = 4790,
+					      .gate_interface = "xup",
+					      .wireguard_interface = "xwg"};
 	struct gate_port entries[] = {{.published = PUBLISHED}, {.published = PUBLISHED + 1}};
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
 	for (size_t i = 0; i < 2; i++)
-		assert_true(addr_bind_parse("", "", &entries[i].host));
+		assert_true(addr_bind_parse("", "", &entries[i].binding));
 	if (arg == NULL)
 		nat_base_text("x", &host, &text);
 	nat_ports_text("x", &host, NULL, 0, entries, 1 + round % 2, &text);

@@ -76,7 +76,7 @@ static void headers_are_written_in_one_canonical_form(void **state)
 		const char *out;
 
 		assert_int_equal(img_tar_entry(&t, &rows[i].entry, NULL), 0);
-		assert_int_equal(t.left, rows[i].entry.type == '0' ? rows[i].entry.size : 0);
+		assert_int_equal(t.remaining, rows[i].entry.type == '0' ? rows[i].entry.size : 0);
 		assert_int_equal(bytes.len, rows[i].pax != NULL ? 3 * 512 : 512);
 		out = sw_buf_str(&bytes);
 		assert_string_equal(out + bytes.len - 512 + rows[i].offset, rows[i].field);

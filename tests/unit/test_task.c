@@ -125,18 +125,18 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	record_call("leave");
 }
 
-const char *net_keep(struct net *n, const struct net_sandbox *s)
+const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
 {
 	(void)n, (void)s;
 	return NULL;
 }
 
-void net_apply(struct net *n, const Pb__NetworkView *v)
+void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
 	(void)n, (void)v;
 }
 
-void net_forget(struct net *n, uint64_t network_id)
+void net_forget_network(struct net *n, uint64_t network_id)
 {
 	(void)n, (void)network_id;
 }
@@ -277,7 +277,7 @@ bool rt_is_mounting(const struct rt_container *c)
 	return false;
 }
 
-uint64_t rt_accepted(pid_t pid)
+uint64_t rt_accepted_count(pid_t pid)
 {
 	(void)pid;
 	return world->accepted;
@@ -455,8 +455,8 @@ static int setup(void **state)
 					.hostname = "n1",
 					.arch = "x86_64",
 					.net = &world->net,
-					.status = node_on_status,
-					.pulled = node_on_pulled};
+					.on_status = node_on_status,
+					.on_pulled = node_on_pulled};
 	world->tasks = tasks_new(&world->env);
 	return tasks_load(world->tasks, &err);
 }
@@ -605,7 +605,7 @@ static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
 		 PB__TASK_STATE__TASK_FAILED},
 		{true, 0, PB__RESTART_CONDITION__RESTART_NONE, STEP_ENDED,
 		 PB__TASK_STATE__TASK_FAILED},
-		{true, 0, PB__RESTART_CONDITION__RESTART_ON_FAILURE, STEP_WAITING,
+		{true, 0, PB__RESTART_CONDITION__RESTART_ON_FAILURE, STEP_AWAITING_RESTART,
 		 PB__TASK_STATE__TASK_RUNNING},
 	};
 

@@ -84,7 +84,7 @@ void tasks_each_container(const struct tasks *t,
 	cb(container->assignment, NULL, arg);
 }
 
-char *tasks_name(const Pb__TaskAssignment *a)
+char *task_display_name(const Pb__TaskAssignment *a)
 {
 	return sw_strdup(a->service_name);
 }
@@ -103,7 +103,7 @@ const char *rt_log_path(const struct rt_container *c)
 	return "./log";
 }
 
-int rt_inside_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c;
 	if (script_injected_error("enter", err) != 0)
@@ -112,9 +112,9 @@ int rt_inside_root(const struct rt_container *c, int *ret_fd, struct sw_error *e
 	return 0;
 }
 
-int rt_inside_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_inside_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
-	return rt_inside_root(c, ret_fd, err);
+	return rt_inside_open_root(c, ret_fd, err);
 }
 
 int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,

@@ -25,7 +25,7 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 	return (struct rt_container *)&error_text;
 }
 
-int rt_inside_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c, (void)err;
 	*ret_fd = open("/", O_PATH | O_CLOEXEC);

@@ -27,7 +27,7 @@ struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id
 	return (struct rt_container *)&process;
 }
 
-int rt_inside_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c, (void)err;
 	*ret_fd = -1;

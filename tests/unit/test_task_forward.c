@@ -26,7 +26,7 @@ struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id
 	return (struct rt_container *)&service;
 }
 
-int rt_inside_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
+int rt_inside_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c, (void)err;
 	*ret_fd = dup(service.netns);

@@ -42,7 +42,7 @@ void tasks_each_container(const struct tasks *all,
 	}
 }
 
-char *tasks_name(const Pb__TaskAssignment *a)
+char *task_display_name(const Pb__TaskAssignment *a)
 {
 	return sw_asprintf("%s.%u", a->service_name, a->task->slot);
 }

@@ -36,7 +36,7 @@ static const char *const lookups[] = {"env", "secret", NULL};
 static char *expand(const char *text, bool check, unsigned *calls)
 {
 	const struct template_rules rules = {
-		.check = check, .lookups = lookups, .lookup = lookup, .arg = calls};
+		.check_only = check, .lookup_names = lookups, .lookup = lookup, .arg = calls};
 	struct sw_buf out = SW_BUF_INIT(200);
 	struct sw_error err = {0};
 	json_t *data = sample_data();
@@ -133,7 +133,7 @@ static void functions_refuse_arguments_that_do_not_fit(void **state)
 	for (size_t i = 0; i < SW_COUNT(texts); i++) {
 		sw_autofree char *result = expand(texts[i], false, &calls);
 
-		assert_non_null(sw_after(result, "template:1:3: "));
+		assert_non_null(sw_skip_prefix(result, "template:1:3: "));
 	}
 }
 

@@ -80,19 +80,19 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 	(void)state;
 	p.issued_ms = ROSTER_TIME_MS - 1;
 	/* This node has just joined and has no roster yet. */
-	assert_int_equal(trust_manager(t, &(struct rpc_peer){.name = "undated"}, &err), 0);
-	assert_int_equal(trust_manager(t, &p, &err), 0);
+	assert_int_equal(trust_check_manager(t, &(struct rpc_peer){.name = "undated"}, &err), 0);
+	assert_int_equal(trust_check_manager(t, &p, &err), 0);
 	apply_roster(t, 5, 1, NULL);
-	assert_int_equal(trust_manager(t, &p, &err), 0);
+	assert_int_equal(trust_check_manager(t, &p, &err), 0);
 	apply_roster(t, 6, 2, NULL);
-	assert_int_equal(trust_manager(t, &p, &err), SW_EDENIED);
+	assert_int_equal(trust_check_manager(t, &p, &err), SW_EDENIED);
 	p.issued_ms = ROSTER_TIME_MS;
-	assert_int_equal(trust_manager(t, &p, &err), SW_EDENIED);
+	assert_int_equal(trust_check_manager(t, &p, &err), SW_EDENIED);
 	/* All managers may have been replaced while this node was down. */
 	p.issued_ms = ROSTER_TIME_MS + 1;
-	assert_int_equal(trust_manager(t, &p, &err), 0);
+	assert_int_equal(trust_check_manager(t, &p, &err), 0);
 	apply_roster(t, 7, 2, "0000000000001");
-	assert_int_equal(trust_manager(t, &p, &err), SW_EAUTH);
+	assert_int_equal(trust_check_manager(t, &p, &err), SW_EAUTH);
 	trust_free(t);
 }
 

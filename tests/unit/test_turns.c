@@ -29,7 +29,7 @@ static void turns_are_limited_and_granted_in_order(void **state)
 			assert_true(turns_take(&t, &tasks[i + MAX_CONCURRENT]));
 		}
 	}
-	assert_int_equal(t.active, 0);
+	assert_int_equal(t.n_granted, 0);
 	assert_null(turns_next(&t));
 }
 
@@ -76,7 +76,7 @@ static void a_task_that_no_longer_needs_its_turn_is_skipped(void **state)
 	assert_true(turns_end(&t, &tasks[0]));
 	assert_ptr_equal(turns_next(&t), &tasks[MAX_CONCURRENT + 1]);
 	assert_false(turns_end(&t, &tasks[0])); /* its turn has already ended */
-	assert_int_equal(t.active, MAX_CONCURRENT - 1);
+	assert_int_equal(t.n_granted, MAX_CONCURRENT - 1);
 }
 
 int main(void)

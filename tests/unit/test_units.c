@@ -56,10 +56,10 @@ static void durations_are_parsed_as_in_go(void **state)
 	};
 
 	(void)state;
-	check_rows(unit_duration, rows, SW_COUNT(rows));
-	assert_int_equal(unit_ms(-1) + unit_ms(0), 0);
-	assert_int_equal(unit_ms(1), 1);
-	assert_int_equal(unit_ms(2999999), 2);
+	check_rows(unit_parse_duration, rows, SW_COUNT(rows));
+	assert_int_equal(unit_ns_to_ms(-1) + unit_ns_to_ms(0), 0);
+	assert_int_equal(unit_ns_to_ms(1), 1);
+	assert_int_equal(unit_ns_to_ms(2999999), 2);
 }
 
 static void durations_are_printed_as_in_go(void **state)
@@ -71,15 +71,15 @@ static void durations_are_printed_as_in_go(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(texts); i++) {
-		assert_true(unit_duration(texts[i], &ns));
-		unit_duration_text(ns, text);
+		assert_true(unit_parse_duration(texts[i], &ns));
+		unit_format_duration(ns, text);
 		assert_string_equal(text, texts[i]);
 	}
 }
 
 static bool parse_memory(const char *text, int64_t *ret)
 {
-	return unit_bytes(text, 1024, ret);
+	return unit_parse_bytes(text, 1024, ret);
 }
 
 static void size_suffixes_are_powers_of_the_base(void **state)
@@ -93,7 +93,7 @@ static void size_suffixes_are_powers_of_the_base(void **state)
 
 	(void)state;
 	check_rows(parse_memory, rows, SW_COUNT(rows));
-	assert_true(unit_bytes("2m", 1000, &n) && n == 2000000);
+	assert_true(unit_parse_bytes("2m", 1000, &n) && n == 2000000);
 }
 
 static void cpu_counts_are_parsed_without_rounding(void **state)
@@ -111,7 +111,7 @@ static void cpu_counts_are_parsed_without_rounding(void **state)
 	};
 
 	(void)state;
-	check_rows(unit_nano_cpus, rows, SW_COUNT(rows));
+	check_rows(unit_parse_nano_cpus, rows, SW_COUNT(rows));
 }
 
 static void integers_and_booleans_are_parsed_as_in_yaml(void **state)
@@ -141,11 +141,11 @@ static void integers_and_booleans_are_parsed_as_in_yaml(void **state)
 	bool value;
 
 	(void)state;
-	check_rows(unit_int, rows, SW_COUNT(rows));
-	assert_false(unit_int(too_long, &number));
+	check_rows(unit_parse_int, rows, SW_COUNT(rows));
+	assert_false(unit_parse_int(too_long, &number));
 	for (size_t i = 0; i < SW_COUNT(words); i++)
-		assert_true(unit_bool(words[i], &value) && value == (i % 2 == 1));
-	assert_false(unit_bool("1", &value));
+		assert_true(unit_parse_bool(words[i], &value) && value == (i % 2 == 1));
+	assert_false(unit_parse_bool("1", &value));
 }
 
 static void numbers_are_printed_as_in_docker(void **state)
@@ -161,9 +161,10 @@ static void numbers_are_printed_as_in_docker(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++)
-		assert_string_equal(unit_number_text(cases[i][0], text) ? text : "", cases[i][1]);
-	assert_true(unit_float("0x10", &value) && value == 16);
-	assert_false(unit_float("x", &value));
+		assert_string_equal(unit_normalize_number(cases[i][0], text) ? text : "",
+				    cases[i][1]);
+	assert_true(unit_parse_float("0x10", &value) && value == 16);
+	assert_false(unit_parse_float("x", &value));
 }
 
 static void commands_are_split_into_shell_words(void **state)
@@ -180,14 +181,14 @@ static void commands_are_split_into_shell_words(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(100);
-		char **words = unit_words(cases[i][0]);
+		char **words = unit_split_words(cases[i][0]);
 
 		for (char **word = words; *word != NULL; word++)
 			sw_buf_addf(&b, "[%s]", *word);
 		assert_string_equal(sw_buf_str(&b), cases[i][1]);
 		sw_strv_free(words);
 	}
-	assert_null(unit_words("a 'b"));
+	assert_null(unit_split_words("a 'b"));
 }
 
 static void each_typo_adds_one_to_the_edit_distance(void **state)

@@ -295,7 +295,7 @@ static void each_mode_unpacks_the_expected_files(void **state)
 		if (rc != rows[i].want || system(check) != 0)
 			fail_msg("%s: %s", rows[i].pack, rc == 0 ? "unpacked" : err.msg);
 		if (rc == 0)
-			assert_int_equal(result.packed, lseek(fd, 0, SEEK_END));
+			assert_int_equal(result.compressed_size, lseek(fd, 0, SEEK_END));
 	}
 	umask(old_mask);
 }

@@ -135,7 +135,7 @@ static void old_tasks_stop_when_late_successors_run(void **state)
 	run(w, 3000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_with_image(w, "v1"), 4);
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_RUNNING)
 			assert_true(t->moving); /* two tasks in a slot, intentionally */
 	w->fail_image = NULL;
@@ -430,13 +430,13 @@ static void rebalancing_ignores_full_nodes(void **state)
 static void report_new_task(struct world *w, Pb__TaskState state, uint32_t restarts)
 {
 	struct store_iter it = {0};
-	const Pb__Task *t = store_next_of_service(w->store, web_id(w), &it);
+	const Pb__Task *t = store_next_service_task(w->store, web_id(w), &it);
 	Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 	struct store_tx *tx;
 
 	while (t != NULL && (t->revision_id != web_service(w)->revision_id ||
 			     t->state != PB__TASK_STATE__TASK_RUNNING))
-		t = store_next_of_service(w->store, web_id(w), &it);
+		t = store_next_service_task(w->store, web_id(w), &it);
 	assert_non_null(t);
 	s.task_id = t->id;
 	s.state = state;
@@ -505,7 +505,7 @@ static size_t count_all_running(struct world *w)
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_of_service(w->store, web_id(w), &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		n += t->state == PB__TASK_STATE__TASK_RUNNING;
 	return n;
 }

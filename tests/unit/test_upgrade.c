@@ -46,7 +46,7 @@ static void the_level_rises_a_day_after_the_last_node_supports_it(void **state)
 	(void)state;
 	report_level(w, 1, NEWER);
 	report_level(w, 2, NEW);
-	assert_int_equal(upgrade_due(w->store), INT64_MAX);
+	assert_int_equal(upgrade_due_ms(w->store), INT64_MAX);
 	assert_int_equal(upgrade_highest_level(w->store), NEWER);
 	report_level(w, 3, NEWER);
 	assert_int_equal(store_cluster(w->store)->next_level, NEW);
@@ -88,8 +88,8 @@ static void the_leader_wakes_up_when_the_level_is_due(void **state)
 	(void)state;
 	for (uint64_t id = 1; id <= NODES; id++)
 		report_level(w, id, NEW);
-	due = upgrade_due(w->store);
-	assert_int_equal(leader_due_in(w->leader, due - 60000, w->now), ALIVE_GAP_MS);
+	due = upgrade_due_ms(w->store);
+	assert_int_equal(leader_due_in(w->leader, due - 60000, w->now), ALIVE_MAX_GAP_MS);
 	assert_int_equal(leader_due_in(w->leader, due - 7, w->now), 7);
 	assert_int_equal(leader_due_in(w->leader, due + 1, w->now), 0);
 	assert_null(leader_step(w->leader, due - 1, w->now));

@@ -39,10 +39,10 @@ static void interfaces_are_summed_without_the_loopback(void **state)
 	uint64_t in, out;
 
 	(void)state;
-	rt_usage_net(text, &in, &out);
+	rt_usage_parse_net(text, &in, &out);
 	assert_int_equal(in, 2105);
 	assert_int_equal(out, 237);
-	rt_usage_net("", &in, &out);
+	rt_usage_parse_net("", &in, &out);
 	assert_int_equal(in + out, 0);
 }
 
@@ -51,12 +51,12 @@ static void fields_are_whole_words_at_the_beginning_of_a_line(void **state)
 	static const char text[] = "cache 1\ntotal_inactive_file 22\ninactive_file 3\nusage_usec 4";
 
 	(void)state;
-	assert_int_equal(rt_usage_field(text, "inactive_file"), 3);
-	assert_int_equal(rt_usage_field(text, "total_inactive_file"), 22);
-	assert_int_equal(rt_usage_field(text, "usage_usec"), 4);
-	assert_int_equal(rt_usage_field(text, "usage"), 0);
-	assert_int_equal(rt_usage_field("file_dirty 1\nfile 2", "file"), 2);
-	assert_int_equal(rt_usage_field("", "cache"), 0);
+	assert_int_equal(rt_usage_parse_field(text, "inactive_file"), 3);
+	assert_int_equal(rt_usage_parse_field(text, "total_inactive_file"), 22);
+	assert_int_equal(rt_usage_parse_field(text, "usage_usec"), 4);
+	assert_int_equal(rt_usage_parse_field(text, "usage"), 0);
+	assert_int_equal(rt_usage_parse_field("file_dirty 1\nfile 2", "file"), 2);
+	assert_int_equal(rt_usage_parse_field("", "cache"), 0);
 }
 
 static void network_counters_are_read_from_the_namespace_of_the_process(void **state)
@@ -70,8 +70,8 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 	if (geteuid() != 0)
 		skip();
 	rt_usage(getpid(), &u);
-	assert_false(u.own_network);
-	assert_int_equal(u.received + u.sent, 0);
+	assert_false(u.has_own_netns);
+	assert_int_equal(u.received_bytes + u.sent_bytes, 0);
 	assert_int_equal(pipe(ready), 0);
 	pid = fork();
 	if (pid == 0) {
@@ -83,8 +83,8 @@ static void network_counters_are_read_from_the_namespace_of_the_process(void **s
 	rt_usage(pid, &u);
 	kill(pid, SIGKILL);
 	waitpid(pid, NULL, 0);
-	assert_true(u.own_network);
-	assert_int_equal(u.received + u.sent, 0);
+	assert_true(u.has_own_netns);
+	assert_int_equal(u.received_bytes + u.sent_bytes, 0);
 }
 
 /* ---- cgroups, simulated by one folder for each controller ---- */
@@ -93,12 +93,12 @@ enum { NO_PROCESS = INT32_MAX };
 
 static bool cgroup_v2;
 
-bool rt_cgroup_v2(void)
+bool rt_has_cgroup_v2(void)
 {
 	return cgroup_v2;
 }
 
-char *rt_cgroup(pid_t pid, const char *controller)
+char *rt_cgroup_path(pid_t pid, const char *controller)
 {
 	return pid != NO_PROCESS ? sw_strdup(controller) : NULL;
 }
@@ -110,8 +110,9 @@ static void a_process_that_has_ended_uses_nothing(void **state)
 	(void)state;
 	memset(&u, 1, sizeof u);
 	rt_usage(NO_PROCESS, &u);
-	assert_false(u.own_network);
-	assert_int_equal(u.memory | u.memory_limit | u.cpu_ns | u.processes | u.received | u.sent,
+	assert_false(u.has_own_netns);
+	assert_int_equal(u.memory | u.memory_limit | u.cpu_ns | u.n_processes | u.received_bytes |
+				 u.sent_bytes,
 			 0);
 }
 
@@ -145,7 +146,7 @@ static void both_cgroup_versions_are_read(void **state)
 		assert_int_equal(u.memory, rows[i].memory);
 		assert_int_equal(u.memory_limit, rows[i].limit);
 		assert_int_equal(u.cpu_ns, rows[i].cpu_ns);
-		assert_int_equal(u.processes, 4);
+		assert_int_equal(u.n_processes, 4);
 	}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }

@@ -43,7 +43,7 @@ static void expect_user(const char *name, uint32_t uid, uint32_t gid, size_t gro
 
 	assert_int_equal(u.uid, uid);
 	assert_int_equal(u.gid, gid);
-	assert_int_equal(u.n, groups);
+	assert_int_equal(u.n_groups, groups);
 	assert_string_equal(u.home, home);
 	rt_user_fini(&u);
 }
@@ -75,7 +75,7 @@ static void long_lines_and_excess_groups_are_ignored(void **state)
 		sw_buf_addf(&groups, "g:x:%d:a\n", gid);
 	assert_int_equal(rt_user_resolve("a", NULL, long_lines, groups.data, &u, NULL), 0);
 	assert_int_equal(u.uid, 2);
-	assert_int_equal(u.n, 1024);
+	assert_int_equal(u.n_groups, 1024);
 	rt_user_fini(&u);
 }
 
@@ -88,7 +88,7 @@ static void supplementary_groups_are_added_once(void **state)
 
 	(void)state;
 	assert_int_equal(rt_user_resolve("app", extra, passwd, group, &u, &err), 0);
-	assert_int_equal(u.n, 4);
+	assert_int_equal(u.n_groups, 4);
 	assert_int_equal(u.groups[2], 45);
 	assert_int_equal(u.groups[3], 77);
 	rt_user_fini(&u);

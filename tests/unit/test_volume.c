@@ -99,7 +99,7 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 	char *options[] = {(char *)"o=bind,ro", device, NULL};
 	assert_int_equal(vol_use(s, "data", options, "c1", &path, &err), 0);
 	file = sw_asprintf("%s/file", path);
-	assert_int_not_equal(sw_write_file_fast(file, "x", 1, 0600, &err), 0);
+	assert_int_not_equal(sw_write_file_nosync(file, "x", 1, 0600, &err), 0);
 	vol_release(s, "c1");
 	assert_int_equal(vol_remove(s, "data", &err), 0);
 	vol_close(s);
@@ -125,7 +125,7 @@ static void *use_and_remove(void *arg)
 			rc = vol_use(shared, "plain", NULL, user, &plain_path, &err);
 		if (rc == 0) {
 			file = sw_asprintf("%s/%s", memory_path, user);
-			rc = sw_write_file_fast(file, "x", 1, 0600, &err);
+			rc = sw_write_file_nosync(file, "x", 1, 0600, &err);
 		}
 		if (rc != 0 || !sw_path_exists(file))
 			return arg; /* it was removed while in use */

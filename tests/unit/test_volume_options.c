@@ -140,7 +140,7 @@ static void failed_mounts_are_explained_and_undone(void **state)
 		rc = vol_options_mount(rows[i].options, "/volume", &err);
 		refused_flags = 0;
 		assert_int_not_equal(rc, 0);
-		assert_non_null(sw_after(err.msg, rows[i].message));
+		assert_non_null(sw_skip_prefix(err.msg, rows[i].message));
 		assert_int_equal(unmounts, rows[i].unmounts);
 	}
 }

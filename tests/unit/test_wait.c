@@ -162,7 +162,7 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 	(void)c;
 	if (m != METHOD_Watch) {
 		assert_int_equal(((const Pb__LogsRequest *)request)->tail, 10);
-		assert_int_equal(ops->deadline_ms, 3000);
+		assert_int_equal(ops->timeout_ms, 3000);
 		return 0;
 	}
 	fake.streams++;

@@ -27,7 +27,7 @@ static void running_and_ended_tasks_wait_for_nothing(void **state)
 	(void)state;
 	assert_null(wait_reason(STEP_RUNNING, NULL, ""));
 	assert_null(wait_reason(STEP_ENDED, NULL, ""));
-	assert_null(wait_reason(STEP_WAITING, NULL, "restart 3 in 8.0 s"));
+	assert_null(wait_reason(STEP_AWAITING_RESTART, NULL, "restart 3 in 8.0 s"));
 	assert_null(wait_reason(STEP_RUNNING, "starting container", ""));
 }
 

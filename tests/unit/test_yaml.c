@@ -21,13 +21,13 @@ static struct yaml_node *read_yaml(const char *text, char **ret_messages)
 	struct yaml_node *last = NULL, *document;
 	bool ok;
 
-	while ((ok = yaml_next(r, &document)) && document != NULL)
+	while ((ok = yaml_next_document(r, &document)) && document != NULL)
 		last = document;
 	assert_null(document);
 	if (!ok)
 		yaml_warn_extra_document(r);
-	assert_int_equal(diag_warnings(d), 0);
-	assert_true(ok || diag_errors(d) == 1);
+	assert_int_equal(diag_warning_count(d), 0);
+	assert_true(ok || diag_error_count(d) == 1);
 	*ret_messages = diag_render(d);
 	yaml_close(r);
 	diag_free(d);

@@ -180,7 +180,7 @@ static void write_file(const char *folder, const char *name, const char *text)
 	sw_autofree char *path = sw_asprintf("%s/%s", folder, name);
 	struct sw_error err;
 
-	if (sw_write_file_fast(path, text, strlen(text), 0600, &err) != 0)
+	if (sw_write_file_nosync(path, text, strlen(text), 0600, &err) != 0)
 		die(&err);
 }
 

@@ -32,7 +32,7 @@ static char *directive_setting(const struct bld_file *f, const char *key)
 
 		while (*s == ' ')
 			s++;
-		s = sw_after(s, key);
+		s = sw_skip_prefix(s, key);
 		if (s != NULL && *s == '=')
 			found = sw_strdup(s + 1);
 	}
@@ -80,14 +80,14 @@ static void check_casing(const struct check *c)
 	size_t n_lower = 0, n_upper = 0;
 	bool expect_upper;
 
-	for (size_t i = 0; i < c->file->n; i++) {
+	for (size_t i = 0; i < c->file->n_nodes; i++) {
 		unsigned cases = letter_cases(c->file->nodes[i].name);
 
 		n_lower += cases == LOWER;
 		n_upper += cases == UPPER;
 	}
 	expect_upper = n_upper >= n_lower;
-	for (size_t i = 0; i < c->file->n; i++) {
+	for (size_t i = 0; i < c->file->n_nodes; i++) {
 		const struct bld_node *node = &c->file->nodes[i];
 		unsigned cases = letter_cases(node->name);
 
@@ -108,8 +108,8 @@ static bool is_declared_arg(const struct bld_program *p, const char *name, size_
 	for (size_t i = 0; i < SW_COUNT(built_in); i++)
 		if (strncmp(built_in[i], name, len) == 0 && built_in[i][len] == 0)
 			return true;
-	for (size_t i = 0; i < p->n_meta; i++)
-		for (char **arg = p->meta[i].node->args; *arg != NULL; arg++)
+	for (size_t i = 0; i < p->n_global_args; i++)
+		for (char **arg = p->global_args[i].node->args; *arg != NULL; arg++)
 			if (strncmp(*arg, name, len) == 0 &&
 			    ((*arg)[len] == 0 || (*arg)[len] == '='))
 				return true;
@@ -259,15 +259,15 @@ static void check_not_repeated(const struct check *c, const struct bld_stage *s,
 {
 	const struct bld_instr *later = NULL;
 
-	for (size_t k = s->n; k-- > 0;) {
-		if (s->instr[k].kind != kind)
+	for (size_t k = s->n_instrs; k-- > 0;) {
+		if (s->instrs[k].kind != kind)
 			continue;
 		if (later != NULL)
-			WARN(c, s->instr[k].node->pos, "MultipleInstructionsDisallowed",
+			WARN(c, s->instrs[k].node->pos, "MultipleInstructionsDisallowed",
 			     "Multiple %s instructions should not be used in the same stage "
 			     "because only the last one will be used",
 			     bld_kind_name(kind));
-		later = &s->instr[k];
+		later = &s->instrs[k];
 	}
 }
 
@@ -275,8 +275,8 @@ static void check_stage_body(const struct check *c, const struct bld_stage *s)
 {
 	bool has_absolute_workdir = false, has_shell = false;
 
-	for (size_t k = 0; k < s->n; k++) {
-		const struct bld_instr *instr = &s->instr[k];
+	for (size_t k = 0; k < s->n_instrs; k++) {
+		const struct bld_instr *instr = &s->instrs[k];
 		const char *first_arg =
 			sw_strv_len(instr->node->args) > 0 ? instr->node->args[0] : "";
 
@@ -291,7 +291,7 @@ static void check_stage_body(const struct check *c, const struct bld_stage *s)
 				     first_arg);
 		}
 		if ((instr->kind == BLD_CMD || instr->kind == BLD_ENTRYPOINT) && !has_shell &&
-		    !instr->node->json && *first_arg != 0)
+		    !instr->node->is_json && *first_arg != 0)
 			WARN(c, instr->node->pos, "JSONArgsRecommended",
 			     "JSON arguments recommended for %s to prevent unintended behavior "
 			     "related to OS signals",
@@ -310,9 +310,9 @@ void bld_check(const struct bld_file *f, const struct bld_program *p, struct bld
 		WARN(&c, f->warnings.items[i].pos, f->warnings.items[i].rule, "%s",
 		     f->warnings.items[i].text);
 	check_casing(&c);
-	for (size_t i = 0; i < p->n_meta; i++)
-		check_instr(&c, &p->meta[i]);
-	for (size_t i = 0; i < p->n; i++) {
+	for (size_t i = 0; i < p->n_global_args; i++)
+		check_instr(&c, &p->global_args[i]);
+	for (size_t i = 0; i < p->n_stages; i++) {
 		check_stage(&c, i);
 		check_stage_body(&c, &p->stages[i]);
 	}

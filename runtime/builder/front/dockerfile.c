@@ -72,7 +72,7 @@ void bld_node_fini(struct bld_node *n)
 
 void bld_file_fini(struct bld_file *f)
 {
-	for (size_t i = 0; i < f->n; i++)
+	for (size_t i = 0; i < f->n_nodes; i++)
 		bld_node_fini(&f->nodes[i]);
 	free(f->nodes);
 	free(f->syntax);
@@ -203,11 +203,11 @@ static int parse_directive(struct parser *p, const char *line)
 /* Returns true and fills *ret if the word starts a heredoc, as <<EOF, <<-'EOF' and 3<<EOF do. */
 static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 {
-	struct bld_shell keep_quotes = {.raw_quotes = true, .skip_unset = true};
-	struct bld_shell strip_quotes = {.skip_unset = true};
+	struct bld_shell keep_quotes = {.raw_quotes = true, .keep_unset = true};
+	struct bld_shell strip_quotes = {.keep_unset = true};
 	struct sw_error ignored;
 	size_t n_digits = strspn(word, "0123456789");
-	const char *name = sw_after(word + n_digits, "<<");
+	const char *name = sw_skip_prefix(word + n_digits, "<<");
 	char **raw_words = NULL, **words = NULL;
 	bool chomp, ok = false;
 
@@ -217,12 +217,12 @@ static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 	name += chomp;
 	if (*name == 0 || strchr(name, '<') != NULL)
 		return false;
-	if (bld_shell_words(&keep_quotes, name, &raw_words, &ignored) == 0 &&
-	    bld_shell_words(&strip_quotes, name, &words, &ignored) == 0 &&
+	if (bld_shell_expand_words(&keep_quotes, name, &raw_words, &ignored) == 0 &&
+	    bld_shell_expand_words(&strip_quotes, name, &words, &ignored) == 0 &&
 	    sw_strv_len(raw_words) == 1 && sw_strv_len(words) == 1) {
 		*ret = (struct bld_heredoc){.name = sw_strdup(words[0]),
 					    .expand = sw_streq(raw_words[0], words[0]),
-					    .chomp = chomp,
+					    .strip_tabs = chomp,
 					    .fd = atoi(word)};
 		ok = true;
 	}
@@ -235,8 +235,8 @@ static bool may_have_heredoc(const struct bld_node *n)
 {
 	if (n->trigger != NULL)
 		n = n->trigger;
-	return !n->json && (strcasecmp(n->name, "add") == 0 || strcasecmp(n->name, "copy") == 0 ||
-			    strcasecmp(n->name, "run") == 0);
+	return !n->is_json && (strcasecmp(n->name, "add") == 0 ||
+			       strcasecmp(n->name, "copy") == 0 || strcasecmp(n->name, "run") == 0);
 }
 
 static int read_heredoc(struct parser *p, struct bld_heredoc *h)
@@ -248,7 +248,7 @@ static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 	while (read_raw_line(&p->in, &line, &n)) {
 		size_t len;
 
-		while (h->chomp && n > 0 && *line == '\t')
+		while (h->strip_tabs && n > 0 && *line == '\t')
 			line++, n--;
 		len = length_without_newline(line, n);
 		if (len == name_len && memcmp(line, h->name, name_len) == 0) {
@@ -264,7 +264,7 @@ static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 
 static int read_heredocs(struct parser *p, struct bld_node *n)
 {
-	struct bld_shell tokenizer = {.raw_quotes = true, .raw_escapes = true, .skip_unset = true};
+	struct bld_shell tokenizer = {.raw_quotes = true, .raw_escapes = true, .keep_unset = true};
 	struct bld_node *owner = n->trigger != NULL ? n->trigger : n;
 	struct sw_error ignored;
 	char **words = NULL;
@@ -272,7 +272,7 @@ static int read_heredocs(struct parser *p, struct bld_node *n)
 
 	if (!may_have_heredoc(n) || strstr(n->original, "<<") == NULL)
 		return 0;
-	if (bld_shell_words(&tokenizer, n->original, &words, &ignored) < 0)
+	if (bld_shell_expand_words(&tokenizer, n->original, &words, &ignored) < 0)
 		return 0;
 	for (char **word = words; rc == 0 && word != NULL && *word != NULL; word++) {
 		struct bld_heredoc h;
@@ -298,7 +298,7 @@ static int read_heredocs(struct parser *p, struct bld_node *n)
 int bld_node_parse(const char *line, char escape, struct bld_node *ret, struct sw_error *err)
 {
 	ret->original = sw_strdup(line);
-	return bld_split(line, escape, ret, err);
+	return bld_node_split(line, escape, ret, err);
 }
 
 /* Appends an instruction's continuation lines to `b`. Sets *ret_has_blank_line if one is blank. */
@@ -329,11 +329,11 @@ static int add_node(struct parser *p, const char *line, int first_line, bool has
 	struct bld_node *node;
 	int rc;
 
-	if (f->n == BLD_INSTRUCTIONS_MAX)
+	if (f->n_nodes == BLD_INSTRUCTIONS_MAX)
 		return sw_fail(p->err, SW_ETOOBIG, "more than %d instructions",
 			       BLD_INSTRUCTIONS_MAX);
-	sw_grow(f->nodes, f->cap, f->n + 1);
-	node = &f->nodes[f->n++];
+	sw_grow(f->nodes, f->cap_nodes, f->n_nodes + 1);
+	node = &f->nodes[f->n_nodes++];
 	*node = (struct bld_node){0};
 	node->pos = (struct bld_pos){first_line, p->in.line_number, 0};
 	rc = bld_node_parse(line, f->escape, node, p->err);
@@ -401,14 +401,15 @@ int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_
 		return sw_fail(err, SW_EINVAL,
 			       "the Dockerfile contains a zero byte: it is not a text file");
 	rc = parse_lines(&p);
-	if (rc == 0 && f.n == 0)
+	if (rc == 0 && f.n_nodes == 0)
 		rc = sw_fail(err, SW_EINVAL, "file with no instructions");
 	if (rc < 0) {
 		/* The error is in the last instruction, unless the parser has read past it. */
 		if (ret_pos != NULL)
 			*ret_pos =
-				f.n > 0 && f.nodes[f.n - 1].pos.last_line >= p.in.line_number
-					? f.nodes[f.n - 1].pos
+				f.n_nodes > 0 && f.nodes[f.n_nodes - 1].pos.last_line >=
+							 p.in.line_number
+					? f.nodes[f.n_nodes - 1].pos
 					: (struct bld_pos){p.in.line_number, p.in.line_number, 0};
 		bld_file_fini(&f);
 		return rc;

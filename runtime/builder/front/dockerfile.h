@@ -24,11 +24,11 @@ struct bld_pos {
 };
 
 struct bld_heredoc {
-	char *name;  /* the terminator */
-	char *text;  /* as in the file, except that <<- removes leading tabs */
-	bool expand; /* variables in it are expanded, because the terminator was not quoted */
-	bool chomp;  /* written as <<- */
-	int fd;      /* the 3 in 3<<EOF, or 0 if no number was given */
+	char *name;      /* the terminator */
+	char *text;      /* as in the file, except that <<- removes leading tabs */
+	bool expand;     /* variables in it are expanded, because the terminator was not quoted */
+	bool strip_tabs; /* written as <<- */
+	int fd;          /* the 3 in 3<<EOF, or 0 if no number was given */
 };
 
 enum bld_pair_form {
@@ -44,7 +44,7 @@ struct bld_node {
 	char **flags;                 /* such as "--from=x"; NULL-terminated, or NULL if empty */
 	char **args;                  /* for ENV and LABEL: name, value, name, value, … */
 	enum bld_pair_form pair_form; /* for ENV and LABEL */
-	bool json;                    /* written as ["a", "b"] */
+	bool is_json;                 /* written as ["a", "b"] */
 	struct bld_node *trigger;     /* ONBUILD's instruction */
 	struct bld_heredoc *heredocs;
 	size_t n_heredocs;
@@ -72,7 +72,7 @@ struct bld_file {
 	char *syntax; /* the value of "# syntax=", or NULL */
 	char *check;  /* the value of "# check=", or NULL */
 	struct bld_node *nodes;
-	size_t n, cap;
+	size_t n_nodes, cap_nodes;
 	struct bld_warnings warnings;
 };
 

@@ -155,7 +155,7 @@ static int parse_json_list(const char *rest, struct bld_node *n, struct sw_error
 			n->args = sw_strv_add(n->args, s);
 	}
 	json_decref(array);
-	n->json = rc == 1;
+	n->is_json = rc == 1;
 	return rc;
 }
 
@@ -295,7 +295,7 @@ static const struct {
 	{"workdir", split_single_arg},
 };
 
-int bld_split(const char *line, char escape, struct bld_node *n, struct sw_error *err)
+int bld_node_split(const char *line, char escape, struct bld_node *n, struct sw_error *err)
 {
 	sw_autofree char *trimmed = trimmed_copy(line);
 	const char *end = skip_word(trimmed);

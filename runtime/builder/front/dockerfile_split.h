@@ -4,6 +4,6 @@
 #include "runtime/builder/front/dockerfile.h"
 
 /** Fills in `n` from `line`, except for its position, original text and heredocs. */
-int bld_split(const char *line, char escape, struct bld_node *n, struct sw_error *err);
+int bld_node_split(const char *line, char escape, struct bld_node *n, struct sw_error *err);
 
 bool bld_is_blank(char c);

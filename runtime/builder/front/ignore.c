@@ -35,7 +35,7 @@ static char *normalize_line(const char *text)
 	return sw_asprintf("%s%s", negated ? "!" : "", s);
 }
 
-char **bld_ignore_lines(const char *text, size_t n)
+char **bld_ignore_parse(const char *text, size_t n)
 {
 	const char *end = text + n, *cursor = text;
 	char **lines = NULL;
@@ -134,7 +134,7 @@ static bool is_prefix_excluded(const struct bld_ignore *ignore, const char *path
 	return excluded;
 }
 
-bool bld_ignore_match(const struct bld_ignore *ignore, const char *path)
+bool bld_ignore_excludes(const struct bld_ignore *ignore, const char *path)
 {
 	sw_autofree bool *matched = sw_new_n(bool, ignore->n + 1);
 	sw_autofree char *prefix = sw_strdup(path);

@@ -11,7 +11,7 @@
 struct bld_ignore;
 
 /* Limits of a .dockerignore file: its size in bytes, and the number of patterns. */
-enum { BLD_IGNORE_MAX = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
+enum { BLD_IGNORE_FILE_MAX = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*
  * On the client, these limit each build context. On the node that builds, they limit all contexts
@@ -27,9 +27,9 @@ enum {
  * Splits the text of a .dockerignore file into normalized patterns. A leading "!" is kept. The
  * caller frees the result.
  */
-char **bld_ignore_lines(const char *text, size_t n);
+char **bld_ignore_parse(const char *text, size_t n);
 
-/** Compiles the patterns. `patterns` comes from bld_ignore_lines, and may be NULL. */
+/** Compiles the patterns. `patterns` comes from bld_ignore_parse, and may be NULL. */
 int bld_ignore_new(char *const *patterns, struct bld_ignore **ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 void bld_ignore_free(struct bld_ignore *ignore);
@@ -38,6 +38,6 @@ void bld_ignore_free(struct bld_ignore *ignore);
  * Whether the path ("src/a.c") is excluded. The last pattern that matches it or a parent folder
  * decides. The cost is the depth of the path times the number of patterns.
  */
-bool bld_ignore_match(const struct bld_ignore *ignore, const char *path);
+bool bld_ignore_excludes(const struct bld_ignore *ignore, const char *path);
 /** Whether an excluded folder may contain paths that a "!" pattern includes again. */
 bool bld_ignore_may_reinclude(const struct bld_ignore *ignore, const char *dir);

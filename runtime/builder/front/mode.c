@@ -14,7 +14,7 @@ static mode_t user_class_mask(char c)
 static bool parse_bits(const char **s, struct bld_mode_op *op)
 {
 	if (**s == 'u' || **s == 'g' || **s == 'o') {
-		op->copy = *(*s)++;
+		op->copy_from = *(*s)++;
 		return true;
 	}
 	for (; **s != 0 && strchr(",=+-", **s) == NULL; (*s)++) {
@@ -35,7 +35,7 @@ static bool parse_bits(const char **s, struct bld_mode_op *op)
 			op->bits |= 01000;
 			break;
 		case 'X':
-			op->search = true;
+			op->conditional_exec = true;
 			break;
 		default:
 			return false;
@@ -57,11 +57,11 @@ static bool parse_clause(const char **s, struct bld_mode *m)
 	if (**s == 0 || strchr("=+-", **s) == NULL)
 		return false;
 	while (**s != 0 && strchr("=+-", **s) != NULL) {
-		struct bld_mode_op *op = &m->op[m->n];
+		struct bld_mode_op *op = &m->ops[m->n_ops];
 
-		if (m->n == BLD_MODE_OPS_MAX)
+		if (m->n_ops == BLD_MODE_OPS_MAX)
 			return false;
-		m->n++;
+		m->n_ops++;
 		*op = (struct bld_mode_op){.op = *(*s)++, .who = who != 0 ? who : ALL_BITS};
 		if (!parse_bits(s, op))
 			return false;
@@ -75,7 +75,7 @@ static bool parse_mode(const char *s, struct bld_mode *m)
 	long octal = strtol(s, &end, 8);
 
 	if (*s >= '0' && *s <= '9') {
-		m->op[m->n++] =
+		m->ops[m->n_ops++] =
 			(struct bld_mode_op){.op = '=', .who = ALL_BITS, .bits = (mode_t)octal};
 		return *end == 0 && octal >= 0 && octal <= ALL_BITS;
 	}
@@ -109,11 +109,11 @@ static mode_t copied_bits(mode_t mode, char from)
 mode_t bld_mode_apply(const struct bld_mode *m, mode_t mode, bool is_folder)
 {
 	mode &= ALL_BITS;
-	for (size_t i = 0; i < m->n; i++) {
-		const struct bld_mode_op *op = &m->op[i];
-		mode_t bits = op->copy != 0 ? copied_bits(mode, op->copy) : op->bits;
+	for (size_t i = 0; i < m->n_ops; i++) {
+		const struct bld_mode_op *op = &m->ops[i];
+		mode_t bits = op->copy_from != 0 ? copied_bits(mode, op->copy_from) : op->bits;
 
-		if (op->search && (is_folder || (mode & 0111) != 0))
+		if (op->conditional_exec && (is_folder || (mode & 0111) != 0))
 			bits |= 0111;
 		bits &= op->who;
 		if (op->op == '=')

@@ -9,17 +9,17 @@ enum { BLD_MODE_OPS_MAX = 16 };
 
 /** One operation of a symbolic mode, such as "go+r". */
 struct bld_mode_op {
-	char op;     /* '=', '+', '-' */
-	mode_t who;  /* the mask of the selected user classes (u, g, o) */
-	mode_t bits; /* the permissions named after the operator */
-	bool search; /* "X": the execute bit, but only for folders and executable files */
-	char copy;   /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */
+	char op;               /* '=', '+', '-' */
+	mode_t who;            /* the mask of the selected user classes (u, g, o) */
+	mode_t bits;           /* the permissions named after the operator */
+	bool conditional_exec; /* "X": the execute bit, but only for folders and executable files */
+	char copy_from;        /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */
 };
 
 /** A zeroed bld_mode leaves the mode unchanged. */
 struct bld_mode {
-	struct bld_mode_op op[BLD_MODE_OPS_MAX];
-	size_t n;
+	struct bld_mode_op ops[BLD_MODE_OPS_MAX];
+	size_t n_ops;
 };
 
 int bld_mode_parse(const char *text, struct bld_mode *ret, struct sw_error *err) SW_MUST_CHECK;

@@ -88,12 +88,12 @@ const char *bld_kind_name(enum bld_kind k)
 
 /* ---- flags ---- */
 
-const char *bld_instr_list(const struct bld_instr *instr, enum bld_flag flag, size_t k)
+const char *bld_instr_flag_at(const struct bld_instr *instr, enum bld_flag flag, size_t k)
 {
 	sw_autofree char *prefix = sw_asprintf("--%s=", flags[flag].name);
 
 	for (char **f = instr->node->flags; f != NULL && *f != NULL; f++) {
-		const char *value = sw_after(*f, prefix);
+		const char *value = sw_skip_prefix(*f, prefix);
 
 		if (value != NULL && k-- == 0)
 			return value;
@@ -101,7 +101,7 @@ const char *bld_instr_list(const struct bld_instr *instr, enum bld_flag flag, si
 	return NULL;
 }
 
-bool bld_instr_has_flag(const struct bld_instr *instr, enum bld_flag flag)
+bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag)
 {
 	return instr->flag[flag] != NULL && sw_streq(instr->flag[flag], "true");
 }
@@ -186,7 +186,7 @@ static int check_pairs(struct bld_instr *instr, struct sw_error *err)
 
 static int check_shell(struct bld_instr *instr, struct sw_error *err)
 {
-	if (!instr->node->json)
+	if (!instr->node->is_json)
 		return sw_fail(err, SW_EINVAL, "SHELL requires the arguments to be in JSON form");
 	return 0;
 }
@@ -303,7 +303,7 @@ static int check_onbuild(struct bld_instr *instr, struct sw_error *err)
 	return 0;
 }
 
-char *bld_instr_trigger(const struct bld_instr *instr)
+char *bld_instr_trigger_text(const struct bld_instr *instr)
 {
 	const struct bld_node *trigger = instr->node->trigger;
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
@@ -432,12 +432,12 @@ int bld_instr_make(const struct bld_node *n, struct bld_instr *ret, struct sw_er
 
 void bld_program_fini(struct bld_program *p)
 {
-	for (size_t i = 0; i < p->n; i++) {
+	for (size_t i = 0; i < p->n_stages; i++) {
 		free(p->stages[i].name);
-		free(p->stages[i].instr);
+		free(p->stages[i].instrs);
 	}
 	free(p->stages);
-	free(p->meta);
+	free(p->global_args);
 	*p = (struct bld_program){0};
 }
 
@@ -445,8 +445,8 @@ static void add_stage(struct bld_program *p, const struct bld_instr *instr)
 {
 	struct bld_stage *s;
 
-	sw_grow(p->stages, p->cap, p->n + 1);
-	s = &p->stages[p->n++];
+	sw_grow(p->stages, p->cap_stages, p->n_stages + 1);
+	s = &p->stages[p->n_stages++];
 	*s = (struct bld_stage){.node = instr->node,
 				.base = instr->node->args[0],
 				.platform = instr->flag[BLD_F_PLATFORM]};
@@ -465,7 +465,7 @@ int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct b
 	struct bld_pos pos = {0};
 	int rc = 0;
 
-	for (size_t k = 0; rc == 0 && k < f->n; k++) {
+	for (size_t k = 0; rc == 0 && k < f->n_nodes; k++) {
 		struct bld_instr instr;
 
 		pos = f->nodes[k].pos;
@@ -474,19 +474,19 @@ int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct b
 			break;
 		if (instr.kind == BLD_FROM) {
 			add_stage(&p, &instr);
-		} else if (p.n > 0) {
-			struct bld_stage *s = &p.stages[p.n - 1];
+		} else if (p.n_stages > 0) {
+			struct bld_stage *s = &p.stages[p.n_stages - 1];
 
-			sw_grow(s->instr, s->cap, s->n + 1);
-			s->instr[s->n++] = instr;
+			sw_grow(s->instrs, s->cap_instrs, s->n_instrs + 1);
+			s->instrs[s->n_instrs++] = instr;
 		} else if (instr.kind == BLD_ARG) {
-			sw_grow(p.meta, p.cap_meta, p.n_meta + 1);
-			p.meta[p.n_meta++] = instr;
+			sw_grow(p.global_args, p.cap_global_args, p.n_global_args + 1);
+			p.global_args[p.n_global_args++] = instr;
 		} else {
 			rc = sw_fail(err, SW_EINVAL, "no build stage in current context");
 		}
 	}
-	if (rc == 0 && p.n == 0)
+	if (rc == 0 && p.n_stages == 0)
 		rc = sw_fail(err, SW_EINVAL, "no build stage: the Dockerfile has no FROM");
 	if (rc < 0) {
 		if (ret_pos != NULL)
@@ -503,10 +503,10 @@ int bld_stage_find(const struct bld_program *p, const char *name, size_t before)
 	uint64_t number;
 
 	/* If several stages have the name, the last one is used. */
-	for (size_t k = before < p->n ? before : p->n; k-- > 0;)
+	for (size_t k = before < p->n_stages ? before : p->n_stages; k-- > 0;)
 		if (p->stages[k].name != NULL && strcasecmp(p->stages[k].name, name) == 0)
 			return (int)k;
-	if (sw_parse_u64(name, INT_MAX, &number) && number < before && number < p->n)
+	if (sw_parse_u64(name, INT_MAX, &number) && number < before && number < p->n_stages)
 		return (int)number;
 	return -1;
 }

@@ -64,7 +64,7 @@ struct bld_instr {
 	const struct bld_node *node;
 	/**
 	 * The value of each flag, or NULL if it was not given. Boolean flags are "true" or "false".
-	 * For flags that may be repeated, use bld_instr_list.
+	 * For flags that may be repeated, use bld_instr_flag_at.
 	 */
 	const char *flag[BLD_FLAG_NR];
 	struct bld_health health; /* HEALTHCHECK's options */
@@ -75,16 +75,16 @@ struct bld_stage {
 	const char *base;            /* the image or stage named by FROM */
 	const char *platform;        /* NULL if not given */
 	char *name;                  /* in lower case, or NULL if the stage has no name */
-	struct bld_instr *instr;
-	size_t n, cap;
+	struct bld_instr *instrs;
+	size_t n_instrs, cap_instrs;
 };
 
 /** A Dockerfile's instructions, grouped into stages. Each FROM begins a stage. */
 struct bld_program {
-	struct bld_instr *meta; /* the ARGs before the first FROM */
-	size_t n_meta, cap_meta;
+	struct bld_instr *global_args; /* the ARGs before the first FROM */
+	size_t n_global_args, cap_global_args;
 	struct bld_stage *stages;
-	size_t n, cap;
+	size_t n_stages, cap_stages;
 };
 
 void bld_program_fini(struct bld_program *p);
@@ -99,11 +99,11 @@ int bld_instr_make(const struct bld_node *n, struct bld_instr *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /** The k-th value of a flag that may be repeated, or NULL if there are no more. */
-const char *bld_instr_list(const struct bld_instr *instr, enum bld_flag flag, size_t k);
+const char *bld_instr_flag_at(const struct bld_instr *instr, enum bld_flag flag, size_t k);
 /** Whether a boolean flag was given and is true. */
-bool bld_instr_has_flag(const struct bld_instr *instr, enum bld_flag flag);
+bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag);
 /** The text of ONBUILD's trigger, with its heredocs. The caller frees the result. */
-char *bld_instr_trigger(const struct bld_instr *instr);
+char *bld_instr_trigger_text(const struct bld_instr *instr);
 const char *bld_kind_name(enum bld_kind k);
 /**
  * The index of the heredoc that a source of ADD or COPY refers to, or -1. `arg` is the source's

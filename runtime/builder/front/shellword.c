@@ -103,7 +103,7 @@ static char *read_name(struct lex *lex)
 
 static const char *lookup_variable(const struct lex *lex, const char *name)
 {
-	return lex->shell->get != NULL ? lex->shell->get(lex->shell->ctx, name) : NULL;
+	return lex->shell->get_var != NULL ? lex->shell->get_var(lex->shell->ctx, name) : NULL;
 }
 
 /* Expands the text up to `stop` into one string. */
@@ -180,7 +180,7 @@ static int expand_replacement(struct lex *lex, const char *name, char **ret)
 	if (rc < 0)
 		return rc;
 	value = lookup_variable(lex, name);
-	if (value == NULL && lex->shell->skip_unset) {
+	if (value == NULL && lex->shell->keep_unset) {
 		*ret = sw_asprintf("${%s/%s%s/%s}", name, all ? "/" : "", pattern, replacement);
 		return 0;
 	}
@@ -204,7 +204,7 @@ static int expand_braced(struct lex *lex, char **ret)
 	if (*lex->cursor == '}') {
 		lex->cursor++;
 		value = lookup_variable(lex, name);
-		*ret = value == NULL && lex->shell->skip_unset
+		*ret = value == NULL && lex->shell->keep_unset
 			       ? sw_asprintf("${%s}", name)
 			       : sw_strdup(value != NULL ? value : "");
 		return 0;
@@ -233,7 +233,7 @@ static int expand_dollar(struct lex *lex, char **ret)
 		int rc;
 
 		lex->cursor++;
-		if (++lex->depth > BLD_WORD_DEPTH)
+		if (++lex->depth > BLD_WORD_DEPTH_MAX)
 			return sw_fail(lex->err, SW_ETOOBIG, "substitutions are nested too deeply");
 		rc = expand_braced(lex, ret);
 		lex->depth--;
@@ -243,7 +243,7 @@ static int expand_dollar(struct lex *lex, char **ret)
 	value = *name != 0 ? lookup_variable(lex, name) : NULL;
 	if (*name == 0)
 		*ret = sw_strdup("$");
-	else if (value == NULL && lex->shell->skip_unset)
+	else if (value == NULL && lex->shell->keep_unset)
 		*ret = sw_asprintf("$%s", name);
 	else
 		*ret = sw_strdup(value != NULL ? value : "");
@@ -311,7 +311,7 @@ static int lex_next(struct lex *lex, struct output *o)
 			append_with_splitting(o, value, strlen(value));
 		return rc;
 	}
-	if (!lex->shell->no_quotes && (*lex->cursor == '\'' || *lex->cursor == '"'))
+	if (!lex->shell->literal_quotes && (*lex->cursor == '\'' || *lex->cursor == '"'))
 		return lex_quoted(lex, *lex->cursor, o);
 	if (*lex->cursor == escape) {
 		append_literal(o, lex->cursor, lex->raw_escapes);
@@ -357,7 +357,7 @@ static int lex_text(const struct bld_shell *s, const char *text, struct output *
 	return rc < 0 ? sw_wrap(err, "failed to process \"%.160s\"", text) : 0;
 }
 
-int bld_shell_word(const struct bld_shell *s, const char *text, char **ret, struct sw_error *err)
+int bld_shell_expand(const struct bld_shell *s, const char *text, char **ret, struct sw_error *err)
 {
 	struct output o;
 	int rc = lex_text(s, text, &o, err);
@@ -368,7 +368,8 @@ int bld_shell_word(const struct bld_shell *s, const char *text, char **ret, stru
 	return rc;
 }
 
-int bld_shell_words(const struct bld_shell *s, const char *text, char ***ret, struct sw_error *err)
+int bld_shell_expand_words(const struct bld_shell *s, const char *text, char ***ret,
+			   struct sw_error *err)
 {
 	struct output o;
 	int rc = lex_text(s, text, &o, err);
