@@ -13,18 +13,22 @@ TIMEOUT_S = 10
 
 def resolve(name):
     labels = b"".join(bytes([len(part)]) + part.encode() for part in name.split("."))
+    # A recursive query with an arbitrary ID and one question, of type A and class IN.
     query = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + b"\0" + struct.pack(">2H", 1, 1)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
         s.settimeout(TIMEOUT_S)
         s.sendto(query, ("127.0.0.11", 53))
         answer = s.recv(4096)
-    if answer[6:8] == b"\0\0":
+    if answer[6:8] == b"\0\0":  # the number of answer records
         raise ValueError("no address, code %d" % (answer[3] & 15))
     return socket.inet_ntoa(answer[len(query) + 12:len(query) + 16])
 
 
 def check_handshake(s):
-    """A lost SYN or ARP request costs a second. The kernel's figures exclude time spent waiting for a CPU."""
+    """Fails if a SYN or ARP request was lost, which delays the handshake by a second.
+
+    The round-trip time comes from the kernel because, unlike our own timing, it excludes waiting for a CPU.
+    """
     rtt_us, retransmits = struct.unpack("68xI28xI", s.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 104))
     if retransmits or rtt_us > 900_000:
         raise ValueError("a packet was lost while connecting")

@@ -5,8 +5,8 @@ set -uo pipefail
 LAB=${LAB:-atsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
-shop=$top/../shared/cases/atsea
-[ -d "$shop" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
+shop_dir=$top/../shared/cases/atsea
+[ -d "$shop_dir" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 [ -e /dev/net/tun ] || { echo "skipped: no /dev/net/tun"; exit 77; }
 
 . "$here/api/lib.sh"
@@ -23,8 +23,8 @@ unpack_postgresql() {
 	touch "$debs/done"
 }
 pg=/usr/lib/postgresql/15
-# programs ROOT NAME...: copies these PostgreSQL programs and their libraries
-programs() {
+# copy_programs ROOT NAME...: copies these PostgreSQL programs and their libraries
+copy_programs() {
 	local root=$1 name lib
 	shift
 	mkdir -p "$root$pg/bin"
@@ -35,59 +35,59 @@ programs() {
 		done
 	done
 }
-context() { # IMAGE-FOLDER: copies it to make a build context, and adds a base root file system
+new_context() { # IMAGE-FOLDER: copies it to make a build context, and adds a base root file system
 	cp -r "$here/atsea/$1" "$work/$1"
 	mkdir -p "$work/$1/rootfs"
 	base_root "$work/$1/rootfs"
 }
-pack() {
+pack_rootfs() {
 	tar -C "$work/$1/rootfs" -cf "$work/$1/rootfs.tar" .
 	rm -rf "$work/$1/rootfs"
 }
 make_contexts() {
 	local root
-	context proxy
+	new_context proxy
 	root=$work/proxy/rootfs
 	nginx_root "$root"
 	echo 'nginx:x:101:101:nginx:/var/www:/bin/false' >>"$root/etc/passwd"
 	echo 'nginx:x:101:' >>"$root/etc/group"
-	cp "$shop/reverse_proxy/nginx.conf" "$work/proxy/"
+	cp "$shop_dir/reverse_proxy/nginx.conf" "$work/proxy/"
 	rm "$root"/etc/nginx/conf.d/*
-	pack proxy
+	pack_rootfs proxy
 
-	context database
+	new_context database
 	root=$work/database/rootfs
-	programs "$root" postgres initdb pg_ctl psql createdb
+	copy_programs "$root" postgres initdb pg_ctl psql createdb
 	mkdir -p "$root$pg/lib" "$root/usr/share/postgresql" "$root/var/lib/postgresql/data" "$root/var/run/postgresql"
 	cp "$debs/root$pg/lib/"{plpgsql,dict_snowball}.so "$root$pg/lib/"
 	cp -r "$debs/root/usr/share/postgresql/15" "$root/usr/share/postgresql/"
 	echo 'postgres:x:70:70:postgres:/var/lib/postgresql:/bin/sh' >>"$root/etc/passwd"
 	echo 'postgres:x:70:' >>"$root/etc/group"
 	chown -R 70:70 "$root/var/lib/postgresql" "$root/var/run/postgresql"
-	pack database
+	pack_rootfs database
 
-	context appserver
-	programs "$work/appserver/rootfs" psql
-	pack appserver
+	new_context appserver
+	copy_programs "$work/appserver/rootfs" psql
+	pack_rootfs appserver
 	cp -r "$here/atsea/gateway" "$here/atsea/visualizer" "$work/"
 }
 build() { ctl n1 image build -q -t "$1" "$work/$2"; } # NAME FOLDER
 
 # ---- querying the shop ----
 
-page() { outside curl -sk -m 8 "https://192.168.77.${1#n}/${2:-}"; } # NODE [QUERY]
+fetch_page() { outside curl -sk -m 8 "https://192.168.77.${1#n}/${2:-}"; } # NODE [QUERY]
 servers_seen() { # NODE: prints how many application tasks answer
-	for _ in $(seq 12); do page "$1" | sed -n 's/^served by //p'; done | sort -u | wc -l
+	for _ in $(seq 12); do fetch_page "$1" | sed -n 's/^served by //p'; done | sort -u | wc -l
 }
-lists_products() { [ "$(page "$1" | grep -c '^product ')" = 3 ]; }
+lists_products() { [ "$(fetch_page "$1" | grep -c '^product ')" = 3 ]; }
 image_of() { ctl n1 service inspect "$1" --format '{{.Spec.TaskTemplate.ContainerSpec.Image}}'; }
-export -f ctl page outside
+export -f ctl fetch_page outside
 export lab LAB
 
 echo "== images"
 check "PostgreSQL is available" unpack_postgresql
 start 3 1
-make_contexts >"$work/out" 2>&1 || { cat "$work/out"; bad "the images' contents"; exit 1; }
+make_contexts >"$work/out" 2>&1 || { cat "$work/out"; bad "the build contexts are created"; exit 1; }
 samples=dockersamples
 check "the proxy's image is built" build $samples/atseasampleshopapp_reverse_proxy proxy
 check "the database image is built" build $samples/atsea_db database
@@ -102,14 +102,15 @@ echo "== secrets"
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=atseashop.com -days 2 -keyout "$work/key" -out "$work/cert" 2>/dev/null
 openssl rand -hex 16 | tr -d '\n' >"$work/password"
 openssl rand -hex 16 >"$work/token"
-check "a deploy without the secrets is refused and names them" says "postgres_password" ctl n1 stack deploy -c "$shop/docker-stack.yml" atsea
+check "a deploy without the secrets is refused and names them" \
+	says "postgres_password" ctl n1 stack deploy -c "$shop_dir/docker-stack.yml" atsea
 check "no service was created" is "" ctl n1 service ls -q
 for s in revprox_cert=cert revprox_key=key postgres_password=password staging_token=token; do
 	check "secret ${s%=*} is created" ctl n1 secret create "${s%=*}" "$work/${s#*=}"
 done
 
 echo "== deploying the shop"
-check "Docker's CLI deploys the stack file as it is" d stack deploy -c "$shop/docker-stack.yml" atsea
+check "Docker's CLI deploys the stack file as it is" d stack deploy -c "$shop_dir/docker-stack.yml" atsea
 for s in reverse_proxy database visualizer; do check "$s runs" within 60 runs n1 atsea_$s 1; done
 check "appserver has two running tasks" within 60 runs n1 atsea_appserver 2
 for n in n1 n2 n3; do
@@ -119,20 +120,23 @@ for n in n1 n2 n3; do
 done
 check "both application tasks answer" is 2 servers_seen n1
 check "the visualizer runs only on the manager" is n1 nodes_of atsea_visualizer
-if [ ! -e /var/run/docker.sock ]; then # otherwise it gets the socket of the host's Docker
+if [ ! -e /var/run/docker.sock ]; then # otherwise the visualizer gets the socket of the host's Docker
 	root=/proc/$(d inspect -f '{{.State.Pid}}' "$(d ps -q -f name=atsea_visualizer)")/root
-	DOCKER_HOST=unix://$root/var/run/docker.sock check "the socket in the visualizer answers its calls" within 30 is "3 5" client visualizer
+	DOCKER_HOST=unix://$root/var/run/docker.sock \
+		check "the visualizer's Docker socket lists 3 nodes and 5 running tasks" \
+		within 30 is "3 5" client visualizer
 fi
-check "the plan for the same file shows no changes" says "no changes" ctl n1 stack plan -c "$shop/docker-stack.yml" atsea
+check "the plan for the same file shows no changes" \
+	says "no changes" ctl n1 stack plan -c "$shop_dir/docker-stack.yml" atsea
 
 echo "== the payment gateway"
 check "the gateway waits for a node" runs n1 atsea_payment_gateway 0
-check "explain says which node it needs" says "pcidss" ctl n1 explain atsea_payment_gateway
+check "explain names the node label that it needs" says "pcidss" ctl n1 explain atsea_payment_gateway
 check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
 check "the gateway runs" within 30 runs n1 atsea_payment_gateway 1
 check "it runs on the labelled worker" is n2 nodes_of atsea_payment_gateway
 digest=$(sha256sum <"$work/token" | cut -c 1-16)
-check "it has its secret, and the application reaches it" within 20 says "token $digest" page n1 '?pay'
+check "it has its secret, and the application reaches it" within 20 says "token $digest" fetch_page n1 '?pay'
 fetch_across_nodes() { # from the application's task on the other worker
 	on n3 nsenter --net="$(netns n3 atsea_appserver)" curl -s -m 3 "http://$gateway:8080/"
 }

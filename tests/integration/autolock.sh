@@ -1,13 +1,15 @@
 #!/bin/bash
-# Autolock: a manager's disk has no usable key, and the manager waits for the unlock key after a reboot.
+# Autolock: the keys on a manager's disk are encrypted, and the manager waits for the unlock key after a reboot.
 set -uo pipefail
 LAB=${LAB:-autolock}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 disks=/var/lib/swarm-lab/$LAB
 is_encrypted() { [ "$(head -c 7 "$disks/$1" | tr -d '\0')" = SWLOCK1 ]; }
-is_protected() { is_encrypted "$1/identity/disk-key" && is_encrypted "$1/identity/key.pem" && is_encrypted "$1/manager/raft/key"; }
-unlock() { ctl "$1" unlock <<<"$2"; }
+keys_encrypted() { # NODE
+	is_encrypted "$1/identity/disk-key" && is_encrypted "$1/identity/key.pem" && is_encrypted "$1/manager/raft/key"
+}
+unlock() { ctl "$1" unlock <<<"$2"; } # NODE KEY
 state_is() { within 120 says "^State: $2" ctl "$1" info; }
 has_secret() { within 120 is password ctl "$1" secret ls --format '{{.Name}}'; }
 
@@ -16,7 +18,7 @@ check "a secret is created" ctl n1 secret create password - <<<hunter2
 check "there is no key at first" says "no unlock key" not ctl n1 unlock-key
 check "turning autolock on shows the key" says 'SWMKEY-1-[A-Za-z0-9+/]{43}$' ctl n1 update --autolock
 key=$(ctl n1 unlock-key -q)
-check "the manager encrypts its keys" within 120 is_protected n1
+check "the manager encrypts its keys" within 120 keys_encrypted n1
 check "the CA is rotated" ctl n1 ca rotate
 check "no key is readable on its disk" is "" grep -rlF -e "PRIVATE KEY" -e SWMKEY -e hunter2 "$disks/n1"
 check "inspect does not show the key" not says SWMKEY ctl n1 cluster inspect
@@ -37,17 +39,17 @@ check "the worker needed no key" state_is n2 attached
 
 echo "== a new key"
 cp "$disks/n1/identity/disk-key" "$work/before"
-new=$(ctl n1 unlock-key --rotate -q)
+new_key=$(ctl n1 unlock-key --rotate -q)
 check "the new key reaches the disk" within 120 not cmp "$disks/n1/identity/disk-key" "$work/before"
 "$lab" reboot n1
 check "the manager is locked" state_is n1 locked
 check "the old key is refused" says "invalid key" not unlock n1 "$key"
-check "the new one is accepted" unlock n1 "$new"
+check "the new one is accepted" unlock n1 "$new_key"
 
 echo "== roles change"
 check "n2 is promoted" within 120 ctl n1 node promote n2
-check "n2 encrypts its keys" within 120 is_protected n2
-check "it is a member" within 120 says '^(reachable|leader)' manager_state n2
+check "n2 encrypts its keys" within 120 keys_encrypted n2
+check "it is a Raft member" within 120 says '^(reachable|leader)' manager_state n2
 check "n2 is demoted" within 120 ctl n1 node demote n2
 check "n2 discards its disk key" within 120 test ! -e "$disks/n2/identity/disk-key"
 
@@ -60,11 +62,11 @@ check "the former manager starts by itself" state_is n2 attached
 
 echo "== the key is lost"
 check "autolock is on again" ctl n1 update --autolock
-check "the change is saved to disk" within 120 is_protected n1
+check "the change is saved to disk" within 120 keys_encrypted n1
 "$lab" reboot n1
 check "the manager is locked" state_is n1 locked
 check "it does not leave without --force" says "force" not ctl n1 leave
 check "it leaves when forced" ctl n1 leave --force
 check "it can create a new cluster" says SWMKEY-1- ctl n1 init --autolock
-check "the new keys are encrypted" within 120 is_protected n1
+check "the new keys are encrypted" within 120 keys_encrypted n1
 finish

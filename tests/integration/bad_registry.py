@@ -1,4 +1,9 @@
-"""A registry that misbehaves in a way selected by the repository's name. Usage: bad_registry.py ADDRESS PORT"""
+"""A registry that misbehaves in a way selected by the repository's name. faults.sh lists most of the names.
+
+Usage: bad_registry.py ADDRESS PORT
+
+The names "seen", "sent", "reset" and "size" are not repositories: tests use them to query the registry's counters.
+"""
 
 import collections
 import gzip
@@ -10,12 +15,12 @@ import sys
 import tarfile
 import time
 
-CONTENT = {}  # digest -> bytes
+BLOBS = {}  # digest -> bytes
 
 
 def add_blob(data):
     digest = "sha256:" + hashlib.sha256(data).hexdigest()
-    CONTENT[digest] = data
+    BLOBS[digest] = data
     return digest
 
 
@@ -35,15 +40,16 @@ def make_tar(*entries):
     return out.getvalue()
 
 
-def make_manifest(layer, diff=None, media="application/vnd.oci.image.layer.v1.tar+gzip", **change):
+def make_manifest(layer, diff_id=None, media_type="application/vnd.oci.image.layer.v1.tar+gzip", **overrides):
+    """Returns the manifest of an image with one layer. `overrides` replaces fields of the layer's descriptor."""
     packed = layer if isinstance(layer, bytes) and layer[:2] == b"\x1f\x8b" else gzip.compress(layer)
-    diff = diff or "sha256:" + hashlib.sha256(gzip.decompress(packed)).hexdigest()
+    diff_id = diff_id or "sha256:" + hashlib.sha256(gzip.decompress(packed)).hexdigest()
     config = json.dumps(
         {
             "architecture": "amd64",
             "os": "linux",
             "config": {"Cmd": ["/x"]},
-            "rootfs": {"type": "layers", "diff_ids": [diff]},
+            "rootfs": {"type": "layers", "diff_ids": [diff_id]},
         }
     ).encode()
     m = {
@@ -54,25 +60,25 @@ def make_manifest(layer, diff=None, media="application/vnd.oci.image.layer.v1.ta
             "digest": add_blob(config),
             "size": len(config),
         },
-        "layers": [{"mediaType": media, "digest": add_blob(packed), "size": len(packed)}],
+        "layers": [{"mediaType": media_type, "digest": add_blob(packed), "size": len(packed)}],
     }
-    m["layers"][0].update(change)
+    m["layers"][0].update(overrides)
     return json.dumps(m).encode()
 
 
-FILE = make_tar(("x", tarfile.REGTYPE, b"hello"))
+PLAIN_LAYER = make_tar(("x", tarfile.REGTYPE, b"hello"))
 # Links and paths that escape the layer. Files must end up inside it, or be refused.
 DOT_DOT_LAYER = make_tar(("../../../../../../../../tmp/swarm-escaped", tarfile.REGTYPE, b"out"))
 SYMLINK_LAYER = make_tar(("out", tarfile.SYMTYPE, "/tmp"), ("out/swarm-escaped", tarfile.REGTYPE, b"out"))
 HARD_LINK_LAYER = make_tar(("passwd", tarfile.LNKTYPE, "../../../../../../../etc/passwd"))
 MANIFESTS = {
-    "good": make_manifest(FILE),
-    "slow": make_manifest(FILE + b"\0" * 10240),
+    "good": make_manifest(PLAIN_LAYER),
+    "slow": make_manifest(PLAIN_LAYER + b"\0" * 10240),
     "lying": make_manifest(make_tar(("x", tarfile.REGTYPE, b"true content"))),
     "short": make_manifest(make_tar(("x", tarfile.REGTYPE, b"y" * 100000))),
     "wrongsize": make_manifest(make_tar(("z", tarfile.REGTYPE, b"z")), size=7),
     "toolong": make_manifest(make_tar(("t", tarfile.REGTYPE, b"t")), size=100000),
-    "wrongdiff": make_manifest(FILE, diff="sha256:" + "0" * 64),
+    "wrongdiff": make_manifest(PLAIN_LAYER, diff_id="sha256:" + "0" * 64),
     "climb": make_manifest(DOT_DOT_LAYER),
     "link": make_manifest(SYMLINK_LAYER),
     "hard": make_manifest(HARD_LINK_LAYER),
@@ -88,10 +94,12 @@ MANIFESTS = {
     "nolayers": b'{"schemaVersion":2,"layers":"none"}',
     "huge": b"{" + b" " * (20 << 20) + b"}",
 }
+
+
 def merge_manifests(first, second):
     """Returns the manifest of an image that combines the layers of two images."""
     parts = [json.loads(m) for m in (first, second)]
-    configs = [json.loads(CONTENT[p["config"]["digest"]]) for p in parts]
+    configs = [json.loads(BLOBS[p["config"]["digest"]]) for p in parts]
     configs[0]["rootfs"]["diff_ids"] += configs[1]["rootfs"]["diff_ids"]
     config = json.dumps(configs[0]).encode()
     parts[0]["config"] |= {"digest": add_blob(config), "size": len(config)}
@@ -99,23 +107,30 @@ def merge_manifests(first, second):
     return json.dumps(parts[0]).encode()
 
 
-RESUMED = "trickle", "deaf", "pair", "stall"  # their blobs stall halfway on the first request; "deaf" also ignores Range
-for name in RESUMED:
+# The large layers of these repositories stall halfway on the first request. "deaf" also ignores Range headers.
+STALLING = "trickle", "deaf", "pair", "stall"
+for name in STALLING:
     noise = b"".join(hashlib.sha256(b"%s %d" % (name.encode(), i)).digest() for i in range(1 << 18))
     MANIFESTS[name] = make_manifest(make_tar(("noise", tarfile.REGTYPE, noise)))
 MANIFESTS["pair"] = merge_manifests(MANIFESTS["good"], MANIFESTS["pair"])
-HALF = 4 << 20
-SENT = collections.Counter()  # blob bytes sent, per repository
+STALL_OFFSET = 4 << 20  # half of such a layer
+BYTES_SENT = collections.Counter()  # blob bytes sent, per repository
+
+
 def layer_of(name):
     return json.loads(MANIFESTS[name])["layers"][0]["digest"]
 
 
 # repository -> layer, number of successful requests before the one that is refused, and the Retry-After value
-BUSY = {"busy": (layer_of("busy"), 1, "50"), "rush": (layer_of("rush"), 1, "50"), "pause": (layer_of("pause"), 0, "7")}
-BLOB_REQUESTS = collections.Counter()
-REQUEST_COUNTS = collections.Counter()  # requests by repository
-BADCONFIG = json.loads(MANIFESTS["badconfig"])["config"]["digest"]
-LYING, FLAKY, SHORT = map(layer_of, ("lying", "flaky", "short"))
+RATE_LIMITS = {
+    "busy": (layer_of("busy"), 1, "50"),
+    "rush": (layer_of("rush"), 1, "50"),
+    "pause": (layer_of("pause"), 0, "7"),
+}
+LAYER_REQUESTS = collections.Counter()  # requests for those layers, per repository
+REQUEST_COUNTS = collections.Counter()  # all requests, per repository
+BAD_CONFIG_DIGEST = json.loads(MANIFESTS["badconfig"])["config"]["digest"]
+LYING_DIGEST, FLAKY_DIGEST, SHORT_DIGEST = map(layer_of, ("lying", "flaky", "short"))
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -124,9 +139,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *args):
         pass
 
-    def answer(self, status, body=b"", kind="application/json", **headers):
+    def answer(self, status, body=b"", content_type="application/json", **headers):
         self.send_response(status)
-        self.send_header("Content-Type", kind)
+        self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(body)))
         for name, value in headers.items():
             self.send_header(name.replace("_", "-"), value)
@@ -151,17 +166,17 @@ class Handler(http.server.BaseHTTPRequestHandler):
             host, port = self.server.server_address[:2]
             bearer = f'Bearer realm="http://{host}:{port}/token",service="x"'
             return self.fail(401, "UNAUTHORIZED", "a token is wanted", WWW_Authenticate=bearer)
-        if repo == "noanswer":  # never responds
+        if repo == "noanswer":  # hangs up without a response
             self.close_connection = True
             return None
-        if repo == "seen":  # /v2/seen/REPOSITORY/
+        if repo == "seen":  # /v2/seen/REPOSITORY/: the number of requests
             return self.answer(200, str(REQUEST_COUNTS[section]).encode(), "text/plain")
-        if repo == "sent":  # /v2/sent/REPOSITORY/
-            return self.answer(200, str(SENT[section]).encode(), "text/plain")
-        if repo == "reset":
-            SENT[section] = 0
+        if repo == "sent":  # /v2/sent/REPOSITORY/: the number of blob bytes sent
+            return self.answer(200, str(BYTES_SENT[section]).encode(), "text/plain")
+        if repo == "reset":  # /v2/reset/REPOSITORY/: clears that number
+            BYTES_SENT[section] = 0
             return self.answer(200, b"")
-        if repo == "size":  # the size of the repository's first layer
+        if repo == "size":  # /v2/size/REPOSITORY/: the size of the first layer
             size = json.loads(MANIFESTS[section])["layers"][0]["size"]
             return self.answer(200, str(size).encode(), "text/plain")
         if repo == "hurried" and section == "manifests" and REQUEST_COUNTS[repo] <= 2:
@@ -180,18 +195,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return self.fail(404, "NAME_UNKNOWN", "repository name not known to registry")
         if section == "manifests":
             return self.answer(200, MANIFESTS[repo], "application/vnd.oci.image.manifest.v1+json")
-        data = CONTENT.get(digest)
+        data = BLOBS.get(digest)
         if data is None:
             return self.fail(404, "BLOB_UNKNOWN", "blob unknown to registry")
-        if digest == BADCONFIG:
+        if digest == BAD_CONFIG_DIGEST:
             data = data.replace(b"amd64", b"amd65")
-        if repo in BUSY and digest == BUSY[repo][0]:
-            BLOB_REQUESTS[repo] += 1
-            if BLOB_REQUESTS[repo] == BUSY[repo][1] + 1:
-                return self.fail(429, "TOOMANYREQUESTS", "slow down", Retry_After=BUSY[repo][2])
-        if digest == LYING:
+        if repo in RATE_LIMITS and digest == RATE_LIMITS[repo][0]:
+            LAYER_REQUESTS[repo] += 1
+            if LAYER_REQUESTS[repo] == RATE_LIMITS[repo][1] + 1:
+                return self.fail(429, "TOOMANYREQUESTS", "slow down", Retry_After=RATE_LIMITS[repo][2])
+        if digest == LYING_DIGEST:
             data = data[:-9] + b"\0" + data[-8:]
-        if digest == SHORT:
+        if digest == SHORT_DIGEST:
             self.send_response(200)
             self.send_header("Content-Length", str(len(data)))
             self.end_headers()
@@ -199,7 +214,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.wfile.flush()
             self.close_connection = True
             return None
-        if digest == FLAKY and "Range" not in self.headers:
+        if digest == FLAKY_DIGEST and "Range" not in self.headers:
             self.send_response(200)
             self.send_header("Content-Length", str(len(data)))
             self.end_headers()
@@ -207,29 +222,29 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.wfile.flush()
             self.close_connection = True
             return None
-        if digest == FLAKY:
+        if digest == FLAKY_DIGEST:
             start = int(self.headers["Range"].removeprefix("bytes=").removesuffix("-"))
             span = f"bytes {start}-{len(data) - 1}/{len(data)}"
             return self.answer(206, data[start:], "application/octet-stream", Content_Range=span)
-        if repo in RESUMED and len(data) > HALF:
-            return self.trickle(repo, data)
+        if repo in STALLING and len(data) > STALL_OFFSET:
+            return self.send_with_stall(repo, data)
         if repo == "slow":
             time.sleep(2)
         return self.answer(200, data, "application/octet-stream")
 
-    def trickle(self, repo, data):
-        start, wanted = 0, self.headers.get("Range")
-        whole = wanted is None
-        if wanted and repo != "deaf":
-            start = int(wanted.removeprefix("bytes=").removesuffix("-"))
-        end = HALF if whole and SENT[repo] < HALF else len(data)
+    def send_with_stall(self, repo, data):
+        start, byte_range = 0, self.headers.get("Range")
+        whole = byte_range is None
+        if byte_range and repo != "deaf":
+            start = int(byte_range.removeprefix("bytes=").removesuffix("-"))
+        end = STALL_OFFSET if whole and BYTES_SENT[repo] < STALL_OFFSET else len(data)
         self.send_response(206 if start else 200)
         self.send_header("Content-Length", str(len(data) - start))
         if start:
             self.send_header("Content-Range", f"bytes {start}-{len(data) - 1}/{len(data)}")
         self.end_headers()
         self.wfile.write(data[start:end])
-        SENT[repo] += end - start
+        BYTES_SENT[repo] += end - start
         if end < len(data):
             time.sleep(3600)
 

@@ -1,25 +1,25 @@
 #!/bin/bash
 # Builds images on real nodes: Dockerfile features, errors, and cleanup after kill -9. All base images are made
-# locally. KILLS (8) sets how often the agent is killed.
+# locally. KILLS (default: 8) sets how many times the agent is killed.
 set -uo pipefail
 LAB=${LAB:-tbuild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
 
-refused() { # WHAT PATTERN COMMAND...
-	local what=$1 pattern=$2
+refused() { # TITLE PATTERN COMMAND...: checks that the command fails with output that matches the pattern
+	local title=$1 pattern=$2
 	shift 2
-	if "$@" >"$work/out" 2>&1; then bad "$what: it was accepted"; return; fi
-	if grep -qE "$pattern" "$work/out"; then ok "$what"; else bad "$what: printed $(tail -n 1 "$work/out")"; fi
+	if "$@" >"$work/out" 2>&1; then bad "$title: it was accepted"; return; fi
+	if grep -qE "$pattern" "$work/out"; then ok "$title"; else bad "$title: printed $(tail -n 1 "$work/out")"; fi
 }
-build() { # NODE ARGS... ("-" reads a Dockerfile)
+build() { # NODE ARGS... (with the context "-", the Dockerfile is read from stdin)
 	local node=$1
 	shift
 	ctl "$node" image build --progress plain "$@"
 }
-build_inline() { printf '%b' "$1" | build n1 "${@:2}" -; } # builds a Dockerfile without a context
-output_has() { grep -qE "$1" "$work/out"; }
-layers() { ctl "$1" image save "$2" | tar -xOf - index.json; }
+build_inline() { printf '%b' "$1" | build n1 "${@:2}" -; } # DOCKERFILE ARGS...: builds without a context
+output_has() { grep -qE "$1" "$work/out"; } # PATTERN: searches the output of the last check
+image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; } # NODE IMAGE
 has_no_build_leftovers() { # NODE: succeeds if builds left no processes, mounts, bundles or secrets
 	local run=/run/swarm-lab/$LAB/$1/run/build
 	[ -z "$(ls "$run/bundles" "$run/mounts" "$run/secrets" "$run/oci" 2>/dev/null | grep -v ':$' | grep .)" ] &&
@@ -68,31 +68,39 @@ CMD ["x"]
 DOCKERFILE
 
 echo "== starting the cluster"
-export SOURCE_DATE_EPOCH=0 # digests are compared
+export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
 start 2 2
-args=(--secret "id=key,src=$work/secret" -t app:1 "$work/ctx")
+app_args=(--secret "id=key,src=$work/secret" -t app:1 "$work/ctx")
 
 echo "== a build"
-check "a multi-stage build succeeds" build n1 "${args[@]}"
+check "a multi-stage build succeeds" build n1 "${app_args[@]}"
 cp "$work/out" "$work/first"
 check "an unused stage is not built" sh -c "! grep -q unused '$work/first'"
 check "both used stages are built" sh -c "grep -q 'front 3/3' '$work/first' && grep -q 'back 3/5' '$work/first'"
-began=$(date +%s%N)
-check "the second build uses the cache" build n1 "${args[@]}"
-took=$((($(date +%s%N) - began) / 1000000))
-if output_has 'DONE'; then bad "a step was rebuilt: $(grep DONE "$work/out" | head -n 1)"; else ok "nothing is rebuilt (it took $took ms)"; fi
-check "the build succeeds on another node with an empty cache" build n2 "${args[@]}"
-if [ -n "$(layers n1 app:1)" ] && [ "$(layers n1 app:1)" = "$(layers n2 app:1)" ]; then ok "both nodes produce the same digests"; else bad "digests differ"; fi
+start_ns=$(date +%s%N)
+check "the second build uses the cache" build n1 "${app_args[@]}"
+elapsed_ms=$((($(date +%s%N) - start_ns) / 1000000))
+if output_has 'DONE'; then
+	bad "a step was rebuilt: $(grep DONE "$work/out" | head -n 1)"
+else
+	ok "nothing is rebuilt (it took $elapsed_ms ms)"
+fi
+check "the build succeeds on another node with an empty cache" build n2 "${app_args[@]}"
+if [ -n "$(image_index n1 app:1)" ] && [ "$(image_index n1 app:1)" = "$(image_index n2 app:1)" ]; then
+	ok "both nodes produce the same digests"
+else
+	bad "digests differ"
+fi
 echo 'int main2;' >"$work/ctx/src/main.c"
-check "the build succeeds after one file has changed" build n1 "${args[@]}"
+check "the build succeeds after one file has changed" build n1 "${app_args[@]}"
 if grep -q 'base 1/2' "$work/out" && grep -A1 'back 3/5' "$work/out" | grep -q CACHED && ! grep -A1 'front 2/3' "$work/out" | grep -q CACHED; then ok "only the affected steps are rebuilt"; else bad "the wrong steps were rebuilt"; fi
 check "the result runs" sh -c "printf 'services:\n  app:\n    image: app:1\n    deploy: {placement: {constraints: [node.hostname == n1]}}\n' >'$work/s.yml' && '$lab' ctl n1 stack deploy --timeout $(scaled 20)s -c '$work/s.yml' st"
 check "it prints the expected output" within 5 sh -c "'$lab' ctl n1 service logs st_app | grep -q 'started with x'"
 
-sandboxes() { ls "$run/n1/run/net/netns" | grep -c '^s-'; }
-before=$(sandboxes)
+count_sandboxes() { ls "$run/n1/run/net/netns" | grep -c '^s-'; }
+before=$(count_sandboxes)
 check "two stages use the network at once" build_inline 'FROM app:1 AS a\nRUN sleep 0.3\nFROM app:1 AS b\nRUN sleep 0.4\nFROM scratch\nCOPY --from=a /entry /a\nCOPY --from=b /entry /b\n'
-check "the stages leave no sandbox behind" within 10 is "$before" sandboxes
+check "the stages leave no sandbox behind" within 10 is "$before" count_sandboxes
 
 echo "== a stack file with a build section"
 mkdir -p "$work/stack/web"
@@ -152,26 +160,32 @@ check "a warning names its rule" build_inline 'FROM scratch\nENV a b\nCOPY <<E /
 if output_has 'Dockerfile:2: LegacyKeyValueFormat'; then ok "the warning names its line"; else bad "the warning lacks its line"; fi
 
 echo "== paths that try to escape the context"
-mkdir -p "$work/out1/d"
-ln -s /etc/passwd "$work/out1/link"
-ln -s ../../../../../../etc "$work/out1/d/up"
-printf 'FROM scratch\nCOPY . /x/\n' >"$work/out1/Dockerfile"
-check "links are copied as links" build n1 -t out1 "$work/out1"
-if ctl n1 image build -q -o "$work/out1o" "$work/out1" >/dev/null 2>&1 && [ "$(readlink "$work/out1o/x/link")" = /etc/passwd ]; then ok "links keep their targets"; else bad "a link's target has changed"; fi
-printf 'FROM scratch\nCOPY link /x\n' >"$work/out1/Dockerfile"
-refused "a source that escapes the context" 'not found' build n1 "$work/out1"
-printf 'FROM scratch\nCOPY d/up/hostname /x\n' >"$work/out1/Dockerfile"
-refused "a folder that escapes the context" 'not found' build n1 "$work/out1"
-printf 'FROM app:1\nUSER root\nRUN ln -s / /esc\nCOPY a /esc/a\nRUN test -f /a\n' >"$work/out1/Dockerfile"
-echo a >"$work/out1/a"
-check "a link in the image stays in the image" build n1 "$work/out1"
+mkdir -p "$work/escape/d"
+ln -s /etc/passwd "$work/escape/link"
+ln -s ../../../../../../etc "$work/escape/d/up"
+printf 'FROM scratch\nCOPY . /x/\n' >"$work/escape/Dockerfile"
+check "links are copied as links" build n1 -t out1 "$work/escape"
+if ctl n1 image build -q -o "$work/escape-output" "$work/escape" >/dev/null 2>&1 &&
+	[ "$(readlink "$work/escape-output/x/link")" = /etc/passwd ]; then
+	ok "links keep their targets"
+else
+	bad "a link's target has changed"
+fi
+printf 'FROM scratch\nCOPY link /x\n' >"$work/escape/Dockerfile"
+refused "a source that escapes the context" 'not found' build n1 "$work/escape"
+printf 'FROM scratch\nCOPY d/up/hostname /x\n' >"$work/escape/Dockerfile"
+refused "a folder that escapes the context" 'not found' build n1 "$work/escape"
+printf 'FROM app:1\nUSER root\nRUN ln -s / /esc\nCOPY a /esc/a\nRUN test -f /a\n' >"$work/escape/Dockerfile"
+echo a >"$work/escape/a"
+check "a link in the image stays in the image" build n1 "$work/escape"
 [ ! -e /a ] && ok "no file escaped" || bad "a file escaped"
 
 echo "== modification times"
-touch -d @1500000000 "$work/out1/a"
-printf 'FROM app:1\nUSER root\nCOPY a /a\nRUN touch /b\nRUN [ $(stat -c %%Y /a) = 1500000000 ] && [ $(stat -c %%Y /b) -gt 1500000000 ]\n' >"$work/out1/Dockerfile"
-check "files keep their times" env -u SOURCE_DATE_EPOCH "$lab" ctl n1 image build -q "$work/out1"
-refused "SOURCE_DATE_EPOCH clamps the times" 'exit code' build n1 "$work/out1"
+touch -d @1500000000 "$work/escape/a"
+printf 'FROM app:1\nUSER root\nCOPY a /a\nRUN touch /b\n%s\n' \
+	'RUN [ $(stat -c %Y /a) = 1500000000 ] && [ $(stat -c %Y /b) -gt 1500000000 ]' >"$work/escape/Dockerfile"
+check "files keep their times" env -u SOURCE_DATE_EPOCH "$lab" ctl n1 image build -q "$work/escape"
+refused "SOURCE_DATE_EPOCH clamps the times" 'exit code' build n1 "$work/escape"
 
 echo "== networks and limits"
 check "a build has egress and DNS" build_inline 'FROM app:1\nUSER root\nRUN ip addr | grep -q eth && grep -q 127.0.0.11 /etc/resolv.conf\n'
@@ -183,22 +197,22 @@ check "the runtime leaves no files in the image" sh -c "printf 'FROM app:1\nUSER
 
 echo "== a cancelled build"
 printf 'FROM app:1\nUSER root\nRUN sleep 4711\n' >"$work/slow"
-timeout -s INT 1 "$lab" ctl n1 image build -f "$work/slow" "$work/out1" >/dev/null 2>&1
+timeout -s INT 1 "$lab" ctl n1 image build -f "$work/slow" "$work/escape" >/dev/null 2>&1
 check "no process is left running" within 5 has_no_build_leftovers n1
 
 echo "== kill -9"
-digest=$(layers n1 app:1)
+digest=$(image_index n1 app:1)
 for i in $(seq "${KILLS:-8}"); do
-	build n1 --no-cache "${args[@]}" >/dev/null 2>&1 &
+	build n1 --no-cache "${app_args[@]}" >/dev/null 2>&1 &
 	client=$!
 	sleep "0.$((RANDOM % 5))$((RANDOM % 10))" # kill the agent at a random moment
 	"$lab" kill n1 agent >/dev/null
 	wait $client 2>/dev/null
-	"$lab" start n1 >/dev/null || bad "start after kill $i"
+	"$lab" start n1 >/dev/null || bad "the agent does not start after kill $i"
 	has_no_build_leftovers n1 || { bad "leftovers after kill $i"; ls -R /run/swarm-lab/"$LAB"/n1/run/build | head -20; }
 done
-check "the next build works" build n1 "${args[@]}"
-[ "$(layers n1 app:1)" = "$digest" ] && ok "its digests are correct" || bad "digests after the kills"
+check "the next build works" build n1 "${app_args[@]}"
+[ "$(image_index n1 app:1)" = "$digest" ] && ok "its digests are correct" || bad "the digests have changed"
 [ -z "$(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp)" ] && ok "no partial results are on the disk" || bad "tmp: $(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp | head -3)"
 
 finish

@@ -1,6 +1,6 @@
 #!/bin/bash
 # chaos.sh [SECONDS [SEED]]: clients ask each service for its own name while services are scaled, updated, removed and
-# recreated, agents, managers and nodes are killed, and links are cut. No answer may ever come from another
+# recreated. Meanwhile agents, managers and nodes are killed, and links are cut. No answer may ever come from another
 # service, and after recovery there must be no errors either.
 set -uo pipefail
 LAB=${LAB:-chaos}
@@ -9,15 +9,15 @@ seconds=${1:-60} RANDOM=${2:-$$} seed=${2:-$$}
 nodes=4 names=(ant bee cat dog eel)
 
 # deploy() builds the stack file from these arrays.
-declare -A replicas version gone
-for s in "${names[@]}"; do replicas[$s]=2 version[$s]=1 gone[$s]=; done
-deploy() {
+declare -A replicas version removed
+for s in "${names[@]}"; do replicas[$s]=2 version[$s]=1 removed[$s]=; done
+deploy() { # NODE TIMEOUT-SECONDS OPTION
 	local s i=0
 	{
 		echo "services:"
 		for s in "${names[@]}"; do
 			i=$((i + 1))
-			[ -z "${gone[$s]}" ] || continue
+			[ -z "${removed[$s]}" ] || continue
 			cat <<YML
   $s:
     image: busybox
@@ -48,30 +48,30 @@ start_clients() { # FILE: the clients write to FILE.N until `stop_clients`
 stop_clients() { kill "${clients[@]}"; wait "${clients[@]}" 2>/dev/null; clients=(); }
 
 # At most one node is down or cut off at a time, so that managers have a majority.
-ill='' ill_until=0
+fault='' heal_at=0 # the current fault ("kill NODE" or "cut NODE"), and the value of $SECONDS at which it ends
 inject_fault() { # kill|cut NODE
-	[ -z "$ill" ] || return
+	[ -z "$fault" ] || return
 	case $1 in
 	kill) "$lab" kill "$2" all ;;
 	cut) "$lab" cut "$2" ;;
 	esac
-	ill="$1 $2" ill_until=$((SECONDS + 1 + RANDOM % 10))
+	fault="$1 $2" heal_at=$((SECONDS + 1 + RANDOM % 10))
 }
-heal() {
-	case $ill in
-	kill*) "$lab" kill "${ill#kill }" agent && "$lab" start "${ill#kill }" ;; # another action may have started it
+heal() { # kills the agent before starting it, because another action may have started it already
+	case $fault in
+	kill*) "$lab" kill "${fault#kill }" agent && "$lab" start "${fault#kill }" ;;
 	cut*) "$lab" heal ;;
 	esac
-	ill=
+	fault=
 }
 random_action() {
-	local s=${names[RANDOM % ${#names[@]}]} n=n$((1 + RANDOM % nodes)) from
-	from=n$((1 + RANDOM % nodes))
+	local s=${names[RANDOM % ${#names[@]}]} n=n$((1 + RANDOM % nodes)) via
+	via=n$((1 + RANDOM % nodes))
 	case $((RANDOM % 10)) in
-	0 | 1) replicas[$s]=$((1 + RANDOM % 5)) && deploy "$from" 15 -d ;;
-	2 | 3) version[$s]=$((${version[$s]} + 1)) && deploy "$from" 15 -d ;;
-	4) gone[$s]=1 && deploy "$from" 15 -d ;;
-	5) for s in "${names[@]}"; do gone[$s]=; done && deploy "$from" 15 -d ;;
+	0 | 1) replicas[$s]=$((1 + RANDOM % 5)) && deploy "$via" 15 -d ;;
+	2 | 3) version[$s]=$((${version[$s]} + 1)) && deploy "$via" 15 -d ;;
+	4) removed[$s]=1 && deploy "$via" 15 -d ;;
+	5) for s in "${names[@]}"; do removed[$s]=; done && deploy "$via" 15 -d ;;
 	6) "$lab" kill "$n" agent && "$lab" start "$n" ;;
 	7) "$lab" kill "$n" manager ;;
 	8) inject_fault kill "$n" ;;
@@ -83,20 +83,21 @@ start $nodes 3
 check "the stack is deployed" deploy n1 "$(scaled 60)" ""
 echo "== $seconds seconds of chaos, seed $seed"
 start_clients "$work/chaos"
-end=$((SECONDS + seconds)) acts=0
+end=$((SECONDS + seconds)) actions=0
 while [ $SECONDS -lt $end ]; do
-	random_action >>"$work/acts" 2>&1
-	acts=$((acts + 1))
-	[ -z "$ill" ] || [ $SECONDS -lt $ill_until ] || heal >>"$work/acts" 2>&1
+	random_action >>"$work/actions" 2>&1
+	actions=$((actions + 1))
+	[ -z "$fault" ] || [ $SECONDS -lt $heal_at ] || heal >>"$work/actions" 2>&1
 	sleep "0.$((RANDOM % 10))" # the next fault is injected at a random moment
 done
 stop_clients
-heal >>"$work/acts" 2>&1
-ok "$acts actions ran, $(cat "$work"/chaos.* | awk '/ asked$/ { n += $1 } / error / { e++ } END { print n " requests, " e + 0 " without an answer" }')"
+heal >>"$work/actions" 2>&1
+ok "$actions actions ran, $(cat "$work"/chaos.* |
+	awk '/ asked$/ { n += $1 } / error / { e++ } END { print n " requests, " e + 0 " without an answer" }')"
 check "no answer came from another service" is "" grep -h ' wrong ' "$work"/chaos.1 "$work"/chaos.2 "$work"/chaos.3
 
 echo "== after recovery"
-for s in "${names[@]}"; do gone[$s]='' replicas[$s]=3; done
+for s in "${names[@]}"; do removed[$s]='' replicas[$s]=3; done
 all_ready() { is $nodes sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
 check "all nodes are back" within 30 all_ready
 check "the stack converges" deploy n1 "$(scaled 60)" ""

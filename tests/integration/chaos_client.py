@@ -1,5 +1,6 @@
-"""Asks services for their own names until it is stopped: from outside at published ports, and from inside containers by
-name. Prints "wrong ..." when another service answers, "error ..." when a request fails, and a count at the end.
+"""The client of chaos.sh. Until it is stopped, it sends requests to random services, which answer with their own names.
+It connects from outside to published ports, and from inside containers by service name. It prints "wrong ..." when
+another service answers, "error ..." when a request fails, and the number of requests at the end.
 
 chaos_client.py LAB-FOLDER SWITCH-NAMESPACE NODES SERVICE=PORT...
 """
@@ -13,15 +14,16 @@ import struct
 import sys
 import time
 
-run, switch, nodes = sys.argv[1], sys.argv[2], int(sys.argv[3])
+run_dir, switch_netns, node_count = sys.argv[1], sys.argv[2], int(sys.argv[3])
 services = [s.split("=") for s in sys.argv[4:]]
 libc = ctypes.CDLL(None, use_errno=True)
-TIMEOUT = 3
+TIMEOUT_S = 3
+CLONE_NEWNET = 0x40000000
 
 
-def enter(namespace):
+def enter_netns(namespace):
     with open(namespace) as f:
-        if libc.setns(f.fileno(), 0x40000000) != 0:
+        if libc.setns(f.fileno(), CLONE_NEWNET) != 0:
             raise OSError(ctypes.get_errno(), "setns")
 
 
@@ -31,36 +33,38 @@ def is_container_init(pid):
         return any(line.startswith("NSpid:") and line.split()[-1] == "1" for line in f)
 
 
-def containers():
-    """The first process of each container of the lab."""
-    found = []
-    for name in glob.glob(run + "/n*/run/cgroup"):
+def container_pids():
+    """Returns the host PID of the init process of each container in the lab."""
+    pids = []
+    for name in glob.glob(run_dir + "/n*/run/cgroup"):
         with open(name) as f:
             prefix = f.read().strip()
         for procs in glob.glob(f"/sys/fs/cgroup/pids/{prefix}/*/cgroup.procs") + glob.glob(
                 f"/sys/fs/cgroup/{prefix}/*/cgroup.procs"):
             try:
                 with open(procs) as f:
-                    found += filter(is_container_init, f.read().split())
+                    pids += filter(is_container_init, f.read().split())
             except OSError:
                 pass
-    return found
+    return pids
 
 
 def resolve(name):
     labels = b"".join(bytes([len(w)]) + w.encode() for w in name.split("."))
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as s:
-        s.settimeout(TIMEOUT)
-        s.sendto(struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + b"\0" + struct.pack(">2H", 1, 1), ("127.0.0.11", 53))
+        s.settimeout(TIMEOUT_S)
+        # A recursive query with an arbitrary ID and one question, of type A and class IN.
+        query = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + labels + b"\0" + struct.pack(">2H", 1, 1)
+        s.sendto(query, ("127.0.0.11", 53))
         answer = s.recv(4096)
-    if struct.unpack(">H", answer[6:8])[0] == 0:
+    if struct.unpack(">H", answer[6:8])[0] == 0:  # the number of answer records
         raise OSError(f"no address for {name}")
     return socket.inet_ntoa(answer[-4:])
 
 
 def fetch(address, port):
-    with socket.create_connection((address, port), TIMEOUT) as s:
-        s.settimeout(TIMEOUT)
+    with socket.create_connection((address, port), TIMEOUT_S) as s:
+        s.settimeout(TIMEOUT_S)
         s.sendall(b"GET / HTTP/1.0\r\n\r\n")
         text = b""
         while True:
@@ -73,36 +77,37 @@ def fetch(address, port):
     return text.split(b"\r\n\r\n", 1)[1].decode().strip()
 
 
-def enter_random_container(found):
+def enter_random_container(pids):
     """Enters the network namespace of one of these processes. Some of them may have exited."""
     while True:
-        pid = random.choice(found)
+        pid = random.choice(pids)
         try:
-            enter(f"/proc/{pid}/ns/net")
+            enter_netns(f"/proc/{pid}/ns/net")
             return pid
         except FileNotFoundError:
-            found.remove(pid)
-            if not found:
+            pids.remove(pid)
+            if not pids:
                 raise
 
 
 def check_random_service():
+    """Sends one request. Returns a description of what went wrong, or None."""
     service, port = random.choice(services)
-    where = "nowhere"
+    target = "nowhere"
     try:
-        inside = containers() if random.random() < 0.5 else []
-        if inside:
-            pid = enter_random_container(inside)
-            where = resolve(service)
-            got = fetch(where, 80)
-            where = f"{where}, from process {pid}"
+        pids = container_pids() if random.random() < 0.5 else []
+        if pids:
+            pid = enter_random_container(pids)
+            target = resolve(service)
+            got = fetch(target, 80)
+            target = f"{target}, from process {pid}"
         else:
-            enter(switch)
-            where = f"192.168.77.{random.randint(1, nodes)}:{port}"
-            got = fetch(where.split(":")[0], int(port))
+            enter_netns(switch_netns)
+            target = f"192.168.77.{random.randint(1, node_count)}:{port}"
+            got = fetch(target.split(":")[0], int(port))
     except OSError as e:
-        return f"error {service} at {where}: {e}"
-    return None if got == service else f"wrong {service} at {where}: {got}"
+        return f"error {service} at {target}: {e}"
+    return None if got == service else f"wrong {service} at {target}: {got}"
 
 
 def main():
@@ -114,10 +119,10 @@ def main():
 
     signal.signal(signal.SIGTERM, stop)
     while running:
-        line = check_random_service()
+        problem = check_random_service()
         count += 1
-        if line:
-            print(f"{time.time():.3f} {line}", flush=True)
+        if problem:
+            print(f"{time.time():.3f} {problem}", flush=True)
         time.sleep(0.005)
     print(f"{count} asked", flush=True)
 

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Everyday operations and failures on a cluster of 3 managers and 2 workers. CHAOS_SECONDS (20) sets how long
-# leaders are killed during writes.
+# Everyday operations and failures on a cluster of 3 managers and 2 workers. CHAOS_SECONDS (default: 20) sets the
+# length of the phase in which leaders are killed during writes.
 set -uo pipefail
 LAB=${LAB:-itest}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -57,10 +57,11 @@ check "the service is scaled down" ctl n1 service scale shop_web=20
 for n in n4 n5; do ctl n1 node update --availability active $n >/dev/null; done
 
 echo "== leaders are killed during writes for ${CHAOS_SECONDS:-20} s"
+# The writer keeps creating secrets. For each acknowledged write, it appends "NAME MILLISECONDS" to $work/acked.
 cat >"$work/writer" <<WRITER
 #!/bin/bash
 i=0
-while [ -e $work/go ]; do
+while [ -e $work/keep-writing ]; do
 	i=\$((i + 1))
 	t=\$(date +%s%N)
 	for n in n1 n2 n3 n1 n2 n3; do
@@ -72,31 +73,32 @@ while [ -e $work/go ]; do
 done
 WRITER
 chmod +x "$work/writer"
-touch "$work/go" "$work/acked"
+touch "$work/keep-writing" "$work/acked"
 "$work/writer" &
 writer=$!
-until=$((SECONDS + ${CHAOS_SECONDS:-20}))
+end=$((SECONDS + ${CHAOS_SECONDS:-20}))
 kills=0
-enough_happened() { [ $kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work/acked")" -ge $kills ]; }
-needs_longer() { ! enough_happened && [ $SECONDS -lt $((until + $(scaled 10))) ]; }
-while [ $SECONDS -lt $until ] || needs_longer; do
-	l=
+enough_kills_and_writes() { [ $kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work/acked")" -ge $kills ]; }
+needs_longer() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled 10))) ]; }
+while [ $SECONDS -lt $end ] || needs_longer; do
+	victim=
 	for n in n1 n2 n3; do
-		l=$(timeout 3 "$lab" ctl $n node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null | awk '$2 == "Leader" { print $1 }')
-		[ -n "$l" ] && break
+		victim=$(timeout 3 "$lab" ctl $n node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null |
+			awk '$2 == "Leader" { print $1 }')
+		[ -n "$victim" ] && break
 	done
-	[ -n "$l" ] && "$lab" kill "$l" manager && kills=$((kills + 1))
+	[ -n "$victim" ] && "$lab" kill "$victim" manager && kills=$((kills + 1))
 	sleep 1 # at most one kill a second
 done
-rm "$work/go"
+rm "$work/keep-writing"
 wait $writer
 slowest=$(sort -k2 -n "$work/acked" | tail -n 1 | cut -d' ' -f2)
 echo "     $kills leaders killed, $(wc -l <"$work/acked") writes acknowledged, slowest $slowest ms"
-check "leaders were killed and writes continued" enough_happened
+check "leaders were killed and writes continued" enough_kills_and_writes
 check "no fail-over takes long" test "$slowest" -le "$(scaled 5000)"
 within 15 ctl n1 node ls >/dev/null
-ctl n1 secret ls --format '{{.Name}}' | sort >"$work/there"
-check "no acknowledged write is lost" is "" sh -c "cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/there'"
+ctl n1 secret ls --format '{{.Name}}' | sort >"$work/stored"
+check "no acknowledged write is lost" is "" sh -c "cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
 check "all tasks run" within 15 runs n1 shop_web 20
 check "there are as many containers as tasks" within 15 is 20 count_containers
 
@@ -106,29 +108,33 @@ check "nothing runs" within 10 is 0 count_containers
 for n in n1 n2 n3 n4 n5; do "$lab" start $n; done
 check "everything is running again" within 40 runs n1 shop_web 20
 check "there are as many containers as tasks" within 15 is 20 count_containers
-check "acknowledged writes have survived" within 10 is "" sh -c "'$lab' ctl n1 secret ls --format '{{.Name}}' | sort >'$work/there'; cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/there'"
+check "acknowledged writes have survived" within 10 is "" \
+	sh -c "'$lab' ctl n1 secret ls --format '{{.Name}}' | sort >'$work/stored'
+		cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
 
 echo "== promote, demote, remove, rejoin"
 check "a worker becomes a manager" ctl n1 node promote n4
-check "it is a member" within 20 says '^(reachable|leader)' manager_state n4
+check "it is a Raft member" within 20 says '^(reachable|leader)' manager_state n4
 check "it accepts calls" within 10 ctl n4 node ls
 check "it becomes a worker again" ctl n1 node demote n4
-check "it is no longer a member" within 20 is "" manager_state n4
-old=$(leader)
-m=$([ "$old" = n1 ] && echo n2 || echo n1)
-check "the leader can be demoted" ctl $m node demote "$old"
-check "another manager becomes the leader" within 10 says "^n[^${old#n}]\$" leader $m
-check "the former leader is promoted again" ctl $m node promote "$old"
-check "there are three managers again" within 20 is 3 sh -c "'$lab' ctl $m node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
+check "it is no longer a Raft member" within 20 is "" manager_state n4
+old_leader=$(leader)
+other=$([ "$old_leader" = n1 ] && echo n2 || echo n1)
+check "the leader can be demoted" ctl $other node demote "$old_leader"
+check "another manager becomes the leader" within 10 says "^n[^${old_leader#n}]\$" leader $other
+check "the former leader is promoted again" ctl $other node promote "$old_leader"
+check "there are three managers again" within 20 is 3 \
+	sh -c "'$lab' ctl $other node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
 check "it accepts calls" within 10 ctl n1 node ls
 check "removing a node that is up is refused" within 10 says "down|leave|force" ctl n1 node rm n5
 check "a node leaves" ctl n5 leave
 check "it is removed" within 15 ctl n1 node rm n5
 check "it runs nothing" within 10 is 0 count_containers n5
 check "a mistyped token is refused with an explanation" says token ctl n5 join --token SWMTKN-1-x 192.168.77.1:2377
-old=$(ctl n1 join-token -q worker)
+old_token=$(ctl n1 join-token -q worker)
 check "a token is rotated" ctl n1 join-token --rotate -q worker
-check "the old one is refused with an explanation" says "token" ctl n5 join --token "$old" 192.168.77.1:2377
+check "the old one is refused with an explanation" says "token" \
+	ctl n5 join --token "$old_token" 192.168.77.1:2377
 check "the node joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)" --advertise-addr 192.168.77.5 192.168.77.1:2377
 check "it is ready" within 15 node_is n5 ready
 check "a node is removed by force" ctl n1 node rm --force n4
@@ -143,15 +149,16 @@ c = s.accept()
 open(sys.argv[1], "w").close()
 time.sleep(120)
 E
-python3 "$work/mute.py" "$work/called" &
+python3 "$work/mute.py" "$work/connected" &
 servers+=($!)
-run_lone_manager() { # prints its exit status
+run_lone_manager() { # stops a manager while it is trying to join the mute server, and prints its exit status
 	local pid
-	mkdir -p "$work/lonely"
-	"$(cat "$run/bin")/swarm-managerd" --state-dir "$work/lonely" --socket "$work/lonely.sock" \
-		--identity-dir "/var/lib/swarm-lab/$LAB/n1/identity" --listen 127.0.0.1:2398 --join 127.0.0.1:2399 >"$work/lonely.log" 2>&1 &
+	mkdir -p "$work/lone"
+	"$(cat "$run/bin")/swarm-managerd" --state-dir "$work/lone" --socket "$work/lone.sock" \
+		--identity-dir "/var/lib/swarm-lab/$LAB/n1/identity" --listen 127.0.0.1:2398 --join 127.0.0.1:2399 \
+		>"$work/lone.log" 2>&1 &
 	pid=$!
-	within 60 test -e "$work/called"
+	within 60 test -e "$work/connected"
 	kill "$pid"
 	wait "$pid"
 	echo $?

@@ -40,7 +40,7 @@ printf 'FROM busybox\nCMD echo %s >>/data/runs\n' one >Once
 echo 'TAG=latest # the newest' >.env
 printf 'QUOTED="two words"\nexport MORE=$QUOTED\n' >app.env
 deploy() { ctl n1 stack deploy --build app; }
-runs_of_migrate() { cat data/runs; }
+migrate_log() { cat data/runs; }
 check "deploy finds the file without -c" sh -c "'$lab' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
 check "host-specific folders are reported" grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
@@ -48,14 +48,14 @@ check "the web service runs" within 10 runs n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
 	check "the image exists as $name" says "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
 done
-check "the service that others wait for ran once" is one runs_of_migrate
+check "the migrate job, which web waits for, ran once" is one migrate_log
 check "the same file is deployed again" deploy
-check "the job does not run again" is one runs_of_migrate
+check "the job does not run again" is one migrate_log
 printf 'FROM busybox\nCMD echo %s >>/data/runs\n' two >Once
 check "a changed job is deployed" deploy
-check "the job runs again" is "$(printf 'one\ntwo')" runs_of_migrate
-check "the variables from its file are set" is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
-check "the folder was created" test -d "$work/app/data"
+check "the job runs again" is "$(printf 'one\ntwo')" migrate_log
+check "the variables from env_file are set" is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
+check "the missing bind folder was created" test -d "$work/app/data"
 check "the included service runs" within 10 runs n1 app_cache 1
 check "the included service has its own folders" test -d "$work/app/infra/state"
 check "config prints an equivalent stack" says '^No changes' sh -c \

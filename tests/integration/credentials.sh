@@ -8,10 +8,10 @@ export SWARM_AGENT_OPTIONS="--insecure-registry $reg"
 export DOCKER_CONFIG=$work/docker
 password=correct-horse
 
-at_registry() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; }
+at_registry() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; } # COMMAND...: runs it on the registry's host
 task_error() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
-login() { printf '%s\n' "$2" | ctl n1 login -u "$1" --password-stdin "${@:3}" $reg; }
-auth_of() { printf 'gordon:%s' "$1" | base64 -w 0; }
+login() { printf '%s\n' "$2" | ctl n1 login -u "$1" --password-stdin "${@:3}" $reg; } # USER PASSWORD [OPTION...]
+auth_of() { printf 'gordon:%s' "$1" | base64 -w 0; } # PASSWORD: prints the "auth" value for config.json
 
 cat >"$work/stack.yml" <<YML
 services:

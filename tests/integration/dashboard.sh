@@ -5,18 +5,20 @@ LAB=${LAB:-idash}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start 3 3
+# swarmctl on an operator's laptop, outside the cluster. The dashboard must not expand SECRET in stack files.
 laptop=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" SECRET=of-the-laptop "$(cat "$run/bin")/swarmctl")
 with_context() { "${laptop[@]}" --context "$@"; }
 ip -n "swl-$LAB" link set lo up
 
-serve() { # NAME CONTEXT [OPTION]
+serve() { # NAME CONTEXT [OPTION]: starts a dashboard, and waits until it has printed its link
 	"${laptop[@]}" --context "$2" dashboard "${@:3}" >"$work/$1.link" 2>"$work/$1.log" &
 	servers+=($!)
 	within 60 test -s "$work/$1.link"
 }
+# browse NAME ARGS...: runs dashboard_client.py against the dashboard with that name
 browse() { nsenter --net="/run/netns/swl-$LAB" python3 "$here/dashboard_client.py" "$(cat "$work/$1.link")" "${@:2}"; }
 
-echo "== contexts"
+echo "== contexts" # ann is an operator with full access; wall is a viewer, who has read-only access
 check "an operator's context is issued" within 60 ctl n1 operator issue ann -o "$work/ann.ctx"
 check "a read-only context is issued" within 60 ctl n1 operator issue --look wall -o "$work/wall.ctx"
 for name in ann wall; do check "context $name is imported" "${laptop[@]}" context import "$work/$name.ctx"; done
@@ -30,30 +32,31 @@ for command in "service rm web" "exec web true" "join-token manager" "operator i
 done
 
 echo "== the server"
-check "a read-only dashboard starts" serve look ann
+check "a read-only dashboard starts" serve readonly ann
 check "a writable dashboard starts" serve write ann --write
 check "a writable dashboard with a viewer's context starts" serve wall wall --write
 check "it listens on the loopback address only" is 3 sh -c "ip netns exec swl-$LAB ss -Hltnp | grep -c ' 127.0.0.1:.*swarmctl'"
-check "wrong hosts, origins, keys and frames are refused" within 180 browse look hostile
-check "a wrong key is reported in the terminal" grep -q "wrong key" "$work/look.log"
-check "the overview counts the tasks" within 60 says '"headline":"1 of 1 task is running."' browse look Overview '{"once":true}'
+check "wrong hosts, origins, keys and frames are refused" within 180 browse readonly hostile
+check "a wrong key is reported in the terminal" grep -q "wrong key" "$work/readonly.log"
+check "the overview counts the tasks" within 60 says '"headline":"1 of 1 task is running."' \
+	browse readonly Overview '{"once":true}'
 check "hosts report their resource usage" within 60 says '"disk_used":[1-9]' browse wall Usage '{"host_only":true}'
 label='{"ref":"n2","spec":{"role":"MANAGER","labels":[{"key":"by","value":"page"}]}}'
-check "changes are refused without --write" says "with --write" browse look NodeUpdate "$label"
+check "changes are refused without --write" says "with --write" browse readonly NodeUpdate "$label"
 check "changes are refused with a viewer's context" within 60 says "wall is read-only" browse wall NodeUpdate "$label"
 check "changes are accepted with --write" within 60 says '"end":\{\}' browse write NodeUpdate "$label"
 check "backups are refused even with --write" says "does not allow this" browse write Backup '{}'
 # shellcheck disable=SC2016
 file=$(echo 'services: { a: { image: busybox, environment: ["A=${SECRET:-unset}"] } }' | base64 -w0)
 check "loading a stack file pins its images and ignores the environment" within 60 says 'busybox:latest@sha256:.*A=unset' \
-	browse look LoadStack '{"name":"s","stack_files":["s.yml"],"files":{"s.yml":"'"$file"'"}}'
+	browse readonly LoadStack '{"name":"s","stack_files":["s.yml"],"files":{"s.yml":"'"$file"'"}}'
 check "the service is removed" with_context ann service rm web
 check "the event names the operator who removed it" within 120 says "service remove .* web \(by ann\)" ctl n1 events --since 1h --until now
 
 echo "== node failures"
 "$lab" kill n3 all
 for node in n1 n2; do
-	check "status on $node names the manager" within 120 says "No answer from n3\." ctl $node status
+	check "status on $node names the silent manager" within 120 says "No answer from n3\." ctl $node status
 done
 check "status names the node that is down" within 120 says "^n3 is down" ctl n1 status
 check "status exits with 1" not ctl n1 status

@@ -1,4 +1,8 @@
-"""A dashboard client for dashboard.sh. `LINK METHOD JSON` prints the frames of one call; `LINK hostile` sends bad requests."""
+"""A dashboard client for dashboard.sh. LINK is the URL that `swarmctl dashboard` prints.
+
+dashboard_client.py LINK METHOD JSON   makes one call over the WebSocket, and prints the frames of the reply
+dashboard_client.py LINK hostile       checks that bad requests are refused
+"""
 import json
 import socket
 import struct
@@ -12,6 +16,8 @@ UPGRADE = {"Origin": f"http://{link.netloc}", "Connection": "Upgrade", "Upgrade"
 
 
 class Request:
+    """An HTTP request and the head of its response. After an upgrade, it sends and receives WebSocket frames."""
+
     def __init__(self, line, headers):
         self.socket = socket.create_connection((link.hostname, link.port), timeout=120)
         self.input = self.socket.makefile("rb")
@@ -23,7 +29,7 @@ class Request:
     def send(self, *values):
         for text in (json.dumps(value).encode() for value in values):
             length = struct.pack("!B", 128 + len(text)) if len(text) < 126 else struct.pack("!BH", 254, len(text))
-            self.socket.sendall(b"\x81" + length + bytes(4) + text)
+            self.socket.sendall(b"\x81" + length + bytes(4) + text)  # a text frame with an all-zero mask
         return self
 
     def receive(self):
@@ -35,13 +41,13 @@ class Request:
         return int.from_bytes(payload[:2], "big") if kind == 0x88 else payload.decode()
 
 
-def session():
-    page = Request("GET /socket", UPGRADE).send({"key": key})
-    assert "hello" in page.receive()
-    return page
+def open_session():
+    ws = Request("GET /socket", UPGRADE).send({"key": key})
+    assert "hello" in ws.receive()
+    return ws
 
 
-def hostile():
+def check_bad_requests():
     index = Request("GET /", {})
     assert "default-src 'none'" in index.headers["Content-Security-Policy"]
     for status, line, headers in [
@@ -57,26 +63,33 @@ def hostile():
     ]:
         assert Request(line, headers).status == status, (line, headers)
     call = {"id": 1, "call": "Overview", "message": {}}
-    for code, first in [(4001, {"key": "0" * 32}), (4001, {"key": key[:-1]}), (4001, call), (1009, {"key": "0" * 1000})]:
-        page = Request("GET /socket", UPGRADE).send(first)
-        assert page.receive() == code and page.input.read() == b"", first
-    assert session().send([]).receive() == 1008
-    assert "once: expected true or false" in session().send(call | {"message": {"once": 1}}).receive()
+    # Close codes: 4001 is "wrong key", 1009 is "message too big", and 1008 is "policy violation".
+    for code, first_frame in [
+        (4001, {"key": "0" * 32}),
+        (4001, {"key": key[:-1]}),
+        (4001, call),
+        (1009, {"key": "0" * 1000}),
+    ]:
+        ws = Request("GET /socket", UPGRADE).send(first_frame)
+        assert ws.receive() == code and ws.input.read() == b"", first_frame
+    assert open_session().send([]).receive() == 1008
+    assert "once: expected true or false" in open_session().send(call | {"message": {"once": 1}}).receive()
     # Open as many calls as the server allows, then hang up.
-    page = session().send(*(call | {"id": i + 1, "call": "Watch", "message": {"kinds": ["KIND_EVENT"]}} for i in range(100)))
-    while "open calls" not in page.receive():
+    watches = (call | {"id": i + 1, "call": "Watch", "message": {"kinds": ["KIND_EVENT"]}} for i in range(100))
+    ws = open_session().send(*watches)
+    while "open calls" not in ws.receive():
         pass
 
 
 def call_once(method, message):
-    page = session().send({"id": 1, "call": method, "message": json.loads(message)})
+    ws = open_session().send({"id": 1, "call": method, "message": json.loads(message)})
     frame = "{}"
     while "end" not in json.loads(frame):
-        frame = page.receive()
+        frame = ws.receive()
         print(frame)
 
 
 if sys.argv[2] == "hostile":
-    hostile()
+    check_bad_requests()
 else:
     call_once(*sys.argv[2:])

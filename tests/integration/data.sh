@@ -1,11 +1,12 @@
 #!/bin/bash
-# A task runs on the node that has its data, or waits and reports why.
+# Local volumes and placement: a task runs on the node that has its data, or waits and reports why.
 set -uo pipefail
 LAB=${LAB:-tdata}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start 3 1
 task_node() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Node}}' | head -n 1; }
+# The tasks append a row to /data/rows each time they start, so the number of rows shows whether the data has survived.
 rows() { ctl n1 exec "$1" cat /data/rows 2>/dev/null | wc -l; }
 cat >"$work/s.yml" <<'Y'
 services:
@@ -25,8 +26,8 @@ volumes:
   scratch: {x-cache: true}
 Y
 check "the stack is deployed" ctl n1 stack deploy -c "$work/s.yml" s
-home=$(task_node s_db)
-check "services that share a volume are on one node" is "$home" task_node s_reader
+data_node=$(task_node s_db)
+check "services that share a volume are on one node" is "$data_node" task_node s_reader
 check "the database has a row" within 5 is 1 rows s_db
 
 echo "== a volume shared by two services"
@@ -41,38 +42,41 @@ check "all tasks of both services are on one node" is 1 sh -c "'$lab' ctl n1 sta
 check "the stack is removed" ctl n1 stack rm two
 
 echo "== the database's node goes down"
-"$lab" kill "$home" all
-check "the node is down" within 15 node_is "$home" down
-waits="its data .volume s_db. is on $home, which has been down since .* UTC. To start with an empty volume elsewhere: swarmctl volume forget s_db"
-check "service ps shows what the task is waiting for" within 10 says "$waits" ctl n1 service ps --no-trunc s_db
-check "explain gives the same reason" says "$waits" ctl n1 explain s_db
+"$lab" kill "$data_node" all
+check "the node is down" within 15 node_is "$data_node" down
+wait_reason="its data .volume s_db. is on $data_node, which has been down since .* UTC."
+wait_reason+=" To start with an empty volume elsewhere: swarmctl volume forget s_db"
+check "service ps shows what the task is waiting for" within 10 says "$wait_reason" ctl n1 service ps --no-trunc s_db
+check "explain gives the same reason" says "$wait_reason" ctl n1 explain s_db
 check "a service whose volume is only a cache moves to another node" within 15 runs n1 s_scratch 1
-"$lab" start "$home"
+"$lab" start "$data_node"
 check "the database runs again when its node returns" within 30 runs n1 s_db 1
-check "it runs on its original node" is "$home" task_node s_db
+check "it runs on its original node" is "$data_node" task_node s_db
 check "the database has its old row and a new one" within 5 is 2 rows s_db
 
 echo "== removing a stack keeps its data"
 check "the stack is removed" ctl n1 stack rm s
 check "the stack is deployed again" ctl n1 stack deploy -c "$work/s.yml" s
-check "it runs where the data is" is "$home" task_node s_db
+check "it runs where the data is" is "$data_node" task_node s_db
 check "the database has three rows" within 5 is 3 rows s_db
-check "volume inspect shows the node" says "\"Node\": \"$home\"" ctl n1 volume inspect s_db
+check "volume inspect shows the node" says "\"Node\": \"$data_node\"" ctl n1 volume inspect s_db
 check "volume inspect shows the last user" says '"LastUsedBy": "s_(db|reader).1"' ctl n1 volume inspect s_db
 
 echo "== the node is drained"
-check "drain lists the tasks that will wait" says "s_(db|reader).1 has its data .volume s_db. on this node, and will wait" ctl n1 node update --availability drain "$home"
-check "the node is empty" within 30 is 0 count_containers "$home"
+check "drain lists the tasks that will wait" \
+	says "s_(db|reader).1 has its data .volume s_db. on this node, and will wait" \
+	ctl n1 node update --availability drain "$data_node"
+check "the node is empty" within 30 is 0 count_containers "$data_node"
 check "the task waits and reports why" within 30 says "takes no tasks .availability drain" ctl n1 service ps --no-trunc s_db
-ctl n1 node update --availability active "$home" >/dev/null 2>&1
+ctl n1 node update --availability active "$data_node" >/dev/null 2>&1
 check "it runs again when the node is active" within 30 runs n1 s_db 1
 check "the database has four rows" within 5 is 4 rows s_db
 
 echo "== abandoning the data"
-"$lab" kill "$home" all
-check "the node is down" within 15 node_is "$home" down
+"$lab" kill "$data_node" all
+check "the node is down" within 15 node_is "$data_node" down
 check "the task waits and reports why" within 10 says "swarmctl volume forget" ctl n1 service ps --no-trunc s_db
-check "node rm names the data" says "has data that services use: volumes s_db" ctl n1 node rm "$home"
+check "node rm names the volumes in use" says "has data that services use: volumes s_db" ctl n1 node rm "$data_node"
 check "volume forget succeeds" ctl n1 volume forget s_db
 check "it starts elsewhere" within 20 runs n1 s_db 1
 check "its volume starts empty" within 5 is 1 rows s_db

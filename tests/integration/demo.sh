@@ -10,10 +10,12 @@ here=$(dirname "$(readlink -f "$0")")
 check "the demo runs" sh -c "'$top/deploy/demo' >'$work/first'"
 check "the shop answers on each of the three nodes" is 3 grep -cE '^visit [0-9]+, served by' "$work/first"
 check "there are three nodes" is 3 sh -c "'$lab' ctl n1 node ls -q | wc -l"
-tasks() { "$lab" ctl n1 stack ps shop --no-trunc --format '{{.ID}} {{.CurrentState}}' | awk '{ print $1, $2 }' | sort; }
-before=$(tasks)
+task_states() {
+	"$lab" ctl n1 stack ps shop --no-trunc --format '{{.ID}} {{.CurrentState}}' | awk '{ print $1, $2 }' | sort
+}
+before=$(task_states)
 check "the demo runs a second time" sh -c "'$top/deploy/demo' >'$work/second'"
-check "the second run changes nothing" is "$before" tasks
+check "the second run changes nothing" is "$before" task_states
 check "the visits are still counted" grep -qE 'visit ([4-9]|1[0-9]), served by' "$work/second"
 
 cd "$top" || exit 1
@@ -21,7 +23,8 @@ check "the README's build command works with a relative path" ctl n1 image build
 check "the README's deploy command works with a relative path" ctl n1 stack deploy -c deploy/shop/stack.yml shop
 
 echo "== all processes are killed, and the files remain"
-# The holder's pid now belongs to a process of the host, as it may once pids have wrapped around.
+# The file n1/holder has the pid of the process that keeps n1's namespaces alive. Overwrite it with the pid of an
+# unrelated process, as if that pid had been reused. The lab must not kill that process.
 sleep 1000 &
 bystander=$!
 servers+=("$bystander")
@@ -31,5 +34,5 @@ check "the processes are killed" within 10 kill_lab
 echo "$bystander" >"$run/n1/holder"
 check "the lab is not up" says 'not up' "$lab" status
 check "the demo starts afresh" says 'visit 1, served by' "$top/deploy/demo"
-check "the other process is still alive" not has_ended "$bystander"
+check "the unrelated process is still alive" not has_ended "$bystander"
 finish

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Fills a node's small image disk during each step, and checks the errors and the garbage collection.
+# Pulls, loads, builds and pushes images on a node whose image disk is too small (n2, with 96 MiB). Checks the error
+# messages and the garbage collection.
 set -uo pipefail
 LAB=${LAB:-tdisk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -17,7 +18,7 @@ not() { if "$@"; then echo "it worked"; return 1; fi; }
 no_partial_files() { [ -z "$(ls "$images/tmp" "$run/n2/run/build/bundles" "$run/n2/run/build/mounts" | grep -v ':$' | grep .)" ]; }
 has_image() { ctl n2 image ls --format '{{.Repository}}:{{.Tag}}' | sed 's|^docker.io/library/||' | grep -x "$1"; }
 lacks_image() { ! has_image "$1"; }
-image() { # NAME MIB: builds an image on n1 with that much random data
+build_noise_image() { # NAME MIB: builds an image on n1 with that much random data
 	mkdir -p "$work/$1"
 	head -c "$(($2 << 20))" /dev/urandom >"$work/$1/noise"
 	printf 'FROM small\nCOPY noise /noise\n' >"$work/$1/Dockerfile"
@@ -31,7 +32,7 @@ printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCMD ["sleep", "100000"]\n
 
 start 2 1
 check "a small image is built" build n1 -q -t small "$work/small"
-image big 110
+build_noise_image big 110
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null
 check "a copy is made that only the registry has" nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
 	--dest-tls-verify=false "docker://$registry/disk/big:1" "docker://$registry/other/big:1"
@@ -66,15 +67,15 @@ check "a build works again" within 10 build_inline n2 'FROM small\nRUN echo more
 check "no partial result is kept" within 10 no_partial_files
 
 echo "== build cache folders"
-cached() { ls -d "$images"/cache/*/x; }
-not_cached() { ! cached; }
+cached_file() { ls -d "$images"/cache/*/x; } # prints the path of the file that the builds below write to their cache
+not_cached() { ! cached_file; }
 prune_says() { says "$1" ctl n2 image prune --build-cache; }
 build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work/slow.log" 2>&1 &
 slow=$!
-check "a running build uses a cache folder" within 20 cached
+check "a running build uses a cache folder" within 20 cached_file
 check "a prune does not remove it" prune_says 'and 0 cache folders'
-check "the folder still exists" cached
-touch "$(dirname "$(cached)")/go"
+check "the folder still exists" cached_file
+touch "$(dirname "$(cached_file)")/go" # lets the build finish
 check "the build completes" wait $slow
 check "then a prune removes it" prune_says 'and 1 cache folder$'
 check "it is gone" not_cached
@@ -82,14 +83,14 @@ check "a build with a private cache succeeds" build_inline n2 'FROM small\nRUN -
 check "the build leaves no partial copy" within 10 no_partial_files
 check "the cache is kept for the next build" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c grep mine /c/x\n'
 
-echo "== above the watermark"
+echo "== disk usage above the watermark starts garbage collection"
 ctl n2 image prune -a --build-cache >/dev/null
 rm -rf "$images"/pool/*
-for i in one two three four; do image $i 19; done
+for i in one two three four; do build_noise_image $i 19; done
 ctl n1 service create -q -d --name kept --constraint node.hostname==n1 one:1 >/dev/null
 check "a service has two revisions" ctl n1 service update -d --image two:1 kept
 check "a build creates a cache folder" build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
-check "it is kept" cached
+check "it is kept" cached_file
 check "an image that no other node has is built" build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1
 for i in one two three; do check "there is room for $i" ctl n2 image pull $i:1; done
 for i in one two three; do check "$i is there" has_image $i:1; done

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Images reach nodes from other nodes and from registries, even if one source fails. KILLS (6) sets how often an
-# agent is killed during a pull.
+# Images reach nodes from other nodes and from registries, even if one source fails. KILLS (default: 6) sets how
+# many times an agent is killed during a pull.
 set -uo pipefail
 
 LAB=${LAB:-tdist}
@@ -9,10 +9,10 @@ LAB=${LAB:-tdist}
 
 ctl() { "$lab" ctl "$@"; }
 registry=192.168.77.250:5000
-store() { echo "/var/lib/swarm-lab/$LAB/$1/images"; }
+image_dir() { echo "/var/lib/swarm-lab/$LAB/$1/images"; }
 id_of() { ctl "$1" image ls --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}}' | awk -v n="$2" '$1 ~ n { print $2; exit }'; }
 remove_image() { ctl "$1" image rm "$2" >/dev/null 2>&1; ctl "$1" image prune -a --build-cache >/dev/null 2>&1; } # NODE IMAGE
-lacks() { ! ctl "$1" image ls --format '{{.Repository}}' | grep -q "$2"; }
+lacks_image() { ! ctl "$1" image ls --format '{{.Repository}}' | grep -q "$2"; }
 
 mkdir -p "$work/ctx" "$work/root"
 base_root "$work/root"
@@ -24,10 +24,10 @@ start 3 3 # only managers' tags apply cluster-wide
 
 echo "== from a node to the others, without a registry"
 check "an image is built on one node" ctl n2 image build -q -t shop/app:1 "$work/ctx"
-image=$(id_of n2 shop/app)
+image_id=$(id_of n2 shop/app)
 check "another node pulls it" within 5 ctl n3 image pull shop/app:1
 check "an unknown image name is reported" says 'no node has it.*registry' ctl n3 image pull shop/nothing:1
-check "both nodes have the same image ID" test "$(id_of n3 shop/app)" = "$image"
+check "both nodes have the same image ID" test "$(id_of n3 shop/app)" = "$image_id"
 printf 'services:\n  app:\n    image: shop/app:1\n    deploy: {mode: global}\n' >"$work/s.yml"
 check "a service using it runs on all nodes" ctl n1 stack deploy --timeout "$(scaled 30)s" -c "$work/s.yml" st
 ctl n1 stack rm st >/dev/null 2>&1
@@ -36,39 +36,40 @@ check "an image loaded on one node can be pulled on another" sh -c "'$lab' ctl n
 
 echo "== interrupted layer transfers"
 # n2 sends 3 MB a second; a layer of 25 MB is cut off after 8 MB. Bytes are counted on n3's interface.
-layer=$(stat -c %s "$work/ctx/rootfs.tar")
+layer_size=$(stat -c %s "$work/ctx/rootfs.tar")
 bytes_received() { on n3 awk '/eth0:/ { print $2 }' /proc/net/dev; }
-part_size() { stat -c %s "$(store n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
+# An incomplete download is kept in the folder "part".
+part_size() { stat -c %s "$(image_dir n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
 part_exceeds() { [ "$(part_size)" -gt "$1" ]; }
-begin_pull() { # the client's pid is in $client
+begin_pull() { # TITLE: starts a pull on n3, waits until 8 MB have arrived, and sets $client to the pull's pid
 	remove_image n3 shop/app:1
-	within 10 lacks n3 shop/app
+	within 10 lacks_image n3 shop/app
 	before=$(bytes_received)
 	ctl n3 image pull shop/app:1 >"$work/client" 2>&1 &
 	client=$!
 	check "$1: the transfer has started" within 20 part_exceeds 8000000
 }
-sent_once() {
+sent_once() { # succeeds if n3 has received little more than the layer's size since begin_pull
 	local got=$(($(bytes_received) - before))
-	echo "received $got bytes for a layer of $layer"
-	[ $got -gt "$layer" ] && [ $got -lt $((layer + layer / 10 + 1000000)) ]
+	echo "received $got bytes for a layer of $layer_size"
+	[ $got -gt "$layer_size" ] && [ $got -lt $((layer_size + layer_size / 10 + 1000000)) ]
 }
 disconnected() { is "" on n3 ss -tnH state established dst 192.168.77.2 dport = :2378; }
-layer_is_intact() { cmp "$work/root/noise" "$(store n3)"/l/*/noise; }
+layer_is_intact() { cmp "$work/root/noise" "$(image_dir n3)"/l/*/noise; }
 remove_image n1 loaded:1; remove_image n1 shop/app:1; remove_image n3 loaded:1
 on n2 tc qdisc add dev eth0 root tbf rate 24mbit burst 64kb latency 50ms
 
 begin_pull "the receiver is killed"
 "$lab" kill n3 agent
 wait $client
-"$lab" start n3 >/dev/null || bad "start"
+"$lab" start n3 >/dev/null || bad "n3 does not start"
 check "the next pull resumes" within 20 ctl n3 image pull shop/app:1
 check "no byte was sent twice" sent_once
 check "the received image is correct" layer_is_intact
 
 begin_pull "the sender is killed"
 "$lab" kill n2 agent
-"$lab" start n2 >/dev/null || bad "start"
+"$lab" start n2 >/dev/null || bad "n2 does not start"
 check "the same pull resumes" wait $client
 check "no byte was sent twice" sent_once
 check "the received image is correct" layer_is_intact
@@ -85,16 +86,16 @@ check "n1 pulls the image again" ctl n1 image pull shop/app:1
 
 echo "== a node that serves corrupt data"
 remove_image n3 shop/app:1; remove_image n3 loaded:1
-check "the image is removed from n3" within 10 lacks n3 shop/app
-for f in "$(store n2)"/l/*/noise; do printf 'x' | dd of="$f" conv=notrunc bs=1 seek=4711 2>/dev/null; done
+check "the image is removed from n3" within 10 lacks_image n3 shop/app
+for f in "$(image_dir n2)"/l/*/noise; do printf 'x' | dd of="$f" conv=notrunc bs=1 seek=4711 2>/dev/null; done
 check "another node is asked instead" within 10 ctl n3 image pull shop/app:1
-check "the received image is correct" test "$(id_of n3 shop/app)" = "$image"
-check "the content is correct" sh -c "cmp $work/root/noise $(store n3)/l/*/noise"
+check "the received image is correct" test "$(id_of n3 shop/app)" = "$image_id"
+check "the content is correct" sh -c "cmp $work/root/noise $(image_dir n3)/l/*/noise"
 remove_image n1 shop/app:1; remove_image n1 loaded:1; remove_image n3 shop/app:1
-within 10 lacks n1 shop/app
+within 10 lacks_image n1 shop/app
 check "the pull fails if no node has a good copy" says 'damaged|no layer|no node|not found|answered' ctl n3 image pull shop/app:1
 check "the node is named in the log" grep -q 'a node sent a damaged layer.*192.168.77.2:' "$run/n3/agent.log"
-check "no corrupt data is kept" sh -c "[ -z \"\$(ls $(store n3)/tmp)\" ]"
+check "no corrupt data is kept" sh -c "[ -z \"\$(ls $(image_dir n3)/tmp)\" ]"
 
 echo "== registry and nodes"
 check "a rebuild repairs the corrupt layer" ctl n2 image build -q --no-cache -t "$registry/team/app:1" "$work/ctx"
@@ -116,10 +117,10 @@ for i in $(seq "${KILLS:-6}"); do
 	sleep "0.$((RANDOM % 3))$((RANDOM % 10))" # kill the agent at a random moment
 	"$lab" kill n3 agent >/dev/null
 	wait $client 2>/dev/null
-	"$lab" start n3 >/dev/null || { echo "FAIL start after kill $i"; failed=1; }
+	"$lab" start n3 >/dev/null || { echo "FAIL n3 does not start after kill $i"; failed=1; }
 done
 check "the next pull works" within 20 ctl n3 image pull "$registry/team/app:1"
-check "the received image is correct" sh -c "cmp $work/root/noise $(store n3)/l/*/noise"
-check "no partial files remain on disk" sh -c "[ -z \"\$(ls $(store n3)/tmp)\" ]"
+check "the received image is correct" sh -c "cmp $work/root/noise $(image_dir n3)/l/*/noise"
+check "no partial files remain on disk" sh -c "[ -z \"\$(ls $(image_dir n3)/tmp)\" ]"
 
 finish

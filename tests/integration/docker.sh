@@ -7,7 +7,7 @@ LAB=${LAB:-docker}
 # The arguments are sections of packages.list; "peer" has Docker. Exit status 77 marks the test as skipped.
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: its packages can't be installed"; exit 77; }
 registry=192.168.77.250:5000
-me=192.168.77.254
+outside_ip=192.168.77.254
 
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 ask() { outside python3 "$here/echo.py" ask tcp "$@"; } # HOST PORT
@@ -37,18 +37,21 @@ stop_docker() {
 }
 trap 'stop_docker; clean_up' EXIT
 
-# docker_net prints the path of the network namespace of a Docker service's task on a node.
-docker_net() { echo "/proc/$(run_docker "$1" inspect -f '{{.State.Pid}}' "$(run_docker "$1" ps -q --filter name="$2".)")/ns/net"; } # NODE SERVICE
+# docker_netns NODE SERVICE: prints the path of the network namespace of a Docker service's task on a node.
+docker_netns() {
+	echo "/proc/$(run_docker "$1" inspect -f '{{.State.Pid}}' \
+		"$(run_docker "$1" ps -q --filter name="$2".)")/ns/net"
+}
 # docker_address NODE SERVICE NETWORK: prints that task's address on an overlay network.
 docker_address() { run_docker "$1" inspect -f "{{.NetworkSettings.Networks.$3.IPAddress}}" "$(run_docker "$1" ps -q --filter name="$2".)"; }
-docker_runs() { # SERVICE N
+docker_runs() { # SERVICE COUNT
 	[ "$(run_docker n1 service ps "$1" --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)" = "$2" ]
 }
-docker_service() { # NAME NETWORK PORT: starts a task on each node, with the test's server
+create_docker_service() { # NAME NETWORK PORT: starts a task on each node, and runs echo.py in it
 	run_docker n1 network create -d overlay "$2" &&
 		run_docker n1 service create -d --name "$1" --mode global --network "$2" --endpoint-mode dnsrr \
 			--publish "mode=host,published=$3,target=9000" "$registry/library/busybox" sleep 100000 &&
-		within 60 docker_runs "$1" 2 && for n in n1 n2; do serve $n "$(docker_net $n "$1")" "$1" 9000; done
+		within 60 docker_runs "$1" 2 && for n in n1 n2; do serve $n "$(docker_netns $n "$1")" "$1" 9000; done
 }
 # docker_works SERVICE NETWORK PORT: checks the published port on each node, egress, and the route to the other node's task
 docker_works() {
@@ -56,16 +59,18 @@ docker_works() {
 	for n in n1 n2; do
 		other=$([ $n = n1 ] && echo n2 || echo n1)
 		says "^$1 " ask "192.168.77.${n#n}" "$3" &&
-			says '^outside ' on $n nsenter --net="$(docker_net $n "$1")" python3 "$here/echo.py" ask tcp $me 7000 &&
-			says "^$1 " on $n nsenter --net="$(docker_net $n "$1")" python3 "$here/echo.py" ask tcp "$(docker_address $other "$1" "$2")" 9000 || return 1
+			says '^outside ' on $n nsenter --net="$(docker_netns $n "$1")" \
+				python3 "$here/echo.py" ask tcp $outside_ip 7000 &&
+			says "^$1 " on $n nsenter --net="$(docker_netns $n "$1")" \
+				python3 "$here/echo.py" ask tcp "$(docker_address $other "$1" "$2")" 9000 || return 1
 	done
 }
-# Runs the same checks for our stack.
+# Checks the same three things as docker_works, for our stack.
 our_stack_works() {
 	local n address
 	address=$(on n2 nsenter --net="$(netns n2 t_there)" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }')
-	for n in n1 n2; do says "^there $me " ask "192.168.77.${n#n}" 9000 || return 1; done
-	says '^outside ' on n1 nsenter --net="$(netns n1 t_here)" python3 "$here/echo.py" ask tcp $me 7000 &&
+	for n in n1 n2; do says "^there $outside_ip " ask "192.168.77.${n#n}" 9000 || return 1; done
+	says '^outside ' on n1 nsenter --net="$(netns n1 t_here)" python3 "$here/echo.py" ask tcp $outside_ip 7000 &&
 		says '^there ' on n1 nsenter --net="$(netns n1 t_here)" python3 "$here/echo.py" ask tcp "$address" 9000
 }
 
@@ -79,7 +84,7 @@ echo "== Docker starts first"
 for n in n1 n2; do check "dockerd starts on $n" start_docker $n; done
 check "Docker creates its swarm" run_docker n1 swarm init --advertise-addr 192.168.77.1
 check "a second node joins Docker's swarm" run_docker n2 swarm join --advertise-addr 192.168.77.2 --token "$(run_docker n1 swarm join-token -q worker)" 192.168.77.1:2377
-check "Docker starts a service" docker_service first one 8000
+check "Docker starts a service" create_docker_service first one 8000
 check "Docker's service works" within 20 docker_works first one 8000
 
 echo "== our cluster starts second"
@@ -94,9 +99,10 @@ check "a stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
 serve n2 "$(netns n2 t_there)" there 9000
 check "our stack works" within 10 our_stack_works
 check "Docker's service still works" within 10 docker_works first one 8000
-check "Docker creates a second network and service" docker_service second two 8001
+check "Docker creates a second network and service" create_docker_service second two 8001
 check "the new network works" within 20 docker_works second two 8001
-check "a Docker task reaches our port on its own host" says '^there 192.168.77.1 ' on n1 nsenter --net="$(docker_net n1 first)" python3 "$here/echo.py" ask tcp 192.168.77.1 9000
+check "a Docker task reaches our port on its own host" says '^there 192.168.77.1 ' \
+	on n1 nsenter --net="$(docker_netns n1 first)" python3 "$here/echo.py" ask tcp 192.168.77.1 9000
 check "our agents report no conflict between an interface and their egress subnet" not grep -h 'egress-subnet' "$run/n1/agent.log" "$run/n2/agent.log"
 
 echo "== a service moves from Docker to our cluster"
@@ -137,7 +143,7 @@ check "each client was answered: $(cat "$work/clients")" grep -q ' 0 failed' "$w
 check "the stack is removed" ctl n1 stack rm m
 check "Docker answers" within 10 docker_works first one 8000
 
-echo "== both restart"
+echo "== our agents restart"
 for n in n1 n2; do
 	check "the agent on $n is killed" "$lab" kill $n agent
 	"$lab" start $n

@@ -6,32 +6,35 @@ LAB=${LAB:-tdfile}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
 
-# build_produces WHAT FILE-AND-CONTENT... -- ARGS...: builds the Dockerfile on stdin and checks the resulting files.
-# "path=content" requires that content, and "path!" requires that the file does not exist.
+# build_produces TITLE EXPECTATION... -- ARGS...: builds the Dockerfile on stdin and checks the resulting files.
+# The expectation "path=content" requires that content, and "path!" requires that the file does not exist.
 build_produces() {
-	local what=$1 wants=() w got
+	local title=$1 expectations=() e got
 	shift
-	while [ $# -gt 0 ] && [ "$1" != -- ]; do wants+=("$1") && shift; done
+	while [ $# -gt 0 ] && [ "$1" != -- ]; do expectations+=("$1") && shift; done
 	shift
 	rm -rf "$work/o"
 	if ! ctl n1 image build --progress plain -f - -o "$work/o" "$@" >"$work/out" 2>&1; then
-		bad "$what: $(tail -n 2 "$work/out" | tr '\n' ' ')"
+		bad "$title: $(tail -n 2 "$work/out" | tr '\n' ' ')"
 		return
 	fi
-	for w in "${wants[@]}"; do
-		got=$(cat "$work/o/${w%%=*}" 2>&1)
-		case $w in
-		*!) [ -e "$work/o/${w%!}" ] && { bad "$what: ${w%!} is there"; return; } ;;
-		*) [ "$got" = "${w#*=}" ] || { bad "$what: ${w%%=*} contains '$got', expected '${w#*=}'"; return; } ;;
+	for e in "${expectations[@]}"; do
+		got=$(cat "$work/o/${e%%=*}" 2>&1)
+		case $e in
+		*!) [ -e "$work/o/${e%!}" ] && { bad "$title: ${e%!} is there"; return; } ;;
+		*) [ "$got" = "${e#*=}" ] || { bad "$title: ${e%%=*} contains '$got', expected '${e#*=}'"; return; } ;;
 		esac
 	done
-	ok "$what"
+	ok "$title"
 }
-refused() { # WHAT PATTERN ARGS...: expects the Dockerfile on stdin to be refused
-	local what=$1 pattern=$2
+refused() { # TITLE PATTERN ARGS...: expects the Dockerfile on stdin to be refused
+	local title=$1 pattern=$2
 	shift 2
-	if ctl n1 image build --progress plain -f - "$@" >"$work/out" 2>&1; then bad "$what: it was accepted"; return; fi
-	if grep -qE "$pattern" "$work/out"; then ok "$what"; else bad "$what: printed $(tail -n 1 "$work/out")"; fi
+	if ctl n1 image build --progress plain -f - "$@" >"$work/out" 2>&1; then
+		bad "$title: it was accepted"
+		return
+	fi
+	if grep -qE "$pattern" "$work/out"; then ok "$title"; else bad "$title: printed $(tail -n 1 "$work/out")"; fi
 }
 
 ctx=$work/ctx
@@ -111,14 +114,17 @@ build_produces "cache: one ID can be mounted at two paths" out=x -- "$ctx" <<'D'
 FROM base
 RUN --mount=type=cache,id=twice,sharing=locked,target=/c --mount=type=cache,id=twice,target=/d touch /c/x && ls /d > /out
 D
-cache_is_held() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
-hold_cache() { # SHARING: runs a build that holds a cache in this mode until a file "go" appears in it, and fails if none does
+# Prints the path of the file that hold_cache's build creates in its cache. Fails if there is none.
+hold_marker() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
+# hold_cache SHARING: starts a build that holds a cache in this mode until a file named "go" appears in the cache. The
+# build fails if none appears within 300 s. Sets $holder to the client's pid.
+hold_cache() {
 	ctl n1 image build --no-cache --progress plain -f - "$work/other" >"$work/hold.log" 2>&1 <<D &
 FROM base
 RUN --mount=type=cache,id=of-$1,sharing=$1,target=/c touch /c/in; i=0; until [ -e /c/go ] || [ \$i = 3000 ]; do sleep 0.1; i=\$((i + 1)); done; rm /c/in /c/go
 D
 	holder=$!
-	check "a step holds a $1 cache" within 20 cache_is_held
+	check "a step holds a $1 cache" within 20 hold_marker
 }
 hold_cache shared
 build_produces "cache: two builds use a shared cache at once" out=in -- "$ctx" <<'D'
@@ -131,7 +137,7 @@ build_produces "cache: a second build gets its own private cache" out= -- "$ctx"
 FROM base
 RUN --mount=type=cache,id=of-private,sharing=private,target=/c ls /c > /out; touch /c/other
 D
-touch "$(dirname "$(cache_is_held)")/go"
+touch "$(dirname "$(hold_marker)")/go"
 check "the first build succeeds" wait $holder
 hold_cache locked
 ctl n1 image build --progress plain -f - "$ctx" >"$work/second.log" 2>&1 <<'D' &
@@ -139,8 +145,9 @@ FROM base
 RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c [ -z "$(ls /c)" ]
 D
 second=$!
-check "cache: a second build waits for a locked cache and reports this" within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
-touch "$(dirname "$(cache_is_held)")/go"
+check "cache: a second build waits for a locked cache and reports this" \
+	within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
+touch "$(dirname "$(hold_marker)")/go"
 check "the first build succeeds" wait $holder
 check "then the second build succeeds" wait $second
 hold_cache locked
@@ -152,7 +159,7 @@ second=$!
 within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
 kill -TERM $(ps -o pid= --ppid $second)
 check "a waiting build can be cancelled" within 30 grep -q cancelled "$work/second.log"
-touch "$(dirname "$(cache_is_held)")/go"
+touch "$(dirname "$(hold_marker)")/go"
 check "the first build succeeds" wait $holder
 build_produces "several mounts work together for a non-root user" "out=one 6 9" -- --secret "id=key,src=$work/key" "$ctx" <<'D'
 FROM base
@@ -330,6 +337,7 @@ mkdir "$run/many"
 python3 -c 'import os, sys
 for i in range(200000):
 	with open(f"{sys.argv[1]}/{i}", "w") as f: f.write(str(i))' "$run/many"
+# Counts how often the agent has lost its session with the manager.
 count_detaches() { grep -c '"detached"' "$run/n1/agent.log"; }
 before=$(count_detaches)
 build_produces "200,000 different files are accepted" out=taken -- "$run/many" <<'D'

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Another program changes our rules, links and settings in the kernel. They are repaired quickly on the host, where
-# reloading a firewall removes all rules, and within half a minute elsewhere.
+# Another program changes our nftables rules, links and sysctls. The host's rules are repaired quickly, because every
+# firewall reload removes them. Everything else is repaired within half a minute.
 set -uo pipefail
 LAB=${LAB:-drift}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -21,40 +21,42 @@ services:
 networks:
   net:
 YML
-inside() { on n1 nsenter --net="$(netns n1 t_client)" "$@"; }
-# answers COMMAND...: requires several successes in a row, so that each backend gets a request.
-answers() { for _ in 1 2 3 4; do "$@" || return 1; done; }
-port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
+in_sandbox() { on n1 nsenter --net="$(netns n1 t_client)" "$@"; }
+# repeatedly COMMAND...: requires several successes in a row, so that each backend gets a request.
+repeatedly() { for _ in 1 2 3 4; do "$@" || return 1; done; }
+fetch_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
 vip=
-vip() { inside curl -sf -o /dev/null -m 1 "http://$vip/"; }
+fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
 rules() { "$@" nft list ruleset | grep -v handle | sort; }
-gate() { on n1 nsenter --net="$run/n1/run/net/netns/gate" "$@"; }
+in_gate() { on n1 nsenter --net="$run/n1/run/net/netns/gate" "$@"; }
 
-ctl n1 stack deploy -q -c "$work/stack.yml" t >/dev/null || bad "deploy"
-vip=$(inside busybox nslookup web 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
-check "the port answers" within 10 answers port
-check "the virtual address answers" within 10 answers vip
-before=$(rules on n1 && rules gate && rules inside)
+ctl n1 stack deploy -q -c "$work/stack.yml" t >/dev/null || bad "the stack is not deployed"
+vip=$(in_sandbox busybox nslookup web 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
+check "the port answers" within 10 repeatedly fetch_port
+check "the virtual address answers" within 10 repeatedly fetch_vip
+before=$(rules on n1 && rules in_gate && rules in_sandbox)
 
 echo "== the host's rules"
-has_rules() { on n1 nft list tables | grep -qv theirs; }
-theirs='flush ruleset; add table inet theirs'
-on n1 nft "$theirs" # repaired within a second, too quickly to check that the port was closed
-check "the host's rules are soon restored" within 5 has_rules
-check "the port answers" within 5 answers port
+has_our_rules() { on n1 nft list tables | grep -qv theirs; }
+firewall_reload='flush ruleset; add table inet theirs'
+on n1 nft "$firewall_reload" # repaired within a second, too quickly to check that the port was closed
+check "the host's rules are soon restored" within 5 has_our_rules
+check "the port answers" within 5 repeatedly fetch_port
 
 echo "== other rules, links and settings"
-gate nft flush ruleset
-inside nft "$theirs"
+in_gate nft flush ruleset
+in_sandbox nft "$firewall_reload"
 on n1 sysctl -qw net.ipv4.ip_forward=0
-gate sysctl -qw net.ipv4.ip_forward=0
+in_gate sysctl -qw net.ipv4.ip_forward=0
 on n1 ip link del "$(on n1 ip -br link | awk '$1 ~ /up@/ { sub(/@.*/, "", $1); print $1; exit }')"
-check "within half a minute the port answers again" within 40 answers port
-check "the virtual address answers again" within 40 answers vip
+check "within half a minute the port answers again" within 40 repeatedly fetch_port
+check "the virtual address answers again" within 40 repeatedly fetch_vip
 for where in gate sandbox; do
 	check "the change in the $where was noticed" says "$where were changed by another program" cat "$run/n1/agent.log"
 done
 check "the repair keeps the other program's table on the host" on n1 nft delete table inet theirs
-check "the repair keeps the other program's table in a sandbox" inside nft delete table inet theirs
-check "the original rules are restored" is "$before" sh -c "$(declare -f rules on gate inside netns ctl); lab='$lab' run='$run'; rules on n1 && rules gate && rules inside"
+check "the repair keeps the other program's table in a sandbox" in_sandbox nft delete table inet theirs
+check "the original rules are restored" is "$before" \
+	sh -c "$(declare -f rules on in_gate in_sandbox netns ctl); lab='$lab' run='$run'
+		rules on n1 && rules in_gate && rules in_sandbox"
 finish

@@ -1,8 +1,11 @@
 """Reports the client's address as the server sees it, for tests of address translation.
 
-echo.py serve NAME PORT            answers TCP and UDP over IPv4 and IPv6 with "NAME CLIENT PORT"
-echo.py ask tcp|udp HOST PORT [FROM_PORT [BYTES]]   prints the answer
-echo.py hold tcp|udp HOST PORT     asks again for each line on stdin, over one connection or socket
+echo.py serve NAME PORT
+    answers TCP and UDP over IPv4 and IPv6 with "NAME CLIENT_ADDRESS CLIENT_PORT BYTES_RECEIVED"
+echo.py ask tcp|udp HOST PORT [SOURCE_PORT [BYTES]]
+    sends one request, and prints the answer or the name of the error
+echo.py hold tcp|udp HOST PORT
+    sends a request for each line on stdin, all over the same socket
 """
 import selectors
 import socket
@@ -10,6 +13,7 @@ import sys
 
 
 def unmapped(address):
+    """Converts an IPv4-mapped IPv6 address to plain IPv4."""
     return address[7:] if address.startswith("::ffff:") else address
 
 
@@ -55,13 +59,13 @@ def has_ipv6():
         return False
 
 
-def connect(kind, host, port, source=0):
+def connect(protocol, host, port, source_port=0):
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
-    s = socket.socket(family, socket.SOCK_STREAM if kind == "tcp" else socket.SOCK_DGRAM)
+    s = socket.socket(family, socket.SOCK_STREAM if protocol == "tcp" else socket.SOCK_DGRAM)
     s.settimeout(3)
-    if source:
+    if source_port:
         s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        s.bind(("::" if family == socket.AF_INET6 else "0.0.0.0", source))
+        s.bind(("::" if family == socket.AF_INET6 else "0.0.0.0", source_port))
     s.connect((host, port))
     return s
 
@@ -76,9 +80,9 @@ try:
     if mode == "serve":
         serve(sys.argv[2], int(sys.argv[3]))
     elif mode == "ask":
-        source = int(sys.argv[5]) if len(sys.argv) > 5 else 0
+        source_port = int(sys.argv[5]) if len(sys.argv) > 5 else 0
         size = int(sys.argv[6]) if len(sys.argv) > 6 else 1
-        print(ask(connect(sys.argv[2], sys.argv[3], int(sys.argv[4]), source), size))
+        print(ask(connect(sys.argv[2], sys.argv[3], int(sys.argv[4]), source_port), size))
     else:
         s = connect(sys.argv[2], sys.argv[3], int(sys.argv[4]))
         for _ in sys.stdin:

@@ -8,16 +8,17 @@ LAB=${LAB:-encrypt}
 address() { # NODE SERVICE: prints the task's first address
 	on "$1" nsenter --net="$(netns "$1" "$2")" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }'
 }
+# get SERVICE ADDRESS [PATH]: fetches a page from inside the service's task on n1
 get() { on n1 nsenter --net="$(netns n1 "$1")" curl -s -m 5 "http://$2/${3:-}"; }
-# datagram BYTES: sends a datagram from the client to the server without fragmentation, and prints the result
-datagram() {
+# send_datagram BYTES: sends a datagram from the client to the server. Fails if it would have to be fragmented.
+send_datagram() {
 	on n1 nsenter --net="$(netns n1 e_secretclient)" python3 -c "
 import socket
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-s.setsockopt(socket.IPPROTO_IP, 10, 2)
-s.sendto(b'x' * $1, ('$secret', 9))"
+s.setsockopt(socket.IPPROTO_IP, 10, 2)  # IP_MTU_DISCOVER, IP_PMTUDISC_DO
+s.sendto(b'x' * $1, ('$secret_ip', 9))"
 }
-export -f ctl on netns address get datagram within
+export -f ctl on netns address get send_datagram within
 export lab run LAB work
 
 for kind in secret open; do
@@ -48,13 +49,15 @@ check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" e
 echo "== traffic on the wire"
 nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work/pcap" >/dev/null 2>&1 &
 servers+=($!)
-capture=$!
 within 5 test -s "$work/pcap"
-export secret
-secret=$(address n2 e_secretweb) open=$(address n2 e_openweb)
-check "the encrypted network carries traffic" within 5 bash -c "get e_secretclient $secret | grep -q payload-of-secret-network"
-check "the unencrypted network carries traffic" within 5 bash -c "get e_openclient $open | grep -q payload-of-open-network"
-check "the encrypted network carries data larger than one packet" bash -c "[ \"\$(get e_secretclient $secret big | wc -c)\" = 200000 ]"
+export secret_ip
+secret_ip=$(address n2 e_secretweb) open_ip=$(address n2 e_openweb)
+check "the encrypted network carries traffic" \
+	within 5 bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
+check "the unencrypted network carries traffic" \
+	within 5 bash -c "get e_openclient $open_ip | grep -q payload-of-open-network"
+check "the encrypted network carries data larger than one packet" \
+	bash -c "[ \"\$(get e_secretclient $secret_ip big | wc -c)\" = 200000 ]"
 check "the service's virtual address works" bash -c "get e_secretclient \$(ctl n1 service inspect e_secretweb | grep -m1 -oE '10\.[0-9]+\.[0-9]+\.[0-9]+') | grep -q payload-of-secret"
 within 3 grep -q payload-of-open "$work/pcap"
 check "the capture shows the unencrypted network's payload" grep -q payload-of-open-network "$work/pcap"
@@ -62,24 +65,26 @@ check "the capture does not show the encrypted network's payload" bash -c "! gre
 
 echo "== packet sizes"
 mtu=$(on n1 nsenter --net="$(netns n1 e_secretclient)" ip -o link show eth0 | sed 's/.*mtu \([0-9]*\).*/\1/')
-check "the MTU has room for both headers (got $mtu)" test "$mtu" = 1370
-check "a full-size packet is sent unfragmented" datagram 1342
-check "a larger one is refused by the sender instead of being lost" bash -c "! datagram 1343"
+check "the MTU leaves room for the VXLAN and WireGuard headers (got $mtu)" test "$mtu" = 1370
+check "a full-size packet is sent unfragmented" send_datagram 1342
+check "a larger one is refused by the sender instead of being lost" bash -c "! send_datagram 1343"
 
 echo "== no failure exposes plaintext"
-wire=$(on n1 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*wg\):.*/\1/p')
-check "there is a WireGuard interface" test -n "$wire"
+wg_link=$(on n1 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*wg\):.*/\1/p')
+check "there is a WireGuard interface" test -n "$wg_link"
 "$lab" kill n1 agent
-on n1 ip link del "$wire"
-get e_secretclient "$secret" >"$work/none" 2>&1
-check "without its interface nothing arrives" test ! -s "$work/none"
+on n1 ip link del "$wg_link"
+get e_secretclient "$secret_ip" >"$work/none" 2>&1
+check "nothing arrives without that interface" test ! -s "$work/none"
 check "nothing was sent in plaintext" bash -c "sleep 0.5; ! grep -q payload-of-secret $work/pcap && ! nsenter --net=/run/netns/swl-$LAB tcpdump -r $work/pcap -n udp port 4790 2>/dev/null | grep -q ."
 "$lab" start n1
-check "the agent recreates it" within 15 bash -c "get e_secretclient $secret | grep -q payload-of-secret-network"
+check "the agent recreates the interface" \
+	within 15 bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
 "$lab" kill n2 agent
-check "traffic flows while an agent is dead" bash -c "get e_secretclient $secret | grep -q payload-of-secret-network"
+check "traffic flows while an agent is dead" bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
 "$lab" start n2
-check "traffic flows when the agent is back" within 10 bash -c "get e_secretclient $secret | grep -q payload-of-secret-network"
+check "traffic flows when the agent is back" \
+	within 10 bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
 check "the key is in no log and on no disk" bash -c "k=\$(cat /run/swarm-lab/$LAB/n1/run/net/wire.key); [ \${#k} = 44 ] && ! grep -rqF \"\$k\" /run/swarm-lab/$LAB/n1/*.log /var/lib/swarm-lab/$LAB/n1"
 
 echo "== behind a firewall with the documented rules"
@@ -93,6 +98,6 @@ table inet host {
 	}
 }
 NFT
-check "traffic flows" within 10 says payload-of-secret-network get e_secretclient "$secret"
+check "traffic flows" within 10 says payload-of-secret-network get e_secretclient "$secret_ip"
 
 finish

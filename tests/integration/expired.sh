@@ -7,14 +7,19 @@ LAB=${LAB:-expired}
 ldd "${SWARM_BIN:-$top/build/release/bin}/swarm-agentd" 2>/dev/null | grep -qE 'lib[at]san' &&
 	{ echo "skipped: libfaketime can't be preloaded into a build with sanitizers"; exit 77; }
 
-later="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=+100d FAKETIME_DONT_FAKE_MONOTONIC=1"
+future_env="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=+100d FAKETIME_DONT_FAKE_MONOTONIC=1"
 days_left() { # NODE: prints how many days its certificate has left on day 100
 	local end
 	end=$(date -d "$(openssl x509 -noout -enddate -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" | cut -d= -f2)" +%s)
 	echo $(((end - $(date +%s)) / 86400 - 100))
 }
 renewed() { for n; do [ "$(days_left "$n")" -ge 88 ] || return 1; done; }
-ready() { is "${1// /$'\n'}" sh -c "'$lab' ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | awk '\$2 == \"Ready\" { print \$1 }'"; }
+# ready_nodes_are "NODE...": succeeds if exactly these nodes are ready
+ready_nodes_are() {
+	is "${1// /$'\n'}" \
+		sh -c "'$lab' ctl n1 node ls --format '{{.Hostname}} {{.Status}}' |
+			awk '\$2 == \"Ready\" { print \$1 }'"
+}
 fetch() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 2 "$@"; }
 
 start 6 3
@@ -44,8 +49,8 @@ check "node inspect shows when a certificate expires" says '"CertExpiresAt": "20
 check "node ls shows the days left" says '^(89|90)$' ctl n1 node ls --filter name=n5 --format '{{.CertDays}}'
 
 echo "== 100 days later"
-SWARM_AGENT_ENV=$later "$lab" reboot n1 n2 n3 n4 n5 n6
-check "all nodes are ready" within 30 ready "n1 n2 n3 n4 n5"
+SWARM_AGENT_ENV=$future_env "$lab" reboot n1 n2 n3 n4 n5 n6
+check "all nodes are ready" within 30 ready_nodes_are "n1 n2 n3 n4 n5"
 check "their certificates are new" within 10 renewed n1 n2 n3 n4 n5
 check "the stack runs" within 30 runs n1 t_web 5
 check "the task with a volume runs on the node that has its data" within 20 is n5 nodes_of t_data
@@ -55,7 +60,7 @@ check "writes succeed" ctl n1 service scale t_web=7
 check "a node can join" ctl n6 join --token "$(ctl n1 join-token -q worker)" 192.168.77.1:2377
 check "the new node is ready" within 15 node_is n6 ready
 
-echo "== the next day"
-SWARM_AGENT_ENV=$later "$lab" reboot n2 n4
-check "a manager and a worker come back" within 20 ready "n1 n2 n3 n4 n5 n6"
+echo "== another reboot"
+SWARM_AGENT_ENV=$future_env "$lab" reboot n2 n4
+check "a manager and a worker come back" within 20 ready_nodes_are "n1 n2 n3 n4 n5 n6"
 finish

@@ -8,17 +8,17 @@ start 2 1 # two nodes, of which one (n1) is a manager
 reg=192.168.77.250:5001
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$top/tests/integration/bad_registry.py" 192.168.77.250 5001 &
-bad=$!
-trap 'kill $bad 2>/dev/null; clean_up' EXIT
-at_registry() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$reg/v2/$1"; }
-within 60 at_registry "" || exit 1
+registry_pid=$!
+trap 'kill $registry_pid 2>/dev/null; clean_up' EXIT
+registry_get() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$reg/v2/$1"; }
+within 60 registry_get "" || exit 1
 
 ctl n1 service create -q --name steady --replicas 2 busybox sleep 100000 >/dev/null
 check "a steady service runs" within 10 runs n1 steady 2
 
-# refused NAME IMAGE REASON [SECONDS]: creates a service with that image, checks that ps and explain
+# check_pull_error NAME IMAGE REASON [SECONDS]: creates a service with that image, checks that ps and explain
 # show the reason, and removes the service.
-refused() {
+check_pull_error() {
 	local reason=$3 seconds=${4:-10}
 	ctl n1 service create -d --name "$1" "$2" >/dev/null
 	check "$1: reported in service ps" within "$seconds" says "$reason" ctl n1 service ps --no-trunc "$1"
@@ -26,46 +26,46 @@ refused() {
 	ctl n1 service rm "$1" >/dev/null
 }
 
-# The name of an image selects how bad_registry.py misbehaves:
+# The name of an image selects how bad_registry.py misbehaves. The descriptions in a row follow the order of its names.
 #   nothere, denied, locked, broken  answers 404, 403, 401, 500
 #   tokens                           its token server answers 500
 #   limited, later                   always answers 429, with a Retry-After of 1 s, 300 s
-#   hurried, pause                   answers 429 at first: for the manifest, for the layer
+#   hurried, pause                   answers 429 to the first requests for the manifest, for the layer
 #   busy, rush                       serves the layer once, and answers the second request with 429
 #   silent, noanswer, slow           never answers, hangs up, delays each blob by 2 s
 #   garbage, deep, empty, nolayers   the manifest is HTML, nested too deeply, {}, without a list of layers
-#   huge                             the manifest has 20 MiB
+#   huge                             the manifest is 20 MiB long
 #   lying, badconfig, wrongdiff      a digest does not match: the layer's, the config's, the unpacked layer's
 #   wrongsize, toolong               the manifest gives the layer too small a size, too large a size
 #   short, flaky, stall              the layer's download is always cut off, is cut off until resumed, stalls halfway
 #   climb, link, hard                the layer tries to escape with "..", a symlink, a hard link
 #   good                             nothing is wrong
 ctl n1 image pull -q $reg/stall:1 >/dev/null 2>"$work/stall" & # checked at the end
-stall=$!
+stall_pid=$!
 ctl n1 service create -d --name silent $reg/silent:1 >/dev/null # checked at the end
 
 echo "== registries"
-refused unknown $reg/nothere:1 "NAME_UNKNOWN|not known to registry"
-refused denied $reg/denied:1 "your plan ended"
-refused locked $reg/locked:1 "401.*log in first"
-refused tokens $reg/tokens:1 "token server.*500"
-refused limited $reg/limited:1 "429|rate limit"
-refused later $reg/later:1 "again in (300|29[0-9]) s, at 20[0-9-]+T[0-9:]+Z.*rate limit"
-refused broken $reg/broken:1 "on fire" 30
-refused garbage $reg/garbage:1 "manifest"
-refused deep $reg/deep:1 "manifest"
-refused empty $reg/empty:1 "manifest|config"
-refused nolayers $reg/nolayers:1 "manifest|layers"
-refused huge $reg/huge:1 "large|more than|bytes"
-refused lying $reg/lying:1 "digest|compressed data" 20
-refused short $reg/short:1 "bytes|cut|end|closed|transfer" 60
-refused wrongsize $reg/wrongsize:1 "size|bytes" 20
-refused toolong $reg/toolong:1 "has [0-9]+ bytes, expected 100000" 20
-refused badconfig $reg/badconfig:1 "config .* has the actual digest"
-refused wrongdiff $reg/wrongdiff:1 "diff"
-refused climb $reg/climb:1 "\\.\\."
-refused hard $reg/hard:1 "\\.\\.|link"
-refused down 192.168.77.250:5009/x:1 "refused|connect" 30
+check_pull_error unknown $reg/nothere:1 "NAME_UNKNOWN|not known to registry"
+check_pull_error denied $reg/denied:1 "your plan ended"
+check_pull_error locked $reg/locked:1 "401.*log in first"
+check_pull_error tokens $reg/tokens:1 "token server.*500"
+check_pull_error limited $reg/limited:1 "429|rate limit"
+check_pull_error later $reg/later:1 "again in (300|29[0-9]) s, at 20[0-9-]+T[0-9:]+Z.*rate limit"
+check_pull_error broken $reg/broken:1 "on fire" 30
+check_pull_error garbage $reg/garbage:1 "manifest"
+check_pull_error deep $reg/deep:1 "manifest"
+check_pull_error empty $reg/empty:1 "manifest|config"
+check_pull_error nolayers $reg/nolayers:1 "manifest|layers"
+check_pull_error huge $reg/huge:1 "large|more than|bytes"
+check_pull_error lying $reg/lying:1 "digest|compressed data" 20
+check_pull_error short $reg/short:1 "bytes|cut|end|closed|transfer" 60
+check_pull_error wrongsize $reg/wrongsize:1 "size|bytes" 20
+check_pull_error toolong $reg/toolong:1 "has [0-9]+ bytes, expected 100000" 20
+check_pull_error badconfig $reg/badconfig:1 "config .* has the actual digest"
+check_pull_error wrongdiff $reg/wrongdiff:1 "diff"
+check_pull_error climb $reg/climb:1 "\\.\\."
+check_pull_error hard $reg/hard:1 "\\.\\.|link"
+check_pull_error down 192.168.77.250:5009/x:1 "refused|connect" 30
 check "a manifest that does not match its digest is refused" says "manifest .* has the actual digest" not ctl n1 image pull "$reg/good@sha256:$(printf '%064d' 1)"
 check "nothing was written outside the layer" test ! -e /tmp/swarm-escaped
 ctl n1 image pull $reg/link:1 >/dev/null 2>&1
@@ -78,13 +78,13 @@ check "a rate-limited layer is retried" ctl n1 image pull $reg/pause:1
 check "one node pulls an image" ctl n1 image pull $reg/busy:1
 check "when rate-limited, a second node gets the layer from the first node" timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/busy:1
 ctl n2 image pull $reg/rush:1 >"$work/rush" 2>&1 &
-rush=$!
+rush_pid=$!
 check "n1's pull succeeds while n2 pulls too and one of them is rate-limited" timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/rush:1
-check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$rush -f /dev/null
-check "n2's pull succeeds" wait $rush
+check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$rush_pid -f /dev/null
+check "n2's pull succeeds" wait $rush_pid
 check "an interrupted download resumes" ctl n1 image pull $reg/flaky:1
 check "a pull fails if the registry hangs up and no node has the image" says "no node has it" ctl n2 image pull $reg/noanswer:1
-check "the request is not retried endlessly" is 1 at_registry seen/noanswer/x
+check "the request is not retried endlessly" is 1 registry_get seen/noanswer/x
 ctl n1 image tag busybox $reg/denied/mine:1
 check "a rejected push is reported" says "403 DENIED.*your plan ended" not ctl n1 image push $reg/denied/mine:1
 for i in locked:401.*log.in.first tokens:token.server.*500 broken:500.*on.fire later:retry.in.300; do
@@ -143,8 +143,8 @@ check "explain names the missing runtime" within 10 says "late-runtime" ctl n1 e
 ln -s "$(command -v crun)" "$work/late-runtime"
 check "the runtime is found once it is installed" within 20 runs n1 late 1
 
-check "a stalled blob is requested again" wait $stall
-check "the download resumes where it stopped" is "$(at_registry size/stall/x)" at_registry sent/stall/x
+check "a stalled blob is requested again" wait $stall_pid
+check "the download resumes where it stopped" is "$(registry_get size/stall/x)" registry_get sent/stall/x
 check "a silent registry times out" within 60 says "too slow|time" ctl n1 service ps --no-trunc silent
 
 echo "== other work continues"

@@ -1,38 +1,37 @@
 #!/bin/bash
-# Secrets, configs and placeholders as a container sees them. One manager, one worker.
+# Secrets, configs and template placeholders as a container sees them, on one manager and one worker.
 set -uo pipefail
 LAB=${LAB:-ifiles}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-tasks() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
-# root SERVICE [SLOT]: prints its task's root folder, as this host sees it
-root() {
+task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
+# task_root SERVICE [SLOT]: prints its task's root folder, as this host sees it
+task_root() {
 	local id node
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.Name}} {{.ID}} {{.Node}}' |
 		awk -v n="$1.${2:-1}" '$1 == n { print $2, $3 }')
 	containers "$node" | awk -v id="$id" '$1 == id { print "/proc/" $2 "/root" }'
 }
-read_in() { cat "$(root "$1" "${3:-1}")$2"; } # SERVICE FILE [SLOT]
+read_in() { cat "$(task_root "$1" "${3:-1}")$2"; } # SERVICE FILE [SLOT]
 # file_attributes SERVICE FILE: prints "UID GID MODE FILESYSTEM"
 file_attributes() {
 	local p
-	p=$(root "$1")
+	p=$(task_root "$1")
 	p=${p#/proc/}
 	nsenter -t "${p%/root}" -m -- busybox stat -c '%u %g %a' "$2" | tr '\n' ' '
 	nsenter -t "${p%/root}" -m -- busybox stat -f -c %T "$2"
 }
 env_of() { # SERVICE NAME [SLOT]
 	local p
-	p=$(root "$1" "${3:-1}")
+	p=$(task_root "$1" "${3:-1}")
 	tr '\0' '\n' <"${p%/root}/environ" | sed -n "s/^$2=//p"
 }
-writes_in() { # SERVICE FILE
+write_in() { # SERVICE FILE
 	local p
-	p=$(root "$1")
+	p=$(task_root "$1")
 	p=${p#/proc/}
 	nsenter -t "${p%/root}" -m -- busybox sh -c "echo x >$2"
 }
-status_of() { "$@" >"$work/output" 2>&1; echo $?; }
 
 start 2 1
 
@@ -88,7 +87,7 @@ check "the task's name is expanded" is "s_web.1.$task1" env_of s_web WHO
 check "a label is expanded" is front env_of s_web TIER
 check "text that is not a placeholder is unchanged" is '{ not one }' env_of s_web PLAIN
 check "each slot has its own volume" says "data-1" sh -c "ls /var/lib/swarm-lab/$LAB/$node1/volumes 2>/dev/null; find /var/lib/swarm-lab/$LAB/$node1 -maxdepth 3 -name 'data-*'"
-check "the mount path depends on the slot" test -d "$(root s_web 2)/data/2"
+check "the mount path depends on the slot" test -d "$(task_root s_web 2)/data/2"
 check "a config template is expanded" is $'name=s_web slot=1\nfirst { not one }' read_in s_web /etc/app.conf
 check "the second task has its own config" is $'name=s_web slot=2\nlater { not one }' read_in s_web /etc/app.conf 2
 check "a secret can include another" is "db://u:hunter2unique@$node1" read_in s_web /run/url
@@ -97,25 +96,25 @@ echo "== files"
 check "a secret has the default path, owner and mode" is "0 0 444 tmpfs" file_attributes s_web /run/secrets/pw
 check "owner and mode are as set in the stack file" is "33 34 440 tmpfs" file_attributes s_web /etc/app.conf
 check "an absolute target is used as given" is "0 0 400 tmpfs" file_attributes s_web /run/url
-check "the secret is read-only" not writes_in s_web /run/secrets/pw
+check "the secret is read-only" not write_in s_web /run/secrets/pw
 check "its content is correct" is hunter2unique read_in s_web /run/secrets/pw
 check "the secret is not on the worker's disk" is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
-web=$(tasks s_web) other=$(tasks s_other)
+web=$(task_ids s_web) other=$(task_ids s_other)
 printf 'hunter3' >"$work/pw"
 check "new content is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
-check "the tasks that use it are replaced" not says "$(head -n 1 <<<"$web")" tasks s_web
-check "other tasks are kept" is "$other" tasks s_other
+check "the tasks that use it are replaced" not says "$(head -n 1 <<<"$web")" task_ids s_web
+check "other tasks are kept" is "$other" task_ids s_other
 check "the new tasks see the new content" is hunter3 read_in s_web /run/secrets/pw
 check "templates that include the secret are updated" says "u:hunter3@" read_in s_web /run/url
 
 echo "== invalid templates"
-web=$(tasks s_web)
+web=$(task_ids s_web)
 sed -i 's/{{.Task.Name}}/{{.Task.Nome}}/' "$work/stack.yml"
 check "an unknown field is refused" says 'service s_web: environment WHO: template:1:12: can.t evaluate field Nome' ctl n1 stack deploy -c "$work/stack.yml" s
 sed -i 's/{{.Task.Nome}}/{{.Task.Name}}/' "$work/stack.yml"
 printf 'a\nb {{if}}' >"$work/conf"
 check "a config that does not parse is refused" says 'config s_conf: template:2:7: expected a value' ctl n1 stack deploy -c "$work/stack.yml" s
-check "nothing was changed" is "$web" tasks s_web
+check "nothing was changed" is "$web" task_ids s_web
 check "-e names a variable that is unset on the client" env -u HOSTNAME "$lab" ctl n1 service create -q --name bare -e HOSTNAME -e B=1 busybox sleep 100000
 check "the variable is not set, regardless of the node and the image" is "" env_of bare HOSTNAME
 check "other variables are set" is 1 env_of bare B
@@ -124,13 +123,13 @@ check "a template with an error that validation can't detect is accepted" ctl n1
 check "the task is rejected on the node, with the reason" within 10 says '^rejected .*config late: template:1:18: can.t evaluate field none' \
 	ctl n1 service ps late --no-trunc --format '{{.CurrentState}} {{.Error}}'
 
-echo "== more than fits in one message"
+echo "== configs that don't fit in one message"
 large=()
 for i in $(seq 20); do
 	head -c 1000000 /dev/urandom | ctl n1 config create "large$i" - >/dev/null
 	large+=(--config "source=large$i,target=/large$i")
 done
 check "a task starts with 20 MB of configs" ctl n1 service create -q --name large "${large[@]}" busybox sleep 100000
-check "all the configs are mounted" is 20 sh -c "ls $(root large)/large* | wc -l"
-check "its node is attached" node_is n2 ready
+check "all the configs are mounted" is 20 sh -c "ls $(task_root large)/large* | wc -l"
+check "the worker is still ready" node_is n2 ready
 finish

@@ -4,16 +4,16 @@
 set -uo pipefail
 LAB=${LAB:-firewall}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-me=192.168.77.254
+client=192.168.77.254 # the address of a host outside the cluster
 
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 ask() { outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT
-serve() { # NODE SERVICE NAME PORT
+serve() { # NODE SERVICE NAME PORT: starts echo.py in the network of the service's task
 	on "$1" nsenter --net="$(netns "$1" "$2")" python3 "$here/echo.py" serve "$3" "$4" >/dev/null 2>&1 &
 	servers+=($!)
 }
 # These functions add the rules of each kind of firewall to a node's network namespace.
-docker_rules() { # COMMAND NODE: adds the rules that dockerd 20.10 creates
+add_docker_rules() { # IPTABLES-PROGRAM NODE: adds the rules that dockerd 20.10 creates
 	on "$2" sh -c "
 		$1 -P FORWARD DROP
 		$1 -N DOCKER-USER
@@ -25,7 +25,7 @@ docker_rules() { # COMMAND NODE: adds the rules that dockerd 20.10 creates
 		$1 -A FORWARD -i docker0 ! -o docker0 -j ACCEPT
 		$1 -t nat -A POSTROUTING -s 172.17.0.0/16 ! -o docker0 -j MASQUERADE"
 }
-nft_rules() { # NODE: adds typical hand-written rules
+add_nft_rules() { # NODE: adds typical hand-written rules
 	on "$1" nft -f - <<'NFT'
 table inet filter {
 	chain forward {
@@ -36,9 +36,9 @@ table inet filter {
 }
 NFT
 }
-has_legacy() { on n3 iptables-legacy -S >/dev/null 2>&1; }
+has_iptables_legacy() { on n3 iptables-legacy -S >/dev/null 2>&1; }
 # Imitates a Docker container: a namespace on Docker's bridge, with a server on port 7000.
-docker_container() { # NODE
+start_docker_container() { # NODE
 	ip netns add "swl-$LAB-docker"
 	on "$1" ip link add docker0 type bridge
 	on "$1" ip addr add 172.17.0.1/16 dev docker0
@@ -56,7 +56,7 @@ docker_container() { # NODE
 in_docker() { nsenter --net="/run/netns/swl-$LAB-docker" "$@"; }
 
 # Unpacks Debian's ufw and firewalld without installing them. overlay_system mounts them over /etc and /usr for one process.
-unpack() {
+unpack_firewalls() {
 	local d
 	mkdir -p "$work/debs" "$work/root" "$work/upper" &&
 		(cd "$work/debs" && apt-get download ufw firewalld python3-firewall python3-nftables python3-gi python3-dbus \
@@ -72,10 +72,11 @@ overlay_system() { # NODE
 		mount -t overlay -o 'lowerdir=$work/root/usr:/usr,upperdir=$work/upper/usr,workdir=$work/upper/w2' usr /usr &&
 		mount -t tmpfs run /run && mkdir /run/dbus && echo \$\$ >'$work/over' && exec sleep infinity" &
 	servers+=($!)
-	within 10 test -s "$work/over" && over=$(cat "$work/over")
+	within 10 test -s "$work/over" && overlay_pid=$(cat "$work/over")
 }
-in_overlay() { nsenter --target "$over" --mount --net --uts -- "$@"; }
-# documented PREFIX: prints the commands in firewall.md with this prefix, for this network and port; fails if there are none
+in_overlay() { nsenter --target "$overlay_pid" --mount --net --uts -- "$@"; }
+# documented PREFIX: prints the commands in firewall.md that begin with PREFIX, adapted to the lab's subnet and port.
+# Fails if there are none.
 documented() {
 	grep -E "^    $1" "$top/docs/operate/firewall.md" | sed 's|192.0.2.0/24|192.168.77.0/24|; s/8080/9000/; s/^ *//'
 }
@@ -90,14 +91,14 @@ run_documented() { # PREFIX
 }
 
 start 3 3
-docker_container n1
-docker_rules iptables-nft n1
+start_docker_container n1
+add_docker_rules iptables-nft n1
 on n1 ip6tables-nft -P FORWARD DROP
-nft_rules n2
+add_nft_rules n2
 legacy=
-if has_legacy; then
+if has_iptables_legacy; then
 	legacy=n3
-	docker_rules iptables-legacy n3
+	add_docker_rules iptables-legacy n3
 fi
 cat >"$work/stack.yml" <<'YML'
 services:
@@ -107,27 +108,31 @@ YML
 check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
 serve n2 t_web web 9000
 for n in n1 n2 n3; do serve $n t_all $n 9000; done
-nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 & # not a function, so that $! is its pid
+# A server for the egress checks. It is started without outside(), because $! would then be the pid of a subshell.
+nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
 servers+=($!)
 
-egress_works() { says '^outside ' on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask tcp $me 7000; }
-passes() { # NODE
-	says "^web $me " ask tcp "192.168.77.${1#n}" 9000 && says "^web $me " ask udp "192.168.77.${1#n}" 9000 &&
-		says "^$1 $me " ask tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
+egress_works() { # NODE
+	says '^outside ' on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask tcp $client 7000
+}
+traffic_passes() { # NODE: tries the mesh port over TCP and UDP, the host-mode port, and egress
+	says "^web $client " ask tcp "192.168.77.${1#n}" 9000 &&
+		says "^web $client " ask udp "192.168.77.${1#n}" 9000 &&
+		says "^$1 $client " ask tcp "192.168.77.${1#n}" 9100 && egress_works "$1"
 }
 echo "== published ports and egress"
-for n in n1 n2 n3; do check "$n lets the traffic pass" within 5 passes $n; done
+for n in n1 n2 n3; do check "$n lets the traffic pass" within 5 traffic_passes $n; done
 
 echo "== the firewall is reloaded"
 check "n1: FORWARD is flushed, which removes our rule" on n1 iptables-nft -F FORWARD
-check "traffic passes again" within 5 passes n1
-docker_rules iptables-nft n1 >/dev/null 2>&1
+check "traffic passes again" within 5 traffic_passes n1
+add_docker_rules iptables-nft n1 >/dev/null 2>&1
 check "n2: all rules are replaced" on n2 nft delete table inet filter
-nft_rules n2
-check "traffic passes again" within 5 passes n2
+add_nft_rules n2
+check "traffic passes again" within 5 traffic_passes n2
 if [ -n "$legacy" ]; then
 	check "n3: FORWARD is flushed in iptables-legacy" on n3 iptables-legacy -F FORWARD
-	check "traffic passes again" within 5 passes n3
+	check "traffic passes again" within 5 traffic_passes n3
 else
 	echo "     (this kernel has no iptables-legacy)"
 fi
@@ -136,29 +141,29 @@ echo "== other programs' restrictions"
 last_forward_rule() { on "$1" iptables-nft -S FORWARD | tail -n 1; }
 check "our rule comes last" within 5 says 'swarm' last_forward_rule n1
 check "iptables can list it" says '^-A FORWARD -m comment --comment "swarm: .*" -j swarm-[a-z0-9]*$' last_forward_rule n1
-check "an administrator blocks egress" on n1 iptables-nft -A FORWARD -d $me/32 -p tcp --dport 7000 -j REJECT
+check "an administrator blocks egress" on n1 iptables-nft -A FORWARD -d $client/32 -p tcp --dport 7000 -j REJECT
 check "egress is blocked" within 5 not egress_works n1
-check "the administrator allows egress again" on n1 iptables-nft -D FORWARD -d $me/32 -p tcp --dport 7000 -j REJECT
+check "the administrator allows egress again" on n1 iptables-nft -D FORWARD -d $client/32 -p tcp --dport 7000 -j REJECT
 check "egress works again" within 5 egress_works n1
-to_docker() { on n1 nsenter --net="$(netns n1 t_all)" python3 "$here/echo.py" ask tcp 172.17.0.2 7000; }
+ask_docker_container() { on n1 nsenter --net="$(netns n1 t_all)" python3 "$here/echo.py" ask tcp 172.17.0.2 7000; }
 check "the host reaches Docker's container" says ^docker on n1 python3 "$here/echo.py" ask tcp 172.17.0.2 7000
-check "our containers can't reach its unpublished port" not to_docker
+check "our containers can't reach that container's unpublished port" not ask_docker_container
 check "Docker's container reaches our port on its own host" says '^web 192.168.77.1 ' in_docker python3 "$here/echo.py" ask tcp 192.168.77.1 9000
 check "Docker's container reaches our port on another host" says '^web 192.168.77.1 ' in_docker python3 "$here/echo.py" ask tcp 192.168.77.3 9000
 
 echo "== ufw and firewalld"
 on n2 nft delete table inet filter
-up=$(on n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
-port_is_reachable() { says "^web $me " ask tcp 192.168.77.2 9000; }
-joined() { node_is n2 ready && says "^web $me " ask tcp 192.168.77.1 9000; }
-if unpack && overlay_system n2; then
+uplink=$(on n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
+port_is_reachable() { says "^web $client " ask tcp 192.168.77.2 9000; }
+n2_is_reachable() { node_is n2 ready && says "^web $client " ask tcp 192.168.77.1 9000; }
+if unpack_firewalls && overlay_system n2; then
 	check "the documented ufw rules are applied" run_documented 'ufw allow'
 	check "ufw is on" in_overlay ufw --force enable
 	check "it denies routed traffic" says 'deny \(routed\)' in_overlay ufw status verbose
-	check "n2 lets our traffic pass" within 5 passes n2
-	check "the other nodes reach n2" within 5 joined
+	check "n2 lets our traffic pass" within 5 traffic_passes n2
+	check "the other nodes reach n2" within 5 n2_is_reachable
 	check "ufw is reloaded" in_overlay ufw reload
-	check "all traffic passes" within 5 passes n2
+	check "all traffic passes" within 5 traffic_passes n2
 	check "a port is closed as documented" run_documented 'ufw route deny'
 	check "it no longer answers" within 5 not port_is_reachable
 	check "ufw is off" in_overlay ufw disable
@@ -187,12 +192,12 @@ if unpack && overlay_system n2; then
 	servers+=($!)
 	check "firewalld starts" within 20 in_overlay firewall-cmd --state
 	check "the documented firewalld rules are applied" run_documented 'firewall-cmd'
-	check "n2 lets our traffic pass" within 5 passes n2
-	check "the other nodes reach n2" within 5 joined
+	check "n2 lets our traffic pass" within 5 traffic_passes n2
+	check "the other nodes reach n2" within 5 n2_is_reachable
 	check "our rule is in its table" within 5 says 'swarm-' on n2 nft list table inet firewalld
-	check "the interface is in a trusted zone" in_overlay firewall-cmd --zone=trusted --add-interface="$up"
+	check "the interface is in a trusted zone" in_overlay firewall-cmd --zone=trusted --add-interface="$uplink"
 	check "our rule is no longer needed" within 5 not says 'swarm-' on n2 nft list table inet firewalld
-	check "all traffic passes" within 5 passes n2
+	check "all traffic passes" within 5 traffic_passes n2
 	check "firewalld stops" in_overlay sh -c 'kill $(cat /run/firewalld.pid)'
 	check "firewalld's rules are gone" within 10 not on n2 nft list table inet firewalld
 else

@@ -1,6 +1,7 @@
 #!/bin/bash
-# A converged deploy is reachable at once: by name from an existing task, and through its published port on every
-# node. Usage: first_request.sh [DEPLOYS]. Set AT_MOST_MS=100 on an idle machine.
+# A service is reachable as soon as its deploy has converged: by name from an existing task, and through its published
+# port on every node.
+# Usage: first_request.sh [DEPLOYS]. AT_MOST_MS limits the latency of a request; set it to 100 on an idle machine.
 set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -28,7 +29,9 @@ networks:
   shop: { name: shop, external: true }
 YML
 
-# Starts clients that wait for a line, so that nothing is started between the deploy and the request.
+# Starts the clients ahead of time, so that no process has to start between a deploy and its first request. Clients 1
+# to 3 run in a task on n1 to n3; client p connects to the published port from outside. Requests are written to the
+# descriptors 11 to 14, and results are read from 21 to 24.
 start_clients() {
 	local n ns
 	mkfifo "$work"/{in,out}{1,2,3,p}
@@ -42,11 +45,11 @@ start_clients() {
 	exec 11>"$work/in1" 12>"$work/in2" 13>"$work/in3" 14>"$work/inp"
 	exec 21<"$work/out1" 22<"$work/out2" 23<"$work/out3" 24<"$work/outp"
 }
-record_result() { # WHAT MS-OR-ERROR
+record_result() { # DESCRIPTION MILLISECONDS-OR-ERROR
 	if [[ $2 =~ ^[0-9]+$ ]] && [ "$2" -le "$(scaled "$AT_MOST_MS")" ]; then
-		echo "$2" >>"$work/took"
+		echo "$2" >>"$work/latencies"
 	else
-		echo "deploy $i: $1: $2" >>"$work/late"
+		echo "deploy $i: $1: $2" >>"$work/failures"
 	fi
 }
 deploy_and_ask() {
@@ -66,12 +69,15 @@ deploy_and_ask() {
 start 3 3
 ctl n1 stack deploy -q -c "$work/caller.yml" caller
 start_clients
-: >"$work/took"
-: >"$work/late"
+: >"$work/latencies"
+: >"$work/failures"
 for ((i = 1; i <= deploys; i++)); do
 	deploy_and_ask >"$work/out" 2>&1 || { bad "deploy $i"; cat "$work/out"; break; }
 done
 exec 11>&- 12>&- 13>&- 14>&- # the clients exit
-sort -n "$work/took" | awk '{ v[NR] = $1; late += $1 > 100 } END { if (NR) printf "%d answered: median %d ms, longest %d ms, %d after more than 100 ms\n", NR, v[int((NR + 1) / 2)], v[NR], late }'
-check "$deploys deploys: each first request is answered within $AT_MOST_MS ms" is "" cat "$work/late"
+sort -n "$work/latencies" | awk '{ v[NR] = $1; late += $1 > 100 } END {
+	if (NR) printf "%d answered: median %d ms, longest %d ms, %d after more than 100 ms\n",
+		NR, v[int((NR + 1) / 2)], v[NR], late
+}'
+check "$deploys deploys: each first request is answered within $AT_MOST_MS ms" is "" cat "$work/failures"
 finish

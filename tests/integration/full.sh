@@ -7,21 +7,21 @@ LAB=${LAB:-ifull}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 managers=${MANAGERS:-3}
 
-state() { echo "/var/lib/swarm-lab/$LAB/$1"; }
+state_dir() { echo "/var/lib/swarm-lab/$LAB/$1"; }
 for i in $(seq "$managers"); do
-	mkdir -p "$(state "n$i")"
-	mount -t tmpfs -o size=250m,mode=711 state "$(state "n$i")"
+	mkdir -p "$(state_dir "n$i")"
+	mount -t tmpfs -o size=250m,mode=711 state "$(state_dir "n$i")"
 done
-available() { df --output=avail -k "$(state "$1")" | tail -n 1; }
-is_full() { local n; for n; do [ "$(available "$n")" -lt 4 ] || return 1; done; }
-has_room() { local n; for n; do [ "$(available "$n")" -gt 90000 ] || return 1; done; }
+free_kib() { df --output=avail -k "$(state_dir "$1")" | tail -n 1; }
+is_full() { local n; for n; do [ "$(free_kib "$n")" -lt 4 ] || return 1; done; }
+has_room() { local n; for n; do [ "$(free_kib "$n")" -gt 90000 ] || return 1; done; }
 fill() { # NAME ARGS...: creates a service whose tasks keep filling the disk
 	ctl n1 service create -q -d --name "$1" --stop-grace-period 100ms "${@:2}" busybox \
 		sh -c 'cat /dev/zero >/big; while :; do cat /dev/zero >>/big; sleep 0.01; done' >/dev/null
 }
 
 start "$managers" "$managers"
-all=$(seq -f 'n%g' "$managers")
+all_nodes=$(seq -f 'n%g' "$managers")
 ctl n1 service create -q -d --name steady busybox sleep 100000 >/dev/null
 check "a steady service runs" within 10 runs n1 steady 1
 
@@ -38,13 +38,16 @@ fi
 echo "== all disks"
 [ "$managers" = 1 ] || fill everywhere --mode global
 # shellcheck disable=SC2086
-check "all are full" within 30 is_full $all
-refused() { says "disk of node n[1-3] is full: task (greedy|everywhere)" timeout "$(scaled 3)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000; }
-check "a new service is refused with that reason" within 5 refused
+check "all are full" within 30 is_full $all_nodes
+create_is_refused() {
+	says "disk of node n[1-3] is full: task (greedy|everywhere)" \
+		timeout "$(scaled 3)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
+}
+check "a new service is refused with that reason" within 5 create_is_refused
 [ "$managers" = 1 ] || check "the service that fills the disks can be removed" timeout "$(scaled 5)" "$lab" ctl n1 service rm everywhere
-check "the removal does not wait" timeout "$(scaled 5)" "$lab" ctl n1 service rm greedy
+check "the service that filled n1's disk is removed without delay" timeout "$(scaled 5)" "$lab" ctl n1 service rm greedy
 # shellcheck disable=SC2086
-check "space is freed afterwards" within 15 has_room $all
+check "space is freed afterwards" within 15 has_room $all_nodes
 check "a new service is accepted" within 5 ctl n1 service create -q -d --name again busybox sleep 100000
 check "it runs" within 10 runs n1 again 1
 check "the steady service still runs" runs n1 steady 1

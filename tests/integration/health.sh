@@ -4,9 +4,10 @@ set -uo pipefail
 LAB=${LAB:-ihealth}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
+# states and all_states print the state and error of each task of a service; all_states includes tasks that have ended.
 states() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.CurrentState}} {{.Error}}'; }
-history() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
-tasks() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
+all_states() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
+task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
 # node_and_pid SERVICE: prints "NODE PID" of its first task's container
 node_and_pid() {
 	local id node
@@ -14,15 +15,17 @@ node_and_pid() {
 	containers "$node" | awk -v id="$id" -v n="$node" '$1 == id { print n, $2 }'
 }
 root_of() { local p; p=$(node_and_pid "$1"); echo "/proc/${p#* }/root"; }
-touch_in() { # SERVICE FILE: fails while the container is being created, and still has the host's root
+# touch_in SERVICE FILE: creates the file in the service's container. Fails while the container is being created,
+# because its root is then still the host's.
+touch_in() {
 	local root
 	root=$(root_of "$1")
 	[ ! "$root" -ef / ] && touch "$root$2"
 }
 has_container() { [ -n "$(node_and_pid "$1")" ]; }
 status_of() { "$@" >"$work/output" 2>&1; echo $?; }
-# resolve SERVICE FROM: prints how many addresses its name resolves to in a task of FROM
-resolve() {
+# count_addresses SERVICE CLIENT: prints how many addresses tasks.SERVICE resolves to in a task of the service CLIENT
+count_addresses() {
 	local p
 	p=$(node_and_pid "$2")
 	nsenter -t "${p#* }" -n -m busybox nslookup "tasks.$1" 127.0.0.11 2>/dev/null | awk '/^Address/ && !/127.0.0.11/ { print $NF }' | wc -l
@@ -74,13 +77,14 @@ check "the client runs" within 20 runs n1 h_client 1
 check "db starts" within 10 says '^starting .*\(starting\).*no file' states h_db
 check "explain shows why db is not running yet" says "waiting for its first successful health check" ctl n1 explain h_db
 check "app waits for it" says "waiting for service h_db to be healthy" ctl n1 explain h_app
-check "DNS does not return it" is 0 resolve db h_client
+check "DNS does not return it" is 0 count_addresses db h_client
 within 10 touch_in h_db /ok
 check "db runs once its check succeeds" within 10 says '^running .*\(healthy\)' states h_db
 check "the failure message is cleared" not says 'no file' states h_db
 check "app runs" within 10 runs n1 h_app 1
-check "DNS returns it" within 5 is 1 resolve db h_client
-check "inspect shows the task as healthy" says '"health": *"healthy"' sh -c "'$lab' ctl n1 task inspect $(tasks h_db)"
+check "DNS returns it" within 5 is 1 count_addresses db h_client
+check "inspect shows the task as healthy" \
+	says '"health": *"healthy"' sh -c "'$lab' ctl n1 task inspect $(task_ids h_db)"
 
 echo "== the agent dies"
 db=$(node_and_pid h_db)
@@ -89,31 +93,31 @@ node=${db% *}
 "$lab" start "$node"
 check "the node is back" within 20 node_is "$node" ready
 check "the container is the same" is "$db" node_and_pid h_db
-check "it did not go back to starting" not says starting history h_db
+check "it did not go back to starting" not says starting all_states h_db
 check "it is healthy" within 10 says '^running .*\(healthy\)' states h_db
 
-echo "== unhealthy"
-task=$(tasks h_db)
+echo "== a task becomes unhealthy"
+task=$(task_ids h_db)
 rm "/proc/${db#* }/root/ok"
 check "the failures are reported" within 20 says 'no file' states h_db
 check "it is restarted in place" within 20 says '"restarts": *1' sh -c "'$lab' ctl n1 task inspect $task"
 check "it keeps its files and is not healthy yet" within 10 says '^restarting .*"health check failed: no file' states h_db
 check "it has a container again" within 5 has_container h_db
-check "DNS does not return it" within 5 is 0 resolve db h_client
+check "DNS does not return it" within 5 is 0 count_addresses db h_client
 within 10 touch_in h_db /ok
 check "it recovers" within 10 says '^running .*\(healthy\)' states h_db
-check "it is still the same task" is "$task" tasks h_db
+check "it is still the same task" is "$task" task_ids h_db
 check "no new task was created" is 1 sh -c "'$lab' ctl n1 service ps h_db --format x | wc -l"
 
-echo "== giving up"
+echo "== checks that keep failing or hang"
 check "create fails if the check fails and restarts are off" is 1 status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'echo the word; false' --health-interval 200ms --health-retries 2 busybox sleep 100000
 check "the failure is reported" says 'unhealthy: the word' cat "$work/output"
-check "the task has failed with that reason" within 15 says '^failed .*unhealthy: the word' history bad
+check "the task has failed with that reason" within 15 says '^failed .*unhealthy: the word' all_states bad
 check "its container is gone" within 5 not has_container bad
 check "a service is created with a check that hangs" ctl n1 service create -d --name hangs --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'sleep 12345 & sleep 12346' --health-interval 200ms --health-timeout 1s --health-retries 1 busybox sleep 100000
-check "the timeout is the reason" within 15 says 'unhealthy: no result within 1.0 s' history hangs
+check "the timeout is the reason" within 15 says 'unhealthy: no result within 1.0 s' all_states hangs
 check "a service is created with a check that will hang later" ctl n1 service create -d --name slow --stop-grace-period 1s \
 	--health-cmd 'test -e /hang && sleep 12347; true' --health-interval 1s --health-start-interval 200ms --health-timeout 1s --health-retries 99 busybox sleep 100000
 check "it is healthy at first" within 10 runs n1 slow 1
@@ -125,10 +129,10 @@ check "a command that hung is killed with its children" within 5 is 0 count_comm
 check "a service is created with a check that hangs for a long time" ctl n1 service create -d --name long --stop-grace-period 1s --constraint node.hostname==n2 \
 	--health-cmd 'sleep 12348' --health-interval 1h --health-start-interval 1s --health-timeout 1h busybox sleep 100000
 check "it hangs" within 10 hanging_pid
-old=$(hanging_pid)
+old_pid=$(hanging_pid)
 "$lab" kill n2 agent
 "$lab" start n2
-check "a restarted agent kills the leftover check" within 5 test ! -e "/proc/$old"
+check "a restarted agent kills the leftover check" within 5 test ! -e "/proc/$old_pid"
 check "the agent starts its own check" within 10 hanging_pid
 ctl n1 service rm bad hangs slow long >/dev/null
 check "the check ends with its container" within 10 not hanging_pid
@@ -149,7 +153,7 @@ check "it runs unchecked" within 20 says '^running [^(]*$' states checked
 ctl n1 service rm checked >/dev/null
 
 echo "== a version that is never healthy"
-web() { # FILE
+write_web_stack() { # FILE UPDATE-ORDER: the tasks are healthy if FILE exists in their image
 	cat >"$work/web.yml" <<YML
 services:
   web:
@@ -163,20 +167,20 @@ services:
       rollback_config: { monitor: 500ms }
 YML
 }
-web /bin/sh start-first
+write_web_stack /bin/sh start-first
 check "the stack is deployed" ctl n1 stack deploy -c "$work/web.yml" w
-before=$(tasks w_web)
+before=$(task_ids w_web)
 for order in start-first stop-first; do
 	rm -f "$work/stop"
 	(until [ -e "$work/stop" ]; do running n1 w_web; sleep 0.1; done) >"$work/counts" &
 	watcher=$!
-	web /never $order
+	write_web_stack /never $order
 	check "$order: the deploy rolls back and says why" is 6 status_of ctl n1 stack deploy -c "$work/web.yml" w
 	check "the reason names the health check" says "unhealthy|health check failed" cat "$work/output"
 	touch "$work/stop"
 	wait $watcher
 	check "four tasks run" within 20 runs n1 w_web 4
-	[ $order = start-first ] && least=4 || least=2
-	check "at least $least tasks ran throughout" is 0 sh -c "awk '\$1 < $least' '$work/counts' | wc -l"
+	[ $order = start-first ] && minimum=4 || minimum=2
+	check "at least $minimum tasks ran throughout" is 0 sh -c "awk '\$1 < $minimum' '$work/counts' | wc -l"
 done
 finish

@@ -1,10 +1,10 @@
 #!/bin/bash
-# `swarmctl host check` finds problems on a host, and init and join act on them.
+# `swarmctl host check` finds problems on a host, and `init` and `join` run the same check.
 set -uo pipefail
 LAB=${LAB:-hostchk}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-hold() { # NODE tcp|udp PORT: starts a program that holds the port
+hold_port() { # NODE tcp|udp PORT: starts a program that holds the port
 	on "$1" python3 -c "
 import socket, sys, time
 s = socket.socket(socket.AF_INET, socket.SOCK_STREAM if '$2' == 'tcp' else socket.SOCK_DGRAM)
@@ -15,8 +15,8 @@ time.sleep(1000)" >"$work/held$3" &
 	servers+=($!)
 	within 60 test -s "$work/held$3"
 }
-# finds ITEM RESULT PATTERN: succeeds if n2's host check, with the options in $with, prints a matching line
-finds() { says "^$1 +$2 +.*$3" ctl n2 host check "${with[@]}"; }
+# finds ITEM RESULT PATTERN: succeeds if n2's host check, with the options in $options, prints a matching line
+finds() { says "^$1 +$2 +.*$3" ctl n2 host check "${options[@]}"; }
 refuses() { # PATTERN COMMAND...: expects the command to fail with matching output
 	local pattern=$1 out
 	shift
@@ -25,7 +25,7 @@ refuses() { # PATTERN COMMAND...: expects the command to fail with matching outp
 }
 
 start 3 3 --empty
-with=()
+options=()
 check "a clean host passes the check" ctl n2 host check
 check "each item is listed" is "address clock disk encryption firewall kernel managers pools ports " \
 	bash -c "'$lab' ctl n2 host check --format '{{.Item}}' | sort -u | tr '\n' ' '"
@@ -34,12 +34,13 @@ check "the first manager creates the cluster" ctl n1 init --advertise-addr 192.1
 token=$(ctl n1 join-token -q manager)
 
 echo "== ports"
-check "a program holds port 2377" hold n2 tcp 2377
+check "a program holds port 2377" hold_port n2 tcp 2377
 check "the check warns that the fallback port will be used" finds ports warning '2377/tcp is in use by python3.*2387'
-with=(--listen-addr 0.0.0.0:2377)
-check "an explicit port that is taken is refused" refuses '2377/tcp is in use by python3' ctl n2 host check "${with[@]}"
-with=()
-check "a program holds port 4789" hold n2 udp 4789
+options=(--listen-addr 0.0.0.0:2377)
+check "an explicit port that is taken is refused" \
+	refuses '2377/tcp is in use by python3' ctl n2 host check "${options[@]}"
+options=()
+check "a program holds port 4789" hold_port n2 udp 4789
 check "the port conflict is an error" refuses '4789/udp is in use by python3' ctl n2 host check
 check "join refuses the conflict too" refuses 'ERROR: ports: 4789/udp.*' ctl n2 join --token "$token" 192.168.77.1:2377
 check "the error says what to do" refuses '--skip-check ports' ctl n2 join --token "$token" 192.168.77.1:2377
@@ -53,13 +54,12 @@ NFT
 check "a path that drops large packets causes a warning" says 'managers +warning +192.168.77.1:2377 answers, but' ctl n2 host check 192.168.77.1
 on n2 nft delete table ip narrow
 on n2 ip addr add 192.168.78.2/24 dev eth0 valid_lft 3600 preferred_lft 3600
-with=(--advertise-addr 192.168.78.2)
+options=(--advertise-addr 192.168.78.2)
 check "a DHCP address causes a warning" finds address warning '--advertise-addr eth0'
 on n2 ip addr del 192.168.78.2/24 dev eth0
 check "a missing interface is refused" refuses 'eth7 is neither' ctl n2 host check --advertise-addr eth7
-with=()
+options=()
 on n2 sh -c "echo nameserver 10.200.0.1 >'$work/resolv' && mount --bind '$work/resolv' /etc/resolv.conf"
-kill_agent() { "$lab" kill "$1" agent; "$lab" start "$1"; }
 check "a name server within the pool causes a warning" finds pools warning 'name server 10.200.0.1 is within the address pool 10.0.0.0/8'
 
 echo "== firewall and clock"

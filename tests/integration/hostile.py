@@ -1,15 +1,15 @@
 """Sends hostile traffic, with a stolen key or with none. HTTP/2 and messages are encoded by hand, since our own
 client would refuse to send them. hostile.sh checks the effects.
 
-    hostile.py idle ADDRESS COUNT           silent connections, reopened when they are closed
-    hostile.py begun ADDRESS COUNT          COUNT certificate requests that are never completed
-    hostile.py early KEY ADDRESS PATH HEX   a call in the last packet of the handshake, posing as an
-                                            operator whose call a manager forwards
-    hostile.py node KEY ADDRESS WHAT [ARG]  attaches as the key's owner, and sends the payload WHAT (see PAYLOADS)
-    hostile.py images KEY ADDRESS...        reports a million image names
-    hostile.py between ADDRESS ROOT CERT    answers joining nodes, with its own root next to the real one
+    hostile.py idle ADDRESS COUNT              opens silent connections, and reopens those that are closed
+    hostile.py unfinished ADDRESS COUNT        begins COUNT certificate requests, and never completes them
+    hostile.py early KEY ADDRESS PATH HEX      sends a call in the last packet of the handshake, posing as a
+                                               manager that forwards an operator's call
+    hostile.py node KEY ADDRESS PAYLOAD [ARG]  attaches as the key's owner, and sends one of PAYLOADS
+    hostile.py images KEY ADDRESS...           reports a million image names
+    hostile.py impostor ADDRESS ROOT CERT      answers joining nodes with the real root certificate plus its own
 
-KEY is a node's identity folder. idle, begun, node and between run until they are killed.
+KEY is a node's identity folder. The modes idle, unfinished, node and impostor run until they are killed.
 """
 import os
 import select
@@ -19,8 +19,9 @@ import struct
 import sys
 import time
 
-HEADERS, SETTINGS, WINDOW_UPDATE, DATA = 1, 4, 8, 0
-ISSUE = b"/swarm.v1.Ca/Issue"
+HEADERS, SETTINGS, WINDOW_UPDATE, DATA = 1, 4, 8, 0  # HTTP/2 frame types
+ACK, END_STREAM, END_HEADERS = 1, 1, 4  # HTTP/2 flags
+ISSUE_PATH = b"/swarm.v1.Ca/Issue"
 
 
 def varint(n):
@@ -32,7 +33,7 @@ def varint(n):
 
 
 def field(number, value):
-    """Encodes a protobuf field: bytes and str as they are, int as a varint, an id (13 digits) as 8 bytes."""
+    """Encodes a protobuf field: bytes and str as they are, int as a varint, an Id as a fixed64."""
     if isinstance(value, int):
         return varint(number << 3) + varint(value)
     if isinstance(value, Id):
@@ -42,6 +43,8 @@ def field(number, value):
 
 
 class Id:
+    """An object's ID, given in base 36."""
+
     def __init__(self, digits):
         self.number = int(digits, 36)
 
@@ -55,13 +58,14 @@ def headers(lines):
     return b"".join(b"\x00" + varint(len(k)) + k + varint(len(v)) + v for k, v in lines)
 
 
-def request(stream, path, more=()):
-    return frame(HEADERS, 4, stream, headers([
+def request(stream, path, extra_headers=()):
+    return frame(HEADERS, END_HEADERS, stream, headers([
         (b":method", b"POST"), (b":scheme", b"https"), (b":path", path), (b":authority", b"x"),
-        (b"te", b"trailers"), (b"content-type", b"application/grpc"), *more]))
+        (b"te", b"trailers"), (b"content-type", b"application/grpc"), *extra_headers]))
 
 
 def message(body):
+    """Adds gRPC's length prefix."""
     return struct.pack(">BI", 0, len(body)) + body
 
 
@@ -71,9 +75,9 @@ def parse_address(address):
 
 
 class Connection:
-    """TLS over a socket. The data in `first` is sent with the last packet of the handshake."""
+    """TLS over a socket. The data in `first_data` is sent with the last packet of the handshake."""
 
-    def __init__(self, address, key=None, first=b""):
+    def __init__(self, address, key=None, first_data=b""):
         ctx = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         ctx.check_hostname = False
         ctx.verify_mode = ssl.CERT_NONE
@@ -81,8 +85,8 @@ class Connection:
         if key is not None:
             ctx.load_cert_chain(key + "/cert.pem", key + "/key.pem")
         self.socket = socket.create_connection(parse_address(address), 5)
-        self.incoming, self.out = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self.tls = ctx.wrap_bio(self.incoming, self.out)
+        self.incoming, self.outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self.tls = ctx.wrap_bio(self.incoming, self.outgoing)
         self.window, self.stream_window, self.buffer, self.answered = 65535, 65535, b"", False
         while True:
             try:
@@ -92,11 +96,11 @@ class Connection:
                 self.flush()
                 self.incoming.write(self.socket.recv(65536))
         self.write_tls(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS) +
-                 frame(WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)) + first)
+                 frame(WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)) + first_data)
 
     def flush(self):
-        if self.out.pending:
-            self.socket.sendall(self.out.read())
+        if self.outgoing.pending:
+            self.socket.sendall(self.outgoing.read())
 
     def write_tls(self, data):
         self.tls.write(data)
@@ -124,43 +128,43 @@ class Connection:
         return True
 
     def on_frame(self, kind, flags, stream, body):
-        if kind == SETTINGS and not flags & 1:
-            for at in range(0, len(body), 6):
-                if int.from_bytes(body[at:at + 2], "big") == 4:
-                    self.stream_window += int.from_bytes(body[at + 2:at + 6], "big") - 65535
-            self.write_tls(frame(SETTINGS, 1))
+        if kind == SETTINGS and not flags & ACK:
+            for i in range(0, len(body), 6):
+                if int.from_bytes(body[i:i + 2], "big") == 4:  # SETTINGS_INITIAL_WINDOW_SIZE
+                    self.stream_window += int.from_bytes(body[i + 2:i + 6], "big") - 65535
+            self.write_tls(frame(SETTINGS, ACK))
         elif kind == WINDOW_UPDATE and stream == 0:
             self.window += int.from_bytes(body, "big")
         elif kind == WINDOW_UPDATE:
             self.stream_window += int.from_bytes(body, "big")
-        elif kind == HEADERS and flags & 1:
+        elif kind == HEADERS and flags & END_STREAM:
             self.answered = True
         elif kind == DATA and body:  # without window updates, the peer would stall
             self.write_tls(frame(WINDOW_UPDATE, 0, stream, struct.pack(">I", len(body))))
 
     def send(self, stream, data, last=False):
         """Sends as much as the peer accepts. Returns False when it accepts no more."""
-        until = time.monotonic() + 10
+        deadline = time.monotonic() + 10
         while data and not self.answered:
             n = min(len(data), self.window, self.stream_window, 16384)
             if n > 0:
-                self.write_tls(frame(DATA, 1 if last and n == len(data) else 0, stream, data[:n]))
+                self.write_tls(frame(DATA, END_STREAM if last and n == len(data) else 0, stream, data[:n]))
                 self.window -= n
                 self.stream_window -= n
                 data = data[n:]
-            elif time.monotonic() > until or not self.receive(1):
+            elif time.monotonic() > deadline or not self.receive(1):
                 return False
         return not self.answered
 
 
-def keep_open(make, count):
+def keep_open(connect, count):
     """Keeps a fixed number of connections open."""
     sockets = {}
     announced = False
     while True:
         while len(sockets) < count:
             try:
-                sock = make()
+                sock = connect()
             except (OSError, ssl.SSLError):
                 time.sleep(0.01)
                 break
@@ -184,56 +188,59 @@ def idle(address, count):
     keep_open(lambda: socket.create_connection(parse_address(address), 5), int(count))
 
 
-def begun(address, count):
-    def make():
-        return Connection(address, None, b"".join(request(i, ISSUE) for i in range(1, 32, 2))).socket
+def unfinished(address, count):
+    def connect():
+        return Connection(address, None, b"".join(request(i, ISSUE_PATH) for i in range(1, 32, 2))).socket
 
-    keep_open(make, int(count) // 16)
+    keep_open(connect, int(count) // 16)  # each connection carries 16 requests
 
 
 def early(key, address, path, body):
     forwarded = [(b"swarm-forwarded", b"1"), (b"swarm-role", b"operator"), (b"swarm-caller", b"joe")]
-    call = request(1, path.encode(), forwarded) + frame(DATA, 1, 1, message(bytes.fromhex(body)))
+    call = request(1, path.encode(), forwarded) + frame(DATA, END_STREAM, 1, message(bytes.fromhex(body)))
     c = Connection(address, key, call)
-    until = time.monotonic() + 1
-    while time.monotonic() < until and not c.answered and c.receive(0.1):
+    deadline = time.monotonic() + 1
+    while time.monotonic() < deadline and not c.answered and c.receive(0.1):
         pass
 
 
 def hello(**description):
+    """Encodes an AgentMessage (proto/dispatch.proto) with a hello and a heartbeat."""
     numbers = {"hostname": 1, "version": 5, "address": 8, "peer_port": 16}
     d = b"".join(field(numbers[k], v) for k, v in description.items())
     return field(1, field(1, d) + field(2, 1)) + field(4, 1)
 
 
-def status(task, state, text=""):
-    return field(2, field(1, Id(task)) + field(2, state) + field(3, text))
+def status(task_id, state, text=""):
+    """Encodes an AgentMessage with one task's status."""
+    return field(2, field(1, Id(task_id)) + field(2, state) + field(3, text))
 
 
-FAILED = 704
+TASK_FAILED = 704
+# Each payload is a list of AgentMessages.
 PAYLOADS = {
     "nothing": lambda: [],
-    "text": lambda: [status("1", FAILED, "x" * (16 << 20))],
-    "texts": lambda: [b"".join(status(str(i * 1000 + k), FAILED, "x" * 1000) for k in range(1000))
-                      for i in range(1, 40)],
-    "empty": lambda: [b"\x12\x00" * (8 << 20)],
-    "describe": lambda: [hello(hostname="x" * 1040000)],
+    "huge-status": lambda: [status("1", TASK_FAILED, "x" * (16 << 20))],
+    "many-statuses": lambda: [b"".join(status(str(i * 1000 + k), TASK_FAILED, "x" * 1000) for k in range(1000))
+                              for i in range(1, 40)],
+    "empty-statuses": lambda: [b"\x12\x00" * (8 << 20)],
+    "huge-hostname": lambda: [hello(hostname="x" * 1040000)],
     "address": lambda address: [hello(hostname="stolen", address=address)],
-    "tasks": lambda *tasks: [b"".join(status(t, FAILED, "gone") for t in tasks)] * 50,
+    "tasks": lambda *tasks: [b"".join(status(t, TASK_FAILED, "gone") for t in tasks)] * 50,
 }
 
 
-def node(key, address, what, *args):
+def node(key, address, payload, *args):
     c = Connection(address, key, request(1, b"/swarm.v1.Dispatch/Session"))
     c.send(1, message(hello(hostname="stolen")))
     print("attached", flush=True)
-    for m in PAYLOADS[what](*args):
+    for m in PAYLOADS[payload](*args):
         if not c.send(1, message(m)):
             break
-    if what == "describe":
+    if payload == "huge-hostname":
         time.sleep(3600)
     while c.receive(0.5):
-        c.send(1, message(field(4, 1)))
+        c.send(1, message(field(4, 1)))  # a heartbeat
 
 
 def images(key, *addresses):
@@ -242,11 +249,11 @@ def images(key, *addresses):
               b"".join(field(3, "x%d:%d" % (i, k)) for k in range(200))) for i in range(5000))
     for address in addresses:
         c = Connection(address, key, request(1, b"/swarm.v1.Images/Report"))
-        if c.send(1, message(report), True):
+        if c.send(1, message(report), last=True):
             c.receive(1)
 
 
-def between(address, root, cert):
+def impostor(address, root, cert):
     """Answers Ca.Root on the first connection of a joining node, and prints any token sent on the next."""
     ctx = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     ctx.load_cert_chain(cert)
@@ -260,21 +267,21 @@ def between(address, root, cert):
             c = ctx.wrap_socket(server.accept()[0], server_side=True)
             c.settimeout(1)
             c.sendall(frame(SETTINGS))
-            got = b""
+            received = b""
             while part := c.recv(65536):
-                got += part
-                if b"SWMTKN" in got:
-                    print("received the token:", got[got.index(b"SWMTKN"):][:85].decode(), flush=True)
-                elif len(got) > 150:
-                    c.sendall(frame(HEADERS, 4, 1, headers([(b":status", b"200"),
-                                                            (b"content-type", b"application/grpc")])) +
+                received += part
+                if b"SWMTKN" in received:
+                    print("received the token:", received[received.index(b"SWMTKN"):][:85].decode(), flush=True)
+                elif len(received) > 150:  # enough for a whole request
+                    head = headers([(b":status", b"200"), (b"content-type", b"application/grpc")])
+                    c.sendall(frame(HEADERS, END_HEADERS, 1, head) +
                               frame(DATA, 0, 1, message(field(1, roots))) +
-                              frame(HEADERS, 5, 1, headers([(b"grpc-status", b"0")])))
-                    got = b""
+                              frame(HEADERS, END_HEADERS | END_STREAM, 1, headers([(b"grpc-status", b"0")])))
+                    received = b""
         except (OSError, ssl.SSLError):
             continue
 
 
 if __name__ == "__main__":
-    {"idle": idle, "begun": begun, "early": early, "node": node, "images": images,
-     "between": between}[sys.argv[1]](*sys.argv[2:])
+    {"idle": idle, "unfinished": unfinished, "early": early, "node": node, "images": images,
+     "impostor": impostor}[sys.argv[1]](*sys.argv[2:])

@@ -1,7 +1,7 @@
 #!/bin/bash
-# Attacks by a stranger on the network, by a container, with the keys of a demoted and a removed manager, with a
-# stolen worker's key, and by a man in the middle during a join. None of them may work, take another
-# node down, or make the leader lose its role. n4 is the manager that is removed, n5 the worker whose key is stolen.
+# Attacks from a stranger on the network, a container, a demoted and a removed manager, a thief with a worker's key,
+# and a man in the middle during a join. No attack may succeed, take another node down, or make the leader lose its
+# role. n4 is the manager that is demoted and removed; n5 is the worker whose key is stolen.
 set -uo pipefail
 LAB=${LAB:-ihostile}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -14,53 +14,55 @@ hostile=(python3 "$here/hostile.py")
 start_attack() { # PROGRAM ARGUMENTS...
 	rm -f "$work/attack" # otherwise the last attack's output would end the wait
 	"$@" >"$work/attack" 2>&1 &
-	attack=$!
-	servers+=("$attack")
+	attack_pid=$!
+	servers+=("$attack_pid")
 	within 20 test -s "$work/attack" || cat "$work/attack"
 }
 stop_attack() {
-	kill "$attack" 2>/dev/null || { bad "the attack ended early"; cat "$work/attack"; }
-	wait "$attack" 2>/dev/null
+	kill "$attack_pid" 2>/dev/null || { bad "the attack ended early"; cat "$work/attack"; }
+	wait "$attack_pid" 2>/dev/null
 }
 
-# These functions compare elections, node failures and agents' processes with the values from `record_baseline`.
+# check_undisturbed, below, compares the number of elections and the agents' pids with those from record_baseline.
 count_elections() { cat "$run"/n[123]/agent.log | grep -c '"event":"leading"'; }
 # A busy machine may cause an election without any attack. An attack that causes one does so every time.
+# So after an election, this function repeats the attacks, and fails only if there is another one.
 same_leader() {
 	is "$elections" count_elections && return
-	echo "a process waited $(cat "$work/late") ms for a processor"
-	[ -n "$again" ] || return
+	echo "there was an election; a process waited up to $(cat "$work/max-delay") ms for a processor"
+	[ -n "$repeat_attacks" ] || return
 	elections=$(count_elections)
-	$again
+	$repeat_attacks
 	is "$elections" count_elections
 }
 record_baseline() {
 	elections=$(count_elections)
-	agents=$(cat "$run"/n[123]/agent.pid)
+	agent_pids=$(cat "$run"/n[123]/agent.pid)
 }
 count_node_downs() { ctl n1 events --since 10m --until now --filter type=node --format '{{json .}}' | grep -E '"n[123]"' | grep -ci down; }
 check_undisturbed() { # ATTACKER [FUNCTION]: FUNCTION repeats the attacks
-	again=${2:-}
+	repeat_attacks=${2:-}
 	check "$1: the leader is unchanged" same_leader
 	check "no other node went down" is 0 count_node_downs
-	check "no agent has died" is "$agents" sh -c "cat $run/n[123]/agent.pid | xargs -n 1 sh -c 'kill -0 \$0 && echo \$0'"
+	check "no agent has died" \
+		is "$agent_pids" sh -c "cat $run/n[123]/agent.pid | xargs -n 1 sh -c 'kill -0 \$0 && echo \$0'"
 }
-# answers MANAGER: succeeds if a node with a certificate gets an answer.
+# answers NODE-NUMBER: succeeds if that manager answers a call from n5. A worker gets status 7, PERMISSION_DENIED.
 answers() {
 	says '^grpc-status: 7' "$lab" exec n5 curl -sk -m 3 --http2 --cert "$work/n5/cert.pem" --key "$work/n5/key.pem" -X POST \
 		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work/empty" -o /dev/null -D - \
 		"https://$(node_ip "$1"):2377/swarm.v1.Control/ClusterGet"
 }
 # Succeeds if all managers keep answering for longer than it takes to mark a silent node as down.
-served() {
-	local until=$((SECONDS + 5)) i
-	while [ $SECONDS -lt $until ]; do
+managers_keep_answering() {
+	local end=$((SECONDS + 5)) i
+	while [ $SECONDS -lt $end ]; do
 		for i in 1 2 3; do within 10 answers $i || return 1; done # the machine may be busy
 	done
 }
 
-echo 0 >"$work/late"
-python3 "$here/late.py" "$work/late" &
+echo 0 >"$work/max-delay"
+python3 "$here/late.py" "$work/max-delay" &
 servers+=($!)
 start 5 4
 printf '\0\0\0\0\0' >"$work/empty" # a message without fields
@@ -72,19 +74,19 @@ record_baseline
 
 echo "== a stranger, and a container"
 stranger_attacks() {
-	for who in "${outside[*]}" "$lab exec n2 nsenter --net=$(netns n2 box)"; do
+	for launcher in "${outside[*]}" "$lab exec n2 nsenter --net=$(netns n2 box)"; do
 		# shellcheck disable=SC2086
-		start_attack $who "${hostile[@]}" idle "$(node_ip 1):2377" 2000
-		check "idle connections do not lock anyone out" served
+		start_attack $launcher "${hostile[@]}" idle "$(node_ip 1):2377" 2000
+		check "idle connections do not lock anyone out" managers_keep_answering
 		stop_attack
 		# shellcheck disable=SC2086
-		start_attack $who "${hostile[@]}" idle "$(node_ip 3):2378" 1200
+		start_attack $launcher "${hostile[@]}" idle "$(node_ip 3):2378" 1200
 		check "idle connections do not crash an agent when ports change" within 15 ctl n1 service update -q --publish-add 8080:80 web
 		within 15 ctl n1 service update -d --publish-rm 80 web # the service may still be changing
 		stop_attack
 		# shellcheck disable=SC2086
-		start_attack $who "${hostile[@]}" begun "$(node_ip 2):2377" 1024
-		check "unfinished calls do not block others" served
+		start_attack $launcher "${hostile[@]}" unfinished "$(node_ip 2):2377" 1024
+		check "unfinished calls do not block others" managers_keep_answering
 		stop_attack
 	done
 }
@@ -92,51 +94,57 @@ stranger_attacks
 check_undisturbed "a stranger" stranger_attacks
 
 echo "== the key of a demoted or removed manager"
-config_request() { printf '0a%02x0a%02x%s1a0178' $((${#1} + 5)) ${#1} "$(printf '%s' "$1" | od -An -tx1 | tr -d ' \n')"; } # NAME: a ConfigCreate request, in hex
-creates() { "${outside[@]}" "${hostile[@]}" early "$work/$1" "$(node_ip "$2"):2377" /swarm.v1.Control/ConfigCreate "$(config_request "$3")"; }
+config_request() { # NAME: prints a ConfigCreate request, in hex
+	printf '0a%02x0a%02x%s1a0178' $((${#1} + 5)) ${#1} "$(printf '%s' "$1" | od -An -tx1 | tr -d ' \n')"
+}
+create_config_as() { # NODE MANAGER-NUMBER NAME: calls that manager with the node's key, on behalf of an operator
+	"${outside[@]}" "${hostile[@]}" early "$work/$1" "$(node_ip "$2"):2377" \
+		/swarm.v1.Control/ConfigCreate "$(config_request "$3")"
+}
 config_exists() { says "^$1\$" ctl n1 config ls --format '{{.Name}}'; }
-for i in 1 2 3; do creates n1 $i good; done
+for i in 1 2 3; do create_config_as n1 $i good; done
 check "a manager can call on behalf of an operator" within 5 config_exists good
 check "n4 is demoted" ctl n1 node demote n4
-check "it is no longer a member" within 20 is "" manager_state n4
-for i in 1 2 3; do creates n4 $i "demoted$i"; done
+check "it is no longer a Raft member" within 20 is "" manager_state n4
+for i in 1 2 3; do create_config_as n4 $i "demoted$i"; done
 "$lab" kill n4 all
 check "n4 is removed" ctl n1 node rm --force n4
-for i in 1 2 3; do creates n4 $i "removed$i"; done
-check "neither key is accepted" is good ctl n1 config ls --format '{{.Name}}'
+for i in 1 2 3; do create_config_as n4 $i "removed$i"; done
+check "n4's key was accepted neither after its demotion nor after its removal" \
+	is good ctl n1 config ls --format '{{.Name}}'
 check_undisturbed "a former manager"
 
 echo "== a stolen worker's key"
 "$lab" kill n5 agent
 tasks=$(ctl n1 service ps web --no-trunc -q --filter desired-state=running)
-steals=("$lab" exec n5 "${hostile[@]}" node "$work/n5" "$(node_ip 2):2377")
-start_attack "${steals[@]}" nothing
+as_n5=("$lab" exec n5 "${hostile[@]}" node "$work/n5" "$(node_ip 2):2377")
+start_attack "${as_n5[@]}" nothing
 check "the attacker attaches as that node" within 10 says '^stolen Ready' ctl n1 node ls --format '{{.Hostname}} {{.Status}}'
 stop_attack
 worker_sends_too_much() {
-	for what in text texts empty describe; do
-		start_attack "${steals[@]}" $what
-		check "managers still answer when it sends too much: $what" served
+	for payload in huge-status many-statuses empty-statuses huge-hostname; do
+		start_attack "${as_n5[@]}" $payload
+		check "managers still answer when the attacker sends too much: $payload" managers_keep_answering
 		stop_attack
 	done
 }
 worker_sends_too_much
 # shellcheck disable=SC2086
-start_attack "${steals[@]}" tasks $tasks
+start_attack "${as_n5[@]}" tasks $tasks
 check "writes succeed while it reports on other nodes' tasks" ctl n1 service update -q --label-add a=b web
 check "those tasks are unchanged" is "$tasks" ctl n1 service ps web --no-trunc -q --filter desired-state=running
 stop_attack
-start_attack "${steals[@]}" address "$(node_ip 1)"
+start_attack "${as_n5[@]}" address "$(node_ip 1)"
 check "the attacker's claim to another node's address is refused" within 10 says "$(node_ip 1) belongs to node" ctl n1 node inspect "$(ctl n1 node ls --format '{{.ID}} {{.Hostname}}' | awk '$2 == "stolen" { print $1 }')"
 check "the other node stays up" node_is n1 ready
 stop_attack
-worker_names_images() {
+worker_reports_images() {
 	on n5 "${hostile[@]}" images "$work/n5" "$(node_ip 1):2377" "$(node_ip 2):2377" "$(node_ip 3):2377"
-	check "managers still answer after it reports a million image names" served
+	check "managers still answer after it reports a million image names" managers_keep_answering
 }
-worker_names_images
+worker_reports_images
 check "writes continue" ctl n1 config create after "$work/empty"
-worker_attacks() { worker_sends_too_much && worker_names_images; }
+worker_attacks() { worker_sends_too_much && worker_reports_images; }
 check_undisturbed "a stolen worker" worker_attacks
 
 echo "== a man in the middle during a join"
@@ -146,7 +154,7 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -su
 cat "$work/key" >>"$work/own.pem"
 "$lab" start n4
 check "n4 has left" within 15 says 'not in a cluster|agent|inactive' ctl n4 info
-start_attack "$lab" exec n5 "${hostile[@]}" between "$(node_ip 5):7777" "$work/n1/ca.pem" "$work/own.pem"
+start_attack "$lab" exec n5 "${hostile[@]}" impostor "$(node_ip 5):7777" "$work/n1/ca.pem" "$work/own.pem"
 check "joining through an impostor is refused" says 'not in the cluster|added' ctl n4 join --skip-check managers --token "$(ctl n1 join-token -q manager)" --advertise-addr "$(node_ip 4)" "$(node_ip 5):7777"
 check "the impostor never sees the token" not grep SWMTKN "$work/attack"
 stop_attack

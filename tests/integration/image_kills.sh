@@ -1,19 +1,19 @@
 #!/bin/bash
-# The agent is killed KILLS (20) times at random moments during builds, pulls, loads and pushes. Nothing is damaged,
-# nothing is left behind, and in the end the digests are correct. Set SEED to repeat a run.
+# Kills the agent at random moments during builds, pulls, loads and pushes. Nothing may be damaged or left behind, and
+# in the end the digests must be correct. KILLS (default: 20) sets the number of kills. Set SEED to repeat a run.
 set -uo pipefail
 LAB=${LAB:-tkill}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
-export SOURCE_DATE_EPOCH=0 # digests are compared
+export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
 kills=${KILLS:-20}
 seed=${SEED:-$((RANDOM * 32768 + RANDOM))}
 RANDOM=$seed
 echo "SEED=$seed"
 store=/var/lib/swarm-lab/$LAB/n2/images
-run2=$run/n2/run
+n2_run=$run/n2/run
 
 mkdir -p "$work/ctx/src" "$work/root"
 base_root "$work/root"
@@ -44,20 +44,23 @@ DOCKERFILE
 build() { ctl "$1" image build --progress plain "${@:2}" --secret "id=key,src=$work/secret" -t "$registry/kill/app:1" "$work/ctx"; }
 pull() { ctl n2 image pull "$1"; }
 remove_image() { ctl n2 image prune -a --build-cache; ctl n2 image rm "$1"; ctl n2 image prune -a --build-cache; }
-digests() { ctl "$1" image save "$registry/kill/app:1" | tar -xOf - index.json; }
+image_index() { ctl "$1" image save "$registry/kill/app:1" | tar -xOf - index.json; }
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { local t; t=$(now_ms); "$@" >"$work/out" 2>&1 || { bad "$*"; cat "$work/out"; exit 1; }; echo $(($(now_ms) - t)); }
 
 # Prints one line per leftover.
 build_leftovers() {
-	ls "$run2/build/bundles" "$run2/build/mounts" "$run2/build/secrets" "$run2/build/oci" 2>/dev/null | grep -v ':$' | grep .
+	ls "$n2_run/build/bundles" "$n2_run/build/mounts" "$n2_run/build/secrets" "$n2_run/build/oci" 2>/dev/null |
+		grep -v ':$' | grep .
 	# One tmpfs for secrets stays mounted as long as the agent may build.
-	on n2 awk -v d="$run2/build/" 'index($2, d) == 1 && ($2 != d "secrets" || n++) { print "mounted: " $2 }' /proc/mounts
+	on n2 awk -v d="$n2_run/build/" \
+		'index($2, d) == 1 && ($2 != d "secrets" || n++) { print "mounted: " $2 }' /proc/mounts
 	containers n2
 	ls "$store/tmp"
 	true
 }
-# Lists folders without a row, rows without a folder, and unreferenced layers.
+# Compares the image store's folders with its database. Lists folders without a row, rows without a folder, and
+# unreferenced layers.
 store_leftovers() {
 	python3 - "$store" <<'PY'
 import os, sqlite3, sys
@@ -70,9 +73,9 @@ def base36(n):
     return s or "0"
 rows = {base36(n) for (n,) in db.execute("SELECT n FROM layers")}
 for kind in "l", "s":
-    there = set(os.listdir(f"{store}/{kind}"))
-    for name in sorted(there ^ rows):
-        print(f"{kind}/{name}: " + ("no row" if name in there else "not there"))
+    on_disk = set(os.listdir(f"{store}/{kind}"))
+    for name in sorted(on_disk ^ rows):
+        print(f"{kind}/{name}: " + ("no row" if name in on_disk else "no folder"))
 for (n,) in db.execute("SELECT n FROM layers WHERE n NOT IN (SELECT layer FROM image_layers)"
                        " AND n NOT IN (SELECT layer FROM steps WHERE layer IS NOT NULL)"):
     print(f"layer {base36(n)}: not referenced")
@@ -80,46 +83,46 @@ PY
 }
 
 start 2 1
-built=$(elapsed_ms build n1)
-want=$(digests n1)
-ctl n1 image push "$registry/kill/app:1" >/dev/null || bad "push"
-pulled=$(elapsed_ms pull "$registry/kill/app:1")
-echo "a build takes $built ms, a pull $pulled ms"
+build_ms=$(elapsed_ms build n1)
+expected_index=$(image_index n1)
+ctl n1 image push "$registry/kill/app:1" >/dev/null || bad "the first push fails"
+pull_ms=$(elapsed_ms pull "$registry/kill/app:1")
+echo "a build takes $build_ms ms, a pull $pull_ms ms"
 
 ctl n1 image save "$registry/kill/app:1" >"$work/app.tar"
-what=(build pull load pull-registry build push)
+operations=(build pull load pull-registry build push)
 for ((i = 0; i < kills; i++)); do
-	kind=${what[i % ${#what[@]}]}
+	kind=${operations[i % ${#operations[@]}]}
 	remove_image "$registry/kill/app:1" >/dev/null 2>&1
 	[ $kind != pull-registry ] || "$lab" cut n1 n2 # leaves the registry as the only source
 	case $kind in
 	build)
 		[ $((i % 6)) = 0 ] || build n2 >/dev/null 2>&1 # every other build starts with a populated cache
-		moment=$((RANDOM % (built + 1)))
+		delay_ms=$((RANDOM % (build_ms + 1)))
 		build n2 $([ $((i % 6)) = 0 ] || echo --no-cache) >"$work/client" 2>&1 &
 		;;
 	load)
-		moment=$((RANDOM % (pulled + 1)))
+		delay_ms=$((RANDOM % (pull_ms + 1)))
 		ctl n2 image load <"$work/app.tar" >"$work/client" 2>&1 &
 		;;
 	push) # use a new repository each time, so that there is something to send
 		pull "$registry/kill/app:1" >/dev/null 2>&1
 		ctl n2 image tag "$registry/kill/app:1" "$registry/kill$i/app:1"
-		moment=$((RANDOM % (pulled + 1)))
+		delay_ms=$((RANDOM % (pull_ms + 1)))
 		ctl n2 image push "$registry/kill$i/app:1" >"$work/client" 2>&1 &
 		;;
 	*)
-		moment=$((RANDOM % (pulled + 1)))
+		delay_ms=$((RANDOM % (pull_ms + 1)))
 		pull "$registry/kill/app:1" >"$work/client" 2>&1 &
 		;;
 	esac
 	client=$!
-	sleep "$(printf '%d.%03d' $((moment / 1000)) $((moment % 1000)))" # wait until the moment chosen for the kill
+	sleep "$(printf '%d.%03d' $((delay_ms / 1000)) $((delay_ms % 1000)))"
 	"$lab" kill n2 agent
 	wait $client
 	"$lab" heal
-	"$lab" start n2 >/dev/null 2>&1 || bad "start after kill $i, in a $kind after $moment ms"
-	check "kill $((i + 1)), during a $kind after $moment ms: nothing is left" within 10 is "" build_leftovers
+	"$lab" start n2 >/dev/null 2>&1 || bad "n2 does not start after kill $i, during a $kind after $delay_ms ms"
+	check "kill $((i + 1)), during a $kind after $delay_ms ms: nothing is left" within 10 is "" build_leftovers
 done
 
 echo "== after all the kills"
@@ -127,14 +130,14 @@ check "interrupted work can be pruned" ctl n2 image prune -a
 check "the store matches its index" within 5 is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a pull works" within 20 pull "$registry/kill/app:1"
-check "the digests are correct" is "$want" digests n2
+check "the digests are correct" is "$expected_index" image_index n2
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a build works" build n2 --no-cache
-check "the digests are correct" is "$want" digests n2
+check "the digests are correct" is "$expected_index" image_index n2
 check "no secret is on the disk" not grep -rqa secret-4711 "$store" "$run/n2/agent.log"
 check "the store still matches its index" is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
-rm -rf "$store/pool" # contents of contexts, kept for the next build
+rm -rf "$store/pool" # files from build contexts, which are kept for the next build
 check "the store is empty when everything is removed" within 5 is "" sh -c "ls '$store/l' '$store/s' '$store/tmp' '$store/part' 2>/dev/null | grep -v ':\$' | grep ."
 
 finish

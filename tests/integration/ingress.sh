@@ -4,18 +4,19 @@
 set -uo pipefail
 LAB=${LAB:-ingress}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-me=192.168.77.254 me6=fd77::254 # an address of each family; nodes are .1 and ::1, .2 and ::2, …
+client=192.168.77.254 client6=fd77::254 # node nN has 192.168.77.N and fd77::N
 
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-ask() { outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT [FROM [BYTES]]
-# answers NODE SERVICE NAME PORT: succeeds if the node can reach the test server in that task's network
+ask() { outside python3 "$here/echo.py" ask "$@"; } # tcp|udp HOST PORT [SOURCE-PORT [BYTES]]
+# answers NODE SERVICE NAME PORT: succeeds if the node can reach the server that `serve` started
 answers() {
 	local ns address
 	ns=$(netns "$1" "$2")
 	address=$(on "$1" nsenter --net="$ns" ip -o -4 addr show dev eth1 2>/dev/null | awk '{ sub("/.*", "", $4); print $4 }')
 	on "$1" python3 "$here/echo.py" ask tcp "${address:-0.0.0.0}" "$4" | grep -q "^$3 "
 }
-# serve_again …: retries until the server answers. Right after a crash, `ps` may still show the old task
+# serve_again NODE SERVICE NAME PORT: like serve, but retries until the server answers, because `service ps` may still
+# show the old task right after a crash.
 serve_again() {
 	local try
 	for try in 1 2 3 4 5 6 7 8 9 10; do
@@ -25,7 +26,7 @@ serve_again() {
 	done
 	return 1
 }
-# serve NODE SERVICE NAME PORT: starts the test server in that task's network
+# serve NODE SERVICE NAME PORT: starts echo.py in the network of the service's task; its answers begin with NAME
 serve() {
 	local ns
 	ns=$(netns "$1" "$2")
@@ -100,7 +101,8 @@ start 3 3
 ipv6_everywhere() {
 	local n
 	for n in 1 2 3; do on n$n ip -6 address add fd77::$n/64 dev eth0 nodad || return 1; done
-	outside ip -6 address add $me6/64 dev "$(outside ip -o -4 addr show | awk -v a="$me" 'index($4, a "/") { print $2 }')" nodad
+	outside ip -6 address add $client6/64 \
+		dev "$(outside ip -o -4 addr show | awk -v a="$client" 'index($4, a "/") { print $2 }')" nodad
 }
 check "nodes and client have IPv6 addresses" ipv6_everywhere
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
@@ -114,45 +116,61 @@ serve n3 t_auto auto 9000
 
 echo "== the task sees the client's address"
 for n in 1 2 3; do
-	check "TCP via n$n reaches a task on n2" within 5 bash -c "ask tcp 192.168.77.$n 9000 | grep -q '^remote $me '"
-	check "UDP via n$n reaches a different target port on n2" within 5 bash -c "ask udp 192.168.77.$n 9001 | grep -q '^remote $me '"
+	check "TCP via n$n reaches a task on n2" \
+		within 5 bash -c "ask tcp 192.168.77.$n 9000 | grep -q '^remote $client '"
+	check "UDP via n$n reaches a different target port on n2" \
+		within 5 bash -c "ask udp 192.168.77.$n 9001 | grep -q '^remote $client '"
 done
 for n in 1 2 3; do
-	check "TCP over IPv6 via n$n reaches a task on n2" within 5 bash -c "ask tcp fd77::$n 9000 | grep -q '^remote $me6 '"
-	check "UDP over IPv6 via n$n reaches a different target port on n2" within 5 bash -c "ask udp fd77::$n 9001 | grep -q '^remote $me6 '"
+	check "TCP over IPv6 via n$n reaches a task on n2" \
+		within 5 bash -c "ask tcp fd77::$n 9000 | grep -q '^remote $client6 '"
+	check "UDP over IPv6 via n$n reaches a different target port on n2" \
+		within 5 bash -c "ask udp fd77::$n 9001 | grep -q '^remote $client6 '"
 done
-check "the client's port is preserved over IPv6" bash -c "ask tcp fd77::1 9000 40003 | grep -q '^remote $me6 40003 ' && ask udp fd77::1 9001 40004 | grep -q '^remote $me6 40004 '"
-check "the client's port is preserved" bash -c "ask tcp 192.168.77.1 9000 40001 | grep -q '^remote $me 40001 ' && ask udp 192.168.77.1 9001 40002 | grep -q '^remote $me 40002 '"
-all_answer() { for i in 1 2 3 4 5 6; do ask "$1" "${2:-192.168.77.1}" 9100 | cut -d' ' -f1; done | sort | uniq -c | awk '{ print $1 $2 }' | tr '\n' ' '; }
-export -f all_answer
-check "TCP: every task of a service answers in turn" within 5 bash -c "[ \"\$(all_answer tcp)\" = '2n1 2n2 2n3 ' ]"
-check "UDP: every task of a service answers in turn" within 5 bash -c "[ \"\$(all_answer udp)\" = '2n1 2n2 2n3 ' ]"
-check "TCP over IPv6: every task of a service answers in turn" within 5 bash -c "[ \"\$(all_answer tcp fd77::1)\" = '2n1 2n2 2n3 ' ]"
-check "UDP over IPv6: every task of a service answers in turn" within 5 bash -c "[ \"\$(all_answer udp fd77::1)\" = '2n1 2n2 2n3 ' ]"
+check "the client's port is preserved over IPv6" bash -c \
+	"ask tcp fd77::1 9000 40003 | grep -q '^remote $client6 40003 ' &&
+	ask udp fd77::1 9001 40004 | grep -q '^remote $client6 40004 '"
+check "the client's port is preserved" bash -c \
+	"ask tcp 192.168.77.1 9000 40001 | grep -q '^remote $client 40001 ' &&
+	ask udp 192.168.77.1 9001 40002 | grep -q '^remote $client 40002 '"
+# tally_answers PROTOCOL [HOST]: sends six requests, and prints how many each node's task answered, as in "2n1 2n2 2n3 "
+tally_answers() {
+	for i in 1 2 3 4 5 6; do ask "$1" "${2:-192.168.77.1}" 9100 | cut -d' ' -f1; done |
+		sort | uniq -c | awk '{ print $1 $2 }' | tr '\n' ' '
+}
+export -f tally_answers
+check "TCP: every task of a service answers in turn" within 5 bash -c "[ \"\$(tally_answers tcp)\" = '2n1 2n2 2n3 ' ]"
+check "UDP: every task of a service answers in turn" within 5 bash -c "[ \"\$(tally_answers udp)\" = '2n1 2n2 2n3 ' ]"
+check "TCP over IPv6: every task of a service answers in turn" \
+	within 5 bash -c "[ \"\$(tally_answers tcp fd77::1)\" = '2n1 2n2 2n3 ' ]"
+check "UDP over IPv6: every task of a service answers in turn" \
+	within 5 bash -c "[ \"\$(tally_answers udp fd77::1)\" = '2n1 2n2 2n3 ' ]"
 
 echo "== simultaneous connections from one client port to three nodes"
 hold() { outside python3 "$here/echo.py" hold "$@"; }
 cat >"$work/three.py" <<'PY'
 import socket, sys
-to, me, wild = sys.argv[1:]
+node_prefix, client, wildcard = sys.argv[1:]
 held = []
 for i in (1, 2, 3):
-    s = socket.socket(socket.AF_INET6 if ":" in to else socket.AF_INET)
+    s = socket.socket(socket.AF_INET6 if ":" in node_prefix else socket.AF_INET)
     s.settimeout(3)
     s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     s.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
-    s.bind((wild, 21000))  # outside the kernel's ephemeral range
-    s.connect((f"{to}{i}", 9000))
+    s.bind((wildcard, 21000))  # outside the kernel's ephemeral range
+    s.connect((f"{node_prefix}{i}", 9000))
     held.append(s)
 for _ in range(3):
     for s in held:
         s.sendall(b"x")
         answer = s.recv(200).decode().split()
-        assert answer[0] == "remote" and answer[1] == me, answer
+        assert answer[0] == "remote" and answer[1] == client, answer
 print("three")
 PY
-check "all three connections work and keep the client's address" outside python3 "$work/three.py" 192.168.77. $me 0.0.0.0
-check "IPv6: all three connections work and keep the client's address" outside python3 "$work/three.py" fd77:: $me6 ::
+check "all three connections work and keep the client's address" \
+	outside python3 "$work/three.py" 192.168.77. $client 0.0.0.0
+check "IPv6: all three connections work and keep the client's address" \
+	outside python3 "$work/three.py" fd77:: $client6 ::
 
 echo "== from nodes and containers"
 for a in 127.0.0.1 192.168.77.1 192.168.77.2; do
@@ -162,44 +180,57 @@ check "n2, which runs the task, connects via n1" bash -c "on n2 python3 $here/ec
 check "n1 connects to its own IPv6 address" bash -c "on n1 python3 $here/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::1 '"
 check "n1 connects to another node over IPv6" bash -c "on n1 python3 $here/echo.py ask tcp fd77::2 9000 | grep -q '^remote fd77::1 '"
 check "n2, which runs the task, connects via n1 over IPv6" bash -c "on n2 python3 $here/echo.py ask tcp fd77::1 9000 | grep -q '^remote fd77::2 '"
-check "[::1] is refused at once: localhost falls back to 127.0.0.1" bash -c "on n1 python3 $here/echo.py ask tcp ::1 9000 | grep -q Refused"
+check "[::1] is refused at once, so clients of localhost fall back to 127.0.0.1" \
+	bash -c "on n1 python3 $here/echo.py ask tcp ::1 9000 | grep -q Refused"
 check "n2 reaches its own port over UDP" bash -c "on n2 python3 $here/echo.py ask udp 192.168.77.2 9001 | grep -q '^remote 192.168.77.2 '"
-inside=$(netns n1 t_all)
-check "a container connects to its own node's port" bash -c "on n1 nsenter --net=$inside python3 $here/echo.py ask tcp 192.168.77.1 9100 | grep -q '^n[123] '"
-check "a container connects to another node's port" bash -c "on n1 nsenter --net=$inside python3 $here/echo.py ask tcp 192.168.77.3 9000 | grep -q '^remote 192.168.77.1 '"
+task_netns=$(netns n1 t_all)
+check "a container connects to its own node's port" \
+	bash -c "on n1 nsenter --net=$task_netns python3 $here/echo.py ask tcp 192.168.77.1 9100 | grep -q '^n[123] '"
+check "a container connects to another node's port" bash -c \
+	"on n1 nsenter --net=$task_netns python3 $here/echo.py ask tcp 192.168.77.3 9000 |
+	grep -q '^remote 192.168.77.1 '"
 
-check "a container connects to its own node's port over IPv6" bash -c "on n1 nsenter --net=$inside python3 $here/echo.py ask tcp fd77::1 9100 | grep -q '^n[123] '"
-check "a container connects to another node's port over IPv6" bash -c "on n1 nsenter --net=$inside python3 $here/echo.py ask tcp fd77::3 9000 | grep -q '^remote fd77::1 '"
+check "a container connects to its own node's port over IPv6" \
+	bash -c "on n1 nsenter --net=$task_netns python3 $here/echo.py ask tcp fd77::1 9100 | grep -q '^n[123] '"
+check "a container connects to another node's port over IPv6" bash -c \
+	"on n1 nsenter --net=$task_netns python3 $here/echo.py ask tcp fd77::3 9000 | grep -q '^remote fd77::1 '"
 
 echo "== restricted and unpublished ports"
 check "127.0.0.1:5432 answers on the node" bash -c "on n1 python3 $here/echo.py ask tcp 127.0.0.1 5432 | grep -q ^bound"
 check "127.0.0.1:5432 is unreachable from outside" bash -c "! ask tcp 192.168.77.1 5432"
-check "a port bound to one node's address answers from outside" bash -c "ask tcp 192.168.77.1 5433 | grep -q '^bound $me '"
+check "a port bound to one node's address answers from outside" \
+	bash -c "ask tcp 192.168.77.1 5433 | grep -q '^bound $client '"
 check "the port is closed on another node" bash -c "! ask tcp 192.168.77.2 5433"
-check "a port bound to one node's IPv6 address answers from outside" bash -c "ask tcp fd77::1 5434 | grep -q '^bound6 $me6 '"
+check "a port bound to one node's IPv6 address answers from outside" \
+	bash -c "ask tcp fd77::1 5434 | grep -q '^bound6 $client6 '"
 check "the port is closed on another node and over IPv4" bash -c "ask tcp fd77::2 5434 | grep -q Refused && ask tcp 192.168.77.1 5434 | grep -q Refused"
-check "a port bound to an interface answers over IPv4 and IPv6" bash -c "ask tcp 192.168.77.1 9700 | grep -q '^at $me ' && ask tcp fd77::3 9700 | grep -q '^at $me6 '"
+check "a port bound to an interface answers over IPv4 and IPv6" \
+	bash -c "ask tcp 192.168.77.1 9700 | grep -q '^at $client ' && ask tcp fd77::3 9700 | grep -q '^at $client6 '"
 check "it is closed if the interface is missing, and on other interfaces" bash -c "ask tcp 192.168.77.1 9701 | grep -q Refused && on n1 python3 $here/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
-check "a port can be bound to both an interface and an address" bash -c "ask tcp 192.168.77.3 9702 | grep -q '^at $me ' && ask tcp 192.168.77.1 9702 | grep -q Refused"
-check "a host-mode port can be bound to an interface" bash -c "ask tcp 192.168.77.2 9703 | grep -q '^at $me ' && ask tcp 192.168.77.1 9703 | grep -q Refused"
+check "a port can be bound to both an interface and an address" \
+	bash -c "ask tcp 192.168.77.3 9702 | grep -q '^at $client ' && ask tcp 192.168.77.1 9702 | grep -q Refused"
+check "a host-mode port can be bound to an interface" \
+	bash -c "ask tcp 192.168.77.2 9703 | grep -q '^at $client ' && ask tcp 192.168.77.1 9703 | grep -q Refused"
 check "an invalid interface name is refused" bash -c "ctl n1 service create --name odd --publish target=80,published=9710,interface='a b' busybox 2>&1 | grep -q 'not an interface name'"
 outside ip route add 198.18.0.0/15 via 192.168.77.1
 outside ip route add 172.18.0.0/16 via 192.168.77.1
-made=fd6e:86b3:4c05:: # the internal IPv6 prefix; see overlay/addr.h
-outside ip -6 route add $made/48 via fd77::1
-check "internal IPv6 addresses of nodes and containers are not reachable from outside" bash -c "! ask tcp ${made}198.18.0.1 9000 && ! ask tcp ${made}198.18.0.1 5434 && ! ask tcp ${made}172.18.0.2 9000"
+internal6=fd6e:86b3:4c05:: # the internal IPv6 prefix; see overlay/addr.h
+outside ip -6 route add $internal6/48 via fd77::1
+check "internal IPv6 addresses of nodes and containers are not reachable from outside" bash -c \
+	"! ask tcp ${internal6}198.18.0.1 9000 && ! ask tcp ${internal6}198.18.0.1 5434 &&
+	! ask tcp ${internal6}172.18.0.2 9000"
 check "the node's internal address is not reachable from outside" bash -c "! ask tcp 198.18.0.1 9000 && ! ask tcp 198.18.0.1 5432"
 check "a container is not reachable from outside" bash -c "! ask tcp 172.18.0.2 9000"
 check "a port that is not published is refused" bash -c "ask tcp 192.168.77.1 9999 | grep -q Refused"
 
 echo "== host mode and automatically assigned ports"
-check "a host-mode port answers on the task's node" bash -c "ask tcp 192.168.77.3 9300 | grep -q '^host $me '"
-check "a host-mode port answers over IPv6" bash -c "ask tcp fd77::3 9300 | grep -q '^host $me6 '"
+check "a host-mode port answers on the task's node" bash -c "ask tcp 192.168.77.3 9300 | grep -q '^host $client '"
+check "a host-mode port answers over IPv6" bash -c "ask tcp fd77::3 9300 | grep -q '^host $client6 '"
 check "a host-mode port is closed on other nodes" bash -c "ask tcp 192.168.77.1 9300 | grep -q Refused"
 check "a host-mode port can be restricted to 127.0.0.1" bash -c "on n3 python3 $here/echo.py ask tcp 127.0.0.1 9301 | grep -q ^host && ! ask tcp 192.168.77.3 9301"
 auto=$(ctl n1 service ls --format '{{.Name}} {{.Ports}}' | sed -n 's/^t_auto .*:\([0-9]*\)->.*/\1/p')
 check "a port was chosen from 30000 upward" test "${auto:-0}" -ge 30000
-check "it answers on another node" bash -c "ask tcp 192.168.77.1 ${auto:-1} | grep -q '^auto $me '"
+check "it answers on another node" bash -c "ask tcp 192.168.77.1 ${auto:-1} | grep -q '^auto $client '"
 
 echo "== a service without tasks"
 check "TCP is refused at once" bash -c "ask tcp 192.168.77.1 9500 | grep -q Refused"
@@ -207,54 +238,65 @@ check "UDP is refused at once" bash -c "ask udp 192.168.77.1 9500 | grep -q Refu
 check "IPv6 is refused at once" bash -c "ask tcp fd77::1 9500 | grep -q Refused && ask udp fd77::1 9500 | grep -q Refused"
 check "a closed port of a task is refused through the mesh" bash -c "ctl n1 service create -q --name closed -p 9600:9777 --constraint node.hostname==n2 busybox sleep 100000 && within 10 bash -c \"ask tcp 192.168.77.1 9600 | grep -q Refused\" && ask udp 192.168.77.1 9600 >/dev/null; ask tcp 192.168.77.1 9600 | grep -q Refused && ask tcp fd77::1 9600 | grep -q Refused"
 
-echo "== checking all ports"
-net() { ctl n1 net check "$@"; }
+echo "== swarmctl net check probes the published ports"
+net_check() { ctl n1 net check "$@"; }
 fails() { # PATTERN COMMAND...: the output matches, and the exit status is 1
 	local pattern=$1 out status
 	shift
 	out=$("$@" 2>&1)
 	status=$?
-	[ $status = 1 ] && grep -qE -- "$pattern" <<<"$out" || { echo "wanted status 1 and /$pattern/, got $status: $out"; return 1; }
+	[ $status = 1 ] && grep -qE -- "$pattern" <<<"$out" ||
+		{ echo "expected status 1 and /$pattern/, got $status: $out"; return 1; }
 }
-every="t_remote t_all t_bound t_bound6 t_at t_host t_auto t_empty"
+working_services="t_remote t_all t_bound t_bound6 t_at t_host t_auto t_empty"
 # shellcheck disable=SC2086
-check "all probes pass" net $every
-check "a TCP port is probed" says '^t_remote +9000/tcp +\* +\* +ok on 3 nodes, slowest [0-9.]+ ms$' net t_remote
-check "a UDP port is probed with an empty datagram" says '^t_remote +9001/udp +\* +\* +ok on 3 nodes' net t_remote
-check "a host-mode port is probed on the task's node only" says '^t_host +9300/tcp .* ok on 1 node,' net t_host
-check "a port bound to one address is probed" says '^t_bound +192.168.77.1:5433/tcp .* ok on 1 node,' net t_bound
-check "loopback is probed on every node" says '^t_bound +127.0.0.1:5432/tcp .* ok on 3 nodes,' net t_bound
-check "a port bound to an IPv6 address is probed" says '^t_bound6 +\[fd77::1\]:5434/tcp .* ok on 1 node,' net t_bound6
-check "a port bound to an interface is not probed" says '^t_at +9700/tcp +- +- +not probed: it is published on one interface only' net t_at
-check "a port without a task is not probed" says '^t_empty +9500/tcp +- +- +no running task, and none is desired' net t_empty
+check "all probes pass" net_check $working_services
+check "a TCP port is probed" says '^t_remote +9000/tcp +\* +\* +ok on 3 nodes, slowest [0-9.]+ ms$' net_check t_remote
+check "a UDP port is probed with an empty datagram" says '^t_remote +9001/udp +\* +\* +ok on 3 nodes' net_check t_remote
+check "a host-mode port is probed on the task's node only" says '^t_host +9300/tcp .* ok on 1 node,' net_check t_host
+check "a port bound to one address is probed" says '^t_bound +192.168.77.1:5433/tcp .* ok on 1 node,' net_check t_bound
+check "loopback is probed on every node" says '^t_bound +127.0.0.1:5432/tcp .* ok on 3 nodes,' net_check t_bound
+check "a port bound to an IPv6 address is probed" \
+	says '^t_bound6 +\[fd77::1\]:5434/tcp .* ok on 1 node,' net_check t_bound6
+check "a port bound to an interface is not probed" \
+	says '^t_at +9700/tcp +- +- +not probed: it is published on one interface only' net_check t_at
+check "a port without a task is not probed" \
+	says '^t_empty +9500/tcp +- +- +no running task, and none is desired' net_check t_empty
 check "each probe is shown: each node to itself and to the next" bash -c "[ \"\$(ctl n1 net check --all t_remote | grep -cE '^t_remote +9000/tcp +n[123] +n[123] +ok [0-9.]+ ms')\" = 6 ]"
-check "refused probes are listed" fails '^closed +9600/tcp +n1 +n1 +refused' net closed
-check "failed probes are counted" fails 'net check: 6 of 6 probes failed' net closed
+check "refused probes are listed" fails '^closed +9600/tcp +n1 +n1 +refused' net_check closed
+check "failed probes are counted" fails 'net check: 6 of 6 probes failed' net_check closed
 on n2 nft -f - <<'NFT'
 table ip wall {
 	chain in { type filter hook prerouting priority -310; iifname "eth0" tcp dport 9000 drop; }
 }
 NFT
 # shellcheck disable=SC2086
-check "a firewall in front of one node is reported" fails '^t_remote +9000/tcp +n[13] +n2 +no answer in 1 s' net $every
+check "a firewall in front of one node is reported" \
+	fails '^t_remote +9000/tcp +n[13] +n2 +no answer in 1 s' net_check $working_services
 # shellcheck disable=SC2086
-check "the other probes pass" fails 'net check: 1 of [0-9]+ probes failed$' net $every
+check "the other probes pass" fails 'net check: 1 of [0-9]+ probes failed$' net_check $working_services
 on n2 nft delete table ip wall
 # shellcheck disable=SC2086
-check "all probes pass without the firewall" net $every
+check "all probes pass without the firewall" net_check $working_services
 check "the check also works through another manager" ctl n3 net check t_remote
-check "an unknown service is reported" fails 'nothing' net nothing
+check "an unknown service is reported" fails 'nothing' net_check nothing
 
 echo "== datagrams from a client that keeps sending from one port"
 for a in 192.168.77.3 fd77::3; do
 	for p in 9800 9801; do ask udp $a $p 42000; done
 done >/dev/null 2>&1
-late="--detach --constraint node.hostname==n3 --stop-grace-period 1s"
+late_options="--detach --constraint node.hostname==n3 --stop-grace-period 1s"
 # shellcheck disable=SC2086
-check "two services publish ports that the client is already sending to" bash -c "ctl n1 service create --name late1 $late --publish published=9800,target=9000,protocol=udp,mode=host busybox sleep 100000 && ctl n1 service create --name late2 $late --publish published=9801,target=9000,protocol=udp busybox sleep 100000"
+check "two services publish ports that the client is already sending to" bash -c \
+	"ctl n1 service create --name late1 $late_options \
+		--publish published=9800,target=9000,protocol=udp,mode=host busybox sleep 100000 &&
+	ctl n1 service create --name late2 $late_options \
+		--publish published=9801,target=9000,protocol=udp busybox sleep 100000"
 within 10 runs n1 late1 1 && within 10 runs n1 late2 1
-check_udp_reply() { # WHAT NAME PORT
-	check "$1" within 5 bash -c "ask udp 192.168.77.3 $3 42000 | grep -q '^$2 $me 42000 ' && ask udp fd77::3 $3 42000 | grep -q '^$2 $me6 42000 '"
+check_udp_reply() { # TITLE SERVER-NAME PORT
+	check "$1" within 5 bash -c \
+		"ask udp 192.168.77.3 $3 42000 | grep -q '^$2 $client 42000 ' &&
+		ask udp fd77::3 $3 42000 | grep -q '^$2 $client6 42000 '"
 }
 serve n3 late1 first 9000
 serve n3 late2 first 9000
@@ -277,9 +319,10 @@ done
 
 cat >"$work/edge.py" <<'PY'
 import socket, sys, time
-six = ":" in sys.argv[1]
-s = socket.socket(socket.AF_INET6 if six else socket.AF_INET, socket.SOCK_DGRAM)
-s.setsockopt(*((socket.IPPROTO_IPV6, 23, 2) if six else (socket.IPPROTO_IP, 10, 2)))  # forbid fragmentation
+is_ipv6 = ":" in sys.argv[1]
+s = socket.socket(socket.AF_INET6 if is_ipv6 else socket.AF_INET, socket.SOCK_DGRAM)
+# Forbid fragmentation: set IPV6_MTU_DISCOVER or IP_MTU_DISCOVER to PMTUDISC_DO.
+s.setsockopt(*((socket.IPPROTO_IPV6, 23, 2) if is_ipv6 else (socket.IPPROTO_IP, 10, 2)))
 s.connect((sys.argv[1], 9001))
 try:
     for _ in range(50):
@@ -289,14 +332,18 @@ except OSError as e:
     print(type(e).__name__, e.errno)
 PY
 for a in 192.168.77.1 fd77::1; do
-	check "a client of $a learns the smaller path MTU" bash -c "outside python3 $work/edge.py $a | grep -q 'OSError 90'"
+	check "a client of $a learns the smaller path MTU" \
+		bash -c "outside python3 $work/edge.py $a | grep -q 'OSError 90'" # EMSGSIZE
 done
 
 echo "== agents and nodes die"
 for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
 for n in 1 2 3; do
-	check "n$n answers while its agent restarts" bash -c "ask tcp 192.168.77.$n 9000 | grep -q '^remote $me ' && ask tcp fd77::$n 9000 | grep -q '^remote $me6 '"
+	check "n$n answers while its agent restarts" bash -c \
+		"ask tcp 192.168.77.$n 9000 | grep -q '^remote $client ' &&
+		ask tcp fd77::$n 9000 | grep -q '^remote $client6 '"
 done
+# HELD keeps one connection open. Each line written to it sends a request, and it prints the answer.
 coproc HELD { hold tcp 192.168.77.1 9000; }
 echo >&"${HELD[1]}"
 read -r -t "$(scaled 5)" line <&"${HELD[0]}"
@@ -311,9 +358,9 @@ read -r -t "$(scaled 5)" line <&"${HELD[0]}"
 check "the connection survives the restart of all agents" test "${line%% *}" = remote
 "$lab" cut n2
 check "only the task's node is down" within 10 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -i down | tr '\n' ' ' | grep -qix 'n2 down '"
-check "the port check reports the dead node" fails '^- +- +n2 +- +node n2 is down' net
-# A connection that began before n2's tasks were removed from the rules may have been sent to n2.
-check "the port check probes the others" within 5 fails '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net t_all
+check "net check reports the dead node" fails '^- +- +n2 +- +node n2 is down' net_check
+# This is retried, because a probe may be sent to n2 until n2's tasks have been removed from the rules.
+check "net check probes the other nodes" within 5 fails '^t_all +9100/tcp +\* +\* +ok on 2 nodes' net_check t_all
 echo >&"${HELD[1]}"
 read -r -t "$(scaled 5)" line <&"${HELD[0]}"
 check "a connection to a dead node is reset (got: $line)" test "$line" = ConnectionResetError
@@ -321,22 +368,28 @@ check "a connection to a dead node is reset (got: $line)" test "$line" = Connect
 check "n2 is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
 check "everything converges again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"
 serve_again n2 t_remote remote 9000
-check "the port answers again via every node" within 5 bash -c "for n in 1 2 3; do ask tcp 192.168.77.\$n 9000 | grep -q '^remote $me ' && ask tcp fd77::\$n 9000 | grep -q '^remote $me6 ' || exit 1; done"
+check "the port answers again via every node" within 5 bash -c \
+	"for n in 1 2 3; do ask tcp 192.168.77.\$n 9000 | grep -q '^remote $client ' &&
+	ask tcp fd77::\$n 9000 | grep -q '^remote $client6 ' || exit 1; done"
 
 echo "== everything is killed"
 for n in n1 n2 n3; do "$lab" kill $n all; done
 for n in n1 n2 n3; do "$lab" start $n; done
 check "the tasks are back" within 40 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)\" = 1 ]"
 serve_again n2 t_remote remote 9000
-check "the port answers via every node" within 10 bash -c "for n in 1 2 3; do ask tcp 192.168.77.\$n 9000 | grep -q '^remote $me ' && ask tcp fd77::\$n 9000 | grep -q '^remote $me6 ' || exit 1; done"
+check "the port answers via every node" within 10 bash -c \
+	"for n in 1 2 3; do ask tcp 192.168.77.\$n 9000 | grep -q '^remote $client ' &&
+	ask tcp fd77::\$n 9000 | grep -q '^remote $client6 ' || exit 1; done"
 
 echo "== an agent hangs"
 pid=$(cat "$run/n2/agent.pid")
 kill -STOP "$pid"
 began=$SECONDS
-check "the port check names the node whose agent hangs" fails '^- +- +n2 +- +node n2 (did not answer|is down)' net t_all
-check "the port check waits only a few seconds for it (got: $((SECONDS - began)))" test $((SECONDS - began)) -le "$(scaled 15)"
-check "the other nodes run their probes" fails '^t_all +9100/tcp +n1 +n1 ' net --all t_all
+check "net check names the node whose agent hangs" \
+	fails '^- +- +n2 +- +node n2 (did not answer|is down)' net_check t_all
+check "net check waits only a few seconds for it (got: $((SECONDS - began)))" \
+	test $((SECONDS - began)) -le "$(scaled 15)"
+check "the other nodes run their probes" fails '^t_all +9100/tcp +n1 +n1 ' net_check --all t_all
 kill -CONT "$pid"
 
 finish

@@ -7,7 +7,8 @@ LAB=${LAB:-tinter}
 . "$top/deploy/lib/images.sh"
 
 registry=192.168.77.250:5000
-limits="--ulimit nofile=1000:1000 --ulimit nproc=1000:1000" # podman would raise these limits, which needs an extra capability
+# By default podman raises these limits, which needs an extra capability.
+limits="--ulimit nofile=1000:1000 --ulimit nproc=1000:1000"
 outside() { nsenter --net="/run/netns/swl-$LAB-reg" "$@"; } # runs in the registry's namespace, outside the nodes
 run_podman() { outside podman --root "$work/pod/root" --runroot "$work/pod/run" --storage-driver vfs --cgroup-manager cgroupfs "$@"; }
 run_docker() { DOCKER_CONFIG=$work/dock/config docker -H "unix://$work/dock/sock" "$@"; }
@@ -33,11 +34,12 @@ listing() {
 		find . -type f -exec sha256sum {} + | sort)
 }
 same_tree() { diff <(listing "$1") <(listing "$2"); }
-ran=0
-runs_here() { # NODE IMAGE: runs it once as a service, and expects the output common to this test's images
-	ran=$((ran + 1))
-	ctl "$1" service create -q -d --name "r$ran" --restart-condition none --constraint "node.hostname==$1" "$2" >/dev/null &&
-		within 20 says "started as 7:8 in /work with x y, v=one two" ctl "$1" service logs "r$ran"
+run_count=0
+runs_here() { # NODE IMAGE: runs the image once as a service, and expects the line that all of this test's images print
+	run_count=$((run_count + 1))
+	ctl "$1" service create -q -d --name "r$run_count" --restart-condition none \
+		--constraint "node.hostname==$1" "$2" >/dev/null &&
+		within 20 says "started as 7:8 in /work with x y, v=one two" ctl "$1" service logs "r$run_count"
 }
 pulls_and_runs() { # DESCRIPTION IMAGE
 	check "$1: pulled" ctl n2 image pull "$2"
@@ -105,8 +107,8 @@ check "podman runs the archive" sh -c "true && $(declare -f outside run_podman);
 echo "== from skopeo and umoci"
 cp -a "$work/layout" "$work/umoci"
 check "umoci changes the image's configuration" umoci config --image "$work/umoci:1" --tag 2 --config.label by=umoci
-for form in "oci gzip" "oci zstd" "v2s2 gzip"; do
-	set -- $form
+for format in "oci gzip" "oci zstd" "v2s2 gzip"; do
+	set -- $format
 	check "skopeo pushes $1, $2" outside skopeo copy -q --format "$1" --dest-compress-format "$2" --dest-tls-verify=false \
 		"oci:$work/umoci:2" "docker://$registry/skopeo/$1-$2:1"
 	pulls_and_runs "skopeo's $1 with $2" "$registry/skopeo/$1-$2:1"
@@ -117,16 +119,19 @@ check "the image runs here" runs_here n2 from/skopeo:1
 
 echo "== from podman"
 check "podman builds the image" run_podman build -q --isolation chroot --cap-add MKNOD --network host -t "$registry/podman/app:1" "$work/ctx"
-for form in oci v2s2; do
-	check "podman pushes $form" run_podman push -q --tls-verify=false --format $form "$registry/podman/app:1" "$registry/podman/$form:1"
-	pulls_and_runs "podman's $form" "$registry/podman/$form:1"
+for format in oci v2s2; do
+	check "podman pushes $format" \
+		run_podman push -q --tls-verify=false --format $format \
+		"$registry/podman/app:1" "$registry/podman/$format:1"
+	pulls_and_runs "podman's $format" "$registry/podman/$format:1"
 done
 check "podman makes an index" sh -c "$(declare -f outside run_podman); LAB=$LAB work=$work; run_podman manifest create many >/dev/null && run_podman manifest add many containers-storage:$registry/podman/app:1 && run_podman manifest push -q --all --tls-verify=false many docker://$registry/podman/many:1"
 pulls_and_runs "podman's index" "$registry/podman/many:1"
-for form in docker-archive oci-archive; do
-	check "podman saves $form" run_podman save -q --format $form -o "$work/podman-$form.tar" "$registry/podman/app:1"
+for format in docker-archive oci-archive; do
+	check "podman saves $format" \
+		run_podman save -q --format $format -o "$work/podman-$format.tar" "$registry/podman/app:1"
 	ctl n2 image rm "$registry/podman/app:1" >/dev/null 2>&1
-	check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/podman-$form.tar'"
+	check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/podman-$format.tar'"
 	check "the image runs here" runs_here n2 "$registry/podman/app:1"
 done
 

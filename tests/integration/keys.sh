@@ -1,6 +1,6 @@
 #!/bin/bash
-# Stack file keys that Docker silently ignores. Each has an effect inside the container, or is reported with file,
-# line and column.
+# Stack file keys that Docker silently ignores: here each one either takes effect or is reported with its file, line
+# and column. Also tests concurrent requests for one port, and one-off tasks.
 set -uo pipefail
 LAB=${LAB:-ikeys}
 export SWARM_AGENT_OPTIONS="--allow unconfined"
@@ -10,8 +10,8 @@ deploy() { # NAME [STACK]: deploys the stack file on standard input
 	cat >"$work/$1.yml"
 	ctl n1 stack deploy -c "$work/$1.yml" "${2:-$1}"
 }
-inside() { ctl n1 exec "k_$1.1" sh -c "$2"; } # SERVICE SHELL-TEXT
-has() { says "$3" inside "$1" "$2"; }       # SERVICE SHELL-TEXT PATTERN
+in_task() { ctl n1 exec "k_$1.1" sh -c "$2"; } # SERVICE SHELL-COMMAND
+task_says() { says "$3" in_task "$1" "$2"; } # SERVICE SHELL-COMMAND PATTERN
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
 # refused PATTERN: expects the stack file on stdin to be refused with this position and message
 refused() {
@@ -63,21 +63,21 @@ services:
     platform: linux/riscv64
     deploy: { replicas: 0 }
 YML
-check "domainname is applied" has box 'cat /proc/sys/kernel/domainname' '^example\.test$'
-check "the domain name is in the hosts file" has box 'cat /etc/hosts' '[.0-9]+.box\.example\.test box$'
-check "host-gateway is the node" has box 'cat /etc/hosts' '^192\.168\.77\.1.host\.docker\.internal$'
-check "host-gateway answers" inside box 'ping -c 1 -W 2 host.docker.internal'
-check "extra_hosts accepts NAME=ADDRESS" has box 'cat /etc/hosts' '^192\.0\.2\.1.there$'
-check "dns_opt is applied" has box 'cat /etc/resolv.conf' '^options .*timeout:3 use-vc'
-check "systempaths=unconfined is applied" has box 'grep -c " /proc/[^ ]* " /proc/mounts' '^0$'
-check "other containers keep their masked paths" has web 'grep -c " /proc/[^ ]* " /proc/mounts' '^[1-9]'
+check "domainname is applied" task_says box 'cat /proc/sys/kernel/domainname' '^example\.test$'
+check "the domain name is in the hosts file" task_says box 'cat /etc/hosts' '[.0-9]+.box\.example\.test box$'
+check "host-gateway is the node" task_says box 'cat /etc/hosts' '^192\.168\.77\.1.host\.docker\.internal$'
+check "host-gateway answers" in_task box 'ping -c 1 -W 2 host.docker.internal'
+check "extra_hosts accepts NAME=ADDRESS" task_says box 'cat /etc/hosts' '^192\.0\.2\.1.there$'
+check "dns_opt is applied" task_says box 'cat /etc/resolv.conf' '^options .*timeout:3 use-vc'
+check "systempaths=unconfined is applied" task_says box 'grep -c " /proc/[^ ]* " /proc/mounts' '^0$'
+check "other containers keep their masked paths" task_says web 'grep -c " /proc/[^ ]* " /proc/mounts' '^[1-9]'
 check "create_host_path creates the folder" test -d "$work/made/here"
 check "rslave: the node mounts a tmpfs" on n1 mount -t tmpfs -o size=77k tmpfs "$work/shared/later"
-check "the task sees a later mount" has box 'df -k /slave/later' '^tmpfs +80 '
-check "rshared: the task mounts a tmpfs" inside box 'mount -t tmpfs -o size=77k tmpfs /both/ours'
+check "the task sees a later mount" task_says box 'df -k /slave/later' '^tmpfs +80 '
+check "rshared: the task mounts a tmpfs" in_task box 'mount -t tmpfs -o size=77k tmpfs /both/ours'
 check "the node sees the task's mount" says '^tmpfs +80 ' on n1 df -k "$work/both/ours"
-check "by default, a later mount is not seen" not has web 'df -k /private/later' '^tmpfs +80 '
-check "a tmpfs has the requested size and mode" has box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'
+check "by default, a later mount is not seen" not task_says web 'df -k /private/later' '^tmpfs +80 '
+check "a tmpfs has the requested size and mode" task_says box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'
 for p in 0 1 2; do
 	check "port 800$p of a range answers" within 10 says "port 8$p" outside curl -s -m 3 http://192.168.77.2:800$p/
 done

@@ -23,7 +23,7 @@ services:
 configs:
   c: { content: "a config" }
 YML
-# The switch's namespace has neither agent nor sockets; its view of /run and /var/lib is empty.
+# Runs swarmctl as on a laptop: outside the nodes, and with /run and /var/lib hidden, so that it finds no local socket.
 laptop() {
 	nsenter --net="/run/netns/swl-$LAB" unshare --mount sh -c 'mount -t tmpfs none /run && mount -t tmpfs none /var/lib && shift && exec "$@"' \
 		x x env -i HOME="$work/home" PATH=/usr/bin:/bin "$work/bin/swarmctl" "$@"
@@ -54,12 +54,12 @@ check "nothing runs" is 0 count_containers
 
 echo "== the laptop is stolen"
 laptop events >"$work/events" 2>&1 &
-stolen=$!
-servers+=("$stolen")
+stream_pid=$!
+servers+=("$stream_pid")
 check "operators are listed" says ann ctl n1 operator ls
 check "the operator is removed" ctl n1 operator rm ann
-gone() { ! kill -0 "$stolen"; }
-check "its open stream is closed" within 5 gone
+stream_ended() { ! kill -0 "$stream_pid"; }
+check "its open stream is closed" within 5 stream_ended
 check "its context is refused" says "revoked" laptop node ls
 check "a new context with the same name is issued" ctl n1 operator issue ann -o "$work/ann2.ctx"
 check "the old one is still refused" says "revoked" laptop node ls

@@ -1,13 +1,13 @@
-"""Measures how late this machine wakes a process: writes the longest delay since its start, in ms, to a file."""
+"""late.py FILE: measures how late this machine wakes a sleeping process. FILE holds the longest delay so far, in ms."""
 import sys
 import time
 
-longest = 0
+longest_ms = 0
 while True:
     due = time.monotonic() + 0.02
     time.sleep(0.02)
-    late = int((time.monotonic() - due) * 1000)
-    if late > longest:
-        longest = late
+    delay_ms = int((time.monotonic() - due) * 1000)
+    if delay_ms > longest_ms:
+        longest_ms = delay_ms
         with open(sys.argv[1], "w") as f:
-            f.write(str(late))
+            f.write(str(delay_ms))

@@ -1,5 +1,12 @@
-# Shared by the integration tests. Sourced after LAB is set; `start N M` brings the lab up, and it is
-# taken down however the script ends. A script ends with `finish`.
+# Helpers for the integration tests, which run on a lab: a cluster of nodes n1, n2, ... on this host (see deploy/lab).
+# A test sets LAB to its lab's name, sources this file, calls `start`, runs its checks, and ends with `finish`. The lab
+# is taken down however the test exits.
+#
+# A check is a title and a command, usually built from the wrappers below:
+#	check "20 containers run" within 10 is 20 count_containers
+#
+# Node nN has the address 192.168.77.N. The network namespace swl-$LAB holds the lab's switch, and serves as a client
+# outside the cluster (192.168.77.254). The namespace swl-$LAB-reg holds the registry (192.168.77.250).
 # shellcheck shell=bash
 
 top=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")")
@@ -8,11 +15,11 @@ cores=$(nproc)
 export LAB cores
 export SWARM_MONITOR=${SWARM_MONITOR-0s} # tests of the monitoring period set it to ""
 lab=$top/deploy/lab
-run=/run/swarm-lab/$LAB
+run=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one folder per node
 [ "$(id -u)" = 0 ] || { echo "skipped: not root"; exit 77; }
 [ ! -e "$run" ] || "$lab" down # an earlier run of this test was killed
 work=$(mktemp -d)
-failed=0 passed=0
+failed=0 passed=0 # `passed` counts all checks, including those that fail
 servers=() # child processes that are killed when the test ends
 here=$top/tests/integration
 
@@ -22,7 +29,7 @@ clean_up() {
 		echo "--- log of $n"
 		tail -n 8 "$run/$n/agent.log"
 	done
-	for n in $(pgrep -P $$); do # the pid of a server that has exited may belong to another test by now
+	for n in $(pgrep -P $$); do # only our children: another test may have reused an exited server's pid
 		[[ " ${servers[*]} " != *" $n "* ]] || kill "$n" 2>/dev/null
 	done
 	"$lab" down >/dev/null 2>&1
@@ -61,16 +68,17 @@ finish() {
 	exit $failed
 }
 
+# `ok TITLE` and `bad TITLE` record a check that has passed or failed.
 ok() { passed=$((passed + 1)); printf 'ok   %s\n' "$*"; }
 bad() { passed=$((passed + 1)); printf 'FAIL %s\n' "$*"; failed=1; }
-check() { # WHAT COMMAND...
-	local what=$1
+check() { # TITLE COMMAND...: passes if the command succeeds; its output is left in $work/out
+	local title=$1
 	shift
-	if "$@" >"$work/out" 2>&1; then ok "$what"; else bad "$what"; sed 's/^/     /' "$work/out" | tail -n 8; fi
+	if "$@" >"$work/out" 2>&1; then ok "$title"; else bad "$title"; sed 's/^/     /' "$work/out" | tail -n 8; fi
 }
 readonly -f ok bad check # a script that redefined one of these functions could never fail
 export -f scaled
-within() { # SECONDS COMMAND...
+within() { # SECONDS COMMAND...: retries the command until it succeeds, for up to SECONDS scaled to the load
 	local began=$SECONDS limit=$1 tries=0
 	shift
 	until "$@" >/dev/null 2>&1; do
@@ -97,24 +105,25 @@ says() {
 	out=$("$@" 2>&1)
 	grep -qiE -- "$pattern" <<<"$out" || { echo "expected /$pattern/, got: $out"; return 1; }
 }
-is() { # WANTED COMMAND...
-	local wanted=$1 out
+is() { # EXPECTED COMMAND...: succeeds if the command prints exactly this text
+	local expected=$1 out
 	shift
 	out=$("$@" 2>&1)
-	[ "$out" = "$wanted" ] || { echo "wanted $wanted, got: $out"; return 1; }
+	[ "$out" = "$expected" ] || { echo "expected $expected, got: $out"; return 1; }
 }
-ctl() { timeout 300 "$lab" ctl "$@"; }
+ctl() { timeout 300 "$lab" ctl "$@"; } # NODE ARGS...: runs swarmctl on the node
 on() { "$lab" exec "$@"; } # NODE COMMAND...: runs the command in the node's namespaces
 
 # ---- querying the cluster ----
 
-running() { # NODE SERVICE
+running() { # NODE SERVICE: asks the node how many of the service's tasks are running in the cluster
 	ctl "$1" service ps "$2" --filter desired-state=running --format '{{.CurrentState}}' 2>/dev/null | grep -ci '^running'
 }
-runs() { is "$3" running "$1" "$2"; }
+runs() { is "$3" running "$1" "$2"; } # NODE SERVICE COUNT: succeeds if that many tasks are running
+# `leader`, `node_state` and `node_is` ask n1, unless an extra argument names another node.
 leader() { ctl "${1:-n1}" node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null | awk '$2 == "Leader" { print $1 }'; }
 node_state() { ctl "${2:-n1}" node ls --format '{{.Hostname}} {{.Status}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
-node_is() { is "$2" node_state "$1" "${3:-n1}"; }
+node_is() { is "$2" node_state "$1" "${3:-n1}"; } # NODE STATE
 manager_state() { ctl n1 node ls --format '{{.Hostname}} {{.ManagerStatus}}' | awk -v n="$1" '$1 == n { print tolower($2) }'; }
 nodes_of() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Node}}' | sort -u; }
 
@@ -128,18 +137,18 @@ netns() {
 	ls -d "$run/$1/run/net/netns/s-$id"-* 2>/dev/null | head -n 1
 }
 
-# containers [NODE]: prints "CONTAINER FIRST-PID" for each live container in the nodes' cgroups. It does not fork for
+# containers [NODE]: prints "CONTAINER INIT-PID" for each live container in the nodes' cgroups. It does not fork for
 # each container, because a thousand forks would take CPU time from the processes being measured.
 containers() {
-	local n prefix c first pid p
+	local n prefix c init_pid pid p
 	for n in ${1:-$(cd "$run" && ls -d n[0-9]*)}; do
 		prefix=$(cat "$run/$n/run/cgroup" 2>/dev/null) || continue
 		for c in /sys/fs/cgroup/pids/"$prefix"/* /sys/fs/cgroup/"$prefix"/*; do
 			[ -d "$c" ] || continue
-			pid='' first='' # pids wrap around, so the first process need not have the lowest
-			read -r first 2>/dev/null <"/var/lib/swarm-lab/$LAB/$n/containers/containers/${c##*/}/pid"
+			pid='' init_pid='' # pids wrap around, so the init process need not have the lowest
+			read -r init_pid 2>/dev/null <"/var/lib/swarm-lab/$LAB/$n/containers/containers/${c##*/}/pid"
 			while read -r p; do
-				[ -n "$pid" ] && [ "$p" != "$first" ] || pid=$p
+				[ -n "$pid" ] && [ "$p" != "$init_pid" ] || pid=$p
 			done 2>/dev/null <"$c/cgroup.procs"
 			[ -n "$pid" ] && echo "${c##*/} $pid"
 		done

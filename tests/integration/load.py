@@ -1,7 +1,8 @@
 """Sends requests at a steady rate, each on a new connection: load.py RATE SECONDS HOST PORT [FILE]
 
-Stops early when FILE disappears. Prints "N requests, F failed" and each kind of failure; exits 1 when
-any failed. A truncated response counts as a failure.
+Stops early when FILE disappears. Prints "N requests, F failed, D answered", where D is the number of distinct
+response bodies, and then the most common failures. Exits with 1 if any request failed. A truncated response counts as
+a failure.
 """
 import collections
 import os
@@ -11,12 +12,12 @@ import threading
 import time
 
 rate, seconds, host, port = float(sys.argv[1]), float(sys.argv[2]), sys.argv[3], int(sys.argv[4])
-flag = sys.argv[5] if len(sys.argv) > 5 else None
+flag_file = sys.argv[5] if len(sys.argv) > 5 else None
 family = socket.AF_INET6 if ":" in host else socket.AF_INET
 THREADS = 16
-failures, done, bodies = collections.Counter(), 0, collections.Counter()
+failures, request_count, bodies = collections.Counter(), 0, collections.Counter()
 lock = threading.Lock()
-phase = threading.local()
+phase = threading.local()  # the step that each thread's request has reached, for error messages
 
 
 def request():
@@ -35,13 +36,13 @@ def request():
     return body.strip().decode(errors="replace")
 
 
-def work(k):
-    global done
-    start = time.monotonic() + k / rate
+def send_requests(thread_index):
+    global request_count
+    start = time.monotonic() + thread_index / rate
     i = 0
     while True:
         due = start + i * THREADS / rate
-        if due > start + seconds or (flag and not os.path.exists(flag)):
+        if due > start + seconds or (flag_file and not os.path.exists(flag_file)):
             return
         time.sleep(max(0, due - time.monotonic()))
         try:
@@ -49,7 +50,7 @@ def work(k):
         except (OSError, ValueError) as e:
             error_text = f"{phase.name}: {type(e).__name__}: {e}"
         with lock:
-            done += 1
+            request_count += 1
             if error_text:
                 failures[f"{error_text} at {time.strftime('%T')}"] += 1
             else:
@@ -57,12 +58,12 @@ def work(k):
         i += 1
 
 
-threads = [threading.Thread(target=work, args=(k,)) for k in range(THREADS)]
+threads = [threading.Thread(target=send_requests, args=(thread_index,)) for thread_index in range(THREADS)]
 for t in threads:
     t.start()
 for t in threads:
     t.join()
-print(f"{done} requests, {sum(failures.values())} failed, {len(bodies)} answered")
+print(f"{request_count} requests, {sum(failures.values())} failed, {len(bodies)} answered")
 for error_text, n in failures.most_common(9):
     print(f"  {n} x {error_text}")
-sys.exit(1 if failures or not done else 0)
+sys.exit(1 if failures or not request_count else 0)

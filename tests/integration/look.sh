@@ -45,25 +45,25 @@ check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 
 # exits STATUS COMMAND...: succeeds if the command exits with that status
 exits() {
-	local wanted=$1 got
+	local expected=$1 got
 	shift
 	"$@"
 	got=$?
-	[ $got = "$wanted" ] || { echo "wanted status $wanted, got $got"; return 1; }
+	[ $got = "$expected" ] || { echo "expected status $expected, got $got"; return 1; }
 }
-in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in a terminal of its own
+in_terminal() { # SCRIPT NODE ARGS...: runs swarmctl in its own terminal, where typist.py follows SCRIPT
 	local script=$1
 	shift
 	timeout "$(scaled 60)" python3 "$here/typist.py" "$script" "$lab" ctl "$@"
 }
-pids() { # PATTERN: lists the processes on this host whose command line matches
+find_pids() { # PATTERN: lists the processes on this host whose command line matches
 	local p
 	for p in /proc/[0-9]*; do
 		{ tr '\0' ' ' <"$p/cmdline"; } 2>/dev/null | grep -qE -- "^$1" && echo "${p#/proc/}"
 	done
 	true
 }
-count() { pids "$1" | wc -l; }
+count_processes() { find_pids "$1" | wc -l; }
 
 echo "== exec"
 for m in n1 n2 n3; do
@@ -82,7 +82,7 @@ check "-e, -u and -w are applied" is "blue 65534 /tmp" ctl n3 exec -e COLOR=blue
 head -c 3000000 /dev/urandom >"$work/data"
 check "3 MB pass through stdin and stdout intact" is "$(sha256sum <"$work/data")" sh -c "LAB=$LAB $lab ctl n2 exec -i s_web.2 cat <$work/data | sha256sum"
 stdin_blocks_afterwards() { ctl n2 exec -i s_web.2 true && python3 -c 'import os; print(os.get_blocking(0))'; }
-check "standard input is left as it was" is True eval 'echo | stdin_blocks_afterwards'
+check "exec leaves standard input in blocking mode" is True eval 'echo | stdin_blocks_afterwards'
 check "input from a file reaches EOF" is "3000000" sh -c "LAB=$LAB $lab ctl n2 exec -i s_web.2 wc -c <$work/data"
 check "input is ignored without -i" is "" sh -c "echo no | LAB=$LAB $lab ctl n2 exec s_web.2 cat"
 check "a missing command gives status 127" exits 127 ctl n1 exec s_web.1 nosuch
@@ -92,8 +92,8 @@ check "an unknown slot is reported" says 'has no task s_web.9' ctl n1 exec s_web
 check "an unknown user is reported" says 'user "nosuch" is not in' ctl n1 exec -u nosuch s_web.1 true
 mkdir "$work/home"
 remote_ctl() { on n4 env HOME="$work/home" "$(cat "$run/bin")/swarmctl" "$@"; } # an operator on a worker
-check "an operator's file is created" ctl n1 operator issue joe -o "$work/joe.ctx"
-check "the file is imported" remote_ctl context import "$work/joe.ctx"
+check "an operator's context is issued" ctl n1 operator issue joe -o "$work/joe.ctx"
+check "the context is imported" remote_ctl context import "$work/joe.ctx"
 check "a remote operator can use exec" is red remote_ctl --context joe exec s_web.1 sh -c 'echo $COLOR'
 check "a worker's local socket refuses exec" says "not a manager|context" ctl n4 exec s_web.1 true
 
@@ -116,14 +116,14 @@ check "it gets a terminal even without input" says "/dev/pts/" ctl n1 exec -t s_
 
 echo "== how exec ends"
 check "exec -d returns at once" exits 0 ctl n1 exec -d s_web.1 sleep 7262
-check "it keeps running" within 5 is 1 count "sleep 7262 $"
+check "it keeps running" within 5 is 1 count_processes "sleep 7262 $"
 ctl n1 exec s_web.1 sleep 7261 &
-check "a command runs" within 30 is 1 count "sleep 7261 $"
-kill $(pids ".*swarmctl --run-dir $run/n1/run exec s_web.1 sleep 7261")
-check "it does not outlive its caller" within 10 is 0 count "sleep 7261 $"
+check "a command runs" within 30 is 1 count_processes "sleep 7261 $"
+kill $(find_pids ".*swarmctl --run-dir $run/n1/run exec s_web.1 sleep 7261")
+check "it does not outlive its caller" within 10 is 0 count_processes "sleep 7261 $"
 ctl n1 exec s_web.2 sleep 7263 >"$work/ended" 2>&1 &
 caller=$!
-check "a command runs in a task" within 30 is 1 count "sleep 7263 $"
+check "a command runs in a task" within 30 is 1 count_processes "sleep 7263 $"
 ctl n1 service scale -d s_web=1 >/dev/null
 check "it ends when the task ends" within 20 not kill -0 $caller
 check "the caller receives the reason" grep -q "task .* ended on node n4" "$work/ended"
@@ -203,8 +203,8 @@ fetch_eight() {
 check "eight concurrent connections each get their own data" is "$(seq 8)" eval 'fetch_eight | sort'
 check "a connection to an unused port is closed" is "" send 18082 1
 check "the failure is reported" within 10 grep -q "nothing answers on port 9 of task .*refused" "$work/forward"
-kill $(pids ".*swarmctl --run-dir $run/n2/run port-forward")
-check "it exits" within 10 is 0 count ".*swarmctl --run-dir $run/n2/run port-forward"
+kill $(find_pids ".*swarmctl --run-dir $run/n2/run port-forward")
+check "it exits" within 10 is 0 count_processes ".*swarmctl --run-dir $run/n2/run port-forward"
 check "invalid arguments are refused" says "expected ..ADDRESS" ctl n2 port-forward s_serve 80:x
 
 echo "== top"
@@ -221,14 +221,13 @@ check "the busiest task comes first" within 10 is "s_spin.1" sh -c "LAB=$LAB $la
 echo "== logs"
 check "a service's logs are shown" says "s_talk.1.*@n.*begin" ctl n1 service logs s_talk
 check "errors are on stderr" is 2 sh -c "LAB=$LAB $lab ctl n2 logs s_talk 2>&1 >/dev/null | grep -c \"s_talk.*oops\""
-check "a follower serves a stack's logs" says "line 1 of" ctl n2 stack logs s
+check "another manager serves a stack's logs" says "line 1 of" ctl n2 stack logs s
 check "--tail counts per task" is "2" sh -c "LAB=$LAB $lab ctl n1 logs --tail 1 --raw s_talk 2>/dev/null | grep -c tick"
 check "--timestamps adds the time" says "^20..-..-..T.*begin" ctl n1 logs -t s_talk
 check "--since omits older lines" not says "begin" ctl n1 logs --since 1s s_talk
 check "a 4 MB log arrives complete" is "60000" sh -c "LAB=$LAB $lab ctl n3 logs --raw s_much | grep -c '^line .* way$'"
 check "a slow reader gets the whole log" is "60000" sh -c "LAB=$LAB $lab ctl n3 logs --raw s_much | { sleep 2; grep -c '^line .* way$'; }"
 ctl n2 stack logs -f --tail 0 s >"$work/follow" 2>&1 &
-follower=$!
 check "-f shows new output" within 10 grep -q tick "$work/follow"
 ctl n1 service scale -d s_talk=3 >/dev/null
 check "-f shows tasks that start later, from their first line" within 20 grep -q "s_talk.3.*begin" "$work/follow"
@@ -250,22 +249,24 @@ check "logs -f continues with the others" within 10 has_more_lines
 check "n4 is back" within 30 node_is n4 ready
 ctl n1 service update --force s_much -d >/dev/null
 check "logs -f shows the node's new tasks" within 30 grep -q "s_much.*@n4.*line 60000 of" "$work/follow"
-kill $(pids ".*swarmctl --run-dir $run/n2/run stack logs -f")
+kill $(find_pids ".*swarmctl --run-dir $run/n2/run stack logs -f")
 
 echo "== who may call an agent"
 state=/var/lib/swarm-lab/$LAB
 for n in n3 n4; do mkdir "$work/$n" && cp "$state/$n"/identity/*.pem "$work/$n/"; done
 printf '\0\0\0\0\0' >"$work/empty" # a message without fields
 printf '\0\0\0\0\06\012\04none' >"$work/none" # a request for the image "none"
-# call_method NODE'S-CERTIFICATE METHOD MESSAGE [HEADER...]: calls n1's agent from n2, and prints the status.
-# curl fails (92) if the answer arrives before the request is complete, so it is retried.
+# call_method NODE METHOD MESSAGE [HEADER...]: calls n1's agent from n2 with NODE's certificate, and prints the gRPC
+# status. 7 (PERMISSION_DENIED) means that the caller was rejected; 3 (INVALID_ARGUMENT) and 5 (NOT_FOUND) mean that it
+# was let in. curl exits with 92 if the answer arrives before the request is complete, so that case is retried.
 call_method() {
-	local who=$1 method=$2 message=$3 h=() try rc
+	local node=$1 method=$2 message=$3 headers=() try rc
 	shift 3
-	for x; do h+=(-H "$x"); done
+	for x; do headers+=(-H "$x"); done
 	for try in 1 2 3 4 5 6 7 8; do
-		on n2 curl -sk -m 5 --http2 --cert "$work/$who/cert.pem" --key "$work/$who/key.pem" -X POST \
-			-H 'content-type: application/grpc' -H 'te: trailers' "${h[@]}" --data-binary "@$work/$message" \
+		on n2 curl -sk -m 5 --http2 --cert "$work/$node/cert.pem" --key "$work/$node/key.pem" -X POST \
+			-H 'content-type: application/grpc' -H 'te: trailers' "${headers[@]}" \
+			--data-binary "@$work/$message" \
 			-o /dev/null -D "$work/headers" "https://192.168.77.1:2378/swarm.v1.$method"
 		rc=$?
 		[ $rc = 92 ] || break
@@ -279,7 +280,7 @@ check "a worker may not ask for logs" is 7 call_method n4 Peer/Logs empty
 check "a worker may not ask for resource usage" is 7 call_method n4 Peer/Usage empty
 check "a worker may not run commands" is 7 call_method n4 Control/Exec empty
 check "a worker may not run commands on behalf of an operator" is 7 call_method n4 Control/Exec empty "${operator[@]}"
-check "a manager may not run commands" is 7 call_method n3 Control/Exec empty
+check "a manager may not run commands on its own behalf" is 7 call_method n3 Control/Exec empty
 check "a manager may forward an operator's command" is 3 call_method n3 Control/Exec empty "${operator[@]}"
 check "a manager is demoted" ctl n1 node demote n3
 check "its old certificate can't forward calls" within 10 is 7 call_method n3 Control/Exec empty "${operator[@]}"

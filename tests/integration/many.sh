@@ -5,33 +5,35 @@ set -uo pipefail
 LAB=${LAB:-many}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 replicas=${1:-250}
-PER_CONTAINER=3 # the agent holds a descriptor each for the container, its shim and its resolver
-SPARE=60        # descriptors for images, databases and connections
+FDS_PER_CONTAINER=3 # the agent holds one descriptor each for the container, its shim and its resolver
+SPARE_FDS=60        # descriptors for images, databases and connections
 
-descriptors() { find "/proc/$agent/fd" -type l 2>/dev/null | wc -l; }
-sandboxes() { ls -d "$run"/n1/run/net/netns/s-* 2>/dev/null | wc -l; }
-# The largest number of network namespaces in the mount table of any shim.
+count_descriptors() { find "/proc/$agent_pid/fd" -type l 2>/dev/null | wc -l; }
+count_sandboxes() { ls -d "$run"/n1/run/net/netns/s-* 2>/dev/null | wc -l; }
+# Prints the largest number of network namespaces in the mount table of any shim.
 namespaces_per_shim() {
 	local pid
-	for pid in $(pgrep -P "$agent" -x swarm-shim); do grep -c '/net/netns/' "/proc/$pid/mountinfo"; done | sort -n | tail -n 1
+	for pid in $(pgrep -P "$agent_pid" -x swarm-shim); do grep -c '/net/netns/' "/proc/$pid/mountinfo"; done |
+		sort -n | tail -n 1
 }
 at_most() { [ "$1" -le "$2" ] || { echo "expected at most $2, found $1"; return 1; }; }
-few_descriptors() { at_most "$(descriptors)" "$1"; }
-replicas_run() { ctl n1 service ls --format '{{.Replicas}}' | cut -d/ -f1; }
-some_run() { [ "$(replicas_run)" -ge 1 ]; }
+descriptors_at_most() { at_most "$(count_descriptors)" "$1"; }
+running_replicas() { ctl n1 service ls --format '{{.Replicas}}' | cut -d/ -f1; }
+any_running() { [ "$(running_replicas)" -ge 1 ]; }
 
 start 1 1
-agent=$(cat "$run/n1/agent.pid")
-before=$(descriptors)
+agent_pid=$(cat "$run/n1/agent.pid")
+before=$(count_descriptors)
 ctl n1 service create -q -d --name many --replicas "$replicas" busybox \
 	sh -c 'trap "exit 0" TERM; sleep 100000 & wait' >/dev/null
-check "the first tasks run" within 20 some_run
-check "they run before most others have started" at_most "$(sandboxes)" $((replicas * 2 / 3))
-check "all $replicas run" within 120 is "$replicas" replicas_run
-check "the agent has not restarted" is "$agent" pgrep -F "$run/n1/agent.pid" -f swarm-agentd
-check "the agent uses few descriptors per container" few_descriptors $((before + PER_CONTAINER * replicas + SPARE))
+check "the first tasks run" within 20 any_running
+check "they run before most others have started" at_most "$(count_sandboxes)" $((replicas * 2 / 3))
+check "all $replicas run" within 120 is "$replicas" running_replicas
+check "the agent has not restarted" is "$agent_pid" pgrep -F "$run/n1/agent.pid" -f swarm-agentd
+check "the agent uses few descriptors per container" \
+	descriptors_at_most $((before + FDS_PER_CONTAINER * replicas + SPARE_FDS))
 check "a shim mounts only its own network namespace" is 1 namespaces_per_shim
 check "the service is removed" ctl n1 service rm many
-check "nothing is left of their networks" within 60 is 0 sandboxes
-check "their descriptors are closed" within 20 few_descriptors $((before + SPARE))
+check "nothing is left of their networks" within 60 is 0 count_sandboxes
+check "their descriptors are closed" within 20 descriptors_at_most $((before + SPARE_FDS))
 finish

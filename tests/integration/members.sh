@@ -1,6 +1,7 @@
 #!/bin/bash
-# A manager's Raft ID can disagree with the one that the group has on record. Each such case must heal by itself.
-# ROUNDS (4) sets how often the leader is demoted and promoted again.
+# A manager's Raft ID can differ from the one that the Raft group has on record, for example after it loses its state.
+# The cluster must recover from each such case by itself.
+# ROUNDS (default: 4) sets how many times the leader is demoted and promoted again.
 set -uo pipefail
 LAB=${LAB:-imembers}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -8,7 +9,7 @@ LAB=${LAB:-imembers}
 state=/var/lib/swarm-lab/$LAB
 raft_id() { cat "$state/$1/manager/raft-id"; }
 count_members() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
-all_serve() { # NODE...
+all_serve() { # NODE...: succeeds if each of them answers, and counts as many live managers as there are arguments
 	local n
 	for n; do is $# count_members "$n" || return; done
 }
@@ -21,7 +22,7 @@ rejoins() {
 	"${@:2}" && within 60 has_joined_since "$1" "$before"
 }
 demote_and_promote() { ctl "$2" node demote "$1" && within 60 ctl "$2" node promote "$1"; } # NODE VIA-NODE
-find_leader() { leading=$(leader "$1") && [ -n "$leading" ]; }
+find_leader() { leader_node=$(leader "$1") && [ -n "$leader_node" ]; }
 
 start 3 3
 check "three managers are serving" within 30 all_serve n1 n2 n3
@@ -45,11 +46,11 @@ check "it discards its old ID" within 60 not is "$(cat "$work/old-state/raft-id"
 check "all managers are serving" within 60 all_serve n1 n2 n3
 check "the old log is deleted" within 60 not test -e "$state/n3/manager/raft.removed"
 
-echo "== the leader is demoted and promoted at once"
+echo "== the leader is demoted and immediately promoted again"
 for round in $(seq "${ROUNDS:-4}"); do
 	within 30 find_leader n1
-	if [ "$leading" = n1 ]; then other=n2; else other=n1; fi
-	check "round $round: $leading rejoins" rejoins "$leading" demote_and_promote "$leading" $other
+	if [ "$leader_node" = n1 ]; then other=n2; else other=n1; fi
+	check "round $round: $leader_node rejoins" rejoins "$leader_node" demote_and_promote "$leader_node" $other
 	check "all managers are serving" within 60 all_serve n1 n2 n3
 	[ $failed = 0 ] || break
 done
@@ -58,7 +59,7 @@ echo "== two of five managers die, and one of them was the leader"
 "$lab" down
 start 5 5
 within 30 find_leader n1
-if [ "$leading" = n5 ]; then dead=(n5 n4); else dead=(n5 "$leading"); fi
+if [ "$leader_node" = n5 ]; then dead=(n5 n4); else dead=(n5 "$leader_node"); fi
 read -ra alive < <(printf 'n%s\n' 1 2 3 4 5 | grep -vx -e "${dead[0]}" -e "${dead[1]}" | xargs)
 for n in "${dead[@]}"; do "$lab" kill "$n" all; done
 for n in "${dead[@]}"; do check "$n is demoted" within 60 ctl "${alive[0]}" node demote "$n"; done

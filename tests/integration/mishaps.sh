@@ -14,7 +14,7 @@ count_updated() { # prints how many tasks of the web service run with the new va
 	done | sort | comm -23 - "$work/old" | wc -l
 }
 update_state() { ctl n1 service inspect m_web | jq -r '.[0].UpdateStatus.State // empty'; }
-at_least() { [ "$("${@:2}")" -ge "$1" ]; }
+at_least() { [ "$("${@:2}")" -ge "$1" ]; } # NUMBER COMMAND...
 
 cat >"$work/m.yml" <<'YML'
 services:
@@ -52,13 +52,13 @@ echo "== a leader dies in the middle of a deploy"
 	echo services:
 	for i in $(seq 20); do echo "  s$i: { image: busybox, command: sleep 100000 }"; done
 } >"$work/big.yml"
-l=$(leader)
-other=$([ "$l" = n1 ] && echo n2 || echo n1)
+leader_node=$(leader)
+other=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
 ctl "$other" stack deploy -c "$work/big.yml" big >"$work/deploy" 2>&1 &
-deploy=$!
+deploy_pid=$!
 within 5 says '^big$' ctl "$other" stack ls --format '{{.Name}}' >/dev/null
-"$lab" kill "$l" manager
-wait $deploy
+"$lab" kill "$leader_node" manager
+wait $deploy_pid
 rc=$?
 check "the deploy command succeeds anyway ($(tail -n 1 "$work/deploy"))" test $rc = 0
 check "the whole stack exists" is 20 sh -c "'$lab' ctl $other stack services big -q | wc -l"
@@ -79,8 +79,8 @@ check "the task is not duplicated" within 20 is 2 sh -c "'$lab' ctl n1 service p
 ctl n1 service rm only >/dev/null
 
 echo "== stalled managers, as on a paused machine, do not cause rescheduling"
-# pause SECONDS NODE...: stops and resumes their managers
-pause() {
+# pause_managers SECONDS NODE...: stops and resumes their managers
+pause_managers() {
 	local n seconds=$1 pids=()
 	shift
 	for n; do pids+=("$(cat "$run/$n/run/manager.pid")"); done
@@ -92,13 +92,13 @@ has_leader() { [ -n "$(leader)" ]; }
 count_node_downs() { ctl n1 events --since 1h --until 0s | grep -c 'node down'; }
 tasks_of_web() { ctl n1 service ps m_web -q --no-trunc --filter desired-state=running | sort; }
 before=$(tasks_of_web) downs=$(count_node_downs)
-l=$(leader)
-f=$([ "$l" = n2 ] && echo n3 || echo n2)
-pause 6 "$f"
+leader_node=$(leader)
+follower=$([ "$leader_node" = n2 ] && echo n3 || echo n2)
+pause_managers 6 "$follower"
 check "there is a leader after a follower stalls" within 10 has_leader
-pause 6 "$l"
+pause_managers 6 "$leader_node"
 check "there is a leader after the leader stalls" within 10 has_leader
-pause 10 n1 n2 n3
+pause_managers 10 n1 n2 n3
 check "there is a leader after all three stall" within 10 has_leader
 check "a manager logs that it stalled" says "event loop stalled" cat "$run/n1/agent.log"
 check "no node was marked as down" is "$downs" count_node_downs
@@ -106,7 +106,7 @@ check "the tasks are the same" is "$before" tasks_of_web
 check "the tasks answer" answers n1
 
 echo "== invalid files do not affect running services"
-refused() { # WHAT PATTERN: deploys the file on stdin over the running stack
+refused() { # TITLE PATTERN [STACK]: deploys the file on stdin, by default over the running stack
 	cat >"$work/bad.yml"
 	check "$1" says "$2" ctl n1 stack deploy -c "$work/bad.yml" "${3:-m}"
 }
@@ -132,26 +132,28 @@ check "the tasks answer" answers n2
 ctl n1 stack rm m >/dev/null
 
 echo "== reusing names and ports during removal"
-curl_of() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 1 -o /dev/null "http://192.168.77.${1#n}:$2/"; }
+fetch_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 1 -o /dev/null "http://192.168.77.${1#n}:$2/"; }
 create_slow_to_stop() { # NAME SECONDS OPTION...: the task exits only when it is killed
 	ctl n1 service create -d --name "$1" --stop-grace-period "$2s" "${@:3}" busybox sh -c 'trap "" TERM; sleep 100000'
 }
 check "a network is created" ctl n1 network create -d overlay way
 check "a service that is slow to stop is created" create_slow_to_stop slow 1000 --publish 8085:80 --network way
 check "another service that is slow to stop is created" create_slow_to_stop slower 1000
-check "the slow one runs" within 10 runs n1 slow 1
-check "the slower one runs too" within 10 runs n1 slower 1
+check "the first one runs" within 10 runs n1 slow 1
+check "the second one runs too" within 10 runs n1 slower 1
 slow_pid=$(containers | awk -v id="$(ctl n1 service ps slow -q --no-trunc)" '$1 == id { print $2 }')
 ctl n1 service rm slower >/dev/null 2>&1 &
 servers+=($!)
 within 5 says "being removed" ctl n1 explain slower >/dev/null
+# This command waits for the name "slower", which is never freed. Its result is checked at the end.
 create_slow_to_stop slower 1 >"$work/slower" 2>&1 &
-patient=$!
+waiting_create=$!
 ctl n1 service rm slow >/dev/null 2>&1 &
 servers+=($!)
 within 5 says "being removed" ctl n1 explain slow >/dev/null
-check "another service can take its port immediately" ctl n1 service create -d --name next --publish 8085:80 nginx
-check "the new service answers on that port" within 4 curl_of n2 8085
+check "a new service can take the port of a removed one immediately" \
+	ctl n1 service create -d --name next --publish 8085:80 nginx
+check "the new service answers on that port" within 4 fetch_port n2 8085
 check "the old service is still being removed" says "being removed" ctl n1 explain slow
 kill -9 "$slow_pid"
 check "its name can be reused once it is gone" create_slow_to_stop slow 1 --network way
@@ -160,6 +162,6 @@ check "the service that reuses the name runs" within 10 runs n1 slow 1
 ctl n1 service rm slow >/dev/null 2>&1 &
 servers+=($!)
 check "a network is removed after its last user" within 20 ctl n1 network rm way
-check "creating a service fails if its name is not freed in time" not wait $patient
+check "creating a service fails if its name is not freed in time" not wait $waiting_create
 check "the timeout names the service" says "timed out: service slower is still being removed" cat "$work/slower"
 finish

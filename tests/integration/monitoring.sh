@@ -11,9 +11,10 @@ alive="n1 n2 n3"
 get() { on "$1" curl -s -m 30 "${@:3}" "http://127.0.0.1:9323$2"; } # NODE PATH [OPTION...]
 scrape() { for n in $alive; do get "$n" /metrics; done; }
 has_line() { scrape | grep -xF -- "$1"; }
-reports() { within 120 has_line "$1"; }
+reports() { within 120 has_line "$1"; } # LINE: waits until the metrics of a live node contain this line
+# events_at PATH: prints the events that webhook.py has received at /PATH
 events_at() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work/$1" | sort -u; }
-# On a busy host, an election can leave the outcome of a write unknown.
+# make_secret NODE NAME: can be retried, because on a busy host an election can leave the outcome of a write unknown.
 make_secret() { ctl "$1" secret inspect "$2" || ctl "$1" secret create "$2" "$0"; }
 # promtool objects to gauges named _total, but those are Docker's names.
 lint() {
@@ -52,24 +53,25 @@ check "a webhook for secrets is added while its server is down" within 120 ctl n
 check "a secret is created" within 120 make_secret n1 first
 check "its event is delivered" within 120 says "secret.create first" events_at all
 check "earlier events are not delivered" not says service.create events_at all
-check "the progress is stored" within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].Delivered > .[1].Delivered'"
+check "each webhook's delivery position is stored" \
+	within 120 eval "ctl n1 cluster inspect | jq -e '.[0].Webhooks | .[0].Delivered > .[1].Delivered'"
 check "the failing webhook is reported" reports 'swarm_webhooks_failing 1'
 
 echo "== the leader is lost"
 find_leader() { lost=$(leader) && [ -n "$lost" ]; }
 check "there is a leader" within 120 find_leader
 "$lab" kill "$lost" all
-touch "$work/late"
+touch "$work/late" # webhook.py now accepts posts to /late
 alive=${alive/$lost/}
-read -r last second <<<"$alive"
+read -r survivor next_lost <<<"$alive"
 check "the new leader posts the node.down event" within 180 says "node.down $lost" events_at all
-check "the successor posts the pending events" within 120 is "secret.create first" events_at late
+check "the new leader posts the pending events" within 120 is "secret.create first" events_at late
 check "the metrics show the unreachable manager" reports 'swarm_raft_members{state="unreachable"} 1'
 
 echo "== the majority is lost"
-"$lab" kill "$second" all
-alive=$last
+"$lab" kill "$next_lost" all
+alive=$survivor
 check "the last manager reports that it has no leader" reports 'swarm_raft_has_leader 0'
-check "the last manager is unhealthy" within 120 says "does not know of a leader" get "$last" /healthz
-check "/healthz answers with status 503" is 503 get "$last" /healthz -o /dev/null -w '%{http_code}'
+check "the last manager is unhealthy" within 120 says "does not know of a leader" get "$survivor" /healthz
+check "/healthz answers with status 503" is 503 get "$survivor" /healthz -o /dev/null -w '%{http_code}'
 finish

@@ -7,18 +7,18 @@ LAB=${LAB:-moved}
 export SWARM_ADVERTISE=eth0 # passed to init and join, not to the agents
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-members() { # NODE: prints how many managers it sees
+count_managers() { # NODE: prints how many managers it sees
 	ctl "$1" node ls --format '{{.Hostname}} {{.ManagerStatus}}' | grep -cwiE 'leader|reachable'
 }
-is_listed_at() { # NODE NUMBER: succeeds if the cluster lists the node at that address
+is_listed_at() { # NODE LAST-OCTET [VIA-NODE]: succeeds if the cluster lists the node at that address
 	says "\"Addr\": \"192.168.77.$2\"" ctl "${3:-n1}" node inspect "$1" &&
 		says "\"Addr\": \"192.168.77.$2:2377\"" ctl "${3:-n1}" node inspect "$1"
 }
-n=0
+writes=0
 write_succeeds() { # NODE: makes one write, which may have to wait for an election
-	n=$((n + 1))
-	echo $n >"$work/config"
-	ctl "$1" config create "c$n" "$work/config"
+	writes=$((writes + 1))
+	echo $writes >"$work/config"
+	ctl "$1" config create "c$writes" "$work/config"
 }
 all_ready() { is 4 sh -c "'$lab' ctl n1 node ls --format '{{.Status}}' | grep -c Ready"; }
 
@@ -30,7 +30,7 @@ echo "== nodes move one by one"
 for i in 1 2 3; do
 	"$lab" move n$i=$((i + 10))
 	check "n$i has moved" within 20 is_listed_at n$i $((i + 10)) n$((i % 3 + 1))
-	check "all managers are reachable" within 15 is 3 members n$((i % 3 + 1))
+	check "all managers are reachable" within 15 is 3 count_managers n$((i % 3 + 1))
 	check "a write succeeds" write_succeeds n$i
 done
 check "the worker moves too" "$lab" move n4=14
@@ -40,7 +40,7 @@ echo "== two managers swap their addresses"
 "$lab" move n1=12 n2=11
 check "the cluster has n1's new address" within 20 is_listed_at n1 12 n3
 check "the cluster has n2's new address" within 20 is_listed_at n2 11 n3
-check "all managers are reachable" within 15 is 3 members n3
+check "all managers are reachable" within 15 is 3 count_managers n3
 check "a write succeeds" write_succeeds n1
 
 echo "== a new address while the host runs"
@@ -48,10 +48,10 @@ on n3 ip addr del 192.168.77.13/24 dev eth0
 on n3 ip addr add 192.168.77.33/24 dev eth0
 on n3 ip route replace default via 192.168.77.254
 "$lab" kill n3 agent
-echo 33 >"$run/n3/at"
+echo 33 >"$run/n3/last-octet"
 "$lab" start n3
 check "the manager uses the new address too" within 20 is_listed_at n3 33
-check "all managers are reachable" within 15 is 3 members n1
+check "all managers are reachable" within 15 is 3 count_managers n1
 check "a write succeeds" write_succeeds n3
 check "all nodes are ready" within 15 all_ready
 

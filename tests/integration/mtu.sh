@@ -5,17 +5,17 @@ set -uo pipefail
 LAB=${LAB:-mtu}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-declare -A width=([n1]=9000 [n2]=1500 [n3]=1400)
-least=1400
+declare -A link_mtu=([n1]=9000 [n2]=1500 [n3]=1400)
+smallest_mtu=1400
 
 apply_mtu() { # NODE...
 	local n
 	for n; do
-		ip -n "swl-$LAB" link set "p$n" mtu "${width[$n]}" || return 1
-		on $n ip link set eth0 mtu "${width[$n]}" || return 1
+		ip -n "swl-$LAB" link set "p$n" mtu "${link_mtu[$n]}" || return 1
+		on $n ip link set eth0 mtu "${link_mtu[$n]}" || return 1
 	done
 }
-restart() {
+restart_agents() {
 	local n
 	for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
 }
@@ -23,7 +23,7 @@ mtu_in() { # NODE INTERFACE: prints the MTU in the service's task on that node
 	on "$1" nsenter --net="$(netns "$1" t_all)" ip -o link show dev "$2" | sed -n 's/.* mtu \([0-9]*\) .*/\1/p'
 }
 address_in() { on "$1" nsenter --net="$(netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
-ask_from() { # NODE KIND HOST BYTES
+ask_from() { # NODE tcp|udp HOST BYTES
 	on "$1" nsenter --net="$(netns "$1" t_all)" python3 "$here/echo.py" ask "$2" "$3" 9000 0 "$4"
 }
 bulk_transfer() { # NODE HOST: sends 64 KiB each way
@@ -65,7 +65,7 @@ YML
 
 start 3 1
 check "the nodes get MTUs of 9,000, 1,500 and 1,400" apply_mtu n1 n2 n3
-restart
+restart_agents
 check "they are ready" within 20 bash -c "[ \"\$($lab ctl n1 node ls --format '{{.Status}}' | grep -ci ready)\" = 3 ]"
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
 for n in n1 n2 n3; do
@@ -75,7 +75,7 @@ for n in n1 n2 n3; do
 		servers+=($!)
 	done
 done
-check_mtu() { # BYTES
+check_mtu() { # SMALLEST-MTU: VXLAN takes 50 bytes of it, and WireGuard another 80
 	local n
 	for n in n1 n2 n3; do
 		check "$n: the overlay uses the smallest MTU" within 5 is $(($1 - 50)) mtu_in $n eth0
@@ -83,36 +83,38 @@ check_mtu() { # BYTES
 		check "$n: egress uses the smallest MTU" within 5 is $(($1 - 50)) mtu_in $n eth2
 	done
 }
-check_mtu $least
+check_mtu $smallest_mtu
 for from in n1 n2 n3; do
 	for to in n1 n2 n3; do
 		[ $from = $to ] && continue
 		for net in eth0 eth1; do
-			a=$(address_in $to $net)
-			check "$from to $to over $net: 64 KiB of TCP data passes both ways" within 5 bulk_transfer $from "$a"
-			check "$from to $to over $net: a datagram of 8,000 bytes passes both ways" within 8 says "^$to .* 8000" ask_from $from udp "$a" 8000
+			address=$(address_in $to $net)
+			check "$from to $to over $net: 64 KiB of TCP data passes both ways" \
+				within 5 bulk_transfer $from "$address"
+			check "$from to $to over $net: a datagram of 8,000 bytes passes both ways" \
+				within 8 says "^$to .* 8000" ask_from $from udp "$address" 8000
 		done
 	done
 done
-by_port() {
+check_published_port() {
 	local n
 	for n in 1 2 3; do
 		check "a published port via n$n: a datagram of 8,000 bytes passes" within 12 says " 8000" nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" ask udp 192.168.77.$n 9000 0 8000
 	done
 }
-by_port
+check_published_port
 
 echo "== the MTU shrinks, then grows, while tasks run"
-width[n2]=1350
+link_mtu[n2]=1350
 check "n2's MTU drops to 1,350" apply_mtu n2
 check_mtu 1350
 check "n1 to n2: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n1 "$(address_in n2 eth0)"
 check "n3 to n2, encrypted: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n3 "$(address_in n2 eth1)"
 check "n3 to n2: a datagram of 8,000 bytes passes" within 8 says "^n2 .* 8000" ask_from n3 udp "$(address_in n2 eth0)" 8000
-by_port
-width[n2]=1500
+check_published_port
+link_mtu[n2]=1500
 check "n2's MTU is 1,500 again" apply_mtu n2
-check_mtu $least
+check_mtu $smallest_mtu
 check "n1 to n2: 64 KiB of TCP data passes both ways" within 5 bulk_transfer n1 "$(address_in n2 eth0)"
-by_port
+check_published_port
 finish

@@ -1,6 +1,7 @@
 #!/bin/bash
-# An application modeled on AtSea: a front end built by npm, a server built by a compiler, both
-# copied into a small image; the base images are made from Debian packages. The registry is stopped.
+# Builds and deploys the application in storefront/, which is modeled on the AtSea shop. One stage builds a front end
+# with npm, another compiles a server, and the last copies both into a small image. The base images are made from
+# Debian packages, and the lab's registry is stopped.
 set -uo pipefail
 LAB=${LAB:-tatsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -12,17 +13,17 @@ build() { # NODE ARGS...
 	shift
 	ctl "$node" image build --progress plain "$@"
 }
-digests() { ctl "$1" image save "$2" | tar -xOf - index.json; }
-steps_done() { # prints the uncached steps in $work/output, except FROM
+image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; }
+uncached_steps() { # prints the uncached steps in $work/output, except FROM
 	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work/output"
 }
-spread() { # N: succeeds if each of N nodes runs a task of the service
+runs_on_nodes() { # N: succeeds if each of N nodes runs a task of the service
 	[ "$(nodes_of shop_app | wc -l)" = "$1" ]
 }
 tasks_printed() { # N: succeeds if at least N tasks printed the output of both stages
 	[ "$(ctl n1 service logs shop_app 2>/dev/null | grep -c 'profile postgres serves welcome to the storefront, 42$')" -ge "$1" ]
 }
-bases() { # NODE
+build_bases() { # NODE
 	local b
 	for b in node cc small; do build "$1" -q -t "$b" "$work/$b" || return 1; done
 }
@@ -40,38 +41,42 @@ services:
     deploy: { replicas: 5 }
 YML
 
-export SOURCE_DATE_EPOCH=0 # digests are compared
+export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests can be compared
 start 3 1
 kill -9 "$(cat "$run/registry.pid")"
 
 echo "== on n1"
-check "the base images are built" bases n1
+check "the base images are built" build_bases n1
 check "three stages are built" build n1 -t atsea:1 "$app"
 [ $failed = 0 ] || exit 1
 check "the build is repeated" build n1 -t atsea:1 "$app"
 cp "$work/out" "$work/output"
-check "all steps are cached" is "" steps_done
+check "all steps are cached" is "" uncached_steps
 echo 'console.log("more");' >"$app/react-app/src/main.js"
 check "the build succeeds after one line of the front end changed" build n1 -t atsea:2 "$app"
 if grep -A3 'RUN make$' "$work/out" | grep -q CACHED; then bad "make was cached, although COPY . . reads the changed file"; else ok "the steps that read the changed file are rebuilt"; fi
 echo 'console.log("shop");' >"$app/react-app/src/main.js"
 check "the change is reverted" build n1 -t atsea:1 "$app"
 cp "$work/out" "$work/output"
-check "every step comes from the cache" is "" steps_done
+check "every step comes from the cache" is "" uncached_steps
 
 echo "== five replicas"
 check "the tasks run" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$work/stack.yml" shop
-check "they run on all nodes" spread 3
+check "they run on all nodes" runs_on_nodes 3
 check "each has the output of both stages" within 10 tasks_printed 5
 
 echo "== on n2 with an empty cache"
 ctl n1 stack rm shop >/dev/null
 check "n2's images and build cache are pruned" within 20 sh -c "'$lab' ctl n2 image prune -a --build-cache >/dev/null 2>&1; [ -z \"\$('$lab' ctl n2 image ls -q)\" ]"
-check "the base images are built" bases n2
+check "the base images are built" build_bases n2
 check "the application is built" build n2 -t atsea:1 "$app"
 if grep -q CACHED "$work/out"; then bad "the cache was not empty: $(grep -B1 CACHED "$work/out" | head -n 2)"; else ok "every step was rebuilt"; fi
 for i in node cc small atsea:1; do
-	if [ -n "$(digests n1 $i)" ] && [ "$(digests n1 $i)" = "$(digests n2 $i)" ]; then ok "$i has the same digest as on n1"; else bad "$i differs"; fi
+	if [ -n "$(image_index n1 $i)" ] && [ "$(image_index n1 $i)" = "$(image_index n2 $i)" ]; then
+		ok "$i has the same digest as on n1"
+	else
+		bad "$i differs"
+	fi
 done
 
 finish

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Containers on different nodes reach each other by name and over the overlay; outsiders can't; and
-# no control plane traffic can be read on the wire.
+# Containers on different nodes reach each other by name over an overlay network, and outsiders can't reach them.
+# No control plane traffic can be read on the wire.
 set -uo pipefail
 LAB=${LAB:-inet}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -39,14 +39,15 @@ networks:
     internal: true
 YML
 
-# in_task NODE SERVICE COMMAND...: runs the command in the namespaces of the service's container.
+# in_task NODE SERVICE COMMAND...: runs the command in the namespaces of the service's container. It uses `timeout`
+# because busybox's wget crashes with -T.
 in_task() {
 	local node=$1 id pid
 	id=$(ctl n1 service ps "$2" --filter desired-state=running --no-trunc -q | head -n 1)
 	pid=$(containers "$node" | awk -v id="$id" '$1 == id { print $2 }')
 	[ -n "$pid" ] || { echo "no container of $2 on $node"; return 1; }
 	shift 2
-	timeout 8 nsenter --target "$pid" --net --mount --uts --ipc -- /bin/busybox "$@" # wget -T crashes
+	timeout 8 nsenter --target "$pid" --net --mount --uts --ipc -- /bin/busybox "$@"
 }
 
 nsenter --net="/run/netns/swl-$LAB" tcpdump -i any -w "$work/wire.pcap" -U 2>/dev/null &
@@ -68,22 +69,24 @@ check "outside the network the name is unknown" says "NXDOMAIN|can't resolve|can
 check "outside the network the address does not answer" not in_task n3 shop_stranger wget -q -O- "http://$address/"
 check "the address does not answer the host" not "$lab" exec n2 curl -sf --max-time 2 "http://$address/"
 check "an internal network has no egress" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
-check "the other network has egress" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254
+check "an ordinary network has egress" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254
 check "a ping of 60,000 bytes gets through" in_task n3 shop_client ping -c 1 -W 2 -s 60000 "$address"
 
 check "a reverse lookup gives the task and network name" says "shop_server\.[12]\.[0-9a-z]+\.shop_net" ctl n1 exec shop_client nslookup "$address" 127.0.0.11
 
 echo "== the host's resolver changes while the agent runs"
 cat >"$work/dns.py" <<'PY'
+"""A name server that answers every query of type A with 192.0.2.77."""
 import socket
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 s.bind(("192.168.77.3", 53))
 while True:
-    q, who = s.recvfrom(512)
-    name = q.index(b"\0", 12) + 1
-    has_address = q[name:name + 2] == b"\0\1"
+    query, client = s.recvfrom(512)
+    name_end = query.index(b"\0", 12) + 1
+    has_address = query[name_end:name_end + 2] == b"\0\1"
     answer = b"\xc0\x0c\0\1\0\1\0\0\0\5\0\4" + socket.inet_aton("192.0.2.77") if has_address else b""
-    s.sendto(q[:2] + b"\x81\x80\0\1" + bytes([0, has_address]) + b"\0\0\0\0" + q[12:name + 4] + answer, who)
+    header = query[:2] + b"\x81\x80\0\1" + bytes([0, has_address]) + b"\0\0\0\0"
+    s.sendto(header + query[12:name_end + 4] + answer, client)
 PY
 on n3 python3 "$work/dns.py" &
 servers+=($!)
@@ -103,12 +106,12 @@ echo "     ${ns:+namespace of the network: ${ns##*/}}"
 kill $tcpdump
 wait $tcpdump 2>/dev/null
 check "the capture contains cluster traffic" sh -c "tcpdump -nn -r '$work/wire.pcap' 'tcp port 2377' 2>/dev/null | head -n 50 | grep -q 2377"
-# Everything but the overlay's own packets, which are plaintext unless the network is encrypted.
+# Leave out the overlay's packets, which are plaintext unless the network is encrypted, and the registry's.
 tcpdump -r "$work/wire.pcap" -w "$work/control.pcap" 'not udp port 4789 and not tcp port 5000' 2>/dev/null
 check "no secret, name or token is visible on the wire" not grep -qaE 'verysecretword|shop_server|SWMTKN|swarm\.v1' "$work/control.pcap"
 check "the stack is removed" ctl n1 stack rm shop
-echo "== an address moves to the node of its clients"
-fixed() { # NODE
+echo "== a fixed address moves to its client's node, and away again"
+deploy_fixed_address() { # NODE
 	cat >"$work/fixed.yml" <<YML
 services:
   web:
@@ -129,7 +132,7 @@ YML
 }
 fetch_fixed_address() { on n1 nsenter --net="$(netns n1 fixed_client)" curl -s -m 3 http://10.77.0.10/; }
 for node in n2 n1 n3; do
-	check "a task with a fixed address starts on $node" fixed $node
+	check "a task with a fixed address starts on $node" deploy_fixed_address $node
 	check "the address answers at once" is hello fetch_fixed_address
 done
 finish

@@ -17,12 +17,15 @@ check "lintian finds nothing" is "" sh -c "lintian --allow-root '$work'/*.change
 
 echo "== a plain Debian 12"
 check "the base system is installed" mmdebstrap --quiet --variant=minbase --include=ca-certificates,crun bookworm "$root"
-printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d"
+printf '#!/bin/sh\nexit 101\n' >"$root/usr/sbin/policy-rc.d" # keeps the packages from starting services
 chmod 755 "$root/usr/sbin/policy-rc.d"
 cp /etc/apt/apt.conf.d/99* "$root/etc/apt/apt.conf.d/" 2>/dev/null
 cp "$work"/swarmctl_*.deb "$work"/swarm-node_*.deb "$root/root/"
-install() { inside sh -c 'apt-get update -qq && apt-get install -y --no-install-recommends /root/swarmctl_*.deb /root/swarm-node_*.deb'; }
-check "the packages install" install
+install_packages() {
+	inside sh -c 'apt-get update -qq &&
+		apt-get install -y --no-install-recommends /root/swarmctl_*.deb /root/swarm-node_*.deb'
+}
+check "the packages install" install_packages
 check "swarmctl runs" says "^swarmctl [0-9]" inside swarmctl version
 for p in agentd managerd dockerd tar shim; do
 	check "swarm-$p finds its libraries" not says "not found" inside ldd "/usr/libexec/swarm-node/swarm-$p"

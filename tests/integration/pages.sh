@@ -5,13 +5,13 @@ set -uo pipefail
 LAB=${LAB:-pages}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-examples() {
+examples() { # prints the indented lines of the pages: commands, and settings for agent.conf
 	local page
 	for page in "$top"/docs/operate/*.md; do
 		[[ $page == */firewall.md ]] || sed -nE '/^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }
-untested() {
+untested() { # prints the commands that appear neither in this file nor in tests/machines/run
 	local line
 	examples | grep -v '^[a-z-]* = ' | while read -r line; do
 		grep -qF "'$line'" "$here/pages.sh" "$top/tests/machines/run" || echo "$line"
@@ -27,7 +27,7 @@ run_example() {
 	return "${PIPESTATUS[1]}"
 }
 check_example() { check "$2" within 120 run_example "$@"; }
-managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'; }
+count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'; }
 
 check "every documented command is tested" is "" untested
 SWARM_ADVERTISE=eth0 start 3 1 --empty
@@ -53,7 +53,7 @@ check_example n1 'swarmctl update --webhook-add WEBHOOK --webhook-only node.down
 check_example n1 'swarmctl update --webhook-rm WEBHOOK'
 
 echo "== backup.md"
-check_example n1 'swarmctl cluster backup cluster.backup' horse
+check_example n1 'swarmctl cluster backup cluster.backup' horse # "horse" is the passphrase
 check_example n2 'swarmctl cluster backup --check cluster.backup' horse
 mkdir daily && touch daily/daily-200001{10..29}.backup
 check "the backup timer's script succeeds" run_example n1 "$top/deploy/systemd/swarm-backup agent.conf daily"
@@ -64,7 +64,7 @@ check_example n2 'swarmctl rejoin ADDRESS'
 
 echo "== lost-quorum.md"
 check_example n1 'swarmctl node promote NODE NODE'
-check "there are three managers" within 120 is 3 managers
+check "there are three managers" within 120 is 3 count_managers
 for n in n2 n3; do "$lab" kill $n all; done
 check_example n1 'swarmctl cluster recover --look'
 check_example n1 'swarmctl cluster recover' y

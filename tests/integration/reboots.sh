@@ -1,7 +1,7 @@
 #!/bin/bash
-# Machines reboot, one at a time and all at once, and come back with nothing but their disk: each time
-# every published port answers at every node, virtual addresses and names work everywhere, and volumes
-# keep their data. Set ROUNDS=100 for a long run, or SEED to replay one.
+# Nodes reboot, one at a time and all at once, and keep nothing but their disks. After each reboot, every published
+# port answers on every node, virtual addresses and names work everywhere, and volumes have kept their data.
+# Set ROUNDS=100 for a long run, or SEED to replay one.
 set -uo pipefail
 LAB=${LAB:-reboots}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -64,23 +64,24 @@ check "the node returns" within 60 all_answer
 check "its volume has kept its data" within 30 eval '[ "$(count_starts n2)" -gt "$starts_before" ]'
 
 echo "== restarted containers rejoin their networks"
-first_pid() { # prints the first process of the global task on n1
+task_pid() { # prints the pid of the init process of the global task on n1
 	local id
 	id=$(ctl n1 service ps t_host --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' | awk '$1 == "n1" { print $2; exit }')
 	containers n1 | awk -v id="$id" '$1 == id { print $2 }'
 }
 has_new_process() { # PID: succeeds if the task has a different process, in its own network namespace
-	local now
-	now=$(first_pid)
-	[ -n "$now" ] && [ "$now" != "$1" ] && [ "$(readlink "/proc/$now/ns/net")" != "$(on n1 readlink /proc/self/ns/net)" ]
+	local new_pid
+	new_pid=$(task_pid)
+	[ -n "$new_pid" ] && [ "$new_pid" != "$1" ] &&
+		[ "$(readlink "/proc/$new_pid/ns/net")" != "$(on n1 readlink /proc/self/ns/net)" ]
 }
-pid=$(first_pid)
+pid=$(task_pid)
 "$lab" kill n1 agent
 "$lab" start n1
 kill -9 "$pid"
 check "a container that crashes after an agent restart is restarted" within 15 has_new_process "$pid"
 check "the node answers" within 15 answers n1
-pid=$(first_pid)
+pid=$(task_pid)
 "$lab" kill n1 agent
 kill -9 "$pid"
 within 5 not kill -0 "$pid"
@@ -102,7 +103,7 @@ for round in $(seq "$rounds"); do
 	[ $((round % 5)) = 0 ] && victims="n1 n2 n3"
 	before=$(count_starts "${victims%% *}")
 	# shellcheck disable=SC2086
-	"$lab" reboot $victims || { bad "round $round: $victims rebooted"; break; }
+	"$lab" reboot $victims || { bad "round $round: $victims failed to reboot"; break; }
 	since=$SECONDS
 	check "round $round: everything answers after a reboot of $victims" within 60 all_answer
 	[ $((SECONDS - since)) -gt $slowest ] && slowest=$((SECONDS - since))

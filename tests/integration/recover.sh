@@ -1,6 +1,6 @@
 #!/bin/bash
-# Two of three managers are gone for good. One command on the third recovers the cluster. ROUNDS (1) sets the
-# number of repetitions.
+# Two of three managers are gone for good. One command on the third recovers the cluster. ROUNDS (default: 1) sets
+# the number of repetitions.
 set -uo pipefail
 LAB=${LAB:-trecover}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -17,7 +17,7 @@ answers() { # NODE...: succeeds if each node answers on its published port
 	local n
 	for n; do on "$n" curl -fsS -m 3 "http://192.168.77.${n#n}:8080/" | grep -q here || return; done
 }
-managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'; }
+count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'; }
 surviving_containers() { for n in n1 n4 n5; do containers $n; done; }
 
 start 5 3
@@ -36,20 +36,20 @@ for round in $(seq "${ROUNDS:-1}"); do
 		timeout "$(scaled 3)" "$lab" ctl n1 node ls
 	check "without confirmation recover does nothing" says "nothing was changed" not ctl n1 cluster recover </dev/null
 	check "with --force the manager continues alone" ctl n1 cluster recover --force
-	check "it is the only manager" is 1 managers
+	check "it is the only manager" is 1 count_managers
 	check "the tokens are kept" is "$token" ctl n1 join-token -q worker
 	check "the secrets are kept" says key ctl n1 secret ls
-	check "all containers on the other nodes kept running" is "$(cat "$work/before")" surviving_containers
+	check "all containers on the surviving nodes kept running" is "$(cat "$work/before")" surviving_containers
 	check "the port answers on the surviving nodes" within 15 answers n1 n4 n5
 	check "an event records the recovery" says "recover" ctl n1 events --since 10m --until 0s
 
 	echo "== round $round: the old majority comes back"
 	for n in n2 n3; do "$lab" start $n; done
 	for n in n2 n3; do check "$n is a worker" within 30 node_is $n ready; done
-	check "there is one manager" is 1 managers
+	check "there is one manager" is 1 count_managers
 	check "every container kept running" is "$(cat "$work/before")" surviving_containers
 	check "both are promoted" ctl n1 node promote n2 n3
-	check "there are three managers again" within 30 is 3 managers
+	check "there are three managers again" within 30 is 3 count_managers
 	check "five tasks run" within 40 runs n1 shop_web 5
 done
 finish

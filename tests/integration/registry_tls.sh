@@ -8,14 +8,17 @@ reg=$host:5003 dir=$work/certs.d/$host:5003
 export SWARM_AGENT_OPTIONS="--registry-certs $work/certs.d"
 
 mkdir -p "$work/pki" "$work/blobs" "$work/ctx"
-ca() { openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "/CN=$1" -keyout "$work/pki/$1.key" -out "$work/pki/$1.crt" 2>/dev/null; }
-# issue NAME CA EXTENSION
+make_ca() { # NAME
+	openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -subj "/CN=$1" \
+		-keyout "$work/pki/$1.key" -out "$work/pki/$1.crt" 2>/dev/null
+}
+# issue NAME CA EXTENSION: creates a key and a certificate signed by that CA
 issue() {
 	openssl req -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=$1" -keyout "$work/pki/$1.key" -out "$work/pki/$1.csr" 2>/dev/null
 	openssl x509 -req -in "$work/pki/$1.csr" -CA "$work/pki/$2.crt" -CAkey "$work/pki/$2.key" -CAcreateserial -days 2 \
 		-extfile <(echo "$3") -out "$work/pki/$1.crt" 2>/dev/null
 }
-ca servers && ca clients && ca others || { bad "no CA was made"; exit 1; }
+make_ca servers && make_ca clients && make_ca others || { bad "the CAs could not be created"; exit 1; }
 issue registry servers "subjectAltName=IP:$host"
 issue agent clients "extendedKeyUsage=clientAuth"
 issue stranger others "extendedKeyUsage=clientAuth"
@@ -44,7 +47,7 @@ mkdir -p "$dir"
 cp "$work/pki/others.crt" "$dir/ca.crt"
 check "the push fails with the wrong CA" says "certificate" not push
 cp "$work/pki/servers.crt" "$dir/second.crt"
-check "with its CA, the registry asks for a certificate" says "certificate" not push
+check "with the right CA, the push still needs a client certificate" says "certificate" not push
 cp "$work/pki/agent.crt" "$dir/client.cert"
 check "a certificate without a key: the error names it" says "client\.key is missing" not push
 cp "$work/pki/stranger.key" "$dir/client.key"

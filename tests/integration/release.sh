@@ -24,7 +24,7 @@ check "a version is released only once" says "different content" not release 2 c
 sed -n '/^Types:/,/END PGP/p' www/install.sh >apt/etc/apt/sources.list.d/swarm.sources
 check "apt accepts the source that install.sh adds" update
 check "apt lists both versions" is 2 eval 'with_apt_config apt-cache madison sample | wc -l'
-check "the template refuses to run" says template not sh "$top/deploy/install.sh"
+check "install.sh refuses to run until a release has filled it in" says template not sh "$top/deploy/install.sh"
 sed -i s/second/hacked/ www/Packages
 check "a changed index is refused" says "Hash Sum mismatch" not update
 cp other-key.sources apt/etc/apt/sources.list.d/swarm.sources

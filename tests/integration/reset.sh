@@ -16,15 +16,15 @@ print("open", flush=True)
 began = time.monotonic()
 s.settimeout(60)
 try:
-    how = "answered" if s.recv(1) else "closed"
+    outcome = "answered" if s.recv(1) else "closed"
 except OSError as e:
-    how = type(e).__name__
-print(how, int(time.monotonic() - began), flush=True)
+    outcome = type(e).__name__
+print(outcome, int(time.monotonic() - began), flush=True)
 PY
 hold_connection() { # NAME HOST PORT COMMAND...: connects in the background, from the namespace that the command enters
 	"${@:4}" python3 "$work/wait.py" "$2" "$3" >"$work/$1" 2>&1 &
 	servers+=($!)
-	check "a connection $1 is opened" within 10 says open cat "$work/$1"
+	check "a connection is opened $1" within 10 says open cat "$work/$1"
 }
 
 start 3 1
@@ -34,10 +34,11 @@ check "a server starts" ctl n1 service create -q --name web --network net --publ
 check "a client starts on the same network" ctl n1 service create -q --name client --network net --constraint node.hostname==n2 busybox sleep 1000
 ns=$(netns n2 client)
 vip=$(on n2 nsenter --net="$ns" busybox nslookup -type=a web 127.0.0.11 2>/dev/null | awk '/^Address:/ { a = $2 } END { print a }')
-hold_connection "in the network" "$vip" 7000 on n2 nsenter --net="$ns"
-hold_connection "at the port of another node" 192.168.77.2 7000 nsenter --net="/run/netns/swl-$LAB"
+hold_connection "over the overlay" "$vip" 7000 on n2 nsenter --net="$ns"
+hold_connection "through another node's port" 192.168.77.2 7000 nsenter --net="/run/netns/swl-$LAB"
 "$lab" kill n3 all
-for who in "in the network" "at the port of another node"; do
-	check "the connection $who is reset when the server's node is down" within 15 says ConnectionResetError cat "$work/$who"
+for route in "over the overlay" "through another node's port"; do
+	check "the connection $route is reset when the server's node is down" \
+		within 15 says ConnectionResetError cat "$work/$route"
 done
 finish

@@ -8,14 +8,14 @@ start 3 1
 tasks() { ctl n1 service ps web --filter desired-state=running --format '{{.ID}} {{.Node}}' | sort; }
 check "three tasks start, one per node" ctl n1 service create --name web --replicas 3 --replicas-max-per-node 1 busybox sleep 1000000
 check "a task that can run on either worker starts" ctl n1 service create --name any --constraint node.hostname!=n1 busybox sleep 1000000
-home=$(nodes_of any)
+task_node=$(nodes_of any)
 before=$(tasks)
 
 echo "== an agent that is down for longer than the heartbeat timeout"
 "$lab" kill n2 agent
 "$lab" kill n3 agent
 check "its node is not down" throughout 8 node_is n2 ready
-check "the managers report its state" within 5 says "its agent is not running" ctl n1 node inspect n2
+check "node inspect says that the agent is not running" within 5 says "its agent is not running" ctl n1 node inspect n2
 check "its tasks have not moved" is "$before" tasks
 "$lab" start n2
 "$lab" start n3
@@ -23,19 +23,19 @@ check "they are still there when the agent is back" is "$before" tasks
 check "every container kept running" is 4 count_containers
 check "commands reach them" within 10 ctl n1 exec any true
 
-echo "== a killed agent keeps its manager; a stopped one, as in an upgrade, restarts it"
-manager() { cat "$run/n1/run/manager.pid"; }
-manager_restarted() { [ "$(manager)" != "$1" ] && kill -0 "$(manager)"; }
-first=$(manager)
+echo "== the manager survives kill -9 of its agent, but is restarted after a clean stop, as in an upgrade"
+manager_pid() { cat "$run/n1/run/manager.pid"; }
+manager_restarted() { [ "$(manager_pid)" != "$1" ] && kill -0 "$(manager_pid)"; }
+old_pid=$(manager_pid)
 "$lab" kill n1 agent
 "$lab" start n1
-check "the manager keeps running" is "$first" manager
-agent=$(cat "$run/n1/agent.pid")
-kill -TERM "$agent"
-within 5 not kill -0 "$agent"
-check "the manager runs without its agent" kill -0 "$first"
+check "the manager keeps running" is "$old_pid" manager_pid
+agent_pid=$(cat "$run/n1/agent.pid")
+kill -TERM "$agent_pid"
+within 5 not kill -0 "$agent_pid"
+check "the manager runs without its agent" kill -0 "$old_pid"
 "$lab" start n1
-check "the next agent restarts it" within 10 manager_restarted "$first"
+check "the next agent restarts it" within 10 manager_restarted "$old_pid"
 check "the new manager answers" within 10 ctl n1 node ls
 check "every container kept running" is 4 count_containers
 
@@ -44,6 +44,7 @@ ctl n1 network create names >/dev/null
 check "a task starts on a network" ctl n1 service create --name asker --network names --constraint node.hostname==n2 busybox sleep 1000000
 sandbox=$(netns n2 asker)
 in_sandbox() { on n2 nsenter --net="$sandbox" "$@"; }
+# Succeeds if a datagram has arrived at a closed port, which the kernel counts as NoPorts.
 query_was_unanswered() { in_sandbox awk '$1 == "Udp:" && $3 + 0 > 0 { seen = 1 } END { exit !seen }' /proc/net/snmp; }
 printf 'nameserver 127.0.0.11\noptions timeout:%s attempts:5\n' "$(scaled 2)" >"$work/resolv.conf"
 "$lab" kill n2 agent
@@ -55,9 +56,11 @@ check "the lookup succeeds when the agent is back" wait $lookup
 ctl n1 service rm asker >/dev/null
 
 echo "== a host without power"
-"$lab" kill "$home" all
+"$lab" kill "$task_node" all
 SECONDS=0
-check "its node is down" within 40 node_is "$home" down
-check "its task runs elsewhere" within 40 sh -c "[ \"\$('$lab' ctl n1 service ps any --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -v '^$home ' | grep -ci running)\" = 1 ]"
-check "the task moves sooner than after an agent restart" test $SECONDS -lt 60
+check "its node is down" within 40 node_is "$task_node" down
+check "its task runs elsewhere" within 40 sh -c \
+	"[ \"\$('$lab' ctl n1 service ps any --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
+		grep -v '^$task_node ' | grep -ci running)\" = 1 ]"
+check "the task moves without the grace period that a restarting agent gets" test $SECONDS -lt 60
 finish

@@ -17,7 +17,8 @@ services:
 YML
 echo "correct horse" >"$work/pass"
 echo "wrong horse" >"$work/wrong"
-backup() { ctl "$1" cluster backup --passphrase-file "${3:-$work/pass}" "${@:4}" "$2"; } # NODE FILE [PASSPHRASE] [OPTION...]
+# backup NODE FILE [PASSPHRASE-FILE [OPTION...]]
+backup() { ctl "$1" cluster backup --passphrase-file "${3:-$work/pass}" "${@:4}" "$2"; }
 
 start 4 2
 check "a stack runs on the workers" ctl n1 stack deploy -c "$work/stack.yml" shop
@@ -25,22 +26,24 @@ check "a secret is created" ctl n1 secret create key "$work/pass"
 token=$(ctl n1 join-token -q worker)
 
 echo "== a backup"
-check "any manager can make a backup" says "4 nodes, 1 stacks, 2 services, 1 secrets" backup n2 "$work/b"
-check "only its owner can read the file" is 600 stat -c %a "$work/b"
+check "any manager can make a backup" says "4 nodes, 1 stacks, 2 services, 1 secrets" backup n2 "$work/backup"
+check "only its owner can read the file" is 600 stat -c %a "$work/backup"
 check "a worker can't make a backup" says "manager" not backup n3 "$work/none"
-check "the backup's content can be shown" says "saved .* ago" backup n3 "$work/b" "$work/pass" --check
-check "a wrong passphrase is refused" says "passphrase is wrong" not backup n3 "$work/b" "$work/wrong" --check
-head -c 2000 "$work/b" >"$work/cut"
-check "a truncated file is refused" says "damaged" not backup n3 "$work/cut" "$work/pass" --check
+check "the backup's content can be shown" says "saved .* ago" backup n3 "$work/backup" "$work/pass" --check
+check "a wrong passphrase is refused" says "passphrase is wrong" not backup n3 "$work/backup" "$work/wrong" --check
+head -c 2000 "$work/backup" >"$work/truncated"
+check "a truncated file is refused" says "damaged" not backup n3 "$work/truncated" "$work/pass" --check
 mkdir "$work/small"
 on n1 mount -t tmpfs -o size=4k none "$work/small"
-on n1 cp "$work/cut" "$work/small/b"
+on n1 cp "$work/truncated" "$work/small/b"
 check "a full disk is reported" says "no space left" not backup n1 "$work/small/b"
-check "the old file is intact" on n1 cmp "$work/cut" "$work/small/b"
+check "the old file is intact" on n1 cmp "$work/truncated" "$work/small/b"
 on n1 umount "$work/small"
 check "a secret is created after the backup" ctl n1 secret create late "$work/pass"
-check "a restore is refused while the cluster is running" says "answers" not ctl n1 init --from-backup "$work/b" --passphrase-file "$work/pass"
-check "a cluster member refuses to restore, even by force" not ctl n1 init --from-backup "$work/b" --passphrase-file "$work/pass" --force
+check "a restore is refused while the cluster is running" \
+	says "answers" not ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass"
+check "a cluster member refuses to restore, even by force" \
+	not ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass" --force
 check "nothing decrypted is kept" is "" find "$run/n1" -name restore
 
 echo "== all managers are gone"
@@ -50,7 +53,9 @@ check "two containers run" is 2 count_containers
 "$lab" kill n1 all
 rm -rf "/var/lib/swarm-lab/$LAB/n1"/* # a new machine with the old address
 "$lab" start n1
-check "the new machine restores the cluster" says "now a manager" ctl n1 init --from-backup "$work/b" --passphrase-file "$work/pass" --advertise-addr 192.168.77.1
+check "the new machine restores the cluster" \
+	says "now a manager" ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass" \
+	--advertise-addr 192.168.77.1
 check "the token is restored" is "$token" ctl n1 join-token -q worker
 check "the secret is restored" is key ctl n1 secret ls --format '{{.Name}}'
 check "the first worker finds the new manager" within 30 node_is n3 ready
