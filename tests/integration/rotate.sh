@@ -9,47 +9,49 @@ node_ip() { echo "192.168.77.$1"; }
 # issuer NODE: prints the key identifier of the root that signed the node's certificate.
 issuer() { openssl x509 -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" -noout -ext authorityKeyIdentifier | tail -n 1; }
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-# accepted FOLDER MANAGER: succeeds if the manager accepts that identity and replies that the call is for operators
-# only.
-accepted() {
+# key_is_accepted FOLDER NODE_NUMBER: succeeds if that manager accepts the key and certificate in the folder. The call
+# is for operators only, so an authenticated node gets gRPC status 7 (permission denied).
+key_is_accepted() {
 	outside curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST -H 'content-type: application/grpc' \
 		-H 'te: trailers' --data-binary "@$work/empty" -o /dev/null -D - \
 		"https://$(node_ip "$2"):2377/swarm.v1.Control/ClusterGet" | grep -qi '^grpc-status: 7'
 }
+# Runs swarmctl outside the cluster, as an operator would.
 laptop() { XDG_CONFIG_HOME="$work/laptop" outside "$(cat "$run/bin")/swarmctl" "$@"; }
 count_elections() { cat "$run"/n*/agent.log | grep -c '"event":"leading"'; }
 
 start 4 3
-printf '\0\0\0\0\0' >"$work/empty" # a message without fields
+printf '\0\0\0\0\0' >"$work/empty" # an empty gRPC message
 check "a service is created" ctl n1 service create -q --name web --replicas 4 --publish 8080:80 --update-monitor 100ms busybox \
 	sh -c 'echo hello >/tmp/index.html; exec httpd -f -p 80 -h /tmp'
 pids=$(for i in 1 2 3; do containers "n$i"; done)
-for who in joe ann; do
-	check "a context is issued for $who" eval "ctl n1 operator issue $who >'$work/$who.ctx'"
-	check "the context is imported" laptop context import "$work/$who.ctx"
+for operator in joe ann; do
+	check "a context is issued for $operator" eval "ctl n1 operator issue $operator >'$work/$operator.ctx'"
+	check "the context is imported" laptop context import "$work/$operator.ctx"
 done
 old_root=$(issuer n1)
 for i in 1 4; do mkdir "$work/n$i" && cp "/var/lib/swarm-lab/$LAB/n$i/identity/"*.pem "$work/n$i/"; done
-for i in 1 4; do check "the key of n$i is accepted" within 10 accepted "$work/n$i" 2; done
+for i in 1 4; do check "the key of n$i is accepted" within 10 key_is_accepted "$work/n$i" 2; done
 
 echo "== rotation under load, with one node down"
 "$lab" kill n4 agent
 check "n4 is down" within 90 node_is n4 down
 elections=$(count_elections)
 touch "$work/load"
+# 100 requests a second, for 300 seconds at most, until $work/load is removed
 outside python3 "$here/load.py" 100 300 "$(node_ip 1)" 8080 "$work/load" >"$work/load.out" 2>&1 &
-load=$!
-servers+=("$load")
+load_pid=$!
+servers+=("$load_pid")
 check "joe rotates the CA from a laptop" says 'rotated the root CA: 3 of 4 nodes' laptop --context joe ca rotate
 check "joe's context has a new certificate" laptop --context joe node ls
 check "ann's context is refused with an explanation" within 5 says 'root CA was rotated' laptop --context ann node ls
 check "ann gets a new context" eval "ctl n1 operator issue ann >'$work/ann.ctx' && laptop context import --name ann2 '$work/ann.ctx' && laptop --context ann2 node ls"
 for i in 1 2 3; do
 	check "n$i has a certificate from the new root" not is "$old_root" issuer "n$i"
-	check "the node refuses a key from the old root" within 5 not accepted "$work/n1" $i
+	check "n$i refuses a key from the old root" within 5 not key_is_accepted "$work/n1" $i
 done
 rm "$work/load"
-wait "$load"
+wait "$load_pid"
 rc=$?
 check "no request was lost: $(head -n 1 "$work/load.out")" test $rc = 0
 check "the leader has not changed" is "$elections" count_elections

@@ -1,11 +1,15 @@
 /*
- * A small agent for runtime.sh:
+ * A minimal stand-in for the agent, with which runtime.sh tests the container runtime:
  *
  *	rt_driver DIR SHIM RUNTIME load FILE | pull NAME | images
  *	rt_driver DIR SHIM RUNTIME run ID IMAGE MEMORY COMMAND…
  *		prints "running", waits, and prints "exit ID CODE [oom] REASON"
  *	rt_driver DIR SHIM RUNTIME wait
  *		adopts existing containers, waits for them and removes them
+ *
+ * The environment sets further options: RT_CGROUP (the parent cgroup), RT_MIRROR (a mirror of
+ * Docker Hub), RT_USER, RT_INIT and RT_VOLUME (the container's user, an init process, and a volume
+ * at /etc). See also exec_inside.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -17,14 +21,18 @@
 #include <signal.h>
 #include <stdio.h>
 
+enum { STOP_GRACE_MS = 100 };
+
 struct driver {
 	uv_loop_t loop;
 	struct rt *rt;
 	struct img_store *images;
 	struct vol_store *volumes;
-	int remaining, status;
+	int n_containers; /* the loop stops once all are removed */
+	int exit_status;
 };
 
+/* Returns the exit status for a failure. */
 static int print_error(const struct sw_error *err)
 {
 	printf("error: %s\n", err->msg);
@@ -37,9 +45,9 @@ static void container_on_removed(struct rt_container *c, const struct sw_error *
 	struct driver *d = ctx;
 
 	if (err != NULL)
-		d->status = print_error(err);
+		d->exit_status = print_error(err);
 	printf("removed %s\n", rt_id(c));
-	if (--d->remaining == 0)
+	if (--d->n_containers == 0)
 		uv_stop(&d->loop);
 }
 
@@ -52,7 +60,7 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 	       e->lost ? "lost " : "", e->reason);
 	fflush(stdout);
 	if (rt_remove(c, container_on_removed, d, &err) < 0)
-		d->status = print_error(&err);
+		d->exit_status = print_error(&err);
 }
 
 static void exec_on_end(const struct rt_process_end *e, void *ctx)
@@ -64,6 +72,7 @@ static void exec_on_end(const struct rt_process_end *e, void *ctx)
 	(void)!rt_kill(ctx, SIGKILL, &err);
 }
 
+/* Tells the shell to exit with its user ID plus 20, and copies the terminal's output. */
 static void exec_on_terminal(int fd, void *ctx)
 {
 	char buf[4096];
@@ -77,9 +86,10 @@ static void exec_on_terminal(int fd, void *ctx)
 }
 
 /*
- * RT_EXEC is a script to run in the container once it has started. RT_EXEC_USER sets the user, and
- * RT_EXEC_TTY provides a terminal. RT_EXEC_STOP stops the script after its first output, by which
- * time its traps are set. The container is killed afterwards.
+ * RT_EXEC is a script to run in the container once it has started; with RT_EXEC_PLAIN, it is a
+ * program to run without a shell. RT_EXEC_USER sets the user, and RT_EXEC_TTY provides a terminal.
+ * RT_EXEC_STOP stops the script after its first output, by which time its traps are set. The
+ * container is killed afterwards.
  */
 static void exec_inside(struct rt_container *c)
 {
@@ -87,15 +97,15 @@ static void exec_inside(struct rt_container *c)
 	char *argv[] = {(char *)"sh", (char *)"-c", getenv("RT_EXEC"), NULL};
 	char *plain_argv[] = {getenv("RT_EXEC"), NULL};
 	char *env[] = {(char *)"FROM_EXEC=yes", NULL};
-	struct rt_process_spec s = {.argv = getenv("RT_EXEC_PLAIN") != NULL ? plain_argv : argv,
-				    .env = env,
-				    .user = getenv("RT_EXEC_USER"),
-				    .tty = getenv("RT_EXEC_TTY") != NULL,
-				    .rows = 33,
-				    .columns = 77,
-				    .in = -1,
-				    .out = 1,
-				    .err = 2};
+	struct rt_process_spec spec = {.argv = getenv("RT_EXEC_PLAIN") != NULL ? plain_argv : argv,
+				       .env = env,
+				       .user = getenv("RT_EXEC_USER"),
+				       .tty = getenv("RT_EXEC_TTY") != NULL,
+				       .rows = 33,
+				       .columns = 77,
+				       .in = -1,
+				       .out = 1,
+				       .err = 2};
 	struct rt_process *p;
 	struct sw_error err;
 	bool stop = getenv("RT_EXEC_STOP") != NULL;
@@ -103,14 +113,14 @@ static void exec_inside(struct rt_container *c)
 	char byte;
 
 	if (stop && pipe(ready) == 0)
-		s.out = ready[1];
-	if (rt_process_start(c, &s, &ops, c, &p, &err) < 0) {
+		spec.out = ready[1];
+	if (rt_process_start(c, &spec, &ops, c, &p, &err) < 0) {
 		print_error(&err);
 		(void)!rt_kill(c, SIGKILL, &err);
 	} else if (stop) {
 		close(ready[1]);
 		(void)!read(ready[0], &byte, 1);
-		rt_process_stop(p, 100);
+		rt_process_stop(p, STOP_GRACE_MS);
 	}
 }
 
@@ -126,7 +136,7 @@ static void container_on_started(struct rt_container *c, const struct sw_error *
 			exec_inside(c);
 		return;
 	}
-	d->status = print_error(err);
+	d->exit_status = print_error(err);
 	if (rt_remove(c, container_on_removed, d, &call_err) < 0)
 		print_error(&call_err);
 }
@@ -137,28 +147,30 @@ static void container_on_created(struct rt_container *c, const struct sw_error *
 	struct sw_error call_err;
 
 	if (err != NULL) {
-		d->status = print_error(err);
+		d->exit_status = print_error(err);
 		if (rt_remove(c, container_on_removed, d, &call_err) < 0)
 			print_error(&call_err);
 		return;
 	}
 	if (rt_start(c, container_on_started, d, &call_err) < 0)
-		d->status = print_error(&call_err);
+		d->exit_status = print_error(&call_err);
 }
 
+/* `argv` is ID IMAGE MEMORY COMMAND… */
 static int run_container(struct driver *d, char **argv)
 {
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__Resources limits = PB__RESOURCES__INIT;
 	Pb__Mount volume = PB__MOUNT__INIT, *mounts[] = {&volume};
-	struct rt_file file = {"/run/secrets/key", "opensesame", 10, 0, 0, 0400};
+	struct rt_file secret = {
+		.path = "/run/secrets/key", .data = "opensesame", .size = 10, .mode = 0400};
 	struct rt_spec spec = {.id = argv[0],
 			       .image = argv[1],
 			       .task = &task,
 			       .netns = "none",
 			       .hosts = "127.0.0.1 localhost\n",
-			       .files = &file,
+			       .files = &secret,
 			       .n_files = 1};
 	struct rt_container *c;
 	struct sw_error err;
@@ -178,7 +190,7 @@ static int run_container(struct driver *d, char **argv)
 	container.command = argv + 3;
 	while (container.command[container.n_command] != NULL)
 		container.n_command++;
-	d->remaining = 1;
+	d->n_containers = 1;
 	if (rt_create(d->rt, &spec, container_on_created, d, &c, &err) < 0)
 		return print_error(&err);
 	return 0;
@@ -191,7 +203,7 @@ static void image_on_pulled(struct img_pull *p, const char *id, const struct sw_
 
 	(void)p;
 	if (err != NULL)
-		d->status = print_error(err);
+		d->exit_status = print_error(err);
 	else
 		printf("pulled %s\n", id);
 	uv_stop(&d->loop);
@@ -202,7 +214,7 @@ static int pull_image(struct driver *d, const char *name)
 	static struct img_registry_host mirror;
 	static char *urls[2];
 	struct img_puller_options options = {.registries.hosts = &mirror};
-	struct img_puller *p;
+	struct img_puller *puller;
 	struct sw_error err;
 
 	if (getenv("RT_MIRROR") != NULL) {
@@ -210,11 +222,11 @@ static int pull_image(struct driver *d, const char *name)
 		mirror = (struct img_registry_host){.host = "docker.io", .mirrors = urls};
 		options.registries.n_hosts = 1;
 	}
-	p = img_puller_new(&d->loop, d->images, &options);
-	if (img_pull(p, name, NULL, image_on_pulled, d, &err) < 0)
+	puller = img_puller_new(&d->loop, d->images, &options);
+	if (img_pull(puller, name, NULL, image_on_pulled, d, &err) < 0)
 		return print_error(&err);
 	uv_run(&d->loop, UV_RUN_DEFAULT);
-	return d->status;
+	return d->exit_status;
 }
 
 static int load_image(struct driver *d, const char *path)
@@ -251,17 +263,18 @@ int main(int argc, char **argv)
 	struct rt_options options = {
 		.ctx = &d, .on_exit = container_on_exit, .cgroup_parent = getenv("RT_CGROUP")};
 	struct sw_error err;
-	char *dir, *images, *volumes, *run_dir;
+	char *dir, *images_dir, *volumes_dir, *run_dir;
 
 	if (argc < 5)
 		return 2;
 	signal(SIGPIPE, SIG_IGN);
 	dir = argv[1];
-	images = sw_asprintf("%s/images", dir);
-	volumes = sw_asprintf("%s/volumes", dir);
+	images_dir = sw_asprintf("%s/images", dir);
+	volumes_dir = sw_asprintf("%s/volumes", dir);
 	run_dir = sw_asprintf("%s/run", dir);
 	uv_loop_init(&d.loop);
-	if (img_store_open(images, &d.images, &err) < 0 || vol_open(volumes, &d.volumes, &err) < 0)
+	if (img_store_open(images_dir, &d.images, &err) < 0 ||
+	    vol_open(volumes_dir, &d.volumes, &err) < 0)
 		return print_error(&err);
 	if (sw_streq(argv[4], "load"))
 		return load_image(&d, argv[5]);
@@ -277,11 +290,11 @@ int main(int argc, char **argv)
 		return print_error(&err);
 	for (struct rt_container *c = rt_next(d.rt, NULL); c != NULL; c = rt_next(d.rt, c)) {
 		printf("found %s %s\n", rt_id(c), rt_state_name(rt_state_of(c)));
-		d.remaining++;
+		d.n_containers++;
 	}
 	fflush(stdout);
 	if (sw_streq(argv[4], "run") && run_container(&d, argv + 5) != 0)
 		return 1;
 	uv_run(&d.loop, UV_RUN_DEFAULT);
-	return d.status;
+	return d.exit_status;
 }

@@ -1,38 +1,43 @@
 #!/bin/sh
-# Tests containers and images with the real OCI runtime. Usage: runtime.sh BIN_DIR (as root).
+# Tests containers and images with the real OCI runtime, through rt_driver.c. Usage: runtime.sh BIN_DIR (as root).
 set -eu
-# This script's mounts are private. Otherwise labs would come to rely on the hugetlb mount that it removes.
+# This script's mounts are private. Otherwise a concurrent test could use the hugetlb mount that is removed at exit.
 [ -n "${RT_UNSHARED:-}" ] || RT_UNSHARED=1 exec unshare --mount "$0" "$@"
 bin=$(readlink -f "$1")
-d=$(mktemp -d)
+work=$(mktemp -d)
 export RT_CGROUP=/swarm-rt-$$ # unique to this run, since another may be in progress
-registry= hugetlb=
+registry_pid= mounted_hugetlb=
 cleanup() {
-	[ -z "$registry" ] || kill "$registry" 2>/dev/null || true
-	umount "$d/st/run/files" 2>/dev/null || true
+	[ -z "$registry_pid" ] || kill "$registry_pid" 2>/dev/null || true
+	umount "$work/state/run/files" 2>/dev/null || true
 	for c in /sys/fs/cgroup/*/"$RT_CGROUP" /sys/fs/cgroup/"$RT_CGROUP"; do
 		[ ! -d "$c" ] || find "$c" -depth -type d -exec rmdir {} + 2>/dev/null || true
 	done
-	[ -z "$hugetlb" ] || umount /sys/fs/cgroup/hugetlb || true
-	rm -rf --one-file-system "$d"
+	[ -z "$mounted_hugetlb" ] || umount /sys/fs/cgroup/hugetlb || true
+	rm -rf --one-file-system "$work"
 }
 trap cleanup EXIT
 # crun rejects hybrid cgroups unless every controller is on v1.
 if [ -d /sys/fs/cgroup/unified ] && ! grep -q ' /sys/fs/cgroup/hugetlb ' /proc/mounts; then
 	mkdir -p /sys/fs/cgroup/hugetlb
-	mount -t cgroup -o hugetlb cgroup /sys/fs/cgroup/hugetlb && hugetlb=1
+	mount -t cgroup -o hugetlb cgroup /sys/fs/cgroup/hugetlb && mounted_hugetlb=1
 fi
-mkdir -p "$d/fs/bin" "$d/fs/etc"
-cp /bin/busybox "$d/fs/bin/"
-for a in sh sleep echo cat id dd; do ln -s busybox "$d/fs/bin/$a"; done
-printf 'root:x:0:0::/root:/bin/sh\napp:x:7:8::/home/app:/bin/sh\n' > "$d/fs/etc/passwd"
-{ umoci init --layout "$d/oci"; umoci new --image "$d/oci:1"; umoci insert --image "$d/oci:1" "$d/fs" /; } >/dev/null 2>&1
-skopeo copy -q "oci:$d/oci:1" "oci-archive:$d/a.tar:bb:1"
-rt() { timeout 60 "$bin/rt_driver" "$d/st" "$bin/swarm-shim" crun "$@" || true; }
-expect() { # NAME PATTERN TEXT
-	case $3 in *"$2"*) echo "ok $1" ;; *) echo "FAILED $1: wanted \"$2\", got: $3"; exit 1 ;; esac
+# The test image, bb:1, has busybox and a user "app" with UID 7 and GID 8.
+mkdir -p "$work/fs/bin" "$work/fs/etc"
+cp /bin/busybox "$work/fs/bin/"
+for applet in sh sleep echo cat id dd; do ln -s busybox "$work/fs/bin/$applet"; done
+printf 'root:x:0:0::/root:/bin/sh\napp:x:7:8::/home/app:/bin/sh\n' > "$work/fs/etc/passwd"
+{
+	umoci init --layout "$work/oci"
+	umoci new --image "$work/oci:1"
+	umoci insert --image "$work/oci:1" "$work/fs" /
+} >/dev/null 2>&1
+skopeo copy -q "oci:$work/oci:1" "oci-archive:$work/a.tar:bb:1"
+rt() { timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun "$@" || true; }
+expect() { # NAME SUBSTRING OUTPUT: ends the test unless the output contains the substring
+	case $3 in *"$2"*) echo "ok $1" ;; *) echo "FAILED $1: expected \"$2\", got: $3"; exit 1 ;; esac
 }
-await() { # COMMAND...: retries it for a minute
+await() { # COMMAND...: retries the command for up to a minute, until it succeeds
 	i=0
 	until "$@" >/dev/null 2>&1; do
 		i=$((i + 1))
@@ -40,7 +45,7 @@ await() { # COMMAND...: retries it for a minute
 		sleep 0.1
 	done
 }
-expect load "loaded sha256:" "$(rt load "$d/a.tar")"
+expect load "loaded sha256:" "$(rt load "$work/a.tar")"
 expect exit_code "exit t1 3 " "$(rt run t1 bb:1 0 sh -c 'exit 3')"
 expect secret "exit t2 0 " "$(rt run t2 bb:1 0 sh -c '[ "$(cat /run/secrets/key)" = opensesame ]')"
 expect user "exit t3 0 " "$(RT_USER=app RT_INIT=1 rt run t3 bb:1 0 sh -c '[ "$(id -u):$(id -g)" = 7:8 ]')"
@@ -48,35 +53,47 @@ expect oom "exit t4 137 oom" "$(rt run t4 bb:1 20000000 dd if=/dev/zero of=/dev/
 expect no_command "executable file" "$(rt run t5 bb:1 0 nosuch)"
 expect exec "exec 7 started" "$(RT_EXEC='exit 7' rt run e1 bb:1 0 sleep 60)"
 expect exec_output "uid=7(app) gid=8 yes /home/app" "$(RT_EXEC='echo $(id) $FROM_EXEC $HOME' RT_EXEC_USER=app rt run e2 bb:1 0 sleep 60)"
-expect exec_nobody 'user "nosuch"' "$(RT_EXEC=: RT_EXEC_USER=nosuch rt run e3 bb:1 0 sleep 60)"
+expect exec_unknown_user 'user "nosuch"' "$(RT_EXEC=: RT_EXEC_USER=nosuch rt run e3 bb:1 0 sleep 60)"
 expect exec_missing "exec 127 not started executable file" "$(RT_EXEC=nosuch RT_EXEC_PLAIN=1 rt run e4 bb:1 0 sleep 60)"
 expect exec_terminal "exec 27 started" "$(RT_EXEC='[ -t 1 ] && exec sh' RT_EXEC_USER=app RT_EXEC_TTY=1 rt run e5 bb:1 0 sleep 60)"
 expect exec_stop "exec 129 started" "$(RT_EXEC='echo; sleep 50' RT_EXEC_STOP=1 rt run e6 bb:1 0 sleep 60)"
 expect exec_stop_hard "exec 137 started" "$(RT_EXEC='trap "" HUP; echo; sleep 50; sleep 50' RT_EXEC_STOP=1 rt run e7 bb:1 0 sleep 60)"
-"$bin/rt_driver" "$d/st" "$bin/swarm-shim" crun run k1 bb:1 0 sh -c 'until [ -e /end ]; do sleep 0.1; done; exit 5' > "$d/out" &
+
+# A container outlives the driver, and the next driver adopts it.
+"$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun run k1 bb:1 0 \
+	sh -c 'until [ -e /end ]; do sleep 0.1; done; exit 5' > "$work/out" &
 agent=$!
-await grep -q running "$d/out"
+await grep -q running "$work/out"
 kill -9 $agent
 wait $agent 2>/dev/null || true
-rt wait > "$d/out" &
+rt wait > "$work/out" &
 agent=$!
-await grep -q 'found k1 running' "$d/out"
-touch "/proc/$(pgrep -P "$(cat "$d/st/containers/k1/shim.pid")")/root/end"
+await grep -q 'found k1 running' "$work/out"
+touch "/proc/$(pgrep -P "$(cat "$work/state/containers/k1/shim.pid")")/root/end"
 wait $agent
-expect take_over "exit k1 5 " "$(cat "$d/out")"
-printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$d/slow"
-chmod +x "$d/slow"
-timeout 60 "$bin/rt_driver" "$d/st" "$bin/swarm-shim" "$d/slow" run k2 bb:1 0 sh > "$d/out" &
+expect adopt_container "exit k1 5 " "$(cat "$work/out")"
+
+# The shim dies while a fake OCI runtime hangs in "create". The odd duration identifies that process.
+printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$work/slow"
+chmod +x "$work/slow"
+timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" "$work/slow" run k2 bb:1 0 sh > "$work/out" &
 agent=$!
 await pgrep -f 'sleep 31[.]7'
-kill -9 "$(cat "$d/st/containers/k2/shim.pid")"
+kill -9 "$(cat "$work/state/containers/k2/shim.pid")"
 wait $agent || true
-expect dead_shim "died before the container was created" "$(cat "$d/out")"
+expect dead_shim "died before the container was created" "$(cat "$work/out")"
 expect dead_shim_runtime "gone" "$(pgrep -f 'sleep 31[.]7' || echo gone)"
-printf 'version: 0.1\nstorage: {filesystem: {rootdirectory: %s/reg}}\nhttp: {addr: 127.0.0.1:5572}\nlog: {level: error}\n' "$d" > "$d/reg.yml"
-docker-registry serve "$d/reg.yml" > "$d/reg.log" 2>&1 &
-registry=$!
-await skopeo copy -q --dest-tls-verify=false "oci:$d/oci:1" docker://127.0.0.1:5572/library/new:1
+
+# Pulls from a real registry.
+cat > "$work/reg.yml" <<YML
+version: 0.1
+storage: {filesystem: {rootdirectory: $work/reg}}
+http: {addr: 127.0.0.1:5572}
+log: {level: error}
+YML
+docker-registry serve "$work/reg.yml" > "$work/reg.log" 2>&1 &
+registry_pid=$!
+await skopeo copy -q --dest-tls-verify=false "oci:$work/oci:1" docker://127.0.0.1:5572/library/new:1
 expect pull "pulled sha256:" "$(rt pull 127.0.0.1:5572/library/new:1)"
 expect mirror "pulled sha256:" "$(RT_MIRROR=http://127.0.0.1:5572 rt pull new:1)"
-expect missing "404 MANIFEST_UNKNOWN" "$(rt pull 127.0.0.1:5572/library/none:1)"
+expect pull_missing "404 MANIFEST_UNKNOWN" "$(rt pull 127.0.0.1:5572/library/none:1)"

@@ -6,9 +6,9 @@ LAB=${LAB:-iset}
 export SWARM_AGENT_OPTIONS="--reserve-memory 300M --reserve-cpus 0.5"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-setting() { ctl "${2:-n1}" cluster inspect --format "{{json .$1}}"; } # NAME NODE
-# refused PATTERN OPTION...: the update fails, and the settings are unchanged
-refused() {
+setting() { ctl "${2:-n1}" cluster inspect --format "{{json .$1}}"; } # NAME [NODE]
+# update_is_refused PATTERN OPTION...: succeeds if the update prints that error and changes no setting.
+update_is_refused() {
 	local pattern=$1 before
 	shift
 	before=$(ctl n1 cluster inspect)
@@ -16,56 +16,62 @@ refused() {
 }
 memory_of() { ctl n1 node inspect "$1" --format '{{.Description.Resources.MemoryBytes}}'; }
 host_memory() { awk '/^MemTotal/ { printf "%.0f\n", $2 * 1024 }' /proc/meminfo; }
-service() { # NAME OPTION...
+create_service() { # NAME OPTION...
 	local name=$1
 	shift
 	ctl n1 service create -d --name "$name" "$@" busybox sleep 100000
 }
 wait_running() { within 20 runs n1 "$1" "$2"; } # SERVICE REPLICAS
-on_nodes() { [ "$(nodes_of "$1" | wc -l)" = "$2" ] || { nodes_of "$1"; return 1; }; }
+uses_nodes() { [ "$(nodes_of "$1" | wc -l)" = "$2" ] || { nodes_of "$1"; return 1; }; } # SERVICE COUNT
 count_tasks() { ctl n1 service ps "$1" -q | wc -l; }
 force_update() { ctl n1 service update --force "$1" >/dev/null; }
-subnet() { ctl n1 network inspect "$1" --format '{{json .}}'; }
+inspect_network() { ctl n1 network inspect "$1" --format '{{json .}}'; }
 start 3 1
 
 echo "== resources reserved for the host"
-check "the node reports the remainder" is $(($(host_memory) - (300 << 20))) memory_of n2
-check "a task that asks for more is created" service large --reserve-memory $(($(host_memory) - (200 << 20)))
+check "the node reports its memory minus the reservation" is $(($(host_memory) - (300 << 20))) memory_of n2
+check "a task that asks for more is created" create_service large --reserve-memory $(($(host_memory) - (200 << 20)))
 check "the task waits and reports why" within 5 says 'insufficient resources' ctl n1 service ps large --no-trunc
 check "it is removed" ctl n1 service rm large
 
 echo "== invalid settings are refused, and nothing changes"
-check "an update without options is refused" refused 'no changes were specified'
-check "an invalid strategy is refused" refused 'placement-strategy: expected spread or binpack, not "pack"' --placement-strategy pack
-check "an invalid history limit is refused" refused 'task-history-limit: expected a number' --task-history-limit many
-check "an invalid heartbeat is refused" refused 'heartbeat 100 ms: expected 500ms to 5m' --dispatcher-heartbeat 100ms
-check "an invalid expiry is refused" refused 'expected 1h to' --cert-expiry 5m
-check "a partly valid update is refused" refused 'expected 1h to' --placement-strategy binpack --cert-expiry 5m
-check "a pool that overlaps is refused" refused '10.7.0.0/16 overlaps address pool 10.0.0.0/8' --addr-pool-add 10.7.0.0/16
-check "a pool that is too small is refused" refused "a network's subnet is a /20" --addr-pool-add 192.168.5.0/24
-check "an invalid pool is refused" refused 'not an IPv4 address' --addr-pool-add nonsense/16
-check "an unknown pool is refused" refused 'has no address pool' --addr-pool-rm 172.16.0.0/12
-check "the last pool can't be removed" refused '0 address pools' --addr-pool-rm 10.0.0.0/8
+check "an update without options is refused" update_is_refused 'no changes were specified'
+check "an invalid strategy is refused" \
+	update_is_refused 'placement-strategy: expected spread or binpack, not "pack"' --placement-strategy pack
+check "an invalid history limit is refused" \
+	update_is_refused 'task-history-limit: expected a number' --task-history-limit many
+check "an invalid heartbeat is refused" \
+	update_is_refused 'heartbeat 100 ms: expected 500ms to 5m' --dispatcher-heartbeat 100ms
+check "an invalid expiry is refused" update_is_refused 'expected 1h to' --cert-expiry 5m
+check "a partly valid update is refused" \
+	update_is_refused 'expected 1h to' --placement-strategy binpack --cert-expiry 5m
+check "a pool that overlaps is refused" \
+	update_is_refused '10.7.0.0/16 overlaps address pool 10.0.0.0/8' --addr-pool-add 10.7.0.0/16
+check "a pool that is too small is refused" \
+	update_is_refused "a network's subnet is a /20" --addr-pool-add 192.168.5.0/24
+check "an invalid pool is refused" update_is_refused 'not an IPv4 address' --addr-pool-add nonsense/16
+check "an unknown pool is refused" update_is_refused 'has no address pool' --addr-pool-rm 172.16.0.0/12
+check "the last pool can't be removed" update_is_refused '0 address pools' --addr-pool-rm 10.0.0.0/8
 
 echo "== placement"
-check "a service is created with the spread strategy" service spread --replicas 3 --reserve-memory 20M
+check "a service is created with the spread strategy" create_service spread --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running spread 3
-check "they run on three nodes" on_nodes spread 3
+check "they run on three nodes" uses_nodes spread 3
 check "the strategy is set to binpack" says 'Swarm updated' ctl n1 update --placement-strategy binpack
 check "cluster inspect shows the strategy" is '"binpack"' setting Placement
-check "a service with reservations is created" service packed --replicas 3 --reserve-memory 20M
+check "a service with reservations is created" create_service packed --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running packed 3
-check "it runs on one node" on_nodes packed 1
-check "a service without reservations is created" service light --replicas 3
+check "it runs on one node" uses_nodes packed 1
+check "a service without reservations is created" create_service light --replicas 3
 check "its tasks run" wait_running light 3
-check "it is spread" on_nodes light 3
-check "running tasks are not moved" on_nodes spread 3
+check "it is still spread over three nodes" uses_nodes light 3
+check "running tasks are not moved" uses_nodes spread 3
 check "there is nothing to rebalance" says 'nothing to move' ctl n1 rebalance --plan
 check "the strategy is set back to spread" ctl n1 update --placement-strategy spread
 check "now there is something to rebalance" says 'would move packed' ctl n1 rebalance --plan
 
 echo "== task history"
-check "a service is created" service slot
+check "a service is created" create_service slot
 check "it runs" wait_running slot 1
 for _ in 1 2 3; do check "its task is replaced" force_update slot; done
 check "the whole history is kept" is 4 count_tasks slot
@@ -76,7 +82,7 @@ check "only the running task remains" within 5 is 1 count_tasks slot
 echo "== how soon a silent node is detected"
 check "a slow heartbeat is configured" ctl n1 update --dispatcher-heartbeat 20s
 all_ready() { is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Status}}'; }
-# After this wait, the last heartbeats are older than the shorter interval below allows.
+# After this wait, the last heartbeats would be overdue under the fast setting below. That must not mark nodes as down.
 check "nodes stay ready between heartbeats" throughout 4 all_ready
 check "a fast heartbeat is configured" ctl n1 update --dispatcher-heartbeat 500ms
 check "no node is marked as down while the heartbeat changes" throughout 4 all_ready
@@ -85,12 +91,12 @@ check "a dead node is detected within three seconds" within 3 node_is n3 down
 "$lab" heal
 check "it comes back" within 10 node_is n3 ready
 
-echo "== which subnets networks get"
+echo "== address pools"
 check "a network is created from the first pool" ctl n1 network create -d overlay before
 check "the pool is replaced" ctl n1 update --addr-pool-add 172.30.0.0/16 --addr-pool-rm 10.0.0.0/8
 check "another network is created" ctl n1 network create -d overlay after
-check "the subnet is in the new pool" within 5 says '"Subnet": *"172\.30\.' subnet after
-check "the old network keeps its subnet" says '"Subnet": *"10\.' subnet before
+check "the subnet is in the new pool" within 5 says '"Subnet": *"172\.30\.' inspect_network after
+check "the old network keeps its subnet" says '"Subnet": *"10\.' inspect_network before
 
 echo "== options of init"
 check "a node leaves" ctl n3 leave --force

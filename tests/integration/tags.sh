@@ -1,5 +1,6 @@
 #!/bin/bash
 # After a tag has moved, a deploy rolls out the new image on every node. An unchanged tag changes nothing.
+# The service "app" uses an image from the registry, and "own" uses one that is built in the cluster.
 set -uo pipefail
 LAB=${LAB:-ttags}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -13,12 +14,12 @@ publish() { # VERSION [TAG]: pushes the image, then removes it so that only the 
 	ctl n1 image build -q -t "$image:${2:-latest}" "$work/ctx" && ctl n1 image push "$image:${2:-latest}" &&
 		ctl n1 image rm "$image:${2:-latest}"
 }
-# Prints the distinct versions that the service's tasks run.
+# versions SERVICE: prints the distinct versions that the service's tasks run.
 versions() {
-	local task
-	for task in 1 2 3; do ctl n1 exec "$1.$task" cat /version; done | tr -d '\r' | sort -u | tr '\n' ' '
+	local slot
+	for slot in 1 2 3; do ctl n1 exec "$1.$slot" cat /version; done | tr -d '\r' | sort -u | tr '\n' ' '
 }
-tasks() { ctl n1 service ps "$1" -q | sort | tr '\n' ' '; }
+task_ids() { ctl n1 service ps "$1" -q | sort | tr '\n' ' '; }
 deploy() { ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$work/s.yml" "$@" st; }
 mkdir "$work/ctx"
 cat >"$work/s.yml" <<Y
@@ -37,9 +38,9 @@ check "an image is built in the cluster" sh -c "printf 'FROM busybox\nRUN echo a
 check "the stack is deployed" deploy
 check "every task runs version one" is "one " versions st_app
 check "the service has recorded the digest" says "$image:latest@sha256:[0-9a-f]{64}" ctl n1 service ps --no-trunc st_app
-before=$(tasks st_app)
+before=$(task_ids st_app)
 check "a repeated deploy changes nothing" says "no changes" deploy
-check "no task is restarted" is "$before" tasks st_app
+check "no task is restarted" is "$before" task_ids st_app
 
 echo "== the tag moves in the registry"
 check "version two is pushed" publish two
@@ -61,30 +62,30 @@ echo "== the tag moves in the cluster"
 check "the image is built again under the same name" sh -c "sed -i 's/echo a/echo b/' '$work/ctx/Dockerfile'; printf 'FROM busybox\nRUN echo b >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n1 image build -q -t own/app:1 '$work/ctx'"
 check "the stack is deployed" deploy
 check "every node runs the new image" is "b " versions st_own
-before=$(tasks st_own)
+before=$(task_ids st_own)
 sed -i "s|image: own/app:1|&\n    build: $work/ctx|" "$work/s.yml"
-check "the same content is deployed with --build" deploy --build
-check "no task is restarted" is "$before" tasks st_own
+check "a deploy with --build produces the same image" deploy --build
+check "no task is restarted" is "$before" task_ids st_own
 check "a deploy without --build succeeds" deploy
-check "no task is restarted" is "$before" tasks st_own
+check "no task is restarted" is "$before" task_ids st_own
 
-echo "== the cluster's own image is pushed"
+echo "== an image that was built in the cluster is pushed"
 sed -i "s|own/app:1|$registry/$LAB/own:1|" "$work/s.yml"
 check "the image is built and deployed" deploy --build
-before=$(tasks st_own)
+before=$(task_ids st_own)
 check "the image is pushed" ctl n1 image push "$registry/$LAB/own:1"
 sed -i '/build:/d' "$work/s.yml"
 check "the image is deployed from the registry" deploy
-check "no task is restarted" is "$before" tasks st_own
+check "no task is restarted" is "$before" task_ids st_own
 sed -i "s|$registry/$LAB/own:1|own/app:1|" "$work/s.yml"
 check "the service switches back to the name without a registry" deploy
-before=$(tasks st_own)
+before=$(task_ids st_own)
 
 echo "== a worker's tags apply only on that worker"
 check "a worker tags its own image with the service's image name" sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n2 image build -q -t own/app:1 -t '$image' '$work/ctx'"
 check "the stack is deployed" deploy
 check "no task runs the worker's image" is "b " versions st_own
-check "no task runs it under a registry's name either" is "three " versions st_app
+check "the service with the registry's image is unaffected too" is "three " versions st_app
 
 echo "== an imported image, which has no manifest"
 tar -c -C /bin busybox >"$work/root.tar"
@@ -96,6 +97,6 @@ echo "== a registry that is down"
 kill -9 "$(cat "$run/registry.pid")"
 within 5 not on n1 curl -s "http://$registry/v2/"
 check "deploy prints a warning" says "warning: image $image.*the service keeps its current version" deploy
-check "no task is restarted" is "$before" tasks st_own
+check "no task is restarted" is "$before" task_ids st_own
 check "an unknown tag is reported" says "could not be resolved to a digest" ctl n1 service create -d --name none "$registry/none/such:1"
 finish

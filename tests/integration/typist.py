@@ -1,6 +1,13 @@
 #!/usr/bin/env python3
 """Runs a command in a terminal of its own, as a person would: typist.py SCRIPT COMMAND...
-Each line of SCRIPT is one of: type TEXT | expect TEXT | size ROWS COLUMNS | nudge TEXT. Exits with the command's status."""
+
+Exits with the command's status. Each line of SCRIPT is one of:
+
+    type TEXT            sends the text, which may contain escapes such as \\n
+    expect TEXT          waits until the command has printed the text
+    size ROWS COLUMNS    resizes the terminal
+    nudge TEXT           like expect, but repeats the resize signal while waiting
+"""
 import fcntl
 import os
 import pty
@@ -12,35 +19,36 @@ import termios
 import time
 
 TIMEOUT_S = 120
-seen = b""
+output = b""  # received from the command, and not yet consumed by expect
 
 
-def read_more(fd, until):
-    global seen
-    left = until - time.monotonic()
-    if left <= 0 or not select.select([fd], [], [], left)[0]:
+def read_more(fd, deadline):
+    """Appends to `output`. Returns False at the deadline, or when the terminal is closed."""
+    global output
+    remaining_s = deadline - time.monotonic()
+    if remaining_s <= 0 or not select.select([fd], [], [], remaining_s)[0]:
         return False
     try:
         data = os.read(fd, 65536)
     except OSError:
         return False
-    seen += data
+    output += data
     return bool(data)
 
 
 def expect(fd, text):
-    global seen
-    until = time.monotonic() + TIMEOUT_S
-    while text not in seen:
-        if not read_more(fd, until):
-            sys.exit(f"wanted {text!r}, saw {seen[-600:]!r}")
-    seen = seen[seen.index(text) + len(text):]
+    global output
+    deadline = time.monotonic() + TIMEOUT_S
+    while text not in output:
+        if not read_more(fd, deadline):
+            sys.exit(f"expected {text!r}, got {output[-600:]!r}")
+    output = output[output.index(text) + len(text):]
 
 
 def nudge(pid, fd, text):
     """Like expect, but keeps sending SIGWINCH, in case the command was not yet listening when the size changed."""
-    until = time.monotonic() + TIMEOUT_S
-    while text not in seen and time.monotonic() < until:
+    deadline = time.monotonic() + TIMEOUT_S
+    while text not in output and time.monotonic() < deadline:
         os.kill(pid, signal.SIGWINCH)
         read_more(fd, time.monotonic() + 0.5)
     expect(fd, text)
@@ -56,18 +64,18 @@ def main():
         os.execvp(sys.argv[2], sys.argv[2:])
     set_size(fd, 24, 80)
     for line in sys.argv[1].splitlines():
-        word, _, rest = line.strip().partition(" ")
+        action, _, rest = line.strip().partition(" ")
         text = rest.encode().decode("unicode_escape").encode()
-        if word == "type":
+        if action == "type":
             os.write(fd, text)
-        elif word == "expect":
+        elif action == "expect":
             expect(fd, text)
-        elif word == "nudge":
+        elif action == "nudge":
             nudge(pid, fd, text)
-        elif word == "size":
+        elif action == "size":
             set_size(fd, *map(int, rest.split()))
-    until = time.monotonic() + TIMEOUT_S
-    while read_more(fd, until):
+    deadline = time.monotonic() + TIMEOUT_S
+    while read_more(fd, deadline):
         pass
     _, status = os.waitpid(pid, 0)
     sys.exit(os.waitstatus_to_exitcode(status))

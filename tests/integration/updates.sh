@@ -5,7 +5,7 @@ set -uo pipefail
 LAB=${LAB:-iupd}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-write_stack() { # IMAGE KEY GREETING
+write_stack() { # IMAGE SECRET GREETING: each task of web prints the greeting and the secret
 	printf '%s' "$2" >"$work/key"
 	cat >"$work/stack.yml" <<YML
 version: "3.9"
@@ -27,13 +27,13 @@ secrets:
   key: { file: ./key }
 YML
 }
-tasks() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
-completed() { ctl n1 service ls --format '{{.Name}} {{.Replicas}}' | awk -v n="$1" '$1 == n { print $2, $3, $4 }'; }
-changed_by() { # ARGS...: runs swarmctl, and prints any error and the replaced tasks of shop_web
+task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
+job_progress() { ctl n1 service ls --format '{{.Name}} {{.Replicas}}' | awk -v n="$1" '$1 == n { print $2, $3, $4 }'; }
+tasks_replaced_by() { # ARGS...: runs swarmctl, and prints any error and the replaced tasks of shop_web
 	local before
-	before=$(tasks shop_web)
+	before=$(task_ids shop_web)
 	ctl n1 "$@" >"$work/output" 2>&1 || cat "$work/output"
-	diff <(echo "$before") <(tasks shop_web)
+	diff <(echo "$before") <(task_ids shop_web)
 }
 status_of() { # COMMAND...: prints its exit status
 	"$@" >"$work/output" 2>&1
@@ -46,18 +46,18 @@ echo "== a stack and what a deploy would change"
 write_stack busybox one hello
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" shop
 check "four tasks run" within 10 runs n1 shop_web 4
-web=$(tasks shop_web) db=$(tasks shop_db)
+web_tasks=$(task_ids shop_web) db_tasks=$(task_ids shop_db)
 check "the plan for the same file shows no changes" says "no changes" ctl n1 stack plan -c "$work/stack.yml" shop
 write_stack busybox one goodbye
-check "a plan names the key" says "task.container.command" ctl n1 stack plan -c "$work/stack.yml" shop
+check "a plan names the changed field" says "task.container.command" ctl n1 stack plan -c "$work/stack.yml" shop
 check "a plan counts the tasks to replace" says "update service shop_web \(replaces 4 tasks\)" ctl n1 stack plan -c "$work/stack.yml" shop
-check "a plan changes nothing" is "$web" tasks shop_web
+check "a plan changes nothing" is "$web_tasks" task_ids shop_web
 
 echo "== updates"
 check "the update converges" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "all tasks are new" not says "$(head -n 1 <<<"$web")" tasks shop_web
-check "the tasks of db are unchanged" is "$db" tasks shop_db
-check "they print the new greeting" within 10 says goodbye ctl n1 service logs shop_web
+check "all tasks are new" not says "$(head -n 1 <<<"$web_tasks")" task_ids shop_web
+check "the tasks of db are unchanged" is "$db_tasks" task_ids shop_db
+check "the new tasks print the new greeting" within 10 says goodbye ctl n1 service logs shop_web
 check "service update succeeds" ctl n1 service update --env-add A=1 --label-add team=a --update-order stop-first shop_web
 check "four tasks run" within 10 runs n1 shop_web 4
 check "the service has the variable" says '"A=1"' ctl n1 service inspect shop_web
@@ -66,11 +66,15 @@ check "service rollback succeeds" ctl n1 service rollback shop_web
 check "the variable is gone" not says '"A=1"' ctl n1 service inspect shop_web
 check "there is no earlier version to roll back to" says "no earlier version" ctl n1 service rollback shop_web
 check "removing an absent value is a no-op" says 'warning.*no "B"' ctl n1 service update --env-rm B shop_web
-check "no task is replaced" is "" changed_by service update --publish-rm 9999 --constraint-rm a==b --generic-resource-rm gpu shop_web
+check "no task is replaced" \
+	is "" tasks_replaced_by service update --publish-rm 9999 --constraint-rm a==b --generic-resource-rm gpu shop_web
 ctl n1 service create -q -d --name many busybox sleep 100000 >/dev/null
-many=()
-for i in 1 2 3 4 5; do ctl n$((i % 3 + 1)) service update -q -d --env-add "P$i=1" many >"$work/many.$i" 2>&1 & many+=($!); done
-wait "${many[@]}"
+clients=()
+for i in 1 2 3 4 5; do
+	ctl n$((i % 3 + 1)) service update -q -d --env-add "P$i=1" many >"$work/many.$i" 2>&1 &
+	clients+=($!)
+done
+wait "${clients[@]}"
 check "none of five concurrent changes is lost" is 5 sh -c "'$lab' ctl n1 service inspect many | grep -c '\"P[1-5]=1\"'"
 ctl n1 service rm many >/dev/null
 
@@ -81,14 +85,14 @@ check "it is named after its image" grep -qE '^busybox_[0-9a-z]{6}$' <<<"$name"
 ctl n1 service rm "$name" >/dev/null
 
 echo "== a broken image"
-web=$(tasks shop_web)
+web_tasks=$(task_ids shop_web)
 write_stack nosuchimage one hello
 check "deploy rolls back automatically and exits with status 6" is 6 status_of ctl n1 stack deploy -c "$work/stack.yml" shop
 check "the output gives the reason" says "nosuchimage" cat "$work/output"
-check "all four run" within 20 runs n1 shop_web 4
-check "the failed update stopped no task" is "$web" tasks shop_web
+check "four tasks run" within 20 runs n1 shop_web 4
+check "the failed update stopped no task" is "$web_tasks" task_ids shop_web
 check "a failing command pauses the update" is 5 status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
-check "the reason is kept" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
+check "explain gives the reason" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
 check "four tasks run" within 20 runs n1 shop_web 4
 
@@ -96,7 +100,7 @@ echo "== generations and secrets"
 write_stack busybox two goodbye
 check "a secret is deployed with new content" ctl n1 stack deploy -c "$work/stack.yml" shop
 check "the tasks see the new content" within 10 says "goodbye two" ctl n1 service logs shop_web
-check "the tasks of db are unchanged" is "$db" tasks shop_db
+check "the tasks of db are unchanged" is "$db_tasks" task_ids shop_db
 check "stack rollback succeeds" ctl n1 stack rollback shop
 check "the old content is back" within 10 says "one" sh -c "'$lab' ctl n1 service logs shop_web | tail -n 4"
 check "the history shows the failed generation" says "failed" ctl n1 stack history shop
@@ -104,7 +108,7 @@ check "an unknown generation is refused" says "no generation 99" ctl n1 stack ro
 printf three >"$work/key"
 check "secret update succeeds" ctl n1 secret update shop_key "$work/key"
 check "the services that use it are updated" within 30 says " three" ctl n1 service logs shop_web
-check "the tasks of db are unchanged" is "$db" tasks shop_db
+check "the tasks of db are unchanged" is "$db_tasks" task_ids shop_db
 check "a secret that is too large is refused" says "has 512000 bytes; fewer than 512000" sh -c "head -c 512000 /dev/zero | '$lab' ctl n1 secret create big -"
 
 echo "== drain"
@@ -136,7 +140,7 @@ YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/order.yml" order
 check "explain says what the application is waiting for" within 2 says "waiting for service order_init to complete successfully" ctl n1 explain order_app
 check "the job runs" within 15 runs n1 order_init 1
-check "nothing else runs yet" runs n1 order_app 0
+check "the application does not run yet" runs n1 order_app 0
 ctl n1 exec order_init touch /tmp/done
 check "then the application runs" within 15 runs n1 order_app 1
 sed -i 's/^  init:/  init:\n    depends_on: [app]/' "$work/order.yml"
@@ -144,24 +148,24 @@ check "a dependency cycle is refused" says "circular depends_on" ctl n1 stack de
 
 echo "== jobs"
 check "a job completes" ctl n1 service create --name count --mode replicated-job --replicas 5 --max-concurrent 2 busybox sh -c 'echo did it'
-check "service ls shows the job as completed" is "0/0 (5/5 completed)" completed count
+check "service ls shows the job as completed" is "0/0 (5/5 completed)" job_progress count
 check "a failed job gives exit status 1" is 1 status_of ctl n1 service create --name bad --mode replicated-job --restart-condition none busybox false
 check "a global job runs on each node" ctl n1 service create --name each --mode global-job busybox true
-check "it completed on all three nodes" is "0/0 (3/3 completed)" completed each
+check "it completed on all three nodes" is "0/0 (3/3 completed)" job_progress each
 
 echo "== a schedule"
 check "an invalid schedule is refused" says 'the second is "\*/70"|the second' ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
 scheduled_at=$EPOCHSECONDS
 check "a job is scheduled every two seconds" ctl n1 service create --name tick --mode replicated-job --schedule '*/2 * * * * *' --schedule-timezone Europe/Berlin busybox sh -c 'echo tick'
 count_runs() { ctl "$1" service inspect tick | grep -ioP '"runs": "?\K[0-9]+'; } # NODE
-has_run() { ticks=$(count_runs "$1") && [ "$ticks" -ge "$2" ]; }                  # NODE TIMES
+has_run() { run_count=$(count_runs "$1") && [ "$run_count" -ge "$2" ]; } # NODE TIMES: also sets run_count
 check "it runs repeatedly" within 20 has_run n1 4
-kill_at=$(leader)
-"$lab" kill "$kill_at" manager
+old_leader=$(leader)
+"$lab" kill "$old_leader" manager
 other=n1
-[ "$kill_at" = n1 ] && other=n2
-check "it continues under another leader" within 20 has_run "$other" $((ticks + 4))
-check "there are no more runs than ticks" test "$ticks" -le $((EPOCHSECONDS / 2 - (scheduled_at - 1) / 2))
+[ "$old_leader" = n1 ] && other=n2
+check "it continues under another leader" within 20 has_run "$other" $((run_count + 4))
+check "it runs at most once per scheduled time" test "$run_count" -le $((EPOCHSECONDS / 2 - (scheduled_at - 1) / 2))
 check "the tasks of old runs are deleted" sh -c "[ \$('$lab' ctl $other service ps tick -q | wc -l) -le 6 ]"
 ctl "$other" service rm tick >/dev/null
 

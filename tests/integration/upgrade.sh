@@ -1,7 +1,7 @@
 #!/bin/bash
 # Two releases in one cluster, under steady requests: nodes are upgraded one by one, all managers are downgraded at
-# once and upgraded again, and then the level is raised, which rules out a downgrade. The later release is this
-# one with proto/level.c compiled differently, so that changing the placement strategy requires level 0.2.
+# once and upgraded again, and then the level is raised, which rules out a downgrade. The new release is this
+# source tree with proto/level.c compiled differently, so that changing the placement strategy requires level 0.2.
 set -uo pipefail
 LAB=${LAB:-tupgrade}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -14,25 +14,25 @@ services:
     ports: ["8080:80"]
     deploy: { replicas: 4, placement: { max_replicas_per_node: 1 } }
 YML
-release() { ctl n1 node ls --format '{{.Hostname}} {{.EngineVersion}}' | awk -v n="$1" '$1 == n { print $2 }'; }
-manager() { cat "$run/$1/run/manager.pid"; }
+release_of() { ctl n1 node ls --format '{{.Hostname}} {{.EngineVersion}}' | awk -v n="$1" '$1 == n { print $2 }'; }
+manager_pid() { cat "$run/$1/run/manager.pid"; }
 # runs_program NODE FOLDER: succeeds if the node's manager runs from the folder and responds.
-runs_program() { is "$2/swarm-managerd" readlink "/proc/$(manager "$1")/exe" && ctl "$1" node ls; }
+runs_program() { is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
 level() { ctl n1 cluster inspect --format '{{.Level}}'; }
-inspect() { ctl n1 cluster inspect; }
-write_succeeds() { # NAME: succeeds if the cluster accepts changes, and every manager sees them
+inspect_cluster() { ctl n1 cluster inspect; }
+write_replicates() { # NAME: creates a config with that name, and succeeds once every manager lists it
 	local n
 	ctl n1 config create "$1" "$work/stack.yml" || return
 	for n in n1 n2 n3; do within 5 says "$1" ctl $n config ls || return; done
 }
-install() { "$lab" upgrade "$1" "$2"; } # NODE FOLDER
+install_release() { "$lab" upgrade "$1" "$2"; } # NODE FOLDER
 install_all() { # FOLDER NODE...: installs on all these nodes at once
 	local n jobs=()
-	for n in "${@:2}"; do install "$n" "$1" & jobs+=($!); done
+	for n in "${@:2}"; do install_release "$n" "$1" & jobs+=($!); done
 	wait "${jobs[@]}"
 }
-# Prints the largest number of managers that were down at once since TIME.
-max_managers_down() { # TIME
+# max_managers_down TIME: prints the largest number of managers that were down at once since then.
+max_managers_down() {
 	sed -nE 's/.*"time":"([^"]+)".*"program":"(agent","event":"restarting the manager|manager","event":"manager started)".*/\1 \2/p' \
 		"$run"/n[123]/agent.log | sort |
 		awk -v since="$1" '$1 > since { n += /restarting/ ? 1 : -1; if (n < 0) n = 0; if (n > most) most = n } END { print most + 0 }'
@@ -41,44 +41,44 @@ now() { date -u +%FT%T.%3NZ; }
 
 start 4 3
 old=$(cat "$run/bin") next=$(cat "$run/bin")/next
-[ -x "$next/swarm-agentd" ] || # the lab does not build the later release
+[ -x "$next/swarm-agentd" ] || # the lab does not build the new release
 	(cd "$top" && cmake --build --preset release --target next-swarm-managerd next-swarm-agentd next-swarmctl) >"$work/build" ||
 	{ tail "$work/build"; exit 1; }
 check "a service runs on each node" ctl n1 stack deploy -c "$work/stack.yml" shop
-check "the cluster has a level" is 0.1 level
+check "the cluster starts at level 0.1" is 0.1 level
 touch "$work/load"
-for n in 1 4; do # the current leader, and a worker
+for n in 1 4; do # 20 requests a second to the current leader and to a worker, until $work/load is removed
 	nsenter --net="/run/netns/swl-$LAB" python3 "$here/load.py" 20 1800 192.168.77.$n 8080 "$work/load" >"$work/load.$n" 2>&1 &
 	servers+=($!)
 	eval "load_$n=$!"
 done
-before=$(containers)
+containers_before=$(containers)
 
 echo "== upgrade one node at a time"
-first=$(leader)
-check "a worker is upgraded" install n4 "$next"
-check "the worker reports its release" within 10 is 0.2.0 release n4
+old_leader=$(leader)
+check "a worker is upgraded" install_release n4 "$next"
+check "the worker reports its release" within 10 is 0.2.0 release_of n4
 for n in n1 n2 n3; do
-	[ "$n" != "$first" ] || continue
-	check "manager $n is upgraded" install "$n" "$next"
-	check "it runs the new program when its turn comes" within 60 runs_program "$n" "$next"
+	[ "$n" != "$old_leader" ] || continue
+	check "manager $n is upgraded" install_release "$n" "$next"
+	check "its manager restarts with the new program" within 60 runs_program "$n" "$next"
 done
-check "the leader with the old release stays in charge of the upgraded managers" is "$first" leader "$first"
-check "its writes reach all managers" write_succeeds old-leader
-check "cluster inspect lists the nodes with an older release" within 10 says "\"$first \(0.1.0\)\"" inspect
-check "its level can't rise" says "no higher one that all nodes support" not ctl n1 update --level now
-check "the old leader, $first, is upgraded" install "$first" "$next"
-check "it runs the new program, too" within 60 runs_program "$first" "$next"
-check "new writes reach all managers" write_succeeds new-leader
-check "all nodes support the next level" within 10 says '"NextLevel": "0.2"' inspect
+check "the manager with the old release is still the leader" is "$old_leader" leader "$old_leader"
+check "its writes reach all managers" write_replicates old-leader
+check "cluster inspect lists the nodes with an older release" within 10 says "\"$old_leader \(0.1.0\)\"" inspect_cluster
+check "the level can't be raised yet" says "no higher one that all nodes support" not ctl n1 update --level now
+check "the old leader, $old_leader, is upgraded" install_release "$old_leader" "$next"
+check "it runs the new program, too" within 60 runs_program "$old_leader" "$next"
+check "new writes reach all managers" write_replicates new-leader
+check "all nodes support the next level" within 10 says '"NextLevel": "0.2"' inspect_cluster
 
 echo "== an old manager follows a new leader"
 follower=n1
 [ "$(leader)" != n1 ] || follower=n2
-check "$follower is downgraded" install $follower "$old"
+check "$follower is downgraded" install_release $follower "$old"
 check "it runs the old program" within 60 runs_program $follower "$old"
-check "it receives the new leader's writes" write_succeeds old-follower
-check "the next level is no longer pending" within 10 not says '"NextLevel"' inspect
+check "it receives the new leader's writes" write_replicates old-follower
+check "the next level is no longer pending" within 10 not says '"NextLevel"' inspect_cluster
 check "a change that the old release would not understand is refused" says "placement needs release 0.2 on all nodes" \
 	not ctl n1 update --placement-strategy binpack
 
@@ -87,46 +87,46 @@ mkdir "$work/broken"
 cp -L "$next"/* "$work/broken" # the agent looks for the other programs in its own folder
 printf '#!/bin/sh\nexit 1\n' >"$work/broken/swarm-managerd"
 chmod 755 "$work" "$work/broken" "$work/broken/swarm-managerd"
-followers=() leading=$(leader)
-for n in n1 n2 n3; do [ "$n" = "$leading" ] || followers+=($n); done
+followers=() current_leader=$(leader)
+for n in n1 n2 n3; do [ "$n" = "$current_leader" ] || followers+=($n); done
 check "the broken release is installed on two managers" install_all "$work/broken" "${followers[@]}"
-count_waiting() { # prints how many followers have postponed their restart
+count_postponed() { # prints how many followers have postponed their restart
 	local n
 	for n in "${followers[@]}"; do grep -E 'restarting the manager|manager restart postponed' "$run/$n/agent.log" | tail -n 1; done | grep -c 'too few of the other managers'
 }
-check "the upgrade stops at the first manager" within 30 is 1 count_waiting
-check "the cluster still works" ctl "$leading" config create broken "$work/stack.yml"
+check "the upgrade stops at the first manager" within 30 is 1 count_postponed
+check "the cluster still works" ctl "$current_leader" config create broken "$work/stack.yml"
 check "both can be downgraded" install_all "$old" "${followers[@]}"
 for n in "${followers[@]}"; do check "$n runs the old program" within 60 runs_program $n "$old"; done
-check "new writes reach all managers" write_succeeds recovered
+check "new writes reach all managers" write_replicates recovered
 
 echo "== downgrade all at once, before the level is raised"
 began=$(now)
 check "all nodes are downgraded" install_all "$old" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n runs the old program" within 90 runs_program $n "$old"; done
 check "only one manager was down at a time" is 1 max_managers_down "$began"
-check "new writes reach all managers" write_succeeds all-old
+check "new writes reach all managers" write_replicates all-old
 
 echo "== upgrade all at once"
 began=$(now)
 check "all nodes are upgraded" install_all "$next" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n runs the new program" within 90 runs_program $n "$next"; done
 check "only one manager was down at a time" is 1 max_managers_down "$began"
-check "the next level is scheduled for a day later" within 10 says '"NextLevelAt"' inspect
+check "the next level is scheduled for a day later" within 10 says '"NextLevelAt"' inspect_cluster
 check "the cluster stays at the first level" is 0.1 level
 check "automatic raising is turned off" ctl n1 update --level hold
-check "the level does not rise by itself" not says '"NextLevelAt"' inspect
+check "the next level is no longer scheduled" not says '"NextLevelAt"' inspect_cluster
 check "automatic raising is turned on" ctl n1 update --level auto
-check "the level will rise by itself" says '"NextLevelAt"' inspect
+check "the next level is scheduled again" says '"NextLevelAt"' inspect_cluster
 check "the level is raised by hand" ctl n1 update --level now
 check "the cluster is at the next level" is 0.2 level
 check "an event reports the new level" says 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
 check "the new feature can be used" ctl n1 update --placement-strategy binpack
-check "new writes reach all managers" write_succeeds all-new
+check "new writes reach all managers" write_replicates all-new
 
 echo "== nothing was lost"
-check "every container has kept its process" is "$before" containers
-check "the managers agree" not says diverged ctl n1 events --since 1h --until 0s
+check "every container has kept its process" is "$containers_before" containers
+check "no manager's state has diverged" not says diverged ctl n1 events --since 1h --until 0s
 rm "$work/load"
 for n in 1 4; do
 	eval "wait \$load_$n"
@@ -139,14 +139,14 @@ echo "== downgrading is no longer possible"
 log_of() { tail -n 30 "$run/$1/agent.log"; }
 follower=n1
 [ "$(leader)" != n1 ] || follower=n2
-check "$follower is downgraded" install $follower "$old"
+check "$follower is downgraded" install_release $follower "$old"
 check "its manager restarts although no leader answers, and logs the release that it needs" within 90 says 'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' log_of $follower
 check "its agent logs the required release too" within 20 says 'needs release 0.2 or later on all nodes: upgrade this one' log_of $follower
-check "it is upgraded again" install $follower "$next"
+check "it is upgraded again" install_release $follower "$next"
 check "the node is ready" within 60 node_is $follower ready n3
-check "it works as a manager" within 60 write_succeeds after-all
+check "it works as a manager" within 60 write_replicates after-all
 token=$(ctl n1 join-token -q worker)
 check "a worker leaves" ctl n4 leave
-check "it gets the old release" install n4 "$old"
+check "it is downgraded" install_release n4 "$old"
 check "it can't join with that release" says 'needs release 0.2 or later on all nodes' not ctl n4 join --token "$token" 192.168.77.1:2377
 finish

@@ -22,40 +22,44 @@ networks:
   net:
 YML
 
-inside() { on "$1" nsenter --net="$(netns "$1" t_client)" "${@:2}"; }
-resolved_addresses() { inside "$1" busybox nslookup "$2" 127.0.0.11 2>/dev/null | awk '/^Address/ && $NF !~ /127.0.0.11/ { print $NF }' | sort; }
+# in_client NODE COMMAND...: runs the command in the network namespace of that node's client task.
+in_client() { on "$1" nsenter --net="$(netns "$1" t_client)" "${@:2}"; }
+resolved_addresses() { # NODE NAME
+	in_client "$1" busybox nslookup "$2" 127.0.0.11 2>/dev/null |
+		awk '/^Address/ && $NF !~ /127.0.0.11/ { print $NF }' | sort
+}
 task_addresses() { # prints the addresses of the running tasks, according to the managers
 	local t
 	for t in $(ctl n1 service ps t_web --no-trunc --filter desired-state=running --format '{{.ID}}'); do
 		ctl n1 task inspect "$t" | jq -r '.[0].NetworksAttachments[0].Addresses[0] // empty | split("/")[0]'
 	done | sort
 }
-agrees() { [ -n "$(task_addresses)" ] && [ "$(resolved_addresses n3 tasks.web)" = "$(task_addresses)" ]; }
-served() { # succeeds if every request is answered and every task answers
+dns_is_current() { [ -n "$(task_addresses)" ] && [ "$(resolved_addresses n3 tasks.web)" = "$(task_addresses)" ]; }
+vip_reaches_all() { # succeeds if every request is answered and every task answers
 	local vip hosts
 	vip=$(resolved_addresses n3 web)
-	hosts=$(for _ in 1 2 3 4 5 6 7 8 9 10; do inside n3 curl -sf -m 2 "http://$vip/" || echo none; done | sort -u)
+	hosts=$(for _ in {1..10}; do in_client n3 curl -sf -m 2 "http://$vip/" || echo none; done | sort -u)
 	[ "$(wc -l <<<"$hosts")" = "$(task_addresses | wc -l)" ] && ! grep -q none <<<"$hosts"
 }
 client_exists() { [ -n "$(netns n3 t_client)" ]; }
 
 start 3 1
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
-check "n3 agrees with the managers" within 5 agrees
-for cut in ${CUTS:-2 5 20}; do
+check "n3 resolves the tasks that the managers list" within 5 dns_is_current
+for cut_s in ${CUTS:-2 5 20}; do
 	"$lab" cut n3
-	until=$((SECONDS + cut))
+	heal_at=$((SECONDS + cut_s))
 	for replicas in 1 5 2 4; do
-		ctl n1 service scale -d t_web=$replicas >/dev/null || bad "scaled to $replicas"
+		ctl n1 service scale -d t_web=$replicas >/dev/null || bad "the service is scaled to $replicas"
 	done
 	ctl n1 service update --force t_web >/dev/null || bad "all tasks are replaced"
-	took=$((SECONDS - until + cut))
-	while [ $SECONDS -lt $until ]; do sleep 0.2; done
+	update_s=$((SECONDS - heal_at + cut_s))
+	while [ $SECONDS -lt $heal_at ]; do sleep 0.2; done
 	"$lab" heal
 	check "n3 is back" within 10 node_is n3 ready
-	echo "   the update took $took s meanwhile"
-	check "cut off for $cut s: n3 has a client task" within 15 client_exists
-	check "cut off for $cut s: names are correct within 5 s" within 5 agrees
-	check "cut off for $cut s: virtual addresses reach every task" within 5 served
+	echo "   the update took $update_s s during the partition"
+	check "cut off for $cut_s s: n3 has a client task" within 15 client_exists
+	check "cut off for $cut_s s: names are correct within 5 s" within 5 dns_is_current
+	check "cut off for $cut_s s: virtual addresses reach every task" within 5 vip_reaches_all
 done
 finish

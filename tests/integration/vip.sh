@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-vip}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-inside() { # NODE SERVICE COMMAND...: runs the command in the network of that task
+inside() { # NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task there
 	local node=$1 ns
 	ns=$(netns "$1" "$2")
 	shift 2
@@ -15,25 +15,27 @@ resolve() {
 	inside n1 v_client python3 - "$1" <<'PY'
 import socket, struct, sys
 name = sys.argv[1]
-q = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0) + b"".join(bytes([len(l)]) + l.encode() for l in name.split(".")) + b"\0" + struct.pack(">2H", 1, 1)
+header = struct.pack(">6H", 7, 0x100, 1, 0, 0, 0)  # ID 7, recursion desired, one question
+labels = b"".join(bytes([len(label)]) + label.encode() for label in name.split("."))
+query = header + labels + b"\0" + struct.pack(">2H", 1, 1)  # type A, class IN
 s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 s.settimeout(3)
-s.sendto(q, ("127.0.0.11", 53))
-a = s.recv(4096)
-n = struct.unpack(">H", a[6:8])[0]
-at = len(q)
-for _ in range(n):
-    kind, _, ttl, size = struct.unpack(">HHIH", a[at + 2:at + 12])
+s.sendto(query, ("127.0.0.11", 53))
+reply = s.recv(4096)
+n_records = struct.unpack(">H", reply[6:8])[0]
+offset = len(query)
+for _ in range(n_records):
+    kind, _, ttl, size = struct.unpack(">HHIH", reply[offset + 2:offset + 12])
     assert ttl <= 5, ttl
     if kind == 1:
-        print(socket.inet_ntoa(a[at + 12:at + 16]))
-    at += 12 + size
+        print(socket.inet_ntoa(reply[offset + 12:offset + 16]))
+    offset += 12 + size
 PY
 }
 export -f ctl on netns inside resolve within
 export lab here LAB work run
 
-stack() { # VERSION ORDER REPLICAS
+deploy_version() { # VERSION UPDATE_ORDER REPLICAS
 	cat >"$work/stack.yml" <<YML
 services:
   web:
@@ -72,7 +74,7 @@ YML
 
 echo "== deploying the stack"
 start 3 3
-check "stack deploy converges" stack 0 start-first 3
+check "stack deploy converges" deploy_version 0 start-first 3
 
 echo "== names"
 vip=$(resolve web)
@@ -82,32 +84,37 @@ check "the tasks. prefix resolves to every task" test "$(resolve tasks.web | sor
 check "a dnsrr service's name resolves to every task" test "$(resolve rr | sort -u | wc -l)" = 2
 
 echo "== load balancing"
-spread() { for i in $(seq 9); do inside n1 v_client curl -s -m 3 "http://$vip/"; done | sort | uniq -c | awk '{ printf "%s ", $1 }'; }
-check "round robin is even (got $(spread))" test "$(spread)" = "3 3 3 "
+requests_per_task() { # sends nine requests, and prints how many each task has answered
+	for i in $(seq 9); do inside n1 v_client curl -s -m 3 "http://$vip/"; done |
+		sort | uniq -c | awk '{ printf "%s ", $1 }'
+}
+check "round robin is even (got $(requests_per_task))" test "$(requests_per_task)" = "3 3 3 "
 check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i in 1 2 3 4 5 6; do inside \$(ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | head -n 1) v_web curl -s -m 3 http://$vip/; done | sort -u | wc -l)\" = 3 ]"
 # Connections to a virtual address keep the kernel's default timeout of five days.
-idle() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
-ended() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
-check "conntrack forgets a closed connection after a second" is 1 ended
-check "conntrack keeps an idle connection for days (got $(idle) s)" test "$(idle)" -ge 432000
-none=$(resolve none)
-check "without a task TCP is refused at once" bash -c "inside n1 v_client python3 $here/echo.py ask tcp $none 80 | grep -q Refused"
-check "without a task UDP is refused at once" bash -c "inside n1 v_client python3 $here/echo.py ask udp $none 80 | grep -qE 'Refused|Permission'"
+idle_timeout() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
+closed_timeout() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_time_wait; }
+check "conntrack forgets a closed connection after a second" is 1 closed_timeout
+check "conntrack keeps an idle connection for days (got $(idle_timeout) s)" test "$(idle_timeout)" -ge 432000
+taskless_vip=$(resolve none)
+check "TCP to a service without tasks is refused at once" \
+	bash -c "inside n1 v_client python3 $here/echo.py ask tcp $taskless_vip 80 | grep -q Refused"
+check "UDP to a service without tasks is refused at once" \
+	bash -c "inside n1 v_client python3 $here/echo.py ask udp $taskless_vip 80 | grep -qE 'Refused|Permission'"
 
 echo "== no request is lost"
-load() { # NAME HOST PORT RUNNER...: sends requests in the background until stop_load
+start_load() { # NAME HOST PORT WRAPPER...: runs load.py under the wrapper command until stop_load
 	touch "$work/load.$1"
-	# The tasks' httpd has a backlog of 9 connections. More requests would fill its queue when the machine is busy.
+	# At more than 50 requests a second, httpd's backlog of 9 connections would overflow on a busy machine.
 	"${@:4}" python3 "$here/load.py" 50 300 "$2" "$3" "$work/load.$1" >"$work/load.$1.out" 2>&1 &
 	servers+=($!)
 	eval "load_$1=$!"
 }
 stop_load() { rm -f "$work/load.$1"; eval "wait \$load_$1"; }
-clientns=$(netns n1 v_client)
-load vip "$vip" 80 "$lab" exec n1 nsenter --net="$clientns"
-load port 192.168.77.1 8080 nsenter --net="/run/netns/swl-$LAB"
-for v in 1 2 3; do check "start-first update $v converges" stack $v start-first 3; done
-for v in 4 5; do check "stop-first update $v converges" stack $v stop-first 3; done
+client_ns=$(netns n1 v_client)
+start_load vip "$vip" 80 "$lab" exec n1 nsenter --net="$client_ns"
+start_load port 192.168.77.1 8080 nsenter --net="/run/netns/swl-$LAB"
+for v in 1 2 3; do check "start-first update $v converges" deploy_version $v start-first 3; done
+for v in 4 5; do check "stop-first update $v converges" deploy_version $v stop-first 3; done
 check "the service is scaled up" ctl n1 service scale v_web=6
 check "the service is scaled down" ctl n1 service scale v_web=2
 check "a node is drained" bash -c "ctl n1 node update --availability drain n3 && within 20 bash -c \"! ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | grep -qx n3\" && within 20 bash -c \"[ \\\$(ctl n1 service ps v_web --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running) = 2 ]\""
@@ -123,6 +130,8 @@ check "no request was lost through the published port: $(head -n 1 "$work/load.p
 sed -n '2,$p' "$work/load.port.out" | sed 's/^/     /'
 
 echo "== a program is stopped only after accepting its queued connections"
+# queue.py PID TIMEOUT_MS runs in the task's network namespace. It leaves a connection unaccepted until shortly after it
+# reads a line, and reports whether the task's process is alive before and after it accepts the connection.
 cat >"$work/queue.py" <<'PY'
 import os, socket, sys, time
 def alive():
@@ -130,67 +139,72 @@ def alive():
         return open("/proc/%s/stat" % sys.argv[1]).read().rsplit(")", 1)[1].split()[0] != "Z"
     except OSError:
         return False
-def say(word):
-    print(word, flush=True)
+def report(state):
+    print(state, flush=True)
 s = socket.socket()
 s.bind(("127.0.0.1", 7777))
 s.listen(5)
 c = socket.create_connection(("127.0.0.1", 7777))
 began = time.monotonic()
-say("waiting")
+report("waiting")
 sys.stdin.readline()
 time.sleep(0.4)  # the task must not be stopped during this time
 # The agent waits for a second at most. On a busy machine, that may have passed by now.
-say("waited" if alive() or time.monotonic() - began >= 1 else "stopped early")
+report("waited" if alive() or time.monotonic() - began >= 1 else "stopped early")
 s.accept()
-until = time.monotonic() + int(sys.argv[2]) / 1000
-while alive() and time.monotonic() < until:
+deadline = time.monotonic() + int(sys.argv[2]) / 1000
+while alive() and time.monotonic() < deadline:
     time.sleep(0.01)
-say("alive" if alive() else "dead")
+report("alive" if alive() else "dead")
 PY
 check "a task is created" ctl n1 service create -q --name late --constraint node.hostname==n1 --network v_net busybox sh -c 'trap "exit 0" TERM; sleep 100000 & wait'
-latepid=$(containers n1 | grep -F "$(ctl n1 service ps late -q --no-trunc | head -n 1)" | awk '{ print $2 }')
-coproc QUEUE { inside n1 late python3 "$work/queue.py" "$latepid" "$(scaled 500)"; }
+late_pid=$(containers n1 | grep -F "$(ctl n1 service ps late -q --no-trunc | head -n 1)" | awk '{ print $2 }')
+coproc QUEUE { inside n1 late python3 "$work/queue.py" "$late_pid" "$(scaled 500)"; }
 exec {queue_in}>&"${QUEUE[1]}" {queue_out}<&"${QUEUE[0]}" # bash closes its own copies when the process ends
-next_word() { read -r -t 60 line <&"$queue_out" && echo "$line"; }
-check "a connection waits in its queue" is waiting next_word
+next_report() { read -r -t 60 line <&"$queue_out" && echo "$line"; }
+check "a connection waits in its queue" is waiting next_report
 ctl n1 service scale -d late=0 >/dev/null
 echo >&"$queue_in"
-check "the task is not stopped before it accepts the connection" is waited next_word
-check "it is stopped promptly afterwards" is dead next_word
+check "the task is not stopped before it accepts the connection" is waited next_report
+check "it is stopped promptly afterwards" is dead next_report
 ctl n1 service rm late >/dev/null
 
-echo "== a sender of datagrams finds the new task"
-echoes() { [ "$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c Running)" = 2 ]; }
-within 20 echoes
+echo "== UDP senders switch to the remaining task when theirs is removed"
+echo_tasks_run() {
+	[ "$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
+		grep -c Running)" = 2 ]
+}
+within 20 echo_tasks_run
 for n in n2 n3; do
 	ns=$(netns $n v_echo)
 	on $n nsenter --net="$ns" python3 "$here/echo.py" serve $n 9000 >/dev/null 2>&1 &
 	servers+=($!)
 	within 10 says ':9000' on $n nsenter --net="$ns" ss -Hlnu
 done
-evip=$(resolve echo)
-hold() { on n1 nsenter --net="$clientns" python3 "$here/echo.py" hold udp "$evip" 9000; }
-coproc ONE { hold; }
-one_in=${ONE[1]} one_out=${ONE[0]}
+echo_vip=$(resolve echo)
+# For each line of input, a sender sends a datagram from the same socket, and prints the node that answered.
+run_sender() { on n1 nsenter --net="$client_ns" python3 "$here/echo.py" hold udp "$echo_vip" 9000; }
+coproc FIRST { run_sender; }
+first_in=${FIRST[1]} first_out=${FIRST[0]}
 mkfifo "$work/in" "$work/out2"
-hold <"$work/in" >"$work/out2" &
+run_sender <"$work/in" >"$work/out2" &
 servers+=($!)
 exec 8>"$work/in" 9<"$work/out2"
-query_first() { echo >&"$one_in" && read -r -t "$(scaled 5)" line <&"$one_out" && echo "${line%% *}"; }
+query_first() { echo >&"$first_in" && read -r -t "$(scaled 5)" line <&"$first_out" && echo "${line%% *}"; }
 query_second() { echo >&8 && read -r -t "$(scaled 5)" line <&9 && echo "${line%% *}"; }
 for i in 1 2 3 4 5 6; do
-	a=$(query_first) b=$(query_second)
-	[ "$a" = "$b" ] || break
-	exec 8>&- 9<&- # round robin is shared with other clients, so retry
-	hold <"$work/in" >"$work/out2" &
+	first_node=$(query_first) second_node=$(query_second)
+	[ "$first_node" = "$second_node" ] || break
+	exec 8>&- 9<&- # other clients advance the round robin too, so both may get the same task: try a new sender
+	run_sender <"$work/in" >"$work/out2" &
 	servers+=($!)
 	exec 8>"$work/in" 9<"$work/out2"
 done
-check "two senders reach different tasks (got $a $b)" test "$(printf '%s\n' "$a" "$b" | sort | tr '\n' ' ')" = "n2 n3 "
+check "two senders reach different tasks (got $first_node $second_node)" \
+	test "$(printf '%s\n' "$first_node" "$second_node" | sort | tr '\n' ' ')" = "n2 n3 "
 ctl n1 service scale v_echo=1 >/dev/null
-left=$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.Node}}')
-both_reach_survivor() { [ "$(query_first) $(query_second)" = "$left $left" ]; }
+survivor=$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.Node}}')
+both_reach_survivor() { [ "$(query_first) $(query_second)" = "$survivor $survivor" ]; }
 check "both reach the remaining task within 3 s" within 3 both_reach_survivor
 
 finish

@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-vm}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-"$top/deploy/install-deps" build run lab vm || { echo "skipped: its packages can't be installed"; exit 77; }
+"$top/deploy/install-deps" build run lab vm || { echo "skipped: the required packages can't be installed"; exit 77; }
 vm=$top/build/lab-vm
 virtiofsd=/usr/lib/qemu/virtiofsd
 PATH=$PATH:/usr/sbin:/sbin
@@ -45,12 +45,12 @@ watch_console() {
 		line=${line%$'\r'}
 		[ "$line" = heartbeat ] || echo "$line"
 	done
-	[ $status -gt 128 ] || return 0
+	[ $status -gt 128 ] || return 0 # a status above 128 means that `read` timed out
 	touch "$work/frozen"
 	kill -9 "$(cat "$work/qemu.pid")"
 }
-# The machine has one processor, because it has frozen with two. With a second, empty socket, QEMU keeps the memory
-# barriers that virtiofsd relies on. Unknown kernel parameters become init's environment.
+# The machine has one processor, because it sometimes froze with two. Without maxcpus=2, QEMU would omit the memory
+# barriers that virtiofsd relies on. The kernel passes unknown parameters, here SWARM_BIN, to init as its environment.
 run_machine() {
 	local socket=$work/files.${#servers[@]}
 	$virtiofsd --socket-path="$socket" -o source=/ -o sandbox=chroot -o cache=always >"$work/virtiofsd.log" 2>&1 &
@@ -71,7 +71,7 @@ fi
 check "virtiofsd is installed" test -x $virtiofsd
 make_initrd
 SWARM_BIN=${SWARM_BIN:-$top/build/release/bin}
-start 1 1 # fills the registry, which the machine shares
+start 1 1 # fills the lab's registry, whose files the machine uses too
 "$lab" down
 run_machine
 if [ -e "$work/frozen" ] && ! grep -q '^FAIL' "$work/console"; then

@@ -4,23 +4,23 @@ set -uo pipefail
 LAB=${LAB:-ivolumes}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-# root SERVICE: prints its first task's root folder, as this host sees it
-root() {
+# task_root SERVICE: prints the root folder of the service's first task, as this host sees it
+task_root() {
 	local id node
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}} {{.Node}}' | head -n 1)
 	containers "$node" | awk -v id="$id" '$1 == id { print "/proc/" $2 "/root" }'
 }
-read_in() { cat "$(root "$1")$2"; }           # SERVICE FILE
-type_in() { # SERVICE FOLDER: prints the type and options of the mount at that folder
-	awk -v at="$2" '$2 == at { print $3, $4 }' "$(dirname "$(root "$1")")/mounts"
+read_file() { cat "$(task_root "$1")$2"; } # SERVICE FILE
+mount_info() { # SERVICE FOLDER: prints the type and options of the mount at that folder
+	awk -v target="$2" '$2 == target { print $3, $4 }' "$(dirname "$(task_root "$1")")/mounts"
 }
-writes_in() { # SERVICE FILE WORD
-	local p
-	p=$(dirname "$(root "$1")")
-	nsenter -t "${p#/proc/}" -m -- busybox sh -c "echo $3 >$2"
+write_file() { # SERVICE FILE WORD
+	local proc_dir
+	proc_dir=$(dirname "$(task_root "$1")")
+	nsenter -t "${proc_dir#/proc/}" -m -- busybox sh -c "echo $3 >$2"
 }
-data() { echo "/var/lib/swarm-lab/$LAB/$1/volumes/$2/_data"; } # NODE VOLUME
-rejected() { # SERVICE PATTERN
+data_dir() { echo "/var/lib/swarm-lab/$LAB/$1/volumes/$2/_data"; } # NODE VOLUME
+is_rejected() { # SERVICE PATTERN: succeeds if a task was rejected with a matching error
 	says "^rejected .*$2" ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'
 }
 
@@ -31,7 +31,7 @@ echo deep >"$work/srv/sub/file"
 
 echo "== kinds of volumes"
 cat >"$work/stack.yml" <<YML
-x-here: &here { placement: { constraints: [node.hostname == n2] } }
+x-on-n2: &on-n2 { placement: { constraints: [node.hostname == n2] } }
 services:
   web:
     image: busybox
@@ -45,13 +45,13 @@ services:
       - { type: volume, source: bound, target: /deep, volume: { subpath: sub } }
       - { type: volume, source: fixed, target: /fixed }
       - { type: volume, source: slot, target: /slot }
-    deploy: *here
+    deploy: *on-n2
   second:
     image: busybox
     command: sleep 100000
     init: true
     volumes: [ "mem:/mem" ]
-    deploy: *here
+    deploy: *on-n2
 volumes:
   plain: { labels: { keep: "yes" } }
   bare: {}
@@ -61,100 +61,111 @@ volumes:
   slot: { name: '{{.Service.Name}}-{{.Task.Slot}}' }
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
-check "an empty volume is filled from the image" says root read_in s_web /etc/passwd
-check "the files are on the node" test -e "$(data n2 s_plain)/passwd"
-check "a nocopy volume stays empty" is "" ls -A "$(data n2 s_bare)"
-check "a tmpfs has the requested size and mode" says '^tmpfs .*size=1024k,mode=750' type_in s_web /mem
-check "a file is written to the tmpfs" writes_in s_web /mem/f shared
-check "the file is visible to the other service" is shared read_in s_second /mem/f
-check "a bind mount shows the host's files" is theirs read_in s_web /bound/file
-check "a subfolder can be mounted" is deep read_in s_web /deep/file
-check "the bind mount is writable" writes_in s_web /bound/new ours
+check "an empty volume is filled from the image" says root read_file s_web /etc/passwd
+check "the files are on the node" test -e "$(data_dir n2 s_plain)/passwd"
+check "a nocopy volume stays empty" is "" ls -A "$(data_dir n2 s_bare)"
+check "a tmpfs has the requested size and mode" says '^tmpfs .*size=1024k,mode=750' mount_info s_web /mem
+check "a file is written to the tmpfs" write_file s_web /mem/f shared
+check "the file is visible to the other service" is shared read_file s_second /mem/f
+check "a bind mount shows the host's files" is theirs read_file s_web /bound/file
+check "a subfolder can be mounted" is deep read_file s_web /deep/file
+check "the bind mount is writable" write_file s_web /bound/new ours
 check "the file appears on the host" is ours cat "$work/srv/new"
-check "a read-only bind mount shows the host's files" is theirs read_in s_web /fixed/file
-check "the read-only mount refuses writes" not writes_in s_web /fixed/new x
-check "a template in the name is expanded" test -d "$(data n2 s_web-1)"
+check "a read-only bind mount shows the host's files" is theirs read_file s_web /fixed/file
+check "the read-only mount refuses writes" not write_file s_web /fixed/new x
+check "a template in the name is expanded" test -d "$(data_dir n2 s_web-1)"
 check "inspect shows a volume's label" says keep ctl n1 volume inspect s_plain
 
-echo "== a folder that became a link to the host"
-writes_link() { local p; p=$(dirname "$(root s_web)"); nsenter -t "${p#/proc/}" -m -- busybox ln -s / /mem/out; }
-check "a task with the volume creates the link" writes_link
+echo "== a subpath that is a symbolic link to /"
+create_link() {
+	local proc_dir
+	proc_dir=$(dirname "$(task_root s_web)")
+	nsenter -t "${proc_dir#/proc/}" -m -- busybox ln -s / /mem/out
+}
+check "a task with the volume creates the link" create_link
 ctl n1 service create -q -d --name thief --constraint node.hostname==n2 --mount type=volume,source=s_mem,target=/x,volume-subpath=out \
 	busybox sleep 100000 >/dev/null
 check "a task mounts the link as a subpath" within 10 runs n1 thief 1
-check "the task sees the volume" is shared read_in thief /x/f
-check "the task does not see the host" not read_in thief /x/etc/passwd
+check "the task sees the volume" is shared read_file thief /x/f
+check "the task does not see the host" not read_file thief /x/etc/passwd
 ctl n1 service rm thief >/dev/null
 
 echo "== volume lifetime"
-check "a task writes data" writes_in s_web /etc/mine kept
+check "a task writes data" write_file s_web /etc/mine kept
 "$lab" kill n2 agent
 check "the agent restarts" "$lab" start n2
-check "a tmpfs is not mounted twice" is 1 sh -c "grep -c ' $(data n2 s_mem) ' /proc/$(cat "$run/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
-check "volume ls shows nodes and users" within 10 is 's_bound n2 s_web.1' ctl n1 volume ls --filter name=s_bound --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
+check "a tmpfs is not mounted twice" is 1 sh -c \
+	"grep -c ' $(data_dir n2 s_mem) ' /proc/$(cat "$run/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
+check "volume ls shows the nodes and tasks that use a volume" within 10 is 's_bound n2 s_web.1' \
+	ctl n1 volume ls --filter name=s_bound --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 check "volume ls shows a volume that exists only on its node" is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
-check "none of them is listed as unused" is "" ctl n1 volume ls --filter dangling=true -q
-check "rm refuses such a volume while it is in use" says 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
+check "no volume is listed as unused" is "" ctl n1 volume ls --filter dangling=true -q
+check "rm refuses a volume in use that exists only on its node" \
+	says 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
 check "rm refuses a volume in use" says 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
 check "the stack is removed" ctl n1 stack rm s
-check "data is kept" is kept cat "$(data n2 s_plain)/mine"
+check "data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "the bind mount's data is kept" is ours cat "$work/srv/new"
 check "the stack is deployed again" ctl n1 stack deploy -c "$work/stack.yml" s
-check "it finds its data" is kept read_in s_web /etc/mine
-check "the tmpfs starts empty" not read_in s_web /mem/f
+check "it finds its data" is kept read_file s_web /etc/mine
+check "the tmpfs starts empty" not read_file s_web /mem/f
 
 echo "== a volume created separately"
-check "a volume is created with options" is bydecl ctl n1 volume create --driver local -o type=none -o o=bind --opt "device=$work/srv" --label keep=too bydecl
-check "a service uses it as declared" ctl n1 service create -q --name decl --constraint node.hostname==n2 --mount type=volume,source=bydecl,target=/d busybox sleep 100000
-check "the service sees its files" is deep read_in decl /d/sub/file
+check "a volume is created with options" is declared ctl n1 volume create --driver local \
+	-o type=none -o o=bind --opt "device=$work/srv" --label keep=too declared
+check "a service uses it as declared" ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
+	--mount type=volume,source=declared,target=/d busybox sleep 100000
+check "the service sees its files" is deep read_file consumer /d/sub/file
 check "another driver is refused" says 'has the driver "rexray": only local' ctl n1 volume create -d rexray other
-check "its service is removed" ctl n1 service rm decl
-check "then the volume can be removed" within 20 is bydecl ctl n1 volume rm bydecl
+check "its service is removed" ctl n1 service rm consumer
+check "then the volume can be removed" within 20 is declared ctl n1 volume rm declared
 
 echo "== invalid mounts"
 create_with_mount() { ctl n1 service create -d --name "$1" --restart-condition none --constraint node.hostname==n2 --mount "$2" busybox sleep 100000; }
 check "a service is created with a missing bind source" create_with_mount gone type=bind,source=/no/such/place,target=/x
-check "the error names the path" within 20 rejected gone 'bind mount source /no/such/place does not exist'
+check "the error names the path" within 20 is_rejected gone 'bind mount source /no/such/place does not exist'
 check "a service is created with a missing device" create_with_mount device 'type=volume,source=d1,target=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/no/dev'
-check "the error names the device" within 20 rejected device 'volume d1: device /no/dev does not exist'
+check "the error names the device" within 20 is_rejected device 'volume d1: device /no/dev does not exist'
 check "a service is created with an invalid option" create_with_mount option 'type=volume,source=d2,target=/x,volume-opt=colour=red'
-check "the error names the option" within 20 rejected option 'driver option "colour=red": the local driver accepts'
+check "the error names the option" within 20 is_rejected option 'driver option "colour=red": the local driver accepts'
 check "a service is created with an unknown file system" create_with_mount fs 'type=volume,source=d3,target=/x,volume-opt=type=nosuchfs,volume-opt=device=/dev/x'
-check "the error shows the attempted mount" within 20 rejected fs 'volume d3: mount /dev/x as type nosuchfs'
+check "the error shows the attempted mount" within 20 is_rejected fs 'volume d3: mount /dev/x as type nosuchfs'
 check "a service is created with an NFS server given by name" create_with_mount nfs 'type=volume,source=d5,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,"volume-opt=o=addr=localhost,nfsvers=4"'
-check "the mount fails if no server answers, and the error shows it" within 60 rejected nfs 'volume d5: mount :/data as type nfs'
+check "the mount fails if no server answers, and the error shows it" \
+	within 60 is_rejected nfs 'volume d5: mount :/data as type nfs'
 check "a service is created with a password in its mount options" create_with_mount cifs 'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
-check "that mount fails too" within 60 rejected cifs 'volume d6: mount //localhost/share as type cifs'
+check "that mount fails too" within 60 is_rejected cifs 'volume d6: mount //localhost/share as type cifs'
 check "the error does not reveal the password" not says hunter2 ctl n1 service ps cifs --no-trunc --format '{{.CurrentState}} {{.Error}}'
 check "a service is created with different options for an existing volume" create_with_mount other 'type=volume,source=s_bound,target=/x,volume-opt=type=tmpfs'
-check "the conflicting options are reported" within 20 rejected other 'volume s_bound was created with other driver options'
+check "the conflicting options are reported" \
+	within 20 is_rejected other 'volume s_bound was created with other driver options'
 check "a service is created with a missing subpath" create_with_mount sub 'type=volume,source=s_plain,target=/x,volume-subpath=nope'
-check "the error names the subpath" within 20 rejected sub 'volume s_plain has no folder nope'
+check "the error names the subpath" within 20 is_rejected sub 'volume s_plain has no folder nope'
 check "an unknown driver is refused" says 'volume d4 has the driver "rexray": only local' create_with_mount driver type=volume,source=d4,target=/x,volume-driver=rexray
 cat >"$work/bad.yml" <<'YML'
 services: { web: { image: busybox, volumes: [ "nowhere:/x" ] } }
 YML
 check "an undefined volume is refused" says 'undefined volume "nowhere"' ctl n1 stack deploy -c "$work/bad.yml" b
-check "the first services still run" runs n1 s_web 1
+check "the stack's tasks still run" runs n1 s_web 1
 
 echo "== removing volumes"
 ctl n1 service rm other device option fs gone sub nfs cifs >/dev/null
 check "the service is scaled to zero" ctl n1 service scale s_web=0
 check "its tasks are gone" within 20 is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
 check "rm refuses a volume that a service refers to" says 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
-check "its data is kept" is kept cat "$(data n2 s_plain)/mine"
+check "its data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
 anon=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
 check "prune keeps it while it is in use" is "" ctl n1 volume prune
 check "its service is removed" ctl n1 service rm nameless
 check "the anonymous volume is removed with its service" within 20 not says "$anon" ctl n1 volume ls
 check "prune removes nothing else" is "" ctl n1 volume prune
-check "a named volume is kept" is kept cat "$(data n2 s_plain)/mine"
+check "a named volume is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "the stack is removed" ctl n1 stack rm s
 check "a bind volume can be removed right afterwards" is s_bound ctl n1 volume rm s_bound
 check "its source folder is kept" is deep cat "$work/srv/sub/file"
 check "a volume with data is removed" is s_plain ctl n1 volume rm s_plain
-check "its data is gone" not test -e "$(data n2 s_plain)"
+check "its data is gone" not test -e "$(data_dir n2 s_plain)"
 check "the cluster no longer lists it" is "" ctl n1 volume ls --filter name=s_plain -q
 check "an unknown volume is refused" says 's_plain' not ctl n1 volume rm s_plain
 "$lab" kill n2 all

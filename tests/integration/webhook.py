@@ -1,6 +1,6 @@
 """Receives webhooks: webhook.py PORT FOLDER
 
-Appends each body to the file in FOLDER that the URL names, and answers 503 while that file does not exist.
+A POST to /NAME appends its JSON body to FOLDER/NAME. The answer is 503 as long as that file does not exist.
 """
 import http.server
 import pathlib

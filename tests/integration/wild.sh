@@ -1,15 +1,15 @@
 #!/bin/bash
-# Unmodified stack files from other projects either come up, or are refused for a reason in the file. One stand-in
-# image replaces theirs: it has the programs and ports that their health checks need.
+# Unmodified stack files from other projects either come up, or are refused with the expected error. One stand-in
+# image replaces all their images: it has the programs and ports that their health checks need.
 set -uo pipefail
 LAB=${LAB:-wild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 cases=$top/../shared/cases/compose/wild
 [ -d "$cases" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 
-# "up" means that the stack comes up; anything else is the expected error. Stacks that lack files, or that
-# bind-mount folders from their author's host, are not listed.
-files='dockerswarm.rocks__docs_traefik-host-v1                           up
+# Each row has a file's name, then "up" or the expected error. Most stacks that need other files, or that bind-mount
+# folders from their author's host, are left out.
+expectations='dockerswarm.rocks__docs_traefik-host-v1                           up
 dockerswarm.rocks__docs_traefik-v1                                       up
 dockerswarm.rocks__docs_traefik-v3                                       up
 dockerswarm.rocks__docs_traefik                                          up
@@ -32,13 +32,13 @@ prometheus__docker-stack                                                 env_fil
 promstack__pushgateway_docker-stack                                      configs.*No such file'
 export DOMAIN=example.org USERNAME=u HASHED_PASSWORD=h EMAIL=e@example.org CONSUL_REPLICAS=0 TRAEFIK_REPLICAS=1
 
-# The image names in all files, except those with variables.
-images() {
+# Prints the image names in all listed files, except names that contain variables.
+image_names() {
 	local f
-	while read -r f _; do grep -hE '^ +image:' "$cases/$f.yml"; done <<<"$files" | awk '{ print $2 }' |
-		tr -d "\"'" | grep -v '\$' | sort -u
+	while read -r f _; do grep -hE '^ +image:' "$cases/$f.yml"; done <<<"$expectations" |
+		awk '{ print $2 }' | tr -d "\"'" | grep -v '\$' | sort -u
 }
-stand_in() {
+build_stand_in() {
 	mkdir "$work/standin"
 	cat >"$work/standin/Dockerfile" <<'DOCKERFILE'
 FROM busybox
@@ -55,24 +55,25 @@ wait
 SH
 	printf '#!/bin/sh\nfor last; do :; done\nexec wget -q -O /dev/null "$last"\n' >"$work/standin/curl"
 	# shellcheck disable=SC2046
-	ctl n1 image build -q $(images | sed 's/^/-t /') "$work/standin"
+	ctl n1 image build -q $(image_names | sed 's/^/-t /') "$work/standin"
 }
 
 start 2 1
-check "the stand-in image is built and tagged with every name" stand_in
+check "the stand-in image is built and tagged with every name" build_stand_in
 for n in proxy traefik-public swarmstack_net; do check "network $n is created" ctl n1 network create -d overlay --attachable $n; done
 check "the manager is labelled" ctl n1 node update --label-add traefik-public.traefik-public-certificates=true n1
 check "the worker is labelled" ctl n1 node update --label-add ssd=true n2
 
 i=0
-while read -r f wanted; do
+while read -r f expected; do
 	i=$((i + 1))
-	if [ "$wanted" = up ]; then
+	if [ "$expected" = up ]; then
 		check "$f comes up" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$cases/$f.yml" w$i </dev/null
 		check "the stack is removed" ctl n1 stack rm w$i </dev/null
 	else
-		check "$f is refused" says "$wanted" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$cases/$f.yml" w$i </dev/null
+		check "$f is refused" \
+			says "$expected" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$cases/$f.yml" w$i </dev/null
 		check "nothing is created" says 'nothing found' ctl n1 stack services -q w$i </dev/null
 	fi
-done <<<"$files"
+done <<<"$expectations"
 finish

@@ -17,6 +17,8 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
+enum { DEFAULT_LOG_SIZE = 1000, DEFAULT_LOG_FILES = 3 };
+
 static char temp_dir[] = "/tmp/bundle.XXXXXX";
 static struct vol_store *volumes;
 
@@ -25,7 +27,7 @@ int bundle_setup(void **state)
 	(void)state;
 	if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
 		printf("skipped: mounts need root\n");
-		exit(77);
+		exit(77); /* "skipped" for CTest */
 	}
 	if (mkdtemp(temp_dir) == NULL || mount("tmpfs", temp_dir, "tmpfs", 0, NULL) != 0 ||
 	    chdir(temp_dir) != 0)
@@ -45,6 +47,10 @@ int bundle_teardown(void **state)
 	return chdir("/") ?: umount2(temp_dir, MNT_DETACH) ?: rmdir(temp_dir);
 }
 
+/*
+ * Flattens JSON to lines of "PATH VALUE". The seccomp profile is too long, so only its path is
+ * shown.
+ */
 static void put_json(const char *path, json_t *j, struct sw_buf *out)
 {
 	const char *key;
@@ -54,7 +60,7 @@ static void put_json(const char *path, json_t *j, struct sw_buf *out)
 	if (sw_streq(path, ".linux.seccomp")) {
 		sw_buf_addf(out, "%s\n", path);
 	} else if (json_is_object(j)) {
-		json_object_del(j, "swap"); /* it depends on the host */
+		json_object_del(j, "swap"); /* the swap limit depends on the host */
 		json_object_foreach (j, key, value) {
 			sw_autofree char *child_path = sw_asprintf("%s.%s", path, key);
 
@@ -101,7 +107,7 @@ static void put_record(const struct rt_spec *spec, struct sw_buf *out)
 {
 	struct rt_record r = {0};
 
-	if (rt_record_from_spec(&r, spec, 1000, 3, NULL) == 0)
+	if (rt_record_from_spec(&r, spec, DEFAULT_LOG_SIZE, DEFAULT_LOG_FILES, NULL) == 0)
 		sw_buf_addf(out, "stop signal %d, grace %d ms\nlog in %d files of %d bytes\n",
 			    r.stop_signal, (int)r.grace_ms, r.keep_log ? r.log_max_files : 0,
 			    (int)r.log_max_size);

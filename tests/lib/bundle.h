@@ -1,7 +1,7 @@
 /**
  * Runs the agent's own code to describe a task's OCI bundle and network settings. The test image
- * has users named "one" and "two", and the volumes shop_v and shop_w have folders with the same
- * names.
+ * has users named "one" and "two", and each of the volumes shop_v and shop_w has folders "one" and
+ * "two".
  */
 #pragma once
 
@@ -12,5 +12,8 @@
  */
 int bundle_setup(void **state);
 int bundle_teardown(void **state);
-/** Returns one line per setting, or the reason for a refusal. The caller frees the result. */
+/**
+ * Returns one line per setting, or the error if the agent rejects the task. The caller frees the
+ * result.
+ */
 char **bundle_describe(const Pb__Revision *revision);

@@ -10,11 +10,11 @@
 
 char *canned_next(const char **cursor, const char *word, const char *name)
 {
-	sw_autofree char *head = sw_asprintf("%s %s", word, name);
+	sw_autofree char *prefix = sw_asprintf("%s %s", word, name);
 
 	while (**cursor != 0) {
 		size_t n = strcspn(*cursor, "\n");
-		const char *rest = sw_skip_prefix(*cursor, head);
+		const char *rest = sw_skip_prefix(*cursor, prefix);
 
 		*cursor += n + ((*cursor)[n] == '\n');
 		if (rest != NULL && (*rest == ' ' || *rest == '\n' || *rest == 0))
@@ -27,11 +27,11 @@ char *canned_next(const char **cursor, const char *word, const char *name)
 void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m)
 {
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT / 2);
-	size_t n = strlen(c->requests);
+	size_t used = strlen(c->requests);
 
 	sw_buf_adds(&b, method);
 	msg_text_put(m, &b);
-	snprintf(c->requests + n, CANNED_TEXT - n, "%s\n", sw_buf_str(&b));
+	snprintf(c->requests + used, CANNED_TEXT - used, "%s\n", sw_buf_str(&b));
 	sw_buf_fini(&b);
 }
 
@@ -40,20 +40,22 @@ static const char *method_name(const struct rpc_method *m)
 	return strrchr(m->path, '/') + 1;
 }
 
-bool canned_refusal(struct canned *c, const char *name, struct sw_error *ret)
+bool canned_refusal(struct canned *c, const char *method, struct sw_error *ret)
 {
 	const char *cursor = c->given;
-	sw_autofree char *text = canned_next(&cursor, "refuse", name);
+	sw_autofree char *text = canned_next(&cursor, "refuse", method);
 	int code = SW_EINTERNAL;
-	size_t n;
+	size_t code_len;
 
 	if (text == NULL)
 		return false;
-	n = strcspn(text, " ");
-	while (strncmp(sw_code_name(code), text, n) != 0 || sw_code_name(code)[n] != 0)
+	code_len = strcspn(text, " ");
+	/* Finds the error code with this name. The codes count down from SW_EINTERNAL. */
+	while (strncmp(sw_code_name(code), text, code_len) != 0 ||
+	       sw_code_name(code)[code_len] != 0)
 		code--;
-	sw_fail(ret, code, "%s", text + n + (text[n] == ' '));
-	/* Consumes the line that was read last, so that it is not found again. */
+	sw_fail(ret, code, "%s", text + code_len + (text[code_len] == ' '));
+	/* Overwrites the "refuse" line with '#', so that it is used only once. */
 	for (char *p = c->given + (cursor - c->given) - 1; p > c->given && p[-1] != '\n';)
 		*--p = '#';
 	return true;
@@ -76,10 +78,10 @@ static void send_answers(struct rpc_stream *s, const struct canned_method *metho
 		text = canned_next(&cursor, "answer", name);
 		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
 			break;
-		ProtobufCMessage *r = msg_text_read(m->out, text != NULL ? text : "");
+		ProtobufCMessage *reply = msg_text_read(m->out, text != NULL ? text : "");
 
-		(void)!rpc_stream_send(s, r);
-		msg_free(r);
+		(void)!rpc_stream_send(s, reply);
+		msg_free(reply);
 		free(text);
 		if (m->kind == RPC_UNARY)
 			break;

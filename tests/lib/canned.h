@@ -1,5 +1,6 @@
 /**
- * Server methods that record their requests and return canned answers, one line each:
+ * Server methods that record their requests and return canned answers. The test supplies one line
+ * for each answer:
  *
  *     answer NodeUpdate id: 7                      the reply; for a stream, one message per line
  *     refuse NodeUpdate SW_ECONFLICT it changed    the next such call fails
@@ -13,17 +14,17 @@
 enum { CANNED_TEXT = 1 << 20 };
 
 struct canned {
-	char given[CANNED_TEXT];    /* the "answer" and "refuse" lines */
+	char given[CANNED_TEXT];    /* the test's "answer" and "refuse" lines */
 	char requests[CANNED_TEXT]; /* one line per request, such as "NodeUpdate ref: …" */
 };
 
-/** The argument of canned_handle, for each method. */
+/** One method's state, which is passed to canned_handle as `arg`. */
 struct canned_method {
 	struct canned *canned;
 	const struct rpc_method *method;
 	/**
-	 * For client streams: whether to answer after this message, before the stream ends. May be
-	 * NULL.
+	 * For client streams: returns true to answer right after this message, without waiting for
+	 * the client to half-close. May be NULL.
 	 */
 	bool (*is_answered)(struct rpc_stream *s, const ProtobufCMessage *m);
 };
@@ -31,10 +32,12 @@ void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* ---- helpers for custom handlers ---- */
 
+/** Appends a line for this request to c->requests. */
 void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m);
 /**
- * Finds the next line "WORD NAME …" at or after *cursor (initially c->given). Returns the rest of
- * that line, which the caller frees, or NULL if there are no more.
+ * Finds the next line "WORD NAME …" at or after *cursor, which should start at canned.given, and
+ * moves the cursor past it. Returns the rest of that line, which the caller frees, or NULL if there
+ * are no more.
  */
 char *canned_next(const char **cursor, const char *word, const char *name);
 /** Returns true and fills `ret` if the call should fail. Each refusal is used only once. */

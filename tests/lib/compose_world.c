@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+/* `list` has alternating names and values. */
 static const char *find_value(const char *const *list, const char *name)
 {
 	for (; list && *list; list += 2)
@@ -42,8 +43,8 @@ static int read_file(void *arg, const char *path, size_t max, char **ret, size_t
 int world_load(const struct world *w, const char *first, const char *second,
 	       struct compose_result *ret)
 {
-	const char *order[] = {first, second};
-	struct compose_options options = {.files = order,
+	const char *names[] = {first, second};
+	struct compose_options options = {.files = names,
 					  .n_files = (first != NULL) + (second != NULL),
 					  .profiles = w->profiles,
 					  .name = "s",
@@ -86,7 +87,7 @@ void world_expect_text_refused(const char *text, const char *message)
 const Pb__ServiceSpec *world_service(const struct compose_result *r, const char *key)
 {
 	for (size_t i = 0; i < r->spec->n_services; i++)
-		if (sw_streq(r->spec->services[i]->name + 2, key))
+		if (sw_streq(r->spec->services[i]->name + strlen("s_"), key))
 			return r->spec->services[i];
 	fail_msg("no service %s", key);
 	return NULL;
@@ -97,15 +98,15 @@ const Pb__ContainerSpec *world_container(const struct compose_result *r, const c
 	return world_service(r, key)->task->container;
 }
 
-void world_assert_list(char *const *actual, size_t n, const char *want)
+void world_assert_list(char *const *actual, size_t n, const char *expected)
 {
-	sw_autofree char *text = sw_strdup("");
+	sw_autofree char *joined = sw_strdup("");
 
 	for (size_t i = 0; i < n; i++) {
-		char *longer = sw_asprintf("%s%s%s", text, i ? "," : "", actual[i]);
+		char *longer = sw_asprintf("%s%s%s", joined, i ? "," : "", actual[i]);
 
-		free(text);
-		text = longer;
+		free(joined);
+		joined = longer;
 	}
-	assert_string_equal(text, want);
+	assert_string_equal(joined, expected);
 }

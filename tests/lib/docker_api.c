@@ -23,7 +23,7 @@ static void put_uint(json_t *object, const char *key, uint64_t value)
 	put_json(object, key, json_integer((json_int_t)value));
 }
 
-static bool is_before(const json_t *a, const json_t *b)
+static bool is_less(const json_t *a, const json_t *b)
 {
 	if (json_is_string(a))
 		return strcmp(json_string_value(a), json_string_value(b)) < 0;
@@ -31,7 +31,7 @@ static bool is_before(const json_t *a, const json_t *b)
 }
 
 /* Sorts a list by the value of `key`; the sort is stable. Frees `list` and returns a new one. */
-static json_t *sorted(json_t *list, const char *key)
+static json_t *sort_by(json_t *list, const char *key)
 {
 	json_t *out = json_array(), *item;
 	size_t i;
@@ -40,8 +40,8 @@ static json_t *sorted(json_t *list, const char *key)
 		size_t position = json_array_size(out);
 
 		while (position > 0 &&
-		       is_before(json_object_get(item, key),
-				 json_object_get(json_array_get(out, position - 1), key)))
+		       is_less(json_object_get(item, key),
+			       json_object_get(json_array_get(out, position - 1), key)))
 			position--;
 		json_array_insert(out, position, item);
 	}
@@ -67,22 +67,22 @@ static json_t *pairs_json(Pb__KeyValue *const *kv, size_t n)
 	return object;
 }
 
-static json_t *base64_json(const ProtobufCBinaryData *d)
+static json_t *base64_json(const ProtobufCBinaryData *bytes)
 {
 	static const char alphabet[] =
 		"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-	sw_autofree char *out = sw_alloc(d->len * 4 / 3 + 8);
+	sw_autofree char *out = sw_alloc(bytes->len * 4 / 3 + 8);
 	size_t n = 0;
 
-	for (size_t i = 0; i < d->len; i += 3) {
-		uint32_t bits = (uint32_t)d->data[i] << 16;
+	for (size_t i = 0; i < bytes->len; i += 3) {
+		uint32_t bits = (uint32_t)bytes->data[i] << 16;
 
-		bits |= i + 1 < d->len ? (uint32_t)d->data[i + 1] << 8 : 0;
-		bits |= i + 2 < d->len ? d->data[i + 2] : 0;
+		bits |= i + 1 < bytes->len ? (uint32_t)bytes->data[i + 1] << 8 : 0;
+		bits |= i + 2 < bytes->len ? bytes->data[i + 2] : 0;
 		out[n++] = alphabet[bits >> 18];
 		out[n++] = alphabet[bits >> 12 & 63];
-		out[n++] = i + 1 < d->len ? alphabet[bits >> 6 & 63] : '=';
-		out[n++] = i + 2 < d->len ? alphabet[bits & 63] : '=';
+		out[n++] = i + 1 < bytes->len ? alphabet[bits >> 6 & 63] : '=';
+		out[n++] = i + 2 < bytes->len ? alphabet[bits & 63] : '=';
 	}
 	out[n] = 0;
 	return json_string(out);
@@ -111,16 +111,16 @@ static json_t *mount_json(const Pb__Mount *m)
 	return object;
 }
 
-static json_t *file_ref_json(const Pb__FileRef *r, const char *name_key)
+static json_t *file_ref_json(const Pb__FileRef *ref, const char *name_key)
 {
-	json_t *object = json_object(), *f = json_object();
+	json_t *object = json_object(), *file = json_object();
 
-	put_text(f, "Name", r->target);
-	put_text(f, "UID", r->uid);
-	put_text(f, "GID", r->gid);
-	put_uint(f, "Mode", r->mode);
-	put_json(object, "File", f);
-	put_text(object, name_key, r->name);
+	put_text(file, "Name", ref->target);
+	put_text(file, "UID", ref->uid);
+	put_text(file, "GID", ref->gid);
+	put_uint(file, "Mode", ref->mode);
+	put_json(object, "File", file);
+	put_text(object, name_key, ref->name);
 	return object;
 }
 
@@ -155,7 +155,7 @@ static json_t *hosts_json(char *const *hosts, size_t n)
 	return list;
 }
 
-static json_t *put_container_lists(const Pb__ContainerSpec *c, json_t *object)
+static json_t *add_container_lists(const Pb__ContainerSpec *c, json_t *object)
 {
 	json_t *mounts = json_array(), *secrets = json_array(), *configs = json_array();
 	json_t *ulimits = json_array();
@@ -171,8 +171,8 @@ static json_t *put_container_lists(const Pb__ContainerSpec *c, json_t *object)
 							 "Soft", (json_int_t)c->ulimits[i]->soft,
 							 "Hard", (json_int_t)c->ulimits[i]->hard));
 	put_json(object, "Mounts", mounts);
-	put_json(object, "Secrets", sorted(secrets, "SecretName"));
-	put_json(object, "Configs", sorted(configs, "ConfigName"));
+	put_json(object, "Secrets", sort_by(secrets, "SecretName"));
+	put_json(object, "Configs", sort_by(configs, "ConfigName"));
 	put_json(object, "Ulimits", ulimits);
 	return object;
 }
@@ -208,7 +208,7 @@ static json_t *container_json(const Pb__ContainerSpec *c)
 	put_json(object, "CapabilityAdd", strings_json(c->cap_add, c->n_cap_add));
 	put_json(object, "CapabilityDrop", strings_json(c->cap_drop, c->n_cap_drop));
 	put_json(object, "OomScoreAdj", json_integer(c->oom_score_adj));
-	return put_container_lists(c, object);
+	return add_container_lists(c, object);
 }
 
 /* ---- the task ---- */
@@ -294,6 +294,7 @@ static json_t *task_json(const Pb__TaskSpec *t)
 
 /* ---- the service ---- */
 
+/* The default action (pause) and order (stop-first) are empty, so docker_api_trim drops them. */
 static json_t *update_config_json(const Pb__UpdateConfig *u)
 {
 	static const char *const actions[] = {"", "continue", "rollback"};
@@ -314,8 +315,8 @@ static json_t *update_config_json(const Pb__UpdateConfig *u)
 
 /*
  * Docker writes a global mode as an empty object, which docker_api_trim would drop. The dummy
- * member "is": "wanted" keeps it. test_compose.c adds the same member to Docker's output, and turns
- * its Init and Replicas into text as well.
+ * member "is": "wanted" keeps it. test_compose.c adjusts Docker's output to match: it adds the same
+ * member, and turns Init and Replicas into text.
  */
 static json_t *mode_json(const Pb__ServiceSpec *s)
 {
@@ -348,7 +349,7 @@ static json_t *ports_json(Pb__PortConfig *const *ports, size_t n)
 				  (int)ports[i]->published, "PublishMode",
 				  ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST ? "host"
 										   : "ingress"));
-	return sorted(list, "PublishedPort");
+	return sort_by(list, "PublishedPort");
 }
 
 static json_t *service_json(const Pb__ServiceSpec *s)
@@ -370,18 +371,18 @@ static json_t *service_json(const Pb__ServiceSpec *s)
 
 /* ---- the stack ---- */
 
-static json_t *network_json(const Pb__NetworkSpec *n)
+static json_t *network_json(const Pb__NetworkSpec *spec)
 {
 	json_t *object = json_object(), *ipam = json_array();
 
-	put_text(object, "Name", n->name);
-	put_text(object, "Driver", n->driver);
-	put_json(object, "Internal", json_boolean(n->internal));
-	put_json(object, "Attachable", json_boolean(n->attachable));
-	put_json(object, "Labels", pairs_json(n->labels, n->n_labels));
-	put_json(object, "Options", pairs_json(n->driver_opts, n->n_driver_opts));
-	for (size_t i = 0; i < n->n_ipam; i++)
-		json_array_append_new(ipam, json_pack("{ss}", "Subnet", n->ipam[i]->subnet));
+	put_text(object, "Name", spec->name);
+	put_text(object, "Driver", spec->driver);
+	put_json(object, "Internal", json_boolean(spec->internal));
+	put_json(object, "Attachable", json_boolean(spec->attachable));
+	put_json(object, "Labels", pairs_json(spec->labels, spec->n_labels));
+	put_json(object, "Options", pairs_json(spec->driver_opts, spec->n_driver_opts));
+	for (size_t i = 0; i < spec->n_ipam; i++)
+		json_array_append_new(ipam, json_pack("{ss}", "Subnet", spec->ipam[i]->subnet));
 	put_json(object, "IPAM", json_pack("{so}", "Config", ipam));
 	return object;
 }
@@ -414,10 +415,10 @@ json_t *docker_api_stack(const Pb__StackSpec *s)
 					 &s->configs[i]->data, s->configs[i]->template_driver));
 	for (size_t i = 0; i < s->n_services; i++)
 		json_array_append_new(services, service_json(s->services[i]));
-	put_json(object, "networks", sorted(networks, "Name"));
-	put_json(object, "secrets", sorted(secrets, "Name"));
-	put_json(object, "configs", sorted(configs, "Name"));
-	put_json(object, "services", sorted(services, "Name"));
+	put_json(object, "networks", sort_by(networks, "Name"));
+	put_json(object, "secrets", sort_by(secrets, "Name"));
+	put_json(object, "configs", sort_by(configs, "Name"));
+	put_json(object, "services", sort_by(services, "Name"));
 	return object;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Converts a StackSpec to the create requests that Docker's CLI derives from the same file, in
- * order to compare the two.
+ * Converts a StackSpec to the create requests that Docker's CLI derives from the same stack file,
+ * so that a test can compare our Compose loader with Docker's.
  */
 #pragma once
 
@@ -13,5 +13,8 @@
  * Docker's CLI sorts them: by name, or by published port.
  */
 json_t *docker_api_stack(const Pb__StackSpec *s);
-/** Removes empty values: nulls, zeros, empty strings, lists and objects. Takes ownership of `j`. */
+/**
+ * Returns `j` without the members that are null, false, zero or empty, at any depth. Takes
+ * ownership of `j`.
+ */
 json_t *docker_api_trim(json_t *j);

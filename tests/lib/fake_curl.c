@@ -12,31 +12,32 @@
 enum { MAX_TEXT = 1 << 20, FIRST_PIECE_SIZE = 3 };
 
 struct request {
-	const char *url, *method, *range, *data;
-	char *message;
+	const char *url, *method, *range, *data; /* `data` is the request's body */
+	char *error_message;
 	const atomic_bool *cancel;
 	struct curl_slist *headers;
 	curl_write_callback on_header, on_body;
 	void *ctx;
-	curl_off_t size;
+	curl_off_t data_size;
 	long status;
-	bool any_peer, any_host, custom_ca;
+	bool skip_verify_peer, skip_verify_host, custom_ca;
 };
 
+/* The replies that fake_curl_reply has set. */
 static struct {
-	int times;
-	char part[100], text[300];
-} replies[200];
-static size_t n_replies;
+	int uses_left;
+	char substring[100], text[300];
+} overrides[200];
+static size_t n_overrides;
 static enum { TRACE_OFF, TRACE_URLS, TRACE_HEADERS } trace;
 
 void fake_curl_reply(char *args)
 {
-	size_t i = n_replies++;
+	size_t i = n_overrides++;
 
-	SW_ASSERT(i < SW_COUNT(replies));
-	SW_ASSERT(sscanf(args, "%d %99s %299[^\n]", &replies[i].times, replies[i].part,
-			 replies[i].text) == 3);
+	SW_ASSERT(i < SW_COUNT(overrides));
+	SW_ASSERT(sscanf(args, "%d %99s %299[^\n]", &overrides[i].uses_left, overrides[i].substring,
+			 overrides[i].text) == 3);
 }
 
 void fake_curl_trace(char *level)
@@ -51,45 +52,47 @@ bool fake_curl_is_tracing(void)
 	return trace != TRACE_OFF;
 }
 
+/* Returns the reply as "STATUS|ITEM|…" (see fake_curl_reply). The caller frees. */
 static char *choose_reply(const struct request *r)
 {
 	sw_autofree char *line = sw_asprintf("%s %s", r->method, r->url), *name = NULL;
-	const char *last = strrchr(r->url, '/') + 1, *hex = sw_skip_prefix(last, "sha256:");
+	const char *last_segment = strrchr(r->url, '/') + 1,
+		   *hex = sw_skip_prefix(last_segment, "sha256:");
 
-	for (size_t i = 0; i < n_replies; i++)
-		if (replies[i].times > 0 && strstr(line, replies[i].part) != NULL) {
-			replies[i].times--;
-			return sw_strdup(replies[i].text);
+	for (size_t i = 0; i < n_overrides; i++)
+		if (overrides[i].uses_left > 0 && strstr(line, overrides[i].substring) != NULL) {
+			overrides[i].uses_left--;
+			return sw_strdup(overrides[i].text);
 		}
 	if (sw_streq(r->method, "PUT")) {
-		SW_ASSERT(sw_write_file_nosync("pushed", r->data, (size_t)r->size, 0600, NULL) ==
-			  0);
+		SW_ASSERT(sw_write_file_nosync("pushed", r->data, (size_t)r->data_size, 0600,
+					       NULL) == 0);
 		return sw_strdup("201");
 	}
 	if (r->data != NULL)
 		return sw_strdup("202|Location: /upload");
-	name = hex != NULL ? sandbox_blob_name(hex) : sw_strdup(last);
+	name = hex != NULL ? sandbox_blob_name(hex) : sw_strdup(last_segment);
 	return sw_streq(name, "?") ? sw_strdup("404") : sw_asprintf("200|@%s", name);
 }
 
 static void print_request(const struct request *r)
 {
 	sandbox_print("%s %s%s%s -> %ld", r->method, r->url,
-		      r->any_peer && r->any_host   ? " (unverified)"
-		      : r->any_peer || r->any_host ? " (partly verified)"
-						   : "",
+		      r->skip_verify_peer && r->skip_verify_host   ? " (unverified)"
+		      : r->skip_verify_peer || r->skip_verify_host ? " (partly verified)"
+								   : "",
 		      r->custom_ca ? " (custom CA)" : "", r->status);
 	if (r->range != NULL)
 		sandbox_print("  Range: %s", r->range);
 	for (struct curl_slist *h = r->headers; h != NULL; h = h->next)
 		if (trace == TRACE_HEADERS || sw_skip_prefix(h->data, "Authorization") != NULL)
 			sandbox_print("  %s", h->data);
-	if (trace == TRACE_HEADERS && r->size > 0)
-		sandbox_print("  %ld bytes: %.*s", (long)r->size, r->size < 10 ? (int)r->size : 10,
-			      r->data);
+	if (trace == TRACE_HEADERS && r->data_size > 0)
+		sandbox_print("  %ld bytes: %.*s", (long)r->data_size,
+			      r->data_size < 10 ? (int)r->data_size : 10, r->data);
 }
 
-/* The body arrives in two pieces. */
+/* Delivers the body in two pieces, to exercise callers that must reassemble it. */
 static CURLcode send_body(const struct request *r, char *p, size_t n)
 {
 	size_t first = n < FIRST_PIECE_SIZE ? n : FIRST_PIECE_SIZE;
@@ -107,7 +110,7 @@ static CURLcode send_item(const struct request *r, char *item)
 
 	switch (*item) {
 	case '!':
-		snprintf(r->message, CURL_ERROR_SIZE, "%s", item + 1);
+		snprintf(r->error_message, CURL_ERROR_SIZE, "%s", item + 1);
 		return CURLE_RECV_ERROR;
 	case '=':
 		return send_body(r, item + 1, strlen(item + 1));
@@ -165,7 +168,7 @@ static CURLcode set_option(CURL *handle, CURLoption option, ...)
 		r->data = va_arg(ap, char *);
 		break;
 	case CURLOPT_POSTFIELDSIZE_LARGE:
-		r->size = va_arg(ap, curl_off_t);
+		r->data_size = va_arg(ap, curl_off_t);
 		break;
 	case CURLOPT_CUSTOMREQUEST:
 		r->method = va_arg(ap, char *);
@@ -174,10 +177,10 @@ static CURLcode set_option(CURL *handle, CURLoption option, ...)
 		r->method = "HEAD";
 		break;
 	case CURLOPT_SSL_VERIFYPEER:
-		r->any_peer = va_arg(ap, long) == 0;
+		r->skip_verify_peer = va_arg(ap, long) == 0;
 		break;
 	case CURLOPT_SSL_VERIFYHOST:
-		r->any_host = va_arg(ap, long) == 0;
+		r->skip_verify_host = va_arg(ap, long) == 0;
 		break;
 	case CURLOPT_CAINFO_BLOB:
 		r->custom_ca = true;
@@ -214,7 +217,7 @@ static void free_headers(struct curl_slist *list)
 	}
 }
 
-/* Every date is 100 seconds after the epoch. */
+/* Replaces curl_getdate: any text that ends in "GMT" means 100 seconds after the epoch. */
 static time_t parse_date(const char *date, const time_t *unused)
 {
 	(void)unused;
@@ -249,6 +252,6 @@ void sw_curl_prepare(const struct curl *lib, CURL *h, const char *url,
 		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel)
 {
 	(void)lib;
-	*(struct request *)h =
-		(struct request){.url = url, .method = "GET", .message = message, .cancel = cancel};
+	*(struct request *)h = (struct request){
+		.url = url, .method = "GET", .error_message = message, .cancel = cancel};
 }

@@ -17,7 +17,8 @@
 #include <sys/prctl.h>
 #include <sys/wait.h>
 
-enum { TIMEOUT_MS = 250 }; /* longer than the interval at which commands check their timeout */
+/* Longer than the interval at which swarmctl's commands check their timeout. */
+enum { REFUSAL_DELAY_MS = 250 };
 
 static struct fake_manager *fake;
 static uv_loop_t loop;
@@ -25,7 +26,7 @@ static char *ca_cert, *ca_key;
 
 /* ---- lists ---- */
 
-/* Fields are looked up by name, which is the same in every kind of object that has them. */
+/* Returns the ID in the field with this name, or 0 if this kind of object has no such field. */
 static uint64_t id_field(const ProtobufCMessage *object, const char *field)
 {
 	const ProtobufCFieldDescriptor *f =
@@ -34,12 +35,13 @@ static uint64_t id_field(const ProtobufCMessage *object, const char *field)
 	return f != NULL ? *(const uint64_t *)((const char *)object + f->offset) : 0;
 }
 
-static const char *text_field(const ProtobufCMessage *object, const char *part, const char *field)
+/* Returns object.parent.field, or object.field if `parent` is NULL, or "" if there is none. */
+static const char *text_field(const ProtobufCMessage *object, const char *parent, const char *field)
 {
 	const ProtobufCFieldDescriptor *f;
 
-	if (part != NULL) {
-		f = protobuf_c_message_descriptor_get_field_by_name(object->descriptor, part);
+	if (parent != NULL) {
+		f = protobuf_c_message_descriptor_get_field_by_name(object->descriptor, parent);
 		object = f != NULL && f->type == PROTOBUF_C_TYPE_MESSAGE
 				 ? *(ProtobufCMessage *const *)((const char *)object + f->offset)
 				 : NULL;
@@ -60,8 +62,11 @@ static bool matches_ref(const ProtobufCMessage *object, const char *ref)
 	       sw_streq(text_field(object, "description", "hostname"), ref);
 }
 
-/* Returns the object with the next higher ID (the managers' order), or NULL if there is none. */
-static ProtobufCMessage *object_after(Pb__Kind kind, uint64_t id)
+/*
+ * Returns the object with the lowest ID above `id`, or NULL. Real managers also list by ID. The
+ * caller frees.
+ */
+static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t id)
 {
 	const ProtobufCEnumValue *e =
 		protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
@@ -82,31 +87,32 @@ static ProtobufCMessage *object_after(Pb__Kind kind, uint64_t id)
 }
 
 /* A task belongs to its service's stack. */
-static uint64_t stack_of(const ProtobufCMessage *object)
+static uint64_t stack_id_of(const ProtobufCMessage *object)
 {
-	uint64_t service = id_field(object, "service_id"), stack = id_field(object, "stack_id"),
-		 id = 0;
+	uint64_t service_id = id_field(object, "service_id"),
+		 stack_id = id_field(object, "stack_id"), id = 0;
 
 	if (object->descriptor == &pb__stack__descriptor)
 		return id_field(object, "id");
 	for (ProtobufCMessage *s;
-	     service != 0 && (s = object_after(PB__KIND__KIND_SERVICE, id)) != NULL;) {
+	     service_id != 0 && (s = next_object(PB__KIND__KIND_SERVICE, id)) != NULL;) {
 		id = id_field(s, "id");
-		stack = id == service ? id_field(s, "stack_id") : stack;
+		stack_id = id == service_id ? id_field(s, "stack_id") : stack_id;
 		msg_free(s);
 	}
-	return stack;
+	return stack_id;
 }
 
-static bool is_in_scope(const ProtobufCMessage *object, uint64_t stack, uint64_t service,
-			uint64_t node)
+static bool is_in_scope(const ProtobufCMessage *object, uint64_t stack_id, uint64_t service_id,
+			uint64_t node_id)
 {
 	uint64_t owner_id = object->descriptor == &pb__service__descriptor
 				    ? id_field(object, "id")
 				    : id_field(object, "service_id");
 
-	return (stack == 0 || stack_of(object) == stack) && (service == 0 || owner_id == service) &&
-	       (node == 0 || id_field(object, "node_id") == node);
+	return (stack_id == 0 || stack_id_of(object) == stack_id) &&
+	       (service_id == 0 || owner_id == service_id) &&
+	       (node_id == 0 || id_field(object, "node_id") == node_id);
 }
 
 static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -115,7 +121,7 @@ static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	ProtobufCMessage *object;
 	struct sw_error err;
 	uint64_t id = 0;
-	size_t n = 0;
+	size_t n_sent = 0;
 
 	canned_record(&fake->canned, "List", m);
 	(void)arg;
@@ -123,23 +129,23 @@ static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	while ((object = object_after(request->kind, id)) != NULL) {
-		Pb__ListReply r = PB__LIST_REPLY__INIT;
+	while ((object = next_object(request->kind, id)) != NULL) {
+		Pb__ListReply reply = PB__LIST_REPLY__INIT;
 		ProtobufCBinaryData packed;
 
 		id = id_field(object, "id");
 		if (matches_ref(object, request->ref) &&
 		    is_in_scope(object, request->stack_id, request->service_id, request->node_id)) {
 			packed.len = msg_pack(object, &packed.data);
-			r.objects = &packed;
-			r.n_objects = 1;
-			(void)!rpc_stream_send(s, &r.base);
+			reply.objects = &packed;
+			reply.n_objects = 1;
+			(void)!rpc_stream_send(s, &reply.base);
 			free(packed.data);
-			n++;
+			n_sent++;
 		}
 		msg_free(object);
 	}
-	if (n == 0 && *request->ref != 0) {
+	if (n_sent == 0 && *request->ref != 0) {
 		sw_fail(&err, SW_ENOTFOUND, "not found: %s", request->ref);
 		rpc_stream_finish(s, &err);
 		return;
@@ -149,7 +155,7 @@ static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 struct watcher {
 	struct rpc_stream *stream; /* NULL once the caller has ended it */
-	struct sw_error status;
+	struct sw_error status;    /* the refusal that the timer sends */
 	uv_timer_t timer;
 };
 
@@ -167,6 +173,7 @@ static void watcher_on_end(struct rpc_stream *s, const struct sw_error *status, 
 	((struct watcher *)arg)->stream = NULL;
 }
 
+/* Sends a watch event for each "later" line. */
 static void send_later_changes(struct rpc_stream *s)
 {
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
@@ -201,7 +208,7 @@ static void send_later_changes(struct rpc_stream *s)
 
 /*
  * Sends the existing objects, then stays silent until the caller hangs up. A canned refusal is sent
- * after TIMEOUT_MS.
+ * after REFUSAL_DELAY_MS.
  */
 static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -221,12 +228,12 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	uv_timer_init(&loop, &w->timer);
 	w->timer.data = w;
 	if (canned_refusal(&fake->canned, "Watch", &w->status))
-		uv_timer_start(&w->timer, watcher_on_timer, TIMEOUT_MS, 0);
+		uv_timer_start(&w->timer, watcher_on_timer, REFUSAL_DELAY_MS, 0);
 	event.time_ms = sw_wall_ms();
 	for (size_t i = 0; i < request->n_kinds; i++) {
 		event.id = 0;
 		for (ProtobufCMessage *object;
-		     (object = object_after(request->kinds[i], event.id)) != NULL;) {
+		     (object = next_object(request->kinds[i], event.id)) != NULL;) {
 			event.kind = request->kinds[i];
 			event.id = id_field(object, "id");
 			event.object.len = msg_pack(object, &event.object.data);
@@ -247,39 +254,44 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 /* ---- other methods ---- */
 
 /*
- * Only the first file of a build is reported as new, unless "answer BuildNeed" lines name others.
+ * Asks the client to upload only the first file of its build context, unless "answer BuildNeed"
+ * lines name others.
  */
-static void ask_for_files(struct rpc_stream *s, const Pb__BuildRequest *request)
+static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *request)
 {
-	Pb__BuildEvent r = PB__BUILD_EVENT__INIT;
+	Pb__BuildEvent event = PB__BUILD_EVENT__INIT;
 	Pb__BuildNeed need = PB__BUILD_NEED__INIT;
-	uint32_t first = 0;
+	uint32_t first_index = 0;
 	const char *cursor = fake->canned.given;
 
 	if (request->part_case != PB__BUILD_REQUEST__PART_ENTRIES || !request->entries->last)
 		return;
 	for (char *text; (text = canned_next(&cursor, "answer", "BuildNeed")) != NULL; free(text)) {
-		r.need = msg_text_read(&pb__build_need__descriptor, text);
-		(void)!rpc_stream_send(s, &r.base);
-		need.last = r.need->last;
-		msg_free(&r.need->base);
+		event.need = msg_text_read(&pb__build_need__descriptor, text);
+		(void)!rpc_stream_send(s, &event.base);
+		need.last = event.need->last;
+		msg_free(&event.need->base);
 	}
 	if (need.last)
 		return;
-	r.need = &need;
+	event.need = &need;
 	need.last = true;
-	need.index = &first;
+	need.index = &first_index;
 	need.n_index = request->entries->n_entries > 0;
-	(void)!rpc_stream_send(s, &r.base);
+	(void)!rpc_stream_send(s, &event.base);
 }
 
-/* A command without input ends by itself. An interactive one ends when its terminal is resized. */
-static bool is_answered(struct rpc_stream *s, const ProtobufCMessage *m)
+/*
+ * Decides when a client stream is answered. An exec without input is answered at once, and an
+ * interactive one when its terminal is resized. A build is asked for its files here, but is
+ * answered only after the client half-closes.
+ */
+static bool answers_early(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	const Pb__ExecRequest *exec = (const Pb__ExecRequest *)m;
 
 	if (m->descriptor == &pb__build_request__descriptor)
-		ask_for_files(s, (const Pb__BuildRequest *)m);
+		request_build_files(s, (const Pb__BuildRequest *)m);
 	return m->descriptor == &pb__exec_request__descriptor &&
 	       (exec->part_case == PB__EXEC_REQUEST__PART_SIZE ||
 		(exec->part_case == PB__EXEC_REQUEST__PART_START && !exec->start->input));
@@ -292,16 +304,16 @@ static void handle_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT / 4);
 	const char *cursor = fake->canned.given;
 	sw_autofree char *answer = canned_next(&cursor, "answer", "ImageResolve");
-	ProtobufCMessage *r;
+	ProtobufCMessage *reply;
 
 	(void)arg;
 	canned_record(&fake->canned, "ImageResolve", m);
 	for (size_t i = 0; answer == NULL && i < request->n_images; i++)
 		sw_buf_addf(&b, "images { pinned: \"%s@sha256:1f\" } ", request->images[i]->name);
-	r = msg_text_read(&pb__image_resolve_reply__descriptor,
-			  answer != NULL ? answer : sw_buf_str(&b));
-	rpc_stream_reply(s, r);
-	msg_free(r);
+	reply = msg_text_read(&pb__image_resolve_reply__descriptor,
+			      answer != NULL ? answer : sw_buf_str(&b));
+	rpc_stream_reply(s, reply);
+	msg_free(reply);
 	sw_buf_fini(&b);
 }
 
@@ -322,24 +334,24 @@ static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void 
 {
 	const char *cursor = fake->canned.given;
 	sw_autofree char *answer = canned_next(&cursor, "answer", "Backup");
-	Pb__BackupPart r = PB__BACKUP_PART__INIT;
-	ProtobufCMessage *head =
+	Pb__BackupPart part = PB__BACKUP_PART__INIT;
+	ProtobufCMessage *header =
 		msg_text_read(&pb__manager_bootstrap__descriptor, answer != NULL ? answer : "");
 
 	(void)arg;
 	canned_record(&fake->canned, "Backup", m);
-	r.head.len = msg_pack(head, &r.head.data);
-	(void)!rpc_stream_send(s, &r.base);
-	send_row(s, PB__KIND__KIND_NODE); /* in place of the snapshot's header */
+	part.head.len = msg_pack(header, &part.head.data);
+	(void)!rpc_stream_send(s, &part.base);
+	send_row(s, PB__KIND__KIND_NODE); /* stands in for the snapshot's header */
 	send_row(s, PB__KIND__KIND_NODE);
 	send_row(s, PB__KIND__KIND_NODE);
 	send_row(s, PB__KIND__KIND_SECRET);
 	rpc_stream_finish(s, NULL);
-	free(r.head.data);
-	msg_free(head);
+	free(part.head.data);
+	msg_free(header);
 }
 
-static char *sign(const char *csr, const char *name, const char *role)
+static char *sign_csr(const char *csr, const char *name, const char *role)
 {
 	struct sw_error err;
 	char *cert;
@@ -349,13 +361,16 @@ static char *sign(const char *csr, const char *name, const char *role)
 	return cert;
 }
 
-/* Issues a working context, which lists this process as two managers. */
+/*
+ * Issues a working certificate, unless the test has a line for OperatorIssue. The reply lists this
+ * process twice, as if there were two managers.
+ */
 static void handle_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__OperatorIssueRequest *request = (const Pb__OperatorIssueRequest *)m;
-	Pb__OperatorIssueReply r = PB__OPERATOR_ISSUE_REPLY__INIT;
+	Pb__OperatorIssueReply reply = PB__OPERATOR_ISSUE_REPLY__INIT;
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len);
-	sw_autofree char *cert = sign(csr, request->name, PKI_OU_OPERATOR);
+	sw_autofree char *cert = sign_csr(csr, request->name, PKI_OU_OPERATOR);
 	sw_autofree char *address = sw_asprintf("127.0.0.1:%d", fake->port);
 
 	if (strstr(fake->canned.given, "OperatorIssue") != NULL) {
@@ -363,11 +378,11 @@ static void handle_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *
 		return;
 	}
 	canned_record(&fake->canned, "OperatorIssue", m);
-	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	r.ca_cert = (ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)ca_cert};
-	r.addresses = (char *[]){address, address};
-	r.n_addresses = 2;
-	rpc_stream_reply(s, &r.base);
+	reply.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
+	reply.ca_cert = (ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)ca_cert};
+	reply.addresses = (char *[]){address, address};
+	reply.n_addresses = 2;
+	rpc_stream_reply(s, &reply.base);
 }
 
 /* ---- dispatching ---- */
@@ -376,10 +391,10 @@ static void handle_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *
 static char *consume_line(const char *word, const char *method)
 {
 	const char *cursor = fake->canned.given;
-	char *text = canned_next(&cursor, word, method), *given = fake->canned.given;
+	char *text = canned_next(&cursor, word, method), *lines = fake->canned.given;
 
-	for (ptrdiff_t i = cursor - given - 2; text != NULL && i >= 0 && given[i] != '\n'; i--)
-		given[i] = '#';
+	for (ptrdiff_t i = cursor - lines - 2; text != NULL && i >= 0 && lines[i] != '\n'; i--)
+		lines[i] = '#';
 	return text;
 }
 
@@ -414,8 +429,8 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 	if (method == &canned_methods[METHOD_Quorum] && strstr(fake->canned.given, name) == NULL) {
 		/*
-		 * Any command makes this call if one of its other calls is slow, so it is not
-		 * recorded.
+		 * swarmctl asks about the quorum whenever another call is slow. That depends on
+		 * timing, so the call is not recorded.
 		 */
 		rpc_stream_reply(s, &((Pb__QuorumReply)PB__QUORUM_REPLY__INIT).base);
 	} else if (++fake->calls == fake->failing_call) {
@@ -447,8 +462,8 @@ static void listen_for_operators(struct rpc_server *server)
 
 	if (pki_new_root("c", &ca_cert, &ca_key, &err) != 0 ||
 	    pki_new_request(&key, &csr, &err) != 0 ||
-	    (tls = rpc_tls_new(sign(csr, "1node10000000", PKI_OU_MANAGER), key, ca_cert, &err)) ==
-		    NULL ||
+	    (tls = rpc_tls_new(sign_csr(csr, "1node10000000", PKI_OU_MANAGER), key, ca_cert,
+			       &err)) == NULL ||
 	    rpc_server_listen_tls(server, "127.0.0.1:0", tls, &err) != 0) {
 		fprintf(stderr, "%s\n", err.msg);
 		_exit(1);
@@ -456,7 +471,7 @@ static void listen_for_operators(struct rpc_server *server)
 	fake->port = rpc_server_port(server);
 }
 
-static _Noreturn void serve(const char *dir, int ready)
+static _Noreturn void serve(const char *dir, int ready_fd)
 {
 	static struct rpc_method methods[METHOD_NR][2];
 	static struct rpc_table tables[METHOD_NR + 1];
@@ -474,7 +489,7 @@ static _Noreturn void serve(const char *dir, int ready)
 		m->roles = RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR;
 		m->routing = RPC_ANY_MANAGER;
 		m->handle = handle_call;
-		canned_methods[i] = (struct canned_method){&fake->canned, m, is_answered};
+		canned_methods[i] = (struct canned_method){&fake->canned, m, answers_early};
 		tables[n++] = (struct rpc_table){m, &canned_methods[i]};
 	}
 	uv_loop_init(&loop);
@@ -489,7 +504,7 @@ static _Noreturn void serve(const char *dir, int ready)
 		}
 	}
 	listen_for_operators(server);
-	(void)!write(ready, "", 1);
+	(void)!write(ready_fd, "", 1);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	_exit(0);
 }
@@ -503,7 +518,8 @@ struct fake_manager *fake_manager_start(const char *dir)
 	fake = mmap(NULL, sizeof *fake, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (fake == MAP_FAILED || pipe(ready) != 0)
 		return NULL;
-	pid = fork(); /* *fake is shared, so the child would overwrite fake->pid with 0 */
+	/* Not assigned to fake->pid directly: that is shared, so the child would store 0 there. */
+	pid = fork();
 	if (pid == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
 		close(ready[0]);

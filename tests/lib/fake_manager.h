@@ -1,17 +1,18 @@
 /**
  * A process that serves all calls from swarmctl, on manager.sock and agent.sock in a folder. It
- * records requests and answers as described in lib/canned.h. It also lists and shows objects
- * declared as
+ * records requests and answers as described in lib/canned.h. List and Watch calls return the
+ * objects that the test has declared with lines such as
  *
  *     object SERVICE id: 5 spec { name: "web" }
  *
- * A canned refusal of a Watch is sent after a short delay. Further kinds of lines:
+ * A canned refusal of a Watch is sent after the existing objects and a short delay. There are more
+ * kinds of lines:
  *
  *     once ClusterGet self_id: 1     the reply to one call, before any "answer" is used
- *     later TASK id: 7               a change that watches report after their snapshot
+ *     later TASK id: 7               a change that Watch reports after the existing objects
  *     later -TASK id: 7              the same for a removal
  *     interrupt Watch                the test gets SIGINT instead of a reply
- *     refuse Watch:now SW_EFULL      a refusal without the snapshot and the delay
+ *     refuse Watch:now SW_EFULL      an immediate refusal, before any object is sent
  */
 #pragma once
 
@@ -21,13 +22,13 @@
 
 #define FAKE_FAILURE "an injected failure"
 
-/** Shared between the test and the process. */
+/** Shared memory between the test and the server process. */
 struct fake_manager {
-	struct canned canned;  /* the test fills and reads it between commands */
-	unsigned calls;        /* counts the calls; the test resets it */
-	unsigned failing_call; /* the number of a call that fails with FAKE_FAILURE, or 0 */
-	char failed_method[64];
-	int port; /* for operators, on 127.0.0.1 */
+	struct canned canned;   /* the test fills and reads it between commands */
+	unsigned calls;         /* counts the calls; the test resets it */
+	unsigned failing_call;  /* the nth call fails with FAKE_FAILURE; 0 for none */
+	char failed_method[64]; /* the method of that call */
+	int port;               /* for operators, on 127.0.0.1 */
 	pid_t pid;
 };
 

@@ -1,7 +1,8 @@
 /**
  * Scripted replacements for everything below a manager: the event loop and the clocks, RPC, and
- * Raft. They print the manager's calls, and act only on a transcript's commands. The functions that
- * take `args` are transcript commands, which test_manager_parts.c lists.
+ * Raft. They print the calls that the manager makes, and do nothing else until a transcript tells
+ * them to. The functions that take `args` are transcript commands; test_manager_parts.c documents
+ * their arguments.
  */
 #pragma once
 
@@ -23,6 +24,7 @@ struct sw_error mock_parse_error(char *args);
 
 /** Resets the clocks and the random numbers. */
 void mock_loop_reset(void);
+/** Runs `cb` when the loop next runs, without advancing the clock. */
 void mock_loop_defer(void (*cb)(void *), void *arg);
 /** Runs everything that is due now. */
 void mock_loop_settle(void);
@@ -33,7 +35,10 @@ bool mock_loop_run_job(void);
 
 /* ---- mock_rpc.c ---- */
 
-/** `request` is ignored for methods whose caller sends a stream. */
+/**
+ * Starts an incoming call, which transcripts refer to by `label`. `request` is ignored for client
+ * streams.
+ */
 void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage *request);
 void mock_rpc_as(char *args);
 void mock_rpc_open(char *args);
@@ -48,11 +53,12 @@ void mock_rpc_methods(char *args);
 
 /* ---- mock_raft.c ---- */
 
-/** The last snapshot, with which the next manager starts. */
+/** The latest snapshot. A restarted manager loads it. */
 extern struct sw_buf mock_raft_saved;
 
+/** Applies an entry to the manager's state, as if Raft had committed it. */
 void mock_raft_apply(const uint8_t *entry, size_t n);
-/** Fails all requests that are waiting. */
+/** Fails all waiting proposals, barriers and membership changes. */
 void mock_raft_abandon(void);
 void mock_raft_members(char *args);
 void mock_raft_role(char *args);

@@ -1,6 +1,7 @@
 /*
- * Replaces the client side of proto/rpc. Lists, and calls that have a preset answer, are answered
- * silently. Other calls are printed after ">", and stay open until the transcript ends them.
+ * Replaces the client side of proto/rpc. List calls (served from `objects`) and calls that have a
+ * preset answer are answered without being printed. Other calls are printed after ">", and stay
+ * open until the transcript ends them.
  */
 #include "base/assert.h"
 #include "base/id.h"
@@ -26,13 +27,13 @@ struct rpc_stream {
 	void *arg;
 	ProtobufCMessage *reply; /* delivered just before the end */
 	struct sw_error status;
-	size_t queued;
+	size_t queued_bytes;
 	bool ended, paused, half_closed, awaits_writable;
 };
 
 static struct sw_list streams = {&streams, &streams};
-static json_t *answers; /* preset answers by method name; null if the method's calls stay open */
-static ProtobufCMessage *objects[OBJECTS_MAX];
+static json_t *answers; /* preset answers by method name; JSON null keeps the calls open */
+static ProtobufCMessage *objects[OBJECTS_MAX]; /* the cluster's state, as the transcript set it */
 static size_t n_objects;
 
 static void stream_on_ended(void *arg)
@@ -65,19 +66,19 @@ static uint64_t object_id(const ProtobufCMessage *object)
 
 static void answer_list(struct rpc_stream *s, const Pb__ListRequest *request)
 {
-	Pb__ListReply *r = msg_new(&pb__list_reply__descriptor);
+	Pb__ListReply *reply = msg_new(&pb__list_reply__descriptor);
 
-	r->objects = sw_new_n(ProtobufCBinaryData, OBJECTS_MAX);
+	reply->objects = sw_new_n(ProtobufCBinaryData, OBJECTS_MAX);
 	for (size_t i = 0; i < n_objects; i++) {
-		ProtobufCBinaryData *packed = &r->objects[r->n_objects];
+		ProtobufCBinaryData *packed = &reply->objects[reply->n_objects];
 
 		if (objects[i]->descriptor != client_kind_descriptor(request->kind) ||
 		    (*request->ref != 0 && msg_text_id(request->ref) != object_id(objects[i])))
 			continue;
 		packed->len = msg_pack(objects[i], &packed->data);
-		r->n_objects++;
+		reply->n_objects++;
 	}
-	stream_end(s, &r->base);
+	stream_end(s, &reply->base);
 }
 
 /* ---- proto/rpc ---- */
@@ -108,7 +109,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	const json_t *answer = json_object_get(answers, s->name);
 	sw_autofree char *label = sw_asprintf("> %s%s", s->name, s->destination);
 
-	if (s->queued > QUEUE_MAX)
+	if (s->queued_bytes > QUEUE_MAX)
 		return false;
 	*s->destination = 0;
 	if (json_is_string(answer))
@@ -122,7 +123,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
-	return s->queued;
+	return s->queued_bytes;
 }
 
 void rpc_stream_notify_empty(struct rpc_stream *s)
@@ -174,6 +175,7 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 
 /* ---- commands ---- */
 
+/* Consumes a method's name from `args`, and returns the oldest open call of that method. */
 static struct rpc_stream *find_stream(char **args)
 {
 	const char *name = transcript_word(args);
@@ -261,8 +263,8 @@ void mock_calls_queue(char *args)
 {
 	struct rpc_stream *s = find_stream(&args);
 
-	s->queued = strtoul(args, NULL, 10);
-	if (s->queued == 0 && s->awaits_writable) {
+	s->queued_bytes = strtoul(args, NULL, 10);
+	if (s->queued_bytes == 0 && s->awaits_writable) {
 		s->awaits_writable = false;
 		s->ops.on_writable(s, s->arg);
 	}

@@ -1,7 +1,7 @@
 /**
- * Scripted replacements for both sides of an HTTP handler: the server, and the calls that the
- * handler makes. They run on the loop of mock.h. The functions that take `args` are transcript
- * commands, which test_http_handlers.c lists.
+ * Scripted replacements for both sides of an HTTP handler: the HTTP server that calls it, and the
+ * RPC client that it calls. They run on the loop of mock.h. The functions that take `args` are
+ * transcript commands; test_http_handlers.c documents their arguments.
  */
 #pragma once
 
@@ -15,8 +15,12 @@ extern struct http_server_options mock_http_server;
 /** The most recent "Id" seen in a response. */
 extern char mock_http_id[65];
 
-/** Parses "METHOD PATH [BODY] [| FIELD...]". Of JSON responses, only the given fields are shown. */
+/**
+ * Creates a request from "METHOD PATH [BODY] [| FIELD...]". If fields are listed, only those fields
+ * of a JSON response are printed.
+ */
 struct http_request *mock_http_request(const char *line);
+/** Delivers bytes from the client to the handler. */
 void mock_http_feed(const void *p, size_t n);
 /** Ends all requests, and forgets the headers. */
 void mock_http_reset(void);

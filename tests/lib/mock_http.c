@@ -13,7 +13,7 @@ enum { TEXT_MAX = 1 << 16, FRAME_TEXT = 0x81, FRAME_CLOSE = 0x88 };
 
 struct http_request {
 	struct sw_list link;
-	char *method, *path, *body, *fields; /* all point into the allocation of `method` */
+	char *method, *path, *body, *fields; /* one allocation, which `method` owns */
 	char **query;
 	const struct http_request_ops *ops;
 	void *arg;
@@ -24,9 +24,9 @@ struct http_server_options mock_http_server;
 char mock_http_id[65];
 
 static struct sw_list requests = {&requests, &requests};
-static json_t *headers;
-static char etag[80];
-static bool stalled;
+static json_t *headers; /* of every request, by name */
+static char etag[80];   /* of the latest response; transcripts refer to it as $ETAG */
+static bool stalled;    /* the client has stopped reading */
 
 struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *o)
 {
@@ -137,6 +137,7 @@ static void request_end(struct http_request *r)
 
 /* ---- the response ---- */
 
+/* Prints the fields that the request selected, from an object or from each object of a list. */
 static void print_fields(const struct http_request *r, const json_t *j)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
@@ -156,7 +157,7 @@ static void print_fields(const struct http_request *r, const json_t *j)
 
 static void print_body(const struct http_request *r, const char *p, size_t n)
 {
-	size_t comma = n > 0 && *p == ','; /* before an item of a list */
+	size_t comma = n > 0 && *p == ','; /* a streamed list has a comma before each later item */
 	sw_autojson json_t *j = json_loadb(p + comma, n - comma, 0, NULL);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
@@ -210,7 +211,10 @@ void http_hijack(struct http_request *r, const char *protocol, const char *type)
 	mock_print("< %d hijacked for %s", protocol != NULL ? 101 : 200, type ?: protocol);
 }
 
-/* The header and the payload of a WebSocket frame are written separately. */
+/*
+ * A WebSocket frame's header and payload arrive in separate calls. Headers are not printed. A
+ * payload is either JSON or a close code.
+ */
 bool http_write(struct http_request *r, const void *p, size_t n)
 {
 	const uint8_t *bytes = p;

@@ -11,7 +11,7 @@
 
 #include <sys/random.h>
 
-#define ON_REQUEST UINT64_MAX /* the due time of callbacks that only a transcript command runs */
+#define ON_COMMAND UINT64_MAX /* the due time of callbacks that only a transcript command runs */
 
 struct callback {
 	struct sw_list link;
@@ -50,7 +50,7 @@ static void schedule(uint64_t due_ms, void (*run)(void *), void *arg)
 	sw_list_append(&queue, &c->link);
 }
 
-/* If `arg` is NULL, the callback may have any argument. */
+/* Returns the first queued callback with this function and argument. A NULL `arg` matches any. */
 static struct callback *find_callback(void (*run)(void *), const void *arg)
 {
 	sw_list_each (l, &queue) {
@@ -214,7 +214,7 @@ void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer 
 {
 	*j = (struct sw_job){.work = work, .done = done, .closer = closer};
 	sw_closer_hold(closer);
-	schedule(ON_REQUEST, job_on_due, j);
+	schedule(ON_COMMAND, job_on_due, j);
 	mock_print("a job starts");
 }
 
@@ -258,17 +258,17 @@ int uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockaddr *
 	mock_print("tcp: connect to %s port %s", host, port);
 	request->cb = cb;
 	tcp->connect_req = request;
-	schedule(ON_REQUEST, tcp_on_failed, tcp);
+	schedule(ON_COMMAND, tcp_on_failed, tcp);
 	return 0;
 }
 
 static void tcp_on_closed(void *tcp)
 {
-	struct callback *connecting = find_callback(tcp_on_failed, tcp);
+	struct callback *pending_connect = find_callback(tcp_on_failed, tcp);
 
-	if (connecting != NULL) {
+	if (pending_connect != NULL) {
 		mock_print("tcp: give up");
-		callback_run(connecting);
+		callback_run(pending_connect);
 	}
 	((uv_handle_t *)tcp)->close_cb(tcp);
 }

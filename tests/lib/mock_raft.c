@@ -1,6 +1,6 @@
 /*
- * Replaces manager/consensus. Proposals and barriers succeed at once unless they are held;
- * membership changes always wait.
+ * Replaces manager/consensus. Proposals and barriers succeed at once unless the transcript has run
+ * "hold". Held requests, and all membership changes, wait for its "commit".
  */
 #include "base/assert.h"
 #include "base/fs.h"
@@ -20,7 +20,7 @@ typedef void (*request_cb)(void *arg, int status, uint64_t index);
 
 struct request {
 	struct sw_list link;
-	uint8_t *entry;
+	uint8_t *entry; /* NULL unless this is a proposal */
 	size_t size;
 	int status;
 	request_cb cb;
@@ -31,8 +31,9 @@ static struct cons {
 	struct cons_options options;
 	struct cons_member members[8];
 	size_t n_members;
-	uint64_t index, members_index, leader;
-	struct sw_list waiting;
+	uint64_t index; /* of the last applied entry */
+	uint64_t members_index, leader_id;
+	struct sw_list waiting; /* requests that wait for "commit" */
 	bool held, disk_error;
 } raft;
 
@@ -149,6 +150,7 @@ static void request_on_due(void *arg)
 	free(r);
 }
 
+/* If `waits` is false, the request succeeds when the loop next runs. */
 static struct request *request_new(bool waits, request_cb cb, void *arg)
 {
 	struct request *r = sw_new(struct request);
@@ -237,7 +239,7 @@ void mock_raft_break_disk(char *args)
 
 void mock_raft_members(char *args)
 {
-	raft.n_members = raft.leader = 0;
+	raft.n_members = raft.leader_id = 0;
 	for (const char *word; *(word = transcript_word(&args)) != 0;) {
 		struct cons_member *m = &raft.members[raft.n_members++];
 
@@ -250,7 +252,7 @@ void mock_raft_members(char *args)
 		snprintf(m->address, sizeof m->address, "m%" PRIu64 ":%d", m->raft_id,
 			 strstr(word, "moved") != NULL ? 2 : 1);
 		if (m->leader)
-			raft.leader = m->raft_id;
+			raft.leader_id = m->raft_id;
 	}
 	raft.members_index = ++raft.index;
 	raft.options.fsm.on_members(raft.options.fsm.arg);
@@ -258,17 +260,17 @@ void mock_raft_members(char *args)
 
 void mock_raft_role(char *args)
 {
-	raft.options.fsm.on_role(raft.options.fsm.arg, cons_is_leader(&raft), raft.leader);
+	raft.options.fsm.on_role(raft.options.fsm.arg, cons_is_leader(&raft), raft.leader_id);
 }
 
 bool cons_is_leader(const struct cons *c)
 {
-	return c->leader == c->options.raft_id;
+	return c->leader_id == c->options.raft_id;
 }
 
 uint64_t cons_leader(const struct cons *c, const char **ret_address)
 {
-	return c->leader;
+	return c->leader_id;
 }
 
 size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap)
@@ -301,10 +303,10 @@ void cons_transfer_leadership(struct cons *c)
 	mock_print("raft: transfer the leadership");
 }
 
-void cons_receive(struct cons *c, uint64_t from, const char *address, const uint8_t *p, size_t n)
+void cons_receive(struct cons *c, uint64_t from_id, const char *address, const uint8_t *p, size_t n)
 {
-	mock_print("raft: receive \"%.*s\" from %" PRIu64 " at %s", (int)n, (const char *)p, from,
-		   address);
+	mock_print("raft: receive \"%.*s\" from %" PRIu64 " at %s", (int)n, (const char *)p,
+		   from_id, address);
 }
 
 void cons_peer_lost(struct cons *c, uint64_t raft_id)
@@ -320,8 +322,8 @@ void cons_membership_revoked(struct cons *c)
 void mock_raft_frame(char *args)
 {
 	const struct cons_transport *t = &raft.options.transport;
-	uint64_t to = strtoull(transcript_word(&args), NULL, 10);
+	uint64_t raft_id = strtoull(transcript_word(&args), NULL, 10);
 
-	if (!t->send(t->arg, to, args, (const uint8_t *)"ping", 4))
+	if (!t->send(t->arg, raft_id, args, (const uint8_t *)"ping", 4))
 		mock_print("raft: not sent");
 }

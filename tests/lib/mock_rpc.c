@@ -1,6 +1,7 @@
 /*
  * Replaces proto/rpc. Transcripts refer to streams by label; an outgoing call has the label
- * ADDRESS/METHOD. Incoming calls go straight to their handlers, whichever manager is the leader.
+ * ADDRESS/METHOD. Incoming calls go straight to their handlers, without the real server's routing
+ * to the leader.
  */
 #include "base/assert.h"
 #include "base/clock.h"
@@ -41,7 +42,7 @@ struct rpc_stream {
 static struct rpc_server {
 	struct rpc_server_options options;
 	struct rpc_table tables[16];
-	/* These apply to the next incoming call. */
+	/* These describe the next incoming call; transcripts set them with "as" and "room". */
 	struct rpc_peer caller;
 	struct sw_id_text caller_name;
 	bool forwarded;
@@ -87,6 +88,7 @@ static void stream_end(struct rpc_stream *s, struct sw_error status)
 	mock_loop_defer(stream_on_ended, s);
 }
 
+/* Cancels the calls on a channel, or all incoming calls if `c` is NULL. */
 static void cancel_streams(const struct rpc_channel *c)
 {
 	sw_list_each_safe (l, &streams) {
@@ -114,6 +116,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	return true;
 }
 
+/* Reports one queued byte while the stream is full. */
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
 	return s->capacity == 0;
@@ -285,11 +288,11 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const char *ca,
 		  struct sw_error *err)
 {
-	struct pki_subject s;
+	struct pki_subject subject;
 
-	SW_ASSERT(pki_subject_of(cert, &s, err) == 0);
+	SW_ASSERT(pki_subject_of(cert, &subject, err) == 0);
 	mock_print("TLS uses a certificate with %d s left",
-		   (int)((s.not_after_ms - sw_wall_ms()) / 1000));
+		   (int)((subject.not_after_ms - sw_wall_ms()) / 1000));
 	return 0;
 }
 
@@ -398,6 +401,10 @@ void mock_rpc_end(char *args)
 	stream_end(s, mock_parse_error(args));
 }
 
+/*
+ * N [LABEL [silently]]: lets that stream, or else the next incoming call, send N more messages.
+ * "silently" omits the on_writable callback.
+ */
 void mock_rpc_room(char *args)
 {
 	int capacity = atoi(transcript_word(&args));
@@ -457,6 +464,7 @@ void mock_rpc_accept(char *args)
 	}
 }
 
+/* Prints each method of the server, with who may call it and where it is handled. */
 void mock_rpc_methods(char *args)
 {
 	static const char *const routes[] = {"any manager", "the leader",

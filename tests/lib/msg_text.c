@@ -36,7 +36,7 @@ static void put_bytes(const uint8_t *p, size_t n, struct sw_buf *out)
 			sw_buf_addf(out, "<%zu bytes>", n);
 			return;
 		}
-	if (n > 10 && memcmp(p, "-----BEGIN", 10) == 0) { /* differs on each run */
+	if (n > 10 && memcmp(p, "-----BEGIN", 10) == 0) { /* PEM data differs on each run */
 		sw_buf_addf(out, "<%.*s>", (int)strcspn((const char *)p, "\n"), p);
 		return;
 	}
@@ -210,7 +210,7 @@ uint64_t msg_text_id(const char *word)
 	return id;
 }
 
-static void read_fields(ProtobufCMessage *message, const char **s);
+static void read_fields(ProtobufCMessage *message, const char **cursor);
 
 static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **cursor)
 {
@@ -245,7 +245,7 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 		e = protobuf_c_enum_descriptor_get_value_by_name(f->descriptor, word);
 		if (e == NULL && (*word < '0' || *word > '9'))
 			syntax_error("no such value", word);
-		*(int *)p = e != NULL ? e->value : atoi(word); /* a number may have no name */
+		*(int *)p = e != NULL ? e->value : atoi(word); /* a number allows unknown values */
 		break;
 	case PROTOBUF_C_TYPE_BOOL:
 		*(protobuf_c_boolean *)p = sw_streq(word, "true");
@@ -264,12 +264,15 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 	}
 }
 
-/* Moves the value into an empty message and frees that, which works for every type. */
+/*
+ * Resets a field to its default. The old value is moved into a scratch message and freed with it,
+ * which works for every type. The field's count or oneof case, if it has one, moves too.
+ */
 static void clear_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	bool is_list = f->label == PROTOBUF_C_LABEL_REPEATED;
 	sw_automsg ProtobufCMessage *empty = msg_new(m->descriptor),
-				    *trash = msg_new(m->descriptor);
+				    *scratch = msg_new(m->descriptor);
 	const struct {
 		size_t offset, size;
 	} parts[] = {
@@ -278,7 +281,8 @@ static void clear_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(parts) && parts[i].offset != 0; i++) {
-		memcpy((char *)trash + parts[i].offset, (char *)m + parts[i].offset, parts[i].size);
+		memcpy((char *)scratch + parts[i].offset, (char *)m + parts[i].offset,
+		       parts[i].size);
 		memcpy((char *)m + parts[i].offset, (char *)empty + parts[i].offset, parts[i].size);
 	}
 }
@@ -306,7 +310,7 @@ static void read_fields(ProtobufCMessage *message, const char **cursor)
 			       size = type_size(f->type);
 			char **list = (char **)(base + f->offset);
 
-			if (!seen[f - d->fields])
+			if (!seen[f - d->fields]) /* the first item replaces the old list */
 				clear_field(message, f);
 			seen[f - d->fields] = true;
 			*list = sw_realloc(*list, (*n + 1) * size);

@@ -8,7 +8,7 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-/** Appends the fields that are set. Bytes that are not text appear as a byte count. */
+/** Appends the fields that are set. Bytes that are not text appear as their length. */
 void msg_text_put(const ProtobufCMessage *m, struct sw_buf *out);
 /** Parses a message; a syntax error ends the program. The caller frees. */
 void *msg_text_read(const ProtobufCMessageDescriptor *d, const char *text);
@@ -20,5 +20,8 @@ void msg_text_edit(void *m, const char *text);
 /** Appends the edit that turns `old` into `next`. */
 void msg_text_put_edit(const ProtobufCMessage *old, const ProtobufCMessage *next,
 		       struct sw_buf *out);
-/** Parses an ID. Leading zeros may be left out, so any short word is an ID. */
+/**
+ * Parses an ID in base 36. Leading zeros may be left out, so a short word such as "n1" is a valid
+ * ID.
+ */
 uint64_t msg_text_id(const char *word);

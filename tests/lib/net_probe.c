@@ -22,14 +22,22 @@
 
 #include <cmocka.h>
 
-enum { SOCKETS = 16, SERVERS = 2, FIRST_CLIENT_PORT = 20000, LISTED_RECORDS = 8, TEXT_MAX = 4096 };
+enum {
+	MAX_SOCKETS = 16,
+	DNS_SERVERS = 2,
+	FIRST_CLIENT_PORT = 20000,
+	MAX_LISTED_RECORDS = 8,
+	TEXT_MAX = 4096
+};
 
 static struct probe {
 	uv_loop_t *loop;
 	struct sw_buf *out;
-	int home_ns, sockets[SOCKETS]; /* a stack, with the name servers at the bottom */
+	int home_ns;              /* the namespace in which the test runs */
+	int sockets[MAX_SOCKETS]; /* a stack, with the DNS servers at the bottom */
 	size_t n_sockets;
-	char **flows, **lines;
+	char **flows; /* the arguments of each probe_track, indexed by client port offset */
+	char **lines; /* results that wait to be sorted */
 } probe;
 
 static void enter_namespace(const char *name)
@@ -147,7 +155,7 @@ void probe_links(char *args)
 
 /* ---- tracked connections ---- */
 
-static struct nfct_handle *open_tracker(const char *ns)
+static struct nfct_handle *open_conntrack(const char *ns)
 {
 	struct nfct_handle *h;
 
@@ -172,23 +180,23 @@ static void set_address(struct nf_conntrack *ct, enum nf_conntrack_attr ipv4,
 /* Each connection gets a different client port, by which probe_flows identifies its entry. */
 void probe_track(char *args)
 {
-	struct nfct_handle *h = open_tracker(transcript_word(&args));
+	struct nfct_handle *h = open_conntrack(transcript_word(&args));
 	struct nf_conntrack *ct = nfct_new();
-	const char *kind, *to;
+	const char *kind, *destination;
 
 	nfct_set_attr_u16(ct, ATTR_PORT_SRC,
 			  htons((uint16_t)(FIRST_CLIENT_PORT + sw_strv_len(probe.flows))));
 	probe.flows = sw_strv_add(probe.flows, args);
 	kind = transcript_word(&args);
-	to = transcript_word(&args);
+	destination = transcript_word(&args);
 	nfct_set_attr_u8(ct, ATTR_L4PROTO, sw_streq(kind, "udp") ? IPPROTO_UDP : IPPROTO_TCP);
 	if (!sw_streq(kind, "udp"))
 		nfct_set_attr_u8(ct, ATTR_TCP_STATE,
 				 sw_streq(kind, "tcp") ? TCP_CONNTRACK_SYN_SENT
 						       : TCP_CONNTRACK_TIME_WAIT);
 	set_address(ct, ATTR_IPV4_SRC, ATTR_IPV6_SRC,
-		    strchr(to, ':') != NULL ? "2001:db8::9" : "192.0.2.9");
-	set_address(ct, ATTR_IPV4_DST, ATTR_IPV6_DST, to);
+		    strchr(destination, ':') != NULL ? "2001:db8::9" : "192.0.2.9");
+	set_address(ct, ATTR_IPV4_DST, ATTR_IPV6_DST, destination);
 	nfct_set_attr_u16(ct, ATTR_PORT_DST, htons((uint16_t)atoi(transcript_word(&args))));
 	nfct_setobjopt(ct, NFCT_SOPT_SETUP_REPLY);
 	set_address(ct, ATTR_REPL_IPV4_SRC, ATTR_REPL_IPV6_SRC, transcript_word(&args));
@@ -199,7 +207,7 @@ void probe_track(char *args)
 	nfct_close(h);
 }
 
-static int tracker_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *ct, void *arg)
+static int conntrack_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *ct, void *arg)
 {
 	size_t i = (size_t)ntohs(nfct_get_attr_u16(ct, ATTR_PORT_SRC)) - FIRST_CLIENT_PORT;
 
@@ -211,9 +219,9 @@ static int tracker_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack
 
 void probe_flows(char *args)
 {
-	struct nfct_handle *h = open_tracker(transcript_word(&args));
+	struct nfct_handle *h = open_conntrack(transcript_word(&args));
 
-	nfct_callback_register(h, NFCT_T_ALL, tracker_on_entry, NULL);
+	nfct_callback_register(h, NFCT_T_ALL, conntrack_on_entry, NULL);
 	assert_int_equal(nfct_query(h, NFCT_Q_DUMP, &(uint32_t){AF_UNSPEC}), 0);
 	nfct_close(h);
 	put_sorted_lines();
@@ -221,13 +229,17 @@ void probe_flows(char *args)
 
 /* ---- sockets ---- */
 
+/*
+ * Opens a socket in the namespace. Binds it to the address if `binds` is set, and connects it
+ * otherwise.
+ */
 static int push_socket(const char *ns, int type, bool binds, const char *address, int port)
 {
 	struct sockaddr_in6 a = {.sin6_family = AF_INET6, .sin6_port = htons((uint16_t)port)};
 	struct addr_bind parsed;
 	int fd;
 
-	assert_true(addr_bind_parse(address, "", &parsed) && probe.n_sockets < SOCKETS);
+	assert_true(addr_bind_parse(address, "", &parsed) && probe.n_sockets < MAX_SOCKETS);
 	a.sin6_addr = parsed.address;
 	enter_namespace(ns);
 	fd = probe.sockets[probe.n_sockets++] = socket(AF_INET6, type | SOCK_CLOEXEC, 0);
@@ -266,16 +278,17 @@ void probe_read(char *args)
 	sw_buf_addf(probe.out, "%s\n", read(fd, &c, 1) < 0 ? strerror(errno) : "closed");
 }
 
-/* ---- names ---- */
+/* ---- DNS ---- */
 
 void probe_query(char *args)
 {
-	static const uint8_t opt[11] = {0, 0, DNS_OPT, 4}; /* accepts 1,024 bytes */
+	static const uint8_t opt[11] = {0, 0, DNS_OPT, 4}; /* EDNS: replies of up to 1,024 bytes */
 	int fd = push_socket(transcript_word(&args), SOCK_DGRAM, false, "127.0.0.11", 53);
 	char *name = transcript_word(&args);
 	/*
-	 * The header: ID 7, 9; an opcode or "recursion desired"; one question; an OPT record for
-	 * EDNS.
+	 * The header has the ID bytes 7 and 9, then the STATUS opcode or "recursion desired", the
+	 * number of questions (byte 5) and the number of additional records (byte 11), which is 1
+	 * with EDNS.
 	 */
 	uint8_t query[DNS_UDP_SIZE] = {
 		7, 9,
@@ -286,13 +299,14 @@ void probe_query(char *args)
 		query[n] = (uint8_t)strlen(label);
 		memcpy(query + n + 1, label, query[n]);
 	}
+	/* The name's terminating zero is followed by a 16-bit type and a 16-bit class. */
 	query[n + 2] = sw_streq(args, "ptr") ? DNS_PTR : sw_streq(args, "aaaa") ? DNS_AAAA : DNS_A;
 	query[n + 4] = sw_streq(args, "chaos") ? 3 : DNS_IN;
 	memcpy(query + n + 5, opt, sizeof opt);
 	assert_true(send(fd, query, n + 5 + query[11] * sizeof opt, 0) > 0);
 }
 
-static void serve_name(int fd, uint32_t address)
+static void answer_query(int fd, uint32_t address)
 {
 	const struct dns_answer a = {.addresses = &address, .n_addresses = 1, .ttl = 60};
 	uint8_t in[DNS_UDP_SIZE], out[DNS_UDP_SIZE];
@@ -306,6 +320,10 @@ static void serve_name(int fd, uint32_t address)
 		       (struct sockaddr *)&from, size);
 }
 
+/*
+ * Formats an A or PTR record with a compressed name: byte 3 is the type, byte 9 the low byte of the
+ * TTL, and the data starts at byte 12.
+ */
 static char *record_text(const uint8_t *r)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
@@ -319,8 +337,8 @@ static char *record_text(const uint8_t *r)
 
 void probe_reply(char *args)
 {
-	static const char *const codes[16] = {"no records", "FORMERR", "SERVFAIL", "NXDOMAIN",
-					      "NOTIMP"};
+	static const char *const rcode_names[16] = {"no records", "FORMERR", "SERVFAIL", "NXDOMAIN",
+						    "NOTIMP"};
 	sw_autoclose int fd = probe.sockets[--probe.n_sockets];
 	uint8_t reply[TEXT_MAX] = {0}, *record = reply + DNS_HEADER_SIZE;
 
@@ -328,14 +346,17 @@ void probe_reply(char *args)
 	while (recv(fd, reply, sizeof reply, MSG_DONTWAIT) < 0) {
 		poll(&(struct pollfd){uv_backend_fd(probe.loop), POLLIN}, 1, 1);
 		uv_run(probe.loop, UV_RUN_NOWAIT);
-		for (uint32_t i = 0; i < SERVERS; i++)
-			serve_name(probe.sockets[i], INADDR_LOOPBACK + 1 + i);
+		for (uint32_t i = 0; i < DNS_SERVERS; i++)
+			answer_query(probe.sockets[i], INADDR_LOOPBACK + 1 + i);
 	}
+	/*
+	 * Bytes 0-1 are the ID, 2 has the truncation flag, 3 the RCODE, and 7 counts the answers.
+	 */
 	assert_true(reply[0] == 7 && reply[1] == 9);
-	record += strlen((char *)record) + 5;
+	record += strlen((char *)record) + 5; /* skips the question */
 	if (reply[7] == 0)
-		add_line(sw_strdup(codes[reply[3] & 15]));
-	else if (reply[7] > LISTED_RECORDS)
+		add_line(sw_strdup(rcode_names[reply[3] & 15]));
+	else if (reply[7] > MAX_LISTED_RECORDS)
 		add_line(sw_asprintf("%u records%s", reply[7],
 				     (reply[2] & 2) != 0 ? ", truncated" : ""));
 	else

@@ -9,7 +9,8 @@
 #include <uv.h>
 
 /**
- * Results go to `out`. Starts name servers at 127.0.0.2 and .3 that answer with their own address.
+ * Starts DNS servers at 127.0.0.2 and 127.0.0.3, which answer every query with their own address.
+ * The commands write their results to `out`.
  */
 void probe_begin(uv_loop_t *loop, struct sw_buf *out);
 void probe_end(void);
@@ -18,18 +19,21 @@ void probe_end(void);
 void probe_shell(char *args);
 /** NS: lists interfaces with their addresses, and the entries of the VXLAN device. */
 void probe_links(char *args);
-/** NS udp|tcp|closed DESTINATION PORT RECEIVER [MARK]: adds a tracked connection. */
+/**
+ * NS udp|tcp|closed DESTINATION PORT RECEIVER [MARK]: adds a conntrack entry for a connection to
+ * DESTINATION that was translated to RECEIVER.
+ */
 void probe_track(char *args);
 /** NS: lists the connections that probe_track added and that still exist. */
 void probe_flows(char *args);
-/** NS tcp|udp ADDRESS PORT: occupies a port until the end of the file. */
+/** NS tcp|udp ADDRESS PORT: occupies a port until the end of the transcript. */
 void probe_listen(char *args);
 /** NS ADDRESS PORT: connects to the latest listener. probe_read waits until the connection ends. */
 void probe_connect(char *args);
 void probe_read(char *args);
 /**
- * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_reply waits for the latest unread
- * reply.
+ * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_reply waits for the reply to the
+ * latest query that is still open, and prints it.
  */
 void probe_query(char *args);
 void probe_reply(char *args);

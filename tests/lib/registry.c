@@ -12,23 +12,23 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-enum { MAX_BYTES = 64 << 20, CONNECTIONS = 64, TLS_HANDSHAKE = 22 };
+enum { MAX_BYTES = 64 << 20, MAX_CONNECTIONS = 64, TLS_HANDSHAKE = 22 };
 
 struct item {
-	char *type;
+	char *type; /* the Content-Type */
 	struct sw_buf content;
 };
 
 static struct {
-	int fd, conns[CONNECTIONS];
+	int listen_fd, conns[MAX_CONNECTIONS];
 	char host[32];
-	pthread_t thread, threads[CONNECTIONS];
+	pthread_t accept_thread, conn_threads[MAX_CONNECTIONS];
 	unsigned n_conns;
-	pthread_mutex_t lock;   /* guards what follows */
-	struct sw_strmap items; /* "/v2/REPOSITORY/blobs/DIGEST", "…/manifests/TAG" */
-	struct sw_buf log;
-	int64_t cut_after; /* in bytes; 0 for no cut */
-} reg = {.lock = PTHREAD_MUTEX_INITIALIZER};
+	pthread_mutex_t lock;    /* guards what follows */
+	struct sw_strmap items;  /* "/v2/REPOSITORY/blobs/DIGEST", "…/manifests/TAG" */
+	struct sw_buf log;       /* "METHOD PATH" for each authorized request */
+	int64_t cut_after_bytes; /* see registry_cut; 0 for no cut */
+} registry = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 struct request {
 	struct sw_buf raw; /* head and body */
@@ -59,13 +59,14 @@ static bool read_more(int fd, struct request *r)
 }
 
 /*
- * Returns false at the end of the stream, and for a TLS handshake, since clients try https first.
+ * Returns false at the end of the stream, and for a TLS handshake: clients try https first, and
+ * fall back to http when the connection closes.
  */
 static bool read_request(int fd, struct request *r)
 {
 	sw_autofree char *length = NULL;
 	const char *end = NULL, *s;
-	size_t head;
+	size_t head_len;
 
 	*r = (struct request){.raw = SW_BUF_INIT(MAX_BYTES)};
 	while (end == NULL) {
@@ -73,14 +74,14 @@ static bool read_request(int fd, struct request *r)
 			return false;
 		end = strstr(r->raw.data, "\r\n\r\n");
 	}
-	head = (size_t)(end + 4 - r->raw.data);
-	r->body = r->raw.data + head;
+	head_len = (size_t)(end + 4 - r->raw.data);
+	r->body = r->raw.data + head_len;
 	length = get_header(r, "Content-Length");
 	r->body_len = length != NULL ? strtoul(length, NULL, 10) : 0;
-	while (r->raw.len < head + r->body_len)
+	while (r->raw.len < head_len + r->body_len)
 		if (!read_more(fd, r))
 			return false;
-	r->body = r->raw.data + head;
+	r->body = r->raw.data + head_len;
 	s = r->raw.data;
 	r->method = sw_strndup(s, strcspn(s, " "));
 	s += strcspn(s, " ") + 1;
@@ -95,7 +96,8 @@ static void request_fini(struct request *r)
 	free(r->path);
 }
 
-static void reply(struct sw_buf *out, const char *status, const char *more_headers, size_t length)
+static void put_response_head(struct sw_buf *out, const char *status, const char *more_headers,
+			      size_t length)
 {
 	sw_buf_addf(out, "HTTP/1.1 %s\r\n%sContent-Length: %zu\r\n\r\n", status, more_headers,
 		    length);
@@ -103,15 +105,15 @@ static void reply(struct sw_buf *out, const char *status, const char *more_heade
 
 /* ---- the registry ---- */
 
-/* Appends to the existing data, or replaces it. */
+/* Creates the item if needed. Its content is replaced unless `append` is set. */
 static void store_item(bool append, const char *path, const char *type, const void *p, size_t n)
 {
-	struct item *item = sw_strmap_get(&reg.items, path);
+	struct item *item = sw_strmap_get(&registry.items, path);
 
 	if (item == NULL) {
 		item = sw_new(struct item);
 		item->content.max = MAX_BYTES;
-		sw_strmap_set(&reg.items, path, item);
+		sw_strmap_set(&registry.items, path, item);
 	}
 	free(item->type);
 	item->type = sw_strdup(type);
@@ -122,62 +124,66 @@ static void store_item(bool append, const char *path, const char *type, const vo
 
 static void handle_get(const struct request *r, struct sw_buf *out)
 {
-	const struct item *item = sw_strmap_get(&reg.items, r->path);
+	const struct item *item = sw_strmap_get(&registry.items, r->path);
 	sw_autofree char *range = get_header(r, "Range"), *headers = NULL;
 	char hex[SW_SHA256_HEX_SIZE];
-	size_t from = 0, n;
+	size_t offset = 0, n;
 
-	if (sw_streq(r->path, "/v2/")) { /* a login */
-		reply(out, "200 OK", "", 0);
+	if (sw_streq(r->path, "/v2/")) { /* clients check their credentials here */
+		put_response_head(out, "200 OK", "", 0);
 		return;
 	}
 	if (sw_skip_prefix(r->path, "/v2/busy/") != NULL) {
-		reply(out, "429 Too Many Requests", "Retry-After: 60\r\n", 0);
+		put_response_head(out, "429 Too Many Requests", "Retry-After: 60\r\n", 0);
 		return;
 	}
 	if (item == NULL) {
-		reply(out, "404 Not Found", "", 0);
+		put_response_head(out, "404 Not Found", "", 0);
 		return;
 	}
 	if (range != NULL)
-		from = strtoul(strchr(range, '=') + 1, NULL, 10);
-	n = item->content.len - from;
+		offset = strtoul(strchr(range, '=') + 1, NULL, 10);
+	n = item->content.len - offset;
 	headers = sw_asprintf("Content-Type: %s\r\nDocker-Content-Digest: sha256:%s\r\n"
 			      "Content-Range: bytes %zu-%zu/%zu\r\n",
 			      item->type, sw_sha256_hex(item->content.data, item->content.len, hex),
-			      from, item->content.len - 1, item->content.len);
-	reply(out, from > 0 ? "206 Partial Content" : "200 OK", headers, n);
+			      offset, item->content.len - 1, item->content.len);
+	put_response_head(out, offset > 0 ? "206 Partial Content" : "200 OK", headers, n);
 	if (sw_streq(r->method, "GET"))
-		sw_buf_add(out, item->content.data + from, n);
+		sw_buf_add(out, item->content.data + offset, n);
 }
 
 static void begin_upload(const char *repository)
 {
 	sw_autofree char *path = sw_asprintf("%s/blobs/uploads/1", repository);
-	struct item *item = sw_strmap_get(&reg.items, path);
+	struct item *item = sw_strmap_get(&registry.items, path);
 
 	if (item != NULL)
 		sw_buf_reset(&item->content);
 }
 
+/* Handles a mount from another repository, or the start, a chunk or the end of an upload. */
 static void handle_upload(const struct request *r, struct sw_buf *out)
 {
 	const char *digest = strstr(r->path, "digest="), *mount = strstr(r->path, "mount=");
+	/* `repository` is the start of the path, "/v2/NAME". */
 	sw_autofree char *repository = sw_strndup(r->path, strcspn(r->path + 4, "/") + 4);
-	sw_autofree char *bare = sw_strndup(r->path, strcspn(r->path, "?"));
+	sw_autofree char *upload_path = sw_strndup(r->path, strcspn(r->path, "?"));
 	sw_autofree char *headers = sw_asprintf("Location: %s/blobs/uploads/1\r\n", repository);
-	struct item *item = sw_strmap_get(&reg.items, bare);
+	struct item *item = sw_strmap_get(&registry.items, upload_path);
 
 	if (mount != NULL) {
-		const char *from = strstr(mount, "&from=") + 6;
-		sw_autofree char *name = sw_strndup(mount + 6, strcspn(mount + 6, "&"));
-		sw_autofree char *old = sw_asprintf("/v2/%s/blobs/%s", from, name),
-				 *new = sw_asprintf("%s/blobs/%s", repository, name);
+		const char *from_repository = strstr(mount, "&from=") + 6;
+		sw_autofree char *blob_digest = sw_strndup(mount + 6, strcspn(mount + 6, "&"));
+		sw_autofree char *from_path = sw_asprintf("/v2/%s/blobs/%s", from_repository,
+							  blob_digest),
+				 *to_path = sw_asprintf("%s/blobs/%s", repository, blob_digest);
 
-		item = sw_strmap_get(&reg.items, old);
+		item = sw_strmap_get(&registry.items, from_path);
 		if (item != NULL)
-			store_item(false, new, item->type, item->content.data, item->content.len);
-		reply(out, item != NULL ? "201 Created" : "202 Accepted", headers, 0);
+			store_item(false, to_path, item->type, item->content.data,
+				   item->content.len);
+		put_response_head(out, item != NULL ? "201 Created" : "202 Accepted", headers, 0);
 	} else if (digest != NULL) {
 		sw_autofree char *path = sw_asprintf("%s/blobs/%s", repository, digest + 7);
 		char hex[SW_SHA256_HEX_SIZE];
@@ -188,13 +194,13 @@ static void handle_upload(const struct request *r, struct sw_buf *out)
 		if (digest_matches)
 			store_item(false, path, "application/octet-stream", item->content.data,
 				   item->content.len);
-		reply(out, digest_matches ? "201 Created" : "400 Bad Request", "", 0);
+		put_response_head(out, digest_matches ? "201 Created" : "400 Bad Request", "", 0);
 	} else {
 		if (sw_streq(r->method, "POST"))
 			begin_upload(repository);
 		else if (sw_streq(r->method, "PATCH"))
-			store_item(true, bare, "", r->body, r->body_len);
-		reply(out, "202 Accepted", headers, 0);
+			store_item(true, upload_path, "", r->body, r->body_len);
+		put_response_head(out, "202 Accepted", headers, 0);
 	}
 }
 
@@ -205,15 +211,16 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 	char hex[SW_SHA256_HEX_SIZE];
 
 	if (sw_skip_prefix(r->path, "/files/") != NULL) {
-		reply(out, "200 OK", "", strlen(r->path));
+		put_response_head(out, "200 OK", "", strlen(r->path));
 		sw_buf_adds(out, r->path);
 		return;
 	}
 	if (auth == NULL || !sw_streq(auth, "Basic " REGISTRY_AUTH)) {
-		reply(out, "401 Unauthorized", "WWW-Authenticate: Basic realm=\"images\"\r\n", 0);
+		put_response_head(out, "401 Unauthorized",
+				  "WWW-Authenticate: Basic realm=\"images\"\r\n", 0);
 		return;
 	}
-	sw_buf_addf(&reg.log, "%s %s\n", r->method, r->path);
+	sw_buf_addf(&registry.log, "%s %s\n", r->method, r->path);
 	if (strstr(r->path, "/blobs/uploads/") != NULL) {
 		handle_upload(r, out);
 	} else if (sw_streq(r->method, "PUT")) {
@@ -221,26 +228,26 @@ static void handle_request(const struct request *r, struct sw_buf *out)
 					r->path, sw_sha256_hex(r->body, r->body_len, hex));
 		store_item(false, r->path, type, r->body, r->body_len);
 		store_item(false, by_digest, type, r->body, r->body_len);
-		reply(out, "201 Created", "", 0);
+		put_response_head(out, "201 Created", "", 0);
 	} else {
 		handle_get(r, out);
 	}
 }
 
 /* Returns false if the download was cut off. */
-static bool send_all(int fd, const struct request *r, const struct sw_buf *out)
+static bool send_response(int fd, const struct request *r, const struct sw_buf *out)
 {
 	size_t n = out->len;
 	bool cut = false;
 
-	pthread_mutex_lock(&reg.lock);
-	if (reg.cut_after > 0 && sw_streq(r->method, "GET") && strstr(r->path, "/blobs/") != NULL &&
-	    (int64_t)out->len > reg.cut_after) {
-		n = (size_t)reg.cut_after;
-		reg.cut_after = 0;
+	pthread_mutex_lock(&registry.lock);
+	if (registry.cut_after_bytes > 0 && sw_streq(r->method, "GET") &&
+	    strstr(r->path, "/blobs/") != NULL && (int64_t)out->len > registry.cut_after_bytes) {
+		n = (size_t)registry.cut_after_bytes;
+		registry.cut_after_bytes = 0;
 		cut = true;
 	}
-	pthread_mutex_unlock(&reg.lock);
+	pthread_mutex_unlock(&registry.lock);
 	for (size_t offset = 0; offset < n;) {
 		ssize_t sent = send(fd, out->data + offset, n - offset, MSG_NOSIGNAL);
 
@@ -251,7 +258,7 @@ static bool send_all(int fd, const struct request *r, const struct sw_buf *out)
 	return !cut;
 }
 
-static void *serve(void *arg)
+static void *serve_connection(void *arg)
 {
 	int fd = *(int *)arg;
 	bool keep_alive = true;
@@ -262,10 +269,10 @@ static void *serve(void *arg)
 
 		keep_alive = read_request(fd, &r);
 		if (keep_alive) {
-			pthread_mutex_lock(&reg.lock);
+			pthread_mutex_lock(&registry.lock);
 			handle_request(&r, &out);
-			pthread_mutex_unlock(&reg.lock);
-			keep_alive = send_all(fd, &r, &out);
+			pthread_mutex_unlock(&registry.lock);
+			keep_alive = send_response(fd, &r, &out);
 		}
 		request_fini(&r);
 		sw_buf_fini(&out);
@@ -274,15 +281,17 @@ static void *serve(void *arg)
 	return NULL;
 }
 
-static void *accept_all(void *arg)
+static void *accept_connections(void *arg)
 {
 	int fd;
 
 	(void)arg;
-	while (reg.n_conns < CONNECTIONS && (fd = accept(reg.fd, NULL, NULL)) >= 0) {
-		reg.conns[reg.n_conns] = fd;
-		pthread_create(&reg.threads[reg.n_conns], NULL, serve, &reg.conns[reg.n_conns]);
-		reg.n_conns++;
+	while (registry.n_conns < MAX_CONNECTIONS &&
+	       (fd = accept(registry.listen_fd, NULL, NULL)) >= 0) {
+		registry.conns[registry.n_conns] = fd;
+		pthread_create(&registry.conn_threads[registry.n_conns], NULL, serve_connection,
+			       &registry.conns[registry.n_conns]);
+		registry.n_conns++;
 	}
 	return NULL;
 }
@@ -292,33 +301,34 @@ const char *registry_start(void)
 	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	socklen_t n = sizeof a;
 
-	reg.log.max = MAX_BYTES;
-	reg.fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (bind(reg.fd, (struct sockaddr *)&a, sizeof a) != 0 || listen(reg.fd, 16) != 0 ||
-	    getsockname(reg.fd, (struct sockaddr *)&a, &n) != 0)
+	registry.log.max = MAX_BYTES;
+	registry.listen_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (bind(registry.listen_fd, (struct sockaddr *)&a, sizeof a) != 0 ||
+	    listen(registry.listen_fd, 16) != 0 ||
+	    getsockname(registry.listen_fd, (struct sockaddr *)&a, &n) != 0)
 		abort();
-	snprintf(reg.host, sizeof reg.host, "127.0.0.1:%d", ntohs(a.sin_port));
-	pthread_create(&reg.thread, NULL, accept_all, NULL);
-	return reg.host;
+	snprintf(registry.host, sizeof registry.host, "127.0.0.1:%d", ntohs(a.sin_port));
+	pthread_create(&registry.accept_thread, NULL, accept_connections, NULL);
+	return registry.host;
 }
 
-void registry_cut(int64_t after)
+void registry_cut(int64_t after_bytes)
 {
-	pthread_mutex_lock(&reg.lock);
-	reg.cut_after = after;
-	pthread_mutex_unlock(&reg.lock);
+	pthread_mutex_lock(&registry.lock);
+	registry.cut_after_bytes = after_bytes;
+	pthread_mutex_unlock(&registry.lock);
 }
 
-unsigned registry_count(const char *method, const char *part)
+unsigned registry_count(const char *method, const char *substring)
 {
 	sw_autostrv char **lines = NULL;
 	unsigned n = 0;
 
-	pthread_mutex_lock(&reg.lock);
-	lines = sw_strv_split(sw_buf_str(&reg.log), '\n');
-	pthread_mutex_unlock(&reg.lock);
+	pthread_mutex_lock(&registry.lock);
+	lines = sw_strv_split(sw_buf_str(&registry.log), '\n');
+	pthread_mutex_unlock(&registry.lock);
 	for (char **l = lines; *l != NULL; l++)
-		n += sw_skip_prefix(*l, method) != NULL && strstr(*l, part) != NULL;
+		n += sw_skip_prefix(*l, method) != NULL && strstr(*l, substring) != NULL;
 	return n;
 }
 
@@ -333,14 +343,14 @@ static void item_free(void *p)
 
 void registry_stop(void)
 {
-	shutdown(reg.fd, SHUT_RDWR);
-	pthread_join(reg.thread, NULL);
-	for (unsigned i = 0; i < reg.n_conns; i++) {
-		shutdown(reg.conns[i], SHUT_RDWR);
-		pthread_join(reg.threads[i], NULL);
-		close(reg.conns[i]);
+	shutdown(registry.listen_fd, SHUT_RDWR);
+	pthread_join(registry.accept_thread, NULL);
+	for (unsigned i = 0; i < registry.n_conns; i++) {
+		shutdown(registry.conns[i], SHUT_RDWR);
+		pthread_join(registry.conn_threads[i], NULL);
+		close(registry.conns[i]);
 	}
-	close(reg.fd);
-	sw_strmap_fini(&reg.items, item_free);
-	sw_buf_fini(&reg.log);
+	close(registry.listen_fd);
+	sw_strmap_fini(&registry.items, item_free);
+	sw_buf_fini(&registry.log);
 }

@@ -16,7 +16,7 @@
 #include <sys/stat.h>
 
 #define HEX_DIGITS "0123456789abcdef"
-enum { MAX_TEXT = 1 << 20, SHORT_HASH = 12, TIME_LIMIT_S = 300 };
+enum { MAX_TEXT = 1 << 20, SHORT_HASH_LEN = 12, TIME_LIMIT_S = 300 };
 
 static char temp_dir[] = "/tmp/sandbox.XXXXXX";
 static const struct sandbox *sandbox;
@@ -54,6 +54,7 @@ void sandbox_shell(const char *command)
 		sandbox_print("status %d", WEXITSTATUS(status));
 }
 
+/* Returns `hex`, or NULL if blobs/NAME can't be read. */
 static const char *hash_blob(const char *name, char hex[SW_SHA256_HEX_SIZE])
 {
 	sw_autofree char *path = sw_asprintf("blobs/%s", name), *data = NULL;
@@ -69,12 +70,13 @@ char *sandbox_blob_name(const char *hex)
 	char *name = NULL, hash[SW_SHA256_HEX_SIZE];
 
 	for (struct dirent *e; name == NULL && (e = readdir(d)) != NULL;)
-		if (hash_blob(e->d_name, hash) != NULL && strncmp(hash, hex, SHORT_HASH) == 0)
+		if (hash_blob(e->d_name, hash) != NULL && strncmp(hash, hex, SHORT_HASH_LEN) == 0)
 			name = sw_strdup(e->d_name);
 	closedir(d);
 	return name ?: sw_strdup("?");
 }
 
+/* Replaces each {NAME} with the hash of blobs/NAME. The caller frees. */
 static char *expand_hashes(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
@@ -93,6 +95,7 @@ static char *expand_hashes(const char *s)
 	return sw_buf_take(&b);
 }
 
+/* Moves the result to the transcript, with paths made relative and hashes replaced by {NAME}. */
 static void put_result(struct transcript *t)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
@@ -100,7 +103,7 @@ static void put_result(struct transcript *t)
 	for (const char *s = sw_buf_str(&result); *s != 0;) {
 		if (sw_skip_prefix(s, temp_dir) != NULL) {
 			s += strlen(temp_dir) + 1;
-		} else if (strspn(s, HEX_DIGITS) >= SHORT_HASH) {
+		} else if (strspn(s, HEX_DIGITS) >= SHORT_HASH_LEN) {
 			sw_autofree char *name = sandbox_blob_name(s);
 
 			sw_buf_addf(&b, "{%s}", name);
@@ -142,12 +145,14 @@ int sandbox_replay(const struct sandbox *s)
 		return 77;
 	}
 	SW_ASSERT(mkdtemp(temp_dir) != NULL && unshare(CLONE_NEWPID) == 0);
-	alarm(TIME_LIMIT_S); /* This kills the parent, and with it everything in the namespace. */
+	/* On a timeout the parent dies, and PR_SET_PDEATHSIG below ends the whole namespace. */
+	alarm(TIME_LIMIT_S);
 	if ((pid = fork()) != 0) {
 		int status = sw_child_wait(pid);
 
 		rmdir(temp_dir);
-		_exit(status); /* The leak sanitizer can't start its helper in a dead namespace. */
+		/* Skips LeakSanitizer, which can't fork once the PID namespace has ended. */
+		_exit(status);
 	}
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	SW_ASSERT(unshare(CLONE_NEWNS | CLONE_NEWCGROUP) == 0);

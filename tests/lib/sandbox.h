@@ -18,7 +18,8 @@ struct sandbox {
 };
 
 /**
- * Replays the transcripts, and returns the exit status of the test. Skips it unless run as root.
+ * Replays the transcripts, and returns the exit status of the test. Without root, the test is
+ * skipped.
  */
 int sandbox_replay(const struct sandbox *s);
 /** Adds a line to the result of the current command. Only one thread may call it at a time. */

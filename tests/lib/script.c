@@ -12,32 +12,33 @@ enum {
 	MAX_STREAMS = 4096,
 	IDLE_TURNS = 12,
 	TIME_LIMIT_S = 120,
-	SHOWN_CHARS = 300
+	MAX_SHOWN_CHARS = 300
 };
 
 struct rpc_stream {
 	const struct rpc_stream_ops *ops;
 	void *arg;
-	const ProtobufCMessageDescriptor *in;
+	const ProtobufCMessageDescriptor *in; /* the type of message that the agent receives */
 	bool paused, cancelled;
 };
 
 uv_loop_t script_loop;
 static const struct script *script;
-static char dir[] = "/tmp/script.XXXXXX", failing_operation[32];
-static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct sw_buf notes = SW_BUF_INIT(MAX_TEXT), thread_notes = SW_BUF_INIT(MAX_TEXT);
+static char temp_dir[] = "/tmp/script.XXXXXX", failing_operation[32];
+static pthread_mutex_t results_lock = PTHREAD_MUTEX_INITIALIZER;
+static struct sw_buf results = SW_BUF_INIT(MAX_TEXT), thread_results = SW_BUF_INIT(MAX_TEXT);
 /* `stream` points to the stream that was opened last. */
 static struct rpc_stream streams[MAX_STREAMS], *stream = streams;
-static bool is_full, is_busy;
-static unsigned idle_asyncs, refusals;
-static uint64_t deadline_ms;
-static struct unary {
+static bool stream_is_full, ignores_threads;
+static unsigned baseline_asyncs; /* async handles that exist while no thread is working */
+static unsigned refused_sends;
+static uint64_t deadline_ms; /* of incoming calls, on the frozen clock */
+static struct unary_call {
 	const struct rpc_method *method;
 	void (*cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *arg;
-} unaries[64]; /* the agent's calls that have no answer yet */
-static size_t n_unaries;
+} unary_calls[64]; /* the agent's calls that have no answer yet */
+static size_t n_unary_calls;
 
 void script_print(const char *fmt, ...)
 {
@@ -47,17 +48,17 @@ void script_print(const char *fmt, ...)
 	va_start(ap, fmt);
 	vsnprintf(text, sizeof text, fmt, ap);
 	va_end(ap);
-	pthread_mutex_lock(&lock);
-	sw_buf_addf(gettid() == getpid() ? &notes : &thread_notes, "%s\n", text);
-	pthread_mutex_unlock(&lock);
+	pthread_mutex_lock(&results_lock);
+	sw_buf_addf(gettid() == getpid() ? &results : &thread_results, "%s\n", text);
+	pthread_mutex_unlock(&results_lock);
 }
 
-static void note_message(const char *prefix, const ProtobufCMessage *m)
+static void print_message(const char *prefix, const ProtobufCMessage *m)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	msg_text_put(m, &b);
-	script_print(">%s %.*s", prefix, SHOWN_CHARS, b.len > 0 ? b.data : "(empty)");
+	script_print(">%s %.*s", prefix, MAX_SHOWN_CHARS, b.len > 0 ? b.data : "(empty)");
 }
 
 int script_injected_error(const char *operation, struct sw_error *err)
@@ -68,7 +69,7 @@ int script_injected_error(const char *operation, struct sw_error *err)
 
 /* ---- the loop ---- */
 
-/* The timers of libuv follow the frozen clock too. */
+/* Overrides libc's function, so that libuv's timers follow the frozen clock too. */
 int clock_gettime(clockid_t id, struct timespec *t)
 {
 	if (id != CLOCK_MONOTONIC && id != CLOCK_MONOTONIC_COARSE)
@@ -82,7 +83,10 @@ static void count_async(uv_handle_t *h, void *arg)
 	*(unsigned *)arg += h->type == UV_ASYNC;
 }
 
-/* Each thread outside the pool has an async handle for as long as it works. */
+/*
+ * A thread outside libuv's pool has an async handle while it runs, so the count reveals such
+ * threads.
+ */
 static unsigned count_asyncs(void)
 {
 	unsigned n = 0;
@@ -102,13 +106,13 @@ static void end_stream(struct rpc_stream *s, const struct sw_error *status)
 
 void script_settle(void)
 {
-	for (int idle = 0; idle < IDLE_TURNS; idle++) {
+	for (int idle_turns = 0; idle_turns < IDLE_TURNS; idle_turns++) {
 		uv_run(&script_loop, UV_RUN_NOWAIT);
 		if (stream->cancelled)
 			end_stream(stream, &(struct sw_error){.code = SW_ECANCELED});
 		if (script_loop.active_reqs.count > 0 ||
-		    (!is_busy && count_asyncs() > idle_asyncs)) {
-			idle = 0;
+		    (!ignores_threads && count_asyncs() > baseline_asyncs)) {
+			idle_turns = 0;
 			usleep(200);
 		}
 	}
@@ -133,10 +137,10 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	SW_ASSERT(s != NULL);
-	refusals += is_full;
-	if (!is_full)
-		note_message("", m);
-	return !is_full;
+	refused_sends += stream_is_full;
+	if (!stream_is_full)
+		print_message("", m);
+	return !stream_is_full;
 }
 
 void rpc_stream_pause(struct rpc_stream *s, bool paused)
@@ -157,7 +161,7 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
-	note_message("", m);
+	print_message("", m);
 	rpc_stream_finish(s, NULL);
 }
 
@@ -217,9 +221,9 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 {
 	sw_autofree char *name = sw_asprintf(" %s", strrchr(m->path, '/') + 1);
 
-	SW_ASSERT(c != NULL && timeout_ms > 0 && n_unaries < SW_COUNT(unaries));
-	note_message(name, request);
-	unaries[n_unaries++] = (struct unary){m, cb, arg};
+	SW_ASSERT(c != NULL && timeout_ms > 0 && n_unary_calls < SW_COUNT(unary_calls));
+	print_message(name, request);
+	unary_calls[n_unary_calls++] = (struct unary_call){m, cb, arg};
 }
 
 /* ---- commands ---- */
@@ -282,29 +286,29 @@ static void do_end(char *args)
 
 static void do_stream(char *args)
 {
-	is_full = sw_streq(args, "full");
-	refusals = 0;
-	if (!is_full && stream->ops != NULL && stream->ops->on_writable != NULL)
+	stream_is_full = sw_streq(args, "full");
+	refused_sends = 0;
+	if (!stream_is_full && stream->ops != NULL && stream->ops->on_writable != NULL)
 		stream->ops->on_writable(stream, stream->arg);
 }
 
 static void do_reply(char *args)
 {
-	SW_ASSERT(n_unaries > 0);
-	const struct unary u = unaries[--n_unaries];
-	sw_automsg ProtobufCMessage *m = msg_text_read(u.method->out, args);
+	SW_ASSERT(n_unary_calls > 0);
+	const struct unary_call call = unary_calls[--n_unary_calls];
+	sw_automsg ProtobufCMessage *m = msg_text_read(call.method->out, args);
 
-	u.cb(m, &(struct sw_error){0}, u.arg);
+	call.cb(m, &(struct sw_error){0}, call.arg);
 }
 
 static void do_refuse(char *args)
 {
-	SW_ASSERT(n_unaries > 0);
-	const struct unary u = unaries[--n_unaries];
+	SW_ASSERT(n_unary_calls > 0);
+	const struct unary_call call = unary_calls[--n_unary_calls];
 	struct sw_error err;
 
 	sw_fail(&err, SW_EUNAVAIL, "%s", args);
-	u.cb(NULL, &err, u.arg);
+	call.cb(NULL, &err, call.arg);
 }
 
 static void do_wait(char *args)
@@ -325,28 +329,28 @@ static void do_fail(char *args)
 static void do_busy(char *args)
 {
 	(void)args;
-	is_busy = true;
+	ignores_threads = true;
 }
 
 static void do_until(char *args)
 {
 	for (bool found = false; !found; usleep(200)) {
 		script_settle();
-		pthread_mutex_lock(&lock);
-		found = strstr(sw_buf_str(&notes), args) != NULL ||
-			strstr(sw_buf_str(&thread_notes), args) != NULL ||
-			(sw_streq(args, "blocked") && refusals > 0);
-		pthread_mutex_unlock(&lock);
+		pthread_mutex_lock(&results_lock);
+		found = strstr(sw_buf_str(&results), args) != NULL ||
+			strstr(sw_buf_str(&thread_results), args) != NULL ||
+			(sw_streq(args, "blocked") && refused_sends > 0);
+		pthread_mutex_unlock(&results_lock);
 	}
 }
 
 static void do_hide(char *args)
 {
 	(void)args;
-	pthread_mutex_lock(&lock);
-	sw_buf_reset(&notes);
-	sw_buf_reset(&thread_notes);
-	pthread_mutex_unlock(&lock);
+	pthread_mutex_lock(&results_lock);
+	sw_buf_reset(&results);
+	sw_buf_reset(&thread_results);
+	pthread_mutex_unlock(&results_lock);
 }
 
 static void run_command(const char *text);
@@ -367,11 +371,11 @@ static const struct transcript_command commands[] = {
 	{"deadline", do_deadline}, /* MS: the deadline of the following calls */
 	{"reply", do_reply},       /* FIELDS: answers the agent's latest unary call */
 	{"refuse", do_refuse},     /* TEXT: fails that call */
-	{"wait", do_wait},         /* MS */
-	{"fail", do_fail},         /* OPERATION: it fails for the rest of the line */
-	{"busy", do_busy},         /* does not wait for threads until the end of the line */
-	{"until", do_until},       /* TEXT|blocked: waits for a result, or a refused message */
-	{"repeat", do_repeat},     /* N COMMAND: the loop does not run in between */
+	{"wait", do_wait},         /* MS: advances the clock */
+	{"fail", do_fail},         /* OPERATION: makes it fail for the rest of the line */
+	{"busy", do_busy},         /* waits for threads only at the end of the line */
+	{"until", do_until},       /* TEXT|blocked: waits for that result or a refused send */
+	{"repeat", do_repeat},     /* N COMMAND: repeats it without running the loop */
 	{"...", do_hide},          /* hides the line's results so far */
 };
 
@@ -398,11 +402,11 @@ static void run_line(struct transcript *t, const char *line)
 		run_command(*part);
 		script_settle();
 	}
-	is_busy = false;
+	ignores_threads = false;
 	script_settle();
 	*failing_operation = 0;
-	transcript_put(t, "* ", sw_buf_str(&thread_notes));
-	transcript_put(t, "", sw_buf_str(&notes));
+	transcript_put(t, "* ", sw_buf_str(&thread_results));
+	transcript_put(t, "", sw_buf_str(&results));
 	do_hide(NULL);
 }
 
@@ -410,15 +414,16 @@ void script_init(void)
 {
 	signal(SIGPIPE, SIG_IGN);
 	alarm(TIME_LIMIT_S);
-	SW_ASSERT(mkdtemp(dir) != NULL && chdir(dir) == 0 && uv_loop_init(&script_loop) == 0);
+	SW_ASSERT(mkdtemp(temp_dir) != NULL && chdir(temp_dir) == 0 &&
+		  uv_loop_init(&script_loop) == 0);
 }
 
 int script_replay(const struct script *s)
 {
-	unsigned changed;
+	unsigned n_different;
 
 	script = s;
-	idle_asyncs = count_asyncs();
-	changed = transcripts_replay(s->folder, &(struct transcript_ops){.run = run_line});
-	return sw_remove_tree(dir, NULL) != 0 || changed > 0;
+	baseline_asyncs = count_asyncs();
+	n_different = transcripts_replay(s->folder, &(struct transcript_ops){.run = run_line});
+	return sw_remove_tree(temp_dir, NULL) != 0 || n_different > 0;
 }

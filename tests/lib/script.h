@@ -1,10 +1,11 @@
 /**
- * Runs parts of the agent from transcripts (transcript.h). This file replaces proto/rpc and the
+ * Runs parts of the agent from transcripts (transcript.h). script.c replaces proto/rpc and the
  * clocks: the transcript plays the other end of every call, and time passes only on its "wait"
  * command. After each command, the loop runs until it is idle and all jobs have ended.
  *
- * In the results, ">" marks the agent's messages. Results from other threads are listed first,
- * after "*". The commands that all tests share are listed at the end of script.c.
+ * In the results, ">" marks the messages that the agent sends. Results from other threads are
+ * listed first, marked with "*". The commands that all tests share are listed at the end of
+ * script.c.
  */
 #pragma once
 
@@ -25,10 +26,10 @@ struct script_method {
 };
 
 struct script {
-	const char *folder;
+	const char *folder;                        /* below tests/data */
 	const struct script_method *methods;       /* terminated by an empty row */
 	const struct transcript_command *commands; /* terminated by an empty row */
-	void *arg;                                 /* the argument of the methods */
+	void *arg;                                 /* passed to the methods' handlers */
 };
 
 /** Creates the loop, and enters a new temporary folder. */

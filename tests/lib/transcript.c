@@ -9,23 +9,23 @@
 #include <stdlib.h>
 
 #define INDENT "    "
-enum { MAX_TEXT = 4 << 20, SHOWN_LINES = 60 };
+enum { MAX_TEXT = 4 << 20, MAX_RESULT_LINES = 60 };
 
 struct transcript {
 	struct sw_buf out;
 };
 
-void transcript_put(struct transcript *t, const char *mark, const char *text)
+void transcript_put(struct transcript *t, const char *prefix, const char *text)
 {
-	for (unsigned n = 0; *text != 0; n++) {
+	for (unsigned n_lines = 0; *text != 0; n_lines++) {
 		size_t len = strcspn(text, "\n");
 
-		if (n == SHOWN_LINES) {
+		if (n_lines == MAX_RESULT_LINES) {
 			sw_buf_adds(&t->out, INDENT "…\n");
 			return;
 		}
-		sw_buf_addf(&t->out, "%s%s%.*s\n", len > 0 || *mark != 0 ? INDENT : INDENT "~",
-			    mark, (int)len, text);
+		sw_buf_addf(&t->out, "%s%s%.*s\n", len > 0 || *prefix != 0 ? INDENT : INDENT "~",
+			    prefix, (int)len, text);
 		text += len + (text[len] == '\n');
 	}
 }
@@ -58,16 +58,17 @@ static char *replay(const char *text, const struct transcript_ops *ops)
 
 static void show_difference(const char *path, const char *actual)
 {
-	char file[] = "/tmp/transcript.XXXXXX";
-	sw_autofree char *diff = sw_asprintf("diff -U2 '%s' %s", path, file);
-	int fd = mkstemp(file);
+	char actual_path[] = "/tmp/transcript.XXXXXX";
+	sw_autofree char *command = sw_asprintf("diff -U2 '%s' %s", path, actual_path);
+	int fd = mkstemp(actual_path);
 
-	memcpy(diff + strlen(diff) - strlen(file), file, strlen(file));
+	/* mkstemp has filled in the XXXXXX, so the command needs the final name. */
+	memcpy(command + strlen(command) - strlen(actual_path), actual_path, strlen(actual_path));
 	(void)sw_write_all(fd, actual, strlen(actual));
 	close(fd);
 	fflush(NULL);
-	(void)!system(diff);
-	unlink(file);
+	(void)!system(command);
+	unlink(actual_path);
 }
 
 static bool replay_and_compare(const char *path, const struct transcript_ops *ops)
@@ -98,12 +99,13 @@ unsigned transcripts_replay(const char *folder, const struct transcript_ops *ops
 {
 	sw_autofree char *dir = sw_asprintf("%s/%s", SW_TEST_DATA, folder);
 	sw_autostrv char **files = NULL;
-	const char *only = getenv("SW_TRANSCRIPT");
+	const char *only_file = getenv("SW_TRANSCRIPT");
 	DIR *d = opendir(dir);
-	unsigned changed = 0;
+	unsigned n_different = 0;
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;)
-		if (sw_ends_with(e->d_name, ".txt") && (only == NULL || sw_streq(e->d_name, only)))
+		if (sw_ends_with(e->d_name, ".txt") &&
+		    (only_file == NULL || sw_streq(e->d_name, only_file)))
 			files = sw_strv_add(files, e->d_name);
 	if (files == NULL) {
 		printf("no transcripts in %s\n", dir);
@@ -116,11 +118,11 @@ unsigned transcripts_replay(const char *folder, const struct transcript_ops *ops
 
 		if (ops->begin != NULL)
 			ops->begin(files[i]);
-		changed += !replay_and_compare(path, ops);
+		n_different += !replay_and_compare(path, ops);
 		if (ops->end != NULL)
 			ops->end();
 	}
-	return changed;
+	return n_different;
 }
 
 char *transcript_word(char **args)

@@ -1,7 +1,8 @@
 /**
- * Transcripts: files with lines that a test runs, and the expected results indented below. Empty
- * lines and comments (#) stay as they are. Text indented below "object …" and "answer …" continues
- * that line.
+ * A transcript is a text file in which each unindented line is a command for a test to run, and the
+ * indented lines below it are the expected results. Empty lines and comments (#) stay as they are.
+ * As an exception, text indented below a line that starts with "object" or "answer" continues that
+ * line. "~" stands for an empty line in a result.
  *
  * SW_ACCEPT=1 writes the new results into the files: read the diff before you commit it.
  * SW_TRANSCRIPT=nodes.txt replays only that file.
@@ -12,17 +13,17 @@
 
 struct transcript;
 
-/** Adds lines to the result, each prefixed with `mark`. Long results are truncated. */
-void transcript_put(struct transcript *t, const char *mark, const char *text);
+/** Adds lines to the result, each starting with `prefix`. Long results are truncated. */
+void transcript_put(struct transcript *t, const char *prefix, const char *text);
 
 struct transcript_ops {
 	void (*begin)(const char *file); /* before the first line of a file; may be NULL */
 	void (*run)(struct transcript *t, const char *line);
-	void (*end)(void); /* may be NULL */
+	void (*end)(void); /* after the last line of a file; may be NULL */
 };
 /**
- * Replays all files of data/FOLDER in alphabetical order. Prints differences; returns how many
- * files differ.
+ * Replays all files of tests/data/FOLDER in alphabetical order. Prints differences; returns how
+ * many files differ.
  */
 unsigned transcripts_replay(const char *folder, const struct transcript_ops *ops);
 

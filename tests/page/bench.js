@@ -2,9 +2,9 @@
 const fs = require('node:fs');
 const { inventedCluster, main, newPage, plainStack, until } = require('./lib.js');
 
-const LOADS = 5, UPDATES = 10;
+const LOADS = 5, UPDATES = 10; // how many page loads and updates are timed
 
-const mebibytes = pid => (/Pss:\s*(\d+)/.exec(fs.readFileSync(`/proc/${pid}/smaps_rollup`))[1] / 1024).toFixed(1);
+const memoryMiB = pid => (/Pss:\s*(\d+)/.exec(fs.readFileSync(`/proc/${pid}/smaps_rollup`))[1] / 1024).toFixed(1);
 const cpuMs = pid => fs.readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ')[0] / 1e6;
 const median = list => list.sort((a, b) => a - b)[list.length >> 1];
 
@@ -16,19 +16,20 @@ async function cpuLoad(pid) {
 	return ((cpuMs(pid) - before) / 5).toFixed(1);
 }
 
-/** Runs in the page. An update lasts from the arrival of its frame until the layout is done. */
-function probe() {
+/** Runs in the page. Times each update from the arrival of its WebSocket message until the layout is done. */
+function installTimers() {
 	const { set } = Object.getOwnPropertyDescriptor(WebSocket.prototype, 'onmessage');
 
 	window.updates = [];
 	window.firstRender = new Promise(resolve => Object.defineProperty(WebSocket.prototype, 'onmessage', {
 		set(handler) {
 			set.call(this, event => {
-				const from = performance.now();
+				const start = performance.now();
 
 				handler(event);
+				// Reading offsetHeight forces the layout.
 				if (event.data.includes('"rows":[{') && document.body.offsetHeight) {
-					updates.push(performance.now() - from);
+					updates.push(performance.now() - start);
 					requestAnimationFrame(() => resolve(performance.now()));
 				}
 			});
@@ -41,37 +42,40 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 
 	for (let i = 1; i <= stacks; i++)
 		deploy(`team${i}`, plainStack(10, replicas));
-	// Avoids `status`, which would inflate the memory use measured below.
+	// Polls with `service ls`, because `swarmctl status` would inflate the manager's memory use, measured below.
 	await until(() => ctl('service', 'ls', '--format', '{{.Replicas}}').trim().split('\n').every(n => n === `${replicas}/${replicas}`), 600e3);
-	const alone = { memory: mebibytes(manager.pid), load: await cpuLoad(manager.pid) }, server = await dashboard();
+	// The manager is measured twice: alone, and while a page watches it.
+	const alone = { memory: memoryMiB(manager.pid), load: await cpuLoad(manager.pid) };
+	const server = await dashboard();
 	let page;
 
 	for (let i = 0; i < LOADS; i++) {
 		await page?.context().close();
 		page = await newPage();
-		await page.addInitScript(probe);
+		await page.addInitScript(installTimers);
 		await page.goto(server.line);
 		loadTimes.push(await page.evaluate('firstRender'));
 	}
-	const watched = { load: await cpuLoad(manager.pid), memory: mebibytes(manager.pid) };
+	const watched = { load: await cpuLoad(manager.pid), memory: memoryMiB(manager.pid) };
 
 	console.log(status().stdout.trim().replace('\n', ' '));
 	for (let i = 1; i <= UPDATES; i++) {
 		ctl('service', 'scale', '-d', `team1_s${i}=${replicas * 1.5}`);
 		await until(() => page.evaluate(n => updates.length > n, i));
 	}
-	const debug = await page.context().newCDPSession(page), updates = (await page.evaluate('updates')).slice(1);
+	const devtools = await page.context().newCDPSession(page), updates = (await page.evaluate('updates')).slice(1);
 
-	await debug.send('HeapProfiler.collectGarbage');
-	const { usedSize } = await debug.send('Runtime.getHeapUsage');
+	await devtools.send('HeapProfiler.collectGarbage');
+	const { usedSize } = await devtools.send('Runtime.getHeapUsage');
 	const { processInfo } = await (await browser.newBrowserCDPSession()).send('SystemInfo.getProcessInfo');
-	const renderer = Math.max(...processInfo.filter(({ type }) => type === 'renderer').map(({ id }) => mebibytes(id)));
+	const renderer = Math.max(...processInfo.filter(({ type }) => type === 'renderer')
+		.map(({ id }) => memoryMiB(id)));
 	const bytes = await page.evaluate(() => performance.getEntries().reduce((sum, entry) => sum + (entry.encodedBodySize ?? 0), 0));
 
 	console.log(`  first picture  ${median(loadTimes).toFixed(0)} ms (median of ${LOADS}, empty cache, ${(bytes / 1000).toFixed(0)} kB of files)
   update         ${median(updates).toFixed(1)} ms (median), ${Math.max(...updates).toFixed(1)} ms at most
   browser        ${(usedSize / 2 ** 20).toFixed(1)} MiB of heap, ${await page.countOf('*')} elements, largest renderer ${renderer} MiB
-  swarmctl       ${mebibytes(server.pid)} MiB
+  swarmctl       ${memoryMiB(server.pid)} MiB
   manager        ${alone.memory} MiB alone, ${watched.memory} MiB with the page; CPU ${alone.load} and ${watched.load} ms/s`);
 	await page.context().close();
 	manager.kill();

@@ -1,7 +1,7 @@
 /*
- * A manager with the real store, leader and operator's API, whose nodes are simulated. There is no
- * Raft and no agent: proposals are applied directly, and tasks run at once, unless their
- * environment has BROKEN=1. SIGUSR1 silences a node.
+ * A manager for the dashboard's tests, with the real store, leader and operator's API but simulated
+ * nodes. There is no Raft and no agent: proposals are applied directly, and tasks run at once,
+ * unless their first environment variable is BROKEN=1. SIGUSR1 stops the heartbeats of one node.
  *
  *	invented_cluster SOCKET NODES ZONES
  */
@@ -18,15 +18,16 @@
 
 #include <stdio.h>
 
-enum { MANAGERS = 3, SILENCED_NODE = 20, TICK_MS = 200 };
-#define MEMORY (UINT64_C(64) << 30)
+enum { MANAGERS = 3, SILENCED_NODE_ID = 20, TICK_MS = 200 };
+#define NODE_MEMORY (UINT64_C(64) << 30)
 
 static struct {
 	struct store *store;
 	struct leader *leader;
 	struct sw_rand rand;
-	uint64_t nodes, silent_node;
-	struct omap changed; /* tasks that have changed since the last tick */
+	uint64_t n_nodes;
+	uint64_t silent_node_id;   /* 0 until SIGUSR1 */
+	struct omap changed_tasks; /* since the last tick */
 } cluster;
 
 static int apply_tx(const struct store_tx *tx, struct sw_error *err)
@@ -37,10 +38,12 @@ static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 	return store_apply(cluster.store, store_index(cluster.store) + 1, entry, n, err);
 }
 
-static void add_node(struct store_tx *tx, uint64_t id, unsigned zones)
+/* Nodes are assigned to zones round-robin. Each region has five zones, such as "fra-a". */
+static void add_node(struct store_tx *tx, uint64_t id, unsigned n_zones)
 {
 	static const char *const regions[] = {"fra", "ams", "lon", "mad", "par", "waw"};
-	unsigned zone = (unsigned)(id - 1) % zones, number = (unsigned)(id - 1) / zones + 1;
+	unsigned zone = (unsigned)(id - 1) % n_zones,
+		 number_in_zone = (unsigned)(id - 1) / n_zones + 1;
 	sw_autofree char *zone_name =
 		sw_asprintf("%s-%c", regions[zone / 5 % SW_COUNT(regions)], 'a' + zone % 5);
 	Pb__Node *n = msg_new(&pb__node__descriptor);
@@ -51,17 +54,17 @@ static void add_node(struct store_tx *tx, uint64_t id, unsigned zones)
 	n->spec = msg_new(&pb__node_spec__descriptor);
 	n->role = n->spec->role = id <= MANAGERS ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
 	msg_kv_set(&n->spec->labels, &n->spec->n_labels, "zone", zone_name);
-	if (number >= 6 && number <= 8)
+	if (number_in_zone >= 6 && number_in_zone <= 8)
 		msg_kv_set(&n->spec->labels, &n->spec->n_labels, "disk", "ssd");
 	n->description = msg_new(&pb__node_description__descriptor);
-	n->description->hostname = sw_asprintf("%s-%02u", zone_name, number);
+	n->description->hostname = sw_asprintf("%s-%02u", zone_name, number_in_zone);
 	n->description->resources = msg_new(&pb__resources__descriptor);
 	n->description->resources->nano_cpus = 16000000000;
-	n->description->resources->memory = MEMORY;
+	n->description->resources->memory = NODE_MEMORY;
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
-static void create_cluster(unsigned zones)
+static void create_cluster(unsigned n_zones)
 {
 	struct store_tx *tx = store_tx_new(cluster.store, sw_wall_ms());
 	Pb__Cluster *c = msg_new(&pb__cluster__descriptor);
@@ -72,8 +75,8 @@ static void create_cluster(unsigned zones)
 	msg_set_str(&c->name, "harbour");
 	msg_add_str(&c->address_pools, &c->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
-	for (uint64_t id = 1; id <= cluster.nodes; id++)
-		add_node(tx, id, zones);
+	for (uint64_t id = 1; id <= cluster.n_nodes; id++)
+		add_node(tx, id, n_zones);
 	SW_ASSERT(apply_tx(tx, NULL) == 0);
 	store_tx_free(tx);
 }
@@ -84,9 +87,10 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 {
 	(void)arg, (void)index;
 	if (c->kind == PB__KIND__KIND_TASK)
-		omap_set(&cluster.changed, omap_id(c->id), &cluster);
+		omap_set(&cluster.changed_tasks, omap_id(c->id), &cluster);
 }
 
+/* Acts as the task's agent: reports that the task has reached its desired state, or has failed. */
 static void report_task_status(const Pb__Task *t)
 {
 	const Pb__ContainerSpec *c = store_revision(cluster.store, t->revision_id)->task->container;
@@ -108,18 +112,18 @@ static void cluster_on_tick(struct sw_timer *timer)
 {
 	struct store_tx *tx;
 
-	for (uint64_t id = 1, now = sw_mono_ms(); id <= cluster.nodes; id++)
-		if (id != cluster.silent_node) {
+	for (uint64_t id = 1, now = sw_mono_ms(); id <= cluster.n_nodes; id++)
+		if (id != cluster.silent_node_id) {
 			leader_record_heartbeat(cluster.leader, id, now);
 			leader_record_applied(cluster.leader, id, store_index(cluster.store));
 		}
-	for (struct omap_iter it = omap_begin(&cluster.changed); omap_next(&it) != NULL;) {
+	for (struct omap_iter it = omap_begin(&cluster.changed_tasks); omap_next(&it) != NULL;) {
 		const Pb__Task *t = store_task(cluster.store, it.key.a);
 
-		if (t != NULL && task_holds_resources(t) && t->node_id != cluster.silent_node)
+		if (t != NULL && task_holds_resources(t) && t->node_id != cluster.silent_node_id)
 			report_task_status(t);
 	}
-	omap_fini(&cluster.changed);
+	omap_fini(&cluster.changed_tasks);
 	tx = leader_step(cluster.leader, sw_wall_ms(), sw_mono_ms());
 	sw_timer_set(timer, tx != NULL ? 0 : TICK_MS);
 	if (tx != NULL) {
@@ -128,6 +132,7 @@ static void cluster_on_tick(struct sw_timer *timer)
 	}
 }
 
+/* Invents CPU, memory and disk usage that is constant for each node. */
 static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__UsageRequest *request = (const Pb__UsageRequest *)m;
@@ -139,11 +144,11 @@ static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *
 		uint64_t noise = sw_hash(&request->nodes[i], sizeof(uint64_t));
 
 		u->node_id = request->nodes[i];
-		u->memory = MEMORY;
+		u->memory = NODE_MEMORY;
 		u->host = msg_new(&pb__host_usage__descriptor);
 		u->host->cpu_total = sw_mono_ms();
 		u->host->cpu_busy = u->host->cpu_total * (20 + noise % 41) / 100;
-		u->host->memory_used = MEMORY * (30 + noise % 37) / 100;
+		u->host->memory_used = NODE_MEMORY * (30 + noise % 37) / 100;
 		u->host->disk_total = 100;
 		u->host->disk_used = 15 + noise % 29;
 		msg_add(&reply->nodes, &reply->n_nodes, u);
@@ -151,13 +156,13 @@ static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	rpc_stream_reply(s, &reply->base);
 }
 
-static void cluster_on_signal(uv_signal_t *s, int number)
+static void cluster_on_signal(uv_signal_t *s, int signum)
 {
-	(void)s, (void)number;
-	cluster.silent_node = SILENCED_NODE;
+	(void)s, (void)signum;
+	cluster.silent_node_id = SILENCED_NODE_ID;
 }
 
-/* ---- stand-ins for Raft ---- */
+/* ---- stand-ins for Raft and the rest of the manager ---- */
 
 static void propose(void *arg, const struct store_tx *tx,
 		    void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg)
@@ -174,7 +179,7 @@ static int64_t wall_ms(void *arg)
 	return sw_wall_ms();
 }
 
-static size_t fake_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
+static size_t list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	(void)arg, (void)cap;
 	for (size_t i = 0; i < MANAGERS; i++) {
@@ -194,7 +199,7 @@ int main(int argc, char **argv)
 		{0},
 	};
 	struct control_env env = {.proposer = {propose, wall_ms, &cluster.rand},
-				  .list_managers = fake_managers,
+				  .list_managers = list_managers,
 				  .self_node_id = 1,
 				  .loop = uv_default_loop()};
 	struct rpc_table tables[] = {{control_methods}, {agent_methods}, {0}};
@@ -203,10 +208,10 @@ int main(int argc, char **argv)
 	struct sw_timer tick;
 	struct sw_error err;
 	uv_signal_t usr1;
-	uint64_t zones;
+	uint64_t n_zones;
 
-	if (argc != 4 || !sw_parse_u64(argv[2], 1000000, &cluster.nodes) ||
-	    !sw_parse_u64(argv[3], 30, &zones) || zones == 0) {
+	if (argc != 4 || !sw_parse_u64(argv[2], 1000000, &cluster.n_nodes) ||
+	    !sw_parse_u64(argv[3], 30, &n_zones) || n_zones == 0) {
 		fputs("Usage: invented_cluster SOCKET NODES ZONES\n", stderr);
 		return 2;
 	}
@@ -215,7 +220,7 @@ int main(int argc, char **argv)
 	env.store = cluster.store = store_new();
 	env.leader = cluster.leader = leader_new(cluster.store, 1);
 	store_watch(cluster.store, &watcher);
-	create_cluster((unsigned)zones);
+	create_cluster((unsigned)n_zones);
 	leader_begin(cluster.leader, sw_mono_ms());
 	tables[0].arg = control_new(&env);
 	server = rpc_server_new(env.loop, &(struct rpc_server_options){.tables = tables});

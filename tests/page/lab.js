@@ -1,4 +1,5 @@
-// Tests the dashboard on a lab of three real nodes, through an operator's context.
+// Tests the dashboard on a lab of three real nodes, through an operator's context. The helpers are in lib.js.
+// A "lamp" is one of the dashboard's alerts, and ".story" is its list of recent events.
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
@@ -17,13 +18,14 @@ const STACK = `services:
 configs:
   serve: { file: bin/serve.sh }
 `;
-const SERVE = '[ "$PAYMENT_URL" ] || { echo "config: PAYMENT_URL is not set"; exit 1; }; echo listening; echo ready; exec sleep 100000';
+const SERVE_SCRIPT = '[ "$PAYMENT_URL" ] || { echo "config: PAYMENT_URL is not set"; exit 1; }; ' +
+	'echo listening; echo ready; exec sleep 100000';
 
 const lab = (...args) => execFileSync(`${top}/deploy/lab`, args, { stdio: 'ignore' });
 const { ctl, deploy, status, dashboard } = swarmctl('--context', 'ann');
-const memoryOf = child => Number(/VmRSS:\s*(\d+)/.exec(fs.readFileSync(`/proc/${child.pid}/status`))[1]) / 1024;
+const memoryMiB = child => Number(/VmRSS:\s*(\d+)/.exec(fs.readFileSync(`/proc/${child.pid}/status`))[1]) / 1024;
 
-function issue(name, ...options) {
+function issueContext(name, ...options) {
 	lab('ctl', 'n1', 'operator', 'issue', ...options, '-o', `${work}/${name}.ctx`, name);
 	swarmctl().ctl('context', 'import', `${work}/${name}.ctx`);
 }
@@ -32,7 +34,8 @@ async function dropStack(page, url) {
 	await page.dropFiles({ 'stack.yml': STACK });
 	await page.getByLabel('Stack name').fill('shop');
 	await page.getByLabel('$PAYMENT_URL').fill(url);
-	await page.getByLabel('bin/serve.sh').setInputFiles({ name: 'serve.sh', mimeType: 'text/plain', buffer: Buffer.from(SERVE) });
+	await page.getByLabel('bin/serve.sh')
+		.setInputFiles({ name: 'serve.sh', mimeType: 'text/plain', buffer: Buffer.from(SERVE_SCRIPT) });
 	await page.sees('dialog h2', 'This file changes 1 service of shop');
 }
 
@@ -42,7 +45,7 @@ async function confirmDialog(page, verb) {
 }
 
 async function testChanges(page) {
-	await step('a dropped file asks for its variable and its config, and is deployed', async () => {
+	await step('the page asks for the variable and config of a dropped stack file, and deploys it', async () => {
 		await page.sees('h1', 'Nothing is running.');
 		await dropStack(page, 'http://pay');
 		await confirmDialog(page, 'Deploy');
@@ -86,7 +89,7 @@ async function testChanges(page) {
 		await confirmDialog(page, 'Scale');
 		await page.sees('h1', 'All 5 tasks are running.');
 	});
-	await step('going back to a generation notices a change made meanwhile', async () => {
+	await step('the dialog for going back to a generation detects a concurrent change', async () => {
 		await page.keyboard.press('v');
 		await page.clickButton('Go back…');
 		await page.sees('dialog', 'replicas 5 → 3');
@@ -136,7 +139,7 @@ async function testAccess(page, server) {
 			await other.close();
 		}
 	});
-	await step('a site on another port is refused, as is a name that resolves to 127.0.0.1', async () => {
+	await step('a site on another port is refused, as is DNS rebinding to 127.0.0.1', async () => {
 		const site = http.createServer((_, response) => response.end('<!doctype html><body>')).listen(8099, '127.0.0.1');
 		const evil = await newPage('http://127.0.0.1:8099/');
 		const outcomes = await evil.evaluate(target => {
@@ -160,37 +163,40 @@ async function testAccess(page, server) {
 		await evil.close();
 		site.close();
 	});
-	await step('the policy refuses markup even from the page itself', async () => {
+	await step('the content security policy refuses markup even from the page itself', async () => {
 		await assert.rejects(page.evaluate(markup => { document.body.innerHTML = markup; }, MARKUP), /TrustedHTML/);
 		await until(() => problems.pop());
 	});
 }
 
 async function testHostileText(page) {
-	const isHarmless = async () => {
+	const assertHarmless = async () => {
 		assert.equal(await page.countOf('img'), 0);
 		assert.doesNotMatch(await page.textContent('body'), /[\u202e\x07\x1b]/);
 	};
 
 	await step('markup, 64 KB lines and bidi overrides in logs, errors and labels are shown as plain text', async () => {
-		const print = `printf '%065536d\\n\\033[31mred\\033[0m \\007 \u202egnp.exe ${MARKUP}\\n' 0; exit 1`;
-		const once = command => ({ image: 'busybox', command, deploy: { restart_policy: { condition: 'none' } } });
+		const script = `printf '%065536d\\n\\033[31mred\\033[0m \\007 \u202egnp.exe ${MARKUP}\\n' 0; exit 1`;
+		const runOnce = command =>
+			({ image: 'busybox', command, deploy: { restart_policy: { condition: 'none' } } });
 
 		assert.throws(() => ctl('service', 'create', '-d', '--name', MARKUP, 'busybox'));
-		deploy('evil', { services: { loud: once(['sh', '-c', print]), odd: once([`\u202e${MARKUP}`]) } });
+		deploy('evil', {
+			services: { loud: runOnce(['sh', '-c', script]), odd: runOnce([`\u202e${MARKUP}`]) },
+		});
 		for (const node of ['n2', 'n3'])
 			ctl('node', 'update', '--label-add', `zone=\u202e${MARKUP}${'x'.repeat(65536)}`, node);
 		await page.sees('.lamp samp', `red ^G <U+202E>gnp.exe ${MARKUP}`);
 		await page.sees('.sections', MARKUP);
 		await page.sees('.story', MARKUP);
-		await isHarmless();
+		await assertHarmless();
 		await page.click('.node[aria-label^=n2]');
 		await page.sees('.facts', MARKUP);
-		await isHarmless();
+		await assertHarmless();
 		await page.pick('evil_loud');
 		await page.keyboard.press('l');
 		await page.sees('.lines [data-colour="1"]', 'red');
-		await isHarmless();
+		await assertHarmless();
 		await inspect(page, 'hostile');
 		assert.doesNotMatch(status().stdout, /[\x07\x1b]/);
 		ctl('stack', 'rm', 'evil');
@@ -208,7 +214,7 @@ async function testHostileText(page) {
 		rename('n3', `\u202e${MARKUP}`);
 		await page.click('.node[aria-label*="onerror"]');
 		await page.sees('body', `<U+202E>${MARKUP}`);
-		await isHarmless();
+		await assertHarmless();
 		await inspect(page, 'hostile-node');
 		rename('n3', 'n3');
 		await page.sees('.node[aria-label^=n3]');
@@ -217,15 +223,15 @@ async function testHostileText(page) {
 }
 
 async function testFailures(page, server) {
-	const managers = [], sockets = [];
+	const managers = [], sockets = []; // one entry per connection, the latest last
 
 	page.on('websocket', socket => {
 		sockets.push(socket);
 		socket.once('framereceived', ({ payload }) => managers.push(`n${/(\d+):/.exec(JSON.parse(payload).hello.manager)[1]}`));
 	});
 	await page.reload();
-	await step('a browser that sleeps for an hour under a flood of logs costs no memory, and catches up', async () => {
-		const debug = await page.context().newCDPSession(page);
+	await step('swarmctl does not buffer a flood of logs for a sleeping browser, which catches up', async () => {
+		const devtools = await page.context().newCDPSession(page);
 
 		ctl('service', 'create', '-d', '--name', 'flood', '--init', 'busybox', 'sleep', '100000');
 		await page.sees('h1', 'All 4 tasks are running.');
@@ -233,30 +239,33 @@ async function testFailures(page, server) {
 		await page.keyboard.press('l');
 		await page.sees('.lines');
 		await page.evaluate(() => { const { now } = Date; window.slept = 0; Date.now = () => now() + slept; });
-		const before = memoryOf(server);
+		const before = memoryMiB(server);
 
-		await debug.send('Debugger.enable');
-		await Promise.all([new Promise(resolve => debug.once('Debugger.paused', resolve)), debug.send('Debugger.pause')]);
+		await devtools.send('Debugger.enable');
+		await Promise.all([
+			new Promise(resolve => devtools.once('Debugger.paused', resolve)),
+			devtools.send('Debugger.pause'),
+		]);
 		ctl('exec', 'flood', 'sh', '-c', 'for i in $(seq 40); do yes $(printf %01000d 0) | head -n 1000; usleep 100000; done >/proc/1/fd/1');
-		const grown = memoryOf(server) - before;
+		const growthMiB = memoryMiB(server) - before;
 
 		ctl('service', 'rm', 'flood');
-		await debug.send('Runtime.evaluate', { expression: 'slept = 3600e3' });
-		await debug.send('Debugger.disable');
+		await devtools.send('Runtime.evaluate', { expression: 'slept = 3600e3' });
+		await devtools.send('Debugger.disable');
 		await page.sees('h1', 'All 3 tasks are running.');
-		assert(sockets.length > 1 && grown < 16, `${sockets.length} sockets, ${grown} MiB`);
+		assert(sockets.length > 1 && growthMiB < 16, `${sockets.length} sockets, ${growthMiB} MiB`);
 		await page.keyboard.press('Escape');
 		await page.sees('.story', 'service flood removed, by ann');
-		return `40 MB of logs, swarmctl grew by ${grown.toFixed(1)} MiB`;
+		return `40 MB of logs, swarmctl grew by ${growthMiB.toFixed(1)} MiB`;
 	});
-	await step('a host dies: its lamp lights, and its blocks move', async () => {
+	await step('when a host dies, a lamp lights and its tasks are drawn on other nodes', async () => {
 		const victim = managers.at(-1) === 'n3' ? 'n1' : 'n3';
 
 		lab('kill', victim, 'all');
-		const from = Date.now();
+		const killedAt = Date.now();
 
 		await page.sees('.lamp', `${victim} is down`);
-		const took = Date.now() - from;
+		const tookMs = Date.now() - killedAt;
 
 		await page.sees('.lamp', '1 of 3 managers is unreachable');
 		await page.sees('.hatched .block.lost');
@@ -264,20 +273,20 @@ async function testFailures(page, server) {
 		await inspect(page, 'down');
 		lab('start', victim);
 		await page.sees('h1', 'All 3 tasks are running.');
-		return `after ${(took / 1000).toFixed(1)} s`;
+		return `after ${(tookMs / 1000).toFixed(1)} s`;
 	});
 	await step('when its manager dies, the page greys out the last state, then reconnects to another manager', async () => {
-		const attached = managers.at(-1);
+		const connected = managers.at(-1);
 
 		await page.evaluate(() => new MutationObserver(() => {
 			if (document.body.dataset.state === 'lost')
 				window.rowsWhileLost = document.querySelectorAll('.service').length;
 		}).observe(document.body, { attributes: true }));
-		lab('kill', attached, 'all');
-		await page.sees('.lamp', `${attached} is down`);
+		lab('kill', connected, 'all');
+		await page.sees('.lamp', `${connected} is down`);
 		assert.equal(await page.evaluate('rowsWhileLost'), 1);
-		await page.sees('.story', new RegExp(`node ${attached} down.*stack shop created`));
-		lab('kill', ['n1', 'n2', 'n3'].find(node => node !== attached && node !== managers.at(-1)), 'all');
+		await page.sees('.story', new RegExp(`node ${connected} down.*stack shop created`));
+		lab('kill', ['n1', 'n2', 'n3'].find(node => node !== connected && node !== managers.at(-1)), 'all');
 	});
 	await step('without a leader the page keeps updating, and changes are disabled', async () => {
 		await page.sees('.lamp', 'No leader');
@@ -288,8 +297,8 @@ async function testFailures(page, server) {
 }
 
 main(async () => {
-	issue('ann');
-	issue('wall', '--look');
+	issueContext('ann');
+	issueContext('wall', '--look'); // a viewer's context, as for a wall display
 	const server = await dashboard('--write'), page = await newPage(server.line);
 
 	for (const part of [testChanges, testAccess, testHostileText, testFailures])

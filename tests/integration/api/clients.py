@@ -1,6 +1,9 @@
 #!/usr/bin/python3
-"""clients.py NAME [ARG...]: uses docker-py, or imitates a program that Debian lacks by making the same calls
-and reading the same fields."""
+"""clients.py NAME [ARG...]: runs the function NAME, a client of the Docker API at $DOCKER_HOST.
+
+A function either tests docker-py itself, or imitates the program that it is named after (which Debian lacks) by
+making the same calls and reading the same fields.
+"""
 import io
 import ipaddress
 import sys
@@ -14,7 +17,7 @@ def connect(version="auto"):
     return docker.from_env(version=version, timeout=200)
 
 
-def until(condition):
+def wait_until(condition):
     deadline = time.monotonic() + 120
     while not condition():
         assert time.monotonic() < deadline, "timed out"
@@ -53,6 +56,7 @@ def traefik():
 
 
 def portainer():
+    """Lists each kind of object, as Portainer does for its overview."""
     api = connect("1.41").api
     assert api.ping() and api.info()["Swarm"]["Cluster"]["ID"] and api.services() and api.nodes()
     assert [api.inspect_container(c)["State"]["Status"] for c in api.containers(all=True)]
@@ -63,22 +67,24 @@ def portainer():
 def portainer_agent(hostname):
     """Finds its own container and its overlay network, and prints its service."""
     client = connect()
-    own = client.containers.get(hostname)
-    for endpoint in own.attrs["NetworkSettings"]["Networks"].values():
+    container = client.containers.get(hostname)
+    for endpoint in container.attrs["NetworkSettings"]["Networks"].values():
         network = client.api.inspect_network(endpoint["NetworkID"])
         assert (network["Scope"], network["Driver"], network["Ingress"]) == ("swarm", "overlay", False)
         assert ipaddress.ip_address(endpoint["IPAddress"]) in ipaddress.ip_network(network["IPAM"]["Config"][0]["Subnet"])
-        assert own.id in network["Containers"]
-        print(own.labels["com.docker.swarm.service.name"])
+        assert container.id in network["Containers"]
+        print(container.labels["com.docker.swarm.service.name"])
 
 
 def models():
+    """Uses docker-py's high-level classes for services, nodes and the swarm."""
     client = connect()
     assert client.services.list()[0].tasks() and len(client.nodes.list()) == 4
     assert client.swarm.attrs["JoinTokens"]["Worker"] and len(client.nodes.list(filters={"role": "manager"})) == 3
 
 
 def two_writers(name):
+    """Updates a service twice from the same version, and prints the second update's error."""
     first, second = (connect().services.get(name) for _ in range(2))
     first.update(labels={"writer": "first"})
     try:
@@ -91,9 +97,9 @@ def bookkeeping(name):
     """Updates a service with a version that is stale only because of the managers' own changes."""
     services = connect().services
     services.get(name).force_update()
-    read = services.get(name)
-    until(lambda: services.get(name).attrs["UpdateStatus"]["State"] == "completed")
-    read.update(labels={"late": "yes"})
+    stale = services.get(name)
+    wait_until(lambda: services.get(name).attrs["UpdateStatus"]["State"] == "completed")
+    stale.update(labels={"late": "yes"})
 
 
 def heavy_services():
@@ -105,6 +111,7 @@ def heavy_services():
 
 
 def cronjob():
+    """Follows events and runs a labelled service twice, as swarm-cronjob does."""
     client = connect()
     events = client.events(decode=True, filters={"type": "service"})
     client.services.create("busybox", "true", name="tick", labels={"cron.enable": "true", "cron.schedule": "* * * * *"},
@@ -115,20 +122,21 @@ def cronjob():
         s["Spec"]["Mode"]["Replicated"]["Replicas"] = 1
         s["Spec"]["TaskTemplate"]["ForceUpdate"] = version = s["Version"]["Index"]
         client.api.post(f"{client.api.base_url}/services/tick/update?version={version}", json=s["Spec"]).raise_for_status()
-        until(lambda: [t["Status"]["State"] for t in client.api.tasks({"service": "tick"})] == ["complete"] * tick)
+        wait_until(lambda: [t["Status"]["State"] for t in client.api.tasks({"service": "tick"})] == ["complete"] * tick)
     next(e for e in events if e["Actor"]["Attributes"].get("replicas.new") == "1")
     client.api.remove_service("tick")
 
 
 def build(folder):
+    """Builds an image from a compressed context, and prints its ID."""
     print(connect().images.build(path=folder, gzip=True)[0].id)
 
 
 def ctop(name):
-    """Reads the list, a stream of statistics and the log, as lazydocker and sen also do."""
+    """Reads a container's state, statistics, processes and log, as ctop, lazydocker and sen do."""
     (c,) = connect().containers.list(all=True, filters={"name": name})
-    for stamp in c.attrs["Created"], c.attrs["State"]["StartedAt"], c.attrs["State"]["FinishedAt"]:
-        time.strptime(stamp[:19], "%Y-%m-%dT%H:%M:%S")
+    for timestamp in c.attrs["Created"], c.attrs["State"]["StartedAt"], c.attrs["State"]["FinishedAt"]:
+        time.strptime(timestamp[:19], "%Y-%m-%dT%H:%M:%S")
     stream = c.stats(decode=True)
     first, second = next(stream), next(stream)
     assert second["precpu_stats"] == first["cpu_stats"] != second["cpu_stats"]

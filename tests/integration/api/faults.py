@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""faults.py NAME [ARG...]: a client of $DOCKER_HOST that misbehaves."""
+"""faults.py NAME [ARG...]: runs the function NAME. Most of them are clients of $DOCKER_HOST that misbehave."""
 import json
 import os
 import socket
@@ -7,6 +7,7 @@ import sys
 
 
 def send(text):
+    """Sends the text on a new connection, and returns the socket."""
     s = socket.socket(socket.AF_UNIX)
     s.connect(os.environ["DOCKER_HOST"].removeprefix("unix://"))
     s.settimeout(120)
@@ -37,26 +38,27 @@ def half():
 
 def crowd(limit):
     """Opens as many connections as the server allows, and expects the next one to be refused."""
-    held = [send("GET /events HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
-    assert all(s.recv(12) == b"HTTP/1.1 200" for s in held)
+    connections = [send("GET /events HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
+    assert all(s.recv(12) == b"HTTP/1.1 200" for s in connections)
     assert error_status(send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
 
 
 def hoard(path):
     """Requests a large list on many connections and never reads it, until the server refuses."""
-    held = []
+    connections = []
     for _ in range(100):
-        held.append(send(f"GET {path} HTTP/1.0\r\n\r\n"))
-        if held[-1].recv(12, socket.MSG_PEEK) != b"HTTP/1.1 200":
+        connections.append(send(f"GET {path} HTTP/1.0\r\n\r\n"))
+        if connections[-1].recv(12, socket.MSG_PEEK) != b"HTTP/1.1 200":
             break
     else:
-        sys.exit("the server keeps every list")
-    assert error_status(held[-1]) == 503
+        sys.exit("the server never refused, although no list was read")
+    assert error_status(connections[-1]) == 503
 
 
 def activate(path, *command):
-    """Runs a command with two listening sockets, as the agent does."""
+    """Runs a command with two Unix sockets as descriptors 3 and 4, the way the agent starts swarm-dockerd."""
     sockets = [socket.socket(socket.AF_UNIX) for _ in range(2)]
+    # Moves them out of the way first, because they may already occupy 3 or 4.
     copies = [os.dup2(s.fileno(), 100 + i) for i, s in enumerate(sockets)]
     for i, s in enumerate(sockets):
         s.bind(f"{path}{i}")

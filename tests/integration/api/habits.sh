@@ -1,5 +1,6 @@
 #!/bin/bash
-# Runs each command line in habits.txt with swarmctl and with the docker CLI, which must be version 23 or later.
+# Checks that command lines that Docker's users know also work with swarmctl. Runs each line of habits.txt with swarmctl
+# and with the docker CLI, which must be version 23 or later.
 set -uo pipefail
 LAB=${LAB:-apib}
 . "$(dirname "$(readlink -f "$0")")/../lib.sh"
@@ -9,24 +10,29 @@ LAB=${LAB:-apib}
 
 node=n1
 reg=192.168.77.250:5001
+# Runs the tool under test, $tool, on $node.
 docker() { if [ "$tool" = docker ]; then at $node d "$@"; else ctl $node "$@"; fi; }
-spare() { node=n5 "$@"; }
+on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
 quiet() { "$@" >"$work/quiet" 2>&1 || { cat "$work/quiet"; return 1; }; }
-service() { api "/services/$tool" | jq -cS "$1"; } # each tool changes a service of its own
-container() { service ".Spec.TaskTemplate.ContainerSpec$1"; }
+# Each tool changes a service of its own, which is named $tool. These two print a part of it, selected by a jq filter.
+service_field() { api "/services/$tool" | jq -cS "$1"; }
+container_field() { service_field ".Spec.TaskTemplate.ContainerSpec$1"; }
 create() { quiet docker service create -q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL "$@"; }
 update() { quiet docker service update -q "$@" "$tool"; }
-changes() { # PROBE COMMAND...: succeeds if the command changes the output of the probe
+changes() { # PROBE COMMAND...: prints "changed" if the command changes the output of the shell command PROBE
 	local before
 	before=$(eval "$1") && quiet "${@:2}" && [ "$(eval "$1")" != "$before" ] && echo changed
 }
-publish() { printf 'FROM busybox\nLABEL v=%s\n' "$(date +%s%N)" | quiet d build -t $reg/app - && quiet d push $reg/app && quiet d rmi $reg/app; }
-in_terminal() { # ARG...: types into the shell that the command starts
+push_new_image() {
+	printf 'FROM busybox\nLABEL v=%s\n' "$(date +%s%N)" | quiet d build -t $reg/app - &&
+		quiet d push $reg/app && quiet d rmi $reg/app
+}
+in_terminal() { # ARG...: types a calculation into the shell that the command starts, and prints 42 if it answers
 	local program=("$docker")
 	[ "$tool" = docker ] || program=("$lab" ctl n1)
 	timeout 300 python3 "$here/typist.py" $'expect / #\ntype echo $((6 * 7))\\n\nexpect 42\ntype exit\\n' "${program[@]}" "$@" && echo 42
 }
-follows() { # ARG...: prints the first output of a command that keeps running
+first_output() { # ARG...: prints the first output of a command that keeps running
 	local program=("$docker")
 	[ "$tool" = docker ] || program=("$(cat "$run/bin")/swarmctl" --run-dir "$run/n1/run")
 	"${program[@]}" "$@" >"$work/$tool.$1" &
@@ -36,27 +42,27 @@ follows() { # ARG...: prints the first output of a command that keeps running
 
 # ---- running the lines ----
 
-typed() { (tool=$1 && eval "$2") </dev/null; } # TOOL LINE
-joined() { tr -s ' \t\n' ' ' | sed 's/^ //; s/ $//'; }
-normalized_output() { typed "$@" | tr -s ' \t' ' ' | mask_ages | sort | joined; }
+run_line() { (tool=$1 && eval "$2") </dev/null; } # TOOL LINE
+join_lines() { tr -s ' \t\n' ' ' | sed 's/^ //; s/ $//'; }
+normalized_output() { run_line "$@" | tr -s ' \t' ' ' | mask_ages | sort | join_lines; }
 # An age such as "13 seconds ago" may grow between the two commands, so it is checked for its form only.
 mask_ages() { sed -E 's/([0-9]+ seconds?|About a minute|[0-9]+ minutes|Less than a second) ago/AGE/g'; }
-prints_the_same() { # LINE
-	local ours theirs
-	ours=$(normalized_output swarmctl "$1") && theirs=$(normalized_output docker "$1") &&
-		[ -n "$ours" ] && is "$theirs" echo "$ours"
+outputs_are_equal() { # LINE
+	local swarmctl_out docker_out
+	swarmctl_out=$(normalized_output swarmctl "$1") && docker_out=$(normalized_output docker "$1") &&
+		[ -n "$swarmctl_out" ] && is "$docker_out" echo "$swarmctl_out"
 }
-gives() { # TOOL LINE [!]PATTERN
-	local out mark=
-	out=$(typed "$1" "$2" 2>&1 | joined) || mark='!'
-	[ "$mark${3#!}" = "$3" ] && grep -qE -- "${3#!}" <<<"$out" && return
-	echo "$1: expected $3, got: $mark${out:0:900}"
+output_matches() { # TOOL LINE [!]PATTERN: the line must fail if the pattern starts with !, and succeed otherwise
+	local out failure_mark=
+	out=$(run_line "$1" "$2" 2>&1 | join_lines) || failure_mark='!'
+	[ "$failure_mark${3#!}" = "$3" ] && grep -qE -- "${3#!}" <<<"$out" && return
+	echo "$1: expected $3, got: $failure_mark${out:0:900}"
 	return 1
 }
-both_give() { # LINE PATTERNS
+both_match_patterns() { # LINE "PATTERN[ => DOCKER_PATTERN]"
 	local rc=0
-	gives swarmctl "$1" "${2% => *}" || rc=1
-	gives docker "$1" "${2#* => }" && return $rc
+	output_matches swarmctl "$1" "${2% => *}" || rc=1
+	output_matches docker "$1" "${2#* => }" && return $rc
 }
 
 export SWARM_AGENT_OPTIONS="--insecure-registry $reg"
@@ -87,14 +93,15 @@ for s in a b; do echo "{ version: '3.9', services: { $s: { image: '$reg/app', de
 while read -r number line; do
 	case $number in
 	"" | "#") ;;
-	-) check "(setup) $line" typed swarmctl "$line" ;;
+	-) check "(setup) $line" run_line swarmctl "$line" ;;
 	*) if [[ $line == *" => "* ]]; then
-		check "$number ${line%% => *}" both_give "${line%% => *}" "${line#* => }"
+		check "$number ${line%% => *}" both_match_patterns "${line%% => *}" "${line#* => }"
 	else
-		check "$number $line" within 5 prints_the_same "$line"
+		check "$number $line" within 5 outputs_are_equal "$line"
 	fi ;;
 	esac
 done <"$here/api/habits.txt"
-check "no line is missing" is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$here/api/habits.txt" | tr , '\n')
+check "no number from 1 to 180 is missing" \
+	is "$(seq 180)" sort -nu <(grep -oE '^[0-9,]+' "$here/api/habits.txt" | tr , '\n')
 never_crashed
 finish

@@ -5,18 +5,20 @@ docker=${DOCKER:-$(command -v docker)}
 export DOCKER_CONFIG=$work/docker DOCKER_HOST=unix://$run/n1/run/docker.sock DOCKER_BUILDKIT=0 PYTHONDONTWRITEBYTECODE=1
 unset DOCKER_CONTEXT DOCKER_API_VERSION DOCKER_TLS_VERIFY
 
-d() { timeout 300 "$docker" "$@"; }                                  # talks to n1 by default
-at() { DOCKER_HOST=unix://$run/$1/run/docker.sock "${@:2}"; }        # NODE COMMAND...
-api() { curl -sS -m 120 --unix-socket "${DOCKER_HOST#unix://}" "http://docker$1" "${@:2}"; } # PATH [OPTION...]
+# d ARG...: runs the docker CLI. Like all clients here, it talks to n1 unless `at` selects another node.
+d() { timeout 300 "$docker" "$@"; }
+at() { DOCKER_HOST=unix://$run/$1/run/docker.sock "${@:2}"; } # NODE COMMAND...
+# api PATH [CURL_OPTION...]: prints the response's body. `status` prints its HTTP status instead.
+api() { curl -sS -m 120 --unix-socket "${DOCKER_HOST#unix://}" "http://docker$1" "${@:2}"; }
 status() { api "$@" -o /dev/null -w '%{http_code}'; }
-read_only() { DOCKER_HOST=${DOCKER_HOST%.sock}-ro.sock "$@"; }
+read_only() { DOCKER_HOST=${DOCKER_HOST%.sock}-ro.sock "$@"; } # COMMAND...: runs it with the read-only socket
 client() { timeout 300 /usr/bin/python3 "$here/api/clients.py" "$@"; } # Debian's Python has docker-py
-outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
+outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; } # COMMAND...: runs it outside the cluster
 join() { at "$1" d swarm join --token "$(d swarm join-token -q "$2")" 192.168.77.1:2377; } # NODE ROLE
-sorted() { "$@" | sort | xargs; }
-lines() { "$@" | wc -l; }
-exits() { "${@:2}"; is "$1" echo $?; }                                # STATUS COMMAND...
-refused() { # PATTERN COMMAND...
+sorted() { "$@" | sort | xargs; } # COMMAND...: prints its output sorted, on one line
+lines() { "$@" | wc -l; } # COMMAND...: counts the lines of its output
+exits() { "${@:2}"; is "$1" echo $?; } # STATUS COMMAND...: succeeds if it exits with that status
+refused() { # PATTERN COMMAND...: succeeds if it fails with a matching message
 	local out
 	out=$("${@:2}" 2>&1) && { echo "expected a failure, got: $out"; return 1; }
 	says "$1" echo "$out"

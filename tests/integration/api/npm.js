@@ -1,9 +1,10 @@
-// npm.js dockerode|testcontainers
+// Usage: npm.js dockerode|testcontainers. Uses that package against the Docker API at $DOCKER_HOST; see npm.sh.
 const assert = require("assert");
 const { once } = require("events");
 const { PassThrough } = require("stream");
 
-async function demultiplexed(docker, stream) {
+/** Reads the stream to its end, and returns [stdout, stderr]. */
+async function readOutputs(docker, stream) {
 	const out = new PassThrough(), err = new PassThrough();
 	docker.modem.demuxStream(stream, out, err);
 	await once(stream, "end");
@@ -13,7 +14,8 @@ async function demultiplexed(docker, stream) {
 async function dockerode() {
 	const docker = new (require("dockerode"))();
 	const pull = await docker.pull("busybox");
-	const progress = await new Promise((done, fail) => docker.modem.followProgress(pull, (e, all) => (e ? fail(e) : done(all))));
+	const progress = await new Promise((resolve, reject) =>
+		docker.modem.followProgress(pull, (err, messages) => (err ? reject(err) : resolve(messages))));
 	assert.match(progress.at(-1).status, /Downloaded/);
 
 	const events = await docker.getEvents({ filters: { event: ["start"] } });
@@ -26,11 +28,11 @@ async function dockerode() {
 	const exec = await container.exec({ Cmd: ["sh", "-c", "cat; echo err >&2; exit 5"], AttachStdin: true, AttachStdout: true, AttachStderr: true });
 	const stream = await exec.start({ hijack: true, stdin: true });
 	stream.end("in");
-	assert.deepEqual(await demultiplexed(docker, stream), ["in", "err\n"]);
+	assert.deepEqual(await readOutputs(docker, stream), ["in", "err\n"]);
 	assert.equal((await exec.inspect()).ExitCode, 5);
 
 	attached.end("last");
-	assert.equal((await demultiplexed(docker, attached))[0], "last");
+	assert.equal((await readOutputs(docker, attached))[0], "last");
 	assert.equal((await container.wait()).StatusCode, 0);
 	await container.remove();
 }

@@ -7,7 +7,7 @@ LAB=${LAB:-apin}
 modules=$top/build/npm
 [ -d "$modules/node_modules/testcontainers" ] ||
 	npm install --silent --ignore-scripts --prefix "$modules" dockerode@5 testcontainers@10 ||
-	{ echo "skipped: npm can't install them"; exit 77; }
+	{ echo "skipped: npm can't install the packages"; exit 77; }
 export NODE_PATH=$modules/node_modules TESTCONTAINERS_RYUK_DISABLED=true TESTCONTAINERS_HOST_OVERRIDE=192.168.77.1
 
 start 4 3

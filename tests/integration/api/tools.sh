@@ -1,5 +1,6 @@
 #!/bin/bash
-# Tests Traefik 3, Docker Compose 2 or later, and sen. Debian 12 has only sen, so the others must be on the PATH:
+# Tests Traefik 3, Docker Compose 2 or later, and sen (a terminal UI for Docker) against the Docker API. Debian 12 has
+# only sen, so the others must be on the PATH:
 #
 #   micromamba create -p build/tools -c conda-forge traefik docker-compose
 #   PATH=$PWD/build/tools/bin:$PATH tests/integration/api/tools.sh
@@ -21,7 +22,7 @@ x-site: &site
   stop_signal: SIGKILL
 services:
   proxy:
-    image: nginx # for its dynamic loader
+    image: nginx # any image with a dynamic loader, which the mounted traefik binary needs
     entrypoint: >
       /traefik --entrypoints.web.address=:80 --global.checknewversion=false --log.nocolor
       --providers.swarm.exposedbydefault=false --providers.swarm.refreshseconds=1 --providers.docker.exposedbydefault=false
@@ -41,6 +42,7 @@ services:
       labels: [traefik.enable=true, traefik.http.services.vip.loadbalancer.server.port=80, traefik.swarm.lbswarm=true]
 networks: { default: { attachable: true } }
 YML
+# backends HOST: sends six requests through Traefik, and prints the distinct responses.
 backends() { for _ in {1..6}; do outside curl -s -m 5 -H "Host: $1" 192.168.77.4:8080; done | sort -u | xargs; }
 check "the image is pulled" d pull busybox # pull now, so that the container is the first row of sen's list
 check "the stack is deployed" d stack deploy -c "$work/stack.yml" t
@@ -54,19 +56,19 @@ check "Traefik's Docker provider finds the container" within 60 is listening bac
 check "Traefik has logged no error" not says ' ERR ' d service logs t_proxy
 
 echo "== sen"
-terminal() { tmux -S "$work/tmux" "$@"; }
-shows() { within 10 says "$1" terminal capture-pane -p; }
-LANG=C.UTF-8 XDG_CACHE_HOME=$work terminal new-session -d -x 180 -y 70 sen
-trap 'terminal kill-server 2>/dev/null; clean_up' EXIT
-check "sen lists containers" shows 'Up .* /single'
-terminal send-keys l
-check "sen shows a log" shows listening
-terminal new-window sen
-check "sen starts in a second window" shows 'Up .* /single'
-terminal send-keys Enter
-check "sen draws graphs" shows 'Memory .*[1-9][0-9.]* [kM]i?B'
-check "sen lists processes" shows '\[[0-9]+\] httpd'
-terminal kill-server
+lab_tmux() { tmux -S "$work/tmux" "$@"; }
+screen_shows() { within 10 says "$1" lab_tmux capture-pane -p; }
+LANG=C.UTF-8 XDG_CACHE_HOME=$work lab_tmux new-session -d -x 180 -y 70 sen
+trap 'lab_tmux kill-server 2>/dev/null; clean_up' EXIT
+check "sen lists containers" screen_shows 'Up .* /single'
+lab_tmux send-keys l
+check "sen shows a log" screen_shows listening
+lab_tmux new-window sen
+check "sen starts in a second window" screen_shows 'Up .* /single'
+lab_tmux send-keys Enter
+check "sen draws graphs" screen_shows 'Memory .*[1-9][0-9.]* [kM]i?B'
+check "sen lists processes" screen_shows '\[[0-9]+\] httpd'
+lab_tmux kill-server
 
 echo "== $(docker-compose version | head -n 1)"
 cat >"$work/compose.yml" <<'YML'

@@ -1,13 +1,14 @@
-# The storefront's base images, made from Debian packages. Source this after setting `top` and sourcing deploy/lib/images.sh.
+# Makes base images from Debian packages for the storefront, a sample multi-stage build (see Dockerfile in this folder).
+# Source this file after setting `top` and sourcing deploy/lib/images.sh.
 # shellcheck shell=bash
 
-base_context() { # DIR TAR: creates the build context for an image with that root
+base_context() { # DIR TAR: creates the build context for an image with TAR as its root file system
 	mkdir -p "$1"
 	ln "$2" "$1/rootfs.tar" 2>/dev/null || cp "$2" "$1/rootfs.tar"
 	printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin\nCMD ["/bin/sh"]\n' >"$1/Dockerfile"
 }
 
-# storefront_bases DIR: creates build contexts for node, cc and small in DIR. The packages are fetched once.
+# storefront_bases DIR: creates build contexts for the images node, cc and small. Packages are fetched only once.
 storefront_bases() {
 	local tars=$top/build/lab-bases
 	debian_tar "$tars/node.tar" npm dash coreutils && debian_tar "$tars/cc.tar" gcc libc6-dev make dash coreutils || return 1

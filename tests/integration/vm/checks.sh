@@ -3,26 +3,27 @@
 set -uo pipefail
 LAB=vm
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/lib.sh"
-servers_at=192.168.77.240 # this machine, as its nodes see it
+nfs_address=192.168.77.240 # this machine, as its nodes see it
 
-# pid NODE SERVICE: prints the first process of the service's task on that node
-pid() {
+# task_pid NODE SERVICE: prints the PID of the first process of the service's task on that node
+task_pid() {
 	local id
 	id=$(ctl n1 service ps "$2" --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' | awk -v n="$1" '$1 == n { print $2; exit }')
 	containers "$1" | awk -v id="$id" 'index($1, id) { print $2; exit }'
 }
-group() { cat "/sys/fs/cgroup$(sed -n 's/^0:://p' "/proc/$(pid "$1" "$2")/cgroup")/$3"; } # NODE SERVICE FILE
-root() { echo "/proc/$(pid "$1" "$2")/root"; }
-writes() { echo "$4" >"$(root "$1" "$2")$3"; } # NODE SERVICE FILE WORD
-reads() { cat "$(root "$1" "$2")$3"; }
+cgroup_file() { cat "/sys/fs/cgroup$(sed -n 's/^0:://p' "/proc/$(task_pid "$1" "$2")/cgroup")/$3"; } # NODE SERVICE FILE
+task_root() { echo "/proc/$(task_pid "$1" "$2")/root"; }
+write_file() { echo "$4" >"$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE WORD
+read_file() { cat "$(task_root "$1" "$2")$3"; }
 
 modprobe -a tun nfsd || exit 1
 start 2 1
 check "nodes get more time for heartbeats" ctl n1 update --dispatcher-heartbeat 10s # emulation stalls for seconds
+# Connects this machine to the lab's switch, so that the nodes can reach its NFS server.
 ip link add files type veth peer name files-hub
 ip link set files-hub netns "swl-$LAB"
 nsenter --net="/run/netns/swl-$LAB" ip link set files-hub master br0 up
-ip addr add $servers_at/24 dev files
+ip addr add $nfs_address/24 dev files
 ip link set files up
 
 echo "== cgroup v2"
@@ -42,15 +43,15 @@ services:
 YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/groups.yml" g
 check "it runs" within 60 runs n1 g_web 1
-check "the memory limit is set" is $((64 << 20)) group n1 g_web memory.max
-check "the CPU limit is set" is "50000 100000" group n1 g_web cpu.max
-check "the process limit is set" is 50 group n1 g_web pids.max
+check "the memory limit is set" is $((64 << 20)) cgroup_file n1 g_web memory.max
+check "the CPU limit is set" is "50000 100000" cgroup_file n1 g_web cpu.max
+check "the process limit is set" is 50 cgroup_file n1 g_web pids.max
 check "an OOM kill is reported" within 60 says "out of memory" ctl n1 service ps --no-trunc g_hungry
 check "top shows usage and limit" within 20 says "g_web.1 .*MiB / 64MiB" ctl n1 top --no-stream
-before=$(pid n1 g_web)
+before=$(task_pid n1 g_web)
 "$lab" kill n1 agent
 "$lab" start n1
-check "a new agent takes over" within 30 is "$before" pid n1 g_web
+check "the restarted agent adopts the container" within 30 is "$before" task_pid n1 g_web
 check "exec still works" says nginx ctl n1 exec g_web cat /etc/nginx/nginx.conf
 check "the stack is removed" ctl n1 stack rm g
 check "no container is left" within 20 is 0 count_containers
@@ -60,7 +61,7 @@ cat >"$work/secret.yml" <<'YML'
 services:
   web:
     image: busybox
-    command: sh -c 'echo well > /tmp/index.html; exec httpd -f -p 80 -h /tmp'
+    command: sh -c 'echo hello > /tmp/index.html; exec httpd -f -p 80 -h /tmp'
     networks: [secret]
     deploy: { mode: global }
 networks: { secret: { driver_opts: { encrypted: "" } } }
@@ -68,8 +69,10 @@ YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/secret.yml" s
 check "each node has a WireGuard interface" sh -c "'$lab' exec n1 ip -o link show type wireguard | grep -q . && '$lab' exec n2 ip -o link show type wireguard | grep -q ."
 check "wireguard-go is not running" not pgrep -x wireguard-go
-other=$(on n2 nsenter --net="$(netns n2 s_web)" ip -o -4 addr show dev eth0 | awk '{ sub("/.*", "", $4); print $4 }')
-check "one node's task reaches the other's" within 10 is well on n1 nsenter --net="$(netns n1 s_web)" curl -s -m 5 "http://$other/"
+n2_task_ip=$(on n2 nsenter --net="$(netns n2 s_web)" ip -o -4 addr show dev eth0 |
+	awk '{ sub("/.*", "", $4); print $4 }')
+check "one node's task reaches the other's" \
+	within 10 is hello on n1 nsenter --net="$(netns n1 s_web)" curl -s -m 5 "http://$n2_task_ip/"
 check "the stack is removed" ctl n1 stack rm s
 
 echo "== NFS volumes"
@@ -93,12 +96,12 @@ services:
     volumes: [ "nfs:/nfs" ]
     deploy: { mode: global }
 volumes:
-  nfs: { driver_opts: { type: nfs, o: "addr=$servers_at,nfsvers=4,rw", device: ":/" } }
+  nfs: { driver_opts: { type: nfs, o: "addr=$nfs_address,nfsvers=4,rw", device: ":/" } }
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/files.yml" f
-check "one node writes a file" within 30 writes n1 f_app /nfs/word hello
+check "one node writes a file" within 30 write_file n1 f_app /nfs/word hello
 check "the server has it" is hello cat "$work/nfs/word"
-check "the other node reads it" is hello reads n2 f_app /nfs/word
+check "the other node reads it" is hello read_file n2 f_app /nfs/word
 check "the stack is removed" ctl n1 stack rm f
 check "nothing stays mounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run/n1/agent.pid")/mounts"
 check "the data stays" is hello cat "$work/nfs/word"

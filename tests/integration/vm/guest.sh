@@ -9,8 +9,8 @@ mount -t devpts pts /dev/pts
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 for d in /dev/shm /run; do mount -t tmpfs tmpfs $d; done
 mkdir -p /run/netns /run/dpkg
-# Nodes keep their data on a file system of their own: overlays can't be stacked, and any changes that the host's
-# nodes make in /var/lib would leave its folders stale here.
+# Nodes keep their data on a file system of their own: overlays can't be stacked, and when labs on the host change
+# /var/lib, its folders become stale here. Only dpkg's database is kept from the host.
 mount --bind /var/lib/dpkg /run/dpkg
 mount -t tmpfs tmpfs /var/lib
 mkdir -p /var/lib/dpkg /var/lib/swarm-lab
@@ -20,7 +20,8 @@ ln -s /proc/self/fd /dev/fd
 for i in 0:stdin 1:stdout 2:stderr; do ln -s "fd/${i%:*}" "/dev/${i#*:}"; done
 ip link set lo up
 hostname machine
-# Looking up a new file name always involves the host, so each heartbeat shows that virtiofsd answers too.
+# vm.sh treats a silent console as a freeze. The lookup of a new file name always goes to the host, so each heartbeat
+# also shows that virtiofsd still answers.
 while sleep 10; do [ -e "/usr/absent-$SECONDS" ] || echo heartbeat; done &
 "$(dirname "$(readlink -f "$0")")/checks.sh" 2>&1
 echo "exit $?"
