@@ -30,8 +30,8 @@ static const uint64_t job_caps[] = {
 	[TAR_JOB_OUT] = CAP(DAC_READ_SEARCH),
 };
 
-/* Calls that the architecture does not have are ignored. */
-static const int allowed_calls[] = {
+/* libseccomp ignores system calls that the architecture does not have. */
+static const int allowed_syscalls[] = {
 	/* operations on file descriptors */
 	SCMP_SYS(read),
 	SCMP_SYS(write),
@@ -129,8 +129,8 @@ static const int allowed_calls[] = {
 	SCMP_SYS(exit_group),
 };
 
-/* Executable memory is refused, so no library can be loaded from the folder either. */
-static int allow_memory(scmp_filter_ctx filter)
+/* Executable memory is refused, so no library can be loaded from the untrusted folder. */
+static int allow_non_executable_memory(scmp_filter_ctx filter)
 {
 	const struct scmp_arg_cmp not_executable = SCMP_A2(SCMP_CMP_MASKED_EQ, PROT_EXEC, 0);
 	int rc = seccomp_rule_add(filter, SCMP_ACT_ALLOW, SCMP_SYS(mmap), 1, not_executable);
@@ -142,40 +142,42 @@ static int allow_memory(scmp_filter_ctx filter)
 
 /*
  * Calls that are not listed fail with ENOSYS, as on an older kernel, so that the C library falls
- * back.
+ * back to older calls.
  */
 static int install_seccomp_filter(struct sw_error *err)
 {
 	scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(ENOSYS));
-	int rc = filter != NULL ? allow_memory(filter) : -ENOMEM;
+	int rc = filter != NULL ? allow_non_executable_memory(filter) : -ENOMEM;
 
-	for (size_t i = 0; rc == 0 && i < SW_COUNT(allowed_calls); i++)
-		rc = seccomp_rule_add(filter, SCMP_ACT_ALLOW, allowed_calls[i], 0);
+	for (size_t i = 0; rc == 0 && i < SW_COUNT(allowed_syscalls); i++)
+		rc = seccomp_rule_add(filter, SCMP_ACT_ALLOW, allowed_syscalls[i], 0);
 	if (rc == 0)
 		rc = seccomp_load(filter);
 	seccomp_release(filter);
 	return rc != 0 ? sw_fail_sys(err, -rc, "filter the system calls") : 0;
 }
 
-static int keep_capabilities(uint64_t keep, struct sw_error *err)
+static int restrict_capabilities(uint64_t keep, struct sw_error *err)
 {
-	struct __user_cap_header_struct head = {.version = _LINUX_CAPABILITY_VERSION_3};
+	struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
 	struct __user_cap_data_struct data[2] = {{0}};
 
 	for (int i = 0; i < 2; i++)
 		data[i].effective = data[i].permitted = (uint32_t)(keep >> 32 * i);
-	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 || syscall(SYS_capset, &head, data) != 0)
+	if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0 || syscall(SYS_capset, &header, data) != 0)
 		return sw_fail_sys(err, errno, "drop capabilities");
 	return 0;
 }
 
-/* Clones the folder as a mount on which devices can't be opened. This does not work for a
- * container's root, which is in another mount namespace. */
-static int clone_mount_nodev(int root, struct sw_error *err)
+/*
+ * Clones the folder as a mount on which devices can't be opened. This does not work for a
+ * container's root, which is in another mount namespace.
+ */
+static int clone_mount_nodev(int root_fd, struct sw_error *err)
 {
 	const struct mount_attr attr = {.attr_set = MOUNT_ATTR_NODEV | MOUNT_ATTR_NOSUID |
 						    MOUNT_ATTR_NOEXEC};
-	int fd = (int)syscall(SYS_open_tree, root, "",
+	int fd = (int)syscall(SYS_open_tree, root_fd, "",
 			      AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
 
 	if (fd < 0 || syscall(SYS_mount_setattr, fd, "", AT_EMPTY_PATH, &attr, sizeof attr) != 0)
@@ -186,12 +188,12 @@ static int clone_mount_nodev(int root, struct sw_error *err)
 int tar_confine(enum tar_job job, struct sw_error *err)
 {
 	/* This descriptor is never closed, because that would remove the cloned mount. */
-	int root = job == TAR_JOB_UNPACK ? clone_mount_nodev(TAR_ROOT_FD, err) : TAR_ROOT_FD, rc;
+	int root_fd = job == TAR_JOB_UNPACK ? clone_mount_nodev(TAR_ROOT_FD, err) : TAR_ROOT_FD, rc;
 
-	if (root < 0)
-		return root;
-	if (fchdir(root) != 0 || chroot(".") != 0 || chdir("/") != 0)
+	if (root_fd < 0)
+		return root_fd;
+	if (fchdir(root_fd) != 0 || chroot(".") != 0 || chdir("/") != 0)
 		return sw_fail_sys(err, errno, "enter the folder");
-	rc = keep_capabilities(job_caps[job], err);
+	rc = restrict_capabilities(job_caps[job], err);
 	return rc != 0 ? rc : install_seccomp_filter(err);
 }

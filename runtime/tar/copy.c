@@ -11,7 +11,7 @@
 static int run_verb(const char *verb, const char *path, struct sw_error *err)
 {
 	if (sw_streq(verb, "in"))
-		return copy_in(STDIN_FILENO, NULL, path, true, err);
+		return copy_in(STDIN_FILENO, NULL, path, /* owners */ true, err);
 	if (sw_streq(verb, "extract"))
 		return copy_extract(STDIN_FILENO, path, err);
 	if (sw_streq(verb, "out") || sw_streq(verb, "follow"))
@@ -33,6 +33,6 @@ int tar_copy(const char *verb, const char *path)
 	if (rc == 0)
 		rc = run_verb(verb, path, &err);
 	if (rc != 0)
-		dprintf(2, "%s", err.msg);
+		dprintf(STDERR_FILENO, "%s", err.msg);
 	return rc == 0 ? 0 : 1;
 }

@@ -23,7 +23,7 @@ static int unpack_main(char **argv)
 
 int main(int argc, char **argv)
 {
-	/* Exit with the parent, the only reader of the result. */
+	/* Exit when the parent does, since nothing else reads the result. */
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	signal(SIGPIPE, SIG_IGN);
 	/*
@@ -35,7 +35,8 @@ int main(int argc, char **argv)
 		_exit(unpack_main(argv + 2));
 	if (argc == 3)
 		_exit(tar_copy(argv[1], argv[2]));
-	dprintf(2, "usage: %s unpack MODE BYTES ENTRIES | in|extract|out|follow|stat PATH\n",
+	dprintf(STDERR_FILENO,
+		"usage: %s unpack MODE BYTES ENTRIES | in|extract|out|follow|stat PATH\n",
 		TAR_PROGRAM);
 	return 2;
 }

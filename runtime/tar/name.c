@@ -1,29 +1,30 @@
 /* Normalizes the names of archive entries. */
 #include "runtime/tar/tar.h"
 
+#include <linux/limits.h>
 #include <string.h>
 
 bool tar_normalize_name(const char *name, char *out)
 {
-	size_t n = 0;
+	size_t out_len = 0;
 
 	for (const char *p = name; *p != 0;) {
 		size_t len = strcspn(p, "/");
 
-		if (len > 255 || (len == 2 && p[0] == '.' && p[1] == '.'))
+		if (len > NAME_MAX || (len == 2 && p[0] == '.' && p[1] == '.'))
 			return false;
 		if (len > 0 && !(len == 1 && *p == '.')) {
-			if (n + len + 2 > 4096)
+			if (out_len + len + 2 > PATH_MAX)
 				return false;
-			if (n > 0)
-				out[n++] = '/';
-			memcpy(out + n, p, len);
-			n += len;
+			if (out_len > 0)
+				out[out_len++] = '/';
+			memcpy(out + out_len, p, len);
+			out_len += len;
 		}
 		p += len;
 		while (*p == '/')
 			p++;
 	}
-	out[n] = 0;
+	out[out_len] = 0;
 	return true;
 }

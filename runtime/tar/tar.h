@@ -37,19 +37,18 @@ struct tar_limits {
 enum { TAR_DONE = '+', TAR_REFUSED = '-', TAR_FULL = '!' /* the disk is full */ };
 
 /**
- * Normalises a name in a layer by removing any leading "/" and "./"; the root becomes "". Returns
- * false for "..", for components over 255 bytes and names over 4095. `out` must have room for
- * 4096 bytes. Does no I/O.
+ * Normalizes an entry's name by removing "." components and extra slashes; the root becomes "".
+ * Returns false if a component is ".." or longer than 255 bytes, or if the name is longer than
+ * 4095. `out` must have room for 4096 bytes. Does no I/O.
  */
 bool tar_normalize_name(const char *name, char *out);
 
-/* ---- the program's parts ---- */
+/* ---- internal to swarm-tar ---- */
 
 /** The process's work: unpacking an archive, or copying into or out of a container. */
 enum tar_job { TAR_JOB_UNPACK, TAR_JOB_IN, TAR_JOB_OUT };
 
-/** Makes TAR_ROOT_FD the root, then permanently drops every privilege that the job does not need.
- */
+/** Chroots to TAR_ROOT_FD, then permanently drops all privileges that the job does not need. */
 int tar_confine(enum tar_job job, struct sw_error *err) SW_MUST_CHECK;
 
 /** Both functions return the exit status. */

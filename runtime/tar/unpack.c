@@ -1,7 +1,7 @@
 /*
- * Implements `swarm-tar unpack`. The root of this process is the target folder, so no symbolic link
- * and no name can lead out of it. This file decides what an archive may create at all. Any refusal
- * fails the whole layer.
+ * Implements `swarm-tar unpack`. The process is chrooted to the target folder, so no symbolic link
+ * or entry name can lead out of it. This file decides what an archive may create there. One refused
+ * entry fails the whole archive.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below and becomes
  * overlayfs's 0:0 character device; ".wh..wh..opq" hides the folder's contents in those layers and
@@ -27,12 +27,15 @@ enum { SOCK_FD = 0 };
 struct unpacker {
 	int sock;
 	enum tar_mode mode;
-	uint64_t entries, max_entries, bytes, max_bytes;
+	uint64_t n_entries, max_entries, n_bytes, max_bytes;
 	struct archive *in, *out;
-	char path[4096];
+	char path[4096]; /* the normalized name of the current entry */
 };
 
-/* `errnum` is the errno of the failed call, or 0 if the archive is invalid. */
+/*
+ * Sends an error to the parent and returns -1. `errnum` is the errno of the failed call, or 0 if
+ * the archive is invalid.
+ */
 __attribute__((format(printf, 3, 4))) static int fail_sys(const struct unpacker *u, int errnum,
 							  const char *fmt, ...)
 {
@@ -111,13 +114,13 @@ static int apply_whiteout(struct unpacker *u, char *base)
 	return 0;
 }
 
-/* overlayfs interprets trusted.overlay.* itself, so a layer may not contain any. */
+/* Drops trusted.* and user.overlay.*, through which a layer could control overlayfs. */
 static void drop_trusted_xattrs(struct archive_entry *entry)
 {
 	struct {
 		char *name;
 		void *value;
-		size_t n;
+		size_t size;
 	} *keep = NULL;
 	size_t n = 0, cap = 0, size;
 	const char *name;
@@ -131,11 +134,11 @@ static void drop_trusted_xattrs(struct archive_entry *entry)
 		sw_grow(keep, cap, n + 1);
 		keep[n].name = sw_strdup(name);
 		keep[n].value = sw_memdup(value, size);
-		keep[n++].n = size;
+		keep[n++].size = size;
 	}
 	archive_entry_xattr_clear(entry);
 	for (size_t i = 0; i < n; i++) {
-		archive_entry_xattr_add_entry(entry, keep[i].name, keep[i].value, keep[i].n);
+		archive_entry_xattr_add_entry(entry, keep[i].name, keep[i].value, keep[i].size);
 		free(keep[i].name);
 		free(keep[i].value);
 	}
@@ -155,8 +158,8 @@ static int copy_data(struct unpacker *u)
 			return 0;
 		if (rc != ARCHIVE_OK)
 			return fail(u, "%s: %s", u->path, archive_error_string(u->in));
-		u->bytes += n;
-		if (u->bytes > u->max_bytes)
+		u->n_bytes += n;
+		if (u->n_bytes > u->max_bytes)
 			return fail(u, "%s: more bytes than the limit of %llu", u->path,
 				    (unsigned long long)u->max_bytes);
 		if (archive_write_data_block(u->out, p, n, offset) < 0)
@@ -166,15 +169,15 @@ static int copy_data(struct unpacker *u)
 
 static int write_entry(struct unpacker *u, struct archive_entry *entry)
 {
-	bool link = archive_entry_hardlink(entry) != NULL;
-	bool over_whiteout = false;
+	bool is_hard_link = archive_entry_hardlink(entry) != NULL;
+	bool dir_replaces_whiteout = false;
 	struct stat st;
 
 	/* libarchive would write a hard link's data to its target. */
-	if (link)
+	if (is_hard_link)
 		archive_entry_unset_size(entry);
 	if (u->mode == TAR_LAYER && lstat(u->path, &st) == 0 && is_whiteout(&st)) {
-		over_whiteout = archive_entry_filetype(entry) == AE_IFDIR && !link;
+		dir_replaces_whiteout = archive_entry_filetype(entry) == AE_IFDIR && !is_hard_link;
 		unlink(u->path);
 	}
 	if (archive_entry_size(entry) < 0 || (uint64_t)archive_entry_size(entry) > u->max_bytes)
@@ -182,11 +185,12 @@ static int write_entry(struct unpacker *u, struct archive_entry *entry)
 			    (long long)archive_entry_size(entry));
 	if (archive_write_header(u->out, entry) != ARCHIVE_OK)
 		return fail_write(u, u->path);
-	if (!link && archive_entry_size(entry) > 0 && copy_data(u) < 0)
+	if (!is_hard_link && archive_entry_size(entry) > 0 && copy_data(u) < 0)
 		return -1;
 	if (archive_write_finish_entry(u->out) != ARCHIVE_OK)
 		return fail_write(u, u->path);
-	return over_whiteout ? set_opaque(u, u->path) : 0;
+	/* The folder must still hide what the whiteout hid in the lower layers. */
+	return dir_replaces_whiteout ? set_opaque(u, u->path) : 0;
 }
 
 static int normalize_link_target(struct unpacker *u, struct archive_entry *entry)
@@ -209,10 +213,10 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 	__LA_MODE_T type = archive_entry_filetype(entry);
 	char *base;
 
-	if (++u->entries > u->max_entries)
+	if (++u->n_entries > u->max_entries)
 		return fail(u, "more than %llu entries", (unsigned long long)u->max_entries);
 	if (name == NULL)
-		return fail(u, "entry %llu has no readable name", (unsigned long long)u->entries);
+		return fail(u, "entry %llu has no readable name", (unsigned long long)u->n_entries);
 	if (!tar_normalize_name(name, u->path))
 		return fail(u, "invalid name (\"..\" or too long): %.200s", name);
 	if (*u->path == 0) {
@@ -240,7 +244,7 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 static int unpack_entries(struct unpacker *u)
 {
 	struct archive_entry *entry = archive_entry_new2(u->in);
-	char rest[16384];
+	char padding[16384];
 
 	for (;;) {
 		int rc = archive_read_next_header2(u->in, entry);
@@ -253,11 +257,13 @@ static int unpack_entries(struct unpacker *u)
 		if (unpack_entry(u, entry) < 0)
 			return -1;
 	}
-	/* Modes and times of folders are set here. */
+	/* libarchive defers setting the modes and times of folders until this call. */
 	if (archive_write_close(u->out) != ARCHIVE_OK)
 		return fail_write(u, "finish");
-	/* Read the trailing padding, which the parent must be able to send because it hashes it. */
-	while (read(u->sock, rest, sizeof rest) > 0)
+	/*
+	 * Drain the trailing padding: the parent sends the whole stream, since it also hashes it.
+	 */
+	while (read(u->sock, padding, sizeof padding) > 0)
 		;
 	return 0;
 }

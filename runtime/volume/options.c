@@ -11,7 +11,7 @@
 #include <sys/mount.h>
 #include <sys/stat.h>
 
-enum { DATA_MAX = 4000 };
+enum { MOUNT_DATA_MAX = 4000 };
 
 static const struct mount_flag {
 	const char *name;
@@ -48,18 +48,19 @@ struct mount_args {
 static const char *get_option(char *const *options, const char *key)
 {
 	const char *value = NULL;
-	size_t n = strlen(key);
+	size_t key_len = strlen(key);
 
 	for (; options != NULL && *options != NULL; options++)
-		if (strncmp(*options, key, n) == 0 && (*options)[n] == '=')
-			value = *options + n + 1;
+		if (strncmp(*options, key, key_len) == 0 && (*options)[key_len] == '=')
+			value = *options + key_len + 1;
 	return value != NULL ? value : "";
 }
 
-static bool apply_flag(struct mount_args *args, const char *s)
+/* Returns false if `option` is not a mount flag. */
+static bool apply_flag(struct mount_args *args, const char *option)
 {
 	for (size_t i = 0; i < SW_COUNT(mount_flags); i++) {
-		if (!sw_streq(mount_flags[i].name, s))
+		if (!sw_streq(mount_flags[i].name, option))
 			continue;
 		args->flags = (args->flags | mount_flags[i].set) & ~mount_flags[i].clear;
 		return true;
@@ -96,21 +97,21 @@ int vol_options_check(char *const *options, struct sw_error *err)
 	return 0;
 }
 
-/* The kernel needs an address, because it does not resolve host names. */
-static int resolve_host(const char *host, size_t n, struct sw_buf *out, struct sw_error *err)
+/* Appends the host's address to `out`. The kernel does not resolve host names. */
+static int resolve_host(const char *host, size_t host_len, struct sw_buf *out, struct sw_error *err)
 {
-	sw_autofree char *name = sw_strndup(host, n);
+	sw_autofree char *name = sw_strndup(host, host_len);
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
 	struct addrinfo *found = NULL;
-	char text[INET6_ADDRSTRLEN] = "";
+	char address[INET6_ADDRSTRLEN] = "";
 	int rc = getaddrinfo(name, NULL, &hints, &found);
 
 	if (rc != 0)
 		return sw_fail(err, SW_EUNAVAIL, "server %s: %s", name, gai_strerror(rc));
-	(void)getnameinfo(found->ai_addr, found->ai_addrlen, text, sizeof text, NULL, 0,
+	(void)getnameinfo(found->ai_addr, found->ai_addrlen, address, sizeof address, NULL, 0,
 			  NI_NUMERICHOST);
 	freeaddrinfo(found);
-	sw_buf_adds(out, text);
+	sw_buf_adds(out, address);
 	return 0;
 }
 
@@ -144,7 +145,8 @@ static int parse_mount_options(struct mount_args *args, const char *mount_option
 				  err);
 	}
 	if (rc == 0 && args->data.overflow)
-		rc = sw_fail(err, SW_ETOOBIG, "the mount options are over %d bytes", DATA_MAX);
+		rc = sw_fail(err, SW_ETOOBIG, "the mount options are over %d bytes",
+			     MOUNT_DATA_MAX);
 	return rc;
 }
 
@@ -164,7 +166,7 @@ static int mount_volume(const struct mount_args *args, const char *path, const c
 		/* The options are not logged, because they may contain a password. */
 		return sw_fail_sys(err, errno, "mount %s as type %s", args->device,
 				   bind ? "bind" : args->type);
-	/* A bind mount only accepts flags in a second step. */
+	/* The kernel ignores flags such as "ro" when it creates a bind mount, so remount it. */
 	if (bind && (args->flags & ~(unsigned long)(MS_BIND | MS_REC)) != 0 &&
 	    mount(NULL, path, NULL, (args->flags & ~(unsigned long)MS_REC) | MS_REMOUNT, NULL) <
 		    0) {
@@ -180,7 +182,7 @@ int vol_options_mount(char *const *options, const char *path, struct sw_error *e
 {
 	struct mount_args args = {.type = get_option(options, "type"),
 				  .device = get_option(options, "device"),
-				  .data = SW_BUF_INIT(DATA_MAX)};
+				  .data = SW_BUF_INIT(MOUNT_DATA_MAX)};
 	int rc = vol_options_check(options, err);
 
 	if (*args.device == 0)

@@ -3,8 +3,10 @@
 
 #include "base/error.h"
 
-/** `options` is NULL-terminated, or NULL for a plain folder. Returns SW_EINVAL if the options are
- * invalid. */
+/**
+ * `options` is NULL-terminated, or NULL for a plain folder. Returns SW_EINVAL if the options are
+ * invalid.
+ */
 int vol_options_check(char *const *options, struct sw_error *err) SW_MUST_CHECK;
-/** Mounts the volume at `path`. Blocks until the server answers. */
+/** Mounts the volume at `path`. For a network file system, blocks until the server answers. */
 int vol_options_mount(char *const *options, const char *path, struct sw_error *err) SW_MUST_CHECK;

@@ -23,12 +23,12 @@ struct vol_store {
 	struct sw_strmap uses; /* a set of "USER\tNAME" strings */
 	/* The volumes that a thread has claimed, to create, mount, unmount or remove them. */
 	struct sw_strmap claims;
-	pthread_cond_t released;
+	pthread_cond_t claim_released;
 };
 
 #define TRASH_PREFIX ".gone-" /* a removed volume, until its files have been deleted */
 
-enum { DEPTH_MAX = 256, OPTIONS_MAX = 16384 };
+enum { COPY_DEPTH_MAX = 256, OPTIONS_MAX = 16384 };
 
 bool vol_name_ok(const char *name)
 {
@@ -67,7 +67,7 @@ int vol_open(const char *dir, struct vol_store **ret, struct sw_error *err)
 	s = sw_new(struct vol_store);
 	s->dir = sw_strdup(dir);
 	pthread_mutex_init(&s->lock, NULL);
-	pthread_cond_init(&s->released, NULL);
+	pthread_cond_init(&s->claim_released, NULL);
 	*ret = s;
 	return 0;
 }
@@ -78,7 +78,7 @@ void vol_close(struct vol_store *s)
 		return;
 	sw_strmap_fini(&s->uses, NULL);
 	sw_strmap_fini(&s->claims, NULL);
-	pthread_cond_destroy(&s->released);
+	pthread_cond_destroy(&s->claim_released);
 	pthread_mutex_destroy(&s->lock);
 	free(s->dir);
 	free(s);
@@ -109,28 +109,32 @@ static int read_options(const char *dir, char **ret, struct sw_error *err)
 	return 0;
 }
 
-/* Refuses different options for an existing volume, which would otherwise be ignored silently. */
-static int ensure_options(const char *dir, const char *name, char *const *options, char **ret,
-			  struct sw_error *err)
+/*
+ * Creates the volume if it is new, and returns its stored options in *ret. Fails if `options`
+ * differ from the stored ones, rather than ignoring them silently.
+ */
+static int ensure_volume(const char *dir, const char *name, char *const *options, char **ret,
+			 struct sw_error *err)
 {
-	sw_autofree char *path = sw_asprintf("%s/options", dir), *wanted = join_options(options);
-	sw_autofree char *data = sw_asprintf("%s/_data", dir);
+	sw_autofree char *options_path = sw_asprintf("%s/options", dir),
+			 *requested = join_options(options);
+	sw_autofree char *data_dir = sw_asprintf("%s/_data", dir);
 	/*
 	 * The options file is checked first: if it exists, _data may be mounted from a dead server.
 	 * access(2) on _data would then hang, although mkdir does not.
 	 */
-	bool is_new = !sw_path_exists(path) && !sw_path_exists(data);
+	bool is_new = !sw_path_exists(options_path) && !sw_path_exists(data_dir);
 	int rc = vol_options_check(options, err);
 
-	if (rc == 0 && is_new && *wanted != 0)
+	if (rc == 0 && is_new && *requested != 0)
 		rc = sw_mkdir_p(dir, 0755, err);
-	if (rc == 0 && is_new && *wanted != 0)
-		rc = sw_write_file(path, wanted, strlen(wanted), 0600, err);
+	if (rc == 0 && is_new && *requested != 0)
+		rc = sw_write_file(options_path, requested, strlen(requested), 0600, err);
 	if (rc == 0)
-		rc = sw_mkdir_p(data, 0755, err);
+		rc = sw_mkdir_p(data_dir, 0755, err);
 	if (rc == 0)
 		rc = read_options(dir, ret, err);
-	if (rc == 0 && *wanted != 0 && !sw_streq(wanted, *ret))
+	if (rc == 0 && *requested != 0 && !sw_streq(requested, *ret))
 		rc = sw_fail(err, SW_EPRECOND,
 			     "volume %s was created with %s driver options on this node: remove it "
 			     "first, or give the new one another name",
@@ -147,11 +151,11 @@ static bool is_mounted(const char *path)
 	FILE *f = fopen("/proc/self/mountinfo", "re");
 	bool found = false;
 	char *line = NULL;
-	size_t n = 0;
+	size_t cap = 0;
 
 	if (f == NULL)
 		return true; /* the safe answer: nothing gets mounted twice or removed */
-	while (!found && getline(&line, &n, f) > 0) {
+	while (!found && getline(&line, &cap, f) > 0) {
 		char *save = NULL, *field = strtok_r(line, " ", &save);
 
 		/* The mount point is the fifth field. */
@@ -164,7 +168,7 @@ static bool is_mounted(const char *path)
 	return found;
 }
 
-static int mount_with_options(const char *name, const char *text, const char *path,
+static int mount_with_options(const char *name, const char *stored_options, const char *path,
 			      struct sw_error *err)
 {
 	char **options;
@@ -173,7 +177,7 @@ static int mount_with_options(const char *name, const char *text, const char *pa
 
 	if (is_mounted(path))
 		return 0;
-	options = sw_strv_split(text, '\n');
+	options = sw_strv_split(stored_options, '\n');
 	for (size_t n = sw_strv_len(options); n > 0 && *options[n - 1] == 0; n--) {
 		free(options[n - 1]);
 		options[n - 1] = NULL;
@@ -185,7 +189,7 @@ static int mount_with_options(const char *name, const char *text, const char *pa
 
 /* ---- uses ---- */
 
-static const char *use_volume_name(const char *use)
+static const char *volume_name_of_use(const char *use)
 {
 	return strchr(use, '\t') + 1;
 }
@@ -193,7 +197,7 @@ static const char *use_volume_name(const char *use)
 static const char *find_use(const struct vol_store *s, const char *name)
 {
 	for (size_t i = 0; i < s->uses.n; i++)
-		if (sw_streq(use_volume_name(s->uses.entries[i].key), name))
+		if (sw_streq(volume_name_of_use(s->uses.entries[i].key), name))
 			return s->uses.entries[i].key;
 	return NULL;
 }
@@ -202,14 +206,14 @@ static const char *find_use(const struct vol_store *s, const char *name)
 static void claim_volume(struct vol_store *s, const char *name)
 {
 	while (sw_strmap_has(&s->claims, name))
-		pthread_cond_wait(&s->released, &s->lock);
+		pthread_cond_wait(&s->claim_released, &s->lock);
 	sw_strmap_set(&s->claims, name, s);
 }
 
-static void release_volume(struct vol_store *s, const char *name)
+static void release_claim(struct vol_store *s, const char *name)
 {
 	sw_strmap_remove(&s->claims, name);
-	pthread_cond_broadcast(&s->released);
+	pthread_cond_broadcast(&s->claim_released);
 }
 
 /*
@@ -231,7 +235,7 @@ static void unmount_if_unused(struct vol_store *s, const char *name)
 int vol_use(struct vol_store *s, const char *name, char *const *options, const char *user,
 	    char **ret_path, struct sw_error *err)
 {
-	sw_autofree char *dir = NULL, *path = NULL, *text = NULL;
+	sw_autofree char *dir = NULL, *path = NULL, *stored_options = NULL;
 	int rc;
 
 	SW_BLOCKS();
@@ -244,13 +248,13 @@ int vol_use(struct vol_store *s, const char *name, char *const *options, const c
 	pthread_mutex_lock(&s->lock);
 	claim_volume(s, name);
 	pthread_mutex_unlock(&s->lock);
-	rc = ensure_options(dir, name, options, &text, err);
+	rc = ensure_volume(dir, name, options, &stored_options, err);
 	if (rc == 0)
 		vol_hold(s, name, user);
-	if (rc == 0 && *text != 0)
-		rc = mount_with_options(name, text, path, err);
+	if (rc == 0 && *stored_options != 0)
+		rc = mount_with_options(name, stored_options, path, err);
 	pthread_mutex_lock(&s->lock);
-	release_volume(s, name);
+	release_claim(s, name);
 	pthread_mutex_unlock(&s->lock);
 	if (rc == 0)
 		*ret_path = take_ptr(&path);
@@ -268,29 +272,29 @@ void vol_hold(struct vol_store *s, const char *name, const char *user)
 
 void vol_release(struct vol_store *s, const char *user)
 {
-	size_t n = strlen(user);
+	size_t user_len = strlen(user);
 	char **names = NULL;
 
 	SW_BLOCKS();
 	pthread_mutex_lock(&s->lock);
 	for (size_t i = s->uses.n; i-- > 0;)
-		if (strncmp(s->uses.entries[i].key, user, n) == 0 &&
-		    s->uses.entries[i].key[n] == '\t') {
+		if (strncmp(s->uses.entries[i].key, user, user_len) == 0 &&
+		    s->uses.entries[i].key[user_len] == '\t') {
 			sw_autofree char *use = sw_strdup(s->uses.entries[i].key);
 
-			names = sw_strv_add(names, use_volume_name(use));
+			names = sw_strv_add(names, volume_name_of_use(use));
 			sw_strmap_remove(&s->uses, use);
 		}
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		/*
-		 * The last user unmounts. Others must not wait for a claim, whose owner may be
-		 * waiting for a server.
+		 * Only the last user unmounts. The others skip the claim, because the thread that
+		 * holds it may be waiting for a file server.
 		 */
 		if (find_use(s, *name) != NULL)
 			continue;
 		claim_volume(s, *name);
 		unmount_if_unused(s, *name);
-		release_volume(s, *name);
+		release_claim(s, *name);
 	}
 	pthread_mutex_unlock(&s->lock);
 	sw_strv_free(names);
@@ -308,10 +312,10 @@ bool vol_is_empty(const char *path)
 	return empty;
 }
 
-static int copy_bytes(int from, int to)
+static int copy_bytes(int from_fd, int to_fd)
 {
 	for (;;) {
-		ssize_t n = sendfile(to, from, NULL, 1 << 24);
+		ssize_t n = sendfile(to_fd, from_fd, NULL, 1 << 24);
 
 		if (n < 0 && errno == EINTR)
 			continue;
@@ -321,8 +325,8 @@ static int copy_bytes(int from, int to)
 }
 
 /*
- * A running container that shares the volume can replace any name with a link, so this takes a
- * descriptor.
+ * A running container that shares the volume could replace any file with a symbolic link, so this
+ * takes a descriptor instead of a path.
  */
 static int set_attributes(int fd, const struct stat *st)
 {
@@ -333,35 +337,35 @@ static int set_attributes(int fd, const struct stat *st)
 	return futimens(fd, times) < 0 ? -errno : 0;
 }
 
-static int copy_file(int from, int to, const char *name, const struct stat *st)
+static int copy_file(int from_dir_fd, int to_dir_fd, const char *name, const struct stat *st)
 {
-	sw_autoclose int in = openat(from, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
+	sw_autoclose int in = openat(from_dir_fd, name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
 	sw_autoclose int out =
-		openat(to, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+		openat(to_dir_fd, name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
 	int rc = in < 0 || out < 0 ? -errno : copy_bytes(in, out);
 
 	return rc == 0 ? set_attributes(out, st) : rc;
 }
 
-static int copy_link(int from, int to, const char *name, const struct stat *st)
+static int copy_link(int from_dir_fd, int to_dir_fd, const char *name, const struct stat *st)
 {
 	const struct timespec times[2] = {st->st_atim, st->st_mtim};
 	char target[4096];
-	ssize_t n = readlinkat(from, name, target, sizeof target - 1);
+	ssize_t n = readlinkat(from_dir_fd, name, target, sizeof target - 1);
 
 	if (n < 0)
 		return -errno;
 	target[n] = 0;
-	if (symlinkat(target, to, name) < 0 ||
-	    fchownat(to, name, st->st_uid, st->st_gid, AT_SYMLINK_NOFOLLOW) < 0)
+	if (symlinkat(target, to_dir_fd, name) < 0 ||
+	    fchownat(to_dir_fd, name, st->st_uid, st->st_gid, AT_SYMLINK_NOFOLLOW) < 0)
 		return -errno;
-	return utimensat(to, name, times, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : 0;
+	return utimensat(to_dir_fd, name, times, AT_SYMLINK_NOFOLLOW) < 0 ? -errno : 0;
 }
 
 /* Devices, FIFOs and sockets are left out: they are not data. */
-static int copy_tree(int from, int to, int depth)
+static int copy_tree(int from_dir_fd, int to_dir_fd, int depth)
 {
-	DIR *d = fdopendir(dup(from));
+	DIR *d = fdopendir(dup(from_dir_fd));
 	int rc = d != NULL ? 0 : -errno;
 
 	for (struct dirent *e; rc == 0 && (e = readdir(d)) != NULL;) {
@@ -369,25 +373,27 @@ static int copy_tree(int from, int to, int depth)
 
 		if (sw_streq(e->d_name, ".") || sw_streq(e->d_name, ".."))
 			continue;
-		if (fstatat(from, e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
+		if (fstatat(from_dir_fd, e->d_name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
 			rc = -errno;
-		} else if (S_ISDIR(st.st_mode) && depth >= DEPTH_MAX) {
+		} else if (S_ISDIR(st.st_mode) && depth >= COPY_DEPTH_MAX) {
 			rc = -ENAMETOOLONG;
 		} else if (S_ISDIR(st.st_mode)) {
-			rc = mkdirat(to, e->d_name, 0700) == 0 ? 0 : -errno;
-			sw_autoclose int in = openat(
-				from, e->d_name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-			sw_autoclose int out = openat(
-				to, e->d_name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+			rc = mkdirat(to_dir_fd, e->d_name, 0700) == 0 ? 0 : -errno;
+			sw_autoclose int in =
+				openat(from_dir_fd, e->d_name,
+				       O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+			sw_autoclose int out =
+				openat(to_dir_fd, e->d_name,
+				       O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
 			if (rc == 0)
 				rc = in < 0 || out < 0 ? -errno : copy_tree(in, out, depth + 1);
 			if (rc == 0)
 				rc = set_attributes(out, &st);
 		} else if (S_ISREG(st.st_mode)) {
-			rc = copy_file(from, to, e->d_name, &st);
+			rc = copy_file(from_dir_fd, to_dir_fd, e->d_name, &st);
 		} else if (S_ISLNK(st.st_mode)) {
-			rc = copy_link(from, to, e->d_name, &st);
+			rc = copy_link(from_dir_fd, to_dir_fd, e->d_name, &st);
 		}
 	}
 	if (d != NULL)
@@ -441,7 +447,7 @@ char **vol_users(struct vol_store *s, const char *name)
 		const char *use = s->uses.entries[i].key;
 		sw_autofree char *user = sw_strndup(use, strcspn(use, "\t"));
 
-		if (sw_streq(use_volume_name(use), name))
+		if (sw_streq(volume_name_of_use(use), name))
 			users = sw_strv_add(users, user);
 	}
 	pthread_mutex_unlock(&s->lock);
@@ -450,7 +456,7 @@ char **vol_users(struct vol_store *s, const char *name)
 
 int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 {
-	sw_autofree char *path = NULL, *data = NULL, *trash = NULL;
+	sw_autofree char *path = NULL, *data_dir = NULL, *trash = NULL;
 	const char *use;
 	int rc = 0;
 
@@ -458,7 +464,7 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	if (!vol_name_ok(name))
 		return sw_fail(err, SW_EINVAL, "volume name \"%s\" is not valid", name);
 	path = sw_asprintf("%s/%s", s->dir, name);
-	data = sw_asprintf("%s/_data", path);
+	data_dir = sw_asprintf("%s/_data", path);
 	trash = sw_asprintf("%s/" TRASH_PREFIX "XXXXXX", s->dir);
 	pthread_mutex_lock(&s->lock);
 	claim_volume(s, name);
@@ -471,14 +477,14 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	if (rc == 0 && !sw_path_exists(path))
 		rc = sw_fail(err, SW_ENOTFOUND, "no volume %s on this node", name);
 	/* Files on a mounted file system are not ours to remove. */
-	if (rc == 0 && is_mounted(data))
-		rc = sw_fail(err, SW_EPRECOND, "volume %s: %s can't be unmounted", name, data);
+	if (rc == 0 && is_mounted(data_dir))
+		rc = sw_fail(err, SW_EPRECOND, "volume %s: %s can't be unmounted", name, data_dir);
 	if (rc == 0 && mkdtemp(trash) == NULL)
 		rc = sw_fail_sys(err, errno, "create %s", trash);
 	if (rc == 0 && rename(path, trash) < 0)
 		rc = sw_fail_sys(err, errno, "rename %s", path);
 	pthread_mutex_lock(&s->lock);
-	release_volume(s, name);
+	release_claim(s, name);
 	pthread_mutex_unlock(&s->lock);
 	/* Deleting a lot of data is slow, so the claim is released first. */
 	return rc == 0 ? sw_remove_tree(trash, err) : rc;

@@ -29,19 +29,21 @@ int vol_use(struct vol_store *s, const char *name, char *const *options, const c
  * restart, for existing containers. Never blocks.
  */
 void vol_hold(struct vol_store *s, const char *name, const char *user);
-/** Ends all uses by `user`, and unmounts volumes that nobody uses any more. May wait for a server.
+/**
+ * Ends all uses by `user`, and unmounts volumes that nobody uses any more. May wait for a file
+ * server.
  */
 void vol_release(struct vol_store *s, const char *user);
 
-/** Whether the volume's data folder is empty. */
+/** Whether the volume's data folder, `path`, is empty. */
 bool vol_is_empty(const char *path);
 /**
- * Copies the content of the folder `from` (with owners, modes, times and links) into an empty
- * volume.
+ * Copies the content of the folder `from` (with owners, modes, times and links) into `path`, the
+ * data folder of an empty volume.
  */
 int vol_fill(const char *path, const char *from, struct sw_error *err) SW_MUST_CHECK;
 
-/** The name of a container's anonymous volume for its mount `i`; the caller frees the result. */
+/** The name of the anonymous volume for the container's i-th mount. The caller frees the result. */
 char *vol_anonymous_name(const char *user, size_t i);
 /** The user that an anonymous volume belongs to, or NULL for other volumes; the caller frees. */
 char *vol_anonymous_user(const char *name);
