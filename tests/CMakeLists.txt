@@ -1,7 +1,7 @@
-# Unit tests: unit/test_NAME.c is one program. Its first line that reads "// links: a b" names the
-# libraries it needs; nothing else is linked, so a forbidden dependency fails here.
+# Unit tests: unit/test_NAME.c is one program. Its "// links: a b" line names the libraries that it
+# needs. Nothing else is linked, so a forbidden dependency causes a link error.
 # "// with: lib/x.c" adds sources from tests/, and "// runs: x" names a program that the test starts.
-# "// wraps: f" sends calls of f to the test's __wrap_f, for a function whose file must be linked too.
+# "// wraps: f" redirects calls to f to the test's __wrap_f. Use it when the real f has to be linked too.
 file(GLOB unit_tests CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/test_*.c)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${unit_tests})
 foreach(source ${unit_tests})
@@ -26,8 +26,8 @@ foreach(source ${unit_tests})
 		add_dependencies(${name} ${runs})
 	endif()
 	target_link_libraries(${name} PRIVATE sw_flags PkgConfig::CMOCKA PkgConfig::JANSSON)
-	foreach(l ${links})
-		target_link_libraries(${name} PRIVATE sw_${l})
+	foreach(library ${links})
+		target_link_libraries(${name} PRIVATE sw_${library})
 	endforeach()
 	target_compile_definitions(${name} PRIVATE
 		SW_TEST_DATA="${CMAKE_CURRENT_SOURCE_DIR}/data"

@@ -1,24 +1,25 @@
-# Builds debian:12, the applications' base image, with the mirror and options of this host's apt.
-# It is kept in build/apps.
+# Builds debian:12, the applications' base image, using this host's apt mirror and options.
+# The image is cached in build/apps.
 # shellcheck shell=bash
 
-base=$top/build/apps/debian.tar
+base_image=$top/build/apps/debian.tar
 
-make_base() {
-	local folder=${base%/*}
+make_base_image() {
+	local folder=${base_image%/*}
 	"$top/deploy/install-deps" apps || return 1
 	mkdir -p "$folder"
 	exec 7>"$folder/lock" # so that concurrent tests build it only once
 	flock 7
-	if [ ! -e "$base" ]; then
+	if [ ! -e "$base_image" ]; then
 		flock "$top/deploy/packages.list" apt-get -qq update
 		apt-get indextargets --format 'deb $(REPO_URI) $(RELEASE) $(COMPONENT)' 'Created-By: Packages' 'Origin: Debian' |
 			awk '$3 ~ /^bookworm(-updates|-security)?$/' | sort -u >"$folder/sources"
 		apt-config dump | grep '^Acquire::' >"$folder/apt.conf"
 		mmdebstrap --quiet --variant=minbase --include=ca-certificates --aptopt="$folder/apt.conf" \
 			--dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/doc/*' \
-			bookworm "$folder/debian.part.tar" "$folder/sources" && mv "$folder/debian.part.tar" "$base"
+			bookworm "$folder/debian.part.tar" "$folder/sources" &&
+			mv "$folder/debian.part.tar" "$base_image"
 	fi
 	exec 7>&-
-	[ -e "$base" ]
+	[ -e "$base_image" ]
 }

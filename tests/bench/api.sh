@@ -1,5 +1,6 @@
 #!/bin/bash
-# The Docker API: idle memory, a long list of tasks, and `docker service ls` compared with Docker's own daemon.
+# Measures the Docker API: its idle memory, the time to list many tasks, and `docker service ls` compared with Docker's
+# own daemon.
 # SERVICES (1000) and TASKS (10000) set the sizes.
 set -uo pipefail
 LAB=${LAB:-bapi}
@@ -16,8 +17,10 @@ median_ms() { # COMMAND...
 		echo "$((($(date +%s%N) - began) / 1000000)) ms"
 	done | sort -n | sed -n 3p
 }
-memory() { awk -v key="$1:" '$1 == key { printf "%.1f MiB", $2 / 1024 }' "/proc/$(dockerd_pid n1)/"{status,smaps_rollup}; }
-service_ls() { # LABEL
+dockerd_memory() { # FIELD
+	awk -v key="$1:" '$1 == key { printf "%.1f MiB", $2 / 1024 }' "/proc/$(dockerd_pid n1)/"{status,smaps_rollup}
+}
+measure_service_ls() { # LABEL
 	api "/services/create?n=[1-$services]" -H 'Content-Type: application/json' \
 		-d '{"Mode":{"Replicated":{"Replicas":0}},"TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}' >/dev/null
 	print_row "docker service ls, $(lines d service ls -q) services: $1" "$(median_ms d service ls)"
@@ -26,22 +29,23 @@ service_ls() { # LABEL
 start 2 1 --empty
 ctl n1 init --skip-check clock >/dev/null
 d info >/dev/null
-print_row "swarm-dockerd when idle: its share of memory (PSS)" "$(memory Pss)" "<= 4 MiB"
-print_row "with shared libraries counted in full (RSS)" "$(memory VmRSS)"
+print_row "swarm-dockerd when idle: its share of memory (PSS)" "$(dockerd_memory Pss)" "<= 4 MiB"
+print_row "with shared libraries counted in full (RSS)" "$(dockerd_memory VmRSS)"
 
 # No node matches the constraint, so no containers are started.
 d network create -d overlay --subnet 10.64.0.0/16 net >/dev/null
 d service create -d --name many --replicas "$tasks" --network net -e A=1 --constraint node.hostname==none busybox sleep 1 >/dev/null
-pending() { lines ctl n1 service ps -q -f current-state=pending many; }
-within 120 is "$tasks" pending
+count_pending() { lines ctl n1 service ps -q -f current-state=pending many; }
+within 120 is "$tasks" count_pending
 print_row "GET /tasks, $(api /tasks | jq length) tasks" "$(median_ms api /tasks)" "<= 1000 ms"
-print_row "peak memory" "$(memory VmHWM)" "<= 60 MiB"
+print_row "peak memory" "$(dockerd_memory VmHWM)" "<= 60 MiB"
 ctl n1 service rm many >/dev/null
-service_ls swarm
+measure_service_ls swarm
 
 export DOCKER_HOST=unix://$work/docker.sock
 on n2 setsid dockerd --data-root "$work/data" --exec-root "$work/exec" --pidfile "$work/pid" -H "$DOCKER_HOST" >/dev/null 2>&1 </dev/null &
-within 60 d swarm init --advertise-addr 192.168.77.2 && service_ls "Docker $(d version -f '{{.Server.Version}}')"
+within 60 d swarm init --advertise-addr 192.168.77.2 &&
+	measure_service_ls "Docker $(d version -f '{{.Server.Version}}')"
 kill "$(cat "$work/pid")"
 within 60 test ! -e "$work/pid"
 finish

@@ -14,10 +14,10 @@
 #include <malloc.h>
 #include <stdio.h>
 
-struct world {
+struct bench {
 	struct store *store;
 	struct leader *leader;
-	uint64_t index;
+	uint64_t log_index;
 };
 
 static size_t heap_bytes(void)
@@ -27,31 +27,31 @@ static size_t heap_bytes(void)
 	return m.uordblks + m.hblkhd;
 }
 
-static int commit(struct world *w, struct store_tx *tx, uint64_t *ret_apply_us)
+static int commit(struct bench *b, struct store_tx *tx, uint64_t *total_apply_us)
 {
 	struct sw_error err = {0};
 	uint8_t *entry;
 	size_t n = store_tx_pack(tx, &entry);
 	uint64_t start_us = sw_mono_us();
-	int rc = store_apply(w->store, ++w->index, entry, n, &err);
+	int rc = store_apply(b->store, ++b->log_index, entry, n, &err);
 
-	if (ret_apply_us != NULL)
-		*ret_apply_us += sw_mono_us() - start_us;
+	if (total_apply_us != NULL)
+		*total_apply_us += sw_mono_us() - start_us;
 	free(entry);
 	store_tx_free(tx);
 	return rc;
 }
 
-static void add_nodes(struct world *w, uint64_t nodes)
+static void add_nodes(struct bench *b, uint64_t n_nodes)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct store_tx *tx = store_tx_new(b->store, 1);
 	Pb__Cluster *c = sw_new(Pb__Cluster);
 
 	pb__cluster__init(c);
 	c->id = 1;
 	cluster_set_defaults(c);
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
-	for (uint64_t id = 1; id <= nodes; id++) {
+	for (uint64_t id = 1; id <= n_nodes; id++) {
 		Pb__Node *n = sw_new(Pb__Node);
 
 		pb__node__init(n);
@@ -61,12 +61,12 @@ static void add_nodes(struct world *w, uint64_t nodes)
 		pb__node_spec__init(n->spec);
 		store_tx_create(tx, PB__KIND__KIND_NODE, n);
 	}
-	commit(w, tx, NULL);
+	commit(b, tx, NULL);
 }
 
-static void add_service(struct world *w, uint64_t id, uint64_t replicas)
+static void add_service(struct bench *b, uint64_t id, uint64_t replicas)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct store_tx *tx = store_tx_new(b->store, 1);
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Revision *r = sw_new(Pb__Revision);
 	char name[32];
@@ -86,48 +86,48 @@ static void add_service(struct world *w, uint64_t id, uint64_t replicas)
 	pb__container_spec__init(r->task->container);
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
-	commit(w, tx, NULL);
+	commit(b, tx, NULL);
 }
 
 int main(int argc, char **argv)
 {
-	uint64_t nodes = argc > 1 ? strtoull(argv[1], NULL, 10) : 10000;
-	uint64_t tasks = argc > 2 ? strtoull(argv[2], NULL, 10) : 1000000;
-	uint64_t services = argc > 3 ? strtoull(argv[3], NULL, 10) : tasks / 1000;
-	struct world w = {.store = store_new()};
+	uint64_t n_nodes = argc > 1 ? strtoull(argv[1], NULL, 10) : 10000;
+	uint64_t n_tasks = argc > 2 ? strtoull(argv[2], NULL, 10) : 1000000;
+	uint64_t n_services = argc > 3 ? strtoull(argv[3], NULL, 10) : n_tasks / 1000;
+	struct bench b = {.store = store_new()};
 	uint64_t start_us, elapsed_us, apply_us = 0, passes = 0;
 	size_t heap_before;
 	struct store_tx *tx;
 
-	w.leader = leader_new(w.store, 1);
-	add_nodes(&w, nodes);
-	leader_begin(w.leader, 0);
-	for (uint64_t i = 1; i <= services; i++)
-		add_service(&w, i, tasks / services);
+	b.leader = leader_new(b.store, /* seed */ 1);
+	add_nodes(&b, n_nodes);
+	leader_begin(b.leader, 0);
+	for (uint64_t i = 1; i <= n_services; i++)
+		add_service(&b, i, n_tasks / n_services);
 	heap_before = heap_bytes();
 	start_us = sw_mono_us();
-	while (leader_has_work(w.leader)) {
-		tx = leader_step(w.leader, 1000, 0);
+	while (leader_has_work(b.leader)) {
+		tx = leader_step(b.leader, /* wall_ms */ 1000, /* mono_ms */ 0);
 		if (tx == NULL)
 			continue;
-		leader_finish_pass(w.leader, commit(&w, tx, &apply_us));
+		leader_finish_pass(b.leader, commit(&b, tx, &apply_us));
 		passes++;
 	}
 	elapsed_us = sw_mono_us() - start_us;
 	printf("%llu nodes, %zu tasks of %llu services: %.2f s in %llu passes, %.0f placements/s; "
 	       "apply alone %.2f s; %.0f bytes per task\n",
-	       (unsigned long long)nodes, store_count(w.store, PB__KIND__KIND_TASK),
-	       (unsigned long long)services, (double)elapsed_us / 1e6, (unsigned long long)passes,
-	       (double)tasks * 1e6 / (double)elapsed_us, (double)apply_us / 1e6,
-	       (double)(heap_bytes() - heap_before) / (double)tasks);
-	leader_end(w.leader);
+	       (unsigned long long)n_nodes, store_count(b.store, PB__KIND__KIND_TASK),
+	       (unsigned long long)n_services, (double)elapsed_us / 1e6, (unsigned long long)passes,
+	       (double)n_tasks * 1e6 / (double)elapsed_us, (double)apply_us / 1e6,
+	       (double)(heap_bytes() - heap_before) / (double)n_tasks);
+	leader_end(b.leader);
 	start_us = sw_mono_us();
-	leader_begin(w.leader, 1);
-	tx = leader_step(w.leader, 2000, 1);
+	leader_begin(b.leader, 1);
+	tx = leader_step(b.leader, /* wall_ms */ 2000, /* mono_ms */ 1);
 	printf("a new leader's first pass: %.1f ms after it was elected\n",
 	       (double)(sw_mono_us() - start_us) / 1e3);
 	store_tx_free(tx);
-	leader_free(w.leader);
-	store_free(w.store);
+	leader_free(b.leader);
+	store_free(b.store);
 	return 0;
 }

@@ -2,9 +2,9 @@
  * Measures the cost of setting up a container's network. Usage: bench_net [COUNT [joined]]
  *
  * Creates sandboxes without containers in a private namespace. Reports the time until the first is
- * ready and until all are, and the processor time per hundred, which should not grow. With "joined"
- * they are tasks of one service on one network, and each is announced to all the others. Needs
- * root.
+ * ready and until all are, and the processor time for each batch of a hundred, which should not
+ * grow. With "joined", the sandboxes are tasks of one service on one network, and each is announced
+ * to all the others. Needs root.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -18,16 +18,16 @@
 #include <sys/resource.h>
 
 enum {
-	UNDERLAY = 0x0a090909,
-	REPORT_INTERVAL = 100,
+	NODE_ADDRESS = 0x0a090909, /* 10.9.9.9 */
+	REPORT_INTERVAL = 100,     /* sandboxes */
 	CONCURRENT_REQUESTS = 8,
-	NETWORK = 77,
-	SERVICE = 5,
-	SUBNET = 0x0a080000
+	NETWORK_ID = 77,
+	SERVICE_ID = 5,
+	SUBNET = 0x0a080000, /* 10.8.0.0 */
 };
 
 static struct net *net;
-static unsigned created, requested, count;
+static unsigned n_created, n_requested, n_sandboxes;
 static bool joined;
 static uint64_t last_version;
 
@@ -54,11 +54,13 @@ static void request_sandbox(void)
 {
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&network};
-	const struct net_sandbox s = {
-		.task_id = ++requested, .egress = true, .networks = networks, .n_networks = joined};
+	const struct net_sandbox s = {.task_id = ++n_requested,
+				      .egress = true,
+				      .networks = networks,
+				      .n_networks = joined};
 
-	network.network_id = NETWORK;
-	network.address = SUBNET + 10 + requested;
+	network.network_id = NETWORK_ID;
+	network.address = SUBNET + 10 + n_requested;
 	net_sandbox_create(net, &s, sandbox_on_created, NULL);
 }
 
@@ -71,56 +73,56 @@ static void announce_network(void)
 	network.vni = 4097;
 	network.subnet = SUBNET;
 	network.prefix = 16;
-	s.service_id = SERVICE;
+	s.service_id = SERVICE_ID;
 	s.name = "web";
 	s.vip = SUBNET + 2;
-	view.network_id = NETWORK;
+	view.network_id = NETWORK_ID;
 	view.version = ++last_version;
 	view.snapshot = true;
 	view.network = &network;
 	view.services = &services;
 	view.n_services = 1;
-	net_apply_view(net, &view);
+	net_apply(net, &view);
 }
 
 /** Announces the task as running, so that the service's virtual IP forwards to it. */
-static void announce_task(uint64_t id)
+static void announce_task(uint64_t task_id)
 {
 	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__Endpoint e = PB__ENDPOINT__INIT, *endpoints = &e;
 
-	e.task_id = id;
-	e.service_id = SERVICE;
+	e.task_id = task_id;
+	e.service_id = SERVICE_ID;
 	e.service = "web";
-	e.address = SUBNET + 10 + (uint32_t)id;
-	e.node_address = UNDERLAY;
-	e.slot = (uint32_t)id;
+	e.address = SUBNET + 10 + (uint32_t)task_id;
+	e.node_address = NODE_ADDRESS;
+	e.slot = (uint32_t)task_id;
 	e.ready = true;
-	view.network_id = NETWORK;
+	view.network_id = NETWORK_ID;
 	view.version = ++last_version;
 	view.endpoints = &endpoints;
 	view.n_endpoints = 1;
-	net_apply_view(net, &view);
+	net_apply(net, &view);
 }
 
 static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
 {
-	static double before;
-	double now = cpu_ms();
+	static double reported_cpu_ms;
+	double total_cpu_ms = cpu_ms();
 
 	(void)arg;
 	if (netns == NULL) {
 		fprintf(stderr, "%s\n", err->msg);
 		exit(1);
 	}
-	if (++created % REPORT_INTERVAL == 0) {
-		printf("%5u sandboxes: %.2f ms of processor time each\n", created,
-		       (now - before) / REPORT_INTERVAL);
-		before = now;
+	if (++n_created % REPORT_INTERVAL == 0) {
+		printf("%5u sandboxes: %.2f ms of processor time each\n", n_created,
+		       (total_cpu_ms - reported_cpu_ms) / REPORT_INTERVAL);
+		reported_cpu_ms = total_cpu_ms;
 	}
 	if (joined)
-		announce_task(created);
-	if (requested < count)
+		announce_task(n_created);
+	if (n_requested < n_sandboxes)
 		request_sandbox();
 }
 
@@ -133,14 +135,14 @@ int main(int argc, char **argv)
 {
 	char dir[] = "/tmp/bench-net-XXXXXX";
 	struct net_options options = {.run_dir = dir,
-				      .name_prefix = "b",
-				      .underlay_address = UNDERLAY,
+				      .prefix = "b",
+				      .underlay = NODE_ADDRESS,
 				      .on_applied = net_on_applied};
 	struct sw_error err;
-	uint64_t start;
+	uint64_t start_ms;
 	uv_loop_t loop;
 
-	count = argc > 1 ? (unsigned)atoi(argv[1]) : 1000;
+	n_sandboxes = argc > 1 ? (unsigned)atoi(argv[1]) : 1000;
 	joined = argc > 2;
 	if (unshare(CLONE_NEWNET | CLONE_NEWNS) != 0 ||
 	    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 || mkdtemp(dir) == NULL ||
@@ -151,19 +153,20 @@ int main(int argc, char **argv)
 	}
 	if (joined)
 		announce_network();
-	net_remove_leftovers(net);
-	start = sw_mono_ms();
+	net_settle(net);
+	start_ms = sw_mono_ms();
 	for (unsigned i = 0; i < CONCURRENT_REQUESTS; i++)
 		request_sandbox();
-	while (created == 0)
+	while (n_created == 0)
 		uv_run(&loop, UV_RUN_ONCE);
-	printf("first ready after %llu ms\n", (unsigned long long)(sw_mono_ms() - start));
-	while (created < count)
+	printf("first ready after %llu ms\n", (unsigned long long)(sw_mono_ms() - start_ms));
+	while (n_created < n_sandboxes)
 		uv_run(&loop, UV_RUN_ONCE);
-	printf("all %u ready after %llu ms\n", count, (unsigned long long)(sw_mono_ms() - start));
-	start = sw_mono_ms();
+	printf("all %u ready after %llu ms\n", n_sandboxes,
+	       (unsigned long long)(sw_mono_ms() - start_ms));
+	start_ms = sw_mono_ms();
 	net_destroy(net, net_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	printf("removed after %llu ms\n", (unsigned long long)(sw_mono_ms() - start));
+	printf("removed after %llu ms\n", (unsigned long long)(sw_mono_ms() - start_ms));
 	return uv_loop_close(&loop) == 0 && sw_remove_tree(dir, NULL) == 0 ? 0 : 1;
 }

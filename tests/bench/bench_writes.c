@@ -18,13 +18,13 @@
 #include <stdlib.h>
 #include <uv.h>
 
-enum { CALL_MS = 500, SOCKETS_MAX = 16 };
+enum { CALL_TIMEOUT_MS = 500, SOCKETS_MAX = 16 };
 
 struct bench {
 	uv_loop_t loop;
 	struct rpc_channel *channels[SOCKETS_MAX];
 	size_t n_channels, in_flight;
-	uint64_t start_us, until_us, last_us, longest_gap_us;
+	uint64_t start_us, deadline_us, last_accepted_us, longest_gap_us;
 	uint64_t accepted, failed, next_id;
 };
 
@@ -39,13 +39,13 @@ static void call_on_reply(const ProtobufCMessage *reply, const struct sw_error *
 {
 	struct call *c = arg;
 	struct bench *b = c->bench;
-	uint64_t now = sw_mono_us();
+	uint64_t now_us = sw_mono_us();
 
 	(void)status;
 	if (reply != NULL) {
-		if (b->accepted > 0 && now - b->last_us > b->longest_gap_us)
-			b->longest_gap_us = now - b->last_us;
-		b->last_us = now;
+		if (b->accepted > 0 && now_us - b->last_accepted_us > b->longest_gap_us)
+			b->longest_gap_us = now_us - b->last_accepted_us;
+		b->last_accepted_us = now_us;
 		b->accepted++;
 	} else {
 		b->failed++;
@@ -62,7 +62,7 @@ static void send_next(struct call *c)
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	sw_autofree char *name = NULL;
 
-	if (sw_mono_us() >= b->until_us) {
+	if (sw_mono_us() >= b->deadline_us) {
 		free(c);
 		if (--b->in_flight == 0)
 			for (size_t i = 0; i < b->n_channels; i++)
@@ -75,7 +75,7 @@ static void send_next(struct call *c)
 	spec.name = name;
 	spec.task = &task;
 	request.spec = &spec;
-	rpc_unary(c->channel, &cli_methods[METHOD_ServiceCreate], &request.base, CALL_MS,
+	rpc_unary(c->channel, &cli_methods[METHOD_ServiceCreate], &request.base, CALL_TIMEOUT_MS,
 		  call_on_reply, c);
 }
 
@@ -91,7 +91,7 @@ int main(int argc, char **argv)
 	}
 	uv_loop_init(&b.loop);
 	b.start_us = sw_mono_us();
-	b.until_us = b.start_us + seconds * 1000000;
+	b.deadline_us = b.start_us + seconds * 1000000;
 	for (int i = 3; i < argc; i++) {
 		sw_autofree char *address = sw_asprintf("unix:%s", argv[i]);
 		const struct rpc_channel_options options = {.address = address};

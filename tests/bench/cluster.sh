@@ -1,6 +1,6 @@
 #!/bin/bash
 # Measures deploys, removals, memory, writes and fail-over on three managers.
-# Each line shows a measurement and its design target.
+# Each line shows a measurement, its design target and, for comparison, the figure for Docker's swarm mode.
 set -uo pipefail
 LAB=${LAB:-bench}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
@@ -8,12 +8,17 @@ runtime=${RUNTIME:-crun}
 runs=${RUNS:-3}
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
-elapsed_ms() { local t; t=$(now_ms); "$@" >/dev/null 2>&1 || echo "     $* failed"; echo $(($(now_ms) - t)); }
+elapsed_ms() { # COMMAND...
+	local began
+	began=$(now_ms)
+	"$@" >/dev/null 2>&1 || echo "     $* failed"
+	echo $(($(now_ms) - began))
+}
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 rss() { awk '/^VmRSS/ { s += $2 } END { printf "%.1f MiB", s / 1024 }' /proc/"$1"/status; }
 # The memory of several processes, counting shared pages once. For each file, that is the largest number of
-# clean pages in any process, plus the dirty pages of all.
+# clean pages in any one process, plus the dirty pages of all processes.
 combined_memory() { # PID...
 	local p
 	for p; do sed "s/^/$p /" "/proc/$p/smaps"; done | awk '
@@ -47,15 +52,18 @@ YML
 
 # Starts the same containers directly with the OCI runtime, two at a time.
 run_bare_runtime() { # COUNT
-	local d n=$1 i
-	d=$(mktemp -d)
-	mkdir -p "$d/root/bin" "$d/root/proc" "$d/root/dev" "$d/root/sys"
-	cp /bin/busybox "$d/root/bin/"
-	ln -s busybox "$d/root/bin/sleep"
-	(cd "$d" && "$runtime" spec && jq '.process.args = ["/bin/sleep", "100000"] | .process.terminal = false' config.json >c && mv c config.json)
-	xargs -a <(seq "$n") -P 2 -I{} "$runtime" run -d -b "$d" --pid-file "$d/pid{}" "bench-$$-{}" >/dev/null 2>&1
+	local bundle n=$1 i
+	bundle=$(mktemp -d)
+	mkdir -p "$bundle/root/bin" "$bundle/root/proc" "$bundle/root/dev" "$bundle/root/sys"
+	cp /bin/busybox "$bundle/root/bin/"
+	ln -s busybox "$bundle/root/bin/sleep"
+	(cd "$bundle" && "$runtime" spec &&
+		jq '.process.args = ["/bin/sleep", "100000"] | .process.terminal = false' config.json >edited &&
+		mv edited config.json)
+	xargs -a <(seq "$n") -P 2 -I{} \
+		"$runtime" run -d -b "$bundle" --pid-file "$bundle/pid{}" "bench-$$-{}" >/dev/null 2>&1
 	for ((i = 1; i <= n; i++)); do "$runtime" delete -f "bench-$$-$i" 2>/dev/null; done
-	rm -rf "$d"
+	rm -rf "$bundle"
 }
 
 start 3 3
@@ -63,7 +71,7 @@ echo
 pids=("$(cat "$run/n1/agent.pid")" "$(cat "$run/n1/run/manager.pid")")
 print_row "memory idle: agent" "$(rss "${pids[0]}")"
 print_row "memory idle: manager (leader)" "$(rss "${pids[1]}")"
-print_row "memory idle: both, shared pages counted once" "$(combined_memory "${pids[@]}")" "<= 20 MiB; peer 131"
+print_row "memory idle: both, shared pages counted once" "$(combined_memory "${pids[@]}")" "<= 20 MiB; Docker: 131"
 
 for n in 1 10 100; do
 	for net in overlay host; do
@@ -75,70 +83,80 @@ for n in 1 10 100; do
 			elapsed_ms ctl n1 stack deploy -q -c "$work/s.yml" s >>"$work/up"
 			elapsed_ms ctl n1 stack rm s >>"$work/down"
 		done
-		goal=
-		[ $net$n = overlay1 ] && goal="<= 150; peer 1140"
-		[ $net$n = overlay100 ] && goal="<= 2500; peer 29300"
-		print_row "stack deploy, $n replicas, $net: all running" "$(median <"$work/up") ms" "$goal"
-		[ $net$n = overlay1 ] && goal="<= 300; peer 5900"
-		[ $net$n = overlay100 ] && goal="<= 2000; peer 15500"
-		print_row "stack rm, $n replicas, $net: nothing left" "$(median <"$work/down") ms" "$goal"
+		target=
+		[ $net$n = overlay1 ] && target="<= 150; Docker: 1140"
+		[ $net$n = overlay100 ] && target="<= 2500; Docker: 29300"
+		print_row "stack deploy, $n replicas, $net: all running" "$(median <"$work/up") ms" "$target"
+		[ $net$n = overlay1 ] && target="<= 300; Docker: 5900"
+		[ $net$n = overlay100 ] && target="<= 2000; Docker: 15500"
+		print_row "stack rm, $n replicas, $net: nothing left" "$(median <"$work/down") ms" "$target"
 	done
-	print_row "bare loop of $runtime for $n containers (run, delete)" "$(elapsed_ms run_bare_runtime $n) ms"
+	print_row "$runtime alone, $n containers (run, delete)" "$(elapsed_ms run_bare_runtime $n) ms"
 done
 
 stack_file 100 x >"$work/s.yml"
 before=$(pss /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
 after=$(pss /proc/"$(cat "$run/n1/agent.pid")"/smaps_rollup)
-here=$(count_containers n1)
-shims=$(for p in /proc/[0-9]*; do [ "$(cat "$p/comm" 2>/dev/null)" = swarm-shim ] && cat "$p/smaps_rollup"; done 2>/dev/null | awk '/^Pss:/ { s += $2; n++ } END { if (n) printf "%.2f", s / n }')
-print_row "memory per container: shim (PSS)" "$shims KiB" "shim + agent <= 307 KiB; peer 4800"
-print_row "memory per container: agent's growth over $here" "$(((after - before) / (here > 0 ? here : 1))) KiB"
-cpu() { awk '{ ns += $1 } END { printf "%d", ns / 1e6 }' "/proc/$1"/task/*/schedstat; } # milliseconds
-a=$(cat "$run/n1/agent.pid") m=$(cat "$run/n1/run/manager.pid")
-c0=$(($(cpu "$a") + $(cpu "$m")))
+n_containers=$(count_containers n1)
+shim_pss=$(for p in /proc/[0-9]*; do
+	[ "$(cat "$p/comm" 2>/dev/null)" = swarm-shim ] && cat "$p/smaps_rollup"
+done 2>/dev/null | awk '/^Pss:/ { s += $2; n++ } END { if (n) printf "%.2f", s / n }')
+print_row "memory per container: shim (PSS)" "$shim_pss KiB" "shim + agent <= 307 KiB; Docker: 4800"
+print_row "memory per container: agent, mean of $n_containers" \
+	"$(((after - before) / (n_containers > 0 ? n_containers : 1))) KiB"
+cpu_ms() { awk '{ ns += $1 } END { printf "%d", ns / 1e6 }' "/proc/$1"/task/*/schedstat; } # PID
+agent=$(cat "$run/n1/agent.pid") manager=$(cat "$run/n1/run/manager.pid")
+cpu_before=$(($(cpu_ms "$agent") + $(cpu_ms "$manager")))
 sleep 10
-print_row "idle CPU of manager + agent, $here containers, 10 s" "$(awk -v t=$(($(cpu "$a") + $(cpu "$m") - c0)) 'BEGIN { printf "%.2f %%", t / 100 }')" "<= 1 % at 1,000"
+print_row "idle CPU of manager + agent, $n_containers containers, 10 s" \
+	"$(awk -v t=$(($(cpu_ms "$agent") + $(cpu_ms "$manager") - cpu_before)) \
+		'BEGIN { printf "%.2f %%", t / 100 }')" \
+	"<= 1 % with 1,000 containers"
 
 sed -i 's/replicas: 100/replicas: 20/' "$work/s.yml"
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
-t=$(now_ms)
+began=$(now_ms)
 "$lab" kill n3 all
 until [ "$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' 2>/dev/null | grep -v '^n3 ' | grep -ci running)" = 20 ]; do sleep 0.05; done
-print_row "node dies: its share of 20 tasks runs elsewhere" "$(($(now_ms) - t)) ms" "<= 5000; peer 15500"
+print_row "node dies: its share of 20 tasks runs elsewhere" "$(($(now_ms) - began)) ms" "<= 5000; Docker: 15500"
 "$lab" start n3
 within 20 node_is n3 ready
 ctl n1 stack rm s >/dev/null
 
 echo
 socket() { echo "$run/$1/run/manager.sock"; }
-l=$(leader)
-for k in 1 64 1024; do
-	print_row "service creates through the leader, $k in flight" "$("$top/build/release/bin/bench_writes" $k 3 "$(socket "$l")" | sed 's/.*failed, //; s/, longest.*//')" "$([ $k = 64 ] && echo '>= 5,000 with 8 clients; peer 224')"
+leader_node=$(leader)
+for in_flight in 1 64 1024; do
+	print_row "service creates through the leader, $in_flight in flight" \
+		"$("$top/build/release/bin/bench_writes" $in_flight 3 "$(socket "$leader_node")" |
+			sed 's/.*failed, //; s/, longest.*//')" \
+		"$([ $in_flight = 64 ] && echo '>= 5,000 with 8 clients; Docker: 224')"
 done
-f=$([ "$l" = n1 ] && echo n2 || echo n1)
-print_row "the same through a follower, 64 in flight" "$("$top/build/release/bin/bench_writes" 64 3 "$(socket $f)" | sed 's/.*failed, //; s/, longest.*//')"
+follower=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
+print_row "the same through a follower, 64 in flight" \
+	"$("$top/build/release/bin/bench_writes" 64 3 "$(socket $follower)" | sed 's/.*failed, //; s/, longest.*//')"
 
 for ((i = 0; i < runs; i++)); do
-	l=$(leader n1 || leader n2)
-	others=$(for n in n1 n2 n3; do [ $n = "$l" ] || socket $n; done)
+	leader_node=$(leader n1 || leader n2)
+	others=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || socket $n; done)
 	# shellcheck disable=SC2086
 	"$top/build/release/bin/bench_writes" 2 3 $others >"$work/gap" &
 	sleep 1
-	"$lab" kill "$l" manager
+	"$lab" kill "$leader_node" manager
 	wait $!
 	sed 's/.*longest gap //; s/ ms//' "$work/gap"
-	within 20 ctl "$l" node ls
+	within 20 ctl "$leader_node" node ls
 	within 20 is 3 sh -c "'$lab' ctl n1 node ls --format '{{.ManagerStatus}}' | grep -ciwE 'leader|reachable'" >/dev/null
 done | median >"$work/out"
-print_row "leader's process killed: longest time without a write" "$(cat "$work/out") ms" "< 50; peer 10600"
+print_row "leader's process killed: longest time without a write" "$(cat "$work/out") ms" "< 50; Docker: 10600"
 for ((i = 0; i < runs; i++)); do
-	l=$(leader n1 || leader n2)
-	others=$(for n in n1 n2 n3; do [ $n = "$l" ] || socket $n; done)
+	leader_node=$(leader n1 || leader n2)
+	others=$(for n in n1 n2 n3; do [ $n = "$leader_node" ] || socket $n; done)
 	# shellcheck disable=SC2086
 	"$top/build/release/bin/bench_writes" 2 6 $others >"$work/gap" &
 	sleep 1
-	"$lab" cut "$l"
+	"$lab" cut "$leader_node"
 	wait $!
 	"$lab" heal
 	sed 's/.*longest gap //; s/ ms//' "$work/gap"

@@ -6,17 +6,22 @@ LAB=${LAB:-bdist}
 writes=${WRITES:-200}
 
 print_row() { printf '%-64s %14s   %s\n' "$1" "$2" "${3:-}"; }
-elections() { cat "$run"/n*/agent.log | grep -c '"event":"leading"'; }
-latency() { on "$1" curl -s http://127.0.0.1:9323/metrics | awk '/latency_seconds_(sum|count)/ { printf "%s ", $2 }'; }
-connect() { on n1 curl -s -o /dev/null -w '%{time_connect}\n' http://192.168.77.2:2377; }
+count_elections() { cat "$run"/n*/agent.log | grep -c '"event":"leading"'; }
+latency_sum_and_count() { # NODE
+	on "$1" curl -s http://127.0.0.1:9323/metrics | awk '/latency_seconds_(sum|count)/ { printf "%s ", $2 }'
+}
+connect_time() { on n1 curl -s -o /dev/null -w '%{time_connect}\n' http://192.168.77.2:2377; }
 
 start 3 3
 for n in n1 n2 n3; do check "$n gets a slow link" "$lab" slow $n 60; done
-check "they have a leader" within 60 ctl n1 config create first "$0"
-print_row "round trip" "$({ connect; connect; connect; } | sort -n | awk 'NR == 1 { printf "%.0f ms", $1 * 1000 }')"
-node=$(leader) elected=$(elections) began=$SECONDS
-before=$(latency "$node")
+check "the managers have a leader" within 60 ctl n1 config create first "$0"
+print_row "round trip" \
+	"$({ connect_time; connect_time; connect_time; } | sort -n | awk 'NR == 1 { printf "%.0f ms", $1 * 1000 }')"
+node=$(leader) elections_before=$(count_elections) began=$SECONDS
+before=$(latency_sum_and_count "$node")
 for ((i = 0; i < writes; i++)); do ctl "$node" config create "c$i" "$0" >/dev/null; done
-print_row "commit of a write, mean of $writes" "$(awk '{ printf "%.0f ms", ($3 - $1) / ($4 - $2) * 1000 }' <<<"$before $(latency "$node")")" "one round trip"
-print_row "elections in those $((SECONDS - began)) s" $(($(elections) - elected)) 0
+print_row "commit of a write, mean of $writes" \
+	"$(awk '{ printf "%.0f ms", ($3 - $1) / ($4 - $2) * 1000 }' <<<"$before $(latency_sum_and_count "$node")")" \
+	"one round trip"
+print_row "elections in those $((SECONDS - began)) s" $(($(count_elections) - elections_before)) 0
 finish

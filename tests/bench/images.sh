@@ -10,7 +10,12 @@ runs=${RUNS:-3}
 registry=192.168.77.250:5000
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
-elapsed_ms() { local t; t=$(now_ms); "$@" >"$work/output" 2>&1 || echo "     $* failed: $(tail -n 1 "$work/output")" >&2; echo $(($(now_ms) - t)); }
+elapsed_ms() { # COMMAND...
+	local began
+	began=$(now_ms)
+	"$@" >"$work/output" 2>&1 || echo "     $* failed: $(tail -n 1 "$work/output")" >&2
+	echo $(($(now_ms) - began))
+}
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-62s %12s   %s\n' "$1" "$2" "${3:-}"; }
 # measure LABEL TARGET SETUP COMMAND...: SETUP (a function) runs before each repetition and is not timed.
@@ -33,7 +38,7 @@ stop_docker() {
 }
 trap 'stop_docker; clean_up' EXIT
 
-"$top/deploy/install-deps" build run lab peer || { echo "skipped: its packages can't be installed"; exit 77; }
+"$top/deploy/install-deps" build run lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
 storefront_bases "$work" || exit 1
 mkdir -p "$work/cc-root" "$work/node-root" "$work/three"
 tar -C "$work/cc-root" -xf "$top/build/lab-bases/cc.tar"
@@ -51,11 +56,12 @@ print_row "push of three layers, $((size / 1000000)) MB" "$(elapsed_ms ctl n1 im
 outside skopeo copy -q --src-tls-verify=false --dest-tls-verify=false "docker://$registry/bench/three:1" "docker://$registry/elsewhere/three:1"
 mkdir "$work/bare"
 outside skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/blobs"
-bare_pull() { # decompress, hash both forms, write; one job per layer
-	local b
-	for b in $(jq -r '.layers[].digest | sub("sha256:"; "")' "$work/blobs/manifest.json"); do
-		mkdir "$work/bare/$b"
-		tee >(sha256sum >"$work/bare/$b.packed") <"$work/blobs/$b" | gzip -dc | tee >(sha256sum >"$work/bare/$b.diff") | tar -C "$work/bare/$b" -xf - &
+bare_pull() { # decompresses each layer, hashes it before and after, and unpacks it; layers run in parallel
+	local blob
+	for blob in $(jq -r '.layers[].digest | sub("sha256:"; "")' "$work/blobs/manifest.json"); do
+		mkdir "$work/bare/$blob"
+		tee >(sha256sum >"$work/bare/$blob.packed") <"$work/blobs/$blob" | gzip -dc |
+			tee >(sha256sum >"$work/bare/$blob.diff") | tar -C "$work/bare/$blob" -xf - &
 	done
 	wait $(jobs -p | tail -n 3)
 }
@@ -72,7 +78,7 @@ within 30 run_docker version || echo "     Docker's daemon does not start: $(tai
 prune_docker() { run_docker system prune -af; }
 measure "  docker pull" "" prune_docker run_docker pull -q "$registry/elsewhere/three:1"
 measure "pull from another node, cold" "" prune_n2 ctl n2 image pull "$registry/bench/three:1"
-all_pull() {
+pull_on_five_nodes() {
 	local n pids=()
 	for n in n2 n3 n4 n5 n6; do
 		ctl $n image pull "$registry/bench/three:1" &
@@ -81,12 +87,12 @@ all_pull() {
 	wait "${pids[@]}"
 }
 prune_others() { prune_images n2 n3 n4 n5 n6; }
-measure "from one node to five at once ($(nproc) processors for all)" "" prune_others all_pull
+measure "from one node to five at once ($(nproc) processors for all)" "" prune_others pull_on_five_nodes
 
 echo
 app=$work/app
 cp -a "$here/storefront" "$app"
-for b in node cc small; do build n1 -t $b "$work/$b" >/dev/null; done
+for base in node cc small; do build n1 -t $base "$work/$base" >/dev/null; done
 change_source() { echo "console.log($RANDOM$RANDOM);" >"$app/react-app/src/main.js"; }
 swarm_build() { build n1 -t app:1 "$app"; }
 prune_cache() { ctl n1 image rm app:1; ctl n1 image prune --build-cache; }
@@ -94,17 +100,17 @@ no_setup() { true; }
 measure "three-stage build (npm, gcc), cold" "<= 1000" prune_cache swarm_build
 measure "  one line of the front end changed" "<= 600" change_source swarm_build
 measure "  nothing changed" "<= 100" no_setup swarm_build
-bare_build() { # the time of the commands alone, with both stages in parallel
+bare_build() { # runs the build's commands directly, with both stages in parallel
 	{ chroot "$work/node-root" sh -c 'cd /app && npm install --no-audit --no-fund && npm run build'; } &
 	{ chroot "$work/cc-root" sh -c 'cd /app && make --version && make'; } &
 	wait $(jobs -p | tail -n 2)
 }
-fresh_bare() {
+reset_bare_build() {
 	rm -rf "$work/node-root/app" "$work/cc-root/app"
 	cp -a "$app/react-app" "$work/node-root/app" && cp -a "$app" "$work/cc-root/app"
 }
-measure "  bare: its commands in a chroot" "" fresh_bare bare_build
-for b in node cc small; do run_docker build -q --network none -t $b "$work/$b" >/dev/null 2>&1; done
+measure "  bare: its commands in a chroot" "" reset_bare_build bare_build
+for base in node cc small; do run_docker build -q --network none -t $base "$work/$base" >/dev/null 2>&1; done
 docker_build() { DOCKER_BUILDKIT=0 run_docker build -q --network none -t app:1 "$app"; }
 prune_docker_build() { run_docker image rm -f app:1; run_docker image prune -f; }
 export DOCKER_BUILDKIT=0
@@ -113,12 +119,12 @@ measure "  docker build, changed" "" change_source docker_build
 measure "  docker build, cached" "" no_setup docker_build
 run_buildah() { buildah --root "$work/bah/root" --runroot "$work/bah/run" --storage-driver overlay "$@"; }
 buildah_build() { run_buildah bud -q --layers --isolation oci --runtime crun --network none -t "$1" "$2"; }
-for b in node cc small; do buildah_build $b "$work/$b" >/dev/null 2>&1; done
-buildah_app() { buildah_build app:1 "$app"; }
+for base in node cc small; do buildah_build $base "$work/$base" >/dev/null 2>&1; done
+buildah_build_app() { buildah_build app:1 "$app"; }
 prune_buildah() { run_buildah rmi -f app:1; run_buildah rmi --prune -f; }
-measure "  buildah bud, cold" "" prune_buildah buildah_app
-measure "  buildah bud, changed" "" change_source buildah_app
-measure "  buildah bud, cached" "" no_setup buildah_app
+measure "  buildah bud, cold" "" prune_buildah buildah_build_app
+measure "  buildah bud, changed" "" change_source buildah_build_app
+measure "  buildah bud, cached" "" no_setup buildah_build_app
 run_buildah rmi -a -f >/dev/null 2>&1
 
 echo
@@ -126,9 +132,10 @@ mkdir "$work/huge"
 printf 'FROM cc\nRUN head -c 1000000000 /dev/zero > /zeros\n' >"$work/huge/Dockerfile"
 build n1 -t "$registry/bench/huge:1" "$work/huge" >/dev/null
 ctl n1 image push "$registry/bench/huge:1" >/dev/null
-a=$(cat "$run/n2/agent.pid")
-echo 5 >"/proc/$a/clear_refs"
+agent=$(cat "$run/n2/agent.pid")
+echo 5 >"/proc/$agent/clear_refs" # resets the peak memory (VmHWM)
 elapsed_ms ctl n2 image pull "$registry/bench/huge:1" >"$work/ms"
-print_row "agent's peak memory in a pull of 1.2 GB ($(cat "$work/ms") ms)" "$(awk '/^VmHWM/ { printf "%.1f MiB", $2 / 1024 }' "/proc/$a/status")"
+print_row "agent's peak memory in a pull of 1.2 GB ($(cat "$work/ms") ms)" \
+	"$(awk '/^VmHWM/ { printf "%.1f MiB", $2 / 1024 }' "/proc/$agent/status")"
 stop_docker
 finish

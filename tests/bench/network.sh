@@ -5,8 +5,8 @@
 set -uo pipefail
 LAB=${LAB:-bnet}
 . "$(dirname "$(dirname "$(readlink -f "$0")")")/integration/lib.sh"
-"$top/deploy/install-deps" lab peer || { echo "skipped: its packages can't be installed"; exit 77; }
-each=${SECONDS_EACH:-3}
+"$top/deploy/install-deps" lab peer || { echo "skipped: the required packages can't be installed"; exit 77; }
+duration_s=${SECONDS_EACH:-3}
 
 print_row() { printf '%-64s %18s   %s\n' "$1" "$2" "${3:-}"; }
 inside() { local n=$1 ns=$2; shift 2; on "$n" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
@@ -21,14 +21,16 @@ measure() {
 	client=("$@")
 	"${server[@]}" iperf3 -s -1 >/dev/null 2>&1 &
 	within 5 listens "${server[@]}"
-	rate=$("${client[@]}" iperf3 -c "$address" -t "$each" -J 2>/dev/null | jq '.end.sum_received.bits_per_second // 0')
+	rate=$("${client[@]}" iperf3 -c "$address" -t "$duration_s" -J 2>/dev/null |
+		jq '.end.sum_received.bits_per_second // 0')
 	wait $!
 	rtt=$("${client[@]}" ping -q -i 0.01 -c 200 "$address" 2>/dev/null | sed -n 's|.*= [0-9.]*/\([0-9.]*\)/.*|\1|p')
 	print_row "$label" "$(gbits "$rate")" "round trip ${rtt:-?} ms   $target"
 }
-rate() { # NETNS-COMMAND... URL: prints the rate of sequential connections
+connection_rate() { # NETNS-COMMAND... URL: prints the rate of sequential connections
 	local url=${!#}
-	"${@:1:$#-1}" hey -z "${each}s" -c 1 -disable-keepalive "$url" | awk '/Requests\/sec/ { printf "%.0f/s, %.1f us each", $2, 1e6 / $2 }'
+	"${@:1:$#-1}" hey -z "${duration_s}s" -c 1 -disable-keepalive "$url" |
+		awk '/Requests\/sec/ { printf "%.0f/s, %.1f us each", $2, 1e6 / $2 }'
 }
 
 start 2 1
@@ -50,8 +52,8 @@ networks:
   secret: { driver_opts: { encrypted: "" } }
 YML
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "deploy"
-c=$(netns n1 s_client) s=$(netns n2 s_server)
-addresses=$(inside n2 "$s" ip -o -4 addr show | sed -n 's/.* inet \(10\.[0-9.]*\)\/.*/\1/p')
+client_ns=$(netns n1 s_client) server_ns=$(netns n2 s_server)
+addresses=$(inside n2 "$server_ns" ip -o -4 addr show | sed -n 's/.* inet \(10\.[0-9.]*\)\/.*/\1/p')
 
 echo
 measure "plain veth" "" 192.168.77.2 on n2 -- on n1
@@ -63,20 +65,26 @@ measure "the kernel's VXLAN, by hand" "" 10.99.99.2 on n2 -- on n1
 on n1 ip link del vx0
 on n2 ip link del vx0
 for a in $addresses; do
-	mtu=$(inside n1 "$c" tracepath -n "$a" 2>/dev/null | sed -n 's/.*pmtu \([0-9]*\).*/\1/p' | head -n 1)
-	measure "our network, MTU ${mtu:-?}, task to task ($a)" ">= 0.98 of the kernel's VXLAN, unless encrypted" "$a" inside n2 "$s" -- inside n1 "$c"
+	mtu=$(inside n1 "$client_ns" tracepath -n "$a" 2>/dev/null | sed -n 's/.*pmtu \([0-9]*\).*/\1/p' | head -n 1)
+	measure "our network, MTU ${mtu:-?}, task to task ($a)" ">= 0.98 of the kernel's VXLAN, unless encrypted" \
+		"$a" inside n2 "$server_ns" -- inside n1 "$client_ns"
 done
 
 echo
-# The task's and the service's address on the unencrypted network, which has the larger MTU.
-device_to() { inside n1 "$c" ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/'; }
-is_open() { inside n1 "$c" ip -o link show "$(device_to "$1")" | grep -q 'mtu 1450'; }
-open=$(for a in $addresses; do is_open "$a" && echo "$a"; done | head -n 1)
+# Find the task's address and the service's virtual IP on the unencrypted network, which has the larger MTU.
+device_to() { inside n1 "$client_ns" ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/'; }
+is_unencrypted() { inside n1 "$client_ns" ip -o link show "$(device_to "$1")" | grep -q 'mtu 1450'; }
+task_address=$(for a in $addresses; do is_unencrypted "$a" && echo "$a"; done | head -n 1)
 vip=$(ctl n1 service inspect s_server | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | sort -u | grep -vxF "$addresses" |
-	while read -r v; do is_open "$v" && inside n1 "$c" curl -s -m 1 -o /dev/null "http://$v/" && echo "$v"; done | head -n 1)
-print_row "connections: the task itself" "$(rate inside n1 "$c" "http://$open/")"
-print_row "connections: the service's virtual address" "$(rate inside n1 "$c" "http://$vip/")" "+ <= 7 us"
-print_row "connections: published, on the task's node" "$(rate nsenter --net="/run/netns/swl-$LAB" http://192.168.77.2:8080/)"
-print_row "connections: published, on the other node" "$(rate nsenter --net="/run/netns/swl-$LAB" http://192.168.77.1:8080/)"
+	while read -r ip; do
+		is_unencrypted "$ip" && inside n1 "$client_ns" curl -s -m 1 -o /dev/null "http://$ip/" && echo "$ip"
+	done | head -n 1)
+print_row "connections: the task itself" "$(connection_rate inside n1 "$client_ns" "http://$task_address/")"
+print_row "connections: the service's virtual address" \
+	"$(connection_rate inside n1 "$client_ns" "http://$vip/")" "<= 7 us more"
+print_row "connections: published, on the task's node" \
+	"$(connection_rate nsenter --net="/run/netns/swl-$LAB" http://192.168.77.2:8080/)"
+print_row "connections: published, on the other node" \
+	"$(connection_rate nsenter --net="/run/netns/swl-$LAB" http://192.168.77.1:8080/)"
 ctl n1 stack rm s >/dev/null
 finish

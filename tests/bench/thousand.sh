@@ -9,10 +9,10 @@ replicas=${REPLICAS:-1000} stacks=${STACKS:-100}
 
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
-cpu() { awk '{ print ($14 + $15) * 10 }' "/proc/$1/stat"; }
+cpu_ms() { awk '{ print ($14 + $15) * 10 }' "/proc/$1/stat"; }
 count_running() { ctl n1 service ls --format '{{.Name}} {{.Replicas}}' 2>/dev/null | awk -v n="$1" '$1 ~ n { split($2, r, "/"); s += r[1] } END { print s + 0 }'; }
-# wait_until_running NAME COUNT: prints the time at which COUNT tasks are running.
-# A poll costs as much as starting a container, so it polls rarely.
+# wait_until_running PATTERN COUNT: waits until the matching services run COUNT tasks, then prints the time.
+# Each poll costs as much CPU time as starting a container, so polls are infrequent.
 wait_until_running() {
 	until [ "$(count_running "$1")" -ge "$2" ]; do sleep "$([ "$2" = 1 ] && echo 0.02 || echo 0.5)"; done
 	now_ms
@@ -22,13 +22,16 @@ start 1 1
 echo
 ctl n1 image pull -q busybox >/dev/null 2>&1
 agent=$(cat "$run/n1/agent.pid") manager=$(cat "$run/n1/run/manager.pid")
-c=$(cpu "$agent") m=$(cpu "$manager")
-t=$(now_ms)
+agent_before=$(cpu_ms "$agent") manager_before=$(cpu_ms "$manager")
+began=$(now_ms)
 ctl n1 service create -q -d --name many --replicas "$replicas" ${NETWORK:+--network "$NETWORK"} busybox \
 	sh -c 'trap "exit 0" TERM; sleep 100000 & wait' >/dev/null
-print_row "$replicas containers of one service: the first is running" "$(($(wait_until_running many 1) - t)) ms" "<= 500"
-print_row "all are running" "$(($(wait_until_running many "$replicas") - t)) ms" "<= 25000 on 2 cores; peer 279000"
-print_row "processor time: agent, manager" "$(($(cpu "$agent") - c)), $(($(cpu "$manager") - m)) ms"
+print_row "$replicas containers of one service: the first is running" \
+	"$(($(wait_until_running many 1) - began)) ms" "<= 500"
+print_row "all are running" "$(($(wait_until_running many "$replicas") - began)) ms" \
+	"<= 25000 on 2 cores; Docker: 279000"
+print_row "processor time: agent, manager" \
+	"$(($(cpu_ms "$agent") - agent_before)), $(($(cpu_ms "$manager") - manager_before)) ms"
 print_row "descriptors of the agent" "$(find "/proc/$agent/fd" -type l | wc -l)"
 print_row "memory of the agent" "$(awk '/^VmRSS/ { printf "%.0f MiB", $2 / 1024 }' "/proc/$agent/status")"
 
@@ -42,16 +45,17 @@ services:
     deploy: { update_config: { monitor: 0s } }
 YML
 done
-t=$(now_ms)
+began=$(now_ms)
 for ((i = 1; i <= stacks; i++)); do ctl n1 stack deploy -q -d -c "$work/s$i.yml" "s$i" >/dev/null; done
-print_row "$stacks stacks with a network and a port each: all running" "$(($(wait_until_running '^s[0-9]+_web' "$stacks") - t)) ms"
+print_row "$stacks stacks with a network and a port each: all running" \
+	"$(($(wait_until_running '^s[0-9]+_web' "$stacks") - began)) ms"
 if [ "$stacks" != 0 ]; then
-	t=$(now_ms)
+	began=$(now_ms)
 	ctl n1 stack rm $(seq -f 's%.0f' "$stacks") >/dev/null
-	print_row "they are removed" "$(($(now_ms) - t)) ms"
+	print_row "they are removed" "$(($(now_ms) - began)) ms"
 fi
-t=$(now_ms)
+began=$(now_ms)
 ctl n1 service rm many >/dev/null
 until [ "$(count_containers n1)" = 0 ]; do sleep 0.1; done
-print_row "the $replicas containers are removed" "$(($(now_ms) - t)) ms" "<= 8000"
+print_row "the $replicas containers are removed" "$(($(now_ms) - began)) ms" "<= 8000"
 finish

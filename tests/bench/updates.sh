@@ -27,16 +27,16 @@ YML
 
 # Lists connections to the port that have been open for two seconds (requests take milliseconds), with their
 # conntrack entries on each host and gate. This shows where a reply was lost.
-watch_for_silence() {
+report_stalled_connections() {
 	local n c port
-	local -A before=() now
+	local -A before=() now # connection -> number of consecutive polls that have seen it
 	while [ -e "$work/watching" ]; do
 		now=()
 		for c in $(nsenter --net="/run/netns/swl-$LAB" ss -Htan state connected exclude time-wait '( dport = :8080 )' | awk '{ print $4 ">" $5 }'); do
 			now[$c]=$((${before[$c]:-0} + 1))
 			[ "${now[$c]}" = 5 ] || continue
 			port=${c%%>*} port=${port##*:}
-			echo "     silent: $c"
+			echo "     stalled: $c"
 			for n in n1 n2 n3; do
 				on $n conntrack -L 2>/dev/null | grep "port=$port " | sed "s/^/       $n: /"
 				on $n nsenter --net="$run/$n/run/net/netns/gate" conntrack -L 2>/dev/null | grep "port=$port " | sed "s/^/       $n, gate: /"
@@ -49,7 +49,7 @@ watch_for_silence() {
 }
 
 clients=()
-clients_start() {
+start_clients() {
 	local n
 	clients=()
 	for n in 1 2 3; do
@@ -58,12 +58,13 @@ clients_start() {
 		clients+=($!)
 	done
 	touch "$work/watching"
-	watch_for_silence >"$work/silent" 2>/dev/null &
+	report_stalled_connections >"$work/stalled" 2>/dev/null &
 	watcher=$!
 	sleep 1
 }
-# clients_stop WHAT: reports how many requests failed. hey does not count those interrupted by stopping it.
-clients_stop() {
+# stop_clients LABEL: reports how many requests failed. The load generator, hey, does not count requests that are in
+# flight when it is stopped.
+stop_clients() {
 	local p
 	sleep 1
 	for p in "${clients[@]}"; do kill -INT "$p" && wait "$p"; done
@@ -76,7 +77,7 @@ clients_stop() {
 		errors && /^  \[/ { gsub(/[][]/, "", $1); bad += $1; all += $1 }
 		END { printf "%d of %d", bad, all }' "$work"/hey?)" "target: 0 failed"
 	grep -h -A5 '^Error distribution' "$work"/hey? | grep '^  \[' | sort | uniq -c | sed 's/^/     /'
-	cat "$work/silent"
+	cat "$work/stalled"
 }
 
 start 3 3
@@ -87,23 +88,23 @@ for kind in "3 stop-first" "1 start-first"; do
 	stack_file $kind >"$work/s.yml"
 	ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "deploy"
 	within 10 runs n1 s_web "${kind% *}"
-	clients_start
-	t=$(now_ms)
+	start_clients
+	began=$(now_ms)
 	for ((i = 1; i <= updates; i++)); do
 		ctl n1 service update -q --env-add "N=$i" s_web >/dev/null 2>"$work/err" || { echo "     update $i: $(tail -n 1 "$work/err")"; }
 	done
-	clients_stop "$updates updates, replicas and order: $kind ($(($(now_ms) - t)) ms)"
+	stop_clients "$updates updates, replicas and order: $kind ($(($(now_ms) - began)) ms)"
 done
 
 stack_file 3 start-first >"$work/s.yml"
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
-clients_start
+start_clients
 for n in 6 3 9 1 3; do ctl n1 service scale s_web=$n >/dev/null || bad "scale to $n"; done
-clients_stop "scaled to 6, 3, 9, 1, 3"
-clients_start
+stop_clients "scaled to 6, 3, 9, 1, 3"
+start_clients
 ctl n1 node update --availability drain --wait n2 >/dev/null 2>&1
 within 20 is "" sh -c "'$lab' ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}}' | grep -x n2"
-clients_stop "a node is drained"
+stop_clients "a node is drained"
 ctl n1 node update --availability active n2 >/dev/null 2>&1
 ctl n1 stack rm s >/dev/null
 
@@ -117,10 +118,11 @@ services:
 networks: { x: }
 YML
 ctl n1 stack deploy -q -c "$work/t.yml" t >/dev/null
-for p in 1 5; do
-	t=$(now_ms)
-	ctl n1 service update -q --update-parallelism $p --env-add "P=$p" t_web >/dev/null 2>&1
-	print_row "update of 20 replicas on an overlay, parallelism $p" "$(($(now_ms) - t)) ms" "$([ $p = 1 ] && echo '<= 4000; peer 80700')"
+for parallelism in 1 5; do
+	began=$(now_ms)
+	ctl n1 service update -q --update-parallelism $parallelism --env-add "P=$parallelism" t_web >/dev/null 2>&1
+	print_row "update of 20 replicas on an overlay, parallelism $parallelism" "$(($(now_ms) - began)) ms" \
+		"$([ $parallelism = 1 ] && echo '<= 4000; Docker: 80700')"
 done
 ctl n1 stack rm t >/dev/null
 finish

@@ -1,5 +1,5 @@
-# fuzz_NAME.c is one libFuzzer program; its first line names the libraries, as in the unit tests.
-# They are built only with the fuzz preset (clang).
+# fuzz_NAME.c is one libFuzzer program; its first line names the libraries to link, as in the unit tests.
+# The fuzzers are built only with the fuzz preset (clang).
 if(NOT SW_FUZZ)
 	return()
 endif()
@@ -12,8 +12,8 @@ foreach(source ${fuzzers})
 	string(REPLACE " " ";" links "${links}")
 	add_executable(${name} ${source})
 	target_link_libraries(${name} PRIVATE sw_flags)
-	foreach(l ${links})
-		target_link_libraries(${name} PRIVATE sw_${l})
+	foreach(library ${links})
+		target_link_libraries(${name} PRIVATE sw_${library})
 	endforeach()
 	target_link_options(${name} PRIVATE -fsanitize=fuzzer)
 	add_dependencies(fuzzers ${name})

@@ -1,8 +1,8 @@
 // links: compose
 /*
- * Input: a stack file, up to two others that it may include or extend, and a .env file, separated
- * by form feeds. Loading always terminates; it gives a reason for each refusal and a complete
- * result otherwise.
+ * Fuzzes the stack file loader. The input is a stack file, up to two others that it may include or
+ * extend, and a .env file, separated by form feeds. Loading must terminate, either with a complete
+ * result or with an error message.
  */
 #include "base/assert.h"
 #include "base/error.h"
@@ -18,20 +18,21 @@ enum { ENV_PART = 3 }; /* index of the .env file */
 
 struct input {
 	const char *part[ENV_PART + 1];
-	size_t len[ENV_PART + 1], n;
+	size_t len[ENV_PART + 1], n_parts;
 };
 
 static struct input split_input(const char *p, size_t n)
 {
 	struct input in = {0};
 
-	for (const char *end = p + n; in.n <= ENV_PART; in.n++) {
-		const char *next = in.n < ENV_PART ? memchr(p, '\f', (size_t)(end - p)) : NULL;
+	for (const char *end = p + n; in.n_parts <= ENV_PART; in.n_parts++) {
+		const char *next =
+			in.n_parts < ENV_PART ? memchr(p, '\f', (size_t)(end - p)) : NULL;
 
-		in.part[in.n] = p;
-		in.len[in.n] = (size_t)((next ? next : end) - p);
+		in.part[in.n_parts] = p;
+		in.len[in.n_parts] = (size_t)((next ? next : end) - p);
 		if (next == NULL) {
-			in.n++;
+			in.n_parts++;
 			break;
 		}
 		p = next + 1;
@@ -39,16 +40,17 @@ static struct input split_input(const char *p, size_t n)
 	return in;
 }
 
-static int read_input(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
-		      struct sw_error *err)
+/* Reads a fake file. Except for .env, the first character of its name selects the input part. */
+static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+		     struct sw_error *err)
 {
 	const struct input *in = arg;
 	const char *slash = strrchr(path, '/'), *name = slash ? slash + 1 : path;
 	size_t i = sw_streq(name, ".env") ? ENV_PART : (size_t)(unsigned char)*name % ENV_PART;
 
-	if (i < ENV_PART && i >= in->n)
+	if (i < ENV_PART && i >= in->n_parts)
 		i = 0;
-	if (i >= in->n || *name == 0)
+	if (i >= in->n_parts || *name == 0)
 		return sw_fail(err, SW_ENOTFOUND, "open %s: no such file", path);
 	*ret_n = in->len[i] < max ? in->len[i] : max;
 	*ret = sw_strndup(in->part[i], *ret_n);
@@ -72,7 +74,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 					  .name = "f",
 					  .working_dir = "/w",
 					  .getenv = fake_getenv,
-					  .read = read_input,
+					  .read = fake_read,
 					  .arg = &in,
 					  .config_format = COMPOSE_YAML};
 	struct compose_result result;

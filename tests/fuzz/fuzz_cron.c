@@ -10,6 +10,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
 
+enum { START_TIME = 1700000000 }; /* an arbitrary Unix time */
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 {
 	struct sw_cron cron;
@@ -21,10 +23,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 		sw_autofree char *s = sw_strndup((const char *)data + 1, n - 1);
 
 		if (sw_cron_parse(s, &cron, NULL) == 0 &&
-		    sw_cron_next(&cron, NULL, 1700000000) <= 1700000000)
+		    sw_cron_next(&cron, NULL, START_TIME) <= START_TIME)
 			__builtin_trap();
 	} else if (sw_zone_parse(data + 1, n - 1, &zone, NULL) == 0) {
-		int64_t t = 1700000000;
+		int64_t t = START_TIME;
 
 		if (sw_cron_parse("30 2 * * *", &cron, NULL) != 0)
 			__builtin_trap();

@@ -65,7 +65,7 @@ static void check_answer(const uint8_t *p, size_t n, const struct dns_query *que
 	answer.ptr_name = result.ptr_name[0] != 0 ? result.ptr_name : NULL;
 	len = dns_write_answer(p, query, &answer, out, max);
 	SW_ASSERT(len <= max && len >= query->question_end);
-	SW_ASSERT(memcmp(out, p, 2) == 0);
+	SW_ASSERT(memcmp(out, p, 2) == 0); /* the query's ID */
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)

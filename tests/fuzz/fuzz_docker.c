@@ -41,25 +41,25 @@ static json_t *sample_body(void)
 	return json_loads(text, 0, NULL);
 }
 
-/* Replaces the value at position `number` in depth-first order. */
-static void replace_nth(json_t *j, int *number, const json_t *replacement)
+/* Replaces the value at position *countdown in depth-first order. */
+static void replace_nth(json_t *j, int *countdown, const json_t *replacement)
 {
-	for (size_t i = 0; i < json_array_size(j) && *number >= 0; i++) {
-		if ((*number)-- == 0)
+	for (size_t i = 0; i < json_array_size(j) && *countdown >= 0; i++) {
+		if ((*countdown)-- == 0)
 			json_array_set_new(j, i, json_deep_copy(replacement));
-		replace_nth(json_array_get(j, i), number, replacement);
+		replace_nth(json_array_get(j, i), countdown, replacement);
 	}
-	for (void *it = json_object_iter(j); it != NULL && *number >= 0;
+	for (void *it = json_object_iter(j); it != NULL && *countdown >= 0;
 	     it = json_object_iter_next(j, it)) {
-		if ((*number)-- == 0)
+		if ((*countdown)-- == 0)
 			json_object_iter_set_new(j, it, json_deep_copy(replacement));
-		replace_nth(json_object_iter_value(it), number, replacement);
+		replace_nth(json_object_iter_value(it), countdown, replacement);
 	}
 }
 
 /*
- * Each line has a byte that selects a value, followed by its replacement, which is taken as a
- * string unless it is JSON.
+ * Returns the sample body with one change per line. A line's first byte selects a value, and the
+ * rest is its replacement: JSON if it parses, otherwise a string.
  */
 static json_t *mutated_body(char *lines)
 {
@@ -84,9 +84,9 @@ static void try_service(const json_t *body)
 
 	if (docker_read_service(body, NULL, &view, &s->spec, &err) != 0)
 		return;
-	sw_autojson json_t *shown = docker_service(s, &view), *original = sample_body();
+	sw_autojson json_t *rendered = docker_service(s, &view), *original = sample_body();
 
-	if (docker_read_service(map_get(shown, "Spec"), s->spec, &view, &reparsed, &err) == 0)
+	if (docker_read_service(map_get(rendered, "Spec"), s->spec, &view, &reparsed, &err) == 0)
 		SW_ASSERT(msg_equal(&reparsed->base, &s->spec->base));
 	(void)!docker_read_service(original, s->spec, &view, &updated, &err);
 }
@@ -108,19 +108,19 @@ static void try_other_objects(json_t *body, const char *name)
 
 static void try_query(const char *text)
 {
-	static const struct filter known[] = {{"name", "Name", FILTER_PATTERN}, {0}};
+	static const struct filter known_filters[] = {{"name", "Name", FILTER_PATTERN}, {0}};
 	sw_autofree char *auth = NULL, *pattern = sw_asprintf("{\"name\":[\"%s\"]}", text);
-	sw_autojson json_t *any = NULL, *by_name = NULL;
+	sw_autojson json_t *raw_filters = NULL, *name_filters = NULL;
 	struct route_match m;
 	struct sw_error err;
 
-	(void)!routes_find("GET", text, false, &m, &err);
+	(void)!routes_find("GET", text, /* read_only */ false, &m, &err);
 	free(m.name);
 	query_time(text, &(int64_t){0});
 	(void)!query_registry_auth(text, &auth, &err);
-	(void)!filters_parse(text, known, &any, &err);
-	if (filters_parse(pattern, known, &by_name, &err) == 0)
-		filters_allow(by_name, "name", FILTER_PATTERN, "shop_web.1");
+	(void)!filters_parse(text, known_filters, &raw_filters, &err);
+	if (filters_parse(pattern, known_filters, &name_filters, &err) == 0)
+		filters_allow(name_filters, "name", FILTER_PATTERN, "shop_web.1");
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);

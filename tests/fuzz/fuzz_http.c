@@ -10,6 +10,8 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n);
 
+enum { HEAD_MAX = 512 };
+
 static const char *const prefixes[] = {
 	"",
 	"GET /",
@@ -31,18 +33,18 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	sw_buf_adds(&unsent, prefixes[data[0] % SW_COUNT(prefixes)]);
 	sw_buf_add(&unsent, data + 2, n - 2);
 	sw_buf_adds(&unsent, " HTTP/1.1\r\n\r\n");
-	parser = http_parser_new(512);
+	parser = http_parser_new(HEAD_MAX);
 	while (parsed == HTTP_PARSED_HEAD || (parsed == HTTP_PARSED_MORE && unsent.len > 0)) {
 		const struct http_head *head = http_parser_head(parser);
-		size_t piece = unsent.len <= data[1] ? unsent.len : data[1] + 1u;
+		size_t read_size = unsent.len <= data[1] ? unsent.len : data[1] + 1u;
 
-		sw_buf_add(&in, unsent.data, piece);
-		sw_buf_drop(&unsent, piece);
+		sw_buf_add(&in, unsent.data, read_size);
+		sw_buf_drop(&unsent, read_size);
 		parsed = http_parser_feed(parser, &in, &body, NULL);
 		SW_ASSERT(parsed != HTTP_PARSED_MORE || in.len == 0);
 		SW_ASSERT(parsed != HTTP_PARSED_HEAD || head->path[0] == '/');
 		SW_ASSERT(strpbrk(http_head_header(head, "a", 0) ?: "", "\r\n") == NULL);
-		SW_ASSERT(strlen(http_head_query(head, "a", 0) ?: "") < 512);
+		SW_ASSERT(strlen(http_head_query(head, "a", 0) ?: "") < HEAD_MAX);
 		SW_ASSERT(head->has_body || body.len == 0);
 	}
 	http_parser_free(parser);

@@ -15,6 +15,7 @@ struct input {
 	const uint8_t *next, *end;
 };
 
+/* Consumes a byte of input to pick a number below `n`. Returns 0 once the input is used up. */
 static unsigned choose(struct input *in, size_t n)
 {
 	return in->next < in->end ? (unsigned)(*in->next++ % n) : 0;
@@ -74,8 +75,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	sw_automsg ProtobufCMessage *m = msg_from_json(d, request, &err);
 
 	if (m != NULL) {
-		sw_autojson json_t *written = msg_to_json(m);
-		sw_automsg ProtobufCMessage *decoded = msg_from_json(d, written, &err);
+		sw_autojson json_t *encoded = msg_to_json(m);
+		sw_automsg ProtobufCMessage *decoded = msg_from_json(d, encoded, &err);
 
 		SW_ASSERT(decoded != NULL && msg_equal(m, decoded));
 	}

@@ -1,7 +1,7 @@
 // links: pki
 /*
- * Fuzzes signing requests, tokens and certificates from unauthenticated peers, and damaged key
- * files.
+ * Fuzzes the parsers for key files, and for what unauthenticated peers send: certificate signing
+ * requests, join tokens and certificates.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -14,20 +14,21 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	static char *cert, *key;
+	static char *ca_cert, *ca_key;
 	sw_autofree char *text = sw_strndup((const char *)p, n);
 	struct sw_error err;
 	char *out = NULL, digest[51], secret[26];
 	struct pki_subject subject;
 
-	if (cert == NULL && pki_new_root("fuzz", &cert, &key, &err) != 0)
+	if (ca_cert == NULL && pki_new_root("fuzz", &ca_cert, &ca_key, &err) != 0)
 		abort();
-	if (pki_sign(cert, key, text, "n", PKI_OU_WORKER, "o", 60000, &out, &err) == 0)
+	if (pki_sign(ca_cert, ca_key, text, "n", PKI_OU_WORKER, "o", /* lifetime in ms */ 60000,
+		     &out, &err) == 0)
 		free(out);
 	if (keyfile_decode("secret", p, n, &out, NULL, &err) == 0)
 		free(out);
 	(void)!pki_token_parse(text, digest, secret, &err);
 	(void)!pki_subject_of(text, &subject, &err);
-	(void)!pki_check(text, NULL, cert, &err);
+	(void)!pki_check(text, NULL, ca_cert, &err);
 	return 0;
 }

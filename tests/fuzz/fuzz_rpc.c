@@ -1,8 +1,8 @@
 // links: rpc
 /*
- * Fuzzes the server's side of a connection without TLS. The first input byte sets the size of each
- * read. Its bit 7 prepends the client's preface, an empty SETTINGS frame and the headers of a call,
- * so that the fuzzer need not discover them.
+ * Fuzzes the server's side of a connection without TLS. The low bits of the first input byte set
+ * the size of each read. If its top bit is set, the input is preceded by the client's preface, an
+ * empty SETTINGS frame and the headers of a call, so that the fuzzer need not discover them.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -70,7 +70,8 @@ static const struct rpc_method methods[] = {
 static void feed(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, size_t n)
 {
 	/*
-	 * SETTINGS, then stream 1: POST (static 3), http (6), :authority, :path /a/b, content-type.
+	 * The HTTP/2 preface, an empty SETTINGS frame, and a HEADERS frame that calls /a/b on
+	 * stream 1. The headers are :method POST, :scheme http, :authority, :path and content-type.
 	 */
 	static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 				      "\0\0\0\4\0\0\0\0\0"
@@ -78,17 +79,20 @@ static void feed(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, s
 				      "\x83\x86\x01\x01x\x04\x04/a/b\x0f\x10\x10"
 				      "application/grpc";
 	struct conn *c = server_new_conn(server);
-	size_t step;
+	size_t read_size;
 
-	c->is_sink = true;
+	c->sink = true;
 	c->peer.role = RPC_ROLE_LOCAL;
 	conn_start(c, NULL);
 	if ((p[0] & 0x80) != 0)
 		conn_feed(c, preface, sizeof preface - 1);
-	step = (size_t)(p[0] & 0x7f) * 4 + 1;
-	/* Only the hub is run here, because running the whole loop could free a dead connection. */
-	for (size_t offset = 1; offset < n && !c->dead; offset += step) {
-		conn_feed(c, p + offset, n - offset < step ? n - offset : step);
+	read_size = (size_t)(p[0] & 0x7f) * 4 + 1;
+	/*
+	 * Process only the RPC layer's pending work (hub_turn): running the whole event loop could
+	 * free `c`.
+	 */
+	for (size_t offset = 1; offset < n && !c->dead; offset += read_size) {
+		conn_feed(c, p + offset, n - offset < read_size ? n - offset : read_size);
 		if (c->dead)
 			break;
 		hub_turn(c->hub);

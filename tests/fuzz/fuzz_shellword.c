@@ -1,5 +1,8 @@
 // links: front
-/* Fuzzes words with every form of ${…}. Expansion must terminate and stay within its limits. */
+/*
+ * Fuzzes the expansion of Dockerfile words, with every form of ${…}. The first input byte sets the
+ * options. Expansion must terminate and stay within its limits.
+ */
 #include "base/assert.h"
 #include "base/mem.h"
 #include "base/str.h"

@@ -1,7 +1,7 @@
 // links: compose image
 /*
  * Fuzzes the parsers for ports, mounts and other option values. The first byte of the input selects
- * one.
+ * the parser.
  */
 #include "base/assert.h"
 #include "base/mem.h"

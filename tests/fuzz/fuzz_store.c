@@ -1,5 +1,8 @@
 // links: store
-/* The input is tried as a log command and as a snapshot. A refused command must change nothing. */
+/*
+ * Fuzzes the store: the input is applied as a Raft log entry, and restored as a snapshot. A refused
+ * entry must change nothing.
+ */
 #include "base/assert.h"
 #include "manager/store/store.h"
 

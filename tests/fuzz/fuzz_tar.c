@@ -1,9 +1,10 @@
 // links: image
 /*
- * Fuzzes layers made of arbitrary entries. Every layer is split. Unpacking starts a process (as
- * root), so only one in sixteen is also unpacked and reassembled, which must reproduce the archive.
- * The input describes entries: kind, name, link, size, and bytes anywhere in the header. Checksums
- * are corrected, since the fuzzer would never guess them.
+ * Fuzzes layers made of arbitrary entries. A split file (split.h) is written for every layer.
+ * Unpacking is slow because it starts a process (as root), so only one layer in sixteen is also
+ * unpacked and reassembled, which must reproduce the archive. The input gives each entry's type,
+ * name, link target and size, and can overwrite bytes anywhere in its header. Checksums are
+ * computed here, since the fuzzer would never guess them.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -17,7 +18,20 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BLOCK = 512, TAR_MAX = 256 << 10 };
+enum { BLOCK = 512, TAR_MAX = 256 << 10, NAME_SIZE = 100 };
+
+/* Offsets of the fields in a ustar header. */
+enum {
+	MODE_OFFSET = 100,
+	SIZE_OFFSET = 124,
+	CHECKSUM_OFFSET = 148,
+	TYPE_OFFSET = 156,
+	LINK_OFFSET = 157,
+	MAGIC_OFFSET = 257,
+};
+
+/* Flags in the first input byte of an entry. */
+enum { TYPE_MASK = 0x1f, LARGE_FILE = 0x20, CORRUPT_HEADER = 0x40 };
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n);
 
@@ -34,45 +48,48 @@ static uint8_t next_byte(struct input *in)
 	return *in->p++;
 }
 
-/* Reads a length and that many bytes. If the highest bit is set, the last byte is repeated. */
-static void read_name(struct input *in, uint8_t *to)
+/*
+ * Reads a length and that many bytes. If the length's top bit is set, the last byte is repeated to
+ * fill the field.
+ */
+static void read_name(struct input *in, uint8_t *field)
 {
-	uint8_t head = next_byte(in);
-	size_t len = head & 0x3f;
+	uint8_t length_byte = next_byte(in);
+	size_t len = length_byte & 0x3f;
 
 	for (size_t i = 0; i < len; i++)
-		to[i] = next_byte(in);
-	if ((head & 0x80) != 0 && len > 0)
-		memset(to + len, to[len - 1], 100 - len);
+		field[i] = next_byte(in);
+	if ((length_byte & 0x80) != 0 && len > 0)
+		memset(field + len, field[len - 1], NAME_SIZE - len);
 }
 
 static void set_checksum(uint8_t *header)
 {
 	unsigned sum = 0;
 
-	memset(header + 148, ' ', 8);
+	memset(header + CHECKSUM_OFFSET, ' ', 8);
 	for (size_t i = 0; i < BLOCK; i++)
 		sum += header[i];
-	snprintf((char *)header + 148, 8, "%06o", sum);
+	snprintf((char *)header + CHECKSUM_OFFSET, 8, "%06o", sum);
 }
 
 /* Writes an entry with its content; returns its size in the archive. */
 static size_t add_entry(struct input *in, uint8_t *header)
 {
-	static const char kinds[] = "0012345567gxLKSA0V";
+	static const char types[] = "0012345567gxLKSA0V";
 	uint8_t flags = next_byte(in);
 	size_t size;
 
 	memset(header, 0, BLOCK);
 	read_name(in, header);
-	header[156] = (uint8_t)kinds[(flags & 0x1f) % (sizeof kinds - 1)];
-	if (header[156] == '1' || header[156] == '2')
-		read_name(in, header + 157);
-	size = (size_t)next_byte(in) * ((flags & 0x20) != 0 ? 97 : 1);
-	snprintf((char *)header + 100, 8, "%07o", 0644);
-	snprintf((char *)header + 124, 12, "%011zo", size);
-	memcpy(header + 257, "ustar\00000", 8);
-	if ((flags & 0x40) != 0)
+	header[TYPE_OFFSET] = (uint8_t)types[(flags & TYPE_MASK) % (sizeof types - 1)];
+	if (header[TYPE_OFFSET] == '1' || header[TYPE_OFFSET] == '2') /* a hard or symbolic link */
+		read_name(in, header + LINK_OFFSET);
+	size = (size_t)next_byte(in) * ((flags & LARGE_FILE) != 0 ? 97 : 1);
+	snprintf((char *)header + MODE_OFFSET, 8, "%07o", 0644);
+	snprintf((char *)header + SIZE_OFFSET, 12, "%011zo", size);
+	memcpy(header + MAGIC_OFFSET, "ustar\00000", 8);
+	if ((flags & CORRUPT_HEADER) != 0)
 		for (uint8_t offset = next_byte(in), k = 0; k < 4; k++)
 			header[(offset * 2 + k) % BLOCK] = next_byte(in);
 	set_checksum(header);
@@ -99,13 +116,13 @@ static int hash_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 }
 
 /* Packing the unpacked files again must give the same archive. */
-static void check_repack(const char *dir, const char *split, const char *diff_id)
+static void check_repack(const char *dir, const char *split_path, const char *diff_id)
 {
 	struct sw_sha256 *h = sw_sha256_new();
 	uint8_t sum[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
-	int rc = img_split_join(split, dir, hash_sink, h, &err);
+	int rc = img_split_join(split_path, dir, hash_sink, h, &err);
 
 	sw_sha256_end(h, sum);
 	for (size_t i = 0; i < sizeof sum; i++)
@@ -116,21 +133,21 @@ static void check_repack(const char *dir, const char *split, const char *diff_id
 		abort();
 }
 
-static void split_only(const char *path, const uint8_t *tar, size_t n)
+static void write_split_file(const char *path, const uint8_t *tar, size_t n)
 {
 	struct img_split *s = NULL;
 	struct sw_error err;
 
 	if (img_split_new(path, &s, &err) != 0)
 		abort();
-	for (size_t offset = 0; offset < n;
-	     offset += 700) /* pieces that are not aligned to blocks */
+	/* Feed the archive in pieces that are not aligned to blocks. */
+	for (size_t offset = 0; offset < n; offset += 700)
 		img_split_add(s, tar + offset, n - offset < 700 ? n - offset : 700);
 	if (img_split_end(s, &err) == 0 && unlink(path) != 0)
 		abort();
 }
 
-static void unpack(const char *dir, const char *split, const uint8_t *tar, size_t n)
+static void unpack_and_repack(const char *dir, const char *split_path, const uint8_t *tar, size_t n)
 {
 	const struct tar_limits limits = {.bytes = 1 << 20, .entries = 100};
 	struct img_unpack_result result;
@@ -142,29 +159,29 @@ static void unpack(const char *dir, const char *split, const uint8_t *tar, size_
 	if (img_unpack_add(u, tar, n, &err) != 0)
 		img_unpack_abort(u);
 	else if (img_unpack_end(u, &result, &err) == 0)
-		check_repack(dir, split, result.diff_id);
+		check_repack(dir, split_path, result.diff_id);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
 	static uint8_t tar[TAR_MAX];
 	static unsigned runs;
-	char top[] = "/tmp/fuzz-tar-XXXXXX";
+	char temp_dir[] = "/tmp/fuzz-tar-XXXXXX";
 	struct sw_error err;
 	size_t tar_size;
 
 	memset(tar, 0, sizeof tar);
 	tar_size = make_tar(p, n, tar);
-	if (mkdtemp(top) == NULL)
+	if (mkdtemp(temp_dir) == NULL)
 		abort();
-	sw_autofree char *dir = sw_asprintf("%s/root", top);
-	sw_autofree char *split = sw_asprintf("%s/root.split", top);
+	sw_autofree char *dir = sw_asprintf("%s/root", temp_dir);
+	sw_autofree char *split_path = sw_asprintf("%s/root.split", temp_dir);
 	if (mkdir(dir, 0700) != 0)
 		abort();
-	split_only(split, tar, tar_size);
+	write_split_file(split_path, tar, tar_size);
 	if (runs++ % 16 == 0)
-		unpack(dir, split, tar, tar_size);
-	if (sw_remove_tree(top, &err) != 0)
+		unpack_and_repack(dir, split_path, tar, tar_size);
+	if (sw_remove_tree(temp_dir, &err) != 0)
 		abort();
 	return 0;
 }

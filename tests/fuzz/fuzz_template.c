@@ -1,7 +1,7 @@
 // links: proto base
 /*
- * The input is used both as a --format template and as a config's content. Expansion terminates
- * within its limits.
+ * Fuzzes templates. The input is used both as a --format template and as a config's content.
+ * Expansion must terminate and stay within its limits.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -39,9 +39,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t n)
 	static const struct websocket_ops ops = {peer_on_text, peer_write};
 	struct peer p = {websocket_new(&ops, &p, MESSAGE_MAX)};
 
-	for (size_t offset = 1, piece; offset < n; offset += piece) {
-		piece = n - offset <= data[0] ? n - offset : data[0] + 1u;
-		if (!websocket_feed(p.socket, data + offset, piece))
+	for (size_t offset = 1, read_size; offset < n; offset += read_size) {
+		read_size = n - offset <= data[0] ? n - offset : data[0] + 1u;
+		if (!websocket_feed(p.socket, data + offset, read_size))
 			break;
 	}
 	websocket_free(p.socket);

@@ -38,7 +38,7 @@ add_test(NAME integration.apps COMMAND ${PROJECT_SOURCE_DIR}/tests/apps/run note
 set_tests_properties(integration.apps PROPERTIES ENVIRONMENT SWARM_BIN=${integration_programs})
 list(APPEND integration_tests integration.apps)
 set_tests_properties(${integration_tests} PROPERTIES TIMEOUT 1800 LABELS integration SKIP_RETURN_CODE 77)
-# These take minutes. CI runs them; `tests/run` does not by default.
+# These tests take minutes each. CI runs them, but `tests/run` skips them by default.
 set(long api_cluster api_host apps atsea chaos docker dockerfile faults firewall hostile image_kills ingress look mishaps multistage package
 	reboots upgrade vm)
 list(APPEND long autolock dashboard members monitoring pages release)

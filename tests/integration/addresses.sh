@@ -1,6 +1,6 @@
 #!/bin/bash
-# Subnets and addresses chosen by the user, and the errors for invalid ones. Also internal, attachable, bridge, host
-# and none networks.
+# Tests subnets and addresses chosen by the user, and the errors for invalid ones. Also tests internal and bridge
+# networks, and the network modes "host" and "none".
 set -uo pipefail
 LAB=${LAB:-address}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -9,12 +9,6 @@ start 2 1
 deploy() { # NAME: deploys the stack file on standard input
 	cat >"$work/$1.yml"
 	ctl n1 stack deploy -c "$work/$1.yml" "$1"
-}
-netns() { # NODE SERVICE
-	local id
-	id=$(ctl n1 service ps "$2" --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' |
-		awk -v n="$1" '$1 == n { print $2; exit }')
-	ls -d "$run/$1/run/net/netns/s-$id"-* 2>/dev/null | head -n 1
 }
 inside() { # NODE SERVICE COMMAND...
 	local node=$1 ns
@@ -49,10 +43,7 @@ check "the service is updated" ctl n1 service update --force a_fixed
 check "the addresses are unchanged" within 10 is "10.77.0.50/24 10.77.0.51/24 " slot_addresses
 
 echo "== invalid settings"
-refused() { # PATTERN: expects the stack file on standard input to be refused
-	cat >"$work/r.yml"
-	says "$1" ctl n1 stack deploy -c "$work/r.yml" r && not says . ctl n1 stack ls --format '{{.Name}}' --filter name=r
-}
+# stack_with_option OPTION: prints a stack file whose service joins its network with that option.
 stack_with_option() { sed "s/@/$1/" <<'YML'
 services:
   s:

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Agents under stress: stopped during a deploy, leaving the cluster during a build, with killed shims, a dead
-# file server or a busy disk. Nothing hangs, and no task runs twice.
+# Tests an agent under stress: it is stopped during a deploy, its shims are killed, a file server is unreachable, its
+# disk is busy, and its node leaves the cluster during a build. Nothing may hang, and no task may run twice.
 set -uo pipefail
 LAB=${LAB:-iagent}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -8,13 +8,15 @@ RANDOM=${SEED:=$RANDOM}
 
 state=/var/lib/swarm-lab/$LAB
 agent_pid() { cat "$run/$1/agent.pid"; }
-alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
-gone() { ! alive "$1" 2>/dev/null; }
-first_pid() { cat "$state/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK: prints the first process of the task
+is_alive() { grep -q '^State:.[^ZX]' "/proc/$1/status"; }
+has_exited() { ! is_alive "$1" 2>/dev/null; }
+main_pid() { cat "$state/$1/containers/containers/$2/pid" 2>/dev/null; } # NODE TASK: prints the task's main pid
 task_of() { # SERVICE: prints its running task
 	ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | head -n 1
 }
-rejected() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}' | grep -iE '^(rejected|failed)'; }
+failed_tasks() { # SERVICE
+	ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}' | grep -iE '^(rejected|failed)'
+}
 
 start 2 1
 
@@ -24,11 +26,11 @@ for round in 1 2 3; do
 	sleep "0.$((RANDOM % 10))" # the signal comes at a random moment
 	pid=$(agent_pid n2)
 	kill "$pid"
-	check "the agent exits promptly" within 1 gone "$pid"
+	check "the agent exits promptly" within 1 has_exited "$pid"
 	"$lab" kill n2 agent
 	"$lab" start n2 >/dev/null 2>&1
 	check "all tasks run" within 20 runs n1 "burst$round" 20
-	check "none was reported as failed" is "" rejected "burst$round"
+	check "no task was reported as failed" is "" failed_tasks "burst$round"
 	ctl n1 service rm "burst$round" >/dev/null
 done
 
@@ -36,17 +38,17 @@ echo "== a shim is killed"
 ctl n1 service create -q -d --stop-grace-period 100ms --name data --mount type=volume,source=data,target=/data --restart-delay 100ms \
 	--constraint node.hostname==n2 busybox sh -c 'trap "" TERM; while :; do date >>/data/log; sleep 0.05; done' >/dev/null
 check "a task with a volume runs" within 15 runs n1 data 1
-task=$(task_of data) old=$(first_pid n2 "$(task_of data)")
+task=$(task_of data) old_pid=$(main_pid n2 "$(task_of data)")
 kill -9 "$(cat "$state/n2/containers/containers/$task/shim.pid")"
-replacement_runs() { local now; now=$(first_pid n2 "$(task_of data)"); [ -n "$now" ] && [ "$now" != "$old" ]; }
+replacement_runs() { local now; now=$(main_pid n2 "$(task_of data)"); [ -n "$now" ] && [ "$now" != "$old_pid" ]; }
 check "the task is replaced" within 15 replacement_runs
-check "the old process has exited by then" gone "$old"
-task=$(task_of data) old=$(first_pid n2 "$(task_of data)")
+check "the old process has exited by then" has_exited "$old_pid"
+task=$(task_of data) old_pid=$(main_pid n2 "$(task_of data)")
 "$lab" kill n2 agent
 kill -9 "$(cat "$state/n2/containers/containers/$task/shim.pid")"
 "$lab" start n2 >/dev/null 2>&1
-check "the task is replaced even if no agent saw the kill" within 15 replacement_runs
-check "the old process has exited by then" gone "$old"
+check "the task is replaced even if the agent was down during the kill" within 15 replacement_runs
+check "the old process has exited by then" has_exited "$old_pid"
 
 echo "== a file server whose name does not resolve"
 printf 'nameserver 127.0.0.9\noptions timeout:12 attempts:1\n' >"$work/resolv.conf"
@@ -86,37 +88,38 @@ folder=$state/n2/containers/containers/$(task_of held)
 on n2 mkdir "$folder/log/held"
 on n2 mount -t tmpfs held "$folder/log/held"
 ctl n1 service rm held >/dev/null
-check "the log gives the reason why it is not removed" within 10 grep -q 'container not removed.*busy' "$run/n2/agent.log"
+check "the log says why the container is not removed" \
+	within 10 grep -q 'container not removed.*busy' "$run/n2/agent.log"
 on n2 umount "$folder/log/held"
-check "it is removed as soon as possible" within 15 not ls -d "$folder"
+check "the container is removed once it is no longer busy" within 15 not ls -d "$folder"
 
 echo "== leaving while a build runs a command"
 ctl n1 service rm data >/dev/null
-check "nothing else runs there" within 15 is 0 count_containers n2
+check "no container runs on the node" within 15 is 0 count_containers n2
 printf 'FROM busybox\nRUN sleep 9999%s; true\n' $$ | ctl n2 image build --progress plain - >"$work/build.log" 2>&1 &
 build=$!
-check "the command runs" within 20 pgrep -xf "sleep 9999$$"
+check "the build's command is running" within 20 pgrep -xf "sleep 9999$$"
 pid=$(agent_pid n2)
 check "the node leaves" ctl n2 leave --force
 kill "$(pgrep -xf "sleep 9999$$")" # the build continues after the node has left
 wait $build
-check "the agent survives" alive "$pid"
+check "the agent survives" is_alive "$pid"
 
 echo "== joining while the node is still leaving"
 join() { ctl n2 join --token "$(ctl n1 join-token -q worker)" --advertise-addr "$1" 192.168.77.1:2377; } # ADDRESS
-check "it joins again" join 192.168.77.2
+check "the node joins again" join 192.168.77.2
 ctl n1 service create -q -d --stop-grace-period 1m --name slow --constraint node.hostname==n2 --mount "type=bind,src=$work,dst=/w" \
 	busybox sh -c 'trap "touch /w/stopping" TERM; touch /w/began; until rm /w/end; do sleep 0.2; done' >/dev/null
 check "a task that is slow to stop is running" within 15 test -e "$work/began"
 ctl n2 leave --force >/dev/null &
 leaving=$!
-check "it receives the stop signal" within 15 test -e "$work/stopping"
+check "the task receives the stop signal" within 15 test -e "$work/stopping"
 check "joining is refused meanwhile" says 'still leaving' join 192.168.77.2
 touch "$work/end"
 wait $leaving
 on n2 ip addr add 192.168.77.102/24 dev eth0
-check "then it joins, at another address" join 192.168.77.102
+check "after leaving, the node joins at another address" join 192.168.77.102
 task_is_reachable() { ctl n1 exec "$(task_of slow)" true; }
-check "managers reach its task there" within 15 task_is_reachable
+check "the manager reaches the node's task at that address" within 15 task_is_reachable
 
 finish

@@ -1,5 +1,6 @@
 #!/bin/bash
-# No command gives a wrong answer with exit status 0. RUNS (60) sets how often `run` is tried.
+# Checks that swarmctl's output and exit status can be trusted: no command may exit with 0 after a wrong answer.
+# RUNS (60) sets how many times `swarmctl run` is tried.
 set -uo pipefail
 LAB=${LAB:-tanswer}
 SWARM_MONITOR=
@@ -18,7 +19,8 @@ crash='echo reached the database; sleep 1; echo lost it; exit 3'
 check "if the task exits after a second, create fails and prints the task's last output" \
 	fails "^    lost it" ctl n1 service create --name crash busybox sh -c "$crash"
 printf 'services:\n  web: {image: busybox, command: ["sh", "-c", "sleep 1; exit 3"]}\n' >"$work/crash.yml"
-check "a first deploy fails in the same way" fails "non-zero exit .3." ctl n1 stack deploy -c "$work/crash.yml" crash
+check "the first deploy of a stack fails in the same way" \
+	fails "non-zero exit .3." ctl n1 stack deploy -c "$work/crash.yml" crash
 ctl n1 service create --name up --update-monitor 15s busybox sleep 1000000 >"$work/up"
 check "a stable service is reported as running, then as converged" is "running converged" sh -c "grep -oE 'running|converged' '$work/up' | uniq | paste -sd' '"
 SECONDS=0
@@ -26,12 +28,12 @@ check "the service is scaled up" ctl n1 service scale up=3
 check "scaling up needs no monitoring period" test $SECONDS -lt 15
 
 echo "== run prints what its task printed"
-count_lost() { # NODE RUNS
+count_lost_outputs() { # NODE RUNS
 	local i n=0
 	for ((i = 0; i < $2; i++)); do [ "$(ctl "$1" run --rm busybox echo hi)" = hi ] || n=$((n + 1)); done
 	echo $n
 }
-for node in n1 n2 n2; do count_lost $node $((${RUNS:-60} / 3)) >"$work/lost.$node.$RANDOM" & done
+for node in n1 n2 n2; do count_lost_outputs $node $((${RUNS:-60} / 3)) >"$work/lost.$node.$RANDOM" & done
 wait $(jobs -p)
 check "none of ${RUNS:-60} runs lost its output" is 0 awk '{ n += $1 } END { print n }' "$work"/lost.*
 long_line='seq 20000 | tr "\n" " "'
@@ -73,14 +75,19 @@ echo "== host-mode ports without a published port number"
 for name in one two; do
 	check "service $name is created" ctl n1 service create --name $name --constraint node.hostname==n3 --publish target=80,mode=host busybox httpd -f -p 80
 done
-port() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Ports}}' | sed -nE 's/^\*:([0-9]+)->80\/tcp$/\1/p'; }
-check "each has a port of its own" test "$(port one)" -ge 32768 -a "$(port two)" -ge 32768 -a "$(port one)" != "$(port two)"
-check "the task answers on that port" says 404 on n1 curl -s "http://192.168.77.3:$(port two)/"
+host_port() { # SERVICE
+	ctl n1 service ps "$1" --filter desired-state=running --format '{{.Ports}}' |
+		sed -nE 's/^\*:([0-9]+)->80\/tcp$/\1/p'
+}
+check "each service gets its own ephemeral port" \
+	test "$(host_port one)" -ge 32768 -a "$(host_port two)" -ge 32768 -a "$(host_port one)" != "$(host_port two)"
+check "the task answers on that port" says 404 on n1 curl -s "http://192.168.77.3:$(host_port two)/"
 check "the host's port 80 is free" not on n1 curl -s --max-time 2 "http://192.168.77.3/"
 
 echo "== logs of a task that never stops writing"
 check "the service is created" ctl n1 service create --name yes busybox yes
-check "logs prints three lines and exits" is 3 sh -c "timeout $(scaled 10) '$lab' ctl n1 service logs --tail 3 yes | wc -l"
+check "logs --tail 3 prints three lines and exits" \
+	is 3 sh -c "timeout $(scaled 10) '$lab' ctl n1 service logs --tail 3 yes | wc -l"
 check "logs prints the existing lines and exits" timeout "$(scaled 60)" sh -c "'$lab' ctl n1 service logs yes >/dev/null"
 
 echo "== the last manager"

@@ -1,5 +1,6 @@
 #!/bin/bash
-# Docker's own clients create a cluster of 3 managers and a worker, inspect it, and change it.
+# Uses Docker's own clients to create a cluster of three managers and a worker, and to inspect and change it.
+# `d` runs the docker CLI, and `client NAME` replays a tool's API calls; these and other helpers are in api/lib.sh.
 set -uo pipefail
 LAB=${LAB:-apic}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -10,23 +11,23 @@ same_output() { # ARG...: succeeds if swarmctl and docker print the same output
 	ours=$(sorted ctl n1 "$@") && [ -n "$ours" ] && is "$ours" sorted d "$@"
 }
 task_ids() { sorted ctl n1 stack ps -q -f desired-state=running "$1"; }
-field() { ctl n1 service inspect "$1" | jq -cS ".[0]$2"; }
-new_cli() { d stack deploy --help | grep -q -e --detach; }
+field() { ctl n1 service inspect "$1" | jq -cS ".[0]$2"; } # SERVICE JQ-PATH
+cli_has_detach() { d stack deploy --help | grep -q -e --detach; }
 
-reg=192.168.77.250:5001
-export SWARM_AGENT_OPTIONS="--insecure-registry $reg"
+registry=192.168.77.250:5001
+export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 start 5 3 --empty
 echo "== a host without a cluster"
 check "swarm-dockerd does not run before the first client" not dockerd_pid n1
 check "info reports an inactive node" is "inactive false" d info -f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}}'
-check "it has no containers" is "" d ps -q
+check "the host has no containers" is "" d ps -q
 check "service ls explains how to create a cluster" refused 'not a swarm manager.*swarm init' d service ls
 check "init prints the join command" says 'docker swarm join --token .* 192.168.77.1:2377' d swarm init --task-history-limit 4
 check "init applied its setting" is 4 ctl n1 cluster inspect --format '{{.TaskHistoryLimit}}'
 for n in n2 n3; do check "$n joins as a manager" says "as a manager" join $n manager; done
 check "n4 joins as a worker" says "as a worker" join n4 worker
 check "there is one leader" within 120 is "Leader Reachable Reachable" sorted d node ls --format '{{.ManagerStatus}}'
-check "all are ready" within 120 is "Ready Ready Ready Ready" sorted d node ls --format '{{.Status}}'
+check "all nodes are ready" within 120 is "Ready Ready Ready Ready" sorted d node ls --format '{{.Status}}'
 
 echo first >"$work/page"
 cat >"$work/stack.yml" <<'YML'
@@ -64,10 +65,10 @@ YML
 echo "== listing and inspecting"
 check "swarmctl deploys a stack" ctl n1 stack deploy -d -c "$work/stack.yml" shop
 check "the visualizer's calls work while tasks are starting" says '^4 ' client visualizer
-check "it runs" within 120 runs n1 shop_web 2
-check "its other service runs" within 120 runs n1 shop_data 1
-preferred=$docker
-for docker in $(printf '%s\n' /usr/bin/docker "$preferred" | uniq); do
+check "its web service runs" within 120 runs n1 shop_web 2
+check "its data service runs" within 120 runs n1 shop_data 1
+preferred_docker=$docker
+for docker in $(printf '%s\n' /usr/bin/docker "$preferred_docker" | uniq); do
 	echo "-- $(d --version)"
 	check "version reports the API version" is 1.47 d version -f '{{.Server.APIVersion}}'
 	check "version lists an Engine component" says '^ Engine:' d version
@@ -101,14 +102,17 @@ nsenter --net="/run/netns/swl-$LAB" prometheus --config.file "$work/prometheus.y
 	--web.listen-address 127.0.0.1:9090 >"$work/prometheus.log" 2>&1 &
 prometheus=$!
 servers+=($!)
-targets() { outside curl -s http://127.0.0.1:9090/api/v1/targets | jq -c '.data.activeTargets | group_by(.scrapePool) | map(length)'; }
+count_targets() {
+	outside curl -s http://127.0.0.1:9090/api/v1/targets |
+		jq -c '.data.activeTargets | group_by(.scrapePool) | map(length)'
+}
 
-echo "== the same commands give the same output"
+echo "== docker and swarmctl print the same output"
 while read -r words; do
 	eval "set -- $words"
 	check "$words" within 20 same_output "$@"
 done <"$here/api/same.txt"
-check "Prometheus finds the nodes, and each port of services and tasks" within 120 is "[4,3,5]" targets
+check "Prometheus finds the nodes, and each port of services and tasks" within 120 is "[4,3,5]" count_targets
 check "Prometheus logs no error" not grep level=error "$work/prometheus.log"
 kill $prometheus
 
@@ -119,9 +123,10 @@ check "it refuses POST" is 403 read_only status /services/create -d '{}'
 for path in swarm/unlockkey images/busybox/get images/busybox/history distribution/busybox/json; do
 	check "it refuses /$path" is 403 read_only status /$path
 done
-check "it shows the names of variables" says '"PASSWORD="' read_only api /services
+check "it shows the names of environment variables" says '"PASSWORD="' read_only api /services
 for path in services tasks; do check "it shows no values in /$path" not says s3cret read_only api /$path; done
-check "it hides the values in containers" says '"PATH="' read_only api "/containers/$(d ps -q -f name=shop_data)/json"
+check "it hides the values of a container's variables" \
+	says '"PATH="' read_only api "/containers/$(d ps -q -f name=shop_data)/json"
 check "it hides config data" is null jq '.[0].Spec.Data' <(read_only api /configs)
 check "it hides join tokens" is '"" ""' xargs -d '\n' < <(read_only api /swarm | jq '.JoinTokens[]')
 
@@ -138,10 +143,10 @@ check "docker removes the stack" d stack rm shop
 check "swarmctl no longer lists the stack" within 120 is "" ctl n1 stack ls -q
 sed -i /shm_size/d "$work/stack.yml"
 check "docker deploys a new stack" d stack deploy -c "$work/stack.yml" s2
-check "it runs" within 120 is "1/1 2/2" sorted d stack services s2 --format '{{.Replicas}}'
+check "its services run" within 120 is "1/1 2/2" sorted d stack services s2 --format '{{.Replicas}}'
 check "swarmctl lists it" is s2 ctl n1 stack ls --format '{{.Name}}'
 tasks=$(task_ids s2) revisions=$(field s2_web .RevisionID)$(field s2_data .RevisionID)
-check "docker deploys it again" d stack deploy $(new_cli && echo --detach=false) -c "$work/stack.yml" s2
+check "docker deploys it again" d stack deploy $(cli_has_detach && echo --detach=false) -c "$work/stack.yml" s2
 check "swarmctl deploys it" ctl n1 stack deploy -c "$work/stack.yml" s2
 check "docker deploys it a third time" d stack deploy -c "$work/stack.yml" s2
 check "no task has restarted" is "$tasks" task_ids s2
@@ -160,34 +165,37 @@ check "the other service has kept its tasks" is "$tasks" web_tasks
 echo second >"$work/page"
 check "a config gets new content, which Docker would refuse" d stack deploy -c "$work/stack.yml" s2
 check "the new content is served" within 120 is second outside curl -s -m 5 192.168.77.4:8080
-check "old contents are not listed" is s2_page d config ls --format '{{.Name}}'
+check "the config's old version is not listed" is s2_page d config ls --format '{{.Name}}'
 check "a task is configured to take an hour to stop" d service update -q --stop-signal CONT --stop-grace-period 1h --secret-add s2_first s2_data
-slow=$(d ps -q -f name=s2_data)
+slow_container=$(d ps -q -f name=s2_data)
 check "stack rm does not wait for it" d stack rm s2
 check "nothing of the stack is listed" is "" echo "$(d service ls -q)$(d secret ls -q)$(d network ls -q -f type=custom)"
 d stack deploy -c "$work/stack.yml" s2 >"$work/again" 2>&1 &
-check "the slow task is still running, and is killed" d kill "$slow"
-check "the next deploy succeeds" wait $!
+check "the slow task is still running, and is killed" d kill "$slow_container"
+check "the deploy that waited for it succeeds" wait $!
 check "swarmctl removes docker's stack" ctl n1 stack rm s2
 check "its network is gone" is "" ctl n1 network ls -q
 check "the demo's image is built" d build -q -t shop/web "$top/deploy/shop/web"
-check "its stack file is deployed, with the cluster's digest" not says "could not be accessed|error" d stack deploy -c "$top/deploy/shop/stack.yml" s3
+check "the demo's stack file is deployed, using the image built in the cluster" \
+	not says "could not be accessed|error" d stack deploy -c "$top/deploy/shop/stack.yml" s3
 check "the demo serves requests" within 120 outside curl -sf -m 5 192.168.77.2:8080
 revisions=$(field s3_web .RevisionID)$(field s3_data .RevisionID)
 check "a second deploy succeeds" d stack deploy -c "$top/deploy/shop/stack.yml" s3
 check "the deploy replaces no task" is "$revisions" echo "$(field s3_web .RevisionID)$(field s3_data .RevisionID)"
-check "stack rm waits if asked to" d stack rm $(new_cli && echo --detach=false) s3
-check "it is gone" within 120 is "" ctl n1 stack ls -q
+check "stack rm waits if asked to" d stack rm $(cli_has_detach && echo --detach=false) s3
+check "the stack is gone" within 120 is "" ctl n1 stack ls -q
 
 echo "== services"
-quick=(-q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL)
+quick_options=(-q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL)
 image_of() { d service inspect -f '{{.Spec.TaskTemplate.ContainerSpec.Image}}' "$1"; }
 check "secret create succeeds" d secret create token "$work/page"
 check "config create succeeds" d config create page "$work/page"
-check "service create succeeds" d service create "${quick[@]}" --name web --replicas 3 -p 8080:80 --secret token --config page busybox httpd -f -h /
+check "service create succeeds" d service create "${quick_options[@]}" \
+	--name web --replicas 3 -p 8080:80 --secret token --config page busybox httpd -f -h /
 for n in 1 2 3 4; do check "n$n serves the config" within 60 is second outside curl -s -m 5 192.168.77.$n:8080/page; done
-check "the secret is there" is second ctl n1 exec web cat /run/secrets/token
-check "the secret can't be removed" says 'service web"}.400$' xargs -d '\n' < <(api /secrets/token -X DELETE -w '%{http_code}')
+check "the task can read the secret" is second ctl n1 exec web cat /run/secrets/token
+check "the secret can't be removed while it is in use" \
+	says 'service web"}.400$' xargs -d '\n' < <(api /secrets/token -X DELETE -w '%{http_code}')
 check "update --image succeeds" d service update -q --image shop/web web
 check "the update is rolled out" is "shop/web:latest shop/web:latest shop/web:latest" sorted d service ps -f desired-state=running --format '{{.Image}}' web
 check "a rollback begins" d service rollback -d web
@@ -197,48 +205,57 @@ tasks=$(sorted d service ps -q -f desired-state=running web)
 check "a label is added" d service update -d --label-add short=lived web
 check "the label is rolled back" d service rollback -d web
 check "no task is replaced" is "$tasks" sorted d service ps -q -f desired-state=running web
-many_updates() { for i in $(seq 50); do d service update -d --label-add "a=$i" web || return; done; }
+update_50_times() { for i in $(seq 50); do d service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" d service update -d --force --update-delay 1s web
-check "50 more updates succeed meanwhile" many_updates
+check "50 more updates succeed meanwhile" update_50_times
 check "the managers' own changes don't invalidate a version" client bookkeeping web
-check "another client's changes invalidate it" says "^500 update out of sequence" client two_writers web
-ten_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add personN=1 web; }
-check "ten people use swarmctl at once" ten_at_once
+check "another client's changes invalidate a version" says "^500 update out of sequence" client two_writers web
+update_ten_times_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add personN=1 web; }
+check "ten concurrent updates by swarmctl succeed" update_ten_times_at_once
 check "none of their changes is lost" is 10 field web '.Spec.Labels | keys | map(select(startswith("person"))) | length'
 check "a job runs to completion" says "job complete|3 out of 3 complete" d service create --name job --mode replicated-job --replicas 3 busybox true
 check "swarm-cronjob's calls work" client cronjob
 
 echo "== a registry with a password"
-private_registry $reg gordon horse
-login() { d login -u gordon --password-stdin $reg <<<"$1"; }
-publish() { printf 'FROM busybox\nLABEL v=%s\n' "$1" | d build -q -t $reg/app - && d push $reg/app && d rmi $reg/app; }
+private_registry $registry gordon horse
+login() { d login -u gordon --password-stdin $registry <<<"$1"; }
+build_and_push() { # VERSION
+	printf 'FROM busybox\nLABEL v=%s\n' "$1" | d build -q -t $registry/app - &&
+		d push $registry/app && d rmi $registry/app
+}
 check "a wrong password is refused" within 60 refused "401|unauthorized" login mule
-check "a wrong password is not given to the nodes either" is 401 status /services/create -d "{\"TaskTemplate\":{\"ContainerSpec\":{\"Image\":\"$reg/app\"}}}" \
+check "a wrong password is not given to the nodes either" is 401 status /services/create \
+	-d "{\"TaskTemplate\":{\"ContainerSpec\":{\"Image\":\"$registry/app\"}}}" \
 	-H "X-Registry-Auth: $(echo '{"username":"gordon","password":"mule"}' | base64 -w 0)"
 check "nothing was stored" is "" ctl n1 registry ls -q
 check "login succeeds" login horse
-check "push succeeds" publish 1
-DOCKER_CONFIG=$work/nobody check "a private base image needs a login" refused "401|unauthorized" at n2 d build - <<<"FROM $reg/app"
-check "the build uses the client's credentials" at n2 d build - <<<"FROM $reg/app"
-check "a worker pulls the private image" d service create "${quick[@]}" --name app --with-registry-auth --constraint node.role==worker $reg/app sleep 100000
-check "the cluster has exactly one login" is $reg ctl n1 registry ls --format '{{.Name}}'
-app=$(field app .RevisionID) web=$(field web .RevisionID)
+check "push succeeds" build_and_push 1
+DOCKER_CONFIG=$work/nobody check "a private base image needs a login" \
+	refused "401|unauthorized" at n2 d build - <<<"FROM $registry/app"
+check "the build uses the client's credentials" at n2 d build - <<<"FROM $registry/app"
+check "a worker pulls the private image" d service create "${quick_options[@]}" \
+	--name app --with-registry-auth --constraint node.role==worker $registry/app sleep 100000
+check "the cluster has exactly one login" is $registry ctl n1 registry ls --format '{{.Name}}'
+app_revision=$(field app .RevisionID) web_revision=$(field web .RevisionID)
+# These are the commands that Shepherd, a tool for automatic image updates, runs for each service.
 shepherd() { for s in app web; do d service update -q --detach=false --with-registry-auth --image "$(image_of $s | cut -d @ -f 1)" $s || return; done; }
-check "a new image is pushed under the same tag" publish 2
-check "shepherd's commands work" shepherd
-check "shepherd's service is updated" not is "$app" field app .RevisionID
-check "the other service is unchanged" is "$web" field web .RevisionID
+check "a new image is pushed under the same tag" build_and_push 2
+check "Shepherd's commands work" shepherd
+check "the service with the new image is updated" not is "$app_revision" field app .RevisionID
+check "the other service is unchanged" is "$web_revision" field web .RevisionID
 
 echo "== the swarm's settings"
 swarm_version() { api /swarm | jq .Version.Index; }
 version=$(swarm_version)
-set_history() { status "/swarm/update?version=$version${2-}" -d "{\"Orchestration\":{\"TaskHistoryRetentionLimit\":$1}}"; }
+set_history_limit() { # LIMIT [QUERY]
+	status "/swarm/update?version=$version${2-}" -d "{\"Orchestration\":{\"TaskHistoryRetentionLimit\":$1}}"
+}
 echo "correct horse battery" >"$work/passphrase"
 check "a backup is made" ctl n1 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
 check "the backup is recorded in the swarm's object" within 60 not is "$version" swarm_version
-check "an update that can't be completed is refused" is 400 set_history 6 '&rotateManagerUnlockKey=true'
-check "neither the backup nor the refused update invalidates the version" is 200 set_history 7
-check "a change of the settings invalidates it" is 500 set_history 8
+check "an update that can't be completed is refused" is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
+check "neither the backup nor the refused update invalidates the version" is 200 set_history_limit 7
+check "a change of the settings invalidates it" is 500 set_history_limit 8
 
 echo "== nodes"
 token=$(d swarm join-token -q worker)
@@ -246,7 +263,7 @@ check "join-token --rotate succeeds" d swarm join-token --rotate worker
 check "the token has changed" not is "$token" ctl n1 join-token -q worker
 check "enabling autolock prints the key" says SWMKEY d swarm update --autolock
 check "a fifth node joins" join n5 worker
-check "it is ready" within 120 node_is n5 ready
+check "the node is ready" within 120 node_is n5 ready
 check "the node is drained" d node update --availability drain --label-add zone=a n5
 check "swarmctl shows the node as drained" is "n5 Drain" ctl n1 node ls -f node.label=zone=a --format '{{.Hostname}} {{.Availability}}'
 check "the drain is reported as an event" within 60 says "node update .*availability.new=drain" d events --since 1h --until 0s -f node=n5

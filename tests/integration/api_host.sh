@@ -1,21 +1,22 @@
 #!/bin/bash
-# Docker's own clients use the containers and images of a host: ps, exec, cp, build, run, docker-compose. Then clients
-# misbehave, and managers and the agent are killed while clients are connected.
+# Tests Docker's own clients against the containers and images of a host: ps, exec, cp, build, run, docker-compose.
+# It also tests misbehaving clients, and kills managers and the agent while clients are connected.
+# `d` runs the docker CLI; it and the other helpers are in api/lib.sh.
 set -uo pipefail
 LAB=${LAB:-apih}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$here/api/lib.sh"
 
-typist() { timeout 300 python3 "$here/typist.py" "$1" "$docker" "${@:2}"; }
+docker_in_terminal() { timeout 300 python3 "$here/typist.py" "$1" "$docker" "${@:2}"; } # SCRIPT ARG...
 fault() { timeout 300 python3 "$here/api/faults.py" "$@"; }
 state() { d inspect -f '{{.State.Status}}' "$1"; }
 in_background() { # FILE ARG...: runs docker in the background; $! is its pid
-	rm -f "$work/$1" # otherwise an earlier command's output would end a wait
+	rm -f "$work/$1" # so that a check can't match an earlier command's output
 	"$docker" "${@:2}" >"$work/$1" 2>&1 &
 	servers+=($!)
 }
-# The loop ends when the new size has arrived.
-terminal='expect / #
+# A script for typist.py: it resizes the terminal, waits until the shell sees the new size, and exits with 3.
+resize_script='expect / #
 size 31 101
 type until stty size | grep -q "^31 101"; do sleep 0.1; done; echo $((6 * 7))\n
 nudge 42\r
@@ -26,29 +27,29 @@ echo "== tasks"
 check "a network is created" d network create -d overlay net
 check "a task starts on each node" ctl n1 service create -q --name web --mode global --network net --init \
 	--mount "type=bind,source=$run/{{.Node.Hostname}}/run/docker.sock,target=/docker.sock" busybox sh -c 'seq 9; exec sleep 100000'
-id=$(d ps -q) far=$(at n4 d ps -q)
+id=$(d ps -q) remote_id=$(at n4 d ps -q)
 check "ps shows this node's containers" says '^[0-9a-f]{12} +busybox:latest +"sh -c .*Up .* web\.[0-9a-z]{13}\.' d ps
 check "ps prints JSON" is "$id" jq -r .ID <(d ps --format '{{json .}}')
 check "ps filters by label" is "$id" d ps -aq --filter label=com.docker.swarm.service.name=web
 check "ps finds nothing for another label" is "" d ps -aq --filter label=com.docker.swarm.service.name=other
 check "exec returns the command's status" exits 7 d exec "$id" sh -c 'exit 7'
 check "exec keeps stdout and stderr apart" is out sh -c "'$docker' exec $id sh -c 'echo out; echo err >&2' 2>/dev/null"
-check "exec forwards a change of terminal size" exits 3 typist "$terminal" exec -it "$id" sh
+check "exec forwards a change of terminal size" exits 3 docker_in_terminal "$resize_script" exec -it "$id" sh
 check "exec accepts an empty variable" is 201 status "/containers/$id/exec" -d '{"Cmd":["true"],"Env":[""]}'
 check "exec -d succeeds" d exec -d "$id" touch /done
 check "the background command ran" within 60 d exec "$id" test -e /done
-check "exec reaches a container on another node" is "$(at n4 d exec "$far" hostname)" d exec "$far" hostname
+check "exec reaches a container on another node" is "$(at n4 d exec "$remote_id" hostname)" d exec "$remote_id" hostname
 head -c 8M /dev/urandom >"$work/big"
 round_trips() { d "$@" <"$work/big" | cmp - "$work/big"; }
-check "8 MB of input comes back unchanged" round_trips exec -i "$far" cat
+check "8 MB of input comes back unchanged" round_trips exec -i "$remote_id" cat
 check "logs --tail shows the last lines" within 60 is "5 6 7 8 9" sorted d logs --tail 5 "$id"
-check "logs -t works for a container on another node" says '^20[-0-9]+T[:0-9]+\.[0-9]{9}Z 9$' d logs -t "$far"
+check "logs -t works for a container on another node" says '^20[-0-9]+T[:0-9]+\.[0-9]{9}Z 9$' d logs -t "$remote_id"
 in_background follow logs -f -t --tail 5 "$id"
 check "logs -f shows the existing lines" within 60 is 5 lines cat "$work/follow"
 d exec "$id" sh -c 'echo later >/proc/1/fd/1'
 check "logs -f shows new lines" within 60 grep -q 'Z later$' "$work/follow"
 kill $!
-for c in "$id" "$far"; do
+for c in "$id" "$remote_id"; do
 	check "cp copies a file into $c" d cp "$work/big" "$c:/tmp/copy"
 	check "cp copies a folder back" d cp "$c:/tmp" "$work/$c"
 	check "the copy is identical" cmp "$work/big" "$work/$c/copy"
@@ -57,11 +58,15 @@ check "cp of a missing file fails" refused "could not find|no such" d cp "$id:/n
 check "top lists the process" says " sleep 100000" d top "$id"
 check "stats shows CPU and memory usage" says '% [0-9.]+[kM]iB / [0-9.]+[MGT]iB' d stats --no-stream --format '{{.CPUPerc}} {{.MemUsage}}'
 check "the calls made by ctop and lazydocker work" client ctop web
-inside() { DOCKER_HOST=unix:///proc/$(at "$1" d inspect -f '{{.State.Pid}}' "$2")/root/docker.sock "${@:3}"; } # NODE ID COMMAND...
-check "a task on a worker finds itself through its mounted socket" is web inside n4 "$far" client portainer_agent "$(d exec "$far" hostname)"
-actions() { d events --since 1h --until 0s -f "container=$1" --format '{{.Action}}' | xargs; }
+# via_mounted_socket NODE ID COMMAND...: runs the command against the docker.sock that is mounted in the container.
+via_mounted_socket() {
+	DOCKER_HOST=unix:///proc/$(at "$1" d inspect -f '{{.State.Pid}}' "$2")/root/docker.sock "${@:3}"
+}
+check "a task on a worker finds itself through its mounted socket" \
+	is web via_mounted_socket n4 "$remote_id" client portainer_agent "$(d exec "$remote_id" hostname)"
+event_actions() { d events --since 1h --until 0s -f "container=$1" --format '{{.Action}}' | xargs; }
 check "stop succeeds" d stop "$id"
-check "the task restarts" within 120 is "create start kill stop die start" actions "$id"
+check "the task restarts" within 120 is "create start kill stop die start" event_actions "$id"
 check "rm is refused, and suggests an alternative" refused "service update --force" d rm -f "$id"
 
 echo "== images"
@@ -91,26 +96,26 @@ echo "== run"
 check "run prints the output" is hello d run --rm app
 check "run returns the exit status" exits 42 d run --rm busybox sh -c 'exit 42'
 check "run passes input through unchanged" round_trips run -i --rm busybox cat
-check "run forwards a change of terminal size" exits 3 typist "$terminal" run -it --rm busybox sh
+check "run forwards a change of terminal size" exits 3 docker_in_terminal "$resize_script" run -it --rm busybox sh
 check "a missing command gives exit status 127" exits 127 d run --rm busybox nothing
 check "privileges that the node does not allow are refused" refused "not allowed by .*agent.conf" d run --rm --privileged busybox true
 check "a network that is not attachable is refused" refused attachable d run --rm --network net busybox true
-check "nothing is left" within 120 is web ctl n1 service ls --format '{{.Name}}'
+check "these runs leave no service behind" within 120 is web ctl n1 service ls --format '{{.Name}}'
 check "a server starts with a published port" d run -d -p 0:80 -v files:/files --name w.1 nginx
-serves() { says "Welcome" outside curl -s -m 5 "192.168.77.1:$(d port w.1 80 | cut -d : -f 2)"; }
-check "the server answers" within 60 serves
+server_answers() { says "Welcome" outside curl -s -m 5 "192.168.77.1:$(d port w.1 80 | cut -d : -f 2)"; }
+check "the server answers" within 60 server_answers
 check "docker does not list it as a service" is web d service ls --format '{{.Name}}'
 check "its name is taken" refused "already in use" d create --name w.1 busybox
 check "its volume is in use" refused "in use" d volume rm files
 check "a file is created in the container" d exec w.1 touch /kept
 check "stop succeeds" d stop w.1
-check "it has exited" is exited state w.1
+check "the container has exited" is exited state w.1
 check "cp is refused, and suggests starting the container" refused "start w.1 again" d cp w.1:/kept "$work/"
-check "a second stop changes nothing" is 304 status /containers/w.1/stop -X POST
+check "a second stop gives 304 (not modified)" is 304 status /containers/w.1/stop -X POST
 check "a container starts with --restart always" d run -d --restart always --name always busybox sleep 100000
 "$lab" kill n1 agent
 "$lab" start n1
-check "after the agent was killed, a mounted socket still works" within 60 is OK inside n1 "$id" api /_ping
+check "after the agent was killed, a mounted socket still works" within 60 is OK via_mounted_socket n1 "$id" api /_ping
 check "the stopped container is still stopped" is exited state w.1
 "$lab" kill n1 all
 check "the node is lost" within 120 node_is n1 down n2
@@ -120,12 +125,13 @@ check "the node is ready" within 120 node_is n1 ready
 check "the stopped container starts" d start w.1
 check "restart succeeds" d restart w.1
 check "its file is still there" d exec w.1 test -e /kept
-check "it answers" within 60 serves
+check "its server answers again" within 60 server_answers
 check "rm refuses a running container" refused "is running" d rm w.1
 check "rm -f removes running containers" d rm -f w.1 always
 check "volume rm succeeds" d volume rm files
 check "a container starts with a health check" d run -d --name sick --health-cmd 'test -e /well' --health-interval 1s --health-retries 1 busybox sleep 100000
-check "a failing check is only reported" within 120 says '^Up .*\(unhealthy\)' d ps -f name=sick --format '{{.Status}}'
+check "a failing health check is reported, but does not stop the container" \
+	within 120 says '^Up .*\(unhealthy\)' d ps -f name=sick --format '{{.Status}}'
 check "the health check keeps running" within 120 says '^([3-9]|[0-9]{2,})$' d inspect -f '{{.State.Health.FailingStreak}}' sick
 d exec sick touch /well
 check "the container becomes healthy again" within 120 is sick d ps -f health=healthy --format '{{.Names}}'
@@ -184,53 +190,54 @@ check "nothing has changed" within 60 is web ctl n1 service ls --format '{{.Name
 check "connections beyond 256 are refused" at n3 fault crowd 256
 check "the read-only socket allows 128 connections" at n2 read_only fault crowd 128
 check "connections are accepted again afterwards" within 60 is OK at n3 api /_ping
-check "too many patterns are refused" says "at most 32" read_only api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
+check "a filter with too many patterns is refused" \
+	says "at most 32" read_only api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
 check "large services are created" client heavy_services
-check "read-only clients can't hold unlimited lists" read_only fault hoard /services
-check "the lists are freed when their clients hang up" within 60 is 200 read_only status /services
+check "the memory for read-only clients' unread listings is limited" read_only fault hoard /services
+check "the listings are freed when their clients hang up" within 60 is 200 read_only status /services
 check "the large services are removed" ctl n1 service rm heavy{0..19}
 
 echo "== clients hang up"
-mark=9$$9 # distinguishes our processes from those of other tests
-runs_here() { pgrep -fx "sleep $mark"; }
-in_background exec exec "$far" sleep $mark
-check "an exec is running" within 120 runs_here
+sleep_seconds=9$$9 # a unique argument, to tell our sleep processes from those of other tests
+sleep_is_running() { pgrep -fx "sleep $sleep_seconds"; }
+in_background exec exec "$remote_id" sleep $sleep_seconds
+check "an exec is running" within 120 sleep_is_running
 kill -9 $!
-check "its command ends" within 120 not runs_here
-printf 'FROM busybox\nRUN ["sleep", "%s"]\n' $mark >"$work/app/Dockerfile"
+check "killing the client ends the command" within 120 not sleep_is_running
+printf 'FROM busybox\nRUN ["sleep", "%s"]\n' $sleep_seconds >"$work/app/Dockerfile"
 in_background build build "$work/app"
-check "a build step is running" within 120 runs_here
+check "a build step is running" within 120 sleep_is_running
 kill -9 $!
-check "its step ends" within 120 not runs_here
-check "its context is removed" within 120 is "" ls -A "/var/lib/swarm-lab/$LAB/n1/docker-builds"
-open_logs() { find "/proc/$(cat "$run/n4/agent.pid")/fd" -lname '*/log/log' | wc -l; }
-in_background log logs -f "$far"
-check "a log is being followed" within 120 is 1 open_logs
+check "killing the client ends the step" within 120 not sleep_is_running
+check "the build context is removed" within 120 is "" ls -A "/var/lib/swarm-lab/$LAB/n1/docker-builds"
+count_open_logs() { find "/proc/$(cat "$run/n4/agent.pid")/fd" -lname '*/log/log' | wc -l; }
+in_background log logs -f "$remote_id"
+check "a log is being followed" within 120 is 1 count_open_logs
 kill -9 $!
-check "its file is closed" within 120 is 0 open_logs
+check "killing the client closes the log file" within 120 is 0 count_open_logs
 
 echo "== the leader dies"
 within 120 says n leader
-home=$(leader)
-export DOCKER_HOST=unix://$run/$home/run/docker.sock
+leader_node=$(leader)
+export DOCKER_HOST=unix://$run/$leader_node/run/docker.sock
 in_background events events --since 1h -f type=config --format '{{.Actor.Attributes.name}}'
 in_background log service logs -f web
 log=$!
-in_background exec exec "$far" sleep $mark
+in_background exec exec "$remote_id" sleep $sleep_seconds
 exec=$!
 check "a config is created" d config create before "$work/app/text"
 check "an event stream is open" within 120 grep -q before "$work/events"
 check "a log stream is open" within 120 test -s "$work/log"
-check "an exec is running" within 120 runs_here
-kill -STOP "$(cat "$run/$home/run/manager.pid")"
+check "an exec is running" within 120 sleep_is_running
+kill -STOP "$(cat "$run/$leader_node/run/manager.pid")"
 in_background list service ls
 list=$!
 in_background write secret create during "$work/app/text"
 write=$!
-in_background copy cp "$far:/tmp/copy" "$work/late"
+in_background copy cp "$remote_id:/tmp/copy" "$work/late"
 copy=$!
 check "the node itself still answers" d ps
-"$lab" kill "$home" manager
+"$lab" kill "$leader_node" manager
 check "a list request is retried" wait $list
 if wait $write; then
 	check "a write that succeeds is stored" d secret inspect during
@@ -253,8 +260,11 @@ echo "== swarm-dockerd exits"
 never_crashed
 kill -9 "$(dockerd_pid n4)"
 check "if it is killed, the next client starts it again" within 60 is OK at n4 api /_ping
-idle() { timeout "$1" python3 "$here/api/faults.py" activate "$work/idle$1" "$(cat "$run/bin")/swarm-dockerd" --run-dir "$run/n4/run" --state-dir "$work" --idle 10ms; }
-check "it keeps running while a container has its socket mounted" exits 124 idle 2
+run_idle_dockerd() { # SECONDS: exits with 124 if swarm-dockerd is still running after that time
+	timeout "$1" python3 "$here/api/faults.py" activate "$work/idle$1" \
+		"$(cat "$run/bin")/swarm-dockerd" --run-dir "$run/n4/run" --state-dir "$work" --idle 10ms
+}
+check "it keeps running while a container has its socket mounted" exits 124 run_idle_dockerd 2
 check "the service is removed" ctl n1 service rm web
-check "now it exits when it is idle" idle 120
+check "now it exits when it is idle" run_idle_dockerd 120
 finish

@@ -1,4 +1,5 @@
-# A ledger in a Redis cluster. Its three members each hold a third of the keys, and find each other by resolving tasks.store.
+# A ledger stored in a Redis cluster. Each of the three members holds a third of the keys, and finds the others by
+# resolving tasks.store.
 services:
   web:
     image: ledger/web

@@ -1,14 +1,15 @@
 <?php
+// The blog's web service: stores the rows of ../../client.py in MariaDB, and its files in a volume.
 const EDITION = 'edition 1';
 $path = parse_url($_SERVER['REQUEST_URI'], PHP_URL_PATH);
-$writes = in_array($_SERVER['REQUEST_METHOD'], ['POST', 'PUT']);
+$is_write = in_array($_SERVER['REQUEST_METHOD'], ['POST', 'PUT']);
 
 if ($path === '/edition')
 	exit(EDITION);
-if ($writes && preg_match('#^/files/([\w.-]+)$#', $path, $m)) {
-	$part = tempnam('/srv/blog/files', '.part');
-	if (file_put_contents($part, file_get_contents('php://input')) === false || !chmod($part, 0644)
-		|| !rename($part, "/srv/blog/files/$m[1]"))
+if ($is_write && preg_match('#^/files/([\w.-]+)$#', $path, $m)) {
+	$temp_file = tempnam('/srv/blog/files', '.part');
+	if (file_put_contents($temp_file, file_get_contents('php://input')) === false || !chmod($temp_file, 0644)
+		|| !rename($temp_file, "/srv/blog/files/$m[1]"))
 		exit(http_response_code(500));
 	exit(http_response_code(201));
 }
@@ -17,7 +18,7 @@ $db = new PDO('mysql:host=' . getenv('DB_HOST') . ';dbname=' . getenv('DB_NAME')
 	file_get_contents('/run/secrets/db_password'));
 $db->exec('CREATE TABLE IF NOT EXISTS posts (text VARCHAR(200) PRIMARY KEY, written DATETIME DEFAULT NOW())');
 
-if ($writes && $path === '/rows') {
+if ($is_write && $path === '/rows') {
 	$db->prepare('INSERT INTO posts (text) VALUES (?)')->execute([file_get_contents('php://input')]);
 	exit(http_response_code(201));
 }

@@ -1,3 +1,4 @@
+"""The guest book's web service: stores the rows and files of ../../client.py in PostgreSQL."""
 import os
 
 import flask
@@ -6,7 +7,7 @@ import redis
 
 EDITION = "edition 1"
 app = flask.Flask(__name__)
-visits = redis.Redis("cache")
+cache = redis.Redis("cache")
 password = open("/run/secrets/db_password").read()
 
 
@@ -30,7 +31,7 @@ query("""SELECT pg_advisory_xact_lock(1);
 def page():
     return flask.render_template_string(
         "<h1>Guest book</h1><p>{{ visits }} visits<ul>{% for (text,) in entries %}<li>{{ text }}{% endfor %}</ul>",
-        visits=visits.incr("visits"), entries=query("SELECT text FROM entries ORDER BY written DESC LIMIT 20"))
+        visits=cache.incr("visits"), entries=query("SELECT text FROM entries ORDER BY written DESC LIMIT 20"))
 
 
 @app.get("/edition")
@@ -44,13 +45,13 @@ def rows():
 
 
 @app.post("/rows")
-def write():
+def add_row():
     query("INSERT INTO entries (text) VALUES (%s)", flask.request.get_data(as_text=True))
     return "", 201
 
 
 @app.get("/files/<name>")
-def picture(name):
+def download(name):
     found = query("SELECT content FROM pictures WHERE name = %s", name)
     return bytes(found[0][0]) if found else flask.abort(404)
 

@@ -1,3 +1,4 @@
+"""The ledger's web service: stores the rows and files of ../../client.py in a Redis cluster."""
 import flask
 import redis.cluster
 
@@ -5,10 +6,10 @@ EDITION = "edition 1"
 app = flask.Flask(__name__)
 
 
-def store():
+def connect():
     """Connects to the cluster afresh, because its members get new addresses when they restart.
 
-    While one is down, requests that need it fail fast, so that they don't tie up the threads.
+    While a member is down, requests that need it fail fast, so that they don't tie up the threads.
     """
     return redis.cluster.RedisCluster(host="store", socket_timeout=2, socket_connect_timeout=1, cluster_error_retry_attempts=1)
 
@@ -20,22 +21,22 @@ def edition():
 
 @app.get("/rows")
 def rows():
-    keys = store().keys("row:*", target_nodes=redis.cluster.RedisCluster.PRIMARIES)
+    keys = connect().keys("row:*", target_nodes=redis.cluster.RedisCluster.PRIMARIES)
     return b"\n".join(key.removeprefix(b"row:") for key in keys)
 
 
 @app.post("/rows")
-def write():
-    store().set("row:" + flask.request.get_data(as_text=True), 1)
+def add_row():
+    connect().set("row:" + flask.request.get_data(as_text=True), 1)
     return "", 201
 
 
 @app.get("/files/<name>")
-def receipt(name):
-    return store().get("file:" + name) or flask.abort(404)
+def download(name):
+    return connect().get("file:" + name) or flask.abort(404)
 
 
 @app.put("/files/<name>")
 def upload(name):
-    store().set("file:" + name, flask.request.get_data())
+    connect().set("file:" + name, flask.request.get_data())
     return "", 201
