@@ -72,7 +72,7 @@ static void announce_network(void)
 
 	network.vni = 4097;
 	network.subnet = SUBNET;
-	network.prefix = 16;
+	network.name_prefix = 16;
 	s.service_id = SERVICE_ID;
 	s.name = "web";
 	s.vip = SUBNET + 2;
@@ -82,7 +82,7 @@ static void announce_network(void)
 	view.network = &network;
 	view.services = &services;
 	view.n_services = 1;
-	net_apply(net, &view);
+	net_apply_view(net, &view);
 }
 
 /** Announces the task as running, so that the service's virtual IP forwards to it. */
@@ -102,7 +102,7 @@ static void announce_task(uint64_t task_id)
 	view.version = ++last_version;
 	view.endpoints = &endpoints;
 	view.n_endpoints = 1;
-	net_apply(net, &view);
+	net_apply_view(net, &view);
 }
 
 static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
@@ -135,8 +135,8 @@ int main(int argc, char **argv)
 {
 	char dir[] = "/tmp/bench-net-XXXXXX";
 	struct net_options options = {.run_dir = dir,
-				      .prefix = "b",
-				      .underlay = NODE_ADDRESS,
+				      .name_prefix = "b",
+				      .underlay_address = NODE_ADDRESS,
 				      .on_applied = net_on_applied};
 	struct sw_error err;
 	uint64_t start_ms;
@@ -153,7 +153,7 @@ int main(int argc, char **argv)
 	}
 	if (joined)
 		announce_network();
-	net_settle(net);
+	net_remove_leftovers(net);
 	start_ms = sw_mono_ms();
 	for (unsigned i = 0; i < CONCURRENT_REQUESTS; i++)
 		request_sandbox();

@@ -16,12 +16,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 	sw_autofree char *path =
 		text_len < n ? sw_strndup((const char *)p + text_len + 1, n - text_len - 1)
 			     : sw_strdup("a/b");
-	char **lines = bld_ignore_lines(text, text_len);
+	char **lines = bld_ignore_parse(text, text_len);
 	struct bld_ignore *ignore = NULL;
 	struct sw_error err;
 
 	if (bld_ignore_new(lines, &ignore, &err) == 0) {
-		(void)bld_ignore_match(ignore, path);
+		(void)bld_ignore_excludes(ignore, path);
 		(void)bld_ignore_may_reinclude(ignore, path);
 	}
 	bld_ignore_free(ignore);

@@ -81,7 +81,7 @@ static void feed(struct rpc_server *server, uv_loop_t *loop, const uint8_t *p, s
 	struct conn *c = server_new_conn(server);
 	size_t read_size;
 
-	c->sink = true;
+	c->is_sink = true;
 	c->peer.role = RPC_ROLE_LOCAL;
 	conn_start(c, NULL);
 	if ((p[0] & 0x80) != 0)
