@@ -1,8 +1,8 @@
 // links: compose
 // with: lib/compose_world.c
 /*
- * The `include`, `extends` and `profiles` keys. Untrusted files must not be able to make the loader
- * loop.
+ * The `include`, `extends` and `profiles` keys of stack files, and the limits that stop an
+ * untrusted file from making the loader run forever. The files are in an in-memory folder, /w.
  */
 #include "base/buf.h"
 #include "base/error.h"
@@ -50,7 +50,7 @@ static void an_included_project_has_its_own_folder_and_variables(void **state)
 		"db/third.yaml",
 		"services: {d: {image: 'd:${TAG:-none}'}}",
 		NULL};
-	static const char *const variables[] = {"TAG", "shell", NULL};
+	static const char *const shell_variables[] = {"TAG", "shell", NULL};
 	struct world w = {.files = files};
 	const Pb__ContainerSpec *c;
 	struct compose_result r;
@@ -71,7 +71,7 @@ static void an_included_project_has_its_own_folder_and_variables(void **state)
 	assert_string_equal(world_container(&r, "d")->image, "d:none");
 	compose_result_fini(&r);
 
-	w.shell = variables;
+	w.shell = shell_variables;
 	assert_int_equal(world_load(&w, "a.yml", NULL, &r), 0);
 	assert_string_equal(world_container(&r, "b")->image, "b:shell");
 	compose_result_fini(&r);
@@ -104,7 +104,7 @@ static void the_including_file_takes_precedence(void **state)
 	compose_result_fini(&r);
 }
 
-/* Otherwise its list entries, which have no key to merge by, would be added twice. */
+/* If it were merged twice, list entries that have no key to merge by would be duplicated. */
 static void a_file_that_is_included_twice_counts_once(void **state)
 {
 	static const char *const files[] = {
@@ -128,7 +128,7 @@ static void a_file_that_is_included_twice_counts_once(void **state)
 
 /* ---- extends ---- */
 
-static void an_extended_base_keeps_its_paths_but_not_its_variables(void **state)
+static void a_base_file_uses_its_own_folder_but_not_its_own_variables(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
@@ -173,12 +173,13 @@ static void a_service_of_an_included_file_can_be_extended(void **state)
 	static const char *const files[] = {
 		"a.yml", "include: [b.yml]\nservices: {a: {extends: b, user: a}}\n", "b.yml",
 		"services: {b: {image: x, profiles: [never]}}\n", NULL};
-	static const char *const all[] = {"*", NULL};
+	static const char *const all_profiles[] = {"*", NULL};
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(
-		world_load(&(struct world){.files = files, .profiles = all}, "a.yml", NULL, &r), 0);
+	assert_int_equal(world_load(&(struct world){.files = files, .profiles = all_profiles},
+				    "a.yml", NULL, &r),
+			 0);
 	assert_string_equal(world_container(&r, "a")->image, "x:latest");
 	compose_result_fini(&r);
 	assert_int_equal(world_load(&(struct world){.files = files}, "a.yml", NULL, &r), 0);
@@ -196,31 +197,31 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 	"  db: {image: x, profiles: [data, all]}\n"                                            \
 	"  tool: {image: x, profiles: [tools], depends_on: [db]}\n"
 	static const char *const files[] = {"a.yml", STACK, NULL};
-	static const char *const from_file[] = {"a.yml", STACK, ".env", "COMPOSE_PROFILES=data\n",
-						NULL};
+	static const char *const files_with_env[] = {"a.yml", STACK, ".env",
+						     "COMPOSE_PROFILES=data\n", NULL};
 #undef STACK
 	static const char *const data[] = {"data", NULL}, *const tools[] = {"tools", NULL},
-				 *const both[] = {"tools", "all", NULL},
+				 *const tools_and_all[] = {"tools", "all", NULL},
 				 *const shell[] = {"COMPOSE_PROFILES", " all , tools", NULL};
 	const struct {
 		struct world w;
-		/* the expected number of services, and of web's dependencies */
-		size_t services, dependencies;
+		/* expected: the number of services in the stack, and of web's dependencies */
+		size_t n_services, n_dependencies;
 	} rows[] = {
 		{{.files = files}, 1, 0},
 		{{.files = files, .profiles = data}, 2, 1},
-		{{.files = files, .profiles = both}, 3, 1},
+		{{.files = files, .profiles = tools_and_all}, 3, 1},
 		{{.files = files, .shell = shell}, 3, 1},
 		{{.files = files, .shell = shell, .profiles = data}, 2, 1},
-		{{.files = from_file}, 2, 1},
+		{{.files = files_with_env}, 2, 1},
 	};
 	struct compose_result r;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		assert_int_equal(world_load(&rows[i].w, "a.yml", NULL, &r), 0);
-		assert_int_equal(r.spec->n_services, rows[i].services);
-		assert_int_equal(world_service(&r, "web")->n_depends_on, rows[i].dependencies);
+		assert_int_equal(r.spec->n_services, rows[i].n_services);
+		assert_int_equal(world_service(&r, "web")->n_depends_on, rows[i].n_dependencies);
 		assert_int_equal(r.n_warnings, 0);
 		compose_result_fini(&r);
 	}
@@ -235,7 +236,7 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 		"active: add --profile data, or write required: false");
 }
 
-/* ---- bounds ---- */
+/* ---- errors and limits ---- */
 
 static void every_refusal_names_the_position_and_the_reason(void **state)
 {
@@ -287,13 +288,14 @@ static void every_refusal_names_the_position_and_the_reason(void **state)
 }
 
 /*
- * Creates the files 0.yml, 1.yml, … from `fmt`, replacing "#" with the number of the next file. The
- * diagnostics must contain `message`.
+ * Loads a.yml, which contains `top_text`, along with a chain of `n` files: 0.yml, 1.yml and so on.
+ * Each contains `fmt`, with "#" replaced by the number of the next file. Loading must fail with
+ * diagnostics that contain `message`.
  */
-static void expect_chain_refused(const char *first, const char *fmt, int n, const char *message)
+static void expect_chain_refused(const char *top_text, const char *fmt, int n, const char *message)
 {
 	struct compose_result r;
-	char **list = sw_strv_add(sw_strv_add(NULL, "a.yml"), first);
+	char **list = sw_strv_add(sw_strv_add(NULL, "a.yml"), top_text);
 
 	for (int i = 0; i < n; i++) {
 		sw_autofree char *name = sw_asprintf("%d.yml", i);
@@ -307,9 +309,9 @@ static void expect_chain_refused(const char *first, const char *fmt, int n, cons
 		list = sw_strv_add(sw_strv_add(list, name), sw_buf_str(&text));
 		sw_buf_fini(&text);
 	}
-	sw_autofree char *last = sw_asprintf("%d.yml", n);
+	sw_autofree char *last_name = sw_asprintf("%d.yml", n);
 
-	list = sw_strv_add(sw_strv_add(list, last), "services: {}");
+	list = sw_strv_add(sw_strv_add(list, last_name), "services: {}");
 	if (world_load(&(struct world){.files = (const char *const *)list}, "a.yml", NULL, &r) ==
 		    0 ||
 	    strstr(r.diagnostics, message) == NULL)
@@ -318,7 +320,8 @@ static void expect_chain_refused(const char *first, const char *fmt, int n, cons
 	sw_strv_free(list);
 }
 
-static char *repeat(const char *head, const char *line_fmt, int n)
+/* Returns `head` followed by `n` copies of `line_fmt`, in which %d is the number of the copy. */
+static char *repeat_line(const char *head, const char *line_fmt, int n)
 {
 	struct sw_buf b = SW_BUF_INIT(YAML_BYTES_MAX);
 
@@ -350,10 +353,11 @@ static void aliases_count_towards_the_depth(void **state)
 		for (int i = 3; i <= depth; i++)
 			sw_buf_addf(&text, "x-%d: &%d [*%d, leaf]\n", i, i, i - 1);
 		if (depth > YAML_DEPTH_MAX) {
-			sw_autofree char *faulty =
+			/* The loader must stop before it gets to report the unknown key. */
+			sw_autofree char *with_unknown_key =
 				sw_asprintf("unchecked: 1\n%s", sw_buf_str(&text));
 
-			expect_one_error((const char *[]){"a.yml", faulty, NULL},
+			expect_one_error((const char *[]){"a.yml", with_unknown_key, NULL},
 					 "more than 1000000 values or 64 levels");
 		} else {
 			world_load_text(sw_buf_str(&text), &r);
@@ -364,18 +368,20 @@ static void aliases_count_towards_the_depth(void **state)
 
 static void at_most_1000_files_are_read(void **state)
 {
-	sw_autofree char *text = repeat("include:\n", "  - b.yml #%d\n", 1000);
+	sw_autofree char *text = repeat_line("include:\n", "  - b.yml #%d\n", 1000);
 
 	(void)state;
 	expect_one_error((const char *[]){"a.yml", text, "b.yml", "{}", NULL},
 			 "a.yml:1001:5: more than 1000 files are included and extended");
 }
 
+/* Three services extend the faulty b.yml, but its error is reported only once. */
 static void a_base_file_is_read_once(void **state)
 {
-	sw_autofree char *text = repeat("services:\n  a: {extends: {file: b.yml, service: b}}\n"
-					"  c: {extends: {file: c.yml, service: c}}\n",
-					"  s%d: {extends: {file: b.yml, service: b}}\n", 2);
+	sw_autofree char *text =
+		repeat_line("services:\n  a: {extends: {file: b.yml, service: b}}\n"
+			    "  c: {extends: {file: c.yml, service: c}}\n",
+			    "  s%d: {extends: {file: b.yml, service: b}}\n", 2);
 	const char *const files[] = {"a.yml", text,
 				     "b.yml", "services: {b: {image: [x]}}",
 				     "c.yml", "services: {c: {image: x}}",
@@ -385,21 +391,21 @@ static void a_base_file_is_read_once(void **state)
 	expect_one_error(files, "b.yml:1:23: services.b.image: must be a single value");
 }
 
-static void includes_are_bounded(void **state)
+static void include_and_extends_are_bounded(void **state)
 {
-	sw_autofree char *long_list = repeat("x: &x [", "%d,", 1000);
+	sw_autofree char *long_list = repeat_line("x: &x [", "%d,", 1000);
 	sw_autofree char *large_file = sw_asprintf("%s]\nservices: {b: {image: x}}\n", long_list);
-	sw_autofree char *repeated =
-		repeat("include:\n", "  - {path: many.yml, env_file: []} #%d\n", 999);
-	sw_autofree char *labels =
-		repeat("services:\n  b:\n    image: x\n    labels:\n", "      l%d: x\n", 1000);
-	sw_autofree char *extenders = repeat(labels, "  s%d: {extends: b}\n", 1000);
-	sw_autofree char *caps =
-		repeat("services:\n  b:\n    image: x\n    cap_add:\n", "      - c%d\n", 50000);
+	sw_autofree char *includes =
+		repeat_line("include:\n", "  - {path: many.yml, env_file: []} #%d\n", 999);
+	sw_autofree char *labeled_base =
+		repeat_line("services:\n  b:\n    image: x\n    labels:\n", "      l%d: x\n", 1000);
+	sw_autofree char *extenders = repeat_line(labeled_base, "  s%d: {extends: b}\n", 1000);
+	sw_autofree char *caps = repeat_line("services:\n  b:\n    image: x\n    cap_add:\n",
+					     "      - c%d\n", 50000);
 	sw_autofree char *more_caps = sw_asprintf("%s      - more\n", caps);
-	const char *const files[] = {"a.yml", repeated, "many.yml", large_file, NULL};
-	const char *const copies[] = {"a.yml", extenders, NULL};
-	const char *const lists[] = {
+	const char *const many_includes[] = {"a.yml", includes, "many.yml", large_file, NULL};
+	const char *const many_extends[] = {"a.yml", extenders, NULL};
+	const char *const long_lists[] = {
 		"a.yml", "include: [b.yml, c.yml]\n", "b.yml", caps, "c.yml", more_caps, NULL};
 
 	(void)state;
@@ -410,9 +416,9 @@ static void includes_are_bounded(void **state)
 	expect_chain_refused("services: {a: {extends: {file: 0.yml, service: a}}}\n",
 			     "services: {a: {extends: {file: #.yml, service: a}}}\n", 200,
 			     "98.yml:1:49: extends more than 100 services in a row");
-	world_expect_refused(&(struct world){.files = files}, "many.yml:");
-	world_expect_refused(&(struct world){.files = copies}, "a.yml:");
-	world_expect_refused(&(struct world){.files = lists},
+	world_expect_refused(&(struct world){.files = many_includes}, "many.yml:");
+	world_expect_refused(&(struct world){.files = many_extends}, "a.yml:");
+	world_expect_refused(&(struct world){.files = long_lists},
 			     "b.yml:5:7: the files are too large to be merged");
 }
 
@@ -422,14 +428,14 @@ int main(void)
 		cmocka_unit_test(an_included_project_has_its_own_folder_and_variables),
 		cmocka_unit_test(the_including_file_takes_precedence),
 		cmocka_unit_test(a_file_that_is_included_twice_counts_once),
-		cmocka_unit_test(an_extended_base_keeps_its_paths_but_not_its_variables),
+		cmocka_unit_test(a_base_file_uses_its_own_folder_but_not_its_own_variables),
 		cmocka_unit_test(a_service_of_an_included_file_can_be_extended),
 		cmocka_unit_test(services_of_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_refusal_names_the_position_and_the_reason),
 		cmocka_unit_test(aliases_count_towards_the_depth),
 		cmocka_unit_test(at_most_1000_files_are_read),
 		cmocka_unit_test(a_base_file_is_read_once),
-		cmocka_unit_test(includes_are_bounded),
+		cmocka_unit_test(include_and_extends_are_bounded),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -11,10 +11,11 @@
 
 #include <cmocka.h>
 
-static bool is_accepted(const char *head, const char *line)
+/* Whether a file loads when `prefix` and `line` are appended to its service "web". */
+static bool is_accepted(const char *prefix, const char *line)
 {
 	sw_autofree char *text = sw_asprintf(
-		"services:\n  db: {image: a}\n  web:\n    image: a\n%s%s\n", head, line);
+		"services:\n  db: {image: a}\n  web:\n    image: a\n%s%s\n", prefix, line);
 	const struct world w = {(const char *[]){"a.yml", text, NULL},
 				(const char *[]){"SET", "1", NULL}};
 	struct compose_result r;
@@ -25,12 +26,12 @@ static bool is_accepted(const char *head, const char *line)
 }
 
 /* Each row has a valid line and an invalid one. */
-static void check_rows(const char *head, const char *const rows[][2], size_t n)
+static void check_rows(const char *prefix, const char *const rows[][2], size_t n)
 {
 	for (size_t i = 0; i < n; i++) {
-		if (!is_accepted(head, rows[i][0]))
+		if (!is_accepted(prefix, rows[i][0]))
 			fail_msg("refused: %s", rows[i][0]);
-		if (is_accepted(head, rows[i][1]))
+		if (is_accepted(prefix, rows[i][1]))
 			fail_msg("accepted: %s", rows[i][1]);
 	}
 }
@@ -81,7 +82,7 @@ static void a_config_has_exactly_one_source(void **state)
 	check_rows("    configs: [c]\nconfigs:\n  c: ", rows, SW_COUNT(rows));
 }
 
-/* A file with a version follows the rules of `docker stack deploy`. */
+/* A file with a `version` key follows the rules of `docker stack deploy`. */
 static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **state)
 {
 	const struct world w = {

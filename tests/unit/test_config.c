@@ -1,7 +1,7 @@
 // links: container
 /*
- * The OCI config.json contains every restriction of a container, unless that restriction is
- * switched off.
+ * A container's OCI config.json: AppArmor, seccomp and path masking are on by default, and
+ * security_opt disables only the one that it names.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -14,7 +14,7 @@
 
 #include <cmocka.h>
 
-static json_t *config_of(Pb__ContainerSpec *container)
+static json_t *generate_config(Pb__ContainerSpec *container)
 {
 	char *cmd[] = {(char *)"sh", NULL};
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
@@ -51,7 +51,8 @@ static const char *apparmor_profile(const json_t *config)
 static void a_container_is_confined(void **state)
 {
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
-	json_t *config = config_of(&container), *linux_section = json_object_get(config, "linux");
+	json_t *config = generate_config(&container),
+	       *linux_section = json_object_get(config, "linux");
 
 	(void)state;
 	assert_string_equal(apparmor_profile(config), "docker-default");
@@ -70,12 +71,12 @@ static void each_confinement_can_be_disabled_separately(void **state)
 	(void)state;
 	container.security_opt = option;
 	container.n_security_opt = 1;
-	config = config_of(&container);
+	config = generate_config(&container);
 	assert_null(apparmor_profile(config));
 	assert_non_null(json_object_get(json_object_get(config, "linux"), "seccomp"));
 	json_decref(config);
 	option[0] = (char *)"seccomp:unconfined";
-	config = config_of(&container);
+	config = generate_config(&container);
 	assert_non_null(apparmor_profile(config));
 	assert_null(json_object_get(json_object_get(config, "linux"), "seccomp"));
 	json_decref(config);

@@ -1,7 +1,7 @@
 // links: tar
 /*
- * The confinement of swarm-tar, which limits an attacker who takes it over with a malicious
- * archive.
+ * The confinement of swarm-tar, which limits what an attacker can do after compromising it with a
+ * malicious archive. Forbidden system calls fail with ENOSYS.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -108,7 +108,7 @@ static void the_unpacker_can_do_what_layers_need(void **state)
 	assert_int_equal(run_confined(TAR_JOB_IN, write_file), 0);
 }
 
-static void the_unpacker_can_do_nothing_else(void **state)
+static void no_job_can_make_dangerous_system_calls(void **state)
 {
 	static int (*const actions[])(void) = {mount_proc, change_root, run_program,
 					       create_namespace, open_socket};
@@ -130,7 +130,7 @@ static int setup(void **state)
 	(void)state;
 	if (geteuid() != 0) {
 		printf("skipped: not root\n");
-		exit(77);
+		exit(77); /* CTest's code for a skipped test */
 	}
 	snprintf(root_dir, sizeof root_dir, "/tmp/test_confine.XXXXXX");
 	return mkdtemp(root_dir) == NULL;
@@ -172,7 +172,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_unpacker_can_do_what_layers_need),
-		cmocka_unit_test(the_unpacker_can_do_nothing_else),
+		cmocka_unit_test(no_job_can_make_dangerous_system_calls),
 		cmocka_unit_test(the_unpacker_can_create_devices_but_not_open_them),
 		cmocka_unit_test(each_job_has_only_the_privileges_that_it_needs),
 	};

@@ -33,7 +33,7 @@ struct member {
 	struct machine machine;
 	char dir[200];
 	bool partitioned; /* no frame is sent or received */
-	bool fatal;
+	bool failed;      /* a fatal error was reported */
 	unsigned n_restores;
 };
 
@@ -63,15 +63,15 @@ struct snapshot_reader {
 };
 
 /* A snapshot of this size takes several chunks. */
-enum { SNAP_SIZE = 1300000 };
+enum { SNAPSHOT_SIZE = 1300000 };
 
-static unsigned snapshots_begun;
+static unsigned n_snapshots_begun;
 
 static void *fsm_snapshot_begin(void *arg)
 {
 	struct snapshot_reader *s = sw_new(struct snapshot_reader);
 
-	snapshots_begun++;
+	n_snapshots_begun++;
 	s->machine = ((struct member *)arg)->machine;
 	return s;
 }
@@ -81,7 +81,7 @@ static size_t fsm_snapshot_next(void *snapshot, uint8_t *buf, size_t cap)
 	struct snapshot_reader *s = snapshot;
 	size_t n = 0;
 
-	for (; n < cap && s->offset < SNAP_SIZE; n++, s->offset++)
+	for (; n < cap && s->offset < SNAPSHOT_SIZE; n++, s->offset++)
 		buf[n] = s->offset < sizeof s->machine ? ((uint8_t *)&s->machine)[s->offset]
 						       : (uint8_t)s->offset;
 	return n;
@@ -98,7 +98,7 @@ static int fsm_restore(void *arg, uint64_t index, const uint8_t *data, size_t n,
 	struct member *m = arg;
 
 	(void)index;
-	if (n != SNAP_SIZE || data[n - 1] != (uint8_t)(n - 1))
+	if (n != SNAPSHOT_SIZE || data[n - 1] != (uint8_t)(n - 1))
 		return sw_fail(err, SW_ECORRUPT, "not our snapshot");
 	memcpy(&m->machine, data, sizeof m->machine);
 	m->n_restores++;
@@ -110,20 +110,20 @@ static void member_on_fatal(void *arg, const struct sw_error *err)
 	struct member *m = arg;
 
 	(void)err;
-	m->fatal = true;
+	m->failed = true;
 }
 
 /* Frames in flight. As with a socket, they arrive when the loop polls for input. */
 static struct {
 	uv_poll_t poll;
-	int fd; /* an eventfd, or 0 if frames arrive at once */
+	int fd; /* an eventfd; 0 before wire_open, when frames are delivered synchronously */
 	struct sw_list frames;
 } wire;
 
 struct frame {
 	struct sw_list link;
-	uint64_t from, to;
-	size_t n;
+	uint64_t from, to; /* Raft IDs */
+	size_t len;
 	uint8_t data[];
 };
 
@@ -146,7 +146,7 @@ static void wire_on_input(uv_poll_t *p, int status, int events)
 		struct frame *f = sw_list_entry(wire.frames.next, struct frame, link);
 
 		sw_list_remove(&f->link);
-		deliver(f->from, f->to, f->data, f->n);
+		deliver(f->from, f->to, f->data, f->len);
 		free(f);
 	}
 }
@@ -189,7 +189,7 @@ static bool member_send(void *arg, uint64_t to, const char *address, const uint8
 	f = sw_alloc(sizeof *f + n);
 	f->from = from;
 	f->to = to;
-	f->n = n;
+	f->len = n;
 	memcpy(f->data, p, n);
 	sw_list_append(&wire.frames, &f->link);
 	assert_int_equal(write(wire.fd, &one, sizeof one), sizeof one);
@@ -214,7 +214,7 @@ static int try_start_member(int id, struct sw_error *err)
 					.arg = m};
 	options.transport = (struct cons_transport){.send = member_send, .arg = m};
 	m->machine = (struct machine){0};
-	m->partitioned = m->fatal = false;
+	m->partitioned = m->failed = false;
 	m->n_restores = 0;
 	return cons_open(&loop, &options, &m->cons, err);
 }
@@ -246,26 +246,28 @@ static void stop_member(int id)
 			cons_peer_lost(members[i].cons, (uint64_t)id);
 }
 
+/* The timer only wakes the loop, so that run_until checks its condition regularly. */
 static void timer_on_wake(uv_timer_t *t)
 {
 	(void)t;
 }
 
-/* Runs the loop until cond holds or the time is up. */
+/* Runs the loop until `cond` holds or WAIT_MS have passed. Returns whether it holds. */
 static bool run_until(bool (*cond)(void *), void *arg)
 {
-	uint64_t end = sw_mono_ms() + WAIT_MS;
+	uint64_t give_up_at_ms = sw_mono_ms() + WAIT_MS;
 	uv_timer_t wake;
 
 	uv_timer_init(&loop, &wake);
 	uv_timer_start(&wake, timer_on_wake, 5, 5);
-	while (!cond(arg) && sw_mono_ms() < end)
+	while (!cond(arg) && sw_mono_ms() < give_up_at_ms)
 		uv_run(&loop, UV_RUN_ONCE);
 	uv_close((uv_handle_t *)&wake, NULL);
 	uv_run(&loop, UV_RUN_NOWAIT);
 	return cond(arg);
 }
 
+/* Returns the Raft ID of the leader among the reachable members, or 0. */
 static int find_leader(void)
 {
 	for (int i = 1; i <= MAX_MEMBERS; i++)
@@ -283,16 +285,16 @@ static bool has_leader(void *arg)
 
 /* Counts the answers to outstanding requests. */
 struct waiter {
-	int answered, failed, expected, last_status;
+	int n_answered, n_failed, n_expected, last_status;
 };
 
 static void request_on_done(void *arg, int status, uint64_t index)
 {
 	struct waiter *waiter = arg;
 
-	waiter->answered++;
+	waiter->n_answered++;
 	waiter->last_status = status;
-	waiter->failed += status != 0;
+	waiter->n_failed += status != 0;
 	if (status == 0)
 		assert_true(index > 0);
 }
@@ -301,30 +303,32 @@ static bool all_answered(void *arg)
 {
 	struct waiter *waiter = arg;
 
-	return waiter->answered == waiter->expected;
+	return waiter->n_answered == waiter->n_expected;
 }
 
+/* Proposes `n` entries of `size` bytes on member `id`, and waits until all have succeeded. */
 static void propose(int id, int n, size_t size)
 {
-	struct waiter waiter = {.expected = n};
+	struct waiter waiter = {.n_expected = n};
 	uint8_t *p = sw_alloc(size + 1);
 	int sent = 0;
 
 	while (sent < n) {
-		int before = sent;
+		int batch_start = sent;
 
-		for (; sent < n && sent < before + 500; sent++) {
+		for (; sent < n && sent < batch_start + 500; sent++) {
 			memset(p, sent, size);
 			cons_propose(members[id].cons, p, size, request_on_done, &waiter);
 		}
-		waiter.expected = sent;
+		waiter.n_expected = sent;
 		assert_true(run_until(all_answered, &waiter));
 	}
-	assert_int_equal(waiter.failed, 0);
+	assert_int_equal(waiter.n_failed, 0);
 	free(p);
 }
 
-static bool all_have_state(void *arg)
+/* Whether the state of every reachable member equals `arg`, a struct machine. */
+static bool all_have_converged(void *arg)
 {
 	struct machine *expected = arg;
 
@@ -337,7 +341,7 @@ static bool all_have_state(void *arg)
 
 static void add_member(int leader, int id)
 {
-	struct waiter waiter = {.expected = 1};
+	struct waiter waiter = {.n_expected = 1};
 	char address[32];
 
 	snprintf(address, sizeof address, "m%d:1", id);
@@ -393,7 +397,7 @@ static void a_second_bootstrap_is_refused(void **state)
 	assert_int_equal(cons_bootstrap(members[2].dir, 2, "m2:1", &err), SW_EEXIST);
 }
 
-/* The process is killed; its successor has every acknowledged entry. */
+/* After SIGKILL, the restarted member has every entry that was acknowledged. */
 static void a_killed_member_recovers_from_its_disk(void **state)
 {
 	int fds[2], status;
@@ -426,29 +430,30 @@ static void a_killed_member_recovers_from_its_disk(void **state)
 	propose(1, 10, 10);
 }
 
-static void expect_start_refused(int code, const char *word)
+static void expect_start_refused(int code, const char *text)
 {
 	struct sw_error err = {0};
 
 	assert_int_equal(try_start_member(1, &err), code);
 	members[1].cons = NULL;
 	uv_run(&loop, UV_RUN_DEFAULT);
-	if (strstr(err.msg, word) == NULL)
-		fail_msg("\"%s\" does not say \"%s\"", err.msg, word);
+	if (strstr(err.msg, text) == NULL)
+		fail_msg("\"%s\" does not say \"%s\"", err.msg, text);
 }
 
+/* Inverts `bits` in one byte of a file in member 1's folder. */
 static void flip_bits(const char *name, off_t offset, uint8_t bits)
 {
 	char path[300];
-	uint8_t b;
+	uint8_t byte;
 	int fd;
 
 	snprintf(path, sizeof path, "%s/%s", members[1].dir, name);
 	fd = open(path, O_RDWR | O_CLOEXEC);
 	assert_true(fd >= 0);
-	assert_int_equal(pread(fd, &b, 1, offset), 1);
-	b ^= bits;
-	assert_int_equal(pwrite(fd, &b, 1, offset), 1);
+	assert_int_equal(pread(fd, &byte, 1, offset), 1);
+	byte ^= bits;
+	assert_int_equal(pwrite(fd, &byte, 1, offset), 1);
 	close(fd);
 }
 
@@ -528,15 +533,15 @@ static void a_lost_database_is_refused(void **state)
 }
 
 /*
- * After a downgrade of all managers, discarding the log and joining again would destroy the
- * cluster's state.
+ * The error must not advise discarding the log and joining again, as it does for a corrupt log. If
+ * all managers had been downgraded, that would destroy the cluster's state.
  */
 static void the_log_of_a_later_release_is_kept(void **state)
 {
 	(void)state;
 	start_first_member();
 	stop_member(1);
-	flip_bits("raft.db", 63, 1 ^ 2); /* SQLite's user_version */
+	flip_bits("raft.db", 63, 1 ^ 2); /* changes SQLite's user_version from 1 to 2 */
 	expect_start_refused(SW_EUNSUPP, "install that release again");
 }
 
@@ -544,7 +549,7 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 {
 	int old_leader;
 	uint64_t start_ms;
-	struct waiter waiter = {.expected = 1};
+	struct waiter waiter = {.n_expected = 1};
 
 	(void)state;
 	start_first_member();
@@ -552,7 +557,7 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 500, 100);
-	assert_true(run_until(all_have_state, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].machine));
 	cons_barrier(members[1].cons, request_on_done, &waiter);
 	assert_true(run_until(all_answered, &waiter));
 	assert_int_equal(waiter.last_status, 0);
@@ -568,9 +573,9 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	propose(find_leader(), 50, 100);
 
 	start_member(old_leader);
-	assert_true(run_until(all_have_state, &members[find_leader()].machine));
+	assert_true(run_until(all_have_converged, &members[find_leader()].machine));
 
-	waiter = (struct waiter){.expected = 1};
+	waiter = (struct waiter){.n_expected = 1};
 	old_leader = find_leader();
 	cons_remove_member(members[old_leader].cons, (uint64_t)(old_leader % 3 + 1),
 			   request_on_done, &waiter);
@@ -584,12 +589,12 @@ static void three_members_replicate_and_replace_their_leader(void **state)
 	}
 }
 
-static uint64_t end_ms;
+static uint64_t deadline_ms;
 
 static bool time_is_up(void *arg)
 {
 	(void)arg;
-	return sw_mono_ms() >= end_ms;
+	return sw_mono_ms() >= deadline_ms;
 }
 
 /*
@@ -607,27 +612,27 @@ static void a_stalled_host_keeps_its_leader(void **state)
 	leader = find_leader();
 	wire_open();
 	for (int i = 0; i < 5; i++) {
-		end_ms = sw_mono_ms() + 150;
+		deadline_ms = sw_mono_ms() + 150;
 		run_until(time_is_up, NULL);
 		assert_int_equal(find_leader(), leader);
 		usleep(900 * 1000); /* the host stalls */
 	}
-	end_ms = sw_mono_ms() + 150;
+	deadline_ms = sw_mono_ms() + 150;
 	run_until(time_is_up, NULL);
 	assert_int_equal(find_leader(), leader);
 }
 
-/* A leader that was cut off has its entries replaced by those of the next one. */
+/* The uncommitted entries of a partitioned leader are replaced by those of the next leader. */
 static void a_replaced_proposal_is_not_reported_as_written(void **state)
 {
-	struct waiter waiter = {.expected = 1};
+	struct waiter waiter = {.n_expected = 1};
 
 	(void)state;
 	start_first_member();
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 10, 10);
-	assert_true(run_until(all_have_state, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].machine));
 	members[1].partitioned = true;
 	cons_propose(members[1].cons, (const uint8_t *)"lost", 4, request_on_done, &waiter);
 	cons_peer_lost(members[2].cons, 1);
@@ -637,7 +642,7 @@ static void a_replaced_proposal_is_not_reported_as_written(void **state)
 	members[1].partitioned = false;
 	assert_true(run_until(all_answered, &waiter));
 	assert_int_equal(waiter.last_status, SW_EUNKNOWN);
-	assert_true(run_until(all_have_state, &members[find_leader()].machine));
+	assert_true(run_until(all_have_converged, &members[find_leader()].machine));
 }
 
 /* Repeats the request, because a handover may time out on a busy host. */
@@ -659,7 +664,7 @@ static void a_leader_hands_over_on_request(void **state)
 
 static void set_member_address(int id, const char *address)
 {
-	struct waiter waiter = {.expected = 1};
+	struct waiter waiter = {.n_expected = 1};
 
 	cons_add_member(members[find_leader()].cons, (uint64_t)id, address, request_on_done,
 			&waiter);
@@ -667,6 +672,7 @@ static void set_member_address(int id, const char *address)
 	assert_int_equal(waiter.last_status, 0);
 }
 
+/* Returns the address of member `id` as the leader knows it. There must be three members. */
 static const char *address_of(int id, char buf[128])
 {
 	struct cons_member list[8];
@@ -699,7 +705,7 @@ static void members_can_change_their_addresses(void **state)
 	set_member_address(3, "m2:1");
 	assert_string_equal(address_of(3, buf), "m2:1");
 	propose(find_leader(), 10, 10);
-	assert_true(run_until(all_have_state, &members[find_leader()].machine));
+	assert_true(run_until(all_have_converged, &members[find_leader()].machine));
 }
 
 static bool has_three_members(void *arg)
@@ -717,7 +723,7 @@ static void the_members_are_known_before_there_is_a_leader(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 10, 10);
-	assert_true(run_until(all_have_state, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].machine));
 	for (int i = 1; i <= 3; i++)
 		stop_member(i);
 	start_member(2);
@@ -726,12 +732,12 @@ static void the_members_are_known_before_there_is_a_leader(void **state)
 
 static bool has_failed(void *arg)
 {
-	return ((struct member *)arg)->fatal;
+	return ((struct member *)arg)->failed;
 }
 
 static void a_removed_member_is_notified(void **state)
 {
-	struct waiter waiter = {.expected = 1};
+	struct waiter waiter = {.n_expected = 1};
 
 	(void)state;
 	start_first_member();
@@ -754,24 +760,24 @@ static void a_member_that_was_partitioned_catches_up_from_a_snapshot(void **stat
 	members[3].partitioned = true;
 	propose(1, 20000, 20);
 	members[3].partitioned = false;
-	assert_true(run_until(all_have_state, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].machine));
 	assert_true(members[3].n_restores > 0);
-	/* The same holds after a restart from its disk. */
+	/* After a restart, it restores the snapshot from its own disk. */
 	stop_member(3);
 	start_member(3);
 	assert_int_equal(members[3].n_restores, 1);
-	assert_true(run_until(all_have_state, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].machine));
 	propose(find_leader(), 10, 10);
-	assert_true(run_until(all_have_state, &members[find_leader()].machine));
+	assert_true(run_until(all_have_converged, &members[find_leader()].machine));
 }
 
 static void a_log_that_is_smaller_than_the_state_is_not_compacted(void **state)
 {
 	(void)state;
 	start_first_member();
-	snapshots_begun = 0;
+	n_snapshots_begun = 0;
 	propose(1, 30000, 10);
-	assert_int_equal(snapshots_begun, 1);
+	assert_int_equal(n_snapshots_begun, 1);
 }
 
 static void recovery_on_new_group(void *arg, uint64_t index)
@@ -796,9 +802,9 @@ static int recover_member(int id, struct sw_error *err)
 	return cons_recover(m->dir, (uint64_t)id, address, &fsm, recovery_on_new_group, err);
 }
 
-static bool others_have_failed(void *arg)
+static bool old_majority_has_failed(void *arg)
 {
-	return members[1].fatal && members[2].fatal && !((struct member *)arg)->fatal;
+	return members[1].failed && members[2].failed && !((struct member *)arg)->failed;
 }
 
 static void the_last_of_three_members_can_recover_the_cluster(void **state)
@@ -811,7 +817,7 @@ static void the_last_of_three_members_can_recover_the_cluster(void **state)
 	add_member(1, 2);
 	add_member(1, 3);
 	propose(1, 9000, 20); /* enough for a snapshot */
-	assert_true(run_until(all_have_state, &members[1].machine));
+	assert_true(run_until(all_have_converged, &members[1].machine));
 	saved = members[1].machine;
 	for (int i = 1; i <= 3; i++)
 		stop_member(i);
@@ -828,13 +834,13 @@ static void the_last_of_three_members_can_recover_the_cluster(void **state)
 	/* The old majority returns, but its members stop with a fatal error. */
 	start_member(1);
 	start_member(2);
-	assert_true(run_until(others_have_failed, &members[3]));
+	assert_true(run_until(old_majority_has_failed, &members[3]));
 	assert_int_equal(find_leader(), 3);
 	stop_member(1);
 	stop_member(2);
 	add_member(3, 4);
 	propose(3, 10, 10);
-	assert_true(run_until(all_have_state, &members[3].machine));
+	assert_true(run_until(all_have_converged, &members[3].machine));
 }
 
 static void a_node_that_was_never_a_member_cannot_recover_the_cluster(void **state)

@@ -1,5 +1,9 @@
 // links: container
-/* Containers left by an earlier agent: how they exited, and how they are restarted. */
+/*
+ * The container runtime without real containers: recovery of a container that exited under an
+ * earlier agent, the reset before a restart, and the queue of operations. The tests share one
+ * fixture and run in order.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -22,7 +26,7 @@
 
 #include <cmocka.h>
 
-#define FOLDER "state/containers/web1"
+#define CONTAINER_DIR "state/containers/web1"
 
 static struct {
 	char dir[40];
@@ -30,14 +34,14 @@ static struct {
 	struct img_store *images;
 	struct vol_store *volumes;
 	struct rt *rt;
-	struct rt_container *exited;
+	struct rt_container *exited_container;
 	struct rt_exit exit;
 	bool reset_done;
-} world;
+} fixture;
 
 static char *path_of(const char *name)
 {
-	return sw_asprintf("%s/%s", world.dir, name);
+	return sw_asprintf("%s/%s", fixture.dir, name);
 }
 
 static bool exists(const char *name)
@@ -58,8 +62,8 @@ static void write_file(const char *name, const char *text)
 static void container_on_exit(struct rt_container *c, const struct rt_exit *e, void *ctx)
 {
 	(void)ctx;
-	world.exited = c;
-	world.exit = *e;
+	fixture.exited_container = c;
+	fixture.exit = *e;
 }
 
 static void container_on_reset(struct rt_container *c, const struct sw_error *err, void *ctx)
@@ -67,13 +71,13 @@ static void container_on_reset(struct rt_container *c, const struct sw_error *er
 	(void)ctx;
 	assert_null(err);
 	assert_null(c);
-	world.reset_done = true;
+	fixture.reset_done = true;
 }
 
 /* Creates the folder of a container that exited with status 3 while no agent was running. */
 static void make_exited_container(void)
 {
-	sw_autofree char *dir = path_of(FOLDER), *log = path_of(FOLDER "/log");
+	sw_autofree char *dir = path_of(CONTAINER_DIR), *log = path_of(CONTAINER_DIR "/log");
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	const struct rt_spec spec = {.id = "web1", .task = &task};
@@ -82,13 +86,15 @@ static void make_exited_container(void)
 
 	task.container = &container;
 	assert_int_equal(sw_mkdir_p(log, 0700, &err), 0);
-	assert_int_equal(rt_record_from_spec(&record, &spec, 1000, 3, &err), 0);
+	assert_int_equal(
+		rt_record_from_spec(&record, &spec, /* log size */ 1000, /* log files */ 3, &err),
+		0);
 	record.volumes = sw_strv_add(record.volumes, "data");
 	assert_int_equal(rt_record_save(dir, &record, &err), 0);
 	rt_record_fini(&record);
-	write_file(FOLDER "/exit", "3 0 1234\n");
-	write_file(FOLDER "/shim.pid", "0\n");
-	write_file(FOLDER "/log/log", "a line\n");
+	write_file(CONTAINER_DIR "/exit", "3 0 1234\n"); /* code, signal, time */
+	write_file(CONTAINER_DIR "/shim.pid", "0\n");
+	write_file(CONTAINER_DIR "/log/log", "a line\n");
 }
 
 static int setup(void **state)
@@ -99,10 +105,10 @@ static int setup(void **state)
 	(void)state;
 	if (geteuid() != 0) {
 		printf("skipped: containers need root\n");
-		exit(77);
+		exit(77); /* CTest's code for a skipped test */
 	}
-	strcpy(world.dir, "/tmp/test_container.XXXXXX");
-	if (mkdtemp(world.dir) == NULL || uv_loop_init(&world.loop) != 0)
+	strcpy(fixture.dir, "/tmp/test_container.XXXXXX");
+	if (mkdtemp(fixture.dir) == NULL || uv_loop_init(&fixture.loop) != 0)
 		return -1;
 	images = path_of("images");
 	volumes = path_of("volumes");
@@ -115,10 +121,10 @@ static int setup(void **state)
 					   .shim = "/bin/false",
 					   .cgroup_parent = "/none",
 					   .on_exit = container_on_exit};
-	if (img_store_open(images, &world.images, &err) != 0 ||
-	    vol_open(volumes, &world.volumes, &err) != 0)
+	if (img_store_open(images, &fixture.images, &err) != 0 ||
+	    vol_open(volumes, &fixture.volumes, &err) != 0)
 		return -1;
-	return rt_open(&world.loop, &options, world.images, world.volumes, &world.rt, &err);
+	return rt_open(&fixture.loop, &options, fixture.images, fixture.volumes, &fixture.rt, &err);
 }
 
 /* struct rt is never freed, so the loop stays open. */
@@ -128,15 +134,15 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	img_store_close(world.images);
-	vol_close(world.volumes);
+	img_store_close(fixture.images);
+	vol_close(fixture.volumes);
 	umount2(files, MNT_DETACH);
-	return sw_remove_tree(world.dir, &err);
+	return sw_remove_tree(fixture.dir, &err);
 }
 
 static void volumes_of_an_exited_container_are_still_in_use(void **state)
 {
-	sw_autostrv char **users = vol_users(world.volumes, "data");
+	sw_autostrv char **users = vol_users(fixture.volumes, "data");
 
 	(void)state;
 	assert_true(sw_strv_has(users, "web1"));
@@ -147,33 +153,35 @@ static void a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log(void *
 	struct sw_error err;
 
 	(void)state;
-	while (world.exited == NULL)
-		uv_run(&world.loop, UV_RUN_ONCE);
-	assert_string_equal(rt_id(world.exited), "web1");
-	assert_int_equal(world.exit.code, 3);
-	assert_int_equal(world.exit.at_ms, 1234);
+	while (fixture.exited_container == NULL)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
+	assert_string_equal(rt_id(fixture.exited_container), "web1");
+	assert_int_equal(fixture.exit.code, 3);
+	assert_int_equal(fixture.exit.at_ms, 1234);
 	sw_autofree char *secrets = path_of("run/files/web1");
 
 	assert_int_equal(sw_mkdir_p(secrets, 0700, &err), 0);
-	assert_int_equal(rt_reset(world.exited, container_on_reset, NULL, &err), 0);
-	while (!world.reset_done)
-		uv_run(&world.loop, UV_RUN_ONCE);
-	assert_null(rt_find(world.rt, "web1"));
+	assert_int_equal(rt_reset(fixture.exited_container, container_on_reset, NULL, &err), 0);
+	while (!fixture.reset_done)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
+	assert_null(rt_find(fixture.rt, "web1"));
 	/* An old exit file would be mistaken for the next run's exit status. */
-	assert_false(exists(FOLDER "/exit"));
-	assert_false(exists(FOLDER "/shim.pid"));
-	assert_true(exists(FOLDER "/log/log"));
+	assert_false(exists(CONTAINER_DIR "/exit"));
+	assert_false(exists(CONTAINER_DIR "/shim.pid"));
+	assert_true(exists(CONTAINER_DIR "/log/log"));
 	assert_false(sw_path_exists(secrets));
 }
 
-static void count_operation(struct rt_container *c, const struct sw_error *err, void *ctx)
+/* `ctx` points to the number of pending operations. */
+static void operation_on_done(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	(void)c;
 	(void)err;
 	--*(unsigned *)ctx;
 }
 
-static void operations_wait_for_a_free_slot(void **state)
+/* A lane is a queue of operations, of which only a limited number run at a time. */
+static void operations_wait_while_their_lane_is_full(void **state)
 {
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
@@ -183,21 +191,23 @@ static void operations_wait_for_a_free_slot(void **state)
 
 	(void)state;
 	task.container = &container;
-	assert_int_equal(world.rt->lanes[RT_LANE_FILES].max_running, 64);
-	assert_in_range(world.rt->lanes[RT_LANE_RUNTIME].max_running, 2, 16);
-	world.rt->lanes[RT_LANE_RUNTIME].max_running = 1;
-	/* A container without a network is refused. */
-	assert_int_equal(rt_create(world.rt, &spec, count_operation, &pending, &first, NULL),
+	assert_int_equal(fixture.rt->lanes[RT_LANE_FILES].max_running, 64);
+	assert_in_range(fixture.rt->lanes[RT_LANE_RUNTIME].max_running, 2, 16);
+	fixture.rt->lanes[RT_LANE_RUNTIME].max_running = 1;
+	/* A spec without a network namespace is refused. */
+	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &pending, &first, NULL),
 			 SW_EINVAL);
 	spec.netns = "";
-	assert_int_equal(rt_create(world.rt, &spec, count_operation, &pending, &first, NULL), 0);
+	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &pending, &first, NULL),
+			 0);
 	spec.id = "second";
-	assert_int_equal(rt_create(world.rt, &spec, count_operation, &pending, &second, NULL), 0);
+	assert_int_equal(rt_create(fixture.rt, &spec, operation_on_done, &pending, &second, NULL),
+			 0);
 	assert_string_equal(rt_activity(first), "creating container");
 	assert_string_equal(rt_activity(second),
 			    "waiting for other containers to be created or removed");
 	while (pending > 0)
-		uv_run(&world.loop, UV_RUN_ONCE);
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_null(rt_activity(second));
 	assert_null(rt_label(second, "task"));
 	assert_int_equal(rt_exit_of(second)->code, 128);
@@ -230,7 +240,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(volumes_of_an_exited_container_are_still_in_use),
 		cmocka_unit_test(a_reset_removes_the_exit_status_and_secrets_but_keeps_the_log),
-		cmocka_unit_test(operations_wait_for_a_free_slot),
+		cmocka_unit_test(operations_wait_while_their_lane_is_full),
 		cmocka_unit_test(secrets_are_kept_in_memory),
 		cmocka_unit_test(a_runtime_that_fails_has_no_version),
 	};

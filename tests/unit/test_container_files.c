@@ -16,7 +16,7 @@
 /* A task of the service "web", with a network address and no other settings. */
 static struct {
 	struct tasks_env env;
-	char *address;
+	char *node_address;
 	Pb__TaskNetwork network, *networks[1];
 	Pb__Task pb_task;
 	Pb__TaskAssignment assignment;
@@ -24,34 +24,34 @@ static struct {
 	Pb__TaskSpec spec;
 	Pb__Revision revision;
 	struct task task;
-} world;
+} fixture;
 
 static int setup(void **state)
 {
 	(void)state;
-	memset(&world, 0, sizeof world);
-	pb__task_network__init(&world.network);
-	pb__task__init(&world.pb_task);
-	pb__task_assignment__init(&world.assignment);
-	pb__container_spec__init(&world.container);
-	pb__task_spec__init(&world.spec);
-	pb__revision__init(&world.revision);
-	world.address = (char *)"192.168.77.1";
-	world.env = (struct tasks_env){.address = &world.address, .arch = "x86_64"};
-	world.network.address = 0x0a000102;
-	world.networks[0] = &world.network;
-	world.pb_task.networks = world.networks;
-	world.pb_task.n_networks = 1;
-	world.pb_task.id = 5;
-	world.pb_task.slot = 2;
-	world.assignment.task = &world.pb_task;
-	world.assignment.service_name = (char *)"web";
-	world.spec.container = &world.container;
-	world.revision.task = &world.spec;
-	world.task = (struct task){.env = &world.env,
-				   .id = 5,
-				   .assignment = &world.assignment,
-				   .revision = &world.revision};
+	memset(&fixture, 0, sizeof fixture);
+	pb__task_network__init(&fixture.network);
+	pb__task__init(&fixture.pb_task);
+	pb__task_assignment__init(&fixture.assignment);
+	pb__container_spec__init(&fixture.container);
+	pb__task_spec__init(&fixture.spec);
+	pb__revision__init(&fixture.revision);
+	fixture.node_address = (char *)"192.168.77.1";
+	fixture.env = (struct tasks_env){.address = &fixture.node_address, .arch = "x86_64"};
+	fixture.network.address = 0x0a000102; /* 10.0.1.2 */
+	fixture.networks[0] = &fixture.network;
+	fixture.pb_task.networks = fixture.networks;
+	fixture.pb_task.n_networks = 1;
+	fixture.pb_task.id = 5;
+	fixture.pb_task.slot = 2;
+	fixture.assignment.task = &fixture.pb_task;
+	fixture.assignment.service_name = (char *)"web";
+	fixture.spec.container = &fixture.container;
+	fixture.revision.task = &fixture.spec;
+	fixture.task = (struct task){.env = &fixture.env,
+				     .id = 5,
+				     .assignment = &fixture.assignment,
+				     .revision = &fixture.revision};
 	return 0;
 }
 
@@ -61,10 +61,10 @@ static void hosts_file_has_the_container_and_extra_hosts(void **state)
 	sw_autofree char *text = NULL;
 
 	(void)state;
-	world.container.domainname = (char *)"example.org";
-	world.container.extra_hosts = extra;
-	world.container.n_extra_hosts = SW_COUNT(extra);
-	text = task_hosts_file(&world.task, "web2");
+	fixture.container.domainname = (char *)"example.org";
+	fixture.container.extra_hosts = extra;
+	fixture.container.n_extra_hosts = SW_COUNT(extra);
+	text = task_hosts_file(&fixture.task, "web2");
 	assert_non_null(strstr(text, "127.0.0.1\tlocalhost\n"));
 	assert_non_null(strstr(text, "\n10.0.1.2\tweb2.example.org web2\n"));
 	assert_non_null(strstr(text, "\n10.9.9.9\tdb\n"));
@@ -84,27 +84,29 @@ static void resolv_conf_uses_the_embedded_dns_server_except_in_host_mode(void **
 	     *options[] = {(char *)"rotate"};
 
 	(void)state;
-	world.container.dns = dns;
-	world.container.dns_search = search;
-	world.container.dns_options = options;
-	world.container.n_dns = world.container.n_dns_search = world.container.n_dns_options = 1;
+	fixture.container.dns = dns;
+	fixture.container.dns_search = search;
+	fixture.container.dns_options = options;
+	fixture.container.n_dns = fixture.container.n_dns_search = fixture.container.n_dns_options =
+		1;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text = NULL;
 
-		world.spec.network_mode = (char *)rows[i].mode;
-		text = task_resolv_conf(&world.task);
+		fixture.spec.network_mode = (char *)rows[i].mode;
+		text = task_resolv_conf(&fixture.task);
 		assert_string_equal(text, rows[i].text);
 	}
 }
 
 static void only_host_mode_defaults_to_the_resolv_conf_of_the_host(void **state)
 {
-	sw_autofree char *embedded = task_resolv_conf(&world.task), *text = NULL, *host_file = NULL;
+	sw_autofree char *embedded = task_resolv_conf(&fixture.task), *text = NULL,
+			 *host_file = NULL;
 
 	(void)state;
 	assert_string_equal(embedded, "nameserver 127.0.0.11\noptions ndots:0 attempts:5\n");
-	world.spec.network_mode = (char *)"host";
-	text = task_resolv_conf(&world.task);
+	fixture.spec.network_mode = (char *)"host";
+	text = task_resolv_conf(&fixture.task);
 	if (sw_read_file("/etc/resolv.conf", 1 << 16, &host_file, NULL, NULL) == 0)
 		assert_string_equal(text, host_file);
 	else
@@ -117,12 +119,12 @@ static void placeholders_describe_the_task_its_service_and_its_node(void **state
 	struct expand_values values;
 
 	(void)state;
-	world.pb_task.service_id = 6;
-	world.pb_task.node_id = 7;
-	world.assignment.node_hostname = (char *)"n1";
-	world.assignment.service_labels = labels;
-	world.assignment.n_service_labels = SW_COUNT(labels);
-	values = task_template_values(&world.task);
+	fixture.pb_task.service_id = 6;
+	fixture.pb_task.node_id = 7;
+	fixture.assignment.node_hostname = (char *)"n1";
+	fixture.assignment.service_labels = labels;
+	fixture.assignment.n_service_labels = SW_COUNT(labels);
+	values = task_template_values(&fixture.task);
 	assert_int_equal(values.task_id, 5);
 	assert_int_equal(values.service_id, 6);
 	assert_int_equal(values.node_id, 7);
@@ -139,7 +141,7 @@ static void containers_have_the_same_labels_as_in_docker(void **state)
 {
 	sw_autofree char *id = sw_asprintf("com.docker.swarm.task.id=%s", sw_id(5).s);
 	sw_autofree char *name = sw_asprintf("com.docker.swarm.task.name=web.2.%s", sw_id(5).s);
-	char **labels = task_labels(&world.task);
+	char **labels = task_labels(&fixture.task);
 
 	(void)state;
 	assert_true(sw_strv_has(labels, id));
@@ -165,9 +167,9 @@ static void generic_resources_become_one_variable_per_kind(void **state)
 		claims[i].amount = rows[i].amount;
 		list[i] = &claims[i];
 	}
-	world.pb_task.claims = list;
-	world.pb_task.n_claims = SW_COUNT(rows);
-	env = task_resource_env(&world.task);
+	fixture.pb_task.claims = list;
+	fixture.pb_task.n_claims = SW_COUNT(rows);
+	env = task_resource_env(&fixture.task);
 	assert_int_equal(sw_strv_len(env), 2);
 	assert_string_equal(env[0], "DOCKER_RESOURCE_GPU=u1,u2");
 	assert_string_equal(env[1], "DOCKER_RESOURCE_FPGA_CARD=3");

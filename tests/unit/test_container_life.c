@@ -2,9 +2,10 @@
 // with: lib/msg_text.c lib/sandbox.c lib/transcript.c
 // runs: swarm-shim
 /*
- * Containers from creation to removal, with the real shim, mounts and stores. The transcripts are
- * in data/containers (lib/sandbox.h), along with a script that acts as the OCI runtime. All
- * containers share one cgroup, which is the ordinary folder "cgroup".
+ * Containers from creation to removal, with the real shim, mounts and stores. The tests are
+ * transcripts (see lib/sandbox.h) in data/containers, which also holds a script that acts as the
+ * OCI runtime. Each do_* function implements one transcript command. An ordinary folder named
+ * "cgroup" stands in for the cgroup of every container.
  */
 #include "base/assert.h"
 #include "base/fs.h"
@@ -29,21 +30,22 @@
 static struct agent {
 	uv_loop_t loop;
 	struct rt *rt;
-} agents[20], *agent;
+} agents[20], *agent; /* `agent` is the current one */
 static struct img_store *images;
 static struct vol_store *volumes;
 static struct rt_container *container; /* the container that commands apply to */
 static struct rt_process *process;
 static struct rt_exec *probe;
-static struct sw_error error;
-static bool op_done, process_done, terminal_received;
-static int clients[4][2], n_clients; /* each attached client's stdout and stderr */
+static struct sw_error last_error;
+static bool operation_done, process_done, terminal_received;
+static int client_fds[4][2], n_clients; /* each attached client's stdout and stderr */
 
 static bool check_result(int rc)
 {
-	return sandbox_check(rc, &error);
+	return sandbox_check(rc, &last_error);
 }
 
+/* Runs the loop until `flag` is set, then clears it. */
 static void run_until(bool *flag)
 {
 	while (!*flag)
@@ -59,15 +61,16 @@ static void container_on_exit(struct rt_container *c, const struct rt_exit *e, v
 	rt_set_ctx(c, c); /* This marks the exit as reported. */
 }
 
-/* "agent [LOG_SIZE LOG_FILES]" starts a new agent, as if the last one had been killed. */
+/* "agent [LOG_SIZE LOG_FILES]" starts a new agent, as if the previous one had been killed. */
 static void do_agent(char *args)
 {
 	sw_autofree char *cwd = getcwd(NULL, 0), *shim = sw_sibling_path("swarm-shim");
-	sw_autofree char *state = sw_asprintf("%s/state", cwd), *run = sw_asprintf("%s/run", cwd);
+	sw_autofree char *state_dir = sw_asprintf("%s/state", cwd),
+			 *run_dir = sw_asprintf("%s/run", cwd);
 	sw_autofree char *image_dir = sw_asprintf("%s/images", cwd),
 			 *volume_dir = sw_asprintf("%s/volumes", cwd);
-	struct rt_options options = {.state_dir = state,
-				     .run_dir = run,
+	struct rt_options options = {.state_dir = state_dir,
+				     .run_dir = run_dir,
 				     .runtime = SW_TEST_DATA "/containers/crun",
 				     .shim = shim,
 				     .cgroup_parent = "/parent",
@@ -79,9 +82,9 @@ static void do_agent(char *args)
 	SW_ASSERT(agent < agents + SW_COUNT(agents) && uv_loop_init(&agent->loop) == 0);
 	img_store_close(images);
 	vol_close(volumes);
-	SW_ASSERT(img_store_open(image_dir, &images, &error) == 0);
-	SW_ASSERT(vol_open(volume_dir, &volumes, &error) == 0);
-	SW_ASSERT(rt_open(&agent->loop, &options, images, volumes, &agent->rt, &error) == 0);
+	SW_ASSERT(img_store_open(image_dir, &images, &last_error) == 0);
+	SW_ASSERT(vol_open(volume_dir, &volumes, &last_error) == 0);
+	SW_ASSERT(rt_open(&agent->loop, &options, images, volumes, &agent->rt, &last_error) == 0);
 }
 
 static void do_list(char *args)
@@ -111,7 +114,7 @@ static void do_volumes(char *args)
 	sw_autostrv char **names = NULL;
 
 	(void)args;
-	check_result(vol_list(volumes, &names, &error));
+	check_result(vol_list(volumes, &names, &last_error));
 	for (size_t i = 0; i < sw_strv_len(names); i++) {
 		sw_autostrv char **users = vol_users(volumes, names[i]);
 
@@ -121,7 +124,7 @@ static void do_volumes(char *args)
 
 static void do_remove_volume(char *args)
 {
-	check_result(vol_remove(volumes, args, &error));
+	check_result(vol_remove(volumes, args, &last_error));
 }
 
 static void do_load(char *args)
@@ -130,18 +133,18 @@ static void do_load(char *args)
 	sw_autostrv char **ids = NULL;
 
 	(void)args;
-	check_result(img_load(images, fd, &ids, &error));
+	check_result(img_load(images, fd, &ids, &last_error));
 }
 
 static void do_remove_image(char *args)
 {
 	(void)args;
-	check_result(img_store_remove(images, "app", &error));
+	check_result(img_store_remove(images, "app", &last_error));
 }
 
 /* ---- containers ---- */
 
-static void op_on_done(struct rt_container *c, const struct sw_error *err, void *ctx)
+static void operation_on_done(struct rt_container *c, const struct sw_error *err, void *ctx)
 {
 	SW_ASSERT(c == NULL || (rt_activity(c) == NULL && !rt_is_mounting(c)));
 	if (err != NULL)
@@ -149,15 +152,16 @@ static void op_on_done(struct rt_container *c, const struct sw_error *err, void 
 	*(bool *)ctx = true;
 }
 
-/* Waits for an operation. The container must refuse to be removed in the meantime. */
-static void await_op(int rc)
+/* Waits for the operation whose start returned `rc`. Until it ends, rt_remove must be refused. */
+static void await_operation(int rc)
 {
 	if (!check_result(rc))
 		return;
-	SW_ASSERT(rt_remove(container, op_on_done, &op_done, &error) == SW_EPRECOND);
+	SW_ASSERT(rt_remove(container, operation_on_done, &operation_done, &last_error) ==
+		  SW_EPRECOND);
 	if (rt_is_mounting(container))
 		sandbox_print("%s", rt_activity(container));
-	run_until(&op_done);
+	run_until(&operation_done);
 }
 
 /* "create ID TASK_SPEC" */
@@ -178,28 +182,29 @@ static void do_create(char *args)
 				     .labels = (char *[]){"tasks=wrong", "task=right", NULL},
 				     .files = files,
 				     .n_files = SW_COUNT(files)};
-	int rc = rt_create(agent->rt, &spec, op_on_done, &op_done, &container, &error);
+	int rc = rt_create(agent->rt, &spec, operation_on_done, &operation_done, &container,
+			   &last_error);
 
 	msg_free(&task->base);
-	await_op(rc);
+	await_operation(rc);
 }
 
 static void do_start(char *args)
 {
 	(void)args;
-	await_op(rt_start(container, op_on_done, &op_done, &error));
+	await_operation(rt_start(container, operation_on_done, &operation_done, &last_error));
 }
 
 static void do_reset(char *args)
 {
 	(void)args;
-	await_op(rt_reset(container, op_on_done, &op_done, &error));
+	await_operation(rt_reset(container, operation_on_done, &operation_done, &last_error));
 }
 
 static void do_remove(char *args)
 {
 	(void)args;
-	await_op(rt_remove(container, op_on_done, &op_done, &error));
+	await_operation(rt_remove(container, operation_on_done, &operation_done, &last_error));
 }
 
 /* "stop SIGNAL GRACE_MS" */
@@ -212,17 +217,20 @@ static void do_stop(char *args)
 
 static void do_kill(char *args)
 {
-	check_result(rt_kill(container, atoi(args), &error));
+	check_result(rt_kill(container, atoi(args), &last_error));
 }
 
-/* Waits until the exit is reported, or until other processes delay the report. */
+/*
+ * Waits until the exit is reported, or until the container's activity changes, as it does when
+ * leftover processes delay the report.
+ */
 static void do_wait(char *args)
 {
 	const struct rt_exit *e = rt_exit_of(container);
-	const char *before = rt_activity(container);
+	const char *initial_activity = rt_activity(container);
 
 	(void)args;
-	while (rt_ctx(container) == NULL && rt_activity(container) == before)
+	while (rt_ctx(container) == NULL && rt_activity(container) == initial_activity)
 		uv_run(&agent->loop, UV_RUN_ONCE);
 	if (rt_ctx(container) == NULL)
 		sandbox_print("%s", rt_activity(container));
@@ -232,18 +240,19 @@ static void do_wait(char *args)
 			      e->incomplete ? ", incomplete" : "", e->reason);
 }
 
+/* "read PATH" prints a file as the container sees it. */
 static void do_read(char *args)
 {
-	sw_autoclose int root = -1;
+	sw_autoclose int root_fd = -1;
 	sw_autofree char *text = NULL;
 
-	if (check_result(rt_inside_open_root(container, &root, &error)))
-		sandbox_print("\"%s\"", text = rt_inside_read_file(container, root, args));
+	if (check_result(rt_inside_open_root(container, &root_fd, &last_error)))
+		sandbox_print("\"%s\"", text = rt_inside_read_file(container, root_fd, args));
 }
 
 /* ---- attached clients ---- */
 
-/* "attach keep|close INPUT" */
+/* "attach keep|close INPUT" adds a client that writes INPUT to the container's stdin. */
 static void do_attach(char *args)
 {
 	bool close_input = sw_streq(transcript_word(&args), "close");
@@ -251,16 +260,18 @@ static void do_attach(char *args)
 	int out[2], err[2];
 
 	SW_ASSERT(pipe2(out, O_CLOEXEC) == 0 && pipe2(err, O_CLOEXEC) == 0);
-	check_result(rt_attach_output(container, out[1], err[1], close_input, &error));
+	check_result(rt_attach_output(container, out[1], err[1], close_input, &last_error));
 	close(out[1]);
 	close(err[1]);
-	clients[n_clients][0] = out[0];
-	clients[n_clients++][1] = err[0];
+	client_fds[n_clients][0] = out[0];
+	client_fds[n_clients++][1] = err[0];
 	if (in < 0 || sw_write_all(in, args, strlen(args)) != 0)
 		sandbox_print("the input is closed");
 }
 
-/* "receive CLIENT 1|2 BYTES" reads BYTES bytes of a client's stream, and prints the last few. */
+/*
+ * "receive CLIENT 1|2 BYTES" reads from a client's stdout or stderr, and prints the last few bytes.
+ */
 static void do_receive(char *args)
 {
 	int client, stream;
@@ -270,7 +281,7 @@ static void do_receive(char *args)
 	SW_ASSERT(sscanf(args, "%d %d %zu", &client, &stream, &size) == 3);
 	text = sw_new_n(char, size + 1);
 	for (ssize_t got;
-	     n < size && (got = read(clients[client][stream - 1], text + n, size - n)) > 0;)
+	     n < size && (got = read(client_fds[client][stream - 1], text + n, size - n)) > 0;)
 		n += (size_t)got;
 	sandbox_print("%zu bytes: \"%s\"", n, text + (n > 8 ? n - 8 : 0));
 }
@@ -278,7 +289,7 @@ static void do_receive(char *args)
 static void do_resize(char *args)
 {
 	(void)args;
-	check_result(rt_attach_resize(container, 24, 80, &error));
+	check_result(rt_attach_resize(container, 24, 80, &last_error));
 }
 
 /* ---- additional processes ---- */
@@ -345,10 +356,11 @@ static void do_exec(char *args)
 					     .out = out,
 					     .err = err};
 
-	check_result(rt_process_start(container, &spec, &ops, &process_done, &process, &error));
+	check_result(
+		rt_process_start(container, &spec, &ops, &process_done, &process, &last_error));
 }
 
-/* "exec-with ARGUMENT VARIABLE FOLDER", where "%" stands for a byte that is not UTF-8 */
+/* "exec-with ARGUMENT VARIABLE FOLDER" starts a process. "%" stands for an invalid UTF-8 byte. */
 static void do_exec_with(char *args)
 {
 	static const struct rt_process_ops ops = {.on_end = process_on_end};
@@ -359,9 +371,11 @@ static void do_exec_with(char *args)
 	argv[1] = (char *)transcript_word(&args);
 	env[0] = (char *)transcript_word(&args);
 	spec.cwd = args;
-	check_result(rt_process_start(container, &spec, &ops, &process_done, &process, &error));
+	check_result(
+		rt_process_start(container, &spec, &ops, &process_done, &process, &last_error));
 }
 
+/* "stop-exec GRACE_MS" */
 static void do_stop_exec(char *args)
 {
 	rt_process_stop(process, (uint64_t)atol(args));
@@ -386,11 +400,11 @@ static void probe_on_done(const struct rt_exec_result *r, void *ctx)
 	*(bool *)ctx = true;
 }
 
-/* "probe TIMEOUT_MS" */
+/* "probe TIMEOUT_MS" starts a command in the container, as a health check does. */
 static void do_probe(char *args)
 {
 	check_result(rt_exec(container, (char *[]){"check", NULL}, (uint64_t)atol(args),
-			     probe_on_done, &process_done, &probe, &error));
+			     probe_on_done, &process_done, &probe, &last_error));
 }
 
 /* Cancels the probe, and waits until its folder has been removed. */

@@ -1,5 +1,8 @@
 // links: build
-/* A build context on the builder: which files it accepts, requests and refuses. */
+/*
+ * A build context on the node that builds: which entries it accepts, which contents it requests
+ * from the client, its digests, and the pool that keeps file contents between builds.
+ */
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -16,13 +19,13 @@
 
 #include <cmocka.h>
 
-static char pool[64];
+static char pool_dir[64];
 
 static int setup(void **state)
 {
 	(void)state;
-	snprintf(pool, sizeof pool, "/tmp/test_context.XXXXXX");
-	return mkdtemp(pool) != NULL ? 0 : -1;
+	snprintf(pool_dir, sizeof pool_dir, "/tmp/test_context.XXXXXX");
+	return mkdtemp(pool_dir) != NULL ? 0 : -1;
 }
 
 static int teardown(void **state)
@@ -30,7 +33,7 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	return sw_remove_tree(pool, &err);
+	return sw_remove_tree(pool_dir, &err);
 }
 
 static int add_file(struct bld_context *c, const char *path, const char *text, struct sw_error *err)
@@ -41,12 +44,13 @@ static int add_file(struct bld_context *c, const char *path, const char *text, s
 			       sw_sha256_hex(text, strlen(text), hex), "", err);
 }
 
-static void add_folders(struct bld_context *c, size_t from, size_t n)
+/* Adds `n` folders whose names are consecutive numbers, starting at `first`. */
+static void add_folders(struct bld_context *c, size_t first, size_t n)
 {
 	struct sw_error err;
 	char path[32];
 
-	for (size_t i = from; i < from + n; i++) {
+	for (size_t i = first; i < first + n; i++) {
 		snprintf(path, sizeof path, "%zu", i);
 		assert_int_equal(bld_context_add(c, path, S_IFDIR | 0755, 0, 0, "", "", &err), 0);
 	}
@@ -56,20 +60,20 @@ static void paths_outside_the_context_are_refused(void **state)
 {
 	static const char *const bad_paths[] = {"",     "/",      "/etc", ".", "..",
 						"../a", "a/../b", "a//b", "a/"};
-	struct bld_context *c = bld_context_new(pool);
-	char longest[BLD_CONTEXT_PATH_MAX + 2];
+	struct bld_context *c = bld_context_new(pool_dir);
+	char long_path[BLD_CONTEXT_PATH_MAX + 2];
 	struct sw_error err;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(bad_paths); i++)
 		assert_int_equal(add_file(c, bad_paths[i], "x", &err), SW_EINVAL);
-	memset(longest, 'a', sizeof longest);
-	longest[sizeof longest - 1] = 0;
-	assert_int_equal(add_file(c, longest, "x", &err), SW_EINVAL);
-	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", longest, &err), SW_EINVAL);
-	longest[sizeof longest - 2] = 0;
-	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", longest, &err), 0);
-	assert_int_equal(add_file(c, longest, "x", &err), 0);
+	memset(long_path, 'a', sizeof long_path);
+	long_path[sizeof long_path - 1] = 0;
+	assert_int_equal(add_file(c, long_path, "x", &err), SW_EINVAL);
+	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", long_path, &err), SW_EINVAL);
+	long_path[sizeof long_path - 2] = 0;
+	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", long_path, &err), 0);
+	assert_int_equal(add_file(c, long_path, "x", &err), 0);
 	assert_int_equal(add_file(c, "a\nb", "x", &err), 0);
 	assert_int_equal(add_file(c, "\xff\xfe", "x", &err), 0);
 	assert_int_equal(bld_context_add(c, "f", S_IFIFO | 0644, 0, 0, "", "", &err), SW_EINVAL);
@@ -79,7 +83,7 @@ static void paths_outside_the_context_are_refused(void **state)
 
 static void duplicate_paths_are_refused(void **state)
 {
-	struct bld_context *c = bld_context_new(pool);
+	struct bld_context *c = bld_context_new(pool_dir);
 	struct sw_error err;
 
 	(void)state;
@@ -91,7 +95,7 @@ static void duplicate_paths_are_refused(void **state)
 
 static void each_file_content_is_requested_once(void **state)
 {
-	struct bld_context *c = bld_context_new(pool);
+	struct bld_context *c = bld_context_new(pool_dir);
 	sw_autofree uint32_t *missing = NULL, *none = NULL;
 	struct sw_error err;
 	uint64_t bytes;
@@ -112,12 +116,12 @@ static void each_file_content_is_requested_once(void **state)
 	bld_context_free(c);
 }
 
-/* A host crash can leave truncated content. */
+/* Simulates a host crash by truncating the content that the previous test stored. */
 static void truncated_content_is_requested_again(void **state)
 {
-	struct bld_context *c = bld_context_new(pool);
+	struct bld_context *c = bld_context_new(pool_dir);
 	sw_autofree char *truncate_command =
-		sw_asprintf("find %s -type f -exec truncate -s 2 {} +", pool);
+		sw_asprintf("find %s -type f -exec truncate -s 2 {} +", pool_dir);
 	sw_autofree uint32_t *missing = NULL;
 	struct sw_error err;
 	uint64_t bytes;
@@ -130,6 +134,7 @@ static void truncated_content_is_requested_again(void **state)
 	bld_context_free(c);
 }
 
+/* The path in the pool `dir` of a file that contains `text` and has mode 0644. */
 static char *content_path(const char *dir, const char *text)
 {
 	char hex[SW_SHA256_HEX_SIZE];
@@ -155,7 +160,8 @@ static size_t count_missing(struct bld_context *c)
 
 static void content_is_identified_by_digest_mode_and_size(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/identity", pool), *path = content_path(dir, "one");
+	sw_autofree char *dir = sw_asprintf("%s/identity", pool_dir),
+			 *path = content_path(dir, "one");
 	struct bld_context *c = bld_context_new(dir);
 	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
@@ -189,7 +195,8 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 		uint64_t keep_bytes;
 		const char *kept;
 	} rows[] = {{5, "abcde"}, {4, "acde"}, {3, "ace"}, {2, "ce"}, {0, "e"}};
-	sw_autofree char *dir = sw_asprintf("%s/pruned", pool), *last = content_path(dir, "e");
+	sw_autofree char *dir = sw_asprintf("%s/pruned", pool_dir),
+			 *newest_path = content_path(dir, "e");
 	struct bld_context *c = bld_context_new(dir);
 	struct sw_error err;
 
@@ -214,17 +221,17 @@ static void pruning_removes_the_least_recently_used_content(void **state)
 		}
 	}
 	/* Content that a build finds in the pool counts as used. */
-	set_age(last, 1000);
+	set_age(newest_path, 1000);
 	assert_int_equal(count_missing(c), 4);
 	assert_int_equal(bld_pool_prune(dir, 0, &err), 0);
-	assert_true(sw_path_exists(last));
+	assert_true(sw_path_exists(newest_path));
 	bld_context_free(c);
 }
 
-static void the_tree_is_made_once_from_the_pool(void **state)
+static void the_tree_is_built_from_the_pool_only_once(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/tree", pool), *content = content_path(dir, "x");
-	sw_autofree char *store_dir = sw_asprintf("%s/tree-store", pool), *folder = NULL;
+	sw_autofree char *dir = sw_asprintf("%s/tree", pool_dir), *content = content_path(dir, "x");
+	sw_autofree char *store_dir = sw_asprintf("%s/tree-store", pool_dir), *folder = NULL;
 	sw_autofree char *text = NULL;
 	struct bld_context *c = bld_context_new(dir);
 	const char *tree, *again;
@@ -258,9 +265,9 @@ static void the_tree_is_made_once_from_the_pool(void **state)
 	img_store_close(store);
 }
 
-static void file_sizes_do_not_overflow(void **state)
+static void the_total_size_does_not_overflow(void **state)
 {
-	struct bld_context *c = bld_context_new(pool);
+	struct bld_context *c = bld_context_new(pool_dir);
 	sw_autofree uint32_t *missing = NULL;
 	struct sw_error err;
 	char hex[SW_SHA256_HEX_SIZE];
@@ -283,7 +290,7 @@ static void file_sizes_do_not_overflow(void **state)
 /* The limit applies to all contexts together, so it also bounds concurrent builds. */
 static void the_number_of_files_is_bounded_across_all_contexts(void **state)
 {
-	struct bld_context *a = bld_context_new(pool), *b = bld_context_new(pool);
+	struct bld_context *a = bld_context_new(pool_dir), *b = bld_context_new(pool_dir);
 	struct sw_error err;
 
 	(void)state;
@@ -300,7 +307,7 @@ static void the_number_of_files_is_bounded_across_all_contexts(void **state)
 
 static void the_total_length_of_paths_is_bounded(void **state)
 {
-	struct bld_context *c = bld_context_new(pool);
+	struct bld_context *c = bld_context_new(pool_dir);
 	char path[BLD_CONTEXT_PATH_MAX + 1];
 	struct sw_error err;
 	size_t n = 0;
@@ -313,12 +320,12 @@ static void the_total_length_of_paths_is_bounded(void **state)
 		n++;
 	assert_int_equal(n, BLD_CONTEXT_PATHS_MAX / BLD_CONTEXT_PATH_MAX);
 	assert_int_equal(err.code, SW_ETOOBIG);
-	/* A link's target counts too, and the quota can be used to the last byte. */
+	/* A link's target counts too, and the limit can be used to the last byte. */
 	path[BLD_CONTEXT_PATHS_MAX % BLD_CONTEXT_PATH_MAX] = 0;
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path, &err), SW_ETOOBIG);
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path + 1, &err), 0);
 	bld_context_free(c);
-	c = bld_context_new(pool);
+	c = bld_context_new(pool_dir);
 	add_folders(c, 0, 1);
 	bld_context_free(c);
 }
@@ -326,18 +333,19 @@ static void the_total_length_of_paths_is_bounded(void **state)
 static void the_digest_of_a_folder_depends_on_its_own_files_only(void **state)
 {
 	static const char *const patterns[] = {"0", "0*"};
-	static const char *const versions[][2] = {{"a", "a"}, {"a", "b"}, {"b", "a"}};
-	char hex[SW_COUNT(versions)][SW_SHA256_HEX_SIZE];
+	/* The contents of 0/file and 1/file in each context. */
+	static const char *const contents[][2] = {{"a", "a"}, {"a", "b"}, {"b", "a"}};
+	char hex[SW_COUNT(contents)][SW_SHA256_HEX_SIZE];
 	struct sw_error err;
 
 	(void)state;
 	for (size_t k = 0; k < SW_COUNT(patterns); k++) {
-		for (size_t i = 0; i < SW_COUNT(versions); i++) {
-			struct bld_context *c = bld_context_new(pool);
+		for (size_t i = 0; i < SW_COUNT(contents); i++) {
+			struct bld_context *c = bld_context_new(pool_dir);
 
 			add_folders(c, 0, 2);
-			assert_int_equal(add_file(c, "0/file", versions[i][0], &err), 0);
-			assert_int_equal(add_file(c, "1/file", versions[i][1], &err), 0);
+			assert_int_equal(add_file(c, "0/file", contents[i][0], &err), 0);
+			assert_int_equal(add_file(c, "1/file", contents[i][1], &err), 0);
 			assert_int_equal(bld_context_seal(c, &err), 0);
 			assert_int_equal(bld_context_digest(c, patterns[k], NULL, hex[i], &err), 0);
 			bld_context_free(c);
@@ -349,16 +357,16 @@ static void the_digest_of_a_folder_depends_on_its_own_files_only(void **state)
 
 static void a_link_cannot_be_created_through_another(void **state)
 {
-	sw_autofree char *store_dir = sw_asprintf("%s/store", pool),
-			 *escaped = sw_asprintf("%s/x", pool);
-	struct bld_context *c = bld_context_new(pool);
+	sw_autofree char *store_dir = sw_asprintf("%s/store", pool_dir),
+			 *escaped = sw_asprintf("%s/x", pool_dir);
+	struct bld_context *c = bld_context_new(pool_dir);
 	struct img_store *store;
 	struct sw_error err;
 	const char *tree;
 
 	(void)state;
 	assert_int_equal(img_store_open(store_dir, &store, &err), 0);
-	assert_int_equal(bld_context_add(c, "a", S_IFLNK | 0777, 0, 0, "", pool, &err), 0);
+	assert_int_equal(bld_context_add(c, "a", S_IFLNK | 0777, 0, 0, "", pool_dir, &err), 0);
 	assert_int_equal(bld_context_add(c, "a/x", S_IFLNK | 0777, 0, 0, "", "/", &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
 	assert_int_not_equal(bld_context_tree(c, store, &tree, &err), 0);
@@ -367,9 +375,9 @@ static void a_link_cannot_be_created_through_another(void **state)
 	img_store_close(store);
 }
 
-static void malformed_entries_and_parts_are_refused(void **state)
+static void malformed_entries_and_uploads_are_refused(void **state)
 {
-	struct bld_context *c = bld_context_new(pool);
+	struct bld_context *c = bld_context_new(pool_dir);
 	sw_autofree char *not_hex = sw_asprintf("%064dx", 0);
 	struct sw_error err;
 
@@ -391,8 +399,8 @@ static void malformed_entries_and_parts_are_refused(void **state)
 
 static void an_interrupted_upload_leaves_no_file(void **state)
 {
-	sw_autofree char *grep_command = sw_asprintf("! grep -rq unfinished %s", pool);
-	struct bld_context *c = bld_context_new(pool);
+	sw_autofree char *grep_command = sw_asprintf("! grep -rq unfinished %s", pool_dir);
+	struct bld_context *c = bld_context_new(pool_dir);
 	struct sw_error err;
 
 	(void)state;
@@ -403,18 +411,19 @@ static void an_interrupted_upload_leaves_no_file(void **state)
 	assert_int_equal(system(grep_command), 0);
 }
 
+/* Describes a folder that holds a file, a link, and a log that is excluded from the digest. */
 struct digest_input {
-	const char *folder, *name;
+	const char *folder, *file_name;
 	mode_t mode;
-	const char *text, *target, *excluded_text;
+	const char *text, *link_target, *excluded_text;
 };
 
 static void digest_of(const struct digest_input *in, const char *pattern, char *hex)
 {
-	sw_autofree char *file = sw_asprintf("%s/%s", in->folder, in->name);
+	sw_autofree char *file = sw_asprintf("%s/%s", in->folder, in->file_name);
 	sw_autofree char *link = sw_asprintf("%s/link", in->folder);
 	sw_autofree char *log = sw_asprintf("%s/log", in->folder);
-	struct bld_context *c = bld_context_new(pool);
+	struct bld_context *c = bld_context_new(pool_dir);
 	struct bld_ignore *exclude;
 	struct sw_error err;
 
@@ -422,7 +431,7 @@ static void digest_of(const struct digest_input *in, const char *pattern, char *
 	assert_int_equal(bld_ignore_new((char *[]){"**/log", NULL}, &exclude, &err), 0);
 	assert_int_equal(bld_context_add(c, in->folder, S_IFDIR | 0755, 0, 0, "", "", &err), 0);
 	assert_int_equal(bld_context_add(c, file, S_IFREG | in->mode, 1, 0, hex, "", &err), 0);
-	assert_int_equal(bld_context_add(c, link, S_IFLNK, 0, 0, "", in->target, &err), 0);
+	assert_int_equal(bld_context_add(c, link, S_IFLNK, 0, 0, "", in->link_target, &err), 0);
 	assert_int_equal(add_file(c, log, in->excluded_text, &err), 0);
 	assert_int_equal(bld_context_seal(c, &err), 0);
 	assert_int_equal(bld_context_digest(c, pattern, exclude, hex, &err), 0);
@@ -436,7 +445,7 @@ static void a_digest_covers_names_modes_contents_and_targets(void **state)
 	static const struct {
 		struct digest_input changed;
 		const char *pattern, *changed_pattern;
-		bool same;
+		bool same_digest;
 	} rows[] = {{{"d", "g", 0644, "x", "t", "1"}, ".", ".", false},
 		    {{"d", "f", 0755, "x", "t", "1"}, ".", ".", false},
 		    {{"d", "f", 0644, "y", "t", "1"}, ".", ".", false},
@@ -452,7 +461,7 @@ static void a_digest_covers_names_modes_contents_and_targets(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		digest_of(&original, rows[i].pattern, before);
 		digest_of(&rows[i].changed, rows[i].changed_pattern, after);
-		if (sw_streq(before, after) != rows[i].same)
+		if (sw_streq(before, after) != rows[i].same_digest)
 			fail_msg("row %zu", i);
 	}
 }
@@ -466,7 +475,7 @@ static void a_path_through_or_to_a_link_has_no_digest(void **state)
 	} rows[] = {{"d/link", SW_EUNSUPP},   {"d/link/f", SW_EUNSUPP}, {"d/l*", SW_EUNSUPP},
 		    {"d/link.txt", 0},        {"d/*.txt", 0},           {"d", 0},
 		    {"d/none", SW_ENOTFOUND}, {"d/n*", SW_ENOTFOUND}};
-	struct bld_context *c = bld_context_new(pool);
+	struct bld_context *c = bld_context_new(pool_dir);
 	char hex[SW_SHA256_HEX_SIZE];
 	struct sw_error err;
 
@@ -484,7 +493,7 @@ static void a_path_through_or_to_a_link_has_no_digest(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(malformed_entries_and_parts_are_refused),
+		cmocka_unit_test(malformed_entries_and_uploads_are_refused),
 		cmocka_unit_test(an_interrupted_upload_leaves_no_file),
 		cmocka_unit_test(a_link_cannot_be_created_through_another),
 		cmocka_unit_test(paths_outside_the_context_are_refused),
@@ -493,8 +502,8 @@ int main(void)
 		cmocka_unit_test(truncated_content_is_requested_again),
 		cmocka_unit_test(content_is_identified_by_digest_mode_and_size),
 		cmocka_unit_test(pruning_removes_the_least_recently_used_content),
-		cmocka_unit_test(the_tree_is_made_once_from_the_pool),
-		cmocka_unit_test(file_sizes_do_not_overflow),
+		cmocka_unit_test(the_tree_is_built_from_the_pool_only_once),
+		cmocka_unit_test(the_total_size_does_not_overflow),
 		cmocka_unit_test(the_number_of_files_is_bounded_across_all_contexts),
 		cmocka_unit_test(the_total_length_of_paths_is_bounded),
 		cmocka_unit_test(the_digest_of_a_folder_depends_on_its_own_files_only),

@@ -1,7 +1,7 @@
 // links: control
 /*
- * The effects of operators' writes: stacks and their generations, plans, secret versions and
- * updates.
+ * How operators' requests change the store: stack deploys and their generations, plans (dry runs),
+ * secret versions, updates and rollbacks. The fixture and its helpers are in control_world.h.
  */
 #include "tests/unit/control_world.h"
 
@@ -9,36 +9,36 @@ static void redeploying_the_same_file_changes_nothing(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackApplyReply *reply;
-	uint64_t before;
+	uint64_t index_before;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	before = w->index;
+	index_before = w->index;
 	reply = deploy(w, new_stack("web:1", "k1"));
 	assert_false(reply->changed);
 	assert_int_equal(reply->generation, 1);
-	assert_int_equal(w->index, before);
+	assert_int_equal(w->index, index_before);
 	msg_free(&reply->base);
 	world_free(w);
 }
 
-static void a_changed_secret_updates_only_its_users(void **state)
+static void a_changed_secret_updates_only_services_that_use_it(void **state)
 {
 	struct world *w = world_new();
-	uint64_t web_revision, db_revision, key_id;
+	uint64_t web_revision_id, db_revision_id, key_id;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	web_revision = find_service(w, "shop_web")->revision_id;
-	db_revision = find_service(w, "shop_db")->revision_id;
+	web_revision_id = find_service(w, "shop_web")->revision_id;
+	db_revision_id = find_service(w, "shop_db")->revision_id;
 	key_id = find_secret(w, "shop_key")->id;
 	deploy_ok(w, new_stack("web:1", "k2"));
-	assert_true(find_service(w, "shop_web")->revision_id != web_revision);
-	assert_true(find_service(w, "shop_db")->revision_id == db_revision);
+	assert_true(find_service(w, "shop_web")->revision_id != web_revision_id);
+	assert_true(find_service(w, "shop_db")->revision_id == db_revision_id);
 	assert_true(find_secret(w, "shop_key")->id != key_id);
 	assert_true(has_content(find_secret(w, "shop_key"), "k2"));
 	/* This counts as a single update, so a rollback restores the state before the deploy. */
-	assert_true(find_service(w, "shop_web")->prev_revision_id == web_revision);
+	assert_true(find_service(w, "shop_web")->prev_revision_id == web_revision_id);
 	assert_int_equal(find_service(w, "shop_web")->update->state,
 			 PB__UPDATE_STATE__UPDATE_RUNNING);
 	assert_null(find_service(w, "shop_db")->update);
@@ -135,10 +135,10 @@ static const Pb__PlanItem *find_plan_item(const Pb__StackApplyReply *reply, cons
 	return NULL;
 }
 
-static bool has_change(const Pb__PlanItem *item, const char *line)
+static bool has_change(const Pb__PlanItem *item, const char *text)
 {
-	for (size_t k = 0; k < item->n_changes; k++)
-		if (strstr(item->changes[k], line) != NULL)
+	for (size_t i = 0; i < item->n_changes; i++)
+		if (strstr(item->changes[i], text) != NULL)
 			return true;
 	return false;
 }
@@ -148,18 +148,18 @@ static void a_plan_changes_nothing(void **state)
 	struct world *w = world_new();
 	Pb__StackApplyReply *reply = new_reply();
 	Pb__StackSpec *spec;
-	uint64_t before;
+	uint64_t index_before;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
 	run_pass(w);
-	before = w->index;
+	index_before = w->index;
 	spec = new_stack("web:2", "k2");
 	spec->services[0]->replicas = 3;
 	msg_add_str(&spec->services[0]->task->container->env,
 		    &spec->services[0]->task->container->n_env, "A=1");
-	assert_int_equal(apply_with(w, spec, false, true, reply), 0);
-	assert_int_equal(w->index, before);
+	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ true, reply), 0);
+	assert_int_equal(w->index, index_before);
 	assert_string_equal(find_plan_item(reply, "service shop_web")->action, "update");
 	assert_true(has_change(find_plan_item(reply, "service shop_web"),
 			       "task.container.image: web:1 -> web:2"));
@@ -187,19 +187,19 @@ static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 	Pb__StackSpec *spec = new_stack("web:1", "k1");
 
 	(void)state;
-	assert_int_equal(apply_with(w, spec, false, false, reply), 0);
+	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	/* Without web, nothing uses the secret. */
 	msg_free(&spec->services[0]->base);
 	spec->services[0] = spec->services[--spec->n_services];
 	msg_free(&spec->secrets[--spec->n_secrets]->base);
 	reply = new_reply();
-	assert_int_equal(apply_with(w, spec, true, true, reply), 0);
+	assert_int_equal(apply_with(w, spec, /* prune */ true, /* dry_run */ true, reply), 0);
 	assert_non_null(find_plan_item(reply, "secret shop_key"));
 	assert_string_equal(find_plan_item(reply, "secret shop_key")->action, "remove");
 	msg_free(&reply->base);
 	reply = new_reply();
-	assert_int_equal(apply_with(w, spec, true, false, reply), 0);
+	assert_int_equal(apply_with(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
 	assert_int_equal(reply->n_removed, 2);
 	msg_free(&reply->base);
 	run_pass(w);
@@ -211,52 +211,53 @@ static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 }
 
 /*
- * The tasks of the removed service are still stopping. They must not become tasks of the new
- * service.
+ * Creation is refused until the removal is complete, so that the old service's stopping tasks can't
+ * become tasks of the new one.
  */
 static void a_removed_service_can_be_created_again(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackApplyReply *reply = new_reply();
 	Pb__StackSpec *spec = new_stack("web:1", "k1");
-	size_t n = spec->n_services;
+	size_t n_services = spec->n_services;
 
 	(void)state;
-	assert_int_equal(apply_with(w, spec, false, false, reply), 0);
+	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	reply = new_reply();
 	spec->n_services = 1;
-	assert_int_equal(apply_with(w, spec, true, false, reply), 0);
+	assert_int_equal(apply_with(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	reply = new_reply();
-	spec->n_services = n;
-	assert_int_equal(apply_with(w, spec, false, false, reply), SW_EUNAVAIL);
+	spec->n_services = n_services;
+	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ false, reply),
+			 SW_EUNAVAIL);
 	assert_string_equal(w->err.msg, "service shop_db is still being removed");
 	run_pass(w);
-	assert_int_equal(apply_with(w, spec, false, false, reply), 0);
+	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	msg_free(&spec->base);
 	world_free(w);
 }
 
-static void a_placement_change_keeps_the_family(void **state)
+static void a_placement_change_keeps_the_revision_family(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackSpec *spec;
-	uint64_t first_revision;
+	uint64_t first_revision_id;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	first_revision = find_service(w, "shop_db")->revision_id;
+	first_revision_id = find_service(w, "shop_db")->revision_id;
 	spec = new_stack("web:1", "k1");
 	spec->services[1]->task->placement = sw_new(Pb__Placement);
 	pb__placement__init(spec->services[1]->task->placement);
 	msg_add_str(&spec->services[1]->task->placement->constraints,
 		    &spec->services[1]->task->placement->n_constraints, "node.role==worker");
 	deploy_ok(w, spec);
-	assert_true(find_service(w, "shop_db")->revision_id != first_revision);
+	assert_true(find_service(w, "shop_db")->revision_id != first_revision_id);
 	assert_true(store_revision(w->store, find_service(w, "shop_db")->revision_id)->family_id ==
-		    first_revision);
+		    first_revision_id);
 	world_free(w);
 }
 
@@ -265,23 +266,23 @@ static void new_secret_data_updates_services_but_new_labels_do_not(void **state)
 	struct world *w = world_new();
 	Pb__SecretUpdateRequest request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	uint64_t web_revision, key_id;
+	uint64_t web_revision_id, key_id;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	web_revision = find_service(w, "shop_web")->revision_id;
+	web_revision_id = find_service(w, "shop_web")->revision_id;
 	key_id = find_secret(w, "shop_key")->id;
 	request.ref = (char *)"shop_key";
 	request.spec = new_secret("", "");
 	msg_kv_set(&request.spec->labels, &request.spec->n_labels, "a", "b");
 	assert_int_equal(call(w, ctl_build_secret_update, &request, &reply), 0);
 	assert_true(reply.id == key_id && has_content(find_secret(w, "shop_key"), "k1"));
-	assert_true(find_service(w, "shop_web")->revision_id == web_revision);
+	assert_true(find_service(w, "shop_web")->revision_id == web_revision_id);
 	msg_free(&request.spec->base);
 	request.spec = new_secret("", "k9");
 	assert_int_equal(call(w, ctl_build_secret_update, &request, &reply), 0);
 	assert_true(reply.id != key_id && has_content(find_secret(w, "shop_key"), "k9"));
-	assert_true(find_service(w, "shop_web")->revision_id != web_revision);
+	assert_true(find_service(w, "shop_web")->revision_id != web_revision_id);
 	assert_true(find_service(w, "shop_web")->spec->task->container->secrets[0]->object_id ==
 		    reply.id);
 	msg_free(&request.spec->base);
@@ -313,16 +314,16 @@ static void an_update_during_an_update_keeps_the_previous_version(void **state)
 	struct world *w = world_new();
 	Pb__ServiceScaleRequest request = PB__SERVICE_SCALE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	uint64_t first_revision;
+	uint64_t first_revision_id;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	first_revision = find_service(w, "shop_web")->revision_id;
+	first_revision_id = find_service(w, "shop_web")->revision_id;
 	deploy_ok(w, new_stack("web:2", "k1"));
 	request.ref = (char *)"shop_web";
 	request.replicas = 5;
 	assert_int_equal(call(w, ctl_build_service_scale, &request, &reply), 0);
-	assert_true(find_service(w, "shop_web")->prev_revision_id == first_revision);
+	assert_true(find_service(w, "shop_web")->prev_revision_id == first_revision_id);
 	assert_string_equal(find_service(w, "shop_web")->prev_spec->task->container->image,
 			    "web:1");
 	assert_int_equal(find_service(w, "shop_web")->prev_spec->replicas, 5);
@@ -349,21 +350,22 @@ static void a_rollback_cannot_be_rolled_back(void **state)
 	world_free(w);
 }
 
+/* The service returns to its original revision, to which those tasks still refer. */
 static void a_rollback_keeps_the_tasks_that_were_not_updated(void **state)
 {
 	struct world *w = world_new();
 	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	uint64_t original;
+	uint64_t first_revision_id;
 
 	(void)state;
 	deploy_ok(w, new_stack("web:1", "k1"));
-	original = find_service(w, "shop_web")->revision_id;
+	first_revision_id = find_service(w, "shop_web")->revision_id;
 	deploy_ok(w, new_stack("web:2", "k1"));
 	request.id = find_service(w, "shop_web")->id;
 	request.rollback = true;
 	assert_int_equal(call(w, ctl_build_service_update, &request, &reply), 0);
-	assert_int_equal(find_service(w, "shop_web")->revision_id, original);
+	assert_int_equal(find_service(w, "shop_web")->revision_id, first_revision_id);
 	world_free(w);
 }
 
@@ -374,6 +376,7 @@ static void a_rollback_cannot_claim_a_port_that_is_in_use(void **state)
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
+	/* The port is published first by web, and then by db instead. */
 	for (size_t owner = 0; owner < 2; owner++) {
 		Pb__StackSpec *spec = new_stack("web:1", "k1");
 
@@ -402,7 +405,7 @@ static void a_plan_shows_reordered_arguments(void **state)
 		msg_add_str(&c->command, &c->n_command, i == 0 ? "b" : "a");
 	}
 	deploy_ok(w, specs[0]);
-	assert_int_equal(apply_with(w, specs[1], false, true, reply), 0);
+	assert_int_equal(apply_with(w, specs[1], /* prune */ false, /* dry_run */ true, reply), 0);
 	assert_true(has_change(find_plan_item(reply, "service shop_web"),
 			       "task.container.command: reordered"));
 	msg_free(&specs[1]->base);
@@ -416,14 +419,14 @@ int main(void)
 		cmocka_unit_test(a_plan_shows_reordered_arguments),
 		cmocka_unit_test(a_rollback_cannot_claim_a_port_that_is_in_use),
 		cmocka_unit_test(redeploying_the_same_file_changes_nothing),
-		cmocka_unit_test(a_changed_secret_updates_only_its_users),
+		cmocka_unit_test(a_changed_secret_updates_only_services_that_use_it),
 		cmocka_unit_test(a_rollback_restores_images_and_secrets),
 		cmocka_unit_test(a_rollback_skips_generations_that_failed),
 		cmocka_unit_test(old_generations_are_removed),
 		cmocka_unit_test(a_plan_changes_nothing),
 		cmocka_unit_test(prune_removes_objects_that_are_no_longer_in_the_file),
 		cmocka_unit_test(a_removed_service_can_be_created_again),
-		cmocka_unit_test(a_placement_change_keeps_the_family),
+		cmocka_unit_test(a_placement_change_keeps_the_revision_family),
 		cmocka_unit_test(new_secret_data_updates_services_but_new_labels_do_not),
 		cmocka_unit_test(unused_old_secrets_are_removed),
 		cmocka_unit_test(an_update_during_an_update_keeps_the_previous_version),

@@ -16,10 +16,10 @@
  *
  *     object …                    stores an object
  *     edit KIND REF …             changes an object
- *     meanwhile KIND REF …        changes an object while the next write is proposed but not yet applied
+ *     meanwhile KIND REF …        changes an object between the next proposal and its commit
  *     answer …, refuse …          set how n1's agent responds during the next call
- *     pass                        runs the leader
- *     depose                      ends the leadership
+ *     pass                        runs the leader's loop until it is idle
+ *     depose                      makes the manager lose its leadership
  *     $1 …, $2 …                  a call by manager n1, or by node n2
  *     $ann …, $viewer …           a call by a remote operator, or by a read-only one
  *     $soon …                     a call with a short deadline
@@ -52,46 +52,46 @@
 
 #include <cmocka.h>
 
-#define AGENT "127.94.17.4"
+#define AGENT_IP "127.94.17.4"
 enum { AGENT_PORT = 2378, TIMEOUT_MS = 20000, SHORT_TIMEOUT_MS = 1000 };
-#define NOW    1780315200000 /* 2026-06-01T12:00:00Z */
+#define NOW_MS 1780315200000 /* 2026-06-01T12:00:00Z */
 #define DAY_MS (24LL * 3600 * 1000)
 
 static struct {
 	uv_loop_t loop;
-	char *ca, *ca_key, socket[64], address[64];
+	char *ca_cert, *ca_key, socket_path[64], tls_address[64];
 	struct rpc_server *agent;
-	struct canned *canned;
-	/* Per file: */
+	struct canned *canned; /* the fake agent's answers, and the requests that it received */
+	/* Per transcript file: */
 	struct store *store;
 	struct control *control;
 	struct rpc_server *server;
 	struct sw_rand rand;
-	uint64_t index;
+	uint64_t index; /* of the last entry applied to the store */
 	bool deposed;
 	/* Per call: */
-	char *concurrent_edit;
+	char *concurrent_edit; /* the arguments of a pending "meanwhile" line */
 	struct transcript *transcript;
-	struct sw_buf answers, changes;
-	unsigned n_ended;
-	unsigned n_closed;
-} world;
+	struct sw_buf replies, changes;
+	unsigned n_ended;  /* calls */
+	unsigned n_closed; /* handles */
+} fixture;
 
 static void handle_on_closed(void *arg)
 {
 	(void)arg;
-	world.n_closed++;
+	fixture.n_closed++;
 }
 
 static void run_until_closed(unsigned n)
 {
-	while (world.n_closed < n)
-		uv_run(&world.loop, UV_RUN_ONCE);
+	while (fixture.n_closed < n)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 }
 
 /* ---- certificates ---- */
 
-static struct rpc_tls *tls_of(const char *name, const char *ou)
+static struct rpc_tls *new_tls(const char *name, const char *ou)
 {
 	sw_autofree char *csr = NULL, *cert = NULL;
 	struct rpc_tls *tls;
@@ -99,46 +99,46 @@ static struct rpc_tls *tls_of(const char *name, const char *ou)
 	char *key;
 
 	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
-	assert_int_equal(pki_sign(world.ca, world.ca_key, csr, name, ou, "1clu000000000", DAY_MS,
-				  &cert, &err),
+	assert_int_equal(pki_sign(fixture.ca_cert, fixture.ca_key, csr, name, ou, "1clu000000000",
+				  DAY_MS, &cert, &err),
 			 0);
-	tls = rpc_tls_new(cert, key, world.ca, &err);
+	tls = rpc_tls_new(cert, key, fixture.ca_cert, &err);
 	assert_non_null(tls);
 	pki_free_key(key);
 	return tls;
 }
 
-/* ---- the state ---- */
+/* ---- the store, and fakes for the rest of the manager ---- */
 
-static void note_line(void *arg, const char *line)
+static void record_diff_line(void *arg, const char *line)
 {
-	sw_buf_addf(&world.changes, "~ %s: %s\n", (const char *)arg, line);
+	sw_buf_addf(&fixture.changes, "~ %s: %s\n", (const char *)arg, line);
 }
 
-static void note_changes(const struct store_tx *tx)
+static void record_changes(const struct store_tx *tx)
 {
 	for (int kind = 1; kind < STORE_KIND_NR; kind++) {
 		const ProtobufCEnumValue *kind_value =
 			protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
-		const struct store_head *next;
+		const struct store_head *updated;
 		struct store_iter it = {0};
 		uint64_t id;
 
 		while (kind != PB__KIND__KIND_EVENT &&
-		       store_tx_next_edit(tx, kind, &it, &id, &next)) {
-			const struct store_head *old = store_get(world.store, kind, id);
-			const char *word = kind_value->name + strlen("KIND_");
-			sw_autofree char *label = sw_asprintf("%s %s", word, sw_id(id).s);
+		       store_tx_next_edit(tx, kind, &it, &id, &updated)) {
+			const struct store_head *old = store_get(fixture.store, kind, id);
+			const char *kind_name = kind_value->name + strlen("KIND_");
+			sw_autofree char *label = sw_asprintf("%s %s", kind_name, sw_id(id).s);
 
-			if (next == NULL) {
-				sw_buf_addf(&world.changes, "- %s\n", label);
+			if (updated == NULL) {
+				sw_buf_addf(&fixture.changes, "- %s\n", label);
 			} else if (old != NULL) {
-				msg_diff(next->base.descriptor, &old->base, &next->base, 40,
-					 note_line, label);
+				msg_diff(updated->base.descriptor, &old->base, &updated->base, 40,
+					 record_diff_line, label);
 			} else {
-				sw_buf_addf(&world.changes, "+ %s", word);
-				msg_text_put(&next->base, &world.changes);
-				sw_buf_addc(&world.changes, '\n');
+				sw_buf_addf(&fixture.changes, "+ %s", kind_name);
+				msg_text_put(&updated->base, &fixture.changes);
+				sw_buf_addc(&fixture.changes, '\n');
 			}
 		}
 	}
@@ -149,7 +149,7 @@ static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 	sw_autofree uint8_t *p = NULL;
 	size_t n = store_tx_pack(tx, &p);
 
-	return store_apply(world.store, ++world.index, p, n, err);
+	return store_apply(fixture.store, ++fixture.index, p, n, err);
 }
 
 static void edit_object(const char *text)
@@ -159,10 +159,11 @@ static void edit_object(const char *text)
 	Pb__Kind kind = protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor,
 								     transcript_word(&rest))
 				->value;
-	struct store_tx *tx = store_tx_new(world.store, NOW);
+	struct store_tx *tx = store_tx_new(fixture.store, NOW_MS);
 	const struct store_head *head;
 
-	assert_int_equal(store_find_ref(world.store, kind, transcript_word(&rest), &head, NULL), 0);
+	assert_int_equal(store_find_ref(fixture.store, kind, transcript_word(&rest), &head, NULL),
+			 0);
 	msg_text_edit(store_tx_edit(tx, kind, head->id), rest);
 	assert_int_equal(apply_tx(tx, NULL), 0);
 	store_tx_free(tx);
@@ -185,14 +186,14 @@ static void proposal_on_closed(uv_handle_t *h)
 static void proposal_on_timer(uv_timer_t *t)
 {
 	struct proposal *p = t->data;
-	sw_autofree char *edit = take_ptr(&world.concurrent_edit);
+	sw_autofree char *edit = take_ptr(&fixture.concurrent_edit);
 
 	if (edit != NULL)
 		edit_object(edit);
-	if (world.deposed)
+	if (fixture.deposed)
 		sw_fail(&p->err, SW_ENOTLEADER, "deposed");
 	else
-		store_apply(world.store, ++world.index, p->entry, p->size, &p->err);
+		store_apply(fixture.store, ++fixture.index, p->entry, p->size, &p->err);
 	free(p->entry);
 	p->cb(p->arg, p->err.code, &p->err);
 	uv_close((uv_handle_t *)t, proposal_on_closed);
@@ -204,31 +205,32 @@ static void propose(void *arg, const struct store_tx *tx,
 	struct proposal *p = sw_new(struct proposal);
 
 	(void)arg;
-	note_changes(tx);
+	record_changes(tx);
 	*p = (struct proposal){.cb = cb, .arg = cb_arg};
 	p->size = store_tx_pack(tx, &p->entry);
-	uv_timer_init(&world.loop, &p->timer);
+	uv_timer_init(&fixture.loop, &p->timer);
 	p->timer.data = p;
 	uv_timer_start(&p->timer, proposal_on_timer, 0, 0);
 }
 
-static int64_t wall_ms(void *arg)
+static int64_t fake_wall_ms(void *arg)
 {
 	(void)arg;
-	return NOW;
+	return NOW_MS;
 }
 
 /*
- * The managers are the nodes with a Raft ID; the first one leads. Those that are down don't answer.
+ * The managers are the nodes with a Raft ID; the first one leads. Those that are down are
+ * unreachable.
  */
-static size_t fake_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
+static size_t fake_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
 	struct store_iter it = {0};
 	size_t n = 0, n_reachable = 0;
 
 	(void)arg;
 	for (const struct store_head *head;
-	     n < cap && (head = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;) {
+	     n < cap && (head = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *node = (const Pb__Node *)head;
 
 		if (node->raft_id == 0)
@@ -244,27 +246,27 @@ static size_t fake_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 	return n;
 }
 
-static void fake_newest(void *arg, uint64_t *ret_term, uint64_t *ret_entry)
+static void fake_last_entry(void *arg, uint64_t *ret_term, uint64_t *ret_index)
 {
 	(void)arg;
 	*ret_term = 4;
-	*ret_entry = 90;
+	*ret_index = 90;
 }
 
 static int fake_recover(void *arg, struct sw_error *err)
 {
 	(void)arg, (void)err;
-	sw_buf_adds(&world.changes, "recovered as the only manager\n");
+	sw_buf_adds(&fixture.changes, "recovered as the only manager\n");
 	return 0;
 }
 
-static void stub_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg)
+static void stub_read_barrier(void *arg, void (*cb)(void *cb_arg, int rc), void *cb_arg)
 {
 	(void)arg;
-	cb(cb_arg, world.deposed ? SW_ENOTLEADER : 0);
+	cb(cb_arg, fixture.deposed ? SW_ENOTLEADER : 0);
 }
 
-static const struct sw_zone *stub_zone(void *arg, const char *name)
+static const struct sw_zone *stub_find_zone(void *arg, const char *name)
 {
 	(void)arg, (void)name;
 	return NULL;
@@ -272,18 +274,18 @@ static const struct sw_zone *stub_zone(void *arg, const char *name)
 
 static void create_object(const char *text)
 {
-	sw_autofree char *word = sw_strndup(text, strcspn(text, " ")),
-			 *name = sw_asprintf("KIND_%s", word);
+	sw_autofree char *kind_name = sw_strndup(text, strcspn(text, " ")),
+			 *enum_name = sw_asprintf("KIND_%s", kind_name);
 	const ProtobufCEnumValue *kind_value =
-		protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, name);
-	struct store_tx *tx = store_tx_new(world.store, NOW);
+		protobuf_c_enum_descriptor_get_value_by_name(&pb__kind__descriptor, enum_name);
+	struct store_tx *tx = store_tx_new(fixture.store, NOW_MS);
 	struct sw_error err;
 
 	if (kind_value == NULL)
-		fail_msg("no such kind: %s", word);
+		fail_msg("no such kind: %s", kind_name);
 	store_tx_create(
 		tx, kind_value->value,
-		msg_text_read(store_kinds[kind_value->value].descriptor, text + strlen(word)));
+		msg_text_read(store_kinds[kind_value->value].descriptor, text + strlen(kind_name)));
 	if (apply_tx(tx, &err) != 0)
 		fail_msg("%s: %s", text, err.msg);
 	store_tx_free(tx);
@@ -292,15 +294,15 @@ static void create_object(const char *text)
 /* Runs the leader, treating the agents of all ready nodes as reachable. */
 static void run_pass(void)
 {
-	struct leader *leader = world.control->env.leader;
+	struct leader *leader = fixture.control->env.leader;
 	struct store_iter it = {0};
 	struct store_tx *tx;
 
 	for (const struct store_head *head;
-	     (head = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+	     (head = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (((const Pb__Node *)head)->state == PB__NODE_STATE__NODE_READY)
-			leader_record_heartbeat(leader, head->id, NOW);
-	while ((tx = leader_step(leader, NOW, NOW)) != NULL) {
+			leader_record_heartbeat(leader, head->id, NOW_MS);
+	while ((tx = leader_step(leader, NOW_MS, NOW_MS)) != NULL) {
 		leader_finish_pass(leader, apply_tx(tx, NULL));
 		store_tx_free(tx);
 	}
@@ -314,69 +316,71 @@ static void begin_file(const char *file)
 					   {control_task_methods, NULL},
 					   {control_image_methods, NULL},
 					   {0}};
-	struct rpc_table filled[SW_COUNT(tables)];
-	const struct rpc_server_options options = {.tables = filled};
+	struct rpc_table bound_tables[SW_COUNT(tables)];
+	const struct rpc_server_options options = {.tables = bound_tables};
 	Pb__Cluster *cluster = sw_new(Pb__Cluster);
-	struct control_env env = {.list_managers = fake_managers,
-				  .get_last_entry = fake_newest,
+	struct control_env env = {.list_managers = fake_list_managers,
+				  .get_last_entry = fake_last_entry,
 				  .recover = fake_recover,
-				  .read_barrier = stub_barrier,
-				  .find_zone = stub_zone,
-				  .loop = &world.loop,
-				  .proposer = {propose, wall_ms, &world.rand, NULL}};
-	struct rpc_tls *tls = tls_of("1node10000000", PKI_OU_MANAGER);
+				  .read_barrier = stub_read_barrier,
+				  .find_zone = stub_find_zone,
+				  .loop = &fixture.loop,
+				  .proposer = {propose, fake_wall_ms, &fixture.rand, NULL}};
+	struct rpc_tls *tls = new_tls("1node10000000", PKI_OU_MANAGER);
 	struct store_tx *tx;
 	struct sw_error err;
 
 	(void)file;
-	world.index = 0;
-	world.deposed = false;
-	sw_rand_init(&world.rand, 7);
-	env.store = world.store = store_new();
-	env.leader = leader_new(world.store, 1);
+	fixture.index = 0;
+	fixture.deposed = false;
+	sw_rand_init(&fixture.rand, 7);
+	env.store = fixture.store = store_new();
+	env.leader = leader_new(fixture.store, 1);
 	env.tls = tls;
 	sw_id_parse("1node10000000", &env.self_node_id);
-	tx = store_tx_new(world.store, NOW);
+	tx = store_tx_new(fixture.store, NOW_MS);
 	pb__cluster__init(cluster);
 	sw_id_parse("1clu000000000", &cluster->id);
 	cluster->subnet_size = 24;
 	cluster->task_history_limit = 5;
 	cluster->node_cert_ms = 90 * DAY_MS;
-	cluster->ca_cert = (ProtobufCBinaryData){strlen(world.ca), (uint8_t *)sw_strdup(world.ca)};
+	cluster->ca_cert = (ProtobufCBinaryData){strlen(fixture.ca_cert),
+						 (uint8_t *)sw_strdup(fixture.ca_cert)};
 	cluster->ca_key =
-		(ProtobufCBinaryData){strlen(world.ca_key), (uint8_t *)sw_strdup(world.ca_key)};
+		(ProtobufCBinaryData){strlen(fixture.ca_key), (uint8_t *)sw_strdup(fixture.ca_key)};
 	msg_add_str(&cluster->address_pools, &cluster->n_address_pools, "10.0.0.0/8");
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, cluster);
 	assert_int_equal(apply_tx(tx, &err), 0);
 	store_tx_free(tx);
-	leader_begin(env.leader, NOW);
-	world.control = control_new(&env);
+	leader_begin(env.leader, NOW_MS);
+	fixture.control = control_new(&env);
 	for (size_t i = 0; i < SW_COUNT(tables); i++)
-		filled[i] = (struct rpc_table){tables[i].methods, world.control};
-	world.server = rpc_server_new(&world.loop, &options);
-	assert_int_equal(rpc_server_listen_unix(world.server, world.socket, 0600, &err), 0);
-	assert_int_equal(rpc_server_listen_tls(world.server, "127.0.0.1:0", tls, &err), 0);
-	snprintf(world.address, sizeof world.address, "127.0.0.1:%d",
-		 rpc_server_port(world.server));
+		bound_tables[i] = (struct rpc_table){tables[i].methods, fixture.control};
+	fixture.server = rpc_server_new(&fixture.loop, &options);
+	assert_int_equal(rpc_server_listen_unix(fixture.server, fixture.socket_path, 0600, &err),
+			 0);
+	assert_int_equal(rpc_server_listen_tls(fixture.server, "127.0.0.1:0", tls, &err), 0);
+	snprintf(fixture.tls_address, sizeof fixture.tls_address, "127.0.0.1:%d",
+		 rpc_server_port(fixture.server));
 	rpc_tls_unref(tls);
 }
 
 static void end_file(void)
 {
-	struct leader *leader = world.control->env.leader;
+	struct leader *leader = fixture.control->env.leader;
 
-	world.n_closed = 0;
-	rpc_server_close(world.server, 0, handle_on_closed, NULL);
+	fixture.n_closed = 0;
+	rpc_server_close(fixture.server, 0, handle_on_closed, NULL);
 	run_until_closed(1);
-	control_free(world.control, handle_on_closed, NULL);
+	control_free(fixture.control, handle_on_closed, NULL);
 	run_until_closed(2);
 	leader_free(leader);
-	store_free(world.store);
+	store_free(fixture.store);
 }
 
 /* ---- a call ---- */
 
-static const struct rpc_method *method_of(const char *name)
+static const struct rpc_method *find_method(const char *name)
 {
 	const struct rpc_method *const tables[] = {control_methods, control_task_methods,
 						   control_image_methods};
@@ -396,8 +400,8 @@ static void print_objects(const ProtobufCBinaryData *list, size_t n, Pb__Kind ki
 		ProtobufCMessage *object =
 			msg_unpack(store_kinds[kind].descriptor, list[i].data, list[i].len);
 
-		msg_text_put(object, &world.answers);
-		sw_buf_addc(&world.answers, '\n');
+		msg_text_put(object, &fixture.replies);
+		sw_buf_addc(&fixture.replies, '\n');
 		msg_free(object);
 	}
 }
@@ -422,12 +426,12 @@ static void call_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, part->head.data,
 				       part->head.len);
 		bootstrap->saved_ms = 0;
-		msg_text_put(&bootstrap->base, &world.answers);
-		sw_buf_adds(&world.answers, part->data.len > 0 ? " and the state\n" : "\n");
+		msg_text_put(&bootstrap->base, &fixture.replies);
+		sw_buf_adds(&fixture.replies, part->data.len > 0 ? " and the state\n" : "\n");
 		msg_free(&bootstrap->base);
 	} else {
-		msg_text_put(m, &world.answers);
-		sw_buf_addc(&world.answers, '\n');
+		msg_text_put(m, &fixture.replies);
+		sw_buf_addc(&fixture.replies, '\n');
 	}
 }
 
@@ -435,20 +439,20 @@ static void call_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 {
 	(void)s, (void)arg;
 	if (status->code != 0 && status->code != SW_ECANCELED)
-		sw_buf_addf(&world.answers, "! %s %s\n", sw_code_name(status->code), status->msg);
-	world.n_ended++;
+		sw_buf_addf(&fixture.replies, "! %s %s\n", sw_code_name(status->code), status->msg);
+	fixture.n_ended++;
 }
 
 /* Masks long random words, which differ on each run. Digests supplied by a test are kept. */
-static char *mask_random(const char *s)
+static char *mask_random_words(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT);
 
 	while (*s != 0) {
 		size_t n = strspn(s, "0123456789abcdefghijklmnopqrstuvwxyz");
-		bool digest = b.len >= 7 && sw_streq(sw_buf_str(&b) + b.len - 7, "sha256:");
+		bool is_digest = b.len >= 7 && sw_streq(sw_buf_str(&b) + b.len - 7, "sha256:");
 
-		if (n >= 20 && !digest)
+		if (n >= 20 && !is_digest)
 			sw_buf_adds(&b, "…");
 		else
 			sw_buf_add(&b, s, n > 0 ? n : 1);
@@ -457,11 +461,11 @@ static char *mask_random(const char *s)
 	return sw_buf_take(&b);
 }
 
-static void put_masked(const char *mark, const char *text)
+static void put_masked(const char *prefix, const char *text)
 {
-	sw_autofree char *masked = mask_random(text);
+	sw_autofree char *masked = mask_random_words(text);
 
-	transcript_put(world.transcript, mark, masked);
+	transcript_put(fixture.transcript, prefix, masked);
 }
 
 static void call_on_timeout(uv_timer_t *t)
@@ -481,18 +485,18 @@ static struct rpc_tls *tls_of_caller(const char *caller)
 
 	for (size_t i = 0; i < SW_COUNT(known); i++)
 		if (sw_streq(caller, known[i][0]))
-			return tls_of(known[i][1], known[i][2]);
+			return new_tls(known[i][1], known[i][2]);
 	return NULL;
 }
 
 /* Returns the request, which the caller frees after the call. */
-static ProtobufCMessage *begin_call(struct rpc_channel *channel, char *text, uint64_t limit_ms)
+static ProtobufCMessage *begin_call(struct rpc_channel *channel, char *text, uint64_t timeout_ms)
 {
 	static const struct rpc_stream_ops ops = {.on_message = call_on_message,
 						  .on_end = call_on_end};
-	const struct rpc_method *m = method_of(transcript_word(&text));
+	const struct rpc_method *m = find_method(transcript_word(&text));
 	ProtobufCMessage *request = msg_text_read(m->in, text);
-	struct rpc_stream *s = rpc_call(channel, m, limit_ms, &ops, request);
+	struct rpc_stream *s = rpc_call(channel, m, timeout_ms, &ops, request);
 
 	assert_true(rpc_stream_send(s, request));
 	rpc_stream_half_close(s);
@@ -501,56 +505,56 @@ static ProtobufCMessage *begin_call(struct rpc_channel *channel, char *text, uin
 
 static void call(const char *caller, const char *text)
 {
-	sw_autofree char *first = sw_strdup(text),
-			 *unix_address = sw_asprintf("unix:%s", world.socket);
-	char *second = strstr(first, " && ");
+	sw_autofree char *first_call = sw_strdup(text),
+			 *unix_address = sw_asprintf("unix:%s", fixture.socket_path);
+	char *second_call = strstr(first_call, " && ");
 	struct rpc_tls *tls = tls_of_caller(caller);
 	const struct rpc_channel_options options = {
-		.address = tls != NULL ? world.address : unix_address, .tls = tls};
-	struct rpc_channel *channel = rpc_channel_new(&world.loop, &options);
+		.address = tls != NULL ? fixture.tls_address : unix_address, .tls = tls};
+	struct rpc_channel *channel = rpc_channel_new(&fixture.loop, &options);
 	sw_automsg ProtobufCMessage *request = NULL, *second_request = NULL;
 	uv_timer_t timeout;
 
-	uv_timer_init(&world.loop, &timeout);
+	uv_timer_init(&fixture.loop, &timeout);
 	uv_timer_start(&timeout, call_on_timeout, TIMEOUT_MS, 0);
-	world.n_ended = world.n_closed = 0;
-	if (second != NULL)
-		*second = 0;
-	request = begin_call(channel, first,
+	fixture.n_ended = fixture.n_closed = 0;
+	if (second_call != NULL)
+		*second_call = 0;
+	request = begin_call(channel, first_call,
 			     sw_streq(caller, "soon") ? SHORT_TIMEOUT_MS : TIMEOUT_MS / 2);
-	if (second != NULL)
-		second_request = begin_call(channel, second + strlen(" && "), TIMEOUT_MS / 2);
-	while (world.n_ended < (second != NULL ? 2 : 1))
-		uv_run(&world.loop, UV_RUN_ONCE);
+	if (second_call != NULL)
+		second_request = begin_call(channel, second_call + strlen(" && "), TIMEOUT_MS / 2);
+	while (fixture.n_ended < (second_call != NULL ? 2 : 1))
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, handle_on_closed, NULL);
 	uv_close((uv_handle_t *)&timeout, NULL);
 	run_until_closed(1);
-	uv_run(&world.loop, UV_RUN_NOWAIT);
+	uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	if (tls != NULL)
 		rpc_tls_unref(tls);
 	if (sw_streq(caller, "setup")) {
-		sw_buf_reset(&world.changes);
-		sw_buf_drop(&world.answers, strcspn(sw_buf_str(&world.answers), "!"));
+		sw_buf_reset(&fixture.changes);
+		sw_buf_drop(&fixture.replies, strcspn(sw_buf_str(&fixture.replies), "!"));
 	}
-	put_masked("> ", world.canned->requests);
-	put_masked("", sw_buf_str(&world.changes));
-	put_masked("", sw_buf_str(&world.answers));
-	sw_buf_reset(&world.changes);
-	sw_buf_reset(&world.answers);
-	world.canned->requests[0] = world.canned->given[0] = 0;
+	put_masked("> ", fixture.canned->requests);
+	put_masked("", sw_buf_str(&fixture.changes));
+	put_masked("", sw_buf_str(&fixture.replies));
+	sw_buf_reset(&fixture.changes);
+	sw_buf_reset(&fixture.replies);
+	fixture.canned->requests[0] = fixture.canned->given[0] = 0;
 }
 
 static void run_line(struct transcript *t, const char *line)
 {
-	size_t given = strlen(world.canned->given);
+	size_t len = strlen(fixture.canned->given);
 	const char *rest;
 
-	world.transcript = t;
+	fixture.transcript = t;
 	if ((rest = sw_skip_prefix(line, "object ")) != NULL) {
 		create_object(rest);
 	} else if (sw_skip_prefix(line, "answer ") != NULL ||
 		   sw_skip_prefix(line, "refuse ") != NULL) {
-		snprintf(world.canned->given + given, CANNED_TEXT - given, "%s\n", line);
+		snprintf(fixture.canned->given + len, CANNED_TEXT - len, "%s\n", line);
 	} else if (*line == '$') {
 		sw_autofree char *caller = sw_strndup(line + 1, strcspn(line, " ") - 1);
 
@@ -558,9 +562,9 @@ static void run_line(struct transcript *t, const char *line)
 	} else if ((rest = sw_skip_prefix(line, "edit ")) != NULL) {
 		edit_object(rest);
 	} else if ((rest = sw_skip_prefix(line, "meanwhile ")) != NULL) {
-		world.concurrent_edit = sw_strdup(rest);
+		fixture.concurrent_edit = sw_strdup(rest);
 	} else if (sw_streq(line, "depose")) {
-		world.deposed = true;
+		fixture.deposed = true;
 	} else if (sw_streq(line, "pass")) {
 		run_pass();
 	} else {
@@ -581,23 +585,25 @@ static void calls_behave_as_in_their_transcripts(void **state)
 
 enum { MANY_EVENTS = 20000 };
 
+/* A client's copy of the set of events, kept up to date by a Watch call. */
 struct mirror {
 	struct omap ids;
-	size_t received;
+	size_t n_received;
 };
 
-static void create_events(uint64_t first, uint64_t last, uint64_t removed)
+/* Creates a range of events, and removes the event `removed_id` (0 for none). */
+static void create_events(uint64_t first_id, uint64_t last_id, uint64_t removed_id)
 {
-	struct store_tx *tx = store_tx_new(world.store, NOW);
+	struct store_tx *tx = store_tx_new(fixture.store, NOW_MS);
 
-	for (uint64_t id = first; id <= last; id++) {
+	for (uint64_t id = first_id; id <= last_id; id++) {
 		Pb__Event *e = msg_new(&pb__event__descriptor);
 
 		e->id = id;
 		e->message = sw_asprintf("%300s", "long");
 		store_tx_create(tx, PB__KIND__KIND_EVENT, e);
 	}
-	store_tx_remove(tx, PB__KIND__KIND_EVENT, removed);
+	store_tx_remove(tx, PB__KIND__KIND_EVENT, removed_id);
 	assert_int_equal(apply_tx(tx, NULL), 0);
 	store_tx_free(tx);
 }
@@ -613,8 +619,10 @@ static void mirror_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 		assert_null(omap_set(&mirror->ids, omap_id(e->id), mirror));
 	else
 		assert_non_null(omap_remove(&mirror->ids, omap_id(e->id)));
-	/* Adds and removes objects in both the sent and the unsent part. */
-	if (mirror->received++ == 0) {
+	/*
+	 * Once the snapshot has begun, adds and removes events in both its sent and unsent parts.
+	 */
+	if (mirror->n_received++ == 0) {
 		create_events(1, 1, 2);
 		create_events(MANY_EVENTS + 1, MANY_EVENTS + 1, MANY_EVENTS);
 	}
@@ -626,7 +634,7 @@ static void a_snapshot_larger_than_the_queue_arrives_intact(void **state)
 						  .on_end = call_on_end};
 	sw_automsg Pb__WatchRequest *request =
 		msg_text_read(&pb__watch_request__descriptor, "kinds: KIND_EVENT snapshot: true");
-	sw_autofree char *address = sw_asprintf("unix:%s", world.socket);
+	sw_autofree char *address = sw_asprintf("unix:%s", fixture.socket_path);
 	struct rpc_channel *channel;
 	struct mirror mirror = {0};
 	struct rpc_stream *s;
@@ -634,12 +642,12 @@ static void a_snapshot_larger_than_the_queue_arrives_intact(void **state)
 	(void)state;
 	begin_file("");
 	create_events(2, MANY_EVENTS, 0);
-	channel = rpc_channel_new(&world.loop, &(struct rpc_channel_options){.address = address});
-	s = rpc_call(channel, method_of("Watch"), 5 * TIMEOUT_MS, &ops, &mirror);
+	channel = rpc_channel_new(&fixture.loop, &(struct rpc_channel_options){.address = address});
+	s = rpc_call(channel, find_method("Watch"), 5 * TIMEOUT_MS, &ops, &mirror);
 	assert_true(rpc_stream_send(s, &request->base));
 	rpc_stream_half_close(s);
-	for (world.n_ended = 0; world.n_ended == 0;)
-		uv_run(&world.loop, UV_RUN_ONCE);
+	for (fixture.n_ended = 0; fixture.n_ended == 0;)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
 	end_file();
 	assert_int_equal(omap_count(&mirror.ids), MANY_EVENTS - 1);
@@ -664,15 +672,16 @@ static void *fetch_reply(const char *caller, const char *method, const void *req
 						  .on_end = call_on_end};
 	struct rpc_tls *tls = tls_of_caller(caller);
 	struct rpc_channel *channel = rpc_channel_new(
-		&world.loop, &(struct rpc_channel_options){.address = world.address, .tls = tls});
+		&fixture.loop,
+		&(struct rpc_channel_options){.address = fixture.tls_address, .tls = tls});
 	ProtobufCMessage *reply = NULL;
-	struct rpc_stream *s = rpc_call(channel, method_of(method), 5 * TIMEOUT_MS, &ops, &reply);
+	struct rpc_stream *s = rpc_call(channel, find_method(method), 5 * TIMEOUT_MS, &ops, &reply);
 
-	sw_buf_reset(&world.answers);
+	sw_buf_reset(&fixture.replies);
 	assert_true(rpc_stream_send(s, request));
 	rpc_stream_half_close(s);
-	for (world.n_ended = 0; world.n_ended == 0;)
-		uv_run(&world.loop, UV_RUN_ONCE);
+	for (fixture.n_ended = 0; fixture.n_ended == 0;)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
 	rpc_tls_unref(tls);
 	return reply;
@@ -733,11 +742,11 @@ static void requests_out_of_range_are_refused(void **state)
 		reply = fetch_reply("ann", "ImageResolve", request);
 		assert_int_equal(reply != NULL, n == 1000);
 	}
-	assert_non_null(strstr(sw_buf_str(&world.answers), "SW_ETOOBIG 1001 images to resolve"));
+	assert_non_null(strstr(sw_buf_str(&fixture.replies), "SW_ETOOBIG 1001 images to resolve"));
 	list.kind = (Pb__Kind)STORE_KIND_NR;
 	assert_null(fetch_reply("ann", "List", &list));
-	assert_non_null(strstr(sw_buf_str(&world.answers), "SW_EINVAL no such kind of object"));
-	sw_buf_reset(&world.answers);
+	assert_non_null(strstr(sw_buf_str(&fixture.replies), "SW_EINVAL no such kind of object"));
+	sw_buf_reset(&fixture.replies);
 	end_file();
 }
 
@@ -759,7 +768,7 @@ static void viewers_are_read_only(void **state)
 /* Serves the agents' methods (proto/peer.proto) and the calls that managers forward to agents. */
 static void start_agent(void)
 {
-	static const struct rpc_method peer[] = {
+	static const struct rpc_method methods[] = {
 		{"/swarm.v1.Peer/Resolve", &pb__resolve_request__descriptor,
 		 &pb__resolve_reply__descriptor},
 		{"/swarm.v1.Peer/Usage", &pb__usage_request__descriptor,
@@ -779,24 +788,24 @@ static void start_agent(void)
 		{CONTROL_PATH "NodeBuild", &pb__build_request__descriptor,
 		 &pb__build_event__descriptor, RPC_BIDI},
 	};
-	static struct rpc_method served[SW_COUNT(peer)][2];
-	static struct canned_method args[SW_COUNT(peer)];
-	static struct rpc_table tables[SW_COUNT(peer) + 1];
+	static struct rpc_method served[SW_COUNT(methods)][2];
+	static struct canned_method args[SW_COUNT(methods)];
+	static struct rpc_table tables[SW_COUNT(methods) + 1];
 	const struct rpc_server_options options = {.tables = tables};
-	struct rpc_tls *tls = tls_of("1node10000000", PKI_OU_WORKER);
-	sw_autofree char *address = sw_asprintf(AGENT ":%d", AGENT_PORT);
+	struct rpc_tls *tls = new_tls("1node10000000", PKI_OU_WORKER);
+	sw_autofree char *address = sw_asprintf(AGENT_IP ":%d", AGENT_PORT);
 	struct sw_error err;
 
-	world.canned = sw_new(struct canned);
-	for (size_t i = 0; i < SW_COUNT(peer); i++) {
-		served[i][0] = peer[i];
+	fixture.canned = sw_new(struct canned);
+	for (size_t i = 0; i < SW_COUNT(methods); i++) {
+		served[i][0] = methods[i];
 		served[i][0].roles = RPC_ROLE_MANAGER | RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL;
 		served[i][0].handle = canned_handle;
-		args[i] = (struct canned_method){world.canned, &served[i][0], NULL};
+		args[i] = (struct canned_method){fixture.canned, &served[i][0], NULL};
 		tables[i] = (struct rpc_table){served[i], &args[i]};
 	}
-	world.agent = rpc_server_new(&world.loop, &options);
-	assert_int_equal(rpc_server_listen_tls(world.agent, address, tls, &err), 0);
+	fixture.agent = rpc_server_new(&fixture.loop, &options);
+	assert_int_equal(rpc_server_listen_tls(fixture.agent, address, tls, &err), 0);
 	rpc_tls_unref(tls);
 }
 
@@ -805,10 +814,11 @@ static int setup(void **state)
 	struct sw_error err;
 
 	(void)state;
-	uv_loop_init(&world.loop);
-	world.changes.max = world.answers.max = CANNED_TEXT;
-	snprintf(world.socket, sizeof world.socket, "/tmp/test_control_calls.%d", getpid());
-	assert_int_equal(pki_new_root("1clu000000000", &world.ca, &world.ca_key, &err), 0);
+	uv_loop_init(&fixture.loop);
+	fixture.changes.max = fixture.replies.max = CANNED_TEXT;
+	snprintf(fixture.socket_path, sizeof fixture.socket_path, "/tmp/test_control_calls.%d",
+		 getpid());
+	assert_int_equal(pki_new_root("1clu000000000", &fixture.ca_cert, &fixture.ca_key, &err), 0);
 	start_agent();
 	return 0;
 }
@@ -816,16 +826,16 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	(void)state;
-	world.n_closed = 0;
-	rpc_server_close(world.agent, 0, handle_on_closed, NULL);
+	fixture.n_closed = 0;
+	rpc_server_close(fixture.agent, 0, handle_on_closed, NULL);
 	run_until_closed(1);
-	uv_run(&world.loop, UV_RUN_DEFAULT);
-	uv_loop_close(&world.loop);
-	sw_buf_fini(&world.changes);
-	sw_buf_fini(&world.answers);
-	free(world.canned);
-	free(world.ca);
-	pki_free_key(world.ca_key);
+	uv_run(&fixture.loop, UV_RUN_DEFAULT);
+	uv_loop_close(&fixture.loop);
+	sw_buf_fini(&fixture.changes);
+	sw_buf_fini(&fixture.replies);
+	free(fixture.canned);
+	free(fixture.ca_cert);
+	pki_free_key(fixture.ca_key);
 	return 0;
 }
 
@@ -841,7 +851,7 @@ static void a_list_of_many_pages_has_each_object_once(void **state)
 						  .on_end = call_on_end};
 	sw_automsg Pb__ListRequest *request =
 		msg_text_read(&pb__list_request__descriptor, "kind: KIND_EVENT");
-	sw_autofree char *address = sw_asprintf("unix:%s", world.socket);
+	sw_autofree char *address = sw_asprintf("unix:%s", fixture.socket_path);
 	struct rpc_channel *channel;
 	struct rpc_stream *s;
 	size_t n = 0;
@@ -849,12 +859,12 @@ static void a_list_of_many_pages_has_each_object_once(void **state)
 	(void)state;
 	begin_file("");
 	create_events(1, MANY_EVENTS, 0);
-	channel = rpc_channel_new(&world.loop, &(struct rpc_channel_options){.address = address});
-	s = rpc_call(channel, method_of("List"), 5 * TIMEOUT_MS, &ops, &n);
+	channel = rpc_channel_new(&fixture.loop, &(struct rpc_channel_options){.address = address});
+	s = rpc_call(channel, find_method("List"), 5 * TIMEOUT_MS, &ops, &n);
 	assert_true(rpc_stream_send(s, &request->base));
 	rpc_stream_half_close(s);
-	for (world.n_ended = 0; world.n_ended == 0;)
-		uv_run(&world.loop, UV_RUN_ONCE);
+	for (fixture.n_ended = 0; fixture.n_ended == 0;)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, NULL, NULL);
 	end_file();
 	assert_int_equal(n, MANY_EVENTS);

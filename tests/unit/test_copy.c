@@ -1,5 +1,8 @@
 // links: copy
-/* Packing files into a tar stream and unpacking them, including malicious streams. */
+/*
+ * Packing files into a tar stream and unpacking them, including malicious streams. copy_in and
+ * copy_out may change the working folder, so the tests restore it after each call.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -26,7 +29,10 @@ struct entry {
 	bool is_hard_link;
 };
 
-/* Creates the test's folder and makes it the working folder. It contains "in" and "outside". */
+/*
+ * Creates the test's folder and makes it the working folder. It contains "in", the destination of
+ * copies, and "outside", to which no copy may write. *state is the folder's path.
+ */
 static int setup(void **state)
 {
 	char *dir = sw_strdup("/tmp/test_copy.XXXXXX");
@@ -48,6 +54,7 @@ static int teardown(void **state)
 	return 0;
 }
 
+/* Writes a tar archive of the entries, and returns a descriptor positioned at its start. */
 static int make_archive(const struct entry *entries, size_t n)
 {
 	struct archive *a = archive_write_new();
@@ -77,11 +84,11 @@ static int make_archive(const struct entry *entries, size_t n)
 	return fd;
 }
 
-static void harmful_archives_are_refused(void **state)
+static void malicious_archives_are_refused(void **state)
 {
 	static const struct {
 		struct entry entries[3];
-		size_t n;
+		size_t n_entries;
 		const char *message;
 	} cases[] = {
 		{{{"../outside/x", AE_IFREG, NULL, false}}, 1, "would leave"},
@@ -99,35 +106,35 @@ static void harmful_archives_are_refused(void **state)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autoclose int fd = make_archive(cases[i].entries, cases[i].n);
-		sw_autofree char *in = sw_asprintf("%s/in", (char *)*state);
+		sw_autoclose int fd = make_archive(cases[i].entries, cases[i].n_entries);
+		sw_autofree char *dest = sw_asprintf("%s/in", (char *)*state);
 		struct sw_error err = {0};
 
-		assert_int_not_equal(copy_in(fd, "/top", in, false, &err), 0);
+		assert_int_not_equal(copy_in(fd, "/top", dest, false, &err), 0);
 		assert_non_null(strstr(err.msg, cases[i].message));
 		assert_int_equal(chdir(*state), 0);
 		assert_int_not_equal(access("outside/x", F_OK), 0);
 	}
 }
 
-/* The link may have been created by the container. */
+/* A link in the destination may have been planted by an earlier copy from the container. */
 static void existing_links_are_not_followed(void **state)
 {
 	static const struct entry entries[] = {{"top", AE_IFDIR, NULL, false},
 					       {"top/x", AE_IFREG, NULL, false}};
 	sw_autoclose int fd = make_archive(entries, 2);
-	sw_autofree char *in = sw_asprintf("%s/in", (char *)*state);
+	sw_autofree char *dest = sw_asprintf("%s/in", (char *)*state);
 	struct sw_error err = {0};
 
 	assert_int_equal(symlink("../outside", "in/top"), 0);
-	(void)!copy_in(fd, "/top", in, false, &err);
+	(void)!copy_in(fd, "/top", dest, false, &err);
 	assert_int_equal(chdir(*state), 0);
 	assert_int_not_equal(access("outside/x", F_OK), 0);
 }
 
 static void files_survive_a_round_trip(void **state)
 {
-	sw_autofree char *target = sw_asprintf("%s/in/copy", (char *)*state);
+	sw_autofree char *dest = sw_asprintf("%s/in/copy", (char *)*state);
 	sw_autofree char *text = NULL;
 	struct sw_error err = {0};
 	struct stat first, second;
@@ -141,9 +148,9 @@ static void files_survive_a_round_trip(void **state)
 	assert_int_equal(copy_out("outside", false, fd, &err), 0);
 	assert_int_equal(chdir(*state), 0);
 	assert_int_equal(lseek(fd, 0, SEEK_SET), 0);
-	assert_int_equal(copy_in(fd, "outside", target, false, &err), 0);
+	assert_int_equal(copy_in(fd, "outside", dest, false, &err), 0);
 	close(fd);
-	assert_int_equal(chdir(target), 0);
+	assert_int_equal(chdir(dest), 0);
 	assert_int_equal(sw_read_file("deep/f", 10, &text, NULL, &err), 0);
 	assert_string_equal(text, "text");
 	assert_int_equal(stat("twin", &first) | stat("deep/f", &second), 0);
@@ -202,7 +209,10 @@ static void the_top_name_is_the_last_component_or_a_dot(void **state)
 __attribute__((weak)) void __lsan_disable(void);
 __attribute__((weak)) void __lsan_enable(void);
 
-/* libarchive does not free its output buffer after archive_write_fail. */
+/*
+ * Suspends leak checking, because libarchive does not free its output buffer after
+ * archive_write_fail.
+ */
 static int copy_out_to_full_device(const char *path, int fd, struct sw_error *err)
 {
 	int rc;
@@ -218,7 +228,7 @@ static int copy_out_to_full_device(const char *path, int fd, struct sw_error *er
 static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 {
 	sw_autoclose int fd = memfd_create("stream", MFD_CLOEXEC),
-			 full = open("/dev/full", O_WRONLY | O_CLOEXEC);
+			 dev_full = open("/dev/full", O_WRONLY | O_CLOEXEC);
 	struct sw_error err;
 
 	assert_int_equal(system("seq 9 >f && seq 99999 >large && ln -s missing l"), 0);
@@ -228,11 +238,11 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
 	assert_int_equal(copy_out("f", false, -1, &err), SW_EIO);
 	assert_non_null(sw_skip_prefix(err.msg, "open the stream: "));
-	assert_int_equal(copy_out_to_full_device("large", full, &err), SW_EIO);
+	assert_int_equal(copy_out_to_full_device("large", dev_full, &err), SW_EIO);
 	assert_string_equal(err.msg, "large: Write error");
 	assert_int_equal(chdir(*state), 0);
 	assert_int_equal(copy_out("f", false, fd, &err), 0);
-	/* The stream consists of a header, the data and the end marker. */
+	/* The stream has four blocks: a header, the data, and two for the end marker. */
 	assert_int_equal(lseek(fd, 0, SEEK_END), 4 * 512);
 	assert_int_equal(pwrite(fd, "not a header", 12, 1024), 12);
 	assert_int_equal(chdir(*state) ?: lseek(fd, 0, SEEK_SET), 0);
@@ -248,30 +258,31 @@ static void a_missing_source_and_a_broken_stream_are_reported(void **state)
 static void an_empty_stream_is_an_error(void **state)
 {
 	sw_autoclose int fd = make_archive(NULL, 0);
-	sw_autofree char *in = sw_asprintf("%s/in", (char *)*state);
+	sw_autofree char *dest = sw_asprintf("%s/in", (char *)*state);
 	struct sw_error err = {0};
 
-	assert_int_equal(copy_in(fd, "/top", in, false, &err), SW_ENOTFOUND);
+	assert_int_equal(copy_in(fd, "/top", dest, false, &err), SW_ENOTFOUND);
 }
 
 /* The stream comes from a node, which must not be able to choose a name in the destination. */
 static void the_requested_path_determines_the_local_name(void **state)
 {
 	static const struct {
-		const char *source, *sent, *expected; /* `expected` is NULL if the copy must fail */
+		const char *source, *name_in_stream;
+		const char *expected; /* the resulting path, or NULL if the copy must fail */
 	} rows[] = {
 		{"/x", ".bashrc", "in/x"},     {"/a/y/", "./.bashrc", "in/y/.bashrc"},
 		{"z", ".ssh/key", "in/z/key"}, {"/a/.", "./one", "in/one"},
 		{"/", "./two", "in/two"},      {"/a/..", "a/.bashrc", NULL},
 	};
-	sw_autofree char *in = sw_asprintf("%s/in", (char *)*state);
+	sw_autofree char *dest = sw_asprintf("%s/in", (char *)*state);
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autoclose int fd =
-			make_archive(&(struct entry){rows[i].sent, AE_IFREG, NULL, false}, 1);
+		sw_autoclose int fd = make_archive(
+			&(struct entry){rows[i].name_in_stream, AE_IFREG, NULL, false}, 1);
 		struct sw_error err;
 
-		assert_int_equal(copy_in(fd, rows[i].source, in, false, &err) == 0,
+		assert_int_equal(copy_in(fd, rows[i].source, dest, false, &err) == 0,
 				 rows[i].expected != NULL);
 		assert_int_equal(chdir(*state), 0);
 		assert_false(sw_path_exists("in/.bashrc") || sw_path_exists("in/.ssh") ||
@@ -283,7 +294,7 @@ static void the_requested_path_determines_the_local_name(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(harmful_archives_are_refused, setup, teardown),
+		cmocka_unit_test_setup_teardown(malicious_archives_are_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(existing_links_are_not_followed, setup, teardown),
 		cmocka_unit_test_setup_teardown(files_survive_a_round_trip, setup, teardown),
 		cmocka_unit_test_setup_teardown(each_source_and_destination_follows_the_rules_of_cp,

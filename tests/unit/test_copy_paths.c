@@ -2,7 +2,8 @@
 // runs: swarm-tar
 /*
  * Checks that cp follows Docker's rules for each kind of source and destination. Both ends use
- * swarm-tar.
+ * swarm-tar, whose root is the folder open on descriptor 3: "a" for the source, and "b" for the
+ * destination.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -22,7 +23,7 @@
 static void copies_arrive_where_docker_puts_them(void **state)
 {
 	static const struct {
-		const char *from, *to; /* arguments of swarm-tar */
+		const char *from, *to; /* swarm-tar's arguments at each end */
 		const char *check;     /* a shell command, or NULL if the copy must fail */
 	} rows[] = {
 		{"out /d/f", "in /new", "cmp a/d/f b/new"},
@@ -67,7 +68,10 @@ static void copies_arrive_where_docker_puts_them(void **state)
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-/* `from` and `to` run swarm-tar in the folders a and b. Each row builds on those before it. */
+/*
+ * Each row is a shell command that must succeed, and builds on the rows before it. The shell
+ * functions `from` and `to` run swarm-tar in the folders a and b.
+ */
 static void metadata_is_preserved_and_failures_are_reported(void **state)
 {
 	static const char *const rows[] = {

@@ -3,10 +3,18 @@
  * Feeds frames to a single consensus core and checks its replies. The tests cover hostile and late
  * frames, and those guards (S1, S2, …) in manager/consensus/guards.c that simulated clusters never
  * trigger.
+ *
+ * The fixture is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or {term,
+ * roles} for a configuration. The roles have one letter per member, from ID 1 on: V for a voter, s
+ * for a standby, - for none. The most common calls are:
+ *
+ *     start_core(own ID, term, entries on disk)
+ *     receive_append(sender, term, previous index, previous term, commit index, entries)
+ *     receive_rejection(sender, rejected index, sender's last index)
  */
 #include "tests/unit/core_world.h"
 
-static void receive_gone(uint64_t from, uint64_t term, uint64_t conf_index)
+static void receive_removal_notice(uint64_t from, uint64_t term, uint64_t conf_index)
 {
 	struct cons_frame f = {.type = CONS_F_GONE, .term = term};
 
@@ -15,8 +23,8 @@ static void receive_gone(uint64_t from, uint64_t term, uint64_t conf_index)
 }
 
 /*
- * The leader was lost before this member's addition was committed: the member asks the new leader,
- * and waits to be added again.
+ * The leader was lost before this member's addition was committed. The member asks the new leader
+ * whether it was removed, but ignores the removal notice and waits to be added again.
  */
 static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 {
@@ -29,7 +37,7 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	clear_sent();
 	advance(1000);
 	assert_true(sent_to(2, CONS_F_VOTE, NULL));
-	receive_gone(2, 3, 5);
+	receive_removal_notice(2, 3, 5);
 	assert_string_equal(w.fatal.msg, "");
 	assert_false(cons_core_has_failed(w.core));
 	/* It can still be added. */
@@ -42,12 +50,13 @@ static void a_removed_member_is_notified(void **state)
 	(void)state;
 	/* The notice reaches even a core that has just started and knows no commit index. */
 	start_core(3, 2, ROWS({1, "VVV"}, {2, NULL}));
-	receive_gone(1, 2, 5);
+	receive_removal_notice(1, 2, 5);
 	assert_non_null(strstr(w.fatal.msg, "was removed from the cluster"));
 }
 
 /* ---- frames from peers ---- */
 
+/* Returns a frame with a whole snapshot in one chunk. The frame points into `conf`. */
 static struct cons_frame snapshot_frame(uint64_t term, uint64_t index, uint8_t conf[CONF_MAX])
 {
 	struct cons_frame f = {.type = CONS_F_SNAPSHOT, .term = term};
@@ -117,7 +126,7 @@ static void an_append_from_an_older_leader_is_rejected_at_its_own_index(void **s
 	assert_string_equal(w.sent[0].address, "m2");
 }
 
-static void a_short_log_is_reported_by_its_length(void **state)
+static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 {
 	struct cons_frame f;
 
@@ -129,8 +138,8 @@ static void a_short_log_is_reported_by_its_length(void **state)
 	assert_int_equal(f.append_result.last_index, 3);
 }
 
-/* S1: a rejection of index 0 would read as a success. */
-static void an_older_leader_that_starts_at_the_beginning_is_rejected(void **state)
+/* S1: a rejected_index of 0 means success. */
+static void an_append_from_an_older_leader_is_never_rejected_at_index_zero(void **state)
 {
 	struct cons_frame f;
 
@@ -150,17 +159,17 @@ static void an_older_leader_that_starts_at_the_beginning_is_rejected(void **stat
 static void an_entry_is_acknowledged_after_it_is_on_disk(void **state)
 {
 	struct cons_frame f;
-	uint64_t first;
+	uint64_t first_write_seq;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	w.slow = true;
 	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}, {5, NULL}));
-	first = w.queued;
+	first_write_seq = w.queued;
 	receive_append(3, 6, 1, 1, 1, ROWS({6, NULL}, {6, NULL}));
-	assert_true(w.queued > first);
+	assert_true(w.queued > first_write_seq);
 	clear_sent();
-	cons_core_written(w.core, w.now, first);
+	cons_core_written(w.core, w.now, first_write_seq);
 	assert_false(sent_to(3, CONS_F_APPEND_RESULT, &f) && f.append_result.last_index > 1);
 	disk_done();
 	assert_true(sent_to(3, CONS_F_APPEND_RESULT, &f));
@@ -186,8 +195,8 @@ static void the_last_voter_begins_a_new_term(void **state)
 }
 
 /*
- * S6: the candidate may have the longest log and be the only one that can lead, so it must learn
- * the current term.
+ * S6: a candidate in an old term may have the longest log and be the only one that can lead, so it
+ * must learn the current term.
  */
 static void a_refused_pre_vote_carries_our_term(void **state)
 {
@@ -235,7 +244,10 @@ static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state
 	assert_false(members[1].reachable);
 }
 
-/* S5: the newest configuration decides, whether it is in the log or in the snapshot. */
+/*
+ * S5: the newest configuration determines whether we are the sole voter. It may be in the log or in
+ * the snapshot.
+ */
 static void a_sole_voter_starts_in_a_new_term(void **state)
 {
 	(void)state;
@@ -268,7 +280,7 @@ static void one_snapshot_is_installed_at_a_time(void **state)
 	assert_int_equal(w.restored, 60);
 }
 
-/* S14: libraft would read fields that only a candidate has. */
+/* S14: if libraft saw this vote, it would read fields that only a candidate has. */
 static void a_late_vote_does_not_disturb_a_follower(void **state)
 {
 	struct cons_frame f = {.type = CONS_F_VOTE_RESULT, .term = 9};
@@ -279,7 +291,10 @@ static void a_late_vote_does_not_disturb_a_follower(void **state)
 	assert_int_equal(cons_core_term(w.core), 5);
 }
 
-/* S15: the connection to the leader breaks while its entries are being written. */
+/*
+ * S15: the connection to the leader breaks while its entries are being written, so the leader's ID
+ * is 0 by the time they can be acknowledged.
+ */
 static void no_frame_is_sent_to_member_zero(void **state)
 {
 	(void)state;
@@ -304,7 +319,7 @@ static void a_lost_leader_is_replaced_at_once(void **state)
 	assert_true(sent_to(3, CONS_F_VOTE, NULL));
 }
 
-/* S16: a wrong term costs one round trip, not one for each entry. */
+/* S16: all entries of a conflicting term are skipped in one round trip, rather than one by one. */
 static void a_conflicting_term_is_skipped_in_one_step(void **state)
 {
 	struct cons_frame f;
@@ -319,7 +334,7 @@ static void a_conflicting_term_is_skipped_in_one_step(void **state)
 	assert_int_equal(f.append_result.last_index, 1);
 }
 
-/* No leader writes such a log, so the whole frame is rejected. */
+/* No leader writes entries with decreasing terms, so the whole frame is rejected. */
 static void terms_never_decrease_in_a_log(void **state)
 {
 	(void)state;
@@ -335,24 +350,24 @@ static void terms_never_decrease_in_a_log(void **state)
 /* S7: a voter that has not answered may not know yet that it is a voter. */
 static void members_change_only_when_all_voters_are_up_to_date(void **state)
 {
-	uint64_t last;
+	uint64_t last_index;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
-	last = cons_core_last_index(w.core);
+	last_index = cons_core_last_index(w.core);
 	assert_int_equal(cons_core_add_member(w.core, w.now, 4, "m4"), 0);
 	advance_with_follower(2, 300);
-	assert_int_equal(cons_core_last_index(w.core), last);
-	receive_ack(3, last);
+	assert_int_equal(cons_core_last_index(w.core), last_index);
+	receive_ack(3, last_index);
 	advance_with_follower(2, 50);
-	assert_int_equal(cons_core_last_index(w.core), last + 1);
+	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
 }
 
 /* Advances the time while members 2 and 3 answer. */
 static void advance_with_two_followers(uint64_t ms)
 {
-	for (uint64_t end = w.now + ms; w.now < end;) {
+	for (uint64_t end_ms = w.now + ms; w.now < end_ms;) {
 		advance_with_follower(2, 20);
 		receive_ack(3, cons_core_last_index(w.core));
 	}
@@ -361,38 +376,38 @@ static void advance_with_two_followers(uint64_t ms)
 /* S7: if each dead voter's removal waited for the other, neither could ever be replaced. */
 static void two_dead_voters_do_not_block_each_others_removal(void **state)
 {
-	uint64_t last;
+	uint64_t last_index;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVVVV"}));
 	become_leader_with(2, 3);
-	last = cons_core_last_index(w.core);
+	last_index = cons_core_last_index(w.core);
 	assert_int_equal(cons_core_remove_member(w.core, w.now, 5), 0);
 	advance_with_two_followers(100);
-	assert_int_equal(cons_core_applied_index(w.core), last + 1);
+	assert_int_equal(cons_core_applied_index(w.core), last_index + 1);
 	/* A live voter cannot be removed while another voter is dead. */
 	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance_with_two_followers(11000);
-	assert_int_equal(cons_core_last_index(w.core), last + 1);
+	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
 	assert_int_equal(cons_core_remove_member(w.core, w.now, 4), 0);
 	advance_with_two_followers(100);
-	assert_int_equal(cons_core_applied_index(w.core), last + 2);
+	assert_int_equal(cons_core_applied_index(w.core), last_index + 2);
 }
 
 /* S3: libraft would record the change under the wrong index, and never see it as committed. */
-static void a_change_amid_other_entries_does_not_block_the_next(void **state)
+static void a_configuration_in_mid_batch_does_not_block_the_next_change(void **state)
 {
-	uint64_t last;
+	uint64_t last_index;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}, {5, "VVVs"}, {5, NULL}));
 	become_leader(2);
-	last = cons_core_last_index(w.core);
-	receive_ack(3, last);
+	last_index = cons_core_last_index(w.core);
+	receive_ack(3, last_index);
 	assert_int_equal(cons_core_remove_member(w.core, w.now, 4), 0);
 	advance_with_follower(2, 100);
-	assert_int_equal(cons_core_last_index(w.core), last + 1);
+	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
 	assert_int_equal(w.changed, 0);
 }
 
@@ -417,20 +432,22 @@ static void the_number_of_members_is_bounded(void **state)
 /* S7: a leader does not write its own removal; it transfers the leadership first. */
 static void a_leader_hands_over_before_it_leaves(void **state)
 {
-	uint64_t last;
+	uint64_t last_index;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
 	receive_ack(3, cons_core_last_index(w.core));
-	last = cons_core_last_index(w.core);
+	last_index = cons_core_last_index(w.core);
 	assert_int_equal(cons_core_remove_member(w.core, w.now, 1), SW_ENOTLEADER);
 	advance_with_follower(2, 100);
 	assert_true(sent_to(0, CONS_F_TIMEOUT_NOW, NULL));
-	assert_int_equal(cons_core_last_index(w.core), last);
+	assert_int_equal(cons_core_last_index(w.core), last_index);
 }
 
-/* S9: a follower refuses heartbeats until it has the snapshot. */
+/*
+ * S9: a follower rejects heartbeats until it has the snapshot. That must not start more transfers.
+ */
 static void only_one_snapshot_is_sent_at_a_time(void **state)
 {
 	(void)state;
@@ -496,9 +513,9 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
  * S12: if the only voter crashed after writing the change, but before the new voter received it, no
  * member could lead.
  */
-static void the_second_voter_writes_first(void **state)
+static void a_second_voter_writes_its_promotion_before_the_leader_does(void **state)
 {
-	uint64_t last;
+	uint64_t last_index;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "V"}));
@@ -506,81 +523,82 @@ static void the_second_voter_writes_first(void **state)
 	assert_true(cons_core_is_leader(w.core));
 	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
 	advance(50);
-	last = cons_core_last_index(w.core);
-	receive_ack(2, last);
+	last_index = cons_core_last_index(w.core);
+	receive_ack(2, last_index);
 	advance(50);
-	assert_int_equal(cons_core_last_index(w.core), last + 1);
-	assert_int_equal(w.last_written, last);
-	receive_ack(2, last + 1);
-	assert_int_equal(w.last_written, last + 1);
+	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
+	assert_int_equal(w.last_written, last_index);
+	receive_ack(2, last_index + 1);
+	assert_int_equal(w.last_written, last_index + 1);
 	assert_int_equal(w.changed, 0);
 }
 
 /*
- * S12: the held change is part of the new leader's log, so it is written along with later entries.
+ * S12: the first voter has held back its write of the promotion. That entry is in the new leader's
+ * log, so it is written along with later entries.
  */
 static void a_held_change_is_written_when_the_second_voter_takes_over(void **state)
 {
-	uint64_t last, term;
+	uint64_t last_index, term;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "V"}));
 	advance(50);
 	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
 	advance(50);
-	last = cons_core_last_index(w.core);
+	last_index = cons_core_last_index(w.core);
 	term = cons_core_term(w.core);
-	receive_ack(2, last);
+	receive_ack(2, last_index);
 	advance(50);
-	assert_int_equal(w.last_written, last);
+	assert_int_equal(w.last_written, last_index);
 	w.n_written = 0;
-	receive_append(2, term + 1, last + 1, term, last, ROWS({term + 1, NULL}));
+	receive_append(2, term + 1, last_index + 1, term, last_index, ROWS({term + 1, NULL}));
 	assert_int_equal(w.n_written, 2);
-	assert_int_equal(w.last_written, last + 2);
+	assert_int_equal(w.last_written, last_index + 2);
 }
 
-/* S12 also applies when a voter is removed. */
-static void the_last_voter_writes_first(void **state)
+/* S12 also applies when the number of voters drops from two to one. */
+static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 {
-	uint64_t last;
+	uint64_t last_index;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVs"}));
 	become_leader(2);
-	last = cons_core_last_index(w.core);
-	receive_ack(3, last);
+	last_index = cons_core_last_index(w.core);
+	receive_ack(3, last_index);
 	assert_int_equal(cons_core_remove_member(w.core, w.now, 2), 0);
 	w.slow = true;
 	clear_sent();
 	advance(100);
-	assert_int_equal(cons_core_last_index(w.core), last + 1);
+	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
 	propose();
 	advance(100);
-	assert_false(was_sent(last + 1) || was_sent(last + 2));
+	assert_false(was_sent(last_index + 1) || was_sent(last_index + 2));
 	disk_done();
 	advance(100);
-	assert_true(was_sent(last + 1));
+	assert_true(was_sent(last_index + 1));
 }
 
 /* S13: a delayed or duplicated rejection may date from before the follower caught up. */
 static void a_late_rejection_does_not_stop_replication(void **state)
 {
 	struct cons_frame f;
-	uint64_t last;
+	uint64_t last_index;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}, {5, NULL}, {5, NULL}));
 	become_leader(2);
-	last = cons_core_last_index(w.core);
-	receive_ack(3, last);
+	last_index = cons_core_last_index(w.core);
+	receive_ack(3, last_index);
 	/* Member 3 becomes unreachable, so it receives entries only with heartbeats. */
 	advance_with_follower(2, 1000);
-	receive_rejection(3, last, 1);
+	receive_rejection(3, last_index, 1);
 	propose();
 	clear_sent();
 	advance_with_follower(2, 200);
 	assert_true(sent_to(3, CONS_F_APPEND, &f));
-	assert_int_equal(f.append.prev_index, last);
+	assert_int_equal(f.append.prev_index, last_index);
 	assert_int_equal(f.append.n, 1);
 }
 
@@ -615,7 +633,8 @@ int main(void)
 		cmocka_unit_test_teardown(the_log_on_disk_may_overlap_the_snapshot, teardown),
 		cmocka_unit_test_teardown(
 			an_append_from_an_older_leader_is_rejected_at_its_own_index, teardown),
-		cmocka_unit_test_teardown(a_short_log_is_reported_by_its_length, teardown),
+		cmocka_unit_test_teardown(a_follower_with_a_short_log_reports_its_last_index,
+					  teardown),
 		cmocka_unit_test_teardown(an_entry_is_acknowledged_after_it_is_on_disk, teardown),
 		cmocka_unit_test_teardown(the_last_voter_begins_a_new_term, teardown),
 		cmocka_unit_test_teardown(a_refused_pre_vote_carries_our_term, teardown),
@@ -633,19 +652,21 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(two_dead_voters_do_not_block_each_others_removal,
 					  teardown),
-		cmocka_unit_test_teardown(a_change_amid_other_entries_does_not_block_the_next,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_configuration_in_mid_batch_does_not_block_the_next_change, teardown),
 		cmocka_unit_test_teardown(the_number_of_members_is_bounded, teardown),
 		cmocka_unit_test_teardown(a_leader_hands_over_before_it_leaves, teardown),
 		cmocka_unit_test_teardown(only_one_snapshot_is_sent_at_a_time, teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_was_lost_is_sent_again, teardown),
 		cmocka_unit_test_teardown(an_entry_is_sent_at_once_after_an_idle_period, teardown),
-		cmocka_unit_test_teardown(the_second_voter_writes_first, teardown),
-		cmocka_unit_test_teardown(the_last_voter_writes_first, teardown),
+		cmocka_unit_test_teardown(
+			a_second_voter_writes_its_promotion_before_the_leader_does, teardown),
+		cmocka_unit_test_teardown(the_remaining_voter_writes_a_removal_before_sending_it,
+					  teardown),
 		cmocka_unit_test_teardown(a_late_rejection_does_not_stop_replication, teardown),
 		cmocka_unit_test_teardown(only_the_conflicting_term_is_skipped, teardown),
-		cmocka_unit_test_teardown(an_older_leader_that_starts_at_the_beginning_is_rejected,
-					  teardown),
+		cmocka_unit_test_teardown(
+			an_append_from_an_older_leader_is_never_rejected_at_index_zero, teardown),
 		cmocka_unit_test_teardown(a_held_change_is_written_when_the_second_voter_takes_over,
 					  teardown),
 	};

@@ -2,9 +2,20 @@
 /*
  * Normal operation of a single consensus core: elections, replication, snapshots and membership
  * changes.
+ *
+ * The fixture is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or {term,
+ * roles} for a configuration. The roles have one letter per member, from ID 1 on: V for a voter, s
+ * for a standby, - for none. A barrier is the empty entry with which a leader begins its term. The
+ * most common calls are:
+ *
+ *     start_core(own ID, term, entries on disk)
+ *     receive_append(sender, term, previous index, previous term, commit index, entries)
+ *     receive_ack(sender, sender's last index)
+ *     receive_rejection(sender, rejected index, sender's last index)
  */
 #include "tests/unit/core_world.h"
 
+/* Starts member 1 of three voters, as a follower of member 2 in term 5. */
 static void start_as_follower(void)
 {
 	start_core(1, 5, ROWS({1, "VVV"}));
@@ -12,6 +23,7 @@ static void start_as_follower(void)
 	clear_sent();
 }
 
+/* Starts member 1 as the leader of term 6, with its barrier committed at index 2. */
 static void start_as_leader(const char *roles)
 {
 	start_core(1, 5, ROWS({1, roles}));
@@ -31,14 +43,14 @@ static struct cons_frame last_sent(uint64_t to, enum cons_frame_type type)
 static int try_propose(void)
 {
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, "c", 1);
-	uint64_t first, term;
-	int rc = cons_core_propose(w.core, w.now, &e, 1, &first, &term);
+	uint64_t first_index, term;
+	int rc = cons_core_propose(w.core, w.now, &e, 1, &first_index, &term);
 
 	cons_entry_unref(e);
 	return rc;
 }
 
-static void expect_no_leadership(int proposal_status)
+static void expect_not_leader(int proposal_status)
 {
 	assert_false(cons_core_is_raft_leader(w.core) || cons_core_is_leader(w.core));
 	assert_int_equal(try_propose(), proposal_status);
@@ -53,9 +65,10 @@ static uint64_t ms_until_tick(void)
 
 /* ---- elections ---- */
 
-static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last, uint64_t last_term)
+/* Requests the core's vote. The frame has a false candidate ID, 99, which must be ignored. */
+static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_index, uint64_t last_term)
 {
-	struct cons_frame f = {CONS_F_VOTE, term, .vote = {99, last, last_term}};
+	struct cons_frame f = {CONS_F_VOTE, term, .vote = {99, last_index, last_term}};
 
 	clear_sent();
 	receive_frame(candidate, f);
@@ -106,7 +119,7 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 	w.term_fails = true;
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	clear_sent();
-	expect_no_leadership(SW_EUNAVAIL);
+	expect_not_leader(SW_EUNAVAIL);
 	assert_int_equal(cons_core_term(w.core), 7);
 	disk_done();
 	cons_core_peer_lost(w.core, w.now, 2);
@@ -145,7 +158,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	w.term_fails = true;
 	advance(2000);
 	cons_core_tick(w.core, w.now);
-	expect_no_leadership(SW_ENOTLEADER);
+	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(cons_core_leader(w.core, NULL), 0);
 	assert_int_equal(cons_core_term(w.core), 5);
 	assert_int_equal(ms_until_tick(), 100);
@@ -158,6 +171,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	assert_int_equal(w.term, 6);
 }
 
+/* A member that becomes the sole voter restarts libraft in order to begin a new term (guard S5). */
 static void a_sole_voter_restarts_only_after_its_writes_are_durable(void **state)
 {
 	(void)state;
@@ -170,7 +184,7 @@ static void a_sole_voter_restarts_only_after_its_writes_are_durable(void **state
 	clear_sent();
 	receive_append(2, 5, 2, 5, 2, ROWS({5, NULL}));
 	cons_core_tick(w.core, w.now);
-	expect_no_leadership(SW_ENOTLEADER);
+	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(ms_until_tick(), 100);
 	assert_int_equal(w.leader, 0);
 	assert_int_equal(w.term, 5);
@@ -181,7 +195,7 @@ static void a_sole_voter_restarts_only_after_its_writes_are_durable(void **state
 	assert_int_equal(w.term, 6);
 }
 
-static void a_member_that_is_cut_off_does_not_raise_its_term(void **state)
+static void a_partitioned_member_does_not_raise_its_term(void **state)
 {
 	struct cons_frame f;
 
@@ -234,7 +248,7 @@ static void a_handover_goes_to_the_named_voter_and_delays_changes(void **state)
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	receive_append(3, 7, 2, 6, 2, NULL, 0);
 	assert_int_equal(w.changed, SW_ENOTLEADER);
-	expect_no_leadership(SW_ENOTLEADER);
+	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(w.fatal.code, 0);
 }
 
@@ -259,16 +273,16 @@ static void the_timers_follow_the_options(void **state)
 	assert_int_equal(ms_until_tick(), 70);
 }
 
-static void members_draw_different_election_timeouts(void **state)
+static void members_have_different_election_timeouts(void **state)
 {
-	uint64_t first;
+	uint64_t first_timeout_ms;
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
-	first = ms_until_tick();
+	first_timeout_ms = ms_until_tick();
 	teardown(NULL);
 	start_core(2, 5, ROWS({1, "VVV"}));
-	assert_int_not_equal(ms_until_tick(), first);
+	assert_int_not_equal(ms_until_tick(), first_timeout_ms);
 }
 
 static void a_standby_never_campaigns(void **state)
@@ -303,17 +317,21 @@ static void a_standby_is_skipped_in_the_failover_order(void **state)
 static void a_stall_of_twenty_milliseconds_postpones_the_election(void **state)
 {
 	(void)state;
-	for (uint64_t late = 19; late <= 20; late++) {
-		if (late > 19)
+	for (uint64_t late_ms = 19; late_ms <= 20; late_ms++) {
+		if (late_ms > 19)
 			teardown(NULL);
 		start_as_follower();
-		cons_core_tick(w.core, w.now += ms_until_tick() + late);
+		cons_core_tick(w.core, w.now += ms_until_tick() + late_ms);
 		cons_core_tick(w.core, w.now);
-		assert_int_equal(w.n_sent, late == 20 ? 0 : 2);
+		assert_int_equal(w.n_sent, late_ms == 20 ? 0 : 2);
 	}
 	assert_int_equal(ms_until_tick(), 100);
 }
 
+/*
+ * The first voter campaigns after 5 ms, and each further one 30 ms later. Each makes four attempts,
+ * with one frame per peer.
+ */
 static void followers_take_turns_to_replace_a_lost_leader(void **state)
 {
 	(void)state;
@@ -376,7 +394,7 @@ static void a_leader_steps_down_after_silence_but_not_after_its_own_stall(void *
 
 static void leadership_is_announced_once_and_only_after_the_barrier(void **state)
 {
-	unsigned calls;
+	unsigned calls_before;
 
 	(void)state;
 	start_as_follower();
@@ -384,23 +402,24 @@ static void leadership_is_announced_once_and_only_after_the_barrier(void **state
 	receive_frame(2, (struct cons_frame){CONS_F_VOTE_RESULT, 6, .vote_result.granted = true});
 	assert_true(cons_core_is_raft_leader(w.core));
 	assert_false(w.leading);
-	calls = w.role_calls;
+	calls_before = w.role_calls;
 	advance_with_follower(2, 200);
 	assert_true(w.leading);
-	assert_int_equal(w.role_calls, calls + 1);
+	assert_int_equal(w.role_calls, calls_before + 1);
 }
 
 /* ---- replication ---- */
 
+/* Proposes three entries, of which only two fit in one frame. */
 static void propose_large_entries(void)
 {
 	sw_autofree void *data = sw_alloc(400000);
 	struct cons_entry *entries[3];
-	uint64_t first, term;
+	uint64_t first_index, term;
 
 	for (size_t i = 0; i < 3; i++)
 		entries[i] = cons_entry_new(0, CONS_COMMAND, data, 400000);
-	assert_int_equal(cons_core_propose(w.core, w.now, entries, 3, &first, &term), 0);
+	assert_int_equal(cons_core_propose(w.core, w.now, entries, 3, &first_index, &term), 0);
 	for (size_t i = 0; i < 3; i++)
 		cons_entry_unref(entries[i]);
 }
@@ -459,18 +478,18 @@ static void a_late_rejection_of_matching_entries_changes_nothing(void **state)
 	assert_int_equal(last_sent(3, CONS_F_APPEND).append.prev_index, 3);
 }
 
-static void the_largest_entry_is_shared_with_the_log_and_sent(void **state)
+static void an_entry_of_maximum_size_is_logged_without_copying_and_sent(void **state)
 {
 	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY);
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY);
-	uint64_t first, term;
+	uint64_t first_index, term;
 
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(cons_core_propose(w.core, w.now, &e, 1, &first, &term), 0);
-	assert_ptr_equal(cons_core_entry(w.core, first), e);
+	assert_int_equal(cons_core_propose(w.core, w.now, &e, 1, &first_index, &term), 0);
+	assert_ptr_equal(cons_core_entry(w.core, first_index), e);
 	cons_entry_unref(e);
-	assert_true(was_sent(first));
+	assert_true(was_sent(first_index));
 }
 
 static void only_durable_entries_are_acknowledged(void **state)
@@ -486,7 +505,9 @@ static void only_durable_entries_are_acknowledged(void **state)
 	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 3);
 	disk_done();
 	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 4);
-	/* A replacement is acknowledged although its index was written before. */
+	/*
+	 * An entry that replaces another is acknowledged, although its index was already written.
+	 */
 	receive_append(3, 6, 3, 5, 1, ROWS({6, NULL}));
 	clear_sent();
 	disk_done();
@@ -538,7 +559,7 @@ static void a_member_that_has_stopped_does_nothing(void **state)
 	receive_ack(2, 3);
 	cons_core_membership_revoked(w.core, w.now);
 	clear_sent();
-	expect_no_leadership(SW_ENOTLEADER);
+	expect_not_leader(SW_ENOTLEADER);
 	disk_done();
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	cons_core_tick(w.core, w.now += 100);
@@ -559,7 +580,7 @@ static void the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused(void **sta
 static void frames_from_impossible_senders_are_ignored(void **state)
 {
 	uint8_t conf[CONF_MAX];
-	uint32_t n = (uint32_t)put_conf("VVV", conf);
+	uint32_t conf_len = (uint32_t)put_conf("VVV", conf);
 
 	(void)state;
 	start_as_leader("VVV");
@@ -567,7 +588,14 @@ static void frames_from_impossible_senders_are_ignored(void **state)
 	receive_append(1, 9, 2, 6, 2, ROWS({9, NULL}));
 	receive_append(2, 6, 2, 6, 2, ROWS({6, NULL}));
 	receive_frame(2, (struct cons_frame){CONS_F_SNAPSHOT, 6,
-					     .snapshot = {50, 4, 7, 4, 0, conf, conf, n, 2}});
+					     .snapshot = {.index = 50,
+							  .last_term = 4,
+							  .conf_index = 7,
+							  .total = 4,
+							  .conf = conf,
+							  .p = conf,
+							  .conf_len = conf_len,
+							  .n = 2}});
 	assert_int_equal(w.n_sent, 0);
 	assert_true(w.leading);
 	assert_int_equal(cons_core_last_index(w.core), 2);
@@ -605,24 +633,25 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 /* Commits an entry of one byte on a follower whose leader is member 2. */
 static void commit_entry(void)
 {
-	uint64_t last = cons_core_last_index(w.core);
+	uint64_t last_index = cons_core_last_index(w.core);
 
-	receive_append(2, 5, last, cons_core_last_term(w.core), last, ROWS({5, NULL}));
-	receive_append(2, 5, last + 1, 5, last + 1, NULL, 0);
+	receive_append(2, 5, last_index, cons_core_last_term(w.core), last_index, ROWS({5, NULL}));
+	receive_append(2, 5, last_index + 1, 5, last_index + 1, NULL, 0);
 }
 
-static void start_with_snapshot(struct cons_core_options options, unsigned entries)
+/* Starts from a snapshot at index 10, and commits `n_entries` more entries. */
+static void start_follower_with_snapshot(struct cons_core_options options, unsigned n_entries)
 {
 	next_options = options;
 	start_core_from_snapshot(1, 5, 10, "VVV", NULL, 0);
-	for (unsigned i = 0; i < entries; i++)
+	for (unsigned i = 0; i < n_entries; i++)
 		commit_entry();
 }
 
 static void size_limits_trigger_snapshots_and_bound_the_kept_entries(void **state)
 {
 	(void)state;
-	start_with_snapshot(
+	start_follower_with_snapshot(
 		(struct cons_core_options){.snapshot_bytes = 3, .snapshot_keep_bytes = 2}, 4);
 	assert_int_equal(w.taken, 13);
 	cons_core_snapshot_taken(w.core, w.now, true, 1);
@@ -636,7 +665,7 @@ static void size_limits_trigger_snapshots_and_bound_the_kept_entries(void **stat
 static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void **state)
 {
 	(void)state;
-	start_with_snapshot((struct cons_core_options){.snapshot_entries = 2}, 2);
+	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 2}, 2);
 	cons_core_snapshot_taken(w.core, w.now, true, 3);
 	assert_int_equal(w.keep_from, 11);
 	commit_entry();
@@ -651,7 +680,7 @@ static void a_leader_sends_its_newest_snapshot_for_compacted_entries(void **stat
 	struct cons_frame f;
 
 	(void)state;
-	start_with_snapshot(
+	start_follower_with_snapshot(
 		(struct cons_core_options){.snapshot_entries = 4, .snapshot_keep_entries = 2}, 4);
 	cons_core_snapshot_taken(w.core, w.now, true, 1);
 	disk_done();
@@ -675,12 +704,19 @@ static void a_leader_sends_its_newest_snapshot_for_compacted_entries(void **stat
 static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes)
 {
 	uint8_t conf[CONF_MAX];
-	uint32_t n = (uint32_t)put_conf("VVVs", conf);
+	uint32_t conf_len = (uint32_t)put_conf("VVVs", conf);
 
 	clear_sent();
 	receive_frame(2, (struct cons_frame){CONS_F_SNAPSHOT, 5,
-					     .snapshot = {index, 4, 7, 4, offset, conf,
-							  (const uint8_t *)bytes, n, 2}});
+					     .snapshot = {.index = index,
+							  .last_term = 4,
+							  .conf_index = 7,
+							  .total = 4,
+							  .offset = offset,
+							  .conf = conf,
+							  .p = (const uint8_t *)bytes,
+							  .conf_len = conf_len,
+							  .n = 2}});
 	return last_sent(2, CONS_F_SNAPSHOT_ACK).ack.received_bytes;
 }
 
@@ -716,7 +752,7 @@ static void a_superseded_snapshot_is_discarded(void **state)
 	assert_int_equal(cons_core_snapshot_index(w.core), 50);
 }
 
-static void a_member_can_lead_right_after_an_installation(void **state)
+static void a_member_can_lead_right_after_installing_a_snapshot(void **state)
 {
 	struct cons_frame f;
 
@@ -742,10 +778,10 @@ static void a_snapshot_of_entries_that_we_have_is_not_installed(void **state)
 	assert_int_equal(receive_chunk(50, 2, "cd"), 0);
 }
 
-static void nothing_is_applied_or_compacted_during_an_installation(void **state)
+static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **state)
 {
 	(void)state;
-	start_with_snapshot((struct cons_core_options){.snapshot_bytes = 2}, 2);
+	start_follower_with_snapshot((struct cons_core_options){.snapshot_bytes = 2}, 2);
 	w.slow = true;
 	receive_append(2, 5, 12, 5, 12, ROWS({5, NULL}));
 	receive_chunk(50, 0, "ab");
@@ -766,11 +802,18 @@ static void nothing_is_applied_or_compacted_during_an_installation(void **state)
 static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
 {
 	uint8_t conf[CONF_MAX];
-	struct cons_frame f = {CONS_F_SNAPSHOT, 5, .snapshot = {50, 4, 7, 4, 0, conf, conf, 0, 2}};
+	struct cons_frame f = {CONS_F_SNAPSHOT, 5,
+			       .snapshot = {.index = 50,
+					    .last_term = 4,
+					    .conf_index = 7,
+					    .total = 4,
+					    .conf = conf,
+					    .p = conf,
+					    .n = 2}};
 
 	(void)state;
 	f.snapshot.conf_len = (uint32_t)put_conf("VVV", conf);
-	start_with_snapshot((struct cons_core_options){.snapshot_entries = 1}, 1);
+	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 1}, 1);
 	w.slow = true;
 	w.taken = 0;
 	cons_core_snapshot_taken(w.core, w.now, true, 0);
@@ -785,13 +828,21 @@ static void a_snapshot_with_another_sender_term_or_size_starts_afresh(void **sta
 		uint64_t from, term, total;
 	} rows[] = {{3, 5, 4}, {2, 6, 4}, {2, 5, 6}};
 	uint8_t conf[CONF_MAX];
-	uint32_t n = (uint32_t)put_conf("VVV", conf);
+	uint32_t conf_len = (uint32_t)put_conf("VVV", conf);
 
 	(void)state;
 	start_as_follower();
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct cons_frame f = {CONS_F_SNAPSHOT, rows[i].term,
-				       .snapshot = {50, 4, 7, rows[i].total, 2, conf, conf, n, 2}};
+				       .snapshot = {.index = 50,
+						    .last_term = 4,
+						    .conf_index = 7,
+						    .total = rows[i].total,
+						    .offset = 2,
+						    .conf = conf,
+						    .p = conf,
+						    .conf_len = conf_len,
+						    .n = 2}};
 
 		assert_int_equal(receive_chunk(50, 0, "ab"), 2);
 		receive_frame(rows[i].from, f);
@@ -830,7 +881,11 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 	assert_int_equal(cons_core_leader(w.core, NULL), 0);
 }
 
-static void begin_transfer(void)
+/*
+ * As the leader of term 6, begins to send member 3 the snapshot at index 100. It has 10 bytes,
+ * which are sent in chunks of 4.
+ */
+static void begin_snapshot_transfer(void)
 {
 	next_options = (struct cons_core_options){.chunk_bytes = 4, .install_timeout_ms = 3000};
 	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
@@ -841,17 +896,19 @@ static void begin_transfer(void)
 	assert_int_equal(w.opened, 1);
 }
 
-static bool ack_triggers_chunk(uint64_t term, uint64_t index, uint64_t have)
+/* Member 3 acknowledges part of a snapshot. Returns whether the core sends a chunk in reply. */
+static bool ack_triggers_chunk(uint64_t term, uint64_t index, uint64_t received_bytes)
 {
 	clear_sent();
-	receive_frame(3, (struct cons_frame){CONS_F_SNAPSHOT_ACK, term, .ack = {index, have}});
+	receive_frame(
+		3, (struct cons_frame){CONS_F_SNAPSHOT_ACK, term, .ack = {index, received_bytes}});
 	return sent_to(3, CONS_F_SNAPSHOT, NULL);
 }
 
 static void each_chunk_is_repeated_until_it_is_acknowledged(void **state)
 {
 	(void)state;
-	begin_transfer();
+	begin_snapshot_transfer();
 	assert_false(ack_triggers_chunk(5, 100, 4));
 	assert_false(ack_triggers_chunk(6, 99, 4));
 	assert_true(ack_triggers_chunk(6, 100, 4));
@@ -869,7 +926,7 @@ static void each_chunk_is_repeated_until_it_is_acknowledged(void **state)
 static void a_chunk_is_repeated_on_time_and_a_restarted_receiver_starts_over(void **state)
 {
 	(void)state;
-	begin_transfer();
+	begin_snapshot_transfer();
 	advance(7);
 	assert_true(ack_triggers_chunk(6, 100, 4));
 	assert_string_equal(w.sent[0].address, "m3");
@@ -899,7 +956,7 @@ static void reject_heartbeat(void)
 static void a_delivered_snapshot_is_not_repeated_while_its_result_is_awaited(void **state)
 {
 	(void)state;
-	begin_transfer();
+	begin_snapshot_transfer();
 	ack_triggers_chunk(6, 100, 10);
 	for (int i = 0; i < 20; i++)
 		reject_heartbeat();
@@ -936,7 +993,7 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 {
 	(void)state;
-	begin_transfer();
+	begin_snapshot_transfer();
 	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance_with_follower(2, 1200);
 	assert_int_equal(w.changed, 0);
@@ -964,7 +1021,7 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 static void a_transfer_ends_at_its_deadline(void **state)
 {
 	(void)state;
-	begin_transfer();
+	begin_snapshot_transfer();
 	advance_with_follower(2, 2800);
 	assert_int_equal(w.closed, 0);
 	advance_with_follower(2, 300);
@@ -974,7 +1031,7 @@ static void a_transfer_ends_at_its_deadline(void **state)
 static void a_transfer_ends_when_leadership_is_lost(void **state)
 {
 	(void)state;
-	begin_transfer();
+	begin_snapshot_transfer();
 	receive_append(2, 7, 102, 6, 102, NULL, 0);
 	assert_int_equal(w.closed, 1);
 }
@@ -1009,7 +1066,7 @@ static void the_member_list_shows_which_members_are_reachable_and_up_to_date(voi
 	assert_int_equal(cons_core_members(w.core, &first_member, 1), 1);
 }
 
-static void changes_that_need_no_entry_are_answered(void **state)
+static void invalid_and_redundant_changes_are_answered_without_an_entry(void **state)
 {
 	char long_address[CONS_ADDRESS_MAX + 2] = "";
 
@@ -1030,7 +1087,7 @@ static void changes_that_need_no_entry_are_answered(void **state)
 	assert_int_equal(cons_core_last_index(w.core), 2);
 }
 
-static void reachability_and_progress_have_exact_limits(void **state)
+static void the_thresholds_for_reachable_and_caught_up_are_exact(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -1115,7 +1172,7 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	receive_ack(3, 3);
 	assert_int_equal(w.changed, 0);
 	assert_true(get_member(4).voter);
-	/* The next change waits until every voter has this one. */
+	/* The next change waits until every voter has received the promotion. */
 	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
 	advance(40);
 	assert_int_equal(cons_core_last_index(w.core), 3);
@@ -1191,7 +1248,10 @@ static void a_new_address_in_a_group_of_two_is_written_at_once(void **state)
 	assert_true(was_sent(3));
 }
 
-/* Leaves the sole voter holding back its own write of entry 3, which promotes member 2. */
+/*
+ * The sole voter proposes entry 3, which promotes member 2. It holds back its own write of that
+ * entry until member 2 has written it (guard S12).
+ */
 static void begin_promotion(void)
 {
 	start_core(1, 5, ROWS({1, "Vs"}));
@@ -1216,7 +1276,7 @@ static void a_held_promotion_is_abandoned_after_two_seconds(void **state)
 	assert_true(w.leading);
 }
 
-static void a_held_promotion_is_abandoned_with_the_leadership(void **state)
+static void a_held_promotion_is_abandoned_when_leadership_is_lost(void **state)
 {
 	(void)state;
 	begin_promotion();
@@ -1306,7 +1366,8 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
 	assert_int_equal(last_sent(4, CONS_F_GONE).gone.conf_index, 1);
 }
 
-static void an_excluded_member_asks_once_per_election_timeout(void **state)
+/* A member that its newest configuration omits sends pre-votes to learn whether it was removed. */
+static void an_excluded_member_checks_for_its_removal_once_per_timeout(void **state)
 {
 	struct cons_frame f;
 
@@ -1364,14 +1425,13 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_sole_voter_restarts_only_after_its_writes_are_durable,
 					  teardown),
-		cmocka_unit_test_teardown(a_member_that_is_cut_off_does_not_raise_its_term,
-					  teardown),
+		cmocka_unit_test_teardown(a_partitioned_member_does_not_raise_its_term, teardown),
 		cmocka_unit_test_teardown(only_a_handover_overrides_a_live_leader, teardown),
 		cmocka_unit_test_teardown(the_chosen_successor_campaigns_at_once, teardown),
 		cmocka_unit_test_teardown(a_handover_goes_to_the_named_voter_and_delays_changes,
 					  teardown),
 		cmocka_unit_test_teardown(the_timers_follow_the_options, teardown),
-		cmocka_unit_test_teardown(members_draw_different_election_timeouts, teardown),
+		cmocka_unit_test_teardown(members_have_different_election_timeouts, teardown),
 		cmocka_unit_test_teardown(a_standby_never_campaigns, teardown),
 		cmocka_unit_test_teardown(a_standby_is_skipped_in_the_failover_order, teardown),
 		cmocka_unit_test_teardown(a_stall_of_twenty_milliseconds_postpones_the_election,
@@ -1390,8 +1450,8 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_late_rejection_of_matching_entries_changes_nothing,
 					  teardown),
-		cmocka_unit_test_teardown(the_largest_entry_is_shared_with_the_log_and_sent,
-					  teardown),
+		cmocka_unit_test_teardown(
+			an_entry_of_maximum_size_is_logged_without_copying_and_sent, teardown),
 		cmocka_unit_test_teardown(only_durable_entries_are_acknowledged, teardown),
 		cmocka_unit_test_teardown(the_commands_of_a_frame_are_written_together, teardown),
 		cmocka_unit_test_teardown(committed_entries_that_are_sent_again_are_skipped,
@@ -1413,11 +1473,12 @@ int main(void)
 		cmocka_unit_test_teardown(chunks_are_assembled_in_order_and_only_from_one_snapshot,
 					  teardown),
 		cmocka_unit_test_teardown(a_superseded_snapshot_is_discarded, teardown),
-		cmocka_unit_test_teardown(a_member_can_lead_right_after_an_installation, teardown),
+		cmocka_unit_test_teardown(a_member_can_lead_right_after_installing_a_snapshot,
+					  teardown),
 		cmocka_unit_test_teardown(a_snapshot_of_entries_that_we_have_is_not_installed,
 					  teardown),
-		cmocka_unit_test_teardown(nothing_is_applied_or_compacted_during_an_installation,
-					  teardown),
+		cmocka_unit_test_teardown(
+			nothing_is_applied_or_compacted_while_installing_a_snapshot, teardown),
 		cmocka_unit_test_teardown(
 			chunks_are_dropped_while_our_own_snapshot_is_being_committed, teardown),
 		cmocka_unit_test_teardown(a_snapshot_with_another_sender_term_or_size_starts_afresh,
@@ -1440,8 +1501,10 @@ int main(void)
 		cmocka_unit_test_teardown(a_transfer_ends_when_leadership_is_lost, teardown),
 		cmocka_unit_test_teardown(
 			the_member_list_shows_which_members_are_reachable_and_up_to_date, teardown),
-		cmocka_unit_test_teardown(changes_that_need_no_entry_are_answered, teardown),
-		cmocka_unit_test_teardown(reachability_and_progress_have_exact_limits, teardown),
+		cmocka_unit_test_teardown(
+			invalid_and_redundant_changes_are_answered_without_an_entry, teardown),
+		cmocka_unit_test_teardown(the_thresholds_for_reachable_and_caught_up_are_exact,
+					  teardown),
 		cmocka_unit_test_teardown(
 			the_member_list_is_the_applied_one_unless_there_is_no_leader, teardown),
 		cmocka_unit_test_teardown(
@@ -1461,7 +1524,7 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(a_held_promotion_is_abandoned_after_two_seconds,
 					  teardown),
-		cmocka_unit_test_teardown(a_held_promotion_is_abandoned_with_the_leadership,
+		cmocka_unit_test_teardown(a_held_promotion_is_abandoned_when_leadership_is_lost,
 					  teardown),
 		cmocka_unit_test_teardown(a_held_promotion_can_be_replaced_by_the_next_leader,
 					  teardown),
@@ -1478,8 +1541,8 @@ int main(void)
 			a_sole_voter_leads_again_if_the_second_disappears_during_its_promotion,
 			teardown),
 		cmocka_unit_test_teardown(only_a_non_member_receives_a_removal_notice, teardown),
-		cmocka_unit_test_teardown(an_excluded_member_asks_once_per_election_timeout,
-					  teardown),
+		cmocka_unit_test_teardown(
+			an_excluded_member_checks_for_its_removal_once_per_timeout, teardown),
 		cmocka_unit_test_teardown(
 			a_standby_accepts_a_removal_notice_only_if_its_addition_was_committed,
 			teardown),

@@ -1,5 +1,8 @@
 // links: base
-/* Cron expressions and time zones: syntax, calendars, daylight saving time. */
+/*
+ * Cron expressions and time zones: syntax, calendars, daylight saving time and zone files. A tick
+ * is a time at which an expression is due.
+ */
 #include "base/buf.h"
 #include "base/cron.h"
 #include "base/date.h"
@@ -55,7 +58,7 @@ static void syntax_errors_are_reported(void **state)
 {
 	static const struct {
 		const char *expr, *message;
-	} bad[] = {
+	} cases[] = {
 		{"", "0 fields"},
 		{"* * * *", "4 fields"},
 		{"* * * * * * *", "7 fields"},
@@ -81,17 +84,17 @@ static void syntax_errors_are_reported(void **state)
 	};
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(bad); i++) {
+	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		struct sw_error err = {0};
 		struct sw_cron c;
 
-		assert_int_equal(sw_cron_parse(bad[i].expr, &c, &err), SW_EINVAL);
-		if (strstr(err.msg, bad[i].message) == NULL)
-			fail_msg("%s: %s", bad[i].expr, err.msg);
+		assert_int_equal(sw_cron_parse(cases[i].expr, &c, &err), SW_EINVAL);
+		if (strstr(err.msg, cases[i].message) == NULL)
+			fail_msg("%s: %s", cases[i].expr, err.msg);
 	}
 }
 
-static void the_next_time_is_computed(void **state)
+static void the_next_tick_is_computed(void **state)
 {
 	static const struct {
 		const char *expr, *after, *next;
@@ -179,20 +182,20 @@ static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 /* After the last transition in the file, the rule in its footer applies. */
 static void times_beyond_the_zone_file_are_computed(void **state)
 {
-	struct sw_zone *zone = load_zone("America/New_York"),
-		       *south = load_zone("Australia/Sydney");
+	struct sw_zone *new_york = load_zone("America/New_York"),
+		       *sydney = load_zone("Australia/Sydney");
 
 	(void)state;
-	if (zone == NULL || south == NULL)
+	if (new_york == NULL || sydney == NULL)
 		skip();
-	assert_int_equal(sw_zone_offset(zone, parse_utc("2050-07-01 00:00:00")), -4 * 3600);
-	assert_int_equal(sw_zone_offset(zone, parse_utc("2050-12-01 00:00:00")), -5 * 3600);
-	assert_int_equal(sw_zone_offset(zone, parse_utc("2050-03-13 06:59:59")), -5 * 3600);
-	assert_int_equal(sw_zone_offset(zone, parse_utc("2050-03-13 07:00:00")), -4 * 3600);
-	assert_int_equal(sw_zone_offset(south, parse_utc("2050-01-01 00:00:00")), 11 * 3600);
-	assert_int_equal(sw_zone_offset(south, parse_utc("2050-07-01 00:00:00")), 10 * 3600);
-	sw_zone_free(zone);
-	sw_zone_free(south);
+	assert_int_equal(sw_zone_offset(new_york, parse_utc("2050-07-01 00:00:00")), -4 * 3600);
+	assert_int_equal(sw_zone_offset(new_york, parse_utc("2050-12-01 00:00:00")), -5 * 3600);
+	assert_int_equal(sw_zone_offset(new_york, parse_utc("2050-03-13 06:59:59")), -5 * 3600);
+	assert_int_equal(sw_zone_offset(new_york, parse_utc("2050-03-13 07:00:00")), -4 * 3600);
+	assert_int_equal(sw_zone_offset(sydney, parse_utc("2050-01-01 00:00:00")), 11 * 3600);
+	assert_int_equal(sw_zone_offset(sydney, parse_utc("2050-07-01 00:00:00")), 10 * 3600);
+	sw_zone_free(new_york);
+	sw_zone_free(sydney);
 }
 
 /* In March 2046, the fifth Sunday would be April 1. */
@@ -223,13 +226,13 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 	assert_int_equal(sw_weekday(sw_days_from_date(1969, 12, 31)), 3);
 }
 
-/* A zone file. Its last type has `offset`, the others are UTC, and all changes lead to `type`. */
+/* Describes a TZif file (RFC 8536) for make_zone to generate. */
 struct zone_file {
-	uint32_t isut, isstd, leap, times, types, chars;
-	int32_t offset;
-	uint8_t type;
-	bool simultaneous; /* all changes are at time 0, instead of one second apart */
-	char version;
+	uint32_t isut, isstd, leap, times, types, chars; /* the counts in the header */
+	int32_t offset;    /* in seconds, of the last local time type; the others are UTC */
+	uint8_t type;      /* the local time type that every transition leads to */
+	bool simultaneous; /* all transitions are at time 0, instead of one second apart */
+	char version;      /* 0 selects '2' */
 	const char *footer;
 };
 
@@ -253,6 +256,7 @@ static struct sw_zone *make_zone(const struct zone_file *f)
 	sw_autofree void *file = NULL;
 	struct sw_zone *zone;
 
+	/* The data appears twice: with 32-bit times, and then with 64-bit times. */
 	for (size_t width = 4; width <= 8; width += 4) {
 		sw_buf_addf(&b, "TZif%c", f->version ?: '2');
 		put_bytes(&b, 0, 15);
@@ -311,12 +315,14 @@ static void zone_files_are_accepted_up_to_their_limits(void **state)
 			fail_msg("file %zu is accepted", i);
 }
 
-/* Asserts the offset at `time`, both in a file whose last change is at 0 and in one without any. */
+enum { FALLBACK_OFFSET = 77 }; /* applies if the footer is ignored */
+
+/* Asserts the offset at `time`, both in a file with a transition at 0 and in one with none. */
 static void expect_footer_offset(const char *footer, int64_t time, int32_t expected)
 {
 	for (uint32_t times = 0; times <= 1; times++) {
 		struct sw_zone *zone = make_zone(&(struct zone_file){
-			.types = 1, .times = times, .offset = 77, .footer = footer});
+			.types = 1, .times = times, .offset = FALLBACK_OFFSET, .footer = footer});
 
 		if (sw_zone_offset(zone, time) != expected)
 			fail_msg("%s: %d", footer, sw_zone_offset(zone, time));
@@ -359,10 +365,10 @@ static void a_footer_applies_only_if_it_is_well_formed(void **state)
 	expect_footer_offset("\nA-167:59:59\n", july, 168 * 3600 - 1);
 	expect_footer_offset("\nA3B,M1.1.0,M12.5.6\n", july, -2 * 3600);
 	expect_footer_offset("\nA3B1,M3.2.0,M11.1.0\n", july, -3600);
-	/* Summer time that ends as it begins lasts all year. */
+	/* Daylight saving time lasts all year if it ends at the instant it begins. */
 	expect_footer_offset("\nA3B,M3.2.0/2,M3.2.0/3\n", july, -2 * 3600);
 	for (size_t i = 0; i < SW_COUNT(malformed); i++)
-		expect_footer_offset(malformed[i], july, 77);
+		expect_footer_offset(malformed[i], july, FALLBACK_OFFSET);
 }
 
 static void a_zone_name_has_at_most_64_characters(void **state)
@@ -374,7 +380,7 @@ static void a_zone_name_has_at_most_64_characters(void **state)
 	assert_false(sw_zone_name_is_valid(too_long));
 }
 
-static void damaged_zones_are_refused(void **state)
+static void damaged_zone_files_and_unsafe_names_are_refused(void **state)
 {
 	struct sw_zone *zone;
 	char *data;
@@ -404,13 +410,13 @@ static void the_next_tick_may_be_in_the_same_minute(void **state)
 	assert_int_equal(sw_cron_next(&c, NULL, 3598), 3599);
 }
 
-static void a_later_second_of_the_current_minute_is_due(void **state)
+static void a_list_of_seconds_gives_several_ticks_in_one_minute(void **state)
 {
 	struct sw_cron c;
 
 	(void)state;
 	assert_int_equal(sw_cron_parse("10,40 5 1 * * *", &c, NULL), 0);
-	assert_int_equal(sw_cron_next(&c, NULL, 3910), 3940);
+	assert_int_equal(sw_cron_next(&c, NULL, 3910), 3940); /* 01:05:10, 01:05:40 */
 }
 
 static void offsets_agree_with_the_c_library(void **state)
@@ -442,6 +448,7 @@ static void offsets_agree_with_the_c_library(void **state)
 
 static void schedules_follow_the_local_clock(void **state)
 {
+	/* Each case has a zone, an expression, a time and the next tick. Both times are UTC. */
 	static const char *const cases[][4] = {
 		{"Europe/Berlin", "0 9 * * *", "2024-03-31 00:00:00", "2024-03-31 07:00:00"},
 		{"Europe/Berlin", "0 9 * * *", "2024-10-27 00:00:00", "2024-10-27 08:00:00"},
@@ -487,7 +494,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(syntax_errors_are_reported),
-		cmocka_unit_test(the_next_time_is_computed),
+		cmocka_unit_test(the_next_tick_is_computed),
 		cmocka_unit_test(daylight_saving_neither_skips_nor_repeats_a_tick),
 		cmocka_unit_test(times_beyond_the_zone_file_are_computed),
 		cmocka_unit_test(the_last_sunday_of_a_month_is_found),
@@ -495,9 +502,9 @@ int main(void)
 		cmocka_unit_test(zone_files_are_accepted_up_to_their_limits),
 		cmocka_unit_test(a_footer_applies_only_if_it_is_well_formed),
 		cmocka_unit_test(a_zone_name_has_at_most_64_characters),
-		cmocka_unit_test(damaged_zones_are_refused),
+		cmocka_unit_test(damaged_zone_files_and_unsafe_names_are_refused),
 		cmocka_unit_test(the_next_tick_may_be_in_the_same_minute),
-		cmocka_unit_test(a_later_second_of_the_current_minute_is_due),
+		cmocka_unit_test(a_list_of_seconds_gives_several_ticks_in_one_minute),
 		cmocka_unit_test(offsets_agree_with_the_c_library),
 		cmocka_unit_test(schedules_follow_the_local_clock),
 		cmocka_unit_test(months_end_where_the_next_begins),

@@ -17,31 +17,32 @@
 
 static void only_our_own_host_and_origin_are_allowed(void **state)
 {
-	static const char *const hosts[] = {NULL,
-					    "",
-					    "127.0.0.1",
-					    "127.0.0.1:81",
-					    "127.0.0.1:81234",
-					    "127.0.0.10:8123",
-					    "localhost.evil:8123"};
-	static const char *const origins[] = {NULL, "null", "https://localhost:8123",
-					      "http://localhost:8124",
-					      "http://localhost:8123.evil"};
+	static const char *const bad_hosts[] = {NULL,
+						"",
+						"127.0.0.1",
+						"127.0.0.1:81",
+						"127.0.0.1:81234",
+						"127.0.0.10:8123",
+						"localhost.evil:8123"};
+	static const char *const bad_origins[] = {NULL, "null", "https://localhost:8123",
+						  "http://localhost:8124",
+						  "http://localhost:8123.evil"};
 
 	(void)state;
 	assert_true(allow_host("127.0.0.1:8123", 8123) && allow_host("localhost:8123", 8123) &&
 		    allow_host("localhost", 80));
 	assert_false(allow_host("localhost.evil", 80));
 	assert_true(allow_origin("http://localhost:8123", "localhost:8123"));
-	for (size_t i = 0; i < SW_COUNT(hosts); i++)
-		assert_false(allow_host(hosts[i], 8123));
-	for (size_t i = 0; i < SW_COUNT(origins); i++)
-		assert_false(allow_origin(origins[i], "localhost:8123"));
+	for (size_t i = 0; i < SW_COUNT(bad_hosts); i++)
+		assert_false(allow_host(bad_hosts[i], 8123));
+	for (size_t i = 0; i < SW_COUNT(bad_origins); i++)
+		assert_false(allow_origin(bad_origins[i], "localhost:8123"));
 }
 
 static void only_listed_calls_are_forwarded(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf read_only = SW_BUF_INIT(1024), writable = SW_BUF_INIT(1024);
+	sw_auto(sw_buf) struct sw_buf always_allowed = SW_BUF_INIT(1024),
+				      allowed_with_write = SW_BUF_INIT(1024);
 	Pb__StackApplyRequest plan = {.dry_run = true};
 	Pb__ListRequest nodes = {.kind = PB__KIND__KIND_NODE},
 			configs = {.kind = PB__KIND__KIND_CONFIG};
@@ -53,12 +54,12 @@ static void only_listed_calls_are_forwarded(void **state)
 
 		if (allow_policy_for_call(m->name, request) != ALLOW_NEVER)
 			sw_buf_addf(allow_policy_for_call(m->name, request) == ALLOW_ALWAYS
-					    ? &read_only
-					    : &writable,
+					    ? &always_allowed
+					    : &allowed_with_write,
 				    " %s", m->name);
 	}
-	assert_string_equal(read_only.data, " Explain Overview ServiceLogs Usage");
-	assert_string_equal(writable.data,
+	assert_string_equal(always_allowed.data, " Explain Overview ServiceLogs Usage");
+	assert_string_equal(allowed_with_write.data,
 			    " StackApply StackRollback ServiceUpdate NodeUpdate Exec");
 	assert_int_equal(allow_policy_for_call("StackApply", &plan.base), ALLOW_ALWAYS);
 	assert_int_equal(allow_policy_for_call("List", &nodes.base), ALLOW_ALWAYS);
@@ -92,11 +93,11 @@ static void record_length(void *log, const char *text, size_t n)
 	sw_buf_addf(log, "<%zu ending in %c>", n, text[n - 1]);
 }
 
-static void long_input_is_read_in_one_call_and_a_close_is_sent_at_once(void **state)
+static void a_long_frame_is_read_in_one_call_and_a_close_is_sent_at_once(void **state)
 {
 	static const struct websocket_ops ops = {record_length, record_bytes};
 	enum { HEADER = 8, LENGTH = 0x4000 };
-	uint8_t frame[HEADER + LENGTH] = {0x81, 0xfe, LENGTH >> 8};
+	uint8_t frame[HEADER + LENGTH] = {0x81, 0xfe, LENGTH >> 8}; /* text, with a mask of zeros */
 	sw_auto(sw_buf) struct sw_buf log = SW_BUF_INIT(256);
 	struct websocket *w = websocket_new(&ops, &log, LENGTH);
 
@@ -107,6 +108,7 @@ static void long_input_is_read_in_one_call_and_a_close_is_sent_at_once(void **st
 	websocket_close(w, 4001);
 	websocket_close(w, 1008);
 	websocket_send(w, "late");
+	/* Only the first close frame is sent: 0x0fa1 is 4001. */
 	assert_string_equal(log.data, "<16384 ending in z>88020fa1");
 	assert_false(websocket_feed(w, frame, sizeof frame));
 	assert_string_equal(log.data, "<16384 ending in z>88020fa1");
@@ -117,8 +119,8 @@ static void frames_are_read_byte_by_byte(void **state)
 {
 	static const struct websocket_ops ops = {record_text, record_bytes};
 	/*
-	 * Input in hex, and the resulting log: <text received>, bytes sent in hex, and "." for a
-	 * close.
+	 * Each case has the input in hex, and the expected log. The log shows received text in
+	 * angle brackets, sent bytes in hex, and "." if the WebSocket was closed.
 	 */
 	static const char *const cases[][2] = {
 		{"818537fa213d7f9f4d5158", "<Hello>"},
@@ -136,13 +138,13 @@ static void frames_are_read_byte_by_byte(void **state)
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_auto(sw_buf) struct sw_buf log = SW_BUF_INIT(256);
 		struct websocket *w = websocket_new(&ops, &log, 16);
-		bool open = true;
+		bool is_open = true;
 		uint8_t byte;
 
-		for (const char *hex = cases[i][0]; open && *hex != 0 && sw_unhex(hex, 1, &byte);
+		for (const char *hex = cases[i][0]; is_open && *hex != 0 && sw_unhex(hex, 1, &byte);
 		     hex += 2)
-			open = websocket_feed(w, &byte, 1);
-		sw_buf_adds(&log, open ? "" : ".");
+			is_open = websocket_feed(w, &byte, 1);
+		sw_buf_adds(&log, is_open ? "" : ".");
 		assert_string_equal(log.data, cases[i][1]);
 		websocket_free(w);
 	}
@@ -158,6 +160,7 @@ static int stub_resolve(void *arg, const struct compose_result *loaded, struct s
 static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(void **state)
 {
 	static const struct dashboard_env env = {.resolve_images = stub_resolve};
+	/* Each case has a line of the service, and text that the reply or error must contain. */
 	static const char *const cases[][2] = {
 		{"env_file: ../given.env", "\"env\":[\"A=1\"]"},
 		{"env_file: /etc/os-release", "\"missing\":{\"/etc/os-release\":true}"},
@@ -189,7 +192,7 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 	}
 }
 
-/* Loads `text` as a stack file that is named `times` times. */
+/* Loads `text` as the file s.yml, which the request lists `times` times as a stack file. */
 static json_t *load_dropped(const char *text, unsigned times)
 {
 	static const struct dashboard_env env = {.resolve_images = stub_resolve};
@@ -206,14 +209,14 @@ static json_t *load_dropped(const char *text, unsigned times)
 
 static void dropped_files_are_bounded(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf variables = SW_BUF_INIT(1 << 16);
+	sw_auto(sw_buf) struct sw_buf many_variables = SW_BUF_INIT(1 << 16);
 	sw_autofree char *too_large = sw_asprintf("%*s", (4 << 20) + 1, "");
 
 	(void)state;
-	sw_buf_adds(&variables, "services: {a: {image: x}}\nx-unused: ");
+	sw_buf_adds(&many_variables, "services: {a: {image: x}}\nx-unused: ");
 	for (int i = 0; i < 201; i++)
-		sw_buf_addf(&variables, "${V%d:-a}", i);
-	sw_autojson json_t *loaded = load_dropped(variables.data, 16),
+		sw_buf_addf(&many_variables, "${V%d:-a}", i);
+	sw_autojson json_t *loaded = load_dropped(many_variables.data, 16),
 			   *refused = load_dropped(too_large, 1);
 
 	assert_non_null(json_object_get(loaded, "spec"));
@@ -242,7 +245,7 @@ int main(void)
 		cmocka_unit_test(only_our_own_host_and_origin_are_allowed),
 		cmocka_unit_test(only_listed_calls_are_forwarded),
 		cmocka_unit_test(only_kinds_that_the_page_shows_have_a_descriptor),
-		cmocka_unit_test(long_input_is_read_in_one_call_and_a_close_is_sent_at_once),
+		cmocka_unit_test(a_long_frame_is_read_in_one_call_and_a_close_is_sent_at_once),
 		cmocka_unit_test(frames_are_read_byte_by_byte),
 		cmocka_unit_test(a_dropped_file_can_use_only_the_files_and_variables_sent_with_it),
 		cmocka_unit_test(dropped_files_are_bounded),

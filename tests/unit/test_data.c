@@ -1,7 +1,7 @@
 // links: control
 /*
- * Tasks are placed on the nodes that hold their data. A constraint that forces a task elsewhere is
- * obeyed, with a warning.
+ * Tasks are placed on the nodes that hold their volumes. A constraint that forces a task elsewhere
+ * is obeyed, with a warning.
  */
 #include "manager/sched/sched.h"
 #include "tests/unit/control_world.h"
@@ -24,6 +24,7 @@ static void add_node(struct world *w, uint64_t id, const char *hostname)
 	store_tx_free(tx);
 }
 
+/* The service "db", which mounts the volume "rows". `constraint` may be NULL. */
 static Pb__ServiceSpec *database_spec(const char *constraint)
 {
 	Pb__ServiceSpec *s = new_service("db", "postgres");
@@ -44,17 +45,17 @@ static Pb__ServiceSpec *database_spec(const char *constraint)
 }
 
 /* Places a task for the service's only slot on the node. */
-static void place_task(struct world *w, uint64_t service, uint64_t task, uint64_t node)
+static void place_task(struct world *w, uint64_t service_id, uint64_t task_id, uint64_t node_id)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now++);
 	Pb__Task *t = sw_new(Pb__Task);
 
 	pb__task__init(t);
-	t->id = task;
-	t->service_id = service;
-	t->revision_id = store_service(w->store, service)->revision_id;
+	t->id = task_id;
+	t->service_id = service_id;
+	t->revision_id = store_service(w->store, service_id)->revision_id;
 	t->slot = 1;
-	t->node_id = node;
+	t->node_id = node_id;
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
@@ -63,10 +64,10 @@ static void place_task(struct world *w, uint64_t service, uint64_t task, uint64_
 }
 
 /* The node reports that the task has started, and which volume it uses. */
-static void start_task(struct world *w, uint64_t task)
+static void start_task(struct world *w, uint64_t task_id)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now++);
-	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, task);
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, task_id);
 
 	sched_record_data_location(tx, t);
 	t->state = PB__TASK_STATE__TASK_RUNNING;
@@ -75,14 +76,14 @@ static void start_task(struct world *w, uint64_t task)
 }
 
 /* Updates the constraint, and checks the warning. `expected` is NULL if there must be none. */
-static void expect_update_warning(struct world *w, uint64_t service, const char *constraint,
+static void expect_update_warning(struct world *w, uint64_t service_id, const char *constraint,
 				  const char *expected)
 {
 	Pb__ServiceUpdateRequest request = PB__SERVICE_UPDATE_REQUEST__INIT;
 	Pb__IdReply *reply = sw_new(Pb__IdReply);
 
 	pb__id_reply__init(reply);
-	request.id = service;
+	request.id = service_id;
 	request.spec = database_spec(constraint);
 	assert_int_equal(call(w, ctl_build_service_update, &request, reply), 0);
 	assert_int_equal(reply->n_warnings, expected != NULL);
@@ -92,7 +93,7 @@ static void expect_update_warning(struct world *w, uint64_t service, const char 
 	msg_free(&reply->base);
 }
 
-/* Creates two nodes and the service, but no task. */
+/* Creates the nodes n1 and n2 and the service "db", but no task. Returns the service's ID. */
 static uint64_t create_database(struct world *w)
 {
 	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
@@ -108,11 +109,11 @@ static uint64_t create_database(struct world *w)
 	return reply.id;
 }
 
-static void expect_data_on_n2(struct world *w, uint64_t service)
+static void expect_data_on_n2(struct world *w, uint64_t service_id)
 {
-	expect_update_warning(w, service, "node.hostname == n2", NULL);
+	expect_update_warning(w, service_id, "node.hostname == n2", NULL);
 	expect_update_warning(
-		w, service, "node.hostname == n1",
+		w, service_id, "node.hostname == n1",
 		"service db: its placement constraints exclude n2, which has its data (volume "
 		"rows): it starts with an empty volume elsewhere");
 }
@@ -120,12 +121,12 @@ static void expect_data_on_n2(struct world *w, uint64_t service)
 static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(void **state)
 {
 	struct world *w = world_new();
-	uint64_t service = create_database(w);
+	uint64_t service_id = create_database(w);
 
 	(void)state;
-	place_task(w, service, 77, 2);
+	place_task(w, service_id, 77, 2);
 	start_task(w, 77);
-	expect_data_on_n2(w, service);
+	expect_data_on_n2(w, service_id);
 	world_free(w);
 }
 
@@ -133,25 +134,25 @@ static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(v
 static void a_late_report_does_not_move_the_data_of_a_newer_task(void **state)
 {
 	struct world *w = world_new();
-	uint64_t service = create_database(w);
+	uint64_t service_id = create_database(w);
 
 	(void)state;
-	place_task(w, service, 77, 1);
-	place_task(w, service, 78, 2);
+	place_task(w, service_id, 77, 1);
+	place_task(w, service_id, 78, 2);
 	start_task(w, 78);
 	start_task(w, 77);
-	expect_data_on_n2(w, service);
+	expect_data_on_n2(w, service_id);
 	world_free(w);
 }
 
-static void add_volume_copy(struct world *w, uint64_t node, int64_t used_ms)
+static void add_volume_copy(struct world *w, uint64_t node_id, int64_t used_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now);
 	Pb__VolumeCopy *c = sw_new(Pb__VolumeCopy);
 
 	pb__volume_copy__init(c);
-	c->id = 100 + node;
-	c->node_id = node;
+	c->id = 100 + node_id;
+	c->node_id = node_id;
 	c->used_ms = used_ms;
 	msg_set_str(&c->name, "rows");
 	store_tx_create(tx, PB__KIND__KIND_VOLUME_COPY, c);
@@ -162,7 +163,7 @@ static void add_volume_copy(struct world *w, uint64_t node, int64_t used_ms)
 static void a_task_is_placed_with_the_most_recently_used_copy_of_its_volume(void **state)
 {
 	(void)state;
-	for (uint64_t newer = 1; newer <= 2; newer++) {
+	for (uint64_t newer_node_id = 1; newer_node_id <= 2; newer_node_id++) {
 		struct world *w = world_new();
 		Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
 		Pb__IdReply reply = PB__ID_REPLY__INIT;
@@ -171,8 +172,8 @@ static void a_task_is_placed_with_the_most_recently_used_copy_of_its_volume(void
 
 		add_node(w, 1, "n1");
 		add_node(w, 2, "n2");
-		add_volume_copy(w, newer, 20);
-		add_volume_copy(w, 3 - newer, 10);
+		add_volume_copy(w, newer_node_id, 20);
+		add_volume_copy(w, 3 - newer_node_id, 10);
 		leader_begin(w->control.env.leader, w->now);
 		request.spec = database_spec(NULL);
 		request.spec->replicas = 1;
@@ -181,7 +182,7 @@ static void a_task_is_placed_with_the_most_recently_used_copy_of_its_volume(void
 		run_pass(w);
 		t = store_next_service_task(w->store, reply.id, &it);
 		assert_non_null(t);
-		assert_int_equal(t->node_id, newer);
+		assert_int_equal(t->node_id, newer_node_id);
 		world_free(w);
 	}
 }

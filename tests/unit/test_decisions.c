@@ -6,8 +6,8 @@
  * the commands that they may use, and "; " separates commands on a line. Fields are written as in
  * lib/msg_text.h. IDs are words, and those that the leader generates are shown as @1, @2…
  *
- * The leader gets a pass only when it asks for one, as in a manager, so a missing wake-up appears
- * as a missing change.
+ * As in a real manager, the leader runs a pass only when it asks for one, so a missing wake-up
+ * appears as a missing change.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -36,29 +36,30 @@
 
 enum { START_MS = 100000, MAX_TEXT = 1 << 20, MAX_PASSES = 100, MAX_GENERATED_IDS = 256 };
 
-static struct transcript *transcript_out;
+static struct transcript *transcript_out; /* receives the output of the current command */
 static struct {
 	struct store *store;
 	struct leader *leader;
 	struct assign *assign;
 	struct sw_rand rand;
 	struct sw_zone *zone;
-	struct omap silent, woken; /* sets of node IDs */
-	uint64_t now, generated_ids[MAX_GENERATED_IDS];
+	struct omap silent_nodes; /* IDs of the nodes that send no heartbeats */
+	struct omap woken_nodes;  /* IDs of the nodes whose sessions have something to send */
+	uint64_t now_ms, generated_ids[MAX_GENERATED_IDS];
 	unsigned n_generated_ids, n_tasks;
 	bool show_events;
-} world;
+} fixture;
 
-/* ---- words ---- */
+/* ---- parsing and printing ---- */
 
 static uint64_t parse_id(char **args)
 {
 	const char *word = transcript_word(args);
 
-	return *word == '@' ? world.generated_ids[atoi(word + 1) - 1] : msg_text_id(word);
+	return *word == '@' ? fixture.generated_ids[atoi(word + 1) - 1] : msg_text_id(word);
 }
 
-static int enum_value(const ProtobufCEnumDescriptor *d, const char *prefix, const char *word)
+static int parse_enum(const ProtobufCEnumDescriptor *d, const char *prefix, const char *word)
 {
 	sw_autofree char *name = sw_asprintf("%s%s", prefix, word);
 	const ProtobufCEnumValue *e = protobuf_c_enum_descriptor_get_value_by_name(d, name);
@@ -68,27 +69,31 @@ static int enum_value(const ProtobufCEnumDescriptor *d, const char *prefix, cons
 	return e->value;
 }
 
-static const char *enum_word(const ProtobufCEnumDescriptor *d, int value)
+static const char *enum_short_name(const ProtobufCEnumDescriptor *d, int value)
 {
 	return strchr(protobuf_c_enum_descriptor_get_value(d, value)->name, '_') + 1;
 }
 
-static Pb__TaskState state_of(const char *word)
+static Pb__TaskState parse_task_state(const char *word)
 {
-	return enum_value(&pb__task_state__descriptor, "TASK_", word);
+	return parse_enum(&pb__task_state__descriptor, "TASK_", word);
 }
 
+/* Returns N for an ID that is shown as @N. IDs are numbered in order of first appearance. */
 static unsigned generated_id_number(uint64_t id)
 {
-	for (unsigned i = 0; i < world.n_generated_ids; i++)
-		if (world.generated_ids[i] == id)
+	for (unsigned i = 0; i < fixture.n_generated_ids; i++)
+		if (fixture.generated_ids[i] == id)
 			return i + 1;
-	assert_true(world.n_generated_ids < MAX_GENERATED_IDS);
-	world.generated_ids[world.n_generated_ids++] = id;
-	return world.n_generated_ids;
+	assert_true(fixture.n_generated_ids < MAX_GENERATED_IDS);
+	fixture.generated_ids[fixture.n_generated_ids++] = id;
+	return fixture.n_generated_ids;
 }
 
-/* Adds a result, shortening IDs and printing addresses in 10.0.0.0/8 in hexadecimal. */
+/*
+ * Adds `s` to the command's output. IDs are shortened, and numbers that are addresses in 10.0.0.0/8
+ * are printed in hexadecimal.
+ */
 static void show(const char *s)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
@@ -110,11 +115,11 @@ static void show(const char *s)
 	transcript_put(transcript_out, "", sw_buf_str(&b));
 }
 
-/* ---- the state ---- */
+/* ---- the store ---- */
 
 static struct store_tx *begin_tx(void)
 {
-	return store_tx_new(world.store, (int64_t)world.now);
+	return store_tx_new(fixture.store, (int64_t)fixture.now_ms);
 }
 
 static void commit(struct store_tx *takes_tx)
@@ -122,7 +127,7 @@ static void commit(struct store_tx *takes_tx)
 	sw_autofree uint8_t *p = NULL;
 	size_t n = store_tx_pack(takes_tx, &p);
 
-	assert_int_equal(store_apply(world.store, store_index(world.store) + 1, p, n, NULL), 0);
+	assert_int_equal(store_apply(fixture.store, store_index(fixture.store) + 1, p, n, NULL), 0);
 	store_tx_free(takes_tx);
 }
 
@@ -137,10 +142,10 @@ static void *edit_or_create(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	return store_tx_create(tx, kind, head);
 }
 
-static struct store *copy_state(struct store *target)
+static struct store *copy_store_to(struct store *target)
 {
 	static uint8_t data[MAX_TEXT];
-	struct store_snapshot *snapshot = store_snapshot_begin(world.store);
+	struct store_snapshot *snapshot = store_snapshot_begin(fixture.store);
 	size_t n = 0, got;
 
 	while ((got = store_snapshot_next(snapshot, data + n, sizeof data - n)) > 0)
@@ -150,6 +155,7 @@ static struct store *copy_state(struct store *target)
 	return target;
 }
 
+/* Returns a copy of the object without its ID, version and timestamps. The caller frees. */
 static void *without_timestamps(const struct store_head *head)
 {
 	struct store_head *copy = msg_clone(&head->base);
@@ -160,25 +166,27 @@ static void *without_timestamps(const struct store_head *head)
 	return copy;
 }
 
-static void put_change(Pb__Kind kind, const struct store_head *old, const struct store_head *next,
-		       struct sw_buf *out)
+static void format_change(Pb__Kind kind, const struct store_head *old,
+			  const struct store_head *updated, struct sw_buf *out)
 {
 	sw_automsg ProtobufCMessage *before = old != NULL ? without_timestamps(old)
-							  : msg_new(next->base.descriptor),
-				    *after = without_timestamps(next);
-	const Pb__Task *t = kind == PB__KIND__KIND_TASK ? (const Pb__Task *)next : NULL;
+							  : msg_new(updated->base.descriptor),
+				    *after = without_timestamps(updated);
+	const Pb__Task *t = kind == PB__KIND__KIND_TASK ? (const Pb__Task *)updated : NULL;
 
 	if (msg_equal(before, after))
 		return;
-	sw_buf_addf(out, "%c %s", old != NULL ? '~' : '+', enum_word(&pb__kind__descriptor, kind));
+	sw_buf_addf(out, "%c %s", old != NULL ? '~' : '+',
+		    enum_short_name(&pb__kind__descriptor, kind));
 	if (kind != PB__KIND__KIND_EVENT)
-		sw_buf_addf(out, " %s", sw_id(next->id).s);
+		sw_buf_addf(out, " %s", sw_id(updated->id).s);
 	if (t != NULL && (old == NULL || ((const Pb__Task *)old)->state != t->state))
-		assert_int_equal(t->state_ms, world.now);
+		assert_int_equal(t->state_ms, fixture.now_ms);
 	if (t != NULL && old == NULL) {
 		sw_buf_addf(out, " %s %u %s %s/%s", sw_id(t->revision_id).s, t->slot,
-			    sw_id(t->node_id).s, enum_word(&pb__task_state__descriptor, t->state),
-			    enum_word(&pb__task_state__descriptor, t->desired));
+			    sw_id(t->node_id).s,
+			    enum_short_name(&pb__task_state__descriptor, t->state),
+			    enum_short_name(&pb__task_state__descriptor, t->desired));
 		msg_text_edit(after, "-service_id -revision_id -slot -node_id -state -desired");
 	}
 	msg_text_put_edit(before, after, out);
@@ -188,67 +196,68 @@ static void put_change(Pb__Kind kind, const struct store_head *old, const struct
 static void show_changes(struct store *takes_before, bool with_time)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
-	sw_autofree char *time = sw_asprintf("at %llu:", (unsigned long long)world.now);
+	sw_autofree char *time_label = sw_asprintf("at %llu:", (unsigned long long)fixture.now_ms);
 
 	for (int kind = 1; kind < STORE_KIND_NR; kind++) {
 		const struct store_head *head;
 
-		if (kind == PB__KIND__KIND_EVENT && !world.show_events)
+		if (kind == PB__KIND__KIND_EVENT && !fixture.show_events)
 			continue;
 		for (struct store_iter it = {0};
 		     (head = store_next(takes_before, kind, &it)) != NULL;)
-			if (store_get(world.store, kind, head->id) == NULL)
-				sw_buf_addf(&b, "- %s %s\n", enum_word(&pb__kind__descriptor, kind),
+			if (store_get(fixture.store, kind, head->id) == NULL)
+				sw_buf_addf(&b, "- %s %s\n",
+					    enum_short_name(&pb__kind__descriptor, kind),
 					    sw_id(head->id).s);
 		for (struct store_iter it = {0};
-		     (head = store_next(world.store, kind, &it)) != NULL;)
-			put_change(kind, store_get(takes_before, kind, head->id), head, &b);
+		     (head = store_next(fixture.store, kind, &it)) != NULL;)
+			format_change(kind, store_get(takes_before, kind, head->id), head, &b);
 	}
 	if (b.len > 0 && with_time)
-		show(time);
+		show(time_label);
 	show(sw_buf_str(&b));
 	store_free(takes_before);
 }
 
-/* Commits an operator's write, and shows its events if the case has enabled events. */
-static void commit_write(struct store_tx *takes_tx)
+/* Commits an operator's write, and shows its events if the "events" command was given. */
+static void commit_operator_write(struct store_tx *takes_tx)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 	const struct store_head *head;
 	uint64_t id;
 
-	if (world.show_events) {
-		events_record_changes(takes_tx, &world.rand);
+	if (fixture.show_events) {
+		events_record_changes(takes_tx, &fixture.rand);
 		events_set_actor(takes_tx, "ann");
 	}
 	for (struct store_iter it = {0};
 	     store_tx_next_edit(takes_tx, PB__KIND__KIND_EVENT, &it, &id, &head);)
-		put_change(PB__KIND__KIND_EVENT, NULL, head, &b);
+		format_change(PB__KIND__KIND_EVENT, NULL, head, &b);
 	show(sw_buf_str(&b));
 	commit(takes_tx);
 }
 
 static void do_put(char *args)
 {
-	Pb__Kind kind = enum_value(&pb__kind__descriptor, "KIND_", transcript_word(&args));
+	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_word(&args));
 	struct store_tx *tx = begin_tx();
 	void *object = edit_or_create(tx, kind, parse_id(&args));
 
 	msg_text_edit(object, args);
-	commit_write(tx);
+	commit_operator_write(tx);
 }
 
 static void do_remove(char *args)
 {
-	Pb__Kind kind = enum_value(&pb__kind__descriptor, "KIND_", transcript_word(&args));
+	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_word(&args));
 	struct store_tx *tx = begin_tx();
 
 	while (*args != 0)
 		store_tx_remove(tx, kind, parse_id(&args));
-	commit_write(tx);
+	commit_operator_write(tx);
 }
 
-static void write_service(char *args, bool update)
+static void write_service(char *args, bool is_update)
 {
 	const char *name = transcript_word(&args);
 	struct store_tx *tx = begin_tx();
@@ -257,15 +266,15 @@ static void write_service(char *args, bool update)
 	if (s->spec == NULL) {
 		msg_text_edit(s, "spec { replicas: 1 task { container { } } }");
 		msg_set_str(&s->spec->name, name);
-		s->revision_id = s->id * 36 + 1;
-	} else if (update) {
+		s->revision_id = s->id * 36 + 1; /* IDs are in base 36, so this is NAME1 */
+	} else if (is_update) {
 		msg_text_edit(s, "-prev_spec -update update { state: UPDATE_RUNNING }");
-		s->update->started_ms = (int64_t)world.now;
+		s->update->started_ms = (int64_t)fixture.now_ms;
 		s->prev_spec = msg_clone(&s->spec->base);
 		s->prev_revision_id = s->revision_id++;
 	}
 	msg_text_edit(s->spec, args);
-	if (store_revision(world.store, s->revision_id) == NULL) {
+	if (store_revision(fixture.store, s->revision_id) == NULL) {
 		Pb__Revision *r = edit_or_create(tx, PB__KIND__KIND_REVISION, s->revision_id);
 
 		r->service_id = s->id;
@@ -273,17 +282,17 @@ static void write_service(char *args, bool update)
 		for (size_t i = 0; i < s->spec->n_ports; i++)
 			msg_add(&r->ports, &r->n_ports, msg_clone(&s->spec->ports[i]->base));
 	}
-	commit_write(tx);
+	commit_operator_write(tx);
 }
 
 static void do_service(char *args)
 {
-	write_service(args, false);
+	write_service(args, /* is_update */ false);
 }
 
 static void do_update(char *args)
 {
-	write_service(args, true);
+	write_service(args, /* is_update */ true);
 }
 
 /* Tasks count as created long ago, in the order in which they are declared. */
@@ -294,13 +303,13 @@ static void do_task(char *args)
 	char *states;
 
 	t->revision_id = parse_id(&args);
-	t->service_id = t->revision_id / 36;
+	t->service_id = t->revision_id / 36; /* drops the revision's last digit */
 	t->slot = (uint32_t)atoi(transcript_word(&args));
 	t->node_id = parse_id(&args);
 	states = transcript_word(&args);
-	t->state = state_of(*states != 0 ? strsep(&states, "/") : "RUNNING");
-	t->desired = state_of(sw_is_empty(states) ? "RUNNING" : states);
-	t->created_ms = t->state_ms = ++world.n_tasks;
+	t->state = parse_task_state(*states != 0 ? strsep(&states, "/") : "RUNNING");
+	t->desired = parse_task_state(sw_is_empty(states) ? "RUNNING" : states);
+	t->created_ms = t->state_ms = ++fixture.n_tasks;
 	t->reachable = t->state == PB__TASK_STATE__TASK_RUNNING;
 	t->running_ms = t->reachable ? t->created_ms : 0;
 	msg_text_edit(t, args);
@@ -309,26 +318,28 @@ static void do_task(char *args)
 
 /* ---- the leader ---- */
 
+/* Records a heartbeat from each node that is not silent, then runs the leader until it is idle. */
 static void settle(void)
 {
 	const struct store_head *node;
 
 	for (struct store_iter it = {0};
-	     (node = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;)
-		if (!omap_has(&world.silent, omap_id(node->id)))
-			leader_record_heartbeat(world.leader, node->id, world.now);
-	for (int i = 0; leader_has_work(world.leader) ||
-			leader_due_in(world.leader, (int64_t)world.now, world.now) == 0;
+	     (node = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+		if (!omap_has(&fixture.silent_nodes, omap_id(node->id)))
+			leader_record_heartbeat(fixture.leader, node->id, fixture.now_ms);
+	for (int i = 0; leader_has_work(fixture.leader) ||
+			leader_due_in(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms) == 0;
 	     i++) {
-		struct store_tx *tx = leader_step(world.leader, (int64_t)world.now, world.now);
+		struct store_tx *tx =
+			leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms);
 
-		assert_null(leader_bug(world.leader));
+		assert_null(leader_bug(fixture.leader));
 		if (tx != NULL) {
 			commit(tx);
-			leader_finish_pass(world.leader, 0);
+			leader_finish_pass(fixture.leader, 0);
 		}
 		if (i == MAX_PASSES) {
-			show("the leader does not come to rest");
+			show("the leader never becomes idle");
 			return;
 		}
 	}
@@ -336,21 +347,23 @@ static void settle(void)
 
 static void do_run(char *args)
 {
-	const uint64_t start = world.now, end = start + strtoull(args, NULL, 10);
-	struct store *before = copy_state(store_new());
+	const uint64_t start_ms = fixture.now_ms, end_ms = start_ms + strtoull(args, NULL, 10);
+	struct store *before = copy_store_to(store_new());
 
 	for (;;) {
 		uint64_t wait_ms;
 
 		settle();
-		if (store_index(before) != store_index(world.store)) {
-			show_changes(before, world.now != start);
-			before = copy_state(store_new());
+		if (store_index(before) != store_index(fixture.store)) {
+			show_changes(before, fixture.now_ms != start_ms);
+			before = copy_store_to(store_new());
 		}
-		if (world.now == end)
+		if (fixture.now_ms == end_ms)
 			break;
-		wait_ms = leader_due_in(world.leader, (int64_t)world.now, world.now);
-		world.now = wait_ms > 0 && wait_ms < end - world.now ? world.now + wait_ms : end;
+		wait_ms = leader_due_in(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms);
+		fixture.now_ms = wait_ms > 0 && wait_ms < end_ms - fixture.now_ms
+					 ? fixture.now_ms + wait_ms
+					 : end_ms;
 	}
 	store_free(before);
 }
@@ -363,35 +376,36 @@ static void do_settle(char *args)
 
 static void do_elect(char *args)
 {
-	leader_end(world.leader);
-	world.now += strtoull(args, NULL, 10);
-	leader_begin(world.leader, world.now);
+	leader_end(fixture.leader);
+	fixture.now_ms += strtoull(args, NULL, 10);
+	leader_begin(fixture.leader, fixture.now_ms);
 	if (*args != 0)
-		leader_allow_reconnect_time(world.leader);
+		leader_allow_reconnect_time(fixture.leader);
 }
 
 static void do_restore(char *args)
 {
 	(void)args;
-	copy_state(world.store);
+	copy_store_to(fixture.store);
 }
 
 /*
- * Runs until nothing is left to do. Each pass is tried three times: first it is refused, then it is
- * dropped when the leadership ends, and finally it is committed after the leadership ends again.
+ * Runs until nothing is left to do. Each pass is tried three times. The first attempt is refused.
+ * During the other two the leadership ends; the second is then lost, while the third is committed.
  */
 static void do_run_interrupted(char *args)
 {
-	struct store *before = copy_state(store_new());
+	struct store *before = copy_store_to(store_new());
 	struct store_tx *tx;
 
-	for (int i = 0; (tx = leader_step(world.leader, (int64_t)world.now, world.now)) != NULL;
+	for (int i = 0;
+	     (tx = leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms)) != NULL;
 	     i++) {
 		assert_true(i < MAX_PASSES);
 		if (i % 3 == 0)
-			leader_finish_pass(world.leader, SW_ECONFLICT);
+			leader_finish_pass(fixture.leader, SW_ECONFLICT);
 		else
-			leader_end(world.leader);
+			leader_end(fixture.leader);
 		if (i % 3 == 2)
 			commit(tx);
 		else
@@ -399,15 +413,15 @@ static void do_run_interrupted(char *args)
 		if (i % 3 != 0)
 			do_elect(args);
 	}
-	assert_null(leader_bug(world.leader));
-	show_changes(before, false);
+	assert_null(leader_bug(fixture.leader));
+	show_changes(before, /* with_time */ false);
 }
 
 static void do_moves(char *args)
 {
 	uint64_t ids[16];
-	size_t n = leader_plan_moves(world.leader, store_service(world.store, parse_id(&args)),
-				     (int64_t)world.now, ids, SW_COUNT(ids));
+	size_t n = leader_plan_moves(fixture.leader, store_service(fixture.store, parse_id(&args)),
+				     (int64_t)fixture.now_ms, ids, SW_COUNT(ids));
 
 	for (size_t i = 0; i < n; i++)
 		show(sw_id(ids[i]).s);
@@ -416,34 +430,36 @@ static void do_moves(char *args)
 static void do_events(char *args)
 {
 	(void)args;
-	world.show_events = true;
+	fixture.show_events = true;
 }
 
-static void do_refuse_large_passes(char *args)
+static void do_limit_rows(char *args)
 {
 	(void)args;
 	for (int i = 0; i < 6; i++) {
-		store_tx_free(leader_step(world.leader, (int64_t)world.now, world.now));
-		leader_finish_pass(world.leader, SW_ETOOBIG);
-		assert_null(leader_step(world.leader, (int64_t)world.now, world.now));
-		world.now += leader_due_in(world.leader, (int64_t)world.now, world.now);
+		store_tx_free(leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms));
+		leader_finish_pass(fixture.leader, SW_ETOOBIG);
+		assert_null(leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms));
+		fixture.now_ms +=
+			leader_due_in(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms);
 	}
-	world.now = START_MS + 10000; /* The pauses have random lengths. */
+	fixture.now_ms = START_MS + 10000; /* a fixed time, because the back-off is random */
 }
 
 static void do_pass(char *args)
 {
-	struct store *before = copy_state(store_new());
+	struct store *before = copy_store_to(store_new());
 
 	(void)args;
-	commit(leader_step(world.leader, (int64_t)world.now, world.now));
-	leader_finish_pass(world.leader, 0);
-	show_changes(before, false);
+	commit(leader_step(fixture.leader, (int64_t)fixture.now_ms, fixture.now_ms));
+	leader_finish_pass(fixture.leader, 0);
+	show_changes(before, /* with_time */ false);
 }
 
 /* The only time zone is "East", which is an hour ahead of UTC. */
 static const struct sw_zone *find_zone(void *arg, const char *name)
 {
+	/* A TZif header and data block with a single local time type. A file has two of them. */
 	static const uint8_t block[51] = {
 		'T', 'Z', 'i', 'f', '2', [39] = 1, [43] = 1, [46] = 3600 >> 8, 3600 & 255};
 	sw_auto(sw_buf) struct sw_buf file = SW_BUF_INIT(MAX_TEXT);
@@ -467,18 +483,19 @@ static void show_and_free(char *takes_text)
 
 static void do_count(char *args)
 {
-	show_and_free(sw_asprintf(
-		"%zu", store_count(world.store, enum_value(&pb__kind__descriptor, "KIND_", args))));
+	show_and_free(
+		sw_asprintf("%zu", store_count(fixture.store,
+					       parse_enum(&pb__kind__descriptor, "KIND_", args))));
 }
 
 static void do_find(char *args)
 {
-	Pb__Kind kind = enum_value(&pb__kind__descriptor, "KIND_", transcript_word(&args));
+	Pb__Kind kind = parse_enum(&pb__kind__descriptor, "KIND_", transcript_word(&args));
 	const struct store_head *head;
 	struct sw_error err;
 
-	show(store_find_ref(world.store, kind, args, &head, &err) == 0 ? sw_id(head->id).s
-								       : err.msg);
+	show(store_find_ref(fixture.store, kind, args, &head, &err) == 0 ? sw_id(head->id).s
+									 : err.msg);
 }
 
 static void show_answer(void *arg, const struct sched_answer *a)
@@ -493,10 +510,10 @@ static void show_answer(void *arg, const struct sched_answer *a)
 
 static void do_explain(char *args)
 {
-	const Pb__Task *t = store_task(world.store, parse_id(&args));
+	const Pb__Task *t = store_task(fixture.store, parse_id(&args));
 
 	show(sched_reason_name(sched_reason_of(t)));
-	sched_explain(leader_sched(world.leader), t, show_answer, NULL);
+	sched_explain(leader_sched(fixture.leader), t, show_answer, NULL);
 }
 
 static void do_match(char *args)
@@ -511,7 +528,7 @@ static void do_match(char *args)
 	}
 	sw_buf_adds(&b, constraint_check_key(&c, NULL) == 0 ? "nodes:" : "unknown key");
 	for (struct store_iter it = {0};
-	     (node = store_next(world.store, PB__KIND__KIND_NODE, &it)) != NULL;)
+	     (node = store_next(fixture.store, PB__KIND__KIND_NODE, &it)) != NULL;)
 		if (constraint_matches_node(&c, (const Pb__Node *)node))
 			sw_buf_addf(&b, " %s", sw_id(node->id).s);
 	show(sw_buf_str(&b));
@@ -522,7 +539,7 @@ static void do_check_service(char *args)
 {
 	const char *name = transcript_word(&args);
 	sw_automsg Pb__ServiceSpec *s = msg_text_read(&pb__service_spec__descriptor, args);
-	const struct alloc *a = leader_alloc(world.leader);
+	const struct alloc *a = leader_alloc(fixture.leader);
 	struct store_tx *tx = begin_tx();
 	struct sw_error err;
 
@@ -540,7 +557,7 @@ static void do_check_network(char *args)
 	struct store_tx *tx = begin_tx();
 	struct sw_error err;
 
-	if (alloc_check_network(leader_alloc(world.leader), tx, s, &err) != 0)
+	if (alloc_check_network(leader_alloc(fixture.leader), tx, s, &err) != 0)
 		show(err.msg);
 	store_tx_free(tx);
 }
@@ -552,7 +569,7 @@ static void do_check_together(char *args)
 	size_t n = 0;
 
 	while (*args != 0 && n < SW_COUNT(specs))
-		specs[n++] = store_service(world.store, parse_id(&args))->spec;
+		specs[n++] = store_service(fixture.store, parse_id(&args))->spec;
 	if (alloc_check_conflicts(specs, n, &err) != 0)
 		show(err.msg);
 }
@@ -561,7 +578,7 @@ static void do_check_data(char *args)
 {
 	struct store_tx *tx = begin_tx();
 	sw_autofree char *warning =
-		sched_stranded_data_warning(leader_sched(world.leader), tx, parse_id(&args));
+		sched_stranded_data_warning(leader_sched(fixture.leader), tx, parse_id(&args));
 
 	show(warning ?: "");
 	store_tx_free(tx);
@@ -579,7 +596,7 @@ static void do_check_events(char *args)
 static void do_late(char *args)
 {
 	uint64_t ids[3];
-	size_t n = leader_late_nodes(world.leader, ids, (size_t)atoi(args));
+	size_t n = leader_late_nodes(fixture.leader, ids, (size_t)atoi(args));
 
 	for (size_t i = 0; i < n; i++)
 		show(sw_id(ids[i]).s);
@@ -589,8 +606,8 @@ static void do_late(char *args)
 
 static void do_report(char *args)
 {
-	const Pb__Task *t = store_task(world.store, parse_id(&args));
-	Pb__TaskState state = state_of(transcript_word(&args));
+	const Pb__Task *t = store_task(fixture.store, parse_id(&args));
+	Pb__TaskState state = parse_task_state(transcript_word(&args));
 	sw_automsg Pb__TaskStatus *s = msg_text_read(&pb__task_status__descriptor, args);
 
 	if (t == NULL) {
@@ -599,37 +616,37 @@ static void do_report(char *args)
 	}
 	s->task_id = t->id;
 	s->state = state;
-	leader_record_status(world.leader, t->node_id, s);
+	leader_record_status(fixture.leader, t->node_id, s);
 }
 
 static void do_describe(char *args)
 {
-	uint64_t node = parse_id(&args);
+	uint64_t node_id = parse_id(&args);
 	sw_automsg Pb__NodeDescription *d = msg_text_read(&pb__node_description__descriptor, args);
 
-	leader_record_description(world.leader, node, d);
+	leader_record_description(fixture.leader, node_id, d);
 }
 
 static void do_silence(char *args)
 {
-	omap_set(&world.silent, omap_id(parse_id(&args)), &world);
+	omap_set(&fixture.silent_nodes, omap_id(parse_id(&args)), &fixture);
 }
 
 static void do_revive(char *args)
 {
-	omap_remove(&world.silent, omap_id(parse_id(&args)));
+	omap_remove(&fixture.silent_nodes, omap_id(parse_id(&args)));
 }
 
 static void do_refused(char *args)
 {
-	leader_record_refusal(world.leader, parse_id(&args), world.now);
+	leader_record_refusal(fixture.leader, parse_id(&args), fixture.now_ms);
 }
 
 static void do_down(char *args)
 {
-	sw_autofree char *put = sw_asprintf("NODE %s state: NODE_DOWN", args);
+	sw_autofree char *put_args = sw_asprintf("NODE %s state: NODE_DOWN", args);
 
-	do_put(put);
+	do_put(put_args);
 	do_silence(args);
 	do_elect("");
 }
@@ -637,20 +654,21 @@ static void do_down(char *args)
 static void do_applied(char *args)
 {
 	while (*args != 0)
-		leader_record_applied(world.leader, parse_id(&args), store_index(world.store));
+		leader_record_applied(fixture.leader, parse_id(&args), store_index(fixture.store));
 }
 
-static void session_on_wake(void *arg, uint64_t node)
+static void session_on_wake(void *arg, uint64_t node_id)
 {
-	omap_set(arg, omap_id(node), arg);
+	omap_set(arg, omap_id(node_id), arg);
 }
 
 static void do_attach(char *args)
 {
-	assign_attach(world.assign, parse_id(&args), 0);
+	assign_attach(fixture.assign, parse_id(&args), 0);
 }
 
-static void put_message(const char *name, void *m, const char *edit, struct sw_buf *out)
+/* Prints `m` after applying `edit`, which removes the fields that are not of interest. */
+static void format_message(const char *name, void *m, const char *edit, struct sw_buf *out)
 {
 	msg_text_edit(m, edit);
 	sw_buf_adds(out, name);
@@ -658,16 +676,16 @@ static void put_message(const char *name, void *m, const char *edit, struct sw_b
 	sw_buf_addc(out, '\n');
 }
 
-/* Objects that are sent unchanged appear only with their IDs. */
-static void put_assignments(Pb__Assignments *m, struct sw_buf *b)
+/* Objects that are sent exactly as they are stored are shown by ID only. */
+static void format_assignments(Pb__Assignments *m, struct sw_buf *b)
 {
-	assert_int_equal(m->version, store_index(world.store));
+	assert_int_equal(m->version, store_index(fixture.store));
 	for (size_t i = 0; i < m->n_tasks; i++) {
 		const Pb__Task *t = m->tasks[i]->task;
 
 		sw_buf_addf(b, "task %s ", sw_id(t->id).s);
-		put_message(enum_word(&pb__task_state__descriptor, t->desired), m->tasks[i],
-			    "-task", b);
+		format_message(enum_short_name(&pb__task_state__descriptor, t->desired),
+			       m->tasks[i], "-task", b);
 	}
 	for (size_t i = 0; i < m->n_revisions; i++)
 		sw_buf_addf(b, "revision %s\n", sw_id(m->revisions[i]->id).s);
@@ -676,30 +694,31 @@ static void put_assignments(Pb__Assignments *m, struct sw_buf *b)
 	for (size_t i = 0; i < m->n_configs; i++)
 		sw_buf_addf(b, "config %s\n", sw_id(m->configs[i]->id).s);
 	for (size_t i = 0; i < m->n_registries; i++)
-		put_message("registry", m->registries[i], "-version -created_ms -updated_ms", b);
+		format_message("registry", m->registries[i], "-version -created_ms -updated_ms", b);
 	for (size_t i = 0; i < m->n_networks; i++) {
 		assert_int_equal(m->networks[i]->version, m->version);
-		put_message("view", m->networks[i],
-			    m->networks[i]->snapshot
-				    ? "-version network { -version -created_ms -updated_ms }"
-				    : "-version -network -vxlan_port",
-			    b);
+		format_message("view", m->networks[i],
+			       m->networks[i]->snapshot
+				       ? "-version network { -version -created_ms -updated_ms }"
+				       : "-version -network -vxlan_port",
+			       b);
 	}
 	if (m->snapshot || m->n_removed_tasks + m->n_removed_networks > 0)
-		put_message("and", m,
-			    "-version -tasks -revisions -secrets -configs -registries -networks",
-			    b);
+		format_message("and", m,
+			       "-version -tasks -revisions -secrets -configs -registries -networks",
+			       b);
 }
 
 static void do_send(char *args)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	for (uint64_t node = 0; (node = assign_next_node(world.assign, node)) != 0;) {
-		bool woken = omap_remove(&world.woken, omap_id(node)) != NULL;
+	for (uint64_t node_id = 0; (node_id = assign_next_node(fixture.assign, node_id)) != 0;) {
+		bool woken = omap_remove(&fixture.woken_nodes, omap_id(node_id)) != NULL;
 
-		for (Pb__Assignments *m; woken && (m = assign_next(world.assign, node)) != NULL;) {
-			put_assignments(m, &b);
+		for (Pb__Assignments *m;
+		     woken && (m = assign_next(fixture.assign, node_id)) != NULL;) {
+			format_assignments(m, &b);
 			msg_free(&m->base);
 			assert_false(b.overflow);
 		}
@@ -708,20 +727,20 @@ static void do_send(char *args)
 		show(sw_buf_str(&b));
 }
 
-/* ---- cases ---- */
+/* ---- test cases and the table of commands ---- */
 
 static void end_case(void)
 {
-	if (world.store == NULL)
+	if (fixture.store == NULL)
 		return;
-	assign_free(world.assign);
-	leader_free(world.leader);
-	store_free(world.store);
-	if (world.zone != NULL)
-		sw_zone_free(world.zone);
-	omap_fini(&world.silent);
-	omap_fini(&world.woken);
-	memset(&world, 0, sizeof world);
+	assign_free(fixture.assign);
+	leader_free(fixture.leader);
+	store_free(fixture.store);
+	if (fixture.zone != NULL)
+		sw_zone_free(fixture.zone);
+	omap_fini(&fixture.silent_nodes);
+	omap_fini(&fixture.woken_nodes);
+	memset(&fixture, 0, sizeof fixture);
 }
 
 static void do_case(char *args)
@@ -731,13 +750,13 @@ static void do_case(char *args)
 
 	(void)args;
 	end_case();
-	world.now = START_MS;
-	world.store = store_new();
-	world.leader = leader_new(world.store, 1);
-	leader_set_zones(world.leader, find_zone, &world.zone);
-	world.assign = assign_new(world.store);
-	assign_set_wake_callback(world.assign, session_on_wake, &world.woken);
-	sw_rand_init(&world.rand, 2);
+	fixture.now_ms = START_MS;
+	fixture.store = store_new();
+	fixture.leader = leader_new(fixture.store, 1);
+	leader_set_zones(fixture.leader, find_zone, &fixture.zone);
+	fixture.assign = assign_new(fixture.store);
+	assign_set_wake_callback(fixture.assign, session_on_wake, &fixture.woken_nodes);
+	sw_rand_init(&fixture.rand, 2);
 	tx = begin_tx();
 	c = edit_or_create(tx, PB__KIND__KIND_CLUSTER, 1);
 	cluster_set_defaults(c);
@@ -752,7 +771,7 @@ static void do_case(char *args)
 		msg_text_edit(edit_or_create(tx, PB__KIND__KIND_NODE, msg_text_id("n0") + i), text);
 	}
 	commit(tx);
-	leader_begin(world.leader, world.now);
+	leader_begin(fixture.leader, fixture.now_ms);
 	settle();
 }
 
@@ -790,7 +809,7 @@ static const struct transcript_command commands[] = {
 	{"moves", do_moves},       /* SERVICE: shows the tasks that a rebalance would move */
 	{"events", do_events},     /* shows events from now on */
 	{"report", do_report},     /* TASK STATE FIELDS: a status from the task's node */
-	{"describe", do_describe}, /* NODE FIELDS */
+	{"describe", do_describe}, /* NODE FIELDS: the node sends its description */
 	{"silence", do_silence},   /* NODE: its heartbeats stop */
 	{"revive", do_revive},     /* NODE: its heartbeats resume */
 	{"refused", do_refused},   /* NODE: its host refuses a connection to the agent */
@@ -799,12 +818,12 @@ static const struct transcript_command commands[] = {
 	{"attach", do_attach},     /* NODE: its agent opens a session */
 	{"send", do_send},         /* [quietly]: shows what attached agents are sent */
 	{"repeat", do_repeat},     /* N COMMAND: % stands for the numbers from 1 to N */
-	/* refuses passes as too large, until their limit is one row */
-	{"limit-rows", do_refuse_large_passes},
+	/* refuses passes as too large, until the leader limits each to one row */
+	{"limit-rows", do_limit_rows},
 	{"pass", do_pass},       /* shows a single pass */
 	{"count", do_count},     /* KIND */
 	{"find", do_find},       /* KIND NAME */
-	{"explain", do_explain}, /* TASK: shows why it waits, and each node's answer */
+	{"explain", do_explain}, /* TASK: shows why it is pending, node by node */
 	{"match", do_match},     /* CONSTRAINT: shows the nodes that satisfy it */
 	{"late", do_late},       /* MAX: shows the nodes whose heartbeats are late */
 	/* These show nothing if the check passes. */

@@ -16,12 +16,13 @@
 
 #include <cmocka.h>
 
-static const char *machine = "x86_64";
+/* uname and statfs are replaced with fakes, so that the results don't depend on the host. */
+static const char *fake_machine = "x86_64";
 
 int uname(struct utsname *ret)
 {
 	*ret = (struct utsname){.release = "6.1.0"};
-	snprintf(ret->machine, sizeof ret->machine, "%s", machine);
+	snprintf(ret->machine, sizeof ret->machine, "%s", fake_machine);
 	return 0;
 }
 
@@ -35,16 +36,16 @@ static void a_node_describes_its_options_and_its_host(void **state)
 {
 	char *labels[] = {(char *)"zone=a=b", (char *)"ssd", NULL};
 	char *generic[] = {(char *)"gpu=2", NULL}, *allow[] = {(char *)"privileged", NULL};
-	const struct describe_input host = {.hostname = "host1",
-					    .address = "10.0.0.7",
-					    .runtime = "crun 1.2",
-					    .labels = labels,
-					    .allow = allow,
-					    .generic_resources = generic,
-					    .reserve_nano_cpus = 1000,
-					    .reserve_memory = 1 << 20,
-					    .peer_port = 2378};
-	Pb__NodeDescription *description = describe_node(&host);
+	const struct describe_input input = {.hostname = "host1",
+					     .address = "10.0.0.7",
+					     .runtime = "crun 1.2",
+					     .labels = labels,
+					     .allow = allow,
+					     .generic_resources = generic,
+					     .reserve_nano_cpus = 1000,
+					     .reserve_memory = 1 << 20,
+					     .peer_port = 2378};
+	Pb__NodeDescription *description = describe_node(&input);
 
 	(void)state;
 	assert_string_equal(description->hostname, "host1");
@@ -82,32 +83,32 @@ static void architectures_have_their_docker_names(void **state)
 					      {"i686", "386"},
 					      {"riscv64", "riscv64"},
 					      {"x86_64", "amd64"}};
-	const struct describe_input host = {.address = "", .runtime = ""};
+	const struct describe_input input = {.address = "", .runtime = ""};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_automsg Pb__NodeDescription *description = NULL;
 
-		machine = rows[i][0];
-		description = describe_node(&host);
+		fake_machine = rows[i][0];
+		description = describe_node(&input);
 		assert_string_equal(description->platform->arch, rows[i][1]);
 	}
 }
 
 static void reservations_never_make_host_resources_negative(void **state)
 {
-	const struct describe_input host = {.address = "",
-					    .runtime = "",
-					    .trouble = "the disk is full",
-					    .disk_full = true,
-					    .reserve_nano_cpus = UINT64_MAX,
-					    .reserve_memory = UINT64_MAX};
-	Pb__NodeDescription *description = describe_node(&host);
-	char name[256] = "";
+	const struct describe_input input = {.address = "",
+					     .runtime = "",
+					     .trouble = "the disk is full",
+					     .disk_full = true,
+					     .reserve_nano_cpus = UINT64_MAX,
+					     .reserve_memory = UINT64_MAX};
+	Pb__NodeDescription *description = describe_node(&input);
+	char hostname[256] = "";
 
 	(void)state;
-	gethostname(name, sizeof name - 1);
-	assert_string_equal(description->hostname, name);
+	gethostname(hostname, sizeof hostname - 1);
+	assert_string_equal(description->hostname, hostname);
 	assert_int_equal(description->resources->nano_cpus, 0);
 	assert_int_equal(description->resources->memory, 0);
 	assert_string_equal(description->trouble, "the disk is full");

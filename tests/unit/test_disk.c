@@ -23,15 +23,18 @@
 #define MB ((uint64_t)1 << 20)
 
 static struct {
-	uint64_t free, size;
-	unsigned checks, changes;
-	bool full, unreadable;
+	uint64_t free, size; /* in bytes */
+	unsigned n_checks;   /* calls of statvfs */
+	unsigned n_changes;  /* calls of disk_on_changed */
+	bool reported_full, unreadable;
 } fake_disk = {.size = 100000 * MB};
+
+/* The following functions replace those of the C library, libuv and the agent. */
 
 int statvfs(const char *path, struct statvfs *s)
 {
 	(void)path;
-	fake_disk.checks++;
+	fake_disk.n_checks++;
 	*s = (struct statvfs){
 		.f_frsize = 1, .f_blocks = fake_disk.size, .f_bavail = fake_disk.free};
 	return fake_disk.unreadable ? -1 : 0;
@@ -41,11 +44,12 @@ int uv_timer_start(uv_timer_t *t, uv_timer_cb cb, uint64_t timeout, uint64_t rep
 {
 	int (*real_start)(uv_timer_t *, uv_timer_cb, uint64_t, uint64_t);
 
-	assert_true(timeout == 1 || timeout == 500); /* at once, or at the next check */
+	assert_true(timeout == 1 || timeout == 500); /* immediate, or the check interval */
 	*(void **)&real_start = dlsym(RTLD_NEXT, "uv_timer_start");
 	return real_start(t, cb, 1, repeat);
 }
 
+/* A fake container is just its ID string. */
 void tasks_each_container(const struct tasks *tasks,
 			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
 				     void *arg),
@@ -69,17 +73,17 @@ char *task_display_name(const Pb__TaskAssignment *a)
 static void disk_on_changed(void *arg, bool full)
 {
 	(void)arg;
-	fake_disk.changes++;
-	fake_disk.full = full;
+	fake_disk.n_changes++;
+	fake_disk.reported_full = full;
 }
 
-/* Returns the number of changes after a few checks of a disk with this much space. */
-static unsigned changes_with_free_space(uv_loop_t *loop, uint64_t free_bytes)
+/* Sets the free space and waits for 20 checks. Returns how often the disk's state has changed. */
+static unsigned set_free_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
 {
 	fake_disk.free = free_bytes;
-	for (unsigned end = fake_disk.checks + 20; fake_disk.checks < end;)
+	for (unsigned end = fake_disk.n_checks + 20; fake_disk.n_checks < end;)
 		uv_run(loop, UV_RUN_ONCE);
-	return fake_disk.changes;
+	return fake_disk.n_changes;
 }
 
 static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
@@ -98,25 +102,26 @@ static void a_disk_counts_as_full_until_twice_the_minimum_is_free(void **state)
 	assert_int_equal(vol_open(dir, &env.volumes, &err), 0);
 	fake_disk.free = 40 * MB;
 	disk = disk_new(&env);
-	assert_int_equal(changes_with_free_space(&loop, 32 * MB), 0);
+	assert_int_equal(set_free_and_count_changes(&loop, 32 * MB), 0);
 	fake_disk.unreadable = true;
-	assert_int_equal(changes_with_free_space(&loop, 0), 0);
+	assert_int_equal(set_free_and_count_changes(&loop, 0), 0);
 	fake_disk.unreadable = false;
 	fake_disk.free = 32 * MB - 1;
-	while (fake_disk.changes == 0) /* waits for the scan of the disk to end */
+	while (fake_disk.n_changes == 0) /* waits for the scan of the disk to end */
 		uv_run(&loop, UV_RUN_ONCE);
-	assert_true(fake_disk.full);
+	assert_true(fake_disk.reported_full);
 	assert_string_equal(disk_problem(disk), "the disk of node n1 is full");
-	assert_int_equal(changes_with_free_space(&loop, 64 * MB - 1), 1);
-	assert_int_equal(changes_with_free_space(&loop, 64 * MB), 2);
-	assert_false(fake_disk.full);
+	assert_int_equal(set_free_and_count_changes(&loop, 64 * MB - 1), 1);
+	assert_int_equal(set_free_and_count_changes(&loop, 64 * MB), 2);
+	assert_false(fake_disk.reported_full);
 	assert_null(disk_problem(disk));
 	vol_close(env.volumes);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void the_largest_user_of_a_full_disk_is_named(void **state)
+static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 {
+	/* Each row has the folder of the only large file, and part of the expected message. */
 	static const char *const rows[][2] = {
 		{"containers/containers/a/upper/deep", "task web holds"},
 		{"containers/containers/b/log", "task db holds"},
@@ -143,11 +148,11 @@ static void the_largest_user_of_a_full_disk_is_named(void **state)
 	assert_int_equal(sw_mkdir_p(sparse_dir, 0700, NULL), 0);
 	assert_int_equal(sw_write_file_nosync(sparse_file, "", 0, 0600, NULL), 0);
 	assert_int_equal(truncate(sparse_file, 100 * MB), 0);
-	fake_disk.size = 320 * MB; /* on a disk this small, the limits are 10 and 20 MB */
+	fake_disk.size = 320 * MB; /* on a disk this small, the thresholds are 10 and 20 MB */
 	fake_disk.free = 10 * MB;
-	fake_disk.changes = 0;
+	fake_disk.n_changes = 0;
 	disk = disk_new(&env);
-	assert_int_equal(changes_with_free_space(&loop, 10 * MB), 0);
+	assert_int_equal(set_free_and_count_changes(&loop, 10 * MB), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *folder = sw_asprintf("%s/%s", dir, rows[i][0]),
 				 *file = sw_asprintf("%s/file", folder);
@@ -155,12 +160,12 @@ static void the_largest_user_of_a_full_disk_is_named(void **state)
 		assert_int_equal(sw_mkdir_p(folder, 0700, NULL), 0);
 		assert_int_equal(sw_write_file_nosync(file, content, sizeof content, 0600, NULL),
 				 0);
-		fake_disk.changes = 0;
-		while (changes_with_free_space(&loop, 9 * MB) == 0)
+		fake_disk.n_changes = 0;
+		while (set_free_and_count_changes(&loop, 9 * MB) == 0)
 			continue;
 		assert_non_null(strstr(disk_problem(disk), rows[i][1]));
-		assert_int_equal(changes_with_free_space(&loop, 19 * MB), 1);
-		assert_int_equal(changes_with_free_space(&loop, 20 * MB), 2);
+		assert_int_equal(set_free_and_count_changes(&loop, 19 * MB), 1);
+		assert_int_equal(set_free_and_count_changes(&loop, 20 * MB), 2);
 		unlink(file);
 	}
 	vol_close(env.volumes);
@@ -171,7 +176,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_disk_counts_as_full_until_twice_the_minimum_is_free),
-		cmocka_unit_test(the_largest_user_of_a_full_disk_is_named),
+		cmocka_unit_test(the_largest_consumer_of_a_full_disk_is_named),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

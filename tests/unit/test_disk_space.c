@@ -3,15 +3,15 @@
 #include "proto/methods.h"
 #include "tests/unit/control_world.h"
 
-enum { MANAGERS = 3 };
+enum { N_MANAGERS = 3 };
 
 /* Creates a cluster of three managers, of which the first `n_full` have full disks. */
-static struct world *world_with_full_disks(unsigned n_full)
+static struct world *new_cluster(unsigned n_full)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, w->now);
 
-	for (unsigned i = 0; i < MANAGERS; i++) {
+	for (unsigned i = 0; i < N_MANAGERS; i++) {
 		Pb__Node *n = sw_new(Pb__Node);
 
 		pb__node__init(n);
@@ -30,10 +30,10 @@ static struct world *world_with_full_disks(unsigned n_full)
 	return w;
 }
 
-static int check_with_full_disks(unsigned n_full, const char *path)
+static int check_with_full_disks(unsigned n_full, const char *method_path)
 {
-	struct world *w = world_with_full_disks(n_full);
-	const struct rpc_method m = {.path = path};
+	struct world *w = new_cluster(n_full);
+	const struct rpc_method m = {.path = method_path};
 	int rc = ctl_check_disk_space(w->store, &m, &w->err);
 
 	world_free(w);

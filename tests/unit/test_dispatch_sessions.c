@@ -2,6 +2,7 @@
 // with: lib/msg_text.c
 /*
  * The sessions of several agents on one manager. The streams, the clock and the leader are fakes.
+ * Objects and messages are written as text (lib/msg_text.h).
  */
 #include "base/loop.h"
 #include "base/mem.h"
@@ -21,21 +22,23 @@
 
 #include <cmocka.h>
 
-enum { MAX_TEXT = 1 << 20, OPEN = 1 };
+enum { MAX_TEXT = 1 << 20, STILL_OPEN = 1 };
 
+/* Replaces the real stream. It records what the dispatcher sends to one agent. */
 struct rpc_stream {
 	struct rpc_peer peer;
 	const struct rpc_stream_ops *ops;
 	void *arg;
 	struct sw_buf received;
-	bool full, wants_writable;
-	size_t queued;
+	bool full;           /* makes rpc_stream_send fail */
+	bool wants_writable; /* the dispatcher is waiting for on_writable */
+	size_t queued_bytes;
 	int status; /* OPEN, or the code that the stream was finished with */
 };
 
 static struct {
 	uv_loop_t loop;
-	uv_timer_t *timer;
+	uv_timer_t *timer; /* the dispatcher's timer, or NULL if it is not running */
 	uv_timer_cb timer_cb;
 	struct store *store;
 	struct dispatch *dispatch;
@@ -43,9 +46,9 @@ static struct {
 	const Pb__StatusBatch *report; /* NULL unless a report is in flight */
 	void (*report_cb)(void *arg, int rc, uint64_t index);
 	void *report_arg;
-} world;
-static struct rpc_stream *const agent1 = world.agents, *const agent2 = world.agents + 1,
-				*const agent3 = world.agents + 2;
+} fixture;
+static struct rpc_stream *const agent1 = fixture.agents, *const agent2 = fixture.agents + 1,
+				*const agent3 = fixture.agents + 2;
 
 /* ---- fakes ---- */
 
@@ -53,8 +56,8 @@ int uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout, uint64_t
 {
 	(void)timeout;
 	(void)repeat;
-	world.timer = timer;
-	world.timer_cb = cb;
+	fixture.timer = timer;
+	fixture.timer_cb = cb;
 	return 0;
 }
 
@@ -80,7 +83,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
-	return s->queued;
+	return s->queued_bytes;
 }
 
 void rpc_stream_notify_empty(struct rpc_stream *s)
@@ -97,25 +100,27 @@ static void fake_report(void *arg, const Pb__StatusBatch *b, void (*cb)(void *, 
 			void *cb_arg)
 {
 	(void)arg;
-	assert_null(world.report);
-	world.report = b;
-	world.report_cb = cb;
-	world.report_arg = cb_arg;
+	assert_null(fixture.report);
+	fixture.report = b;
+	fixture.report_cb = cb;
+	fixture.report_arg = cb_arg;
 }
 
-static char **fake_managers(void *arg)
+static char **fake_manager_addresses(void *arg)
 {
 	(void)arg;
 	return sw_strv_split("m1 m2", ' ');
 }
 
-/* ---- steps ---- */
+/* ---- helpers ---- */
 
+/* Runs one iteration of the loop, then calls on_writable for the streams that have room. */
 static void run_turn(void)
 {
-	uv_run(&world.loop, UV_RUN_NOWAIT);
+	uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	for (struct rpc_stream *s = agent1; s <= agent3; s++)
-		while (s->wants_writable && !s->full && s->queued == 0 && s->status == OPEN) {
+		while (s->wants_writable && !s->full && s->queued_bytes == 0 &&
+		       s->status == STILL_OPEN) {
 			s->wants_writable = false;
 			s->ops->on_writable(s, s->arg);
 		}
@@ -124,26 +129,27 @@ static void run_turn(void)
 static void fire_timer_after(uint64_t ms)
 {
 	fake_now_ms += ms;
-	assert_non_null(world.timer);
-	world.timer_cb(take_ptr(&world.timer));
+	assert_non_null(fixture.timer);
+	fixture.timer_cb(take_ptr(&fixture.timer));
 	run_turn();
 }
 
+/* Acts as the leader, and answers the report in flight with `rc`. */
 static void answer_report(int rc)
 {
-	assert_non_null(take_ptr(&world.report));
-	world.report_cb(world.report_arg, rc, store_index(world.store));
+	assert_non_null(take_ptr(&fixture.report));
+	fixture.report_cb(fixture.report_arg, rc, store_index(fixture.store));
 	run_turn();
 }
 
 /* Creates or edits an object, or removes it if no text is given. */
 static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 {
-	struct store_tx *tx = store_tx_new(world.store, 1);
+	struct store_tx *tx = store_tx_new(fixture.store, 1);
 	sw_autofree uint8_t *p = NULL;
 	size_t n;
 
-	if (store_get(world.store, kind, id) == NULL) {
+	if (store_get(fixture.store, kind, id) == NULL) {
 		struct store_head *head = msg_new(store_kinds[kind].descriptor);
 
 		head->id = id;
@@ -154,7 +160,7 @@ static void put_object(Pb__Kind kind, uint64_t id, const char *text)
 	else
 		store_tx_remove(tx, kind, id);
 	n = store_tx_pack(tx, &p);
-	assert_int_equal(store_apply(world.store, store_index(world.store) + 1, p, n, NULL), 0);
+	assert_int_equal(store_apply(fixture.store, store_index(fixture.store) + 1, p, n, NULL), 0);
 	store_tx_free(tx);
 }
 
@@ -166,6 +172,7 @@ static void agent_sends(struct rpc_stream *s, const char *text)
 	run_turn();
 }
 
+/* Sends one status for each task ID from 1 to `n`, without running the loop. */
 static void send_statuses(struct rpc_stream *s, uint64_t n)
 {
 	Pb__TaskStatus status = PB__TASK_STATUS__INIT, *list = &status;
@@ -179,8 +186,8 @@ static void send_statuses(struct rpc_stream *s, uint64_t n)
 
 static void open_session(struct rpc_stream *s)
 {
-	s->status = OPEN;
-	dispatch_methods[0].handle(s, NULL, world.dispatch);
+	s->status = STILL_OPEN;
+	dispatch_methods[0].handle(s, NULL, fixture.dispatch);
 }
 
 static bool has_received(struct rpc_stream *s, const char *text)
@@ -193,14 +200,14 @@ static bool has_received(struct rpc_stream *s, const char *text)
 static int setup(void **state)
 {
 	(void)state;
-	memset(&world, 0, sizeof world);
-	assert_int_equal(uv_loop_init(&world.loop), 0);
-	world.store = store_new();
+	memset(&fixture, 0, sizeof fixture);
+	assert_int_equal(uv_loop_init(&fixture.loop), 0);
+	fixture.store = store_new();
 	put_object(PB__KIND__KIND_CLUSTER, 1, "");
-	world.dispatch = dispatch_new(
-		&(struct dispatch_env){world.store, &world.loop, fake_report, fake_managers, NULL});
-	for (uint64_t i = 0; i < SW_COUNT(world.agents); i++) {
-		world.agents[i] =
+	fixture.dispatch = dispatch_new(&(struct dispatch_env){
+		fixture.store, &fixture.loop, fake_report, fake_manager_addresses, NULL});
+	for (uint64_t i = 0; i < SW_COUNT(fixture.agents); i++) {
+		fixture.agents[i] =
 			(struct rpc_stream){.peer.node_id = i + 1, .received.max = MAX_TEXT};
 		put_object(PB__KIND__KIND_NODE, i + 1, "spec { }");
 	}
@@ -221,28 +228,28 @@ static void dispatch_on_closed(void *arg)
 static int teardown(void **state)
 {
 	(void)state;
-	if (world.dispatch != NULL)
-		dispatch_close(world.dispatch, dispatch_on_closed, world.store);
-	if (world.report != NULL)
+	if (fixture.dispatch != NULL)
+		dispatch_close(fixture.dispatch, dispatch_on_closed, fixture.store);
+	if (fixture.report != NULL)
 		answer_report(SW_ECANCELED);
-	uv_run(&world.loop, UV_RUN_DEFAULT);
+	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	for (struct rpc_stream *s = agent1; s <= agent3; s++) {
-		assert_int_not_equal(s->status, OPEN);
+		assert_int_not_equal(s->status, STILL_OPEN);
 		sw_buf_fini(&s->received);
 	}
-	return uv_loop_close(&world.loop);
+	return uv_loop_close(&fixture.loop);
 }
 
 /* ---- messages to agents ---- */
 
-static void a_new_agent_gets_its_tasks_after_the_leader_has_answered_its_own_report(void **state)
+static void a_new_agent_gets_its_tasks_once_the_leader_knows_of_it(void **state)
 {
 	(void)state;
 	open_session(agent3);
-	dispatch_managers_changed(world.dispatch);
+	dispatch_managers_changed(fixture.dispatch);
 	agent_sends(agent3, "heartbeat: true");
 	fire_timer_after(1000);
-	assert_int_equal(agent3->received.len + world.report->n_nodes, 0);
+	assert_int_equal(agent3->received.len + fixture.report->n_nodes, 0);
 	agent_sends(agent3, "hello { }");
 	assert_true(has_received(agent3, "role_set: true"));
 	assert_true(has_received(agent3, "node_id: 0000000000003"));
@@ -255,6 +262,7 @@ static void a_new_agent_gets_its_tasks_after_the_leader_has_answered_its_own_rep
 	assert_true(has_received(agent3, "snapshot"));
 }
 
+/* The agent has seen index 5, while the manager's store is at index 4. */
 static void an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up(void **state)
 {
 	(void)state;
@@ -270,7 +278,7 @@ static void an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up(void
 static void every_agent_learns_of_all_managers_and_revocations(void **state)
 {
 	(void)state;
-	dispatch_managers_changed(world.dispatch);
+	dispatch_managers_changed(fixture.dispatch);
 	assert_true(has_received(agent2, "managers: \"m1\" managers: \"m2\""));
 	put_object(PB__KIND__KIND_NODE, 1, "spec { role: MANAGER }");
 	put_object(PB__KIND__KIND_NODE, 3, "raft_id: 7");
@@ -294,7 +302,8 @@ static void a_removed_worker_is_notified_at_once(void **state)
 	assert_int_equal(agent1->received.len, 0);
 }
 
-static void expect_after_refusal(const char *text)
+/* The first agent must receive `text`, but not while its stream is full. */
+static void expect_sent_once_writable(const char *text)
 {
 	agent1->full = true;
 	assert_false(has_received(agent1, text));
@@ -305,15 +314,16 @@ static void expect_after_refusal(const char *text)
 static void messages_that_a_full_stream_refused_are_sent_later(void **state)
 {
 	(void)state;
-	dispatch_managers_changed(world.dispatch);
-	expect_after_refusal("m1");
+	dispatch_managers_changed(fixture.dispatch);
+	expect_sent_once_writable("m1");
 	put_object(PB__KIND__KIND_REVOCATION, 1, "");
-	expect_after_refusal("roster");
+	expect_sent_once_writable("roster");
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_FAILED");
-	expect_after_refusal("TASK_FAILED");
+	expect_sent_once_writable("TASK_FAILED");
 }
 
-static void the_first_message_has_all_tasks_and_later_changes_are_sent_in_parts(void **state)
+/* A batch of changes has at most 500 tasks. */
+static void changes_are_sent_in_batches_but_a_snapshot_is_one_message(void **state)
 {
 	(void)state;
 	for (uint64_t id = 1; id <= 501; id++)
@@ -323,7 +333,7 @@ static void the_first_message_has_all_tasks_and_later_changes_are_sent_in_parts(
 	assert_non_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
 	sw_buf_reset(&agent1->received);
 	open_session(agent1);
-	agent1->status = OPEN; /* The replaced session used the same stream object. */
+	agent1->status = STILL_OPEN; /* The replaced session used the same stream object. */
 	agent_sends(agent1, "hello { seen: 1 }");
 	assert_true(has_received(agent1, "last"));
 	assert_null(strstr(strstr(agent1->received.data, "tasks {"), "assignments {"));
@@ -332,11 +342,11 @@ static void the_first_message_has_all_tasks_and_later_changes_are_sent_in_parts(
 static void changes_are_merged_while_a_message_is_queued(void **state)
 {
 	(void)state;
-	agent1->queued = 1;
+	agent1->queued_bytes = 1;
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_FAILED message: first");
 	assert_false(has_received(agent1, "tasks"));
 	put_object(PB__KIND__KIND_TASK, 1, "message: second");
-	agent1->queued = 0;
+	agent1->queued_bytes = 0;
 	assert_true(has_received(agent1, "second"));
 	assert_false(has_received(agent1, "first"));
 }
@@ -350,33 +360,33 @@ static char *with_long_word(const char *prefix, size_t n)
 	return text;
 }
 
-static void each_large_message_is_sent_in_parts_from_its_start(void **state)
+static void each_large_message_is_sent_in_parts_from_offset_zero(void **state)
 {
 	sw_autofree char *task = with_long_word("node_id: 1 state: TASK_FAILED message: ", 600000);
-	sw_autofree char *first = NULL;
+	sw_autofree char *first_received = NULL;
 
 	(void)state;
 	for (uint64_t id = 1; id <= 3; id += 2) {
 		put_object(PB__KIND__KIND_TASK, id, task);
 		put_object(PB__KIND__KIND_TASK, id + 1, task);
-		expect_after_refusal("last_part: true");
-		if (first == NULL)
-			first = sw_strdup(sw_buf_str(&agent1->received));
-		assert_string_equal(sw_buf_str(&agent1->received), first);
-		assert_true(has_received(agent1, "1048576"));
+		expect_sent_once_writable("last_part: true");
+		if (first_received == NULL)
+			first_received = sw_strdup(sw_buf_str(&agent1->received));
+		assert_string_equal(sw_buf_str(&agent1->received), first_received);
+		assert_true(has_received(agent1, "1048576")); /* the size of a full part */
 		sw_buf_reset(&agent1->received);
 	}
 }
 
-/* Changes an object. The first agent must then be sent `want`, or nothing if that is NULL. */
-static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char *want)
+/* Changes an object. The first agent must then be sent `expected`, or nothing if that is NULL. */
+static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char *expected)
 {
 	run_turn();
 	sw_buf_reset(&agent1->received);
 	put_object(kind, id, text);
 	run_turn();
-	if (want == NULL ? agent1->received.len > 0 : !has_received(agent1, want))
-		fail_msg("expected %s in \"%s\"", want != NULL ? want : "nothing",
+	if (expected == NULL ? agent1->received.len > 0 : !has_received(agent1, expected))
+		fail_msg("expected %s in \"%s\"", expected != NULL ? expected : "nothing",
 			 sw_buf_str(&agent1->received));
 }
 
@@ -516,32 +526,32 @@ static void heartbeats_wait_for_the_timer_and_only_changes_are_reported(void **s
 {
 	(void)state;
 	agent_sends(agent1, "statuses { task_id: a } statuses { task_id: b }");
-	assert_null(world.report->nodes[0]->description);
+	assert_null(fixture.report->nodes[0]->description);
 	answer_report(0);
 	agent_sends(agent1, "statuses { task_id: a }");
 	agent_sends(agent2, "heartbeat: true");
-	assert_null(world.report);
+	assert_null(fixture.report);
 	fire_timer_after(250);
-	assert_int_equal(world.report->n_nodes, 2);
+	assert_int_equal(fixture.report->n_nodes, 2);
 	answer_report(0);
 	agent_sends(agent1,
 		    "hello { description { hostname: new } } statuses { task_id: b pid: 7 }");
-	assert_int_equal(world.report->nodes[0]->n_statuses, 1);
-	assert_string_equal(world.report->nodes[0]->description->hostname, "new");
+	assert_int_equal(fixture.report->nodes[0]->n_statuses, 1);
+	assert_string_equal(fixture.report->nodes[0]->description->hostname, "new");
 	assert_int_equal(agent1->received.len, 0);
 }
 
+/* The report must have the description and two statuses for each of the two nodes. */
 static void expect_full_report(void)
 {
-	assert_int_equal(world.report->n_nodes, 2);
+	assert_int_equal(fixture.report->n_nodes, 2);
 	for (size_t i = 0; i < 2; i++) {
-		assert_int_equal(world.report->nodes[i]->n_statuses, 2);
-		assert_non_null(world.report->nodes[i]->description);
+		assert_int_equal(fixture.report->nodes[i]->n_statuses, 2);
+		assert_non_null(fixture.report->nodes[i]->description);
 	}
 }
 
-static void
-everything_but_removed_tasks_is_repeated_for_a_new_leader_and_after_a_failure(void **state)
+static void current_statuses_are_resent_to_a_new_leader_and_after_a_failure(void **state)
 {
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 3, "node_id: 1");
@@ -551,11 +561,11 @@ everything_but_removed_tasks_is_repeated_for_a_new_leader_and_after_a_failure(vo
 	answer_report(0);
 	put_object(PB__KIND__KIND_TASK, 3, NULL);
 	run_turn();
-	dispatch_resend_reports(world.dispatch);
+	dispatch_resend_reports(fixture.dispatch);
 	run_turn();
 	expect_full_report();
 	answer_report(SW_EUNAVAIL);
-	assert_null(world.report);
+	assert_null(fixture.report);
 	fire_timer_after(250);
 	expect_full_report();
 }
@@ -565,12 +575,12 @@ static void a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes(void
 	size_t total = 0;
 
 	(void)state;
-	send_statuses(agent1, 20001);
+	send_statuses(agent1, 20001); /* one more than the limit per node */
 	agent_sends(agent2, "statuses { task_id: a }");
-	for (int i = 0; world.report != NULL; i++) {
-		assert_int_equal(world.report->nodes[0]->node_id, i == 1 ? 2 : 1);
-		for (size_t k = 0; k < world.report->n_nodes; k++)
-			total += world.report->nodes[k]->n_statuses;
+	for (int i = 0; fixture.report != NULL; i++) {
+		assert_int_equal(fixture.report->nodes[0]->node_id, i == 1 ? 2 : 1);
+		for (size_t k = 0; k < fixture.report->n_nodes; k++)
+			total += fixture.report->nodes[k]->n_statuses;
 		answer_report(0);
 	}
 	assert_int_equal(total, 20000 + 1);
@@ -581,11 +591,11 @@ static void a_report_has_at_most_two_thousand_rows(void **state)
 	(void)state;
 	send_statuses(agent1, 2001);
 	agent_sends(agent2, "hello { description { hostname: new } }");
-	assert_int_equal(world.report->nodes[0]->n_statuses, 2000);
-	assert_null(world.report->nodes[1]->description);
+	assert_int_equal(fixture.report->nodes[0]->n_statuses, 2000);
+	assert_null(fixture.report->nodes[1]->description);
 	answer_report(0);
-	assert_string_equal(world.report->nodes[0]->description->hostname, "new");
-	assert_int_equal(world.report->nodes[1]->n_statuses, 1);
+	assert_string_equal(fixture.report->nodes[0]->description->hostname, "new");
+	assert_int_equal(fixture.report->nodes[1]->n_statuses, 1);
 }
 
 static void the_size_of_a_report_is_limited_to_one_mebibyte(void **state)
@@ -605,11 +615,11 @@ static void the_size_of_a_report_is_limited_to_one_mebibyte(void **state)
 		agent1->ops->on_message(agent1, &m.base, agent1->arg);
 	}
 	agent_sends(agent2, "statuses { task_id: a }");
-	assert_in_range(world.report->nodes[0]->n_statuses, 1000, 1048);
-	assert_int_equal(world.report->nodes[1]->n_statuses, 0);
-	for (; world.report != NULL; answer_report(0))
-		for (size_t i = 0; i < world.report->n_nodes; i++)
-			total += world.report->nodes[i]->n_statuses;
+	assert_in_range(fixture.report->nodes[0]->n_statuses, 1000, 1048);
+	assert_int_equal(fixture.report->nodes[1]->n_statuses, 0);
+	for (; fixture.report != NULL; answer_report(0))
+		for (size_t i = 0; i < fixture.report->n_nodes; i++)
+			total += fixture.report->nodes[i]->n_statuses;
 	assert_int_equal(total, 1500 + 1);
 }
 
@@ -618,11 +628,11 @@ static void known_tasks_are_still_updated_at_the_limit_of_statuses(void **state)
 	(void)state;
 	send_statuses(agent1, 20000);
 	run_turn();
-	while (world.report != NULL)
+	while (fixture.report != NULL)
 		answer_report(0);
 	agent_sends(agent1, "statuses { task_id: 1 pid: 7 }");
-	assert_non_null(world.report);
-	assert_int_equal(world.report->nodes[0]->statuses[0]->pid, 7);
+	assert_non_null(fixture.report);
+	assert_int_equal(fixture.report->nodes[0]->statuses[0]->pid, 7);
 }
 
 static void a_failed_report_is_repeated_without_removed_tasks_or_older_data(void **state)
@@ -636,21 +646,21 @@ static void a_failed_report_is_repeated_without_removed_tasks_or_older_data(void
 	put_object(PB__KIND__KIND_TASK, 3, NULL);
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(250);
-	assert_int_equal(world.report->nodes[0]->n_statuses, 1);
-	assert_int_equal(world.report->nodes[0]->statuses[0]->task_id, 2);
-	assert_null(world.report->nodes[0]->description);
+	assert_int_equal(fixture.report->nodes[0]->n_statuses, 1);
+	assert_int_equal(fixture.report->nodes[0]->statuses[0]->task_id, 2);
+	assert_null(fixture.report->nodes[0]->description);
 }
 
 static void an_idle_manager_reports_once_a_second(void **state)
 {
 	(void)state;
 	fire_timer_after(999);
-	assert_null(world.report);
+	assert_null(fixture.report);
 	fire_timer_after(1);
 	answer_report(0);
 	fake_now_ms += 1000;
 	agent_sends(agent1, "heartbeat: true"); /* only the timer sends an empty report */
-	assert_null(world.report);
+	assert_null(fixture.report);
 }
 
 static void a_node_has_applied_nothing_before_its_snapshot(void **state)
@@ -659,7 +669,7 @@ static void a_node_has_applied_nothing_before_its_snapshot(void **state)
 	open_session(agent3);
 	agent_sends(agent3, "acks { network_id: a version: 3 }");
 	agent_sends(agent3, "hello { } acks { network_id: a version: 3 }");
-	assert_int_equal(world.report->nodes[0]->applied, 0);
+	assert_int_equal(fixture.report->nodes[0]->applied, 0);
 }
 
 static void the_applied_version_of_a_node_is_that_of_its_slowest_network(void **state)
@@ -671,11 +681,11 @@ static void the_applied_version_of_a_node_is_that_of_its_slowest_network(void **
 		   "network_id: b }");
 	run_turn();
 	agent_sends(agent1, "acks { network_id: a version: 3 } acks { network_id: b version: 4 }");
-	assert_int_equal(world.report->nodes[0]->applied, 3);
+	assert_int_equal(fixture.report->nodes[0]->applied, 3);
 	answer_report(0);
 	put_object(PB__KIND__KIND_EVENT, 1, "");
 	agent_sends(agent1, "acks { network_id: a version: 5 } acks { network_id: b version: 5 }");
-	assert_int_equal(world.report->nodes[0]->applied, 6);
+	assert_int_equal(fixture.report->nodes[0]->applied, 6);
 }
 
 /* ---- the end of a session ---- */
@@ -691,13 +701,13 @@ static void sessions_end_only_after_ten_seconds_without_a_leader(void **state)
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(9999);
 	answer_report(SW_EUNAVAIL);
-	assert_int_equal(agent1->status, OPEN);
+	assert_int_equal(agent1->status, STILL_OPEN);
 	open_session(agent3);
 	agent_sends(agent3, "hello { seen: 1 }");
 	fire_timer_after(1);
 	assert_int_equal(agent1->status, SW_EUNAVAIL);
 	assert_int_equal(agent2->status, SW_EUNAVAIL);
-	assert_int_equal(agent3->status, OPEN);
+	assert_int_equal(agent3->status, STILL_OPEN);
 }
 
 static void a_manager_that_is_behind_has_three_seconds_to_catch_up(void **state)
@@ -706,7 +716,7 @@ static void a_manager_that_is_behind_has_three_seconds_to_catch_up(void **state)
 	open_session(agent3);
 	agent_sends(agent3, "hello { seen: 99 }");
 	fire_timer_after(2999);
-	assert_int_equal(agent3->status, OPEN);
+	assert_int_equal(agent3->status, STILL_OPEN);
 	fire_timer_after(1);
 	assert_int_equal(agent3->status, SW_EUNAVAIL);
 }
@@ -730,18 +740,18 @@ static void an_agent_can_leave_while_its_report_is_in_flight(void **state)
 	agent1->ops->on_end(agent1, &(struct sw_error){0}, agent1->arg);
 	answer_report(SW_EUNAVAIL);
 	fire_timer_after(1000);
-	assert_int_equal(world.report->n_nodes, 0);
+	assert_int_equal(fixture.report->n_nodes, 0);
 }
 
 static void an_agent_below_the_level_of_the_cluster_is_refused(void **state)
 {
 	(void)state;
-	store_set_supported_level(world.store, 2);
+	store_set_supported_level(fixture.store, 2);
 	put_object(PB__KIND__KIND_CLUSTER, 1, "level: 2");
 	agent_sends(agent1, "hello { description { level: 1 } }");
 	agent_sends(agent2, "hello { description { level: 2 } }");
 	assert_true(agent1->status < 0);
-	assert_int_equal(agent2->status, OPEN);
+	assert_int_equal(agent2->status, STILL_OPEN);
 }
 
 static void a_manager_without_state_refuses_agents(void **state)
@@ -753,17 +763,17 @@ static void a_manager_without_state_refuses_agents(void **state)
 }
 
 /*
- * The snapshot may contain revocations and changes of role that this manager never saw as entries.
+ * A Raft snapshot may contain revocations and role changes that this manager never saw as entries.
  */
-static void agents_are_brought_up_to_date_after_a_snapshot(void **state)
+static void agents_are_brought_up_to_date_after_a_raft_snapshot(void **state)
 {
-	struct store_snapshot *snapshot = store_snapshot_begin(world.store);
+	struct store_snapshot *snapshot = store_snapshot_begin(fixture.store);
 	uint8_t data[1024];
 	size_t n = store_snapshot_next(snapshot, data, sizeof data);
 
 	(void)state;
 	store_snapshot_end(snapshot);
-	assert_int_equal(store_restore(world.store, data, n, NULL), 0);
+	assert_int_equal(store_restore(fixture.store, data, n, NULL), 0);
 	assert_true(has_received(agent2, "snapshot: true"));
 	assert_true(has_received(agent2, "roster"));
 	assert_true(has_received(agent2, "role_set: true"));
@@ -772,9 +782,9 @@ static void agents_are_brought_up_to_date_after_a_snapshot(void **state)
 static void a_manager_that_is_stopping_refuses_agents(void **state)
 {
 	(void)state;
-	dispatch_close(world.dispatch, dispatch_on_closed, world.store);
+	dispatch_close(fixture.dispatch, dispatch_on_closed, fixture.store);
 	open_session(agent3);
-	world.dispatch = NULL;
+	fixture.dispatch = NULL;
 	assert_int_equal(agent1->status, SW_EUNAVAIL);
 	assert_int_equal(agent3->status, SW_EUNAVAIL);
 }
@@ -783,8 +793,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			a_new_agent_gets_its_tasks_after_the_leader_has_answered_its_own_report,
-			setup, teardown),
+			a_new_agent_gets_its_tasks_once_the_leader_knows_of_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			an_agent_that_is_ahead_is_served_when_the_manager_has_caught_up, setup,
 			teardown),
@@ -795,12 +804,11 @@ int main(void)
 		cmocka_unit_test_setup_teardown(messages_that_a_full_stream_refused_are_sent_later,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			the_first_message_has_all_tasks_and_later_changes_are_sent_in_parts, setup,
-			teardown),
+			changes_are_sent_in_batches_but_a_snapshot_is_one_message, setup, teardown),
 		cmocka_unit_test_setup_teardown(changes_are_merged_while_a_message_is_queued, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(each_large_message_is_sent_in_parts_from_its_start,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			each_large_message_is_sent_in_parts_from_offset_zero, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_role_is_sent_only_when_it_or_the_settings_change, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_revocation_is_not_listed_once_it_has_expired,
@@ -821,8 +829,8 @@ int main(void)
 			heartbeats_wait_for_the_timer_and_only_changes_are_reported, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			everything_but_removed_tasks_is_repeated_for_a_new_leader_and_after_a_failure,
-			setup, teardown),
+			current_statuses_are_resent_to_a_new_leader_and_after_a_failure, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes, setup,
 			teardown),
@@ -854,7 +862,7 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_manager_without_state_refuses_agents, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(agents_are_brought_up_to_date_after_a_snapshot,
+		cmocka_unit_test_setup_teardown(agents_are_brought_up_to_date_after_a_raft_snapshot,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_manager_that_is_stopping_refuses_agents, setup,
 						teardown),
