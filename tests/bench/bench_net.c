@@ -72,7 +72,7 @@ static void announce_network(void)
 
 	network.vni = 4097;
 	network.subnet = SUBNET;
-	network.name_prefix = 16;
+	network.prefix = 16;
 	s.service_id = SERVICE_ID;
 	s.name = "web";
 	s.vip = SUBNET + 2;
