@@ -25,9 +25,9 @@
 	{                                                                            \
 		"force", 'f', NULL, "Accepted for compatibility; there is no prompt" \
 	}
-#define QUIET                                       \
-	{                                           \
-		"quiet", 'q', NULL, "Only show IDs" \
+#define QUIET                                          \
+	{                                              \
+		"quiet", 'q', NULL, "Only display IDs" \
 	}
 #define NO_PROGRESS                                            \
 	{                                                      \
@@ -68,11 +68,11 @@
 #define LS_OPTIONS_NO_ID OPTIONS(FILTER, FORMAT, QUIET)
 #define PS_OPTIONS       OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC, NO_RESOLVE)
 
-#define SKIP_CHECK                                              \
-	{                                                       \
-		"skip-check", 0, "ITEM",                        \
-			"Skip this item of swarmctl host check" \
-			" (can be repeated)"                    \
+#define SKIP_CHECK                                                       \
+	{                                                                \
+		"skip-check", 0, "ITEM",                                 \
+			"Skip the named check (see swarmctl host check)" \
+			" (can be repeated)"                             \
 	}
 
 static const struct cli_option join_options[] = {
@@ -107,7 +107,7 @@ static const struct cli_option init_options[] = {
 	{"default-addr-pool", 0, "SUBNET",
 	 "Address pool for network subnets (default 10.0.0.0/8; can be repeated)"},
 	{"subnet-size", 0, "PREFIX", "Prefix length of each network's subnet (default 20)"},
-	{"default-addr-pool-mask-length", 0, "PREFIX", "Docker's name for --subnet-size"},
+	{"default-addr-pool-mask-length", 0, "PREFIX", "Alias for --subnet-size"},
 	{"data-path-port", 0, "PORT", "UDP port for overlay network traffic (default 4789)"},
 	{"availability", 0, "WORD", "Availability of the node: active, pause or drain"},
 	{"from-backup", 0, "FILE", "Restore a cluster from a backup (swarmctl cluster backup)"},
@@ -312,7 +312,7 @@ static const struct cli_option exec_options[] = {
 static const struct cli_option deploy_options[] = {
 	STACK_FILE,
 	{"prune", 0, NULL, "Remove services that the file no longer defines"},
-	{"build", 0, NULL, "Build the images of services with a build section first"},
+	{"build", 0, NULL, "Build images before deploying"},
 	{"resolve-image", 0, "WHEN",
 	 "Query the registry to resolve image digests: always (default), changed or never"},
 	{"with-registry-auth", 0, NULL, "Send your registry credentials to the nodes"},
@@ -341,8 +341,8 @@ static const struct cli_option network_create_options[] = {
 	{"driver", 'd', "DRIVER", "Driver: overlay (default) or bridge"},
 	{"subnet", 0, "SUBNET", "Subnet in CIDR format"},
 	{"gateway", 0, "ADDRESS", "Gateway of the subnet"},
-	{"internal", 0, NULL, "Restrict access to outside networks"},
-	{"attachable", 0, NULL, "Let one-off tasks (swarmctl run) join"},
+	{"internal", 0, NULL, "Restrict external access to the network"},
+	{"attachable", 0, NULL, "Allow one-off tasks (swarmctl run) to attach to the network"},
 	{"opt", 'o', "KEY=VALUE", "Driver option (can be repeated)"},
 	{"label", 0, "KEY=VALUE", "Set a label (can be repeated)"},
 	{0},
@@ -357,7 +357,8 @@ static const struct cli_option volume_create_options[] = {
 
 static const struct cli_option dashboard_options[] = {
 	{"port", 'p', "PORT", "Listen on this port of 127.0.0.1 (default: any free one)"},
-	{"write", 0, NULL, "Let the page deploy, roll back, scale, drain and run commands"},
+	{"write", 0, NULL,
+	 "Allow the dashboard to deploy, roll back, scale, drain and run commands"},
 	{0},
 };
 
@@ -396,11 +397,11 @@ const struct command cli_commands[] = {
 	 false},
 	{"join-token", "[OPTIONS] worker|manager", "Show the command and token for joining nodes",
 	 OPTIONS({"rotate", 0, NULL, "Replace the token; the old one stops working"},
-		 {"quiet", 'q', NULL, "Only show the token"}),
+		 {"quiet", 'q', NULL, "Only display the token"}),
 	 cmd_join_token, 1, 1, false},
 	{"rejoin", "MANAGER[:PORT]...",
-	 "Find the managers again when all their addresses have changed", NULL, cmd_rejoin, 1, 16,
-	 false},
+	 "Reconnect to the managers after all their addresses have changed", NULL, cmd_rejoin, 1,
+	 16, false},
 	{"leave", "[OPTIONS]", "Leave the cluster",
 	 OPTIONS({"force", 'f', NULL, "Leave even if this node is a manager"}), cmd_leave, 0, 0,
 	 false},
@@ -409,7 +410,7 @@ const struct command cli_commands[] = {
 	{"unlock", "", "Unlock this manager after a reboot", NULL, cmd_unlock, 0, 0, false},
 	{"unlock-key", "[OPTIONS]", "Manage the unlock key",
 	 OPTIONS({"rotate", 0, NULL, "Rotate the unlock key"},
-		 {"quiet", 'q', NULL, "Only show the key"}),
+		 {"quiet", 'q', NULL, "Only display the key"}),
 	 cmd_unlock_key, 0, 0, false},
 	{"ca", "[OPTIONS]", "Display the root CA",
 	 OPTIONS({"rotate", 0, NULL, "Replace the CA (same as \"swarmctl ca rotate\")"}, DETACH,
@@ -425,7 +426,7 @@ const struct command cli_commands[] = {
 	 OPTIONS(PASSPHRASE, {"check", 0, NULL, "Only show what is in an existing backup"}),
 	 cmd_cluster_backup, 1, 1, false},
 	{"cluster recover", "[OPTIONS]",
-	 "Continue with this manager alone after a permanent loss of quorum",
+	 "Make this node the only manager after a permanent loss of quorum",
 	 OPTIONS({"look", 0, NULL,
 		  "Only show this manager's log position and the unreachable managers"},
 		 {"force", 'f', NULL, "Do not prompt for confirmation"}),
@@ -443,16 +444,17 @@ const struct command cli_commands[] = {
 	{"node ls", "[OPTIONS]", "List nodes", LS_OPTIONS, cmd_node_ls, 0, 0, false},
 	{"node inspect", "[OPTIONS] NODE...", "Display detailed information on one or more nodes",
 	 OPTIONS(INSPECT_FORMAT, PRETTY), cmd_inspect, 1, NO_LIMIT, false},
-	{"node ps", "[OPTIONS] [NODE...]", "List the tasks of nodes (default: this one)",
-	 PS_OPTIONS, cmd_node_ps, 0, NO_LIMIT, false},
+	{"node ps", "[OPTIONS] [NODE...]",
+	 "List tasks running on one or more nodes (default: this node)", PS_OPTIONS, cmd_node_ps, 0,
+	 NO_LIMIT, false},
 	{"node update", "[OPTIONS] NODE", "Update a node", node_update_options, cmd_node_update, 1,
 	 1, false},
 	{"node promote", "NODE...", "Promote workers to managers", NULL, cmd_node_promote, 1,
 	 NO_LIMIT, false},
 	{"node demote", "NODE...", "Demote managers to workers", NULL, cmd_node_demote, 1, NO_LIMIT,
 	 false},
-	{"node rm", "[OPTIONS] NODE...", "Remove nodes",
-	 OPTIONS({"force", 'f', NULL, "Remove nodes even if they are up"}), cmd_node_rm, 1,
+	{"node rm", "[OPTIONS] NODE...", "Remove one or more nodes",
+	 OPTIONS({"force", 'f', NULL, "Remove a node even if it is not down"}), cmd_node_rm, 1,
 	 NO_LIMIT, false},
 
 	{"stack deploy", "[OPTIONS] STACK", "Deploy a new stack or update an existing stack",
@@ -473,14 +475,14 @@ const struct command cli_commands[] = {
 		 {"keep", 0, NULL, "Keep the task for an hour after it has ended"}, DETACH),
 	 cmd_stack_run, 1, NO_LIMIT, true},
 	{"stack ls", "[OPTIONS]", "List stacks", LS_OPTIONS, cmd_stack_ls, 0, 0, false},
-	{"stack ps", "[OPTIONS] STACK", "List the tasks of a stack", PS_OPTIONS, cmd_stack_ps, 1, 1,
-	 false},
+	{"stack ps", "[OPTIONS] STACK", "List the tasks in the stack", PS_OPTIONS, cmd_stack_ps, 1,
+	 1, false},
 	{"stack logs", "[OPTIONS] STACK", "Fetch the logs of a stack", logs_options,
 	 cmd_service_logs, 1, 1, false},
-	{"stack services", "[OPTIONS] STACK", "List the services of a stack", LS_OPTIONS,
+	{"stack services", "[OPTIONS] STACK", "List the services in the stack", LS_OPTIONS,
 	 cmd_stack_services, 1, 1, false},
-	{"stack rm", "[OPTIONS] STACK...", "Remove stacks", OPTIONS(DETACH, TIMEOUT), cmd_stack_rm,
-	 1, NO_LIMIT, false},
+	{"stack rm", "[OPTIONS] STACK...", "Remove one or more stacks", OPTIONS(DETACH, TIMEOUT),
+	 cmd_stack_rm, 1, NO_LIMIT, false},
 	{"stack config", "[OPTIONS]", "Print the final stack file, after merging and interpolation",
 	 stack_config_options, cmd_stack_config, 0, 0, false},
 
@@ -505,7 +507,8 @@ const struct command cli_commands[] = {
 	 cmd_service_update, 1, 1, false},
 	{"service rollback", "[OPTIONS] SERVICE", "Revert changes to a service's configuration",
 	 OPTIONS(DETACH, TIMEOUT, NO_PROGRESS), cmd_service_rollback, 1, 1, false},
-	{"service rm", "SERVICE...", "Remove services", NULL, cmd_object_rm, 1, NO_LIMIT, false},
+	{"service rm", "SERVICE...", "Remove one or more services", NULL, cmd_object_rm, 1,
+	 NO_LIMIT, false},
 
 	{"network create", "[OPTIONS] NETWORK", "Create a network", network_create_options,
 	 cmd_object_create, 1, 1, false},
@@ -513,9 +516,11 @@ const struct command cli_commands[] = {
 	{"network inspect", "[OPTIONS] NETWORK...",
 	 "Display detailed information on one or more networks", OPTIONS(INSPECT_FORMAT),
 	 cmd_inspect, 1, NO_LIMIT, false},
-	{"network rm", "NETWORK...", "Remove networks", NULL, cmd_object_rm, 1, NO_LIMIT, false},
-	{"secret create", "[OPTIONS] SECRET FILE|-", "Create a secret", FILE_CREATE_OPTIONS,
-	 cmd_object_create, 2, 2, false},
+	{"network rm", "NETWORK...", "Remove one or more networks", NULL, cmd_object_rm, 1,
+	 NO_LIMIT, false},
+	{"secret create", "[OPTIONS] SECRET FILE|-",
+	 "Create a secret from a file or standard input", FILE_CREATE_OPTIONS, cmd_object_create, 2,
+	 2, false},
 	{"secret update", "[OPTIONS] SECRET [FILE|-]",
 	 "Change a secret and restart the services that use it", FILE_UPDATE_OPTIONS,
 	 cmd_file_update, 1, 2, false},
@@ -536,9 +541,11 @@ const struct command cli_commands[] = {
 	{"secret inspect", "[OPTIONS] SECRET...",
 	 "Display detailed information on one or more secrets", OPTIONS(INSPECT_FORMAT, PRETTY),
 	 cmd_inspect, 1, NO_LIMIT, false},
-	{"secret rm", "SECRET...", "Remove secrets", NULL, cmd_object_rm, 1, NO_LIMIT, false},
-	{"config create", "[OPTIONS] CONFIG FILE|-", "Create a config", FILE_CREATE_OPTIONS,
-	 cmd_object_create, 2, 2, false},
+	{"secret rm", "SECRET...", "Remove one or more secrets", NULL, cmd_object_rm, 1, NO_LIMIT,
+	 false},
+	{"config create", "[OPTIONS] CONFIG FILE|-",
+	 "Create a config from a file or standard input", FILE_CREATE_OPTIONS, cmd_object_create, 2,
+	 2, false},
 	{"config update", "[OPTIONS] CONFIG [FILE|-]",
 	 "Change a config and restart the services that use it", FILE_UPDATE_OPTIONS,
 	 cmd_file_update, 1, 2, false},
@@ -546,7 +553,8 @@ const struct command cli_commands[] = {
 	{"config inspect", "[OPTIONS] CONFIG...",
 	 "Display detailed information on one or more configs", OPTIONS(INSPECT_FORMAT, PRETTY),
 	 cmd_inspect, 1, NO_LIMIT, false},
-	{"config rm", "CONFIG...", "Remove configs", NULL, cmd_object_rm, 1, NO_LIMIT, false},
+	{"config rm", "CONFIG...", "Remove one or more configs", NULL, cmd_object_rm, 1, NO_LIMIT,
+	 false},
 	{"volume create", "[OPTIONS] VOLUME", "Create a volume", volume_create_options,
 	 cmd_object_create, 1, 1, false},
 	{"volume ls", "[OPTIONS]", "List volumes and the nodes that have them", LS_OPTIONS_NO_ID,
@@ -587,7 +595,7 @@ const struct command cli_commands[] = {
 	{"image inspect", "[OPTIONS] IMAGE...",
 	 "Display detailed information on one or more images", OPTIONS(INSPECT_FORMAT), cmd_inspect,
 	 1, NO_LIMIT, false},
-	{"image rm", "[OPTIONS] IMAGE...", "Remove images from this host",
+	{"image rm", "[OPTIONS] IMAGE...", "Remove one or more images from this host",
 	 OPTIONS({"force", 'f', NULL,
 		  "Accepted for compatibility; images in use are never removed"}),
 	 cmd_image_rm, 1, NO_LIMIT, false},
@@ -604,7 +612,7 @@ const struct command cli_commands[] = {
 	 "Execute a command in a running task, on any node", exec_options, cmd_exec, 2, NO_LIMIT,
 	 true},
 	{"cp", "[OPTIONS] TASK:PATH PATH|- | PATH|- TASK:PATH",
-	 "Copy files between a task and this host; - is a tar stream",
+	 "Copy files between a task and this host (- streams a tar archive)",
 	 OPTIONS({"archive", 'a', NULL, "Keep owner and group (needs root)"},
 		 {"follow-link", 'L', NULL, "Follow a symbolic link in the source path"}),
 	 cmd_cp, 2, 2, false},
@@ -627,8 +635,8 @@ const struct command cli_commands[] = {
 	 false},
 	{"dashboard", "[OPTIONS]", "Serve a live view of the cluster to your browser",
 	 dashboard_options, cmd_dashboard, 0, 0, false},
-	{"status", "", "Show what needs attention; exit with 1 if anything does", NULL, cmd_status,
-	 0, 0, false},
+	{"status", "", "List problems in the cluster, and exit with 1 if there are any", NULL,
+	 cmd_status, 0, 0, false},
 	{"explain", "TASK|SERVICE|NODE", "Explain the state of a task, service or node", NULL,
 	 cmd_explain, 1, 1, false},
 	{"events", "[OPTIONS]", "Stream cluster events", events_options, cmd_events, 0, 0, false},
@@ -648,7 +656,8 @@ const struct command cli_commands[] = {
 	 cmd_context_use, 1, 1, false},
 	{"context show", "", "Print the name of the current context", NULL, cmd_context_show, 0, 0,
 	 false},
-	{"context rm", "NAME...", "Remove contexts", NULL, cmd_context_rm, 1, NO_LIMIT, false},
+	{"context rm", "NAME...", "Remove one or more contexts", NULL, cmd_context_rm, 1, NO_LIMIT,
+	 false},
 
 	{"manual", "", "Print the manual page", NULL, cmd_manual, 0, 0, false},
 	{"completion", "bash|zsh|fish", "Print a completion script", NULL, cmd_completion, 1, 1,

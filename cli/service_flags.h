@@ -66,7 +66,7 @@
 	  "Time each new task has to start (default 10m)")                                       \
 	X("schedule", "CRON", schedule, "Cron expression for the job's start times")             \
 	X("schedule-overlap", "WORD", schedule_overlap,                                          \
-	  "When a run is due while the last one is still active: allow, forbid or replace")      \
+	  "Action if the previous run is still active: allow, forbid or replace")                \
 	X("schedule-suspend", "BOOL", schedule_suspend, "Suspend the schedule")                  \
 	X("schedule-timezone", "ZONE", schedule_timezone,                                        \
 	  "Time zone of the schedule (default UTC)")                                             \
