@@ -1,6 +1,10 @@
 // links: agent
 // with: lib/transcript.c
-/* The options and signals of swarm-agentd. The host name selects the fake agent's behaviour. */
+/*
+ * The options and signals of swarm-agentd. Each line of the transcripts in data/agent_main is a
+ * command line. The agent is a fake that prints its options and then raises SIGTERM. With the host
+ * name "interrupted" it raises SIGINT instead, and with "broken" it fails to start.
+ */
 #include "tests/unit/daemon_world.h"
 
 #define main daemon_main
@@ -11,7 +15,7 @@ static struct agent {
 	struct agent_options options;
 	uv_timer_t timer;
 } agent;
-static int notify_socket;
+static int notify_socket; /* stands in for systemd */
 
 uint64_t describe_nano_cpus(void)
 {
@@ -33,14 +37,15 @@ static void show_notification(void)
 
 static void timer_on_fire(uv_timer_t *t)
 {
-	struct rlimit files;
+	struct rlimit file_limit;
 
 	(void)t;
 	show_notification();
 	SW_ASSERT(getenv("NOTIFY_SOCKET") == NULL);
-	SW_ASSERT(getrlimit(RLIMIT_NOFILE, &files) == 0 && files.rlim_cur == files.rlim_max);
+	SW_ASSERT(getrlimit(RLIMIT_NOFILE, &file_limit) == 0 &&
+		  file_limit.rlim_cur == file_limit.rlim_max);
 	SW_ASSERT(sw_mark_loop_thread(true) && agent.options.pulse->due_ms != 0);
-	raise(SIGPIPE);
+	raise(SIGPIPE); /* must be ignored */
 	raise(sw_streq(agent.options.hostname ?: "", "interrupted") ? SIGINT : SIGTERM);
 }
 
@@ -85,18 +90,18 @@ void agent_exit(struct agent *a)
 
 int main(void)
 {
-	struct sockaddr_un name = {.sun_family = AF_UNIX};
-	struct rlimit files;
+	struct sockaddr_un addr = {.sun_family = AF_UNIX};
+	struct rlimit file_limit;
 
 	/* The kernel chooses an abstract name for the socket. */
 	notify_socket = socket(AF_UNIX, SOCK_DGRAM, 0);
-	SW_ASSERT(bind(notify_socket, (struct sockaddr *)&name, sizeof name.sun_family) == 0);
-	SW_ASSERT(getsockname(notify_socket, (struct sockaddr *)&name, &(socklen_t){sizeof name}) ==
+	SW_ASSERT(bind(notify_socket, (struct sockaddr *)&addr, sizeof addr.sun_family) == 0);
+	SW_ASSERT(getsockname(notify_socket, (struct sockaddr *)&addr, &(socklen_t){sizeof addr}) ==
 		  0);
-	name.sun_path[0] = '@';
-	setenv("NOTIFY_SOCKET", name.sun_path, 1);
-	getrlimit(RLIMIT_NOFILE, &files);
-	files.rlim_cur = 256;
-	setrlimit(RLIMIT_NOFILE, &files);
+	addr.sun_path[0] = '@';
+	setenv("NOTIFY_SOCKET", addr.sun_path, 1);
+	getrlimit(RLIMIT_NOFILE, &file_limit);
+	file_limit.rlim_cur = 256; /* the daemon must raise it to the hard limit */
+	setrlimit(RLIMIT_NOFILE, &file_limit);
 	return transcripts_replay("agent_main", &(struct transcript_ops){.run = run_daemon}) != 0;
 }

@@ -7,7 +7,7 @@
 #include "tests/unit/rpc_world.h"
 
 /* An agent's server is never closed, so its fixture is never freed. */
-static struct world *world;
+static struct world *fixture;
 static struct server *server;
 
 static int group_setup(void **state)
@@ -18,35 +18,38 @@ static int group_setup(void **state)
 	int fd;
 
 	(void)state;
-	setup((void **)&world);
+	setup((void **)&fixture);
 	assert_int_equal(sw_listen_tcp("127.94.17.5:0", &fd, NULL), 0);
 	env.port = (unsigned)sw_listen_port(fd);
-	env.loop = &world->loop;
-	tls = make_tls(world, PKI_OU_MANAGER, "cluster1", DAY_MS);
-	snprintf(world->address, sizeof world->address, "%s:%u", id.address, env.port);
+	env.loop = &fixture->loop;
+	tls = make_tls(fixture, PKI_OU_MANAGER, "cluster1", DAY_MS);
+	snprintf(fixture->address, sizeof fixture->address, "%s:%u", id.address, env.port);
 	server = server_new(&env);
 	close(fd);
 	server_start(server);
 	return 0;
 }
 
-/* The call has no request, so it never reaches a handler. */
-static int call_status(const char *name, struct rpc_tls *takes_tls)
+/*
+ * Calls a method and returns the status. No request is sent, so a call that passes access control
+ * fails with SW_EINVAL before it reaches a handler.
+ */
+static int call_status(const char *method_name, struct rpc_tls *takes_tls)
 {
 	const struct rpc_channel_options options = {
-		.address = world->address, .tls = takes_tls, .fail_fast = true};
-	struct rpc_channel *channel = rpc_channel_new(&world->loop, &options);
-	sw_autofree char *path = sw_asprintf("/swarm.v1.%s", name);
+		.address = fixture->address, .tls = takes_tls, .fail_fast = true};
+	struct rpc_channel *channel = rpc_channel_new(&fixture->loop, &options);
+	sw_autofree char *path = sw_asprintf("/swarm.v1.%s", method_name);
 	struct rpc_method method = methods[BIDI];
 
 	method.path = path;
-	world->ends = 0;
-	rpc_stream_half_close(rpc_call(channel, &method, 0, &cli_ops, world));
-	run_until(world, &world->ends, 1);
+	fixture->ends = 0;
+	rpc_stream_half_close(rpc_call(channel, &method, 0, &cli_ops, fixture));
+	run_until(fixture, &fixture->ends, 1);
 	rpc_channel_close(channel, NULL, NULL);
-	uv_run(&world->loop, UV_RUN_NOWAIT);
+	uv_run(&fixture->loop, UV_RUN_NOWAIT);
 	rpc_tls_unref(takes_tls);
-	return world->end.code;
+	return fixture->end.code;
 }
 
 static void workers_may_only_fetch_images_and_strangers_cannot_connect(void **state)
@@ -61,19 +64,20 @@ static void workers_may_only_fetch_images_and_strangers_cannot_connect(void **st
 	roster.index = roster.time_ms = 1;
 	assert_true(server_set_roster(server, &roster));
 	for (size_t i = 0; i < SW_COUNT(denied); i++)
-		assert_int_equal(
-			call_status(denied[i], make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
-			SW_EDENIED);
+		assert_int_equal(call_status(denied[i],
+					     make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
+				 SW_EDENIED);
 	assert_int_equal(
-		call_status("Peer/Image", make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
+		call_status("Peer/Image", make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
 		SW_EINVAL);
-	assert_int_equal(call_status("Peer/Image", rpc_tls_new(NULL, NULL, world->ca, NULL)),
+	/* A stranger has no certificate. */
+	assert_int_equal(call_status("Peer/Image", rpc_tls_new(NULL, NULL, fixture->ca, NULL)),
 			 SW_EUNAVAIL);
 }
 
 static void a_node_outside_a_cluster_saves_no_roster(void **state)
 {
-	static struct server *volatile outside; /* an agent never frees its server */
+	static struct server *volatile lone_server; /* an agent never frees its server */
 	static uv_loop_t loop;
 	char dir[] = "/tmp/test_agent_server.XXXXXX";
 	struct identity id = {0};
@@ -81,44 +85,45 @@ static void a_node_outside_a_cluster_saves_no_roster(void **state)
 
 	(void)state;
 	uv_loop_init(&loop);
-	outside = server_new(
+	lone_server = server_new(
 		&(struct server_env){.loop = &loop, .id = &id, .identity_dir = mkdtemp(dir)});
 	roster.index = 1;
-	assert_true(server_set_roster(outside, &roster));
+	assert_true(server_set_roster(lone_server, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_int_equal(rmdir(dir), 0); /* it is still empty */
+	assert_int_equal(rmdir(dir), 0); /* fails unless the folder is empty */
 }
 
 static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster(void **state)
 {
 	/* These are static because an agent never frees its server. */
-	static struct server *volatile first, *volatile second;
+	static struct server *volatile original, *volatile restarted;
 	static uv_loop_t loop;
-	char dir[] = "/tmp/test_agent_server.XXXXXX", *name = "gone";
+	char dir[] = "/tmp/test_agent_server.XXXXXX", *revoked_name = "gone";
 	struct identity id = {.cert = "", .node_id = 1};
 	const struct server_env env = {.loop = &loop, .id = &id, .identity_dir = mkdtemp(dir)};
-	const struct rpc_peer peer = {.name = name, .issued_ms = 1};
+	const struct rpc_peer peer = {.name = revoked_name, .issued_ms = 1};
 	Pb__Roster roster = PB__ROSTER__INIT;
 	struct sw_error err;
 
 	(void)state;
 	uv_loop_init(&loop);
-	first = server_new(&env);
+	original = server_new(&env);
 	roster.index = 9;
-	roster.revoked = &name;
+	roster.revoked = &revoked_name;
 	/* The second roster arrives while the first is being saved. */
 	for (roster.n_revoked = 0; roster.n_revoked <= 1; roster.n_revoked++)
-		assert_true(server_set_roster(first, &roster));
+		assert_true(server_set_roster(original, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
-	second = server_new(&env);
-	assert_int_equal(server_verify_manager(second, &peer, &err), SW_EAUTH);
+	restarted = server_new(&env);
+	assert_int_equal(server_verify_manager(restarted, &peer, &err), SW_EAUTH);
+	/* An older roster is refused, except as the first one after a restart. */
 	roster.index = roster.n_revoked = 1;
-	assert_false(server_set_roster(first, &roster));
-	assert_true(server_set_roster(second, &roster));
+	assert_false(server_set_roster(original, &roster));
+	assert_true(server_set_roster(restarted, &roster));
 	uv_run(&loop, UV_RUN_DEFAULT);
-	server_on_roots_changed(second); /* it has no connections to check */
-	server_forget_cluster(second);
-	assert_int_equal(server_verify_manager(second, &peer, &err), 0);
+	server_on_roots_changed(restarted); /* it has no connections to check */
+	server_forget_cluster(restarted);
+	assert_int_equal(server_verify_manager(restarted, &peer, &err), 0);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
@@ -127,11 +132,11 @@ static void a_node_that_has_left_refuses_all_calls(void **state)
 	(void)state;
 	server_forget_cluster(server);
 	assert_int_equal(
-		call_status("Peer/Image", make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
+		call_status("Peer/Image", make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
 		SW_EAUTH);
-	server_start(server); /* it joins again */
+	server_start(server); /* the node joins again */
 	assert_int_equal(
-		call_status("Peer/Image", make_tls(world, PKI_OU_WORKER, "cluster1", DAY_MS)),
+		call_status("Peer/Image", make_tls(fixture, PKI_OU_WORKER, "cluster1", DAY_MS)),
 		SW_EINVAL);
 }
 

@@ -8,55 +8,58 @@
 
 #include <stdlib.h>
 
-enum { PULLER = 1, OTHER, NEXT }; /* node IDs; NEXT also serves as a task ID */
+/* PULLING_NODE runs the fixture's task, so it needs the credentials to pull the task's image. */
+enum { PULLING_NODE = 1, OTHER_NODE, THIRD_NODE };
+enum { SECOND_TASK = 3, NETWORK = 201, SECOND_NETWORK };
+enum { TASK_STATE_STEP = 64 }; /* the difference between the values of successive task states */
 
-struct world {
+struct fixture {
 	struct store *store;
 	struct assign *assign;
-	uint64_t index;
+	uint64_t index; /* the Raft index of the last commit */
 };
 
-static void commit(struct world *w, struct store_tx *tx)
+static void commit(struct fixture *f, struct store_tx *tx)
 {
-	commit_to(w->store, &w->index, tx);
+	commit_to(f->store, &f->index, tx);
 }
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 	struct store_tx *tx;
 
-	w->store = store_new();
-	w->assign = assign_new(w->store);
-	tx = store_tx_new(w->store, 1);
-	add_task(tx, PULLER);
-	commit(w, tx);
-	*state = w;
+	f->store = store_new();
+	f->assign = assign_new(f->store);
+	tx = store_tx_new(f->store, 1);
+	add_task(tx, PULLING_NODE);
+	commit(f, tx);
+	*state = f;
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assign_free(w->assign);
-	store_free(w->store);
-	free(w);
+	assign_free(f->assign);
+	store_free(f->store);
+	free(f);
 	return 0;
 }
 
-static void log_in(struct world *w, const char *auth)
+static void log_in(struct fixture *f, const char *auth)
 {
-	log_in_to(w->store, &w->index, auth);
+	log_in_to(f->store, &f->index, auth);
 }
 
 /*
  * Checks the credentials in the node's next message. "-" means no message, "" means no credentials,
  * and "?" means that they are withdrawn.
  */
-static void expect_auth_sent(struct world *w, uint64_t node, const char *auth)
+static void expect_auth_sent(struct fixture *f, uint64_t node_id, const char *auth)
 {
-	Pb__Assignments *m = assign_next(w->assign, node);
+	Pb__Assignments *m = assign_next(f->assign, node_id);
 
 	if (m == NULL) {
 		assert_string_equal(auth, "-");
@@ -72,74 +75,74 @@ static void expect_auth_sent(struct world *w, uint64_t node, const char *auth)
 
 static void an_agent_that_is_ahead_waits(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assign_attach(w->assign, PULLER, w->index + 2);
-	assert_true(assign_is_behind(w->assign, PULLER));
-	expect_auth_sent(w, PULLER, "-");
-	log_in(w, "one");
-	assert_true(assign_is_behind(w->assign, PULLER));
-	expect_auth_sent(w, PULLER, "-");
-	log_in(w, "two");
-	assert_false(assign_is_behind(w->assign, PULLER));
-	expect_auth_sent(w, PULLER, "two");
+	assign_attach(f->assign, PULLING_NODE, f->index + 2);
+	assert_true(assign_is_behind(f->assign, PULLING_NODE));
+	expect_auth_sent(f, PULLING_NODE, "-");
+	log_in(f, "one");
+	assert_true(assign_is_behind(f->assign, PULLING_NODE));
+	expect_auth_sent(f, PULLING_NODE, "-");
+	log_in(f, "two");
+	assert_false(assign_is_behind(f->assign, PULLING_NODE));
+	expect_auth_sent(f, PULLING_NODE, "two");
 }
 
 /* The host has just booted, so only the leader knows which state the agent needs. */
 static void an_agent_without_state_waits_for_the_leader(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assign_attach(w->assign, PULLER, ASSIGN_SEEN_UNKNOWN);
-	expect_auth_sent(w, PULLER, "-");
-	assign_set_leader_index(w->assign, PULLER, w->index + 1);
-	assert_true(assign_is_behind(w->assign, PULLER));
-	expect_auth_sent(w, PULLER, "-");
-	log_in(w, "one");
-	expect_auth_sent(w, PULLER, "one");
+	assign_attach(f->assign, PULLING_NODE, ASSIGN_SEEN_UNKNOWN);
+	expect_auth_sent(f, PULLING_NODE, "-");
+	assign_set_leader_index(f->assign, PULLING_NODE, f->index + 1);
+	assert_true(assign_is_behind(f->assign, PULLING_NODE));
+	expect_auth_sent(f, PULLING_NODE, "-");
+	log_in(f, "one");
+	expect_auth_sent(f, PULLING_NODE, "one");
 
-	/* A later answer changes nothing. */
-	assign_set_leader_index(w->assign, PULLER, w->index + 5);
-	log_in(w, "two");
-	expect_auth_sent(w, PULLER, "two");
+	/* A second answer from the leader changes nothing. */
+	assign_set_leader_index(f->assign, PULLING_NODE, f->index + 5);
+	log_in(f, "two");
+	expect_auth_sent(f, PULLING_NODE, "two");
 }
 
 static void an_agent_with_older_state_is_served_at_once(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assign_attach(w->assign, PULLER, w->index);
-	assert_false(assign_is_behind(w->assign, PULLER));
-	expect_auth_sent(w, PULLER, "");
+	assign_attach(f->assign, PULLING_NODE, f->index);
+	assert_false(assign_is_behind(f->assign, PULLING_NODE));
+	expect_auth_sent(f, PULLING_NODE, "");
 }
 
 static void credentials_are_sent_to_nodes_that_pull(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	log_in(w, "one");
-	assign_attach(w->assign, PULLER, 0);
-	assign_attach(w->assign, OTHER, 0);
-	expect_auth_sent(w, PULLER, "one");
-	expect_auth_sent(w, OTHER, "");
-	log_in(w, "two");
-	expect_auth_sent(w, PULLER, "two");
-	expect_auth_sent(w, OTHER, "-");
+	log_in(f, "one");
+	assign_attach(f->assign, PULLING_NODE, 0);
+	assign_attach(f->assign, OTHER_NODE, 0);
+	expect_auth_sent(f, PULLING_NODE, "one");
+	expect_auth_sent(f, OTHER_NODE, "");
+	log_in(f, "two");
+	expect_auth_sent(f, PULLING_NODE, "two");
+	expect_auth_sent(f, OTHER_NODE, "-");
 }
 
 static void unneeded_credentials_are_withdrawn(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct store_tx *tx;
 
-	log_in(w, "one");
-	assign_attach(w->assign, PULLER, 0);
-	expect_auth_sent(w, PULLER, "one");
-	tx = store_tx_new(w->store, 1);
+	log_in(f, "one");
+	assign_attach(f->assign, PULLING_NODE, 0);
+	expect_auth_sent(f, PULLING_NODE, "one");
+	tx = store_tx_new(f->store, 1);
 	store_tx_remove(tx, PB__KIND__KIND_REGISTRY, REGISTRY);
-	commit(w, tx);
-	expect_auth_sent(w, PULLER, "?");
-	expect_auth_sent(w, PULLER, "-");
+	commit(f, tx);
+	expect_auth_sent(f, PULLING_NODE, "?");
+	expect_auth_sent(f, PULLING_NODE, "-");
 }
 
 /*
@@ -148,76 +151,76 @@ static void unneeded_credentials_are_withdrawn(void **state)
  */
 static void no_revision_is_sent_for_an_ended_task(void **state)
 {
-	struct world *w = *state;
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, 1);
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK);
 	Pb__Assignments *m;
 
 	t->state = PB__TASK_STATE__TASK_FAILED;
 	t->desired = PB__TASK_STATE__TASK_SHUTDOWN;
-	commit(w, tx);
-	assign_attach(w->assign, PULLER, 0);
-	m = assign_next(w->assign, PULLER);
-	assert_int_equal(m->n_tasks, 1); /* its container remains, if there is one */
+	commit(f, tx);
+	assign_attach(f->assign, PULLING_NODE, 0);
+	m = assign_next(f->assign, PULLING_NODE);
+	assert_int_equal(m->n_tasks, 1); /* so that the agent keeps the task's container */
 	assert_int_equal(m->n_revisions, 0);
 	msg_free(&m->base);
 
-	tx = store_tx_new(w->store, 1);
-	t = msg_clone_of(Pb__Task, store_task(w->store, TASK));
-	t->id = NEXT;
+	tx = store_tx_new(f->store, 1);
+	t = msg_clone_of(Pb__Task, store_task(f->store, TASK));
+	t->id = SECOND_TASK;
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
-	commit(w, tx);
-	m = assign_next(w->assign, PULLER);
+	commit(f, tx);
+	m = assign_next(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_revisions, 1);
 	msg_free(&m->base);
 
-	/* The end of the first task removes nothing that the second one needs. */
-	tx = store_tx_new(w->store, 1);
+	/* Removing the first task withdraws nothing that the second one needs. */
+	tx = store_tx_new(f->store, 1);
 	store_tx_remove(tx, PB__KIND__KIND_TASK, TASK);
-	commit(w, tx);
-	m = assign_next(w->assign, PULLER);
+	commit(f, tx);
+	m = assign_next(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_removed_tasks, 1);
 	msg_free(&m->base);
-	log_in(w, "one");
-	expect_auth_sent(w, PULLER, "one");
+	log_in(f, "one");
+	expect_auth_sent(f, PULLING_NODE, "one");
 }
 
 /* The last task on a network ends, and another one is assigned before the agent is notified. */
 static void a_network_that_is_still_used_is_not_removed(void **state)
 {
-	struct world *w = *state;
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, 1);
 	Pb__Network *n = sw_new(Pb__Network);
 	Pb__TaskNetwork *attachment = sw_new(Pb__TaskNetwork);
 	Pb__Assignments *m;
 	Pb__Task *t;
 
 	pb__network__init(n);
-	n->id = 201;
+	n->id = NETWORK;
 	n->prefix = 24;
 	n->spec = sw_new(Pb__NetworkSpec);
 	pb__network_spec__init(n->spec);
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
 	pb__task_network__init(attachment);
-	attachment->network_id = 201;
+	attachment->network_id = NETWORK;
 	t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK);
 	msg_add(&t->networks, &t->n_networks, attachment);
-	commit(w, tx);
-	assign_attach(w->assign, PULLER, 0);
-	expect_auth_sent(w, PULLER, "");
+	commit(f, tx);
+	assign_attach(f->assign, PULLING_NODE, 0);
+	expect_auth_sent(f, PULLING_NODE, "");
 
-	tx = store_tx_new(w->store, 1);
-	t = msg_clone_of(Pb__Task, store_task(w->store, TASK));
-	t->id = NEXT;
+	tx = store_tx_new(f->store, 1);
+	t = msg_clone_of(Pb__Task, store_task(f->store, TASK));
+	t->id = SECOND_TASK;
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->state =
 		PB__TASK_STATE__TASK_FAILED;
-	commit(w, tx);
-	tx = store_tx_new(w->store, 1);
+	commit(f, tx);
+	tx = store_tx_new(f->store, 1);
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
-	commit(w, tx);
-	m = assign_next(w->assign, PULLER);
+	commit(f, tx);
+	m = assign_next(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_networks, 1);
 	assert_int_equal(m->n_removed_networks, 0);
 	msg_free(&m->base);
@@ -226,63 +229,64 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 /* Otherwise a thousand starting tasks would each be sent several times. */
 static void an_agent_is_not_sent_its_own_reports(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct store_tx *tx;
 	Pb__Assignments *m;
 
-	assign_attach(w->assign, PULLER, 0);
-	expect_auth_sent(w, PULLER, "");
-	for (int i = PB__TASK_STATE__TASK_PREPARING; i <= PB__TASK_STATE__TASK_RUNNING; i += 64) {
-		tx = store_tx_new(w->store, 1);
+	assign_attach(f->assign, PULLING_NODE, 0);
+	expect_auth_sent(f, PULLING_NODE, "");
+	for (int i = PB__TASK_STATE__TASK_PREPARING; i <= PB__TASK_STATE__TASK_RUNNING;
+	     i += TASK_STATE_STEP) {
+		tx = store_tx_new(f->store, 1);
 		((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->state = i;
-		commit(w, tx);
-		expect_auth_sent(w, PULLER, "-");
+		commit(f, tx);
+		expect_auth_sent(f, PULLING_NODE, "-");
 	}
-	tx = store_tx_new(w->store, 1);
+	tx = store_tx_new(f->store, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->desired =
 		PB__TASK_STATE__TASK_SHUTDOWN;
-	commit(w, tx);
-	expect_auth_sent(w, PULLER, "-"); /* other nodes still send connections to it */
-	tx = store_tx_new(w->store, 1);
+	commit(f, tx);
+	expect_auth_sent(f, PULLING_NODE, "-"); /* other nodes still send connections to it */
+	tx = store_tx_new(f->store, 1);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, TASK))->released = true;
-	commit(w, tx);
-	m = assign_next(w->assign, PULLER);
+	commit(f, tx);
+	m = assign_next(f->assign, PULLING_NODE);
 	assert_int_equal(m->n_tasks, 1);
 	assert_int_equal(m->tasks[0]->task->desired, PB__TASK_STATE__TASK_SHUTDOWN);
 	msg_free(&m->base);
 }
 
-static void count_wake(void *arg, uint64_t node)
+static void count_wake(void *arg, uint64_t node_id)
 {
-	assert_int_equal(node, PULLER);
+	assert_int_equal(node_id, PULLING_NODE);
 	++*(unsigned *)arg;
 }
 
 static void a_session_wakes_once_until_it_has_nothing_to_send(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	unsigned wakes = 0;
 
-	assign_set_wake_callback(w->assign, count_wake, &wakes);
-	assign_attach(w->assign, PULLER, 0);
-	expect_auth_sent(w, PULLER, "");
-	log_in(w, "one");
-	expect_auth_sent(w, PULLER, "one");
+	assign_set_wake_callback(f->assign, count_wake, &wakes);
+	assign_attach(f->assign, PULLING_NODE, 0);
+	expect_auth_sent(f, PULLING_NODE, "");
+	log_in(f, "one");
+	expect_auth_sent(f, PULLING_NODE, "one");
 	assert_int_equal(wakes, 1);
-	expect_auth_sent(w, PULLER, "-");
-	log_in(w, "two");
+	expect_auth_sent(f, PULLING_NODE, "-");
+	log_in(f, "two");
 	assert_int_equal(wakes, 2);
 }
 
 static void a_node_without_a_session_is_ignored(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assign_set_leader_index(w->assign, PULLER, w->index);
-	assign_ack(w->assign, PULLER, PB__NETWORK_ID__NETWORK_INGRESS, w->index);
-	assert_false(assign_is_behind(w->assign, PULLER));
-	assert_int_equal(assign_applied_index(w->assign, PULLER), 0);
-	expect_auth_sent(w, PULLER, "-");
+	assign_set_leader_index(f->assign, PULLING_NODE, f->index);
+	assign_ack(f->assign, PULLING_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assert_false(assign_is_behind(f->assign, PULLING_NODE));
+	assert_int_equal(assign_applied_index(f->assign, PULLING_NODE), 0);
+	expect_auth_sent(f, PULLING_NODE, "-");
 }
 
 static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
@@ -311,10 +315,13 @@ static void publish_port(struct store_tx *tx)
 	msg_add(&s->ports, &s->n_ports, p);
 }
 
-/* Returns the only peer in the message. `n_removed` others must be reported as removed. */
-static uint64_t expect_single_peer(struct world *w, size_t n_removed)
+/*
+ * Returns the node ID of the only peer in OTHER_NODE's next message. The message must also remove
+ * `n_removed` peers.
+ */
+static uint64_t expect_single_peer(struct fixture *f, size_t n_removed)
 {
-	Pb__Assignments *m = assign_next(w->assign, OTHER);
+	Pb__Assignments *m = assign_next(f->assign, OTHER_NODE);
 	uint64_t id;
 
 	assert_non_null(m);
@@ -326,171 +333,177 @@ static uint64_t expect_single_peer(struct world *w, size_t n_removed)
 	return id;
 }
 
-/* After a host is reinstalled, its address belongs to the live node's row. */
+/* After a host is reinstalled, two nodes have the same address. The one that is up is announced. */
 static void only_one_node_is_announced_for_an_address(void **state)
 {
-	struct world *w = *state;
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, 1);
 
-	add_node(tx, PULLER, PB__NODE_STATE__NODE_READY);
-	add_node(tx, NEXT, PB__NODE_STATE__NODE_DOWN);
+	add_node(tx, PULLING_NODE, PB__NODE_STATE__NODE_READY);
+	add_node(tx, THIRD_NODE, PB__NODE_STATE__NODE_DOWN);
 	publish_port(tx);
-	commit(w, tx);
-	assign_attach(w->assign, OTHER, 1);
-	assert_int_equal(expect_single_peer(w, 1), PULLER);
-	tx = store_tx_new(w->store, 2);
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, PULLER))->state =
+	commit(f, tx);
+	assign_attach(f->assign, OTHER_NODE, 1);
+	assert_int_equal(expect_single_peer(f, 1), PULLING_NODE);
+	tx = store_tx_new(f->store, 2);
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, PULLING_NODE))->state =
 		PB__NODE_STATE__NODE_DOWN;
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NEXT))->state =
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, THIRD_NODE))->state =
 		PB__NODE_STATE__NODE_READY;
-	commit(w, tx);
-	assert_int_equal(expect_single_peer(w, 1), NEXT);
+	commit(f, tx);
+	assert_int_equal(expect_single_peer(f, 1), THIRD_NODE);
 }
 
-static void set_node_address(struct world *w, uint64_t id, const char *address)
+static void set_node_address(struct fixture *f, uint64_t id, const char *address)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct store_tx *tx = store_tx_new(f->store, 1);
 	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, id);
 
 	msg_set_str(&n->description->address, address);
-	commit(w, tx);
+	commit(f, tx);
 }
 
-/* Adds two nodes, the second without a task. OTHER's agent receives and applies both. */
-static void add_two_nodes(struct world *w)
+/*
+ * Adds PULLING_NODE and THIRD_NODE, which has no task. The agent of OTHER_NODE receives both as
+ * peers and acknowledges them.
+ */
+static void add_two_nodes(struct fixture *f)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct store_tx *tx = store_tx_new(f->store, 1);
 	Pb__Assignments *m;
 
-	add_node(tx, PULLER, PB__NODE_STATE__NODE_READY);
-	add_node(tx, NEXT, PB__NODE_STATE__NODE_READY);
+	add_node(tx, PULLING_NODE, PB__NODE_STATE__NODE_READY);
+	add_node(tx, THIRD_NODE, PB__NODE_STATE__NODE_READY);
 	publish_port(tx);
-	commit(w, tx);
-	set_node_address(w, NEXT, "10.0.0.3");
-	assign_attach(w->assign, OTHER, 1);
-	m = assign_next(w->assign, OTHER);
+	commit(f, tx);
+	set_node_address(f, THIRD_NODE, "10.0.0.3");
+	assign_attach(f->assign, OTHER_NODE, 1);
+	m = assign_next(f->assign, OTHER_NODE);
 	assert_int_equal(m->networks[0]->n_peers, 2);
 	msg_free(&m->base);
-	assign_ack(w->assign, OTHER, PB__NETWORK_ID__NETWORK_INGRESS, w->index);
+	assign_ack(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
 }
 
 /* Any node may get a task of a published service next, or send connections to one. */
 static void all_nodes_learn_the_new_address_of_a_node(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	add_two_nodes(w);
-	set_node_address(w, NEXT, "10.0.0.4");
-	assert_int_equal(expect_single_peer(w, 0), NEXT);
+	add_two_nodes(f);
+	set_node_address(f, THIRD_NODE, "10.0.0.4");
+	assert_int_equal(expect_single_peer(f, 0), THIRD_NODE);
 }
 
 static void views_are_built_from_existing_and_restored_state(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct store_snapshot *snapshot;
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct store_tx *tx = store_tx_new(f->store, 1);
 	uint8_t data[4096];
 	size_t n;
 
-	add_node(tx, PULLER, PB__NODE_STATE__NODE_READY);
+	add_node(tx, PULLING_NODE, PB__NODE_STATE__NODE_READY);
 	publish_port(tx);
-	commit(w, tx);
-	assign_free(w->assign);
-	w->assign = assign_new(w->store);
-	assign_attach(w->assign, OTHER, 0);
-	assert_int_equal(expect_single_peer(w, 0), PULLER);
+	commit(f, tx);
+	assign_free(f->assign);
+	f->assign = assign_new(f->store);
+	assign_attach(f->assign, OTHER_NODE, 0);
+	assert_int_equal(expect_single_peer(f, 0), PULLING_NODE);
 
-	snapshot = store_snapshot_begin(w->store);
+	snapshot = store_snapshot_begin(f->store);
 	n = store_snapshot_next(snapshot, data, sizeof data);
 	store_snapshot_end(snapshot);
-	assign_free(w->assign);
-	store_free(w->store);
-	w->store = store_new();
-	w->assign = assign_new(w->store);
-	assign_attach(w->assign, OTHER, 0);
-	assert_int_equal(store_restore(w->store, data, n, NULL), 0);
-	assert_int_equal(expect_single_peer(w, 0), PULLER);
+	assign_free(f->assign);
+	store_free(f->store);
+	f->store = store_new();
+	f->assign = assign_new(f->store);
+	assign_attach(f->assign, OTHER_NODE, 0);
+	assert_int_equal(store_restore(f->store, data, n, NULL), 0);
+	assert_int_equal(expect_single_peer(f, 0), PULLING_NODE);
 }
 
 static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 {
-	struct world *w = *state;
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, 1);
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, TASK);
 	Pb__TaskNetwork *attachment = msg_new(&pb__task_network__descriptor);
 	sw_automsg Pb__Assignments *m = NULL;
 
-	attachment->network_id = 201;
+	attachment->network_id = NETWORK;
 	msg_add(&t->networks, &t->n_networks, attachment);
 	t = msg_clone_of(Pb__Task, t);
-	t->id = NEXT;
+	t->id = SECOND_TASK;
 	t->state = PB__TASK_STATE__TASK_FAILED;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
-	commit(w, tx);
-	assign_free(w->assign);
-	w->assign = assign_new(w->store);
-	assign_attach(w->assign, PULLER, 0);
-	m = assign_next(w->assign, PULLER);
+	commit(f, tx);
+	assign_free(f->assign);
+	f->assign = assign_new(f->store);
+	assign_attach(f->assign, PULLING_NODE, 0);
+	m = assign_next(f->assign, PULLING_NODE);
 	assert_int_equal(m->networks[0]->n_endpoints, 1);
 	assert_int_equal(m->networks[0]->endpoints[0]->task_id, TASK);
 }
 
-/* The leader compares addresses as text, so it would not notice that the address is taken. */
+/*
+ * The leader compares addresses as text, so it would not notice that PULLING_NODE already has this
+ * address.
+ */
 static void another_spelling_of_an_address_is_not_announced(void **state)
 {
 	static const char *const spellings[] = {"010.0.0.1", " 10.0.0.1", "10.0.0.+1"};
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	add_two_nodes(w);
+	add_two_nodes(f);
 	for (size_t i = 0; i < SW_COUNT(spellings); i++) {
 		Pb__Assignments *m;
 
-		set_node_address(w, NEXT, spellings[i]);
-		m = assign_next(w->assign, OTHER);
+		set_node_address(f, THIRD_NODE, spellings[i]);
+		m = assign_next(f->assign, OTHER_NODE);
 		assert_int_equal(m->networks[0]->n_peers, 1);
 		assert_int_equal(m->networks[0]->peers[0]->address, 0);
 		msg_free(&m->base);
 	}
 }
 
-/* This matters because an agent's acknowledgement lets tasks stop, or marks them as reachable. */
+/* The applied index decides when tasks may stop, and when they count as reachable. */
 static void an_unsent_version_does_not_count_as_applied(void **state)
 {
-	struct world *w = *state;
-	uint64_t before;
+	struct fixture *f = *state;
+	uint64_t index_before;
 
-	add_two_nodes(w);
-	assert_int_equal(assign_applied_index(w->assign, OTHER), w->index);
-	before = w->index;
-	set_node_address(w, NEXT, "10.0.0.4");
-	assert_int_equal(assign_applied_index(w->assign, OTHER), before);
-	expect_single_peer(w, 0);
-	assert_int_equal(assign_applied_index(w->assign, OTHER), before);
-	assign_ack(w->assign, OTHER, PB__NETWORK_ID__NETWORK_INGRESS, w->index);
-	assert_int_equal(assign_applied_index(w->assign, OTHER), w->index);
+	add_two_nodes(f);
+	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), f->index);
+	index_before = f->index;
+	set_node_address(f, THIRD_NODE, "10.0.0.4");
+	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), index_before);
+	expect_single_peer(f, 0);
+	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), index_before);
+	assign_ack(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
+	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), f->index);
 }
 
 static void a_late_acknowledgement_changes_nothing(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	add_two_nodes(w);
-	assign_ack(w->assign, OTHER, PB__NETWORK_ID__NETWORK_INGRESS, w->index - 1);
-	assert_int_equal(assign_applied_index(w->assign, OTHER), w->index);
+	add_two_nodes(f);
+	assign_ack(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index - 1);
+	assert_int_equal(assign_applied_index(f->assign, OTHER_NODE), f->index);
 }
 
 static void large_networks_are_sent_in_separate_messages(void **state)
 {
-	struct world *w = *state;
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, 1);
 
 	for (uint32_t i = 0; i < 5000; i++) {
-		Pb__Task *t = msg_clone_of(Pb__Task, store_task(w->store, TASK));
+		Pb__Task *t = msg_clone_of(Pb__Task, store_task(f->store, TASK));
 
 		t->id = 1000 + i;
-		t->node_id = i == 0 ? OTHER : PULLER;
+		t->node_id = i == 0 ? OTHER_NODE : PULLING_NODE;
 		t->state = PB__TASK_STATE__TASK_RUNNING;
-		for (uint64_t id = 201; id <= (i == 0 ? 202 : 201); id++) {
+		for (uint64_t id = NETWORK; id <= (i == 0 ? SECOND_NETWORK : NETWORK); id++) {
 			Pb__TaskNetwork *attachment = msg_new(&pb__task_network__descriptor);
 
 			attachment->network_id = id;
@@ -499,10 +512,10 @@ static void large_networks_are_sent_in_separate_messages(void **state)
 		}
 		store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	}
-	commit(w, tx);
-	assign_attach(w->assign, OTHER, 0);
-	for (uint64_t id = 201; id <= 202; id++) {
-		sw_automsg Pb__Assignments *m = assign_next(w->assign, OTHER);
+	commit(f, tx);
+	assign_attach(f->assign, OTHER_NODE, 0);
+	for (uint64_t id = NETWORK; id <= SECOND_NETWORK; id++) {
+		sw_automsg Pb__Assignments *m = assign_next(f->assign, OTHER_NODE);
 
 		assert_non_null(m);
 		assert_int_equal(m->n_networks, 1);

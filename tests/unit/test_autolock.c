@@ -22,8 +22,8 @@
 
 static char dir[] = "/tmp/test-autolock-XXXXXX";
 static uv_loop_t loop;
-static struct autolock *lock;
-static unsigned protect_calls;
+static struct autolock *autolock;
+static unsigned disk_key_callbacks;
 static struct sw_error err;
 
 static gid_t manager_group(void)
@@ -31,19 +31,20 @@ static gid_t manager_group(void)
 	return geteuid() == 0 ? 60002 : getgid();
 }
 
-static void autolock_on_protect(void *arg)
+static void autolock_on_disk_key(void *arg)
 {
 	(void)arg;
-	protect_calls++;
+	disk_key_callbacks++;
 }
 
-static void apply_setting(bool enabled, const char *key)
+/* Only managers receive an unlock key; on a worker, `unlock_key` is empty. */
+static void apply_setting(bool enabled, const char *unlock_key)
 {
 	Pb__Autolock setting = PB__AUTOLOCK__INIT;
 
 	setting.enabled = enabled;
-	setting.key = (char *)key;
-	autolock_apply_setting(lock, &setting);
+	setting.key = (char *)unlock_key;
+	autolock_apply_setting(autolock, &setting);
 }
 
 static bool key_is_readable(void)
@@ -62,17 +63,17 @@ static bool key_is_plaintext(void)
 	return memmem(file, n, KEY, strlen(KEY)) != NULL;
 }
 
-static bool boots_with(const char *unlock_key)
+static bool unlocks_after_reboot(const char *unlock_key)
 {
-	autolock_forget(lock);
-	return autolock_unlock(lock, unlock_key, &err) == 0 && key_is_readable();
+	autolock_forget(autolock);
+	return autolock_unlock(autolock, unlock_key, &err) == 0 && key_is_readable();
 }
 
 static int reset_node(void **state)
 {
 	(void)state;
-	autolock_forget(lock);
-	protect_calls = 0;
+	autolock_forget(autolock);
+	disk_key_callbacks = 0;
 	unlink("identity/disk-key");
 	return keyfile_write(KEY_FILE, KEY, strlen(KEY), 0640, &err);
 }
@@ -84,14 +85,14 @@ static void only_the_latest_key_unlocks(void **state)
 	assert_true(key_is_plaintext());
 	apply_setting(true, "first");
 	assert_false(key_is_plaintext());
-	assert_int_equal(protect_calls, 1);
-	assert_int_equal(autolock_unlock(lock, NULL, &err), 0); /* the agent restarts */
-	assert_false(boots_with(NULL));
+	assert_int_equal(disk_key_callbacks, 1);
+	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0); /* the agent restarts */
+	assert_false(unlocks_after_reboot(NULL));
 	assert_false(key_is_readable());
-	assert_true(boots_with("first"));
+	assert_true(unlocks_after_reboot("first"));
 	apply_setting(true, "second");
-	assert_false(boots_with("first"));
-	assert_true(boots_with("second"));
+	assert_false(unlocks_after_reboot("first"));
+	assert_true(unlocks_after_reboot("second"));
 	assert_int_equal(keyfile_write(KEY_FILE, KEY, strlen(KEY), 0640, &err), 0); /* a renewal */
 	assert_false(key_is_plaintext());
 }
@@ -114,10 +115,10 @@ static void autolock_can_be_turned_off_and_on_again(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	apply_setting(false, "");
-	assert_true(boots_with(NULL));
+	assert_true(unlocks_after_reboot(NULL));
 	apply_setting(true, "second");
-	assert_false(boots_with(NULL));
-	assert_true(boots_with("second"));
+	assert_false(unlocks_after_reboot(NULL));
+	assert_true(unlocks_after_reboot("second"));
 }
 
 static void turning_autolock_off_keeps_the_disk_key(void **state)
@@ -134,7 +135,7 @@ static void an_unchanged_setting_is_not_applied_again(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	apply_setting(true, "first");
-	assert_int_equal(protect_calls, 1);
+	assert_int_equal(disk_key_callbacks, 1);
 }
 
 static void a_node_without_a_key_can_be_unlocked(void **state)
@@ -142,7 +143,7 @@ static void a_node_without_a_key_can_be_unlocked(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	assert_int_equal(unlink(KEY_FILE), 0);
-	assert_int_equal(autolock_unlock(lock, "first", &err), 0);
+	assert_int_equal(autolock_unlock(autolock, "first", &err), 0);
 }
 
 static void a_change_stops_at_a_key_that_cannot_be_read(void **state)
@@ -155,9 +156,9 @@ static void a_change_stops_at_a_key_that_cannot_be_read(void **state)
 	assert_int_equal(unlink(KEY_FILE) | mkdir(KEY_FILE, 0700), 0);
 	apply_setting(true, "second");
 	assert_int_equal(rmdir(KEY_FILE), 0);
-	assert_int_equal(protect_calls, 1);
+	assert_int_equal(disk_key_callbacks, 1);
 	assert_true(uv_loop_alive(&loop)); /* the retry is pending */
-	autolock_forget(lock);
+	autolock_forget(autolock);
 	assert_false(uv_loop_alive(&loop));
 }
 
@@ -165,23 +166,24 @@ static void the_unlock_key_cannot_change_while_the_node_is_locked(void **state)
 {
 	(void)state;
 	apply_setting(true, "first");
-	autolock_forget(lock);
+	autolock_forget(autolock);
 	apply_setting(true, "second");
-	assert_int_equal(protect_calls, 1);
-	assert_true(boots_with("first"));
+	assert_int_equal(disk_key_callbacks, 1);
+	assert_true(unlocks_after_reboot("first"));
 }
 
 static void an_interrupted_change_is_completed(void **state)
 {
 	(void)state;
-	assert_int_equal(mkdir("run/disk-key.new", 0700), 0); /* the second step fails */
+	/* This folder makes writing the decrypted disk key fail. */
+	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
 	assert_true(key_is_plaintext());
 	assert_int_equal(rmdir("run/disk-key.new"), 0);
-	assert_true(boots_with("first"));
+	assert_true(unlocks_after_reboot("first"));
 	apply_setting(true, "first");
 	assert_false(key_is_plaintext());
-	assert_true(boots_with("first"));
+	assert_true(unlocks_after_reboot("first"));
 }
 
 static void a_demoted_manager_stays_locked_until_its_state_is_deleted(void **state)
@@ -189,14 +191,15 @@ static void a_demoted_manager_stays_locked_until_its_state_is_deleted(void **sta
 	(void)state;
 	assert_int_equal(mkdir("manager", 0700), 0);
 	apply_setting(true, "first");
-	apply_setting(true, "");
+	apply_setting(true, ""); /* the node is demoted */
 	assert_false(key_is_plaintext());
 	assert_int_equal(rmdir("manager"), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_false(sw_path_exists("identity/disk-key"));
-	assert_true(boots_with(NULL));
+	assert_true(unlocks_after_reboot(NULL));
 }
 
+/* The file is truncated, and then has a bit flipped, at each offset after its magic string. */
 static void damage_is_detected(void **state)
 {
 	sw_autofree char *file = NULL;
@@ -221,14 +224,14 @@ static int setup(void **state)
 					 .manager_dir = "manager",
 					 .run_dir = "run",
 					 .manager_gid = manager_group(),
-					 .on_disk_key = autolock_on_protect};
+					 .on_disk_key = autolock_on_disk_key};
 
 	(void)state;
 	if (mkdtemp(dir) == NULL || chdir(dir) != 0 || mkdir("identity", 0700) != 0 ||
 	    mkdir("run", 0700) != 0)
 		return -1;
 	uv_loop_init(&loop);
-	lock = autolock_new(&env);
+	autolock = autolock_new(&env);
 	return 0;
 }
 
@@ -250,7 +253,7 @@ static void a_failed_change_is_retried(void **state)
 	(void)state;
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
-	assert_int_equal(protect_calls, 0);
+	assert_int_equal(disk_key_callbacks, 0);
 	assert_int_equal(rmdir("run/disk-key.new"), 0);
 	uv_walk(&loop, expire_timer, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
@@ -277,7 +280,7 @@ static void only_the_manager_can_read_the_keys(void **state)
 	 * An agent that was killed after rewriting the key may have left it with the wrong group.
 	 */
 	assert_int_equal(chown(KEY_FILE, (uid_t)-1, getegid()), 0);
-	assert_int_equal(autolock_unlock(lock, NULL, &err), 0);
+	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0);
 	assert_access(KEY_FILE, 0640, manager_group());
 	apply_setting(true, "");
 	assert_access(KEY_FILE, 0640, manager_group());
@@ -288,7 +291,7 @@ static void the_unlocked_key_of_a_former_cluster_is_deleted(void **state)
 	(void)state;
 	apply_setting(true, "first");
 	assert_int_equal(unlink("identity/disk-key"), 0);
-	assert_int_equal(autolock_unlock(lock, NULL, &err), 0);
+	assert_int_equal(autolock_unlock(autolock, NULL, &err), 0);
 	assert_false(sw_path_exists("run/disk-key"));
 }
 

@@ -44,26 +44,26 @@ static int teardown(void **state)
 
 static void a_backup_can_be_read_back(void **state)
 {
-	struct backup b;
+	struct backup backup;
 
 	(void)state;
-	assert_int_equal(backup_read(path, "right", &b, NULL), 0);
-	assert_int_equal(b.label->cluster_id, 42);
-	assert_int_equal(b.head.len, 4);
-	assert_memory_equal(b.head.data, "head", 4);
-	assert_int_equal(b.state.len, STATE_SIZE);
-	assert_int_equal(b.state.data[STATE_SIZE - 1], (uint8_t)((STATE_SIZE - 1) / 1000));
-	backup_fini(&b);
+	assert_int_equal(backup_read(path, "right", &backup, NULL), 0);
+	assert_int_equal(backup.label->cluster_id, 42);
+	assert_int_equal(backup.head.len, 4);
+	assert_memory_equal(backup.head.data, "head", 4);
+	assert_int_equal(backup.state.len, STATE_SIZE);
+	assert_int_equal(backup.state.data[STATE_SIZE - 1], (uint8_t)((STATE_SIZE - 1) / 1000));
+	backup_fini(&backup);
 }
 
-static void expect_refused(const char *passphrase, int code, const char *word)
+static void expect_refused(const char *passphrase, int code, const char *message_part)
 {
 	struct sw_error err = {0};
 	struct backup b;
 
 	assert_int_equal(backup_read(path, passphrase, &b, &err), code);
-	if (strstr(err.msg, word) == NULL)
-		fail_msg("\"%s\" does not say \"%s\"", err.msg, word);
+	if (strstr(err.msg, message_part) == NULL)
+		fail_msg("\"%s\" does not say \"%s\"", err.msg, message_part);
 }
 
 static void a_wrong_passphrase_is_refused(void **state)
@@ -92,7 +92,7 @@ static void damage_is_detected(void **state)
 	assert_int_equal(sw_read_file(path, STATE_SIZE * 2, &intact, &n, NULL), 0);
 	write_damaged(intact, n, 0);
 	expect_refused("right", SW_EINVAL, "not a backup");
-	write_damaged(intact, n, 20); /* the key is derived from the label */
+	write_damaged(intact, n, 20); /* in the label, from which the key is derived */
 	expect_refused("right", SW_EAUTH, "damaged");
 	write_damaged(intact, n, n / 2);
 	expect_refused("right", SW_ECORRUPT, "after 1 MiB");
@@ -101,8 +101,8 @@ static void damage_is_detected(void **state)
 	write_damaged(intact, n - 1, n);
 	expect_refused("right", SW_ECORRUPT, "cut off");
 	/*
-	 * The file ends at a chunk boundary, so that only the missing final chunk reveals the
-	 * damage.
+	 * Cut off the whole final chunk: its length, 4 + 4 bytes of content, and its tag. All the
+	 * remaining chunks are intact, but none of them is marked as the last.
 	 */
 	write_damaged(intact, n - (4 + 4 + 4 + PASS_TAG_SIZE), n);
 	expect_refused("right", SW_ECORRUPT, "cut off after 2 MiB");
@@ -137,6 +137,7 @@ static void the_description_counts_each_kind(void **state)
 	sw_autofree char *text = NULL;
 
 	(void)state;
+	/* A snapshot frames its header and rows like the backup's head, with a length prefix. */
 	backup_put_head(&rows, "header", 6);
 	backup_put_head(&rows, "\xff", 1); /* a row that can't be decoded */
 	/* Each kind gets as many rows as its enum value. */

@@ -44,6 +44,7 @@ static void omap_agrees_with_a_model(void **state)
 		uint64_t k = sw_rand_below(&r, KEYS);
 		struct omap_key key = {k / 10, k % 10};
 
+		/* The share of insertions alternates, so that the map grows and shrinks. */
 		if (sw_rand_below(&r, step % 20000 < 10000 ? 3 : 2) > 0) {
 			void *old = omap_set(&m, key, &present[k]);
 
@@ -77,7 +78,10 @@ static void omap_agrees_with_a_model(void **state)
 	omap_fini(&m);
 }
 
-/* The keys span many chunks, and each round empties some of them and fills them in reverse. */
+/*
+ * The keys fill many of the map's chunks. Each round removes a range of keys and inserts them again
+ * in reverse order.
+ */
 static void omap_finds_keys_in_a_range_that_was_emptied(void **state)
 {
 	enum { KEYS = 2000, RANGE = 500 };
@@ -98,7 +102,7 @@ static void omap_finds_keys_in_a_range_that_was_emptied(void **state)
 	omap_fini(&m);
 }
 
-static void omap_resumes_after_any_change(void **state)
+static void omap_iteration_resumes_after_any_change(void **state)
 {
 	enum { KEYS = 600 };
 	static char values[KEYS];
@@ -129,7 +133,7 @@ static void omap_resumes_after_any_change(void **state)
 	omap_fini(&m);
 }
 
-static void omap_iterates_over_a_single_group(void **state)
+static void omap_iterates_over_keys_with_the_same_first_part(void **state)
 {
 	struct omap m = {0};
 	struct omap_iter it;
@@ -153,13 +157,13 @@ static void ids_survive_a_round_trip(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		struct sw_id_text t = sw_id(cases[i]);
+		struct sw_id_text text = sw_id(cases[i]);
 
-		assert_int_equal(strlen(t.s), SW_ID_LEN);
-		assert_true(sw_id_parse(t.s, &id));
+		assert_int_equal(strlen(text.s), SW_ID_LEN);
+		assert_true(sw_id_parse(text.s, &id));
 		assert_true(id == cases[i]);
-		t.s[5] = 0;
-		assert_true(sw_id_parse_prefix(t.s, &lo, &hi));
+		text.s[5] = 0;
+		assert_true(sw_id_parse_prefix(text.s, &lo, &hi));
 		assert_true(lo <= cases[i] && cases[i] <= hi);
 	}
 	assert_false(sw_id_parse("", &id));
@@ -276,22 +280,23 @@ static void backoff_doubles_to_its_cap(void **state)
 static void error_codes_survive_the_wire_or_map_to_similar_ones(void **state)
 {
 	(void)state;
+	/* SW_EREVOKED is the lowest code. */
 	for (int code = SW_EREVOKED; code <= SW_OK; code++) {
 		int decoded = sw_code_from_grpc(sw_code_grpc(code));
 
 		assert_int_equal(sw_code_grpc(decoded), sw_code_grpc(code));
 		assert_string_not_equal(sw_code_text(code), "unknown error");
 	}
-	assert_int_equal(sw_code_from_grpc(5), SW_ENOTFOUND);
-	assert_int_equal(sw_code_from_grpc(8), SW_ETOOBIG);
-	assert_int_equal(sw_code_from_grpc(14), SW_EUNAVAIL);
+	assert_int_equal(sw_code_from_grpc(5), SW_ENOTFOUND); /* NOT_FOUND */
+	assert_int_equal(sw_code_from_grpc(8), SW_ETOOBIG);   /* RESOURCE_EXHAUSTED */
+	assert_int_equal(sw_code_from_grpc(14), SW_EUNAVAIL); /* UNAVAILABLE */
 	assert_int_equal(sw_code_from_grpc(99), SW_EUNKNOWN);
 	assert_string_equal(sw_code_text(SW_EREVOKED - 1), "unknown error");
 	assert_string_equal(sw_code_name(SW_OK), "SW_OK");
 	assert_string_equal(sw_code_name(1), "SW_E?");
 	assert_int_equal(sw_code_grpc(SW_OK), 0);
 	assert_int_equal(sw_code_grpc(SW_ENOTFOUND), 5);
-	assert_int_equal(sw_code_grpc(1), 2);
+	assert_int_equal(sw_code_grpc(1), 2); /* UNKNOWN */
 }
 
 static void system_errors_are_mapped_to_codes(void **state)
@@ -335,28 +340,29 @@ static const char *capture_stderr(void (*action)(void))
 	return text;
 }
 
-static void block(void)
+static void call_blocking_function(void)
 {
 	SW_BLOCKS();
 }
 
-static void block_with_permission(void)
+static void call_blocking_function_with_permission(void)
 {
 	SW_MAY_BLOCK();
-	block();
+	call_blocking_function();
 }
 
 static void blocking_is_reported_only_on_a_loop(void **state)
 {
 	(void)state;
-	assert_string_equal(capture_stderr(block), "");
+	assert_string_equal(capture_stderr(call_blocking_function), "");
 	sw_mark_loop_thread(true);
-	assert_string_equal(capture_stderr(block_with_permission), "");
-	assert_non_null(strstr(capture_stderr(block), "blocking call on the event loop"));
+	assert_string_equal(capture_stderr(call_blocking_function_with_permission), "");
+	assert_non_null(
+		strstr(capture_stderr(call_blocking_function), "blocking call on the event loop"));
 	assert_true(sw_mark_loop_thread(false));
 }
 
-/* Logs a sample warning, and expects a single line that contains `want`. */
+/* Logs a sample warning, and expects a single line that contains `expected`. */
 static void assert_logged(const char *expected)
 {
 	int fd = memfd_create("log", MFD_CLOEXEC), saved_stderr = dup(STDERR_FILENO);
@@ -383,7 +389,7 @@ static void log_empty_and_long_values(void)
 
 static void the_log_is_json_unless_it_goes_to_a_terminal(void **state)
 {
-	int saved_stderr = dup(STDERR_FILENO), null = open("/dev/null", O_WRONLY);
+	int saved_stderr = dup(STDERR_FILENO), dev_null = open("/dev/null", O_WRONLY);
 
 	(void)state;
 	assert_logged(
@@ -392,13 +398,13 @@ static void the_log_is_json_unless_it_goes_to_a_terminal(void **state)
 	assert_non_null(
 		strstr(capture_stderr(log_empty_and_long_values), "odd empty=\"\" long=\"000"));
 	assert_non_null(strstr(capture_stderr(log_empty_and_long_values), "000...\" n=5\n"));
-	dup2(null, STDERR_FILENO); /* no terminal */
+	dup2(dev_null, STDERR_FILENO); /* so that sw_log_init sees no terminal */
 	sw_log_init("agent", SW_LOG_INFO);
 	dup2(saved_stderr, STDERR_FILENO);
 	assert_logged("\"level\":\"warn\",\"program\":\"agent\",\"event\":\"a b\",\"plain\":\"x\","
 		      "\"text\":\"say \\\"a\\\\b\\\"\\n\\u0009\",\"none\":\"\",\"n\":-5,"
 		      "\"id\":\"0000000000001\"}\n");
-	close(null);
+	close(dev_null);
 	close(saved_stderr);
 }
 
@@ -447,18 +453,19 @@ static void random_values_cover_their_range(void **state)
 	sw_rand_init(&r, 1);
 	for (int i = 0; i < 100; i++)
 		seen |= 1U << sw_rand_range(&r, 4, 7);
-	assert_int_equal(seen, 0xf0);
+	assert_int_equal(seen, 0xf0); /* bits 4 to 7 */
 }
 
-static int random_calls_left; /* this many getrandom calls are interrupted or return one byte */
+/* This many upcoming calls alternate between failing with EINTR and returning a single digit. */
+static int faulty_getrandom_calls;
 
 ssize_t getrandom(void *p, size_t n, unsigned flags)
 {
-	if (random_calls_left == 0)
+	if (faulty_getrandom_calls == 0)
 		return syscall(SYS_getrandom, p, n, flags);
-	*(char *)p = (char)('0' + random_calls_left);
+	*(char *)p = (char)('0' + faulty_getrandom_calls);
 	errno = EINTR;
-	return random_calls_left-- % 2 == 0 ? -1 : 1;
+	return faulty_getrandom_calls-- % 2 == 0 ? -1 : 1;
 }
 
 static void a_secret_is_filled_despite_interruptions(void **state)
@@ -466,7 +473,7 @@ static void a_secret_is_filled_despite_interruptions(void **state)
 	char secret[4] = "";
 
 	(void)state;
-	random_calls_left = 6;
+	faulty_getrandom_calls = 6;
 	sw_rand_secret(secret, 3);
 	assert_string_equal(secret, "531");
 }
@@ -509,7 +516,7 @@ static void reset_options(CURL *handle)
 
 static void http_requests_are_restricted_bounded_and_cancellable(void **state)
 {
-	static const unsigned numbers[][2] = {
+	static const unsigned numeric_options[][2] = {
 		{CURLOPT_FOLLOWLOCATION, 1},  {CURLOPT_MAXREDIRS, 5},
 		{CURLOPT_NOSIGNAL, 1},        {CURLOPT_CONNECTTIMEOUT, 10},
 		{CURLOPT_LOW_SPEED_LIMIT, 1}, {CURLOPT_LOW_SPEED_TIME, 30},
@@ -525,9 +532,9 @@ static void http_requests_are_restricted_bounded_and_cancellable(void **state)
 	record_option(&options, CURLOPT_PASSWORD, "of an earlier request");
 	sw_curl_prepare(&lib, &options, "http://a", message, &cancel);
 	assert_int_equal(omap_count(&options), 14);
-	for (size_t i = 0; i < SW_COUNT(numbers); i++)
-		assert_int_equal((uintptr_t)omap_get(&options, omap_id(numbers[i][0])),
-				 numbers[i][1]);
+	for (size_t i = 0; i < SW_COUNT(numeric_options); i++)
+		assert_int_equal((uintptr_t)omap_get(&options, omap_id(numeric_options[i][0])),
+				 numeric_options[i][1]);
 	assert_string_equal(omap_get(&options, omap_id(CURLOPT_PROTOCOLS_STR)), "http,https");
 	assert_string_equal(omap_get(&options, omap_id(CURLOPT_REDIR_PROTOCOLS_STR)), "http,https");
 	on_progress = (curl_xferinfo_callback)(uintptr_t)omap_get(
@@ -545,6 +552,7 @@ void *dlopen(const char *name, int flags)
 
 static void a_missing_or_incomplete_libcurl_is_reported(void **state)
 {
+	/* Each row is the library that is loaded, and a part of the error message. */
 	static const char *const rows[][2] = {{"libnone.so", "libnone.so"},
 					      {"libc.so.6", "curl_easy_cleanup"}};
 	const struct curl *lib;
@@ -601,16 +609,17 @@ static int64_t read_clock_us(clockid_t clock)
 	return (int64_t)t.tv_sec * 1000000 + t.tv_nsec / 1000;
 }
 
-static void clocks_agree_with_the_kernel_to_their_last_digit(void **state)
+static void clocks_agree_with_the_kernel_at_full_resolution(void **state)
 {
-	int64_t wall = read_clock_us(CLOCK_REALTIME), mono = read_clock_us(CLOCK_MONOTONIC);
+	int64_t wall_start_us = read_clock_us(CLOCK_REALTIME),
+		mono_start_us = read_clock_us(CLOCK_MONOTONIC);
 	int64_t wall_ms = sw_wall_ms();
 	uint64_t mono_ms = sw_mono_ms(), mono_us = sw_mono_us();
 
 	(void)state;
-	assert_in_range(wall_ms, wall / 1000, read_clock_us(CLOCK_REALTIME) / 1000);
-	assert_in_range(mono_ms, mono / 1000, read_clock_us(CLOCK_MONOTONIC) / 1000);
-	assert_in_range(mono_us, mono, read_clock_us(CLOCK_MONOTONIC));
+	assert_in_range(wall_ms, wall_start_us / 1000, read_clock_us(CLOCK_REALTIME) / 1000);
+	assert_in_range(mono_ms, mono_start_us / 1000, read_clock_us(CLOCK_MONOTONIC) / 1000);
+	assert_in_range(mono_us, mono_start_us, read_clock_us(CLOCK_MONOTONIC));
 }
 
 int main(void)
@@ -618,8 +627,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(omap_agrees_with_a_model),
 		cmocka_unit_test(omap_finds_keys_in_a_range_that_was_emptied),
-		cmocka_unit_test(omap_resumes_after_any_change),
-		cmocka_unit_test(omap_iterates_over_a_single_group),
+		cmocka_unit_test(omap_iteration_resumes_after_any_change),
+		cmocka_unit_test(omap_iterates_over_keys_with_the_same_first_part),
 		cmocka_unit_test(ids_survive_a_round_trip),
 		cmocka_unit_test(strmap_is_sorted),
 		cmocka_unit_test(buf_stops_at_its_limit),
@@ -641,7 +650,7 @@ int main(void)
 		cmocka_unit_test(metrics_are_escaped_and_histograms_are_cumulative),
 		cmocka_unit_test(http_requests_are_restricted_bounded_and_cancellable),
 		cmocka_unit_test(a_missing_or_incomplete_libcurl_is_reported),
-		cmocka_unit_test(clocks_agree_with_the_kernel_to_their_last_digit),
+		cmocka_unit_test(clocks_agree_with_the_kernel_at_full_resolution),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

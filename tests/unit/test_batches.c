@@ -16,7 +16,8 @@ static struct {
 	/* The callback for the call to the leader. */
 	void (*reply_cb)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *reply_arg;
-	void (*deferred)(void *arg, int rc);
+	/* The arguments of the last manager_defer call. */
+	void (*deferred_cb)(void *arg, int rc);
 	void *deferred_arg;
 	int deferred_rc;
 } fake;
@@ -42,7 +43,7 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 void manager_defer(struct manager *m, void (*cb)(void *arg, int rc), void *arg, int rc)
 {
 	(void)m;
-	fake.deferred = cb;
+	fake.deferred_cb = cb;
 	fake.deferred_arg = arg;
 	fake.deferred_rc = rc;
 }
@@ -70,9 +71,9 @@ const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s)
 	return &peer;
 }
 
-void compare_digest(struct manager *m, uint64_t node, const Pb__StatusBatch *b)
+void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *b)
 {
-	(void)m, (void)node, (void)b;
+	(void)m, (void)node_id, (void)b;
 }
 
 struct outcome {
@@ -101,8 +102,8 @@ static void a_report_is_abandoned_when_the_leader_changes(void **state)
 	(void)state;
 	batches_send(&m, &b, batch_on_reported, &outcome);
 	batches_leader_changed(&m);
-	assert_int_equal(outcome.calls, 0); /* the callback never runs inside the call */
-	fake.deferred(fake.deferred_arg, fake.deferred_rc);
+	assert_int_equal(outcome.calls, 0); /* the callback is deferred */
+	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
 	assert_int_equal(outcome.calls, 1);
 	assert_int_equal(outcome.last_rc, SW_EUNAVAIL);
 	fake.reply_cb(&reply.base, &success, fake.reply_arg); /* the old leader answers after all */
@@ -116,19 +117,19 @@ static void a_late_reply_does_not_affect_the_next_report(void **state)
 	Pb__StatusBatch b = PB__STATUS_BATCH__INIT;
 	struct sw_error timeout = {.code = SW_ETIMEOUT};
 	struct outcome first = {0}, second = {0};
-	void *first_call;
+	void *first_reply_arg;
 
 	(void)state;
 	batches_send(&m, &b, batch_on_reported, &first);
-	first_call = fake.reply_arg;
+	first_reply_arg = fake.reply_arg;
 	batches_leader_changed(&m);
-	fake.deferred(fake.deferred_arg, fake.deferred_rc);
+	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
 	batches_send(&m, &b, batch_on_reported, &second);
-	fake.reply_cb(NULL, &timeout, first_call);
-	fake.deferred = NULL;
+	fake.reply_cb(NULL, &timeout, first_reply_arg);
+	fake.deferred_cb = NULL;
 	batches_leader_changed(&m);
-	assert_non_null(fake.deferred);
-	fake.deferred(fake.deferred_arg, fake.deferred_rc);
+	assert_non_null(fake.deferred_cb);
+	fake.deferred_cb(fake.deferred_arg, fake.deferred_rc);
 	fake.reply_cb(NULL, &timeout, fake.reply_arg);
 	assert_int_equal(second.calls, 1);
 	assert_int_equal(second.last_rc, SW_EUNAVAIL);

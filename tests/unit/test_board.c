@@ -153,7 +153,7 @@ static void a_long_name_widens_its_column_to_40_at_most(void **state)
 	expect_board(&(struct board_row){name, 1, 2, "new", "", false}, 1, 80, 10, expected);
 }
 
-static void a_line_that_became_shorter_has_changed(void **state)
+static void a_line_that_becomes_shorter_counts_as_changed(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(100);
 
@@ -165,7 +165,7 @@ static void a_line_that_became_shorter_has_changed(void **state)
 static void without_a_terminal_only_changes_are_printed(void **state)
 {
 	struct board_row rows[3];
-	struct sw_buf before = SW_BUF_INIT(1 << 16), now = SW_BUF_INIT(1 << 16),
+	struct sw_buf before = SW_BUF_INIT(1 << 16), after = SW_BUF_INIT(1 << 16),
 		      changes = SW_BUF_INIT(1 << 16);
 
 	(void)state;
@@ -175,14 +175,14 @@ static void without_a_terminal_only_changes_are_printed(void **state)
 	assert_string_equal(sw_buf_str(&changes), sw_buf_str(&before));
 	sw_buf_fini(&changes);
 	rows[1].running = 3;
-	board_format_plain(&now, rows, 3);
+	board_format_plain(&after, rows, 3);
 	changes = (struct sw_buf)SW_BUF_INIT(1 << 16);
-	board_add_changes(&changes, sw_buf_str(&before), sw_buf_str(&now));
+	board_add_changes(&changes, sw_buf_str(&before), sw_buf_str(&after));
 	assert_string_equal(sw_buf_str(&changes),
 			    "shop_web                   3/6   updating: exit status 1\n");
 	sw_buf_fini(&changes);
 	sw_buf_fini(&before);
-	sw_buf_fini(&now);
+	sw_buf_fini(&after);
 }
 
 static void wrapped_lines_are_counted(void **state)
@@ -206,7 +206,7 @@ int main(void)
 		cmocka_unit_test(control_characters_do_not_reach_the_terminal),
 		cmocka_unit_test(only_whole_printable_characters_are_kept),
 		cmocka_unit_test(a_long_name_widens_its_column_to_40_at_most),
-		cmocka_unit_test(a_line_that_became_shorter_has_changed),
+		cmocka_unit_test(a_line_that_becomes_shorter_counts_as_changed),
 		cmocka_unit_test(without_a_terminal_only_changes_are_printed),
 		cmocka_unit_test(wrapped_lines_are_counted),
 	};

@@ -21,7 +21,7 @@
 
 #include <cmocka.h>
 
-struct world {
+struct fixture {
 	char dir[64];
 	struct img_store *store;
 	struct bld_context *context;
@@ -31,17 +31,17 @@ struct world {
 	struct sw_error err;
 };
 
-/* ---- the builder's host ---- */
+/* ---- callbacks of struct bld_host ---- */
 
-static int stub_find_image(void *ctx, const char *name, bool pull, struct img_image **ret,
-			   struct sw_error *err)
+static int stub_get_image(void *ctx, const char *name, bool pull, struct img_image **ret,
+			  struct sw_error *err)
 {
 	(void)ctx, (void)pull, (void)ret;
 	return sw_fail(err, SW_ENOTFOUND, "no image %s", name);
 }
 
-static int stub_network(void *ctx, const char **ret_netns, const char **ret_resolv,
-			struct sw_error *err)
+static int stub_get_network(void *ctx, const char **ret_netns, const char **ret_resolv,
+			    struct sw_error *err)
 {
 	(void)ctx, (void)ret_netns, (void)ret_resolv;
 	return sw_fail(err, SW_EUNSUPP, "no network");
@@ -49,110 +49,115 @@ static int stub_network(void *ctx, const char **ret_netns, const char **ret_reso
 
 static void build_on_event(void *ctx, const struct bld_event *e)
 {
-	struct world *w = ctx;
+	struct fixture *f = ctx;
 
-	w->n_cached += e->kind == BLD_EV_CACHED;
-	w->n_done += e->kind == BLD_EV_DONE;
+	f->n_cached += e->kind == BLD_EV_CACHED;
+	f->n_done += e->kind == BLD_EV_DONE;
 }
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
-	sw_autofree char *store = NULL, *pool = NULL;
+	struct fixture *f = sw_new(struct fixture);
+	sw_autofree char *store_dir = NULL, *pool_dir = NULL;
 
-	*state = w;
-	strcpy(w->dir, "/tmp/test_build.XXXXXX");
-	if (mkdtemp(w->dir) == NULL)
+	*state = f;
+	strcpy(f->dir, "/tmp/test_build.XXXXXX");
+	if (mkdtemp(f->dir) == NULL)
 		return -1;
-	store = sw_asprintf("%s/store", w->dir);
-	pool = sw_asprintf("%s/pool", store);
-	if (img_store_open(store, &w->store, &w->err) != 0)
+	store_dir = sw_asprintf("%s/store", f->dir);
+	pool_dir = sw_asprintf("%s/pool", store_dir);
+	if (img_store_open(store_dir, &f->store, &f->err) != 0)
 		return -1;
-	w->context = bld_context_new(pool);
+	f->context = bld_context_new(pool_dir);
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
-	sw_autofree char *secrets = sw_asprintf("%s/run/secrets", w->dir);
+	struct fixture *f = *state;
+	sw_autofree char *secrets_dir = sw_asprintf("%s/run/secrets", f->dir);
 
-	img_image_free(w->image);
-	bld_context_free(w->context);
-	img_store_close(w->store);
-	(void)umount2(secrets, MNT_DETACH); /* a tmpfs that is kept for the next build */
-	assert_int_equal(sw_remove_tree(w->dir, &w->err), 0);
-	free(w);
+	img_image_free(f->image);
+	bld_context_free(f->context);
+	img_store_close(f->store);
+	(void)umount2(secrets_dir, MNT_DETACH); /* a tmpfs that is kept for the next build */
+	assert_int_equal(sw_remove_tree(f->dir, &f->err), 0);
+	free(f);
 	return 0;
 }
 
 /* ---- contexts and builds ---- */
 
-static void add_file(struct world *w, const char *path, mode_t mode, const char *text)
+/* Adds a file, folder or link to the context. The contents follow in finish_context. */
+static void add_entry(struct fixture *f, const char *path, mode_t mode, const char *text)
 {
 	char hex[SW_SHA256_HEX_SIZE] = "";
 	bool is_file = S_ISREG(mode);
 
 	if (is_file)
 		sw_sha256_hex(text, strlen(text), hex);
-	assert_int_equal(bld_context_add(w->context, path, mode, is_file ? strlen(text) : 0, 0, hex,
-					 S_ISLNK(mode) ? text : "", &w->err),
+	assert_int_equal(bld_context_add(f->context, path, mode, is_file ? strlen(text) : 0, 0, hex,
+					 S_ISLNK(mode) ? text : "", &f->err),
 			 0);
 }
 
-/* `texts` holds the contents of the files, in the order in which they were added. */
-static void finish_context(struct world *w, const char *const *texts)
+/*
+ * Seals the context and uploads its files. `texts` holds the contents of all entries, in the order
+ * in which they were added.
+ */
+static void finish_context(struct fixture *f, const char *const *texts)
 {
 	sw_autofree uint32_t *missing = NULL;
 	uint64_t bytes;
 	size_t n;
 
-	assert_int_equal(bld_context_seal(w->context, &w->err), 0);
-	n = bld_context_find_missing(w->context, &missing, &bytes);
+	assert_int_equal(bld_context_seal(f->context, &f->err), 0);
+	n = bld_context_find_missing(f->context, &missing, &bytes);
 	for (size_t i = 0; i < n; i++)
-		assert_int_equal(bld_context_put(w->context, missing[i], texts[missing[i]],
-						 strlen(texts[missing[i]]), true, &w->err),
+		assert_int_equal(bld_context_put(f->context, missing[i], texts[missing[i]],
+						 strlen(texts[missing[i]]), true, &f->err),
 				 0);
 }
 
-static int build(struct world *w, const char *dockerfile)
+static int build(struct fixture *f, const char *dockerfile)
 {
-	sw_autofree char *run = sw_asprintf("%s/run", w->dir), *cache = sw_asprintf("%s/c", w->dir);
-	sw_autofree char *id = NULL;
-	const struct bld_host host = {.store = w->store,
-				      .run_dir = run,
-				      .cache_dir = cache,
+	sw_autofree char *run_dir = sw_asprintf("%s/run", f->dir),
+			 *cache_dir = sw_asprintf("%s/c", f->dir);
+	sw_autofree char *image_id = NULL;
+	const struct bld_host host = {.store = f->store,
+				      .run_dir = run_dir,
+				      .cache_dir = cache_dir,
 				      .runtime = "/bin/false",
 				      .shim = "/bin/false",
 				      .cgroup_parent = "none",
-				      .get_image = stub_find_image,
-				      .get_network = stub_network,
+				      .get_image = stub_get_image,
+				      .get_network = stub_get_network,
 				      .on_event = build_on_event,
-				      .ctx = w,
-				      .cancel = &w->cancel};
+				      .ctx = f,
+				      .cancel = &f->cancel};
 	const struct bld_options options = {.file_name = "Dockerfile",
 					    .text = dockerfile,
 					    .text_len = strlen(dockerfile),
 					    .target = "",
-					    .context = w->context,
+					    .context = f->context,
 					    .network = "",
 					    .platform = ""};
 	int rc;
 
-	w->n_cached = w->n_done = 0;
-	img_image_free(w->image);
-	w->image = NULL;
-	rc = bld_build(&host, &options, &id, &w->err);
+	f->n_cached = f->n_done = 0;
+	img_image_free(f->image);
+	f->image = NULL;
+	rc = bld_build(&host, &options, &image_id, &f->err);
 	if (rc != 0)
-		fprintf(stderr, "%s\n", w->err.msg);
-	return rc == 0 ? img_store_get(w->store, id, &w->image, &w->err) : rc;
+		fprintf(stderr, "%s\n", f->err.msg);
+	return rc == 0 ? img_store_get(f->store, image_id, &f->image, &f->err) : rc;
 }
 
 /* Looks up a file in the image, in the topmost layer that has it. */
-static bool find_in_image(const struct world *w, const char *path, struct stat *ret)
+static bool find_in_image(const struct fixture *f, const char *path, struct stat *ret)
 {
-	for (size_t i = sw_strv_len(w->image->layer_dirs); i-- > 0;) {
-		sw_autofree char *full_path = sw_asprintf("%s%s", w->image->layer_dirs[i], path);
+	for (size_t i = sw_strv_len(f->image->layer_dirs); i-- > 0;) {
+		sw_autofree char *full_path = sw_asprintf("%s%s", f->image->layer_dirs[i], path);
 
 		if (lstat(full_path, ret) == 0)
 			return true;
@@ -160,89 +165,89 @@ static bool find_in_image(const struct world *w, const char *path, struct stat *
 	return false;
 }
 
-static void add_two_files(struct world *w)
+static void add_two_files(struct fixture *f)
 {
 	static const char *const texts[] = {"one", "", "two"};
 
-	add_file(w, "a", S_IFREG | 0640, texts[0]);
-	add_file(w, "d", S_IFDIR | 0755, NULL);
-	add_file(w, "d/b", S_IFREG | 0755, texts[2]);
-	finish_context(w, texts);
+	add_entry(f, "a", S_IFREG | 0640, texts[0]);
+	add_entry(f, "d", S_IFDIR | 0755, NULL);
+	add_entry(f, "d/b", S_IFREG | 0755, texts[2]);
+	finish_context(f, texts);
 }
 
 /* ---- tests ---- */
 
 static void copied_files_get_the_requested_owner_and_mode(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct stat st;
 
 	if (geteuid() != 0)
 		skip();
-	add_two_files(w);
-	assert_int_equal(build(w, "FROM scratch\nCOPY a /x/\nCOPY --chown=5:6 --chmod=600 d /y\n"),
+	add_two_files(f);
+	assert_int_equal(build(f, "FROM scratch\nCOPY a /x/\nCOPY --chown=5:6 --chmod=600 d /y\n"),
 			 0);
-	assert_true(find_in_image(w, "/x/a", &st));
+	assert_true(find_in_image(f, "/x/a", &st));
 	assert_int_equal(st.st_uid, 0);
 	assert_int_equal(st.st_mode, S_IFREG | 0640);
 	assert_int_equal(st.st_size, 3);
-	assert_true(find_in_image(w, "/y/b", &st));
+	assert_true(find_in_image(f, "/y/b", &st));
 	assert_int_equal(st.st_uid, 5);
 	assert_int_equal(st.st_gid, 6);
 	assert_int_equal(st.st_mode & 07777, 0600);
-	assert_false(find_in_image(w, "/a", &st));
+	assert_false(find_in_image(f, "/a", &st));
 }
 
 /* Everything in an instruction that affects its layer is part of the cache key. */
 static void only_an_identical_step_is_cached(void **state)
 {
-	static const char *const others[] = {
+	static const char *const variants[] = {
 		"COPY --chown=5:7 a /x/",           "COPY --chmod=600 --chown=5:6 a /x/",
 		"COPY --chown=5:6 a /z/",           "COPY --chown=5:6 d /x/",
 		"COPY --chown=5:6 --parents a /x/", "ADD --chown=5:6 a /x/",
 		"COPY --chown=5:6 <<a /x/\none\na",
 	};
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	add_two_files(w);
-	assert_int_equal(build(w, "FROM scratch\nCOPY --chown=5:6 a /x/\n"), 0);
-	assert_int_equal(w->n_cached, 0);
-	assert_int_equal(build(w, "FROM scratch\nCOPY --chown=5:6 a /x/\n"), 0);
-	assert_int_equal(w->n_cached, 1);
-	for (size_t i = 0; i < SW_COUNT(others); i++) {
-		sw_autofree char *text = sw_asprintf("FROM scratch\n%s\n", others[i]);
+	add_two_files(f);
+	assert_int_equal(build(f, "FROM scratch\nCOPY --chown=5:6 a /x/\n"), 0);
+	assert_int_equal(f->n_cached, 0);
+	assert_int_equal(build(f, "FROM scratch\nCOPY --chown=5:6 a /x/\n"), 0);
+	assert_int_equal(f->n_cached, 1);
+	for (size_t i = 0; i < SW_COUNT(variants); i++) {
+		sw_autofree char *text = sw_asprintf("FROM scratch\n%s\n", variants[i]);
 
-		assert_int_equal(build(w, text), 0);
-		assert_int_equal(w->n_cached, 0);
+		assert_int_equal(build(f, text), 0);
+		assert_int_equal(f->n_cached, 0);
 	}
 }
 
 static void a_stage_copies_files_from_another(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct stat st;
 
 	if (geteuid() != 0)
 		skip();
-	add_two_files(w);
-	assert_int_equal(build(w, "FROM scratch AS one\nCOPY --chown=5:6 . /all\n"
+	add_two_files(f);
+	assert_int_equal(build(f, "FROM scratch AS one\nCOPY --chown=5:6 . /all\n"
 				  "FROM scratch\nWORKDIR /w\nCOPY --from=one /all/d/b c\n"),
 			 0);
-	assert_true(find_in_image(w, "/w/c", &st));
+	assert_true(find_in_image(f, "/w/c", &st));
 	assert_int_equal(st.st_size, 3);
 	assert_int_equal(st.st_mode & 07777, 0755);
-	assert_false(find_in_image(w, "/all", &st));
-	assert_int_equal(build(w, "FROM scratch\nCOPY nowhere /x\n"), SW_ENOTFOUND);
-	assert_int_equal(w->err.code, SW_ENOTFOUND);
+	assert_false(find_in_image(f, "/all", &st));
+	assert_int_equal(build(f, "FROM scratch\nCOPY nowhere /x\n"), SW_ENOTFOUND);
+	assert_int_equal(f->err.code, SW_ENOTFOUND);
 }
 
 static void only_add_unpacks_archives(void **state)
 {
 	static const char *const commands[] = {"tar c -C /etc passwd", "tar cz -C /etc passwd"};
 	static char data[2][1 << 20];
-	struct world *w = *state;
+	struct fixture *f = *state;
 	sw_autofree uint32_t *missing = NULL;
 	size_t sizes[2];
 	uint64_t bytes;
@@ -256,22 +261,22 @@ static void only_add_unpacks_archives(void **state)
 
 		sizes[i] = fread(data[i], 1, sizeof data[i], tar);
 		assert_int_equal(pclose(tar), 0);
-		assert_int_equal(bld_context_add(w->context, i == 0 ? "tar" : "tgz", S_IFREG | 0644,
+		assert_int_equal(bld_context_add(f->context, i == 0 ? "tar" : "tgz", S_IFREG | 0644,
 						 sizes[i], 0, sw_sha256_hex(data[i], sizes[i], hex),
-						 "", &w->err),
+						 "", &f->err),
 				 0);
 	}
-	assert_int_equal(bld_context_seal(w->context, &w->err), 0);
-	assert_int_equal(bld_context_find_missing(w->context, &missing, &bytes), 2);
+	assert_int_equal(bld_context_seal(f->context, &f->err), 0);
+	assert_int_equal(bld_context_find_missing(f->context, &missing, &bytes), 2);
 	for (uint32_t i = 0; i < 2; i++)
-		assert_int_equal(bld_context_put(w->context, i, data[i], sizes[i], true, &w->err),
+		assert_int_equal(bld_context_put(f->context, i, data[i], sizes[i], true, &f->err),
 				 0);
-	assert_int_equal(build(w, "FROM scratch\nADD tar /a/\nADD tgz /b/\nCOPY tar /c/\nADD "
+	assert_int_equal(build(f, "FROM scratch\nADD tar /a/\nADD tgz /b/\nCOPY tar /c/\nADD "
 				  "--unpack=false tar /d/\n"),
 			 0);
-	assert_true(find_in_image(w, "/a/passwd", &st) && find_in_image(w, "/b/passwd", &st));
-	assert_true(find_in_image(w, "/c/tar", &st) && find_in_image(w, "/d/tar", &st));
-	assert_false(find_in_image(w, "/a/tar", &st));
+	assert_true(find_in_image(f, "/a/passwd", &st) && find_in_image(f, "/b/passwd", &st));
+	assert_true(find_in_image(f, "/c/tar", &st) && find_in_image(f, "/d/tar", &st));
+	assert_false(find_in_image(f, "/a/tar", &st));
 }
 
 int main(void)

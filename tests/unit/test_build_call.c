@@ -2,7 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * The calls that build, pull and load images, with a simulated builder and puller. The transcripts
- * are in data/build_call (lib/script.h). A Dockerfile here is a list of words (see run_step).
+ * are in data/build_call; lib/script.h describes their format. A Dockerfile here is a list of
+ * words, each of which is a step (see run_step).
  */
 #include "agent/image/images.h"
 #include "runtime/builder/solve.h"
@@ -18,8 +19,8 @@ static struct images_env env;
 static img_pull_done pull_done;
 static void (*sandbox_done)(void *arg, const char *netns, const struct sw_error *err);
 static void *pull_ctx, *sandbox_arg;
-static uint64_t sandbox_id;
-static struct net *net = (struct net *)&env;
+static uint64_t sandbox_task_id;
+static struct net *net = (struct net *)&env; /* a dummy that is never dereferenced */
 static bool are_reports_held;
 static void (*report_done)(void *arg);
 static void *report_arg;
@@ -32,6 +33,10 @@ int statvfs(const char *path, struct statvfs *s)
 	return 0;
 }
 
+/*
+ * "from" requests a base image, "run" requests the network, and "print" emits an event. "stall"
+ * waits until the build is cancelled, and "flood" emits events until then.
+ */
 static int run_step(const struct bld_host *host, const char *step, struct sw_error *err)
 {
 	const char *netns, *resolv;
@@ -51,7 +56,8 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 	while (sw_streq(step, "stall") && !*host->cancel)
 		usleep(200);
 	for (unsigned n = 0; sw_streq(step, "flood") && !*host->cancel; n++) {
-		SW_ASSERT(n < 1000); /* the stream is full, so the queue must block */
+		/* The stream is full, so on_event must block once 512 events are queued. */
+		SW_ASSERT(n < 1000);
 		if (n == 512)
 			script_print("the queue is full");
 		host->on_event(host->ctx, &(struct bld_event){0});
@@ -59,7 +65,7 @@ static int run_step(const struct bld_host *host, const char *step, struct sw_err
 	return 0;
 }
 
-static void note_options(const struct bld_host *host, const struct bld_options *options)
+static void print_options(const struct bld_host *host, const struct bld_options *options)
 {
 	script_print("%s %s %s %s %s", host->run_dir, host->cache_dir, host->runtime, host->shim,
 		     host->cgroup_parent);
@@ -86,7 +92,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	sw_autostrv char **steps = sw_strv_split(options->text, ' ');
 
 	if (sw_streq(options->text, "options"))
-		note_options(host, options);
+		print_options(host, options);
 	if (sw_streq(options->text, "flags"))
 		script_print("%s: target=%s network=%s platform=%s no_cache=%d pull=%d tag=%s",
 			     options->file_name, options->target, options->network,
@@ -158,7 +164,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 {
 	(void)n;
 	script_print("create a sandbox, egress=%d", s->egress);
-	sandbox_id = s->task_id;
+	sandbox_task_id = s->task_id;
 	sandbox_done = done;
 	sandbox_arg = arg;
 }
@@ -166,7 +172,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 void net_sandbox_remove(struct net *n, uint64_t task_id)
 {
 	(void)n;
-	script_print("remove %s sandbox", task_id == sandbox_id ? "the" : "another");
+	script_print("remove %s sandbox", task_id == sandbox_task_id ? "the" : "another");
 }
 
 void image_gc_now(struct image_gc *gc)
@@ -185,19 +191,19 @@ void peers_report(struct peers *p, void (*cb)(void *arg), void *arg)
 		cb(take_ptr(&report_arg));
 }
 
-static void do_reports(char *args)
+static void do_set_reports(char *args)
 {
 	are_reports_held = sw_streq(args, "hold");
 	if (!are_reports_held)
 		report_done(take_ptr(&report_arg));
 }
 
-static void do_network(char *args)
+static void do_set_network(char *args)
 {
 	net = sw_streq(args, "on") ? (struct net *)&env : NULL;
 }
 
-static void do_disk(char *args)
+static void do_set_disk(char *args)
 {
 	struct rlimit limit;
 
@@ -228,11 +234,11 @@ static void do_set_state_dir(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"finish", do_finish},       /* pull|sandbox */
-	{"reports", do_reports},     /* hold|release: the manager's answer to a report */
-	{"network", do_network},     /* on|off: a node has networks only while it is in a cluster */
-	{"disk", do_disk},           /* full|free: whether files can grow */
-	{"sweep", do_sweep},         /* FOLDER */
+	{"finish", do_finish},       /* pull|sandbox: completes that pending operation */
+	{"reports", do_set_reports}, /* hold|release: the manager's answer to a report */
+	{"network", do_set_network}, /* on|off: a node has networks only while it is in a cluster */
+	{"disk", do_set_disk},       /* full|free: whether files can grow */
+	{"sweep", do_sweep},         /* FOLDER: cleans up after interrupted builds */
 	{"state", do_set_state_dir}, /* missing|present: the state folder */
 	{0},
 };

@@ -1,5 +1,8 @@
 // links: build
-/* The roots of build steps, and copying between them. Each test runs in a separate tmpfs. */
+/*
+ * The root file systems of build steps, and copying files between them. Each test runs in a
+ * separate tmpfs.
+ */
 #include "base/digest.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -16,9 +19,12 @@
 
 #include <cmocka.h>
 
-enum { EPOCH = 5000, DEPTH_MAX = 500 };
+enum {
+	EPOCH = 5000,    /* later modification times are clamped to this one */
+	DEPTH_MAX = 500, /* the deepest nesting of folders that can be copied */
+};
 
-static char top[64];
+static char test_dir[64];
 static struct bld_root from, to;
 static struct bld_copy copy;
 static struct sw_error err;
@@ -68,13 +74,13 @@ static int setup(void **state)
 	(void)state;
 	if (geteuid() != 0 || unshare(CLONE_NEWNS) < 0) {
 		printf("skipped: mounts need root\n");
-		exit(77);
+		exit(77); /* CTest's status for a skipped test */
 	}
 	umask(022);
-	strcpy(top, "/tmp/test_build_copy.XXXXXX");
+	strcpy(test_dir, "/tmp/test_build_copy.XXXXXX");
 	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
-	assert_non_null(mkdtemp(top));
-	assert_int_equal(mount("tmpfs", top, "tmpfs", 0, NULL) ?: chdir(top), 0);
+	assert_non_null(mkdtemp(test_dir));
+	assert_int_equal(mount("tmpfs", test_dir, "tmpfs", 0, NULL) ?: chdir(test_dir), 0);
 	assert_int_equal(mkdir("from", 0755) ?: mkdir("to", 0755) ?: mkdir("from/d", 0750), 0);
 	write_file("from/d/file", "text");
 	assert_int_equal(symlink("file", "from/d/link") ?: mkfifo("from/d/pipe", 0604), 0);
@@ -93,10 +99,12 @@ static int teardown(void **state)
 	(void)state;
 	bld_root_close(&from, NULL);
 	bld_root_close(&to, NULL);
-	return chdir("/") ?: umount2(top, MNT_DETACH) ?: rmdir(top);
+	return chdir("/") ?: umount2(test_dir, MNT_DETACH) ?: rmdir(test_dir);
 }
 
-/* Puts the destination on another file system, so that the kernel can't copy for us. */
+/*
+ * Puts the destination on another file system, so that the data can't be copied inside the kernel.
+ */
 static void mount_destination(const char *options)
 {
 	bld_root_close(&to, NULL);
@@ -104,7 +112,7 @@ static void mount_destination(const char *options)
 	assert_int_equal(bld_root_open_dir("to", &to, NULL), 0);
 }
 
-static void copies_keep_their_owner_mode_and_time_up_to_the_epoch(void **state)
+static void copies_keep_owner_and_mode_and_clamp_times_to_the_epoch(void **state)
 {
 	(void)state;
 	assert_int_equal(mknod("from/d/socket", S_IFSOCK | 0600, 0), 0);
@@ -123,7 +131,7 @@ static void copies_keep_their_owner_mode_and_time_up_to_the_epoch(void **state)
 	assert_attributes("to/bytes", "100604 0:0", EPOCH);
 }
 
-static void a_given_owner_applies_to_copies_and_new_folders(void **state)
+static void a_requested_owner_applies_to_copies_and_new_folders(void **state)
 {
 	(void)state;
 	copy.set_owner = true;
@@ -160,9 +168,9 @@ static void times_recorded_in_the_context_take_precedence(void **state)
 	bld_context_free(context);
 }
 
-static void only_capabilities_and_user_attributes_are_copied(void **state)
+static void only_capabilities_and_user_xattrs_are_copied(void **state)
 {
-	static const char capability[20] = {0, 0, 0, 2, 1};
+	static const char capability[20] = {0, 0, 0, 2, 1}; /* format version 2, CAP_CHOWN */
 	char value[32];
 	bool has_user_attribute;
 
@@ -210,6 +218,7 @@ static void a_full_disk_fails_the_copy(void **state)
 
 static void an_entry_that_cannot_be_created_fails_the_copy(void **state)
 {
+	/* Each row is a source and a part of the error message. */
 	static const char *const rows[][2] = {{".", "create d: No space"},
 					      {"d", "create file: No space"},
 					      {"d/file", "create /: No space"},
@@ -252,6 +261,7 @@ static void the_depth_of_folders_is_limited(void **state)
 
 static void matches_are_sorted_and_relative(void **state)
 {
+	/* Each row is a pattern and its matches. */
 	static const char *const rows[][2] = {{"/*/*", "d/file d/link d/more d/pipe "},
 					      {"d/*e", "d/file d/more d/pipe "},
 					      {"/d/../d/file", "d/file "},
@@ -318,8 +328,8 @@ static void a_root_confines_links_and_closes_its_descriptor(void **state)
 
 static void an_overlay_leaves_nothing_behind(void **state)
 {
-	sw_autofree char *store_dir = sw_asprintf("%s/store", top);
-	sw_autofree char *empty = NULL, *upper = NULL, *work = NULL;
+	sw_autofree char *store_dir = sw_asprintf("%s/store", test_dir);
+	sw_autofree char *empty_lower = NULL, *upper = NULL, *work = NULL;
 	struct bld_root first, second;
 	struct img_store *store;
 
@@ -333,9 +343,9 @@ static void an_overlay_leaves_nothing_behind(void **state)
 	assert_int_equal(bld_root_open(store, "mounts", NULL, false, &first, &err), 0);
 	assert_null(first.upper);
 	assert_null(first.mount_point);
-	empty = sw_strdup(first.empty_lower);
+	empty_lower = sw_strdup(first.empty_lower);
 	bld_root_close(&first, NULL);
-	assert_false(sw_path_exists(empty));
+	assert_false(sw_path_exists(empty_lower));
 	assert_int_equal(bld_root_open(store, "mounts", NULL, true, &first, &err), 0);
 	assert_int_equal(bld_root_overlay_dir(store, "mounts", "from", &second, &err), 0);
 	bld_root_close(&first, NULL);
@@ -366,10 +376,10 @@ static void a_sweep_removes_stacked_mounts_but_not_their_folder(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(copies_keep_their_owner_mode_and_time_up_to_the_epoch),
-		TEST(a_given_owner_applies_to_copies_and_new_folders),
+		TEST(copies_keep_owner_and_mode_and_clamp_times_to_the_epoch),
+		TEST(a_requested_owner_applies_to_copies_and_new_folders),
 		TEST(times_recorded_in_the_context_take_precedence),
-		TEST(only_capabilities_and_user_attributes_are_copied),
+		TEST(only_capabilities_and_user_xattrs_are_copied),
 		TEST(files_replace_files_but_not_folders),
 		TEST(a_full_disk_fails_the_copy),
 		TEST(an_entry_that_cannot_be_created_fails_the_copy),

@@ -18,7 +18,7 @@ static void the_history_marks_steps_without_a_layer(void **state)
 {
 	struct bld_state s;
 	struct sw_error err;
-	size_t layers = 0, i;
+	size_t n_layers = 0, i;
 	json_t *step;
 
 	(void)state;
@@ -27,9 +27,9 @@ static void the_history_marks_steps_without_a_layer(void **state)
 	bld_state_add_step(&s, "ENV A=1", "2026-01-02T00:00:00Z", NULL);
 	bld_state_add_step(&s, "COPY b /", "2026-01-02T00:00:00Z", "sha256:2");
 	json_array_foreach (json_object_get(s.doc, "history"), i, step)
-		layers += !json_is_true(json_object_get(step, "empty_layer"));
+		n_layers += !json_is_true(json_object_get(step, "empty_layer"));
 	assert_int_equal(i, 3);
-	assert_int_equal(layers, 2);
+	assert_int_equal(n_layers, 2);
 	assert_int_equal(sw_strv_len(s.layers), 2);
 	bld_state_fini(&s);
 }

@@ -3,7 +3,7 @@
 // runs: swarm-tar
 /*
  * Complete builds, with options, changing contexts and real commands. The transcripts are in
- * data/builder (lib/sandbox.h) and use these commands:
+ * data/builder. They use the format of lib/sandbox.h, and these commands:
  *
  *     with KEY[=VALUE]…   sets options for the next build
  *     build TEXT          builds "FROM scratch" followed by TEXT, in which "\n" is a newline
@@ -11,8 +11,13 @@
  *     file [TEXT]         builds TEXT alone, or the file named Dockerfile if TEXT is omitted
  *     stack N             mounts N copies of the last image's first layer
  *     show KEY…           prints a part of the last image's configuration
+ *     image FIELDS        stores an image named "foreign", with these fields in its configuration
+ *     use-cache ID        locks a cache folder, as another build would
+ *     prune               prunes the cached steps and the unused images
+ *     prune-pool BYTES    shrinks the pool of context files to this size
+ *     sweep               cleans up after interrupted builds
  *
- * The context is the folder ctx. After a build, the link named top points to its topmost layer.
+ * The context is the folder "ctx". After a build, the link "top" points to the image's top layer.
  */
 #include "base/assert.h"
 #include "base/digest.h"
@@ -46,7 +51,7 @@ static struct {
 	unsigned n_done, n_cached; /* step counts for the last build */
 	int locked_cache_fd;
 	atomic_bool cancel;
-} world = {.lock = PTHREAD_MUTEX_INITIALIZER, .locked_cache_fd = -1};
+} fixture = {.lock = PTHREAD_MUTEX_INITIALIZER, .locked_cache_fd = -1};
 
 /* ---- the OCI runtime: this program, started by the builder ---- */
 
@@ -55,7 +60,7 @@ static const char *string_member(const json_t *object, const char *key)
 	return json_string_value(json_object_get(object, key));
 }
 
-static void make_mount(const json_t *m)
+static void apply_mount(const json_t *m)
 {
 	const char *source = string_member(m, "source"),
 		   *target = string_member(m, "destination") + 1;
@@ -93,11 +98,12 @@ static void run_container(const char *bundle)
 	SW_ASSERT(unshare(CLONE_NEWNS) == 0);
 	SW_ASSERT(chdir(string_member(json_object_get(config, "root"), "path")) == 0);
 	for (size_t i = 0; i < json_array_size(mounts); i++)
-		make_mount(json_array_get(mounts, i));
+		apply_mount(json_array_get(mounts, i));
 	for (size_t i = 0; i < json_array_size(env); i++)
 		putenv(sw_strdup(json_string_value(json_array_get(env, i))));
 	const char *command = json_string_value(json_array_get(args, json_array_size(args) - 1));
 
+	/* There is no chroot, so an absolute path is made relative to the container's root. */
 	execl("/bin/sh", "sh", "-c", command + (*command == '/'), NULL);
 }
 
@@ -118,38 +124,38 @@ static void add_options(char *args)
 	for (const char *word; *(word = transcript_word(&args)) != 0;) {
 		sw_autofree char *pair = sw_asprintf("%s%s", word, strchr(word, '=') ? "" : "=1");
 
-		world.options = sw_strv_add(world.options, pair);
+		fixture.options = sw_strv_add(fixture.options, pair);
 	}
 }
 
-static const char *option(const char *key)
+static const char *option_value(const char *key)
 {
-	return bld_env_get(world.options, key) ?: "";
+	return bld_env_get(fixture.options, key) ?: "";
 }
 
 static bool has_option(const char *key)
 {
-	return *option(key) != 0;
+	return *option_value(key) != 0;
 }
 
-static char **list_option(const char *key)
+static char **option_list(const char *key)
 {
-	return has_option(key) ? sw_strv_split(option(key), ',') : NULL;
+	return has_option(key) ? sw_strv_split(option_value(key), ',') : NULL;
 }
 
-/* ---- the builder's host ---- */
+/* ---- callbacks of struct bld_host ---- */
 
-static int find_image(void *ctx, const char *name, bool pull, struct img_image **ret,
-		      struct sw_error *err)
+static int host_get_image(void *ctx, const char *name, bool pull, struct img_image **ret,
+			  struct sw_error *err)
 {
 	(void)ctx;
 	if (pull)
 		return sw_fail(err, SW_EUNAVAIL, "%s can't be pulled", name);
-	return img_store_get(world.store, name, ret, err);
+	return img_store_get(fixture.store, name, ret, err);
 }
 
-static int find_network(void *ctx, const char **ret_netns, const char **ret_resolv,
-			struct sw_error *err)
+static int host_get_network(void *ctx, const char **ret_netns, const char **ret_resolv,
+			    struct sw_error *err)
 {
 	(void)ctx;
 	*ret_netns = "/netns";
@@ -160,25 +166,25 @@ static int find_network(void *ctx, const char **ret_netns, const char **ret_reso
 static void prune_store(char *args)
 {
 	uint64_t bytes = 0;
-	size_t steps = 0, images = 0;
+	size_t n_steps = 0, n_images = 0;
 
 	(void)args;
-	SW_ASSERT(img_store_step_prune(world.store, INT64_MAX, 0, &steps, NULL) == 0);
-	SW_ASSERT(img_store_prune(world.store, true, &images, &bytes, NULL) == 0);
-	sandbox_print("%zu images pruned", images);
+	SW_ASSERT(img_store_step_prune(fixture.store, INT64_MAX, 0, &n_steps, NULL) == 0);
+	SW_ASSERT(img_store_prune(fixture.store, true, &n_images, &bytes, NULL) == 0);
+	sandbox_print("%zu images pruned", n_images);
 }
 
 /*
- * The options "cancel", "unlock" and "prune" trigger when a step's name or output starts with their
- * value.
+ * Each of the options "cancel", "unlock" and "prune" performs its action when `text`, a step's name
+ * or output, starts with the option's value.
  */
 static void run_triggers(const char *text)
 {
-	if (has_option("cancel") && sw_skip_prefix(text, option("cancel")) != NULL)
-		world.cancel = true;
-	if (has_option("unlock") && sw_skip_prefix(text, option("unlock")) != NULL)
-		bld_cache_close(take_fd(&world.locked_cache_fd));
-	if (has_option("prune") && sw_skip_prefix(text, option("prune")) != NULL)
+	if (has_option("cancel") && sw_skip_prefix(text, option_value("cancel")) != NULL)
+		fixture.cancel = true;
+	if (has_option("unlock") && sw_skip_prefix(text, option_value("unlock")) != NULL)
+		bld_cache_close(take_fd(&fixture.locked_cache_fd));
+	if (has_option("prune") && sw_skip_prefix(text, option_value("prune")) != NULL)
 		prune_store(NULL);
 }
 
@@ -188,9 +194,9 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 	const char *text = e->name ?: e->text ?: "";
 
 	(void)ctx;
-	pthread_mutex_lock(&world.lock);
-	world.n_done += e->kind == BLD_EV_DONE;
-	world.n_cached += e->kind == BLD_EV_CACHED;
+	pthread_mutex_lock(&fixture.lock);
+	fixture.n_done += e->kind == BLD_EV_DONE;
+	fixture.n_cached += e->kind == BLD_EV_CACHED;
 	if (has_option("events"))
 		sandbox_print("#%u %s%s%s", e->vertex, kinds[e->kind], *text != 0 ? " " : "", text);
 	else if (e->kind == BLD_EV_LINE && strlen(text) > 1000)
@@ -200,7 +206,7 @@ static void build_on_event(void *ctx, const struct bld_event *e)
 	else if (e->kind == BLD_EV_WARNING && !has_option("fails"))
 		sandbox_print("%.*s", (int)strcspn(text, "\n"), text);
 	run_triggers(text);
-	pthread_mutex_unlock(&world.lock);
+	pthread_mutex_unlock(&fixture.lock);
 }
 
 /* ---- contexts ---- */
@@ -218,10 +224,10 @@ static void add_entry(struct bld_context *c, const char *path, const struct stat
 				  target, NULL) == 0);
 }
 
-static struct bld_context *send_context(char *folder)
+static struct bld_context *context_from_folder(char *folder)
 {
 	FTS *tree = fts_open((char *[]){folder, NULL}, FTS_PHYSICAL | FTS_NOCHDIR, NULL);
-	struct bld_context *c = bld_context_new(world.pool_dir);
+	struct bld_context *c = bld_context_new(fixture.pool_dir);
 	sw_autofree uint32_t *missing = NULL;
 	sw_autostrv char **paths = NULL;
 	uint64_t bytes;
@@ -260,72 +266,72 @@ static void record_image(const char *id)
 {
 	sw_autofree char *config = NULL, *manifest = NULL;
 	struct img_image *image;
-	size_t n, manifest_len;
+	size_t config_len, manifest_len;
 
-	SW_ASSERT(img_store_get(world.store, id, &image, NULL) == 0 && image->local);
+	SW_ASSERT(img_store_get(fixture.store, id, &image, NULL) == 0 && image->local);
 	if (image->layer_dirs != NULL)
 		SW_ASSERT(symlink(image->layer_dirs[sw_strv_len(image->layer_dirs) - 1], "top") ==
 			  0);
 	img_image_free(image);
-	SW_ASSERT(img_store_documents(world.store, id, &config, &n, &manifest, &manifest_len,
-				      NULL) == 0);
-	SW_ASSERT(sw_write_file_nosync("blobs/config", config, n, 0644, NULL) == 0);
+	SW_ASSERT(img_store_documents(fixture.store, id, &config, &config_len, &manifest,
+				      &manifest_len, NULL) == 0);
+	SW_ASSERT(sw_write_file_nosync("blobs/config", config, config_len, 0644, NULL) == 0);
 	SW_ASSERT(sw_write_file_nosync("manifest", manifest, manifest_len, 0644, NULL) == 0);
-	json_decref(world.config);
-	world.config = json_loadb(config, n, 0, NULL);
-	if (world.n_done + world.n_cached > 0)
-		sandbox_print("%u done, %u cached", world.n_done, world.n_cached);
+	json_decref(fixture.config);
+	fixture.config = json_loadb(config, config_len, 0, NULL);
+	if (fixture.n_done + fixture.n_cached > 0)
+		sandbox_print("%u done, %u cached", fixture.n_done, fixture.n_cached);
 }
 
-static void run_build(const char *text, size_t n)
+static void run_build(const char *text, size_t text_len)
 {
 	static const struct bld_secret secrets[] = {
 		{"short", "ab", 2}, {"pin", "xyz", 3}, {"token", "hunter2\n", 8}};
-	const struct bld_named_context named[] = {{"extra", send_context("extra"), NULL},
-						  {"alias", NULL, "base"}};
-	sw_autostrv char **args = list_option("args"), **labels = list_option("labels");
-	sw_autostrv char **tags = list_option("tags");
-	const struct bld_host host = {.store = world.store,
-				      .run_dir = world.run_dir,
-				      .cache_dir = world.cache_dir,
+	const struct bld_named_context named_contexts[] = {
+		{"extra", context_from_folder("extra"), NULL}, {"alias", NULL, "base"}};
+	sw_autostrv char **args = option_list("args"), **labels = option_list("labels");
+	sw_autostrv char **tags = option_list("tags");
+	const struct bld_host host = {.store = fixture.store,
+				      .run_dir = fixture.run_dir,
+				      .cache_dir = fixture.cache_dir,
 				      .runtime = RUNTIME,
 				      .shim = "/bin/false",
 				      .cgroup_parent = "parent",
-				      .max_parallel_steps = (unsigned)atoi(option("slots")),
-				      .get_image = find_image,
-				      .get_network = find_network,
+				      .max_parallel_steps = (unsigned)atoi(option_value("slots")),
+				      .get_image = host_get_image,
+				      .get_network = host_get_network,
 				      .on_event = build_on_event,
-				      .cancel = &world.cancel};
+				      .cancel = &fixture.cancel};
 	const struct bld_options options = {
 		.file_name = "Dockerfile",
 		.text = text,
-		.text_len = n,
-		.target = option("target"),
+		.text_len = text_len,
+		.target = option_value("target"),
 		.args = args,
 		.labels = labels,
 		.tags = tags,
 		.no_cache = has_option("no-cache"),
 		.pull = has_option("pull"),
-		.context = send_context("ctx"),
-		.named_contexts = named,
-		.n_named_contexts = SW_COUNT(named),
+		.context = context_from_folder("ctx"),
+		.named_contexts = named_contexts,
+		.n_named_contexts = SW_COUNT(named_contexts),
 		.secrets = secrets,
 		.n_secrets = has_option("secrets") ? SW_COUNT(secrets) : 0,
-		.network = option("network"),
-		.platform = option("platform"),
+		.network = option_value("network"),
+		.platform = option_value("platform"),
 		.epoch = has_option("no-epoch") ? IMG_KEEP_TIMES : DEFAULT_EPOCH,
-		.nano_cpus = (uint64_t)atoi(option("cpus")) * 1000000000};
+		.nano_cpus = (uint64_t)atoi(option_value("cpus")) * 1000000000};
 	sw_autofree char *id = NULL;
 	struct sw_error err = {0};
 
-	world.n_done = world.n_cached = 0;
-	world.cancel = false;
+	fixture.n_done = fixture.n_cached = 0;
+	fixture.cancel = false;
 	unlink("top");
 	if (sandbox_check(bld_build(&host, &options, &id, &err), &err))
 		record_image(id);
 	bld_context_free(options.context);
-	bld_context_free(named[0].context);
-	sw_strv_free(take_ptr(&world.options));
+	bld_context_free(named_contexts[0].context);
+	sw_strv_free(take_ptr(&fixture.options));
 	report_leftovers();
 }
 
@@ -357,13 +363,13 @@ static void build_stage(char *args)
 /* Like "build", but hides the warning that repeats the error. */
 static void build_faulty_stage(char *args)
 {
-	world.options = sw_strv_add(world.options, "fails=1");
+	fixture.options = sw_strv_add(fixture.options, "fails=1");
 	build_stage(args);
 }
 
 static void show_config(char *args)
 {
-	const json_t *part = world.config;
+	const json_t *part = fixture.config;
 	sw_autofree char *text = NULL;
 
 	for (const char *key; *(key = transcript_word(&args)) != 0;)
@@ -372,7 +378,7 @@ static void show_config(char *args)
 	sandbox_print("%s", text ?: "absent");
 }
 
-/* Stores an image named "foreign", with the given fields in its configuration. */
+/* Stores an image named "foreign". `args` holds additional JSON members for its configuration. */
 static void add_image(char *args)
 {
 	sw_autofree char *id = NULL,
@@ -383,75 +389,75 @@ static void add_image(char *args)
 	char *names[] = {"docker.io/library/foreign:latest", NULL};
 	struct sw_error err;
 
-	sandbox_check(
-		img_store_add_image(world.store, config, strlen(config), NULL, 0, names, &id, &err),
-		&err);
+	sandbox_check(img_store_add_image(fixture.store, config, strlen(config), NULL, 0, names,
+					  &id, &err),
+		      &err);
 }
 
 static void stack_layers(char *count)
 {
-	const json_t *ids = json_object_get(json_object_get(world.config, "rootfs"), "diff_ids");
+	const json_t *ids = json_object_get(json_object_get(fixture.config, "rootfs"), "diff_ids");
 	sw_autostrv char **layers = NULL;
 	struct bld_root root;
 	struct sw_error err;
 
 	for (int i = atoi(count); i > 0; i--)
 		layers = sw_strv_add(layers, json_string_value(json_array_get(ids, 0)));
-	if (sandbox_check(bld_root_open(world.store, world.run_dir, layers, false, &root, &err),
+	if (sandbox_check(bld_root_open(fixture.store, fixture.run_dir, layers, false, &root, &err),
 			  &err))
 		bld_root_close(&root, NULL);
 }
 
-static void use_cache(char *id)
+static void lock_cache(char *id)
 {
 	sw_autofree char *dir = NULL;
 
-	SW_ASSERT(bld_cache_open(world.cache_dir, id, BLD_SHARED, &dir, &world.locked_cache_fd,
+	SW_ASSERT(bld_cache_open(fixture.cache_dir, id, BLD_SHARED, &dir, &fixture.locked_cache_fd,
 				 NULL) == 0);
 }
 
 static void prune_pool(char *bytes)
 {
-	SW_ASSERT(bld_pool_prune(world.pool_dir, (uint64_t)atoi(bytes), NULL) == 0);
+	SW_ASSERT(bld_pool_prune(fixture.pool_dir, (uint64_t)atoi(bytes), NULL) == 0);
 }
 
 static void sweep(char *args)
 {
 	(void)args;
-	bld_sweep(world.run_dir, RUNTIME);
+	bld_sweep(fixture.run_dir, RUNTIME);
 	report_leftovers();
 }
 
 static void begin_transcript(void)
 {
-	sw_autofree char *top = getcwd(NULL, 0), *store = sw_asprintf("%s/store", top);
+	sw_autofree char *cwd = getcwd(NULL, 0), *store_dir = sw_asprintf("%s/store", cwd);
 
-	world.run_dir = sw_asprintf("%s/run", top);
-	world.cache_dir = sw_asprintf("%s/caches", top);
-	world.pool_dir = sw_asprintf("%s/pool", top);
+	fixture.run_dir = sw_asprintf("%s/run", cwd);
+	fixture.cache_dir = sw_asprintf("%s/caches", cwd);
+	fixture.pool_dir = sw_asprintf("%s/pool", cwd);
 	SW_ASSERT(mkdir("ctx", 0755) == 0 && mkdir("extra", 0755) == 0);
-	SW_ASSERT(img_store_open(store, &world.store, NULL) == 0);
+	SW_ASSERT(img_store_open(store_dir, &fixture.store, NULL) == 0);
 }
 
 static void end_transcript(void)
 {
-	img_store_close(world.store);
-	json_decref(take_ptr(&world.config));
-	free(world.run_dir);
-	free(world.cache_dir);
-	free(world.pool_dir);
+	img_store_close(fixture.store);
+	json_decref(take_ptr(&fixture.config));
+	free(fixture.run_dir);
+	free(fixture.cache_dir);
+	free(fixture.pool_dir);
 }
 
 int main(int argc, char **argv)
 {
 	static const struct transcript_command commands[] = {
-		{"with", add_options},    {"build", build_stage},  {"refuse", build_faulty_stage},
-		{"file", build_file},     {"show", show_config},   {"image", add_image},
-		{"use-cache", use_cache}, {"prune", prune_store},  {"prune-pool", prune_pool},
-		{"sweep", sweep},         {"stack", stack_layers},
+		{"with", add_options},     {"build", build_stage},  {"refuse", build_faulty_stage},
+		{"file", build_file},      {"show", show_config},   {"image", add_image},
+		{"use-cache", lock_cache}, {"prune", prune_store},  {"prune-pool", prune_pool},
+		{"sweep", sweep},          {"stack", stack_layers},
 	};
 
-	if (argc > 5)
+	if (argc > 5) /* the builder has started this program as its OCI runtime */
 		_exit(fake_runtime(argv));
 	return sandbox_replay(&(struct sandbox){"builder", commands, SW_COUNT(commands),
 						begin_transcript, end_transcript});

@@ -1,7 +1,7 @@
 // links: agent_task
 // with: lib/bundle.c lib/msg_text.c lib/transcript.c
 /*
- * How each part of a task's spec affects the runtime's bundle (lib/bundle.h). Each line of the
+ * How each part of a task's spec affects its OCI bundle (lib/bundle.h). Each line of the
  * transcripts in data/bundle (lib/transcript.h) is a TaskSpec, followed by what it adds to the
  * bundle of an empty spec.
  */
@@ -19,6 +19,7 @@
 
 #include <cmocka.h>
 
+/* A fact is one line of a bundle's description. */
 static void run_line(struct transcript *t, const char *line)
 {
 	sw_automsg Pb__Revision *r =

@@ -60,14 +60,15 @@ static char *make_cache(const char *id, int64_t seconds_ago)
 	return dir;
 }
 
-static size_t prune(int64_t before_ms, uint64_t keep_bytes, uint64_t *bytes)
+/* Calls bld_caches_prune and returns the number of removed caches. `ret_bytes` may be NULL. */
+static size_t prune(int64_t before_ms, uint64_t keep_bytes, uint64_t *ret_bytes)
 {
 	struct sw_error err = {0};
 	uint64_t ignored = 0;
 	size_t n = 0;
 
 	assert_int_equal(bld_caches_prune(cache_root, before_ms, keep_bytes, &n,
-					  bytes != NULL ? bytes : &ignored, &err),
+					  ret_bytes != NULL ? ret_bytes : &ignored, &err),
 			 0);
 	return n;
 }
@@ -128,9 +129,9 @@ static void the_least_recently_used_caches_are_removed_first(void **state)
 	assert_int_equal(count_entries(), 0);
 }
 
-static void set_last_use(const char *dir, time_t seconds)
+static void set_last_use(const char *dir, time_t unix_time)
 {
-	const struct timespec times[2] = {{.tv_sec = seconds}, {.tv_sec = seconds}};
+	const struct timespec times[2] = {{.tv_sec = unix_time}, {.tv_sec = unix_time}};
 
 	assert_int_equal(utimensat(AT_FDCWD, dir, times, 0), 0);
 }
@@ -146,11 +147,11 @@ static uint64_t bytes_on_disk(const char *path)
 static void a_cache_exactly_at_the_limits_is_kept_and_links_count_once(void **state)
 {
 	sw_autofree char *dir = make_cache("a", 0), *file = sw_asprintf("%s/file", dir),
-			 *second = sw_asprintf("%s/link", dir);
+			 *hard_link = sw_asprintf("%s/link", dir);
 	uint64_t size, freed = 0;
 
 	(void)state;
-	assert_int_equal(link(file, second), 0);
+	assert_int_equal(link(file, hard_link), 0);
 	set_last_use(dir, 1000);
 	size = bytes_on_disk(dir) + bytes_on_disk(file);
 	assert_int_equal(prune(1000000, size, NULL), 0);
@@ -160,25 +161,25 @@ static void a_cache_exactly_at_the_limits_is_kept_and_links_count_once(void **st
 
 static void caches_are_evicted_by_last_use_and_then_by_name(void **state)
 {
-	static const time_t used[] = {20, 40, 30, 30, 10, 50};
-	static const int order[] = {4, 0, 3, 2, 1, 5};
-	char *dirs[SW_COUNT(used)];
-	uint64_t total = 0, sizes[SW_COUNT(used)];
+	static const time_t last_used[] = {20, 40, 30, 30, 10, 50};
+	static const int eviction_order[] = {4, 0, 3, 2, 1, 5};
+	char *dirs[SW_COUNT(last_used)];
+	uint64_t total_bytes = 0, sizes[SW_COUNT(last_used)];
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(used); i++) {
+	for (size_t i = 0; i < SW_COUNT(last_used); i++) {
 		sw_autofree char *dir = make_cache("a", 0), *file = sw_asprintf("%s/file", dir);
 
-		total += sizes[i] = bytes_on_disk(dir) + bytes_on_disk(file);
+		total_bytes += sizes[i] = bytes_on_disk(dir) + bytes_on_disk(file);
 		dirs[i] = sw_asprintf("%s/%zu", cache_root, i);
 		assert_int_equal(rename(dir, dirs[i]), 0);
-		set_last_use(dirs[i], used[i]);
+		set_last_use(dirs[i], last_used[i]);
 	}
-	for (size_t i = 0; i < SW_COUNT(order); i++) {
-		assert_int_equal(prune(0, total - 1, NULL), 1);
-		assert_false(sw_path_exists(dirs[order[i]]));
-		total -= sizes[order[i]];
-		free(dirs[order[i]]);
+	for (size_t i = 0; i < SW_COUNT(eviction_order); i++) {
+		assert_int_equal(prune(0, total_bytes - 1, NULL), 1);
+		assert_false(sw_path_exists(dirs[eviction_order[i]]));
+		total_bytes -= sizes[eviction_order[i]];
+		free(dirs[eviction_order[i]]);
 	}
 }
 
@@ -190,8 +191,9 @@ static void opening_and_closing_both_count_as_use(void **state)
 	(void)state;
 	free(make_cache("a", 1000));
 	assert_int_equal(bld_cache_open(cache_root, "a", BLD_SHARED, &dir, &fd, NULL), 0);
+	/* The folder's name is the first half of the ID's SHA-256 hash. */
 	assert_string_equal(strrchr(dir, '/'), "/ca978112ca1bbdcafac231b39a23dc4d");
-	close(fd); /* The step is killed. */
+	close(fd); /* as if the step were killed before bld_cache_close */
 	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0);
 	fd = open(dir, O_RDONLY | O_CLOEXEC);
 	set_last_use(dir, 1000);
@@ -215,14 +217,15 @@ static void a_link_in_place_of_a_cache_is_neither_followed_nor_pruned(void **sta
 	assert_int_equal(count_entries(), 1);
 }
 
-static void a_cache_waits_while_its_predecessor_is_being_removed(void **state)
+/* A cache is removed by first prefixing its name with a dot. Here, that name is still taken. */
+static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **state)
 {
-	sw_autofree char *a = make_cache("a", 0),
-			 *trash = sw_asprintf("%s/.%s", cache_root, strrchr(a, '/') + 1);
-	sw_autoclose int fd = open(a, O_RDONLY | O_CLOEXEC);
+	sw_autofree char *dir = make_cache("a", 0),
+			 *half_removed = sw_asprintf("%s/.%s", cache_root, strrchr(dir, '/') + 1);
+	sw_autoclose int fd = open(dir, O_RDONLY | O_CLOEXEC);
 
 	(void)state;
-	assert_int_equal(rename(a, trash), 0);
+	assert_int_equal(rename(dir, half_removed), 0);
 	assert_int_equal(flock(fd, LOCK_SH), 0);
 	free(make_cache("a", 0));
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
@@ -252,7 +255,7 @@ static void a_prune_reports_its_first_failure_and_continues(void **state)
 
 static void a_cache_in_use_is_not_removed(void **state)
 {
-	sw_autofree char *a = make_cache("a", 1000), *first_dir = NULL, *second_dir = NULL;
+	sw_autofree char *dir = make_cache("a", 1000), *first_dir = NULL, *second_dir = NULL;
 	struct sw_error err;
 	int first_fd, second_fd;
 
@@ -265,14 +268,14 @@ static void a_cache_in_use_is_not_removed(void **state)
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
 	bld_cache_close(first_fd);
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 0);
-	assert_true(sw_path_exists(a));
+	assert_true(sw_path_exists(dir));
 	bld_cache_close(second_fd);
 	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0); /* used just now */
 	assert_int_equal(prune(INT64_MAX, 0, NULL), 1);
 	assert_int_equal(count_entries(), 0);
 }
 
-/* Returns 1 if the cache is busy. */
+/* Opens the cache "a", freeing the previous *dir. Returns 1 if the cache is busy. */
 static int open_cache(enum bld_sharing sharing, char **dir, int *fd)
 {
 	struct sw_error err;
@@ -328,15 +331,15 @@ static void private_caches_are_kept_but_not_shared(void **state)
 
 static void leftovers_of_a_killed_agent_are_removed(void **state)
 {
-	sw_autofree char *a = make_cache("a", 0), *half_removed = NULL;
+	sw_autofree char *dir = make_cache("a", 0), *half_removed = NULL;
 
 	(void)state;
-	half_removed = sw_asprintf("%s/.%s", cache_root, strrchr(a, '/') + 1);
-	assert_int_equal(rename(a, half_removed), 0);
+	half_removed = sw_asprintf("%s/.%s", cache_root, strrchr(dir, '/') + 1);
+	assert_int_equal(rename(dir, half_removed), 0);
 	free(make_cache("a", 0));
 	assert_int_equal(prune(0, UINT64_MAX, NULL), 0);
 	assert_false(sw_path_exists(half_removed));
-	assert_true(sw_path_exists(a));
+	assert_true(sw_path_exists(dir));
 }
 
 static void missing_cache_folders_are_not_an_error(void **state)
@@ -367,7 +370,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_link_in_place_of_a_cache_is_neither_followed_nor_pruned, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_cache_waits_while_its_predecessor_is_being_removed, setup, teardown),
+			a_cache_is_not_pruned_while_its_predecessor_is_being_removed, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_prune_reports_its_first_failure_and_continues,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_cache_in_use_is_not_removed, setup, teardown),

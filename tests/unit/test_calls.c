@@ -1,5 +1,5 @@
 // links: manager
-/* Operators' calls to a manager that runs with Raft, its server and one agent. */
+/* Operators' calls to a real manager, with Raft and its RPC server. The only agent is a fake. */
 #include "base/clock.h"
 #include "proto/peer.pb-c.h"
 #include "tests/unit/manager_world.h"
@@ -19,16 +19,19 @@ static void connect_as_operator(struct group *g)
 	start_channel(g->world, NULL);
 }
 
-static int call_method(struct group *g, const char *path, const ProtobufCMessage *m)
+static int call_method(struct group *g, const char *path, const ProtobufCMessage *request)
 {
-	unsigned before = g->ends;
+	unsigned ends_before = g->ends;
 
-	rpc_unary(g->world->channel, find_method(path), m, 3000, on_reply, g);
-	run_until(g->world, &g->ends, before + 1);
+	rpc_unary(g->world->channel, find_method(path), request, 3000, on_reply, g);
+	run_until(g->world, &g->ends, ends_before + 1);
 	return g->end.code;
 }
 
-/* A change that chooses a subnet is proposed only when no other change is in progress. */
+/*
+ * A write that specifies a subnet is exclusive: it is proposed only when no other write is in
+ * progress.
+ */
 static void writes_succeed_before_and_after_an_exclusive_one(void **state)
 {
 	struct group *g = *state;
@@ -52,9 +55,10 @@ static void writes_succeed_before_and_after_an_exclusive_one(void **state)
 
 /* ---- watches ---- */
 
+/* The numbers of watch events received, by type. */
 static struct {
 	unsigned clusters, tokens, syncs;
-} seen;
+} received;
 
 static void watch_on_event(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -67,15 +71,15 @@ static void watch_on_event(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 		assert_true(c->ca_cert.len > 0);
 		assert_int_equal(c->ca_key.len, 0);
-		seen.clusters++;
+		received.clusters++;
 	} else if (e->kind == PB__KIND__KIND_JOIN_TOKEN) {
 		sw_automsg Pb__JoinToken *t =
 			msg_unpack(&pb__join_token__descriptor, e->object.data, e->object.len);
 
 		assert_string_equal(t->secret, "");
-		seen.tokens++;
+		received.tokens++;
 	}
-	seen.syncs += e->action == PB__WATCH_EVENT__ACTION__SYNC;
+	received.syncs += e->action == PB__WATCH_EVENT__ACTION__SYNC;
 }
 
 static void a_watch_shows_no_secrets(void **state)
@@ -90,22 +94,22 @@ static void a_watch_shows_no_secrets(void **state)
 	s = rpc_call(g->world->channel, find_method("/swarm.v1.Control/Watch"), 0, &ops, NULL);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	run_until(g->world, &seen.syncs, 1);
-	assert_int_equal(seen.clusters, 1);
-	assert_int_equal(seen.tokens, 2);
+	run_until(g->world, &received.syncs, 1);
+	assert_int_equal(received.clusters, 1);
+	assert_int_equal(received.tokens, 2);
 	rpc_stream_cancel(s);
 }
 
 /* ---- logs ---- */
 
-enum { SERVICE = 0x300, LINE_MS = 1234567, MAX_REQUESTS = 10 };
+enum { SERVICE = 0x300, LINE_TIME_MS = 1234567, MAX_REQUESTS = 10 };
 
 static struct {
 	unsigned requests;
 	int64_t since_ms[MAX_REQUESTS], tail[MAX_REQUESTS]; /* arguments of each request */
-} agent;
+} fake_agent;
 
-/* The stream breaks after its first line. */
+/* Sends one log line and then fails the stream. */
 static void agent_on_logs(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__TaskLogsRequest *request = (const Pb__TaskLogsRequest *)m;
@@ -113,10 +117,10 @@ static void agent_on_logs(struct rpc_stream *s, const ProtobufCMessage *m, void 
 	struct sw_error err;
 
 	(void)arg;
-	assert_in_range(agent.requests, 0, MAX_REQUESTS - 1);
-	agent.since_ms[agent.requests] = request->since_ms;
-	agent.tail[agent.requests++] = request->tail;
-	line.time_ms = LINE_MS;
+	assert_in_range(fake_agent.requests, 0, MAX_REQUESTS - 1);
+	fake_agent.since_ms[fake_agent.requests] = request->since_ms;
+	fake_agent.tail[fake_agent.requests++] = request->tail;
+	line.time_ms = LINE_TIME_MS;
 	assert_true(rpc_stream_send(s, &line.base));
 	sw_fail(&err, SW_EUNAVAIL, "the agent stops");
 	rpc_stream_finish(s, &err);
@@ -209,12 +213,12 @@ static void a_followed_log_continues_after_its_last_line(void **state)
 		     NULL);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	while (agent.requests < 2)
+	while (fake_agent.requests < 2)
 		run_with_heartbeat(g);
-	assert_int_equal(agent.tail[0], 5);
-	assert_int_equal(agent.since_ms[0], 0);
-	assert_int_equal(agent.tail[1], -1);
-	assert_int_equal(agent.since_ms[1], LINE_MS + 1);
+	assert_int_equal(fake_agent.tail[0], 5);
+	assert_int_equal(fake_agent.since_ms[0], 0);
+	assert_int_equal(fake_agent.tail[1], -1); /* no limit */
+	assert_int_equal(fake_agent.since_ms[1], LINE_TIME_MS + 1);
 	rpc_stream_cancel(s);
 }
 

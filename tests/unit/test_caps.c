@@ -88,9 +88,9 @@ static void every_added_and_dropped_capability_is_applied(void **state)
 {
 	char *add[] = {"BPF", "cap_syslog", "OTHER"}, *drop[] = {"KILL", "CHOWN", "all", "OTHER"};
 	static const struct {
-		size_t n_add, n_drop;
+		size_t n_add, n_drop; /* how many entries of `add` and `drop` are used */
 		bool privileged;
-		size_t count; /* 0 if the lists are refused */
+		size_t n_caps; /* in the result; 0 if the lists are refused */
 	} rows[] = {{2, 0, false, 16}, {0, 2, false, 12}, {2, 3, false, 2},
 		    {0, 0, true, 41},  {3, 0, false, 0},  {0, 4, false, 0}};
 
@@ -100,8 +100,8 @@ static void every_added_and_dropped_capability_is_applied(void **state)
 
 		assert_int_equal(rt_resolve_caps(add, rows[i].n_add, drop, rows[i].n_drop,
 						 rows[i].privileged, ALL_CAPS, &list, NULL),
-				 rows[i].count > 0 ? 0 : SW_EINVAL);
-		assert_int_equal(json_array_size(list), rows[i].count);
+				 rows[i].n_caps > 0 ? 0 : SW_EINVAL);
+		assert_int_equal(json_array_size(list), rows[i].n_caps);
 		json_decref(list);
 	}
 }

@@ -6,7 +6,7 @@
 static struct {
 	struct manager manager;
 	struct member member;
-	Pb__Command entry; /* the log's only readable entry, which is not applied yet */
+	Pb__Command entry; /* the only valid entry in the Raft log; not applied yet */
 } fixture;
 
 void cons_for_each_unapplied(const struct cons *c,
@@ -17,7 +17,7 @@ void cons_for_each_unapplied(const struct cons *c,
 	size_t n = msg_pack(&fixture.entry.base, &data);
 
 	(void)c;
-	cb(arg, 1, (const uint8_t *)"\xff", 1);
+	cb(arg, 1, (const uint8_t *)"\xff", 1); /* an entry that can't be decoded */
 	cb(arg, 2, data, n);
 }
 
@@ -51,22 +51,23 @@ static int fixture_teardown(void **state)
 	return teardown(state);
 }
 
-/* Appends a row of the given kind whose content is a cluster with this root. */
-static void add_row(Pb__Kind kind, const char *cert, const char *key, int64_t life_ms)
+/* Adds a row to the log entry. Whatever its `kind`, the row holds a cluster with this root CA. */
+static void add_row(Pb__Kind kind, const char *ca_cert, const char *ca_key,
+		    int64_t cert_lifetime_ms)
 {
 	Pb__Cluster cluster = PB__CLUSTER__INIT;
 	Pb__Row *row = sw_new(Pb__Row);
 
-	cluster.ca_cert = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	cluster.ca_key = (ProtobufCBinaryData){strlen(key), (uint8_t *)key};
-	cluster.node_cert_ms = life_ms;
+	cluster.ca_cert = (ProtobufCBinaryData){strlen(ca_cert), (uint8_t *)ca_cert};
+	cluster.ca_key = (ProtobufCBinaryData){strlen(ca_key), (uint8_t *)ca_key};
+	cluster.node_cert_ms = cert_lifetime_ms;
 	pb__row__init(row);
 	row->kind = kind;
 	row->object.len = msg_pack(&cluster.base, &row->object.data);
 	msg_add(&fixture.entry.rows, &fixture.entry.n_rows, row);
 }
 
-static void an_expired_certificate_is_extended_with_an_unapplied_root(void **state)
+static void an_expired_certificate_is_extended_with_the_ca_in_an_unapplied_entry(void **state)
 {
 	struct world *w = *state;
 	struct manager *m = &fixture.manager;
@@ -134,7 +135,7 @@ static void a_certificate_that_names_no_node_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(an_expired_certificate_is_extended_with_an_unapplied_root),
+		TEST(an_expired_certificate_is_extended_with_the_ca_in_an_unapplied_entry),
 		TEST(a_certificate_is_not_extended_before_the_log_is_open),
 		TEST(a_missing_or_damaged_identity_is_refused),
 		TEST(a_certificate_that_names_no_node_is_refused),

@@ -42,6 +42,7 @@ static void write_file(const char *host, const char *name, const char *text)
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0600, NULL), 0);
 }
 
+/* Searches certs_dir, between two locations that have no certificates. */
 static int load(const char *host, struct img_certs *certs)
 {
 	img_certs_fini(certs);
@@ -86,6 +87,7 @@ static void only_complete_pairs_in_the_host_folder_are_loaded(void **state)
 	assert_int_equal(load("swapped", &certs), SW_EPRECOND);
 	assert_non_null(strstr(last_error.msg, "client.key: no unencrypted private key found"));
 	assert_int_equal(ERR_peek_error(), 0);
+	/* A host name that is not a plain folder name has no certificates. */
 	assert_true(load("lone/../host:5000", &certs) == 0 && certs.dir == NULL);
 	assert_true(load("", &certs) == 0 && certs.dir == NULL);
 	assert_true(load("..", &certs) == 0 && certs.dir == NULL);
@@ -104,10 +106,11 @@ static void write_pair(const char *host, int number, const char *cert, const cha
 static void oversized_and_unreadable_folders_are_refused(void **state)
 {
 	sw_autofree char *cert = NULL, *key = NULL, *ca = sw_asprintf("%*s", (1 << 20) - 1, "");
-	sw_autofree char *loop = sw_asprintf("%s/loop", certs_dir);
+	sw_autofree char *symlink_loop = sw_asprintf("%s/loop", certs_dir);
 	struct img_certs certs = {0};
 
 	(void)state;
+	/* The limits are 8 MiB of CA certificates and 64 client certificates. */
 	for (char name[] = "1.crt"; *name <= '8'; name[0]++)
 		write_file("large", name, ca);
 	write_file("large", "9.crt", "");
@@ -120,7 +123,7 @@ static void oversized_and_unreadable_folders_are_refused(void **state)
 	assert_int_equal(load("many", &certs), 0);
 	write_pair("many", 64, cert, key);
 	assert_int_equal(load("many", &certs), SW_ETOOBIG);
-	assert_int_equal(symlink("loop", loop), 0);
+	assert_int_equal(symlink("loop", symlink_loop), 0);
 	assert_int_not_equal(load("loop", &certs), 0);
 }
 

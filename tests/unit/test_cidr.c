@@ -62,7 +62,7 @@ static void errors_show_the_expected_form(void **state)
 	}
 }
 
-static void overlapping_is_symmetric(void **state)
+static void overlap_is_symmetric(void **state)
 {
 	(void)state;
 	assert_true(cidr_overlaps(0x0a000000, 8, 0x0a010000, 16));
@@ -76,7 +76,7 @@ static void address_pools_may_not_overlap(void **state)
 {
 	static const struct {
 		const char *pools[3];
-		unsigned size;
+		unsigned subnet_size;
 		const char *message; /* NULL if valid */
 	} rows[] = {
 		{{"10.0.0.0/8"}, 20, NULL},
@@ -102,7 +102,7 @@ static void address_pools_may_not_overlap(void **state)
 
 		for (; n < 3 && rows[i].pools[n] != NULL; n++)
 			pools[n] = (char *)rows[i].pools[n];
-		int rc = cidr_check_pools(pools, n, rows[i].size, &err);
+		int rc = cidr_check_pools(pools, n, rows[i].subnet_size, &err);
 
 		assert_int_equal(rc, rows[i].message == NULL ? 0 : SW_EINVAL);
 		if (rows[i].message != NULL && strstr(err.msg, rows[i].message) == NULL)
@@ -130,7 +130,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(subnets_are_parsed),
 		cmocka_unit_test(errors_show_the_expected_form),
-		cmocka_unit_test(overlapping_is_symmetric),
+		cmocka_unit_test(overlap_is_symmetric),
 		cmocka_unit_test(address_pools_may_not_overlap),
 		cmocka_unit_test(every_pool_is_checked_against_every_other),
 	};

@@ -1,5 +1,8 @@
 // links: cli
-/* swarmctl port-forward, with real sockets on one side and a fake proto/rpc on the other. */
+/*
+ * swarmctl port-forward, with real sockets on one side and a fake RPC layer on the other. Each test
+ * is a list of steps, which run on the command's event loop.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -20,35 +23,37 @@
 
 enum { TASK = 77 };
 
+/* The current call to the task's agent. */
 static struct rpc_stream {
 	const struct rpc_stream_ops *ops; /* NULL when the call has ended */
 	void *arg;
-	unsigned port, refusals;
-	bool full, paused, half_closed, cancelled;
+	unsigned port, refused_sends;
+	bool full; /* data is refused */
+	bool paused, half_closed, cancelled;
 	char received[16];
 } peer;
 
 static struct {
 	uv_loop_t loop;
 	uv_idle_t idle;
-	bool (*const *step)(void); /* repeated until it returns true */
-	int output, client;
-	unsigned ports[2];
-	size_t in_transit;
-} world;
+	bool (*const *step)(void); /* the current step; repeated until it returns true */
+	int output_fd, client_fd;
+	unsigned local_ports[2];
+	size_t bytes_in_transit; /* sent by the task, but not yet read by the client */
+} fixture;
 
 int cmd_open_task(struct cli *cli, const char *word, Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop, struct sw_error *err)
 {
 	ret->task_id = TASK;
-	*ret_loop = &world.loop;
+	*ret_loop = &fixture.loop;
 	return 0;
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
-	assert_int_equal(ms, 0);
+	assert_int_equal(deadline_ms, 0);
 	peer = (struct rpc_stream){.ops = ops, .arg = arg, .full = true};
 	return &peer;
 }
@@ -82,7 +87,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 		s->port = request->start->port;
 		return true;
 	}
-	s->refusals += s->full;
+	s->refused_sends += s->full;
 	if (!s->full)
 		strncat(s->received, (const char *)request->data.data, request->data.len);
 	return !s->full;
@@ -111,12 +116,12 @@ static void end_call(int code)
 	ops->on_end(&peer, &(struct sw_error){.code = code, .msg = "the task has ended"}, peer.arg);
 }
 
-static void script_on_idle(uv_idle_t *h)
+static void steps_on_idle(uv_idle_t *h)
 {
 	if (peer.cancelled && peer.ops != NULL)
 		end_call(SW_ECANCELED);
-	else if (*world.step != NULL && (*world.step)())
-		world.step++;
+	else if (*fixture.step != NULL && (*fixture.step)())
+		fixture.step++;
 }
 
 /* ---- steps ---- */
@@ -125,27 +130,27 @@ static void connect_to(const char *address, unsigned port)
 {
 	struct sockaddr_in addr = {AF_INET, htons((uint16_t)port), {inet_addr(address)}};
 
-	sw_close_p(&world.client);
+	sw_close_p(&fixture.client_fd);
 	peer = (struct rpc_stream){0};
-	world.client = socket(AF_INET, SOCK_STREAM, 0);
-	assert_int_equal(connect(world.client, (struct sockaddr *)&addr, sizeof addr), 0);
+	fixture.client_fd = socket(AF_INET, SOCK_STREAM, 0);
+	assert_int_equal(connect(fixture.client_fd, (struct sockaddr *)&addr, sizeof addr), 0);
 }
 
-static bool connect_first(void)
+static bool connect_to_first_port(void)
 {
 	char text[200] = "";
 
-	assert_true(pread(world.output, text, sizeof text - 1, 0) > 0);
+	assert_true(pread(fixture.output_fd, text, sizeof text - 1, 0) > 0);
 	assert_int_equal(sscanf(text, "127.0.0.1:%u -> port 8080 of task web\n127.0.0.2:%u",
-				&world.ports[0], &world.ports[1]),
+				&fixture.local_ports[0], &fixture.local_ports[1]),
 			 2);
-	connect_to("127.0.0.1", world.ports[0]);
+	connect_to("127.0.0.1", fixture.local_ports[0]);
 	return true;
 }
 
-static bool connect_second(void)
+static bool connect_to_second_port(void)
 {
-	connect_to("127.0.0.2", world.ports[1]);
+	connect_to("127.0.0.2", fixture.local_ports[1]);
 	return true;
 }
 
@@ -154,7 +159,8 @@ static bool call_begins(void)
 	return peer.port != 0;
 }
 
-static void check_socket_option(uv_handle_t *h, void *arg)
+/* Counts listeners that have SO_REUSEADDR, and connections that have TCP_NODELAY, in *arg. */
+static void count_socket_with_option(uv_handle_t *h, void *arg)
 {
 	int fd, listening, on;
 	socklen_t n = sizeof on;
@@ -172,7 +178,7 @@ static bool sockets_have_their_options(void)
 {
 	unsigned n = 0;
 
-	uv_walk(&world.loop, check_socket_option, &n);
+	uv_walk(&fixture.loop, count_socket_with_option, &n);
 	assert_int_equal(n, 3); /* two listeners and a connection */
 	return true;
 }
@@ -180,13 +186,13 @@ static bool sockets_have_their_options(void)
 static bool client_sends(void)
 {
 	assert_int_equal(peer.port, 8080);
-	assert_int_equal(write(world.client, "ping", 4), 4);
-	return shutdown(world.client, SHUT_WR) == 0;
+	assert_int_equal(write(fixture.client_fd, "ping", 4), 4);
+	return shutdown(fixture.client_fd, SHUT_WR) == 0;
 }
 
 static bool full_stream_becomes_writable(void)
 {
-	if (peer.refusals == 0)
+	if (peer.refused_sends == 0)
 		return false;
 	assert_false(peer.half_closed);
 	peer.full = false;
@@ -194,7 +200,7 @@ static bool full_stream_becomes_writable(void)
 	return true;
 }
 
-static bool input_arrives(void)
+static bool input_reaches_the_task(void)
 {
 	if (peer.half_closed)
 		assert_string_equal(peer.received, "ping");
@@ -206,9 +212,9 @@ static bool task_sends_until_paused(void)
 	static uint8_t data[1 << 16];
 	Pb__ForwardReply reply = PB__FORWARD_REPLY__INIT;
 
-	assert_true(world.in_transit < 256 << 20);
+	assert_true(fixture.bytes_in_transit < 256 << 20);
 	reply.data = (ProtobufCBinaryData){sizeof data, data};
-	world.in_transit += sizeof data;
+	fixture.bytes_in_transit += sizeof data;
 	peer.ops->on_message(&peer, &reply.base, peer.arg);
 	return peer.paused;
 }
@@ -237,19 +243,19 @@ static bool call_fails(void)
 
 static bool client_sends_after_the_call(void)
 {
-	assert_int_equal(write(world.client, "late", 4), 4);
-	return shutdown(world.client, SHUT_WR) == 0;
+	assert_int_equal(write(fixture.client_fd, "late", 4), 4);
+	return shutdown(fixture.client_fd, SHUT_WR) == 0;
 }
 
 static bool client_reads_to_the_end(void)
 {
 	static char data[1 << 16];
-	ssize_t n = recv(world.client, data, sizeof data, MSG_DONTWAIT);
+	ssize_t n = recv(fixture.client_fd, data, sizeof data, MSG_DONTWAIT);
 
 	if (n > 0)
-		world.in_transit -= (size_t)n;
+		fixture.bytes_in_transit -= (size_t)n;
 	if (n == 0)
-		assert_int_equal(world.in_transit, 0);
+		assert_int_equal(fixture.bytes_in_transit, 0);
 	return n == 0;
 }
 
@@ -260,9 +266,9 @@ static bool stream_resumes(void)
 
 static bool client_resets(void)
 {
-	setsockopt(world.client, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0},
+	setsockopt(fixture.client_fd, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0},
 		   sizeof(struct linger));
-	sw_close_p(&world.client);
+	sw_close_p(&fixture.client_fd);
 	return true;
 }
 
@@ -290,23 +296,23 @@ static int run_steps(bool (*const *steps)(void))
 	sw_autoclose int saved_stdout = dup(1);
 	int status;
 
-	world.step = steps;
-	world.client = -1;
-	world.in_transit = 0;
-	world.output = memfd_create("output", 0);
+	fixture.step = steps;
+	fixture.client_fd = -1;
+	fixture.bytes_in_transit = 0;
+	fixture.output_fd = memfd_create("output", 0);
 	fflush(stdout);
-	dup2(world.output, 1);
-	uv_loop_init(&world.loop);
-	uv_idle_init(&world.loop, &world.idle);
-	uv_idle_start(&world.idle, script_on_idle);
+	dup2(fixture.output_fd, 1);
+	uv_loop_init(&fixture.loop);
+	uv_idle_init(&fixture.loop, &fixture.idle);
+	uv_idle_start(&fixture.idle, steps_on_idle);
 	status = cli_main(SW_COUNT(argv) - 1, argv);
 	dup2(saved_stdout, 1);
-	uv_close((uv_handle_t *)&world.idle, NULL);
-	uv_run(&world.loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&world.loop), 0);
-	assert_null(*world.step);
-	sw_close_p(&world.client);
-	sw_close_p(&world.output);
+	uv_close((uv_handle_t *)&fixture.idle, NULL);
+	uv_run(&fixture.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&fixture.loop), 0);
+	assert_null(*fixture.step);
+	sw_close_p(&fixture.client_fd);
+	sw_close_p(&fixture.output_fd);
 	return status;
 }
 
@@ -314,54 +320,56 @@ static int run_steps(bool (*const *steps)(void))
 
 static void both_directions_wait_for_a_slow_reader(void **state)
 {
-	assert_int_equal(RUN(connect_first, call_begins, client_sends, full_stream_becomes_writable,
-			     input_arrives, task_sends_until_paused, task_closes_its_output,
-			     client_reads_to_the_end, stream_resumes, call_succeeds,
+	assert_int_equal(
+		RUN(connect_to_first_port, call_begins, client_sends, full_stream_becomes_writable,
+		    input_reaches_the_task, task_sends_until_paused, task_closes_its_output,
+		    client_reads_to_the_end, stream_resumes, call_succeeds, sigterm_arrives),
+		0);
+}
+
+static void listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay(void **state)
+{
+	assert_int_equal(RUN(connect_to_first_port, call_begins, sockets_have_their_options,
 			     sigterm_arrives),
 			 0);
 }
 
-static void listeners_reuse_their_address_and_connections_have_no_delay(void **state)
-{
-	assert_int_equal(
-		RUN(connect_first, call_begins, sockets_have_their_options, sigterm_arrives), 0);
-}
-
 static void queued_data_outlasts_the_call(void **state)
 {
-	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
-			     client_reads_to_the_end, sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
+			     call_succeeds, client_reads_to_the_end, sigterm_arrives),
 			 0);
 }
 
 static void input_after_the_end_of_the_call_is_dropped(void **state)
 {
-	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
-			     client_sends_after_the_call, client_reads_to_the_end, sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
+			     call_succeeds, client_sends_after_the_call, client_reads_to_the_end,
+			     sigterm_arrives),
 			 0);
-	assert_int_equal(peer.refusals, 0);
+	assert_int_equal(peer.refused_sends, 0);
 	assert_false(peer.half_closed);
 }
 
 static void a_signal_does_not_wait_for_queued_data(void **state)
 {
-	assert_int_equal(RUN(connect_first, call_begins, task_sends_until_paused, call_succeeds,
-			     sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
+			     call_succeeds, sigterm_arrives),
 			 0);
 	assert_false(peer.cancelled);
 }
 
 static void a_failure_on_either_side_ends_only_that_connection(void **state)
 {
-	assert_int_equal(RUN(connect_first, call_begins, client_resets, call_is_cancelled,
-			     connect_second, call_begins, call_fails, client_reads_to_the_end,
-			     sigterm_arrives),
+	assert_int_equal(RUN(connect_to_first_port, call_begins, client_resets, call_is_cancelled,
+			     connect_to_second_port, call_begins, call_fails,
+			     client_reads_to_the_end, sigterm_arrives),
 			 0);
 }
 
 static void an_interrupt_cancels_open_calls(void **state)
 {
-	assert_int_equal(RUN(connect_first, call_begins, user_interrupts), 130);
+	assert_int_equal(RUN(connect_to_first_port, call_begins, user_interrupts), 128 + SIGINT);
 	assert_true(peer.cancelled);
 }
 
@@ -369,7 +377,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(both_directions_wait_for_a_slow_reader),
-		cmocka_unit_test(listeners_reuse_their_address_and_connections_have_no_delay),
+		cmocka_unit_test(listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay),
 		cmocka_unit_test(queued_data_outlasts_the_call),
 		cmocka_unit_test(input_after_the_end_of_the_call_is_dropped),
 		cmocka_unit_test(a_signal_does_not_wait_for_queued_data),

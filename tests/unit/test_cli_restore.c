@@ -69,8 +69,11 @@ char *backup_describe(const struct backup *b)
 	return sw_strdup("a backup");
 }
 
-/* Checks that the state is left for the agent, in a private file, only on success. */
-static int prepare(struct sw_error *err)
+/*
+ * Calls restore_prepare and returns its result. Checks that the backup's state is written to a
+ * private file for the agent if, and only if, the call succeeds.
+ */
+static int check_prepare(struct sw_error *err)
 {
 	char dir[] = "/tmp/test_cli_restore.XXXXXX";
 	sw_autofree char *file = sw_asprintf("%s/restore", mkdtemp(dir));
@@ -106,16 +109,16 @@ static void a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers
 	managers[15] = address;
 	bootstrap.managers = managers;
 	bootstrap.n_managers = SW_COUNT(managers);
-	assert_int_equal(prepare(&err), 0);
+	assert_int_equal(check_prepare(&err), 0); /* nothing listens yet */
 	assert_int_equal(listen(listener, 8), 0);
-	assert_int_equal(prepare(&err), SW_EPRECOND);
+	assert_int_equal(check_prepare(&err), SW_EPRECOND);
 	assert_non_null(sw_skip_prefix(err.msg, address));
 	is_forced = true;
-	assert_int_equal(prepare(&err), 0);
+	assert_int_equal(check_prepare(&err), 0);
 	is_forced = false;
 	managers[15] = managers[0];
 	managers[16] = address;
-	assert_int_equal(prepare(&err), 0);
+	assert_int_equal(check_prepare(&err), 0);
 	bootstrap.n_managers = 0;
 }
 
@@ -125,7 +128,7 @@ static void a_cluster_is_not_restored_through_a_context(void **state)
 
 	(void)state;
 	is_remote = true;
-	assert_int_equal(prepare(&err), SW_EPRECOND);
+	assert_int_equal(check_prepare(&err), SW_EPRECOND);
 	is_remote = false;
 	assert_non_null(strstr(err.msg, "without a context"));
 }

@@ -1,6 +1,9 @@
 // links: cli
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c
-/* Commands that interact with the user while they run. Each is a child process on a terminal. */
+/*
+ * Commands that interact with the user while they run. Each runs as a child process on a
+ * pseudo-terminal, against a fake manager.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -24,21 +27,22 @@
 enum { TIMEOUT_S = 300 };
 
 static char dir[] = "/tmp/test_cli_sessions.XXXXXX";
-static struct fake_manager *fake;
-static int terminal;
-static pid_t child;
+static struct fake_manager *manager;
+static int terminal_fd;
+static pid_t child_pid;
 
+/* `answers` holds the fake manager's setup lines (lib/fake_manager.h). One task always exists. */
 static void start_command(const char *line, const char *answers)
 {
 	sw_autostrv char **words = unit_split_words(line);
 
-	snprintf(fake->canned.given, CANNED_TEXT, "object TASK id: 1task10000000 node_id: n\n%s",
+	snprintf(manager->canned.given, CANNED_TEXT, "object TASK id: 1task10000000 node_id: n\n%s",
 		 answers);
-	memset(fake->canned.requests, 0, CANNED_TEXT);
+	memset(manager->canned.requests, 0, CANNED_TEXT);
 	fflush(NULL);
-	child = forkpty(&terminal, NULL, NULL, NULL);
-	assert_true(child >= 0);
-	if (child == 0)
+	child_pid = forkpty(&terminal_fd, NULL, NULL, NULL);
+	assert_true(child_pid >= 0);
+	if (child_pid == 0)
 		_exit(cli_main((int)sw_strv_len(words), words));
 }
 
@@ -49,7 +53,7 @@ static const char *read_until(const char *end)
 
 	memset(text, 0, sizeof text);
 	for (size_t n = 0; !sw_ends_with(text, end); n++)
-		if (n == sizeof text - 1 || read(terminal, text + n, 1) != 1)
+		if (n == sizeof text - 1 || read(terminal_fd, text + n, 1) != 1)
 			fail_msg("expected \"%s\" in: %s", end, text);
 	return text;
 }
@@ -61,7 +65,7 @@ static void send_text(int fd, const char *text)
 
 static void await_request(const char *text)
 {
-	while (strstr(fake->canned.requests, text) == NULL)
+	while (strstr(manager->canned.requests, text) == NULL)
 		usleep(1000);
 }
 
@@ -69,7 +73,7 @@ static bool has_echo(void)
 {
 	struct termios settings;
 
-	assert_int_equal(tcgetattr(terminal, &settings), 0);
+	assert_int_equal(tcgetattr(terminal_fd, &settings), 0);
 	return (settings.c_lflag & ECHO) != 0;
 }
 
@@ -81,9 +85,9 @@ static int wait_for_exit(void)
 {
 	int status;
 
-	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(waitpid(child_pid, &status, 0), child_pid);
 	assert_true(has_echo());
-	close(terminal);
+	close(terminal_fd);
 	return WIFEXITED(status) ? WEXITSTATUS(status) : 128 + WTERMSIG(status);
 }
 
@@ -92,7 +96,7 @@ static void secrets_are_not_echoed(void **state)
 	static const struct {
 		const char *line, *request;
 	} rows[] = {
-		{"swarmctl login -u ann", "auth: \"YW5uOndvcmQ=\""},
+		{"swarmctl login -u ann", "auth: \"YW5uOndvcmQ=\""}, /* "ann:word" in base64 */
 		{"swarmctl unlock", "key: \"word\""},
 	};
 
@@ -102,10 +106,10 @@ static void secrets_are_not_echoed(void **state)
 		read_until(": ");
 		while (has_echo())
 			usleep(1000);
-		send_text(terminal, "word\n");
+		send_text(terminal_fd, "word\n");
 		assert_string_equal(read_until("\n"), "\r\n");
 		assert_int_equal(wait_for_exit(), 0);
-		assert_non_null(strstr(fake->canned.requests, rows[i].request));
+		assert_non_null(strstr(manager->canned.requests, rows[i].request));
 	}
 }
 
@@ -116,10 +120,10 @@ static void login_asks_for_a_missing_user_name(void **state)
 	read_until("username: ");
 	/* Input that arrives before the prompt has set up the terminal is discarded. */
 	do
-		send_text(terminal, "ann\n");
-	while (usleep(1000) == 0 && strstr(fake->canned.requests, "RegistryCheck") == NULL);
+		send_text(terminal_fd, "ann\n");
+	while (usleep(1000) == 0 && strstr(manager->canned.requests, "RegistryCheck") == NULL);
 	assert_int_equal(wait_for_exit(), 0);
-	assert_non_null(strstr(fake->canned.requests, "auth: \"YW5uOndvcmQ=\""));
+	assert_non_null(strstr(manager->canned.requests, "auth: \"YW5uOndvcmQ=\""));
 }
 
 static void exec_forwards_every_key_and_the_size_of_the_terminal(void **state)
@@ -129,12 +133,12 @@ static void exec_forwards_every_key_and_the_size_of_the_terminal(void **state)
 	await_request("Exec start");
 	while (has_echo())
 		usleep(1000);
-	send_text(terminal, "\003"); /* Ctrl-C is meant for the remote command */
+	send_text(terminal_fd, "\003"); /* Ctrl-C is meant for the remote command */
 	await_request("Exec data: <1 bytes>");
-	assert_int_equal(ioctl(terminal, TIOCSWINSZ, &(struct winsize){.ws_row = 5, .ws_col = 9}),
-			 0);
+	assert_int_equal(
+		ioctl(terminal_fd, TIOCSWINSZ, &(struct winsize){.ws_row = 5, .ws_col = 9}), 0);
 	assert_int_equal(wait_for_exit(), 3);
-	assert_non_null(strstr(fake->canned.requests, "Exec size { rows: 5 columns: 9 }"));
+	assert_non_null(strstr(manager->canned.requests, "Exec size { rows: 5 columns: 9 }"));
 }
 
 /* Polling the input makes the terminal non-blocking, for output too. */
@@ -148,11 +152,11 @@ static void exec_waits_for_a_slow_terminal(void **state)
 	start_command("swarmctl exec -it 1task1 sh", answer);
 	while (has_echo())
 		usleep(1000);
-	send_text(terminal, "a");
+	send_text(terminal_fd, "a");
 	await_request("Exec data");
-	assert_int_equal(ioctl(terminal, TIOCSWINSZ, &(struct winsize){.ws_row = 5, .ws_col = 9}),
-			 0);
-	for (char c; read(terminal, &c, 1) == 1 && c == '0';)
+	assert_int_equal(
+		ioctl(terminal_fd, TIOCSWINSZ, &(struct winsize){.ws_row = 5, .ws_col = 9}), 0);
+	for (char c; read(terminal_fd, &c, 1) == 1 && c == '0';)
 		n++;
 	assert_int_equal(n, SIZE);
 	assert_int_equal(wait_for_exit(), 0);
@@ -178,17 +182,17 @@ static void port_forward_relays_each_port_and_defaults_to_loopback(void **state)
 	(void)state;
 	start_command("swarmctl port-forward 1task1 0:80 127.0.0.2:0:81",
 		      "answer Forward data: \"pong\"\n");
-	sw_autoclose int idle = connect_to_forward("127.0.0.1");
+	sw_autoclose int idle_fd = connect_to_forward("127.0.0.1");
 	await_request("node_id: 000000000000n } port: 80");
 	sw_autoclose int fd = connect_to_forward("127.0.0.2");
 	send_text(fd, "ping");
 	shutdown(fd, SHUT_WR);
 	assert_int_equal(recv(fd, reply, sizeof reply, MSG_WAITALL), 4);
 	assert_string_equal(reply, "pong");
-	assert_non_null(strstr(fake->canned.requests, "port: 81 }\nForward data: \"ping\""));
-	kill(child, SIGINT);
-	assert_int_equal(wait_for_exit(), 130);
-	assert_true(read(idle, reply, 1) <= 0);
+	assert_non_null(strstr(manager->canned.requests, "port: 81 }\nForward data: \"ping\""));
+	kill(child_pid, SIGINT);
+	assert_int_equal(wait_for_exit(), 128 + SIGINT);
+	assert_true(read(idle_fd, reply, 1) <= 0);
 }
 
 static void port_forward_reports_a_refused_connection_and_continues(void **state)
@@ -198,7 +202,7 @@ static void port_forward_reports_a_refused_connection_and_continues(void **state
 		      "refuse Forward SW_EIO connection refused\n");
 	close(connect_to_forward("127.0.0.1"));
 	read_until("port-forward: connection refused");
-	kill(child, SIGTERM);
+	kill(child_pid, SIGTERM);
 	assert_int_equal(wait_for_exit(), 0);
 }
 
@@ -226,7 +230,7 @@ static void the_dashboard_is_read_only_by_default(void **state)
 	(void)state;
 	start_command("swarmctl dashboard", "");
 	assert_non_null(strstr(read_until("Ctrl-C"), "read-only"));
-	kill(child, SIGKILL);
+	kill(child_pid, SIGKILL);
 	wait_for_exit();
 }
 
@@ -257,7 +261,7 @@ static void a_writable_dashboard_prints_its_link_with_a_warning(void **state)
 	start_command("swarmctl dashboard --write", "");
 	assert_non_null(sw_skip_prefix(read_until("\n"), "http://"));
 	assert_non_null(strstr(read_until("Ctrl-C"), "can change the cluster"));
-	kill(child, SIGKILL);
+	kill(child_pid, SIGKILL);
 	wait_for_exit();
 }
 
@@ -267,7 +271,7 @@ static void a_waiting_command_shows_its_table_and_exits_on_sigterm(void **state)
 	start_command("swarmctl service scale web=1",
 		      "object SERVICE id: s spec { name: \"web\" replicas: 1 }\n");
 	read_until("0/1");
-	kill(child, SIGTERM);
+	kill(child_pid, SIGTERM);
 	read_until("Interrupted.");
 	assert_int_equal(wait_for_exit(), 130);
 }
@@ -286,7 +290,7 @@ static void a_generated_service_name_is_based_on_the_image(void **state)
 	(void)state;
 	start_command("swarmctl service create -d r.example:5000/team/my.app:1", "");
 	assert_int_equal(wait_for_exit(), 0);
-	assert_non_null(strstr(fake->canned.requests, "spec { name: \"my-app_"));
+	assert_non_null(strstr(manager->canned.requests, "spec { name: \"my-app_"));
 }
 
 static void a_large_build_context_is_sent_in_parts(void **state)
@@ -307,8 +311,8 @@ static void a_large_build_context_is_sent_in_parts(void **state)
 	start_command("swarmctl build -q -f Dockerfile app", "answer ImageBuild image { }\n");
 	assert_int_equal(wait_for_exit(), 0);
 	assert_non_null(
-		strstr(fake->canned.requests, "ImageBuild entries { entries { path: \"b1000\""));
-	assert_true(sw_ends_with(fake->canned.requests,
+		strstr(manager->canned.requests, "ImageBuild entries { entries { path: \"b1000\""));
+	assert_true(sw_ends_with(manager->canned.requests,
 				 "last: true }\n"
 				 "ImageBuild file { data: <262144 bytes> }\n"
 				 "ImageBuild file { data: <262144 bytes> }\n"
@@ -325,8 +329,8 @@ static int setup(void **state)
 	setenv("SWARM_RUN_DIR", dir, 1);
 	setenv("SWARM_CONTEXT", "default", 1);
 	setenv("DOCKER_CONFIG", dir, 1);
-	fake = fake_manager_start(dir);
-	return fake != NULL ? 0 : -1;
+	manager = fake_manager_start(dir);
+	return manager != NULL ? 0 : -1;
 }
 
 static int teardown(void **state)
@@ -334,7 +338,7 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	fake_manager_stop(fake);
+	fake_manager_stop(manager);
 	return sw_remove_tree(dir, &err);
 }
 

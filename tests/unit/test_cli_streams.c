@@ -1,6 +1,6 @@
 // links: cli
 // with: lib/msg_text.c
-/* The deadlines, retries and flow control of swarmctl, with a fake clock and a fake proto/rpc. */
+/* The deadlines, retries and flow control of swarmctl, with a fake clock and a fake RPC layer. */
 #include "base/fs.h"
 #include "base/listen.h"
 #include "base/mem.h"
@@ -24,6 +24,8 @@
 #pragma GCC diagnostic ignored "-Wunused-parameter" /* most fakes ignore their parameters */
 
 static char dir[] = "/tmp/test_cli_streams.XXXXXX";
+
+/* The remote end of every call. */
 static struct rpc_stream {
 	uv_idle_t idle;
 	const struct rpc_stream_ops *ops;
@@ -31,10 +33,11 @@ static struct rpc_stream {
 	struct sw_error status;
 	uint64_t deadline_ms;
 	bool full, input_ended, paused, was_paused;
-	unsigned calls, failing_call;
-	const ProtobufCMessage *const *replies; /* each call gets those of its reply type */
+	unsigned calls;
+	unsigned failing_call; /* calls fail from this one on, counting from 1; 0 for none */
+	const ProtobufCMessage *const *replies; /* a call receives those of its reply type */
 	const struct rpc_method *method;
-	int upload, download; /* the files that the other side writes and reads */
+	int upload_fd, download_fd; /* the peer saves data to one, and sends the other */
 } peer;
 
 int usleep(useconds_t us)
@@ -68,7 +71,7 @@ static void peer_on_idle(uv_idle_t *h)
 		peer.ops->on_writable(&peer, peer.arg);
 	if (peer.paused || !peer.input_ended)
 		return;
-	if ((n = read(peer.download, data, sizeof data)) > 0) {
+	if ((n = read(peer.download_fd, data, sizeof data)) > 0) {
 		part.data = (ProtobufCBinaryData){(size_t)n, data};
 		peer.ops->on_message(&peer, &part.base, peer.arg);
 		return;
@@ -80,13 +83,13 @@ static void peer_on_idle(uv_idle_t *h)
 	peer.ops->on_end(&peer, &peer.status, peer.arg);
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	peer.method = m;
 	peer.ops = ops;
 	peer.arg = arg;
-	peer.deadline_ms = ms;
+	peer.deadline_ms = deadline_ms;
 	peer.input_ended = false;
 	assert_true(++peer.calls < 200);
 	if (peer.calls == peer.failing_call)
@@ -112,7 +115,7 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	else
 		return true;
 	s->full = !s->full;
-	return !s->full && sw_write_all(s->upload, data->data, data->len) == 0;
+	return !s->full && sw_write_all(s->upload_fd, data->data, data->len) == 0;
 }
 
 size_t rpc_stream_queued(const struct rpc_stream *s)
@@ -171,17 +174,17 @@ static void calls_have_deadlines_and_only_safe_ones_are_retried(void **state)
 
 	assert_int_equal(client_new(&(struct client_options){.run_dir = dir}, &c, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		uint64_t start = fake_now_ms;
+		uint64_t start_ms = fake_now_ms;
 		int rc;
 
-		peer = (struct rpc_stream){.status.code = rows[i].code, .download = -1};
+		peer = (struct rpc_stream){.status.code = rows[i].code, .download_fd = -1};
 		rc = rows[i].method == METHOD_List
 			     ? client_list(c, &request, NULL, &err)
 			     : client_call(c, rows[i].method, &request.base, NULL, &err);
 		assert_int_equal(rc, rows[i].code);
 		assert_int_equal(peer.deadline_ms, rows[i].deadline_s * 1000);
 		if (rows[i].retried)
-			assert_in_range(fake_now_ms - start, 10000, 12000);
+			assert_in_range(fake_now_ms - start_ms, 10000, 12000);
 		else
 			assert_int_equal(peer.calls, 1);
 	}
@@ -193,7 +196,7 @@ static void commands_retry_with_growing_delays_and_then_give_up(void **state)
 {
 	static const struct {
 		const char *line;
-		int code, status;
+		int code, status; /* the result of each call, and the command's exit status */
 		unsigned min_ms, max_ms, min_calls, max_calls;
 	} rows[] = {
 		{"swarmctl service update web", SW_ECONFLICT, 1, 10000, 11250, 13, 18},
@@ -211,36 +214,36 @@ static void commands_retry_with_growing_delays_and_then_give_up(void **state)
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autostrv char **words = sw_strv_split(rows[i].line, ' ');
-		uint64_t start = fake_now_ms;
+		uint64_t start_ms = fake_now_ms;
 
 		peer = (struct rpc_stream){
-			.status.code = rows[i].code, .replies = replies, .download = -1};
+			.status.code = rows[i].code, .replies = replies, .download_fd = -1};
 		assert_int_equal(cli_main((int)sw_strv_len(words), words), rows[i].status);
-		assert_in_range(fake_now_ms - start, rows[i].min_ms, rows[i].max_ms);
+		assert_in_range(fake_now_ms - start_ms, rows[i].min_ms, rows[i].max_ms);
 		assert_in_range(peer.calls, rows[i].min_calls, rows[i].max_calls);
 	}
 }
 
-static void top_redraws_its_table_on_a_terminal_until_a_reading_fails(void **state)
+static void top_redraws_its_table_on_a_terminal_until_a_call_fails(void **state)
 {
 	const Pb__UsageReply usage = PB__USAGE_REPLY__INIT;
 	const ProtobufCMessage *const replies[] = {&usage.base, NULL};
 	sw_autoclose int saved_stdout = dup(1), master = -1, slave = -1;
-	uint64_t start = fake_now_ms;
+	uint64_t start_ms = fake_now_ms;
 	char text[8] = "";
 	int status;
 
 	assert_int_equal(openpty(&master, &slave, NULL, NULL, NULL), 0);
-	peer = (struct rpc_stream){.replies = replies, .failing_call = 4, .download = -1};
+	peer = (struct rpc_stream){.replies = replies, .failing_call = 4, .download_fd = -1};
 	fflush(stdout);
 	dup2(slave, 1);
 	status = cli_main(2, (char *[]){"swarmctl", "top", NULL});
 	dup2(saved_stdout, 1);
 	assert_int_equal(status, 1);
-	assert_int_equal(fake_now_ms - start, 1000 + 2000 + 2000);
+	assert_int_equal(fake_now_ms - start_ms, 1000 + 2000 + 2000);
 	for (size_t i = 0; i < sizeof text - 1; i++)
 		assert_int_equal(read(master, &text[i], 1), 1);
-	assert_string_equal(text, "\033[H\033[JN");
+	assert_string_equal(text, "\033[H\033[JN"); /* clears the screen, then starts the header */
 }
 
 static void warnings_can_be_redirected(void **state)
@@ -294,24 +297,25 @@ static void a_reader_that_has_exited_is_not_an_error(void **state)
 }
 
 /*
- * Runs a command with the file "big" as its input. The data it sends is saved in the file "sent".
+ * Runs a command with the file "big" as its input. The data it sends is saved in the file "sent",
+ * and it receives the contents of `download_path`, unless that is "".
  */
-static int run_command(const char *line, const char *download)
+static int run_command(const char *line, const char *download_path)
 {
 	sw_autostrv char **words = sw_strv_split(line, ' ');
-	sw_autoclose int in = open("big", O_RDONLY), up = creat("sent", 0600),
-			 down = open(download, O_RDONLY);
+	sw_autoclose int input_fd = open("big", O_RDONLY), sent_fd = creat("sent", 0600),
+			 source_fd = open(download_path, O_RDONLY);
 
-	dup2(in, 0);
-	peer = (struct rpc_stream){.upload = up, .download = down};
+	dup2(input_fd, 0);
+	peer = (struct rpc_stream){.upload_fd = sent_fd, .download_fd = source_fd};
 	return cli_main((int)sw_strv_len(words), words);
 }
 
 static void a_full_stream_loses_no_input(void **state)
 {
 	assert_int_equal(run_command("swarmctl cp - web:/", "") ?: system("cmp big sent"), 0);
-	assert_int_not_equal(run_command("swarmctl exec -i web cat", ""),
-			     0); /* No exit status arrives. */
+	/* The command fails because the peer sends no exit status. */
+	assert_int_not_equal(run_command("swarmctl exec -i web cat", ""), 0);
 	assert_int_equal(system("cmp big sent"), 0);
 }
 
@@ -323,7 +327,7 @@ static void standard_input_is_left_open_and_blocking(void **state)
 	dup2(ends[0], 0);
 	close(ends[0]);
 	close(ends[1]);
-	peer = (struct rpc_stream){.download = -1};
+	peer = (struct rpc_stream){.download_fd = -1};
 	cli_main(5, (char *[]){"swarmctl", "exec", "-i", "web", "cat", NULL});
 	assert_int_equal(fcntl(0, F_GETFL), O_RDONLY);
 	assert_int_equal(cli_main(4, (char *[]){"swarmctl", "port-forward", "web", "0", NULL}), 1);
@@ -335,12 +339,12 @@ static void exec_without_input_closes_its_side_of_the_call(void **state)
 	const Pb__ExecReply running = PB__EXEC_REPLY__INIT;
 	const ProtobufCMessage *const replies[] = {&running.base, NULL};
 
-	peer = (struct rpc_stream){.replies = replies, .download = -1};
+	peer = (struct rpc_stream){.replies = replies, .download_fd = -1};
 	assert_int_equal(cli_main(4, (char *[]){"swarmctl", "exec", "web", "true", NULL}), 1);
 	assert_true(peer.input_ended);
 }
 
-static void a_call_is_cancelled_when_its_output_is_lost(void **state)
+static void a_call_is_cancelled_when_its_output_cannot_be_written(void **state)
 {
 	static const struct {
 		const char *line;
@@ -358,32 +362,32 @@ static void a_call_is_cancelled_when_its_output_is_lost(void **state)
 		sw_autostrv char **words = sw_strv_split(rows[i].line, ' ');
 		sw_automsg ProtobufCMessage *reply = msg_text_read(rows[i].type, rows[i].reply);
 		const ProtobufCMessage *const replies[] = {reply, NULL};
-		sw_autoclose int saved = dup(rows[i].fd), full = open("/dev/full", O_WRONLY);
+		sw_autoclose int saved_fd = dup(rows[i].fd), dev_full = open("/dev/full", O_WRONLY);
 		int status;
 
-		peer = (struct rpc_stream){.replies = replies, .download = -1};
+		peer = (struct rpc_stream){.replies = replies, .download_fd = -1};
 		fflush(NULL);
-		dup2(full, rows[i].fd);
+		dup2(dev_full, rows[i].fd);
 		status = cli_main((int)sw_strv_len(words), words);
-		dup2(saved, rows[i].fd);
+		dup2(saved_fd, rows[i].fd);
 		clearerr(stderr);
 		assert_int_equal(status, 1);
 		assert_int_equal(peer.status.code, SW_ECANCELED);
 	}
 }
 
-static void a_rotation_is_polled_until_the_timeout(void **state)
+static void a_ca_rotation_is_polled_until_the_timeout(void **state)
 {
 	const Pb__IdReply started = PB__ID_REPLY__INIT;
 	sw_automsg Pb__ClusterReply *rotating =
 		msg_text_read(&pb__cluster_reply__descriptor, "cluster { former_ca: old }");
 	const ProtobufCMessage *const replies[] = {&started.base, &rotating->base, NULL};
-	uint64_t start = fake_now_ms;
+	uint64_t start_ms = fake_now_ms;
 
-	peer = (struct rpc_stream){.replies = replies, .download = -1};
+	peer = (struct rpc_stream){.replies = replies, .download_fd = -1};
 	assert_int_equal(cli_main(4, (char *[]){"swarmctl", "ca", "rotate", "--timeout=30s", NULL}),
 			 EXIT_TIMEOUT);
-	assert_in_range(fake_now_ms - start, 30000, 30625);
+	assert_in_range(fake_now_ms - start_ms, 30000, 30625);
 	assert_in_range(peer.calls, 50, 90);
 }
 
@@ -453,15 +457,15 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(calls_have_deadlines_and_only_safe_ones_are_retried),
 		cmocka_unit_test(commands_retry_with_growing_delays_and_then_give_up),
-		cmocka_unit_test(top_redraws_its_table_on_a_terminal_until_a_reading_fails),
+		cmocka_unit_test(top_redraws_its_table_on_a_terminal_until_a_call_fails),
 		cmocka_unit_test(warnings_can_be_redirected),
 		cmocka_unit_test(a_command_has_one_client_and_a_default_run_directory),
 		cmocka_unit_test(a_reader_that_has_exited_is_not_an_error),
 		cmocka_unit_test(a_full_stream_loses_no_input),
 		cmocka_unit_test(standard_input_is_left_open_and_blocking),
 		cmocka_unit_test(exec_without_input_closes_its_side_of_the_call),
-		cmocka_unit_test(a_call_is_cancelled_when_its_output_is_lost),
-		cmocka_unit_test(a_rotation_is_polled_until_the_timeout),
+		cmocka_unit_test(a_call_is_cancelled_when_its_output_cannot_be_written),
+		cmocka_unit_test(a_ca_rotation_is_polled_until_the_timeout),
 		cmocka_unit_test(an_upload_follows_a_link_only_on_request),
 		cmocka_unit_test(a_failed_upload_is_cancelled),
 		cmocka_unit_test(a_download_is_complete_when_cp_returns),

@@ -25,7 +25,7 @@ static struct termios settings_of(int fd)
 	return settings;
 }
 
-static void raw_mode_keeps_the_control_characters_and_is_undone_once(void **state)
+static void raw_mode_keeps_the_control_characters_and_is_undone_only_once(void **state)
 {
 	sw_autoclose int master = -1, slave = -1;
 	struct termios before;
@@ -67,7 +67,7 @@ static void bad_descriptors_are_reported_but_a_closed_pipe_is_not(void **state)
 	close(fds[1]);
 }
 
-static void input_from_a_pipe_is_read_without_a_copy(void **state)
+static void a_pipe_is_polled_directly(void **state)
 {
 	sw_autoclose int input = -1;
 	struct stat original, returned;
@@ -86,9 +86,9 @@ static void input_from_a_pipe_is_read_without_a_copy(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(raw_mode_keeps_the_control_characters_and_is_undone_once),
+		cmocka_unit_test(raw_mode_keeps_the_control_characters_and_is_undone_only_once),
 		cmocka_unit_test(bad_descriptors_are_reported_but_a_closed_pipe_is_not),
-		cmocka_unit_test(input_from_a_pipe_is_read_without_a_copy),
+		cmocka_unit_test(a_pipe_is_polled_directly),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -58,7 +58,7 @@ static void sizes_are_decimal_and_memory_is_binary(void **state)
 	assert_string_equal(human_memory(1234567, text), "1.177MiB");
 }
 
-static void times_are_read_with_or_without_their_smaller_units(void **state)
+static void times_are_parsed_with_or_without_their_smaller_units(void **state)
 {
 	static const char *const valid[] = {"1970-01-02Z", "1970-01-02T00:00Z",
 					    "1970-01-02T01:00:00+01:00",
@@ -110,7 +110,7 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 	assert_true(sw_ends_with(b.data, "6 rolled back, 130 interrupted.\n"));
 }
 
-static void only_a_table_is_aligned_and_its_last_cells_do_not_count(void **state)
+static void only_tables_are_aligned_and_the_last_cell_of_a_line_widens_no_column(void **state)
 {
 	static const char *const rows[][2] = {
 		{"{{.Name}}\t{{.Name}}", "web\tweb\n"},
@@ -164,7 +164,7 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 	assert_int_equal(total, 3);
 	job->job->n_history = 0;
 	assert_true(cmd_count_completed(job, &tasks, &completed, &total));
-	job->job->n_history = 1;
+	job->job->n_history = 1; /* so that the entry is freed */
 	assert_int_equal(completed, 0);
 }
 
@@ -189,7 +189,7 @@ static void numbers_in_names_are_sorted_by_value(void **state)
 	assert_int_equal(human_compare("n01", "n1"), 0);
 }
 
-static void add_step(struct build_progress *p, const char *text)
+static void report_step(struct build_progress *p, const char *text)
 {
 	sw_automsg Pb__BuildStep *step = msg_text_read(&pb__build_step__descriptor, text);
 
@@ -208,8 +208,8 @@ static const char *capture_drawing(void (*draw)(struct build_progress *), struct
 	draw(p);
 	dup2(saved_stderr, STDERR_FILENO);
 	rewind(f);
-	for (int c, last = 0; n < sizeof text - 1 && (c = getc(f)) != EOF; last = c)
-		if (c != ' ' || last != ' ')
+	for (int c, previous = 0; n < sizeof text - 1 && (c = getc(f)) != EOF; previous = c)
+		if (c != ' ' || previous != ' ')
 			text[n++] = (char)c;
 	text[n] = 0;
 	fclose(f);
@@ -221,10 +221,10 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 	struct build_progress *p = build_progress_new(true, false);
 
 	(void)state;
-	add_step(p, "vertex: 1 name: FROM kind: BUILD_STEP_CACHED");
-	add_step(p, "vertex: 2 name: COPY");
-	add_step(p, "vertex: 2 kind: BUILD_STEP_LINE text: copying");
-	add_step(p, "kind: BUILD_STEP_WARNING text: careful");
+	report_step(p, "vertex: 1 name: FROM kind: BUILD_STEP_CACHED");
+	report_step(p, "vertex: 2 name: COPY");
+	report_step(p, "vertex: 2 kind: BUILD_STEP_LINE text: copying");
+	report_step(p, "kind: BUILD_STEP_WARNING text: careful");
 	fake_now_ms += 500;
 	assert_string_equal(capture_drawing(build_progress_tick, p),
 			    "\033[2K[+] Building 0.5s (1/2) \n"
@@ -232,11 +232,11 @@ static void live_progress_keeps_the_last_output_of_a_failed_step(void **state)
 			    "\033[2K => COPY 0.5s\n"
 			    "\033[2K => => # copying \n\033[J");
 	assert_string_equal(capture_drawing(build_progress_tick, p), "");
-	add_step(p, "vertex: 3 name: RUN");
-	add_step(p, "vertex: 2 kind: BUILD_STEP_DONE ms: 700");
-	add_step(p, "vertex: 3 kind: BUILD_STEP_LINE text: first");
-	add_step(p, "vertex: 3 kind: BUILD_STEP_LINE text: second");
-	add_step(p, "vertex: 3 kind: BUILD_STEP_FAILED ms: 900");
+	report_step(p, "vertex: 3 name: RUN");
+	report_step(p, "vertex: 2 kind: BUILD_STEP_DONE ms: 700");
+	report_step(p, "vertex: 3 kind: BUILD_STEP_LINE text: first");
+	report_step(p, "vertex: 3 kind: BUILD_STEP_LINE text: second");
+	report_step(p, "vertex: 3 kind: BUILD_STEP_FAILED ms: 900");
 	assert_string_equal(capture_drawing(build_progress_end, p),
 			    "\033[4A\033[2K[+] Building 0.5s (3/3) \n"
 			    "\033[2K => CACHED FROM 0.0s\n"
@@ -250,7 +250,7 @@ static void live_progress_fits_the_terminal(void **state)
 {
 	static const struct {
 		struct winsize size;
-		int columns, first_step;
+		int columns, first_step; /* the width used, and the first step that is shown */
 	} rows[] = {
 		{{.ws_row = 10, .ws_col = 21}, 21, 10},
 		{{.ws_row = 10, .ws_col = 20}, 80, 3}, /* too narrow: 80x24 is assumed */
@@ -268,7 +268,7 @@ static void live_progress_fits_the_terminal(void **state)
 		for (int step = 1; step <= 14; step++) {
 			sw_autofree char *line = sw_asprintf("vertex: %d name: \"%d\"", step, step);
 
-			add_step(p, line);
+			report_step(p, line);
 		}
 		fake_now_ms += 100;
 		cfmakeraw(&raw);
@@ -287,8 +287,9 @@ static void live_progress_fits_the_terminal(void **state)
 static void a_quiet_build_draws_nothing_on_a_terminal(void **state)
 {
 	(void)state;
-	assert_string_equal(capture_drawing(build_progress_end, build_progress_new(true, true)),
-			    "");
+	assert_string_equal(
+		capture_drawing(build_progress_end, build_progress_new(true, /* quiet */ true)),
+		"");
 }
 
 int main(void)
@@ -296,11 +297,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_are_rounded_as_in_docker),
 		cmocka_unit_test(sizes_are_decimal_and_memory_is_binary),
-		cmocka_unit_test(times_are_read_with_or_without_their_smaller_units),
+		cmocka_unit_test(times_are_parsed_with_or_without_their_smaller_units),
 		cmocka_unit_test(help_aligns_the_options_of_a_command_with_the_global_ones),
 		cmocka_unit_test(only_a_whole_word_names_a_group_of_commands),
 		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
-		cmocka_unit_test(only_a_table_is_aligned_and_its_last_cells_do_not_count),
+		cmocka_unit_test(
+			only_tables_are_aligned_and_the_last_cell_of_a_line_widens_no_column),
 		cmocka_unit_test(a_port_with_an_unknown_protocol_is_still_shown),
 		cmocka_unit_test(a_job_counts_only_its_own_completed_tasks),
 		cmocka_unit_test(a_generated_name_takes_40_characters_of_the_image_name),

@@ -1,8 +1,8 @@
 // links: cli
 // with: lib/msg_text.c
 /*
- * The client of swarmctl and the commands that depend on its timers. In the fake proto/rpc, each
- * turn of the loop takes a millisecond.
+ * swarmctl's RPC client, and the commands that depend on its timers. The RPC layer is a fake, in
+ * which each turn of the loop advances the clocks by a millisecond.
  */
 #include "base/fs.h"
 #include "base/listen.h"
@@ -34,20 +34,21 @@ static struct client *client;
 static struct sw_error error;
 static const Pb__Empty empty = PB__EMPTY__INIT;
 
+/* The remote end of every call. Replies are written as text (lib/msg_text.h). */
 static struct rpc_stream {
 	/* These are set by the test. */
 	unsigned duration_ms;    /* of each call, unless it is cancelled */
 	const char *reply;       /* sent once in each call */
-	const char *first_reply; /* if set, the first call sends it and then loses its leader */
+	const char *first_reply; /* if set, sent in the first call, which ends in SW_ENOTLEADER */
 	unsigned reply_after_ms;
-	const char *resolved; /* the reply to ImageResolve */
-	const char *quorum;   /* the reply to Quorum, or NULL for a failure */
-	int code;
+	const char *resolve_reply; /* the reply to ImageResolve */
+	const char *quorum_reply;  /* the reply to Quorum, or NULL for a failure */
+	int code;                  /* the status of each call */
 	bool refuses_messages;
-	/* These are recorded. */
+	/* These are recorded by the fakes. */
 	struct rpc_channel_options options;
 	uint64_t deadline_ms;
-	unsigned calls, elapsed_ms, quorum_calls, sent, half_closes, cancels;
+	unsigned calls, elapsed_ms, quorum_calls, n_sent, half_closes, cancels;
 	uv_idle_t idle;
 	const struct rpc_method *method;
 	const struct rpc_stream_ops *ops;
@@ -74,15 +75,16 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 {
 }
 
+/* The client uses rpc_unary only for Quorum. */
 void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const ProtobufCMessage *request,
-	       uint64_t ms, void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *),
-	       void *arg)
+	       uint64_t deadline_ms,
+	       void (*cb)(const ProtobufCMessage *, const struct sw_error *, void *), void *arg)
 {
 	sw_automsg ProtobufCMessage *reply =
-		peer.quorum ? msg_text_read(m->out, peer.quorum) : NULL;
+		peer.quorum_reply ? msg_text_read(m->out, peer.quorum_reply) : NULL;
 
 	assert_ptr_equal(c, peer.idle.loop);
-	assert_int_equal(ms, 1000);
+	assert_int_equal(deadline_ms, 1000);
 	peer.quorum_calls++;
 	cb(reply, &(struct sw_error){.code = reply != NULL ? 0 : SW_ETIMEOUT}, arg);
 }
@@ -94,7 +96,7 @@ static void peer_on_idle(uv_idle_t *h)
 	struct sw_error status = {.code = loses_leader ? SW_ENOTLEADER : peer.code};
 
 	if (peer.method == &cli_methods[METHOD_ImageResolve])
-		text = peer.resolved;
+		text = peer.resolve_reply;
 	frozen_at_ms++;
 	fake_now_ms++;
 	if (peer.elapsed_ms++ == peer.reply_after_ms && text != NULL) {
@@ -110,14 +112,14 @@ static void peer_on_idle(uv_idle_t *h)
 	peer.ops->on_end(&peer, &status, peer.arg);
 }
 
-struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t ms,
+struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, uint64_t deadline_ms,
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	assert_true(++peer.calls < 200);
 	peer.method = m;
 	peer.ops = ops;
 	peer.arg = arg;
-	peer.deadline_ms = ms;
+	peer.deadline_ms = deadline_ms;
 	peer.elapsed_ms = 0;
 	uv_update_time((uv_loop_t *)c);
 	uv_idle_init((uv_loop_t *)c, &peer.idle);
@@ -127,14 +129,14 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
-	assert_true(++s->sent < 200);
+	assert_true(++s->n_sent < 200);
 	return !s->refuses_messages;
 }
 
 /* The queue never drains. */
 size_t rpc_stream_queued(const struct rpc_stream *s)
 {
-	return (size_t)s->sent * MESSAGE_SIZE;
+	return (size_t)s->n_sent * MESSAGE_SIZE;
 }
 
 void rpc_stream_pause(struct rpc_stream *s, bool paused)
@@ -188,13 +190,13 @@ static void only_calls_to_the_agent_fail_fast(void **state)
 
 static void a_starting_manager_is_awaited_for_five_seconds(void **state)
 {
-	uint64_t start = fake_now_ms;
+	uint64_t start_ms = fake_now_ms;
 
 	reconnect("starting", NULL);
 	peer.reply = "in_cluster: true role: MANAGER";
 	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_EUNAVAIL);
 	assert_non_null(strstr(error.msg, "it may be starting"));
-	assert_in_range(fake_now_ms - start, 5000, 5052);
+	assert_in_range(fake_now_ms - start_ms, 5000, 5052);
 	peer = (struct rpc_stream){.reply = "role: MANAGER"};
 	assert_int_equal(run_stream(METHOD_List, (struct client_stream_ops){0}, NULL), SW_EPRECOND);
 	assert_int_equal(peer.calls, 1);
@@ -204,7 +206,7 @@ static void the_error_for_an_inaccessible_socket_suggests_root(void **state)
 {
 	static const enum cli_method methods[] = {METHOD_Info, METHOD_List};
 
-	if (seteuid(65534) != 0)
+	if (seteuid(65534) != 0) /* the user "nobody" */
 		skip();
 	for (size_t i = 0; i < SW_COUNT(methods); i++) {
 		assert_int_equal(run_stream(methods[i], (struct client_stream_ops){0}, NULL),
@@ -225,7 +227,7 @@ static void expect_new_channel(size_t attempt, const char *address, const char *
 	assert_true(peer.options.fail_fast);
 }
 
-static void a_context_reaches_its_managers_in_turn(void **state)
+static void the_managers_of_a_context_are_tried_in_turn(void **state)
 {
 	struct context context = {.addresses = (char *[]){"a:1", "b:2", NULL}};
 	sw_autofree char *cert = NULL, *key = NULL, *text = NULL;
@@ -266,7 +268,7 @@ static void a_slow_call_warns_once_of_a_lost_majority(void **state)
 	static const struct {
 		enum cli_method method;
 		unsigned duration_ms, quorum_calls;
-		const char *quorum, *warning;
+		const char *quorum_reply, *warning;
 	} rows[] = {
 		{METHOD_List, 1990, 0, "lost: a", NULL},
 		{METHOD_Info, 2010, 0, "lost: a", NULL},
@@ -286,7 +288,7 @@ static void a_slow_call_warns_once_of_a_lost_majority(void **state)
 
 		reconnect(dir, NULL);
 		peer = (struct rpc_stream){.duration_ms = rows[i].duration_ms,
-					   .quorum = rows[i].quorum};
+					   .quorum_reply = rows[i].quorum_reply};
 		cli_redirect_warnings(f);
 		for (int call = 0; call < 2; call++)
 			assert_int_equal(
@@ -306,12 +308,12 @@ static int next_message(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 	return (*remaining)-- > 0;
 }
 
-static void an_upload_ends_once_and_respects_the_queue(void **state)
+static void an_upload_half_closes_once_and_pauses_on_a_full_queue(void **state)
 {
 	static const struct {
 		int messages, code;
 		bool refused;
-		unsigned sent, half_closes;
+		unsigned n_sent, half_closes;
 	} rows[] = {{2, 0, false, 2, 1}, {9, 0, false, 4, 0}, {9, SW_EFULL, true, 1, 0}};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
@@ -322,7 +324,7 @@ static void an_upload_ends_once_and_respects_the_queue(void **state)
 					    (struct client_stream_ops){.next = next_message},
 					    &remaining),
 				 rows[i].code);
-		assert_in_range(peer.sent, rows[i].sent, rows[i].sent + rows[i].refused);
+		assert_in_range(peer.n_sent, rows[i].n_sent, rows[i].n_sent + rows[i].refused);
 		assert_int_equal(peer.half_closes, rows[i].half_closes);
 		assert_int_equal(peer.cancels > 0, rows[i].refused);
 	}
@@ -367,7 +369,7 @@ static void a_retry_discards_the_replies_of_the_failed_call(void **state)
 
 	peer = (struct rpc_stream){.first_reply = "self_id: a", .reply = "self_id: b"};
 	assert_int_equal(client_call(client, METHOD_ClusterGet, &empty.base, &cluster, &error), 0);
-	assert_int_equal(cluster->self_id, 11);
+	assert_int_equal(cluster->self_id, 11); /* "b" in base 36 */
 	peer = (struct rpc_stream){.first_reply = "objects: \"\" objects: garbage",
 				   .reply = "objects: \"\""};
 	assert_int_equal(client_get(client, PB__KIND__KIND_NODE, "a", &node, &error), 0);
@@ -395,7 +397,7 @@ static void events_end_at_the_first_tick_after_their_end_time(void **state)
 {
 	static const struct {
 		const char *line, *reply;
-		unsigned ms;
+		unsigned ends_after_ms;
 	} rows[] = {
 		{"swarmctl events", "action: SYNC", 3000},
 		{"swarmctl events --until 1970-01-02Z", "action: SYNC", 1},
@@ -410,10 +412,10 @@ static void events_end_at_the_first_tick_after_their_end_time(void **state)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		fake_now_ms = 24 * 3600 * 1000;
+		fake_now_ms = 24 * 3600 * 1000; /* 1970-01-02Z */
 		peer = (struct rpc_stream){.duration_ms = 3000, .reply = rows[i].reply};
 		run_command(rows[i].line);
-		assert_in_range(peer.elapsed_ms, rows[i].ms, rows[i].ms + 2);
+		assert_in_range(peer.elapsed_ms, rows[i].ends_after_ms, rows[i].ends_after_ms + 2);
 	}
 }
 
@@ -424,7 +426,7 @@ static void exec_with_a_terminal_keeps_its_side_open_for_resizes(void **state)
 	assert_int_equal(peer.half_closes, 0);
 }
 
-static bool refuse_on_tick(void *arg)
+static bool cancel_on_tick(void *arg)
 {
 	struct sigaction action;
 
@@ -440,7 +442,7 @@ static void an_observer_can_cancel_a_build(void **state)
 
 	build_add_image(&b, "", "a");
 	peer.duration_ms = 1000;
-	assert_int_equal(build_send(client, &b, &(struct build_observer){.on_tick = refuse_on_tick},
+	assert_int_equal(build_send(client, &b, &(struct build_observer){.on_tick = cancel_on_tick},
 				    NULL, &error),
 			 SW_ECANCELED);
 	assert_int_equal(peer.cancels, 1);
@@ -455,9 +457,10 @@ static bool continue_on_tick(void *arg)
 static void a_build_reads_its_files_once_all_are_requested(void **state)
 {
 	static const struct {
-		const char *change, *need;
+		const char *change; /* a shell command that runs after the files are listed */
+		const char *reply;
 		bool fails;
-		unsigned sent, half_closes;
+		unsigned n_sent, half_closes;
 	} rows[] = {
 		{": >app/a", "need { index: 0 last: true } image { }", false, 3, 1},
 		{"rm app/a && mkdir app/a", "need { index: 0 last: true }", true, 2, 0},
@@ -475,17 +478,20 @@ static void a_build_reads_its_files_once_all_are_requested(void **state)
 		assert_memory_equal(b.files[0].items[0].digest, digest, sizeof digest);
 		assert_int_equal(system(rows[i].change), 0);
 		peer = (struct rpc_stream){
-			.duration_ms = 20, .reply = rows[i].need, .reply_after_ms = 5};
+			.duration_ms = 20, .reply = rows[i].reply, .reply_after_ms = 5};
 		rc = build_send(client, &b, &(struct build_observer){.on_tick = continue_on_tick},
 				NULL, &error);
 		assert_int_equal(rc != 0, rows[i].fails);
-		assert_int_equal(peer.sent, rows[i].sent);
+		assert_int_equal(peer.n_sent, rows[i].n_sent);
 		assert_int_equal(peer.half_closes, rows[i].half_closes);
 		build_request_fini(&b);
 	}
 }
 
-/* The warnings of a lookup go to the page, and the lookup uses a separate connection. */
+/*
+ * The dashboard resolves images over a separate connection, and collects the warnings for its web
+ * page.
+ */
 static void check_resolver(const struct dashboard_env *env)
 {
 	sw_automsg Pb__StackSpec *spec =
@@ -493,7 +499,8 @@ static void check_resolver(const struct dashboard_env *env)
 			      "name: s services { name: s_a task { container { image: a } } }");
 	sw_auto(sw_buf) struct sw_buf warnings = SW_BUF_INIT(1000);
 
-	peer = (struct rpc_stream){.resolved = "images { pinned: \"a@sha256:1\" error: slow }"};
+	peer = (struct rpc_stream){.resolve_reply =
+					   "images { pinned: \"a@sha256:1\" error: slow }"};
 	assert_int_equal(env->resolve_images(env->arg, &(struct compose_result){.spec = spec},
 					     &warnings, &error),
 			 0);
@@ -559,26 +566,26 @@ static int teardown(void **state)
 	return sw_remove_tree(dir, NULL);
 }
 
-#define CASE(test) cmocka_unit_test_setup_teardown(test, open_client, close_client)
+#define TEST(test) cmocka_unit_test_setup_teardown(test, open_client, close_client)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		CASE(only_calls_to_the_agent_fail_fast),
-		CASE(a_starting_manager_is_awaited_for_five_seconds),
-		CASE(the_error_for_an_inaccessible_socket_suggests_root),
-		CASE(a_context_reaches_its_managers_in_turn),
-		CASE(a_slow_call_warns_once_of_a_lost_majority),
-		CASE(an_upload_ends_once_and_respects_the_queue),
-		CASE(a_stopped_call_is_cancelled_once_and_succeeds),
-		CASE(a_request_that_is_too_large_fails),
-		CASE(a_retry_discards_the_replies_of_the_failed_call),
-		CASE(missing_and_undecodable_replies_are_errors),
-		CASE(events_end_at_the_first_tick_after_their_end_time),
-		CASE(exec_with_a_terminal_keeps_its_side_open_for_resizes),
-		CASE(an_observer_can_cancel_a_build),
-		CASE(a_build_reads_its_files_once_all_are_requested),
-		CASE(the_dashboard_gets_its_options_and_the_control_methods),
+		TEST(only_calls_to_the_agent_fail_fast),
+		TEST(a_starting_manager_is_awaited_for_five_seconds),
+		TEST(the_error_for_an_inaccessible_socket_suggests_root),
+		TEST(the_managers_of_a_context_are_tried_in_turn),
+		TEST(a_slow_call_warns_once_of_a_lost_majority),
+		TEST(an_upload_half_closes_once_and_pauses_on_a_full_queue),
+		TEST(a_stopped_call_is_cancelled_once_and_succeeds),
+		TEST(a_request_that_is_too_large_fails),
+		TEST(a_retry_discards_the_replies_of_the_failed_call),
+		TEST(missing_and_undecodable_replies_are_errors),
+		TEST(events_end_at_the_first_tick_after_their_end_time),
+		TEST(exec_with_a_terminal_keeps_its_side_open_for_resizes),
+		TEST(an_observer_can_cancel_a_build),
+		TEST(a_build_reads_its_files_once_all_are_requested),
+		TEST(the_dashboard_gets_its_options_and_the_control_methods),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

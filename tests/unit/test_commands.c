@@ -10,16 +10,20 @@
  *     ! warning: …               a line of standard error
  *     = 1                        an exit status that is not 0
  *
- * The preceding lines set up the managers (lib/fake_manager.h): objects last for the rest of the
- * file, and answers apply to the next command only. "file NAME TEXT" creates a file, "stdin TEXT"
- * sets the input of the next command, and "look NAME" shows a file. There are also:
+ * The lines before a command set up the managers (lib/fake_manager.h): objects last for the rest of
+ * the file, and answers apply to the next command only. "file NAME TEXT" creates a file, "stdin
+ * TEXT" sets the input of the next command, and "look NAME" shows a file. The remaining kinds of
+ * lines are:
  *
  *     % node ls          runs a command like "$", but does not show its requests
  *     env NAME=VALUE     sets a variable for the next command
  *     terminal 1         connects this descriptor of the next command to a 60x20 terminal
  *     disk-full          makes the next command's writes to standard output fail
  *     sh COMMAND         runs a shell command and shows its output
- *     no-reruns          from here on, the file's commands are not rerun with variations
+ *     no-reruns          from here on, the file's commands are not rerun
+ *
+ * Commands are rerun with each option omitted (check_options), and with each call failing
+ * (check_failures).
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -49,7 +53,7 @@
 
 #include <cmocka.h>
 
-enum { NOW = 1780315200 }; /* 2026-06-01T12:00:00Z */
+enum { NOW_S = 1780315200 }; /* 2026-06-01T12:00:00Z */
 enum { MAX_TEXT = 4 << 20, TIMEOUT_S = 120 };
 
 /* The wall clock is frozen, so that output such as "3 hours ago" is stable. */
@@ -57,14 +61,14 @@ int clock_gettime(clockid_t id, struct timespec *t)
 {
 	if (id != CLOCK_REALTIME)
 		return (int)syscall(SYS_clock_gettime, id, t);
-	*t = (struct timespec){.tv_sec = NOW};
+	*t = (struct timespec){.tv_sec = NOW_S};
 	return 0;
 }
 
 /* OpenSSL checks certificates against this clock. */
 time_t time(time_t *ret)
 {
-	return ret != NULL ? (*ret = NOW) : NOW;
+	return ret != NULL ? (*ret = NOW_S) : NOW_S;
 }
 
 /* Derives the keys of backups cheaply. test_backup uses the real function. */
@@ -86,12 +90,13 @@ int usleep(useconds_t us)
 }
 
 static char dir[] = "/tmp/test_commands.XXXXXX";
-static struct fake_manager *fake;
+static struct fake_manager *manager;
 /*
- * The commands and options that were run, such as "node rm --force". NULL marks an option without
- * effect.
+ * The keys are the commands and options that have been run, such as "node rm --force". The value is
+ * NULL for an option that had no effect, and a dummy pointer otherwise. check_failures also records
+ * here which commands it has rerun.
  */
-static struct sw_strmap seen;
+static struct sw_strmap coverage;
 
 /* ---- one command ---- */
 
@@ -113,9 +118,9 @@ static char *read_all(int fd)
 	return sw_buf_take(&b);
 }
 
-static int test_stderr; /* standard error of the test */
+static int test_stderr_fd; /* the real standard error, while a command's is redirected */
 static char *current_command;
-static int terminal_fd = -1; /* which of the command's descriptors is a terminal */
+static int terminal_fd = -1; /* the next command's descriptor that is a terminal, or -1 */
 static bool disk_full;
 
 /* Replaces `fd` with a terminal, and returns the side that receives the output. */
@@ -136,38 +141,38 @@ static int attach_terminal(int fd)
 static void command_on_timeout(int signum)
 {
 	(void)signum;
-	(void)!write(test_stderr, current_command, strlen(current_command));
-	(void)!write(test_stderr, ": timed out\n", strlen(": timed out\n"));
+	(void)!write(test_stderr_fd, current_command, strlen(current_command));
+	(void)!write(test_stderr_fd, ": timed out\n", strlen(": timed out\n"));
 	_exit(1);
 }
 
-static struct result run_command(char **words, const char *given, const char *input)
+static struct result run_command(char **words, const char *setup_lines, const char *input)
 {
-	int saved_fds[3], files[3];
+	int saved_fds[3], stream_fds[3];
 	struct result r;
 
-	snprintf(fake->canned.given, CANNED_TEXT, "%s", given);
-	fake->canned.requests[0] = 0;
-	fake->calls = 0;
+	snprintf(manager->canned.given, CANNED_TEXT, "%s", setup_lines);
+	manager->canned.requests[0] = 0;
+	manager->calls = 0;
 	fflush(NULL);
 	for (int i = 0; i < 3; i++) {
 		saved_fds[i] = dup(i);
-		files[i] = memfd_create("test", MFD_CLOEXEC);
+		stream_fds[i] = memfd_create("test", MFD_CLOEXEC);
 	}
-	(void)sw_write_all(files[0], input, strlen(input));
-	lseek(files[0], 0, SEEK_SET);
+	(void)sw_write_all(stream_fds[0], input, strlen(input));
+	lseek(stream_fds[0], 0, SEEK_SET);
 	for (int i = 0; i < 3; i++)
-		dup2(files[i], i);
+		dup2(stream_fds[i], i);
 	if (terminal_fd >= 0) {
-		close(files[terminal_fd]);
-		files[terminal_fd] = attach_terminal(terminal_fd);
+		close(stream_fds[terminal_fd]);
+		stream_fds[terminal_fd] = attach_terminal(terminal_fd);
 	}
 	if (disk_full) {
-		sw_autoclose int full = open("/dev/full", O_WRONLY | O_CLOEXEC);
+		sw_autoclose int dev_full = open("/dev/full", O_WRONLY | O_CLOEXEC);
 
-		dup2(full, STDOUT_FILENO);
+		dup2(dev_full, STDOUT_FILENO);
 	}
-	test_stderr = saved_fds[2];
+	test_stderr_fd = saved_fds[2];
 	alarm(TIMEOUT_S);
 	r.status = cli_main((int)sw_strv_len(words), words);
 	alarm(0);
@@ -178,10 +183,10 @@ static struct result run_command(char **words, const char *given, const char *in
 		dup2(saved_fds[i], i);
 		close(saved_fds[i]);
 	}
-	close(files[0]);
-	r.out = read_all(files[1]);
-	r.err = read_all(files[2]);
-	r.requests = sw_strdup(fake->canned.requests);
+	close(stream_fds[0]);
+	r.out = read_all(stream_fds[1]);
+	r.err = read_all(stream_fds[2]);
+	r.requests = sw_strdup(manager->canned.requests);
 	return r;
 }
 
@@ -201,7 +206,7 @@ static void result_fini(struct result *r)
 /* ---- transcript lines ---- */
 
 /* Replaces the test's folder, whose name differs in each run, with "~". */
-static char *without_dir(const char *text)
+static char *abbreviate_home(const char *text)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
@@ -216,8 +221,8 @@ static char *without_dir(const char *text)
 
 static void put_result(struct transcript *t, const struct result *r)
 {
-	sw_autofree char *requests = without_dir(r->requests), *out = without_dir(r->out),
-			 *err = without_dir(r->err), *status = sw_asprintf("%d", r->status);
+	sw_autofree char *requests = abbreviate_home(r->requests), *out = abbreviate_home(r->out),
+			 *err = abbreviate_home(r->err), *status = sw_asprintf("%d", r->status);
 
 	transcript_put(t, "> ", requests);
 	transcript_put(t, "", out);
@@ -251,41 +256,41 @@ static const struct cli_option *find_option(const struct command *c, const char 
  * Reruns the command with each option left out in turn; the result must differ. Without the option,
  * the command might wait forever, so its watches are made to fail.
  */
-static void check_options(char **words, const char *given, const char *input,
+static void check_options(char **words, const char *setup_lines, const char *input,
 			  const struct result *with_option)
 {
-	sw_autofree char *bounded =
-		sw_asprintf("%s\n" END_OF_EVENTS END_OF_EVENTS END_OF_EVENTS, given);
-	int n = (int)sw_strv_len(words), command_words;
-	const struct command *c = cli_find_command(n - 1, words + 1, &command_words);
-	size_t n_words;
+	sw_autofree char *setup_with_failing_watches =
+		sw_asprintf("%s\n" END_OF_EVENTS END_OF_EVENTS END_OF_EVENTS, setup_lines);
+	int argc = (int)sw_strv_len(words), n_command_words;
+	const struct command *c = cli_find_command(argc - 1, words + 1, &n_command_words);
+	size_t n_option_words;
 
 	if (c == NULL)
 		return;
-	sw_strmap_set(&seen, c->words, &seen);
-	for (int i = command_words + 1; i < n && words[i][0] == '-' && words[i][1] != 0;
-	     i += (int)n_words) {
-		const struct cli_option *o = find_option(c, words[i], &n_words);
+	sw_strmap_set(&coverage, c->words, &coverage);
+	for (int i = n_command_words + 1; i < argc && words[i][0] == '-' && words[i][1] != 0;
+	     i += (int)n_option_words) {
+		const struct cli_option *o = find_option(c, words[i], &n_option_words);
 		sw_autofree char *name =
 			sw_asprintf("%s --%s", c->words, o != NULL ? o->name : "help");
 		char **remaining_words = NULL;
 		struct result without_option;
 
-		if (o == NULL || sw_strmap_get(&seen, name) != NULL)
+		if (o == NULL || sw_strmap_get(&coverage, name) != NULL)
 			continue;
-		for (int k = 0; k < n; k++)
-			if (k < i || k >= i + (int)n_words)
+		for (int k = 0; k < argc; k++)
+			if (k < i || k >= i + (int)n_option_words)
 				remaining_words = sw_strv_add(remaining_words, words[k]);
 		current_command = name;
-		without_option = run_command(remaining_words, bounded, input);
-		sw_strmap_set(&seen, name,
-			      results_equal(with_option, &without_option) ? NULL : &seen);
+		without_option = run_command(remaining_words, setup_with_failing_watches, input);
+		sw_strmap_set(&coverage, name,
+			      results_equal(with_option, &without_option) ? NULL : &coverage);
 		result_fini(&without_option);
 		sw_strv_free(remaining_words);
 	}
 }
 
-/* Calls whose failure does not make the command fail. */
+/* Calls whose failure does not make the command fail, as "COMMAND: METHOD". */
 static const char *const optional_calls[] = {
 	"cluster backup: BackupDone",
 	"cluster recover: ClusterGet",
@@ -300,34 +305,38 @@ static const char *const optional_calls[] = {
 	"stack run: ServiceRemove",
 	NULL,
 };
-static unsigned swallowed_errors;
+static unsigned misreported_failures;
 
-/* Reruns a successful command with each of its calls failing in turn; it must report the error. */
-static void check_failures(char **words, const char *given, const char *input, unsigned calls)
+/*
+ * Reruns a successful command with each of its calls failing in turn; it must report the error
+ * unless the call is in optional_calls.
+ */
+static void check_failures(char **words, const char *setup_lines, const char *input, unsigned calls)
 {
-	int n;
-	const struct command *c = cli_find_command((int)sw_strv_len(words) - 1, words + 1, &n);
+	int n_command_words;
+	const struct command *c =
+		cli_find_command((int)sw_strv_len(words) - 1, words + 1, &n_command_words);
 	sw_autofree char *key = sw_asprintf("%s with %u calls", c != NULL ? c->words : "", calls);
 
-	if (c == NULL || sw_strmap_has(&seen, key))
+	if (c == NULL || sw_strmap_has(&coverage, key))
 		return;
-	sw_strmap_set(&seen, key, &seen);
-	for (fake->failing_call = 1; fake->failing_call <= calls; fake->failing_call++) {
-		struct result r = run_command(words, given, input);
-		sw_autofree char *name = sw_asprintf("%s: %s", c->words, fake->failed_method);
+	sw_strmap_set(&coverage, key, &coverage);
+	for (manager->failing_call = 1; manager->failing_call <= calls; manager->failing_call++) {
+		struct result r = run_command(words, setup_lines, input);
+		sw_autofree char *name = sw_asprintf("%s: %s", c->words, manager->failed_method);
 		bool reported = r.status != 0 && strstr(r.err, FAKE_FAILURE) != NULL;
 
-		if (fake->calls >= fake->failing_call &&
+		if (manager->calls >= manager->failing_call &&
 		    reported == sw_strv_has((char **)optional_calls, name)) {
 			printf("%s fails, and the exit status is %d\n%s", name, r.status, r.err);
-			swallowed_errors++;
+			misreported_failures++;
 		}
 		result_fini(&r);
 	}
-	fake->failing_call = 0;
+	manager->failing_call = 0;
 }
 
-/* State declared by the lines of a file. */
+/* The state that the lines of the current transcript have set up. */
 static struct {
 	struct sw_buf objects; /* for all commands */
 	struct sw_buf answers; /* for the next command only */
@@ -355,9 +364,9 @@ static void restore_variable(void)
 	tzset();
 }
 
-static void run_line(struct transcript *t, const char *line, bool show_requests)
+static void run_command_line(struct transcript *t, const char *line, bool show_requests)
 {
-	sw_autofree char *given =
+	sw_autofree char *setup_lines =
 		sw_asprintf("%s%s", sw_buf_str(&script.answers), sw_buf_str(&script.objects));
 	sw_autofree char *command_line = sw_asprintf("swarmctl %s", line);
 	const char *input = script.input != NULL ? script.input : "";
@@ -367,14 +376,14 @@ static void run_line(struct transcript *t, const char *line, bool show_requests)
 	current_command = command_line;
 	if (words == NULL)
 		fail_msg("a quote is not closed: %s", line);
-	r = run_command(words, given, input);
+	r = run_command(words, setup_lines, input);
 	if (!show_requests)
 		r.requests[0] = 0;
 	put_result(t, &r);
 	if (!script.no_reruns && r.status == 0)
-		check_failures(words, given, input, fake->calls);
+		check_failures(words, setup_lines, input, manager->calls);
 	if (!script.no_reruns && show_requests)
-		check_options(words, given, input, &r);
+		check_options(words, setup_lines, input, &r);
 	restore_variable();
 	terminal_fd = -1;
 	disk_full = false;
@@ -399,11 +408,12 @@ static char *unescape(const char *s)
 	return sw_buf_take(&b);
 }
 
-static void make_file(const char *rest)
+/* `args` is "NAME TEXT". */
+static void make_file(const char *args)
 {
-	const struct timespec times[] = {{.tv_sec = NOW}, {.tv_sec = NOW}};
-	sw_autofree char *name = sw_strndup(rest, strcspn(rest, " "));
-	sw_autofree char *text = unescape(rest + strnlen(rest, strlen(name) + 1)),
+	const struct timespec times[] = {{.tv_sec = NOW_S}, {.tv_sec = NOW_S}};
+	sw_autofree char *name = sw_strndup(args, strcspn(args, " "));
+	sw_autofree char *text = unescape(args + strnlen(args, strlen(name) + 1)),
 			 *folder = sw_strdup(name);
 	struct sw_error err;
 
@@ -450,7 +460,7 @@ static void handle_line(struct transcript *t, const char *line)
 	const char *rest;
 
 	if ((rest = sw_skip_prefix(line, "$ ") ?: sw_skip_prefix(line, "% ")) != NULL)
-		run_line(t, rest, *line == '$');
+		run_command_line(t, rest, *line == '$');
 	else if ((rest = sw_skip_prefix(line, "env ")) != NULL)
 		set_variable(rest);
 	else if ((rest = sw_skip_prefix(line, "terminal ")) != NULL)
@@ -495,7 +505,7 @@ static void commands_behave_as_in_their_transcripts(void **state)
 
 	(void)state;
 	assert_int_equal(transcripts_replay("commands", &ops), 0);
-	assert_int_equal(swallowed_errors, 0);
+	assert_int_equal(misreported_failures, 0);
 }
 
 /* Options whose effect is tested elsewhere. */
@@ -510,17 +520,17 @@ static bool has_effect(const char *name)
 	for (size_t i = 0; i < SW_COUNT(tested_elsewhere); i++)
 		if (sw_streq(name, tested_elsewhere[i]))
 			return true;
-	return sw_strmap_get(&seen, name) != NULL;
+	return sw_strmap_get(&coverage, name) != NULL;
 }
 
-/* This must run after the test above, which fills `seen`. */
+/* This must run after the test above, which fills `coverage`. */
 static void every_command_and_option_has_a_transcript_and_an_effect(void **state)
 {
 	unsigned missing = 0;
 
 	(void)state;
 	for (const struct command *c = cli_commands; c->words != NULL; c++) {
-		if (!sw_strmap_has(&seen, c->words) && ++missing)
+		if (!sw_strmap_has(&coverage, c->words) && ++missing)
 			printf("no transcript has: %s\n", c->words);
 		for (const struct cli_option *o = c->options; o != NULL && o->name != NULL; o++) {
 			sw_autofree char *name = sw_asprintf("%s --%s", c->words, o->name);
@@ -528,8 +538,8 @@ static void every_command_and_option_has_a_transcript_and_an_effect(void **state
 			if (has_effect(name) ||
 			    sw_skip_prefix(o->help, "Accepted for compatibility") != NULL)
 				continue;
-			printf(sw_strmap_has(&seen, name) ? "changes nothing: %s\n"
-							  : "no transcript has: %s\n",
+			printf(sw_strmap_has(&coverage, name) ? "changes nothing: %s\n"
+							      : "no transcript has: %s\n",
 			       name);
 			missing++;
 		}
@@ -538,8 +548,8 @@ static void every_command_and_option_has_a_transcript_and_an_effect(void **state
 }
 
 /*
- * Poses as an old manager that init --from-backup must detect. Another run of this test may already
- * be using the address.
+ * Poses as a manager of the backed-up cluster, which `init --from-backup` must detect. Returns -1
+ * if the address is taken, for example by another run of this test.
  */
 static int listen_at(const char *address, unsigned port)
 {
@@ -571,8 +581,8 @@ static int setup(void **state)
 	for (int tries = 0; listen_at("127.94.17.3", 2377) < 0; tries++)
 		if (tries > TIMEOUT_S || sleep(1) != 0)
 			return -1;
-	fake = fake_manager_start(dir);
-	return fake != NULL ? 0 : -1;
+	manager = fake_manager_start(dir);
+	return manager != NULL ? 0 : -1;
 }
 
 static int teardown(void **state)
@@ -580,8 +590,8 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	fake_manager_stop(fake);
-	sw_strmap_fini(&seen, NULL);
+	fake_manager_stop(manager);
+	sw_strmap_fini(&coverage, NULL);
 	sw_buf_fini(&script.objects);
 	sw_buf_fini(&script.answers);
 	return chdir("/") == 0 ? sw_remove_tree(dir, &err) : -1;

@@ -1,9 +1,10 @@
 // links: compose
 // with: lib/docker_api.c
 /*
- * Runs the shared stack file cases. The output of `stack config` and the objects that a deploy
- * would create are compared with the results of Docker's CLI for the same files. Cases that differ
- * on purpose are listed with their reasons, and fail if they no longer differ.
+ * Runs the collection of stack files in SW_CASES (see cases.h). The output of `stack config` and
+ * the objects that a deploy would create are compared with the results of Docker's CLI for the same
+ * files. Cases that differ on purpose are listed with their reasons, and fail if they no longer
+ * differ.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -22,26 +23,28 @@
 
 #include "tests/unit/cases.h"
 
-#define WD "/up/wd"
+#define WORKING_DIR "/up/wd"
 
 /* ---- intentional differences ---- */
 
-#define SPEC          "the Compose specification allows it"
-#define LENIENT_TYPES "like Compose, we accept any value that parses as the type, quoted or not"
-#define KEPT          "Docker's CLI drops it; we honour it"
-#define REFUSED_EARLY "Docker refuses it in the engine; we refuse it earlier, with its position"
-#define YAML          "Docker's CLI fails in its own JSON printer; there is nothing wrong with the file"
-#define VERSIONS      "Compose accepts version 2 files and unquoted versions"
-#define ROLLBACK      "in rollback_config, we treat failure_action: rollback as pause"
-#define CONTEXT       "like Compose, we print an absolute build context if the file has no version"
+#define IN_COMPOSE_SPEC "the Compose specification allows it"
+#define LENIENT_TYPES   "like Compose, we accept any value that parses as the type, quoted or not"
+#define NOT_DROPPED     "Docker's CLI drops it; we honour it"
+#define REFUSED_EARLY   "Docker refuses it in the engine; we refuse it earlier, with its position"
+#define DOCKER_PRINTER_BUG \
+	"Docker's CLI fails in its own JSON printer; there is nothing wrong with the file"
+#define MORE_VERSIONS   "Compose accepts version 2 files and unquoted versions"
+#define ROLLBACK_PAUSES "in rollback_config, we treat failure_action: rollback as pause"
+#define ABSOLUTE_CONTEXT \
+	"like Compose, we print an absolute build context if the file has no version"
 
 static const struct {
 	const char *name, *reason;
 } deviations[] = {
-	{"ports-short-15", KEPT},
-	{"ports-short-24", KEPT},
+	{"ports-short-15", NOT_DROPPED},
+	{"ports-short-24", NOT_DROPPED},
 	{"ports-long-02", LENIENT_TYPES},
-	{"ports-long-09", SPEC},
+	{"ports-long-09", IN_COMPOSE_SPEC},
 	{"memory-07", LENIENT_TYPES},
 	{"memory-11", LENIENT_TYPES},
 	{"cpus-03", LENIENT_TYPES},
@@ -52,13 +55,13 @@ static const struct {
 	{"env-map", LENIENT_TYPES},
 	{"command-list", LENIENT_TYPES},
 	{"env-dollar", "variables nest in ${…}, as in Compose"},
-	{"configs-content", SPEC},
-	{"depends-map", SPEC},
-	{"pull-policy", SPEC},
-	{"scale", SPEC},
-	{"group-add", SPEC},
-	{"oom-score-adj", KEPT},
-	{"tmpfs-one", KEPT},
+	{"configs-content", IN_COMPOSE_SPEC},
+	{"depends-map", IN_COMPOSE_SPEC},
+	{"pull-policy", IN_COMPOSE_SPEC},
+	{"scale", IN_COMPOSE_SPEC},
+	{"group-add", IN_COMPOSE_SPEC},
+	{"oom-score-adj", NOT_DROPPED},
+	{"tmpfs-one", NOT_DROPPED},
 	{"restart-noq", "we honour restart: no; Docker's CLI drops it and always restarts"},
 	{"restart-no", "same as restart-noq"},
 	{"duration-07", "durations are kept in ms: 1 µs becomes 1 ms"},
@@ -76,32 +79,32 @@ static const struct {
 	{"secrets-driver", REFUSED_EARLY},
 	{"TestLoadSecretDriver#1", REFUSED_EARLY},
 	{"TestLoadV38#1", "credential_spec is for Windows; we warn and ignore it"},
-	{"promstack__cadvisor_docker-stack", ROLLBACK},
-	{"promstack__docker-stack", ROLLBACK},
-	{"x-ext", KEPT},
-	{"yaml-bools", YAML},
-	{"TestNonStringKeys#2", YAML},
-	{"TestNonStringKeys#4", YAML},
-	{"TestIgnoreBuildProperties#1", KEPT},
-	{"TestUnsupportedVersion#1", VERSIONS},
-	{"TestUnsupportedVersion#2", VERSIONS},
-	{"TestInvalidVersion#1", VERSIONS},
-	{"microservices-demo__deploy_docker-compose_docker-compose", VERSIONS},
-	{"microservices-demo__deploy_docker-compose_docker-compose.logging", VERSIONS},
-	{"loader_testdata_combined_dir_extended.yaml", CONTEXT},
-	{"loader_testdata_extends_sibling.yaml", CONTEXT},
-	{"loader_testdata_include_included.yaml", CONTEXT},
-	{"docker-elk__extensions_curator_curator-compose", CONTEXT},
-	{"docker-elk__extensions_filebeat_filebeat-compose", CONTEXT},
-	{"docker-elk__extensions_fleet_agent-apmserver-compose", CONTEXT},
-	{"docker-elk__extensions_fleet_fleet-compose", CONTEXT},
-	{"loader_testdata_compose-depends-on-cycle.yaml", SPEC},
-	{"loader_testdata_compose-depends-on-self.yaml", SPEC},
-	{"cli_testdata_simple_compose-name.yaml", SPEC},
-	{"awesome-compose__wasmedge-kafka-mysql_compose", SPEC},
+	{"promstack__cadvisor_docker-stack", ROLLBACK_PAUSES},
+	{"promstack__docker-stack", ROLLBACK_PAUSES},
+	{"x-ext", NOT_DROPPED},
+	{"yaml-bools", DOCKER_PRINTER_BUG},
+	{"TestNonStringKeys#2", DOCKER_PRINTER_BUG},
+	{"TestNonStringKeys#4", DOCKER_PRINTER_BUG},
+	{"TestIgnoreBuildProperties#1", NOT_DROPPED},
+	{"TestUnsupportedVersion#1", MORE_VERSIONS},
+	{"TestUnsupportedVersion#2", MORE_VERSIONS},
+	{"TestInvalidVersion#1", MORE_VERSIONS},
+	{"microservices-demo__deploy_docker-compose_docker-compose", MORE_VERSIONS},
+	{"microservices-demo__deploy_docker-compose_docker-compose.logging", MORE_VERSIONS},
+	{"loader_testdata_combined_dir_extended.yaml", ABSOLUTE_CONTEXT},
+	{"loader_testdata_extends_sibling.yaml", ABSOLUTE_CONTEXT},
+	{"loader_testdata_include_included.yaml", ABSOLUTE_CONTEXT},
+	{"docker-elk__extensions_curator_curator-compose", ABSOLUTE_CONTEXT},
+	{"docker-elk__extensions_filebeat_filebeat-compose", ABSOLUTE_CONTEXT},
+	{"docker-elk__extensions_fleet_agent-apmserver-compose", ABSOLUTE_CONTEXT},
+	{"docker-elk__extensions_fleet_fleet-compose", ABSOLUTE_CONTEXT},
+	{"loader_testdata_compose-depends-on-cycle.yaml", IN_COMPOSE_SPEC},
+	{"loader_testdata_compose-depends-on-self.yaml", IN_COMPOSE_SPEC},
+	{"cli_testdata_simple_compose-name.yaml", IN_COMPOSE_SPEC},
+	{"awesome-compose__wasmedge-kafka-mysql_compose", IN_COMPOSE_SPEC},
 	{"full-example", "ports keep their address"},
-	{"extends", SPEC},
-	{"loader_testdata_extends_reset.yaml", SPEC},
+	{"extends", IN_COMPOSE_SPEC},
+	{"loader_testdata_extends_reset.yaml", IN_COMPOSE_SPEC},
 	{"label-file", "label_file is not supported yet"},
 	{"hooks", "lifecycle hooks are not supported yet"},
 };
@@ -117,10 +120,10 @@ static const char *deviation_reason(const char *name)
 /* ---- one case ---- */
 
 struct files {
-	const json_t *texts; /* name → text */
-	const char *folder;  /* contains the other files; may be NULL */
-	const json_t *env;
-	const char *stack;
+	const json_t *texts;    /* maps file names to their contents */
+	const char *folder;     /* contains the files that are not in `texts`; may be NULL */
+	const json_t *env;      /* the environment variables */
+	const char *stack_name; /* NULL for the default */
 };
 
 static const char *case_getenv(void *arg, const char *name)
@@ -142,9 +145,9 @@ static int case_read(void *arg, const char *path, size_t max, char **ret, size_t
 		     struct sw_error *err)
 {
 	const struct files *f = arg;
-	const char *name = sw_skip_prefix(path, WD "/");
+	const char *name = sw_skip_prefix(path, WORKING_DIR "/");
 	const json_t *text = find_text(f, name ? name : path);
-	sw_autofree char *real = NULL;
+	sw_autofree char *disk_path = NULL;
 
 	if (text) {
 		*ret = sw_strdup(json_string_value(text));
@@ -153,24 +156,27 @@ static int case_read(void *arg, const char *path, size_t max, char **ret, size_t
 	}
 	if (f->folder == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "open %s: no such file or directory", path);
-	real = sw_asprintf("%s/%s", f->folder, name ? name : path);
-	return sw_read_file(real, max, ret, ret_n, err);
+	disk_path = sw_asprintf("%s/%s", f->folder, name ? name : path);
+	return sw_read_file(disk_path, max, ret, ret_n, err);
 }
 
-static struct compose_options options_of(const struct files *f, const char *const *order, size_t n)
+static struct compose_options make_options(const struct files *f, const char *const *file_names,
+					   size_t n_files)
 {
 	return (struct compose_options){
-		.files = order,
-		.n_files = n,
-		.name = f->stack ? f->stack : "stk",
-		.working_dir = WD,
+		.files = file_names,
+		.n_files = n_files,
+		.name = f->stack_name ? f->stack_name : "stk",
+		.working_dir = WORKING_DIR,
 		.getenv = case_getenv,
 		.read = case_read,
 		.arg = (void *)f,
 	};
 }
 
-/* Returns a copy in which the @WD placeholders are replaced with paths. */
+/*
+ * Returns a copy in which @WD@ is replaced with WORKING_DIR, and @WD_PARENT@ with its parent.
+ */
 static json_t *expand_working_dir(const json_t *json)
 {
 	char *text = json_dumps(json, JSON_COMPACT), *match;
@@ -181,7 +187,7 @@ static json_t *expand_working_dir(const json_t *json)
 	for (rest = text; (match = strstr(rest, "@WD")) != NULL;
 	     rest = strchr(match + 1, '@') + 1) {
 		sw_buf_add(&b, rest, (size_t)(match - rest));
-		sw_buf_adds(&b, sw_skip_prefix(match, "@WD@") ? WD : "/up");
+		sw_buf_adds(&b, sw_skip_prefix(match, "@WD@") ? WORKING_DIR : "/up");
 	}
 	sw_buf_adds(&b, rest);
 	result = json_loads(sw_buf_str(&b), 0, NULL);
@@ -209,7 +215,7 @@ static char *describe_difference(const json_t *expected, const json_t *actual, c
 		}
 		json_object_foreach ((json_t *)actual, key, value)
 			if (json_object_get(expected, key) == NULL)
-				return sw_asprintf("%s.%s: not wanted", path, key);
+				return sw_asprintf("%s.%s: unexpected", path, key);
 	}
 	if (json_is_array(expected) && json_array_size(expected) == json_array_size(actual))
 		for (size_t i = 0; i < json_array_size(expected); i++) {
@@ -222,7 +228,7 @@ static char *describe_difference(const json_t *expected, const json_t *actual, c
 		}
 	expected_text = expected ? json_dumps(expected, JSON_ENCODE_ANY | JSON_COMPACT) : NULL;
 	actual_text = actual ? json_dumps(actual, JSON_ENCODE_ANY | JSON_COMPACT) : NULL;
-	text = sw_asprintf("%s: want %.300s, have %.300s", path,
+	text = sw_asprintf("%s: expected %.300s, got %.300s", path,
 			   expected_text ? expected_text : "nothing",
 			   actual_text ? actual_text : "nothing");
 	free(expected_text);
@@ -236,16 +242,16 @@ static char *describe_difference(const json_t *expected, const json_t *actual, c
 static char *check_deploy_of_text(const struct compose_options *options, const char *text,
 				  const json_t *expected)
 {
-	const char *const order[] = {"printed.yml"};
+	const char *const file_names[] = {"printed.yml"};
 	struct files f = *(const struct files *)options->arg;
 	json_t *texts = f.texts ? json_copy((json_t *)f.texts) : json_object(), *actual;
 	struct compose_options o = *options;
 	struct compose_result result;
 	char *failure;
 
-	json_object_set_new(texts, order[0], json_string(text));
+	json_object_set_new(texts, file_names[0], json_string(text));
 	f.texts = texts;
-	o.files = order;
+	o.files = file_names;
 	o.n_files = 1;
 	o.n_profiles = o.n_env_files = 0;
 	o.arg = &f;
@@ -263,10 +269,11 @@ static char *check_deploy_of_text(const struct compose_options *options, const c
 }
 
 /*
- * The output of `stack config` must deploy the same stack as the files themselves. Docker's output
- * for stacks does not escape dollar signs, so they would be read as variables.
+ * The output of `stack config` must deploy the same stack as the files themselves. Output that has
+ * a version and contains dollar signs is not checked: like Docker's, it does not escape them, so
+ * they would be read as variables.
  */
-static char *check_printed(const struct compose_options *options, const json_t *expected)
+static char *check_printed_config(const struct compose_options *options, const json_t *expected)
 {
 	struct compose_options o = *options;
 	struct compose_result result;
@@ -282,11 +289,11 @@ static char *check_printed(const struct compose_options *options, const json_t *
 	return failure;
 }
 
-/* Returns how the output of `stack config` differs from the case's, or NULL. */
-static char *check_config(const json_t *test_case, const struct files *f, const char *const *order,
-			  size_t n)
+/* Returns how the output of `stack config` differs from what the case expects, or NULL. */
+static char *check_config(const json_t *test_case, const struct files *f,
+			  const char *const *file_names, size_t n_files)
 {
-	struct compose_options options = options_of(f, order, n);
+	struct compose_options options = make_options(f, file_names, n_files);
 	struct compose_result result;
 	char *failure = NULL;
 	int rc;
@@ -317,8 +324,8 @@ static char *check_config(const json_t *test_case, const struct files *f, const 
 	return failure;
 }
 
-/* A config's relative target is resolved against the root folder. */
-static void normalize_file(json_t *ref)
+/* Drops the IDs from a reference to a secret or config, and makes a config's target absolute. */
+static void normalize_file_ref(json_t *ref)
 {
 	json_t *file = json_object_get(ref, "File");
 	const char *name = json_string_value(json_object_get(file, "Name"));
@@ -366,6 +373,7 @@ static void normalize_deploy(json_t *deploy)
 				replicas ? json_sprintf("%lld",
 							(long long)json_integer_value(replicas))
 					 : json_string("1"));
+		/* A dummy member keeps docker_api_trim from dropping these empty objects. */
 		if (json_object_get(mode, "Global"))
 			json_object_set_new(json_object_get(mode, "Global"), "is",
 					    json_string("wanted"));
@@ -382,7 +390,7 @@ static void normalize_deploy(json_t *deploy)
 			json_object_del(endpoint, "Mode");
 		for (size_t n = 0; n < SW_COUNT(file_kinds); n++)
 			json_array_foreach (json_object_get(container, file_kinds[n]), k, item)
-				normalize_file(item);
+				normalize_file_ref(item);
 		json_array_foreach (json_object_get(endpoint, "Ports"), k, item)
 			normalize_port(item);
 		for (size_t n = 0; n < 2; n++) {
@@ -405,24 +413,25 @@ static void normalize_deploy(json_t *deploy)
 	}
 }
 
-static char *check_deploy(const json_t *test_case, const struct files *f, const char *const *order,
-			  size_t n)
+static char *check_deploy(const json_t *test_case, const struct files *f,
+			  const char *const *file_names, size_t n_files)
 {
-	bool refused = json_object_get(test_case, "deploy_error") ||
-		       json_object_get(test_case, "deploy_errors_any_of");
-	struct compose_options options = options_of(f, order, n);
+	bool expect_error = json_object_get(test_case, "deploy_error") ||
+			    json_object_get(test_case, "deploy_errors_any_of");
+	struct compose_options options = make_options(f, file_names, n_files);
 	struct compose_result result;
 	json_t *expected, *actual;
 	char *failure;
 	int rc;
 
-	if (json_object_get(test_case, "deploy") == NULL && !refused)
+	if (json_object_get(test_case, "deploy") == NULL && !expect_error)
 		return NULL;
 	rc = compose_load(&options, &result);
-	if (refused || rc) {
-		failure = refused == (rc != 0) ? NULL
-			  : refused            ? sw_strdup("deploy: was accepted")
-				    : sw_asprintf("deploy: refused: %.300s", result.diagnostics);
+	if (expect_error || rc) {
+		failure = expect_error == (rc != 0) ? NULL
+			  : expect_error
+				  ? sw_strdup("deploy: was accepted")
+				  : sw_asprintf("deploy: refused: %.300s", result.diagnostics);
 		compose_result_fini(&result);
 		return failure;
 	}
@@ -432,7 +441,7 @@ static char *check_deploy(const json_t *test_case, const struct files *f, const 
 	actual = docker_api_trim(docker_api_stack(result.spec));
 	failure = describe_difference(expected, actual, "deploy");
 	if (failure == NULL)
-		failure = check_printed(&options, actual);
+		failure = check_printed_config(&options, actual);
 	json_decref(expected);
 	json_decref(actual);
 	compose_result_fini(&result);
@@ -440,33 +449,34 @@ static char *check_deploy(const json_t *test_case, const struct files *f, const 
 }
 
 struct tally {
-	unsigned ran, failed, differ;
+	unsigned ran, failed, deviated;
 };
 
 /* Frees `failure`. A case must fail if and only if it is listed in `deviations`. */
-static void record_result(struct tally *t, const char *set, const char *name, char *failure)
+static void record_result(struct tally *t, const char *suite, const char *name, char *failure)
 {
 	const char *reason = deviation_reason(name);
 
 	t->ran++;
-	t->differ += failure && reason;
+	t->deviated += failure && reason;
 	if ((failure != NULL) != (reason != NULL)) {
 		t->failed++;
-		printf("%s: %s: %s\n", set, name,
+		printf("%s: %s: %s\n", suite, name,
 		       failure ? failure : "no longer differs: take it off the list");
 	}
 	free(failure);
 }
 
-static void run_case(struct tally *t, const char *set, const char *name, const json_t *test_case,
-		     const struct files *f, const char *const *order, size_t n)
+static void run_case(struct tally *t, const char *suite, const char *name, const json_t *test_case,
+		     const struct files *f, const char *const *file_names, size_t n_files)
 {
-	char *failure = check_config(test_case, f, order, n);
+	char *failure = check_config(test_case, f, file_names, n_files);
 
-	record_result(t, set, name, failure ? failure : check_deploy(test_case, f, order, n));
+	record_result(t, suite, name,
+		      failure ? failure : check_deploy(test_case, f, file_names, n_files));
 }
 
-/* ---- sets of cases ---- */
+/* ---- suites of cases ---- */
 
 static json_t *load_json(const char *name)
 {
@@ -479,17 +489,17 @@ static json_t *load_json(const char *name)
 	return json;
 }
 
-static void check_tally(const struct tally *t, const char *set, unsigned min_cases)
+static void check_tally(const struct tally *t, const char *suite, unsigned min_cases)
 {
-	printf("%s: %u cases, %u differ on purpose, %u failed\n", set, t->ran, t->differ,
+	printf("%s: %u cases, %u differ on purpose, %u failed\n", suite, t->ran, t->deviated,
 	       t->failed);
 	assert_true(t->ran >= min_cases);
 	assert_int_equal(t->failed, 0);
 }
 
-static void run_set(const char *set, unsigned min_cases)
+static void run_suite(const char *suite, unsigned min_cases)
 {
-	json_t *json = load_json(set), *cases = json_object_get(json, "cases"), *test_case;
+	json_t *json = load_json(suite), *cases = json_object_get(json, "cases"), *test_case;
 	sw_autofree char *folder = sw_asprintf("%s/compose/loader", SW_CASES);
 	struct tally t = {0};
 	size_t i;
@@ -498,47 +508,47 @@ static void run_set(const char *set, unsigned min_cases)
 		const json_t *input = json_object_get(test_case, "input"),
 			     *files = json_object_get(test_case, "files");
 		json_t *texts = json_is_object(files) ? json_deep_copy(files) : json_object();
-		const json_t *list = json_object_get(test_case, "order");
-		const char *order[8] = {"stack.yml"};
-		size_t n = list ? json_array_size(list) : 1;
+		const json_t *order = json_object_get(test_case, "order");
+		const char *file_names[8] = {"stack.yml"};
+		size_t n_files = order ? json_array_size(order) : 1;
 		struct files f = {texts, json_is_array(files) ? folder : NULL,
 				  json_object_get(test_case, "env")};
 
-		assert_true(n <= SW_COUNT(order));
-		for (size_t k = 0; list && k < n; k++)
-			order[k] = json_string_value(json_array_get(list, k));
+		assert_true(n_files <= SW_COUNT(file_names));
+		for (size_t k = 0; order && k < n_files; k++)
+			file_names[k] = json_string_value(json_array_get(order, k));
 		if (input)
 			json_object_set(texts, "stack.yml", (json_t *)input);
-		run_case(&t, set, json_string_value(json_object_get(test_case, "name")), test_case,
-			 &f, order, n);
+		run_case(&t, suite, json_string_value(json_object_get(test_case, "name")),
+			 test_case, &f, file_names, n_files);
 		json_decref(texts);
 	}
 	json_decref(json);
-	check_tally(&t, set, min_cases);
+	check_tally(&t, suite, min_cases);
 }
 
 static void our_own_cases_pass(void **state)
 {
 	(void)state;
-	run_set("own/cases.json", 155);
+	run_suite("own/cases.json", 155);
 }
 
 static void loader_cases_pass(void **state)
 {
 	(void)state;
-	run_set("loader/cases.json", 71);
+	run_suite("loader/cases.json", 71);
 }
 
 static void merge_cases_pass(void **state)
 {
 	(void)state;
-	run_set("loader/merge.json", 26);
+	run_suite("loader/merge.json", 26);
 }
 
 static void spec_cases_pass(void **state)
 {
 	(void)state;
-	run_set("spec/cases.json", 39);
+	run_suite("spec/cases.json", 39);
 }
 
 /* ---- files written for Compose ---- */
@@ -594,7 +604,7 @@ static void normalize_service(json_t *s)
 	static const char *const ignored_keys[] = {"env_file", "label_file", "profiles"},
 				 *const lists[] = {"ports", "volumes", "secrets", "configs",
 						   "extra_hosts"};
-	json_t *item, *depends = json_object_get(s, "depends_on"), *map;
+	json_t *item, *depends_on = json_object_get(s, "depends_on"), *map;
 	size_t i;
 
 	drop_extensions(s);
@@ -614,15 +624,18 @@ static void normalize_service(json_t *s)
 	}
 	for (i = 0; i < SW_COUNT(lists); i++)
 		sort_list(json_object_get(s, lists[i]));
-	if (!json_is_array(depends))
+	if (!json_is_array(depends_on))
 		return;
 	map = json_object();
-	json_array_foreach (depends, i, item)
+	json_array_foreach (depends_on, i, item)
 		json_object_set_new(map, json_string_value(item), started_condition());
 	json_object_set_new(s, "depends_on", map);
 }
 
-/* The default network exists without being declared; only a custom name is significant. */
+/*
+ * The default network exists without being declared. Drops its name, and the network too if it has
+ * no other settings.
+ */
 static void drop_default_network(json_t *config)
 {
 	json_t *networks = json_object_get(config, "networks");
@@ -647,17 +660,18 @@ static void normalize_compose(json_t *config)
 		normalize_service(service);
 }
 
-static char *check_words(const json_t *test_case, const char *output)
+/* The message must start with the case's position ("at") and contain all its "words". */
+static char *check_error_message(const json_t *test_case, const char *output)
 {
 	const char *position = json_string_value(json_object_get(test_case, "at"));
 	json_t *word;
 	size_t i;
 
 	if (position && sw_skip_prefix(output, position) == NULL)
-		return sw_asprintf("wanted a message at %s, got %.300s", position, output);
+		return sw_asprintf("expected a message at %s, got %.300s", position, output);
 	json_array_foreach (json_object_get(test_case, "words"), i, word)
 		if (strstr(output, json_string_value(word)) == NULL)
-			return sw_asprintf("wanted \"%s\" in %.300s", json_string_value(word),
+			return sw_asprintf("expected \"%s\" in %.300s", json_string_value(word),
 					   output);
 	return NULL;
 }
@@ -692,7 +706,7 @@ static char *check_round_trip(struct compose_options *options)
 				  : sw_asprintf("deploy: refused: %.300s", result.diagnostics);
 	} else {
 		spec = docker_api_trim(docker_api_stack(result.spec));
-		failure = check_printed(options, spec);
+		failure = check_printed_config(options, spec);
 		json_decref(spec);
 	}
 	compose_result_fini(&result);
@@ -713,7 +727,7 @@ static char *check_compose(const json_t *test_case, struct compose_options *opti
 	rc = compose_load(options, &result);
 	if (expect_error || rc) {
 		failure = !expect_error ? sw_asprintf("refused: %.300s", result.diagnostics)
-			  : rc          ? check_words(test_case, result.diagnostics)
+			  : rc          ? check_error_message(test_case, result.diagnostics)
 					: sw_strdup("was accepted");
 		compose_result_fini(&result);
 		return failure;
@@ -739,7 +753,7 @@ static size_t get_strings(const json_t *test_case, const char *key, const char *
 	return json_array_size(list);
 }
 
-static bool has_name(const json_t *files)
+static bool declares_project_name(const json_t *files)
 {
 	const char *key;
 	json_t *text;
@@ -760,18 +774,19 @@ static void compose_cases_pass(void **state)
 	json_array_foreach (cases, i, test_case) {
 		struct files f = {json_object_get(test_case, "files"), NULL,
 				  json_object_get(test_case, "env")};
-		const char *order[8], *env_files[8], *profiles[8];
+		const char *file_names[8], *env_files[8], *profiles[8];
 		struct compose_options options = {
-			.files = order,
-			.n_files = get_strings(test_case, "order", order, SW_COUNT(order)),
+			.files = file_names,
+			.n_files =
+				get_strings(test_case, "order", file_names, SW_COUNT(file_names)),
 			.env_files = env_files,
 			.n_env_files =
 				get_strings(test_case, "env_files", env_files, SW_COUNT(env_files)),
 			.profiles = profiles,
 			.n_profiles =
 				get_strings(test_case, "profiles", profiles, SW_COUNT(profiles)),
-			.name = has_name(f.texts) ? NULL : "stk",
-			.working_dir = WD,
+			.name = declares_project_name(f.texts) ? NULL : "stk",
+			.working_dir = WORKING_DIR,
 			.getenv = case_getenv,
 			.read = case_read,
 			.arg = &f,
@@ -785,17 +800,17 @@ static void compose_cases_pass(void **state)
 	check_tally(&t, "spec.json", 34);
 }
 
-static void run_file(struct tally *t, const char *set, const char *path, const char *expect)
+static void run_file(struct tally *t, const char *suite, const char *path, const char *expect_path)
 {
-	json_t *test_case = json_load_file(expect, 0, NULL), *texts;
+	json_t *test_case = json_load_file(expect_path, 0, NULL), *texts;
 	sw_autofree char *text = NULL;
-	const char *order[] = {"stack.yml"}, *name = strrchr(path, '/') + 1;
+	const char *file_names[] = {"stack.yml"}, *name = strrchr(path, '/') + 1;
 	sw_autofree char *stem = sw_strndup(name, strcspn(name, "."));
 	sw_autofree char *folder = sw_strndup(path, (size_t)(name - path));
-	const char *title = json_string_value(json_object_get(test_case, "name"));
+	const char *case_name = json_string_value(json_object_get(test_case, "name"));
 	struct sw_error err;
 	struct files f = {NULL, folder, json_object_get(test_case, "env"),
-			  sw_streq(set, "atsea") ? set : NULL};
+			  sw_streq(suite, "atsea") ? suite : NULL};
 	size_t n;
 
 	assert_non_null(test_case);
@@ -805,7 +820,7 @@ static void run_file(struct tally *t, const char *set, const char *path, const c
 			: json_object();
 	json_object_set_new(texts, "stack.yml", json_string(text));
 	f.texts = texts;
-	run_case(t, set, title ? title : stem, test_case, &f, order, 1);
+	run_case(t, suite, case_name ? case_name : stem, test_case, &f, file_names, 1);
 	json_decref(texts);
 	json_decref(test_case);
 }
@@ -822,15 +837,15 @@ static void real_world_files_load_as_expected(void **state)
 	if (n < 0)
 		skip_for_missing_path(dir);
 	for (int i = 0; i < n; i++) {
-		const char *ending = strstr(names[i]->d_name, ".expect.json");
+		const char *suffix = strstr(names[i]->d_name, ".expect.json");
 
-		if (ending) {
-			sw_autofree char *expect = sw_asprintf("%s/%s", dir, names[i]->d_name);
+		if (suffix) {
+			sw_autofree char *expect_path = sw_asprintf("%s/%s", dir, names[i]->d_name);
 			sw_autofree char *file =
-				sw_asprintf("%s/%.*s.yml", dir, (int)(ending - names[i]->d_name),
+				sw_asprintf("%s/%.*s.yml", dir, (int)(suffix - names[i]->d_name),
 					    names[i]->d_name);
 
-			run_file(&t, "wild", file, expect);
+			run_file(&t, "wild", file, expect_path);
 		}
 		free(names[i]);
 	}
@@ -838,14 +853,14 @@ static void real_world_files_load_as_expected(void **state)
 	check_tally(&t, "wild", 49);
 }
 
-static void run_single_file(const char *set, const char *file, const char *expect)
+static void run_single_file(const char *suite, const char *file, const char *expect_file)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
-	sw_autofree char *expect_path = sw_asprintf("%s/%s", SW_CASES, expect);
+	sw_autofree char *expect_path = sw_asprintf("%s/%s", SW_CASES, expect_file);
 	struct tally t = {0};
 
-	run_file(&t, set, path, expect_path);
-	check_tally(&t, set, 1);
+	run_file(&t, suite, path, expect_path);
+	check_tally(&t, suite, 1);
 }
 
 static void the_full_example_loads(void **state)

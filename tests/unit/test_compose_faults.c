@@ -24,18 +24,19 @@ static const char *stub_getenv(void *arg, const char *name)
 	return NULL;
 }
 
+/* `arg` is a NULL-terminated list of alternating file names and contents. */
 static int stub_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
 {
-	const char *const *files = arg;
+	const char *const *names_and_texts = arg;
 
-	for (size_t i = 0; files[i]; i += 2)
-		if (sw_streq(files[i], path)) {
-			*ret_n = strlen(files[i + 1]);
+	for (size_t i = 0; names_and_texts[i]; i += 2)
+		if (sw_streq(names_and_texts[i], path)) {
+			*ret_n = strlen(names_and_texts[i + 1]);
 			if (*ret_n > max)
 				return sw_fail(err, SW_ETOOBIG, "%s has more than %zu bytes", path,
 					       max);
-			*ret = sw_strdup(files[i + 1]);
+			*ret = sw_strdup(names_and_texts[i + 1]);
 			return 0;
 		}
 	return sw_fail(err, SW_ENOTFOUND, "open %s: no such file or directory", path);
@@ -43,15 +44,15 @@ static int stub_read(void *arg, const char *path, size_t max, char **ret, size_t
 
 static int load(const char *text, struct compose_result *ret)
 {
-	const char *files[] = {"stack.yml", text, NULL};
-	const char *order[] = {"stack.yml"};
-	struct compose_options options = {.files = order,
+	const char *names_and_texts[] = {"stack.yml", text, NULL};
+	const char *file_names[] = {"stack.yml"};
+	struct compose_options options = {.files = file_names,
 					  .n_files = 1,
 					  .name = "s",
 					  .working_dir = "/w",
 					  .getenv = stub_getenv,
 					  .read = stub_read,
-					  .arg = files};
+					  .arg = names_and_texts};
 
 	return compose_load(&options, ret);
 }
@@ -123,7 +124,10 @@ static void every_error_names_its_line_and_column(void **state)
 	}
 }
 
-/* Valid Docker and Compose settings that have a different effect here, or none. */
+/*
+ * Valid Docker and Compose settings that have a different effect here, or none, cause a warning or
+ * an error. Those in `accepted` cause neither.
+ */
 static void no_key_is_silently_ignored(void **state)
 {
 #define SERVICE(text) "services:\n  a: {image: x, " text "}\n"
@@ -156,7 +160,7 @@ static void no_key_is_silently_ignored(void **state)
 			 "4:45: warning: networks.n.ipam.config[0].aux_addresses: "},
 			{NETWORK("enable_ipv6: true"), "4:7: warning: networks.n.enable_ipv6: "},
 		},
-	  silent[] =
+	  accepted[] =
 		  {
 			  {SERVICE("isolation: default, pid: host, ipc: shareable, cgroup: "
 				   "private"),
@@ -171,7 +175,7 @@ static void no_key_is_silently_ignored(void **state)
 				   "1400}"),
 			   ""},
 		  },
-	  faulty[] = {
+	  refused[] = {
 		  /* security settings are never ignored */
 		  {SERVICE("runtime: runsc"), "2:26: services.a.runtime: "},
 		  {SERVICE("network_mode: \"service:b\""),
@@ -197,25 +201,27 @@ static void no_key_is_silently_ignored(void **state)
 #undef NETWORK
 
 	(void)state;
-	for (size_t i = 0; i < SW_COUNT(warned) + SW_COUNT(silent); i++) {
-		bool warn = i < SW_COUNT(warned);
-		const char *text = warn ? warned[i].text : silent[i - SW_COUNT(warned)].text;
-		sw_autofree char *message =
-			warn ? sw_asprintf("stack.yml:%s", warned[i].message) : sw_strdup("");
+	for (size_t i = 0; i < SW_COUNT(warned) + SW_COUNT(accepted); i++) {
+		bool expect_warning = i < SW_COUNT(warned);
+		const char *text =
+			expect_warning ? warned[i].text : accepted[i - SW_COUNT(warned)].text;
+		sw_autofree char *message = expect_warning
+						    ? sw_asprintf("stack.yml:%s", warned[i].message)
+						    : sw_strdup("");
 		struct compose_result r;
 		int rc = load(text, &r);
 
-		if (rc != 0 || r.n_warnings != warn ||
+		if (rc != 0 || r.n_warnings != expect_warning ||
 		    sw_skip_prefix(r.diagnostics, message) == NULL)
 			fail_msg("%s\nexpected %s\ngot %s", text, message, r.diagnostics);
 		compose_result_fini(&r);
 	}
-	for (size_t i = 0; i < SW_COUNT(faulty); i++) {
-		sw_autofree char *diagnostics = load_errors(faulty[i].text);
+	for (size_t i = 0; i < SW_COUNT(refused); i++) {
+		sw_autofree char *diagnostics = load_errors(refused[i].text);
 		const char *rest = sw_skip_prefix(diagnostics, "stack.yml:");
 
-		if (rest == NULL || sw_skip_prefix(rest, faulty[i].message) == NULL)
-			fail_msg("%s\nexpected %s\ngot %s", faulty[i].text, faulty[i].message,
+		if (rest == NULL || sw_skip_prefix(rest, refused[i].message) == NULL)
+			fail_msg("%s\nexpected %s\ngot %s", refused[i].text, refused[i].message,
 				 diagnostics);
 	}
 }
@@ -332,7 +338,7 @@ static void excerpts_omit_control_characters_and_long_lines(void **state)
 	expect_report(d, expected);
 }
 
-/* The note of a message that is only counted is dropped with it. */
+/* Messages beyond the limit are only counted, and their notes are dropped. */
 static void a_report_shows_100_errors_and_200_warnings(void **state)
 {
 	(void)state;

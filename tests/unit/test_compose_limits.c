@@ -23,7 +23,10 @@ static int read_text(void *arg, const char *path, size_t max, char **ret, size_t
 	return 0;
 }
 
-/* Loads `text` with the counters of `l`. Expects only the error `message`, or none if NULL. */
+/*
+ * Loads `text`, starting from the counters in `l`. Expects exactly one error, which contains
+ * `message`, or no error if `message` is NULL.
+ */
 static void expect_load(struct load l, const char *text, const char *message)
 {
 	const struct compose_options options = {.read = read_text, .arg = (void *)text};
@@ -85,11 +88,11 @@ static void expansion_stops_at_the_first_value_over_the_limit(void **state)
 static void no_file_is_read_beyond_the_total_size(void **state)
 {
 	static const char text[] = "services: {a: {env_file: e}}";
-	const size_t room = LOAD_BYTES_MAX - strlen(text);
+	const size_t max_bytes_before = LOAD_BYTES_MAX - strlen(text);
 
 	(void)state;
-	expect_load((struct load){.bytes_read = room}, text, NULL);
-	expect_load((struct load){.bytes_read = room + 1}, text,
+	expect_load((struct load){.bytes_read = max_bytes_before}, text, NULL);
+	expect_load((struct load){.bytes_read = max_bytes_before + 1}, text,
 		    "/w/e is not read: the files before it already exceed 64 MB");
 }
 
@@ -107,7 +110,7 @@ static void the_work_of_merging_is_limited(void **state)
 		    "too large to be merged");
 }
 
-static void a_chain_has_at_most_100_services(void **state)
+static void an_extends_chain_has_at_most_100_services(void **state)
 {
 	(void)state;
 	for (int length = 100; length <= 101; length++) {
@@ -130,7 +133,7 @@ int main(void)
 		cmocka_unit_test(expansion_stops_at_the_first_value_over_the_limit),
 		cmocka_unit_test(no_file_is_read_beyond_the_total_size),
 		cmocka_unit_test(the_work_of_merging_is_limited),
-		cmocka_unit_test(a_chain_has_at_most_100_services),
+		cmocka_unit_test(an_extends_chain_has_at_most_100_services),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

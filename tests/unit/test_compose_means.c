@@ -163,7 +163,10 @@ static void additional_yaml_documents_are_merged(void **state)
 				  "a.yml:3:15: no anchor &a above");
 }
 
-/* In a stack, a second mapping of port 80 replaces the first; in Compose, both are kept. */
+/*
+ * In a stack ("old"), a second mapping of port 80 replaces the first. In Compose ("two" and "new"),
+ * both are kept.
+ */
 static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 {
 	static const char *const files[] = {
@@ -173,7 +176,7 @@ static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 		NULL};
 	static const struct {
 		const char *first, *second;
-		size_t ports;
+		size_t n_ports;
 	} rows[] = {{"old", "new", 1}, {"new", "old", 2}, {"two", "new", 2}};
 
 	(void)state;
@@ -183,7 +186,7 @@ static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 		assert_int_equal(world_load(&(struct world){.files = files}, rows[i].first,
 					    rows[i].second, &r),
 				 0);
-		assert_int_equal(world_service(&r, "a")->n_ports, rows[i].ports);
+		assert_int_equal(world_service(&r, "a")->n_ports, rows[i].n_ports);
 		compose_result_fini(&r);
 	}
 }
@@ -243,7 +246,7 @@ static void an_env_file_may_have_any_line_endings(void **state)
 static void a_service_whose_completion_is_awaited_becomes_a_job(void **state)
 {
 	static const struct {
-		const char *body;
+		const char *extra_keys;
 		Pb__ServiceMode mode;
 	} rows[] = {
 		{"", PB__SERVICE_MODE__REPLICATED_JOB},
@@ -262,7 +265,7 @@ static void a_service_whose_completion_is_awaited_becomes_a_job(void **state)
 			"services:\n  a: {image: x, depends_on: {b: {condition: "
 			"service_completed_successfully}, c: {condition: service_started}}}\n"
 			"  b: {image: y%s}\n  c: {image: z}\n",
-			rows[i].body);
+			rows[i].extra_keys);
 
 		world_load_text(text, &r);
 		assert_int_equal(world_service(&r, "a")->mode, PB__SERVICE_MODE__REPLICATED);
@@ -275,10 +278,10 @@ static void a_service_whose_completion_is_awaited_becomes_a_job(void **state)
 	}
 }
 
-static void assert_aliases(const struct compose_result *r, const char *key, size_t network,
+static void assert_aliases(const struct compose_result *r, const char *key, size_t network_index,
 			   const char *expected)
 {
-	const Pb__NetworkUse *use = world_service(r, key)->task->networks[network];
+	const Pb__NetworkUse *use = world_service(r, key)->task->networks[network_index];
 
 	world_assert_list(use->aliases, use->n_aliases, expected);
 }
@@ -345,16 +348,16 @@ static void missing_bind_sources_are_created(void **state)
 
 static void duplicate_settings_must_agree(void **state)
 {
-#define LIMITS(service, deploy) \
+#define WITH_RESOURCES(service, deploy) \
 	"services:\n  a: {image: x, " service ", deploy: {resources: {" deploy "}}}\n"
 	static const char *const rows[][2] = {
-		{LIMITS("cpus: 1", "limits: {cpus: '0.5'}"),
+		{WITH_RESOURCES("cpus: 1", "limits: {cpus: '0.5'}"),
 		 "a.yml:2:23: services.a.cpus: differs from deploy.resources.limits.cpus, which is "
 		 "0.5"},
-		{LIMITS("pids_limit: 5", "limits: {pids: 6}"),
+		{WITH_RESOURCES("pids_limit: 5", "limits: {pids: 6}"),
 		 "a.yml:2:29: services.a.pids_limit: differs from deploy.resources.limits.pids, "
 		 "which is 6"},
-		{LIMITS("mem_reservation: 1g", "reservations: {memory: 1m}"),
+		{WITH_RESOURCES("mem_reservation: 1g", "reservations: {memory: 1m}"),
 		 "a.yml:2:34: services.a.mem_reservation: differs from "
 		 "deploy.resources.reservations.memory, which is 1m"},
 		{"services:\n  a: {image: x, network_mode: bridge, networks: [n]}\nnetworks: {n: "
@@ -366,30 +369,31 @@ static void duplicate_settings_must_agree(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		world_expect_text_refused(rows[i][0], rows[i][1]);
-	world_load_text(LIMITS("cpus: 0.50, pids_limit: 5, mem_reservation: 1024k",
+	world_load_text(
+		WITH_RESOURCES("cpus: 0.50, pids_limit: 5, mem_reservation: 1024k",
 			       "limits: {cpus: '0.5', memory: 1g}, reservations: {memory: 1m}"),
-			&r);
+		&r);
 	compose_result_fini(&r);
-#undef LIMITS
+#undef WITH_RESOURCES
 }
 
 static void an_optional_dependency_may_be_missing(void **state)
 {
-#define NEEDS(extra_keys)                                                                         \
+#define WITH_DEPENDENCY(extra_keys)                                                               \
 	"services:\n  a: {image: x, depends_on: {b: {condition: service_started" extra_keys "}}}" \
 	"\n"
 	struct compose_result r;
 
 	(void)state;
-	world_load_text(NEEDS(", required: false"), &r);
+	world_load_text(WITH_DEPENDENCY(", required: false"), &r);
 	assert_int_equal(world_service(&r, "a")->n_depends_on, 0);
 	compose_result_fini(&r);
 	world_expect_text_refused(
-		NEEDS(", required: true"),
+		WITH_DEPENDENCY(", required: true"),
 		"a.yml:2:30: services.a.depends_on.b: depends on undefined service");
-	world_expect_text_refused(NEEDS(""),
+	world_expect_text_refused(WITH_DEPENDENCY(""),
 				  "a.yml:2:30: services.a.depends_on.b: depends on undefined");
-#undef NEEDS
+#undef WITH_DEPENDENCY
 }
 
 static void port_ranges_work_in_short_and_long_form(void **state)
