@@ -9,9 +9,10 @@ const { chromium } = require('playwright-core');
 const TIMEOUT_MS = 60e3;
 const SIZES = { narrow: { width: 390, height: 844 }, wide: { width: 1440, height: 900 } };
 
-const top = path.join(__dirname, '../..'), shots = `${top}/build/page/shots`;
+// `top` is the repository's root. `work` is a temporary folder, which is also the home folder of the programs.
+const top = path.join(__dirname, '../..'), screenshotDir = `${top}/build/page/shots`;
 const work = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: work, XDG_CONFIG_HOME: work };
-const program = name => `${process.env.SWARM_BIN}/${name}`;
+const programPath = name => `${process.env.SWARM_BIN}/${name}`;
 const children = [], problems = [];
 let browser, passed = 0;
 
@@ -20,9 +21,9 @@ process.on('exit', () => {
 	fs.rmSync(work, { recursive: true });
 });
 
-/** Resolves to the child process once it has printed its first line, which is stored in its `line` property. */
-const start = (name, ...args) => new Promise((resolve, reject) => {
-	const child = spawn(program(name), args, { env });
+/** Starts a program. Resolves to the child process once it has printed a line, which is kept in its `line`. */
+const startProgram = (name, ...args) => new Promise((resolve, reject) => {
+	const child = spawn(programPath(name), args, { env });
 
 	children.push(child);
 	child.log = '';
@@ -33,20 +34,26 @@ const start = (name, ...args) => new Promise((resolve, reject) => {
 
 /** Returns functions that run swarmctl with these global options. */
 function swarmctl(...globalOptions) {
-	const run = (args, input) => execFileSync(program('swarmctl'), [...globalOptions, ...args], { env, input, encoding: 'utf8', stdio: 'pipe' });
+	const run = (args, input) => execFileSync(programPath('swarmctl'), [...globalOptions, ...args],
+		{ env, input, encoding: 'utf8', stdio: 'pipe' });
 
 	return {
 		ctl: (...args) => run(args),
 		deploy: (name, stack) => run(['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', '-', name], JSON.stringify(stack)),
-		status: () => spawnSync(program('swarmctl'), [...globalOptions, 'status'], { env, encoding: 'utf8' }),
-		dashboard: (...options) => start('swarmctl', ...globalOptions, 'dashboard', ...options),
+		status: () =>
+			spawnSync(programPath('swarmctl'), [...globalOptions, 'status'], { env, encoding: 'utf8' }),
+		dashboard: (...options) => startProgram('swarmctl', ...globalOptions, 'dashboard', ...options),
 	};
 }
 
+/** Starts a manager with simulated nodes (invented_cluster.c). Returns its process and the swarmctl functions. */
 async function inventedCluster(nodes, zones) {
 	const folder = fs.mkdtempSync(`${work}/`);
 
-	return { manager: await start('invented_cluster', `${folder}/manager.sock`, nodes, zones), ...swarmctl('--run-dir', folder) };
+	return {
+		manager: await startProgram('invented_cluster', `${folder}/manager.sock`, nodes, zones),
+		...swarmctl('--run-dir', folder),
+	};
 }
 
 /** Returns a stack of identical services without networks. */
@@ -60,7 +67,10 @@ async function until(condition, ms = TIMEOUT_MS) {
 		assert(Date.now() < deadline, `timed out: ${condition}`);
 }
 
-/** An exception in the page, or a violation of its content policy, fails the step. */
+/**
+ * Opens a page and adds helper methods to it; `sees` waits until an element with this text is visible. An exception in
+ * the page, or a violation of its Content Security Policy, fails the current step.
+ */
 async function newPage(link) {
 	const page = await (await browser.newContext({ viewport: SIZES.wide, reducedMotion: 'reduce' })).newPage();
 
@@ -71,10 +81,10 @@ async function newPage(link) {
 	page.clickButton = name => page.getByRole('button', { name, exact: true }).last().click();
 	page.countOf = selector => page.locator(selector).count();
 	page.pick = name => page.click(`.service[data-name="${name}"] .name`);
-	page.dropFiles = files => page.evaluate(given => {
+	page.dropFiles = files => page.evaluate(textsByName => {
 		const dataTransfer = new DataTransfer();
 
-		Object.entries(given).forEach(([name, text]) => dataTransfer.items.add(new File([text], name)));
+		Object.entries(textsByName).forEach(([name, text]) => dataTransfer.items.add(new File([text], name)));
 		document.body.dispatchEvent(new DragEvent('drop', { dataTransfer, bubbles: true }));
 	}, files);
 	if (link)
@@ -97,7 +107,8 @@ async function inspect(page, name) {
 				for (let i = 0; i < 3; i++)
 					await new Promise(requestAnimationFrame);
 			});
-			await page.screenshot({ path: `${shots}/${shot}.png`, fullPage: true, caret: 'initial' });
+			await page.screenshot(
+				{ path: `${screenshotDir}/${shot}.png`, fullPage: true, caret: 'initial' });
 			const { violations } = await page.evaluate(() => axe.run({ preload: false, resultTypes: ['violations'] }));
 
 			problems.push(...violations.map(({ id, nodes }) => `${shot}: ${id}: ${nodes[0].target}: ${nodes[0].failureSummary}`));
@@ -106,6 +117,7 @@ async function inspect(page, name) {
 		}
 }
 
+/** Runs one test step, which fails if it adds to `problems`. If `body` returns a string, that is printed too. */
 async function step(description, body) {
 	const remark = await body();
 
@@ -117,6 +129,7 @@ async function step(description, body) {
 	}
 }
 
+/** Starts the browser, runs `body` and exits. Saves a screenshot if `body` throws. */
 async function main(body) {
 	browser = await chromium.launch({
 		executablePath: '/usr/bin/chromium',
@@ -129,7 +142,8 @@ async function main(body) {
 	} catch (error) {
 		console.log('FAIL', error, ...problems);
 		process.exitCode = 1;
-		await browser.contexts().flatMap(context => context.pages()).at(-1)?.screenshot({ path: `${shots}/failure.png` });
+		await browser.contexts().flatMap(context => context.pages()).at(-1)
+			?.screenshot({ path: `${screenshotDir}/failure.png` });
 	}
 	await browser.close();
 	process.exit();

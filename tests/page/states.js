@@ -1,4 +1,5 @@
-// Tests every state of the dashboard on simulated clusters.
+// Tests every state of the dashboard on simulated clusters (invented_cluster.c). SIGUSR1 makes the manager lose a
+// node, and tasks with BROKEN=1 fail. On the page, the board is the grid of services and nodes, and a lamp is an alert.
 const assert = require('node:assert/strict');
 const { inspect, inventedCluster, main, newPage, plainStack, step, until } = require('./lib.js');
 
@@ -26,14 +27,15 @@ const media = {
 };
 const ops = { services: { logs: globalService('ops/vector:0.43'), metrics: globalService('ops/exporter:1.8.2') } };
 
-const focused = page => page.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent);
+const focusedLabel = page =>
+	page.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent);
 
 async function press(page, ...keys) {
 	for (const key of keys)
 		await page.keyboard.press(key);
 }
 
-async function fortyNodes() {
+async function testFortyNodes() {
 	const { manager, ctl, deploy, status, dashboard } = await inventedCluster(40, 3), server = await dashboard('--write');
 	const page = await newPage();
 
@@ -48,7 +50,7 @@ async function fortyNodes() {
 		await page.sees('#board', 'Begin with a stack file');
 		await inspect(page, 'empty');
 	});
-	await step('all is well: a block for each task, and no lamp', async () => {
+	await step('a healthy cluster shows a block for each task, and no alert', async () => {
 		Object.entries({ shop, media, ops }).forEach(([name, stack]) => deploy(name, stack));
 		await page.sees('h1', 'All 379 tasks are running.');
 		assert.equal(await page.countOf('.cell .block.running'), 379);
@@ -82,15 +84,15 @@ async function fortyNodes() {
 	});
 	await step('the board has one tab stop, which moves with the arrow keys and survives a redraw', async () => {
 		await press(page, 'Escape', 'ArrowDown', 'ArrowDown', 'ArrowDown', 'ArrowRight', 'ArrowRight');
-		assert.equal(await focused(page), 'fra-a-01: 1 running');
+		assert.equal(await focusedLabel(page), 'fra-a-01: 1 running');
 		ctl('node', 'update', '--availability', 'pause', 'fra-c-13');
 		await page.sees('.node.off');
-		assert.equal(await focused(page), 'fra-a-01: 1 running');
+		assert.equal(await focusedLabel(page), 'fra-a-01: 1 running');
 		assert.equal(await page.countOf('#board [tabindex="0"]'), 1);
 		await press(page, 'Enter');
 		await page.sees('#desk h2', 'ops_logs');
 	});
-	await step('find opens a task\'s service; its versions show what changed and who changed it', async () => {
+	await step('a search opens a task\'s service, whose versions show who changed what', async () => {
 		await press(page, '/');
 		await page.keyboard.type('shop_web.12\n');
 		await page.sees('#desk h2', 'shop_web');
@@ -98,7 +100,7 @@ async function fortyNodes() {
 		await page.sees('.generations tr', /by root.*web: image shop\/web:4.12.0 → shop\/web:4.13.0/);
 		await inspect(page, 'versions');
 	});
-	await step('a dropped file shows its plan', async () => {
+	await step('dropping a stack file on the page shows the deployment plan', async () => {
 		Object.assign(shop.services.web, { image: 'shop/web:4.13.1', environment: ['PAYMENT_URL=http://pay:9000'] });
 		shop.services.api.deploy.replicas = 72;
 		shop.services.pay = service('shop/pay:1.0.0', 4, ['inside']);
@@ -128,7 +130,7 @@ async function fortyNodes() {
 	await page.close();
 }
 
-async function tenThousandNodes() {
+async function testTenThousandNodes() {
 	const { manager, deploy, dashboard } = await inventedCluster(10000, 30);
 
 	for (let i = 1; i <= 10; i++)
@@ -154,13 +156,13 @@ async function tenThousandNodes() {
 		await press(page, 'Escape', 'Escape', 'Escape');
 		await until(async () => await page.countOf('.trail') === 0);
 	});
-	await step('find reveals a node in a collapsed group', async () => {
+	await step('a search reveals a node in a collapsed group', async () => {
 		await page.fill('#find', 'waw-c-217');
 		await page.sees('.node.sought[aria-label="waw-c-217"]');
 	});
 }
 
 main(async () => {
-	await fortyNodes();
-	await tenThousandNodes();
+	await testFortyNodes();
+	await testTenThousandNodes();
 });

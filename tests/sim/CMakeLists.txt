@@ -2,13 +2,14 @@
 # pick a new seed each time and print it.
 add_executable(raft_sim raft_sim.c sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c)
 target_link_libraries(raft_sim PRIVATE sw_flags sw_consensus)
-set(cluster cluster_sim.c cluster_manager.c cluster_agent.c cluster_views.c cluster_client.c cluster_files.c
+set(cluster_sources cluster_sim.c cluster_manager.c cluster_agent.c cluster_views.c cluster_client.c cluster_files.c
 	cluster_stacks.c cluster_data.c cluster_kinds.c cluster_nodes.c cluster_releases.c
 	cluster_calm.c cluster_check.c cluster_indexes.c cluster_overview.c)
-add_executable(cluster_sim ${cluster} sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c sim_work.c sim_host.c
-	sim_loop.c)
+add_executable(cluster_sim ${cluster_sources} sim_seeds.c sim_time.c sim_net.c sim_disk.c sim_member.c sim_work.c
+	sim_host.c sim_loop.c)
 target_link_libraries(cluster_sim PRIVATE sw_flags sw_consensus sw_leader sw_dispatch sw_control sw_agent_task)
-# The manager libraries pull in base/loop.c for code that never runs here, so sim_loop.c must come first.
+# The manager libraries pull in base/loop.c for code that never runs here, so its symbols are defined twice.
+# The linker keeps the first definition, which is the one in sim_loop.c.
 target_link_options(cluster_sim PRIVATE -Wl,--allow-multiple-definition)
 add_executable(agent_sim agent_sim.c sim_seeds.c sim_host.c sim_loop.c sim_time.c)
 target_link_libraries(agent_sim PRIVATE sw_flags sw_agent_task)

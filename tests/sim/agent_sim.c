@@ -26,41 +26,44 @@
 
 enum {
 	SLOTS = 12,
-	STEP_MS = 30,
-	FAULTS_MS = 300000,
-	CALM_MS = 900000,
+	MEAN_STEP_MS = 30,
+	FAULT_MS = 300000,
+	CALM_PHASE_MS = 900000,
 	KILL_MS = 8000,
-	LEAVE_MS = 10000
+	LEAVE_TIMEOUT_MS = 10000
 };
 
 struct desired_task { /* the managers' record of a task */
 	uint64_t id;
 	uint32_t slot;
 	const char *image;
-	Pb__TaskState desired, sent;   /* `sent` is the state last sent to the node, or 0 */
-	Pb__TaskState state, reported; /* `reported` is reset when the agent restarts */
+	Pb__TaskState desired, sent; /* `sent` is the desired state last sent to the node, or 0 */
+	Pb__TaskState state;         /* the highest state ever reported */
+	Pb__TaskState reported;      /* the last state reported since the agent started */
 	bool down;
 };
 
+/* The simulated node, and the managers' side of it. */
 struct world {
 	struct sim sim;
 	struct host host;
-	struct omap tasks;          /* (id, 0) -> struct desired_task */
-	struct omap former_tasks;   /* `tasks` is moved here when the node leaves */
-	uint64_t current[SLOTS];    /* each slot's task, or 0 if it has none yet */
-	uint64_t next_ms, start_ms; /* the managers' next step; the restart of a dead agent */
-	bool attached;
-	uint64_t created, kills;
+	struct omap tasks;           /* (id, 0) -> struct desired_task */
+	struct omap former_tasks;    /* `tasks` is moved here when the node leaves */
+	uint64_t current_ids[SLOTS]; /* each slot's task, or 0 if it has none yet */
+	uint64_t next_step_ms;       /* when the managers act next */
+	uint64_t restart_at_ms;      /* when the agent restarts after a kill */
+	bool attached;               /* the agent has a session */
+	uint64_t n_tasks_created, n_kills;
 	char failure[300];
 };
 
-static void fail(void *arg, const char *message, uint64_t task)
+static void fail(void *arg, const char *message, uint64_t task_id)
 {
 	struct world *w = arg;
 
 	if (w->failure[0] == 0)
 		snprintf(w->failure, sizeof w->failure, "%s (task %s) at %llu ms", message,
-			 sw_id(task).s, (unsigned long long)w->sim.now);
+			 sw_id(task_id).s, (unsigned long long)w->sim.now);
 }
 
 /* ---- the agent's reports and actions ---- */
@@ -86,23 +89,23 @@ static bool should_stop(const struct desired_task *t)
 	return t->sent > PB__TASK_STATE__TASK_RUNNING;
 }
 
-static void host_on_start(void *arg, uint64_t task)
+static void host_on_start(void *arg, uint64_t task_id)
 {
 	struct world *w = arg;
-	const struct desired_task *t = omap_get(&w->tasks, omap_id(task));
+	const struct desired_task *t = omap_get(&w->tasks, omap_id(task_id));
 	struct omap_iter it = omap_begin(&w->tasks);
 
 	if (t == NULL || !task_state_of(t->state)->live)
-		fail(w, "a task that has ended is started", task);
+		fail(w, "a task that has ended is started", task_id);
 	else if (t->sent < PB__TASK_STATE__TASK_RUNNING)
-		fail(w, "a task was started although it should wait", task);
+		fail(w, "a task was started although it should wait", task_id);
 	else if (should_stop(t))
-		fail(w, "a task was started although it should stop", task);
+		fail(w, "a task was started although it should stop", task_id);
 	for (const struct desired_task *other; t != NULL && (other = omap_next(&it)) != NULL;)
 		if (other != t && other->slot == t->slot && should_stop(other) &&
 		    host_runs(&w->host, other->id))
 			fail(w, "a task is started while another one of its slot is being stopped",
-			     task);
+			     task_id);
 }
 
 /* ---- the agent ---- */
@@ -122,8 +125,8 @@ static void kill_agent(struct world *w)
 	if (sim_chance(&w->sim, 20))
 		host_reboot(&w->host);
 	w->attached = false;
-	w->start_ms = w->sim.now + sw_rand_below(&w->sim.rand, KILL_MS);
-	w->kills++;
+	w->restart_at_ms = w->sim.now + sw_rand_below(&w->sim.rand, KILL_MS);
+	w->n_kills++;
 }
 
 /* ---- the managers ---- */
@@ -133,6 +136,7 @@ static const char *random_image(struct world *w)
 	static const char *const images[] = {GOOD_IMAGE, HOST_CHECKED, HOST_CRASH,
 					     HOST_ONCE,  HOST_BAD,     HOST_UNHEALTHY};
 
+	/* In the calm phase, only the first two are used, since they keep running. */
 	return images[sw_rand_below(&w->sim.rand, w->host.calm ? 2 : SW_COUNT(images))];
 }
 
@@ -154,13 +158,13 @@ static void replace_task(struct world *w, uint32_t slot, struct desired_task *ol
 		sim_chance(&w->sim, 50) ? PB__TASK_STATE__TASK_READY : PB__TASK_STATE__TASK_RUNNING;
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	omap_set(&w->tasks, omap_id(t->id), t);
-	w->current[slot] = t->id;
-	w->created++;
+	w->current_ids[slot] = t->id;
+	w->n_tasks_created++;
 }
 
 static void reconcile_slot(struct world *w, uint32_t slot)
 {
-	struct desired_task *t = omap_get(&w->tasks, omap_id(w->current[slot]));
+	struct desired_task *t = omap_get(&w->tasks, omap_id(w->current_ids[slot]));
 	bool cannot_run = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
 			  !sw_streq(t->image, HOST_CHECKED);
 
@@ -197,7 +201,7 @@ static void add_task(Pb__Assignments *m, const struct desired_task *t)
 
 static bool is_removed(const struct world *w, const struct desired_task *t)
 {
-	return has_ended(t) && w->current[t->slot] != t->id;
+	return has_ended(t) && w->current_ids[t->slot] != t->id;
 }
 
 /* Sends changes, or everything in the first message of a session. */
@@ -232,7 +236,7 @@ static void send_assignments(struct world *w, bool snapshot)
 
 static void step_managers(struct world *w)
 {
-	w->next_ms = w->sim.now + 1 + sw_rand_below(&w->sim.rand, 2 * STEP_MS);
+	w->next_step_ms = w->sim.now + 1 + sw_rand_below(&w->sim.rand, 2 * MEAN_STEP_MS);
 	for (uint32_t i = 0; i < SLOTS; i++)
 		reconcile_slot(w, i);
 	if (w->host.tasks == NULL)
@@ -253,18 +257,21 @@ static void step_managers(struct world *w)
 static void run_for(struct world *w, uint64_t ms)
 {
 	for (uint64_t end = w->sim.now + ms; w->sim.now < end && w->failure[0] == 0;) {
-		bool dead = w->host.tasks == NULL;
-		uint64_t next = dead && w->start_ms < w->next_ms ? w->start_ms : w->next_ms;
+		bool agent_is_dead = w->host.tasks == NULL;
+		uint64_t next_event_ms = agent_is_dead && w->restart_at_ms < w->next_step_ms
+						 ? w->restart_at_ms
+						 : w->next_step_ms;
 
-		while (sim_step(&w->sim, next > w->sim.now ? next : w->sim.now) &&
+		while (sim_step(&w->sim, next_event_ms > w->sim.now ? next_event_ms : w->sim.now) &&
 		       w->failure[0] == 0)
-			if (!dead && !w->host.calm && sw_rand_below(&w->sim.rand, 2000) == 0) {
+			if (!agent_is_dead && !w->host.calm &&
+			    sw_rand_below(&w->sim.rand, 2000) == 0) {
 				kill_agent(w);
 				break;
 			}
-		if (dead && w->sim.now >= w->start_ms)
+		if (agent_is_dead && w->sim.now >= w->restart_at_ms)
 			start_agent(w);
-		if (w->sim.now >= w->next_ms)
+		if (w->sim.now >= w->next_step_ms)
 			step_managers(w);
 	}
 }
@@ -284,16 +291,16 @@ static void check_end(struct world *w)
 	struct omap_iter it = omap_begin(&w->tasks);
 
 	for (const struct desired_task *t; (t = omap_next(&it)) != NULL;) {
-		if (w->current[t->slot] != t->id)
-			fail(w, "a task does not end", t->id);
+		if (w->current_ids[t->slot] != t->id)
+			fail(w, "a replaced task has not ended", t->id);
 		if (t->state != PB__TASK_STATE__TASK_RUNNING || t->down)
 			fail(w, "a task does not run at the end", t->id);
 		if (!host_runs(&w->host, t->id))
 			fail(w, "a task has no program at the end", t->id);
 	}
-	check_no_leftovers(w, &w->host.containers, "a container is left");
-	check_no_leftovers(w, &w->host.sandboxes, "a network is left");
-	check_no_leftovers(w, &w->host.records, "a record is left");
+	check_no_leftovers(w, &w->host.containers, "a container is left over");
+	check_no_leftovers(w, &w->host.sandboxes, "a sandbox is left over");
+	check_no_leftovers(w, &w->host.records, "a record is left over");
 }
 
 static void tasks_on_drained(void *arg)
@@ -308,12 +315,12 @@ static void leave_cluster(struct world *w)
 	w->former_tasks = w->tasks;
 	w->tasks = (struct omap){0};
 	tasks_drain(w->host.tasks, tasks_on_drained, &drained);
-	while (sim_step(&w->sim, w->sim.now + LEAVE_MS) && !drained)
+	while (sim_step(&w->sim, w->sim.now + LEAVE_TIMEOUT_MS) && !drained)
 		;
 	if (!drained)
 		fail(w, "the node does not leave", 0);
 	check_no_leftovers(w, &w->host.containers, "a container outlives the cluster");
-	check_no_leftovers(w, &w->host.sandboxes, "a network outlives the cluster");
+	check_no_leftovers(w, &w->host.sandboxes, "a sandbox outlives the cluster");
 	check_no_leftovers(w, &w->host.records, "a record outlives the cluster");
 }
 
@@ -337,23 +344,23 @@ static bool run_seed(void *arg, uint64_t seed)
 	sim_init(&w->sim, seed);
 	host_init(&w->host, &w->sim, &ops, w);
 	start_agent(w);
-	run_for(w, FAULTS_MS);
+	run_for(w, FAULT_MS);
 	w->host.calm = true;
 	/*
-	 * Restart the agent: if removing a container without a record fails, only the next run
-	 * retries it.
+	 * Restart the agent. If it has failed to remove a container that has no record, it retries
+	 * only when it next starts.
 	 */
 	if (w->host.tasks != NULL)
 		kill_agent(w);
-	run_for(w, CALM_MS);
+	run_for(w, CALM_PHASE_MS);
 	if (w->failure[0] == 0)
 		check_end(w);
 	if (w->failure[0] == 0)
 		leave_cluster(w);
 	passed = w->failure[0] == 0;
 	printf("seed %llu: %s, %llu tasks, %llu kills\n", (unsigned long long)seed,
-	       passed ? "good" : w->failure, (unsigned long long)w->created,
-	       (unsigned long long)w->kills);
+	       passed ? "good" : w->failure, (unsigned long long)w->n_tasks_created,
+	       (unsigned long long)w->n_kills);
 	sim_fini(&w->sim);
 	host_fini(&w->host);
 	free_tasks(&w->tasks);

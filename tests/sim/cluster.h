@@ -1,20 +1,22 @@
-/** Types and interfaces shared by the files of the cluster simulator:
+/**
+ * Types and interfaces shared by the files of the cluster simulator:
  *
- * cluster_sim.c     the run: creates a cluster, injects faults, then heals it
- * cluster_manager.c managers with the real consensus core, store, passes and assignments
- * cluster_agent.c   agents with the real task code on simulated hosts, and their sessions
- * cluster_views.c   the network state in the nodes' kernels
- * cluster_client.c  operators' requests
- * cluster_files.c   versions of secrets and configs
- * cluster_stacks.c  a stack and its generations
- * cluster_data.c    a service with data on its nodes
- * cluster_kinds.c   services that are global, need devices, or have a dependency
- * cluster_nodes.c   nodes that leave permanently, and nodes that join
- * cluster_releases.c upgrades, and the cluster's level
- * cluster_calm.c    the phase without faults, in which budgets must never be exceeded
- * cluster_check.c   invariants, and checks of the final state
- * cluster_overview.c the dashboard's tallies, compared with a recount
- * cluster_indexes.c the managers' indexes, compared with their store */
+ *	cluster_sim.c       the main program: creates a cluster and injects faults
+ *	cluster_manager.c   managers with the real consensus core, store, passes and assignments
+ *	cluster_agent.c     agents with the real task code on simulated hosts, and their sessions
+ *	cluster_views.c     the network state in the nodes' kernels
+ *	cluster_client.c    operators' requests
+ *	cluster_files.c     versions of secrets and configs
+ *	cluster_stacks.c    a stack and its generations
+ *	cluster_data.c      a service with data on its nodes
+ *	cluster_kinds.c     services that are global, need devices, or have a dependency
+ *	cluster_nodes.c     nodes that leave permanently, and nodes that join
+ *	cluster_releases.c  upgrades, and the cluster's level
+ *	cluster_calm.c      healing, then the calm phase, in which nothing fails at random
+ *	cluster_check.c     invariants, and checks of the final state
+ *	cluster_overview.c  the dashboard's tallies, compared with a recount
+ *	cluster_indexes.c   the managers' indexes, compared with their store
+ */
 #pragma once
 
 #include "base/clock.h"
@@ -40,13 +42,13 @@ enum {
 	AGENTS = 8,
 	FAULT_MS = 30000,
 	HEAL_MS = 60000,
-	MAX_INDEX = 60000,
+	MAX_INDEX = 60000, /* states are compared only below this log index */
 	MAX_SERVICES = 12,
-	FILES = 4, /* secrets and configs, alternating */
-	REPORT_MS = 300,
-	KILL_MS = 8000,    /* longest absence of an agent that was killed */
+	FILES = 4,         /* the number of secrets and configs, alternating */
+	REPORT_MS = 300,   /* the interval between an agent's reports */
+	KILL_MS = 8000,    /* after it is killed */
 	NODE_MEMORY = 600, /* seven nodes have room for all possible tasks */
-	TASK_MEMORY = 25,  /* largest reservation */
+	TASK_MEMORY = 25,  /* the largest reservation of a task */
 };
 
 struct pending { /* a manager's proposal */
@@ -58,7 +60,7 @@ struct pending { /* a manager's proposal */
 
 struct manager {
 	struct world *world;
-	int net_index; /* in the simulated network */
+	int net_index; /* its host number in the simulated network */
 	struct sim_member raft;
 	struct store *store;
 	struct store_watcher watcher;
@@ -67,17 +69,17 @@ struct manager {
 	struct overview *overview;
 	struct sw_list pending;
 	uint64_t due_ms; /* the deadline for the next pass */
-	uint64_t epoch;  /* sequence number of its leadership; 0 before the first one */
-	bool leading, was_leading;
-	uint32_t level; /* the level that its release supports */
-	size_t writes;  /* operators' operations in progress */
-	bool exclusive; /* one of them is exclusive */
+	uint64_t epoch;  /* identifies its latest period as leader; 0 if it has never led */
+	bool leading, was_leading; /* `was_leading` is the value of `leading` at the last tick */
+	uint32_t level;            /* the level that its release supports */
+	size_t writes;             /* operators' writes in progress */
+	bool exclusive;            /* one of them is exclusive */
 };
 
 struct agent {
 	struct world *world;
 	struct host host;
-	uint64_t node; /* the node's ID; IDs start at 1 */
+	uint64_t node; /* IDs start at 1 */
 	/* the ID that the host may have been assigned by an unanswered join request, or 0 */
 	uint64_t next_node;
 	uint32_t level; /* the level that its release supports */
@@ -85,11 +87,11 @@ struct agent {
 	uint64_t epoch; /* epoch of the leader that has received every task's status, or 0 */
 	uint64_t attach_ms, report_ms;
 	uint64_t start_ms; /* when it restarts after a kill */
-	/* (task, network) -> struct seen_endpoint: which tasks get connections */
+	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct omap endpoints;
 	struct sw_list views;  /* changes not yet applied by the kernel */
 	uint64_t seen_version; /* of the last assignments that this run of the agent has received */
-	uint64_t last_version; /* the same, across all runs of the agent */
+	uint64_t last_version; /* like `seen_version`, but kept when the agent restarts */
 	uint64_t not_ready_ms; /* when a manager last considered this node not ready */
 	bool down;             /* the host is down */
 	bool cut_off;          /* cut off from all managers */
@@ -100,21 +102,23 @@ struct agent {
 struct service { /* what operators expect of a service after their acknowledged writes */
 	uint64_t id;
 	char name[32];
-	uint64_t replicas;               /* as last acknowledged */
-	bool acked, removing, uncertain; /* `uncertain` means a write's outcome is unknown */
-	bool had_failing_image;          /* none of its tasks ran when the calm phase began */
-	uint64_t min_running;            /* tasks that must always run in the calm phase */
-	uint64_t tasks_digest;
-	bool task_failed; /* one of its programs has ended, or is unhealthy */
+	uint64_t replicas;      /* as last acknowledged */
+	bool acked, removing;   /* its creation, or its removal, was acknowledged */
+	bool uncertain;         /* the outcome of a write is unknown */
+	bool had_failing_image; /* its image was a failing one when the calm phase began */
+	uint64_t min_running;   /* tasks that must always run in the calm phase */
+	uint64_t tasks_digest;  /* of its live tasks, before a step of the calm phase */
+	bool task_failed; /* the calm phase has made one of its tasks crash or turn unhealthy */
 };
 
 struct file { /* a secret or config, by name */
 	Pb__Kind kind;
 	char name[16];
-	uint64_t id; /* the last acknowledged version */
-	bool uncertain;
+	uint64_t id;    /* the last acknowledged version */
+	bool uncertain; /* the outcome of a later write is unknown */
 };
 
+/** The whole simulated cluster, and what the checks remember about it. */
 struct world {
 	struct sim sim;
 	struct sim_net net;
@@ -126,30 +130,30 @@ struct world {
 	/* counts the versions written so far; each version's content is its number */
 	uint64_t contents;
 	struct omap versions;    /* (ID of a secret or config, 0) -> its content, as a pointer */
-	struct omap generations; /* (stack, generation) -> its content, as a pointer */
+	struct omap generations; /* (stack ID, generation) -> its digest, as a pointer */
 	uint64_t deployed;       /* the number of acknowledged deploys that were checked */
 	uint64_t jobs[2];        /* a job and a scheduled job */
 	uint64_t data;           /* the service of cluster_data.c */
 	uint64_t global, device, last; /* the services of cluster_kinds.c */
-	uint32_t devices_seen;         /* bitmask of the slots of `device` that have started */
+	uint32_t devices_seen;         /* bitmask: the device service's slots that have started */
 	uint64_t last_node;            /* the highest ID that a node ever had */
 	uint64_t logins;               /* how often the registry's credentials were changed */
 	uint64_t networks; /* the number of additional networks that operators have created */
-	/* (task, 0) -> the time at which its stop was first requested, plus 1, as a pointer */
+	/* (task ID, 0) -> the time at which its stop was first requested, plus 1, as a pointer */
 	struct omap stopping;
-	/* (task, 0) -> the start of its uninterrupted run, plus 1, as a pointer */
+	/* (task ID, 0) -> the time since which it has run without a break, plus 1, as a pointer */
 	struct omap arriving;
 	uint64_t digests[MAX_INDEX]; /* the first state digest seen at each index */
 	uint64_t applied;            /* the highest index that a manager has applied */
-	uint64_t drained, arrived;   /* how many stops and arrivals of tasks were checked */
+	uint64_t drained, arrived;   /* an arrival is a task becoming reachable */
 	uint64_t epochs;
-	bool downgrades; /* hosts may be downgraded, so the level must not rise */
-	bool healing;
-	bool calm; /* everything has recovered, and nothing fails any more */
-	char failure[600];
+	bool downgrades;   /* hosts may be downgraded, so the level must not rise */
+	bool healing;      /* faults and random requests have ended */
+	bool calm;         /* everything has recovered, and nothing fails any more */
+	char failure[600]; /* empty until a check fails */
 };
 
-/** Ends the run. Only the first failure is recorded, with two numbers that locate it. */
+/** Fails the run. Only the first failure is kept; `a` and `b` are printed after its message. */
 void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b);
 void world_run(struct world *w, uint64_t ms, bool faults);
 /**
@@ -158,6 +162,7 @@ void world_run(struct world *w, uint64_t ms, bool faults);
  */
 void world_heal(struct world *w);
 
+/* cluster_manager.c */
 void manager_init(struct manager *m, struct world *w, int net_index);
 void manager_boot(struct manager *m);
 void manager_crash(struct manager *m);
@@ -173,7 +178,7 @@ void manager_deliver(void *arg, int from, int to, const uint8_t *p, size_t n);
 struct manager *find_leader(struct world *w);
 
 /* cluster_agent.c */
-void agent_init(struct agent *a, struct world *w, uint64_t node);
+void agent_init(struct agent *a, struct world *w, uint64_t node_id);
 /** Call this after sim_fini. */
 void agent_fini(struct agent *a);
 void agent_tick(struct agent *a);
@@ -185,11 +190,11 @@ void agent_crash_host(struct agent *a);
 /* cluster_views.c */
 /** For struct host_ops; `arg` is the agent. */
 void views_receive(void *arg, const Pb__NetworkView *v);
-void views_forget(void *arg, uint64_t network);
+void views_forget(void *arg, uint64_t network_id);
 /** Applies the changes that are due, and acknowledges them. Returns false if there were none. */
 bool views_apply_due(struct agent *a);
-/** Drops pending changes, and also the applied state if `all` is set. */
-void views_drop(struct agent *a, bool all);
+/** Drops pending changes, and also the applied state if `also_applied` is set. */
+void views_drop(struct agent *a, bool also_applied);
 /**
  * Whether the host sends new connections to the task or, if `ready` is false, refuses them. This
  * covers connections from the host's own containers and those through the ingress.
@@ -197,6 +202,7 @@ void views_drop(struct agent *a, bool all);
 bool views_route_matches(const struct agent *a, const struct store *s, const Pb__Task *t,
 			 bool ready);
 
+/* cluster_client.c */
 void clients_tick(struct world *w);
 /** Returns the context in which the manager handles an operator's request. */
 struct control control_of(struct manager *m);
@@ -206,27 +212,28 @@ void client_on_done(void *arg, int rc);
 bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(void *arg, int rc),
 		    void *arg);
 /** Updates the service to this image. */
-void begin_update(struct manager *m, struct store_tx *tx, uint64_t service, const char *image);
+void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, const char *image);
 /**
  * Returns an update config that continues after failures, because nobody resumes a paused update.
  */
 Pb__UpdateConfig *clients_update_config(void);
-/** Suspends or resumes the schedule. */
+/** Suspends or resumes the scheduled job. */
 void clients_suspend(struct world *w, struct manager *leader, bool suspend);
 const char *random_image(struct world *w);
 /** Whether the image always fails, so that an update to it must roll back. */
 bool is_failing_image(const char *image);
 
+/* cluster_files.c */
 void files_create(struct manager *m, struct store_tx *tx);
 /** Writes new content for one file: only the services that use it may be updated. */
 void files_change(struct manager *m, struct file *f);
 /** Adds references to a random subset of the files. */
 void files_use(struct world *w, Pb__ContainerSpec *c);
 /** For struct host_ops; `arg` is the agent. A container must get its revision's versions. */
-void files_check_create(void *arg, uint64_t task, const struct rt_spec *spec);
+void files_check_create(void *arg, uint64_t task_id, const struct rt_spec *spec);
 void files_check_change(struct manager *m, const struct store_change *c);
 /** Whether the service uses the file, according to this manager's state. */
-bool files_is_used(const struct manager *m, const struct file *f, uint64_t service);
+bool files_is_used(const struct manager *m, const struct file *f, uint64_t service_id);
 void files_check_end(struct manager *m);
 
 /* cluster_data.c */
@@ -249,7 +256,7 @@ void kinds_check_end(struct manager *m);
 /* cluster_nodes.c */
 void nodes_add(struct store_tx *tx, uint64_t id);
 /** Returns NULL if no host currently has this ID. */
-struct agent *agent_of(struct world *w, uint64_t node);
+struct agent *agent_of(struct world *w, uint64_t node_id);
 void nodes_replace(struct world *w, struct manager *leader);
 /** After the faults, hosts with an unanswered join request learn their ID. */
 void nodes_settle(struct world *w, const struct store *s);
@@ -271,6 +278,7 @@ void stacks_check_end(struct manager *m);
 /** Whether a revision, or a kept generation of the stack, uses the secret. */
 bool stacks_use_secret(const struct store *store, uint64_t id);
 
+/* cluster_check.c, cluster_indexes.c and cluster_overview.c */
 /** A store watcher's on_change; `arg` is the manager. */
 void check_change(void *arg, const struct store_change *c, uint64_t index);
 void check_store(struct manager *m);
@@ -289,13 +297,14 @@ void check_snapshot(const struct agent *a, const Pb__Assignments *m);
 /** The agent must record each task that it accepts. */
 void check_accepted(const struct agent *a, const Pb__Assignments *m);
 /** For struct host_ops; `arg` is the agent. */
-void check_start(void *arg, uint64_t task);
-void check_stop(void *arg, uint64_t task);
-void report_violation(void *arg, const char *message, uint64_t task);
+void check_start(void *arg, uint64_t task_id);
+void check_stop(void *arg, uint64_t task_id);
+void report_violation(void *arg, const char *message, uint64_t task_id);
 void check_end(struct world *w);
 bool is_updating(const Pb__Service *s);
 bool has_failing_image(const struct store *store, const Pb__Service *s);
 /** The number of healthy containers of a service. */
-uint64_t count_running(struct world *w, const struct store *store, uint64_t service);
-/** The same for each of the clients' services, in one pass over all containers. */
-void count_running_by_service(struct world *w, const struct store *store, uint64_t n[MAX_SERVICES]);
+uint64_t count_running(struct world *w, const struct store *store, uint64_t service_id);
+/** Like count_running, for each entry of `w->services`, in one scan of all containers. */
+void count_running_by_service(struct world *w, const struct store *store,
+			      uint64_t counts[MAX_SERVICES]);

@@ -60,7 +60,7 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 	if (assignments->snapshot)
 		check_snapshot(a, assignments);
 	if (assignments->version < a->last_version)
-		world_fail(a->world, "a node goes back to an older state", a->node,
+		world_fail(a->world, "a node received older assignments than before", a->node,
 			   a->last_version - assignments->version);
 	a->last_version = assignments->version;
 	kinds_note_credentials(a, assignments);
@@ -82,13 +82,13 @@ static void detach(struct agent *a)
 
 static void attach(struct agent *a)
 {
-	int i = (int)sw_rand_below(&a->world->sim.rand, MANAGERS);
+	int manager_index = (int)sw_rand_below(&a->world->sim.rand, MANAGERS);
 
 	a->attach_ms = a->world->sim.now + 100;
-	if (a->world->managers[i].raft.core == NULL || a->cut_off)
+	if (a->world->managers[manager_index].raft.core == NULL || a->cut_off)
 		return;
-	a->manager = i;
-	assign_attach(a->world->managers[i].assign, a->node,
+	a->manager = manager_index;
+	assign_attach(a->world->managers[manager_index].assign, a->node,
 		      a->seen_version != 0 ? a->seen_version : ASSIGN_SEEN_UNKNOWN);
 	send_report(a);
 }
@@ -146,7 +146,7 @@ void agent_crash_host(struct agent *a)
 	a->down = true;
 }
 
-void agent_init(struct agent *a, struct world *w, uint64_t node)
+void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 {
 	static const struct host_ops ops = {
 		.status = agent_on_status,
@@ -159,7 +159,7 @@ void agent_init(struct agent *a, struct world *w, uint64_t node)
 		.on_violation = report_violation,
 	};
 
-	*a = (struct agent){.world = w, .node = node, .manager = -1};
+	*a = (struct agent){.world = w, .node = node_id, .manager = -1};
 	sw_list_init(&a->views);
 	host_init(&a->host, &w->sim, &ops, a);
 }

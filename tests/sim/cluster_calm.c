@@ -1,4 +1,8 @@
-/* The calm phase: no host fails, so the budgets of updates and drains must never be exceeded. */
+/*
+ * Heals the cluster after the faults, then runs the calm phase. No host fails in that phase, so
+ * updates and drains must stay within each service's budget: the number of its tasks that may be
+ * down at once.
+ */
 #include "manager/leader/drain.h"
 #include "proto/task_state.h"
 #include "tests/sim/cluster.h"
@@ -15,7 +19,7 @@ static uint64_t min_running_of(const Pb__Service *s)
 	return s->spec->replicas > budget ? s->spec->replicas - budget : 0;
 }
 
-static void watch_budgets(struct world *w, uint64_t ms)
+static void run_checking_budgets(struct world *w, uint64_t ms)
 {
 	for (uint64_t end = w->sim.now + ms; w->sim.now < end && w->failure[0] == 0;) {
 		struct manager *leader = find_leader(w);
@@ -36,10 +40,10 @@ static void watch_budgets(struct world *w, uint64_t ms)
 }
 
 /* Updates every service to `image`, or to a random good image if it is NULL. */
-static void update_all(struct world *w, const char *image)
+static void update_all_services(struct world *w, const char *image)
 {
 	struct manager *leader = find_leader(w);
-	static struct service no_service;
+	static struct service ignored_result;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
@@ -54,7 +58,7 @@ static void update_all(struct world *w, const char *image)
 		w->services[i].min_running =
 			min_running_of(store_tx_get(tx, PB__KIND__KIND_SERVICE, s->id));
 	}
-	client_propose(leader, tx, client_on_done, &no_service);
+	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 }
 
@@ -79,12 +83,12 @@ static void check_rolled_back(struct world *w)
 }
 
 /* A digest of the service's live tasks. */
-static uint64_t live_tasks_digest(const struct store *store, uint64_t service)
+static uint64_t live_tasks_digest(const struct store *store, uint64_t service_id)
 {
 	struct store_iter it = {0};
 	uint64_t sum = 0;
 
-	for (const Pb__Task *t; (t = store_next_service_task(store, service, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;)
 		if (task_is_live(t))
 			sum += t->id;
 	return sum;
@@ -98,12 +102,12 @@ static bool is_restarted_in_place(const Pb__Service *s)
 }
 
 /* Makes one of the service's tasks crash or become unhealthy. Returns false if it can't. */
-static bool fail_one_task(struct world *w, const struct store *store, uint64_t service,
+static bool fail_one_task(struct world *w, const struct store *store, uint64_t service_id,
 			  bool unhealthy)
 {
 	struct store_iter it = {0};
 
-	for (const Pb__Task *t; (t = store_next_service_task(store, service, &it)) != NULL;) {
+	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;) {
 		struct agent *a = agent_of(w, t->node_id);
 
 		if (a == NULL || !task_is_live(t) || !host_is_healthy(&a->host, t->id))
@@ -117,8 +121,8 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 
 /*
  * Makes one container of each service fail. The agent restarts it, or managers replace the task,
- * depending on the service's restart policy; all other tasks keep running. check_start checks the
- * connections.
+ * depending on the service's restart policy; all other tasks keep running. check_start verifies
+ * that a restarting task gets no connections.
  */
 static void fail_one_task_each(struct world *w, bool unhealthy, uint64_t ms)
 {
@@ -133,7 +137,7 @@ static void fail_one_task_each(struct world *w, bool unhealthy, uint64_t ms)
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
 		w->services[i].task_failed = fail_one_task(w, leader->store, s->id, unhealthy);
 	}
-	watch_budgets(w, ms);
+	run_checking_budgets(w, ms);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -163,7 +167,7 @@ static void restart_agents(struct world *w)
 	}
 	for (int i = 0; i < AGENTS; i++)
 		agent_kill(&w->agents[i], sw_rand_below(&w->sim.rand, KILL_MS));
-	watch_budgets(w, KILL_MS + 5000);
+	run_checking_budgets(w, KILL_MS + 5000);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++)
 		if (live_tasks_digest(leader->store, w->services[i].id) !=
@@ -171,7 +175,7 @@ static void restart_agents(struct world *w)
 			world_fail(w, "an agent's restart replaced a task", w->services[i].id, i);
 }
 
-/* ---- versions ---- */
+/* ---- other steps ---- */
 
 /*
  * Writes new content for a file: only services that use it may replace tasks, within their budgets.
@@ -191,7 +195,7 @@ static void rewrite_file(struct world *w)
 	}
 	if (leader != NULL)
 		files_change(leader, f);
-	watch_budgets(w, 60000);
+	run_checking_budgets(w, 60000);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -200,15 +204,16 @@ static void rewrite_file(struct world *w)
 			continue;
 		if (files_is_used(leader, f, s->id) ==
 		    (live_tasks_digest(leader->store, s->id) == w->services[i].tasks_digest))
-			world_fail(w, "new content did not update exactly its users", s->id, f->id);
+			world_fail(w, "new content did not update exactly the services that use it",
+				   s->id, f->id);
 	}
 }
 
 /* If nodes apply no network changes, tasks must still be stopped, although later. */
-static void run_mute_phase(struct world *w)
+static void scale_down_with_stuck_networks(struct world *w)
 {
 	struct manager *leader = find_leader(w);
-	static struct service no_service;
+	static struct service ignored_result;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
@@ -224,7 +229,7 @@ static void run_mute_phase(struct world *w)
 		w->services[i].replicas = s->spec->replicas - 1;
 		((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, s->id))->spec->replicas--;
 	}
-	client_propose(leader, tx, client_on_done, &no_service);
+	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 	world_run(w, DRAIN_MS + 5000, false);
 	if (w->failure[0] == 0)
@@ -236,7 +241,7 @@ static void run_mute_phase(struct world *w)
 static void drain_two_nodes(struct world *w)
 {
 	struct manager *leader = find_leader(w);
-	static struct service no_service;
+	static struct service ignored_result;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
@@ -249,12 +254,12 @@ static void drain_two_nodes(struct world *w)
 		if (store_service(leader->store, w->services[i].id) != NULL)
 			w->services[i].min_running =
 				min_running_of(store_service(leader->store, w->services[i].id));
-	client_propose(leader, tx, client_on_done, &no_service);
+	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 	/*
 	 * With bin packing, all of a service's tasks may be on one node, and they move one by one.
 	 */
-	watch_budgets(w, 60000);
+	run_checking_budgets(w, 60000);
 	leader = find_leader(w);
 	for (int i = 0; i < 2; i++) {
 		struct omap_iter it = omap_begin(&w->agents[i].host.containers);
@@ -269,8 +274,11 @@ static void drain_two_nodes(struct world *w)
 	}
 }
 
-/* If runs may overlap, no tick may be missed while there is a leader. */
-static uint64_t missed_ticks(struct world *w)
+/*
+ * Returns how many ticks the scheduled job has missed, or 0 if its runs may not overlap. A job
+ * whose runs may overlap must not miss a tick while there is a leader.
+ */
+static uint64_t count_missed_ticks(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 	const Pb__Service *s = leader != NULL ? store_service(leader->store, w->jobs[1]) : NULL;
@@ -285,8 +293,8 @@ static void run_calm_phase(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	static struct service no_service;
-	uint64_t missed = missed_ticks(w);
+	static struct service ignored_result;
+	uint64_t missed = count_missed_ticks(w);
 
 	w->calm = true;
 	for (size_t i = 0; i < w->n_services; i++) {
@@ -297,10 +305,10 @@ static void run_calm_phase(struct world *w)
 	for (int i = 0; i < AGENTS; i++)
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[i].node))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
-	client_propose(leader, tx, client_on_done, &no_service);
+	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
-	update_all(w, NULL);
-	watch_budgets(w, 60000);
+	update_all_services(w, NULL);
+	run_checking_budgets(w, 60000);
 	for (size_t i = 0; i < w->n_services; i++)
 		w->services[i].had_failing_image = false; /* every service has a good version now */
 	if (w->failure[0] == 0)
@@ -311,22 +319,22 @@ static void run_calm_phase(struct world *w)
 	rewrite_file(w);
 	if (w->failure[0] == 0)
 		check_end(w);
-	run_mute_phase(w);
-	update_all(w, HOST_UNHEALTHY);
-	watch_budgets(w, 60000);
+	scale_down_with_stuck_networks(w);
+	update_all_services(w, HOST_UNHEALTHY);
+	run_checking_budgets(w, 60000);
 	if (w->failure[0] == 0)
 		check_rolled_back(w);
 	drain_two_nodes(w);
-	if (missed_ticks(w) != missed)
+	if (count_missed_ticks(w) != missed)
 		world_fail(w, "a tick was missed although there was a leader", missed,
-			   missed_ticks(w));
+			   count_missed_ticks(w));
 	if (w->failure[0] == 0)
 		check_end(w);
 }
 
 /*
- * Resumes the schedule. The write is retried, because an operation that is still in progress may
- * block it.
+ * Resumes the scheduled job. The write is retried, because an operation that is still in progress
+ * may block it.
  */
 static void resume_schedule(struct world *w)
 {
@@ -370,11 +378,11 @@ void world_heal(struct world *w)
 	leader = find_leader(w);
 	if (leader != NULL && store_node(leader->store, w->agents[0].node) != NULL) {
 		struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-		static struct service no_service;
+		static struct service ignored_result;
 
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[0].node))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
-		client_propose(leader, tx, client_on_done, &no_service);
+		client_propose(leader, tx, client_on_done, &ignored_result);
 		store_tx_free(tx);
 	}
 	resume_schedule(w);

@@ -1,9 +1,13 @@
 /*
- * Invariants. After every entry: the rules of manager/leader/rules.h hold; addresses, VNIs and
- * ports are unique; a slot has one wanted task, except during an update; a task is reachable only
- * if every node sends to it. When an agent acts: no wanted task is stopped or dropped, and none is
- * stopped while a node still sends it new connections. After the faults: no acknowledged write is
- * lost, and exactly the wanted tasks run and get connections.
+ * The invariants of the simulated cluster.
+ *
+ * - As entries are applied: the rules of manager/leader/rules.h hold; addresses, VNIs and ports are
+ *   unique; a slot has at most one live task, except during an update or a move; a task is marked
+ *   reachable only if every node sends it connections.
+ * - When an agent acts: no task that should run is stopped or dropped, and no task is stopped while
+ *   a node still sends it new connections.
+ * - After the faults: no acknowledged write is lost, and exactly the desired tasks run and get
+ *   connections.
  */
 #include "manager/leader/drain.h"
 #include "manager/leader/rules.h"
@@ -21,38 +25,38 @@ static bool is_ready(const Pb__Node *n)
 	return n != NULL && n->state == PB__NODE_STATE__NODE_READY;
 }
 
-/* A task whose service was removed must stop as well. */
-static void note_stopping(struct world *w, uint64_t id, const Pb__Task *t)
+/* Records when the task was first asked to stop. Deleting the task (`t` is NULL) counts too. */
+static void note_stopping(struct world *w, uint64_t task_id, const Pb__Task *t)
 {
 	if ((t == NULL || t->desired > PB__TASK_STATE__TASK_RUNNING) &&
-	    !omap_has(&w->stopping, omap_id(id)))
-		omap_set(&w->stopping, omap_id(id), (void *)(uintptr_t)(w->sim.now + 1));
+	    !omap_has(&w->stopping, omap_id(task_id)))
+		omap_set(&w->stopping, omap_id(task_id), (void *)(uintptr_t)(w->sim.now + 1));
 }
 
 const struct store *newest_store(const struct world *w)
 {
-	const struct store *best = NULL;
+	const struct store *newest = NULL;
 
 	for (int i = 0; i < MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL &&
-		    (best == NULL || store_index(w->managers[i].store) > store_index(best)))
-			best = w->managers[i].store;
-	return best;
+		    (newest == NULL || store_index(w->managers[i].store) > store_index(newest)))
+			newest = w->managers[i].store;
+	return newest;
 }
 
 /* ---- agents' actions ---- */
 
-void report_violation(void *arg, const char *message, uint64_t task)
+void report_violation(void *arg, const char *message, uint64_t task_id)
 {
 	const struct agent *a = arg;
 
-	world_fail(a->world, message, task, a->node);
+	world_fail(a->world, message, task_id, a->node);
 }
 
-static bool lists_task(const Pb__Assignments *m, uint64_t task)
+static bool lists_task(const Pb__Assignments *m, uint64_t task_id)
 {
 	for (size_t i = 0; i < m->n_tasks; i++)
-		if (m->tasks[i]->task->id == task)
+		if (m->tasks[i]->task->id == task_id)
 			return true;
 	return false;
 }
@@ -69,13 +73,13 @@ void check_snapshot(const struct agent *a, const Pb__Assignments *m)
 		const Pb__Task *t = store_task(newest_store(a->world), it.key.a);
 
 		if (t != NULL && task_is_live(t) && r->status == NULL && !lists_task(m, t->id))
-			world_fail(a->world, "a wanted task was dropped", t->id, a->node);
+			world_fail(a->world, "a task that should run was dropped", t->id, a->node);
 	}
 }
 
 /*
- * An agent rejects a task without its revision, which managers send only once
- * (manager/dispatch/assign.c).
+ * Managers send each revision only once (manager/dispatch/assign.c), and an agent rejects a task
+ * whose revision it lacks.
  */
 void check_accepted(const struct agent *a, const Pb__Assignments *m)
 {
@@ -93,18 +97,18 @@ void check_accepted(const struct agent *a, const Pb__Assignments *m)
  * In the calm phase, no node may still send connections to a task that is being started or
  * restarted.
  */
-void check_start(void *arg, uint64_t task)
+void check_start(void *arg, uint64_t task_id)
 {
 	const struct agent *a = arg;
 	struct world *w = a->world;
 	const struct store *s = newest_store(w);
-	const Pb__Task *t = s != NULL ? store_task(s, task) : NULL;
+	const Pb__Task *t = s != NULL ? store_task(s, task_id) : NULL;
 
 	if (t != NULL && task_is_dead(t))
-		world_fail(w, "a task that has ended is started", task, a->node);
+		world_fail(w, "a task that has ended is started", task_id, a->node);
 	for (int i = 0; w->calm && t != NULL && i < AGENTS; i++)
 		if (!w->agents[i].mute && views_route_matches(&w->agents[i], s, t, true))
-			world_fail(w, "a task that is down gets connections", task,
+			world_fail(w, "a task that is down gets connections", task_id,
 				   w->agents[i].node);
 }
 
@@ -112,22 +116,22 @@ void check_start(void *arg, uint64_t task)
  * A healthy program may be stopped only at the managers' request, and only once no ready node sends
  * it new connections or DRAIN_MS has passed.
  */
-void check_stop(void *arg, uint64_t task)
+void check_stop(void *arg, uint64_t task_id)
 {
 	const struct agent *a = arg;
 	struct world *w = a->world;
 	const struct store *s = newest_store(w);
-	const Pb__Task *t = s != NULL ? store_task(s, task) : NULL;
-	uint64_t since = (uint64_t)(uintptr_t)omap_get(&w->stopping, omap_id(task));
+	const Pb__Task *t = s != NULL ? store_task(s, task_id) : NULL;
+	uint64_t stopping_since = (uint64_t)(uintptr_t)omap_get(&w->stopping, omap_id(task_id));
 
-	if (since == 0)
-		world_fail(w, "a wanted task was stopped", task, a->node);
+	if (stopping_since == 0)
+		world_fail(w, "a task that should run was stopped", task_id, a->node);
 	if (t == NULL || t->state != PB__TASK_STATE__TASK_RUNNING ||
-	    w->sim.now + 1 >= since + DRAIN_MS || a->not_ready_ms + 1 >= since ||
+	    w->sim.now + 1 >= stopping_since + DRAIN_MS || a->not_ready_ms + 1 >= stopping_since ||
 	    !is_ready(store_node(s, a->node)))
 		return;
 	for (int i = 0; i < AGENTS; i++)
-		if (w->agents[i].not_ready_ms + 1 < since &&
+		if (w->agents[i].not_ready_ms + 1 < stopping_since &&
 		    is_ready(store_node(s, w->agents[i].node)) &&
 		    views_route_matches(&w->agents[i], s, t, true))
 			world_fail(w, "a task was stopped while a node still sends to it", t->id,
@@ -137,7 +141,7 @@ void check_stop(void *arg, uint64_t task)
 
 /* ---- managers' decisions ---- */
 
-static void note_arriving(struct world *w, const Pb__Task *t)
+static void note_running(struct world *w, const Pb__Task *t)
 {
 	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->down)
 		omap_remove(&w->arriving, omap_id(t->id));
@@ -149,15 +153,17 @@ static void note_arriving(struct world *w, const Pb__Task *t)
 static void check_arrival(const struct manager *m, const Pb__Task *old, const Pb__Task *next)
 {
 	struct world *w = m->world;
-	uint64_t since = (uint64_t)(uintptr_t)omap_get(&w->arriving, omap_id(next->id));
+	uint64_t running_since = (uint64_t)(uintptr_t)omap_get(&w->arriving, omap_id(next->id));
 
 	if (next->n_networks == 0 || !next->reachable || (old != NULL && old->reachable) ||
-	    next->desired > PB__TASK_STATE__TASK_RUNNING || w->sim.now + 1 >= since + DRAIN_MS)
+	    next->desired > PB__TASK_STATE__TASK_RUNNING ||
+	    w->sim.now + 1 >= running_since + DRAIN_MS)
 		return;
 	for (int i = 0; i < AGENTS; i++) {
 		const struct agent *a = &w->agents[i];
 
-		if (a->not_ready_ms + 1 < since && is_ready(store_node(m->store, a->node)) &&
+		if (a->not_ready_ms + 1 < running_since &&
+		    is_ready(store_node(m->store, a->node)) &&
 		    views_route_matches(a, m->store, next, false))
 			world_fail(w,
 				   "a task is marked reachable although a node does not send to it",
@@ -169,10 +175,10 @@ static void check_arrival(const struct manager *m, const Pb__Task *old, const Pb
 void check_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	struct manager *m = arg;
-	const char *rule = rules_check_change(c);
+	const char *broken_rule = rules_check_change(c);
 
-	if (rule != NULL)
-		world_fail(m->world, rule, c->id, index);
+	if (broken_rule != NULL)
+		world_fail(m->world, broken_rule, c->id, index);
 	if (c->kind == PB__KIND__KIND_TASK)
 		note_stopping(m->world, c->id, (const Pb__Task *)c->new);
 	if (c->kind == PB__KIND__KIND_TASK && c->new != NULL) {
@@ -180,7 +186,7 @@ void check_change(void *arg, const struct store_change *c, uint64_t index)
 		kinds_check_change(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
 	if (c->kind == PB__KIND__KIND_TASK && c->new != NULL &&index > m->world->applied) {
-		note_arriving(m->world, (const Pb__Task *)c->new);
+		note_running(m->world, (const Pb__Task *)c->new);
 		check_arrival(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
 	files_check_change(m, c);
@@ -233,7 +239,7 @@ static void check_capacity(struct manager *m, const Pb__Node *n)
 
 void check_store(struct manager *m)
 {
-	struct omap ports = {0}, addresses = {0}, slots = {0}, vnis = {0}, numbers = {0};
+	struct omap ports = {0}, addresses = {0}, slots = {0}, vnis = {0}, node_numbers = {0};
 	struct store_iter it = {0};
 
 	for (const struct store_head *head;
@@ -250,7 +256,7 @@ void check_store(struct manager *m)
 		    !is_updating(store_service(m->store, t->service_id)) && t->run == 0 &&
 		    omap_set(&slots, omap_pair(t->service_id, t->slot != 0 ? t->slot : t->node_id),
 			     m) != NULL)
-			world_fail(m->world, "two tasks wanted in a slot", t->service_id, t->slot);
+			world_fail(m->world, "a slot has two live tasks", t->service_id, t->slot);
 	}
 	it = (struct store_iter){0};
 	for (const struct store_head *head;
@@ -273,7 +279,7 @@ void check_store(struct manager *m)
 	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
 		const Pb__Node *n = (const Pb__Node *)head;
 
-		if (n->number != 0 && omap_set(&numbers, omap_id(n->number), m) != NULL)
+		if (n->number != 0 && omap_set(&node_numbers, omap_id(n->number), m) != NULL)
 			world_fail(m->world, "a duplicate node number", n->id, n->number);
 		check_capacity(m, n);
 		kinds_check_devices(m, n);
@@ -291,7 +297,7 @@ void check_store(struct manager *m)
 	omap_fini(&addresses);
 	omap_fini(&slots);
 	omap_fini(&vnis);
-	omap_fini(&numbers);
+	omap_fini(&node_numbers);
 }
 
 /* Calls `visit` with the task of each healthy container. */
@@ -314,22 +320,23 @@ static void for_each_running(struct world *w, const struct store *store,
 
 struct tally {
 	const struct world *world;
-	uint64_t service, n, *by_service;
+	uint64_t service_id, count; /* for count_running */
+	uint64_t *by_service;       /* for count_running_by_service */
 };
 
 static void count_if_in_service(void *arg, const Pb__Task *t)
 {
 	struct tally *tally = arg;
 
-	tally->n += t->service_id == tally->service;
+	tally->count += t->service_id == tally->service_id;
 }
 
-uint64_t count_running(struct world *w, const struct store *store, uint64_t service)
+uint64_t count_running(struct world *w, const struct store *store, uint64_t service_id)
 {
-	struct tally tally = {.service = service};
+	struct tally tally = {.service_id = service_id};
 
 	for_each_running(w, store, count_if_in_service, &tally);
-	return tally.n;
+	return tally.count;
 }
 
 static void add_to_service_tally(void *arg, const Pb__Task *t)
@@ -340,11 +347,12 @@ static void add_to_service_tally(void *arg, const Pb__Task *t)
 		tally->by_service[i] += tally->world->services[i].id == t->service_id;
 }
 
-void count_running_by_service(struct world *w, const struct store *store, uint64_t n[MAX_SERVICES])
+void count_running_by_service(struct world *w, const struct store *store,
+			      uint64_t counts[MAX_SERVICES])
 {
-	struct tally tally = {.world = w, .by_service = n};
+	struct tally tally = {.world = w, .by_service = counts};
 
-	memset(n, 0, MAX_SERVICES * sizeof *n);
+	memset(counts, 0, MAX_SERVICES * sizeof *counts);
 	for_each_running(w, store, add_to_service_tally, &tally);
 }
 
@@ -355,7 +363,7 @@ bool has_failing_image(const struct store *store, const Pb__Service *s)
 	return r != NULL && is_failing_image(r->task->container->image);
 }
 
-/* No node may refuse connections to a task that has run for a second. */
+/* No node may refuse connections to a task that has run for PROPAGATION_MS. */
 static void check_tasks_reachable(struct world *w, const struct store *s)
 {
 	struct store_iter it = {0};
@@ -363,9 +371,11 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 	for (const struct store_head *head;
 	     (head = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		const Pb__Task *t = (const Pb__Task *)head;
-		uint64_t since = (uint64_t)(uintptr_t)omap_get(&w->arriving, omap_id(t->id));
+		uint64_t running_since =
+			(uint64_t)(uintptr_t)omap_get(&w->arriving, omap_id(t->id));
 
-		if (since == 0 || !task_is_live(t) || w->sim.now < since + PROPAGATION_MS)
+		if (running_since == 0 || !task_is_live(t) ||
+		    w->sim.now < running_since + PROPAGATION_MS)
 			continue;
 		for (int i = 0; i < AGENTS; i++)
 			if (!w->agents[i].mute && views_route_matches(&w->agents[i], s, t, false))
@@ -375,8 +385,8 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 }
 
 /*
- * After a rollback to a version that also crashes, the rollback only advances between in-place
- * restarts, whose delays keep growing.
+ * Whether an update may still be unfinished at the end. A rollback to a version that also crashes
+ * advances only between in-place restarts, whose delays keep growing.
  */
 static bool waits_for_restarts(const struct store *store, const Pb__Service *s)
 {
@@ -426,10 +436,13 @@ void check_end(struct world *w)
 				   svc->spec->replicas);
 		if (svc->n_vips != svc->spec->task->n_networks)
 			world_fail(w, "a service without its virtual address", s->id, svc->n_vips);
-		/* An update of a service without tasks completes, whatever its image does. */
+		/*
+		 * A service can keep a failing image: if it has no tasks, its update is never
+		 * rolled back.
+		 */
 		if (!svc->removing && !has_failing_image(leader->store, svc) &&
 		    count_running(w, leader->store, s->id) != svc->spec->replicas)
-			world_fail(w, "the running tasks differ from the wanted ones",
+			world_fail(w, "the number of running tasks differs from the spec",
 				   count_running(w, leader->store, s->id), svc->spec->replicas);
 		if (is_updating(svc) && !waits_for_restarts(leader->store, svc))
 			world_fail(w, "an update did not end", s->id, i);

@@ -18,7 +18,7 @@ void client_on_done(void *arg, int rc)
 		s->uncertain = true;
 }
 
-struct write {
+struct write { /* an operator's write in progress */
 	struct manager *manager;
 	void (*done)(void *arg, int rc);
 	void *arg;
@@ -78,7 +78,7 @@ Pb__UpdateConfig *clients_update_config(void)
 }
 
 /*
- * A policy with a window is enforced by the managers, so agents don't restart in place
+ * A restart policy with a window is enforced by the managers, so agents don't restart in place
  * (agent/task/restart.c).
  */
 static Pb__RestartPolicy *manager_restart_policy(void)
@@ -125,24 +125,24 @@ static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec 
 {
 	struct control c = control_of(m);
 	struct sw_error err;
-	int changed;
+	int change;
 
 	if (ctl_resolve_names(tx, takes_spec, &err) != 0) {
 		world_fail(m->world, err.msg, 0, 0);
 		msg_free(&takes_spec->base);
 		return;
 	}
-	ctl_put_service(&c, tx, takes_spec, 0, &changed);
+	ctl_put_service(&c, tx, takes_spec, 0, &change);
 }
 
 /* Creates a network for the service in the same write, as deploying a stack does. */
 static void add_dedicated_network(struct store_tx *tx, const struct service *s,
-				  Pb__ServiceSpec *spec, uint64_t id)
+				  Pb__ServiceSpec *spec, uint64_t network_id)
 {
 	Pb__Network *n = sw_new(Pb__Network);
 
 	pb__network__init(n);
-	n->id = id;
+	n->id = network_id;
 	n->spec = sw_new(Pb__NetworkSpec);
 	pb__network_spec__init(n->spec);
 	msg_set_str(&n->spec->name, s->name);
@@ -170,7 +170,7 @@ static void create_service(struct world *w, struct manager *leader)
 	store_tx_free(tx);
 }
 
-struct change {
+struct change { /* an update, scaling or removal of a service in progress */
 	struct service *service;
 	uint64_t replicas;
 	bool remove;
@@ -203,9 +203,9 @@ const char *random_image(struct world *w)
 	return sim_chance(&w->sim, 30) ? HOST_CHECKED : "";
 }
 
-void begin_update(struct manager *m, struct store_tx *tx, uint64_t service, const char *image)
+void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, const char *image)
 {
-	const Pb__Service *svc = store_tx_get(tx, PB__KIND__KIND_SERVICE, service);
+	const Pb__Service *svc = store_tx_get(tx, PB__KIND__KIND_SERVICE, service_id);
 	Pb__ServiceSpec *spec = msg_clone_of(Pb__ServiceSpec, svc->spec);
 	Pb__ContainerSpec *c = spec->task->container;
 	struct sim *sim = &m->world->sim;
@@ -261,20 +261,20 @@ static void change_service(struct world *w, struct manager *leader)
 	store_tx_free(tx);
 }
 
-static void toggle_drain(struct world *w, struct manager *leader)
+static void randomize_availability(struct world *w, struct manager *leader)
 {
-	uint64_t id = w->agents[sw_rand_below(&w->sim.rand, AGENTS)].node;
-	static struct service no_service;
+	uint64_t node_id = w->agents[sw_rand_below(&w->sim.rand, AGENTS)].node;
+	static struct service ignored_result;
 	struct store_tx *tx;
 	Pb__Node *n;
 
-	if (store_node(leader->store, id) == NULL)
+	if (store_node(leader->store, node_id) == NULL)
 		return;
 	tx = store_tx_new(leader->store, sw_wall_ms());
-	n = store_tx_edit(tx, PB__KIND__KIND_NODE, id);
+	n = store_tx_edit(tx, PB__KIND__KIND_NODE, node_id);
 	n->spec->availability =
 		sim_chance(&w->sim, 60) ? PB__AVAILABILITY__ACTIVE : PB__AVAILABILITY__DRAIN;
-	client_propose(leader, tx, client_on_done, &no_service);
+	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 }
 
@@ -283,7 +283,7 @@ static void create_network(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	Pb__Network *n = sw_new(Pb__Network);
-	static struct service no_service;
+	static struct service ignored_result;
 
 	pb__network__init(n);
 	n->id = sw_id_new(&w->sim.rand);
@@ -291,14 +291,14 @@ static void create_network(struct world *w, struct manager *leader)
 	pb__network_spec__init(n->spec);
 	n->spec->name = sw_asprintf("more%llu", (unsigned long long)++w->networks);
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
-	client_propose(leader, tx, client_on_done, &no_service);
+	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 }
 
 void clients_suspend(struct world *w, struct manager *leader, bool suspend)
 {
 	const Pb__Service *s = store_service(leader->store, w->jobs[1]);
-	static struct service no_service;
+	static struct service ignored_result;
 	Pb__ServiceSpec *spec;
 	struct store_tx *tx;
 
@@ -308,7 +308,7 @@ void clients_suspend(struct world *w, struct manager *leader, bool suspend)
 	spec = msg_clone_of(Pb__ServiceSpec, s->spec);
 	spec->schedule->suspend = suspend;
 	put_service(leader, tx, spec);
-	client_propose(leader, tx, client_on_done, &no_service);
+	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 }
 
@@ -337,5 +337,5 @@ void clients_tick(struct world *w)
 	else if (sim_chance(&w->sim, 60))
 		files_change(leader, &w->files[sw_rand_below(&w->sim.rand, FILES)]);
 	else
-		toggle_drain(w, leader);
+		randomize_availability(w, leader);
 }

@@ -42,31 +42,32 @@ uint64_t data_create(struct store_tx *tx, struct control *c)
  */
 static uint64_t data_node_of(const struct store *s, const Pb__Task *t)
 {
-	const Pb__Task *last = NULL;
+	const Pb__Task *newest = NULL;
 	struct store_iter it = {0};
 
 	for (const Pb__Task *other;
 	     (other = store_next_service_task(s, t->service_id, &it)) != NULL;)
 		if (other->slot == t->slot &&
-		    (last == NULL || other->created_ms > last->created_ms) &&
+		    (newest == NULL || other->created_ms > newest->created_ms) &&
 		    (other->running_ms != 0 || task_state_of(other->state)->started))
-			last = other;
-	return last != NULL && store_node(s, last->node_id) != NULL ? last->node_id : 0;
+			newest = other;
+	return newest != NULL && store_node(s, newest->node_id) != NULL ? newest->node_id : 0;
 }
 
 void data_check_placed(struct manager *m, const Pb__Task *old, const Pb__Task *next)
 {
-	uint64_t data_node;
+	uint64_t data_node_id;
 
 	if (next->service_id != m->world->data || next->node_id == 0 ||
 	    (old != NULL && old->node_id == next->node_id))
 		return;
-	data_node = data_node_of(m->store, next);
-	if (data_node != 0 && data_node != next->node_id)
-		world_fail(m->world, "a task is placed without its data", data_node, next->node_id);
+	data_node_id = data_node_of(m->store, next);
+	if (data_node_id != 0 && data_node_id != next->node_id)
+		world_fail(m->world, "a task was placed on a node that lacks its data",
+			   data_node_id, next->node_id);
 }
 
-/* Each slot must be running, or waiting for a node that accepts no tasks. */
+/* Each slot must be running, or be waiting because the node with its data accepts no tasks. */
 void data_check_end(struct manager *m)
 {
 	struct store_iter it = {0};

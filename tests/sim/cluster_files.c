@@ -18,7 +18,7 @@
 struct rewrite { /* a pending write of new content */
 	struct manager *manager;
 	struct file *file;
-	uint64_t id;
+	uint64_t version_id;
 };
 
 /* ---- operators ---- */
@@ -95,9 +95,9 @@ static uint64_t version_in(const Pb__TaskSpec *t, const struct file *f)
 	return 0;
 }
 
-/* The transaction must give a new revision to exactly the file's users; `id` is the new version. */
+/* The transaction must give a new revision to exactly the services that use the file. */
 static void check_only_users_updated(struct manager *m, const struct store_tx *tx,
-				     const struct file *f, uint64_t id)
+				     const struct file *f, uint64_t version_id)
 {
 	struct store_iter it = {0};
 
@@ -111,14 +111,15 @@ static void check_only_users_updated(struct manager *m, const struct store_tx *t
 			world_fail(m->world,
 				   uses ? "a user of a changed file was not updated"
 					: "a service is updated for a file that it does not use",
-				   head->id, id);
+				   head->id, version_id);
 	}
 }
 
 /*
- * Right after a file changes, all its users must have version `id`, whatever else was in progress.
+ * Right after a file changes, every service that uses it must have the new version, whatever else
+ * was in progress.
  */
-static void check_users(struct manager *m, const struct file *f, uint64_t id)
+static void check_users(struct manager *m, const struct file *f, uint64_t version_id)
 {
 	struct store_iter it = {0};
 
@@ -128,7 +129,7 @@ static void check_users(struct manager *m, const struct file *f, uint64_t id)
 		const Pb__Revision *r = store_revision(m->store, s->revision_id);
 		uint64_t used_version = r != NULL ? version_in(r->task, f) : 0;
 
-		if (used_version != 0 && used_version != id && !s->removing)
+		if (used_version != 0 && used_version != version_id && !s->removing)
 			world_fail(m->world, "a service was left behind with a file's old version",
 				   s->id, used_version);
 	}
@@ -139,9 +140,9 @@ static void rewrite_on_done(void *arg, int rc)
 	struct rewrite *r = arg;
 
 	if (rc == 0) {
-		r->file->id = r->id;
+		r->file->id = r->version_id;
 		r->file->uncertain = false;
-		check_users(r->manager, r->file, r->id);
+		check_users(r->manager, r->file, r->version_id);
 	}
 	r->file->uncertain |= rc == SW_EUNKNOWN;
 	free(r);
@@ -154,10 +155,10 @@ void files_change(struct manager *m, struct file *f)
 	struct control c = control_of(m);
 
 	*r = (struct rewrite){.manager = m, .file = f};
-	if (put_file(m, tx, f, &r->id) != CTL_FILE_REPLACED)
-		world_fail(m->world, "new content did not create a version", r->id, 0);
-	ctl_update_dependent_services(&c, tx, f->kind, r->id);
-	check_only_users_updated(m, tx, f, r->id);
+	if (put_file(m, tx, f, &r->version_id) != CTL_FILE_REPLACED)
+		world_fail(m->world, "new content did not create a version", r->version_id, 0);
+	ctl_update_dependent_services(&c, tx, f->kind, r->version_id);
+	check_only_users_updated(m, tx, f, r->version_id);
 	if (!client_propose(m, tx, rewrite_on_done, r))
 		free(r);
 	store_tx_free(tx);
@@ -218,20 +219,21 @@ void files_check_change(struct manager *m, const struct store_change *c)
 		check_refs(m, (const Pb__Revision *)c->new);
 }
 
-bool files_is_used(const struct manager *m, const struct file *f, uint64_t service)
+bool files_is_used(const struct manager *m, const struct file *f, uint64_t service_id)
 {
-	const Pb__Service *s = store_service(m->store, service);
+	const Pb__Service *s = store_service(m->store, service_id);
 
 	return s != NULL && version_in(s->spec->task, f) != 0;
 }
 
-static bool is_used_by_revision(const struct store *store, const struct file *f, uint64_t id)
+static bool is_used_by_revision(const struct store *store, const struct file *f,
+				uint64_t version_id)
 {
 	struct store_iter it = {0};
 
 	for (const struct store_head *head;
 	     (head = store_next(store, PB__KIND__KIND_REVISION, &it)) != NULL;)
-		if (version_in(((const Pb__Revision *)head)->task, f) == id)
+		if (version_in(((const Pb__Revision *)head)->task, f) == version_id)
 			return true;
 	return false;
 }
@@ -241,6 +243,7 @@ static void check_no_unused_versions(struct manager *m, Pb__Kind kind)
 	struct store_iter it = {0};
 
 	for (const struct store_head *head; (head = store_next(m->store, kind, &it)) != NULL;) {
+		/* Only a superseded version has a '~' in its name (ctl_retire_file). */
 		bool used = strchr(store_name_of(kind, head), '~') == NULL;
 
 		for (int i = 0; i < FILES; i++)
@@ -275,31 +278,31 @@ static const struct rt_file *find_file(const struct rt_spec *spec, const char *n
 	return NULL;
 }
 
-static void check_file(const struct agent *a, uint64_t task, const struct rt_spec *spec,
+static void check_file(const struct agent *a, uint64_t task_id, const struct rt_spec *spec,
 		       const Pb__FileRef *ref)
 {
 	const struct rt_file *file = find_file(spec, ref->target[0] != 0 ? ref->target : ref->name);
 
 	if (file == NULL)
-		world_fail(a->world, "a task starts without a file of its revision", task,
+		world_fail(a->world, "a task starts without a file of its revision", task_id,
 			   ref->object_id);
 	else if (parse_number(file->data, file->size) !=
 		 (uintptr_t)omap_get(&a->world->versions, omap_id(ref->object_id)))
-		world_fail(a->world, "a task starts with a version other than its revision's", task,
-			   ref->object_id);
+		world_fail(a->world, "a task starts with a version other than its revision's",
+			   task_id, ref->object_id);
 }
 
-void files_check_create(void *arg, uint64_t task, const struct rt_spec *spec)
+void files_check_create(void *arg, uint64_t task_id, const struct rt_spec *spec)
 {
 	const struct agent *a = arg;
 	const struct store *s = newest_store(a->world);
-	const Pb__Task *t = s != NULL ? store_task(s, task) : NULL;
+	const Pb__Task *t = s != NULL ? store_task(s, task_id) : NULL;
 	const Pb__Revision *r = t != NULL ? store_revision(s, t->revision_id) : NULL;
 
 	if (r == NULL)
 		return; /* the managers that have the revision are down */
 	for (size_t i = 0; i < r->task->container->n_secrets; i++)
-		check_file(a, task, spec, r->task->container->secrets[i]);
+		check_file(a, task_id, spec, r->task->container->secrets[i]);
 	for (size_t i = 0; i < r->task->container->n_configs; i++)
-		check_file(a, task, spec, r->task->container->configs[i]);
+		check_file(a, task_id, spec, r->task->container->configs[i]);
 }

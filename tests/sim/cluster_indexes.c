@@ -22,7 +22,7 @@ static bool same_keys(const struct omap *a, const struct omap *b)
 }
 
 /* Compares maps whose values are counts or owner IDs instead of pointers. */
-static bool same_numbers(const struct omap *a, const struct omap *b)
+static bool same_keys_and_values(const struct omap *a, const struct omap *b)
 {
 	struct omap_iter it_a = omap_begin(a), it_b = omap_begin(b);
 
@@ -58,8 +58,8 @@ static bool same_nodes(const struct sched *a, const struct sched *b)
 		if (other == NULL || other->node != n->node || other->n_tasks != n->n_tasks ||
 		    other->reserved_nano_cpus != n->reserved_nano_cpus ||
 		    other->reserved_memory != n->reserved_memory ||
-		    !same_numbers(&other->ports, &n->ports) ||
-		    !same_numbers(&other->reserved_generic, &n->reserved_generic))
+		    !same_keys_and_values(&other->ports, &n->ports) ||
+		    !same_keys_and_values(&other->reserved_generic, &n->reserved_generic))
 			return false;
 	}
 	return omap_count(&a->nodes) == omap_count(&b->nodes);
@@ -72,18 +72,18 @@ static const char *find_alloc_difference(const struct alloc *a, const struct all
 		const struct omap *a, *b;
 	} sets[] = {
 		{"vnis", &a->vnis, &b->vnis},
-		{"tasks", &a->waiting_tasks, &b->waiting_tasks},
-		{"networks", &a->waiting_networks, &b->waiting_networks},
-		{"services", &a->waiting_services, &b->waiting_services},
-		{"numbers", &a->node_numbers, &b->node_numbers},
-		{"nodes", &a->waiting_nodes, &b->waiting_nodes},
+		{"waiting tasks", &a->waiting_tasks, &b->waiting_tasks},
+		{"waiting networks", &a->waiting_networks, &b->waiting_networks},
+		{"waiting services", &a->waiting_services, &b->waiting_services},
+		{"node numbers", &a->node_numbers, &b->node_numbers},
+		{"waiting nodes", &a->waiting_nodes, &b->waiting_nodes},
 		{"routes", &a->routes, &b->routes},
 	};
 
 	for (size_t i = 0; i < SW_COUNT(sets); i++)
 		if (!same_keys(sets[i].a, sets[i].b))
 			return sets[i].name;
-	if (!same_numbers(&a->port_owners, &b->port_owners))
+	if (!same_keys_and_values(&a->port_owners, &b->port_owners))
 		return "port owners";
 	return same_pools(a, b) ? NULL : "addresses";
 }
@@ -92,9 +92,9 @@ static const char *find_sched_difference(const struct sched *a, const struct sch
 {
 	if (!same_nodes(a, b))
 		return "node reservations";
-	if (!same_numbers(&a->service_tasks, &b->service_tasks))
+	if (!same_keys_and_values(&a->service_tasks, &b->service_tasks))
 		return "task counts per service";
-	if (!same_numbers(&a->family_tasks, &b->family_tasks))
+	if (!same_keys_and_values(&a->family_tasks, &b->family_tasks))
 		return "task counts per family";
 	return same_keys(&a->pending, &b->pending) ? NULL : "pending tasks";
 }

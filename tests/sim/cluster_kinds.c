@@ -4,9 +4,9 @@
  *	everywhere  global, on the second network
  *	device      each task needs a device, and each node has one; its image is in a registry that
  *	            requires credentials
- *	last        waits for `device`, spreads over zones, and is on both networks
+ *	last        depends on "device", spreads over zones, and is on both networks
  *
- * Checked: no device is assigned twice; no task of `last` exists before all tasks of `device` have
+ * Checked: no device is assigned twice; no task of "last" exists before all tasks of "device" have
  * been started; at the end each service runs wherever it can, and every node that pulls from the
  * registry has the newest credentials.
  */
@@ -21,7 +21,7 @@
 
 #define REGISTRY "reg:5000"
 
-enum { DEVICES = 5, LAST_REPLICAS = 3, REGISTRY_ID = 79 };
+enum { DEVICE_REPLICAS = 5, DEPENDENT_REPLICAS = 3, REGISTRY_ID = 79 };
 
 static Pb__ServiceSpec *new_spec(const char *name, uint64_t replicas)
 {
@@ -50,8 +50,9 @@ void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id)
 
 void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
 {
-	Pb__ServiceSpec *global = new_spec("everywhere", 0), *device = new_spec("device", DEVICES);
-	Pb__ServiceSpec *last = new_spec("last", LAST_REPLICAS);
+	Pb__ServiceSpec *global = new_spec("everywhere", 0),
+			*device = new_spec("device", DEVICE_REPLICAS);
+	Pb__ServiceSpec *dependent = new_spec("last", DEPENDENT_REPLICAS);
 	Pb__GenericResource *one_device = sw_new(Pb__GenericResource);
 	Pb__Dependency *dependency = sw_new(Pb__Dependency);
 
@@ -69,22 +70,22 @@ void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
 		one_device);
 	w->device = ctl_create_service(c, tx, device, 0);
 
-	last->task->placement = sw_new(Pb__Placement);
-	pb__placement__init(last->task->placement);
-	msg_add_str(&last->task->placement->spread, &last->task->placement->n_spread,
+	dependent->task->placement = sw_new(Pb__Placement);
+	pb__placement__init(dependent->task->placement);
+	msg_add_str(&dependent->task->placement->spread, &dependent->task->placement->n_spread,
 		    "node.labels.zone");
 	pb__dependency__init(dependency);
 	msg_set_str(&dependency->service, "device");
-	msg_add(&last->depends_on, &last->n_depends_on, dependency);
-	kinds_use_network(last->task, NETWORK, NETWORK_ID);
-	kinds_use_network(last->task, SECOND_NETWORK, SECOND_NETWORK_ID);
-	w->last = ctl_create_service(c, tx, last, 0);
+	msg_add(&dependent->depends_on, &dependent->n_depends_on, dependency);
+	kinds_use_network(dependent->task, NETWORK, NETWORK_ID);
+	kinds_use_network(dependent->task, SECOND_NETWORK, SECOND_NETWORK_ID);
+	w->last = ctl_create_service(c, tx, dependent, 0);
 }
 
 void kinds_log_in(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	static struct service no_service;
+	static struct service ignored_result;
 	Pb__Registry *r;
 	char auth[24];
 
@@ -101,7 +102,7 @@ void kinds_log_in(struct world *w, struct manager *leader)
 	}
 	snprintf(auth, sizeof auth, "%llu", (unsigned long long)++w->logins);
 	msg_set_str(&r->spec->auth, auth);
-	client_propose(leader, tx, client_on_done, &no_service);
+	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 }
 
@@ -123,8 +124,8 @@ void kinds_check_pull(void *arg, const char *image, const char *auth)
 			   a->node, a->login_version);
 }
 
-/* Every node that runs a `device` task must have the registry's newest credentials. */
-static void check_logins(struct manager *m)
+/* Every node that runs a task of "device" must have the registry's newest credentials. */
+static void check_credentials(struct manager *m)
 {
 	const Pb__Registry *r = store_registry(m->store, REGISTRY_ID);
 	struct store_iter it = {0};
@@ -153,7 +154,7 @@ void kinds_check_change(struct manager *m, const Pb__Task *old, const Pb__Task *
 	if (s == NULL || !s->opened)
 		world_fail(w, "a task was created although it must wait for a service", next->id,
 			   0);
-	for (unsigned slot = 1; slot <= DEVICES; slot++)
+	for (unsigned slot = 1; slot <= DEVICE_REPLICAS; slot++)
 		if ((w->devices_seen >> slot & 1) == 0)
 			world_fail(w, "a task was created before its dependency", next->id, slot);
 }
@@ -169,14 +170,15 @@ void kinds_check_devices(struct manager *m, const Pb__Node *n)
 		world_fail(m->world, "a device is assigned twice", n->id, used);
 }
 
-static uint64_t count_running_on(struct manager *m, uint64_t service, uint64_t node)
+/* Counts the service's running tasks on one node, or on all nodes if `node_id` is 0. */
+static uint64_t count_running_on(struct manager *m, uint64_t service_id, uint64_t node_id)
 {
 	struct store_iter it = {0};
 	uint64_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_service_task(m->store, service, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(m->store, service_id, &it)) != NULL;)
 		n += task_is_live(t) && t->state == PB__TASK_STATE__TASK_RUNNING &&
-		     (node == 0 || t->node_id == node);
+		     (node_id == 0 || t->node_id == node_id);
 	return n;
 }
 
@@ -184,8 +186,8 @@ void kinds_check_end(struct manager *m)
 {
 	struct store_iter it = {0};
 	struct world *w = m->world;
-	const Pb__Service *last = store_service(m->store, w->last);
-	uint64_t nodes = 0;
+	const Pb__Service *dependent = store_service(m->store, w->last);
+	uint64_t eligible_nodes = 0;
 
 	for (const struct store_head *head;
 	     (head = store_next(m->store, PB__KIND__KIND_NODE, &it)) != NULL;) {
@@ -193,18 +195,19 @@ void kinds_check_end(struct manager *m)
 		bool eligible = n->state == PB__NODE_STATE__NODE_READY &&
 				n->spec->availability == PB__AVAILABILITY__ACTIVE;
 
-		nodes += eligible;
+		eligible_nodes += eligible;
 		if (count_running_on(m, w->global, n->id) != eligible)
 			world_fail(w, "a global service is not where it should be", n->id,
 				   eligible);
 	}
 	/* More tasks may run while a drained node keeps one that fits nowhere else. */
-	if (count_running_on(m, w->device, 0) < (nodes < DEVICES ? nodes : DEVICES))
+	if (count_running_on(m, w->device, 0) <
+	    (eligible_nodes < DEVICE_REPLICAS ? eligible_nodes : DEVICE_REPLICAS))
 		world_fail(w, "a device is left over while a task waits for one",
-			   count_running_on(m, w->device, 0), nodes);
-	check_logins(m);
-	if (last == NULL || (nodes >= DEVICES && !last->opened) ||
-	    (last->opened && count_running_on(m, w->last, 0) != LAST_REPLICAS))
+			   count_running_on(m, w->device, 0), eligible_nodes);
+	check_credentials(m);
+	if (dependent == NULL || (eligible_nodes >= DEVICE_REPLICAS && !dependent->opened) ||
+	    (dependent->opened && count_running_on(m, w->last, 0) != DEPENDENT_REPLICAS))
 		world_fail(w, "a service waits for a dependency that is met", w->last,
 			   count_running_on(m, w->last, 0));
 }

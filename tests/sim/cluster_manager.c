@@ -5,11 +5,11 @@
 static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 {
 	struct store_snapshot *s = store_snapshot_begin(((struct manager *)arg)->store);
-	size_t cap = 1 << 22, n = 0, got;
+	size_t cap = 1 << 22, n = 0, chunk_size;
 	uint8_t *p = sw_alloc(cap);
 
-	while ((got = store_snapshot_next(s, p + n, cap - n)) > 0)
-		n += got;
+	while ((chunk_size = store_snapshot_next(s, p + n, cap - n)) > 0)
+		n += chunk_size;
 	store_snapshot_end(s);
 	*ret_n = n;
 	return p;
@@ -29,7 +29,7 @@ static void answer_proposals(struct manager *m, uint64_t index, uint64_t term, i
 	}
 }
 
-static void apply(void *arg, uint64_t index, const struct cons_entry *e)
+static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 {
 	struct manager *m = arg;
 	struct world *w = m->world;
@@ -45,14 +45,18 @@ static void apply(void *arg, uint64_t index, const struct cons_entry *e)
 	answer_proposals(m, index, e->term, rc);
 	if (index >= MAX_INDEX)
 		return;
-	digest = store_digest(m->store) | 1;
+	digest = store_digest(m->store) | 1; /* never 0, which means that none was seen yet */
 	if (w->digests[index] == 0)
 		w->digests[index] = digest;
 	else if (w->digests[index] != digest)
-		world_fail(w, "two states at one index", index, (uint64_t)m->net_index);
+		world_fail(w, "managers have different states at one index", index,
+			   (uint64_t)m->net_index);
 	if (!m->leading && index % 64 == 0)
 		check_indexes(m);
-	/* An error in a tally persists, so it is enough to check the managers in turn. */
+	/*
+	 * A miscount in the overview persists, so it is enough to check it now and then, on one
+	 * manager at a time.
+	 */
 	if (index % (32 * MANAGERS) == 32u * m->net_index)
 		check_overview(m);
 	if (index > w->applied) {
@@ -62,7 +66,8 @@ static void apply(void *arg, uint64_t index, const struct cons_entry *e)
 	}
 }
 
-static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
+static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t n,
+			    struct sw_error *err)
 {
 	struct manager *m = arg;
 	int rc = store_restore(m->store, p, n, err);
@@ -74,9 +79,9 @@ static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct
 	return rc;
 }
 
-static void member_on_role(void *arg, bool leading, uint64_t leader)
+static void member_on_role(void *arg, bool leading, uint64_t leader_id)
 {
-	(void)leader;
+	(void)leader_id;
 	((struct manager *)arg)->leading = leading;
 }
 
@@ -89,8 +94,8 @@ void manager_init(struct manager *m, struct world *w, int net_index)
 {
 	static const struct sim_member_ops ops = {
 		.take_snapshot = take_snapshot,
-		.apply = apply,
-		.restore = restore,
+		.apply = apply_entry,
+		.restore = restore_snapshot,
 		.on_role = member_on_role,
 		.on_fatal = member_on_fatal,
 	};
@@ -167,9 +172,9 @@ static void run_pass(struct manager *m)
 {
 	uint64_t now = m->world->sim.now;
 	struct store_tx *tx = leader_step(m->leader, sw_wall_ms(), now);
-	uint64_t delay = leader_due_in(m->leader, sw_wall_ms(), now);
+	uint64_t delay_ms = leader_due_in(m->leader, sw_wall_ms(), now);
 
-	m->due_ms = delay < UINT64_MAX - now ? now + delay : UINT64_MAX;
+	m->due_ms = delay_ms < UINT64_MAX - now ? now + delay_ms : UINT64_MAX;
 	if (leader_bug(m->leader) != NULL)
 		world_fail(m->world, leader_bug(m->leader)->rule, leader_bug(m->leader)->id, now);
 	if (tx == NULL)

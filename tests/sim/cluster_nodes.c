@@ -26,19 +26,19 @@ void nodes_add(struct store_tx *tx, uint64_t id)
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
-struct agent *agent_of(struct world *w, uint64_t node)
+struct agent *agent_of(struct world *w, uint64_t node_id)
 {
 	for (int i = 0; i < AGENTS; i++)
-		if (w->agents[i].node == node)
+		if (w->agents[i].node == node_id)
 			return &w->agents[i];
 	return NULL;
 }
 
-/* Reinstalls the host and joins it to the cluster with the ID `node`. */
-static void reinstall_as(struct agent *a, uint64_t node)
+/* Reinstalls the host and joins it to the cluster with a new ID. */
+static void reinstall_as(struct agent *a, uint64_t node_id)
 {
 	host_wipe(&a->host);
-	a->node = node;
+	a->node = node_id;
 	a->next_node = a->seen_version = a->last_version = 0;
 	a->not_ready_ms = a->world->sim.now;
 }
@@ -53,7 +53,7 @@ static void replacement_on_done(void *arg, int rc)
 		a->next_node = 0;
 }
 
-/* Replaces a host that is down, as operators do: `node rm`, and a new host joins. */
+/* Replaces a host that is down, as an operator would: removes its node and joins a new one. */
 void nodes_replace(struct world *w, struct manager *leader)
 {
 	struct agent *a = &w->agents[sw_rand_below(&w->sim.rand, AGENTS)];
@@ -61,7 +61,7 @@ void nodes_replace(struct world *w, struct manager *leader)
 	struct store_tx *tx;
 
 	if (!a->down || a->next_node != 0 || n == NULL || n->state != PB__NODE_STATE__NODE_DOWN ||
-	    n->raft_id != 0) /* a manager is demoted first */
+	    n->raft_id != 0) /* a manager would have to be demoted first */
 		return;
 	tx = store_tx_new(leader->store, sw_wall_ms());
 	a->next_node = ++w->last_node;

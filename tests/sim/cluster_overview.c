@@ -11,10 +11,11 @@ const Pb__OverviewRequest sim_overview_request = {
 	PROTOBUF_C_MESSAGE_INIT(&pb__overview_request__descriptor),
 	.group_by = (char *)"",
 	.find = (char *)"",
-	.max_columns = AGENTS, /* columns are folded while a node is being replaced */
+	.max_columns = AGENTS, /* columns get merged while a node is being replaced */
 	.max_rows = 8,
 };
 
+/* Whether the reply shows as many running tasks as the store has. */
 static bool counts_running_tasks(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};
@@ -33,6 +34,7 @@ static bool counts_running_tasks(const Pb__OverviewReply *reply, const struct st
 	return surplus == 0;
 }
 
+/* Whether the reply reports a node problem exactly when an undrained node is down. */
 static bool reports_lost_nodes(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};

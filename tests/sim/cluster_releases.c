@@ -1,7 +1,7 @@
 /*
- * Hosts and managers are upgraded at any time. In some runs they are also downgraded, and in the
- * others operators raise the cluster's level as soon as they can. No manager may encounter an entry
- * or a snapshot that its release does not understand (cluster_manager.c).
+ * Agents and managers are upgraded at random moments. In some runs they are also downgraded, and in
+ * the others operators raise the cluster's level as soon as they can. No manager may encounter an
+ * entry or a snapshot that its release does not understand (cluster_manager.c).
  */
 #include "base/mem.h"
 #include "proto/level.h"
@@ -16,8 +16,9 @@ void releases_begin(struct world *w)
 	for (int i = 0; i < MANAGERS; i++)
 		w->managers[i].level = OLD_LEVEL;
 	/*
-	 * Faults keep hosts down for so long that the level would hardly ever rise if all had to be
-	 * upgraded.
+	 * Faults keep hosts down for so long that the level would hardly ever rise if every agent
+	 * had to be upgraded first. So in runs without downgrades, only one agent starts at the old
+	 * level.
 	 */
 	for (int i = 0; i < AGENTS; i++)
 		w->agents[i].level = w->downgrades || i == 0 ? OLD_LEVEL : NEW_LEVEL;
@@ -46,7 +47,7 @@ static void install_agent_release(struct agent *a, uint32_t level)
 /* Records each manager's level, as a manager does when it starts (manager/membership.c). */
 static void record_manager_levels(struct world *w, struct manager *leader)
 {
-	static struct service no_service;
+	static struct service ignored_result;
 
 	for (int i = 0; i < MANAGERS; i++) {
 		const Pb__Node *n = store_node(leader->store, (uint64_t)i + 1);
@@ -58,7 +59,7 @@ static void record_manager_levels(struct world *w, struct manager *leader)
 		tx = store_tx_new(leader->store, sw_wall_ms());
 		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->manager_level =
 			w->managers[i].level;
-		manager_propose(leader, tx, client_on_done, &no_service);
+		manager_propose(leader, tx, client_on_done, &ignored_result);
 		store_tx_free(tx);
 	}
 }
@@ -83,7 +84,7 @@ static void raise_level(struct manager *leader)
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	struct control c = control_of(leader);
-	static struct service no_service;
+	static struct service ignored_result;
 	struct store_tx *tx;
 
 	if (cluster == NULL || cluster->next_level == 0)
@@ -96,7 +97,7 @@ static void raise_level(struct manager *leader)
 		world_fail(leader->world, "the level could not be raised", cluster->level,
 			   cluster->next_level);
 	else
-		client_propose(leader, tx, client_on_done, &no_service);
+		client_propose(leader, tx, client_on_done, &ignored_result);
 	msg_free(&request.cluster->base);
 	store_tx_free(tx);
 }

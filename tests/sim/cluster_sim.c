@@ -1,12 +1,12 @@
 /*
  * Simulates whole clusters in virtual time, from a seed. Managers run the real consensus core,
- * store, passes and assignments, over a hostile network and disks that lose unsynced data. Agents
+ * store, passes and assignments, with a hostile network and disks that lose unsynced data. Agents
  * run their real task code on hosts where everything fails now and then. cluster.h lists the files.
  *
  *	cluster_sim [--seeds N --from S]
  *
- * Checked after every entry: managers have the same state at the same log index, and the invariants
- * of cluster_check.c hold.
+ * As log entries are applied, it checks that all managers have the same state at the same index,
+ * and that the invariants of cluster_check.c hold.
  */
 #include "base/mem.h"
 #include "proto/cluster.h"
@@ -40,7 +40,7 @@ static void inject_fault(struct world *w)
 		if (m->raft.core == NULL)
 			manager_boot(m);
 		break;
-	case 3:
+	case 3: /* cuts a manager off, in one or both directions */
 		for (int i = 0; i < MANAGERS; i++) {
 			w->net.blocked[m->net_index][i] = true;
 			w->net.blocked[i][m->net_index] = sim_chance(&w->sim, 80);
@@ -53,7 +53,7 @@ static void inject_fault(struct world *w)
 		if (!a->down)
 			agent_crash_host(a);
 		break;
-	case 6:
+	case 6: /* boots the host, unless it is being replaced */
 		a->down = a->next_node != 0;
 		break;
 	case 7:
@@ -112,9 +112,9 @@ static void add_network(struct store_tx *tx, uint64_t id, const char *name)
 static void bootstrap_cluster(struct world *w)
 {
 	struct control control;
-	bool done = false;
+	bool created = false;
 
-	for (int i = 0; i < 20 && !done && w->failure[0] == 0; i++) {
+	for (int i = 0; i < 20 && !created && w->failure[0] == 0; i++) {
 		struct manager *leader;
 
 		world_run(w, 1000, false);
@@ -142,11 +142,11 @@ static void bootstrap_cluster(struct world *w)
 		control = control_of(leader);
 		w->data = data_create(tx, &control);
 		kinds_create(w, tx, &control);
-		if (manager_propose(leader, tx, bootstrap_on_done, &done))
+		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, false);
 		store_tx_free(tx);
 	}
-	if (!done)
+	if (!created)
 		world_fail(w, "the cluster was not created", 0, 0);
 }
 
@@ -170,7 +170,7 @@ static bool run_seed(void *arg, uint64_t seed)
 		manager_boot(&w->managers[i]);
 	bootstrap_cluster(w);
 	for (int i = 0; i < MANAGERS; i++)
-		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1);
+		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1); /* in percent */
 	if (w->failure[0] == 0)
 		world_run(w, FAULT_MS, true);
 	if (w->failure[0] == 0)

@@ -25,14 +25,14 @@ enum { SERVICES = 2, VERSIONS = 4, REPLICAS = 2, KEPT_GENERATIONS = 10, PORT = 8
 
 struct deploy { /* a deploy or rollback in progress */
 	struct manager *manager;
-	uint64_t stack, generation;
+	uint64_t stack_id, generation;
 	uint64_t digest; /* from spec_digest() */
 };
 
 /* Combines the two versions of a deploy into one number, which is never 0. */
-static uint64_t spec_digest(uint64_t image, uint64_t content)
+static uint64_t spec_digest(uint64_t image_version, uint64_t content)
 {
-	return image << 32 | content;
+	return image_version << 32 | content;
 }
 
 /* ---- current state ---- */
@@ -57,13 +57,14 @@ static const Pb__Stack *find_stack(const struct store *store)
 }
 
 /* A digest of the versions that the stack's services use; 0 if the services disagree. */
-static uint64_t current_digest(const struct store *store, uint64_t stack)
+static uint64_t current_digest(const struct store *store, uint64_t stack_id)
 {
 	struct store_iter it = {0};
 	uint64_t common = 0;
 	size_t n = 0;
 
-	for (const Pb__Service *s; (s = store_next_stack_service(store, stack, &it)) != NULL; n++) {
+	for (const Pb__Service *s; (s = store_next_stack_service(store, stack_id, &it)) != NULL;
+	     n++) {
 		const Pb__Revision *r = store_revision(store, s->revision_id);
 		const Pb__ContainerSpec *c = r != NULL ? r->task->container : NULL;
 		uint64_t digest = c == NULL || c->n_secrets != 1
@@ -84,7 +85,7 @@ static struct omap_key key_of(const Pb__StackGeneration *g)
 	return omap_pair(g->stack_id, g->generation);
 }
 
-static void check_contents(struct manager *m, const Pb__StackGeneration *g)
+static void check_secrets_exist(struct manager *m, const Pb__StackGeneration *g)
 {
 	const Pb__Stack *s =
 		(const Pb__Stack *)store_get(m->store, PB__KIND__KIND_STACK, g->stack_id);
@@ -95,14 +96,15 @@ static void check_contents(struct manager *m, const Pb__StackGeneration *g)
 				   g->secret_ids[i]);
 }
 
-static size_t check_generations(struct manager *m, uint64_t stack)
+/* Returns the number of generations that the stack keeps. */
+static size_t check_generations(struct manager *m, uint64_t stack_id)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
 
 	for (const Pb__StackGeneration *g;
-	     (g = store_next_generation(m->store, stack, &it)) != NULL; n++)
-		check_contents(m, g);
+	     (g = store_next_generation(m->store, stack_id, &it)) != NULL; n++)
+		check_secrets_exist(m, g);
 	return n;
 }
 
@@ -111,9 +113,9 @@ static void note_generation(struct manager *m, const Pb__StackGeneration *g)
 	uint64_t content = g->n_secret_ids == 1
 				   ? content_of(store_secret(m->store, g->secret_ids[0]))
 				   : 0,
-		 image = parse_number(g->spec->services[0]->task->container->image);
+		 image_version = parse_number(g->spec->services[0]->task->container->image);
 	uintptr_t previous = (uintptr_t)omap_get(&m->world->generations, key_of(g)),
-		  current = (uintptr_t)spec_digest(image, content);
+		  current = (uintptr_t)spec_digest(image_version, content);
 
 	/* A snapshot restores rows in any order, so the secret may not exist yet. */
 	if (content == 0)
@@ -178,7 +180,7 @@ static void publish_port(Pb__ServiceSpec *s)
 	msg_add(&s->ports, &s->n_ports, p);
 }
 
-static Pb__ServiceSpec *new_service(int i, uint64_t image)
+static Pb__ServiceSpec *new_service(int i, uint64_t image_version)
 {
 	Pb__ServiceSpec *s = sw_new(Pb__ServiceSpec);
 	Pb__FileRef *r = sw_new(Pb__FileRef);
@@ -194,18 +196,18 @@ static Pb__ServiceSpec *new_service(int i, uint64_t image)
 	pb__task_spec__init(s->task);
 	s->task->container = c;
 	pb__container_spec__init(c);
-	snprintf(text, sizeof text, "image:%llu", (unsigned long long)image);
+	snprintf(text, sizeof text, "image:%llu", (unsigned long long)image_version);
 	msg_set_str(&c->image, text);
 	pb__file_ref__init(r);
 	msg_set_str(&r->name, SECRET);
 	msg_set_str(&r->target, "key");
 	msg_add(&c->secrets, &c->n_secrets, r);
-	if (image % SERVICES == (uint64_t)i)
+	if (image_version % SERVICES == (uint64_t)i)
 		publish_port(s);
 	return s;
 }
 
-static Pb__StackSpec *new_stack(uint64_t image, uint64_t content)
+static Pb__StackSpec *new_stack(uint64_t image_version, uint64_t content)
 {
 	Pb__StackSpec *s = sw_new(Pb__StackSpec);
 	Pb__SecretSpec *secret = sw_new(Pb__SecretSpec);
@@ -214,7 +216,7 @@ static Pb__StackSpec *new_stack(uint64_t image, uint64_t content)
 	pb__stack_spec__init(s);
 	msg_set_str(&s->name, STACK);
 	for (int i = 0; i < SERVICES; i++)
-		msg_add(&s->services, &s->n_services, new_service(i, image));
+		msg_add(&s->services, &s->n_services, new_service(i, image_version));
 	pb__secret_spec__init(secret);
 	msg_set_str(&secret->name, SECRET);
 	snprintf(text, sizeof text, "%llu", (unsigned long long)content);
@@ -238,17 +240,17 @@ static void deploy_on_done(void *arg, int rc)
 		w->deployed++;
 	}
 	if (rc == 0 && (s == NULL || s->generation < d->generation))
-		world_fail(w, "an acknowledged generation is missing", d->stack, d->generation);
+		world_fail(w, "an acknowledged generation is missing", d->stack_id, d->generation);
 	free(d);
 }
 
-static void propose(struct manager *leader, struct store_tx *tx, const Pb__StackApplyReply *r,
-		    uint64_t digest)
+static void propose_deploy(struct manager *leader, struct store_tx *tx,
+			   const Pb__StackApplyReply *r, uint64_t digest)
 {
 	struct deploy *d = sw_new(struct deploy);
 
 	*d = (struct deploy){.manager = leader,
-			     .stack = r->stack_id,
+			     .stack_id = r->stack_id,
 			     .generation = r->generation,
 			     .digest = digest};
 	if (!client_propose(leader, tx, deploy_on_done, d))
@@ -265,26 +267,26 @@ static Pb__StackApplyReply *new_reply(void)
 
 static void deploy(struct world *w, struct manager *leader)
 {
-	uint64_t image = 1 + sw_rand_below(&w->sim.rand, VERSIONS),
+	uint64_t image_version = 1 + sw_rand_below(&w->sim.rand, VERSIONS),
 		 content = 1 + sw_rand_below(&w->sim.rand, VERSIONS);
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__StackApplyReply *reply = new_reply();
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	struct control c = control_of(leader);
 	const Pb__Stack *old = find_stack(leader->store);
-	bool identical = old != NULL &&
-			 current_digest(leader->store, old->id) == spec_digest(image, content);
+	bool identical = old != NULL && current_digest(leader->store, old->id) ==
+						spec_digest(image_version, content);
 	struct sw_error err;
 	int rc;
 
-	request.spec = new_stack(image, content);
+	request.spec = new_stack(image_version, content);
 	rc = ctl_build_stack_apply(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0 && reply->changed && identical)
-		world_fail(w, "an identical deploy changed something", image, content);
+		world_fail(w, "an identical deploy changed something", image_version, content);
 	if (rc == 0)
-		propose(leader, tx, reply, spec_digest(image, content));
-	else if (rc != SW_EUNAVAIL) /* it is still being removed: retry */
-		world_fail(w, err.msg, image, content);
+		propose_deploy(leader, tx, reply, spec_digest(image_version, content));
+	else if (rc != SW_EUNAVAIL) /* SW_EUNAVAIL: the stack is still being removed */
+		world_fail(w, err.msg, image_version, content);
 	msg_free(&request.spec->base);
 	msg_free(&reply->base);
 	store_tx_free(tx);
@@ -310,7 +312,8 @@ static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *
 	request.generation = target->generation;
 	rc = ctl_build_stack_rollback(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0)
-		propose(leader, tx, reply, (uintptr_t)omap_get(&w->generations, key_of(target)));
+		propose_deploy(leader, tx, reply,
+			       (uintptr_t)omap_get(&w->generations, key_of(target)));
 	else if (rc != SW_EUNAVAIL)
 		world_fail(w, err.msg, target->generation, s->generation);
 	msg_free(&reply->base);
@@ -351,7 +354,7 @@ void stacks_tick(struct world *w, struct manager *leader)
 		remove_stack(leader);
 }
 
-/* ---- the end ---- */
+/* ---- the final state ---- */
 
 void stacks_check_end(struct manager *m)
 {
@@ -373,6 +376,6 @@ void stacks_check_end(struct manager *m)
 	for (const Pb__Service *svc;
 	     (svc = store_next_stack_service(m->store, s->id, &it)) != NULL;)
 		if (count_running(m->world, m->store, svc->id) != REPLICAS)
-			world_fail(m->world, "a stack's service does not run as wanted", svc->id,
-				   count_running(m->world, m->store, svc->id));
+			world_fail(m->world, "a stack's service runs the wrong number of tasks",
+				   svc->id, count_running(m->world, m->store, svc->id));
 }

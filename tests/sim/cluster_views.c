@@ -1,18 +1,19 @@
 /*
  * The state of the nodes' networks: whether new connections to a task are sent or refused. Hosts
- * apply changes after a delay, and then acknowledge them. Mute hosts do neither for a while.
+ * apply changes after a delay, and then acknowledge them. A host whose network is stuck does
+ * neither until it recovers.
  */
 #include "base/mem.h"
 #include "tests/sim/cluster.h"
 
-struct seen_endpoint { /* a task on one of its networks */
+struct endpoint_state { /* a task on one of its networks */
 	bool ready;
 };
 
 struct pending_view { /* a change that the kernel has yet to apply */
 	struct sw_list link;
-	uint64_t due_ms, network, version;
-	struct omap endpoints; /* (task, network) -> struct seen_endpoint: the changes */
+	uint64_t due_ms, network_id, version;
+	struct omap endpoints; /* (task ID, network ID) -> struct endpoint_state: the changes */
 	bool snapshot;
 };
 
@@ -27,7 +28,7 @@ static void free_values(struct omap *m)
 
 static void put_endpoint(struct omap *m, struct omap_key k, bool ready)
 {
-	struct seen_endpoint *e = sw_new(struct seen_endpoint);
+	struct endpoint_state *e = sw_new(struct endpoint_state);
 
 	e->ready = ready;
 	free(omap_set(m, k, e));
@@ -40,13 +41,13 @@ static void drop_view(struct pending_view *p)
 	free(p);
 }
 
-static void drop_network_endpoints(struct agent *a, uint64_t network)
+static void drop_network_endpoints(struct agent *a, uint64_t network_id)
 {
 	struct omap keep = {0};
 	struct omap_iter it = omap_begin(&a->endpoints);
 
-	for (struct seen_endpoint *e; (e = omap_next(&it)) != NULL;)
-		if (it.key.b == network)
+	for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
+		if (it.key.b == network_id)
 			free(e);
 		else
 			omap_set(&keep, it.key, e);
@@ -60,7 +61,7 @@ void views_receive(void *arg, const Pb__NetworkView *v)
 	struct pending_view *p = sw_new(struct pending_view);
 
 	p->due_ms = a->world->sim.now + sw_rand_below(&a->world->sim.rand, 200);
-	p->network = v->network_id;
+	p->network_id = v->network_id;
 	p->version = v->version;
 	p->snapshot = v->snapshot;
 	for (size_t i = 0; i < v->n_endpoints; i++)
@@ -71,17 +72,17 @@ void views_receive(void *arg, const Pb__NetworkView *v)
 	sw_list_append(&a->views, &p->link);
 }
 
-void views_forget(void *arg, uint64_t network)
+void views_forget(void *arg, uint64_t network_id)
 {
 	struct agent *a = arg;
 
 	sw_list_each_safe (l, &a->views) {
 		struct pending_view *p = sw_list_entry(l, struct pending_view, link);
 
-		if (p->network == network)
+		if (p->network_id == network_id)
 			drop_view(p);
 	}
-	drop_network_endpoints(a, network);
+	drop_network_endpoints(a, network_id);
 }
 
 bool views_apply_due(struct agent *a)
@@ -95,11 +96,11 @@ bool views_apply_due(struct agent *a)
 		if (p->due_ms > a->world->sim.now || a->mute)
 			break;
 		if (p->snapshot)
-			drop_network_endpoints(a, p->network);
-		for (struct seen_endpoint *e; (e = omap_next(&it)) != NULL;)
+			drop_network_endpoints(a, p->network_id);
+		for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
 			put_endpoint(&a->endpoints, it.key, e->ready);
 		if (a->manager >= 0)
-			assign_ack(a->world->managers[a->manager].assign, a->node, p->network,
+			assign_ack(a->world->managers[a->manager].assign, a->node, p->network_id,
 				   p->version);
 		drop_view(p);
 		applied_any = true;
@@ -107,11 +108,11 @@ bool views_apply_due(struct agent *a)
 	return applied_any;
 }
 
-void views_drop(struct agent *a, bool all)
+void views_drop(struct agent *a, bool also_applied)
 {
 	sw_list_each_safe (l, &a->views)
 		drop_view(sw_list_entry(l, struct pending_view, link));
-	if (all)
+	if (also_applied)
 		free_values(&a->endpoints);
 }
 
@@ -130,11 +131,11 @@ static bool has_clients(const struct agent *a, const struct store *s, const Pb__
 	return false;
 }
 
-static bool has_endpoint(const struct agent *a, uint64_t task, bool ready)
+static bool has_endpoint(const struct agent *a, uint64_t task_id, bool ready)
 {
-	struct omap_iter it = omap_seek(&a->endpoints, omap_id(task));
+	struct omap_iter it = omap_seek(&a->endpoints, omap_id(task_id));
 
-	for (const struct seen_endpoint *e; (e = omap_next_in(&it, task)) != NULL;)
+	for (const struct endpoint_state *e; (e = omap_next_in(&it, task_id)) != NULL;)
 		if (e->ready == ready)
 			return true;
 	return false;
@@ -143,7 +144,7 @@ static bool has_endpoint(const struct agent *a, uint64_t task, bool ready)
 bool views_route_matches(const struct agent *a, const struct store *s, const Pb__Task *t,
 			 bool ready)
 {
-	const struct seen_endpoint *e =
+	const struct endpoint_state *e =
 		omap_get(&a->endpoints, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));
 
 	return !a->down && ((e != NULL && e->ready == ready) ||

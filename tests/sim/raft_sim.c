@@ -5,8 +5,10 @@
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
  * Modes: `hostile`; `inorder`, where links lose and reorder nothing; `members` and
- * `members-inorder`, where members also join and leave. Each incarnation of a host has its own
- * index in the network: a removed member never returns under its old ID.
+ * `members-inorder`, where members also join and leave. Each new member gets its own index in the
+ * network, so a removed member never returns under its old ID.
+ *
+ * MASK disables guards (cons_core_disable_guards).
  */
 #include "base/list.h"
 #include "base/mem.h"
@@ -21,7 +23,7 @@
 enum {
 	FAULT_MS = 40000,
 	HEAL_MS = 24000,
-	CHANGE_MS = 24000,
+	JOIN_TIMEOUT_MS = 24000,
 	MAX_INDEX = 20000,
 	MAX_TERM = 4000,
 	MAX_MEMBERS = 5
@@ -33,10 +35,10 @@ struct node {
 	struct cluster *cluster;
 	int net_index;
 	struct sim_member raft;
-	uint64_t digest, applied;
+	uint64_t digest, applied; /* the replicated state is just a digest of the applied entries */
 	enum membership membership;
 	struct {
-		int subject; /* the member that this leader is adding or removing */
+		int subject; /* the index of the member that this leader is adding or removing */
 		bool removal;
 	} change;
 };
@@ -46,12 +48,12 @@ struct cluster {
 	struct sim_net net;
 	struct node nodes[SIM_MAX_HOSTS];
 	int n;
-	bool changing; /* members join and leave */
+	bool dynamic_members; /* members join and leave */
 	uint32_t disabled_guards;
 	char failure[600];
-	uint64_t committed[MAX_INDEX]; /* the first state digest seen at each index */
-	uint64_t leaders[MAX_TERM];
-	uint64_t n_applied;
+	uint64_t digests[MAX_INDEX]; /* the first state digest seen at each index */
+	uint64_t leaders[MAX_TERM];  /* the Raft ID of each term's leader, or 0 */
+	uint64_t max_applied;
 };
 
 static void fail(struct cluster *cluster, const char *message, uint64_t a, uint64_t b)
@@ -70,7 +72,7 @@ static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 	return sw_memdup(&node->digest, sizeof node->digest);
 }
 
-static void apply(void *arg, uint64_t index, const struct cons_entry *e)
+static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 {
 	struct node *node = arg;
 	struct cluster *cluster = node->cluster;
@@ -83,16 +85,17 @@ static void apply(void *arg, uint64_t index, const struct cons_entry *e)
 		node->digest = (node->digest ^ e->data[i]) * 0x100000001b3u;
 	if (index >= MAX_INDEX)
 		return;
-	if (cluster->committed[index] == 0)
-		cluster->committed[index] = node->digest;
-	else if (cluster->committed[index] != node->digest)
+	if (cluster->digests[index] == 0)
+		cluster->digests[index] = node->digest;
+	else if (cluster->digests[index] != node->digest)
 		fail(cluster, "two different entries at one index", index,
 		     (uint64_t)node->net_index);
-	if (index > cluster->n_applied)
-		cluster->n_applied = index;
+	if (index > cluster->max_applied)
+		cluster->max_applied = index;
 }
 
-static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
+static int restore_snapshot(void *arg, uint64_t index, const uint8_t *p, size_t n,
+			    struct sw_error *err)
 {
 	struct node *node = arg;
 
@@ -101,7 +104,7 @@ static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct
 		fail(node->cluster, "snapshot of wrong size", n, index);
 	memcpy(&node->digest, p, sizeof node->digest);
 	node->applied = index;
-	if (index < MAX_INDEX && node->cluster->committed[index] != node->digest)
+	if (index < MAX_INDEX && node->cluster->digests[index] != node->digest)
 		fail(node->cluster, "snapshot differs", index, (uint64_t)node->net_index);
 	return 0;
 }
@@ -123,7 +126,7 @@ static void node_on_fatal(void *arg, const struct sw_error *reason)
 		fail(node->cluster, reason->msg, (uint64_t)node->net_index, 0);
 }
 
-static void node_on_changed(void *arg, int status, uint64_t index)
+static void node_on_change_done(void *arg, int status, uint64_t index)
 {
 	const struct node *node = arg;
 	struct node *subject = &node->cluster->nodes[node->change.subject];
@@ -152,10 +155,11 @@ static void check_leader(void *arg)
 	node->cluster->leaders[term] = (uint64_t)node->net_index + 1;
 }
 
-static const struct sim_member_ops ops = {take_snapshot, apply,        restore,        node_on_role,
-					  node_on_fatal, check_leader, node_on_changed};
+static const struct sim_member_ops member_ops = {
+	take_snapshot, apply_entry,  restore_snapshot,   node_on_role,
+	node_on_fatal, check_leader, node_on_change_done};
 
-static void boot(struct node *node)
+static void boot_node(struct node *node)
 {
 	const struct cons_core_options options = {
 		.seed = sw_rand_u64(&node->cluster->sim.rand),
@@ -183,13 +187,13 @@ static void propose(struct cluster *cluster)
 {
 	for (int i = 0; i < cluster->n; i++) {
 		struct node *node = &cluster->nodes[i];
-		uint64_t value = sw_rand_u64(&cluster->sim.rand), first, term;
+		uint64_t value = sw_rand_u64(&cluster->sim.rand), first_index, term;
 		struct cons_entry *e;
 
 		if (node->raft.core == NULL || !cons_core_is_raft_leader(node->raft.core))
 			continue;
 		e = cons_entry_new(0, CONS_COMMAND, &value, sizeof value);
-		cons_core_propose(node->raft.core, cluster->sim.now, &e, 1, &first, &term);
+		cons_core_propose(node->raft.core, cluster->sim.now, &e, 1, &first_index, &term);
 		cons_entry_unref(e);
 	}
 }
@@ -202,17 +206,20 @@ static void add_node(struct cluster *cluster, int members)
 
 	node->cluster = cluster;
 	node->net_index = cluster->n++;
-	sim_member_init(&node->raft, &cluster->net, node->net_index, members, &ops, node);
+	sim_member_init(&node->raft, &cluster->net, node->net_index, members, &member_ops, node);
 }
 
 static void boot_new_node(struct cluster *cluster)
 {
 	add_node(cluster, 0);
 	cluster->nodes[cluster->n - 1].membership = JOINING;
-	boot(&cluster->nodes[cluster->n - 1]);
+	boot_node(&cluster->nodes[cluster->n - 1]);
 }
 
-/* Adds or removes a member. The last index is reserved for the end of the run. */
+/*
+ * Picks a member to add or remove; request_changes then asks the leader. The last host index is
+ * reserved for check_member_can_join.
+ */
 static void plan_member_change(struct cluster *cluster)
 {
 	struct node *node =
@@ -229,7 +236,7 @@ static void plan_member_change(struct cluster *cluster)
 		node->membership = LEAVING;
 }
 
-/* Repeats requests to the current leader until they succeed. */
+/* Asks the leader to carry out a planned change. This is repeated until the change succeeds. */
 static void request_changes(struct cluster *cluster)
 {
 	struct node *subject =
@@ -258,8 +265,8 @@ static void request_changes(struct cluster *cluster)
 /* ---- the run ---- */
 
 /*
- * Breaks the others' connections to a member, which makes them campaign early. The member may still
- * be up.
+ * Tells the other members that their connections to this one broke, which makes them campaign
+ * early. It may still be up.
  */
 static void break_connections(struct cluster *cluster, int net_index)
 {
@@ -285,7 +292,7 @@ static void inject_fault(struct cluster *cluster)
 	case 1:
 	case 2:
 		if (node->raft.core == NULL)
-			boot(node);
+			boot_node(node);
 		break;
 	case 3: /* cuts a member off, in one or both directions */
 		for (int i = 0; i < cluster->n; i++) {
@@ -325,36 +332,38 @@ static void run_for(struct cluster *cluster, uint64_t ms, bool faults)
 			propose(cluster);
 		if (faults && sw_rand_below(&cluster->sim.rand, 400) == 0)
 			inject_fault(cluster);
-		if (cluster->changing && faults && sw_rand_below(&cluster->sim.rand, 600) == 0)
+		if (cluster->dynamic_members && faults &&
+		    sw_rand_below(&cluster->sim.rand, 600) == 0)
 			plan_member_change(cluster);
-		if (cluster->changing && sim_chance(&cluster->sim, 5))
+		if (cluster->dynamic_members && sim_chance(&cluster->sim, 5))
 			request_changes(cluster);
 	}
 }
 
 static void heal(struct cluster *cluster)
 {
-	uint64_t before;
+	uint64_t applied_before;
 
 	memset(cluster->net.blocked, 0, sizeof cluster->net.blocked);
 	cluster->net.loss = cluster->net.dup = 0;
 	for (int i = 0; i < cluster->n; i++) {
 		sim_disk_set_faults(cluster->nodes[i].raft.disk, 0, 0);
 		if (cluster->nodes[i].raft.core == NULL)
-			boot(&cluster->nodes[i]);
+			boot_node(&cluster->nodes[i]);
 	}
-	before = cluster->n_applied;
+	applied_before = cluster->max_applied;
 	run_for(cluster, HEAL_MS, false);
 	for (int i = 0; i < cluster->n && cluster->failure[0] == 0; i++)
-		if (cluster->nodes[i].membership == MEMBER && cluster->nodes[i].applied <= before)
-			fail(cluster, "not caught up after healing", (uint64_t)i, before);
+		if (cluster->nodes[i].membership == MEMBER &&
+		    cluster->nodes[i].applied <= applied_before)
+			fail(cluster, "not caught up after healing", (uint64_t)i, applied_before);
 }
 
 /* After any history of changes, a new member must be able to join. */
 static void check_member_can_join(struct cluster *cluster)
 {
 	boot_new_node(cluster);
-	run_for(cluster, CHANGE_MS, false);
+	run_for(cluster, JOIN_TIMEOUT_MS, false);
 	for (int i = 0; i < cluster->n; i++)
 		if (cluster->nodes[i].membership == JOINING ||
 		    cluster->nodes[i].membership == LEAVING)
@@ -370,15 +379,15 @@ struct options {
 static bool run_seed(void *arg, uint64_t seed)
 {
 	const struct options *options = arg;
-	static const int sizes[] = {3, 3, 5, 1};
+	static const int group_sizes[] = {3, 3, 5, 1};
 	struct cluster *cluster = sw_new(struct cluster);
 	int members;
 	bool passed;
 
 	sim_init(&cluster->sim, seed);
-	members = sizes[sw_rand_below(&cluster->sim.rand, 4)];
+	members = group_sizes[sw_rand_below(&cluster->sim.rand, 4)];
 	cluster->disabled_guards = options->disabled_guards;
-	cluster->changing = strncmp(options->mode, "members", 7) == 0;
+	cluster->dynamic_members = strncmp(options->mode, "members", 7) == 0;
 	cluster->net = (struct sim_net){.sim = &cluster->sim, .loss = 8, .dup = 8, .delay = 30};
 	cluster->net.in_order = strstr(options->mode, "inorder") != NULL;
 	cluster->net.deliver = deliver;
@@ -387,17 +396,17 @@ static bool run_seed(void *arg, uint64_t seed)
 		add_node(cluster, members);
 	run_for(cluster, 50, false); /* the first entries reach the disks */
 	for (int i = 0; i < cluster->n; i++) {
-		sim_disk_set_faults(cluster->nodes[i].raft.disk, 1, 1);
-		boot(&cluster->nodes[i]);
+		sim_disk_set_faults(cluster->nodes[i].raft.disk, 1, 1); /* in percent */
+		boot_node(&cluster->nodes[i]);
 	}
 	run_for(cluster, FAULT_MS, true);
 	if (cluster->failure[0] == 0)
 		heal(cluster);
-	if (cluster->failure[0] == 0 && cluster->changing)
+	if (cluster->failure[0] == 0 && cluster->dynamic_members)
 		check_member_can_join(cluster);
 	passed = cluster->failure[0] == 0;
 	printf("seed %llu %s: %s, %llu entries\n", (unsigned long long)seed, options->mode,
-	       passed ? "good" : cluster->failure, (unsigned long long)cluster->n_applied);
+	       passed ? "good" : cluster->failure, (unsigned long long)cluster->max_applied);
 	for (int i = 0; i < cluster->n; i++)
 		if (cluster->nodes[i].raft.core != NULL)
 			sim_member_crash(&cluster->nodes[i].raft);

@@ -6,9 +6,10 @@
 
 #include <string.h>
 
-struct op {
+struct op { /* a queued write of log entries or of a snapshot */
 	struct sw_list link;
-	uint64_t seq, from;
+	uint64_t seq;
+	uint64_t from; /* the first log index to write or, for a snapshot, to keep */
 	struct cons_entry **entries;
 	size_t n;
 	struct cons_meta meta; /* snapshot metadata; the index is 0 for a log write */
@@ -21,10 +22,10 @@ struct sim_disk {
 	void (*done)(void *arg, uint64_t seq);
 	void *arg;
 	unsigned hang_percent, refuse_percent;
-	uint64_t generation; /* incremented by a crash, to ignore earlier completions */
+	uint64_t n_crashes; /* completions from before the last crash are ignored */
 	uint64_t term, vote;
 	struct mlog log;
-	struct cons_meta snap;
+	struct cons_meta snapshot_meta;
 	uint8_t *data; /* the snapshot's content */
 	size_t size;
 	struct sw_list queue;
@@ -33,7 +34,7 @@ struct sim_disk {
 
 struct completion {
 	struct sim_disk *disk;
-	uint64_t generation;
+	uint64_t n_crashes;
 };
 
 static void op_free(struct op *op)
@@ -54,14 +55,14 @@ static void op_apply(struct sim_disk *d, struct op *op)
 			mlog_append(&d->log, cons_entry_ref(op->entries[i]));
 		return;
 	}
-	cons_meta_copy(&d->snap, &op->meta);
+	cons_meta_copy(&d->snapshot_meta, &op->meta);
 	free(d->data);
 	d->data = take_ptr(&op->data);
 	d->size = op->size;
 	if (op->from > 0)
 		mlog_compact_below(&d->log, op->from);
 	else
-		mlog_reset(&d->log, d->snap.index, d->snap.term);
+		mlog_reset(&d->log, d->snapshot_meta.index, d->snapshot_meta.term);
 }
 
 static void start_next_op(struct sim_disk *d);
@@ -70,10 +71,10 @@ static void op_on_complete(void *arg, bool fire)
 {
 	struct completion *c = arg;
 	struct sim_disk *d = c->disk;
-	bool live = fire && c->generation == d->generation;
+	bool is_current = fire && c->n_crashes == d->n_crashes;
 
 	free(c);
-	if (!live)
+	if (!is_current)
 		return;
 	d->busy = false;
 	{
@@ -98,7 +99,7 @@ static void start_next_op(struct sim_disk *d)
 		ms = sw_rand_range(&d->sim->rand, 10, 8000);
 	d->busy = true;
 	c = sw_new(struct completion);
-	*c = (struct completion){d, d->generation};
+	*c = (struct completion){d, d->n_crashes};
 	sim_after(d->sim, ms, op_on_complete, c);
 }
 
@@ -114,24 +115,24 @@ struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t se
 	return d;
 }
 
-void sim_disk_set_faults(struct sim_disk *d, unsigned hang, unsigned refuse)
+void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned refuse_percent)
 {
-	d->hang_percent = hang;
-	d->refuse_percent = refuse;
+	d->hang_percent = hang_percent;
+	d->refuse_percent = refuse_percent;
 }
 
 void sim_disk_crash(struct sim_disk *d)
 {
 	struct sw_list *l;
-	bool keep = true;
+	bool survives = true;
 
-	d->generation++;
+	d->n_crashes++;
 	d->busy = false;
 	while ((l = sw_list_pop(&d->queue)) != NULL) {
 		struct op *op = sw_list_entry(l, struct op, link);
 
-		keep = keep && sim_chance(d->sim, 50);
-		if (keep)
+		survives = survives && sim_chance(d->sim, 50);
+		if (survives)
 			op_apply(d, op);
 		op_free(op);
 	}
@@ -141,23 +142,23 @@ void sim_disk_free(struct sim_disk *d)
 {
 	sim_disk_crash(d);
 	mlog_fini(&d->log);
-	cons_meta_fini(&d->snap);
+	cons_meta_fini(&d->snapshot_meta);
 	free(d->data);
 	free(d);
 }
 
-void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret, const uint8_t **ret_snap,
-		   size_t *ret_n)
+void sim_disk_load(const struct sim_disk *d, struct cons_disk_state *ret,
+		   const uint8_t **ret_snapshot, size_t *ret_size)
 {
 	*ret = (struct cons_disk_state){.term = d->term, .vote = d->vote, .n_entries = d->log.n};
-	if (d->snap.index > 0)
-		cons_meta_copy(&ret->snapshot, &d->snap);
+	if (d->snapshot_meta.index > 0)
+		cons_meta_copy(&ret->snapshot, &d->snapshot_meta);
 	ret->first_index = d->log.first;
 	ret->entries = sw_new_n(struct cons_entry *, d->log.n + 1);
 	for (size_t i = 0; i < d->log.n; i++)
 		ret->entries[i] = cons_entry_ref(mlog_get(&d->log, d->log.first + i));
-	*ret_snap = d->data;
-	*ret_n = d->size;
+	*ret_snapshot = d->data;
+	*ret_size = d->size;
 }
 
 bool sim_disk_set_term(struct sim_disk *d, uint64_t term, uint64_t vote)

@@ -12,32 +12,34 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { GRACE_MS = 1000, PULL_MS = 2000, JOIN_MS = 200, OP_MS = 100, LIFE_MS = 20000 };
+/* The upper limits of random durations. */
+enum { STOP_MS = 1000, PULL_MS = 2000, SANDBOX_MS = 200, OP_MS = 100, LIFETIME_MS = 20000 };
+enum { EXIT_SIGKILL = 137, EXIT_SIGTERM = 143 };
 
 /* One run of the agent. Its tasks are never freed, so it is kept until this process exits. */
-struct agent_life {
-	struct sim_life life;
+struct agent_run {
+	struct sim_life process;
 	struct tasks *tasks;
-	struct agent_life *previous;
+	struct agent_run *previous;
 };
 
-static struct agent_life *lives; /* keeps every run reachable for the leak sanitizer */
+static struct agent_run *all_runs; /* keeps every run reachable for the leak sanitizer */
 
 struct rt_container {
 	struct rt_container *next;
 	struct host *host;
-	uint64_t task;
+	uint64_t task_id;
 	char id[SW_ID_SIZE], image[16];
 	enum rt_state state;
 	struct rt_exit exit;
-	struct op *op; /* the operation in progress, or NULL */
-	uint64_t run;  /* changes when the program ends, which cancels pending exits */
-	/* when it starts accepting connections and passing its health check */
-	uint64_t healthy_ms;
-	bool failing; /* the last health check failed */
+	struct op *op;       /* the operation in progress, or NULL */
+	uint64_t run_number; /* incremented when the program ends, which cancels pending exits */
+	/* when the program starts accepting connections and passing its health check */
+	uint64_t healthy_at_ms;
+	bool check_failed; /* the last health check failed */
 };
 
-struct op {
+struct op { /* an asynchronous operation on a container */
 	enum { CREATE, START, REMOVE, RESET } kind;
 	struct rt_container *container;
 	rt_done done;
@@ -49,9 +51,9 @@ static bool should_fail(struct host *h, unsigned percent)
 	return !h->calm && sim_chance(h->sim, percent);
 }
 
-static uint64_t random_delay(struct host *h, uint64_t ms)
+static uint64_t random_delay(struct host *h, uint64_t max_ms)
 {
-	return 1 + sw_rand_below(&h->sim->rand, ms);
+	return 1 + sw_rand_below(&h->sim->rand, max_ms);
 }
 
 /* ---- images ---- */
@@ -65,44 +67,48 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		       : sw_fail(err, SW_ENOTFOUND, "no such image");
 }
 
-void img_image_free(struct img_image *i)
+void img_image_free(struct img_image *image)
 {
-	(void)i;
+	(void)image;
 }
 
-/* An answer that the agent waits for, and never receives if it dies first. */
-struct answer {
+/*
+ * The result of pulling an image or creating a sandbox. The agent never receives it if it dies
+ * first.
+ */
+struct pending_result {
 	struct host *host;
-	struct sim_life *life;
+	struct sim_life *process;
 	uint64_t id; /* ID of the task, or the hash of an image's name */
-	img_pull_done pulled;
-	void (*joined)(void *arg, const char *netns, const struct sw_error *err);
+	img_pull_done pull_done;
+	void (*sandbox_done)(void *arg, const char *netns, const struct sw_error *err);
 	void *ctx;
 };
 
-static void schedule_answer(struct answer answer, uint64_t ms, void (*fn)(void *arg, bool fire))
+static void schedule_result(struct pending_result result, uint64_t ms,
+			    void (*fn)(void *arg, bool fire))
 {
-	struct answer *a = sw_new(struct answer);
+	struct pending_result *p = sw_new(struct pending_result);
 
-	*a = answer;
-	a->life = a->host->life;
-	sim_after(a->host->sim, ms, fn, a);
+	*p = result;
+	p->process = p->host->life;
+	sim_after(p->host->sim, ms, fn, p);
 }
 
 static void pull_on_due(void *arg, bool fire)
 {
-	sw_autofree struct answer *a = arg;
+	sw_autofree struct pending_result *p = arg;
 	struct sw_error err;
 
-	if (!fire || a->life->dead)
+	if (!fire || p->process->dead)
 		return;
-	if (should_fail(a->host, 10)) {
+	if (should_fail(p->host, 10)) {
 		(void)sw_fail(&err, SW_EUNAVAIL, "no registry answers");
-		a->pulled(NULL, NULL, &err, a->ctx);
+		p->pull_done(NULL, NULL, &err, p->ctx);
 		return;
 	}
-	omap_set(&a->host->images, omap_id(a->id), a->host);
-	a->pulled(NULL, "", NULL, a->ctx);
+	omap_set(&p->host->images, omap_id(p->id), p->host);
+	p->pull_done(NULL, "", NULL, p->ctx);
 }
 
 int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
@@ -113,28 +119,29 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	(void)err;
 	if (h->ops->on_pull != NULL)
 		h->ops->on_pull(h->arg, name, auth);
-	schedule_answer(
-		(struct answer){.host = h, .id = sw_hash_str(name), .pulled = done, .ctx = ctx},
+	schedule_result(
+		(struct pending_result){
+			.host = h, .id = sw_hash_str(name), .pull_done = done, .ctx = ctx},
 		random_delay(h, PULL_MS), pull_on_due);
 	return 0;
 }
 
 /* ---- networks ---- */
 
-static void join_on_due(void *arg, bool fire)
+static void sandbox_on_due(void *arg, bool fire)
 {
-	sw_autofree struct answer *a = arg;
+	sw_autofree struct pending_result *p = arg;
 	struct sw_error err;
 
-	if (!fire || a->life->dead)
+	if (!fire || p->process->dead)
 		return;
-	if (should_fail(a->host, 3)) {
+	if (should_fail(p->host, 3)) {
 		(void)sw_fail(&err, SW_ETIMEOUT, "timed out waiting for a network's view");
-		a->joined(a->ctx, NULL, &err);
+		p->sandbox_done(p->ctx, NULL, &err);
 		return;
 	}
-	omap_set(&a->host->sandboxes, omap_id(a->id), a->life);
-	a->joined(a->ctx, "/ns", NULL);
+	omap_set(&p->host->sandboxes, omap_id(p->id), p->process);
+	p->sandbox_done(p->ctx, "/ns", NULL);
 }
 
 void net_sandbox_create(struct net *n, const struct net_sandbox *s,
@@ -143,15 +150,18 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 {
 	struct host *h = (struct host *)n;
 
-	schedule_answer((struct answer){.host = h, .id = s->task_id, .joined = done, .ctx = arg},
-			random_delay(h, JOIN_MS), join_on_due);
+	schedule_result(
+		(struct pending_result){
+			.host = h, .id = s->task_id, .sandbox_done = done, .ctx = arg},
+		random_delay(h, SANDBOX_MS), sandbox_on_due);
 }
 
-static void drop_sandbox(struct host *h, uint64_t task)
+static void drop_sandbox(struct host *h, uint64_t task_id)
 {
-	if (host_runs(h, task))
-		h->ops->on_violation(h->arg, "the network of a running program is removed", task);
-	omap_remove(&h->sandboxes, omap_id(task));
+	if (host_runs(h, task_id))
+		h->ops->on_violation(h->arg, "the network of a running program is removed",
+				     task_id);
+	omap_remove(&h->sandboxes, omap_id(task_id));
 }
 
 bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
@@ -194,48 +204,48 @@ void net_forget_network(struct net *n, uint64_t network_id)
 
 /* ---- programs ---- */
 
-bool host_runs(const struct host *h, uint64_t task)
+bool host_runs(const struct host *h, uint64_t task_id)
 {
-	const struct rt_container *c = omap_get(&h->containers, omap_id(task));
+	const struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
 
 	return c != NULL && c->state == RT_RUNNING;
 }
 
-bool host_is_healthy(const struct host *h, uint64_t task)
+bool host_is_healthy(const struct host *h, uint64_t task_id)
 {
-	const struct rt_container *c = omap_get(&h->containers, omap_id(task));
+	const struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
 
-	return c != NULL && c->state == RT_RUNNING && h->sim->now >= c->healthy_ms;
+	return c != NULL && c->state == RT_RUNNING && h->sim->now >= c->healthy_at_ms;
 }
 
 static void program_end(struct rt_container *c, int code)
 {
 	c->state = RT_EXITED;
 	c->exit = (struct rt_exit){.code = code};
-	c->run++;
+	c->run_number++;
 	if (c->host->tasks != NULL)
 		tasks_on_exit(c->host->tasks, c, &c->exit);
 }
 
-void host_crash(struct host *h, uint64_t task)
+void host_crash(struct host *h, uint64_t task_id)
 {
-	if (host_runs(h, task))
-		program_end(omap_get(&h->containers, omap_id(task)), 1);
+	if (host_runs(h, task_id))
+		program_end(omap_get(&h->containers, omap_id(task_id)), 1);
 }
 
-bool host_make_unhealthy(struct host *h, uint64_t task)
+bool host_make_unhealthy(struct host *h, uint64_t task_id)
 {
-	struct rt_container *c = omap_get(&h->containers, omap_id(task));
+	struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
 
 	if (c == NULL || c->state != RT_RUNNING || rt_health(c) == NULL)
 		return false;
-	c->healthy_ms = UINT64_MAX;
+	c->healthy_at_ms = UINT64_MAX;
 	return true;
 }
 
 struct pending_exit {
 	struct rt_container *container;
-	uint64_t run;
+	uint64_t run_number;
 	int code;
 };
 
@@ -243,7 +253,7 @@ static void exit_on_due(void *arg, bool fire)
 {
 	sw_autofree struct pending_exit *e = arg;
 
-	if (fire && e->container->run == e->run && e->container->state == RT_RUNNING)
+	if (fire && e->container->run_number == e->run_number && e->container->state == RT_RUNNING)
 		program_end(e->container, e->code);
 }
 
@@ -251,7 +261,7 @@ static void schedule_exit(struct rt_container *c, uint64_t ms, int code)
 {
 	struct pending_exit *e = sw_new(struct pending_exit);
 
-	*e = (struct pending_exit){c, c->run, code};
+	*e = (struct pending_exit){c, c->run_number, code};
 	sim_after(c->host->sim, ms, exit_on_due, e);
 }
 
@@ -260,26 +270,27 @@ static void program_begin(struct rt_container *c)
 	struct host *h = c->host;
 
 	c->state = RT_RUNNING;
-	c->failing = false;
-	c->healthy_ms = sw_streq(c->image, HOST_UNHEALTHY) ? UINT64_MAX
-			: sw_streq(c->image, HOST_CHECKED)
-				? h->sim->now + random_delay(h, HOST_WARM_MS)
-				: 0;
-	if (omap_get(&h->sandboxes, omap_id(c->task)) == NULL)
-		h->ops->on_violation(h->arg, "a program is started without its network", c->task);
+	c->check_failed = false;
+	c->healthy_at_ms = sw_streq(c->image, HOST_UNHEALTHY) ? UINT64_MAX
+			   : sw_streq(c->image, HOST_CHECKED)
+				   ? h->sim->now + random_delay(h, HOST_WARM_MS)
+				   : 0;
+	if (omap_get(&h->sandboxes, omap_id(c->task_id)) == NULL)
+		h->ops->on_violation(h->arg, "a program is started without its network",
+				     c->task_id);
 	if (sw_streq(c->image, HOST_CRASH))
-		schedule_exit(c, random_delay(h, LIFE_MS / 4), 1);
+		schedule_exit(c, random_delay(h, LIFETIME_MS / 4), 1);
 	else if (sw_streq(c->image, HOST_ONCE))
-		schedule_exit(c, random_delay(h, LIFE_MS / 4), 0);
+		schedule_exit(c, random_delay(h, LIFETIME_MS / 4), 0);
 	else if (should_fail(h, 20))
-		schedule_exit(c, random_delay(h, LIFE_MS), 1);
+		schedule_exit(c, random_delay(h, LIFETIME_MS), 1);
 }
 
 /* ---- containers ---- */
 
 static void forget_container(struct rt_container *c)
 {
-	omap_remove(&c->host->containers, omap_id(c->task));
+	omap_remove(&c->host->containers, omap_id(c->task_id));
 }
 
 static void op_end(struct rt_container *c, enum rt_state state, const struct sw_error *err)
@@ -301,7 +312,7 @@ static void finish_start(struct rt_container *c)
 	}
 	program_begin(c);
 	if (sw_streq(c->image, HOST_CRASH) && sim_chance(c->host->sim, 30))
-		program_end(c, 1); /* before the start is reported */
+		program_end(c, 1); /* it crashes before its start is reported */
 	op_end(c, c->state, NULL);
 }
 
@@ -367,21 +378,21 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 {
 	struct host *h = (struct host *)rt;
 	struct rt_container *c;
-	uint64_t task = 0;
+	uint64_t task_id = 0;
 
-	(void)sw_id_parse(spec->id, &task);
-	if (omap_get(&h->containers, omap_id(task)) != NULL)
+	(void)sw_id_parse(spec->id, &task_id);
+	if (omap_get(&h->containers, omap_id(task_id)) != NULL)
 		return sw_fail(err, SW_EEXIST, "container %s exists", spec->id);
 	if (h->ops->on_create != NULL)
-		h->ops->on_create(h->arg, task, spec);
+		h->ops->on_create(h->arg, task_id, spec);
 	c = sw_new(struct rt_container);
 	c->host = h;
-	c->task = task;
+	c->task_id = task_id;
 	snprintf(c->id, sizeof c->id, "%s", spec->id);
 	snprintf(c->image, sizeof c->image, "%s", spec->image);
 	c->next = h->all;
 	h->all = *ret = c;
-	omap_set(&h->containers, omap_id(task), c);
+	omap_set(&h->containers, omap_id(task_id), c);
 	return op_begin(c, CREATE, RT_CREATING, done, ctx);
 }
 
@@ -395,7 +406,7 @@ int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 	if (c->state != RT_CREATED)
 		return fail_wrong_state(c, err);
 	if (c->host->ops->on_start != NULL)
-		c->host->ops->on_start(c->host->arg, c->task);
+		c->host->ops->on_start(c->host->arg, c->task_id);
 	return op_begin(c, START, RT_STARTING, done, ctx);
 }
 
@@ -403,7 +414,7 @@ int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *
 {
 	if (c->state == RT_CREATING || c->state == RT_STARTING || c->state == RT_REMOVING)
 		return fail_wrong_state(c, err);
-	c->run++;
+	c->run_number++;
 	return op_begin(c, REMOVE, RT_REMOVING, done, ctx);
 }
 
@@ -420,24 +431,25 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 	(void)signal, (void)grace_ms;
 	if (c->state != RT_RUNNING)
 		return;
-	if (h->ops->on_stop != NULL && !c->failing)
-		h->ops->on_stop(h->arg, c->task);
-	c->healthy_ms = UINT64_MAX; /* it accepts no more connections */
-	schedule_exit(c, random_delay(c->host, GRACE_MS), 143);
+	if (h->ops->on_stop != NULL && !c->check_failed)
+		h->ops->on_stop(h->arg, c->task_id);
+	c->healthy_at_ms = UINT64_MAX; /* it accepts no more connections */
+	schedule_exit(c, random_delay(c->host, STOP_MS), EXIT_SIGTERM);
 }
 
 struct rt_container *rt_find(struct rt *rt, const char *id)
 {
-	uint64_t task = 0;
+	uint64_t task_id = 0;
 
-	return sw_id_parse(id, &task) ? omap_get(&((struct host *)rt)->containers, omap_id(task))
-				      : NULL;
+	return sw_id_parse(id, &task_id)
+		       ? omap_get(&((struct host *)rt)->containers, omap_id(task_id))
+		       : NULL;
 }
 
 struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
 {
 	struct omap_iter it = omap_seek(&((struct host *)rt)->containers,
-					omap_id(after != NULL ? after->task + 1 : 0));
+					omap_id(after != NULL ? after->task_id + 1 : 0));
 
 	return omap_next(&it);
 }
@@ -459,7 +471,7 @@ const struct rt_exit *rt_exit_of(const struct rt_container *c)
 
 pid_t rt_pid(const struct rt_container *c)
 {
-	return c->state == RT_RUNNING ? (pid_t)(c->task % 30000 + 1) : 0;
+	return c->state == RT_RUNNING ? (pid_t)(c->task_id % 30000 + 1) : 0;
 }
 
 const char *rt_activity(const struct rt_container *c)
@@ -470,7 +482,7 @@ const char *rt_activity(const struct rt_container *c)
 
 bool rt_is_mounting(const struct rt_container *c)
 {
-	return c->state == RT_CREATING && c->task % 8 == 0;
+	return c->state == RT_CREATING && c->task_id % 8 == 0;
 }
 
 void rt_set_ctx(struct rt_container *c, void *ctx)
@@ -478,7 +490,7 @@ void rt_set_ctx(struct rt_container *c, void *ctx)
 	(void)c, (void)ctx;
 }
 
-/* Half of the programs have accepted a connection. */
+/* Pretends that half of the programs have accepted a connection. */
 uint64_t rt_accepted_count(pid_t pid)
 {
 	return (uint64_t)pid % 2;
@@ -495,6 +507,7 @@ unsigned rt_accept_queue_length(pid_t pid)
 const struct rt_health *rt_health(const struct rt_container *c)
 {
 	static char *argv[] = {(char *)"check", NULL};
+	/* The numbers are the interval, timeout, start period, start interval and retries. */
 	static const struct rt_health lenient = {argv, 3000, 1000, HOST_WARM_MS, 300, 3},
 				      quick = {argv, 500, 200, 500, 200, 2};
 
@@ -505,7 +518,7 @@ const struct rt_health *rt_health(const struct rt_container *c)
 
 struct rt_exec {
 	struct rt_container *container;
-	struct sim_life *life;
+	struct sim_life *process;
 	rt_exec_done done; /* NULL if cancelled */
 	void *ctx;
 };
@@ -515,11 +528,11 @@ static void exec_on_due(void *arg, bool fire)
 	sw_autofree struct rt_exec *e = arg;
 	struct rt_exec_result r = {0};
 
-	if (!fire || e->life->dead || e->done == NULL)
+	if (!fire || e->process->dead || e->done == NULL)
 		return;
 	r.code = should_fail(e->container->host, 20) ||
-		 e->container->host->sim->now < e->container->healthy_ms;
-	e->container->failing = r.code != 0;
+		 e->container->host->sim->now < e->container->healthy_at_ms;
+	e->container->check_failed = r.code != 0;
 	e->done(&r, e->ctx);
 }
 
@@ -550,9 +563,10 @@ static struct host *host_from_dir(const char *dir)
 	return h;
 }
 
-int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last, struct sw_error *err)
+int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
+		 struct sw_error *err)
 {
-	(void)last, (void)err;
+	(void)last_digest, (void)err;
 	msg_free(omap_set(&host_from_dir(dir)->records, omap_id(r->assignment->task->id),
 			  msg_clone(&r->base)));
 	return 0;
@@ -563,13 +577,13 @@ void records_remove(const char *dir, uint64_t task_id)
 	msg_free(omap_remove(&host_from_dir(dir)->records, omap_id(task_id)));
 }
 
-int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes), void *arg,
-		 unsigned *ret_bad, struct sw_error *err)
+int records_load(const char *dir, void (*cb)(void *arg, Pb__TaskRecord *takes_record), void *arg,
+		 unsigned *ret_n_damaged, struct sw_error *err)
 {
 	struct omap_iter it = omap_begin(&host_from_dir(dir)->records);
 
 	(void)err;
-	*ret_bad = 0;
+	*ret_n_damaged = 0;
 	for (const Pb__TaskRecord *r; (r = omap_next(&it)) != NULL;)
 		cb(arg, msg_clone_of(Pb__TaskRecord, r));
 	return 0;
@@ -603,14 +617,14 @@ static void clean_up_after_start(struct host *h)
 		drop_sandbox(h, it.key.a);
 	omap_fini(&stale);
 	for (struct rt_container *c = h->all; c != NULL; c = c->next)
-		if (omap_get(&h->containers, omap_id(c->task)) == c && c->state == RT_EXITED)
+		if (omap_get(&h->containers, omap_id(c->task_id)) == c && c->state == RT_EXITED)
 			tasks_on_exit(h->tasks, c, &c->exit);
 }
 
 void host_start_agent(struct host *h)
 {
-	struct agent_life *l = sw_new(struct agent_life);
-	const struct tasks_env env = {.loop = &l->life.loop,
+	struct agent_run *run = sw_new(struct agent_run);
+	const struct tasks_env env = {.loop = &run->process.loop,
 				      .rand = &h->sim->rand,
 				      .rt = (struct rt *)h,
 				      .images = (struct img_store *)h,
@@ -625,33 +639,34 @@ void host_start_agent(struct host *h)
 				      .arg = h};
 	struct sw_error err;
 
-	l->previous = lives;
-	lives = l;
-	sim_life_begin(&l->life, h->sim);
-	h->life = &l->life;
-	l->tasks = tasks_new(&env);
-	if (tasks_load(l->tasks, &err) != 0)
-		h->ops->on_violation(h->arg, "tasks are not loaded", 0);
-	h->tasks = l->tasks; /* exits are reported from now on */
+	run->previous = all_runs;
+	all_runs = run;
+	sim_life_begin(&run->process, h->sim);
+	h->life = &run->process;
+	run->tasks = tasks_new(&env);
+	if (tasks_load(run->tasks, &err) != 0)
+		h->ops->on_violation(h->arg, "the task records could not be loaded", 0);
+	h->tasks = run->tasks; /* exits are reported from now on */
 	clean_up_after_start(h);
 }
 
 /* The agent was killed during an operation, which may or may not have taken effect. */
 static void interrupt_op(struct rt_container *c)
 {
-	bool done = sim_chance(c->host->sim, 50);
+	bool took_effect = sim_chance(c->host->sim, 50);
 	int kind = c->op->kind;
 
 	c->op = NULL; /* op_on_due frees it */
-	if (kind == START && done) {
+	if (kind == START && took_effect) {
 		program_begin(c);
-	} else if (kind == START || (kind == CREATE && done)) {
+	} else if (kind == START || (kind == CREATE && took_effect)) {
 		c->state = RT_CREATED;
-	} else if (kind != CREATE && done) {
+	} else if (kind != CREATE && took_effect) {
 		forget_container(c);
 	} else {
 		c->state = RT_EXITED;
-		c->exit = (struct rt_exit){.code = 137, .lost = true, .incomplete = kind == CREATE};
+		c->exit = (struct rt_exit){
+			.code = EXIT_SIGKILL, .lost = true, .incomplete = kind == CREATE};
 	}
 }
 
@@ -683,9 +698,9 @@ static void end_programs(struct host *h)
 
 	for (struct rt_container *c; (c = omap_next(&it)) != NULL;) {
 		if (c->state != RT_EXITED)
-			c->exit = (struct rt_exit){.code = 137, .lost = true};
+			c->exit = (struct rt_exit){.code = EXIT_SIGKILL, .lost = true};
 		c->state = RT_EXITED;
-		c->run++;
+		c->run_number++;
 	}
 	omap_fini(&h->sandboxes);
 }

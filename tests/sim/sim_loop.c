@@ -6,7 +6,7 @@
 
 #include <stdio.h>
 
-enum { WALL_OFFSET_MS = 1000000, JOB_MS = 20 };
+enum { WALL_OFFSET_MS = 1000000, MAX_JOB_MS = 20 };
 
 /* ---- clocks and processor count ---- */
 
@@ -45,15 +45,15 @@ unsigned uv_available_parallelism(void)
 
 /* ---- the loop ---- */
 
-struct one_shot {
-	struct sim_life *life;
+struct one_shot { /* a scheduled call, for a timer, a deferred call or a job */
+	struct sim_life *process;
 	void (*fn)(void *owner);
 	void *owner; /* NULL if cancelled */
 	struct one_shot *next;
 };
 
 /*
- * Events of killed programs. Nobody frees them; the list keeps them reachable for the leak
+ * Events of killed programs. They are never freed, so this list keeps them reachable for the leak
  * sanitizer.
  */
 static struct one_shot *orphaned_events;
@@ -62,7 +62,7 @@ static void one_shot_on_fire(void *arg, bool fire)
 {
 	struct one_shot *shot = arg;
 
-	if (shot->owner != NULL && (!fire || shot->life->dead)) {
+	if (shot->owner != NULL && (!fire || shot->process->dead)) {
 		shot->next = orphaned_events;
 		orphaned_events = shot;
 		return;
@@ -77,14 +77,14 @@ static struct one_shot *schedule_once(uv_loop_t *loop, uint64_t ms, void (*fn)(v
 {
 	struct one_shot *shot = sw_new(struct one_shot);
 
-	*shot = (struct one_shot){.life = sim_life_of(loop), .fn = fn, .owner = owner};
-	sim_after(shot->life->sim, ms, one_shot_on_fire, shot);
+	*shot = (struct one_shot){.process = sim_life_of(loop), .fn = fn, .owner = owner};
+	sim_after(shot->process->sim, ms, one_shot_on_fire, shot);
 	return shot;
 }
 
-void sim_life_begin(struct sim_life *l, struct sim *sim)
+void sim_life_begin(struct sim_life *p, struct sim *sim)
 {
-	*l = (struct sim_life){.sim = sim};
+	*p = (struct sim_life){.sim = sim};
 }
 
 struct sim_life *sim_life_of(uv_loop_t *loop)
@@ -158,6 +158,6 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 	j->work = work;
 	j->done = done;
 	j->closer = closer;
-	(void)schedule_once(loop, sw_rand_below(&sim_life_of(loop)->sim->rand, JOB_MS), job_on_fire,
-			    j);
+	(void)schedule_once(loop, sw_rand_below(&sim_life_of(loop)->sim->rand, MAX_JOB_MS),
+			    job_on_fire, j);
 }

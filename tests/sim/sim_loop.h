@@ -19,6 +19,6 @@ struct sim_life {
 
 /** Switches the clocks to this simulation's time. */
 void sim_set_clocks(const struct sim *sim);
-void sim_life_begin(struct sim_life *l, struct sim *sim);
+void sim_life_begin(struct sim_life *p, struct sim *sim);
 /** Returns the run that owns this loop. */
 struct sim_life *sim_life_of(uv_loop_t *loop);

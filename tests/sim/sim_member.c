@@ -16,20 +16,21 @@ static void io_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry *
 	sim_disk_write(((struct sim_member *)arg)->disk, seq, from, e, n);
 }
 
-static void io_commit(void *arg, uint64_t seq, const struct cons_meta *meta, uint64_t keep_from)
+static void io_commit_snapshot(void *arg, uint64_t seq, const struct cons_meta *meta,
+			       uint64_t keep_from)
 {
 	struct sim_member *m = arg;
 
 	sim_disk_snapshot(m->disk, seq, meta, keep_from, m->snap, m->snap_n);
 }
 
-static void io_install(void *arg, uint64_t seq, const struct cons_meta *meta, const uint8_t *p,
-		       size_t n)
+static void io_install_snapshot(void *arg, uint64_t seq, const struct cons_meta *meta,
+				const uint8_t *p, size_t n)
 {
 	sim_disk_snapshot(((struct sim_member *)arg)->disk, seq, meta, 0, p, n);
 }
 
-static void io_take(void *arg, const struct cons_meta *meta)
+static void io_take_snapshot(void *arg, const struct cons_meta *meta)
 {
 	struct sim_member *m = arg;
 
@@ -50,7 +51,7 @@ struct snapshot_reader {
 	uint8_t data[];
 };
 
-static void *io_open(void *arg, uint64_t index, uint64_t *size)
+static void *io_open_snapshot(void *arg, uint64_t index, uint64_t *size)
 {
 	struct sim_member *m = arg;
 	struct snapshot_reader *r = NULL;
@@ -69,7 +70,7 @@ static void *io_open(void *arg, uint64_t index, uint64_t *size)
 	return r;
 }
 
-static size_t io_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf, size_t cap)
+static size_t io_read_snapshot(void *arg, void *snapshot, uint64_t offset, uint8_t *buf, size_t cap)
 {
 	const struct snapshot_reader *r = snapshot;
 
@@ -80,7 +81,7 @@ static size_t io_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf, 
 	return cap;
 }
 
-static void io_close(void *arg, void *snapshot)
+static void io_close_snapshot(void *arg, void *snapshot)
 {
 	(void)arg;
 	free(snapshot);
@@ -108,19 +109,19 @@ static int io_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, str
 	return m->ops->restore(m->arg, index, p, n, err);
 }
 
-static void io_role(void *arg, bool leading, uint64_t leader)
+static void io_on_role(void *arg, bool leading, uint64_t leader)
 {
 	struct sim_member *m = arg;
 
 	m->ops->on_role(m->arg, leading, leader);
 }
 
-static void io_members(void *arg)
+static void io_on_members(void *arg)
 {
 	(void)arg;
 }
 
-static void io_changed(void *arg, int status, uint64_t index)
+static void io_on_change_done(void *arg, int status, uint64_t index)
 {
 	struct sim_member *m = arg;
 
@@ -128,7 +129,7 @@ static void io_changed(void *arg, int status, uint64_t index)
 		m->ops->on_changed(m->arg, status, index);
 }
 
-static void io_fatal(void *arg, const struct sw_error *reason)
+static void io_on_fatal(void *arg, const struct sw_error *reason)
 {
 	struct sim_member *m = arg;
 
@@ -152,7 +153,10 @@ static void disk_on_written(void *arg, uint64_t seq)
 	after_step(m);
 }
 
-/* Encodes a configuration as libraft does. */
+/*
+ * Encodes a configuration of voters as libraft does: a version byte and a 64-bit count, then each
+ * member's 64-bit ID, its address ("m0", "m1", ...) and its role, padded to a multiple of 8 bytes.
+ */
 static size_t encode_configuration(int members, uint8_t out[128])
 {
 	size_t offset = 9;
@@ -193,10 +197,12 @@ void sim_member_fini(struct sim_member *m)
 
 bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
 {
-	const struct cons_io io = {
-		io_set_term,     io_write, io_commit,  io_install, io_take,  io_ignore_index,
-		io_ignore_index, io_open,  io_read,    io_close,   io_send,  io_apply,
-		io_restore,      io_role,  io_members, io_changed, io_fatal, m};
+	const struct cons_io io = {io_set_term,         io_write,         io_commit_snapshot,
+				   io_install_snapshot, io_take_snapshot, io_ignore_index,
+				   io_ignore_index,     io_open_snapshot, io_read_snapshot,
+				   io_close_snapshot,   io_send,          io_apply,
+				   io_restore,          io_on_role,       io_on_members,
+				   io_on_change_done,   io_on_fatal,      m};
 	struct cons_disk_state state;
 	const uint8_t *p;
 	size_t n;
@@ -223,7 +229,7 @@ void sim_member_tick(struct sim_member *m)
 
 	if (m->snapshotting && sim_chance(m->net->sim, 10)) {
 		m->snapshotting = false;
-		/* A size of 0 keeps snapshots frequent. */
+		/* One snapshot in ten fails. Reporting a size of 0 keeps snapshots frequent. */
 		cons_core_snapshot_taken(m->core, now, sim_chance(m->net->sim, 90), 0);
 	}
 	if (cons_core_next_tick(m->core) <= now)

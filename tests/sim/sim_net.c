@@ -24,14 +24,14 @@ static void deliver_packet(void *arg, bool fire)
 static void schedule_packet(struct sim_net *net, int from, int to, const uint8_t *p, size_t len)
 {
 	struct packet *packet = sw_alloc(sizeof *packet + len);
-	uint64_t due = net->sim->now + sw_rand_range(&net->sim->rand, 1, net->delay);
+	uint64_t due_ms = net->sim->now + sw_rand_range(&net->sim->rand, 1, net->delay);
 
 	*packet = (struct packet){.net = net, .from = from, .to = to, .len = len};
 	memcpy(packet->data, p, len);
-	if (net->in_order && due < net->last_due[from][to])
-		due = net->last_due[from][to];
-	net->last_due[from][to] = due;
-	sim_after(net->sim, due - net->sim->now, deliver_packet, packet);
+	if (net->in_order && due_ms < net->last_due[from][to])
+		due_ms = net->last_due[from][to];
+	net->last_due[from][to] = due_ms;
+	sim_after(net->sim, due_ms - net->sim->now, deliver_packet, packet);
 }
 
 bool sim_net_send(struct sim_net *net, int from, int to, const uint8_t *p, size_t len)

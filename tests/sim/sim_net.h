@@ -10,13 +10,14 @@ enum { SIM_MAX_HOSTS = 24 };
 
 struct sim_net {
 	struct sim *sim;
-	unsigned loss, dup; /* chances of loss and duplication, in percent */
-	uint64_t delay;     /* the maximum delay, in ms */
+	unsigned loss, dup; /* chances of loss and duplication */
+	uint64_t delay;
 	bool in_order; /* like TCP: nothing is lost, duplicated or reordered while a link is up */
-	bool blocked[SIM_MAX_HOSTS][SIM_MAX_HOSTS];
-	uint64_t last_due[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* of each link's latest packet */
+	bool blocked[SIM_MAX_HOSTS][SIM_MAX_HOSTS];      /* indexed by sender, then receiver */
+	uint64_t last_due[SIM_MAX_HOSTS][SIM_MAX_HOSTS]; /* when each link's last packet arrives */
 	void (*deliver)(void *arg, int from, int to, const uint8_t *p, size_t n);
 	void *arg;
 };
 
+/** Returns false if the link is blocked. A packet that is lost counts as sent. */
 bool sim_net_send(struct sim_net *net, int from, int to, const uint8_t *p, size_t len);

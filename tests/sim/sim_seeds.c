@@ -30,20 +30,20 @@ static bool run_forked(bool (*run)(void *arg, uint64_t seed), void *arg, uint64_
 
 int sim_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), void *arg)
 {
-	uint64_t from = 1, count = 1, failures = 0;
+	uint64_t first_seed = 1, count = 1, failures = 0;
 
 	for (int i = 1; i + 1 < argc; i += 2) {
 		uint64_t value = strtoull(argv[i + 1], NULL, 0);
 
 		if (sw_streq(argv[i], "--seed"))
-			from = value, count = 1;
+			first_seed = value, count = 1;
 		else if (sw_streq(argv[i], "--seeds"))
 			count = value;
 		else if (sw_streq(argv[i], "--from"))
-			from = sw_streq(argv[i + 1], "fresh") ? sw_rand_seed() >> 16 : value;
+			first_seed = sw_streq(argv[i + 1], "fresh") ? sw_rand_seed() >> 16 : value;
 	}
 	sw_log_init("sim", count > 1 ? SW_LOG_ERROR : SW_LOG_INFO);
-	for (uint64_t seed = from; seed < from + count; seed++)
+	for (uint64_t seed = first_seed; seed < first_seed + count; seed++)
 		failures += count > 1 ? !run_forked(run, arg, seed) : !run(arg, seed);
 	printf("%llu of %llu seeds bad\n", (unsigned long long)failures, (unsigned long long)count);
 	return failures > 0;

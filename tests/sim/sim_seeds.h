@@ -8,6 +8,8 @@
 #include <stdint.h>
 
 /**
+ * Runs the seeds that these options select; "fresh" picks a random first seed:
+ *
  *	[--seed S] [--seeds N --from S|fresh]
  *
  * Other options are ignored. With several seeds, each runs in a child process, so that the memory

@@ -3,7 +3,7 @@
 #include "base/mem.h"
 
 struct sim_event {
-	uint64_t due, sequence;
+	uint64_t due_ms, sequence;
 	void (*fn)(void *arg, bool fire);
 	void *arg;
 };
@@ -16,7 +16,7 @@ void sim_init(struct sim *s, uint64_t seed)
 
 static bool is_earlier(const struct sim_event *a, const struct sim_event *b)
 {
-	return a->due != b->due ? a->due < b->due : a->sequence < b->sequence;
+	return a->due_ms != b->due_ms ? a->due_ms < b->due_ms : a->sequence < b->sequence;
 }
 
 static void swap(struct sim_event *a, struct sim_event *b)
@@ -61,12 +61,12 @@ bool sim_step(struct sim *s, uint64_t until)
 {
 	struct sim_event e;
 
-	if (s->n == 0 || s->heap[0].due > until) {
+	if (s->n == 0 || s->heap[0].due_ms > until) {
 		s->now = until;
 		return false;
 	}
 	e = pop(s);
-	s->now = e.due;
+	s->now = e.due_ms;
 	e.fn(e.arg, true);
 	return true;
 }

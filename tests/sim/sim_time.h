@@ -10,7 +10,7 @@
 struct sim_event;
 
 struct sim {
-	uint64_t now; /* ms */
+	uint64_t now;
 	struct sw_rand rand;
 	struct sim_event *heap;
 	size_t n, cap;
@@ -19,10 +19,12 @@ struct sim {
 
 void sim_init(struct sim *s, uint64_t seed);
 void sim_fini(struct sim *s); /* calls fn(arg, false) for events that have not fired */
+/** Schedules fn(arg, true) in `ms`. If `fire` is false, `fn` must only clean up. */
 void sim_after(struct sim *s, uint64_t ms, void (*fn)(void *arg, bool fire), void *arg);
 /**
  * Fires the next event that is due by `until`, and advances to its time. If there is none, advances
  * to `until` and returns false.
  */
 bool sim_step(struct sim *s, uint64_t until);
+/** Returns true with this probability. */
 bool sim_chance(struct sim *s, unsigned percent);

@@ -6,6 +6,9 @@
 #include "proto/task_state.h"
 #include "tests/sim/sim_host.h"
 
+/* Generous limits: a job that exceeds them is not being cleaned up. */
+enum { MAX_KEPT_RUNS = 110, MAX_KEPT_TASKS = 60 };
+
 uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name, bool cron)
 {
 	Pb__Service *s = sw_new(Pb__Service);
@@ -64,19 +67,20 @@ static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus 
 }
 
 /*
- * Every tick that is counted as run must have a run. Runs that may not overlap happen one at a
- * time.
+ * When the run counter advances, the history must contain that run. At most one run may be active,
+ * unless the schedule allows overlaps.
  */
 static const char *check_runs(const Pb__Service *old, const Pb__Service *new)
 {
 	const Pb__JobStatus *before = old->job, *after = new->job;
-	const Pb__JobRun *last = after->n_history > 0 ? after->history[after->n_history - 1] : NULL;
+	const Pb__JobRun *last_run =
+		after->n_history > 0 ? after->history[after->n_history - 1] : NULL;
 	size_t active = 0;
 
 	if (after->runs != before->runs &&
-	    (last == NULL || last->run != after->runs ||
-	     (last->tick_ms != 0 &&
-	      (last->tick_ms < before->next_ms || last->tick_ms >= after->next_ms))))
+	    (last_run == NULL || last_run->run != after->runs ||
+	     (last_run->tick_ms != 0 &&
+	      (last_run->tick_ms < before->next_ms || last_run->tick_ms >= after->next_ms))))
 		return "a tick's run is missing";
 	for (size_t i = 0; i < after->n_history; i++)
 		active += after->history[i]->state == PB__JOB_STATE__JOB_ACTIVE;
@@ -96,7 +100,7 @@ static const char *check_history(const Pb__JobStatus *j)
 		if (r->trimmed > r->total || r->completed > r->total)
 			return "a run completed more tasks than its total";
 	}
-	return j->n_history > 110 ? "old runs are not removed" : NULL;
+	return j->n_history > MAX_KEPT_RUNS ? "old runs are not removed" : NULL;
 }
 
 const char *sim_job_check(const Pb__Service *old, const Pb__Service *new)
@@ -115,42 +119,43 @@ const char *sim_job_check(const Pb__Service *old, const Pb__Service *new)
 
 const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc)
 {
-	struct omap live = {0};
+	struct omap live_per_run = {0};
 	struct store_iter it = {0};
 	const char *violation = NULL;
 
 	for (const Pb__Task *t; (t = store_next_service_task(s, svc->id, &it)) != NULL;) {
 		const struct omap_key run = {t->run, 0};
-		uintptr_t n = (uintptr_t)omap_get(&live, run);
+		uintptr_t n = (uintptr_t)omap_get(&live_per_run, run);
 
 		if (task_is_live(t))
-			omap_set(&live, run, (void *)(n + 1));
+			omap_set(&live_per_run, run, (void *)(n + 1));
 		if (task_is_live(t) && n + 1 > svc->spec->max_concurrent)
 			violation = "a job exceeds its concurrency limit";
 	}
-	omap_fini(&live);
+	omap_fini(&live_per_run);
 	return violation;
 }
 
 const char *sim_job_check_end(const struct store *s, const Pb__Service *svc, int64_t now)
 {
-	const Pb__JobRun *last = svc->job != NULL && svc->job->n_history > 0
-					 ? svc->job->history[svc->job->n_history - 1]
-					 : NULL;
+	const Pb__JobRun *last_run = svc->job != NULL && svc->job->n_history > 0
+					     ? svc->job->history[svc->job->n_history - 1]
+					     : NULL;
 	const char *violation = sim_job_check_tasks(s, svc);
 	struct store_iter it = {0};
-	size_t n = 0;
+	size_t n_tasks = 0;
 
 	if (violation != NULL)
 		return violation;
-	if (last == NULL)
+	if (last_run == NULL)
 		return "a job never ran";
-	if (svc->spec->schedule == NULL && (last->state != PB__JOB_STATE__JOB_SUCCEEDED ||
-					    last->completed != SIM_JOB_TOTAL || last->run != 1))
+	if (svc->spec->schedule == NULL &&
+	    (last_run->state != PB__JOB_STATE__JOB_SUCCEEDED ||
+	     last_run->completed != SIM_JOB_TOTAL || last_run->run != 1))
 		return "a job did not complete";
 	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_LATE_MS < now)
 		return "a tick is late";
 	while (store_next_service_task(s, svc->id, &it) != NULL)
-		n++;
-	return n > 60 ? "old tasks of a job are not removed" : NULL;
+		n_tasks++;
+	return n_tasks > MAX_KEPT_TASKS ? "old tasks of a job are not removed" : NULL;
 }

@@ -1,5 +1,6 @@
 /**
- * Jobs and schedules in the simulated cluster: their creation, and the invariants of their rows.
+ * Creates the jobs of the simulated cluster, and checks their invariants. A tick is a time at which
+ * a scheduled job is due.
  */
 #pragma once
 
@@ -10,14 +11,14 @@ enum {
 	SIM_JOB_TOTAL = 20,
 	SIM_JOB_CONCURRENT = 5,
 	SIM_JOB_EVERY_MS = 3000,
-	SIM_JOB_LATE_MS = 1000
+	SIM_JOB_LATE_MS = 1000 /* how late a tick may be */
 };
 
 /**
  * Creates a job with SIM_JOB_TOTAL completions or, with `cron`, one that runs a task every
- * SIM_JOB_EVERY_MS. The ID is random.
+ * SIM_JOB_EVERY_MS. Returns its ID.
  */
-uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *r, const char *name, bool cron);
+uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name, bool cron);
 /**
  * Checks a change to a job for lost or repeated ticks, and for runs with too many tasks. Returns
  * the violation, or NULL.
@@ -25,5 +26,5 @@ uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *r, const char *name
 const char *sim_job_check(const Pb__Service *old, const Pb__Service *new);
 /** Checks the final state, after a period without faults. Returns the violation, or NULL. */
 const char *sim_job_check_end(const struct store *s, const Pb__Service *svc, int64_t now);
-/** A run must never have more concurrent tasks than allowed. */
+/** Checks that no run has more concurrent tasks than allowed. Returns the violation, or NULL. */
 const char *sim_job_check_tasks(const struct store *s, const Pb__Service *svc);

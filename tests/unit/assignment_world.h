@@ -15,9 +15,9 @@
 
 #include <cmocka.h>
 
-enum { SERVICE = 101, REVISION, TASK, REGISTRY };
+enum { SERVICE = 101, REVISION, TASK, REGISTRY }; /* IDs */
 
-/* Commits and frees `tx`. *index is the store's last index. */
+/* Commits and frees `tx`. *index is the store's last index, and is incremented. */
 static inline void commit_to(struct store *s, uint64_t *index, struct store_tx *tx)
 {
 	sw_autofree uint8_t *entry = NULL;
@@ -27,7 +27,8 @@ static inline void commit_to(struct store *s, uint64_t *index, struct store_tx *
 	assert_int_equal(store_apply(s, ++*index, entry, n, NULL), 0);
 }
 
-static inline void add_task(struct store_tx *tx, uint64_t node)
+/* Adds the service, its revision, and a task that is assigned to the node. */
+static inline void add_task(struct store_tx *tx, uint64_t node_id)
 {
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Revision *r = sw_new(Pb__Revision);
@@ -51,13 +52,13 @@ static inline void add_task(struct store_tx *tx, uint64_t node)
 	t->id = TASK;
 	t->service_id = SERVICE;
 	t->revision_id = REVISION;
-	t->node_id = node;
+	t->node_id = node_id;
 	t->state = PB__TASK_STATE__TASK_ASSIGNED;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 }
 
-/* Changes the registry's credentials. */
+/* Sets the registry's credentials, creating the registry if necessary. */
 static inline void log_in_to(struct store *s, uint64_t *index, const char *auth)
 {
 	struct store_tx *tx = store_tx_new(s, 1);

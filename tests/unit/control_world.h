@@ -1,4 +1,7 @@
-/* A manager's store, with helpers that change it as an operator's requests would. */
+/*
+ * A fixture (struct world) with a manager's store, and helpers that change the store as an
+ * operator's requests would.
+ */
 #pragma once
 
 #include "base/id.h"
@@ -20,7 +23,7 @@ struct world {
 	struct control control;
 	struct store *store;
 	struct sw_rand rand;
-	uint64_t index;
+	uint64_t index; /* of the last committed entry */
 	int64_t now;
 	struct sw_error err; /* cause of the last refusal */
 };
@@ -66,9 +69,11 @@ static inline void world_free(struct world *w)
 	free(w);
 }
 
+/* One of the ctl_build_ functions, which turn a request into a transaction. */
 typedef int (*build_fn)(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			ProtobufCMessage *reply, struct sw_error *err);
 
+/* Handles the request, and commits its transaction if it is accepted. */
 static inline int call(struct world *w, build_fn build, const void *request, void *reply)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now);
@@ -82,9 +87,7 @@ static inline int call(struct world *w, build_fn build, const void *request, voi
 	return rc;
 }
 
-/*
- * Runs the leader until it has nothing left to do. Among other things, it removes unused objects.
- */
+/* Runs the leader's passes until nothing is left to do. This also removes unused objects. */
 static inline void run_pass(struct world *w)
 {
 	struct store_tx *tx;
@@ -136,9 +139,10 @@ static inline Pb__SecretSpec *new_secret(const char *name, const char *data)
 }
 
 /*
- * Returns a stack with the services "web", which uses the secret "key", and "db", which does not.
+ * Returns the stack "shop". Its service "web" runs `image` and uses the secret "key", which
+ * contains `secret_data`. Its service "db" uses no secret.
  */
-static inline Pb__StackSpec *new_stack(const char *image, const char *key)
+static inline Pb__StackSpec *new_stack(const char *image, const char *secret_data)
 {
 	Pb__StackSpec *s = sw_new(Pb__StackSpec);
 	Pb__ServiceSpec *web = new_service("shop_web", image);
@@ -146,7 +150,7 @@ static inline Pb__StackSpec *new_stack(const char *image, const char *key)
 	pb__stack_spec__init(s);
 	msg_set_str(&s->name, "shop");
 	use_secret(web, "shop_key");
-	msg_add(&s->secrets, &s->n_secrets, new_secret("shop_key", key));
+	msg_add(&s->secrets, &s->n_secrets, new_secret("shop_key", secret_data));
 	msg_add(&s->services, &s->n_services, web);
 	msg_add(&s->services, &s->n_services, new_service("shop_db", "db:1"));
 	return s;
@@ -203,6 +207,7 @@ static inline bool has_content(const Pb__Secret *s, const char *data)
 	       memcmp(s->spec->data.data, data, strlen(data)) == 0;
 }
 
+/* Publishes the service's port 80 as port `published`. */
 static inline void publish(Pb__ServiceSpec *s, uint32_t published, Pb__PublishMode mode)
 {
 	Pb__PortConfig *p = sw_new(Pb__PortConfig);
@@ -214,7 +219,7 @@ static inline void publish(Pb__ServiceSpec *s, uint32_t published, Pb__PublishMo
 	msg_add(&s->ports, &s->n_ports, p);
 }
 
-/** An empty `address` means any address. */
+/** Attaches the service to the network. If `address` is empty, the cluster chooses one. */
 static inline void join_network(Pb__ServiceSpec *s, const char *network, const char *address)
 {
 	Pb__NetworkUse *u = sw_new(Pb__NetworkUse);
@@ -225,7 +230,8 @@ static inline void join_network(Pb__ServiceSpec *s, const char *network, const c
 	msg_add(&s->task->networks, &s->task->n_networks, u);
 }
 
-static inline int create_secret(struct world *w, const char *name, size_t size, const char *driver)
+static inline int create_secret(struct world *w, const char *name, size_t size,
+				const char *template_driver)
 {
 	Pb__SecretCreateRequest request = PB__SECRET_CREATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
@@ -235,7 +241,7 @@ static inline int create_secret(struct world *w, const char *name, size_t size, 
 	memset(data, 'x', size + 1);
 	s.name = (char *)name;
 	s.data = (ProtobufCBinaryData){size, data};
-	s.template_driver = (char *)driver;
+	s.template_driver = (char *)template_driver;
 	request.spec = &s;
 	return call(w, ctl_build_secret_create, &request, &reply);
 }

@@ -1,6 +1,7 @@
 /**
- * A single consensus core. The test acts as its peers: it sends frames to the core and inspects the
- * frames that the core sends. The test also decides when disk writes complete.
+ * A fixture (`w`) with a single consensus core. The test acts as its peers: it sends frames to the
+ * core and inspects the frames that the core sends. The test also decides when disk writes
+ * complete.
  */
 #pragma once
 
@@ -26,22 +27,22 @@ struct sent {
 	char address[16];
 };
 
-static struct {
+static struct core_world {
 	struct cons_core *core;
 	uint64_t now, id;
-	uint64_t term, vote; /* as stored on disk */
-	uint64_t queued, written;
-	bool slow;             /* writes wait for disk_done */
-	size_t n_written;      /* counts the entries that were written */
-	uint64_t last_written; /* the last entry that was written to the disk */
+	uint64_t term, vote;      /* as stored on disk */
+	uint64_t queued, written; /* sequence numbers of disk operations */
+	bool slow;                /* writes wait for disk_done */
+	size_t n_written;         /* counts the entries that were written */
+	uint64_t last_written;
 	struct sent sent[MAX_SENT];
 	size_t n_sent;
 	unsigned opened; /* snapshots opened for sending */
 	uint64_t restored;
-	struct sw_error fatal;
-	int changed; /* the status of the last membership change, or -1 */
+	struct sw_error fatal; /* the reason passed to on_fatal */
+	int changed;           /* the status of the last membership change, or -1 */
 	bool term_fails, send_fails, restore_fails, open_fails, read_fails;
-	/* the indexes in the latest snapshot requests */
+	/* the arguments of the latest calls to the snapshot callbacks */
 	uint64_t taken, taken_term, discarded, retired, keep_from;
 	char state[16]; /* the content of the last restored snapshot */
 	unsigned closed, role_calls, member_calls;
@@ -49,7 +50,7 @@ static struct {
 	uint64_t leader;
 } w;
 
-/* The initial options and state of the next core. */
+/* The initial options and state of the next core that is started. */
 static struct cons_core_options next_options;
 static uint64_t next_vote;
 static uint64_t next_overlap; /* the number of log entries that the snapshot also covers */
@@ -76,7 +77,8 @@ static void fake_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry
 	w.last_written = from + n - 1;
 }
 
-static void fake_commit(void *arg, uint64_t seq, const struct cons_meta *m, uint64_t keep_from)
+static void fake_commit_snapshot(void *arg, uint64_t seq, const struct cons_meta *m,
+				 uint64_t keep_from)
 {
 	(void)arg;
 	(void)m;
@@ -84,8 +86,8 @@ static void fake_commit(void *arg, uint64_t seq, const struct cons_meta *m, uint
 	w.queued = seq;
 }
 
-static void fake_install(void *arg, uint64_t seq, const struct cons_meta *m, const uint8_t *p,
-			 size_t n)
+static void fake_install_snapshot(void *arg, uint64_t seq, const struct cons_meta *m,
+				  const uint8_t *p, size_t n)
 {
 	(void)arg;
 	(void)m;
@@ -94,26 +96,26 @@ static void fake_install(void *arg, uint64_t seq, const struct cons_meta *m, con
 	w.queued = seq;
 }
 
-static void fake_take(void *arg, const struct cons_meta *m)
+static void fake_take_snapshot(void *arg, const struct cons_meta *m)
 {
 	(void)arg;
 	w.taken = m->index;
 	w.taken_term = m->term;
 }
 
-static void fake_discard(void *arg, uint64_t index)
+static void fake_discard_snapshot(void *arg, uint64_t index)
 {
 	(void)arg;
 	w.discarded = index;
 }
 
-static void fake_retire(void *arg, uint64_t index)
+static void fake_retire_snapshots(void *arg, uint64_t index)
 {
 	(void)arg;
 	w.retired = index;
 }
 
-static void *fake_open(void *arg, uint64_t index, uint64_t *ret_size)
+static void *fake_open_snapshot(void *arg, uint64_t index, uint64_t *ret_size)
 {
 	(void)arg;
 	(void)index;
@@ -122,7 +124,8 @@ static void *fake_open(void *arg, uint64_t index, uint64_t *ret_size)
 	return w.open_fails ? NULL : &w;
 }
 
-static size_t fake_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf, size_t cap)
+static size_t fake_read_snapshot(void *arg, void *snapshot, uint64_t offset, uint8_t *buf,
+				 size_t cap)
 {
 	(void)arg;
 	(void)snapshot;
@@ -130,7 +133,7 @@ static size_t fake_read(void *arg, void *snapshot, uint64_t offset, uint8_t *buf
 	return w.read_fails ? 0 : cap;
 }
 
-static void fake_close(void *arg, void *snapshot)
+static void fake_close_snapshot(void *arg, void *snapshot)
 {
 	(void)arg;
 	(void)snapshot;
@@ -163,7 +166,7 @@ static int fake_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, s
 	return 0;
 }
 
-static void fake_role(void *arg, bool leading, uint64_t leader)
+static void fake_on_role(void *arg, bool leading, uint64_t leader)
 {
 	(void)arg;
 	w.role_calls++;
@@ -171,26 +174,26 @@ static void fake_role(void *arg, bool leading, uint64_t leader)
 	w.leader = leader;
 }
 
-static void fake_members(void *arg)
+static void fake_on_members(void *arg)
 {
 	(void)arg;
 	w.member_calls++;
 }
 
-static void fake_changed(void *arg, int status, uint64_t index)
+static void fake_on_change_done(void *arg, int status, uint64_t index)
 {
 	(void)arg;
 	(void)index;
 	w.changed = status;
 }
 
-static void fake_fatal(void *arg, const struct sw_error *reason)
+static void fake_on_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;
 	w.fatal = *reason;
 }
 
-/* ---- the world ---- */
+/* ---- disk, clock and frames ---- */
 
 static inline void clear_sent(void)
 {
@@ -207,6 +210,7 @@ static inline void disk_done(void)
 	}
 }
 
+/* Completes the queued writes, unless the test has made the disk slow. */
 static inline void settle(void)
 {
 	if (!w.slow)
@@ -273,7 +277,7 @@ static inline bool was_sent(uint64_t index)
 	return found;
 }
 
-/* ---- rows ---- */
+/* ---- log entries ---- */
 
 /*
  * Encodes a configuration as libraft does. `roles` has one letter for each member, from ID 1 on: V
@@ -298,17 +302,22 @@ static inline size_t put_conf(const char *roles, uint8_t out[CONF_MAX])
 	return (offset + 7) / 8 * 8;
 }
 
-/* Log entries as a test writes them: a term and, for a configuration entry, the members. */
+/*
+ * A log entry as a test describes it: a term and, for a configuration entry, the roles as in
+ * put_conf.
+ */
 struct row {
 	uint64_t term;
 	const char *roles;
 };
 
+/* Expands to two arguments: an array of these rows, and its length. */
 #define ROWS(...) ((const struct row[]){__VA_ARGS__}), SW_COUNT(((const struct row[]){__VA_ARGS__}))
 
 /* Delivers an AppendEntries frame from `from` in `term`. */
-static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev, uint64_t prev_term,
-				  uint64_t commit, const struct row *rows, size_t n)
+static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_index,
+				  uint64_t prev_term, uint64_t commit_index, const struct row *rows,
+				  size_t n)
 {
 	struct cons_frame f = {.type = CONS_F_APPEND, .term = term};
 	uint8_t conf[8][CONF_MAX];
@@ -320,30 +329,32 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev, u
 			rows[i].term, conf[i],
 			rows[i].roles != NULL ? (uint32_t)put_conf(rows[i].roles, conf[i]) : 1,
 			rows[i].roles != NULL ? CONS_CONF_CHANGE : CONS_COMMAND};
-	f.append.prev_index = prev;
+	f.append.prev_index = prev_index;
 	f.append.prev_term = prev_term;
-	f.append.commit_index = commit;
+	f.append.commit_index = commit_index;
 	f.append.entries = spans;
 	f.append.n = (uint32_t)n;
 	receive_frame(from, f);
 }
 
 /*
- * Starts core `id`. Its disk holds a snapshot up to index `snapshot`, with the members
+ * Starts core `id`. Its disk holds a snapshot up to index `snapshot_index`, with the members
  * `snapshot_roles`, followed by these entries.
  */
-static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t snapshot,
+static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t snapshot_index,
 					    const char *snapshot_roles, const struct row *rows,
 					    size_t n)
 {
-	const struct cons_io io = {
-		fake_set_term, fake_write, fake_commit,  fake_install, fake_take,  fake_discard,
-		fake_retire,   fake_open,  fake_read,    fake_close,   fake_send,  fake_apply,
-		fake_restore,  fake_role,  fake_members, fake_changed, fake_fatal, NULL};
+	const struct cons_io io = {fake_set_term,         fake_write,         fake_commit_snapshot,
+				   fake_install_snapshot, fake_take_snapshot, fake_discard_snapshot,
+				   fake_retire_snapshots, fake_open_snapshot, fake_read_snapshot,
+				   fake_close_snapshot,   fake_send,          fake_apply,
+				   fake_restore,          fake_on_role,       fake_on_members,
+				   fake_on_change_done,   fake_on_fatal,      NULL};
 	struct cons_core_options options = next_options;
 	struct cons_disk_state disk = {.term = term,
 				       .vote = next_vote,
-				       .first_index = snapshot + 1 - next_overlap,
+				       .first_index = snapshot_index + 1 - next_overlap,
 				       .n_entries = n};
 	uint8_t conf[CONF_MAX];
 
@@ -356,8 +367,9 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 	w.id = id;
 	w.term = term;
 	w.changed = -1;
-	if (snapshot > 0) {
-		disk.snapshot = (struct cons_meta){.index = snapshot, .term = 1, .conf_index = 1};
+	if (snapshot_index > 0) {
+		disk.snapshot =
+			(struct cons_meta){.index = snapshot_index, .term = 1, .conf_index = 1};
 		disk.snapshot.conf_len = put_conf(snapshot_roles, conf);
 		disk.snapshot.conf = sw_memdup(conf, disk.snapshot.conf_len);
 	}
@@ -387,27 +399,28 @@ static inline int teardown(void **state)
 
 /* ---- leading ---- */
 
-static inline void receive_ack(uint64_t from, uint64_t last)
+static inline void receive_ack(uint64_t from, uint64_t last_index)
 {
 	struct cons_frame f = {.type = CONS_F_APPEND_RESULT, .term = cons_core_term(w.core)};
 
-	f.append_result.last_index = last;
+	f.append_result.last_index = last_index;
 	receive_frame(from, f);
 }
 
-static inline void receive_rejection(uint64_t from, uint64_t rejected, uint64_t last)
+static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uint64_t last_index)
 {
 	struct cons_frame f = {.type = CONS_F_APPEND_RESULT, .term = cons_core_term(w.core)};
 
-	f.append_result.rejected_index = rejected;
-	f.append_result.last_index = last;
+	f.append_result.rejected_index = rejected_index;
+	f.append_result.last_index = last_index;
 	receive_frame(from, f);
 }
 
 /*
- * Elects the core with the votes of `voter` and `second` (which may be 0), and commits its barrier.
+ * Makes the core the leader with the votes of `voter` and `second_voter` (which may be 0), and
+ * commits the barrier entry that begins its term.
  */
-static inline void become_leader_with(uint64_t voter, uint64_t second)
+static inline void become_leader_with(uint64_t voter, uint64_t second_voter)
 {
 	for (int i = 0; i < 5000 && !cons_core_is_raft_leader(w.core); i++) {
 		struct cons_frame request, vote = {.type = CONS_F_VOTE_RESULT};
@@ -420,13 +433,13 @@ static inline void become_leader_with(uint64_t voter, uint64_t second)
 		vote.vote_result.granted = true;
 		vote.vote_result.pre_vote = request.vote.pre_vote;
 		receive_frame(voter, vote);
-		if (second != 0)
-			receive_frame(second, vote);
+		if (second_voter != 0)
+			receive_frame(second_voter, vote);
 	}
 	assert_true(cons_core_is_raft_leader(w.core));
 	receive_ack(voter, cons_core_last_index(w.core));
-	if (second != 0)
-		receive_ack(second, cons_core_last_index(w.core));
+	if (second_voter != 0)
+		receive_ack(second_voter, cons_core_last_index(w.core));
 	assert_true(cons_core_is_leader(w.core));
 }
 
@@ -436,7 +449,10 @@ static inline void become_leader(uint64_t voter)
 	become_leader_with(voter, 0);
 }
 
-/* Advances the time while this follower answers, so that the core remains the leader. */
+/*
+ * Advances the time while this follower sends an acknowledgement every 20 ms, so that the core
+ * remains the leader.
+ */
 static inline void advance_with_follower(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now + ms; w.now < end;) {
@@ -461,9 +477,9 @@ static inline void advance_with_replies(uint64_t follower, uint64_t ms)
 static inline void propose(void)
 {
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, "c", 1);
-	uint64_t first, term;
+	uint64_t first_index, term;
 
-	assert_int_equal(cons_core_propose(w.core, w.now, &e, 1, &first, &term), 0);
+	assert_int_equal(cons_core_propose(w.core, w.now, &e, 1, &first_index, &term), 0);
 	cons_entry_unref(e);
 	settle();
 }

@@ -37,13 +37,14 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 		dprintf(1, "%s: %s=%s\n", event, kv->key, kv->s);
 }
 
+/* Prints a setting, unless it is NULL. The test program's own folder is shown as BIN/. */
 static void show(const char *name, const char *value)
 {
-	sw_autofree char *bin = sw_sibling_path("");
-	const char *sibling = value != NULL ? sw_skip_prefix(value, bin) : NULL;
+	sw_autofree char *bin_dir = sw_sibling_path("");
+	const char *relative = value != NULL ? sw_skip_prefix(value, bin_dir) : NULL;
 
 	if (value != NULL)
-		dprintf(1, "%s: %s%s\n", name, sibling != NULL ? "BIN/" : "", sibling ?: value);
+		dprintf(1, "%s: %s%s\n", name, relative != NULL ? "BIN/" : "", relative ?: value);
 }
 
 static void show_list(const char *name, char *const *values)
@@ -67,8 +68,9 @@ static void run_daemon(struct transcript *t, const char *line)
 		_exit(daemon_main((int)sw_strv_len(argv), argv));
 	}
 	close(fds[1]);
-	for (ssize_t n = 0, got; (got = read(fds[0], text + n, sizeof text - 1 - (size_t)n)) > 0;)
-		n += got;
+	for (ssize_t n = 0, n_read;
+	     (n_read = read(fds[0], text + n, sizeof text - 1 - (size_t)n)) > 0;)
+		n += n_read;
 	close(fds[0]);
 	transcript_put(t, "", text);
 	snprintf(text, sizeof text, "status %d", sw_child_wait(pid));

@@ -9,19 +9,19 @@
 enum {
 	TEXT_MAX = 1 << 20,
 	INGRESS = 77,
-	WEB = 5, /* services */
+	WEB = 5, /* WEB and OTHER are service IDs */
 	OTHER = 6,
-	SELF = 7, /* this node's number, which is also its ID */
-	PORT = 80,
-	PUBLISHED = 8080,
-	UNDERLAY = 0xc0a84d01, /* 192.168.77.1 */
+	SELF = 7,              /* this node's number, which is also its ID */
+	PORT = 80,             /* the tasks' port */
+	PUBLISHED = 8080,      /* the published port */
+	UNDERLAY = 0xc0a84d01, /* 192.168.77.1, this node's address */
 	GATEWAY = 0xac120001,  /* 172.18.0.1; the tasks' addresses follow it */
 };
 
 struct gate_world {
 	struct seen_view seen;
 	struct gate *gate;
-	uint64_t shown; /* the last state that was applied */
+	uint64_t shown; /* the gate_state that was applied last */
 };
 
 static inline uint32_t address_of_task(void *arg, uint64_t task_id)
@@ -40,26 +40,30 @@ static inline void put_node(struct seen_view *s, uint32_t number, uint32_t addre
 	feed_peer(s, &p);
 }
 
-/** Adds a task on this node. The address is its network address, not its gate address. */
-static inline void put_task(struct seen_view *s, uint64_t service, uint64_t id, uint32_t address,
-			    bool draining)
+/**
+ * Adds a task on this node. `address` is its address in the overlay network; its address behind the
+ * gate comes from address_of_task.
+ */
+static inline void put_task(struct seen_view *s, uint64_t service_id, uint64_t task_id,
+			    uint32_t address, bool draining)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
 
-	e.task_id = id;
-	e.service_id = service;
+	e.task_id = task_id;
+	e.service_id = service_id;
 	e.service = "s";
 	e.address = address;
 	e.node_id = SELF;
 	e.node_address = UNDERLAY;
-	e.slot = (uint32_t)id;
+	e.slot = (uint32_t)task_id;
 	e.ready = true;
 	e.draining = draining;
 	feed_endpoint(s, &e);
 }
 
 /** Pass 0 for `vip` or `published` if the service has none. */
-static inline void put_service(struct seen_view *s, uint64_t id, uint32_t vip, uint32_t published)
+static inline void put_service(struct seen_view *s, uint64_t service_id, uint32_t vip,
+			       uint32_t published)
 {
 	Pb__ServiceView view = PB__SERVICE_VIEW__INIT, *views = &view;
 	Pb__PortConfig config = PB__PORT_CONFIG__INIT, *port = &config;
@@ -67,7 +71,7 @@ static inline void put_service(struct seen_view *s, uint64_t id, uint32_t vip, u
 	config.published = published;
 	config.target = PORT;
 	config.mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
-	view.service_id = id;
+	view.service_id = service_id;
 	view.name = "s";
 	view.vip = vip;
 	view.ports = &port;
@@ -75,8 +79,8 @@ static inline void put_service(struct seen_view *s, uint64_t id, uint32_t vip, u
 	feed_services(s, &views, 1);
 }
 
-/** Gives the published port to `owner`, updating both WEB and OTHER in one message. */
-static inline void put_port_owner_for(struct seen_view *s, Pb__Protocol protocol, uint64_t owner)
+/** Gives the published port to `owner_id`, updating both WEB and OTHER in one message. */
+static inline void put_port_owner_for(struct seen_view *s, Pb__Protocol protocol, uint64_t owner_id)
 {
 	Pb__ServiceView view[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
 	Pb__ServiceView *both[] = {&view[0], &view[1]};
@@ -90,14 +94,14 @@ static inline void put_port_owner_for(struct seen_view *s, Pb__Protocol protocol
 		view[i].service_id = WEB + i;
 		view[i].name = "s";
 		view[i].ports = &port;
-		view[i].n_ports = view[i].service_id == owner;
+		view[i].n_ports = view[i].service_id == owner_id;
 	}
 	feed_services(s, both, 2);
 }
 
-static inline void put_port_owner(struct seen_view *s, uint64_t owner)
+static inline void put_port_owner(struct seen_view *s, uint64_t owner_id)
 {
-	put_port_owner_for(s, PB__PROTOCOL__TCP, owner);
+	put_port_owner_for(s, PB__PROTOCOL__TCP, owner_id);
 }
 
 /** Creates this node's gate, with no rules applied yet. */
@@ -115,11 +119,12 @@ static inline void gate_world_fini(struct gate_world *g)
 }
 
 /**
- * Generates the commands that bring the gate to the desired state, and marks that state as applied.
+ * Appends to `text` the commands that bring the gate to the desired state, and marks that state as
+ * applied.
  */
-static inline void gate_write_next(struct gate_world *g, uint64_t rotate, struct sw_buf *text)
+static inline void gate_write_next(struct gate_world *g, uint64_t rotation, struct sw_buf *text)
 {
-	gate_refresh(g->gate, g->seen.view, SELF, rotate);
+	gate_refresh(g->gate, g->seen.view, SELF, rotation);
 	gate_text(g->gate, g->shown, text);
 	g->shown = gate_state(g->gate);
 	gate_trim_history(g->gate, g->shown);
@@ -136,7 +141,7 @@ static inline void gate_begin(struct gate_world *g, struct sw_buf *text)
 	gate_write_next(g, 0, text);
 }
 
-/** Writes the next change to `text` and marks it as applied. */
+/** Like gate_write_next, but replaces the contents of `text`. */
 static inline void gate_apply_next(struct gate_world *g, struct sw_buf *text)
 {
 	sw_buf_reset(text);

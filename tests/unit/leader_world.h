@@ -1,6 +1,7 @@
 /*
- * The leader's pure logic with simulated agents: no Raft, no I/O, virtual time. Passes are applied
- * at once; each agent moves its tasks one state per tick, according to a script.
+ * A fixture (struct world) that runs the leader's logic with simulated agents, in virtual time and
+ * without Raft or I/O. Passes are applied at once. Each agent advances its tasks by one state per
+ * tick, and the fixture's members select how tasks misbehave.
  */
 #pragma once
 
@@ -26,15 +27,16 @@ struct world {
 	struct store *store;
 	struct leader *leader;
 	struct sw_rand rand;
-	uint64_t index, now;     /* `now` is in ms; the wall clock is 1e6 ms ahead of it */
-	bool dead[NODES + 1];    /* silent nodes, by ID from 1 to NODES */
+	uint64_t index;          /* of the last committed entry */
+	uint64_t now;            /* monotonic time; see also wall_ms */
+	bool dead[NODES + 1];    /* indexed by node ID, from 1 to NODES */
 	const char *fail_image;  /* tasks with this image fail to start */
 	bool reject;             /* fail_image's tasks fail during preparation instead */
 	const char *hang_image;  /* tasks with this image remain in preparation */
 	const char *short_image; /* tasks with this image end after `short_ms` */
 	uint64_t short_ms;
 	size_t entry_rows; /* passes with more rows are refused; 0 for no limit */
-	bool short_fails;  /* short_image's tasks end with an error */
+	bool short_fails;  /* short-lived tasks end with an error */
 	bool never_stops;  /* tasks ignore requests to stop */
 	bool down;         /* running tasks are between restarts, or unhealthy */
 };
@@ -44,6 +46,7 @@ static inline int64_t wall_ms(const struct world *w)
 	return (int64_t)w->now + 1000000;
 }
 
+/* Commits and frees `tx`. */
 static inline int commit(struct world *w, struct store_tx *tx)
 {
 	struct sw_error err = {0};
@@ -101,7 +104,7 @@ static inline void world_free(struct world *w)
 /* Returns the next state that an agent reports for this task. */
 static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 {
-	static const Pb__TaskState path[] = {
+	static const Pb__TaskState progression[] = {
 		PB__TASK_STATE__TASK_ACCEPTED, PB__TASK_STATE__TASK_PREPARING,
 		PB__TASK_STATE__TASK_READY,    PB__TASK_STATE__TASK_STARTING,
 		PB__TASK_STATE__TASK_RUNNING,
@@ -123,9 +126,9 @@ static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 	    strcmp(r->task->container->image, w->short_image) == 0 &&
 	    wall_ms(w) >= t->running_ms + (int64_t)w->short_ms)
 		return w->short_fails ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_COMPLETE;
-	for (size_t i = 0; i < SW_COUNT(path); i++)
-		if (path[i] > t->state && path[i] <= t->desired)
-			return path[i];
+	for (size_t i = 0; i < SW_COUNT(progression); i++)
+		if (progression[i] > t->state && progression[i] <= t->desired)
+			return progression[i];
 	return t->state;
 }
 
@@ -168,6 +171,7 @@ static inline void check_invariants(struct world *w)
 	omap_fini(&addresses);
 }
 
+/* Runs the agents and the leader for `ms`, in ticks of 10 ms. */
 static inline void run(struct world *w, uint64_t ms)
 {
 	for (uint64_t end = w->now + ms; w->now < end; w->now += 10) {
@@ -189,13 +193,13 @@ static inline void run(struct world *w, uint64_t ms)
 	}
 }
 
-static inline Pb__Revision *new_revision(struct world *w, uint64_t service, const char *image)
+static inline Pb__Revision *new_revision(struct world *w, uint64_t service_id, const char *image)
 {
 	Pb__Revision *r = sw_new(Pb__Revision);
 
 	pb__revision__init(r);
 	r->id = sw_id_new(&w->rand);
-	r->service_id = service;
+	r->service_id = service_id;
 	r->task = sw_new(Pb__TaskSpec);
 	pb__task_spec__init(r->task);
 	r->task->container = sw_new(Pb__ContainerSpec);
@@ -204,8 +208,9 @@ static inline Pb__Revision *new_revision(struct world *w, uint64_t service, cons
 	return r;
 }
 
+/* Creates the service "web" with the image "v1", and returns its ID. `network_id` may be 0. */
 static inline uint64_t new_service(struct world *w, Pb__ServiceMode mode, uint64_t replicas,
-				   uint64_t network)
+				   uint64_t network_id)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Service *s = sw_new(Pb__Service);
@@ -219,11 +224,11 @@ static inline uint64_t new_service(struct world *w, Pb__ServiceMode mode, uint64
 	s->spec->mode = mode;
 	s->spec->replicas = replicas;
 	r = new_revision(w, s->id, "v1");
-	if (network != 0) {
+	if (network_id != 0) {
 		Pb__NetworkUse *u = sw_new(Pb__NetworkUse);
 
 		pb__network_use__init(u);
-		u->network_id = network;
+		u->network_id = network_id;
 		msg_add(&r->task->networks, &r->task->n_networks, u);
 	}
 	s->revision_id = r->id;
@@ -239,14 +244,18 @@ static inline uint64_t web_id(struct world *w)
 	return store_find_name(w->store, PB__KIND__KIND_SERVICE, "web")->id;
 }
 
-static inline size_t count_tasks(struct world *w, uint64_t node, const char *image,
+/*
+ * Counts the tasks of "web" that are in this state and have not been asked to stop. A `node_id` of
+ * 0 matches any node, and a NULL `image` any image.
+ */
+static inline size_t count_tasks(struct world *w, uint64_t node_id, const char *image,
 				 Pb__TaskState state)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
 
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
-		n += (node == 0 || t->node_id == node) && t->state == state &&
+		n += (node_id == 0 || t->node_id == node_id) && t->state == state &&
 		     t->desired <= PB__TASK_STATE__TASK_RUNNING &&
 		     (image == NULL ||
 		      strcmp(store_revision(w->store, t->revision_id)->task->container->image,
@@ -254,11 +263,12 @@ static inline size_t count_tasks(struct world *w, uint64_t node, const char *ima
 	return n;
 }
 
-static inline size_t count_running(struct world *w, uint64_t node)
+static inline size_t count_running(struct world *w, uint64_t node_id)
 {
-	return count_tasks(w, node, NULL, PB__TASK_STATE__TASK_RUNNING);
+	return count_tasks(w, node_id, NULL, PB__TASK_STATE__TASK_RUNNING);
 }
 
+/* Begins a transaction, and returns an editable copy of "web" in it. */
 static inline Pb__Service *edit_service(struct world *w, struct store_tx **ret_tx)
 {
 	*ret_tx = store_tx_new(w->store, wall_ms(w));
@@ -266,9 +276,10 @@ static inline Pb__Service *edit_service(struct world *w, struct store_tx **ret_t
 }
 
 /** Sets the node's available resources. */
-static inline void set_resources(struct store_tx *tx, uint64_t node, uint64_t memory, uint64_t cpus)
+static inline void set_resources(struct store_tx *tx, uint64_t node_id, uint64_t memory,
+				 uint64_t nano_cpus)
 {
-	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, node);
+	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, node_id);
 
 	if (n->description != NULL)
 		msg_free(&n->description->base);
@@ -277,12 +288,12 @@ static inline void set_resources(struct store_tx *tx, uint64_t node, uint64_t me
 	n->description->resources = sw_new(Pb__Resources);
 	pb__resources__init(n->description->resources);
 	n->description->resources->memory = memory;
-	n->description->resources->nano_cpus = cpus;
+	n->description->resources->nano_cpus = nano_cpus;
 }
 
-/** Sets the reservations in the service's revision, before it has tasks. */
+/** Sets the reservations in the revision of "web". Call this before the service has tasks. */
 static inline Pb__TaskSpec *reserve(struct world *w, struct store_tx *tx, uint64_t memory,
-				    uint64_t cpus)
+				    uint64_t nano_cpus)
 {
 	Pb__Revision *r = store_tx_edit(tx, PB__KIND__KIND_REVISION,
 					store_service(w->store, web_id(w))->revision_id);
@@ -290,7 +301,7 @@ static inline Pb__TaskSpec *reserve(struct world *w, struct store_tx *tx, uint64
 	r->task->reservations = sw_new(Pb__Resources);
 	pb__resources__init(r->task->reservations);
 	r->task->reservations->memory = memory;
-	r->task->reservations->nano_cpus = cpus;
+	r->task->reservations->nano_cpus = nano_cpus;
 	return r->task;
 }
 

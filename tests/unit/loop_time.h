@@ -16,7 +16,7 @@
 	assert_true(real_ms() < limit)
 
 static _Atomic int64_t frozen_at_ms; /* 0 while the clock runs */
-static _Atomic int64_t ahead_ms;
+static _Atomic int64_t ahead_ms;     /* how far the running clock is ahead of real time */
 
 static inline int64_t real_ms(void)
 {
@@ -31,6 +31,7 @@ static inline int64_t loop_time_ms(void)
 	return frozen_at_ms != 0 ? frozen_at_ms : real_ms() + ahead_ms;
 }
 
+/* Overrides the C library's function. */
 int clock_gettime(clockid_t id, struct timespec *t)
 {
 	int64_t ms = loop_time_ms();

@@ -1,6 +1,6 @@
 /*
- * Managers of one cluster in one event loop, with separate folders. The first one creates the
- * cluster.
+ * A fixture (struct group) that runs several managers in one event loop, each with its own folders.
+ * The first one creates the cluster.
  */
 #pragma once
 
@@ -13,24 +13,25 @@
 #include <arpa/inet.h>
 #include <netinet/in.h>
 
-enum { MANAGERS = 3, FIRST = 0x100, CLUSTER = 0x77, WORKER = 0x200 };
+enum { MANAGERS = 3 };
+enum { FIRST = 0x100, CLUSTER = 0x77, WORKER = 0x200 }; /* IDs */
 
 struct member {
 	struct manager *manager;
 	char dir[100], identity[100], socket[50], address[64];
-	char *join[2];
+	char *join[2]; /* the addresses to join through; NULL-terminated */
 	unsigned closed;
 };
 
 struct group {
-	struct world *world;
+	struct world *world; /* the loop, the CA and the client (rpc_world.h) */
 	char dir[64];
 	struct member m[MANAGERS];
 	unsigned written, ends;
 	int rc;        /* result of the last write */
-	uint64_t node; /* the node that fill_node writes */
+	uint64_t node; /* with `role`, the input of fill_node */
 	Pb__NodeRole role;
-	struct sw_error end;
+	struct sw_error end; /* of the last call that on_reply saw */
 };
 
 static inline const char *test_cluster_id(void)
@@ -50,29 +51,30 @@ static inline void on_fatal(void *arg, const struct sw_error *reason)
 
 static inline int free_port(void)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	socklen_t n = sizeof a;
+	struct sockaddr_in addr = {.sin_family = AF_INET,
+				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t len = sizeof addr;
 	sw_autoclose int fd = socket(AF_INET, SOCK_STREAM, 0);
 
-	assert_int_equal(bind(fd, (struct sockaddr *)&a, sizeof a), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &n), 0);
-	return ntohs(a.sin_port);
+	assert_int_equal(bind(fd, (struct sockaddr *)&addr, sizeof addr), 0);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &len), 0);
+	return ntohs(addr.sin_port);
 }
 
 /* ---- certificates ---- */
 
-static inline struct ident make_node_ident(const struct world *w, uint64_t node, const char *ou,
-					   int64_t life_ms)
+static inline struct ident make_node_ident(const struct world *w, uint64_t node_id, const char *ou,
+					   int64_t lifetime_ms)
 {
 	sw_autofree char *csr = NULL;
-	struct ident id = {0};
+	struct ident creds = {0};
 	struct sw_error err;
 
-	assert_int_equal(pki_new_request(&id.key, &csr, &err), 0);
-	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node).s, ou, test_cluster_id(),
-				  life_ms, &id.cert, &err),
+	assert_int_equal(pki_new_request(&creds.key, &csr, &err), 0);
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node_id).s, ou, test_cluster_id(),
+				  lifetime_ms, &creds.cert, &err),
 			 0);
-	return id;
+	return creds;
 }
 
 static inline void write_file(const char *dir, const char *name, const void *p, size_t n)
@@ -84,16 +86,16 @@ static inline void write_file(const char *dir, const char *name, const void *p, 
 	assert_int_equal(sw_write_file(path, p, n, 0600, &err), 0);
 }
 
-static inline void write_identity(const struct world *w, const struct member *m, uint64_t node,
-				  int64_t life_ms)
+static inline void write_identity(const struct world *w, const struct member *m, uint64_t node_id,
+				  int64_t lifetime_ms)
 {
-	struct ident id = make_node_ident(w, node, PKI_OU_MANAGER, life_ms);
+	struct ident creds = make_node_ident(w, node_id, PKI_OU_MANAGER, lifetime_ms);
 
-	write_file(m->identity, "cert.pem", id.cert, strlen(id.cert));
-	write_file(m->identity, "key.pem", id.key, strlen(id.key));
+	write_file(m->identity, "cert.pem", creds.cert, strlen(creds.cert));
+	write_file(m->identity, "key.pem", creds.key, strlen(creds.key));
 	write_file(m->identity, "ca.pem", w->ca, strlen(w->ca));
-	free(id.cert);
-	pki_free_key(id.key);
+	free(creds.cert);
+	pki_free_key(creds.key);
 }
 
 static inline void write_bootstrap(const struct world *w, const struct member *m)
@@ -110,6 +112,7 @@ static inline void write_bootstrap(const struct world *w, const struct member *m
 
 /* ---- managers ---- */
 
+/* Starts manager `i`. Every manager but the first joins through the first. */
 static inline void start(struct group *g, size_t i)
 {
 	struct member *m = &g->m[i];
@@ -128,6 +131,7 @@ static inline void start(struct group *g, size_t i)
 	assert_int_equal(manager_new(&g->world->loop, &options, &m->manager, &err), 0);
 }
 
+/* Returns the first manager's store. */
 static inline const struct store *store_of(const struct group *g)
 {
 	return g->m[0].manager->store;
@@ -256,17 +260,18 @@ static inline int group_teardown(void **state)
 
 /* ---- clients ---- */
 
-static inline void connect_to(struct group *g, size_t i, uint64_t node, const char *ou)
+/* Connects to manager `i` with a certificate for this node and organizational unit (role). */
+static inline void connect_to(struct group *g, size_t i, uint64_t node_id, const char *ou)
 {
-	struct ident id = make_node_ident(g->world, node, ou, DAY_MS);
+	struct ident creds = make_node_ident(g->world, node_id, ou, DAY_MS);
 	struct sw_error err;
 
 	if (g->world->channel != NULL)
 		rpc_channel_close(g->world->channel, NULL, NULL);
 	strcpy(g->world->address, g->m[i].address);
-	start_channel(g->world, rpc_tls_new(id.cert, id.key, g->world->ca, &err));
-	free(id.cert);
-	pki_free_key(id.key);
+	start_channel(g->world, rpc_tls_new(creds.cert, creds.key, g->world->ca, &err));
+	free(creds.cert);
+	pki_free_key(creds.key);
 }
 
 static inline void on_reply(const ProtobufCMessage *m, const struct sw_error *status, void *arg)

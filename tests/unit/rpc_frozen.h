@@ -1,4 +1,4 @@
-/** The world of rpc_world.h with a clock that moves only when the test advances it. */
+/** The fixture of rpc_world.h, with a clock that moves only when the test advances it. */
 #pragma once
 
 #include "tests/unit/loop_time.h"
@@ -37,6 +37,7 @@ static inline void expect_end(struct world *w, unsigned nth, int code, const cha
 			 w->end.msg);
 }
 
+/** Calls methods[method], and checks how the call ends, as expect_end does. */
 static inline void expect_call(struct world *w, int method, int code, const char *text)
 {
 	call(w, &methods[method], "hello", 0);

@@ -1,7 +1,7 @@
 /*
- * Runs our server and our client in one loop, over loopback TLS or a Unix socket. The messages are
- * borrowed from health.proto and ca.proto, since their contents do not matter here. Each test ends
- * with every handle closed.
+ * A fixture (struct world) that runs the RPC server and client in one loop, over loopback TLS or a
+ * Unix socket. The messages are borrowed from health.proto and ca.proto, since their contents do
+ * not matter here. Each test ends with every handle closed.
  */
 #pragma once
 
@@ -27,10 +27,10 @@
 
 #include <cmocka.h>
 
-enum { LIMIT_MS = 60000, YEAR = 365 };
+enum { LIMIT_MS = 60000 }; /* the time limit of one test */
 #define DAY_MS (24LL * 3600 * 1000)
 
-/* ---- the world: a loop, a CA, a server, channels ---- */
+/* ---- the fixture: a loop, a CA, servers and channels ---- */
 
 struct ident {
 	char *cert, *key;
@@ -46,7 +46,7 @@ struct world {
 	char address[64], path[64];
 	bool server_closed, stop;
 	/* Seen by the handlers. */
-	struct rpc_stream *held;
+	struct rpc_stream *held; /* a call that its handler has left unanswered */
 	struct sw_error server_end;
 	unsigned server_ends, server_messages, calls;
 	size_t sent, refused_sends;
@@ -57,6 +57,7 @@ struct world {
 	struct sw_error end;
 	size_t bytes;
 	unsigned connects, disconnects;
+	/* For the tests of forwarding and admission. */
 	struct rpc_channel *leader;
 	bool no_leader, leading, refuse_all;
 	enum rpc_role demoted_role; /* the role that admit() assigns; 0 keeps the certificate's */
@@ -64,7 +65,7 @@ struct world {
 	unsigned leader_lookups;
 };
 
-static inline void on_timeout(struct sw_timer *t)
+static inline void watchdog_on_timeout(struct sw_timer *t)
 {
 	(void)t;
 	fprintf(stderr, "the test took over %d ms\n", LIMIT_MS);
@@ -72,29 +73,29 @@ static inline void on_timeout(struct sw_timer *t)
 }
 
 static inline struct ident make_ident(const char *ca, const char *ca_key, const char *ou,
-				      const char *organization, int64_t life_ms)
+				      const char *organization, int64_t lifetime_ms)
 {
 	sw_autofree char *csr = NULL;
 	struct sw_error err;
-	struct ident id = {0};
+	struct ident creds = {0};
 	const char *cn = sw_streq(ou, PKI_OU_OPERATOR) ? "alice" : "0000000000abc";
 
-	assert_int_equal(pki_new_request(&id.key, &csr, &err), 0);
-	assert_int_equal(pki_sign(ca, ca_key, csr, cn, ou, organization, life_ms, &id.cert, &err),
-			 0);
-	return id;
+	assert_int_equal(pki_new_request(&creds.key, &csr, &err), 0);
+	assert_int_equal(
+		pki_sign(ca, ca_key, csr, cn, ou, organization, lifetime_ms, &creds.cert, &err), 0);
+	return creds;
 }
 
 static inline struct rpc_tls *make_tls(const struct world *w, const char *ou,
-				       const char *organization, int64_t life_ms)
+				       const char *organization, int64_t lifetime_ms)
 {
-	struct ident id = make_ident(w->ca, w->ca_key, ou, organization, life_ms);
+	struct ident creds = make_ident(w->ca, w->ca_key, ou, organization, lifetime_ms);
 	struct sw_error err;
-	struct rpc_tls *t = rpc_tls_new(id.cert, id.key, w->ca, &err);
+	struct rpc_tls *t = rpc_tls_new(creds.cert, creds.key, w->ca, &err);
 
 	assert_non_null(t);
-	free(id.cert);
-	pki_free_key(id.key);
+	free(creds.cert);
+	pki_free_key(creds.key);
 	return t;
 }
 
@@ -104,7 +105,7 @@ static inline int setup(void **state)
 	struct sw_error err;
 
 	assert_int_equal(uv_loop_init(&w->loop), 0);
-	sw_timer_init(&w->limit, &w->loop, &w->closer, on_timeout);
+	sw_timer_init(&w->limit, &w->loop, &w->closer, watchdog_on_timeout);
 	sw_timer_set(&w->limit, LIMIT_MS);
 	uv_unref((uv_handle_t *)&w->limit.uv);
 	assert_int_equal(pki_new_root("cluster1", &w->ca, &w->ca_key, &err), 0);
@@ -155,16 +156,16 @@ static inline void reply(struct rpc_stream *s, const char *text)
 	rpc_stream_reply(s, &r.base);
 }
 
-static inline bool send_reply(struct rpc_stream *s, size_t n)
+static inline bool send_reply(struct rpc_stream *s, size_t size)
 {
-	sw_autofree uint8_t *p = sw_alloc(n + 1);
+	sw_autofree uint8_t *p = sw_alloc(size + 1);
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
 
-	r.certificate = (ProtobufCBinaryData){.data = p, .len = n};
+	r.certificate = (ProtobufCBinaryData){.data = p, .len = size};
 	return rpc_stream_send(s, &r.base);
 }
 
-static inline void srv_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static inline void handler_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct world *w = arg;
 
@@ -192,7 +193,7 @@ static inline void echo_on_half_close(struct rpc_stream *s, void *arg)
 static const struct rpc_stream_ops echo_ops = {
 	.on_message = echo_on_message,
 	.on_half_close = echo_on_half_close,
-	.on_end = srv_on_end,
+	.on_end = handler_on_end,
 };
 
 static inline void count_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -215,7 +216,7 @@ static inline void count_on_half_close(struct rpc_stream *s, void *arg)
 static const struct rpc_stream_ops count_ops = {
 	.on_message = count_on_message,
 	.on_half_close = count_on_half_close,
-	.on_end = srv_on_end,
+	.on_end = handler_on_end,
 };
 
 static inline void record_caller(struct world *w, struct rpc_stream *s)
@@ -225,6 +226,7 @@ static inline void record_caller(struct world *w, struct rpc_stream *s)
 	snprintf(w->caller, sizeof w->caller, "%s", rpc_stream_peer(s)->name);
 }
 
+/* Replies with the request's token. */
 static inline void do_unary(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	record_caller(arg, s);
@@ -240,9 +242,10 @@ static inline void do_error(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	rpc_stream_finish(s, &err);
 }
 
-static const struct rpc_stream_ops end_ops = {.on_end = srv_on_end};
+static const struct rpc_stream_ops end_ops = {.on_end = handler_on_end};
 
-static inline void do_slow(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+/* Leaves the call unanswered, for the test to finish or cancel. */
+static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
@@ -252,18 +255,18 @@ static inline void do_slow(struct rpc_stream *s, const ProtobufCMessage *m, void
 	rpc_stream_set_ops(s, &end_ops, w);
 }
 
-/* The first call is never answered. */
+/* Leaves the first call unanswered, and answers its retry. */
 static inline void do_answer_retry(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
 	if (w->calls == 0)
-		do_slow(s, m, arg);
+		do_hold(s, m, arg);
 	else
 		do_unary(s, m, arg);
 }
 
-static inline void do_slow_without_ops(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void do_hold_without_ops(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
@@ -272,7 +275,7 @@ static inline void do_slow_without_ops(struct rpc_stream *s, const ProtobufCMess
 	w->held = s;
 }
 
-static inline void do_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void do_echo_stream(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	assert_null(m);
 	record_caller(arg, s);
@@ -285,9 +288,9 @@ static inline void do_count(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	rpc_stream_set_ops(s, &count_ops, arg);
 }
 
-enum { FLOOD = 400, FLOOD_BYTES = 16 * 1024 };
+enum { FLOOD = 400, FLOOD_BYTES = 16 * 1024 }; /* the number of replies, and the size of each */
 
-static inline void flood(struct rpc_stream *s, void *arg)
+static inline void send_flood(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 
@@ -302,13 +305,14 @@ static inline void flood(struct rpc_stream *s, void *arg)
 	rpc_stream_finish(s, NULL);
 }
 
-static const struct rpc_stream_ops flood_ops = {.on_writable = flood, .on_end = srv_on_end};
+static const struct rpc_stream_ops flood_ops = {.on_writable = send_flood,
+						.on_end = handler_on_end};
 
 static inline void do_flood(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)m;
 	rpc_stream_set_ops(s, &flood_ops, arg);
-	flood(s, arg);
+	send_flood(s, arg);
 }
 
 #define ROW(name, k, r, fn)                                                                     \
@@ -316,8 +320,10 @@ static inline void do_flood(struct rpc_stream *s, const ProtobufCMessage *m, voi
 		.path = "/test.T/" name, .in = &pb__issue_request__descriptor,                  \
 		.out = &pb__issue_reply__descriptor, .kind = (k), .roles = (r), .handle = (fn), \
 	}
+/* Every role that the cluster has authenticated. */
 #define MEMBERS (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL | RPC_ROLE_OPERATOR)
 
+/* Indexes into `methods`. */
 enum {
 	UNARY,
 	ERROR,
@@ -328,34 +334,35 @@ enum {
 	FLOODS,
 	MANAGER,
 	MANAGER_BIDI,
-	OPEN,
+	OPEN, /* needs no certificate */
 	LEADER_CALL,
 	LEADER_SLOW,
 	LEADER_IDEMPOTENT,
 	FORWARDED,
 	FORWARDED_WHOLE,
-	NR
+	NR /* the number of methods */
 };
 
 static const struct rpc_method methods[] = {
 	[UNARY] = ROW("Unary", RPC_UNARY, MEMBERS, do_unary),
 	[ERROR] = ROW("Error", RPC_UNARY, MEMBERS, do_error),
-	[SLOW] = ROW("Slow", RPC_UNARY, MEMBERS, do_slow),
-	[DEAF] = ROW("Deaf", RPC_UNARY, MEMBERS, do_slow_without_ops),
-	[BIDI] = ROW("Bidi", RPC_BIDI, MEMBERS, do_bidi),
+	[SLOW] = ROW("Slow", RPC_UNARY, MEMBERS, do_hold),
+	[DEAF] = ROW("SlowWithoutOps", RPC_UNARY, MEMBERS, do_hold_without_ops),
+	[BIDI] = ROW("Bidi", RPC_BIDI, MEMBERS, do_echo_stream),
 	[COUNT] = ROW("Count", RPC_CLIENT_STREAM, MEMBERS, do_count),
 	[FLOODS] = ROW("Flood", RPC_SERVER_STREAM, MEMBERS, do_flood),
 	[MANAGER] = ROW("Manager", RPC_UNARY, RPC_ROLE_MANAGER, do_unary),
-	[MANAGER_BIDI] = ROW("ManagerBidi", RPC_BIDI, RPC_ROLE_MANAGER, do_bidi),
+	[MANAGER_BIDI] = ROW("ManagerBidi", RPC_BIDI, RPC_ROLE_MANAGER, do_echo_stream),
 	[OPEN] = ROW("Open", RPC_UNARY, MEMBERS | RPC_ROLE_NONE, do_unary),
-	[LEADER_CALL] = ROW("Led", RPC_UNARY, MEMBERS, do_unary),
-	[LEADER_SLOW] = ROW("LedSlow", RPC_UNARY, MEMBERS, do_slow),
-	[LEADER_IDEMPOTENT] = ROW("LedAgain", RPC_UNARY, MEMBERS, do_answer_retry),
-	[FORWARDED] = ROW("PassedOn", RPC_BIDI, MEMBERS, do_bidi),
-	[FORWARDED_WHOLE] = ROW("PassedOnWhole", RPC_UNARY, MEMBERS, do_unary),
+	[LEADER_CALL] = ROW("Leader", RPC_UNARY, MEMBERS, do_unary),
+	[LEADER_SLOW] = ROW("LeaderSlow", RPC_UNARY, MEMBERS, do_hold),
+	[LEADER_IDEMPOTENT] = ROW("LeaderIdempotent", RPC_UNARY, MEMBERS, do_answer_retry),
+	[FORWARDED] = ROW("Forwarded", RPC_BIDI, MEMBERS, do_echo_stream),
+	[FORWARDED_WHOLE] = ROW("ForwardedUnary", RPC_UNARY, MEMBERS, do_unary),
 	[NR] = {0},
 };
 
+/* A method that the server does not have. */
 static const struct rpc_method unknown = ROW("Nothing", RPC_UNARY, MEMBERS, do_unary);
 
 static inline int admit(void *arg, struct rpc_peer *peer, struct sw_error *err)
@@ -390,8 +397,8 @@ static inline void start_server(struct world *w)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 }
 
-static inline void on_state(struct rpc_channel *c, bool up, const struct sw_error *reason,
-			    void *arg)
+static inline void channel_on_state_change(struct rpc_channel *c, bool up,
+					   const struct sw_error *reason, void *arg)
 {
 	struct world *w = arg;
 
@@ -403,7 +410,7 @@ static inline void on_state(struct rpc_channel *c, bool up, const struct sw_erro
 static inline void start_channel(struct world *w, struct rpc_tls *tls)
 {
 	const struct rpc_channel_options options = {
-		.address = w->address, .tls = tls, .on_state = on_state, .arg = w};
+		.address = w->address, .tls = tls, .on_state = channel_on_state_change, .arg = w};
 
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
@@ -420,7 +427,7 @@ static inline struct world *setup_connected(void **state, const char *ou)
 
 /* ---- the client ---- */
 
-static inline void cli_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static inline void caller_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
@@ -437,7 +444,7 @@ static inline void cli_on_half_close(struct rpc_stream *s, void *arg)
 	w->half_closes++;
 }
 
-static inline void cli_on_writable(struct rpc_stream *s, void *arg)
+static inline void caller_on_writable(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 
@@ -455,9 +462,9 @@ static inline void cli_on_end(struct rpc_stream *s, const struct sw_error *statu
 }
 
 static const struct rpc_stream_ops cli_ops = {
-	.on_message = cli_on_message,
+	.on_message = caller_on_message,
 	.on_half_close = cli_on_half_close,
-	.on_writable = cli_on_writable,
+	.on_writable = caller_on_writable,
 	.on_end = cli_on_end,
 };
 
@@ -473,13 +480,14 @@ static inline void on_unary(const ProtobufCMessage *m, const struct sw_error *st
 	w->ends++;
 }
 
+/* Starts a unary call, without waiting for it. A timeout of 0 means none. */
 static inline void call(struct world *w, const struct rpc_method *m, const char *text,
-			uint64_t deadline)
+			uint64_t timeout_ms)
 {
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
 	request.token = (char *)text;
-	rpc_unary(w->channel, m, &request.base, deadline, on_unary, w);
+	rpc_unary(w->channel, m, &request.base, timeout_ms, on_unary, w);
 }
 
 static inline void call_and_wait(struct world *w, const struct rpc_method *m)
@@ -490,12 +498,12 @@ static inline void call_and_wait(struct world *w, const struct rpc_method *m)
 	run_until(w, &w->ends, n);
 }
 
-static inline bool send_request(struct rpc_stream *s, size_t n)
+static inline bool send_request(struct rpc_stream *s, size_t size)
 {
-	sw_autofree uint8_t *p = sw_alloc(n + 1);
+	sw_autofree uint8_t *p = sw_alloc(size + 1);
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
-	request.csr = (ProtobufCBinaryData){.data = p, .len = n};
+	request.csr = (ProtobufCBinaryData){.data = p, .len = size};
 	return rpc_stream_send(s, &request.base);
 }
 

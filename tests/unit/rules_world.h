@@ -19,13 +19,14 @@
 
 #include <cmocka.h>
 
-enum { RULES_LINES = 1024, RULES_MAX = 1 << 20 };
+enum { MAX_RULE_LINES = 1024, RULES_MAX = 1 << 20 };
 
 struct rules_world {
-	int home; /* the original network namespace */
+	int home; /* a descriptor of the original network namespace */
 	struct nft_ctx *nft;
 };
 
+/* Runs a shell command, which must succeed. */
 __attribute__((format(printf, 1, 2))) static inline void run(const char *format, ...)
 {
 	char command[512];
@@ -74,16 +75,16 @@ static inline int rules_compare_lines(const void *a, const void *b)
 static inline char *rules_dump(struct rules_world *w)
 {
 	struct sw_buf out = SW_BUF_INIT(RULES_MAX);
-	sw_autofree char *all = NULL;
-	char *lines[RULES_LINES], *rest;
+	sw_autofree char *ruleset = NULL;
+	char *lines[MAX_RULE_LINES], *rest;
 	struct sw_error err;
 	size_t n = 0;
 
-	assert_int_equal(nftables_run(w->nft, "list ruleset\n", &all, &err), 0);
-	rest = all;
-	for (char *l; (l = strsep(&rest, "\n")) != NULL;) {
-		assert_true(n < RULES_LINES);
-		lines[n++] = l;
+	assert_int_equal(nftables_run(w->nft, "list ruleset\n", &ruleset, &err), 0);
+	rest = ruleset;
+	for (char *line; (line = strsep(&rest, "\n")) != NULL;) {
+		assert_true(n < MAX_RULE_LINES);
+		lines[n++] = line;
 	}
 	qsort(lines, n, sizeof *lines, rules_compare_lines);
 	for (size_t i = 0; i < n; i++)

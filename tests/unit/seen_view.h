@@ -22,8 +22,8 @@ static inline void feed_view(struct seen_view *s, Pb__NetworkView *update)
 	assert_true(view_merge(s->view, update));
 }
 
-/** Feeds the view a network without endpoints. */
-static inline void feed_network(struct seen_view *s, uint64_t network)
+/** Creates the view, and feeds it a network without endpoints. */
+static inline void feed_network(struct seen_view *s, uint64_t network_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 	Pb__Network n = PB__NETWORK__INIT;
@@ -31,7 +31,7 @@ static inline void feed_network(struct seen_view *s, uint64_t network)
 
 	spec.name = (char *)"net";
 	n.spec = &spec;
-	*s = (struct seen_view){.network = network, .view = view_new(network)};
+	*s = (struct seen_view){.network = network_id, .view = view_new(network_id)};
 	update.network = &n;
 	update.snapshot = true;
 	feed_view(s, &update);
@@ -46,11 +46,11 @@ static inline void feed_endpoint(struct seen_view *s, Pb__Endpoint *e)
 	feed_view(s, &update);
 }
 
-static inline void feed_task_removal(struct seen_view *s, uint64_t id)
+static inline void feed_task_removal(struct seen_view *s, uint64_t task_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
-	update.removed = &id;
+	update.removed = &task_id;
 	update.n_removed = 1;
 	feed_view(s, &update);
 }
@@ -64,11 +64,11 @@ static inline void feed_services(struct seen_view *s, Pb__ServiceView **services
 	feed_view(s, &update);
 }
 
-static inline void feed_service_removal(struct seen_view *s, uint64_t id)
+static inline void feed_service_removal(struct seen_view *s, uint64_t service_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
-	update.removed_services = &id;
+	update.removed_services = &service_id;
 	update.n_removed_services = 1;
 	feed_view(s, &update);
 }
@@ -82,11 +82,11 @@ static inline void feed_peer(struct seen_view *s, Pb__NodePeer *p)
 	feed_view(s, &update);
 }
 
-static inline void feed_node_removal(struct seen_view *s, uint64_t id)
+static inline void feed_node_removal(struct seen_view *s, uint64_t node_id)
 {
 	Pb__NetworkView update = PB__NETWORK_VIEW__INIT;
 
-	update.removed_peers = &id;
+	update.removed_peers = &node_id;
 	update.n_removed_peers = 1;
 	feed_view(s, &update);
 }

@@ -1,5 +1,8 @@
 // links: container
-/* Parsing the kernel's socket tables and TCP counters. */
+/*
+ * Tests the counting of waiting and accepted connections from the kernel's socket tables and TCP
+ * counters.
+ */
 #include "base/mem.h"
 #include "runtime/container/accept.h"
 
@@ -18,6 +21,7 @@
 #define HEADER                                                                                \
 	"  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  " \
 	"timeout inode\n"
+/* A line of /proc/net/tcp. State 0A is LISTEN and 01 is ESTABLISHED; `queues` is TX:RX in hex. */
 #define ROW(state, queues)                                    \
 	"   0: 0B00007F:A1B2 00000000:0000 " state " " queues \
 	" 00:00000000 00000000     0        0 4242 1 0000000000000000 100 0 0 10 0\n"

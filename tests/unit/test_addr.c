@@ -15,25 +15,25 @@
 
 #include <cmocka.h>
 
-enum { TASK = 0xac120005 }; /* 172.18.0.5 */
+enum { TASK_ADDRESS = 0xac120005 }; /* 172.18.0.5 */
 
 static void ipv4_and_ipv6_addresses_share_a_number(void **state)
 {
-	struct in6_addr ipv6 = addr_to_ipv6(TASK), other;
+	struct in6_addr ipv6 = addr_to_ipv6(TASK_ADDRESS), other;
 
 	(void)state;
-	assert_string_equal(addr_text(ADDR_IPV4, TASK).s, "172.18.0.5");
-	assert_string_equal(addr_text(ADDR_IPV6, TASK).s, "fd6e:86b3:4c05::ac12:5");
-	assert_int_equal(addr_from_ipv6(&ipv6), TASK);
+	assert_string_equal(addr_text(ADDR_IPV4, TASK_ADDRESS).s, "172.18.0.5");
+	assert_string_equal(addr_text(ADDR_IPV6, TASK_ADDRESS).s, "fd6e:86b3:4c05::ac12:5");
+	assert_int_equal(addr_from_ipv6(&ipv6), TASK_ADDRESS);
 	assert_int_equal(inet_pton(AF_INET6, "fd6e:86b3:4c05:1::ac12:5", &other), 1);
 	assert_int_equal(addr_from_ipv6(&other), 0);
 	assert_int_equal(addr_embedded_ipv4(&other), 0);
-	assert_int_equal(addr_embedded_ipv4(&ipv6), TASK);
-	other = addr_mapped(TASK);
-	assert_int_equal(addr_embedded_ipv4(&other), TASK);
+	assert_int_equal(addr_embedded_ipv4(&ipv6), TASK_ADDRESS);
+	other = addr_mapped(TASK_ADDRESS);
+	assert_int_equal(addr_embedded_ipv4(&other), TASK_ADDRESS);
 }
 
-static void a_port_is_published_at_its_address(void **state)
+static void a_bind_address_selects_its_address_families(void **state)
 {
 	static const struct {
 		const char *text;
@@ -103,12 +103,12 @@ static void interface_names_are_validated(void **state)
 
 /* ---- plans ---- */
 
-static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_family f)
+static size_t count_steps(const struct plan *plan, enum plan_op op, enum addr_family family)
 {
 	size_t n = 0;
 
 	for (size_t i = 0; i < plan->n; i++)
-		n += plan->steps[i].op == op && plan->steps[i].family == f;
+		n += plan->steps[i].op == op && plan->steps[i].family == family;
 	return n;
 }
 
@@ -116,7 +116,7 @@ static struct plan_sandbox make_sandbox(struct plan_if ifs[2], bool ipv6)
 {
 	ifs[0] =
 		(struct plan_if){.network_id = 9, .address = 0x0a000003, .mtu = 1450, .prefix = 20};
-	ifs[1] = (struct plan_if){.address = TASK, .mtu = 1450, .prefix = 16};
+	ifs[1] = (struct plan_if){.address = TASK_ADDRESS, .mtu = 1450, .prefix = 16};
 	return (struct plan_sandbox){
 		.task_id = 1, .ifs = ifs, .n_ifs = 2, .gateway = 0xac120001, .ipv6 = ipv6};
 }
@@ -145,8 +145,8 @@ static void a_sandbox_has_ipv6_only_for_egress(void **state)
 static void existing_addresses_are_not_added_again(void **state)
 {
 	struct plan_link lo = {.name = "lo", .up = true};
-	struct plan_addr addrs[] = {{PLAN_ETH_INDEX + 1, ADDR_IPV4, TASK, 16},
-				    {PLAN_ETH_INDEX + 1, ADDR_IPV6, TASK, 16}};
+	struct plan_addr addrs[] = {{PLAN_ETH_INDEX + 1, ADDR_IPV4, TASK_ADDRESS, 16},
+				    {PLAN_ETH_INDEX + 1, ADDR_IPV6, TASK_ADDRESS, 16}};
 	struct plan_state actual = {.links = &lo,
 				    .n_links = 1,
 				    .addrs = addrs,
@@ -158,12 +158,12 @@ static void existing_addresses_are_not_added_again(void **state)
 
 	(void)state;
 	plan_sandbox_diff(&sandbox, &actual, &plan);
-	plan_put_addr(&plan, PLAN_IN_SANDBOX, &actual, PLAN_ETH_INDEX + 1, TASK, 16, true);
+	plan_put_addr(&plan, PLAN_IN_SANDBOX, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
 	assert_int_equal(plan.n, 0);
 	actual.gateways[ADDR_IPV6] = 0;
 	actual.n_addrs = 1;
 	plan_sandbox_diff(&sandbox, &actual, &plan);
-	plan_put_addr(&plan, PLAN_IN_SANDBOX, &actual, PLAN_ETH_INDEX + 1, TASK, 16, true);
+	plan_put_addr(&plan, PLAN_IN_SANDBOX, &actual, PLAN_ETH_INDEX + 1, TASK_ADDRESS, 16, true);
 	assert_int_equal(plan.n, 2);
 	assert_int_equal(plan.steps[0].family, ADDR_IPV6);
 	assert_int_equal(plan.steps[1].family, ADDR_IPV6);
@@ -199,8 +199,8 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 	host.ipv6 = true;
 	plan_gate_diff(&host, &empty, &plan);
 	/*
-	 * The steps add the addresses of gw0 and vx, the next hop, route and rule between gates,
-	 * and the filter between sandboxes.
+	 * The six steps add an address to each of the interfaces gw0 and vx; a next hop, a route
+	 * and a rule for traffic between gates; and the filter between sandboxes.
 	 */
 	assert_int_equal(count_ipv6_steps(&plan), 6);
 	plan_fini(&plan);
@@ -210,7 +210,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(ipv4_and_ipv6_addresses_share_a_number),
-		cmocka_unit_test(a_port_is_published_at_its_address),
+		cmocka_unit_test(a_bind_address_selects_its_address_families),
 		cmocka_unit_test(ports_conflict_only_at_the_same_address),
 		cmocka_unit_test(interface_names_are_validated),
 		cmocka_unit_test(a_sandbox_has_ipv6_only_for_egress),

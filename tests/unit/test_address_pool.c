@@ -13,27 +13,27 @@
 
 #include <cmocka.h>
 
-enum { NETWORK = 1, SUBNET = 0x0a000100, SIZE_LIMIT = 256, STEPS = 20000 };
+enum { NETWORK = 1, SUBNET = 0x0a000100, MAX_POOL_SIZE = 256, STEPS = 20000 };
 
 struct model {
-	bool used[SIZE_LIMIT], reserved[SIZE_LIMIT];
-	uint32_t size, next;
+	bool used[MAX_POOL_SIZE], reserved[MAX_POOL_SIZE];
+	uint32_t size, next; /* `next` is where the search for a free address starts */
 };
 
-static uint32_t model_use(struct model *m, uint32_t i)
+static uint32_t model_mark_used(struct model *m, uint32_t i)
 {
 	m->used[i] = true;
 	m->next = i + 1;
 	return SUBNET + i;
 }
 
-static uint32_t model_take(struct model *m)
+static uint32_t model_allocate(struct model *m)
 {
 	for (uint32_t k = 0; k < m->size; k++) {
 		uint32_t i = (m->next + k) % m->size;
 
 		if (!m->used[i] && !m->reserved[i])
-			return model_use(m, i);
+			return model_mark_used(m, i);
 	}
 	return 0;
 }
@@ -45,19 +45,20 @@ static void compare_with_model(unsigned prefix)
 	struct model m = {.size = 1U << (32 - prefix)};
 	unsigned seed = prefix;
 
-	model_use(&m, 0);
-	model_use(&m, m.size - 1);
-	model_use(&m, 1);
+	/* The network address, the broadcast address and the gateway are never allocated. */
+	model_mark_used(&m, 0);
+	model_mark_used(&m, m.size - 1);
+	model_mark_used(&m, 1);
 	for (int step = 0; step < STEPS; step++) {
 		uint32_t i = (uint32_t)rand_r(&seed) % m.size;
 
 		switch (rand_r(&seed) % 6) {
 		case 0:
-			assert_int_equal(pool_allocate(pool), model_take(&m));
+			assert_int_equal(pool_allocate(pool), model_allocate(&m));
 			break;
 		case 1:
 			assert_int_equal(pool_allocate_address(pool, SUBNET + i),
-					 !m.used[i] && model_use(&m, i));
+					 !m.used[i] && model_mark_used(&m, i));
 			break;
 		case 2:
 			m.reserved[i] = rand_r(&seed) % 2;

@@ -1,5 +1,8 @@
 // links: leader
-/* Addresses from the allocator are unique across passes, full subnets and changes of leader. */
+/*
+ * Tests the allocator: addresses, VNIs, ports and node numbers must stay unique across passes and
+ * changes of leader, also when a subnet is full. Networks have IDs from 1, and services from 100.
+ */
 #include "base/cidr.h"
 #include "tests/unit/leader_world.h"
 
@@ -25,19 +28,23 @@ static void add_network(struct world *w, uint64_t id, const char *subnet)
 	assert_int_equal(commit(w, tx), 0);
 }
 
-static void use_network(Pb__TaskSpec *t, uint64_t network, const char *address)
+static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *address)
 {
 	Pb__NetworkUse *u = sw_new(Pb__NetworkUse);
 
 	pb__network_use__init(u);
-	u->network_id = network;
+	u->network_id = network_id;
 	msg_set_str(&u->ipv4_address, address);
 	msg_add(&t->networks, &t->n_networks, u);
 }
 
-/* Adds a service with this ID on one or two networks, without a virtual address. */
-static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_t network,
-			uint64_t second, const char *address, const char *waits_for)
+/*
+ * Adds a service without a virtual address. `second_network_id` may be 0. `address` is the address
+ * that it requests for its first slot, or "" for any. If `depends_on` names a service that does not
+ * exist, it gets no tasks.
+ */
+static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_t network_id,
+			uint64_t second_network_id, const char *address, const char *depends_on)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Service *s = sw_new(Pb__Service);
@@ -50,14 +57,14 @@ static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_
 	s->spec->name = sw_asprintf("s%u", (unsigned)id);
 	s->spec->replicas = replicas;
 	s->spec->endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_DNSRR;
-	use_network(r->task, network, address);
-	if (second != 0)
-		use_network(r->task, second, "");
-	if (waits_for != NULL) {
+	use_network(r->task, network_id, address);
+	if (second_network_id != 0)
+		use_network(r->task, second_network_id, "");
+	if (depends_on != NULL) {
 		Pb__Dependency *d = sw_new(Pb__Dependency);
 
 		pb__dependency__init(d);
-		msg_set_str(&d->service, waits_for);
+		msg_set_str(&d->service, depends_on);
 		msg_add(&s->spec->depends_on, &s->spec->n_depends_on, d);
 	}
 	s->spec->task = msg_clone_of(Pb__TaskSpec, r->task);
@@ -67,21 +74,21 @@ static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_
 	assert_int_equal(commit(w, tx), 0);
 }
 
-static size_t count_running_tasks(struct world *w, uint64_t service)
+static size_t count_running_tasks(struct world *w, uint64_t service_id)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	for (const Pb__Task *t; (t = store_next_service_task(w->store, service, &it)) != NULL;)
+	for (const Pb__Task *t; (t = store_next_service_task(w->store, service_id, &it)) != NULL;)
 		n += t->state == PB__TASK_STATE__TASK_RUNNING;
 	return n;
 }
 
-static void set_replicas(struct world *w, uint64_t service, uint64_t replicas)
+static void set_replicas(struct world *w, uint64_t service_id, uint64_t replicas)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
-	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, service))->spec->replicas =
+	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, service_id))->spec->replicas =
 		replicas;
 	assert_int_equal(commit(w, tx), 0);
 }
@@ -111,12 +118,12 @@ static void a_new_leader_assigns_no_vni_twice(void **state)
 	world_free(w);
 }
 
-static void enable_vip(struct world *w, uint64_t service)
+static void enable_vip(struct world *w, uint64_t service_id)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
-	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, service))->spec->endpoint_mode =
-		PB__ENDPOINT_MODE__ENDPOINT_VIP;
+	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, service_id))
+		->spec->endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_VIP;
 	assert_int_equal(commit(w, tx), 0);
 }
 
@@ -134,7 +141,7 @@ static void a_new_leader_assigns_no_address_twice(void **state)
 	add_network(w, 1, "10.9.0.0/24");
 	add_service(w, 100, 3, 1, 0, "", NULL);
 	enable_vip(w, 100);
-	add_service(w, 101, 2, 1, 0, "10.9.0.20", "nobody"); /* reserved */
+	add_service(w, 101, 2, 1, 0, "10.9.0.20", "nobody"); /* reserves .20 and .21 */
 	run(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 3);
 	vip = store_service(w->store, 100)->vips[0]->address;
@@ -157,14 +164,16 @@ static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 	struct world *w = world_new();
 	struct leader *other = leader_new(w->store, 2);
 	struct store_iter it = {0};
-	uint32_t last = 0;
+	uint32_t highest_address = 0;
 
 	(void)state;
 	add_network(w, 1, "10.9.0.0/24");
 	add_service(w, 100, 3, 1, 0, "", NULL);
 	run(w, 200);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, 100, &it)) != NULL;)
-		last = t->networks[0]->address > last ? t->networks[0]->address : last;
+		highest_address = t->networks[0]->address > highest_address
+					  ? t->networks[0]->address
+					  : highest_address;
 	set_replicas(w, 100, 0);
 	run(w, 200);
 	switch_leader(w, other);
@@ -173,7 +182,7 @@ static void a_new_leader_does_not_reuse_an_address_immediately(void **state)
 	assert_int_equal(count_running_tasks(w, 101), 1);
 	it = (struct store_iter){0};
 	assert_int_equal(store_next_service_task(w->store, 101, &it)->networks[0]->address,
-			 last + 1);
+			 highest_address + 1);
 	world_free(w);
 }
 
@@ -183,13 +192,13 @@ static void the_number_of_a_removed_node_is_not_reused(void **state)
 	struct world *w = world_new();
 	struct leader *other = leader_new(w->store, 2);
 	struct store_tx *tx;
-	uint32_t last;
+	uint32_t highest_number;
 
 	(void)state;
 	run(w, 20);
-	last = store_node(w->store, NODES)->number;
+	highest_number = store_node(w->store, NODES)->number;
 	for (uint64_t id = 1; id <= NODES; id++)
-		assert_true(store_node(w->store, id)->number <= last);
+		assert_true(store_node(w->store, id)->number <= highest_number);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_NODE, NODES);
 	assert_int_equal(commit(w, tx), 0);
@@ -198,7 +207,7 @@ static void the_number_of_a_removed_node_is_not_reused(void **state)
 	add_node(w, tx, NODES + 1);
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 20);
-	assert_int_equal(store_node(w->store, NODES + 1)->number, last + 1);
+	assert_int_equal(store_node(w->store, NODES + 1)->number, highest_number + 1);
 	world_free(w);
 }
 
@@ -256,7 +265,7 @@ static const Pb__Task *allocate_new_task(struct world *w, struct alloc *a, struc
 	return store_tx_get(tx, PB__KIND__KIND_TASK, id);
 }
 
-static void a_task_says_why_it_waits_until_it_has_an_address(void **state)
+static void a_task_without_an_address_says_why_it_waits(void **state)
 {
 	struct world *w = world_new();
 	const Pb__Task *waiting;
@@ -396,7 +405,7 @@ static void the_gateway_is_at_the_configured_address(void **state)
 	n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, NETWORK);
 	msg_set_str(&n->spec->ipam[0]->gateway, "10.9.0.3");
 	assert_int_equal(commit(w, tx), 0);
-	add_service(w, SERVICE, 5, NETWORK, 0, "", NULL); /* takes all other addresses */
+	add_service(w, SERVICE, 5, NETWORK, 0, "", NULL); /* uses all other addresses */
 	run(w, 500);
 	assert_int_equal(store_network(w->store, NETWORK)->gateway, GATEWAY);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, SERVICE, &it)) != NULL;) {
@@ -406,7 +415,7 @@ static void the_gateway_is_at_the_configured_address(void **state)
 	world_free(w);
 }
 
-/* With an overlap, containers could not reach the hosts on that route. */
+/* If a subnet overlapped a node's route, containers could not reach the hosts on that route. */
 static void an_automatic_subnet_avoids_node_routes(void **state)
 {
 	struct world *w = world_new();
@@ -431,10 +440,10 @@ static void an_automatic_subnet_avoids_node_routes(void **state)
 	world_free(w);
 }
 
-static void request_port(struct world *w, uint64_t service, uint32_t target)
+static void request_port(struct world *w, uint64_t service_id, uint32_t target)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, service);
+	Pb__Service *s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, service_id);
 	Pb__PortConfig *p = sw_new(Pb__PortConfig);
 
 	pb__port_config__init(p);
@@ -513,18 +522,18 @@ static void a_request_for_addresses_covers_1_to_4096_slots(void **state)
 static void a_published_port_is_kept_when_another_is_added(void **state)
 {
 	struct world *w = world_new();
-	uint32_t first;
+	uint32_t first_port;
 
 	(void)state;
 	add_network(w, 1, NULL);
 	add_service(w, 100, 1, 1, 0, "", NULL);
 	request_port(w, 100, 80);
-	first = store_service(w->store, 100)->ports[0]->published;
-	assert_true(first != 0);
+	first_port = store_service(w->store, 100)->ports[0]->published;
+	assert_true(first_port != 0);
 	request_port(w, 100, 443);
 	assert_int_equal(store_service(w->store, 100)->n_ports, 2);
-	assert_int_equal(store_service(w->store, 100)->ports[0]->published, first);
-	assert_int_not_equal(store_service(w->store, 100)->ports[1]->published, first);
+	assert_int_equal(store_service(w->store, 100)->ports[0]->published, first_port);
+	assert_int_not_equal(store_service(w->store, 100)->ports[1]->published, first_port);
 	world_free(w);
 }
 
@@ -539,7 +548,7 @@ static void each_slot_gets_the_address_that_it_asked_for(void **state)
 	run(w, 200);
 	assert_int_equal(count_running_tasks(w, 100), 2);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, 100, &it)) != NULL;)
-		assert_int_equal(t->networks[0]->address, 0x0a090013 + t->slot);
+		assert_int_equal(t->networks[0]->address, 0x0a090013 + t->slot); /* slot 1: .20 */
 	add_service(w, 101, 1, 1, 0, "10.9.0.21", NULL);
 	run(w, 200);
 	assert_int_equal(count_running_tasks(w, 101), 0);
@@ -588,7 +597,7 @@ static void an_automatic_subnet_avoids_larger_networks(void **state)
 static void the_allocator_continues_after_a_partial_pass(void **state)
 {
 	struct world *w = world_new();
-	uint64_t service = new_service(w, PB__SERVICE_MODE__REPLICATED, 0, 0);
+	uint64_t service_id = new_service(w, PB__SERVICE_MODE__REPLICATED, 0, 0);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	struct alloc *a;
 
@@ -597,8 +606,8 @@ static void the_allocator_continues_after_a_partial_pass(void **state)
 		Pb__Task *t = msg_new(&pb__task__descriptor);
 
 		t->id = id;
-		t->service_id = service;
-		t->revision_id = store_service(w->store, service)->revision_id;
+		t->service_id = service_id;
+		t->revision_id = store_service(w->store, service_id)->revision_id;
 		t->desired = PB__TASK_STATE__TASK_RUNNING;
 		store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	}
@@ -673,7 +682,7 @@ int main(void)
 		cmocka_unit_test(the_number_of_a_removed_node_is_not_reused),
 		cmocka_unit_test(a_task_gets_all_its_addresses_or_none),
 		cmocka_unit_test(a_waiting_task_gets_the_next_free_address),
-		cmocka_unit_test(a_task_says_why_it_waits_until_it_has_an_address),
+		cmocka_unit_test(a_task_without_an_address_says_why_it_waits),
 		cmocka_unit_test(
 			an_address_is_reserved_by_the_write_that_gives_its_network_a_subnet),
 		cmocka_unit_test(

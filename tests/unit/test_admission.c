@@ -9,17 +9,17 @@ enum { IDLE_CONNECTIONS = 300, MAX_PER_ADDRESS = 64, MAX_PER_PEER = 128 };
 /* Opens a connection that sends nothing. */
 static int open_idle_connection(const struct world *w)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET,
-				.sin_port = htons((uint16_t)rpc_server_port(w->server)),
-				.sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	struct sockaddr_in addr = {.sin_family = AF_INET,
+				   .sin_port = htons((uint16_t)rpc_server_port(w->server)),
+				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
 	assert_true(fd >= 0);
-	assert_int_equal(connect(fd, (struct sockaddr *)&a, sizeof a), 0);
+	assert_int_equal(connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
 	return fd;
 }
 
-static void silent_connections_do_not_block_others(void **state)
+static void idle_connections_do_not_block_others(void **state)
 {
 	struct world *w = *state;
 	int fd[IDLE_CONNECTIONS];
@@ -100,12 +100,13 @@ static void connections_per_certificate_are_limited(void **state)
 /* The call arrives with the last packet of the handshake. */
 static void a_refused_peer_cannot_make_calls(void **state)
 {
-	static const char call_open[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-					"\0\0\0\4\0\0\0\0\0"
-					"\0\0\x26\1\4\0\0\0\1"
-					"\x83\x86\x01\x01x\x04\x0c/test.T/Open\x0f\x10\x10"
-					"application/grpc"
-					"\0\0\5\0\1\0\0\0\1\0\0\0\0\0";
+	/* Raw HTTP/2: the preface, SETTINGS, and the HEADERS and DATA of a call to Open. */
+	static const char raw_call[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+				       "\0\0\0\4\0\0\0\0\0"
+				       "\0\0\x26\1\4\0\0\0\1"
+				       "\x83\x86\x01\x01x\x04\x0c/test.T/Open\x0f\x10\x10"
+				       "application/grpc"
+				       "\0\0\5\0\1\0\0\0\1\0\0\0\0\0";
 	struct world *w = *state;
 
 	start_server(w);
@@ -115,10 +116,10 @@ static void a_refused_peer_cannot_make_calls(void **state)
 		w->refuse_all = refuse;
 		c->is_sink = true;
 		conn_start(c, NULL);
-		conn_feed(c, call_open, sizeof call_open - 1);
+		conn_feed(c, raw_call, sizeof raw_call - 1);
 		hub_turn(c->hub);
 		hub_turn(c->hub);
-		assert_int_equal(w->calls, 1);
+		assert_int_equal(w->calls, 1); /* only the admitted peer's call counts */
 	}
 }
 
@@ -159,7 +160,11 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 	assert_int_equal(w->disconnects, 0);
 }
 
-static void call_server(struct world *w, uint64_t node_id, int code)
+/*
+ * Calls the server over a new channel that expects this node (any node if 0), and checks that the
+ * call ends with `code`.
+ */
+static void expect_server_call(struct world *w, uint64_t node_id, int code)
 {
 	struct rpc_channel_options options = {.address = w->address,
 					      .node_id = node_id,
@@ -185,8 +190,8 @@ static void a_call_for_one_node_reaches_no_other_node(void **state)
 
 	assert_true(sw_id_parse("0000000000abc", &id));
 	start_server(w);
-	call_server(w, id, 0);
-	call_server(w, id + 1, SW_EUNAVAIL);
+	expect_server_call(w, id, 0);
+	expect_server_call(w, id + 1, SW_EUNAVAIL);
 	assert_non_null(strstr(w->end.msg, "expected"));
 	assert_int_equal(w->calls, 1);
 }
@@ -197,12 +202,12 @@ static void a_channel_refuses_a_former_manager(void **state)
 
 	start_server(w);
 	w->server->options.admit = NULL;
-	call_server(w, 0, 0);
+	expect_server_call(w, 0, 0);
 	w->demoted_role = RPC_ROLE_WORKER;
-	call_server(w, 0, SW_EUNAVAIL);
+	expect_server_call(w, 0, SW_EUNAVAIL);
 	w->demoted_role = 0;
 	w->refuse_all = true;
-	call_server(w, 0, SW_EUNAVAIL);
+	expect_server_call(w, 0, SW_EUNAVAIL);
 	assert_int_equal(w->calls, 1);
 }
 
@@ -211,16 +216,17 @@ static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(v
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	sw_autofree char *ca = NULL, *ca_key = NULL;
 	struct conn *c;
-	struct ident id;
+	struct ident creds;
 
 	call_and_wait(w, &methods[UNARY]);
 	c = sw_list_entry(w->server->conns.next, struct conn, link);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	id = make_ident(ca, ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
-	sw_autofree char *both = sw_asprintf("%s%s", ca, w->ca);
+	creds = make_ident(ca, ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
+	sw_autofree char *both_roots = sw_asprintf("%s%s", ca, w->ca);
 
 	for (int retired = 0; retired <= 1; retired++) {
-		assert_int_equal(rpc_tls_renew(c->tls, id.cert, id.key, retired ? ca : both, NULL),
+		assert_int_equal(rpc_tls_renew(c->tls, creds.cert, creds.key,
+					       retired ? ca : both_roots, NULL),
 				 0);
 		admission_recheck(w->server);
 		assert_int_equal(c->has_old_root, retired);
@@ -228,8 +234,8 @@ static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(v
 	assert_true(sw_timer_is_set(&c->timer));
 	sw_timer_set(&c->timer, 0);
 	run_until(w, &w->disconnects, 1);
-	free(id.cert);
-	pki_free_key(id.key);
+	free(creds.cert);
+	pki_free_key(creds.key);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -237,7 +243,7 @@ static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(v
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(silent_connections_do_not_block_others),
+		TEST(idle_connections_do_not_block_others),
 		TEST(a_server_can_require_a_certificate),
 		TEST(connections_per_certificate_are_limited),
 		TEST(a_refused_peer_cannot_make_calls),

@@ -2,7 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * Tests how agent.c connects the parts of a node, and in which order it starts and stops them. The
- * parts only record their calls. The transcripts are in data/agent (lib/script.h).
+ * parts are replaced by stand-ins that only record their calls. The transcripts are in data/agent
+ * (lib/script.h).
  */
 #include "agent/agent.h"
 #include "agent/call/journal.h"
@@ -28,13 +29,14 @@
 
 #pragma GCC diagnostic ignored "-Wunused-parameter" /* most stand-ins ignore their parameters */
 
-static struct agent *agents[32], **agent = agents; /* agents are never freed */
+/* Agents are never freed, so all are kept here. `agent` points to the newest one. */
+static struct agent *agents[32], **agent = agents;
 static bool is_locked, is_disk_full;
 static struct net_options net;
 static struct img_puller_options puller;
 static struct rt_options runtime;
 static const struct local_env *local;
-static void (*runtime_changed)(void *arg);
+static void (*on_runtime_changed)(void *arg);
 /* These objects are only compared by address. */
 static max_align_t image_store, volume_store, container_runtime, journal, turn, pulse;
 const struct rpc_method local_methods[1], local_image_methods[1], local_call_methods[1];
@@ -44,7 +46,7 @@ static const char *or_none(const char *s)
 	return s ?: "none";
 }
 
-static void note_list(const char *label, char *const *values)
+static void print_list(const char *label, char *const *values)
 {
 	for (; values != NULL && *values != NULL; values++)
 		script_print("%s %s", label, *values);
@@ -52,7 +54,7 @@ static void note_list(const char *label, char *const *values)
 
 /* ---- stand-ins ---- */
 
-/* Defines PART_new, which keeps the part's environment in a variable named after the part. */
+/* Defines NAME_new, which stores its `env` argument in a variable called NAME. */
 #define PART(name)                                            \
 	static struct name##_env name;                        \
 	struct name *name##_new(const struct name##_env *env) \
@@ -138,12 +140,13 @@ int autolock_unlock(struct autolock *a, const char *key, struct sw_error *err)
 	return script_injected_error("autolock", err);
 }
 
-Pb__NodeDescription *describe_node(const struct describe_input *h)
+Pb__NodeDescription *describe_node(const struct describe_input *input)
 {
 	script_print("%s at %s:%u with %s, %s, disk_full=%d net=%d, %s %s %s, reserves %d and %d",
-		     h->hostname, h->address, h->peer_port, h->runtime, h->trouble, h->disk_full,
-		     h->net != NULL, *h->labels, *h->allow, *h->generic_resources,
-		     (int)h->reserve_nano_cpus, (int)h->reserve_memory);
+		     input->hostname, input->address, input->peer_port, input->runtime,
+		     input->trouble, input->disk_full, input->net != NULL, *input->labels,
+		     *input->allow, *input->generic_resources, (int)input->reserve_nano_cpus,
+		     (int)input->reserve_memory);
 	return NULL;
 }
 
@@ -234,9 +237,10 @@ void net_destroy(struct net *n, void (*cb)(void *), void *arg)
 	cb(arg);
 }
 
+/* `arg` is the agent that is being created, so this is where the test gets hold of it. */
 struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *arg), void *arg)
 {
-	runtime_changed = changed;
+	on_runtime_changed = changed;
 	*++agent = arg;
 	return NULL;
 }
@@ -320,7 +324,7 @@ static void do_start(char *args)
 	static char *const managers[] = {"m1", "m2:9", NULL},
 			   *const mirrors[] = {"a=http://x", "b=http://y", NULL},
 			   *const insecure[] = {"c", "d", NULL};
-	static char *const lists[][2] = {{"certs"}, {"label"}, {"allow"}, {"generic"}};
+	static char *const option_lists[][2] = {{"certs"}, {"label"}, {"allow"}, {"generic"}};
 	struct agent_options options = {.state_dir = "state",
 					.run_dir = "run",
 					.runtime = "crun",
@@ -331,10 +335,10 @@ static void do_start(char *args)
 					.managers = managers,
 					.mirrors = mirrors,
 					.insecure_registries = insecure,
-					.registry_certs = lists[0],
-					.labels = lists[1],
-					.allow = lists[2],
-					.generic_resources = lists[3],
+					.registry_certs = option_lists[0],
+					.labels = option_lists[1],
+					.allow = option_lists[2],
+					.generic_resources = option_lists[3],
 					.disk_watermark = 85,
 					.peer_port = 2378,
 					.reserve_nano_cpus = 5,
@@ -391,7 +395,7 @@ static void do_settings(char *args)
 		const struct img_registry_host *h = &puller.registries.hosts[k];
 
 		script_print("registry %s insecure=%d", h->host, h->insecure);
-		note_list("mirror", h->mirrors);
+		print_list("mirror", h->mirrors);
 	}
 }
 
@@ -433,11 +437,11 @@ static void do_state(char *args)
 
 	script_print("in_cluster=%d locked=%d stopped=%d listen=%s", identity_in_cluster(id),
 		     id->locked, id->stopped, or_none(id->listen));
-	note_list("fallback", id->fallbacks);
+	print_list("fallback", id->fallbacks);
 	(void)!identity_load("state/identity", &saved, &(struct sw_error){0});
 	script_print("saved address %s, folder of records %d, record %d", or_none(saved.address),
 		     sw_path_exists("state/tasks"), sw_path_exists("state/tasks/a"));
-	note_list("saved manager", saved.managers);
+	print_list("saved manager", saved.managers);
 	identity_fini(&saved);
 }
 
@@ -484,7 +488,8 @@ static void do_disk(char *args)
 	session.describe(session.arg);
 }
 
-#define REPORT(call) (script_print("%.*s:", (int)strcspn(#call, "("), #call), call)
+/* Prints the callback's name, then calls it. */
+#define TRACE_CALL(call) (script_print("%.*s:", (int)strcspn(#call, "("), #call), call)
 
 static void do_reports(char *args)
 {
@@ -492,20 +497,20 @@ static void do_reports(char *args)
 
 	SW_ASSERT(session.verify_manager(session.arg, NULL, NULL) == SW_EDENIED);
 	SW_ASSERT(renew.verify_manager(renew.arg, NULL, NULL) == SW_EDENIED);
-	REPORT(session.on_attached(session.arg));
-	REPORT(session.on_assign(session.arg, NULL));
-	REPORT(session.on_role(session.arg, PB__NODE_ROLE__MANAGER));
-	REPORT(session.on_distrusted(session.arg));
-	REPORT(renew.on_roots_changed(renew.arg));
-	REPORT(autolock.on_disk_key(autolock.arg));
-	REPORT(tasks.on_status(tasks.arg, NULL));
-	REPORT(tasks.on_pulled(tasks.arg));
-	REPORT(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));
-	REPORT(tasks.on_docker_mount(tasks.arg, NULL));
-	REPORT(runtime.on_exit(NULL, NULL, runtime.ctx));
-	REPORT(runtime_changed(*agent));
-	REPORT(net.on_mtu_change(net.arg));
-	REPORT(net.on_applied(net.arg, 3, 4, &broken));
+	TRACE_CALL(session.on_attached(session.arg));
+	TRACE_CALL(session.on_assign(session.arg, NULL));
+	TRACE_CALL(session.on_role(session.arg, PB__NODE_ROLE__MANAGER));
+	TRACE_CALL(session.on_distrusted(session.arg));
+	TRACE_CALL(renew.on_roots_changed(renew.arg));
+	TRACE_CALL(autolock.on_disk_key(autolock.arg));
+	TRACE_CALL(tasks.on_status(tasks.arg, NULL));
+	TRACE_CALL(tasks.on_pulled(tasks.arg));
+	TRACE_CALL(tasks.on_event(tasks.arg, 1, TASK_EVENT_DIE));
+	TRACE_CALL(tasks.on_docker_mount(tasks.arg, NULL));
+	TRACE_CALL(runtime.on_exit(NULL, NULL, runtime.ctx));
+	TRACE_CALL(on_runtime_changed(*agent));
+	TRACE_CALL(net.on_mtu_change(net.arg));
+	TRACE_CALL(net.on_applied(net.arg, 3, 4, &broken));
 }
 
 static void do_roster(char *args)
@@ -525,6 +530,7 @@ static void do_modes(char *args)
 
 static jmp_buf *exit_point;
 
+/* During the "terminate" command, returns to the test instead of exiting. */
 void _exit(int status)
 {
 	while (exit_point == NULL)
@@ -545,7 +551,7 @@ static void do_terminate(char *args)
 static const struct transcript_command commands[] = {
 	{"modes", do_modes},         /* PATH...: shows their permissions */
 	{"terminate", do_terminate}, /* ends the agent, as SIGTERM does */
-	{"identity", do_identity},   /* OU: writes an identity to the disk */
+	{"identity", do_identity},   /* OU: writes an identity with that role to the disk */
 	{"start", do_start},         /* [locked|configured|bare]: starts another agent */
 	{"settings", do_settings},   /* shows each part's settings */
 	{"wiring", do_wiring},       /* checks that the parts refer to each other */
@@ -554,7 +560,7 @@ static const struct transcript_command commands[] = {
 	{"removed", do_removed},     /* session|renew: that part reports the node's removal */
 	{"disk", do_disk},           /* full|free */
 	{"reports", do_reports},     /* each part calls each of its simple callbacks */
-	{"manager", do_roster},      /* FIELDS: a roster arrives; index 0 is outdated */
+	{"manager", do_roster},      /* FIELDS: a roster arrives, outdated if its index is 0 */
 	{0},
 };
 
