@@ -13,9 +13,11 @@
 
 #include <cmocka.h>
 
+/* Asks for the A record of WeB.x, in class IN. */
 #define QUESTION     \
 	"\3WeB\1x\0" \
 	"\0\1\0\1"
+/* An EDNS record. `size` is the largest UDP answer that the sender accepts, as two bytes. */
 #define OPT(size) "\0\0\51" size "\0\0\0\0\0\0"
 
 /* ID 0x0102, recursion desired, answers of up to 1,024 bytes. */
@@ -44,12 +46,13 @@ static void a_query_is_read_in_lower_case(void **state)
 
 static void truncated_and_malformed_queries_are_refused(void **state)
 {
+	/* Each row is an offset, and the byte to store there. */
 	static const uint8_t changes[][2] = {
 		{2, 0x81},           /* a response */
 		{5, 2},              /* two questions */
 		{7, 1},              /* an answer */
 		{9, 1},              /* a missing record */
-		{12, 0xc0},          /* a pointer */
+		{12, 0xc0},          /* a compression pointer */
 		{14, '.'},           /* a dot in a label */
 		{QUERY_SIZE - 1, 1}, /* data beyond the end */
 	};
@@ -90,14 +93,14 @@ static void nothing_is_read_beyond_the_end_of_a_message(void **state)
 	munmap(pages, 2 * page);
 }
 
-static void messages_and_the_labels_of_records_have_a_maximum_length(void **state)
+static void messages_and_record_labels_have_a_maximum_length(void **state)
 {
 	static uint8_t packet[DNS_MESSAGE_MAX + 1];
 	struct dns_query q;
 
 	(void)state;
 	memcpy(packet, query, QUESTION_END);
-	packet[QUESTION_END] = 63;
+	packet[QUESTION_END] = 63; /* the length of the first label in the record's name */
 	assert_true(dns_read_query(packet, DNS_MESSAGE_MAX, &q));
 	assert_false(dns_read_query(packet, DNS_MESSAGE_MAX + 1, &q));
 	packet[QUESTION_END] = 64;
@@ -148,8 +151,8 @@ static void a_record_is_written_only_if_it_is_valid_and_fits(void **state)
 	/* The question, 30 addresses and the OPT record take 514 bytes; "x.y" takes 17 more. */
 	static const struct {
 		size_t n_addresses;
-		const char *ptr;
-		size_t max, n_records;
+		const char *ptr_name;
+		size_t max_size, n_records;
 	} rows[] = {
 		{30, NULL, 513, 29},
 		{30, NULL, 514, 30},
@@ -168,10 +171,11 @@ static void a_record_is_written_only_if_it_is_valid_and_fits(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		const struct dns_answer a = {.addresses = addresses,
 					     .n_addresses = rows[i].n_addresses,
-					     .ptr_name = rows[i].ptr};
+					     .ptr_name = rows[i].ptr_name};
 
-		assert_true(dns_write_answer(query, &q, &a, out, rows[i].max) <= rows[i].max);
-		assert_int_equal(out[7], rows[i].n_records);
+		assert_true(dns_write_answer(query, &q, &a, out, rows[i].max_size) <=
+			    rows[i].max_size);
+		assert_int_equal(out[7], rows[i].n_records); /* the answer count */
 	}
 }
 
@@ -186,8 +190,8 @@ static void an_answer_that_does_not_fit_is_marked_as_truncated(void **state)
 		dns_write_answer(query, &q,
 				 &(struct dns_answer){.addresses = addresses, .n_addresses = n},
 				 out, sizeof out);
-		assert_int_equal(out[7], 29);
-		assert_int_equal((out[2] & 2) != 0, n == 30);
+		assert_int_equal(out[7], 29);                 /* the answer count */
+		assert_int_equal((out[2] & 2) != 0, n == 30); /* the TC flag */
 	}
 }
 
@@ -196,8 +200,15 @@ static void an_upstream_answer_must_match_its_query(void **state)
 	static const struct {
 		uint8_t offset, value;
 		bool matches;
-	} rows[] = {{13, 'w', true},      {13, 'x'}, {1, 3}, {2, 1}, {5, 0}, {5, 2},
-		    {QUESTION_END - 1, 2}};
+	} rows[] = {
+		{13, 'w', true},       /* the same name in another case */
+		{13, 'x'},             /* another name */
+		{1, 3},                /* another ID */
+		{2, 1},                /* not a response */
+		{5, 0},                /* no question */
+		{5, 2},                /* two questions */
+		{QUESTION_END - 1, 2}, /* another class */
+	};
 	uint8_t answer[QUERY_SIZE];
 
 	(void)state;
@@ -226,18 +237,19 @@ static void service_names_may_contain_underscores_and_hyphens(void **state)
 static void names_and_labels_have_a_maximum_length(void **state)
 {
 	static const struct {
-		uint8_t labels[5];
+		uint8_t label_lengths[5];
 		bool valid;
 	} rows[] = {{{63, 63, 63, 61}, true}, {{63, 63, 63, 62}, false}, {{64}, false}};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		uint8_t packet[DNS_UDP_SIZE] = {[5] = 1}, *cursor = packet + DNS_HEADER_SIZE;
+		uint8_t packet[DNS_UDP_SIZE] = {[5] = 1}; /* one question */
+		uint8_t *cursor = packet + DNS_HEADER_SIZE;
 		struct dns_query q;
 
-		for (const uint8_t *n = rows[i].labels; *n != 0; cursor += *n++) {
-			*cursor++ = *n;
-			memset(cursor, 'a', *n);
+		for (const uint8_t *len = rows[i].label_lengths; *len != 0; cursor += *len++) {
+			*cursor++ = *len;
+			memset(cursor, 'a', *len);
 		}
 		assert_int_equal(dns_read_query(packet, sizeof packet, &q), rows[i].valid);
 	}
@@ -264,7 +276,7 @@ int main(void)
 		cmocka_unit_test(a_query_is_read_in_lower_case),
 		cmocka_unit_test(truncated_and_malformed_queries_are_refused),
 		cmocka_unit_test(nothing_is_read_beyond_the_end_of_a_message),
-		cmocka_unit_test(messages_and_the_labels_of_records_have_a_maximum_length),
+		cmocka_unit_test(messages_and_record_labels_have_a_maximum_length),
 		cmocka_unit_test(names_and_labels_have_a_maximum_length),
 		cmocka_unit_test(other_records_are_skipped_but_a_second_opt_is_refused),
 		cmocka_unit_test(an_answer_repeats_the_question),

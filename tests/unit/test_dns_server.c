@@ -25,10 +25,10 @@ static void closer_on_closed(struct sw_closer *c)
 	closed = true;
 }
 
-static size_t stub_no_views(void *arg, uint64_t task, const struct view **ret, size_t max)
+static size_t stub_no_views(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
 	(void)arg;
-	(void)task;
+	(void)task_id;
 	(void)ret;
 	(void)max;
 	return 0;
@@ -68,38 +68,39 @@ static void the_server_outlives_its_sandboxes(void **state)
 
 /* ---- names whose addresses are not reachable yet ---- */
 
-static struct seen_view seen;
+static struct seen_view network_view;
 
-static size_t stub_one_view(void *arg, uint64_t task, const struct view **ret, size_t max)
+static size_t stub_one_view(void *arg, uint64_t task_id, const struct view **ret, size_t max)
 {
-	(void)arg, (void)task, (void)max;
-	*ret = seen.view;
+	(void)arg, (void)task_id, (void)max;
+	*ret = network_view.view;
 	return 1;
 }
 
-static void feed_web(void)
+static void feed_web_endpoint(void)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
 
-	feed_network(&seen, 7);
+	feed_network(&network_view, 7);
 	e.task_id = 1;
 	e.service_id = 2;
 	e.service = (char *)"web";
 	e.address = 0x0a000001;
 	e.slot = 1;
 	e.ready = true;
-	feed_endpoint(&seen, &e);
+	feed_endpoint(&network_view, &e);
 }
 
+/* Sends a query for "web", and returns the socket on which the answer will arrive. */
 static int send_query(int server_fd)
 {
 	static const uint8_t query[] = {0, 9, 1,   0,   0,   1, 0, 0, 0, 0, 0,
 					0, 3, 'w', 'e', 'b', 0, 0, 1, 0, 1};
 	struct sockaddr_in addr;
-	socklen_t n = sizeof addr;
+	socklen_t addr_len = sizeof addr;
 	int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 
-	assert_int_equal(getsockname(server_fd, (struct sockaddr *)&addr, &n), 0);
+	assert_int_equal(getsockname(server_fd, (struct sockaddr *)&addr, &addr_len), 0);
 	assert_int_equal(connect(fd, (struct sockaddr *)&addr, sizeof addr), 0);
 	assert_int_equal(send(fd, query, sizeof query, 0), sizeof query);
 	return fd;
@@ -122,40 +123,40 @@ static void a_query_waits_for_the_rules_but_not_forever(void **state)
 	(void)state;
 	for (int rules_arrive = 0; rules_arrive < 2; rules_arrive++) {
 		struct sw_closer closer = {0};
-		uint64_t started = fake_now_ms;
+		uint64_t start_ms = fake_now_ms;
 		struct dns_server *server;
 		struct dns_sandbox *sandbox;
-		int server_fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0), fd, code = -1;
+		int server_fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0), client_fd, code = -1;
 		uv_loop_t loop;
 
-		feed_web();
+		feed_web_endpoint();
 		assert_int_equal(uv_loop_init(&loop), 0);
 		server = dns_server_new(&loop, &closer, upstreams, stub_one_view, NULL);
 		assert_int_equal(
 			bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
 		sandbox = dns_sandbox_open(server, 1, server_fd, NULL, true);
-		fd = send_query(server_fd);
+		client_fd = send_query(server_fd);
 		uv_run(&loop, UV_RUN_ONCE);
-		assert_int_equal(response_code(fd), -1);
+		assert_int_equal(response_code(client_fd), -1);
 		if (rules_arrive)
-			view_mark_applied(seen.view, seen.version);
+			view_mark_applied(network_view.view, network_view.version);
 		for (int i = 0; i < 10 && code < 0; i++) {
 			fake_now_ms += 1000;
 			dns_server_retry_deferred(server);
-			code = response_code(fd);
+			code = response_code(client_fd);
 		}
-		assert_int_equal(code, rules_arrive ? 0 : DNS_SERVFAIL);
-		assert_int_equal(fake_now_ms - started, rules_arrive ? 1000 : 3000);
+		assert_int_equal(code, rules_arrive ? DNS_OK : DNS_SERVFAIL);
+		assert_int_equal(fake_now_ms - start_ms, rules_arrive ? 1000 : 3000);
 		dns_sandbox_close(sandbox);
 		dns_server_close(server);
 		uv_run(&loop, UV_RUN_DEFAULT);
 		assert_int_equal(uv_loop_close(&loop), 0);
-		close(fd);
-		view_free(seen.view);
+		close(client_fd);
+		view_free(network_view.view);
 	}
 }
 
-static void a_sandbox_may_have_512_waiting_queries(void **state)
+static void a_sandbox_may_have_512_deferred_queries(void **state)
 {
 	const struct sockaddr_in loopback = {.sin_family = AF_INET,
 					     .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -166,7 +167,7 @@ static void a_sandbox_may_have_512_waiting_queries(void **state)
 	uv_loop_t loop;
 
 	(void)state;
-	feed_web();
+	feed_web_endpoint();
 	assert_int_equal(uv_loop_init(&loop), 0);
 	server = dns_server_new(&loop, &closer, (char *[]){"192.0.2.1", NULL}, stub_one_view, NULL);
 	assert_int_equal(bind(server_fd, (const struct sockaddr *)&loopback, sizeof loopback), 0);
@@ -182,7 +183,7 @@ static void a_sandbox_may_have_512_waiting_queries(void **state)
 	dns_server_close(server);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	view_free(seen.view);
+	view_free(network_view.view);
 }
 
 int main(void)
@@ -190,7 +191,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_server_outlives_its_sandboxes),
 		cmocka_unit_test(a_query_waits_for_the_rules_but_not_forever),
-		cmocka_unit_test(a_sandbox_may_have_512_waiting_queries),
+		cmocka_unit_test(a_sandbox_may_have_512_deferred_queries),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,14 +1,14 @@
 // links: cli
 // with: lib/msg_text.c lib/transcript.c
 /*
- * Every field of the conversions to and from Docker's JSON. The transcripts in
+ * Tests each field's conversion to and from Docker's JSON. The transcripts in
  * data/docker_json use these commands:
  *
  *     object TYPE FIELDS     sets the object of that type, and makes it the current one
  *     edit FIELDS            changes the current object
  *     show [PATH...]         prints its JSON; `inspect`, `template` and `summary` are other views
  *     read TYPE JSON         prints the message that a request is converted to
- *     image JSON             sets the image of containers
+ *     image JSON             sets the image that containers use
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -18,7 +18,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/lib/transcript.h"
 
-enum { TEXT_MAX = 1 << 16, NOW_MS = 600000, LINE_WIDTH = 140 };
+enum { TEXT_MAX = 1 << 16, NOW_MS = 600000, LINE_WIDTH = 140, N_IMAGES = 7, N_NODES = 8 };
 enum type {
 	SERVICE,
 	TASK,
@@ -35,14 +35,14 @@ enum type {
 	N_TYPES
 };
 
-static const ProtobufCMessageDescriptor *const types[N_TYPES] = {
+static const ProtobufCMessageDescriptor *const descriptors[N_TYPES] = {
 	&pb__service__descriptor,    &pb__task__descriptor,      &pb__node__descriptor,
 	&pb__network__descriptor,    &pb__revision__descriptor,  &pb__cluster_reply__descriptor,
 	&pb__info_reply__descriptor, &pb__container__descriptor, &pb__image_summary__descriptor,
 	&pb__event__descriptor,      &pb__volume__descriptor,    &pb__secret__descriptor,
 };
 static ProtobufCMessage *objects[N_TYPES];
-static enum type current;
+static enum type current_type;
 static json_t *image;
 static struct transcript *output;
 
@@ -50,31 +50,32 @@ static void set_object(char *args)
 {
 	const char *name = transcript_word(&args);
 
-	for (current = 0; !sw_streq(types[current]->short_name, name); current++)
-		SW_ASSERT(current + 1 < N_TYPES);
-	msg_free(objects[current]);
-	objects[current] = msg_text_read(types[current], args);
+	for (current_type = 0; !sw_streq(descriptors[current_type]->short_name, name);
+	     current_type++)
+		SW_ASSERT(current_type + 1 < N_TYPES);
+	msg_free(objects[current_type]);
+	objects[current_type] = msg_text_read(descriptors[current_type], args);
 }
 
 static void edit_object(char *args)
 {
-	msg_text_edit(objects[current], args);
+	msg_text_edit(objects[current_type], args);
 }
 
 /* ---- writing ---- */
 
-static json_t *convert(const struct docker_view *v)
+static json_t *current_to_json(const struct docker_view *view)
 {
-	const void *object = objects[current];
+	const void *object = objects[current_type];
 
-	switch (current) {
+	switch (current_type) {
 	case CLUSTER:
-		return docker_cluster(v->cluster->cluster, v);
+		return docker_cluster(view->cluster->cluster, view);
 	case HOST:
-		return json_pack("{soso}", "info", docker_info(object, 7, 8, v), "version",
-				 docker_version(object));
+		return json_pack("{soso}", "info", docker_info(object, N_IMAGES, N_NODES, view),
+				 "version", docker_version(object));
 	case CONTAINER:
-		return docker_container(object, image, v);
+		return docker_container(object, image, view);
 	case IMAGE:
 		return docker_image_summary(object);
 	case EVENT:
@@ -82,7 +83,7 @@ static json_t *convert(const struct docker_view *v)
 	case VOLUME:
 		return docker_volume(object, NULL);
 	default:
-		return docker_object(object, v);
+		return docker_object(object, view);
 	}
 }
 
@@ -122,29 +123,29 @@ static void print_paths(json_t *takes_json, char *paths)
 
 static const struct docker_view *make_view(bool with_extensions, bool all_fields)
 {
-	static struct docker_view v;
+	static struct docker_view view;
 
-	v = (struct docker_view){.networks = {&objects[NETWORK], objects[NETWORK] != NULL},
-				 .revisions = {&objects[REVISION], objects[REVISION] != NULL},
-				 .cluster = (Pb__ClusterReply *)objects[CLUSTER],
-				 .with_extensions = with_extensions,
-				 .all_fields = all_fields};
-	return &v;
+	view = (struct docker_view){.networks = {&objects[NETWORK], objects[NETWORK] != NULL},
+				    .revisions = {&objects[REVISION], objects[REVISION] != NULL},
+				    .cluster = (Pb__ClusterReply *)objects[CLUSTER],
+				    .with_extensions = with_extensions,
+				    .all_fields = all_fields};
+	return &view;
 }
 
 static void show_for_api(char *args)
 {
-	print_paths(convert(make_view(false, false)), args);
+	print_paths(current_to_json(make_view(false, false)), args);
 }
 
 static void show_for_inspect(char *args)
 {
-	print_paths(convert(make_view(true, false)), args);
+	print_paths(current_to_json(make_view(true, false)), args);
 }
 
 static void show_for_template(char *args)
 {
-	print_paths(convert(make_view(true, true)), args);
+	print_paths(current_to_json(make_view(true, true)), args);
 }
 
 static void show_summary(char *args)

@@ -45,9 +45,9 @@ static void assert_json(const json_t *json, const char *path, const char *expect
 {
 	sw_autofree char *found = json_dumps(map_get(json, path) ?: json_null(),
 					     JSON_ENCODE_ANY | JSON_COMPACT),
-			 *s = with_double_quotes(expected);
+			 *expected_text = with_double_quotes(expected);
 
-	assert_string_equal(found, s);
+	assert_string_equal(found, expected_text);
 }
 
 static void assert_message(const void *m, const char *expected)
@@ -132,7 +132,7 @@ static void an_update_keeps_fields_that_docker_lacks(void **state)
 		 "TaskTemplate.ContainerSpec.Image", "'k'",
 		 "task { runtime: 'runc' container { image: 'k' privileged: true entrypoint_set: "
 		 "true } }"},
-		/* A port that was bound to one address is not opened on all addresses. */
+		/* A port that was bound to one host address stays bound to it. */
 		{IMAGE "ports { target: 80 published: 1 host_ip: '::1' }", "EndpointSpec.Ports",
 		 "[{'TargetPort':9},{'TargetPort':80,'PublishedPort':2}]",
 		 IMAGE "ports { target: 9 } ports { target: 80 published: 2 host_ip: '::1' }"},
@@ -197,6 +197,7 @@ static void errors_name_the_field(void **state)
 
 static void tasks_are_shown_as_clients_expect(void **state)
 {
+	/* Each row has a task, a path in its JSON, and the expected value. */
 	static const char *const cases[][3] = {
 		{"slot: 1 run: 1", "Slot", "0"},
 		{"state: TASK_RUNNING down: true", "Status.State", "'starting'"},
@@ -253,14 +254,14 @@ static void docker_run_becomes_a_service_on_this_node(void **state)
 static void a_container_id_maps_back_to_its_task(void **state)
 {
 	struct container_id id = container_id(0x123);
-	uint64_t task;
+	uint64_t task_id;
 
 	(void)state;
-	assert_true(container_id_parse(id.s, &task));
-	assert_int_equal(task, 0x123);
+	assert_true(container_id_parse(id.s, &task_id));
+	assert_int_equal(task_id, 0x123);
 	id.s[63] ^= 1;
-	assert_false(container_id_parse(id.s, &task));
-	assert_false(container_id_parse("000000000000012", &task));
+	assert_false(container_id_parse(id.s, &task_id));
+	assert_false(container_id_parse("000000000000012", &task_id));
 }
 
 static void the_read_only_socket_shows_no_secrets(void **state)
@@ -279,29 +280,29 @@ static void the_read_only_socket_shows_no_secrets(void **state)
 		    "[{'LogConfig':{'Config':{'token':''}}},{'IPAM':{},'Options':{'mtu':'9'}}]");
 }
 
-/* ---- paths and queries ---- */
-
-static int read_container_status(const char *name, const json_t *j)
+/* Returns the result of docker_read_container, and discards the spec. */
+static int try_read_container(const char *name, const json_t *json)
 {
 	sw_autojson json_t *warnings = json_array();
-	sw_automsg Pb__ServiceSpec *s = NULL;
+	sw_automsg Pb__ServiceSpec *spec = NULL;
 
-	return docker_read_container(j, &(struct docker_run){name, NULL, 1, warnings}, &s, &err);
+	return docker_read_container(json, &(struct docker_run){name, NULL, 1, warnings}, &spec,
+				     &err);
 }
 
 static void a_container_name_has_at_most_253_characters(void **state)
 {
-	sw_autojson json_t *j = json_object();
+	sw_autojson json_t *json = json_object();
 	char name[255] = "";
 
 	(void)state;
 	memset(name, 'a', 253);
-	assert_int_equal(read_container_status(name, j), 0);
+	assert_int_equal(try_read_container(name, json), 0);
 	name[253] = 'a';
-	assert_int_equal(read_container_status(name, j), SW_EINVAL);
+	assert_int_equal(try_read_container(name, json), SW_EINVAL);
 }
 
-static void the_limit_of_a_list_is_exactly_10000_entries(void **state)
+static void a_list_may_have_up_to_10000_entries(void **state)
 {
 	static const struct {
 		const char *path, *entry;
@@ -313,18 +314,20 @@ static void the_limit_of_a_list_is_exactly_10000_entries(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autojson json_t *j = json_object(),
+		sw_autojson json_t *json = json_object(),
 				   *entry = json_loads(rows[i].entry, JSON_DECODE_ANY, NULL);
 		json_t *list = json_array();
 
 		while (json_array_size(list) < 10000)
 			json_array_append(list, entry);
-		map_set(j, rows[i].path, list);
-		assert_int_equal(read_container_status("c", j), 0);
+		map_set(json, rows[i].path, list);
+		assert_int_equal(try_read_container("c", json), 0);
 		json_array_append(list, entry);
-		assert_int_equal(read_container_status("c", j), SW_EINVAL);
+		assert_int_equal(try_read_container("c", json), SW_EINVAL);
 	}
 }
+
+/* ---- paths and queries ---- */
 
 static void paths_are_routed_to_their_handlers(void **state)
 {
@@ -393,13 +396,13 @@ static void a_newer_api_version_is_served_as_the_newest(void **state)
 
 static void a_filter_matches_any_of_its_values_but_requires_all_labels(void **state)
 {
-	static const struct filter known[] = {{"name", "Name", FILTER_PATTERN},
-					      {"id", "Id", FILTER_PREFIX},
-					      {"label", "Labels", FILTER_LABEL},
-					      {0}};
+	static const struct filter known_filters[] = {{"name", "Name", FILTER_PATTERN},
+						      {"id", "Id", FILTER_PREFIX},
+						      {"label", "Labels", FILTER_LABEL},
+						      {0}};
 	static const struct {
 		const char *text;
-		int result;
+		int result; /* whether the object matches, or an error code */
 	} cases[] = {
 		{"{'name':{'x':true,'e.$':true}}", true},
 		{"{'name':['eb'],'id':['bc']}", false},
@@ -427,13 +430,18 @@ static void a_filter_matches_any_of_its_values_but_requires_all_labels(void **st
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		sw_autofree char *text = with_double_quotes(cases[i].text);
 		sw_autojson json_t *filters = NULL;
-		int rc = filters_parse(text, known, &filters, &err);
+		int rc = filters_parse(text, known_filters, &filters, &err);
 
-		assert_int_equal(rc != 0 ? rc : filters_allow_object(filters, known, object),
+		assert_int_equal(rc != 0 ? rc
+					 : filters_allow_object(filters, known_filters, object),
 				 cases[i].result);
 	}
 }
 
+/*
+ * Checks that routing each request returns `rc`, and that the route's flags within `mask` equal
+ * `flags`.
+ */
 static void assert_routes(const char *const *requests, int rc, unsigned mask, unsigned flags)
 {
 	for (; *requests != NULL; requests++) {
@@ -546,10 +554,10 @@ static json_t *make_string_list(size_t n, size_t length)
 
 static void filters_are_bounded(void **state)
 {
-	static const struct filter known[] = {{"name", NULL, FILTER_PATTERN}, {"id"}, {0}};
+	static const struct filter known_filters[] = {{"name", NULL, FILTER_PATTERN}, {"id"}, {0}};
 	static const struct {
 		const char *key;
-		size_t n, length;
+		size_t n_values, length;
 		int rc;
 	} cases[] = {
 		{"name", 32, 300, 0}, {"name", 33, 1, SW_EINVAL}, {"name", 1, 301, SW_EINVAL},
@@ -558,13 +566,13 @@ static void filters_are_bounded(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autojson json_t *given =
-					   json_pack("{so}", cases[i].key,
-						     make_string_list(cases[i].n, cases[i].length)),
+		sw_autojson json_t *request = json_pack(
+					   "{so}", cases[i].key,
+					   make_string_list(cases[i].n_values, cases[i].length)),
 				   *filters = NULL;
-		sw_autofree char *text = json_dumps(given, 0);
+		sw_autofree char *text = json_dumps(request, 0);
 
-		assert_int_equal(filters_parse(text, known, &filters, &err), cases[i].rc);
+		assert_int_equal(filters_parse(text, known_filters, &filters, &err), cases[i].rc);
 	}
 }
 
@@ -585,7 +593,7 @@ static void lists_in_requests_are_bounded(void **state)
 	}
 }
 
-static void single_values_are_read_as_docker_reads_them(void **state)
+static void headers_strings_flags_and_times_are_read_as_in_docker(void **state)
 {
 	sw_autojson json_t *header = query_header_json("eyJhIjoiPz8_Pj4-In0"),
 			   *text = map_string("a\x7f\x80\xff");
@@ -611,7 +619,7 @@ int main(void)
 		cmocka_unit_test(a_container_id_maps_back_to_its_task),
 		cmocka_unit_test(the_read_only_socket_shows_no_secrets),
 		cmocka_unit_test(a_container_name_has_at_most_253_characters),
-		cmocka_unit_test(the_limit_of_a_list_is_exactly_10000_entries),
+		cmocka_unit_test(a_list_may_have_up_to_10000_entries),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
 		cmocka_unit_test(a_newer_api_version_is_served_as_the_newest),
 		cmocka_unit_test(a_filter_matches_any_of_its_values_but_requires_all_labels),
@@ -620,7 +628,7 @@ int main(void)
 		cmocka_unit_test(unsupported_requests_are_recognized),
 		cmocka_unit_test(filters_are_bounded),
 		cmocka_unit_test(lists_in_requests_are_bounded),
-		cmocka_unit_test(single_values_are_read_as_docker_reads_them),
+		cmocka_unit_test(headers_strings_flags_and_times_are_read_as_in_docker),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -20,11 +20,12 @@
 
 #include <cmocka.h>
 
-static const char *const paths[] = {"/run/swarm/docker.sock", "/run/swarm/docker-ro.sock"};
+static const char *const socket_paths[] = {"/run/swarm/docker.sock", "/run/swarm/docker-ro.sock"};
+enum { DOCKER_GID = 12 };
 static uv_loop_t loop;
 static unsigned start_attempts;
 
-/* swarm-dockerd is never found, so each attempt to start it can be counted. */
+/* Replaces libc's function: counts each attempt to start swarm-dockerd, and makes it fail. */
 int posix_spawnp(void);
 int posix_spawnp(void)
 {
@@ -34,7 +35,7 @@ int posix_spawnp(void)
 
 struct group *getgrnam(const char *name)
 {
-	static struct group group = {.gr_gid = 12};
+	static struct group group = {.gr_gid = DOCKER_GID};
 
 	(void)name;
 	return &group;
@@ -50,8 +51,8 @@ static struct docker_socket *open_sockets(void)
 
 	start_attempts = 0;
 	assert_int_equal(docker_socket_open(&loop, &options, &sockets, &err), 0);
-	for (size_t i = 0; i < SW_COUNT(paths); i++)
-		assert_true(stat(paths[i], &st) == 0 && st.st_gid == 12);
+	for (size_t i = 0; i < SW_COUNT(socket_paths); i++)
+		assert_true(stat(socket_paths[i], &st) == 0 && st.st_gid == DOCKER_GID);
 	return sockets;
 }
 
@@ -67,8 +68,8 @@ static pid_t start_listener(int n)
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
 		closefrom(3);
 		for (int i = 0, fd; i < n; i++)
-			if (sw_listen_unix(paths[i], 0660, &fd, NULL) != 0 ||
-			    link(paths[i], i == 0 ? "/run/a" : "/run/b") != 0)
+			if (sw_listen_unix(socket_paths[i], 0660, &fd, NULL) != 0 ||
+			    link(socket_paths[i], i == 0 ? "/run/a" : "/run/b") != 0)
 				_exit(1);
 		(void)mkdir("/run/ready", 0700);
 		pause();
@@ -79,6 +80,7 @@ static pid_t start_listener(int n)
 	return pid;
 }
 
+/* Returns true if the socket still has the hard link from start_listener. */
 static bool is_still_mounted(const char *path)
 {
 	struct stat st;
@@ -88,13 +90,13 @@ static bool is_still_mounted(const char *path)
 
 static void the_sockets_are_taken_over_from_the_old_server(void **state)
 {
-	pid_t old = start_listener(2);
+	pid_t old_pid = start_listener(2);
 
 	(void)state;
 	open_sockets();
-	kill(old, SIGTERM);
-	assert_int_equal(sw_child_wait(old), 128 + SIGKILL);
-	assert_true(is_still_mounted(paths[0]) && is_still_mounted(paths[1]));
+	kill(old_pid, SIGTERM);
+	assert_int_equal(sw_child_wait(old_pid), 128 + SIGKILL);
+	assert_true(is_still_mounted(socket_paths[0]) && is_still_mounted(socket_paths[1]));
 	assert_int_equal(start_attempts, 1);
 }
 
@@ -105,28 +107,30 @@ static void a_socket_that_cannot_be_created_is_an_error(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(mkdir(paths[0], 0700), 0);
+	assert_int_equal(mkdir(socket_paths[0], 0700), 0);
 	assert_int_not_equal(docker_socket_open(&loop, &options, &sockets, &err), 0);
-	assert_non_null(strstr(err.msg, paths[0]));
+	assert_non_null(strstr(err.msg, socket_paths[0]));
 }
 
+/* A process that listens on only one of the sockets cannot be swarm-dockerd. */
 static void another_program_is_not_killed(void **state)
 {
-	pid_t other = start_listener(1);
+	pid_t other_pid = start_listener(1);
 
 	(void)state;
 	open_sockets();
-	kill(other, SIGTERM);
-	assert_int_equal(sw_child_wait(other), 128 + SIGTERM);
-	assert_false(is_still_mounted(paths[0]));
+	kill(other_pid, SIGTERM);
+	assert_int_equal(sw_child_wait(other_pid), 128 + SIGTERM);
+	assert_false(is_still_mounted(socket_paths[0]));
 	assert_int_equal(start_attempts, 0);
 }
 
-static void expect_source(struct docker_socket *sockets, const char *given, const char *expected)
+static void expect_mount_source(struct docker_socket *sockets, const char *requested,
+				const char *expected)
 {
 	sw_automsg Pb__Mount *m = msg_new(&pb__mount__descriptor);
 
-	msg_set_str(&m->source, given);
+	msg_set_str(&m->source, requested);
 	docker_socket_prepare_mount(sockets, m);
 	assert_string_equal(m->source, expected);
 }
@@ -136,11 +140,11 @@ static void our_socket_is_used_only_if_the_docker_socket_is_missing(void **state
 	struct docker_socket *sockets = open_sockets();
 
 	(void)state;
-	expect_source(sockets, "/var/run/docker.sock", paths[0]);
-	expect_source(sockets, "/run/docker.sock", paths[0]);
-	expect_source(sockets, "/run/other.sock", "/run/other.sock");
-	assert_int_equal(link(paths[0], "/run/docker.sock"), 0);
-	expect_source(sockets, "/run/docker.sock", "/run/docker.sock");
+	expect_mount_source(sockets, "/var/run/docker.sock", socket_paths[0]);
+	expect_mount_source(sockets, "/run/docker.sock", socket_paths[0]);
+	expect_mount_source(sockets, "/run/other.sock", "/run/other.sock");
+	assert_int_equal(link(socket_paths[0], "/run/docker.sock"), 0);
+	expect_mount_source(sockets, "/run/docker.sock", "/run/docker.sock");
 	assert_int_equal(start_attempts, 2);
 }
 
@@ -160,20 +164,20 @@ static int enter_namespace(void **state)
 
 static void no_client_is_left_waiting_if_the_server_cannot_start(void **state)
 {
-	int clients[SW_COUNT(paths)];
+	int clients[SW_COUNT(socket_paths)];
 
 	(void)state;
 	open_sockets();
-	for (size_t i = 0; i < SW_COUNT(paths); i++) {
+	for (size_t i = 0; i < SW_COUNT(socket_paths); i++) {
 		struct sockaddr_un addr = {.sun_family = AF_UNIX};
 
-		strcpy(addr.sun_path, paths[i]);
+		strcpy(addr.sun_path, socket_paths[i]);
 		clients[i] = socket(AF_UNIX, SOCK_STREAM, 0);
 		assert_int_equal(connect(clients[i], (struct sockaddr *)&addr, sizeof addr), 0);
 	}
 	while (start_attempts == 0)
 		uv_run(&loop, UV_RUN_ONCE);
-	for (size_t i = 0; i < SW_COUNT(paths); i++) {
+	for (size_t i = 0; i < SW_COUNT(socket_paths); i++) {
 		assert_int_equal(recv(clients[i], &(char){0}, 1, MSG_DONTWAIT), 0);
 		close(clients[i]);
 	}

@@ -8,10 +8,11 @@
  *
  *     [read-only] METHOD PATH [BODY] [| FIELD...]
  *
- * It is followed by the calls that it caused (except plain lookups), the status, and the body or
- * the given fields of the body. $ID stands for the ID of the last exec instance, and the body "tar"
- * for a build context. Answers and "header NAME: VALUE" apply to the next request; "keep" makes the
- * preceding answers the defaults for the rest of the file.
+ * Its result lists the RPC calls that it caused (except plain lookups), the HTTP status, and the
+ * response body or its selected FIELDs. $ID stands for the ID of the last exec instance, and
+ * the body "tar" for a build context. The fake's "answer" and "refuse" lines, and "header NAME:
+ * VALUE" lines, apply only to the next request; "keep" makes the preceding answers the defaults for
+ * the rest of the file.
  *
  * A successful request is then repeated with each of its calls failing in turn. Failures that are
  * not reported to the client, or that are followed by more calls, are listed after "!".
@@ -44,10 +45,10 @@ enum { MAX_TEXT = CANNED_TEXT / 4, MAX_RESPONSE = 64 << 20, TIMEOUT_S = 60 };
 
 static char dir[] = "/tmp/test_dockerd.XXXXXX", exec_id[65] = "$ID";
 static struct sockaddr_un sockets[2]; /* the second is read-only */
-static struct sw_buf defaults = SW_BUF_INIT(MAX_TEXT), answers = SW_BUF_INIT(MAX_TEXT),
+static struct sw_buf default_answers = SW_BUF_INIT(MAX_TEXT), answers = SW_BUF_INIT(MAX_TEXT),
 		     headers = SW_BUF_INIT(MAX_TEXT);
 static struct fake_manager *fake;
-static pid_t dockerd;
+static pid_t dockerd_pid;
 
 static char *replace_first(const char *text, const char *old, const char *new)
 {
@@ -77,7 +78,7 @@ static char *send_request(bool read_only, const char *request, const struct sw_b
 	sw_autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 	const struct timeval timeout = {.tv_sec = TIMEOUT_S};
 	struct sw_buf b = SW_BUF_INIT(MAX_RESPONSE);
-	uint8_t part[4096];
+	uint8_t chunk[4096];
 	ssize_t n;
 
 	setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
@@ -85,20 +86,20 @@ static char *send_request(bool read_only, const char *request, const struct sw_b
 	(void)!writev(fd,
 		      (struct iovec[]){{(char *)request, strlen(request)}, {body->data, body->len}},
 		      2);
-	while ((n = TEMP_FAILURE_RETRY(read(fd, part, sizeof part))) > 0)
+	while ((n = TEMP_FAILURE_RETRY(read(fd, chunk, sizeof chunk))) > 0)
 		for (ssize_t i = 0; i < n; i++)
-			if (part[i] >= ' ' || part[i] == '\n')
-				sw_buf_addc(&b, (char)part[i]);
-			else if (part[i] != '\r')
-				sw_buf_addf(&b, "\\%o", part[i]);
+			if (chunk[i] >= ' ' || chunk[i] == '\n')
+				sw_buf_addc(&b, (char)chunk[i]);
+			else if (chunk[i] != '\r')
+				sw_buf_addf(&b, "\\%o", chunk[i]);
 	if (n < 0)
 		fail_msg("no complete response to %s", request);
 	return sw_buf_take(&b);
 }
 
 /*
- * Adds the lines of `text` that begin with one of the prefixes, or all the other lines if
- * `matching` is false.
+ * Adds to the transcript the lines of `text` that begin with one of the prefixes, or all the other
+ * lines if `matching` is false. Each line is preceded by `mark`.
  */
 static void put_lines(struct transcript *t, const char *mark, char *text,
 		      const char *const *prefixes, bool matching)
@@ -130,23 +131,24 @@ static void put_fields(struct transcript *t, const json_t *json, char **fields)
 
 static void put_response(struct transcript *t, char *response, const char *field_list)
 {
-	static const char *const shown[] = {"Swarm:", "X-Docker-", "Content-Type: application/vnd",
-					    "Content-Type: application/x-tar", NULL};
+	static const char *const shown_headers[] = {"Swarm:", "X-Docker-",
+						    "Content-Type: application/vnd",
+						    "Content-Type: application/x-tar", NULL};
 	sw_autofree char *body = replace_first(split_at(response, "\n\n"), exec_id, "$ID");
 	sw_autofree char *status = sw_strndup(response + strlen("HTTP/1.1 "), 3);
 	sw_autojson json_t *json = json_loads(body, 0, NULL);
 	sw_autostrv char **fields = unit_split_words(field_list);
 
 	transcript_put(t, "= ", status);
-	put_lines(t, "", response, shown, true);
+	put_lines(t, "", response, shown_headers, true);
 	if (*field_list != 0 && *status == '2')
 		put_fields(t, json, fields);
 	else
 		transcript_put(t, "", body);
 }
 
-/* Adds a Dockerfile and a link that leads out of the context. */
-static void add_context(struct sw_buf *b)
+/* Appends a tar archive with a Dockerfile and a symlink that points outside the context. */
+static void add_build_context(struct sw_buf *b)
 {
 	sw_autofree char *command =
 		sw_asprintf("cd %s && echo FROM scratch >Dockerfile && ln -sf /etc/passwd link && "
@@ -162,13 +164,14 @@ static void add_context(struct sw_buf *b)
 static void reset_fake(unsigned failing_call)
 {
 	snprintf(fake->canned.given, CANNED_TEXT, "%s%s", sw_buf_str(&answers),
-		 sw_buf_str(&defaults));
+		 sw_buf_str(&default_answers));
 	fake->canned.requests[0] = 0;
 	fake->calls = 0;
 	fake->failing_call = failing_call;
 }
 
-static void fail_each_call(struct transcript *t, const char *request, const struct sw_buf *body)
+static void fail_each_call_in_turn(struct transcript *t, const char *request,
+				   const struct sw_buf *body)
 {
 	for (unsigned i = 1, n = fake->calls; i <= n; i++) {
 		sw_autofree char *response = NULL;
@@ -194,7 +197,7 @@ static void run_request(struct transcript *t, const char *line)
 	sw_auto(sw_buf) struct sw_buf content = SW_BUF_INIT(MAX_TEXT);
 
 	if (sw_streq(body, "tar"))
-		add_context(&content);
+		add_build_context(&content);
 	else
 		sw_buf_adds(&content, body);
 	reset_fake(0);
@@ -207,13 +210,13 @@ static void run_request(struct transcript *t, const char *line)
 	put_lines(t, "> ", fake->canned.requests, lookups, false);
 	put_response(t, response, fields);
 	/*
-	 * An exec starts only once, HEAD can't return an error message, and filters add no new
-	 * calls.
+	 * Some requests are not repeated with failures: an exec can start only once, HEAD can't
+	 * return an error message, and filters add no new calls.
 	 */
 	if (read_only_line == NULL && sw_skip_prefix(response, "HTTP/1.1 2") != NULL &&
 	    sw_skip_prefix(path, "/exec/") == NULL && !sw_streq(method, "HEAD") &&
 	    !sw_streq(body, "tar") && strstr(path, "filters=") == NULL)
-		fail_each_call(t, request, &content);
+		fail_each_call_in_turn(t, request, &content);
 	sw_buf_reset(&answers);
 	sw_buf_reset(&headers);
 }
@@ -221,16 +224,16 @@ static void run_request(struct transcript *t, const char *line)
 static void handle_line(struct transcript *t, const char *line)
 {
 	if (sw_skip_prefix(line, "object ") != NULL) {
-		sw_buf_addf(&defaults, "%s\n", line);
+		sw_buf_addf(&default_answers, "%s\n", line);
 	} else if (sw_skip_prefix(line, "answer ") != NULL ||
 		   sw_skip_prefix(line, "refuse ") != NULL) {
 		sw_buf_addf(&answers, "%s\n", line);
 	} else if (sw_skip_prefix(line, "header ") != NULL) {
 		sw_buf_addf(&headers, "%s\r\n", sw_skip_prefix(line, "header "));
 	} else if (sw_streq(line, "keep")) {
-		sw_buf_addf(&answers, "%s", sw_buf_str(&defaults));
-		sw_buf_reset(&defaults);
-		sw_buf_adds(&defaults, sw_buf_str(&answers));
+		sw_buf_addf(&answers, "%s", sw_buf_str(&default_answers));
+		sw_buf_reset(&default_answers);
+		sw_buf_adds(&default_answers, sw_buf_str(&answers));
 		sw_buf_reset(&answers);
 	} else {
 		run_request(t, line);
@@ -240,8 +243,8 @@ static void handle_line(struct transcript *t, const char *line)
 static void begin_file(const char *name)
 {
 	(void)name;
-	sw_buf_reset(&defaults);
-	sw_buf_adds(&defaults,
+	sw_buf_reset(&default_answers);
+	sw_buf_adds(&default_answers,
 		    "answer Info node_id: 1node10000000 in_cluster: true role: MANAGER "
 		    "description { hostname: \"n1\" platform { os: \"linux\" arch: \"amd64\" } "
 		    "resources { nano_cpus: 2000000000 memory: 4096 } }\n");
@@ -269,9 +272,9 @@ static int open_socket(int i)
 
 static void stop_dockerd(void)
 {
-	if (dockerd > 0 && kill(dockerd, SIGKILL) == 0)
-		(void)sw_child_wait(dockerd);
-	dockerd = 0;
+	if (dockerd_pid > 0 && kill(dockerd_pid, SIGKILL) == 0)
+		(void)sw_child_wait(dockerd_pid);
+	dockerd_pid = 0;
 }
 
 static void start_dockerd(char *idle_timeout)
@@ -279,28 +282,29 @@ static void start_dockerd(char *idle_timeout)
 	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
 	char *argv[] = {program, "--run-dir", dir,          "--state-dir",
 			dir,     "--idle",    idle_timeout, NULL};
-	sw_autoclose int full = open_socket(0), read_only = open_socket(1);
+	sw_autoclose int read_write_fd = open_socket(0), read_only_fd = open_socket(1);
 	struct sw_error err;
 
 	stop_dockerd();
-	assert_int_equal(
-		sw_spawn(argv, (const int[]){-1, -1, 2, full, read_only}, 5, &dockerd, &err), 0);
+	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, 2, read_write_fd, read_only_fd}, 5,
+				  &dockerd_pid, &err),
+			 0);
 }
 
 static void set_answers(const char *text)
 {
 	sw_buf_reset(&answers);
-	sw_buf_reset(&defaults);
-	sw_buf_adds(&defaults, text);
+	sw_buf_reset(&default_answers);
+	sw_buf_adds(&default_answers, text);
 	reset_fake(0);
 }
 
-static void assert_response(const char *request, const char *part)
+static void assert_response(const char *request, const char *expected)
 {
 	sw_autofree char *response = send_request(false, request, &(struct sw_buf){0});
 
-	if (strstr(response, part) == NULL)
-		fail_msg("expected %s in %s", part, response);
+	if (strstr(response, expected) == NULL)
+		fail_msg("expected %s in %s", expected, response);
 }
 
 static void an_invalid_build_context_is_refused_with_a_reason(void **state)
@@ -337,19 +341,20 @@ static void the_read_only_socket_accepts_half_as_many_connections(void **state)
 	start_dockerd("1h");
 	for (size_t i = 0; i < SW_COUNT(sockets); i++) {
 		char status[sizeof "HTTP/1.1 200"] = "";
-		int fds[256], last = -1;
+		int fds[256], last_fd = -1;
 
 		for (size_t k = 0; k < limits[i]; k++) {
-			last = fds[k] = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
+			last_fd = fds[k] = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
 			assert_int_equal(
-				connect(last, (struct sockaddr *)&sockets[i], sizeof *sockets), 0);
+				connect(last_fd, (struct sockaddr *)&sockets[i], sizeof *sockets),
+				0);
 		}
-		sw_autofree char *surplus = send_request(i > 0, request, &(struct sw_buf){0});
+		sw_autofree char *rejection = send_request(i > 0, request, &(struct sw_buf){0});
 
-		assert_non_null(sw_skip_prefix(surplus, "HTTP/1.1 503"));
-		assert_int_equal(sw_write_all(last, request, strlen(request)), 0);
-		assert_true(TEMP_FAILURE_RETRY(recv(last, status, sizeof status - 1, MSG_WAITALL)) >
-			    0);
+		assert_non_null(sw_skip_prefix(rejection, "HTTP/1.1 503"));
+		assert_int_equal(sw_write_all(last_fd, request, strlen(request)), 0);
+		assert_true(TEMP_FAILURE_RETRY(
+				    recv(last_fd, status, sizeof status - 1, MSG_WAITALL)) > 0);
 		assert_string_equal(status, "HTTP/1.1 200");
 		for (size_t k = 0; k < limits[i]; k++)
 			close(fds[k]);
@@ -366,9 +371,9 @@ static void server_errors_use_the_docker_format(void **state)
 	assert_response("POST /auth HTTP/1.0\r\nContent-Length: 4194305\r\n\r\n", " 413 ");
 }
 
-static void the_kernel_kills_the_server_before_any_container(void **state)
+static void the_oom_killer_picks_the_server_before_any_container(void **state)
 {
-	sw_autofree char *path = sw_asprintf("/proc/%d/oom_score_adj", dockerd), *text = NULL;
+	sw_autofree char *path = sw_asprintf("/proc/%d/oom_score_adj", dockerd_pid), *text = NULL;
 
 	(void)state;
 	assert_response("GET /plugins HTTP/1.0\r\n\r\n", "[]"); /* waits for the server to start */
@@ -379,9 +384,9 @@ static void the_kernel_kills_the_server_before_any_container(void **state)
 static void top_lists_the_processes_of_a_cgroup(void **state)
 {
 	sw_autofree char *answer = sw_asprintf(
-		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd);
+		"answer Containers containers { pid: %d assignment { task { } } }\n", dockerd_pid);
 	sw_autofree char *row =
-		sw_asprintf("[\"%u\",\"%d\",\"%d\",\"00:", geteuid(), dockerd, getpid());
+		sw_asprintf("[\"%u\",\"%d\",\"%d\",\"00:", geteuid(), dockerd_pid, getpid());
 	sw_autofree char *command = sw_asprintf("swarm-dockerd --run-dir %s ", dir);
 
 	(void)state;
@@ -397,8 +402,8 @@ static void top_lists_the_processes_of_a_cgroup(void **state)
 static void top_omits_the_processes_of_other_cgroups(void **state)
 {
 	static const char request[] = "GET /containers/c/top HTTP/1.0\r\n\r\n";
-	sw_autofree char *other = sw_asprintf("%s/cgroup", dir);
-	sw_autofree char *own = sw_asprintf("/proc/%d/cgroup", getpid());
+	sw_autofree char *fake_cgroup_file = sw_asprintf("%s/cgroup", dir);
+	sw_autofree char *own_cgroup_file = sw_asprintf("/proc/%d/cgroup", getpid());
 	sw_autofree char *row = sw_asprintf("[\"%u\",\"%d\",", geteuid(), getpid());
 	sw_autofree char *answer = NULL, *response = NULL;
 
@@ -408,15 +413,15 @@ static void top_omits_the_processes_of_other_cgroups(void **state)
 	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
 	start_dockerd("1h");
 	answer = sw_asprintf("answer Containers containers { pid: %d assignment { task { } } }\n",
-			     dockerd);
+			     dockerd_pid);
 	set_answers(answer);
 	assert_response(request, row);
 
 	/* This process now appears to be in another cgroup. */
-	assert_int_equal(sw_write_file_nosync(other, "0::/other\n", 10, 0644, NULL), 0);
-	assert_int_equal(mount(other, own, NULL, MS_BIND, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(fake_cgroup_file, "0::/other\n", 10, 0644, NULL), 0);
+	assert_int_equal(mount(fake_cgroup_file, own_cgroup_file, NULL, MS_BIND, NULL), 0);
 	response = send_request(false, request, &(struct sw_buf){0});
-	assert_int_equal(umount(own), 0);
+	assert_int_equal(umount(own_cgroup_file), 0);
 	assert_non_null(strstr(response, "swarm-dockerd --run-dir"));
 	assert_null(strstr(response, row));
 }
@@ -434,19 +439,19 @@ static void cpu_times_are_spread_over_all_processors(void **state)
 	assert_response("GET /containers/c/stats?stream=0&one-shot=1 HTTP/1.0\r\n\r\n", expected);
 }
 
-/* Returns the server's exit status, or -1 once it has made `n` more calls. */
+/* Returns the server's exit status, or -1 once it has made `n` more calls to the fake. */
 static int await_exit_or_calls(unsigned n)
 {
 	unsigned target_calls = fake->calls + n;
 	int status = -1;
 
-	for (unsigned ms = 0; fake->calls < target_calls && !sw_child_try_wait(dockerd, &status);
-	     ms++) {
+	for (unsigned ms = 0;
+	     fake->calls < target_calls && !sw_child_try_wait(dockerd_pid, &status); ms++) {
 		assert_true(ms < TIMEOUT_S * 1000);
 		usleep(1000);
 	}
 	if (status >= 0)
-		dockerd = 0;
+		dockerd_pid = 0;
 	return status;
 }
 
@@ -479,7 +484,8 @@ static void the_server_needs_its_sockets_and_a_valid_idle_time(void **state)
 	(void)state;
 	start_dockerd("soon");
 	assert_int_equal(await_exit_or_calls(1), 2);
-	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, 2, -1, -1}, 5, &dockerd, &err), 0);
+	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, 2, -1, -1}, 5, &dockerd_pid, &err),
+			 0);
 	assert_int_equal(await_exit_or_calls(1), 2);
 }
 
@@ -496,8 +502,8 @@ static void a_mounted_socket_or_a_client_keeps_the_server_running(void **state)
 		assert_int_equal(await_exit_or_calls(5), -1);
 		assert_int_equal(connect(fd, (struct sockaddr *)&sockets[i], sizeof *sockets), 0);
 		assert_int_equal(await_exit_or_calls(5), -1);
-		fake->canned.given[0] =
-			'#'; /* comments out the answer, so there are no containers */
+		/* Comment out the answer, so that there are no containers. */
+		fake->canned.given[0] = '#';
 		assert_int_equal(await_exit_or_calls(5), -1);
 		close(fd);
 		assert_int_equal(await_exit_or_calls(1000), 0);
@@ -521,7 +527,7 @@ static int teardown(void **state)
 	(void)state;
 	stop_dockerd();
 	fake_manager_stop(fake);
-	sw_buf_fini(&defaults);
+	sw_buf_fini(&default_answers);
 	sw_buf_fini(&answers);
 	sw_buf_fini(&headers);
 	return sw_remove_tree(dir, &err);
@@ -535,7 +541,7 @@ int main(void)
 		cmocka_unit_test(builds_leave_no_files_behind),
 		cmocka_unit_test(the_read_only_socket_accepts_half_as_many_connections),
 		cmocka_unit_test(server_errors_use_the_docker_format),
-		cmocka_unit_test(the_kernel_kills_the_server_before_any_container),
+		cmocka_unit_test(the_oom_killer_picks_the_server_before_any_container),
 		cmocka_unit_test(top_lists_the_processes_of_a_cgroup),
 		cmocka_unit_test(top_omits_the_processes_of_other_cgroups),
 		cmocka_unit_test(cpu_times_are_spread_over_all_processors),

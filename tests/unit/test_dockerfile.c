@@ -1,5 +1,8 @@
 // links: front
-/* Tests the Dockerfile front end against the reference parser's shared cases. */
+/*
+ * The Dockerfile front end: word expansion, parsing and build checks. Many cases are read from the
+ * folder SW_CASES, and come from the tests of the reference parser, BuildKit.
+ */
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -36,6 +39,7 @@ static const char *string_field(const json_t *test_case, const char *key)
 
 /* ---- words ---- */
 
+/* Looks up a variable in `ctx`, a JSON array of "NAME=VALUE" strings. The last match wins. */
 static const char *env_get(void *ctx, const char *name)
 {
 	size_t i;
@@ -62,7 +66,7 @@ static void run_word_cases(const char *file, bool split)
 		       *expected = json_object_get(test_case, "words"), *item;
 		struct bld_shell shell = {.get_var = env_get, .ctx = env};
 		const char *input = string_field(test_case, "input");
-		bool ok = sw_streq(string_field(test_case, "expect"), "ok");
+		bool expect_ok = sw_streq(string_field(test_case, "expect"), "ok");
 		struct sw_error err = {0};
 		sw_autofree char *word = NULL;
 		char **words = NULL;
@@ -72,14 +76,14 @@ static void run_word_cases(const char *file, bool split)
 			shell.ctx = json_object_get(json, "env");
 		rc = split ? bld_shell_expand_words(&shell, input, &words, &err)
 			   : bld_shell_expand(&shell, input, &word, &err);
-		if ((rc == 0) != ok)
+		if ((rc == 0) != expect_ok)
 			fail_msg("%s: %s gave %d %s", file, input, rc, err.msg);
-		if (!ok && string_field(test_case, "error_contains") != NULL)
+		if (!expect_ok && string_field(test_case, "error_contains") != NULL)
 			assert_non_null(strstr(err.msg, string_field(test_case, "error_contains")));
-		if (ok && !split && !sw_streq(word, string_field(test_case, "value")))
+		if (expect_ok && !split && !sw_streq(word, string_field(test_case, "value")))
 			fail_msg("%s: %s gave \"%s\", not \"%s\"", file, input, word,
 				 string_field(test_case, "value"));
-		if (ok && split) {
+		if (expect_ok && split) {
 			assert_int_equal(sw_strv_len(words), json_array_size(expected));
 			json_array_foreach (expected, k, item)
 				assert_string_equal(words[k], json_string_value(item));
@@ -102,7 +106,7 @@ static void words_are_split(void **state)
 	run_word_cases("shell-words.json", true);
 }
 
-static const char *constant_value(void *ctx, const char *name)
+static const char *get_constant_var(void *ctx, const char *name)
 {
 	(void)name;
 	return ctx;
@@ -180,28 +184,28 @@ static void word_nesting_and_size_are_bounded(void **state)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 	struct sw_error err;
-	sw_autofree char *ret = NULL;
+	sw_autofree char *word = NULL;
 	struct bld_shell shell = {0};
 
 	(void)state;
 	for (int i = 0; i < 1000; i++)
 		sw_buf_adds(&b, "${a:-");
-	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
+	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
 	sw_buf_reset(&b);
 	for (int i = 0; i <= BLD_WORD_DEPTH_MAX; i++)
 		sw_buf_adds(&b, "${a}");
-	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &ret, &err), 0);
-	free(take_ptr(&ret));
+	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), 0);
+	free(take_ptr(&word));
 	sw_buf_reset(&b);
 	sw_autofree char *big = sw_alloc(100001);
 	memset(big, 'x', 100000);
 	for (int i = 0; i < 100; i++)
 		sw_buf_adds(&b, "$a");
-	shell.get_var = constant_value;
+	shell.get_var = get_constant_var;
 	shell.ctx = big;
-	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &ret, &err), SW_ETOOBIG);
+	assert_int_equal(bld_shell_expand(&shell, sw_buf_str(&b), &word, &err), SW_ETOOBIG);
 	/* A pathological pattern also terminates, whether it matches or not. */
-	(void)!bld_shell_expand(&shell, "${a//*a*b*c*d*e*f*g*h*i*j*k/y}", &ret, &err);
+	(void)!bld_shell_expand(&shell, "${a//*a*b*c*d*e*f*g*h*i*j*k/y}", &word, &err);
 	sw_buf_fini(&b);
 }
 
@@ -213,6 +217,7 @@ static void put_quoted(struct sw_buf *b, const char *s)
 	for (; *s != 0; s++) {
 		if (*s == '"' || *s == '\\')
 			sw_buf_addc(b, '\\');
+		/* In this string, each control character is followed by its escape letter. */
 		const char *control = *s != 0 ? strchr("\bb\ff\nn\rr\tt", *s) : NULL;
 
 		if (control != NULL && *s < ' ')
@@ -226,7 +231,7 @@ static void put_quoted(struct sw_buf *b, const char *s)
 /* Prints an instruction as the reference parser's S-expression. */
 static void dump_node(struct sw_buf *b, const struct bld_node *n)
 {
-	bool pairs = strcasecmp(n->name, "env") == 0 || strcasecmp(n->name, "label") == 0;
+	bool has_pairs = strcasecmp(n->name, "env") == 0 || strcasecmp(n->name, "label") == 0;
 
 	sw_buf_addc(b, '(');
 	for (const char *s = n->name; *s != 0; s++)
@@ -239,7 +244,7 @@ static void dump_node(struct sw_buf *b, const struct bld_node *n)
 	for (size_t i = 0; i < sw_strv_len(n->args); i++) {
 		sw_buf_addc(b, ' ');
 		put_quoted(b, n->args[i]);
-		if (pairs && i % 2 == 1)
+		if (has_pairs && i % 2 == 1)
 			sw_buf_adds(b, n->pair_form == BLD_PAIR_EQUALS ? " \"=\"" : " \"\"");
 	}
 	if (n->trigger != NULL) {
@@ -262,9 +267,11 @@ static char *dump_file(const struct bld_file *f)
 }
 
 /*
- * The reference parser accepts \u0000 in an argument. No program can receive it, so we refuse it.
+ * The reference parser accepts \u0000 in an argument. No program can receive a zero byte, so we
+ * refuse it. This function checks the refusal, and then truncates `text` and `expected` before that
+ * line.
  */
-static void remove_zero_byte_line(char *text, size_t *len, char *expected)
+static void truncate_at_zero_byte_line(char *text, size_t *len, char *expected)
 {
 	char *line = strstr(text, "\\u0000");
 	char *result = strstr(expected, "\\x00");
@@ -286,14 +293,14 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/dockerfile/parser", SW_CASES);
 	DIR *d = opendir(dir);
-	int n = 0;
+	int n_cases = 0;
 
 	(void)state;
 	if (d == NULL)
 		skip_for_missing_path(dir);
 	for (struct dirent *e; (e = readdir(d)) != NULL;) {
-		sw_autofree char *in = sw_asprintf("%s/%s/Dockerfile", dir, e->d_name);
-		sw_autofree char *out = sw_asprintf("%s/%s/result", dir, e->d_name);
+		sw_autofree char *input_path = sw_asprintf("%s/%s/Dockerfile", dir, e->d_name);
+		sw_autofree char *result_path = sw_asprintf("%s/%s/result", dir, e->d_name);
 		sw_autofree char *text = NULL, *expected = NULL, *actual = NULL;
 		struct bld_file f;
 		struct sw_error err;
@@ -301,10 +308,10 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 
 		if (*e->d_name == '.')
 			continue;
-		assert_int_equal(sw_read_file(in, 1 << 20, &text, &len, &err), 0);
-		assert_int_equal(sw_read_file(out, 1 << 20, &expected, NULL, &err), 0);
+		assert_int_equal(sw_read_file(input_path, 1 << 20, &text, &len, &err), 0);
+		assert_int_equal(sw_read_file(result_path, 1 << 20, &expected, NULL, &err), 0);
 		if (sw_streq(e->d_name, "json"))
-			remove_zero_byte_line(text, &len, expected);
+			truncate_at_zero_byte_line(text, &len, expected);
 		if (bld_file_parse(text, len, &f, NULL, &err) != 0)
 			fail_msg("%s: %s", e->d_name, err.msg);
 		actual = dump_file(&f);
@@ -312,17 +319,17 @@ static void the_parser_agrees_with_the_reference_dumps(void **state)
 		for (size_t k = strlen(expected); k > 0 && expected[k - 1] == '\n';)
 			expected[--k] = 0;
 		if (!sw_streq(actual, expected))
-			fail_msg("%s:\n%s\n--- wanted\n%s", e->d_name, actual, expected);
+			fail_msg("%s:\n%s\n--- expected\n%s", e->d_name, actual, expected);
 		bld_file_fini(&f);
-		n++;
+		n_cases++;
 	}
 	closedir(d);
-	assert_true(n > 10);
+	assert_true(n_cases > 10);
 }
 
-/* ---- instructions ---- */
+/* ---- instructions, converted to the JSON format of the reference cases ---- */
 
-static json_t *string_array(char **strv, size_t from, size_t to)
+static json_t *strings_to_json(char **strv, size_t from, size_t to)
 {
 	json_t *a = json_array();
 
@@ -331,12 +338,12 @@ static json_t *string_array(char **strv, size_t from, size_t to)
 	return a;
 }
 
-static json_t *pair_array(char **strv)
+static json_t *pairs_to_json(char **strv)
 {
 	json_t *a = json_array();
 
 	for (size_t i = 0; strv[i] != NULL; i += 2)
-		json_array_append_new(a, string_array(strv, i, i + 2));
+		json_array_append_new(a, strings_to_json(strv, i, i + 2));
 	return a;
 }
 
@@ -346,11 +353,11 @@ static void put_string(json_t *object, const char *key, const char *value)
 		json_object_set_new(object, key, json_string(value));
 }
 
-static void put_copy(json_t *object, const struct bld_instr *instr)
+static void put_copy_fields(json_t *object, const struct bld_instr *instr)
 {
 	char **args = instr->node->args;
 	size_t n = sw_strv_len(args);
-	json_t *docs = json_array(), *sources = json_array();
+	json_t *heredocs = json_array(), *sources = json_array();
 
 	for (size_t k = 0; k + 1 < n; k++) {
 		int heredoc = bld_heredoc_index(instr->node, k);
@@ -358,7 +365,7 @@ static void put_copy(json_t *object, const struct bld_instr *instr)
 		if (heredoc < 0)
 			json_array_append_new(sources, json_string(args[k]));
 		else
-			json_array_append_new(docs,
+			json_array_append_new(heredocs,
 					      json_pack("{s:s, s:s}", "data",
 							instr->node->heredocs[heredoc].text, "path",
 							instr->node->heredocs[heredoc].name));
@@ -372,37 +379,37 @@ static void put_copy(json_t *object, const struct bld_instr *instr)
 		json_object_set_new(object, "link", json_true());
 	json_object_set_new(object, "sources",
 			    json_array_size(sources) > 0 ? json_incref(sources) : json_null());
-	if (json_array_size(docs) > 0)
-		json_object_set(object, "heredocs", docs);
-	json_decref(docs);
+	if (json_array_size(heredocs) > 0)
+		json_object_set(object, "heredocs", heredocs);
+	json_decref(heredocs);
 	json_decref(sources);
 }
 
-static void put_run(json_t *object, const struct bld_instr *instr)
+static void put_run_fields(json_t *object, const struct bld_instr *instr)
 {
 	static const struct {
 		enum bld_flag flag;
 		const char *name;
-	} shown[] = {
+	} shown_flags[] = {
 		{BLD_F_MOUNT, "mount"}, {BLD_F_NETWORK, "network"}, {BLD_F_SECURITY, "security"}};
-	json_t *files = json_array(), *used = json_array();
+	json_t *files = json_array(), *used_flags = json_array();
 
 	for (size_t k = 0; k < instr->node->n_heredocs; k++)
 		json_array_append_new(files,
 				      json_pack("{s:s, s:s}", "name", instr->node->heredocs[k].name,
 						"data", instr->node->heredocs[k].text));
-	for (size_t k = 0; k < SW_COUNT(shown); k++)
-		if (instr->flag[shown[k].flag] != NULL)
-			json_array_append_new(used, json_string(shown[k].name));
+	for (size_t k = 0; k < SW_COUNT(shown_flags); k++)
+		if (instr->flag[shown_flags[k].flag] != NULL)
+			json_array_append_new(used_flags, json_string(shown_flags[k].name));
 	if (json_array_size(files) > 0)
 		json_object_set(object, "files", files);
-	if (json_array_size(used) > 0)
-		json_object_set(object, "flags", used);
+	if (json_array_size(used_flags) > 0)
+		json_object_set(object, "flags", used_flags);
 	json_decref(files);
-	json_decref(used);
+	json_decref(used_flags);
 }
 
-static void put_health(json_t *object, const struct bld_instr *instr)
+static void put_health_fields(json_t *object, const struct bld_instr *instr)
 {
 	char **args = instr->node->args;
 	json_t *health = json_object(), *test;
@@ -413,7 +420,7 @@ static void put_health(json_t *object, const struct bld_instr *instr)
 		test = json_array();
 		json_array_append_new(test,
 				      json_string(instr->node->is_json ? "CMD" : "CMD-SHELL"));
-		json_t *rest = string_array(args, 1, sw_strv_len(args));
+		json_t *rest = strings_to_json(args, 1, sw_strv_len(args));
 		json_array_extend(test, rest);
 		json_decref(rest);
 	}
@@ -421,15 +428,15 @@ static void put_health(json_t *object, const struct bld_instr *instr)
 	const struct {
 		const char *key;
 		uint64_t value;
-	} times[] = {{"interval_ns", instr->health.interval_ns},
-		     {"timeout_ns", instr->health.timeout_ns},
-		     {"start_period_ns", instr->health.start_period_ns},
-		     {"start_interval_ns", instr->health.start_interval_ns},
-		     {"retries", (uint64_t)instr->health.retries}};
-	for (size_t k = 0; k < SW_COUNT(times); k++)
-		if (times[k].value != 0)
-			json_object_set_new(health, times[k].key,
-					    json_integer((json_int_t)times[k].value));
+	} options[] = {{"interval_ns", instr->health.interval_ns},
+		       {"timeout_ns", instr->health.timeout_ns},
+		       {"start_period_ns", instr->health.start_period_ns},
+		       {"start_interval_ns", instr->health.start_interval_ns},
+		       {"retries", (uint64_t)instr->health.retries}};
+	for (size_t k = 0; k < SW_COUNT(options); k++)
+		if (options[k].value != 0)
+			json_object_set_new(health, options[k].key,
+					    json_integer((json_int_t)options[k].value));
 	json_object_set_new(object, "health", health);
 }
 
@@ -438,7 +445,7 @@ static int compare_strings(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static json_t *args_of(char **args)
+static json_t *build_args_to_json(char **args)
 {
 	json_t *out = json_array();
 
@@ -452,7 +459,7 @@ static json_t *args_of(char **args)
 	return out;
 }
 
-static json_t *command_json(const struct bld_instr *instr)
+static json_t *instr_to_json(const struct bld_instr *instr)
 {
 	json_t *object = json_pack("{s:s}", "name", instr->node->name);
 	char **args = instr->node->args;
@@ -463,35 +470,35 @@ static json_t *command_json(const struct bld_instr *instr)
 	case BLD_CMD:
 	case BLD_ENTRYPOINT:
 	case BLD_RUN:
-		json_object_set_new(object, "cmd", string_array(args, 0, n));
+		json_object_set_new(object, "cmd", strings_to_json(args, 0, n));
 		json_object_set_new(object, "shell_form", json_boolean(!instr->node->is_json));
 		if (instr->kind == BLD_RUN)
-			put_run(object, instr);
+			put_run_fields(object, instr);
 		break;
 	case BLD_ADD:
 	case BLD_COPY:
-		put_copy(object, instr);
+		put_copy_fields(object, instr);
 		break;
 	case BLD_ENV:
 	case BLD_LABEL:
 		json_object_set_new(object, instr->kind == BLD_ENV ? "env" : "labels",
-				    pair_array(args));
+				    pairs_to_json(args));
 		break;
 	case BLD_EXPOSE:
 		qsort(args, n, sizeof *args, compare_strings);
-		json_object_set_new(object, "ports", string_array(args, 0, n));
+		json_object_set_new(object, "ports", strings_to_json(args, 0, n));
 		break;
 	case BLD_VOLUME:
-		json_object_set_new(object, "volumes", string_array(args, 0, n));
+		json_object_set_new(object, "volumes", strings_to_json(args, 0, n));
 		break;
 	case BLD_SHELL:
-		json_object_set_new(object, "shell", string_array(args, 0, n));
+		json_object_set_new(object, "shell", strings_to_json(args, 0, n));
 		break;
 	case BLD_ARG:
-		json_object_set_new(object, "args", args_of(args));
+		json_object_set_new(object, "args", build_args_to_json(args));
 		break;
 	case BLD_HEALTHCHECK:
-		put_health(object, instr);
+		put_health_fields(object, instr);
 		break;
 	case BLD_ONBUILD:
 		trigger = bld_instr_trigger_text(instr);
@@ -509,29 +516,30 @@ static json_t *command_json(const struct bld_instr *instr)
 }
 
 /*
- * The reference parser keeps the tabs of <<- in RUN's text until later; ours removes them at once.
+ * Removes the leading tabs from the <<- heredocs of an expected RUN command. The reference parser
+ * leaves that to a later step, while ours does it during parsing.
  */
 static void strip_heredoc_tabs(const struct bld_instr *instr, json_t *command)
 {
-	json_t *files = json_object_get(command, "files"), *f;
+	json_t *files = json_object_get(command, "files"), *file;
 	size_t k;
 
-	json_array_foreach (files, k, f) {
+	json_array_foreach (files, k, file) {
 		struct sw_buf b = SW_BUF_INIT(1 << 20);
-		const char *data = json_string_value(json_object_get(f, "data"));
+		const char *data = json_string_value(json_object_get(file, "data"));
 
 		if (k >= instr->node->n_heredocs || !instr->node->heredocs[k].strip_tabs)
 			continue;
 		for (const char *s = data; *s != 0; s++)
 			if (*s != '\t' || (s != data && s[-1] != '\n' && s[-1] != '\t'))
 				sw_buf_addc(&b, *s);
-		json_object_set_new(f, "data", json_string(sw_buf_str(&b)));
+		json_object_set_new(file, "data", json_string(sw_buf_str(&b)));
 		sw_buf_fini(&b);
 	}
 }
 
-/* An empty list and a missing one are equivalent here. */
-static void drop_nulls(json_t *json)
+/* Removes nulls and empty lists, which are equivalent to missing members here. */
+static void drop_empty_members(json_t *json)
 {
 	const char *key;
 	json_t *value;
@@ -548,7 +556,7 @@ static void compare_stages(const char *name, const struct bld_program *p, json_t
 	assert_int_equal(p->n_stages, json_array_size(expected));
 	for (size_t s = 0; s < p->n_stages; s++) {
 		json_t *expected_stage = json_array_get(expected, s),
-		       *cmds = json_object_get(expected_stage, "commands");
+		       *expected_commands = json_object_get(expected_stage, "commands");
 		const struct bld_stage *stage = &p->stages[s];
 
 		assert_string_equal(stage->base, string_field(expected_stage, "base"));
@@ -560,24 +568,24 @@ static void compare_stages(const char *name, const struct bld_program *p, json_t
 				    string_field(expected_stage, "platform") != NULL
 					    ? string_field(expected_stage, "platform")
 					    : "");
-		assert_int_equal(stage->n_instrs, json_array_size(cmds));
+		assert_int_equal(stage->n_instrs, json_array_size(expected_commands));
 		for (size_t k = 0; k < stage->n_instrs; k++) {
-			json_t *actual = command_json(&stage->instrs[k]),
-			       *command = json_array_get(cmds, k);
+			json_t *actual = instr_to_json(&stage->instrs[k]),
+			       *expected_command = json_array_get(expected_commands, k);
 
-			drop_nulls(actual);
-			drop_nulls(command);
-			strip_heredoc_tabs(&stage->instrs[k], command);
-			if (!json_equal(actual, command))
+			drop_empty_members(actual);
+			drop_empty_members(expected_command);
+			strip_heredoc_tabs(&stage->instrs[k], expected_command);
+			if (!json_equal(actual, expected_command))
 				fail_msg("%s: %s\n--- expected %s", name,
 					 json_dumps(actual, JSON_SORT_KEYS),
-					 json_dumps(command, JSON_SORT_KEYS));
+					 json_dumps(expected_command, JSON_SORT_KEYS));
 			json_decref(actual);
 		}
 	}
 }
 
-static void run_case(const json_t *test_case)
+static void run_instruction_case(const json_t *test_case)
 {
 	sw_autofree char *text = sw_asprintf("%s%s",
 					     string_field(test_case, "stage_prefix") != NULL
@@ -587,7 +595,7 @@ static void run_case(const json_t *test_case)
 	struct bld_file f = {0};
 	struct bld_program p = {0};
 	struct sw_error err = {0};
-	bool ok = sw_streq(string_field(test_case, "expect"), "ok");
+	bool expect_ok = sw_streq(string_field(test_case, "expect"), "ok");
 	const char *expected = string_field(test_case, "error_contains") != NULL
 				       ? string_field(test_case, "error_contains")
 				       : string_field(test_case, "error");
@@ -595,12 +603,15 @@ static void run_case(const json_t *test_case)
 
 	if (rc == 0)
 		rc = bld_program_make(&f, &p, NULL, &err);
-	if ((rc == 0) != ok)
+	if ((rc == 0) != expect_ok)
 		fail_msg("%s: gave %d %s", string_field(test_case, "name"), rc, err.msg);
-	if (!ok && expected != NULL) {
+	if (!expect_ok && expected != NULL) {
 		const char *line = strstr(expected, "on line ");
 		const char *colon = line != NULL ? strstr(line, ": ") : NULL;
-		/* Several suggestions may be equally close, so this one is not compared. */
+		/*
+		 * Suggestions that begin with "A" or "a" are not compared, because several may be
+		 * equally close.
+		 */
 		const char *hint = strstr(expected, " (did you mean A");
 		sw_autofree char *message = sw_strdup(colon != NULL ? colon + 2 : expected);
 
@@ -612,15 +623,15 @@ static void run_case(const json_t *test_case)
 			fail_msg("%s: says \"%s\", expected \"%s\"",
 				 string_field(test_case, "name"), err.msg, message);
 	}
-	if (ok) {
+	if (expect_ok) {
 		const char *expected_dump = string_field(test_case, "dump");
 		sw_autofree char *actual = dump_file(&f);
 		json_t *warnings = json_object_get(test_case, "warnings"), *warning;
 		size_t k;
 
 		if (expected_dump != NULL && !sw_streq(actual, expected_dump))
-			fail_msg("%s:\n%s\n--- wanted\n%s", string_field(test_case, "name"), actual,
-				 expected_dump);
+			fail_msg("%s:\n%s\n--- expected\n%s", string_field(test_case, "name"),
+				 actual, expected_dump);
 		assert_int_equal(p.n_global_args > 0 ? 1 : 0,
 				 json_array_size(json_object_get(test_case, "meta_args")) > 0 ? 1
 											      : 0);
@@ -640,7 +651,7 @@ static void run_instruction_cases(const char *file)
 	size_t i;
 
 	json_array_foreach (json_object_get(json, "cases"), i, test_case)
-		run_case(test_case);
+		run_instruction_case(test_case);
 	json_decref(json);
 }
 
@@ -656,7 +667,7 @@ static void frontend_cases_pass(void **state)
 	run_instruction_cases("frontend.json");
 }
 
-static void faulty_files_are_refused(void **state)
+static void invalid_files_are_refused(void **state)
 {
 	(void)state;
 	run_instruction_cases("errors.json");
@@ -753,14 +764,16 @@ static void the_file_size_and_the_number_of_warnings_are_limited(void **state)
 	bld_file_fini(&f);
 }
 
-/* Only an earlier stage can be used; if two have the same name, the later one wins. */
+/*
+ * Only stages with an index below `before` count. Of two with the same name, the later wins.
+ */
 static void stages_are_found_by_name_and_number(void **state)
 {
 	static const char text[] = "FROM a AS base\nFROM b AS base\nFROM c\nFROM d AS last\n";
 	static const struct {
 		const char *name;
 		size_t before;
-		int found;
+		int index; /* -1 if no stage is found */
 	} rows[] = {{"base", 3, 1},  {"BASE", 2, 1}, {"base", 1, 0}, {"base", 0, -1},
 		    {"last", 3, -1}, {"last", 4, 3}, {"0", 3, 0},    {"2", 3, 2},
 		    {"3", 3, -1},    {"2", 2, -1},   {"4", 4, -1},   {"4", 9, -1},
@@ -773,7 +786,7 @@ static void stages_are_found_by_name_and_number(void **state)
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, NULL, &err), 0);
 	assert_int_equal(bld_program_make(&f, &p, NULL, &err), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		if (bld_stage_find(&p, rows[i].name, rows[i].before) != rows[i].found)
+		if (bld_stage_find(&p, rows[i].name, rows[i].before) != rows[i].index)
 			fail_msg("%s before %zu", rows[i].name, rows[i].before);
 	bld_program_fini(&p);
 	bld_file_fini(&f);
@@ -817,28 +830,29 @@ static void a_message_shows_the_line_and_a_caret(void **state)
 	(void)state;
 	assert_int_equal(bld_file_parse(text, strlen(text), &f, &pos, &err), 0);
 	assert_int_equal(bld_program_make(&f, &p, &pos, &err), SW_EINVAL);
-	sw_autofree char *shown =
+	sw_autofree char *diagnostic =
 		bld_format_diagnostic("Dockerfile", text, strlen(text), pos, err.msg);
 	assert_string_equal(
-		shown, "Dockerfile:2: unknown instruction: FNTRYPOINT (did you mean ENTRYPOINT?)\n"
-		       "    2 | \tFNTRYPOINT [\"x\"]\n"
-		       "      | \t^\n");
+		diagnostic,
+		"Dockerfile:2: unknown instruction: FNTRYPOINT (did you mean ENTRYPOINT?)\n"
+		"    2 | \tFNTRYPOINT [\"x\"]\n"
+		"      | \t^\n");
 	bld_file_fini(&f);
 }
 
 static void the_caret_marks_the_column_of_an_existing_line(void **state)
 {
-	sw_autofree char *column =
+	sw_autofree char *with_caret =
 		bld_format_diagnostic("f", "abcd", 4, (struct bld_pos){1, 1, 3}, "m");
-	sw_autofree char *beyond =
+	sw_autofree char *past_last_line =
 		bld_format_diagnostic("f", "abcd", 4, (struct bld_pos){2, 2, 0}, "m");
 
 	(void)state;
-	assert_string_equal(column, "f:1: m\n    1 | abcd\n      |   ^\n");
-	assert_string_equal(beyond, "f:2: m\n");
+	assert_string_equal(with_caret, "f:1: m\n    1 | abcd\n      |   ^\n");
+	assert_string_equal(past_last_line, "f:2: m\n");
 }
 
-static void a_trigger_owns_its_heredocs(void **state)
+static void an_onbuild_trigger_owns_its_heredocs(void **state)
 {
 	static const char text[] = "# syntax=b\nFROM a\nONBUILD RUN 3<<$E\n$Ex\n$E\n";
 	const struct bld_node *trigger;
@@ -888,7 +902,7 @@ static bool has_warning(const struct bld_warnings *w, const char *rule, int line
 	return false;
 }
 
-static void check_text(const char *text, struct bld_warnings *w)
+static void collect_warnings(const char *text, struct bld_warnings *w)
 {
 	struct bld_file f;
 	struct bld_program p;
@@ -938,13 +952,13 @@ static void docker_build_checks_give_warnings(void **state)
 		sw_autofree char *with_skip =
 			sw_asprintf("# check=skip=%s\n%s", cases[i].rule, cases[i].text);
 
-		check_text(cases[i].text, &w);
+		collect_warnings(cases[i].text, &w);
 		if (!has_warning(&w, cases[i].rule, cases[i].line))
 			fail_msg("no %s for %s", cases[i].rule, cases[i].text);
 		bld_warnings_fini(&w);
-		check_text(with_skip, &w);
+		collect_warnings(with_skip, &w);
 		if (has_warning(&w, cases[i].rule, cases[i].line + 1))
-			fail_msg("%s in spite of skip", cases[i].rule);
+			fail_msg("%s was reported although it is skipped", cases[i].rule);
 		bld_warnings_fini(&w);
 	}
 }
@@ -954,19 +968,19 @@ static void a_clean_file_gives_no_warning(void **state)
 	struct bld_warnings w = {0};
 
 	(void)state;
-	check_text("ARG V=1\nFROM a:${V} AS b\nENV PUBLIC_KEY=x\nWORKDIR /a\nWORKDIR b\n"
-		   "EXPOSE 80/tcp\nCMD [\"x\"]\n",
-		   &w);
-	check_text("from $TARGETPLATFORM$TARGETOS$TARGETARCH$TARGETVARIANT$TARGETSTAGE\n"
-		   "from $BUILDPLATFORM$BUILDOS$BUILDARCH$BUILDVARIANT$\n",
-		   &w);
-	check_text("# check=skipped=x; skip=StageNameCasing , FromAsCasing;skip=x\nFROM a as B\n",
-		   &w);
+	collect_warnings("ARG V=1\nFROM a:${V} AS b\nENV PUBLIC_KEY=x\nWORKDIR /a\nWORKDIR b\n"
+			 "EXPOSE 80/tcp\nCMD [\"x\"]\n",
+			 &w);
+	collect_warnings("from $TARGETPLATFORM$TARGETOS$TARGETARCH$TARGETVARIANT$TARGETSTAGE\n"
+			 "from $BUILDPLATFORM$BUILDOS$BUILDARCH$BUILDVARIANT$\n",
+			 &w);
+	collect_warnings(
+		"# check=skipped=x; skip=StageNameCasing , FromAsCasing;skip=x\nFROM a as B\n", &w);
 	assert_int_equal(w.n, 0);
-	check_text("from a\nrun b\nRUN c\n", &w);
+	collect_warnings("from a\nrun b\nRUN c\n", &w);
 	assert_true(sw_ends_with(w.items[0].text, "majority (lowercase)"));
 	bld_warnings_fini(&w);
-	check_text("from a\nRUN c\n", &w);
+	collect_warnings("from a\nRUN c\n", &w);
 	assert_true(sw_ends_with(w.items[0].text, "majority (uppercase)"));
 	bld_warnings_fini(&w);
 }
@@ -984,7 +998,7 @@ static void a_value_begins_after_the_first_equals_sign(void **state)
 	bld_node_fini(&n);
 }
 
-/* Each ONBUILD would be parsed by one more level of recursion. */
+/* Otherwise each ONBUILD would add a level of recursion to the parser. */
 static void a_chain_of_onbuild_is_refused_regardless_of_case_and_flags(void **state)
 {
 	struct bld_node n = {0};
@@ -1007,7 +1021,7 @@ int main(void)
 		cmocka_unit_test(the_parser_agrees_with_the_reference_dumps),
 		cmocka_unit_test(instruction_cases_pass),
 		cmocka_unit_test(frontend_cases_pass),
-		cmocka_unit_test(faulty_files_are_refused),
+		cmocka_unit_test(invalid_files_are_refused),
 		cmocka_unit_test(unusual_files_are_parsed_or_refused),
 		cmocka_unit_test(durations_are_parsed_as_in_go),
 		cmocka_unit_test(the_file_size_and_the_number_of_warnings_are_limited),
@@ -1015,7 +1029,7 @@ int main(void)
 		cmocka_unit_test(instructions_have_the_right_line_numbers),
 		cmocka_unit_test(a_message_shows_the_line_and_a_caret),
 		cmocka_unit_test(the_caret_marks_the_column_of_an_existing_line),
-		cmocka_unit_test(a_trigger_owns_its_heredocs),
+		cmocka_unit_test(an_onbuild_trigger_owns_its_heredocs),
 		cmocka_unit_test(heredocs_keep_their_text),
 		cmocka_unit_test(docker_build_checks_give_warnings),
 		cmocka_unit_test(a_clean_file_gives_no_warning),

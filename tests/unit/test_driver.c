@@ -15,10 +15,11 @@
 
 #include <cmocka.h>
 
-static void expect_cgroup_dir(const char *text, bool v2, const char *controller,
+static void expect_cgroup_dir(const char *text, bool is_v2, const char *controller,
 			      const char *expected)
 {
-	sw_autofree char *copy = sw_strdup(text), *actual = rt_cgroup_parse(copy, v2, controller);
+	sw_autofree char *copy = sw_strdup(text),
+			 *actual = rt_cgroup_parse(copy, is_v2, controller);
 
 	if (expected == NULL)
 		assert_null(actual);
@@ -102,7 +103,10 @@ static void the_file_limit_of_the_host_is_the_hard_limit(void **state)
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 }
 
-/* A cgroup lists such processes as PID 0. The child calls setsid in case it signals that PID. */
+/*
+ * A cgroup lists such processes as PID 0. Signalling PID 0 would kill the caller's process group,
+ * so the call is made in a child with its own session.
+ */
 static void processes_in_other_pid_namespaces_are_not_killed(void **state)
 {
 	char dir[] = "/tmp/test_driver.XXXXXX";
@@ -128,26 +132,26 @@ static void a_runtime_reports_its_status_or_is_killed_at_the_deadline(void **sta
 	char *hang_argv[] = {"/bin/sleep", "1000", NULL};
 	struct sw_error err;
 	char out[7];
-	int code;
+	int exit_code;
 
 	(void)state;
-	assert_int_equal(rt_run_program(fail_argv, 100000, out, sizeof out, &code, &err), 0);
-	assert_int_equal(code, 3);
+	assert_int_equal(rt_run_program(fail_argv, 100000, out, sizeof out, &exit_code, &err), 0);
+	assert_int_equal(exit_code, 3);
 	assert_string_equal(out, "outerr");
-	assert_int_equal(rt_run_program(hang_argv, 1, out, sizeof out, &code, &err), 0);
-	assert_int_equal(code, -1);
+	assert_int_equal(rt_run_program(hang_argv, 1, out, sizeof out, &exit_code, &err), 0);
+	assert_int_equal(exit_code, -1);
 }
 
 static void the_output_of_a_runtime_is_read_to_its_end(void **state)
 {
-	enum { SIZE = 100000 }; /* many reads */
+	enum { SIZE = 100000 }; /* large enough to need many reads */
 	char *argv[] = {"/bin/sh", "-c", "printf 'a\\n%099998d' 0", NULL};
 	sw_autofree char *out = sw_alloc(2 * SIZE);
-	int code;
+	int exit_code;
 
 	(void)state;
-	assert_int_equal(rt_run_program(argv, 100000, out, 2 * SIZE, &code, NULL), 0);
-	assert_int_equal(code, 0);
+	assert_int_equal(rt_run_program(argv, 100000, out, 2 * SIZE, &exit_code, NULL), 0);
+	assert_int_equal(exit_code, 0);
 	assert_int_equal(strlen(out), SIZE);
 }
 

@@ -23,7 +23,8 @@
 
 #include <cmocka.h>
 
-static char dir[] = "/tmp/test_durable_files.XXXXXX", synced[1000];
+static char dir[] = "/tmp/test_durable_files.XXXXXX";
+static char synced[1000]; /* "NAME MODE" for each synced file or folder, in order */
 static struct sw_error err;
 
 /* Records the file's name and mode instead of syncing it. */
@@ -46,6 +47,7 @@ int fdatasync(int fd)
 	return fsync(fd);
 }
 
+/* Checks that a call succeeded and synced the expected files, and then clears the record. */
 static void expect_synced(int rc, const char *expected)
 {
 	assert_int_equal(rc, 0);
@@ -75,7 +77,7 @@ static void node_addresses_are_synced(void **state)
 
 static void a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced(void **state)
 {
-	char old[3];
+	char old_content[3];
 
 	(void)state;
 	keyfile_init("disk-key");
@@ -85,8 +87,8 @@ static void a_plaintext_key_is_erased_once_its_encrypted_copy_is_synced(void **s
 	expect_synced(sw_write_file_nosync("disk-key", "secret", 6, 0600, &err), "");
 	expect_synced(keyfile_encrypt("d/key", 0640, &err),
 		      "key.tmp 640, d 755, key (deleted) 600");
-	assert_int_equal(read(fd, old, 3), 3);
-	assert_memory_equal(old, "\0\0", 3);
+	assert_int_equal(read(fd, old_content, 3), 3);
+	assert_memory_equal(old_content, "\0\0", 3);
 	expect_synced(keyfile_disable_encryption("d/key", 0600, &err), "key.tmp 600, d 755");
 }
 
@@ -99,7 +101,7 @@ static void every_change_of_the_raft_id_is_synced(void **state)
 	raft_id_retire("d");
 	expect_synced(mkdir("d/raft", 0700), "d 755");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
-	/* A start that finds the log already set aside keeps it. */
+	/* If the old log has already been moved to raft.removed, the next start leaves it there. */
 	raft_id_retire("d");
 	expect_synced(raft_id_load("d", &id, &err), "d 755, raft-id.tmp 600, d 755");
 	assert_int_equal(access("d/raft.removed", F_OK), 0);

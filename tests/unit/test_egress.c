@@ -14,15 +14,16 @@ static const struct egress_route routes[] = {
 	{"docker0", 0xac110000, 16},         /* 172.17.0.0/16 */
 	{"docker_gwbridge", 0xac120000, 16}, /* 172.18.0.0/16 */
 	{"tun0", 0xac130800, 21},            /* 172.19.8.0/21 */
-	{"xup", 0xac160000, 16},             /* 172.22.0.0/16 */
+	{"xup", 0xac160000, 16},             /* 172.22.0.0/16, on our own link to the gate */
 };
 
-static void expect_subnet(const char *expected, const char *previous, const char *own_interface,
+/* Checks the choice on a host that has only the first `n_routes` of the routes above. */
+static void expect_subnet(const char *expected, const char *previous, const char *gate_link,
 			  size_t n_routes)
 {
 	char text[EGRESS_TEXT_SIZE];
 
-	egress_choose(previous, own_interface, routes, n_routes, text);
+	egress_choose(previous, gate_link, routes, n_routes, text);
 	assert_string_equal(text, expected);
 }
 
@@ -42,7 +43,7 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 	expect_subnet("172.20.0.0/16", "172.18.0.0/16", "xup", SW_COUNT(routes));
 	/* The route belongs to our own interface, so the subnet is kept. */
 	expect_subnet("172.22.0.0/16", "172.22.0.0/16", "xup", SW_COUNT(routes));
-	/* A subnet that is in use here is kept even if another route overlaps it. */
+	/* A subnet that our own interface uses is kept even if another route overlaps it. */
 	expect_subnet("172.16.0.0/12", "172.16.0.0/12", "xup", SW_COUNT(routes));
 	expect_subnet("172.20.0.0/16", "nonsense", "xup", SW_COUNT(routes));
 }

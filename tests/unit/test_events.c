@@ -17,45 +17,45 @@
 
 #include <cmocka.h>
 
-struct world {
+struct fixture {
 	struct store *store;
 	struct sw_rand rand;
-	uint64_t index;
-	int64_t now;
+	uint64_t index; /* of the last applied Raft entry */
+	int64_t now_ms;
 };
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 
-	w->store = store_new();
-	w->now = 1700000000000;
-	sw_rand_init(&w->rand, 1);
-	*state = w;
+	f->store = store_new();
+	f->now_ms = 1700000000000;
+	sw_rand_init(&f->rand, 1);
+	*state = f;
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	store_free(w->store);
-	free(w);
+	store_free(f->store);
+	free(f);
 	return 0;
 }
 
-static void commit(struct world *w, struct store_tx *tx)
+static void commit(struct fixture *f, struct store_tx *tx)
 {
-	sw_autofree uint8_t *p = NULL;
+	sw_autofree uint8_t *packed = NULL;
 	struct sw_error err;
-	size_t n;
+	size_t len;
 
-	events_record_changes(tx, &w->rand);
+	events_record_changes(tx, &f->rand);
 	events_trim(tx);
-	n = store_tx_pack(tx, &p);
-	assert_int_equal(store_apply(w->store, ++w->index, p, n, &err), 0);
+	len = store_tx_pack(tx, &packed);
+	assert_int_equal(store_apply(f->store, ++f->index, packed, len, &err), 0);
 	store_tx_free(tx);
-	w->now += 10;
+	f->now_ms += 10;
 }
 
 static void add_secret(struct store_tx *tx, uint64_t id)
@@ -71,59 +71,59 @@ static void add_secret(struct store_tx *tx, uint64_t id)
 	store_tx_create(tx, PB__KIND__KIND_SECRET, s);
 }
 
-static const Pb__Event *last_event(const struct world *w)
+static const Pb__Event *last_event(const struct fixture *f)
 {
 	struct store_iter it = {0};
-	const struct store_head *head, *found = NULL;
+	const struct store_head *head, *last = NULL;
 
-	while ((head = store_next(w->store, PB__KIND__KIND_EVENT, &it)) != NULL)
-		found = head;
-	return (const Pb__Event *)found;
+	while ((head = store_next(f->store, PB__KIND__KIND_EVENT, &it)) != NULL)
+		last = head;
+	return (const Pb__Event *)last;
 }
 
 static void creations_and_removals_produce_events(void **state)
 {
-	struct world *w = *state;
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 
 	add_secret(tx, 7);
-	commit(w, tx);
-	assert_string_equal(last_event(w)->kind, "secret");
-	assert_string_equal(last_event(w)->action, "create");
-	assert_string_equal(last_event(w)->name, "s7");
-	assert_int_equal(last_event(w)->object_id, 7);
-	tx = store_tx_new(w->store, w->now);
+	commit(f, tx);
+	assert_string_equal(last_event(f)->kind, "secret");
+	assert_string_equal(last_event(f)->action, "create");
+	assert_string_equal(last_event(f)->name, "s7");
+	assert_int_equal(last_event(f)->object_id, 7);
+	tx = store_tx_new(f->store, f->now_ms);
 	store_tx_remove(tx, PB__KIND__KIND_SECRET, 7);
-	commit(w, tx);
-	assert_string_equal(last_event(w)->action, "remove");
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 2);
+	commit(f, tx);
+	assert_string_equal(last_event(f)->action, "remove");
+	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), 2);
 }
 
-static void an_update_event_has_the_state_and_any_message(void **state)
+static void an_update_event_has_the_state_and_an_optional_message(void **state)
 {
-	struct world *w = *state;
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 	Pb__Service *s =
 		msg_text_read(&pb__service__descriptor, "id: 7 spec { name: web task { } }");
 
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
-	commit(w, tx);
-	tx = store_tx_new(w->store, w->now);
+	commit(f, tx);
+	tx = store_tx_new(f->store, f->now_ms);
 	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_SERVICE, 7),
 		      "update { state: UPDATE_RUNNING }");
-	commit(w, tx);
-	assert_string_equal(last_event(w)->message, "UPDATE_RUNNING");
-	tx = store_tx_new(w->store, w->now);
+	commit(f, tx);
+	assert_string_equal(last_event(f)->message, "UPDATE_RUNNING");
+	tx = store_tx_new(f->store, f->now_ms);
 	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_SERVICE, 7),
 		      "update { state: UPDATE_PAUSED message: why }");
-	commit(w, tx);
-	assert_string_equal(last_event(w)->message, "UPDATE_PAUSED: why");
+	commit(f, tx);
+	assert_string_equal(last_event(f)->message, "UPDATE_PAUSED: why");
 }
 
 static void the_event_for_a_failed_task_gives_the_reason(void **state)
 {
-	struct world *w = *state;
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 	Pb__Task *t = sw_new(Pb__Task), *edited;
 
 	pb__task__init(t);
@@ -131,49 +131,49 @@ static void the_event_for_a_failed_task_gives_the_reason(void **state)
 	t->slot = 3;
 	t->state = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
-	commit(w, tx);
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 0);
-	tx = store_tx_new(w->store, w->now);
+	commit(f, tx);
+	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), 0);
+	tx = store_tx_new(f->store, f->now_ms);
 	edited = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
 	edited->health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	commit(w, tx);
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 0);
-	tx = store_tx_new(w->store, w->now);
+	commit(f, tx);
+	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), 0);
+	tx = store_tx_new(f->store, f->now_ms);
 	edited = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
 	edited->health = PB__TASK_HEALTH__HEALTH_UNHEALTHY;
 	msg_set_str(&edited->message, "unhealthy: no");
-	commit(w, tx);
-	assert_string_equal(last_event(w)->action, "unhealthy");
-	assert_string_equal(last_event(w)->message, "unhealthy: no");
-	tx = store_tx_new(w->store, w->now);
+	commit(f, tx);
+	assert_string_equal(last_event(f)->action, "unhealthy");
+	assert_string_equal(last_event(f)->message, "unhealthy: no");
+	tx = store_tx_new(f->store, f->now_ms);
 	edited = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
 	edited->desired = PB__TASK_STATE__TASK_SHUTDOWN;
-	commit(w, tx);
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), 1);
-	w->now += 10;
-	tx = store_tx_new(w->store, w->now);
+	commit(f, tx);
+	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), 1);
+	f->now_ms += 10;
+	tx = store_tx_new(f->store, f->now_ms);
 	edited = store_tx_edit(tx, PB__KIND__KIND_TASK, 9);
 	edited->state = PB__TASK_STATE__TASK_FAILED;
 	msg_set_str(&edited->message, "exit 3");
-	commit(w, tx);
-	assert_string_equal(last_event(w)->action, "fail");
-	assert_string_equal(last_event(w)->message, "exit 3");
-	assert_string_equal(last_event(w)->name, "?.3");
+	commit(f, tx);
+	assert_string_equal(last_event(f)->action, "fail");
+	assert_string_equal(last_event(f)->message, "exit 3");
+	assert_string_equal(last_event(f)->name, "?.3"); /* the task has no service */
 }
 
-static void events_beyond_the_limit_are_counted(void **state)
+static void events_beyond_the_limit_are_summarized(void **state)
 {
-	struct world *w = *state;
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 	struct store_iter it = {0};
 	const struct store_head *head;
 	bool has_summary = false;
 
 	for (uint64_t id = 1; id <= EVENTS_PER_TX + 25; id++)
 		add_secret(tx, id);
-	commit(w, tx);
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), EVENTS_PER_TX + 1);
-	while ((head = store_next(w->store, PB__KIND__KIND_EVENT, &it)) != NULL)
+	commit(f, tx);
+	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), EVENTS_PER_TX + 1);
+	while ((head = store_next(f->store, PB__KIND__KIND_EVENT, &it)) != NULL)
 		has_summary |= strcmp(((const Pb__Event *)head)->message,
 				      "and 25 more at the same time") == 0;
 	assert_true(has_summary);
@@ -181,35 +181,35 @@ static void events_beyond_the_limit_are_counted(void **state)
 
 static void events_are_trimmed_in_batches(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	for (uint64_t id = 1; id <= EVENTS_KEPT + 201; id++) {
-		struct store_tx *tx = store_tx_new(w->store, w->now);
+		struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 
 		add_secret(tx, id);
-		commit(w, tx);
-		assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), id);
+		commit(f, tx);
+		assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), id);
 	}
-	commit(w, store_tx_new(w->store, w->now));
-	assert_int_equal(store_count(w->store, PB__KIND__KIND_EVENT), EVENTS_KEPT);
+	commit(f, store_tx_new(f->store, f->now_ms));
+	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), EVENTS_KEPT);
 }
 
 static void the_oldest_events_are_removed(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	const Pb__Event *first;
 	struct store_iter it = {0};
 
 	for (uint64_t id = 1; id <= EVENTS_KEPT + 1000; id++) {
-		struct store_tx *tx = store_tx_new(w->store, w->now);
+		struct store_tx *tx = store_tx_new(f->store, f->now_ms);
 
 		add_secret(tx, id);
-		commit(w, tx);
-		assert_true(store_count(w->store, PB__KIND__KIND_EVENT) <= EVENTS_KEPT + 300);
+		commit(f, tx);
+		assert_true(store_count(f->store, PB__KIND__KIND_EVENT) <= EVENTS_KEPT + 300);
 	}
-	first = (const Pb__Event *)store_next(w->store, PB__KIND__KIND_EVENT, &it);
+	first = (const Pb__Event *)store_next(f->store, PB__KIND__KIND_EVENT, &it);
 	assert_true(first->object_id > 500);
-	assert_int_equal(last_event(w)->object_id, EVENTS_KEPT + 1000);
+	assert_int_equal(last_event(f)->object_id, EVENTS_KEPT + 1000);
 }
 
 int main(void)
@@ -217,11 +217,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(creations_and_removals_produce_events, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(an_update_event_has_the_state_and_any_message,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			an_update_event_has_the_state_and_an_optional_message, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_event_for_a_failed_task_gives_the_reason, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(events_beyond_the_limit_are_counted, setup,
+		cmocka_unit_test_setup_teardown(events_beyond_the_limit_are_summarized, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_oldest_events_are_removed, setup, teardown),

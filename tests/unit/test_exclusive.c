@@ -1,5 +1,8 @@
 // links: control
-/* Resources with a single owner: names, published ports, subnets, addresses. */
+/*
+ * Resources with a single owner: names, published ports, subnets and addresses. A write that could
+ * conflict with another over one of them is "exclusive": it must not overlap with other writes.
+ */
 #include "tests/unit/control_world.h"
 
 /* Whether the write must wait until no other write is in progress. */
@@ -17,9 +20,9 @@ static bool is_exclusive(struct world *w, build_fn build, const void *request, v
 static void a_write_that_removes_a_name_is_exclusive(void **state)
 {
 	struct world *w = world_new();
-	Pb__SecretUpdateRequest request = PB__SECRET_UPDATE_REQUEST__INIT;
+	Pb__SecretUpdateRequest update = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__SecretCreateRequest create = PB__SECRET_CREATE_REQUEST__INIT;
-	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 	Pb__Ref ref = PB__REF__INIT;
@@ -29,20 +32,20 @@ static void a_write_that_removes_a_name_is_exclusive(void **state)
 	assert_false(is_exclusive(w, ctl_build_secret_create, &create, &reply));
 	assert_int_equal(call(w, ctl_build_secret_create, &create, &reply), 0);
 	msg_free(&create.spec->base);
-	request.ref = ref.ref = (char *)"key";
-	request.spec = new_secret("", "");
-	msg_kv_set(&request.spec->labels, &request.spec->n_labels, "a", "b");
-	assert_false(is_exclusive(w, ctl_build_secret_update, &request, &reply));
-	msg_free(&request.spec->base);
-	request.spec = new_secret("", "two");
-	assert_true(is_exclusive(w, ctl_build_secret_update, &request, &reply));
-	msg_free(&request.spec->base);
+	update.ref = ref.ref = (char *)"key";
+	update.spec = new_secret("", "");
+	msg_kv_set(&update.spec->labels, &update.spec->n_labels, "a", "b");
+	assert_false(is_exclusive(w, ctl_build_secret_update, &update, &reply));
+	msg_free(&update.spec->base);
+	update.spec = new_secret("", "two");
+	assert_true(is_exclusive(w, ctl_build_secret_update, &update, &reply));
+	msg_free(&update.spec->base);
 	assert_true(is_exclusive(w, ctl_build_secret_remove, &ref, &reply));
 
 	net.name = (char *)"net";
-	network.spec = &net;
-	assert_false(is_exclusive(w, ctl_build_network_create, &network, &reply));
-	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
+	create_network.spec = &net;
+	assert_false(is_exclusive(w, ctl_build_network_create, &create_network, &reply));
+	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
 	ref.ref = net.name;
 	assert_true(is_exclusive(w, ctl_build_network_remove, &ref, &reply));
 	world_free(w);
@@ -54,7 +57,7 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 	const Pb__PublishMode ingress = PB__PUBLISH_MODE__PUBLISH_INGRESS,
 			      host = PB__PUBLISH_MODE__PUBLISH_HOST;
 	const struct {
-		Pb__PublishMode web, db;
+		Pb__PublishMode web_mode, db_mode;
 		uint32_t web_port, db_port;
 		bool accepted;
 	} rows[] = {
@@ -69,8 +72,8 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 		Pb__StackApplyReply *reply = new_reply();
 		Pb__StackSpec *spec = new_stack("web:1", "one");
 
-		publish(spec->services[0], rows[i].web_port, rows[i].web);
-		publish(spec->services[1], rows[i].db_port, rows[i].db);
+		publish(spec->services[0], rows[i].web_port, rows[i].web_mode);
+		publish(spec->services[1], rows[i].db_port, rows[i].db_mode);
 		assert_int_equal(apply_with(w, spec, false, false, reply),
 				 rows[i].accepted ? 0 : SW_EINVAL);
 		if (!rows[i].accepted)
@@ -96,17 +99,19 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 	world_free(w);
 }
 
-static void deploy_ports(struct world *w, uint32_t web, uint32_t db)
+/* Deploys the stack with these published ports; 0 means none. */
+static void deploy_ports(struct world *w, uint32_t web_port, uint32_t db_port)
 {
 	Pb__StackSpec *spec = new_stack("web:1", "one");
 
-	if (web != 0)
-		publish(spec->services[0], web, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	if (db != 0)
-		publish(spec->services[1], db, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	if (web_port != 0)
+		publish(spec->services[0], web_port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	if (db_port != 0)
+		publish(spec->services[1], db_port, PB__PUBLISH_MODE__PUBLISH_INGRESS);
 	deploy_ok(w, spec);
 }
 
+/* Checks who owns the port, by trying to publish it from a new service. */
 static void expect_port_owner(struct world *w, uint32_t port, const char *owner)
 {
 	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
@@ -171,16 +176,16 @@ static void the_port_of_a_pruned_service_is_free(void **state)
 }
 
 /*
- * A node holds the port until the task has ended. A deploy cannot wait for a service that it is
- * itself removing.
+ * A node holds a host-mode port until the task has ended. A single deploy cannot both remove the
+ * service and wait for that, so the service must be removed beforehand.
  */
 static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackSpec *spec = new_stack("web:1", "one");
 	Pb__StackApplyReply *reply = new_reply();
-	Pb__IdReply removed = PB__ID_REPLY__INIT;
-	Pb__Ref web = PB__REF__INIT;
+	Pb__IdReply remove_reply = PB__ID_REPLY__INIT;
+	Pb__Ref web_ref = PB__REF__INIT;
 
 	(void)state;
 	publish(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_HOST);
@@ -189,8 +194,8 @@ static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 	spec->services[0]->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
 	assert_int_equal(apply_with(w, spec, true, false, reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "shop_web, which must first be removed"));
-	web.ref = (char *)"shop_web";
-	assert_int_equal(call(w, ctl_build_service_remove, &web, &removed), 0);
+	web_ref.ref = (char *)"shop_web";
+	assert_int_equal(call(w, ctl_build_service_remove, &web_ref, &remove_reply), 0);
 	assert_int_equal(apply_with(w, spec, true, false, reply), SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "still published in host mode by service shop_web"));
 	run_pass(w);
@@ -203,10 +208,10 @@ static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 static void requesting_an_address_or_retiring_a_network_is_exclusive(void **state)
 {
 	struct world *w = world_new();
-	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
-	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__ServiceCreateRequest create_service = PB__SERVICE_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
-	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *list[] = {&ipam};
+	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *ipam_list[] = {&ipam};
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	sw_automsg Pb__ServiceSpec *spec = new_service("web", "a:1");
 	struct store_tx *tx;
@@ -214,11 +219,14 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	(void)state;
 	ipam.subnet = (char *)"10.9.0.0/24";
 	net.name = (char *)"net";
-	net.ipam = list;
+	net.ipam = ipam_list;
 	net.n_ipam = 1;
-	network.spec = &net;
-	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
-	/* A network claims its subnet only once, and gives up its name only once. */
+	create_network.spec = &net;
+	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
+	/*
+	 * Of these three edits, only the one that retires the network (step 1) is exclusive: the
+	 * network has already claimed its subnet, and it releases its name only once.
+	 */
 	for (int step = 0; step < 3; step++) {
 		Pb__Network *n;
 
@@ -234,12 +242,12 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	store_tx_remove(tx, PB__KIND__KIND_NETWORK, reply.id);
 	commit(w, tx);
 	store_tx_free(tx);
-	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
-	request.spec = spec;
+	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
+	create_service.spec = spec;
 	join_network(spec, "net", "");
-	assert_false(is_exclusive(w, ctl_build_service_create, &request, &reply));
+	assert_false(is_exclusive(w, ctl_build_service_create, &create_service, &reply));
 	msg_set_str(&spec->task->networks[0]->ipv4_address, "10.9.0.9");
-	assert_true(is_exclusive(w, ctl_build_service_create, &request, &reply));
+	assert_true(is_exclusive(w, ctl_build_service_create, &create_service, &reply));
 	world_free(w);
 }
 
@@ -249,25 +257,25 @@ static void only_a_label_that_creates_a_stack_makes_a_write_exclusive(void **sta
 	Pb__SecretCreateRequest create = PB__SECRET_CREATE_REQUEST__INIT;
 	Pb__StackApplyRequest apply = PB__STACK_APPLY_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
-	sw_automsg Pb__StackApplyReply *applied = new_reply();
+	sw_automsg Pb__StackApplyReply *apply_reply = new_reply();
 	sw_automsg Pb__StackSpec *stack = new_stack("web:1", "one");
 	sw_automsg Pb__SecretSpec *secret = new_secret("key", "one");
 	struct store_tx *tx;
-	uint64_t id;
+	uint64_t stack_id;
 
 	(void)state;
 	apply.spec = stack;
-	assert_false(is_exclusive(w, ctl_build_stack_apply, &apply, applied));
+	assert_false(is_exclusive(w, ctl_build_stack_apply, &apply, apply_reply));
 	create.spec = secret;
 	msg_kv_set(&secret->labels, &secret->n_labels, "com.docker.stack.namespace", "blog");
 	assert_true(is_exclusive(w, ctl_build_secret_create, &create, &reply));
 	assert_int_equal(call(w, ctl_build_secret_create, &create, &reply), 0);
-	id = find_secret(w, "key")->stack_id;
+	stack_id = find_secret(w, "key")->stack_id;
 	deploy_ok(w, new_stack("web:1", "one"));
 	tx = store_tx_new(w->store, ++w->now);
-	assert_non_null(store_tx_edit(tx, PB__KIND__KIND_STACK, id));
+	assert_non_null(store_tx_edit(tx, PB__KIND__KIND_STACK, stack_id));
 	assert_false(ctl_is_exclusive(tx));
-	store_tx_remove(tx, PB__KIND__KIND_STACK, id);
+	store_tx_remove(tx, PB__KIND__KIND_STACK, stack_id);
 	store_tx_remove(tx, PB__KIND__KIND_SERVICE, find_service(w, "shop_db")->id);
 	assert_false(ctl_is_exclusive(tx));
 	store_tx_free(tx);
@@ -278,26 +286,26 @@ static void only_a_label_that_creates_a_stack_makes_a_write_exclusive(void **sta
 static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 {
 	struct world *w = world_new();
-	Pb__ServiceCreateRequest request = PB__SERVICE_CREATE_REQUEST__INIT;
+	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__ServiceUpdateRequest update = PB__SERVICE_UPDATE_REQUEST__INIT;
-	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
-	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *list[] = {&ipam};
+	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *ipam_list[] = {&ipam};
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	Pb__ServiceSpec *spec = new_service("plain", "a:1");
 
 	(void)state;
-	request.spec = spec;
-	assert_false(is_exclusive(w, ctl_build_service_create, &request, &reply));
+	create.spec = spec;
+	assert_false(is_exclusive(w, ctl_build_service_create, &create, &reply));
 	publish(spec, 0, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_false(is_exclusive(w, ctl_build_service_create, &request, &reply));
+	assert_false(is_exclusive(w, ctl_build_service_create, &create, &reply));
 	publish(spec, 80, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_true(is_exclusive(w, ctl_build_service_create, &request, &reply));
-	assert_int_equal(call(w, ctl_build_service_create, &request, &reply), 0);
+	assert_true(is_exclusive(w, ctl_build_service_create, &create, &reply));
+	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
 	update.id = reply.id;
-	/* This holds even before a pass has assigned the value. */
+	/* The port is taken even before a pass has assigned it. */
 	msg_set_str(&spec->name, "second");
-	assert_int_equal(call(w, ctl_build_service_create, &request, &reply), SW_EPRECOND);
+	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EPRECOND);
 	assert_string_equal(w->err.msg,
 			    "service second: port 80 is already published by service plain");
 	msg_set_str(&spec->name, "plain");
@@ -309,22 +317,23 @@ static void a_write_that_claims_a_unique_value_is_exclusive(void **state)
 	msg_free(&spec->base);
 
 	net.name = (char *)"net";
-	network.spec = &net;
-	assert_false(is_exclusive(w, ctl_build_network_create, &network, &reply));
+	create_network.spec = &net;
+	assert_false(is_exclusive(w, ctl_build_network_create, &create_network, &reply));
 	ipam.subnet = (char *)"10.9.0.0/24";
-	net.ipam = list;
+	net.ipam = ipam_list;
 	net.n_ipam = 1;
-	assert_true(is_exclusive(w, ctl_build_network_create, &network, &reply));
-	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
+	assert_true(is_exclusive(w, ctl_build_network_create, &create_network, &reply));
+	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
 	net.name = (char *)"second";
-	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), SW_EPRECOND);
+	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), SW_EPRECOND);
 	assert_string_equal(w->err.msg, "network second: subnet 10.9.0.0/24 overlaps that of "
 					"network net");
 	world_free(w);
 }
 
 /*
- * A service with ipv4_address uses one address per replica; the next addresses are free for others.
+ * A service with ipv4_address uses one address per replica, counting up from that address. The
+ * addresses after those are free for other services.
  */
 static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 {
@@ -338,18 +347,18 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 		    {"10.9.0.253", SW_EINVAL}};
 	struct world *w = world_new();
 	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
-	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
-	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *list[] = {&ipam};
+	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *ipam_list[] = {&ipam};
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
 	ipam.subnet = (char *)"10.9.0.0/24";
 	net.name = (char *)"net";
-	net.ipam = list;
+	net.ipam = ipam_list;
 	net.n_ipam = 1;
-	network.spec = &net;
-	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
+	create_network.spec = &net;
+	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
 	create.spec = new_service("first", "nginx");
 	create.spec->replicas = 5;
 	join_network(create.spec, "net", "10.9.0.20");
@@ -376,24 +385,25 @@ static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **s
 {
 	struct world *w = world_new();
 	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
-	Pb__NetworkCreateRequest network = PB__NETWORK_CREATE_REQUEST__INIT;
+	Pb__NetworkCreateRequest create_network = PB__NETWORK_CREATE_REQUEST__INIT;
 	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	Pb__ServiceSpec *old = new_service("web", "nginx"),
 			*same_name = new_service("web", "nginx"),
-			*next = new_service("next", "nginx"), *user = new_service("user", "nginx");
-	Pb__Ref web = PB__REF__INIT, net_ref = PB__REF__INIT;
+			*same_port = new_service("next", "nginx"),
+			*same_network = new_service("user", "nginx");
+	Pb__Ref web_ref = PB__REF__INIT, net_ref = PB__REF__INIT;
 
 	(void)state;
 	net.name = (char *)"net";
-	network.spec = &net;
-	web.ref = (char *)"web";
+	create_network.spec = &net;
+	web_ref.ref = (char *)"web";
 	net_ref.ref = net.name;
 	join_network(old, "net", "");
-	join_network(user, "net", "");
+	join_network(same_network, "net", "");
 	publish(old, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	publish(next, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_int_equal(call(w, ctl_build_network_create, &network, &reply), 0);
+	publish(same_port, 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
+	assert_int_equal(call(w, ctl_build_network_create, &create_network, &reply), 0);
 	create.spec = old;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
 	run_pass(w);
@@ -401,19 +411,19 @@ static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **s
 	/* The service still exists, so these requests are refused. */
 	create.spec = same_name;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EEXIST);
-	create.spec = next;
+	create.spec = same_port;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EPRECOND);
 	assert_int_equal(call(w, ctl_build_network_remove, &net_ref, &reply), SW_EPRECOND);
 
-	assert_int_equal(call(w, ctl_build_service_remove, &web, &reply), 0);
+	assert_int_equal(call(w, ctl_build_service_remove, &web_ref, &reply), 0);
 	create.spec = same_name;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "service web is still being removed"));
-	create.spec = next;
+	create.spec = same_port;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
 
 	/* The network cannot be removed while another service uses it. */
-	create.spec = user;
+	create.spec = same_network;
 	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
 	assert_int_equal(call(w, ctl_build_network_remove, &net_ref, &reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "in use by service user"));
@@ -421,8 +431,8 @@ static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **s
 	assert_int_equal(find_service(w, "next")->ports[0]->published, 8080);
 	msg_free(&old->base);
 	msg_free(&same_name->base);
-	msg_free(&next->base);
-	msg_free(&user->base);
+	msg_free(&same_port->base);
+	msg_free(&same_network->base);
 	world_free(w);
 }
 

@@ -28,11 +28,11 @@ static const char copying_runtime[] =
 	"#!/bin/sh\ncp \"$7\" \"$2/process\"\necho $$ > \"$9\"\nexit 3\n";
 static const char failing_runtime[] =
 	"#!/bin/sh\necho 'exec: \"nothing\": not found' > \"$4\"\nexit 1\n";
-static const char config[] =
+static const char oci_config[] =
 	"{\"process\":{\"args\":[\"web\"],\"cwd\":\"/srv\",\"env\":[\"PATH=/bin\",\"HOMEPATH=/x\","
 	"\"HOME=/root\",\"A=1\"],\"capabilities\":{\"bounding\":[\"CAP_KILL\"]}}}";
 
-struct world {
+struct fixture {
 	char dir[64];
 	uv_loop_t loop;
 	struct rt rt;
@@ -41,9 +41,9 @@ struct world {
 	bool ended;
 };
 
-static void write_file(const struct world *w, const char *name, const char *text)
+static void write_file(const struct fixture *f, const char *name, const char *text)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", w->dir, name);
+	sw_autofree char *path = sw_asprintf("%s/%s", f->dir, name);
 	struct sw_error err;
 
 	assert_int_equal(sw_write_file(path, text, strlen(text), 0755, &err), 0);
@@ -51,58 +51,59 @@ static void write_file(const struct world *w, const char *name, const char *text
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 
-	*state = w;
-	strcpy(w->dir, "/tmp/test_exec.XXXXXX");
-	if (mkdtemp(w->dir) == NULL || uv_loop_init(&w->loop) != 0)
+	*state = f;
+	strcpy(f->dir, "/tmp/test_exec.XXXXXX");
+	if (mkdtemp(f->dir) == NULL || uv_loop_init(&f->loop) != 0)
 		return -1;
-	write_file(w, "config.json", config);
-	w->rt.loop = &w->loop;
-	w->rt.run_dir = w->rt.runtime_root = w->dir;
-	w->rt.runtime = sw_asprintf("%s/runtime", w->dir);
-	sw_list_init(&w->rt.processes);
-	w->container.rt = &w->rt;
-	w->container.dir = w->dir;
-	w->container.state = RT_RUNNING;
-	w->container.pid = getpid();
-	w->container.pid_fd = (int)syscall(SYS_pidfd_open, w->container.pid, 0);
-	w->container.record.id = (char *)"c1";
+	write_file(f, "config.json", oci_config);
+	f->rt.loop = &f->loop;
+	f->rt.run_dir = f->rt.runtime_root = f->dir;
+	f->rt.runtime = sw_asprintf("%s/runtime", f->dir);
+	sw_list_init(&f->rt.processes);
+	f->container.rt = &f->rt;
+	f->container.dir = f->dir;
+	f->container.state = RT_RUNNING;
+	f->container.pid = getpid();
+	f->container.pid_fd = (int)syscall(SYS_pidfd_open, f->container.pid, 0);
+	f->container.record.id = (char *)"c1";
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct sw_error err;
 
-	assert_int_equal(uv_loop_close(&w->loop), 0);
-	assert_int_equal(sw_remove_tree(w->dir, &err), 0);
-	free(w->rt.runtime);
-	close(w->container.pid_fd);
-	free(w);
+	assert_int_equal(uv_loop_close(&f->loop), 0);
+	assert_int_equal(sw_remove_tree(f->dir, &err), 0);
+	free(f->rt.runtime);
+	close(f->container.pid_fd);
+	free(f);
 	return 0;
 }
 
 static void process_on_end(const struct rt_process_end *e, void *ctx)
 {
-	struct world *w = ctx;
+	struct fixture *f = ctx;
 
-	w->end = *e;
-	w->ended = true;
+	f->end = *e;
+	f->ended = true;
 }
 
-static void run_process(struct world *w, const char *runtime, const struct rt_process_spec *spec)
+static void run_process(struct fixture *f, const char *runtime_script,
+			const struct rt_process_spec *spec)
 {
 	static const struct rt_process_ops ops = {.on_end = process_on_end};
 	struct rt_process *p;
 	struct sw_error err;
 
-	write_file(w, "runtime", runtime);
-	if (rt_process_start(&w->container, spec, &ops, w, &p, &err) != 0)
+	write_file(f, "runtime", runtime_script);
+	if (rt_process_start(&f->container, spec, &ops, f, &p, &err) != 0)
 		fail_msg("%s", err.msg);
-	uv_run(&w->loop, UV_RUN_DEFAULT);
-	assert_true(w->ended);
+	uv_run(&f->loop, UV_RUN_DEFAULT);
+	assert_true(f->ended);
 }
 
 static void a_command_adds_its_environment_to_that_of_the_container(void **state)
@@ -111,14 +112,14 @@ static void a_command_adds_its_environment_to_that_of_the_container(void **state
 	static char *env[] = {(char *)"HOME=/home", (char *)"B=2", NULL};
 	const struct rt_process_spec spec = {
 		.argv = argv, .env = env, .cwd = "/tmp", .in = -1, .out = -1, .err = -1};
-	struct world *w = *state;
-	sw_autofree char *path = sw_asprintf("%s/process", w->dir), *text = NULL;
+	struct fixture *f = *state;
+	sw_autofree char *path = sw_asprintf("%s/process", f->dir), *text = NULL;
 	struct sw_error err;
 	json_t *process;
 
-	run_process(w, copying_runtime, &spec);
-	assert_true(w->end.started);
-	assert_int_equal(w->end.code, 3);
+	run_process(f, copying_runtime, &spec);
+	assert_true(f->end.started);
+	assert_int_equal(f->end.code, 3);
 	assert_int_equal(sw_read_file(path, 4096, &text, NULL, &err), 0);
 	process = json_loads(text, 0, NULL);
 	free(take_ptr(&text));
@@ -135,28 +136,28 @@ static void a_missing_command_is_reported(void **state)
 {
 	static char *argv[] = {(char *)"nothing", NULL};
 	const struct rt_process_spec spec = {.argv = argv, .in = -1, .out = -1, .err = -1};
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	run_process(w, failing_runtime, &spec);
-	assert_false(w->end.started);
-	assert_int_equal(w->end.code, 127);
-	assert_string_equal(w->end.reason, "exec: \"nothing\": not found");
+	run_process(f, failing_runtime, &spec);
+	assert_false(f->end.started);
+	assert_int_equal(f->end.code, 127);
+	assert_string_equal(f->end.reason, "exec: \"nothing\": not found");
 }
 
 static void a_node_runs_at_most_256_commands_and_only_in_running_containers(void **state)
 {
 	static char *argv[] = {(char *)"id", NULL};
 	const struct rt_process_spec spec = {.argv = argv, .in = -1, .out = -1, .err = -1};
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct rt_process *p;
 	struct sw_error err;
 
-	w->rt.n_processes = 255;
-	run_process(w, copying_runtime, &spec);
-	assert_int_equal(w->rt.n_processes++, 255);
-	assert_int_equal(rt_process_start(&w->container, &spec, NULL, w, &p, &err), SW_EFULL);
-	w->container.state = RT_CREATED;
-	assert_int_equal(rt_process_start(&w->container, &spec, NULL, w, &p, &err), SW_EPRECOND);
+	f->rt.n_processes = 255;
+	run_process(f, copying_runtime, &spec);
+	assert_int_equal(f->rt.n_processes++, 255);
+	assert_int_equal(rt_process_start(&f->container, &spec, NULL, f, &p, &err), SW_EFULL);
+	f->container.state = RT_CREATED;
+	assert_int_equal(rt_process_start(&f->container, &spec, NULL, f, &p, &err), SW_EPRECOND);
 }
 
 int main(void)

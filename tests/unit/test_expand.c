@@ -46,11 +46,11 @@ static void each_placeholder_expands_to_its_value(void **state)
 {
 	Pb__ContainerSpec *c = make_container();
 	json_t *data = expand_build_data(&values);
-	sw_autofree char *task = sw_strdup(sw_id(2).s), *service = sw_strdup(sw_id(1).s);
-	sw_autofree char *node = sw_strdup(sw_id(3).s);
+	sw_autofree char *task_id = sw_strdup(sw_id(2).s), *service_id = sw_strdup(sw_id(1).s);
+	sw_autofree char *node_id = sw_strdup(sw_id(3).s);
 	sw_autofree char *expected =
-		sw_asprintf("A=%s shop_web front|%s shop_web.4.%s 4|%s n1 linux x86_64", service,
-			    task, task, node);
+		sw_asprintf("A=%s shop_web front|%s shop_web.4.%s 4|%s n1 linux x86_64", service_id,
+			    task_id, task_id, node_id);
 	struct sw_error err = {0};
 
 	(void)state;
@@ -134,9 +134,10 @@ static void long_hostnames_are_refused(void **state)
 	msg_free(&c->base);
 }
 
-/* ---- contents ---- */
+/* ---- the contents of secrets and configs ---- */
 
-static const ProtobufCBinaryData *fake_file_data(void *arg, const Pb__FileRef *ref, bool secret)
+/* A secret or config named "away" has not arrived from the manager yet. */
+static const ProtobufCBinaryData *fake_file_data(void *arg, const Pb__FileRef *ref, bool is_secret)
 {
 	static const ProtobufCBinaryData binary = {3, (uint8_t *)"a\0\xff"};
 	static const ProtobufCBinaryData password = {3, (uint8_t *)"pw\n"};
@@ -144,7 +145,7 @@ static const ProtobufCBinaryData *fake_file_data(void *arg, const Pb__FileRef *r
 	(void)arg;
 	if (sw_streq(ref->name, "away"))
 		return NULL;
-	return secret ? &password : &binary;
+	return is_secret ? &password : &binary;
 }
 
 static Pb__FileRef *make_ref(const char *name, const char *target)
@@ -157,10 +158,10 @@ static Pb__FileRef *make_ref(const char *name, const char *target)
 	return r;
 }
 
-static int render(const char *text, char **ret, size_t *ret_n, struct sw_error *err)
+static int render(const char *text, char **ret, size_t *ret_len, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = make_container();
-	const struct expand_files f = {c, fake_file_data, NULL};
+	const struct expand_files files = {c, fake_file_data, NULL};
 	const ProtobufCBinaryData in = {strlen(text), (uint8_t *)text};
 	json_t *data = expand_build_data(&values);
 	int rc;
@@ -173,13 +174,13 @@ static int render(const char *text, char **ret, size_t *ret_n, struct sw_error *
 	msg_add(&c->configs, &c->n_configs, make_ref("shop_bin", "/etc/bin"));
 	msg_add(&c->configs, &c->n_configs, make_ref("away", "/away"));
 	msg_add(&c->configs, &c->n_configs, make_ref("other", "away"));
-	rc = expand_content(&in, &f, data, ret, ret_n, err);
+	rc = expand_content(&in, &files, data, ret, ret_len, err);
 	json_decref(data);
 	msg_free(&c->base);
 	return rc;
 }
 
-static void assert_content(const char *text, const char *expected, size_t n)
+static void assert_content(const char *text, const char *expected, size_t expected_len)
 {
 	const ProtobufCBinaryData in = {strlen(text), (uint8_t *)text};
 	struct sw_error err = {0};
@@ -188,8 +189,8 @@ static void assert_content(const char *text, const char *expected, size_t n)
 
 	assert_int_equal(expand_check_content(&in, &err), 0);
 	assert_int_equal(render(text, &actual, &actual_len, &err), 0);
-	assert_int_equal(actual_len, n);
-	assert_memory_equal(actual, expected, n);
+	assert_int_equal(actual_len, expected_len);
+	assert_memory_equal(actual, expected, expected_len);
 	free(actual);
 }
 
@@ -209,12 +210,12 @@ static void a_template_that_fails_gives_the_reason(void **state)
 	const ProtobufCBinaryData with_zero_byte = {2, (uint8_t *)"a\0"};
 	struct sw_error err = {0};
 	char *actual;
-	size_t n;
+	size_t len;
 
 	(void)state;
-	assert_int_equal(render("{{secret \"none\"}}", &actual, &n, &err), SW_EINVAL);
+	assert_int_equal(render("{{secret \"none\"}}", &actual, &len, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "template:1:3: the service has no secret \"none\"");
-	assert_int_equal(render("{{secret \"away\"}}", &actual, &n, &err), SW_EINVAL);
+	assert_int_equal(render("{{secret \"away\"}}", &actual, &len, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "has not arrived from the manager"));
 	assert_int_equal(expand_check_content(&with_zero_byte, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a template can't contain a zero byte");

@@ -19,12 +19,12 @@
 
 enum { SERVICE = 1, REVISION, TASK, NETWORK, OTHER_TASK, NODE = 10 };
 
-struct world {
+struct fixture {
 	struct store *store;
 	struct sched *sched;
 	struct store_tx *tx;
 	Pb__Node *node; /* meets every requirement in the task's spec */
-	Pb__TaskSpec *task;
+	Pb__TaskSpec *task_spec;
 	Pb__Revision *revision;
 };
 
@@ -52,7 +52,7 @@ static Pb__Node *add_node(struct store_tx *tx)
 	return store_tx_create(tx, PB__KIND__KIND_NODE, n);
 }
 
-static void add_service(struct world *w)
+static void add_service(struct fixture *f)
 {
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Revision *r = sw_new(Pb__Revision);
@@ -64,11 +64,11 @@ static void add_service(struct world *w)
 	s->revision_id = REVISION;
 	s->spec = sw_new(Pb__ServiceSpec);
 	pb__service_spec__init(s->spec);
-	store_tx_create(w->tx, PB__KIND__KIND_SERVICE, s);
+	store_tx_create(f->tx, PB__KIND__KIND_SERVICE, s);
 	pb__revision__init(r);
 	r->id = REVISION;
 	r->service_id = SERVICE;
-	r->task = w->task = sw_new(Pb__TaskSpec);
+	r->task = f->task_spec = sw_new(Pb__TaskSpec);
 	pb__task_spec__init(r->task);
 	r->task->container = sw_new(Pb__ContainerSpec);
 	pb__container_spec__init(r->task->container);
@@ -88,10 +88,10 @@ static void add_service(struct world *w)
 	p->target = p->published = 8081;
 	p->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
 	msg_add(&r->ports, &r->n_ports, p);
-	w->revision = store_tx_create(w->tx, PB__KIND__KIND_REVISION, r);
+	f->revision = store_tx_create(f->tx, PB__KIND__KIND_REVISION, r);
 }
 
-static void add_task(struct world *w, uint64_t id, uint64_t node)
+static void add_task(struct fixture *f, uint64_t id, uint64_t node_id)
 {
 	Pb__Task *t = sw_new(Pb__Task);
 
@@ -99,34 +99,34 @@ static void add_task(struct world *w, uint64_t id, uint64_t node)
 	t->id = id;
 	t->service_id = SERVICE;
 	t->revision_id = REVISION;
-	t->node_id = node;
+	t->node_id = node_id;
 	t->slot = (uint32_t)id;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
-	t->state = node != 0 ? PB__TASK_STATE__TASK_RUNNING : PB__TASK_STATE__TASK_PENDING;
-	store_tx_create(w->tx, PB__KIND__KIND_TASK, t);
+	t->state = node_id != 0 ? PB__TASK_STATE__TASK_RUNNING : PB__TASK_STATE__TASK_PENDING;
+	store_tx_create(f->tx, PB__KIND__KIND_TASK, t);
 }
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 
-	w->store = store_new();
-	w->sched = sched_new(w->store);
-	w->tx = store_tx_new(w->store, 1);
-	w->node = add_node(w->tx);
-	add_service(w);
-	add_task(w, TASK, 0);
-	*state = w;
+	f->store = store_new();
+	f->sched = sched_new(f->store);
+	f->tx = store_tx_new(f->store, 1);
+	f->node = add_node(f->tx);
+	add_service(f);
+	add_task(f, TASK, 0);
+	*state = f;
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	sched_free(w->sched);
-	store_free(w->store);
-	free(w);
+	sched_free(f->sched);
+	store_free(f->store);
+	free(f);
 	return 0;
 }
 
@@ -140,16 +140,17 @@ static void record_answer(void *arg, const struct sched_answer *a)
 				 : sw_strdup(a->reason);
 }
 
-static void expect_reason(struct world *w, const char *expected)
+/* Commits the fixture's transaction, and checks the explanation for TASK on the only node. */
+static void expect_reason(struct fixture *f, const char *expected)
 {
-	sw_autofree uint8_t *p = NULL;
+	sw_autofree uint8_t *packed = NULL;
 	sw_autofree char *actual = NULL;
-	size_t n = store_tx_pack(w->tx, &p);
+	size_t len = store_tx_pack(f->tx, &packed);
 
-	store_tx_free(w->tx);
-	assert_int_equal(store_apply(w->store, 1, p, n, NULL), 0);
-	sched_reset(w->sched);
-	sched_explain(w->sched, store_task(w->store, TASK), record_answer, &actual);
+	store_tx_free(f->tx);
+	assert_int_equal(store_apply(f->store, 1, packed, len, NULL), 0);
+	sched_reset(f->sched);
+	sched_explain(f->sched, store_task(f->store, TASK), record_answer, &actual);
 	assert_non_null(actual);
 	if (strcmp(actual, expected) != 0)
 		fail_msg("expected \"%s\", got \"%s\"", expected, actual);
@@ -162,108 +163,108 @@ static void a_suitable_node_is_explained(void **state)
 
 static void a_drained_node_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	w->node->spec->availability = PB__AVAILABILITY__DRAIN;
-	expect_reason(w, "not available for new tasks (it is drained)");
+	f->node->spec->availability = PB__AVAILABILITY__DRAIN;
+	expect_reason(f, "not available for new tasks (it is drained)");
 }
 
 static void a_node_that_is_down_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	w->node->state = PB__NODE_STATE__NODE_DOWN;
-	expect_reason(w, "not available for new tasks (it is down)");
+	f->node->state = PB__NODE_STATE__NODE_DOWN;
+	expect_reason(f, "not available for new tasks (it is down)");
 }
 
 static void a_node_without_a_runtime_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	msg_set_str(&w->node->description->trouble, "OCI runtime x is missing");
-	expect_reason(w, "not available for new tasks (OCI runtime x is missing)");
+	msg_set_str(&f->node->description->trouble, "OCI runtime x is missing");
+	expect_reason(f, "not available for new tasks (OCI runtime x is missing)");
 }
 
 static void a_full_node_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	w->task->reservations->nano_cpus = 3000000000;
-	w->task->reservations->memory = (uint64_t)4 << 30;
+	f->task_spec->reservations->nano_cpus = 3000000000;
+	f->task_spec->reservations->memory = (uint64_t)4 << 30;
 	expect_reason(
-		w,
+		f,
 		"insufficient resources (CPUs: 3.00 requested, 2.00 of 2.00 free; memory: 4096 MiB "
 		"requested, 1024 of 1024 MiB free)");
 }
 
 static void a_node_that_denies_a_privilege_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	w->task->container->privileged = true;
-	expect_reason(w, "not allowed by the node's agent.conf (it has no \"allow = privileged\")");
+	f->task_spec->container->privileged = true;
+	expect_reason(f, "not allowed by the node's agent.conf (it has no \"allow = privileged\")");
 }
 
 static void a_node_that_allows_a_privilege_is_suitable(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	w->task->container->privileged = true;
-	msg_add_str(&w->node->description->allow, &w->node->description->n_allow, "privileged");
-	expect_reason(w, "fits");
+	f->task_spec->container->privileged = true;
+	msg_add_str(&f->node->description->allow, &f->node->description->n_allow, "privileged");
+	expect_reason(f, "fits");
 }
 
 static void a_node_with_another_label_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	msg_kv_set(&w->node->spec->labels, &w->node->spec->n_labels, "disk", "hdd");
+	msg_kv_set(&f->node->spec->labels, &f->node->spec->n_labels, "disk", "hdd");
 	expect_reason(
-		w,
+		f,
 		"scheduling constraints not satisfied (node.labels.disk == ssd, the node has hdd)");
 }
 
 static void a_node_without_the_label_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	msg_set_str(&w->node->spec->labels[0]->key, "room");
-	expect_reason(w, "scheduling constraints not satisfied (node.labels.disk == ssd, the node "
+	msg_set_str(&f->node->spec->labels[0]->key, "room");
+	expect_reason(f, "scheduling constraints not satisfied (node.labels.disk == ssd, the node "
 			 "has none)");
 }
 
 static void a_node_of_another_platform_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	msg_set_str(&w->node->description->platform->arch, "arm64");
-	expect_reason(w, "unsupported platform (the node is linux/arm64)");
+	msg_set_str(&f->node->description->platform->arch, "arm64");
+	expect_reason(f, "unsupported platform (the node is linux/arm64)");
 }
 
 static void a_node_whose_port_is_taken_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	add_task(w, OTHER_TASK, NODE);
-	expect_reason(w, "host-mode port already in use (8081/tcp)");
+	add_task(f, OTHER_TASK, NODE);
+	expect_reason(f, "host-mode port already in use (8081/tcp)");
 }
 
 static void a_node_at_the_replica_limit_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	w->revision->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
-	w->task->placement->max_replicas_per_node = 1;
-	add_task(w, OTHER_TASK, NODE);
-	expect_reason(w, "max replicas per node limit reached (1)");
+	f->revision->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
+	f->task_spec->placement->max_replicas_per_node = 1;
+	add_task(f, OTHER_TASK, NODE);
+	expect_reason(f, "max replicas per node limit reached (1)");
 }
 
 /*
- * This filter gives no details, which are optional. Their absence once crashed the manager.
+ * The scheduler gives this reason without details. Missing details once crashed the manager.
  */
 static void a_node_that_cannot_encrypt_is_explained(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	Pb__Network *n = sw_new(Pb__Network);
 	Pb__NetworkUse *use = sw_new(Pb__NetworkUse);
 
@@ -273,12 +274,12 @@ static void a_node_that_cannot_encrypt_is_explained(void **state)
 	pb__network_spec__init(n->spec);
 	msg_set_str(&n->spec->driver, "overlay");
 	msg_kv_set(&n->spec->driver_opts, &n->spec->n_driver_opts, "encrypted", "");
-	store_tx_create(w->tx, PB__KIND__KIND_NETWORK, n);
+	store_tx_create(f->tx, PB__KIND__KIND_NETWORK, n);
 	pb__network_use__init(use);
 	use->network_id = NETWORK;
-	msg_add(&w->task->networks, &w->task->n_networks, use);
-	msg_set_str(&w->node->description->wireguard_key, "");
-	expect_reason(w, "cannot encrypt the task's network: install wireguard-go");
+	msg_add(&f->task_spec->networks, &f->task_spec->n_networks, use);
+	msg_set_str(&f->node->description->wireguard_key, "");
+	expect_reason(f, "cannot encrypt the task's network: install wireguard-go");
 }
 
 int main(void)

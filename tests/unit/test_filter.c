@@ -22,7 +22,8 @@
 
 #include <cmocka.h>
 
-static json_t *profile_with(const char *cap)
+/* Returns the default profile for a container with this capability, or with none if it is NULL. */
+static json_t *profile_with_cap(const char *cap)
 {
 	json_t *caps = cap != NULL ? json_pack("[ss]", "CAP_KILL", cap) : json_array();
 	json_t *profile = rt_seccomp_profile(caps);
@@ -70,7 +71,7 @@ static int try_syscalls(const char *program, bool may_chroot)
 
 static void expect_enforced(struct rt_filters *filters, const char *cap)
 {
-	json_t *profile = profile_with(cap);
+	json_t *profile = profile_with_cap(cap);
 	sw_autofree char *program = rt_filters_get(filters, profile);
 	int status = -1;
 	pid_t pid;
@@ -104,7 +105,10 @@ static json_t *profile_with_conditions(json_t *conditions)
 			 "args", conditions);
 }
 
-/* Runs in the child. Returns one bit for each third argument from 4 to 6 that is refused. */
+/*
+ * Runs in the child. Calls getppid with 4, 5 and 6 as its third argument, and returns a mask of the
+ * refused calls: the bits 0x4, 0x2 and 0x1, in that order.
+ */
 static int refused_arguments(const char *program)
 {
 	size_t n = 0;
@@ -125,7 +129,7 @@ static void a_rule_compares_the_argument_that_it_names(void **state)
 {
 	static const struct {
 		const char *op;
-		int refused;
+		int refused_mask;
 	} rows[] = {{"SCMP_CMP_NE", 5},       {"SCMP_CMP_LT", 4}, {"SCMP_CMP_LE", 6},
 		    {"SCMP_CMP_EQ", 2},       {"SCMP_CMP_GE", 3}, {"SCMP_CMP_GT", 1},
 		    {"SCMP_CMP_MASKED_EQ", 5}};
@@ -146,7 +150,7 @@ static void a_rule_compares_the_argument_that_it_names(void **state)
 		if (pid == 0)
 			_exit(refused_arguments(program));
 		assert_int_equal(waitpid(pid, &status, 0), pid);
-		assert_int_equal(status, W_EXITCODE(rows[i].refused, 0));
+		assert_int_equal(status, W_EXITCODE(rows[i].refused_mask, 0));
 	}
 	rt_filters_free(filters);
 }
@@ -180,7 +184,7 @@ static void unknown_profiles_are_left_to_the_runtime(void **state)
 
 static bool profile_mentions(const char *cap, const char *word)
 {
-	json_t *profile = profile_with(cap);
+	json_t *profile = profile_with_cap(cap);
 	sw_autofree char *text = json_dumps(profile, 0), *quoted = sw_asprintf("\"%s\"", word);
 
 	json_decref(profile);
@@ -215,8 +219,8 @@ static void dangerous_calls_need_their_capability(void **state)
 			assert_true(rows[i][0] == NULL || profile_mentions(rows[i][0], *call));
 		}
 	}
-	assert_false(
-		profile_mentions("CAP_SYS_ADMIN", "errnoRet")); /* With it, clone3 is allowed. */
+	/* CAP_SYS_ADMIN allows clone3, so the rule that makes it fail with ENOSYS is absent. */
+	assert_false(profile_mentions("CAP_SYS_ADMIN", "errnoRet"));
 }
 
 int main(void)

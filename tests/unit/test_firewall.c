@@ -31,12 +31,13 @@ static char *changes_for(const char *listing, const struct firewall_path *path)
 	return sw_buf_take(&text);
 }
 
-static void expect_jump(const char *listing, const char *jump)
+/* Checks that the changes for this listing contain the expected text. */
+static void expect_change(const char *listing, const char *expected)
 {
 	sw_autofree char *text = changes_for(listing, &our_path);
 
-	if (text == NULL || strstr(text, jump) == NULL)
-		fail_msg("expected %s\nfor\n%s\ngot\n%s", jump, listing, text);
+	if (text == NULL || strstr(text, expected) == NULL)
+		fail_msg("expected %s\nfor\n%s\ngot\n%s", expected, listing, text);
 }
 
 static void expect_no_change(const char *listing)
@@ -47,27 +48,29 @@ static void expect_no_change(const char *listing)
 		fail_msg("expected no change of\n%s\ngot\n%s", listing, text);
 }
 
+/* Parts of listings. OWN_RULES is the content of our chain, and JUMP is our rule in FORWARD. */
 #define OWN_RULES                           \
 	"-A swarm-abc -o abcup -j ACCEPT\n" \
 	"-A swarm-abc -i abcup -j ACCEPT\n"
-#define LAST_OWN_RULE(rule) \
+#define LISTING_ENDING_IN(rule) \
 	"-P FORWARD DROP\n" JUMP "-A swarm-abc -o abcup -j ACCEPT\n-A swarm-abc " rule "\n"
 #define JUMP "-A FORWARD -m comment --comment \"swarm: \\\"so\\\" it is\" -j swarm-abc\n"
 
 static void only_chains_that_drop_by_default_get_a_rule(void **state)
 {
 	(void)state;
-	expect_jump("-P FORWARD DROP\n", "-I FORWARD 1 ");
-	expect_jump("-P FORWARD ACCEPT\n-A FORWARD -j REJECT --reject-with icmp-host-prohibited\n",
-		    "-I FORWARD 1 ");
-	expect_jump("-P FORWARD ACCEPT\n-N deny\n-A FORWARD -j deny\n-A deny -j DROP\n",
-		    "-I FORWARD 1 ");
+	expect_change("-P FORWARD DROP\n", "-I FORWARD 1 ");
+	expect_change(
+		"-P FORWARD ACCEPT\n-A FORWARD -j REJECT --reject-with icmp-host-prohibited\n",
+		"-I FORWARD 1 ");
+	expect_change("-P FORWARD ACCEPT\n-N deny\n-A FORWARD -j deny\n-A deny -j DROP\n",
+		      "-I FORWARD 1 ");
 	/* Conditional rules, logging and jumps that return do not hide the drop behind them. */
-	expect_jump("-P FORWARD ACCEPT\n-N a\n-N b\n-A FORWARD -j a\n-A a -p tcp -j ACCEPT\n"
-		    "-A a -j LOG\n-A a -j b\n-A a -j DROP\n",
-		    "-I FORWARD 1 ");
+	expect_change("-P FORWARD ACCEPT\n-N a\n-N b\n-A FORWARD -j a\n-A a -p tcp -j ACCEPT\n"
+		      "-A a -j LOG\n-A a -j b\n-A a -j DROP\n",
+		      "-I FORWARD 1 ");
 	expect_no_change("-P FORWARD ACCEPT\n-N a\n-A FORWARD -i eth1 -j a\n-A a -j DROP\n");
-	expect_jump("-P FORWARD DROP\n-N a\n-A FORWARD -j a\n-A a -j a\n", "-I FORWARD 2 ");
+	expect_change("-P FORWARD DROP\n-N a\n-A FORWARD -j a\n-A a -j a\n", "-I FORWARD 2 ");
 	expect_no_change("-P INPUT DROP\n-P FORWARD ACCEPT\n");
 	expect_no_change("-P FORWARD ACCEPT\n-A FORWARD -i eth1 -j DROP\n");
 	expect_no_change(
@@ -79,18 +82,18 @@ static void only_chains_that_drop_by_default_get_a_rule(void **state)
 static void blocking_rules_come_before_ours(void **state)
 {
 	(void)state;
-	expect_jump("-P FORWARD DROP\n-N DOCKER-USER\n-A FORWARD -j DOCKER-USER\n"
-		    "-A FORWARD -i docker0 -j ACCEPT\n-A DOCKER-USER -s 192.0.2.1/32 -j DROP\n"
-		    "-A DOCKER-USER -j RETURN\n",
-		    "-I FORWARD 3 ");
-	expect_jump("-P FORWARD ACCEPT\n-A FORWARD -p tcp -j DROP\n-A FORWARD -j LOG\n"
-		    "-A FORWARD -j REJECT\n-A FORWARD -i eth1 -j ACCEPT\n",
-		    "-I FORWARD 2 ");
+	expect_change("-P FORWARD DROP\n-N DOCKER-USER\n-A FORWARD -j DOCKER-USER\n"
+		      "-A FORWARD -i docker0 -j ACCEPT\n-A DOCKER-USER -s 192.0.2.1/32 -j DROP\n"
+		      "-A DOCKER-USER -j RETURN\n",
+		      "-I FORWARD 3 ");
+	expect_change("-P FORWARD ACCEPT\n-A FORWARD -p tcp -j DROP\n-A FORWARD -j LOG\n"
+		      "-A FORWARD -j REJECT\n-A FORWARD -i eth1 -j ACCEPT\n",
+		      "-I FORWARD 2 ");
 	/* As with ufw, the last chains are empty or log the packets that will be dropped. */
-	expect_jump("-P FORWARD DROP\n-N before\n-N log\n-N reject\n-A FORWARD -j before\n"
-		    "-A FORWARD -j log\n-A FORWARD -j reject\n-A before -p icmp -j ACCEPT\n"
-		    "-A log -m limit --limit 3/min -j LOG --log-prefix \"[UFW BLOCK] \"\n",
-		    "-I FORWARD 2 ");
+	expect_change("-P FORWARD DROP\n-N before\n-N log\n-N reject\n-A FORWARD -j before\n"
+		      "-A FORWARD -j log\n-A FORWARD -j reject\n-A before -p icmp -j ACCEPT\n"
+		      "-A log -m limit --limit 3/min -j LOG --log-prefix \"[UFW BLOCK] \"\n",
+		      "-I FORWARD 2 ");
 }
 
 static void a_rule_is_written_once(void **state)
@@ -100,31 +103,31 @@ static void a_rule_is_written_once(void **state)
 	expect_no_change("-P FORWARD DROP\n-A FORWARD -i eth1 -j DROP\n" JUMP
 			 "-A FORWARD -j LOG\n" OWN_RULES);
 	/* Other rules were added after ours. */
-	expect_jump("-P FORWARD DROP\n" JUMP "-A FORWARD -i eth1 -j DROP\n" OWN_RULES,
-		    "-D FORWARD 1\n-I FORWARD 2 ");
-	expect_jump("-P FORWARD DROP\n" JUMP
-		    "-A FORWARD -i eth1 -j DROP\n-A FORWARD -i eth2 -j DROP\n" OWN_RULES,
-		    "-D FORWARD 1\n-I FORWARD 3 ");
-	expect_jump("-P FORWARD DROP\n" JUMP JUMP OWN_RULES,
-		    "-D FORWARD 2\n-D FORWARD 1\n-I FORWARD 1 ");
+	expect_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i eth1 -j DROP\n" OWN_RULES,
+		      "-D FORWARD 1\n-I FORWARD 2 ");
+	expect_change("-P FORWARD DROP\n" JUMP
+		      "-A FORWARD -i eth1 -j DROP\n-A FORWARD -i eth2 -j DROP\n" OWN_RULES,
+		      "-D FORWARD 1\n-I FORWARD 3 ");
+	expect_change("-P FORWARD DROP\n" JUMP JUMP OWN_RULES,
+		      "-D FORWARD 2\n-D FORWARD 1\n-I FORWARD 1 ");
 	/* Another program already accepts the interface's traffic, as firewalld's zones do. */
 	expect_no_change(
 		"-P FORWARD DROP\n-N zone\n-A FORWARD -i abcup -g zone\n-A zone -j ACCEPT\n");
 	/* A rule that only logs the interface's traffic, or that excludes it, accepts nothing. */
 	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup -j LOG\n" OWN_RULES);
 	expect_no_change("-P FORWARD DROP\n" JUMP "-A FORWARD -i abcup\n" OWN_RULES);
-	expect_jump("-P FORWARD DROP\n-A FORWARD ! -i abcup -j ACCEPT\n", "-I FORWARD 2 ");
+	expect_change("-P FORWARD DROP\n-A FORWARD ! -i abcup -j ACCEPT\n", "-I FORWARD 2 ");
 	/* Our chain was emptied. */
-	expect_jump("-P FORWARD DROP\n" JUMP,
-		    ":swarm-abc - [0:0]\n-A swarm-abc -o abcup -j ACCEPT\n");
+	expect_change("-P FORWARD DROP\n" JUMP,
+		      ":swarm-abc - [0:0]\n-A swarm-abc -o abcup -j ACCEPT\n");
 	/* Our chain was edited. */
-	expect_jump("-P FORWARD DROP\n" JUMP OWN_RULES "-A swarm-abc -j ACCEPT\n", ":swarm-abc");
-	expect_jump(LAST_OWN_RULE("-i abcup -j DROP"), ":swarm-abc");
-	expect_jump(LAST_OWN_RULE("-i eth0 -j ACCEPT"), ":swarm-abc");
-	expect_jump(LAST_OWN_RULE("-i abcup -p tcp -j ACCEPT"), ":swarm-abc");
-	/* Nothing is dropped any more. */
-	expect_jump("-P FORWARD ACCEPT\n-N swarm-abc\n" JUMP OWN_RULES,
-		    "-D FORWARD 1\n-X swarm-abc\n");
+	expect_change("-P FORWARD DROP\n" JUMP OWN_RULES "-A swarm-abc -j ACCEPT\n", ":swarm-abc");
+	expect_change(LISTING_ENDING_IN("-i abcup -j DROP"), ":swarm-abc");
+	expect_change(LISTING_ENDING_IN("-i eth0 -j ACCEPT"), ":swarm-abc");
+	expect_change(LISTING_ENDING_IN("-i abcup -p tcp -j ACCEPT"), ":swarm-abc");
+	/* Nothing is dropped any more, so our rules are removed. */
+	expect_change("-P FORWARD ACCEPT\n-N swarm-abc\n" JUMP OWN_RULES,
+		      "-D FORWARD 1\n-X swarm-abc\n");
 }
 
 /*
@@ -168,6 +171,7 @@ static void our_rules_are_removed_completely(void **state)
 
 static void only_rules_that_differ_are_changed(void **state)
 {
+	/* Each row has a listing and the expected changes. */
 	static const char *const rows[][2] = {
 		{"-P FORWARD DROP\n" JUMP, "*filter\n:swarm-abc - [0:0]\n" OWN_RULES "COMMIT\n"},
 		{"-P FORWARD ACCEPT\n-A FORWARD -i eth1 -j DROP\n" JUMP,
@@ -188,18 +192,18 @@ static void only_rules_that_differ_are_changed(void **state)
 
 		assert_string_equal(text, rows[i][1]);
 	}
-	/* Our jump comes after the catch-all, where it has no effect. */
-	expect_jump("-P FORWARD ACCEPT\n-A FORWARD -j DROP\n" JUMP OWN_RULES,
-		    "-D FORWARD 2\n-I FORWARD 1 ");
-	/* A drop that was added to our own chain is not the catch-all. */
-	expect_jump("-P FORWARD ACCEPT\n" JUMP "-A swarm-abc -j DROP\n", "-X swarm-abc\n");
+	/* Our jump comes after the rule that drops everything, where it has no effect. */
+	expect_change("-P FORWARD ACCEPT\n-A FORWARD -j DROP\n" JUMP OWN_RULES,
+		      "-D FORWARD 2\n-I FORWARD 1 ");
+	/* A drop that was added to our own chain does not count as another firewall's. */
+	expect_change("-P FORWARD ACCEPT\n" JUMP "-A swarm-abc -j DROP\n", "-X swarm-abc\n");
 }
 
 static void each_table_with_a_forward_chain_is_listed_once(void **state)
 {
 	static const struct {
 		const char *family, *table, *name;
-		bool forwards;
+		bool on_forward_hook;
 	} chains[] = {{"ip", "nat", "a", false}, {"ip", "t", "a", false}, {"ip", "t", "b", true},
 		      {"ip6", "t", "b", true},   {"ip", "u", "b", true},  {"ip", "t", "c", true}};
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -209,7 +213,7 @@ static void each_table_with_a_forward_chain_is_listed_once(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(chains); i++)
 		firewall_ensure_chain(firewall, chains[i].family, chains[i].table, chains[i].name)
-			->on_forward_hook = chains[i].forwards;
+			->on_forward_hook = chains[i].on_forward_hook;
 	for (size_t cursor = 0; firewall_next_table(firewall, &cursor, &table);)
 		sw_buf_addf(&text, "%s %s;", table.family, table.name);
 	assert_string_equal(sw_buf_str(&text), "ip t;ip6 t;ip u;");
@@ -298,21 +302,23 @@ static void nftables_is_read_and_written(void **state)
 }
 
 struct expected_rule {
-	const char *text, *in, *out;
+	const char *text, *in_interface, *out_interface;
 	bool has_other_matches;
 	enum verdict verdict;
 };
 
-static void expect_only_rule(const struct firewall *firewall, const struct expected_rule *want)
+static void expect_only_rule(const struct firewall *firewall, const struct expected_rule *expected)
 {
 	const struct rule *rule;
 
 	assert_int_equal(firewall->n_chains, 1);
 	assert_int_equal(firewall->chains[0].n_rules, 1);
 	rule = firewall->chains[0].rules;
-	if (!sw_streq(rule->in_interface, want->in) || !sw_streq(rule->out_interface, want->out) ||
-	    rule->has_other_matches != want->has_other_matches || rule->verdict != want->verdict)
-		fail_msg("misread %s", want->text);
+	if (!sw_streq(rule->in_interface, expected->in_interface) ||
+	    !sw_streq(rule->out_interface, expected->out_interface) ||
+	    rule->has_other_matches != expected->has_other_matches ||
+	    rule->verdict != expected->verdict)
+		fail_msg("misread %s", expected->text);
 }
 
 #define MATCH(key, op, name)                                                              \
@@ -407,7 +413,7 @@ static void a_chain_that_ends_in_an_unconditional_drop_is_reported(void **state)
 {
 	static const struct {
 		const char *statement;
-		size_t dropping;
+		size_t n_dropping_chains;
 	} rows[] = {{"counter", 1}, {"log", 1}, {"limit", 0}};
 
 	(void)state;
@@ -424,7 +430,7 @@ static void a_chain_that_ends_in_an_unconditional_drop_is_reported(void **state)
 
 		assert_int_equal(firewall_read_nft(firewall, listing, NULL), 0);
 		names = firewall_dropping_chains(firewall);
-		assert_int_equal(sw_strv_len(names), rows[i].dropping);
+		assert_int_equal(sw_strv_len(names), rows[i].n_dropping_chains);
 		firewall_free(firewall);
 	}
 }

@@ -1,5 +1,8 @@
 // links: cli compose
-/* The effect of each flag of `service create` and `service update` on the service's spec. */
+/*
+ * The effect of each flag of `service create` and `service update` on the service's spec, and how
+ * describe_object converts messages to JSON.
+ */
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -17,7 +20,9 @@
 
 #include <cmocka.h>
 
-/* Splits words at spaces; "~" in a word stands for a space. */
+/*
+ * Splits the command line at spaces and applies it to `spec`. "~" stands for a literal space.
+ */
 static int apply_flags(const char *command, const char *flags, const char *arg,
 		       Pb__ServiceSpec *spec, struct sw_error *err)
 {
@@ -26,14 +31,15 @@ static int apply_flags(const char *command, const char *flags, const char *arg,
 	char **words = sw_strv_split(line, ' ');
 	struct cli cli = {0};
 	const struct command *c;
-	int n, rc;
+	int n_command_words, rc;
 
 	for (size_t i = 0; i < sw_strv_len(words); i++)
 		for (char *p = words[i]; *p != 0; p++)
 			*p = *p == '~' ? ' ' : *p;
-	c = cli_find_command((int)sw_strv_len(words), words, &n);
+	c = cli_find_command((int)sw_strv_len(words), words, &n_command_words);
 	assert_non_null(c);
-	rc = cli_parse(&cli, c, (int)sw_strv_len(words) - n, words + n, err);
+	rc = cli_parse(&cli, c, (int)sw_strv_len(words) - n_command_words, words + n_command_words,
+		       err);
 	if (rc == 0)
 		rc = service_flags_apply(&cli, spec, err);
 	cli_fini(&cli);
@@ -41,7 +47,10 @@ static int apply_flags(const char *command, const char *flags, const char *arg,
 	return rc;
 }
 
-/* Returns the spec after both commands, or the error. The caller frees the result. */
+/*
+ * Returns the spec as JSON after `service create` and then `service update` (unless `update` is
+ * NULL) with these flags, or the error message. The caller frees the result.
+ */
 static char *spec_after(const char *create, const char *update)
 {
 	Pb__ServiceSpec *spec = service_flags_new_spec();
@@ -59,6 +68,7 @@ static char *spec_after(const char *create, const char *update)
 	return text;
 }
 
+/* The result of spec_after must contain `expected`, and must not contain `forbidden`. */
 static const struct {
 	const char *create, *update, *expected, *forbidden;
 } cases[] = {
@@ -181,7 +191,7 @@ static const struct {
 
 static void flags_set_the_expected_fields(void **state)
 {
-	unsigned failed = 0;
+	unsigned n_failed = 0;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
@@ -190,11 +200,11 @@ static void flags_set_the_expected_fields(void **state)
 		if (strstr(actual, cases[i].expected) != NULL &&
 		    (cases[i].forbidden == NULL || strstr(actual, cases[i].forbidden) == NULL))
 			continue;
-		printf("create %s, update %s:\nwanted %s\nfound  %s\n", cases[i].create,
+		printf("create %s, update %s:\nexpected %s\nfound    %s\n", cases[i].create,
 		       cases[i].update != NULL ? cases[i].update : "-", cases[i].expected, actual);
-		failed++;
+		n_failed++;
 	}
-	assert_int_equal(failed, 0);
+	assert_int_equal(n_failed, 0);
 }
 
 /* Invalid values are refused before a manager is called; there is none here. */
@@ -298,6 +308,7 @@ static void values_are_checked_at_their_limits(void **state)
 			sw_autofree char *flag = sw_asprintf("--%s=%s", rows[i][0], rows[i][k]),
 					 *result = spec_after(flag, NULL);
 
+			/* A valid value gives JSON, and an invalid one an error message. */
 			if ((*result == '{') != (k == 1))
 				fail_msg("%s: %s", flag, result);
 		}

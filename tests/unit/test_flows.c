@@ -45,21 +45,21 @@ static int add_flow(uint16_t port, uint32_t backend)
 	return rc;
 }
 
-static int sum_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *ct, void *arg)
+static int add_port_to_sum(enum nf_conntrack_msg_type type, struct nf_conntrack *ct, void *arg)
 {
 	(void)type;
 	*(unsigned *)arg += ntohs(nfct_get_attr_u16(ct, ATTR_ORIG_PORT_DST));
 	return NFCT_CB_CONTINUE;
 }
 
-/* The sum of the destination ports of all entries. */
+/* Returns the sum of the destination ports of all entries, which shows which entries remain. */
 static unsigned sum_of_ports(void)
 {
 	struct nfct_handle *h = nfct_open(CONNTRACK, 0);
 	uint32_t family = AF_UNSPEC;
 	unsigned sum = 0;
 
-	nfct_callback_register(h, NFCT_T_ALL, sum_on_entry, &sum);
+	nfct_callback_register(h, NFCT_T_ALL, add_port_to_sum, &sum);
 	assert_int_equal(nfct_query(h, NFCT_Q_DUMP, &family), 0);
 	nfct_close(h);
 	return sum;
@@ -84,9 +84,10 @@ static void only_matching_connections_are_ended(void **state)
 }
 
 /*
- * Runs between the listing and the removal: the client starts a new connection from the same port.
+ * Called by flows_end_udp after it has listed a flow and before it removes it. Simulates a client
+ * that starts a new connection from the same port at that moment.
  */
-static bool reconnect(const void *arg, const struct udp_flow *flow)
+static bool reconnect_before_removal(const void *arg, const struct udp_flow *flow)
 {
 	const struct flow_filter old = {.backend = BACKEND};
 	struct sw_error err;
@@ -126,10 +127,10 @@ static void add_direct_flow(uint8_t protocol, const char *from, const char *to, 
 static void publishing_a_port_ends_udp_flows_to_the_host(void **state)
 {
 	const struct plan_host host = {.gateway = 0xac120001, .prefix = 16};
-	const struct gate_port entries[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
-					    {.protocol = PB__PROTOCOL__UDP, .published = 10}};
+	const struct gate_port ports[] = {{.protocol = PB__PROTOCOL__UDP, .published = 1},
+					  {.protocol = PB__PROTOCOL__UDP, .published = 10}};
 	const struct nat_mappings mappings = {
-		.host = &host, .ingress_ports = entries, .n_ingress = 2};
+		.host = &host, .ingress_ports = ports, .n_ingress = 2};
 	struct sw_error err;
 
 	(void)state;
@@ -152,7 +153,7 @@ static void a_new_connection_from_the_same_port_is_spared(void **state)
 	(void)state;
 	if (geteuid() != 0 || unshare(CLONE_NEWNET) != 0 || add_flow(53, BACKEND) != 0)
 		skip();
-	assert_int_equal(flows_end_udp(reconnect, NULL, &err), 0);
+	assert_int_equal(flows_end_udp(reconnect_before_removal, NULL, &err), 0);
 	assert_int_equal(sum_of_ports(), 53);
 }
 

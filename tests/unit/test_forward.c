@@ -26,12 +26,15 @@ static void forward_call(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	rpc_forward(s, ((struct world *)arg)->leader, m);
 }
 
-/* Sets up two servers: w->server leads and `second` follows. The client calls `second`. */
+/*
+ * Sets up two servers: w->server is the leader and w->second the follower. The client calls the
+ * follower, with a certificate for the organizational unit `ou`.
+ */
 static struct world *setup_follower(void **state, const char *ou)
 {
 	struct world *w = *state;
 	const struct rpc_table tables[] = {{follower_methods, w}, {0}};
-	const struct rpc_server_options o = {
+	const struct rpc_server_options options = {
 		.tables = tables, .arg = w, .leader_channel = find_leader};
 	struct rpc_channel_options to_leader = {0};
 	struct rpc_tls *tls;
@@ -50,7 +53,7 @@ static struct world *setup_follower(void **state, const char *ou)
 	to_leader.tls = tls;
 	w->leader = rpc_channel_new(&w->loop, &to_leader);
 	rpc_tls_unref(tls);
-	w->second = rpc_server_new(&w->loop, &o);
+	w->second = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->second, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second));
 	start_channel(w, make_tls(w, ou, "cluster1", DAY_MS));
@@ -160,46 +163,50 @@ static void a_call_waits_for_a_leader(void **state)
 /* The number of waiting calls is bounded, and a call stops counting once it has ended. */
 static void calls_that_wait_for_a_leader_are_bounded(void **state)
 {
-	enum { CALLS = 40, MAX_CALLS = 16 };
+	enum { CALLS = 40, MAX_WAITING = 16 };
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *s[CALLS];
+	struct rpc_stream *streams[CALLS];
 
 	w->second->leader_wait_ms = 60000; /* sending takes a while on a busy machine */
 	w->no_leader = true;
 	for (int i = 0; i < CALLS; i++) {
-		s[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &cli_ops, w);
-		assert_true(send_request(s[i], 4000000));
-		rpc_stream_half_close(s[i]);
-		while (w->second->forward_bytes < 4000000 * (size_t)(i < MAX_CALLS ? i + 1 : 0) ||
-		       (i >= MAX_CALLS && w->ends <= (unsigned)(i - MAX_CALLS)))
+		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &cli_ops, w);
+		assert_true(send_request(streams[i], 4000000));
+		rpc_stream_half_close(streams[i]);
+		/* Wait until the follower has queued the call or, beyond the limit, refused it. */
+		while (w->second->forward_bytes < 4000000 * (size_t)(i < MAX_WAITING ? i + 1 : 0) ||
+		       (i >= MAX_WAITING && w->ends <= (unsigned)(i - MAX_WAITING)))
 			uv_run(&w->loop, UV_RUN_ONCE);
 	}
-	assert_int_equal(w->ends, CALLS - MAX_CALLS);
+	assert_int_equal(w->ends, CALLS - MAX_WAITING);
 	assert_int_equal(w->end.code, SW_EFULL);
 	w->no_leader = false;
 	rpc_server_leader_changed(w->second);
 	run_until(w, &w->ends, CALLS);
 	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->calls, MAX_CALLS);
+	assert_int_equal(w->calls, MAX_WAITING);
 	call_and_wait(w, &methods[LEADER_CALL]);
 	assert_int_equal(w->end.code, 0);
 }
 
-/* Calls that are opened but never sent would block the connection to the leader. */
+/*
+ * Otherwise, calls whose request never arrives would block the connection to
+ * the leader.
+ */
 static void a_call_is_forwarded_when_its_request_is_complete(void **state)
 {
 	enum { CALLS = 50 };
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *s[CALLS];
+	struct rpc_stream *streams[CALLS];
 
 	for (int i = 0; i < CALLS; i++)
-		s[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &cli_ops, w);
-	assert_true(send_request(s[0], 10));
+		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &cli_ops, w);
+	assert_true(send_request(streams[0], 10));
 	call_and_wait(w, &methods[LEADER_CALL]);
 	assert_int_equal(w->end.code, 0);
 	assert_int_equal(w->second->n_forwards, CALLS);
 	assert_int_equal(w->server->hub.n_streams, 0);
-	rpc_stream_half_close(s[0]);
+	rpc_stream_half_close(streams[0]);
 	run_until(w, &w->ends, 2);
 	assert_int_equal(w->end.code, 0);
 	assert_int_equal(w->calls, 2);
@@ -277,34 +284,34 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	char address[64];
-	struct rpc_channel_options o = {.address = address, .tls = tls};
-	struct rpc_channel *old = w->leader;
+	struct rpc_channel_options options = {.address = address, .tls = tls};
+	struct rpc_channel *old_leader = w->leader;
 
 	snprintf(address, sizeof address, "127.0.0.1:%d", rpc_server_port(w->server));
 	call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
 	run_until(w, &w->calls, 1);
-	w->leader = rpc_channel_new(&w->loop, &o);
+	w->leader = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	rpc_server_leader_changed(w->second);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, 0);
 	assert_int_equal(w->calls, 2);
-	rpc_channel_close(old, NULL, NULL);
+	rpc_channel_close(old_leader, NULL, NULL);
 }
 
 /*
  * The follower believes that its own address is the leader's. The call is marked as forwarded,
- * which ends the loop on the second visit.
+ * so it is refused when it arrives for the second time.
  */
 static void forwarding_does_not_loop(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_channel_options o = {.address = w->address};
+	struct rpc_channel_options options = {.address = w->address};
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
 	rpc_channel_close(w->leader, NULL, NULL);
-	o.tls = tls;
-	w->leader = rpc_channel_new(&w->loop, &o);
+	options.tls = tls;
+	w->leader = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	call(w, &methods[LEADER_CALL], "hello", 60000);
 	run_until(w, &w->ends, 1);
@@ -516,7 +523,7 @@ static void a_recheck_that_demotes_nobody_does_not_disturb_forwarded_calls(void 
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->held != NULL);
 	admission_recheck(w->server);
-	w->held->conn->peer.role = RPC_ROLE_WORKER; /* The recheck restores the manager's role. */
+	w->held->conn->peer.role = RPC_ROLE_WORKER; /* The next recheck restores the role. */
 	admission_recheck(w->server);
 	reply(w->held, "done");
 	expect_end(w, 1, 0, "");
@@ -576,19 +583,19 @@ static void a_follower_refuses_oversized_and_excess_requests(void **state)
 static void anonymous_callers_share_the_quota_of_their_address(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_channel *earlier[5];
+	struct rpc_channel *old_channels[5];
 
 	follower_methods[OPEN].routing = RPC_LEADER;
 	w->no_leader = true;
-	for (size_t i = 0; i < SW_COUNT(earlier); i++) {
-		earlier[i] = w->channel;
+	for (size_t i = 0; i < SW_COUNT(old_channels); i++) {
+		old_channels[i] = w->channel;
 		start_channel(w, rpc_tls_new(NULL, NULL, NULL, NULL));
 		for (int k = 0; k < RPC_MAX_STREAMS_ANONYMOUS; k++)
 			start_call(w, &methods[OPEN]);
 	}
 	expect_end(w, 4, SW_EFULL, "16 calls from 127.0.0.1 to");
-	for (size_t i = 0; i < SW_COUNT(earlier); i++)
-		rpc_channel_close(earlier[i], NULL, NULL);
+	for (size_t i = 0; i < SW_COUNT(old_channels); i++)
+		rpc_channel_close(old_channels[i], NULL, NULL);
 }
 
 static struct rpc_stream *only_stream(const struct rpc_server *s)
@@ -634,20 +641,20 @@ static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 
 int main(void)
 {
-#define T(f)      cmocka_unit_test_setup_teardown(f, setup, teardown)
-#define FROZEN(f) cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
+#define REAL_TIME(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+#define FROZEN(f)    cmocka_unit_test_setup_teardown(f, setup_frozen, teardown_frozen)
 	const struct CMUnitTest tests[] = {
 		FROZEN(a_follower_forwards_calls_to_the_leader),
-		T(a_follower_reports_that_there_is_no_leader),
-		T(a_call_waits_for_a_leader),
-		T(calls_that_wait_for_a_leader_are_bounded),
-		T(a_call_is_forwarded_when_its_request_is_complete),
-		T(forwarded_calls_per_caller_are_limited),
-		T(the_outcome_of_a_write_is_unknown_when_the_leader_is_lost),
-		T(idempotent_calls_are_repeated),
-		T(a_call_does_not_wait_for_a_deposed_leader),
-		T(a_call_is_retried_with_the_next_leader),
-		T(forwarding_does_not_loop),
+		REAL_TIME(a_follower_reports_that_there_is_no_leader),
+		REAL_TIME(a_call_waits_for_a_leader),
+		REAL_TIME(calls_that_wait_for_a_leader_are_bounded),
+		REAL_TIME(a_call_is_forwarded_when_its_request_is_complete),
+		REAL_TIME(forwarded_calls_per_caller_are_limited),
+		REAL_TIME(the_outcome_of_a_write_is_unknown_when_the_leader_is_lost),
+		REAL_TIME(idempotent_calls_are_repeated),
+		REAL_TIME(a_call_does_not_wait_for_a_deposed_leader),
+		REAL_TIME(a_call_is_retried_with_the_next_leader),
+		REAL_TIME(forwarding_does_not_loop),
 		FROZEN(the_reason_for_waiting_arrives_before_a_short_deadline),
 		FROZEN(the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller),
 		FROZEN(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),

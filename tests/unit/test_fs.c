@@ -1,5 +1,8 @@
 // links: base
-/* File operations on untrusted trees. */
+/*
+ * File operations: durable writes, and reading and removing untrusted trees. To inject failures,
+ * the test replaces libc's fsync, write, fchmod and unlinkat.
+ */
 #include "base/fs.h"
 #include "base/listen.h"
 #include "base/mem.h"
@@ -19,9 +22,9 @@
 
 #include <cmocka.h>
 
-enum { DEEP = 5000, FEW_FILES = 64, SMALL_STACK = 128 << 10 };
+enum { TREE_DEPTH = 5000, LOW_FD_LIMIT = 64, SMALL_STACK = 128 << 10 };
 
-static char top[64];
+static char test_dir[64];
 
 /* Puts a file into each folder, because non-empty folders are harder to remove. */
 static void make_deep_tree(const char *parent, int depth)
@@ -29,22 +32,22 @@ static void make_deep_tree(const char *parent, int depth)
 	int fd = open(parent, O_RDONLY | O_DIRECTORY);
 
 	for (int i = 0; i < depth; i++) {
-		int next;
+		int child_fd;
 
 		assert_int_equal(mkdirat(fd, "d", 0700), 0);
-		next = openat(fd, "d", O_RDONLY | O_DIRECTORY);
+		child_fd = openat(fd, "d", O_RDONLY | O_DIRECTORY);
 		close(fd);
-		fd = next;
+		fd = child_fd;
 		close(openat(fd, "file", O_WRONLY | O_CREAT, 0600));
 	}
 	close(fd);
 }
 
-static void *remove_tree(void *arg)
+static void *remove_tree_thread(void *arg)
 {
 	struct sw_error *err = arg;
 
-	return sw_remove_tree(top, err) == 0 ? err : NULL;
+	return sw_remove_tree(test_dir, err) == 0 ? err : NULL;
 }
 
 static void a_tree_of_any_depth_is_removed(void **state)
@@ -56,25 +59,26 @@ static void a_tree_of_any_depth_is_removed(void **state)
 	void *result;
 
 	(void)state;
-	make_deep_tree(top, DEEP);
+	make_deep_tree(test_dir, TREE_DEPTH);
 	getrlimit(RLIMIT_NOFILE, &original);
-	lowered = (struct rlimit){FEW_FILES, original.rlim_max};
+	lowered = (struct rlimit){LOW_FD_LIMIT, original.rlim_max};
 	setrlimit(RLIMIT_NOFILE, &lowered);
 	pthread_attr_init(&attr);
 	pthread_attr_setstacksize(&attr, SMALL_STACK);
-	assert_int_equal(pthread_create(&thread, &attr, remove_tree, &err), 0);
+	assert_int_equal(pthread_create(&thread, &attr, remove_tree_thread, &err), 0);
 	pthread_join(thread, &result);
 	pthread_attr_destroy(&attr);
 	setrlimit(RLIMIT_NOFILE, &original);
 	assert_non_null(result);
-	assert_false(sw_path_exists(top));
+	assert_false(sw_path_exists(test_dir));
 }
 
 /* A volume that is still mounted inside the tree must keep its files. */
 static void removal_does_not_enter_mounts(void **state)
 {
-	sw_autofree char *data = sw_asprintf("%s/data", top), *file = sw_asprintf("%s/file", data);
-	sw_autofree char *tree = sw_asprintf("%s/tree", top);
+	sw_autofree char *data = sw_asprintf("%s/data", test_dir),
+			 *file = sw_asprintf("%s/file", data);
+	sw_autofree char *tree = sw_asprintf("%s/tree", test_dir);
 	sw_autofree char *mount_point = sw_asprintf("%s/a/b", tree);
 	struct sw_error err;
 
@@ -95,7 +99,8 @@ static void removal_does_not_enter_mounts(void **state)
 /* The next write succeeds despite the temporary file, and does not inherit its mode. */
 static void leftovers_of_an_interrupted_write_are_harmless(void **state)
 {
-	sw_autofree char *path = sw_asprintf("%s/file", top), *tmp = sw_asprintf("%s.tmp", path);
+	sw_autofree char *path = sw_asprintf("%s/file", test_dir),
+			 *tmp = sw_asprintf("%s.tmp", path);
 	sw_autofree char *text = NULL;
 	struct sw_error err;
 	struct stat st;
@@ -113,8 +118,8 @@ static void leftovers_of_an_interrupted_write_are_harmless(void **state)
 static int setup(void **state)
 {
 	(void)state;
-	snprintf(top, sizeof top, "/tmp/test_fs.XXXXXX");
-	return mkdtemp(top) == NULL || chdir(top) != 0;
+	snprintf(test_dir, sizeof test_dir, "/tmp/test_fs.XXXXXX");
+	return mkdtemp(test_dir) == NULL || chdir(test_dir) != 0;
 }
 
 static int teardown(void **state)
@@ -122,12 +127,12 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	return sw_remove_tree(top, &err);
+	return sw_remove_tree(test_dir, &err);
 }
 
-static char synced[8];                 /* f for a file, d for a folder */
+static char synced[8];                 /* one letter per fsync: f for a file, d for a folder */
 static const char *sync_fails_at = ""; /* fsync fails once `synced` equals this text */
-static ino_t last_synced;
+static ino_t last_synced_inode;
 
 int fsync(int fd)
 {
@@ -135,15 +140,16 @@ int fsync(int fd)
 
 	if (fstat(fd, &st) == 0 && strlen(synced) < sizeof synced - 1)
 		strcat(synced, S_ISDIR(st.st_mode) ? "d" : "f");
-	last_synced = st.st_ino;
+	last_synced_inode = st.st_ino;
 	errno = EIO;
 	return strcmp(synced, sync_fails_at) == 0 ? -1 : 0;
 }
 
-static void files_are_durable_bounded_and_exclusively_locked(void **state)
+static void writes_are_synced_reads_are_bounded_and_locks_are_exclusive(void **state)
 {
-	sw_autofree char *a = sw_asprintf("%s/a", top), *b = sw_asprintf("%s/b", top), *text = NULL;
-	sw_autoclose int first = -1, second = -1;
+	sw_autofree char *a = sw_asprintf("%s/a", test_dir), *b = sw_asprintf("%s/b", test_dir),
+			 *text = NULL;
+	sw_autoclose int first_lock = -1, second_lock = -1;
 
 	(void)state;
 	*synced = 0;
@@ -152,15 +158,15 @@ static void files_are_durable_bounded_and_exclusively_locked(void **state)
 	assert_string_equal(synced, "fdd");
 	assert_int_equal(sw_read_file(b, 3, &text, NULL, NULL), SW_ETOOBIG);
 	assert_int_equal(sw_read_file(b, 4, &text, NULL, NULL), 0);
-	assert_int_equal(sw_lock_file(a, &first, NULL), 0);
-	assert_int_equal(sw_lock_file(a, &second, NULL), SW_EEXIST);
-	assert_int_equal(sw_lock_file("none/lock", &second, NULL), SW_ENOTFOUND);
+	assert_int_equal(sw_lock_file(a, &first_lock, NULL), 0);
+	assert_int_equal(sw_lock_file(a, &second_lock, NULL), SW_EEXIST);
+	assert_int_equal(sw_lock_file("none/lock", &second_lock, NULL), SW_ENOTFOUND);
 }
 
 static void removal_does_not_enter_a_tmpfs(void **state)
 {
-	sw_autofree char *mount_point = sw_asprintf("%s/m", top),
-			 *file = sw_asprintf("%s/m/data", top);
+	sw_autofree char *mount_point = sw_asprintf("%s/m", test_dir),
+			 *file = sw_asprintf("%s/m/data", test_dir);
 
 	(void)state;
 	if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0)
@@ -168,7 +174,7 @@ static void removal_does_not_enter_a_tmpfs(void **state)
 	assert_int_equal(mkdir(mount_point, 0700) ?: mount("tmpfs", mount_point, "tmpfs", 0, NULL),
 			 0);
 	assert_int_equal(sw_write_file_nosync(file, "", 0, 0600, NULL), 0);
-	assert_int_not_equal(sw_remove_tree(top, NULL), 0);
+	assert_int_not_equal(sw_remove_tree(test_dir, NULL), 0);
 	assert_true(sw_path_exists(file));
 	assert_int_equal(umount(mount_point), 0);
 }
@@ -181,17 +187,17 @@ static struct stat stat_of(const char *path)
 	return st;
 }
 
-static void expect_content(const char *path, const char *want)
+static void expect_content(const char *path, const char *expected)
 {
 	sw_autofree char *text = NULL;
 
 	assert_int_equal(sw_read_file(path, 100, &text, NULL, NULL), 0);
-	assert_string_equal(text, want);
+	assert_string_equal(text, expected);
 }
 
 static int writes_left = -1; /* writes left until the disk is full; -1 for no limit */
 
-/* Interrupts every second write, and writes one byte in the others. */
+/* While there is a limit, calls alternate between failing with EINTR and writing one byte. */
 ssize_t write(int fd, const void *p, size_t n)
 {
 	if (writes_left < 0)
@@ -220,10 +226,10 @@ static void a_failed_sync_fails_the_write(void **state)
 	assert_false(sw_path_exists("a"));
 	sync_fails_at = "ffd";
 	assert_int_equal(sw_write_file("a", "", 0, 0600, NULL), SW_EIO);
-	assert_int_equal(last_synced, stat_of(".").st_ino);
+	assert_int_equal(last_synced_inode, stat_of(".").st_ino);
 	sync_fails_at = "ffdd";
 	assert_int_equal(sw_rename("a", "d/a", NULL), SW_EIO);
-	assert_int_equal(last_synced, stat_of("d").st_ino);
+	assert_int_equal(last_synced_inode, stat_of("d").st_ino);
 	sync_fails_at = "";
 	assert_int_equal(sw_write_file_nosync("a", "", 0, 0600, NULL), 0);
 	assert_string_equal(synced, "ffdd");
@@ -240,7 +246,7 @@ static void a_socket_gets_its_mode_and_needs_its_folder(void **state)
 	assert_int_equal(sw_listen_port(fd), 0);
 }
 
-static void modes_are_set_and_obstacles_are_reported(void **state)
+static void modes_are_set_and_unusable_paths_are_reported(void **state)
 {
 	char *text;
 
@@ -263,7 +269,7 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 	static const struct {
 		const char *path;
 		enum sw_links links;
-		size_t max;
+		size_t max_size;
 		int error;
 	} rows[] = {
 		{"d/f", SW_LINKS_NONE, 4, 0},
@@ -288,7 +294,7 @@ static void only_regular_files_inside_the_root_are_read(void **state)
 		sw_autofree char *text = NULL;
 
 		errno = 0;
-		text = sw_read_regular(root, rows[i].path, rows[i].links, rows[i].max);
+		text = sw_read_regular(root, rows[i].path, rows[i].links, rows[i].max_size);
 		assert_int_equal(text == NULL ? errno : 0, rows[i].error);
 		assert_string_equal(text ?: "", rows[i].error == 0 ? "text" : "");
 	}
@@ -329,15 +335,18 @@ static void removal_does_not_follow_links(void **state)
 
 /* One call of unlinkat for "tree/victim" fails. With ENOENT, that folder is really removed. */
 static struct unlink_fault {
-	int call, error; /* calls are counted from 1 */
+	int nth_call, error; /* calls are counted from 1 */
 } unlink_fault;
 
-/* Mounts "data" on "tree/raced" just after the first attempt to remove that folder. */
+/*
+ * Injects unlink_fault. Also mounts "data" on "tree/raced" just after the first attempt to remove
+ * that folder.
+ */
 int unlinkat(int dir_fd, const char *name, int flags)
 {
 	int rc;
 
-	if (strcmp(name, "victim") == 0 && --unlink_fault.call == 0) {
+	if (strcmp(name, "victim") == 0 && --unlink_fault.nth_call == 0) {
 		if (unlink_fault.error == ENOENT)
 			assert_int_equal(sw_remove_tree("tree/victim", NULL), 0);
 		errno = unlink_fault.error;
@@ -369,7 +378,9 @@ static void removal_reports_errors_except_for_entries_that_vanish(void **state)
 	struct sw_error err;
 
 	(void)state;
-	/* A folder is unlinked as a file, as a folder, and again once it has been emptied. */
+	/*
+	 * Removing a folder takes three calls: as a file, as a folder, and again once it is empty.
+	 */
 	for (int call = 1; call <= 3; call++) {
 		assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
 		unlink_fault = (struct unlink_fault){call, EPERM};
@@ -392,19 +403,22 @@ static void removal_reports_a_lack_of_descriptors(void **state)
 	(void)state;
 	assert_int_equal(sw_mkdir_p("tree/a/b", 0700, NULL), 0);
 	getrlimit(RLIMIT_NOFILE, &original);
-	for (int spare = 0; spare < 3; spare++) {
-		int lowest = open(".", O_PATH), rc;
+	for (int n_spare = 0; n_spare < 3; n_spare++) {
+		int lowest_free_fd = open(".", O_PATH), rc;
 
-		close(lowest);
+		close(lowest_free_fd);
 		setrlimit(RLIMIT_NOFILE,
-			  &(struct rlimit){(rlim_t)(lowest + spare), original.rlim_max});
+			  &(struct rlimit){(rlim_t)(lowest_free_fd + n_spare), original.rlim_max});
 		rc = sw_remove_tree("tree", NULL);
 		setrlimit(RLIMIT_NOFILE, &original);
 		assert_int_equal(rc, SW_EFULL);
 	}
 }
 
-/* Deep folders are moved to the top of the tree, under names like the one used here. */
+/*
+ * sw_remove_tree moves deep folders to the top of the tree, under names such as ".deep-0". An
+ * interrupted removal can leave such a folder behind.
+ */
 static void an_interrupted_removal_can_be_repeated(void **state)
 {
 	(void)state;
@@ -433,16 +447,17 @@ int main(void)
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_mounts, setup, teardown),
 		cmocka_unit_test_setup_teardown(leftovers_of_an_interrupted_write_are_harmless,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(files_are_durable_bounded_and_exclusively_locked,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			writes_are_synced_reads_are_bounded_and_locks_are_exclusive, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_a_tmpfs, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			short_writes_continue_and_a_full_disk_keeps_the_old_file, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_failed_sync_fails_the_write, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_socket_gets_its_mode_and_needs_its_folder, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(modes_are_set_and_obstacles_are_reported, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(modes_are_set_and_unusable_paths_are_reported,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(only_regular_files_inside_the_root_are_read, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_file_whose_mode_cannot_be_set_is_not_written,

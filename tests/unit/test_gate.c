@@ -57,8 +57,8 @@ static void put_remote_task(struct seen_view *s, uint64_t id)
 }
 
 /*
- * A node's tasks can stay in the view after it is marked as down. Its connections are ended only
- * once, so a connection that was sent there later would hang.
+ * A node's tasks can stay in the view after it is marked as down. The connections to that node are
+ * ended only once, so any connection sent there afterwards would hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -84,7 +84,7 @@ static void a_node_that_is_down_gets_no_connections(void **state)
 }
 
 /* Otherwise the first task of every service would get the first client of every node. */
-static void nodes_begin_with_different_tasks(void **state)
+static void nodes_start_their_round_robin_at_different_tasks(void **state)
 {
 	static const char *const choices[] = {"map { 0 : 0x8, 1 : 0x40000000 }",
 					      "map { 1 : 0x8, 0 : 0x40000000 }"};
@@ -295,8 +295,8 @@ static void a_new_node_number_replaces_the_gate(void **state)
 }
 
 /**
- * A host was reinstalled, or left and rejoined, and its old row still exists. That row's ID may
- * sort before or after the new one.
+ * A host was reinstalled, or left and rejoined, and its old node is still in the view. The old
+ * node's ID may sort before or after the new one.
  */
 static void an_old_node_with_our_address_is_ignored(void **state)
 {
@@ -304,48 +304,49 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(ids); i++) {
-		Pb__NodePeer old_row = PB__NODE_PEER__INIT;
+		Pb__NodePeer old_node = PB__NODE_PEER__INIT;
 		struct gate_world g;
 		struct sw_buf text;
-		size_t peers;
+		size_t n_peers;
 
 		gate_begin(&g, &text);
-		old_row.node_id = ids[i];
-		old_row.number = SELF + 50;
-		old_row.address = UNDERLAY;
-		old_row.down = true;
-		feed_peer(&g.seen, &old_row);
+		old_node.node_id = ids[i];
+		old_node.number = SELF + 50;
+		old_node.address = UNDERLAY;
+		old_node.down = true;
+		feed_peer(&g.seen, &old_node);
 		gate_apply_next(&g, &text);
 		assert_int_equal(gate_node_number(g.gate), SELF);
-		gate_peers(g.gate, &peers);
-		assert_int_equal(peers, 0);
+		gate_peers(g.gate, &n_peers);
+		assert_int_equal(n_peers, 0);
 		gate_end(&g, &text);
 	}
 }
 
 /**
- * A table is taken over only if it has the same stamp. The first command refers to the stamp, and
- * fails if the stamp is missing.
+ * A table is taken over only if it has the expected structure, whose hash is in the name of an
+ * empty chain ("as_HASH"). The first command of a takeover flushes that chain, and fails if it is
+ * missing.
  */
 static void rules_of_an_earlier_run_are_recognized(void **state)
 {
 	struct gate_world g, other;
 	struct sw_buf text, fresh, takeover = SW_BUF_INIT(TEXT_MAX);
-	sw_autofree char *stamp = NULL;
+	sw_autofree char *add_hash_chain = NULL;
 	size_t n;
 
 	(void)state;
 	gate_begin(&g, &fresh);
 	gate_text_takeover(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
-	n = strcspn(takeover.data + 6, "\n");
-	stamp = sw_asprintf("add %.*s\n", (int)n, takeover.data + 6);
-	assert_true(contains(&fresh, stamp));
+	n = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
+	add_hash_chain = sw_asprintf("add %.*s\n", (int)n, takeover.data + 6);
+	assert_true(contains(&fresh, add_hash_chain));
 	assert_false(contains(&takeover, "delete"));
 	gate_begin(&other, &text);
 	put_node(&other.seen, SELF + 50, UNDERLAY);
 	gate_apply_next(&other, &text);
-	assert_false(contains(&text, stamp));
+	assert_false(contains(&text, add_hash_chain));
 	sw_buf_fini(&takeover);
 	gate_end(&other, &text);
 	gate_end(&g, &fresh);
@@ -371,7 +372,7 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	gate_stale_flows(g.gate, g.shown, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_int_equal(flows[0].backend, GATEWAY + 1);
-	n = 0; /* that command failed */
+	n = 0; /* assume that the command failed, so the next one starts from state 0 */
 	gate_stale_flows(g.gate, 0, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	gate_trim_history(g.gate, gate_state(g.gate));
@@ -382,8 +383,11 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	gate_end(&g, &text);
 }
 
-/* Refreshes the gate and checks the connections to end, as "TASK/MARK/PORT/KIND " for each. */
-static void expect_flows(struct gate_world *g, const char *expected)
+/*
+ * Refreshes the gate and checks the filters for the connections that must be ended. Each is written
+ * as "TASK/MARK/PORT/PROTOCOLS ", with 0 for any.
+ */
+static void expect_stale_flows(struct gate_world *g, const char *expected)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct flow_filter *flows = NULL;
@@ -411,13 +415,13 @@ static void tcp_connections_last_until_their_task_is_gone(void **state)
 	gate_begin(&g, &text);
 	put_task(&g.seen, WEB, 1, 0, true);
 	put_task(&g.seen, WEB, 2, 0, true);
-	expect_flows(&g, "");
+	expect_stale_flows(&g, "");
 	feed_task_removal(&g.seen, 2);
-	expect_flows(&g, "2/0/0/all ");
+	expect_stale_flows(&g, "2/0/0/all ");
 	put_task(&g.seen, WEB, 2, 0, false);
-	expect_flows(&g, "");
+	expect_stale_flows(&g, "");
 	feed_service_removal(&g.seen, WEB);
-	expect_flows(&g, "2/0/0/all 1/0/0/all ");
+	expect_stale_flows(&g, "2/0/0/all 1/0/0/all ");
 	gate_end(&g, &text);
 }
 
@@ -429,11 +433,11 @@ static void udp_flows_end_when_their_task_drains(void **state)
 	(void)state;
 	gate_begin(&g, &text);
 	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
-	expect_flows(&g, "");
+	expect_stale_flows(&g, "");
 	put_task(&g.seen, WEB, 1, 0, true);
-	expect_flows(&g, "1/0/0/udp ");
+	expect_stale_flows(&g, "1/0/0/udp ");
 	put_task(&g.seen, WEB, 2, 0, true);
-	expect_flows(&g, "0/40000000/8080/udp ");
+	expect_stale_flows(&g, "0/40000000/8080/udp ");
 	gate_end(&g, &text);
 }
 
@@ -451,11 +455,11 @@ static void connections_of_a_lost_node_are_ended_once(void **state)
 	for (int round = 0; round < 4; round++) {
 		peer.down = round % 2 == 1;
 		feed_peer(&g.seen, &peer);
-		expect_flows(&g, peer.down ? "0/8/0/all 0/80000008/0/all " : "");
-		expect_flows(&g, "");
+		expect_stale_flows(&g, peer.down ? "0/8/0/all 0/80000008/0/all " : "");
+		expect_stale_flows(&g, "");
 	}
 	feed_node_removal(&g.seen, SELF + 2);
-	expect_flows(&g, "0/9/0/all 0/80000009/0/all ");
+	expect_stale_flows(&g, "0/9/0/all 0/80000009/0/all ");
 	gate_end(&g, &text);
 }
 
@@ -470,7 +474,7 @@ static void history_is_kept_until_its_state_is_applied(void **state)
 	feed_service_removal(&g.seen, WEB);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
 	gate_trim_history(g.gate, g.shown);
-	expect_flows(&g, "1/0/0/all 2/0/0/all ");
+	expect_stale_flows(&g, "1/0/0/all 2/0/0/all ");
 	gate_text_takeover(g.gate, &takeover);
 	assert_true(contains(&takeover, "delete chain inet gate l_tcp_8080"));
 	gate_trim_history(g.gate, g.shown);
@@ -568,7 +572,7 @@ static void addresses_need_not_follow_the_order_of_tasks(void **state)
 	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
 	for (uint64_t id = 1; id <= 4; id++) {
 		put_task(&g.seen, WEB, id, 0, false);
-		expect_flows(&g, "");
+		expect_stale_flows(&g, "");
 	}
 	gate_end(&g, &text);
 }
@@ -660,21 +664,21 @@ static void stale_connections_are_recorded_once(void **state)
 	gate_end(&g, &text);
 }
 
-static size_t count_ports(const struct gate *g, bool stored)
+static size_t count_ports(const struct gate *g, bool include_closed)
 {
 	struct gate_port *ports = NULL;
-	size_t n = gate_ports(g, stored, &ports);
+	size_t n = gate_ports(g, include_closed, &ports);
 
 	free(ports);
 	return n;
 }
 
 /* Until a task can answer, the port is left to any program on the host that uses it. */
-static void a_port_is_held_while_a_task_can_answer(void **state)
+static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world g;
-	uint64_t layout;
+	uint64_t layout_state;
 
 	(void)state;
 	gate_world_init(&g);
@@ -682,12 +686,13 @@ static void a_port_is_held_while_a_task_can_answer(void **state)
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
 	assert_int_equal(count_ports(g.gate, true), 1);
-	layout = gate_layout_state(g.gate);
+	layout_state = gate_layout_state(g.gate);
 	put_task(&g.seen, WEB, 1, 0, false);
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 1);
 	assert_true(gate_service_is_open(g.gate, WEB));
-	assert_true(gate_layout_state(g.gate) > layout); /* the layout is stored for the next run */
+	/* A change of the layout is stored for the agent's next run. */
+	assert_true(gate_layout_state(g.gate) > layout_state);
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_apply_next(&g, &text);
 	assert_int_equal(count_ports(g.gate, false), 0);
@@ -701,7 +706,7 @@ int main(void)
 		cmocka_unit_test(each_map_lookup_is_followed_by_a_fallback_rule),
 		cmocka_unit_test(an_ipv6_target_is_written_in_brackets),
 		cmocka_unit_test(a_node_that_is_down_gets_no_connections),
-		cmocka_unit_test(nodes_begin_with_different_tasks),
+		cmocka_unit_test(nodes_start_their_round_robin_at_different_tasks),
 		cmocka_unit_test(the_rules_are_as_expected),
 		cmocka_unit_test(changed_tasks_do_not_touch_shared_maps),
 		cmocka_unit_test(the_local_state_of_a_task_overrides_the_view),
@@ -724,7 +729,7 @@ int main(void)
 		cmocka_unit_test(a_node_without_a_number_has_no_rules_or_ports),
 		cmocka_unit_test(ports_are_sorted_by_number_and_protocol),
 		cmocka_unit_test(stale_connections_are_recorded_once),
-		cmocka_unit_test(a_port_is_held_while_a_task_can_answer),
+		cmocka_unit_test(a_port_is_claimed_only_while_a_task_can_answer),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -28,9 +28,9 @@ static void load_old_rules(struct rules_world *w)
 	gate_end(&g, &text);
 }
 
-static void a_port_that_was_removed_meanwhile_is_skipped(void **state)
+static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 {
-	sw_autofree char *listed = NULL, *again = NULL;
+	sw_autofree char *after_takeover = NULL, *after_republish = NULL;
 	struct sw_buf text, takeover = SW_BUF_INIT(TEXT_MAX);
 	struct rules_world w;
 	struct gate_world g;
@@ -40,14 +40,14 @@ static void a_port_that_was_removed_meanwhile_is_skipped(void **state)
 	gate_begin(&g, &text);
 	gate_text_takeover(g.gate, &takeover);
 	rules_load(&w, &takeover);
-	listed = rules_dump(&w);
-	assert_non_null(strstr(listed, "tcp . 8080 : jump c_tcp_8080"));
-	assert_null(strstr(listed, "tcp . 8081"));
+	after_takeover = rules_dump(&w);
+	assert_non_null(strstr(after_takeover, "tcp . 8080 : jump c_tcp_8080"));
+	assert_null(strstr(after_takeover, "tcp . 8081"));
 	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
 	gate_apply_next(&g, &text);
 	rules_load(&w, &text);
-	again = rules_dump(&w);
-	assert_non_null(strstr(again, "tcp . 8081 : jump c_tcp_8081"));
+	after_republish = rules_dump(&w);
+	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
 	sw_buf_fini(&takeover);
 	gate_end(&g, &text);
 	rules_leave(&w);
@@ -85,7 +85,8 @@ enum { SERVICES = 3, NODES = 3, PORTS = 4, NO_OWNER = SERVICES, ROUNDS = 300 };
 struct fixture {
 	struct gate_world g;
 	struct sw_rand rand;
-	unsigned owner[2 * PORTS]; /* the TCP ports, followed by the UDP ports */
+	/* Both arrays have the TCP ports first, followed by the UDP ports. */
+	unsigned owner[2 * PORTS]; /* the service's index, or NO_OWNER */
 	uint32_t target[2 * PORTS];
 	uint32_t own_number;    /* this node's number */
 	uint32_t loaded_number; /* its number in the loaded rules */
@@ -97,7 +98,7 @@ static size_t random_below(struct fixture *f, size_t limit)
 }
 
 /** Puts all services into one message, so that a port moves between them in one update. */
-static void publish(struct fixture *f)
+static void publish_ports(struct fixture *f)
 {
 	Pb__ServiceView s[SERVICES], *services[SERVICES];
 	Pb__PortConfig p[2 * PORTS], *ports[SERVICES][2 * PORTS];
@@ -131,7 +132,7 @@ static void reassign_random_ports(struct fixture *f)
 		f->owner[port] = (unsigned)random_below(f, SERVICES + 1);
 		f->target[port] = PORT + (uint32_t)random_below(f, 2);
 	}
-	publish(f);
+	publish_ports(f);
 }
 
 static void remove_random_service(struct fixture *f)
@@ -210,7 +211,7 @@ static void make_random_change(struct fixture *f)
 	}
 }
 
-static void load_next(struct fixture *f, struct rules_world *w)
+static void load_next_state(struct fixture *f, struct rules_world *w)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
@@ -240,15 +241,15 @@ static void change_and_compare(struct fixture *f, struct rules_world *w)
 
 	for (size_t n = random_below(f, 6); n > 0; n--) {
 		make_random_change(f);
-		if (random_below(f, 2) == 0) /* seen, but not applied */
+		if (random_below(f, 2) == 0) /* refresh the gate without loading its rules */
 			gate_refresh(f->g.gate, f->g.seen.view, SELF, 0);
 	}
 	if (random_below(f, 4) == 0)
 		take_over(f, w);
-	load_next(f, w);
+	load_next_state(f, w);
 	changed = rules_dump(w);
-	f->g.shown = 0;
-	load_next(f, w);
+	f->g.shown = 0; /* makes the next load start from scratch */
+	load_next_state(f, w);
 	fresh = rules_dump(w);
 	assert_string_equal(changed, fresh);
 }
@@ -266,7 +267,7 @@ static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 	sw_rand_init(&f.rand, 7);
 	for (size_t i = 0; i < SW_COUNT(f.owner); i++)
 		f.owner[i] = NO_OWNER;
-	load_next(&f, &w);
+	load_next_state(&f, &w);
 	for (unsigned round = 0; round < ROUNDS; round++)
 		change_and_compare(&f, &w);
 	gate_world_fini(&f.g);
@@ -276,7 +277,7 @@ static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_port_that_was_removed_meanwhile_is_skipped),
+		cmocka_unit_test(a_takeover_drops_a_port_that_was_removed_meanwhile),
 		cmocka_unit_test(a_failed_takeover_leaves_the_rules_unchanged),
 		cmocka_unit_test(changes_in_place_give_the_same_rules_as_a_fresh_start),
 	};

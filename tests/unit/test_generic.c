@@ -1,7 +1,7 @@
 // links: proto
 /*
- * Tests generic resources against the reference implementation's cases: node options, and the
- * resources that tasks are given.
+ * Generic resources: parsing a node's options, and assigning resources to tasks. Some cases are
+ * read from the folder SW_CASES, and come from swarmkit's tests.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -23,11 +23,11 @@
 static json_t *load_cases(const char *name)
 {
 	sw_autofree char *path = sw_asprintf("%s/sched/%s", SW_CASES, name);
-	json_t *j = json_load_file(path, 0, NULL);
+	json_t *json = json_load_file(path, 0, NULL);
 
-	if (j == NULL)
+	if (json == NULL)
 		print_message("skipped: the reference cases were not found (%s)\n", name);
-	return j;
+	return json;
 }
 
 static Pb__Resources *new_resources(void)
@@ -59,7 +59,7 @@ static bool has_resource(const Pb__Resources *r, const char *kind, const char *v
 
 static void generic_node_resources_are_parsed(void **state)
 {
-	json_t *root = load_cases("generic-parse.json"), *c, *value, *name;
+	json_t *root = load_cases("generic-parse.json"), *test_case, *value, *name;
 	const char *kind;
 	size_t i, k;
 
@@ -67,17 +67,19 @@ static void generic_node_resources_are_parsed(void **state)
 	if (root == NULL)
 		skip();
 	assert_true(json_array_size(json_object_get(root, "cases")) > 0);
-	json_array_foreach (json_object_get(root, "cases"), i, c) {
+	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
 		Pb__Resources *r = new_resources();
-		bool ok = sw_streq(json_string_value(json_object_get(c, "expect")), "ok");
+		bool expect_ok =
+			sw_streq(json_string_value(json_object_get(test_case, "expect")), "ok");
 
 		assert_int_equal(
-			parse_resources(json_string_value(json_object_get(c, "input")), r) == 0,
-			ok);
-		json_object_foreach (json_object_get(c, "discrete"), kind, value)
+			parse_resources(json_string_value(json_object_get(test_case, "input")),
+					r) == 0,
+			expect_ok);
+		json_object_foreach (json_object_get(test_case, "discrete"), kind, value)
 			assert_int_equal(generic_count(r->generic, r->n_generic, kind),
 					 json_integer_value(value));
-		json_object_foreach (json_object_get(c, "named"), kind, value) {
+		json_object_foreach (json_object_get(test_case, "named"), kind, value) {
 			assert_int_equal(generic_count(r->generic, r->n_generic, kind),
 					 json_array_size(value));
 			json_array_foreach (value, k, name)
@@ -113,24 +115,25 @@ static Pb__Resources *resources_from_json(const json_t *object)
 	return r;
 }
 
-static void run_claim_case(const json_t *c)
+static void run_claim_case(const json_t *test_case)
 {
-	Pb__Resources *node = resources_from_json(json_object_get(c, "node")),
-		      *request = resources_from_json(json_object_get(c, "ask"));
-	Pb__Resources *got = new_resources(),
-		      *want = resources_from_json(json_object_get(c, "got"));
-	const char *op = json_string_value(json_object_get(c, "op"));
+	Pb__Resources *node = resources_from_json(json_object_get(test_case, "node")),
+		      *request = resources_from_json(json_object_get(test_case, "ask"));
+	Pb__Resources *claimed = new_resources(),
+		      *expected = resources_from_json(json_object_get(test_case, "got"));
+	const char *op = json_string_value(json_object_get(test_case, "op"));
 
 	if (sw_streq(op, "has")) {
-		bool ok = generic_count(node->generic, node->n_generic, "apple") >=
-			  request->generic[0]->amount;
+		bool has_enough = generic_count(node->generic, node->n_generic, "apple") >=
+				  request->generic[0]->amount;
 
-		assert_int_equal(ok, json_is_true(json_object_get(c, "ok")));
+		assert_int_equal(has_enough, json_is_true(json_object_get(test_case, "ok")));
 	} else if (sw_streq(op, "claim")) {
-		generic_claim(node, request, NULL, 0, &got->generic, &got->n_generic);
-		assert_int_equal(got->n_generic, want->n_generic);
-		for (size_t i = 0; i < got->n_generic; i++)
-			assert_string_equal(got->generic[i]->value, want->generic[i]->value);
+		generic_claim(node, request, NULL, 0, &claimed->generic, &claimed->n_generic);
+		assert_int_equal(claimed->n_generic, expected->n_generic);
+		for (size_t i = 0; i < claimed->n_generic; i++)
+			assert_string_equal(claimed->generic[i]->value,
+					    expected->generic[i]->value);
 	}
 	/*
 	 * The "reclaim" cases are skipped: we do not store which resources are in use, but compute
@@ -138,8 +141,8 @@ static void run_claim_case(const json_t *c)
 	 */
 	msg_free(&node->base);
 	msg_free(&request->base);
-	msg_free(&got->base);
-	msg_free(&want->base);
+	msg_free(&claimed->base);
+	msg_free(&expected->base);
 }
 
 /* A client of the API may list a kind twice. */
@@ -147,7 +150,7 @@ static void a_named_resource_is_claimed_once(void **state)
 {
 	Pb__GenericResource first = PB__GENERIC_RESOURCE__INIT, second = PB__GENERIC_RESOURCE__INIT;
 	Pb__GenericResource *list[] = {&first, &second};
-	Pb__Resources *node = new_resources(), *got = new_resources(),
+	Pb__Resources *node = new_resources(), *claimed = new_resources(),
 		      request = PB__RESOURCES__INIT;
 
 	(void)state;
@@ -156,22 +159,22 @@ static void a_named_resource_is_claimed_once(void **state)
 	first.amount = second.amount = 1;
 	request.generic = list;
 	request.n_generic = 2;
-	generic_claim(node, &request, NULL, 0, &got->generic, &got->n_generic);
-	assert_true(has_resource(got, "gpu", "a") && has_resource(got, "gpu", "b"));
+	generic_claim(node, &request, NULL, 0, &claimed->generic, &claimed->n_generic);
+	assert_true(has_resource(claimed, "gpu", "a") && has_resource(claimed, "gpu", "b"));
 	msg_free(&node->base);
-	msg_free(&got->base);
+	msg_free(&claimed->base);
 }
 
 static void tasks_claim_generic_resources(void **state)
 {
-	json_t *root = load_cases("generic-claim.json"), *c;
+	json_t *root = load_cases("generic-claim.json"), *test_case;
 	size_t i;
 
 	(void)state;
 	if (root == NULL)
 		skip();
-	json_array_foreach (json_object_get(root, "cases"), i, c)
-		run_claim_case(c);
+	json_array_foreach (json_object_get(root, "cases"), i, test_case)
+		run_claim_case(test_case);
 	json_decref(root);
 }
 
@@ -195,32 +198,34 @@ static void amounts_and_the_number_of_resources_are_limited(void **state)
 
 static void named_resources_are_reused_when_free(void **state)
 {
-	Pb__Resources *node = new_resources(), *want = new_resources();
-	Pb__Resources *a = new_resources(), *b = new_resources(), *c = new_resources();
+	Pb__Resources *node = new_resources(), *request = new_resources();
+	Pb__Resources *first = new_resources(), *second = new_resources(), *third = new_resources();
 
 	(void)state;
 	assert_int_equal(parse_resources("gpu=one,gpu=two,gpu=three", node), 0);
-	assert_int_equal(generic_parse_and_add(want, "gpu=2", NULL), 0);
-	generic_claim(NULL, want, NULL, 0, &a->generic, &a->n_generic);
-	generic_claim(node, NULL, NULL, 0, &a->generic, &a->n_generic);
-	assert_int_equal(a->n_generic, 0);
-	generic_claim(node, want, NULL, 0, &a->generic, &a->n_generic);
-	assert_string_equal(a->generic[0]->value, "one");
-	assert_string_equal(a->generic[1]->value, "two");
-	generic_claim(node, want, a->generic, a->n_generic, &b->generic, &b->n_generic);
-	assert_int_equal(b->n_generic, 1);
-	assert_string_equal(b->generic[0]->value, "three");
-	generic_claim(node, want, b->generic, b->n_generic, &c->generic, &c->n_generic);
-	assert_string_equal(c->generic[1]->value, "two");
+	assert_int_equal(generic_parse_and_add(request, "gpu=2", NULL), 0);
+	generic_claim(NULL, request, NULL, 0, &first->generic, &first->n_generic);
+	generic_claim(node, NULL, NULL, 0, &first->generic, &first->n_generic);
+	assert_int_equal(first->n_generic, 0);
+	generic_claim(node, request, NULL, 0, &first->generic, &first->n_generic);
+	assert_string_equal(first->generic[0]->value, "one");
+	assert_string_equal(first->generic[1]->value, "two");
+	generic_claim(node, request, first->generic, first->n_generic, &second->generic,
+		      &second->n_generic);
+	assert_int_equal(second->n_generic, 1);
+	assert_string_equal(second->generic[0]->value, "three");
+	generic_claim(node, request, second->generic, second->n_generic, &third->generic,
+		      &third->n_generic);
+	assert_string_equal(third->generic[1]->value, "two");
 	assert_int_equal(generic_parse_and_add(node, "gpu=one", NULL), SW_EINVAL);
 	assert_int_equal(generic_parse_and_add(node, "gpu=4", NULL), SW_EINVAL);
 	assert_int_equal(generic_parse_and_add(node, "=4", NULL), SW_EINVAL);
 	assert_int_equal(generic_parse_and_add(node, "gpu", NULL), SW_EINVAL);
 	msg_free(&node->base);
-	msg_free(&want->base);
-	msg_free(&a->base);
-	msg_free(&b->base);
-	msg_free(&c->base);
+	msg_free(&request->base);
+	msg_free(&first->base);
+	msg_free(&second->base);
+	msg_free(&third->base);
 }
 
 int main(void)

@@ -10,15 +10,19 @@
 
 #include <cmocka.h>
 
-static void expect_missing_grant(Pb__ContainerSpec *c, const char *missing, const char *granted)
+/*
+ * Checks which grant the container lacks on a host that allows only `granted`. Either name may be
+ * NULL for none.
+ */
+static void expect_missing_grant(Pb__ContainerSpec *c, const char *expected, const char *granted)
 {
 	char *list[] = {(char *)granted};
-	const char *got = grant_find_missing(c, list, granted != NULL ? 1 : 0);
+	const char *actual = grant_find_missing(c, list, granted != NULL ? 1 : 0);
 
-	if (missing == NULL)
-		assert_null(got);
+	if (expected == NULL)
+		assert_null(actual);
 	else
-		assert_string_equal(missing, got);
+		assert_string_equal(expected, actual);
 }
 
 static void each_privilege_needs_its_own_grant(void **state)

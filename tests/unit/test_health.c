@@ -36,10 +36,10 @@ static void early_failures_do_not_count(void **state)
 	struct health h = health_begin(&check, 1000, 1000);
 
 	(void)state;
-	for (uint64_t t = 6000; t < 31000; t += 5000) {
-		assert_false(health_record_probe(&h, &check, false, t, t));
+	for (uint64_t now_ms = 6000; now_ms < 31000; now_ms += 5000) {
+		assert_false(health_record_probe(&h, &check, false, now_ms, now_ms));
 		assert_int_equal(h.state, HEALTH_STARTING);
-		assert_int_equal(h.next_probe_ms, t + 5000);
+		assert_int_equal(h.next_probe_ms, now_ms + 5000);
 	}
 }
 
@@ -47,17 +47,17 @@ static void early_failures_do_not_count(void **state)
  * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, that is the
  * start period plus one interval for each retry.
  */
-static uint64_t time_until_unhealthy(const struct rt_health *config, uint64_t start)
+static uint64_t ms_until_unhealthy(const struct rt_health *config, uint64_t start_ms)
 {
-	struct health h = health_begin(config, start, start);
-	uint64_t now = start;
+	struct health h = health_begin(config, start_ms, start_ms);
+	uint64_t now_ms = start_ms;
 
 	while (h.state != HEALTH_UNHEALTHY) {
-		now = h.next_probe_ms;
-		health_record_probe(&h, config, false, now, now);
+		now_ms = h.next_probe_ms;
+		health_record_probe(&h, config, false, now_ms, now_ms);
 	}
 	assert_int_equal(h.next_probe_ms, UINT64_MAX);
-	return now - start;
+	return now_ms - start_ms;
 }
 
 static void a_task_that_never_becomes_healthy_fails_after_its_retries(void **state)
@@ -65,14 +65,14 @@ static void a_task_that_never_becomes_healthy_fails_after_its_retries(void **sta
 	struct rt_health config = check;
 
 	(void)state;
-	assert_int_equal(time_until_unhealthy(&config, 7), 90000);
+	assert_int_equal(ms_until_unhealthy(&config, 7), 90000);
 	config.start_period_ms = 60000;
-	assert_int_equal(time_until_unhealthy(&config, 7), 150000);
+	assert_int_equal(ms_until_unhealthy(&config, 7), 150000);
 	config.retries = 1;
-	assert_int_equal(time_until_unhealthy(&config, 7), 90000);
+	assert_int_equal(ms_until_unhealthy(&config, 7), 90000);
 	/* Probes run at the shorter of the two intervals. */
 	config = (struct rt_health){.interval_ms = 100, .start_interval_ms = 5000, .retries = 2};
-	assert_int_equal(time_until_unhealthy(&config, 7), 200);
+	assert_int_equal(ms_until_unhealthy(&config, 7), 200);
 }
 
 static void every_failure_counts_after_the_task_has_been_healthy(void **state)
@@ -89,7 +89,7 @@ static void every_failure_counts_after_the_task_has_been_healthy(void **state)
 	assert_int_equal(h.state, HEALTH_UNHEALTHY);
 }
 
-static void a_success_ends_a_streak(void **state)
+static void a_success_ends_a_failing_streak(void **state)
 {
 	struct health h = health_resume(0, 10);
 
@@ -119,7 +119,7 @@ static void an_agent_restart_does_not_reset_the_start_period(void **state)
 
 /* ---- which check applies: runtime/container/health.h ---- */
 
-static char *join_words(const char *const *words)
+static char *bracket_words(const char *const *words)
 {
 	char *s = sw_strdup("");
 
@@ -152,17 +152,18 @@ static void health_check_times_default_to_those_of_the_image(void **state)
 	assert_int_equal(h.retries, 5);
 }
 
-static void assert_check(const Pb__Healthcheck *spec, const struct img_config *image,
-			 const char *want)
+/* Checks the command that results from `spec` and `image`, also after a round trip through JSON. */
+static void assert_check_command(const Pb__Healthcheck *spec, const struct img_config *image,
+				 const char *expected)
 {
 	struct rt_health h = rt_health_merge(spec, image);
-	json_t *j = rt_health_to_json(&h);
-	struct rt_health loaded = rt_health_from_json(j);
-	sw_autofree char *original_argv = join_words((const char *const *)h.argv);
-	sw_autofree char *loaded_argv = join_words((const char *const *)loaded.argv);
+	json_t *json = rt_health_to_json(&h);
+	struct rt_health loaded = rt_health_from_json(json);
+	sw_autofree char *original_argv = bracket_words((const char *const *)h.argv);
+	sw_autofree char *loaded_argv = bracket_words((const char *const *)loaded.argv);
 
-	assert_string_equal(original_argv, want);
-	assert_string_equal(loaded_argv, want);
+	assert_string_equal(original_argv, expected);
+	assert_string_equal(loaded_argv, expected);
 	if (h.argv != NULL) {
 		assert_int_equal(loaded.interval_ms, h.interval_ms);
 		assert_int_equal(loaded.timeout_ms, h.timeout_ms);
@@ -170,7 +171,7 @@ static void assert_check(const Pb__Healthcheck *spec, const struct img_config *i
 		assert_int_equal(loaded.start_interval_ms, h.start_interval_ms);
 		assert_int_equal(loaded.retries, h.retries);
 	}
-	json_decref(j);
+	json_decref(json);
 	rt_health_fini(&h);
 	rt_health_fini(&loaded);
 }
@@ -178,7 +179,7 @@ static void assert_check(const Pb__Healthcheck *spec, const struct img_config *i
 static void health_checks_are_commands_or_shell_text(void **state)
 {
 	char *cmd[] = {(char *)"CMD", (char *)"a b", (char *)"c"};
-	char *text[] = {(char *)"CMD-SHELL", (char *)"a b"};
+	char *shell_cmd[] = {(char *)"CMD-SHELL", (char *)"a b"};
 	char *none[] = {(char *)"NONE"};
 	char *image_test[] = {(char *)"CMD", (char *)"image", NULL};
 	char *shell[] = {(char *)"/bin/bash", (char *)"-ec", NULL};
@@ -186,18 +187,18 @@ static void health_checks_are_commands_or_shell_text(void **state)
 	Pb__Healthcheck spec = PB__HEALTHCHECK__INIT;
 
 	(void)state;
-	assert_check(NULL, &image, "");
-	assert_check(&spec, &image, "");
+	assert_check_command(NULL, &image, "");
+	assert_check_command(&spec, &image, "");
 	spec.test = cmd, spec.n_test = 3;
-	assert_check(&spec, &image, "[a b][c]");
-	spec.test = text, spec.n_test = 2;
-	assert_check(&spec, &image, "[/bin/sh][-c][a b]");
+	assert_check_command(&spec, &image, "[a b][c]");
+	spec.test = shell_cmd, spec.n_test = 2;
+	assert_check_command(&spec, &image, "[/bin/sh][-c][a b]");
 	image.shell = shell;
-	assert_check(&spec, &image, "[/bin/bash][-ec][a b]");
+	assert_check_command(&spec, &image, "[/bin/bash][-ec][a b]");
 	image.health_test = image_test;
-	assert_check(NULL, &image, "[image]");
+	assert_check_command(NULL, &image, "[image]");
 	spec.test = none, spec.n_test = 1;
-	assert_check(&spec, &image, "");
+	assert_check_command(&spec, &image, "");
 }
 
 static void the_health_check_of_the_image_is_the_default(void **state)
@@ -227,7 +228,7 @@ int main(void)
 		cmocka_unit_test(early_failures_do_not_count),
 		cmocka_unit_test(a_task_that_never_becomes_healthy_fails_after_its_retries),
 		cmocka_unit_test(every_failure_counts_after_the_task_has_been_healthy),
-		cmocka_unit_test(a_success_ends_a_streak),
+		cmocka_unit_test(a_success_ends_a_failing_streak),
 		cmocka_unit_test(an_agent_restart_does_not_reset_the_start_period),
 		cmocka_unit_test(health_checks_are_commands_or_shell_text),
 		cmocka_unit_test(the_health_check_of_the_image_is_the_default),

@@ -14,14 +14,14 @@
 
 #include <cmocka.h>
 
-/* This host's interfaces, of which the first `n_up` are up. */
+/* The interfaces that the fake getifaddrs below reports. The first `n_up` of them are up. */
 static const char *const interfaces[][2] = {{"lo", "127.0.0.1"},
 					    {"eth0", "10.0.0.1"},
 					    {"eth1", "10.0.1.1"},
 					    {"eth1", "10.0.1.2"},
 					    {"tun0", NULL}};
 static size_t n_up = 2;
-static bool unreadable;
+static bool getifaddrs_fails;
 
 int getifaddrs(struct ifaddrs **ret)
 {
@@ -29,7 +29,7 @@ int getifaddrs(struct ifaddrs **ret)
 	static struct ifaddrs all[SW_COUNT(interfaces)];
 
 	*ret = NULL;
-	if (unreadable)
+	if (getifaddrs_fails)
 		return -1;
 	for (size_t i = 0; i < SW_COUNT(interfaces); i++) {
 		addresses[i].sin_family = AF_INET;
@@ -54,14 +54,14 @@ void freeifaddrs(struct ifaddrs *all)
 static void an_address_may_have_a_port(void **state)
 {
 	static const struct {
-		const char *given, *host;
+		const char *input, *host;
 		unsigned port; /* 0 if invalid */
 	} rows[] = {
 		{"10.0.0.1", "10.0.0.1", 2377},    {"10.0.0.1:99", "10.0.0.1", 99},
 		{"eth0:65535", "10.0.0.1", 65535}, {"", "10.0.0.1", 2377},
 		{NULL, "10.0.0.1", 2377},          {"10.0.0.1:0", NULL, 0},
 		{"10.0.0.1:65536", NULL, 0},       {"10.0.0.1:http", NULL, 0},
-		{"no-such-interface", NULL, 0},    {"lo", NULL, 0}, /* no other host can reach it */
+		{"no-such-interface", NULL, 0},    {"lo", NULL, 0}, /* other hosts can't reach lo */
 	};
 
 	(void)state;
@@ -69,7 +69,7 @@ static void an_address_may_have_a_port(void **state)
 		struct sw_error err;
 		unsigned port = 0;
 		char host[64] = "";
-		int rc = host_address_parse(rows[i].given, 2377, host, &port, &err);
+		int rc = host_address_parse(rows[i].input, 2377, host, &port, &err);
 
 		if (rows[i].port == 0) {
 			assert_int_equal(rc, SW_EINVAL);
@@ -139,28 +139,29 @@ static void the_error_says_why_there_is_no_address(void **state)
 	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "this host has no IPv4 address other than loopback");
 	n_up = 2;
-	unreadable = true;
+	getifaddrs_fails = true;
 	assert_int_equal(host_address_parse("", 2377, host, &port, &err), SW_EIO);
-	unreadable = false;
+	getifaddrs_fails = false;
 }
 
 static void a_port_is_in_use_while_a_socket_listens_on_it(void **state)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	struct sockaddr_in addr = {.sin_family = AF_INET,
+				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
 	int fd = socket(AF_INET, SOCK_STREAM, 0);
-	socklen_t n = sizeof a;
+	socklen_t addr_len = sizeof addr;
 
 	(void)state;
 	assert_int_equal(host_port("0.0.0.0:2387", 2377), 2387);
 	assert_int_equal(host_port("0.0.0.0", 2377), 2377);
 	assert_int_equal(host_port("0.0.0.0:0", 2377), 2377);
 	assert_int_equal(host_port("eth0:http", 2377), 2377);
-	assert_int_equal(bind(fd, (struct sockaddr *)&a, sizeof a), 0);
+	assert_int_equal(bind(fd, (struct sockaddr *)&addr, sizeof addr), 0);
 	assert_int_equal(listen(fd, 1), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &n), 0);
-	assert_false(host_port_is_free(ntohs(a.sin_port)));
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &addr_len), 0);
+	assert_false(host_port_is_free(ntohs(addr.sin_port)));
 	close(fd);
-	assert_true(host_port_is_free(ntohs(a.sin_port)));
+	assert_true(host_port_is_free(ntohs(addr.sin_port)));
 }
 
 static void an_address_is_guessed_only_if_there_is_just_one(void **state)

@@ -32,7 +32,7 @@
 
 #include <cmocka.h>
 
-enum { LIMIT_S = 120 };
+enum { TIMEOUT_S = 120 };
 
 static char dir[] = "/tmp/test_host_facts.XXXXXX";
 
@@ -61,6 +61,7 @@ uint32_t net_underlay_mtu(const struct net *n)
 	return 1400;
 }
 
+/* The tests pass the key itself in place of the struct net. */
 const char *net_wireguard_key(const struct net *n, const char **ret_error)
 {
 	*ret_error = "a reason";
@@ -69,7 +70,7 @@ const char *net_wireguard_key(const struct net *n, const char **ret_error)
 
 /* ---- facts ---- */
 
-static void shell(const char *command)
+static void run_shell(const char *command)
 {
 	assert_int_equal(system(command), 0);
 }
@@ -82,16 +83,21 @@ static const struct host_facts *read_facts(const char *request, bool is_member)
 
 	host_facts_fini(&facts);
 	facts = (struct host_facts){.is_member = is_member};
-	host_facts_read(&(struct host_query){r, "10.1.0.1", ":2000", dir, 2001}, &facts);
+	host_facts_read(&(struct host_query){.request = r,
+					     .advertise = "10.1.0.1",
+					     .listen = ":2000",
+					     .state_dir = dir,
+					     .peer_port = 2001},
+			&facts);
 	return &facts;
 }
 
 static int open_port(int type, uint16_t port)
 {
-	const struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons(port)};
+	const struct sockaddr_in addr = {.sin_family = AF_INET, .sin_port = htons(port)};
 	int fd = socket(AF_INET, type | SOCK_CLOEXEC, 0);
 
-	assert_int_equal(bind(fd, (const struct sockaddr *)&a, sizeof a), 0);
+	assert_int_equal(bind(fd, (const struct sockaddr *)&addr, sizeof addr), 0);
 	(void)listen(fd, 1);
 	return fd;
 }
@@ -101,14 +107,13 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	const int fds[] = {open_port(SOCK_STREAM, 2000), open_port(SOCK_STREAM, 2001),
 			   open_port(SOCK_DGRAM, 4789), open_port(SOCK_DGRAM, WIREGUARD_PORT)};
 	const struct host_facts *f;
-	pid_t other;
+	pid_t child;
 
 	(void)state;
-	assert_null(read_facts("", false)
-			    ->ports[HOST_PORT_NODE]
-			    .used_by); /* this process is not reported */
-	other = fork();
-	if (other == 0) {
+	/* This process's own sockets are not reported, so a child must hold them. */
+	assert_null(read_facts("", false)->ports[HOST_PORT_NODE].used_by);
+	child = fork();
+	if (child == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
 		for (;;)
 			pause();
@@ -124,11 +129,11 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	assert_null(f->ports[HOST_PORT_MANAGER].used_by);
 	assert_null(f->ports[HOST_PORT_VXLAN].used_by);
 	assert_null(read_facts("", true)->ports[HOST_PORT_NODE].used_by);
-	kill(other, SIGKILL);
-	sw_child_wait(other);
+	kill(child, SIGKILL);
+	sw_child_wait(child);
 }
 
-/* A tmpfs hides /proc, so that the test can write the kernel's tables itself. */
+/* Reads the facts from a fake /proc and /sys/fs/cgroup, which the shell script fills. */
 static const struct host_facts *read_facts_from_files(const char *script)
 {
 	const struct host_facts *f;
@@ -143,6 +148,7 @@ static const struct host_facts *read_facts_from_files(const char *script)
 	return f;
 }
 
+/* In the script, `row PORT STATE INODE` prints a line of a socket table; state 0A is LISTEN. */
 static void ipv6_and_kernel_sockets_are_found(void **state)
 {
 	sw_autofree char *script = sw_asprintf(
@@ -183,6 +189,7 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
 	}
 }
 
+/* A file named "check" makes the trial mount fail, because that needs a folder of this name. */
 static void a_failed_trial_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs(void **state)
 {
 	static const struct {
@@ -209,14 +216,16 @@ static void a_host_can_be_checked_without_any_address_options(void **state)
 	struct host_facts facts = {0};
 
 	(void)state;
-	host_facts_read(&(struct host_query){&request, NULL, NULL, dir, 2001}, &facts);
+	host_facts_read(
+		&(struct host_query){.request = &request, .state_dir = dir, .peer_port = 2001},
+		&facts);
 	assert_false(facts.has_listen_addr);
 	assert_int_equal(facts.ports[HOST_PORT_MANAGER].number, 2377);
 	assert_non_null(strstr(facts.address_error, "several addresses"));
 	host_facts_fini(&facts);
 }
 
-static void a_leased_address_is_noted_unless_its_interface_was_given(void **state)
+static void a_dhcp_address_is_reported_unless_its_interface_was_given(void **state)
 {
 	(void)state;
 	assert_string_equal(read_facts("advertise: 10.2.0.1", false)->dhcp_interface, "eth1");
@@ -233,8 +242,8 @@ static void the_kernel_and_the_configuration_are_read(void **state)
 	(void)state;
 	assert_int_equal(mount("tmpfs", "/etc", "tmpfs", 0, NULL), 0);
 	assert_null(read_facts("", true)->resolvers);
-	shell("printf 'nameserver a\n#nameserver b\nnameserver c\n' >/etc/resolv.conf && "
-	      "echo cpuset pids >/sys/fs/cgroup/cgroup.controllers");
+	run_shell("printf 'nameserver a\n#nameserver b\nnameserver c\n' >/etc/resolv.conf && "
+		  "echo cpuset pids >/sys/fs/cgroup/cgroup.controllers");
 	f = read_facts("address_pools: p address_pools: q", false);
 	assert_int_equal(umount2("/etc", MNT_DETACH), 0);
 	assert_string_equal(f->resolvers[1], "c");
@@ -250,15 +259,15 @@ static void the_kernel_and_the_configuration_are_read(void **state)
 		    strstr(f->overlayfs_error, "No such file") == NULL);
 	assert_in_range(f->free_bytes, 60 << 20, 64 << 20);
 	assert_false(sw_path_exists("check"));
-	shell("touch check"); /* the trial mount needs a folder of this name */
+	run_shell("touch check"); /* makes the trial mount fail */
 	f = read_facts("", true);
 	assert_true(f->overlayfs_error != NULL || sw_strv_has(f->missing_features, "overlayfs"));
 }
 
 static void a_description_lists_each_routed_subnet_once(void **state)
 {
-	struct describe_input h = {.address = "", .runtime = "", .net = (struct net *)"key"};
-	sw_automsg Pb__NodeDescription *d = describe_node(&h), *keyless = NULL;
+	struct describe_input input = {.address = "", .runtime = "", .net = (struct net *)"key"};
+	sw_automsg Pb__NodeDescription *d = describe_node(&input), *keyless = NULL;
 
 	(void)state;
 	assert_int_equal(d->n_routes, 3);
@@ -270,32 +279,32 @@ static void a_description_lists_each_routed_subnet_once(void **state)
 	assert_string_equal(d->cgroup, "v1");
 	assert_string_equal(d->wireguard_key, "key");
 	assert_int_equal(d->wireguard_port, WIREGUARD_PORT);
-	h.net = (struct net *)"";
-	keyless = describe_node(&h);
+	input.net = (struct net *)"";
+	keyless = describe_node(&input);
 	assert_int_equal(keyless->wireguard_port, 0);
 	assert_string_equal(keyless->wireguard_error, "a reason");
 }
 
 static void a_description_has_at_most_256_routes(void **state)
 {
-	const struct describe_input h = {.address = "", .runtime = ""};
+	const struct describe_input input = {.address = "", .runtime = ""};
 	sw_automsg Pb__NodeDescription *d = NULL;
 
 	(void)state;
-	shell("seq -f 'route add 10.9.%g.0/24 dev eth0' 0 255 | ip -batch -");
-	d = describe_node(&h);
-	shell("ip route flush root 10.9.0.0/16");
+	run_shell("seq -f 'route add 10.9.%g.0/24 dev eth0' 0 255 | ip -batch -");
+	d = describe_node(&input);
+	run_shell("ip route flush root 10.9.0.0/16");
 	assert_int_equal(d->n_routes, 256);
 }
 
 static void a_host_with_a_unified_hierarchy_next_to_v1_is_hybrid(void **state)
 {
-	const struct describe_input h = {.address = "", .runtime = ""};
+	const struct describe_input input = {.address = "", .runtime = ""};
 	sw_automsg Pb__NodeDescription *d = NULL;
 
 	(void)state;
 	assert_int_equal(mkdir("/sys/fs/cgroup/unified", 0755), 0);
-	d = describe_node(&h);
+	d = describe_node(&input);
 	assert_int_equal(rmdir("/sys/fs/cgroup/unified"), 0);
 	assert_string_equal(d->cgroup, "hybrid");
 }
@@ -313,9 +322,9 @@ static void the_default_route_is_used_if_the_previous_address_no_longer_exists(v
 	assert_int_equal(host_address_resolve("eth1", "10.1.0.1", host, &err), 0);
 	assert_string_equal(host, "10.2.0.1");
 	assert_int_equal(host_address_resolve("eth9", "10.1.0.1", host, &err), SW_EINVAL);
-	shell("ip route del default");
+	run_shell("ip route del default");
 	assert_int_equal(host_address_resolve("", "10.9.9.9", host, &err), SW_EINVAL);
-	shell("ip route add default via 10.2.0.254");
+	run_shell("ip route add default via 10.2.0.254");
 }
 
 static void the_egress_subnet_is_kept_while_it_is_free(void **state)
@@ -329,7 +338,7 @@ static void the_egress_subnet_is_kept_while_it_is_free(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		shell(rows[i][0]);
+		run_shell(rows[i][0]);
 		assert_int_equal(egress_subnet(dir, "gate", subnet, NULL), 0);
 		assert_string_equal(subnet, rows[i][1]);
 	}
@@ -405,7 +414,7 @@ static Pb__NodeDescription *fetch_description(void)
 
 	uv_loop_init(&loop);
 	c = rpc_channel_new(&loop, &(struct rpc_channel_options){.address = address});
-	rpc_unary(c, &info, request, LIMIT_S * 1000, info_on_reply, &d);
+	rpc_unary(c, &info, request, TIMEOUT_S * 1000, info_on_reply, &d);
 	while (d == NULL)
 		uv_run(&loop, UV_RUN_ONCE);
 	rpc_channel_close(c, NULL, NULL);
@@ -416,17 +425,17 @@ static Pb__NodeDescription *fetch_description(void)
 
 static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **state)
 {
-	const struct sockaddr_un name = {AF_UNIX, "\0notify"};
-	sw_autoclose int notify = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	const struct sockaddr_un notify_addr = {AF_UNIX, "\0notify"};
+	sw_autoclose int notify_fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
 	sw_automsg Pb__NodeDescription *d = NULL;
 	char text[16] = "";
-	struct rlimit files;
+	struct rlimit file_limit;
 	struct stat st;
 	pid_t pid;
 
 	(void)state;
-	assert_int_equal(bind(notify, (const struct sockaddr *)&name,
-			      sizeof name.sun_family + strlen("@notify")),
+	assert_int_equal(bind(notify_fd, (const struct sockaddr *)&notify_addr,
+			      sizeof notify_addr.sun_family + strlen("@notify")),
 			 0);
 	pid = start_agent(
 		"--state-dir $PWD/state --run-dir $PWD/run --manager-user root --runtime /none "
@@ -434,9 +443,9 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 		"--peer-port 99 "
 		"--reserve-cpus 0.5 --reserve-memory 1M --docker-group daemon --metrics-addr "
 		"eth0:98");
-	assert_true(read(notify, text, sizeof text - 1) > 0);
+	assert_true(read(notify_fd, text, sizeof text - 1) > 0);
 	assert_string_equal(text, "READY=1");
-	kill(pid, SIGPIPE);
+	kill(pid, SIGPIPE); /* the agent must ignore it */
 	d = fetch_description();
 	assert_string_equal(d->hostname, "n7");
 	assert_string_equal(d->engine_labels[0]->key, "a");
@@ -449,10 +458,10 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 	assert_false(host_port_is_free(98));
 	assert_int_equal(stat("run/docker-ro.sock", &st), 0);
 	assert_int_equal(st.st_gid, getgrnam("daemon")->gr_gid);
-	shell("test \"$(stat --printf %a, state state/tasks run)\" = 711,700,755, -a -s "
-	      "run/cgroup");
-	assert_int_equal(prlimit(pid, RLIMIT_NOFILE, NULL, &files), 0);
-	assert_int_equal(files.rlim_cur, files.rlim_max);
+	run_shell("test \"$(stat --printf %a, state state/tasks run)\" = 711,700,755, -a -s "
+		  "run/cgroup");
+	assert_int_equal(prlimit(pid, RLIMIT_NOFILE, NULL, &file_limit), 0);
+	assert_int_equal(file_limit.rlim_cur, file_limit.rlim_max);
 	kill(pid, SIGTERM);
 	assert_int_equal(sw_child_wait(pid), 0);
 }
@@ -460,7 +469,7 @@ static void an_agent_applies_its_options_and_notifies_systemd_when_ready(void **
 static int setup(void **state)
 {
 	(void)state;
-	alarm(LIMIT_S);
+	alarm(TIMEOUT_S);
 	umask(022);
 	if (mkdtemp(dir) == NULL || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0 ||
 	    mount("tmpfs", dir, "tmpfs", 0, "size=64m") != 0 ||
@@ -494,7 +503,7 @@ int main(void)
 		cmocka_unit_test(
 			a_failed_trial_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs),
 		cmocka_unit_test(a_host_can_be_checked_without_any_address_options),
-		cmocka_unit_test(a_leased_address_is_noted_unless_its_interface_was_given),
+		cmocka_unit_test(a_dhcp_address_is_reported_unless_its_interface_was_given),
 		cmocka_unit_test(the_kernel_and_the_configuration_are_read),
 		cmocka_unit_test(a_description_lists_each_routed_subnet_once),
 		cmocka_unit_test(a_description_has_at_most_256_routes),
