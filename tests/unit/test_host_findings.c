@@ -1,5 +1,5 @@
 // links: agent_host
-/* Problems found on a host, and their severity. */
+/* How the host check turns the facts about a host into findings, and how severe each one is. */
 #include "agent/host/findings.h"
 
 #include "base/mem.h"
@@ -26,31 +26,31 @@ static struct host_facts good_host(void)
 }
 
 /**
- * Expects the item to have this verdict and a text that contains `message`, and all other items to
- * pass. An empty message stands for an empty text.
+ * Evaluates the facts. The finding for `item` must have this verdict and contain `substring`, and
+ * all other findings must be FINE. If `substring` is empty, the finding's text must be empty too.
  */
 static void expect_finding(const struct host_facts *f, const char *item, int verdict,
-			   const char *message)
+			   const char *substring)
 {
-	Pb__HostCheckReply *r = sw_new(Pb__HostCheckReply);
+	Pb__HostCheckReply *reply = sw_new(Pb__HostCheckReply);
 	bool found = false;
 
-	pb__host_check_reply__init(r);
-	host_evaluate_facts(f, r);
-	for (size_t i = 0; i < r->n_findings; i++) {
-		const Pb__HostFinding *finding = r->findings[i];
+	pb__host_check_reply__init(reply);
+	host_evaluate_facts(f, reply);
+	for (size_t i = 0; i < reply->n_findings; i++) {
+		const Pb__HostFinding *finding = reply->findings[i];
 
 		if (!sw_streq(finding->item, item)) {
 			assert_int_equal(finding->verdict, FINE);
 			continue;
 		}
-		if ((int)finding->verdict != verdict || strstr(finding->text, message) == NULL ||
-		    (*message == 0 && *finding->text != 0))
+		if ((int)finding->verdict != verdict || strstr(finding->text, substring) == NULL ||
+		    (*substring == 0 && *finding->text != 0))
 			fail_msg("%s: %d, %s", finding->item, finding->verdict, finding->text);
 		found = true;
 	}
 	assert_true(found);
-	msg_free(&r->base);
+	msg_free(&reply->base);
 }
 
 static void a_good_host_has_no_findings(void **state)
@@ -77,7 +77,7 @@ static void missing_kernel_features_are_reported(void **state)
 	expect_finding(&f, "encryption", WARNING, "wg is not installed");
 }
 
-/* Docker's managers use the same port. Ours picks another, unless the user has specified one. */
+/* If Docker's manager has port 2377, ours picks another, unless the user specified a port. */
 static void ports_in_use_are_reported(void **state)
 {
 	struct host_facts f = good_host();
@@ -111,7 +111,7 @@ static void chains_that_drop_packets_are_listed(void **state)
 	expect_finding(&f, "firewall", WARNING, "not permitted");
 }
 
-/* A certificate is valid from an hour before it was issued. */
+/* Certificates are backdated by an hour, so only a difference of more than an hour is refused. */
 static void a_clock_difference_of_a_few_seconds_is_accepted(void **state)
 {
 	struct host_manager m = {.address = (char *)"10.0.0.1:2377", .clock_ahead_ms = 4000};
@@ -167,7 +167,10 @@ static void an_ambiguous_address_is_refused_and_a_leased_one_gives_a_warning(voi
 	expect_finding(&f, "address", WARNING, "--advertise-addr eth0");
 }
 
-/* Networks avoid the host's routes, but a name server may be behind the default route. */
+/*
+ * Subnets are chosen to avoid the host's routes. That does not protect a name server that is
+ * reached through the default route.
+ */
 static void a_pool_that_contains_a_name_server_is_reported(void **state)
 {
 	struct egress_route route = {"eth0", 0x0a010000, 16}; /* 10.1.0.0/16 */

@@ -15,23 +15,24 @@
 
 #include <cmocka.h>
 
-enum { NODE = 7 };
+enum { NODE_ID = 7 };
 
-static unsigned refusals;
+static unsigned n_refusals;
 
+/* The next two functions replace the leader's. The only node's heartbeat is always overdue. */
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
 	(void)l;
 	assert_true(max > 0);
-	ret[0] = NODE;
+	ret[0] = NODE_ID;
 	return 1;
 }
 
-void leader_record_refusal(struct leader *l, uint64_t node_id, uint64_t now_ms)
+void leader_record_refusal(struct leader *l, uint64_t node_id, uint64_t mono_ms)
 {
-	(void)l, (void)now_ms;
-	assert_int_equal(node_id, NODE);
-	refusals++;
+	(void)l, (void)mono_ms;
+	assert_int_equal(node_id, NODE_ID);
+	n_refusals++;
 }
 
 /* Returns a store with one node, whose agent is at `port` on this host. */
@@ -39,34 +40,35 @@ static struct store *store_with_node(uint16_t port)
 {
 	struct store *s = store_new();
 	struct store_tx *tx = store_tx_new(s, 1);
-	Pb__Node *n = sw_new(Pb__Node);
-	uint8_t *p;
+	Pb__Node *node = sw_new(Pb__Node);
+	uint8_t *entry;
 	size_t size;
 
-	pb__node__init(n);
-	n->id = NODE;
-	n->spec = sw_new(Pb__NodeSpec);
-	pb__node_spec__init(n->spec);
-	n->description = sw_new(Pb__NodeDescription);
-	pb__node_description__init(n->description);
-	msg_set_str(&n->description->address, "127.0.0.1");
-	n->description->peer_port = port;
-	store_tx_create(tx, PB__KIND__KIND_NODE, n);
-	size = store_tx_pack(tx, &p);
-	assert_int_equal(store_apply(s, 1, p, size, NULL), 0);
-	free(p);
+	pb__node__init(node);
+	node->id = NODE_ID;
+	node->spec = sw_new(Pb__NodeSpec);
+	pb__node_spec__init(node->spec);
+	node->description = sw_new(Pb__NodeDescription);
+	pb__node_description__init(node->description);
+	msg_set_str(&node->description->address, "127.0.0.1");
+	node->description->peer_port = port;
+	store_tx_create(tx, PB__KIND__KIND_NODE, node);
+	size = store_tx_pack(tx, &entry);
+	assert_int_equal(store_apply(s, 1, entry, size, NULL), 0);
+	free(entry);
 	store_tx_free(tx);
 	return s;
 }
 
 static uint16_t bind_any_port(int fd)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	socklen_t n = sizeof a;
+	struct sockaddr_in addr = {.sin_family = AF_INET,
+				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t len = sizeof addr;
 
-	assert_int_equal(bind(fd, (struct sockaddr *)&a, n), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &n), 0);
-	return ntohs(a.sin_port);
+	assert_int_equal(bind(fd, (struct sockaddr *)&addr, len), 0);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &len), 0);
+	return ntohs(addr.sin_port);
 }
 
 /* Only a refused connection proves that the host is up and its agent is not. */
@@ -83,14 +85,14 @@ static void only_a_refused_connection_shows_that_a_host_is_up(void **state)
 	sw_list_init(&m.probes);
 	hosts_probe_late_nodes(&m); /* nothing is listening */
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_int_equal(refusals, 1);
+	assert_int_equal(n_refusals, 1);
 	assert_int_equal(listen(fd, 1), 0);
 	hosts_probe_late_nodes(&m);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	hosts_probe_late_nodes(&m);
-	hosts_close(&m); /* as after the timeout */
+	hosts_close(&m); /* abandons the probe, as a timeout would */
 	uv_run(&loop, UV_RUN_DEFAULT);
-	assert_int_equal(refusals, 1);
+	assert_int_equal(n_refusals, 1);
 	assert_int_equal(uv_loop_close(&loop), 0);
 	close(fd);
 	store_free(store);

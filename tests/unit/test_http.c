@@ -15,24 +15,32 @@
 
 #include <cmocka.h>
 
-enum { TIMEOUT_S = 60, LARGE_SIZE = 32 << 20 };
+enum {
+	WAIT_LIMIT_S = 60,                          /* RUN_UNTIL fails after this long */
+	DEFAULT_TIMEOUT = 0,                        /* selects the server's default of 60 seconds */
+	LONG_TIMEOUT_MS = 10 * WAIT_LIMIT_S * 1000, /* never expires during a test */
+	MAX_CONNECTIONS = 2,
+	MAX_HEAD = 256,
+	LARGE_SIZE = 32 << 20,
+};
 
 static struct {
 	uv_loop_t loop;
 	struct http_server *server;
 	struct sockaddr_storage address;
 	socklen_t address_size;
-	struct http_request *held;
-	unsigned connections, started, ended;
-	size_t flooded;
-	struct sw_buf received;
-} w;
+	struct http_request *last_request; /* the latest one that reached the handler */
+	unsigned n_connections;
+	unsigned n_started, n_ended; /* count only requests that have an on_end callback */
+	size_t flooded_bytes;
+	struct sw_buf received; /* what the client has read */
+} fixture;
 
 static const char zeros[16 << 10];
 
-#define RUN_UNTIL(condition)                                         \
-	for (time_t deadline = time(NULL) + TIMEOUT_S; !(condition); \
-	     uv_run(&w.loop, UV_RUN_NOWAIT))                         \
+#define RUN_UNTIL(condition)                                            \
+	for (time_t deadline = time(NULL) + WAIT_LIMIT_S; !(condition); \
+	     uv_run(&fixture.loop, UV_RUN_NOWAIT))                      \
 	assert_true(time(NULL) < deadline)
 
 static void request_on_body(struct http_request *r, const char *body, size_t n, void *arg)
@@ -56,11 +64,12 @@ static void request_on_data_end(struct http_request *r, void *arg)
 	http_finish(r);
 }
 
+/* Writes zeros until the queue is full, and finishes the response after LARGE_SIZE bytes. */
 static void flood(struct http_request *r, void *arg)
 {
 	(void)arg;
-	while (w.flooded < LARGE_SIZE) {
-		w.flooded += sizeof zeros;
+	while (fixture.flooded_bytes < LARGE_SIZE) {
+		fixture.flooded_bytes += sizeof zeros;
 		if (!http_write(r, zeros, sizeof zeros))
 			return;
 	}
@@ -70,19 +79,29 @@ static void flood(struct http_request *r, void *arg)
 static void request_on_end(struct http_request *r, void *arg)
 {
 	(void)r, (void)arg;
-	w.ended++;
+	fixture.n_ended++;
 }
 
+/*
+ * The path selects the behavior:
+ *
+ *   /later    leaves the request for the test to answer
+ *   /body     echoes a body of up to 8 bytes; with ?hijack, echoes the raw bytes after the body
+ *   /stream   echoes the body as it arrives; with ?paused, starts paused
+ *   /flood    sends LARGE_SIZE zeros
+ *
+ * Any other path is answered with the second "q" parameter, or else the header X, or else the path.
+ */
 static void server_on_request(struct http_request *r, void *arg)
 {
 	static const struct http_request_ops ops = {request_on_body, request_on_data,
 						    request_on_data_end, flood, request_on_end};
 	const char *path = http_path(r);
 
-	w.held = r;
+	fixture.last_request = r;
 	if (sw_streq(path, "/later"))
 		return;
-	w.started++;
+	fixture.n_started++;
 	http_set_ops(r, &ops, arg);
 	if (sw_streq(path, "/body")) {
 		http_read_body(r, 8);
@@ -105,68 +124,69 @@ static void server_on_request(struct http_request *r, void *arg)
 static void server_on_connections(unsigned n, void *arg)
 {
 	(void)arg;
-	w.connections = n;
+	fixture.n_connections = n;
 }
 
 static void start_server(int family, uint64_t timeout_ms)
 {
 	struct http_server_options o = {.on_request = server_on_request,
 					.on_connections = server_on_connections,
-					.max_connections = 2,
-					.max_head = 256,
+					.max_connections = MAX_CONNECTIONS,
+					.max_head = MAX_HEAD,
 					.timeout_ms = timeout_ms};
 	sw_autofree char *path = sw_asprintf("/tmp/test_http.%d", getpid());
 	int fd;
 
-	memset(&w, 0, sizeof w);
-	w.received.max = 2 * LARGE_SIZE;
-	uv_loop_init(&w.loop);
+	memset(&fixture, 0, sizeof fixture);
+	fixture.received.max = 2 * LARGE_SIZE;
+	uv_loop_init(&fixture.loop);
 	assert_int_equal(family == AF_UNIX ? sw_listen_unix(path, 0600, &fd, NULL)
 					   : sw_listen_tcp("127.0.0.1:0", &fd, NULL),
 			 0);
 	assert_int_equal(sw_listen_port(fd) == 0, family == AF_UNIX);
-	w.address_size = sizeof w.address;
-	getsockname(fd, (struct sockaddr *)&w.address, &w.address_size);
-	w.server = http_server_new(&w.loop, &o);
-	http_server_listen(w.server, fd);
+	fixture.address_size = sizeof fixture.address;
+	getsockname(fd, (struct sockaddr *)&fixture.address, &fixture.address_size);
+	fixture.server = http_server_new(&fixture.loop, &o);
+	http_server_listen(fixture.server, fd);
 }
 
 static void stop_server(void)
 {
-	http_server_close(w.server, NULL, NULL);
-	uv_run(&w.loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&w.loop), 0);
-	assert_int_equal(w.started, w.ended);
-	sw_buf_fini(&w.received);
-	if (w.address.ss_family == AF_UNIX)
-		unlink(((struct sockaddr_un *)&w.address)->sun_path);
+	http_server_close(fixture.server, NULL, NULL);
+	uv_run(&fixture.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&fixture.loop), 0);
+	assert_int_equal(fixture.n_started, fixture.n_ended);
+	sw_buf_fini(&fixture.received);
+	if (fixture.address.ss_family == AF_UNIX)
+		unlink(((struct sockaddr_un *)&fixture.address)->sun_path);
 }
 
 static int connect_client(const char *request)
 {
-	int fd = socket(w.address.ss_family, SOCK_STREAM, 0);
+	int fd = socket(fixture.address.ss_family, SOCK_STREAM, 0);
 
-	assert_int_equal(connect(fd, (struct sockaddr *)&w.address, w.address_size), 0);
+	assert_int_equal(connect(fd, (struct sockaddr *)&fixture.address, fixture.address_size), 0);
 	assert_int_equal(write(fd, request, strlen(request)), strlen(request));
 	return fd;
 }
 
-static bool read_reaches_end(int fd)
+/* Adds the available bytes to `fixture.received`. Returns true at the end of the input. */
+static bool read_hits_eof(int fd)
 {
 	char bytes[64 << 10];
 	ssize_t n = recv(fd, bytes, sizeof bytes, MSG_DONTWAIT);
 
-	assert_true(n >= 0 ? sw_buf_add(&w.received, bytes, (size_t)n) : errno == EAGAIN);
+	assert_true(n >= 0 ? sw_buf_add(&fixture.received, bytes, (size_t)n) : errno == EAGAIN);
 	return n == 0;
 }
 
 /* Returns everything that the server sends until it closes the connection. */
 static const char *read_response(int takes_fd)
 {
-	sw_buf_reset(&w.received);
-	RUN_UNTIL(read_reaches_end(takes_fd));
+	sw_buf_reset(&fixture.received);
+	RUN_UNTIL(read_hits_eof(takes_fd));
 	close(takes_fd);
-	return sw_buf_str(&w.received);
+	return sw_buf_str(&fixture.received);
 }
 
 static const char *exchange(const char *request)
@@ -231,7 +251,7 @@ static void valid_requests_are_answered(void **state)
 	};
 
 	(void)state;
-	start_server(AF_UNIX, 0);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	for (size_t i = 0; i < SW_COUNT(cases); i++)
 		assert_string_equal(exchange(cases[i][0]), cases[i][1]);
 	stop_server();
@@ -263,11 +283,11 @@ static void invalid_requests_are_refused(void **state)
 	};
 
 	(void)state;
-	start_server(AF_INET, 0);
+	start_server(AF_INET, DEFAULT_TIMEOUT);
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		if (status_of(exchange(cases[i].request)) != cases[i].status)
-			fail_msg("%s: %s", cases[i].request, w.received.data);
-		RUN_UNTIL(w.connections == 0);
+			fail_msg("%s: %s", cases[i].request, fixture.received.data);
+		RUN_UNTIL(fixture.n_connections == 0);
 	}
 	stop_server();
 }
@@ -277,7 +297,7 @@ static void a_malformed_chunk_is_refused_at_once(void **state)
 	const char *response;
 
 	(void)state;
-	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
+	start_server(AF_UNIX, LONG_TIMEOUT_MS);
 	response = read_response(connect_client("POST /body" HTTP11 CHUNKED "x\r\n"));
 	assert_int_equal(status_of(response), 400);
 	assert_non_null(strstr(response, "Connection: close\r\n"));
@@ -289,12 +309,12 @@ static void the_limit_on_a_head_does_not_apply_to_its_body(void **state)
 {
 	sw_autofree char *request =
 		sw_asprintf("POST /stream HTTP/1.0\r\nX: %0205d\r\n" LENGTH(300) "%0300d", 0, 1);
-	sw_autofree char *want = sw_asprintf(OK "Connection: close\r\n\r\n%0300d", 1);
+	sw_autofree char *expected = sw_asprintf(OK "Connection: close\r\n\r\n%0300d", 1);
 
 	(void)state;
-	assert_int_equal(strlen(request), 256 + 300);
-	start_server(AF_UNIX, 0);
-	assert_string_equal(exchange(request), want);
+	assert_int_equal(strlen(request), MAX_HEAD + 300);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	assert_string_equal(exchange(request), expected);
 	stop_server();
 }
 
@@ -311,17 +331,17 @@ static void silent_clients_are_dropped(void **state)
 
 static void connections_are_limited(void **state)
 {
-	sw_autoclose int first = -1, second = -1;
+	sw_autoclose int first_fd = -1, second_fd = -1;
 
 	(void)state;
-	start_server(AF_UNIX, 0);
-	first = connect_client("GET /stream?paused" HTTP11 "\r\n");
-	second = connect_client("");
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	first_fd = connect_client("GET /stream?paused" HTTP11 "\r\n");
+	second_fd = connect_client("");
 	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 503);
-	sw_close_p(&second);
-	RUN_UNTIL(w.connections == 1);
+	sw_close_p(&second_fd);
+	RUN_UNTIL(fixture.n_connections == 1);
 	assert_int_equal(status_of(exchange("GET /" HTTP11 "\r\n")), 200);
-	assert_true(first >= 0 && w.ended < w.started);
+	assert_true(first_fd >= 0 && fixture.n_ended < fixture.n_started);
 	stop_server();
 }
 
@@ -330,13 +350,14 @@ static void a_slow_reader_throttles_the_handler(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, 0);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	fd = connect_client("GET /flood HTTP/1.0\r\n\r\n");
 	for (int i = 0; i < 1000; i++)
-		uv_run(&w.loop, UV_RUN_NOWAIT);
-	assert_in_range(w.flooded, 1, LARGE_SIZE / 2);
+		uv_run(&fixture.loop, UV_RUN_NOWAIT);
+	assert_in_range(fixture.flooded_bytes, 1, LARGE_SIZE / 2);
 	read_response(fd);
-	assert_int_equal(w.received.len - strlen(w.received.data), LARGE_SIZE);
+	/* The body consists of zeros, so strlen gives the size of the head. */
+	assert_int_equal(fixture.received.len - strlen(fixture.received.data), LARGE_SIZE);
 	stop_server();
 }
 
@@ -346,39 +367,40 @@ static void a_paused_handler_throttles_the_client(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, 0);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	fd = connect_client("POST /body?hijack" HTTP11 "\r\n");
-	RUN_UNTIL(w.held != NULL);
-	http_set_ops(w.held,
-		     &(struct http_request_ops){NULL, request_on_data, request_on_data_end, NULL,
-						request_on_end},
+	RUN_UNTIL(fixture.last_request != NULL);
+	http_set_ops(fixture.last_request,
+		     &(struct http_request_ops){.on_data = request_on_data,
+						.on_data_end = request_on_data_end,
+						.on_end = request_on_end},
 		     NULL);
-	http_pause(w.held, true);
+	http_pause(fixture.last_request, true);
 	for (size_t i = 0; i < LARGE_SIZE / sizeof zeros; i++) {
 		ssize_t n = send(fd, zeros, sizeof zeros, MSG_DONTWAIT);
 
 		sent += n > 0 ? (size_t)n : 0;
-		uv_run(&w.loop, UV_RUN_NOWAIT);
+		uv_run(&fixture.loop, UV_RUN_NOWAIT);
 	}
 	assert_in_range(sent, 1, LARGE_SIZE / 2);
 	shutdown(fd, SHUT_WR);
-	http_pause(w.held, false);
+	http_pause(fixture.last_request, false);
 	read_response(fd);
-	assert_int_equal(w.received.len - strlen(w.received.data), sent);
+	assert_int_equal(fixture.received.len - strlen(fixture.received.data), sent);
 	stop_server();
 }
 
-static void a_hang_up_ends_a_quiet_stream(void **state)
+static void a_hang_up_ends_an_idle_stream(void **state)
 {
 	(void)state;
 	for (int i = 0; i < 2; i++) {
 		int fd;
 
-		start_server(i == 0 ? AF_UNIX : AF_INET, 0);
+		start_server(i == 0 ? AF_UNIX : AF_INET, DEFAULT_TIMEOUT);
 		fd = connect_client("GET /stream?paused" HTTP11 "\r\n");
-		RUN_UNTIL(!read_reaches_end(fd) && w.received.len > 0);
+		RUN_UNTIL(!read_hits_eof(fd) && fixture.received.len > 0);
 		close(fd);
-		RUN_UNTIL(w.ended == 1);
+		RUN_UNTIL(fixture.n_ended == 1);
 		stop_server();
 	}
 }
@@ -388,12 +410,12 @@ static void a_request_without_an_on_end_callback_outlives_its_server(void **stat
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, 0);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	fd = connect_client("GET /later" HTTP11 "\r\n");
-	RUN_UNTIL(w.held != NULL);
+	RUN_UNTIL(fixture.last_request != NULL);
 	stop_server();
-	assert_string_equal(http_path(w.held), "/later");
-	http_reply_text(take_ptr(&w.held), 200, "late");
+	assert_string_equal(http_path(fixture.last_request), "/later");
+	http_reply_text(take_ptr(&fixture.last_request), 200, "late");
 	close(fd);
 }
 
@@ -402,49 +424,49 @@ static void an_aborted_response_closes_the_connection_without_its_last_chunk(voi
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
+	start_server(AF_UNIX, LONG_TIMEOUT_MS);
 	fd = connect_client("GET /later" HTTP11 "\r\n");
-	RUN_UNTIL(w.held != NULL);
-	http_begin(w.held, 200, NULL);
-	http_abort(w.held);
+	RUN_UNTIL(fixture.last_request != NULL);
+	http_begin(fixture.last_request, 200, NULL);
+	http_abort(fixture.last_request);
 	assert_null(strstr(read_response(fd), "0\r\n\r\n"));
 	stop_server();
 }
 
-/* Sends a request and waits until the handler has received it. */
-static int hold_request(const char *request)
+/* Sends a request and waits until the handler has received it. Returns the client's socket. */
+static int start_request(const char *request)
 {
 	int fd = connect_client(request);
 
-	w.held = NULL;
-	RUN_UNTIL(w.held != NULL);
+	fixture.last_request = NULL;
+	RUN_UNTIL(fixture.last_request != NULL);
 	return fd;
 }
 
 static void send_text(int fd, const char *text)
 {
 	assert_int_equal(send(fd, text, strlen(text), MSG_NOSIGNAL), strlen(text));
-	loop_time_advance(&w.loop, 0);
+	loop_time_advance(&fixture.loop, 0);
 }
 
 static void progress_extends_the_deadline_of_a_body_but_not_of_a_head(void **state)
 {
-	int head, body;
+	int head_fd, body_fd;
 
 	(void)state;
 	loop_time_freeze();
-	start_server(AF_UNIX, 0);
-	head = connect_client("GET /");
-	body = hold_request("POST /body HTTP/1.0\r\n" LENGTH(2));
-	loop_time_advance(&w.loop, 59999);
-	send_text(head, "a");
-	send_text(body, "a");
-	loop_time_advance(&w.loop, 1);
-	assert_int_equal(status_of(read_response(head)), 408);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	head_fd = connect_client("GET /");
+	body_fd = start_request("POST /body HTTP/1.0\r\n" LENGTH(2));
+	loop_time_advance(&fixture.loop, 59999);
+	send_text(head_fd, "a");
+	send_text(body_fd, "a");
+	loop_time_advance(&fixture.loop, 1);
+	assert_int_equal(status_of(read_response(head_fd)), 408);
 	/* This byte arrives in time, but the server stalls before reading it. */
-	assert_int_equal(write(body, "b", 1), 1);
-	loop_time_advance(&w.loop, 100000);
-	assert_int_equal(status_of(read_response(body)), 200);
+	assert_int_equal(write(body_fd, "b", 1), 1);
+	loop_time_advance(&fixture.loop, 100000);
+	assert_int_equal(status_of(read_response(body_fd)), 200);
 	stop_server();
 	loop_time_resume();
 }
@@ -457,12 +479,12 @@ static void a_body_gets_the_full_timeout_however_late_its_head_was(void **state)
 	loop_time_freeze();
 	start_server(AF_UNIX, 1000);
 	fd = connect_client("POST /body HTTP/1.0\r\n");
-	RUN_UNTIL(w.connections == 1);
-	loop_time_advance(&w.loop, 999);
+	RUN_UNTIL(fixture.n_connections == 1);
+	loop_time_advance(&fixture.loop, 999);
 	send_text(fd, LENGTH(1));
-	RUN_UNTIL(w.held != NULL);
-	loop_time_advance(&w.loop, 999);
-	assert_int_equal(w.ended, 0);
+	RUN_UNTIL(fixture.last_request != NULL);
+	loop_time_advance(&fixture.loop, 999);
+	assert_int_equal(fixture.n_ended, 0);
 	send_text(fd, "a");
 	assert_int_equal(status_of(read_response(fd)), 200);
 	stop_server();
@@ -480,11 +502,11 @@ static void paused_uploads_and_hijacked_connections_have_no_deadline(void **stat
 	loop_time_freeze();
 	start_server(AF_UNIX, 1000);
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		int fd = hold_request(cases[i][0]);
+		int fd = start_request(cases[i][0]);
 
-		loop_time_advance(&w.loop, 100000);
-		assert_int_equal(w.ended, i);
-		http_pause(w.held, false);
+		loop_time_advance(&fixture.loop, 100000);
+		assert_int_equal(fixture.n_ended, i);
+		http_pause(fixture.last_request, false);
 		send_text(fd, "a");
 		shutdown(fd, SHUT_WR);
 		assert_string_equal(read_response(fd), cases[i][1]);
@@ -501,16 +523,16 @@ static void a_client_is_dropped_only_when_it_stops_reading(void **state)
 	(void)state;
 	loop_time_freeze();
 	start_server(AF_UNIX, 1000);
-	fd = hold_request("GET /later" HTTP11 "\r\n");
-	http_reply(w.held, 200, NULL, body, LARGE_SIZE / 4);
+	fd = start_request("GET /later" HTTP11 "\r\n");
+	http_reply(fixture.last_request, 200, NULL, body, LARGE_SIZE / 4);
 	for (int i = 0; i < 4; i++) {
-		loop_time_advance(&w.loop, 999);
+		loop_time_advance(&fixture.loop, 999);
 		assert_true(read(fd, body, LARGE_SIZE / 4) > 0);
-		loop_time_advance(&w.loop, 0);
-		assert_int_equal(w.connections, 1);
+		loop_time_advance(&fixture.loop, 0);
+		assert_int_equal(fixture.n_connections, 1);
 	}
-	loop_time_advance(&w.loop, 1000);
-	assert_int_equal(w.connections, 0);
+	loop_time_advance(&fixture.loop, 1000);
+	assert_int_equal(fixture.n_connections, 0);
 	stop_server();
 	loop_time_resume();
 }
@@ -521,35 +543,36 @@ static void a_closing_connection_lingers_for_five_seconds(void **state)
 
 	(void)state;
 	loop_time_freeze();
-	start_server(AF_UNIX, 0);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	fd = connect_client("GET / HTTP/1.0\r\n\r\n");
-	RUN_UNTIL(read_reaches_end(fd));
-	loop_time_advance(&w.loop, 4999);
+	RUN_UNTIL(read_hits_eof(fd));
+	loop_time_advance(&fixture.loop, 4999);
 	send_text(fd, "a");
-	assert_int_equal(w.connections, 1);
+	assert_int_equal(fixture.n_connections, 1);
 	assert_int_equal(write(fd, "b", 1), 1);
-	loop_time_advance(&w.loop, 1);
-	assert_int_equal(w.connections, 0);
+	loop_time_advance(&fixture.loop, 1);
+	assert_int_equal(fixture.n_connections, 0);
 	stop_server();
 	loop_time_resume();
 }
 
-static void a_slow_handler_does_not_use_up_the_time_of_the_next_request(void **state)
+static void a_slow_handler_does_not_shorten_the_timeout_of_the_next_request(void **state)
 {
 	int fd;
 
 	(void)state;
 	loop_time_freeze();
 	start_server(AF_UNIX, 1000);
-	fd = hold_request("POST /later" HTTP11 LENGTH(1));
-	w.started++;
-	http_set_ops(w.held, &(struct http_request_ops){.on_end = request_on_end}, NULL);
-	http_read_body(w.held, 1);
+	fd = start_request("POST /later" HTTP11 LENGTH(1));
+	fixture.n_started++;
+	http_set_ops(fixture.last_request, &(struct http_request_ops){.on_end = request_on_end},
+		     NULL);
+	http_read_body(fixture.last_request, 1);
 	send_text(fd, "a");
-	loop_time_advance(&w.loop, 999);
-	http_reply(w.held, 200, NULL, "", 0);
-	loop_time_advance(&w.loop, 0);
-	loop_time_advance(&w.loop, 999);
+	loop_time_advance(&fixture.loop, 999);
+	http_reply(fixture.last_request, 200, NULL, "", 0);
+	loop_time_advance(&fixture.loop, 0);
+	loop_time_advance(&fixture.loop, 999);
 	send_text(fd, "GET / HTTP/1.0\r\n\r\n");
 	assert_string_equal(read_response(fd),
 			    OK LENGTH(0) OK "Connection: close\r\n" LENGTH(1) "/");
@@ -564,17 +587,17 @@ static void a_pause_restarts_the_deadline_of_an_upload(void **state)
 	(void)state;
 	loop_time_freeze();
 	start_server(AF_UNIX, 1000);
-	fd = hold_request("POST /stream HTTP/1.0\r\n" LENGTH(1));
-	loop_time_advance(&w.loop, 0);
-	http_pause(w.held, true);
-	loop_time_advance(&w.loop, 0);
-	loop_time_advance(&w.loop, 999);
-	http_pause(w.held, false);
-	loop_time_advance(&w.loop, 0);
-	loop_time_advance(&w.loop, 999);
-	assert_int_equal(w.ended, 0);
-	loop_time_advance(&w.loop, 1);
-	assert_int_equal(w.ended, 1);
+	fd = start_request("POST /stream HTTP/1.0\r\n" LENGTH(1));
+	loop_time_advance(&fixture.loop, 0);
+	http_pause(fixture.last_request, true);
+	loop_time_advance(&fixture.loop, 0);
+	loop_time_advance(&fixture.loop, 999);
+	http_pause(fixture.last_request, false);
+	loop_time_advance(&fixture.loop, 0);
+	loop_time_advance(&fixture.loop, 999);
+	assert_int_equal(fixture.n_ended, 0);
+	loop_time_advance(&fixture.loop, 1);
+	assert_int_equal(fixture.n_ended, 1);
 	close(fd);
 	stop_server();
 	loop_time_resume();
@@ -587,41 +610,41 @@ static void a_full_queue_accepts_writes_again_once_it_has_drained(void **state)
 	sw_autoclose int fd = -1;
 
 	(void)state;
-	start_server(AF_UNIX, 0);
-	fd = hold_request("GET /later HTTP/1.0\r\n\r\n");
-	http_begin(w.held, 200, NULL);
-	RUN_UNTIL(!read_reaches_end(fd) && w.received.len > 0);
-	sw_buf_reset(&w.received);
-	assert_true(http_write(w.held, bytes, QUEUE_SIZE - 1));
-	assert_false(http_write(w.held, bytes, 1));
-	RUN_UNTIL(!read_reaches_end(fd) && w.received.len == QUEUE_SIZE);
-	assert_true(http_write(w.held, bytes, 1));
-	http_abort(w.held);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	fd = start_request("GET /later HTTP/1.0\r\n\r\n");
+	http_begin(fixture.last_request, 200, NULL);
+	RUN_UNTIL(!read_hits_eof(fd) && fixture.received.len > 0);
+	sw_buf_reset(&fixture.received);
+	assert_true(http_write(fixture.last_request, bytes, QUEUE_SIZE - 1));
+	assert_false(http_write(fixture.last_request, bytes, 1));
+	RUN_UNTIL(!read_hits_eof(fd) && fixture.received.len == QUEUE_SIZE);
+	assert_true(http_write(fixture.last_request, bytes, 1));
+	http_abort(fixture.last_request);
 	stop_server();
 }
 
-static void a_client_that_refuses_its_response_is_dropped(void **state)
+static void a_client_that_shuts_down_its_reading_side_is_dropped(void **state)
 {
 	sw_autoclose int fd = -1;
 
 	(void)state;
-	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
-	fd = hold_request("GET /later" HTTP11 "\r\n");
+	start_server(AF_UNIX, LONG_TIMEOUT_MS);
+	fd = start_request("GET /later" HTTP11 "\r\n");
 	shutdown(fd, SHUT_RD);
-	http_reply_text(w.held, 200, "unwanted");
-	RUN_UNTIL(w.connections == 0);
+	http_reply_text(fixture.last_request, 200, "unwanted");
+	RUN_UNTIL(fixture.n_connections == 0);
 	stop_server();
 }
 
 static void a_request_can_be_hijacked_and_aborted_after_its_client_has_gone(void **state)
 {
 	(void)state;
-	start_server(AF_UNIX, 0);
-	close(hold_request("POST /later" HTTP11 LENGTH(1)));
-	RUN_UNTIL(w.connections == 0);
-	http_hijack(w.held, "tcp", NULL);
-	assert_false(http_write(w.held, "a", 1));
-	http_abort(take_ptr(&w.held));
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	close(start_request("POST /later" HTTP11 LENGTH(1)));
+	RUN_UNTIL(fixture.n_connections == 0);
+	http_hijack(fixture.last_request, "tcp", NULL);
+	assert_false(http_write(fixture.last_request, "a", 1));
+	http_abort(take_ptr(&fixture.last_request));
 	stop_server();
 }
 
@@ -630,10 +653,10 @@ static void only_the_first_response_to_a_request_is_sent(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, 0);
-	fd = hold_request("GET /later" HTTP11 "\r\n");
-	http_reply(w.held, 200, NULL, "a", 1);
-	http_reply(w.held, 500, NULL, "b", 1);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	fd = start_request("GET /later" HTTP11 "\r\n");
+	http_reply(fixture.last_request, 200, NULL, "a", 1);
+	http_reply(fixture.last_request, 500, NULL, "b", 1);
 	shutdown(fd, SHUT_WR);
 	assert_string_equal(read_response(fd), OK LENGTH(1) "a");
 	stop_server();
@@ -645,15 +668,15 @@ static void a_response_that_has_begun_is_not_interrupted_by_100_continue(void **
 
 	(void)state;
 	loop_time_freeze();
-	start_server(AF_UNIX, 0);
-	fd = hold_request("POST /later" HTTP11 "Expect: 100-continue\r\n" LENGTH(1) "a");
-	w.started++;
-	http_set_ops(w.held,
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	fd = start_request("POST /later" HTTP11 "Expect: 100-continue\r\n" LENGTH(1) "a");
+	fixture.n_started++;
+	http_set_ops(fixture.last_request,
 		     &(struct http_request_ops){.on_data_end = request_on_data_end,
 						.on_end = request_on_end},
 		     NULL);
-	http_begin(w.held, 200, NULL);
-	http_stream_body(w.held);
+	http_begin(fixture.last_request, 200, NULL);
+	http_stream_body(fixture.last_request);
 	assert_string_equal(read_response(fd), OK "Connection: close\r\n" CHUNKED "0\r\n\r\n");
 	stop_server();
 	loop_time_resume();
@@ -664,22 +687,22 @@ static void a_hijacked_connection_ends_with_its_response(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
-	fd = hold_request("GET /later" HTTP11 "\r\nGET /" HTTP11 "\r\n");
-	http_hijack(w.held, NULL, NULL);
-	http_finish(w.held);
+	start_server(AF_UNIX, LONG_TIMEOUT_MS);
+	fd = start_request("GET /later" HTTP11 "\r\nGET /" HTTP11 "\r\n");
+	http_hijack(fixture.last_request, NULL, NULL);
+	http_finish(fixture.last_request);
 	assert_string_equal(read_response(fd), OK "\r\n");
 	stop_server();
 }
 
-static void some_statuses_have_no_body(void **state)
+static void statuses_204_and_304_have_no_body(void **state)
 {
 	(void)state;
-	start_server(AF_UNIX, 0);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	for (int status = 204; status <= 304; status += 100) {
-		int fd = hold_request("GET /later" HTTP11 "\r\n");
+		int fd = start_request("GET /later" HTTP11 "\r\n");
 
-		http_reply(w.held, status, "a/b", "body", 4);
+		http_reply(fixture.last_request, status, "a/b", "body", 4);
 		shutdown(fd, SHUT_WR);
 		assert_string_equal(strchr(read_response(fd), '\n'), "\nContent-Type: a/b\r\n\r\n");
 	}
@@ -691,11 +714,12 @@ static void an_empty_write_does_not_end_a_stream(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, 0);
-	fd = hold_request("POST /later" HTTP11 LENGTH(1));
-	http_begin(w.held, 200, NULL);
-	assert_true(http_write(w.held, "", 0) && http_write(w.held, "0123456789", 10));
-	http_finish(w.held);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	fd = start_request("POST /later" HTTP11 LENGTH(1));
+	http_begin(fixture.last_request, 200, NULL);
+	assert_true(http_write(fixture.last_request, "", 0) &&
+		    http_write(fixture.last_request, "0123456789", 10));
+	http_finish(fixture.last_request);
 	assert_string_equal(read_response(fd),
 			    OK "Connection: close\r\n" CHUNKED "a\r\n0123456789\r\n0\r\n\r\n");
 	stop_server();
@@ -706,9 +730,9 @@ static void the_rest_of_an_abandoned_upload_is_not_a_request(void **state)
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, 0);
-	fd = hold_request("POST /stream?paused" HTTP11 LENGTH(18) "GET /" HTTP11 "\r\n");
-	http_finish(w.held);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	fd = start_request("POST /stream?paused" HTTP11 LENGTH(18) "GET /" HTTP11 "\r\n");
+	http_finish(fixture.last_request);
 	shutdown(fd, SHUT_WR);
 	assert_string_equal(read_response(fd), OK CHUNKED "0\r\n\r\n");
 	stop_server();
@@ -721,17 +745,18 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 	for (int tcp = 0; tcp <= 1; tcp++) {
 		int fd;
 
-		start_server(tcp ? AF_INET : AF_UNIX, 0);
-		fd = hold_request("POST /later" HTTP11 LENGTH(2) "{}");
-		http_set_ops(w.held, &(struct http_request_ops){.on_data = request_on_data}, NULL);
+		start_server(tcp ? AF_INET : AF_UNIX, DEFAULT_TIMEOUT);
+		fd = start_request("POST /later" HTTP11 LENGTH(2) "{}");
+		http_set_ops(fixture.last_request,
+			     &(struct http_request_ops){.on_data = request_on_data}, NULL);
 		if (tcp)
-			http_hijack(w.held, NULL, NULL);
+			http_hijack(fixture.last_request, NULL, NULL);
 		else
-			http_begin(w.held, 200, NULL);
+			http_begin(fixture.last_request, 200, NULL);
 		shutdown(fd, SHUT_WR);
-		loop_time_advance(&w.loop, 0);
-		http_write(w.held, "late", 4);
-		http_finish(w.held);
+		loop_time_advance(&fixture.loop, 0);
+		http_write(fixture.last_request, "late", 4);
+		http_finish(fixture.last_request);
 		assert_non_null(strstr(read_response(fd), "\r\nlate"));
 		stop_server();
 	}
@@ -740,14 +765,14 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 
 static void connections_far_over_the_limit_are_closed_at_once(void **state)
 {
-	int fds[2 + 16];
+	int fds[MAX_CONNECTIONS + 16]; /* the first 16 over the limit stay open, to get a 503 */
 
 	(void)state;
-	start_server(AF_UNIX, 10 * TIMEOUT_S * 1000);
+	start_server(AF_UNIX, LONG_TIMEOUT_MS);
 	for (size_t i = 0; i < SW_COUNT(fds); i++)
 		fds[i] = connect_client("");
 	assert_string_equal(read_response(connect_client("")), "");
-	assert_int_equal(w.connections, SW_COUNT(fds));
+	assert_int_equal(fixture.n_connections, SW_COUNT(fds));
 	for (size_t i = 0; i < SW_COUNT(fds); i++)
 		close(fds[i]);
 	stop_server();
@@ -755,20 +780,20 @@ static void connections_far_over_the_limit_are_closed_at_once(void **state)
 
 static void accepting_pauses_while_descriptors_are_exhausted(void **state)
 {
-	struct rlimit files;
+	struct rlimit limit;
 	int fd;
 
 	(void)state;
 	loop_time_freeze();
-	start_server(AF_UNIX, 0);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
 	fd = connect_client("GET / HTTP/1.0\r\n\r\n");
-	getrlimit(RLIMIT_NOFILE, &files);
-	setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, files.rlim_max});
-	loop_time_advance(&w.loop, 0);
-	setrlimit(RLIMIT_NOFILE, &files);
-	loop_time_advance(&w.loop, 1);
-	assert_int_equal(w.connections, 0);
-	loop_time_advance(&w.loop, 100);
+	getrlimit(RLIMIT_NOFILE, &limit);
+	setrlimit(RLIMIT_NOFILE, &(struct rlimit){0, limit.rlim_max});
+	loop_time_advance(&fixture.loop, 0);
+	setrlimit(RLIMIT_NOFILE, &limit);
+	loop_time_advance(&fixture.loop, 1);
+	assert_int_equal(fixture.n_connections, 0);
+	loop_time_advance(&fixture.loop, 100); /* the server's retry interval */
 	assert_int_equal(status_of(read_response(fd)), 200);
 	stop_server();
 	loop_time_resume();
@@ -793,14 +818,15 @@ static void a_restarted_server_uses_its_own_headers_and_error_format(void **stat
 	int fd;
 
 	(void)state;
-	start_server(AF_UNIX, 0);
-	http_server_close(w.server, server_on_closed, &closed);
-	uv_run(&w.loop, UV_RUN_DEFAULT);
+	start_server(AF_UNIX, DEFAULT_TIMEOUT);
+	http_server_close(fixture.server, server_on_closed, &closed);
+	uv_run(&fixture.loop, UV_RUN_DEFAULT);
 	assert_true(closed);
 	assert_int_equal(
-		sw_listen_unix(((struct sockaddr_un *)&w.address)->sun_path, 0600, &fd, NULL), 0);
-	w.server = http_server_new(&w.loop, &o);
-	http_server_listen(w.server, fd);
+		sw_listen_unix(((struct sockaddr_un *)&fixture.address)->sun_path, 0600, &fd, NULL),
+		0);
+	fixture.server = http_server_new(&fixture.loop, &o);
+	http_server_listen(fixture.server, fd);
 	assert_string_equal(
 		exchange("?"),
 		"HTTP/1.1 400 Bad Request\r\nA: b\r\nConnection: close\r\n" LENGTH(2) "{}");
@@ -818,22 +844,22 @@ int main(void)
 		cmocka_unit_test(connections_are_limited),
 		cmocka_unit_test(a_slow_reader_throttles_the_handler),
 		cmocka_unit_test(a_paused_handler_throttles_the_client),
-		cmocka_unit_test(a_hang_up_ends_a_quiet_stream),
+		cmocka_unit_test(a_hang_up_ends_an_idle_stream),
 		cmocka_unit_test(a_request_without_an_on_end_callback_outlives_its_server),
 		cmocka_unit_test(an_aborted_response_closes_the_connection_without_its_last_chunk),
 		cmocka_unit_test(progress_extends_the_deadline_of_a_body_but_not_of_a_head),
 		cmocka_unit_test(paused_uploads_and_hijacked_connections_have_no_deadline),
 		cmocka_unit_test(a_client_is_dropped_only_when_it_stops_reading),
 		cmocka_unit_test(a_closing_connection_lingers_for_five_seconds),
-		cmocka_unit_test(a_slow_handler_does_not_use_up_the_time_of_the_next_request),
+		cmocka_unit_test(a_slow_handler_does_not_shorten_the_timeout_of_the_next_request),
 		cmocka_unit_test(a_pause_restarts_the_deadline_of_an_upload),
 		cmocka_unit_test(a_full_queue_accepts_writes_again_once_it_has_drained),
-		cmocka_unit_test(a_client_that_refuses_its_response_is_dropped),
+		cmocka_unit_test(a_client_that_shuts_down_its_reading_side_is_dropped),
 		cmocka_unit_test(a_request_can_be_hijacked_and_aborted_after_its_client_has_gone),
 		cmocka_unit_test(only_the_first_response_to_a_request_is_sent),
 		cmocka_unit_test(a_response_that_has_begun_is_not_interrupted_by_100_continue),
 		cmocka_unit_test(a_hijacked_connection_ends_with_its_response),
-		cmocka_unit_test(some_statuses_have_no_body),
+		cmocka_unit_test(statuses_204_and_304_have_no_body),
 		cmocka_unit_test(an_empty_write_does_not_end_a_stream),
 		cmocka_unit_test(the_rest_of_an_abandoned_upload_is_not_a_request),
 		cmocka_unit_test(a_half_closed_client_still_gets_its_response),

@@ -3,8 +3,8 @@
 /*
  * The handlers of the Docker API and of the dashboard, step by step and in virtual time: streams,
  * slow clients, retries and timeouts. The clock starts at 10,000 seconds. The transcripts are in
- * data/http_handlers, and their commands are listed at the end of this file. $ID stands for the
- * last ID in a response, or for the dashboard's key.
+ * data/http_handlers, and their commands are listed at the end of this file. In a command, $ID
+ * stands for the most recent "Id" in a response, or for the key in the dashboard's URL.
  */
 #include "base/assert.h"
 #include "base/listen.h"
@@ -30,7 +30,7 @@ static struct dockerd dockerd = {.agent = &agent,
 				 .builds_dir = "/dev/null/builds",
 				 .execs = {&dockerd.execs, &dockerd.execs}};
 static struct dashboard *dashboard;
-static struct transcript *output; /* NULL while nothing is printed */
+static struct transcript *output; /* receives what mock_print prints; NULL discards it */
 
 void mock_print(const char *format, ...)
 {
@@ -53,6 +53,7 @@ void mock_print_message(const char *label, const ProtobufCMessage *m)
 	mock_print("%s", b.data);
 }
 
+/* Parses "CODE MESSAGE", where CODE is a name such as SW_EIO. */
 struct sw_error mock_parse_error(char *args)
 {
 	const char *name = transcript_word(&args);
@@ -76,7 +77,7 @@ static void request_read_only(char *args)
 	dockerd_serve(&dockerd, mock_http_request(args), true);
 }
 
-static void add_held_bytes(char *args)
+static void add_read_only_bytes(char *args)
 {
 	dockerd.read_only_bytes += (size_t)atol(args);
 }
@@ -86,7 +87,7 @@ static void add_exec_bytes(char *args)
 	dockerd.exec_bytes += (size_t)atol(args);
 }
 
-/* ---- the connection to a build's thread, whose input is always full ---- */
+/* ---- a mock of the relay to a build's thread; every write reports a full queue ---- */
 
 static struct relay *build_relay;
 static const struct relay_ops *build_ops;
@@ -126,7 +127,7 @@ void relay_close(struct relay *r)
 	mock_loop_defer(relay_on_closed, r);
 }
 
-/* Other commands in the same library refer to these three. */
+/* These three are never called. They exist because other code in the library links to them. */
 bool relay_is_open(const struct relay *r)
 {
 	abort();
@@ -142,7 +143,7 @@ bool relay_is_drained(const struct relay *r)
 	abort();
 }
 
-static void build_prints(char *args)
+static void deliver_build_output(char *args)
 {
 	for (char *p = args; (p = strchr(p, '~')) != NULL;)
 		*p = '\n';
@@ -150,7 +151,7 @@ static void build_prints(char *args)
 		mock_print("the build's output is paused");
 }
 
-static void build_reads(char *args)
+static void drain_build_input(char *args)
 {
 	build_ops->on_drained(build_relay);
 }
@@ -209,23 +210,23 @@ static void print_common_headers(char *args)
 		mock_print("%.*s", (int)strcspn(p, "\r"), p);
 }
 
-static void request_page(char *args)
+static void request_dashboard(char *args)
 {
 	mock_http_server.on_request(mock_http_request(args), mock_http_server.arg);
 }
 
-/* Sends a text frame whose mask is zero. */
+/* Sends a WebSocket text frame. Its masking key is zero, so the payload is sent unchanged. */
 static void send_frame(char *args)
 {
-	size_t n = strlen(args), head = n < 126 ? 6 : 8;
+	size_t n = strlen(args), header_size = n < 126 ? 6 : 8;
 	uint8_t frame[TEXT_MAX] = {0x81, (uint8_t)(0x80 | (n < 126 ? n : 126))};
 
 	if (n >= 126) {
 		frame[2] = (uint8_t)(n >> 8);
 		frame[3] = (uint8_t)n;
 	}
-	memcpy(frame + head, args, n);
-	mock_http_feed(frame, head + n);
+	memcpy(frame + header_size, args, n);
+	mock_http_feed(frame, header_size + n);
 }
 
 /* ---- transcripts ---- */
@@ -247,7 +248,7 @@ static void run_quietly(char *args)
 static const struct transcript_command commands[] = {
 	{"api", request_api},             /* REQUEST, as for mock_http_request */
 	{"read-only", request_read_only}, /* REQUEST */
-	{"page", request_page},           /* REQUEST to the dashboard */
+	{"page", request_dashboard},      /* REQUEST to the dashboard */
 	{"header", mock_http_header},     /* NAME [VALUE], for all later requests */
 	{"input", mock_http_input},       /* TEXT */
 	{"input-end", mock_http_input_end},
@@ -255,18 +256,18 @@ static const struct transcript_command commands[] = {
 	{"stall", mock_http_stall}, /* the client stops reading */
 	{"drain", mock_http_drain}, /* the client has caught up */
 	{"hang-up", mock_http_hang_up},
-	{"object", mock_calls_object},  /* KIND FIELDS: adds or replaces it */
-	{"answer", mock_calls_answer},  /* METHOD FIELDS: answers every such call */
-	{"hold", mock_calls_hold},      /* METHOD: removes the answer set by "answer" */
-	{"send", mock_calls_send},      /* METHOD FIELDS */
-	{"event", mock_calls_event},    /* METHOD FIELDS of an Event */
-	{"reply", mock_calls_reply},    /* METHOD FIELDS: the last message */
-	{"end", mock_calls_end},        /* METHOD [CODE MESSAGE] */
-	{"queue", mock_calls_queue},    /* METHOD BYTES that are still unsent */
-	{"held-bytes", add_held_bytes}, /* N: as if other readers held them */
-	{"exec-bytes", add_exec_bytes}, /* N: as if other execs held them */
-	{"build-prints", build_prints}, /* TEXT, in which ~ is a newline */
-	{"build-reads", build_reads},
+	{"object", mock_calls_object},          /* KIND FIELDS: adds or replaces an object */
+	{"answer", mock_calls_answer},          /* METHOD FIELDS: answers every such call */
+	{"hold", mock_calls_hold},              /* METHOD: removes the answer set by "answer" */
+	{"send", mock_calls_send},              /* METHOD FIELDS */
+	{"event", mock_calls_event},            /* METHOD FIELDS of an Event */
+	{"reply", mock_calls_reply},            /* METHOD FIELDS: the last message */
+	{"end", mock_calls_end},                /* METHOD [CODE MESSAGE] */
+	{"queue", mock_calls_queue},            /* METHOD BYTES that are still unsent */
+	{"held-bytes", add_read_only_bytes},    /* N: adds to the read-only memory use */
+	{"exec-bytes", add_exec_bytes},         /* N: adds to the execs' memory use */
+	{"build-prints", deliver_build_output}, /* TEXT, in which ~ is a newline */
+	{"build-reads", drain_build_input},
 	{"dashboard", start_dashboard}, /* PORT [write] */
 	{"common-headers", print_common_headers},
 	{"jobs", run_jobs},
@@ -307,12 +308,12 @@ static void end_file(void)
 	run_jobs(NULL);
 	mock_calls_reset();
 	/*
-	 * The next file gets the same random IDs, so the execs are set aside: only exec.c can free
-	 * them.
+	 * The next transcript generates the same random IDs, so the list of execs must be emptied.
+	 * Only exec.c can free them, so they are moved to another list.
 	 */
-	sw_list_each_safe (l, &dockerd.execs) {
-		sw_list_remove(l);
-		sw_list_append(&old_execs, l);
+	sw_list_each_safe (link, &dockerd.execs) {
+		sw_list_remove(link);
+		sw_list_append(&old_execs, link);
 	}
 	SW_ASSERT(dockerd.read_only_bytes == 0 && dockerd.n_builds == 0);
 }

@@ -1,5 +1,5 @@
 // links: agent_cluster
-/* The files that hold a node's identity, and when they are written: each write needs two fsyncs. */
+/* The files that hold a node's identity: how they are written, renewed and loaded. */
 #include "agent/cluster/identity.h"
 #include "base/clock.h"
 #include "base/fs.h"
@@ -16,20 +16,21 @@
 
 #include <cmocka.h>
 
+/* The result tells the caller whether to rewrite the file, which costs two fsyncs. */
 static void unchanged_managers_are_not_written_again(void **state)
 {
 	char *managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.2:2377"};
-	char *other[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.3:2377"};
-	struct identity id = {0};
+	char *other_managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.3:2377"};
+	struct identity identity = {0};
 
 	(void)state;
-	assert_true(identity_set_managers(&id, managers, 2));
-	assert_false(identity_set_managers(&id, managers, 2));
-	assert_true(identity_set_managers(&id, other, 2));
-	assert_true(identity_set_managers(&id, other, 1));
-	assert_false(identity_set_managers(&id, other, 1));
-	assert_true(identity_set_managers(&id, managers, 2));
-	identity_fini(&id);
+	assert_true(identity_set_managers(&identity, managers, 2));
+	assert_false(identity_set_managers(&identity, managers, 2));
+	assert_true(identity_set_managers(&identity, other_managers, 2));
+	assert_true(identity_set_managers(&identity, other_managers, 1));
+	assert_false(identity_set_managers(&identity, other_managers, 1));
+	assert_true(identity_set_managers(&identity, managers, 2));
+	identity_fini(&identity);
 }
 
 static void managers_are_written_one_per_line(void **state)
@@ -49,8 +50,8 @@ static void managers_are_written_one_per_line(void **state)
 }
 
 /*
- * A node's identity loads even after months without power. The node's containers run while the
- * certificate is being renewed.
+ * A node that was off for months must still load its identity, so that its containers can run while
+ * the certificate is being renewed.
  */
 static void an_expired_identity_can_be_loaded(void **state)
 {
@@ -59,7 +60,7 @@ static void an_expired_identity_can_be_loaded(void **state)
 	sw_autofree char *cert = NULL;
 	sw_autofree char *other_ca = NULL;
 	char *ca, *ca_key, *key, *other_key;
-	struct identity id;
+	struct identity identity;
 	struct sw_error err;
 
 	(void)state;
@@ -67,17 +68,18 @@ static void an_expired_identity_can_be_loaded(void **state)
 	assert_int_equal(pki_new_root("0000000000001", &ca, &ca_key, &err), 0);
 	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(ca, ca_key, csr, "0000000000abc", PKI_OU_WORKER, "0000000000001",
-				  -60000, &cert, &err),
+				  -60000 /* expired a minute ago */, &cert, &err),
 			 0);
 	assert_int_equal(identity_write(dir, getgid(), cert, key, ca, &err), 0);
-	assert_int_equal(identity_load(dir, &id, &err), 0);
-	assert_false(identity_is_valid(&id, sw_wall_ms()));
-	assert_true(identity_is_valid(&id, sw_wall_ms() - 10 * 60000));
-	identity_fini(&id);
+	assert_int_equal(identity_load(dir, &identity, &err), 0);
+	assert_false(identity_is_valid(&identity, sw_wall_ms()));
+	assert_true(identity_is_valid(&identity, sw_wall_ms() - 10 * 60000));
+	identity_fini(&identity);
 
+	/* The certificate must still be signed by the stored CA. */
 	assert_int_equal(pki_new_root("0000000000001", &other_ca, &other_key, &err), 0);
 	assert_int_equal(identity_write(dir, getgid(), cert, key, other_ca, &err), 0);
-	assert_int_equal(identity_load(dir, &id, &err), SW_EAUTH);
+	assert_int_equal(identity_load(dir, &identity, &err), SW_EAUTH);
 	pki_free_key(other_key);
 	pki_free_key(ca_key);
 	pki_free_key(key);
@@ -85,15 +87,16 @@ static void an_expired_identity_can_be_loaded(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void write_identity(const char *dir, const char *node, const char *cluster)
+static void write_identity(const char *dir, const char *node_id, const char *cluster_id)
 {
 	sw_autofree char *ca = NULL, *csr = NULL, *cert = NULL;
 	char *ca_key, *key;
 
-	assert_int_equal(pki_new_root(cluster, &ca, &ca_key, NULL), 0);
+	assert_int_equal(pki_new_root(cluster_id, &ca, &ca_key, NULL), 0);
 	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
 	assert_int_equal(
-		pki_sign(ca, ca_key, csr, node, PKI_OU_WORKER, cluster, 60000, &cert, NULL), 0);
+		pki_sign(ca, ca_key, csr, node_id, PKI_OU_WORKER, cluster_id, 60000, &cert, NULL),
+		0);
 	assert_int_equal(identity_write(dir, getgid(), cert, key, ca, NULL), 0);
 	pki_free_key(ca_key);
 	pki_free_key(key);
@@ -102,38 +105,38 @@ static void write_identity(const char *dir, const char *node, const char *cluste
 static void a_certificate_must_name_a_node_and_a_cluster(void **state)
 {
 	char dir[] = "/tmp/test-identity-XXXXXX";
-	struct identity id;
+	struct identity identity;
 	struct sw_error err;
 
 	(void)state;
 	write_identity(mkdtemp(dir), "not-a-node", "0000000000001");
-	assert_int_equal(identity_load(dir, &id, &err), SW_ECORRUPT);
+	assert_int_equal(identity_load(dir, &identity, &err), SW_ECORRUPT);
 	write_identity(dir, "0000000000abc", "not-a-cluster");
-	assert_int_equal(identity_load(dir, &id, &err), SW_ECORRUPT);
+	assert_int_equal(identity_load(dir, &identity, &err), SW_ECORRUPT);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
 static void addresses_are_optional_and_may_end_in_a_newline(void **state)
 {
 	char dir[] = "/tmp/test-identity-XXXXXX";
-	const struct identity edited = {
+	const struct identity hand_edited = {
 		.advertise = "eth0\n", .address = "10.0.0.1\n", .listen = ":99\n"};
-	struct identity id = {0};
+	struct identity identity = {0};
 	struct sw_error err;
 
 	(void)state;
 	write_identity(mkdtemp(dir), "0000000000abc", "0000000000001");
-	assert_int_equal(identity_save_addresses(&id, dir, &err), 0);
-	assert_int_equal(identity_load(dir, &id, &err), 0);
-	assert_true(id.advertise == NULL && id.listen == NULL);
-	assert_string_equal(id.address, "");
-	identity_fini(&id);
-	assert_int_equal(identity_save_addresses(&edited, dir, &err), 0);
-	assert_int_equal(identity_load(dir, &id, &err), 0);
-	assert_string_equal(id.advertise, "eth0");
-	assert_string_equal(id.address, "10.0.0.1");
-	assert_string_equal(id.listen, ":99");
-	assert_int_equal(identity_remove(&id, dir, &err), 0);
+	assert_int_equal(identity_save_addresses(&identity, dir, &err), 0);
+	assert_int_equal(identity_load(dir, &identity, &err), 0);
+	assert_true(identity.advertise == NULL && identity.listen == NULL);
+	assert_string_equal(identity.address, "");
+	identity_fini(&identity);
+	assert_int_equal(identity_save_addresses(&hand_edited, dir, &err), 0);
+	assert_int_equal(identity_load(dir, &identity, &err), 0);
+	assert_string_equal(identity.advertise, "eth0");
+	assert_string_equal(identity.address, "10.0.0.1");
+	assert_string_equal(identity.listen, ":99");
+	assert_int_equal(identity_remove(&identity, dir, &err), 0);
 }
 
 /* A folder in place of a file makes the renewal stop there, as a crash would. */
@@ -144,7 +147,7 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 	char *ca, *ca_key, *keys[2], *certs[2];
 	const gid_t group = geteuid() == 0 ? 60002 : getgid();
 	struct stat st;
-	struct identity id;
+	struct identity identity;
 	struct sw_error err;
 
 	(void)state;
@@ -169,14 +172,14 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 		assert_int_equal(rmdir(path), 0);
 		assert_int_equal(sw_rename(saved, path, &err), 0);
 		assert_int_equal(chown(dir, (uid_t)-1, group), 0);
-		assert_int_equal(identity_load(dir, &id, &err), 0);
-		assert_string_equal(id.cert, certs[sw_streq(files[i], "cert.pem")]);
-		identity_fini(&id);
+		assert_int_equal(identity_load(dir, &identity, &err), 0);
+		assert_string_equal(identity.cert, certs[sw_streq(files[i], "cert.pem")]);
+		identity_fini(&identity);
 	}
 	sw_autofree char *key_path = sw_asprintf("%s/key.pem", dir);
 
 	assert_int_equal(stat(key_path, &st), 0);
-	assert_int_equal(st.st_gid, group); /* the completed renewal gave it the folder's group */
+	assert_int_equal(st.st_gid, group); /* the renewed key has the folder's group */
 	for (int i = 0; i < 2; i++) {
 		pki_free_key(keys[i]);
 		free(certs[i]);
@@ -187,23 +190,23 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
 }
 
 /*
- * If it counted as missing, `init` or `join` would be allowed, and would delete the manager's
- * state.
+ * If an unreadable identity counted as missing, `init` or `join` would be allowed, and would delete
+ * the manager's state.
  */
 static void an_unreadable_identity_is_not_a_missing_one(void **state)
 {
 	char dir[] = "/tmp/test-identity-XXXXXX";
-	sw_autofree char *cert = sw_asprintf("%s/cert.pem", mkdtemp(dir));
-	struct identity id;
+	sw_autofree char *cert_path = sw_asprintf("%s/cert.pem", mkdtemp(dir));
+	struct identity identity;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(identity_load(dir, &id, &err), SW_ENOTFOUND);
+	assert_int_equal(identity_load(dir, &identity, &err), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "this node is not in a cluster");
 	assert_int_equal(identity_write(dir, getgid(), "cert", "key", "ca", &err), 0);
-	assert_int_equal(unlink(cert), 0);
-	assert_int_equal(sw_mkdir_p(cert, 0700, &err), 0);
-	assert_int_equal(identity_load(dir, &id, &err), SW_EIO);
+	assert_int_equal(unlink(cert_path), 0);
+	assert_int_equal(sw_mkdir_p(cert_path, 0700, &err), 0);
+	assert_int_equal(identity_load(dir, &identity, &err), SW_EIO);
 	assert_non_null(strstr(err.msg, "cert.pem"));
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }

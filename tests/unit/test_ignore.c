@@ -1,5 +1,8 @@
 // links: front
-/* Tests .dockerignore against the shared cases: lines, patterns and whole contexts. */
+/*
+ * Tests .dockerignore files, globs and path cleaning. The first three tests read their cases from
+ * JSON files outside the project (cases.h).
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "runtime/builder/front/glob.h"
@@ -33,51 +36,51 @@ static char **strv_from_json(const json_t *array)
 	return strv;
 }
 
-static bool expects_error(const json_t *c)
+static bool expects_error(const json_t *test_case)
 {
-	const char *expected = json_string_value(json_object_get(c, "expect"));
+	const char *expected = json_string_value(json_object_get(test_case, "expect"));
 
 	return expected != NULL && sw_streq(expected, "err");
 }
 
 static void lines_are_parsed_into_patterns(void **state)
 {
-	json_t *root = load_cases("ignorefile.json"), *c;
+	json_t *root = load_cases("ignorefile.json"), *test_case;
 	size_t i;
 
 	(void)state;
-	json_array_foreach (json_object_get(root, "cases"), i, c) {
-		const char *text = json_string_value(json_object_get(c, "text"));
-		char **got = bld_ignore_parse(text, strlen(text));
-		char **want = strv_from_json(json_object_get(c, "patterns"));
+	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
+		const char *text = json_string_value(json_object_get(test_case, "text"));
+		char **actual = bld_ignore_parse(text, strlen(text));
+		char **expected = strv_from_json(json_object_get(test_case, "patterns"));
 
-		assert_int_equal(sw_strv_len(got), sw_strv_len(want));
-		for (size_t k = 0; k < sw_strv_len(got); k++)
-			assert_string_equal(got[k], want[k]);
-		sw_strv_free(got);
-		sw_strv_free(want);
+		assert_int_equal(sw_strv_len(actual), sw_strv_len(expected));
+		for (size_t k = 0; k < sw_strv_len(actual); k++)
+			assert_string_equal(actual[k], expected[k]);
+		sw_strv_free(actual);
+		sw_strv_free(expected);
 	}
 	json_decref(root);
 }
 
 static void patterns_match_the_expected_paths(void **state)
 {
-	json_t *root = load_cases("patterns.json"), *c;
+	json_t *root = load_cases("patterns.json"), *test_case;
 	size_t i;
 
 	(void)state;
-	json_array_foreach (json_object_get(root, "cases"), i, c) {
-		char **patterns = strv_from_json(json_object_get(c, "patterns"));
-		const char *text = json_string_value(json_object_get(c, "text"));
+	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
+		char **patterns = strv_from_json(json_object_get(test_case, "patterns"));
+		const char *path = json_string_value(json_object_get(test_case, "text"));
 		struct bld_ignore *ignore = NULL;
 		struct sw_error err;
 		int rc = bld_ignore_new(patterns, &ignore, &err);
 
-		if ((rc < 0) != expects_error(c))
-			fail_msg("%s: gave %d", json_dumps(c, 0), rc);
-		if (rc == 0 &&
-		    bld_ignore_excludes(ignore, text) != json_is_true(json_object_get(c, "match")))
-			fail_msg("%s: wrong", json_dumps(c, 0));
+		if ((rc < 0) != expects_error(test_case))
+			fail_msg("%s: gave %d", json_dumps(test_case, 0), rc);
+		if (rc == 0 && bld_ignore_excludes(ignore, path) !=
+				       json_is_true(json_object_get(test_case, "match")))
+			fail_msg("%s: wrong match result", json_dumps(test_case, 0));
 		bld_ignore_free(ignore);
 		sw_strv_free(patterns);
 	}
@@ -85,8 +88,8 @@ static void patterns_match_the_expected_paths(void **state)
 }
 
 /*
- * Walks the tree as the client does: an excluded folder is entered only if it may contain included
- * files.
+ * Returns true if the client would send `path` in a build context. The client enters an excluded
+ * folder only if a "!" pattern may match something in it.
  */
 static bool is_sent(const struct bld_ignore *ignore, const char *path)
 {
@@ -116,33 +119,35 @@ static bool contains(const json_t *array, const char *s)
  */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {
-	json_t *root = load_cases("contexts.json"), *c, *entry;
+	json_t *root = load_cases("contexts.json"), *test_case, *entry;
 	json_t *tree = json_object_get(root, "tree");
 	size_t i, k;
 
 	(void)state;
-	json_array_foreach (json_object_get(root, "cases"), i, c) {
-		const char *text = json_string_value(json_object_get(c, "dockerignore"));
-		char **lines = bld_ignore_parse(text, strlen(text));
+	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
+		const char *text = json_string_value(json_object_get(test_case, "dockerignore"));
+		char **patterns = bld_ignore_parse(text, strlen(text));
 		struct bld_ignore *ignore = NULL;
 		struct sw_error err;
-		int rc = bld_ignore_new(lines, &ignore, &err);
+		int rc = bld_ignore_new(patterns, &ignore, &err);
 
-		if ((rc < 0) != expects_error(c))
-			fail_msg("%s: gave %d", json_string_value(json_object_get(c, "name")), rc);
-		if (rc == 0 && !json_is_true(json_object_get(c, "legacy_walker"))) {
+		if ((rc < 0) != expects_error(test_case))
+			fail_msg("%s: gave %d",
+				 json_string_value(json_object_get(test_case, "name")), rc);
+		if (rc == 0 && !json_is_true(json_object_get(test_case, "legacy_walker"))) {
 			json_array_foreach (tree, k, entry) {
 				const char *path = json_string_value(entry);
 
 				if (is_sent(ignore, path) !=
-				    contains(json_object_get(c, "sent"), path))
+				    contains(json_object_get(test_case, "sent"), path))
 					fail_msg("%s %s: %s",
-						 json_string_value(json_object_get(c, "name")),
+						 json_string_value(
+							 json_object_get(test_case, "name")),
 						 text, path);
 			}
 		}
 		bld_ignore_free(ignore);
-		sw_strv_free(lines);
+		sw_strv_free(patterns);
 	}
 	json_decref(root);
 }
@@ -211,7 +216,7 @@ static void only_folders_on_the_way_to_an_exception_are_entered(void **state)
 	(void)state;
 	assert_string_equal(lines[0], "/");
 	sw_strv_free(lines);
-	assert_null(bld_ignore_parse("\xef\xbb\xbf", 3));
+	assert_null(bld_ignore_parse("\xef\xbb\xbf", 3)); /* only a byte order mark */
 	assert_int_equal(bld_ignore_new(patterns, &ignore, NULL), 0);
 	assert_true(bld_ignore_may_reinclude(ignore, "src"));
 	assert_true(bld_ignore_may_reinclude(ignore, "doc"));
@@ -256,13 +261,13 @@ static void paths_are_cleaned(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_autofree char *got = bld_path_clean(cases[i][0]);
+		sw_autofree char *actual = bld_path_clean(cases[i][0]);
 
-		assert_string_equal(got, cases[i][1]);
+		assert_string_equal(actual, cases[i][1]);
 	}
 }
 
-static void slow_patterns_terminate(void **state)
+static void a_pattern_with_many_stars_does_not_take_exponential_time(void **state)
 {
 	char path[4000];
 	struct bld_glob *g;
@@ -301,7 +306,7 @@ int main(void)
 		cmocka_unit_test(only_folders_on_the_way_to_an_exception_are_entered),
 		cmocka_unit_test(only_relative_paths_are_joined),
 		cmocka_unit_test(paths_are_cleaned),
-		cmocka_unit_test(slow_patterns_terminate),
+		cmocka_unit_test(a_pattern_with_many_stars_does_not_take_exponential_time),
 		cmocka_unit_test(the_number_of_patterns_is_limited),
 	};
 

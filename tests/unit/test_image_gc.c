@@ -10,9 +10,11 @@
 #include <dirent.h>
 #include <sys/statvfs.h>
 
+/* A fake manager, and the lists that it returns when asked which images to keep. */
 static struct {
 	struct world *world;
-	char *images[4], *spare[4];
+	char *images[4]; /* names that services use */
+	char *spare[4];  /* IDs of local images that another node also has */
 	size_t n_images, n_spare;
 } manager;
 
@@ -67,7 +69,7 @@ static bool has_image(struct img_store *s, const char *id)
 	return found;
 }
 
-/* Counts this process's threads. There is an extra one while the job runs. */
+/* Counts this process's threads. There is an extra one while a collection runs. */
 static unsigned count_threads(void)
 {
 	DIR *d = opendir("/proc/self/task");
@@ -91,7 +93,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	unsigned threads_before;
 
 	if (statvfs("/tmp", &disk) != 0 || (disk.f_blocks - disk.f_bfree) < disk.f_blocks / 50)
-		skip(); /* the disk is too empty for the test */
+		skip(); /* the disk must be clearly above the watermark of 1% */
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(img_store_open(dir, &store, &err), 0);
 	manager.world = w;
@@ -101,7 +103,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 
 	sw_autofree char *unused = add_image(store, "docker.io/library/unused:1", false);
-	sw_autofree char *named = add_image(store, "docker.io/library/web:1", false);
+	sw_autofree char *in_service = add_image(store, "docker.io/library/web:1", false);
 	sw_autofree char *pinned = add_image(store, "docker.io/library/pinned:1", false);
 	sw_autofree char *last_copy = add_image(store, "docker.io/library/only:1", true);
 	sw_autofree char *spare_copy = add_image(store, "docker.io/library/twice:1", true);
@@ -116,19 +118,22 @@ static void images_that_may_be_needed_are_kept(void **state)
 	image_gc_now(gc);
 	while (has_image(store, unused))
 		uv_run(&w->loop, UV_RUN_NOWAIT);
-	/* A thread stays listed for a moment after it was joined, so the loop must not block. */
+	/*
+	 * Waits for the collection to end. A joined thread stays in /proc for a moment, and no
+	 * event marks its disappearance, so the loop must not block.
+	 */
 	while (count_threads() > threads_before)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	assert_false(has_image(store, unused));
 	assert_false(has_image(store, spare_copy));
-	assert_true(has_image(store, named));
+	assert_true(has_image(store, in_service));
 	assert_true(has_image(store, pinned));
 	assert_true(has_image(store, last_copy));
 	img_store_close(store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-/* The garbage collector is never freed, so its handles stay open. */
+/* There is no teardown: the garbage collector is never freed, so the loop can't be closed. */
 int main(void)
 {
 	const struct CMUnitTest tests[] = {

@@ -16,10 +16,10 @@
 #define DIGEST1 "sha256:0000000000000000000000000000000000000000000000000000000000000001"
 #define DIGEST2 "sha256:0000000000000000000000000000000000000000000000000000000000000002"
 
-static void expect_and_free(char *got, const char *expected)
+static void expect_and_free(char *actual, const char *expected)
 {
-	assert_string_equal(got, expected);
-	free(got);
+	assert_string_equal(actual, expected);
+	free(actual);
 }
 
 static void full_names_have_a_host_a_namespace_and_a_tag(void **state)

@@ -15,32 +15,34 @@
 
 #include <sys/statvfs.h>
 
-enum { MAX_IMAGES = 32, IMAGE_PERCENT = 3, WATERMARK = 85, HOUR_MS = 3600 * 1000 };
+enum { MAX_IMAGES = 32, WATERMARK_PERCENT = 85, HOUR_MS = 3600 * 1000 };
+enum { PERCENT_PER_IMAGE = 3 }; /* the disk space that removing an image frees */
 
 static Pb__ImageChange *images[MAX_IMAGES]; /* oldest first; removed images leave gaps */
-static size_t n_images, n_numbered;         /* numbered images have nothing but an ID */
-static uint64_t changes;
+static size_t n_images;
+static size_t n_numbered; /* additional images, with only a number as their ID */
+static uint64_t change_count;
 static unsigned used_percent;
-static bool is_attached;
+static bool has_session;
 static struct peers *peers;
-static struct rpc_tls *tls = (struct rpc_tls *)&peers;
+static struct rpc_tls *tls = (struct rpc_tls *)&peers; /* a dummy: any non-NULL pointer will do */
 static struct image_gc *gc;
 static struct {
 	struct sw_job job;
 	char operation[16];
-	atomic_bool cancel, held;
-	size_t bytes;
+	atomic_bool cancel, stalled;
+	size_t bytes_received;
 } pull;
 
 struct rpc_channel *session_channel(const struct session *s)
 {
 	(void)s;
-	return is_attached ? (struct rpc_channel *)&is_attached : NULL;
+	return has_session ? (struct rpc_channel *)&has_session : NULL;
 }
 
 /* ---- the store ---- */
 
-/* Another 20 blocks are reserved for root, and count as neither used nor available. */
+/* The disk has 100 usable blocks, and 20 more that are reserved for root. */
 int statvfs(const char *path, struct statvfs *s)
 {
 	(void)path;
@@ -58,7 +60,7 @@ const char *img_store_dir(const struct img_store *s)
 uint64_t img_store_change_count(const struct img_store *s)
 {
 	(void)s;
-	return changes;
+	return change_count;
 }
 
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
@@ -67,8 +69,9 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 	(void)s;
 	if (script_injected_error("list", err) != 0)
 		return err->code;
+	/* "fail session" ends the session while the images are being listed. */
 	if (script_injected_error("session", &(struct sw_error){0}) != 0)
-		is_attached = false;
+		has_session = false;
 	*ret = sw_new_n(struct img_image *, MAX_IMAGES + n_numbered);
 	for (*ret_n = 0; *ret_n < n_numbered; ++*ret_n) {
 		struct img_image *image = (*ret)[*ret_n] = sw_new(struct img_image);
@@ -115,12 +118,12 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 		return err->code;
 	script_print("remove %s", name);
 	do_remove((char *)name);
-	used_percent -= IMAGE_PERCENT;
+	used_percent -= PERCENT_PER_IMAGE;
 	return 0;
 }
 
-static int note_pruning(const char *label, int64_t before_ms, uint64_t keep_bytes,
-			struct sw_error *err)
+static int print_pruning(const char *label, int64_t before_ms, uint64_t keep_bytes,
+			 struct sw_error *err)
 {
 	script_print("%s: keep %d h, %d GiB", label,
 		     before_ms == INT64_MAX ? 0 : (int)((sw_wall_ms() - before_ms) / HOUR_MS),
@@ -131,26 +134,26 @@ static int note_pruning(const char *label, int64_t before_ms, uint64_t keep_byte
 int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw_error *err)
 {
 	(void)s;
-	return note_pruning("leftovers", before_ms, 0, err);
+	return print_pruning("leftovers", before_ms, 0, err);
 }
 
 int img_store_step_prune(struct img_store *s, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 			 struct sw_error *err)
 {
 	(void)s, (void)ret_n;
-	return note_pruning("steps", before_ms, keep_bytes, err);
+	return print_pruning("steps", before_ms, keep_bytes, err);
 }
 
 int bld_pool_prune(const char *pool, uint64_t keep_bytes, struct sw_error *err)
 {
-	return note_pruning(pool, INT64_MAX, keep_bytes, err);
+	return print_pruning(pool, INT64_MAX, keep_bytes, err);
 }
 
 int bld_caches_prune(const char *caches, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err)
 {
 	(void)ret_n, (void)ret_bytes;
-	return note_pruning(caches, before_ms, keep_bytes, err);
+	return print_pruning(caches, before_ms, keep_bytes, err);
 }
 
 int img_store_documents(struct img_store *s, const char *id, char **ret_config,
@@ -171,7 +174,10 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 	return !sw_streq(diff_id, "missing");
 }
 
-/* A layer consists of its own name, in pieces of two bytes. "endless" and "large" are special. */
+/*
+ * A layer's content is its own name, sent two bytes at a time. There are two exceptions: "large"
+ * has 256 KiB of zeros followed by "end", and "endless" goes on until the sink fails.
+ */
 int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink sink, void *ctx,
 			   struct sw_error *err)
 {
@@ -184,7 +190,7 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 		return sink(ctx, large, sizeof large, err);
 	}
 	for (unsigned n = 0; rc == 0 && sw_streq(diff_id, "endless"); n++) {
-		SW_ASSERT(n < 100); /* the stream is full, so the sink must block */
+		SW_ASSERT(n < 100); /* the stream's queue is full, so the sink must block */
 		rc = sink(ctx, "x", 1, err);
 	}
 	for (; rc == 0 && *diff_id != 0; diff_id += 2)
@@ -197,9 +203,9 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 static int pull_on_data(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	(void)ctx, (void)p;
-	while (pull.held)
+	while (pull.stalled)
 		usleep(200);
-	pull.bytes += n;
+	pull.bytes_received += n;
 	return script_injected_error("write", err);
 }
 
@@ -226,7 +232,7 @@ static void pull_work(struct sw_job *j)
 	} else {
 		rc = source->get_layer(source->ctx, "n2", "l", 7, &pull.cancel, pull_on_data, NULL,
 				       &err);
-		script_print("%zu bytes", pull.bytes);
+		script_print("%zu bytes", pull.bytes_received);
 	}
 	if (rc != 0)
 		script_print("%s %s", sw_code_name(rc), err.msg);
@@ -237,7 +243,7 @@ static void pull_work(struct sw_job *j)
 static void pull_on_done(struct sw_job *j)
 {
 	(void)j;
-	pull.bytes = 0;
+	pull.bytes_received = 0;
 	pull.cancel = false;
 }
 
@@ -257,7 +263,7 @@ static void do_cancel(char *args)
 
 static void do_hold(char *args)
 {
-	pull.held = sw_streq(args, "on");
+	pull.stalled = sw_streq(args, "on");
 }
 
 static void do_image(char *args)
@@ -279,7 +285,7 @@ static void do_certificate(char *args)
 	tls = sw_streq(args, "on") ? (struct rpc_tls *)&peers : NULL;
 }
 
-static void do_soon(char *args)
+static void do_report_soon(char *args)
 {
 	(void)args;
 	peers_report_soon(peers);
@@ -288,12 +294,12 @@ static void do_soon(char *args)
 static void do_changed(char *args)
 {
 	(void)args;
-	changes++;
+	change_count++;
 }
 
 static void do_session(char *args)
 {
-	is_attached = !sw_streq(args, "off");
+	has_session = !sw_streq(args, "off");
 	if (sw_streq(args, "new"))
 		peers_reset_report(peers);
 }
@@ -315,7 +321,7 @@ static void do_collect(char *args)
 	if (gc == NULL)
 		gc = image_gc_new(&(struct image_gc_env){.loop = &script_loop,
 							 .state_dir = "state",
-							 .watermark_percent = WATERMARK});
+							 .watermark_percent = WATERMARK_PERCENT});
 	else
 		image_gc_now(gc);
 }
@@ -327,7 +333,7 @@ static void do_watermark(char *args)
 						 .watermark_percent = (unsigned)atoi(args)});
 }
 
-static void slow_work(struct answer *a)
+static void slow_call_work(struct answer *a)
 {
 	sw_fail(&a->err, SW_EIO, "done");
 	a->report_to = peers;
@@ -335,7 +341,7 @@ static void slow_work(struct answer *a)
 
 static void server_on_slow_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	answer_in_thread(&script_loop, arg, s, m, slow_work);
+	answer_in_thread(&script_loop, arg, s, m, slow_call_work);
 }
 
 static const struct transcript_command commands[] = {
@@ -345,7 +351,7 @@ static const struct transcript_command commands[] = {
 	{"certificate", do_certificate}, /* on|off: whether the node has one */
 	{"watermark", do_watermark},     /* PERCENT: replaces the collector */
 	{"changed", do_changed},         /* increments the store's change counter */
-	{"soon", do_soon},               /* asks for a report, as after a pull */
+	{"soon", do_report_soon},        /* asks for a report, as after a pull */
 	{"session", do_session},         /* on|off|new: "new" is a session with another cluster */
 	{"report", do_report},           /* a caller waits until the images have been reported */
 	{"pull", do_pull},               /* find|documents|layer */

@@ -35,16 +35,18 @@ static const struct img_registries registries = {hosts, SW_COUNT(hosts), (char *
 static struct img_store *store;
 static struct img_registry *registry;
 static struct sw_error error;
-static atomic_bool cancelled, synced;
+static atomic_bool cancelled;
+static atomic_bool synced; /* fdatasync was called since the last "synced" command */
 static atomic_uint locks_taken;
-static uint64_t seen_changes;
+static uint64_t last_change_count;
 
-static bool ok(int rc)
+/* Returns true if `rc` is 0, and prints `error` otherwise. */
+static bool succeeded(int rc)
 {
 	return sandbox_check(rc, &error);
 }
 
-static char *or_null(char *s)
+static char *null_if_empty(char *s)
 {
 	return *s != 0 ? s : NULL;
 }
@@ -96,18 +98,19 @@ static void do_locks(char *args)
 		sandbox_print("locks taken: %u", n);
 }
 
-/* A pause only advances the clock. */
-static int fake_poll(struct pollfd *fds, nfds_t n, int ms)
+/* A poll without descriptors is a sleep, which only advances the fake clock. */
+static int fake_poll(struct pollfd *fds, nfds_t n, int timeout_ms)
 {
 	if (n > 0)
 		return ppoll(fds, n, NULL, NULL);
-	fake_now_ms += (uint64_t)ms;
+	fake_now_ms += (uint64_t)timeout_ms;
 	return 0;
 }
 int poll(struct pollfd *fds, nfds_t n, int ms) __attribute__((alias("fake_poll")));
 
 /*
- * "clock" prints the time, "clock SECONDS" sets it, and "clock +HOURS" sets it ahead of file times.
+ * "clock" prints the time, and "clock SECONDS" sets it. "clock +HOURS" sets it that far ahead of
+ * the real time, so that files appear to be that old.
  */
 static void do_clock(char *args)
 {
@@ -124,7 +127,7 @@ static void do_reopen(char *args)
 {
 	(void)args;
 	img_store_close(take_ptr(&store));
-	ok(img_store_open("store", &store, &error));
+	succeeded(img_store_open("store", &store, &error));
 }
 
 static void do_open_twice(char *args)
@@ -132,15 +135,16 @@ static void do_open_twice(char *args)
 	struct img_store *second;
 
 	(void)args;
-	ok(img_store_open("store", &second, &error));
+	succeeded(img_store_open("store", &second, &error));
 }
 
 static void print_image(struct img_image *takes_image)
 {
 	const struct img_image *image = takes_image;
 
-	sandbox_print("%s, manifest %s, %llu bytes%s", image->id, or_null(image->digest) ?: "none",
-		      (unsigned long long)image->size, image->local ? ", local" : "");
+	sandbox_print("%s, manifest %s, %llu bytes%s", image->id,
+		      null_if_empty(image->digest) ?: "none", (unsigned long long)image->size,
+		      image->local ? ", local" : "");
 	for (size_t k = 0; k < sw_strv_len(image->names); k++)
 		sandbox_print("  %s", image->names[k]);
 	img_image_free(takes_image);
@@ -148,24 +152,24 @@ static void print_image(struct img_image *takes_image)
 
 static void do_list(char *args)
 {
-	sw_autofree struct img_image **all = NULL;
+	sw_autofree struct img_image **images = NULL;
 	size_t n = 0;
 
 	(void)args;
-	ok(img_store_list(store, &all, &n, &error));
+	succeeded(img_store_list(store, &images, &n, &error));
 	for (size_t i = 0; i < n; i++)
-		print_image(all[i]);
+		print_image(images[i]);
 }
 
 static void do_get(char *args)
 {
 	struct img_image *image;
 
-	if (ok(img_store_get(store, args, &image, &error)))
+	if (succeeded(img_store_get(store, args, &image, &error)))
 		print_image(image);
 }
 
-/* "get-prefix DIGITS HASH" */
+/* "get-prefix N HASH" looks an image up by the first N digits of HASH. */
 static void do_get_prefix(char *args)
 {
 	int n = atoi(transcript_word(&args));
@@ -195,17 +199,17 @@ static void do_tag(char *args)
 {
 	const char *id = transcript_word(&args);
 
-	ok(img_store_tag(store, id, args, &error));
+	succeeded(img_store_tag(store, id, args, &error));
 }
 
 static void do_mark_local(char *args)
 {
-	ok(img_store_mark_local(store, args, &error));
+	succeeded(img_store_mark_local(store, args, &error));
 }
 
 static void do_remove(char *args)
 {
-	ok(img_store_remove(store, args, &error));
+	succeeded(img_store_remove(store, args, &error));
 }
 
 static void do_prune(char *args)
@@ -213,7 +217,7 @@ static void do_prune(char *args)
 	uint64_t bytes;
 	size_t n;
 
-	if (!ok(img_store_prune(store, sw_streq(args, "all"), &n, &bytes, &error)))
+	if (!succeeded(img_store_prune(store, sw_streq(args, "all"), &n, &bytes, &error)))
 		return;
 	sandbox_print("pruned %zu image%s, %ju bytes", n, n == 1 ? "" : "s", (uintmax_t)bytes);
 }
@@ -221,14 +225,14 @@ static void do_prune(char *args)
 static void do_tidy(char *args)
 {
 	(void)args;
-	ok(img_store_prune_unfinished(store, INT64_MAX, &error));
+	succeeded(img_store_prune_unfinished(store, INT64_MAX, &error));
 }
 
 static void do_changed(char *args)
 {
 	(void)args;
-	sandbox_print(seen_changes != img_store_change_count(store) ? "changed" : "unchanged");
-	seen_changes = img_store_change_count(store);
+	sandbox_print(last_change_count != img_store_change_count(store) ? "changed" : "unchanged");
+	last_change_count = img_store_change_count(store);
 }
 
 static void do_pin(char *args)
@@ -255,14 +259,14 @@ static void do_step_add(char *args)
 {
 	const char *key = transcript_word(&args);
 
-	ok(img_store_step_add(store, key, or_null(args), &error));
+	succeeded(img_store_step_add(store, key, null_if_empty(args), &error));
 }
 
 static void do_step_find(char *args)
 {
 	sw_autofree char *layer = NULL;
 
-	if (ok(img_store_step_find(store, args, &layer, &error)))
+	if (succeeded(img_store_step_find(store, args, &layer, &error)))
 		sandbox_print("step %s: %s", args, layer ?: "no layer");
 }
 
@@ -272,7 +276,7 @@ static void do_step_prune(char *args)
 	int64_t before_ms = 1000 * atol(transcript_word(&args));
 	size_t n;
 
-	if (ok(img_store_step_prune(store, before_ms, (uint64_t)atol(args), &n, &error)))
+	if (succeeded(img_store_step_prune(store, before_ms, (uint64_t)atol(args), &n, &error)))
 		sandbox_print("pruned %zu steps", n);
 }
 
@@ -283,7 +287,7 @@ static void do_load(char *args)
 	sw_autoclose int fd = open(args, O_RDONLY);
 	sw_autostrv char **ids = NULL;
 
-	ok(img_load(store, fd, &ids, &error));
+	succeeded(img_load(store, fd, &ids, &error));
 	for (size_t i = 0; i < sw_strv_len(ids); i++)
 		sandbox_print("loaded %s", ids[i]);
 }
@@ -293,7 +297,7 @@ static void do_import(char *args)
 	sw_autoclose int fd = open(transcript_word(&args), O_RDONLY);
 	sw_autofree char *id = NULL;
 
-	ok(img_import(store, fd, or_null(args), &id, &error));
+	succeeded(img_import(store, fd, null_if_empty(args), &id, &error));
 }
 
 /* "save oci|docker|root NAME…" */
@@ -304,9 +308,10 @@ static void do_save(char *args)
 	sw_autoclose int fd = creat("out", 0600);
 
 	if (sw_streq(format, "root"))
-		ok(img_save_rootfs(store, args, write_to_file, &fd, &error));
+		succeeded(img_save_rootfs(store, args, write_to_file, &fd, &error));
 	else
-		ok(img_save(store, names, sw_streq(format, "oci"), write_to_file, &fd, &error));
+		succeeded(img_save(store, names, sw_streq(format, "oci"), write_to_file, &fd,
+				   &error));
 }
 
 /* ---- single calls to a registry ---- */
@@ -318,7 +323,7 @@ static void do_registry(char *args)
 
 	img_registry_free(registry);
 	registry = img_registry_new(&(struct img_ref){.domain = domain, .path = path}, &registries,
-				    or_null(args), &cancelled);
+				    null_if_empty(args), &cancelled);
 }
 
 static void do_cancel(char *args)
@@ -329,7 +334,7 @@ static void do_cancel(char *args)
 static void do_login(char *args)
 {
 	(void)args;
-	ok(img_registry_login(registry, &error));
+	succeeded(img_registry_login(registry, &error));
 }
 
 static void do_manifest(char *args)
@@ -337,7 +342,8 @@ static void do_manifest(char *args)
 	sw_autofree char *text = NULL, *type = NULL;
 	size_t n;
 
-	if (ok(img_registry_get_manifest(registry, args, &text, &n, &type, &error)) && type != NULL)
+	if (succeeded(img_registry_get_manifest(registry, args, &text, &n, &type, &error)) &&
+	    type != NULL)
 		sandbox_print("%s: %s", type, text);
 }
 
@@ -345,7 +351,7 @@ static void do_resolve(char *args)
 {
 	sw_autofree char *digest = NULL;
 
-	if (ok(img_registry_resolve(registry, args, &digest, &error)))
+	if (succeeded(img_registry_resolve(registry, args, &digest, &error)))
 		sandbox_print("%s", digest);
 }
 
@@ -355,33 +361,35 @@ static void do_download(char *args)
 	int64_t size = atol(transcript_word(&args));
 	sw_autoclose int fd = creat(args, 0600);
 
-	ok(img_registry_get_blob(registry, "digits", 0, size, write_to_file, &fd, &error));
+	succeeded(img_registry_get_blob(registry, "digits", 0, size, write_to_file, &fd, &error));
 }
 
 static void do_upload(char *args)
 {
 	sw_autoclose int fd = open(args, O_RDONLY);
 
-	ok(img_registry_send_blob(registry, "DIGEST", fd, (uint64_t)lseek(fd, 0, SEEK_END),
-				  &error));
+	succeeded(img_registry_send_blob(registry, "DIGEST", fd, (uint64_t)lseek(fd, 0, SEEK_END),
+					 &error));
 }
 
 /* ---- other nodes ---- */
 
 static struct {
-	char image[20], origin[20], names[100];
-	unsigned from_s;
+	char image[20];
+	char origin[20]; /* "built" or "pulled" */
+	char names[100]; /* the nodes that have the image, separated by spaces */
+	unsigned available_at_s;
 } nodes;
 
 /*
- * "nodes IMAGE built|pulled SECONDS NODE…" sets which nodes have the image from that time on. The
- * node "down" never answers, and "empty" has lost its layers. Without arguments, there is no
- * cluster.
+ * "nodes IMAGE built|pulled SECONDS NODE…" makes the image available on these nodes once the clock
+ * reaches SECONDS. The node "down" never answers, and "empty" has lost its layers. Without
+ * arguments, there is no cluster.
  */
 static void do_nodes(char *args)
 {
 	memset(&nodes, 0, sizeof nodes);
-	sscanf(args, "%19s %19s %u %99[^\n]", nodes.image, nodes.origin, &nodes.from_s,
+	sscanf(args, "%19s %19s %u %99[^\n]", nodes.image, nodes.origin, &nodes.available_at_s,
 	       nodes.names);
 }
 
@@ -394,8 +402,8 @@ static char *read_blob(const char *name, const char *suffix, size_t *ret_n)
 	return text;
 }
 
-static int find_nodes(void *ctx, const char *name, const atomic_bool *cancel,
-		      struct img_location *ret, struct sw_error *err)
+static int locate_image(void *ctx, const char *name, const atomic_bool *cancel,
+			struct img_location *ret, struct sw_error *err)
 {
 	size_t n;
 	sw_autofree char *config = read_blob(nodes.image, ".json", &n);
@@ -404,7 +412,7 @@ static int find_nodes(void *ctx, const char *name, const atomic_bool *cancel,
 	(void)ctx, (void)cancel, (void)err;
 	if (fake_curl_is_tracing())
 		sandbox_print("who has %s?", name);
-	if (fake_now_ms >= nodes.from_s * 1000ull)
+	if (fake_now_ms >= nodes.available_at_s * 1000ull)
 		*ret = (struct img_location){
 			sw_asprintf("sha256:%s", sw_sha256_hex(config, n, hex)),
 			sw_streq(nodes.origin, "built"), sw_strv_split(nodes.names, ' ')};
@@ -424,7 +432,7 @@ static int send_documents(void *ctx, const char *peer, const char *id, const ato
 	return 0;
 }
 
-static int send_layer(void *ctx, const char *peer, const char *diff_id, int64_t from,
+static int send_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
 		      const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 		      struct sw_error *err)
 {
@@ -439,12 +447,12 @@ static int send_layer(void *ctx, const char *peer, const char *diff_id, int64_t 
 		return sw_fail(err, SW_EUNAVAIL, "no answer");
 	if (sw_streq(peer, "empty"))
 		return sw_fail(err, SW_ENOTFOUND, "no such layer");
-	return sink(sink_ctx, tar + from, n - (size_t)from, err);
+	return sink(sink_ctx, tar + offset, n - (size_t)offset, err);
 }
 
 /* ---- pulls and pushes ---- */
 
-struct outcome {
+struct pull_result {
 	bool done;
 	char id[72];
 	struct sw_error err;
@@ -452,14 +460,14 @@ struct outcome {
 
 static void pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
 {
-	struct outcome *o = ctx;
+	struct pull_result *result = ctx;
 
 	(void)p;
-	o->done = true;
+	result->done = true;
 	if (err != NULL)
-		o->err = *err;
+		result->err = *err;
 	else
-		snprintf(o->id, sizeof o->id, "%s", id);
+		snprintf(result->id, sizeof result->id, "%s", id);
 }
 
 static void puller_on_closed(void *ctx)
@@ -470,20 +478,20 @@ static void puller_on_closed(void *ctx)
 /* Pulls all the named images at once. */
 static void do_pull(char *args)
 {
-	static const struct img_peers peers = {find_nodes, send_documents, send_layer};
+	static const struct img_peers peers = {locate_image, send_documents, send_layer};
 	const struct img_puller_options options = {registries, *nodes.image != 0 ? &peers : NULL};
 	struct img_puller *puller = img_puller_new(uv_default_loop(), store, &options);
-	struct outcome outcomes[8] = {0};
+	struct pull_result results[8] = {0};
 	size_t n = 0;
 
 	while (*args != 0)
-		n += ok(img_pull(puller, transcript_word(&args), NULL, pull_on_done, &outcomes[n],
-				 &error));
-	for (struct outcome *o = outcomes; o < outcomes + n; o++) {
-		while (!o->done)
+		n += succeeded(img_pull(puller, transcript_word(&args), NULL, pull_on_done,
+					&results[n], &error));
+	for (struct pull_result *result = results; result < results + n; result++) {
+		while (!result->done)
 			uv_run(uv_default_loop(), UV_RUN_ONCE);
-		if (sandbox_check(o->err.code, &o->err))
-			sandbox_print("pulled %s", o->id);
+		if (sandbox_check(result->err.code, &result->err))
+			sandbox_print("pulled %s", result->id);
 	}
 	img_puller_close(puller, puller_on_closed, NULL);
 	uv_run(uv_default_loop(), UV_RUN_DEFAULT);
@@ -497,11 +505,11 @@ static void push_on_progress(void *ctx, const char *line)
 
 static void do_push(char *args)
 {
-	const struct img_push_options o = {
+	const struct img_push_options options = {
 		.registries = &registries, .on_progress = push_on_progress, .cancel = &cancelled};
 	sw_autofree char *digest = NULL;
 
-	ok(img_push(store, args, &o, &digest, &error));
+	succeeded(img_push(store, args, &options, &digest, &error));
 }
 
 static void begin_file(void)

@@ -6,20 +6,24 @@
 
 #include <time.h>
 
-enum { MANAGER = 11, WORKER, OTHER_MANAGER, IMAGES = 5000, NAMES = 200 };
+enum { MANAGER = 11, WORKER, OTHER_MANAGER }; /* node IDs */
+enum {
+	MAX_IMAGES = 5000, /* the managers' limit per report and per node */
+	NAMES_PER_IMAGE = 200,
+};
 
-static void add_node(struct world *w, uint64_t id, bool manager)
+static void add_node(struct world *w, uint64_t id, bool is_manager)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now);
-	Pb__Node *n = sw_new(Pb__Node);
+	Pb__Node *node = sw_new(Pb__Node);
 
-	pb__node__init(n);
-	n->id = id;
-	n->raft_id = manager ? id : 0;
-	n->spec = sw_new(Pb__NodeSpec);
-	pb__node_spec__init(n->spec);
-	n->spec->role = manager ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	store_tx_create(tx, PB__KIND__KIND_NODE, n);
+	pb__node__init(node);
+	node->id = id;
+	node->raft_id = is_manager ? id : 0;
+	node->spec = sw_new(Pb__NodeSpec);
+	pb__node_spec__init(node->spec);
+	node->spec->role = is_manager ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
+	store_tx_create(tx, PB__KIND__KIND_NODE, node);
 	commit(w, tx);
 	store_tx_free(tx);
 }
@@ -50,8 +54,11 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* Returns a digest that begins with `number` and is padded with `letter`. The caller frees it. */
-static char *image_id(uint64_t number, char letter)
+/*
+ * Returns an image ID that begins with `number` and is padded with `letter`. The caller frees it.
+ * The store uses the first 16 digits as the row's ID, so the image is stored in row `number`.
+ */
+static char *make_image_id(uint64_t number, char letter)
 {
 	char rest[49];
 
@@ -66,26 +73,29 @@ static Pb__ImageChange *make_change(uint64_t number, char letter, const char *na
 	Pb__ImageChange *change = sw_new(Pb__ImageChange);
 
 	pb__image_change__init(change);
-	change->image_id = image_id(number, letter);
+	change->image_id = make_image_id(number, letter);
 	msg_set_str(&change->digest, digest);
 	if (name != NULL)
 		msg_add_str(&change->names, &change->n_names, name);
 	return change;
 }
 
-/* Reports the change as `node`, and frees it. */
-static int report(struct world *w, uint64_t node, bool full, Pb__ImageChange *change)
+/*
+ * Sends a report with one change on behalf of the node. A `full` report replaces the node's list of
+ * images; any other report only updates it.
+ */
+static int report(struct world *w, uint64_t node_id, bool full, Pb__ImageChange *takes_change)
 {
 	Pb__ImageReport r = PB__IMAGE_REPORT__INIT;
 	Pb__ImageReportReply reply = PB__IMAGE_REPORT_REPLY__INIT;
 	int rc;
 
-	r.node_id = node;
+	r.node_id = node_id;
 	r.full = full;
-	r.images = &change;
+	r.images = &takes_change;
 	r.n_images = 1;
 	rc = call(w, ctl_build_image_report, &r, &reply);
-	msg_free(&change->base);
+	msg_free(&takes_change->base);
 	return rc;
 }
 
@@ -112,10 +122,10 @@ static void a_name_refers_to_the_most_recently_tagged_image(void **state)
 	assert_int_equal(resolve_name(w, "app:1"), 2);
 }
 
-static void an_invented_image_id_creates_no_row(void **state)
+static void an_id_that_collides_with_a_known_image_is_ignored(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *original = image_id(1, 'a');
+	sw_autofree char *original = make_image_id(1, 'a');
 
 	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', "app:1", "")), 0);
 	assert_int_equal(report(w, WORKER, false, make_change(1, 'b', NULL, "sha256:bad")), 0);
@@ -135,21 +145,21 @@ static void an_image_id_must_be_hexadecimal(void **state)
 static void a_report_that_adds_nothing_is_not_written(void **state)
 {
 	struct world *w = *state;
-	Pb__ImageChange *local = make_change(1, 'a', NULL, ""),
+	Pb__ImageChange *change = make_change(1, 'a', NULL, ""),
 			*gone = make_change(2, 'a', NULL, "");
-	uint64_t index;
+	uint64_t index_before;
 
 	assert_int_equal(report(w, MANAGER, false, make_change(1, 'a', NULL, "")), 0);
 	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', NULL, "")), 0);
-	index = w->index;
-	local->local = gone->gone = true;
-	local->size = 9;
-	assert_int_equal(report(w, WORKER, false, local), 0);
+	index_before = w->index;
+	change->local = gone->gone = true;
+	change->size = 9;
+	assert_int_equal(report(w, WORKER, false, change), 0);
 	assert_int_equal(report(w, WORKER, false, gone), 0);
-	local = make_change(1, 'a', NULL, "");
-	local->size = 9;
-	assert_int_equal(report(w, MANAGER, false, local), 0);
-	assert_int_equal(w->index, index);
+	change = make_change(1, 'a', NULL, "");
+	change->size = 9;
+	assert_int_equal(report(w, MANAGER, false, change), 0);
+	assert_int_equal(w->index, index_before);
 }
 
 static void names_and_digests_are_limited(void **state)
@@ -198,13 +208,13 @@ static void each_node_may_report_a_limited_number_of_images(void **state)
 	Pb__ImageReportReply reply = PB__IMAGE_REPORT_REPLY__INIT;
 
 	r->node_id = WORKER;
-	for (uint64_t i = 1; i <= IMAGES; i++)
+	for (uint64_t i = 1; i <= MAX_IMAGES; i++)
 		msg_add(&r->images, &r->n_images, make_change(i, 'a', NULL, ""));
 	assert_int_equal(call(w, ctl_build_image_report, r, &reply), 0);
-	assert_int_equal(report(w, WORKER, false, make_change(IMAGES + 1, 'a', NULL, "")), 0);
-	assert_int_equal(report(w, WORKER, false, make_change(IMAGES + 2, 'a', NULL, "")),
+	assert_int_equal(report(w, WORKER, false, make_change(MAX_IMAGES + 1, 'a', NULL, "")), 0);
+	assert_int_equal(report(w, WORKER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")),
 			 SW_EFULL);
-	assert_int_equal(report(w, MANAGER, false, make_change(IMAGES + 2, 'a', NULL, "")), 0);
+	assert_int_equal(report(w, MANAGER, false, make_change(MAX_IMAGES + 2, 'a', NULL, "")), 0);
 	/* The images that a full report omits no longer count. */
 	assert_int_equal(report(w, WORKER, true, make_change(1, 'a', NULL, "")), 0);
 }
@@ -231,13 +241,13 @@ static void a_worker_cannot_change_a_digest(void **state)
 	assert_int_equal(report(w, WORKER, false, make_change(1, 'a', NULL, "sha256:bad")), 0);
 	assert_string_equal(store_image(w->store, 1)->digest, "sha256:good");
 	assert_int_equal(store_image(w->store, 1)->n_nodes, 2);
-	/* Only a digest that a worker did report needs to be confirmed. */
+	/* If a worker reports no digest, there is nothing to confirm. */
 	assert_int_equal(report(w, WORKER, false, make_change(2, 'a', NULL, "")), 0);
 	assert_false(store_image(w->store, 2)->digest_unconfirmed);
 }
 
 /*
- * Services are pinned to the digest, so the worker could otherwise make them run an image of its
+ * Services are pinned to the digest, so a worker could otherwise make them run an image of its
  * choice.
  */
 static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
@@ -252,7 +262,7 @@ static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 	assert_string_equal(store_image(w->store, 1)->digest, "sha256:good");
 }
 
-static void add_task(struct world *w, uint64_t node, const char *image)
+static void add_task(struct world *w, uint64_t node_id, const char *image)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now);
 	Pb__Revision *r = sw_new(Pb__Revision);
@@ -269,7 +279,7 @@ static void add_task(struct world *w, uint64_t node, const char *image)
 	pb__task__init(t);
 	t->id = 22;
 	t->revision_id = 21;
-	t->node_id = node;
+	t->node_id = node_id;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	commit(w, tx);
 	store_tx_free(tx);
@@ -281,8 +291,8 @@ static void add_task(struct world *w, uint64_t node, const char *image)
 static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *pulled = image_id(1, 'a'), *built = image_id(2, 'a'),
-			 *other = image_id(1, 'b');
+	sw_autofree char *pulled = make_image_id(1, 'a'), *built = make_image_id(2, 'a'),
+			 *other = make_image_id(1, 'b');
 	Pb__ImageChange *local_change = make_change(2, 'a', NULL, "");
 
 	local_change->local = true;
@@ -307,10 +317,10 @@ static void many_names_are_resolved_in_one_pass(void **state)
 
 	pb__image_report__init(r);
 	r->node_id = MANAGER;
-	for (uint64_t i = 1; i <= IMAGES; i++) {
+	for (uint64_t i = 1; i <= MAX_IMAGES; i++) {
 		Pb__ImageChange *change = make_change(i, 'a', NULL, "");
 
-		for (unsigned k = 0; k < NAMES; k++) {
+		for (unsigned k = 0; k < NAMES_PER_IMAGE; k++) {
 			sw_autofree char *name =
 				sw_asprintf("app%llu:%u", (unsigned long long)i, k);
 
@@ -332,8 +342,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(a_name_refers_to_the_most_recently_tagged_image,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(an_invented_image_id_creates_no_row, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(an_id_that_collides_with_a_known_image_is_ignored,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(an_image_id_must_be_hexadecimal, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_report_that_adds_nothing_is_not_written, setup,
 						teardown),

@@ -11,29 +11,34 @@
 
 #include <cmocka.h>
 
-enum { BUFFER = 256 << 10, SIZE = 3 * BUFFER }; /* BUFFER is the size of the output buffers. */
+enum {
+	BUFFER_SIZE = 256 << 10, /* of the output buffers in the code under test */
+	PLAIN_SIZE = 3 * BUFFER_SIZE,
+};
 
-static char plain[SIZE];
+static char plain[PLAIN_SIZE];
 
+/* Fills `plain` with pseudo-random 6-bit values, so that it compresses a little. */
 static int setup(void **state)
 {
 	uint32_t x = 1;
 
 	(void)state;
-	for (size_t i = 0; i < SIZE; i++)
+	for (size_t i = 0; i < PLAIN_SIZE; i++)
 		plain[i] = (char)((x = x * 1664525u + 1013904223u) >> 26);
 	return 0;
 }
 
-static int collect(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int append_to_buf(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	(void)err;
 	return sw_buf_add(ctx, p, n) ? 0 : SW_ETOOBIG;
 }
 
+/* Compresses the range [from, to) of `plain`, and appends the result to `b`. */
 static void add_gzip(struct sw_buf *b, size_t from, size_t to)
 {
-	struct img_deflate *z = img_deflate_new(collect, b);
+	struct img_deflate *z = img_deflate_new(append_to_buf, b);
 
 	assert_int_equal(img_deflate_add(z, plain + from, to - from, NULL), 0);
 	assert_int_equal(img_deflate_end(z, NULL), 0);
@@ -42,16 +47,20 @@ static void add_gzip(struct sw_buf *b, size_t from, size_t to)
 
 static void add_zstd(struct sw_buf *b, size_t from, size_t to)
 {
-	b->len += ZSTD_compress(sw_buf_reserve(b, SIZE), SIZE, plain + from, to - from, 1);
+	b->len += ZSTD_compress(sw_buf_reserve(b, PLAIN_SIZE), PLAIN_SIZE, plain + from, to - from,
+				1);
 }
 
 static void (*const compressors[])(struct sw_buf *, size_t, size_t) = {add_gzip, add_zstd};
 
-/* Decompresses `b` in chunks. If that succeeds, the result must be the first `size` plain bytes. */
-static int decompress(const struct sw_buf *b, size_t chunk_size, size_t size)
+/*
+ * Decompresses `b` in chunks. Output longer than `expected_size` gives SW_ETOOBIG. On success, the
+ * output must equal that many bytes of `plain`.
+ */
+static int decompress(const struct sw_buf *b, size_t chunk_size, size_t expected_size)
 {
-	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(size);
-	struct img_inflate *z = img_inflate_new(collect, &out);
+	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(expected_size);
+	struct img_inflate *z = img_inflate_new(append_to_buf, &out);
 	int rc = 0;
 
 	for (size_t offset = 0; rc == 0 && offset < b->len; offset += chunk_size)
@@ -60,7 +69,8 @@ static int decompress(const struct sw_buf *b, size_t chunk_size, size_t size)
 				     NULL);
 	rc = rc ?: img_inflate_end(z, NULL);
 	img_inflate_free(z);
-	assert_true(rc != 0 || (out.len == size && memcmp(out.data, plain, size) == 0));
+	assert_true(rc != 0 ||
+		    (out.len == expected_size && memcmp(out.data, plain, expected_size) == 0));
 	return rc;
 }
 
@@ -68,38 +78,38 @@ static void concatenated_streams_are_read_and_damage_is_reported(void **state)
 {
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(compressors); i++) {
-		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * SIZE);
+		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * PLAIN_SIZE);
 		size_t second_start;
 
 		compressors[i](&b, 0, 1000);
 		assert_int_equal(decompress(&b, 1, 1000), 0);
 		assert_int_equal(decompress(&b, 1, 999), SW_ETOOBIG);
 		second_start = b.len;
-		compressors[i](&b, 1000, SIZE);
-		assert_int_equal(decompress(&b, SIZE, SIZE), 0);
+		compressors[i](&b, 1000, PLAIN_SIZE);
+		assert_int_equal(decompress(&b, PLAIN_SIZE, PLAIN_SIZE), 0);
 		b.len--;
-		assert_int_equal(decompress(&b, SIZE, SIZE), SW_ECORRUPT);
+		assert_int_equal(decompress(&b, PLAIN_SIZE, PLAIN_SIZE), SW_ECORRUPT);
 		b.len++;
 		b.data[second_start] ^= 1;
-		assert_int_equal(decompress(&b, SIZE, SIZE), SW_ECORRUPT);
+		assert_int_equal(decompress(&b, PLAIN_SIZE, PLAIN_SIZE), SW_ECORRUPT);
 	}
 }
 
 static void gzip_may_be_padded_but_its_checksum_must_match(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(SIZE);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(PLAIN_SIZE);
 
 	(void)state;
 	add_gzip(&b, 0, 1000);
 	sw_buf_add(&b, (char[20]){0}, 20);
-	assert_int_equal(decompress(&b, SIZE, 1000), 0);
+	assert_int_equal(decompress(&b, PLAIN_SIZE, 1000), 0);
 	b.data[b.len - 28] ^= 1; /* the checksum, which starts 8 bytes before the padding */
-	assert_int_equal(decompress(&b, SIZE, 1000), SW_ECORRUPT);
+	assert_int_equal(decompress(&b, PLAIN_SIZE, 1000), SW_ECORRUPT);
 }
 
 static void input_shorter_than_a_magic_number_is_plain_or_truncated(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(SIZE);
+	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(PLAIN_SIZE);
 
 	(void)state;
 	sw_buf_add(&b, plain, 3);
@@ -114,10 +124,10 @@ static void a_stream_may_end_exactly_at_the_end_of_the_buffer(void **state)
 {
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(compressors); i++) {
-		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * SIZE);
+		sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(2 * PLAIN_SIZE);
 
-		compressors[i](&b, 0, BUFFER);
-		assert_int_equal(decompress(&b, SIZE, BUFFER), 0);
+		compressors[i](&b, 0, BUFFER_SIZE);
+		assert_int_equal(decompress(&b, PLAIN_SIZE, BUFFER_SIZE), 0);
 	}
 }
 

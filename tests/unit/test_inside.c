@@ -1,5 +1,8 @@
 // links: container
-/* Which files of a container the event loop may read. */
+/*
+ * Detects whether a container's file is on a network file system, where reading it could block the
+ * event loop. The inputs are lines of /proc/PID/mountinfo.
+ */
 #include "runtime/container/inside.h"
 
 #include <setjmp.h>
@@ -9,44 +12,50 @@
 
 #include <cmocka.h>
 
-#define ROOT "1 0 0:1 / / rw - overlay overlay rw\n"
+#define ROOT_MOUNT "1 0 0:1 / / rw - overlay overlay rw\n"
 
-static enum rt_locality locate_passwd(const char *mounts)
+static enum rt_locality passwd_locality(const char *mountinfo)
 {
 	char text[1000];
 
-	snprintf(text, sizeof text, "%s", mounts);
+	snprintf(text, sizeof text, "%s", mountinfo);
 	return rt_locality_of("/etc/passwd", text);
 }
 
 static void files_on_network_file_systems_are_recognized(void **state)
 {
 	(void)state;
-	assert_int_equal(locate_passwd(ROOT), RT_PATH_LOCAL);
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /data rw - nfs4 server:/x rw\n"),
-			 RT_PATH_MAYBE_REMOTE);
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw master:1 - nfs server:/x rw\n"),
-			 RT_PATH_REMOTE);
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc/passwd rw - fuse.sshfs x rw\n"),
-			 RT_PATH_REMOTE);
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etcetera rw - cifs x rw\n"),
-			 RT_PATH_MAYBE_REMOTE);
-	assert_int_equal(locate_passwd("1 0 0:1 / / rw - nfs s:/x rw\n"), RT_PATH_REMOTE);
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /var rw - 9p x rw\n"), RT_PATH_MAYBE_REMOTE);
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw - smb3 x rw\n"), RT_PATH_REMOTE);
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw - afs x rw\n"), RT_PATH_REMOTE);
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw - glusterfs x rw\n"),
-			 RT_PATH_REMOTE);
-	assert_int_equal(locate_passwd("2 1 0:2 / /etc rw - nfs s:/x rw\n" ROOT), RT_PATH_REMOTE);
-	/* Incomplete lines are skipped. */
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw\n3 - nfs\n"), RT_PATH_LOCAL);
-	/* The nearest mount applies. If two have the same target, the later one wins. */
-	assert_int_equal(locate_passwd(ROOT "2 1 0:2 / /etc rw - nfs s:/x rw\n"
-					    "3 2 8:1 /f /etc/passwd rw - ext4 /dev/sda1 rw\n"),
+	assert_int_equal(passwd_locality(ROOT_MOUNT), RT_PATH_LOCAL);
+	assert_int_equal(passwd_locality(ROOT_MOUNT "2 1 0:2 / /data rw - nfs4 server:/x rw\n"),
 			 RT_PATH_MAYBE_REMOTE);
 	assert_int_equal(
-		locate_passwd(ROOT
-			      "2 1 8:1 / /etc rw - ext4 x rw\n3 2 0:2 / /etc rw - ceph x rw\n"),
+		passwd_locality(ROOT_MOUNT "2 1 0:2 / /etc rw master:1 - nfs server:/x rw\n"),
+		RT_PATH_REMOTE);
+	assert_int_equal(passwd_locality(ROOT_MOUNT "2 1 0:2 / /etc/passwd rw - fuse.sshfs x rw\n"),
+			 RT_PATH_REMOTE);
+	assert_int_equal(passwd_locality(ROOT_MOUNT "2 1 0:2 / /etcetera rw - cifs x rw\n"),
+			 RT_PATH_MAYBE_REMOTE);
+	assert_int_equal(passwd_locality("1 0 0:1 / / rw - nfs s:/x rw\n"), RT_PATH_REMOTE);
+	assert_int_equal(passwd_locality(ROOT_MOUNT "2 1 0:2 / /var rw - 9p x rw\n"),
+			 RT_PATH_MAYBE_REMOTE);
+	assert_int_equal(passwd_locality(ROOT_MOUNT "2 1 0:2 / /etc rw - smb3 x rw\n"),
+			 RT_PATH_REMOTE);
+	assert_int_equal(passwd_locality(ROOT_MOUNT "2 1 0:2 / /etc rw - afs x rw\n"),
+			 RT_PATH_REMOTE);
+	assert_int_equal(passwd_locality(ROOT_MOUNT "2 1 0:2 / /etc rw - glusterfs x rw\n"),
+			 RT_PATH_REMOTE);
+	assert_int_equal(passwd_locality("2 1 0:2 / /etc rw - nfs s:/x rw\n" ROOT_MOUNT),
+			 RT_PATH_REMOTE);
+	/* Incomplete lines are skipped. */
+	assert_int_equal(passwd_locality(ROOT_MOUNT "2 1 0:2 / /etc rw\n3 - nfs\n"), RT_PATH_LOCAL);
+	/* The nearest mount applies. If two have the same target, the later one wins. */
+	assert_int_equal(passwd_locality(ROOT_MOUNT
+					 "2 1 0:2 / /etc rw - nfs s:/x rw\n"
+					 "3 2 8:1 /f /etc/passwd rw - ext4 /dev/sda1 rw\n"),
+			 RT_PATH_MAYBE_REMOTE);
+	assert_int_equal(
+		passwd_locality(ROOT_MOUNT
+				"2 1 8:1 / /etc rw - ext4 x rw\n3 2 0:2 / /etc rw - ceph x rw\n"),
 		RT_PATH_REMOTE);
 }
 

@@ -3,7 +3,7 @@
 /*
  * The result of each Dockerfile instruction. In the transcripts in data/build (lib/transcript.h)
  * each line is built as a Dockerfile, preceded by any "base …" lines; "\n" stands for a newline.
- * Its results follow:
+ * The build's results follow the line:
  *
  *     | sh -c make               the OCI runtime's command and settings (fake_runtime below)
  *     + /a 0644 5:6 text         the files of its layers
@@ -12,9 +12,9 @@
  *     ! no such file             the error, if the build failed
  *
  * "steps …" also builds, but shows only how many steps came from the cache. "image …" shows the
- * last image as `swarmctl image …` would. The context has the files a ("one") and d/b ("two") and a
- * link l that points to a. http://HOST/files/ serves any file (lib/registry.h). Each build gets the
- * arguments below and a secret named "pass".
+ * last image as `swarmctl image …` would. The build context has the files "a" and "d/b", which
+ * contain "one" and "two", and a symbolic link "l" to "a". http://HOST/files/ serves any file
+ * (lib/registry.h). Each build gets `build_args` and a secret named "pass".
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -50,22 +50,23 @@
 #define DEFAULT_PATH "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 enum { MAX_TEXT = 1 << 20 };
 
-static char *const given_args[] = {"GIVEN=yes", "http_proxy=http://proxy", "NO_PROXY=here",
+static char *const build_args[] = {"GIVEN=yes", "http_proxy=http://proxy", "NO_PROXY=here",
 				   "no_proxy_x=1", NULL};
 
 static struct {
-	char top[40];
+	char temp_dir[40];
 	struct img_store *store;
 	struct bld_context *context;
-	struct sw_buf base, result;
-	char *image; /* the ID of the last image built */
-	const char *http;
+	struct sw_buf base;       /* the "base …" lines so far */
+	struct sw_buf result;     /* of the current line */
+	char *image_id;           /* of the last image built */
+	const char *http_address; /* what HOST stands for */
 	atomic_bool cancel;
-} w;
+} fixture;
 
-/* ---- the OCI runtime: this program, started by the builder ---- */
+/* ---- the fake OCI runtime: the builder runs this same program in place of runc ---- */
 
-static void show_bind(const char *target, const char *source, const char *mode)
+static void print_bind_mount(const char *target, const char *source, const char *mode)
 {
 	struct sw_error err;
 	struct stat st = {0};
@@ -90,16 +91,16 @@ static void show_bind(const char *target, const char *source, const char *mode)
 }
 
 /* Creates the mount point if it is missing, as a real runtime does. */
-static void make_mount_point(const char *root, const char *target, bool folder)
+static void make_mount_point(const char *root, const char *target, bool is_folder)
 {
 	sw_autofree char *path = sw_asprintf("%s%s", root, target);
 	struct sw_error err;
 	int fd;
 
-	if (!folder)
+	if (!is_folder)
 		*strrchr(path, '/') = 0;
 	(void)!sw_mkdir_p(path, 0755, &err);
-	if (folder)
+	if (is_folder)
 		return;
 	path[strlen(path)] = '/';
 	fd = open(path, O_WRONLY | O_CREAT, 0644);
@@ -107,18 +108,18 @@ static void make_mount_point(const char *root, const char *target, bool folder)
 		close(fd);
 }
 
-static bool has_option(const json_t *mount, const char *word)
+static bool has_option(const json_t *mount, const char *name)
 {
 	const json_t *option;
 	size_t i;
 
 	json_array_foreach (json_object_get(mount, "options"), i, option)
-		if (sw_streq(json_string_value(option), word))
+		if (sw_streq(json_string_value(option), name))
 			return true;
 	return false;
 }
 
-static void show_mounts(const json_t *config, const char *root)
+static void print_mounts(const json_t *config, const char *root)
 {
 	const json_t *m;
 	size_t i;
@@ -127,22 +128,22 @@ static void show_mounts(const json_t *config, const char *root)
 		const char *target = json_string_value(json_object_get(m, "destination"));
 		const char *type = json_string_value(json_object_get(m, "type"));
 		const char *source = json_string_value(json_object_get(m, "source"));
-		bool bind = sw_streq(type, "bind");
+		bool is_bind = sw_streq(type, "bind");
 		struct stat st;
 
 		if (sw_skip_prefix(target, "/dev/") != NULL ||
 		    sw_skip_prefix(target, "/sys/") != NULL)
-			continue; /* in another mount */
+			continue; /* inside /dev or /sys, which are mounts themselves */
 		make_mount_point(root, target,
-				 !bind || (stat(source, &st) == 0 && S_ISDIR(st.st_mode)));
-		if (bind && sw_skip_prefix(target, "/etc/host") == NULL)
-			show_bind(target, source, has_option(m, "ro") ? "ro" : "rw");
+				 !is_bind || (stat(source, &st) == 0 && S_ISDIR(st.st_mode)));
+		if (is_bind && sw_skip_prefix(target, "/etc/host") == NULL)
+			print_bind_mount(target, source, has_option(m, "ro") ? "ro" : "rw");
 		else if (sw_streq(type, "tmpfs") && sw_skip_prefix(target, "/dev") == NULL)
 			printf("%s tmpfs\n", target);
 	}
 }
 
-static void show_limits(const json_t *config)
+static void print_memory_and_network(const json_t *config)
 {
 	const json_t *linux_ = json_object_get(config, "linux"), *ns;
 	const json_t *resources = json_object_get(linux_, "resources");
@@ -161,7 +162,7 @@ static void show_limits(const json_t *config)
 }
 
 /* Prints the settings that are the same for every command, and the files of the bundle. */
-static void show_details(const json_t *config)
+static void print_details(const json_t *config)
 {
 	json_int_t pids = 0, quota = 0, period = 0;
 	const char *hostname = "";
@@ -177,14 +178,15 @@ static void show_details(const json_t *config)
 
 		if (sw_skip_prefix(target, "/etc/host") != NULL ||
 		    sw_skip_prefix(target, "/dev/pipes") != NULL)
-			show_bind(target, json_string_value(json_object_get(m, "source")),
-				  has_option(m, "ro") ? "ro" : "rw");
+			print_bind_mount(target, json_string_value(json_object_get(m, "source")),
+					 has_option(m, "ro") ? "ro" : "rw");
 	}
 }
 
 /*
  * Implements the runtime's `run` by printing the container's configuration. The command "write
- * FILE" creates a file, and "exit N" exits with status N. A script is shown in more detail.
+ * FILE" creates a file, and "exit N" exits with status N. For a script from a here-document,
+ * print_details is called too.
  */
 static int fake_runtime(int argc, char **argv)
 {
@@ -194,14 +196,14 @@ static int fake_runtime(int argc, char **argv)
 	const char *root =
 		json_string_value(json_object_get(json_object_get(config, "root"), "path"));
 	const json_t *user = json_object_get(process, "user"), *value;
-	const char *last = "", *rest;
+	const char *last_arg = "", *rest;
 	size_t i;
 
 	if (argc < 6 || !sw_streq(argv[3], "run") || config == NULL)
-		return 0; /* for example, `delete` */
+		return 0; /* other subcommands, such as `delete`, do nothing */
 	json_array_foreach (json_object_get(process, "args"), i, value) {
-		last = json_string_value(value);
-		printf("%s%s", i > 0 ? " " : "", last);
+		last_arg = json_string_value(value);
+		printf("%s%s", i > 0 ? " " : "", last_arg);
 	}
 	printf("\nin %s as %lld:%lld\n", json_string_value(json_object_get(process, "cwd")),
 	       json_integer_value(json_object_get(user, "uid")),
@@ -210,13 +212,13 @@ static int fake_runtime(int argc, char **argv)
 		if (sw_skip_prefix(json_string_value(value), "PATH=") == NULL &&
 		    sw_skip_prefix(json_string_value(value), "HOSTNAME=") == NULL)
 			printf("%s\n", json_string_value(value));
-	show_mounts(config, root);
-	show_limits(config);
-	if (sw_streq(last, "/dev/pipes/script"))
-		show_details(config);
-	if ((rest = sw_skip_prefix(last, "write ")) != NULL)
+	print_mounts(config, root);
+	print_memory_and_network(config);
+	if (sw_streq(last_arg, "/dev/pipes/script"))
+		print_details(config);
+	if ((rest = sw_skip_prefix(last_arg, "write ")) != NULL)
 		make_mount_point(root, rest, false);
-	rest = sw_skip_prefix(last, "exit ");
+	rest = sw_skip_prefix(last_arg, "exit ");
 	return rest != NULL ? atoi(rest) : 0;
 }
 
@@ -226,7 +228,7 @@ static int find_image(void *ctx, const char *name, bool pull, struct img_image *
 		      struct sw_error *err)
 {
 	(void)ctx, (void)pull;
-	return img_store_get(w.store, name, ret, err);
+	return img_store_get(fixture.store, name, ret, err);
 }
 
 static int fake_network(void *ctx, const char **ret_netns, const char **ret_resolv,
@@ -242,26 +244,26 @@ static void build_on_event(void *ctx, const struct bld_event *event)
 {
 	(void)ctx;
 	if (event->kind == BLD_EV_LINE)
-		sw_buf_addf(&w.result, "| %s\n", event->text);
+		sw_buf_addf(&fixture.result, "| %s\n", event->text);
 	else if (event->kind == BLD_EV_WARNING)
-		sw_buf_addf(&w.result, "warning: %.*s\n", (int)strcspn(event->text, "\n"),
+		sw_buf_addf(&fixture.result, "warning: %.*s\n", (int)strcspn(event->text, "\n"),
 			    event->text);
 	else if (event->kind == BLD_EV_CACHED)
-		sw_buf_adds(&w.result, "(cached)\n");
+		sw_buf_adds(&fixture.result, "(cached)\n");
 }
 
 /* ---- results ---- */
 
-static int is_shown(const struct dirent *entry)
+static int is_child_entry(const struct dirent *entry)
 {
 	return !sw_streq(entry->d_name, ".") && !sw_streq(entry->d_name, "..");
 }
 
-static void put_files(const char *layer, const char *subdir)
+static void show_files(const char *layer, const char *subdir)
 {
 	sw_autofree char *dir = sw_asprintf("%s%s", layer, subdir);
 	struct dirent **list;
-	int n = scandir(dir, &list, is_shown, alphasort);
+	int n = scandir(dir, &list, is_child_entry, alphasort);
 
 	for (int i = 0; i < n; i++) {
 		sw_autofree char *name = sw_asprintf("%s/%s", subdir, list[i]->d_name);
@@ -272,87 +274,88 @@ static void put_files(const char *layer, const char *subdir)
 
 		if (lstat(path, &st) != 0)
 			continue;
-		if (sw_streq(name, "/dated"))
-			sw_buf_addf(&w.result, "modified at %lld\n", (long long)st.st_mtime);
+		if (sw_streq(name, "/dated")) /* the only file whose time is shown */
+			sw_buf_addf(&fixture.result, "modified at %lld\n", (long long)st.st_mtime);
 		if (S_ISLNK(st.st_mode) && readlink(path, target, sizeof target - 1) > 0)
 			text = sw_asprintf("-> %s", target);
 		if (S_ISREG(st.st_mode))
 			(void)!sw_read_file(path, MAX_TEXT, &text, NULL, &err);
-		sw_buf_addf(&w.result, "+ %s %04o %u:%u%s%s\n", name, st.st_mode & 07777, st.st_uid,
-			    st.st_gid,
+		sw_buf_addf(&fixture.result, "+ %s %04o %u:%u%s%s\n", name, st.st_mode & 07777,
+			    st.st_uid, st.st_gid,
 			    text != NULL          ? " "
 			    : S_ISDIR(st.st_mode) ? "/"
 						  : "",
 			    text != NULL ? text : "");
 		if (S_ISDIR(st.st_mode))
-			put_files(layer, name);
+			show_files(layer, name);
 		free(list[i]);
 	}
 	if (n >= 0)
 		free(list);
 }
 
-static void put_config(void)
+static void show_config(void)
 {
 	sw_autofree char *config = NULL, *manifest = NULL, *text = NULL;
-	size_t n, manifest_n;
+	size_t config_n, manifest_n;
 	struct sw_error err;
-	json_t *doc, *c;
+	json_t *doc, *container_config;
 
-	assert_int_equal(
-		img_store_documents(w.store, w.image, &config, &n, &manifest, &manifest_n, &err),
-		0);
-	doc = json_loadb(config, n, 0, NULL);
-	c = json_object_get(doc, "config");
+	assert_int_equal(img_store_documents(fixture.store, fixture.image_id, &config, &config_n,
+					     &manifest, &manifest_n, &err),
+			 0);
+	doc = json_loadb(config, config_n, 0, NULL);
+	container_config = json_object_get(doc, "config");
 	if (json_object_get(doc, "author") != NULL)
-		json_object_set(c, "Author", json_object_get(doc, "author"));
-	text = json_dumps(c, JSON_SORT_KEYS);
+		json_object_set(container_config, "Author", json_object_get(doc, "author"));
+	text = json_dumps(container_config, JSON_SORT_KEYS);
 	if (!sw_streq(text, "{\"Env\": [\"" DEFAULT_PATH "\"]}"))
-		sw_buf_addf(&w.result, "%s\n", text);
+		sw_buf_addf(&fixture.result, "%s\n", text);
 	json_decref(doc);
 }
 
 static void build(const char *line)
 {
-	sw_autofree char *run = sw_asprintf("%s/run", w.top), *cache = sw_asprintf("%s/c", w.top);
-	sw_autofree char *text = sw_asprintf("%s%s\n", sw_buf_str(&w.base), line);
+	sw_autofree char *run_dir = sw_asprintf("%s/run", fixture.temp_dir),
+			 *cache_dir = sw_asprintf("%s/c", fixture.temp_dir);
+	sw_autofree char *text = sw_asprintf("%s%s\n", sw_buf_str(&fixture.base), line);
 	const struct bld_secret secret = {"pass", "s3cret", 6};
 	struct img_image *image = NULL;
 	struct sw_error err = {0};
-	const struct bld_host host = {.store = w.store,
-				      .run_dir = run,
-				      .cache_dir = cache,
+	const struct bld_host host = {.store = fixture.store,
+				      .run_dir = run_dir,
+				      .cache_dir = cache_dir,
 				      .runtime = "/proc/self/exe",
 				      .shim = "/bin/false",
 				      .cgroup_parent = "none",
 				      .get_image = find_image,
 				      .get_network = fake_network,
 				      .on_event = build_on_event,
-				      .cancel = &w.cancel};
-	const struct bld_options o = {.file_name = "Dockerfile",
-				      .text = text,
-				      .text_len = strlen(text),
-				      .target = "",
-				      .args = given_args,
-				      .context = w.context,
-				      .secrets = &secret,
-				      .n_secrets = 1,
-				      .memory = 64 << 20,
-				      .nano_cpus = 1500000000,
-				      .epoch = 1000000000,
-				      .network = "",
-				      .platform = ""};
+				      .cancel = &fixture.cancel};
+	const struct bld_options options = {.file_name = "Dockerfile",
+					    .text = text,
+					    .text_len = strlen(text),
+					    .target = "",
+					    .args = build_args,
+					    .context = fixture.context,
+					    .secrets = &secret,
+					    .n_secrets = 1,
+					    .memory = 64 << 20,
+					    .nano_cpus = 1500000000,
+					    .epoch = 1000000000,
+					    .network = "",
+					    .platform = ""};
 
-	free(take_ptr(&w.image));
-	if (bld_build(&host, &o, &w.image, &err) != 0) {
-		sw_buf_addf(&w.result, "! %s\n", err.msg);
+	free(take_ptr(&fixture.image_id));
+	if (bld_build(&host, &options, &fixture.image_id, &err) != 0) {
+		sw_buf_addf(&fixture.result, "! %s\n", err.msg);
 		return;
 	}
-	assert_int_equal(img_store_get(w.store, w.image, &image, &err), 0);
+	assert_int_equal(img_store_get(fixture.store, fixture.image_id, &image, &err), 0);
 	for (char **layer = image->layer_dirs; layer != NULL && *layer != NULL; layer++)
-		put_files(*layer, "");
+		show_files(*layer, "");
 	img_image_free(image);
-	put_config();
+	show_config();
 }
 
 /* ---- the last image in other forms ---- */
@@ -363,19 +366,20 @@ static int write_to_fd(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return sw_write_all(*(int *)ctx, p, n);
 }
 
-static void show_saved(bool oci)
+static void show_save_round_trip(bool oci)
 {
 	int fd = memfd_create("saved", MFD_CLOEXEC);
-	char *ids[] = {w.image, NULL}, **loaded = NULL;
+	char *ids[] = {fixture.image_id, NULL}, **loaded = NULL;
 	struct sw_error err;
 
-	assert_int_equal(img_save(w.store, ids, oci, write_to_fd, &fd, &err), 0);
+	assert_int_equal(img_save(fixture.store, ids, oci, write_to_fd, &fd, &err), 0);
 	lseek(fd, 0, SEEK_SET);
-	if (img_load(w.store, fd, &loaded, &err) != 0)
-		sw_buf_addf(&w.result, "! %s\n", err.msg);
+	if (img_load(fixture.store, fd, &loaded, &err) != 0)
+		sw_buf_addf(&fixture.result, "! %s\n", err.msg);
 	else
-		sw_buf_addf(&w.result, "%s\n",
-			    sw_streq(loaded[0], w.image) ? "the same image" : "another image");
+		sw_buf_addf(&fixture.result, "%s\n",
+			    sw_streq(loaded[0], fixture.image_id) ? "the same image"
+								  : "another image");
 	sw_strv_free(loaded);
 	close(fd);
 }
@@ -387,20 +391,21 @@ static void show_image(const char *command)
 	struct sw_error err;
 
 	if (sw_streq(command, "save"))
-		show_saved(false);
+		show_save_round_trip(false);
 	else if (sw_streq(command, "save --format oci"))
-		show_saved(true);
+		show_save_round_trip(true);
 	else if (sw_streq(command, "history"))
-		assert_int_equal(img_history_json(w.store, w.image, &text, &err), 0);
-	else if (img_store_get(w.store, w.image, &image, &err) == 0)
+		assert_int_equal(img_history_json(fixture.store, fixture.image_id, &text, &err), 0);
+	else if (img_store_get(fixture.store, fixture.image_id, &image, &err) == 0)
 		text = img_image_json(image);
 	img_image_free(image);
 	if (text != NULL)
-		sw_buf_addf(&w.result, "%s\n", text);
+		sw_buf_addf(&fixture.result, "%s\n", text);
 }
 
 /* ---- the tests ---- */
 
+/* Replaces "\n" with a newline, and HOST with the HTTP server's address. */
 static char *expand_line(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
@@ -409,7 +414,7 @@ static char *expand_line(const char *s)
 		bool newline = s[0] == '\\' && s[1] == 'n';
 
 		if (sw_skip_prefix(s, "HOST/") != NULL) {
-			sw_buf_adds(&b, w.http);
+			sw_buf_adds(&b, fixture.http_address);
 			s += strlen("HOST") - 1;
 			continue;
 		}
@@ -419,7 +424,10 @@ static char *expand_line(const char *s)
 	return sw_buf_take(&b);
 }
 
-/* Digests depend on the machine's architecture. */
+/*
+ * Masks what varies between machines and runs: digests, the architecture, the time at which an
+ * image was added, and the HTTP server's address. The default PATH is masked for brevity.
+ */
 static char *mask_host_details(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
@@ -427,16 +435,16 @@ static char *mask_host_details(const char *s)
 	while (*s != 0) {
 		static const char *const hidden[] = {"\"Architecture\"", "\"Added\"", DEFAULT_PATH};
 		const char *hex = sw_skip_prefix(s, "sha256:");
-		size_t n = 1;
+		size_t n = 1; /* characters to consume; more than one are masked */
 
 		for (size_t i = 0; i < SW_COUNT(hidden); i++)
 			if (sw_skip_prefix(s, hidden[i]) != NULL)
 				n = i < 2 ? strcspn(s, "\n") : strlen(hidden[i]);
 		if (hex != NULL && strspn(hex, "0123456789abcdef") == 64)
 			n = strlen("sha256:") + 64;
-		if (sw_skip_prefix(s, w.http) != NULL) {
+		if (sw_skip_prefix(s, fixture.http_address) != NULL) {
 			sw_buf_adds(&b, "HOST");
-			s += strlen(w.http);
+			s += strlen(fixture.http_address);
 			continue;
 		}
 		if (n == 1)
@@ -456,7 +464,7 @@ static void run_line(struct transcript *t, const char *line)
 	if ((rest = sw_skip_prefix(line, "base ")) != NULL) {
 		sw_autofree char *text = expand_line(rest);
 
-		sw_buf_addf(&w.base, "%s\n", text);
+		sw_buf_addf(&fixture.base, "%s\n", text);
 		return;
 	}
 	if ((rest = sw_skip_prefix(line, "steps ")) != NULL) {
@@ -464,12 +472,12 @@ static void run_line(struct transcript *t, const char *line)
 		unsigned n = 0;
 
 		build(text);
-		assert_null(strstr(sw_buf_str(&w.result), "\n! "));
-		for (const char *match = sw_buf_str(&w.result);
+		assert_null(strstr(sw_buf_str(&fixture.result), "\n! "));
+		for (const char *match = sw_buf_str(&fixture.result);
 		     (match = strstr(match, "(cached)")) != NULL; match++)
 			n++;
-		sw_buf_reset(&w.result);
-		sw_buf_addf(&w.result, "%u cached", n);
+		sw_buf_reset(&fixture.result);
+		sw_buf_addf(&fixture.result, "%u cached", n);
 	} else if ((rest = sw_skip_prefix(line, "image ")) != NULL) {
 		show_image(rest);
 	} else {
@@ -477,15 +485,15 @@ static void run_line(struct transcript *t, const char *line)
 
 		build(text);
 	}
-	masked = mask_host_details(sw_buf_str(&w.result));
+	masked = mask_host_details(sw_buf_str(&fixture.result));
 	transcript_put(t, "", masked);
-	sw_buf_reset(&w.result);
+	sw_buf_reset(&fixture.result);
 }
 
 static void begin_file(const char *file)
 {
 	(void)file;
-	sw_buf_reset(&w.base);
+	sw_buf_reset(&fixture.base);
 }
 
 static void instructions_give_the_expected_configuration(void **state)
@@ -498,18 +506,20 @@ static void instructions_give_the_expected_configuration(void **state)
 
 static void a_download_is_bounded_and_can_be_cancelled(void **state)
 {
-	sw_autofree char *url = sw_asprintf("http://%s/files/a", w.http);
-	sw_autofree char *refused = sw_asprintf("http://%s/private", w.http), *text = NULL;
+	sw_autofree char *url = sw_asprintf("http://%s/files/a", fixture.http_address);
+	sw_autofree char *private_url = sw_asprintf("http://%s/private", fixture.http_address),
+			 *text = NULL;
 	const atomic_bool cancelled = true;
 	struct sw_error err;
 	size_t n = 0;
 
 	(void)state;
-	assert_int_equal(bld_fetch(url, 4, &w.cancel, &text, &n, &err), SW_ETOOBIG);
+	assert_int_equal(bld_fetch(url, 4, &fixture.cancel, &text, &n, &err), SW_ETOOBIG);
 	assert_int_equal(bld_fetch(url, 100, &cancelled, &text, &n, &err), SW_ECANCELED);
-	assert_int_equal(bld_fetch(refused, 100, &w.cancel, &text, &n, &err), SW_EUNAVAIL);
+	assert_int_equal(bld_fetch(private_url, 100, &fixture.cancel, &text, &n, &err),
+			 SW_EUNAVAIL);
 	assert_non_null(strstr(err.msg, "error: 401"));
-	assert_int_equal(bld_fetch(url, 100, &w.cancel, &text, &n, &err), 0);
+	assert_int_equal(bld_fetch(url, 100, &fixture.cancel, &text, &n, &err), 0);
 	assert_string_equal(text, "/files/a");
 	assert_int_equal(n, strlen(text));
 }
@@ -520,43 +530,45 @@ static void add_file(const char *path, const char *text)
 	struct sw_error err;
 
 	sw_sha256_hex(text, strlen(text), hex);
-	assert_int_equal(
-		bld_context_add(w.context, path, S_IFREG | 0644, strlen(text), 0, hex, "", &err),
-		0);
+	assert_int_equal(bld_context_add(fixture.context, path, S_IFREG | 0644, strlen(text), 0,
+					 hex, "", &err),
+			 0);
 }
 
 static int setup(void **state)
 {
-	static const char *const texts[] = {"one", "", "two"};
-	sw_autofree char *store = NULL, *pool = NULL;
+	static const char *const texts[] = {"one", "", "two"}; /* of the entries a, d and d/b */
+	sw_autofree char *store_dir = NULL, *pool_dir = NULL;
 	struct sw_error err;
 	uint64_t bytes;
 
 	(void)state;
 	if (geteuid() != 0) {
 		printf("skipped: builds need root\n");
-		exit(77);
+		exit(77); /* CTest's code for a skipped test */
 	}
-	w.base.max = w.result.max = MAX_TEXT;
-	strcpy(w.top, "/tmp/test_instructions.XXXXXX");
-	if (mkdtemp(w.top) == NULL)
+	fixture.base.max = fixture.result.max = MAX_TEXT;
+	strcpy(fixture.temp_dir, "/tmp/test_instructions.XXXXXX");
+	if (mkdtemp(fixture.temp_dir) == NULL)
 		return -1;
-	w.http = registry_start();
-	store = sw_asprintf("%s/store", w.top);
-	pool = sw_asprintf("%s/pool", store);
-	if (img_store_open(store, &w.store, &err) != 0)
+	fixture.http_address = registry_start();
+	store_dir = sw_asprintf("%s/store", fixture.temp_dir);
+	pool_dir = sw_asprintf("%s/pool", store_dir);
+	if (img_store_open(store_dir, &fixture.store, &err) != 0)
 		return -1;
-	w.context = bld_context_new(pool);
+	fixture.context = bld_context_new(pool_dir);
 	add_file("a", texts[0]);
-	assert_int_equal(bld_context_add(w.context, "d", S_IFDIR | 0755, 0, 0, "", "", &err), 0);
+	assert_int_equal(bld_context_add(fixture.context, "d", S_IFDIR | 0755, 0, 0, "", "", &err),
+			 0);
 	add_file("d/b", texts[2]);
-	assert_int_equal(bld_context_add(w.context, "l", S_IFLNK | 0777, 0, 0, "", "a", &err), 0);
-	assert_int_equal(bld_context_seal(w.context, &err), 0);
+	assert_int_equal(bld_context_add(fixture.context, "l", S_IFLNK | 0777, 0, 0, "", "a", &err),
+			 0);
+	assert_int_equal(bld_context_seal(fixture.context, &err), 0);
 	sw_autofree uint32_t *missing = NULL;
-	size_t n = bld_context_find_missing(w.context, &missing, &bytes);
+	size_t n = bld_context_find_missing(fixture.context, &missing, &bytes);
 
 	for (size_t i = 0; i < n; i++)
-		assert_int_equal(bld_context_put(w.context, missing[i], texts[missing[i]],
+		assert_int_equal(bld_context_put(fixture.context, missing[i], texts[missing[i]],
 						 strlen(texts[missing[i]]), true, &err),
 				 0);
 	return 0;
@@ -564,18 +576,18 @@ static int setup(void **state)
 
 static int teardown(void **state)
 {
-	sw_autofree char *secrets = sw_asprintf("%s/run/secrets", w.top);
+	sw_autofree char *secrets = sw_asprintf("%s/run/secrets", fixture.temp_dir);
 	struct sw_error err;
 
 	(void)state;
-	free(w.image);
-	sw_buf_fini(&w.base);
-	sw_buf_fini(&w.result);
-	bld_context_free(w.context);
-	img_store_close(w.store);
+	free(fixture.image_id);
+	sw_buf_fini(&fixture.base);
+	sw_buf_fini(&fixture.result);
+	bld_context_free(fixture.context);
+	img_store_close(fixture.store);
 	registry_stop();
 	(void)umount2(secrets, MNT_DETACH); /* a tmpfs that is kept for the next build */
-	return sw_remove_tree(w.top, &err);
+	return sw_remove_tree(fixture.temp_dir, &err);
 }
 
 int main(int argc, char **argv)
@@ -584,7 +596,7 @@ int main(int argc, char **argv)
 		cmocka_unit_test(a_download_is_bounded_and_can_be_cancelled),
 		cmocka_unit_test(instructions_give_the_expected_configuration)};
 
-	if (argc > 1 && sw_streq(argv[1], "--root")) {
+	if (argc > 1 && sw_streq(argv[1], "--root")) { /* started as the OCI runtime */
 		int status = fake_runtime(argc, argv);
 
 		fflush(stdout);

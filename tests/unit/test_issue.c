@@ -9,27 +9,28 @@
 #include "tests/unit/rpc_world.h"
 #include "tests/unit/shifted_time.h"
 
-enum { NODE = 13368 /* 0000000000abc, as in the certificates of rpc_world.h */ };
+enum { NODE_ID = 13368 /* 0000000000abc, as in the certificates of rpc_world.h */ };
 
+/* The CA under test, with a store that applies each proposal at once. */
 static struct authority {
 	struct store *store;
 	struct ca *ca;
 	struct sw_rand rand;
-	struct sw_later applied;
+	struct sw_later applied; /* calls `cb` on the next turn of the loop */
 	uint64_t index;
-	void (*cb)(void *arg, int rc, const struct sw_error *err);
+	void (*cb)(void *arg, int rc, const struct sw_error *err); /* of the last proposal */
 	void *cb_arg;
-	/* The last answer. */
+	/* The remaining members describe the CA's last reply. */
 	struct sw_error status;
 	unsigned replies;
 	Pb__NodeRole role;
 	char ou[33];
 	struct pki_subject subject;
 	char cert[4096];
-	uint64_t node;
+	uint64_t node_id;
 } authority;
 
-static void apply(const struct store_tx *tx)
+static void apply_tx(const struct store_tx *tx)
 {
 	sw_autofree uint8_t *p = NULL;
 	size_t n = store_tx_pack(tx, &p);
@@ -41,7 +42,7 @@ static void propose(void *arg, const struct store_tx *tx,
 		    void (*cb)(void *arg, int rc, const struct sw_error *err), void *cb_arg)
 {
 	(void)arg;
-	apply(tx);
+	apply_tx(tx);
 	authority.cb = cb;
 	authority.cb_arg = cb_arg;
 	sw_later_schedule(&authority.applied);
@@ -59,7 +60,7 @@ static int64_t wall_ms(void *arg)
 	return 1000000;
 }
 
-static char **stub_managers(void *arg)
+static char **no_manager_addresses(void *arg)
 {
 	(void)arg;
 	return NULL;
@@ -67,8 +68,8 @@ static char **stub_managers(void *arg)
 
 static int fixture_setup(void **state)
 {
-	struct ca_env env = {.manager_addresses = stub_managers};
-	struct ca_bootstrap b = {.cluster_id = 1, .node_id = NODE, .manager_address = "m:1"};
+	struct ca_env env = {.manager_addresses = no_manager_addresses};
+	struct ca_bootstrap b = {.cluster_id = 1, .node_id = NODE_ID, .manager_address = "m:1"};
 	struct rpc_table tables[2] = {{ca_methods, NULL}, {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	struct store_tx *tx;
@@ -87,7 +88,7 @@ static int fixture_setup(void **state)
 	b.ca_key = w->ca_key;
 	tx = store_tx_new(authority.store, 1);
 	ca_fill_bootstrap(tx, &authority.rand, &b);
-	apply(tx);
+	apply_tx(tx);
 	store_tx_free(tx);
 	tables[0].arg = authority.ca;
 	w->server = rpc_server_new(&w->loop, &o);
@@ -122,8 +123,8 @@ static void issue_on_reply(const ProtobufCMessage *m, const struct sw_error *sta
 	snprintf(authority.cert, sizeof authority.cert, "%s", cert);
 	authority.subject = s;
 	authority.role = r->role;
-	authority.node = r->node_id;
-	assert_string_equal(s.cn, sw_id(authority.node).s);
+	authority.node_id = r->node_id;
+	assert_string_equal(s.cn, sw_id(authority.node_id).s);
 }
 
 /*
@@ -137,7 +138,7 @@ static int call_issue(struct world *w, const char *ou, const Pb__IssueRequest *r
 	start_channel(w, ou != NULL ? make_tls(w, ou, "cluster1", DAY_MS)
 				    : rpc_tls_new(NULL, NULL, w->ca, &err));
 	authority.replies = 0;
-	rpc_unary(w->channel, &ca_methods[1], &request->base, 5000, issue_on_reply, w);
+	rpc_unary(w->channel, &ca_methods[1] /* Issue */, &request->base, 5000, issue_on_reply, w);
 	run_until(w, &authority.replies, 1);
 	rpc_channel_close(w->channel, NULL, NULL);
 	w->channel = NULL;
@@ -157,7 +158,7 @@ static int request_with_token(struct world *w, const char *ou, const char *token
 	return call_issue(w, ou, &request);
 }
 
-static const Pb__JoinToken *token_row(Pb__NodeRole role)
+static const Pb__JoinToken *find_join_token(Pb__NodeRole role)
 {
 	struct store_iter it = {0};
 
@@ -179,29 +180,29 @@ static void the_token_decides_the_role(void **state)
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *token =
-			pki_token_format(w->ca, token_row(rows[i].role)->secret, NULL);
+			pki_token_format(w->ca, find_join_token(rows[i].role)->secret, NULL);
 
 		assert_int_equal(request_with_token(w, NULL, token), 0);
 		assert_int_equal(authority.role, rows[i].role);
 		assert_string_equal(authority.ou, rows[i].ou);
-		assert_int_not_equal(authority.node, NODE);
-		assert_int_equal(store_node(authority.store, authority.node)->spec->role,
+		assert_int_not_equal(authority.node_id, NODE_ID);
+		assert_int_equal(store_node(authority.store, authority.node_id)->spec->role,
 				 rows[i].role);
 	}
 }
 
-static void other_tokens_are_refused(void **state)
+static void wrong_foreign_and_empty_tokens_are_refused(void **state)
 {
 	struct world *w = *state;
-	char *other, *key;
+	char *other_ca, *other_key;
 	sw_autofree char *secret = pki_token_new_secret();
 	sw_autofree char *wrong = pki_token_format(w->ca, secret, NULL);
 	sw_autofree char *foreign = NULL;
 
-	assert_int_equal(pki_new_root("cluster1", &other, &key, NULL), 0);
-	foreign = pki_token_format(other, token_row(PB__NODE_ROLE__MANAGER)->secret, NULL);
-	free(other);
-	pki_free_key(key);
+	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
+	foreign = pki_token_format(other_ca, find_join_token(PB__NODE_ROLE__MANAGER)->secret, NULL);
+	free(other_ca);
+	pki_free_key(other_key);
 	assert_int_equal(request_with_token(w, NULL, wrong), SW_EAUTH);
 	assert_int_equal(request_with_token(w, NULL, foreign), SW_EAUTH);
 	assert_non_null(strstr(authority.status.msg, "another cluster"));
@@ -213,14 +214,14 @@ static void a_node_below_the_level_of_the_cluster_cannot_join(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *token =
-		pki_token_format(w->ca, token_row(PB__NODE_ROLE__WORKER)->secret, NULL);
+		pki_token_format(w->ca, find_join_token(PB__NODE_ROLE__WORKER)->secret, NULL);
 	struct store_tx *tx = store_tx_new(authority.store, 1);
 	Pb__Cluster *c =
 		store_tx_edit(tx, PB__KIND__KIND_CLUSTER, store_cluster(authority.store)->id);
 
 	c->level = LEVEL(9, 0);
 	store_set_supported_level(authority.store, c->level);
-	apply(tx);
+	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_with_token(w, NULL, token), SW_EPRECOND);
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
@@ -235,21 +236,22 @@ static void a_renewed_certificate_has_the_stored_role_of_the_node(void **state)
 
 	for (size_t i = 0; i < SW_COUNT(roles); i++) {
 		struct store_tx *tx = store_tx_new(authority.store, 1);
-		bool manager = roles[i] == PB__NODE_ROLE__MANAGER;
+		bool is_manager = roles[i] == PB__NODE_ROLE__MANAGER;
 
-		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE))->spec->role = roles[i];
-		apply(tx);
+		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->spec->role =
+			roles[i];
+		apply_tx(tx);
 		store_tx_free(tx);
 		assert_int_equal(request_with_token(w, i == 2 ? PKI_OU_WORKER : PKI_OU_MANAGER, ""),
 				 0);
-		assert_int_equal(authority.node, NODE);
+		assert_int_equal(authority.node_id, NODE_ID);
 		assert_int_equal(authority.role, roles[i]);
-		assert_string_equal(authority.ou, manager ? PKI_OU_MANAGER : PKI_OU_WORKER);
-		assert_int_equal(store_node(authority.store, NODE)->role, roles[i]);
+		assert_string_equal(authority.ou, is_manager ? PKI_OU_MANAGER : PKI_OU_WORKER);
+		assert_int_equal(store_node(authority.store, NODE_ID)->role, roles[i]);
 	}
 }
 
-/* ---- after months without power ---- */
+/* ---- expired certificates, as after a node was off for months ---- */
 
 /* Sends a request that presents `cert` as the expired certificate and is signed with `key`. */
 static int request_with_expired(struct world *w, const char *cert, const char *key)
@@ -277,9 +279,9 @@ static void an_expired_certificate_is_renewed(void **state)
 
 	assert_int_not_equal(pki_check(old.cert, old.key, w->ca, &err), 0);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), 0);
-	assert_int_equal(authority.node, NODE);
-	assert_int_equal(authority.role, PB__NODE_ROLE__MANAGER); /* the role comes from its row */
-	assert_true(store_node(authority.store, NODE)->cert_expires_ms > 0);
+	assert_int_equal(authority.node_id, NODE_ID);
+	assert_int_equal(authority.role, PB__NODE_ROLE__MANAGER); /* the node's stored role */
+	assert_true(store_node(authority.store, NODE_ID)->cert_expires_ms > 0);
 	ident_free(&old);
 }
 
@@ -291,8 +293,8 @@ static void a_certificate_as_recent_as_the_recorded_one_is_renewed(void **state)
 	struct pki_subject s;
 
 	assert_int_equal(pki_subject_of(old.cert, &s, NULL), 0);
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE))->cert_ms = s.issued_ms;
-	apply(tx);
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_ms = s.issued_ms;
+	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), 0);
 	ident_free(&old);
@@ -313,14 +315,13 @@ static void an_expired_certificate_that_names_no_node_is_refused(void **state)
 	ident_free(&old);
 }
 
-/* Certificates that a thief might hold are all refused. */
-static void other_expired_certificates_are_refused(void **state)
+static void expired_certificates_that_a_thief_might_hold_are_refused(void **state)
 {
 	struct world *w = *state;
 	struct ident old = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
-	struct ident person =
+	struct ident operator_ident =
 		make_ident(w->ca, w->ca_key, PKI_OU_OPERATOR, "cluster1", -DAY_MS / 2);
-	struct ident other, foreign;
+	struct ident other_key_pair, foreign;
 	struct store_tx *tx;
 	char *ca, *ca_key;
 
@@ -328,38 +329,40 @@ static void other_expired_certificates_are_refused(void **state)
 	foreign = make_ident(ca, ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	free(ca);
 	pki_free_key(ca_key);
-	other = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
-	assert_int_equal(request_with_expired(w, old.cert, other.key), SW_EAUTH);
+	other_key_pair = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
+	assert_int_equal(request_with_expired(w, old.cert, other_key_pair.key), SW_EAUTH);
 	assert_int_equal(request_with_expired(w, foreign.cert, foreign.key), SW_EAUTH);
-	assert_int_equal(request_with_expired(w, person.cert, person.key), SW_EAUTH);
+	assert_int_equal(request_with_expired(w, operator_ident.cert, operator_ident.key),
+			 SW_EAUTH);
 
 	/* The node has since received a newer certificate. */
 	tx = store_tx_new(authority.store, 1);
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE))->cert_ms = sw_wall_ms() + DAY_MS;
-	apply(tx);
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID))->cert_ms =
+		sw_wall_ms() + DAY_MS;
+	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EAUTH);
 	assert_non_null(strstr(authority.status.msg, "latest"));
 
 	tx = store_tx_new(authority.store, 1);
-	store_tx_remove(tx, PB__KIND__KIND_NODE, NODE);
-	apply(tx);
+	store_tx_remove(tx, PB__KIND__KIND_NODE, NODE_ID);
+	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EREVOKED);
 	ident_free(&old);
-	ident_free(&person);
-	ident_free(&other);
+	ident_free(&operator_ident);
+	ident_free(&other_key_pair);
 	ident_free(&foreign);
 }
 
 /* ---- after a rotation of the CA ---- */
 
-static ProtobufCBinaryData as_bytes(const char *s)
+static ProtobufCBinaryData copy_as_bytes(const char *s)
 {
 	return (ProtobufCBinaryData){strlen(s), (uint8_t *)sw_strdup(s)};
 }
 
-static void set_ca(const char *cert, const char *key)
+static void replace_ca(const char *cert, const char *key)
 {
 	struct store_tx *tx = store_tx_new(authority.store, 1);
 	Pb__Cluster *c =
@@ -367,16 +370,16 @@ static void set_ca(const char *cert, const char *key)
 
 	free(c->ca_cert.data);
 	free(c->ca_key.data);
-	c->ca_cert = as_bytes(cert);
-	c->ca_key = as_bytes(key);
+	c->ca_cert = copy_as_bytes(cert);
+	c->ca_key = copy_as_bytes(key);
 	c->ca_number++;
-	apply(tx);
+	apply_tx(tx);
 	store_tx_free(tx);
 }
 
 /*
  * A node that was offline presents a certificate from the former CA, and still has its last key.
- * Anyone who has the former CA's key can sign the same certificate for another key.
+ * The certificate alone proves nothing, because anyone who has the former CA's key can forge one.
  */
 static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 {
@@ -388,18 +391,20 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	char *ca, *ca_key;
 
 	assert_int_equal(pki_subject_of(identity.cert, &s, NULL), 0);
-	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, NODE), &s, 0);
-	apply(tx);
+	ca_record_cert(store_tx_edit(tx, PB__KIND__KIND_NODE, NODE_ID), &s, 0);
+	apply_tx(tx);
 	store_tx_free(tx);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	set_ca(ca, ca_key);
+	replace_ca(ca, ca_key);
 
 	assert_int_equal(request_with_expired(w, forged.cert, forged.key), SW_EAUTH);
 	assert_int_equal(request_with_expired(w, identity.cert, forged.key), SW_EAUTH);
 	assert_int_equal(request_with_expired(w, identity.cert, identity.key), 0);
-	assert_int_equal(authority.node, NODE);
-	assert_int_equal(store_node(authority.store, NODE)->ca_number, 1);
-	/* The node was killed before the new certificate was written. */
+	assert_int_equal(authority.node_id, NODE_ID);
+	assert_int_equal(store_node(authority.store, NODE_ID)->ca_number, 1);
+	/*
+	 * The request can be repeated, in case the node crashed before saving the new certificate.
+	 */
 	assert_int_equal(request_with_expired(w, identity.cert, identity.key), 0);
 	free(ca);
 	pki_free_key(ca_key);
@@ -410,16 +415,16 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 /* Each jump leaves the node's certificate invalid: expired, or not valid yet. */
 static void a_node_gets_a_valid_certificate_after_the_clock_jumps(void **state)
 {
-	static const int days[] = {200, 0, 1000, 100, 0};
+	static const int days_ahead[] = {200, 0, 1000, 100, 0};
 	struct world *w = *state;
 	struct ident node = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
 	assert_int_equal(request_with_expired(w, node.cert, node.key), 0);
-	for (size_t i = 0; i < SW_COUNT(days); i++) {
-		wall_shift_ms = days[i] * DAY_MS;
+	for (size_t i = 0; i < SW_COUNT(days_ahead); i++) {
+		wall_shift_ms = days_ahead[i] * DAY_MS;
 		assert_false(pki_is_valid_at(&authority.subject, sw_wall_ms()));
 		assert_int_equal(request_with_expired(w, authority.cert, node.key), 0);
-		assert_int_equal(authority.node, NODE);
+		assert_int_equal(authority.node_id, NODE_ID);
 		assert_true(pki_is_valid_at(&authority.subject, sw_wall_ms()));
 		assert_true(pki_is_valid_at(&authority.subject, sw_wall_ms() + 89 * DAY_MS));
 		assert_false(pki_is_valid_at(&authority.subject, sw_wall_ms() + 91 * DAY_MS));
@@ -429,19 +434,20 @@ static void a_node_gets_a_valid_certificate_after_the_clock_jumps(void **state)
 
 static void an_operator_named_like_a_node_does_not_get_its_certificate(void **state)
 {
-	static const char *const units[] = {PKI_OU_OPERATOR, PKI_OU_VIEWER};
+	static const char *const ous[] = {PKI_OU_OPERATOR, PKI_OU_VIEWER};
 	struct world *w = *state;
 
-	for (size_t i = 0; i < SW_COUNT(units); i++) {
+	for (size_t i = 0; i < SW_COUNT(ous); i++) {
 		sw_autofree char *csr = NULL;
-		struct ident person;
+		struct ident operator_ident;
 
-		assert_int_equal(pki_new_request(&person.key, &csr, NULL), 0);
-		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE).s, units[i],
-					  "cluster1", DAY_MS, &person.cert, NULL),
+		assert_int_equal(pki_new_request(&operator_ident.key, &csr, NULL), 0);
+		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).s, ous[i],
+					  "cluster1", DAY_MS, &operator_ident.cert, NULL),
 				 0);
-		assert_int_equal(request_with_expired(w, person.cert, person.key), SW_EAUTH);
-		ident_free(&person);
+		assert_int_equal(request_with_expired(w, operator_ident.cert, operator_ident.key),
+				 SW_EAUTH);
+		ident_free(&operator_ident);
 	}
 }
 
@@ -452,8 +458,8 @@ int main(void)
 						fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_node_below_the_level_of_the_cluster_cannot_join,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(other_tokens_are_refused, fixture_setup,
-						fixture_teardown),
+		cmocka_unit_test_setup_teardown(wrong_foreign_and_empty_tokens_are_refused,
+						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			a_renewed_certificate_has_the_stored_role_of_the_node, fixture_setup,
 			fixture_teardown),
@@ -465,8 +471,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			an_expired_certificate_that_names_no_node_is_refused, fixture_setup,
 			fixture_teardown),
-		cmocka_unit_test_setup_teardown(other_expired_certificates_are_refused,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			expired_certificates_that_a_thief_might_hold_are_refused, fixture_setup,
+			fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_was_offline_is_recognized_by_its_key,
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(

@@ -1,9 +1,12 @@
 // links: leader
 /*
  * Jobs: completions, concurrency, restarts, scheduled runs and history. Also covers services that
- * depend on other services.
+ * depend on other services. The agents are simulated (leader_world.h), and `run(w, ms)` advances
+ * the virtual time.
  */
 #include "tests/unit/leader_world.h"
+
+enum { ALL_NODES = 0, NO_NETWORK = 0 };
 
 static const Pb__Service *web_service(struct world *w)
 {
@@ -17,20 +20,25 @@ static const Pb__JobRun *last_run(struct world *w)
 	return j != NULL && j->n_history > 0 ? j->history[j->n_history - 1] : NULL;
 }
 
-static struct world *job_world(Pb__ServiceMode mode, uint64_t total, uint64_t concurrent)
+/*
+ * Returns a cluster with a job named "web", whose tasks complete after 100 ms. If `max_concurrent`
+ * is 0, they all run at once.
+ */
+static struct world *cluster_with_job(Pb__ServiceMode mode, uint64_t completions,
+				      uint64_t max_concurrent)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
 
 	w->short_image = "v1";
 	w->short_ms = 100;
-	new_service(w, mode, total, 0);
-	edit_service(w, &tx)->spec->max_concurrent = concurrent;
+	new_service(w, mode, completions, NO_NETWORK);
+	edit_service(w, &tx)->spec->max_concurrent = max_concurrent;
 	assert_int_equal(commit(w, tx), 0);
 	return w;
 }
 
-static size_t count_live(struct world *w)
+static size_t count_live_tasks(struct world *w)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
@@ -42,27 +50,27 @@ static size_t count_live(struct world *w)
 
 static void a_job_respects_its_concurrency(void **state)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__REPLICATED_JOB, 30, 4);
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 30, 4);
 
 	(void)state;
 	for (int i = 0; i < 200; i++) {
 		run(w, 10);
-		assert_true(count_live(w) <= 4);
+		assert_true(count_live_tasks(w) <= 4);
 	}
 	run(w, 3000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
 	assert_int_equal(last_run(w)->completed, 30);
 	/* Finished tasks are removed, and never created again. */
 	assert_true(store_count(w->store, PB__KIND__KIND_TASK) <= 15);
-	uint64_t before = w->index;
+	uint64_t index_before = w->index;
 	run(w, 5000);
-	assert_true(w->index == before);
+	assert_true(w->index == index_before);
 	world_free(w);
 }
 
 static void a_failing_job_is_retried_and_then_abandoned(void **state)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
 	struct store_tx *tx;
 
 	(void)state;
@@ -84,14 +92,14 @@ static void a_failing_job_is_retried_and_then_abandoned(void **state)
 }
 
 /* A task was abandoned and retried because its node was lost, but it completed after all. */
-static void late_completions_do_not_count_for_the_next_run(void **state)
+static void a_late_completion_counts_and_survives_history_trimming(void **state)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
-	const Pb__Task *first = NULL;
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
+	const Pb__Task *late_task = NULL;
 	struct store_iter it = {0};
 	struct store_tx *tx;
 	Pb__Task *t;
-	uint64_t id;
+	uint64_t late_id;
 
 	(void)state;
 	w->short_ms = 1000000;
@@ -99,29 +107,30 @@ static void late_completions_do_not_count_for_the_next_run(void **state)
 	for (const Pb__Task *task;
 	     (task = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (task->slot == 1)
-			first = task;
-	assert_non_null(first);
-	id = first->id;
+			late_task = task;
+	assert_non_null(late_task);
+	late_id = late_task->id;
 	tx = store_tx_new(w->store, wall_ms(w));
+	/* The slot gets more ended tasks than its history keeps. */
 	for (uint64_t i = 0; i < 8; i++) {
-		t = msg_clone_of(Pb__Task, first);
-		t->id = id + 1 + i;
+		t = msg_clone_of(Pb__Task, late_task);
+		t->id = late_id + 1 + i;
 		t->state = t->desired = PB__TASK_STATE__TASK_SHUTDOWN;
 		store_tx_create(tx, PB__KIND__KIND_TASK, t);
 	}
-	t = store_tx_edit(tx, PB__KIND__KIND_TASK, id);
+	t = store_tx_edit(tx, PB__KIND__KIND_TASK, late_id);
 	t->state = PB__TASK_STATE__TASK_COMPLETE;
 	t->desired = PB__TASK_STATE__TASK_SHUTDOWN;
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 1000);
-	assert_non_null(store_task(w->store, id));
-	assert_int_equal(count_live(w), 1);
+	assert_non_null(store_task(w->store, late_id));
+	assert_int_equal(count_live_tasks(w), 1);
 	world_free(w);
 }
 
 static void a_global_job_runs_once_on_each_node(void **state)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__GLOBAL_JOB, 0, 0);
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__GLOBAL_JOB, 0, 0);
 	struct store_iter it = {0};
 	bool seen[NODES + 1] = {false};
 
@@ -139,7 +148,7 @@ static void a_global_job_runs_once_on_each_node(void **state)
 
 static void a_global_job_does_not_wait_for_a_node_that_is_down(void **state)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__GLOBAL_JOB, 0, 0);
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__GLOBAL_JOB, 0, 0);
 
 	(void)state;
 	while (store_count(w->store, PB__KIND__KIND_TASK) < NODES)
@@ -153,7 +162,7 @@ static void a_global_job_does_not_wait_for_a_node_that_is_down(void **state)
 
 static void a_changed_job_starts_a_new_run(void **state)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
 	struct store_tx *tx;
 
 	(void)state;
@@ -171,9 +180,9 @@ static void a_changed_job_starts_a_new_run(void **state)
 	world_free(w);
 }
 
-static struct world *cron_world(const char *cron, Pb__Overlap overlap)
+static struct world *cluster_with_cron_job(const char *cron, Pb__Overlap overlap)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__REPLICATED_JOB, 1, 0);
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 1, 0);
 	struct store_tx *tx;
 	Pb__Service *s = edit_service(w, &tx);
 
@@ -188,7 +197,7 @@ static struct world *cron_world(const char *cron, Pb__Overlap overlap)
 
 static void a_schedule_starts_runs_and_old_runs_are_removed(void **state)
 {
-	struct world *w = cron_world("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
+	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 
 	(void)state;
 	run(w, 500);
@@ -206,24 +215,24 @@ static void a_schedule_starts_runs_and_old_runs_are_removed(void **state)
 
 static void a_change_of_leader_neither_skips_nor_repeats_a_tick(void **state)
 {
-	struct world *w = cron_world("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
-	uint64_t first;
+	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
+	uint64_t runs_before;
 
 	(void)state;
 	run(w, 4000);
-	first = web_service(w)->job->runs;
+	runs_before = web_service(w)->job->runs;
 	/* There is no leader when a tick is due. The next leader runs it exactly once. */
 	leader_end(w->leader);
 	w->now += 1500;
 	leader_begin(w->leader, w->now);
 	run(w, 1500);
-	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, first + 2);
-	/* After several missed ticks, only the last one runs; the others are counted. */
+	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, runs_before + 2);
+	/* After several missed ticks, only the last one runs; the others count as missed. */
 	leader_end(w->leader);
 	w->now += 10000;
 	leader_begin(w->leader, w->now);
 	run(w, 10);
-	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, first + 7);
+	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, runs_before + 7);
 	assert_int_equal(web_service(w)->job->missed, 4);
 	assert_non_null(strstr(web_service(w)->job->message, "had no leader"));
 	world_free(w);
@@ -231,57 +240,57 @@ static void a_change_of_leader_neither_skips_nor_repeats_a_tick(void **state)
 
 static void the_overlap_policy_is_respected(void **state)
 {
-	struct world *w = cron_world("*/2 * * * * *", PB__OVERLAP__OVERLAP_FORBID);
+	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_FORBID);
 
 	(void)state;
 	w->short_ms = 5000;
 	run(w, 12000);
-	assert_true(count_live(w) <= 1);
+	assert_true(count_live_tasks(w) <= 1);
 	assert_true(web_service(w)->job->missed >= 3);
 	assert_non_null(strstr(web_service(w)->job->message, "overlap: forbid"));
 	world_free(w);
 
-	w = cron_world("*/2 * * * * *", PB__OVERLAP__OVERLAP_REPLACE);
+	w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_REPLACE);
 	w->short_ms = 5000;
 	run(w, 12000);
-	assert_true(count_live(w) <= 1);
+	assert_true(count_live_tasks(w) <= 1);
 	assert_int_equal(web_service(w)->job->missed, 0);
 	assert_int_equal(web_service(w)->job->history[0]->state, PB__JOB_STATE__JOB_REPLACED);
 	world_free(w);
 
-	w = cron_world("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
+	w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 	w->short_ms = 5000;
 	run(w, 12000);
-	assert_true(count_live(w) >= 2);
+	assert_true(count_live_tasks(w) >= 2);
 	world_free(w);
 }
 
 static void at_most_a_hundred_runs_overlap(void **state)
 {
-	struct world *w = cron_world("* * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
+	struct world *w = cluster_with_cron_job("* * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 	struct store_tx *tx;
 
 	(void)state;
-	w->short_image = NULL;
+	w->short_image = NULL; /* no task ever ends */
 	for (int second = 0; second <= 101; second++) {
 		run(w, 10);
 		w->now += 990;
 	}
-	assert_int_equal(count_live(w), 100);
+	assert_int_equal(count_live_tasks(w), 100);
 	assert_int_equal(web_service(w)->job->missed, 1);
 	assert_string_equal(web_service(w)->job->message, "100 runs were still in progress");
-	/* A run that replaces the others is not limited. */
+	/* The limit does not apply to a run that replaces the others. */
 	edit_service(w, &tx)->spec->schedule->overlap = PB__OVERLAP__OVERLAP_REPLACE;
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 10);
 	assert_int_equal(web_service(w)->job->runs, 101);
-	assert_int_equal(count_live(w), 1);
+	assert_int_equal(count_live_tasks(w), 1);
 	world_free(w);
 }
 
 static void a_suspended_schedule_starts_nothing(void **state)
 {
-	struct world *w = cron_world("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
+	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 	struct store_tx *tx;
 	uint64_t runs;
 
@@ -302,7 +311,7 @@ static void a_suspended_schedule_starts_nothing(void **state)
 
 static void an_unknown_time_zone_is_reported(void **state)
 {
-	struct world *w = cron_world("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
+	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 	struct store_tx *tx;
 
 	(void)state;
@@ -342,12 +351,12 @@ static uint64_t new_dependent(struct world *w, Pb__Condition condition)
 	return id;
 }
 
-static size_t count_service_tasks(struct world *w, uint64_t service)
+static size_t count_service_tasks(struct world *w, uint64_t service_id)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
 
-	while (store_next_service_task(w->store, service, &it) != NULL)
+	while (store_next_service_task(w->store, service_id, &it) != NULL)
 		n++;
 	return n;
 }
@@ -355,50 +364,50 @@ static size_t count_service_tasks(struct world *w, uint64_t service)
 static void a_service_waits_for_its_dependency_only_once_and_reports_why(void **state)
 {
 	struct world *w = world_new();
-	uint64_t app = new_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
+	uint64_t app_id = new_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
 
 	(void)state;
 	run(w, 200);
-	assert_int_equal(count_service_tasks(w, app), 0);
-	assert_non_null(strstr(store_service(w->store, app)->blocked,
+	assert_int_equal(count_service_tasks(w, app_id), 0);
+	assert_non_null(strstr(store_service(w->store, app_id)->blocked,
 			       "waiting for service web, which does not exist"));
 	w->hang_image = "v1";
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, NO_NETWORK);
 	run(w, 500);
-	assert_int_equal(count_service_tasks(w, app), 0);
-	assert_string_equal(store_service(w->store, app)->blocked,
+	assert_int_equal(count_service_tasks(w, app_id), 0);
+	assert_string_equal(store_service(w->store, app_id)->blocked,
 			    "waiting for service web to be healthy");
 	w->hang_image = NULL;
 	run(w, 500);
-	assert_int_equal(count_service_tasks(w, app), 2);
-	assert_string_equal(store_service(w->store, app)->blocked, "");
-	/* Later failures of the dependency do not stop any service. */
+	assert_int_equal(count_service_tasks(w, app_id), 2);
+	assert_string_equal(store_service(w->store, app_id)->blocked, "");
+	/* Once started, the service keeps running even if its dependency stops. */
 	scale(w, 0);
 	run(w, 500);
-	assert_int_equal(count_service_tasks(w, app), 2);
+	assert_int_equal(count_service_tasks(w, app_id), 2);
 	world_free(w);
 }
 
 static void a_dependency_on_completion_waits_for_the_job(void **state)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__REPLICATED_JOB, 2, 1);
-	uint64_t app = new_dependent(w, PB__CONDITION__SERVICE_COMPLETED);
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 1);
+	uint64_t app_id = new_dependent(w, PB__CONDITION__SERVICE_COMPLETED);
 
 	(void)state;
 	w->short_ms = 2000;
 	run(w, 3000); /* one of the two tasks has completed */
-	assert_int_equal(count_service_tasks(w, app), 0);
-	assert_string_equal(store_service(w->store, app)->blocked,
+	assert_int_equal(count_service_tasks(w, app_id), 0);
+	assert_string_equal(store_service(w->store, app_id)->blocked,
 			    "waiting for service web to complete successfully");
 	run(w, 2000);
-	assert_int_equal(count_service_tasks(w, app), 2);
+	assert_int_equal(count_service_tasks(w, app_id), 2);
 	world_free(w);
 }
 
 /* A pass must fit in one log entry. */
 static void a_large_job_is_created_in_several_passes(void **state)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__REPLICATED_JOB, 20000, 0);
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 20000, 0);
 	struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now);
 
 	(void)state;
@@ -410,7 +419,7 @@ static void a_large_job_is_created_in_several_passes(void **state)
 
 static void a_large_run_is_stopped_over_several_passes(void **state)
 {
-	struct world *w = job_world(PB__SERVICE_MODE__REPLICATED_JOB, 300, 0);
+	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 300, 0);
 
 	(void)state;
 	w->short_ms = 1000000;
@@ -418,8 +427,8 @@ static void a_large_run_is_stopped_over_several_passes(void **state)
 	w->entry_rows = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 10000);
-	assert_int_equal(count_tasks(w, 0, "v1", PB__TASK_STATE__TASK_RUNNING), 0);
-	assert_int_equal(count_tasks(w, 0, "v2", PB__TASK_STATE__TASK_RUNNING), 300);
+	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 0);
+	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 300);
 	world_free(w);
 }
 
@@ -429,7 +438,7 @@ int main(void)
 		cmocka_unit_test(a_large_job_is_created_in_several_passes),
 		cmocka_unit_test(a_job_respects_its_concurrency),
 		cmocka_unit_test(a_large_run_is_stopped_over_several_passes),
-		cmocka_unit_test(late_completions_do_not_count_for_the_next_run),
+		cmocka_unit_test(a_late_completion_counts_and_survives_history_trimming),
 		cmocka_unit_test(a_failing_job_is_retried_and_then_abandoned),
 		cmocka_unit_test(a_global_job_runs_once_on_each_node),
 		cmocka_unit_test(a_global_job_does_not_wait_for_a_node_that_is_down),

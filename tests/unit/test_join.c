@@ -10,27 +10,29 @@
 
 #include <sys/stat.h>
 
-enum { NODE = 0xabc };
+enum { NODE_ID = 0xabc };
 
-static const char cluster[] = "0000000000xyz";
+static const char cluster_id_text[] = "0000000000xyz";
 
+/* The node under test, and the settings of the fake managers that it talks to. */
 struct node {
-	bool identity_replaced; /* the node gets another identity while its request is being answered */
+	bool replace_identity; /* the node gets another identity during its request */
 	struct world *world;
 	struct join_env env;
-	struct identity id;
+	struct identity identity;
 	struct sw_rand rand;
 	char dir[40], identity_dir[60], manager_dir[60], run_dir[60];
 	char *token;
-	unsigned started, requests;
-	bool wrong_key;          /* the manager certifies the wrong key */
-	bool starting;           /* the first manager refuses its next call */
-	struct sw_error refusal; /* the manager's answer, if set */
-	uint64_t node_id;
-	Pb__NodeRole granted_role, role; /* as issued, and as reported to the caller */
+	unsigned n_starts, n_issue_requests;
+	bool wrong_key;             /* the manager certifies the wrong key */
+	bool manager_starting;      /* a new cluster's manager refuses its next call */
+	struct sw_error refusal;    /* if set, the CA answers with this error */
+	Pb__NodeRole granted_role;  /* in the CA's reply */
+	Pb__NodeRole reported_role; /* in the reply to join */
+	uint64_t node_id;           /* in the reply to join */
 	bool start_fails;
-	int64_t delay_ms; /* the time that passes before a starting manager refuses */
-	char reply[100];  /* a summary of the reply to init */
+	int64_t refusal_delay_ms; /* the time that passes before a starting manager refuses */
+	char reply[100];          /* a summary of the reply to init */
 };
 
 /* ---- the manager, and the node's own socket ---- */
@@ -55,9 +57,9 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 			 *cert = NULL;
 	struct sw_error err;
 
-	n->requests++;
-	if (n->identity_replaced)
-		n->id.cert = sw_strdup("of another cluster");
+	n->n_issue_requests++;
+	if (n->replace_identity)
+		n->identity.cert = sw_strdup("of another cluster");
 	if (n->wrong_key) {
 		char *key;
 
@@ -71,11 +73,11 @@ static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 		rpc_stream_finish(s, &n->refusal);
 		return;
 	}
-	assert_int_equal(pki_sign(n->world->ca, n->world->ca_key, csr, sw_id(NODE).s, PKI_OU_WORKER,
-				  cluster, DAY_MS, &cert, &err),
+	assert_int_equal(pki_sign(n->world->ca, n->world->ca_key, csr, sw_id(NODE_ID).s,
+				  PKI_OU_WORKER, cluster_id_text, DAY_MS, &cert, &err),
 			 0);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	r.node_id = NODE;
+	r.node_id = NODE_ID;
 	r.role = n->granted_role;
 	r.managers = managers;
 	r.n_managers = 2;
@@ -97,9 +99,9 @@ static void control_on_token(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	Pb__JoinTokenReply r = PB__JOIN_TOKEN_REPLY__INIT;
 	struct node *n = arg;
 
-	if (n->starting) {
-		n->starting = false;
-		ahead_ms += n->delay_ms;
+	if (n->manager_starting) {
+		n->manager_starting = false;
+		ahead_ms += n->refusal_delay_ms;
 		rpc_stream_finish(s, &(struct sw_error){.code = SW_EPRECOND});
 		return;
 	}
@@ -108,7 +110,7 @@ static void control_on_token(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	rpc_stream_reply(s, &r.base);
 }
 
-enum { JOIN = 2, INIT };
+enum { JOIN = 2, INIT }; /* indexes into server_methods */
 
 static const struct rpc_method server_methods[] = {
 	{"/swarm.v1.Ca/Root", &pb__root_request__descriptor, &pb__root_reply__descriptor, RPC_UNARY,
@@ -137,10 +139,10 @@ static int start_node(void *arg, struct sw_error *err)
 	sw_autofree char *dir = sw_asprintf("%s/manager", n->run_dir),
 			 *path = sw_asprintf("%s/manager.sock", dir);
 
-	n->started++;
+	n->n_starts++;
 	if (n->start_fails)
 		return sw_fail(err, SW_EIO, "no network");
-	if (n->id.role != PB__NODE_ROLE__MANAGER)
+	if (n->identity.role != PB__NODE_ROLE__MANAGER)
 		return 0;
 	assert_int_equal(sw_mkdir_p(dir, 0755, err), 0);
 	n->world->second = rpc_server_new(&n->world->loop, &o);
@@ -169,7 +171,7 @@ static int fixture_setup(void **state)
 	n->token = pki_token_format(w->ca, secret, &err);
 	n->env = (struct join_env){.loop = &w->loop,
 				   .rand = &n->rand,
-				   .id = &n->id,
+				   .id = &n->identity,
 				   .identity_dir = n->identity_dir,
 				   .manager_dir = n->manager_dir,
 				   .run_dir = n->run_dir,
@@ -193,7 +195,7 @@ static int fixture_teardown(void **state)
 	struct sw_error err;
 
 	teardown((void **)&n->world);
-	identity_fini(&n->id);
+	identity_fini(&n->identity);
 	assert_int_equal(sw_remove_tree(n->dir, &err), 0);
 	free(n->token);
 	free(n);
@@ -206,13 +208,13 @@ static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 
 	n->node_id = m != NULL ? ((const Pb__JoinReply *)m)->node_id : 0;
 	if (m != NULL)
-		n->role = ((const Pb__JoinReply *)m)->role;
+		n->reported_role = ((const Pb__JoinReply *)m)->role;
 	n->world->end = *status;
 	n->world->ends++;
 }
 
 /* `first` is an address to try before the manager's, or NULL. */
-static int join(struct node *n, const char *first, const char *advertise)
+static int call_join(struct node *n, const char *first, const char *advertise)
 {
 	char *managers[] = {(char *)first, n->world->address};
 	Pb__JoinRequest request = PB__JOIN_REQUEST__INIT;
@@ -233,13 +235,13 @@ static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)
 	struct identity saved = {0};
 	struct sw_error err;
 
-	assert_int_equal(join(n, "127.0.0.1:1", ""), 0);
-	assert_int_equal(n->node_id, NODE);
-	assert_int_equal(n->started, 1);
-	assert_string_equal(n->id.address, "127.0.0.7");
-	assert_string_equal(n->id.listen, "0.0.0.0:2377");
+	assert_int_equal(call_join(n, "127.0.0.1:1", ""), 0);
+	assert_int_equal(n->node_id, NODE_ID);
+	assert_int_equal(n->n_starts, 1);
+	assert_string_equal(n->identity.address, "127.0.0.7");
+	assert_string_equal(n->identity.listen, "0.0.0.0:2377");
 	assert_int_equal(identity_load(n->identity_dir, &saved, &err), 0);
-	assert_int_equal(saved.node_id, NODE);
+	assert_int_equal(saved.node_id, NODE_ID);
 	assert_string_equal(saved.address, "127.0.0.7");
 	assert_string_equal(saved.managers[1], "10.0.0.2:2377");
 	identity_fini(&saved);
@@ -249,9 +251,9 @@ static void the_node_reports_its_address_when_it_joins(void **state)
 {
 	struct node *n = *state;
 
-	assert_int_equal(join(n, NULL, "127.0.0.8:99"), 0);
-	assert_string_equal(n->id.address, "127.0.0.8");
-	assert_string_equal(n->id.listen, "0.0.0.0:99");
+	assert_int_equal(call_join(n, NULL, "127.0.0.8:99"), 0);
+	assert_string_equal(n->identity.address, "127.0.0.8");
+	assert_string_equal(n->identity.listen, "0.0.0.0:99");
 }
 
 static void the_caller_learns_the_role_of_the_node(void **state)
@@ -259,8 +261,8 @@ static void the_caller_learns_the_role_of_the_node(void **state)
 	struct node *n = *state;
 
 	n->granted_role = PB__NODE_ROLE__MANAGER;
-	assert_int_equal(join(n, NULL, ""), 0);
-	assert_int_equal(n->role, PB__NODE_ROLE__MANAGER);
+	assert_int_equal(call_join(n, NULL, ""), 0);
+	assert_int_equal(n->reported_role, PB__NODE_ROLE__MANAGER);
 }
 
 static void joining_fails_if_the_node_cannot_start(void **state)
@@ -268,7 +270,7 @@ static void joining_fails_if_the_node_cannot_start(void **state)
 	struct node *n = *state;
 
 	n->start_fails = true;
-	assert_int_equal(join(n, NULL, ""), SW_EIO);
+	assert_int_equal(call_join(n, NULL, ""), SW_EIO);
 	assert_string_equal(n->world->end.msg, "no network");
 }
 
@@ -290,18 +292,18 @@ static void joining_needs_a_valid_token_and_a_manager(void **state)
 	assert_non_null(strstr(n->world->end.msg, "token"));
 }
 
-static void a_refusal_is_final(void **state)
+static void a_refused_token_is_not_tried_on_the_next_manager(void **state)
 {
 	struct node *n = *state;
 
-	/* The address is spelled differently, because duplicates are dropped. */
+	/* The manager is listed twice. A leading zero keeps it from counting as a duplicate. */
 	sw_autofree char *alias = sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
 
 	sw_fail(&n->refusal, SW_EAUTH, "the token was rotated");
-	assert_int_equal(join(n, alias, ""), SW_EAUTH);
-	assert_int_equal(n->requests, 1);
-	assert_null(n->id.cert);
-	assert_int_equal(n->started, 0);
+	assert_int_equal(call_join(n, alias, ""), SW_EAUTH);
+	assert_int_equal(n->n_issue_requests, 1);
+	assert_null(n->identity.cert);
+	assert_int_equal(n->n_starts, 0);
 }
 
 static void a_manager_of_another_cluster_gets_no_token(void **state)
@@ -315,8 +317,8 @@ static void a_manager_of_another_cluster_gets_no_token(void **state)
 	pki_free_key(key);
 	free(n->token);
 	n->token = pki_token_format(ca, secret, &err);
-	assert_int_equal(join(n, NULL, ""), SW_EAUTH);
-	assert_int_equal(n->requests, 0);
+	assert_int_equal(call_join(n, NULL, ""), SW_EAUTH);
+	assert_int_equal(n->n_issue_requests, 0);
 }
 
 /* ---- a new cluster ---- */
@@ -328,13 +330,13 @@ static void init_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 
 	if (r != NULL)
 		snprintf(n->reply, sizeof n->reply, "%s at %s, token %s",
-			 r->node_id == n->id.node_id ? "the node" : "another node", r->address,
-			 r->worker_token);
+			 r->node_id == n->identity.node_id ? "the node" : "another node",
+			 r->address, r->worker_token);
 	n->world->end = *status;
 	n->world->ends++;
 }
 
-static int init(struct node *n, const Pb__InitRequest *request)
+static int call_init(struct node *n, const Pb__InitRequest *request)
 {
 	unsigned ends = n->world->ends;
 
@@ -366,7 +368,7 @@ static char *read_private_file(const char *dir, const char *name, size_t *ret_n)
 	return text;
 }
 
-static Pb__ManagerBootstrap *bootstrap_of(const struct node *n)
+static Pb__ManagerBootstrap *read_bootstrap(const struct node *n)
 {
 	size_t size = 0;
 	sw_autofree char *bytes = read_private_file(n->manager_dir, "bootstrap", &size);
@@ -379,7 +381,7 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 {
 	char *pools[] = {(char *)"10.1.0.0/16", (char *)"10.2.0.0/16"};
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
-	sw_autofree char *old = NULL, *key = NULL;
+	sw_autofree char *old_path = NULL, *key = NULL;
 	struct node *n = *state;
 	Pb__ManagerBootstrap *bootstrap;
 	struct identity saved = {0};
@@ -391,15 +393,15 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	request.subnet_size = 26;
 	request.vxlan_port = 4790;
 	request.availability = PB__AVAILABILITY__DRAIN;
-	assert_int_equal(init(n, &request), 0);
+	assert_int_equal(call_init(n, &request), 0);
 	assert_string_equal(n->reply, "the node at 127.0.0.7:2377, token SWMTKN-1");
 	assert_int_equal(identity_load(n->identity_dir, &saved, &err), 0);
 	assert_int_equal(saved.role, PB__NODE_ROLE__MANAGER);
-	assert_int_equal(saved.node_id, n->id.node_id);
+	assert_int_equal(saved.node_id, n->identity.node_id);
 	assert_string_equal(saved.managers[0], "127.0.0.7:2377");
-	old = sw_asprintf("%s/old", n->manager_dir);
-	assert_int_equal(access(old, F_OK), -1);
-	bootstrap = bootstrap_of(n);
+	old_path = sw_asprintf("%s/old", n->manager_dir);
+	assert_int_equal(access(old_path, F_OK), -1);
+	bootstrap = read_bootstrap(n);
 	assert_int_equal(bootstrap->cluster_id, saved.cluster_id);
 	assert_int_equal(bootstrap->n_address_pools, 2);
 	assert_string_equal(bootstrap->address_pools[1], pools[1]);
@@ -408,66 +410,69 @@ static void a_new_cluster_begins_with_this_node_as_its_manager(void **state)
 	assert_int_equal(bootstrap->availability, PB__AVAILABILITY__DRAIN);
 	assert_int_equal(bootstrap->term, 0);
 	key = sw_strndup((char *)bootstrap->ca_key.data, bootstrap->ca_key.len);
-	assert_int_equal(pki_check(saved.ca, key, saved.ca, &err), 0); /* it is the root's key */
+	assert_int_equal(pki_check(saved.ca, key, saved.ca, &err), 0); /* the key matches the CA */
 	msg_free(&bootstrap->base);
 	identity_fini(&saved);
-	assert_int_equal(init(n, &request), SW_EPRECOND); /* the node is in a cluster now */
-	assert_int_equal(n->started, 1);
+	assert_int_equal(call_init(n, &request), SW_EPRECOND); /* the node is in a cluster now */
+	assert_int_equal(n->n_starts, 1);
 }
 
 static void a_restored_cluster_keeps_its_authority_and_state(void **state)
 {
-	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT, *bootstrap;
+	Pb__ManagerBootstrap header = PB__MANAGER_BOOTSTRAP__INIT, *bootstrap;
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autofree uint8_t *bytes = NULL;
-	sw_autofree char *source = NULL, *saved = NULL;
+	sw_autofree char *source_path = NULL, *saved_state = NULL;
 	struct node *n = *state;
 	size_t size;
 
 	write_file(n->run_dir, "restore", "the state");
-	head.cluster_id = 0x123;
-	head.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
-	head.ca_key = (ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
-	request.restore.len = msg_pack(&head.base, &bytes);
+	header.cluster_id = 0x123;
+	header.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
+	header.ca_key =
+		(ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
+	request.restore.len = msg_pack(&header.base, &bytes);
 	request.restore.data = bytes;
-	assert_int_equal(init(n, &request), SW_EINVAL); /* a backup without a term is invalid */
+	assert_int_equal(call_init(n, &request),
+			 SW_EINVAL); /* a backup without a term is invalid */
 	free(take_ptr(&bytes));
-	head.term = 7;
-	request.restore.len = msg_pack(&head.base, &bytes);
+	header.term = 7;
+	request.restore.len = msg_pack(&header.base, &bytes);
 	request.restore.data = bytes;
-	assert_int_equal(init(n, &request), 0);
-	assert_string_equal(n->id.ca, n->world->ca);
-	assert_int_equal(n->id.cluster_id, 0x123);
-	saved = read_private_file(n->manager_dir, "restore", &size);
-	assert_string_equal(saved, "the state");
-	source = sw_asprintf("%s/restore", n->run_dir);
-	assert_int_equal(access(source, F_OK), -1);
-	bootstrap = bootstrap_of(n);
+	assert_int_equal(call_init(n, &request), 0);
+	assert_string_equal(n->identity.ca, n->world->ca);
+	assert_int_equal(n->identity.cluster_id, 0x123);
+	saved_state = read_private_file(n->manager_dir, "restore", &size);
+	assert_string_equal(saved_state, "the state");
+	source_path = sw_asprintf("%s/restore", n->run_dir);
+	assert_int_equal(access(source_path, F_OK), -1);
+	bootstrap = read_bootstrap(n);
 	assert_int_equal(bootstrap->term, 7);
 	msg_free(&bootstrap->base);
 }
 
 static void an_incomplete_backup_is_not_restored(void **state)
 {
-	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT;
+	Pb__ManagerBootstrap header = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__InitRequest request = PB__INIT_REQUEST__INIT;
 	sw_autofree uint8_t *without_root = NULL, *without_state = NULL;
 	struct node *n = *state;
 
 	request.restore = (ProtobufCBinaryData){1, (uint8_t *)"\377"};
-	assert_int_equal(init(n, &request), SW_EINVAL);
-	head.term = 7;
-	request.restore.len = msg_pack(&head.base, &without_root);
+	assert_int_equal(call_init(n, &request), SW_EINVAL);
+	header.term = 7;
+	request.restore.len = msg_pack(&header.base, &without_root);
 	request.restore.data = without_root;
-	assert_int_equal(init(n, &request), SW_EINVAL);
+	assert_int_equal(call_init(n, &request), SW_EINVAL);
 	assert_string_equal(n->world->end.msg, "the backup's header is invalid");
-	head.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
-	head.ca_key = (ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
-	request.restore.len = msg_pack(&head.base, &without_state);
+	header.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
+	header.ca_key =
+		(ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
+	request.restore.len = msg_pack(&header.base, &without_state);
 	request.restore.data = without_state;
-	assert_int_not_equal(init(n, &request), 0);
+	assert_int_not_equal(call_init(n, &request), 0);
 	assert_non_null(strstr(n->world->end.msg, "/run/restore"));
-	assert_int_equal(n->started, 0);
+	assert_int_equal(n->n_starts, 0);
 }
 
 static void a_cluster_without_usable_addresses_is_not_created(void **state)
@@ -478,30 +483,30 @@ static void a_cluster_without_usable_addresses_is_not_created(void **state)
 
 	request.address_pools = pools;
 	request.n_address_pools = 1;
-	assert_int_equal(init(n, &request), SW_EINVAL);
+	assert_int_equal(call_init(n, &request), SW_EINVAL);
 	request.n_address_pools = 0;
 	request.advertise = (char *)"127.0.0.1:x";
-	assert_int_not_equal(init(n, &request), 0);
-	assert_null(n->id.cert);
-	assert_int_equal(n->started, 0);
+	assert_int_not_equal(call_init(n, &request), 0);
+	assert_null(n->identity.cert);
+	assert_int_equal(n->n_starts, 0);
 }
 
 static void init_waits_until_its_manager_is_ready(void **state)
 {
 	struct node *n = *state;
 
-	n->starting = true;
-	assert_int_equal(init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
-	assert_false(n->starting);
+	n->manager_starting = true;
+	assert_int_equal(call_init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
+	assert_false(n->manager_starting);
 }
 
 static void init_gives_up_on_a_manager_that_does_not_come_up(void **state)
 {
 	struct node *n = *state;
 
-	n->starting = true;
-	n->delay_ms = 30000;
-	assert_int_equal(init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), SW_ETIMEOUT);
+	n->manager_starting = true;
+	n->refusal_delay_ms = 30000;
+	assert_int_equal(call_init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), SW_ETIMEOUT);
 	assert_non_null(strstr(n->world->end.msg, "the manager did not come up within 30 s: "));
 	assert_string_not_equal(strchr(n->world->end.msg, ':'), ": ");
 }
@@ -516,7 +521,7 @@ static void the_files_for_the_first_manager_belong_to_its_user(void **state)
 		n->env.manager_uid = 60001;
 		n->env.manager_gid = 60002;
 	}
-	assert_int_equal(init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
+	assert_int_equal(call_init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), 0);
 	assert_int_equal(stat(path, &st), 0);
 	assert_int_equal(st.st_uid, n->env.manager_uid);
 	assert_int_equal(st.st_gid, n->env.manager_gid);
@@ -534,15 +539,15 @@ static void init_advertises_the_port_that_it_listens_on(void **state)
 	expected = sw_asprintf("127.0.0.7:%d", sw_listen_port(fd));
 	close(fd);
 	request.listen = address;
-	assert_int_equal(init(n, &request), 0);
-	assert_string_equal(n->id.listen, address);
-	assert_string_equal(n->id.managers[0], expected);
+	assert_int_equal(call_init(n, &request), 0);
+	assert_string_equal(n->identity.listen, address);
+	assert_string_equal(n->identity.managers[0], expected);
 }
 
 static void joining_saves_the_addresses_and_deletes_old_manager_state(void **state)
 {
 	struct node *n = *state;
-	sw_autofree char *key = sw_asprintf("%s/key.pem", n->identity_dir);
+	sw_autofree char *key_path = sw_asprintf("%s/key.pem", n->identity_dir);
 	struct identity saved;
 	struct stat st;
 
@@ -550,13 +555,13 @@ static void joining_saves_the_addresses_and_deletes_old_manager_state(void **sta
 	n->env.listen = "127.0.0.9:98";
 	if (geteuid() == 0)
 		n->env.manager_gid = 60002;
-	assert_int_equal(join(n, NULL, "127.0.0.8:99"), 0);
+	assert_int_equal(call_join(n, NULL, "127.0.0.8:99"), 0);
 	assert_false(sw_path_exists(n->manager_dir));
 	assert_int_equal(identity_load(n->identity_dir, &saved, NULL), 0);
 	assert_string_equal(saved.advertise, "127.0.0.8:99");
 	assert_string_equal(saved.listen, "127.0.0.9:98");
 	identity_fini(&saved);
-	assert_int_equal(stat(key, &st), 0);
+	assert_int_equal(stat(key_path, &st), 0);
 	assert_int_equal(st.st_mode & 0777, 0640);
 	assert_int_equal(st.st_gid, n->env.manager_gid);
 	assert_int_equal(stat(n->identity_dir, &st), 0);
@@ -570,8 +575,8 @@ static void joining_fails_when_every_manager_is_unavailable(void **state)
 	sw_autofree char *alias = sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
 
 	sw_fail(&n->refusal, SW_EUNAVAIL, "no leader");
-	assert_int_equal(join(n, alias, ""), SW_EUNAVAIL);
-	assert_int_equal(n->requests, 2);
+	assert_int_equal(call_join(n, alias, ""), SW_EUNAVAIL);
+	assert_int_equal(n->n_issue_requests, 2);
 }
 
 static void a_certificate_for_another_key_is_refused(void **state)
@@ -579,7 +584,7 @@ static void a_certificate_for_another_key_is_refused(void **state)
 	struct node *n = *state;
 
 	n->wrong_key = true;
-	assert_int_not_equal(join(n, NULL, ""), 0);
+	assert_int_not_equal(call_join(n, NULL, ""), 0);
 	assert_false(sw_path_exists(n->identity_dir));
 }
 
@@ -589,7 +594,7 @@ static void a_cluster_is_not_created_on_a_port_that_is_in_use(void **state)
 	struct node *n = *state;
 
 	request.listen = n->world->address;
-	assert_int_equal(init(n, &request), SW_EPRECOND);
+	assert_int_equal(call_init(n, &request), SW_EPRECOND);
 	assert_false(sw_path_exists(n->identity_dir));
 }
 
@@ -600,32 +605,35 @@ static void pools_are_checked_against_the_requested_subnet_size(void **state)
 	request.address_pools = (char *[]){"10.0.0.0/8", "172.16.0.0/20"};
 	request.n_address_pools = 2;
 	request.subnet_size = 16;
-	assert_int_equal(init(*state, &request), SW_EINVAL);
+	assert_int_equal(call_init(*state, &request), SW_EINVAL);
 }
 
 static void init_avoids_the_port_of_a_docker_manager(void **state)
 {
 	const Pb__InitRequest request = PB__INIT_REQUEST__INIT;
-	sw_autoclose int docker = -1;
+	sw_autoclose int docker_fd = -1;
 	struct node *n = *state;
 	struct stat st;
 
-	assert_int_equal(sw_listen_tcp("127.0.0.1:2377", &docker, NULL), 0);
-	assert_int_equal(init(n, &request), 0);
+	assert_int_equal(sw_listen_tcp("127.0.0.1:2377", &docker_fd, NULL), 0);
+	assert_int_equal(call_init(n, &request), 0);
 	assert_string_equal(n->reply, "the node at 127.0.0.7:2387, token SWMTKN-1");
-	assert_string_equal(n->id.listen, "0.0.0.0:2387");
+	assert_string_equal(n->identity.listen, "0.0.0.0:2387");
 	assert_true(stat(n->manager_dir, &st) == 0 && (st.st_mode & 0777) == 0700);
 }
 
-/* The user interrupts a slow `join` and runs `init`, and then the manager's reply arrives. */
+/*
+ * The user interrupts a slow `join` and runs `init`, and then the manager's reply
+ * arrives.
+ */
 static void a_late_certificate_does_not_replace_a_newer_identity(void **state)
 {
 	struct node *n = *state;
 
 	write_file(n->manager_dir, "raft", "of the new cluster");
-	n->identity_replaced = true;
-	assert_int_equal(join(n, NULL, ""), SW_EPRECOND);
-	assert_string_equal(n->id.cert, "of another cluster");
+	n->replace_identity = true;
+	assert_int_equal(call_join(n, NULL, ""), SW_EPRECOND);
+	assert_string_equal(n->identity.cert, "of another cluster");
 	assert_true(sw_path_exists(n->manager_dir));
 }
 
@@ -645,8 +653,8 @@ int main(void)
 						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(joining_needs_a_valid_token_and_a_manager,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(a_refusal_is_final, fixture_setup,
-						fixture_teardown),
+		cmocka_unit_test_setup_teardown(a_refused_token_is_not_tried_on_the_next_manager,
+						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			a_late_certificate_does_not_replace_a_newer_identity, fixture_setup,
 			fixture_teardown),

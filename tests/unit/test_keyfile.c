@@ -18,6 +18,8 @@
 #define SECRET "SWMKEY-1-secret"
 #define SALT   "salt of 16 bytes"
 
+enum { HEADER_SIZE = 24 }; /* an encrypted file begins with a magic number and a salt */
+
 static int setup(void **state)
 {
 	*state = sw_strdup("/tmp/test_keyfile.XXXXXX");
@@ -32,6 +34,7 @@ static int teardown(void **state)
 	return sw_remove_tree(dir, NULL);
 }
 
+/* Expects "file" to hold the text "key", with mode 0640, and to be encrypted or not. */
 static void expect_key(bool encrypted)
 {
 	sw_autofree char *key = NULL, *plain = NULL;
@@ -48,13 +51,18 @@ static void expect_key(bool encrypted)
 /* The ciphertexts in the next two tests were made by another implementation. */
 static void the_format_of_key_files_is_stable(void **state)
 {
-	char file[24 + 19] = "SWLOCK1\n" SALT;
+	char file[HEADER_SIZE + 3 + PASS_TAG_SIZE] = "SWLOCK1\n" SALT;
 	sw_autofree char *key = NULL;
 
 	(void)state;
-	assert_true(sw_unhex("32a5580b5f2c4c3a343f18ec7b610ae4ee9fd3", 19, file + 24));
-	assert_int_equal(keyfile_decode(SECRET, file, 39, &key, NULL, NULL), SW_ECORRUPT);
-	assert_int_equal(keyfile_decode(SECRET, file, 40, &key, NULL, NULL), SW_EAUTH);
+	assert_true(sw_unhex("32a5580b5f2c4c3a343f18ec7b610ae4ee9fd3", 3 + PASS_TAG_SIZE,
+			     file + HEADER_SIZE));
+	assert_int_equal(
+		keyfile_decode(SECRET, file, HEADER_SIZE + PASS_TAG_SIZE - 1, &key, NULL, NULL),
+		SW_ECORRUPT);
+	assert_int_equal(
+		keyfile_decode(SECRET, file, HEADER_SIZE + PASS_TAG_SIZE, &key, NULL, NULL),
+		SW_EAUTH);
 	assert_int_equal(keyfile_decode(SECRET "2", file, sizeof file, &key, NULL, NULL), SW_EAUTH);
 	assert_int_equal(keyfile_decode(SECRET, file, sizeof file, &key, NULL, NULL), 0);
 	assert_string_equal(key, "key");
@@ -62,36 +70,37 @@ static void the_format_of_key_files_is_stable(void **state)
 
 static void the_key_derived_from_a_passphrase_is_stable(void **state)
 {
+	enum { CHUNK_INDEX = 258 };
 	uint8_t sealed[3 + PASS_TAG_SIZE], plain[3];
 	struct pass_key *key;
 
 	(void)state;
 	assert_true(sw_unhex("c1bc3f1dce8241c2de9986d419de878c5f8783", sizeof sealed, sealed));
 	assert_int_equal(pass_key_new("a long passphrase", SALT, 16, &key, NULL), 0);
-	assert_true(pass_open(key, 258, false, sealed, 3, plain));
+	assert_true(pass_open(key, CHUNK_INDEX, false, sealed, 3, plain));
 	sealed[sizeof sealed - 1] ^= 1;
-	assert_false(pass_open(key, 258, false, sealed, 3, plain));
+	assert_false(pass_open(key, CHUNK_INDEX, false, sealed, 3, plain));
 	pass_key_free(key);
 }
 
 static void secrets_and_salts_are_never_reused(void **state)
 {
-	sw_autofree char *one = keyfile_new_secret(), *two = keyfile_new_secret(),
+	sw_autofree char *secret = keyfile_new_secret(), *other_secret = keyfile_new_secret(),
 			 *first_file = NULL, *second_file = NULL;
 
 	(void)state;
-	assert_int_equal(strlen(one), 52);
-	assert_string_not_equal(one + 40, two + 40);
+	assert_int_equal(strlen(secret), 52);
+	assert_string_not_equal(secret + 40, other_secret + 40); /* random right to the end */
 	for (int i = 0; i < 2; i++) {
-		assert_int_equal(keyfile_write_with(one, "file", "key", 3, 0600, NULL), 0);
+		assert_int_equal(keyfile_write_with(secret, "file", "key", 3, 0600, NULL), 0);
 		assert_int_equal(
 			sw_read_file("file", 100, i == 0 ? &first_file : &second_file, NULL, NULL),
 			0);
 	}
-	assert_memory_not_equal(first_file, second_file, 24);
+	assert_memory_not_equal(first_file, second_file, HEADER_SIZE);
 }
 
-static void protecting_wipes_the_plain_key_and_releasing_restores_it(void **state)
+static void encrypting_wipes_the_plain_key_and_decrypting_restores_it(void **state)
 {
 	sw_autoclose int plain_fd = -1;
 	char bytes[3];
@@ -129,7 +138,7 @@ static void the_error_for_a_truncated_file_names_it(void **state)
 	assert_int_equal(sw_write_file_nosync("file", "SWLOCK1\n", 8, 0600, NULL), 0);
 	assert_int_equal(keyfile_read_with(SECRET, "file", &key, NULL, &err), SW_ECORRUPT);
 	assert_string_equal(err.msg, "file: the file is truncated");
-	/* A part of the magic number does not mark a file as encrypted. */
+	/* An incomplete magic number does not mark a file as encrypted. */
 	assert_int_equal(keyfile_decode(SECRET, "SWLOCK1\n", 7, &key, NULL, NULL), 0);
 	assert_string_equal(key, "SWLOCK1");
 }
@@ -159,7 +168,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(secrets_and_salts_are_never_reused, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			protecting_wipes_the_plain_key_and_releasing_restores_it, setup, teardown),
+			encrypting_wipes_the_plain_key_and_decrypting_restores_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_error_for_a_truncated_file_names_it, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_file_with_a_second_hard_link_is_not_wiped, setup,

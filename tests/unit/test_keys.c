@@ -1,10 +1,10 @@
 // links: compose control agent_task
 // with: lib/bundle.c lib/msg_text.c
 /*
- * No key of a stack file is lost on its way to the store: each supported key is set to two
- * different values, and the rows that managers keep must differ, even after a snapshot is restored.
- * New keys are picked up automatically. If sensible values cannot be derived from a key's type, the
- * test fails until the key gets a row in `values`.
+ * Checks that no key of a stack file is lost on its way to the store or to the container. Each
+ * supported key is set to two different values, and the rows that managers keep must differ, even
+ * after a snapshot is restored. New keys are picked up automatically. If sensible values cannot be
+ * derived from a key's type, the test fails until the key gets a row in `values`.
  */
 #include "base/buf.h"
 #include "base/str.h"
@@ -15,7 +15,7 @@
 
 #include <jansson.h>
 
-/* Keys whose values are never stored. */
+/* Keys whose values are never stored. A reason may begin with the test that covers the key. */
 static const struct {
 	const char *path, *reason;
 } not_stored[] = {
@@ -37,8 +37,8 @@ static const struct {
 };
 
 /*
- * Further settings that a key needs in service `a`. Rows match by path prefix, and the last match
- * applies.
+ * Further settings that a key needs in service "a" of `base_file`; null removes a setting. Rows
+ * match by path prefix, and the last match applies.
  */
 #define JOB "\"deploy\": {\"mode\": \"replicated-job\""
 static const struct {
@@ -65,7 +65,10 @@ static const struct {
 	{"services.*.env_file[]", "{\"env_file\": [{\"path\": \"one\"}]}"},
 };
 
-/* Two different values, for keys that cannot use the default values of their type. */
+/*
+ * Two different values, for keys that can't use those from value_by_type. "null" leaves the key
+ * out.
+ */
 static const struct {
 	const char *path, *first, *second;
 } values[] = {
@@ -187,46 +190,47 @@ static json_t *value_of(const char *path, const struct schema_key *k, bool secon
 	return parse_json(value_by_type(k->type, second));
 }
 
-/* Returns the name that replaces `*` after the path component `level`. */
-static const char *name_for(const char *level)
+/* Returns the name that replaces `*` after the path component `parent`. */
+static const char *example_name(const char *parent)
 {
 	static const char *const names[][2] = {
 		{"services", "a"}, {"networks", "n"},   {"volumes", "v"},     {"secrets", "s"},
 		{"configs", "c"},  {"depends_on", "b"}, {"ulimits", "nofile"}};
 
 	for (size_t i = 0; i < SW_COUNT(names); i++)
-		if (sw_streq(names[i][0], level))
+		if (sw_streq(names[i][0], parent))
 			return names[i][1];
-	fail_msg("no name for %s.*", level);
+	fail_msg("no name for %s.*", parent);
 	return NULL;
 }
 
 /*
- * Returns the child `key` of `parent`, or its first item if it is a list. Creates it if it is
- * missing.
+ * Returns the child `key` of `parent`, and creates it if it is missing. For a list, returns the
+ * list's first item.
  */
-static json_t *ensure_child(json_t *parent, const char *key, bool list)
+static json_t *ensure_child(json_t *parent, const char *key, bool is_list)
 {
-	json_t *next = json_object_get(parent, key);
+	json_t *child = json_object_get(parent, key);
 
-	if (next == NULL || json_is_null(next)) {
-		next = list ? json_pack("[{}]") : json_object();
-		json_object_set_new(parent, key, next);
+	if (child == NULL || json_is_null(child)) {
+		child = is_list ? json_pack("[{}]") : json_object();
+		json_object_set_new(parent, key, child);
 	}
-	return list ? json_array_get(next, 0) : next;
+	return is_list ? json_array_get(child, 0) : child;
 }
 
+/* Sets the key at a schema path such as "services.*.ports[].mode". A null value removes it. */
 static void set_path(json_t *doc, const char *path, json_t *value)
 {
 	char **parts = sw_strv_split(path, '.');
 	size_t i = 0;
 
 	for (; parts[i + 1] != NULL; i++) {
-		bool list = sw_ends_with(parts[i], "[]");
+		bool is_list = sw_ends_with(parts[i], "[]");
 
 		if (sw_streq(parts[i], "*"))
-			doc = ensure_child(doc, name_for(parts[i - 1]), false);
-		else if (list)
+			doc = ensure_child(doc, example_name(parts[i - 1]), false);
+		else if (is_list)
 			parts[i][strlen(parts[i]) - 2] = 0, doc = ensure_child(doc, parts[i], true);
 		else
 			doc = ensure_child(doc, parts[i], false);
@@ -240,7 +244,7 @@ static void set_path(json_t *doc, const char *path, json_t *value)
 	sw_strv_free(parts);
 }
 
-static char *file_with(const char *path, json_t *value)
+static char *make_file_with_key(const char *path, json_t *value)
 {
 	json_t *doc = parse_json(base_file),
 	       *service = json_object_get(json_object_get(doc, "services"), "a");
@@ -278,9 +282,12 @@ static const char *fake_getenv(void *arg, const char *name)
 	return name;
 }
 
-/* Other files contain their own names, in quotes. */
-static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
-		     struct sw_error *err)
+/*
+ * stack.yml contains the text in `arg`, and there is no .env. Any other file contains F="NAME",
+ * with its own name.
+ */
+static int fake_read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+			  struct sw_error *err)
 {
 	const char *name = strrchr(path, '/') != NULL ? strrchr(path, '/') + 1 : path;
 
@@ -300,7 +307,7 @@ static int load_text(const char *text, struct compose_result *ret)
 					  .name = "shop",
 					  .working_dir = "/wd",
 					  .getenv = fake_getenv,
-					  .read = fake_read,
+					  .read = fake_read_file,
 					  .arg = (void *)(uintptr_t)text};
 
 	return compose_load(&o, ret);
@@ -316,7 +323,7 @@ static void append_packed(struct sw_buf *out, const ProtobufCMessage *m)
 }
 
 /* Returns a store restored from a snapshot of `s`. */
-static struct store *restore_copy(struct store *s)
+static struct store *copy_via_snapshot(struct store *s)
 {
 	static uint8_t buf[1 << 20];
 	struct store_snapshot *snap = store_snapshot_begin(s);
@@ -329,8 +336,8 @@ static struct store *restore_copy(struct store *s)
 }
 
 /*
- * Packs everything that a deploy creates, except the copy of the file. Settings for tasks must be
- * in their revision, because agents receive nothing else.
+ * Packs everything that a deploy creates, except the copy of the file. The task spec in a service's
+ * row is left out: a task's settings must be in its revision, because agents receive nothing else.
  */
 static void pack_rows(struct store *s, struct sw_buf *out)
 {
@@ -357,7 +364,10 @@ static void pack_rows(struct store *s, struct sw_buf *out)
 	}
 }
 
-/* Returns the error that the file causes, or NULL. */
+/*
+ * Loads and deploys the file, and appends the stored rows to `out`. Without `should_deploy`,
+ * appends the loaded spec instead. Returns an error message, or NULL on success.
+ */
 static char *store_file(const char *text, bool should_deploy, struct sw_buf *out)
 {
 	struct compose_result r;
@@ -371,10 +381,10 @@ static char *store_file(const char *text, bool should_deploy, struct sw_buf *out
 		struct world *w = world_new();
 		Pb__StackApplyReply *reply = new_reply();
 
-		if (apply_with(w, r.spec, false, false, reply) != 0) {
+		if (apply_with(w, r.spec, /* prune */ false, /* dry_run */ false, reply) != 0) {
 			error = sw_strdup(w->err.msg);
 		} else {
-			struct store *s = restore_copy(w->store);
+			struct store *s = copy_via_snapshot(w->store);
 
 			pack_rows(s, out);
 			store_free(s);
@@ -386,7 +396,7 @@ static char *store_file(const char *text, bool should_deploy, struct sw_buf *out
 	return error;
 }
 
-static bool is_stored(const char *path, const struct schema_key *k)
+static bool should_be_stored(const char *path, const struct schema_key *k)
 {
 	if (k->class != SC_HONOURED || k->sublevel != NULL)
 		return false;
@@ -396,22 +406,22 @@ static bool is_stored(const char *path, const struct schema_key *k)
 	return true;
 }
 
-struct walk {
-	unsigned keys, lost;
+struct tally {
+	unsigned n_keys, n_lost;
 };
 
 static void check_key_is_stored(void *arg, const char *path, const struct schema_key *k)
 {
-	struct walk *walk = arg;
+	struct tally *tally = arg;
 	struct sw_buf rows[2] = {SW_BUF_INIT(1 << 20), SW_BUF_INIT(1 << 20)};
-	/* Only a manager knows whether an external object exists. */
+	/* A deploy would fail, because the external object does not exist. */
 	bool should_deploy = !sw_ends_with(path, ".external");
 	char *error = NULL;
 
-	if (!is_stored(path, k))
+	if (!should_be_stored(path, k))
 		return;
 	for (int i = 0; i < 2 && error == NULL; i++) {
-		char *text = file_with(path, value_of(path, k, i == 1));
+		char *text = make_file_with_key(path, value_of(path, k, i == 1));
 
 		error = store_file(text, should_deploy, &rows[i]);
 		free(text);
@@ -421,8 +431,8 @@ static void check_key_is_stored(void *arg, const char *path, const struct schema
 		error = sw_strdup("its value is lost");
 	if (error != NULL)
 		print_message("%s: %s\n", path, error);
-	walk->lost += error != NULL;
-	walk->keys++;
+	tally->n_lost += error != NULL;
+	tally->n_keys++;
 	free(error);
 	sw_buf_fini(&rows[0]);
 	sw_buf_fini(&rows[1]);
@@ -430,13 +440,13 @@ static void check_key_is_stored(void *arg, const char *path, const struct schema
 
 static void every_key_is_stored(void **state)
 {
-	struct walk walk = {0};
+	struct tally tally = {0};
 
 	(void)state;
-	schema_walk(&schema_top, check_key_is_stored, &walk);
-	print_message("%u keys\n", walk.keys);
-	assert_true(walk.keys > 100);
-	assert_int_equal(walk.lost, 0);
+	schema_walk(&schema_top, check_key_is_stored, &tally);
+	print_message("%u keys\n", tally.n_keys);
+	assert_true(tally.n_keys > 100);
+	assert_int_equal(tally.n_lost, 0);
 }
 
 /*
@@ -467,35 +477,36 @@ static const char *const not_in_bundle[][2] = {
 static void check_key_reaches_runtime(void *arg, const char *path, const struct schema_key *k)
 {
 	const char *key = sw_skip_prefix(path, "services.*.");
-	struct walk *walk = arg;
+	struct tally *tally = arg;
 	Pb__Revision revisions[2] = {PB__REVISION__INIT, PB__REVISION__INIT};
 	struct compose_result loaded[2];
 
-	if (key == NULL || !is_stored(path, k))
+	if (key == NULL || !should_be_stored(path, k))
 		return;
 	for (size_t i = 0; i < SW_COUNT(not_in_bundle); i++)
 		if (matches(not_in_bundle[i][0], key))
 			return;
 	for (int i = 0; i < 2; i++) {
-		sw_autofree char *text = file_with(path, value_of(path, k, i == 1));
+		sw_autofree char *text = make_file_with_key(path, value_of(path, k, i == 1));
 
 		assert_int_equal(load_text(text, &loaded[i]), 0);
 		revisions[i].task = loaded[i].spec->services[0]->task;
 	}
 	/* Nodes get only the task's spec; the other keys are for the managers. */
 	if (!msg_equal(&revisions[0].base, &revisions[1].base)) {
-		sw_autostrv char **one = bundle_describe(&revisions[0]),
-				 **two = bundle_describe(&revisions[1]);
-		bool refused = one[1] == NULL || two[1] == NULL,
-		     same = sw_strv_len(one) == sw_strv_len(two);
+		sw_autostrv char **first = bundle_describe(&revisions[0]),
+				 **second = bundle_describe(&revisions[1]);
+		/* A description with only one line is an error message. */
+		bool refused = first[1] == NULL || second[1] == NULL,
+		     same = sw_strv_len(first) == sw_strv_len(second);
 
-		for (char **fact = one; *fact != NULL; fact++)
-			same &= sw_strv_has(two, *fact);
+		for (char **setting = first; *setting != NULL; setting++)
+			same &= sw_strv_has(second, *setting);
 		if (refused || same)
 			print_message("%s: %s\n", path,
-				      refused ? one[0] : "the bundle does not change");
-		walk->lost += refused || same;
-		walk->keys++;
+				      refused ? first[0] : "the bundle does not change");
+		tally->n_lost += refused || same;
+		tally->n_keys++;
 	}
 	compose_result_fini(&loaded[0]);
 	compose_result_fini(&loaded[1]);
@@ -503,13 +514,13 @@ static void check_key_reaches_runtime(void *arg, const char *path, const struct 
 
 static void every_key_of_a_task_reaches_the_runtime(void **state)
 {
-	struct walk walk = {0};
+	struct tally tally = {0};
 
 	(void)state;
-	schema_walk(&schema_top, check_key_reaches_runtime, &walk);
-	print_message("%u keys\n", walk.keys);
-	assert_true(walk.keys > 40);
-	assert_int_equal(walk.lost, 0);
+	schema_walk(&schema_top, check_key_reaches_runtime, &tally);
+	print_message("%u keys\n", tally.n_keys);
+	assert_true(tally.n_keys > 40);
+	assert_int_equal(tally.n_lost, 0);
 }
 
 static void every_type_has_a_description_for_errors(void **state)
@@ -530,6 +541,7 @@ static void every_type_has_a_description_for_errors(void **state)
 	assert_string_equal(schema_type_text(ST_LIST), "a list");
 }
 
+/* `arg` points to a key's name. Sets that name to NULL if `k` has it and is refused. */
 static void clear_if_refused(void *arg, const char *path, const struct schema_key *k)
 {
 	const char **name = arg;
@@ -539,7 +551,7 @@ static void clear_if_refused(void *arg, const char *path, const struct schema_ke
 		*name = NULL;
 }
 
-/* With only a warning, a service would run without something that it depends on. */
+/* If these keys caused only a warning, a service would run without something that it depends on. */
 static void keys_that_cannot_be_ignored_safely_are_refused(void **state)
 {
 	sw_autostrv char **names = sw_strv_split(

@@ -1,6 +1,7 @@
 // links: image
 /*
- * Identical files give the same layer digest, and a stored layer reproduces its original archive.
+ * Packing, unpacking and storing layers. Identical files must give the same digest, and a stored
+ * layer must reproduce its original archive.
  */
 #include "base/buf.h"
 #include "base/digest.h"
@@ -25,17 +26,17 @@
 
 #include <cmocka.h>
 
-static char top[64];
+static char temp_dir[64];
 
 static int setup(void **state)
 {
 	(void)state;
 	if (geteuid() != 0) {
 		printf("skipped: layers need root\n");
-		exit(77);
+		exit(77); /* CTest's code for a skipped test */
 	}
-	snprintf(top, sizeof top, "/tmp/test_layer.XXXXXX");
-	return mkdtemp(top) != NULL ? 0 : -1;
+	snprintf(temp_dir, sizeof temp_dir, "/tmp/test_layer.XXXXXX");
+	return mkdtemp(temp_dir) != NULL ? 0 : -1;
 }
 
 static int teardown(void **state)
@@ -43,7 +44,7 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	return sw_remove_tree(top, &err);
+	return sw_remove_tree(temp_dir, &err);
 }
 
 static void write_file(const char *dir, const char *name, const char *text, mode_t mode)
@@ -54,9 +55,10 @@ static void write_file(const char *dir, const char *name, const char *text, mode
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), mode, &err), 0);
 }
 
-static char *make_folder(const char *name)
+/* Creates a folder with links, a FIFO, a whiteout, a long name and extended attributes. */
+static char *make_sample_folder(const char *name)
 {
-	char *dir = sw_asprintf("%s/%s", top, name);
+	char *dir = sw_asprintf("%s/%s", temp_dir, name);
 	sw_autofree char *sub = sw_asprintf("%s/sub", dir), *whiteout = sw_asprintf("%s/gone", dir);
 	sw_autofree char *file = sw_asprintf("%s/b", dir), *hard = sw_asprintf("%s/sub/hard", dir);
 	sw_autofree char *sym = sw_asprintf("%s/link", dir), *fifo = sw_asprintf("%s/fifo", dir);
@@ -87,54 +89,55 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 static void identical_files_give_identical_archives(void **state)
 {
-	sw_autofree char *one = make_folder("one"), *two = make_folder("two");
-	struct sw_buf a = SW_BUF_INIT(1 << 20), b = SW_BUF_INIT(1 << 20);
-	struct img_pack_result r1, r2;
+	sw_autofree char *dir1 = make_sample_folder("one"), *dir2 = make_sample_folder("two");
+	struct sw_buf tar1 = SW_BUF_INIT(1 << 20), tar2 = SW_BUF_INIT(1 << 20);
+	struct img_pack_result packed1, packed2;
 	struct sw_error err;
 	struct stat st;
 
 	(void)state;
-	assert_int_equal(img_pack(one, 1000, NULL, buf_sink, &a, &r1, &err), 0);
-	assert_int_equal(img_pack(two, 1000, NULL, buf_sink, &b, &r2, &err), 0);
-	assert_string_equal(r1.diff_id, r2.diff_id);
-	assert_int_equal(a.len, b.len);
-	assert_memory_equal(a.data, b.data, a.len);
-	assert_int_equal(r1.entries, 9);
-	assert_int_equal(stat(one, &st), 0);
+	assert_int_equal(img_pack(dir1, 1000, NULL, buf_sink, &tar1, &packed1, &err), 0);
+	assert_int_equal(img_pack(dir2, 1000, NULL, buf_sink, &tar2, &packed2, &err), 0);
+	assert_string_equal(packed1.diff_id, packed2.diff_id);
+	assert_int_equal(tar1.len, tar2.len);
+	assert_memory_equal(tar1.data, tar2.data, tar1.len);
+	assert_int_equal(packed1.entries, 9);
+	assert_int_equal(stat(dir1, &st), 0);
 	assert_int_equal(st.st_mtime, 1000);
 	/*
-	 * overlayfs's own attributes are removed from the disk, too, except for the one that marks
+	 * Packing removes overlayfs's own attributes from the disk, except for the one that marks
 	 * opaque folders.
 	 */
-	sw_autofree char *sub = sw_asprintf("%s/sub", one);
+	sw_autofree char *sub = sw_asprintf("%s/sub", dir1);
 	char value[8];
 	assert_int_equal(getxattr(sub, "trusted.overlay.impure", value, sizeof value), -1);
 	assert_int_equal(getxattr(sub, "trusted.overlay.opaque", value, sizeof value), 1);
-	sw_buf_fini(&a);
-	sw_buf_fini(&b);
+	sw_buf_fini(&tar1);
+	sw_buf_fini(&tar2);
 }
 
 static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 {
-	sw_autofree char *dir = make_folder("listed"), *listing = NULL;
-	sw_autofree char *prepare =
+	sw_autofree char *dir = make_sample_folder("listed"), *listing = NULL;
+	sw_autofree char *prepare_cmd =
 		sw_asprintf("cd %s && rm n* && ln b sub/more && mknod sub/gone c 0 0 && "
 			    "touch -d @-5 a && touch -d @120 b",
 			    dir);
-	sw_autofree char *list = sw_asprintf("cd %s && tar tvf ../listed.tar --utc | "
-					     "sed -E 's/^(.).* 1970-01-01/\\1/' >../listing && "
-					     "stat -c '%%n %%X %%Y' a b link sub >>../listing",
-					     dir);
-	sw_autofree char *tar = sw_asprintf("%s.tar", dir), *path = sw_asprintf("%s/listing", top);
+	sw_autofree char *list_cmd = sw_asprintf("cd %s && tar tvf ../listed.tar --utc | "
+						 "sed -E 's/^(.).* 1970-01-01/\\1/' >../listing && "
+						 "stat -c '%%n %%X %%Y' a b link sub >>../listing",
+						 dir);
+	sw_autofree char *tar_path = sw_asprintf("%s.tar", dir),
+			 *listing_path = sw_asprintf("%s/listing", temp_dir);
 	sw_auto(sw_buf) struct sw_buf archive = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed;
 
 	(void)state;
-	assert_int_equal(system(prepare), 0);
+	assert_int_equal(system(prepare_cmd), 0);
 	assert_int_equal(img_pack(dir, 600, NULL, buf_sink, &archive, &packed, NULL), 0);
-	assert_int_equal(sw_write_file_nosync(tar, archive.data, archive.len, 0600, NULL), 0);
-	assert_int_equal(system(list), 0);
-	assert_int_equal(sw_read_file(path, 4096, &listing, NULL, NULL), 0);
+	assert_int_equal(sw_write_file_nosync(tar_path, archive.data, archive.len, 0600, NULL), 0);
+	assert_int_equal(system(list_cmd), 0);
+	assert_int_equal(sw_read_file(listing_path, 4096, &listing, NULL, NULL), 0);
 	assert_string_equal(listing, "- 00:00 a\n"
 				     "- 00:02 b\n"
 				     "p 00:10 fifo\n"
@@ -150,13 +153,14 @@ static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 
 static void only_portable_attributes_are_packed_in_order_and_once(void **state)
 {
-	/* version 2, then entries for the owner, the group and others */
+	/* A POSIX ACL: version 2, then entries for the owner, the group and others. */
 	static const char acl[] = "\2\0\0\0\1\0\7\0\0\0\0\0\4\0\5\0\0\0\0\0\40\0\5\0\0\0\0\0";
 	static const char *const names[] = {"user.second", "user.overlay.origin", "trusted.private",
 					    "user.first"};
-	sw_autofree char *dir = sw_asprintf("%s/attributes", top), *file = sw_asprintf("%s/a", dir),
-			 *hard = sw_asprintf("%s/b", dir), *sub = sw_asprintf("%s/sub", dir);
-	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1 << 20);
+	sw_autofree char *dir = sw_asprintf("%s/attributes", temp_dir),
+			 *file = sw_asprintf("%s/a", dir), *hard = sw_asprintf("%s/b", dir),
+			 *sub = sw_asprintf("%s/sub", dir);
+	sw_auto(sw_buf) struct sw_buf tar = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed;
 	const char *first, *second;
 
@@ -171,22 +175,22 @@ static void only_portable_attributes_are_packed_in_order_and_once(void **state)
 	(void)!setxattr(sub, "system.posix_acl_default", acl, sizeof acl - 1, 0);
 	assert_int_equal(setxattr(dir, "trusted.overlay.impure", "y", 1, 0), 0);
 	assert_int_equal(setxattr(sub, "trusted.overlay.opaque", "x", 1, 0), 0);
-	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &b, &packed, NULL), 0);
+	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &tar, &packed, NULL), 0);
 	assert_int_equal(packed.entries, 3); /* only "y" makes a folder opaque */
 	assert_int_equal(getxattr(dir, "trusted.overlay.impure", NULL, 0), -1);
-	for (size_t i = 0; i < b.len; i++)
-		b.data[i] = b.data[i] ?: ' ';
-	assert_non_null(first = strstr(b.data, "user.first"));
+	for (size_t i = 0; i < tar.len; i++) /* replaces NULs, so that strstr sees everything */
+		tar.data[i] = tar.data[i] ?: ' ';
+	assert_non_null(first = strstr(tar.data, "user.first"));
 	assert_non_null(second = strstr(first, "user.second"));
 	assert_null(strstr(second, "user.first"));
-	assert_null(strstr(b.data, "overlay"));
-	assert_null(strstr(b.data, "trusted"));
-	assert_null(strstr(b.data, "posix_acl"));
+	assert_null(strstr(tar.data, "overlay"));
+	assert_null(strstr(tar.data, "trusted"));
+	assert_null(strstr(tar.data, "posix_acl"));
 }
 
 static void a_missing_folder_or_an_overlong_path_is_not_packed(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/deep", top), *name = sw_asprintf("%0255d", 0);
+	sw_autofree char *dir = sw_asprintf("%s/deep", temp_dir), *name = sw_asprintf("%0255d", 0);
 	struct img_pack_result packed;
 	struct sw_error err;
 	int fd;
@@ -211,11 +215,11 @@ static void a_missing_folder_or_an_overlong_path_is_not_packed(void **state)
 
 static void the_depth_limit_does_not_count_sibling_folders(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/wide", top);
+	sw_autofree char *dir = sw_asprintf("%s/wide", temp_dir);
 	struct img_pack_result packed;
 
 	(void)state;
-	for (int i = 0; i < 1001; i++) {
+	for (int i = 0; i < 1001; i++) { /* the depth limit is 1000 */
 		sw_autofree char *sub = sw_asprintf("%s/%d", dir, i);
 
 		assert_int_equal(sw_mkdir_p(sub, 0755, NULL), 0);
@@ -225,23 +229,25 @@ static void the_depth_limit_does_not_count_sibling_folders(void **state)
 }
 
 /*
- * Packs a folder, unpacks it elsewhere, assembles the archive, and packs it again: the bytes are
- * the same each time.
+ * Packs a folder, unpacks it elsewhere, rebuilds the archive from the split file, and packs the
+ * copy: the bytes are the same each time.
  */
 static void a_layer_survives_a_round_trip(void **state)
 {
-	sw_autofree char *dir = make_folder("round"), *split = sw_asprintf("%s/split", top);
-	sw_autofree char *to = sw_asprintf("%s/to", top),
-			 *to_split = sw_asprintf("%s/to.split", top);
+	sw_autofree char *dir = make_sample_folder("round"),
+			 *split = sw_asprintf("%s/split", temp_dir);
+	sw_autofree char *copy = sw_asprintf("%s/to", temp_dir),
+			 *copy_split = sw_asprintf("%s/to.split", temp_dir);
 	struct sw_buf original = SW_BUF_INIT(1 << 20), joined = SW_BUF_INIT(1 << 20);
-	struct img_pack_result packed, again;
+	struct img_pack_result packed, repacked;
 	struct img_unpack_result unpacked;
 	struct img_unpack *unpack;
 	struct sw_error err;
 	/* cap_net_raw, as on ping: struct vfs_cap_data, revision 2 */
 	static const uint8_t caps[20] = {0, 0, 0, 2, 0, 0x20};
-	sw_autofree char *ping = sw_asprintf("%s/b", dir), *unpacked_path = sw_asprintf("%s/b", to);
-	uint8_t got[sizeof caps];
+	sw_autofree char *ping = sw_asprintf("%s/b", dir),
+			 *unpacked_path = sw_asprintf("%s/b", copy);
+	uint8_t actual_caps[sizeof caps];
 
 	(void)state;
 	assert_int_equal(setxattr(ping, "security.capability", caps, sizeof caps, 0), 0);
@@ -249,20 +255,21 @@ static void a_layer_survives_a_round_trip(void **state)
 	assert_int_equal(img_split_join(split, dir, buf_sink, &joined, &err), 0);
 	assert_int_equal(original.len, joined.len);
 	assert_memory_equal(original.data, joined.data, original.len);
-	assert_int_equal(mkdir(to, 0755), 0);
-	assert_int_equal(img_unpack_start(to, TAR_LAYER, NULL, &unpack, &err), 0);
+	assert_int_equal(mkdir(copy, 0755), 0);
+	assert_int_equal(img_unpack_start(copy, TAR_LAYER, NULL, &unpack, &err), 0);
 	assert_int_equal(img_unpack_add(unpack, original.data, original.len, &err), 0);
 	assert_int_equal(img_unpack_end(unpack, &unpacked, &err), 0);
 	assert_string_equal(unpacked.diff_id, packed.diff_id);
-	assert_int_equal(getxattr(unpacked_path, "security.capability", got, sizeof got),
-			 sizeof caps);
-	assert_memory_equal(got, caps, sizeof caps);
+	assert_int_equal(
+		getxattr(unpacked_path, "security.capability", actual_caps, sizeof actual_caps),
+		sizeof caps);
+	assert_memory_equal(actual_caps, caps, sizeof caps);
 	sw_buf_reset(&joined);
-	assert_int_equal(img_split_join(to_split, to, buf_sink, &joined, &err), 0);
+	assert_int_equal(img_split_join(copy_split, copy, buf_sink, &joined, &err), 0);
 	assert_int_equal(original.len, joined.len);
 	assert_memory_equal(original.data, joined.data, original.len);
-	assert_int_equal(img_pack(to, 1000, NULL, NULL, NULL, &again, &err), 0);
-	assert_string_equal(again.diff_id, packed.diff_id);
+	assert_int_equal(img_pack(copy, 1000, NULL, NULL, NULL, &repacked, &err), 0);
+	assert_string_equal(repacked.diff_id, packed.diff_id);
 	sw_buf_fini(&original);
 	sw_buf_fini(&joined);
 }
@@ -271,7 +278,7 @@ static void a_layer_survives_a_round_trip(void **state)
 static void archives_from_other_tools_are_read(void **state)
 {
 	static const char *const formats[] = {"gnu", "pax", "ustar"};
-	sw_autofree char *dir = sw_asprintf("%s/tree", top);
+	sw_autofree char *dir = sw_asprintf("%s/tree", temp_dir);
 	struct sw_error err;
 
 	(void)state;
@@ -279,34 +286,35 @@ static void archives_from_other_tools_are_read(void **state)
 	write_file(dir, "x", "hello", 0644);
 	write_file(dir, "y", "", 0600);
 	for (size_t i = 0; i < SW_COUNT(formats); i++) {
-		sw_autofree char *tar = sw_asprintf("%s/%s.tar", top, formats[i]);
-		sw_autofree char *to = sw_asprintf("%s/%s", top, formats[i]);
-		sw_autofree char *split = sw_asprintf("%s.split", to), *data = NULL;
+		sw_autofree char *tar_path = sw_asprintf("%s/%s.tar", temp_dir, formats[i]);
+		sw_autofree char *unpack_dir = sw_asprintf("%s/%s", temp_dir, formats[i]);
+		sw_autofree char *split = sw_asprintf("%s.split", unpack_dir), *data = NULL;
 		sw_autofree char *cmd =
-			sw_asprintf("tar -C %s --format=%s -cf %s .", dir, formats[i], tar);
-		struct sw_buf b = SW_BUF_INIT(1 << 20);
+			sw_asprintf("tar -C %s --format=%s -cf %s .", dir, formats[i], tar_path);
+		struct sw_buf joined = SW_BUF_INIT(1 << 20);
 		struct img_unpack_result unpacked;
 		size_t n;
 		int fd;
 
 		if (system(cmd) != 0)
 			skip();
-		assert_int_equal(sw_read_file(tar, 1 << 20, &data, &n, &err), 0);
-		assert_int_equal(mkdir(to, 0755), 0);
-		fd = open(tar, O_RDONLY);
-		assert_int_equal(img_unpack_fd(fd, to, TAR_LAYER, NULL, &unpacked, &err), 0);
+		assert_int_equal(sw_read_file(tar_path, 1 << 20, &data, &n, &err), 0);
+		assert_int_equal(mkdir(unpack_dir, 0755), 0);
+		fd = open(tar_path, O_RDONLY);
+		assert_int_equal(img_unpack_fd(fd, unpack_dir, TAR_LAYER, NULL, &unpacked, &err),
+				 0);
 		close(fd);
-		assert_int_equal(img_split_join(split, to, buf_sink, &b, &err), 0);
-		assert_int_equal(b.len, n);
-		assert_memory_equal(b.data, data, n);
-		sw_buf_fini(&b);
+		assert_int_equal(img_split_join(split, unpack_dir, buf_sink, &joined, &err), 0);
+		assert_int_equal(joined.len, n);
+		assert_memory_equal(joined.data, data, n);
+		sw_buf_fini(&joined);
 	}
 }
 
 static void a_duplicate_name_in_an_archive_is_reported(void **state)
 {
-	sw_autofree char *path = sw_asprintf("%s/twice", top);
-	sw_autofree char *dir = make_folder("twice_of");
+	sw_autofree char *path = sw_asprintf("%s/twice", temp_dir);
+	sw_autofree char *dir = make_sample_folder("twice_of");
 	struct sw_buf tar = SW_BUF_INIT(1 << 20), out = SW_BUF_INIT(1 << 20);
 	struct img_pack_result packed;
 	struct img_split *splitter;
@@ -315,6 +323,7 @@ static void a_duplicate_name_in_an_archive_is_reported(void **state)
 	(void)state;
 	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &tar, &packed, &err), 0);
 	assert_int_equal(img_split_new(path, &splitter, &err), 0);
+	/* The archive is added twice, the first time without its end marker. */
 	img_split_add(splitter, tar.data, tar.len - 1024);
 	img_split_add(splitter, tar.data, tar.len);
 	assert_int_equal(img_split_end(splitter, &err), 0);
@@ -336,9 +345,9 @@ static int count_bytes(void *ctx, const void *p, size_t n, struct sw_error *err)
  */
 static void the_store_keeps_layers_that_steps_need(void **state)
 {
-	sw_autofree char *path = sw_asprintf("%s/store", top);
-	sw_autofree char *tmp = NULL, *split = NULL, *found = NULL, *dir = NULL;
-	sw_autofree char *again = NULL, *again_split = NULL;
+	sw_autofree char *path = sw_asprintf("%s/store", temp_dir);
+	sw_autofree char *tmp = NULL, *split = NULL, *found_diff_id = NULL, *dir = NULL;
+	sw_autofree char *new_tmp = NULL, *new_split = NULL;
 	struct img_pack_result packed;
 	struct img_store *store;
 	struct sw_error err;
@@ -352,14 +361,14 @@ static void the_store_keeps_layers_that_steps_need(void **state)
 	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &packed, &err), 0);
 	img_store_hold_layer(store, packed.diff_id);
 	assert_int_equal(img_store_add_layer(store, packed.diff_id, tmp, packed.size, &err), 0);
-	assert_int_equal(img_store_step_find(store, "k", &found, &err), SW_ENOTFOUND);
+	assert_int_equal(img_store_step_find(store, "k", &found_diff_id, &err), SW_ENOTFOUND);
 	assert_int_equal(img_store_step_add(store, "k", packed.diff_id, &err), 0);
 	img_store_release_layer(store, packed.diff_id);
 	img_store_close(store);
 
 	assert_int_equal(img_store_open(path, &store, &err), 0);
-	assert_int_equal(img_store_step_find(store, "k", &found, &err), 0);
-	assert_string_equal(found, packed.diff_id);
+	assert_int_equal(img_store_step_find(store, "k", &found_diff_id, &err), 0);
+	assert_string_equal(found_diff_id, packed.diff_id);
 	n = 0;
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
 	assert_int_equal(n, packed.size);
@@ -369,11 +378,11 @@ static void the_store_keeps_layers_that_steps_need(void **state)
 			 SW_ECORRUPT);
 	/* The layer counts as missing, and the next download repairs it. */
 	assert_false(img_store_has_layer(store, packed.diff_id));
-	assert_int_equal(img_store_create_tmp(store, &again, &err), 0);
-	write_file(again, "file", "12345", 0644);
-	again_split = sw_asprintf("%s.split", again);
-	assert_int_equal(img_pack(again, 0, again_split, NULL, NULL, &packed, &err), 0);
-	assert_int_equal(img_store_add_layer(store, packed.diff_id, again, packed.size, &err), 0);
+	assert_int_equal(img_store_create_tmp(store, &new_tmp, &err), 0);
+	write_file(new_tmp, "file", "12345", 0644);
+	new_split = sw_asprintf("%s.split", new_tmp);
+	assert_int_equal(img_pack(new_tmp, 0, new_split, NULL, NULL, &packed, &err), 0);
+	assert_int_equal(img_store_add_layer(store, packed.diff_id, new_tmp, packed.size, &err), 0);
 	assert_int_equal(img_store_export_layer(store, packed.diff_id, count_bytes, &n, &err), 0);
 	img_store_release_layer(store, packed.diff_id);
 	assert_int_equal(img_store_step_prune(store, INT64_MAX, 1 << 20, &n, &err), 0);
@@ -411,8 +420,8 @@ static void add_image(struct img_store *store, const char *name, const char *dif
 
 static void a_removal_does_not_disturb_unfinished_work(void **state)
 {
-	sw_autofree char *path = sw_asprintf("%s/unfinished", top);
-	struct img_pack_result partial, whole, built, nameless;
+	sw_autofree char *path = sw_asprintf("%s/unfinished", temp_dir);
+	struct img_pack_result partial, complete, built, nameless;
 	struct img_store *store;
 	struct sw_error err;
 	uint64_t bytes;
@@ -421,17 +430,17 @@ static void a_removal_does_not_disturb_unfinished_work(void **state)
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
 	add_layer(store, "of a pull that was cut off", &partial);
-	add_layer(store, "of an image", &whole);
+	add_layer(store, "of an image", &complete);
 	add_layer(store, "of a build", &built);
 	add_layer(store, "of an image without a name", &nameless);
-	add_image(store, "docker.io/library/whole:1", whole.diff_id);
+	add_image(store, "docker.io/library/whole:1", complete.diff_id);
 	add_image(store, "docker.io/library/moved:1", nameless.diff_id);
 	/* The name moves to another image. */
 	add_image(store, "docker.io/library/moved:1", built.diff_id);
 	assert_int_equal(img_store_step_add(store, "k", built.diff_id, &err), 0);
 
 	assert_int_equal(img_store_remove(store, "whole:1", &err), 0);
-	assert_false(img_store_has_layer(store, whole.diff_id));
+	assert_false(img_store_has_layer(store, complete.diff_id));
 	assert_true(img_store_has_layer(store, partial.diff_id));
 	assert_int_equal(img_store_prune(store, false, &n, &bytes, &err), 0);
 	assert_int_equal(n, 1);
@@ -450,7 +459,7 @@ static void a_removal_does_not_disturb_unfinished_work(void **state)
 
 static void an_image_is_kept_while_it_has_a_name(void **state)
 {
-	sw_autofree char *path = sw_asprintf("%s/names", top);
+	sw_autofree char *path = sw_asprintf("%s/names", temp_dir);
 	struct img_pack_result layer;
 	struct img_image *image;
 	struct img_store *store;
@@ -473,7 +482,7 @@ static void an_image_is_kept_while_it_has_a_name(void **state)
 /* An image may be in use by an unfinished pull or build, or by a container. */
 static void images_in_use_are_not_removed(void **state)
 {
-	sw_autofree char *path = sw_asprintf("%s/used", top);
+	sw_autofree char *path = sw_asprintf("%s/used", temp_dir);
 	struct img_pack_result held, running;
 	struct img_image *image;
 	struct img_store *store;
@@ -509,7 +518,7 @@ static struct {
 	struct img_store *store; /* the store to which an image is being added */
 	unsigned calls;
 	bool image_was_recorded;
-} synced;
+} sync_spy;
 
 /* Overrides libc's syncfs to record the store's calls. */
 int syncfs(int fd)
@@ -518,9 +527,9 @@ int syncfs(int fd)
 	struct sw_error err;
 
 	(void)fd;
-	synced.calls++;
-	if (synced.store != NULL && img_store_get(synced.store, "new:1", &image, &err) == 0) {
-		synced.image_was_recorded = true;
+	sync_spy.calls++;
+	if (sync_spy.store != NULL && img_store_get(sync_spy.store, "new:1", &image, &err) == 0) {
+		sync_spy.image_was_recorded = true;
 		img_image_free(image);
 	}
 	return 0;
@@ -529,7 +538,7 @@ int syncfs(int fd)
 /* Otherwise a power failure would leave an image with empty files. */
 static void layers_are_synced_before_their_image_is_recorded(void **state)
 {
-	sw_autofree char *path = sw_asprintf("%s/synced", top);
+	sw_autofree char *path = sw_asprintf("%s/synced", temp_dir);
 	struct img_pack_result packed;
 	struct img_store *store;
 	struct sw_error err;
@@ -537,19 +546,19 @@ static void layers_are_synced_before_their_image_is_recorded(void **state)
 	(void)state;
 	assert_int_equal(img_store_open(path, &store, &err), 0);
 	add_layer(store, "x", &packed);
-	synced.store = store;
-	synced.calls = 0;
+	sync_spy.store = store;
+	sync_spy.calls = 0;
 	add_image(store, "docker.io/library/new:1", packed.diff_id);
-	synced.store = NULL;
-	assert_int_equal(synced.calls, 1);
-	assert_false(synced.image_was_recorded);
+	sync_spy.store = NULL;
+	assert_int_equal(sync_spy.calls, 1);
+	assert_false(sync_spy.image_was_recorded);
 	img_store_close(store);
 }
 
 /* Returns the CPU time in milliseconds that it takes to pack n files with two names each. */
-static long pack_links(int n)
+static long time_packing_links(int n)
 {
-	sw_autofree char *dir = sw_asprintf("%s/links%d", top, n);
+	sw_autofree char *dir = sw_asprintf("%s/links%d", temp_dir, n);
 	struct img_pack_result packed;
 	struct rusage before, after;
 	struct sw_error err;
@@ -572,7 +581,7 @@ static long pack_links(int n)
 
 static void packing_hard_links_takes_linear_time(void **state)
 {
-	long few = pack_links(10000), many = pack_links(40000);
+	long few = time_packing_links(10000), many = time_packing_links(40000);
 
 	(void)state;
 	assert_true(many < 8 * few + 100);
@@ -587,7 +596,7 @@ static void special_files_and_metadata_survive_packing_and_unpacking(void **stat
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(chdir(top), 0);
+	assert_int_equal(chdir(temp_dir), 0);
 	assert_int_equal(
 		system("mkdir special copy && cd special && mknod c c 1 3 && mknod b b 7 2 && "
 		       "mkfifo p && mkdir -m 1777 d && seq 60000 >f && chown 5:6 * && chmod 6755 f "

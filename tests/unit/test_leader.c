@@ -1,20 +1,26 @@
 // links: leader
-/* The leader's whole pass: spreading, loss of nodes, updates, restarts, addresses. */
+/*
+ * The leader's passes as a whole: spreading of tasks, loss of nodes, updates, restarts, addresses.
+ * The agents are simulated (leader_world.h). `run(w, ms)` advances the virtual time, and
+ * `new_service` creates the service "web" with the image "v1".
+ */
 #include "base/str.h"
 #include "tests/unit/leader_world.h"
+
+enum { ALL_NODES = 0, NO_NETWORK = 0, SMALL_NETWORK_ID = 77 };
 
 static void replicas_are_spread_and_scaled(void **state)
 {
 	struct world *w = world_new();
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 9, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 9, NO_NETWORK);
 	run(w, 200);
 	for (uint64_t id = 1; id <= NODES; id++)
 		assert_int_equal(count_running(w, id), 3);
 	scale(w, 4);
 	run(w, 200);
-	assert_int_equal(count_running(w, 0), 4);
+	assert_int_equal(count_running(w, ALL_NODES), 4);
 	for (uint64_t id = 1; id <= NODES; id++)
 		assert_in_range(count_running(w, id), 1, 2);
 	/* Tasks removed by scaling leave no history. */
@@ -31,17 +37,17 @@ static void one_pass_creates_and_places_tasks(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 100, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 100, NO_NETWORK);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
-	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_ASSIGNED), 100);
+	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 100);
 	world_free(w);
 }
 
 /*
- * A deadline in the past would be set again and again, and nothing else on the loop would run. That
- * would cost the leader its leadership.
+ * Otherwise the leader's timer would fire again and again with a deadline in the past. That would
+ * starve the rest of the loop, and the leader would lose its leadership.
  */
 static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 {
@@ -49,7 +55,7 @@ static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	run(w, 200);
 	w->dead[2] = true;
 	scale(w, 2);
@@ -62,13 +68,13 @@ static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 	world_free(w);
 }
 
-static void report_state(struct world *w, uint64_t node, const Pb__Task *t, Pb__TaskState state)
+static void report_state(struct world *w, uint64_t node_id, const Pb__Task *t, Pb__TaskState state)
 {
 	Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
 	s.task_id = t->id;
 	s.state = state;
-	leader_record_status(w->leader, node, &s);
+	leader_record_status(w->leader, node_id, &s);
 }
 
 static const Pb__Task *first_task(struct world *w)
@@ -78,14 +84,14 @@ static const Pb__Task *first_task(struct world *w)
 	return store_next_service_task(w->store, web_id(w), &it);
 }
 
-/* A report is never sent again once it has been acknowledged. */
+/* An agent never repeats a report that has been acknowledged, so the leader must keep it. */
 static void reports_in_a_refused_pass_are_not_lost(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	leader_finish_pass(w->leader, commit(w, tx));
 	report_state(w, first_task(w)->node_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
@@ -109,7 +115,7 @@ static void a_refused_pass_is_repeated(void **state)
 
 	(void)state;
 	run(w, 100);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 10, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 10, NO_NETWORK);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
 	store_tx_free(tx);
@@ -118,7 +124,7 @@ static void a_refused_pass_is_repeated(void **state)
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
-	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_ASSIGNED), 10);
+	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 10);
 	world_free(w);
 }
 
@@ -126,15 +132,15 @@ static void a_node_can_only_report_on_its_own_tasks(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
-	uint64_t owner;
+	uint64_t owner_id;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	leader_finish_pass(w->leader, commit(w, tx));
-	owner = first_task(w)->node_id;
-	report_state(w, owner % NODES + 1, first_task(w), PB__TASK_STATE__TASK_FAILED);
-	report_state(w, owner, first_task(w), PB__TASK_STATE__TASK_RUNNING);
+	owner_id = first_task(w)->node_id;
+	report_state(w, owner_id % NODES + 1, first_task(w), PB__TASK_STATE__TASK_FAILED);
+	report_state(w, owner_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
@@ -149,7 +155,7 @@ static void progress_of_a_large_service_is_batched_but_failures_are_not(void **s
 	const Pb__Task *t;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 500, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 500, NO_NETWORK);
 	for (struct store_tx *tx; (tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL;)
 		leader_finish_pass(w->leader, commit(w, tx));
 	t = store_next_service_task(w->store, web_id(w), &it);
@@ -161,7 +167,7 @@ static void progress_of_a_large_service_is_batched_but_failures_are_not(void **s
 	world_free(w);
 }
 
-static uint64_t due_in(const struct world *w)
+static uint64_t due_in_ms(const struct world *w)
 {
 	return leader_due_in(w->leader, wall_ms(w), w->now);
 }
@@ -177,7 +183,7 @@ static void settle(struct world *w)
 	} while (leader_has_work(w->leader));
 }
 
-/* Returns the number of tasks in the refused pass. */
+/* Runs a pass and fails it with `rc`. Returns the number of tasks that it would have written. */
 static size_t refuse_pass(struct world *w, int rc)
 {
 	struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now);
@@ -204,20 +210,20 @@ static void the_batch_time_depends_on_the_number_of_replicas(void **state)
 		struct world *w = world_new();
 		const Pb__Task *t;
 
-		new_service(w, PB__SERVICE_MODE__REPLICATED, rows[i].replicas, 0);
+		new_service(w, PB__SERVICE_MODE__REPLICATED, rows[i].replicas, NO_NETWORK);
 		settle(w);
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
 		assert_int_equal(leader_has_work(w->leader), rows[i].batch_ms == 0);
 		assert_int_equal(leader_is_batching(w->leader), rows[i].batch_ms != 0);
 		if (rows[i].batch_ms != 0) {
-			assert_int_equal(due_in(w), rows[i].batch_ms);
+			assert_int_equal(due_in_ms(w), rows[i].batch_ms);
 			w->now += rows[i].batch_ms + 1;
-			assert_int_equal(due_in(w), 0);
+			assert_int_equal(due_in_ms(w), 0);
 		}
 		settle(w);
 		assert_false(leader_is_batching(w->leader));
-		/* A report that repeats a task's state waits longer only if the task is running. */
+		/* Repeating a state other than RUNNING does not change the batch time. */
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
 		assert_int_equal(leader_has_work(w->leader), rows[i].batch_ms == 0);
@@ -231,20 +237,20 @@ static void the_pause_after_failed_passes_doubles_up_to_five_seconds(void **stat
 	struct world *w = world_new();
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	for (int round = 0; round < 3; round++) {
 		for (size_t i = 0; i < SW_COUNT(pauses_ms); i++) {
-			w->now += i > 0 ? due_in(w) : 0;
+			w->now += i > 0 ? due_in_ms(w) : 0;
 			agents_tick(w);
 			refuse_pass(w, SW_EIO);
-			assert_in_range(due_in(w), pauses_ms[i] * 3 / 4, pauses_ms[i] * 5 / 4);
+			assert_in_range(due_in_ms(w), pauses_ms[i] * 3 / 4, pauses_ms[i] * 5 / 4);
 		}
 		/* A new term resets the backoff, and so does a conflict. */
 		if (round == 0) {
 			leader_end(w->leader);
 			leader_begin(w->leader, w->now);
 		} else {
-			w->now += due_in(w);
+			w->now += due_in_ms(w);
 			refuse_pass(w, SW_ECONFLICT);
 		}
 		assert_true(leader_has_work(w->leader));
@@ -259,10 +265,10 @@ static void the_row_limit_doubles_after_each_committed_pass(void **state)
 
 	(void)state;
 	settle(w);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, NO_NETWORK);
 	for (int i = 0; i < 2; i++) {
 		refuse_pass(w, SW_ETOOBIG);
-		w->now += due_in(w);
+		w->now += due_in_ms(w);
 	}
 	assert_in_range(refuse_pass(w, SW_ECONFLICT), 120, 125);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
@@ -278,7 +284,7 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 	const Pb__Task *t;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	run(w, 200);
 	scale(w, 2);
 	store_tx_free(leader_step(w->leader, wall_ms(w), w->now));
@@ -289,14 +295,14 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 	leader_record_description(w->leader, 1, &d);
 	assert_false(leader_has_work(w->leader));
 	assert_false(leader_is_batching(w->leader));
-	assert_int_equal(due_in(w), UINT64_MAX);
+	assert_int_equal(due_in_ms(w), UINT64_MAX);
 	leader_begin(w->leader, w->now);
 	assert_false(leader_is_batching(w->leader));
 	leader_finish_pass(w->leader, SW_EUNKNOWN); /* the outcome of the earlier term's pass */
 	assert_true(leader_has_work(w->leader));
 	settle(w);
-	assert_int_equal(count_running(w, 0), 1);
-	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_ASSIGNED), 1);
+	assert_int_equal(count_running(w, ALL_NODES), 1);
+	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 1);
 	assert_null(store_node(w->store, 1)->description);
 	world_free(w);
 }
@@ -319,25 +325,25 @@ static void removed_tasks_and_nodes_are_forgotten(void **state)
 	leader_record_refusal(w->leader, 1, w->now);
 	settle(w);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_NODE), 0);
-	assert_int_equal(due_in(w), UINT64_MAX);
+	assert_int_equal(due_in_ms(w), UINT64_MAX);
 	world_free(w);
 }
 
 static void the_loss_of_many_nodes_is_spread_over_passes(void **state)
 {
-	enum { MANY = 100 };
+	enum { TOTAL_NODES = 100 };
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
-	for (uint64_t id = NODES + 1; id <= MANY; id++)
+	for (uint64_t id = NODES + 1; id <= TOTAL_NODES; id++)
 		add_node(w, tx, id);
 	assert_int_equal(commit(w, tx), 0);
 	leader_begin(w->leader, w->now);
 	settle(w);
 	w->entry_rows = 80;
 	run(w, 7000);
-	for (uint64_t id = NODES + 1; id <= MANY; id++)
+	for (uint64_t id = NODES + 1; id <= TOTAL_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_DOWN);
 	world_free(w);
 }
@@ -347,42 +353,42 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_rows(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
-	size_t rows = SIZE_MAX;
+	size_t previous_rows = SIZE_MAX;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, NO_NETWORK);
 	for (int i = 0; i < 4; i++) {
-		uint64_t wait = leader_due_in(w->leader, wall_ms(w), w->now);
+		uint64_t wait_ms = leader_due_in(w->leader, wall_ms(w), w->now);
 
-		assert_true(i == 0 || (wait > 0 && wait < 10000));
+		assert_true(i == 0 || (wait_ms > 0 && wait_ms < 10000));
 		assert_true(i == 0 || !leader_has_work(w->leader));
-		w->now += i > 0 ? wait : 0;
+		w->now += i > 0 ? wait_ms : 0;
 		leader_record_heartbeat(w->leader, 1, w->now);
 		tx = leader_step(w->leader, wall_ms(w), w->now);
 		assert_non_null(tx);
-		assert_true(i < 2 || store_tx_row_count(tx) < rows);
-		rows = store_tx_row_count(tx);
+		assert_true(i < 2 || store_tx_row_count(tx) < previous_rows);
+		previous_rows = store_tx_row_count(tx);
 		store_tx_free(tx);
 		leader_finish_pass(w->leader, SW_ETOOBIG);
 	}
 	run(w, 2000);
-	assert_int_equal(count_running(w, 0), 1000);
+	assert_int_equal(count_running(w, ALL_NODES), 1000);
 	world_free(w);
 }
 
-static void report_address(struct world *w, uint64_t node, const char *address)
+static void report_address(struct world *w, uint64_t node_id, const char *address)
 {
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 
 	d.address = (char *)address;
-	leader_record_description(w->leader, node, &d);
+	leader_record_description(w->leader, node_id, &d);
 }
 
 /* A node that claimed another node's address would receive its traffic. */
 static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 {
 	struct world *w = world_new();
-	struct sw_id_text id = sw_id(2);
+	struct sw_id_text owner_id = sw_id(2);
 
 	(void)state;
 	report_address(w, 2, "10.0.0.2");
@@ -391,7 +397,7 @@ static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 	run(w, 100);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_DOWN);
-	assert_non_null(strstr(store_node(w->store, 1)->message, id.s));
+	assert_non_null(strstr(store_node(w->store, 1)->message, owner_id.s));
 	/* The first owner falls silent, as if its host had been reinstalled. */
 	w->dead[2] = true;
 	run(w, 6000);
@@ -413,17 +419,17 @@ static void tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns(void *
 	struct world *w = world_new();
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, NO_NETWORK);
 	run(w, 200);
 	w->dead[2] = true;
 	run(w, 6000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_int_equal(count_running(w, 2), 0);
-	assert_int_equal(count_running(w, 0), 6);
+	assert_int_equal(count_running(w, ALL_NODES), 6);
 	w->dead[2] = false;
 	run(w, 1000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
-	assert_int_equal(count_running(w, 0), 6);
+	assert_int_equal(count_running(w, ALL_NODES), 6);
 	/* The old tasks have been stopped. */
 	struct store_iter it = {0};
 	for (const Pb__Task *t; (t = store_next_node_task(w->store, 2, &it)) != NULL;)
@@ -431,13 +437,13 @@ static void tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns(void *
 	world_free(w);
 }
 
-/* Timers fire before any data is read, as they do after the machine was paused. */
+/* After the machine was paused, the leader's timer fires before it has read any heartbeat. */
 static void a_leader_that_was_paused_declares_no_node_dead(void **state)
 {
 	struct world *w = world_new();
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, NO_NETWORK);
 	run(w, 1000);
 	w->now += 60000;
 	assert_null(leader_step(w->leader, wall_ms(w), w->now));
@@ -447,11 +453,11 @@ static void a_leader_that_was_paused_declares_no_node_dead(void **state)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_READY);
 	run(w, 1500);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
-	assert_int_equal(count_running(w, 0), 6);
+	assert_int_equal(count_running(w, ALL_NODES), 6);
 	world_free(w);
 }
 
-static void the_grace_after_a_refusal_counts_from_the_time_of_the_refusal(void **state)
+static void a_refused_connection_restarts_the_grace_period(void **state)
 {
 	struct world *w = world_new();
 
@@ -468,7 +474,7 @@ static void the_grace_after_a_refusal_counts_from_the_time_of_the_refusal(void *
 	world_free(w);
 }
 
-/* There are more nodes than the managers can accept within the grace period. */
+/* In a large cluster, not all nodes can reconnect within the grace period. */
 static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 {
 	struct world *w = world_new();
@@ -495,11 +501,11 @@ static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 
 /* ---- a rotation of the CA ---- */
 
-static void set_ca_number(struct world *w, uint64_t node, uint32_t ca_number)
+static void set_ca_number(struct world *w, uint64_t node_id, uint32_t ca_number)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, node))->ca_number = ca_number;
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, node_id))->ca_number = ca_number;
 	assert_int_equal(commit(w, tx), 0);
 }
 
@@ -531,7 +537,7 @@ static void drain_moves_tasks_and_pause_does_not(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, NO_NETWORK);
 	run(w, 200);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 1))->spec->availability =
@@ -552,7 +558,7 @@ static void a_global_service_follows_the_nodes(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__GLOBAL, 0, 0);
+	new_service(w, PB__SERVICE_MODE__GLOBAL, 0, NO_NETWORK);
 	run(w, 200);
 	for (uint64_t id = 1; id <= NODES; id++)
 		assert_int_equal(count_running(w, id), 1);
@@ -570,10 +576,10 @@ static void a_global_service_follows_the_nodes(void **state)
 	assert_int_equal(count_running(w, 1), 1);
 	w->dead[3] = true;
 	run(w, 6000);
-	assert_int_equal(count_running(w, 0), 2);
+	assert_int_equal(count_running(w, ALL_NODES), 2);
 	w->dead[3] = false;
 	run(w, 1000);
-	assert_int_equal(count_running(w, 0), 3);
+	assert_int_equal(count_running(w, ALL_NODES), 3);
 	world_free(w);
 }
 
@@ -582,22 +588,22 @@ static void an_update_replaces_tasks_one_by_one(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, NO_NETWORK);
 	run(w, 200);
 	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	for (int i = 0; i < 200; i++) {
 		run(w, 10);
-		assert_true(count_running(w, 0) >= 4);
+		assert_true(count_running(w, ALL_NODES) >= 4);
 	}
-	assert_int_equal(count_tasks(w, 0, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
+	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
 	assert_int_equal(store_service(w->store, web_id(w))->update->state,
 			 PB__UPDATE_STATE__UPDATE_COMPLETED);
 	begin_update(w, "v3", 2, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	for (int i = 0; i < 200; i++) {
 		run(w, 10);
-		assert_true(count_running(w, 0) >= 5);
+		assert_true(count_running(w, ALL_NODES) >= 5);
 	}
-	assert_int_equal(count_tasks(w, 0, "v3", PB__TASK_STATE__TASK_RUNNING), 5);
+	assert_int_equal(count_tasks(w, ALL_NODES, "v3", PB__TASK_STATE__TASK_RUNNING), 5);
 	world_free(w);
 }
 
@@ -606,24 +612,24 @@ static void a_failing_update_pauses_or_rolls_back(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, NO_NETWORK);
 	run(w, 200);
 	w->fail_image = "bad";
 	begin_update(w, "bad", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 3000);
 	assert_int_equal(store_service(w->store, web_id(w))->update->state,
 			 PB__UPDATE_STATE__UPDATE_PAUSED);
-	assert_int_equal(count_tasks(w, 0, "v1", PB__TASK_STATE__TASK_RUNNING), 4);
+	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 4);
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 3000);
-	assert_int_equal(count_tasks(w, 0, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
+	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
 	begin_update(w, "bad", 2, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	/* The spec has no rollback section, so the default monitor time of 5 s applies. */
 	run(w, 10000);
 	assert_int_equal(store_service(w->store, web_id(w))->update->state,
 			 PB__UPDATE_STATE__ROLLBACK_COMPLETED);
-	assert_int_equal(count_tasks(w, 0, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
+	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 5);
 	world_free(w);
 }
 
@@ -635,7 +641,10 @@ static void set_history_limit(struct world *w, int32_t limit)
 	assert_int_equal(commit(w, tx), 0);
 }
 
-/* The back-off applies even if no history is kept, because deleted tasks still count. */
+/*
+ * The back-off applies even if no history is kept, because the failures of deleted tasks are still
+ * counted.
+ */
 static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 {
 	static const struct {
@@ -646,16 +655,16 @@ static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct world *w = world_new();
-		uint64_t before;
+		uint64_t index_before;
 
 		set_history_limit(w, rows[i].limit);
 		w->fail_image = "v1";
-		new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
+		new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 		run(w, 60000);
 		/* 1 + 2 + 4 + 8 + 16 + 32 s: about six attempts in the first minute. */
-		before = w->index;
+		index_before = w->index;
 		run(w, 60000);
-		assert_true(w->index - before < 40);
+		assert_true(w->index - index_before < 40);
 		assert_true(store_count(w->store, PB__KIND__KIND_TASK) <= 3 * rows[i].max_tasks);
 		world_free(w);
 	}
@@ -669,15 +678,15 @@ static void a_long_run_resets_the_back_off(void **state)
 	w->short_image = "v1";
 	w->short_fails = true;
 	w->short_ms = 100;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
-	run(w, 40000); /* the delay is 32 s by now */
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
+	run(w, 40000); /* the restart delay is 32 s by now */
 	w->short_ms = 90000;
 	run(w, 60000);
-	assert_int_equal(count_running(w, 0), 1);
-	while (count_running(w, 0) == 1)
+	assert_int_equal(count_running(w, ALL_NODES), 1);
+	while (count_running(w, ALL_NODES) == 1)
 		run(w, 100);
 	run(w, 2000);
-	assert_int_equal(count_running(w, 0), 1);
+	assert_int_equal(count_running(w, ALL_NODES), 1);
 	world_free(w);
 }
 
@@ -692,7 +701,7 @@ static void an_update_counts_failures_even_without_task_history(void **state)
 
 	(void)state;
 	set_history_limit(w, 0);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	run(w, 2000);
 	w->fail_image = "v2";
 	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
@@ -713,19 +722,19 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 	enum { TASKS = 1000, SECONDS = 60 };
 	struct world *w = world_new();
 	struct sw_rand rand;
-	int64_t *due = sw_new_n(int64_t, TASKS);
+	int64_t *next_report_ms = sw_new_n(int64_t, TASKS);
 	uint32_t *restarts = sw_new_n(uint32_t, TASKS);
-	uint64_t before;
+	uint64_t index_before;
 
 	(void)state;
 	sw_rand_init(&rand, 3);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, TASKS, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, TASKS, NO_NETWORK);
 	run(w, 1000);
-	assert_int_equal(count_running(w, 0), TASKS);
+	assert_int_equal(count_running(w, ALL_NODES), TASKS);
 	for (int i = 0; i < TASKS; i++)
-		due[i] = (int64_t)(w->now + sw_rand_below(&rand, 30000));
-	before = w->index;
-	for (uint64_t end = w->now + SECONDS * 1000; w->now < end; w->now++) {
+		next_report_ms[i] = (int64_t)(w->now + sw_rand_below(&rand, 30000));
+	index_before = w->index;
+	for (uint64_t end_ms = w->now + SECONDS * 1000; w->now < end_ms; w->now++) {
 		struct store_iter it = {0};
 		int i = 0;
 
@@ -735,13 +744,13 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 		     (t = store_next_service_task(w->store, web_id(w), &it)) != NULL; i++) {
 			Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
-			if ((int64_t)w->now < due[i])
+			if ((int64_t)w->now < next_report_ms[i])
 				continue;
 			s.task_id = t->id;
 			s.state = PB__TASK_STATE__TASK_RUNNING;
 			s.down = restarts[i] % 2 == 0;
 			s.restarts = ++restarts[i];
-			due[i] = (int64_t)w->now + (s.down ? 30000 : 20);
+			next_report_ms[i] = (int64_t)w->now + (s.down ? 30000 : 20);
 			leader_record_status(w->leader, t->node_id, &s);
 		}
 		while (leader_has_work(w->leader) ||
@@ -753,10 +762,11 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 			leader_finish_pass(w->leader, commit(w, tx));
 		}
 	}
-	print_message("%llu entries a second\n", (unsigned long long)(w->index - before) / SECONDS);
-	assert_true(w->index - before > SECONDS);
-	assert_true(w->index - before < 20 * SECONDS);
-	free(due);
+	print_message("%llu entries a second\n",
+		      (unsigned long long)(w->index - index_before) / SECONDS);
+	assert_true(w->index - index_before > SECONDS);
+	assert_true(w->index - index_before < 20 * SECONDS);
+	free(next_report_ms);
 	free(restarts);
 	world_free(w);
 }
@@ -764,16 +774,16 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 static void rejected_tasks_are_retried_with_a_back_off(void **state)
 {
 	struct world *w = world_new();
-	uint64_t before;
+	uint64_t index_before;
 
 	(void)state;
 	w->fail_image = "v1";
 	w->reject = true;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	run(w, 60000);
-	before = w->index;
+	index_before = w->index;
 	run(w, 60000);
-	assert_true(w->index - before < 40);
+	assert_true(w->index - index_before < 40);
 	world_free(w);
 }
 
@@ -784,7 +794,7 @@ static void add_small_network(struct world *w)
 	Pb__IpamConfig *ipam = sw_new(Pb__IpamConfig);
 
 	pb__network__init(n);
-	n->id = 77;
+	n->id = SMALL_NETWORK_ID;
 	n->spec = sw_new(Pb__NetworkSpec);
 	pb__network_spec__init(n->spec);
 	msg_set_str(&n->spec->name, "net");
@@ -796,8 +806,8 @@ static void add_small_network(struct world *w)
 }
 
 /*
- * A node's kernel may hang while its agent keeps running. That must not keep other tasks from
- * stopping.
+ * A node's kernel may hang while its agent keeps running. The node then never confirms that it has
+ * stopped sending connections to a task. That must not keep the task from stopping.
  */
 static void a_node_that_confirms_nothing_does_not_block_a_stop(void **state)
 {
@@ -805,9 +815,9 @@ static void a_node_that_confirms_nothing_does_not_block_a_stop(void **state)
 
 	(void)state;
 	add_small_network(w);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 77);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, SMALL_NETWORK_ID);
 	run(w, 300);
-	assert_int_equal(count_running(w, 0), 1);
+	assert_int_equal(count_running(w, ALL_NODES), 1);
 	w->never_stops = true;
 	scale(w, 0);
 	run(w, 9000);
@@ -826,7 +836,7 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 
 	(void)state;
 	add_small_network(source);
-	new_service(source, PB__SERVICE_MODE__REPLICATED, 1, 77);
+	new_service(source, PB__SERVICE_MODE__REPLICATED, 1, SMALL_NETWORK_ID);
 	run(source, 300);
 	assert_false(first_task(source)->reachable);
 	scale(source, 2);
@@ -837,32 +847,33 @@ static void the_leader_continues_from_a_restored_snapshot(void **state)
 	assert_int_equal(store_restore(w->store, data, n, NULL), 0);
 	w->index = source->index;
 	assert_true(leader_has_work(w->leader));
-	assert_int_equal(due_in(w), 0); /* the running task's wait must begin */
+	assert_int_equal(due_in_ms(w), 0); /* to start waiting for the task to become reachable */
 	world_free(source);
 	world_free(w);
 }
 
-static void addresses_are_returned_to_the_network(void **state)
+static void addresses_of_removed_tasks_are_reused(void **state)
 {
 	struct world *w = world_new();
 
 	(void)state;
 	add_small_network(w);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 7, 77);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 7, SMALL_NETWORK_ID);
 	run(w, 300);
 	/* Eight addresses, minus network, broadcast and gateway. */
-	assert_int_equal(count_running(w, 0), 5);
-	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_NEW), 2);
+	assert_int_equal(count_running(w, ALL_NODES), 5);
+	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_NEW), 2);
 	struct store_iter it = {0};
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_NEW)
 			assert_non_null(strstr(t->message, "no free address"));
-	assert_int_equal(store_network(w->store, 77)->vni, 1 << 23);
+	assert_int_equal(store_network(w->store, SMALL_NETWORK_ID)->vni,
+			 1 << 23); /* the first VNI */
 	scale(w, 3);
 	run(w, 300);
 	scale(w, 5);
 	run(w, 300);
-	assert_int_equal(count_running(w, 0), 5);
+	assert_int_equal(count_running(w, ALL_NODES), 5);
 	world_free(w);
 }
 
@@ -889,7 +900,7 @@ static void a_removed_service_leaves_nothing_behind(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 5, NO_NETWORK);
 	run(w, 200);
 	edit_service(w, &tx)->removing = true;
 	assert_int_equal(commit(w, tx), 0);
@@ -904,31 +915,31 @@ static void a_removed_service_leaves_nothing_behind(void **state)
  * A new leader checks all services in small steps, so that writes continue between the steps and
  * new services need not wait.
  */
-static void a_new_leader_examines_everything_in_small_passes(void **state)
+static void a_new_leader_checks_all_services_in_small_passes(void **state)
 {
-	enum { OTHERS = 5000, STEPS = 10 };
+	enum { IDLE_SERVICES = 5000, MIN_STEPS = 10 };
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	unsigned steps = 0;
 
 	(void)state;
-	for (unsigned i = 0; i < OTHERS; i++)
+	for (unsigned i = 0; i < IDLE_SERVICES; i++)
 		add_idle_service(w, tx, i);
 	assert_int_equal(commit(w, tx), 0);
 	leader_end(w->leader);
 	leader_begin(w->leader, w->now);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	tx = leader_step(w->leader, wall_ms(w), w->now);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
-	assert_int_equal(count_tasks(w, 0, NULL, PB__TASK_STATE__TASK_ASSIGNED), 3);
+	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 3);
 	for (; leader_has_work(w->leader); steps++) {
 		tx = leader_step(w->leader, wall_ms(w), w->now);
 		if (tx != NULL)
 			leader_finish_pass(w->leader, commit(w, tx));
-		assert_true(steps < OTHERS);
+		assert_true(steps < IDLE_SERVICES);
 	}
-	assert_true(steps > STEPS);
+	assert_true(steps > MIN_STEPS);
 	world_free(w);
 }
 
@@ -939,7 +950,7 @@ static void updating_the_messages_of_many_pending_tasks_is_spread_over_passes(vo
 	struct store_tx *tx;
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 0, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 0, NO_NETWORK);
 	edit_service(w, &tx)->spec->replicas = 500;
 	reserve(w, tx, 1 << 30, 0); /* the nodes have no memory */
 	assert_int_equal(commit(w, tx), 0);
@@ -957,13 +968,13 @@ static void an_update_of_all_tasks_at_once_is_spread_over_passes(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 300, 0);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 300, NO_NETWORK);
 	run(w, 500);
 	w->entry_rows = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 10000);
-	assert_int_equal(count_tasks(w, 0, "v2", PB__TASK_STATE__TASK_RUNNING), 300);
-	assert_int_equal(count_tasks(w, 0, "v1", PB__TASK_STATE__TASK_RUNNING), 0);
+	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 300);
+	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 0);
 	world_free(w);
 }
 
@@ -989,7 +1000,7 @@ int main(void)
 		cmocka_unit_test(the_address_of_a_live_node_cannot_be_claimed),
 		cmocka_unit_test(tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns),
 		cmocka_unit_test(a_leader_that_was_paused_declares_no_node_dead),
-		cmocka_unit_test(the_grace_after_a_refusal_counts_from_the_time_of_the_refusal),
+		cmocka_unit_test(a_refused_connection_restarts_the_grace_period),
 		cmocka_unit_test(a_new_leader_waits_while_nodes_are_still_connecting),
 		cmocka_unit_test(the_former_ca_is_trusted_while_a_node_needs_it),
 		cmocka_unit_test(drain_moves_tasks_and_pause_does_not),
@@ -1003,9 +1014,9 @@ int main(void)
 		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),
 		cmocka_unit_test(a_node_that_confirms_nothing_does_not_block_a_stop),
 		cmocka_unit_test(the_leader_continues_from_a_restored_snapshot),
-		cmocka_unit_test(addresses_are_returned_to_the_network),
+		cmocka_unit_test(addresses_of_removed_tasks_are_reused),
 		cmocka_unit_test(a_removed_service_leaves_nothing_behind),
-		cmocka_unit_test(a_new_leader_examines_everything_in_small_passes),
+		cmocka_unit_test(a_new_leader_checks_all_services_in_small_passes),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -57,7 +57,7 @@ static void an_explicit_zero_is_found(void **state)
 	assert_non_null(level_find_newer(changes, LEVEL(0, 1), &p.base));
 }
 
-/* Otherwise an upgraded agent could keep the leader from storing anything. */
+/* Otherwise a new field in an upgraded agent's report could make all the leader's writes fail. */
 static void agent_reports_are_exempt(void **state)
 {
 	static const struct level_change changes[] = {
@@ -77,8 +77,8 @@ static void agent_reports_are_exempt(void **state)
 }
 
 /*
- * Managers of release 0.1 know the kinds up to KIND_VOLUME_COPY. The table must name the release of
- * each later kind, and this program must support every level in the table.
+ * Managers of release 0.1 know the kinds up to KIND_VOLUME_COPY. Each later kind must have a row in
+ * `level_changes`, and this program must support every level in that table.
  */
 static void every_new_field_has_a_level(void **state)
 {

@@ -28,24 +28,29 @@
 
 #include <cmocka.h>
 
-enum { MAX_TEXT = 1 << 16, MAX_AGENTS = 256, MAX_TASKS = 36, STEP_MS = 100, OP_MS = 1 };
+enum { MAX_TEXT = 1 << 16, MAX_AGENTS = 256, FAKE_PID = 77 };
+enum {
+	MAX_TASKS = 36, /* a task's ID is a single digit in base 36 */
+	STEP_MS = 100,  /* the time that passes after each command */
+	OP_MS = 1,      /* the duration of an asynchronous operation */
+};
 
-/* The fake host's state for one task. `host.tasks` is indexed by the task's ID, a single letter. */
+/* The fake host's state for one task. `host.containers` is indexed by the task's ID. */
 struct rt_container {
-	bool exists, has_health_check, has_start_period, in_network;
+	bool exists, has_health_check, has_start_period, has_sandbox;
 	struct sw_id_text id;
 	enum rt_state state;
 	struct rt_exit exit;
 	const char *op; /* the operation in progress, or NULL */
 	rt_done done;
-	img_pull_done pulled;
-	void (*joined)(void *arg, const char *netns, const struct sw_error *err);
-	rt_exec_done probed;
+	img_pull_done on_pull_done;
+	void (*on_join_done)(void *arg, const char *netns, const struct sw_error *err);
+	rt_exec_done on_probe_done;
 	void (*on_serving)(void *arg);
 	void *ctx, *probe_ctx, *serving_arg;
 };
 
-/* Agents are killed rather than freed, as on a node. */
+/* An agent is never freed: as on a real node, it is killed, and the next one takes over. */
 static struct agent {
 	struct sim_life life;
 	struct tasks *tasks;
@@ -55,23 +60,28 @@ static struct sw_buf out = SW_BUF_INIT(MAX_TEXT);
 static char dir[] = "/tmp/test_lifecycle.XXXXXX";
 
 static struct {
-	struct rt_container tasks[MAX_TASKS];
-	char failing[16], refused[16], held[16]; /* names of operations */
-	struct rt_exec_result probe;
-	bool no_image, no_network, verbose, published;
-	unsigned accepted, queued; /* the connections of each container */
-	uint64_t noted_ms;
+	struct rt_container containers[MAX_TASKS];
+	char failing_op[16], refused_op[16], held_op[16]; /* set by "fail", "refuse" and "hold" */
+	struct rt_exec_result probe;                      /* the result of every health check */
+	bool no_image, no_network, verbose, published;    /* see the command "set" */
+	unsigned accepted, queued; /* the connection counts of every container */
+	uint64_t last_output_ms;
 } host;
 
-static void begin_note(const struct rt_container *c, const char *text)
+/*
+ * Adds `text` to the line's results. It is preceded by the elapsed time if there was a pause, and
+ * followed by @LETTER if `c` belongs to a task other than "a".
+ */
+static void print_item(const struct rt_container *c, const char *text)
 {
-	if (sim.now >= host.noted_ms + STEP_MS) {
-		sw_buf_addf(&out, "\nafter %.1f s:", (double)(sim.now - host.noted_ms) / 1000);
-		host.noted_ms = sim.now;
+	if (sim.now >= host.last_output_ms + STEP_MS) {
+		sw_buf_addf(&out,
+			    "\nafter %.1f s:", (double)(sim.now - host.last_output_ms) / 1000);
+		host.last_output_ms = sim.now;
 	}
 	sw_buf_addf(&out, "%s%s", out.len > 0 ? " " : "", text);
-	if (c != NULL && c != &host.tasks[msg_text_id("a")])
-		sw_buf_addf(&out, "@%c", sw_id((uint64_t)(c - host.tasks)).s[SW_ID_LEN - 1]);
+	if (c != NULL && c != &host.containers[msg_text_id("a")])
+		sw_buf_addf(&out, "@%c", sw_id((uint64_t)(c - host.containers)).s[SW_ID_LEN - 1]);
 }
 
 /* ---- asynchronous operations ---- */
@@ -81,29 +91,29 @@ static void op_on_due(void *arg, bool fire)
 	struct rt_container *c = arg;
 	const struct sw_error broken = {.code = SW_EIO, .msg = "broken"};
 
-	if (!fire || c->op == NULL || sw_streq(c->op, host.held))
+	if (!fire || c->op == NULL || sw_streq(c->op, host.held_op))
 		return;
 	const char *op = c->op;
-	const struct sw_error *err = sw_streq(op, host.failing) ? &broken : NULL;
+	const struct sw_error *err = sw_streq(op, host.failing_op) ? &broken : NULL;
 
 	c->op = NULL;
 	if (sw_streq(op, "pull")) {
-		c->pulled(NULL, "sha256:1", err, c->ctx);
+		c->on_pull_done(NULL, "sha256:1", err, c->ctx);
 	} else if (sw_streq(op, "join")) {
-		c->joined(c->ctx, err == NULL ? "/ns" : NULL, err);
+		c->on_join_done(c->ctx, err == NULL ? "/ns" : NULL, err);
 	} else {
 		if (err == NULL && c->state == RT_REMOVING)
 			c->exists = false;
 		else if (err == NULL && c->state != RT_EXITED)
-			c->state++;
+			c->state++; /* RT_CREATING to RT_CREATED, or RT_STARTING to RT_RUNNING */
 		c->done(c, err, c->ctx);
 	}
 }
 
 static int begin_op(struct rt_container *c, const char *op, void *ctx, struct sw_error *err)
 {
-	begin_note(c, op);
-	if (sw_streq(op, host.refused))
+	print_item(c, op);
+	if (sw_streq(op, host.refused_op))
 		return sw_fail(err, SW_EINVAL, "refused");
 	c->op = op;
 	c->ctx = ctx;
@@ -121,24 +131,24 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 	return host.no_image ? SW_ENOTFOUND : 0;
 }
 
-void img_image_free(struct img_image *i)
+void img_image_free(struct img_image *image)
 {
-	(void)i;
+	(void)image;
 }
 
 int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
 	     void *ctx, struct sw_error *err)
 {
-	struct rt_container *c = &host.tasks[((struct task *)ctx)->id];
+	struct rt_container *c = &host.containers[((struct task *)ctx)->id];
 	int rc = begin_op(c, "pull", ctx, err);
 
 	(void)p;
-	c->pulled = done;
+	c->on_pull_done = done;
 	sw_buf_addf(&out, "(%s as %s)", name, auth ?: "nobody");
 	return rc;
 }
 
-static void note_sandbox(const struct net_sandbox *s)
+static void print_sandbox(const struct net_sandbox *s)
 {
 	sw_buf_adds(&out, s->egress ? "" : "(internal)");
 	if (s->n_networks > 1)
@@ -156,29 +166,29 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 			void *arg)
 {
 	(void)n;
-	host.tasks[s->task_id].joined = done;
+	host.containers[s->task_id].on_join_done = done;
 	assert_ptr_equal(s->networks, ((struct task *)arg)->assignment->task->networks);
-	host.tasks[s->task_id].in_network = true;
-	begin_op(&host.tasks[s->task_id], "join", arg, NULL);
-	note_sandbox(s);
+	host.containers[s->task_id].has_sandbox = true;
+	begin_op(&host.containers[s->task_id], "join", arg, NULL);
+	print_sandbox(s);
 }
 
 const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
 {
 	(void)n;
-	begin_note(&host.tasks[s->task_id], "keep");
-	note_sandbox(s);
-	return host.tasks[s->task_id].in_network ? "/ns" : NULL;
+	print_item(&host.containers[s->task_id], "keep");
+	print_sandbox(s);
+	return host.containers[s->task_id].has_sandbox ? "/ns" : NULL;
 }
 
 bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 			     void (*applied)(void *arg), void *arg)
 {
-	struct rt_container *c = &host.tasks[task_id];
+	struct rt_container *c = &host.containers[task_id];
 
 	(void)n;
 	if (host.published)
-		begin_note(c, serving ? "serving" : "not-serving");
+		print_item(c, serving ? "serving" : "not-serving");
 	c->on_serving = applied;
 	c->serving_arg = arg;
 	return host.published;
@@ -187,25 +197,25 @@ bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 void net_sandbox_remove(struct net *n, uint64_t task_id)
 {
 	(void)n;
-	begin_note(&host.tasks[task_id], "leave");
-	host.tasks[task_id].in_network = false;
+	print_item(&host.containers[task_id], "leave");
+	host.containers[task_id].has_sandbox = false;
 }
 
 void net_apply_view(struct net *n, const Pb__NetworkView *v)
 {
 	(void)n;
-	begin_note(&host.tasks[v->network_id], "view");
+	print_item(&host.containers[v->network_id], "view");
 }
 
 void net_forget_network(struct net *n, uint64_t network_id)
 {
 	(void)n;
-	begin_note(&host.tasks[network_id], "forget");
+	print_item(&host.containers[network_id], "forget");
 }
 
 /* ---- the runtime ---- */
 
-static void note_spec(const struct rt_spec *s)
+static void print_spec(const struct rt_spec *s)
 {
 	sw_buf_addf(&out, "\nhostname %s, netns \"%s\"\n", s->hostname, s->netns);
 	msg_text_put(&s->task->container->base, &out);
@@ -223,7 +233,7 @@ static void note_spec(const struct rt_spec *s)
 int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx,
 	      struct rt_container **ret, struct sw_error *err)
 {
-	struct rt_container *c = &host.tasks[msg_text_id(spec->id)];
+	struct rt_container *c = &host.containers[msg_text_id(spec->id)];
 
 	(void)rt;
 	assert_string_equal(spec->image, spec->task->container->image);
@@ -231,7 +241,7 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	if (begin_op(c, "create", ctx, err) != 0)
 		return err->code;
 	if (host.verbose)
-		note_spec(spec);
+		print_spec(spec);
 	c->exists = true;
 	c->id = sw_id(msg_text_id(spec->id));
 	c->has_health_check = spec->task->container->healthcheck != NULL;
@@ -266,7 +276,7 @@ int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *e
 
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 {
-	begin_note(c, "stop");
+	print_item(c, "stop");
 	if (signal != 0 || grace_ms != -1)
 		sw_buf_addf(&out, "(%d, %d ms)", signal, (int)grace_ms);
 }
@@ -274,7 +284,7 @@ void rt_stop(struct rt_container *c, int signal, int64_t grace_ms)
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 {
 	(void)err;
-	begin_note(c, "kill");
+	print_item(c, "kill");
 	sw_buf_addf(&out, "(%d)", signal);
 	return 0;
 }
@@ -282,9 +292,9 @@ int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 static void probe_on_due(void *arg, bool fire)
 {
 	struct rt_container *c = arg;
-	rt_exec_done done = c->probed;
+	rt_exec_done done = c->on_probe_done;
 
-	c->probed = NULL;
+	c->on_probe_done = NULL;
 	if (fire && done != NULL)
 		done(&host.probe, c->probe_ctx);
 }
@@ -294,13 +304,13 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 {
 	(void)argv;
 	assert_int_equal(timeout_ms, rt_health(c)->timeout_ms);
-	begin_note(c, "probe");
-	if (sw_streq(host.refused, "probe"))
+	print_item(c, "probe");
+	if (sw_streq(host.refused_op, "probe"))
 		return sw_fail(err, SW_EINVAL, "refused");
-	c->probed = done;
+	c->on_probe_done = done;
 	c->probe_ctx = ctx;
 	*ret = (struct rt_exec *)c;
-	if (!sw_streq(host.held, "probe"))
+	if (!sw_streq(host.held_op, "probe"))
 		sim_after(&sim, OP_MS, probe_on_due, c);
 	return 0;
 }
@@ -309,20 +319,21 @@ void rt_exec_cancel(struct rt_exec *e)
 {
 	struct rt_container *c = (struct rt_container *)e;
 
-	begin_note(c, "cancel");
-	c->probed = NULL;
+	print_item(c, "cancel");
+	c->on_probe_done = NULL;
 }
 
 struct rt_container *rt_find(struct rt *rt, const char *id)
 {
 	(void)rt;
-	return host.tasks[msg_text_id(id)].exists ? &host.tasks[msg_text_id(id)] : NULL;
+	return host.containers[msg_text_id(id)].exists ? &host.containers[msg_text_id(id)] : NULL;
 }
 
 struct rt_container *rt_next(struct rt *rt, struct rt_container *after)
 {
 	(void)rt;
-	for (struct rt_container *c = (after ?: host.tasks) + 1; c < host.tasks + MAX_TASKS; c++)
+	for (struct rt_container *c = (after ?: host.containers) + 1;
+	     c < host.containers + MAX_TASKS; c++)
 		if (c->exists)
 			return c;
 	return NULL;
@@ -356,7 +367,7 @@ const char *rt_image_id(const struct rt_container *c)
 
 pid_t rt_pid(const struct rt_container *c)
 {
-	return c->state == RT_RUNNING ? 77 : 0;
+	return c->state == RT_RUNNING ? FAKE_PID : 0;
 }
 
 void rt_set_ctx(struct rt_container *c, void *ctx)
@@ -386,14 +397,14 @@ bool rt_is_mounting(const struct rt_container *c)
 
 uint64_t rt_accepted_count(pid_t pid)
 {
-	assert_int_equal(pid, 77);
+	assert_int_equal(pid, FAKE_PID);
 	return host.accepted;
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
 {
-	assert_int_equal(pid, 77);
-	assert_int_not_equal(host.accepted, 0); /* counting is slow, and pointless if 0 */
+	assert_int_equal(pid, FAKE_PID);
+	assert_int_not_equal(host.accepted, 0); /* with none accepted, this slow call is needless */
 	return host.queued;
 }
 
@@ -401,14 +412,14 @@ unsigned rt_accept_queue_length(pid_t pid)
 
 static void tasks_on_status(void *arg, const Pb__TaskStatus *s)
 {
-	sw_automsg ProtobufCMessage *rest = msg_clone(&s->base);
+	sw_automsg ProtobufCMessage *other_fields = msg_clone(&s->base);
 	sw_autofree char *word = sw_asprintf("=%s", task_state_of(s->state)->name);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
 	(void)arg;
-	msg_text_edit(rest, "-task_id -state -time_ms -pid");
-	msg_text_put(rest, &b);
-	begin_note(&host.tasks[s->task_id], word);
+	msg_text_edit(other_fields, "-task_id -state -time_ms -pid");
+	msg_text_put(other_fields, &b);
+	print_item(&host.containers[s->task_id], word);
 	if (b.len > 0)
 		sw_buf_addf(&out, "(%s)", b.data);
 }
@@ -420,39 +431,39 @@ static void tasks_on_event(void *arg, uint64_t task_id, enum task_event event)
 					    "!oom",     "!die",       "!destroy"};
 
 	(void)arg;
-	begin_note(&host.tasks[task_id], words[event]);
+	print_item(&host.containers[task_id], words[event]);
 }
 
 static void tasks_on_pulled(void *arg)
 {
 	(void)arg;
-	begin_note(NULL, "!pulled");
+	print_item(NULL, "!pulled");
 }
 
 static void tasks_on_drained(void *arg)
 {
 	assert_ptr_equal(arg, agent);
-	begin_note(NULL, "!drained");
+	print_item(NULL, "!drained");
 }
 
-static void mount_docker(void *arg, Pb__Mount *m)
+static void tasks_on_docker_mount(void *arg, Pb__Mount *m)
 {
 	(void)arg;
 	msg_set_str(&m->source, "/ours.sock");
 }
 
-static void pass_time(uint64_t ms)
+static void advance_time(uint64_t ms)
 {
-	uint64_t end = sim.now + ms;
+	uint64_t end_ms = sim.now + ms;
 
-	while (sim_step(&sim, end))
+	while (sim_step(&sim, end_ms))
 		assert_false(out.overflow);
-	host.noted_ms = sim.now = end;
+	host.last_output_ms = sim.now = end_ms;
 }
 
-static void do_agent(char *args)
+static void do_restart_agent(char *args)
 {
-	static char *const allow[] = {"pid-host", NULL}, *const address = "192.0.2.1";
+	static char *const grants[] = {"pid-host", NULL}, *const address = "192.0.2.1";
 	static struct net *net;
 	struct sw_error err;
 
@@ -461,23 +472,23 @@ static void do_agent(char *args)
 	agent++->life.dead = true;
 	assert_true(agent < agents + MAX_AGENTS);
 	for (size_t i = 0; i < MAX_TASKS; i++) {
-		host.tasks[i].op = NULL;
-		host.tasks[i].probed = NULL;
+		host.containers[i].op = NULL;
+		host.containers[i].on_probe_done = NULL;
 	}
-	*host.held = 0;
+	*host.held_op = 0;
 	sim_life_begin(&agent->life, &sim);
 	agent->tasks = tasks_new(&(struct tasks_env){.loop = &agent->life.loop,
 						     .rand = &sim.rand,
 						     .records_dir = dir,
 						     .hostname = "n1",
 						     .arch = "x86_64",
-						     .grants = allow,
+						     .grants = grants,
 						     .net = &net,
 						     .address = &address,
 						     .on_status = tasks_on_status,
 						     .on_pulled = tasks_on_pulled,
 						     .on_event = tasks_on_event,
-						     .on_docker_mount = mount_docker});
+						     .on_docker_mount = tasks_on_docker_mount});
 	assert_int_equal(tasks_load(agent->tasks, &err), 0);
 	tasks_report_all(agent->tasks);
 	for (struct rt_container *c = NULL; (c = rt_next(NULL, c)) != NULL;)
@@ -487,19 +498,19 @@ static void do_agent(char *args)
 
 /* ---- commands ---- */
 
-static Pb__Assignments *staged; /* sent with the next task */
+static Pb__Assignments *staged; /* what the next "assign" sends along with its tasks */
 
 static void do_case(char *args)
 {
 	memset(&host, 0, sizeof host);
-	host.noted_ms = sim.now;
+	host.last_output_ms = sim.now;
 	sw_rand_init(&sim.rand, 1);
 	msg_free((ProtobufCMessage *)staged);
 	staged = msg_text_read(&pb__assignments__descriptor,
 			       "revisions { id: r task { container { image: web } } }");
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 	assert_int_equal(sw_mkdir_p(dir, 0700, NULL), 0);
-	do_agent(args);
+	do_restart_agent(args);
 }
 
 static void do_spec(char *args)
@@ -538,7 +549,7 @@ static void do_send(char *args)
 
 static void do_exit(char *args)
 {
-	struct rt_container *c = &host.tasks[msg_text_id(transcript_word(&args))];
+	struct rt_container *c = &host.containers[msg_text_id(transcript_word(&args))];
 
 	c->state = RT_EXITED;
 	c->exit = (struct rt_exit){.code = atoi(args),
@@ -556,7 +567,7 @@ static void do_crash(char *args)
 {
 	for (int n = atoi(args); n > 0; n--) {
 		do_exit((char[]){"a 1"});
-		pass_time(STEP_MS);
+		advance_time(STEP_MS);
 	}
 }
 
@@ -577,25 +588,25 @@ static void do_connections(char *args)
 static void do_reboot(char *args)
 {
 	for (size_t i = 0; i < MAX_TASKS; i++)
-		host.tasks[i].in_network = false;
-	do_agent(args);
+		host.containers[i].has_sandbox = false;
+	do_restart_agent(args);
 }
 
 static void do_fail(char *args)
 {
-	snprintf(host.failing, sizeof host.failing, "%s", args);
+	snprintf(host.failing_op, sizeof host.failing_op, "%s", args);
 }
 
 static void do_refuse(char *args)
 {
-	snprintf(host.refused, sizeof host.refused, "%s", args);
+	snprintf(host.refused_op, sizeof host.refused_op, "%s", args);
 }
 
 static void do_hold(char *args)
 {
-	snprintf(host.held, sizeof host.held, "%s", args);
+	snprintf(host.held_op, sizeof host.held_op, "%s", args);
 	for (size_t i = 0; i < MAX_TASKS; i++)
-		op_on_due(&host.tasks[i], true);
+		op_on_due(&host.containers[i], true);
 }
 
 static void do_docker(char *args)
@@ -614,7 +625,7 @@ static void do_docker(char *args)
 	else if (!sw_streq(verb, "ps"))
 		(void)!tasks_stop(agent->tasks, id, 3, 500, sw_streq(verb, "restart"), &err);
 	else if (tasks_describe(agent->tasks, id, &c, &err) == 0) {
-		begin_note(NULL, protobuf_c_enum_descriptor_get_value(
+		print_item(NULL, protobuf_c_enum_descriptor_get_value(
 					 &pb__container_state__descriptor, c.state)
 					 ->name);
 		sw_buf_adds(&out, tasks_task_ended(agent->tasks, id) ? "(logs end)" : "");
@@ -622,15 +633,15 @@ static void do_docker(char *args)
 		assert_true(tasks_task_ended(agent->tasks, id));
 	}
 	if (err.code != 0)
-		begin_note(NULL, err.msg);
+		print_item(NULL, err.msg);
 }
 
-static void note_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
+static void print_container(const Pb__TaskAssignment *a, const struct rt_container *c, void *arg)
 {
 	sw_autofree char *name = task_display_name(a);
 
 	(void)arg;
-	begin_note(c, name);
+	print_item(c, name);
 }
 
 static void do_list(char *args)
@@ -639,7 +650,7 @@ static void do_list(char *args)
 
 	sw_buf_addf(&out, "%zu of %zu run:", tasks_count_running(agent->tasks),
 		    tasks_count(agent->tasks));
-	tasks_each_container(agent->tasks, note_container, args);
+	tasks_each_container(agent->tasks, print_container, args);
 	for (uint64_t id = 0; tasks_describe_next(agent->tasks, id, &c);) {
 		struct sw_error err = {.msg = "accessible"};
 
@@ -654,7 +665,7 @@ static void do_list(char *args)
 	}
 	for (const Pb__Network *n = NULL;
 	     (n = tasks_next_network(agent->tasks, n != NULL ? n->id : 0)) != NULL;)
-		begin_note(&host.tasks[n->id], "network");
+		print_item(&host.containers[n->id], "network");
 }
 
 static void do_rename(char *args)
@@ -667,7 +678,7 @@ static void do_rename(char *args)
 
 static void do_wait(char *args)
 {
-	pass_time(1000 * strtoull(args, NULL, 10));
+	advance_time(1000 * strtoull(args, NULL, 10));
 }
 
 static void do_drain(char *args)
@@ -686,7 +697,7 @@ static void do_set(char *args)
 
 static void do_route(char *args)
 {
-	const struct rt_container *c = &host.tasks[msg_text_id("a")];
+	const struct rt_container *c = &host.containers[msg_text_id("a")];
 
 	(void)args;
 	if (c->on_serving != NULL)
@@ -708,25 +719,29 @@ static const struct transcript_command commands[] = {
 	{"with", do_with}, /* FIELDS: adds to the next assignment */
 	/* LETTERS FIELDS: one task for each letter; results for tasks other than "a" get @LETTER */
 	{"assign", do_assign},
-	{"send", do_send},   /* FIELDS: any other assignment */
-	{"exit", do_exit},   /* TASK CODE [oom] [lost] [incomplete] [unseen] [: REASON] */
+	{"send", do_send}, /* FIELDS: any other assignment */
+	/*
+	 * TASK CODE [oom] [lost] [incomplete] [unseen] [: REASON]; with "unseen", the agent is not
+	 * notified of the exit
+	 */
+	{"exit", do_exit},
 	{"crash", do_crash}, /* N: task "a" exits N times with status 1 */
 	/* CODE|timeout OUTPUT: the result of health checks (every 10 s, 2 retries) */
 	{"probe", do_probe},
 	/* ACCEPTED QUEUED: the connection counts of every container */
 	{"connections", do_connections},
-	{"fail", do_fail},     /* [OPERATION]: it ends with an error from now on */
-	{"refuse", do_refuse}, /* [OPERATION]: it can't be started */
-	{"hold", do_hold}, /* [OPERATION]: it does not finish until the next "hold" releases it */
+	{"fail", do_fail},     /* [OPERATION] ends with an error from now on */
+	{"refuse", do_refuse}, /* [OPERATION] can't be started from now on */
+	{"hold", do_hold},     /* [OPERATION] hangs until the next "hold" */
 	{"docker", do_docker}, /* start, stop, restart, kill N, exec or ps, applied to task "a" */
-	{"agent", do_agent},   /* the agent is killed and started again */
-	{"reboot", do_reboot}, /* like "agent", but the network namespaces are lost */
-	{"list", do_list},     /* describes all containers and networks */
-	{"rename", do_rename}, /* LETTER: renames the record of task "a" */
-	{"drain", do_drain},   /* the node leaves the cluster */
-	{"route", do_route},   /* applies the last change of task "a" to its published port */
-	{"wait", do_wait},     /* SECONDS */
-	{"...", do_hide},      /* hides the line's results so far */
+	{"agent", do_restart_agent}, /* the agent is killed and started again */
+	{"reboot", do_reboot},       /* like "agent", but the network namespaces are lost */
+	{"list", do_list},           /* describes all containers and networks */
+	{"rename", do_rename},       /* LETTER: renames the record of task "a" */
+	{"drain", do_drain},         /* the node leaves the cluster */
+	{"route", do_route},         /* completes the pending change to the port of task "a" */
+	{"wait", do_wait},           /* SECONDS */
+	{"...", do_hide},            /* hides the line's results so far */
 };
 
 static void run_line(struct transcript *t, const char *line)
@@ -735,7 +750,7 @@ static void run_line(struct transcript *t, const char *line)
 
 	for (char **part = parts; *part != NULL; part++) {
 		transcript_run(*part, commands, SW_COUNT(commands));
-		pass_time(STEP_MS);
+		advance_time(STEP_MS);
 	}
 	transcript_put(t, "", sw_buf_str(&out) + strspn(sw_buf_str(&out), "\n"));
 	sw_buf_reset(&out);
@@ -744,16 +759,16 @@ static void run_line(struct transcript *t, const char *line)
 static void tasks_behave_as_in_their_transcripts(void **state)
 {
 	static const struct transcript_ops ops = {.run = run_line};
-	unsigned changed;
+	unsigned n_mismatches;
 
 	(void)state;
 	assert_non_null(mkdtemp(dir));
 	sim_init(&sim, 1);
 	sim.now = 1000000;
 	sim_set_clocks(&sim);
-	changed = transcripts_replay("lifecycle", &ops);
+	n_mismatches = transcripts_replay("lifecycle", &ops);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
-	assert_int_equal(changed, 0);
+	assert_int_equal(n_mismatches, 0);
 }
 
 int main(void)

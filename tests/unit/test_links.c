@@ -1,6 +1,9 @@
 // links: overlay
 // with: lib/msg_text.c
-/* The MTU that a network's interfaces get, and how interfaces are read from the kernel. */
+/*
+ * The MTU of a network, and how interfaces, addresses and routes are written to the kernel and read
+ * back. Tests that can't create a network namespace are skipped.
+ */
 #include "base/mem.h"
 #include "overlay/ns.h"
 #include "overlay/rtnetlink.h"
@@ -54,7 +57,7 @@ static void the_mtu_leaves_room_for_each_tunnel(void **state)
 }
 
 /* Enters a new namespace that has a bridge br0 with index PLAN_BR_INDEX. */
-static struct rtnetlink *enter_namespace(void)
+static struct rtnetlink *enter_new_namespace(void)
 {
 	struct rtnetlink *rtnl;
 	struct sw_error err;
@@ -66,8 +69,8 @@ static struct rtnetlink *enter_namespace(void)
 	return rtnl;
 }
 
-static int apply(struct rtnetlink *rtnl, const struct plan_step *steps, size_t n,
-		 struct sw_error *err)
+static int apply_steps(struct rtnetlink *rtnl, const struct plan_step *steps, size_t n,
+		       struct sw_error *err)
 {
 	sw_autoclose int self = ns_self();
 	const struct rtnetlink_namespaces namespaces = {self, self};
@@ -114,11 +117,11 @@ static void devices_are_created_with_their_settings(void **state)
 		{.op = PLAN_SET_LINK, .name = "outer", .master = PLAN_BR_INDEX},
 		{.op = PLAN_SET_LINK, .name = "outer", .isolated = true},
 	};
-	struct rtnetlink *rtnl = enter_namespace();
+	struct rtnetlink *rtnl = enter_new_namespace();
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(apply(rtnl, steps, SW_COUNT(steps), &err), 0);
+	assert_int_equal(apply_steps(rtnl, steps, SW_COUNT(steps), &err), 0);
 	expect_ip("-d link show br1", "20: *,UP*mtu 1410 *02:00:00:00:00:01 *mcast_snooping 0 *");
 	expect_ip("-d link show vx", "*MULTICAST> mtu 1420 *id 5 local 10.0.0.1 *dstport 4790 *");
 	expect_ip("-d link show vx", "* nolearning *");
@@ -132,9 +135,9 @@ static void devices_are_created_with_their_settings(void **state)
 static void addresses_routes_and_rules_are_written(void **state)
 {
 	static const struct plan_step steps[] = {
-		{.op = PLAN_PUT_ADDR, .index = 2, .address = 0x0a000001, .prefix = 24},
-		{.op = PLAN_PUT_GATEWAY, .index = 2, .gateway = 0x0a000009},
-		{.op = PLAN_PUT_GATEWAY, .index = 2, .gateway = 0x0a070009},
+		{.op = PLAN_PUT_ADDR, .index = PLAN_BR_INDEX, .address = 0x0a000001, .prefix = 24},
+		{.op = PLAN_PUT_GATEWAY, .index = PLAN_BR_INDEX, .gateway = 0x0a000009},
+		{.op = PLAN_PUT_GATEWAY, .index = PLAN_BR_INDEX, .gateway = 0x0a070009},
 		{.op = PLAN_PUT_ROUTE, .address = 0x0a010000, .prefix = 16, .gateway = 0x0a000002},
 		{.op = PLAN_PUT_ROUTE,
 		 .address = 0x0a010000,
@@ -145,11 +148,11 @@ static void addresses_routes_and_rules_are_written(void **state)
 		{.op = PLAN_PUT_RULE, .table = 77},
 		{.op = PLAN_PUT_BLOCK_RULE, .name = "br0", .address = 0x0a020000, .prefix = 16},
 	};
-	struct rtnetlink *rtnl = enter_namespace();
+	struct rtnetlink *rtnl = enter_new_namespace();
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(apply(rtnl, steps, SW_COUNT(steps), &err), 0);
+	assert_int_equal(apply_steps(rtnl, steps, SW_COUNT(steps), &err), 0);
 	expect_ip("-4 address show br0", "*inet 10.0.0.1/24 brd 10.0.0.255 *");
 	expect_ip("route show default", "default via 10.7.0.9 dev br0 proto static onlink*");
 	expect_ip("route show 10.1.0.0/16", "10.1.0.0/16 via 10.0.0.2 dev br0 *");
@@ -159,18 +162,22 @@ static void addresses_routes_and_rules_are_written(void **state)
 	rtnetlink_close(rtnl);
 }
 
+/* Only IPv6 addresses that are derived from IPv4 ones (overlay/addr.h) are read; fd77::1 is not. */
 static void addresses_of_both_families_are_read(void **state)
 {
 	static const struct plan_step steps[] = {
 		{.op = PLAN_PUT_ADDR,
 		 .family = ADDR_IPV6,
-		 .index = 2,
+		 .index = PLAN_BR_INDEX,
 		 .address = 0x0a000001,
 		 .prefix = 24},
-		{.op = PLAN_PUT_GATEWAY, .family = ADDR_IPV6, .index = 2, .gateway = 0x0a000009},
+		{.op = PLAN_PUT_GATEWAY,
+		 .family = ADDR_IPV6,
+		 .index = PLAN_BR_INDEX,
+		 .gateway = 0x0a000009},
 	};
-	struct rtnetlink *rtnl = enter_namespace();
-	struct plan_state have;
+	struct rtnetlink *rtnl = enter_new_namespace();
+	struct plan_state actual;
 	struct sw_error err;
 
 	(void)state;
@@ -181,28 +188,28 @@ static void addresses_of_both_families_are_read(void **state)
 	assert_int_equal(system("ip address add 10.5.0.1 peer 10.6.0.0/16 dev br0 valid_lft 900 "
 				"preferred_lft 900"),
 			 0);
-	assert_int_equal(apply(rtnl, steps, SW_COUNT(steps), &err), 0);
+	assert_int_equal(apply_steps(rtnl, steps, SW_COUNT(steps), &err), 0);
 	expect_ip("-6 address show br0", "*::a00:1/120 scope global nodad*");
-	assert_int_equal(rtnetlink_read(rtnl, &have, &err), 0);
-	assert_int_equal(have.n_addrs, 2);
-	for (const struct plan_addr *a = have.addrs; a < have.addrs + have.n_addrs; a++) {
+	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
+	assert_int_equal(actual.n_addrs, 2);
+	for (const struct plan_addr *a = actual.addrs; a < actual.addrs + actual.n_addrs; a++) {
 		assert_int_equal(a->address, a->family == ADDR_IPV6 ? 0x0a000001 : 0x0a050001);
 		assert_int_equal(a->prefix, a->family == ADDR_IPV6 ? 24 : 16);
 		assert_int_equal(a->leased, a->family == ADDR_IPV4);
 	}
-	assert_int_equal(have.gateways[ADDR_IPV4], 0);
-	assert_int_equal(have.gateways[ADDR_IPV6], 0x0a000009);
-	plan_state_fini(&have);
-	/* Where IPv6 is disabled, its steps count as done. */
+	assert_int_equal(actual.gateways[ADDR_IPV4], 0);
+	assert_int_equal(actual.gateways[ADDR_IPV6], 0x0a000009);
+	plan_state_fini(&actual);
+	/* On an interface with IPv6 disabled, IPv6 steps succeed without any effect. */
 	ns_set_sysctl("/proc/sys/net/ipv6/conf/br0/disable_ipv6", "1");
-	assert_int_equal(apply(rtnl, steps, 1, &err), 0);
+	assert_int_equal(apply_steps(rtnl, steps, 1, &err), 0);
 	rtnetlink_close(rtnl);
 }
 
 static void only_permanent_neighbours_are_read(void **state)
 {
-	struct rtnetlink *rtnl = enter_namespace();
-	struct plan_state have;
+	struct rtnetlink *rtnl = enter_new_namespace();
+	struct plan_state actual;
 	struct sw_error err;
 
 	(void)state;
@@ -211,14 +218,15 @@ static void only_permanent_neighbours_are_read(void **state)
 		       "ip neigh add 10.0.0.2 lladdr 02:00:00:00:00:02 dev vxlan0 nud stale && "
 		       "ip neigh add 10.0.0.3 lladdr 02:00:00:00:00:03 dev vxlan0 nud permanent"),
 		0);
-	assert_int_equal(rtnetlink_read(rtnl, &have, &err), 0);
-	assert_int_equal(have.n_neighs, 1);
-	assert_true(have.neighs[0].address == 0x0a000003 && have.neighs[0].mac[5] == 3);
-	assert_int_equal(plan_find_link(&have, "vxlan0")->local_address, 0);
-	plan_state_fini(&have);
+	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
+	assert_int_equal(actual.n_neighs, 1);
+	assert_true(actual.neighs[0].address == 0x0a000003 && actual.neighs[0].mac[5] == 3);
+	assert_int_equal(plan_find_link(&actual, "vxlan0")->local_address, 0);
+	plan_state_fini(&actual);
 	rtnetlink_close(rtnl);
 }
 
+/* Deleting a missing link does not count as an error; each of the other steps fails. */
 static void the_first_real_error_of_a_batch_is_reported(void **state)
 {
 	static const struct plan_step steps[] = {
@@ -228,18 +236,19 @@ static void the_first_real_error_of_a_batch_is_reported(void **state)
 		{.op = PLAN_PUT_ROUTE, .name = "unreachable", .gateway = 0x0a000009},
 		{.op = PLAN_PUT_ADDR, .family = ADDR_IPV6, .index = 99, .address = 1},
 	};
-	struct rtnetlink *rtnl = enter_namespace();
+	struct rtnetlink *rtnl = enter_new_namespace();
 	struct sw_error err;
 
 	(void)state;
-	assert_true(apply(rtnl, steps, 3, &err) < 0);
+	assert_true(apply_steps(rtnl, steps, 3, &err) < 0);
 	assert_non_null(strstr(err.msg, "create bridge br0"));
 	for (size_t i = 0; i < SW_COUNT(steps); i++)
-		assert_int_equal(apply(rtnl, &steps[i], 1, &err) < 0, i > 0);
+		assert_int_equal(apply_steps(rtnl, &steps[i], 1, &err) < 0, i > 0);
 	rtnetlink_close(rtnl);
 }
 
-static const char *read_sysctl(const char *name)
+/* Returns the first character of the setting, as a string. */
+static const char *read_ipv6_sysctl(const char *name)
 {
 	static char value[8];
 	sw_autofree char *path = sw_asprintf("/proc/sys/net/ipv6/conf/%s", name);
@@ -260,17 +269,18 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 	sw_autoclose int home = ns_self();
 	assert_int_equal(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
 	assert_int_equal(mount("tmpfs", "/run", "tmpfs", 0, NULL), 0);
-	ns_set_sysctl("/proc/sys/net/ipv6/conf/default/hop_limit", "7");
+	ns_set_sysctl("/proc/sys/net/ipv6/conf/default/hop_limit", "7"); /* marks `home` */
 	for (int ipv6 = 0; ipv6 <= 1; ipv6++) {
 		assert_int_equal(ns_create("/run/ns", home, ipv6, &fd, &err), 0);
-		assert_string_equal(read_sysctl("default/hop_limit"), "7"); /* back in `home` */
+		assert_string_equal(read_ipv6_sysctl("default/hop_limit"),
+				    "7"); /* back in `home` */
 		assert_int_equal(ns_enter(fd, &err), 0);
-		assert_string_equal(read_sysctl("all/disable_ipv6"), ipv6 ? "0" : "1");
-		assert_string_equal(read_sysctl("default/disable_ipv6"), ipv6 ? "0" : "1");
+		assert_string_equal(read_ipv6_sysctl("all/disable_ipv6"), ipv6 ? "0" : "1");
+		assert_string_equal(read_ipv6_sysctl("default/disable_ipv6"), ipv6 ? "0" : "1");
 		if (ipv6) {
-			assert_string_equal(read_sysctl("default/accept_ra"), "0");
-			assert_string_equal(read_sysctl("default/accept_dad"), "0");
-			assert_string_equal(read_sysctl("default/addr_gen_mode"), "1");
+			assert_string_equal(read_ipv6_sysctl("default/accept_ra"), "0");
+			assert_string_equal(read_ipv6_sysctl("default/accept_dad"), "0");
+			assert_string_equal(read_ipv6_sysctl("default/addr_gen_mode"), "1");
 		}
 		ns_return(home);
 		close(fd);
@@ -293,7 +303,7 @@ static void a_namespace_is_created_with_or_without_ipv6(void **state)
 static void interfaces_created_with_the_ip_command_are_read_correctly(void **state)
 {
 	const struct plan_link *bridge, *veth, *tunnel;
-	struct plan_state links = {0};
+	struct plan_state actual = {0};
 	struct rtnetlink *rtnl;
 	struct sw_error err;
 
@@ -310,24 +320,24 @@ static void interfaces_created_with_the_ip_command_are_read_correctly(void **sta
 		       "ip address add 10.0.0.1/24 dev br0 && ip route add default via 10.0.0.9"),
 		0);
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
-	assert_int_equal(rtnetlink_read(rtnl, &links, &err), 0);
-	bridge = plan_find_link(&links, "br0");
-	veth = plan_find_link(&links, "open");
-	tunnel = plan_find_link(&links, "tunnel");
+	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
+	bridge = plan_find_link(&actual, "br0");
+	veth = plan_find_link(&actual, "open");
+	tunnel = plan_find_link(&actual, "tunnel");
 	assert_true(bridge->kind == PLAN_BRIDGE && bridge->up);
 	assert_true(veth->master == bridge->index && !veth->up && !veth->isolated);
 	assert_true(veth->mtu == 1400 && veth->mac[5] == 7);
 	assert_true(tunnel->kind == PLAN_VXLAN && tunnel->isolated);
 	assert_true(tunnel->vni == 5 && tunnel->local_address == 0x0a000001 &&
 		    tunnel->port == 4790);
-	assert_int_equal(links.gateways[0], 0x0a000009);
+	assert_int_equal(actual.gateways[ADDR_IPV4], 0x0a000009);
 	assert_int_equal(veth->kind, PLAN_VETH);
-	plan_state_fini(&links);
-	links = (struct plan_state){0};
-	assert_int_equal(rtnetlink_find(rtnl, "missing", &links, &err), 0);
-	assert_int_equal(rtnetlink_find(rtnl, "open", &links, &err), 0);
-	assert_int_equal(links.n_links, 1);
-	plan_state_fini(&links);
+	plan_state_fini(&actual);
+	actual = (struct plan_state){0};
+	assert_int_equal(rtnetlink_find(rtnl, "missing", &actual, &err), 0);
+	assert_int_equal(rtnetlink_find(rtnl, "open", &actual, &err), 0);
+	assert_int_equal(actual.n_links, 1);
+	plan_state_fini(&actual);
 	rtnetlink_close(rtnl);
 }
 

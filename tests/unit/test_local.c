@@ -11,11 +11,11 @@
 #include <setjmp.h>
 #include <sys/syscall.h>
 
-static struct identity id = {.cert = "a certificate", .node_id = 7};
-static const struct host_check_env check;
-static void (*left)(void *arg);
-static void *left_arg;
-static jmp_buf *exit_point;
+static struct identity identity = {.cert = "a certificate", .node_id = 7};
+static const struct host_check_env check_env;
+static void (*on_left)(void *arg);
+static void *on_left_arg;
+static jmp_buf *exit_point; /* where _exit jumps to; NULL outside a handler */
 
 const char *session_manager(const struct session *s)
 {
@@ -55,7 +55,7 @@ void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__Jo
 void host_check(const struct host_check_env *env, struct rpc_stream *s,
 		const Pb__HostCheckRequest *r)
 {
-	SW_ASSERT(env == &check && s != NULL);
+	SW_ASSERT(env == &check_env && s != NULL);
 	script_print("check %s", r->advertise);
 }
 
@@ -75,6 +75,7 @@ int __wrap_vol_remove(struct vol_store *s, const char *name, struct sw_error *er
 	return script_injected_error(name, err);
 }
 
+/* If a handler exits, the transcript shows that and continues. Otherwise the exit is real. */
 void _exit(int status)
 {
 	while (exit_point == NULL)
@@ -93,24 +94,24 @@ static int unlock(void *arg, const char *key, struct sw_error *err)
 static void leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
-	left = cb;
-	left_arg = cb_arg;
+	on_left = cb;
+	on_left_arg = cb_arg;
 }
 
 static void do_left(char *args)
 {
 	(void)args;
 	script_print("left");
-	left(take_ptr(&left_arg));
+	on_left(take_ptr(&on_left_arg));
 }
 
 static void do_node(char *args)
 {
-	id.locked = strstr(args, "locked") != NULL;
-	id.leaving = strstr(args, "leaving") != NULL;
+	identity.locked = strstr(args, "locked") != NULL;
+	identity.leaving = strstr(args, "leaving") != NULL;
 }
 
-static void note_methods(const struct rpc_method *m)
+static void print_methods(const struct rpc_method *m)
 {
 	for (; m->path != NULL; m++) {
 		SW_ASSERT(m->roles == RPC_ROLE_LOCAL);
@@ -123,8 +124,8 @@ static void note_methods(const struct rpc_method *m)
 static void do_methods(char *args)
 {
 	(void)args;
-	note_methods(local_methods);
-	note_methods(local_image_methods);
+	print_methods(local_methods);
+	print_methods(local_image_methods);
 }
 
 /* Calls the method that takes this type of request. */
@@ -141,7 +142,7 @@ static void dispatch(struct rpc_stream *s, const ProtobufCMessage *request, void
 }
 
 static const struct transcript_command commands[] = {
-	{"node", do_node},       /* [locked] [leaving] */
+	{"node", do_node},       /* [locked] [leaving]: sets the node's state */
 	{"left", do_left},       /* the node has finished leaving or stopping */
 	{"methods", do_methods}, /* lists the methods, and checks that they are all local */
 	{0},
@@ -163,8 +164,8 @@ static const struct script_method methods[] = {
 int main(void)
 {
 	static struct local_env env = {.loop = &script_loop,
-				       .id = &id,
-				       .check = &check,
+				       .id = &identity,
+				       .check = &check_env,
 				       .unlock = unlock,
 				       .leave = leave,
 				       .stop = leave};

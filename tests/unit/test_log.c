@@ -17,9 +17,13 @@
 
 enum { LINES = 400000, FILES = 3, LINES_PER_SECOND = 1000 };
 
-static char dir[64], path[80];
+static char dir[64];
+static char shared_log_path[80]; /* LINES lines, rotated into FILES files */
 
-/* Record n is written in second n / SECOND_LINES of an hour, and contains "line n". */
+/*
+ * Appends the lines numbered from `from` up to, but not including, `to`. Each line contains its
+ * number n, and has a timestamp n milliseconds after 10:00:00.
+ */
 static void write_lines(const char *name, int from, int to)
 {
 	FILE *f = fopen(name, "a");
@@ -34,7 +38,8 @@ static void write_lines(const char *name, int from, int to)
 	fclose(f);
 }
 
-static int64_t second_to_ns(int s)
+/* Returns the Unix time, in nanoseconds, of second `s` of the log. */
+static int64_t log_time_ns(int s)
 {
 	return (1797501600ll + s) * 1000000000; /* 2026-12-17T10:00:00Z */
 }
@@ -54,20 +59,20 @@ static struct log_reader *open_log(int64_t since_ns, int64_t tail, bool follow)
 {
 	const struct log_options o = {.since_ns = since_ns, .tail = tail, .follow = follow};
 
-	return log_reader_open(path, &o);
+	return log_reader_open(shared_log_path, &o);
 }
 
 /* Returns the number on the next line, or -1 if there is none. */
-static int next_number(struct log_reader *r)
+static int next_line_number(struct log_reader *r)
 {
 	struct log_record line;
 	struct sw_error err;
-	int got, n;
+	int rc, n;
 
 	do
-		got = log_reader_next(r, &line, &err);
-	while (got == LOG_AGAIN);
-	if (got != LOG_RECORD)
+		rc = log_reader_next(r, &line, &err);
+	while (rc == LOG_AGAIN);
+	if (rc != LOG_RECORD)
 		return -1;
 	assert_int_equal(sscanf(line.text, "line %d", &n), 1);
 	return n;
@@ -76,8 +81,8 @@ static int next_number(struct log_reader *r)
 static void the_last_lines_are_found_without_reading_the_whole_log(void **state)
 {
 	static const struct {
-		int64_t since, tail;
-		int first;
+		int64_t since_s, tail;
+		int first_line; /* -1 if no line is expected */
 	} cases[] = {
 		{0, 3, LINES - 3},     {399, -1, LINES - LINES_PER_SECOND},
 		{399, 10, LINES - 10}, {398, 100000, LINES - 2 * LINES_PER_SECOND},
@@ -86,30 +91,31 @@ static void the_last_lines_are_found_without_reading_the_whole_log(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		long long before = bytes_read();
+		long long bytes_before = bytes_read();
 		struct log_reader *r =
-			open_log(cases[i].since != 0 ? second_to_ns((int)cases[i].since) : 0,
+			open_log(cases[i].since_s != 0 ? log_time_ns((int)cases[i].since_s) : 0,
 				 cases[i].tail, false);
-		int n = next_number(r);
+		int n = next_line_number(r);
 
-		assert_true(bytes_read() - before < 2 << 20);
-		assert_int_equal(n, cases[i].first);
+		assert_true(bytes_read() - bytes_before < 2 << 20);
+		assert_int_equal(n, cases[i].first_line);
 		for (int k = n + 1; n >= 0 && k < LINES; k++)
-			assert_int_equal(next_number(r), k);
-		assert_int_equal(next_number(r), -1);
+			assert_int_equal(next_line_number(r), k);
+		assert_int_equal(next_line_number(r), -1);
 		log_reader_close(r);
 	}
 }
 
 static void the_log_is_read_completely_and_in_order(void **state)
 {
-	struct log_reader *all = open_log(0, -1, false), *long_tail = open_log(0, LINES - 5, false);
+	struct log_reader *all = open_log(0, -1, /* follow */ false),
+			  *long_tail = open_log(0, LINES - 5, /* follow */ false);
 
 	(void)state;
 	for (int n = 0; n < LINES; n++)
-		assert_int_equal(next_number(all), n);
-	assert_int_equal(next_number(all), -1);
-	assert_int_equal(next_number(long_tail), 5);
+		assert_int_equal(next_line_number(all), n);
+	assert_int_equal(next_line_number(all), -1);
+	assert_int_equal(next_line_number(long_tail), 5);
 	log_reader_close(all);
 	log_reader_close(long_tail);
 }
@@ -117,43 +123,44 @@ static void the_log_is_read_completely_and_in_order(void **state)
 /* One call never occupies its thread for long, whatever the log contains. */
 static void each_call_reads_a_bounded_amount(void **state)
 {
-	struct log_reader *r = open_log(0, LINES - 5, false);
+	struct log_reader *r = open_log(0, LINES - 5, /* follow */ false);
 	struct log_record line;
 	struct sw_error err;
 	unsigned calls = 0;
-	int got;
+	int rc;
 
 	(void)state;
 	do {
-		long long before = bytes_read();
+		long long bytes_before = bytes_read();
 
-		got = log_reader_next(r, &line, &err);
-		assert_true(bytes_read() - before < 1 << 20);
+		rc = log_reader_next(r, &line, &err);
+		assert_true(bytes_read() - bytes_before < 1 << 20);
 		calls++;
-	} while (got == LOG_AGAIN);
-	assert_int_equal(got, LOG_RECORD);
+	} while (rc == LOG_AGAIN);
+	assert_int_equal(rc, LOG_RECORD);
 	assert_true(calls > 10);
 	log_reader_close(r);
 }
 
-/* Otherwise the reader might never finish, because the container may write faster than it reads. */
+/* Otherwise the reader might never finish, because the container may keep ahead of it. */
 static void a_reader_that_does_not_follow_stops_at_the_original_end(void **state)
 {
-	struct log_reader *not_following = open_log(0, 2, false), *following = open_log(0, 2, true);
-	sw_autofree char *older = sw_asprintf("%s.3", path);
+	struct log_reader *not_following = open_log(0, 2, /* follow */ false),
+			  *following = open_log(0, 2, /* follow */ true);
+	sw_autofree char *older = sw_asprintf("%s.3", shared_log_path);
 
 	(void)state;
-	assert_int_equal(next_number(not_following), LINES - 2);
-	assert_int_equal(next_number(following), LINES - 2);
-	write_lines(path, LINES, LINES + 2);
-	assert_int_equal(next_number(not_following), LINES - 1);
-	assert_int_equal(next_number(not_following), -1);
+	assert_int_equal(next_line_number(not_following), LINES - 2);
+	assert_int_equal(next_line_number(following), LINES - 2);
+	write_lines(shared_log_path, LINES, LINES + 2);
+	assert_int_equal(next_line_number(not_following), LINES - 1);
+	assert_int_equal(next_line_number(not_following), -1);
 	for (int n = -1; n < 2; n++)
-		assert_int_equal(next_number(following), LINES + n);
-	assert_int_equal(next_number(following), -1);
-	assert_int_equal(rename(path, older), 0); /* a rotation */
-	write_lines(path, LINES + 2, LINES + 3);
-	assert_int_equal(next_number(not_following), -1);
+		assert_int_equal(next_line_number(following), LINES + n);
+	assert_int_equal(next_line_number(following), -1);
+	assert_int_equal(rename(shared_log_path, older), 0); /* a rotation */
+	write_lines(shared_log_path, LINES + 2, LINES + 3);
+	assert_int_equal(next_line_number(not_following), -1);
 	log_reader_close(not_following);
 	log_reader_close(following);
 }
@@ -166,14 +173,14 @@ static void a_reader_that_does_not_follow_stops_if_its_last_file_is_gone(void **
 	struct log_reader *r = log_reader_open(newest, &(struct log_options){.tail = -1});
 
 	(void)state;
-	assert_int_equal(next_number(r), -1);
+	assert_int_equal(next_line_number(r), -1);
 	write_lines(older, 0, 2);
 	write_lines(newest, 2, 3);
-	assert_int_equal(next_number(r), 0);
+	assert_int_equal(next_line_number(r), 0);
 	assert_int_equal(rename(newest, removed), 0); /* keeps its inode from being reused */
 	write_lines(newest, 3, 4);
-	assert_int_equal(next_number(r), 1);
-	assert_int_equal(next_number(r), -1);
+	assert_int_equal(next_line_number(r), 1);
+	assert_int_equal(next_line_number(r), -1);
 	log_reader_close(r);
 }
 
@@ -183,7 +190,7 @@ static void damaged_parts_of_a_log_are_skipped(void **state)
 	sw_autofree char *newest = sw_asprintf("%s/damaged", dir),
 			 *older = sw_asprintf("%s.1", newest);
 	struct log_reader *r = log_reader_open(
-		newest, &(struct log_options){.tail = -1, .since_ns = second_to_ns(1)});
+		newest, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
 	FILE *f;
 
 	(void)state;
@@ -196,7 +203,7 @@ static void damaged_parts_of_a_log_are_skipped(void **state)
 	assert_int_equal(truncate(older, 300100), 0);
 	write_lines(newest, 1002, 1003);
 	for (int n = 1000; n < 1003; n++)
-		assert_int_equal(next_number(r), n);
+		assert_int_equal(next_line_number(r), n);
 	log_reader_close(r);
 }
 
@@ -204,7 +211,7 @@ static void all_lines_at_the_starting_time_are_included(void **state)
 {
 	sw_autofree char *name = sw_asprintf("%s/burst", dir);
 	struct log_reader *r = log_reader_open(
-		name, &(struct log_options){.tail = -1, .since_ns = second_to_ns(1)});
+		name, &(struct log_options){.tail = -1, .since_ns = log_time_ns(1)});
 	FILE *f;
 
 	(void)state;
@@ -213,7 +220,7 @@ static void all_lines_at_the_starting_time_are_included(void **state)
 	for (int n = 1; n < 5000; n++)
 		fprintf(f, "2026-12-17T10:00:01.000000000Z stdout F line %d\n", n);
 	fclose(f);
-	assert_int_equal(next_number(r), 1);
+	assert_int_equal(next_line_number(r), 1);
 	log_reader_close(r);
 }
 
@@ -259,14 +266,14 @@ static void a_slow_reader_only_misses_rotated_lines(void **state)
 	write_lines(log_path, 0, 3);
 	r = log_reader_open(log_path, &o);
 	for (int n = 0; n < 3; n++)
-		assert_int_equal(next_number(r), n);
+		assert_int_equal(next_line_number(r), n);
 	for (int k = 1; k < 3; k++) {
 		assert_int_equal(rename(log_path, older), 0);
 		write_lines(log_path, 3 * k, 3 * k + 3);
 	}
 	for (int n = 3; n < 9; n++)
-		assert_int_equal(next_number(r), n);
-	assert_int_equal(next_number(r), -1);
+		assert_int_equal(next_line_number(r), n);
+	assert_int_equal(next_line_number(r), -1);
 	log_reader_close(r);
 }
 
@@ -276,9 +283,10 @@ static int setup(void **state)
 	snprintf(dir, sizeof dir, "/tmp/test_log.XXXXXX");
 	if (mkdtemp(dir) == NULL)
 		return -1;
-	snprintf(path, sizeof path, "%s/log", dir);
+	snprintf(shared_log_path, sizeof shared_log_path, "%s/log", dir);
 	for (int i = 0; i < FILES; i++) {
-		sw_autofree char *name = i == 0 ? sw_strdup(path) : sw_asprintf("%s.%d", path, i);
+		sw_autofree char *name = i == 0 ? sw_strdup(shared_log_path)
+						: sw_asprintf("%s.%d", shared_log_path, i);
 		int part = LINES / FILES, from = (FILES - 1 - i) * part;
 
 		write_lines(name, from, i == 0 ? LINES : from + part);
@@ -296,21 +304,21 @@ static int teardown(void **state)
 
 static void old_lines_are_found_in_the_middle_of_a_rotation(void **state)
 {
-	sw_autofree char *missing = sw_asprintf("%s/rotating", dir),
-			 *older = sw_asprintf("%s.1", missing);
+	sw_autofree char *missing_log = sw_asprintf("%s/rotating", dir),
+			 *older = sw_asprintf("%s.1", missing_log);
 	struct log_reader *r;
 
 	(void)state;
 	write_lines(older, 7, 8);
-	r = log_reader_open(missing, &(struct log_options){.tail = -1});
-	assert_int_equal(next_number(r), 7);
+	r = log_reader_open(missing_log, &(struct log_options){.tail = -1});
+	assert_int_equal(next_line_number(r), 7);
 	log_reader_close(r);
 }
 
 static void a_line_with_any_damaged_part_is_not_a_record(void **state)
 {
 	static const char valid[] = "1970-01-02T00:00:01.000000005Z stderr P x";
-	static const size_t damaged[] = {0, 4, 5, 8, 10, 11, 14, 17, 19, 20, 30, 31, 36, 37, 39};
+	static const size_t offsets[] = {0, 4, 5, 8, 10, 11, 14, 17, 19, 20, 30, 31, 36, 37, 39};
 	struct log_record r;
 
 	(void)state;
@@ -319,10 +327,10 @@ static void a_line_with_any_damaged_part_is_not_a_record(void **state)
 	assert_true(r.stream == LOG_STDERR && r.partial && r.len == 1 && *r.text == 'x');
 	assert_true(log_parse(valid, strlen(valid) - 1, &r));
 	assert_false(log_parse(valid, strlen(valid) - 2, &r));
-	for (size_t i = 0; i < SW_COUNT(damaged); i++) {
+	for (size_t i = 0; i < SW_COUNT(offsets); i++) {
 		sw_autofree char *line = strdup(valid);
 
-		line[damaged[i]] = '?';
+		line[offsets[i]] = '?';
 		assert_false(log_parse(line, strlen(line), &r));
 	}
 }

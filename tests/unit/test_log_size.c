@@ -52,15 +52,16 @@ static void member_on_fatal(void *arg, const struct sw_error *reason)
 /* Advances the time by a millisecond. */
 static void step(struct sim *s)
 {
-	uint64_t until = s->now + 1;
+	uint64_t until_ms = s->now + 1;
 
-	while (sim_step(s, until))
+	while (sim_step(s, until_ms))
 		continue;
 }
 
-static void run_until(struct sim *s, struct sim_member *m, bool (*done)(const struct cons_core *c))
+static void run_until(struct sim *s, struct sim_member *m,
+		      bool (*condition)(const struct cons_core *c))
 {
-	while (!done(m->core)) {
+	while (!condition(m->core)) {
 		step(s);
 		sim_member_tick(m);
 	}
@@ -76,13 +77,14 @@ static bool is_caught_up(const struct cons_core *c)
 	return c->applied_index == mlog_last(&c->log);
 }
 
+/* Proposes an entry of 1 MiB, and waits until it has been applied. */
 static void propose(struct sim *s, struct sim_member *m)
 {
-	sw_autofree uint8_t *config = sw_alloc(MIB);
-	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, config, MIB);
-	uint64_t first, term;
+	sw_autofree uint8_t *payload = sw_alloc(MIB);
+	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, payload, MIB);
+	uint64_t first_index, term;
 
-	assert_int_equal(cons_core_propose(m->core, s->now, &e, 1, &first, &term), 0);
+	assert_int_equal(cons_core_propose(m->core, s->now, &e, 1, &first_index, &term), 0);
 	cons_entry_unref(e);
 	run_until(s, m, is_caught_up);
 }
@@ -94,12 +96,12 @@ static void the_log_is_bounded_in_bytes(void **state)
 	struct sim s;
 	struct sim_net net = {.sim = &s};
 	struct sim_member m = {0};
-	uint64_t applied = 0;
+	uint64_t applied_index = 0;
 
 	(void)state;
 	sim_init(&s, 1);
-	sim_member_init(&m, &net, 0, 1, &ops, &applied);
-	for (unsigned ms = 0; ms < 50; ms++) /* the first entry reaches the disk */
+	sim_member_init(&m, &net, /* net_index */ 0, /* members */ 1, &ops, &applied_index);
+	for (unsigned ms = 0; ms < 50; ms++) /* until the first entry is on disk */
 		step(&s);
 	assert_true(sim_member_boot(&m, (struct cons_core_options){.seed = 1}));
 	run_until(&s, &m, is_leader);
@@ -107,7 +109,7 @@ static void the_log_is_bounded_in_bytes(void **state)
 		propose(&s, &m);
 		assert_true(m.core->log.bytes <= MAX_KEPT_MIB * (size_t)MIB);
 	}
-	assert_true(applied >= ENTRIES);
+	assert_true(applied_index >= ENTRIES);
 	/* Enough entries remain for a member that was briefly offline to catch up. */
 	assert_true(m.core->log.bytes >= 10 * (size_t)MIB);
 	sim_member_crash(&m);
