@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-struct world {
+struct fixture {
 	char dir[40], path[60];
 	struct logfile log;
 	struct stream out;
@@ -26,130 +26,135 @@ struct world {
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 
-	*state = w;
-	strcpy(w->dir, "/tmp/test_logfile.XXXXXX");
-	if (mkdtemp(w->dir) == NULL)
+	*state = f;
+	strcpy(f->dir, "/tmp/test_logfile.XXXXXX");
+	if (mkdtemp(f->dir) == NULL)
 		return -1;
-	snprintf(w->path, sizeof w->path, "%s/log", w->dir);
-	w->log.path = w->path;
-	w->out.name = "stdout";
+	snprintf(f->path, sizeof f->path, "%s/log", f->dir);
+	f->log.path = f->path;
+	f->out.name = "stdout";
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct sw_error err;
 
-	close(w->log.fd);
-	assert_int_equal(sw_remove_tree(w->dir, &err), 0);
-	free(w);
+	close(f->log.fd);
+	assert_int_equal(sw_remove_tree(f->dir, &err), 0);
+	free(f);
 	return 0;
 }
 
-static void append(struct world *w, const char *text)
+static void append(struct fixture *f, const char *text)
 {
-	log_add(&w->log, &w->out, text, strlen(text));
+	log_add(&f->log, &f->out, text, strlen(text));
 }
 
-/* The lines of a file without timestamps; "" when the file does not exist. */
-static char *read_log(const struct world *w, const char *suffix)
+/*
+ * Returns the lines of the log file with this suffix, without their timestamps and each followed by
+ * "|". Returns "" if the file does not exist.
+ */
+static char *read_log(const struct fixture *f, const char *suffix)
 {
-	sw_autofree char *path = sw_asprintf("%s%s", w->path, suffix), *all = NULL;
-	char *ret = sw_strdup(""), *save = NULL;
+	sw_autofree char *path = sw_asprintf("%s%s", f->path, suffix), *content = NULL;
+	char *lines = sw_strdup(""), *save = NULL;
 	struct sw_error err;
 
-	if (sw_read_file(path, 1 << 20, &all, NULL, &err) != 0)
-		return ret;
-	for (char *line = strtok_r(all, "\n", &save); line != NULL;
+	if (sw_read_file(path, 1 << 20, &content, NULL, &err) != 0)
+		return lines;
+	for (char *line = strtok_r(content, "\n", &save); line != NULL;
 	     line = strtok_r(NULL, "\n", &save)) {
-		char *longer = sw_asprintf("%s%s|", ret, strchr(line, ' ') + 1);
+		char *longer = sw_asprintf("%s%s|", lines, strchr(line, ' ') + 1);
 
-		free(ret);
-		ret = longer;
+		free(lines);
+		lines = longer;
 	}
-	return ret;
+	return lines;
 }
 
-static void lines_are_complete_however_they_arrive(void **state)
+static void lines_are_reassembled_from_partial_writes(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	sw_autofree char *text = NULL;
 
-	log_open(&w->log);
-	append(w, "a");
-	append(w, "b\nc\n\nd");
-	log_flush(&w->log, &w->out);
-	text = read_log(w, "");
+	log_open(&f->log);
+	append(f, "a");
+	append(f, "b\nc\n\nd");
+	log_flush(&f->log, &f->out);
+	text = read_log(f, "");
+	/* F marks a full line, and P a partial one. */
 	assert_string_equal(text, "stdout F ab|stdout F c|stdout F |stdout P d|");
 }
 
 static void log_files_are_rotated_and_the_oldest_removed(void **state)
 {
-	struct world *w = *state;
-	sw_autofree char *current = NULL, *previous = NULL, *oldest = NULL;
+	struct fixture *f = *state;
+	sw_autofree char *current = NULL, *previous = NULL, *removed = NULL;
 	struct stat st;
 
-	w->log.max_size = 100; /* two lines of 42 bytes */
-	w->log.max_files = 2;
-	log_open(&w->log);
+	f->log.max_size = 100; /* two lines of 42 bytes */
+	f->log.max_files = 2;
+	log_open(&f->log);
 	for (const char *line = "1\n2\n3\n4\n5\n"; *line != 0; line += 2) {
-		log_add(&w->log, &w->out, line, 2);
-		assert_int_equal(stat(w->path, &st), 0);
-		assert_true(st.st_size <= w->log.max_size);
+		log_add(&f->log, &f->out, line, 2);
+		assert_int_equal(stat(f->path, &st), 0);
+		assert_true(st.st_size <= f->log.max_size);
 	}
-	current = read_log(w, "");
-	previous = read_log(w, ".1");
-	oldest = read_log(w, ".2");
+	current = read_log(f, "");
+	previous = read_log(f, ".1");
+	removed = read_log(f, ".2");
 	assert_string_equal(current, "stdout F 5|");
 	assert_string_equal(previous, "stdout F 3|stdout F 4|");
-	assert_string_equal(oldest, "");
+	assert_string_equal(removed, "");
 }
 
 static void a_long_line_is_split_and_read_back_with_its_stream_and_time(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	sw_autofree char *line = sw_asprintf("%0*d\n", LINE_MAX_BYTES + 2, 7);
-	struct log_reader *r = log_reader_open(w->path, &(struct log_options){.tail = -1});
-	int64_t before = sw_wall_ms();
-	struct log_record got;
+	struct log_reader *r = log_reader_open(f->path, &(struct log_options){.tail = -1});
+	int64_t start_ms = sw_wall_ms();
+	struct log_record record;
 
-	log_open(&w->log);
-	dprintf(w->log.fd, "damaged\n1970-01-02T00:00:01.000000002Z stdout F \n");
-	w->out.name = "stderr";
-	append(w, line);
-	assert_int_equal(log_reader_next(r, &got, NULL), LOG_RECORD);
-	assert_true(got.stream == LOG_STDOUT && got.len == 0 && got.time_ns == 86401000000002);
-	assert_int_equal(log_reader_next(r, &got, NULL), LOG_RECORD);
-	assert_true(got.stream == LOG_STDERR && got.partial && got.len == LINE_MAX_BYTES);
-	assert_in_range(got.time_ns / 1000000, before, sw_wall_ms());
-	assert_int_equal(log_reader_next(r, &got, NULL), LOG_RECORD);
-	assert_true(!got.partial && got.len == 2 && got.text[1] == '7');
+	log_open(&f->log);
+	dprintf(f->log.fd, "damaged\n1970-01-02T00:00:01.000000002Z stdout F \n");
+	f->out.name = "stderr";
+	append(f, line);
+	assert_int_equal(log_reader_next(r, &record, NULL), LOG_RECORD);
+	assert_true(record.stream == LOG_STDOUT && record.len == 0 &&
+		    record.time_ns == 86401000000002);
+	assert_int_equal(log_reader_next(r, &record, NULL), LOG_RECORD);
+	assert_true(record.stream == LOG_STDERR && record.partial && record.len == LINE_MAX_BYTES);
+	assert_in_range(record.time_ns / 1000000, start_ms, sw_wall_ms());
+	assert_int_equal(log_reader_next(r, &record, NULL), LOG_RECORD);
+	assert_true(!record.partial && record.len == 2 && record.text[1] == '7');
 	log_reader_close(r);
 }
 
 static void lines_of_an_earlier_run_count_towards_the_limit(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	sw_autofree char *text = NULL;
 
-	w->log.max_size = 100;
-	log_open(&w->log);
-	append(w, "1\n2\n");
-	close(w->log.fd);
-	w->log.size = 0;
-	log_open(&w->log);
-	append(w, "3\n");
-	text = read_log(w, "");
+	f->log.max_size = 100;
+	log_open(&f->log);
+	append(f, "1\n2\n");
+	close(f->log.fd);
+	f->log.size = 0;
+	log_open(&f->log);
+	append(f, "3\n");
+	text = read_log(f, "");
 	assert_string_equal(text, "stdout F 3|");
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(lines_are_complete_however_they_arrive, setup,
+		cmocka_unit_test_setup_teardown(lines_are_reassembled_from_partial_writes, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(log_files_are_rotated_and_the_oldest_removed, setup,
 						teardown),

@@ -14,97 +14,98 @@
 
 enum { MAX_FIRINGS = 100 };
 
-struct world {
+struct fixture {
 	struct sw_closer closer;
 	struct sw_timer timer;
 	struct sw_later later;
-	unsigned fired;
-	unsigned fired_before_later; /* the value of `fired` when later_on_run ran */
+	unsigned n_calls;              /* how often the callbacks have run */
+	unsigned n_calls_before_later; /* the value of `n_calls` when later_on_run ran */
 };
 
 /* Stays busy for longer than one clock tick, like a pass over a large state. */
 static void busy_timer_on_due(struct sw_timer *t)
 {
-	struct world *w = container_of(t, struct world, timer);
-	uint64_t until = sw_mono_ms() + 2;
+	struct fixture *f = container_of(t, struct fixture, timer);
+	uint64_t until_ms = sw_mono_ms() + 2;
 
-	while (sw_mono_ms() < until)
+	while (sw_mono_ms() < until_ms)
 		continue;
-	if (++w->fired < MAX_FIRINGS)
+	if (++f->n_calls < MAX_FIRINGS)
 		sw_timer_set(t, 0);
 }
 
 static void later_on_run(struct sw_later *l)
 {
-	struct world *w = container_of(l, struct world, later);
+	struct fixture *f = container_of(l, struct fixture, later);
 
-	w->fired_before_later = w->fired;
-	sw_timer_close(&w->timer);
-	sw_later_close(&w->later);
+	f->n_calls_before_later = f->n_calls;
+	sw_timer_close(&f->timer);
+	sw_later_close(&f->later);
 }
 
-static void world_on_closed(struct sw_closer *c)
+static void fixture_on_closed(struct sw_closer *c)
 {
 	(void)c;
 }
 
 static void a_timer_that_is_always_due_does_not_block_the_loop(void **state)
 {
-	struct world w = {0};
+	struct fixture f = {0};
 	uv_loop_t loop;
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	sw_timer_init(&w.timer, &loop, &w.closer, busy_timer_on_due);
-	sw_later_init(&w.later, &loop, &w.closer, later_on_run);
-	sw_timer_set(&w.timer, 0);
-	sw_later_schedule(&w.later);
+	sw_timer_init(&f.timer, &loop, &f.closer, busy_timer_on_due);
+	sw_later_init(&f.later, &loop, &f.closer, later_on_run);
+	sw_timer_set(&f.timer, 0);
+	sw_later_schedule(&f.later);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	sw_closer_close(&w.closer, world_on_closed);
+	sw_closer_close(&f.closer, fixture_on_closed);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	assert_in_range(w.fired_before_later, 0, 2);
+	assert_in_range(f.n_calls_before_later, 0, 2);
 }
 
-static void count_timer(struct sw_timer *t)
+static void counting_timer_on_due(struct sw_timer *t)
 {
-	container_of(t, struct world, timer)->fired++;
+	container_of(t, struct fixture, timer)->n_calls++;
 }
 
-static void count_later(struct sw_later *l)
+static void counting_later_on_run(struct sw_later *l)
 {
-	container_of(l, struct world, later)->fired++;
+	container_of(l, struct fixture, later)->n_calls++;
 }
 
 static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 {
-	struct world w = {0};
+	struct fixture f = {0};
 	uv_loop_t loop;
 
 	(void)state;
 	loop_time_freeze();
 	uv_loop_init(&loop);
-	sw_timer_init(&w.timer, &loop, NULL, count_timer);
-	sw_later_init(&w.later, &loop, NULL, count_later);
+	sw_timer_init(&f.timer, &loop, NULL, counting_timer_on_due);
+	sw_later_init(&f.later, &loop, NULL, counting_later_on_run);
 	frozen_at_ms += 500; /* A slow callback must not shorten a timer that it sets. */
-	sw_timer_set(&w.timer, 100);
+	sw_timer_set(&f.timer, 100);
 	loop_time_advance(&loop, 99);
-	assert_int_equal(w.fired, 0);
+	assert_int_equal(f.n_calls, 0);
 	loop_time_advance(&loop, 1);
-	assert_int_equal(w.fired, 1);
-	sw_timer_set(&w.timer, 100);
-	sw_timer_stop(&w.timer);
-	sw_later_schedule(&w.later);
-	sw_later_schedule(&w.later);
+	assert_int_equal(f.n_calls, 1);
+	sw_timer_set(&f.timer, 100);
+	sw_timer_stop(&f.timer);
+	sw_later_schedule(&f.later);
+	sw_later_schedule(&f.later);
 	loop_time_advance(&loop, 100);
-	assert_int_equal(w.fired, 2);
+	assert_int_equal(f.n_calls, 2);
 	assert_false(uv_loop_alive(&loop));
-	sw_timer_close(&w.timer);
-	sw_later_close(&w.later);
+	sw_timer_close(&f.timer);
+	sw_later_close(&f.later);
 	loop_time_resume();
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
+/* Counts a job's work function, its completion callback, and the closing of its owner. */
 static unsigned job_steps;
 
 static void job_on_step(struct sw_job *j)

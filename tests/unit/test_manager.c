@@ -6,6 +6,7 @@
 #include "proto/level.h"
 #include "tests/unit/manager_world.h"
 
+/* Starts the other managers one at a time, and waits until each has joined the first one. */
 static void join_all(struct group *g)
 {
 	for (size_t i = 1; i < MANAGERS; i++) {
@@ -17,16 +18,17 @@ static void join_all(struct group *g)
 	}
 }
 
-static int request_raft_join(struct group *g, uint64_t node)
+/* Asks the first manager to add this node to the Raft group. Returns the call's status code. */
+static int request_raft_join(struct group *g, uint64_t node_id)
 {
 	Pb__RaftJoinRequest request = PB__RAFT_JOIN_REQUEST__INIT;
-	unsigned before = g->ends;
+	unsigned n_replies = g->ends;
 
-	connect_to(g, 0, node, PKI_OU_MANAGER);
+	connect_to(g, 0, node_id, PKI_OU_MANAGER);
 	request.raft_id = 12345;
 	request.address = (char *)"127.0.0.1:1";
 	rpc_unary(g->world->channel, &raft_methods[RAFT_JOIN], &request.base, 5000, on_reply, g);
-	run_until(g->world, &g->ends, before + 1);
+	run_until(g->world, &g->ends, n_replies + 1);
 	return g->end.code;
 }
 
@@ -36,7 +38,7 @@ static void only_managers_can_join_the_raft_group(void **state)
 
 	write_node(g, WORKER, PB__NODE_ROLE__WORKER);
 	assert_int_equal(request_raft_join(g, WORKER), SW_EDENIED);
-	assert_int_equal(request_raft_join(g, WORKER + 1), SW_EDENIED);
+	assert_int_equal(request_raft_join(g, WORKER + 1), SW_EDENIED); /* an unknown node */
 	assert_int_equal(count_voters(g), 1);
 	assert_int_equal(store_node(store_of(g), WORKER)->raft_id, 0);
 }
@@ -51,12 +53,12 @@ static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, v
 static struct rpc_stream *open_stream_as(struct group *g, uint64_t raft_id)
 {
 	static const struct rpc_stream_ops ops = {.on_end = stream_on_end};
-	Pb__RaftFrame f = PB__RAFT_FRAME__INIT;
+	Pb__RaftFrame greeting = PB__RAFT_FRAME__INIT;
 	struct rpc_stream *s = rpc_call(g->world->channel, &raft_methods[RAFT_STREAM], 0, &ops, g);
 
-	f.raft_id = raft_id;
-	f.address = g->m[2].address;
-	assert_true(rpc_stream_send(s, &f.base));
+	greeting.raft_id = raft_id;
+	greeting.address = g->m[2].address;
+	assert_true(rpc_stream_send(s, &greeting.base));
 	return s;
 }
 
@@ -77,10 +79,10 @@ static void a_follower_forwards_agent_reports(void **state)
 {
 	static const struct rpc_stream_ops ops = {.on_end = stream_on_end};
 	struct group *g = *state;
-	Pb__AgentMessage m = PB__AGENT_MESSAGE__INIT;
-	Pb__AgentHello h = PB__AGENT_HELLO__INIT;
-	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
-	const Pb__Node *n;
+	Pb__AgentMessage message = PB__AGENT_MESSAGE__INIT;
+	Pb__AgentHello hello = PB__AGENT_HELLO__INIT;
+	Pb__NodeDescription description = PB__NODE_DESCRIPTION__INIT;
+	const Pb__Node *node;
 	struct rpc_stream *s;
 
 	join_all(g);
@@ -89,22 +91,23 @@ static void a_follower_forwards_agent_reports(void **state)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	connect_to(g, 1, WORKER, PKI_OU_WORKER);
 	s = rpc_call(g->world->channel, &dispatch_methods[0], 0, &ops, g);
-	d.hostname = (char *)"n9";
-	d.address = (char *)"127.0.0.1";
-	h.description = &d;
-	m.hello = &h;
-	m.heartbeat = true;
-	assert_true(rpc_stream_send(s, &m.base));
+	description.hostname = (char *)"n9";
+	description.address = (char *)"127.0.0.1";
+	hello.description = &description;
+	message.hello = &hello;
+	message.heartbeat = true;
+	assert_true(rpc_stream_send(s, &message.base));
 	do {
 		uv_run(&g->world->loop, UV_RUN_ONCE);
-		n = store_node(store_of(g), WORKER);
-	} while (n->state != PB__NODE_STATE__NODE_READY || n->description == NULL);
-	assert_string_equal(n->description->hostname, "n9");
+		node = store_node(store_of(g), WORKER);
+	} while (node->state != PB__NODE_STATE__NODE_READY || node->description == NULL);
+	assert_string_equal(node->description->hostname, "n9");
 	rpc_stream_cancel(s);
 }
 
 /* ---- after a power failure ---- */
 
+/* Whether every manager knows a leader and lists this member's current address. */
 static bool is_known_everywhere(const struct group *g, const struct member *m)
 {
 	for (size_t i = 0; i < MANAGERS; i++) {
@@ -148,6 +151,7 @@ static void managers_whose_certificates_have_expired_elect_a_leader(void **state
 
 	join_all(g);
 	stop_all(g);
+	/* These certificates expired half an hour ago. */
 	for (size_t i = 0; i < MANAGERS; i++)
 		write_identity(g->world, &g->m[i], FIRST + i, -DAY_MS / 48);
 	for (size_t i = 0; i < MANAGERS; i++)
@@ -181,7 +185,7 @@ static void managers_with_different_states_raise_an_alarm(void **state)
 	batch.digest++;
 	compare_digest(m, FIRST, &batch);
 	batch.digest--;
-	batch.index++; /* an entry that the leader has not applied proves no agreement */
+	batch.index++; /* a digest for an entry that the leader has not applied is ignored */
 	compare_digest(m, FIRST, &batch);
 	assert_int_equal(omap_count(&m->diverged), 1);
 	while (!has_event(m->store, "diverged"))
@@ -203,7 +207,7 @@ static void raise_level(struct group *g, struct store_tx *tx)
 		->level = LEVEL(9, 0);
 }
 
-static void a_manager_below_the_level_cannot_join(void **state)
+static void a_manager_below_the_cluster_level_cannot_join(void **state)
 {
 	struct group *g = *state;
 
@@ -222,6 +226,7 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 	join_all(g);
 	stop_all(g);
 	g->m[1].manager = g->m[2].manager = NULL;
+	/* The marker file requests a recovery, and lists the lost managers. */
 	write_file(g->m[0].dir, "recover", sw_id(FIRST + 1).s, SW_ID_LEN);
 	start(g, 0);
 	while (!g->m[0].manager->leading)
@@ -230,13 +235,13 @@ static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(vo
 	assert_false(sw_path_exists(marker));
 	assert_true(has_event(store_of(g), "recover"));
 	for (unsigned i = 0; i < MANAGERS; i++) {
-		const Pb__Node *n = store_node(store_of(g), FIRST + i);
+		const Pb__Node *node = store_node(store_of(g), FIRST + i);
 
-		assert_int_equal(n->spec->role == PB__NODE_ROLE__MANAGER, i == 0);
-		assert_int_equal(n->raft_id != 0, i == 0);
-		assert_int_equal(*n->manager_address != 0, i == 0);
-		assert_true(i == 0 || (n->manager_cert_ms != 0 &&
-				       (n->state == PB__NODE_STATE__NODE_DOWN) == (i == 1)));
+		assert_int_equal(node->spec->role == PB__NODE_ROLE__MANAGER, i == 0);
+		assert_int_equal(node->raft_id != 0, i == 0);
+		assert_int_equal(*node->manager_address != 0, i == 0);
+		assert_true(i == 0 || (node->manager_cert_ms != 0 &&
+				       (node->state == PB__NODE_STATE__NODE_DOWN) == (i == 1)));
 	}
 }
 
@@ -251,8 +256,8 @@ int main(void)
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(managers_report_which_level_they_support,
 						group_setup, group_teardown),
-		cmocka_unit_test_setup_teardown(a_manager_below_the_level_cannot_join, group_setup,
-						group_teardown),
+		cmocka_unit_test_setup_teardown(a_manager_below_the_cluster_level_cannot_join,
+						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(a_follower_forwards_agent_reports, group_setup,
 						group_teardown),
 		cmocka_unit_test_setup_teardown(managers_that_have_all_moved_find_each_other,

@@ -18,16 +18,16 @@ static void every_manager_is_tried_before_one_is_repeated(void **state)
 	for (uint64_t seed = 1; seed <= 200; seed++) {
 		struct manager_choice c = {0};
 		struct sw_rand r;
-		unsigned seen[3] = {0};
+		unsigned times_chosen[3] = {0};
 
 		sw_rand_init(&r, seed);
 		for (int i = 0; i < 3; i++) {
 			const char *m = manager_choice_next(&c, managers, NULL, &r);
 
-			seen[*m - 'a']++;
+			times_chosen[*m - 'a']++;
 			manager_choice_mark_failed(&c, m);
 		}
-		assert_true(seen[0] == 1 && seen[1] == 1 && seen[2] == 1);
+		assert_true(times_chosen[0] == 1 && times_chosen[1] == 1 && times_chosen[2] == 1);
 		assert_non_null(manager_choice_next(&c, managers, NULL, &r));
 		manager_choice_reset(&c);
 	}
@@ -35,7 +35,7 @@ static void every_manager_is_tried_before_one_is_repeated(void **state)
 
 static void managers_are_chosen_evenly(void **state)
 {
-	unsigned seen[3] = {0};
+	unsigned times_chosen[3] = {0};
 	struct sw_rand r;
 
 	(void)state;
@@ -43,15 +43,15 @@ static void managers_are_chosen_evenly(void **state)
 	for (int i = 0; i < 3000; i++) {
 		struct manager_choice c = {0};
 
-		seen[*manager_choice_next(&c, managers, NULL, &r) - 'a']++;
+		times_chosen[*manager_choice_next(&c, managers, NULL, &r) - 'a']++;
 	}
 	for (int i = 0; i < 3; i++)
-		assert_in_range(seen[i], 900, 1100);
+		assert_in_range(times_chosen[i], 900, 1100);
 }
 
 static void a_single_manager_is_tried_again(void **state)
 {
-	char *const one[] = {(char *)"a", NULL};
+	char *const only_manager[] = {(char *)"a", NULL};
 	struct manager_choice c = {0};
 	struct sw_rand r;
 
@@ -59,13 +59,13 @@ static void a_single_manager_is_tried_again(void **state)
 	sw_rand_init(&r, 1);
 	manager_choice_mark_failed(&c, "a");
 	manager_choice_mark_failed(&c, "gone");
-	assert_string_equal(manager_choice_next(&c, one, NULL, &r), "a");
+	assert_string_equal(manager_choice_next(&c, only_manager, NULL, &r), "a");
 	manager_choice_reset(&c);
 }
 
-static void names_are_tried_after_known_addresses(void **state)
+static void fallbacks_are_tried_after_known_addresses(void **state)
 {
-	char *const names[] = {(char *)"x", (char *)"y", NULL};
+	char *const fallbacks[] = {(char *)"x", (char *)"y", NULL};
 
 	(void)state;
 	for (uint64_t seed = 1; seed <= 50; seed++) {
@@ -74,12 +74,13 @@ static void names_are_tried_after_known_addresses(void **state)
 
 		sw_rand_init(&r, seed);
 		for (int i = 0; i < 10; i++) {
-			const char *m = manager_choice_next(&c, managers, names, &r);
+			const char *m = manager_choice_next(&c, managers, fallbacks, &r);
 
+			/* Each cycle tries the three managers, and then the two fallbacks. */
 			assert_int_equal(*m >= 'x', i % 5 >= 3);
 			manager_choice_mark_failed(&c, m);
 		}
-		assert_non_null(manager_choice_next(&c, NULL, names, &r));
+		assert_non_null(manager_choice_next(&c, NULL, fallbacks, &r));
 		manager_choice_reset(&c);
 		assert_null(manager_choice_next(&c, NULL, NULL, &r));
 	}
@@ -91,7 +92,7 @@ int main(void)
 		cmocka_unit_test(every_manager_is_tried_before_one_is_repeated),
 		cmocka_unit_test(managers_are_chosen_evenly),
 		cmocka_unit_test(a_single_manager_is_tried_again),
-		cmocka_unit_test(names_are_tried_after_known_addresses),
+		cmocka_unit_test(fallbacks_are_tried_after_known_addresses),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

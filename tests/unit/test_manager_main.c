@@ -1,8 +1,9 @@
 // links: manager
 // with: lib/transcript.c
 /*
- * The options and signals of swarm-managerd. The name of the state folder selects the fake
- * manager's behaviour.
+ * The options and signals of swarm-managerd. The transcripts are in data/manager_main. The manager
+ * is a fake, and the name of its state folder ("broken", "removed" or "interrupted") selects how it
+ * behaves.
  */
 #include "tests/unit/daemon_world.h"
 

@@ -2,12 +2,15 @@
 // with: lib/mock_loop.c lib/mock_raft.c lib/mock_rpc.c lib/msg_text.c lib/transcript.c
 /*
  * A whole manager (node n1, Raft ID 1) whose clock, peers and Raft group are scripted by the
- * transcripts in data/manager. This allows any order of events: slow readers, late answers,
- * proposals in flight.
+ * transcripts in data/manager. A transcript can therefore force any order of events, such as a slow
+ * reader, a late reply or a proposal that is still in flight.
  *
- * A line has commands from the table below, separated by "; ". It may end in " | REGEX" to show
- * only the results that match. Failed calls are always shown, so " | !" shows nothing else.
- * <3*text> repeats the text three times, with % replaced by 1, 2 and 3. <csr> is a signing request.
+ * A line consists of commands from the `commands` table below, separated by "; ". It may also use:
+ *
+ *   | REGEX    at the end: shows only the matching results, and failed calls (marked with "!")
+ *   | !        at the end: shows only failed calls
+ *   <3*text>   repeats the text three times, with % replaced by 1, 2 and 3
+ *   <csr>      stands for a certificate signing request
  */
 #include "base/clock.h"
 #include "base/curl.h"
@@ -39,13 +42,13 @@ enum { TEXT_MAX = 4 << 20, ONE_LINE_MAX = 120, DAY_MS = 24 * 3600 * 1000 };
 static struct {
 	char *ca, *ca_key, *key, *csr;
 	struct manager *manager;
-	char **join;
+	char **join; /* the addresses of the managers to join */
 	struct store_watcher watcher;
-	struct sw_buf out;
-	bool editing;      /* the transcript itself is changing the state */
-	char *lost_unlink; /* a file that survives its next removal */
-	long http_status;
-} w = {.out = SW_BUF_INIT(TEXT_MAX)};
+	struct sw_buf out;    /* the results of the current line */
+	bool editing;         /* the transcript itself is changing the state */
+	char *surviving_path; /* a file that survives its next removal */
+	long http_status;     /* the response to webhook requests; 0 means no connection */
+} fixture = {.out = SW_BUF_INIT(TEXT_MAX)};
 
 /* ---- results ---- */
 
@@ -57,12 +60,12 @@ void mock_print(const char *format, ...)
 	va_start(ap, format);
 	vsnprintf(text, sizeof text, format, ap);
 	va_end(ap);
-	sw_buf_addf(&w.out, "%s\n", text);
+	sw_buf_addf(&fixture.out, "%s\n", text);
 }
 
 /*
- * Shortens the transcript's own IDs, and masks generated ones and other long words. The caller
- * frees.
+ * Strips the leading zeros from IDs that the transcript chose, and replaces random IDs and other
+ * long words with "…". The caller frees.
  */
 static char *abbreviate(const char *s)
 {
@@ -74,7 +77,7 @@ static char *abbreviate(const char *s)
 		n = strspn(s, "0123456789abcdefghijklmnopqrstuvwxyz") ?: 1;
 		if (n == SW_ID_LEN && zeros > 4 && zeros < n)
 			sw_buf_add(&b, s + zeros, n - zeros);
-		else if (n >= 17 || (n == SW_ID_LEN && *s <= '3'))
+		else if (n >= 17 || (n == SW_ID_LEN && *s <= '3')) /* IDs begin with 0 to 3 */
 			sw_buf_adds(&b, "…");
 		else
 			sw_buf_add(&b, s, n);
@@ -82,7 +85,7 @@ static char *abbreviate(const char *s)
 	return sw_buf_take(&b);
 }
 
-/* A long message gets one line per field. */
+/* Prints a short message on one line, and a long one with one line per field. */
 static void print_fields(const char *label, const ProtobufCMessage *m)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -116,14 +119,15 @@ static void print_object(const char *label, const struct store_head *object)
 static void print_certificate(const char *label, ProtobufCBinaryData pem)
 {
 	sw_autofree char *text = sw_strndup((char *)pem.data, pem.len);
-	struct pki_subject s;
-	int chain = 0;
+	struct pki_subject subject;
+	int chain_len = 0;
 
-	assert_int_equal(pki_subject_of(text, &s, NULL), 0);
+	assert_int_equal(pki_subject_of(text, &subject, NULL), 0);
 	for (const char *p = text; (p = strstr(p + 1, "BEGIN CERT")) != NULL;)
-		chain++;
-	mock_print("%s issued to %s as %s of %s for %d days, in a chain of %d", label, s.cn, s.ou,
-		   s.o, (int)((s.not_after_ms - s.issued_ms) / DAY_MS), chain);
+		chain_len++;
+	mock_print("%s issued to %s as %s of %s for %d days, in a chain of %d", label, subject.cn,
+		   subject.ou, subject.o,
+		   (int)((subject.not_after_ms - subject.issued_ms) / DAY_MS), chain_len);
 }
 
 static void print_backup_part(const char *label, const Pb__BackupPart *part)
@@ -153,7 +157,8 @@ void mock_print_message(const char *label, const ProtobufCMessage *m)
 	if (m->descriptor == &pb__watch_event__descriptor)
 		msg_text_edit(copy, "-object");
 	if (m->descriptor == &pb__status_batch__descriptor) {
-		assert_int_equal(((Pb__StatusBatch *)copy)->digest, store_digest(w.manager->store));
+		assert_int_equal(((Pb__StatusBatch *)copy)->digest,
+				 store_digest(fixture.manager->store));
 		msg_text_edit(copy, "-digest");
 	}
 	print_fields(label, copy);
@@ -165,7 +170,7 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	const char *kind = store_kinds[c->kind].descriptor->short_name;
 
-	if (c->kind == PB__KIND__KIND_EVENT || w.editing)
+	if (c->kind == PB__KIND__KIND_EVENT || fixture.editing)
 		return;
 	if (c->old == NULL) {
 		sw_buf_addf(&text, "+ %s", kind);
@@ -173,12 +178,12 @@ static void store_on_change(void *arg, const struct store_change *c, uint64_t in
 	} else if (c->new == NULL) {
 		mock_print("- %s %s", kind, sw_id(c->id).s);
 	} else {
-		sw_automsg struct store_head *next = msg_clone(&c->new->base);
+		sw_automsg struct store_head *changed = msg_clone(&c->new->base);
 
-		next->version = c->old->version;
-		next->updated_ms = c->old->updated_ms;
+		changed->version = c->old->version;
+		changed->updated_ms = c->old->updated_ms;
 		sw_buf_addf(&text, "~ %s %s", kind, sw_id(c->id).s);
-		msg_text_put_edit(&c->old->base, &next->base, &text);
+		msg_text_put_edit(&c->old->base, &changed->base, &text);
 		mock_print("%s", sw_buf_str(&text));
 	}
 }
@@ -187,6 +192,7 @@ static void store_on_reset(void *arg)
 {
 }
 
+/* Parses "CODE MESSAGE", such as "SW_EIO no disk". Empty text means success. */
 struct sw_error mock_parse_error(char *args)
 {
 	const char *name = transcript_word(&args);
@@ -245,14 +251,14 @@ static CURLcode fake_getinfo(CURL *h, CURLINFO info, ...)
 	va_list ap;
 
 	va_start(ap, info);
-	*va_arg(ap, long *) = w.http_status;
+	*va_arg(ap, long *) = fixture.http_status;
 	va_end(ap);
 	return CURLE_OK;
 }
 
 static CURLcode fake_perform(CURL *h)
 {
-	return w.http_status != 0 ? CURLE_OK : CURLE_COULDNT_CONNECT;
+	return fixture.http_status != 0 ? CURLE_OK : CURLE_COULDNT_CONNECT;
 }
 
 static struct curl_slist *fake_slist_append(struct curl_slist *list, const char *text)
@@ -288,7 +294,7 @@ void sw_curl_prepare(const struct curl *lib, CURL *h, const char *url,
 
 static void do_respond(char *args)
 {
-	w.http_status = atol(args);
+	fixture.http_status = atol(args);
 	assert_true(mock_loop_run_job());
 }
 
@@ -303,7 +309,7 @@ static Pb__Kind parse_kind(char **args)
 
 static struct store_tx *begin_tx(void)
 {
-	return store_tx_new(w.manager->store, sw_wall_ms());
+	return store_tx_new(fixture.manager->store, sw_wall_ms());
 }
 
 static void apply_tx(struct store_tx *takes_tx)
@@ -312,9 +318,9 @@ static void apply_tx(struct store_tx *takes_tx)
 	size_t n = store_tx_pack(takes_tx, &entry);
 
 	store_tx_free(takes_tx);
-	w.editing = true;
+	fixture.editing = true;
 	mock_raft_apply(entry, n);
-	w.editing = false;
+	fixture.editing = false;
 }
 
 static void do_add(char *args)
@@ -327,7 +333,7 @@ static void do_add(char *args)
 	msg_text_edit(object, args);
 	store_tx_create(tx, kind, object);
 	apply_tx(tx);
-	assert_non_null(store_get(w.manager->store, kind, id));
+	assert_non_null(store_get(fixture.manager->store, kind, id));
 }
 
 static void do_edit(char *args)
@@ -355,7 +361,7 @@ static void do_show(char *args)
 	struct store_iter it = {0};
 
 	for (const struct store_head *object;
-	     (object = store_next(w.manager->store, kind, &it)) != NULL;)
+	     (object = store_next(fixture.manager->store, kind, &it)) != NULL;)
 		print_object(object->base.descriptor->short_name, object);
 }
 
@@ -377,7 +383,7 @@ static void do_cluster(char *args)
 		    "CLUSTER c name: default address_pools: \"10.0.0.0/8\" subnet_size: 24 "
 		    "task_history_limit: 5 heartbeat_ms: 1000 node_cert_ms: %d ca_cert: \"%s\" "
 		    "ca_key: \"%s\"",
-		    2 * DAY_MS, w.ca, w.ca_key);
+		    2 * DAY_MS, fixture.ca, fixture.ca_key);
 }
 
 static void do_node(char *args)
@@ -429,28 +435,29 @@ static void do_call(char *args)
 
 static void do_settings(char *args)
 {
-	sw_automsg Pb__ClusterUpdateRequest *r = msg_new(&pb__cluster_update_request__descriptor);
+	sw_automsg Pb__ClusterUpdateRequest *request =
+		msg_new(&pb__cluster_update_request__descriptor);
 
-	r->cluster = (void *)ctl_redacted_copy(PB__KIND__KIND_CLUSTER,
-					       (const void *)store_cluster(w.manager->store));
-	msg_text_edit(r->cluster, args);
-	mock_rpc_call("<", "ClusterUpdate", &r->base);
+	request->cluster = (void *)ctl_redacted_copy(
+		PB__KIND__KIND_CLUSTER, (const void *)store_cluster(fixture.manager->store));
+	msg_text_edit(request->cluster, args);
+	mock_rpc_call("<", "ClusterUpdate", &request->base);
 }
 
 static void do_digest(char *args)
 {
-	Pb__StatusBatch b = PB__STATUS_BATCH__INIT;
+	Pb__StatusBatch batch = PB__STATUS_BATCH__INIT;
 
-	b.index = store_index(w.manager->store);
-	b.digest = store_digest(w.manager->store) + sw_streq(args, "wrong");
-	mock_rpc_call("<", "Status", &b.base);
+	batch.index = store_index(fixture.manager->store);
+	batch.digest = store_digest(fixture.manager->store) + sw_streq(args, "wrong");
+	mock_rpc_call("<", "Status", &batch.base);
 }
 
 static void do_enroll(char *args)
 {
-	sw_autofree char *token = pki_token_format(w.ca, transcript_word(&args), NULL);
+	sw_autofree char *token = pki_token_format(fixture.ca, transcript_word(&args), NULL);
 
-	run_command(do_call, "Issue token: %s csr: \"%s\" %s", token, w.csr, args);
+	run_command(do_call, "Issue token: %s csr: \"%s\" %s", token, fixture.csr, args);
 }
 
 static void report_on_done(void *arg, int rc, uint64_t index)
@@ -463,9 +470,9 @@ static void report_on_done(void *arg, int rc, uint64_t index)
 
 static void do_report(char *args)
 {
-	sw_automsg Pb__StatusBatch *b = msg_text_read(&pb__status_batch__descriptor, args);
+	sw_automsg Pb__StatusBatch *batch = msg_text_read(&pb__status_batch__descriptor, args);
 
-	batches_send(w.manager, b, report_on_done, NULL);
+	batches_send(fixture.manager, batch, report_on_done, NULL);
 }
 
 /* ---- files, in the current folder ---- */
@@ -478,17 +485,18 @@ static void write_file(const char *path, const void *p, size_t n)
 	assert_int_equal(sw_write_file_nosync(path, p, n, 0600, NULL), 0);
 }
 
+/* Overrides the C library's function, for the command lose-unlink. */
 int unlink(const char *path)
 {
-	if (w.lost_unlink == NULL || !sw_streq(path, w.lost_unlink))
+	if (fixture.surviving_path == NULL || !sw_streq(path, fixture.surviving_path))
 		return unlinkat(AT_FDCWD, path, 0);
-	free(take_ptr(&w.lost_unlink));
+	free(take_ptr(&fixture.surviving_path));
 	return 0;
 }
 
 static void do_lose_unlink(char *args)
 {
-	w.lost_unlink = sw_strdup(args);
+	fixture.surviving_path = sw_strdup(args);
 }
 
 static void do_write(char *args)
@@ -516,21 +524,21 @@ static void do_certificate(char *args)
 	const char *role = transcript_word(&args);
 	sw_autofree char *cert = NULL;
 
-	assert_int_equal(pki_sign(w.ca, w.ca_key, w.csr, "00000000000n1", role, "000000000000c",
-				  atoll(args), &cert, NULL),
+	assert_int_equal(pki_sign(fixture.ca, fixture.ca_key, fixture.csr, "00000000000n1", role,
+				  "000000000000c", atoll(args), &cert, NULL),
 			 0);
 	write_file("identity/cert.pem", cert, strlen(cert));
 }
 
 static void do_bootstrap(char *args)
 {
-	sw_automsg Pb__ManagerBootstrap *b =
+	sw_automsg Pb__ManagerBootstrap *bootstrap =
 		msg_text_read(&pb__manager_bootstrap__descriptor, args);
 	sw_autofree uint8_t *packed = NULL;
-	size_t n = msg_pack(&b->base, &packed);
+	size_t n = msg_pack(&bootstrap->base, &packed);
 
 	write_file("state/bootstrap", packed, n);
-	if (b->term != 0)
+	if (bootstrap->term != 0)
 		write_file("state/restore", mock_raft_saved.data, mock_raft_saved.len);
 }
 
@@ -561,13 +569,13 @@ static void do_start(char *args)
 	struct sw_error err;
 
 	while (*args != 0)
-		w.join = sw_strv_add(w.join, transcript_word(&args));
-	o.join = w.join;
-	if (manager_new(NULL, &o, &w.manager, &err) != 0)
+		fixture.join = sw_strv_add(fixture.join, transcript_word(&args));
+	o.join = fixture.join;
+	if (manager_new(NULL, &o, &fixture.manager, &err) != 0)
 		fail_msg("%s", err.msg);
-	w.watcher =
+	fixture.watcher =
 		(struct store_watcher){.on_change = store_on_change, .on_reset = store_on_reset};
-	store_watch(w.manager->store, &w.watcher);
+	store_watch(fixture.manager->store, &fixture.watcher);
 }
 
 /* A child process makes the attempt, because a manager that fails to start frees nothing. */
@@ -580,7 +588,7 @@ static void do_fail_start(char *args)
 	int status;
 
 	if (child == 0)
-		_exit(manager_new(NULL, &o, &w.manager, err) == 0);
+		_exit(manager_new(NULL, &o, &fixture.manager, err) == 0);
 	assert_true(child > 0);
 	assert_int_equal(waitpid(child, &status, 0), child);
 	assert_int_equal(status, 0);
@@ -590,26 +598,26 @@ static void do_fail_start(char *args)
 
 static void manager_on_closed(void *arg)
 {
-	w.manager = NULL;
+	fixture.manager = NULL;
 }
 
 static void do_stop(char *args)
 {
-	store_unwatch(w.manager->store, &w.watcher);
-	manager_close(w.manager, manager_on_closed, NULL);
+	store_unwatch(fixture.manager->store, &fixture.watcher);
+	manager_close(fixture.manager, manager_on_closed, NULL);
 	mock_raft_abandon();
 	do
 		mock_loop_settle();
 	while (mock_loop_run_job());
-	assert_null(w.manager);
-	sw_strv_free(take_ptr(&w.join));
+	assert_null(fixture.manager);
+	sw_strv_free(take_ptr(&fixture.join));
 }
 
 static void do_reload(char *args)
 {
 	struct sw_error err;
 
-	if (manager_reload(w.manager, &err) != 0)
+	if (manager_reload(fixture.manager, &err) != 0)
 		mock_print("%s", err.msg);
 }
 
@@ -622,7 +630,7 @@ static const struct transcript_command commands[] = {
 	{"reload", do_reload},
 	{"wait", mock_loop_wait},     /* MS */
 	{"refuse", mock_loop_refuse}, /* refuses the pending TCP connections */
-	{"respond", do_respond},      /* STATUS: answers a webhook; 0 fails to connect */
+	{"respond", do_respond},      /* STATUS: answers a webhook; 0 means no connection */
 
 	{"add", do_add},         /* KIND ID FIELDS */
 	{"edit", do_edit},       /* KIND ID FIELDS */
@@ -647,7 +655,7 @@ static const struct transcript_command commands[] = {
 	{"accept", mock_rpc_accept},         /* ADDRESS: answers with the caller's certificate */
 	{"methods", mock_rpc_methods},
 	{"settings", do_settings}, /* FIELDS: calls ClusterUpdate */
-	{"digest", do_digest},     /* right|wrong: reports the caller's state */
+	{"digest", do_digest},     /* right|wrong: sends a state digest that matches or not */
 	{"enroll", do_enroll},     /* SECRET FIELDS: calls Issue with a join token */
 	{"report", do_report},     /* FIELDS: passes on a report from this manager's agents */
 
@@ -662,25 +670,27 @@ static const struct transcript_command commands[] = {
 	{"fatal", mock_raft_fatal}, /* ERROR */
 
 	{"write", do_write}, /* PATH TEXT */
-	{"files", do_files},
+	{"files", do_files}, /* lists the state folder, with file modes */
 	/* PATH: the file survives its next removal, as after a power failure */
 	{"lose-unlink", do_lose_unlink},
-	{"certificate", do_certificate}, /* ROLE MS */
+	{"certificate", do_certificate}, /* ROLE LIFETIME_MS: replaces n1's certificate */
 	{"bootstrap", do_bootstrap}, /* FIELDS: if they set a term, restores the saved snapshot */
-	{"load-id", do_load_id},
+	{"load-id", do_load_id},     /* reads the Raft ID file, and shows any error */
 };
 
+/* Expands <csr> and <N*text>. The caller frees. */
 static char *expand_line(const char *s)
 {
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
-	for (const char *open; (open = strchr(s, '<')) != NULL; s = strchr(open, '>') + 1) {
+	for (const char *bracket; (bracket = strchr(s, '<')) != NULL;
+	     s = strchr(bracket, '>') + 1) {
 		char *star;
-		long times = strtol(open + 1, &star, 10);
+		long times = strtol(bracket + 1, &star, 10);
 
-		sw_buf_add(&b, s, (size_t)(open - s));
-		if (sw_skip_prefix(open, "<csr>") != NULL)
-			sw_buf_addf(&b, "\"%s\"", w.csr);
+		sw_buf_add(&b, s, (size_t)(bracket - s));
+		if (sw_skip_prefix(bracket, "<csr>") != NULL)
+			sw_buf_addf(&b, "\"%s\"", fixture.csr);
 		for (long i = 1; i <= times; i++)
 			for (const char *p = star + 1; *p != '>'; p++)
 				if (*p == '%')
@@ -702,12 +712,12 @@ static void run_line(struct transcript *t, const char *line)
 
 	assert_int_equal(regcomp(&filter, bar != NULL ? bar + 3 : ".", REG_EXTENDED | REG_NOSUB),
 			 0);
-	sw_buf_reset(&w.out);
+	sw_buf_reset(&fixture.out);
 	for (char *rest = text, *command; !sw_is_empty(command = strsep(&rest, ";"));) {
 		transcript_run(command, commands, SW_COUNT(commands));
 		mock_loop_settle();
 	}
-	results = abbreviate(sw_buf_str(&w.out));
+	results = abbreviate(sw_buf_str(&fixture.out));
 	for (char *rest = results, *result; (result = strsep(&rest, "\n")) != NULL;)
 		if (strstr(result, " ! ") != NULL || regexec(&filter, result, 0, NULL, 0) == 0)
 			transcript_put(t, "", result);
@@ -724,7 +734,7 @@ static void begin_file(const char *file)
 
 static void end_file(void)
 {
-	if (w.manager != NULL)
+	if (fixture.manager != NULL)
 		do_stop(NULL);
 	assert_int_equal(sw_remove_tree("state", NULL), 0);
 }
@@ -733,18 +743,18 @@ static void the_manager_behaves_as_in_its_transcripts(void **state)
 {
 	static const struct transcript_ops ops = {begin_file, run_line, end_file};
 	char folder[] = "/tmp/test_manager_parts.XXXXXX";
-	unsigned changed;
+	unsigned n_mismatches;
 
 	assert_non_null(mkdtemp(folder));
 	assert_int_equal(chdir(folder), 0);
 	mock_loop_reset();
-	assert_int_equal(pki_new_root("000000000000c", &w.ca, &w.ca_key, NULL), 0);
-	assert_int_equal(pki_new_request(&w.key, &w.csr, NULL), 0);
-	write_file("identity/key.pem", w.key, strlen(w.key));
-	write_file("identity/ca.pem", w.ca, strlen(w.ca));
-	changed = transcripts_replay("manager", &ops);
+	assert_int_equal(pki_new_root("000000000000c", &fixture.ca, &fixture.ca_key, NULL), 0);
+	assert_int_equal(pki_new_request(&fixture.key, &fixture.csr, NULL), 0);
+	write_file("identity/key.pem", fixture.key, strlen(fixture.key));
+	write_file("identity/ca.pem", fixture.ca, strlen(fixture.ca));
+	n_mismatches = transcripts_replay("manager", &ops);
 	assert_int_equal(sw_remove_tree(folder, NULL), 0);
-	assert_int_equal(changed, 0);
+	assert_int_equal(n_mismatches, 0);
 }
 
 int main(void)

@@ -1,5 +1,8 @@
 // links: leader
-/* The order in which managers restart after an upgrade. */
+/*
+ * The order in which managers restart after an upgrade. turns_request returns NULL if it grants the
+ * turn, and otherwise the reason for waiting.
+ */
 #include "manager/leader/turns.h"
 
 #include <setjmp.h>
@@ -8,58 +11,60 @@
 
 #include <cmocka.h>
 
-static struct turn_request request_from(uint64_t node)
+/* There are three managers, all of them up to date. Node 1 is the leader. */
+static struct turn_request request_from(uint64_t node_id)
 {
 	return (struct turn_request){
-		.node_id = node, .is_leader = node == 1, .n_others = 2, .n_caught_up = 2};
+		.node_id = node_id, .is_leader = node_id == 1, .n_others = 2, .n_caught_up = 2};
 }
 
 static void managers_restart_one_after_the_other_and_the_leader_last(void **state)
 {
-	struct turn_request one = request_from(1), two = request_from(2), three = request_from(3);
+	struct turn_request leader = request_from(1), second = request_from(2),
+			    third = request_from(3);
 	struct turns t = {0};
-	uint64_t now = 1000;
+	uint64_t now_ms = 1000;
 
 	(void)state;
-	turns_begin(&t, now);
-	now += TURN_SETTLE_MS;
-	assert_non_null(turns_request(&t, &two, now - 1));
-	assert_non_null(turns_request(&t, &one, now));
-	assert_null(turns_request(&t, &two, now));
-	assert_null(turns_request(&t, &two, now)); /* the answer was lost */
-	assert_non_null(turns_request(&t, &three, now));
+	turns_begin(&t, now_ms);
+	now_ms += TURN_SETTLE_MS;
+	assert_non_null(turns_request(&t, &second, now_ms - 1));
+	assert_non_null(turns_request(&t, &leader, now_ms));
+	assert_null(turns_request(&t, &second, now_ms));
+	assert_null(turns_request(&t, &second, now_ms)); /* a retry after a lost reply */
+	assert_non_null(turns_request(&t, &third, now_ms));
 	turns_release(&t, 3); /* it is not this node's turn */
-	assert_non_null(turns_request(&t, &three, now));
+	assert_non_null(turns_request(&t, &third, now_ms));
 	turns_release(&t, 2);
-	assert_non_null(turns_request(&t, &one, now));
-	assert_null(turns_request(&t, &three, now));
+	assert_non_null(turns_request(&t, &leader, now_ms));
+	assert_null(turns_request(&t, &third, now_ms));
 	turns_release(&t, 3);
-	assert_non_null(turns_request(&t, &one, now));
-	assert_null(turns_request(&t, &one, now + TURN_LEADER_WAIT_MS));
+	assert_non_null(turns_request(&t, &leader, now_ms));
+	assert_null(turns_request(&t, &leader, now_ms + TURN_LEADER_WAIT_MS));
 }
 
 static void a_manager_that_fails_to_start_halts_the_upgrade(void **state)
 {
-	struct turn_request two = request_from(2), three = request_from(3);
+	struct turn_request second = request_from(2), third = request_from(3);
 	struct turns t = {0};
 
 	(void)state;
-	assert_null(turns_request(&t, &two, 1000));
-	three.n_caught_up = 1;
-	assert_non_null(turns_request(&t, &three, 1000 + 10 * TURN_MAX_MS));
-	three.n_caught_up = 2;
-	assert_null(turns_request(&t, &three, 1000 + 10 * TURN_MAX_MS));
+	assert_null(turns_request(&t, &second, 1000));
+	third.n_caught_up = 1;
+	assert_non_null(turns_request(&t, &third, 1000 + 10 * TURN_MAX_MS));
+	third.n_caught_up = 2;
+	assert_null(turns_request(&t, &third, 1000 + 10 * TURN_MAX_MS));
 }
 
 static void a_leader_that_asks_first_gives_the_others_time_to_ask(void **state)
 {
-	struct turn_request one = request_from(1);
+	struct turn_request leader = request_from(1);
 	struct turns t = {0};
 
 	(void)state;
-	assert_string_equal(turns_request(&t, &one, 50000), "the leader restarts last");
-	assert_non_null(turns_request(&t, &one, 52999));
-	assert_null(turns_request(&t, &one, 53000));
+	assert_string_equal(turns_request(&t, &leader, 50000), "the leader restarts last");
+	assert_non_null(turns_request(&t, &leader, 52999));
+	assert_null(turns_request(&t, &leader, 53000));
 }
 
 static void a_lost_manager_does_not_delay_the_others_if_they_have_a_quorum(void **state)

@@ -26,40 +26,42 @@
 
 #include <cmocka.h>
 
-enum { LIMIT_MS = 20000, USER = 60001, GROUP = 60002, STRAY_FD = 99 };
+enum { TIMEOUT_MS = 20000, TEST_UID = 60001, TEST_GID = 60002, STRAY_FD = 99 };
 
-struct world {
+struct fixture {
 	uv_loop_t loop;
 	struct sw_rand rand;
 	struct identity id;
-	char top[40], program[80], state[80], run[80];
+	char top_dir[40], program[80], state_dir[80], run_dir[80];
 	struct managerd *managerd;
-	struct sw_timer poll_timer;
-	unsigned stopped;
+	struct sw_timer poll_timer; /* wakes the loop, so that tests can poll for files */
+	unsigned n_stops;           /* how often managerd_on_stopped has run */
 	uid_t uid;
 	gid_t gid;
 };
 
-/* ---- the manager ---- */
+/* ---- the fake manager ---- */
 
-static void increment_counter(const char *state, const char *counter)
+/* A counter is a file in the state folder, and its value is the file's size. */
+static void increment_counter(const char *state_dir, const char *counter)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", state, counter);
-	FILE *f = fopen(path, "a");
+	sw_autofree char *path = sw_asprintf("%s/%s", state_dir, counter);
+	FILE *file = fopen(path, "a");
 
-	if (f == NULL)
+	if (file == NULL)
 		exit(2);
-	fputc('x', f);
-	fclose(f);
+	fputc('x', file);
+	fclose(file);
 }
 
 /*
- * Appends a byte to STATE/starts, then one to STATE/reloads for each SIGHUP. Exits at once if
- * STATE/../broken exists.
+ * Increments the counter "starts", and then "reloads" for each SIGHUP. Other counters record the
+ * conditions that the process was started in. Exits at once if the parent of the state folder has a
+ * file named "broken".
  */
-static int fake_manager_main(const char *state)
+static int fake_manager_main(const char *state_dir)
 {
-	sw_autofree char *broken = sw_asprintf("%s/../broken", state);
+	sw_autofree char *broken = sw_asprintf("%s/../broken", state_dir);
 	sigset_t hup, blocked;
 	int sig;
 
@@ -69,23 +71,24 @@ static int fake_manager_main(const char *state)
 		signal(SIGTERM, SIG_IGN);
 	sigprocmask(SIG_BLOCK, &hup, NULL);
 	if (getsid(0) == getpid() && prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0) == 1)
-		increment_counter(state, "confined");
-	if (getuid() == USER && getgid() == GROUP && getgroups(0, NULL) == 0 &&
+		increment_counter(state_dir, "confined");
+	if (getuid() == TEST_UID && getgid() == TEST_GID && getgroups(0, NULL) == 0 &&
 	    fcntl(STRAY_FD, F_GETFD) < 0)
-		increment_counter(state, "unprivileged");
+		increment_counter(state_dir, "unprivileged");
 	if (sigprocmask(SIG_BLOCK, NULL, &blocked) == 0 && !sigismember(&blocked, SIGUSR1))
-		increment_counter(state, "unblocked");
-	increment_counter(state, "starts");
+		increment_counter(state_dir, "unblocked");
+	increment_counter(state_dir, "starts");
 	if (access(broken, F_OK) == 0)
 		return 1;
-	alarm(LIMIT_MS / 1000); /* in case the test ends without its teardown */
+	alarm(TIMEOUT_MS / 1000); /* in case the test ends without its teardown */
 	for (;;)
 		if (sigwait(&hup, &sig) == 0)
-			increment_counter(state, "reloads");
+			increment_counter(state_dir, "reloads");
 }
 
 /* ---- the agent ---- */
 
+/* Selects which of the next three functions fails. They override those of the C library. */
 static enum { NO_CALL, SETGROUPS, SETRESGID, SETRESUID } failing_call;
 
 int setgroups(size_t n, const gid_t *groups)
@@ -118,98 +121,102 @@ static void poll_timer_on_due(struct sw_timer *t)
 	sw_timer_set(t, 2);
 }
 
-static struct managerd *make_managerd(struct world *w, uv_loop_t *loop)
+static struct managerd *make_managerd(struct fixture *f, uv_loop_t *loop)
 {
 	const struct managerd_env env = {.loop = loop,
-					 .rand = &w->rand,
-					 .id = &w->id,
-					 .program = w->program,
-					 .identity_dir = w->top,
-					 .manager_dir = w->state,
-					 .run_dir = w->run,
+					 .rand = &f->rand,
+					 .id = &f->id,
+					 .program = f->program,
+					 .identity_dir = f->top_dir,
+					 .manager_dir = f->state_dir,
+					 .run_dir = f->run_dir,
 					 .user = "root",
-					 .uid = w->uid,
-					 .gid = w->gid};
+					 .uid = f->uid,
+					 .gid = f->gid};
 
 	return managerd_new(&env);
 }
 
-/* struct managerd is never freed. The worlds are static, so that the leak sanitizer ignores it. */
+/*
+ * struct managerd is never freed. The fixtures that point to it are static, so that the leak
+ * sanitizer does not report it.
+ */
 static int setup(void **state)
 {
-	static struct world worlds[32], *next = worlds;
-	struct world *w = next++;
-	char self[200] = "";
+	static struct fixture fixtures[32], *next = fixtures;
+	struct fixture *f = next++;
+	char own_path[200] = "";
 
-	*state = w;
-	strcpy(w->top, "/tmp/test_managerd.XXXXXX");
-	if (mkdtemp(w->top) == NULL || readlink("/proc/self/exe", self, sizeof self - 1) < 0)
+	*state = f;
+	strcpy(f->top_dir, "/tmp/test_managerd.XXXXXX");
+	if (mkdtemp(f->top_dir) == NULL ||
+	    readlink("/proc/self/exe", own_path, sizeof own_path - 1) < 0)
 		return -1;
-	snprintf(w->program, sizeof w->program, "%s/swarm-managerd", w->top);
-	snprintf(w->state, sizeof w->state, "%s/state", w->top);
-	snprintf(w->run, sizeof w->run, "%s/run", w->top);
-	sw_autofree char *copy = sw_asprintf("cp %s %s", self, w->program);
-	if (system(copy) != 0 || mkdir(w->run, 0755) != 0)
+	snprintf(f->program, sizeof f->program, "%s/swarm-managerd", f->top_dir);
+	snprintf(f->state_dir, sizeof f->state_dir, "%s/state", f->top_dir);
+	snprintf(f->run_dir, sizeof f->run_dir, "%s/run", f->top_dir);
+	sw_autofree char *copy_command = sw_asprintf("cp %s %s", own_path, f->program);
+	if (system(copy_command) != 0 || mkdir(f->run_dir, 0755) != 0)
 		return -1;
-	uv_loop_init(&w->loop);
-	sw_rand_init(&w->rand, 1);
-	w->id.listen = (char *)"127.0.0.1:2377";
-	w->id.address = (char *)"127.0.0.1";
-	w->managerd = make_managerd(w, &w->loop);
-	sw_timer_init(&w->poll_timer, &w->loop, NULL, poll_timer_on_due);
-	sw_timer_set(&w->poll_timer, 2);
+	uv_loop_init(&f->loop);
+	sw_rand_init(&f->rand, 1);
+	f->id.listen = (char *)"127.0.0.1:2377";
+	f->id.address = (char *)"127.0.0.1";
+	f->managerd = make_managerd(f, &f->loop);
+	sw_timer_init(&f->poll_timer, &f->loop, NULL, poll_timer_on_due);
+	sw_timer_set(&f->poll_timer, 2);
 	return 0;
 }
 
 static void managerd_on_stopped(void *arg)
 {
-	((struct world *)arg)->stopped++;
+	((struct fixture *)arg)->n_stops++;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct sw_error err;
-	unsigned n = w->stopped;
+	unsigned stops_before = f->n_stops;
 
 	loop_time_resume();
-	managerd_stop(w->managerd, false, managerd_on_stopped, w);
-	while (w->stopped == n)
-		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_int_equal(sw_remove_tree(w->top, &err), 0);
+	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	while (f->n_stops == stops_before)
+		uv_run(&f->loop, UV_RUN_ONCE);
+	assert_int_equal(sw_remove_tree(f->top_dir, &err), 0);
 	return 0;
 }
 
-static unsigned read_counter(const struct world *w, const char *counter)
+static unsigned read_counter(const struct fixture *f, const char *counter)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", w->state, counter);
+	sw_autofree char *path = sw_asprintf("%s/%s", f->state_dir, counter);
 	struct stat st;
 
 	return stat(path, &st) == 0 ? (unsigned)st.st_size : 0;
 }
 
-static unsigned count_starts(const struct world *w)
+static unsigned count_starts(const struct fixture *f)
 {
-	return read_counter(w, "starts");
+	return read_counter(f, "starts");
 }
 
-static void run_until_counted(struct world *w, const char *counter, unsigned n)
+static void run_until_counter_reaches(struct fixture *f, const char *counter, unsigned n)
 {
-	uint64_t end = sw_mono_ms() + LIMIT_MS;
+	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_MS;
 
-	while (read_counter(w, counter) < n) {
-		assert_true(sw_mono_ms() < end);
-		uv_run(&w->loop, UV_RUN_ONCE);
+	while (read_counter(f, counter) < n) {
+		assert_true(sw_mono_ms() < deadline_ms);
+		uv_run(&f->loop, UV_RUN_ONCE);
 	}
 }
 
-static void run_until_started(struct world *w, unsigned n)
+static void run_until_started(struct fixture *f, unsigned n)
 {
-	run_until_counted(w, "starts", n);
+	run_until_counter_reaches(f, "starts", n);
 }
 
 /* Runs an agent that starts the manager and exits. */
-static void run_earlier_agent(struct world *w, bool outdated)
+static void run_earlier_agent(struct fixture *f, bool outdated)
 {
 	pid_t pid = fork();
 	int status;
@@ -219,9 +226,9 @@ static void run_earlier_agent(struct world *w, bool outdated)
 		uv_loop_t loop;
 
 		uv_loop_init(&loop);
-		m = make_managerd(w, &loop);
+		m = make_managerd(f, &loop);
 		managerd_start(m);
-		while (count_starts(w) == 0)
+		while (count_starts(f) == 0)
 			usleep(1000);
 		if (outdated)
 			managerd_mark_outdated(m);
@@ -233,152 +240,155 @@ static void run_earlier_agent(struct world *w, bool outdated)
 
 static void a_manager_that_exits_is_restarted_with_a_back_off(void **state)
 {
-	struct world *w = *state;
-	sw_autofree char *broken = sw_asprintf("%s/broken", w->top);
-	uint64_t started = sw_mono_ms();
+	struct fixture *f = *state;
+	sw_autofree char *broken = sw_asprintf("%s/broken", f->top_dir);
+	uint64_t start_ms = sw_mono_ms();
 	struct sw_error err;
 
 	if (geteuid() != 0)
 		skip();
 	assert_int_equal(sw_write_file_nosync(broken, "", 0, 0644, &err), 0);
-	managerd_start(w->managerd);
-	run_until_started(w, 3);
+	managerd_start(f->managerd);
+	run_until_started(f, 3);
 	/* The delays are 200 and 400 ms, minus at most 25 % jitter. */
-	assert_true(sw_mono_ms() - started >= 150 + 300);
+	assert_true(sw_mono_ms() - start_ms >= 150 + 300);
 }
 
 static void a_start_requested_during_a_stop_takes_effect_afterwards(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	managerd_start(w->managerd);
-	run_until_started(w, 1);
-	managerd_stop(w->managerd, false, managerd_on_stopped, w);
-	managerd_start(w->managerd);
-	assert_int_equal(w->stopped, 0);
-	run_until_started(w, 2);
-	assert_int_equal(w->stopped, 1);
+	managerd_start(f->managerd);
+	run_until_started(f, 1);
+	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_start(f->managerd);
+	assert_int_equal(f->n_stops, 0);
+	run_until_started(f, 2);
+	assert_int_equal(f->n_stops, 1);
 }
 
 static void the_state_of_a_former_manager_is_deleted_before_the_next_start(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	managerd_start(w->managerd);
-	run_until_started(w, 1);
-	managerd_stop(w->managerd, true, managerd_on_stopped, w);
-	managerd_start(w->managerd);
-	while (w->stopped == 0)
-		uv_run(&w->loop, UV_RUN_ONCE);
-	run_until_started(w, 1);
-	assert_int_equal(count_starts(w), 1);
+	managerd_start(f->managerd);
+	run_until_started(f, 1);
+	managerd_stop(f->managerd, true, managerd_on_stopped, f);
+	managerd_start(f->managerd);
+	while (f->n_stops == 0)
+		uv_run(&f->loop, UV_RUN_ONCE);
+	run_until_started(f, 1);
+	assert_int_equal(count_starts(f), 1);
 }
 
 static void the_next_agent_takes_over_a_running_manager(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	run_earlier_agent(w, false);
-	managerd_start(w->managerd);
-	managerd_reload(w->managerd);
-	run_until_counted(w, "reloads", 1);
-	assert_int_equal(count_starts(w), 1);
-	assert_false(managerd_is_outdated(w->managerd));
+	run_earlier_agent(f, false);
+	managerd_start(f->managerd);
+	managerd_reload(f->managerd);
+	run_until_counter_reaches(f, "reloads", 1);
+	assert_int_equal(count_starts(f), 1);
+	assert_false(managerd_is_outdated(f->managerd));
 }
 
 static void a_manager_is_restarted_when_its_options_change(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	run_earlier_agent(w, false);
-	w->id.address = (char *)"127.0.0.2";
-	managerd_start(w->managerd);
-	run_until_started(w, 2);
+	run_earlier_agent(f, false);
+	f->id.address = (char *)"127.0.0.2";
+	managerd_start(f->managerd);
+	run_until_started(f, 2);
 }
 
-/* The mark survives even if the next agent is killed before it is the manager's turn to restart. */
+/*
+ * The agent that marked the manager as outdated may be killed before it is the manager's turn to
+ * restart. The next agent must still see the mark.
+ */
 static void an_outdated_manager_stays_marked_until_it_restarts(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	run_earlier_agent(w, true);
-	managerd_start(w->managerd);
-	assert_int_equal(count_starts(w), 1);
-	assert_true(managerd_is_outdated(w->managerd));
-	managerd_restart(w->managerd);
-	run_until_started(w, 2);
-	assert_false(managerd_is_outdated(w->managerd));
+	run_earlier_agent(f, true);
+	managerd_start(f->managerd);
+	assert_int_equal(count_starts(f), 1);
+	assert_true(managerd_is_outdated(f->managerd));
+	managerd_restart(f->managerd);
+	run_until_started(f, 2);
+	assert_false(managerd_is_outdated(f->managerd));
 }
 
 static void a_reused_process_id_is_not_mistaken_for_the_manager(void **state)
 {
-	struct world *w = *state;
-	sw_autofree char *path = sw_asprintf("%s/manager.pid", w->run),
+	struct fixture *f = *state;
+	sw_autofree char *path = sw_asprintf("%s/manager.pid", f->run_dir),
 			 *own_pid = sw_asprintf("%d\n", getpid());
 	struct sw_error err;
 
 	if (geteuid() != 0)
 		skip();
 	assert_int_equal(sw_write_file_nosync(path, own_pid, strlen(own_pid), 0644, &err), 0);
-	managerd_start(w->managerd);
-	run_until_started(w, 1);
+	managerd_start(f->managerd);
+	run_until_started(f, 1);
 }
 
 static void a_manager_has_its_own_session_and_keeps_its_state_when_stopped(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	managerd_start(w->managerd);
-	run_until_started(w, 1);
-	assert_int_equal(read_counter(w, "confined"), 1);
-	managerd_stop(w->managerd, false, managerd_on_stopped, w);
-	while (w->stopped == 0)
-		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_false(managerd_should_run(w->managerd));
-	assert_int_equal(count_starts(w), 1);
+	managerd_start(f->managerd);
+	run_until_started(f, 1);
+	assert_int_equal(read_counter(f, "confined"), 1);
+	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	while (f->n_stops == 0)
+		uv_run(&f->loop, UV_RUN_ONCE);
+	assert_false(managerd_should_run(f->managerd));
+	assert_int_equal(count_starts(f), 1);
 }
 
 static void a_manager_runs_as_its_user_and_gets_the_addresses_of_all_others(void **state)
 {
 	static char *known[] = {"a:1", "b:1", NULL}, *fallback[] = {"c:1", NULL};
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	sw_autofree char *check =
+	sw_autofree char *check_command =
 		sw_asprintf("cd %s && test $(stat --printf %%a, state run/manager) = 700,750, && "
 			    "test $(readlink run/manager.sock) = manager/manager.sock && "
 			    "xargs -0 </proc/$(cat run/manager.pid)/cmdline | grep -q -- '--listen "
 			    "0.0.0.0:99 --advertise 127.0.0.1:99 --join a:1 --join b:1 --join c:1 "
 			    "--disk-key .*/run/disk-key$'",
-			    w->top);
+			    f->top_dir);
 	sw_autoclose int stray = dup2(STDERR_FILENO, STRAY_FD);
 
 	assert_int_equal(stray, STRAY_FD);
-	assert_int_equal(chmod(w->top, 0755) | chmod(w->program, 0755) | setgroups(1, &(gid_t){0}),
-			 0);
-	w->uid = USER;
-	w->gid = GROUP;
-	w->id.listen = "0.0.0.0:99";
-	w->id.managers = known;
-	w->id.fallbacks = fallback;
-	w->managerd = make_managerd(w, &w->loop);
-	managerd_start(w->managerd);
-	run_until_started(w, 1);
-	assert_int_equal(read_counter(w, "unprivileged"), 1);
-	assert_int_equal(system(check), 0);
+	assert_int_equal(
+		chmod(f->top_dir, 0755) | chmod(f->program, 0755) | setgroups(1, &(gid_t){0}), 0);
+	f->uid = TEST_UID;
+	f->gid = TEST_GID;
+	f->id.listen = "0.0.0.0:99";
+	f->id.managers = known;
+	f->id.fallbacks = fallback;
+	f->managerd = make_managerd(f, &f->loop);
+	managerd_start(f->managerd);
+	run_until_started(f, 1);
+	assert_int_equal(read_counter(f, "unprivileged"), 1);
+	assert_int_equal(system(check_command), 0);
 }
 
 static void expire_timer(uv_handle_t *h, void *arg)
@@ -390,251 +400,253 @@ static void expire_timer(uv_handle_t *h, void *arg)
 
 static void a_manager_that_does_not_stop_is_killed(void **state)
 {
-	struct world *w = *state;
-	uint64_t end = sw_mono_ms() + LIMIT_MS;
+	struct fixture *f = *state;
+	uint64_t deadline_ms = sw_mono_ms() + TIMEOUT_MS;
 
 	if (geteuid() != 0)
 		skip();
 	setenv("IGNORE_SIGTERM", "1", 1);
-	managerd_start(w->managerd);
-	run_until_started(w, 1);
-	managerd_restart(w->managerd);
-	uv_walk(&w->loop, expire_timer, NULL);
-	run_until_started(w, 2);
+	managerd_start(f->managerd);
+	run_until_started(f, 1);
+	managerd_restart(f->managerd);
+	uv_walk(&f->loop, expire_timer, NULL);
+	run_until_started(f, 2);
 	unsetenv("IGNORE_SIGTERM");
-	managerd_stop(w->managerd, false, managerd_on_stopped, w);
-	uv_walk(&w->loop, expire_timer, NULL);
-	while (w->stopped == 0)
-		uv_run(&w->loop, UV_RUN_ONCE);
-	assert_true(sw_mono_ms() < end); /* otherwise the manager was killed by its own alarm */
+	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	uv_walk(&f->loop, expire_timer, NULL);
+	while (f->n_stops == 0)
+		uv_run(&f->loop, UV_RUN_ONCE);
+	/* After the deadline, the fake manager would have died of its own alarm. */
+	assert_true(sw_mono_ms() < deadline_ms);
 }
 
-static bool has_run_file(const struct world *w, const char *name)
+static bool has_run_file(const struct fixture *f, const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", w->run, name);
+	sw_autofree char *path = sw_asprintf("%s/%s", f->run_dir, name);
 
 	return sw_path_exists(path);
 }
 
-static void run_until_stopped(struct world *w)
+static void run_until_stopped(struct fixture *f)
 {
-	while (w->stopped == 0)
-		uv_run(&w->loop, UV_RUN_ONCE);
+	while (f->n_stops == 0)
+		uv_run(&f->loop, UV_RUN_ONCE);
 }
 
 static void a_wipe_deletes_the_state_and_the_pid_file(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	managerd_start(w->managerd);
-	run_until_started(w, 1);
-	assert_true(has_run_file(w, "manager.pid"));
-	managerd_stop(w->managerd, true, managerd_on_stopped, w);
-	run_until_stopped(w);
-	assert_false(sw_path_exists(w->state));
-	assert_false(has_run_file(w, "manager.pid"));
+	managerd_start(f->managerd);
+	run_until_started(f, 1);
+	assert_true(has_run_file(f, "manager.pid"));
+	managerd_stop(f->managerd, true, managerd_on_stopped, f);
+	run_until_stopped(f);
+	assert_false(sw_path_exists(f->state_dir));
+	assert_false(has_run_file(f, "manager.pid"));
 }
 
 static void a_stop_or_a_start_during_a_wipe_waits_for_it(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	managerd_stop(w->managerd, true, NULL, NULL);
-	managerd_stop(w->managerd, false, managerd_on_stopped, w);
-	managerd_start(w->managerd);
-	assert_int_equal(w->stopped, 0);
-	assert_false(has_run_file(w, "manager.pid"));
-	run_until_stopped(w);
-	assert_true(has_run_file(w, "manager.pid")); /* it starts without a back-off */
-	run_until_started(w, 1);
-	managerd_restart(w->managerd);
-	run_until_started(w, 2);
-	assert_int_equal(w->stopped, 1);
+	managerd_stop(f->managerd, true, NULL, NULL);
+	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	managerd_start(f->managerd);
+	assert_int_equal(f->n_stops, 0);
+	assert_false(has_run_file(f, "manager.pid"));
+	run_until_stopped(f);
+	assert_true(has_run_file(f, "manager.pid")); /* no back-off before this start */
+	run_until_started(f, 1);
+	managerd_restart(f->managerd);
+	run_until_started(f, 2);
+	assert_int_equal(f->n_stops, 1);
 }
 
 static void a_manager_can_be_started_after_a_stop(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	sigset_t usr1;
 
 	if (geteuid() != 0)
 		skip();
-	managerd_stop(w->managerd, false, managerd_on_stopped, w);
-	run_until_stopped(w);
-	assert_false(has_run_file(w, "manager.pid"));
+	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	run_until_stopped(f);
+	assert_false(has_run_file(f, "manager.pid"));
 	sigemptyset(&usr1);
 	sigaddset(&usr1, SIGUSR1);
 	sigprocmask(SIG_BLOCK, &usr1, NULL);
-	managerd_start(w->managerd);
+	managerd_start(f->managerd);
 	sigprocmask(SIG_UNBLOCK, &usr1, NULL);
-	assert_true(has_run_file(w, "manager.pid"));
-	run_until_started(w, 1);
-	assert_int_equal(read_counter(w, "unblocked"), 1);
+	assert_true(has_run_file(f, "manager.pid"));
+	run_until_started(f, 1);
+	assert_int_equal(read_counter(f, "unblocked"), 1);
 }
 
 static void only_a_running_manager_can_be_outdated(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	managerd_mark_outdated(w->managerd);
-	assert_false(has_run_file(w, "manager.outdated"));
-	managerd_start(w->managerd);
-	run_until_started(w, 1);
-	managerd_mark_outdated(w->managerd);
-	assert_true(managerd_is_outdated(w->managerd));
-	managerd_stop(w->managerd, false, managerd_on_stopped, w);
-	assert_false(managerd_is_outdated(w->managerd));
-	run_until_stopped(w);
-	assert_false(managerd_is_outdated(w->managerd));
+	managerd_mark_outdated(f->managerd);
+	assert_false(has_run_file(f, "manager.outdated"));
+	managerd_start(f->managerd);
+	run_until_started(f, 1);
+	managerd_mark_outdated(f->managerd);
+	assert_true(managerd_is_outdated(f->managerd));
+	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	assert_false(managerd_is_outdated(f->managerd));
+	run_until_stopped(f);
+	assert_false(managerd_is_outdated(f->managerd));
 }
 
 static void a_start_is_retried_if_the_socket_link_cannot_be_created(void **state)
 {
-	struct world *w = *state;
-	sw_autofree char *link = sw_asprintf("%s/manager.sock", w->run);
+	struct fixture *f = *state;
+	sw_autofree char *link = sw_asprintf("%s/manager.sock", f->run_dir);
 
 	if (geteuid() != 0)
 		skip();
 	assert_int_equal(mkdir(link, 0700), 0);
-	managerd_start(w->managerd);
-	assert_false(has_run_file(w, "manager.pid"));
+	managerd_start(f->managerd);
+	assert_false(has_run_file(f, "manager.pid"));
 	assert_int_equal(rmdir(link), 0);
-	managerd_start(w->managerd); /* this does not shorten the back-off */
-	assert_false(has_run_file(w, "manager.pid"));
-	uv_walk(&w->loop, expire_timer, NULL);
-	run_until_started(w, 1);
+	managerd_start(f->managerd); /* this does not shorten the back-off */
+	assert_false(has_run_file(f, "manager.pid"));
+	uv_walk(&f->loop, expire_timer, NULL);
+	run_until_started(f, 1);
 }
 
 static void without_a_manager_no_signal_is_sent(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	w->program[0] = '?';
-	managerd_start(w->managerd);
-	assert_false(has_run_file(w, "manager.pid"));
-	managerd_reload(w->managerd);
-	managerd_restart(w->managerd);
+	f->program[0] = '?'; /* makes the path invalid */
+	managerd_start(f->managerd);
+	assert_false(has_run_file(f, "manager.pid"));
+	managerd_reload(f->managerd);
+	managerd_restart(f->managerd);
 }
 
 /* Kills the manager, and waits until the agent has noticed. */
-static void kill_manager(struct world *w)
+static void kill_manager(struct fixture *f)
 {
-	sw_autofree char *path = sw_asprintf("%s/manager.pid", w->run), *pid = NULL;
+	sw_autofree char *path = sw_asprintf("%s/manager.pid", f->run_dir), *pid = NULL;
 
 	assert_int_equal(sw_read_file(path, 32, &pid, NULL, NULL), 0);
 	kill(atoi(pid), SIGKILL);
-	LOOP_UNTIL(&w->loop, !sw_path_exists(path));
+	LOOP_UNTIL(&f->loop, !sw_path_exists(path));
 	assert_int_equal(waitpid(atoi(pid), NULL, WNOHANG), -1); /* it has been reaped */
 }
 
-static void the_back_off_starts_over_after_a_second_of_running(void **state)
+static void the_back_off_is_reset_after_a_second_of_uptime(void **state)
 {
 	static const struct {
 		int64_t uptime_ms, delay_ms;
 	} rows[] = {{0, 200}, {0, 400}, {1000, 800}, {0, 1000}, {1001, 200}};
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
 	loop_time_freeze();
-	managerd_start(w->managerd);
+	managerd_start(f->managerd);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		LOOP_UNTIL(&w->loop, count_starts(w) == i + 1);
-		loop_time_advance(&w->loop, rows[i].uptime_ms);
-		kill_manager(w);
-		loop_time_advance(&w->loop, rows[i].delay_ms * 3 / 4 - 1);
-		assert_false(has_run_file(w, "manager.pid"));
-		loop_time_advance(&w->loop, rows[i].delay_ms / 2 + 1);
-		assert_true(has_run_file(w, "manager.pid"));
+		LOOP_UNTIL(&f->loop, count_starts(f) == i + 1);
+		loop_time_advance(&f->loop, rows[i].uptime_ms);
+		kill_manager(f);
+		/* Jitter changes the delay by at most 25 %. */
+		loop_time_advance(&f->loop, rows[i].delay_ms * 3 / 4 - 1);
+		assert_false(has_run_file(f, "manager.pid"));
+		loop_time_advance(&f->loop, rows[i].delay_ms / 2 + 1);
+		assert_true(has_run_file(f, "manager.pid"));
 	}
 }
 
 static void a_manager_that_cannot_drop_its_privileges_does_not_run(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	assert_int_equal(chmod(w->top, 0755) | chmod(w->program, 0755), 0);
-	w->uid = USER;
-	w->gid = GROUP;
-	w->managerd = make_managerd(w, &w->loop);
+	assert_int_equal(chmod(f->top_dir, 0755) | chmod(f->program, 0755), 0);
+	f->uid = TEST_UID;
+	f->gid = TEST_GID;
+	f->managerd = make_managerd(f, &f->loop);
 	loop_time_freeze();
 	for (int call = SETGROUPS; call <= SETRESUID; call++) {
 		failing_call = call;
-		managerd_start(w->managerd);
+		managerd_start(f->managerd);
 		failing_call = NO_CALL;
-		LOOP_UNTIL(&w->loop, !has_run_file(w, "manager.pid") || count_starts(w) > 0);
-		assert_int_equal(count_starts(w), 0);
-		managerd_stop(w->managerd, false, NULL, NULL);
+		LOOP_UNTIL(&f->loop, !has_run_file(f, "manager.pid") || count_starts(f) > 0);
+		assert_int_equal(count_starts(f), 0);
+		managerd_stop(f->managerd, false, NULL, NULL);
 	}
 }
 
 static void a_pid_file_without_a_process_is_ignored(void **state)
 {
 	static const char *const contents[] = {"", "nonsense\n", "0\n", "2147483647\n"};
-	struct world *w = *state;
-	sw_autofree char *path = sw_asprintf("%s/manager.pid", w->run);
+	struct fixture *f = *state;
+	sw_autofree char *path = sw_asprintf("%s/manager.pid", f->run_dir);
 
 	for (size_t i = 0; i < SW_COUNT(contents); i++) {
 		assert_int_equal(
 			sw_write_file_nosync(path, contents[i], strlen(contents[i]), 0644, NULL),
 			0);
-		managerd_stop(w->managerd, false, managerd_on_stopped, w);
-		LOOP_UNTIL(&w->loop, w->stopped == i + 1);
+		managerd_stop(f->managerd, false, managerd_on_stopped, f);
+		LOOP_UNTIL(&f->loop, f->n_stops == i + 1);
 		assert_false(sw_path_exists(path));
 	}
 }
 
 static void a_manager_gets_five_seconds_to_stop(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
 	loop_time_freeze();
 	setenv("IGNORE_SIGTERM", "1", 1);
-	managerd_start(w->managerd);
+	managerd_start(f->managerd);
 	unsetenv("IGNORE_SIGTERM");
-	LOOP_UNTIL(&w->loop, count_starts(w) == 1);
-	managerd_restart(w->managerd);
-	loop_time_advance(&w->loop, 4999);
-	managerd_restart(w->managerd); /* this does not extend the time */
+	LOOP_UNTIL(&f->loop, count_starts(f) == 1);
+	managerd_restart(f->managerd);
+	loop_time_advance(&f->loop, 4999);
+	managerd_restart(f->managerd); /* this does not extend the deadline */
 	assert_int_equal(last_signal, SIGTERM);
-	loop_time_advance(&w->loop, 1);
+	loop_time_advance(&f->loop, 1);
 	assert_int_equal(last_signal, SIGKILL);
-	LOOP_UNTIL(&w->loop, count_starts(w) == 2);
+	LOOP_UNTIL(&f->loop, count_starts(f) == 2);
 }
 
 static void a_worker_stops_the_manager_of_an_earlier_agent(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	run_earlier_agent(w, false);
-	managerd_stop(w->managerd, false, managerd_on_stopped, w);
-	assert_int_equal(w->stopped, 0);
-	while (w->stopped == 0)
-		uv_run(&w->loop, UV_RUN_ONCE);
+	run_earlier_agent(f, false);
+	managerd_stop(f->managerd, false, managerd_on_stopped, f);
+	assert_int_equal(f->n_stops, 0);
+	while (f->n_stops == 0)
+		uv_run(&f->loop, UV_RUN_ONCE);
 }
 
 static void a_missing_program_is_tried_again(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	if (geteuid() != 0)
 		skip();
-	w->program[0] = '?';
-	managerd_start(w->managerd);
-	w->program[0] = '/';
-	run_until_started(w, 1);
+	f->program[0] = '?'; /* makes the path invalid */
+	managerd_start(f->managerd);
+	f->program[0] = '/';
+	run_until_started(f, 1);
 }
 
 int main(int argc, char **argv)
@@ -675,7 +687,7 @@ int main(int argc, char **argv)
 			a_start_is_retried_if_the_socket_link_cannot_be_created, setup, teardown),
 		cmocka_unit_test_setup_teardown(without_a_manager_no_signal_is_sent, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(the_back_off_starts_over_after_a_second_of_running,
+		cmocka_unit_test_setup_teardown(the_back_off_is_reset_after_a_second_of_uptime,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_manager_that_cannot_drop_its_privileges_does_not_run, setup, teardown),

@@ -21,12 +21,12 @@
 	"'os':'linux','architecture':'arm','rootfs':{'type':'layers','diff_ids':[" DIGEST "]}"
 
 /*
- * Returns a JSON object with the members of `valid`, overridden by those of `change`. Both use
+ * Returns a JSON object with the members of `base` and `overrides`; the latter win. Both use
  * single quotes.
  */
-static char *make_document(const char *valid, const char *change)
+static char *make_document(const char *base, const char *overrides)
 {
-	sw_autofree char *text = sw_asprintf("{%s,%s}", valid, change);
+	sw_autofree char *text = sw_asprintf("{%s,%s}", base, overrides);
 	char *result;
 	json_t *j;
 
@@ -38,15 +38,16 @@ static char *make_document(const char *valid, const char *change)
 	return result;
 }
 
-static bool is_accepted(const char *valid, const char *change)
+/* `base` is DESCRIPTOR, MANIFEST or CONFIG, and also selects the parser. */
+static bool is_accepted(const char *base, const char *overrides)
 {
-	sw_autofree char *text = make_document(valid, change);
+	sw_autofree char *text = make_document(base, overrides);
 	struct img_manifest m = {0};
 	struct img_config c = {0};
 	struct img_desc d = {0};
-	int rc = sw_streq(valid, CONFIG)     ? img_config_parse(text, strlen(text), &c, NULL)
-		 : sw_streq(valid, MANIFEST) ? img_manifest_parse(text, strlen(text), &m, NULL)
-					     : img_desc_parse(text, strlen(text), &d, NULL);
+	int rc = sw_streq(base, CONFIG)     ? img_config_parse(text, strlen(text), &c, NULL)
+		 : sw_streq(base, MANIFEST) ? img_manifest_parse(text, strlen(text), &m, NULL)
+					    : img_desc_parse(text, strlen(text), &d, NULL);
 
 	img_manifest_fini(&m);
 	img_config_fini(&c);
@@ -57,7 +58,7 @@ static bool is_accepted(const char *valid, const char *change)
 static void malformed_fields_are_refused(void **state)
 {
 	static const char *const rows[][3] = {
-		/* document, a valid member, an invalid one */
+		/* the base document, a valid member, and an invalid member */
 		{DESCRIPTOR, "'size':0", "'size':-1"},
 		{DESCRIPTOR, "'size':2", "'size':null"},
 		{DESCRIPTOR, "'size':2", "'size':'2'"},
@@ -156,6 +157,7 @@ static void an_error_names_the_field(void **state)
 
 static void health_durations_become_milliseconds_and_retries_are_capped(void **state)
 {
+	/* the configured number and the parsed one */
 	static const uint32_t retries[][2] = {{7, 7}, {1000001, 1000000}};
 
 	(void)state;
@@ -180,7 +182,8 @@ static void health_durations_become_milliseconds_and_retries_are_capped(void **s
 static void the_lists_of_a_configuration_are_limited(void **state)
 {
 	static const struct {
-		const char *start, *item_start, *item_end, *end; /* an item contains its number */
+		/* Each item is its number between `item_start` and `item_end`. */
+		const char *start, *item_start, *item_end, *end;
 		int max;
 	} rows[] = {
 		{"'config':{'Cmd':[", "'", "'", "]}", IMG_LIST_MAX},
@@ -206,35 +209,35 @@ static void the_lists_of_a_configuration_are_limited(void **state)
 
 static void the_closest_platform_is_chosen(void **state)
 {
-	struct img_desc all[] = {
+	struct img_desc entries[] = {
 		{.platform = {"windows", "amd64"}},     {.platform = {"linux", "amd64", "v3"}},
 		{.platform = {"linux", "amd64", "v1"}}, {.platform = {"linux", "arm"}},
 		{.platform = {"linux", "arm", "v7"}},   {0}};
-	const struct img_index index = {all, SW_COUNT(all)}, bare = {&all[5], 1};
+	const struct img_index index = {entries, SW_COUNT(entries)}, no_platform = {&entries[5], 1};
 
 	(void)state;
 	assert_ptr_equal(img_index_choose(&index, &(struct img_platform){"linux", "amd64"}),
-			 &all[2]);
+			 &entries[2]);
 	assert_ptr_equal(img_index_choose(&index, &(struct img_platform){"linux", "arm", "v6"}),
-			 &all[3]);
-	assert_ptr_equal(img_index_choose(&index, &all[4].platform), &all[4]);
+			 &entries[3]);
+	assert_ptr_equal(img_index_choose(&index, &entries[4].platform), &entries[4]);
 	assert_null(img_index_choose(&index, &(struct img_platform){"linux", "amd64", "v2"}));
-	assert_ptr_equal(img_index_choose(&bare, &all[4].platform), &all[5]);
+	assert_ptr_equal(img_index_choose(&no_platform, &entries[4].platform), &entries[5]);
 }
 
 static void an_empty_variant_counts_as_none_and_the_first_best_entry_wins(void **state)
 {
-	struct img_desc all[] = {{0},
-				 {.platform = {"linux", "arm64", "v9"}},
-				 {.platform = {"linux", "arm64", "v8"}},
-				 {.platform = {"linux", "arm64", ""}}};
-	const struct img_index index = {all, SW_COUNT(all)};
+	struct img_desc entries[] = {{0},
+				     {.platform = {"linux", "arm64", "v9"}},
+				     {.platform = {"linux", "arm64", "v8"}},
+				     {.platform = {"linux", "arm64", ""}}};
+	const struct img_index index = {entries, SW_COUNT(entries)};
 
 	(void)state;
-	assert_ptr_equal(img_index_choose(&index, &all[3].platform), &all[2]);
-	assert_ptr_equal(img_index_choose(&index, &all[1].platform), &all[1]);
+	assert_ptr_equal(img_index_choose(&index, &entries[3].platform), &entries[2]);
+	assert_ptr_equal(img_index_choose(&index, &entries[1].platform), &entries[1]);
 	assert_ptr_equal(img_index_choose(&index, &(struct img_platform){"linux", "arm64", "v7"}),
-			 &all[3]);
+			 &entries[3]);
 	assert_null(img_index_choose(&index, &(struct img_platform){"linux", "amd64"}));
 }
 
@@ -246,7 +249,7 @@ int uname(struct utsname *ret)
 	return 0;
 }
 
-static void each_machine_has_its_oci_platform(void **state)
+static void each_machine_type_maps_to_its_oci_platform(void **state)
 {
 	static const char *const rows[][3] = {
 		{"x86_64", "amd64", ""},    {"aarch64", "arm64", "v8"}, {"armv7l", "arm", "v7"},
@@ -267,7 +270,7 @@ static void an_index_is_recognized_by_its_type_or_else_by_its_content(void **sta
 {
 	static const struct {
 		const char *type, *members;
-		bool index;
+		bool is_index;
 	} rows[] = {
 		{IMG_MT_OCI_INDEX "; charset=utf-8", "'a':1", true},
 		{IMG_MT_DOCKER_LIST, "'a':1", true},
@@ -282,7 +285,7 @@ static void an_index_is_recognized_by_its_type_or_else_by_its_content(void **sta
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text = make_document("'schemaVersion':2", rows[i].members);
 
-		assert_int_equal(img_is_index(rows[i].type, text, strlen(text)), rows[i].index);
+		assert_int_equal(img_is_index(rows[i].type, text, strlen(text)), rows[i].is_index);
 	}
 }
 
@@ -320,7 +323,7 @@ static void the_number_of_layers_is_limited(void **state)
 /*
  * Two parsers could read a repeated key differently, and so see different images under one digest.
  */
-static void a_document_is_one_bounded_object_without_repeated_keys(void **state)
+static void a_document_is_one_object_of_limited_size_with_unique_keys(void **state)
 {
 	sw_autofree char *valid = make_document(DESCRIPTOR, "'size':1");
 	sw_autofree char *repeated = sw_asprintf("{\"size\":2,%s", valid + 1),
@@ -345,11 +348,11 @@ int main(void)
 		cmocka_unit_test(the_lists_of_a_configuration_are_limited),
 		cmocka_unit_test(the_closest_platform_is_chosen),
 		cmocka_unit_test(an_empty_variant_counts_as_none_and_the_first_best_entry_wins),
-		cmocka_unit_test(each_machine_has_its_oci_platform),
+		cmocka_unit_test(each_machine_type_maps_to_its_oci_platform),
 		cmocka_unit_test(an_index_is_recognized_by_its_type_or_else_by_its_content),
 		cmocka_unit_test(docker_and_oci_layer_types_are_accepted),
 		cmocka_unit_test(the_number_of_layers_is_limited),
-		cmocka_unit_test(a_document_is_one_bounded_object_without_repeated_keys),
+		cmocka_unit_test(a_document_is_one_object_of_limited_size_with_unique_keys),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -22,7 +22,10 @@ static const char *stub_getenv(void *arg, const char *name)
 	return NULL;
 }
 
-/* A file's name is its content; there is no .env. */
+/*
+ * Returns the path itself as the file's content. Absolute paths, such as that of .env, do not
+ * exist.
+ */
 static int read_path_as_content(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 				struct sw_error *err)
 {
@@ -35,8 +38,8 @@ static int read_path_as_content(void *arg, const char *path, size_t max, char **
 	return 0;
 }
 
-/* Returns the merged file as JSON, which the caller frees. */
-static char *config_of(const char *const *files, size_t n)
+/* Returns the merged file as JSON, or the error messages. The caller frees. */
+static char *load_merged(const char *const *files, size_t n)
 {
 	struct compose_options o = {.files = files,
 				    .n_files = n,
@@ -60,7 +63,7 @@ static char *config_of(const char *const *files, size_t n)
 
 static const struct {
 	const char *name, *base, *override, *merged;
-	const char *stacks; /* the result under Docker's stack rules, if it differs */
+	const char *merged_as_stack; /* the result under Docker's stack rules, if it differs */
 } cases[] = {
 	/* a service's name is not confused with a key */
 	{"a service called test", "services: {test: {image: i, user: u}}",
@@ -73,15 +76,16 @@ static const struct {
 	 WEB("build: {secrets: [a, b]}")},
 
 	/* empty values have no effect */
-	{"deploy: nothing", WEB("deploy: {replicas: 3}"), OVERRIDE("deploy: "),
+	{"an empty deploy key", WEB("deploy: {replicas: 3}"), OVERRIDE("deploy: "),
 	 WEB("deploy: {replicas: 3}")},
-	{"command: nothing", WEB("command: [a]"), OVERRIDE("command: "), WEB("command: [a]")},
-	{"options: nothing", WEB("logging: {driver: local, options: {max-file: '3'}}"),
+	{"an empty command key", WEB("command: [a]"), OVERRIDE("command: "), WEB("command: [a]")},
+	{"an empty options key", WEB("logging: {driver: local, options: {max-file: '3'}}"),
 	 OVERRIDE("logging: {options: }"),
 	 WEB("logging: {driver: local, options: {max-file: '3'}}")},
-	{"a network: nothing", "networks: {n: {internal: true}}", "networks: {n: }",
+	{"an empty network key", "networks: {n: {internal: true}}", "networks: {n: }",
 	 "networks: {n: {internal: true}}"},
-	{"an empty command", WEB("command: [a]"), OVERRIDE("command: []"), WEB("command: []")},
+	{"an empty list as the command", WEB("command: [a]"), OVERRIDE("command: []"),
+	 WEB("command: []")},
 
 	/* networks of a service */
 	{"a network that is listed again",
@@ -100,7 +104,7 @@ static const struct {
 	 OVERRIDE("build: {args: {A: '1'}}"), WEB("build: {context: ./dir, args: {A: '1'}}")},
 	{"another context", WEB("build: {context: a, args: {A: '1'}}"), OVERRIDE("build: b"),
 	 WEB("build: {context: b, args: {A: '1'}}")},
-	{"arguments of both kinds", WEB("build: {args: {A: '1', B: '2'}}"),
+	{"arguments as a map and as a list", WEB("build: {args: {A: '1', B: '2'}}"),
 	 OVERRIDE("build: {args: ['B=3=4', C]}"), WEB("build: {args: {A: '1', B: '3=4', C: }}")},
 	{"labels as lists", WEB("build: {labels: [a=1]}"), OVERRIDE("build: {labels: [a=2, b=3]}"),
 	 WEB("build: {labels: {a: '2', b: '3'}}")},
@@ -121,17 +125,17 @@ static const struct {
 	 WEB("ports: ['80:80', '90:9090']")},
 	{"another port in the container", WEB("ports: ['80:80']"), OVERRIDE("ports: ['80:8080']"),
 	 WEB("ports: ['80:80', '80:8080']"), WEB("ports: ['80:8080']")},
-	{"a secret in two places", WEB("secrets: [k]"),
+	{"one secret with two targets", WEB("secrets: [k]"),
 	 OVERRIDE("secrets: [{source: k, target: o}]"), WEB("secrets: [k, {source: k, target: o}]"),
 	 WEB("secrets: [{source: k, target: o}]")},
-	{"a secret in one place", WEB("secrets: [k]"),
+	{"two secrets with one target", WEB("secrets: [k]"),
 	 OVERRIDE("secrets: [{source: j, target: /run/secrets/k}]"),
 	 WEB("secrets: [{source: j, target: /run/secrets/k}]"),
 	 WEB("secrets: [{source: j, target: /run/secrets/k}, k]")},
-	{"a config in one place", WEB("configs: [{source: k, target: c}]"),
+	{"two configs with one target", WEB("configs: [{source: k, target: c}]"),
 	 OVERRIDE("configs: [{source: j, target: /c}]"), WEB("configs: [{source: j, target: /c}]"),
 	 WEB("configs: [{source: j, target: /c}, {source: k, target: c}]")},
-	{"a device in one place", WEB("devices: ['/dev/a:/dev/x', /dev/c]"),
+	{"two devices with one target", WEB("devices: ['/dev/a:/dev/x', /dev/c]"),
 	 OVERRIDE("devices: ['/dev/b:/dev/x:r', '/dev/c:r']"),
 	 WEB("devices: ['/dev/b:/dev/x:r', '/dev/c:r']"),
 	 WEB("devices: ['/dev/a:/dev/x', /dev/c, '/dev/b:/dev/x:r', '/dev/c:r']")},
@@ -157,21 +161,22 @@ static const struct {
 	 "secrets: {k: {file: b, labels: {a: '1'}}}", "secrets: {k: {file: b}}"},
 
 	/* !reset and !override, at any depth */
-	{"no service", "services: {web: {image: i}, db: {image: d}}", "services: {web: !reset }",
-	 "services: {db: {image: d}}"},
-	{"other services", "services: {web: {image: i}}", "services: !override {db: {image: d}}",
-	 "services: {db: {image: d}}"},
-	{"no networks", "services: {web: {image: i}}\nnetworks: {n: {}}", "networks: !reset ",
-	 "services: {web: {image: i}}"},
+	{"resetting a service", "services: {web: {image: i}, db: {image: d}}",
+	 "services: {web: !reset }", "services: {db: {image: d}}"},
+	{"overriding the services", "services: {web: {image: i}}",
+	 "services: !override {db: {image: d}}", "services: {db: {image: d}}"},
+	{"resetting the networks", "services: {web: {image: i}}\nnetworks: {n: {}}",
+	 "networks: !reset ", "services: {web: {image: i}}"},
 	{"resetting what was never set",
 	 "services: {db: !reset , web: {image: i, ports: !reset []}}", "networks: !reset ",
 	 "services: {web: {image: i}}"},
-	{"no port", WEB("ports: ['80:80']"), OVERRIDE("ports: !reset []"),
+	{"resetting the ports", WEB("ports: ['80:80']"), OVERRIDE("ports: !reset []"),
 	 "services: {web: {image: i}}"},
-	{"other ports", WEB("ports: ['80:80']"), OVERRIDE("ports: !override ['81:80']"),
+	{"overriding the ports", WEB("ports: ['80:80']"), OVERRIDE("ports: !override ['81:80']"),
 	 WEB("ports: ['81:80']")},
 };
 
+/* Returns 1 if the result is not `merged`, and otherwise 0. `version` is prepended to each file. */
 static unsigned check_merge(const char *name, const char *version, const char *base,
 			    const char *override, const char *merged)
 {
@@ -179,29 +184,31 @@ static unsigned check_merge(const char *name, const char *version, const char *b
 	sw_autofree char *override_text = sw_asprintf("%s%s", version, override);
 	sw_autofree char *merged_text = sw_asprintf("%s%s", version, merged);
 	const char *inputs[] = {base_text, override_text}, *expected[] = {merged_text};
-	sw_autofree char *actual = config_of(inputs, 2), *want = config_of(expected, 1);
+	sw_autofree char *actual_json = load_merged(inputs, 2),
+			 *expected_json = load_merged(expected, 1);
 
-	assert_true(*want == '{'); /* JSON, not an error message */
-	if (sw_streq(actual, want))
+	assert_true(*expected_json == '{'); /* JSON, not an error message */
+	if (sw_streq(actual_json, expected_json))
 		return 0;
-	printf("%s%s:\nwanted %s\nfound %s\n", version, name, want, actual);
+	printf("%s%s:\nexpected %s\nfound %s\n", version, name, expected_json, actual_json);
 	return 1;
 }
 
 static void files_merge_as_in_compose(void **state)
 {
-	unsigned failed = 0;
+	unsigned n_failures = 0;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		const char *stacks = cases[i].stacks ? cases[i].stacks : cases[i].merged;
+		const char *merged_as_stack =
+			cases[i].merged_as_stack ? cases[i].merged_as_stack : cases[i].merged;
 
-		failed += check_merge(cases[i].name, "", cases[i].base, cases[i].override,
-				      cases[i].merged);
-		failed += check_merge(cases[i].name, "version: '3.13'\n", cases[i].base,
-				      cases[i].override, stacks);
+		n_failures += check_merge(cases[i].name, "", cases[i].base, cases[i].override,
+					  cases[i].merged);
+		n_failures += check_merge(cases[i].name, "version: '3.13'\n", cases[i].base,
+					  cases[i].override, merged_as_stack);
 	}
-	assert_int_equal(failed, 0);
+	assert_int_equal(n_failures, 0);
 }
 
 int main(void)

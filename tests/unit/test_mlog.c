@@ -9,21 +9,22 @@
 
 #include <cmocka.h>
 
-enum { ENTRIES = 200, SIZE = 10 };
+enum { ENTRIES = 200, ENTRY_SIZE = 10 };
 
+/* Each entry's term equals its index. */
 static struct mlog make_log(void)
 {
-	static const uint8_t data[SIZE];
+	static const uint8_t data[ENTRY_SIZE];
 	struct mlog l = {.first = 1};
 
 	for (uint64_t i = 1; i <= ENTRIES; i++)
-		mlog_append(&l, cons_entry_new(i, 0, data, SIZE));
+		mlog_append(&l, cons_entry_new(i, 0, data, ENTRY_SIZE));
 	return l;
 }
 
 /*
- * A message contains the last entries up to an index, as many as its limits allow, and at least
- * one.
+ * A batch ends at a given index, and reaches back as far as the limits on entries and bytes allow.
+ * It always has at least one entry.
  */
 static void the_size_of_a_batch_is_limited(void **state)
 {
@@ -31,8 +32,8 @@ static void the_size_of_a_batch_is_limited(void **state)
 
 	(void)state;
 	assert_int_equal(mlog_count_fitting(&l, 100, 50, 1000), 50);
-	assert_int_equal(mlog_count_fitting(&l, 100, 50, 3 * SIZE), 3);
-	assert_int_equal(mlog_count_fitting(&l, 100, 50, 3 * SIZE - 1), 2);
+	assert_int_equal(mlog_count_fitting(&l, 100, 50, 3 * ENTRY_SIZE), 3);
+	assert_int_equal(mlog_count_fitting(&l, 100, 50, 3 * ENTRY_SIZE - 1), 2);
 	assert_int_equal(mlog_count_fitting(&l, 100, 50, 1), 1);
 	assert_int_equal(mlog_count_fitting(&l, 2, 50, 1000), 2);
 	mlog_fini(&l);
@@ -48,7 +49,7 @@ static void entries_keep_their_index_when_the_log_is_trimmed(void **state)
 	assert_int_equal(mlog_term(&l, 100), 100);
 	mlog_truncate_from(&l, 150);
 	assert_int_equal(mlog_last(&l), 149);
-	assert_int_equal(l.bytes, 50 * SIZE);
+	assert_int_equal(l.bytes, 50 * ENTRY_SIZE);
 	for (uint64_t i = 150; i <= 300; i++)
 		mlog_append(&l, cons_entry_new(i + 1, 0, "x", 1));
 	assert_int_equal(mlog_term(&l, 149), 149);

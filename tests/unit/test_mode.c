@@ -13,7 +13,7 @@ static void modes_are_applied(void **state)
 	const struct {
 		const char *text;
 		mode_t before;
-		bool folder;
+		bool is_folder;
 		mode_t after;
 	} cases[] = {
 		{"755", 0600, false, 0755},         {"0", 0777, false, 0},
@@ -32,14 +32,14 @@ static void modes_are_applied(void **state)
 
 		if (bld_mode_parse(cases[i].text, &m, &err) != 0)
 			fail_msg("%s: %s", cases[i].text, err.msg);
-		if (bld_mode_apply(&m, cases[i].before, cases[i].folder) != cases[i].after)
+		if (bld_mode_apply(&m, cases[i].before, cases[i].is_folder) != cases[i].after)
 			fail_msg("%s of %o: %o, expected %o", cases[i].text, cases[i].before,
-				 bld_mode_apply(&m, cases[i].before, cases[i].folder),
+				 bld_mode_apply(&m, cases[i].before, cases[i].is_folder),
 				 cases[i].after);
 	}
 }
 
-static void a_mode_that_was_not_given_changes_nothing(void **state)
+static void an_unset_mode_changes_nothing(void **state)
 {
 	const struct bld_mode m = {0};
 
@@ -72,7 +72,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(modes_are_applied),
-		cmocka_unit_test(a_mode_that_was_not_given_changes_nothing),
+		cmocka_unit_test(an_unset_mode_changes_nothing),
 		cmocka_unit_test(invalid_modes_are_refused),
 	};
 

@@ -17,7 +17,7 @@
 
 static struct store *store;
 static struct sw_rand rng;
-static struct sw_buf text = SW_BUF_INIT(1 << 20);
+static struct sw_buf text = SW_BUF_INIT(1 << 20); /* the output that expect_line searches */
 
 static int setup(void **state)
 {
@@ -44,8 +44,8 @@ static void commit(struct store_tx *tx)
 	store_tx_free(tx);
 }
 
-/* The object's ID is the number of objects so far. */
-static void put_object(Pb__Kind kind, const char *fields)
+/* Objects get the IDs 1, 2, 3 and so on. Every task belongs to service 1. */
+static void add_object(Pb__Kind kind, const char *fields)
 {
 	struct store_head *object = msg_text_read(store_kinds[kind].descriptor, fields);
 	struct store_tx *tx = store_tx_new(store, 1);
@@ -59,9 +59,9 @@ static void put_object(Pb__Kind kind, const char *fields)
 
 static void expect_line(const char *line)
 {
-	sw_autofree char *whole = sw_asprintf("\n%s\n", line);
+	sw_autofree char *delimited = sw_asprintf("\n%s\n", line);
 
-	if (strstr(sw_buf_str(&text), whole) == NULL)
+	if (strstr(sw_buf_str(&text), delimited) == NULL)
 		fail_msg("no line %s", line);
 }
 
@@ -86,17 +86,17 @@ static void metrics_reflect_the_cluster_state(void **state)
 	struct store_change change = {.kind = PB__KIND__KIND_TASK};
 
 	(void)state;
-	put_object(PB__KIND__KIND_SERVICE,
+	add_object(PB__KIND__KIND_SERVICE,
 		   "spec { name: \"web\" replicas: 3 } update { state: UPDATE_PAUSED }");
-	put_object(PB__KIND__KIND_TASK, "desired: TASK_RUNNING state: TASK_RUNNING");
-	put_object(PB__KIND__KIND_TASK, "desired: TASK_SHUTDOWN state: TASK_FAILED restarts: 2");
-	put_object(PB__KIND__KIND_TASK, "desired: TASK_RUNNING state: TASK_RUNNING down: true");
-	put_object(PB__KIND__KIND_TASK, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
-	put_object(PB__KIND__KIND_TASK,
+	add_object(PB__KIND__KIND_TASK, "desired: TASK_RUNNING state: TASK_RUNNING");
+	add_object(PB__KIND__KIND_TASK, "desired: TASK_SHUTDOWN state: TASK_FAILED restarts: 2");
+	add_object(PB__KIND__KIND_TASK, "desired: TASK_RUNNING state: TASK_RUNNING down: true");
+	add_object(PB__KIND__KIND_TASK, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
+	add_object(PB__KIND__KIND_TASK,
 		   "desired: TASK_RUNNING state: TASK_PENDING message: \"no suitable node "
 		   "(unsupported platform on 2 nodes; insufficient resources on 1 node)\"");
-	put_object(PB__KIND__KIND_SERVICE, "spec { name: \"once\" } one_off: true");
-	put_object(PB__KIND__KIND_NODE, "spec { role: MANAGER } state: NODE_DOWN");
+	add_object(PB__KIND__KIND_SERVICE, "spec { name: \"once\" } one_off: true");
+	add_object(PB__KIND__KIND_NODE, "spec { role: MANAGER } state: NODE_DOWN");
 	change.old = store_get(store, PB__KIND__KIND_TASK, 2);
 	change.new = store_get(store, PB__KIND__KIND_TASK, 3);
 	census_count_change(&census, &change);
@@ -116,27 +116,30 @@ static void metrics_reflect_the_cluster_state(void **state)
 
 static void failure_counts_last_as_long_as_their_service(void **state)
 {
-	static const char counted[] =
+	static const char expected[] =
 		"swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 3";
 	sw_auto(census) struct census census = {0};
 	Pb__Task before = {.service_id = 1, .restarts = 2},
 		 after = {.service_id = 1, .restarts = 5};
-	const struct store_head *low = (void *)&before, *high = (void *)&after;
+	const struct store_head *fewer_restarts = (void *)&before, *more_restarts = (void *)&after;
 	const struct store_change changes[] = {
-		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = low, .new = high},
+		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = fewer_restarts, .new = more_restarts},
 		/* The remaining changes do not affect the count. */
-		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = high, .new = low},
-		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = high},
-		{.kind = PB__KIND__KIND_SERVICE, .id = 1, .old = low, .new = high},
+		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = more_restarts, .new = fewer_restarts},
+		{.kind = PB__KIND__KIND_TASK, .id = 1, .old = more_restarts},
+		{.kind = PB__KIND__KIND_SERVICE,
+		 .id = 1,
+		 .old = fewer_restarts,
+		 .new = more_restarts},
 	};
 
 	(void)state;
-	put_object(PB__KIND__KIND_SERVICE, "spec { name: \"web\" }");
+	add_object(PB__KIND__KIND_SERVICE, "spec { name: \"web\" }");
 	for (size_t i = 0; i < SW_COUNT(changes); i++) {
 		census_count_change(&census, &changes[i]);
 		sw_buf_reset(&text);
 		census_write(&census, store, &text);
-		expect_line(counted);
+		expect_line(expected);
 	}
 	census_count_change(&census, &(struct store_change){
 					     .kind = PB__KIND__KIND_SERVICE,
@@ -146,26 +149,29 @@ static void failure_counts_last_as_long_as_their_service(void **state)
 	expect_line("swarm_task_failures_total{service=\"web\",reason=\"restarted\"} 0");
 }
 
-static void add_events(int64_t now_ms, size_t times, struct event e)
+static void add_events(int64_t now_ms, size_t count, struct event e)
 {
 	struct store_tx *tx = store_tx_new(store, now_ms);
 
-	while (times-- > 0)
+	while (count-- > 0)
 		events_add(tx, &rng, &e);
 	commit(tx);
 }
 
-/* Returns the number of events, and leaves their summary in `text`. */
-static size_t deliver(Pb__Webhook *hook)
+/*
+ * Simulates the next delivery to the webhook. Returns the number of events in it, and leaves their
+ * summary in `text`.
+ */
+static size_t deliver(Pb__Webhook *webhook)
 {
 	uint64_t index;
-	sw_autofree char *body = payload_next(store, hook, &index);
+	sw_autofree char *body = payload_next(store, webhook, &index);
 	sw_autojson json_t *j = NULL;
 
 	if (body == NULL)
 		return 0;
 	j = json_loads(body, 0, NULL);
-	hook->delivered = index;
+	webhook->delivered = index;
 	sw_buf_reset(&text);
 	sw_buf_adds(&text, json_string_value(json_object_get(j, "content")));
 	return json_array_size(json_object_get(j, "events"));
@@ -173,50 +179,50 @@ static size_t deliver(Pb__Webhook *hook)
 
 static void selected_events_are_sent_once_even_if_the_clock_goes_back(void **state)
 {
-	sw_automsg Pb__Webhook *hook =
+	sw_automsg Pb__Webhook *webhook =
 		msg_text_read(&pb__webhook__descriptor, "only: \"node.down\" only: \"task\"");
 
 	(void)state;
 	add_events(9, 1, (struct event){"node", "down", 1, "n1", ""});
 	add_events(8, 1, (struct event){"node", "ready", 1, "n1", ""});
 	add_events(7, 1, (struct event){"task", "fail", 2, "web.1", "cut \xc3"});
-	assert_int_equal(deliver(hook), 2);
+	assert_int_equal(deliver(webhook), 2);
 	assert_string_equal(text.data, "node down n1\ntask fail web.1: cut ?\n");
-	assert_int_equal(deliver(hook), 0);
+	assert_int_equal(deliver(webhook), 0);
 	add_events(6, 1, (struct event){"node", "down", 1, "n1", ""});
-	assert_int_equal(deliver(hook), 1);
+	assert_int_equal(deliver(webhook), 1);
 }
 
 static void a_filter_matches_whole_words_only(void **state)
 {
-	sw_automsg Pb__Webhook *hook =
+	sw_automsg Pb__Webhook *webhook =
 		msg_text_read(&pb__webhook__descriptor, "only: \"node_down\" only: \"nodes\"");
 
 	(void)state;
 	add_events(1, 1, (struct event){"node", "down", 1, "n1", ""});
-	assert_int_equal(deliver(hook), 0);
+	assert_int_equal(deliver(webhook), 0);
 }
 
-static void every_high_byte_of_invalid_text_is_replaced(void **state)
+static void every_non_ascii_byte_of_invalid_utf8_is_replaced(void **state)
 {
-	Pb__Webhook hook = PB__WEBHOOK__INIT;
+	Pb__Webhook webhook = PB__WEBHOOK__INIT;
 
 	(void)state;
 	add_events(1, 1, (struct event){"node", "down", 1, "n1", "\x80~\xff"});
-	assert_int_equal(deliver(&hook), 1);
+	assert_int_equal(deliver(&webhook), 1);
 	assert_string_equal(text.data, "node down n1: ?~?\n");
 }
 
-static void a_post_has_at_most_a_hundred_events(void **state)
+static void a_delivery_ends_after_a_hundred_events(void **state)
 {
-	Pb__Webhook hook = PB__WEBHOOK__INIT;
+	Pb__Webhook webhook = PB__WEBHOOK__INIT;
 
 	(void)state;
 	add_events(1, 99, (struct event){"node", "down", 1, "n1", ""});
 	for (int i = 2; i <= 3; i++)
 		add_events(i, 1, (struct event){"node", "down", 1, "n1", ""});
-	assert_int_equal(deliver(&hook), 100);
-	assert_int_equal(deliver(&hook), 1);
+	assert_int_equal(deliver(&webhook), 100);
+	assert_int_equal(deliver(&webhook), 1);
 }
 
 static void a_summary_ends_at_the_first_line_that_does_not_fit(void **state)
@@ -224,30 +230,30 @@ static void a_summary_ends_at_the_first_line_that_does_not_fit(void **state)
 	const struct event short_line = {"node", "down", 1, "node1", ""}; /* 16 bytes */
 	const struct event long_line = {"node", "down", 1, "worker-0001",
 					"no heartbeat from its agent"}; /* 51 bytes */
-	Pb__Webhook hook = PB__WEBHOOK__INIT;
+	Pb__Webhook webhook = PB__WEBHOOK__INIT;
 
 	(void)state;
-	/* These lines fill the summary exactly, apart from the room for its last line. */
+	/* These lines fill the summary exactly, apart from the room reserved for "and N more". */
 	add_events(1, 123, short_line);
-	assert_int_equal(deliver(&hook), 123);
+	assert_int_equal(deliver(&webhook), 123);
 	assert_int_equal(text.len, 123 * 16);
 	add_events(2, 39, long_line);
 	add_events(3, 1, short_line);
-	assert_int_equal(deliver(&hook), 40);
+	assert_int_equal(deliver(&webhook), 40);
 	assert_true(sw_ends_with(text.data, "from its agent\nand 2 more\n"));
 }
 
 static void a_backlog_is_split_at_log_entry_boundaries(void **state)
 {
-	Pb__Webhook hook = PB__WEBHOOK__INIT;
+	Pb__Webhook webhook = PB__WEBHOOK__INIT;
 
 	(void)state;
 	for (int i = 1; i <= 3; i++)
 		add_events(i, 70, (struct event){"task", "fail", 2, "web.1", "exit status 1"});
-	assert_int_equal(deliver(&hook), 140);
+	assert_int_equal(deliver(&webhook), 140);
 	assert_in_range(text.len, 1, PAYLOAD_MAX_TEXT);
 	expect_line("and 77 more");
-	assert_int_equal(deliver(&hook), 70);
+	assert_int_equal(deliver(&webhook), 70);
 }
 
 static void misspelled_events_are_refused(void **state)
@@ -271,8 +277,8 @@ int main(void)
 		TEST(failure_counts_last_as_long_as_their_service),
 		TEST(selected_events_are_sent_once_even_if_the_clock_goes_back),
 		TEST(a_filter_matches_whole_words_only),
-		TEST(every_high_byte_of_invalid_text_is_replaced),
-		TEST(a_post_has_at_most_a_hundred_events),
+		TEST(every_non_ascii_byte_of_invalid_utf8_is_replaced),
+		TEST(a_delivery_ends_after_a_hundred_events),
 		TEST(a_summary_ends_at_the_first_line_that_does_not_fit),
 		TEST(a_backlog_is_split_at_log_entry_boundaries),
 		TEST(misspelled_events_are_refused),

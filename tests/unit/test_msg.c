@@ -14,39 +14,40 @@
 
 #include <cmocka.h>
 
-enum { SMALL = 100, LARGE = 500 * 1000 };
+enum { FEW_ENTRIES = 100, MANY_ENTRIES = 500 * 1000 };
 
 /* An empty entry of BuildEntries takes two bytes on the wire and about 100 bytes in memory. */
-static void a_small_message_may_not_decode_into_a_huge_one(void **state)
+static void a_small_message_cannot_decode_into_a_huge_one(void **state)
 {
-	static uint8_t p[2 * LARGE];
+	static uint8_t wire[2 * MANY_ENTRIES];
 	Pb__BuildEntries *m;
 
 	(void)state;
-	for (size_t i = 0; i < LARGE; i++)
-		p[2 * i] = 2 << 3 | 2; /* field 2, length-delimited; the length is 0 */
-	m = msg_unpack(&pb__build_entries__descriptor, p, 2 * SMALL);
+	for (size_t i = 0; i < MANY_ENTRIES; i++)
+		wire[2 * i] = 2 << 3 | 2; /* field 2, length-delimited; the length is 0 */
+	m = msg_unpack(&pb__build_entries__descriptor, wire, 2 * FEW_ENTRIES);
 	assert_non_null(m);
-	assert_int_equal(m->n_entries, SMALL);
+	assert_int_equal(m->n_entries, FEW_ENTRIES);
 	msg_free(&m->base);
-	assert_null(msg_unpack(&pb__build_entries__descriptor, p, sizeof p));
+	assert_null(msg_unpack(&pb__build_entries__descriptor, wire, sizeof wire));
 }
 
-static void fields_of_a_newer_release_survive_whole_copies_and_merges(void **state)
+static void fields_of_a_newer_release_survive_full_copies_and_merges(void **state)
 {
 	Pb__ContainerSpec empty = PB__CONTAINER_SPEC__INIT;
 	sw_automsg Pb__ContainerSpec *c = msg_new(&pb__container_spec__descriptor);
 
 	(void)state;
+	/* This mount has only the unknown fields 2046 and 2047. */
 	msg_add(&c->mounts, &c->n_mounts,
 		msg_unpack(&pb__mount__descriptor, "\xf0\x7f\1\xf8\x7f\2", 6));
-	sw_automsg Pb__ContainerSpec *known = msg_clone(&c->base),
-				     *whole = msg_clone_with_unknown(&c->base);
+	sw_automsg Pb__ContainerSpec *known_only = msg_clone(&c->base),
+				     *full = msg_clone_with_unknown(&c->base);
 	sw_automsg ProtobufCMessage *merged = msg_merge(&c->base, &empty.base, &empty.base);
 
-	assert_int_equal(known->mounts[0]->base.n_unknown_fields, 0);
-	assert_true(msg_equal(&whole->base, &c->base) && msg_equal(merged, &c->base));
-	assert_false(msg_equal(&known->base, &c->base) || msg_equal(NULL, &c->base));
+	assert_int_equal(known_only->mounts[0]->base.n_unknown_fields, 0);
+	assert_true(msg_equal(&full->base, &c->base) && msg_equal(merged, &c->base));
+	assert_false(msg_equal(&known_only->base, &c->base) || msg_equal(NULL, &c->base));
 	assert_true(msg_equal(NULL, NULL));
 }
 
@@ -94,7 +95,7 @@ static void empty_values_take_no_heap_but_list_slots_do(void **state)
 	sw_automsg Pb__Cluster *empty = msg_new(&pb__cluster__descriptor);
 	sw_automsg Pb__Cluster *copy = msg_clone(&empty->base);
 	sw_automsg Pb__ContainerSpec *c = msg_new(&pb__container_spec__descriptor);
-	const size_t overhead = 16;
+	const size_t overhead = 16; /* for each allocation */
 
 	(void)state;
 	assert_int_equal(msg_heap_size(&copy->base), sizeof *copy + overhead);
@@ -120,7 +121,10 @@ static void the_last_of_two_equal_keys_wins(void **state)
 
 static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 {
-	/* The columns are: stored, shown, sent, result. */
+	/*
+	 * Each row has the stored message, the part that the client was shown, what the client sent
+	 * back, and the expected result.
+	 */
 	static const char *const cases[][4] = {
 		{"replicas: 1 max_concurrent: 2", "replicas: 1", "", "max_concurrent: 2"},
 		{"", "", "schedule { keep_bad: 0 }", "schedule { keep_bad: 0 }"},
@@ -165,8 +169,8 @@ static void a_merge_keeps_fields_that_the_client_cannot_see(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_small_message_may_not_decode_into_a_huge_one),
-		cmocka_unit_test(fields_of_a_newer_release_survive_whole_copies_and_merges),
+		cmocka_unit_test(a_small_message_cannot_decode_into_a_huge_one),
+		cmocka_unit_test(fields_of_a_newer_release_survive_full_copies_and_merges),
 		cmocka_unit_test(a_copy_owns_every_string_of_a_list),
 		cmocka_unit_test(messages_of_different_types_are_not_equal),
 		cmocka_unit_test(the_heap_size_includes_lists_strings_and_bytes),

@@ -21,14 +21,14 @@ static void diff_on_line(void *arg, const char *line)
 	sw_buf_addf(arg, "%s\n", line);
 }
 
-static void expect_diff(const Pb__ContainerSpec *a, const Pb__ContainerSpec *b, size_t max,
-			const char *want)
+static void expect_diff(const Pb__ContainerSpec *a, const Pb__ContainerSpec *b, size_t max_lines,
+			const char *expected)
 {
 	struct sw_buf out = SW_BUF_INIT(4096);
 
 	msg_diff(&pb__container_spec__descriptor, a != NULL ? &a->base : NULL,
-		 b != NULL ? &b->base : NULL, max, diff_on_line, &out);
-	assert_string_equal(sw_buf_str(&out), want);
+		 b != NULL ? &b->base : NULL, max_lines, diff_on_line, &out);
+	assert_string_equal(sw_buf_str(&out), expected);
 	sw_buf_fini(&out);
 }
 
@@ -54,14 +54,14 @@ static void each_difference_is_reported_once(void **state)
 
 static void differences_within_list_items_are_named(void **state)
 {
-	Pb__Mount one = PB__MOUNT__INIT, two = PB__MOUNT__INIT, *old_mounts[] = {&one},
-		  *new_mounts[] = {&two};
+	Pb__Mount old_mount = PB__MOUNT__INIT, new_mount = PB__MOUNT__INIT,
+		  *old_mounts[] = {&old_mount}, *new_mounts[] = {&new_mount};
 	Pb__ContainerSpec a = PB__CONTAINER_SPEC__INIT, b = PB__CONTAINER_SPEC__INIT;
 
 	(void)state;
-	one.source = two.source = (char *)"data";
-	one.target = two.target = (char *)"/data";
-	two.read_only = true;
+	old_mount.source = new_mount.source = (char *)"data";
+	old_mount.target = new_mount.target = (char *)"/data";
+	new_mount.read_only = true;
 	a.mounts = old_mounts;
 	b.mounts = new_mounts;
 	a.n_mounts = b.n_mounts = 1;
@@ -72,6 +72,7 @@ static void differences_within_list_items_are_named(void **state)
 
 static void every_kind_of_field_is_compared(void **state)
 {
+	/* the old spec, the new spec, and their difference */
 	static const char *const cases[][3] = {
 		{"", "init: false", "init: (none) -> false\n"},
 		{"stop_grace_ms: 0", "", "stop_grace_ms: 0 -> (none)\n"},
@@ -133,7 +134,7 @@ static void a_change_of_a_long_value_is_reported(void **state)
 {
 	sw_autofree char *old_value = sw_asprintf("A=1%5000s", ""),
 			 *new_value = sw_asprintf("A=2%5000s", "");
-	sw_autofree char *want =
+	sw_autofree char *expected =
 		sw_asprintf("env: - %.200s\nenv: + %.200s\n", old_value, new_value);
 	Pb__ContainerSpec a = PB__CONTAINER_SPEC__INIT, b = PB__CONTAINER_SPEC__INIT;
 
@@ -141,7 +142,7 @@ static void a_change_of_a_long_value_is_reported(void **state)
 	a.env = &old_value;
 	b.env = &new_value;
 	a.n_env = b.n_env = 1;
-	expect_diff(&a, &b, 10, want);
+	expect_diff(&a, &b, 10, expected);
 }
 
 int main(void)

@@ -29,7 +29,10 @@ static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
 		memset(p, byte, msg_type_size(f->type));
 }
 
-/* Sets every field, including the first of each oneof. Numbers are filled with `byte`. */
+/*
+ * Returns a message with every field set, except that each oneof has only its first field. Numbers
+ * are filled with `byte`.
+ */
 static void *make_filled(const ProtobufCMessageDescriptor *d, int byte)
 {
 	char *m = msg_new(d);
@@ -52,7 +55,7 @@ static void *make_filled(const ProtobufCMessageDescriptor *d, int byte)
 	return m;
 }
 
-static void round_trip(ProtobufCMessage *takes_msg)
+static void expect_round_trip(ProtobufCMessage *takes_msg)
 {
 	sw_automsg ProtobufCMessage *m = takes_msg;
 	sw_automsg ProtobufCMessage *copy = msg_clone(m);
@@ -67,16 +70,18 @@ static void round_trip(ProtobufCMessage *takes_msg)
 static void every_message_of_the_api_survives_a_round_trip(void **state)
 {
 	(void)state;
+	/* Each method has two message types: its request and its reply. */
 	for (unsigned i = 0; i < 2 * pb__control__descriptor.n_methods; i++) {
 		const ProtobufCMethodDescriptor *m = &pb__control__descriptor.methods[i / 2];
 		const ProtobufCMessageDescriptor *d = i % 2 == 0 ? m->input : m->output;
 
-		round_trip(msg_new(d));
+		expect_round_trip(msg_new(d));
 		for (int byte = 0; byte <= 0xfe; byte += 0x7f)
-			round_trip(make_filled(d, byte));
+			expect_round_trip(make_filled(d, byte));
 	}
 }
 
+/* Strings must be valid UTF-8, and JavaScript's integers are exact only below 2^53. */
 static void javascript_can_read_every_value(void **state)
 {
 	Pb__Ulimit u = {PROTOBUF_C_MESSAGE_INIT(&pb__ulimit__descriptor), (char *)"a\xff", -1,

@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * The host's rules as text: address families, bind addresses, and connections that outlive a change
- * of the rules.
+ * The text of the host's nftables rules, UDP flows that outlive a change of those rules, and the
+ * check for a free port.
  */
 #include "overlay/nat_flows.h"
 
@@ -19,12 +19,12 @@
 
 #include <cmocka.h>
 
-enum { TEXT_MAX = 1 << 16, TASK = 0xac120005 };
+enum { TEXT_MAX = 1 << 16, TASK_ADDRESS = 0xac120005 /* 172.18.0.5 */ };
 
-static const struct plan_host host = {.gateway = 0xac120001,
+static const struct plan_host host = {.gateway = 0xac120001, /* 172.18.0.1 */
 				      .prefix = 16,
 				      .mtu = 1450,
-				      .underlay_address = 0xc0a84d01,
+				      .underlay_address = 0xc0a84d01, /* 192.168.77.1 */
 				      .node_number = 3,
 				      .vxlan_port = 4789,
 				      .encrypted_vxlan_port = 4790,
@@ -36,7 +36,7 @@ static bool contains(const struct sw_buf *b, const char *text)
 	return strstr(b->data, text) != NULL;
 }
 
-static struct addr_bind make_bind(const char *address, const char *interface)
+static struct addr_bind make_binding(const char *address, const char *interface)
 {
 	struct addr_bind b;
 
@@ -44,20 +44,21 @@ static struct addr_bind make_bind(const char *address, const char *interface)
 	return b;
 }
 
+/* Writes the rules for one ingress port and one host-mode port, both with this binding. */
 static void write_rules(bool ipv6, const char *address, const char *interface, struct sw_buf *out)
 {
 	struct plan_host h = host;
-	struct gate_port entry = {PB__PROTOCOL__TCP, 8080, make_bind(address, interface)};
+	struct gate_port ingress_port = {PB__PROTOCOL__TCP, 8080, make_binding(address, interface)};
 	struct nat_port port = {.protocol = PB__PROTOCOL__UDP,
 				.published = 53,
 				.target = 5353,
-				.binding = make_bind(address, interface),
-				.address = TASK};
+				.binding = make_binding(address, interface),
+				.address = TASK_ADDRESS};
 
 	h.ipv6 = ipv6;
 	*out = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
 	nat_base_text("x", &h, out);
-	nat_ports_text("x", &h, &port, 1, &entry, 1, out);
+	nat_ports_text("x", &h, &port, 1, &ingress_port, 1, out);
 }
 
 static void a_host_without_ipv6_gets_no_ipv6_table(void **state)
@@ -116,20 +117,21 @@ static void an_interface_and_an_address_must_both_match(void **state)
 
 static void each_kind_of_binding_has_its_own_set_and_rule(void **state)
 {
-	const struct gate_port entries[] = {
-		{PB__PROTOCOL__TCP, 1, make_bind("", "")},
-		{PB__PROTOCOL__UDP, 2, make_bind("192.0.2.7", "")},
-		{PB__PROTOCOL__SCTP, 3, make_bind("", "eth1")},
-		{PB__PROTOCOL__TCP, 4, make_bind("192.0.2.8", "eth2")},
-		{PB__PROTOCOL__SCTP + 1, 5, make_bind("", "")},
+	const struct gate_port ingress_ports[] = {
+		{PB__PROTOCOL__TCP, 1, make_binding("", "")},
+		{PB__PROTOCOL__UDP, 2, make_binding("192.0.2.7", "")},
+		{PB__PROTOCOL__SCTP, 3, make_binding("", "eth1")},
+		{PB__PROTOCOL__TCP, 4, make_binding("192.0.2.8", "eth2")},
+		{PB__PROTOCOL__SCTP + 1, 5, make_binding("", "")},
 	};
-	const struct nat_port unknown = {.protocol = PB__PROTOCOL__SCTP + 1,
-					 .binding = make_bind("", "")};
+	const struct nat_port unknown_protocol = {.protocol = PB__PROTOCOL__SCTP + 1,
+						  .binding = make_binding("", "")};
 	struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 	struct plan_host unnumbered = host;
 
 	(void)state;
-	nat_ports_text("x", &host, &unknown, 1, entries, SW_COUNT(entries), &b);
+	nat_ports_text("x", &host, &unknown_protocol, 1, ingress_ports, SW_COUNT(ingress_ports),
+		       &b);
 	assert_string_equal(
 		sw_buf_str(&b),
 		"flush set ip x_net ports\nflush set ip x_net bound\n"
@@ -197,7 +199,10 @@ static void our_nat_rules_precede_the_docker_rules(void **state)
 	sw_buf_fini(&b);
 }
 
-/* These containers' addresses are not routable from other nodes, so replies would be lost. */
+/*
+ * The addresses of dockerd's containers are not routable from other nodes, so replies would be
+ * lost.
+ */
 static void connections_from_docker_containers_use_the_host_address(void **state)
 {
 	struct plan_link links[] = {{.name = "docker0", .kind = PLAN_BRIDGE, .index = 3},
@@ -226,14 +231,14 @@ static void connections_from_docker_containers_use_the_host_address(void **state
 	sw_buf_fini(&b);
 }
 
-/* ---- datagrams ---- */
+/* ---- UDP flows ---- */
 
-static void datagram_flows_to_a_former_task_are_ended(void **state)
+static void udp_flows_to_a_former_task_are_stale(void **state)
 {
 	static const struct {
 		const char *destination, *receiver;
 		uint16_t port;
-		bool ended;
+		bool stale;
 	} cases[] = {
 		/* the host's own connection, from before the port was published */
 		{"10.0.0.1", "10.0.0.1", 53, true},
@@ -262,15 +267,16 @@ static void datagram_flows_to_a_former_task_are_ended(void **state)
 		{"10.0.0.1", "192.168.5.5", 53, false},
 	};
 	const struct nat_port port = {
-		.protocol = PB__PROTOCOL__UDP, .published = 53, .address = TASK};
-	const struct gate_port entries[] = {{.protocol = PB__PROTOCOL__UDP, .published = 514},
-					    {.protocol = PB__PROTOCOL__TCP, .published = 8080}};
-	const struct in6_addr local[] = {make_bind("10.0.0.1", "").address,
-					 make_bind("fd77::1", "").address};
+		.protocol = PB__PROTOCOL__UDP, .published = 53, .address = TASK_ADDRESS};
+	const struct gate_port ingress_ports[] = {
+		{.protocol = PB__PROTOCOL__UDP, .published = 514},
+		{.protocol = PB__PROTOCOL__TCP, .published = 8080}};
+	const struct in6_addr local[] = {make_binding("10.0.0.1", "").address,
+					 make_binding("fd77::1", "").address};
 	const struct nat_mappings mappings = {.host = &host,
 					      .ports = &port,
 					      .n_ports = 1,
-					      .ingress_ports = entries,
+					      .ingress_ports = ingress_ports,
 					      .n_ingress = 2,
 					      .local_addresses = local,
 					      .n_local_addresses = 2};
@@ -279,35 +285,42 @@ static void datagram_flows_to_a_former_task_are_ended(void **state)
 	for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
 		struct udp_flow f = {.port = cases[i].port};
 
-		f.destination = make_bind(cases[i].destination, "").address;
-		f.receiver = make_bind(cases[i].receiver, "").address;
-		if (nat_flow_is_stale(&mappings, &f) != cases[i].ended)
+		f.destination = make_binding(cases[i].destination, "").address;
+		f.receiver = make_binding(cases[i].receiver, "").address;
+		if (nat_flow_is_stale(&mappings, &f) != cases[i].stale)
 			fail_msg("%s %u, answered by %s", cases[i].destination, cases[i].port,
 				 cases[i].receiver);
 	}
 }
 
-/* Binds a socket to a free port and returns that port in *ret, for nat_probe_port. */
+/* ---- checks against the kernel ---- */
+
+/*
+ * Binds a socket to a free port and returns the socket. *ret describes the port, for
+ * nat_probe_port.
+ */
 static int bind_free_port(int type, struct nat_port *ret)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	socklen_t n = sizeof a;
+	struct sockaddr_in addr = {.sin_family = AF_INET,
+				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t len = sizeof addr;
 	int fd = socket(AF_INET, type, 0), on = 1;
 
 	assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on), 0);
-	assert_int_equal(bind(fd, (struct sockaddr *)&a, n), 0);
-	assert_int_equal(getsockname(fd, (struct sockaddr *)&a, &n), 0);
+	assert_int_equal(bind(fd, (struct sockaddr *)&addr, len), 0);
+	assert_int_equal(getsockname(fd, (struct sockaddr *)&addr, &len), 0);
 	*ret = (struct nat_port){.protocol =
 					 type == SOCK_DGRAM ? PB__PROTOCOL__UDP : PB__PROTOCOL__TCP,
-				 .published = ntohs(a.sin_port),
-				 .binding = make_bind("127.0.0.1", "")};
+				 .published = ntohs(addr.sin_port),
+				 .binding = make_binding("127.0.0.1", "")};
 	return fd;
 }
 
 static void a_port_is_probed_only_where_it_is_published(void **state)
 {
 	static const struct {
-		const char *taken, *address, *interface;
+		const char *in_use; /* the address at which another socket has the port */
+		const char *address, *interface;
 		bool ipv6;
 		int result;
 	} rows[] = {
@@ -326,15 +339,15 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 	    system("ip link set lo up && ip address add fd77::1 dev lo nodad") != 0)
 		skip();
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct sockaddr_in6 taken = {.sin6_family = AF_INET6, .sin6_port = htons(53)};
+		struct sockaddr_in6 other = {.sin6_family = AF_INET6, .sin6_port = htons(53)};
 		sw_autoclose int fd = socket(AF_INET6, SOCK_DGRAM, 0);
 
-		assert_int_equal(inet_pton(AF_INET6, rows[i].taken, &taken.sin6_addr), 1);
-		assert_int_equal(bind(fd, (struct sockaddr *)&taken, sizeof taken), 0);
-		port.binding = make_bind(rows[i].address, rows[i].interface);
+		assert_int_equal(inet_pton(AF_INET6, rows[i].in_use, &other.sin6_addr), 1);
+		assert_int_equal(bind(fd, (struct sockaddr *)&other, sizeof other), 0);
+		port.binding = make_binding(rows[i].address, rows[i].interface);
 		assert_int_equal(nat_probe_port(&port, rows[i].ipv6, &err), rows[i].result);
 	}
-	port.binding = make_bind("", "missing");
+	port.binding = make_binding("", "missing");
 	assert_true(nat_probe_port(&port, false, &err) < 0);
 	assert_non_null(strstr(err.msg, "publish port 53 at interface missing of this node"));
 	/* For SCTP, only a conflict is an error, because the kernel may lack the protocol. */
@@ -348,7 +361,7 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 
 static void tables_are_listed_for_each_family_in_use(void **state)
 {
-	sw_autofree char *one = NULL, *both = NULL, *missing = NULL;
+	sw_autofree char *ipv4_only = NULL, *both = NULL, *missing = NULL;
 	struct sw_error err;
 	struct nft_ctx *nft;
 
@@ -357,8 +370,8 @@ static void tables_are_listed_for_each_family_in_use(void **state)
 		skip();
 	nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	assert_int_equal(nftables_run(nft, "table ip x_net\ntable ip6 x_net\n", NULL, &err), 0);
-	assert_int_equal(nat_list(nft, "x", false, &one, &err), 0);
-	assert_string_equal(one, "table ip x_net {\n}\n");
+	assert_int_equal(nat_list(nft, "x", false, &ipv4_only, &err), 0);
+	assert_string_equal(ipv4_only, "table ip x_net {\n}\n");
 	assert_int_equal(nat_list(nft, "x", true, &both, &err), 0);
 	assert_string_equal(both, "table ip x_net {\n}\ntable ip6 x_net {\n}\n");
 	assert_int_equal(nat_list(nft, "y", true, &missing, &err), SW_EIO);
@@ -405,7 +418,7 @@ int main(void)
 		cmocka_unit_test(containers_cannot_reach_agents_tunnels_or_loopback),
 		cmocka_unit_test(our_nat_rules_precede_the_docker_rules),
 		cmocka_unit_test(connections_from_docker_containers_use_the_host_address),
-		cmocka_unit_test(datagram_flows_to_a_former_task_are_ended),
+		cmocka_unit_test(udp_flows_to_a_former_task_are_stale),
 		cmocka_unit_test(a_port_is_probed_only_where_it_is_published),
 		cmocka_unit_test(tables_are_listed_for_each_family_in_use),
 		cmocka_unit_test(a_port_is_free_once_its_socket_is_closed),

@@ -1,5 +1,5 @@
 // links: control
-/* Which nodes probe each published port. */
+/* How a manager plans a network check: which nodes probe each published port. */
 #include "base/buf.h"
 #include "proto/probe.h"
 #include "tests/unit/control_world.h"
@@ -8,30 +8,30 @@ enum { NODES = 3 };
 
 static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 {
-	Pb__Node *n = sw_new(Pb__Node);
+	Pb__Node *node = sw_new(Pb__Node);
 
-	pb__node__init(n);
-	n->id = id;
-	n->state = state;
-	n->spec = sw_new(Pb__NodeSpec);
-	pb__node_spec__init(n->spec);
-	n->description = sw_new(Pb__NodeDescription);
-	pb__node_description__init(n->description);
-	n->description->hostname = sw_asprintf("n%u", (unsigned)id);
-	n->description->address = sw_asprintf("10.0.0.%u", (unsigned)id);
-	n->description->peer_port = 2378;
-	store_tx_create(tx, PB__KIND__KIND_NODE, n);
+	pb__node__init(node);
+	node->id = id;
+	node->state = state;
+	node->spec = sw_new(Pb__NodeSpec);
+	pb__node_spec__init(node->spec);
+	node->description = sw_new(Pb__NodeDescription);
+	pb__node_description__init(node->description);
+	node->description->hostname = sw_asprintf("n%u", (unsigned)id);
+	node->description->address = sw_asprintf("10.0.0.%u", (unsigned)id);
+	node->description->peer_port = 2378;
+	store_tx_create(tx, PB__KIND__KIND_NODE, node);
 }
 
-/* Creates nodes n1, n2 and so on. Node number `down`, if there is one, is down. */
-static struct world *world_with_nodes(unsigned nodes, unsigned down)
+/* Creates nodes n1, n2 and so on. The node `down_id` is down; 0 means that all are up. */
+static struct world *world_with_nodes(unsigned n_nodes, unsigned down_id)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, ++w->now);
 
-	for (unsigned id = 1; id <= nodes; id++)
+	for (unsigned id = 1; id <= n_nodes; id++)
 		add_node(tx, id,
-			 id == down ? PB__NODE_STATE__NODE_DOWN : PB__NODE_STATE__NODE_READY);
+			 id == down_id ? PB__NODE_STATE__NODE_DOWN : PB__NODE_STATE__NODE_READY);
 	commit(w, tx);
 	store_tx_free(tx);
 	return w;
@@ -50,8 +50,8 @@ static Pb__PortConfig *make_port(uint32_t published, Pb__PublishMode mode, const
 }
 
 /*
- * Adds a service with this port, and a task in this state on each node whose bit is set in
- * `node_mask`.
+ * Adds a service with this port, and a task in this state on each node whose bit (1u << ID) is set
+ * in `node_mask`.
  */
 static void add_service(struct world *w, uint64_t id, Pb__PortConfig *takes_port,
 			unsigned node_mask, Pb__TaskState state)
@@ -65,16 +65,16 @@ static void add_service(struct world *w, uint64_t id, Pb__PortConfig *takes_port
 	s->spec = new_service(name, "busybox");
 	msg_add(&s->ports, &s->n_ports, takes_port);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
-	for (unsigned node = 1; node <= NODES; node++) {
+	for (unsigned node_id = 1; node_id <= NODES; node_id++) {
 		Pb__Task *t;
 
-		if ((node_mask & 1u << node) == 0)
+		if ((node_mask & 1u << node_id) == 0)
 			continue;
 		t = sw_new(Pb__Task);
 		pb__task__init(t);
-		t->id = id * 100 + node;
+		t->id = id * 100 + node_id;
 		t->service_id = id;
-		t->node_id = node;
+		t->node_id = node_id;
 		t->desired = PB__TASK_STATE__TASK_RUNNING;
 		t->state = state;
 		store_tx_create(tx, PB__KIND__KIND_TASK, t);
@@ -87,6 +87,7 @@ static const Pb__TaskState running = PB__TASK_STATE__TASK_RUNNING;
 
 /* ---- checking the plan ---- */
 
+/* Plans a check of this service, or of all services if it is NULL. The caller frees. */
 static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 {
 	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
@@ -101,20 +102,20 @@ static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 	return r;
 }
 
-/* Checks the list of probes, written as "n1>n1 n1>n2 …". */
-static void expect_probes(struct world *w, const char *wanted)
+/* Checks the list of probes, in which "n1>n2" means that n1 probes n2. Frees the fixture. */
+static void expect_probes(struct world *takes_world, const char *expected)
 {
-	Pb__NetCheckReply *r = make_plan(w, NULL);
+	Pb__NetCheckReply *r = make_plan(takes_world, NULL);
 	struct sw_buf b = SW_BUF_INIT(1 << 16);
 
 	for (size_t i = 0; i < r->n_nodes; i++)
 		for (size_t k = 0; k < r->nodes[i]->n_probes; k++)
 			sw_buf_addf(&b, "%s%s>%s", b.len > 0 ? " " : "", r->nodes[i]->name,
 				    r->nodes[r->nodes[i]->probes[k]->to]->name);
-	assert_string_equal(sw_buf_str(&b), wanted);
+	assert_string_equal(sw_buf_str(&b), expected);
 	sw_buf_fini(&b);
 	msg_free(&r->base);
-	world_free(w);
+	world_free(takes_world);
 }
 
 static void each_node_probes_itself_and_the_next(void **state)
@@ -139,19 +140,19 @@ static void a_single_node_probes_only_itself(void **state)
 
 static void nodes_that_are_down_are_not_probed(void **state)
 {
-	struct world *first = world_with_nodes(3, 1), *middle = world_with_nodes(3, 2),
-		     *last = world_with_nodes(3, 3);
+	struct world *first_down = world_with_nodes(3, 1), *middle_down = world_with_nodes(3, 2),
+		     *last_down = world_with_nodes(3, 3);
 
 	(void)state;
-	add_service(first, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 2,
+	add_service(first_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 2,
 		    running);
-	add_service(middle, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
+	add_service(middle_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
 		    running);
-	add_service(last, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
+	add_service(last_down, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1,
 		    running);
-	expect_probes(first, "n2>n2 n2>n3 n3>n3 n3>n2");
-	expect_probes(middle, "n1>n1 n1>n3 n3>n3 n3>n1");
-	expect_probes(last, "n1>n1 n1>n2 n2>n2 n2>n1");
+	expect_probes(first_down, "n2>n2 n2>n3 n3>n3 n3>n2");
+	expect_probes(middle_down, "n1>n1 n1>n3 n3>n3 n3>n1");
+	expect_probes(last_down, "n1>n1 n1>n2 n2>n2 n2>n1");
 }
 
 static void nodes_without_an_address_are_not_probed(void **state)
@@ -197,15 +198,15 @@ static void host_ports_are_probed_where_a_task_runs(void **state)
 
 static void a_port_bound_to_one_address_is_probed_only_locally(void **state)
 {
-	struct world *w = world_with_nodes(3, 0), *host = world_with_nodes(3, 0);
+	struct world *ingress_mode = world_with_nodes(3, 0), *host_mode = world_with_nodes(3, 0);
 
 	(void)state;
-	add_service(w, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"), 1u << 2,
-		    running);
-	add_service(host, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_HOST, "127.0.0.1"), 1u << 2,
-		    running);
-	expect_probes(w, "n1>n1 n2>n2 n3>n3");
-	expect_probes(host, "n2>n2");
+	add_service(ingress_mode, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_INGRESS, "127.0.0.1"),
+		    1u << 2, running);
+	add_service(host_mode, 10, make_port(80, PB__PUBLISH_MODE__PUBLISH_HOST, "127.0.0.1"),
+		    1u << 2, running);
+	expect_probes(ingress_mode, "n1>n1 n2>n2 n3>n3");
+	expect_probes(host_mode, "n2>n2");
 }
 
 static void a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes(void **state)
@@ -250,16 +251,16 @@ static void ports_that_are_not_probed_have_a_reason(void **state)
 		const char *host_ip, *interface;
 		Pb__Protocol protocol;
 		unsigned node_mask;
-		Pb__TaskState task;
+		Pb__TaskState task_state;
 		uint64_t replicas;
-		const char *message;
-		bool fault;
+		const char *reason;
+		bool is_fault; /* the reason counts as a failure */
 	} rows[] = {
 		{"", "", PB__PROTOCOL__TCP, 0, 0, 1, "no running task", true},
 		{"", "", PB__PROTOCOL__TCP, 0, 0, 0, "none is desired", false},
 		{"", "", PB__PROTOCOL__TCP, 1u << 1, PB__TASK_STATE__TASK_STARTING, 1,
 		 "no running task", true},
-		/* on a node that is down */
+		/* the task is on a node that is down */
 		{"", "", PB__PROTOCOL__TCP, 1u << 3, PB__TASK_STATE__TASK_RUNNING, 1,
 		 "no running task", true},
 		{"", "", PB__PROTOCOL__SCTP, 1u << 1, PB__TASK_STATE__TASK_RUNNING, 1, "SCTP",
@@ -281,7 +282,7 @@ static void ports_that_are_not_probed_have_a_reason(void **state)
 
 		msg_set_str(&p->interface, rows[i].interface);
 		p->protocol = rows[i].protocol;
-		add_service(w, 10, p, rows[i].node_mask, rows[i].task);
+		add_service(w, 10, p, rows[i].node_mask, rows[i].task_state);
 		tx = store_tx_new(w->store, ++w->now);
 		s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
 		s->spec->replicas = rows[i].replicas;
@@ -289,8 +290,8 @@ static void ports_that_are_not_probed_have_a_reason(void **state)
 		store_tx_free(tx);
 		r = make_plan(w, NULL);
 		assert_int_equal(r->n_ports, 1);
-		if (strstr(r->ports[0]->unprobed, rows[i].message) == NULL ||
-		    (r->ports[0]->fault != 0) != rows[i].fault)
+		if (strstr(r->ports[0]->unprobed, rows[i].reason) == NULL ||
+		    (r->ports[0]->fault != 0) != rows[i].is_fault)
 			fail_msg("row %zu: %s", i, r->ports[0]->unprobed);
 		assert_int_equal(r->nodes[0]->n_probes, 0);
 		assert_string_equal(r->ports[0]->address, "");
@@ -299,7 +300,7 @@ static void ports_that_are_not_probed_have_a_reason(void **state)
 	}
 }
 
-static void the_check_can_be_limited_to_services(void **state)
+static void the_check_can_be_limited_to_named_services(void **state)
 {
 	struct world *w = world_with_nodes(1, 0);
 	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
@@ -352,47 +353,49 @@ static void too_many_ports_are_reported(void **state)
 
 static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 {
-	enum { NAMES = 1000, PORTS = 20000 };
+	enum { MAX_NAMES = 1000, MAX_PORTS = 20000 };
 
 	(void)state;
 	for (unsigned excess = 0; excess <= 2; excess++) {
 		struct world *w = world_with_nodes(1, 0);
 		sw_automsg Pb__NetCheckRequest *request =
 			msg_new(&pb__net_check_request__descriptor);
-		sw_automsg Pb__NetCheckReply *named = msg_new(&pb__net_check_reply__descriptor),
-					     *all = msg_new(&pb__net_check_reply__descriptor);
+		sw_automsg Pb__NetCheckReply *named_reply =
+						     msg_new(&pb__net_check_reply__descriptor),
+					     *full_reply =
+						     msg_new(&pb__net_check_reply__descriptor);
 		int expected = excess > 0 ? SW_ETOOBIG : 0;
 		struct store_tx *tx;
 		Pb__Service *s;
 
 		add_service(w, 10, make_port(1, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 0, running);
-		while (request->n_services < NAMES + excess)
+		while (request->n_services < MAX_NAMES + excess)
 			msg_add_str(&request->services, &request->n_services, "s10");
-		assert_int_equal(ctl_plan_net_check(&w->control, request, named, &w->err),
+		assert_int_equal(ctl_plan_net_check(&w->control, request, named_reply, &w->err),
 				 expected);
 		tx = store_tx_new(w->store, ++w->now);
 		s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
-		for (uint32_t i = 2; i <= PORTS + excess; i++)
+		for (uint32_t i = 2; i <= MAX_PORTS + excess; i++)
 			msg_add(&s->ports, &s->n_ports,
 				make_port(i, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""));
 		commit(w, tx);
 		store_tx_free(tx);
 		assert_int_equal(
 			ctl_plan_net_check(&w->control,
-					   &(Pb__NetCheckRequest)PB__NET_CHECK_REQUEST__INIT, all,
-					   &w->err),
+					   &(Pb__NetCheckRequest)PB__NET_CHECK_REQUEST__INIT,
+					   full_reply, &w->err),
 			expected);
-		assert_in_range(all->n_ports, PORTS, PORTS + 1);
+		assert_in_range(full_reply->n_ports, MAX_PORTS, MAX_PORTS + 1);
 		world_free(w);
 	}
 }
 
 static void results_of_a_large_cluster_fit_in_a_message(void **state)
 {
-	enum { MANY = 1000 };
-	struct world *w = world_with_nodes(MANY, 0);
+	enum { MANY_NODES = 1000 };
+	struct world *w = world_with_nodes(MANY_NODES, 0);
 	Pb__NetCheckReply *r;
-	size_t total = 0;
+	size_t total_probes = 0;
 
 	(void)state;
 	for (uint64_t id = 10; id < 60; id++)
@@ -409,9 +412,9 @@ static void results_of_a_large_cluster_fit_in_a_message(void **state)
 			msg_set_str(&result->error, "Network is unreachable");
 			r->nodes[i]->probes[k]->result = result;
 		}
-		total += r->nodes[i]->n_probes;
+		total_probes += r->nodes[i]->n_probes;
 	}
-	assert_int_equal(total, CTL_PROBES_MAX);
+	assert_int_equal(total_probes, CTL_PROBES_MAX);
 	assert_in_range(protobuf_c_message_get_packed_size(&r->base), 1, 4 << 20);
 	msg_free(&r->base);
 	world_free(w);
@@ -430,7 +433,7 @@ int main(void)
 		cmocka_unit_test(a_port_bound_to_all_ipv4_addresses_is_probed_from_other_nodes),
 		cmocka_unit_test(probes_carry_the_address_and_port_of_their_target),
 		cmocka_unit_test(ports_that_are_not_probed_have_a_reason),
-		cmocka_unit_test(the_check_can_be_limited_to_services),
+		cmocka_unit_test(the_check_can_be_limited_to_named_services),
 		cmocka_unit_test(too_many_ports_are_reported),
 		cmocka_unit_test(a_check_covers_a_limited_number_of_services_and_ports),
 		cmocka_unit_test(results_of_a_large_cluster_fit_in_a_message),

@@ -16,74 +16,76 @@
 
 #include <cmocka.h>
 
-enum { NET = 77, LOCAL_ADDR = 0x0a000001, TICKS_PER_MINUTE = 60 };
+enum { NETWORK_ID = 77, LOCAL_ADDR = 0x0a000001, TICKS_PER_MINUTE = 60 };
 
 /* The applier threads are simulated: each order completes at once. */
 static struct {
-	void (*done)(void *arg, struct sync_order *s);
+	void (*done)(void *arg, struct sync_order *order);
 	void *arg;
-	struct sync_order *order;  /* the pending order */
-	unsigned full_comparisons; /* orders that included the network and a comparison */
-	unsigned orders;
+	struct sync_order *order; /* the pending order */
+	unsigned n_full_checks;   /* orders that verified both the host and the network */
+	unsigned n_orders;
 	char dir[32];
 	uv_loop_t loop;
-} w;
+} fixture;
 
-int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync_order *s),
-		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err)
+int appliers_start(uv_loop_t *loop,
+		   void (*const done[APPLIERS])(void *arg, struct sync_order *order), void *arg,
+		   struct applier *ret[APPLIERS], struct sw_error *err)
 {
 	(void)loop, (void)ret, (void)err;
-	w.done = done[APPLIER_CREATE];
-	w.arg = arg;
+	fixture.done = done[APPLIER_CREATE];
+	fixture.arg = arg;
 	return 0;
 }
 
-void applier_submit(struct applier *applier, struct sync_order *takes_sync)
+void applier_submit(struct applier *applier, struct sync_order *takes_order)
 {
 	(void)applier;
-	w.order = takes_sync;
-	w.orders++;
-	w.full_comparisons += takes_sync->verify_host && takes_sync->n_nets == 1;
+	fixture.order = takes_order;
+	fixture.n_orders++;
+	fixture.n_full_checks += takes_order->verify_host && takes_order->n_nets == 1;
 }
 
 void applier_stop(struct applier *applier, void (*cb)(void *arg))
 {
 	(void)applier;
-	cb(w.arg);
+	cb(fixture.arg);
 }
 
-static void net_on_applied(void *arg, uint64_t network, uint64_t version,
+static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
 			   const struct sw_error *err)
 {
-	(void)arg, (void)network, (void)version, (void)err;
+	(void)arg, (void)network_id, (void)version, (void)err;
 }
 
+/* Runs the loop, and completes the orders that it submits. */
 static void settle(uv_loop_t *loop)
 {
 	for (int i = 0; i < 5; i++) {
-		struct sync_order *s;
+		struct sync_order *order;
 
 		uv_run(loop, UV_RUN_NOWAIT);
-		s = take_ptr(&w.order);
-		if (s != NULL)
-			w.done(w.arg, s);
+		order = take_ptr(&fixture.order);
+		if (order != NULL)
+			fixture.done(fixture.arg, order);
 	}
 }
 
 static void feed_network(struct net *n)
 {
-	Pb__NetworkView m = PB__NETWORK_VIEW__INIT;
+	Pb__NetworkView view = PB__NETWORK_VIEW__INIT;
 	Pb__Network network = PB__NETWORK__INIT;
 	Pb__NetworkSpec spec = PB__NETWORK_SPEC__INIT;
 
 	spec.name = (char *)"net";
 	network.spec = &spec;
 	network.vni = 4100;
-	m.network = &network;
-	m.network_id = NET;
-	m.version = 1;
-	m.snapshot = true;
-	net_apply_view(n, &m);
+	view.network = &network;
+	view.network_id = NETWORK_ID;
+	view.version = 1;
+	view.snapshot = true;
+	net_apply_view(n, &view);
 }
 
 static int setup(void **state)
@@ -96,13 +98,13 @@ static int setup(void **state)
 	struct sw_error err;
 	struct net *n;
 
-	o.run_dir = mkdtemp(strcpy(w.dir, "/tmp/test_net_drift.XXXXXX"));
-	uv_loop_init(&w.loop);
-	if (net_open(&w.loop, &o, &n, &err) != 0)
+	o.run_dir = mkdtemp(strcpy(fixture.dir, "/tmp/test_net_drift.XXXXXX"));
+	uv_loop_init(&fixture.loop);
+	if (net_open(&fixture.loop, &o, &n, &err) != 0)
 		fail_msg("%s", err.msg);
 	feed_network(n);
-	settle(&w.loop);
-	w.orders = w.full_comparisons = 0;
+	settle(&fixture.loop);
+	fixture.n_orders = fixture.n_full_checks = 0;
 	*state = n;
 	return 0;
 }
@@ -110,39 +112,42 @@ static int setup(void **state)
 static int teardown(void **state)
 {
 	net_close(*state, NULL, NULL);
-	uv_run(&w.loop, UV_RUN_DEFAULT);
-	return uv_loop_close(&w.loop) ?: sw_remove_tree(w.dir, NULL);
+	uv_run(&fixture.loop, UV_RUN_DEFAULT);
+	return uv_loop_close(&fixture.loop) ?: sw_remove_tree(fixture.dir, NULL);
 }
 
 static void tick(struct net *n)
 {
 	n->tick.cb(&n->tick);
-	settle(&w.loop);
+	settle(&fixture.loop);
 }
 
 static void the_whole_kernel_state_is_compared_within_a_minute(void **state)
 {
 	for (int i = 0; i < TICKS_PER_MINUTE; i++)
 		tick(*state);
-	assert_in_range(w.full_comparisons, 1, 4);
+	assert_in_range(fixture.n_full_checks, 1, 4);
 }
 
 static void a_failed_balancer_update_is_retried_at_the_next_tick(void **state)
 {
 	struct net *n = *state;
 
-	/* A change to the firewall of the host that runs this test would cause an order, too. */
+	/*
+	 * Stop watching the test machine's firewall, since a change there would also cause an
+	 * order.
+	 */
 	sw_close_p(&n->rules_fd);
 	n->has_legacy_iptables = false;
 	tick(n);
-	w.orders = 0;
+	fixture.n_orders = 0;
 	tick(n);
-	assert_int_equal(w.orders, 0);
+	assert_int_equal(fixture.n_orders, 0);
 	n->retry_rules = true;
 	tick(n);
-	assert_int_equal(w.orders, 1);
+	assert_int_equal(fixture.n_orders, 1);
 	tick(n);
-	assert_int_equal(w.orders, 1);
+	assert_int_equal(fixture.n_orders, 1);
 }
 
 int main(void)

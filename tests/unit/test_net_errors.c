@@ -72,10 +72,10 @@ static void a_lack_of_descriptors_is_reported(void **state)
 }
 
 static struct {
-	int error;              /* makes recv fail */
-	int refusal;            /* replaces the first reply with this error */
+	int recv_errno;         /* if set, recv fails with this error */
+	int reply_errno;        /* if set, the kernel appears to reply with this error */
 	unsigned interruptions; /* the number of dumps to mark as interrupted by a change */
-	uint32_t last_seq;      /* the dump that was marked last */
+	uint32_t last_seq;      /* the sequence number of the last marked dump */
 } faults;
 
 /* Overrides libc's recv to inject `faults` into netlink replies. */
@@ -84,13 +84,13 @@ ssize_t recv(int fd, void *buffer, size_t size, int flags)
 	ssize_t n = recvfrom(fd, buffer, size, flags, NULL, NULL);
 	struct nlmsghdr *reply = buffer;
 
-	if (faults.error != 0) {
-		errno = faults.error;
+	if (faults.recv_errno != 0) {
+		errno = faults.recv_errno;
 		return -1;
 	}
-	if (faults.refusal != 0) {
+	if (faults.reply_errno != 0) {
 		reply->nlmsg_type = NLMSG_ERROR;
-		((struct nlmsgerr *)NLMSG_DATA(reply))->error = -faults.refusal;
+		((struct nlmsgerr *)NLMSG_DATA(reply))->error = -faults.reply_errno;
 	}
 	if (faults.interruptions > 0 && reply->nlmsg_type == RTM_NEWLINK &&
 	    reply->nlmsg_seq != faults.last_seq) {
@@ -104,7 +104,7 @@ ssize_t recv(int fd, void *buffer, size_t size, int flags)
 static void netlink_failures_are_retried_or_reported(void **state)
 {
 	const struct plan_step step = {.op = PLAN_SET_LINK, .name = "lo"};
-	struct plan_state have = {0};
+	struct plan_state actual = {0};
 	struct rtnetlink *rtnl;
 	struct sw_error err;
 
@@ -113,27 +113,27 @@ static void netlink_failures_are_retried_or_reported(void **state)
 		skip();
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
 	faults.last_seq = UINT32_MAX;
-	faults.interruptions = 5;
-	expect_error(rtnetlink_read(rtnl, &have, &err), &err, "interfaces keep changing");
+	faults.interruptions = 5; /* a dump is attempted five times */
+	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "interfaces keep changing");
 	faults.interruptions = 4;
-	assert_int_equal(rtnetlink_read(rtnl, &have, &err), 0);
+	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
 	assert_int_equal(faults.interruptions, 0);
-	faults.error = ENOBUFS;
-	expect_error(rtnetlink_find(rtnl, "lo", &have, &err), &err, "read from netlink");
+	faults.recv_errno = ENOBUFS;
+	expect_error(rtnetlink_find(rtnl, "lo", &actual, &err), &err, "read from netlink");
 	assert_int_equal(rtnetlink_add(rtnl, &step, NULL, &err), 0);
 	expect_error(rtnetlink_flush(rtnl, &err), &err, "read from netlink");
-	faults.error = 0;
-	faults.refusal = EPERM;
-	expect_error(rtnetlink_find(rtnl, "lo", &have, &err), &err, "find lo");
-	expect_error(rtnetlink_read(rtnl, &have, &err), &err, "dump of netlink type");
-	faults.refusal = 0;
-	plan_state_fini(&have);
+	faults.recv_errno = 0;
+	faults.reply_errno = EPERM;
+	expect_error(rtnetlink_find(rtnl, "lo", &actual, &err), &err, "find lo");
+	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "dump of netlink type");
+	faults.reply_errno = 0;
+	plan_state_fini(&actual);
 	rtnetlink_close(rtnl);
 }
 
 static void a_lack_of_privileges_is_reported(void **state)
 {
-	sw_autostrv char **dropping = NULL, **missing = NULL;
+	sw_autostrv char **dropping_chains = NULL, **missing_features = NULL;
 	char path[] = "/tmp/net-errors-XXXXXX";
 	struct sw_error err;
 	int rc, fd;
@@ -143,12 +143,12 @@ static void a_lack_of_privileges_is_reported(void **state)
 		skip();
 	close(mkstemp(path));
 	rc = ns_create(path, -1, false, &fd, &err);
-	net_check_kernel(&dropping, &missing);
+	net_check_kernel(&dropping_chains, &missing_features);
 	assert_int_equal(setresuid(0, 0, 0), 0);
 	assert_int_equal(unlink(path), -1); /* ns_create has removed it */
 	expect_error(rc, &err, "create a network namespace");
-	assert_int_equal(sw_strv_len(missing), 1);
-	expect_prefix(missing[0], "network namespaces: unshare");
+	assert_int_equal(sw_strv_len(missing_features), 1);
+	expect_prefix(missing_features[0], "network namespaces: unshare");
 }
 
 int main(void)

@@ -2,10 +2,11 @@
 // with: lib/transcript.c lib/msg_text.c lib/net_probe.c
 /*
  * A host's networks, driven through overlay/net.h by the transcripts in data/net. Needs root: each
- * file has its own network namespace and its own /run. This host is node 1; node N is at 10.0.0.N.
+ * transcript has its own network namespace and its own /run. This host is node 1; node N is at
+ * 10.0.0.N.
  *
  * The test replaces the applier threads and the clock. After each line, it completes orders until
- * none is left. In files named kernel_*, the orders change the real kernel; in the others, they
+ * none are left. In files named kernel_*, the orders change the real kernel; in the others, they
  * succeed unless the file says otherwise. Each command is described above its function, here and in
  * lib/net_probe.h. A line of the form "in NS COMMAND" runs a shell command.
  */
@@ -34,30 +35,31 @@
 
 #include <cmocka.h>
 
-enum { NODE_SUBNET = 0x0a000000, MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_ORDERS = 100 };
+enum { NODE_SUBNET = 0x0a000000 }; /* 10.0.0.0 */
+enum { MAX_ITEMS = 4, TEXT_MAX = 1 << 20, MAX_ORDERS = 100 };
 
 struct applier {
 	struct worker worker;
-	void (*done)(void *arg, struct sync_order *s);
-	struct sync_order *order;
+	void (*done)(void *arg, struct sync_order *order);
+	struct sync_order *order; /* the order in progress, or NULL */
 };
 
-static struct world {
+static struct fixture {
 	uv_loop_t loop;
 	struct net *net;
 	struct applier appliers[APPLIERS];
-	struct sw_buf out;
-	bool kernel;
-	uint64_t version;
-	char **shown, **failing, **held;
-} w;
+	struct sw_buf out;     /* the results of the current line */
+	bool use_kernel;       /* orders change the real kernel instead of being simulated */
+	uint64_t view_version; /* the last version that send_view generated */
+	char **shown, **failing, **held; /* the arguments of "show", "fail" and "hold" */
+} fixture;
 
-#define PUT(...) sw_buf_addf(&w.out, __VA_ARGS__)
+#define PUT(...) sw_buf_addf(&fixture.out, __VA_ARGS__)
 #define IP(a)    addr_text(ADDR_IPV4, a).s
 
 static bool is_shown(const char *part)
 {
-	return sw_strv_has(w.shown, part);
+	return sw_strv_has(fixture.shown, part);
 }
 
 /* ---- orders as text ---- */
@@ -69,64 +71,66 @@ static void put_peers(const struct plan_peer *peers, size_t n)
 	PUT("\n");
 }
 
-static void put_host(const struct sync_order *s)
+static void put_host(const struct sync_order *order)
 {
-	const struct plan_host *h = &s->host;
+	const struct plan_host *h = &order->host;
 
 	PUT("host%s: %s/%u mtu %u of %u%s, number %u vni %u ports %u and %u",
-	    s->verify_host ? " (verify)" : "", IP(h->gateway), h->prefix, h->mtu, h->underlay_mtu,
-	    h->ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port, h->encrypted_vxlan_port);
+	    order->verify_host ? " (verify)" : "", IP(h->gateway), h->prefix, h->mtu,
+	    h->underlay_mtu, h->ipv6 ? " ipv6" : "", h->node_number, h->vni, h->vxlan_port,
+	    h->encrypted_vxlan_port);
 	put_peers(h->peers, h->n_peers);
 }
 
-static void put_network(const struct sync_net *n)
+static void put_network(const struct sync_net *network)
 {
-	const struct plan_net *p = &n->plan;
+	const struct plan_net *p = &network->plan;
 
-	PUT("network %s: mtu %u%s", sw_id(p->id).s, p->mtu, n->encrypted ? " encrypted" : "");
+	PUT("network %s: mtu %u%s", sw_id(p->id).s, p->mtu, network->encrypted ? " encrypted" : "");
 	if (p->has_vxlan)
 		PUT(" vni %u from %s:%u", p->vni, IP(p->local_address), p->port);
 	put_peers(p->peers, p->n_peers);
 }
 
-static void put_sandbox(const struct sync_sandbox *b)
+static void put_sandbox(const struct sync_sandbox *sandbox)
 {
-	PUT("%s %s", b->is_new ? "create" : "check", sw_id(b->plan.task_id).s);
-	for (const struct plan_if *interface = b->plan.ifs; interface < b->plan.ifs + b->plan.n_ifs;
-	     interface++)
+	PUT("%s %s", sandbox->is_new ? "create" : "check", sw_id(sandbox->plan.task_id).s);
+	for (const struct plan_if *interface = sandbox->plan.ifs;
+	     interface < sandbox->plan.ifs + sandbox->plan.n_ifs; interface++)
 		PUT(", %s/%u mtu %u as %s on %s", IP(interface->address), interface->prefix,
 		    interface->mtu, interface->outer_name, interface->bridge_name);
-	if (b->plan.gateway != 0)
-		PUT(", via %s", IP(b->plan.gateway));
-	PUT("%s\n", b->plan.ipv6 ? " with ipv6" : "");
+	if (sandbox->plan.gateway != 0)
+		PUT(", via %s", IP(sandbox->plan.gateway));
+	PUT("%s\n", sandbox->plan.ipv6 ? " with ipv6" : "");
 }
 
-static void put_port(Pb__Protocol protocol, unsigned port, const struct addr_bind *b,
-		     const char *to)
+static void put_port(Pb__Protocol protocol, unsigned port, const struct addr_bind *binding,
+		     const char *destination)
 {
 	static const char *const names[] = {"tcp", "udp", "sctp"};
 
-	PUT("publish %s%s%s:%u/%s to %s\n", b->any_address ? "*" : addr_bind_text(b).s,
-	    *b->interface != 0 ? "%" : "", b->interface, port, names[protocol], to);
+	PUT("publish %s%s%s:%u/%s to %s\n", binding->any_address ? "*" : addr_bind_text(binding).s,
+	    *binding->interface != 0 ? "%" : "", binding->interface, port, names[protocol],
+	    destination);
 }
 
-static void put_ports(const struct sync_order *s)
+static void put_ports(const struct sync_order *order)
 {
-	for (size_t i = 0; i < s->n_ingress; i++)
-		put_port(s->ingress_ports[i].protocol, s->ingress_ports[i].published,
-			 &s->ingress_ports[i].binding, "the gate");
-	for (size_t i = 0; i < s->n_ports; i++) {
-		const struct nat_port *p = &s->ports[i];
-		sw_autofree char *to = sw_asprintf("%s:%u", IP(p->address), p->target);
+	for (size_t i = 0; i < order->n_ingress; i++)
+		put_port(order->ingress_ports[i].protocol, order->ingress_ports[i].published,
+			 &order->ingress_ports[i].binding, "the gate");
+	for (size_t i = 0; i < order->n_ports; i++) {
+		const struct nat_port *p = &order->ports[i];
+		sw_autofree char *destination = sw_asprintf("%s:%u", IP(p->address), p->target);
 
-		put_port(p->protocol, p->published, &p->binding, to);
+		put_port(p->protocol, p->published, &p->binding, destination);
 	}
 }
 
 static void put_update(const char *target, const char *text, const struct flow_filter *flows,
-		       size_t n)
+		       size_t n_flows)
 {
-	/* test_gate.c checks the fixed tables that precede this command. */
+	/* Skip the fixed tables that precede this command; test_gate.c checks those. */
 	const char *rest = strstr(text, "add element inet gate identity ");
 
 	if (is_shown("updates"))
@@ -134,7 +138,7 @@ static void put_update(const char *target, const char *text, const struct flow_f
 		    strstr(text, "delete table") != NULL ? "replace" : "update", target);
 	if (is_shown("rules"))
 		PUT("%s", rest != NULL ? rest : text);
-	for (size_t i = 0; i < n && is_shown("flows"); i++) {
+	for (size_t i = 0; i < n_flows && is_shown("flows"); i++) {
 		PUT("end %s flows in %s:", flows[i].all_protocols ? "all" : "UDP", target);
 		if (flows[i].vip != 0)
 			PUT(" through %s", IP(flows[i].vip));
@@ -148,32 +152,32 @@ static void put_update(const char *target, const char *text, const struct flow_f
 	}
 }
 
-static void put_order(const struct sync_order *s)
+static void put_order(const struct sync_order *order)
 {
-	if (is_shown("host") && !s->cleanup && !s->teardown)
-		put_host(s);
-	if (is_shown("wireguard") && s->wireguard.needed)
-		PUT("wireguard: number %u mtu %u\n%s", s->wireguard.node_number, s->wireguard.mtu,
-		    s->wireguard.config);
-	for (size_t i = 0; i < s->n_nets && is_shown("networks"); i++)
-		put_network(&s->nets[i]);
-	for (size_t i = 0; i < s->n_sandboxes && is_shown("sandboxes"); i++)
-		put_sandbox(&s->sandboxes[i]);
-	for (size_t i = 0; i < s->n_lbs; i++)
-		put_update(sw_id(s->lbs[i].task_id).s, s->lbs[i].text, s->lbs[i].flows,
-			   s->lbs[i].n_flows);
-	if (s->gate.takeover_text != NULL && is_shown("updates"))
+	if (is_shown("host") && !order->cleanup && !order->teardown)
+		put_host(order);
+	if (is_shown("wireguard") && order->wireguard.needed)
+		PUT("wireguard: number %u mtu %u\n%s", order->wireguard.node_number,
+		    order->wireguard.mtu, order->wireguard.config);
+	for (size_t i = 0; i < order->n_nets && is_shown("networks"); i++)
+		put_network(&order->nets[i]);
+	for (size_t i = 0; i < order->n_sandboxes && is_shown("sandboxes"); i++)
+		put_sandbox(&order->sandboxes[i]);
+	for (size_t i = 0; i < order->n_lbs; i++)
+		put_update(sw_id(order->lbs[i].task_id).s, order->lbs[i].text, order->lbs[i].flows,
+			   order->lbs[i].n_flows);
+	if (order->gate.takeover_text != NULL && is_shown("updates"))
 		PUT("try to take over the gate\n");
-	if (s->gate.text != NULL)
-		put_update("gate", s->gate.text, s->gate.flows, s->gate.n_flows);
+	if (order->gate.text != NULL)
+		put_update("gate", order->gate.text, order->gate.flows, order->gate.n_flows);
 	if (is_shown("ports"))
-		put_ports(s);
-	for (size_t i = 0; i < s->n_drops && is_shown("removals"); i++)
-		PUT("remove %s, %s %u\n", s->drops[i].path,
-		    s->drops[i].is_sandbox ? "offset" : "vni", s->drops[i].offset_or_vni);
+		put_ports(order);
+	for (size_t i = 0; i < order->n_drops && is_shown("removals"); i++)
+		PUT("remove %s, %s %u\n", order->drops[i].path,
+		    order->drops[i].is_sandbox ? "offset" : "vni", order->drops[i].offset_or_vni);
 }
 
-/* ---- the lower layers ---- */
+/* ---- replacements for the log and the applier threads ---- */
 
 enum sw_log_level sw_log_min_level(void)
 {
@@ -189,12 +193,13 @@ void sw_log_write(enum sw_log_level level, const char *event, const struct sw_kv
 	PUT("\n");
 }
 
-int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync_order *s),
-		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err)
+int appliers_start(uv_loop_t *loop,
+		   void (*const done[APPLIERS])(void *arg, struct sync_order *order), void *arg,
+		   struct applier *ret[APPLIERS], struct sw_error *err)
 {
 	(void)loop, (void)arg;
 	for (size_t i = 0; i < APPLIERS; i++) {
-		ret[i] = &w.appliers[i];
+		ret[i] = &fixture.appliers[i];
 		ret[i]->done = done[i];
 		assert_int_equal(worker_init(&ret[i]->worker, err), 0);
 	}
@@ -212,52 +217,53 @@ void applier_stop(struct applier *a, void (*cb)(void *arg))
 {
 	assert_null(a->order);
 	worker_fini(&a->worker);
-	cb(w.net);
+	cb(fixture.net);
 }
 
 static void maybe_fail(const char *part, struct sw_error *err)
 {
-	if (sw_strv_has(w.failing, part))
+	if (sw_strv_has(fixture.failing, part))
 		(void)sw_fail(err, SW_EIO, "%s failed", part);
 }
 
-static void simulate(struct sync_order *s)
+static void simulate_order(struct sync_order *order)
 {
-	maybe_fail("host", &s->err);
-	if (s->verify_host)
-		maybe_fail("firewall", &s->firewall_err);
-	if (s->gate.text != NULL)
-		maybe_fail("gate", &s->gate.err);
-	for (size_t i = 0; i < s->n_nets; i++)
-		maybe_fail("network", &s->nets[i].err);
-	for (size_t i = 0; i < s->n_lbs; i++)
-		maybe_fail("rules", &s->lbs[i].err);
-	for (size_t i = 0; i < s->n_sandboxes; i++) {
-		maybe_fail("sandbox", &s->sandboxes[i].err);
-		s->sandboxes[i].resolver_fd = -1;
+	maybe_fail("host", &order->err);
+	if (order->verify_host)
+		maybe_fail("firewall", &order->firewall_err);
+	if (order->gate.text != NULL)
+		maybe_fail("gate", &order->gate.err);
+	for (size_t i = 0; i < order->n_nets; i++)
+		maybe_fail("network", &order->nets[i].err);
+	for (size_t i = 0; i < order->n_lbs; i++)
+		maybe_fail("rules", &order->lbs[i].err);
+	for (size_t i = 0; i < order->n_sandboxes; i++) {
+		maybe_fail("sandbox", &order->sandboxes[i].err);
+		order->sandboxes[i].resolver_fd = -1;
 	}
 }
 
+/* Returns false if the applier has no order, or if its `name` was passed to "hold". */
 static bool complete_order(struct applier *a, const char *name)
 {
-	struct sync_order *s;
+	struct sync_order *order;
 
-	uv_run(&w.loop, UV_RUN_NOWAIT);
-	if (a->order == NULL || sw_strv_has(w.held, name))
+	uv_run(&fixture.loop, UV_RUN_NOWAIT);
+	if (a->order == NULL || sw_strv_has(fixture.held, name))
 		return false;
-	s = take_ptr(&a->order);
-	if (w.kernel)
-		sync_run(&a->worker, s);
+	order = take_ptr(&a->order);
+	if (fixture.use_kernel)
+		sync_run(&a->worker, order);
 	else
-		simulate(s);
-	a->done(w.net, s);
+		simulate_order(order);
+	a->done(fixture.net, order);
 	return true;
 }
 
 static void complete_orders(void)
 {
-	for (int i = 0; complete_order(&w.appliers[APPLIER_CREATE], "orders") ||
-			complete_order(&w.appliers[APPLIER_REMOVE], "removals");
+	for (int i = 0; complete_order(&fixture.appliers[APPLIER_CREATE], "orders") ||
+			complete_order(&fixture.appliers[APPLIER_REMOVE], "removals");
 	     i++)
 		assert_true(i < MAX_ORDERS);
 }
@@ -271,19 +277,19 @@ static void set_words(char ***list, const char *args)
 /* PART...: selects what put_order and net_on_applied print from now on. */
 static void run_show(char *args)
 {
-	set_words(&w.shown, args);
+	set_words(&fixture.shown, args);
 }
 
 /* PART...: selects the parts of simulated orders that fail from now on. */
 static void run_fail(char *args)
 {
-	set_words(&w.failing, args);
+	set_words(&fixture.failing, args);
 }
 
 /* orders|removals|nothing: selects what stays in progress from now on. */
 static void run_hold(char *args)
 {
-	set_words(&w.held, args);
+	set_words(&fixture.held, args);
 }
 
 /* [SECONDS]: lets time pass. */
@@ -291,36 +297,37 @@ static void run_tick(char *args)
 {
 	for (int n = *args != 0 ? atoi(args) : 1; n > 0; n--) {
 		fake_now_ms += 1000;
-		w.net->tick.cb(&w.net->tick);
-		assert_true(uv_is_active((uv_handle_t *)&w.net->tick.uv));
-		uv_timer_stop(&w.net->tick.uv);
+		fixture.net->tick.cb(&fixture.net->tick);
+		assert_true(uv_is_active((uv_handle_t *)&fixture.net->tick.uv));
+		uv_timer_stop(&fixture.net->tick.uv);
 		complete_orders();
 	}
 }
 
 /* ---- opening, closing and status ---- */
 
-static void net_on_applied(void *arg, uint64_t id, uint64_t version, const struct sw_error *err)
+static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
+			   const struct sw_error *err)
 {
-	assert_ptr_equal(arg, &w);
+	assert_ptr_equal(arg, &fixture);
 	if (err != NULL || is_shown("applied"))
 		PUT("version %u of %s: %s\n", (unsigned)version,
-		    id == PB__NETWORK_ID__NETWORK_INGRESS ? "ingress" : sw_id(id).s,
+		    network_id == PB__NETWORK_ID__NETWORK_INGRESS ? "ingress" : sw_id(network_id).s,
 		    err != NULL ? err->msg : "applied");
 }
 
-static void net_on_underlay(void *arg)
+static void net_on_mtu_change(void *arg)
 {
 	(void)arg;
-	PUT("the managers are told of MTU %u\n", net_underlay_mtu(w.net));
+	PUT("the managers are told of MTU %u\n", net_underlay_mtu(fixture.net));
 }
 
 static void net_on_closed(void *arg)
 {
-	((struct world *)arg)->net = NULL;
+	((struct fixture *)arg)->net = NULL;
 }
 
-/* [prefix|subnet|mtu|dns VALUE] */
+/* [prefix|subnet|mtu|dns VALUE]: calls net_open, with at most one option changed. */
 static void run_open(char *args)
 {
 	const char *key = transcript_word(&args);
@@ -335,58 +342,60 @@ static void run_open(char *args)
 		.egress_subnet = sw_streq(key, "subnet") ? args : NULL,
 		.upstream_dns = sw_streq(key, "dns") ? words : NULL,
 		.on_applied = net_on_applied,
-		.on_mtu_change = net_on_underlay,
-		.arg = &w,
+		.on_mtu_change = net_on_mtu_change,
+		.arg = &fixture,
 	};
 	struct sw_error err;
 
-	if (net_open(&w.loop, &o, &w.net, &err) != 0) {
+	if (net_open(&fixture.loop, &o, &fixture.net, &err) != 0) {
 		PUT("%s\n", err.msg);
 		return;
 	}
-	sw_rand_init(&w.net->rand, 1);
-	uv_timer_stop(&w.net->tick.uv);
+	sw_rand_init(&fixture.net->rand, 1);
+	uv_timer_stop(&fixture.net->tick.uv);
 }
 
-/* [destroy] */
+/* [destroy]: calls net_close, or net_destroy. */
 static void run_close(char *args)
 {
-	(*args != 0 ? net_destroy : net_close)(w.net, net_on_closed, &w);
-	set_words(&w.held, "");
-	while (w.net != NULL)
+	(*args != 0 ? net_destroy : net_close)(fixture.net, net_on_closed, &fixture);
+	set_words(&fixture.held, "");
+	while (fixture.net != NULL)
 		complete_orders();
 }
 
+/* Removes what an earlier run left behind, except for the sandboxes passed to "keep". */
 static void run_settle(char *args)
 {
 	(void)args;
-	net_remove_leftovers(w.net);
+	net_remove_leftovers(fixture.net);
 }
 
 /* pending|firewall|key: prints what the agent would report. */
 static void run_report(char *args)
 {
-	const char *error, *key = net_wireguard_key(w.net, &error);
+	const char *error, *key = net_wireguard_key(fixture.net, &error);
 
 	if (sw_streq(args, "pending"))
-		PUT("%u pending\n", net_count_pending(w.net));
+		PUT("%u pending\n", net_count_pending(fixture.net));
 	else if (sw_streq(args, "firewall"))
-		PUT("\"%s\"\n", net_firewall_error(w.net));
+		PUT("\"%s\"\n", net_firewall_error(fixture.net));
 	else
 		PUT("%s%s\n", key, error);
 }
 
+/* Prints the nftables chains that drop forwarded packets. */
 static void run_check_kernel(char *args)
 {
-	sw_autostrv char **dropping = NULL, **missing = NULL;
-	sw_autoclose int home = ns_self();
+	sw_autostrv char **dropping_chains = NULL, **missing_features = NULL;
+	sw_autoclose int original_ns = ns_self();
 
 	(void)args;
-	net_check_kernel(&dropping, &missing);
-	ns_return(home);
-	assert_null(missing);
-	for (size_t i = 0; i < sw_strv_len(dropping); i++)
-		PUT("%s drops\n", dropping[i]);
+	net_check_kernel(&dropping_chains, &missing_features);
+	ns_return(original_ns);
+	assert_null(missing_features);
+	for (size_t i = 0; i < sw_strv_len(dropping_chains); i++)
+		PUT("%s drops\n", dropping_chains[i]);
 }
 
 /* FOLDERS: sets the search path for programs. */
@@ -404,17 +413,17 @@ static uint32_t parse_address(const char *text)
 
 static void send_view(const char *network, char *takes_text)
 {
-	sw_automsg Pb__NetworkView *m = msg_text_read(&pb__network_view__descriptor, takes_text);
+	sw_automsg Pb__NetworkView *view = msg_text_read(&pb__network_view__descriptor, takes_text);
 
-	m->network_id = sw_streq(network, "ingress") ? PB__NETWORK_ID__NETWORK_INGRESS
-						     : msg_text_id(network);
-	if (m->version == 0)
-		m->version = ++w.version;
-	net_apply_view(w.net, m);
+	view->network_id = sw_streq(network, "ingress") ? PB__NETWORK_ID__NETWORK_INGRESS
+							: msg_text_id(network);
+	if (view->version == 0)
+		view->version = ++fixture.view_version;
+	net_apply_view(fixture.net, view);
 	free(takes_text);
 }
 
-/* NETWORK FIELDS: sends any NetworkView. The commands that follow are abbreviations. */
+/* NETWORK FIELDS: sends an arbitrary NetworkView. The next five commands are shorthands for it. */
 static void run_view(char *args)
 {
 	const char *network = transcript_word(&args);
@@ -432,18 +441,18 @@ static void run_network(char *args)
 				    vni, name, sw_streq(name, "ingress") ? name : "overlay", args));
 }
 
-/* NETWORK NUMBER [FIELDS] */
+/* NETWORK NUMBER [FIELDS]: adds or changes a peer node. */
 static void run_node(char *args)
 {
 	const char *network = transcript_word(&args);
-	int n = atoi(transcript_word(&args));
+	int number = atoi(transcript_word(&args));
 
 	send_view(network, sw_asprintf("peers { node_id: %d number: %d address: %d wireguard_key: "
 				       "\"%d+/AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\" %s }",
-				       n, n, NODE_SUBNET + n, n, args));
+				       number, number, NODE_SUBNET + number, number, args));
 }
 
-/* NETWORK NAME VIP [FIELDS] */
+/* NETWORK NAME VIP [FIELDS]: adds or changes a service. */
 static void run_service(char *args)
 {
 	const char *network = transcript_word(&args), *name = transcript_word(&args);
@@ -453,18 +462,18 @@ static void run_service(char *args)
 				       name, vip, args));
 }
 
-/* NETWORK ID SERVICE NODE ADDRESS [FIELDS] */
+/* NETWORK ID SERVICE NODE ADDRESS [FIELDS]: adds or changes a ready task. */
 static void run_task(char *args)
 {
 	const char *network = transcript_word(&args), *id = transcript_word(&args),
 		   *service = transcript_word(&args);
-	int node = atoi(transcript_word(&args));
+	int node_id = atoi(transcript_word(&args));
 	uint32_t address = parse_address(transcript_word(&args));
 
 	send_view(network,
 		  sw_asprintf("endpoints { task_id: %s service_id: %s service: %s "
 			      "node_id: %d node_address: %d address: %u ready: true %s }",
-			      id, service, service, node, NODE_SUBNET + node, address, args));
+			      id, service, service, node_id, NODE_SUBNET + node_id, address, args));
 }
 
 /* NETWORK COUNT: adds tasks of the service "many" on node 2. */
@@ -479,9 +488,10 @@ static void run_many(char *args)
 	}
 }
 
+/* NETWORK: declares that no local task uses the network any more. */
 static void run_forget(char *args)
 {
-	net_forget_network(w.net, msg_text_id(args));
+	net_forget_network(fixture.net, msg_text_id(args));
 }
 
 /* ---- sandboxes ---- */
@@ -503,7 +513,11 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 	return p;
 }
 
-/* ID [internal] [NETWORK=ADDRESS]... [tcp=PORT]... [udp=PORT]... [dns=ADDRESS]... */
+/*
+ * Implements "create", and "keep", which adopts the sandbox of an earlier run. Their arguments are:
+ *
+ *   ID [internal] [NETWORK=ADDRESS]... [tcp=PORT]... [udp=PORT]... [dns=ADDRESS]...
+ */
 static void declare_sandbox(char *args, bool keep)
 {
 	const char *id = transcript_word(&args), *path;
@@ -534,10 +548,10 @@ static void declare_sandbox(char *args, bool keep)
 				.network_id = msg_text_id(key), .address = parse_address(value)};
 	}
 	if (!keep) {
-		net_sandbox_create(w.net, &s, sandbox_on_created, sw_strdup(id));
+		net_sandbox_create(fixture.net, &s, sandbox_on_created, sw_strdup(id));
 		return;
 	}
-	path = net_sandbox_keep(w.net, &s);
+	path = net_sandbox_keep(fixture.net, &s);
 	PUT("%s: %s\n", id, path != NULL ? path : "not kept");
 }
 
@@ -551,11 +565,13 @@ static void run_keep(char *args)
 	declare_sandbox(args, true);
 }
 
+/* ID: removes the sandbox. */
 static void run_remove(char *args)
 {
-	net_sandbox_remove(w.net, msg_text_id(args));
+	net_sandbox_remove(fixture.net, msg_text_id(args));
 }
 
+/* Combines "query" and "reply" (lib/net_probe.h). */
 static void run_resolve(char *args)
 {
 	probe_query(args);
@@ -581,14 +597,14 @@ static void run_line(struct transcript *t, const char *line)
 {
 	sw_autofree char *copy = sw_strdup(line), *result = NULL;
 
-	alarm(120); /* ends the test if something that it waits for never happens */
+	alarm(120); /* ends the test if a command hangs */
 	if (sw_skip_prefix(line, "in ") != NULL)
 		probe_shell(copy + strlen("in "));
 	else
 		transcript_run(line, commands, SW_COUNT(commands));
 	complete_orders();
-	result = sw_strdup(sw_buf_str(&w.out));
-	sw_buf_reset(&w.out);
+	result = sw_strdup(sw_buf_str(&fixture.out));
+	sw_buf_reset(&fixture.out);
 	/* IDs are shown without their leading zeros. */
 	for (char *zeros; (zeros = strstr(result, "00000000")) != NULL;) {
 		const char *rest = zeros + strspn(zeros, "0");
@@ -598,7 +614,7 @@ static void run_line(struct transcript *t, const char *line)
 	transcript_put(t, "", result);
 }
 
-/* The WireGuard programs are scripts, and the private key is Alice's from RFC 7748. */
+/* The WireGuard programs are replaced by scripts, and the private key is Alice's from RFC 7748. */
 static const char setup_script[] =
 	"set -e; cd /run; mkdir bin\n"
 	"ip link set lo up mtu 1500; ip address add 10.0.0.1 dev lo\n"
@@ -609,27 +625,27 @@ static const char setup_script[] =
 
 static void begin_file(const char *file)
 {
-	w = (struct world){.out = SW_BUF_INIT(TEXT_MAX),
-			   .kernel = sw_skip_prefix(file, "kernel_") != NULL};
+	fixture = (struct fixture){.out = SW_BUF_INIT(TEXT_MAX),
+				   .use_kernel = sw_skip_prefix(file, "kernel_") != NULL};
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
 	assert_int_equal(mount("tmpfs", "/run", "tmpfs", 0, NULL), 0);
 	setenv("PATH", "/run/bin:/usr/sbin:/usr/bin:/sbin:/bin", 1);
 	assert_int_equal(system(setup_script), 0);
-	assert_int_equal(uv_loop_init(&w.loop), 0);
-	probe_begin(&w.loop, &w.out);
+	assert_int_equal(uv_loop_init(&fixture.loop), 0);
+	probe_begin(&fixture.loop, &fixture.out);
 }
 
 static void end_file(void)
 {
-	if (w.net != NULL)
+	if (fixture.net != NULL)
 		run_close((char[]){""});
 	probe_end();
-	assert_int_equal(uv_loop_close(&w.loop), 0);
+	assert_int_equal(uv_loop_close(&fixture.loop), 0);
 	assert_int_equal(umount2("/run", MNT_DETACH), 0);
-	sw_buf_fini(&w.out);
-	sw_strv_free(w.shown);
-	sw_strv_free(w.failing);
-	sw_strv_free(w.held);
+	sw_buf_fini(&fixture.out);
+	sw_strv_free(fixture.shown);
+	sw_strv_free(fixture.failing);
+	sw_strv_free(fixture.held);
 }
 
 static void the_host_behaves_as_in_its_transcripts(void **state)
@@ -650,7 +666,7 @@ int main(void)
 
 	if (geteuid() != 0 || !sw_path_exists("/proc/sys/net/ipv6")) {
 		puts("skipped: needs root and a kernel with IPv6");
-		return 77;
+		return 77; /* CTest counts this as skipped */
 	}
 	signal(SIGPIPE, SIG_IGN);
 	setenv("LC_ALL", "C", 1);

@@ -16,9 +16,10 @@
 
 #include <cmocka.h>
 
-enum { SANDBOXES = 5, TICK_MS = 1000, WAIT_MS = 30000 };
+enum { SANDBOXES = 5 };
+enum { TICK_MS = 1000, VIEW_WAIT_MS = 30000 }; /* the same values as in overlay/ */
 
-static unsigned callbacks;
+static unsigned n_failed_sandboxes;
 static bool closed;
 
 static void sandbox_on_created(void *arg, const char *netns, const struct sw_error *err)
@@ -26,7 +27,7 @@ static void sandbox_on_created(void *arg, const char *netns, const struct sw_err
 	(void)arg;
 	assert_null(netns);
 	assert_int_equal(err->code, SW_ETIMEOUT);
-	callbacks++;
+	n_failed_sandboxes++;
 }
 
 static void net_on_closed(void *arg)
@@ -40,7 +41,7 @@ static void timer_on_timeout(uv_timer_t *t)
 	*(bool *)t->data = true;
 }
 
-/* Runs the loop for at least one tick of the reconciler. */
+/* Runs the loop long enough that the periodic timer of `struct net` fires. */
 static void tick(uv_loop_t *loop)
 {
 	bool timed_out = false;
@@ -57,8 +58,8 @@ static void tick(uv_loop_t *loop)
 
 static void all_overdue_sandboxes_fail_at_once(void **state)
 {
-	Pb__TaskNetwork n = PB__TASK_NETWORK__INIT;
-	const Pb__TaskNetwork *networks[] = {&n};
+	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
+	const Pb__TaskNetwork *networks[] = {&network};
 	char dir[] = "/tmp/test-net-XXXXXX";
 	struct net_options o = {.name_prefix = "t", .underlay_address = 0x7f000001};
 	struct sw_error err;
@@ -75,18 +76,19 @@ static void all_overdue_sandboxes_fail_at_once(void **state)
 	if (net_open(&loop, &o, &net, &err) != 0)
 		fail_msg("%s", err.msg);
 	net_remove_leftovers(net);
-	n.network_id = 77;
+	network.network_id = 77;
 	for (uint64_t i = 1; i <= SANDBOXES; i++) {
-		const struct net_sandbox s = {.task_id = i, .networks = networks, .n_networks = 1};
+		const struct net_sandbox sandbox = {
+			.task_id = i, .networks = networks, .n_networks = 1};
 
-		net_sandbox_create(net, &s, sandbox_on_created, NULL);
+		net_sandbox_create(net, &sandbox, sandbox_on_created, NULL);
 	}
-	fake_now_ms += WAIT_MS;
+	fake_now_ms += VIEW_WAIT_MS;
 	tick(&loop);
-	assert_int_equal(callbacks, 0);
+	assert_int_equal(n_failed_sandboxes, 0);
 	fake_now_ms++;
 	tick(&loop);
-	assert_int_equal(callbacks, SANDBOXES);
+	assert_int_equal(n_failed_sandboxes, SANDBOXES);
 	net_destroy(net, net_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_true(closed);
@@ -101,6 +103,6 @@ int main(void)
 	};
 
 	if (geteuid() != 0)
-		return 77;
+		return 77; /* CTest counts this as skipped */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,19 +11,20 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/rpc_world.h"
 
+/* The IDs of the two tasks. The standalone container is named "00", which is also an ID prefix. */
 enum { SERVICE_TASK = 1, STANDALONE_TASK, TASKS = STANDALONE_TASK };
 
 static Pb__Container *containers[TASKS];
 static struct call_env env;
-/* A log of the calls to the tasks and of the replies to the caller. */
+/* A log of the calls to the fake tasks_ functions, and of the replies that the client receives. */
 static struct sw_buf trace = SW_BUF_INIT(1 << 20);
 
-bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Container *ret)
+bool tasks_describe_next(const struct tasks *tasks, uint64_t after_id, Pb__Container *ret)
 {
 	(void)tasks;
-	if (after < TASKS)
-		*ret = *containers[after];
-	return after < TASKS;
+	if (after_id < TASKS)
+		*ret = *containers[after_id];
+	return after_id < TASKS;
 }
 
 int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
@@ -34,13 +35,13 @@ int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *r
 		       : sw_fail(err, SW_ENOTFOUND, "no such task");
 }
 
-const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after)
+const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after_id)
 {
 	static Pb__Network network = PB__NETWORK__INIT;
 
 	(void)tasks;
-	network.id = after + 1;
-	return after < PB__NETWORK_ID__NETWORK_INGRESS + 2 ? &network : NULL;
+	network.id = after_id + 1;
+	return after_id < PB__NETWORK_ID__NETWORK_INGRESS + 2 ? &network : NULL;
 }
 
 struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
@@ -99,7 +100,7 @@ static const struct rpc_method server_methods[] = {
 	{0},
 };
 
-static void note_event(const Pb__WatchEvent *m)
+static void trace_event(const Pb__WatchEvent *m)
 {
 	sw_automsg Pb__Event *e = msg_unpack(&pb__event__descriptor, m->object.data, m->object.len);
 
@@ -125,7 +126,7 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	(void)s;
 	((struct world *)arg)->messages++;
 	if (m->descriptor == server_methods[EVENTS].out)
-		note_event((const Pb__WatchEvent *)m);
+		trace_event((const Pb__WatchEvent *)m);
 	if (m->descriptor == server_methods[ACT].out && act->done)
 		sw_buf_addf(&trace, "done %d", act->exit_code);
 	for (size_t i = 0; m->descriptor == server_methods[LIST].out && i < list->n_containers; i++)
@@ -136,7 +137,7 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	}
 }
 
-/* Returns after the first message, or the end of the call. */
+/* Starts a call, and waits until its first message arrives or it ends. */
 static void call_method(struct world *w, int method, const char *text)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
@@ -152,6 +153,7 @@ static void call_method(struct world *w, int method, const char *text)
 		uv_run(&w->loop, UV_RUN_ONCE);
 }
 
+/* Waits for the call to end. Returns the name of its error code, or the trace if it succeeded. */
 static const char *wait_for_outcome(struct world *w)
 {
 	run_until(w, &w->ends, 1);
@@ -190,6 +192,7 @@ static int fixture_teardown(void **state)
 
 static void a_name_takes_precedence_over_an_id_prefix(void **state)
 {
+	/* a request, and either the one-digit IDs of the listed tasks or an error */
 	static const char *const rows[][2] = {
 		{"", "12"},
 		{"after: 0000000000001", "2"},
@@ -208,12 +211,15 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 
 static void an_action_is_answered_when_it_has_taken_effect(void **state)
 {
-	/* The exit code shows how many of these events preceded the answer. */
+	/*
+	 * These events follow each request. The exit code is incremented before each one, so the N
+	 * in "done N" is the number of events that preceded the answer.
+	 */
 	static const enum task_event events[] = {TASK_EVENT_DIE, TASK_EVENT_START, TASK_EVENT_FAIL,
 						 TASK_EVENT_DESTROY};
 	static const struct {
-		uint64_t task;
-		const char *request, *want;
+		uint64_t task_id;
+		const char *request, *expected;
 	} rows[] = {
 		{STANDALONE_TASK, "VERB_START", "start;done 2"},
 		{STANDALONE_TASK, "VERB_STOP signal: INT grace_ms: 5", "stop 2 5;done 1"},
@@ -234,20 +240,21 @@ static void an_action_is_answered_when_it_has_taken_effect(void **state)
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *request =
-			sw_asprintf("task_id: %s verb: %s", sw_id(rows[i].task).s, rows[i].request);
-		Pb__TaskStatus *status = containers[rows[i].task - 1]->status;
+		sw_autofree char *request = sw_asprintf("task_id: %s verb: %s",
+							sw_id(rows[i].task_id).s, rows[i].request);
+		Pb__TaskStatus *status = containers[rows[i].task_id - 1]->status;
 
 		status->exit_code = 0;
 		call_method(*state, ACT, request);
+		/* An event of the other task must be ignored. */
 		journal_add(env.journal,
-			    rows[i].task == STANDALONE_TASK ? SERVICE_TASK : STANDALONE_TASK,
+			    rows[i].task_id == STANDALONE_TASK ? SERVICE_TASK : STANDALONE_TASK,
 			    TASK_EVENT_DESTROY);
 		for (size_t k = 0; k < SW_COUNT(events); k++) {
 			status->exit_code++;
-			journal_add(env.journal, rows[i].task, events[k]);
+			journal_add(env.journal, rows[i].task_id, events[k]);
 		}
-		assert_string_equal(wait_for_outcome(*state), rows[i].want);
+		assert_string_equal(wait_for_outcome(*state), rows[i].expected);
 	}
 }
 
@@ -286,7 +293,9 @@ static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)
 
 static void finished_requests_do_not_count_towards_the_limit(void **state)
 {
-	for (int i = 0; i <= 1024; i++) {
+	enum { MAX_OPEN_REQUESTS = 1024 };
+
+	for (int i = 0; i <= MAX_OPEN_REQUESTS; i++) {
 		call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_RESIZE");
 		assert_string_equal(wait_for_outcome(*state), "SW_EINVAL");
 	}

@@ -2,15 +2,19 @@
 // with: lib/msg_text.c lib/registry.c lib/transcript.c
 /*
  * Calls on an agent's socket that manage the node's images, volumes and cluster membership, with a
- * fake registry (lib/registry.h). In the transcripts in data/node (lib/transcript.h) a line "$
- * ImageTag source: "a"" is a call, and below it are its replies, or "! CODE message".
+ * fake registry (lib/registry.h). The transcripts are in data/node (lib/transcript.h). Their
+ * commands are:
  *
- * Archives in replies are kept, and the next ImageLoad sends the last one. The initial archive
- * contains the file "a" ("one") and also serves as the build context. HOST is the registry's
- * address, AUTH its credentials, and #1 the first digest that appeared. "drop NAME" removes a file
- * from the kept archive, and "be WORKER" or "be MANAGER" puts the node into a cluster. "be" also
- * accepts LOCKED, LEAVING or STOPPED. "cache ID" leaves a small cache folder, as RUN
- * --mount=type=cache does. "pin ID" and "unpin ID" mark an image as used by a container, or not.
+ *   $ METHOD FIELDS    makes a call; the results are its replies, or "! CODE message"
+ *   drop NAME          removes a file from the current archive
+ *   be STATE           makes the node a WORKER or a MANAGER, or LOCKED, LEAVING or STOPPED
+ *   cache ID           creates a small cache folder, as RUN --mount=type=cache does
+ *   pin ID, unpin ID   marks an image as used, or no longer used, by a container
+ *
+ * An archive in a reply becomes the current archive, which ImageLoad sends. The initial archive
+ * contains only the file "a", which begins with "one". The same file is the context of builds. HOST
+ * stands for the registry's address, AUTH for its credentials, and #N for the Nth distinct digest
+ * that has appeared.
  */
 #include "agent/local.h"
 #include "base/digest.h"
@@ -38,14 +42,14 @@
 
 #include <cmocka.h>
 
-enum { LIMIT_MS = 20000, MAX_BYTES = 1 << 20, DIGEST_DIGITS = 64, TAR_BLOCK = 512 };
+enum { TIMEOUT_MS = 20000, MAX_BYTES = 1 << 20, DIGEST_DIGITS = 64, TAR_BLOCK = 512 };
 
-static char content[300000]; /* too large for one message */
+static char file_content[300000]; /* of the file "a"; too large for one message */
 
 static struct {
 	uv_loop_t loop;
 	uv_timer_t timeout; /* restarted for each call */
-	char top[40], address[80];
+	char top_dir[40], address[80];
 	const char *registry;
 	struct rpc_server *server;
 	struct identity id;
@@ -57,27 +61,29 @@ static struct {
 	struct local_env local;
 	struct img_registry_host host;
 	struct img_registries registries;
-	char **digests;
+	char **digests; /* in the order in which they first appeared */
 	struct sw_buf archive, result;
-	bool ended, closed;
-} w;
+	bool call_ended, handle_closed;
+} fixture;
 
 /* ---- placeholders for values that vary ---- */
 
+/* Returns the N of the digest's placeholder #N, and assigns one if the digest is new. */
 static unsigned digest_number(const char *digest)
 {
 	unsigned n = 0;
 
-	while (w.digests != NULL && w.digests[n] != NULL && !sw_streq(w.digests[n], digest))
+	while (fixture.digests != NULL && fixture.digests[n] != NULL &&
+	       !sw_streq(fixture.digests[n], digest))
 		n++;
-	if (w.digests == NULL || w.digests[n] == NULL)
-		w.digests = sw_strv_add(w.digests, digest);
+	if (fixture.digests == NULL || fixture.digests[n] == NULL)
+		fixture.digests = sw_strv_add(fixture.digests, digest);
 	return n + 1;
 }
 
-static char *mask_varying(const char *s)
+static char *mask_varying_values(const char *s)
 {
-	static const char *const numbers[] = {"created_ms: ", "size: ", "bytes: "};
+	static const char *const numeric_fields[] = {"created_ms: ", "size: ", "bytes: "};
 	struct sw_buf b = SW_BUF_INIT(MAX_BYTES);
 
 	while (*s != 0) {
@@ -91,12 +97,12 @@ static char *mask_varying(const char *s)
 			sw_buf_addf(&b, "#%u", digest_number(digest));
 			s = rest + DIGEST_DIGITS;
 		} else if (rest != s && strspn(rest, "0123456789abcdef") == 12) {
-			sw_buf_adds(&b, "#…"); /* compressed digests vary by library */
+			sw_buf_adds(&b, "#…"); /* depends on the compression library */
 			s = rest + 12;
 		} else if ((rest = sw_skip_prefix(s, " ms: ")) != NULL) {
 			/* The whole field is dropped, because it is absent when it is 0. */
 			s = rest + strspn(rest, "0123456789");
-		} else if ((rest = sw_skip_prefix(s, w.registry)) != NULL) {
+		} else if ((rest = sw_skip_prefix(s, fixture.registry)) != NULL) {
 			sw_buf_adds(&b, "HOST");
 			s = rest;
 		} else if ((rest = sw_skip_prefix(s, "amd64")) != NULL ||
@@ -109,9 +115,9 @@ static char *mask_varying(const char *s)
 		} else {
 			size_t n = 1;
 
-			for (size_t i = 0; i < SW_COUNT(numbers); i++)
-				if (sw_skip_prefix(s, numbers[i]) != NULL)
-					n = strlen(numbers[i]);
+			for (size_t i = 0; i < SW_COUNT(numeric_fields); i++)
+				if (sw_skip_prefix(s, numeric_fields[i]) != NULL)
+					n = strlen(numeric_fields[i]);
 			sw_buf_add(&b, s, n);
 			s += n;
 			if (n > 1) {
@@ -131,15 +137,15 @@ static char *expand_placeholders(const char *s)
 		const char *rest;
 
 		if ((rest = sw_skip_prefix(s, "HOST")) != NULL) {
-			sw_buf_adds(&b, w.registry);
+			sw_buf_adds(&b, fixture.registry);
 		} else if ((rest = sw_skip_prefix(s, "AUTH")) != NULL) {
 			sw_buf_adds(&b, REGISTRY_AUTH);
 		} else if (*s == '#') {
 			char *end;
 			size_t n = strtoul(s + 1, &end, 10);
 
-			assert_in_range(n, 1, sw_strv_len(w.digests));
-			sw_buf_addf(&b, "sha256:%s", w.digests[n - 1]);
+			assert_in_range(n, 1, sw_strv_len(fixture.digests));
+			sw_buf_addf(&b, "sha256:%s", fixture.digests[n - 1]);
 			rest = end;
 		} else {
 			sw_buf_addc(&b, *s);
@@ -155,41 +161,44 @@ static char *expand_placeholders(const char *s)
 static int append_to_archive(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	(void)ctx, (void)err;
-	assert_true(sw_buf_add(&w.archive, p, n));
+	assert_true(sw_buf_add(&fixture.archive, p, n));
 	return 0;
 }
 
 static void make_archive(void)
 {
-	sw_autofree char *dir = sw_asprintf("%s/files", w.top), *path = sw_asprintf("%s/a", dir);
+	sw_autofree char *dir = sw_asprintf("%s/files", fixture.top_dir),
+			 *path = sw_asprintf("%s/a", dir);
 	struct img_pack_result r;
 	struct sw_error err;
 
 	assert_int_equal(mkdir(dir, 0755), 0);
-	assert_int_equal(sw_write_file_nosync(path, content, strlen(content), 0644, &err), 0);
+	assert_int_equal(sw_write_file_nosync(path, file_content, strlen(file_content), 0644, &err),
+			 0);
 	assert_int_equal(img_pack(dir, 0, NULL, append_to_archive, NULL, &r, &err), 0);
 }
 
-static size_t entry_size(const char *head)
+static size_t entry_size(const char *header)
 {
 	/* A tar header has the file's size at offset 124, in octal. */
-	return TAR_BLOCK + (strtoul(head + 124, NULL, 8) + TAR_BLOCK - 1) / TAR_BLOCK * TAR_BLOCK;
+	return TAR_BLOCK + (strtoul(header + 124, NULL, 8) + TAR_BLOCK - 1) / TAR_BLOCK * TAR_BLOCK;
 }
 
 static void put_archive(void)
 {
-	sw_buf_adds(&w.result, "an archive with");
+	sw_buf_adds(&fixture.result, "an archive with");
 	for (size_t offset = 0;
-	     offset + TAR_BLOCK <= w.archive.len && w.archive.data[offset] != 0;) {
-		sw_buf_addf(&w.result, " %.100s", w.archive.data + offset);
-		offset += entry_size(w.archive.data + offset);
+	     offset + TAR_BLOCK <= fixture.archive.len && fixture.archive.data[offset] != 0;) {
+		sw_buf_addf(&fixture.result, " %.100s", fixture.archive.data + offset);
+		offset += entry_size(fixture.archive.data + offset);
 	}
-	sw_buf_addc(&w.result, '\n');
+	sw_buf_addc(&fixture.result, '\n');
 }
 
 static void add_cache(const char *id)
 {
-	sw_autofree char *caches = sw_asprintf("%s/images/cache", w.top), *dir = NULL, *file = NULL;
+	sw_autofree char *caches = sw_asprintf("%s/images/cache", fixture.top_dir), *dir = NULL,
+			 *file = NULL;
 	int fd;
 
 	assert_int_equal(bld_cache_open(caches, id, BLD_SHARED, &dir, &fd, NULL), 0);
@@ -200,51 +209,52 @@ static void add_cache(const char *id)
 
 static void drop_file(const char *name)
 {
-	size_t offset = 0, n;
+	size_t offset = 0, size;
 
-	while (!sw_streq(w.archive.data + offset, name))
-		offset += entry_size(w.archive.data + offset);
-	n = entry_size(w.archive.data + offset);
-	memmove(w.archive.data + offset, w.archive.data + offset + n, w.archive.len - offset - n);
-	w.archive.len -= n;
+	while (!sw_streq(fixture.archive.data + offset, name))
+		offset += entry_size(fixture.archive.data + offset);
+	size = entry_size(fixture.archive.data + offset);
+	memmove(fixture.archive.data + offset, fixture.archive.data + offset + size,
+		fixture.archive.len - offset - size);
+	fixture.archive.len -= size;
 }
 
 /* ---- builds ---- */
 
 static void send_entries(struct rpc_stream *s)
 {
-	Pb__BuildRequest m = PB__BUILD_REQUEST__INIT;
-	Pb__BuildEntries all = PB__BUILD_ENTRIES__INIT;
-	Pb__BuildEntry a = PB__BUILD_ENTRY__INIT, *list[] = {&a};
+	Pb__BuildRequest request = PB__BUILD_REQUEST__INIT;
+	Pb__BuildEntries entries = PB__BUILD_ENTRIES__INIT;
+	Pb__BuildEntry entry = PB__BUILD_ENTRY__INIT, *list[] = {&entry};
 	uint8_t digest[32];
 
-	sw_sha256_of(content, strlen(content), digest);
-	a.path = "a";
-	a.mode = S_IFREG | 0644;
-	a.size = strlen(content);
-	a.digest = (ProtobufCBinaryData){sizeof digest, digest};
-	all.entries = list;
-	all.n_entries = 1;
-	all.last = true;
-	m.part_case = PB__BUILD_REQUEST__PART_ENTRIES;
-	m.entries = &all;
-	assert_true(rpc_stream_send(s, &m.base));
+	sw_sha256_of(file_content, strlen(file_content), digest);
+	entry.path = "a";
+	entry.mode = S_IFREG | 0644;
+	entry.size = strlen(file_content);
+	entry.digest = (ProtobufCBinaryData){sizeof digest, digest};
+	entries.entries = list;
+	entries.n_entries = 1;
+	entries.last = true;
+	request.part_case = PB__BUILD_REQUEST__PART_ENTRIES;
+	request.entries = &entries;
+	assert_true(rpc_stream_send(s, &request.base));
 }
 
-static void send_needed(struct rpc_stream *s, const Pb__BuildNeed *need)
+static void send_needed_files(struct rpc_stream *s, const Pb__BuildNeed *need)
 {
 	for (size_t i = 0; i < need->n_index; i++) {
-		Pb__BuildRequest m = PB__BUILD_REQUEST__INIT;
-		Pb__BuildFile f = PB__BUILD_FILE__INIT;
+		Pb__BuildRequest request = PB__BUILD_REQUEST__INIT;
+		Pb__BuildFile file = PB__BUILD_FILE__INIT;
 
-		f.context = need->context;
-		f.index = need->index[i];
-		f.data = (ProtobufCBinaryData){strlen(content), (uint8_t *)content};
-		f.end = true;
-		m.part_case = PB__BUILD_REQUEST__PART_FILE;
-		m.file = &f;
-		assert_true(rpc_stream_send(s, &m.base));
-		sw_buf_addf(&w.result, "asks for file %u\n", need->index[i]);
+		file.context = need->context;
+		file.index = need->index[i];
+		file.data = (ProtobufCBinaryData){strlen(file_content), (uint8_t *)file_content};
+		file.end = true;
+		request.part_case = PB__BUILD_REQUEST__PART_FILE;
+		request.file = &file;
+		assert_true(rpc_stream_send(s, &request.base));
+		sw_buf_addf(&fixture.result, "asks for file %u\n", need->index[i]);
 	}
 	if (need->last)
 		rpc_stream_half_close(s);
@@ -254,6 +264,7 @@ static void send_needed(struct rpc_stream *s, const Pb__BuildNeed *need)
 
 static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
+	bool *has_archive = arg;
 	const Pb__BuildEvent *event = (const Pb__BuildEvent *)m;
 	const ProtobufCBinaryData *data = NULL;
 
@@ -262,38 +273,40 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	else if (m->descriptor == &pb__build_event__descriptor && event->output.len > 0)
 		data = &event->output;
 	if (data != NULL) {
-		if (!*(bool *)arg)
-			sw_buf_reset(&w.archive);
-		*(bool *)arg = true;
+		if (!*has_archive)
+			sw_buf_reset(&fixture.archive);
+		*has_archive = true;
 		(void)!append_to_archive(NULL, data->data, data->len, NULL);
 	} else if (m->descriptor == &pb__build_event__descriptor && event->need != NULL) {
-		send_needed(s, event->need);
+		send_needed_files(s, event->need);
 	} else {
-		msg_text_put(m, &w.result);
-		sw_buf_addc(&w.result, '\n');
+		msg_text_put(m, &fixture.result);
+		sw_buf_addc(&fixture.result, '\n');
 	}
 }
 
 static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
+	const bool *has_archive = arg;
+
 	(void)s;
-	if (*(bool *)arg)
+	if (*has_archive)
 		put_archive();
 	if (status->code != 0)
-		sw_buf_addf(&w.result, "! %s %s\n", sw_code_name(status->code), status->msg);
-	w.ended = true;
+		sw_buf_addf(&fixture.result, "! %s %s\n", sw_code_name(status->code), status->msg);
+	fixture.call_ended = true;
 }
 
 static void handle_on_closed(void *arg)
 {
 	(void)arg;
-	w.closed = true;
+	fixture.handle_closed = true;
 }
 
 static void call_on_timeout(uv_timer_t *t)
 {
 	(void)t;
-	fprintf(stderr, "a call took more than %d ms\n", LIMIT_MS);
+	fprintf(stderr, "a call took more than %d ms\n", TIMEOUT_MS);
 	abort();
 }
 
@@ -303,7 +316,7 @@ static const struct rpc_method peer_methods[] = {
 	{0},
 };
 
-static const struct rpc_method *method_of(const char *name)
+static const struct rpc_method *find_method(const char *name)
 {
 	static const struct rpc_method *const tables[] = {local_methods, local_image_methods,
 							  peer_methods};
@@ -329,51 +342,52 @@ size_t tasks_count_running(const struct tasks *t)
 	return 3;
 }
 
-static int rejoin(void *arg, char *const *managers, struct sw_error *err)
+static int fake_rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
 	(void)arg;
-	sw_buf_adds(&w.result, "looks for");
+	sw_buf_adds(&fixture.result, "looks for");
 	for (; *managers != NULL; managers++)
-		sw_buf_addf(&w.result, " %s", *managers);
-	sw_buf_addc(&w.result, '\n');
-	return w.id.role == PB__NODE_ROLE__WORKER ? 0 : sw_fail(err, SW_EPRECOND, "it leads");
+		sw_buf_addf(&fixture.result, " %s", *managers);
+	sw_buf_addc(&fixture.result, '\n');
+	return fixture.id.role == PB__NODE_ROLE__WORKER ? 0 : sw_fail(err, SW_EPRECOND, "it leads");
 }
 
-static void leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
+static void fake_leave(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
-	sw_buf_adds(&w.result, "leaves\n");
+	sw_buf_adds(&fixture.result, "leaves\n");
 	cb(cb_arg);
 }
 
-static void stop(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
+static void fake_stop(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {
 	(void)arg;
-	sw_buf_adds(&w.result, "stops\n");
+	sw_buf_adds(&fixture.result, "stops\n");
 	cb(cb_arg);
 }
 
-static int unlock(void *arg, const char *key, struct sw_error *err)
+static int fake_unlock(void *arg, const char *key, struct sw_error *err)
 {
 	(void)arg, (void)err;
-	w.id.locked = !sw_streq(key, "right");
+	fixture.id.locked = !sw_streq(key, "right");
 	return 0;
 }
 
-static Pb__NodeDescription *describe(void *arg)
+static Pb__NodeDescription *fake_describe(void *arg)
 {
 	(void)arg;
 	return msg_text_read(&pb__node_description__descriptor, "hostname: n1");
 }
 
-static void set_role(const char *role)
+static void set_node_state(const char *name)
 {
-	w.id.locked = sw_streq(role, "LOCKED");
-	w.id.stopped = sw_streq(role, "STOPPED");
-	w.id.leaving = w.id.stopped || sw_streq(role, "LEAVING");
-	w.id.cert = w.id.locked ? NULL : (char *)"a certificate";
-	w.id.node_id = 7;
-	w.id.role = sw_streq(role, "MANAGER") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
+	fixture.id.locked = sw_streq(name, "LOCKED");
+	fixture.id.stopped = sw_streq(name, "STOPPED");
+	fixture.id.leaving = fixture.id.stopped || sw_streq(name, "LEAVING");
+	fixture.id.cert = fixture.id.locked ? NULL : (char *)"a certificate";
+	fixture.id.node_id = 7;
+	fixture.id.role =
+		sw_streq(name, "MANAGER") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
 }
 
 static void send_request(struct rpc_stream *s, const struct rpc_method *m, const char *text)
@@ -382,7 +396,7 @@ static void send_request(struct rpc_stream *s, const struct rpc_method *m, const
 
 	if (m->in == &pb__image_load_request__descriptor)
 		((Pb__ImageLoadRequest *)request)->data = (ProtobufCBinaryData){
-			w.archive.len, sw_memdup(w.archive.data, w.archive.len)};
+			fixture.archive.len, sw_memdup(fixture.archive.data, fixture.archive.len)};
 	assert_true(rpc_stream_send(s, request));
 	msg_free(request);
 	if (m->in == &pb__build_request__descriptor)
@@ -395,42 +409,42 @@ static void run_line(struct transcript *t, const char *line)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
 						  .on_end = stream_on_end};
-	const struct rpc_channel_options o = {.address = w.address};
+	const struct rpc_channel_options o = {.address = fixture.address};
 	sw_autofree char *name = NULL, *text = expand_placeholders(line), *masked = NULL;
 	struct rpc_channel *channel;
-	const char *words = sw_skip_prefix(text, "$ ");
+	const char *call = sw_skip_prefix(text, "$ ");
 	const struct rpc_method *m;
 	bool has_archive = false;
 
-	if (words == NULL) {
+	if (call == NULL) {
 		if (sw_skip_prefix(text, "drop ") != NULL)
 			drop_file(sw_skip_prefix(text, "drop "));
 		else if (sw_skip_prefix(text, "pin ") != NULL)
-			img_store_pin(w.env.store, sw_skip_prefix(text, "pin "));
+			img_store_pin(fixture.env.store, sw_skip_prefix(text, "pin "));
 		else if (sw_skip_prefix(text, "unpin ") != NULL)
-			img_store_unpin(w.env.store, sw_skip_prefix(text, "unpin "));
+			img_store_unpin(fixture.env.store, sw_skip_prefix(text, "unpin "));
 		else if (sw_skip_prefix(text, "cache ") != NULL)
 			add_cache(sw_skip_prefix(text, "cache "));
 		else
-			set_role(sw_skip_prefix(text, "be "));
+			set_node_state(sw_skip_prefix(text, "be "));
 		return;
 	}
-	uv_update_time(&w.loop);
-	uv_timer_start(&w.timeout, call_on_timeout, LIMIT_MS, 0);
-	channel = rpc_channel_new(&w.loop, &o);
-	name = sw_strndup(words, strcspn(words, " "));
-	m = method_of(name);
-	w.ended = w.closed = false;
-	send_request(rpc_call(channel, m, LIMIT_MS / 2, &ops, &has_archive), m,
-		     words + strlen(name));
-	while (!w.ended)
-		uv_run(&w.loop, UV_RUN_ONCE);
+	uv_update_time(&fixture.loop);
+	uv_timer_start(&fixture.timeout, call_on_timeout, TIMEOUT_MS, 0);
+	channel = rpc_channel_new(&fixture.loop, &o);
+	name = sw_strndup(call, strcspn(call, " "));
+	m = find_method(name);
+	fixture.call_ended = fixture.handle_closed = false;
+	send_request(rpc_call(channel, m, TIMEOUT_MS / 2, &ops, &has_archive), m,
+		     call + strlen(name));
+	while (!fixture.call_ended)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	rpc_channel_close(channel, handle_on_closed, NULL);
-	while (!w.closed)
-		uv_run(&w.loop, UV_RUN_ONCE);
-	masked = mask_varying(sw_buf_str(&w.result));
+	while (!fixture.handle_closed)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
+	masked = mask_varying_values(sw_buf_str(&fixture.result));
 	transcript_put(t, "", masked);
-	sw_buf_reset(&w.result);
+	sw_buf_reset(&fixture.result);
 }
 
 /* ---- the tests ---- */
@@ -450,81 +464,85 @@ static void image_calls_behave_as_in_their_transcripts(void **state)
 
 static void start_server(void)
 {
-	const struct rpc_table tables[] = {{local_methods, &w.local},
-					   {local_image_methods, &w.env},
-					   {peer_methods, &w.env},
+	const struct rpc_table tables[] = {{local_methods, &fixture.local},
+					   {local_image_methods, &fixture.env},
+					   {peer_methods, &fixture.env},
 					   {0}};
 	const struct rpc_server_options o = {.tables = tables};
 	struct sw_error err;
 
-	w.server = rpc_server_new(&w.loop, &o);
-	assert_int_equal(rpc_server_listen_unix(w.server, strchr(w.address, ':') + 1, 0600, &err),
+	fixture.server = rpc_server_new(&fixture.loop, &o);
+	assert_int_equal(rpc_server_listen_unix(fixture.server, strchr(fixture.address, ':') + 1,
+						0600, &err),
 			 0);
 }
 
 static int setup(void **state)
 {
-	const struct session_env session = {
-		.loop = &w.loop, .rand = &w.rand, .id = &w.id, .tls = &w.tls};
+	const struct session_env session = {.loop = &fixture.loop,
+					    .rand = &fixture.rand,
+					    .id = &fixture.id,
+					    .tls = &fixture.tls};
 	struct img_puller_options puller = {0};
-	struct peers_env peers = {.loop = &w.loop, .tls = &w.tls};
-	struct image_gc_env gc = {.loop = &w.loop};
-	sw_autofree char *store = NULL, *volumes = NULL, *volume = NULL;
+	struct peers_env peers = {.loop = &fixture.loop, .tls = &fixture.tls};
+	struct image_gc_env gc = {.loop = &fixture.loop};
+	sw_autofree char *store_dir = NULL, *volumes_dir = NULL, *volume_dir = NULL;
 	static struct join_env join;
 	struct sw_error err;
 
 	(void)state;
 	if (geteuid() != 0) {
 		printf("skipped: layers need root\n");
-		exit(77);
+		exit(77); /* CTest counts this as skipped */
 	}
-	uv_loop_init(&w.loop);
-	uv_timer_init(&w.loop, &w.timeout);
-	strcpy(w.top, "/tmp/test_node_images.XXXXXX");
-	if (mkdtemp(w.top) == NULL)
+	uv_loop_init(&fixture.loop);
+	uv_timer_init(&fixture.loop, &fixture.timeout);
+	strcpy(fixture.top_dir, "/tmp/test_node_images.XXXXXX");
+	if (mkdtemp(fixture.top_dir) == NULL)
 		return -1;
-	snprintf(w.address, sizeof w.address, "unix:%s/sock", w.top);
-	w.archive.max = w.result.max = MAX_BYTES;
-	memset(content, '#', sizeof content - 1);
-	for (size_t i = 3; i < sizeof content - 1; i += 50)
-		content[i] = '\n';
-	memcpy(content, "one", 3);
+	snprintf(fixture.address, sizeof fixture.address, "unix:%s/sock", fixture.top_dir);
+	fixture.archive.max = fixture.result.max = MAX_BYTES;
+	memset(file_content, '#', sizeof file_content - 1);
+	for (size_t i = 3; i < sizeof file_content - 1; i += 50)
+		file_content[i] = '\n';
+	memcpy(file_content, "one", 3);
 	make_archive();
-	w.registry = registry_start();
-	w.host = (struct img_registry_host){.host = (char *)w.registry, .auth = REGISTRY_AUTH};
-	w.registries = (struct img_registries){.hosts = &w.host, .n_hosts = 1};
-	store = sw_asprintf("%s/images", w.top);
-	volumes = sw_asprintf("%s/volumes", w.top);
-	w.env = (struct images_env){.loop = &w.loop,
-				    .registries = &w.registries,
-				    .state_dir = w.top,
-				    .run_dir = w.top,
-				    .net = &w.net,
-				    .runtime = "/bin/false",
-				    .shim = "/bin/false",
-				    .cgroup_parent = "none"};
-	assert_int_equal(img_store_open(store, &w.env.store, &err), 0);
-	gc.session = peers.session = w.session = session_new(&session);
-	gc.store = peers.store = w.env.store;
-	gc.state_dir = w.top;
-	w.local = (struct local_env){.loop = &w.loop,
-				     .id = &w.id,
-				     .session = w.session,
-				     .join = &join,
-				     .rejoin = rejoin,
-				     .describe = describe,
-				     .unlock = unlock,
-				     .stop = stop,
-				     .leave = leave};
-	w.id.managers = sw_strv_split("m:1 m:2", ' ');
-	join = (struct join_env){.loop = &w.loop, .id = &w.id};
-	assert_int_equal(vol_open(volumes, &w.local.volumes, &err), 0);
-	volume = sw_asprintf("%s/data/_data", volumes);
-	assert_int_equal(sw_mkdir_p(volume, 0755, &err), 0);
-	w.env.peers = peers_new(&peers);
-	w.env.gc = image_gc_new(&gc);
-	puller.registries = w.registries;
-	w.env.puller = img_puller_new(&w.loop, w.env.store, &puller);
+	fixture.registry = registry_start();
+	fixture.host =
+		(struct img_registry_host){.host = (char *)fixture.registry, .auth = REGISTRY_AUTH};
+	fixture.registries = (struct img_registries){.hosts = &fixture.host, .n_hosts = 1};
+	store_dir = sw_asprintf("%s/images", fixture.top_dir);
+	volumes_dir = sw_asprintf("%s/volumes", fixture.top_dir);
+	fixture.env = (struct images_env){.loop = &fixture.loop,
+					  .registries = &fixture.registries,
+					  .state_dir = fixture.top_dir,
+					  .run_dir = fixture.top_dir,
+					  .net = &fixture.net,
+					  .runtime = "/bin/false",
+					  .shim = "/bin/false",
+					  .cgroup_parent = "none"};
+	assert_int_equal(img_store_open(store_dir, &fixture.env.store, &err), 0);
+	gc.session = peers.session = fixture.session = session_new(&session);
+	gc.store = peers.store = fixture.env.store;
+	gc.state_dir = fixture.top_dir;
+	fixture.local = (struct local_env){.loop = &fixture.loop,
+					   .id = &fixture.id,
+					   .session = fixture.session,
+					   .join = &join,
+					   .rejoin = fake_rejoin,
+					   .describe = fake_describe,
+					   .unlock = fake_unlock,
+					   .stop = fake_stop,
+					   .leave = fake_leave};
+	fixture.id.managers = sw_strv_split("m:1 m:2", ' ');
+	join = (struct join_env){.loop = &fixture.loop, .id = &fixture.id};
+	assert_int_equal(vol_open(volumes_dir, &fixture.local.volumes, &err), 0);
+	volume_dir = sw_asprintf("%s/data/_data", volumes_dir);
+	assert_int_equal(sw_mkdir_p(volume_dir, 0755, &err), 0);
+	fixture.env.peers = peers_new(&peers);
+	fixture.env.gc = image_gc_new(&gc);
+	puller.registries = fixture.registries;
+	fixture.env.puller = img_puller_new(&fixture.loop, fixture.env.store, &puller);
 	start_server();
 	return 0;
 }
@@ -532,25 +550,25 @@ static int setup(void **state)
 /* The session, peers and the image garbage collector are never freed, so the loop stays open. */
 static int teardown(void **state)
 {
-	sw_autofree char *secrets = sw_asprintf("%s/build/secrets", w.top);
+	sw_autofree char *secrets = sw_asprintf("%s/build/secrets", fixture.top_dir);
 	struct sw_error err;
 
 	(void)state;
-	w.closed = false;
-	rpc_server_close(w.server, 0, handle_on_closed, NULL);
-	while (!w.closed)
-		uv_run(&w.loop, UV_RUN_ONCE);
-	w.closed = false;
-	img_puller_close(w.env.puller, handle_on_closed, NULL);
-	while (!w.closed)
-		uv_run(&w.loop, UV_RUN_ONCE);
+	fixture.handle_closed = false;
+	rpc_server_close(fixture.server, 0, handle_on_closed, NULL);
+	while (!fixture.handle_closed)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
+	fixture.handle_closed = false;
+	img_puller_close(fixture.env.puller, handle_on_closed, NULL);
+	while (!fixture.handle_closed)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	registry_stop();
 	/* The store stays open, as in the agent: the garbage collector's thread may be using it. */
-	sw_strv_free(w.digests);
-	sw_buf_fini(&w.archive);
-	sw_buf_fini(&w.result);
+	sw_strv_free(fixture.digests);
+	sw_buf_fini(&fixture.archive);
+	sw_buf_fini(&fixture.result);
 	umount2(secrets, MNT_DETACH);
-	return sw_remove_tree(w.top, &err);
+	return sw_remove_tree(fixture.top_dir, &err);
 }
 
 int main(void)

@@ -1,8 +1,8 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * A node's session, metrics, host check, Docker sockets and search for a runtime, in virtual time.
- * The transcripts are in data/node_parts (lib/script.h).
+ * A node's session, metrics, host check, Docker sockets and search for an OCI runtime, in virtual
+ * time. The transcripts are in data/node_parts (lib/script.h).
  */
 #include "agent/docker_socket.h"
 #include "agent/host/facts.h"
@@ -20,33 +20,33 @@
 #include <sys/statvfs.h>
 #include <sys/un.h>
 
-static struct identity id = {.not_after_ms = 9000000};
-static struct net *net = (struct net *)&id;
+static struct identity identity = {.not_after_ms = 9000000};
+static struct net *net = (struct net *)&identity; /* never dereferenced */
 static struct session *session;
 
 static void do_node(char *args)
 {
-	id.locked = sw_streq(args, "locked");
-	id.cert = id.locked || sw_streq(args, "none") ? NULL : "a certificate";
-	id.role = sw_streq(args, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	id.not_before_ms = sw_streq(args, "invalid") ? id.not_after_ms : 0;
+	identity.locked = sw_streq(args, "locked");
+	identity.cert = identity.locked || sw_streq(args, "none") ? NULL : "a certificate";
+	identity.role = sw_streq(args, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
+	identity.not_before_ms = sw_streq(args, "invalid") ? identity.not_after_ms : 0;
 }
 
 static void do_leave(char *args)
 {
-	id.leaving = sw_streq(args, "on");
-	net = id.leaving ? NULL : (struct net *)&id;
+	identity.leaving = sw_streq(args, "on");
+	net = identity.leaving ? NULL : (struct net *)&identity;
 }
 
 /* ---- the session ---- */
 
-static int trust(void *arg, struct rpc_peer *manager, struct sw_error *err)
+static int trust_any_manager(void *arg, struct rpc_peer *manager, struct sw_error *err)
 {
 	(void)arg, (void)manager, (void)err;
 	return 0;
 }
 
-static Pb__NodeDescription *describe(void *arg)
+static Pb__NodeDescription *describe_node(void *arg)
 {
 	(void)arg;
 	return msg_new(&pb__node_description__descriptor);
@@ -100,8 +100,8 @@ static void do_ack(char *args)
 
 /* ---- metrics ---- */
 
-static struct http_server_options http;
-static char method[16], path[16];
+static struct http_server_options http_options;
+static char request_method[16], request_path[16];
 
 int statvfs(const char *folder, struct statvfs *s)
 {
@@ -127,7 +127,7 @@ int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err)
 struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *o)
 {
 	SW_ASSERT(o->max_connections > 0 && o->max_head > 0);
-	http = *o;
+	http_options = *o;
 	return (struct http_server *)loop;
 }
 
@@ -140,13 +140,13 @@ void http_server_listen(struct http_server *s, int fd)
 const char *http_method(const struct http_request *r)
 {
 	(void)r;
-	return method;
+	return request_method;
 }
 
 const char *http_path(const struct http_request *r)
 {
 	(void)r;
-	return path;
+	return request_path;
 }
 
 void http_add_header(struct http_request *r, const char *name, const char *value)
@@ -161,7 +161,10 @@ void http_reply_text(struct http_request *r, int status, const char *text)
 	script_print("> %d %s", status, text);
 }
 
-/* Prints the metrics without comments. A line is cut at its labels, which omits the release. */
+/*
+ * Prints the metrics without comments. Each line is cut off before its labels, so that the
+ * transcripts do not depend on the release number.
+ */
 void http_reply(struct http_request *r, int status, const char *type, const void *p, size_t n)
 {
 	sw_autofree char *text = sw_strndup(p, n);
@@ -181,7 +184,7 @@ static void do_metrics(char *args)
 					  .address = sw_strdup(args),
 					  .state_dir = "state",
 					  .run_dir = "run",
-					  .id = &id,
+					  .id = &identity,
 					  .session = session,
 					  .net = &net,
 					  .pulse = &pulse});
@@ -189,8 +192,8 @@ static void do_metrics(char *args)
 
 static void do_http(char *args)
 {
-	SW_ASSERT(sscanf(args, "%15s %15s", method, path) == 2);
-	http.on_request(NULL, http.arg);
+	SW_ASSERT(sscanf(args, "%15s %15s", request_method, request_path) == 2);
+	http_options.on_request(NULL, http_options.arg);
 }
 
 /* ---- the host check ---- */
@@ -200,7 +203,7 @@ const struct rpc_method join_root_method = {.path = "/Root", .out = &pb__root_re
 struct rpc_tls *rpc_tls_new(const char *cert, const char *key, const char *ca, struct sw_error *err)
 {
 	(void)cert, (void)key, (void)ca, (void)err;
-	return (struct rpc_tls *)&id;
+	return (struct rpc_tls *)&identity;
 }
 
 void rpc_tls_unref(struct rpc_tls *t)
@@ -211,7 +214,7 @@ void rpc_tls_unref(struct rpc_tls *t)
 const char *net_firewall_error(const struct net *n)
 {
 	(void)n;
-	return id.cert != NULL ? "FORWARD drops" : "";
+	return identity.cert != NULL ? "FORWARD drops" : "";
 }
 
 void host_facts_read(const struct host_query *query, struct host_facts *ret)
@@ -241,8 +244,13 @@ void host_facts_fini(struct host_facts *f)
 
 static void server_on_host_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	static const struct host_check_env env = {&script_loop, &id,     &net, "eth0",
-						  ":99",        "state", 2378};
+	static const struct host_check_env env = {.loop = &script_loop,
+						  .id = &identity,
+						  .net = &net,
+						  .advertise = "eth0",
+						  .listen = ":99",
+						  .state_dir = "state",
+						  .peer_port = 2378};
 
 	(void)arg;
 	host_check(&env, s, (const Pb__HostCheckRequest *)m);
@@ -338,7 +346,7 @@ int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error
 	return script_injected_error("search", err);
 }
 
-static void note_runtime(void *arg)
+static void print_runtime(void *arg)
 {
 	SW_ASSERT(arg == &oci);
 	script_print("version \"%s\", %s", oci_version(oci), oci_problem(oci) ?: "no problem");
@@ -347,8 +355,8 @@ static void note_runtime(void *arg)
 static void do_runtime(char *args)
 {
 	(void)args;
-	oci = oci_new(&script_loop, "crun", note_runtime, &oci);
-	note_runtime(&oci);
+	oci = oci_new(&script_loop, "crun", print_runtime, &oci);
+	print_runtime(&oci);
 }
 
 static const struct transcript_command commands[] = {
@@ -356,14 +364,14 @@ static const struct transcript_command commands[] = {
 	{"leave", do_leave},     /* on|off: the node is leaving, and its networks are gone */
 	{"session", do_session}, /* start|stop|describe */
 	{"status", do_status},   /* FIELDS: a task's status changes */
-	{"ack", do_ack},         /* NETWORK: its first version is in the kernel */
-	{"metrics", do_metrics}, /* ADDRESS: creates the server */
+	{"ack", do_ack},         /* NETWORK: version 1 of its view has been applied */
+	{"metrics", do_metrics}, /* ADDRESS: creates the metrics server */
 	{"http", do_http},       /* METHOD PATH */
 	{"sockets", do_sockets}, /* [GROUP]: opens Docker's sockets */
 	{"connect", do_connect}, /* SOCKET */
 	{"mount", do_mount},     /* PATH: a container is about to mount it */
 	{"exit", do_exit},       /* STATUS: swarm-dockerd exits */
-	{"runtime", do_runtime}, /* starts the search */
+	{"runtime", do_runtime}, /* starts the search for a runtime */
 	{0},
 };
 
@@ -371,19 +379,19 @@ int main(void)
 {
 	static const struct script_method methods[] = {
 		{"HostCheck", &pb__host_check_request__descriptor, server_on_host_check}, {0}};
-	static struct rpc_tls *const tls = (struct rpc_tls *)&id;
+	static struct rpc_tls *const tls = (struct rpc_tls *)&identity;
 	static struct sw_rand rand;
 
 	script_init();
 	sw_rand_init(&rand, 1);
-	id.managers = sw_strv_add(NULL, "known");
-	id.fallbacks = sw_strv_add(NULL, "fallback");
+	identity.managers = sw_strv_add(NULL, "known");
+	identity.fallbacks = sw_strv_add(NULL, "fallback");
 	session = session_new(&(struct session_env){.loop = &script_loop,
 						    .rand = &rand,
-						    .id = &id,
+						    .id = &identity,
 						    .tls = &tls,
-						    .verify_manager = trust,
-						    .describe = describe,
+						    .verify_manager = trust_any_manager,
+						    .describe = describe_node,
 						    .on_attached = session_on_attached,
 						    .on_assign = session_on_assign,
 						    .on_roster = session_on_roster,

@@ -20,7 +20,7 @@
 
 #include <cmocka.h>
 
-enum { NODE = 7, MAX_TEXT = 1 << 16 };
+enum { NODE_ID = 7, MAX_TEXT = 1 << 16 };
 
 struct rt_container {
 	const char *id;
@@ -33,9 +33,9 @@ static const struct rt_container containers[] = {{"c1", RT_RUNNING, 100},
 						 {"c3", RT_RUNNING, 300},
 						 {"c4", RT_RUNNING, 0}};
 
-static struct sw_buf output;
-static Pb__TaskState desired_state;
-static bool caller_disconnects, list_fails;
+static struct sw_buf output;        /* the last reply, as text */
+static Pb__TaskState desired_state; /* of every task */
+static bool caller_disconnects, vol_list_fails;
 static const struct rpc_stream_ops *stream_ops;
 static void *stream_arg;
 
@@ -125,7 +125,7 @@ void rt_usage(pid_t pid, struct rt_usage *ret)
 int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
 {
 	(void)s;
-	if (list_fails)
+	if (vol_list_fails)
 		return sw_fail(err, SW_EIO, "the disk has failed");
 	*ret = sw_strv_add(NULL, "data");
 	return 0;
@@ -157,20 +157,21 @@ void rpc_stream_set_ops(struct rpc_stream *s, const struct rpc_stream_ops *ops, 
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	(void)s;
-	assert_null(stream_ops); /* on_end would use the freed call */
+	assert_null(stream_ops); /* otherwise on_end would run after the call has been freed */
 	msg_text_put(m, &output);
 }
 
 /* ---- the tests ---- */
 
+/* Runs the handler to completion, and returns its reply as text. */
 static const char *call_handler(void (*handler)(struct rpc_stream *, const ProtobufCMessage *,
 						void *),
 				const ProtobufCMessage *request)
 {
-	const uint64_t node = NODE;
+	const uint64_t node_id = NODE_ID;
 	uv_loop_t loop;
 	const struct call_env env = {
-		.loop = &loop, .state_dir = "/tmp", .hostname = "host1", .node_id = &node};
+		.loop = &loop, .state_dir = "/tmp", .hostname = "host1", .node_id = &node_id};
 	struct rpc_stream *dummy_stream = (struct rpc_stream *)&loop;
 
 	sw_buf_reset(&output);
@@ -214,8 +215,8 @@ static void host_only_usage_omits_the_tasks(void **state)
 	proc_meminfo = "MemTotal:  900 kB\nMemFree:  100 kB\nMemAvailable:  600 kB\n";
 	u = msg_text_read(&pb__node_usage__descriptor, call_handler(usage_on_call, &request.base));
 	assert_int_equal(u->n_tasks, 0);
-	assert_int_equal(u->host->cpu_total, 255); /* guest time is part of user time */
-	assert_int_equal(u->host->cpu_busy, 255 - 8 - 16);
+	assert_int_equal(u->host->cpu_total, 255);         /* user time includes guest time */
+	assert_int_equal(u->host->cpu_busy, 255 - 8 - 16); /* without idle and iowait */
 	assert_int_equal(u->host->memory_used, 300 << 10);
 	assert_int_equal(u->host->disk_used, 700);
 	assert_int_equal(u->host->disk_total, 950); /* as in df, without the reserved blocks */
@@ -273,10 +274,10 @@ static void a_failure_to_list_the_volumes_is_reported(void **state)
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 
 	(void)state;
-	list_fails = true;
+	vol_list_fails = true;
 	assert_non_null(strstr(call_handler(volumes_on_call, &request.base),
 			       "error: \"the disk has failed\""));
-	list_fails = false;
+	vol_list_fails = false;
 }
 
 static void volumes_are_listed_with_their_users_after_a_prune(void **state)

@@ -4,19 +4,21 @@
 
 enum { FIRST_MANAGER = 101, SECOND_MANAGER, WORKER };
 
+/* Adds a manager, or a worker if `raft_id` is 0. */
 static void add_node(struct world *w, uint64_t id, uint64_t raft_id)
 {
 	struct store_tx *tx = store_tx_new(w->store, w->now);
-	Pb__Node *n = sw_new(Pb__Node);
+	Pb__Node *node = sw_new(Pb__Node);
 
-	pb__node__init(n);
-	n->id = id;
-	n->raft_id = raft_id;
-	n->state = PB__NODE_STATE__NODE_READY;
-	n->spec = sw_new(Pb__NodeSpec);
-	pb__node_spec__init(n->spec);
-	n->spec->role = n->role = raft_id != 0 ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	store_tx_create(tx, PB__KIND__KIND_NODE, n);
+	pb__node__init(node);
+	node->id = id;
+	node->raft_id = raft_id;
+	node->state = PB__NODE_STATE__NODE_READY;
+	node->spec = sw_new(Pb__NodeSpec);
+	pb__node_spec__init(node->spec);
+	node->spec->role = node->role =
+		raft_id != 0 ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
+	store_tx_create(tx, PB__KIND__KIND_NODE, node);
 	commit(w, tx);
 	store_tx_free(tx);
 }
@@ -92,16 +94,16 @@ static void running_nodes_and_managers_are_not_removed(void **state)
 static void the_start_of_a_drain_is_recorded(void **state)
 {
 	struct world *w = world_new();
-	int64_t started;
+	int64_t drain_start_ms;
 
 	(void)state;
 	add_node(w, WORKER, 0);
 	assert_int_equal(update_node(w, WORKER, PB__NODE_ROLE__WORKER, PB__AVAILABILITY__DRAIN), 0);
-	started = store_node(w->store, WORKER)->availability_ms;
-	assert_int_equal(started, w->now);
+	drain_start_ms = store_node(w->store, WORKER)->availability_ms;
+	assert_int_equal(drain_start_ms, w->now);
 	assert_int_equal(update_node(w, WORKER, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__DRAIN),
 			 0);
-	assert_int_equal(store_node(w->store, WORKER)->availability_ms, started);
+	assert_int_equal(store_node(w->store, WORKER)->availability_ms, drain_start_ms);
 	world_free(w);
 }
 

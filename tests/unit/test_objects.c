@@ -22,17 +22,17 @@
 
 #include <cmocka.h>
 
-#define READ(type, text) msg_text_read(&pb__##type##__descriptor, text)
+#define READ_MSG(type, text) msg_text_read(&pb__##type##__descriptor, text)
 
 static void expect_message(const void *m, const char *text)
 {
-	sw_auto(sw_buf) struct sw_buf got = SW_BUF_INIT(4096);
-	sw_automsg ProtobufCMessage *want =
+	sw_auto(sw_buf) struct sw_buf actual = SW_BUF_INIT(4096);
+	sw_automsg ProtobufCMessage *expected =
 		msg_text_read(((const ProtobufCMessage *)m)->descriptor, text);
 
-	msg_text_put(m, &got);
-	if (!msg_equal(m, want))
-		fail_msg("expected %s, found %s", text, sw_buf_str(&got));
+	msg_text_put(m, &actual);
+	if (!msg_equal(m, expected))
+		fail_msg("expected %s, found %s", text, sw_buf_str(&actual));
 }
 
 static void a_service_is_labelled_with_its_most_important_state(void **state)
@@ -61,7 +61,7 @@ static void a_service_is_labelled_with_its_most_important_state(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_automsg Pb__Service *s = READ(service, "spec { }");
+		sw_automsg Pb__Service *s = READ_MSG(service, "spec { }");
 
 		msg_text_edit(s, cases[i].service);
 		assert_string_equal(service_state_label(s, &cases[i].progress), cases[i].label);
@@ -70,9 +70,9 @@ static void a_service_is_labelled_with_its_most_important_state(void **state)
 
 static void a_changed_job_has_no_last_run_unless_it_is_scheduled(void **state)
 {
-	sw_automsg Pb__Service *s =
-		READ(service,
-		     "spec { mode: GLOBAL_JOB } job { history { } history { state: JOB_FAILED } }");
+	sw_automsg Pb__Service *s = READ_MSG(
+		service,
+		"spec { mode: GLOBAL_JOB } job { history { } history { state: JOB_FAILED } }");
 
 	(void)state;
 	assert_true(service_is_global(s) && service_last_run_is(s, PB__JOB_STATE__JOB_FAILED));
@@ -115,6 +115,7 @@ static void update_states_have_the_names_that_docker_uses(void **state)
 
 static void cluster_settings_have_exact_limits(void **state)
 {
+	/* the limit itself, and the first value beyond it */
 	static const char *const cases[][2] = {
 		{"task_history_limit: -1", "task_history_limit: -2"},
 		{"heartbeat_ms: 500", "heartbeat_ms: 499"},
@@ -138,13 +139,13 @@ static void cluster_settings_have_exact_limits(void **state)
 
 static void a_webhook_change_is_distinguished_from_other_changes(void **state)
 {
-	sw_automsg Pb__Cluster *a = READ(cluster, "");
+	sw_automsg Pb__Cluster *a = READ_MSG(cluster, "");
 	sw_automsg Pb__Cluster *b =
-		READ(cluster, "version: 2 updated_ms: 3 webhooks { } webhooks { url: \"b\" }");
+		READ_MSG(cluster, "version: 2 updated_ms: 3 webhooks { } webhooks { url: \"b\" }");
 
 	(void)state;
 	assert_int_equal(cluster_find_webhook(b, "b"), 1);
-	assert_int_equal(cluster_find_webhook(b, "c"), 2);
+	assert_int_equal(cluster_find_webhook(b, "c"), 2); /* not found */
 	assert_true(cluster_equal_ignoring_webhooks(a, b));
 	b->autolock = true;
 	assert_false(cluster_equal_ignoring_webhooks(a, b) ||
@@ -153,13 +154,13 @@ static void a_webhook_change_is_distinguished_from_other_changes(void **state)
 
 static void a_container_id_begins_with_its_task_id(void **state)
 {
-	uint64_t task;
+	uint64_t task_id;
 
 	(void)state;
-	assert_true(container_id_parse(container_id(7).s, &task) && task == 7);
-	assert_true(container_id_parse("0000000000000102", &task) && task == 0x102);
-	assert_false(container_id_parse("0000000000000102ffff", &task));
-	assert_false(container_id_parse("000000000000010", &task) ||
+	assert_true(container_id_parse(container_id(7).s, &task_id) && task_id == 7);
+	assert_true(container_id_parse("0000000000000102", &task_id) && task_id == 0x102);
+	assert_false(container_id_parse("0000000000000102ffff", &task_id));
+	assert_false(container_id_parse("000000000000010", &task_id) ||
 		     container_id_has_prefix(7, ""));
 	assert_true(container_is_short_id("0123456789ab") &&
 		    container_is_short_id("0123456789abcde"));
@@ -171,9 +172,9 @@ static void a_container_id_begins_with_its_task_id(void **state)
 static void containers_are_sorted_newest_first_and_then_by_id(void **state)
 {
 	Pb__Container *sorted[] = {
-		READ(container, "assignment { task { id: 2 created_ms: 20 } }"),
-		READ(container, "assignment { task { id: 3 created_ms: 20 } }"),
-		READ(container, "assignment { task { id: 1 created_ms: 10 } }"),
+		READ_MSG(container, "assignment { task { id: 2 created_ms: 20 } }"),
+		READ_MSG(container, "assignment { task { id: 3 created_ms: 20 } }"),
+		READ_MSG(container, "assignment { task { id: 1 created_ms: 10 } }"),
 	};
 
 	(void)state;
@@ -187,30 +188,31 @@ static void containers_are_sorted_newest_first_and_then_by_id(void **state)
 
 static void only_the_containers_of_services_get_swarm_labels(void **state)
 {
-	sw_automsg Pb__Container *c = READ(
+	sw_automsg Pb__Container *c = READ_MSG(
 		container,
 		"assignment { service_name: \"web\" task { id: 1 node_id: 2 service_id: 3 } } "
 		"revision { task { container { labels { key: \"a\" } labels { key: \"b\" } } } }");
-	sw_automsg Pb__Mount *task = READ(mount, ""), *plain = READ(mount, "");
+	/* These mounts serve only as owners of the two label lists. */
+	sw_automsg Pb__Mount *of_service = READ_MSG(mount, ""), *standalone = READ_MSG(mount, "");
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1000);
 
 	(void)state;
-	container_labels(c, &task->labels, &task->n_labels);
-	for (size_t i = 2; i < task->n_labels; i++)
+	container_labels(c, &of_service->labels, &of_service->n_labels);
+	for (size_t i = 2; i < of_service->n_labels; i++)
 		sw_buf_addf(&b, "%s=%s ",
-			    sw_skip_prefix(task->labels[i]->key, "com.docker.swarm.") ?: "",
-			    task->labels[i]->value);
+			    sw_skip_prefix(of_service->labels[i]->key, "com.docker.swarm.") ?: "",
+			    of_service->labels[i]->value);
 	assert_string_equal(b.data,
 			    "task= task.id=0000000000001 task.name=web.0000000000002.0000000000001 "
 			    "node.id=0000000000002 service.id=0000000000003 service.name=web ");
 	msg_text_edit(c, "revision { task { standalone { } } }");
-	container_labels(c, &plain->labels, &plain->n_labels);
-	expect_message(plain, "labels { key: \"a\" } labels { key: \"b\" }");
+	container_labels(c, &standalone->labels, &standalone->n_labels);
+	expect_message(standalone, "labels { key: \"a\" } labels { key: \"b\" }");
 }
 
 static void both_docker_sockets_are_recognised(void **state)
 {
-	sw_automsg Pb__Mount *m = READ(mount, "source: \"/run/docker.sock\"");
+	sw_automsg Pb__Mount *m = READ_MSG(mount, "source: \"/run/docker.sock\"");
 
 	(void)state;
 	assert_true(mount_is_docker_socket(m));
@@ -225,6 +227,7 @@ static void both_docker_sockets_are_recognised(void **state)
 
 static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 {
+	/* a change to the mount of the volume "db", and the resulting local volume, if any */
 	static const char *const cases[][2] = {
 		{"", "db"},
 		{"driver: \"local\"", "db"},
@@ -236,13 +239,13 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 		{"type: MOUNT_BIND", ""},
 		{"source: \"a{{.Node.ID}}\"", ""},
 	};
-	sw_automsg Pb__Service *s = READ(
+	sw_automsg Pb__Service *s = READ_MSG(
 		service, "spec { name: \"web\" labels { } labels { key: \"a\" value: \"x\" } }");
-	sw_automsg Pb__Task *replica = READ(task, "slot: 3"), *global = READ(task, "");
+	sw_automsg Pb__Task *replica = READ_MSG(task, "slot: 3"), *global = READ_MSG(task, "");
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_automsg Pb__TaskSpec *spec = READ(
+		sw_automsg Pb__TaskSpec *spec = READ_MSG(
 			task_spec,
 			"container { mounts { } mounts { type: MOUNT_VOLUME source: \"db\" } }");
 		Pb__ContainerSpec *c = spec->container;
@@ -261,12 +264,12 @@ static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 
 static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 {
-	sw_automsg Pb__Service *s = READ(service, "spec { name: \"web\" }");
-	sw_automsg Pb__Task *t = READ(task, "id: 7 service_id: 5 slot: 1");
-	sw_automsg Pb__TaskSpec *spec =
-		READ(task_spec,
-		     "container { mounts { type: MOUNT_VOLUME "
-		     "source: \"{{.Service.ID}}-{{.Task.ID}}\" } mounts { type: MOUNT_VOLUME } }");
+	sw_automsg Pb__Service *s = READ_MSG(service, "spec { name: \"web\" }");
+	sw_automsg Pb__Task *t = READ_MSG(task, "id: 7 service_id: 5 slot: 1");
+	sw_automsg Pb__TaskSpec *spec = READ_MSG(
+		task_spec,
+		"container { mounts { type: MOUNT_VOLUME "
+		"source: \"{{.Service.ID}}-{{.Task.ID}}\" } mounts { type: MOUNT_VOLUME } }");
 	sw_autostrv char **names = local_data_volumes(s, spec, t);
 
 	(void)state;
@@ -280,6 +283,7 @@ static void a_volume_name_may_contain_the_service_and_task_ids(void **state)
 
 static void other_grants_do_not_replace_a_missing_grant(void **state)
 {
+	/* a container's setting, and the grant (an explicit permission) that it needs */
 	static const char *const cases[][2] = {
 		{"ipc_mode: \"host\"", "ipc-host"},
 		{"cgroupns_mode: \"host\"", "cgroupns-host"},
@@ -290,7 +294,7 @@ static void other_grants_do_not_replace_a_missing_grant(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
-		sw_automsg Pb__ContainerSpec *c = READ(container_spec, cases[i][0]);
+		sw_automsg Pb__ContainerSpec *c = READ_MSG(container_spec, cases[i][0]);
 		char *allowed[] = {(char *)"privileged", (char *)"devices=/dev/a",
 				   (char *)cases[i][1]};
 
@@ -304,35 +308,38 @@ static void generic_resources_of_different_kinds_are_independent(void **state)
 {
 	static const char *const valid[] = {"gpu=a", "gpu=b", "x.y_z:-=a", "ssd=5"};
 	static const char *const invalid[] = {"ssd=a", "gpu=b", "gpu=1", "n=0", "n=1x", "n=a b"};
-	sw_automsg Pb__Resources *node = READ(resources, ""), *got = READ(resources, "");
-	sw_automsg Pb__Resources *want =
-		READ(resources,
-		     "generic { kind: \"ssd\" amount: 2 } generic { kind: \"x.y_z:-\" amount: 1 }");
+	sw_automsg Pb__Resources *available = READ_MSG(resources, ""),
+				 *claimed = READ_MSG(resources, "");
+	sw_automsg Pb__Resources *requested = READ_MSG(
+		resources,
+		"generic { kind: \"ssd\" amount: 2 } generic { kind: \"x.y_z:-\" amount: 1 }");
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(valid); i++)
-		assert_int_equal(generic_parse_and_add(node, valid[i], NULL), 0);
+		assert_int_equal(generic_parse_and_add(available, valid[i], NULL), 0);
 	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(generic_parse_and_add(node, invalid[i], NULL), SW_EINVAL);
-	generic_claim(node, want, node->generic, 2, &got->generic, &got->n_generic);
+		assert_int_equal(generic_parse_and_add(available, invalid[i], NULL), SW_EINVAL);
+	generic_claim(available, requested, available->generic, 2, &claimed->generic,
+		      &claimed->n_generic);
 	expect_message(
-		got,
+		claimed,
 		"generic { kind: \"ssd\" amount: 2 } generic { kind: \"x.y_z:-\" value: \"a\" }");
 }
 
-#define LISTS_WITH(text)                                                                        \
+/* A container spec with `text` in an environment variable, a mount label and a driver option. */
+#define SPEC_WITH(text)                                                                         \
 	"env: \"A\" env: \"B=" text                                                             \
 	"\" mounts { target: \"/\" } mounts { target: \"/\" labels { } labels { value: \"" text \
 	"\" } driver_opts { value: \"" text "\" } }"
 
 static void placeholders_are_expanded_in_every_list_item(void **state)
 {
-	sw_automsg Pb__ContainerSpec *c = READ(container_spec, LISTS_WITH("{{.}}"));
+	sw_automsg Pb__ContainerSpec *c = READ_MSG(container_spec, SPEC_WITH("{{.}}"));
 	json_t *data = json_integer(7);
 
 	(void)state;
 	assert_int_equal(expand_container(c, data, NULL), 0);
-	expect_message(c, LISTS_WITH("7"));
+	expect_message(c, SPEC_WITH("7"));
 	msg_text_edit(c, "hostname: \"{{printf `%064d` 1}}{{/* The limit applies after the "
 			 "expansion. */}}\" mounts { target: \"{{`/`}}\" }");
 	assert_int_equal(expand_check_container(c, NULL), 0);

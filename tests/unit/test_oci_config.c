@@ -27,8 +27,9 @@
 #include <cmocka.h>
 
 #define ALL_CAPS UINT64_MAX
+enum { KNOWN_CAPS = 41 }; /* from CAP_CHOWN to CAP_CHECKPOINT_RESTORE */
 
-struct world {
+struct fixture {
 	Pb__TaskSpec task;
 	Pb__ContainerSpec container;
 	struct img_config image;
@@ -36,20 +37,20 @@ struct world {
 	struct rt_plan plan;
 };
 
-static void world_init(struct world *w)
+static void fixture_init(struct fixture *f)
 {
-	static char *entry[] = {(char *)"/entry", NULL}, *cmd[] = {(char *)"image-cmd", NULL};
+	static char *entrypoint[] = {(char *)"/entry", NULL}, *cmd[] = {(char *)"image-cmd", NULL};
 
-	*w = (struct world){.image = {.entrypoint = entry, .cmd = cmd},
-			    .user = {.home = (char *)"/root"}};
-	pb__task_spec__init(&w->task);
-	pb__container_spec__init(&w->container);
-	w->task.container = &w->container;
-	w->plan = (struct rt_plan){.id = "id",
+	*f = (struct fixture){.image = {.entrypoint = entrypoint, .cmd = cmd},
+			      .user = {.home = (char *)"/root"}};
+	pb__task_spec__init(&f->task);
+	pb__container_spec__init(&f->container);
+	f->task.container = &f->container;
+	f->plan = (struct rt_plan){.id = "id",
 				   .hostname = "host",
-				   .task = &w->task,
-				   .image = &w->image,
-				   .user = &w->user,
+				   .task = &f->task,
+				   .image = &f->image,
+				   .user = &f->user,
 				   .rootfs = "/r",
 				   .netns = "/ns",
 				   .cgroup = "/c",
@@ -61,13 +62,13 @@ static void world_init(struct world *w)
 				   .host_file_limit = 1 << 20};
 }
 
-static json_t *config_of(const struct world *w)
+static json_t *make_config(const struct fixture *f)
 {
 	struct sw_error err;
 	char *text;
 	json_t *config;
 
-	if (rt_config_json(&w->plan, &text, &err) != 0)
+	if (rt_config_json(&f->plan, &text, &err) != 0)
 		fail_msg("%s", err.msg);
 	config = json_loads(text, 0, NULL);
 	free(text);
@@ -85,17 +86,18 @@ static json_t *json_at(json_t *json, const char *path)
 	return json;
 }
 
-static void expect_json(json_t *config, const char *path, const char *wanted)
+static void expect_json(json_t *config, const char *path, const char *expected_text)
 {
-	json_t *want = json_loads(wanted, JSON_DECODE_ANY, NULL), *actual = json_at(config, path);
+	json_t *expected = json_loads(expected_text, JSON_DECODE_ANY, NULL),
+	       *actual = json_at(config, path);
 
-	assert_non_null(want);
-	if (!json_equal(want, actual)) {
+	assert_non_null(expected);
+	if (!json_equal(expected, actual)) {
 		char *text = json_dumps(actual, JSON_ENCODE_ANY);
 
 		fail_msg("%s is %s", path, text);
 	}
-	json_decref(want);
+	json_decref(expected);
 }
 
 static const char docker_caps[] =
@@ -107,12 +109,12 @@ static const char docker_caps[] =
 /* The rules of the seccomp profile are tested in test_filter.c. */
 static void a_container_is_confined_as_in_docker(void **state)
 {
-	struct world w;
+	struct fixture f;
 	json_t *config;
 
 	(void)state;
-	world_init(&w);
-	config = config_of(&w);
+	fixture_init(&f);
+	config = make_config(&f);
 	expect_json(
 		config, "linux.maskedPaths",
 		"[\"/proc/asound\", \"/proc/acpi\", \"/proc/kcore\", \"/proc/keys\","
@@ -164,7 +166,8 @@ static void a_container_is_confined_as_in_docker(void **state)
 	json_decref(config);
 }
 
-static const char *options_of(json_t *config, const char *target, char text[200])
+/* Returns the options of the mount at `target`, separated by commas. */
+static const char *mount_options(json_t *config, const char *target, char text[200])
 {
 	size_t i, k;
 	json_t *mount, *option;
@@ -202,22 +205,22 @@ static void mounts_are_as_restricted_as_in_docker(void **state)
 		{.source = (char *)"/a", .target = (char *)"/read-only", .read_only = true},
 		{.source = (char *)"/b", .target = (char *)"/written"}};
 	Pb__Mount tmp = PB__MOUNT__INIT, *mounts[] = {&tmp};
-	struct world w;
+	struct fixture f;
 	char text[200];
 	json_t *config;
 
 	(void)state;
-	world_init(&w);
+	fixture_init(&f);
 	tmp.type = PB__MOUNT_TYPE__MOUNT_TMPFS;
 	tmp.target = (char *)"/tmp";
 	tmp.read_only = true;
-	w.container.mounts = mounts;
-	w.container.n_mounts = 1;
-	w.plan.mounts = binds;
-	w.plan.n_mounts = SW_COUNT(binds);
-	config = config_of(&w);
+	f.container.mounts = mounts;
+	f.container.n_mounts = 1;
+	f.plan.mounts = binds;
+	f.plan.n_mounts = SW_COUNT(binds);
+	config = make_config(&f);
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		assert_string_equal(options_of(config, rows[i].target, text), rows[i].options);
+		assert_string_equal(mount_options(config, rows[i].target, text), rows[i].options);
 	assert_int_equal(json_array_size(json_object_get(config, "mounts")), SW_COUNT(rows));
 	json_decref(config);
 }
@@ -228,23 +231,23 @@ static void binds_are_ordered_by_depth_and_checked(void **state)
 				   {.source = "/2", .target = "//a", .propagation = "slave"}};
 	struct sw_error err;
 	json_t *config, *mounts;
-	struct world w;
+	struct fixture f;
 	char *text;
 
 	(void)state;
-	world_init(&w);
-	w.plan.mounts = binds;
-	w.plan.n_mounts = SW_COUNT(binds);
-	config = config_of(&w);
+	fixture_init(&f);
+	f.plan.mounts = binds;
+	f.plan.n_mounts = SW_COUNT(binds);
+	config = make_config(&f);
 	mounts = json_at(config, "mounts");
 	expect_json(json_array_get(mounts, json_array_size(mounts) - 1), "source", "\"/1\"");
 	expect_json(config, "linux.rootfsPropagation", "\"rslave\"");
 	json_decref(config);
 	binds[1].target = "/\xe9";
-	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a mount's target is not valid UTF-8");
 	binds[1].source = "/\xe9";
-	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "a mount's source is not valid UTF-8");
 }
 
@@ -306,21 +309,21 @@ static void only_a_confined_container_gets_a_compiled_filter(void **state)
 {
 	sw_autofree char *program = NULL;
 	struct rt_filters *filters = rt_filters_new();
-	struct world w;
+	struct fixture f;
 	json_t *config;
 
 	(void)state;
-	world_init(&w);
-	w.plan.filters = filters;
-	config = config_of(&w);
+	fixture_init(&f);
+	f.plan.filters = filters;
+	config = make_config(&f);
 	program = rt_filters_get(filters, json_at(config, "linux.seccomp"));
 	assert_string_equal(json_string_value(json_object_get(json_at(config, "annotations"),
 							      RT_FILTER_ANNOTATION))
 				    ?: "",
 			    program ?: "");
 	json_decref(config);
-	w.container.privileged = true;
-	config = config_of(&w);
+	f.container.privileged = true;
+	config = make_config(&f);
 	assert_null(json_at(config, "annotations"));
 	json_decref(config);
 	rt_filters_free(filters);
@@ -347,14 +350,14 @@ static void each_option_loosens_only_its_own_restriction(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		char *options[] = {(char *)rows[i].option}, text[200];
-		struct world w;
+		struct fixture f;
 		json_t *config;
 
-		world_init(&w);
-		w.container.security_opt = options;
-		w.container.n_security_opt = rows[i].option[0] != 0;
-		w.container.privileged = rows[i].privileged;
-		config = config_of(&w);
+		fixture_init(&f);
+		f.container.security_opt = options;
+		f.container.n_security_opt = rows[i].option[0] != 0;
+		f.container.privileged = rows[i].privileged;
+		config = make_config(&f);
 		assert_int_equal(json_at(config, "linux.maskedPaths") != NULL, rows[i].masked);
 		assert_int_equal(json_at(config, "linux.readonlyPaths") != NULL, rows[i].masked);
 		assert_int_equal(json_at(config, "linux.seccomp") != NULL, rows[i].seccomp);
@@ -367,7 +370,7 @@ static void each_option_loosens_only_its_own_restriction(void **state)
 				json_array_get(json_at(config, "linux.resources.devices"), 0),
 				"allow")),
 			rows[i].privileged);
-		assert_string_equal(options_of(config, "/sys", text),
+		assert_string_equal(mount_options(config, "/sys", text),
 				    rows[i].privileged ? "nosuid,noexec,nodev"
 						       : "nosuid,noexec,nodev,ro");
 		json_decref(config);
@@ -376,13 +379,13 @@ static void each_option_loosens_only_its_own_restriction(void **state)
 
 static void a_non_root_user_starts_without_capabilities(void **state)
 {
-	struct world w;
+	struct fixture f;
 	json_t *config;
 
 	(void)state;
-	world_init(&w);
-	w.user.uid = 1000;
-	config = config_of(&w);
+	fixture_init(&f);
+	f.user.uid = 1000;
+	config = make_config(&f);
 	expect_json(config, "process.capabilities.bounding", docker_caps);
 	assert_null(json_at(config, "process.capabilities.effective"));
 	assert_null(json_at(config, "process.capabilities.permitted"));
@@ -390,12 +393,12 @@ static void a_non_root_user_starts_without_capabilities(void **state)
 	json_decref(config);
 }
 
-/* As in Docker, the image's command belongs to the image's entrypoint. */
+/* As in Docker, the image's command is used only with the image's own entrypoint. */
 static void a_custom_entrypoint_clears_the_image_command(void **state)
 {
-	static char *entry[] = {(char *)"own"}, *command[] = {(char *)"arg"};
+	static char *entrypoint[] = {(char *)"own"}, *command[] = {(char *)"arg"};
 	static const struct {
-		bool entry, command, init;
+		bool has_entrypoint, has_command, has_init;
 		const char *args;
 	} rows[] = {
 		{false, false, false, "[\"/entry\", \"image-cmd\"]"},
@@ -407,42 +410,42 @@ static void a_custom_entrypoint_clears_the_image_command(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct world w;
+		struct fixture f;
 		json_t *config;
 
-		world_init(&w);
-		w.container.entrypoint = entry;
-		w.container.n_entrypoint = rows[i].entry;
-		w.container.command = command;
-		w.container.n_command = rows[i].command;
-		w.container._init_case = rows[i].init ? PB__CONTAINER_SPEC___INIT_INIT
-						      : PB__CONTAINER_SPEC___INIT__NOT_SET;
-		w.container.init = rows[i].init;
-		config = config_of(&w);
+		fixture_init(&f);
+		f.container.entrypoint = entrypoint;
+		f.container.n_entrypoint = rows[i].has_entrypoint;
+		f.container.command = command;
+		f.container.n_command = rows[i].has_command;
+		f.container._init_case = rows[i].has_init ? PB__CONTAINER_SPEC___INIT_INIT
+							  : PB__CONTAINER_SPEC___INIT__NOT_SET;
+		f.container.init = rows[i].has_init;
+		config = make_config(&f);
 		expect_json(config, "process.args", rows[i].args);
 		json_decref(config);
 	}
 }
 
-static void limits_are_set(void **state)
+static void resource_limits_are_set(void **state)
 {
 	Pb__Resources limits = PB__RESOURCES__INIT;
-	struct world w;
+	struct fixture f;
 	json_t *config;
 
 	(void)state;
-	world_init(&w);
+	fixture_init(&f);
 	limits.memory = 64 << 20;
 	limits.nano_cpus = 500000000;
 	limits.pids = 7;
-	w.task.limits = &limits;
-	config = config_of(&w);
+	f.task.limits = &limits;
+	config = make_config(&f);
 	expect_json(config, "linux.resources.memory", "{\"limit\": 67108864}");
 	expect_json(config, "linux.resources.cpu", "{\"quota\": 50000, \"period\": 100000}");
 	expect_json(config, "linux.resources.pids", "{\"limit\": 7}");
 	json_decref(config);
 	limits.nano_cpus = 0;
-	config = config_of(&w);
+	config = make_config(&f);
 	assert_null(json_at(config, "linux.resources.cpu"));
 	assert_null(json_at(config, "domainname"));
 	json_decref(config);
@@ -453,7 +456,7 @@ static void open_files_are_limited_as_in_docker(void **state)
 {
 	static const struct {
 		uint64_t host_limit;
-		const char *ulimit_name, *wanted;
+		const char *ulimit_name, *expected;
 	} rows[] = {
 		{1 << 20, NULL,
 		 "[{\"type\": \"RLIMIT_NOFILE\", \"soft\": 1024, \"hard\": 524288}]"},
@@ -468,34 +471,34 @@ static void open_files_are_limited_as_in_docker(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		Pb__Ulimit u = PB__ULIMIT__INIT, *list[] = {&u};
-		struct world w;
+		struct fixture f;
 		json_t *config;
 
-		world_init(&w);
-		w.plan.host_file_limit = rows[i].host_limit;
+		fixture_init(&f);
+		f.plan.host_file_limit = rows[i].host_limit;
 		u.name = (char *)rows[i].ulimit_name;
 		u.soft = 5;
 		u.hard = 6;
-		w.container.ulimits = list;
-		w.container.n_ulimits = rows[i].ulimit_name != NULL;
-		config = config_of(&w);
-		expect_json(config, "process.rlimits", rows[i].wanted);
+		f.container.ulimits = list;
+		f.container.n_ulimits = rows[i].ulimit_name != NULL;
+		config = make_config(&f);
+		expect_json(config, "process.rlimits", rows[i].expected);
 		json_decref(config);
 	}
 }
 
 static void service_variables_override_or_remove_image_variables(void **state)
 {
-	struct world w;
+	struct fixture f;
 	json_t *config;
 
 	(void)state;
-	world_init(&w);
-	w.image.env = (char *[]){"PATH=/bin", "A=image", "B=image", "BB=image", NULL};
-	w.container.env = (char *[]){"A=service", "B", "HOME=/srv"};
-	w.container.n_env = 3;
-	w.container.tty = true;
-	config = config_of(&w);
+	fixture_init(&f);
+	f.image.env = (char *[]){"PATH=/bin", "A=image", "B=image", "BB=image", NULL};
+	f.container.env = (char *[]){"A=service", "B", "HOME=/srv"};
+	f.container.n_env = 3;
+	f.container.tty = true;
+	config = make_config(&f);
 	expect_json(
 		config, "process.env",
 		"[\"PATH=/bin\", \"HOSTNAME=host\", \"TERM=xterm\", \"A=service\", \"BB=image\", "
@@ -508,51 +511,51 @@ static void a_device_is_allowed_with_its_permissions_only(void **state)
 	Pb__Device d = PB__DEVICE__INIT;
 	struct sw_error err;
 	json_t *config, *rules;
-	struct world w;
+	struct fixture f;
 	char *text;
 
 	(void)state;
-	world_init(&w);
-	w.container.devices = (Pb__Device *[]){&d};
-	w.container.n_devices = 1;
+	fixture_init(&f);
+	f.container.devices = (Pb__Device *[]){&d};
+	f.container.n_devices = 1;
 	d.source = "/dev/null";
 	d.target = "/dev/other";
 	d.permissions = "r";
-	config = config_of(&w);
+	config = make_config(&f);
 	rules = json_at(config, "linux.resources.devices");
 	expect_json(json_array_get(json_at(config, "linux.devices"), 0), "path", "\"/dev/other\"");
 	expect_json(json_array_get(rules, json_array_size(rules) - 1), "access", "\"r\"");
 	expect_json(json_array_get(rules, json_array_size(rules) - 1), "minor", "3");
 	json_decref(config);
 	d.target = "";
-	config = config_of(&w);
+	config = make_config(&f);
 	expect_json(json_array_get(json_at(config, "linux.devices"), 0), "path", "\"/dev/null\"");
 	json_decref(config);
 	d.source = "/dev/no-such-device";
-	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_ENOTFOUND);
+	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_ENOTFOUND);
 	d.permissions = "x";
-	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_EINVAL);
+	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_EINVAL);
 	d.permissions = "";
 	d.source = "/";
-	assert_int_equal(rt_config_json(&w.plan, &text, &err), SW_ENOTFOUND);
+	assert_int_equal(rt_config_json(&f.plan, &text, &err), SW_ENOTFOUND);
 }
 
-static void a_block_device_keeps_its_type_numbers_and_owner(void **state)
+static void a_block_device_keeps_its_attributes(void **state)
 {
 	char dir[] = "/tmp/test_oci_config.XXXXXX";
 	sw_autofree char *path = sw_asprintf("%s/disk", mkdtemp(dir));
 	bool created = mknod(path, S_IFBLK | 0600, makedev(7, 9)) == 0 && chown(path, 5, 6) == 0;
 	Pb__Device d = PB__DEVICE__INIT;
-	struct world w;
+	struct fixture f;
 	json_t *config;
 
 	(void)state;
-	world_init(&w);
-	w.container.devices = (Pb__Device *[]){&d};
-	w.container.n_devices = 1;
+	fixture_init(&f);
+	f.container.devices = (Pb__Device *[]){&d};
+	f.container.n_devices = 1;
 	d.source = path;
 	d.target = "/dev/disk";
-	config = created ? config_of(&w) : NULL;
+	config = created ? make_config(&f) : NULL;
 	unlink(path);
 	rmdir(dir);
 	if (!created) {
@@ -571,15 +574,15 @@ static void each_host_mode_shares_only_its_own_namespace(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
-		struct world w;
-		char **modes[] = {&w.container.pid_mode, &w.container.ipc_mode,
-				  &w.container.cgroupns_mode};
+		struct fixture f;
+		char **modes[] = {&f.container.pid_mode, &f.container.ipc_mode,
+				  &f.container.cgroupns_mode};
 		sw_autofree char *text = NULL;
 		json_t *config;
 
-		world_init(&w);
+		fixture_init(&f);
 		*modes[i] = (char *)"host";
-		config = config_of(&w);
+		config = make_config(&f);
 		text = json_dumps(json_at(config, "linux.namespaces"), 0);
 		for (size_t k = 0; k < SW_COUNT(names); k++)
 			assert_int_equal(strstr(text, names[k]) == NULL, k == i);
@@ -590,7 +593,7 @@ static void each_host_mode_shares_only_its_own_namespace(void **state)
 static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 {
 	static const struct {
-		const char *netns, *task, *path, *wanted;
+		const char *netns, *task, *path, *expected;
 	} rows[] = {
 		{"", "container { sysctls { key: a value: 1 } sysctls { key: b value: 2 } }",
 		 "linux.sysctl", "{\"a\": \"1\", \"b\": \"2\"}"},
@@ -627,16 +630,16 @@ static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		Pb__TaskSpec *task = msg_text_read(&pb__task_spec__descriptor, rows[i].task);
-		struct world w;
+		struct fixture f;
 		json_t *config;
 
-		world_init(&w);
-		w.plan.task = task;
-		w.plan.netns = rows[i].netns;
-		w.plan.has_swap = true;
-		w.plan.cgroup_v2 = false;
-		config = config_of(&w);
-		expect_json(config, rows[i].path, rows[i].wanted);
+		fixture_init(&f);
+		f.plan.task = task;
+		f.plan.netns = rows[i].netns;
+		f.plan.has_swap = true;
+		f.plan.cgroup_v2 = false;
+		config = make_config(&f);
+		expect_json(config, rows[i].path, rows[i].expected);
 		json_decref(config);
 		msg_free(&task->base);
 	}
@@ -644,22 +647,24 @@ static void settings_are_applied_on_a_host_with_swap_and_cgroup_v1(void **state)
 
 static void a_privileged_container_has_all_capabilities_and_writable_cgroups(void **state)
 {
-	struct world w;
+	struct fixture f;
 	char text[200];
 	json_t *config;
 
 	(void)state;
-	world_init(&w);
-	w.container.privileged = true;
-	config = config_of(&w);
-	assert_int_equal(json_array_size(json_at(config, "process.capabilities.effective")), 41);
-	assert_string_equal(options_of(config, "/sys/fs/cgroup", text),
+	fixture_init(&f);
+	f.container.privileged = true;
+	config = make_config(&f);
+	assert_int_equal(json_array_size(json_at(config, "process.capabilities.effective")),
+			 KNOWN_CAPS);
+	assert_string_equal(mount_options(config, "/sys/fs/cgroup", text),
 			    "rw,nosuid,noexec,nodev,relatime");
 	json_decref(config);
 }
 
 static void text_that_is_not_utf8_is_refused(void **state)
 {
+	/* The % in each spec is replaced by a byte that is not valid UTF-8. */
 	static const struct {
 		const char *spec, *subject;
 	} rows[] = {
@@ -679,18 +684,18 @@ static void text_that_is_not_utf8_is_refused(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *spec = sw_strdup(rows[i].spec), *text = NULL;
-		sw_autofree char *want = sw_asprintf("%s is not valid UTF-8", rows[i].subject);
+		sw_autofree char *expected = sw_asprintf("%s is not valid UTF-8", rows[i].subject);
 		struct sw_error err = {0};
-		struct world w;
+		struct fixture f;
 		int rc;
 
 		*strchr(spec, '%') = '\xe9';
-		world_init(&w);
-		w.task.container = msg_text_read(&pb__container_spec__descriptor, spec);
-		rc = rt_config_json(&w.plan, &text, &err);
-		msg_free(&w.task.container->base);
+		fixture_init(&f);
+		f.task.container = msg_text_read(&pb__container_spec__descriptor, spec);
+		rc = rt_config_json(&f.plan, &text, &err);
+		msg_free(&f.task.container->base);
 		assert_int_equal(rc, SW_EINVAL);
-		assert_string_equal(err.msg, want);
+		assert_string_equal(err.msg, expected);
 	}
 }
 
@@ -706,11 +711,11 @@ int main(void)
 		cmocka_unit_test(each_option_loosens_only_its_own_restriction),
 		cmocka_unit_test(a_non_root_user_starts_without_capabilities),
 		cmocka_unit_test(a_custom_entrypoint_clears_the_image_command),
-		cmocka_unit_test(limits_are_set),
+		cmocka_unit_test(resource_limits_are_set),
 		cmocka_unit_test(open_files_are_limited_as_in_docker),
 		cmocka_unit_test(service_variables_override_or_remove_image_variables),
 		cmocka_unit_test(a_device_is_allowed_with_its_permissions_only),
-		cmocka_unit_test(a_block_device_keeps_its_type_numbers_and_owner),
+		cmocka_unit_test(a_block_device_keeps_its_attributes),
 		cmocka_unit_test(each_host_mode_shares_only_its_own_namespace),
 		cmocka_unit_test(settings_are_applied_on_a_host_with_swap_and_cgroup_v1),
 		cmocka_unit_test(a_privileged_container_has_all_capabilities_and_writable_cgroups),

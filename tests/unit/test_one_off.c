@@ -1,5 +1,5 @@
 // links: control
-/* One-off tasks, both standalone and based on a service. */
+/* One-off tasks (`run` and `stack run`), which either have their own spec or copy a service's. */
 #include "tests/unit/control_world.h"
 
 static void a_one_off_command_becomes_a_job(void **state)
@@ -23,11 +23,11 @@ static void a_one_off_command_becomes_a_job(void **state)
 	assert_int_equal(s->spec->task->restart->condition, PB__RESTART_CONDITION__RESTART_NONE);
 	/* A deploy with --prune does not remove the job. */
 	Pb__StackSpec *spec = new_stack("web:1", "k1");
-	Pb__StackApplyReply *r = new_reply();
-	assert_int_equal(apply_with(w, spec, true, false, r), 0);
+	Pb__StackApplyReply *apply_reply = new_reply();
+	assert_int_equal(apply_with(w, spec, true, false, apply_reply), 0);
 	assert_false(store_service(w->store, reply.id)->removing);
 	msg_free(&spec->base);
-	msg_free(&r->base);
+	msg_free(&apply_reply->base);
 	world_free(w);
 }
 
@@ -36,8 +36,8 @@ static void a_one_off_task_inherits_no_names_or_ports_from_its_service(void **st
 {
 	struct world *w = world_new();
 	Pb__NetworkCreateRequest network_request = PB__NETWORK_CREATE_REQUEST__INIT;
-	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
-	Pb__ServiceCreateRequest create = PB__SERVICE_CREATE_REQUEST__INIT;
+	Pb__NetworkSpec network_spec = PB__NETWORK_SPEC__INIT;
+	Pb__ServiceCreateRequest create_request = PB__SERVICE_CREATE_REQUEST__INIT;
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	Pb__NetworkUse *use = sw_new(Pb__NetworkUse);
 	Pb__PortConfig *port = sw_new(Pb__PortConfig);
@@ -45,19 +45,19 @@ static void a_one_off_task_inherits_no_names_or_ports_from_its_service(void **st
 	const Pb__Service *s;
 
 	(void)state;
-	network_request.spec = &net;
-	net.name = (char *)"net";
+	network_request.spec = &network_spec;
+	network_spec.name = (char *)"net";
 	assert_int_equal(call(w, ctl_build_network_create, &network_request, &reply), 0);
-	create.spec = new_service("web", "web:1");
+	create_request.spec = new_service("web", "web:1");
 	pb__network_use__init(use);
 	msg_set_str(&use->name, "net");
 	msg_add_str(&use->aliases, &use->n_aliases, "api");
-	msg_add(&create.spec->task->networks, &create.spec->task->n_networks, use);
+	msg_add(&create_request.spec->task->networks, &create_request.spec->task->n_networks, use);
 	pb__port_config__init(port);
 	port->target = port->published = 80;
-	msg_add(&create.spec->ports, &create.spec->n_ports, port);
-	assert_int_equal(call(w, ctl_build_service_create, &create, &reply), 0);
-	msg_free(&create.spec->base);
+	msg_add(&create_request.spec->ports, &create_request.spec->n_ports, port);
+	assert_int_equal(call(w, ctl_build_service_create, &create_request, &reply), 0);
+	msg_free(&create_request.spec->base);
 	request.ref = (char *)"web";
 	assert_int_equal(call(w, ctl_build_service_run, &request, &reply), 0);
 	s = store_service(w->store, reply.id);
@@ -68,12 +68,12 @@ static void a_one_off_task_inherits_no_names_or_ports_from_its_service(void **st
 }
 
 /* A network that is not attachable can be used only by services. */
-static void a_standalone_task_joins_only_attachable_networks(void **state)
+static void a_task_with_its_own_spec_joins_only_attachable_networks(void **state)
 {
 	struct world *w = world_new();
 	Pb__ServiceRunRequest request = PB__SERVICE_RUN_REQUEST__INIT;
 	Pb__NetworkCreateRequest network_request = PB__NETWORK_CREATE_REQUEST__INIT;
-	Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
+	Pb__NetworkSpec network_spec = PB__NETWORK_SPEC__INIT;
 	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
@@ -82,12 +82,12 @@ static void a_standalone_task_joins_only_attachable_networks(void **state)
 	const Pb__Service *s;
 
 	(void)state;
-	network_request.spec = &net;
-	net.name = (char *)"closed";
-	net.driver = (char *)"overlay";
+	network_request.spec = &network_spec;
+	network_spec.name = (char *)"closed";
+	network_spec.driver = (char *)"overlay";
 	assert_int_equal(call(w, ctl_build_network_create, &network_request, &reply), 0);
-	net.name = (char *)"open";
-	net.attachable = true;
+	network_spec.name = (char *)"open";
+	network_spec.attachable = true;
 	assert_int_equal(call(w, ctl_build_network_create, &network_request, &reply), 0);
 	container.image = (char *)"tool:1";
 	task.container = &container;
@@ -113,7 +113,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_one_off_command_becomes_a_job),
 		cmocka_unit_test(a_one_off_task_inherits_no_names_or_ports_from_its_service),
-		cmocka_unit_test(a_standalone_task_joins_only_attachable_networks),
+		cmocka_unit_test(a_task_with_its_own_spec_joins_only_attachable_networks),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

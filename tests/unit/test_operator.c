@@ -32,8 +32,8 @@ static int teardown(void **state)
 	return sw_remove_tree(dir, &err);
 }
 
-/* Returns the text of a context whose certificate is valid for `ms` milliseconds. */
-static char *make_context(int64_t ms)
+/* Returns the text of a context whose certificate has this lifetime. The caller frees. */
+static char *make_context(int64_t lifetime_ms)
 {
 	sw_autofree char *csr = NULL;
 	char *ca_key = NULL;
@@ -43,8 +43,9 @@ static char *make_context(int64_t ms)
 
 	assert_int_equal(pki_new_root("c", &c.ca, &ca_key, &err), 0);
 	assert_int_equal(pki_new_request(&c.key, &csr, &err), 0);
-	assert_int_equal(
-		pki_sign(c.ca, ca_key, csr, "alice", PKI_OU_OPERATOR, "c", ms, &c.cert, &err), 0);
+	assert_int_equal(pki_sign(c.ca, ca_key, csr, "alice", PKI_OU_OPERATOR, "c", lifetime_ms,
+				  &c.cert, &err),
+			 0);
 	text = context_serialize(&c);
 	pki_free_key(ca_key);
 	context_fini(&c);
@@ -54,7 +55,7 @@ static char *make_context(int64_t ms)
 static void a_saved_context_is_readable_only_by_its_owner(void **state)
 {
 	sw_autofree char *text = make_context(60 * 1000), *path = context_path("lab"),
-			 *again = NULL;
+			 *serialized = NULL;
 	struct context c;
 	struct sw_error err;
 	struct stat st;
@@ -65,16 +66,16 @@ static void a_saved_context_is_readable_only_by_its_owner(void **state)
 	assert_int_equal(st.st_mode & 0777, 0600);
 	assert_int_equal(context_load("lab", &c, &err), 0);
 	assert_string_equal(c.addresses[1], "n2:2377");
-	again = context_serialize(&c);
-	assert_string_equal(again, text);
+	serialized = context_serialize(&c);
+	assert_string_equal(serialized, text);
 	context_fini(&c);
 }
 
 static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 {
 	/*
-	 * Each letter stands for a part: a(ddress), e(mpty address), r(oot), c(ertificate), k(ey),
-	 * o(ther key), and t(runcated certificate).
+	 * Each letter stands for a part of the file: a = address, e = empty address, r = root
+	 * certificate, c = certificate, k = key, o = another key, t = truncated certificate.
 	 */
 	static const struct {
 		const char *parts;
@@ -83,18 +84,18 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 		    {"arckt", 0},       {"rck", SW_EINVAL},  {"erck", SW_EINVAL},
 		    {"ark", SW_EINVAL}, {"arkt", SW_EINVAL}, {"ak", SW_EINVAL}};
 	sw_autofree char *text = make_context(3600 * 1000), *csr = NULL, *other_key = NULL;
-	struct context whole;
+	struct context complete;
 	struct sw_error err;
 
 	(void)state;
 	assert_int_equal(pki_new_request(&other_key, &csr, &err), 0);
 	text[strlen(text) - 1] = 0; /* the final newline is optional */
-	assert_int_equal(context_parse(text, &whole, &err), 0);
-	sw_autofree char *key = sw_asprintf("%s\n", whole.key);
+	assert_int_equal(context_parse(text, &complete, &err), 0);
+	sw_autofree char *key = sw_asprintf("%s\n", complete.key);
 	const char *const parts[] = {['a'] = "address n1:2377\n",
 				     ['e'] = "address \n",
-				     ['r'] = whole.ca,
-				     ['c'] = whole.cert,
+				     ['r'] = complete.ca,
+				     ['c'] = complete.cert,
 				     ['k'] = key,
 				     ['o'] = other_key,
 				     ['t'] = "-----BEGIN CERTIFICATE-----\n"};
@@ -112,7 +113,7 @@ static void a_context_needs_an_address_two_certificates_and_a_key(void **state)
 			assert_non_null(sw_skip_prefix(err.msg, "not a context"));
 		context_fini(&c);
 	}
-	context_fini(&whole);
+	context_fini(&complete);
 }
 
 static void a_name_has_at_most_64_characters(void **state)

@@ -14,8 +14,9 @@
 
 #include <cmocka.h>
 
-struct world {
+struct fixture {
 	char dir[40], path[60];
+	/* the values of the options */
 	char *name, *level, *listen, **labels;
 	bool quiet;
 	struct sw_error err;
@@ -23,96 +24,97 @@ struct world {
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 
-	*state = w;
-	strcpy(w->dir, "/tmp/test_options.XXXXXX");
-	if (mkdtemp(w->dir) == NULL)
+	*state = f;
+	strcpy(f->dir, "/tmp/test_options.XXXXXX");
+	if (mkdtemp(f->dir) == NULL)
 		return -1;
-	snprintf(w->path, sizeof w->path, "%s/conf", w->dir);
+	snprintf(f->path, sizeof f->path, "%s/conf", f->dir);
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	free(w->name);
-	free(w->level);
-	free(w->listen);
-	sw_strv_free(w->labels);
-	(void)!sw_remove_tree(w->dir, &w->err);
-	free(w);
+	free(f->name);
+	free(f->level);
+	free(f->listen);
+	sw_strv_free(f->labels);
+	(void)!sw_remove_tree(f->dir, &f->err);
+	free(f);
 	return 0;
 }
 
-static int parse(struct world *w, const char *config, const char *const *args)
+/* Writes `config` to the configuration file, and parses it with the command line `args`. */
+static int parse(struct fixture *f, const char *config, const char *const *args)
 {
 	const struct sw_option table[] = {
-		{"name", SW_OPTION_STRING, &w->name, NULL, ""},
-		{"level", SW_OPTION_STRING, &w->level, "info", ""},
-		{"listen", SW_OPTION_STRING, &w->listen, "any", ""},
-		{"quiet", SW_OPTION_FLAG, &w->quiet, NULL, ""},
-		{"label", SW_OPTION_LIST, &w->labels, NULL, ""},
+		{"name", SW_OPTION_STRING, &f->name, NULL, ""},
+		{"level", SW_OPTION_STRING, &f->level, "info", ""},
+		{"listen", SW_OPTION_STRING, &f->listen, "any", ""},
+		{"quiet", SW_OPTION_FLAG, &f->quiet, NULL, ""},
+		{"label", SW_OPTION_LIST, &f->labels, NULL, ""},
 		{0},
 	};
-	char *argv[10] = {(char *)"program", (char *)"--config", w->path};
-	int n = 3;
+	char *argv[10] = {(char *)"program", (char *)"--config", f->path};
+	int argc = 3;
 
-	assert_int_equal(sw_write_file(w->path, config, strlen(config), 0600, &w->err), 0);
+	assert_int_equal(sw_write_file(f->path, config, strlen(config), 0600, &f->err), 0);
 	for (; *args != NULL; args++)
-		argv[n++] = (char *)*args;
-	return sw_options_parse("program", table, n, argv, &w->err);
+		argv[argc++] = (char *)*args;
+	return sw_options_parse("program", table, argc, argv, &f->err);
 }
 
 static void the_command_line_overrides_the_file_which_overrides_the_defaults(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	const char *const args[] = {"--name=a", "--label", "x=1", NULL};
 
-	assert_int_equal(parse(w, "# of n1\nname = b\n\n level=warn \nquiet\nlabel = y=2\n", args),
-			 0);
-	assert_string_equal(w->name, "a");
-	assert_string_equal(w->level, "warn");
-	assert_string_equal(w->listen, "any");
-	assert_true(w->quiet);
-	assert_int_equal(sw_strv_len(w->labels), 2);
-	assert_string_equal(w->labels[0], "x=1");
-	assert_string_equal(w->labels[1], "y=2");
+	assert_int_equal(
+		parse(f, "# a comment\nname = b\n\n level=warn \nquiet\nlabel = y=2\n", args), 0);
+	assert_string_equal(f->name, "a");
+	assert_string_equal(f->level, "warn");
+	assert_string_equal(f->listen, "any");
+	assert_true(f->quiet);
+	assert_int_equal(sw_strv_len(f->labels), 2);
+	assert_string_equal(f->labels[0], "x=1");
+	assert_string_equal(f->labels[1], "y=2");
 }
 
 static void unknown_options_are_refused_with_their_line_number(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	const char *const none[] = {NULL}, *const abbreviated[] = {"--nam", "a", NULL},
 			  *const no_value[] = {"--name", NULL},
 			  *const positional[] = {"name", NULL};
 
-	assert_int_equal(parse(w, "\nlevels = warn\n", none), SW_EINVAL);
-	assert_non_null(strstr(w->err.msg, "line 2"));
-	assert_int_equal(parse(w, "", abbreviated), SW_EINVAL);
-	assert_int_equal(parse(w, "", no_value), SW_EINVAL);
-	assert_int_equal(parse(w, "", positional), SW_EINVAL);
+	assert_int_equal(parse(f, "\nlevels = warn\n", none), SW_EINVAL);
+	assert_non_null(strstr(f->err.msg, "line 2"));
+	assert_int_equal(parse(f, "", abbreviated), SW_EINVAL);
+	assert_int_equal(parse(f, "", no_value), SW_EINVAL);
+	assert_int_equal(parse(f, "", positional), SW_EINVAL);
 }
 
 static void a_flag_takes_no_argument_and_the_last_value_wins(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assert_int_equal(parse(w, "", (const char *[]){"--quiet", "--name=a", "--name=b=c", NULL}),
+	assert_int_equal(parse(f, "", (const char *[]){"--quiet", "--name=a", "--name=b=c", NULL}),
 			 0);
-	assert_true(w->quiet);
-	assert_string_equal(w->name, "b=c");
-	assert_int_equal(parse(w, "quiet = false", (const char *[]){NULL}), 0);
-	assert_false(w->quiet);
+	assert_true(f->quiet);
+	assert_string_equal(f->name, "b=c");
+	assert_int_equal(parse(f, "quiet = false", (const char *[]){NULL}), 0);
+	assert_false(f->quiet);
 }
 
 /* Expects the option to print this text and to end the process successfully. */
-static void assert_prints_and_exits(struct world *w, const char *option, const char *expected)
+static void assert_prints_and_exits(struct fixture *f, const char *option, const char *expected)
 {
 	const struct sw_option table[] = {
-		{"name", SW_OPTION_STRING, &w->name, NULL, "Name of the node"},
-		{"level", SW_OPTION_STRING, &w->level, "info", "Log level"},
+		{"name", SW_OPTION_STRING, &f->name, NULL, "Name of the node"},
+		{"level", SW_OPTION_STRING, &f->level, "info", "Log level"},
 		{0},
 	};
 	char *argv[] = {(char *)"path", (char *)option}, *text;
@@ -122,13 +124,13 @@ static void assert_prints_and_exits(struct world *w, const char *option, const c
 	fflush(NULL);
 	pid = fork();
 	if (pid == 0) {
-		if (freopen(w->path, "w", stdout) != NULL)
+		if (freopen(f->path, "w", stdout) != NULL)
 			(void)!sw_options_parse("program", table, 2, argv, NULL);
 		_exit(1);
 	}
 	assert_int_equal(waitpid(pid, &status, 0), pid);
 	assert_int_equal(status, 0);
-	assert_int_equal(sw_read_file(w->path, 1000, &text, NULL, NULL), 0);
+	assert_int_equal(sw_read_file(f->path, 1000, &text, NULL, NULL), 0);
 	assert_string_equal(text, expected);
 	free(text);
 }
@@ -155,26 +157,26 @@ static void a_missing_configuration_file_is_an_error(void **state)
 
 static void a_flag_on_the_command_line_overrides_the_file(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assert_int_equal(parse(w, "quiet = false", (const char *[]){"--quiet", NULL}), 0);
-	assert_true(w->quiet);
-	assert_int_equal(parse(w, "quiet", (const char *[]){"--quiet=false", NULL}), 0);
-	assert_false(w->quiet);
+	assert_int_equal(parse(f, "quiet = false", (const char *[]){"--quiet", NULL}), 0);
+	assert_true(f->quiet);
+	assert_int_equal(parse(f, "quiet", (const char *[]){"--quiet=false", NULL}), 0);
+	assert_false(f->quiet);
 }
 
 static void a_flag_is_true_or_false(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assert_int_equal(parse(w, "quiet = on", (const char *[]){NULL}), 0);
-	assert_true(w->quiet);
-	assert_int_equal(parse(w, "quiet = no", (const char *[]){NULL}), 0);
-	assert_false(w->quiet);
-	assert_int_equal(parse(w, "", (const char *[]){"--quiet=perhaps", NULL}), SW_EINVAL);
-	assert_string_equal(w->err.msg, "--quiet=perhaps: expected true or false");
-	assert_int_equal(parse(w, "\nquiet = perhaps", (const char *[]){NULL}), SW_EINVAL);
-	assert_non_null(strstr(w->err.msg, "line 2: quiet = perhaps: expected true or false"));
+	assert_int_equal(parse(f, "quiet = on", (const char *[]){NULL}), 0);
+	assert_true(f->quiet);
+	assert_int_equal(parse(f, "quiet = no", (const char *[]){NULL}), 0);
+	assert_false(f->quiet);
+	assert_int_equal(parse(f, "", (const char *[]){"--quiet=perhaps", NULL}), SW_EINVAL);
+	assert_string_equal(f->err.msg, "--quiet=perhaps: expected true or false");
+	assert_int_equal(parse(f, "\nquiet = perhaps", (const char *[]){NULL}), SW_EINVAL);
+	assert_non_null(strstr(f->err.msg, "line 2: quiet = perhaps: expected true or false"));
 }
 
 int main(void)
