@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-static void a_number_must_span_the_whole_text_and_be_in_range(void **state)
+static void a_number_must_be_in_range_with_nothing_around_it(void **state)
 {
 	static const char *const invalid[] = {"", "-", "1x", "1 ", " 1", "+1", "0x1", "11", "-6"};
 	uint64_t u = 0;
@@ -60,7 +60,7 @@ static void text_is_truncated_at_a_character_boundary(void **state)
 	assert_string_equal(malformed, "…");
 }
 
-static void interface_names_are_safe_in_rules(void **state)
+static void interface_names_must_be_short_and_safe_in_firewall_rules(void **state)
 {
 	(void)state;
 	assert_true(sw_is_interface_name("enp0s31f6.10-_x"));
@@ -73,41 +73,41 @@ static void a_listen_address_is_numeric_and_has_a_port(void **state)
 {
 	static const char *const invalid[] = {"10.0.0.1",     "10.0.0.1:65536", ":80",
 					      "localhost:80", "[::11:80",       "x::1]:80"};
-	struct sockaddr_storage a;
+	struct sockaddr_storage parsed;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(invalid); i++)
-		assert_int_equal(sw_listen_parse(invalid[i], &a, NULL), SW_EINVAL);
-	assert_int_equal(sw_listen_parse("[::1]:65535", &a, NULL), 0);
-	assert_int_equal(a.ss_family, AF_INET6);
+		assert_int_equal(sw_listen_parse(invalid[i], &parsed, NULL), SW_EINVAL);
+	assert_int_equal(sw_listen_parse("[::1]:65535", &parsed, NULL), 0);
+	assert_int_equal(parsed.ss_family, AF_INET6);
 }
 
 static void an_overlong_host_is_refused(void **state)
 {
 	sw_autofree char *address = sw_asprintf("%064d:80", 0);
-	struct sockaddr_storage a;
+	struct sockaddr_storage parsed;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(sw_listen_parse(address, &a, &err), SW_EINVAL);
+	assert_int_equal(sw_listen_parse(address, &parsed, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "is not address:port"));
 }
 
 static void a_port_is_exclusive_but_reusable_after_a_restart(void **state)
 {
-	sw_autoclose int fd = -1, second = -1;
+	sw_autoclose int fd = -1, second_fd = -1;
 	sw_autofree char *address = NULL;
 	int reusable = 0;
 
 	(void)state;
 	assert_int_equal(sw_listen_tcp("127.0.0.1:0", &fd, NULL), 0);
 	address = sw_asprintf("127.0.0.1:%d", sw_listen_port(fd));
-	assert_int_not_equal(sw_listen_tcp(address, &second, NULL), 0);
+	assert_int_not_equal(sw_listen_tcp(address, &second_fd, NULL), 0);
 	getsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &reusable, &(socklen_t){sizeof reusable});
 	assert_true(reusable);
 }
 
-static void an_earlier_error_does_not_affect_parsing(void **state)
+static void a_stale_errno_does_not_affect_parsing(void **state)
 {
 	(void)state;
 	errno = ERANGE;
@@ -119,14 +119,14 @@ static void an_earlier_error_does_not_affect_parsing(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_number_must_span_the_whole_text_and_be_in_range),
+		cmocka_unit_test(a_number_must_be_in_range_with_nothing_around_it),
 		cmocka_unit_test(malformed_hex_and_base64_are_refused),
 		cmocka_unit_test(text_is_truncated_at_a_character_boundary),
-		cmocka_unit_test(interface_names_are_safe_in_rules),
+		cmocka_unit_test(interface_names_must_be_short_and_safe_in_firewall_rules),
 		cmocka_unit_test(a_listen_address_is_numeric_and_has_a_port),
 		cmocka_unit_test(an_overlong_host_is_refused),
 		cmocka_unit_test(a_port_is_exclusive_but_reusable_after_a_restart),
-		cmocka_unit_test(an_earlier_error_does_not_affect_parsing),
+		cmocka_unit_test(a_stale_errno_does_not_affect_parsing),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,8 +1,8 @@
 // links: overlay
 /*
  * Changes nftables rules in the real kernel while clients connect, and checks that no connection is
- * refused. A packet that arrives just as new rules take effect may find its element in neither the
- * old rules nor the new. That is why each map lookup has a fallback rule, and maps are never
+ * refused. A packet that arrives just as new rules take effect may miss its map element in both the
+ * old rules and the new. That is why each map lookup has a fallback rule, and maps are never
  * recreated.
  */
 #include "overlay/lb.h"
@@ -19,7 +19,7 @@
 #include <sys/wait.h>
 #include <time.h>
 
-enum { STRESS_MS = 1000, NET = 78, VIP = 0x0a090101 /* 10.9.1.1 */ };
+enum { STRESS_MS = 1000, NETWORK_ID = 78, VIP = 0x0a090101 /* 10.9.1.1 */ };
 
 static struct sockaddr_in6 make_sockaddr(struct in6_addr address, uint16_t port)
 {
@@ -27,16 +27,16 @@ static struct sockaddr_in6 make_sockaddr(struct in6_addr address, uint16_t port)
 		.sin6_family = AF_INET6, .sin6_addr = address, .sin6_port = htons(port)};
 }
 
-/* ---- the other processes ---- */
+/* ---- helper processes: the client and the servers ---- */
 
 struct helper {
 	pid_t pid;
-	int in, out; /* pipes for the helper's commands and answers */
+	int command_fd, reply_fd; /* the test's ends of the pipes to and from the helper */
 };
 
-/* Results of the connecting process, in shared memory. */
+/* The client's results, in shared memory. */
 static struct client_results {
-	volatile unsigned tries, failed;
+	volatile unsigned attempts, failed;
 	int last_errno;
 } * results;
 
@@ -62,9 +62,9 @@ static struct helper helper_start(bool new_netns, void (*body)(int in, int out))
 	}
 	close(in[0]);
 	close(out[1]);
-	h.in = in[1];
-	h.out = out[0];
-	assert_int_equal(read(h.out, &ready, 1), 1);
+	h.command_fd = in[1];
+	h.reply_fd = out[0];
+	assert_int_equal(read(h.reply_fd, &ready, 1), 1);
 	return h;
 }
 
@@ -72,27 +72,27 @@ static void helper_stop(struct helper *h)
 {
 	kill(h->pid, SIGKILL);
 	waitpid(h->pid, NULL, 0);
-	close(h->in);
-	close(h->out);
+	close(h->command_fd);
+	close(h->reply_fd);
 }
 
 static void helper_send(const struct helper *h, const void *p, size_t n)
 {
-	assert_int_equal(write(h->in, p, n), n);
+	assert_int_equal(write(h->command_fd, p, n), n);
 }
 
 static void abort_connection(int fd)
 {
-	struct linger now = {.l_onoff = 1};
+	struct linger no_linger = {.l_onoff = 1};
 
-	setsockopt(fd, SOL_SOCKET, SO_LINGER, &now, sizeof now);
+	setsockopt(fd, SOL_SOCKET, SO_LINGER, &no_linger, sizeof no_linger);
 	close(fd);
 }
 
 /**
- * Accepts connections at the given address (so that an untranslated connection is refused) and
- * sends a byte to each. Clients wait for that byte, so the accept queue can't overflow while this
- * process is starved of CPU.
+ * Reads an address from `in` and listens only there, so that an untranslated connection is refused.
+ * Sends a byte on each connection. Clients wait for that byte, so the accept queue can't overflow
+ * while this process is starved of CPU.
  */
 static void serve(int in, int out)
 {
@@ -115,15 +115,18 @@ static void serve_at(const struct helper *h, struct in6_addr address, uint16_t p
 	char byte;
 
 	helper_send(h, &a, sizeof a);
-	assert_int_equal(read(h->out, &byte, 1), 1);
+	assert_int_equal(read(h->reply_fd, &byte, 1), 1);
 }
 
-/** Connects repeatedly until another command arrives. */
+/**
+ * Reads an address from `in` and connects to it repeatedly until a stop byte arrives. Then
+ * acknowledges the stop and waits for the next address.
+ */
 static void connect_repeatedly(int in, int out)
 {
 	struct pollfd p = {.fd = in, .events = POLLIN};
-	struct timeval timeout = {
-		.tv_usec = 900000}; /* shorter than the time until a lost SYN is retransmitted */
+	/* The timeout expires before a lost SYN is retransmitted. */
+	struct timeval timeout = {.tv_usec = 900000};
 	struct sockaddr_in6 a;
 	char byte;
 
@@ -139,42 +142,42 @@ static void connect_repeatedly(int in, int out)
 		} else {
 			(void)!read(fd, &byte, 1);
 		}
-		results->tries++;
+		results->attempts++;
 		abort_connection(fd);
 	}
 	if (read(in, &byte, 1) == 1 && write(out, "e", 1) == 1)
 		connect_repeatedly(in, out);
 }
 
-/* ---- a world ---- */
+/* ---- the fixture ---- */
 
-struct world {
+struct fixture {
 	struct rules_world rules;
 	struct helper client, servers[3];
 	size_t n_servers;
-	void *row; /* a row of the test's table */
+	void *gate_case; /* the entry of gate_cases that this test runs, or NULL */
 };
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 
-	w->row = *state;
-	rules_enter(&w->rules);
-	*state = w;
+	f->gate_case = *state;
+	rules_enter(&f->rules);
+	*state = f;
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	if (w->client.pid > 0)
-		helper_stop(&w->client);
-	for (size_t i = 0; i < w->n_servers; i++)
-		helper_stop(&w->servers[i]);
-	rules_leave(&w->rules);
-	free(w);
+	if (f->client.pid > 0)
+		helper_stop(&f->client);
+	for (size_t i = 0; i < f->n_servers; i++)
+		helper_stop(&f->servers[i]);
+	rules_leave(&f->rules);
+	free(f);
 	return 0;
 }
 
@@ -183,9 +186,13 @@ static long ms_between(const struct timespec *a, const struct timespec *b)
 	return (b->tv_sec - a->tv_sec) * 1000 + (b->tv_nsec - a->tv_nsec) / 1000000;
 }
 
-/** Changes the rules until the time is up; returns the number of failed connections. */
-static unsigned count_refused(struct world *w, struct in6_addr address, uint16_t port,
-			      void (*change)(struct world *w, void *arg, unsigned round), void *arg)
+/**
+ * Calls `change` repeatedly, for at least STRESS_MS, while the client connects. Returns the number
+ * of failed connections.
+ */
+static unsigned count_failures(struct fixture *f, struct in6_addr address, uint16_t port,
+			       void (*change)(struct fixture *f, void *arg, unsigned round),
+			       void *arg)
 {
 	struct sockaddr_in6 a = make_sockaddr(address, port);
 	struct timespec start, now;
@@ -194,117 +201,118 @@ static unsigned count_refused(struct world *w, struct in6_addr address, uint16_t
 
 	ns_shorten_conntrack_timeouts();
 	*results = (struct client_results){0};
-	helper_send(&w->client, &a, sizeof a);
+	helper_send(&f->client, &a, sizeof a);
 	clock_gettime(CLOCK_MONOTONIC, &start);
 	do {
-		change(w, arg, round++);
+		change(f, arg, round++);
 		clock_gettime(CLOCK_MONOTONIC, &now);
-	} while (ms_between(&start, &now) < STRESS_MS || round <= 10 || results->tries <= 100);
-	helper_send(&w->client, "x", 1);
-	assert_int_equal(read(w->client.out, &byte, 1), 1);
-	print_message("%u changes, %u connections, %u failed\n", round, results->tries,
+	} while (ms_between(&start, &now) < STRESS_MS || round <= 10 || results->attempts <= 100);
+	helper_send(&f->client, "x", 1);
+	assert_int_equal(read(f->client.reply_fd, &byte, 1), 1);
+	print_message("%u changes, %u connections, %u failed\n", round, results->attempts,
 		      results->failed);
 	return results->failed;
 }
 
 /** A one-second kernel stall looks like a lost packet, so only a repeated failure counts. */
-static void expect_none_refused(struct world *w, struct in6_addr address, uint16_t port,
-				void (*change)(struct world *w, void *arg, unsigned round),
-				void *arg)
+static void expect_no_failures(struct fixture *f, struct in6_addr address, uint16_t port,
+			       void (*change)(struct fixture *f, void *arg, unsigned round),
+			       void *arg)
 {
-	if (count_refused(w, address, port, change, arg) > 0 &&
-	    count_refused(w, address, port, change, arg) > 0)
+	if (count_failures(f, address, port, change, arg) > 0 &&
+	    count_failures(f, address, port, change, arg) > 0)
 		fail_msg("%u of %u connections failed, the last: %s", results->failed,
-			 results->tries, strerror(results->last_errno));
+			 results->attempts, strerror(results->last_errno));
 }
 
 /* ---- virtual addresses ---- */
 
-struct lb_world {
+struct vip_fixture {
 	struct seen_view seen;
 	struct lb *lb;
-	uint64_t shown;
+	uint64_t applied_generation;
 };
 
-static void apply_backends(struct world *w, struct lb_world *lb_world, unsigned round)
+static void apply_backends(struct fixture *f, struct vip_fixture *v, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	lb_refresh(lb_world->lb, lb_world->seen.view, round);
-	lb_append_commands(lb_world->lb, lb_world->shown, &text);
-	rules_load(&w->rules, &text);
-	lb_world->shown = lb_generation(lb_world->lb);
-	lb_trim_history(lb_world->lb, lb_world->shown);
+	lb_refresh(v->lb, v->seen.view, round);
+	lb_append_commands(v->lb, v->applied_generation, &text);
+	rules_load(&f->rules, &text);
+	v->applied_generation = lb_generation(v->lb);
+	lb_trim_history(v->lb, v->applied_generation);
 	sw_buf_fini(&text);
 }
 
-static void change_backends(struct world *w, void *arg, unsigned round)
+/** Drains the third task in even rounds, and restores it in odd rounds. */
+static void change_backends(struct fixture *f, void *arg, unsigned round)
 {
-	struct lb_world *lb_world = arg;
+	struct vip_fixture *v = arg;
 
-	put_task(&lb_world->seen, WEB, 3, VIP + 3, round % 2 == 0);
-	apply_backends(w, lb_world, round);
+	put_task(&v->seen, WEB, 3, VIP + 3, round % 2 == 0);
+	apply_backends(f, v, round);
 }
 
 /** Scales from three tasks to one and back. */
-static void change_two_backends(struct world *w, void *arg, unsigned round)
+static void change_two_backends(struct fixture *f, void *arg, unsigned round)
 {
-	struct lb_world *lb_world = arg;
+	struct vip_fixture *v = arg;
 
-	put_task(&lb_world->seen, WEB, 2, VIP + 2, round % 4 >= 2);
-	change_backends(w, lb_world, round);
+	put_task(&v->seen, WEB, 2, VIP + 2, round % 4 >= 2);
+	change_backends(f, v, round);
 }
 
-/** Another service appears, with up to three tasks, and disappears. */
-static void change_other_service(struct world *w, void *arg, unsigned round)
+/** Adds another service, with up to three tasks, and later removes it. */
+static void change_other_service(struct fixture *f, void *arg, unsigned round)
 {
-	struct lb_world *lb_world = arg;
+	struct vip_fixture *v = arg;
 
 	if (round % 8 == 7)
-		feed_service_removal(&lb_world->seen, OTHER);
+		feed_service_removal(&v->seen, OTHER);
 	else
-		put_service(&lb_world->seen, OTHER, VIP + 100, 0);
+		put_service(&v->seen, OTHER, VIP + 100, 0);
 	for (uint32_t i = 0; i < 3; i++)
-		put_task(&lb_world->seen, OTHER, 10 + i, VIP + 10 + i, round % 4 <= i);
-	apply_backends(w, lb_world, round);
+		put_task(&v->seen, OTHER, 10 + i, VIP + 10 + i, round % 4 <= i);
+	apply_backends(f, v, round);
 }
 
 static void changing_a_virtual_address_refuses_no_connection(void **state)
 {
-	struct world *w = *state;
-	struct lb_world lb_world = {.lb = lb_new(NET)};
+	struct fixture *f = *state;
+	struct vip_fixture v = {.lb = lb_new(NETWORK_ID)};
 
-	feed_network(&lb_world.seen, NET);
+	feed_network(&v.seen, NETWORK_ID);
 	run("ip address add 10.9.1.1/32 dev lo");
-	put_service(&lb_world.seen, WEB, VIP, 0);
+	put_service(&v.seen, WEB, VIP, 0);
 	for (uint32_t i = 1; i <= 3; i++) {
 		run("ip address add 10.9.1.%u/32 dev lo", i + 1);
-		w->servers[w->n_servers++] = helper_start(false, serve);
-		serve_at(&w->servers[i - 1], addr_mapped(VIP + i), PORT);
-		put_task(&lb_world.seen, WEB, i, VIP + i, false);
+		f->servers[f->n_servers++] = helper_start(false, serve);
+		serve_at(&f->servers[i - 1], addr_mapped(VIP + i), PORT);
+		put_task(&v.seen, WEB, i, VIP + i, false);
 	}
-	w->client = helper_start(false, connect_repeatedly);
-	apply_backends(w, &lb_world, 1);
-	expect_none_refused(w, addr_mapped(VIP), PORT, change_backends, &lb_world);
-	expect_none_refused(w, addr_mapped(VIP), PORT, change_two_backends, &lb_world);
-	expect_none_refused(w, addr_mapped(VIP), PORT, change_other_service, &lb_world);
-	lb_free(lb_world.lb);
-	view_free(lb_world.seen.view);
+	f->client = helper_start(false, connect_repeatedly);
+	apply_backends(f, &v, 1);
+	expect_no_failures(f, addr_mapped(VIP), PORT, change_backends, &v);
+	expect_no_failures(f, addr_mapped(VIP), PORT, change_two_backends, &v);
+	expect_no_failures(f, addr_mapped(VIP), PORT, change_other_service, &v);
+	lb_free(v.lb);
+	view_free(v.seen.view);
 }
 
 /* ---- published ports: the gate ---- */
 
-static void make_gate(struct world *w)
+static void set_up_gate_network(struct fixture *f)
 {
-	w->client = helper_start(true, connect_repeatedly);
-	w->servers[w->n_servers++] = helper_start(true, serve);
-	/* Skips the second during which a new address is unusable. */
+	f->client = helper_start(true, connect_repeatedly);
+	f->servers[f->n_servers++] = helper_start(true, serve);
+	/* Duplicate address detection would make a new IPv6 address unusable for a second. */
 	run("sysctl -qw net.ipv6.conf.default.accept_dad=0");
-	run("nsenter -t %d -n sysctl -qw net.ipv6.conf.default.accept_dad=0", w->client.pid);
-	run("nsenter -t %d -n sysctl -qw net.ipv6.conf.default.accept_dad=0", w->servers[0].pid);
+	run("nsenter -t %d -n sysctl -qw net.ipv6.conf.default.accept_dad=0", f->client.pid);
+	run("nsenter -t %d -n sysctl -qw net.ipv6.conf.default.accept_dad=0", f->servers[0].pid);
 	run("ip link add vx up type bridge");
-	run("ip link add up0 up type veth peer name eth0 netns %d", w->client.pid);
-	run("ip link add gw0 up type veth peer name eth0 netns %d", w->servers[0].pid);
+	run("ip link add up0 up type veth peer name eth0 netns %d", f->client.pid);
+	run("ip link add gw0 up type veth peer name eth0 netns %d", f->servers[0].pid);
 	run("sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.all.rp_filter=0 "
 	    "net.ipv6.conf.all.forwarding=1");
 	run("ip address add 192.168.77.1/24 dev up0 && ip address add fd77::1/64 dev up0 nodad && "
@@ -314,36 +322,36 @@ static void make_gate(struct world *w)
 	    "ip address add fd77::99/64 dev eth0 nodad && ip link set eth0 up && "
 	    "ip route add 198.18.0.0/15 via 192.168.77.1 && "
 	    "ip route add %s/111 via fd77::1'",
-	    w->client.pid, addr_text(ADDR_IPV6, plan_identity(0)).s);
+	    f->client.pid, addr_text(ADDR_IPV6, plan_identity(0)).s);
 	for (uint32_t i = 1; i <= 6; i++)
 		run("nsenter -t %d -n sh -c 'ip address add %s/16 dev eth0 && "
 		    "ip address add %s/112 dev eth0 nodad'",
-		    w->servers[0].pid, addr_text(ADDR_IPV4, GATEWAY + i).s,
+		    f->servers[0].pid, addr_text(ADDR_IPV4, GATEWAY + i).s,
 		    addr_text(ADDR_IPV6, GATEWAY + i).s);
 	run("nsenter -t %d -n sh -c 'ip link set eth0 up && ip route add default via 172.18.0.1 && "
 	    "ip route add default via %s'",
-	    w->servers[0].pid, addr_text(ADDR_IPV6, GATEWAY).s);
-	serve_at(&w->servers[0], in6addr_any, PORT);
+	    f->servers[0].pid, addr_text(ADDR_IPV6, GATEWAY).s);
+	serve_at(&f->servers[0], in6addr_any, PORT);
 }
 
-static void apply_gate(struct world *w, struct gate_world *g, unsigned round)
+static void apply_gate(struct fixture *f, struct gate_world *g, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
 	gate_write_next(g, round, &text);
-	rules_load(&w->rules, &text);
+	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }
 
-static void change_tasks(struct world *w, void *arg, unsigned round)
+static void change_tasks(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
 	put_task(&g->seen, WEB, 3, 0, round % 2 == 0);
-	apply_gate(w, g, round);
+	apply_gate(f, g, round);
 }
 
-static void change_ports(struct world *w, void *arg, unsigned round)
+static void change_ports(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
@@ -351,10 +359,10 @@ static void change_ports(struct world *w, void *arg, unsigned round)
 		put_service(&g->seen, OTHER, 0, PUBLISHED + 1);
 	else
 		feed_service_removal(&g->seen, OTHER);
-	apply_gate(w, g, round);
+	apply_gate(f, g, round);
 }
 
-static void change_nodes(struct world *w, void *arg, unsigned round)
+static void change_nodes(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
@@ -362,21 +370,21 @@ static void change_nodes(struct world *w, void *arg, unsigned round)
 		put_node(&g->seen, SELF + 1, UNDERLAY + 1);
 	else
 		feed_node_removal(&g->seen, SELF + 1);
-	apply_gate(w, g, round);
+	apply_gate(f, g, round);
 }
 
 /** Moves the port from one service to another in one update. */
-static void move_port(struct world *w, void *arg, unsigned round)
+static void move_port(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
 	put_port_owner(&g->seen, WEB + round % 2);
 	put_task(&g->seen, OTHER, 4, 0, false);
-	apply_gate(w, g, round);
+	apply_gate(f, g, round);
 }
 
 /** Moves the port to a new service while the old one is removed. */
-static void hand_over_port(struct world *w, void *arg, unsigned round)
+static void hand_over_port(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
 
@@ -384,11 +392,11 @@ static void hand_over_port(struct world *w, void *arg, unsigned round)
 	feed_service_removal(&g->seen, WEB + (round + 1) % 2);
 	for (uint64_t i = 1; i <= 4; i++)
 		put_task(&g->seen, WEB + round % 2, i, 0, false);
-	apply_gate(w, g, round);
+	apply_gate(f, g, round);
 }
 
 /** Takes over the rules, as a restarted agent does. */
-static void take_over(struct world *w, void *arg, unsigned round)
+static void take_over_gate(struct fixture *f, void *arg, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 	struct gate_world *g = arg;
@@ -396,43 +404,44 @@ static void take_over(struct world *w, void *arg, unsigned round)
 	put_task(&g->seen, WEB, 3, 0, round % 2 == 0);
 	gate_refresh(g->gate, g->seen.view, SELF, round);
 	gate_text_takeover(g->gate, &text);
-	rules_load(&w->rules, &text);
+	rules_load(&f->rules, &text);
 	g->shown = gate_state(g->gate);
 	sw_buf_fini(&text);
 }
 
-static struct row {
+static struct gate_case {
 	const char *name;
-	void (*change)(struct world *w, void *arg, unsigned round);
-} rows[] = {
+	void (*change)(struct fixture *f, void *arg, unsigned round);
+} gate_cases[] = {
 	{"a port whose tasks change", change_tasks},
 	{"a port while another is added and removed", change_ports},
 	{"a port while nodes join and leave", change_nodes},
 	{"a port that moves", move_port},
 	{"a port that is handed over", hand_over_port},
-	{"a gate that is taken over", take_over},
+	{"a gate that is taken over", take_over_gate},
 };
 
 static void changing_the_gate_refuses_no_connection(void **state)
 {
-	struct world *w = *state;
-	const struct row *r = w->row;
+	struct fixture *f = *state;
+	const struct gate_case *c = f->gate_case;
 	struct gate_world g;
 
-	make_gate(w);
+	set_up_gate_network(f);
 	gate_world_init(&g);
 	put_service(&g.seen, WEB, 0, PUBLISHED);
 	for (uint64_t i = 1; i <= 3; i++)
 		put_task(&g.seen, WEB, i, 0, false);
-	apply_gate(w, &g, 0);
-	expect_none_refused(w, addr_mapped(plan_identity(SELF)), PUBLISHED, r->change, &g);
-	expect_none_refused(w, addr_to_ipv6(plan_identity(SELF)), PUBLISHED, r->change, &g);
+	apply_gate(f, &g, 0);
+	expect_no_failures(f, addr_mapped(plan_identity(SELF)), PUBLISHED, c->change, &g);
+	expect_no_failures(f, addr_to_ipv6(plan_identity(SELF)), PUBLISHED, c->change, &g);
 	gate_world_fini(&g);
 }
 
 /* ---- published ports: the host ---- */
 
-static void change_entries(struct world *w, void *arg, unsigned round)
+/** Adds or removes a second published port. If `keep_base` is NULL, also reloads the base rules. */
+static void change_host_ports(struct fixture *f, void *keep_base, unsigned round)
 {
 	static const struct plan_host host = {.gateway = GATEWAY,
 					      .prefix = 16,
@@ -443,51 +452,51 @@ static void change_entries(struct world *w, void *arg, unsigned round)
 					      .encrypted_vxlan_port = 4790,
 					      .gate_interface = "xup",
 					      .wireguard_interface = "xwg"};
-	struct gate_port entries[] = {{.published = PUBLISHED}, {.published = PUBLISHED + 1}};
+	struct gate_port ports[] = {{.published = PUBLISHED}, {.published = PUBLISHED + 1}};
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
 	for (size_t i = 0; i < 2; i++)
-		assert_true(addr_bind_parse("", "", &entries[i].binding));
-	if (arg == NULL)
+		assert_true(addr_bind_parse("", "", &ports[i].binding));
+	if (keep_base == NULL)
 		nat_base_text("x", &host, &text);
-	nat_ports_text("x", &host, NULL, 0, entries, 1 + round % 2, &text);
-	rules_load(&w->rules, &text);
+	nat_ports_text("x", &host, NULL, 0, ports, 1 + round % 2, &text);
+	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }
 
-static void recreate_host_rules(struct world *w, void *arg, unsigned round)
+static void recreate_host_rules(struct fixture *f, void *arg, unsigned round)
 {
 	(void)arg;
-	change_entries(w, NULL, round);
+	change_host_ports(f, NULL, round);
 }
 
 static void changing_a_host_port_refuses_no_connection(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	run("ip address add 10.9.1.1/32 dev lo");
 	run("ip address add 198.18.0.%d/32 dev lo", SELF);
-	w->servers[w->n_servers++] = helper_start(false, serve);
-	serve_at(&w->servers[0], addr_mapped(plan_identity(SELF)), PUBLISHED);
-	w->client = helper_start(false, connect_repeatedly);
-	change_entries(w, NULL, 0);
-	expect_none_refused(w, addr_mapped(VIP), PUBLISHED, change_entries, w);
-	expect_none_refused(w, addr_mapped(VIP), PUBLISHED, recreate_host_rules, w);
+	f->servers[f->n_servers++] = helper_start(false, serve);
+	serve_at(&f->servers[0], addr_mapped(plan_identity(SELF)), PUBLISHED);
+	f->client = helper_start(false, connect_repeatedly);
+	change_host_ports(f, NULL, 0);
+	expect_no_failures(f, addr_mapped(VIP), PUBLISHED, change_host_ports, f);
+	expect_no_failures(f, addr_mapped(VIP), PUBLISHED, recreate_host_rules, f);
 }
 
 int main(void)
 {
-	struct CMUnitTest tests[SW_COUNT(rows) + 2] = {
+	struct CMUnitTest tests[SW_COUNT(gate_cases) + 2] = {
 		cmocka_unit_test_setup_teardown(changing_a_virtual_address_refuses_no_connection,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(changing_a_host_port_refuses_no_connection, setup,
 						teardown),
 	};
 
-	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		tests[i + 2] =
-			(struct CMUnitTest){rows[i].name, changing_the_gate_refuses_no_connection,
-					    setup, teardown, &rows[i]};
+	for (size_t i = 0; i < SW_COUNT(gate_cases); i++)
+		tests[i + 2] = (struct CMUnitTest){gate_cases[i].name,
+						   changing_the_gate_refuses_no_connection, setup,
+						   teardown, &gate_cases[i]};
 	if (geteuid() != 0) {
 		print_message("skipped: network namespaces need root\n");
 		return 77;

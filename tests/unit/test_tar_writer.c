@@ -20,6 +20,7 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return sw_buf_add(ctx, p, n) ? 0 : SW_ETOOBIG;
 }
 
+/* In these tests, the entry type '0' is a file, '2' a symbolic link and '5' a folder. */
 static void assert_round_trips(const struct img_tar_entry *e)
 {
 	sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(1 << 16);
@@ -42,19 +43,23 @@ static void assert_round_trips(const struct img_tar_entry *e)
 /* The digest of a layer depends on every byte, even those that readers ignore. */
 static void headers_are_written_in_one_canonical_form(void **state)
 {
-	enum { MODE = 100, UID = 108, GID = 116, SIZE = 124, MTIME = 136, SUM_END = 154 };
-	static char name[101];
+	/* Offsets in a tar header. */
+	enum { MODE = 100, UID = 108, GID = 116, SIZE = 124, MTIME = 136, CHECKSUM_END = 154 };
+	static char longest_name[101];
 	static const struct {
 		struct img_tar_entry entry;
 		const char *pax; /* the extended header, if one is needed */
-		size_t offset;
-		const char *field;
+		size_t offset;   /* of the header field to check */
+		const char *expected;
 	} rows[] = {
 		{{.type = '5', .path = "d"}, NULL, 0, "d/"},
 		{{.type = '5', .path = "d", .size = 9}, NULL, SIZE, "00000000000"},
 		{{.type = '0', .path = "a", .mtime = -1}, NULL, MTIME, "00000000000"},
-		{{.type = '0', .path = "a"}, NULL, SUM_END, ""},
-		{{.type = '2', .path = name, .target = name}, NULL, MODE, "0000000"},
+		{{.type = '0', .path = "a"}, NULL, CHECKSUM_END, ""},
+		{{.type = '2', .path = longest_name, .target = longest_name},
+		 NULL,
+		 MODE,
+		 "0000000"},
 		{{.type = '0', .path = "a", .uid = 07777777}, NULL, UID, "7777777"},
 		{{.type = '0', .path = "a", .gid = 07777777}, NULL, GID, "7777777"},
 		{{.type = '0', .path = "a", .size = 077777777777}, NULL, SIZE, "77777777777"},
@@ -69,7 +74,7 @@ static void headers_are_written_in_one_canonical_form(void **state)
 	};
 
 	(void)state;
-	memset(name, 'n', sizeof name - 1);
+	memset(longest_name, 'n', sizeof longest_name - 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_auto(sw_buf) struct sw_buf bytes = SW_BUF_INIT(1 << 16);
 		struct img_tar t = {.sink = buf_sink, .ctx = &bytes};
@@ -79,7 +84,7 @@ static void headers_are_written_in_one_canonical_form(void **state)
 		assert_int_equal(t.remaining, rows[i].entry.type == '0' ? rows[i].entry.size : 0);
 		assert_int_equal(bytes.len, rows[i].pax != NULL ? 3 * 512 : 512);
 		out = sw_buf_str(&bytes);
-		assert_string_equal(out + bytes.len - 512 + rows[i].offset, rows[i].field);
+		assert_string_equal(out + bytes.len - 512 + rows[i].offset, rows[i].expected);
 		if (rows[i].pax == NULL)
 			continue;
 		assert_string_equal(out, "PaxHeaders.0");
@@ -107,16 +112,16 @@ static void excess_data_and_oversized_attributes_are_refused(void **state)
 static void values_at_and_beyond_the_ustar_limits_survive_a_round_trip(void **state)
 {
 	(void)state;
-	for (unsigned beyond = 0; beyond <= 1; beyond++) {
-		sw_autofree char *name = sw_asprintf("%0*d", 100 + (int)beyond, 1);
+	for (unsigned excess = 0; excess <= 1; excess++) {
+		sw_autofree char *name = sw_asprintf("%0*d", 100 + (int)excess, 1);
 
 		assert_round_trips(
 			&(struct img_tar_entry){.type = '2', .path = name, .target = name});
 		assert_round_trips(&(struct img_tar_entry){.type = '0',
 							   .path = "a",
-							   .size = 077777777777ULL + beyond,
-							   .uid = 07777777 + beyond,
-							   .gid = 07777777 + beyond});
+							   .size = 077777777777ULL + excess,
+							   .uid = 07777777 + excess,
+							   .gid = 07777777 + excess});
 	}
 }
 

@@ -1,7 +1,7 @@
 // links: agent_task
 /*
  * The life of a task on its node, from assignment to removal. Images, networks and containers are
- * simulated: world->calls records the requests that a task makes, and the test answers them.
+ * simulated: fixture->calls records the requests that a task makes, and the test answers them.
  * Everything else is the agent's real code.
  */
 #include "agent/task/task.h"
@@ -23,7 +23,7 @@
 
 #include <cmocka.h>
 
-enum { TIMEOUT_MS = 10000, SETTLE_MS = 100, SERVICE = 3 };
+enum { TIMEOUT_MS = 10000, SETTLE_MS = 100, SERVICE_ID = 3 };
 
 struct rt_container {
 	struct rt_container *next;
@@ -31,37 +31,37 @@ struct rt_container {
 	rt_done done; /* callback of the last request */
 	void *ctx;
 	struct task *task;
-	bool removing; /* a removal was requested, and its callback has not returned */
+	bool removing; /* a removal or reset was requested, and its callback has not returned */
 };
 
-/* Each test has its own world. Tasks are never freed, so neither are their worlds. */
-static struct world {
-	struct world *previous;
+/* Each test has its own fixture. Tasks are never freed, so neither are their fixtures. */
+static struct fixture {
+	struct fixture *previous; /* keeps earlier fixtures from being reported as leaks */
 	uv_loop_t loop;
 	struct sw_rand rand;
 	char dir[32];
 	struct tasks_env env;
 	struct tasks *tasks;
 	struct net *net;
-	char calls[400];    /* "pull join create start …" */
-	char reported[400]; /* the states that were reported to the managers */
-	Pb__TaskState state;
+	char calls[400];           /* "pull join create start …" */
+	char reported_states[400]; /* the states that were reported to the managers */
+	Pb__TaskState state;       /* this and the next three members come from the last report */
 	uint32_t restarts;
 	bool down;
 	char message[200];
-	struct rt_container *containers;
-	img_pull_done pulled;
-	void *pulled_ctx;
-	void (*joined)(void *arg, const char *netns, const struct sw_error *err);
-	void *joined_arg;
-	bool has_image;    /* the image is present */
-	uint64_t accepted; /* the total number of connections that the task has accepted */
-	unsigned waiting;  /* connections still in its accept queue */
-	const char *policy;
+	struct rt_container *containers; /* newest first */
+	img_pull_done pull_done;
+	void *pull_ctx;
+	void (*join_done)(void *arg, const char *netns, const struct sw_error *err);
+	void *join_arg;
+	bool has_image;      /* the image is present */
+	uint64_t n_accepted; /* the total number of connections that the task has accepted */
+	unsigned n_queued;   /* connections still in its accept queue */
+	const char *pull_policy;
 	bool standalone; /* tasks are standalone containers (`docker run`) */
-	const Pb__RestartPolicy *restart;
-	bool secret; /* tasks use a secret */
-} * world;
+	const Pb__RestartPolicy *restart_policy;
+	bool uses_secret;
+} * fixture;
 
 static void append_word(char *list, size_t size, const char *word)
 {
@@ -72,7 +72,7 @@ static void append_word(char *list, size_t size, const char *word)
 
 static void record_call(const char *name)
 {
-	append_word(world->calls, sizeof world->calls, name);
+	append_word(fixture->calls, sizeof fixture->calls, name);
 }
 
 /* ---- images ---- */
@@ -82,7 +82,7 @@ int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 {
 	(void)s, (void)name;
 	*ret = NULL;
-	return world->has_image ? 0 : sw_fail(err, SW_ENOTFOUND, "not here");
+	return fixture->has_image ? 0 : sw_fail(err, SW_ENOTFOUND, "not here");
 }
 
 void img_image_free(struct img_image *i)
@@ -95,8 +95,8 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 {
 	(void)p, (void)name, (void)auth, (void)err;
 	record_call("pull");
-	world->pulled = done;
-	world->pulled_ctx = ctx;
+	fixture->pull_done = done;
+	fixture->pull_ctx = ctx;
 	return 0;
 }
 
@@ -108,8 +108,8 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 {
 	(void)n, (void)s;
 	record_call("join");
-	world->joined = done;
-	world->joined_arg = arg;
+	fixture->join_done = done;
+	fixture->join_arg = arg;
 }
 
 bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
@@ -158,8 +158,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 
 	(void)rt, (void)err;
 	snprintf(c->id, sizeof c->id, "%s", spec->id);
-	c->next = world->containers;
-	world->containers = *ret = c;
+	c->next = fixture->containers;
+	fixture->containers = *ret = c;
 	return begin_op(c, "create", done, ctx);
 }
 
@@ -217,7 +217,7 @@ void rt_exec_cancel(struct rt_exec *e)
 
 struct rt_container *rt_find(struct rt *rt, const char *id)
 {
-	struct rt_container *c = world->containers;
+	struct rt_container *c = fixture->containers;
 
 	(void)rt;
 	while (c != NULL && !sw_streq(c->id, id))
@@ -280,13 +280,13 @@ bool rt_is_mounting(const struct rt_container *c)
 uint64_t rt_accepted_count(pid_t pid)
 {
 	(void)pid;
-	return world->accepted;
+	return fixture->n_accepted;
 }
 
 unsigned rt_accept_queue_length(pid_t pid)
 {
 	(void)pid;
-	return world->waiting;
+	return fixture->n_queued;
 }
 
 /* ---- the managers ---- */
@@ -296,12 +296,12 @@ static void node_on_status(void *arg, const Pb__TaskStatus *s)
 	const char *name = task_state_of(s->state)->name;
 
 	(void)arg;
-	if (s->state != world->state)
-		append_word(world->reported, sizeof world->reported, name);
-	world->state = s->state;
-	world->restarts = s->restarts;
-	world->down = s->down;
-	snprintf(world->message, sizeof world->message, "%s", s->message);
+	if (s->state != fixture->state)
+		append_word(fixture->reported_states, sizeof fixture->reported_states, name);
+	fixture->state = s->state;
+	fixture->restarts = s->restarts;
+	fixture->down = s->down;
+	snprintf(fixture->message, sizeof fixture->message, "%s", s->message);
 }
 
 static void node_on_pulled(void *arg)
@@ -316,8 +316,8 @@ struct desired_task {
 };
 
 /*
- * Assigns several tasks of a service in one message. If they use a secret, the message is the first
- * of a session.
+ * Assigns one or two tasks of a service in one message. If they use a secret, the message is a
+ * snapshot, like the first message of a session.
  */
 static void assign_all(const struct desired_task *desired, size_t n)
 {
@@ -333,24 +333,24 @@ static void assign_all(const struct desired_task *desired, size_t n)
 	Pb__Assignments message = PB__ASSIGNMENTS__INIT;
 
 	container.image = (char *)"web:1";
-	container.pull_policy = (char *)world->policy;
+	container.pull_policy = (char *)fixture->pull_policy;
 	secret.id = ref.object_id = 11;
 	secret.spec = &secret_spec;
 	ref.name = (char *)"key";
 	container.secrets = refs;
-	container.n_secrets = world->secret;
+	container.n_secrets = fixture->uses_secret;
 	message.secrets = secrets;
-	message.n_secrets = world->secret;
-	message.snapshot = world->secret;
+	message.n_secrets = fixture->uses_secret;
+	message.snapshot = fixture->uses_secret;
 	spec.container = &container;
-	spec.standalone = world->standalone ? &standalone : NULL;
-	spec.restart = (Pb__RestartPolicy *)world->restart;
+	spec.standalone = fixture->standalone ? &standalone : NULL;
+	spec.restart = (Pb__RestartPolicy *)fixture->restart_policy;
 	revision.id = 9;
 	revision.task = &spec;
 	for (size_t i = 0; i < n; i++) {
 		pb__task__init(&stored[i]);
 		stored[i].id = desired[i].id;
-		stored[i].service_id = SERVICE;
+		stored[i].service_id = SERVICE_ID;
 		stored[i].revision_id = revision.id;
 		stored[i].slot = desired[i].slot;
 		stored[i].desired = desired[i].desired;
@@ -362,59 +362,59 @@ static void assign_all(const struct desired_task *desired, size_t n)
 	message.n_tasks = n;
 	message.revisions = revisions;
 	message.n_revisions = 1;
-	tasks_assign(world->tasks, &message);
+	tasks_assign(fixture->tasks, &message);
 }
 
-static void assign(uint64_t id, uint32_t slot, Pb__TaskState desired)
+static void assign(uint64_t task_id, uint32_t slot, Pb__TaskState desired)
 {
-	assign_all(&(struct desired_task){id, slot, desired}, 1);
+	assign_all(&(struct desired_task){task_id, slot, desired}, 1);
 }
 
-static void unassign(uint64_t id)
+static void unassign(uint64_t task_id)
 {
 	Pb__Assignments m = PB__ASSIGNMENTS__INIT;
 
-	m.removed_tasks = &id;
+	m.removed_tasks = &task_id;
 	m.n_removed_tasks = 1;
-	tasks_assign(world->tasks, &m);
+	tasks_assign(fixture->tasks, &m);
 }
 
-/* ---- time ---- */
+/* ---- running the loop ---- */
 
 static void timer_on_tick(uv_timer_t *t)
 {
 	(void)t;
 }
 
-/* Runs the loop until exactly these requests have been made, for at most `ms`. */
-static void run_until(const char *calls, uint64_t ms)
+/* Runs the loop until exactly these requests have been made, or until the timeout. */
+static void run_until(const char *calls, uint64_t timeout_ms)
 {
-	uint64_t end = sw_mono_ms() + ms;
+	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
 	uv_timer_t tick_timer;
 
-	uv_timer_init(&world->loop, &tick_timer);
+	uv_timer_init(&fixture->loop, &tick_timer);
 	uv_timer_start(&tick_timer, timer_on_tick, 0, 5);
-	while (!sw_streq(world->calls, calls) && sw_mono_ms() < end)
-		uv_run(&world->loop, UV_RUN_ONCE);
+	while (!sw_streq(fixture->calls, calls) && sw_mono_ms() < deadline_ms)
+		uv_run(&fixture->loop, UV_RUN_ONCE);
 	uv_close((uv_handle_t *)&tick_timer, NULL);
-	uv_run(&world->loop, UV_RUN_NOWAIT);
+	uv_run(&fixture->loop, UV_RUN_NOWAIT);
 }
 
 /* Expects exactly these requests, in this order. */
 static void expect_calls(const char *calls)
 {
 	run_until(calls, TIMEOUT_MS);
-	assert_string_equal(world->calls, calls);
-	world->calls[0] = 0;
+	assert_string_equal(fixture->calls, calls);
+	fixture->calls[0] = 0;
 }
 
 static void expect_no_calls(void)
 {
 	run_until("something", SETTLE_MS);
-	assert_string_equal(world->calls, "");
+	assert_string_equal(fixture->calls, "");
 }
 
-/* ---- answers ---- */
+/* ---- answering the task's requests ---- */
 
 static void complete_op(struct rt_container *c, const struct sw_error *err)
 {
@@ -430,35 +430,35 @@ static void exit_container(struct rt_container *c, int code)
 {
 	const struct rt_exit result = {.code = code};
 
-	tasks_on_exit(world->tasks, c, &result);
+	tasks_on_exit(fixture->tasks, c, &result);
 }
 
-/* ---- a node ---- */
+/* ---- setup ---- */
 
 static int setup(void **state)
 {
-	struct world *previous = world;
+	struct fixture *previous = fixture;
 	struct sw_error err;
 
 	(void)state;
-	world = sw_new(struct world);
-	world->previous = previous;
-	world->policy = "";
-	uv_loop_init(&world->loop);
-	sw_rand_init(&world->rand, 1);
-	snprintf(world->dir, sizeof world->dir, "/tmp/test-task-XXXXXX");
-	assert_non_null(mkdtemp(world->dir));
-	world->net = (struct net *)&world->loop;
-	world->env = (struct tasks_env){.loop = &world->loop,
-					.rand = &world->rand,
-					.records_dir = world->dir,
-					.hostname = "n1",
-					.arch = "x86_64",
-					.net = &world->net,
-					.on_status = node_on_status,
-					.on_pulled = node_on_pulled};
-	world->tasks = tasks_new(&world->env);
-	return tasks_load(world->tasks, &err);
+	fixture = sw_new(struct fixture);
+	fixture->previous = previous;
+	fixture->pull_policy = "";
+	uv_loop_init(&fixture->loop);
+	sw_rand_init(&fixture->rand, 1);
+	snprintf(fixture->dir, sizeof fixture->dir, "/tmp/test-task-XXXXXX");
+	assert_non_null(mkdtemp(fixture->dir));
+	fixture->net = (struct net *)&fixture->loop; /* any non-NULL pointer will do */
+	fixture->env = (struct tasks_env){.loop = &fixture->loop,
+					  .rand = &fixture->rand,
+					  .records_dir = fixture->dir,
+					  .hostname = "n1",
+					  .arch = "x86_64",
+					  .net = &fixture->net,
+					  .on_status = node_on_status,
+					  .on_pulled = node_on_pulled};
+	fixture->tasks = tasks_new(&fixture->env);
+	return tasks_load(fixture->tasks, &err);
 }
 
 static int teardown(void **state)
@@ -466,32 +466,32 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	return sw_remove_tree(world->dir, &err);
+	return sw_remove_tree(fixture->dir, &err);
 }
 
 /* Advances a task until its container is created but not started. The image is present. */
-static struct rt_container *make_container(uint64_t id, uint32_t slot)
+static struct rt_container *prepare_task(uint64_t task_id, uint32_t slot)
 {
-	world->has_image = true;
-	assign(id, slot, PB__TASK_STATE__TASK_RUNNING);
+	fixture->has_image = true;
+	assign(task_id, slot, PB__TASK_STATE__TASK_RUNNING);
 	expect_calls("join");
-	world->joined(world->joined_arg, "/ns", NULL);
+	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_calls("create");
-	return world->containers;
+	return fixture->containers;
 }
 
-static struct rt_container *run_task(uint64_t id, uint32_t slot)
+static struct rt_container *run_task(uint64_t task_id, uint32_t slot)
 {
-	struct rt_container *c = make_container(id, slot);
+	struct rt_container *c = prepare_task(task_id, slot);
 
 	complete_op(c, NULL);
 	expect_calls("start");
 	complete_op(c, NULL);
-	assert_int_equal(world->state, PB__TASK_STATE__TASK_RUNNING);
+	assert_int_equal(fixture->state, PB__TASK_STATE__TASK_RUNNING);
 	return c;
 }
 
-/* ---- tests ---- */
+/* ---- tests; most use the task with ID 5, in slot 1 ---- */
 
 static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 {
@@ -500,25 +500,25 @@ static void a_task_pulls_its_image_joins_its_networks_and_starts(void **state)
 	(void)state;
 	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_calls("pull");
-	world->pulled(NULL, "sha256:1", NULL, world->pulled_ctx);
+	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_calls("join");
-	world->joined(world->joined_arg, "/ns", NULL);
+	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_calls("create");
-	c = world->containers;
+	c = fixture->containers;
 	assert_string_equal(c->id, sw_id(5).s);
-	assert_int_equal(tasks_count_running(world->tasks), 0);
+	assert_int_equal(tasks_count_running(fixture->tasks), 0);
 	complete_op(c, NULL);
 	expect_calls("start");
 	complete_op(c, NULL);
 	expect_no_calls();
-	assert_string_equal(world->reported, "preparing ready starting running");
-	assert_int_equal(tasks_count_running(world->tasks), 1);
+	assert_string_equal(fixture->reported_states, "preparing ready starting running");
+	assert_int_equal(tasks_count_running(fixture->tasks), 1);
 }
 
 static void an_image_is_pulled_according_to_the_policy(void **state)
 {
 	static const struct {
-		const char *policy;
+		const char *pull_policy;
 		bool has_image;
 		const char *calls;
 		Pb__TaskState state;
@@ -533,14 +533,14 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		setup(state);
-		world->policy = rows[i].policy;
-		world->has_image = rows[i].has_image;
+		fixture->pull_policy = rows[i].pull_policy;
+		fixture->has_image = rows[i].has_image;
 		assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
 		if (rows[i].calls[0] != 0)
 			expect_calls(rows[i].calls);
 		else
 			expect_no_calls();
-		assert_int_equal(world->state, rows[i].state);
+		assert_int_equal(fixture->state, rows[i].state);
 		teardown(state);
 	}
 }
@@ -553,18 +553,19 @@ static void a_task_that_is_stopped_while_it_pulls_is_not_created(void **state)
 	expect_calls("pull");
 	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	expect_no_calls();
-	world->pulled(NULL, "sha256:1", NULL, world->pulled_ctx);
+	fixture->pull_done(NULL, "sha256:1", NULL, fixture->pull_ctx);
 	expect_no_calls();
-	assert_string_equal(world->reported, "preparing shutdown");
-	assert_true(tasks_task_ended(world->tasks, 5));
+	assert_string_equal(fixture->reported_states, "preparing shutdown");
+	assert_true(tasks_task_ended(fixture->tasks, 5));
 }
 
 /*
- * The managers wait before they retry a failed task, and longer if it could not even be prepared.
+ * The managers distinguish FAILED from REJECTED: the successor of a failed task is prepared during
+ * the restart delay, but that of a rejected task only after it.
  */
 static void an_error_after_the_process_started_fails_the_task(void **state)
 {
-	struct rt_container *c = make_container(5, 1);
+	struct rt_container *c = prepare_task(5, 1);
 	struct sw_error err;
 
 	(void)state;
@@ -572,20 +573,20 @@ static void an_error_after_the_process_started_fails_the_task(void **state)
 	complete_op(c, NULL);
 	expect_calls("start");
 	complete_op(c, &err);
-	assert_int_equal(world->state, PB__TASK_STATE__TASK_FAILED);
-	assert_non_null(strstr(world->message, "no such program"));
+	assert_int_equal(fixture->state, PB__TASK_STATE__TASK_FAILED);
+	assert_non_null(strstr(fixture->message, "no such program"));
 }
 
 static void a_task_whose_process_never_started_is_rejected(void **state)
 {
-	struct rt_container *c = make_container(5, 1);
+	struct rt_container *c = prepare_task(5, 1);
 	struct sw_error err;
 
 	(void)state;
 	(void)sw_fail(&err, SW_EINTERNAL, "no room");
 	complete_op(c, &err);
-	assert_int_equal(world->state, PB__TASK_STATE__TASK_REJECTED);
-	assert_string_equal(world->message, "no room");
+	assert_int_equal(fixture->state, PB__TASK_STATE__TASK_REJECTED);
+	assert_string_equal(fixture->message, "no room");
 }
 
 static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
@@ -615,13 +616,13 @@ static void a_task_that_exits_while_unhealthy_counts_as_failed(void **state)
 
 		setup(state);
 		p.condition = rows[i].condition;
-		world->restart = &p;
+		fixture->restart_policy = &p;
 		c = run_task(5, 1);
 		if (rows[i].unhealthy)
 			c->task->health_error = sw_strdup("unhealthy: no answer");
 		exit_container(c, rows[i].code);
 		assert_int_equal(c->task->step, rows[i].step);
-		assert_int_equal(world->state, rows[i].state);
+		assert_int_equal(fixture->state, rows[i].state);
 		teardown(state);
 	}
 }
@@ -640,26 +641,26 @@ static void a_container_that_exits_is_restarted_in_place(void **state)
 	(void)state;
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
 	p.delay_ms = DELAY_MS;
-	world->restart = &p;
+	fixture->restart_policy = &p;
 	c = run_task(5, 1);
 	/* Timers use the loop's clock, which may lag behind sw_mono_ms. */
-	uv_update_time(&world->loop);
-	ended_ms = uv_now(&world->loop);
+	uv_update_time(&fixture->loop);
+	ended_ms = uv_now(&fixture->loop);
 	exit_container(c, 3);
-	assert_true(world->down);
-	assert_string_equal(world->message, "restart 1 in 0.3 s: task: non-zero exit (3)");
+	assert_true(fixture->down);
+	assert_string_equal(fixture->message, "restart 1 in 0.3 s: task: non-zero exit (3)");
 	expect_calls("reset");
-	assert_true(uv_now(&world->loop) - ended_ms >= DELAY_MS);
+	assert_true(uv_now(&fixture->loop) - ended_ms >= DELAY_MS);
 	complete_op(c, NULL);
 	expect_calls("create");
-	c = world->containers;
+	c = fixture->containers;
 	complete_op(c, NULL);
 	expect_calls("start");
-	assert_true(world->down);
+	assert_true(fixture->down);
 	complete_op(c, NULL);
-	assert_false(world->down);
-	assert_int_equal(world->restarts, 1);
-	assert_string_equal(world->reported, "preparing ready starting running");
+	assert_false(fixture->down);
+	assert_int_equal(fixture->restarts, 1);
+	assert_string_equal(fixture->reported_states, "preparing ready starting running");
 }
 
 /* Secrets are not stored on disk, so a restarted agent has to get them from a manager. */
@@ -671,36 +672,36 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
 
 	(void)state;
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	world->restart = &p;
-	world->secret = true;
+	fixture->restart_policy = &p;
+	fixture->uses_secret = true;
 	c = run_task(5, 1);
-	world->tasks = tasks_new(&world->env);
-	assert_int_equal(tasks_load(world->tasks, &err), 0);
+	fixture->tasks = tasks_new(&fixture->env); /* the agent restarts */
+	assert_int_equal(tasks_load(fixture->tasks, &err), 0);
 	exit_container(c, 3);
 	expect_calls("reset");
 	complete_op(c, NULL);
 	expect_calls("join");
-	world->joined(world->joined_arg, "/ns", NULL);
+	fixture->join_done(fixture->join_arg, "/ns", NULL);
 	expect_no_calls();
 	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
 	expect_calls("create");
-	complete_op(world->containers, NULL);
+	complete_op(fixture->containers, NULL);
 	expect_calls("start");
 }
 
 /*
- * A stopping program closes its sockets, and the kernel resets the connections still in its accept
- * queue.
+ * Otherwise the stopping program would close its sockets, and the kernel would reset the
+ * connections still in its accept queue.
  */
 static void a_stop_waits_until_connections_have_drained(void **state)
 {
 	(void)state;
 	(void)run_task(5, 1);
-	world->accepted = 3;
-	world->waiting = 1;
+	fixture->n_accepted = 3;
+	fixture->n_queued = 1;
 	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 	expect_no_calls();
-	world->waiting = 0;
+	fixture->n_queued = 0;
 	expect_calls("stop");
 }
 
@@ -709,13 +710,13 @@ static void a_task_that_had_no_connections_stops_at_once(void **state)
 	(void)state;
 	(void)run_task(5, 1);
 	assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
-	assert_string_equal(world->calls, "stop");
+	assert_string_equal(fixture->calls, "stop");
 }
 
 /* The container's processes may be waiting for a file server that will come back. */
 static void a_failed_container_removal_is_retried(void **state)
 {
-	sw_autofree char *record = sw_asprintf("%s/%s", world->dir, sw_id(5).s);
+	sw_autofree char *record_path = sw_asprintf("%s/%s", fixture->dir, sw_id(5).s);
 	struct rt_container *c = run_task(5, 1);
 	struct sw_error err;
 
@@ -730,10 +731,10 @@ static void a_failed_container_removal_is_retried(void **state)
 		assert_non_null(c->task->container);
 		expect_calls("remove");
 	}
-	assert_true(sw_path_exists(record));
+	assert_true(sw_path_exists(record_path));
 	complete_op(c, NULL);
 	expect_no_calls();
-	assert_false(sw_path_exists(record));
+	assert_false(sw_path_exists(record_path));
 }
 
 /* Otherwise both containers would use the slot's volumes at once. */
@@ -751,11 +752,11 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 		old = run_task(5, 1);
 		assign(5, 1, PB__TASK_STATE__TASK_SHUTDOWN);
 		expect_calls("stop");
-		next = make_container(6, rows[i].slot);
+		next = prepare_task(6, rows[i].slot);
 		complete_op(next, NULL);
 		if (rows[i].waits) {
 			expect_no_calls();
-			assert_string_equal(world->message,
+			assert_string_equal(fixture->message,
 					    "the previous task of its slot is being stopped");
 			exit_container(old, 0);
 			expect_calls("leave start");
@@ -769,18 +770,18 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 /* The order of the tasks in the message does not matter. */
 static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **state)
 {
-	for (uint64_t next = 4; next <= 6; next += 2) { /* in either order of their IDs */
-		const struct desired_task both[] = {{next, 1, PB__TASK_STATE__TASK_RUNNING},
+	for (uint64_t next_id = 4; next_id <= 6; next_id += 2) { /* a lower ID, then a higher one */
+		const struct desired_task both[] = {{next_id, 1, PB__TASK_STATE__TASK_RUNNING},
 						    {5, 1, PB__TASK_STATE__TASK_SHUTDOWN}};
 		struct rt_container *old;
 
 		setup(state);
 		old = run_task(5, 1);
-		assign(next, 1, PB__TASK_STATE__TASK_READY);
+		assign(next_id, 1, PB__TASK_STATE__TASK_READY);
 		expect_calls("join");
-		world->joined(world->joined_arg, "/ns", NULL);
+		fixture->join_done(fixture->join_arg, "/ns", NULL);
 		expect_calls("create");
-		complete_op(world->containers, NULL);
+		complete_op(fixture->containers, NULL);
 		assign_all(both, 2);
 		expect_calls("stop");
 		expect_no_calls();
@@ -790,7 +791,7 @@ static void a_task_waits_for_a_predecessor_stopped_by_the_same_message(void **st
 	}
 }
 
-/* The container can't be removed until the failure has been handled. */
+/* The runtime refuses to remove a container until the callback of its failed reset has returned. */
 static void a_container_that_could_not_be_restarted_is_removed(void **state)
 {
 	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
@@ -800,7 +801,7 @@ static void a_container_that_could_not_be_restarted_is_removed(void **state)
 	(void)state;
 	(void)sw_fail(&err, SW_EIO, "a process does not end");
 	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	world->restart = &p;
+	fixture->restart_policy = &p;
 	c = run_task(5, 1);
 	exit_container(c, 3);
 	expect_calls("reset");
@@ -817,25 +818,26 @@ static void a_standalone_container_runs_only_on_request(void **state)
 	struct sw_error err;
 
 	(void)state;
-	world->standalone = true;
-	c = make_container(5, 1);
+	fixture->standalone = true;
+	c = prepare_task(5, 1);
 	complete_op(c, NULL);
-	assert_string_equal(world->calls, "");
-	assert_int_equal(tasks_kill(world->tasks, 5, SIGHUP, &err), SW_EPRECOND);
-	assert_int_equal(tasks_stop(world->tasks, 5, 0, -1, false, &err), SW_EEXIST);
-	assert_int_equal(tasks_start(world->tasks, 4, &err), SW_ENOTFOUND);
-	assert_int_equal(tasks_start(world->tasks, 5, &err), 0);
+	assert_string_equal(fixture->calls, "");
+	assert_int_equal(tasks_kill(fixture->tasks, 5, SIGHUP, &err), SW_EPRECOND);
+	assert_int_equal(tasks_stop(fixture->tasks, 5, 0, -1, false, &err), SW_EEXIST);
+	assert_int_equal(tasks_start(fixture->tasks, 4, &err), SW_ENOTFOUND);
+	assert_int_equal(tasks_start(fixture->tasks, 5, &err), 0);
 	expect_calls("start");
 	complete_op(c, NULL);
-	assert_int_equal(tasks_start(world->tasks, 5, &err), SW_EEXIST);
-	assert_int_equal(tasks_kill(world->tasks, 5, SIGHUP, &err), 0);
+	assert_int_equal(tasks_start(fixture->tasks, 5, &err), SW_EEXIST);
+	assert_int_equal(tasks_kill(fixture->tasks, 5, SIGHUP, &err), 0);
 	assert_true(c->task->desired_running);
-	assert_int_equal(tasks_stop(world->tasks, 5, 0, -1, false, &err), 0);
+	assert_int_equal(tasks_stop(fixture->tasks, 5, 0, -1, false, &err), 0);
 	expect_calls("kill stop");
 	exit_container(c, 0);
-	assert_null(tasks_inspectable_container(world->tasks, 5, &err));
+	assert_null(tasks_inspectable_container(fixture->tasks, 5, &err));
 	assert_false(c->task->desired_running);
-	assert_int_equal(tasks_stop(world->tasks, 5, 0, -1, true, &err), 0);
+	/* This stop also requests a restart. */
+	assert_int_equal(tasks_stop(fixture->tasks, 5, 0, -1, true, &err), 0);
 	expect_calls("reset");
 }
 
@@ -844,8 +846,8 @@ static void a_task_of_a_service_cannot_be_started_manually(void **state)
 	struct sw_error err;
 
 	(void)state;
-	(void)make_container(5, 1);
-	assert_int_equal(tasks_start(world->tasks, 5, &err), SW_EPRECOND);
+	(void)prepare_task(5, 1);
+	assert_int_equal(tasks_start(fixture->tasks, 5, &err), SW_EPRECOND);
 }
 
 int main(void)

@@ -1,9 +1,9 @@
 // links: agent_call
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * Calls that reach into a task: exec, attach, cp, port forwarding, logs, events and port checks.
- * The transcripts in data/task_calls (lib/script.h) play both the caller and the process in the
- * task.
+ * The agent's calls that access a task: exec, attach, cp, port forwarding, logs, events and port
+ * checks. The transcripts in data/task_calls (see lib/script.h for their format) play both the
+ * caller and the process in the task.
  */
 #include "agent/call/call.h"
 #include "agent/call/journal.h"
@@ -21,32 +21,32 @@
 #include <sched.h>
 #include <sys/wait.h>
 
-enum { IN, OUT, ERR, FILES, MAX_FD = 256 };
+enum { IN, OUT, ERR, N_STDIO, MAX_FD = 256 };
 
 static struct call_env env;
 static Pb__Container *container;
-static int files[FILES] = {-1, -1, -1}; /* the process's ends of the pipes */
+static int stdio_fds[N_STDIO] = {-1, -1, -1}; /* the process's ends of the pipes */
 static const struct rt_process_ops *process_ops;
 static void *process_ctx;
-static pid_t helper;           /* stands in for swarm-tar */
-static int helper_socket = -1; /* carries the helper's exit status */
+static pid_t helper_pid;       /* a child process that stands in for swarm-tar */
+static int helper_socket = -1; /* tells the helper which status to exit with */
 
-static void set_file(int i, int fd)
+static void set_stdio_fd(int i, int fd)
 {
-	sw_close_p(&files[i]);
+	sw_close_p(&stdio_fds[i]);
 	if (fd < 0)
 		return;
-	files[i] = dup(fd);
-	fcntl(files[i], F_SETFL, O_NONBLOCK);
+	stdio_fds[i] = dup(fd);
+	fcntl(stdio_fds[i], F_SETFL, O_NONBLOCK);
 }
 
-static void set_files(int in, int out, int error)
+static void set_stdio(int in_fd, int out_fd, int err_fd)
 {
-	set_file(IN, in);
-	set_file(OUT, out);
-	set_file(ERR, error);
-	script_print("files:%s%s%s", in >= 0 ? " in" : "", out >= 0 ? " out" : "",
-		     error >= 0 ? " err" : "");
+	set_stdio_fd(IN, in_fd);
+	set_stdio_fd(OUT, out_fd);
+	set_stdio_fd(ERR, err_fd);
+	script_print("files:%s%s%s", in_fd >= 0 ? " in" : "", out_fd >= 0 ? " out" : "",
+		     err_fd >= 0 ? " err" : "");
 }
 
 /* ---- the tasks ---- */
@@ -129,7 +129,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 		script_print("variable %s", *e);
 	script_print("user=%s cwd=%s tty=%d detach=%d size=%ux%u", s->user, s->cwd, s->tty,
 		     s->detach, s->columns, s->rows);
-	set_files(s->in, s->out, s->err);
+	set_stdio(s->in, s->out, s->err);
 	process_ops = ops;
 	process_ctx = ctx;
 	*ret = (struct rt_process *)c;
@@ -148,19 +148,19 @@ int rt_attach_input(const struct rt_container *c)
 
 	(void)c;
 	SW_ASSERT(pipe(fds) == 0);
-	set_file(IN, fds[0]);
+	set_stdio_fd(IN, fds[0]);
 	close(fds[0]);
 	script_print("input attached");
 	return fds[1];
 }
 
-int rt_attach_output(const struct rt_container *c, int out, int error, bool last_input,
+int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool close_input,
 		     struct sw_error *err)
 {
 	(void)c;
-	set_file(OUT, out);
-	set_file(ERR, error);
-	script_print("output attached, last_input=%d", last_input);
+	set_stdio_fd(OUT, out_fd);
+	set_stdio_fd(ERR, err_fd);
+	script_print("output attached, last_input=%d", close_input);
 	return script_injected_error("attach", err);
 }
 
@@ -171,27 +171,27 @@ char *sw_sibling_path(const char *name)
 
 int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_error *err)
 {
-	int status[2];
+	int pair[2];
 	char digit = '0';
 
 	if (script_injected_error("start", err) != 0)
 		return err->code;
-	SW_ASSERT(n == FILES + 1 && fds[FILES] >= 0 &&
-		  socketpair(AF_UNIX, SOCK_STREAM, 0, status) == 0);
+	SW_ASSERT(n == N_STDIO + 1 && fds[N_STDIO] >= 0 &&
+		  socketpair(AF_UNIX, SOCK_STREAM, 0, pair) == 0);
 	script_print("%s %s %s", argv[0], argv[1], argv[2]);
-	set_files(fds[IN], fds[OUT], fds[ERR]);
-	*ret = helper = fork();
-	if (helper == 0) {
-		dup2(status[0], STDIN_FILENO);
+	set_stdio(fds[IN], fds[OUT], fds[ERR]);
+	*ret = helper_pid = fork();
+	if (helper_pid == 0) {
+		dup2(pair[0], STDIN_FILENO);
 		close_range(STDOUT_FILENO, ~0U, 0);
 		(void)!write(STDIN_FILENO, &digit, 1);
 		(void)!read(STDIN_FILENO, &digit, 1);
 		_exit(digit - '0');
 	}
-	close(status[0]);
-	helper_socket = status[1];
-	SW_ASSERT(read(helper_socket, &digit, 1) ==
-		  1); /* the helper has closed its inherited files */
+	close(pair[0]);
+	helper_socket = pair[1];
+	/* Waits until the helper has closed its inherited files. */
+	SW_ASSERT(read(helper_socket, &digit, 1) == 1);
 	return 0;
 }
 
@@ -215,8 +215,8 @@ int connect(int fd, const struct sockaddr *to, socklen_t n)
 	SW_ASSERT(socketpair(AF_UNIX, SOCK_STREAM, 0, pair) == 0);
 	setsockopt(pair[0], SOL_SOCKET, SO_SNDBUF, &(int){1 << 16}, sizeof(int));
 	dup2(pair[0], fd);
-	set_file(IN, pair[1]);
-	set_file(OUT, pair[1]);
+	set_stdio_fd(IN, pair[1]);
+	set_stdio_fd(OUT, pair[1]);
 	close(pair[0]);
 	return close(pair[1]);
 }
@@ -227,15 +227,17 @@ const char *net_firewall_error(const struct net *n)
 	return "FORWARD drops";
 }
 
-/* A check without targets lasts until it is cancelled. */
+/*
+ * Reports each target's port as its latency. A probe without targets lasts until it is cancelled.
+ */
 void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
-		uint64_t until_ms, int stop)
+		uint64_t deadline_ms, int cancel_fd)
 {
-	script_print("probe for %d ms", (int)(until_ms - sw_mono_ms()));
+	script_print("probe for %d ms", (int)(deadline_ms - sw_mono_ms()));
 	for (size_t i = 0; i < n; i++)
 		results[i]->us = targets[i]->port;
 	if (n == 0)
-		poll(&(struct pollfd){stop, POLLIN, 0}, 1, -1);
+		poll(&(struct pollfd){cancel_fd, POLLIN, 0}, 1, -1);
 }
 
 /* ---- commands ---- */
@@ -247,24 +249,24 @@ static void do_container(char *args)
 
 static void do_event(char *args)
 {
-	static const char *const words[] = {"create",  "starting",  "start",  "fail",
-					    "healthy", "unhealthy", "kill",   "stop",
-					    "oom",     "die",       "destroy"};
+	static const char *const event_names[] = {"create",  "starting",  "start",  "fail",
+						  "healthy", "unhealthy", "kill",   "stop",
+						  "oom",     "die",       "destroy"};
 
-	for (size_t i = 0; i < SW_COUNT(words); i++)
-		if (sw_streq(args, words[i]))
+	for (size_t i = 0; i < SW_COUNT(event_names); i++)
+		if (sw_streq(args, event_names[i]))
 			journal_add(env.journal, container->assignment->task->id,
 				    (enum task_event)i);
 }
 
 static void do_out(char *args)
 {
-	SW_ASSERT(write(files[OUT], args, strlen(args)) > 0);
+	SW_ASSERT(write(stdio_fds[OUT], args, strlen(args)) > 0);
 }
 
 static void do_err(char *args)
 {
-	SW_ASSERT(write(files[ERR], args, strlen(args)) > 0);
+	SW_ASSERT(write(stdio_fds[ERR], args, strlen(args)) > 0);
 }
 
 static void do_read(char *args)
@@ -273,8 +275,8 @@ static void do_read(char *args)
 	ssize_t n, total = 0;
 
 	/* A terminal delivers its input a little later. */
-	poll(&(struct pollfd){files[IN], POLLIN, 0}, 1, -1);
-	for ((void)args; (n = read(files[IN], text, sizeof text)) > 0; script_settle())
+	poll(&(struct pollfd){stdio_fds[IN], POLLIN, 0}, 1, -1);
+	for ((void)args; (n = read(stdio_fds[IN], text, sizeof text)) > 0; script_settle())
 		total += n;
 	script_print("read %zd bytes%s", total, n == 0 ? " and the end of input" : "");
 }
@@ -282,8 +284,8 @@ static void do_read(char *args)
 static void do_close(char *args)
 {
 	(void)args;
-	for (int i = 0; i < FILES; i++)
-		set_file(i, -1);
+	for (int i = 0; i < N_STDIO; i++)
+		set_stdio_fd(i, -1);
 }
 
 static void do_terminal(char *args)
@@ -292,11 +294,11 @@ static void do_terminal(char *args)
 	int master;
 
 	do_close(args);
-	SW_ASSERT(openpty(&master, &files[OUT], NULL, NULL, NULL) == 0);
-	tcgetattr(files[OUT], &modes);
+	SW_ASSERT(openpty(&master, &stdio_fds[OUT], NULL, NULL, NULL) == 0);
+	tcgetattr(stdio_fds[OUT], &modes);
 	modes.c_lflag &= ~ECHO;
-	tcsetattr(files[OUT], TCSANOW, &modes);
-	set_file(IN, files[OUT]);
+	tcsetattr(stdio_fds[OUT], TCSANOW, &modes);
+	set_stdio_fd(IN, stdio_fds[OUT]);
 	process_ops->on_terminal(master, process_ctx);
 }
 
@@ -305,7 +307,7 @@ static void do_size(char *args)
 	struct winsize size;
 
 	(void)args;
-	SW_ASSERT(ioctl(files[IN], TIOCGWINSZ, &size) == 0);
+	SW_ASSERT(ioctl(stdio_fds[IN], TIOCGWINSZ, &size) == 0);
 	script_print("the terminal is %ux%u", size.ws_col, size.ws_row);
 }
 
@@ -320,7 +322,7 @@ static void do_helper(char *args)
 {
 	if (!sw_streq(args, "killed"))
 		SW_ASSERT(write(helper_socket, args, 1) == 1);
-	while (waitid(P_PID, (id_t)helper, &(siginfo_t){0}, WEXITED | WNOWAIT) == 0)
+	while (waitid(P_PID, (id_t)helper_pid, &(siginfo_t){0}, WEXITED | WNOWAIT) == 0)
 		script_settle();
 	sw_close_p(&helper_socket);
 }
@@ -328,38 +330,38 @@ static void do_helper(char *args)
 static void do_log(char *args)
 {
 	sw_autoclose int fd = open("log", O_WRONLY | O_APPEND | O_CREAT, 0600);
-	const char *second = transcript_word(&args);
+	const char *seconds = transcript_word(&args);
 
-	dprintf(fd, "1970-01-01T00:00:%s.000000000Z %s\n", second, args);
+	dprintf(fd, "1970-01-01T00:00:%s.000000000Z %s\n", seconds, args);
 }
 
 static void do_leaks(char *args)
 {
 	static int baseline;
-	int n = 0;
+	int n_open = 0;
 
 	do_close(args);
 	for (int fd = 0; fd < MAX_FD; fd++)
-		n += fcntl(fd, F_GETFD) >= 0;
+		n_open += fcntl(fd, F_GETFD) >= 0;
 	if (baseline != 0)
-		script_print("%d open files, %u active handles", n - baseline,
+		script_print("%d open files, %u active handles", n_open - baseline,
 			     script_loop.active_handles);
-	baseline = n;
+	baseline = n_open;
 }
 
 static const struct transcript_command commands[] = {
 	{"container", do_container}, /* FIELDS: edits the only container, that of task "a" */
-	{"event", do_event},         /* NAME */
-	{"out", do_out},             /* TEXT: the process writes it */
-	{"err", do_err},
-	{"read", do_read},         /* the process reads its input */
-	{"close", do_close},       /* the process closes its files */
-	{"terminal", do_terminal}, /* the process gets its terminal */
-	{"size", do_size},
-	{"exit", do_exit},     /* CODE: 127 means that the process could not start */
+	{"event", do_event},         /* NAME: adds the event to the journal */
+	{"out", do_out},             /* TEXT: the process writes it to stdout */
+	{"err", do_err},             /* TEXT: the process writes it to stderr */
+	{"read", do_read},           /* the process reads its input */
+	{"close", do_close},         /* the process closes its files */
+	{"terminal", do_terminal},   /* the process gets its terminal */
+	{"size", do_size},           /* prints the size of the terminal */
+	{"exit", do_exit},     /* CODE: the process exits; 127 means that it could not start */
 	{"helper", do_helper}, /* CODE|killed: swarm-tar exits, and the agent reaps it */
-	{"log", do_log},       /* SECOND STREAM F|P TEXT */
-	{"leaks", do_leaks},   /* shows the files that the agent still has open */
+	{"log", do_log},       /* SECONDS STREAM F|P TEXT: logs a full or partial line */
+	{"leaks", do_leaks},   /* counts the files and handles that the agent left open */
 	{0},
 };
 
@@ -377,14 +379,14 @@ static const struct script_method methods[] = {
 int main(void)
 {
 	static struct net *const net = (struct net *)&env;
-	static const uint64_t node = 9;
+	static const uint64_t node_id = 9;
 
 	script_init();
 	env = (struct call_env){.loop = &script_loop,
 				.journal = journal_new(NULL),
 				.net = &net,
 				.hostname = "n1",
-				.node_id = &node};
+				.node_id = &node_id};
 	container = msg_text_read(&pb__container__descriptor,
 				  "assignment { service_name: web task { id: a service_id: s } } "
 				  "status { } revision { task { container { } } }");

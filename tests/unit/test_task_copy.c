@@ -12,17 +12,17 @@
 #include <fcntl.h>
 #include <signal.h>
 
-/* ---- the container, and the program ---- */
+/* ---- the container and swarm-tar ---- */
 
-static const char *error_text; /* message on standard error; the program fails if set */
-static int fatal_signal;
-static size_t size; /* size of the stream */
+static const char *error_text; /* if set, swarm-tar prints this to stderr and fails */
+static int fatal_signal;       /* if set, swarm-tar is killed by this signal */
+static size_t archive_size;    /* the number of bytes that swarm-tar writes */
 
 struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint64_t task_id,
 						 struct sw_error *err)
 {
 	(void)tasks, (void)task_id, (void)err;
-	return (struct rt_container *)&error_text;
+	return (struct rt_container *)&error_text; /* any non-NULL pointer will do */
 }
 
 int rt_inside_open_root(const struct rt_container *c, int *ret_fd, struct sw_error *err)
@@ -44,12 +44,13 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 	if (*ret != 0)
 		return 0;
 	alarm(LIMIT_MS / 1000); /* if the test fails, the writes would block forever */
-	for (size_t done = 0; done < size;) {
+	for (size_t total = 0; total < archive_size;) {
 		static const char block[65536];
-		size_t left = size - done;
-		ssize_t written = write(fds[1], block, left < sizeof block ? left : sizeof block);
+		size_t remaining = archive_size - total;
+		ssize_t written =
+			write(fds[1], block, remaining < sizeof block ? remaining : sizeof block);
 
-		done += written > 0 ? (size_t)written : 0;
+		total += written > 0 ? (size_t)written : 0;
 	}
 	if (error_text != NULL)
 		(void)!write(fds[2], error_text, strlen(error_text));
@@ -72,7 +73,7 @@ static const struct rpc_method served_methods[] = {
 	{0},
 };
 
-/* Returns the server's end of the copy, or NULL if there is none. */
+/* Returns the server's stream for the copy, or NULL if there is none. */
 static const struct rpc_stream *served_stream(const struct world *w)
 {
 	const struct conn *c = sw_list_entry(w->server->conns.next, struct conn, link);
@@ -82,8 +83,8 @@ static const struct rpc_stream *served_stream(const struct world *w)
 	return sw_list_entry(c->streams.next, struct rpc_stream, link);
 }
 
-/* If `slow` is set, the caller reads nothing until the server's queue is full. */
-static void run_copy(struct world *w, bool slow)
+/* If `slow_reader` is set, the caller reads nothing until the server's queue is full. */
+static void run_copy(struct world *w, bool slow_reader)
 {
 	static const struct rpc_stream_ops ops = {.on_message = client_on_data,
 						  .on_end = cli_on_end};
@@ -106,13 +107,13 @@ static void run_copy(struct world *w, bool slow)
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	rpc_stream_pause(s, slow);
-	while (slow &&
+	rpc_stream_pause(s, slow_reader);
+	while (slow_reader &&
 	       (served_stream(w) == NULL || rpc_stream_queued(served_stream(w)) < RPC_QUEUE_BYTES))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	rpc_stream_pause(s, false);
 	run_until(w, &w->ends, 1);
-	assert_int_equal(w->bytes, size);
+	assert_int_equal(w->bytes, archive_size);
 }
 
 static void a_successful_copy_delivers_all_data(void **state)
@@ -121,7 +122,7 @@ static void a_successful_copy_delivers_all_data(void **state)
 
 	error_text = NULL;
 	fatal_signal = 0;
-	size = 4;
+	archive_size = 4;
 	run_copy(w, false);
 	assert_int_equal(w->end.code, 0);
 }
@@ -132,7 +133,7 @@ static void a_large_copy_delivers_all_data_to_a_slow_reader(void **state)
 
 	error_text = NULL;
 	fatal_signal = 0;
-	size = 8 << 20;
+	archive_size = 8 << 20;
 	run_copy(w, true);
 	assert_int_equal(w->end.code, 0);
 }
@@ -143,19 +144,19 @@ static void a_failed_copy_reports_the_reason(void **state)
 
 	error_text = "etc: no such file";
 	fatal_signal = 0;
-	size = 4;
+	archive_size = 4;
 	run_copy(w, false);
 	assert_int_equal(w->end.code, SW_EPRECOND);
 	assert_string_equal(w->end.msg, error_text);
 }
 
-static void a_copy_fails_if_its_program_is_killed(void **state)
+static void a_copy_fails_if_swarm_tar_is_killed(void **state)
 {
 	struct world *w = *state;
 
 	error_text = NULL;
 	fatal_signal = SIGKILL;
-	size = 4;
+	archive_size = 4;
 	run_copy(w, false);
 	assert_int_equal(w->end.code, SW_EPRECOND);
 }
@@ -168,7 +169,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_large_copy_delivers_all_data_to_a_slow_reader,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_failed_copy_reports_the_reason, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_copy_fails_if_its_program_is_killed, setup,
+		cmocka_unit_test_setup_teardown(a_copy_fails_if_swarm_tar_is_killed, setup,
 						teardown),
 	};
 

@@ -15,10 +15,11 @@
 static struct {
 	const struct rt_process_ops *ops;
 	void *ctx;
-	unsigned started, stopped;
+	unsigned n_starts, n_stops;
 } process;
-static int *output; /* if set, receives duplicates of the next process's stdout and stderr */
-static size_t received[2];
+/* If set, this array receives duplicates of the next process's stdout and stderr. */
+static int *output_fds;
+static size_t received_bytes[2]; /* from stdout and from stderr */
 
 struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
 				     struct sw_error *err)
@@ -40,13 +41,13 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *s,
 {
 	(void)c, (void)err;
 	assert_string_equal(s->argv[0], "sleep");
-	if (output != NULL) {
-		output[0] = dup(s->out);
-		take_ptr(&output)[1] = dup(s->err);
+	if (output_fds != NULL) {
+		output_fds[0] = dup(s->out);
+		take_ptr(&output_fds)[1] = dup(s->err);
 	}
 	process.ops = ops;
 	process.ctx = ctx;
-	process.started++;
+	process.n_starts++;
 	*ret = (struct rt_process *)&process;
 	return 0;
 }
@@ -62,16 +63,17 @@ void rt_process_stop(struct rt_process *p, uint64_t grace_ms)
 {
 	(void)p;
 	assert_true(grace_ms > 0);
-	process.stopped++;
+	process.n_stops++;
 }
 
+/* Counts the output, and stores the exit code in the fixture's byte counter. */
 static void client_on_reply(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ExecReply *r = (const Pb__ExecReply *)m;
 
 	(void)s;
-	received[0] += r->out.len;
-	received[1] += r->err.len;
+	received_bytes[0] += r->out.len;
+	received_bytes[1] += r->err.len;
 	if (r->ended)
 		((struct world *)arg)->bytes = (size_t)r->code;
 }
@@ -109,7 +111,7 @@ static struct rpc_stream *start_exec(struct world *w, struct call_env *env, bool
 	request.start = &start;
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
-	run_until(w, &process.started, 1);
+	run_until(w, &process.n_starts, 1);
 	return s;
 }
 
@@ -119,7 +121,7 @@ static void a_command_is_stopped_when_its_caller_cancels(void **state)
 	struct call_env env = {.hostname = "n1"};
 
 	rpc_stream_cancel(start_exec(w, &env, false));
-	run_until(w, &process.stopped, 1);
+	run_until(w, &process.n_stops, 1);
 	end_process(137);
 }
 
@@ -133,7 +135,7 @@ static void the_caller_gets_the_exit_code(void **state)
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, 0);
 	assert_int_equal(w->bytes, 3);
-	assert_int_equal(process.stopped, 0);
+	assert_int_equal(process.n_stops, 0);
 }
 
 static void invalid_commands_are_not_started(void **state)
@@ -180,11 +182,12 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	size_t written = 0;
 	int fds[2];
 
-	output = fds;
+	output_fds = fds;
 	s = start_exec(w, &env, false);
 	rpc_stream_pause(s, true);
 	assert_int_equal(write(fds[1], "e", 1), 1);
 	fcntl(fds[0], F_SETFL, O_NONBLOCK);
+	/* Writes until the pipe stays full, which shows that the agent has stopped reading. */
 	for (int stalled = 0; stalled < 100; uv_run(&w->loop, UV_RUN_NOWAIT)) {
 		bool accepted = write(fds[0], chunk, sizeof chunk) > 0;
 
@@ -204,8 +207,8 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	uv_close((uv_handle_t *)&timer, NULL);
 	rpc_stream_pause(s, false);
 	run_until(w, &w->ends, 1);
-	assert_int_equal(received[0], written);
-	assert_int_equal(received[1], 1);
+	assert_int_equal(received_bytes[0], written);
+	assert_int_equal(received_bytes[1], 1);
 	assert_int_equal(w->bytes, 3);
 	close(fds[0]);
 	close(fds[1]);

@@ -13,9 +13,10 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
+/* The server that runs in the simulated task. */
 static struct {
-	int listener, netns;
-	int blocker; /* a connection that fills the listen queue, or -1 */
+	int listen_fd, netns_fd;
+	int blocker_fd; /* a connection that fills the listen queue, or -1 */
 	char received[20];
 } service;
 
@@ -29,7 +30,7 @@ struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id
 int rt_inside_open_netns(const struct rt_container *c, int *ret_fd, struct sw_error *err)
 {
 	(void)c, (void)err;
-	*ret_fd = dup(service.netns);
+	*ret_fd = dup(service.netns_fd);
 	return 0;
 }
 
@@ -40,10 +41,10 @@ static void open_listener(bool is_busy)
 	struct ifreq up = {.ifr_name = "lo", .ifr_flags = IFF_UP};
 
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
-	service.netns = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
-	service.listener = socket(AF_INET, SOCK_STREAM, 0);
-	service.blocker = is_busy ? socket(AF_INET, SOCK_STREAM, 0) : -1;
-	assert_int_equal(ioctl(service.listener, SIOCSIFFLAGS, &up), 0);
+	service.netns_fd = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
+	service.listen_fd = socket(AF_INET, SOCK_STREAM, 0);
+	service.blocker_fd = is_busy ? socket(AF_INET, SOCK_STREAM, 0) : -1;
+	assert_int_equal(ioctl(service.listen_fd, SIOCSIFFLAGS, &up), 0);
 	assert_int_equal(setns(original_netns, CLONE_NEWNET), 0);
 }
 
@@ -54,12 +55,12 @@ static void *serve(void *arg)
 	int fd;
 
 	(void)arg;
-	if (service.blocker >= 0) {
+	if (service.blocker_fd >= 0) {
 		uv_sleep(1500); /* the service is busy until after TCP's first retransmission */
-		close(accept(service.listener, NULL, NULL));
-		close(service.blocker);
+		close(accept(service.listen_fd, NULL, NULL));
+		close(service.blocker_fd);
 	}
-	fd = accept(service.listener, NULL, NULL);
+	fd = accept(service.listen_fd, NULL, NULL);
 	memset(service.received, 0, sizeof service.received);
 	assert_int_equal(write(fd, "hello", 5), 5);
 	shutdown(fd, SHUT_WR);
@@ -76,7 +77,7 @@ static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 	(void)s;
 	w->bytes += r->data.len;
-	w->messages += r->end;
+	w->messages += r->end; /* counts only the reply that ends the task's output */
 }
 
 static const struct rpc_method served_methods[] = {
@@ -92,8 +93,9 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	struct call_env env = {.loop = &w->loop};
 	const struct rpc_table tables[] = {{served_methods, &env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	socklen_t n = sizeof a;
+	struct sockaddr_in address = {.sin_family = AF_INET,
+				      .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t len = sizeof address;
 	Pb__ForwardRequest request = PB__FORWARD_REQUEST__INIT;
 	Pb__ForwardStart start = PB__FORWARD_START__INIT;
 	Pb__TaskLocation location = PB__TASK_LOCATION__INIT;
@@ -103,11 +105,11 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	if (geteuid() != 0)
 		skip();
 	open_listener(is_busy);
-	assert_int_equal(bind(service.listener, (struct sockaddr *)&a, n), 0);
-	assert_int_equal(getsockname(service.listener, (struct sockaddr *)&a, &n), 0);
-	assert_int_equal(listen(service.listener, is_busy ? 0 : 1), 0);
+	assert_int_equal(bind(service.listen_fd, (struct sockaddr *)&address, len), 0);
+	assert_int_equal(getsockname(service.listen_fd, (struct sockaddr *)&address, &len), 0);
+	assert_int_equal(listen(service.listen_fd, is_busy ? 0 : 1), 0);
 	if (is_busy)
-		assert_int_equal(connect(service.blocker, (struct sockaddr *)&a, n), 0);
+		assert_int_equal(connect(service.blocker_fd, (struct sockaddr *)&address, len), 0);
 	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
 	w->server = rpc_server_new(&w->loop, &options);
 	listen_on(w, w->server, "127.0.0.1:0");
@@ -115,7 +117,7 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
 	location.task_id = 5;
 	start.at = &location;
-	start.port = ntohs(a.sin_port);
+	start.port = ntohs(address.sin_port);
 	request.part_case = PB__FORWARD_REQUEST__PART_START;
 	request.start = &start;
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, w);
@@ -131,8 +133,8 @@ static void forward_one_connection(struct world *w, bool is_busy)
 	assert_int_equal(w->end.code, 0);
 	pthread_join(thread, NULL);
 	assert_string_equal(service.received, "bye");
-	close(service.listener);
-	close(service.netns);
+	close(service.listen_fd);
+	close(service.netns_fd);
 }
 
 static void each_direction_is_closed_separately(void **state)

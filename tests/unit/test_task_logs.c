@@ -8,14 +8,14 @@
 
 enum { MAX_TASKS = 4 };
 
-static const uint64_t node = 9;
+static const uint64_t node_id = 9;
 
 /* ---- the tasks ---- */
 
 static struct {
-	char path[MAX_TASKS][80];
+	char log_path[MAX_TASKS][80]; /* each also serves as the task's container */
 	size_t n;
-	bool ended;
+	bool all_ended;
 } tasks;
 
 const char *rt_log_path(const struct rt_container *c)
@@ -38,7 +38,7 @@ void tasks_each_container(const struct tasks *all,
 		t.slot = (uint32_t)i + 1;
 		a.task = &t;
 		a.service_name = (char *)"web";
-		cb(&a, (const struct rt_container *)tasks.path[i], arg);
+		cb(&a, (const struct rt_container *)tasks.log_path[i], arg);
 	}
 }
 
@@ -50,24 +50,25 @@ char *task_display_name(const Pb__TaskAssignment *a)
 bool tasks_task_ended(const struct tasks *all, uint64_t task_id)
 {
 	(void)all, (void)task_id;
-	return tasks.ended;
+	return tasks.all_ended;
 }
 
-static void write_line(size_t i, const char *text)
+static void write_line(size_t task_index, const char *text)
 {
-	FILE *f = fopen(tasks.path[i], "a");
+	FILE *f = fopen(tasks.log_path[task_index], "a");
 
 	assert_non_null(f);
 	fprintf(f, "2026-12-17T10:00:00.000000000Z stdout F %s\n", text);
 	fclose(f);
 }
 
-static size_t add_task(const char *dir, unsigned lines)
+/* Adds a task whose log has the lines "SLOT-1", "SLOT-2" and so on. */
+static size_t add_task(const char *dir, unsigned n_lines)
 {
 	size_t i = tasks.n++;
 
-	snprintf(tasks.path[i], sizeof tasks.path[i], "%s/%zu", dir, i);
-	for (unsigned k = 1; k <= lines; k++) {
+	snprintf(tasks.log_path[i], sizeof tasks.log_path[i], "%s/%zu", dir, i);
+	for (unsigned k = 1; k <= n_lines; k++) {
 		char text[20];
 
 		snprintf(text, sizeof text, "%zu-%u", i + 1, k);
@@ -80,7 +81,7 @@ static size_t add_task(const char *dir, unsigned lines)
 
 static struct {
 	char text[4000];
-	unsigned lines, ends;
+	unsigned lines, ends; /* the numbers of lines and of ended streams */
 } received;
 
 static void reader_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -89,7 +90,7 @@ static void reader_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void
 	size_t n = strlen(received.text);
 
 	(void)s, (void)arg;
-	assert_int_equal(l->node_id, node);
+	assert_int_equal(l->node_id, node_id);
 	snprintf(received.text + n, sizeof received.text - n, "%s:%.*s ", l->task, (int)l->line.len,
 		 l->line.data);
 	received.lines++;
@@ -113,7 +114,7 @@ static struct rpc_stream *request_logs(struct world *w, const struct call_env *e
 {
 	static const struct rpc_stream_ops ops = {.on_message = reader_on_line,
 						  .on_end = reader_on_end};
-	static uint64_t service = 7;
+	static uint64_t service_id = 7;
 	const struct rpc_table tables[] = {{served_methods, (void *)env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	struct rpc_stream *s;
@@ -123,7 +124,7 @@ static struct rpc_stream *request_logs(struct world *w, const struct call_env *e
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
-	request->service_ids = &service;
+	request->service_ids = &service_id;
 	request->n_service_ids = 1;
 	s = rpc_call(w->channel, &served_methods[0], 0, &ops, NULL);
 	assert_true(rpc_stream_send(s, &request->base));
@@ -140,7 +141,7 @@ static int fixture_setup(void **state)
 static void tail_applies_to_each_task(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
+	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct sw_error err;
@@ -155,10 +156,10 @@ static void tail_applies_to_each_task(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void a_followed_log_includes_new_tasks_and_last_lines(void **state)
+static void a_followed_log_includes_new_tasks_and_final_lines(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
+	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct sw_error err;
@@ -173,7 +174,7 @@ static void a_followed_log_includes_new_tasks_and_last_lines(void **state)
 	run_until(w, &received.lines, 4);
 	assert_string_equal(received.text, "web.1:1-3 web.2:2-1 web.2:2-2 web.2:2-3 ");
 	write_line(0, "last");
-	tasks.ended = true;
+	tasks.all_ended = true;
 	run_until(w, &received.ends, 1);
 	assert_non_null(strstr(received.text, "web.1:last"));
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
@@ -182,7 +183,7 @@ static void a_followed_log_includes_new_tasks_and_last_lines(void **state)
 static void the_log_of_a_task_stays_open_until_the_task_has_ended(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
+	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 
@@ -196,7 +197,7 @@ static void the_log_of_a_task_stays_open_until_the_task_has_ended(void **state)
 	write_line(0, "next");
 	run_until(w, &received.lines, 2);
 	write_line(0, "last");
-	tasks.ended = true;
+	tasks.all_ended = true;
 	run_until(w, &received.ends, 1);
 	assert_string_equal(received.text, "web.1:1-1 web.1:next web.1:last ");
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
@@ -205,7 +206,7 @@ static void the_log_of_a_task_stays_open_until_the_task_has_ended(void **state)
 static void a_long_log_arrives_in_full(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
+	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 
@@ -233,7 +234,7 @@ static bool is_open(const char *path)
 static void the_log_of_a_removed_task_is_closed(void **state)
 {
 	struct world *w = *state;
-	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node};
+	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
 	char dir[] = "/tmp/test_task_logs.XXXXXX";
 	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
 	struct rpc_stream *s;
@@ -248,13 +249,13 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 	write_line(0, "next");
 	write_line(1, "last");
 	tasks.n = 1;
-	tasks.ended = true;
+	tasks.all_ended = true;
 	run_until(w, &received.lines, 4);
-	assert_true(is_open(tasks.path[0]));
-	assert_false(is_open(tasks.path[1]));
+	assert_true(is_open(tasks.log_path[0]));
+	assert_false(is_open(tasks.log_path[1]));
 	rpc_stream_set_ops(s, NULL, NULL);
 	rpc_stream_cancel(s);
-	while (is_open(tasks.path[0]))
+	while (is_open(tasks.log_path[0]))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
@@ -263,7 +264,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(tail_applies_to_each_task, fixture_setup, teardown),
-		cmocka_unit_test_setup_teardown(a_followed_log_includes_new_tasks_and_last_lines,
+		cmocka_unit_test_setup_teardown(a_followed_log_includes_new_tasks_and_final_lines,
 						fixture_setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_log_of_a_task_stays_open_until_the_task_has_ended, fixture_setup,

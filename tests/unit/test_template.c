@@ -1,5 +1,8 @@
 // links: base
-/* What templates render, and the positions and reasons that their errors report. */
+/*
+ * What templates render, and the positions and reasons that their errors report. "The check" is the
+ * check_only mode, which validates a template before its values are known.
+ */
 #include "base/mem.h"
 #include "base/str.h"
 #include "base/template.h"
@@ -20,6 +23,7 @@ static json_t *sample_data(void)
 			 "Unknown");
 }
 
+/* Returns "FUNCTION:KEY", or fails for the key "none". Counts its calls in `arg`. */
 static int lookup(void *arg, const char *function, const char *key, json_t **ret,
 		  struct sw_error *err)
 {
@@ -30,13 +34,15 @@ static int lookup(void *arg, const char *function, const char *key, json_t **ret
 	return 0;
 }
 
-static const char *const lookups[] = {"env", "secret", NULL};
+static const char *const lookup_names[] = {"env", "secret", NULL};
 
 /* Returns the rendered text or the error message. */
-static char *expand(const char *text, bool check, unsigned *calls)
+static char *expand(const char *text, bool check_only, unsigned *n_lookups)
 {
-	const struct template_rules rules = {
-		.check_only = check, .lookup_names = lookups, .lookup = lookup, .arg = calls};
+	const struct template_rules rules = {.check_only = check_only,
+					     .lookup_names = lookup_names,
+					     .lookup = lookup,
+					     .arg = n_lookups};
 	struct sw_buf out = SW_BUF_INIT(200);
 	struct sw_error err = {0};
 	json_t *data = sample_data();
@@ -48,36 +54,36 @@ static char *expand(const char *text, bool check, unsigned *calls)
 	return s;
 }
 
-static void assert_renders(const char *text, const char *want)
+static void assert_renders(const char *text, const char *expected)
 {
-	unsigned calls = 0;
-	sw_autofree char *rendered = expand(text, false, &calls);
-	sw_autofree char *result = expand(text, true, &calls);
+	unsigned n_lookups = 0;
+	sw_autofree char *rendered = expand(text, false, &n_lookups);
+	sw_autofree char *checked = expand(text, true, &n_lookups);
 
-	assert_string_equal(rendered, want);
-	assert_null(strstr(result, "template:")); /* a valid template passes the check */
+	assert_string_equal(rendered, expected);
+	assert_null(strstr(checked, "template:")); /* a valid template passes the check */
 }
 
-static void assert_refused(const char *text, const char *want)
+static void assert_refused(const char *text, const char *expected)
 {
-	unsigned calls = 0;
-	sw_autofree char *rendered = expand(text, false, &calls);
+	unsigned n_lookups = 0;
+	sw_autofree char *message = expand(text, false, &n_lookups);
 
-	assert_string_equal(rendered, want);
+	assert_string_equal(message, expected);
 }
 
 /*
  * Asserts that both rendering and the check refuse the template, and that the check looks up no
  * value.
  */
-static void assert_check_refuses(const char *text, const char *want)
+static void assert_check_refuses(const char *text, const char *expected)
 {
-	unsigned calls = 0;
-	sw_autofree char *result = expand(text, true, &calls);
+	unsigned n_lookups = 0;
+	sw_autofree char *message = expand(text, true, &n_lookups);
 
-	assert_string_equal(result, want);
-	assert_int_equal(calls, 0);
-	assert_refused(text, want);
+	assert_string_equal(message, expected);
+	assert_int_equal(n_lookups, 0);
+	assert_refused(text, expected);
 }
 
 static void text_and_fields_are_printed(void **state)
@@ -123,15 +129,15 @@ static void pipelines_and_functions_work(void **state)
 	assert_renders("{{env \"A\" | secret}}", "secret:env:A");
 }
 
-static void functions_refuse_arguments_that_do_not_fit(void **state)
+static void functions_refuse_unsuitable_arguments(void **state)
 {
 	static const char *const texts[] = {"{{slice .List 2 1}}", "{{slice .N}}",
 					    "{{lt \"a\" 1}}"};
-	unsigned calls = 0;
+	unsigned n_lookups = 0;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(texts); i++) {
-		sw_autofree char *result = expand(texts[i], false, &calls);
+		sw_autofree char *result = expand(texts[i], false, &n_lookups);
 
 		assert_non_null(sw_skip_prefix(result, "template:1:3: "));
 	}
@@ -162,7 +168,7 @@ static void branches_and_loops_work(void **state)
 	assert_renders("{{range split \"\" \",\"}}[{{.}}]{{end}}", "[]");
 	assert_renders("{{with .Sub}}{{.Deep}}{{$.Name}}{{end}}", "xweb");
 	assert_renders("{{with \"\"}}a{{else}}b{{end}}", "b");
-	/* Branches that are not taken request no values. */
+	/* Branches that are not taken are not evaluated. */
 	assert_renders("{{if false}}{{secret \"none\"}}{{end}}", "");
 	assert_renders("{{if false}}{{if secret \"none\"}}{{end}}{{end}}", "");
 	assert_renders("{{if false}}{{lt 1 \"a\" | not}}{{end}}", "");
@@ -190,12 +196,12 @@ static void errors_name_their_position(void **state)
 
 static void unreached_branches_are_checked(void **state)
 {
-	unsigned calls = 0;
-	sw_autofree char *unknown_field = expand("{{if false}}{{.Nope}}{{end}}", true, &calls);
+	unsigned n_lookups = 0;
+	sw_autofree char *unknown_field = expand("{{if false}}{{.Nope}}{{end}}", true, &n_lookups);
 	sw_autofree char *unknown_function =
-		expand("{{range split \"\" \"\"}}{{nope}}{{end}}", true, &calls);
+		expand("{{range split \"\" \"\"}}{{nope}}{{end}}", true, &n_lookups);
 	sw_autofree char *null_value =
-		expand("{{.Unknown.what.ever}}{{index .Unknown \"x\"}}", true, &calls);
+		expand("{{.Unknown.what.ever}}{{index .Unknown \"x\"}}", true, &n_lookups);
 
 	(void)state;
 	assert_string_equal(unknown_field, "template:1:15: can't evaluate field Nope");
@@ -215,11 +221,11 @@ static void the_check_accepts_expressions_that_depend_on_unknown_values(void **s
 		"{{$a := .Sub}}{{if .Unknown}}{{$a = .Map}}{{end}}{{$a.k1}}",
 		"{{$a := .Sub}}{{if .Unknown}}{{$a = .Map}}{{end}}{{$a.Deep}}",
 	};
-	unsigned calls = 0;
+	unsigned n_lookups = 0;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(texts); i++) {
-		sw_autofree char *result = expand(texts[i], true, &calls);
+		sw_autofree char *result = expand(texts[i], true, &n_lookups);
 
 		if (strstr(result, "template:") != NULL)
 			fail_msg("%s: %s", texts[i], result);
@@ -353,7 +359,7 @@ static void loops_without_output_are_bounded(void **state)
 	assert_int_equal(template_render("{{if false}}{{range $}}{{range $}}{{end}}{{end}}{{end}}",
 					 list, &out, &err),
 			 0);
-	/* Actions without an expression count too. */
+	/* Comments count toward the work limit too. */
 	sw_buf_adds(&comments, "{{range $}}");
 	for (int i = 0; i < 1000; i++)
 		sw_buf_adds(&comments, "{{/**/}}");
@@ -422,14 +428,14 @@ static void the_examples_in_dockers_manual_work(void **state)
 
 static void values_and_variables_are_bounded(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf many = SW_BUF_INIT(1000);
+	sw_auto(sw_buf) struct sw_buf declarations = SW_BUF_INIT(1000);
 
 	(void)state;
 	/* Each call of json doubles the number of backslashes. */
 	assert_refused("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = json "
 		       "$a}}{{end}}",
 		       "template:1:67: an argument of json is too long");
-	/* Large values count as many steps. */
+	/* An operation on a large value counts as many steps toward the work limit. */
 	assert_refused(
 		"{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		"$a}}{{end}}{{range split `,,,,,,,,,` `,`}}{{if split $a `a`}}{{end}}{{end}}",
@@ -439,19 +445,19 @@ static void values_and_variables_are_bounded(void **state)
 		       "$a}}{{end}}{{end}}",
 		       "template:1:128: too long");
 	for (int i = 0; i < 33; i++)
-		sw_buf_adds(&many, "{{$a:=1}}");
-	assert_check_refuses(sw_buf_str(&many), "template:1:291: too many variables");
+		sw_buf_adds(&declarations, "{{$a:=1}}");
+	assert_check_refuses(sw_buf_str(&declarations), "template:1:291: too many variables");
 }
 
-static void the_limits_can_be_used_in_full(void **state)
+static void templates_exactly_at_the_limits_are_accepted(void **state)
 {
-	sw_auto(sw_buf) struct sw_buf many = SW_BUF_INIT(1000);
+	sw_auto(sw_buf) struct sw_buf declarations = SW_BUF_INIT(1000);
 
 	(void)state;
 	for (int i = 0; i < 32; i++)
-		sw_buf_adds(&many, "{{$a:=1}}");
-	sw_buf_adds(&many, "{{$a = 2}}{{$a}}");
-	assert_renders(sw_buf_str(&many), "2");
+		sw_buf_adds(&declarations, "{{$a:=1}}");
+	sw_buf_adds(&declarations, "{{$a = 2}}{{$a}}");
+	assert_renders(sw_buf_str(&declarations), "2");
 	/* A loop's variables count once, however often it repeats. */
 	assert_renders("{{range $i, $v := split `,,,,,,,,,,,,,,,,,,,,` `,`}}{{$v}}{{end}}", "");
 	assert_renders("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
@@ -464,11 +470,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(text_and_fields_are_printed),
 		cmocka_unit_test(pipelines_and_functions_work),
-		cmocka_unit_test(functions_refuse_arguments_that_do_not_fit),
+		cmocka_unit_test(functions_refuse_unsuitable_arguments),
 		cmocka_unit_test(values_are_printed_to_a_limited_depth),
 		cmocka_unit_test(branches_and_loops_work),
 		cmocka_unit_test(values_and_variables_are_bounded),
-		cmocka_unit_test(the_limits_can_be_used_in_full),
+		cmocka_unit_test(templates_exactly_at_the_limits_are_accepted),
 		cmocka_unit_test(the_examples_in_dockers_manual_work),
 		cmocka_unit_test(variables_last_until_their_block_ends),
 		cmocka_unit_test(errors_name_their_position),

@@ -1,5 +1,8 @@
 // links: agent_cluster
-/* Which callers an agent accepts. */
+/*
+ * Which callers an agent accepts, given the roster: the list of current managers and revoked
+ * certificates.
+ */
 #include "agent/cluster/trust.h"
 
 #include <setjmp.h>
@@ -10,22 +13,27 @@
 
 enum { ROSTER_TIME_MS = 5000 };
 
-static void apply_roster(struct trust *t, uint64_t index, uint64_t manager, const char *revoked)
+/*
+ * Applies a roster with at most one manager and one revoked name. A higher index means a newer
+ * roster.
+ */
+static void apply_roster(struct trust *t, uint64_t index, uint64_t manager_id,
+			 const char *revoked_name)
 {
 	Pb__Roster roster = PB__ROSTER__INIT;
 
 	roster.index = index;
-	roster.managers = &manager;
-	roster.n_managers = manager != 0;
-	roster.revoked = (char **)&revoked;
-	roster.n_revoked = revoked != NULL;
+	roster.managers = &manager_id;
+	roster.n_managers = manager_id != 0;
+	roster.revoked = (char **)&revoked_name;
+	roster.n_revoked = revoked_name != NULL;
 	roster.time_ms = ROSTER_TIME_MS;
 	trust_set_roster(t, &roster, NULL);
 }
 
-static struct rpc_peer make_peer(enum rpc_role role, uint64_t node, const char *name)
+static struct rpc_peer make_peer(enum rpc_role role, uint64_t node_id, const char *name)
 {
-	return (struct rpc_peer){.role = role, .node_id = node, .name = name};
+	return (struct rpc_peer){.role = role, .node_id = node_id, .name = name};
 }
 
 static void removed_nodes_are_refused(void **state)
@@ -42,7 +50,7 @@ static void removed_nodes_are_refused(void **state)
 	assert_int_equal(trust_admit(t, &removed, &err), SW_EAUTH);
 	assert_int_equal(trust_admit(t, &other, &err), 0);
 	assert_int_equal(other.role, RPC_ROLE_WORKER);
-	/* The agent does not know whether an operator was removed. */
+	/* Operators are always refused: the agent can't know whether one was removed. */
 	assert_int_equal(trust_admit(t, &user, &err), SW_EDENIED);
 	trust_free(t);
 }
@@ -88,7 +96,10 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 	assert_int_equal(trust_check_manager(t, &p, &err), SW_EDENIED);
 	p.issued_ms = ROSTER_TIME_MS;
 	assert_int_equal(trust_check_manager(t, &p, &err), SW_EDENIED);
-	/* All managers may have been replaced while this node was down. */
+	/*
+	 * A certificate that is newer than the roster is accepted, because all managers may have
+	 * been replaced while this node was down.
+	 */
 	p.issued_ms = ROSTER_TIME_MS + 1;
 	assert_int_equal(trust_check_manager(t, &p, &err), 0);
 	apply_roster(t, 7, 2, "0000000000001");
@@ -106,14 +117,14 @@ static void a_manager_with_older_state_is_ignored(void **state)
 	apply_roster(t, 6, 1, "0000000000007");
 	apply_roster(t, 5, 1, NULL);
 	assert_int_equal(trust_admit(t, &removed, &err), SW_EAUTH);
-	apply_roster(t, 7, 1, NULL); /* the certificate has expired */
+	apply_roster(t, 7, 1, NULL); /* the certificate has expired, so it is no longer listed */
 	assert_int_equal(trust_admit(t, &removed, &err), 0);
 	trust_free(t);
 }
 
 void rpc_server_recheck_admission(struct rpc_server *s)
 {
-	++*(unsigned *)s;
+	++*(unsigned *)s; /* the test passes a counter in place of a server */
 }
 
 static void open_connections_are_checked_against_each_new_roster(void **state)

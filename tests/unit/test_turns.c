@@ -1,5 +1,8 @@
 // links: agent_task
-/* If many tasks are assigned at once, the first few start, and the others follow in order. */
+/*
+ * The queue in which tasks wait for their turn to start. If many are assigned at once, the first
+ * few start, and the others follow in order.
+ */
 #include "agent/task/turns.h"
 
 #include <setjmp.h>
@@ -9,22 +12,22 @@
 
 #include <cmocka.h>
 
-enum { PROCESSORS = 2, MAX_CONCURRENT = 8, MANY = 100 };
+enum { PROCESSORS = 2, MAX_CONCURRENT = 8, N_TASKS = 100 };
 
 static void turns_are_limited_and_granted_in_order(void **state)
 {
-	struct turn tasks[MANY] = {0};
+	struct turn tasks[N_TASKS] = {0};
 	struct turns t;
 
 	(void)state;
 	turns_init(&t, PROCESSORS);
-	for (size_t i = 0; i < MANY; i++)
+	for (size_t i = 0; i < N_TASKS; i++)
 		assert_int_equal(turns_take(&t, &tasks[i]), i < MAX_CONCURRENT);
 	assert_null(turns_next(&t));
-	for (size_t i = 0; i < MANY; i++) {
+	for (size_t i = 0; i < N_TASKS; i++) {
 		assert_true(turns_take(&t, &tasks[i]));
-		assert_int_equal(turns_end(&t, &tasks[i]), i + MAX_CONCURRENT < MANY);
-		if (i + MAX_CONCURRENT < MANY) {
+		assert_int_equal(turns_end(&t, &tasks[i]), i + MAX_CONCURRENT < N_TASKS);
+		if (i + MAX_CONCURRENT < N_TASKS) {
 			assert_ptr_equal(turns_next(&t), &tasks[i + MAX_CONCURRENT]);
 			assert_true(turns_take(&t, &tasks[i + MAX_CONCURRENT]));
 		}
@@ -35,7 +38,7 @@ static void turns_are_limited_and_granted_in_order(void **state)
 
 static void there_are_four_turns_per_processor_and_at_least_eight(void **state)
 {
-	static const unsigned rows[][2] = {{1, 8}, {3, 12}, {16, 64}};
+	static const unsigned rows[][2] = {{1, 8}, {3, 12}, {16, 64}}; /* processors, turns */
 	struct turns t;
 
 	(void)state;
@@ -47,19 +50,19 @@ static void there_are_four_turns_per_processor_and_at_least_eight(void **state)
 
 static void a_task_that_asks_again_is_queued_only_once(void **state)
 {
-	struct turn tasks[MAX_CONCURRENT + 2] = {0}, *first = &tasks[MAX_CONCURRENT];
+	struct turn tasks[MAX_CONCURRENT + 2] = {0}, *first_waiter = &tasks[MAX_CONCURRENT];
 	struct turns t;
 
 	(void)state;
 	turns_init(&t, PROCESSORS);
 	for (size_t i = 0; i < MAX_CONCURRENT + 2; i++)
 		turns_take(&t, &tasks[i]);
-	assert_false(turns_take(&t, first));
+	assert_false(turns_take(&t, first_waiter));
 	assert_true(turns_end(&t, &tasks[0]));
-	assert_true(turns_take(&t, first));
-	assert_false(turn_is_queued(first));
+	assert_true(turns_take(&t, first_waiter));
+	assert_false(turn_is_queued(first_waiter));
 	assert_true(turns_end(&t, &tasks[1]));
-	assert_ptr_equal(turns_next(&t), first + 1);
+	assert_ptr_equal(turns_next(&t), first_waiter + 1);
 	assert_null(turns_next(&t));
 }
 

@@ -1,6 +1,9 @@
 // links: store
 // with: lib/msg_text.c
-/* The next release stores nothing new until the cluster has reached its level. */
+/*
+ * A transaction may use a new field only once the cluster has reached that field's level. SW_NEXT
+ * simulates release 0.2, in which Cluster.placement counts as new.
+ */
 #define SW_NEXT
 #include "proto/level.c"
 #include "tests/lib/msg_text.h"
@@ -13,7 +16,7 @@ static void a_new_field_needs_the_new_level(void **state)
 		struct store *s = store_new();
 		struct store_tx *tx = store_tx_new(s, 1);
 		Pb__Cluster *c = msg_text_read(&pb__cluster__descriptor, "id: 1");
-		uint64_t index = 0, id = c->id;
+		uint64_t index = 0, cluster_id = c->id;
 		struct sw_error err;
 
 		c->level = LEVEL(0, minor);
@@ -22,7 +25,7 @@ static void a_new_field_needs_the_new_level(void **state)
 		commit_to(s, &index, tx);
 		tx = store_tx_new(s, 2);
 		store_tx_remove(tx, PB__KIND__KIND_TASK, TASK);
-		c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, id);
+		c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster_id);
 		assert_int_equal(store_tx_check(tx, &err), 0);
 		c->placement = 1;
 		assert_int_equal(store_tx_check(tx, &err), minor == 1 ? SW_EPRECOND : 0);

@@ -34,7 +34,7 @@ static void check_rows(bool (*parse)(const char *, int64_t *), const struct row 
 	}
 }
 
-static void durations_are_parsed_as_in_go(void **state)
+static void durations_are_parsed_in_go_syntax(void **state)
 {
 	static const struct row rows[] = {
 		{"0", 0},
@@ -62,7 +62,7 @@ static void durations_are_parsed_as_in_go(void **state)
 	assert_int_equal(unit_ns_to_ms(2999999), 2);
 }
 
-static void durations_are_printed_as_in_go(void **state)
+static void durations_are_printed_in_go_syntax(void **state)
 {
 	static const char *const texts[] = {"0s",   "990ns", "1µs",     "1ms",    "1.05ms",   "1s",
 					    "-10s", "1m0s",  "1m30.5s", "1h0m0s", "100h59m1s"};
@@ -82,7 +82,7 @@ static bool parse_memory(const char *text, int64_t *ret)
 	return unit_parse_bytes(text, 1024, ret);
 }
 
-static void size_suffixes_are_powers_of_the_base(void **state)
+static void size_suffixes_are_powers_of_1024_or_1000(void **state)
 {
 	static const struct row rows[] = {
 		{"5", 5},         {"5B", 5},         {"1.5k", 1536},    {"2 MiB", 2 << 20},
@@ -135,6 +135,7 @@ static void integers_and_booleans_are_parsed_as_in_yaml(void **state)
 		{"9223372036854775807", INT64_MAX},
 		{"9223372036854775808", INVALID},
 	};
+	/* False and true alternate. */
 	static const char *const words[] = {"False", "True", "n", "Y", "NO", "yes", "off", "ON"};
 	sw_autofree char *too_long = sw_asprintf("%080d", 1);
 	int64_t number;
@@ -203,6 +204,7 @@ static void each_typo_adds_one_to_the_edit_distance(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
 		assert_int_equal(unit_edit_distance(rows[i].text, "image"), rows[i].value);
+	/* Words of more than 40 characters are not compared; their distance is always 100. */
 	assert_int_equal(unit_edit_distance("a", too_long), 100);
 	assert_int_equal(unit_edit_distance(too_long, "a"), 100);
 	assert_int_equal(unit_edit_distance(too_long + 1, too_long + 1), 0);
@@ -211,9 +213,9 @@ static void each_typo_adds_one_to_the_edit_distance(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(durations_are_parsed_as_in_go),
-		cmocka_unit_test(durations_are_printed_as_in_go),
-		cmocka_unit_test(size_suffixes_are_powers_of_the_base),
+		cmocka_unit_test(durations_are_parsed_in_go_syntax),
+		cmocka_unit_test(durations_are_printed_in_go_syntax),
+		cmocka_unit_test(size_suffixes_are_powers_of_1024_or_1000),
 		cmocka_unit_test(cpu_counts_are_parsed_without_rounding),
 		cmocka_unit_test(integers_and_booleans_are_parsed_as_in_yaml),
 		cmocka_unit_test(numbers_are_printed_as_in_docker),

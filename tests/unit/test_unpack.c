@@ -30,27 +30,27 @@
 
 struct packed {
 	uint8_t *data;
-	size_t n;
+	size_t len;
 };
 
 /*
- * An entry of an archive. `kind` is 'f' (a file with `content`), 'd' (a folder), 's' (a symbolic
- * link), 'h' (a hard link), 'c' (a device) or 'x' (an empty file with the extended attribute
- * `content`).
+ * An entry of an archive. `kind` is 'f' (a file with `content`), 'd' (a folder), 's' or 'h' (a
+ * symbolic or hard link to `content`), 'c' (a device) or 'x' (an empty file with the extended
+ * attribute `content`).
  */
 struct item {
 	char kind;
 	const char *name, *content;
 };
 
-static struct packed tar_of(const struct item *items, size_t n)
+static struct packed pack_items(const struct item *items, size_t n)
 {
 	struct packed out = {sw_alloc(1 << 20), 0};
 	struct archive *a = archive_write_new();
 
 	archive_write_set_format_pax_restricted(a);
 	archive_write_add_filter_gzip(a);
-	archive_write_open_memory(a, out.data, 1 << 20, &out.n);
+	archive_write_open_memory(a, out.data, 1 << 20, &out.len);
 	for (size_t i = 0; i < n; i++) {
 		struct archive_entry *e = archive_entry_new();
 		size_t size = items[i].kind == 'f' ? strlen(items[i].content) : 0;
@@ -79,19 +79,19 @@ static struct packed tar_of(const struct item *items, size_t n)
 	return out;
 }
 
-static char top[64];
+static char test_dir[64];
 
 static int unpack(const struct packed *packed, const struct tar_limits *limits,
 		  struct img_unpack_result *ret, struct sw_error *err)
 {
-	sw_autofree char *dir = sw_asprintf("%s/root", top);
+	sw_autofree char *dir = sw_asprintf("%s/root", test_dir);
 	struct img_unpack *u = NULL;
 	int rc;
 
 	(void)!sw_remove_tree(dir, err);
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(img_unpack_start(dir, TAR_LAYER, limits, &u, err), 0);
-	rc = img_unpack_add(u, packed->data, packed->n, err);
+	rc = img_unpack_add(u, packed->data, packed->len, err);
 	if (rc != 0) {
 		img_unpack_abort(u);
 		return rc;
@@ -101,20 +101,21 @@ static int unpack(const struct packed *packed, const struct tar_limits *limits,
 
 static bool exists(const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", top, name);
+	sw_autofree char *path = sw_asprintf("%s/%s", test_dir, name);
 	struct stat st;
 
 	return lstat(path, &st) == 0;
 }
 
-#define UNPACK(limits, ...)                                          \
-	({                                                           \
-		const struct item items_[] = {__VA_ARGS__};          \
-		struct packed t_ = tar_of(items_, SW_COUNT(items_)); \
-		int rc_ = unpack(&t_, limits, &result, &err);        \
-                                                                     \
-		free(t_.data);                                       \
-		rc_;                                                 \
+/* Packs the items and unpacks them into "root". Sets `result` and `err`, and returns the status. */
+#define UNPACK(limits, ...)                                              \
+	({                                                               \
+		const struct item items_[] = {__VA_ARGS__};              \
+		struct packed t_ = pack_items(items_, SW_COUNT(items_)); \
+		int rc_ = unpack(&t_, limits, &result, &err);            \
+                                                                         \
+		free(t_.data);                                           \
+		rc_;                                                     \
 	})
 
 static struct img_unpack_result result;
@@ -133,7 +134,7 @@ static void a_valid_layer_is_unpacked(void **state)
 
 static bool has_attribute(const char *file, const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/root/%s", top, file);
+	sw_autofree char *path = sw_asprintf("%s/root/%s", test_dir, file);
 
 	return lgetxattr(path, name, NULL, 0) >= 0;
 }
@@ -246,13 +247,16 @@ static void only_folders_become_opaque(void **state)
 		assert_false(has_attribute(name, "trusted.overlay.opaque"));
 }
 
-/* Each script runs in a new folder, where "in" is the archive and "out" the result. */
+/*
+ * The shell commands of each row run in a new folder that contains the file "f". `pack` creates the
+ * archive "in", which is unpacked into "out"; `check` must then succeed.
+ */
 static void each_mode_unpacks_the_expected_files(void **state)
 {
 	static const struct {
 		enum tar_mode mode;
 		const char *pack;
-		int want;
+		int expected_rc;
 		const char *check;
 	} rows[] = {
 		{TAR_LAYER, "tar cf in --owner=:5 f", 0,
@@ -281,7 +285,7 @@ static void each_mode_unpacks_the_expected_files(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *dir = sw_asprintf("%s/mode%zu", top, i);
+		sw_autofree char *dir = sw_asprintf("%s/mode%zu", test_dir, i);
 		sw_autofree char *pack = sw_asprintf("mkdir -p %s/out && cd %s && echo hi >f && %s",
 						     dir, dir, rows[i].pack);
 		sw_autofree char *check = sw_asprintf("cd %s && %s", dir, rows[i].check);
@@ -292,7 +296,7 @@ static void each_mode_unpacks_the_expected_files(void **state)
 		assert_int_equal(system(pack), 0);
 		fd = open(in, O_RDONLY | O_CLOEXEC);
 		rc = img_unpack_fd(fd, out, rows[i].mode, &limits, &result, &err);
-		if (rc != rows[i].want || system(check) != 0)
+		if (rc != rows[i].expected_rc || system(check) != 0)
 			fail_msg("%s: %s", rows[i].pack, rc == 0 ? "unpacked" : err.msg);
 		if (rc == 0)
 			assert_int_equal(result.compressed_size, lseek(fd, 0, SEEK_END));
@@ -302,7 +306,7 @@ static void each_mode_unpacks_the_expected_files(void **state)
 
 static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/unread", top);
+	sw_autofree char *dir = sw_asprintf("%s/unread", test_dir);
 
 	(void)state;
 	assert_int_equal(img_unpack_fd(-1, dir, TAR_LAYER, NULL, &result, &err), SW_ENOTFOUND);
@@ -318,7 +322,7 @@ static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **
 /* A path that goes through a link must resolve inside the layer, or the layer is refused. */
 static void links_cannot_lead_outside(void **state)
 {
-	sw_autofree char *target = sw_asprintf("%s", top);
+	sw_autofree char *target = sw_asprintf("%s", test_dir);
 	sw_autofree char *through_link = sw_strdup("out/escaped");
 
 	(void)state;
@@ -330,7 +334,7 @@ static void links_cannot_lead_outside(void **state)
 
 static void absolute_names_are_unpacked_below_the_root(void **state)
 {
-	sw_autofree char *name = sw_asprintf("%s/escaped", top);
+	sw_autofree char *name = sw_asprintf("%s/escaped", test_dir);
 
 	(void)state;
 	(void)!UNPACK(NULL, {'f', name, "x"});
@@ -340,14 +344,14 @@ static void absolute_names_are_unpacked_below_the_root(void **state)
 static void size_limits_are_enforced(void **state)
 {
 	static char big[100001];
-	const struct tar_limits bytes = {.bytes = 50000}, entries = {.entries = 2};
+	const struct tar_limits byte_limit = {.bytes = 50000}, entry_limit = {.entries = 2};
 
 	(void)state;
 	memset(big, 'x', sizeof big - 1);
 	assert_int_equal(UNPACK(NULL, {'f', "big", big}), 0);
-	assert_int_equal(UNPACK(&bytes, {'f', "big", big}), SW_ETOOBIG);
-	assert_int_equal(UNPACK(&entries, {'f', "a", "x"}, {'f', "b", "x"}), 0);
-	assert_int_equal(UNPACK(&entries, {'f', "a", "x"}, {'f', "b", "x"}, {'f', "c", "x"}),
+	assert_int_equal(UNPACK(&byte_limit, {'f', "big", big}), SW_ETOOBIG);
+	assert_int_equal(UNPACK(&entry_limit, {'f', "a", "x"}, {'f', "b", "x"}), 0);
+	assert_int_equal(UNPACK(&entry_limit, {'f', "a", "x"}, {'f', "b", "x"}, {'f', "c", "x"}),
 			 SW_ECORRUPT);
 }
 
@@ -364,7 +368,7 @@ static void a_decompression_bomb_is_stopped(void **state)
 	(void)state;
 	archive_write_set_format_pax_restricted(a);
 	archive_write_add_filter_gzip(a);
-	archive_write_open_memory(a, packed.data, 1 << 20, &packed.n);
+	archive_write_open_memory(a, packed.data, 1 << 20, &packed.len);
 	archive_entry_set_pathname(e, "zeros");
 	archive_entry_set_filetype(e, AE_IFREG);
 	archive_entry_set_perm(e, 0644);
@@ -383,19 +387,19 @@ static void a_decompression_bomb_is_stopped(void **state)
 static void damage_is_detected(void **state)
 {
 	const struct item items[] = {{'f', "a", "some text"}, {'f', "b", "more of it"}};
-	struct packed packed = tar_of(items, SW_COUNT(items));
+	struct packed packed = pack_items(items, SW_COUNT(items));
 
 	(void)state;
 	/*
-	 * Changes each byte, and truncates the archive at each length. Neither may cause a crash,
-	 * and truncation must cause an error.
+	 * Corrupts each byte after the gzip header, and truncates the archive at every seventh
+	 * length. Neither may cause a crash, and truncation must cause an error.
 	 */
-	for (size_t i = 10; i < packed.n; i++) {
+	for (size_t i = 10; i < packed.len; i++) {
 		packed.data[i] ^= 0xff;
 		(void)!unpack(&packed, NULL, &result, &err);
 		packed.data[i] ^= 0xff;
 	}
-	for (size_t n = 1; n < packed.n; n += 7) {
+	for (size_t n = 1; n < packed.len; n += 7) {
 		struct packed truncated = {packed.data, n};
 
 		assert_int_not_equal(unpack(&truncated, NULL, &result, &err), 0);
@@ -404,31 +408,34 @@ static void damage_is_detected(void **state)
 	free(packed.data);
 }
 
-static atomic_bool stop_locales;
+static atomic_bool stop_locale_thread;
 
-static void *make_locales(void *arg)
+static void *churn_locales(void *arg)
 {
 	(void)arg;
-	while (!atomic_load(&stop_locales))
+	while (!atomic_load(&stop_locale_thread))
 		freelocale(newlocale(LC_ALL_MASK, "POSIX", NULL));
 	return NULL;
 }
 
-/* A forked child would wait forever for the locale lock that the other thread often holds. */
+/*
+ * A child that was forked without exec could inherit the locale lock while the other thread holds
+ * it, and would then wait for it forever.
+ */
 static void the_unpacker_cannot_deadlock_on_locks_of_other_threads(void **state)
 {
 	pthread_t thread;
 
 	(void)state;
-	atomic_store(&stop_locales, false);
-	assert_int_equal(pthread_create(&thread, NULL, make_locales, NULL), 0);
+	atomic_store(&stop_locale_thread, false);
+	assert_int_equal(pthread_create(&thread, NULL, churn_locales, NULL), 0);
 	for (int i = 0; i < 20; i++)
 		assert_int_equal(UNPACK(NULL, {'f', "a", "x"}), 0);
-	atomic_store(&stop_locales, true);
+	atomic_store(&stop_locale_thread, true);
 	pthread_join(thread, NULL);
 }
 
-/* The only child process of this thread. */
+/* Returns the only child process of this thread. */
 static pid_t only_child(void)
 {
 	FILE *f = fopen("/proc/thread-self/children", "r");
@@ -441,25 +448,28 @@ static pid_t only_child(void)
 }
 
 /* The error must say whether the child stalled or was killed by a signal. */
-static void a_stuck_unpacker_is_killed(void **state)
+static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 {
 	const struct item items[] = {{'f', "a", "x"}};
-	struct packed packed = tar_of(items, 1);
+	struct packed packed = pack_items(items, 1);
 	static uint8_t zeros[4 << 20];
 	struct img_unpack *u;
 
 	(void)state;
 	for (int stalls = 0; stalls < 2; stalls++) {
-		/* On a busy machine, a killed child may take longer than 300 ms to exit. */
+		/*
+		 * The killed child gets the default limit, because on a busy machine it may take
+		 * longer than 300 ms to exit.
+		 */
 		const struct tar_limits limits = {.stall_ms = stalls ? 300 : 0};
-		sw_autofree char *dir = sw_asprintf("%s/stuck%d", top, stalls);
+		sw_autofree char *dir = sw_asprintf("%s/stuck%d", test_dir, stalls);
 		int rc;
 
 		assert_int_equal(mkdir(dir, 0755), 0);
 		assert_int_equal(img_unpack_start(dir, TAR_FILES, &limits, &u, &err), 0);
 		kill(only_child(), stalls ? SIGSTOP : SIGKILL);
 		rc = img_unpack_add(u, stalls ? zeros : packed.data,
-				    stalls ? sizeof zeros : packed.n, &err);
+				    stalls ? sizeof zeros : packed.len, &err);
 		if (rc == 0)
 			rc = img_unpack_end(u, &result, &err);
 		else
@@ -473,18 +483,18 @@ static void a_stuck_unpacker_is_killed(void **state)
 static int setup(void **state)
 {
 	(void)state;
-	snprintf(top, sizeof top, "/tmp/test_unpack.XXXXXX");
+	snprintf(test_dir, sizeof test_dir, "/tmp/test_unpack.XXXXXX");
 	if (geteuid() != 0) {
 		printf("skipped: not root\n");
 		exit(77);
 	}
-	return mkdtemp(top) == NULL;
+	return mkdtemp(test_dir) == NULL;
 }
 
 static int teardown(void **state)
 {
 	(void)state;
-	return sw_remove_tree(top, &err);
+	return sw_remove_tree(test_dir, &err);
 }
 
 static void a_whiteout_hides_only_lower_layers(void **state)
@@ -518,7 +528,7 @@ int main(void)
 		cmocka_unit_test(a_decompression_bomb_is_stopped),
 		cmocka_unit_test(damage_is_detected),
 		cmocka_unit_test(the_unpacker_cannot_deadlock_on_locks_of_other_threads),
-		cmocka_unit_test(a_stuck_unpacker_is_killed),
+		cmocka_unit_test(a_stalled_or_killed_unpacker_causes_an_error),
 		cmocka_unit_test(a_whiteout_hides_only_lower_layers),
 	};
 

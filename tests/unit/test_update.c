@@ -1,6 +1,12 @@
 // links: leader
-/* Updates, rollbacks and drains: budgets, failures, deadlines. */
+/*
+ * How the leader performs updates, rollbacks, drains and rebalancing: parallelism, failures and
+ * deadlines. The fixture simulates three nodes and the service "web"; run() takes milliseconds.
+ */
 #include "tests/unit/leader_world.h"
+
+enum { ANY_NODE = 0 };
+enum { ALL_AT_ONCE = 0, ONE_BY_ONE = 1 }; /* the parallelism of an update */
 
 static inline const Pb__Service *web_service(struct world *w)
 {
@@ -12,9 +18,9 @@ static Pb__UpdateState update_state(struct world *w)
 	return web_service(w)->update->state;
 }
 
-static size_t count_with_image(struct world *w, const char *image)
+static size_t count_running_image(struct world *w, const char *image)
 {
-	return count_tasks(w, 0, image, PB__TASK_STATE__TASK_RUNNING);
+	return count_tasks(w, ANY_NODE, image, PB__TASK_STATE__TASK_RUNNING);
 }
 
 /* Sets one field of the service's update settings. */
@@ -25,13 +31,13 @@ static size_t count_with_image(struct world *w, const char *image)
 		assert_int_equal(commit(w, _tx), 0);                  \
 	} while (0)
 
-static struct world *world_with_replicas(uint64_t replicas)
+static struct world *setup_replicas(uint64_t replicas)
 {
 	struct world *w = world_new();
 
 	new_service(w, PB__SERVICE_MODE__REPLICATED, replicas, 0);
 	run(w, 300);
-	assert_int_equal(count_running(w, 0), replicas);
+	assert_int_equal(count_running(w, ANY_NODE), replicas);
 	return w;
 }
 
@@ -47,75 +53,79 @@ static void set_progress_deadline(struct world *w, uint64_t ms)
 
 static void an_update_to_a_missing_image_rolls_back_at_the_deadline(void **state)
 {
-	struct world *w = world_with_replicas(5);
+	struct world *w = setup_replicas(5);
 
 	(void)state;
 	w->hang_image = "v2";
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST,
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	set_progress_deadline(w, 3000);
 	run(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	/* Nothing was stopped for a task that could not even be prepared. */
-	assert_int_equal(count_with_image(w, "v1"), 5);
+	assert_int_equal(count_running_image(w, "v1"), 5);
 	run(w, 9000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__ROLLBACK_COMPLETED);
 	assert_non_null(strstr(web_service(w)->update->message,
 			       "rollback completed: 1 of 5 new tasks failed: not running when"));
-	assert_int_equal(count_with_image(w, "v1"), 5);
+	assert_int_equal(count_running_image(w, "v1"), 5);
 	assert_null(web_service(w)->prev_spec);
 	assert_int_equal(web_service(w)->prev_revision_id, 0);
 	world_free(w);
 }
 
-/* The version is kept even when it has no tasks left, because `service rollback` needs it. */
-static void the_version_before_an_update_is_kept(void **state)
+/* The revision is kept even when it has no tasks left, because `service rollback` needs it. */
+static void the_revision_before_an_update_is_kept(void **state)
 {
-	struct world *w = world_with_replicas(2);
+	struct world *w = setup_replicas(2);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
-	uint64_t before;
+	uint64_t prev_revision_id;
 
 	(void)state;
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->task_history_limit = 0;
 	assert_int_equal(commit(w, tx), 0);
-	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
-	before = web_service(w)->prev_revision_id;
+	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__STOP_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
+	prev_revision_id = web_service(w)->prev_revision_id;
 	run(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 2);
-	assert_int_equal(web_service(w)->prev_revision_id, before);
-	assert_non_null(store_revision(w->store, before));
+	assert_int_equal(web_service(w)->prev_revision_id, prev_revision_id);
+	assert_non_null(store_revision(w->store, prev_revision_id));
 	world_free(w);
 }
 
-/* The progress deadline applies to tasks that do not run; the update as a whole may take longer. */
+/*
+ * The progress deadline applies to each task that is not running yet; the update as a whole may
+ * take longer.
+ */
 static void the_progress_deadline_does_not_limit_the_whole_update(void **state)
 {
-	struct world *w = world_with_replicas(3);
+	struct world *w = setup_replicas(3);
 
 	(void)state;
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST,
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	set_progress_deadline(w, 1000);
 	SET_UPDATE_FIELD(w, delay_ms, 2000);
 	run(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_with_image(w, "v2"), 3);
+	assert_int_equal(count_running_image(w, "v2"), 3);
 	world_free(w);
 }
 
 static void failure_action_continue_reports_the_failures(void **state)
 {
-	struct world *w = world_with_replicas(4);
+	struct world *w = setup_replicas(4);
 
 	(void)state;
 	w->fail_image = "bad";
-	begin_update(w, "bad", 1, PB__UPDATE_ORDER__STOP_FIRST,
+	begin_update(w, "bad", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_CONTINUE);
 	run(w, 3000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_non_null(strstr(web_service(w)->update->message, "4 of 4 new tasks failed"));
-	assert_int_equal(count_with_image(w, "v1"), 0);
+	assert_int_equal(count_running_image(w, "v1"), 0);
 	world_free(w);
 }
 
@@ -123,55 +133,57 @@ static void failure_action_continue_reports_the_failures(void **state)
  * Start-first keeps the running task until its successor runs, even long after the update has
  * ended.
  */
-static void old_tasks_stop_when_late_successors_run(void **state)
+static void old_tasks_stop_once_their_successors_finally_run(void **state)
 {
-	struct world *w = world_with_replicas(4);
+	struct world *w = setup_replicas(4);
 	struct store_iter it = {0};
 
 	(void)state;
 	w->fail_image = "bad";
-	begin_update(w, "bad", 0, PB__UPDATE_ORDER__START_FIRST,
+	begin_update(w, "bad", ALL_AT_ONCE, PB__UPDATE_ORDER__START_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_CONTINUE);
 	run(w, 3000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_with_image(w, "v1"), 4);
+	assert_int_equal(count_running_image(w, "v1"), 4);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		if (t->state == PB__TASK_STATE__TASK_RUNNING)
 			assert_true(t->moving); /* two tasks in a slot, intentionally */
 	w->fail_image = NULL;
 	run(w, 400000);
-	assert_int_equal(count_with_image(w, "bad"), 4);
-	assert_int_equal(count_with_image(w, "v1"), 0);
+	assert_int_equal(count_running_image(w, "bad"), 4);
+	assert_int_equal(count_running_image(w, "v1"), 0);
 	world_free(w);
 }
 
 static void a_failure_within_the_ratio_is_tolerated(void **state)
 {
-	struct world *w = world_with_replicas(4);
+	struct world *w = setup_replicas(4);
 
 	(void)state;
 	w->short_image = "v2";
 	w->short_fails = true;
 	w->short_ms = 100;
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.5);
 	run(w, 150);
 	w->short_image = NULL; /* one or two tasks have failed; the others will run */
 	run(w, 5000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_with_image(w, "v2"), 4);
+	assert_int_equal(count_running_image(w, "v2"), 4);
 	world_free(w);
 }
 
 static void a_failure_after_the_monitor_time_does_not_fail_the_update(void **state)
 {
-	struct world *w = world_with_replicas(3);
+	struct world *w = setup_replicas(3);
 
 	(void)state;
 	w->short_image = "v2";
 	w->short_fails = true;
 	w->short_ms = 600; /* the monitor time is 500 ms */
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, delay_ms, 1000);
 	run(w, 2500);
 	assert_int_not_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
@@ -183,33 +195,36 @@ static void a_failure_after_the_monitor_time_does_not_fail_the_update(void **sta
 
 static void a_paused_update_reports_the_reason_and_a_new_update_replaces_it(void **state)
 {
-	struct world *w = world_with_replicas(3);
+	struct world *w = setup_replicas(3);
 
 	(void)state;
 	w->fail_image = "bad";
-	begin_update(w, "bad", 1, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "bad", ONE_BY_ONE, PB__UPDATE_ORDER__START_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
 	assert_non_null(
 		strstr(web_service(w)->update->message, "update paused: 1 of 3 new tasks failed"));
-	assert_int_equal(count_with_image(w, "v1"), 3);
-	begin_update(w, "v2", 0, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	assert_int_equal(count_running_image(w, "v1"), 3);
+	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__START_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 2000);
-	assert_int_equal(count_with_image(w, "v2"), 3);
-	assert_int_equal(count_running(w, 0), 3);
+	assert_int_equal(count_running_image(w, "v2"), 3);
+	assert_int_equal(count_running(w, ANY_NODE), 3);
 	world_free(w);
 }
 
 static void the_update_delay_separates_starts(void **state)
 {
-	struct world *w = world_with_replicas(3);
-	size_t first_seen_ms[4] = {0};
+	struct world *w = setup_replicas(3);
+	size_t first_seen_ms[4] = {0}; /* indexed by the number of updated tasks; 0 means not yet */
 
 	(void)state;
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, delay_ms, 1000);
 	for (size_t ms = 0; ms < 6000; ms += 10) {
-		size_t n = count_with_image(w, "v2");
+		size_t n = count_running_image(w, "v2");
 
 		if (first_seen_ms[n] == 0)
 			first_seen_ms[n] = ms + 1;
@@ -224,7 +239,7 @@ static void the_update_delay_separates_starts(void **state)
 static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **state)
 {
 	for (int start_first = 0; start_first < 2; start_first++) {
-		struct world *w = world_with_replicas(6);
+		struct world *w = setup_replicas(6);
 		struct store_tx *tx;
 		Pb__Service *s = edit_service(w, &tx);
 		size_t min_running = 6, max_running = 0;
@@ -239,14 +254,14 @@ static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **
 			PB__AVAILABILITY__DRAIN;
 		assert_int_equal(commit(w, tx), 0);
 		for (int i = 0; i < 100; i++) {
-			size_t n = count_running(w, 0);
+			size_t n = count_running(w, ANY_NODE);
 
 			min_running = n < min_running ? n : min_running;
 			max_running = n > max_running ? n : max_running;
 			run(w, 10);
 		}
 		assert_int_equal(count_running(w, 2), 0);
-		assert_int_equal(count_running(w, 0), 6);
+		assert_int_equal(count_running(w, ANY_NODE), 6);
 		assert_int_equal(min_running, start_first ? 6 : 5);
 		assert_true(max_running <= (start_first ? 7u : 6u));
 		world_free(w);
@@ -259,7 +274,7 @@ static void a_drain_keeps_the_replica_count_and_follows_the_update_order(void **
  */
 static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
 {
-	struct world *w = world_with_replicas(3);
+	struct world *w = setup_replicas(3);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
@@ -272,10 +287,10 @@ static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
 	}
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 4000);
-	assert_int_equal(count_running(w, 0), 3);
+	assert_int_equal(count_running(w, ANY_NODE), 3);
 	run(w, 2000);
 	assert_int_equal(count_running(w, 1), 0);
-	assert_int_equal(count_running(w, 0), 2);
+	assert_int_equal(count_running(w, ANY_NODE), 2);
 	world_free(w);
 }
 
@@ -294,7 +309,7 @@ static void start_first_may_exceed_max_replicas_per_node(void **state)
 	r->task->placement->max_replicas_per_node = 1;
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 300);
-	assert_int_equal(count_running(w, 0), 3);
+	assert_int_equal(count_running(w, ANY_NODE), 3);
 	/*
 	 * The new revision has the same per-node limit and every node is full. This must not
 	 * deadlock.
@@ -304,16 +319,17 @@ static void start_first_may_exceed_max_replicas_per_node(void **state)
 		Pb__Placement,
 		store_revision(w->store, web_service(w)->revision_id)->task->placement);
 	store_tx_free(tx);
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__START_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Revision *)store_tx_edit(tx, PB__KIND__KIND_REVISION, web_service(w)->revision_id))
 		->task->placement = p;
 	assert_int_equal(commit(w, tx), 0);
 	for (int i = 0; i < 200; i++) {
 		run(w, 10);
-		assert_true(count_running(w, 0) >= 3);
+		assert_true(count_running(w, ANY_NODE) >= 3);
 	}
-	assert_int_equal(count_with_image(w, "v2"), 3);
+	assert_int_equal(count_running_image(w, "v2"), 3);
 	for (uint64_t id = 1; id <= NODES; id++)
 		assert_int_equal(count_running(w, id), 1);
 	world_free(w);
@@ -329,43 +345,45 @@ static void a_node_that_is_down_does_not_delay_an_update(void **state)
 	run(w, 300);
 	w->dead[3] = true;
 	run(w, 6000);
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_with_image(w, "v2"), 2);
+	assert_int_equal(count_running_image(w, "v2"), 2);
 	w->dead[3] = false;
 	run(w, 1000);
-	assert_int_equal(count_with_image(w, "v2"), 3);
-	assert_int_equal(count_with_image(w, "v1"), 0);
+	assert_int_equal(count_running_image(w, "v2"), 3);
+	assert_int_equal(count_running_image(w, "v1"), 0);
 	world_free(w);
 }
 
-static void a_dying_node_does_not_fail_an_update(void **state)
+static void a_node_that_goes_down_does_not_fail_an_update(void **state)
 {
-	struct world *w = world_with_replicas(6);
+	struct world *w = setup_replicas(6);
 
 	(void)state;
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST,
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	run(w, 150);
 	w->dead[2] = true;
 	run(w, 12000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_with_image(w, "v2"), 6);
+	assert_int_equal(count_running_image(w, "v2"), 6);
 	world_free(w);
 }
 
-static void set_availability(struct world *w, uint64_t node, Pb__Availability a)
+static void set_availability(struct world *w, uint64_t node_id, Pb__Availability availability)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
-	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, node))->spec->availability = a;
+	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, node_id))->spec->availability =
+		availability;
 	assert_int_equal(commit(w, tx), 0);
 }
 
 /*
- * A node that returns gets its share if the service allows rebalancing, and no replica is missing
- * meanwhile.
+ * A node that becomes active again gets its share of the tasks if the service allows rebalancing,
+ * and no replica is missing meanwhile.
  */
 static void tasks_move_to_a_node_that_returns(void **state)
 {
@@ -387,13 +405,14 @@ static void tasks_move_to_a_node_that_returns(void **state)
 		assert_int_equal(count_running(w, 3), 0);
 		for (int i = 0; i < 2000; i++) {
 			run(w, 10);
-			assert_true(count_running(w, 0) >= 6);
+			assert_true(count_running(w, ANY_NODE) >= 6);
 		}
 		assert_int_equal(count_running(w, 3), rebalance ? 2 : 0);
 		assert_int_equal(count_running(w, 1), rebalance ? 2 : 3);
-		uint64_t before = w->index;
+		/* Once the tasks have settled, nothing more is committed. */
+		uint64_t index_before = w->index;
 		run(w, 120000);
-		assert_int_equal(w->index, before);
+		assert_int_equal(w->index, index_before);
 		world_free(w);
 	}
 }
@@ -420,13 +439,16 @@ static void rebalancing_ignores_full_nodes(void **state)
 	set_availability(w, 3, PB__AVAILABILITY__ACTIVE);
 	run(w, 60000);
 	assert_int_equal(count_running(w, 3), 0);
-	assert_int_equal(count_running(w, 0), 4);
+	assert_int_equal(count_running(w, ANY_NODE), 4);
 	world_free(w);
 }
 
 /* ---- edge cases ---- */
 
-/* Runs a pass in which the agent reports this status for the first running new task. */
+/*
+ * Runs a pass in which the agent reports this status for the first running task of the new
+ * revision.
+ */
 static void report_new_task(struct world *w, Pb__TaskState state, uint32_t restarts)
 {
 	struct store_iter it = {0};
@@ -449,19 +471,20 @@ static void report_new_task(struct world *w, Pb__TaskState state, uint32_t resta
 		leader_finish_pass(w->leader, commit(w, tx));
 }
 
-static void run_until_updated(struct world *w, size_t n)
+static void run_until_updated(struct world *w, size_t n_tasks)
 {
-	for (int i = 0; i < 1000 && count_with_image(w, "v2") < n; i++)
+	for (int i = 0; i < 1000 && count_running_image(w, "v2") < n_tasks; i++)
 		run(w, 10);
-	assert_int_equal(count_with_image(w, "v2"), n);
+	assert_int_equal(count_running_image(w, "v2"), n_tasks);
 }
 
 static void a_restart_in_place_fails_an_update(void **state)
 {
-	struct world *w = world_with_replicas(3);
+	struct world *w = setup_replicas(3);
 
 	(void)state;
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_until_updated(w, 1);
 	report_new_task(w, PB__TASK_STATE__TASK_RUNNING, 1);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
@@ -469,28 +492,30 @@ static void a_restart_in_place_fails_an_update(void **state)
 }
 
 /* As in Docker, an update fails only when the ratio is exceeded, not when it is reached. */
-static void the_failure_ratio_is_respected(void **state)
+static void an_update_continues_at_exactly_the_failure_ratio(void **state)
 {
-	struct world *w = world_with_replicas(4);
+	struct world *w = setup_replicas(4);
 
 	(void)state;
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.25F);
 	run_until_updated(w, 1);
 	report_new_task(w, PB__TASK_STATE__TASK_FAILED, 0);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
 	run(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
-	assert_int_equal(count_with_image(w, "v2"), 4);
+	assert_int_equal(count_running_image(w, "v2"), 4);
 	world_free(w);
 }
 
 static void the_last_task_is_monitored_as_well(void **state)
 {
-	struct world *w = world_with_replicas(3);
+	struct world *w = setup_replicas(3);
 
 	(void)state;
-	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "v2", ALL_AT_ONCE, PB__UPDATE_ORDER__STOP_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run_until_updated(w, 3);
 	run(w, 50);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
@@ -513,22 +538,23 @@ static size_t count_all_running(struct world *w)
 /* Otherwise the new task would find the port or the data still in use. */
 static void stop_first_waits_until_the_old_task_has_stopped(void **state)
 {
-	struct world *w = world_with_replicas(3);
+	struct world *w = setup_replicas(3);
 
 	(void)state;
 	w->never_stops = true;
-	begin_update(w, "v2", 1, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
+	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
+		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	for (int i = 0; i < 50; i++) {
 		run(w, 10);
 		assert_int_equal(count_all_running(w), 3);
 	}
-	assert_int_equal(count_running(w, 0), 2);
+	assert_int_equal(count_running(w, ANY_NODE), 2);
 	w->never_stops = false;
 	for (int i = 0; i < 500; i++) {
 		run(w, 10);
 		assert_true(count_all_running(w) <= 3);
 	}
-	assert_int_equal(count_with_image(w, "v2"), 3);
+	assert_int_equal(count_running_image(w, "v2"), 3);
 	world_free(w);
 }
 
@@ -543,10 +569,10 @@ static void add_generation(struct store_tx *tx, uint64_t number)
 	store_tx_create(tx, PB__KIND__KIND_STACK_GENERATION, g);
 }
 
-/* The mark makes `stack rollback` skip the generation. */
-static void a_generation_that_rolled_back_is_marked(void **state)
+/* `stack rollback` skips generations that are marked as failed. */
+static void a_generation_that_rolled_back_is_marked_as_failed(void **state)
 {
-	struct world *w = world_with_replicas(3);
+	struct world *w = setup_replicas(3);
 	struct store_tx *tx;
 
 	(void)state;
@@ -555,7 +581,7 @@ static void a_generation_that_rolled_back_is_marked(void **state)
 	add_generation(tx, 2);
 	assert_int_equal(commit(w, tx), 0);
 	w->fail_image = "bad";
-	begin_update(w, "bad", 1, PB__UPDATE_ORDER__STOP_FIRST,
+	begin_update(w, "bad", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	run(w, 10000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__ROLLBACK_COMPLETED);
@@ -568,10 +594,10 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_update_to_a_missing_image_rolls_back_at_the_deadline),
-		cmocka_unit_test(the_version_before_an_update_is_kept),
+		cmocka_unit_test(the_revision_before_an_update_is_kept),
 		cmocka_unit_test(the_progress_deadline_does_not_limit_the_whole_update),
 		cmocka_unit_test(failure_action_continue_reports_the_failures),
-		cmocka_unit_test(old_tasks_stop_when_late_successors_run),
+		cmocka_unit_test(old_tasks_stop_once_their_successors_finally_run),
 		cmocka_unit_test(a_failure_within_the_ratio_is_tolerated),
 		cmocka_unit_test(a_failure_after_the_monitor_time_does_not_fail_the_update),
 		cmocka_unit_test(a_paused_update_reports_the_reason_and_a_new_update_replaces_it),
@@ -580,14 +606,14 @@ int main(void)
 		cmocka_unit_test(a_drain_without_spare_capacity_waits_for_its_deadline),
 		cmocka_unit_test(start_first_may_exceed_max_replicas_per_node),
 		cmocka_unit_test(a_node_that_is_down_does_not_delay_an_update),
-		cmocka_unit_test(a_dying_node_does_not_fail_an_update),
+		cmocka_unit_test(a_node_that_goes_down_does_not_fail_an_update),
 		cmocka_unit_test(tasks_move_to_a_node_that_returns),
 		cmocka_unit_test(rebalancing_ignores_full_nodes),
 		cmocka_unit_test(a_restart_in_place_fails_an_update),
-		cmocka_unit_test(the_failure_ratio_is_respected),
+		cmocka_unit_test(an_update_continues_at_exactly_the_failure_ratio),
 		cmocka_unit_test(the_last_task_is_monitored_as_well),
 		cmocka_unit_test(stop_first_waits_until_the_old_task_has_stopped),
-		cmocka_unit_test(a_generation_that_rolled_back_is_marked),
+		cmocka_unit_test(a_generation_that_rolled_back_is_marked_as_failed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -8,16 +8,16 @@
 
 enum { OLD = LEVEL(0, 1), NEW = LEVEL(0, 2), NEWER = LEVEL(0, 3) };
 
-static void report_level(struct world *w, uint64_t node, uint32_t level)
+static void report_level(struct world *w, uint64_t node_id, uint32_t level)
 {
 	Pb__NodeDescription d = PB__NODE_DESCRIPTION__INIT;
 
 	d.level = level;
-	leader_record_description(w->leader, node, &d);
+	leader_record_description(w->leader, node_id, &d);
 	run(w, 100);
 }
 
-static struct world *make_world(void)
+static struct world *setup_old_cluster(void)
 {
 	struct world *w = world_new();
 
@@ -32,16 +32,16 @@ static uint32_t cluster_level(const struct world *w)
 	return level_of_cluster(store_cluster(w->store));
 }
 
-/* Advances the time by a day minus `remaining_ms`. */
+/* Advances the time by a day minus `remaining_ms`, and resets the nodes' heartbeat deadlines. */
 static void skip_day(struct world *w, uint64_t remaining_ms)
 {
 	w->now += UPGRADE_WAIT_MS - remaining_ms;
 	leader_begin(w->leader, w->now);
 }
 
-static void the_level_rises_a_day_after_the_last_node_supports_it(void **state)
+static void the_level_rises_a_day_after_all_nodes_support_it(void **state)
 {
-	struct world *w = make_world();
+	struct world *w = setup_old_cluster();
 
 	(void)state;
 	report_level(w, 1, NEWER);
@@ -61,7 +61,7 @@ static void the_level_rises_a_day_after_the_last_node_supports_it(void **state)
 
 static void a_downgrade_restarts_the_waiting_period(void **state)
 {
-	struct world *w = make_world();
+	struct world *w = setup_old_cluster();
 
 	(void)state;
 	for (uint64_t id = 1; id <= NODES; id++)
@@ -81,19 +81,19 @@ static void a_downgrade_restarts_the_waiting_period(void **state)
 
 static void the_leader_wakes_up_when_the_level_is_due(void **state)
 {
-	struct world *w = make_world();
+	struct world *w = setup_old_cluster();
 	struct store_tx *tx;
-	int64_t due;
+	int64_t due_ms;
 
 	(void)state;
 	for (uint64_t id = 1; id <= NODES; id++)
 		report_level(w, id, NEW);
-	due = upgrade_due_ms(w->store);
-	assert_int_equal(leader_due_in(w->leader, due - 60000, w->now), ALIVE_MAX_GAP_MS);
-	assert_int_equal(leader_due_in(w->leader, due - 7, w->now), 7);
-	assert_int_equal(leader_due_in(w->leader, due + 1, w->now), 0);
-	assert_null(leader_step(w->leader, due - 1, w->now));
-	tx = leader_step(w->leader, due, w->now);
+	due_ms = upgrade_due_ms(w->store);
+	assert_int_equal(leader_due_in(w->leader, due_ms - 60000, w->now), ALIVE_MAX_GAP_MS);
+	assert_int_equal(leader_due_in(w->leader, due_ms - 7, w->now), 7);
+	assert_int_equal(leader_due_in(w->leader, due_ms + 1, w->now), 0);
+	assert_null(leader_step(w->leader, due_ms - 1, w->now));
+	tx = leader_step(w->leader, due_ms, w->now);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(cluster_level(w), NEW);
@@ -104,7 +104,7 @@ static void the_leader_wakes_up_when_the_level_is_due(void **state)
 
 static void removed_nodes_and_nodes_that_never_reported_do_not_count(void **state)
 {
-	struct world *w = make_world();
+	struct world *w = setup_old_cluster();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
@@ -122,7 +122,7 @@ static void removed_nodes_and_nodes_that_never_reported_do_not_count(void **stat
 
 static void a_node_that_is_down_still_holds_the_level_back(void **state)
 {
-	struct world *w = make_world();
+	struct world *w = setup_old_cluster();
 
 	(void)state;
 	w->dead[3] = true;
@@ -134,9 +134,9 @@ static void a_node_that_is_down_still_holds_the_level_back(void **state)
 	world_free(w);
 }
 
-static void a_level_that_is_held_does_not_rise(void **state)
+static void the_level_does_not_rise_while_it_is_on_hold(void **state)
 {
-	struct world *w = make_world();
+	struct world *w = setup_old_cluster();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 
 	(void)state;
@@ -147,19 +147,20 @@ static void a_level_that_is_held_does_not_rise(void **state)
 	skip_day(w, 0);
 	run(w, 1000);
 	assert_int_equal(cluster_level(w), OLD);
-	assert_int_equal(store_cluster(w->store)->next_level, NEW); /* for `update --level now` */
+	/* The next level is still recorded, because `update --level now` needs it. */
+	assert_int_equal(store_cluster(w->store)->next_level, NEW);
 	world_free(w);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_level_rises_a_day_after_the_last_node_supports_it),
+		cmocka_unit_test(the_level_rises_a_day_after_all_nodes_support_it),
 		cmocka_unit_test(a_downgrade_restarts_the_waiting_period),
 		cmocka_unit_test(the_leader_wakes_up_when_the_level_is_due),
 		cmocka_unit_test(removed_nodes_and_nodes_that_never_reported_do_not_count),
 		cmocka_unit_test(a_node_that_is_down_still_holds_the_level_back),
-		cmocka_unit_test(a_level_that_is_held_does_not_rise),
+		cmocka_unit_test(the_level_does_not_rise_while_it_is_on_hold),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-static void interfaces_are_summed_without_the_loopback(void **state)
+static void traffic_is_summed_over_all_interfaces_except_loopback(void **state)
 {
 	static const char text[] =
 		"Inter-|   Receive                                                |  Transmit\n"
@@ -36,14 +36,14 @@ static void interfaces_are_summed_without_the_loopback(void **state)
 		"no name\n"
 		"1 1 0 0 0 0 0 0 1\n"
 		"broken: 12 13\n";
-	uint64_t in, out;
+	uint64_t received, sent;
 
 	(void)state;
-	rt_usage_parse_net(text, &in, &out);
-	assert_int_equal(in, 2105);
-	assert_int_equal(out, 237);
-	rt_usage_parse_net("", &in, &out);
-	assert_int_equal(in + out, 0);
+	rt_usage_parse_net(text, &received, &sent);
+	assert_int_equal(received, 2105);
+	assert_int_equal(sent, 237);
+	rt_usage_parse_net("", &received, &sent);
+	assert_int_equal(received + sent, 0);
 }
 
 static void fields_are_whole_words_at_the_beginning_of_a_line(void **state)
@@ -120,7 +120,7 @@ static void both_cgroup_versions_are_read(void **state)
 {
 	static const struct {
 		bool v2;
-		const char *change;
+		const char *script; /* edits the files left by the previous row */
 		uint64_t memory, limit, cpu_ns;
 	} rows[] = {
 		{false,
@@ -141,7 +141,7 @@ static void both_cgroup_versions_are_read(void **state)
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		cgroup_v2 = rows[i].v2;
-		assert_int_equal(system(rows[i].change), 0);
+		assert_int_equal(system(rows[i].script), 0);
 		rt_usage(getpid(), &u);
 		assert_int_equal(u.memory, rows[i].memory);
 		assert_int_equal(u.memory_limit, rows[i].limit);
@@ -154,7 +154,7 @@ static void both_cgroup_versions_are_read(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(interfaces_are_summed_without_the_loopback),
+		cmocka_unit_test(traffic_is_summed_over_all_interfaces_except_loopback),
 		cmocka_unit_test(network_counters_are_read_from_the_namespace_of_the_process),
 		cmocka_unit_test(fields_are_whole_words_at_the_beginning_of_a_line),
 		cmocka_unit_test(a_process_that_has_ended_uses_nothing),

@@ -11,39 +11,39 @@
 
 #include <cmocka.h>
 
-static const char passwd[] = "root:x:0:0:root:/root:/bin/sh\n"
-			     "# a comment:x:5:5::/:\n"
-			     "app:x:1\n"
-			     "app:x:bad:1::/bad:\n"
-			     "app:x:1:bad::/bad:\n"
-			     "short:x:3:4\n"
-			     "app:x:1000:100:App:/home/app:/bin/sh\n"
-			     "99:x:7:8::/seven:\n",
-		  group[] = "root:x:0:\n"
-			    "video:x\n"
-			    "video:x:bad:app\n"
-			    "staff:x:50:bob,app\n"
-			    "video:x:44:app\n"
-			    "audio:x:45:bob\n";
+static const char passwd_file[] = "root:x:0:0:root:/root:/bin/sh\n"
+				  "# a comment:x:5:5::/:\n"
+				  "app:x:1\n"
+				  "app:x:bad:1::/bad:\n"
+				  "app:x:1:bad::/bad:\n"
+				  "short:x:3:4\n"
+				  "app:x:1000:100:App:/home/app:/bin/sh\n"
+				  "99:x:7:8::/seven:\n",
+		  group_file[] = "root:x:0:\n"
+				 "video:x\n"
+				 "video:x:bad:app\n"
+				 "staff:x:50:bob,app\n"
+				 "video:x:44:app\n"
+				 "audio:x:45:bob\n";
 
 static struct rt_user lookup_user(const char *name)
 {
 	struct rt_user u;
 	struct sw_error err;
 
-	if (rt_user_resolve(name, NULL, passwd, group, &u, &err) != 0)
+	if (rt_user_resolve(name, NULL, passwd_file, group_file, &u, &err) != 0)
 		fail_msg("%s", err.msg);
 	return u;
 }
 
-static void expect_user(const char *name, uint32_t uid, uint32_t gid, size_t groups,
+static void expect_user(const char *name, uint32_t uid, uint32_t gid, size_t n_groups,
 			const char *home)
 {
 	struct rt_user u = lookup_user(name);
 
 	assert_int_equal(u.uid, uid);
 	assert_int_equal(u.gid, gid);
-	assert_int_equal(u.n_groups, groups);
+	assert_int_equal(u.n_groups, n_groups);
 	assert_string_equal(u.home, home);
 	rt_user_fini(&u);
 }
@@ -60,12 +60,13 @@ static void names_and_numbers_are_looked_up(void **state)
 	expect_user("app:3", 1000, 3, 0, "/home/app");
 	expect_user("app:", 1000, 100, 2, "/home/app");
 	expect_user(":video", 0, 44, 0, "/root");
-	expect_user("5", 5, 0, 0, "/"); /* only in a comment */
+	expect_user("5", 5, 0, 0, "/"); /* this ID appears only in a comment */
 	expect_user("short", 3, 4, 0, "/");
 }
 
 static void long_lines_and_excess_groups_are_ignored(void **state)
 {
+	/* The first line is one byte too long; the second just fits. */
 	sw_autofree char *long_lines = sw_asprintf("a:x:1:1:%04088d\na:x:2:2:%04087d\n", 0, 0);
 	sw_auto(sw_buf) struct sw_buf groups = SW_BUF_INIT(1 << 16);
 	struct rt_user u;
@@ -87,13 +88,15 @@ static void supplementary_groups_are_added_once(void **state)
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(rt_user_resolve("app", extra, passwd, group, &u, &err), 0);
+	assert_int_equal(rt_user_resolve("app", extra, passwd_file, group_file, &u, &err), 0);
 	assert_int_equal(u.n_groups, 4);
 	assert_int_equal(u.groups[2], 45);
 	assert_int_equal(u.groups[3], 77);
 	rt_user_fini(&u);
-	assert_int_equal(rt_user_resolve("app", unknown, passwd, group, &u, &err), SW_EINVAL);
-	assert_int_equal(rt_user_resolve("bob", NULL, passwd, group, &u, &err), SW_EINVAL);
+	assert_int_equal(rt_user_resolve("app", unknown, passwd_file, group_file, &u, &err),
+			 SW_EINVAL);
+	assert_int_equal(rt_user_resolve("bob", NULL, passwd_file, group_file, &u, &err),
+			 SW_EINVAL);
 }
 
 int main(void)

@@ -24,7 +24,7 @@ static void networks_that_nodes_cannot_create_are_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *list[] = {&ipam, &ipam};
+		Pb__IpamConfig ipam = PB__IPAM_CONFIG__INIT, *ipams[] = {&ipam, &ipam};
 		Pb__NetworkSpec net = PB__NETWORK_SPEC__INIT;
 		sw_autofree char *name = sw_asprintf("n%zu", i);
 		int rc;
@@ -33,14 +33,14 @@ static void networks_that_nodes_cannot_create_are_refused(void **state)
 		ipam.gateway = (char *)rows[i].gateway;
 		net.name = name;
 		net.driver = (char *)rows[i].driver;
-		net.ipam = list;
+		net.ipam = ipams;
 		net.n_ipam = 1;
 		request.spec = &net;
 		rc = call(w, ctl_build_network_create, &request, &reply);
 		if ((rc == 0) != (rows[i].message == NULL) ||
 		    (rc != 0 && strstr(w->err.msg, rows[i].message) == NULL))
 			fail_msg("row %zu: %d, %s", i, rc, w->err.msg);
-		net.n_ipam = 2;
+		net.n_ipam = 2; /* a second subnet is always refused */
 		assert_int_not_equal(call(w, ctl_build_network_create, &request, &reply), 0);
 	}
 	world_free(w);
@@ -61,24 +61,24 @@ static void secret_sizes_and_template_drivers_are_checked(void **state)
 	world_free(w);
 }
 
-static Pb__Healthcheck *make_healthcheck(const char *word)
+static Pb__Healthcheck *make_healthcheck(const char *test_word)
 {
 	Pb__Healthcheck *h = sw_new(Pb__Healthcheck);
 
 	pb__healthcheck__init(h);
-	msg_add_str(&h->test, &h->n_test, word);
+	msg_add_str(&h->test, &h->n_test, test_word);
 	return h;
 }
 
 static void expect_refused(struct world *w, Pb__StackSpec *s, const char *message)
 {
 	Pb__StackApplyReply *r = new_reply();
-	uint64_t before = w->index;
+	uint64_t index_before = w->index;
 
 	assert_int_not_equal(apply_with(w, s, false, false, r), 0);
 	if (strstr(w->err.msg, message) == NULL)
 		fail_msg("%s", w->err.msg);
-	assert_int_equal(w->index, before);
+	assert_int_equal(w->index, index_before);
 	msg_free(&s->base);
 	msg_free(&r->base);
 }
@@ -100,7 +100,7 @@ static void set_schedule(Pb__ServiceSpec *s, const char *cron, const char *zone)
 	msg_set_str(&s->schedule->timezone, zone);
 }
 
-static void bind_folder(Pb__ServiceSpec *s, const char *source)
+static void add_bind_mount(Pb__ServiceSpec *s, const char *source)
 {
 	Pb__Mount *m = sw_new(Pb__Mount);
 
@@ -111,7 +111,7 @@ static void bind_folder(Pb__ServiceSpec *s, const char *source)
 	msg_add(&s->task->container->mounts, &s->task->container->n_mounts, m);
 }
 
-static void impossible_specs_are_refused(void **state)
+static void invalid_stack_specs_are_refused(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackSpec *s = new_stack("web:1", "k1");
@@ -158,7 +158,7 @@ static void impossible_specs_are_refused(void **state)
 	expect_refused(w, s,
 		       "service shop_web: networks host and net can't be combined: remove one");
 	s = new_stack("web:1", "k1");
-	bind_folder(s->services[0], "data");
+	add_bind_mount(s->services[0], "data");
 	expect_refused(w, s, "\"data\", mounted at /data, is not an absolute path");
 	s = new_stack("web:1", "{{if}}");
 	msg_set_str(&s->secrets[0]->template_driver, "golang");
@@ -176,7 +176,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(networks_that_nodes_cannot_create_are_refused),
 		cmocka_unit_test(secret_sizes_and_template_drivers_are_checked),
-		cmocka_unit_test(impossible_specs_are_refused),
+		cmocka_unit_test(invalid_stack_specs_are_refused),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,7 @@
 // links: volume
 /*
- * A node's volumes: tracking their users, checking their driver options, and filling them from an
- * image.
+ * A node's volumes: tracking their users (the containers that mount them), checking their driver
+ * options, and filling them from an image.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -53,7 +53,8 @@ static void volume_options_are_checked_before_mounting(void **state)
 
 static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 {
-	char dir[] = "/tmp/test-volume-XXXXXX", *path = NULL, *again = NULL, *none = NULL;
+	char dir[] = "/tmp/test-volume-XXXXXX", *path = NULL, *second_path = NULL,
+	     *refused_path = NULL;
 	char *options[] = {(char *)"type=tmpfs", NULL};
 	struct vol_store *s = NULL;
 	struct sw_error err;
@@ -62,11 +63,11 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(vol_open(dir, &s, &err), 0);
 	assert_int_equal(vol_use(s, "data", NULL, "c1", &path, &err), 0);
-	assert_int_equal(vol_use(s, "data", NULL, "c2", &again, &err), 0);
-	assert_string_equal(path, again);
-	assert_int_equal(vol_use(s, "data", options, "c3", &none, &err), SW_EPRECOND);
+	assert_int_equal(vol_use(s, "data", NULL, "c2", &second_path, &err), 0);
+	assert_string_equal(path, second_path);
+	assert_int_equal(vol_use(s, "data", options, "c3", &refused_path, &err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "volume data was created with no driver options"));
-	assert_null(none);
+	assert_null(refused_path);
 	vol_release(s, "c1");
 	assert_int_equal(vol_remove(s, "data", &err), SW_EPRECOND);
 	assert_non_null(strstr(err.msg, "used by container c2"));
@@ -78,11 +79,14 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	assert_string_equal(err.msg, "no volume data on this node");
 	vol_close(s);
 	free(path);
-	free(again);
+	free(second_path);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-/* The kernel ignores other flags when it creates a bind mount, so they need a second mount call. */
+/*
+ * The kernel ignores flags such as "ro" when it creates a bind mount, so they need a second mount
+ * call.
+ */
 static void a_bind_mounted_folder_can_be_read_only(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
@@ -108,9 +112,11 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 
 enum { THREADS = 8, ROUNDS = 100 };
 
-static struct vol_store *shared;
+static struct vol_store *shared_store;
 
-/* Uses two volumes repeatedly, and removes a volume whenever it is unused. */
+/*
+ * Repeatedly uses two volumes, releases them, and tries to remove one. Returns non-NULL on failure.
+ */
 static void *use_and_remove(void *arg)
 {
 	char *options[] = {(char *)"type=tmpfs", (char *)"device=tmpfs", NULL};
@@ -118,19 +124,19 @@ static void *use_and_remove(void *arg)
 	struct sw_error err;
 
 	for (int i = 0; i < ROUNDS; i++) {
-		sw_autofree char *memory_path = NULL, *plain_path = NULL, *file = NULL;
-		int rc = vol_use(shared, "memory", options, user, &memory_path, &err);
+		sw_autofree char *tmpfs_path = NULL, *plain_path = NULL, *file = NULL;
+		int rc = vol_use(shared_store, "memory", options, user, &tmpfs_path, &err);
 
 		if (rc == 0)
-			rc = vol_use(shared, "plain", NULL, user, &plain_path, &err);
+			rc = vol_use(shared_store, "plain", NULL, user, &plain_path, &err);
 		if (rc == 0) {
-			file = sw_asprintf("%s/%s", memory_path, user);
+			file = sw_asprintf("%s/%s", tmpfs_path, user);
 			rc = sw_write_file_nosync(file, "x", 1, 0600, &err);
 		}
 		if (rc != 0 || !sw_path_exists(file))
-			return arg; /* it was removed while in use */
-		vol_release(shared, user);
-		(void)!vol_remove(shared, i % 2 == 0 ? "memory" : "plain", &err);
+			return arg; /* a volume was removed while in use */
+		vol_release(shared_store, user);
+		(void)!vol_remove(shared_store, i % 2 == 0 ? "memory" : "plain", &err);
 	}
 	return NULL;
 }
@@ -146,7 +152,7 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 	if (geteuid() != 0)
 		skip();
 	assert_non_null(mkdtemp(dir));
-	assert_int_equal(vol_open(dir, &shared, &err), 0);
+	assert_int_equal(vol_open(dir, &shared_store, &err), 0);
 	for (int i = 0; i < THREADS; i++)
 		pthread_create(&threads[i], NULL, use_and_remove, (void *)users[i]);
 	for (int i = 0; i < THREADS; i++) {
@@ -155,8 +161,8 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 		pthread_join(threads[i], &failed);
 		assert_null(failed);
 	}
-	(void)!vol_remove(shared, "memory", &err);
-	vol_close(shared);
+	(void)!vol_remove(shared_store, "memory", &err);
+	vol_close(shared_store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
@@ -196,6 +202,7 @@ static void names_are_limited_to_255_characters(void **state)
 	assert_false(vol_name_ok(name));
 	assert_true(vol_name_ok(name + 1));
 	assert_false(vol_name_ok(""));
+	/* These names only resemble those of anonymous volumes. */
 	assert_null(vol_anonymous_user("anon-ymous"));
 	assert_null(vol_anonymous_user("data-1"));
 }
@@ -261,13 +268,14 @@ static void filling_copies_large_files_and_times_and_reports_failures(void **sta
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-static const char *during_copy; /* a shell command that runs once, while a file is being copied */
+static const char
+	*mid_copy_command; /* a shell command that runs once, while a file is being copied */
 
 ssize_t sendfile(int to, int from, off_t *offset, size_t n)
 {
-	if (during_copy != NULL)
-		assert_int_equal(system(during_copy), 0);
-	during_copy = NULL;
+	if (mid_copy_command != NULL)
+		assert_int_equal(system(mid_copy_command), 0);
+	mid_copy_command = NULL;
 	return syscall(SYS_sendfile, to, from, offset, n);
 }
 
@@ -286,9 +294,9 @@ static void filling_does_not_follow_a_link_that_appears_during_the_copy(void **s
 		assert_int_equal(system("mkdir -p image/d volume && touch image/d/f host && "
 					"chmod -R 777 image && chmod 600 host"),
 				 0);
-		during_copy = attacks[i];
+		mid_copy_command = attacks[i];
 		assert_int_equal(vol_fill("volume", "image", NULL), 0);
-		assert_null(during_copy);
+		assert_null(mid_copy_command);
 		assert_int_equal(stat("host", &st), 0);
 		assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 		assert_int_equal(st.st_mode & 07777, 0600);

@@ -1,5 +1,5 @@
 // links: volume
-/* The mount calls that a volume's driver options lead to. The kernel is simulated. */
+/* How a volume's driver options are translated into mount calls. The kernel is simulated. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -18,7 +18,7 @@
 
 #include <cmocka.h>
 
-static char last_mount[200];
+static char last_mount[200]; /* "SOURCE TYPE DATA", with "-" for NULL */
 static unsigned long last_flags;
 static unsigned long refused_flags; /* mount() fails if it is given any of these */
 static unsigned unmounts;
@@ -28,7 +28,7 @@ static unsigned unmounts;
  * deadlocks if the store holds its lock during I/O.
  */
 static struct vol_store *busy_store;
-static unsigned data_accesses;
+static unsigned data_accesses; /* calls of access() on a volume's _data folder */
 
 int access(const char *path, int mode)
 {
@@ -61,7 +61,7 @@ int umount2(const char *target, int flags)
 static void options_become_flags_and_data(void **state)
 {
 	static const struct {
-		const char *options, *want; /* `want` is NULL if the options are refused */
+		const char *options, *expected; /* last_mount, or NULL if the options are refused */
 		unsigned long flags;
 	} rows[] = {
 		{"type=tmpfs o=size=1m,,noexec,uid=1", "tmpfs tmpfs size=1m,uid=1", MS_NOEXEC},
@@ -99,18 +99,18 @@ static void options_become_flags_and_data(void **state)
 		*last_mount = 0;
 		last_flags = 0;
 		assert_int_equal(vol_options_mount(options, "/volume", NULL),
-				 rows[i].want != NULL ? 0 : SW_EINVAL);
-		assert_string_equal(last_mount, rows[i].want ?: "");
+				 rows[i].expected != NULL ? 0 : SW_EINVAL);
+		assert_string_equal(last_mount, rows[i].expected ?: "");
 		assert_int_equal(last_flags, rows[i].flags);
 	}
 }
 
-static unsigned syncs;
+static unsigned n_fsyncs;
 
 int fsync(int fd)
 {
 	(void)fd;
-	syncs++;
+	n_fsyncs++;
 	return 0;
 }
 
@@ -154,9 +154,9 @@ static void the_options_of_a_new_volume_are_synced(void **state)
 
 	(void)state;
 	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
-	syncs = 0;
+	n_fsyncs = 0;
 	assert_int_equal(vol_use(s, "v", (char *[]){"type=tmpfs", NULL}, "c", &path, NULL), 0);
-	assert_true(syncs > 0);
+	assert_true(n_fsyncs > 0);
 	vol_close(s);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
@@ -165,17 +165,17 @@ static void a_dead_file_server_does_not_block_removals(void **state)
 {
 	char dir[] = "/tmp/test_volume_options.XXXXXX";
 	char *options[] = {"type=nfs", "device=:/a", "o=addr=10.0.0.1", NULL};
-	sw_autofree char *first = NULL, *second = NULL;
+	sw_autofree char *first_path = NULL, *second_path = NULL;
 	struct vol_store *s;
 
 	(void)state;
 	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
-	assert_int_equal(vol_use(s, "v", options, "first", &first, NULL), 0);
+	assert_int_equal(vol_use(s, "v", options, "first", &first_path, NULL), 0);
 	vol_hold(s, "other", "unrelated");
 	alarm(20);
 	busy_store = s;
 	data_accesses = 0;
-	assert_int_equal(vol_use(s, "v", options, "second", &second, NULL), 0);
+	assert_int_equal(vol_use(s, "v", options, "second", &second_path, NULL), 0);
 	assert_int_equal(data_accesses, 0);
 	vol_release(s, "second");
 	assert_int_equal(vol_remove(s, "v", NULL), 0);

@@ -1,5 +1,8 @@
 // links: cli
-/* How long a command waits for its changes. The client is simulated. */
+/*
+ * How a CLI command waits for its changes to take effect, and what it prints meanwhile. The client
+ * and the clock are simulated. The command waits for the service with ID 5.
+ */
 #include "base/backoff.h"
 #include "cli/client.h"
 #include "cli/command.h"
@@ -21,7 +24,10 @@
 
 enum { MINUTE_MS = 60 * 1000 };
 
-/* One thing that happens on a scripted watch. After END, time passes until the wait stops. */
+/*
+ * One event of a scripted watch stream. SYNC completes a snapshot, BREAK breaks the stream once,
+ * and OUTAGE breaks it on every attempt. After END, time passes until the wait stops.
+ */
 struct step {
 	enum { END, PUT, DELETE, SYNC, TICK, BREAK, OUTAGE, INTERRUPT } action;
 	void *object;
@@ -29,19 +35,19 @@ struct step {
 
 static struct {
 	const struct step *script; /* the steps that remain, or NULL for the default stream */
-	Pb__WatchRequest request;
-	int64_t clock_offset_ms; /* how far the managers' clock is ahead */
+	Pb__WatchRequest request;  /* the most recent one */
+	int64_t clock_offset_ms;   /* how far the managers' clock is ahead */
 	bool is_terminal;
 	struct winsize window;
 	char printed[4000];
 	struct sw_error err;
 	int exit_status;
-	const char *timeout;
-	bool task_runs;
+	const char *timeout; /* the value of --timeout */
+	bool task_runs;      /* the default stream's task is running, not pending */
 	bool stopped;
-	bool shows_progress;  /* progress is printed, and the task had a predecessor that failed */
+	bool shows_progress;  /* progress is printed, and the default stream adds a failed task */
 	unsigned disconnects; /* how many times the stream breaks before it stays open */
-	unsigned streams;
+	unsigned n_streams;
 } fake;
 
 const char *cli_get(const struct cli *cli, const char *name)
@@ -165,7 +171,7 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 		assert_int_equal(ops->timeout_ms, 3000);
 		return 0;
 	}
-	fake.streams++;
+	fake.n_streams++;
 	fake.request = *(const Pb__WatchRequest *)request;
 	if (fake.script != NULL)
 		return play_script(ops, arg, err);
@@ -204,14 +210,14 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 	return 0;
 }
 
-static int run_wait(uint64_t *ret_ms)
+static int run_wait(uint64_t *ret_elapsed_ms)
 {
 	struct cli cli = {0};
 	struct sw_error err = {0};
-	uint64_t started = fake_now_ms;
+	uint64_t started_ms = fake_now_ms;
 	int rc = wait_converged(&cli, 0, 5, false, &err);
 
-	*ret_ms = fake_now_ms - started;
+	*ret_elapsed_ms = fake_now_ms - started_ms;
 	return rc;
 }
 
@@ -219,20 +225,20 @@ static void a_wait_respects_its_timeout(void **state)
 {
 	static const struct {
 		const char *timeout;
-		uint64_t ms;
+		uint64_t timeout_ms;
 	} rows[] = {
 		{NULL, 10 * MINUTE_MS}, {"90s", 90 * 1000}, {"1h", 60 * MINUTE_MS}, {"500ms", 500}};
-	uint64_t ms;
+	uint64_t elapsed_ms;
 
 	(void)state;
 	memset(&fake, 0, sizeof fake);
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
 		fake.timeout = rows[i].timeout;
-		assert_int_equal(run_wait(&ms), SW_ETIMEOUT);
-		assert_in_range(ms, rows[i].ms, rows[i].ms + 200);
+		assert_int_equal(run_wait(&elapsed_ms), SW_ETIMEOUT);
+		assert_in_range(elapsed_ms, rows[i].timeout_ms, rows[i].timeout_ms + 200);
 	}
 	fake.timeout = "90";
-	assert_int_equal(run_wait(&ms), SW_EINVAL);
+	assert_int_equal(run_wait(&elapsed_ms), SW_EINVAL);
 }
 
 #define SCRIPT(...) ((const struct step[]){__VA_ARGS__, {END, NULL}})
@@ -256,14 +262,17 @@ static void service_init(struct service *s, uint64_t id, const char *name)
 	s->task.state_ms = s->task.running_ms = sw_wall_ms() + fake.clock_offset_ms;
 }
 
-static void reset(const char *timeout)
+static void reset_fake(const char *timeout)
 {
 	memset(&fake, 0, sizeof fake);
 	fake.timeout = timeout;
 }
 
-/* Waits for object 5 to be removed, or with KIND_NONE to converge, and records the output. */
-static int run_script(Pb__Kind removed, const struct step *script)
+/*
+ * Waits for the object with ID 5 to be removed or, if `removed_kind` is KIND_NONE, to converge.
+ * Records the output.
+ */
+static int run_script(Pb__Kind removed_kind, const struct step *script)
 {
 	sw_autoclose int saved_out = dup(1), saved_err = dup(2), output = memfd_create("output", 0);
 	struct cli cli = {0};
@@ -273,8 +282,9 @@ static int run_script(Pb__Kind removed, const struct step *script)
 	fflush(stdout);
 	dup2(output, 1);
 	dup2(output, 2);
-	rc = removed != PB__KIND__KIND_NONE ? wait_removed(&cli, removed, 5, "web", &fake.err)
-					    : wait_converged(&cli, 0, 5, false, &fake.err);
+	rc = removed_kind != PB__KIND__KIND_NONE
+		     ? wait_removed(&cli, removed_kind, 5, "web", &fake.err)
+		     : wait_converged(&cli, 0, 5, false, &fake.err);
 	fflush(stdout);
 	dup2(saved_out, 1);
 	dup2(saved_err, 2);
@@ -284,20 +294,20 @@ static int run_script(Pb__Kind removed, const struct step *script)
 	return rc;
 }
 
-static void expect_wait(const struct step *script, int rc, uint64_t ms)
+static void expect_wait(const struct step *script, int expected_rc, uint64_t expected_ms)
 {
-	uint64_t started = fake_now_ms;
+	uint64_t started_ms = fake_now_ms;
 
-	assert_int_equal(run_script(PB__KIND__KIND_NONE, script), rc);
-	assert_int_equal(fake_now_ms - started, ms);
+	assert_int_equal(run_script(PB__KIND__KIND_NONE, script), expected_rc);
+	assert_int_equal(fake_now_ms - started_ms, expected_ms);
 }
 
 static void a_wait_times_out_while_no_manager_answers(void **state)
 {
 	(void)state;
-	reset("1s");
+	reset_fake("1s");
 	expect_wait(SCRIPT({OUTAGE, NULL}), SW_ETIMEOUT, 1000);
-	assert_int_equal(fake.streams, 10);
+	assert_int_equal(fake.n_streams, 10);
 }
 
 static void the_monitor_time_follows_the_environment_and_the_managers_clock(void **state)
@@ -306,7 +316,7 @@ static void the_monitor_time_follows_the_environment_and_the_managers_clock(void
 	const struct step *script = SCRIPT({PUT, &web.service}, {PUT, &web.task}, {SYNC, NULL});
 
 	(void)state;
-	reset("10s");
+	reset_fake("10s");
 	fake.clock_offset_ms = MINUTE_MS;
 	service_init(&web, 5, "web");
 	setenv("SWARM_MONITOR", "0s", 1);
@@ -323,7 +333,7 @@ static void objects_that_are_gone_no_longer_count(void **state)
 	struct service web, db;
 
 	(void)state;
-	reset("1s");
+	reset_fake("1s");
 	service_init(&web, 5, "web");
 	service_init(&db, 6, "db");
 	web.task.health = PB__TASK_HEALTH__HEALTH_HEALTHY;
@@ -348,7 +358,7 @@ static void an_update_that_is_resumed_during_the_wait_can_still_succeed(void **s
 	struct service paused, web, db;
 
 	(void)state;
-	reset("10s");
+	reset_fake("10s");
 	service_init(&paused, 5, "web");
 	service_init(&web, 5, "web");
 	service_init(&db, 6, "db");
@@ -375,7 +385,7 @@ static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state
 	Pb__Task replaced;
 
 	(void)state;
-	reset("1s");
+	reset_fake("1s");
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		service_init(&web, 5, "web");
 		web.task.desired = PB__TASK_STATE__TASK_SHUTDOWN;
@@ -390,7 +400,7 @@ static void a_failed_wait_shows_the_output_of_a_program_that_exited(void **state
 		replaced.id = 7;
 		replaced.service_id = 6;
 		replaced.running_ms = 0;
-		/* A reconnect does not move the start of the wait past the failure. */
+		/* The failure is reported even though it happened before the stream reconnected. */
 		expect_wait(SCRIPT({SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
 				   {PUT, &web.task}, {PUT, &db.service}, {PUT, &db.task},
 				   {PUT, &replaced}, {SYNC, NULL}),
@@ -413,7 +423,7 @@ static void progress_prints_a_line_only_when_it_changes(void **state)
 	struct service web, db;
 
 	(void)state;
-	reset("10s");
+	reset_fake("10s");
 	fake.shows_progress = true;
 	service_init(&web, 5, "web");
 	service_init(&db, 6, "db");
@@ -431,13 +441,12 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 {
 	static const struct {
 		struct winsize window;
-		const char *erase;
-		size_t db_lines;
+		const char *erase; /* the escape sequence that erases the previous table */
+		size_t db_lines;   /* how often the row of db is printed */
 	} rows[] = {
 		{{.ws_row = 5, .ws_col = 80}, "\033[4A\033[J", 2},
-		{{.ws_row = 4, .ws_col = 80},
-		 "\033[3A\033[J",
-		 1}, /* settled rows are hidden first */
+		/* If the table does not fit, converged services are hidden first. */
+		{{.ws_row = 4, .ws_col = 80}, "\033[3A\033[J", 1},
 		{{.ws_row = 4}, "\033[4A\033[J", 2},
 		{{.ws_col = 10}, "\033[4A\033[J", 2},
 	};
@@ -445,7 +454,7 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		reset("10s");
+		reset_fake("10s");
 		fake.shows_progress = fake.is_terminal = true;
 		fake.window = rows[i].window;
 		service_init(&web, 5, "web");
@@ -463,73 +472,73 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 
 static void a_removal_ends_when_the_object_is_gone(void **state)
 {
-	const Pb__Kind service = PB__KIND__KIND_SERVICE;
+	const Pb__Kind kind = PB__KIND__KIND_SERVICE;
 	struct service web, db;
-	uint64_t started = fake_now_ms;
+	uint64_t started_ms = fake_now_ms;
 
 	(void)state;
-	reset("1s");
+	reset_fake("1s");
 	fake.shows_progress = true;
 	service_init(&web, 5, "web");
 	service_init(&db, 6, "db");
 	assert_int_equal(run_script(PB__KIND__KIND_STACK, SCRIPT({SYNC, NULL})), 0);
 	assert_int_equal(fake.request.stack_id, 5);
 	assert_int_equal(fake.request.service_id, 0);
-	assert_int_equal(run_script(service, SCRIPT({PUT, &web.service}, {SYNC, NULL},
-						    {DELETE, &web.service})),
-			 0);
+	assert_int_equal(
+		run_script(kind, SCRIPT({PUT, &web.service}, {SYNC, NULL}, {DELETE, &web.service})),
+		0);
 	assert_int_equal(fake.script->action, END);
 	assert_int_equal(fake.request.stack_id, 0);
 	assert_int_equal(fake.request.service_id, 5);
-	assert_int_equal(fake_now_ms, started);
-	assert_int_equal(run_script(service, SCRIPT({PUT, &web.service}, {SYNC, NULL},
-						    {BREAK, NULL}, {SYNC, NULL})),
+	assert_int_equal(fake_now_ms, started_ms);
+	assert_int_equal(run_script(kind, SCRIPT({PUT, &web.service}, {SYNC, NULL}, {BREAK, NULL},
+						 {SYNC, NULL})),
 			 0);
-	assert_int_equal(run_script(service, SCRIPT({PUT, &db.service}, {PUT, &web.service},
-						    {SYNC, NULL}, {TICK, NULL},
-						    {DELETE, &db.service}, {DELETE, &web.task})),
-			 SW_ETIMEOUT);
+	assert_int_equal(
+		run_script(kind, SCRIPT({PUT, &db.service}, {PUT, &web.service}, {SYNC, NULL},
+					{TICK, NULL}, {DELETE, &db.service}, {DELETE, &web.task})),
+		SW_ETIMEOUT);
 	assert_string_equal(fake.err.msg, "web is still being removed");
 	assert_string_equal(fake.printed, "");
-	assert_int_equal(run_script(service, SCRIPT({INTERRUPT, NULL})), 0);
+	assert_int_equal(run_script(kind, SCRIPT({INTERRUPT, NULL})), 0);
 	assert_int_equal(fake.exit_status, EXIT_INTERRUPTED);
 }
 
 static void a_task_that_runs_for_its_monitor_time_has_converged(void **state)
 {
-	uint64_t ms;
+	uint64_t elapsed_ms;
 
 	(void)state;
 	memset(&fake, 0, sizeof fake);
 	fake.task_runs = true;
 	fake.disconnects = 2;
-	assert_int_equal(run_wait(&ms), 0);
-	assert_in_range(ms, 5000, 5500);
-	assert_int_equal(fake.streams, 3);
+	assert_int_equal(run_wait(&elapsed_ms), 0);
+	assert_in_range(elapsed_ms, 5000, 5500);
+	assert_int_equal(fake.n_streams, 3);
 }
 
 static void progress_ignores_partial_snapshots_and_shows_a_past_failure_only_once(void **state)
 {
-	int saved = dup(1), output = memfd_create("output", 0), rc;
+	int saved_out = dup(1), output = memfd_create("output", 0), rc;
 	char text[1000] = "";
 	const char *failure;
-	uint64_t ms;
+	uint64_t elapsed_ms;
 
 	(void)state;
 	memset(&fake, 0, sizeof fake);
 	fake.task_runs = fake.shows_progress = true;
 	fflush(stdout);
 	dup2(output, 1);
-	rc = run_wait(&ms);
+	rc = run_wait(&elapsed_ms);
 	fflush(stdout);
-	dup2(saved, 1);
+	dup2(saved_out, 1);
 	assert_int_equal(rc, 0);
 	assert_true(pread(output, text, sizeof text - 1, 0) > 0);
 	assert_null(strstr(text, "0/1"));
 	assert_non_null(failure = strstr(text, "out of luck"));
 	assert_null(strstr(failure + 1, "out of luck"));
 	close(output);
-	close(saved);
+	close(saved_out);
 }
 
 int main(void)

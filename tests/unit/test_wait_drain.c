@@ -1,5 +1,5 @@
 // links: cli
-/* Waiting until a node is empty. The client is simulated. */
+/* How the CLI waits until a drained node has no running tasks. The client is simulated. */
 #include "base/backoff.h"
 #include "cli/client.h"
 #include "cli/command.h"
@@ -15,17 +15,19 @@
 
 #include <cmocka.h>
 
+enum { END_OF_SNAPSHOT = 0 };
+
 static struct {
-	unsigned streams;
+	unsigned n_streams;
 	bool stopped, task_remains;
-	bool stays_unavailable;
-	unsigned ticks;
+	bool always_breaks; /* every stream breaks, not only the first */
+	unsigned n_ticks;
 } fake;
 
 const char *cli_get(const struct cli *cli, const char *name)
 {
 	(void)cli, (void)name;
-	return "10s";
+	return "10s"; /* --timeout */
 }
 
 bool cli_flag(const struct cli *cli, const char *name)
@@ -70,15 +72,17 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret, stru
 	return 0;
 }
 
-static void send_task(const struct client_stream_ops *ops, void *arg, uint64_t task)
+/* Reports a running task or, if `task_id` is END_OF_SNAPSHOT, that the snapshot is complete. */
+static void send_task(const struct client_stream_ops *ops, void *arg, uint64_t task_id)
 {
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 	Pb__Task t = PB__TASK__INIT;
 
-	event.action = task != 0 ? PB__WATCH_EVENT__ACTION__PUT : PB__WATCH_EVENT__ACTION__SYNC;
-	event.id = t.id = task;
+	event.action = task_id != END_OF_SNAPSHOT ? PB__WATCH_EVENT__ACTION__PUT
+						  : PB__WATCH_EVENT__ACTION__SYNC;
+	event.id = t.id = task_id;
 	t.state = PB__TASK_STATE__TASK_RUNNING;
-	if (task != 0)
+	if (task_id != END_OF_SNAPSHOT)
 		event.object.len = msg_pack(&t.base, &event.object.data);
 	ops->on_message(&event.base, arg);
 	free(event.object.data);
@@ -106,10 +110,10 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 	(void)c;
 	assert_int_equal(m, METHOD_Watch);
 	assert_int_equal(((const Pb__WatchRequest *)request)->node_id, 7);
-	if (fake.streams++ == 0 || fake.stays_unavailable) {
+	if (fake.n_streams++ == 0 || fake.always_breaks) {
 		send_task(ops, arg, 1);
 		send_task(ops, arg, 2);
-		send_task(ops, arg, 0);
+		send_task(ops, arg, END_OF_SNAPSHOT);
 		return sw_fail(err, SW_EUNAVAIL, "the leader has changed");
 	}
 	fake.stopped = false;
@@ -118,8 +122,8 @@ int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *r
 	if (fake.task_remains)
 		send_task(ops, arg, 2);
 	send_ended_task(ops, arg, PB__WATCH_EVENT__ACTION__REMOVE, PB__TASK_STATE__TASK_RUNNING);
-	send_task(ops, arg, 0);
-	for (; !fake.stopped; fake_now_ms += ops->tick_ms, fake.ticks++)
+	send_task(ops, arg, END_OF_SNAPSHOT);
+	for (; !fake.stopped; fake_now_ms += ops->tick_ms, fake.n_ticks++)
 		ops->on_tick(arg);
 	return 0;
 }
@@ -130,10 +134,10 @@ static void tasks_that_ended_during_a_reconnect_do_not_prolong_the_wait(void **s
 	struct sw_error err;
 
 	(void)state;
-	fake.streams = 0;
+	fake.n_streams = 0;
 	fake.task_remains = false;
 	assert_int_equal(wait_drained(&cli, "n1", &err), 0);
-	assert_int_equal(fake.streams, 2);
+	assert_int_equal(fake.n_streams, 2);
 }
 
 static void the_wait_times_out_while_the_watch_keeps_breaking(void **state)
@@ -142,12 +146,12 @@ static void the_wait_times_out_while_the_watch_keeps_breaking(void **state)
 	struct sw_error err;
 
 	(void)state;
-	fake.streams = 0;
-	fake.stays_unavailable = true;
+	fake.n_streams = 0;
+	fake.always_breaks = true;
 	assert_int_equal(wait_drained(&cli, "n1", &err), SW_ETIMEOUT);
-	fake.stays_unavailable = false;
+	fake.always_breaks = false;
 	assert_non_null(strstr(err.msg, "node n1 is still running 2 tasks: "));
-	assert_int_equal(fake.streams, 50); /* one every 200 ms */
+	assert_int_equal(fake.n_streams, 50); /* one every 200 ms */
 }
 
 static void the_wait_continues_while_tasks_remain(void **state)
@@ -156,13 +160,13 @@ static void the_wait_continues_while_tasks_remain(void **state)
 	struct sw_error err;
 
 	(void)state;
-	fake.streams = 0;
+	fake.n_streams = 0;
 	fake.task_remains = true;
-	fake.ticks = 0;
+	fake.n_ticks = 0;
 	assert_int_equal(wait_drained(&cli, "n1", &err), SW_ETIMEOUT);
 	assert_non_null(strstr(err.msg, "node n1 is still running 1 task: "));
-	assert_int_equal(fake.streams, 2);
-	assert_int_equal(fake.ticks, 50); /* 10 seconds */
+	assert_int_equal(fake.n_streams, 2);
+	assert_int_equal(fake.n_ticks, 50); /* 10 seconds, in ticks of 200 ms */
 }
 
 int main(void)

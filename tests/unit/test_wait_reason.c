@@ -33,12 +33,13 @@ static void running_and_ended_tasks_wait_for_nothing(void **state)
 
 static void the_most_specific_reason_is_reported(void **state)
 {
-	sw_autofree char *mounts = wait_reason(STEP_CREATING, "mounting its volumes", "");
-	sw_autofree char *same = wait_reason(STEP_CREATING, "creating container", "");
+	sw_autofree char *detailed = wait_reason(STEP_CREATING, "mounting its volumes", "");
+	sw_autofree char *not_repeated = wait_reason(STEP_CREATING, "creating container", "");
 
 	(void)state;
-	assert_string_equal(mounts, "creating container: mounting its volumes");
-	assert_string_equal(same, "creating container");
+	assert_string_equal(detailed, "creating container: mounting its volumes");
+	assert_string_equal(not_repeated, "creating container");
+	/* The status message already names the image, so no reason is added. */
 	assert_null(wait_reason(STEP_PULLING, NULL, "pulling image nginx"));
 }
 

@@ -1,5 +1,5 @@
 // links: overlay
-/* The check for WireGuard on a host that has just booted. The kernel is simulated. */
+/* The check for WireGuard on a host that has not loaded the module yet. The kernel is simulated. */
 #include "base/str.h"
 #include "overlay/wireguard.h"
 
@@ -27,15 +27,15 @@ int access(const char *path, int mode)
 /* A lookup of the netlink family loads the module. */
 ssize_t send(int fd, const void *data, size_t n, int flags)
 {
-	const struct nlmsghdr *head = data;
-	const struct genlmsghdr *generic = (const void *)(head + 1);
-	const struct nlattr *name = (const void *)(generic + 1);
+	const struct nlmsghdr *netlink_header = data;
+	const struct genlmsghdr *genl_header = (const void *)(netlink_header + 1);
+	const struct nlattr *name = (const void *)(genl_header + 1);
 
 	(void)fd, (void)flags;
-	assert_int_equal(head->nlmsg_len, n);
-	assert_int_equal(head->nlmsg_type, GENL_ID_CTRL);
-	assert_int_equal(head->nlmsg_flags, NLM_F_REQUEST);
-	assert_int_equal(generic->cmd, CTRL_CMD_GETFAMILY);
+	assert_int_equal(netlink_header->nlmsg_len, n);
+	assert_int_equal(netlink_header->nlmsg_type, GENL_ID_CTRL);
+	assert_int_equal(netlink_header->nlmsg_flags, NLM_F_REQUEST);
+	assert_int_equal(genl_header->cmd, CTRL_CMD_GETFAMILY);
 	assert_int_equal(name->nla_type, CTRL_ATTR_FAMILY_NAME);
 	assert_int_equal(name->nla_len, sizeof *name + sizeof "wireguard");
 	assert_string_equal((const char *)(name + 1), "wireguard");

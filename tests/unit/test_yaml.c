@@ -34,7 +34,7 @@ static struct yaml_node *read_yaml(const char *text, char **ret_messages)
 	return ok ? last : NULL;
 }
 
-static struct yaml_node *read_valid(const char *text)
+static struct yaml_node *read_valid_yaml(const char *text)
 {
 	sw_autofree char *messages = NULL;
 	struct yaml_node *root = read_yaml(text, &messages);
@@ -53,13 +53,13 @@ static void assert_refused(const char *text, const char *first_line)
 	assert_string_equal(messages, first_line);
 }
 
-static char *repeat(const char *line, size_t n, const char *end)
+static char *repeat(const char *line, size_t n, const char *suffix)
 {
 	struct sw_buf b = SW_BUF_INIT(2 * YAML_BYTES_MAX);
 
 	while (n-- > 0)
 		sw_buf_adds(&b, line);
-	sw_buf_adds(&b, end);
+	sw_buf_adds(&b, suffix);
 	return sw_buf_take(&b);
 }
 
@@ -87,7 +87,7 @@ static void assert_span(const struct yaml_node *n, const char *expected)
 
 static void nodes_record_their_start_and_end_positions(void **state)
 {
-	const struct yaml_node *root = read_valid("a: word\nlist: [1,\n  22]\n");
+	const struct yaml_node *root = read_valid_yaml("a: word\nlist: [1,\n  22]\n");
 
 	(void)state;
 	assert_span(yaml_get(root, "a"), "1:4-1:8");
@@ -97,7 +97,8 @@ static void nodes_record_their_start_and_end_positions(void **state)
 
 static void only_scalars_that_are_not_null_have_text(void **state)
 {
-	const struct yaml_node *root = read_valid("{word: &w a, alias: *w, list: [], none: ~}");
+	const struct yaml_node *root =
+		read_valid_yaml("{word: &w a, alias: *w, list: [], none: ~}");
 
 	(void)state;
 	assert_string_equal(yaml_get_text(root, "word"), "a");
@@ -106,9 +107,9 @@ static void only_scalars_that_are_not_null_have_text(void **state)
 	assert_null(yaml_get_text(root, "none"));
 }
 
-static void only_the_merge_tags_have_an_effect(void **state)
+static void only_the_tags_reset_and_override_have_an_effect(void **state)
 {
-	const struct yaml_node *root = read_valid("[!reset a, !override [], !other {}]");
+	const struct yaml_node *root = read_valid_yaml("[!reset a, !override [], !other {}]");
 
 	(void)state;
 	for (size_t i = 0; i < 3; i++) {
@@ -137,31 +138,33 @@ static void errors_name_their_position_and_reason(void **state)
 
 static void a_file_has_at_most_100000_values(void **state)
 {
-	sw_autofree char *full = repeat("- a\n", 99999, ""), *over = repeat(full, 1, "- []\n");
+	sw_autofree char *at_limit = repeat("- a\n", 99999, ""),
+			 *over_limit = repeat(at_limit, 1, "- []\n");
 
 	(void)state;
-	assert_int_equal(read_valid(full)->n, 99999);
-	assert_refused(over, "f:100000:3: the file has more than 100000 values; split it");
+	assert_int_equal(read_valid_yaml(at_limit)->n, 99999);
+	assert_refused(over_limit, "f:100000:3: the file has more than 100000 values; split it");
 }
 
 static void only_the_first_10000_anchors_are_kept(void **state)
 {
-	sw_autofree char *full = repeat("- &a a\n", 9999, "- &b b\n- *b\n"),
-			 *over = repeat("- &a a\n", 10000, "- &b b\n- *b\n");
+	sw_autofree char *at_limit = repeat("- &a a\n", 9999, "- &b b\n- *b\n"),
+			 *over_limit = repeat("- &a a\n", 10000, "- &b b\n- *b\n");
 
 	(void)state;
-	assert_string_equal(read_valid(full)->items[10000]->text, "b");
-	assert_refused(over, "f:10002:3: no anchor &b above");
+	assert_string_equal(read_valid_yaml(at_limit)->items[10000]->text, "b");
+	assert_refused(over_limit, "f:10002:3: no anchor &b above");
 }
 
-static void a_file_has_at_most_4_mb(void **state)
+static void a_file_is_limited_to_4_mb(void **state)
 {
-	sw_autofree char *full = repeat("# sixteen bytes\n", (4 << 16) - 1, "key: last value\n"),
-			 *over = repeat(full, 1, "---\n");
+	sw_autofree char *at_limit =
+				 repeat("# sixteen bytes\n", (4 << 16) - 1, "key: last value\n"),
+			 *over_limit = repeat(at_limit, 1, "---\n");
 
 	(void)state;
-	read_valid(full);
-	assert_refused(over, "f: larger than 4 MB");
+	read_valid_yaml(at_limit);
+	assert_refused(over_limit, "f: larger than 4 MB");
 }
 
 static int setup(void **state)
@@ -184,11 +187,11 @@ int main(void)
 		cmocka_unit_test(the_pool_returns_zeroed_and_aligned_blocks_of_any_size),
 		cmocka_unit_test(nodes_record_their_start_and_end_positions),
 		cmocka_unit_test(only_scalars_that_are_not_null_have_text),
-		cmocka_unit_test(only_the_merge_tags_have_an_effect),
+		cmocka_unit_test(only_the_tags_reset_and_override_have_an_effect),
 		cmocka_unit_test(errors_name_their_position_and_reason),
 		cmocka_unit_test(a_file_has_at_most_100000_values),
 		cmocka_unit_test(only_the_first_10000_anchors_are_kept),
-		cmocka_unit_test(a_file_has_at_most_4_mb),
+		cmocka_unit_test(a_file_is_limited_to_4_mb),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -1,4 +1,5 @@
-# Tests our server with a stock gRPC client (python3-grpcio). It sends raw bytes, so no gRPC tools are needed.
+# Tests our RPC server with a stock gRPC client (python3-grpcio). The test encodes its messages by hand, so no gRPC
+# code generator is needed.
 set(out ${CMAKE_CURRENT_BINARY_DIR})
 pkg_get_variable(PROTOBUFC_INCLUDE libprotobuf-c includedir)
 add_custom_command(

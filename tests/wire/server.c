@@ -1,6 +1,7 @@
 /*
  * The wire test's server: wire_server FOLDER. Creates a CA and certificates in FOLDER (ca.pem,
- * worker.pem/.key, manager.pem/.key), prints its port, and serves until its standard input ends.
+ * worker.pem/.key, manager.pem/.key), prints its port, and serves until its standard input is
+ * closed.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -27,6 +28,7 @@ static void unary_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ---- Server stream: sends the same message `count` times ---- */
 
+/* The state of a server stream. A client stream uses only `count`. */
 struct counter {
 	ProtobufCBinaryData data;
 	uint32_t sent, count;
@@ -148,18 +150,20 @@ static void slow_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 
 static const struct rpc_stream_ops slow_ops = {.on_end = slow_on_end};
 
-/* Never answers: the call ends by a deadline or a cancellation. */
+/* Never answers: the call ends when its deadline passes or the client cancels it. */
 static void slow_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)m;
 	rpc_stream_set_ops(s, &slow_ops, arg);
 }
 
+/* Every role that may call the ordinary methods. */
 #define MEMBERS (RPC_ROLE_WORKER | RPC_ROLE_MANAGER | RPC_ROLE_LOCAL)
-#define ROW(name, k, r, fn)                                                               \
-	{                                                                                 \
-		.path = "/wire.Echo/" name, .in = &wire__msg__descriptor,                 \
-		.out = &wire__msg__descriptor, .kind = (k), .roles = (r), .handle = (fn), \
+#define ROW(name, call_kind, allowed_roles, fn)                                               \
+	{                                                                                     \
+		.path = "/wire.Echo/" name, .in = &wire__msg__descriptor,                     \
+		.out = &wire__msg__descriptor, .kind = (call_kind), .roles = (allowed_roles), \
+		.handle = (fn),                                                               \
 	}
 
 static const struct rpc_method methods[] = {
@@ -187,42 +191,43 @@ static void write_file(const char *folder, const char *name, const char *text)
 static void issue_certificate(const char *folder, const char *ca, const char *ca_key,
 			      const char *name, const char *ou, char **ret_cert, char **ret_key)
 {
-	sw_autofree char *file_cert = sw_asprintf("%s.pem", name);
-	sw_autofree char *file_key = sw_asprintf("%s.key", name);
+	sw_autofree char *cert_file = sw_asprintf("%s.pem", name);
+	sw_autofree char *key_file = sw_asprintf("%s.key", name);
 	sw_autofree char *csr = NULL;
 	struct sw_error err;
 
 	if (pki_new_request(ret_key, &csr, &err) != 0 ||
 	    pki_sign(ca, ca_key, csr, "0000000000abc", ou, "wire", DAY_MS, ret_cert, &err) != 0)
 		die(&err);
-	write_file(folder, file_cert, *ret_cert);
-	write_file(folder, file_key, *ret_key);
+	write_file(folder, cert_file, *ret_cert);
+	write_file(folder, key_file, *ret_key);
 }
 
 static struct rpc_tls *make_tls(const char *folder)
 {
-	char *ca, *ca_key, *cert, *key, *worker, *worker_key;
+	char *ca, *ca_key, *manager_cert, *manager_key, *worker_cert, *worker_key;
 	struct rpc_tls *tls;
 	struct sw_error err;
 
 	if (pki_new_root("wire", &ca, &ca_key, &err) != 0)
 		die(&err);
 	write_file(folder, "ca.pem", ca);
-	issue_certificate(folder, ca, ca_key, "manager", PKI_OU_MANAGER, &cert, &key);
-	issue_certificate(folder, ca, ca_key, "worker", PKI_OU_WORKER, &worker, &worker_key);
-	tls = rpc_tls_new(cert, key, ca, &err);
+	issue_certificate(folder, ca, ca_key, "manager", PKI_OU_MANAGER, &manager_cert,
+			  &manager_key);
+	issue_certificate(folder, ca, ca_key, "worker", PKI_OU_WORKER, &worker_cert, &worker_key);
+	tls = rpc_tls_new(manager_cert, manager_key, ca, &err);
 	if (tls == NULL)
 		die(&err);
 	free(ca);
-	free(cert);
-	free(worker);
+	free(manager_cert);
+	free(worker_cert);
 	pki_free_key(ca_key);
-	pki_free_key(key);
+	pki_free_key(manager_key);
 	pki_free_key(worker_key);
 	return tls;
 }
 
-/* ---- Serving until standard input ends ---- */
+/* ---- Serving until standard input is closed ---- */
 
 static void server_on_closed(void *arg)
 {
@@ -254,7 +259,7 @@ int main(int argc, char **argv)
 	struct rpc_tls *tls;
 	struct sw_error err;
 	uv_loop_t loop;
-	uv_pipe_t in;
+	uv_pipe_t stdin_pipe;
 
 	if (argc != 2)
 		return 2;
@@ -264,10 +269,10 @@ int main(int argc, char **argv)
 	if (rpc_server_listen_tls(s, "127.0.0.1:0", tls, &err) != 0)
 		die(&err);
 	rpc_tls_unref(tls);
-	uv_pipe_init(&loop, &in, 0);
-	uv_pipe_open(&in, 0);
-	in.data = s;
-	uv_read_start((uv_stream_t *)&in, stdin_on_alloc, stdin_on_read);
+	uv_pipe_init(&loop, &stdin_pipe, 0);
+	uv_pipe_open(&stdin_pipe, 0);
+	stdin_pipe.data = s;
+	uv_read_start((uv_stream_t *)&stdin_pipe, stdin_on_alloc, stdin_on_read);
 	printf("port %d\n", rpc_server_port(s));
 	fflush(stdout);
 	uv_run(&loop, UV_RUN_DEFAULT);

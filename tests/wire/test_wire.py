@@ -24,6 +24,7 @@ def varint(n):
 
 
 def msg(data=b"", count=0):
+    """Encodes a wire.Msg (see wire.proto)."""
     out = b""
     if data:
         out += b"\x0a" + varint(len(data)) + data
@@ -46,11 +47,11 @@ class Fixture:
     def path(self, name):
         return os.path.join(self.folder.name, name)
 
-    def channel(self, who):
-        key, cert = (self.read(who + ".key"), self.read(who + ".pem")) if who else (None, None)
-        # Our certificates name nodes, not hosts; a stock client checks hosts, so CN is overridden.
-        cred = grpc.ssl_channel_credentials(self.read("ca.pem"), key, cert)
-        return grpc.secure_channel("127.0.0.1:%d" % self.port, cred, [
+    def channel(self, role):
+        key, cert = (self.read(role + ".key"), self.read(role + ".pem")) if role else (None, None)
+        # Our certificates name nodes, not hosts, so the client is told to expect the node's ID as the host name.
+        credentials = grpc.ssl_channel_credentials(self.read("ca.pem"), key, cert)
+        return grpc.secure_channel("127.0.0.1:%d" % self.port, credentials, [
             ("grpc.ssl_target_name_override", "0000000000abc"),
             ("grpc.max_receive_message_length", -1), ("grpc.max_send_message_length", -1)])
 
@@ -80,19 +81,19 @@ def unary(fixture, channel):
 
 
 def server_stream(fixture, channel):
-    got = list(channel.unary_stream("/wire.Echo/Server")(msg(b"y" * 16384, 500), timeout=20))
-    assert len(got) == 500
-    assert got[499] == msg(b"y" * 16384, 500)
+    received = list(channel.unary_stream("/wire.Echo/Server")(msg(b"y" * 16384, 500), timeout=20))
+    assert len(received) == 500
+    assert received[499] == msg(b"y" * 16384, 500)
 
 
 def client_stream(fixture, channel):
-    got = channel.stream_unary("/wire.Echo/Client")((msg(b"z" * 10000) for _ in range(300)), timeout=20)
-    assert got == msg(count=300), got
+    received = channel.stream_unary("/wire.Echo/Client")((msg(b"z" * 10000) for _ in range(300)), timeout=20)
+    assert received == msg(count=300), received
 
 
 def bidi(fixture, channel):
-    want = [msg(b"m%d" % i) for i in range(200)]
-    assert list(channel.stream_stream("/wire.Echo/Bidi")(iter(want), timeout=20)) == want
+    messages = [msg(b"m%d" % i) for i in range(200)]
+    assert list(channel.stream_stream("/wire.Echo/Bidi")(iter(messages), timeout=20)) == messages
 
 
 def error(fixture, channel):
@@ -102,36 +103,36 @@ def error(fixture, channel):
 
 
 def deadline(fixture, channel):
-    t = time.monotonic()
+    started = time.monotonic()
     expect_error(lambda: channel.unary_unary("/wire.Echo/Slow")(msg(), timeout=0.3),
-          grpc.StatusCode.DEADLINE_EXCEEDED)
-    assert 0.25 < time.monotonic() - t < 20
+                 grpc.StatusCode.DEADLINE_EXCEEDED)
+    assert 0.25 < time.monotonic() - started < 20
     assert fixture.server.stdout.readline() in ("end SW_ECANCELED\n", "end SW_ETIMEOUT\n")
 
 
 def cancel(fixture, channel):
-    f = channel.unary_unary("/wire.Echo/Slow").future(msg(), wait_for_ready=True)
+    future = channel.unary_unary("/wire.Echo/Slow").future(msg(), wait_for_ready=True)
     channel.unary_unary("/wire.Echo/Unary")(msg())  # follows the slow call on the same connection
-    f.cancel()
+    future.cancel()
     assert fixture.server.stdout.readline() == "end SW_ECANCELED\n"
 
 
 def no_certificate(fixture, channel):
     with fixture.channel(None) as c:
         expect_error(lambda: c.unary_unary("/wire.Echo/Unary")(msg(), timeout=5),
-              grpc.StatusCode.UNAUTHENTICATED, "worker")
+                     grpc.StatusCode.UNAUTHENTICATED, "worker")
 
 
 def wrong_role(fixture, channel):
     with fixture.channel("worker") as c:
         expect_error(lambda: c.unary_unary("/wire.Echo/Manager")(msg(), timeout=5),
-              grpc.StatusCode.PERMISSION_DENIED, "requires the role manager")
+                     grpc.StatusCode.PERMISSION_DENIED, "requires the role manager")
     assert channel.unary_unary("/wire.Echo/Manager")(msg(b"a")) == msg(b"a")
 
 
 def too_large(fixture, channel):
     expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(msg(b"x" * 5000000), timeout=10),
-          grpc.StatusCode.RESOURCE_EXHAUSTED, "at most 4194304")
+                 grpc.StatusCode.RESOURCE_EXHAUSTED, "at most 4194304")
 
 
 def unknown_method(fixture, channel):
@@ -141,17 +142,18 @@ def unknown_method(fixture, channel):
 
 def malformed_message(fixture, channel):
     expect_error(lambda: channel.unary_unary("/wire.Echo/Unary")(b"\xff\xff"),
-          grpc.StatusCode.INVALID_ARGUMENT)
+                 grpc.StatusCode.INVALID_ARGUMENT)
 
 
 class RawClient:
     """A minimal HTTP/2 client, for traffic that a stock client can't be made to send."""
-    HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 1, 3, 4, 6, 7, 8
+    DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE = 0, 1, 3, 4, 6, 7, 8  # frame types
+    END_STREAM, ACK, END_HEADERS = 1, 1, 4  # frame flags
 
-    def __init__(self, fixture, who):
+    def __init__(self, fixture, role):
         ctx = ssl.create_default_context(cafile=fixture.path("ca.pem"))
         ctx.check_hostname = False
-        ctx.load_cert_chain(fixture.path(who + ".pem"), fixture.path(who + ".key"))
+        ctx.load_cert_chain(fixture.path(role + ".pem"), fixture.path(role + ".key"))
         ctx.set_alpn_protocols(["h2"])
         self.socket = ctx.wrap_socket(socket.create_connection(("127.0.0.1", fixture.port)))
         self.socket.settimeout(10)
@@ -170,16 +172,16 @@ class RawClient:
         return struct.pack(">I", len(body))[1:] + bytes([kind, flags]) + \
             struct.pack(">I", stream) + body
 
-    def call(self, stream, path, body, headers=()):
-        def lit(k, v):  # HPACK: literal without indexing, no Huffman
+    def call_frames(self, stream, path, body, headers=()):
+        def literal(k, v):  # HPACK: literal without indexing, no Huffman
             return b"\x00" + bytes([len(k)]) + k + bytes([len(v)]) + v
 
-        head = b"".join(lit(k, v) for k, v in [
+        head = b"".join(literal(k, v) for k, v in [
             (b":method", b"POST"), (b":scheme", b"https"), (b":path", path),
             (b":authority", b"x"), (b"te", b"trailers"),
             (b"content-type", b"application/grpc"), *headers])
-        return self.frame(self.HEADERS, 4, stream, head) + \
-            self.frame(0, 1, stream, struct.pack(">BI", 0, len(body)) + body)
+        return self.frame(self.HEADERS, self.END_HEADERS, stream, head) + \
+            self.frame(self.DATA, self.END_STREAM, stream, struct.pack(">BI", 0, len(body)) + body)
 
     def frames(self):
         """Yields (kind, flags, stream, body) of each frame; ends when the other end closes."""
@@ -196,21 +198,21 @@ class RawClient:
                 return
             self.buffer += part
 
-    def cancelled_calls(self, n):
+    def call_and_cancel(self, n):
         """Makes n calls and cancels each at once. Returns the resulting GOAWAY, or None."""
         batch = 500
-        cancel = struct.pack(">I", 8)
+        cancel_code = struct.pack(">I", 8)  # HTTP/2's error code CANCEL
         body = msg(b"x", 100000)
         for i in range(0, n, batch):
             out = b""
-            for at in range(2 * i + 1, 2 * (i + batch), 2):
-                out += self.call(at, b"/wire.Echo/Server", body) + \
-                    self.frame(self.RST_STREAM, 0, at, cancel)
+            for stream in range(2 * i + 1, 2 * (i + batch), 2):
+                out += self.call_frames(stream, b"/wire.Echo/Server", body) + \
+                    self.frame(self.RST_STREAM, 0, stream, cancel_code)
             self.socket.sendall(out + self.frame(self.PING, body=struct.pack(">Q", i)))
             for kind, flags, _, data in self.frames():
                 if kind == self.GOAWAY:
                     return data
-                if kind == self.PING and flags & 1:
+                if kind == self.PING and flags & self.ACK:
                     break
             else:
                 raise AssertionError("closed without a GOAWAY")
@@ -218,16 +220,16 @@ class RawClient:
 
 
 def quick_cancels(fixture, channel):
-    """Cancelling is normal. RawClient is needed: a stock client that cancels before its HEADERS are
-    sent resets a stream that is still idle, which ends the connection (grpc/grpc#19655)."""
+    """The server tolerates many cancelled calls. RawClient is needed because a stock client that cancels before
+    its HEADERS are sent resets a stream that is still idle, which ends the connection (grpc/grpc#19655)."""
     with RawClient(fixture, "manager") as raw:
-        assert raw.cancelled_calls(9000) is None
-        raw.socket.sendall(raw.call(20001, b"/wire.Echo/Unary", msg(b"ok")))
-        assert any(kind == 0 and stream == 20001 and body.endswith(msg(b"ok"))
+        assert raw.call_and_cancel(9000) is None
+        raw.socket.sendall(raw.call_frames(20001, b"/wire.Echo/Unary", msg(b"ok")))
+        assert any(kind == raw.DATA and stream == 20001 and body.endswith(msg(b"ok"))
                    for kind, _, stream, body in raw.frames()), "no answer"
-    slow = channel.unary_stream("/wire.Echo/Server")
+    repeat = channel.unary_stream("/wire.Echo/Server")
     for _ in range(300):
-        call = slow(msg(b"x", 100000))
+        call = repeat(msg(b"x", 100000))
         next(call)
         call.cancel()
     assert channel.unary_unary("/wire.Echo/Unary")(msg(b"ok"), timeout=10) == msg(b"ok")
@@ -237,38 +239,39 @@ def reset_flood(fixture, channel):
     """Cancelling more calls than any client needs is an attack (CVE-2023-44487), even from a manager."""
     with RawClient(fixture, "manager") as raw:
         try:
-            assert raw.cancelled_calls(50000) is not None, "50,000 streams reset without a GOAWAY"
+            assert raw.call_and_cancel(50000) is not None, "50,000 streams reset without a GOAWAY"
         except OSError:  # the server closed the connection in the middle of a batch
             pass
 
 
 def health(fixture, channel):
     check = channel.unary_unary("/grpc.health.v1.Health/Check")
-    assert check(b"") == b"\x08\x01"
-    assert check(b"\x0a\x09wire.Echo") == b"\x08\x01"
+    serving = b"\x08\x01"  # a HealthCheckResponse with the status SERVING
+    assert check(b"") == serving
+    assert check(b"\x0a\x09wire.Echo") == serving
     expect_error(lambda: check(b"\x0a\x04none"), grpc.StatusCode.NOT_FOUND)
     watch = channel.unary_stream("/grpc.health.v1.Health/Watch")(b"")
-    assert next(watch) == b"\x08\x01"
+    assert next(watch) == serving
     watch.cancel()
 
 
 def raw_deadline(fixture, channel):
     """The server enforces the deadline if the client does not reset the stream."""
     with RawClient(fixture, "worker") as raw:
-        raw.socket.sendall(raw.call(1, b"/wire.Echo/Slow", b"", [(b"grpc-timeout", b"300m")]))
-        t = time.monotonic()
+        raw.socket.sendall(raw.call_frames(1, b"/wire.Echo/Slow", b"", [(b"grpc-timeout", b"300m")]))
+        started = time.monotonic()
         for kind, flags, stream, _ in raw.frames():
             if kind == raw.HEADERS and stream == 1:
                 break
         else:
             raise AssertionError("closed without an answer")
-        took = time.monotonic() - t
-        assert flags & 1, "no END_STREAM"
-        assert 0.25 < took < 20, took
+        elapsed = time.monotonic() - started
+        assert flags & raw.END_STREAM, "no END_STREAM"
+        assert 0.25 < elapsed < 20, elapsed
         assert fixture.server.stdout.readline() == "end SW_ETIMEOUT\n"
 
 
-def no_alpn(fixture, channel):
+def wrong_alpn(fixture, channel):
     ctx = ssl.create_default_context(cafile=fixture.path("ca.pem"))
     ctx.check_hostname = False
     ctx.set_alpn_protocols(["http/1.1"])
@@ -281,21 +284,21 @@ def no_alpn(fixture, channel):
 
 
 TESTS = [unary, server_stream, client_stream, bidi, error, deadline, cancel, no_certificate,
-         wrong_role, too_large, unknown_method, malformed_message, quick_cancels, reset_flood, health, raw_deadline,
-         no_alpn]
+         wrong_role, too_large, unknown_method, malformed_message, quick_cancels, reset_flood, health,
+         raw_deadline, wrong_alpn]
 
 
 def main():
     fixture = Fixture(sys.argv[1])
     failed = 0
     with fixture.channel("manager") as channel:
-        for t in TESTS:
+        for test in TESTS:
             try:
-                t(fixture, channel)
-                print("ok     ", t.__name__, flush=True)
+                test(fixture, channel)
+                print("ok     ", test.__name__, flush=True)
             except Exception as e:
                 failed += 1
-                print("FAILED ", t.__name__, type(e).__name__, e, flush=True)
+                print("FAILED ", test.__name__, type(e).__name__, e, flush=True)
     rc = fixture.close()
     print("%d passed, %d failed; server's exit status %d" % (len(TESTS) - failed, failed, rc))
     return 1 if failed or rc else 0
