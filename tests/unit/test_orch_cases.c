@@ -1,7 +1,8 @@
 // links: leader
 /*
- * Tests the orchestrators against SwarmKit's scenarios. Intentional differences are listed
- * below by the case's name, with the reason.
+ * Tests the orchestrators against SwarmKit's scenarios (sched/orchestrator.json in the shared
+ * cases). A scenario creates one service and then takes steps, each with an action ("do") and its
+ * expected result ("expect"). `deviations` lists the scenarios that we change on purpose.
  */
 #include "base/str.h"
 #include "tests/unit/cases.h"
@@ -12,17 +13,16 @@
 static const struct {
 	const char *name, *reason;
 } deviations[] = {
-	/* Its first part is tested; a constraint on node.name is refused here as an unknown key. */
+	/* We reject constraints on node.name, so add_constraint substitutes one on node.role. */
 	{"update-placement-only-keeps-tasks", "node.name is not a valid key: node.role is used"},
 };
 
-struct run {
+struct scenario_run {
 	struct world *world;
-	uint64_t ids[64]; /* the tasks that were running before the step, in slot order */
-	size_t n;
-	uint64_t records; /* how many tasks the service had before the step */
+	uint64_t old_task_ids[64]; /* the tasks that were running before the step */
+	size_t n_old_tasks;
+	uint64_t n_old_records; /* the service's tasks before the step, including dead ones */
 	const json_t *step;
-	int revision; /* a counter for naming new images */
 };
 
 static bool is_deviation(const char *name)
@@ -38,14 +38,15 @@ static const Pb__Service *web_service(struct world *w)
 	return store_service(w->store, web_id(w));
 }
 
-static uint64_t node_of(const char *name)
+/* The ID is the number in the name: 2 for "node2". */
+static uint64_t node_id_from_name(const char *name)
 {
 	const char *digits = name + strcspn(name, "0123456789");
 
 	return strtoull(digits, NULL, 10);
 }
 
-static size_t running_ids(struct world *w, uint64_t *ids, size_t max)
+static size_t list_running_tasks(struct world *w, uint64_t *ids, size_t max)
 {
 	struct store_iter it = {0};
 	size_t n = 0;
@@ -57,7 +58,7 @@ static size_t running_ids(struct world *w, uint64_t *ids, size_t max)
 	return n;
 }
 
-static uint64_t count_records(struct world *w)
+static uint64_t count_task_records(struct world *w)
 {
 	struct store_iter it = {0};
 	uint64_t n = 0;
@@ -69,7 +70,7 @@ static uint64_t count_records(struct world *w)
 
 /* ---- the service ---- */
 
-static void create_service(struct run *r, const json_t *service)
+static void create_service(struct scenario_run *r, const json_t *service)
 {
 	struct world *w = r->world;
 	const json_t *restart = json_object_get(service, "restart");
@@ -109,7 +110,7 @@ static void create_service(struct run *r, const json_t *service)
 
 /* ---- steps ---- */
 
-static void update_image(struct run *r, const json_t *action)
+static void update_image(struct scenario_run *r, const json_t *action)
 {
 	const json_t *config = json_object_get(action, "update");
 	const char *order = json_string_value(json_object_get(config, "order"));
@@ -126,7 +127,7 @@ static void update_image(struct run *r, const json_t *action)
 }
 
 /* Adds a revision of the same family, as the API does when only the placement changes. */
-static void add_constraint(struct run *r)
+static void add_constraint(struct scenario_run *r)
 {
 	struct store_tx *tx;
 	Pb__Service *s = edit_service(r->world, &tx);
@@ -145,7 +146,8 @@ static void add_constraint(struct run *r)
 	assert_int_equal(commit(r->world, tx), 0);
 }
 
-static void end_task(struct run *r, const json_t *exit_spec)
+/* Reports the exit of one running task: the one in the "slot" of `exit_spec`, or else any. */
+static void end_task(struct scenario_run *r, const json_t *exit_spec)
 {
 	bool failed = sw_streq(json_string_value(json_object_get(exit_spec, "state")), "failed");
 	json_int_t slot = json_integer_value(json_object_get(exit_spec, "slot"));
@@ -166,7 +168,9 @@ static void end_task(struct run *r, const json_t *exit_spec)
 	}
 }
 
-static void set_node(struct run *r, uint64_t id, const char *availability, const char *state)
+/* A NULL `availability` or `state` is left unchanged. */
+static void update_node(struct scenario_run *r, uint64_t id, const char *availability,
+			const char *state)
 {
 	struct store_tx *tx = store_tx_new(r->world->store, wall_ms(r->world));
 	Pb__Node *n = store_tx_edit(tx, PB__KIND__KIND_NODE, id);
@@ -181,16 +185,16 @@ static void set_node(struct run *r, uint64_t id, const char *availability, const
 		r->world->dead[id] = sw_streq(state, "down");
 }
 
-static void run_action(struct run *r)
+static void run_action(struct scenario_run *r)
 {
 	const json_t *action = json_object_get(r->step, "do"), *value;
 	const char *key;
 
-	r->n = running_ids(r->world, r->ids, SW_COUNT(r->ids));
-	r->records = count_records(r->world);
+	r->n_old_tasks = list_running_tasks(r->world, r->old_task_ids, SW_COUNT(r->old_task_ids));
+	r->n_old_records = count_task_records(r->world);
 	json_object_foreach ((json_t *)action, key, value) {
-		const char *name;
-		json_t *word;
+		const char *node_name;
+		json_t *setting;
 
 		if (sw_streq(key, "image"))
 			update_image(r, action);
@@ -201,16 +205,18 @@ static void run_action(struct run *r)
 		else if (sw_streq(key, "stop_never_acknowledged"))
 			r->world->never_stops = true;
 		else if (sw_streq(key, "drain_node"))
-			set_node(r, node_of(json_string_value(value)), "drain", NULL);
+			update_node(r, node_id_from_name(json_string_value(value)), "drain", NULL);
 		else if (sw_streq(key, "undrain_node"))
-			set_node(r, node_of(json_string_value(value)), "active", NULL);
+			update_node(r, node_id_from_name(json_string_value(value)), "active", NULL);
 		else if (sw_streq(key, "availability"))
-			json_object_foreach ((json_t *)value, name, word)
-				set_node(r, node_of(name), json_string_value(word), NULL);
+			json_object_foreach ((json_t *)value, node_name, setting)
+				update_node(r, node_id_from_name(node_name),
+					    json_string_value(setting), NULL);
 		else if (sw_streq(key, "state"))
-			json_object_foreach ((json_t *)value, name, word)
-				set_node(r, node_of(name), NULL, json_string_value(word));
-		else /* registry_auth: credentials are separate objects, not part of any spec */
+			json_object_foreach ((json_t *)value, node_name, setting)
+				update_node(r, node_id_from_name(node_name), NULL,
+					    json_string_value(setting));
+		else /* these need no action here; credentials are not part of any spec */
 			assert_true(sw_streq(key, "registry_auth") || sw_streq(key, "update") ||
 				    sw_streq(key, "task_timeout_ms"));
 	}
@@ -218,53 +224,57 @@ static void run_action(struct run *r)
 
 /* ---- expectations ---- */
 
-static int64_t expected(const struct run *r, const char *key, int64_t fallback)
+static int64_t expected_int(const struct scenario_run *r, const char *key, int64_t fallback)
 {
 	const json_t *value = json_object_get(json_object_get(r->step, "expect"), key);
 
 	return value != NULL ? json_integer_value(value) : fallback;
 }
 
-static const char *expected_text(const struct run *r, const char *key)
+static const char *expected_text(const struct scenario_run *r, const char *key)
 {
 	return json_string_value(json_object_get(json_object_get(r->step, "expect"), key));
 }
 
-/* Runs long enough for the service to settle, and checks the state at every step. */
-static void settle(struct run *r)
+/*
+ * Runs long enough for the service to settle. Meanwhile checks that enough tasks keep running, and
+ * that updated tasks start far enough apart.
+ */
+static void settle(struct scenario_run *r)
 {
-	int64_t min_running = expected(r, "min_running", 0), gap = expected(r, "min_gap_ms", 0);
-	uint64_t until = r->world->never_stops ? 400000 : 12000, last_start_ms = 0;
-	size_t initial = r->world->never_stops ? 0 : count_running(r->world, 0);
+	int64_t min_running = expected_int(r, "min_running", 0),
+		min_gap_ms = expected_int(r, "min_gap_ms", 0);
+	uint64_t duration_ms = r->world->never_stops ? 400000 : 12000, last_start_ms = 0;
+	size_t n_running_before = r->world->never_stops ? 0 : count_running(r->world, 0);
 	const char *image = expected_text(r, "all_images");
-	size_t previous =
+	size_t n_updated_before =
 		image != NULL ? count_tasks(r->world, 0, image, PB__TASK_STATE__TASK_RUNNING) : 0;
 
-	if (expected(r, "max_unavailable", 0) > 0)
-		min_running = (int64_t)initial - expected(r, "max_unavailable", 0);
-	for (uint64_t ms = 0; ms < until; ms += 10) {
+	if (expected_int(r, "max_unavailable", 0) > 0)
+		min_running = (int64_t)n_running_before - expected_int(r, "max_unavailable", 0);
+	for (uint64_t ms = 0; ms < duration_ms; ms += 10) {
 		run(r->world, 10);
 		assert_true((int64_t)count_running(r->world, 0) >= min_running);
-		size_t updated = image != NULL ? count_tasks(r->world, 0, image,
-							     PB__TASK_STATE__TASK_RUNNING)
-					       : 0;
-		if (updated > previous && last_start_ms != 0)
-			assert_true(ms - last_start_ms >= (uint64_t)gap);
-		last_start_ms = updated > previous ? ms : last_start_ms;
-		previous = updated;
+		size_t n_updated = image != NULL ? count_tasks(r->world, 0, image,
+							       PB__TASK_STATE__TASK_RUNNING)
+						 : 0;
+		if (n_updated > n_updated_before && last_start_ms != 0)
+			assert_true(ms - last_start_ms >= (uint64_t)min_gap_ms);
+		last_start_ms = n_updated > n_updated_before ? ms : last_start_ms;
+		n_updated_before = n_updated;
 	}
 }
 
-static uint64_t count_replacements(const struct run *r)
+static uint64_t count_replacements(const struct scenario_run *r)
 {
-	return count_records(r->world) - r->records;
+	return count_task_records(r->world) - r->n_old_records;
 }
 
 /* Whether each task that ran before the step still runs. */
-static bool same_tasks_are_running(const struct run *r)
+static bool old_tasks_are_running(const struct scenario_run *r)
 {
-	for (size_t i = 0; i < r->n; i++) {
-		const Pb__Task *t = store_task(r->world->store, r->ids[i]);
+	for (size_t i = 0; i < r->n_old_tasks; i++) {
+		const Pb__Task *t = store_task(r->world->store, r->old_task_ids[i]);
 
 		if (t == NULL || !task_is_live(t) || t->state != PB__TASK_STATE__TASK_RUNNING)
 			return false;
@@ -272,65 +282,67 @@ static bool same_tasks_are_running(const struct run *r)
 	return true;
 }
 
-static void expect_node(const struct run *r, const char *key, size_t wanted)
+/* If the step names a node under `key`, expects `count` running tasks on that node. */
+static void expect_running_on_node(const struct scenario_run *r, const char *key, size_t count)
 {
 	if (expected_text(r, key) != NULL)
-		assert_int_equal(count_running(r->world, node_of(expected_text(r, key))), wanted);
+		assert_int_equal(count_running(r->world, node_id_from_name(expected_text(r, key))),
+				 count);
 }
 
-static void expect_delay(struct run *r)
+static void expect_restart_delay(struct scenario_run *r)
 {
-	int64_t delay = expected(r, "replacement_after_ms_at_least", 0);
+	int64_t delay_ms = expected_int(r, "replacement_after_ms_at_least", 0);
 
-	if (delay == 0)
+	if (delay_ms == 0)
 		return;
 	/* During the delay, the replacement task is prepared and then waits. */
 	run(r->world, 60);
 	assert_int_equal(count_tasks(r->world, 0, NULL, PB__TASK_STATE__TASK_READY), 1);
-	assert_int_equal(count_running(r->world, 0), r->n - 1);
+	assert_int_equal(count_running(r->world, 0), r->n_old_tasks - 1);
 }
 
-static void check_step(struct run *r)
+static void check_step(struct scenario_run *r)
 {
 	const char *image = expected_text(r, "all_images");
 
-	expect_delay(r);
+	expect_restart_delay(r);
 	settle(r);
 	if (image != NULL)
 		assert_int_equal(count_tasks(r->world, 0, image, PB__TASK_STATE__TASK_RUNNING),
-				 r->n);
+				 r->n_old_tasks);
 	assert_int_equal(count_running(r->world, 0),
-			 expected(r, "running", (int64_t)count_running(r->world, 0)));
+			 expected_int(r, "running", (int64_t)count_running(r->world, 0)));
 	if (json_object_get(json_object_get(r->step, "expect"), "same_task_ids") != NULL ||
 	    json_object_get(json_object_get(r->step, "expect"), "no_task_moves_back") != NULL)
-		assert_true(same_tasks_are_running(r));
+		assert_true(old_tasks_are_running(r));
 	assert_int_equal(count_replacements(r),
-			 expected(r, "replacements", (int64_t)count_replacements(r)));
-	expect_node(r, "task_gone_from", 0);
-	expect_node(r, "tasks_leave", 0);
-	expect_node(r, "task_on", 1);
-	expect_node(r, "task_stays_on", 1);
-	assert_int_equal(count_records(r->world),
-			 expected(r, "task_records", (int64_t)count_records(r->world)));
+			 expected_int(r, "replacements", (int64_t)count_replacements(r)));
+	expect_running_on_node(r, "task_gone_from", 0);
+	expect_running_on_node(r, "tasks_leave", 0);
+	expect_running_on_node(r, "task_on", 1);
+	expect_running_on_node(r, "task_stays_on", 1);
+	assert_int_equal(count_task_records(r->world),
+			 expected_int(r, "task_records", (int64_t)count_task_records(r->world)));
 }
 
 static void swarmkit_scenarios_have_the_same_outcome(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/sched/orchestrator.json", SW_CASES);
-	json_t *root = json_load_file(path, 0, NULL), *c, *step;
+	json_t *root = json_load_file(path, 0, NULL), *scenario, *step;
 	size_t i, k;
 
 	(void)state;
 	if (root == NULL)
 		skip_for_missing_path(path);
 	assert_true(json_array_size(json_object_get(root, "cases")) > 0);
-	json_array_foreach (json_object_get(root, "cases"), i, c) {
-		struct run r = {.world = world_new()};
-		const char *name = json_string_value(json_object_get(c, "name"));
+	json_array_foreach (json_object_get(root, "cases"), i, scenario) {
+		struct scenario_run r = {.world = world_new()};
+		const char *name = json_string_value(json_object_get(scenario, "name"));
 
 		print_message("%s%s\n", name, is_deviation(name) ? " (differs on purpose)" : "");
-		create_service(&r, json_object_get(c, "service"));
-		json_array_foreach (json_object_get(c, "steps"), k, step) {
+		create_service(&r, json_object_get(scenario, "service"));
+		json_array_foreach (json_object_get(scenario, "steps"), k, step) {
 			r.step = step;
 			run_action(&r);
 			check_step(&r);

@@ -17,8 +17,8 @@
 
 enum { START_MS = 1000000 };
 
-/* A service with two replicas, and its tasks. */
-struct world {
+/* A service with two replicas and the revision ID 7, and its tasks. */
+struct fixture {
 	struct outcome outcome;
 	Pb__Service service;
 	Pb__ServiceSpec spec;
@@ -27,175 +27,177 @@ struct world {
 	Pb__Task tasks[3];
 };
 
-static void world_init(struct world *w)
+static void fixture_init(struct fixture *f)
 {
-	*w = (struct world){
+	*f = (struct fixture){
 		.outcome = {.now_ms = START_MS, .began_ms = START_MS, .monitor_ms = -1}};
-	pb__service__init(&w->service);
-	pb__service_spec__init(&w->spec);
-	pb__task_spec__init(&w->task);
-	pb__update_config__init(&w->update);
-	w->service.id = 1;
-	w->service.revision_id = 7;
-	w->service.spec = &w->spec;
-	w->spec.task = &w->task;
-	w->spec.replicas = 2;
-	omap_set(&w->outcome.services, omap_id(1), &w->service);
+	pb__service__init(&f->service);
+	pb__service_spec__init(&f->spec);
+	pb__task_spec__init(&f->task);
+	pb__update_config__init(&f->update);
+	f->service.id = 1;
+	f->service.revision_id = 7;
+	f->service.spec = &f->spec;
+	f->spec.task = &f->task;
+	f->spec.replicas = 2;
+	omap_set(&f->outcome.services, omap_id(1), &f->service);
 	for (uint32_t i = 0; i < 3; i++) {
-		pb__task__init(&w->tasks[i]);
-		w->tasks[i].id = i + 1;
-		w->tasks[i].slot = i + 1;
-		w->tasks[i].service_id = 1;
-		w->tasks[i].revision_id = 7;
-		w->tasks[i].desired = PB__TASK_STATE__TASK_RUNNING;
+		pb__task__init(&f->tasks[i]);
+		f->tasks[i].id = i + 1;
+		f->tasks[i].slot = i + 1;
+		f->tasks[i].service_id = 1;
+		f->tasks[i].revision_id = 7;
+		f->tasks[i].desired = PB__TASK_STATE__TASK_RUNNING;
 	}
 }
 
-static void add_running_task(struct world *w, size_t i, int64_t since_ms)
+static void add_running_task(struct fixture *f, size_t i, int64_t since_ms)
 {
-	w->tasks[i].state = PB__TASK_STATE__TASK_RUNNING;
-	w->tasks[i].running_ms = since_ms;
-	w->tasks[i].reachable = true;
-	omap_set(&w->outcome.tasks, omap_id(i + 1), &w->tasks[i]);
+	f->tasks[i].state = PB__TASK_STATE__TASK_RUNNING;
+	f->tasks[i].running_ms = since_ms;
+	f->tasks[i].reachable = true;
+	omap_set(&f->outcome.tasks, omap_id(i + 1), &f->tasks[i]);
 }
 
-static void world_fini(struct world *w)
+static void fixture_fini(struct fixture *f)
 {
-	omap_fini(&w->outcome.services);
-	omap_fini(&w->outcome.tasks);
+	omap_fini(&f->outcome.services);
+	omap_fini(&f->outcome.tasks);
 }
 
 static void new_tasks_are_watched_for_the_monitor_time(void **state)
 {
-	struct world w;
+	struct fixture f;
 
 	(void)state;
-	world_init(&w);
-	add_running_task(&w, 0, START_MS + 100);
-	add_running_task(&w, 1, START_MS + 500);
-	w.outcome.now_ms = START_MS + 5499;
-	assert_false(outcome_converged(&w.outcome, &w.service));
-	assert_string_equal(outcome_label(&w.outcome, &w.service), "running");
-	w.outcome.now_ms++;
-	assert_true(outcome_converged(&w.outcome, &w.service));
-	world_fini(&w);
+	fixture_init(&f);
+	add_running_task(&f, 0, START_MS + 100);
+	add_running_task(&f, 1, START_MS + 500);
+	f.outcome.now_ms = START_MS + 5499;
+	assert_false(outcome_converged(&f.outcome, &f.service));
+	assert_string_equal(outcome_label(&f.outcome, &f.service), "running");
+	f.outcome.now_ms++;
+	assert_true(outcome_converged(&f.outcome, &f.service));
+	fixture_fini(&f);
 }
 
 static void the_spec_sets_the_monitor_time(void **state)
 {
-	struct world w;
+	struct fixture f;
 
 	(void)state;
-	world_init(&w);
-	add_running_task(&w, 0, START_MS);
-	add_running_task(&w, 1, START_MS);
-	w.spec.update = &w.update;
-	w.update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
-	w.update.monitor_ms = 0;
-	assert_true(outcome_converged(&w.outcome, &w.service));
-	w.update.monitor_ms = 20000;
-	w.outcome.now_ms = START_MS + 19999;
-	assert_false(outcome_converged(&w.outcome, &w.service));
-	w.outcome.monitor_ms = 10;
-	assert_true(outcome_converged(&w.outcome, &w.service));
-	world_fini(&w);
+	fixture_init(&f);
+	add_running_task(&f, 0, START_MS);
+	add_running_task(&f, 1, START_MS);
+	f.spec.update = &f.update;
+	f.update._monitor_case = PB__UPDATE_CONFIG___MONITOR_MONITOR_MS;
+	f.update.monitor_ms = 0;
+	assert_true(outcome_converged(&f.outcome, &f.service));
+	f.update.monitor_ms = 20000;
+	f.outcome.now_ms = START_MS + 19999;
+	assert_false(outcome_converged(&f.outcome, &f.service));
+	f.outcome.monitor_ms = 10;
+	assert_true(outcome_converged(&f.outcome, &f.service));
+	fixture_fini(&f);
 }
 
-/* The run of the new revision begins with the leader's next pass. */
+/*
+ * After a job has changed, its latest run is still the old revision's until the leader's next pass.
+ */
 static void an_old_run_does_not_complete_a_changed_job(void **state)
 {
-	static const Pb__JobState ends[] = {PB__JOB_STATE__JOB_SUCCEEDED,
-					    PB__JOB_STATE__JOB_FAILED};
-	struct world w;
+	static const Pb__JobState final_states[] = {PB__JOB_STATE__JOB_SUCCEEDED,
+						    PB__JOB_STATE__JOB_FAILED};
+	struct fixture f;
 	Pb__JobRun run = PB__JOB_RUN__INIT, *history[] = {&run};
 	Pb__JobStatus job = PB__JOB_STATUS__INIT;
 
 	(void)state;
-	world_init(&w);
-	w.spec.mode = PB__SERVICE_MODE__REPLICATED_JOB;
-	w.service.job = &job;
+	fixture_init(&f);
+	f.spec.mode = PB__SERVICE_MODE__REPLICATED_JOB;
+	f.service.job = &job;
 	job.history = history;
 	job.n_history = 1;
 	for (size_t i = 0; i < 2; i++) {
-		run.state = ends[i];
+		run.state = final_states[i];
 		run.revision_id = 6;
-		assert_false(outcome_converged(&w.outcome, &w.service) ||
-			     outcome_failed(&w.outcome, &w.service));
+		assert_false(outcome_converged(&f.outcome, &f.service) ||
+			     outcome_failed(&f.outcome, &f.service));
 		run.revision_id = 7;
-		assert_true(outcome_converged(&w.outcome, &w.service) ||
-			    outcome_failed(&w.outcome, &w.service));
+		assert_true(outcome_converged(&f.outcome, &f.service) ||
+			    outcome_failed(&f.outcome, &f.service));
 	}
-	world_fini(&w);
+	fixture_fini(&f);
 }
 
-static void a_passed_health_check_is_enough(void **state)
+static void healthy_tasks_need_no_monitor_time(void **state)
 {
-	struct world w;
+	struct fixture f;
 
 	(void)state;
-	world_init(&w);
-	add_running_task(&w, 0, START_MS);
-	add_running_task(&w, 1, START_MS);
-	w.tasks[0].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_false(outcome_converged(&w.outcome, &w.service));
-	w.tasks[1].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
-	assert_true(outcome_converged(&w.outcome, &w.service));
-	world_fini(&w);
+	fixture_init(&f);
+	add_running_task(&f, 0, START_MS);
+	add_running_task(&f, 1, START_MS);
+	f.tasks[0].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	assert_false(outcome_converged(&f.outcome, &f.service));
+	f.tasks[1].health = PB__TASK_HEALTH__HEALTH_HEALTHY;
+	assert_true(outcome_converged(&f.outcome, &f.service));
+	fixture_fini(&f);
 }
 
 static void scaling_up_a_stable_service_is_not_monitored(void **state)
 {
-	struct world w;
+	struct fixture f;
 
 	(void)state;
-	world_init(&w);
-	add_running_task(&w, 0, START_MS - 5000);
-	add_running_task(&w, 1, START_MS);
-	assert_true(outcome_converged(&w.outcome, &w.service));
-	w.tasks[0].revision_id = 6; /* the task that has stayed up belongs to another revision */
-	assert_false(outcome_converged(&w.outcome, &w.service));
-	world_fini(&w);
+	fixture_init(&f);
+	add_running_task(&f, 0, START_MS - 5000);
+	add_running_task(&f, 1, START_MS);
+	assert_true(outcome_converged(&f.outcome, &f.service));
+	f.tasks[0].revision_id = 6; /* the task that has stayed up belongs to another revision */
+	assert_false(outcome_converged(&f.outcome, &f.service));
+	fixture_fini(&f);
 }
 
 static void scaling_down_waits_for_the_tasks_to_stop(void **state)
 {
-	struct world w;
+	struct fixture f;
 
 	(void)state;
-	world_init(&w);
-	add_running_task(&w, 0, START_MS - 9000);
-	add_running_task(&w, 1, START_MS - 9000);
-	w.spec.replicas = 0;
-	assert_false(outcome_converged(&w.outcome, &w.service));
-	assert_string_equal(outcome_label(&w.outcome, &w.service), "stopping");
-	w.tasks[0].desired = w.tasks[1].desired = PB__TASK_STATE__TASK_REMOVE;
-	assert_true(outcome_converged(&w.outcome, &w.service));
-	world_fini(&w);
+	fixture_init(&f);
+	add_running_task(&f, 0, START_MS - 9000);
+	add_running_task(&f, 1, START_MS - 9000);
+	f.spec.replicas = 0;
+	assert_false(outcome_converged(&f.outcome, &f.service));
+	assert_string_equal(outcome_label(&f.outcome, &f.service), "stopping");
+	f.tasks[0].desired = f.tasks[1].desired = PB__TASK_STATE__TASK_REMOVE;
+	assert_true(outcome_converged(&f.outcome, &f.service));
+	fixture_fini(&f);
 }
 
 static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 {
-	struct world w;
+	struct fixture f;
 
 	(void)state;
-	world_init(&w);
-	add_running_task(&w, 0, START_MS);
-	add_running_task(&w, 1, START_MS);
-	w.tasks[1].restarts = 2;
-	w.tasks[1].updated_ms = w.outcome.now_ms = START_MS + 6000;
-	assert_false(outcome_failed(&w.outcome, &w.service)); /* a dependency may be starting */
-	w.tasks[1].restarts = 3;
-	assert_true(outcome_failed(&w.outcome, &w.service));
-	assert_ptr_equal(outcome_crashing_task(&w.outcome, &w.service), &w.tasks[1]);
-	w.outcome.monitor_ms = 0; /* monitoring is turned off */
-	w.tasks[1].down = true;
-	assert_null(outcome_crashing_task(&w.outcome, &w.service));
-	w.outcome.monitor_ms = -1;
-	w.tasks[1].down = false;
-	w.outcome.now_ms += 5000; /* the task finally stays up */
-	assert_false(outcome_failed(&w.outcome, &w.service));
-	assert_true(outcome_converged(&w.outcome, &w.service));
-	world_fini(&w);
+	fixture_init(&f);
+	add_running_task(&f, 0, START_MS);
+	add_running_task(&f, 1, START_MS);
+	f.tasks[1].restarts = 2;
+	f.tasks[1].updated_ms = f.outcome.now_ms = START_MS + 6000;
+	assert_false(outcome_failed(&f.outcome, &f.service)); /* too few restarts to give up */
+	f.tasks[1].restarts = 3;
+	assert_true(outcome_failed(&f.outcome, &f.service));
+	assert_ptr_equal(outcome_crashing_task(&f.outcome, &f.service), &f.tasks[1]);
+	f.outcome.monitor_ms = 0; /* monitoring is turned off */
+	f.tasks[1].down = true;
+	assert_null(outcome_crashing_task(&f.outcome, &f.service));
+	f.outcome.monitor_ms = -1;
+	f.tasks[1].down = false;
+	f.outcome.now_ms += 5000; /* the task finally stays up */
+	assert_false(outcome_failed(&f.outcome, &f.service));
+	assert_true(outcome_converged(&f.outcome, &f.service));
+	fixture_fini(&f);
 }
 
 #define NO_RESTARTS "spec { task { restart { condition: RESTART_NONE } } } "
@@ -204,14 +206,18 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	"spec { mode: REPLICATED_JOB } job { history { run: 2 revision_id: r state: " state " } " \
 	"} "
 
-/* Each row edits a service with two replicas, and its two tasks, which have long been running. */
-static void the_outcome_follows_the_service_and_its_tasks(void **state)
+/*
+ * Each row starts from a service with two replicas whose tasks have long been running, and applies
+ * its edits (see msg_text_edit). In the edits, the time 1000000 is START_MS, which means "just
+ * now".
+ */
+static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 {
 	enum { WAITING, CONVERGED, HAS_FAILED };
 	static const struct {
 		int outcome;
 		unsigned running;
-		const char *service, *tasks[2];
+		const char *service_edit, *task_edits[2];
 	} rows[] = {
 		{CONVERGED, 2, ""},
 		{WAITING, 1, "", {"down: true"}},
@@ -264,23 +270,24 @@ static void the_outcome_follows_the_service_and_its_tasks(void **state)
 		struct outcome o = {.now_ms = START_MS, .began_ms = START_MS, .monitor_ms = -1};
 		sw_automsg Pb__Service *s = msg_text_read(
 			&pb__service__descriptor, "id: s revision_id: r spec { replicas: 2 }");
-		Pb__Task *t[2];
+		Pb__Task *tasks[2];
 		int outcome;
 
-		msg_text_edit(s, rows[i].service);
+		msg_text_edit(s, rows[i].service_edit);
 		for (size_t k = 0; k < 2; k++) {
-			t[k] = msg_text_read(&pb__task__descriptor,
-					     "service_id: s revision_id: r state: TASK_RUNNING "
-					     "desired: TASK_RUNNING running_ms: 1 reachable: true");
-			msg_text_edit(t[k], rows[i].tasks[k] ?: "");
-			omap_set(&o.tasks, omap_id(k), t[k]);
+			tasks[k] = msg_text_read(
+				&pb__task__descriptor,
+				"service_id: s revision_id: r state: TASK_RUNNING "
+				"desired: TASK_RUNNING running_ms: 1 reachable: true");
+			msg_text_edit(tasks[k], rows[i].task_edits[k] ?: "");
+			omap_set(&o.tasks, omap_id(k), tasks[k]);
 		}
 		outcome = outcome_failed(&o, s) ? HAS_FAILED : outcome_converged(&o, s);
 		if (outcome != rows[i].outcome || outcome_count(&o, s).running != rows[i].running)
 			fail_msg("row %zu: outcome %d with %d running", i, outcome,
 				 (int)outcome_count(&o, s).running);
-		msg_free(&t[0]->base);
-		msg_free(&t[1]->base);
+		msg_free(&tasks[0]->base);
+		msg_free(&tasks[1]->base);
 		omap_fini(&o.tasks);
 	}
 }
@@ -291,11 +298,11 @@ int main(void)
 		cmocka_unit_test(new_tasks_are_watched_for_the_monitor_time),
 		cmocka_unit_test(the_spec_sets_the_monitor_time),
 		cmocka_unit_test(an_old_run_does_not_complete_a_changed_job),
-		cmocka_unit_test(a_passed_health_check_is_enough),
+		cmocka_unit_test(healthy_tasks_need_no_monitor_time),
 		cmocka_unit_test(scaling_up_a_stable_service_is_not_monitored),
 		cmocka_unit_test(scaling_down_waits_for_the_tasks_to_stop),
 		cmocka_unit_test(a_service_whose_tasks_keep_exiting_has_failed),
-		cmocka_unit_test(the_outcome_follows_the_service_and_its_tasks),
+		cmocka_unit_test(the_outcome_depends_on_the_service_and_its_tasks),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,9 @@
 // links: overlay
 /*
  * The parts of the overlay that do no I/O: views, name resolution and the text of the
- * load-balancing rules.
+ * load-balancing rules. The fixture is the network "net", with two services: shop_web has the
+ * virtual address 10.0.0.5 and tasks at 10.0.0.10 and 10.0.0.11; shop_db has no virtual address,
+ * and a task at 10.0.0.12.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -28,30 +30,30 @@ struct fixture {
 	struct sw_rand rand;
 };
 
-static void refresh(struct fixture *f)
+static void refresh_lb(struct fixture *f)
 {
 	lb_refresh(f->lb, f->seen.view, 0);
 }
 
-static void put_task(struct fixture *f, uint64_t id, uint64_t service, const char *name,
-		     uint32_t address, bool ready)
+static void put_task(struct fixture *f, uint64_t task_id, uint64_t service_id,
+		     const char *service_name, uint32_t address, bool ready)
 {
 	Pb__Endpoint e = PB__ENDPOINT__INIT;
 
-	e.task_id = id;
-	e.service_id = service;
-	e.service = (char *)name;
+	e.task_id = task_id;
+	e.service_id = service_id;
+	e.service = (char *)service_name;
 	e.address = address;
-	e.slot = (uint32_t)id;
+	e.slot = (uint32_t)task_id;
 	e.ready = ready;
 	feed_endpoint(&f->seen, &e);
-	refresh(f);
+	refresh_lb(f);
 }
 
-static void remove_task(struct fixture *f, uint64_t id)
+static void remove_task(struct fixture *f, uint64_t task_id)
 {
-	feed_task_removal(&f->seen, id);
-	refresh(f);
+	feed_task_removal(&f->seen, task_id);
+	refresh_lb(f);
 }
 
 static int setup(void **state)
@@ -90,14 +92,14 @@ static int teardown(void **state)
 /* ---- names ---- */
 
 static struct zone_result lookup(struct fixture *f, const char *name, uint16_t type,
-				 enum zone_verdict want)
+				 enum zone_verdict expected)
 {
 	struct dns_query query = {.class = DNS_IN, .type = type};
 	const struct view *v = f->seen.view;
 	struct zone_result r;
 
 	snprintf(query.name, sizeof query.name, "%s", name);
-	assert_int_equal(zone_answer(&v, 1, &query, &f->rand, &r), want);
+	assert_int_equal(zone_answer(&v, 1, &query, &f->rand, &r), expected);
 	return r;
 }
 
@@ -121,15 +123,15 @@ static void tasks_have_their_own_names(void **state)
 /* Most clients use the first address, so a fixed order would send them all to one task. */
 static void addresses_are_shuffled(void **state)
 {
-	unsigned first = 0;
+	unsigned n_task1_first = 0;
 
 	for (int i = 0; i < 100; i++) {
 		struct zone_result r = lookup(*state, "tasks.shop_web", DNS_A, ZONE_ANSWER);
 
 		assert_int_not_equal(r.addresses[0], r.addresses[1]);
-		first += r.addresses[0] == 0x0a00000a;
+		n_task1_first += r.addresses[0] == 0x0a00000a;
 	}
-	assert_in_range(first, 25, 75);
+	assert_in_range(n_task1_first, 25, 75);
 }
 
 static void the_number_of_addresses_is_limited(void **state)
@@ -145,12 +147,12 @@ static void the_number_of_addresses_is_limited(void **state)
 static void a_container_finds_others_by_their_host_names(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t task = 0x123456789abcdef0;
+	uint64_t task_id = 0x123456789abcdef0;
 	char name[DNS_NAME_SIZE];
 
-	put_task(f, task, DB, "shop_db", 0x0a00000d, true);
+	put_task(f, task_id, DB, "shop_db", 0x0a00000d, true);
 	view_mark_applied(f->seen.view, f->seen.version);
-	snprintf(name, sizeof name, "%.12s", sw_id(task).s);
+	snprintf(name, sizeof name, "%.12s", sw_id(task_id).s);
 	assert_int_equal(lookup(f, name, DNS_A, ZONE_ANSWER).addresses[0], 0x0a00000d);
 }
 
@@ -188,7 +190,7 @@ static void a_task_that_is_not_ready_has_no_address(void **state)
 }
 
 /* Otherwise connections would be lost, because the kernel does not know the address yet. */
-static void a_lookup_waits_until_the_address_works(void **state)
+static void a_lookup_waits_until_the_view_is_applied(void **state)
 {
 	struct fixture *f = *state;
 
@@ -244,11 +246,11 @@ static void known_names_have_no_ipv6_address(void **state)
 
 /* ---- load balancing ---- */
 
-static char *rules_since(struct fixture *f, uint64_t since)
+static char *rules_since(struct fixture *f, uint64_t generation)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);
 
-	lb_append_commands(f->lb, since, &b);
+	lb_append_commands(f->lb, generation, &b);
 	return sw_buf_take(&b);
 }
 
@@ -292,8 +294,8 @@ static void a_service_without_backends_refuses_connections(void **state)
 	assert_null(strstr(rules, "dnat"));
 }
 
-/* The service returns before all sandboxes have applied its removal. */
-static void a_service_that_returns_is_added_again(void **state)
+/* The service reappears before all sandboxes have applied its removal. */
+static void a_service_that_reappears_is_added_again(void **state)
 {
 	struct fixture *f = *state;
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
@@ -301,12 +303,12 @@ static void a_service_that_returns_is_added_again(void **state)
 	sw_autofree char *rules = NULL;
 
 	feed_service_removal(&f->seen, WEB);
-	refresh(f);
+	refresh_lb(f);
 	s.service_id = WEB;
 	s.name = (char *)"shop_web";
 	s.vip = VIP;
 	feed_services(&f->seen, &services, 1);
-	refresh(f);
+	refresh_lb(f);
 	rules = rules_since(f, before);
 	assert_non_null(strstr(rules, "add element"));
 	assert_null(strstr(rules, "delete element"));
@@ -334,7 +336,7 @@ static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(voi
 	free(flows);
 }
 
-/* The managers keep the node's tasks, which may still be running behind a partition. */
+/* The node's tasks stay in the view, because they may still be running behind a partition. */
 static void a_node_that_is_down_loses_all_connections(void **state)
 {
 	struct fixture *f = *state;
@@ -352,11 +354,11 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 	e.address = 0x0a00000d;
 	e.ready = true;
 	feed_endpoint(&f->seen, &e);
-	refresh(f);
+	refresh_lb(f);
 	before = lb_generation(f->lb);
 	node.down = true;
 	feed_peer(&f->seen, &node);
-	refresh(f);
+	refresh_lb(f);
 	lb_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_true(flows[0].all_protocols);
@@ -364,16 +366,16 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 	before = lb_generation(f->lb);
 	node.down = false;
 	feed_peer(&f->seen, &node);
-	refresh(f);
+	refresh_lb(f);
 	assert_true(lb_generation(f->lb) > before); /* the node gets connections again */
 	free(flows);
 }
 
 /*
- * As long as a sandbox's orders keep failing, no stale connection is forgotten, but memory use
- * stays bounded.
+ * While the updates of a sandbox keep failing, its stale flows must all be remembered. Recording
+ * each only once keeps memory use bounded.
  */
-static void stale_connections_are_recorded_once(void **state)
+static void stale_flows_are_recorded_once(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t before = lb_generation(f->lb);
@@ -403,7 +405,7 @@ static void backends_are_listed_by_address(void **state)
 	assert_non_null(strstr(rules, "{ 0 : 10.0.0.9, 1 : 10.0.0.10, 2 : 10.0.0.11 }"));
 }
 
-static void a_sandbox_behind_the_history_gets_the_whole_table(void **state)
+static void a_sandbox_that_missed_trimmed_changes_gets_the_whole_table(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t before = lb_generation(f->lb);
@@ -418,7 +420,7 @@ static void a_sandbox_behind_the_history_gets_the_whole_table(void **state)
 	whole = rules_since(f, 0);
 	assert_string_equal(rules, whole);
 	assert_non_null(strstr(rules, "dnat to 10.0.0.11\n"));
-	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* no fallback is needed */
+	assert_null(strstr(strstr(rules, "dnat to") + 1, "dnat to")); /* and no second dnat rule */
 	lb_stale_flows(f->lb, before, &flows, &n, &cap);
 	assert_int_equal(n, 0);
 }
@@ -430,7 +432,7 @@ static void a_service_is_removed_only_once(void **state)
 	sw_autofree char *removal = NULL, *later = NULL;
 
 	feed_service_removal(&f->seen, WEB);
-	refresh(f);
+	refresh_lb(f);
 	removal = rules_since(f, before);
 	assert_null(strstr(removal, "add rule"));
 	remove_task(f, 1);
@@ -439,7 +441,7 @@ static void a_service_is_removed_only_once(void **state)
 	assert_string_equal(later, "");
 }
 
-static void a_service_without_tasks_can_return(void **state)
+static void a_service_without_tasks_can_reappear(void **state)
 {
 	struct fixture *f = *state;
 	Pb__ServiceView s = PB__SERVICE_VIEW__INIT, *services = &s;
@@ -452,12 +454,12 @@ static void a_service_without_tasks_can_return(void **state)
 
 		feed_services(&f->seen, &services, 1);
 		f->seen.view->all_changed = round == 0;
-		refresh(f);
+		refresh_lb(f);
 		assert_false(f->seen.view->all_changed);
 		rules = rules_since(f, 0);
 		assert_non_null(strstr(rules, "vips { 10.0.0.6 : jump"));
 		feed_service_removal(&f->seen, DB + 1);
-		refresh(f);
+		refresh_lb(f);
 	}
 }
 
@@ -468,7 +470,7 @@ static void removing_a_service_removes_its_chain(void **state)
 	sw_autofree char *rules = NULL, *all = NULL;
 
 	feed_service_removal(&f->seen, WEB);
-	refresh(f);
+	refresh_lb(f);
 	rules = rules_since(f, before);
 	assert_non_null(strstr(rules, "delete chain"));
 	all = rules_since(f, 0);
@@ -482,49 +484,47 @@ static void removing_a_service_removes_its_chain(void **state)
 static void the_overlay_mtu_is_that_of_the_smallest_underlay(void **state)
 {
 	struct fixture *f = *state;
-	uint64_t ignored;
-	Pb__NodePeer wide = PB__NODE_PEER__INIT, narrow = PB__NODE_PEER__INIT,
-		     silent = PB__NODE_PEER__INIT;
+	uint64_t ignored_id;
+	Pb__NodePeer large = PB__NODE_PEER__INIT, small = PB__NODE_PEER__INIT,
+		     legacy = PB__NODE_PEER__INIT;
 
-	wide.node_id = 1;
-	wide.mtu = 9000;
-	narrow.node_id = 2;
-	narrow.mtu = 1400;
-	silent.node_id = 3; /* an older node that does not report its MTU */
-	feed_peer(&f->seen, &wide);
-	feed_peer(&f->seen, &narrow);
-	feed_peer(&f->seen, &silent);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored), 1400);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1280, &ignored), 1280);
+	large.node_id = 1;
+	large.mtu = 9000;
+	small.node_id = 2;
+	small.mtu = 1400;
+	legacy.node_id = 3; /* an older node that does not report its MTU */
+	feed_peer(&f->seen, &large);
+	feed_peer(&f->seen, &small);
+	feed_peer(&f->seen, &legacy);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_id), 1400);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1280, &ignored_id), 1280);
 	feed_node_removal(&f->seen, 2);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored), 1500);
-	assert_int_equal(ignored, 0);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_id), 1500);
+	assert_int_equal(ignored_id, 0);
 }
 
 /*
- * Otherwise one node could disable IPv6 for all containers, and keep their MTU low even after it is
- * gone.
+ * Otherwise a node could keep the MTU of all containers low after it has gone down, or push that
+ * MTU below the minimum for IPv6.
  */
-static void nodes_that_are_down_do_not_limit_the_mtu(void **state)
+static void down_nodes_and_tiny_mtus_do_not_limit_the_mtu(void **state)
 {
 	struct fixture *f = *state;
 	Pb__NodePeer down = PB__NODE_PEER__INIT, tiny = PB__NODE_PEER__INIT;
-	uint64_t ignored;
+	uint64_t ignored_id;
 
 	down.node_id = 1;
 	down.mtu = 1400;
 	down.down = true;
 	feed_peer(&f->seen, &down);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored), 1500);
-	assert_int_equal(ignored, 0);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_id), 1500);
+	assert_int_equal(ignored_id, 0);
 	tiny.node_id = 2;
 	tiny.mtu = 576;
 	feed_peer(&f->seen, &tiny);
-	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored), 1500);
-	assert_int_equal(ignored, 2);
+	assert_int_equal(view_smallest_mtu(f->seen.view, 1500, &ignored_id), 1500);
+	assert_int_equal(ignored_id, 2);
 }
-
-#define T(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
 static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state)
 {
@@ -533,43 +533,45 @@ static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state
 	sw_autofree char *rules = NULL;
 
 	feed_service_removal(&f->seen, WEB);
-	refresh(f);
+	refresh_lb(f);
 	lb_trim_history(f->lb, before);
 	rules = rules_since(f, before);
 	assert_non_null(strstr(rules, "delete chain"));
 }
 
+#define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		T(the_overlay_mtu_is_that_of_the_smallest_underlay),
-		T(nodes_that_are_down_do_not_limit_the_mtu),
-		T(a_service_name_resolves_to_its_virtual_address),
-		T(tasks_have_their_own_names),
-		T(addresses_are_shuffled),
-		T(the_number_of_addresses_is_limited),
-		T(a_container_finds_others_by_their_host_names),
-		T(a_name_can_be_qualified_by_its_network),
-		T(a_name_of_one_letter_can_be_qualified),
-		T(without_a_virtual_address_a_name_resolves_to_the_tasks),
-		T(a_task_that_is_not_ready_has_no_address),
-		T(a_lookup_waits_until_the_address_works),
-		T(addresses_resolve_to_names),
-		T(a_reverse_name_consists_of_four_bytes),
-		T(known_names_have_no_ipv6_address),
-		T(a_fresh_sandbox_gets_the_whole_table),
-		T(a_change_rewrites_only_the_affected_rules),
-		T(a_service_without_backends_refuses_connections),
-		T(a_service_that_returns_is_added_again),
-		T(draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows),
-		T(a_node_that_is_down_loses_all_connections),
-		T(stale_connections_are_recorded_once),
-		T(backends_are_listed_by_address),
-		T(a_sandbox_behind_the_history_gets_the_whole_table),
-		T(a_service_is_removed_only_once),
-		T(a_service_without_tasks_can_return),
-		T(removing_a_service_removes_its_chain),
-		T(a_removed_service_is_kept_for_sandboxes_that_are_behind),
+		TEST(the_overlay_mtu_is_that_of_the_smallest_underlay),
+		TEST(down_nodes_and_tiny_mtus_do_not_limit_the_mtu),
+		TEST(a_service_name_resolves_to_its_virtual_address),
+		TEST(tasks_have_their_own_names),
+		TEST(addresses_are_shuffled),
+		TEST(the_number_of_addresses_is_limited),
+		TEST(a_container_finds_others_by_their_host_names),
+		TEST(a_name_can_be_qualified_by_its_network),
+		TEST(a_name_of_one_letter_can_be_qualified),
+		TEST(without_a_virtual_address_a_name_resolves_to_the_tasks),
+		TEST(a_task_that_is_not_ready_has_no_address),
+		TEST(a_lookup_waits_until_the_view_is_applied),
+		TEST(addresses_resolve_to_names),
+		TEST(a_reverse_name_consists_of_four_bytes),
+		TEST(known_names_have_no_ipv6_address),
+		TEST(a_fresh_sandbox_gets_the_whole_table),
+		TEST(a_change_rewrites_only_the_affected_rules),
+		TEST(a_service_without_backends_refuses_connections),
+		TEST(a_service_that_reappears_is_added_again),
+		TEST(draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows),
+		TEST(a_node_that_is_down_loses_all_connections),
+		TEST(stale_flows_are_recorded_once),
+		TEST(backends_are_listed_by_address),
+		TEST(a_sandbox_that_missed_trimmed_changes_gets_the_whole_table),
+		TEST(a_service_is_removed_only_once),
+		TEST(a_service_without_tasks_can_reappear),
+		TEST(removing_a_service_removes_its_chain),
+		TEST(a_removed_service_is_kept_for_sandboxes_that_are_behind),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -2,7 +2,9 @@
 // with: lib/msg_text.c
 /*
  * The overview: what its cells count, when each problem appears and disappears, and how the nodes
- * of a large cluster are folded into groups.
+ * of a large cluster are folded into groups. A fold is a single row or column that stands for
+ * several services or nodes. The fixture has three managers, n1 to n3, and the service "web" with
+ * two running tasks.
  */
 #include "base/id.h"
 #include "base/str.h"
@@ -17,7 +19,7 @@
 
 #include <cmocka.h>
 
-enum { WEB = 1, OLD = 1, NEW = 2, HOUR_MS = 3600000 };
+enum { WEB = 1, OLD_REV = 1, NEW_REV = 2, HOUR_MS = 3600000 };
 
 static struct {
 	struct store *store;
@@ -25,8 +27,8 @@ static struct {
 	Pb__OverviewReply *reply;
 	Pb__ManagerStatus managers[3];
 	struct sw_buf text;
-	int64_t now;
-} world;
+	int64_t now_ms;
+} fixture;
 
 static void commit(struct store_tx *takes_tx)
 {
@@ -34,26 +36,26 @@ static void commit(struct store_tx *takes_tx)
 	size_t n = store_tx_pack(takes_tx, &packed);
 
 	store_tx_free(takes_tx);
-	assert_int_equal(store_apply(world.store, store_index(world.store) + 1, packed, n, NULL),
-			 0);
+	assert_int_equal(
+		store_apply(fixture.store, store_index(fixture.store) + 1, packed, n, NULL), 0);
 }
 
 static void remove_object(Pb__Kind kind, uint64_t id)
 {
-	struct store_tx *tx = store_tx_new(world.store, ++world.now);
+	struct store_tx *tx = store_tx_new(fixture.store, ++fixture.now_ms);
 
 	store_tx_remove(tx, kind, id);
 	commit(tx);
 }
 
-/* Creates the object, replacing any earlier one. */
+/* Creates an object from protobuf text, replacing any earlier one. */
 static void put_object(Pb__Kind kind, uint64_t id, char *takes_text)
 {
 	struct store_head *object = msg_text_read(store_kinds[kind].descriptor, takes_text);
 	struct store_tx *tx;
 
 	remove_object(kind, object->id = id);
-	tx = store_tx_new(world.store, world.now);
+	tx = store_tx_new(fixture.store, fixture.now_ms);
 	store_tx_create(tx, kind, object);
 	commit(tx);
 	free(takes_text);
@@ -64,182 +66,190 @@ static void put_node(unsigned id, const char *state, const char *spec)
 	put_object(PB__KIND__KIND_NODE, id,
 		   sw_asprintf("state: NODE_%s state_ms: %lld spec { %s } description { hostname: "
 			       "\"n%u\" }",
-			       state, (long long)world.now, spec, id));
+			       state, (long long)fixture.now_ms, spec, id));
 }
 
-static void put_web(const char *spec, const char *rest)
+static void put_web(const char *spec_fields, const char *service_fields)
 {
 	put_object(PB__KIND__KIND_SERVICE, WEB,
 		   sw_asprintf("revision_id: %s spec { name: \"web\" replicas: 2 %s } %s",
-			       sw_id(NEW).s, spec, rest));
+			       sw_id(NEW_REV).s, spec_fields, service_fields));
 }
 
-static void put_task(unsigned id, unsigned slot, unsigned node, unsigned revision, const char *rest)
+/* Creates or replaces a task of "web". A `node_id` of 0 leaves it unassigned. */
+static void put_task(unsigned id, unsigned slot, unsigned node_id, unsigned revision_id,
+		     const char *task_fields)
 {
-	sw_autofree char *node_field = node != 0 ? sw_asprintf("node_id: %s", sw_id(node).s) : NULL;
+	sw_autofree char *node_field =
+		node_id != 0 ? sw_asprintf("node_id: %s", sw_id(node_id).s) : NULL;
 
 	put_object(PB__KIND__KIND_TASK, id,
 		   sw_asprintf("service_id: %s revision_id: %s slot: %u %s %s", sw_id(WEB).s,
-			       sw_id(revision).s, slot, node_field ?: "", rest));
+			       sw_id(revision_id).s, slot, node_field ?: "", task_fields));
 }
 
 #define RUNNING "desired: TASK_RUNNING state: TASK_RUNNING "
 #define FAILED  "desired: TASK_SHUTDOWN state: TASK_FAILED "
 
-static const Pb__OverviewReply *refresh(void)
+static const Pb__OverviewReply *build_picture(void)
 {
-	const struct overview_context context = {world.now, world.managers,
-						 SW_COUNT(world.managers)};
+	const struct overview_context context = {fixture.now_ms, fixture.managers,
+						 SW_COUNT(fixture.managers)};
 
-	msg_free((ProtobufCMessage *)world.reply);
-	while ((world.reply = overview_build_picture(world.overview, &context, 10)) == NULL)
+	msg_free((ProtobufCMessage *)fixture.reply);
+	while ((fixture.reply = overview_build_picture(fixture.overview, &context, 10)) == NULL)
 		continue;
-	sw_buf_reset(&world.text);
-	return world.reply;
+	sw_buf_reset(&fixture.text);
+	return fixture.reply;
 }
 
 static const char *problems_text(void)
 {
-	refresh();
-	for (size_t i = 0; i < world.reply->n_needs; i++)
-		sw_buf_addf(&world.text, "%s%s", i > 0 ? "; " : "", world.reply->needs[i]->title);
-	return sw_buf_str(&world.text);
+	build_picture();
+	for (size_t i = 0; i < fixture.reply->n_needs; i++)
+		sw_buf_addf(&fixture.text, "%s%s", i > 0 ? "; " : "",
+			    fixture.reply->needs[i]->title);
+	return sw_buf_str(&fixture.text);
 }
 
-/* Describes each cell of the first row by its node and the first letter of each task's state. */
+/*
+ * Describes each cell of the first row by its node ID and one letter per task, the initial of the
+ * counter that includes the task. "1:rr 2:f" means two running tasks on node 1 and a failing one on
+ * node 2.
+ */
 static const char *cells_text(void)
 {
-	const Pb__OverviewRow *row = refresh()->rows[0];
+	const Pb__OverviewRow *row = build_picture()->rows[0];
 
 	for (size_t i = 0; i < row->n_cells; i++) {
 		const Pb__OverviewCell *c = row->cells[i];
 		const uint32_t counts[] = {c->running, c->updated, c->starting,
 					   c->failing, c->waiting, c->lost};
 
-		sw_buf_addf(&world.text, "%s%u:", i > 0 ? " " : "", (unsigned)c->column);
+		sw_buf_addf(&fixture.text, "%s%u:", i > 0 ? " " : "", (unsigned)c->column);
 		for (size_t k = 0; k < SW_COUNT(counts); k++)
 			for (uint32_t n = 0; n < counts[k]; n++)
-				sw_buf_addc(&world.text, "rusfwl"[k]);
+				sw_buf_addc(&fixture.text, "rusfwl"[k]);
 	}
-	return sw_buf_str(&world.text);
+	return sw_buf_str(&fixture.text);
 }
 
 static const char *columns_text(void)
 {
-	refresh();
-	for (size_t i = 0; i < world.reply->n_columns; i++)
-		sw_buf_addf(&world.text, "%s%s", i > 0 ? ", " : "",
-			    world.reply->columns[i]->heading->name);
-	return sw_buf_str(&world.text);
+	build_picture();
+	for (size_t i = 0; i < fixture.reply->n_columns; i++)
+		sw_buf_addf(&fixture.text, "%s%s", i > 0 ? ", " : "",
+			    fixture.reply->columns[i]->heading->name);
+	return sw_buf_str(&fixture.text);
 }
 
-static void set_view(const Pb__OverviewRange *nodes, const char *find)
+static void reopen_overview(const Pb__OverviewRange *nodes, const char *search)
 {
 	Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
 
 	request.max_columns = 8;
 	request.nodes = (Pb__OverviewRange *)nodes;
-	request.find = (char *)find;
-	if (world.overview != NULL)
-		overview_free(world.overview);
-	world.overview = overview_new(world.store, &request);
+	request.find = (char *)search;
+	if (fixture.overview != NULL)
+		overview_free(fixture.overview);
+	fixture.overview = overview_new(fixture.store, &request);
 }
 
 static int setup(void **state)
 {
 	(void)state;
-	memset(&world, 0, sizeof world);
-	world.text.max = 4096;
-	world.store = store_new();
-	set_view(NULL, "");
+	memset(&fixture, 0, sizeof fixture);
+	fixture.text.max = 4096;
+	fixture.store = store_new();
+	reopen_overview(NULL, "");
 	for (unsigned i = 0; i < 3; i++) {
 		put_node(i + 1, "READY", "");
-		world.managers[i] =
+		fixture.managers[i] =
 			(Pb__ManagerStatus){.node_id = i + 1, .leader = i == 0, .reachable = true};
 	}
-	for (unsigned id = OLD; id <= NEW; id++)
+	for (unsigned id = OLD_REV; id <= NEW_REV; id++)
 		put_object(PB__KIND__KIND_REVISION, id,
 			   sw_asprintf("service_id: %s task { reservations { memory: 5 } }",
 				       sw_id(WEB).s));
 	put_web("", "");
-	put_task(1, 1, 1, NEW, RUNNING);
-	put_task(2, 2, 2, NEW, RUNNING);
-	assert_string_equal(refresh()->headline, "All 2 tasks are running.");
+	put_task(1, 1, 1, NEW_REV, RUNNING);
+	put_task(2, 2, 2, NEW_REV, RUNNING);
+	assert_string_equal(build_picture()->headline, "All 2 tasks are running.");
 	return 0;
 }
 
 static int teardown(void **state)
 {
 	(void)state;
-	msg_free(&world.reply->base);
-	overview_free(world.overview);
-	store_free(world.store);
-	sw_buf_fini(&world.text);
+	msg_free(&fixture.reply->base);
+	overview_free(fixture.overview);
+	store_free(fixture.store);
+	sw_buf_fini(&fixture.text);
 	return 0;
 }
 
 static void a_failure_is_shown_until_its_slot_recovers(void **state)
 {
 	(void)state;
-	put_task(2, 2, 2, NEW, FAILED);
+	put_task(2, 2, 2, NEW_REV, FAILED);
 	assert_string_equal(cells_text(), "1:r 2:f");
 	assert_string_equal(problems_text(), "");
-	world.now += 10000;
+	fixture.now_ms += 10000;
 	assert_string_equal(problems_text(), "web has failed");
-	put_task(3, 2, 3, NEW, FAILED "attempt: 3");
+	put_task(3, 2, 3, NEW_REV, FAILED "attempt: 3");
 	assert_string_equal(cells_text(), "1:r 3:f");
 	assert_string_equal(problems_text(), "web keeps failing");
-	assert_int_equal(world.reply->needs[0]->task_id, 3);
-	put_task(4, 2, 1, NEW, RUNNING "restarts: 4");
+	assert_int_equal(fixture.reply->needs[0]->task_id, 3);
+	put_task(4, 2, 1, NEW_REV, RUNNING "restarts: 4");
 	assert_string_equal(cells_text(), "1:rr");
-	assert_int_equal(world.reply->columns[0]->reserved_memory, 10);
+	assert_int_equal(fixture.reply->columns[0]->reserved_memory, 10);
 	assert_string_equal(problems_text(), "web keeps failing");
-	world.now += 10000;
+	fixture.now_ms += 10000;
 	assert_string_equal(problems_text(), "");
 }
 
 static void a_paused_update_shows_both_versions(void **state)
 {
 	(void)state;
-	put_task(2, 2, 2, OLD, RUNNING);
-	put_task(3, 2, 3, NEW, FAILED);
+	put_task(2, 2, 2, OLD_REV, RUNNING);
+	put_task(3, 2, 3, NEW_REV, FAILED);
 	put_web("", "update { state: UPDATE_PAUSED } prev_spec { }");
 	assert_string_equal(cells_text(), "1:u 2:r 3:f");
 	assert_string_equal(problems_text(), "web cannot update");
-	assert_true(world.reply->needs[0]->can_roll_back);
+	assert_true(fixture.reply->needs[0]->can_roll_back);
 }
 
-static void a_task_waits_only_if_it_is_pending_for_a_reason(void **state)
+static void only_a_pending_task_with_a_message_counts_as_waiting(void **state)
 {
 	(void)state;
-	put_task(2, 2, 2, NEW, "desired: TASK_RUNNING state: TASK_PENDING");
+	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PENDING");
 	assert_string_equal(cells_text(), "1:r 2:s");
-	put_task(2, 2, 2, NEW, "desired: TASK_RUNNING state: TASK_PREPARING message: pulling");
+	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING message: pulling");
 	assert_string_equal(cells_text(), "1:r 2:s");
 }
 
 static void a_crash_loop_is_shown_for_old_tasks_but_not_for_starting_ones(void **state)
 {
 	(void)state;
-	put_task(2, 2, 2, NEW, "desired: TASK_RUNNING state: TASK_PREPARING attempt: 3");
+	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING attempt: 3");
 	assert_string_equal(cells_text(), "1:r 2:s");
-	put_task(2, 2, 2, OLD, RUNNING "down: true restarts: 3");
+	put_task(2, 2, 2, OLD_REV, RUNNING "down: true restarts: 3");
 	assert_string_equal(cells_text(), "1:r 2:f");
 }
 
-static void a_service_being_removed_counts_only_running_tasks_as_wanted(void **state)
+static void a_service_being_removed_counts_only_running_tasks_as_desired(void **state)
 {
 	(void)state;
-	put_task(2, 2, 2, NEW, "desired: TASK_RUNNING state: TASK_PREPARING");
+	put_task(2, 2, 2, NEW_REV, "desired: TASK_RUNNING state: TASK_PREPARING");
 	put_web("", "removing: true");
-	assert_int_equal(refresh()->rows[0]->wanted, 1);
+	assert_int_equal(build_picture()->rows[0]->wanted, 1);
 }
 
 static void a_global_task_on_a_removed_node_is_not_a_failure(void **state)
 {
 	(void)state;
 	put_web("mode: GLOBAL", "");
-	put_task(2, 0, 2, NEW, FAILED);
+	put_task(2, 0, 2, NEW_REV, FAILED);
 	assert_string_equal(cells_text(), "1:r 2:f");
 	remove_object(PB__KIND__KIND_NODE, 2);
 	assert_string_equal(cells_text(), "1:r");
@@ -247,6 +257,7 @@ static void a_global_task_on_a_removed_node_is_not_a_failure(void **state)
 
 static void a_row_names_the_state_of_its_service(void **state)
 {
+	/* The fields of the spec, those of the service, and the expected state. */
 	static const char *const rows[][3] = {
 		{"task { }", "", "converged"},
 		{"replicas: 1", "", "stopping"},
@@ -260,20 +271,20 @@ static void a_row_names_the_state_of_its_service(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		put_web(rows[i][0], rows[i][1]);
-		assert_string_equal(refresh()->rows[0]->state, rows[i][2]);
+		assert_string_equal(build_picture()->rows[0]->state, rows[i][2]);
 	}
 }
 
 static void lost_tasks_are_shown_for_ten_minutes(void **state)
 {
-	const int64_t down_ms = world.now;
+	const int64_t down_ms = fixture.now_ms;
 
 	(void)state;
 	put_node(2, "DOWN", "");
-	put_task(2, 2, 2, NEW, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
-	world.now = down_ms + 10 * 60 * 1000 - 1;
+	put_task(2, 2, 2, NEW_REV, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
+	fixture.now_ms = down_ms + 10 * 60 * 1000 - 1;
 	assert_string_equal(cells_text(), "1:r 2:l");
-	world.now++;
+	fixture.now_ms++;
 	assert_string_equal(cells_text(), "1:r");
 }
 
@@ -288,25 +299,27 @@ static void the_headline_counts_tasks_or_problems(void **state)
 {
 	(void)state;
 	put_web("replicas: 1", "");
-	assert_string_equal(refresh()->headline, "1 of 1 task is running.");
+	assert_string_equal(build_picture()->headline, "1 of 1 task is running.");
 	put_web("replicas: 100", "");
-	assert_string_equal(refresh()->headline, "2 of 100 tasks are running.");
+	assert_string_equal(build_picture()->headline, "2 of 100 tasks are running.");
+	/* Each of these jobs has missed a run. At most 24 problems are listed. */
 	for (unsigned n = 1; n <= 25; n++) {
 		put_object(PB__KIND__KIND_SERVICE, WEB + n,
 			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", n));
-		assert_int_equal(refresh()->n_needs, n < 24 ? n : 24);
+		assert_int_equal(build_picture()->n_needs, n < 24 ? n : 24);
 		if (n == 9)
-			assert_string_equal(world.reply->headline, "Nine things need you.");
+			assert_string_equal(fixture.reply->headline, "Nine things need you.");
 		if (n == 10)
-			assert_string_equal(world.reply->headline, "10 things need you.");
+			assert_string_equal(fixture.reply->headline, "10 things need you.");
 	}
 	/* The first problems stay when the list overflows. */
 	put_object(PB__KIND__KIND_SERVICE, 99, sw_strdup("spec { name: z } job { missed_ms: 1 }"));
-	assert_string_equal(refresh()->needs[23]->title, "s24 missed a run");
+	assert_string_equal(build_picture()->needs[23]->title, "s24 missed a run");
 }
 
 static void notices_expire_after_an_hour(void **state)
 {
+	/* The fields of the spec, those of the service, and the expected notice. */
 	static const char *const cases[][3] = {
 		{"", "update { state: ROLLBACK_COMPLETED completed_ms: 1 }", ""},
 		{"", "update { state: ROLLBACK_COMPLETED completed_ms: 1 automatic: true }",
@@ -319,9 +332,9 @@ static void notices_expire_after_an_hour(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		put_web(cases[i][0], cases[i][1]);
-		world.now = HOUR_MS;
+		fixture.now_ms = HOUR_MS;
 		assert_string_equal(problems_text(), cases[i][2]);
-		world.now++;
+		fixture.now_ms++;
 		assert_string_equal(problems_text(), "");
 	}
 }
@@ -330,45 +343,46 @@ static void problems_are_sorted_by_urgency(void **state)
 {
 	(void)state;
 	put_node(2, "DOWN", "");
-	world.managers[1].reachable = false;
-	put_task(2, 2, 2, NEW, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
-	put_task(3, 2, 0, NEW, "desired: TASK_RUNNING state: TASK_PENDING message: \"no room\"");
+	fixture.managers[1].reachable = false;
+	put_task(2, 2, 2, NEW_REV, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
+	put_task(3, 2, 0, NEW_REV,
+		 "desired: TASK_RUNNING state: TASK_PENDING message: \"no room\"");
 	assert_string_equal(cells_text(), "1:r 2:l 0:w");
 	assert_string_equal(problems_text(), "1 of 3 managers is unreachable; n2 is down");
-	world.now += HOUR_MS;
+	fixture.now_ms += HOUR_MS;
 	assert_string_equal(cells_text(), "1:r 0:w");
 	assert_string_equal(
 		problems_text(),
 		"1 of 3 managers is unreachable; n2 is down; web has no suitable node for 1 task");
-	assert_string_equal(world.reply->headline, "Three things need you.");
+	assert_string_equal(fixture.reply->headline, "Three things need you.");
 	remove_object(PB__KIND__KIND_TASK, 1);
 	put_node(2, "DOWN", "availability: DRAIN");
-	world.managers[0].leader = false;
+	fixture.managers[0].leader = false;
 	assert_string_equal(
 		problems_text(),
 		"web has no suitable node for 1 task; No leader: nothing can be changed now");
 }
 
-static void healthy_parts_are_folded(void **state)
+static void healthy_nodes_are_folded(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 400; id++) {
 		put_node(id, "READY",
 			 id <= 200 ? "labels { key: \"zone\" value: \"a\" }"
 				   : "labels { key: \"zone\" value: \"b\" }");
-		put_task(id, id, id, NEW, RUNNING);
+		put_task(id, id, id, NEW_REV, RUNNING);
 	}
 	assert_string_equal(columns_text(), "a, b");
-	put_task(7, 7, 7, NEW, RUNNING "down: true");
+	put_task(7, 7, 7, NEW_REV, RUNNING "down: true");
 	assert_string_equal(columns_text(), "a, n7, b");
-	assert_int_equal(world.reply->rows[0]->cells[0]->running, 199);
-	put_task(7, 7, 7, NEW, RUNNING);
+	assert_int_equal(fixture.reply->rows[0]->cells[0]->running, 199);
+	put_task(7, 7, 7, NEW_REV, RUNNING);
 	assert_string_equal(columns_text(), "a, b");
-	assert_int_equal(world.reply->rows[0]->cells[0]->running, 200);
-	set_view(world.reply->columns[1]->heading->fold, "N333");
+	assert_int_equal(fixture.reply->rows[0]->cells[0]->running, 200);
+	reopen_overview(fixture.reply->columns[1]->heading->fold, "N333");
 	assert_string_equal(columns_text(),
 			    "n201 to n250, n251 to n300, n301 to n350, n333, n351 to n400");
-	assert_int_equal(world.reply->rows[0]->total->running, 400);
+	assert_int_equal(fixture.reply->rows[0]->total->running, 400);
 }
 
 static void nodes_are_folded_only_if_they_exceed_the_columns(void **state)
@@ -377,10 +391,10 @@ static void nodes_are_folded_only_if_they_exceed_the_columns(void **state)
 	for (unsigned id = 4; id <= 8; id++)
 		put_node(id, "READY", "availability: PAUSE");
 	assert_string_equal(columns_text(), "n1, n2, n3, n4, n5, n6, n7, n8");
-	assert_int_equal(world.reply->columns[7]->availability, PB__AVAILABILITY__PAUSE);
+	assert_int_equal(fixture.reply->columns[7]->availability, PB__AVAILABILITY__PAUSE);
 	put_node(9, "READY", "availability: PAUSE");
 	assert_string_equal(columns_text(), "n1 to n3, n4 to n6, n7 to n9");
-	assert_int_equal(world.reply->columns[2]->availability, PB__AVAILABILITY__ACTIVE);
+	assert_int_equal(fixture.reply->columns[2]->availability, PB__AVAILABILITY__ACTIVE);
 }
 
 static void put_zones(unsigned zones, unsigned nodes_per_zone)
@@ -399,18 +413,19 @@ static void groups_are_folded_if_they_fit_in_three_quarters_of_the_columns(void 
 	put_zones(6, 3);
 	assert_string_equal(columns_text(), "a, b, c, d, e, f");
 	for (unsigned id = 3; id <= 9; id += 3)
-		put_task(id, id, id, NEW, FAILED);
+		put_task(id, id, id, NEW_REV, FAILED);
 	assert_string_equal(columns_text(), "a, n3, b, n6, c, d, e, f");
 	for (unsigned id = 3; id <= 9; id += 3)
 		remove_object(PB__KIND__KIND_TASK, id);
 	put_zones(7, 3);
 	assert_string_equal(columns_text(), "n1 to n6, n7 to n12, n13 to n18, g");
-	assert_string_equal(world.reply->columns[0]->heading->group, "");
-	assert_string_equal(world.reply->columns[3]->heading->group, "g");
+	assert_string_equal(fixture.reply->columns[0]->heading->group, "");
+	assert_string_equal(fixture.reply->columns[3]->heading->group, "g");
 }
 
 static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state)
 {
+	/* A host name, and its group. */
 	static const char *const rows[][2] = {
 		{"fra-b-07.example.org", "fra-b"},
 		{"db_1", "db"},
@@ -426,7 +441,7 @@ static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state
 		put_object(PB__KIND__KIND_NODE, 1,
 			   sw_asprintf("spec { } description { hostname: \"%s\" }", rows[i][0]));
 		assert_string_equal(columns_text(), rows[i][0][0] != 0 ? rows[i][0] : sw_id(1).s);
-		assert_string_equal(world.reply->columns[0]->heading->group, rows[i][1]);
+		assert_string_equal(fixture.reply->columns[0]->heading->group, rows[i][1]);
 	}
 }
 
@@ -437,32 +452,34 @@ static void a_node_moves_when_its_zone_changes(void **state)
 	(void)state;
 	put_zones(3, 1);
 	assert_string_equal(columns_text(), "n1, n2, n3");
-	tx = store_tx_new(world.store, world.now);
+	tx = store_tx_new(fixture.store, fixture.now_ms);
 	msg_text_edit(store_tx_edit(tx, PB__KIND__KIND_NODE, 1),
 		      "spec { labels { key: zone value: z } }");
 	commit(tx);
 	assert_string_equal(columns_text(), "n2, n3, n1");
 }
 
-static void an_opened_range_hides_the_other_nodes_unless_it_is_reversed(void **state)
+static void an_expanded_range_hides_the_other_nodes_unless_it_is_reversed(void **state)
 {
 	Pb__OverviewRange range = PB__OVERVIEW_RANGE__INIT;
 
 	(void)state;
-	put_task(3, 3, 3, NEW, FAILED);
+	put_task(3, 3, 3, NEW_REV, FAILED);
 	range.first = range.last = 2;
-	set_view(&range, "");
+	reopen_overview(&range, "");
 	assert_string_equal(cells_text(), "2:r");
 	range.last = 1;
-	set_view(&range, "");
+	reopen_overview(&range, "");
 	assert_string_equal(cells_text(), "1:r 2:r 3:f");
 }
 
 static void the_requested_number_of_rows_is_limited(void **state)
 {
-	/* Folds take half of the rows, and 120 services divide evenly among them. */
+	/*
+	 * The services are folded into half of the allowed rows; 120 divides evenly in each case.
+	 */
 	static const struct {
-		uint32_t requested, rows;
+		uint32_t requested, expected;
 	} rows[] = {{0, 30}, {1, 4}, {20, 10}, {1000, 30}};
 
 	(void)state;
@@ -472,39 +489,39 @@ static void the_requested_number_of_rows_is_limited(void **state)
 		Pb__OverviewRequest request = PB__OVERVIEW_REQUEST__INIT;
 
 		request.max_rows = rows[i].requested;
-		overview_free(world.overview);
-		world.overview = overview_new(world.store, &request);
-		assert_int_equal(refresh()->n_rows, rows[i].rows);
+		overview_free(fixture.overview);
+		fixture.overview = overview_new(fixture.store, &request);
+		assert_int_equal(build_picture()->n_rows, rows[i].expected);
 	}
 }
 
-static void services_outside_the_opened_range_still_reserve_resources(void **state)
+static void services_outside_the_expanded_range_still_reserve_resources(void **state)
 {
 	sw_automsg Pb__OverviewRequest *request =
 		msg_text_read(&pb__overview_request__descriptor, "services { first: 2 last: 2 }");
 
 	(void)state;
 	put_object(PB__KIND__KIND_SERVICE, 2, sw_strdup("spec { name: db }"));
-	overview_free(world.overview);
-	world.overview = overview_new(world.store, request);
+	overview_free(fixture.overview);
+	fixture.overview = overview_new(fixture.store, request);
 	assert_string_equal(cells_text(), "");
-	assert_int_equal(world.reply->n_rows, 1);
-	assert_int_equal(world.reply->columns[0]->reserved_memory, 5);
+	assert_int_equal(fixture.reply->n_rows, 1);
+	assert_int_equal(fixture.reply->columns[0]->reserved_memory, 5);
 }
 
 static void a_snapshot_replaces_the_counts(void **state)
 {
-	struct store_snapshot *snapshot = store_snapshot_begin(world.store);
+	struct store_snapshot *snapshot = store_snapshot_begin(fixture.store);
 	uint8_t data[4096];
-	size_t n = 0, got;
+	size_t len = 0, chunk_len;
 
 	(void)state;
-	while ((got = store_snapshot_next(snapshot, data + n, sizeof data - n)) > 0)
-		n += got;
+	while ((chunk_len = store_snapshot_next(snapshot, data + len, sizeof data - len)) > 0)
+		len += chunk_len;
 	store_snapshot_end(snapshot);
-	put_task(3, 3, 3, NEW, RUNNING);
+	put_task(3, 3, 3, NEW_REV, RUNNING);
 	assert_string_equal(cells_text(), "1:r 2:r 3:r");
-	assert_int_equal(store_restore(world.store, data, n, NULL), 0);
+	assert_int_equal(store_restore(fixture.store, data, len, NULL), 0);
 	assert_string_equal(cells_text(), "1:r 2:r");
 }
 
@@ -516,20 +533,20 @@ static void the_overview_stays_bounded_in_a_mass_failure(void **state)
 		put_object(PB__KIND__KIND_SERVICE, id,
 			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", id));
 	}
-	assert_string_equal(refresh()->needs[0]->title, "1,000 nodes are down");
-	assert_string_equal(world.reply->headline, "1,001 things need you.");
-	assert_int_equal(world.reply->n_needs, 24);
-	assert_int_equal(world.reply->n_columns, 8);
-	assert_in_range(world.reply->n_rows, 2, 60);
+	assert_string_equal(build_picture()->needs[0]->title, "1,000 nodes are down");
+	assert_string_equal(fixture.reply->headline, "1,001 things need you.");
+	assert_int_equal(fixture.reply->n_needs, 24);
+	assert_int_equal(fixture.reply->n_columns, 8);
+	assert_in_range(fixture.reply->n_rows, 2, 60);
 }
 
 static void many_tasks_are_counted_in_several_steps(void **state)
 {
-	const struct overview_context context = {.now_ms = world.now};
+	const struct overview_context context = {.now_ms = fixture.now_ms};
 
 	(void)state;
-	set_view(NULL, "");
-	assert_null(overview_build_picture(world.overview, &context, 0));
+	reopen_overview(NULL, "");
+	assert_null(overview_build_picture(fixture.overview, &context, 0));
 	assert_string_equal(cells_text(), "1:r 2:r");
 }
 
@@ -541,50 +558,49 @@ static void a_fold_shows_a_generation_only_within_one_stack(void **state)
 		put_object(PB__KIND__KIND_SERVICE, id,
 			   sw_asprintf("stack_id: %s spec { name: s%u_web }", sw_id(id).s, id));
 	}
-	assert_int_equal(refresh()->rows[0]->generation, 0);
-	assert_int_equal(world.reply->rows[world.reply->n_rows - 1]->generation, 7);
+	assert_int_equal(build_picture()->rows[0]->generation, 0);
+	assert_int_equal(fixture.reply->rows[fixture.reply->n_rows - 1]->generation, 7);
 }
 
 static void only_changes_are_sent(void **state)
 {
-	sw_automsg Pb__OverviewReply *before = take_ptr(&world.reply);
+	sw_automsg Pb__OverviewReply *before = take_ptr(&fixture.reply);
 
 	(void)state;
 	put_node(3, "READY", "availability: PAUSE");
-	refresh();
-	overview_drop_unchanged(world.reply, before);
-	assert_int_equal(world.reply->n_rows, 0);
-	assert_int_equal(world.reply->n_columns, 1);
-	assert_int_equal(world.reply->n_column_keys, 3);
+	build_picture();
+	overview_drop_unchanged(fixture.reply, before);
+	assert_int_equal(fixture.reply->n_rows, 0);
+	assert_int_equal(fixture.reply->n_columns, 1);
+	assert_int_equal(fixture.reply->n_column_keys, 3);
 	/* A new column has no predecessor to be compared with. */
 	put_node(4, "READY", "");
-	refresh();
-	overview_drop_unchanged(world.reply, before);
-	assert_int_equal(world.reply->n_columns, 2);
+	build_picture();
+	overview_drop_unchanged(fixture.reply, before);
+	assert_int_equal(fixture.reply->n_columns, 2);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
-
+/* Returns the details of the only problem, followed by the command that it suggests. */
 static const char *details_text(void)
 {
-	const Pb__Need *need;
+	const Pb__Need *problem;
 
-	assert_int_equal(refresh()->n_needs, 1);
-	need = world.reply->needs[0];
-	for (size_t i = 0; i < need->n_details; i++)
-		sw_buf_addf(&world.text, "%s ", need->details[i]);
-	sw_buf_adds(&world.text, need->command);
-	return sw_buf_str(&world.text);
+	assert_int_equal(build_picture()->n_needs, 1);
+	problem = fixture.reply->needs[0];
+	for (size_t i = 0; i < problem->n_details; i++)
+		sw_buf_addf(&fixture.text, "%s ", problem->details[i]);
+	sw_buf_adds(&fixture.text, problem->command);
+	return sw_buf_str(&fixture.text);
 }
 
 static void a_lost_node_counts_only_tasks_that_can_be_replaced(void **state)
 {
 	(void)state;
-	put_task(3, 2, 3, NEW, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
-	put_task(4, 0, 3, NEW, RUNNING);
-	put_task(5, 3, 3, NEW, "desired: TASK_REMOVE state: TASK_RUNNING");
-	put_task(2, 2, 2, NEW, RUNNING);
-	put_task(6, 4, 3, NEW, RUNNING);
+	put_task(3, 2, 3, NEW_REV, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
+	put_task(4, 0, 3, NEW_REV, RUNNING);
+	put_task(5, 3, 3, NEW_REV, "desired: TASK_REMOVE state: TASK_RUNNING");
+	put_task(2, 2, 2, NEW_REV, RUNNING);
+	put_task(6, 4, 3, NEW_REV, RUNNING);
 	put_node(3, "DOWN", "");
 	assert_non_null(strstr(details_text(), ": 1 of 2."));
 }
@@ -612,20 +628,20 @@ static void a_node_that_cannot_run_tasks_has_not_lost_any(void **state)
 static void a_missing_leader_is_a_problem_even_if_all_managers_answer(void **state)
 {
 	(void)state;
-	world.managers[0].leader = false;
+	fixture.managers[0].leader = false;
 	assert_string_equal(problems_text(), "No leader: nothing can be changed now");
-	assert_int_equal(world.reply->needs[0]->n_details, 1);
-	world.managers[0].leader = true;
-	world.managers[1].reachable = world.managers[2].reachable = false;
+	assert_int_equal(fixture.reply->needs[0]->n_details, 1);
+	fixture.managers[0].leader = true;
+	fixture.managers[1].reachable = fixture.managers[2].reachable = false;
 	assert_string_equal(problems_text(), "2 of 3 managers are unreachable");
-	assert_string_equal(world.reply->needs[0]->details[0], "No answer from n2, n3.");
+	assert_string_equal(fixture.reply->needs[0]->details[0], "No answer from n2, n3.");
 }
 
-static void a_single_restart_is_named_in_the_singular(void **state)
+static void a_single_restart_is_worded_in_the_singular(void **state)
 {
 	(void)state;
-	put_task(2, 2, 2, NEW, FAILED "attempt: 1");
-	world.now += 10000;
+	put_task(2, 2, 2, NEW_REV, FAILED "attempt: 1");
+	fixture.now_ms += 10000;
 	assert_string_equal(
 		details_text(),
 		"1 restart so far. 1 of 2 tasks are running. swarmctl service logs web");
@@ -635,9 +651,9 @@ static void without_a_scheduler_waiting_tasks_show_their_own_message(void **stat
 {
 	(void)state;
 	for (unsigned id = 1; id <= 2; id++)
-		put_task(id, id, 0, NEW,
+		put_task(id, id, 0, NEW_REV,
 			 "desired: TASK_RUNNING state: TASK_PENDING message: \"no suitable node\"");
-	world.now += 10000;
+	fixture.now_ms += 10000;
 	assert_string_equal(details_text(),
 			    "No suitable node. 0 of 2 tasks are running. swarmctl explain web");
 	assert_string_equal(problems_text(), "web has no suitable node for 2 tasks");
@@ -646,11 +662,12 @@ static void without_a_scheduler_waiting_tasks_show_their_own_message(void **stat
 static void a_problem_names_its_cause_and_the_next_command(void **state)
 {
 	(void)state;
-	put_task(2, 2, 2, NEW, "desired: TASK_SHUTDOWN state: TASK_REJECTED message: \"no image\"");
-	world.now += 10000;
+	put_task(2, 2, 2, NEW_REV,
+		 "desired: TASK_SHUTDOWN state: TASK_REJECTED message: \"no image\"");
+	fixture.now_ms += 10000;
 	assert_string_equal(details_text(),
 			    "No image. 1 of 2 tasks are running. swarmctl explain web");
-	put_task(2, 2, 2, NEW, FAILED "attempt: 2 restarts: 1 message: \"exit 1\"");
+	put_task(2, 2, 2, NEW_REV, FAILED "attempt: 2 restarts: 1 message: \"exit 1\"");
 	assert_string_equal(
 		details_text(),
 		"3 restarts so far: exit 1 1 of 2 tasks are running. swarmctl service logs web");
@@ -660,10 +677,10 @@ static void a_problem_names_its_cause_and_the_next_command(void **state)
 	assert_string_equal(problems_text(), "");
 }
 
-static void only_failures_that_leave_a_gap_are_shown(void **state)
+static void only_failures_of_tasks_that_are_still_needed_are_shown(void **state)
 {
-	static const char job[] = "mode: REPLICATED_JOB",
-			  active[] = "job { history { run: 2 revision_id: 2 } }";
+	static const char job_mode[] = "mode: REPLICATED_JOB",
+			  active_run[] = "job { history { run: 2 revision_id: 2 } }";
 	static const struct {
 		const char *spec, *service, *node, *task;
 		bool shown;
@@ -673,9 +690,9 @@ static void only_failures_that_leave_a_gap_are_shown(void **state)
 		{"", "", "", FAILED "desired: TASK_REMOVE", false},
 		{"", "", "", FAILED "state: TASK_REJECTED", true},
 		{"", "", "", RUNNING "down: true", true},
-		{job, active, "", FAILED "run: 2", true},
-		{job, active, "", FAILED "run: 1", false},
-		{job, "job { history { run: 2 revision_id: 2 state: JOB_SUCCEEDED } }", "",
+		{job_mode, active_run, "", FAILED "run: 2", true},
+		{job_mode, active_run, "", FAILED "run: 1", false},
+		{job_mode, "job { history { run: 2 revision_id: 2 state: JOB_SUCCEEDED } }", "",
 		 FAILED "run: 2", false},
 		{"mode: GLOBAL", "", "", FAILED "-slot", true},
 		{"mode: GLOBAL", "", "availability: PAUSE", FAILED "-slot", false},
@@ -688,20 +705,23 @@ static void only_failures_that_leave_a_gap_are_shown(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		put_web(rows[i].spec, rows[i].service);
 		put_node(2, "READY", rows[i].node);
-		put_task(2, 2, 2, NEW, rows[i].task);
-		if ((refresh()->n_rows > 0 && strchr(cells_text(), 'f') != NULL) != rows[i].shown)
-			fail_msg("row %zu: %s", i, sw_buf_str(&world.text));
+		put_task(2, 2, 2, NEW_REV, rows[i].task);
+		if ((build_picture()->n_rows > 0 && strchr(cells_text(), 'f') != NULL) !=
+		    rows[i].shown)
+			fail_msg("row %zu: %s", i, sw_buf_str(&fixture.text));
 	}
 }
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(a_failure_is_shown_until_its_slot_recovers),
 		TEST(a_paused_update_shows_both_versions),
-		TEST(a_task_waits_only_if_it_is_pending_for_a_reason),
+		TEST(only_a_pending_task_with_a_message_counts_as_waiting),
 		TEST(a_crash_loop_is_shown_for_old_tasks_but_not_for_starting_ones),
-		TEST(a_service_being_removed_counts_only_running_tasks_as_wanted),
+		TEST(a_service_being_removed_counts_only_running_tasks_as_desired),
 		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
 		TEST(a_row_names_the_state_of_its_service),
 		TEST(lost_tasks_are_shown_for_ten_minutes),
@@ -709,14 +729,14 @@ int main(void)
 		TEST(the_headline_counts_tasks_or_problems),
 		TEST(notices_expire_after_an_hour),
 		TEST(problems_are_sorted_by_urgency),
-		TEST(healthy_parts_are_folded),
+		TEST(healthy_nodes_are_folded),
 		TEST(nodes_are_folded_only_if_they_exceed_the_columns),
 		TEST(groups_are_folded_if_they_fit_in_three_quarters_of_the_columns),
 		TEST(nodes_without_zones_are_grouped_by_their_numbered_names),
 		TEST(a_node_moves_when_its_zone_changes),
-		TEST(an_opened_range_hides_the_other_nodes_unless_it_is_reversed),
+		TEST(an_expanded_range_hides_the_other_nodes_unless_it_is_reversed),
 		TEST(the_requested_number_of_rows_is_limited),
-		TEST(services_outside_the_opened_range_still_reserve_resources),
+		TEST(services_outside_the_expanded_range_still_reserve_resources),
 		TEST(a_snapshot_replaces_the_counts),
 		TEST(the_overview_stays_bounded_in_a_mass_failure),
 		TEST(many_tasks_are_counted_in_several_steps),
@@ -726,10 +746,10 @@ int main(void)
 		TEST(at_most_five_lost_nodes_are_named),
 		TEST(a_node_that_cannot_run_tasks_has_not_lost_any),
 		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
-		TEST(a_single_restart_is_named_in_the_singular),
+		TEST(a_single_restart_is_worded_in_the_singular),
 		TEST(without_a_scheduler_waiting_tasks_show_their_own_message),
 		TEST(a_problem_names_its_cause_and_the_next_command),
-		TEST(only_failures_that_leave_a_gap_are_shown),
+		TEST(only_failures_of_tasks_that_are_still_needed_are_shown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

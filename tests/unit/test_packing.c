@@ -2,7 +2,10 @@
 /* The placement strategies: which nodes receive tasks under binpack and under spread. */
 #include "tests/unit/leader_world.h"
 
-/* Creates a cluster with the given strategy, whose nodes have the given amounts of memory. */
+/*
+ * Creates a cluster with the given strategy, whose nodes have the given amounts of memory and 1000
+ * nano-CPUs each.
+ */
 static struct world *make_cluster(const uint64_t memory[NODES], Pb__PlacementStrategy placement)
 {
 	struct world *w = world_new();
@@ -15,13 +18,14 @@ static struct world *make_cluster(const uint64_t memory[NODES], Pb__PlacementStr
 	return w;
 }
 
-static void deploy(struct world *w, uint64_t replicas, uint64_t memory, uint64_t cpus)
+/* Creates a service whose tasks each reserve `memory` and `nano_cpus`, and waits until they run. */
+static void deploy(struct world *w, uint64_t replicas, uint64_t memory, uint64_t nano_cpus)
 {
 	struct store_tx *tx;
 
 	new_service(w, PB__SERVICE_MODE__REPLICATED, replicas, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
-	reserve(w, tx, memory, cpus);
+	reserve(w, tx, memory, nano_cpus);
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 2000);
 }
@@ -31,10 +35,10 @@ static void tasks_with_reservations_fill_one_node_after_another(void **state)
 	const Pb__PlacementStrategy spread = PB__PLACEMENT_STRATEGY__PLACEMENT_SPREAD,
 				    binpack = PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK;
 	const struct {
-		uint64_t nodes[NODES];
+		uint64_t node_memory[NODES];
 		Pb__PlacementStrategy placement;
-		uint64_t replicas, memory, cpus;
-		size_t expected[NODES];
+		uint64_t replicas, task_memory, task_cpus;
+		size_t expected[NODES]; /* running tasks per node */
 	} rows[] = {
 		{{1000, 1000, 1000}, spread, 6, 100, 0, {2, 2, 2}},
 		{{1000, 1000, 1000}, binpack, 6, 100, 0, {6, 0, 0}},
@@ -59,9 +63,9 @@ static void tasks_with_reservations_fill_one_node_after_another(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		struct world *w = make_cluster(rows[i].nodes, rows[i].placement);
+		struct world *w = make_cluster(rows[i].node_memory, rows[i].placement);
 
-		deploy(w, rows[i].replicas, rows[i].memory, rows[i].cpus);
+		deploy(w, rows[i].replicas, rows[i].task_memory, rows[i].task_cpus);
 		for (uint64_t id = 1; id <= NODES; id++)
 			if (count_running(w, id) != rows[i].expected[id - 1])
 				fail_msg("row %zu, node %d: %zu tasks", i, (int)id,
@@ -70,11 +74,11 @@ static void tasks_with_reservations_fill_one_node_after_another(void **state)
 	}
 }
 
-/* Spread preferences come first: packing applies within each value of the label. */
+/* Tasks are first spread over the zones, and then packed within each zone. */
 static void spread_preferences_take_precedence_over_packing(void **state)
 {
-	const uint64_t nodes[NODES] = {1000, 1000, 1000};
-	struct world *w = make_cluster(nodes, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
+	const uint64_t node_memory[NODES] = {1000, 1000, 1000};
+	struct world *w = make_cluster(node_memory, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
 	struct store_tx *tx;
 	Pb__TaskSpec *task;
 
@@ -96,18 +100,19 @@ static void spread_preferences_take_precedence_over_packing(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 2000);
 	assert_int_equal(count_running(w, 3), 3);
-	assert_int_equal(count_running(w, 1) * count_running(w, 2), 0);
-	assert_int_equal(count_running(w, 0), 6);
+	assert_int_equal(count_running(w, 1) * count_running(w, 2), 0); /* one is empty */
+	assert_int_equal(count_running(w, 0), 6);                       /* on all nodes */
 	world_free(w);
 }
 
 /*
- * When a host keeps more resources for itself, its tasks remain and it counts as the fullest node.
+ * If a node's resources shrink below what its tasks have reserved, the tasks stay, and the node
+ * counts as the fullest.
  */
 static void a_node_may_shrink_below_its_reservations(void **state)
 {
-	const uint64_t nodes[NODES] = {1000, 1000, 1000};
-	struct world *w = make_cluster(nodes, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
+	const uint64_t node_memory[NODES] = {1000, 1000, 1000};
+	struct world *w = make_cluster(node_memory, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
 	struct store_tx *tx;
 
 	(void)state;
@@ -128,8 +133,8 @@ static void a_node_may_shrink_below_its_reservations(void **state)
 
 static void packed_tasks_are_not_rebalanced(void **state)
 {
-	const uint64_t nodes[NODES] = {1000, 1000, 1000};
-	struct world *w = make_cluster(nodes, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
+	const uint64_t node_memory[NODES] = {1000, 1000, 1000};
+	struct world *w = make_cluster(node_memory, PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK);
 	struct store_tx *tx;
 
 	(void)state;

@@ -16,12 +16,12 @@
 static int parse(const char *line, struct cli *cli, struct sw_error *err)
 {
 	char **argv = sw_strv_split(line, ' ');
-	int argc = (int)sw_strv_len(argv), words, rc;
-	const struct command *c = cli_find_command(argc, argv, &words);
+	int argc = (int)sw_strv_len(argv), n_words, rc;
+	const struct command *c = cli_find_command(argc, argv, &n_words);
 
 	assert_non_null(c);
 	memset(cli, 0, sizeof *cli);
-	rc = cli_parse(cli, c, argc - words, argv + words, err);
+	rc = cli_parse(cli, c, argc - n_words, argv + n_words, err);
 	for (size_t i = 0; i < cli->n_values; i++) /* they point into argv */
 		cli->values[i].value = strdup(cli->values[i].value);
 	sw_strv_free(argv);
@@ -141,13 +141,13 @@ static void short_options_have_several_forms(void **state)
 
 static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 {
-	enum { MANY = 16 };
+	enum { MANY = 16 }; /* a command whose usage has "..." must accept at least this many */
 	unsigned mismatches = 0;
 
 	(void)state;
 	for (const struct command *c = cli_commands; c->words != NULL; c++) {
 		sw_autostrv char **words = sw_strv_split(c->usage, ' ');
-		size_t min = 0, max = 0, brackets = 0;
+		size_t min = 0, max = 0, bracket_depth = 0;
 
 		for (char **w = words; w != NULL && *w != NULL && !sw_streq(*w, "|"); w++) {
 			bool required = false;
@@ -155,9 +155,9 @@ static void each_command_takes_as_many_arguments_as_its_usage_says(void **state)
 			if (**w == 0 || sw_streq(*w, "[OPTIONS]"))
 				continue;
 			for (const char *p = *w; *p != 0; p++) {
-				brackets += (*p == '[') - (*p == ']');
-				required =
-					required || (brackets == 0 && isalpha((unsigned char)*p));
+				bracket_depth += (*p == '[') - (*p == ']');
+				required = required ||
+					   (bracket_depth == 0 && isalpha((unsigned char)*p));
 			}
 			min += required;
 			max++;

@@ -1,5 +1,5 @@
 // links: image
-/* Partial blobs, which are kept so that an interrupted download can resume. */
+/* Parts: incomplete blobs, which are kept on disk so that an interrupted download can resume. */
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/fs.h"
@@ -20,19 +20,19 @@
 #include <cmocka.h>
 
 #define DIGEST "sha256:00000000000000000000000000000000000000000000000000000000000000aa"
-enum { SIZE = 2 << 20 };
+enum { BLOB_SIZE = 2 << 20 };
 
-static char top[64], path[200], data[SIZE];
+static char store_dir[64], part_path[200], blob[BLOB_SIZE];
 
 static int setup(void **state)
 {
 	(void)state;
-	snprintf(top, sizeof top, "/tmp/test_part.XXXXXX");
-	for (size_t i = 0; i < SIZE; i++)
-		data[i] = (char)(i * 7 + i / 256);
-	if (mkdtemp(top) == NULL)
+	snprintf(store_dir, sizeof store_dir, "/tmp/test_part.XXXXXX");
+	for (size_t i = 0; i < BLOB_SIZE; i++)
+		blob[i] = (char)(i * 7 + i / 256);
+	if (mkdtemp(store_dir) == NULL)
 		return -1;
-	snprintf(path, sizeof path, "%s/part/%s", top, strchr(DIGEST, ':') + 1);
+	snprintf(part_path, sizeof part_path, "%s/part/%s", store_dir, strchr(DIGEST, ':') + 1);
 	return 0;
 }
 
@@ -41,7 +41,7 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	return sw_remove_tree(top, &err);
+	return sw_remove_tree(store_dir, &err);
 }
 
 static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
@@ -51,65 +51,66 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 static void a_partial_download_is_resumed(void **state)
 {
-	struct img_part *p = img_part_open(top, DIGEST, SIZE);
-	struct sw_buf replayed = SW_BUF_INIT(SIZE);
+	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	struct sw_buf replayed = SW_BUF_INIT(BLOB_SIZE);
 	struct sw_error err;
 
 	(void)state;
 	assert_non_null(p);
 	assert_int_equal(img_part_size(p), 0);
-	img_part_add(p, data, 1000);
-	img_part_add(p, data + 1000, 700000);
+	img_part_add(p, blob, 1000);
+	img_part_add(p, blob + 1000, 700000);
 	img_part_close(p, true);
 
-	p = img_part_open(top, DIGEST, SIZE);
+	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 	assert_int_equal(img_part_size(p), 701000);
-	img_part_add(p, data + 701000, SIZE - 701000);
+	img_part_add(p, blob + 701000, BLOB_SIZE - 701000);
 	assert_int_equal(img_part_replay(p, buf_sink, &replayed, &err), 0);
-	assert_int_equal(replayed.len, SIZE);
-	assert_memory_equal(replayed.data, data, SIZE);
+	assert_int_equal(replayed.len, BLOB_SIZE);
+	assert_memory_equal(replayed.data, blob, BLOB_SIZE);
 	img_part_close(p, false);
-	assert_false(sw_path_exists(path));
+	assert_false(sw_path_exists(part_path));
 	sw_buf_fini(&replayed);
 }
 
 static void a_partial_download_has_only_one_writer(void **state)
 {
-	struct img_part *p = img_part_open(top, DIGEST, SIZE);
+	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
 	assert_non_null(p);
-	assert_null(img_part_open(top, DIGEST, SIZE));
-	img_parts_prune(top, INT64_MAX); /* keeps a part that is in use */
-	assert_true(sw_path_exists(path));
+	assert_null(img_part_open(store_dir, DIGEST, BLOB_SIZE));
+	img_parts_prune(store_dir, INT64_MAX); /* keeps a part that is in use */
+	assert_true(sw_path_exists(part_path));
 	img_part_close(p, false);
 }
 
-static void bytes_beyond_the_blob_are_discarded(void **state)
+static void a_part_that_outgrows_its_blob_is_discarded(void **state)
 {
-	struct img_part *p = img_part_open(top, DIGEST, SIZE);
+	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
-	img_part_add(p, data, SIZE);
-	img_part_add(p, data, 1);
-	assert_false(sw_path_exists(path));
-	img_part_add(p, data, 1);
-	assert_int_equal(img_part_size(p), SIZE);
+	img_part_add(p, blob, BLOB_SIZE);
+	img_part_add(p, blob, 1);
+	assert_false(sw_path_exists(part_path));
+	img_part_add(p, blob, 1);
+	assert_int_equal(img_part_size(p), BLOB_SIZE);
 	img_part_close(p, true);
-	assert_false(sw_path_exists(path));
+	assert_false(sw_path_exists(part_path));
 
-	p = img_part_open(top, DIGEST, SIZE);
-	img_part_add(p, data, SIZE);
+	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	img_part_add(p, blob, BLOB_SIZE);
 	img_part_close(p, true);
-	p = img_part_open(top, DIGEST, SIZE - 1); /* another manifest gives a smaller size */
+	/* Another manifest gives a smaller size. */
+	p = img_part_open(store_dir, DIGEST, BLOB_SIZE - 1);
 	assert_int_equal(img_part_size(p), 0);
 	img_part_close(p, false);
 }
 
-static void a_failed_write_frees_the_space_and_spares_the_next_part(void **state)
+static void a_failed_write_discards_the_part_but_not_its_successor(void **state)
 {
-	struct img_part *p = img_part_open(top, DIGEST, 1 << 20), *next;
-	sw_autoclose int fd = open(path, O_RDONLY | O_CLOEXEC);
+	struct img_part *p = img_part_open(store_dir, DIGEST, 1 << 20), *next;
+	sw_autoclose int fd = open(part_path, O_RDONLY | O_CLOEXEC);
 	struct rlimit limit;
 
 	(void)state;
@@ -117,28 +118,28 @@ static void a_failed_write_frees_the_space_and_spares_the_next_part(void **state
 	signal(SIGXFSZ, SIG_IGN);
 	assert_int_equal(getrlimit(RLIMIT_FSIZE, &limit), 0);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){100, limit.rlim_max}), 0);
-	img_part_add(p, data, 200);
+	img_part_add(p, blob, 200);
 	assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
-	assert_false(sw_path_exists(path));
-	next = img_part_open(top, DIGEST, SIZE);
-	img_part_add(p, data, 1);
-	img_part_add(p, data, SIZE);
+	assert_false(sw_path_exists(part_path));
+	next = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	img_part_add(p, blob, 1);
+	img_part_add(p, blob, BLOB_SIZE);
 	assert_int_equal(lseek(fd, 0, SEEK_END), 0);
 	img_part_close(p, false);
-	assert_true(sw_path_exists(path));
+	assert_true(sw_path_exists(part_path));
 	img_part_close(next, false);
 }
 
 static void a_truncated_part_cannot_be_replayed(void **state)
 {
-	struct img_part *p = img_part_open(top, DIGEST, SIZE);
-	sw_auto(sw_buf) struct sw_buf replayed = SW_BUF_INIT(SIZE);
+	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	sw_auto(sw_buf) struct sw_buf replayed = SW_BUF_INIT(BLOB_SIZE);
 	struct sw_error err;
 
 	(void)state;
-	img_part_add(p, data, 10);
-	assert_int_equal(truncate(path, 5), 0);
-	errno = EINTR;
+	img_part_add(p, blob, 10);
+	assert_int_equal(truncate(part_path, 5), 0);
+	errno = EINTR; /* a stale errno must not appear in the message */
 	assert_int_equal(img_part_replay(p, buf_sink, &replayed, &err), SW_EIO);
 	assert_non_null(strstr(err.msg, strerror(EIO)));
 	img_part_close(p, false);
@@ -146,63 +147,63 @@ static void a_truncated_part_cannot_be_replayed(void **state)
 
 static void a_complete_part_is_kept_and_an_oversized_one_is_emptied(void **state)
 {
-	struct img_part *p = img_part_open(top, DIGEST, SIZE);
+	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
-	img_part_add(p, data, SIZE);
+	img_part_add(p, blob, BLOB_SIZE);
 	img_part_close(p, true);
-	p = img_part_open(top, DIGEST, SIZE);
-	assert_int_equal(img_part_size(p), SIZE);
+	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
+	assert_int_equal(img_part_size(p), BLOB_SIZE);
 	img_part_close(p, true);
-	p = img_part_open(top, DIGEST, SIZE - 1);
+	p = img_part_open(store_dir, DIGEST, BLOB_SIZE - 1);
 	assert_non_null(p);
 	assert_int_equal(img_part_size(p), 0);
 	img_part_close(p, false);
 }
 
-static void small_blobs_are_not_kept(void **state)
+static void unsuitable_blobs_get_no_part(void **state)
 {
-	struct img_part *none = img_part_open(top, DIGEST, 1000);
+	struct img_part *no_part = img_part_open(store_dir, DIGEST, 1000);
 	struct sw_buf replayed = SW_BUF_INIT(10);
 	struct sw_error err;
 
 	(void)state;
-	assert_null(none);
-	assert_null(img_part_open(top, "sha512:00", SIZE));
-	assert_null(img_part_open(top, DIGEST, (1 << 20) - 1));
-	assert_null(img_part_open(top, DIGEST, INT64_MAX)); /* this one would fill the disk */
-	img_part_add(none, data, 10);
-	assert_int_equal(img_part_size(none), 0);
-	assert_int_equal(img_part_replay(none, buf_sink, &replayed, &err), 0);
-	img_part_close(none, true);
+	assert_null(no_part);
+	assert_null(img_part_open(store_dir, "sha512:00", BLOB_SIZE));
+	assert_null(img_part_open(store_dir, DIGEST, (1 << 20) - 1)); /* just too small */
+	assert_null(img_part_open(store_dir, DIGEST, INT64_MAX)); /* this one would fill the disk */
+	img_part_add(no_part, blob, 10);
+	assert_int_equal(img_part_size(no_part), 0);
+	assert_int_equal(img_part_replay(no_part, buf_sink, &replayed, &err), 0);
+	img_part_close(no_part, true);
 }
 
 static void a_blob_of_unknown_size_is_kept(void **state)
 {
-	struct img_part *p = img_part_open(top, DIGEST, -1);
+	struct img_part *p = img_part_open(store_dir, DIGEST, -1);
 
 	(void)state;
 	assert_non_null(p);
-	img_part_add(p, data, SIZE);
-	img_part_add(p, data, 10);
+	img_part_add(p, blob, BLOB_SIZE);
+	img_part_add(p, blob, 10);
 	img_part_close(p, true);
-	p = img_part_open(top, DIGEST, -1);
-	assert_int_equal(img_part_size(p), SIZE + 10);
+	p = img_part_open(store_dir, DIGEST, -1);
+	assert_int_equal(img_part_size(p), BLOB_SIZE + 10);
 	img_part_close(p, false);
-	assert_false(sw_path_exists(path));
+	assert_false(sw_path_exists(part_path));
 }
 
 static void old_parts_are_removed(void **state)
 {
-	struct img_part *p = img_part_open(top, DIGEST, SIZE);
+	struct img_part *p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 
 	(void)state;
-	img_part_add(p, data, 10);
+	img_part_add(p, blob, 10);
 	img_part_close(p, true);
-	img_parts_prune(top, sw_wall_ms() - 60000);
-	assert_true(sw_path_exists(path));
-	img_parts_prune(top, sw_wall_ms() + 60000);
-	assert_false(sw_path_exists(path));
+	img_parts_prune(store_dir, sw_wall_ms() - 60000);
+	assert_true(sw_path_exists(part_path));
+	img_parts_prune(store_dir, sw_wall_ms() + 60000);
+	assert_false(sw_path_exists(part_path));
 }
 
 int main(void)
@@ -210,11 +211,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_partial_download_is_resumed),
 		cmocka_unit_test(a_partial_download_has_only_one_writer),
-		cmocka_unit_test(bytes_beyond_the_blob_are_discarded),
-		cmocka_unit_test(a_failed_write_frees_the_space_and_spares_the_next_part),
+		cmocka_unit_test(a_part_that_outgrows_its_blob_is_discarded),
+		cmocka_unit_test(a_failed_write_discards_the_part_but_not_its_successor),
 		cmocka_unit_test(a_truncated_part_cannot_be_replayed),
 		cmocka_unit_test(a_complete_part_is_kept_and_an_oversized_one_is_emptied),
-		cmocka_unit_test(small_blobs_are_not_kept),
+		cmocka_unit_test(unsuitable_blobs_get_no_part),
 		cmocka_unit_test(a_blob_of_unknown_size_is_kept),
 		cmocka_unit_test(old_parts_are_removed),
 	};

@@ -22,28 +22,32 @@
 #include <sys/mman.h>
 #include <sys/stat.h>
 
-enum { PIECE = 128 << 10, PIECES = 64 }; /* eight times the size of the queue */
+/* The fake peer sends a layer in pieces. The layer is eight times the size of the send queue. */
+enum { PIECE_SIZE = 128 << 10, N_PIECES = 64 };
 
 static struct {
-	/* Worlds are never freed, so they are kept where the leak sanitizer can reach them. */
-	struct world *world, *earlier[3];
-	size_t n_earlier;
-	atomic_uint refused; /* pieces that did not fit in the send queue */
-	size_t sent;
-	bool authorized; /* the manager's answer: whether the caller may fetch the image */
-	char *id;        /* the image ID, if not "sha256:1" */
-	struct sw_buf reported;
-} node;
+	/*
+	 * Each test's struct world is never freed; `all_worlds` keeps the leak sanitizer from
+	 * reporting it.
+	 */
+	struct world *world, *all_worlds[3];
+	size_t n_worlds;
+	atomic_uint n_refused; /* pieces that did not fit in the send queue */
+	size_t next_piece;
+	bool authorized;          /* the manager's answer: whether the caller may fetch the image */
+	char *image_id;           /* what the manager finds for app:1; NULL means "sha256:1" */
+	struct sw_buf report_log; /* the reports that the manager has received, one per line */
+} fixture;
 
 static void use_world(struct world *w)
 {
-	node.world = node.earlier[node.n_earlier++] = w;
+	fixture.world = fixture.all_worlds[fixture.n_worlds++] = w;
 }
 
 struct rpc_channel *session_channel(const struct session *s)
 {
 	(void)s;
-	return node.world->channel;
+	return fixture.world->channel;
 }
 
 /* ---- the manager, and the other node ---- */
@@ -51,14 +55,14 @@ struct rpc_channel *session_channel(const struct session *s)
 static void manager_on_find(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	Pb__ImageFindReply r = PB__IMAGE_FIND_REPLY__INIT;
-	Pb__ImagePeer p = PB__IMAGE_PEER__INIT, *all[] = {&p};
+	Pb__ImagePeer peer = PB__IMAGE_PEER__INIT, *peers[] = {&peer};
 
 	(void)arg;
-	p.address = node.world->address;
+	peer.address = fixture.world->address;
 	if (sw_streq(((const Pb__ImageFind *)m)->name, "docker.io/library/app:1")) {
-		r.image_id = node.id != NULL ? node.id : (char *)"sha256:1";
+		r.image_id = fixture.image_id != NULL ? fixture.image_id : (char *)"sha256:1";
 		r.local = true;
-		r.peers = all;
+		r.peers = peers;
 		r.n_peers = 1;
 	}
 	rpc_stream_reply(s, &r.base);
@@ -69,7 +73,7 @@ static void manager_on_authorize(struct rpc_stream *s, const ProtobufCMessage *m
 	Pb__ImageAccessReply r = PB__IMAGE_ACCESS_REPLY__INIT;
 
 	(void)m, (void)arg;
-	r.may = node.authorized;
+	r.may = fixture.authorized;
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -78,22 +82,22 @@ static void manager_on_report(struct rpc_stream *s, const ProtobufCMessage *m, v
 	Pb__ImageReportReply r = PB__IMAGE_REPORT_REPLY__INIT;
 
 	(void)arg;
-	msg_text_put(m, &node.reported);
-	sw_buf_addc(&node.reported, '\n');
+	msg_text_put(m, &fixture.report_log);
+	sw_buf_addc(&fixture.report_log, '\n');
 	rpc_stream_reply(s, &r.base);
 }
 
 static void send_pieces(struct rpc_stream *s, void *arg)
 {
-	static uint8_t piece[PIECE];
+	static uint8_t piece[PIECE_SIZE];
 	Pb__PeerData d = PB__PEER_DATA__INIT;
 
 	(void)arg;
 	d.data = (ProtobufCBinaryData){sizeof piece, piece};
-	for (; node.sent < PIECES; node.sent++) {
-		memset(piece, (int)node.sent, sizeof piece);
+	for (; fixture.next_piece < N_PIECES; fixture.next_piece++) {
+		memset(piece, (int)fixture.next_piece, sizeof piece);
 		if (!rpc_stream_send(s, &d.base)) {
-			atomic_fetch_add(&node.refused, 1);
+			atomic_fetch_add(&fixture.n_refused, 1);
 			return;
 		}
 	}
@@ -104,7 +108,7 @@ static void fake_peer_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, 
 {
 	static const struct rpc_stream_ops ops = {.on_writable = send_pieces};
 
-	node.sent = ((const Pb__PeerLayerRequest *)m)->offset / PIECE;
+	fixture.next_piece = ((const Pb__PeerLayerRequest *)m)->offset / PIECE_SIZE;
 	rpc_stream_set_ops(s, &ops, arg);
 	send_pieces(s, arg);
 }
@@ -134,12 +138,12 @@ static const struct rpc_method peer_methods[] = {
 	{0},
 };
 
-/* ---- the thread of a pull ---- */
+/* ---- the thread that pulls ---- */
 
 struct pull {
 	const struct img_peers *source;
 	atomic_bool cancel, finished;
-	struct img_location found, missing;
+	struct img_location found, missing; /* the results for a known and an unknown image */
 	size_t bytes;
 	bool in_order;
 	int rc;
@@ -154,10 +158,10 @@ static int stalling_sink(void *ctx, const void *p, size_t n, struct sw_error *er
 	struct pull *pull = ctx;
 
 	(void)err;
-	while (atomic_load(&node.refused) == 0)
+	while (atomic_load(&fixture.n_refused) == 0)
 		usleep(1000);
 	for (size_t i = 0; i < n; i++, pull->bytes++)
-		pull->in_order &= ((const uint8_t *)p)[i] == pull->bytes / PIECE;
+		pull->in_order &= ((const uint8_t *)p)[i] == pull->bytes / PIECE_SIZE;
 	return 0;
 }
 
@@ -194,7 +198,7 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 	struct pull pull = {.in_order = true};
 	char dir[] = "/tmp/test_peers.XXXXXX";
 	struct peers *peers;
-	unsigned reports = 0;
+	unsigned n_reports = 0;
 	struct sw_error err;
 	pthread_t thread;
 
@@ -217,11 +221,11 @@ static void a_layer_larger_than_the_queue_arrives_intact(void **state)
 	assert_true(pull.found.local);
 	assert_string_equal(pull.found.id, "sha256:1");
 	assert_null(pull.missing.id);
-	assert_int_equal(pull.bytes, (size_t)PIECES * PIECE);
+	assert_int_equal(pull.bytes, (size_t)N_PIECES * PIECE_SIZE);
 	assert_true(pull.in_order);
 	/* The callback runs only after the report's thread has exited. */
-	peers_report(peers, report_on_done, &reports);
-	run_until(w, &reports, 1);
+	peers_report(peers, report_on_done, &n_reports);
+	run_until(w, &n_reports, 1);
 	img_location_fini(&pull.found);
 	img_store_close(env.store);
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
@@ -264,7 +268,7 @@ static void an_image_is_served_only_to_nodes_that_the_manager_approves(void **st
 	rpc_unary(w->channel, &peer_methods[0], &request.base, LIMIT_MS, client_on_image, w);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, SW_ENOTFOUND);
-	node.authorized = true;
+	fixture.authorized = true;
 	rpc_unary(w->channel, &peer_methods[0], &request.base, LIMIT_MS, client_on_image, w);
 	run_until(w, &w->ends, 2);
 	assert_int_equal(w->end.code, 0);
@@ -284,9 +288,9 @@ static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 }
 
 /* Imports an image that contains the file "a". */
-static void import_image(const char *top, struct img_store *s)
+static void import_image(const char *tmp_dir, struct img_store *s)
 {
-	sw_autofree char *dir = sw_asprintf("%s/files", top), *path = sw_asprintf("%s/a", dir);
+	sw_autofree char *dir = sw_asprintf("%s/files", tmp_dir), *path = sw_asprintf("%s/a", dir);
 	sw_autoclose int fd = memfd_create("tar", MFD_CLOEXEC);
 	struct img_pack_result r;
 	struct sw_error err;
@@ -295,7 +299,7 @@ static void import_image(const char *top, struct img_store *s)
 	assert_int_equal(sw_write_file_nosync(path, "one", 3, 0644, &err), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, file_sink, &fd, &r, &err), 0);
 	lseek(fd, 0, SEEK_SET);
-	assert_int_equal(img_import(s, fd, "app:1", &node.id, &err), 0);
+	assert_int_equal(img_import(s, fd, "app:1", &fixture.image_id, &err), 0);
 }
 
 static void pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
@@ -305,7 +309,7 @@ static void pull_on_done(struct img_pull *p, const char *id, const struct sw_err
 	(void)p;
 	if (err != NULL)
 		fail_msg("%s", err->msg);
-	assert_string_equal(id, node.id);
+	assert_string_equal(id, fixture.image_id);
 	w->ends++;
 }
 
@@ -314,9 +318,9 @@ static void puller_on_closed(void *arg)
 	((struct world *)arg)->ends++;
 }
 
-static void rename_table(const char *store, const char *from, const char *to)
+static void rename_table(const char *store_dir, const char *from, const char *to)
 {
-	sw_autofree char *path = sw_asprintf("%s/images.db", store);
+	sw_autofree char *path = sw_asprintf("%s/images.db", store_dir);
 	sw_autofree char *sql = sw_asprintf("ALTER TABLE %s RENAME TO %s", from, to);
 	sqlite3 *db;
 
@@ -330,40 +334,41 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	struct peers_env source_env = {.loop = &w->loop, .tls = &tls}, target_env = source_env;
-	char top[] = "/tmp/test_peers.XXXXXX";
-	sw_autofree char *first = NULL, *second = NULL, *text = NULL, *path = NULL, *report = NULL;
+	char tmp_dir[] = "/tmp/test_peers.XXXXXX";
+	sw_autofree char *source_dir = NULL, *target_dir = NULL, *text = NULL, *path = NULL,
+			 *expected = NULL;
 	struct img_puller_options options = {0};
 	struct img_image *image = NULL;
 	struct img_puller *puller;
 	struct peers *peers;
-	unsigned reports = 0;
+	unsigned n_reports = 0;
 	struct sw_error err;
 
 	if (geteuid() != 0)
 		skip();
-	assert_non_null(mkdtemp(top));
-	first = sw_asprintf("%s/1", top);
-	second = sw_asprintf("%s/2", top);
-	assert_int_equal(img_store_open(first, &source_env.store, &err), 0);
-	assert_int_equal(img_store_open(second, &target_env.store, &err), 0);
-	import_image(top, source_env.store);
+	assert_non_null(mkdtemp(tmp_dir));
+	source_dir = sw_asprintf("%s/1", tmp_dir);
+	target_dir = sw_asprintf("%s/2", tmp_dir);
+	assert_int_equal(img_store_open(source_dir, &source_env.store, &err), 0);
+	assert_int_equal(img_store_open(target_dir, &target_env.store, &err), 0);
+	import_image(tmp_dir, source_env.store);
 	peers = peers_new(&source_env);
 	const struct rpc_table tables[] = {{manager_methods, NULL}, {peer_methods, peers}, {0}};
 	const struct rpc_server_options server_options = {.tables = tables};
 	use_world(w);
-	node.authorized = true;
-	node.reported.max = 1 << 16;
+	fixture.authorized = true;
+	fixture.report_log.max = 1 << 16;
 	w->server = rpc_server_new(&w->loop, &server_options);
 	listen_on(w, w->server, "127.0.0.1:0");
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, rpc_tls_ref(tls));
 
-	peers_report(peers, report_on_done, &reports);
-	run_until(w, &reports, 1);
-	report = sw_asprintf("full: true images { image_id: \"%s\" "
-			     "names: \"docker.io/library/app:1\" size: ",
-			     node.id);
-	assert_non_null(strstr(sw_buf_str(&node.reported), report));
+	peers_report(peers, report_on_done, &n_reports);
+	run_until(w, &n_reports, 1);
+	expected = sw_asprintf("full: true images { image_id: \"%s\" "
+			       "names: \"docker.io/library/app:1\" size: ",
+			       fixture.image_id);
+	assert_non_null(strstr(sw_buf_str(&fixture.report_log), expected));
 
 	options.peers = peers_source(peers_new(&target_env));
 	puller = img_puller_new(&w->loop, target_env.store, &options);
@@ -377,32 +382,32 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	run_until(w, &w->ends, 2);
 
 	/* A store that can't be read is not reported as empty. */
-	sw_buf_reset(&node.reported);
-	assert_int_equal(img_store_tag(source_env.store, node.id, "app:1", &err), 0);
-	rename_table(first, "images", "hidden");
-	reports = 0;
-	peers_report(peers, report_on_done, &reports);
-	run_until(w, &reports, 1);
-	assert_string_equal(sw_buf_str(&node.reported), "");
-	rename_table(first, "hidden", "images");
+	sw_buf_reset(&fixture.report_log);
+	assert_int_equal(img_store_tag(source_env.store, fixture.image_id, "app:1", &err), 0);
+	rename_table(source_dir, "images", "hidden");
+	n_reports = 0;
+	peers_report(peers, report_on_done, &n_reports);
+	run_until(w, &n_reports, 1);
+	assert_string_equal(sw_buf_str(&fixture.report_log), "");
+	rename_table(source_dir, "hidden", "images");
 
 	assert_int_equal(img_store_remove(source_env.store, "app:1", &err), 0);
-	reports = 0;
-	peers_report(peers, report_on_done, &reports);
-	run_until(w, &reports, 1);
-	free(take_ptr(&report));
-	report = sw_asprintf("images { image_id: \"%s\" gone: true }\n", node.id);
-	assert_non_null(strstr(sw_buf_str(&node.reported), report));
-	sw_buf_fini(&node.reported);
-	free(take_ptr(&node.id));
+	n_reports = 0;
+	peers_report(peers, report_on_done, &n_reports);
+	run_until(w, &n_reports, 1);
+	free(take_ptr(&expected));
+	expected = sw_asprintf("images { image_id: \"%s\" gone: true }\n", fixture.image_id);
+	assert_non_null(strstr(sw_buf_str(&fixture.report_log), expected));
+	sw_buf_fini(&fixture.report_log);
+	free(take_ptr(&fixture.image_id));
 	img_image_free(image);
 	img_store_close(source_env.store);
 	img_store_close(target_env.store);
-	assert_int_equal(sw_remove_tree(top, &err), 0);
+	assert_int_equal(sw_remove_tree(tmp_dir, &err), 0);
 	rpc_tls_unref(tls);
 }
 
-/* The `peers` object is never freed, so its handles stay open. */
+/* The tests have no teardown, because a struct peers can't be freed and its handles stay open. */
 int main(void)
 {
 	const struct CMUnitTest tests[] = {

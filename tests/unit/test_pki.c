@@ -23,17 +23,18 @@
 
 #define HOUR_MS (3600LL * 1000)
 
-static int64_t ahead_s; /* offset of our clock from the one that OpenSSL uses */
+static int64_t clock_offset_s; /* how far our wall clock is ahead of the one that OpenSSL uses */
 
 /* Overrides libc's clock_gettime so that the tests can shift the wall clock. */
 int clock_gettime(clockid_t id, struct timespec *t)
 {
 	int rc = (int)syscall(SYS_clock_gettime, id, t);
 
-	t->tv_sec += id == CLOCK_REALTIME ? ahead_s : 0;
+	t->tv_sec += id == CLOCK_REALTIME ? clock_offset_s : 0;
 	return rc;
 }
 
+/* Two unrelated roots with the same cluster ID. */
 struct ca {
 	char *cert, *key, *other_cert, *other_key;
 };
@@ -68,8 +69,8 @@ static void a_signed_certificate_has_its_subject(void **state)
 	sw_autofree char *cert = NULL;
 	struct pki_subject subject;
 	struct sw_error err;
-	char *key, *key2;
-	sw_autofree char *csr2 = NULL;
+	char *key, *other_key;
+	sw_autofree char *other_csr = NULL;
 
 	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
@@ -80,15 +81,16 @@ static void a_signed_certificate_has_its_subject(void **state)
 	assert_string_equal(subject.ou, PKI_OU_WORKER);
 	assert_string_equal(subject.o, "cluster1");
 	assert_int_equal(strlen(subject.serial), 32);
+	/* The certificate is backdated by an hour. */
 	assert_int_equal(subject.not_after_ms - subject.not_before_ms, 2 * HOUR_MS);
 	assert_int_equal(pki_check(cert, key, ca->cert, &err), 0);
 	assert_int_equal(pki_check(cert, NULL, ca->cert, &err), 0);
 
 	assert_int_equal(pki_check(cert, key, ca->other_cert, &err), SW_EAUTH);
-	assert_int_equal(pki_new_request(&key2, &csr2, &err), 0);
-	assert_int_equal(pki_check(cert, key2, ca->cert, &err), SW_EAUTH);
+	assert_int_equal(pki_new_request(&other_key, &other_csr, &err), 0);
+	assert_int_equal(pki_check(cert, other_key, ca->cert, &err), SW_EAUTH);
 	pki_free_key(key);
-	pki_free_key(key2);
+	pki_free_key(other_key);
 }
 
 /*
@@ -143,11 +145,11 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 	char *key;
 
 	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
-	ahead_s = -100 * 24 * 3600;
+	clock_offset_s = -100 * 24 * 3600;
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_MANAGER,
 				  "cluster1", 90 * 24 * HOUR_MS, &cert, &err),
 			 0);
-	ahead_s = 0;
+	clock_offset_s = 0;
 	assert_int_equal(pki_check(cert, key, ca->cert, &err), SW_EAUTH);
 	assert_int_equal(pki_check_ignoring_time(cert, key, ca->cert, &err), 0);
 	assert_int_equal(pki_check_ignoring_time(cert, key, ca->other_cert, &err), SW_EAUTH);
@@ -159,7 +161,7 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 	assert_int_equal(pki_subject_of(extended, &after, &err), 0);
 	assert_string_equal(after.cn, before.cn);
 	assert_string_equal(after.ou, before.ou);
-	/* The time of issue distinguishes an extended certificate from a newer one. */
+	/* The time of issue is kept, so an extended certificate does not pass for a newer one. */
 	assert_int_equal(after.issued_ms, before.issued_ms);
 	assert_string_not_equal(after.serial, before.serial);
 	pki_free_key(key);
@@ -194,7 +196,7 @@ static void a_request_proves_possession_of_the_key(void **state)
 static void clocks_may_differ_by_an_hour(void **state)
 {
 	static const struct {
-		int ahead_min;
+		int offset_minutes;
 		bool valid;
 	} rows[] = {{0, true}, {50, true}, {70, false}, {-30, true}, {-130, false}};
 	struct ca *ca = *state;
@@ -207,10 +209,10 @@ static void clocks_may_differ_by_an_hour(void **state)
 		int rc;
 
 		assert_int_equal(pki_new_request(&key, &csr, &err), 0);
-		ahead_s = rows[i].ahead_min * 60;
+		clock_offset_s = rows[i].offset_minutes * 60;
 		rc = pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "cluster1", 2 * HOUR_MS,
 			      &cert, &err);
-		ahead_s = 0;
+		clock_offset_s = 0;
 		assert_int_equal(rc, 0);
 		assert_int_equal(pki_check(cert, key, ca->cert, &err),
 				 rows[i].valid ? 0 : SW_EAUTH);
@@ -222,7 +224,7 @@ static void invalid_requests_are_not_signed(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
-	char *key, *cert = NULL, *line;
+	char *key, *cert = NULL, *p;
 	struct sw_error err;
 
 	assert_int_equal(
@@ -237,8 +239,8 @@ static void invalid_requests_are_not_signed(void **state)
 				  &cert, &err),
 			 SW_EINVAL);
 	/* Changes a character in the middle of the key or the signature. */
-	line = strchr(csr, '\n') + 130;
-	*line = *line == 'A' ? 'B' : 'A';
+	p = strchr(csr, '\n') + 130;
+	*p = *p == 'A' ? 'B' : 'A';
 	assert_int_not_equal(
 		pki_sign(ca->cert, ca->key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS, &cert, &err), 0);
 	assert_null(cert);
@@ -249,22 +251,22 @@ static void a_token_identifies_its_root(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *secret = pki_token_new_secret();
-	sw_autofree char *secret2 = pki_token_new_secret();
+	sw_autofree char *other_secret = pki_token_new_secret();
 	sw_autofree char *token = NULL;
-	char digest[51], actual[51], parsed_secret[26];
+	char parsed_digest[51], root_digest[51], parsed_secret[26];
 	struct sw_error err;
 
 	assert_int_equal(strlen(secret), 25);
-	assert_string_not_equal(secret, secret2);
+	assert_string_not_equal(secret, other_secret);
 	token = pki_token_format(ca->cert, secret, &err);
 	assert_non_null(token);
-	assert_int_equal(strlen(token), 9 + 50 + 1 + 25);
-	assert_int_equal(pki_token_parse(token, digest, parsed_secret, &err), 0);
-	assert_int_equal(pki_root_digest(ca->cert, actual, &err), 0);
-	assert_string_equal(digest, actual);
+	assert_int_equal(strlen(token), 9 + 50 + 1 + 25); /* SWMTKN-1-digest-secret */
+	assert_int_equal(pki_token_parse(token, parsed_digest, parsed_secret, &err), 0);
+	assert_int_equal(pki_root_digest(ca->cert, root_digest, &err), 0);
+	assert_string_equal(parsed_digest, root_digest);
 	assert_string_equal(parsed_secret, secret);
-	assert_int_equal(pki_root_digest(ca->other_cert, actual, &err), 0);
-	assert_string_not_equal(digest, actual);
+	assert_int_equal(pki_root_digest(ca->other_cert, root_digest, &err), 0);
+	assert_string_not_equal(parsed_digest, root_digest);
 }
 
 /* An impostor sends the genuine root certificate, followed by its own. */
@@ -314,38 +316,38 @@ static void a_mistyped_token_is_explained(void **state)
 }
 
 /*
- * A peer that trusts only the former root accepts a new certificate that comes with the bridge
- * (cross-signed) certificate. The bridge does not work in the other direction.
+ * A peer that trusts only the former root accepts a new certificate if it comes with the
+ * cross-signed new root. This does not work in the other direction.
  */
-static void a_bridge_leads_from_the_former_root_to_the_next(void **state)
+static void cross_signing_links_the_new_root_to_the_former_one(void **state)
 {
 	struct ca *ca = *state;
-	sw_autofree char *bridge = NULL;
+	sw_autofree char *cross_signed = NULL;
 	sw_autofree char *csr = NULL;
-	sw_autofree char *cert = NULL;
-	sw_autofree char *old = NULL;
+	sw_autofree char *new_cert = NULL;
+	sw_autofree char *old_cert = NULL;
 	struct sw_error err;
 	char *key;
 
-	assert_int_equal(pki_cross_sign(ca->other_cert, ca->cert, ca->key, &bridge, &err), 0);
+	assert_int_equal(pki_cross_sign(ca->other_cert, ca->cert, ca->key, &cross_signed, &err), 0);
 	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 	assert_int_equal(pki_sign(ca->other_cert, ca->other_key, csr, "0000000000abc",
-				  PKI_OU_WORKER, "cluster1", HOUR_MS, &cert, &err),
+				  PKI_OU_WORKER, "cluster1", HOUR_MS, &new_cert, &err),
 			 0);
 	assert_int_equal(pki_sign(ca->cert, ca->key, csr, "0000000000abc", PKI_OU_WORKER,
-				  "cluster1", HOUR_MS, &old, &err),
+				  "cluster1", HOUR_MS, &old_cert, &err),
 			 0);
-	sw_autofree char *chain = sw_asprintf("%s%s", cert, bridge);
-	sw_autofree char *old_chain = sw_asprintf("%s%s", old, bridge);
-	sw_autofree char *both = sw_asprintf("%s%s", ca->other_cert, ca->cert);
+	sw_autofree char *chain = sw_asprintf("%s%s", new_cert, cross_signed);
+	sw_autofree char *old_chain = sw_asprintf("%s%s", old_cert, cross_signed);
+	sw_autofree char *both_roots = sw_asprintf("%s%s", ca->other_cert, ca->cert);
 
-	assert_int_equal(pki_check(cert, key, ca->cert, &err), SW_EAUTH);
+	assert_int_equal(pki_check(new_cert, key, ca->cert, &err), SW_EAUTH);
 	assert_int_equal(pki_check(chain, key, ca->cert, &err), 0);
 	assert_int_equal(pki_check(chain, key, ca->other_cert, &err), 0);
 	assert_int_equal(pki_check(old_chain, key, ca->other_cert, &err), SW_EAUTH);
-	assert_int_equal(pki_check(old, key, both, &err), 0);
-	assert_true(pki_is_signed_by(chain, both));
-	assert_false(pki_is_signed_by(old, both));
+	assert_int_equal(pki_check(old_cert, key, both_roots, &err), 0);
+	assert_true(pki_is_signed_by(chain, both_roots));
+	assert_false(pki_is_signed_by(old_cert, both_roots));
 	pki_free_key(key);
 }
 
@@ -365,7 +367,7 @@ static void only_identical_secrets_compare_equal(void **state)
 static void the_time_of_issue_is_not_backdated(void **state)
 {
 	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL, *cert = NULL;
-	int64_t before = sw_wall_ms();
+	int64_t start_ms = sw_wall_ms();
 	struct pki_subject subject;
 
 	(void)state;
@@ -375,11 +377,14 @@ static void the_time_of_issue_is_not_backdated(void **state)
 				  &cert, NULL),
 			 0);
 	assert_int_equal(pki_subject_of(cert, &subject, NULL), 0);
-	assert_in_range(subject.issued_ms, before - 2000, sw_wall_ms());
+	assert_in_range(subject.issued_ms, start_ms - 2000, sw_wall_ms());
 }
 
-/* Asks a new CA to sign a request for a key on this curve. */
-static int sign_request(const char *curve, bool forged)
+/*
+ * Asks a new CA to sign a request for a key on this curve. A `forged` request is signed with a
+ * different key.
+ */
+static int sign_request_on_curve(const char *curve, bool forged)
 {
 	EVP_PKEY *key = EVP_EC_gen(curve), *other = EVP_EC_gen(curve);
 	sw_autofree char *root = NULL, *root_key = NULL, *cert = NULL;
@@ -403,15 +408,15 @@ static int sign_request(const char *curve, bool forged)
 static void a_request_must_be_signed_with_its_own_strong_key(void **state)
 {
 	(void)state;
-	assert_int_equal(sign_request("P-256", false), 0);
-	assert_int_equal(sign_request("P-256", true), SW_EDENIED);
-	assert_int_equal(sign_request("P-224", false), SW_EINVAL);
+	assert_int_equal(sign_request_on_curve("P-256", false), 0);
+	assert_int_equal(sign_request_on_curve("P-256", true), SW_EDENIED);
+	assert_int_equal(sign_request_on_curve("P-224", false), SW_EINVAL);
 }
 
-static void a_node_cannot_sign_and_extending_never_shortens_validity(void **state)
+static void a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity(void **state)
 {
-	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL, *node = NULL,
-			 *forged = NULL, *chain = NULL, *extended = NULL;
+	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL,
+			 *node_cert = NULL, *forged = NULL, *chain = NULL, *extended = NULL;
 	struct pki_subject before, after;
 	struct sw_error err;
 
@@ -419,14 +424,16 @@ static void a_node_cannot_sign_and_extending_never_shortens_validity(void **stat
 	assert_int_equal(pki_new_root("c", &root, &root_key, &err), 0);
 	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 	assert_int_equal(
-		pki_sign(root, root_key, csr, "n", PKI_OU_WORKER, "c", 9000000, &node, &err), 0);
-	assert_int_equal(pki_sign(node, key, csr, "m", PKI_OU_MANAGER, "c", 9000000, &forged, &err),
-			 0);
-	chain = sw_asprintf("%s%s", forged, node);
-	assert_int_equal(pki_check_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
-	assert_int_equal(pki_extend(root, root_key, node, 1000, &extended, &err), 0);
+		pki_sign(root, root_key, csr, "n", PKI_OU_WORKER, "c", 9000000, &node_cert, &err),
+		0);
 	assert_int_equal(
-		pki_subject_of(node, &before, &err) ?: pki_subject_of(extended, &after, &err), 0);
+		pki_sign(node_cert, key, csr, "m", PKI_OU_MANAGER, "c", 9000000, &forged, &err), 0);
+	chain = sw_asprintf("%s%s", forged, node_cert);
+	assert_int_equal(pki_check_ignoring_time(chain, NULL, root, &err), SW_EAUTH);
+	assert_int_equal(pki_extend(root, root_key, node_cert, 1000, &extended, &err), 0);
+	assert_int_equal(pki_subject_of(node_cert, &before, &err)
+				 ?: pki_subject_of(extended, &after, &err),
+			 0);
 	assert_int_equal(after.not_after_ms, before.not_after_ms);
 }
 
@@ -444,7 +451,7 @@ static void an_ambiguous_role_is_refused(void **state)
 	static const struct {
 		const char *role;
 		int length;
-		bool replaces;
+		bool replaces; /* the existing OU field is removed first */
 		int code;
 	} cases[] = {{"a", 1, true, 0}, {"a", 1, false, SW_EINVAL}, {"a\0b", 3, true, SW_EINVAL}};
 	struct ca *ca = *state;
@@ -466,7 +473,8 @@ static void an_ambiguous_role_is_refused(void **state)
 static void subject_fields_must_be_present_and_fit(void **state)
 {
 	static const struct {
-		int index, nid, length, code; /* a length of -1 omits the field */
+		/* `index` is the field's position in the subject. A length of -1 omits it. */
+		int index, nid, length, code;
 	} cases[] = {
 		{0, NID_organizationName, 32, 0},         {0, NID_organizationName, 33, SW_EINVAL},
 		{0, NID_organizationName, -1, SW_EINVAL}, {2, NID_commonName, 64, 0},
@@ -489,6 +497,7 @@ static void subject_fields_must_be_present_and_fit(void **state)
 		assert_int_equal(pki_subject_of_x509(x509, &subject, NULL), cases[i].code);
 		X509_free(x509);
 	}
+	/* A serial number has at most 20 bytes. */
 	for (int length = 20; length <= 21; length++) {
 		X509 *x509 = decode_certificate(ca->cert);
 
@@ -514,19 +523,20 @@ static void a_subject_with_an_empty_field_is_not_signed(void **state)
 	assert_int_not_equal(pki_new_root("", &cert, &key, NULL), 0);
 }
 
-static void extending_covers_a_clock_that_was_set_back(void **state)
+static void extending_works_after_the_clock_was_set_back(void **state)
 {
 	struct ca *ca = *state;
 	struct pki_subject before, after;
 
 	assert_int_equal(pki_subject_of(ca->cert, &before, NULL), 0);
+	/* Serial numbers are random, so several are checked. */
 	for (int i = 0; i < 16; i++) {
 		sw_autofree char *extended = NULL;
 		int rc;
 
-		ahead_s = -48 * 3600;
+		clock_offset_s = -48 * 3600;
 		rc = pki_extend(ca->cert, ca->key, ca->cert, HOUR_MS, &extended, NULL);
-		ahead_s = 0;
+		clock_offset_s = 0;
 		assert_int_equal(rc ?: pki_subject_of(extended, &after, NULL), 0);
 		assert_true(after.not_before_ms < before.not_before_ms - 24 * HOUR_MS);
 		assert_in_range(after.serial[0], '4', '7'); /* positive, without a leading zero */
@@ -538,6 +548,7 @@ static void the_first_unreadable_argument_is_explained(void **state)
 	struct ca *ca = *state;
 	sw_autofree char *longest = sw_asprintf("%-65536s", ca->cert);
 	sw_autofree char *too_long = sw_asprintf("%s ", longest);
+	/* The CA's certificate, its key, the request, and the start of the expected message. */
 	const char *const cases[][4] = {
 		{NULL, "", "", "the certificate is empty"},
 		{too_long, "", "", "the certificate is too long"},
@@ -571,7 +582,7 @@ static void a_leaf_has_limited_uses_and_its_own_key_digest(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL, *extended = NULL;
-	struct pki_subject root, leaf, later;
+	struct pki_subject root, leaf, extended_leaf;
 	X509 *x509;
 
 	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
@@ -584,22 +595,22 @@ static void a_leaf_has_limited_uses_and_its_own_key_digest(void **state)
 	assert_int_equal(pki_extend(ca->cert, ca->key, cert, 3 * HOUR_MS, &extended, NULL), 0);
 	assert_int_equal(pki_subject_of(ca->cert, &root, NULL), 0);
 	assert_int_equal(pki_subject_of(cert, &leaf, NULL), 0);
-	assert_int_equal(pki_subject_of(extended, &later, NULL), 0);
+	assert_int_equal(pki_subject_of(extended, &extended_leaf, NULL), 0);
 	assert_memory_not_equal(leaf.key_digest, root.key_digest, sizeof leaf.key_digest);
-	assert_memory_equal(leaf.key_digest, later.key_digest, sizeof leaf.key_digest);
-	assert_int_equal((later.not_after_ms - leaf.not_after_ms) / HOUR_MS, 2);
+	assert_memory_equal(leaf.key_digest, extended_leaf.key_digest, sizeof leaf.key_digest);
+	assert_int_equal((extended_leaf.not_after_ms - leaf.not_after_ms) / HOUR_MS, 2);
 	assert_int_equal(root.not_after_ms - root.not_before_ms, (20 * 365 * 24 + 1) * HOUR_MS);
 }
 
-static void a_bridge_lasts_as_long_as_the_former_root(void **state)
+static void a_cross_signed_root_expires_with_the_former_root(void **state)
 {
 	struct ca *ca = *state;
-	sw_autofree char *bridge = NULL;
+	sw_autofree char *cross_signed = NULL;
 	struct pki_subject root, subject;
 
-	assert_int_equal(pki_cross_sign(ca->other_cert, ca->cert, ca->key, &bridge, NULL), 0);
+	assert_int_equal(pki_cross_sign(ca->other_cert, ca->cert, ca->key, &cross_signed, NULL), 0);
 	assert_int_equal(pki_subject_of(ca->cert, &root, NULL), 0);
-	assert_int_equal(pki_subject_of(bridge, &subject, NULL), 0);
+	assert_int_equal(pki_subject_of(cross_signed, &subject, NULL), 0);
 	assert_int_equal(subject.not_after_ms, root.not_after_ms);
 }
 
@@ -621,30 +632,33 @@ static void damaged_pem_never_passes_a_check(void **state)
 		assert_false(pki_is_signed_by(ca->cert, texts[i]));
 		assert_int_equal(ERR_peek_error(), 0);
 		assert_null(pki_token_format(texts[i], "secret", &err));
-		/* The code is the same for a caller that does not ask for the message. */
-		for (int quiet = 0; quiet < 2; quiet++) {
-			struct sw_error *e = quiet ? NULL : &err;
+		/* The error code is the same whether or not the caller asks for the message. */
+		for (int omit_err = 0; omit_err < 2; omit_err++) {
+			struct sw_error *err_or_null = omit_err ? NULL : &err;
 			const char *text = texts[i];
 
-			assert_int_equal(pki_check(text, NULL, ca->cert, e), SW_EINVAL);
-			assert_int_equal(pki_check(ca->cert, text, ca->cert, e), SW_EINVAL);
-			assert_int_equal(pki_check_request(text, text, e), SW_EINVAL);
-			assert_int_equal(pki_subject_of(text, &(struct pki_subject){0}, e),
+			assert_int_equal(pki_check(text, NULL, ca->cert, err_or_null), SW_EINVAL);
+			assert_int_equal(pki_check(ca->cert, text, ca->cert, err_or_null),
 					 SW_EINVAL);
-			assert_int_equal(pki_csr_for_key(text, &out, e), SW_EINVAL);
-			assert_int_equal(pki_root_digest(text, digest, e), SW_EINVAL);
-			assert_int_equal(pki_root_matching_digest(text, digest, &out, e),
+			assert_int_equal(pki_check_request(text, text, err_or_null), SW_EINVAL);
+			assert_int_equal(
+				pki_subject_of(text, &(struct pki_subject){0}, err_or_null),
+				SW_EINVAL);
+			assert_int_equal(pki_csr_for_key(text, &out, err_or_null), SW_EINVAL);
+			assert_int_equal(pki_root_digest(text, digest, err_or_null), SW_EINVAL);
+			assert_int_equal(pki_root_matching_digest(text, digest, &out, err_or_null),
 					 SW_EINVAL);
-			assert_int_equal(pki_cross_sign(text, ca->cert, ca->key, &out, e),
+			assert_int_equal(pki_cross_sign(text, ca->cert, ca->key, &out, err_or_null),
 					 SW_EINVAL);
-			assert_int_equal(pki_cross_sign(ca->cert, text, ca->key, &out, e),
+			assert_int_equal(pki_cross_sign(ca->cert, text, ca->key, &out, err_or_null),
 					 SW_EINVAL);
-			assert_int_equal(pki_extend(text, ca->key, ca->cert, 0, &out, e),
+			assert_int_equal(pki_extend(text, ca->key, ca->cert, 0, &out, err_or_null),
 					 SW_EINVAL);
-			assert_int_equal(pki_extend(ca->cert, ca->key, text, 0, &out, e),
+			assert_int_equal(pki_extend(ca->cert, ca->key, text, 0, &out, err_or_null),
 					 SW_EINVAL);
-			assert_int_equal(pki_sign(text, ca->key, text, "n", "u", "c", 0, &out, e),
-					 SW_EINVAL);
+			assert_int_equal(
+				pki_sign(text, ca->key, text, "n", "u", "c", 0, &out, err_or_null),
+				SW_EINVAL);
 		}
 	}
 }
@@ -673,18 +687,18 @@ int main(void)
 		cmocka_unit_test(a_token_identifies_its_root),
 		cmocka_unit_test(a_token_accepts_exactly_one_root),
 		cmocka_unit_test(a_mistyped_token_is_explained),
-		cmocka_unit_test(a_bridge_leads_from_the_former_root_to_the_next),
+		cmocka_unit_test(cross_signing_links_the_new_root_to_the_former_one),
 		cmocka_unit_test(only_identical_secrets_compare_equal),
 		cmocka_unit_test(the_time_of_issue_is_not_backdated),
 		cmocka_unit_test(a_request_must_be_signed_with_its_own_strong_key),
-		cmocka_unit_test(a_node_cannot_sign_and_extending_never_shortens_validity),
+		cmocka_unit_test(a_node_cannot_act_as_a_ca_and_extending_never_shortens_validity),
 		cmocka_unit_test(an_ambiguous_role_is_refused),
 		cmocka_unit_test(subject_fields_must_be_present_and_fit),
 		cmocka_unit_test(a_subject_with_an_empty_field_is_not_signed),
-		cmocka_unit_test(extending_covers_a_clock_that_was_set_back),
+		cmocka_unit_test(extending_works_after_the_clock_was_set_back),
 		cmocka_unit_test(the_first_unreadable_argument_is_explained),
 		cmocka_unit_test(a_leaf_has_limited_uses_and_its_own_key_digest),
-		cmocka_unit_test(a_bridge_lasts_as_long_as_the_former_root),
+		cmocka_unit_test(a_cross_signed_root_expires_with_the_former_root),
 		cmocka_unit_test(damaged_pem_never_passes_a_check),
 		cmocka_unit_test(a_token_encodes_the_whole_digest),
 	};

@@ -14,14 +14,16 @@
 
 #include <cmocka.h>
 
-enum { A = 0x0a090001, B, C, HOST = 0x0a000001, OTHER_HOST };
+/* Three endpoints, 10.9.0.1 to 10.9.0.3, and two nodes, 10.0.0.1 and 10.0.0.2. */
+enum { ADDR_A = 0x0a090001, ADDR_B, ADDR_C, HOST = 0x0a000001, OTHER_HOST };
 
 /*
- * Checks the steps for these endpoints when the device already has the entries in `existing`. "+1"
- * adds A's entry, "-2" removes B's, and "?2" makes the bridge forget B.
+ * Checks the steps that turn the `existing` forwarding entries into the `desired` ones. In `steps`,
+ * a digit is the last byte of an address: "+1" adds the entry for ADDR_A, "-2" removes the one for
+ * ADDR_B, and "?2" makes the bridge forget the MAC address of ADDR_B.
  */
-static void expect_steps(const struct plan_peer *want, size_t n, const struct plan_peer *existing,
-			 size_t n_existing, const char *steps)
+static void expect_steps(const struct plan_peer *desired, size_t n_desired,
+			 const struct plan_peer *existing, size_t n_existing, const char *steps)
 {
 	struct plan_fdb fdb[4] = {0};
 	const struct plan_state actual = {.fdb = fdb, .n_fdb = n_existing};
@@ -32,7 +34,7 @@ static void expect_steps(const struct plan_peer *want, size_t n, const struct pl
 		plan_mac(existing[i].address, fdb[i].mac);
 		fdb[i].node_address = existing[i].node_address;
 	}
-	plan_fdb_diff(want, n, "vxlan0", &actual, true, &p);
+	plan_fdb_diff(desired, n_desired, "vxlan0", &actual, true, &p);
 	for (size_t i = 0; i < p.n; i++) {
 		const struct plan_step *s = &p.steps[i];
 		const char step[] = {s->op == PLAN_PUT_FDB   ? '+'
@@ -50,16 +52,16 @@ static void expect_steps(const struct plan_peer *want, size_t n, const struct pl
 
 static void only_differences_are_changed(void **state)
 {
-	const struct plan_peer both[] = {{A, HOST}, {B, HOST}},
-			       moved[] = {{A, HOST}, {B, OTHER_HOST}},
-			       next[] = {{B, HOST}, {C, HOST}};
+	const struct plan_peer a_and_b[] = {{ADDR_A, HOST}, {ADDR_B, HOST}},
+			       b_moved[] = {{ADDR_A, HOST}, {ADDR_B, OTHER_HOST}},
+			       b_and_c[] = {{ADDR_B, HOST}, {ADDR_C, HOST}};
 
 	(void)state;
-	expect_steps(both, 2, both, 2, "");
-	expect_steps(both, 2, NULL, 0, "+1+2");
-	expect_steps(NULL, 0, both, 2, "-1?1-2?2");
-	expect_steps(next, 2, both, 2, "-1?1+3");
-	expect_steps(moved, 2, both, 2, "+2"); /* the address is on another node now */
+	expect_steps(a_and_b, 2, a_and_b, 2, "");
+	expect_steps(a_and_b, 2, NULL, 0, "+1+2");
+	expect_steps(NULL, 0, a_and_b, 2, "-1?1-2?2");
+	expect_steps(b_and_c, 2, a_and_b, 2, "-1?1+3");
+	expect_steps(b_moved, 2, a_and_b, 2, "+2"); /* the address is on another node now */
 }
 
 /*
@@ -90,18 +92,19 @@ static const struct plan_state docker_host = {.links = links,
 					      .n_addrs = SW_COUNT(addrs),
 					      .gateways = {0xc0a801fe}}; /* 192.168.1.254 */
 
-static void a_bridge_with_a_physical_port_is_not_internal(void **state)
+static void only_a_container_bridge_counts_as_foreign(void **state)
 {
 	(void)state;
-	assert_true(plan_is_foreign_bridge(&docker_host, 3));
-	assert_false(plan_is_foreign_bridge(&docker_host, 2));
+	assert_true(plan_is_foreign_bridge(&docker_host, 3));  /* docker_gwbridge */
+	assert_false(plan_is_foreign_bridge(&docker_host, 2)); /* not a bridge */
 	assert_false(plan_is_foreign_bridge(&docker_host, 5)); /* eth1 is on it */
 	assert_false(plan_is_foreign_bridge(&docker_host, 7)); /* the host's gateway is behind it */
 }
 
 static void entries_are_compared_in_any_order(void **state)
 {
-	struct plan_peer peers[] = {{A, HOST}, {B, HOST}}, reversed[] = {{B, HOST}, {A, HOST}};
+	struct plan_peer peers[] = {{ADDR_A, HOST}, {ADDR_B, HOST}},
+			 reversed[] = {{ADDR_B, HOST}, {ADDR_A, HOST}};
 	struct plan_link devices[] = {
 		{.name = "br0", .kind = PLAN_BRIDGE, .index = PLAN_BR_INDEX, .up = true},
 		{.name = "vxlan0",
@@ -109,21 +112,21 @@ static void entries_are_compared_in_any_order(void **state)
 		 .index = PLAN_VX_INDEX,
 		 .master = PLAN_BR_INDEX,
 		 .up = true}};
-	struct plan_neigh neighs[] = {{.address = B}, {.address = A}};
-	const struct plan_net want = {.has_vxlan = true, .peers = peers, .n_peers = 2};
-	const struct plan_state have = {
+	struct plan_neigh neighs[] = {{.address = ADDR_B}, {.address = ADDR_A}};
+	const struct plan_net desired = {.has_vxlan = true, .peers = peers, .n_peers = 2};
+	const struct plan_state actual = {
 		.links = devices, .n_links = 2, .neighs = neighs, .n_neighs = 2};
 	struct plan p = {0};
 
 	(void)state;
 	expect_steps(peers, 2, reversed, 2, "");
-	plan_mac(B, neighs[0].mac);
-	plan_mac(A, neighs[1].mac);
-	neighs[0].mac[0] = 6;
-	plan_net_diff(&want, &have, &p);
+	plan_mac(ADDR_B, neighs[0].mac);
+	plan_mac(ADDR_A, neighs[1].mac);
+	neighs[0].mac[0] = 6; /* a wrong MAC address */
+	plan_net_diff(&desired, &actual, &p);
 	assert_int_equal(p.n, 3); /* two forwarding entries, and the wrong neighbour */
 	assert_int_equal(p.steps[2].op, PLAN_PUT_NEIGH);
-	assert_int_equal(p.steps[2].address, B);
+	assert_int_equal(p.steps[2].address, ADDR_B);
 	plan_fini(&p);
 }
 
@@ -167,19 +170,20 @@ static void a_device_that_differs_is_repaired_or_replaced(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct plan_link link = rows[i].link;
-		const struct plan_state have = {.links = &link, .n_links = 1};
+		const struct plan_state actual = {.links = &link, .n_links = 1};
 		struct plan p = {0};
 
-		plan_net_diff(&net, &have, &p);
-		plan_gate_diff(&host, &have, &p);
-		plan_branch_diff(&host, "gw1", &have, &p);
-		plan_host_link_diff(&host, &docker_host, &have, &p);
+		plan_net_diff(&net, &actual, &p);
+		plan_gate_diff(&host, &actual, &p);
+		plan_branch_diff(&host, "gw1", &actual, &p);
+		plan_host_link_diff(&host, &docker_host, &actual, &p);
 		if (!has_step(&p, rows[i].op, link.name))
 			fail_msg("row %zu: no step for %s", i, link.name);
 		plan_fini(&p);
 	}
 }
 
+/* The address belongs to interface 3, so interface 5 still needs it. */
 static void an_address_on_another_interface_does_not_count(void **state)
 {
 	struct plan p = {0};
@@ -213,8 +217,8 @@ static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
 		bool has_outer;
 	} rows[] = {{PLAN_ETH_INDEX, false}, {9, true}};
 	struct plan_if interface = {
-		.network_id = 77, .address = A, .prefix = 24, .outer_name = "va"};
-	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = A, .prefix = 24};
+		.network_id = 77, .address = ADDR_A, .prefix = 24, .outer_name = "va"};
+	struct plan_addr address = {.index = PLAN_ETH_INDEX, .address = ADDR_A, .prefix = 24};
 	const struct plan_sandbox sandbox = {.ifs = &interface, .n_ifs = 1};
 
 	(void)state;
@@ -226,7 +230,7 @@ static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
 		const struct plan_state outside = {.links = &outer, .n_links = rows[i].has_outer};
 		struct plan p = {0};
 
-		plan_mac(A, inner.mac);
+		plan_mac(ADDR_A, inner.mac);
 		plan_if_diff(&sandbox, 0, &inside, &outside, &p);
 		assert_true(has_step(&p, PLAN_DEL_LINK, "eth0") &&
 			    has_step(&p, PLAN_ADD_VETH, "va"));
@@ -240,23 +244,26 @@ static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
 
 static void foreign_routes_are_left_alone(void **state)
 {
-	struct plan_host taken = {.gateway = 0xac120001, .prefix = 16, .gate_interface = "xup"};
-	struct plan_host unused = {.gateway = 0xac130001, .prefix = 16, .gate_interface = "xup"};
+	struct plan_host conflicting = {
+		.gateway = 0xac120001, .prefix = 16, .gate_interface = "xup"};
+	struct plan_host no_conflict = {
+		.gateway = 0xac130001, .prefix = 16, .gate_interface = "xup"};
 	struct plan_link uplink = {.name = "up0", .kind = PLAN_VETH, .index = PLAN_UP_INDEX};
 	const struct plan_state gate = {.links = &uplink, .n_links = 1};
 	struct plan p = {0};
-	unsigned routes = 0;
+	unsigned n_routes = 0;
 
 	(void)state;
-	assert_string_equal(plan_conflicting_interface(&taken, &docker_host), "docker_gwbridge");
-	assert_null(plan_conflicting_interface(&unused, &docker_host));
-	plan_host_link_diff(&unused, &docker_host, &gate, &p);
+	assert_string_equal(plan_conflicting_interface(&conflicting, &docker_host),
+			    "docker_gwbridge");
+	assert_null(plan_conflicting_interface(&no_conflict, &docker_host));
+	plan_host_link_diff(&no_conflict, &docker_host, &gate, &p);
 	for (size_t i = 0; i < p.n; i++)
 		if (p.steps[i].op == PLAN_PUT_ROUTE && p.steps[i].side == PLAN_AT_BRIDGE) {
 			assert_true(p.steps[i].keep_existing);
-			routes++;
+			n_routes++;
 		}
-	assert_int_equal(routes, 1);
+	assert_int_equal(n_routes, 1);
 	plan_fini(&p);
 }
 
@@ -264,7 +271,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_differences_are_changed),
-		cmocka_unit_test(a_bridge_with_a_physical_port_is_not_internal),
+		cmocka_unit_test(only_a_container_bridge_counts_as_foreign),
 		cmocka_unit_test(entries_are_compared_in_any_order),
 		cmocka_unit_test(a_device_that_differs_is_repaired_or_replaced),
 		cmocka_unit_test(an_address_on_another_interface_does_not_count),

@@ -4,13 +4,13 @@
  * The steps that take the kernel from its current state to the desired one, tested on simulated
  * namespaces. The transcripts in data/plan (see lib/transcript.h) use these commands:
  *
- *     set mtu 1400       changes the desired state (`fields` below)
+ *     set mtu 1400       changes the desired state (see set_field)
  *     peers 2 5          sets the other nodes, by number
- *     gate, link, branch gw1, net, sandbox    compares that object, then lists and applies the steps
+ *     gate, link, branch gw1, net, sandbox    plans that object, then lists and applies the steps
  *     lose vx, down vx   removes an interface or shuts it down, as another program might
  *     detach swe7        takes an interface out of its bridge
  *
- * Once the steps have been applied, another comparison must find nothing to do.
+ * Once the steps have been applied, planning again must find nothing to do.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -26,25 +26,26 @@
 
 #include <cmocka.h>
 
-enum { PEERS = 8, NET = 0x4e, MAX_TEXT = 1 << 16 };
+enum { MAX_PEERS = 8, NET = 0x4e, MAX_TEXT = 1 << 16 };
 
 static struct {
-	struct plan_state host, gate, net, sandbox;
-	struct plan_host want;
-	struct plan_net want_net;
-	struct plan_sandbox want_sandbox;
+	struct plan_state host, gate, net, sandbox; /* the actual state of each namespace */
+	struct plan_host desired_host;
+	struct plan_net desired_net;
+	struct plan_sandbox desired_sandbox;
 	struct plan_if ifs[2];
-	struct plan_peer gates[PEERS], tasks[PEERS];
-	int next_index;
-} world;
+	struct plan_peer peer_gates[MAX_PEERS], peer_tasks[MAX_PEERS];
+	int last_ifindex;
+} fixture;
 
-/* ---- a namespace ---- */
+/* ---- simulated namespaces ---- */
 
 static struct plan_link *find_link(struct plan_state *s, const char *name)
 {
 	return (struct plan_link *)plan_find_link(s, name);
 }
 
+/* An `index` of 0 picks an unused one. */
 static struct plan_link *add_link(struct plan_state *s, const char *name, enum plan_link_kind kind,
 				  int index)
 {
@@ -52,7 +53,7 @@ static struct plan_link *add_link(struct plan_state *s, const char *name, enum p
 
 	sw_grow(s->links, s->cap_links, s->n_links + 1);
 	l = &s->links[s->n_links++];
-	*l = (struct plan_link){.kind = kind, .index = index != 0 ? index : ++world.next_index};
+	*l = (struct plan_link){.kind = kind, .index = index != 0 ? index : ++fixture.last_ifindex};
 	snprintf(l->name, sizeof l->name, "%s", name);
 	return l;
 }
@@ -73,7 +74,7 @@ static void remove_link(struct plan_state *s, const char *name)
 	*l = s->links[--s->n_links];
 }
 
-static void set_fdb(struct plan_state *s, const struct plan_step *step)
+static void apply_fdb_step(struct plan_state *s, const struct plan_step *step)
 {
 	size_t i = 0;
 
@@ -91,12 +92,12 @@ static void set_fdb(struct plan_state *s, const struct plan_step *step)
 	s->fdb[i].node_address = step->node_address;
 }
 
-static void set_neigh(struct plan_state *s, const struct plan_step *step)
+static void apply_neigh_step(struct plan_state *s, const struct plan_step *step)
 {
 	size_t i = 0;
 
 	if (!sw_streq(step->name, "vxlan0"))
-		return; /* written every time */
+		return; /* other devices' neighbours are written every time, so are not tracked */
 	while (i < s->n_neighs && s->neighs[i].address != step->address)
 		i++;
 	if (step->op == PLAN_DEL_NEIGH) {
@@ -112,7 +113,7 @@ static void set_neigh(struct plan_state *s, const struct plan_step *step)
 	memcpy(s->neighs[i].mac, step->mac, 6);
 }
 
-static void set_link(struct plan_state *s, const struct plan_step *step)
+static void apply_link_step(struct plan_state *s, const struct plan_step *step)
 {
 	struct plan_link *l = find_link(s, step->name);
 
@@ -126,7 +127,7 @@ static void set_link(struct plan_state *s, const struct plan_step *step)
 		l->isolated = step->isolated;
 }
 
-/* Both ends of a pair are removed together. */
+/* Removes a link and, if it is one end of a veth pair, the other end too. */
 static void remove_pair(struct plan_state *outside, struct plan_state *inside, const char *name)
 {
 	const struct plan_link *l = plan_find_link(outside, name) != NULL
@@ -136,18 +137,18 @@ static void remove_pair(struct plan_state *outside, struct plan_state *inside, c
 
 	remove_link(outside, name);
 	remove_link(inside, name);
-	for (size_t i = 0; veth && i < SW_COUNT(world.ifs); i++) {
+	for (size_t i = 0; veth && i < SW_COUNT(fixture.ifs); i++) {
 		char inner[PLAN_NAME_SIZE];
 
 		snprintf(inner, sizeof inner, "eth%zu", i);
-		if (sw_streq(name, inner) || sw_streq(name, world.ifs[i].outer_name)) {
+		if (sw_streq(name, inner) || sw_streq(name, fixture.ifs[i].outer_name)) {
 			remove_link(inside, inner);
-			remove_link(outside, world.ifs[i].outer_name);
+			remove_link(outside, fixture.ifs[i].outer_name);
 		}
 	}
-	if (sw_streq(name, "up0") || sw_streq(name, world.want.gate_interface)) {
+	if (sw_streq(name, "up0") || sw_streq(name, fixture.desired_host.gate_interface)) {
 		remove_link(inside, "up0");
-		remove_link(outside, world.want.gate_interface);
+		remove_link(outside, fixture.desired_host.gate_interface);
 	}
 }
 
@@ -181,7 +182,7 @@ static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		memcpy(l->mac, step->mac, 6);
 		break;
 	case PLAN_SET_LINK:
-		set_link(s, step);
+		apply_link_step(s, step);
 		break;
 	case PLAN_PUT_ADDR:
 		sw_grow(s->addrs, s->cap_addrs, s->n_addrs + 1);
@@ -193,35 +194,35 @@ static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		break;
 	case PLAN_PUT_FDB:
 	case PLAN_DEL_FDB:
-		set_fdb(s, step);
+		apply_fdb_step(s, step);
 		break;
 	case PLAN_PUT_NEIGH:
 	case PLAN_DEL_NEIGH:
-		set_neigh(s, step);
+		apply_neigh_step(s, step);
 		break;
 	default:
-		break; /* routes and rules are written every time */
+		break; /* routes and rules are written every time, so are not tracked */
 	}
 }
 
 /* ---- steps as text ---- */
 
-static void put_number(struct sw_buf *b, const char *name, uint64_t n)
+static void append_number(struct sw_buf *b, const char *label, uint64_t n)
 {
 	if (n != 0)
-		sw_buf_addf(b, " %s %llu", name, (unsigned long long)n);
+		sw_buf_addf(b, " %s %llu", label, (unsigned long long)n);
 }
 
-static void put_address(struct sw_buf *b, const struct plan_step *step, const char *name,
-			uint32_t a)
+static void append_address(struct sw_buf *b, const struct plan_step *step, const char *label,
+			   uint32_t address)
 {
-	if (a != 0)
-		sw_buf_addf(b, " %s%s", name, addr_text(step->family, a).s);
+	if (address != 0)
+		sw_buf_addf(b, " %s%s", label, addr_text(step->family, address).s);
 }
 
-static void put_step(struct sw_buf *b, const struct plan_step *step)
+static void append_step(struct sw_buf *b, const struct plan_step *step)
 {
-	static const uint8_t none[6];
+	static const uint8_t zero_mac[6];
 
 	sw_buf_addf(b, "%s%s", step->side == PLAN_IN_SANDBOX ? "inside: " : "",
 		    plan_op_name(step->op));
@@ -229,55 +230,58 @@ static void put_step(struct sw_buf *b, const struct plan_step *step)
 		sw_buf_addf(b, " %s", step->name);
 	if (*step->inner_name != 0)
 		sw_buf_addf(b, " with %s as %d", step->inner_name, step->inner_index);
-	put_address(b, step, "", step->address);
+	append_address(b, step, "", step->address);
 	if (step->prefix != 0)
 		sw_buf_addf(b, "/%u",
 			    step->prefix + (step->family == ADDR_IPV6 ? ADDR_IPV6_PREFIX : 0));
-	put_address(b, step, "by ", step->gateway);
-	put_address(b, step, "at ", step->node_address);
-	put_number(b, "index", (uint64_t)step->index);
-	put_number(b, "mtu", step->mtu);
-	put_number(b, "master", (uint64_t)step->master);
-	put_number(b, "vni", step->vni);
-	put_number(b, "port", step->port);
-	put_number(b, "table", step->table);
-	if (memcmp(step->mac, none, 6) != 0)
+	append_address(b, step, "by ", step->gateway);
+	append_address(b, step, "at ", step->node_address);
+	append_number(b, "index", (uint64_t)step->index);
+	append_number(b, "mtu", step->mtu);
+	append_number(b, "master", (uint64_t)step->master);
+	append_number(b, "vni", step->vni);
+	append_number(b, "port", step->port);
+	append_number(b, "table", step->table);
+	if (memcmp(step->mac, zero_mac, 6) != 0)
 		sw_buf_addf(b, " mac %02x:%02x:%02x:%02x:%02x:%02x", step->mac[0], step->mac[1],
 			    step->mac[2], step->mac[3], step->mac[4], step->mac[5]);
 	sw_buf_adds(b, step->isolated ? " isolated\n" : "\n");
 }
 
-/* ---- comparisons ---- */
+/* ---- commands ---- */
 
+/* Plans the steps for `object`, and returns the two namespaces in which they run. */
 static void plan_object(const char *object, struct plan *p, struct plan_state **ret_outside,
 			struct plan_state **ret_inside)
 {
-	*ret_outside = *ret_inside = &world.gate;
+	*ret_outside = *ret_inside = &fixture.gate;
 	if (sw_streq(object, "gate")) {
-		plan_gate_diff(&world.want, &world.gate, p);
+		plan_gate_diff(&fixture.desired_host, &fixture.gate, p);
 	} else if (sw_streq(object, "link")) {
-		*ret_outside = &world.host;
-		plan_host_link_diff(&world.want, &world.host, &world.gate, p);
+		*ret_outside = &fixture.host;
+		plan_host_link_diff(&fixture.desired_host, &fixture.host, &fixture.gate, p);
 	} else if (sw_skip_prefix(object, "branch ") != NULL) {
-		plan_branch_diff(&world.want, sw_skip_prefix(object, "branch "), &world.gate, p);
+		plan_branch_diff(&fixture.desired_host, sw_skip_prefix(object, "branch "),
+				 &fixture.gate, p);
 	} else if (sw_streq(object, "net")) {
-		*ret_outside = &world.net;
-		plan_net_diff(&world.want_net, &world.net, p);
+		*ret_outside = &fixture.net;
+		plan_net_diff(&fixture.desired_net, &fixture.net, p);
 	} else if (sw_streq(object, "sandbox")) {
 		/*
 		 * The sandbox's first interface connects to the gate; a second would connect to a
 		 * network.
 		 */
-		*ret_inside = &world.sandbox;
-		for (size_t i = 0; i < world.want_sandbox.n_ifs; i++)
-			plan_if_diff(&world.want_sandbox, i, &world.sandbox, &world.gate, p);
-		plan_sandbox_diff(&world.want_sandbox, &world.sandbox, p);
+		*ret_inside = &fixture.sandbox;
+		for (size_t i = 0; i < fixture.desired_sandbox.n_ifs; i++)
+			plan_if_diff(&fixture.desired_sandbox, i, &fixture.sandbox, &fixture.gate,
+				     p);
+		plan_sandbox_diff(&fixture.desired_sandbox, &fixture.sandbox, p);
 	} else {
 		fail_msg("unrecognized line: %s", object);
 	}
 }
 
-static void compare(struct transcript *t, const char *object)
+static void reconcile(struct transcript *t, const char *object)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 	struct plan p = {0}, remaining = {0};
@@ -285,7 +289,7 @@ static void compare(struct transcript *t, const char *object)
 
 	plan_object(object, &p, &outside, &inside);
 	for (size_t i = 0; i < p.n; i++) {
-		put_step(&b, &p.steps[i]);
+		append_step(&b, &p.steps[i]);
 		apply_step(&p.steps[i], outside, inside);
 	}
 	plan_object(object, &remaining, &outside, &inside);
@@ -295,7 +299,7 @@ static void compare(struct transcript *t, const char *object)
 
 		if (plan_changes_state(&single_step)) {
 			sw_buf_adds(&b, "then: ");
-			put_step(&b, &remaining.steps[i]);
+			append_step(&b, &remaining.steps[i]);
 		}
 		apply_step(&remaining.steps[i], outside, inside);
 	}
@@ -317,22 +321,22 @@ static void set_field(const char *text)
 		bool *flag;
 		uint16_t *port;
 	} fields[] = {
-		{"mtu", &world.want.mtu, NULL, NULL},
-		{"underlay_mtu", &world.want.underlay_mtu, NULL, NULL},
-		{"six", NULL, &world.want.ipv6, NULL},
-		{"number", &world.want.node_number, NULL, NULL},
-		{"vni", &world.want.vni, NULL, NULL},
-		{"port", NULL, NULL, &world.want.vxlan_port},
-		{"underlay", &world.want.underlay_address, NULL, NULL},
-		{"net.port", NULL, NULL, &world.want_net.port},
-		{"net.mtu", &world.want_net.mtu, NULL, NULL},
-		{"net.vni", &world.want_net.vni, NULL, NULL},
-		{"net.vxlan", NULL, &world.want_net.has_vxlan, NULL},
-		{"net.local", &world.want_net.local_address, NULL, NULL},
-		{"sandbox.six", NULL, &world.want_sandbox.ipv6, NULL},
-		{"sandbox.mtu", &world.ifs[0].mtu, NULL, NULL},
-		{"sandbox.gateway", &world.want_sandbox.gateway, NULL, NULL},
-		{"sandbox.address", &world.ifs[0].address, NULL, NULL},
+		{"mtu", &fixture.desired_host.mtu, NULL, NULL},
+		{"underlay_mtu", &fixture.desired_host.underlay_mtu, NULL, NULL},
+		{"six", NULL, &fixture.desired_host.ipv6, NULL},
+		{"number", &fixture.desired_host.node_number, NULL, NULL},
+		{"vni", &fixture.desired_host.vni, NULL, NULL},
+		{"port", NULL, NULL, &fixture.desired_host.vxlan_port},
+		{"underlay", &fixture.desired_host.underlay_address, NULL, NULL},
+		{"net.port", NULL, NULL, &fixture.desired_net.port},
+		{"net.mtu", &fixture.desired_net.mtu, NULL, NULL},
+		{"net.vni", &fixture.desired_net.vni, NULL, NULL},
+		{"net.vxlan", NULL, &fixture.desired_net.has_vxlan, NULL},
+		{"net.local", &fixture.desired_net.local_address, NULL, NULL},
+		{"sandbox.six", NULL, &fixture.desired_sandbox.ipv6, NULL},
+		{"sandbox.mtu", &fixture.ifs[0].mtu, NULL, NULL},
+		{"sandbox.gateway", &fixture.desired_sandbox.gateway, NULL, NULL},
+		{"sandbox.address", &fixture.ifs[0].address, NULL, NULL},
 	};
 	sw_autofree char *name = sw_strndup(text, strcspn(text, " "));
 	uint32_t value = (uint32_t)strtoul(text + strlen(name), NULL, 0);
@@ -357,18 +361,18 @@ static void set_peers(const char *text)
 	size_t n = 0;
 	char *end;
 
-	for (uint32_t k; n < PEERS && (k = (uint32_t)strtoul(text, &end, 10)) != 0;
+	for (uint32_t k; n < MAX_PEERS && (k = (uint32_t)strtoul(text, &end, 10)) != 0;
 	     text = end, n++) {
-		world.gates[n] = (struct plan_peer){plan_identity(k), 0x0a000000 + k};
-		world.tasks[n] = (struct plan_peer){0x0a090000 + k, 0x0a000000 + k};
+		fixture.peer_gates[n] = (struct plan_peer){plan_identity(k), 0x0a000000 + k};
+		fixture.peer_tasks[n] = (struct plan_peer){0x0a090000 + k, 0x0a000000 + k};
 	}
-	world.want.n_peers = world.want_net.n_peers = n;
+	fixture.desired_host.n_peers = fixture.desired_net.n_peers = n;
 }
 
 static void run_line(struct transcript *t, const char *line)
 {
-	struct plan_state *const namespaces[] = {&world.host, &world.gate, &world.net,
-						 &world.sandbox};
+	struct plan_state *const namespaces[] = {&fixture.host, &fixture.gate, &fixture.net,
+						 &fixture.sandbox};
 	const char *rest;
 
 	if ((rest = sw_skip_prefix(line, "set ")) != NULL) {
@@ -387,46 +391,46 @@ static void run_line(struct transcript *t, const char *line)
 			if (find_link(namespaces[i], rest) != NULL)
 				find_link(namespaces[i], rest)->master = 0;
 	} else {
-		compare(t, line);
+		reconcile(t, line);
 	}
 }
 
 static void begin_file(const char *file)
 {
 	(void)file;
-	world.next_index = 100;
-	world.want = (struct plan_host){.gateway = 0xac120001,
-					.prefix = 16,
-					.mtu = 1450,
-					.underlay_address = 0x0a000001,
-					.underlay_mtu = 1500,
-					.gate_interface = "swup",
-					.peers = world.gates};
-	world.want_net = (struct plan_net){.id = NET,
-					   .has_vxlan = true,
-					   .vni = 4097,
-					   .local_address = 0x0a000001,
-					   .mtu = 1450,
-					   .port = 4789,
-					   .peers = world.tasks};
-	world.ifs[0] = (struct plan_if){.address = 0xac120007,
-					.mtu = 1450,
-					.prefix = 16,
-					.outer_name = "swe7",
-					.bridge_name = "gw0"};
-	world.want_sandbox = (struct plan_sandbox){
-		.task_id = 7, .ifs = world.ifs, .n_ifs = 1, .gateway = 0xac120001};
+	fixture.last_ifindex = 100;
+	fixture.desired_host = (struct plan_host){.gateway = 0xac120001,
+						  .prefix = 16,
+						  .mtu = 1450,
+						  .underlay_address = 0x0a000001,
+						  .underlay_mtu = 1500,
+						  .gate_interface = "swup",
+						  .peers = fixture.peer_gates};
+	fixture.desired_net = (struct plan_net){.id = NET,
+						.has_vxlan = true,
+						.vni = 4097,
+						.local_address = 0x0a000001,
+						.mtu = 1450,
+						.port = 4789,
+						.peers = fixture.peer_tasks};
+	fixture.ifs[0] = (struct plan_if){.address = 0xac120007,
+					  .mtu = 1450,
+					  .prefix = 16,
+					  .outer_name = "swe7",
+					  .bridge_name = "gw0"};
+	fixture.desired_sandbox = (struct plan_sandbox){
+		.task_id = 7, .ifs = fixture.ifs, .n_ifs = 1, .gateway = 0xac120001};
 }
 
 static void end_file(void)
 {
-	plan_state_fini(&world.host);
-	plan_state_fini(&world.gate);
-	plan_state_fini(&world.net);
-	plan_state_fini(&world.sandbox);
+	plan_state_fini(&fixture.host);
+	plan_state_fini(&fixture.gate);
+	plan_state_fini(&fixture.net);
+	plan_state_fini(&fixture.sandbox);
 }
 
-static void changes_take_the_expected_steps(void **state)
+static void changes_produce_the_expected_steps(void **state)
 {
 	static const struct transcript_ops ops = {
 		.begin = begin_file, .run = run_line, .end = end_file};
@@ -437,7 +441,7 @@ static void changes_take_the_expected_steps(void **state)
 
 int main(void)
 {
-	const struct CMUnitTest tests[] = {cmocka_unit_test(changes_take_the_expected_steps)};
+	const struct CMUnitTest tests[] = {cmocka_unit_test(changes_produce_the_expected_steps)};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -23,36 +23,42 @@
 
 #include <cmocka.h>
 
-static char top[64];
-static struct img_store *images;
+static char tmp_dir[64];
+static struct img_store *image_store;
 static struct img_image *image;
 
+/*
+ * Stores the image app:1, which has one layer and the stop signal SIGUSR1, and loads it into
+ * `image`.
+ */
 static void add_image(void)
 {
-	sw_autofree char *tmp = NULL, *split = NULL, *file = NULL, *config = NULL;
+	sw_autofree char *layer_dir = NULL, *split_path = NULL, *file = NULL, *config = NULL;
 	char *names[] = {(char *)"docker.io/library/app:1", NULL};
 	struct img_pack_result packed;
 	struct sw_error err;
 
-	assert_int_equal(img_store_create_tmp(images, &tmp, &err), 0);
-	file = sw_asprintf("%s/file", tmp);
-	split = sw_asprintf("%s.split", tmp);
+	assert_int_equal(img_store_create_tmp(image_store, &layer_dir, &err), 0);
+	file = sw_asprintf("%s/file", layer_dir);
+	split_path = sw_asprintf("%s.split", layer_dir);
 	assert_int_equal(sw_write_file_nosync(file, "x", 1, 0644, &err), 0);
-	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, &packed, &err), 0);
-	assert_int_equal(img_store_add_layer(images, packed.diff_id, tmp, packed.size, &err), 0);
+	assert_int_equal(img_pack(layer_dir, 0, split_path, NULL, NULL, &packed, &err), 0);
+	assert_int_equal(
+		img_store_add_layer(image_store, packed.diff_id, layer_dir, packed.size, &err), 0);
 	config = sw_asprintf(
 		"{\"architecture\":\"amd64\",\"os\":\"linux\",\"config\":{\"Cmd\":[\"x\"],"
 		"\"StopSignal\":\"SIGUSR1\"},\"rootfs\":{\"type\":\"layers\","
 		"\"diff_ids\":[\"%s\"]}}",
 		packed.diff_id);
-	assert_int_equal(
-		img_store_add_image(images, config, strlen(config), NULL, 0, names, NULL, &err), 0);
-	assert_int_equal(img_store_get(images, "app:1", &image, &err), 0);
+	assert_int_equal(img_store_add_image(image_store, config, strlen(config), NULL, 0, names,
+					     NULL, &err),
+			 0);
+	assert_int_equal(img_store_get(image_store, "app:1", &image, &err), 0);
 }
 
 static int setup(void **state)
 {
-	sw_autofree char *store = NULL;
+	sw_autofree char *store_dir = NULL;
 	struct sw_error err;
 
 	(void)state;
@@ -60,11 +66,11 @@ static int setup(void **state)
 		printf("skipped: layers need root\n");
 		exit(77);
 	}
-	snprintf(top, sizeof top, "/tmp/test_prepare.XXXXXX");
-	if (mkdtemp(top) == NULL)
+	snprintf(tmp_dir, sizeof tmp_dir, "/tmp/test_prepare.XXXXXX");
+	if (mkdtemp(tmp_dir) == NULL)
 		return -1;
-	store = sw_asprintf("%s/images", top);
-	assert_int_equal(img_store_open(store, &images, &err), 0);
+	store_dir = sw_asprintf("%s/images", tmp_dir);
+	assert_int_equal(img_store_open(store_dir, &image_store, &err), 0);
 	add_image();
 	return 0;
 }
@@ -75,12 +81,13 @@ static int teardown(void **state)
 
 	(void)state;
 	img_image_free(image);
-	img_store_close(images);
-	return sw_remove_tree(top, &err);
+	img_store_close(image_store);
+	return sw_remove_tree(tmp_dir, &err);
 }
 
 /*
- * Returns the mode of the bind mount at `target`: "ro", "rw", or "none" if there is no such mount.
+ * Returns the mode of the bind mount at `target` in an OCI runtime configuration: "ro", "rw", or
+ * "none" if there is no such mount.
  */
 static const char *mount_mode(const json_t *config, const char *target)
 {
@@ -96,37 +103,38 @@ static const char *mount_mode(const json_t *config, const char *target)
 
 static void read_only_binds_are_read_only(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/c", top),
-			 *file = sw_asprintf("%s/config.json", dir);
-	sw_autofree char *files = sw_asprintf("%s/f", top), *overlay = NULL;
+	sw_autofree char *dir = sw_asprintf("%s/c", tmp_dir),
+			 *config_path = sw_asprintf("%s/config.json", dir);
+	sw_autofree char *files_dir = sw_asprintf("%s/f", tmp_dir), *overlay_options = NULL;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
-	Pb__Mount mounts[2] = {PB__MOUNT__INIT, PB__MOUNT__INIT}, *all[] = {&mounts[0], &mounts[1]};
+	Pb__Mount mounts[2] = {PB__MOUNT__INIT, PB__MOUNT__INIT},
+		  *mount_list[] = {&mounts[0], &mounts[1]};
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
-	const struct rt_prepare_args prepare = {.spec = &spec,
-						.dir = dir,
-						.files_dir = files,
-						.shim = "/shim",
-						.cgroup_parent = "/swarm",
-						.images = images,
-						.image = image};
+	const struct rt_prepare_args args = {.spec = &spec,
+					     .dir = dir,
+					     .files_dir = files_dir,
+					     .shim = "/shim",
+					     .cgroup_parent = "/swarm",
+					     .images = image_store,
+					     .image = image};
 	struct sw_error err;
 	json_t *config;
 
 	(void)state;
 	task.container = &container;
-	container.mounts = all;
+	container.mounts = mount_list;
 	container.n_mounts = 2;
 	for (size_t i = 0; i < 2; i++) {
 		mounts[i].type = PB__MOUNT_TYPE__MOUNT_BIND;
-		mounts[i].source = top;
+		mounts[i].source = tmp_dir;
 		mounts[i].target = (char *)(i == 0 ? "/read-only" : "/written");
 		mounts[i].read_only = i == 0;
 	}
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-	if (rt_prepare(&prepare, &overlay, &err) != 0)
+	if (rt_prepare(&args, &overlay_options, &err) != 0)
 		fail_msg("%s", err.msg);
-	config = json_load_file(file, 0, NULL);
+	config = json_load_file(config_path, 0, NULL);
 	assert_string_equal(mount_mode(config, "/read-only"), "ro");
 	assert_string_equal(mount_mode(config, "/written"), "rw");
 	json_decref(config);
@@ -160,84 +168,87 @@ static void the_stop_signal_of_the_image_is_used(void **state)
 /* Adds a layer whose etc/passwd contains `text`, or that removes the file if `text` is NULL. */
 static void add_passwd_layer(const char *text, struct img_pack_result *ret)
 {
-	sw_autofree char *tmp = NULL, *split = NULL, *etc = NULL, *file = NULL;
+	sw_autofree char *layer_dir = NULL, *split_path = NULL, *etc = NULL, *file = NULL;
 	struct sw_error err;
 
-	assert_int_equal(img_store_create_tmp(images, &tmp, &err), 0);
-	etc = sw_asprintf("%s/etc", tmp);
+	assert_int_equal(img_store_create_tmp(image_store, &layer_dir, &err), 0);
+	etc = sw_asprintf("%s/etc", layer_dir);
 	file = sw_asprintf("%s/passwd", etc);
-	split = sw_asprintf("%s.split", tmp);
+	split_path = sw_asprintf("%s.split", layer_dir);
 	assert_int_equal(sw_mkdir_p(etc, 0755, &err), 0);
 	if (text != NULL)
 		assert_int_equal(sw_write_file_nosync(file, text, strlen(text), 0644, &err), 0);
 	else
 		assert_int_equal(mknod(file, S_IFCHR, 0), 0); /* an overlayfs whiteout */
-	assert_int_equal(img_pack(tmp, 0, split, NULL, NULL, ret, &err), 0);
-	assert_int_equal(img_store_add_layer(images, ret->diff_id, tmp, ret->size, &err), 0);
+	assert_int_equal(img_pack(layer_dir, 0, split_path, NULL, NULL, ret, &err), 0);
+	assert_int_equal(img_store_add_layer(image_store, ret->diff_id, layer_dir, ret->size, &err),
+			 0);
 }
 
 static void a_user_name_is_refused_if_an_upper_layer_removes_passwd(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/u", top), *overlay = NULL;
+	sw_autofree char *dir = sw_asprintf("%s/u", tmp_dir), *overlay_options = NULL;
 	struct img_pack_result lower, upper;
 	char *layers[3] = {NULL};
 	struct img_image layered = *image;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
-	const struct rt_prepare_args prepare = {.spec = &spec,
-						.dir = dir,
-						.files_dir = dir,
-						.shim = "/shim",
-						.cgroup_parent = "/swarm",
-						.images = images,
-						.image = &layered};
+	const struct rt_prepare_args args = {.spec = &spec,
+					     .dir = dir,
+					     .files_dir = dir,
+					     .shim = "/shim",
+					     .cgroup_parent = "/swarm",
+					     .images = image_store,
+					     .image = &layered};
 	struct sw_error err;
 
 	(void)state;
 	add_passwd_layer("app:x:1000:1000::/:\n", &lower);
 	add_passwd_layer(NULL, &upper);
-	assert_int_equal(img_store_layer_info(images, lower.diff_id, &layers[0], NULL, &err), 0);
+	assert_int_equal(img_store_layer_info(image_store, lower.diff_id, &layers[0], NULL, &err),
+			 0);
 	layered.layer_dirs = layers;
 	task.container = &container;
 	container.user = (char *)"app";
-	assert_int_equal(rt_prepare(&prepare, &overlay, &err), 0);
-	assert_int_equal(img_store_layer_info(images, upper.diff_id, &layers[1], NULL, &err), 0);
-	free(take_ptr(&overlay));
-	assert_int_equal(rt_prepare(&prepare, &overlay, &err), SW_EINVAL);
+	assert_int_equal(rt_prepare(&args, &overlay_options, &err), 0);
+	assert_int_equal(img_store_layer_info(image_store, upper.diff_id, &layers[1], NULL, &err),
+			 0);
+	free(take_ptr(&overlay_options));
+	assert_int_equal(rt_prepare(&args, &overlay_options, &err), SW_EINVAL);
 	free(layers[0]);
 	free(layers[1]);
 }
 
 /* Whether a new volume at /etc gets the image's passwd file. */
-static bool new_volume_is_filled(const struct rt_prepare_args *prepare, Pb__Mount *m,
-				 const char *name)
+static bool new_volume_is_filled(const struct rt_prepare_args *args, Pb__Mount *m, const char *name)
 {
-	sw_autofree char *overlay = NULL, *path = NULL;
+	sw_autofree char *overlay_options = NULL, *path = NULL;
 	struct sw_error err;
 
 	m->source = (char *)name;
-	if (rt_prepare(prepare, &overlay, &err) != 0)
+	if (rt_prepare(args, &overlay_options, &err) != 0)
 		fail_msg("%s", err.msg);
-	assert_int_equal(vol_use(prepare->volumes, name, NULL, "test", &path, &err), 0);
+	assert_int_equal(vol_use(args->volumes, name, NULL, "test", &path, &err), 0);
 	return !vol_is_empty(path);
 }
 
 static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/v", top), *volumes = sw_asprintf("%s/volumes", top);
+	sw_autofree char *dir = sw_asprintf("%s/v", tmp_dir),
+			 *volumes = sw_asprintf("%s/volumes", tmp_dir);
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__Mount m = PB__MOUNT__INIT, *mounts[] = {&m};
 	const struct rt_spec spec = {.id = "task", .image = "app:1", .task = &task, .netns = ""};
 	struct img_image with_etc = *image;
-	struct rt_prepare_args prepare = {.spec = &spec,
-					  .dir = dir,
-					  .files_dir = dir,
-					  .shim = "/shim",
-					  .cgroup_parent = "/swarm",
-					  .images = images,
-					  .image = &with_etc};
+	struct rt_prepare_args args = {.spec = &spec,
+				       .dir = dir,
+				       .files_dir = dir,
+				       .shim = "/shim",
+				       .cgroup_parent = "/swarm",
+				       .images = image_store,
+				       .image = &with_etc};
 	struct img_pack_result layer;
 	char *layers[2] = {NULL};
 	struct sw_error err;
@@ -248,25 +259,27 @@ static void a_new_volume_is_filled_from_the_image_unless_nocopy_is_set(void **st
 	if (mount("tmpfs", dir, "tmpfs", 0, NULL) != 0)
 		skip();
 	add_passwd_layer("root:x:0:0::/:\n", &layer);
-	assert_int_equal(img_store_layer_info(images, layer.diff_id, &layers[0], NULL, &err), 0);
-	assert_int_equal(vol_open(volumes, &prepare.volumes, &err), 0);
+	assert_int_equal(img_store_layer_info(image_store, layer.diff_id, &layers[0], NULL, &err),
+			 0);
+	assert_int_equal(vol_open(volumes, &args.volumes, &err), 0);
 	with_etc.layer_dirs = layers;
 	task.container = &container;
 	container.mounts = mounts;
 	container.n_mounts = 1;
 	m.type = PB__MOUNT_TYPE__MOUNT_VOLUME;
 	m.target = "/etc";
-	assert_true(new_volume_is_filled(&prepare, &m, "first"));
+	assert_true(new_volume_is_filled(&args, &m, "first"));
 	m.no_copy = true;
-	assert_false(new_volume_is_filled(&prepare, &m, "second"));
+	assert_false(new_volume_is_filled(&args, &m, "second"));
 	assert_int_equal(umount2(dir, MNT_DETACH), 0);
-	vol_close(prepare.volumes);
+	vol_close(args.volumes);
 	free(layers[0]);
 }
 
 static void a_filled_volume_has_the_owner_and_mode_of_the_image_folder(void **state)
 {
-	sw_autofree char *from = sw_asprintf("%s/from", top), *to = sw_asprintf("%s/to", top);
+	sw_autofree char *from = sw_asprintf("%s/from", tmp_dir),
+			 *to = sw_asprintf("%s/to", tmp_dir);
 	struct stat st;
 
 	(void)state;
@@ -291,76 +304,82 @@ static void assert_owner_and_mode(const char *dir, const char *name, unsigned ui
 
 static void secrets_are_read_only_and_have_their_owner_and_mode(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/s", top),
-			 *file = sw_asprintf("%s/config.json", dir),
-			 *files = sw_asprintf("%s/secrets", top), *overlay = NULL;
+	sw_autofree char *dir = sw_asprintf("%s/s", tmp_dir),
+			 *config_path = sw_asprintf("%s/config.json", dir),
+			 *files_dir = sw_asprintf("%s/secrets", tmp_dir), *overlay_options = NULL;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
-	struct rt_file secret = {"/run/secrets/key", "hush", 4, 5, 6, 04440};
+	struct rt_file secret = {.path = "/run/secrets/key",
+				 .data = "hush",
+				 .size = 4,
+				 .uid = 5,
+				 .gid = 6,
+				 .mode = 04440};
 	const struct rt_spec spec = {
 		.id = "task", .task = &task, .netns = "", .files = &secret, .n_files = 1};
-	const struct rt_prepare_args prepare = {.spec = &spec,
-						.dir = dir,
-						.files_dir = files,
-						.cgroup_parent = "/swarm",
-						.image = image};
+	const struct rt_prepare_args args = {.spec = &spec,
+					     .dir = dir,
+					     .files_dir = files_dir,
+					     .cgroup_parent = "/swarm",
+					     .image = image};
 	struct sw_error err;
 	json_t *config;
 
 	(void)state;
 	task.container = &container;
 	assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-	assert_int_equal(rt_prepare(&prepare, &overlay, &err), 0);
-	assert_owner_and_mode(files, ".", 0, 0, S_IFDIR | 0700);
-	assert_owner_and_mode(files, "0", 5, 6, S_IFREG | 0440);
-	config = json_load_file(file, 0, NULL);
+	assert_int_equal(rt_prepare(&args, &overlay_options, &err), 0);
+	assert_owner_and_mode(files_dir, ".", 0, 0, S_IFDIR | 0700);
+	assert_owner_and_mode(files_dir, "0", 5, 6, S_IFREG | 0440);
+	config = json_load_file(config_path, 0, NULL);
 	assert_string_equal(mount_mode(config, secret.path), "ro");
 	json_decref(config);
 	secret.path = "relative";
-	assert_int_equal(rt_prepare(&prepare, &overlay, &err), SW_EINVAL);
+	assert_int_equal(rt_prepare(&args, &overlay_options, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "file target \"relative\" is not absolute");
 }
 
 static void the_layers_of_an_image_must_fit_in_one_mount(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/layers", top), *overlay = NULL, *expected = NULL;
+	sw_autofree char *dir = sw_asprintf("%s/layers", tmp_dir), *overlay_options = NULL,
+			 *expected = NULL;
 	sw_autofree char *long_name = sw_asprintf("/%04000d", 0);
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
 	struct img_image layered = *image;
-	const struct rt_prepare_args prepare = {.spec = &spec,
-						.dir = dir,
-						.files_dir = dir,
-						.cgroup_parent = "/swarm",
-						.image = &layered};
+	const struct rt_prepare_args args = {.spec = &spec,
+					     .dir = dir,
+					     .files_dir = dir,
+					     .cgroup_parent = "/swarm",
+					     .image = &layered};
 
 	(void)state;
 	task.container = &container;
 	layered.layer_dirs = (char *[]){long_name, NULL};
-	assert_int_equal(rt_prepare(&prepare, &overlay, NULL), SW_ETOOBIG);
+	assert_int_equal(rt_prepare(&args, &overlay_options, NULL), SW_ETOOBIG);
 	layered.layer_dirs = (char *[]){"/bottom", "/top", NULL};
-	assert_int_equal(rt_prepare(&prepare, &overlay, NULL), 0);
-	assert_non_null(strstr(overlay, "lowerdir=/top:/bottom,"));
-	free(take_ptr(&overlay));
+	assert_int_equal(rt_prepare(&args, &overlay_options, NULL), 0);
+	assert_non_null(strstr(overlay_options, "lowerdir=/top:/bottom,"));
+	free(take_ptr(&overlay_options));
 	/* An overlay needs a lower folder even if the image has no layers. */
 	layered.layer_dirs = NULL;
-	assert_int_equal(rt_prepare(&prepare, &overlay, NULL), 0);
+	assert_int_equal(rt_prepare(&args, &overlay_options, NULL), 0);
 	expected = sw_asprintf(
 		"index=off,metacopy=off,lowerdir=%s/empty,upperdir=%s/upper,workdir=%s/work", dir,
 		dir, dir);
-	assert_string_equal(overlay, expected);
+	assert_string_equal(overlay_options, expected);
 }
 
 static void filling_a_volume_preserves_owners_modes_and_links(void **state)
 {
 	sw_autofree char
-		*from = sw_asprintf("%s/from", top),
-		*to = sw_asprintf("%s/to", top),
+		*from = sw_asprintf("%s/from", tmp_dir),
+		*to = sw_asprintf("%s/to", tmp_dir),
 		*script = sw_asprintf(
 			"cd %s && mkdir -p to from/d && cd from && echo x >d/f && ln -s d/f l && "
 			"chown -hR 5:6 d l && chmod 00710 d && chmod 4750 d/f",
-			top);
+			tmp_dir);
 	struct sw_error err;
 
 	(void)state;
@@ -373,9 +392,11 @@ static void filling_a_volume_preserves_owners_modes_and_links(void **state)
 
 static void only_anonymous_volumes_are_removed_with_their_container(void **state)
 {
-	sw_autofree char *dir = sw_asprintf("%s/own", top), *own = vol_anonymous_name("a", 0),
-			 *other = vol_anonymous_name("ab", 0), *outside = NULL;
-	const char *const uses[][2] = {{own, "a"}, {"named", "a"}, {other, "ab"}};
+	sw_autofree char *dir = sw_asprintf("%s/own", tmp_dir),
+			 *anonymous_a = vol_anonymous_name("a", 0),
+			 *anonymous_ab = vol_anonymous_name("ab", 0), *outside = NULL;
+	/* A volume, and the container that uses it. */
+	const char *const uses[][2] = {{anonymous_a, "a"}, {"named", "a"}, {anonymous_ab, "ab"}};
 	sw_autostrv char **remaining = NULL;
 	struct vol_store *store;
 	struct sw_error err;
@@ -390,41 +411,42 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 	}
 	vol_release(store, "a");
 	assert_int_equal(vol_remove_anonymous(store, "a", &err), 0);
-	assert_int_not_equal(vol_remove(store, other, &err), 0);
+	assert_int_not_equal(vol_remove(store, anonymous_ab, &err), 0);
 	assert_int_equal(vol_list(store, &remaining, &err), 0);
 	assert_int_equal(sw_strv_len(remaining), 2);
-	assert_false(sw_strv_has(remaining, own));
+	assert_false(sw_strv_has(remaining, anonymous_a));
 	vol_close(store);
 }
 
-static void hosts_and_resolver_files_are_mounted_only_if_given(void **state)
+static void hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them(void **state)
 {
 	(void)state;
-	for (int given = 0; given < 4; given++) {
-		sw_autofree char *dir = sw_asprintf("%s/etc%d", top, given),
-				 *file = sw_asprintf("%s/config.json", dir), *overlay = NULL;
+	for (int mask = 0; mask < 4; mask++) {
+		sw_autofree char *dir = sw_asprintf("%s/etc%d", tmp_dir, mask),
+				 *config_path = sw_asprintf("%s/config.json", dir),
+				 *overlay_options = NULL;
 		Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 		Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 		const struct rt_spec spec = {.id = "task",
 					     .image = "app:1",
 					     .task = &task,
 					     .netns = "",
-					     .hosts = given & 1 ? "hosts" : NULL,
-					     .resolv_conf = given & 2 ? "resolver" : NULL};
-		const struct rt_prepare_args prepare = {.spec = &spec,
-							.dir = dir,
-							.files_dir = dir,
-							.shim = "/shim",
-							.cgroup_parent = "/swarm",
-							.images = images,
-							.image = image};
+					     .hosts = mask & 1 ? "hosts" : NULL,
+					     .resolv_conf = mask & 2 ? "resolver" : NULL};
+		const struct rt_prepare_args args = {.spec = &spec,
+						     .dir = dir,
+						     .files_dir = dir,
+						     .shim = "/shim",
+						     .cgroup_parent = "/swarm",
+						     .images = image_store,
+						     .image = image};
 		struct sw_error err;
 		json_t *config;
 
 		task.container = &container;
 		assert_int_equal(sw_mkdir_p(dir, 0700, &err), 0);
-		assert_int_equal(rt_prepare(&prepare, &overlay, &err), 0);
-		config = json_load_file(file, 0, NULL);
+		assert_int_equal(rt_prepare(&args, &overlay_options, &err), 0);
+		config = json_load_file(config_path, 0, NULL);
 		assert_string_equal(mount_mode(config, "/etc/hosts"),
 				    spec.hosts != NULL ? "rw" : "none");
 		assert_string_equal(mount_mode(config, "/etc/resolv.conf"),
@@ -438,16 +460,17 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 {
 	(void)state;
 	for (int i = 0; i < 80; i++) {
-		sw_autofree char *diff_id = sw_asprintf("sha256:%064d", i), *tmp = NULL,
-				 *split = NULL, *file = NULL;
+		sw_autofree char *diff_id = sw_asprintf("sha256:%064d", i), *layer_dir = NULL,
+				 *split_path = NULL, *file = NULL;
 		struct sw_error err;
 
-		assert_int_equal(img_store_create_tmp(images, &tmp, &err), 0);
-		split = sw_asprintf("%s.split", tmp);
-		file = sw_asprintf("%s/file", tmp); /* a folder with content can't be replaced */
-		assert_int_equal(sw_write_file_nosync(split, "", 0, 0600, &err), 0);
+		assert_int_equal(img_store_create_tmp(image_store, &layer_dir, &err), 0);
+		split_path = sw_asprintf("%s.split", layer_dir);
+		/* With a file in each folder, reusing a folder's name would fail. */
+		file = sw_asprintf("%s/file", layer_dir);
+		assert_int_equal(sw_write_file_nosync(split_path, "", 0, 0600, &err), 0);
 		assert_int_equal(sw_write_file_nosync(file, "", 0, 0600, &err), 0);
-		assert_int_equal(img_store_add_layer(images, diff_id, tmp, 0, &err), 0);
+		assert_int_equal(img_store_add_layer(image_store, diff_id, layer_dir, 0, &err), 0);
 	}
 }
 
@@ -463,7 +486,7 @@ int main(void)
 		cmocka_unit_test(the_layers_of_an_image_must_fit_in_one_mount),
 		cmocka_unit_test(filling_a_volume_preserves_owners_modes_and_links),
 		cmocka_unit_test(only_anonymous_volumes_are_removed_with_their_container),
-		cmocka_unit_test(hosts_and_resolver_files_are_mounted_only_if_given),
+		cmocka_unit_test(hosts_and_resolver_files_are_mounted_only_if_the_spec_has_them),
 		cmocka_unit_test(each_of_many_layers_gets_a_separate_folder),
 	};
 

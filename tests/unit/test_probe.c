@@ -11,24 +11,24 @@
 
 #include <cmocka.h>
 
-enum { TASKS = 40, MAX_CONCURRENT = 32 };
+enum { N_TASKS = 40, MAX_CONCURRENT = 32 };
 
 /*
- * Each test has its own world. Probes are never freed, so the worlds are static, where the leak
- * sanitizer can reach them.
+ * Each test has its own fixture. A struct probes is never freed, so the fixtures are static, which
+ * keeps the leak sanitizer from reporting it.
  */
-static struct world {
+static struct fixture {
 	uv_loop_t loop;
 	struct sw_rand rand;
 	struct probes *probes;
-	struct task tasks[TASKS];
-	unsigned started, changes;
-	char text[512];    /* of the last change */
-	rt_exec_done done; /* callback of the last check */
-	void *ctx;
-} worlds[3], *world;
+	struct task tasks[N_TASKS];
+	unsigned n_started, n_reports; /* checks started, and calls of task_report_health */
+	char health_text[512];         /* from the last report */
+	rt_exec_done check_done;       /* the callback of the check that started last */
+	void *check_ctx;               /* its argument, which is the task */
+} fixtures[3], *fixture;
 
-/* ---- containers ---- */
+/* ---- stubs for the container runtime and the tasks ---- */
 
 const struct rt_health *rt_health(const struct rt_container *c)
 {
@@ -47,9 +47,9 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 	    void *ctx, struct rt_exec **ret, struct sw_error *err)
 {
 	(void)c, (void)argv, (void)timeout_ms, (void)err;
-	world->started++;
-	world->done = done;
-	world->ctx = ctx;
+	fixture->n_started++;
+	fixture->check_done = done;
+	fixture->check_ctx = ctx;
 	*ret = (struct rt_exec *)ctx;
 	return 0;
 }
@@ -62,14 +62,14 @@ void rt_exec_cancel(struct rt_exec *e)
 struct probes *tasks_probes(const struct tasks *tasks)
 {
 	(void)tasks;
-	return world->probes;
+	return fixture->probes;
 }
 
 void task_report_health(struct task *t, const char *text)
 {
 	(void)t;
-	snprintf(world->text, sizeof world->text, "%s", text);
-	world->changes++;
+	snprintf(fixture->health_text, sizeof fixture->health_text, "%s", text);
+	fixture->n_reports++;
 }
 
 /* ---- the tests ---- */
@@ -80,14 +80,14 @@ static int setup(void **state)
 	static Pb__Revision revision = {.task = &spec};
 
 	(void)state;
-	world = world == NULL ? worlds : world + 1;
-	sw_rand_init(&world->rand, 1);
-	uv_loop_init(&world->loop);
-	world->probes = probes_new(&world->loop, &world->rand);
-	for (unsigned i = 0; i < TASKS; i++) {
-		world->tasks[i].id = i + 1;
-		world->tasks[i].revision = &revision;
-		probes_begin(world->probes, &world->tasks[i], false);
+	fixture = fixture == NULL ? fixtures : fixture + 1;
+	sw_rand_init(&fixture->rand, 1);
+	uv_loop_init(&fixture->loop);
+	fixture->probes = probes_new(&fixture->loop, &fixture->rand);
+	for (unsigned i = 0; i < N_TASKS; i++) {
+		fixture->tasks[i].id = i + 1;
+		fixture->tasks[i].revision = &revision;
+		probes_begin(fixture->probes, &fixture->tasks[i], false);
 	}
 	return 0;
 }
@@ -95,8 +95,8 @@ static int setup(void **state)
 /* Runs the loop until no more checks can start, and returns how many have started so far. */
 static unsigned run_loop(void)
 {
-	uv_run(&world->loop, UV_RUN_DEFAULT);
-	return world->started;
+	uv_run(&fixture->loop, UV_RUN_DEFAULT);
+	return fixture->n_started;
 }
 
 static void concurrent_probes_are_limited(void **state)
@@ -105,8 +105,8 @@ static void concurrent_probes_are_limited(void **state)
 
 	(void)state;
 	assert_int_equal(run_loop(), MAX_CONCURRENT);
-	world->done(&success, world->ctx);
-	assert_int_equal(world->changes, 1);
+	fixture->check_done(&success, fixture->check_ctx);
+	assert_int_equal(fixture->n_reports, 1);
 	assert_int_equal(run_loop(), MAX_CONCURRENT + 1);
 }
 
@@ -128,21 +128,21 @@ static void the_output_of_a_failed_check_becomes_one_short_line(void **state)
 	(void)state;
 	run_loop();
 	for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-		world->done(&rows[i].result, &world->tasks[i]);
-		assert_string_equal(world->text, rows[i].text);
+		fixture->check_done(&rows[i].result, &fixture->tasks[i]);
+		assert_string_equal(fixture->health_text, rows[i].text);
 	}
 	memset(verbose.output, 'x', 401);
-	world->done(&verbose, world->ctx);
-	assert_int_equal(strlen(world->text), 400);
+	fixture->check_done(&verbose, fixture->check_ctx);
+	assert_int_equal(strlen(fixture->health_text), 400);
 }
 
-static void a_task_that_ends_frees_its_probe_slot(void **state)
+static void a_task_that_ends_makes_room_for_another_probe(void **state)
 {
 	(void)state;
 	assert_int_equal(run_loop(), MAX_CONCURRENT);
-	probes_end(world->probes, world->ctx);
+	probes_end(fixture->probes, fixture->check_ctx);
 	assert_int_equal(run_loop(), MAX_CONCURRENT + 1);
-	assert_int_equal(world->changes, 0);
+	assert_int_equal(fixture->n_reports, 0);
 }
 
 int main(void)
@@ -150,7 +150,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(concurrent_probes_are_limited, setup),
 		cmocka_unit_test_setup(the_output_of_a_failed_check_becomes_one_short_line, setup),
-		cmocka_unit_test_setup(a_task_that_ends_frees_its_probe_slot, setup),
+		cmocka_unit_test_setup(a_task_that_ends_makes_room_for_another_probe, setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,7 +15,8 @@
 
 #include <cmocka.h>
 
-static pid_t run_script(const char *script, const int *fds, size_t n)
+/* Starts a shell whose descriptor i is our fds[i], or /dev/null for -1. Does not wait for it. */
+static pid_t spawn_script(const char *script, const int *fds, size_t n)
 {
 	char *argv[] = {(char *)"sh", (char *)"-c", (char *)script, NULL};
 	struct sw_error err;
@@ -33,7 +34,7 @@ static void read_output(const char *script, char *out, size_t size)
 	pid_t pid;
 
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
-	pid = run_script(script, (const int[]){-1, -1, -1, fds[1]}, 4);
+	pid = spawn_script(script, (const int[]){-1, -1, -1, fds[1]}, 4);
 	close(fds[1]);
 	n = read(fds[0], out, size - 1);
 	out[n > 0 ? n : 0] = 0;
@@ -46,26 +47,26 @@ static void read_output(const char *script, char *out, size_t size)
 static void only_the_listed_descriptors_are_inherited(void **state)
 {
 	/* This descriptor lacks O_CLOEXEC, like those of some libraries. */
-	int forgotten = open("/dev/zero", O_RDONLY);
+	int unlisted_fd = open("/dev/zero", O_RDONLY);
 	char out[4096];
 
 	(void)state;
-	assert_int_equal(fcntl(forgotten, F_DUPFD, 50), 50);
+	assert_int_equal(fcntl(unlisted_fd, F_DUPFD, 50), 50);
 	read_output("ls -l /proc/$$/fd >&3", out, sizeof out);
 	assert_non_null(strstr(out, "/dev/null"));
 	assert_null(strstr(out, "/dev/zero"));
-	close(forgotten);
+	close(unlisted_fd);
 	close(50);
 }
 
-static void streams_that_are_not_given_are_the_null_device(void **state)
+static void standard_streams_default_to_dev_null(void **state)
 {
 	static const char script[] =
 		"for i in 0 1 2; do [ /proc/$$/fd/$i -ef /dev/null ] || exit 1; done";
 
 	(void)state;
-	assert_int_equal(sw_child_wait(run_script(script, NULL, 0)), 0);
-	assert_int_equal(sw_child_wait(run_script(script, (const int[]){-1}, 1)), 0);
+	assert_int_equal(sw_child_wait(spawn_script(script, NULL, 0)), 0);
+	assert_int_equal(sw_child_wait(spawn_script(script, (const int[]){-1}, 1)), 0);
 }
 
 static void a_closed_descriptor_is_an_error(void **state)
@@ -105,7 +106,7 @@ static void descriptors_can_be_swapped(void **state)
 	open_high_pipe(b);
 	assert_int_equal(dup3(a[1], 3, O_CLOEXEC), 3);
 	assert_int_equal(dup3(b[1], 4, O_CLOEXEC), 4);
-	pid = run_script("printf b >&3; printf a >&4", (const int[]){-1, -1, -1, 4, 3}, 5);
+	pid = spawn_script("printf b >&3; printf a >&4", (const int[]){-1, -1, -1, 4, 3}, 5);
 	assert_int_equal(sw_child_wait(pid), 0);
 	assert_int_equal(read(a[0], &byte, 1), 1);
 	assert_int_equal(byte, 'a');
@@ -120,14 +121,14 @@ static void descriptors_can_be_swapped(void **state)
 
 static void ignored_and_blocked_signals_are_reset(void **state)
 {
-	sigset_t pipe_only;
+	sigset_t sigpipe_set;
 	char out[200];
 
 	(void)state;
 	signal(SIGPIPE, SIG_IGN);
-	sigemptyset(&pipe_only);
-	sigaddset(&pipe_only, SIGPIPE);
-	sigprocmask(SIG_BLOCK, &pipe_only, NULL);
+	sigemptyset(&sigpipe_set);
+	sigaddset(&sigpipe_set, SIGPIPE);
+	sigprocmask(SIG_BLOCK, &sigpipe_set, NULL);
 	read_output("kill -PIPE $$; echo survived >&3", out, sizeof out);
 	assert_string_equal(out, "");
 }
@@ -154,9 +155,9 @@ static void an_attached_program_stays_in_our_session(void **state)
 static void the_status_is_the_exit_code_or_the_signal(void **state)
 {
 	(void)state;
-	assert_int_equal(sw_child_wait(run_script("exit 0", NULL, 0)), 0);
-	assert_int_equal(sw_child_wait(run_script("exit 7", NULL, 0)), 7);
-	assert_int_equal(sw_child_wait(run_script("kill -TERM $$", NULL, 0)), 128 + SIGTERM);
+	assert_int_equal(sw_child_wait(spawn_script("exit 0", NULL, 0)), 0);
+	assert_int_equal(sw_child_wait(spawn_script("exit 7", NULL, 0)), 7);
+	assert_int_equal(sw_child_wait(spawn_script("kill -TERM $$", NULL, 0)), 128 + SIGTERM);
 }
 
 static void a_missing_program_is_an_error(void **state)
@@ -174,8 +175,8 @@ static void a_missing_program_is_an_error(void **state)
 
 static void a_status_can_be_read_without_waiting(void **state)
 {
-	pid_t pid = run_script("exec sleep 60", NULL, 0);
-	int status = -7;
+	pid_t pid = spawn_script("exec sleep 60", NULL, 0);
+	int status = -7; /* a sentinel */
 
 	(void)state;
 	assert_false(sw_child_try_wait(pid, &status));
@@ -188,108 +189,108 @@ static void a_status_can_be_read_without_waiting(void **state)
 
 /* ---- watching ---- */
 
-enum { MANY = 100 };
+enum { N_CHILDREN = 100 };
 
 struct watched {
 	struct sw_child child;
 	int status;
-	unsigned exits;
+	unsigned n_exits;
 };
 
-struct world {
+struct fixture {
 	uv_loop_t loop;
 	struct sw_closer closer;
-	struct watched watched[MANY];
+	struct watched watched[N_CHILDREN];
 	bool closed;
 };
 
 static void watched_on_end(struct sw_child *c, int status)
 {
-	struct watched *w = container_of(c, struct watched, child);
+	struct watched *watched = container_of(c, struct watched, child);
 
-	w->status = status;
-	w->exits++;
+	watched->status = status;
+	watched->n_exits++;
 }
 
-static void world_on_closed(struct sw_closer *closer)
+static void fixture_on_closed(struct sw_closer *closer)
 {
-	container_of(closer, struct world, closer)->closed = true;
+	container_of(closer, struct fixture, closer)->closed = true;
 }
 
-/* Runs the loop until no handle is open, then frees the world. */
-static void world_free(struct world *w)
+/* Runs the loop until no handle is open, then frees the fixture. */
+static void fixture_free(struct fixture *f)
 {
-	sw_closer_close(&w->closer, world_on_closed);
-	uv_run(&w->loop, UV_RUN_DEFAULT);
-	assert_true(w->closed);
+	sw_closer_close(&f->closer, fixture_on_closed);
+	uv_run(&f->loop, UV_RUN_DEFAULT);
+	assert_true(f->closed);
 	assert_int_equal(waitpid(-1, NULL, WNOHANG), -1); /* all were reaped */
-	assert_int_equal(uv_loop_close(&w->loop), 0);
-	free(w);
+	assert_int_equal(uv_loop_close(&f->loop), 0);
+	free(f);
 }
 
-static struct world *world_new(void)
+static struct fixture *fixture_new(void)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 
-	assert_int_equal(uv_loop_init(&w->loop), 0);
-	return w;
+	assert_int_equal(uv_loop_init(&f->loop), 0);
+	return f;
 }
 
 static void simultaneous_exits_are_each_reported_once(void **state)
 {
-	struct world *w = world_new();
+	struct fixture *f = fixture_new();
 
 	(void)state;
-	for (int i = 0; i < MANY; i++) {
+	for (int i = 0; i < N_CHILDREN; i++) {
 		sw_autofree char *script = sw_asprintf(i % 10 == 9 ? "kill -9 $$" : "exit %d", i);
 
-		assert_true(sw_child_watch(&w->watched[i].child, &w->loop, &w->closer,
-					   run_script(script, NULL, 0), watched_on_end));
+		assert_true(sw_child_watch(&f->watched[i].child, &f->loop, &f->closer,
+					   spawn_script(script, NULL, 0), watched_on_end));
 	}
-	uv_run(&w->loop, UV_RUN_DEFAULT);
-	for (int i = 0; i < MANY; i++) {
-		assert_int_equal(w->watched[i].exits, 1);
-		assert_int_equal(w->watched[i].status, i % 10 == 9 ? 128 + SIGKILL : i);
-		assert_false(sw_child_is_watched(&w->watched[i].child));
+	uv_run(&f->loop, UV_RUN_DEFAULT);
+	for (int i = 0; i < N_CHILDREN; i++) {
+		assert_int_equal(f->watched[i].n_exits, 1);
+		assert_int_equal(f->watched[i].status, i % 10 == 9 ? 128 + SIGKILL : i);
+		assert_false(sw_child_is_watched(&f->watched[i].child));
 	}
-	world_free(w);
+	fixture_free(f);
 }
 
 static void rewatch_on_end(struct sw_child *c, int status)
 {
-	struct watched *w = container_of(c, struct watched, child);
+	struct watched *watched = container_of(c, struct watched, child);
 
 	watched_on_end(c, status);
-	if (w->exits < 3)
+	if (watched->n_exits < 3)
 		assert_true(sw_child_watch(c, c->poll.loop, c->closer,
-					   run_script("exit 5", NULL, 0), rewatch_on_end));
+					   spawn_script("exit 5", NULL, 0), rewatch_on_end));
 }
 
 static void the_exit_callback_may_watch_another_process(void **state)
 {
-	struct world *w = world_new();
-	struct watched *watched = &w->watched[0];
+	struct fixture *f = fixture_new();
+	struct watched *watched = &f->watched[0];
 
 	(void)state;
-	assert_true(sw_child_watch(&watched->child, &w->loop, &w->closer,
-				   run_script("exit 4", NULL, 0), rewatch_on_end));
-	uv_run(&w->loop, UV_RUN_DEFAULT);
-	assert_int_equal(watched->exits, 3);
+	assert_true(sw_child_watch(&watched->child, &f->loop, &f->closer,
+				   spawn_script("exit 4", NULL, 0), rewatch_on_end));
+	uv_run(&f->loop, UV_RUN_DEFAULT);
+	assert_int_equal(watched->n_exits, 3);
 	assert_int_equal(watched->status, 5);
-	world_free(w);
+	fixture_free(f);
 }
 
 static void a_reaped_process_cannot_be_watched(void **state)
 {
-	struct world *w = world_new();
-	pid_t pid = run_script("exit 0", NULL, 0);
+	struct fixture *f = fixture_new();
+	pid_t pid = spawn_script("exit 0", NULL, 0);
 
 	(void)state;
 	assert_int_equal(sw_child_wait(pid), 0);
 	assert_false(
-		sw_child_watch(&w->watched[0].child, &w->loop, &w->closer, pid, watched_on_end));
-	assert_false(sw_child_watch(&w->watched[0].child, &w->loop, &w->closer, 0, watched_on_end));
-	world_free(w);
+		sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, watched_on_end));
+	assert_false(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, 0, watched_on_end));
+	fixture_free(f);
 }
 
 static void a_sibling_is_in_the_folder_of_this_program(void **state)
@@ -304,24 +305,24 @@ static void a_sibling_is_in_the_folder_of_this_program(void **state)
 /* The shell's child outlives it, and is then adopted by another process. */
 static void the_status_is_unknown_if_the_process_is_not_our_child(void **state)
 {
-	struct world *w = world_new();
+	struct fixture *f = fixture_new();
 	char out[40];
 
 	(void)state;
 	read_output("sleep 60 >/dev/null 2>&1 3>&- & echo $! >&3", out, sizeof out);
-	assert_true(sw_child_watch(&w->watched[0].child, &w->loop, &w->closer, atoi(out),
+	assert_true(sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, atoi(out),
 				   watched_on_end));
 	kill(atoi(out), SIGKILL);
-	uv_run(&w->loop, UV_RUN_DEFAULT);
-	assert_int_equal(w->watched[0].exits, 1);
-	assert_int_equal(w->watched[0].status, -1);
-	world_free(w);
+	uv_run(&f->loop, UV_RUN_DEFAULT);
+	assert_int_equal(f->watched[0].n_exits, 1);
+	assert_int_equal(f->watched[0].status, -1);
+	fixture_free(f);
 }
 
 static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
 {
 	char *argv[] = {(char *)"sleep", (char *)"60", NULL};
-	struct world *w = world_new();
+	struct fixture *f = fixture_new();
 	int pidfd;
 	pid_t pid;
 
@@ -329,17 +330,18 @@ static void a_group_leader_is_watched_without_leaking_descriptors(void **state)
 	assert_int_equal(sw_spawn_group(argv, (const int[]){2}, 1, &pid, NULL), 0);
 	assert_int_equal(getsid(pid), getsid(0));
 	assert_true(
-		sw_child_watch(&w->watched[0].child, &w->loop, &w->closer, pid, watched_on_end));
-	pidfd = w->watched[0].child.pidfd;
+		sw_child_watch(&f->watched[0].child, &f->loop, &f->closer, pid, watched_on_end));
+	pidfd = f->watched[0].child.pidfd;
 	assert_true(pidfd > STDERR_FILENO);
 	assert_int_equal(kill(-pid, SIGKILL), 0);
-	world_free(w);
+	fixture_free(f);
 	assert_int_equal(fcntl(pidfd, F_GETFD), -1);
 }
 
 static void the_first_executable_on_the_path_is_found(void **state)
 {
-	sw_autofree char *path = sw_strdup(getenv("PATH") ?: ""), *first = NULL, *fallback = NULL;
+	sw_autofree char *saved_path = sw_strdup(getenv("PATH") ?: ""), *first = NULL,
+			 *fallback = NULL;
 
 	(void)state;
 	setenv("PATH", "/etc:/bin/.:/bin", 1);
@@ -349,14 +351,14 @@ static void the_first_executable_on_the_path_is_found(void **state)
 	unsetenv("PATH");
 	fallback = sw_find_program("sh");
 	assert_non_null(fallback);
-	setenv("PATH", path, 1);
+	setenv("PATH", saved_path, 1);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_the_listed_descriptors_are_inherited),
-		cmocka_unit_test(streams_that_are_not_given_are_the_null_device),
+		cmocka_unit_test(standard_streams_default_to_dev_null),
 		cmocka_unit_test(a_closed_descriptor_is_an_error),
 		cmocka_unit_test(descriptors_can_be_swapped),
 		cmocka_unit_test(ignored_and_blocked_signals_are_reset),

@@ -22,20 +22,20 @@
 
 #include <cmocka.h>
 
-#define NAME "localhost:1/team/app:1" /* nothing listens there */
-enum { NOISE_SIZE = 4 << 20, LAYER_MAX = NOISE_SIZE + (1 << 20), NODES = 3 };
+#define IMAGE_NAME "localhost:1/team/app:1" /* nothing listens there */
+enum { NOISE_SIZE = 4 << 20, LAYER_MAX = NOISE_SIZE + (1 << 20), MAX_NODES = 3 };
 
 static struct {
-	char top[64];
+	char tmp_dir[64];
 	struct sw_buf layer;
 	struct img_pack_result packed;
 	char *config;
 	bool from_registry;    /* the image came from a registry, not from a build */
-	bool forged;           /* the nodes send an altered configuration */
-	char *name, *manifest; /* if NULL, NAME is pulled without a digest */
+	bool forged_by_all;    /* every node sends an altered configuration */
+	char *name, *manifest; /* if NULL: IMAGE_NAME, and no manifest */
 	const char *forger;    /* if set, only this node sends an altered configuration */
 	struct img_store *store;
-	/* the nodes */
+	/* The nodes are named "a", "b" and "c". */
 	struct node {
 		unsigned good_calls;    /* this many calls succeed first */
 		unsigned failing_calls; /* then this many calls fail */
@@ -45,12 +45,12 @@ static struct {
 		/* a failing call reports a shutdown instead of disconnecting */
 		bool shuts_down;
 		unsigned calls;
-		int64_t sent;
-	} node[NODES];
+		int64_t bytes_sent;
+	} nodes[MAX_NODES];
 	size_t n_nodes;
-	atomic_bool stalled;
-	struct sw_buf blamed;
-} world;
+	atomic_bool stalled;  /* a node's call is hanging */
+	struct sw_buf blamed; /* the nodes reported for corrupt data; "?" for an unknown sender */
+} fixture;
 
 static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
@@ -59,21 +59,22 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 static void make_layer(void)
 {
-	sw_autofree char *dir = sw_asprintf("%s/files", world.top);
+	sw_autofree char *dir = sw_asprintf("%s/files", fixture.tmp_dir);
 	sw_autofree char *path = sw_asprintf("%s/noise", dir), *noise = sw_alloc(NOISE_SIZE);
 	struct sw_error err;
-	uint32_t x = 1;
+	uint32_t seed = 1;
 
 	for (size_t i = 0; i < NOISE_SIZE; i++)
-		noise[i] = (char)((x = x * 1664525u + 1013904223u) >> 24);
+		noise[i] = (char)((seed = seed * 1664525u + 1013904223u) >> 24);
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(sw_write_file_nosync(path, noise, NOISE_SIZE, 0644, &err), 0);
-	world.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
-	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &world.layer, &world.packed, &err), 0);
-	world.config =
+	fixture.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
+	assert_int_equal(img_pack(dir, 0, NULL, buf_sink, &fixture.layer, &fixture.packed, &err),
+			 0);
+	fixture.config =
 		sw_asprintf("{\"architecture\":\"amd64\",\"os\":\"linux\",\"rootfs\":{\"type\":"
 			    "\"layers\",\"diff_ids\":[\"%s\"]}}",
-			    world.packed.diff_id);
+			    fixture.packed.diff_id);
 }
 
 static int setup(void **state)
@@ -86,14 +87,14 @@ static int setup(void **state)
 		printf("skipped: layers need root\n");
 		exit(77);
 	}
-	memset(&world, 0, sizeof world);
-	snprintf(world.top, sizeof world.top, "/tmp/test_pull.XXXXXX");
-	if (mkdtemp(world.top) == NULL)
+	memset(&fixture, 0, sizeof fixture);
+	snprintf(fixture.tmp_dir, sizeof fixture.tmp_dir, "/tmp/test_pull.XXXXXX");
+	if (mkdtemp(fixture.tmp_dir) == NULL)
 		return -1;
 	make_layer();
-	world.blamed = (struct sw_buf)SW_BUF_INIT(1000);
-	dir = sw_asprintf("%s/store", world.top);
-	return img_store_open(dir, &world.store, &err);
+	fixture.blamed = (struct sw_buf)SW_BUF_INIT(1000);
+	dir = sw_asprintf("%s/store", fixture.tmp_dir);
+	return img_store_open(dir, &fixture.store, &err);
 }
 
 static int teardown(void **state)
@@ -101,13 +102,13 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	img_store_close(world.store);
-	sw_buf_fini(&world.layer);
-	sw_buf_fini(&world.blamed);
-	free(world.config);
-	free(world.name);
-	free(world.manifest);
-	return sw_remove_tree(world.top, &err);
+	img_store_close(fixture.store);
+	sw_buf_fini(&fixture.layer);
+	sw_buf_fini(&fixture.blamed);
+	free(fixture.config);
+	free(fixture.name);
+	free(fixture.manifest);
+	return sw_remove_tree(fixture.tmp_dir, &err);
 }
 
 /* ---- the nodes ---- */
@@ -118,9 +119,10 @@ static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
 	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)ctx, (void)name, (void)cancel, (void)err;
-	*ret = (struct img_location){.local = !world.from_registry};
-	ret->id = sw_asprintf("sha256:%s", sw_sha256_hex(world.config, strlen(world.config), hex));
-	for (size_t i = 0; i < world.n_nodes; i++) {
+	*ret = (struct img_location){.local = !fixture.from_registry};
+	ret->id = sw_asprintf("sha256:%s",
+			      sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
+	for (size_t i = 0; i < fixture.n_nodes; i++) {
 		char peer[] = {(char)('a' + i), 0};
 
 		ret->peers = sw_strv_add(ret->peers, peer);
@@ -128,17 +130,18 @@ static int fake_find(void *ctx, const char *name, const atomic_bool *cancel,
 	return 0;
 }
 
-static int fake_documents(void *ctx, const char *peer, const char *id, const atomic_bool *cancel,
-			  char **ret_config, size_t *ret_config_n, char **ret_manifest,
-			  size_t *ret_manifest_n, struct sw_error *err)
+static int fake_get_documents(void *ctx, const char *peer, const char *id,
+			      const atomic_bool *cancel, char **ret_config, size_t *ret_config_len,
+			      char **ret_manifest, size_t *ret_manifest_len, struct sw_error *err)
 {
-	bool forged = world.forged || (world.forger != NULL && sw_streq(peer, world.forger));
+	bool forged =
+		fixture.forged_by_all || (fixture.forger != NULL && sw_streq(peer, fixture.forger));
 
 	(void)ctx, (void)id, (void)cancel, (void)err;
-	*ret_config = sw_asprintf("%s%s", world.config, forged ? " " : "");
-	*ret_config_n = strlen(*ret_config);
-	*ret_manifest = sw_strdup(world.manifest);
-	*ret_manifest_n = world.manifest != NULL ? strlen(world.manifest) : 0;
+	*ret_config = sw_asprintf("%s%s", fixture.config, forged ? " " : "");
+	*ret_config_len = strlen(*ret_config);
+	*ret_manifest = sw_strdup(fixture.manifest);
+	*ret_manifest_len = fixture.manifest != NULL ? strlen(fixture.manifest) : 0;
 	return 0;
 }
 
@@ -146,29 +149,29 @@ static int fake_documents(void *ctx, const char *peer, const char *id, const ato
 static int send_range(struct node *node, int64_t from, int64_t to, img_sink sink, void *ctx,
 		      struct sw_error *err)
 {
-	enum { PIECE = 100000 };
+	enum { PIECE_SIZE = 100000 };
 	int rc = 0;
 
 	for (int64_t offset = from, length; rc == 0 && offset < to; offset += length) {
-		sw_autofree char *piece = sw_alloc(PIECE);
+		sw_autofree char *piece = sw_alloc(PIECE_SIZE);
 
-		length = to - offset < PIECE ? to - offset : PIECE;
-		memcpy(piece, world.layer.data + offset, (size_t)length);
+		length = to - offset < PIECE_SIZE ? to - offset : PIECE_SIZE;
+		memcpy(piece, fixture.layer.data + offset, (size_t)length);
 		if (node->corrupt_at >= offset && node->corrupt_at < offset + length &&
 		    node->corrupt_at != 0)
 			piece[node->corrupt_at - offset] ^= 1;
 		rc = sink(ctx, piece, (size_t)length, err);
-		node->sent += length;
+		node->bytes_sent += length;
 	}
 	return rc;
 }
 
-static int fake_layer(void *ctx, const char *peer, const char *diff_id, int64_t from,
-		      const atomic_bool *cancel, img_sink sink, void *sink_ctx,
-		      struct sw_error *err)
+static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int64_t from,
+			  const atomic_bool *cancel, img_sink sink, void *sink_ctx,
+			  struct sw_error *err)
 {
-	struct node *node = &world.node[*peer - 'a'];
-	int64_t size = (int64_t)world.layer.len;
+	struct node *node = &fixture.nodes[*peer - 'a'];
+	int64_t size = (int64_t)fixture.layer.len;
 	bool fails = node->calls >= node->good_calls &&
 		     node->calls < node->good_calls + node->failing_calls;
 	int rc =
@@ -180,7 +183,7 @@ static int fake_layer(void *ctx, const char *peer, const char *diff_id, int64_t 
 	node->calls++;
 	if (rc < 0 || !fails)
 		return rc;
-	atomic_store(&world.stalled, node->stalls);
+	atomic_store(&fixture.stalled, node->stalls);
 	while (node->stalls && !atomic_load(cancel))
 		(void)poll(NULL, 0, 1);
 	return node->stalls || node->shuts_down
@@ -192,9 +195,9 @@ static void peers_on_corrupt_layer(void *ctx, const char *peer, const char *diff
 				   const struct sw_error *err)
 {
 	(void)ctx;
-	assert_string_equal(diff_id, world.packed.diff_id);
+	assert_string_equal(diff_id, fixture.packed.diff_id);
 	assert_int_not_equal(err->code, 0);
-	sw_buf_adds(&world.blamed, peer != NULL ? peer : "?");
+	sw_buf_adds(&fixture.blamed, peer != NULL ? peer : "?");
 }
 
 /* ---- the pull ---- */
@@ -224,12 +227,13 @@ static void begin_close(struct pull_state *ps)
 static void poll_timer_on_tick(uv_timer_t *t)
 {
 	struct pull_state *ps = t->data;
-	unsigned done, total;
+	unsigned layers_done, layers_total;
 
-	if (!atomic_load(&world.stalled))
+	if (!atomic_load(&fixture.stalled))
 		return;
-	assert_false(img_pull_progress(ps->puller, NULL, &done, &total));
-	assert_true(img_pull_progress(ps->puller, ps, &done, &total) && done == 0 && total == 1);
+	assert_false(img_pull_progress(ps->puller, NULL, &layers_done, &layers_total));
+	assert_true(img_pull_progress(ps->puller, ps, &layers_done, &layers_total) &&
+		    layers_done == 0 && layers_total == 1);
 	begin_close(ps);
 }
 
@@ -244,22 +248,22 @@ static void pull_on_done(struct img_pull *p, const char *id, const struct sw_err
 }
 
 /* Runs a pull. If a node stalls, the puller is closed, as when an agent is stopped. */
-static struct sw_error pull(void)
+static struct sw_error run_pull(void)
 {
-	const struct img_peers peers = {fake_find, fake_documents, fake_layer,
+	const struct img_peers peers = {fake_find, fake_get_documents, fake_get_layer,
 					peers_on_corrupt_layer, NULL};
 	const struct img_puller_options options = {.peers = &peers};
 	struct pull_state ps = {0};
 	struct sw_error err;
 
-	atomic_store(&world.stalled, false);
+	atomic_store(&fixture.stalled, false);
 	assert_int_equal(uv_loop_init(&ps.loop), 0);
-	ps.puller = img_puller_new(&ps.loop, world.store, &options);
+	ps.puller = img_puller_new(&ps.loop, fixture.store, &options);
 	uv_timer_init(&ps.loop, &ps.poll_timer);
 	ps.poll_timer.data = &ps;
 	uv_timer_start(&ps.poll_timer, poll_timer_on_tick, 1, 1);
-	assert_int_equal(img_pull(ps.puller, world.name != NULL ? world.name : NAME, REGISTRY_AUTH,
-				  pull_on_done, &ps, &err),
+	assert_int_equal(img_pull(ps.puller, fixture.name != NULL ? fixture.name : IMAGE_NAME,
+				  REGISTRY_AUTH, pull_on_done, &ps, &err),
 			 0);
 	uv_run(&ps.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&ps.loop), 0);
@@ -268,22 +272,22 @@ static struct sw_error pull(void)
 
 /* ---- concurrent pulls ---- */
 
-struct shared_pulls {
+struct concurrent_pulls {
 	struct pull_state state;
-	struct img_pull *pull[4];
-	size_t n;
+	struct img_pull *finished[4]; /* the pull that each callback reported, in order */
+	size_t n_finished;
 };
 
-static void shared_pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err,
-				void *ctx)
+static void concurrent_pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err,
+				    void *ctx)
 {
-	struct shared_pulls *shared = ctx;
+	struct concurrent_pulls *pulls = ctx;
 
 	(void)id;
 	assert_non_null(err);
-	shared->pull[shared->n++] = p;
-	if (shared->n == SW_COUNT(shared->pull))
-		begin_close(&shared->state);
+	pulls->finished[pulls->n_finished++] = p;
+	if (pulls->n_finished == SW_COUNT(pulls->finished))
+		begin_close(&pulls->state);
 }
 
 /* A user must not obtain a private image through another user's credentials. */
@@ -291,24 +295,24 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 {
 	static const char *const auth[] = {NULL, "YTpi", "YTpi", "Yzpk"};
 	const struct img_puller_options options = {0};
-	struct shared_pulls shared = {0};
+	struct concurrent_pulls pulls = {0};
 	struct sw_error err;
-	size_t boundaries = 0;
+	size_t n_boundaries = 0;
 
 	(void)state;
-	assert_int_equal(uv_loop_init(&shared.state.loop), 0);
-	uv_timer_init(&shared.state.loop, &shared.state.poll_timer);
-	shared.state.puller = img_puller_new(&shared.state.loop, world.store, &options);
+	assert_int_equal(uv_loop_init(&pulls.state.loop), 0);
+	uv_timer_init(&pulls.state.loop, &pulls.state.poll_timer);
+	pulls.state.puller = img_puller_new(&pulls.state.loop, fixture.store, &options);
 	for (size_t i = 0; i < SW_COUNT(auth); i++)
-		assert_int_equal(img_pull(shared.state.puller, NAME, auth[i], shared_pull_on_done,
-					  &shared, &err),
+		assert_int_equal(img_pull(pulls.state.puller, IMAGE_NAME, auth[i],
+					  concurrent_pull_on_done, &pulls, &err),
 				 0);
-	uv_run(&shared.state.loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&shared.state.loop), 0);
-	for (size_t i = 1; i < shared.n; i++)
-		/* The callbacks of a shared pull run one after another. */
-		boundaries += shared.pull[i] != shared.pull[i - 1];
-	assert_int_equal(boundaries, 2);
+	uv_run(&pulls.state.loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&pulls.state.loop), 0);
+	/* The callbacks of a shared pull run consecutively, so three pulls make two boundaries. */
+	for (size_t i = 1; i < pulls.n_finished; i++)
+		n_boundaries += pulls.finished[i] != pulls.finished[i - 1];
+	assert_int_equal(n_boundaries, 2);
 }
 
 static void pull_on_cancelled(struct img_pull *p, const char *id, const struct sw_error *err,
@@ -340,9 +344,10 @@ static void four_pulls_run_at_once_and_closing_cancels_the_queue(void **state)
 
 	(void)state;
 	assert_int_equal(uv_loop_init(&loop), 0);
-	puller = img_puller_new(&loop, world.store, &(struct img_puller_options){.peers = &peers});
+	puller =
+		img_puller_new(&loop, fixture.store, &(struct img_puller_options){.peers = &peers});
 	for (int i = 0; i < 6; i++) {
-		sw_autofree char *name = sw_asprintf(NAME "%d", i);
+		sw_autofree char *name = sw_asprintf(IMAGE_NAME "%d", i);
 
 		assert_int_equal(
 			img_pull(puller, name, REGISTRY_AUTH, pull_on_cancelled, &cancelled, NULL),
@@ -355,128 +360,132 @@ static void four_pulls_run_at_once_and_closing_cancels_the_queue(void **state)
 	assert_int_equal(atomic_load(&started), 4);
 }
 
-static int64_t bytes_sent(void)
+static int64_t total_bytes_sent(void)
 {
 	int64_t total = 0;
 
-	for (size_t i = 0; i < NODES; i++)
-		total += world.node[i].sent;
+	for (size_t i = 0; i < MAX_NODES; i++)
+		total += fixture.nodes[i].bytes_sent;
 	return total;
 }
 
-static bool has_parts(void)
+static bool has_part(void)
 {
-	sw_autofree char *part = sw_asprintf("%s/part/%s", img_store_dir(world.store),
-					     strchr(world.packed.diff_id, ':') + 1);
+	sw_autofree char *part = sw_asprintf("%s/part/%s", img_store_dir(fixture.store),
+					     strchr(fixture.packed.diff_id, ':') + 1);
 
 	return sw_path_exists(part);
 }
 
+/*
+ * Expects the layer to be stored intact, and exactly the nodes in `blamed` to have been reported.
+ */
 static void expect_stored(const char *blamed)
 {
 	struct sw_error err;
 
-	assert_true(img_store_has_layer(world.store, world.packed.diff_id));
-	assert_string_equal(sw_buf_str(&world.blamed), blamed);
-	assert_false(has_parts());
-	sw_buf_reset(&world.layer);
-	assert_int_equal(img_store_export_layer(world.store, world.packed.diff_id, buf_sink,
-						&world.layer, &err),
+	assert_true(img_store_has_layer(fixture.store, fixture.packed.diff_id));
+	assert_string_equal(sw_buf_str(&fixture.blamed), blamed);
+	assert_false(has_part());
+	sw_buf_reset(&fixture.layer);
+	assert_int_equal(img_store_export_layer(fixture.store, fixture.packed.diff_id, buf_sink,
+						&fixture.layer, &err),
 			 0);
 }
 
 static void another_node_resumes_an_interrupted_download(void **state)
 {
 	(void)state;
-	world.n_nodes = 3;
-	world.node[0] = (struct node){.failing_calls = 9, .fail_after = 1000000};
-	world.node[1] =
+	fixture.n_nodes = 3;
+	fixture.nodes[0] = (struct node){.failing_calls = 9, .fail_after = 1000000};
+	fixture.nodes[1] =
 		(struct node){.failing_calls = 9, .fail_after = 2000000, .shuts_down = true};
-	assert_string_equal(pull().msg, "");
-	assert_int_equal(bytes_sent(), world.packed.size);
-	assert_int_equal(world.node[1].sent, 2000000);
+	assert_string_equal(run_pull().msg, "");
+	assert_int_equal(total_bytes_sent(), fixture.packed.size);
+	assert_int_equal(fixture.nodes[1].bytes_sent, 2000000);
 	expect_stored("");
 }
 
 static void a_node_that_reconnects_resumes_the_download(void **state)
 {
 	(void)state;
-	world.n_nodes = 1;
-	world.node[0] = (struct node){.failing_calls = 3, .fail_after = 1000000};
-	assert_string_equal(pull().msg, "");
-	assert_int_equal(bytes_sent(), world.packed.size);
-	assert_int_equal(world.node[0].calls, 4);
+	fixture.n_nodes = 1;
+	fixture.nodes[0] = (struct node){.failing_calls = 3, .fail_after = 1000000};
+	assert_string_equal(run_pull().msg, "");
+	assert_int_equal(total_bytes_sent(), fixture.packed.size);
+	assert_int_equal(fixture.nodes[0].calls, 4);
 	expect_stored("");
 }
 
 static void a_restarted_agent_resumes_a_download(void **state)
 {
 	(void)state;
-	world.n_nodes = 1;
-	world.node[0] = (struct node){.failing_calls = 1, .fail_after = 3000000, .stalls = true};
-	assert_int_equal(pull().code, SW_ECANCELED);
-	assert_true(has_parts());
-	assert_string_equal(pull().msg, "");
-	assert_int_equal(bytes_sent(), world.packed.size);
+	fixture.n_nodes = 1;
+	fixture.nodes[0] = (struct node){.failing_calls = 1, .fail_after = 3000000, .stalls = true};
+	assert_int_equal(run_pull().code, SW_ECANCELED);
+	assert_true(has_part());
+	assert_string_equal(run_pull().msg, "");
+	assert_int_equal(total_bytes_sent(), fixture.packed.size);
 	expect_stored("");
 }
 
 static void a_lost_node_is_abandoned(void **state)
 {
 	(void)state;
-	world.n_nodes = 1;
-	world.node[0] = (struct node){.failing_calls = 1000, .fail_after = 0};
-	assert_non_null(strstr(pull().msg, "the connection was lost"));
-	assert_in_range(world.node[0].calls, 2, 9);
-	assert_int_equal(bytes_sent(), 0);
+	fixture.n_nodes = 1;
+	fixture.nodes[0] = (struct node){.failing_calls = 1000, .fail_after = 0};
+	assert_non_null(strstr(run_pull().msg, "the connection was lost"));
+	assert_in_range(fixture.nodes[0].calls, 2, 9);
+	assert_int_equal(total_bytes_sent(), 0);
 }
 
 static void a_corrupt_layer_is_fetched_again_from_another_node(void **state)
 {
 	(void)state;
-	world.n_nodes = 2;
-	world.node[0] = (struct node){.corrupt_at = 2000000};
-	assert_string_equal(pull().msg, "");
-	assert_int_equal(world.node[0].calls, 1);
+	fixture.n_nodes = 2;
+	fixture.nodes[0] = (struct node){.corrupt_at = 2000000};
+	assert_string_equal(run_pull().msg, "");
+	assert_int_equal(fixture.nodes[0].calls, 1);
 	expect_stored("a");
 }
 
 static void a_corrupt_part_is_fetched_again_from_another_node(void **state)
 {
 	(void)state;
-	world.n_nodes = 2;
-	world.node[0] =
+	fixture.n_nodes = 2;
+	fixture.nodes[0] =
 		(struct node){.failing_calls = 9, .fail_after = 3000000, .corrupt_at = 2000000};
-	assert_string_equal(pull().msg, "");
-	assert_int_equal(world.node[0].calls, 1);
-	assert_int_equal(world.node[1].calls, 2);
-	assert_int_equal(world.node[1].sent, 2 * (int64_t)world.packed.size - 3000000);
+	assert_string_equal(run_pull().msg, "");
+	assert_int_equal(fixture.nodes[0].calls, 1);
+	assert_int_equal(fixture.nodes[1].calls, 2);
+	assert_int_equal(fixture.nodes[1].bytes_sent, 2 * (int64_t)fixture.packed.size - 3000000);
 	expect_stored("a");
 }
 
 static void the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry(void **state)
 {
 	(void)state;
-	world.n_nodes = 2;
-	world.node[0] =
+	fixture.n_nodes = 2;
+	fixture.nodes[0] =
 		(struct node){.failing_calls = 1, .fail_after = 3000000, .corrupt_at = 2000000};
-	world.node[1] = (struct node){.good_calls = 1, .failing_calls = 1, .fail_after = 2500000};
-	assert_string_equal(pull().msg, "");
+	fixture.nodes[1] =
+		(struct node){.good_calls = 1, .failing_calls = 1, .fail_after = 2500000};
+	assert_string_equal(run_pull().msg, "");
 	/* The second node resumes the download, then starts over and is cut off. */
-	assert_int_equal(world.node[1].calls, 2);
-	assert_int_equal(world.node[0].calls, 2); /* the first node completes the download */
+	assert_int_equal(fixture.nodes[1].calls, 2);
+	assert_int_equal(fixture.nodes[0].calls, 2); /* the first node completes the download */
 	expect_stored("a");
 }
 
 static void a_corrupt_saved_part_is_fetched_again(void **state)
 {
 	(void)state;
-	world.n_nodes = 1;
-	world.node[0] = (struct node){
+	fixture.n_nodes = 1;
+	fixture.nodes[0] = (struct node){
 		.failing_calls = 1, .fail_after = 3000000, .corrupt_at = 2000000, .stalls = true};
-	assert_int_equal(pull().code, SW_ECANCELED);
-	world.node[0].corrupt_at = 0;
-	assert_string_equal(pull().msg, "");
+	assert_int_equal(run_pull().code, SW_ECANCELED);
+	fixture.nodes[0].corrupt_at = 0;
+	assert_string_equal(run_pull().msg, "");
 	expect_stored("?");
 }
 
@@ -485,16 +494,16 @@ static void pin_manifest(const char *config_digest)
 {
 	char hex[SW_SHA256_HEX_SIZE];
 
-	free(world.name);
-	free(world.manifest);
-	world.manifest =
+	free(fixture.name);
+	free(fixture.manifest);
+	fixture.manifest =
 		sw_asprintf("{\"schemaVersion\":2,\"config\":{\"mediaType\":\"application/"
 			    "vnd.oci.image.config.v1+json\",\"digest\":\"sha256:%s\",\"size\":1},"
 			    "\"layers\":[{\"mediaType\":\"application/"
 			    "vnd.oci.image.layer.v1.tar\",\"digest\":\"sha256:%s\",\"size\":1}]}",
 			    config_digest, config_digest);
-	world.name = sw_asprintf("localhost:1/team/app@sha256:%s",
-				 sw_sha256_hex(world.manifest, strlen(world.manifest), hex));
+	fixture.name = sw_asprintf("localhost:1/team/app@sha256:%s",
+				   sw_sha256_hex(fixture.manifest, strlen(fixture.manifest), hex));
 }
 
 /*
@@ -506,12 +515,12 @@ static void a_manifest_must_match_its_configuration(void **state)
 	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)state;
-	world.n_nodes = 1;
+	fixture.n_nodes = 1;
 	pin_manifest(sw_sha256_hex("another", 7, hex));
-	assert_int_not_equal(pull().code, 0);
-	assert_false(img_store_has_layer(world.store, world.packed.diff_id));
-	pin_manifest(sw_sha256_hex(world.config, strlen(world.config), hex));
-	assert_string_equal(pull().msg, "");
+	assert_int_not_equal(run_pull().code, 0);
+	assert_false(img_store_has_layer(fixture.store, fixture.packed.diff_id));
+	pin_manifest(sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
+	assert_string_equal(run_pull().msg, "");
 	expect_stored("");
 }
 
@@ -520,10 +529,10 @@ static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
 	char hex[SW_SHA256_HEX_SIZE];
 
 	(void)state;
-	world.n_nodes = 1;
-	world.name = sw_asprintf(NAME "@sha256:%s",
-				 sw_sha256_hex(world.config, strlen(world.config), hex));
-	assert_string_equal(pull().msg, "");
+	fixture.n_nodes = 1;
+	fixture.name = sw_asprintf(IMAGE_NAME "@sha256:%s",
+				   sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
+	assert_string_equal(run_pull().msg, "");
 	expect_stored("");
 }
 
@@ -534,14 +543,14 @@ static void the_next_node_supplies_the_documents_after_a_forgery(void **state)
 	struct img_image *image;
 
 	(void)state;
-	world.n_nodes = 2;
-	world.forger = "a";
-	world.from_registry = true;
-	pin_manifest(sw_sha256_hex(world.config, strlen(world.config), hex));
-	pinned = take_ptr(&world.name);
-	world.name = sw_asprintf(NAME "%s", strchr(pinned, '@'));
-	assert_string_equal(pull().msg, "");
-	assert_int_equal(img_store_get(world.store, NAME, &image, NULL), 0);
+	fixture.n_nodes = 2;
+	fixture.forger = "a";
+	fixture.from_registry = true;
+	pin_manifest(sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
+	pinned = take_ptr(&fixture.name);
+	fixture.name = sw_asprintf(IMAGE_NAME "%s", strchr(pinned, '@'));
+	assert_string_equal(run_pull().msg, "");
+	assert_int_equal(img_store_get(fixture.store, IMAGE_NAME, &image, NULL), 0);
 	assert_string_equal(image->digest, strchr(pinned, '@') + 1);
 	assert_false(image->local);
 	img_image_free(image);
@@ -552,15 +561,15 @@ static void a_layer_that_is_corrupt_on_every_node_is_reported(void **state)
 	struct sw_error err;
 
 	(void)state;
-	world.n_nodes = 2;
-	world.node[0] =
+	fixture.n_nodes = 2;
+	fixture.nodes[0] =
 		(struct node){.failing_calls = 1, .fail_after = 1000000, .corrupt_at = 2000000};
-	world.node[1] = (struct node){.corrupt_at = 3000000};
-	err = pull();
+	fixture.nodes[1] = (struct node){.corrupt_at = 3000000};
+	err = run_pull();
 	assert_int_equal(err.code, SW_ECORRUPT);
-	assert_non_null(strstr(err.msg, world.packed.diff_id));
-	assert_false(img_store_has_layer(world.store, world.packed.diff_id));
-	assert_false(has_parts());
+	assert_non_null(strstr(err.msg, fixture.packed.diff_id));
+	assert_false(img_store_has_layer(fixture.store, fixture.packed.diff_id));
+	assert_false(has_part());
 }
 
 static void documents_from_a_node_must_match_their_digests(void **state)
@@ -569,32 +578,32 @@ static void documents_from_a_node_must_match_their_digests(void **state)
 	struct img_image *image;
 
 	(void)state;
-	world.n_nodes = 1;
-	world.forged = true;
-	assert_int_not_equal(pull().code, 0);
-	world.forged = false;
-	pin_manifest(sw_sha256_hex(world.config, strlen(world.config), hex));
-	strstr(world.manifest, ":1}")[1] = '2';
-	assert_int_not_equal(pull().code, 0);
-	free(take_ptr(&world.manifest));
-	assert_int_not_equal(pull().code, 0); /* the node withholds the pinned manifest */
-	free(take_ptr(&world.name));
-	assert_int_equal(pull().code, 0);
-	assert_int_equal(img_store_get(world.store, NAME, &image, NULL), 0);
+	fixture.n_nodes = 1;
+	fixture.forged_by_all = true;
+	assert_int_not_equal(run_pull().code, 0);
+	fixture.forged_by_all = false;
+	pin_manifest(sw_sha256_hex(fixture.config, strlen(fixture.config), hex));
+	strstr(fixture.manifest, ":1}")[1] = '2'; /* the manifest no longer matches its digest */
+	assert_int_not_equal(run_pull().code, 0);
+	free(take_ptr(&fixture.manifest));
+	assert_int_not_equal(run_pull().code, 0); /* the node withholds the pinned manifest */
+	free(take_ptr(&fixture.name));
+	assert_int_equal(run_pull().code, 0);
+	assert_int_equal(img_store_get(fixture.store, IMAGE_NAME, &image, NULL), 0);
 	assert_true(image->local);
 	img_image_free(image);
 }
 
-static void a_tag_is_looked_up_in_its_registry_first_unless_built_here(void **state)
+static void the_registry_is_asked_first_unless_the_image_was_built_in_the_cluster(void **state)
 {
 	(void)state;
-	world.n_nodes = 1;
-	world.name = sw_asprintf("%s/team/app:1", registry_start());
-	assert_int_equal(pull().code, 0);
+	fixture.n_nodes = 1;
+	fixture.name = sw_asprintf("%s/team/app:1", registry_start());
+	assert_int_equal(run_pull().code, 0);
 	assert_int_equal(registry_count("GET", "/manifests/"), 0);
-	world.from_registry = true;
+	fixture.from_registry = true;
 	/* The registry does not have the image, so the other node's copy is used. */
-	assert_int_equal(pull().code, 0);
+	assert_int_equal(run_pull().code, 0);
 	assert_int_not_equal(registry_count("GET", "/manifests/"), 0);
 	registry_stop();
 }
@@ -618,7 +627,7 @@ int main(void)
 		TEST(the_next_node_supplies_the_documents_after_a_forgery),
 		TEST(a_layer_that_is_corrupt_on_every_node_is_reported),
 		TEST(documents_from_a_node_must_match_their_digests),
-		TEST(a_tag_is_looked_up_in_its_registry_first_unless_built_here),
+		TEST(the_registry_is_asked_first_unless_the_image_was_built_in_the_cluster),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

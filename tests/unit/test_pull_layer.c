@@ -1,5 +1,8 @@
 // links: image
-/* Resuming the download of a layer. The registry is simulated. */
+/*
+ * Downloading one layer: resuming from a part on disk, and falling back from one source to the
+ * next. The registry and the other nodes are simulated.
+ */
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -23,31 +26,34 @@
 enum { NOISE_SIZE = 4 << 20, LAYER_MAX = NOISE_SIZE + (1 << 20), PART_SIZE = 2 << 20 };
 
 static struct {
-	char top[64];
+	char tmp_dir[64];
 	struct sw_buf layer;
 	struct img_pack_result packed;
 	struct img_puller puller;
-	unsigned calls;
-	int64_t from;       /* offset of the last call */
-	int registry_rc;    /* if not 0, the registry fails with this code */
-	const char *script; /* the nodes' answers: see fake_layer */
-	char asked[32];     /* the nodes that were asked, in order; "!" reports corruption */
-	int paused_ms;
-} world;
+	unsigned registry_calls;
+	int64_t last_offset; /* requested from the registry */
+	int registry_rc;     /* if not 0, the registry fails with this code */
+	const char *script;  /* the nodes' answers: see fake_get_layer */
+	char peer_log[32];   /* the nodes that were asked, in order; "!" marks an on_corrupt call */
+	int paused_ms;       /* the total of the pauses between retries */
+} fixture;
 
 /* ---- the registry ---- */
 
-int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t from, int64_t size,
+/* The stubs below never dereference the registry, so any non-NULL pointer will do. */
+#define FAKE_REGISTRY ((struct img_registry *)&fixture)
+
+int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
 			  img_sink sink, void *ctx, struct sw_error *err)
 {
 	(void)r;
-	assert_string_equal(digest, world.packed.diff_id);
-	assert_int_equal(size, world.layer.len);
-	world.calls++;
-	world.from = from;
-	if (world.registry_rc != 0)
-		return sw_fail(err, world.registry_rc, "refused");
-	return sink(ctx, world.layer.data + from, world.layer.len - (size_t)from, err);
+	assert_string_equal(digest, fixture.packed.diff_id);
+	assert_int_equal(size, fixture.layer.len);
+	fixture.registry_calls++;
+	fixture.last_offset = offset;
+	if (fixture.registry_rc != 0)
+		return sw_fail(err, fixture.registry_rc, "refused");
+	return sink(ctx, fixture.layer.data + offset, fixture.layer.len - (size_t)offset, err);
 }
 
 int64_t img_registry_retry_after_s(const struct img_registry *r)
@@ -67,17 +73,18 @@ void img_location_fini(struct img_location *location)
  * The next letter of the script selects the outcome: u (unavailable), p (some progress, then
  * unavailable), c (corrupt data), f (our disk is full) or k (success).
  */
-static int fake_layer(void *ctx, const char *peer, const char *diff_id, int64_t from,
-		      const atomic_bool *cancel, img_sink sink, void *sink_ctx,
-		      struct sw_error *err)
+static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int64_t offset,
+			  const atomic_bool *cancel, img_sink sink, void *sink_ctx,
+			  struct sw_error *err)
 {
-	char answer = *world.script != 0 ? *world.script++ : 'f';
+	char answer = *fixture.script != 0 ? *fixture.script++ : 'f';
 
 	(void)ctx, (void)diff_id, (void)cancel;
-	strcat(world.asked, peer);
+	strcat(fixture.peer_log, peer);
 	if (answer == 'k')
-		return sink(sink_ctx, world.layer.data + from, world.layer.len - (size_t)from, err);
-	if (answer == 'p' && sink(sink_ctx, world.layer.data + from, 1000, err) != 0)
+		return sink(sink_ctx, fixture.layer.data + offset,
+			    fixture.layer.len - (size_t)offset, err);
+	if (answer == 'p' && sink(sink_ctx, fixture.layer.data + offset, 1000, err) != 0)
 		return err->code;
 	return sw_fail(err,
 		       answer == 'c'   ? SW_ECORRUPT
@@ -100,17 +107,20 @@ static void peers_on_corrupt(void *ctx, const char *peer, const char *diff_id,
 			     const struct sw_error *err)
 {
 	(void)ctx, (void)peer, (void)diff_id, (void)err;
-	strcat(world.asked, "!");
+	strcat(fixture.peer_log, "!");
 }
 
-/* Pauses take no time. */
+/*
+ * Overrides libc's poll, so that a pause (a poll without descriptors) is recorded but takes no
+ * time.
+ */
 int poll(struct pollfd *fds, nfds_t n, int timeout_ms)
 {
 	const struct timespec timeout = {timeout_ms / 1000, timeout_ms % 1000 * 1000000L};
 
 	if (n > 0)
 		return ppoll(fds, n, timeout_ms >= 0 ? &timeout : NULL, NULL);
-	world.paused_ms += timeout_ms;
+	fixture.paused_ms += timeout_ms;
 	return 0;
 }
 
@@ -123,30 +133,31 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 static int setup(void **state)
 {
-	sw_autofree char *dir = NULL, *path = NULL, *store = NULL, *noise = sw_alloc(NOISE_SIZE);
+	sw_autofree char *dir = NULL, *path = NULL, *store_dir = NULL,
+			 *noise = sw_alloc(NOISE_SIZE);
 	struct sw_error err;
-	uint32_t x = 1;
+	uint32_t seed = 1;
 
 	(void)state;
 	if (geteuid() != 0) {
 		printf("skipped: layers need root\n");
 		exit(77);
 	}
-	memset(&world, 0, sizeof world);
-	strcpy(world.top, "/tmp/test_pull_layer.XXXXXX");
-	if (mkdtemp(world.top) == NULL)
+	memset(&fixture, 0, sizeof fixture);
+	strcpy(fixture.tmp_dir, "/tmp/test_pull_layer.XXXXXX");
+	if (mkdtemp(fixture.tmp_dir) == NULL)
 		return -1;
-	dir = sw_asprintf("%s/files", world.top);
+	dir = sw_asprintf("%s/files", fixture.tmp_dir);
 	path = sw_asprintf("%s/noise", dir);
-	store = sw_asprintf("%s/store", world.top);
+	store_dir = sw_asprintf("%s/store", fixture.tmp_dir);
 	for (size_t i = 0; i < NOISE_SIZE; i++)
-		noise[i] = (char)((x = x * 1664525u + 1013904223u) >> 24);
-	world.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
+		noise[i] = (char)((seed = seed * 1664525u + 1013904223u) >> 24);
+	fixture.layer = (struct sw_buf)SW_BUF_INIT(LAYER_MAX);
 	if (mkdir(dir, 0755) != 0 ||
 	    sw_write_file_nosync(path, noise, NOISE_SIZE, 0644, &err) != 0 ||
-	    img_pack(dir, 0, NULL, buf_sink, &world.layer, &world.packed, &err) != 0)
+	    img_pack(dir, 0, NULL, buf_sink, &fixture.layer, &fixture.packed, &err) != 0)
 		return -1;
-	return img_store_open(store, &world.puller.store, &err);
+	return img_store_open(store_dir, &fixture.puller.store, &err);
 }
 
 static int teardown(void **state)
@@ -154,9 +165,9 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	img_store_close(world.puller.store);
-	sw_buf_fini(&world.layer);
-	return sw_remove_tree(world.top, &err);
+	img_store_close(fixture.puller.store);
+	sw_buf_fini(&fixture.layer);
+	return sw_remove_tree(fixture.tmp_dir, &err);
 }
 
 /*
@@ -165,12 +176,13 @@ static int teardown(void **state)
  */
 static void pull_with_part(size_t corrupt_at)
 {
-	sw_autofree char *dir = sw_asprintf("%s/part", img_store_dir(world.puller.store));
-	sw_autofree char *path = sw_asprintf("%s/%s", dir, strchr(world.packed.diff_id, ':') + 1);
-	sw_autofree char *part = sw_memdup(world.layer.data, PART_SIZE);
-	char *diff_ids[] = {world.packed.diff_id, NULL};
-	struct img_desc layer = {.digest = world.packed.diff_id, .size = (int64_t)world.layer.len};
-	struct img_pull pull = {.puller = &world.puller};
+	sw_autofree char *dir = sw_asprintf("%s/part", img_store_dir(fixture.puller.store));
+	sw_autofree char *path = sw_asprintf("%s/%s", dir, strchr(fixture.packed.diff_id, ':') + 1);
+	sw_autofree char *part = sw_memdup(fixture.layer.data, PART_SIZE);
+	char *diff_ids[] = {fixture.packed.diff_id, NULL};
+	struct img_desc layer = {.digest = fixture.packed.diff_id,
+				 .size = (int64_t)fixture.layer.len};
+	struct img_pull pull = {.puller = &fixture.puller};
 	struct sw_error err;
 
 	if (corrupt_at != 0)
@@ -180,117 +192,119 @@ static void pull_with_part(size_t corrupt_at)
 	pull.manifest.layers = &layer;
 	pull.config.diff_ids = diff_ids;
 	pthread_mutex_init(&pull.lock, NULL);
-	if (img_pull_layer(&pull, (struct img_registry *)&world, 0, &err) != 0)
+	if (img_pull_layer(&pull, FAKE_REGISTRY, 0, &err) != 0)
 		fail_msg("%s", err.msg);
 	pthread_mutex_destroy(&pull.lock);
-	assert_true(img_store_has_layer(world.puller.store, world.packed.diff_id));
+	assert_true(img_store_has_layer(fixture.puller.store, fixture.packed.diff_id));
 	assert_false(sw_path_exists(path));
 }
 
-static void only_the_missing_part_is_requested(void **state)
+static void only_the_missing_bytes_are_requested(void **state)
 {
 	(void)state;
 	pull_with_part(0);
-	assert_int_equal(world.calls, 1);
-	assert_int_equal(world.from, PART_SIZE);
+	assert_int_equal(fixture.registry_calls, 1);
+	assert_int_equal(fixture.last_offset, PART_SIZE);
 }
 
 /* Pulls the layer from the nodes a and b, which follow `script`, and then from `registry`. */
 static int pull_from_nodes(const char *script, struct img_registry *registry)
 {
 	static const struct img_peers peers = {
-		.find = fake_find, .get_layer = fake_layer, .on_corrupt = peers_on_corrupt};
-	struct img_desc layer = {.digest = world.packed.diff_id, .size = (int64_t)world.layer.len};
-	struct img_pull pull = {.puller = &world.puller,
+		.find = fake_find, .get_layer = fake_get_layer, .on_corrupt = peers_on_corrupt};
+	struct img_desc layer = {.digest = fixture.packed.diff_id,
+				 .size = (int64_t)fixture.layer.len};
+	struct img_pull pull = {.puller = &fixture.puller,
 				.manifest.layers = &layer,
-				.config.diff_ids = (char *[]){world.packed.diff_id, NULL},
+				.config.diff_ids = (char *[]){fixture.packed.diff_id, NULL},
 				.location.peers = (char *[]){"a", "b", NULL},
 				.lock = PTHREAD_MUTEX_INITIALIZER};
 	struct sw_error err;
 
-	world.puller.options.peers = &peers;
-	world.script = script;
-	world.asked[0] = 0;
+	fixture.puller.options.peers = &peers;
+	fixture.script = script;
+	fixture.peer_log[0] = 0;
 	return img_pull_layer(&pull, registry, 0, &err);
 }
 
-static void nodes_are_retried_while_they_are_honest_and_make_progress(void **state)
+static void nodes_are_retried_while_they_make_progress_without_corruption(void **state)
 {
 	(void)state;
 	assert_int_equal(pull_from_nodes("cuuuuu", NULL), SW_EUNAVAIL);
-	assert_string_equal(world.asked, "a!bbbbb");
-	assert_true(world.paused_ms > 0);
+	assert_string_equal(fixture.peer_log, "a!bbbbb");
+	assert_true(fixture.paused_ms > 0);
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
-	assert_string_equal(world.asked, "a!bbbbbbbbb");
+	assert_string_equal(fixture.peer_log, "a!bbbbbbbbb");
 	/* A node is reported as corrupt only if a download from offset 0 fails as well. */
 	assert_int_equal(pull_from_nodes("cck", NULL), 0);
-	assert_string_equal(world.asked, "aa!b");
+	assert_string_equal(fixture.peer_log, "aa!b");
 	assert_int_equal(pull_from_nodes("", NULL), 0);
-	assert_string_equal(world.asked, "");
+	assert_string_equal(fixture.peer_log, "");
 }
 
 static void no_other_source_is_tried_if_the_disk_is_full(void **state)
 {
 	(void)state;
-	assert_int_equal(pull_from_nodes("f", (struct img_registry *)&world), SW_EFULL);
-	assert_string_equal(world.asked, "a");
-	assert_int_equal(world.calls, 0);
+	assert_int_equal(pull_from_nodes("f", FAKE_REGISTRY), SW_EFULL);
+	assert_string_equal(fixture.peer_log, "a");
+	assert_int_equal(fixture.registry_calls, 0);
 	assert_int_equal(pull_from_nodes("uf", NULL), SW_EFULL);
-	assert_string_equal(world.asked, "ab");
-	world.registry_rc = SW_EFULL;
-	assert_int_equal(pull_from_nodes("uu", (struct img_registry *)&world), SW_EFULL);
-	assert_string_equal(world.asked, "ab");
+	assert_string_equal(fixture.peer_log, "ab");
+	fixture.registry_rc = SW_EFULL;
+	assert_int_equal(pull_from_nodes("uu", FAKE_REGISTRY), SW_EFULL);
+	assert_string_equal(fixture.peer_log, "ab");
 }
 
-static void nodes_that_failed_before_the_registry_are_not_asked_again(void **state)
+static void failed_nodes_are_not_asked_again_after_the_registry_fails(void **state)
 {
 	(void)state;
-	world.registry_rc = SW_ENOTFOUND;
-	assert_int_equal(pull_from_nodes("uuk", (struct img_registry *)&world), SW_ENOTFOUND);
-	assert_string_equal(world.asked, "ab");
+	fixture.registry_rc = SW_ENOTFOUND;
+	assert_int_equal(pull_from_nodes("uuk", FAKE_REGISTRY), SW_ENOTFOUND);
+	assert_string_equal(fixture.peer_log, "ab");
 }
 
 static void a_complete_part_is_verified_without_a_request(void **state)
 {
-	struct img_desc layer = {.digest = world.packed.diff_id, .size = (int64_t)world.layer.len};
-	struct img_pull pull = {.puller = &world.puller,
+	struct img_desc layer = {.digest = fixture.packed.diff_id,
+				 .size = (int64_t)fixture.layer.len};
+	struct img_pull pull = {.puller = &fixture.puller,
 				.manifest.layers = &layer,
-				.config.diff_ids = (char *[]){world.packed.diff_id, NULL},
+				.config.diff_ids = (char *[]){fixture.packed.diff_id, NULL},
 				.lock = PTHREAD_MUTEX_INITIALIZER,
 				.stop = true};
 	struct img_part *part =
-		img_part_open(img_store_dir(world.puller.store), layer.digest, layer.size);
+		img_part_open(img_store_dir(fixture.puller.store), layer.digest, layer.size);
 	struct sw_error err;
 
 	(void)state;
-	img_part_add(part, world.layer.data, world.layer.len);
+	img_part_add(part, fixture.layer.data, fixture.layer.len);
 	img_part_close(part, true);
-	assert_int_equal(img_pull_layer(&pull, (struct img_registry *)&world, 0, &err),
-			 SW_ECANCELED);
+	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), SW_ECANCELED);
 	atomic_store(&pull.stop, false);
-	assert_int_equal(img_pull_layer(&pull, (struct img_registry *)&world, 0, &err), 0);
-	assert_int_equal(world.calls, 0);
+	assert_int_equal(img_pull_layer(&pull, FAKE_REGISTRY, 0, &err), 0);
+	assert_int_equal(fixture.registry_calls, 0);
 }
 
 static void a_damaged_part_is_requested_again(void **state)
 {
 	(void)state;
 	pull_with_part(PART_SIZE / 2);
-	assert_int_equal(world.calls, 2);
-	assert_int_equal(world.from, 0);
+	assert_int_equal(fixture.registry_calls, 2);
+	assert_int_equal(fixture.last_offset, 0);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(only_the_missing_part_is_requested, setup,
+		cmocka_unit_test_setup_teardown(only_the_missing_bytes_are_requested, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			nodes_are_retried_while_they_are_honest_and_make_progress, setup, teardown),
+			nodes_are_retried_while_they_make_progress_without_corruption, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(no_other_source_is_tried_if_the_disk_is_full, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			nodes_that_failed_before_the_registry_are_not_asked_again, setup, teardown),
+			failed_nodes_are_not_asked_again_after_the_registry_fails, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_complete_part_is_verified_without_a_request,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_damaged_part_is_requested_again, setup, teardown),

@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+/* Fires the timer `late_ms` after it was due, and returns the total stall time so far. */
 static uint64_t total_stall_after_late_tick(struct sw_pulse *p, uv_loop_t *loop, uint64_t late_ms)
 {
 	assert_true(sw_timer_is_set(&p->timer));
@@ -28,6 +29,7 @@ static void stalls_of_a_second_or_more_add_up(void **state)
 	(void)state;
 	uv_loop_init(&loop);
 	sw_pulse_start(&p, &loop);
+	/* The timer does not keep the loop alive, but this test needs it to. */
 	assert_false(uv_loop_alive(&loop));
 	uv_ref((uv_handle_t *)&p.timer.uv);
 	assert_int_equal(total_stall_after_late_tick(&p, &loop, 999), 0);

@@ -1,7 +1,8 @@
 // links: image
 /*
  * Pushing to a registry that temporarily refuses requests. The registry is a thread that follows a
- * script: it answers 429 a few times, with or without Retry-After, and then succeeds.
+ * script: it refuses one kind of request a set number of times, with or without Retry-After, and
+ * then succeeds.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -24,16 +25,17 @@
 #include <cmocka.h>
 
 #define DIGEST "sha256:00000000000000000000000000000000000000000000000000000000000000aa"
-enum { SIZE = 100000, REQUEST_MAX = 64 << 10, TLS_HANDSHAKE = 22 };
+enum { BLOB_SIZE = 100000, REQUEST_MAX = 64 << 10 };
+enum { TLS_HANDSHAKE = 22 }; /* the first byte that a TLS client sends */
 
 /* ---- the registry ---- */
 
-enum { HEAD_BLOB, POST_MOUNT, POST_UPLOAD, GET_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD, KINDS };
+enum { HEAD_BLOB, POST_MOUNT, POST_UPLOAD, GET_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD, N_KINDS };
 
 static const struct {
 	const char *method, *path_fragment;
 	const char *success; /* the normal response, without Content-Length */
-} kinds[KINDS] = {
+} request_kinds[N_KINDS] = {
 	[HEAD_BLOB] = {"HEAD", "/blobs/", "404 Not Found\r\n"},
 	[POST_MOUNT] = {"POST", "mount=", "201 Created\r\n"},
 	[POST_UPLOAD] = {"POST", "/uploads/", "202 Accepted\r\nLocation: /v2/r/up\r\n"},
@@ -43,64 +45,64 @@ static const struct {
 };
 
 static struct {
-	int fd;
-	atomic_int conn; /* the connection being served; a failing test leaves it open */
+	int listen_fd;
+	atomic_int conn_fd; /* the connection being served; a failing test leaves it open */
 	char host[32];
 	pthread_t thread;
 	/* the script */
-	int kind;                   /* the kind of request that is refused */
-	unsigned refusals;          /* how many times it is refused */
+	int refused_kind;           /* the kind of request that is refused */
+	unsigned n_refusals;        /* how many times it is refused */
 	const char *refusal;        /* the response that refuses it */
 	const char *final_response; /* the response after the refusals, or NULL for success */
-	bool stored;                /* HEAD reports that the blob exists */
-	/* the received data */
-	unsigned seen[KINDS];
-	size_t bytes; /* total size of received chunks */
+	bool has_blob;              /* HEAD reports that the blob exists */
+	/* what the registry has received */
+	unsigned requests[N_KINDS];
+	size_t uploaded_bytes; /* the total size of accepted chunks */
 } registry;
 
 /* Reads one request with its body. Returns false at EOF, or if the client speaks TLS. */
 static bool read_request(int fd, struct sw_buf *head, size_t *ret_body_size)
 {
-	const char *end = NULL, *length;
-	uint64_t n = 0;
+	const char *head_end = NULL, *length_header;
+	uint64_t body_size = 0;
 	char chunk[4096];
 	size_t received;
 
 	sw_buf_reset(head);
-	while (end == NULL) {
-		ssize_t got = recv(fd, chunk, sizeof chunk, 0);
+	while (head_end == NULL) {
+		ssize_t n = recv(fd, chunk, sizeof chunk, 0);
 
-		if (got <= 0 || !sw_buf_add(head, chunk, (size_t)got) ||
-		    head->data[0] == TLS_HANDSHAKE)
+		if (n <= 0 || !sw_buf_add(head, chunk, (size_t)n) || head->data[0] == TLS_HANDSHAKE)
 			return false;
-		end = strstr(sw_buf_str(head), "\r\n\r\n");
+		head_end = strstr(sw_buf_str(head), "\r\n\r\n");
 	}
-	length = strcasestr(sw_buf_str(head), "content-length: ");
-	if (length != NULL && length < end) {
-		sw_autofree char *text = sw_strndup(length + 16, strcspn(length + 16, "\r"));
+	length_header = strcasestr(sw_buf_str(head), "content-length: ");
+	if (length_header != NULL && length_header < head_end) {
+		sw_autofree char *text =
+			sw_strndup(length_header + 16, strcspn(length_header + 16, "\r"));
 
-		if (!sw_parse_u64(text, SIZE, &n))
+		if (!sw_parse_u64(text, BLOB_SIZE, &body_size))
 			return false;
 	}
-	received = head->len - (size_t)(end + 4 - sw_buf_str(head));
-	while (received < n) {
-		ssize_t got = recv(fd, chunk, sizeof chunk, 0);
+	received = head->len - (size_t)(head_end + 4 - sw_buf_str(head));
+	while (received < body_size) {
+		ssize_t n = recv(fd, chunk, sizeof chunk, 0);
 
-		if (got <= 0)
+		if (n <= 0)
 			return false;
-		received += (size_t)got;
+		received += (size_t)n;
 	}
-	*ret_body_size = n;
+	*ret_body_size = body_size;
 	return true;
 }
 
-static int kind_of(const char *request)
+static int classify_request(const char *request)
 {
 	sw_autofree char *line = sw_strndup(request, strcspn(request, "\r"));
 
-	for (int k = 0; k < KINDS; k++)
-		if (sw_skip_prefix(line, kinds[k].method) != NULL &&
-		    strstr(line, kinds[k].path_fragment) != NULL)
+	for (int k = 0; k < N_KINDS; k++)
+		if (sw_skip_prefix(line, request_kinds[k].method) != NULL &&
+		    strstr(line, request_kinds[k].path_fragment) != NULL)
 			return k;
 	return -1;
 }
@@ -108,25 +110,26 @@ static int kind_of(const char *request)
 static void serve(int fd)
 {
 	struct sw_buf head = SW_BUF_INIT(REQUEST_MAX);
-	size_t body;
+	size_t body_size;
 
-	while (read_request(fd, &head, &body)) {
-		int kind = kind_of(sw_buf_str(&head));
-		bool refused = kind >= 0 && kind == registry.kind &&
-			       registry.seen[kind] < registry.refusals;
-		const char *status = kind < 0                               ? "400 Bad Request\r\n"
-				     : refused                              ? registry.refusal
-				     : kind == HEAD_BLOB && registry.stored ? "200 OK\r\n"
-				     : kind == registry.kind && registry.final_response != NULL
-					     ? registry.final_response
-					     : kinds[kind].success;
+	while (read_request(fd, &head, &body_size)) {
+		int kind = classify_request(sw_buf_str(&head));
+		bool refused = kind >= 0 && kind == registry.refused_kind &&
+			       registry.requests[kind] < registry.n_refusals;
+		const char *status =
+			kind < 0                                 ? "400 Bad Request\r\n"
+			: refused                                ? registry.refusal
+			: kind == HEAD_BLOB && registry.has_blob ? "200 OK\r\n"
+			: kind == registry.refused_kind && registry.final_response != NULL
+				? registry.final_response
+				: request_kinds[kind].success;
 		sw_autofree char *text =
 			sw_asprintf("HTTP/1.1 %sContent-Length: 0\r\n\r\n", status);
 
 		if (kind >= 0)
-			registry.seen[kind]++;
+			registry.requests[kind]++;
 		if (kind == PATCH_UPLOAD && !refused)
-			registry.bytes += body;
+			registry.uploaded_bytes += body_size;
 		if (send(fd, text, strlen(text), MSG_NOSIGNAL) < 0)
 			break;
 	}
@@ -138,10 +141,10 @@ static void *registry_thread(void *arg)
 	int fd;
 
 	(void)arg;
-	while ((fd = accept(registry.fd, NULL, NULL)) >= 0) {
-		atomic_store(&registry.conn, fd);
+	while ((fd = accept(registry.listen_fd, NULL, NULL)) >= 0) {
+		atomic_store(&registry.conn_fd, fd);
 		serve(fd);
-		atomic_store(&registry.conn, -1);
+		atomic_store(&registry.conn_fd, -1);
 		close(fd);
 	}
 	return NULL;
@@ -149,27 +152,29 @@ static void *registry_thread(void *arg)
 
 static int setup(void **state)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	socklen_t n = sizeof a;
+	struct sockaddr_in addr = {.sin_family = AF_INET,
+				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t addr_len = sizeof addr;
 
 	(void)state;
 	memset(&registry, 0, sizeof registry);
-	atomic_store(&registry.conn, -1);
-	registry.fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	if (bind(registry.fd, (struct sockaddr *)&a, sizeof a) < 0 || listen(registry.fd, 8) < 0 ||
-	    getsockname(registry.fd, (struct sockaddr *)&a, &n) < 0)
+	atomic_store(&registry.conn_fd, -1);
+	registry.listen_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	if (bind(registry.listen_fd, (struct sockaddr *)&addr, sizeof addr) < 0 ||
+	    listen(registry.listen_fd, 8) < 0 ||
+	    getsockname(registry.listen_fd, (struct sockaddr *)&addr, &addr_len) < 0)
 		return -1;
-	snprintf(registry.host, sizeof registry.host, "127.0.0.1:%u", ntohs(a.sin_port));
+	snprintf(registry.host, sizeof registry.host, "127.0.0.1:%u", ntohs(addr.sin_port));
 	return pthread_create(&registry.thread, NULL, registry_thread, NULL);
 }
 
 static int teardown(void **state)
 {
 	(void)state;
-	shutdown(registry.fd, SHUT_RDWR);
-	shutdown(atomic_load(&registry.conn), SHUT_RDWR);
+	shutdown(registry.listen_fd, SHUT_RDWR);
+	shutdown(atomic_load(&registry.conn_fd), SHUT_RDWR);
 	pthread_join(registry.thread, NULL);
-	close(registry.fd);
+	close(registry.listen_fd);
 	return 0;
 }
 
@@ -178,10 +183,10 @@ static int teardown(void **state)
 static struct img_registry *make_client(void)
 {
 	struct img_ref ref = {.domain = registry.host, .path = (char *)"r"};
-	const struct img_registries none = {0};
-	struct img_registry *r = img_registry_new(&ref, &none, NULL, NULL);
+	const struct img_registries no_settings = {0};
+	struct img_registry *r = img_registry_new(&ref, &no_settings, NULL, NULL);
 
-	img_registry_enable_push(r, "other");
+	img_registry_enable_push(r, "other"); /* the repository from which blobs are mounted */
 	return r;
 }
 
@@ -190,8 +195,8 @@ static int push(struct sw_error *err)
 	struct img_registry *r = make_client();
 	int fd = memfd_create("blob", MFD_CLOEXEC), rc;
 
-	assert_int_equal(ftruncate(fd, SIZE), 0);
-	rc = img_registry_send_blob(r, DIGEST, fd, SIZE, err);
+	assert_int_equal(ftruncate(fd, BLOB_SIZE), 0);
+	rc = img_registry_send_blob(r, DIGEST, fd, BLOB_SIZE, err);
 	close(fd);
 	img_registry_free(r);
 	return rc;
@@ -199,14 +204,14 @@ static int push(struct sw_error *err)
 
 static void refuse(int kind, unsigned times, const char *response)
 {
-	registry.kind = kind;
-	registry.refusals = times;
+	registry.refused_kind = kind;
+	registry.n_refusals = times;
 	registry.refusal = response;
 }
 
 #define BUSY "429 Too Many Requests\r\n"
 
-static void a_mount_waits_for_the_registry(void **state)
+static void a_mount_is_retried_when_the_registry_is_busy(void **state)
 {
 	struct img_registry *r;
 
@@ -214,7 +219,7 @@ static void a_mount_waits_for_the_registry(void **state)
 	refuse(POST_MOUNT, 1, BUSY "Retry-After: 1\r\n");
 	r = make_client();
 	assert_true(img_registry_mount(r, DIGEST));
-	assert_int_equal(registry.seen[POST_MOUNT], 2);
+	assert_int_equal(registry.requests[POST_MOUNT], 2);
 	img_registry_free(r);
 }
 
@@ -226,7 +231,7 @@ static void a_refused_mount_is_not_repeated(void **state)
 	refuse(POST_MOUNT, UINT32_MAX, "405 Method Not Allowed\r\n");
 	r = make_client();
 	assert_false(img_registry_mount(r, DIGEST));
-	assert_int_equal(registry.seen[POST_MOUNT], 1);
+	assert_int_equal(registry.requests[POST_MOUNT], 1);
 	img_registry_free(r);
 }
 
@@ -237,9 +242,9 @@ static void a_failed_chunk_resumes_at_the_offset_that_the_registry_reports(void 
 	(void)state;
 	refuse(PATCH_UPLOAD, 1, BUSY "Retry-After: 1\r\n");
 	assert_int_equal(push(&err), 0);
-	assert_int_equal(registry.seen[PATCH_UPLOAD], 2);
-	assert_int_equal(registry.seen[GET_UPLOAD], 1);
-	assert_int_equal(registry.bytes, SIZE);
+	assert_int_equal(registry.requests[PATCH_UPLOAD], 2);
+	assert_int_equal(registry.requests[GET_UPLOAD], 1);
+	assert_int_equal(registry.uploaded_bytes, BLOB_SIZE);
 }
 
 static void the_final_put_is_retried(void **state)
@@ -249,7 +254,7 @@ static void the_final_put_is_retried(void **state)
 	(void)state;
 	refuse(PUT_UPLOAD, 1, BUSY "Retry-After: 1\r\n");
 	assert_int_equal(push(&err), 0);
-	assert_int_equal(registry.seen[PUT_UPLOAD], 2);
+	assert_int_equal(registry.requests[PUT_UPLOAD], 2);
 }
 
 static void the_final_put_is_retried_even_without_retry_after(void **state)
@@ -259,7 +264,7 @@ static void the_final_put_is_retried_even_without_retry_after(void **state)
 	(void)state;
 	refuse(PUT_UPLOAD, 2, "503 Service Unavailable\r\n");
 	assert_int_equal(push(&err), 0);
-	assert_int_equal(registry.seen[PUT_UPLOAD], 3);
+	assert_int_equal(registry.requests[PUT_UPLOAD], 3);
 }
 
 static void an_upload_succeeds_if_only_its_response_was_lost(void **state)
@@ -270,8 +275,8 @@ static void an_upload_succeeds_if_only_its_response_was_lost(void **state)
 	refuse(PUT_UPLOAD, 1, "502 Bad Gateway\r\n");
 	registry.final_response = "404 Not Found\r\n"; /* this upload no longer exists */
 	assert_int_equal(push(&err), SW_ENOTFOUND);
-	registry.seen[PUT_UPLOAD] = 0;
-	registry.stored = true;
+	registry.requests[PUT_UPLOAD] = 0;
+	registry.has_blob = true;
 	assert_int_equal(push(&err), 0);
 }
 
@@ -281,9 +286,9 @@ static void a_permanent_failure_of_an_upload_is_reported(void **state)
 
 	(void)state;
 	refuse(PUT_UPLOAD, UINT32_MAX, "400 Bad Request\r\n");
-	registry.stored = true; /* the error is reported even though the blob exists */
+	registry.has_blob = true; /* the error is reported even though the blob exists */
 	assert_int_equal(push(&err), SW_EIO);
-	assert_int_equal(registry.seen[PUT_UPLOAD], 1);
+	assert_int_equal(registry.requests[PUT_UPLOAD], 1);
 }
 
 static void a_retry_after_of_an_hour_fails_the_push_at_once(void **state)
@@ -293,13 +298,13 @@ static void a_retry_after_of_an_hour_fails_the_push_at_once(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(refused_kinds); i++) {
-		memset(registry.seen, 0, sizeof registry.seen);
+		memset(registry.requests, 0, sizeof registry.requests);
 		refuse(refused_kinds[i], UINT32_MAX, BUSY "Retry-After: 3600\r\n");
 		err = (struct sw_error){0};
 		assert_int_equal(push(&err), SW_EUNAVAIL);
 		assert_non_null(strstr(err.msg, "answered 429"));
 		assert_non_null(strstr(err.msg, "3600 s"));
-		assert_int_equal(registry.seen[refused_kinds[i]], 1);
+		assert_int_equal(registry.requests[refused_kinds[i]], 1);
 	}
 }
 
@@ -311,7 +316,7 @@ static void retry_after_can_be_a_date(void **state)
 	refuse(PATCH_UPLOAD, UINT32_MAX, BUSY "Retry-After: Fri, 31 Dec 2060 23:59:59 GMT\r\n");
 	assert_int_equal(push(&err), SW_EUNAVAIL);
 	assert_non_null(strstr(err.msg, "asks to retry"));
-	assert_int_equal(registry.seen[PATCH_UPLOAD], 1);
+	assert_int_equal(registry.requests[PATCH_UPLOAD], 1);
 }
 
 /* ---- the retry policy ---- */
@@ -320,38 +325,39 @@ static void retry_after_is_honoured(void **state)
 {
 	struct sw_rand rand;
 	struct img_retry retry;
-	uint64_t now = 5000;
+	uint64_t now_ms = 5000;
 
 	(void)state;
 	sw_rand_init(&rand, 1);
-	img_retry_begin(&retry, now);
+	img_retry_begin(&retry, now_ms);
 	for (int k = 0; k < 3; k++) { /* these waits do not count as attempts */
-		assert_int_equal(img_retry_next_delay(&retry, now, 30, &rand), 30000);
-		now += 30000;
+		assert_int_equal(img_retry_next_delay(&retry, now_ms, 30, &rand), 30000);
+		now_ms += 30000;
 	}
-	assert_int_equal(img_retry_next_delay(&retry, now, 31, &rand), -1);
+	/* Only 30 s remain until the deadline. */
+	assert_int_equal(img_retry_next_delay(&retry, now_ms, 31, &rand), -1);
 	assert_true(retry.delay_too_long);
-	assert_int_equal(img_retry_next_delay(&retry, now, 30, &rand), 30000);
-	now += IMG_RETRY_TIMEOUT_MS;
-	assert_int_equal(img_retry_next_delay(&retry, now, 1, &rand), -1);
-	img_retry_begin(&retry, now); /* a chunk was accepted */
-	assert_int_equal(img_retry_next_delay(&retry, now, 120, &rand), 120000);
+	assert_int_equal(img_retry_next_delay(&retry, now_ms, 30, &rand), 30000);
+	now_ms += IMG_RETRY_TIMEOUT_MS;
+	assert_int_equal(img_retry_next_delay(&retry, now_ms, 1, &rand), -1);
+	img_retry_begin(&retry, now_ms); /* as after progress, such as an accepted chunk */
+	assert_int_equal(img_retry_next_delay(&retry, now_ms, 120, &rand), 120000);
 }
 
 static void without_retry_after_the_attempts_are_limited(void **state)
 {
 	struct sw_rand rand;
 	struct img_retry retry;
-	int64_t last = 0;
+	int64_t previous_ms = 0;
 
 	(void)state;
 	sw_rand_init(&rand, 1);
 	img_retry_begin(&retry, 0);
 	for (int k = 1; k < IMG_RETRY_ATTEMPTS; k++) {
-		int64_t ms = img_retry_next_delay(&retry, 0, 0, &rand);
+		int64_t delay_ms = img_retry_next_delay(&retry, 0, 0, &rand);
 
-		assert_true(ms > last);
-		last = ms;
+		assert_true(delay_ms > previous_ms);
+		previous_ms = delay_ms;
 	}
 	assert_int_equal(img_retry_next_delay(&retry, 0, 0, &rand), -1);
 	assert_false(retry.delay_too_long);
@@ -375,7 +381,7 @@ static void only_retryable_statuses_are_retried(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_REGISTRY(a_mount_waits_for_the_registry),
+		WITH_REGISTRY(a_mount_is_retried_when_the_registry_is_busy),
 		WITH_REGISTRY(a_refused_mount_is_not_repeated),
 		WITH_REGISTRY(a_failed_chunk_resumes_at_the_offset_that_the_registry_reports),
 		WITH_REGISTRY(the_final_put_is_retried),

@@ -4,10 +4,14 @@
  */
 #include "tests/unit/core_world.h"
 
-#define APPEND(prev, prev_term, ...)                         \
+/*
+ * An append frame in term 5 with one entry. The arguments are the previous entry's index and term,
+ * and then the new entry's term, data, size and type.
+ */
+#define APPEND(prev_index, prev_term, ...)                   \
 	{                                                    \
 		CONS_F_APPEND, 5, .append = {                \
-			prev,                                \
+			prev_index,                          \
 			prev_term,                           \
 			7,                                   \
 			(struct cons_span[]){{__VA_ARGS__}}, \
@@ -15,8 +19,8 @@
 		}                                            \
 	}
 /*
- * The arguments are the index, its term, the configuration's index, the size, and the offset of a
- * two-byte chunk.
+ * A snapshot frame in term 5 with a two-byte chunk. The arguments are the snapshot's index and
+ * term, its configuration's index, its total size, and the chunk's offset.
  */
 #define SNAPSHOT(...)                             \
 	{                                         \
@@ -29,15 +33,20 @@
 		}                                 \
 	}
 
+/* A configuration as libraft encodes it (see put_conf): one voter with ID 1 and the address "m". */
 static const uint8_t one_voter[24] = {1, 1, [9] = 1, [17] = 'm', 0, 1};
 static uint8_t zeros[CONS_MAX_ENTRY + 1];
 
-static int decode(const void *p, size_t n)
+/*
+ * Returns the result of decoding a frame. If it is valid, checks that encoding it yields the same
+ * bytes.
+ */
+static int round_trip(const void *p, size_t n)
 {
 	sw_auto(sw_buf) struct sw_buf encoded = SW_BUF_INIT(CONS_FRAME_MAX);
-	sw_autofree uint8_t *exact = sw_memdup(p, n);
+	sw_autofree uint8_t *exact_size_copy = sw_memdup(p, n);
 	struct cons_frame f;
-	int rc = cons_frame_decode(exact, n, &f, NULL);
+	int rc = cons_frame_decode(exact_size_copy, n, &f, NULL);
 
 	if (rc != 0)
 		return rc;
@@ -71,10 +80,11 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 	for (size_t i = 0; i < SW_COUNT(frames); i++) {
 		cons_frame_encode(&frames[i], &b);
 		sw_buf_addc(&b, 0);
+		/* Only the frame's exact length is valid: no prefix, and no extra byte. */
 		for (size_t n = 1; n <= b.len; n++)
-			assert_int_equal(decode(b.data, n), n == b.len - 1 ? 0 : SW_EINVAL);
-		b.data[0]++;
-		assert_int_equal(decode(b.data, b.len - 1), SW_EUNSUPP);
+			assert_int_equal(round_trip(b.data, n), n == b.len - 1 ? 0 : SW_EINVAL);
+		b.data[0]++; /* the version */
+		assert_int_equal(round_trip(b.data, b.len - 1), SW_EUNSUPP);
 	}
 }
 
@@ -85,7 +95,7 @@ static void an_entry_of_the_maximum_size_is_accepted(void **state)
 
 	(void)state;
 	cons_frame_encode(&frame, &b);
-	assert_int_equal(decode(b.data, b.len), 0);
+	assert_int_equal(round_trip(b.data, b.len), 0);
 }
 
 static void a_bare_or_partial_header_is_malformed(void **state)
@@ -93,33 +103,33 @@ static void a_bare_or_partial_header_is_malformed(void **state)
 	const uint8_t without_term[10] = {1, CONS_F_GONE}, other_version[9] = {2, CONS_F_GONE, 5};
 
 	(void)state;
-	assert_int_equal(decode(without_term, sizeof without_term), SW_EINVAL);
-	assert_int_equal(decode(other_version, sizeof other_version), SW_EINVAL);
+	assert_int_equal(round_trip(without_term, sizeof without_term), SW_EINVAL);
+	assert_int_equal(round_trip(other_version, sizeof other_version), SW_EINVAL);
 }
 
 static void impossible_frames_are_refused(void **state)
 {
 	const struct cons_frame frames[] = {
-		{.type = CONS_F_GONE + 1, .term = 5},
+		{.type = CONS_F_GONE + 1, .term = 5}, /* an unknown type */
 		{.type = CONS_F_GONE, .term = 0},
 		{.type = CONS_F_GONE, .term = UINT64_MAX},
 		APPEND(UINT64_MAX, 2, 5, zeros, 1, CONS_COMMAND),
-		APPEND(0, 2, 5, zeros, 1, CONS_COMMAND),
-		APPEND(3, 0, 5, zeros, 1, CONS_COMMAND),
-		APPEND(0, 0, 0, zeros, 1, CONS_COMMAND),
-		APPEND(3, 2, 1, zeros, 1, CONS_COMMAND),
-		APPEND(3, 2, 6, zeros, 1, CONS_COMMAND),
-		APPEND(3, 2, 5, zeros, 1, 0),
+		APPEND(0, 2, 5, zeros, 1, CONS_COMMAND), /* a previous term without an index */
+		APPEND(3, 0, 5, zeros, 1, CONS_COMMAND), /* a previous index without a term */
+		APPEND(0, 0, 0, zeros, 1, CONS_COMMAND), /* an entry without a term */
+		APPEND(3, 2, 1, zeros, 1, CONS_COMMAND), /* terms that decrease */
+		APPEND(3, 2, 6, zeros, 1, CONS_COMMAND), /* an entry from a future term */
+		APPEND(3, 2, 5, zeros, 1, 0),            /* an unknown entry type */
 		APPEND(3, 2, 5, zeros, 1, CONS_CONF_CHANGE + 1),
-		APPEND(3, 2, 5, zeros, 24, CONS_CONF_CHANGE),
+		APPEND(3, 2, 5, zeros, 24, CONS_CONF_CHANGE), /* an invalid configuration */
 		APPEND(3, 2, 5, zeros, sizeof zeros, CONS_COMMAND),
 		SNAPSHOT((1ULL << 62) + 1, 5, 9, 6, 4),
 		SNAPSHOT(9, 0, 9, 6, 4),
-		SNAPSHOT(9, 6, 9, 6, 4),
+		SNAPSHOT(9, 6, 9, 6, 4), /* a snapshot from a future term */
 		SNAPSHOT(9, 5, 0, 6, 4),
-		SNAPSHOT(9, 5, 10, 6, 4),
+		SNAPSHOT(9, 5, 10, 6, 4), /* a configuration newer than the snapshot */
 		SNAPSHOT(9, 5, 9, CONS_SNAPSHOT_MAX + 1, 4),
-		SNAPSHOT(9, 5, 9, 6, 5),
+		SNAPSHOT(9, 5, 9, 6, 5), /* a chunk that extends past the end */
 		SNAPSHOT(9, 5, 9, 6, 7),
 		{CONS_F_SNAPSHOT, 5, .snapshot = {9, 5, 9, 6, 4, zeros, zeros, 24, 2}},
 	};
@@ -129,10 +139,10 @@ static void impossible_frames_are_refused(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(frames); i++) {
 		cons_frame_encode(&frames[i], &b);
-		if (decode(b.data, b.len) != SW_EINVAL)
+		if (round_trip(b.data, b.len) != SW_EINVAL)
 			fail_msg("frame %zu was accepted", i);
 	}
-	assert_int_equal(decode(billions_of_entries, sizeof billions_of_entries), SW_EINVAL);
+	assert_int_equal(round_trip(billions_of_entries, sizeof billions_of_entries), SW_EINVAL);
 }
 
 static void damaged_configurations_are_refused(void **state)
@@ -158,6 +168,7 @@ static void damaged_configurations_are_refused(void **state)
 		conf[damage[i].offset] = damage[i].value;
 		assert_false(cons_conf_is_valid(conf, n));
 	}
+	/* Addresses of every length. The first member's address begins at offset 17. */
 	for (size_t n = 0; n <= CONS_ADDRESS_MAX + 1; n++) {
 		put_conf("V", conf);
 		memset(conf + 17, 0, 4);

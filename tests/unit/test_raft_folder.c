@@ -1,7 +1,8 @@
 // links: consensus
 /*
- * A member's data folder: what survives a restart, which damage is detected, and how failures reach
- * callers.
+ * A Raft member's data folder: what survives a restart, which damage is detected, and how failures
+ * reach callers. Each test runs in a temporary working directory, in which the data folder is
+ * "raft".
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -30,7 +31,8 @@
 
 #include <cmocka.h>
 
-enum { MIB = 1 << 20, PENDING = 1 };
+enum { MIB = 1 << 20 };
+enum { PENDING = 1 }; /* the status of a request that has not been answered yet */
 
 static atomic_bool sync_fails;
 static struct {
@@ -38,14 +40,15 @@ static struct {
 	uv_loop_t loop;
 	struct cons *member;
 	struct cons_disk *disk;
-	struct cons_disk_state loaded;
+	struct cons_disk_state loaded; /* set by reopen, as is `snapshot` */
 	uint8_t *snapshot;
 	size_t snapshot_size;
 	struct sw_error err;
 	char state[32]; /* the state machine, which appends each command */
-	bool state_read;
-} world;
+	bool snapshot_was_read;
+} fixture;
 
+/* Overrides libc's fsync: it syncs nothing, and fails while `sync_fails` is set. */
 int fsync(int fd)
 {
 	(void)fd;
@@ -70,29 +73,29 @@ static void count_call(void *arg)
 
 static void close_all(void)
 {
-	if (world.disk != NULL)
-		cons_disk_close(take_ptr(&world.disk));
-	if (world.member != NULL)
-		cons_close(take_ptr(&world.member), NULL, NULL);
-	uv_run(&world.loop, UV_RUN_DEFAULT);
-	cons_disk_state_fini(&world.loaded);
-	free(take_ptr(&world.snapshot));
+	if (fixture.disk != NULL)
+		cons_disk_close(take_ptr(&fixture.disk));
+	if (fixture.member != NULL)
+		cons_close(take_ptr(&fixture.member), NULL, NULL);
+	uv_run(&fixture.loop, UV_RUN_DEFAULT);
+	cons_disk_state_fini(&fixture.loaded);
+	free(take_ptr(&fixture.snapshot));
 }
 
 static int reopen(void)
 {
 	close_all();
-	return cons_disk_open("raft", 1, do_nothing, NULL, &world.disk, &world.loaded,
-			      &world.snapshot, &world.snapshot_size, &world.err);
+	return cons_disk_open("raft", 1, do_nothing, NULL, &fixture.disk, &fixture.loaded,
+			      &fixture.snapshot, &fixture.snapshot_size, &fixture.err);
 }
 
 static int setup(void **state)
 {
 	(void)state;
-	memset(&world, 0, sizeof world);
-	strcpy(world.dir, "/tmp/test_raft_folder.XXXXXX");
+	memset(&fixture, 0, sizeof fixture);
+	strcpy(fixture.dir, "/tmp/test_raft_folder.XXXXXX");
 	umask(0);
-	return chdir(mkdtemp(world.dir)) ?: uv_loop_init(&world.loop);
+	return chdir(mkdtemp(fixture.dir)) ?: uv_loop_init(&fixture.loop);
 }
 
 static int teardown(void **state)
@@ -100,18 +103,18 @@ static int teardown(void **state)
 	(void)state;
 	sync_fails = false;
 	close_all();
-	return uv_loop_close(&world.loop) ?: chdir("/") ?: sw_remove_tree(world.dir, NULL);
+	return uv_loop_close(&fixture.loop) ?: chdir("/") ?: sw_remove_tree(fixture.dir, NULL);
 }
 
-/* Queues an entry for each letter. */
-static void append(uint64_t from, const char *letters)
+/* Queues an entry of term 3 for each letter. `first_index` is also the write's sequence number. */
+static void append_entries(uint64_t first_index, const char *letters)
 {
 	struct cons_entry *entries[8] = {0};
 	size_t n = strlen(letters);
 
 	for (size_t i = 0; i < n; i++)
 		entries[i] = cons_entry_new(3, CONS_COMMAND, letters + i, 1);
-	cons_disk_write(world.disk, from, from, entries, n);
+	cons_disk_write(fixture.disk, first_index, first_index, entries, n);
 	for (size_t i = 0; i < n; i++)
 		cons_entry_unref(entries[i]);
 }
@@ -126,20 +129,23 @@ static void queue_snapshot(bool received)
 
 	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
 	if (received)
-		cons_disk_install(world.disk, 10, &meta, (const uint8_t *)"S", 1);
+		cons_disk_install(fixture.disk, 10, &meta, (const uint8_t *)"S", 1);
 	else
-		cons_disk_snapshot_commit(world.disk, 10, &meta, 9);
+		cons_disk_snapshot_commit(fixture.disk, 10, &meta, 9);
 	cons_meta_fini(&meta);
 }
 
-static void expect_log(uint64_t first, const char *letters)
+/*
+ * Reopens the folder, creating it if necessary, and expects a log with one entry for each letter.
+ */
+static void expect_log(uint64_t first_index, const char *letters)
 {
 	assert_int_equal(reopen(), 0);
-	assert_int_equal(world.loaded.first_index, first);
-	assert_int_equal(world.loaded.n_entries, strlen(letters));
-	for (size_t i = 0; i < world.loaded.n_entries; i++) {
-		assert_int_equal(world.loaded.entries[i]->data[0], letters[i]);
-		assert_int_equal(world.loaded.entries[i]->term, 3);
+	assert_int_equal(fixture.loaded.first_index, first_index);
+	assert_int_equal(fixture.loaded.n_entries, strlen(letters));
+	for (size_t i = 0; i < fixture.loaded.n_entries; i++) {
+		assert_int_equal(fixture.loaded.entries[i]->data[0], letters[i]);
+		assert_int_equal(fixture.loaded.entries[i]->term, 3);
 	}
 }
 
@@ -157,32 +163,33 @@ static void the_term_the_vote_and_a_truncation_survive_a_restart(void **state)
 {
 	(void)state;
 	expect_log(1, "");
-	assert_true(cons_disk_set_term(world.disk, 7, UINT64_MAX - 1));
-	append(1, "abcd");
-	append(2, "x");
+	assert_true(cons_disk_set_term(fixture.disk, 7, UINT64_MAX - 1));
+	append_entries(1, "abcd");
+	append_entries(2, "x");
 	expect_log(1, "ax");
-	assert_int_equal(world.loaded.term, 7);
-	assert_int_equal(world.loaded.vote, UINT64_MAX - 1);
+	assert_int_equal(fixture.loaded.term, 7);
+	assert_int_equal(fixture.loaded.vote, UINT64_MAX - 1);
 }
 
 static void a_received_snapshot_replaces_the_log_and_a_local_one_trims_it(void **state)
 {
 	(void)state;
 	expect_log(1, "");
-	append(9, "abcd");
+	append_entries(9, "abcd");
 	queue_snapshot(true);
-	assert_int_equal(link("raft/mark", "raft/snap-9.tmp"), 0);
+	assert_int_equal(link("raft/mark", "raft/snap-9.tmp"), 0); /* a leftover temporary file */
 	expect_log(11, "");
 	assert_false(sw_path_exists("raft/snap-9.tmp"));
-	assert_int_equal(world.loaded.snapshot.term, 3);
-	assert_int_equal(world.loaded.snapshot.conf_index, 2);
-	assert_true(cons_conf_is_valid(world.loaded.snapshot.conf, world.loaded.snapshot.conf_len));
-	append(7, "abcde");
+	assert_int_equal(fixture.loaded.snapshot.term, 3);
+	assert_int_equal(fixture.loaded.snapshot.conf_index, 2);
+	assert_true(
+		cons_conf_is_valid(fixture.loaded.snapshot.conf, fixture.loaded.snapshot.conf_len));
+	append_entries(7, "abcde");
 	queue_snapshot(false);
 	expect_log(9, "cde");
-	append(10, "d");
+	append_entries(10, "d");
 	expect_log(9, "cd");
-	append(9, "c");
+	append_entries(9, "c"); /* the log now ends before the snapshot does */
 	assert_int_equal(reopen(), SW_ECORRUPT);
 }
 
@@ -207,24 +214,24 @@ static void space_is_reserved_for_the_log(void **state)
 	assert_true(stat_of("raft/raft.db-wal").st_blocks * 512 >= 8 * MIB);
 }
 
-static void a_large_received_snapshot_is_stored_whole_and_reported(void **state)
+static void a_large_received_snapshot_becomes_durable_in_full(void **state)
 {
 	struct cons_meta meta = {.index = 10, .term = 3, .conf_index = 2};
 	sw_autofree uint8_t *data = sw_alloc(MIB + 1);
-	uint64_t end = sw_mono_ms() + 60000;
+	uint64_t deadline_ms = sw_mono_ms() + 60000;
 
 	(void)state;
 	expect_log(1, "");
 	data[MIB] = 'z';
 	meta.conf = cons_core_initial_conf(1, "m1", &meta.conf_len);
-	cons_disk_install(world.disk, 4, &meta, data, MIB + 1);
+	cons_disk_install(fixture.disk, 4, &meta, data, MIB + 1);
 	cons_meta_fini(&meta);
-	while (cons_disk_durable_seq(world.disk) != 4 && sw_mono_ms() < end)
+	while (cons_disk_durable_seq(fixture.disk) != 4 && sw_mono_ms() < deadline_ms)
 		usleep(1000);
-	assert_int_equal(cons_disk_durable_seq(world.disk), 4);
+	assert_int_equal(cons_disk_durable_seq(fixture.disk), 4);
 	expect_log(11, "");
-	assert_int_equal(world.snapshot_size, MIB + 1);
-	assert_memory_equal(world.snapshot, data, MIB + 1);
+	assert_int_equal(fixture.snapshot_size, MIB + 1);
+	assert_memory_equal(fixture.snapshot, data, MIB + 1);
 }
 
 static size_t count_descriptors(void)
@@ -250,7 +257,7 @@ static void a_closed_folder_leaves_no_descriptor_open(void **state)
 	assert_int_equal(count_descriptors(), before);
 }
 
-static void missing_and_unusable_paths_are_named(void **state)
+static void errors_name_missing_and_unusable_paths(void **state)
 {
 	char long_path[PATH_MAX + 1] = "";
 	struct snapshot_file *f;
@@ -258,17 +265,17 @@ static void missing_and_unusable_paths_are_named(void **state)
 
 	(void)state;
 	memset(long_path, 'a', PATH_MAX);
-	assert_int_equal(disk_db_open(long_path, 1, &db, &world.err), SW_EINVAL);
-	assert_non_null(strstr(world.err.msg, "path is too long"));
-	assert_int_not_equal(snapshot_write("none", NULL, 7, NULL, NULL, &world.err), 0);
-	assert_non_null(strstr(world.err.msg, "creating snapshot none/"));
-	assert_int_not_equal(snapshot_open("none", NULL, 7, &f, &world.err), 0);
-	assert_non_null(strstr(world.err.msg, strerror(ENOENT)));
+	assert_int_equal(disk_db_open(long_path, 1, &db, &fixture.err), SW_EINVAL);
+	assert_non_null(strstr(fixture.err.msg, "path is too long"));
+	assert_int_not_equal(snapshot_write("none", NULL, 7, NULL, NULL, &fixture.err), 0);
+	assert_non_null(strstr(fixture.err.msg, "creating snapshot none/"));
+	assert_int_not_equal(snapshot_open("none", NULL, 7, &f, &fixture.err), 0);
+	assert_non_null(strstr(fixture.err.msg, strerror(ENOENT)));
 	snapshot_remove_below("none", 7);
 	expect_log(1, "");
 	assert_int_equal(unlink("raft/mark"), 0);
 	assert_int_not_equal(reopen(), 0);
-	assert_non_null(strstr(world.err.msg, "opening raft/mark"));
+	assert_non_null(strstr(fixture.err.msg, "opening raft/mark"));
 }
 
 static void a_write_counts_only_once_it_is_synced_and_is_retried_until_then(void **state)
@@ -276,16 +283,16 @@ static void a_write_counts_only_once_it_is_synced_and_is_retried_until_then(void
 	(void)state;
 	expect_log(1, "");
 	sync_fails = true;
-	append(1, "a");
-	while (!cons_disk_error(world.disk, &world.err))
+	append_entries(1, "a");
+	while (!cons_disk_error(fixture.disk, &fixture.err))
 		usleep(1000);
-	assert_non_null(strstr(world.err.msg, "raft.db"));
-	assert_int_equal(cons_disk_durable_seq(world.disk), 0);
+	assert_non_null(strstr(fixture.err.msg, "raft.db"));
+	assert_int_equal(cons_disk_durable_seq(fixture.disk), 0);
 	sync_fails = false;
-	append(2, "b");
-	while (cons_disk_durable_seq(world.disk) != 2)
+	append_entries(2, "b");
+	while (cons_disk_durable_seq(fixture.disk) != 2)
 		usleep(1000);
-	assert_false(cons_disk_error(world.disk, &world.err));
+	assert_false(cons_disk_error(fixture.disk, &fixture.err));
 	expect_log(1, "ab");
 }
 
@@ -294,10 +301,10 @@ static void a_failing_disk_refuses_a_vote_and_can_still_be_closed(void **state)
 	(void)state;
 	expect_log(1, "");
 	sync_fails = true;
-	assert_false(cons_disk_set_term(world.disk, 7, 2));
-	assert_true(cons_disk_error(world.disk, &world.err));
-	assert_non_null(strstr(world.err.msg, "raft.db"));
-	append(1, "a");
+	assert_false(cons_disk_set_term(fixture.disk, 7, 2));
+	assert_true(cons_disk_error(fixture.disk, &fixture.err));
+	assert_non_null(strstr(fixture.err.msg, "raft.db"));
+	append_entries(1, "a");
 	close_all();
 }
 
@@ -305,7 +312,7 @@ static void a_snapshot_that_cannot_be_written_does_not_replace_the_log(void **st
 {
 	(void)state;
 	expect_log(1, "");
-	append(1, "a");
+	append_entries(1, "a");
 	expect_log(1, "a");
 	assert_int_equal(mkdir("raft/snap-00000000000000000010", 0700), 0);
 	queue_snapshot(true);
@@ -313,12 +320,13 @@ static void a_snapshot_that_cannot_be_written_does_not_replace_the_log(void **st
 	assert_false(sw_path_exists("raft/snap-00000000000000000010.tmp"));
 }
 
-static void create_folder(void)
+/* Creates a new folder with a snapshot up to entry 10, and the entries 11 to 13. */
+static void create_populated_folder(void)
 {
 	assert_int_equal(sw_remove_tree("raft", NULL), 0);
 	expect_log(1, "");
 	queue_snapshot(true);
-	append(11, "abc");
+	append_entries(11, "abc");
 	close_all();
 }
 
@@ -333,6 +341,7 @@ static void edit_database(const char *sql)
 
 static void an_edited_database_is_refused(void **state)
 {
+	/* The tables are described in docs/formats/raft-log.md. */
 	static const char *const edits[] = {
 		"DELETE FROM log WHERE i = 11",
 		"DELETE FROM log WHERE i = 12",
@@ -346,7 +355,7 @@ static void an_edited_database_is_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(edits); i++) {
-		create_folder();
+		create_populated_folder();
 		edit_database(edits[i]);
 		if (reopen() != SW_ECORRUPT)
 			fail_msg("not detected: %s", edits[i]);
@@ -360,10 +369,10 @@ static void a_database_without_one_of_its_tables_is_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(edits); i++) {
-		create_folder();
+		create_populated_folder();
 		edit_database(edits[i]);
 		assert_int_equal(reopen(), SW_EIO);
-		assert_non_null(strstr(world.err.msg, "raft.db"));
+		assert_non_null(strstr(fixture.err.msg, "raft.db"));
 	}
 }
 
@@ -375,12 +384,12 @@ static void a_failed_statement_rolls_its_transaction_back(void **state)
 	struct disk_db *db;
 
 	(void)state;
-	create_folder();
+	create_populated_folder();
 	edit_database("CREATE TRIGGER no_entry BEFORE INSERT ON log BEGIN SELECT RAISE(ABORT, 'no "
 		      "entry'); END");
 	assert_int_equal(disk_db_open("raft", 1, &db, NULL), 0);
-	assert_int_equal(disk_db_write_batch(db, &job, &world.err), SW_EIO);
-	assert_non_null(strstr(world.err.msg, "no entry"));
+	assert_int_equal(disk_db_write_batch(db, &job, &fixture.err), SW_EIO);
+	assert_non_null(strstr(fixture.err.msg, "no entry"));
 	assert_int_equal(disk_db_set_term(db, 7, 0, NULL), 0);
 	disk_db_close(db);
 	cons_entry_unref(entry);
@@ -392,13 +401,13 @@ static void a_damaged_snapshot_header_and_a_long_key_are_refused(void **state)
 	FILE *f;
 
 	(void)state;
-	create_folder();
+	create_populated_folder();
 	f = fopen("raft/snap-00000000000000000010", "r+e");
 	assert_non_null(f);
 	fputc('X', f);
 	fclose(f);
 	assert_int_equal(reopen(), SW_ECORRUPT);
-	create_folder();
+	create_populated_folder();
 	assert_int_equal(truncate("raft/key", 33), 0);
 	assert_int_equal(reopen(), SW_ECORRUPT);
 }
@@ -408,8 +417,8 @@ static void a_bootstrap_begins_in_term_one(void **state)
 	(void)state;
 	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
 	assert_int_equal(reopen(), 0);
-	assert_int_equal(world.loaded.term, 1);
-	assert_int_equal(world.loaded.n_entries, 1);
+	assert_int_equal(fixture.loaded.term, 1);
+	assert_int_equal(fixture.loaded.n_entries, 1);
 }
 
 static void truncated_zeroed_and_missing_files_are_refused(void **state)
@@ -419,7 +428,7 @@ static void truncated_zeroed_and_missing_files_are_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(files); i++) {
-		create_folder();
+		create_populated_folder();
 		off_t size = stat_of(files[i]).st_size;
 
 		assert_int_equal(truncate(files[i], size - 1), 0);
@@ -449,7 +458,9 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 		seal_encrypt(i < 2 ? first : restarted, name, plain, sizeof plain, sealed[i]);
 	assert_memory_not_equal(sealed[0], sealed[1], n);
 	assert_memory_not_equal(sealed[0], sealed[2], n);
-	/* A nonce consists of a random per-process prefix and a counter. */
+	/*
+	 * The nonce begins at offset 2: 8 random bytes chosen by seal_open, then a 4-byte counter.
+	 */
 	assert_memory_equal(sealed[0] + 2, sealed[1] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 2, sealed[2] + 2, 8);
 	assert_memory_not_equal(sealed[0] + 10, sealed[1] + 10, 4);
@@ -469,95 +480,95 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 }
 
 /* Supplies 2 MiB: a quarter each of a, b, c and d. */
-static size_t next_quarter(void *arg, uint8_t *buf, size_t cap)
+static size_t supply_next_quarter(void *arg, uint8_t *buf, size_t cap)
 {
-	int *n = arg;
+	int *quarter = arg;
 
 	assert_true(cap >= MIB / 2);
-	memset(buf, 'a' + *n, MIB / 2);
-	return ++*n <= 4 ? MIB / 2 : 0;
+	memset(buf, 'a' + *quarter, MIB / 2);
+	return ++*quarter <= 4 ? MIB / 2 : 0;
 }
 
 static void a_snapshot_is_read_at_any_offset_and_only_under_its_own_index(void **state)
 {
 	struct snapshot_file *f;
 	struct seal *seal;
-	uint8_t got[2];
-	int n = 0;
+	uint8_t buf[2];
+	int quarter = 0;
 
 	(void)state;
 	assert_int_equal(seal_open("key", true, &seal, NULL), 0);
-	assert_int_equal(snapshot_write(".", seal, 7, next_quarter, &n, NULL), 0);
+	assert_int_equal(snapshot_write(".", seal, 7, supply_next_quarter, &quarter, NULL), 0);
 	assert_int_equal(snapshot_open(".", seal, 7, &f, NULL), 0);
-	assert_int_equal(snapshot_read(f, 2 * MIB - 1, got, 2, NULL), 1);
-	assert_int_equal(snapshot_read(f, MIB - 1, got, 2, NULL), 2);
-	assert_memory_equal(got, "bc", 2);
+	assert_int_equal(snapshot_read(f, 2 * MIB - 1, buf, 2, NULL), 1);
+	assert_int_equal(snapshot_read(f, MIB - 1, buf, 2, NULL), 2);
+	assert_memory_equal(buf, "bc", 2);
 	/* A chunk that fails to load does not spoil the one that was read before. */
-	assert_int_equal(snapshot_read(f, 0, got, 1, NULL), 1);
+	assert_int_equal(snapshot_read(f, 0, buf, 1, NULL), 1);
 	sw_autoclose int fd = open("snap-00000000000000000007", O_RDWR | O_CLOEXEC);
 	uint8_t saved[8];
 
 	assert_int_equal(pread(fd, saved, 8, MIB + 500), 8);
 	assert_int_equal(pwrite(fd, "damaged!", 8, MIB + 500), 8);
-	assert_int_equal(snapshot_read(f, MIB, got, 1, NULL), 0);
-	assert_int_equal(snapshot_read(f, 0, got, 1, NULL), 1);
-	assert_int_equal(got[0], 'a');
+	assert_int_equal(snapshot_read(f, MIB, buf, 1, NULL), 0);
+	assert_int_equal(snapshot_read(f, 0, buf, 1, NULL), 1);
+	assert_int_equal(buf[0], 'a');
 	assert_int_equal(pwrite(fd, saved, 8, MIB + 500), 8);
 	snapshot_close(f);
 	assert_int_equal(rename("snap-00000000000000000007", "snap-00000000000000000008"), 0);
-	assert_int_equal(
-		snapshot_load(".", seal, 8, 2 * MIB, &world.snapshot, &world.snapshot_size, NULL),
-		SW_ECORRUPT);
+	assert_int_equal(snapshot_load(".", seal, 8, 2 * MIB, &fixture.snapshot,
+				       &fixture.snapshot_size, NULL),
+			 SW_ECORRUPT);
 	snapshot_remove(".", 8);
 	sync_fails = true;
-	assert_int_not_equal(snapshot_write(".", seal, 8, next_quarter, &n, NULL), 0);
+	assert_int_not_equal(snapshot_write(".", seal, 8, supply_next_quarter, &quarter, NULL), 0);
 	assert_false(sw_path_exists("snap-00000000000000000008"));
 	seal_close(seal);
 }
 
 /* ---- a member on the folder ---- */
 
-static void apply(void *arg, uint64_t index, const uint8_t *p, size_t n)
+static void fsm_apply(void *arg, uint64_t index, const uint8_t *p, size_t n)
 {
 	(void)arg;
 	(void)index;
-	strncat(world.state, (const char *)p, n);
+	strncat(fixture.state, (const char *)p, n);
 }
 
-static int restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
+static int fsm_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, struct sw_error *err)
 {
-	if (*world.state != 0)
+	if (*fixture.state != 0)
 		return sw_fail(err, SW_EUNSUPP, "the state is not empty");
-	apply(arg, index, p, n);
+	fsm_apply(arg, index, p, n);
 	return 0;
 }
 
-static void *begin_snapshot(void *arg)
+static void *fsm_begin_snapshot(void *arg)
 {
-	world.state_read = false;
+	fixture.snapshot_was_read = false;
 	return arg;
 }
 
-static size_t read_state(void *arg, uint8_t *buf, size_t cap)
+static size_t fsm_read_snapshot(void *arg, uint8_t *buf, size_t cap)
 {
-	size_t n = world.state_read ? 0 : strlen(world.state);
+	size_t n = fixture.snapshot_was_read ? 0 : strlen(fixture.state);
 
 	(void)arg;
 	assert_true(n <= cap);
-	memcpy(buf, world.state, n);
-	world.state_read = true;
+	memcpy(buf, fixture.state, n);
+	fixture.snapshot_was_read = true;
 	return n;
 }
 
 static void fsm_on_fatal(void *arg, const struct sw_error *reason)
 {
 	(void)arg;
-	world.err = *reason;
+	fixture.err = *reason;
 }
 
 static void recovery_on_new_group(void *arg, uint64_t index)
 {
-	apply(arg, index, (const uint8_t *)"!", 1);
+	fsm_apply(arg, index, (const uint8_t *)"!", 1);
 }
 
 static void request_on_answer(void *arg, int status, uint64_t index)
@@ -572,18 +583,20 @@ static bool drop_frame(void *arg, uint64_t id, const char *address, const uint8_
 	return false;
 }
 
-static const struct cons_options options = {
-	.transport.send = drop_frame,
-	.dir = "raft",
-	.raft_id = 1,
-	.address = "m1",
-	.fsm = {apply, begin_snapshot, read_state, do_nothing, restore, .on_fatal = fsm_on_fatal}};
+static const struct cons_options options = {.transport.send = drop_frame,
+					    .dir = "raft",
+					    .raft_id = 1,
+					    .address = "m1",
+					    .fsm = {fsm_apply, fsm_begin_snapshot,
+						    fsm_read_snapshot, do_nothing, fsm_restore,
+						    .on_fatal = fsm_on_fatal}};
 
+/* Runs the loop until the request is answered, checks the status, and resets *answer to PENDING. */
 static void expect_answer(int *answer, int status)
 {
 	assert_int_equal(*answer, PENDING);
 	while (*answer == PENDING)
-		uv_run(&world.loop, UV_RUN_ONCE);
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(*answer, status);
 	*answer = PENDING;
 }
@@ -591,19 +604,20 @@ static void expect_answer(int *answer, int status)
 static void start_leader(void)
 {
 	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
-	assert_int_equal(cons_open(&world.loop, &options, &world.member, NULL), 0);
-	while (!cons_is_leader(world.member))
-		uv_run(&world.loop, UV_RUN_ONCE);
+	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), 0);
+	while (!cons_is_leader(fixture.member))
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 }
 
+/* A new group's index and term jump ahead of the old group's, by 2^32 and 1000 (see recovery.c). */
 static void expect_new_group(uint64_t old_index, uint64_t old_term, const char *state)
 {
 	expect_log(old_index + (1ULL << 32) + 1, "");
-	assert_int_equal(world.loaded.term, old_term + 1000);
-	assert_int_equal(world.loaded.snapshot.term, world.loaded.term);
-	assert_int_equal(world.loaded.snapshot.conf_index, world.loaded.snapshot.index);
-	assert_int_equal(world.snapshot_size, strlen(state));
-	assert_memory_equal(world.snapshot, state, world.snapshot_size);
+	assert_int_equal(fixture.loaded.term, old_term + 1000);
+	assert_int_equal(fixture.loaded.snapshot.term, fixture.loaded.term);
+	assert_int_equal(fixture.loaded.snapshot.conf_index, fixture.loaded.snapshot.index);
+	assert_int_equal(fixture.snapshot_size, strlen(state));
+	assert_memory_equal(fixture.snapshot, state, fixture.snapshot_size);
 	close_all();
 }
 
@@ -612,8 +626,8 @@ static void recovery_applies_each_entry_once_and_jumps_ahead_of_the_old_group(vo
 	(void)state;
 	expect_log(1, "");
 	queue_snapshot(true);
-	append(9, "abcd");
-	assert_true(cons_disk_set_term(world.disk, 7, 0));
+	append_entries(9, "abcd");
+	assert_true(cons_disk_set_term(fixture.disk, 7, 0));
 	close_all();
 	assert_int_equal(cons_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL),
 			 0);
@@ -648,14 +662,14 @@ static void a_new_group_releases_the_snapshot_that_it_wrote(void **state)
 static void a_snapshot_that_the_state_machine_refuses_prevents_start_and_recovery(void **state)
 {
 	(void)state;
-	create_folder();
-	strcpy(world.state, "x");
-	assert_int_equal(cons_open(&world.loop, &options, &world.member, NULL), SW_EUNSUPP);
+	create_populated_folder();
+	strcpy(fixture.state, "x");
+	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), SW_EUNSUPP);
 	assert_int_equal(cons_recover("raft", 1, "m1", &options.fsm, recovery_on_new_group, NULL),
 			 SW_EUNSUPP);
 }
 
-static void a_reader_waits_for_earlier_writes_and_entries_are_limited_in_size(void **state)
+static void a_barrier_waits_for_earlier_writes_and_entries_are_limited_in_size(void **state)
 {
 	sw_autofree uint8_t *large = sw_alloc(CONS_MAX_ENTRY + 1);
 	int answer = PENDING;
@@ -663,33 +677,33 @@ static void a_reader_waits_for_earlier_writes_and_entries_are_limited_in_size(vo
 	(void)state;
 	start_leader();
 	*large = 'a';
-	cons_propose(world.member, large, CONS_MAX_ENTRY + 1, request_on_answer, &answer);
+	cons_propose(fixture.member, large, CONS_MAX_ENTRY + 1, request_on_answer, &answer);
 	expect_answer(&answer, SW_ETOOBIG);
-	cons_propose(world.member, large, CONS_MAX_ENTRY, NULL, NULL);
-	cons_propose(world.member, (const uint8_t *)"b", 1, NULL, NULL);
-	cons_barrier(world.member, request_on_answer, &answer);
+	cons_propose(fixture.member, large, CONS_MAX_ENTRY, NULL, NULL);
+	cons_propose(fixture.member, (const uint8_t *)"b", 1, NULL, NULL);
+	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, 0);
-	assert_string_equal(world.state, "ab");
+	assert_string_equal(fixture.state, "ab");
 	assert_int_equal(reopen(), 0);
 }
 
 static void a_non_leader_refuses_requests_and_limits_how_many_are_queued(void **state)
 {
-	int answer = PENDING, reader = PENDING;
+	int answer = PENDING, barrier = PENDING;
 
 	(void)state;
-	assert_int_equal(cons_open(&world.loop, &options, &world.member, NULL), 0);
-	cons_barrier(world.member, request_on_answer, &answer);
+	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), 0);
+	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	cons_add_member(world.member, 2, "m2", request_on_answer, &answer);
+	cons_add_member(fixture.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	for (int i = 0; i < 8192; i++)
-		cons_barrier(world.member, NULL, NULL);
-	cons_barrier(world.member, request_on_answer, &reader);
-	cons_propose(world.member, NULL, 0, request_on_answer, &answer);
+	for (int i = 0; i < 8192; i++) /* fills the queue (MAX_IN_FLIGHT) */
+		cons_barrier(fixture.member, NULL, NULL);
+	cons_barrier(fixture.member, request_on_answer, &barrier);
+	cons_propose(fixture.member, NULL, 0, request_on_answer, &answer);
 	expect_answer(&answer, SW_EUNAVAIL);
-	assert_int_equal(reader, SW_EUNAVAIL);
-	assert_int_equal(cons_in_flight(world.member), 0);
+	assert_int_equal(barrier, SW_EUNAVAIL);
+	assert_int_equal(cons_in_flight(fixture.member), 0);
 }
 
 static void closing_answers_every_request(void **state)
@@ -699,37 +713,37 @@ static void closing_answers_every_request(void **state)
 	(void)state;
 	start_leader();
 	sync_fails = true;
-	cons_propose(world.member, (const uint8_t *)"a", 1, request_on_answer, &submitted);
-	while (!cons_has_disk_error(world.member))
-		uv_run(&world.loop, UV_RUN_ONCE);
-	assert_string_equal(world.state, "");
-	cons_for_each_unapplied(world.member, apply, NULL);
-	assert_string_equal(world.state, "a");
-	cons_propose(world.member, NULL, 0, request_on_answer, &queued);
-	cons_remove_member(world.member, 2, request_on_answer, &change);
+	cons_propose(fixture.member, (const uint8_t *)"a", 1, request_on_answer, &submitted);
+	while (!cons_has_disk_error(fixture.member))
+		uv_run(&fixture.loop, UV_RUN_ONCE);
+	assert_string_equal(fixture.state, "");
+	cons_for_each_unapplied(fixture.member, fsm_apply, NULL);
+	assert_string_equal(fixture.state, "a");
+	cons_propose(fixture.member, NULL, 0, request_on_answer, &queued);
+	cons_remove_member(fixture.member, 2, request_on_answer, &change);
 	close_all();
 	assert_int_equal(submitted, SW_EUNKNOWN);
 	assert_int_equal(queued, SW_ENOTLEADER);
 	assert_int_equal(change, SW_ENOTLEADER);
 }
 
-static void receive_heartbeat(uint64_t from, uint64_t term)
+static void receive_heartbeat(uint64_t sender_id, uint64_t term)
 {
 	struct sw_buf b = {.max = CONS_FRAME_MAX};
 
 	cons_frame_encode(&(struct cons_frame){.type = CONS_F_APPEND, .term = term}, &b);
-	cons_receive(world.member, from, "peer", (const uint8_t *)b.data, b.len);
+	cons_receive(fixture.member, sender_id, "peer", (const uint8_t *)b.data, b.len);
 	sw_buf_fini(&b);
 }
 
 /* Lets a follower process its queue, and returns the ID of its leader afterwards. */
-static uint64_t leader_after_turn(void)
+static uint64_t leader_after_next_turn(void)
 {
 	int answer = PENDING;
 
-	cons_barrier(world.member, request_on_answer, &answer);
+	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	return cons_leader(world.member, NULL);
+	return cons_leader(fixture.member, NULL);
 }
 
 static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **state)
@@ -737,45 +751,46 @@ static void a_follower_limits_queued_frames_and_forgets_a_lost_leader(void **sta
 	sw_autofree uint8_t *junk = sw_alloc(4 * MIB);
 
 	(void)state;
-	assert_int_equal(cons_open(&world.loop, &options, &world.member, NULL), 0);
-	assert_int_equal(leader_after_turn(), 0);
+	assert_int_equal(cons_open(&fixture.loop, &options, &fixture.member, NULL), 0);
+	assert_int_equal(leader_after_next_turn(), 0);
+	/* 64 MiB fill the queue, so the heartbeat is dropped. */
 	for (int i = 0; i < 64; i++)
-		cons_receive(world.member, 2, "peer", junk, MIB);
+		cons_receive(fixture.member, 2, "peer", junk, MIB);
 	receive_heartbeat(2, 5);
-	assert_int_equal(leader_after_turn(), 0);
+	assert_int_equal(leader_after_next_turn(), 0);
 	/* Oversized frames take no room in the queue. */
 	for (int i = 0; i < 16; i++)
-		cons_receive(world.member, 2, "peer", junk, 4 * MIB);
+		cons_receive(fixture.member, 2, "peer", junk, 4 * MIB);
 	receive_heartbeat(2, 5);
-	assert_int_equal(leader_after_turn(), 2);
-	cons_peer_lost(world.member, 2);
-	assert_int_equal(leader_after_turn(), 0);
+	assert_int_equal(leader_after_next_turn(), 2);
+	cons_peer_lost(fixture.member, 2);
+	assert_int_equal(leader_after_next_turn(), 0);
 }
 
-static void a_deposed_leader_answers_its_proposals_as_unknown(void **state)
+static void proposals_of_a_deposed_leader_have_an_unknown_outcome(void **state)
 {
 	int answer = PENDING;
 
 	(void)state;
 	start_leader();
 	sync_fails = true;
-	cons_propose(world.member, (const uint8_t *)"a", 1, request_on_answer, &answer);
-	while (!cons_has_disk_error(world.member))
-		uv_run(&world.loop, UV_RUN_ONCE);
+	cons_propose(fixture.member, (const uint8_t *)"a", 1, request_on_answer, &answer);
+	while (!cons_has_disk_error(fixture.member))
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	receive_heartbeat(2, 9);
 	expect_answer(&answer, SW_EUNKNOWN);
-	assert_int_equal(leader_after_turn(), 2);
+	assert_int_equal(leader_after_next_turn(), 2);
 }
 
 static void closing_leaves_the_outcome_of_a_running_change_unknown(void **state)
 {
-	int change = PENDING, reader = PENDING;
+	int change = PENDING, barrier = PENDING;
 
 	(void)state;
 	start_leader();
-	cons_add_member(world.member, 2, "m2", request_on_answer, &change);
-	cons_barrier(world.member, request_on_answer, &reader);
-	expect_answer(&reader, 0);
+	cons_add_member(fixture.member, 2, "m2", request_on_answer, &change);
+	cons_barrier(fixture.member, request_on_answer, &barrier);
+	expect_answer(&barrier, 0);
 	close_all();
 	assert_int_equal(change, SW_EUNKNOWN);
 }
@@ -786,71 +801,73 @@ static void request_on_index(void *arg, int status, uint64_t index)
 	*(uint64_t *)arg = index;
 }
 
-static void proposals_get_their_own_indexes_and_readers_share_the_next(void **state)
+static void proposals_get_their_own_indexes_and_barriers_share_the_next(void **state)
 {
-	uint64_t indexes[4] = {0}, last;
+	uint64_t indexes[4] = {0}, last_applied;
 
 	(void)state;
 	start_leader();
-	last = cons_applied_index(world.member);
-	cons_barrier(world.member, request_on_index, &indexes[0]);
-	cons_propose(world.member, (const uint8_t *)"a", 1, request_on_index, &indexes[1]);
-	cons_propose(world.member, (const uint8_t *)"b", 1, request_on_index, &indexes[2]);
-	cons_barrier(world.member, request_on_index, &indexes[3]);
-	while (cons_in_flight(world.member) > 0)
-		uv_run(&world.loop, UV_RUN_ONCE);
-	assert_int_equal(indexes[1], last + 1);
-	assert_int_equal(indexes[2], last + 2);
-	assert_int_equal(indexes[0], last + 3);
-	assert_int_equal(indexes[3], last + 3);
+	last_applied = cons_applied_index(fixture.member);
+	cons_barrier(fixture.member, request_on_index, &indexes[0]);
+	cons_propose(fixture.member, (const uint8_t *)"a", 1, request_on_index, &indexes[1]);
+	cons_propose(fixture.member, (const uint8_t *)"b", 1, request_on_index, &indexes[2]);
+	cons_barrier(fixture.member, request_on_index, &indexes[3]);
+	while (cons_in_flight(fixture.member) > 0)
+		uv_run(&fixture.loop, UV_RUN_ONCE);
+	assert_int_equal(indexes[1], last_applied + 1);
+	assert_int_equal(indexes[2], last_applied + 2);
+	assert_int_equal(indexes[0], last_applied + 3);
+	assert_int_equal(indexes[3], last_applied + 3);
 }
 
 static void a_large_log_is_replaced_by_a_snapshot(void **state)
 {
-	struct cons_options counting = options;
+	struct cons_options counting_options = options;
 	static unsigned calls;
 	int answer = PENDING;
 
 	(void)state;
-	counting.fsm.arg = &calls;
-	counting.fsm.on_members = counting.fsm.snapshot_end = count_call;
+	counting_options.fsm.arg = &calls;
+	counting_options.fsm.on_members = counting_options.fsm.snapshot_end = count_call;
 	assert_int_equal(cons_bootstrap("raft", 1, "m1", NULL), 0);
-	assert_int_equal(cons_open(&world.loop, &counting, &world.member, NULL), 0);
-	while (!cons_is_leader(world.member))
-		uv_run(&world.loop, UV_RUN_ONCE);
+	assert_int_equal(cons_open(&fixture.loop, &counting_options, &fixture.member, NULL), 0);
+	while (!cons_is_leader(fixture.member))
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(calls, 1);
+	/* A dummy for an old snapshot. Its removal shows that a new one has been taken. */
 	assert_int_equal(link("raft/mark", "raft/snap-00000000000000000001"), 0);
-	cons_propose(world.member, (const uint8_t *)"a", 1, NULL, NULL);
+	cons_propose(fixture.member, (const uint8_t *)"a", 1, NULL, NULL);
+	/* By default, a snapshot is due after 8192 entries, and 4096 of them are kept. */
 	for (int i = 0; i < 8189; i++)
-		cons_propose(world.member, (const uint8_t *)"", 0, NULL, NULL);
-	cons_barrier(world.member, request_on_answer, &answer);
+		cons_propose(fixture.member, (const uint8_t *)"", 0, NULL, NULL);
+	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, 0);
-	for (uint64_t end = sw_mono_ms() + 60000;
+	for (uint64_t deadline_ms = sw_mono_ms() + 60000;
 	     sw_path_exists("raft/snap-00000000000000000001");) {
-		assert_true(sw_mono_ms() < end);
-		uv_run(&world.loop, UV_RUN_ONCE);
+		assert_true(sw_mono_ms() < deadline_ms);
+		uv_run(&fixture.loop, UV_RUN_ONCE);
 	}
 	assert_int_equal(calls, 2);
 	assert_int_equal(reopen(), 0);
-	assert_int_equal(world.loaded.snapshot.index, 8193);
-	assert_int_equal(world.loaded.first_index, 8193 - 4096 + 1);
-	assert_int_equal(world.snapshot_size, 1);
+	assert_int_equal(fixture.loaded.snapshot.index, 8193);
+	assert_int_equal(fixture.loaded.first_index, 8193 - 4096 + 1);
+	assert_int_equal(fixture.snapshot_size, 1);
 }
 
-static void a_member_that_the_leader_has_disowned_stops(void **state)
+static void a_member_stops_when_its_membership_is_revoked(void **state)
 {
 	int answer = PENDING, change = PENDING;
 
 	(void)state;
 	start_leader();
-	cons_add_member(world.member, 2, "m2", request_on_answer, &change);
-	cons_membership_revoked(world.member);
-	cons_barrier(world.member, request_on_answer, &answer);
+	cons_add_member(fixture.member, 2, "m2", request_on_answer, &change);
+	cons_membership_revoked(fixture.member);
+	cons_barrier(fixture.member, request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
-	assert_int_equal(world.err.code, SW_EREVOKED);
+	assert_int_equal(fixture.err.code, SW_EREVOKED);
 	assert_int_equal(change, SW_EUNKNOWN);
-	assert_false(cons_is_leader(world.member));
-	cons_add_member(world.member, 2, "m2", request_on_answer, &answer);
+	assert_false(cons_is_leader(fixture.member));
+	cons_add_member(fixture.member, 2, "m2", request_on_answer, &answer);
 	expect_answer(&answer, SW_ENOTLEADER);
 }
 
@@ -865,11 +882,11 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_folder_is_private_and_cannot_be_opened_twice,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(space_is_reserved_for_the_log, setup, teardown),
-		cmocka_unit_test_setup_teardown(
-			a_large_received_snapshot_is_stored_whole_and_reported, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_large_received_snapshot_becomes_durable_in_full,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_closed_folder_leaves_no_descriptor_open, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(missing_and_unusable_paths_are_named, setup,
+		cmocka_unit_test_setup_teardown(errors_name_missing_and_unusable_paths, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			a_write_counts_only_once_it_is_synced_and_is_retried_until_then, setup,
@@ -905,7 +922,7 @@ int main(void)
 			a_snapshot_that_the_state_machine_refuses_prevents_start_and_recovery,
 			setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_reader_waits_for_earlier_writes_and_entries_are_limited_in_size, setup,
+			a_barrier_waits_for_earlier_writes_and_entries_are_limited_in_size, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_non_leader_refuses_requests_and_limits_how_many_are_queued, setup,
@@ -913,17 +930,17 @@ int main(void)
 		cmocka_unit_test_setup_teardown(closing_answers_every_request, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_follower_limits_queued_frames_and_forgets_a_lost_leader, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_deposed_leader_answers_its_proposals_as_unknown,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			proposals_of_a_deposed_leader_have_an_unknown_outcome, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			closing_leaves_the_outcome_of_a_running_change_unknown, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			proposals_get_their_own_indexes_and_readers_share_the_next, setup,
+			proposals_get_their_own_indexes_and_barriers_share_the_next, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_large_log_is_replaced_by_a_snapshot, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_member_that_the_leader_has_disowned_stops, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(a_member_stops_when_its_membership_is_revoked,
+						setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,9 +1,12 @@
 // links: leader
-/* A task counts as reachable once all nodes that may send to it have applied its address. */
+/*
+ * A task counts as reachable once all nodes that may connect to it have applied the network view
+ * that contains it. See manager/leader/drain.h.
+ */
 #include "manager/leader/drain.h"
 #include "tests/unit/leader_world.h"
 
-enum { NETWORK = 77 };
+enum { NETWORK_ID = 77, MAX_ROWS = 100 };
 
 static void add_network(struct world *w)
 {
@@ -11,7 +14,7 @@ static void add_network(struct world *w)
 	Pb__Network *n = sw_new(Pb__Network);
 
 	pb__network__init(n);
-	n->id = NETWORK;
+	n->id = NETWORK_ID;
 	n->spec = sw_new(Pb__NetworkSpec);
 	pb__network_spec__init(n->spec);
 	msg_set_str(&n->spec->name, "net");
@@ -47,7 +50,7 @@ static void a_task_is_reachable_once_each_node_of_its_network_confirms_it(void *
 
 	(void)state;
 	add_network(w);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, NODES, NETWORK);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, NODES, NETWORK_ID);
 	run(w, 300);
 	assert_int_equal(count_running(w, 0), NODES);
 	assert_int_equal(count_reachable(w), 0);
@@ -68,7 +71,7 @@ static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
 
 	(void)state;
 	add_network(w);
-	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NETWORK);
+	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NETWORK_ID);
 	run(w, DRAIN_MS / 2);
 	assert_int_equal(count_reachable(w), 0);
 	run(w, DRAIN_MS);
@@ -76,18 +79,18 @@ static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
 	world_free(w);
 }
 
-static void add_running_task(struct store_tx *tx, uint64_t id, uint64_t node)
+static void add_running_task(struct store_tx *tx, uint64_t task_id, uint64_t node_id)
 {
 	Pb__Task *t = sw_new(Pb__Task);
 	Pb__TaskNetwork *n = sw_new(Pb__TaskNetwork);
 
 	pb__task__init(t);
 	pb__task_network__init(n);
-	n->network_id = NETWORK;
-	n->address = (uint32_t)id;
+	n->network_id = NETWORK_ID;
+	n->address = (uint32_t)task_id;
 	msg_add(&t->networks, &t->n_networks, n);
-	t->id = id;
-	t->node_id = node;
+	t->id = task_id;
+	t->node_id = node_id;
 	t->state = t->desired = PB__TASK_STATE__TASK_RUNNING;
 	store_tx_create(tx, PB__KIND__KIND_TASK, t);
 }
@@ -110,7 +113,7 @@ static void only_live_nodes_of_the_network_count(void **state)
 				PB__NODE_STATE__NODE_DOWN;
 		drain_reset(d);
 		drain_record_applied(d, 1, w->index);
-		drain_run(d, tx, 1, 100);
+		drain_run(d, tx, 1, MAX_ROWS);
 		assert_int_equal(
 			((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable,
 			down);
@@ -121,14 +124,14 @@ static void only_live_nodes_of_the_network_count(void **state)
 }
 
 /* Whether a pass at `mono_ms` would end the task's wait. */
-static bool ends_wait(struct world *w, struct drain *d, uint64_t task, uint64_t mono_ms)
+static bool pass_ends_wait(struct world *w, struct drain *d, uint64_t task_id, uint64_t mono_ms)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	const Pb__Task *t;
 	bool ended;
 
-	drain_run(d, tx, mono_ms, 100);
-	t = store_tx_get(tx, PB__KIND__KIND_TASK, task);
+	drain_run(d, tx, mono_ms, MAX_ROWS);
+	t = store_tx_get(tx, PB__KIND__KIND_TASK, task_id);
 	ended = t->reachable || t->released;
 	store_tx_free(tx);
 	return ended;
@@ -137,8 +140,8 @@ static bool ends_wait(struct world *w, struct drain *d, uint64_t task, uint64_t 
 static void a_node_counts_only_while_it_has_a_live_task_on_the_network(void **state)
 {
 	static const struct {
-		Pb__TaskState before, after;
-		bool counts;
+		Pb__TaskState before, after; /* the states of task 12, on node 2 */
+		bool counts;                 /* whether task 11 must wait for node 2 */
 	} rows[] = {
 		{PB__TASK_STATE__TASK_PENDING, PB__TASK_STATE__TASK_PENDING, false},
 		{PB__TASK_STATE__TASK_PENDING, PB__TASK_STATE__TASK_ASSIGNED, true},
@@ -165,7 +168,7 @@ static void a_node_counts_only_while_it_has_a_live_task_on_the_network(void **st
 		change.new = (const struct store_head *)&next;
 		drain_on_change(d, &change, w->index + 1);
 		drain_record_applied(d, 1, w->index);
-		assert_int_equal(ends_wait(w, d, 11, 1), !rows[i].counts);
+		assert_int_equal(pass_ends_wait(w, d, 11, 1), !rows[i].counts);
 		drain_free(d);
 		world_free(w);
 	}
@@ -184,13 +187,13 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 	assert_int_equal(drain_due_in(d, 0), UINT64_MAX);
 	drain_reset(d);
 	assert_int_equal(drain_due_in(d, 500), 0);
-	assert_false(ends_wait(w, d, 11, 500));
+	assert_false(pass_ends_wait(w, d, 11, 500));
 	assert_int_equal(drain_due_in(d, 600), 9900);
-	assert_false(ends_wait(w, d, 11, 10499));
-	assert_true(ends_wait(w, d, 11, 10500));
+	assert_false(pass_ends_wait(w, d, 11, 10499));
+	assert_true(pass_ends_wait(w, d, 11, 10500));
 	assert_int_equal(drain_due_in(d, 10501), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
-	drain_run(d, tx, 10500, 1);
+	drain_run(d, tx, 10500, 1); /* both waits are over, but only one row may change */
 	assert_int_equal(store_tx_row_count(tx), 1);
 	store_tx_free(tx);
 
@@ -203,13 +206,13 @@ static void a_wait_lasts_ten_seconds_from_its_first_check(void **state)
 					       .id = 13,
 					       .new = store_get(w->store, PB__KIND__KIND_TASK, 13)},
 			w->index);
-	assert_false(ends_wait(w, d, 13, 3000));
+	assert_false(pass_ends_wait(w, d, 13, 3000));
 	assert_int_equal(drain_due_in(d, 3000), 7500);
 	drain_free(d);
 	world_free(w);
 }
 
-static void the_progress_of_a_node_is_kept_until_it_is_removed(void **state)
+static void the_applied_index_of_a_node_is_kept_until_the_node_is_removed(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -221,6 +224,7 @@ static void the_progress_of_a_node_is_kept_until_it_is_removed(void **state)
 	add_running_task(tx, 12, 2);
 	assert_int_equal(commit(w, tx), 0);
 	drain_reset(d);
+	/* drain_record_applied returns true only if the index differs from the recorded one. */
 	assert_true(drain_record_applied(d, 2, 7));
 	change.old = change.new = store_get(w->store, PB__KIND__KIND_NODE, 2);
 	drain_on_change(d, &change, w->index);
@@ -237,7 +241,7 @@ static void the_progress_of_a_node_is_kept_until_it_is_removed(void **state)
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 2);
 	((Pb__Task *)store_tx_edit(tx, PB__KIND__KIND_TASK, 12))->desired =
 		PB__TASK_STATE__TASK_SHUTDOWN;
-	drain_run(d, tx, 1, 100);
+	drain_run(d, tx, 1, MAX_ROWS);
 	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 11))->reachable);
 	assert_true(((const Pb__Task *)store_tx_get(tx, PB__KIND__KIND_TASK, 12))->released);
 	store_tx_free(tx);
@@ -260,8 +264,8 @@ static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **sta
 	((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, 2))->state = PB__NODE_STATE__NODE_DOWN;
 	assert_int_equal(commit(w, tx), 0);
 	drain_reset(d);
-	assert_false(ends_wait(w, d, 12, 1));
-	assert_true(ends_wait(w, d, 13, 1));
+	assert_false(pass_ends_wait(w, d, 12, 1));
+	assert_true(pass_ends_wait(w, d, 13, 1));
 	drain_free(d);
 	world_free(w);
 }
@@ -274,7 +278,7 @@ int main(void)
 		cmocka_unit_test(only_live_nodes_of_the_network_count),
 		cmocka_unit_test(a_node_counts_only_while_it_has_a_live_task_on_the_network),
 		cmocka_unit_test(a_wait_lasts_ten_seconds_from_its_first_check),
-		cmocka_unit_test(the_progress_of_a_node_is_kept_until_it_is_removed),
+		cmocka_unit_test(the_applied_index_of_a_node_is_kept_until_the_node_is_removed),
 		cmocka_unit_test(only_a_stopping_task_skips_the_wait_when_its_node_is_down),
 		cmocka_unit_test(the_wait_for_a_node_that_never_confirms_times_out),
 	};

@@ -13,19 +13,21 @@
 
 #include <cmocka.h>
 
-static const char *const texts[] = {"one", "two", "three"};
+/* Each file contains its own name. */
+static const char *const file_names[] = {"one", "two", "three"};
 
-enum { FILES = SW_COUNT(texts) };
+enum { N_FILES = SW_COUNT(file_names) };
 
 static struct {
-	uint32_t need[FILES];
-	size_t n;
-	bool last, paused;
+	uint32_t requested[N_FILES]; /* the indexes of the files that the receiver has asked for */
+	size_t n_requested;
+	bool requests_complete; /* the receiver has sent its last request */
+	bool paused;
 	bool reject_last;         /* the queue is full when the last request is sent */
 	unsigned sends_to_reject; /* simulates a full send queue */
 } stream;
 
-struct world {
+struct fixture {
 	uv_loop_t loop;
 	char dir[40];
 	struct img_store *store;
@@ -46,8 +48,8 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 	if (need->last && stream.reject_last)
 		return false;
 	for (size_t i = 0; i < need->n_index; i++)
-		stream.need[stream.n++] = need->index[i];
-	stream.last = need->last;
+		stream.requested[stream.n_requested++] = need->index[i];
+	stream.requests_complete = need->last;
 	return true;
 }
 
@@ -59,79 +61,79 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 
 static void receive_on_ready(void *arg, const struct sw_error *err)
 {
-	struct world *w = arg;
+	struct fixture *f = arg;
 
-	w->ready_calls++;
-	w->err = err != NULL ? *err : (struct sw_error){0};
+	f->ready_calls++;
+	f->err = err != NULL ? *err : (struct sw_error){0};
 }
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 
-	*state = w;
+	*state = f;
 	memset(&stream, 0, sizeof stream);
-	strcpy(w->dir, "/tmp/test_receive.XXXXXX");
-	if (mkdtemp(w->dir) == NULL || uv_loop_init(&w->loop) != 0 ||
-	    img_store_open(w->dir, &w->store, &w->err) != 0)
+	strcpy(f->dir, "/tmp/test_receive.XXXXXX");
+	if (mkdtemp(f->dir) == NULL || uv_loop_init(&f->loop) != 0 ||
+	    img_store_open(f->dir, &f->store, &f->err) != 0)
 		return -1;
-	w->receive = receive_new(&w->loop, w->store, NULL, 1, receive_on_ready, w);
+	f->receive = receive_new(&f->loop, f->store, NULL, 1, receive_on_ready, f);
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	if (w->receive != NULL)
-		receive_free(w->receive);
-	uv_run(&w->loop, UV_RUN_DEFAULT);
-	assert_int_equal(uv_loop_close(&w->loop), 0);
-	img_store_close(w->store);
-	assert_int_equal(sw_remove_tree(w->dir, &w->err), 0);
-	free(w);
+	if (f->receive != NULL)
+		receive_free(f->receive);
+	uv_run(&f->loop, UV_RUN_DEFAULT);
+	assert_int_equal(uv_loop_close(&f->loop), 0);
+	img_store_close(f->store);
+	assert_int_equal(sw_remove_tree(f->dir, &f->err), 0);
+	free(f);
 	return 0;
 }
 
 /* Runs the loop until all jobs have ended. */
-static void run_jobs(struct world *w)
+static void run_jobs(struct fixture *f)
 {
-	uv_run(&w->loop, UV_RUN_DEFAULT);
+	uv_run(&f->loop, UV_RUN_DEFAULT);
 }
 
-static void send_list(struct world *w)
+static void send_all_entries(struct fixture *f)
 {
-	uint8_t digests[FILES][32];
-	Pb__BuildEntry files[FILES], *entries[FILES];
+	uint8_t digests[N_FILES][32];
+	Pb__BuildEntry files[N_FILES], *entries[N_FILES];
 	Pb__BuildEntries m = PB__BUILD_ENTRIES__INIT;
 
-	for (size_t i = 0; i < FILES; i++) {
+	for (size_t i = 0; i < N_FILES; i++) {
 		pb__build_entry__init(entries[i] = &files[i]);
-		sw_sha256_of(texts[i], strlen(texts[i]), digests[i]);
-		files[i].path = (char *)texts[i];
+		sw_sha256_of(file_names[i], strlen(file_names[i]), digests[i]);
+		files[i].path = (char *)file_names[i];
 		files[i].mode = S_IFREG | 0644;
-		files[i].size = strlen(texts[i]);
+		files[i].size = strlen(file_names[i]);
 		files[i].digest = (ProtobufCBinaryData){32, digests[i]};
 	}
 	m.entries = entries;
-	m.n_entries = FILES;
+	m.n_entries = N_FILES;
 	m.last = true;
-	assert_int_equal(receive_entries(w->receive, &m, &w->err), 0);
-	run_jobs(w);
+	assert_int_equal(receive_entries(f->receive, &m, &f->err), 0);
+	run_jobs(f);
 }
 
-static void send_file(struct world *w, uint32_t i)
+static void send_file(struct fixture *f, uint32_t i)
 {
-	Pb__BuildFile f = PB__BUILD_FILE__INIT;
+	Pb__BuildFile file = PB__BUILD_FILE__INIT;
 
-	f.index = i;
-	f.data = (ProtobufCBinaryData){strlen(texts[i]), (uint8_t *)texts[i]};
-	f.end = true;
-	assert_int_equal(receive_file(w->receive, &f, &w->err), 0);
+	file.index = i;
+	file.data = (ProtobufCBinaryData){strlen(file_names[i]), (uint8_t *)file_names[i]};
+	file.end = true;
+	assert_int_equal(receive_file(f->receive, &file, &f->err), 0);
 }
 
 /* Sends the entry for a file with the digest of `data`, and returns the receiver's status. */
-static int send_entry(struct world *w, uint32_t context, ProtobufCBinaryData data, uint64_t size,
+static int send_entry(struct fixture *f, uint32_t context, ProtobufCBinaryData data, uint64_t size,
 		      bool last)
 {
 	Pb__BuildEntry file = PB__BUILD_ENTRY__INIT, *entries[] = {&file};
@@ -147,42 +149,43 @@ static int send_entry(struct world *w, uint32_t context, ProtobufCBinaryData dat
 	m.entries = entries;
 	m.n_entries = 1;
 	m.last = last;
-	return receive_entries(w->receive, &m, &w->err);
+	return receive_entries(f->receive, &m, &f->err);
 }
 
-static void send_piece(struct world *w, uint32_t context, ProtobufCBinaryData data, bool end)
+static void send_piece(struct fixture *f, uint32_t context, ProtobufCBinaryData data, bool end)
 {
-	Pb__BuildFile f = PB__BUILD_FILE__INIT;
+	Pb__BuildFile file = PB__BUILD_FILE__INIT;
 
-	f.context = context;
-	f.data = data;
-	f.end = end;
-	assert_int_equal(receive_file(w->receive, &f, &w->err), 0);
+	file.context = context;
+	file.data = data;
+	file.end = end;
+	assert_int_equal(receive_file(f->receive, &file, &f->err), 0);
 }
 
-static const ProtobufCBinaryData first = {5, (uint8_t *)"first"}, second = {6, (uint8_t *)"second"};
+static const ProtobufCBinaryData first_data = {5, (uint8_t *)"first"},
+				 second_data = {6, (uint8_t *)"second"};
 
 static void files_that_arrive_during_a_write_are_written(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	struct bld_context *context;
 	sw_autofree char *text = NULL;
 	size_t n;
 
-	send_list(w);
-	assert_true(stream.last);
-	assert_int_equal(stream.n, FILES);
-	for (uint32_t i = 0; i < FILES; i++)
-		send_file(w, i);
+	send_all_entries(f);
+	assert_true(stream.requests_complete);
+	assert_int_equal(stream.n_requested, N_FILES);
+	for (uint32_t i = 0; i < N_FILES; i++)
+		send_file(f, i);
 	assert_false(stream.paused);
-	run_jobs(w);
-	receive_writable(w->receive);
-	assert_int_equal(receive_file(w->receive, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),
+	run_jobs(f);
+	receive_writable(f->receive);
+	assert_int_equal(receive_file(f->receive, &(Pb__BuildFile)PB__BUILD_FILE__INIT, NULL),
 			 SW_EINVAL);
-	assert_int_equal(w->ready_calls, 1);
-	assert_int_equal(w->err.code, 0);
-	receive_take_contexts(w->receive, &context);
-	assert_int_equal(bld_context_read_file(context, "three", 100, &text, &n, &w->err), 0);
+	assert_int_equal(f->ready_calls, 1);
+	assert_int_equal(f->err.code, 0);
+	receive_take_contexts(f->receive, &context);
+	assert_int_equal(bld_context_read_file(context, "three", 100, &text, &n, &f->err), 0);
 	assert_int_equal(n, 5);
 	bld_context_free(context);
 }
@@ -191,94 +194,94 @@ static void the_stream_is_paused_while_four_megabytes_wait_to_be_written(void **
 {
 	static uint8_t zeros[5 << 20];
 	const ProtobufCBinaryData piece = {1 << 20, zeros};
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	assert_int_equal(
-		send_entry(w, 0, (ProtobufCBinaryData){sizeof zeros, zeros}, sizeof zeros, true),
+		send_entry(f, 0, (ProtobufCBinaryData){sizeof zeros, zeros}, sizeof zeros, true),
 		0);
-	run_jobs(w);
+	run_jobs(f);
 	/* The first piece does not wait, because it is written at once. */
 	for (int i = 1; i <= 5; i++) {
 		assert_false(stream.paused);
-		send_piece(w, 0, piece, i == 5);
+		send_piece(f, 0, piece, i == 5);
 	}
 	assert_true(stream.paused);
-	run_jobs(w);
+	run_jobs(f);
 	assert_false(stream.paused);
-	assert_int_equal(w->ready_calls, 1);
-	assert_int_equal(w->err.code, 0);
+	assert_int_equal(f->ready_calls, 1);
+	assert_int_equal(f->err.code, 0);
 }
 
 static void each_context_gets_its_own_files(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	receive_free(w->receive);
-	w->receive = receive_new(&w->loop, w->store, NULL, 2, receive_on_ready, w);
-	assert_int_equal(send_entry(w, 2, first, first.len, false), SW_EINVAL);
-	assert_int_equal(send_entry(w, 0, first, first.len, false), 0);
-	assert_int_equal(send_entry(w, 1, second, second.len, true), 0);
-	run_jobs(w);
-	send_piece(w, 1, second, true);
-	run_jobs(w);
-	send_piece(w, 0, first, false);
-	run_jobs(w);
-	assert_int_equal(w->ready_calls, 0);
-	send_piece(w, 0, (ProtobufCBinaryData){0}, true);
-	run_jobs(w);
-	assert_int_equal(w->ready_calls, 1);
-	assert_int_equal(w->err.code, 0);
+	receive_free(f->receive);
+	f->receive = receive_new(&f->loop, f->store, NULL, 2, receive_on_ready, f);
+	assert_int_equal(send_entry(f, 2, first_data, first_data.len, false), SW_EINVAL);
+	assert_int_equal(send_entry(f, 0, first_data, first_data.len, false), 0);
+	assert_int_equal(send_entry(f, 1, second_data, second_data.len, true), 0);
+	run_jobs(f);
+	send_piece(f, 1, second_data, true);
+	run_jobs(f);
+	send_piece(f, 0, first_data, false);
+	run_jobs(f);
+	assert_int_equal(f->ready_calls, 0);
+	send_piece(f, 0, (ProtobufCBinaryData){0}, true);
+	run_jobs(f);
+	assert_int_equal(f->ready_calls, 1);
+	assert_int_equal(f->err.code, 0);
 }
 
 static void file_requests_wait_until_the_stream_is_writable(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
 	stream.sends_to_reject = 1;
-	send_list(w);
-	assert_false(stream.last);
+	send_all_entries(f);
+	assert_false(stream.requests_complete);
 	stream.reject_last = true;
-	receive_writable(w->receive);
-	assert_false(stream.last);
+	receive_writable(f->receive);
+	assert_false(stream.requests_complete);
 	stream.reject_last = false;
-	receive_writable(w->receive);
-	assert_true(stream.last);
-	assert_int_equal(stream.n, FILES);
+	receive_writable(f->receive);
+	assert_true(stream.requests_complete);
+	assert_int_equal(stream.n_requested, N_FILES);
 }
 
 static void a_path_that_is_listed_twice_is_refused(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assert_int_equal(send_entry(w, 0, first, first.len, false), 0);
-	assert_int_equal(send_entry(w, 0, second, second.len, true), 0);
-	run_jobs(w);
-	assert_int_equal(w->err.code, SW_EINVAL);
-	assert_false(stream.last);
+	assert_int_equal(send_entry(f, 0, first_data, first_data.len, false), 0);
+	assert_int_equal(send_entry(f, 0, second_data, second_data.len, true), 0);
+	run_jobs(f);
+	assert_int_equal(f->err.code, SW_EINVAL);
+	assert_false(stream.requests_complete);
 }
 
 static void a_receiver_that_is_freed_during_a_job_reports_nothing(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assert_int_equal(send_entry(w, 0, first, first.len, true), 0);
-	receive_free(take_ptr(&w->receive));
-	run_jobs(w);
-	assert_false(stream.last);
-	assert_int_equal(w->ready_calls, 0);
+	assert_int_equal(send_entry(f, 0, first_data, first_data.len, true), 0);
+	receive_free(take_ptr(&f->receive));
+	run_jobs(f);
+	assert_false(stream.requests_complete);
+	assert_int_equal(f->ready_calls, 0);
 }
 
 static void a_sender_that_stops_early_gets_an_error(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	send_list(w);
-	send_file(w, 0);
-	receive_finish(w->receive);
-	assert_int_equal(w->ready_calls, 0); /* the file is still being written */
-	run_jobs(w);
-	assert_int_equal(w->ready_calls, 1);
-	assert_int_equal(w->err.code, SW_EINVAL);
+	send_all_entries(f);
+	send_file(f, 0);
+	receive_finish(f->receive);
+	assert_int_equal(f->ready_calls, 0); /* the file is still being written */
+	run_jobs(f);
+	assert_int_equal(f->ready_calls, 1);
+	assert_int_equal(f->err.code, SW_EINVAL);
 }
 
 int main(void)

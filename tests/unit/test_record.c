@@ -33,25 +33,25 @@ static int teardown(void **state)
 	return sw_remove_tree(dir, &err);
 }
 
-static void the_record_preserves_the_stop_settings(void **state)
+static void a_record_survives_saving_and_loading(void **state)
 {
 	static char *labels[] = {(char *)"a=1", (char *)"b=2", NULL};
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	Pb__TaskSpec t = PB__TASK_SPEC__INIT;
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
 	Pb__Mount m = PB__MOUNT__INIT, *mounts[] = {&m};
-	const struct rt_spec spec = {.task = &t, .labels = labels};
+	const struct rt_spec spec = {.task = &task, .labels = labels};
 	struct rt_record saved = {0}, loaded = {0};
 	struct sw_error err;
 
 	(void)state;
-	t.container = &c;
-	c.stop_signal = (char *)"SIGINT";
-	c._stop_grace_case = PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS;
-	c.stop_grace_ms = 90000;
+	task.container = &container;
+	container.stop_signal = (char *)"SIGINT";
+	container._stop_grace_case = PB__CONTAINER_SPEC___STOP_GRACE_STOP_GRACE_MS;
+	container.stop_grace_ms = 90000;
 	m.type = PB__MOUNT_TYPE__MOUNT_VOLUME;
 	m.source = (char *)"data";
-	c.mounts = mounts;
-	c.n_mounts = 1;
+	container.mounts = mounts;
+	container.n_mounts = 1;
 	assert_int_equal(rt_record_from_spec(&saved, &spec, 1000, 3, &err), 0);
 	saved.image_id = sw_strdup("sha256:1");
 	saved.health = (struct rt_health){.argv = sw_strv_add(NULL, "check"), .interval_ms = 7};
@@ -97,7 +97,7 @@ static void every_setting_of_an_image_health_check_is_stored(void **state)
 
 static void a_health_check_needs_a_known_kind_and_a_command(void **state)
 {
-	char *bare[] = {"CMD-SHELL", NULL}, *unknown[] = {"OTHER", "check", NULL};
+	char *no_command[] = {"CMD-SHELL", NULL}, *unknown_kind[] = {"OTHER", "check", NULL};
 	const struct img_config image = {.health_test = (char *[]){"CMD-SHELL", "check", NULL},
 					 .shell = (char *[]){NULL},
 					 .health_interval_ms = UINT64_MAX};
@@ -106,18 +106,18 @@ static void a_health_check_needs_a_known_kind_and_a_command(void **state)
 	(void)state;
 	assert_int_equal(sw_strv_len(health.argv), 3);
 	assert_string_equal(health.argv[0], "/bin/sh");
-	assert_int_equal(health.interval_ms, 365ULL * 24 * 3600 * 1000);
+	assert_int_equal(health.interval_ms, 365ULL * 24 * 3600 * 1000); /* capped at a year */
 	rt_health_fini(&health);
 	assert_null(rt_health_to_json(&health));
-	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = bare}).argv);
-	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = unknown}).argv);
+	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = no_command}).argv);
+	assert_null(rt_health_merge(NULL, &(struct img_config){.health_test = unknown_kind}).argv);
 }
 
 static void the_record_lists_only_named_volumes(void **state)
 {
 	Pb__Mount bind = PB__MOUNT__INIT, anonymous = PB__MOUNT__INIT;
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	const Pb__TaskSpec task = {.container = &c};
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	const Pb__TaskSpec task = {.container = &container};
 	struct rt_record r = {0};
 
 	(void)state;
@@ -125,8 +125,8 @@ static void the_record_lists_only_named_volumes(void **state)
 	bind.source = "/host";
 	bind.propagation = "rshared";
 	anonymous.type = PB__MOUNT_TYPE__MOUNT_VOLUME;
-	c.mounts = (Pb__Mount *[]){&bind, &anonymous};
-	c.n_mounts = 2;
+	container.mounts = (Pb__Mount *[]){&bind, &anonymous};
+	container.n_mounts = 2;
 	assert_int_equal(rt_record_from_spec(&r, &(struct rt_spec){.task = &task}, 50, 2, NULL), 0);
 	assert_null(r.volumes);
 	assert_true(r.shared_mounts);
@@ -176,7 +176,7 @@ static void an_exit_file_counts_only_if_it_is_complete(void **state)
 	assert_int_equal(truncated.code, 137);
 }
 
-static void hidden_entries_are_not_listed_as_containers(void **state)
+static void dot_entries_are_not_listed_as_containers(void **state)
 {
 	sw_autostrv char **ids = NULL;
 
@@ -189,8 +189,8 @@ static void hidden_entries_are_not_listed_as_containers(void **state)
 
 static void the_default_grace_period_is_ten_seconds(void **state)
 {
-	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
-	const Pb__TaskSpec task = {.container = &c};
+	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
+	const Pb__TaskSpec task = {.container = &container};
 	struct rt_record r = {0};
 
 	(void)state;
@@ -199,7 +199,7 @@ static void the_default_grace_period_is_ten_seconds(void **state)
 	rt_record_fini(&r);
 }
 
-/* A restarted agent would otherwise run the check without that argument. */
+/* JSON can't hold the invalid argument, so a restarted agent would run the check without it. */
 static void a_health_check_that_is_not_utf8_is_refused(void **state)
 {
 	const struct rt_record r = {.health.argv = (char *[]){"check", "\xe9", NULL}};
@@ -211,7 +211,7 @@ static void a_health_check_that_is_not_utf8_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(the_record_preserves_the_stop_settings, setup,
+		cmocka_unit_test_setup_teardown(a_record_survives_saving_and_loading, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(every_setting_of_an_image_health_check_is_stored,
 						setup, teardown),
@@ -223,7 +223,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(an_exit_file_counts_only_if_it_is_complete, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(hidden_entries_are_not_listed_as_containers, setup,
+		cmocka_unit_test_setup_teardown(dot_entries_are_not_listed_as_containers, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_default_grace_period_is_ten_seconds, setup,
 						teardown),

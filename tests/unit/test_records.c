@@ -18,35 +18,35 @@
 
 #include <cmocka.h>
 
-static unsigned loaded;
+static unsigned n_loaded;
 
 static void records_on_load(void *arg, Pb__TaskRecord *takes_record)
 {
 	(void)arg;
 	assert_int_equal(takes_record->assignment->task->id, 5);
 	assert_string_equal(takes_record->revision->task->container->image, "app:1");
-	loaded++;
+	n_loaded++;
 	msg_free(&takes_record->base);
 }
 
 static void a_record_that_could_not_be_written_is_written_later(void **state)
 {
-	char top[] = "/tmp/test_records.XXXXXX";
+	char tmp_dir[] = "/tmp/test_records.XXXXXX";
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;
 	Pb__TaskSpec spec = PB__TASK_SPEC__INIT;
 	Pb__Revision revision = PB__REVISION__INIT;
 	Pb__Task task = PB__TASK__INIT;
 	Pb__TaskAssignment assignment = PB__TASK_ASSIGNMENT__INIT;
 	Pb__TaskRecord record = PB__TASK_RECORD__INIT;
-	sw_autofree char *dir = NULL, *damaged = NULL;
-	uint64_t last = 0;
+	sw_autofree char *dir = NULL, *damaged_path = NULL;
+	uint64_t last_digest = 0;
 	unsigned n_damaged;
 	struct sw_error err;
 
 	(void)state;
-	assert_non_null(mkdtemp(top));
-	dir = sw_asprintf("%s/tasks", top);
-	damaged = sw_asprintf("%s/zzz", dir);
+	assert_non_null(mkdtemp(tmp_dir));
+	dir = sw_asprintf("%s/tasks", tmp_dir);
+	damaged_path = sw_asprintf("%s/zzz", dir);
 	container.image = (char *)"app:1";
 	spec.container = &container;
 	revision.task = &spec;
@@ -54,41 +54,42 @@ static void a_record_that_could_not_be_written_is_written_later(void **state)
 	assignment.task = &task;
 	record.assignment = &assignment;
 	record.revision = &revision;
-	assert_int_not_equal(records_save(dir, &record, &last, &err), 0); /* no such folder */
+	/* The folder does not exist yet. */
+	assert_int_not_equal(records_save(dir, &record, &last_digest, &err), 0);
 	assert_int_equal(records_open(dir, &err), 0);
-	assert_int_equal(records_save(dir, &record, &last, &err), 0);
-	assert_int_equal(sw_write_file_nosync(damaged, "x", 1, 0600, &err), 0);
+	assert_int_equal(records_save(dir, &record, &last_digest, &err), 0);
+	assert_int_equal(sw_write_file_nosync(damaged_path, "x", 1, 0600, &err), 0);
 	assert_int_equal(records_load(dir, records_on_load, NULL, &n_damaged, &err), 0);
-	assert_int_equal(loaded, 1);
+	assert_int_equal(n_loaded, 1);
 	assert_int_equal(n_damaged, 1);
-	assert_false(sw_path_exists(damaged));
+	assert_false(sw_path_exists(damaged_path));
 	records_remove(dir, 5);
 	assert_int_equal(records_load(dir, records_on_load, NULL, &n_damaged, &err), 0);
-	assert_int_equal(loaded, 1);
-	assert_int_equal(sw_remove_tree(top, &err), 0);
+	assert_int_equal(n_loaded, 1);
+	assert_int_equal(sw_remove_tree(tmp_dir, &err), 0);
 }
 
 static void a_record_is_private_and_written_only_when_it_changes(void **state)
 {
-	char top[] = "/tmp/test_records.XXXXXX";
-	sw_autofree char *dir = sw_asprintf("%s/tasks", mkdtemp(top));
+	char tmp_dir[] = "/tmp/test_records.XXXXXX";
+	sw_autofree char *dir = sw_asprintf("%s/tasks", mkdtemp(tmp_dir));
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, sw_id(5).s);
 	sw_automsg Pb__TaskRecord *record =
 		msg_text_read(&pb__task_record__descriptor, "assignment { task { id: 5 } }");
-	uint64_t last = 0;
+	uint64_t last_digest = 0;
 	struct stat st;
 
 	(void)state;
 	assert_int_equal(records_open(dir, NULL), 0);
 	assert_true(stat(dir, &st) == 0 && (st.st_mode & 0777) == 0700);
-	assert_int_equal(records_save(dir, record, &last, NULL), 0);
+	assert_int_equal(records_save(dir, record, &last_digest, NULL), 0);
 	records_remove(dir, 5);
-	assert_int_equal(records_save(dir, record, &last, NULL), 0);
+	assert_int_equal(records_save(dir, record, &last_digest, NULL), 0);
 	assert_false(sw_path_exists(path));
 	record->restarts++;
-	assert_int_equal(records_save(dir, record, &last, NULL), 0);
+	assert_int_equal(records_save(dir, record, &last_digest, NULL), 0);
 	assert_true(stat(path, &st) == 0 && (st.st_mode & 0777) == 0600);
-	assert_int_equal(sw_remove_tree(top, NULL), 0);
+	assert_int_equal(sw_remove_tree(tmp_dir, NULL), 0);
 }
 
 static void incomplete_records_are_dropped(void **state)
@@ -111,7 +112,7 @@ static void incomplete_records_are_dropped(void **state)
 		sw_autofree uint8_t *bytes = NULL;
 		size_t n = msg_pack(&record->base, &bytes);
 
-		/* The record is written whole, and then cut short. */
+		/* The record is written once in full, and once without its last byte. */
 		for (size_t cut = 0; cut <= 1; cut++) {
 			assert_int_equal(sw_write_file_nosync(path, bytes, n - cut, 0600, NULL), 0);
 			assert_int_equal(records_load(dir, NULL, NULL, &n_damaged, NULL), 0);

@@ -1,7 +1,7 @@
 // links: image
 /*
- * Image names and documents, checked against the cases of distribution/reference and OCI. Also
- * layer paths.
+ * Parsing of image names and documents, checked against the test cases of distribution/reference
+ * and the OCI image specification, and normalization of the paths in a layer.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -30,13 +30,13 @@ static json_t *load_cases(const char *name)
 	return json;
 }
 
-static const char *field(const json_t *test_case, const char *key)
+static const char *string_field(const json_t *test_case, const char *key)
 {
 	return json_string_value(json_object_get(test_case, key));
 }
 
-static void run_cases(const char *file,
-		      int (*parse)(const char *, struct img_ref *, struct sw_error *))
+static void run_name_cases(const char *file,
+			   int (*parse)(const char *, struct img_ref *, struct sw_error *))
 {
 	json_t *json = load_cases(file), *cases = json_object_get(json, "cases");
 
@@ -45,19 +45,19 @@ static void run_cases(const char *file,
 		const json_t *test_case = json_array_get(cases, i);
 		struct img_ref ref = {0};
 		struct sw_error err;
-		int rc = parse(field(test_case, "input"), &ref, &err);
+		int rc = parse(string_field(test_case, "input"), &ref, &err);
 
-		if ((rc == 0) != sw_streq(field(test_case, "expect"), "ok"))
-			fail_msg("%s: \"%s\" gave %d", file, field(test_case, "input"), rc);
-		if (rc == 0 && field(test_case, "full") != NULL) {
+		if ((rc == 0) != sw_streq(string_field(test_case, "expect"), "ok"))
+			fail_msg("%s: \"%s\" gave %d", file, string_field(test_case, "input"), rc);
+		if (rc == 0 && string_field(test_case, "full") != NULL) {
 			sw_autofree char *full = img_ref_full(&ref);
 
-			assert_string_equal(full, field(test_case, "full"));
+			assert_string_equal(full, string_field(test_case, "full"));
 		}
-		if (rc == 0 && field(test_case, "familiar") != NULL) {
+		if (rc == 0 && string_field(test_case, "familiar") != NULL) {
 			sw_autofree char *familiar = img_ref_familiar(&ref);
 
-			assert_string_equal(familiar, field(test_case, "familiar"));
+			assert_string_equal(familiar, string_field(test_case, "familiar"));
 		}
 		img_ref_fini(&ref);
 	}
@@ -67,10 +67,11 @@ static void run_cases(const char *file,
 static void names_are_normalized(void **state)
 {
 	(void)state;
-	run_cases("refs/normalize.json", img_ref_parse);
-	run_cases("refs/docker-ref.json", img_ref_parse_pull);
-	run_cases("refs/parse.json", img_ref_parse_raw);
-	run_cases("refs/any.json", img_ref_parse); /* the store distinguishes IDs from names */
+	run_name_cases("refs/normalize.json", img_ref_parse);
+	run_name_cases("refs/docker-ref.json", img_ref_parse_pull);
+	run_name_cases("refs/parse.json", img_ref_parse_raw);
+	/* Telling IDs from names is left to the image store, so the usual parser applies. */
+	run_name_cases("refs/any.json", img_ref_parse);
 }
 
 /*
@@ -80,37 +81,39 @@ static void names_are_normalized(void **state)
  */
 
 /*
- * Whether the whole input matches the rule that `test` names: a domain, a name, a reference or a
- * 64-digit ID.
+ * Whether the whole input matches the grammar rule of the upstream test `test_name`: a domain, a
+ * name, a reference or a 64-digit ID.
  */
-static bool matches_rule(const char *test, const char *input, struct img_ref *ref)
+static bool matches_rule(const char *test_name, const char *input, struct img_ref *ref)
 {
 	struct sw_error ignored;
 
-	if (sw_streq(test, "TestDomainRegexp")) {
+	if (sw_streq(test_name, "TestDomainRegexp")) {
 		sw_autofree char *name = sw_asprintf("%s/x", input);
 
 		return img_ref_parse_raw(name, ref, &ignored) == 0 && sw_streq(ref->domain, input);
 	}
-	if (sw_streq(test, "TestIdentifierRegexp")) {
+	if (sw_streq(test_name, "TestIdentifierRegexp")) {
 		sw_autofree char *digest = sw_asprintf("sha256:%s", input);
 
 		return img_digest_is_valid(digest);
 	}
 	return img_ref_parse_raw(input, ref, &ignored) == 0 &&
-	       (sw_streq(test, "TestReferenceRegexp") || (ref->tag == NULL && ref->digest == NULL));
+	       (sw_streq(test_name, "TestReferenceRegexp") ||
+		(ref->tag == NULL && ref->digest == NULL));
 }
 
 /*
  * Checks submatch `i`, unless the case gives a Go expression instead of a string (one case does).
  */
-static void expect_field(const json_t *test_case, size_t i, const char *part, const char *got)
+static void expect_submatch(const json_t *test_case, size_t i, const char *part, const char *actual)
 {
-	const char *want = json_string_value(json_array_get(json_object_get(test_case, "subs"), i));
+	const char *expected =
+		json_string_value(json_array_get(json_object_get(test_case, "subs"), i));
 
-	if (want != NULL && !sw_streq(want, got != NULL ? got : ""))
-		fail_msg("%s of %s: \"%s\", expected \"%s\"", part, field(test_case, "input"), got,
-			 want);
+	if (expected != NULL && !sw_streq(expected, actual != NULL ? actual : ""))
+		fail_msg("%s of %s: \"%s\", expected \"%s\"", part,
+			 string_field(test_case, "input"), actual, expected);
 }
 
 static void references_follow_the_grammar(void **state)
@@ -121,22 +124,22 @@ static void references_follow_the_grammar(void **state)
 	(void)state;
 	assert_true(json_array_size(json_object_get(json, "cases")) > 0);
 	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
-		const char *test = field(test_case, "test");
+		const char *test_name = string_field(test_case, "test");
 		struct img_ref ref = {0};
 
-		bool valid = matches_rule(test, field(test_case, "input"), &ref);
+		bool valid = matches_rule(test_name, string_field(test_case, "input"), &ref);
 
 		/* Our parser also limits the total length of a name; the grammar does not. */
 		if (valid != json_is_true(json_object_get(test_case, "match")) &&
-		    strlen(field(test_case, "input")) < 256)
-			fail_msg("%s: \"%s\"", test, field(test_case, "input"));
+		    strlen(string_field(test_case, "input")) < 256)
+			fail_msg("%s: \"%s\"", test_name, string_field(test_case, "input"));
 		if (valid && json_array_size(json_object_get(test_case, "subs")) == 2) {
-			expect_field(test_case, 0, "domain", ref.domain);
-			expect_field(test_case, 1, "path", ref.path);
+			expect_submatch(test_case, 0, "domain", ref.domain);
+			expect_submatch(test_case, 1, "path", ref.path);
 		} else if (valid && json_array_size(json_object_get(test_case, "subs")) == 3) {
-			expect_field(test_case, 0, "name", ref.path);
-			expect_field(test_case, 1, "tag", ref.tag);
-			expect_field(test_case, 2, "digest", ref.digest);
+			expect_submatch(test_case, 0, "name", ref.path);
+			expect_submatch(test_case, 1, "tag", ref.tag);
+			expect_submatch(test_case, 2, "digest", ref.digest);
 		}
 		img_ref_fini(&ref);
 	}
@@ -193,8 +196,8 @@ static void a_digest_has_an_algorithm_and_enough_hexadecimal_digits(void **state
 static void a_name_is_expanded_or_refused_with_a_reason(void **state)
 {
 	static const struct {
-		bool raw;
-		const char *name, *result;
+		bool raw;                  /* parsed with img_ref_parse_raw */
+		const char *name, *result; /* the full name, or the end of the error message */
 	} rows[] = {
 		{false, "index.docker.io/app", "docker.io/library/app"},
 		{false, "A/app", "A/app"},
@@ -245,8 +248,8 @@ static void a_reference_has_at_most_1024_characters(void **state)
 	img_ref_fini(&ref);
 }
 
-/* A canonical name is printed unchanged. */
-static void names_are_split(void **state)
+/* Upstream's ParseNamed accepts only canonical names, which are those that we print unchanged. */
+static void names_are_split_into_domain_and_path(void **state)
 {
 	json_t *json = load_cases("refs/split.json"), *test_case;
 	size_t i;
@@ -254,26 +257,29 @@ static void names_are_split(void **state)
 	(void)state;
 	assert_true(json_array_size(json_object_get(json, "cases")) > 0);
 	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
-		bool named = sw_streq(field(test_case, "test"), "TestParseNamed");
+		bool must_be_canonical =
+			sw_streq(string_field(test_case, "test"), "TestParseNamed");
 		struct img_ref ref = {0};
 		struct sw_error err;
-		int rc = (named ? img_ref_parse : img_ref_parse_raw)(field(test_case, "input"),
-								     &ref, &err);
+		int rc = (must_be_canonical ? img_ref_parse : img_ref_parse_raw)(
+			string_field(test_case, "input"), &ref, &err);
 		sw_autofree char *full = rc == 0 ? img_ref_full(&ref) : NULL;
-		bool ok = rc == 0 && (!named || sw_streq(full, field(test_case, "input")));
+		bool ok = rc == 0 &&
+			  (!must_be_canonical || sw_streq(full, string_field(test_case, "input")));
 
-		if (ok != sw_streq(field(test_case, "expect"), "ok"))
-			fail_msg("%s: \"%s\"", field(test_case, "test"), field(test_case, "input"));
+		if (ok != sw_streq(string_field(test_case, "expect"), "ok"))
+			fail_msg("%s: \"%s\"", string_field(test_case, "test"),
+				 string_field(test_case, "input"));
 		if (ok) {
-			assert_string_equal(ref.domain, field(test_case, "domain"));
-			assert_string_equal(ref.path, field(test_case, "path"));
+			assert_string_equal(ref.domain, string_field(test_case, "domain"));
+			assert_string_equal(ref.path, string_field(test_case, "path"));
 		}
 		img_ref_fini(&ref);
 	}
 	json_decref(json);
 }
 
-static int parse_doc(const char *type, const char *doc, size_t n, struct sw_error *err)
+static int parse_document(const char *type, const char *doc, size_t n, struct sw_error *err)
 {
 	struct img_manifest manifest = {0};
 	struct img_index index = {0};
@@ -293,28 +299,32 @@ static int parse_doc(const char *type, const char *doc, size_t n, struct sw_erro
 }
 
 /* If `type` is NULL, each case specifies its document type. */
-static void run_docs(const char *file, const char *type)
+static void run_document_cases(const char *file, const char *type)
 {
 	json_t *json = load_cases(file), *test_case;
 	size_t i;
 
 	assert_true(json_array_size(json_object_get(json, "cases")) > 0);
 	json_array_foreach (json_object_get(json, "cases"), i, test_case) {
-		const char *doc = field(test_case, "doc"), *reason = field(test_case, "why");
+		const char *doc = string_field(test_case, "doc"),
+			   *reason = string_field(test_case, "why");
 		struct sw_error err = {0};
-		int rc = parse_doc(type != NULL ? type : field(test_case, "type"), doc, strlen(doc),
-				   &err);
+		int rc = parse_document(type != NULL ? type : string_field(test_case, "type"), doc,
+					strlen(doc), &err);
 
-		/* URLs are not checked: layers are never fetched from them. */
+		/*
+		 * We accept invalid URLs, since layers are never fetched from them. Such a case
+		 * counts as refused.
+		 */
 		if (reason != NULL && strstr(reason, "urls does not match format") != NULL)
 			rc = rc == 0 ? SW_EINVAL : rc;
-		if ((rc == 0) != sw_streq(field(test_case, "expect"), "ok"))
+		if ((rc == 0) != sw_streq(string_field(test_case, "expect"), "ok"))
 			fail_msg("%s: %s: %s", file, reason != NULL ? reason : doc, err.msg);
-		if (field(test_case, "digest") != NULL) {
+		if (string_field(test_case, "digest") != NULL) {
 			char hex[SW_SHA256_HEX_SIZE];
 
 			assert_string_equal(sw_sha256_hex(doc, strlen(doc), hex),
-					    field(test_case, "digest") + strlen("sha256:"));
+					    string_field(test_case, "digest") + strlen("sha256:"));
 		}
 	}
 	json_decref(json);
@@ -323,12 +333,12 @@ static void run_docs(const char *file, const char *type)
 static void image_documents_are_validated(void **state)
 {
 	(void)state;
-	run_docs("oci/manifest.json", "manifest");
-	run_docs("oci/imageindex.json", "imageIndex");
-	run_docs("oci/config.json", "config");
-	run_docs("oci/descriptor.json", "descriptor");
-	run_docs("oci/imagelayout.json", "layout");
-	run_docs("oci/docker-compat.json", NULL);
+	run_document_cases("oci/manifest.json", "manifest");
+	run_document_cases("oci/imageindex.json", "imageIndex");
+	run_document_cases("oci/config.json", "config");
+	run_document_cases("oci/descriptor.json", "descriptor");
+	run_document_cases("oci/imagelayout.json", "layout");
+	run_document_cases("oci/docker-compat.json", NULL);
 }
 
 static void layer_paths_are_validated(void **state)
@@ -350,7 +360,7 @@ static void layer_paths_are_validated(void **state)
 static void tags_hosts_and_digests_are_checked_at_their_limits(void **state)
 {
 	static const struct {
-		const char *start;
+		const char *prefix;
 		int zeros; /* the number of zeros that follow */
 		bool valid;
 	} rows[] = {{"a:", 128, true},        {"a:", 129, false},        {"a:", 0, false},
@@ -360,12 +370,12 @@ static void tags_hosts_and_digests_are_checked_at_their_limits(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_autofree char *name = sw_asprintf("%s%.*d", rows[i].start, rows[i].zeros, 0);
+		sw_autofree char *name = sw_asprintf("%s%.*d", rows[i].prefix, rows[i].zeros, 0);
 		struct img_ref ref = {0};
-		sw_autofree char *shown =
+		sw_autofree char *familiar =
 			img_ref_parse(name, &ref, NULL) == 0 ? img_ref_familiar(&ref) : NULL;
 
-		assert_string_equal(shown ?: "", rows[i].valid ? name : "");
+		assert_string_equal(familiar ?: "", rows[i].valid ? name : "");
 		img_ref_fini(&ref);
 	}
 }
@@ -375,7 +385,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(names_are_normalized),
 		cmocka_unit_test(references_follow_the_grammar),
-		cmocka_unit_test(names_are_split),
+		cmocka_unit_test(names_are_split_into_domain_and_path),
 		cmocka_unit_test(a_digest_takes_precedence_over_a_tag),
 		cmocka_unit_test(a_digest_has_an_algorithm_and_enough_hexadecimal_digits),
 		cmocka_unit_test(a_name_is_expanded_or_refused_with_a_reason),

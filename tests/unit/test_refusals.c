@@ -1,13 +1,16 @@
 // links: control
 // with: lib/msg_text.c
-/* Which of an operator's writes are refused. Each table is a series of calls to one cluster. */
+/*
+ * Which of an operator's writes are refused. A list of STEPS is a series of calls to one cluster,
+ * each with its expected result.
+ */
 #include "base/str.h"
 #include "proto/pki/pki.h"
 #include "tests/lib/msg_text.h"
 #include "tests/unit/control_world.h"
 
 struct step {
-	int code;
+	int code;            /* the expected result */
 	const char *request; /* in the format of lib/msg_text.h */
 };
 
@@ -26,6 +29,7 @@ static void run_steps(struct world *w, build_fn build,
 	}
 }
 
+/* Runs the steps through ctl_build_<name>. `reply` names the reply's type: "id" for IdReply. */
 #define STEPS(name, reply, ...)                                           \
 	run_steps(w, ctl_build_##name, &pb__##name##_request__descriptor, \
 		  &pb__##reply##_reply__descriptor, (const struct step[]){__VA_ARGS__, {0}})
@@ -56,7 +60,7 @@ static void a_stack_with_conflicting_or_missing_objects_is_refused(void **state)
 	world_free(w);
 }
 
-static void a_fixed_address_needs_a_subnet_a_slot_and_stop_first(void **state)
+static void a_fixed_address_needs_a_subnet_one_replica_and_stop_first_updates(void **state)
 {
 	struct world *w = world_new();
 
@@ -77,7 +81,7 @@ static void a_fixed_address_needs_a_subnet_a_slot_and_stop_first(void **state)
 	world_free(w);
 }
 
-/* Applies these fields to the cluster's current settings. */
+/* Updates the cluster with the autolock setting and the webhooks in `fields`. */
 static int update_cluster(struct world *w, const char *fields)
 {
 	sw_automsg Pb__Cluster *change = msg_text_read(&pb__cluster__descriptor, fields);
@@ -119,15 +123,15 @@ static void the_url_and_the_filters_of_a_webhook_are_limited(void **state)
 
 	(void)state;
 	for (int excess = 0; excess <= 1; excess++) {
-		sw_autofree char *url = sw_asprintf("webhooks { url: \"http://%0*d\" }",
-						    2048 - (int)strlen("http://") + excess, 0);
+		sw_autofree char *long_url = sw_asprintf("webhooks { url: \"http://%0*d\" }",
+							 2048 - (int)strlen("http://") + excess, 0);
 		sw_auto(sw_buf) struct sw_buf filters = SW_BUF_INIT(4096);
 
 		sw_buf_adds(&filters, "webhooks { url: \"http://a\"");
 		for (int i = 0; i < 64 + excess; i++)
 			sw_buf_adds(&filters, " only: node");
 		sw_buf_adds(&filters, " }");
-		assert_int_equal(update_cluster(w, url), excess ? SW_EINVAL : 0);
+		assert_int_equal(update_cluster(w, long_url), excess ? SW_EINVAL : 0);
 		assert_int_equal(update_cluster(w, sw_buf_str(&filters)), excess ? SW_EINVAL : 0);
 	}
 	world_free(w);
@@ -211,14 +215,14 @@ static void writes_are_refused_until_the_cluster_is_initialized(void **state)
 static void an_unlock_key_exists_only_with_autolock(void **state)
 {
 	struct world *w = world_new();
-	sw_autofree char *first = NULL;
+	sw_autofree char *key_before = NULL;
 
 	(void)state;
 	for (int autolock = 1; autolock >= 0; autolock--) {
 		assert_int_equal(update_cluster(w, autolock ? "autolock: true" : ""), 0);
-		free(first);
-		first = sw_strdup(store_cluster(w->store)->unlock_key);
-		assert_int_equal(*first != 0, autolock);
+		free(key_before);
+		key_before = sw_strdup(store_cluster(w->store)->unlock_key);
+		assert_int_equal(*key_before != 0, autolock);
 		for (int rotate = 0; rotate <= 1; rotate++) {
 			sw_automsg Pb__UnlockKeyReply *reply =
 				msg_new(&pb__unlock_key_reply__descriptor);
@@ -228,7 +232,7 @@ static void an_unlock_key_exists_only_with_autolock(void **state)
 			assert_int_equal(call(w, ctl_build_unlock_key_get, &request, reply),
 					 autolock ? 0 : SW_EPRECOND);
 			assert_string_equal(reply->key, store_cluster(w->store)->unlock_key);
-			assert_int_equal(!sw_streq(reply->key, first), autolock && rotate);
+			assert_int_equal(!sw_streq(reply->key, key_before), autolock && rotate);
 		}
 	}
 	world_free(w);
@@ -242,6 +246,7 @@ static void a_node_is_not_promoted_while_it_is_being_demoted(void **state)
 		&pb__node_update_request__descriptor, "ref: n2 spec { role: MANAGER }");
 
 	(void)state;
+	/* A worker that still has a Raft ID is being demoted. */
 	store_tx_create(tx, PB__KIND__KIND_NODE,
 			msg_text_read(&pb__node__descriptor,
 				      "id: n2 raft_id: 2 state: NODE_READY "
@@ -286,7 +291,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_stack_with_conflicting_or_missing_objects_is_refused),
-		cmocka_unit_test(a_fixed_address_needs_a_subnet_a_slot_and_stop_first),
+		cmocka_unit_test(a_fixed_address_needs_a_subnet_one_replica_and_stop_first_updates),
 		cmocka_unit_test(webhooks_have_distinct_http_urls_and_get_no_past_events),
 		cmocka_unit_test(the_url_and_the_filters_of_a_webhook_are_limited),
 		cmocka_unit_test(a_cluster_has_at_most_64_address_pools),

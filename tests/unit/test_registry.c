@@ -33,13 +33,13 @@ static void only_localhost_is_insecure_by_default(void **state)
 		{"127.0.0.1.example.com:5000", false},
 		{"registry.example.com:5000", false},
 	};
-	const struct img_registries known = {0};
+	const struct img_registries settings = {0};
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
 		const struct img_ref ref = {.domain = (char *)cases[i].domain,
 					    .path = (char *)"app"};
-		struct img_registry *r = img_registry_new(&ref, &known, NULL, NULL);
+		struct img_registry *r = img_registry_new(&ref, &settings, NULL, NULL);
 
 		if (r->insecure != cases[i].insecure)
 			fail_msg("%s: %s", cases[i].domain, r->insecure ? "insecure" : "secure");
@@ -50,13 +50,16 @@ static void only_localhost_is_insecure_by_default(void **state)
 /* ---- one server that acts as registry, mirror and token service ---- */
 
 static struct {
-	int fd;
+	int listen_fd;
 	unsigned port;
-	atomic_int conn;
+	atomic_int conn_fd;
 	atomic_uint mirror_requests, origin_requests; /* requests for manifests */
-	atomic_bool leaked;                           /* a token was sent to the wrong server */
+	atomic_bool token_leaked;                     /* a token was sent to the wrong server */
 } server;
 
+/*
+ * The server is the mirror when it is addressed as 127.0.0.1, and the registry itself as localhost.
+ */
 static void respond(int fd, const char *request)
 {
 	bool is_mirror = strstr(request, "Host: 127.0.0.1") != NULL;
@@ -77,7 +80,7 @@ static void respond(int fd, const char *request)
 			"HTTP/1.1 404 Not Found\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
 		atomic_fetch_add(is_mirror ? &server.mirror_requests : &server.origin_requests, 1);
 		if (!is_mirror && has_token)
-			atomic_store(&server.leaked, true);
+			atomic_store(&server.token_leaked, true);
 	}
 	(void)!send(fd, text, strlen(text), MSG_NOSIGNAL);
 }
@@ -87,59 +90,63 @@ static void *serve(void *arg)
 	int fd;
 
 	(void)arg;
-	while ((fd = accept(server.fd, NULL, NULL)) >= 0) {
+	while ((fd = accept(server.listen_fd, NULL, NULL)) >= 0) {
 		char request[4096];
 		ssize_t n;
 
-		atomic_store(&server.conn, fd);
+		atomic_store(&server.conn_fd, fd);
+		/* Only plain GET requests are answered; a TLS handshake is cut off. */
 		if ((n = recv(fd, request, sizeof request - 1, 0)) > 0 && request[0] == 'G') {
 			request[n] = 0;
 			respond(fd, request);
 		}
-		atomic_store(&server.conn, -1);
+		atomic_store(&server.conn_fd, -1);
 		close(fd);
 	}
 	return NULL;
 }
 
-enum { MIRRORS = 20 }; /* however many there are, the registry itself is tried last */
+enum { N_MIRRORS = 20 }; /* however many there are, the registry itself is tried last */
 
 static void a_mirror_token_is_sent_only_to_the_mirror(void **state)
 {
-	struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
-	socklen_t size = sizeof a;
-	char domain[32], mirror[40], *mirrors[MIRRORS + 1] = {NULL};
-	char *doc, *type;
-	size_t n;
+	struct sockaddr_in addr = {.sin_family = AF_INET,
+				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+	socklen_t addr_len = sizeof addr;
+	char domain[32], mirror[40], *mirrors[N_MIRRORS + 1] = {NULL};
+	char *manifest, *media_type;
+	size_t manifest_len;
 	struct sw_error err;
 	pthread_t thread;
 
 	(void)state;
-	server.fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-	assert_int_equal(bind(server.fd, (struct sockaddr *)&a, sizeof a), 0);
-	assert_int_equal(listen(server.fd, 8), 0);
-	assert_int_equal(getsockname(server.fd, (struct sockaddr *)&a, &size), 0);
-	server.port = ntohs(a.sin_port);
+	server.listen_fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+	assert_int_equal(bind(server.listen_fd, (struct sockaddr *)&addr, sizeof addr), 0);
+	assert_int_equal(listen(server.listen_fd, 8), 0);
+	assert_int_equal(getsockname(server.listen_fd, (struct sockaddr *)&addr, &addr_len), 0);
+	server.port = ntohs(addr.sin_port);
 	snprintf(domain, sizeof domain, "localhost:%u", server.port);
 	snprintf(mirror, sizeof mirror, "http://127.0.0.1:%u", server.port);
-	for (size_t i = 0; i < MIRRORS; i++)
+	for (size_t i = 0; i < N_MIRRORS; i++)
 		mirrors[i] = mirror;
 	assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
 
 	const struct img_registry_host host = {.host = domain, .mirrors = mirrors};
-	const struct img_registries known = {.hosts = &host, .n_hosts = 1};
+	const struct img_registries settings = {.hosts = &host, .n_hosts = 1};
 	const struct img_ref ref = {.domain = domain, .path = (char *)"app"};
-	struct img_registry *r = img_registry_new(&ref, &known, NULL, NULL);
+	struct img_registry *r = img_registry_new(&ref, &settings, NULL, NULL);
 
-	assert_int_equal(img_registry_get_manifest(r, "1", &doc, &n, &type, &err), SW_ENOTFOUND);
+	assert_int_equal(
+		img_registry_get_manifest(r, "1", &manifest, &manifest_len, &media_type, &err),
+		SW_ENOTFOUND);
 	img_registry_free(r);
-	shutdown(server.fd, SHUT_RDWR);
-	shutdown(atomic_load(&server.conn), SHUT_RDWR);
+	shutdown(server.listen_fd, SHUT_RDWR);
+	shutdown(atomic_load(&server.conn_fd), SHUT_RDWR);
 	pthread_join(thread, NULL);
-	close(server.fd);
-	assert_int_equal(server.mirror_requests, MIRRORS);
+	close(server.listen_fd);
+	assert_int_equal(server.mirror_requests, N_MIRRORS);
 	assert_int_equal(server.origin_requests, 1);
-	assert_false(server.leaked);
+	assert_false(server.token_leaked);
 }
 
 int main(void)
