@@ -1,6 +1,6 @@
 // links: image
 // with: lib/registry.c
-/* Pushing an image to a registry and pulling it back. */
+/* Pushing an image to a registry and pulling it back. Each test builds on the one before it. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -22,13 +22,15 @@
 
 #include <cmocka.h>
 
+#define WRONG_AUTH "Ym9iOnBhc3M=" /* bob:pass */
+
 enum { NOISE_SIZE = 1 << 20 };
 
 static struct {
-	char top[40], *name, *id;
+	char tmp_dir[40], *image_name, *image_id;
 	struct img_store *store;
 	struct sw_buf output;
-} world;
+} fixture;
 
 static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
@@ -39,21 +41,23 @@ static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 /* Imports an image with one incompressible file. */
 static void import_image(void)
 {
-	sw_autofree char *dir = sw_asprintf("%s/files", world.top),
+	sw_autofree char *dir = sw_asprintf("%s/files", fixture.tmp_dir),
 			 *path = sw_asprintf("%s/noise", dir);
-	sw_autofree char *tar = sw_asprintf("%s/tar", world.top), *noise = sw_alloc(NOISE_SIZE);
+	sw_autofree char *tar = sw_asprintf("%s/tar", fixture.tmp_dir),
+			 *noise = sw_alloc(NOISE_SIZE);
 	sw_autoclose int fd = open(tar, O_RDWR | O_CREAT, 0600);
 	struct img_pack_result packed;
 	struct sw_error err;
-	uint32_t x = 1;
+	uint32_t seed = 1;
 
 	for (size_t i = 0; i < NOISE_SIZE; i++)
-		noise[i] = (char)((x = x * 1664525u + 1013904223u) >> 24);
+		noise[i] = (char)((seed = seed * 1664525u + 1013904223u) >> 24);
 	assert_int_equal(mkdir(dir, 0755), 0);
 	assert_int_equal(sw_write_file_nosync(path, noise, NOISE_SIZE, 0644, &err), 0);
 	assert_int_equal(img_pack(dir, 0, NULL, file_sink, &fd, &packed, &err), 0);
 	lseek(fd, 0, SEEK_SET);
-	assert_int_equal(img_import(world.store, fd, world.name, &world.id, &err), 0);
+	assert_int_equal(img_import(fixture.store, fd, fixture.image_name, &fixture.image_id, &err),
+			 0);
 }
 
 static int setup(void **state)
@@ -66,13 +70,13 @@ static int setup(void **state)
 		printf("skipped: layers need root\n");
 		exit(77);
 	}
-	strcpy(world.top, "/tmp/test_registry_trip.XXXXXX");
-	if (mkdtemp(world.top) == NULL)
+	strcpy(fixture.tmp_dir, "/tmp/test_registry_trip.XXXXXX");
+	if (mkdtemp(fixture.tmp_dir) == NULL)
 		return -1;
-	dir = sw_asprintf("%s/store", world.top);
-	world.output.max = 1 << 16;
-	world.name = sw_asprintf("%s/own:1", registry_start());
-	if (img_store_open(dir, &world.store, &err) != 0)
+	dir = sw_asprintf("%s/store", fixture.tmp_dir);
+	fixture.output.max = 1 << 16;
+	fixture.image_name = sw_asprintf("%s/own:1", registry_start());
+	if (img_store_open(dir, &fixture.store, &err) != 0)
 		return -1;
 	import_image();
 	return 0;
@@ -84,17 +88,17 @@ static int teardown(void **state)
 
 	(void)state;
 	registry_stop();
-	img_store_close(world.store);
-	sw_buf_fini(&world.output);
-	free(world.name);
-	free(world.id);
-	return sw_remove_tree(world.top, &err);
+	img_store_close(fixture.store);
+	sw_buf_fini(&fixture.output);
+	free(fixture.image_name);
+	free(fixture.image_id);
+	return sw_remove_tree(fixture.tmp_dir, &err);
 }
 
 static void push_on_line(void *ctx, const char *line)
 {
 	(void)ctx;
-	sw_buf_addf(&world.output, "%s\n", line);
+	sw_buf_addf(&fixture.output, "%s\n", line);
 }
 
 static int push(const char *name, const char *auth, struct sw_error *err)
@@ -104,16 +108,16 @@ static int push(const char *name, const char *auth, struct sw_error *err)
 		.registries = &none, .auth = auth, .on_progress = push_on_line};
 	sw_autofree char *digest = NULL;
 
-	sw_buf_reset(&world.output);
-	return img_push(world.store, name, &options, &digest, err);
+	sw_buf_reset(&fixture.output);
+	return img_push(fixture.store, name, &options, &digest, err);
 }
 
 static bool has_output(const char *text)
 {
-	return strstr(sw_buf_str(&world.output), text) != NULL;
+	return strstr(sw_buf_str(&fixture.output), text) != NULL;
 }
 
-struct pull_state {
+struct pull_result {
 	struct img_puller *puller;
 	char *id;
 	struct sw_error err;
@@ -126,89 +130,90 @@ static void puller_on_closed(void *ctx)
 
 static void pull_on_done(struct img_pull *p, const char *id, const struct sw_error *err, void *ctx)
 {
-	struct pull_state *ps = ctx;
+	struct pull_result *result = ctx;
 
 	(void)p;
-	ps->id = sw_strdup(id);
+	result->id = sw_strdup(id);
 	if (err != NULL)
-		ps->err = *err;
-	img_puller_close(ps->puller, puller_on_closed, NULL);
+		result->err = *err;
+	img_puller_close(result->puller, puller_on_closed, NULL);
 }
 
-static struct pull_state pull(const char *auth)
+static struct pull_result pull(const char *auth)
 {
 	const struct img_puller_options options = {0};
-	struct pull_state ps = {0};
+	struct pull_result result = {0};
 	struct sw_error err;
 	uv_loop_t loop;
 
 	assert_int_equal(uv_loop_init(&loop), 0);
-	ps.puller = img_puller_new(&loop, world.store, &options);
-	assert_int_equal(img_pull(ps.puller, world.name, auth, pull_on_done, &ps, &err), 0);
+	result.puller = img_puller_new(&loop, fixture.store, &options);
+	assert_int_equal(
+		img_pull(result.puller, fixture.image_name, auth, pull_on_done, &result, &err), 0);
 	uv_run(&loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&loop), 0);
-	return ps;
+	return result;
 }
 
 static void existing_blobs_are_not_uploaded_again(void **state)
 {
-	sw_autofree char *other = sw_strdup(world.name);
+	sw_autofree char *other_name = sw_strdup(fixture.image_name);
 	struct sw_error err;
 
 	(void)state;
-	memcpy(strstr(other, "/own"), "/two", 4);
-	assert_int_equal(push(world.name, REGISTRY_AUTH, &err), 0);
+	memcpy(strstr(other_name, "/own"), "/two", 4);
+	assert_int_equal(push(fixture.image_name, REGISTRY_AUTH, &err), 0);
 	assert_true(has_output("Pushed"));
 	/* The layer and the configuration were uploaded. */
 	assert_int_equal(registry_count("PATCH", "uploads"), 2);
-	assert_int_equal(push(world.name, REGISTRY_AUTH, &err), 0);
+	assert_int_equal(push(fixture.image_name, REGISTRY_AUTH, &err), 0);
 	assert_true(has_output("Layer already exists"));
-	assert_int_equal(img_store_tag(world.store, world.id, other, &err), 0);
-	assert_int_equal(push(other, REGISTRY_AUTH, &err), 0);
+	assert_int_equal(img_store_tag(fixture.store, fixture.image_id, other_name, &err), 0);
+	assert_int_equal(push(other_name, REGISTRY_AUTH, &err), 0);
 	assert_true(has_output("Mounted from another repository"));
 	/* Only the configuration is uploaded again. */
 	assert_int_equal(registry_count("PATCH", "uploads"), 3);
 }
 
-static void missing_credentials_are_reported(void **state)
+static void wrong_or_missing_credentials_are_reported(void **state)
 {
-	struct pull_state ps;
+	struct pull_result result;
 	struct sw_error err;
 
 	(void)state;
-	assert_int_equal(push(world.name, "Ym9iOnBhc3M=", &err), SW_EAUTH);
-	assert_int_equal(img_store_remove(world.store, world.id, &err), 0);
-	ps = pull(NULL);
-	assert_int_equal(ps.err.code, SW_EAUTH);
-	assert_null(ps.id);
+	assert_int_equal(push(fixture.image_name, WRONG_AUTH, &err), SW_EAUTH);
+	assert_int_equal(img_store_remove(fixture.store, fixture.image_id, &err), 0);
+	result = pull(NULL);
+	assert_int_equal(result.err.code, SW_EAUTH);
+	assert_null(result.id);
 }
 
 static void an_image_survives_a_round_trip_with_interrupted_downloads(void **state)
 {
 	struct img_image *image = NULL;
 	struct sw_error err;
-	struct pull_state ps;
+	struct pull_result result;
 	struct stat st;
 
 	(void)state;
 	registry_cut(NOISE_SIZE / 2);
-	ps = pull(REGISTRY_AUTH);
-	assert_string_equal(ps.err.msg, "");
-	assert_string_equal(ps.id, world.id);
-	assert_int_equal(img_store_get(world.store, world.name, &image, &err), 0);
+	result = pull(REGISTRY_AUTH);
+	assert_string_equal(result.err.msg, "");
+	assert_string_equal(result.id, fixture.image_id);
+	assert_int_equal(img_store_get(fixture.store, fixture.image_name, &image, &err), 0);
 	assert_int_equal(sw_strv_len(image->layer_dirs), 1);
 	sw_autofree char *path = sw_asprintf("%s/noise", image->layer_dirs[0]);
 	assert_int_equal(stat(path, &st), 0);
 	assert_int_equal(st.st_size, NOISE_SIZE);
 	img_image_free(image);
-	free(ps.id);
+	free(result.id);
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(existing_blobs_are_not_uploaded_again),
-		cmocka_unit_test(missing_credentials_are_reported),
+		cmocka_unit_test(wrong_or_missing_credentials_are_reported),
 		cmocka_unit_test(an_image_survives_a_round_trip_with_interrupted_downloads),
 	};
 

@@ -6,7 +6,7 @@
 
 #include <unistd.h>
 
-static const char cluster[] = "0000000000xyz";
+static const char cluster_id[] = "0000000000xyz";
 
 /* As in the agent, these objects live as long as the program. */
 static struct {
@@ -15,8 +15,8 @@ static struct {
 	struct identity id;
 	struct rpc_tls *tls;
 	struct sw_rand rand;
-	Pb__NodeRole assigned;
-	unsigned starts, stops;
+	Pb__NodeRole assigned_role;
+	unsigned manager_starts, manager_stops;
 } node;
 
 struct rpc_channel *session_channel(const struct session *s)
@@ -28,20 +28,20 @@ struct rpc_channel *session_channel(const struct session *s)
 bool managerd_should_run(const struct managerd *m)
 {
 	(void)m;
-	return node.starts == node.stops;
+	return node.manager_starts == node.manager_stops;
 }
 
 void managerd_start(struct managerd *m)
 {
 	(void)m;
-	node.starts++;
+	node.manager_starts++;
 }
 
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 {
 	(void)m;
 	assert_true(wipe);
-	node.stops++;
+	node.manager_stops++;
 	cb(arg);
 }
 
@@ -57,20 +57,21 @@ static void node_on_roots_changed(void *arg)
 
 static void assign_role(Pb__NodeRole role)
 {
-	node.assigned = role;
+	node.assigned_role = role;
 	renew_set_role(node.renew, role);
 }
 
-/* The node is promoted while the reply is on its way. */
+/* Issues a certificate for the assigned role, and promotes the node before the reply arrives. */
 static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)
 {
 	const Pb__IssueRequest *request = (const Pb__IssueRequest *)msg;
 	const struct world *w = arg;
-	const char *ou = node.assigned == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER;
+	const char *ou =
+		node.assigned_role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER;
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
 			 *cert = NULL;
 
-	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node.id.node_id).s, ou, cluster,
+	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(node.id.node_id).s, ou, cluster_id,
 				  DAY_MS, &cert, NULL),
 			 0);
 	reply(s, cert);
@@ -85,7 +86,7 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 		{0},
 	};
 	const struct rpc_table tables[] = {{ca_methods, w}, {0}};
-	struct ident first = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, cluster, DAY_MS);
+	struct ident creds = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, cluster_id, DAY_MS);
 	struct sw_error err;
 
 	node.world = w;
@@ -94,7 +95,7 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	start_channel(w, make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS));
 	assert_int_equal(
-		identity_set_credentials(&node.id, first.cert, first.key, sw_strdup(w->ca), &err),
+		identity_set_credentials(&node.id, creds.cert, creds.key, sw_strdup(w->ca), &err),
 		0);
 	node.tls = rpc_tls_new(node.id.cert, node.id.key, w->ca, &err);
 	sw_rand_init(&node.rand, 1);
@@ -109,18 +110,18 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 }
 
 /*
- * The promotion must take effect at once: the test would time out before the periodic check noticed
- * it.
+ * A manager is demoted, and promoted again while it fetches its worker certificate. The promotion
+ * must take effect at once: the test would time out before the periodic check noticed it.
  */
 static void a_promotion_during_a_renewal_takes_effect(void **state)
 {
 	char dir[] = "/tmp/test_renew.XXXXXX";
-	sw_autofree char *identity = sw_asprintf("%s/identity", mkdtemp(dir));
+	sw_autofree char *identity_dir = sw_asprintf("%s/identity", mkdtemp(dir));
 
-	start_manager_node(*state, identity);
+	start_manager_node(*state, identity_dir);
 	assign_role(PB__NODE_ROLE__WORKER);
-	run_until(*state, &node.starts, 1);
-	assert_int_equal(node.stops, 1);
+	run_until(*state, &node.manager_starts, 1);
+	assert_int_equal(node.manager_stops, 1);
 	assert_int_equal(node.id.role, PB__NODE_ROLE__MANAGER);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }

@@ -25,24 +25,26 @@
 
 #define DAY_MS (24LL * 3600 * 1000)
 
-static const char node_id[] = "0000000000abc", cluster[] = "0000000000xyz";
+static const char node_id[] = "0000000000abc", cluster_id[] = "0000000000xyz";
 
 static struct {
 	char dir[32], identity_dir[48], *ca, *ca_key;
 	struct identity id;
 	struct sw_rand rand;
 	struct renew *renew;
-	struct sw_timer *timer; /* the pending timer, or NULL */
-	uint64_t timer_ms;
-	struct sw_job *job;
+	struct sw_timer *timer;    /* the pending timer, or NULL */
+	uint64_t timer_delay_ms;   /* the delay with which the timer was last set */
+	struct sw_job *job;        /* a job whose `done` callback has not been called yet */
 	ProtobufCMessage *request; /* the request of the call in progress */
 	void (*on_reply)(const ProtobufCMessage *reply, const struct sw_error *status, void *arg);
 	void *reply_arg;
-	bool anonymous, outdated, detached;
+	bool call_is_anonymous; /* the call was made without a certificate, outside the session */
+	bool manager_is_outdated;
+	bool detached; /* the node has no session with a manager */
 	char dialled_address[16];
-	const void *used_session, *restarted;
-	unsigned installed, announced, removed, reloads, restarts;
-} world;
+	const void *used_session, *restarted_manager;
+	unsigned installs, root_changes, removals, reloads, restarts;
+} fixture;
 
 /* ---- fakes ---- */
 
@@ -63,14 +65,14 @@ void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer
 
 void sw_timer_set(struct sw_timer *t, uint64_t in_ms)
 {
-	world.timer = t;
-	world.timer_ms = in_ms;
+	fixture.timer = t;
+	fixture.timer_delay_ms = in_ms;
 }
 
 void sw_timer_stop(struct sw_timer *t)
 {
 	(void)t;
-	world.timer = NULL;
+	fixture.timer = NULL;
 }
 
 void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
@@ -79,13 +81,13 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 	(void)loop, (void)closer;
 	work(j);
 	j->done = done;
-	world.job = j;
+	fixture.job = j;
 }
 
 struct rpc_channel *session_channel(const struct session *s)
 {
-	world.used_session = s;
-	return world.detached ? NULL : (struct rpc_channel *)&world;
+	fixture.used_session = s;
+	return fixture.detached ? NULL : (struct rpc_channel *)&fixture;
 }
 
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
@@ -95,8 +97,8 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	assert_non_null(o->tls);
 	assert_true(o->fail_fast);
 	assert_int_equal(o->connect_ms, 2000);
-	snprintf(world.dialled_address, sizeof world.dialled_address, "%s", o->address);
-	return (struct rpc_channel *)&world.id;
+	snprintf(fixture.dialled_address, sizeof fixture.dialled_address, "%s", o->address);
+	return (struct rpc_channel *)&fixture.id;
 }
 
 void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
@@ -108,7 +110,7 @@ struct rpc_tls *rpc_tls_new(const char *cert, const char *key, const char *ca, s
 {
 	(void)cert, (void)key, (void)err;
 	assert_non_null(ca);
-	return (struct rpc_tls *)&world;
+	return (struct rpc_tls *)&fixture;
 }
 
 void rpc_tls_unref(struct rpc_tls *t)
@@ -120,7 +122,7 @@ int rpc_tls_renew(struct rpc_tls *t, const char *cert, const char *key, const ch
 		  struct sw_error *err)
 {
 	(void)t;
-	world.installed++;
+	fixture.installs++;
 	return pki_check_ignoring_time(cert, key, ca, err);
 }
 
@@ -129,11 +131,11 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 	       void *arg)
 {
 	(void)m, (void)ms;
-	assert_null(world.request);
-	world.anonymous = c != session_channel(NULL);
-	world.request = msg_clone(request);
-	world.on_reply = cb;
-	world.reply_arg = arg;
+	assert_null(fixture.request);
+	fixture.call_is_anonymous = c != session_channel(NULL);
+	fixture.request = msg_clone(request);
+	fixture.on_reply = cb;
+	fixture.reply_arg = arg;
 }
 
 bool managerd_should_run(const struct managerd *m)
@@ -145,7 +147,7 @@ bool managerd_should_run(const struct managerd *m)
 bool managerd_is_outdated(const struct managerd *m)
 {
 	(void)m;
-	return world.outdated;
+	return fixture.manager_is_outdated;
 }
 
 void managerd_start(struct managerd *m)
@@ -163,13 +165,13 @@ void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg)
 void managerd_reload(struct managerd *m)
 {
 	(void)m;
-	world.reloads++;
+	fixture.reloads++;
 }
 
 void managerd_restart(struct managerd *m)
 {
-	world.restarted = m;
-	world.restarts++;
+	fixture.restarted_manager = m;
+	fixture.restarts++;
 }
 
 static int trust_any_manager(void *arg, struct rpc_peer *manager, struct sw_error *err)
@@ -181,84 +183,86 @@ static int trust_any_manager(void *arg, struct rpc_peer *manager, struct sw_erro
 static void node_on_removed(void *arg)
 {
 	(void)arg;
-	world.removed++;
+	fixture.removals++;
 }
 
 static void node_on_roots_changed(void *arg)
 {
 	(void)arg;
-	world.announced++;
+	fixture.root_changes++;
 }
 
 /* ---- steps ---- */
 
 static void finish_job(void)
 {
-	struct sw_job *j = take_ptr(&world.job);
+	struct sw_job *j = take_ptr(&fixture.job);
 
 	if (j != NULL)
 		j->done(j);
 }
 
 /*
- * Advances time and fires the timer. It must never be set far ahead, since the wall clock may jump
- * at any time.
+ * Advances time and fires the timer. The timer must never be set far ahead, since the wall clock
+ * may jump at any time.
  */
 static void fire_timer(void)
 {
-	struct sw_timer *t = take_ptr(&world.timer);
+	struct sw_timer *t = take_ptr(&fixture.timer);
 
 	assert_non_null(t);
-	assert_true(world.timer_ms <= 60000);
-	fake_now_ms += world.timer_ms;
+	assert_true(fixture.timer_delay_ms <= 60000);
+	fake_now_ms += fixture.timer_delay_ms;
 	t->cb(t);
 	finish_job();
 }
 
 static void answer_call(const ProtobufCMessage *reply, int code)
 {
-	assert_non_null(world.request);
-	msg_free(take_ptr(&world.request));
-	world.on_reply(reply, &(struct sw_error){.code = code}, world.reply_arg);
+	assert_non_null(fixture.request);
+	msg_free(take_ptr(&fixture.request));
+	fixture.on_reply(reply, &(struct sw_error){.code = code}, fixture.reply_arg);
 	finish_job();
 }
 
+/* Issues a manager's certificate that is valid for 100 days. */
 static char *sign(const char *csr)
 {
 	char *cert;
 
-	assert_int_equal(pki_sign(world.ca, world.ca_key, csr, node_id, PKI_OU_MANAGER, cluster,
-				  100 * DAY_MS, &cert, NULL),
+	assert_int_equal(pki_sign(fixture.ca, fixture.ca_key, csr, node_id, PKI_OU_MANAGER,
+				  cluster_id, 100 * DAY_MS, &cert, NULL),
 			 0);
 	return cert;
 }
 
-enum request { NEW_KEY, SAME_KEY, WITH_OLD_CERTIFICATE };
+enum request_kind { NEW_KEY, SAME_KEY, WITH_OLD_CERTIFICATE };
 
-static void grant_request(enum request expected)
+/* Answers the pending request with a certificate, and checks that the node installs it. */
+static void grant_request(enum request_kind expected)
 {
-	const Pb__IssueRequest *request = (const Pb__IssueRequest *)world.request;
+	const Pb__IssueRequest *request = (const Pb__IssueRequest *)fixture.request;
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
-	unsigned before = world.installed;
+	unsigned installs_before = fixture.installs;
 	struct identity saved;
 
 	assert_non_null(request);
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len),
 			 *cert = sign(csr);
 
-	assert_int_equal(world.anonymous, expected == WITH_OLD_CERTIFICATE);
+	assert_int_equal(fixture.call_is_anonymous, expected == WITH_OLD_CERTIFICATE);
 	assert_int_equal(request->expired.len > 0, expected == WITH_OLD_CERTIFICATE);
-	assert_int_equal(pki_check_request(csr, world.id.cert, NULL) != 0, expected == NEW_KEY);
+	assert_int_equal(pki_check_request(csr, fixture.id.cert, NULL) != 0, expected == NEW_KEY);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
 	answer_call(&r.base, 0);
-	assert_int_equal(world.installed, before + 1);
-	assert_int_equal(world.reloads, world.installed);
-	assert_int_equal(world.announced, world.installed);
-	assert_int_equal(identity_load(world.identity_dir, &saved, NULL), 0);
+	assert_int_equal(fixture.installs, installs_before + 1);
+	assert_int_equal(fixture.reloads, fixture.installs);
+	assert_int_equal(fixture.root_changes, fixture.installs);
+	assert_int_equal(identity_load(fixture.identity_dir, &saved, NULL), 0);
 	assert_string_equal(saved.cert, cert);
 	identity_fini(&saved);
 	fire_timer();
-	assert_null(world.request);
+	assert_null(fixture.request);
 }
 
 static int setup(void **state)
@@ -268,41 +272,42 @@ static int setup(void **state)
 	char *key;
 
 	(void)state;
-	memset(&world, 0, sizeof world);
+	memset(&fixture, 0, sizeof fixture);
 	fake_now_ms = 20000 * DAY_MS;
-	sw_rand_init(&world.rand, 1);
-	strcpy(world.dir, "/tmp/test_renewal.XXXXXX");
-	assert_non_null(mkdtemp(world.dir));
-	snprintf(world.identity_dir, sizeof world.identity_dir, "%s/identity", world.dir);
-	assert_int_equal(pki_new_root(cluster, &world.ca, &world.ca_key, NULL), 0);
+	sw_rand_init(&fixture.rand, 1);
+	strcpy(fixture.dir, "/tmp/test_renewal.XXXXXX");
+	assert_non_null(mkdtemp(fixture.dir));
+	snprintf(fixture.identity_dir, sizeof fixture.identity_dir, "%s/identity", fixture.dir);
+	assert_int_equal(pki_new_root(cluster_id, &fixture.ca, &fixture.ca_key, NULL), 0);
 	assert_int_equal(pki_new_request(&key, &csr, NULL), 0);
 	assert_int_equal(
-		identity_set_credentials(&world.id, sign(csr), key, sw_strdup(world.ca), NULL), 0);
-	world.id.managers = sw_strv_add(NULL, "m:1");
-	world.renew = renew_new(&(struct renew_env){.rand = &world.rand,
-						    .id = &world.id,
-						    .identity_dir = world.identity_dir,
-						    .manager_gid = getgid(),
-						    .tls = &tls,
-						    .verify_manager = trust_any_manager,
-						    .on_removed = node_on_removed,
-						    .on_roots_changed = node_on_roots_changed});
-	renew_start(world.renew);
+		identity_set_credentials(&fixture.id, sign(csr), key, sw_strdup(fixture.ca), NULL),
+		0);
+	fixture.id.managers = sw_strv_add(NULL, "m:1");
+	fixture.renew = renew_new(&(struct renew_env){.rand = &fixture.rand,
+						      .id = &fixture.id,
+						      .identity_dir = fixture.identity_dir,
+						      .manager_gid = getgid(),
+						      .tls = &tls,
+						      .verify_manager = trust_any_manager,
+						      .on_removed = node_on_removed,
+						      .on_roots_changed = node_on_roots_changed});
+	renew_start(fixture.renew);
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	static struct renew *volatile kept[32]; /* never freed, as in the agent */
+	static struct renew *volatile retained[32]; /* never freed, as in the agent */
 	static size_t n;
 
 	(void)state;
-	kept[n] = world.renew;
-	renew_stop(kept[n++]);
-	identity_fini(&world.id);
-	free(world.ca);
-	pki_free_key(world.ca_key);
-	return sw_remove_tree(world.dir, NULL);
+	retained[n] = fixture.renew;
+	renew_stop(retained[n++]);
+	identity_fini(&fixture.id);
+	free(fixture.ca);
+	pki_free_key(fixture.ca_key);
+	return sw_remove_tree(fixture.dir, NULL);
 }
 
 /* ---- the tests ---- */
@@ -312,13 +317,13 @@ static void a_certificate_is_renewed_in_the_second_half_of_its_life(void **state
 	(void)state;
 	fake_now_ms += 49 * DAY_MS;
 	fire_timer();
-	assert_null(world.request);
+	assert_null(fixture.request);
 	fake_now_ms += 32 * DAY_MS;
 	fire_timer();
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(NEW_KEY);
-	assert_int_equal(world.removed, 0);
+	assert_int_equal(fixture.removals, 0);
 }
 
 static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **state)
@@ -335,32 +340,34 @@ static void a_certificate_is_replaced_after_the_clock_jumps_either_way(void **st
 static void a_distrusted_node_renews_or_learns_that_it_was_removed(void **state)
 {
 	(void)state;
-	renew_on_distrusted(world.renew);
-	renew_on_distrusted(world.renew);
+	renew_on_distrusted(fixture.renew);
+	renew_on_distrusted(fixture.renew);
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_on_distrusted(world.renew);
+	renew_on_distrusted(fixture.renew);
 	answer_call(NULL, SW_EREVOKED);
-	assert_int_equal(world.removed, 1);
+	assert_int_equal(fixture.removals, 1);
 }
 
 static void a_rotation_renews_the_certificate_and_then_drops_the_old_root(void **state)
 {
-	sw_autofree char *old = world.ca, *both = NULL;
+	sw_autofree char *old_root = fixture.ca, *both_roots = NULL;
 
 	(void)state;
-	pki_free_key(world.ca_key);
-	assert_int_equal(pki_new_root(cluster, &world.ca, &world.ca_key, NULL), 0);
-	both = sw_asprintf("%s%s", world.ca, old);
-	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(both), (uint8_t *)both});
-	assert_true(world.timer_ms < 1000);
+	pki_free_key(fixture.ca_key);
+	assert_int_equal(pki_new_root(cluster_id, &fixture.ca, &fixture.ca_key, NULL), 0);
+	both_roots = sw_asprintf("%s%s", fixture.ca, old_root);
+	renew_set_roots(fixture.renew,
+			&(ProtobufCBinaryData){strlen(both_roots), (uint8_t *)both_roots});
+	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
 	grant_request(SAME_KEY);
-	assert_string_equal(world.id.ca, both);
-	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(world.ca), (uint8_t *)world.ca});
-	assert_true(world.timer_ms < 1000);
+	assert_string_equal(fixture.id.ca, both_roots);
+	renew_set_roots(fixture.renew,
+			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
+	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
-	assert_null(world.request);
-	assert_string_equal(world.id.ca, world.ca);
+	assert_null(fixture.request);
+	assert_string_equal(fixture.id.ca, fixture.ca);
 }
 
 static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(void **state)
@@ -369,19 +376,20 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	Pb__TurnReply r = PB__TURN_REPLY__INIT;
 
 	(void)state;
-	world.outdated = true;
+	fixture.manager_is_outdated = true;
 	turn_request_if_outdated(t);
+	/* For 100 s the leader refuses the turn. Then no leader answers for 60 s. */
 	for (int second = 0; second < 100 + 60; second++) {
-		assert_int_equal(world.restarts, 0);
+		assert_int_equal(fixture.restarts, 0);
 		fire_timer();
 		answer_call(second > 0 && second < 100 ? &r.base : NULL, 0);
 	}
-	assert_int_equal(world.restarts, 1);
+	assert_int_equal(fixture.restarts, 1);
 	r.granted = true;
 	turn_request_if_outdated(t);
 	fire_timer();
 	answer_call(&r.base, 0);
-	assert_int_equal(world.restarts, 2);
+	assert_int_equal(fixture.restarts, 2);
 }
 
 static void retries_back_off_until_a_renewal_succeeds(void **state)
@@ -390,14 +398,15 @@ static void retries_back_off_until_a_renewal_succeeds(void **state)
 
 	(void)state;
 	for (int round = 0; round < 2; round++) {
-		renew_on_distrusted(world.renew);
+		renew_on_distrusted(fixture.renew);
 		for (size_t i = 0; i < SW_COUNT(delays_ms); i++) {
 			answer_call(NULL, SW_EUNAVAIL);
-			assert_in_range(world.timer_ms, delays_ms[i] * 3 / 4, delays_ms[i] * 5 / 4);
+			assert_in_range(fixture.timer_delay_ms, delays_ms[i] * 3 / 4,
+					delays_ms[i] * 5 / 4);
 			fire_timer();
 		}
 		grant_request(WITH_OLD_CERTIFICATE);
-		assert_int_equal(world.timer_ms, 60000);
+		assert_int_equal(fixture.timer_delay_ms, 60000);
 	}
 }
 
@@ -405,20 +414,20 @@ static void an_overdue_renewal_starts_at_once(void **state)
 {
 	(void)state;
 	fake_now_ms += 81 * DAY_MS;
-	renew_start(world.renew);
-	assert_int_equal(world.timer_ms, 0);
+	renew_start(fixture.renew);
+	assert_int_equal(fixture.timer_delay_ms, 0);
 	fire_timer();
 	grant_request(NEW_KEY);
 }
 
 static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
 {
-	char **managers = take_ptr(&world.id.managers);
+	char **managers = take_ptr(&fixture.id.managers);
 
 	(void)state;
-	renew_on_distrusted(world.renew);
-	assert_null(world.request);
-	world.id.managers = managers;
+	renew_on_distrusted(fixture.renew);
+	assert_null(fixture.request);
+	fixture.id.managers = managers;
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
 }
@@ -426,72 +435,75 @@ static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
 static void no_request_is_sent_with_a_damaged_key(void **state)
 {
 	(void)state;
-	world.id.key[0] = '?';
-	renew_on_distrusted(world.renew);
-	assert_null(world.request);
-	world.id.key[0] = '-';
+	fixture.id.key[0] = '?';
+	renew_on_distrusted(fixture.renew);
+	assert_null(fixture.request);
+	fixture.id.key[0] = '-';
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
 static void roots_that_change_during_a_renewal_are_installed_after_it(void **state)
 {
-	sw_autofree char *roots = sw_asprintf("%s\n", world.ca);
-	struct sw_job *write;
+	sw_autofree char *roots = sw_asprintf("%s\n", fixture.ca);
+	struct sw_job *write_job;
 
 	(void)state;
-	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
-	world.timer->cb(world.timer);
-	write = take_ptr(&world.job);
-	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
+	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
+	fixture.timer->cb(fixture.timer);
+	write_job = take_ptr(&fixture.job);
+	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){strlen(roots), (uint8_t *)roots});
 	fire_timer();
-	assert_int_equal(world.installed, 0); /* only one write runs at a time */
-	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(world.ca), (uint8_t *)world.ca});
-	write->done(write);
-	assert_string_equal(world.id.ca, roots);
-	assert_true(world.timer_ms < 1000);
+	assert_int_equal(fixture.installs, 0); /* only one write runs at a time */
+	renew_set_roots(fixture.renew,
+			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
+	write_job->done(write_job);
+	assert_string_equal(fixture.id.ca, roots);
+	assert_true(fixture.timer_delay_ms < 1000);
 	fire_timer();
-	assert_string_equal(world.id.ca, world.ca);
+	assert_string_equal(fixture.id.ca, fixture.ca);
 }
 
 static void a_renewal_starts_exactly_when_it_is_due(void **state)
 {
-	struct sw_rand rand = world.rand;
-	const int64_t due_ms = identity_renewal_time_ms(&world.id, sw_rand_u64(&rand));
+	struct sw_rand rand = fixture.rand;
+	const int64_t due_ms = identity_renewal_time_ms(&fixture.id, sw_rand_u64(&rand));
 
 	(void)state;
 	fake_now_ms = (uint64_t)due_ms - 1234;
-	renew_start(world.renew);
-	assert_int_equal(world.timer_ms, 1234);
+	renew_start(fixture.renew);
+	assert_int_equal(fixture.timer_delay_ms, 1234);
 	fire_timer();
 	grant_request(NEW_KEY);
 }
 
 static void a_certificate_from_the_old_root_is_renewed_promptly(void **state)
 {
-	sw_autofree char *new_root = NULL, *both = NULL;
+	sw_autofree char *new_root = NULL, *both_roots = NULL;
 	char *key;
 
 	(void)state;
-	assert_int_equal(pki_new_root(cluster, &new_root, &key, NULL), 0);
+	assert_int_equal(pki_new_root(cluster_id, &new_root, &key, NULL), 0);
 	pki_free_key(key);
-	both = sw_asprintf("%s%s", new_root, world.ca);
-	free(world.id.ca);
-	world.id.ca = sw_strdup(both); /* the roots are current, but the certificate is not */
-	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(both), (uint8_t *)both});
-	assert_true(world.timer_ms < 1000);
-	renew_start(world.renew);
-	assert_true(world.timer_ms < 1000);
+	both_roots = sw_asprintf("%s%s", new_root, fixture.ca);
+	/* The roots are current, but the certificate is not. */
+	free(fixture.id.ca);
+	fixture.id.ca = sw_strdup(both_roots);
+	renew_set_roots(fixture.renew,
+			&(ProtobufCBinaryData){strlen(both_roots), (uint8_t *)both_roots});
+	assert_true(fixture.timer_delay_ms < 1000);
+	renew_start(fixture.renew);
+	assert_true(fixture.timer_delay_ms < 1000);
 }
 
 static void a_renewal_waits_for_a_session(void **state)
 {
 	(void)state;
-	world.detached = true;
+	fixture.detached = true;
 	fake_now_ms += 81 * DAY_MS;
 	fire_timer();
-	assert_null(world.request);
-	world.detached = false;
+	assert_null(fixture.request);
+	fixture.detached = false;
 	fire_timer();
 	grant_request(NEW_KEY);
 }
@@ -499,29 +511,29 @@ static void a_renewal_waits_for_a_session(void **state)
 static void a_failed_renewal_is_retried_with_another_manager(void **state)
 {
 	(void)state;
-	world.id.fallbacks = sw_strv_add(NULL, "fallback:1");
-	renew_on_distrusted(world.renew);
+	fixture.id.fallbacks = sw_strv_add(NULL, "fallback:1");
+	renew_on_distrusted(fixture.renew);
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
-	assert_string_equal(world.dialled_address, "fallback:1");
+	assert_string_equal(fixture.dialled_address, "fallback:1");
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	answer_call(NULL, SW_EUNAVAIL);
 	fire_timer();
 	grant_request(WITH_OLD_CERTIFICATE);
-	renew_on_distrusted(world.renew); /* a success clears the earlier failures */
-	assert_string_equal(world.dialled_address, "m:1");
+	renew_on_distrusted(fixture.renew); /* a success clears the earlier failures */
+	assert_string_equal(fixture.dialled_address, "m:1");
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
-/* Answers with the node's current certificate, and leaves the job unfinished. */
-static void reissue(void)
+/* Answers with the node's current certificate. The job that saves it is left unfinished. */
+static void reissue_certificate(void)
 {
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
 
-	r.certificate = (ProtobufCBinaryData){strlen(world.id.cert), (uint8_t *)world.id.cert};
-	msg_free(take_ptr(&world.request));
-	world.on_reply(&r.base, &(struct sw_error){0}, world.reply_arg);
+	r.certificate = (ProtobufCBinaryData){strlen(fixture.id.cert), (uint8_t *)fixture.id.cert};
+	msg_free(take_ptr(&fixture.request));
+	fixture.on_reply(&r.base, &(struct sw_error){0}, fixture.reply_arg);
 }
 
 static void a_certificate_for_another_key_is_not_installed(void **state)
@@ -529,10 +541,10 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 	(void)state;
 	fake_now_ms += 81 * DAY_MS;
 	fire_timer();
-	reissue();
+	reissue_certificate();
 	finish_job();
-	assert_int_equal(world.installed, 0);
-	assert_false(sw_path_exists(world.identity_dir));
+	assert_int_equal(fixture.installs, 0);
+	assert_false(sw_path_exists(fixture.identity_dir));
 	fire_timer();
 	grant_request(NEW_KEY);
 }
@@ -540,48 +552,49 @@ static void a_certificate_for_another_key_is_not_installed(void **state)
 static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **state)
 {
 	(void)state;
-	renew_on_distrusted(world.renew);
-	world.id.leaving = true;
-	reissue();
-	assert_null(world.job);
+	renew_on_distrusted(fixture.renew);
+	fixture.id.leaving = true;
+	reissue_certificate();
+	assert_null(fixture.job);
 	fire_timer();
-	assert_null(world.request);
-	world.id.leaving = false;
-	renew_on_distrusted(world.renew);
-	reissue();
-	identity_fini(&world.id);
+	assert_null(fixture.request);
+	fixture.id.leaving = false;
+	renew_on_distrusted(fixture.renew);
+	reissue_certificate();
+	identity_fini(&fixture.id);
 	finish_job();
-	assert_null(world.id.cert);
-	assert_false(sw_path_exists(world.identity_dir));
+	assert_null(fixture.id.cert);
+	assert_false(sw_path_exists(fixture.identity_dir));
 }
 
 static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity(void **state)
 {
 	(void)state;
-	renew_on_distrusted(world.renew);
-	reissue();
-	world.id.leaving = true;
+	renew_on_distrusted(fixture.renew);
+	reissue_certificate();
+	fixture.id.leaving = true;
 	finish_job();
-	assert_true(sw_path_exists(world.identity_dir));
-	assert_int_equal(world.reloads, 0);
+	assert_true(sw_path_exists(fixture.identity_dir));
+	assert_int_equal(fixture.reloads, 0);
 }
 
 static void nothing_is_renewed_without_a_reason(void **state)
 {
 	(void)state;
-	renew_on_distrusted(world.renew);
+	renew_on_distrusted(fixture.renew);
 	answer_call(NULL, SW_EUNAVAIL);
-	renew_set_roots(world.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
-	renew_stop(world.renew); /* the reasons above apply only to the former cluster */
-	assert_null(world.timer);
-	renew_start(world.renew);
-	renew_set_role(world.renew, PB__NODE_ROLE__MANAGER);
-	renew_set_roots(world.renew, &(ProtobufCBinaryData){0, (uint8_t *)""});
+	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
+	renew_stop(fixture.renew); /* discards both reasons, as on leaving the cluster */
+	assert_null(fixture.timer);
+	renew_start(fixture.renew);
+	renew_set_role(fixture.renew, PB__NODE_ROLE__MANAGER);
+	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){0, (uint8_t *)""});
 	fire_timer();
-	renew_set_roots(world.renew, &(ProtobufCBinaryData){strlen(world.ca), (uint8_t *)world.ca});
+	renew_set_roots(fixture.renew,
+			&(ProtobufCBinaryData){strlen(fixture.ca), (uint8_t *)fixture.ca});
 	fire_timer();
-	assert_null(world.request);
-	assert_int_equal(world.installed, 0);
+	assert_null(fixture.request);
+	assert_int_equal(fixture.installs, 0);
 }
 
 static void an_outdated_manager_restarts_after_a_minute_without_a_session(void **state)
@@ -590,23 +603,23 @@ static void an_outdated_manager_restarts_after_a_minute_without_a_session(void *
 	sw_autofree struct turn *t = turn_new(NULL, (void *)&session, (void *)&managerd);
 
 	(void)state;
-	world.outdated = world.detached = true;
+	fixture.manager_is_outdated = fixture.detached = true;
 	turn_request_if_outdated(t);
 	for (int second = 0; second <= 60; second++)
 		fire_timer();
-	assert_int_equal(world.restarts, 1);
-	assert_ptr_equal(world.used_session, &session);
-	assert_ptr_equal(world.restarted, &managerd);
+	assert_int_equal(fixture.restarts, 1);
+	assert_ptr_equal(fixture.used_session, &session);
+	assert_ptr_equal(fixture.restarted_manager, &managerd);
 }
 
-static void a_current_manager_does_not_ask_for_a_turn(void **state)
+static void an_up_to_date_manager_does_not_ask_for_a_turn(void **state)
 {
 	sw_autofree struct turn *t = turn_new(NULL, NULL, NULL);
 
 	(void)state;
-	world.timer = NULL;
+	fixture.timer = NULL;
 	turn_request_if_outdated(t);
-	assert_null(world.timer);
+	assert_null(fixture.timer);
 }
 
 static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
@@ -615,16 +628,16 @@ static void a_manager_that_has_already_restarted_needs_no_turn(void **state)
 	Pb__TurnReply r = PB__TURN_REPLY__INIT;
 
 	(void)state;
-	world.outdated = true;
+	fixture.manager_is_outdated = true;
 	r.granted = true;
 	turn_request_if_outdated(t);
 	fire_timer();
 	turn_request_if_outdated(t);
-	world.outdated = false;
+	fixture.manager_is_outdated = false;
 	answer_call(&r.base, 0);
 	fire_timer();
-	assert_null(world.request);
-	assert_int_equal(world.restarts, 0);
+	assert_null(fixture.request);
+	assert_int_equal(fixture.restarts, 0);
 }
 
 int main(void)
@@ -672,8 +685,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			an_outdated_manager_restarts_after_a_minute_without_a_session, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_current_manager_does_not_ask_for_a_turn, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(an_up_to_date_manager_does_not_ask_for_a_turn,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_manager_that_has_already_restarted_needs_no_turn,
 						setup, teardown),
 	};

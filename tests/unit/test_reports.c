@@ -6,6 +6,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/leader_world.h"
 
+/* Adds a status of `t`, written in the format of lib/msg_text.h. */
 static void report(struct reports *reports, const Pb__Task *t, const char *text)
 {
 	sw_automsg Pb__TaskStatus *s = msg_text_read(&pb__task_status__descriptor, text);
@@ -15,38 +16,39 @@ static void report(struct reports *reports, const Pb__Task *t, const char *text)
 }
 
 /*
- * Runs a pass without applying it. The changed task must contain `want`; NULL means that it must
- * not change.
+ * Writes the waiting reports to a transaction, without committing it. The task, in text format,
+ * must then contain `expected`. If `expected` is NULL, the task must not change.
  */
 static void expect_pass(struct world *w, struct reports *reports, const Pb__Task *t,
-			const char *want)
+			const char *expected)
 {
 	sw_auto(sw_buf) struct sw_buf text = SW_BUF_INIT(4096);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	const Pb__Task *after;
 
 	assert_true(reports_apply(reports, tx, 10));
-	assert_int_equal(store_tx_is_empty(tx), want == NULL);
+	assert_int_equal(store_tx_is_empty(tx), expected == NULL);
 	after = store_tx_get(tx, PB__KIND__KIND_TASK, t->id);
 	msg_text_put(&after->base, &text);
-	if (want != NULL && strstr(sw_buf_str(&text), want) == NULL)
-		fail_msg("expected %s in %s", want, sw_buf_str(&text));
+	if (expected != NULL && strstr(sw_buf_str(&text), expected) == NULL)
+		fail_msg("expected %s in %s", expected, sw_buf_str(&text));
 	assert_int_equal(after->running_ms, t->running_ms);
 	assert_int_equal(after->state_ms, after->state == t->state ? t->state_ms : wall_ms(w));
 	assert_false(after->down && task_is_dead(after));
 	store_tx_free(tx);
 }
 
-static const Pb__Task *running_task(struct world *w)
+static const Pb__Task *start_task(struct world *w)
 {
-	uint64_t service = new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
+	uint64_t service_id = new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 
 	run(w, 500);
-	return store_next_service_task(w->store, service, &(struct store_iter){0});
+	return store_next_service_task(w->store, service_id, &(struct store_iter){0});
 }
 
 static void each_status_change_is_stored(void **state)
 {
+	/* The reported status, and the text that is expected in the stored task. */
 	static const char *const rows[][2] = {
 		{"state: TASK_RUNNING", NULL},
 		{"state: TASK_STARTING message: \"late\"", NULL},
@@ -58,7 +60,7 @@ static void each_status_change_is_stored(void **state)
 		{"state: TASK_FAILED down: true exit_code: 3", "exit_code: 3"},
 	};
 	struct world *w = world_new();
-	const Pb__Task *t = running_task(w);
+	const Pb__Task *t = start_task(w);
 	struct reports *reports = reports_new();
 
 	(void)state;
@@ -75,7 +77,7 @@ static void each_status_change_is_stored(void **state)
 static void the_newest_report_survives_a_refused_pass(void **state)
 {
 	struct world *w = world_new();
-	const Pb__Task *t = running_task(w);
+	const Pb__Task *t = start_task(w);
 	struct reports *reports = reports_new();
 
 	(void)state;
@@ -95,7 +97,7 @@ static void the_newest_report_survives_a_refused_pass(void **state)
 static void a_report_from_another_node_is_ignored(void **state)
 {
 	struct world *w = world_new();
-	const Pb__Task *t = running_task(w);
+	const Pb__Task *t = start_task(w);
 	struct reports *reports = reports_new();
 
 	(void)state;
@@ -119,13 +121,13 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 	for (size_t i = 0; i < SW_COUNT(descriptions); i++) {
 		sw_automsg Pb__NodeDescription *d =
 			msg_text_read(&pb__node_description__descriptor, descriptions[i]);
-		int64_t before = store_node(w->store, 1)->address_ms;
+		int64_t before_ms = store_node(w->store, 1)->address_ms;
 
 		leader_record_description(w->leader, 1,
 					  &(Pb__NodeDescription)PB__NODE_DESCRIPTION__INIT);
 		leader_record_description(w->leader, 1, d); /* the later one wins */
 		run(w, 20);
-		assert_int_equal(store_node(w->store, 1)->address_ms == before, i == 1);
+		assert_int_equal(store_node(w->store, 1)->address_ms == before_ms, i == 1);
 	}
 	world_free(w);
 }
@@ -134,7 +136,7 @@ static void the_address_timestamp_changes_only_with_the_address(void **state)
 static void reports_in_flight_are_dropped_when_leadership_is_lost(void **state)
 {
 	struct world *w = world_new();
-	const Pb__Task *t = running_task(w);
+	const Pb__Task *t = start_task(w);
 	struct reports *reports = reports_new();
 
 	(void)state;

@@ -18,20 +18,21 @@
 #define DIGEST1 "sha256:0000000000000000000000000000000000000000000000000000000000000001"
 #define DIGEST2 "sha256:0000000000000000000000000000000000000000000000000000000000000002"
 
+/* The answer that the fake client_call gives for every image. */
 static struct {
 	const char *pinned, *digests[2], *error;
-	unsigned requests;
 	bool unverified;
+	unsigned requests; /* the number of images that were looked up */
 } registry;
 
-static char warning[300];
+static char last_warning[300];
 
 void cli_warn(const char *fmt, ...)
 {
 	va_list args;
 
 	va_start(args, fmt);
-	vsnprintf(warning, sizeof warning, fmt, args);
+	vsnprintf(last_warning, sizeof last_warning, fmt, args);
 	va_end(args);
 }
 
@@ -94,17 +95,17 @@ static Pb__Service *make_service(const char *image)
 	return s;
 }
 
-/* Checks what "app:1" in the file resolves to when the service's image is `recorded`. */
-static void expect_resolved(const char *recorded, enum resolve_policy policy, const char *want)
+/* Checks what "app:1" in a stack file resolves to if the service already runs `deployed`. */
+static void expect_resolved(const char *deployed, enum resolve_policy policy, const char *expected)
 {
-	Pb__Service *old = make_service(recorded), *next = make_service("app:1");
+	Pb__Service *old = make_service(deployed), *next = make_service("app:1");
 	ProtobufCMessage *list[] = {&old->base};
 	const struct objects existing = {list, 1};
 	struct cli cli = {0};
 	struct sw_error err;
 
 	assert_int_equal(resolve_images(&cli, &next->spec, 1, &existing, policy, &err), 0);
-	assert_string_equal(next->spec->task->container->image, want);
+	assert_string_equal(next->spec->task->container->image, expected);
 	msg_free(&old->base);
 	msg_free(&next->base);
 }
@@ -127,11 +128,12 @@ static void a_failed_lookup_warns_which_version_will_run(void **state)
 	registry.pinned = "app:1@" DIGEST2;
 	registry.unverified = true;
 	expect_resolved("app:1", RESOLVE_CHANGED, "app:1@" DIGEST2);
-	assert_string_equal(warning, "image app:1: down; using the version already on the nodes");
+	assert_string_equal(last_warning,
+			    "image app:1: down; using the version already on the nodes");
 	registry.pinned = "";
 	registry.unverified = false;
 	expect_resolved("app:1", RESOLVE_ALWAYS, "app:1");
-	assert_string_equal(warning,
+	assert_string_equal(last_warning,
 			    "image app:1 could not be resolved to a digest: down. Each node will "
 			    "pull it by its tag, so nodes may run different versions of it");
 	registry.error = NULL;
@@ -161,7 +163,7 @@ static void a_pinned_image_is_kept_without_a_lookup(void **state)
 	msg_free(&other->base);
 }
 
-static void a_recorded_version_needs_no_registry(void **state)
+static void a_deployed_version_needs_no_registry(void **state)
 {
 	(void)state;
 	registry.requests = 0;
@@ -180,7 +182,7 @@ int main(void)
 		cmocka_unit_test(the_digest_changes_only_if_the_content_has_changed),
 		cmocka_unit_test(a_failed_lookup_warns_which_version_will_run),
 		cmocka_unit_test(a_pinned_image_is_kept_without_a_lookup),
-		cmocka_unit_test(a_recorded_version_needs_no_registry),
+		cmocka_unit_test(a_deployed_version_needs_no_registry),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

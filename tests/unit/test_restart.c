@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_CONSECUTIVE = 10, MINUTE_MS = 60 * 1000 };
+enum { MAX_CONSECUTIVE_RESTARTS = 10, MINUTE_MS = 60 * 1000 };
 
 static struct sw_rand rng;
 static Pb__Task stored_task;
@@ -32,57 +32,57 @@ static struct task new_task(void)
 }
 
 /* Simulates a run that fails after the given time. Returns false if the task is not restarted. */
-static bool run_and_restart(struct task *t, uint64_t run_time_ms, uint64_t *ret_delay)
+static bool run_and_restart(struct task *t, uint64_t run_time_ms, uint64_t *ret_delay_ms)
 {
 	const struct rt_exit failure = {.code = 1};
 
 	t->up_since_ms = fake_now_ms;
 	fake_now_ms += run_time_ms;
-	return restart_schedule(t, &failure, ret_delay);
+	return restart_schedule(t, &failure, ret_delay_ms);
 }
 
 static void a_long_run_resets_the_backoff(void **state)
 {
 	struct task t = new_task();
-	uint64_t delay;
+	uint64_t delay_ms;
 
 	(void)state;
-	for (int i = 0; i < 3 * MAX_CONSECUTIVE; i++) {
-		assert_true(run_and_restart(&t, MINUTE_MS, &delay));
-		assert_in_range(delay, 1000, 1100);
+	for (int i = 0; i < 3 * MAX_CONSECUTIVE_RESTARTS; i++) {
+		assert_true(run_and_restart(&t, MINUTE_MS, &delay_ms));
+		assert_in_range(delay_ms, 1000, 1100);
 	}
 }
 
 static void restarts_stop_after_too_many_in_a_row(void **state)
 {
 	struct task t = new_task();
-	uint64_t delay, min_delay = 1000;
+	uint64_t delay_ms, min_delay_ms = 1000;
 
 	(void)state;
-	for (int i = 0; i < MAX_CONSECUTIVE; i++) {
-		assert_true(run_and_restart(&t, MINUTE_MS - 1, &delay));
-		assert_in_range(delay, min_delay, min_delay + min_delay / 10);
-		min_delay = min_delay * 2 < 5 * MINUTE_MS ? min_delay * 2 : 5 * MINUTE_MS;
+	for (int i = 0; i < MAX_CONSECUTIVE_RESTARTS; i++) {
+		assert_true(run_and_restart(&t, MINUTE_MS - 1, &delay_ms));
+		assert_in_range(delay_ms, min_delay_ms, min_delay_ms + min_delay_ms / 10);
+		min_delay_ms = min_delay_ms * 2 < 5 * MINUTE_MS ? min_delay_ms * 2 : 5 * MINUTE_MS;
 	}
-	assert_false(run_and_restart(&t, MINUTE_MS - 1, &delay));
+	assert_false(run_and_restart(&t, MINUTE_MS - 1, &delay_ms));
 }
 
 static void max_attempts_counts_all_restarts(void **state)
 {
 	struct task t = new_task();
-	Pb__RestartPolicy p = PB__RESTART_POLICY__INIT;
-	uint64_t delay;
+	Pb__RestartPolicy policy = PB__RESTART_POLICY__INIT;
+	uint64_t delay_ms;
 
 	(void)state;
-	spec.restart = &p;
-	p.max_attempts = 3;
-	p._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
-	p.delay_ms = 7;
+	spec.restart = &policy;
+	policy.max_attempts = 3;
+	policy._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
+	policy.delay_ms = 7;
 	stored_task.attempt = 1; /* created by the managers, after a failure on another node */
-	assert_true(run_and_restart(&t, MINUTE_MS, &delay));
-	assert_int_equal(delay, 7);
-	assert_true(run_and_restart(&t, MINUTE_MS, &delay));
-	assert_false(run_and_restart(&t, MINUTE_MS, &delay));
+	assert_true(run_and_restart(&t, MINUTE_MS, &delay_ms));
+	assert_int_equal(delay_ms, 7);
+	assert_true(run_and_restart(&t, MINUTE_MS, &delay_ms));
+	assert_false(run_and_restart(&t, MINUTE_MS, &delay_ms));
 }
 
 int main(void)

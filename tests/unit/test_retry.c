@@ -9,6 +9,8 @@
 
 #include <cmocka.h>
 
+enum { NOW_MS = 1000 }; /* time stands still in these tests */
+
 static void only_temporary_errors_are_retried(void **state)
 {
 	(void)state;
@@ -27,14 +29,14 @@ static void delays_grow_and_attempts_are_limited(void **state)
 
 	(void)state;
 	sw_rand_init(&rand, 1);
-	img_retry_begin(&retry, 1000);
+	img_retry_begin(&retry, NOW_MS);
 	for (int i = 1; i < IMG_RETRY_ATTEMPTS; i++) {
-		int64_t ms = img_retry_next_delay(&retry, 1000, 0, &rand);
+		int64_t delay_ms = img_retry_next_delay(&retry, NOW_MS, 0, &rand);
 
-		assert_true(ms > previous_ms);
-		previous_ms = ms;
+		assert_true(delay_ms > previous_ms);
+		previous_ms = delay_ms;
 	}
-	assert_int_equal(img_retry_next_delay(&retry, 1000, 0, &rand), -1);
+	assert_int_equal(img_retry_next_delay(&retry, NOW_MS, 0, &rand), -1);
 	assert_false(retry.delay_too_long);
 }
 
@@ -43,11 +45,11 @@ static void retry_after_is_respected(void **state)
 	struct img_retry retry;
 
 	(void)state;
-	img_retry_begin(&retry, 1000);
+	img_retry_begin(&retry, NOW_MS);
 	for (int i = 0; i < 2 * IMG_RETRY_ATTEMPTS; i++)
-		assert_int_equal(img_retry_next_delay(&retry, 1000, 5, NULL), 5000);
-	assert_int_equal(img_retry_next_delay(&retry, 1000, IMG_RETRY_TIMEOUT_MS / 1000 + 1, NULL),
-			 -1);
+		assert_int_equal(img_retry_next_delay(&retry, NOW_MS, 5, NULL), 5000);
+	assert_int_equal(
+		img_retry_next_delay(&retry, NOW_MS, IMG_RETRY_TIMEOUT_MS / 1000 + 1, NULL), -1);
 	assert_true(retry.delay_too_long);
 }
 

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-static json_t *row;
+static json_t *row; /* the row of a listing to which the filters are applied */
 
 static int setup(void **state)
 {
@@ -63,7 +63,7 @@ static void numbers_never_match(void **state)
 	assert_false(matches("slot=1"));
 }
 
-static void keys_with_a_common_prefix_must_both_match(void **state)
+static void keys_with_a_common_prefix_are_distinct(void **state)
 {
 	(void)state;
 	json_object_set_new(row, "Names", json_string("db"));
@@ -104,7 +104,7 @@ int main(void)
 		TEST(values_match_by_prefix),
 		TEST(a_key_without_a_value_matches_any_text),
 		TEST(numbers_never_match),
-		TEST(keys_with_a_common_prefix_must_both_match),
+		TEST(keys_with_a_common_prefix_are_distinct),
 		TEST(labels_match_by_key_or_value),
 		TEST(values_of_one_key_are_alternatives_and_all_keys_must_match),
 		TEST(filter_keys_are_listed_as_users_type_them),

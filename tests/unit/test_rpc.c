@@ -6,6 +6,8 @@
 #include "tests/unit/rpc_frozen.h"
 #include <sys/un.h>
 
+enum { HEALTH_CHECK, HEALTH_WATCH }; /* indexes into health_methods */
+
 /* ---- Calls ---- */
 
 static void unary_calls_work_over_tls(void **state)
@@ -78,7 +80,7 @@ static void a_slow_reader_holds_the_sender_back(void **state)
 	assert_int_equal(w->bytes, FLOOD * FLOOD_BYTES);
 }
 
-/* A caller that sends one message at a time relies on this callback. */
+/* A caller that sends one message at a time needs on_writable to know when to send the next. */
 static void an_empty_queue_is_reported_on_request(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
@@ -166,22 +168,22 @@ static void an_expired_certificate_is_refused(void **state)
 	assert_non_null(strstr(w->end.msg, "expired"));
 }
 
-static void a_foreign_ca_is_refused(void **state)
+static void a_client_signed_by_a_foreign_ca_is_refused(void **state)
 {
 	struct world *w = *state;
 	struct sw_error err;
 	char *ca, *key;
-	struct ident id;
+	struct ident creds;
 
 	start_server(w);
 	assert_int_equal(pki_new_root("cluster1", &ca, &key, &err), 0);
-	id = make_ident(ca, key, PKI_OU_MANAGER, "cluster1", DAY_MS);
+	creds = make_ident(ca, key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	/* The client trusts our server, so the server must be the one that refuses. */
-	expect_no_connection(w, rpc_tls_new(id.cert, id.key, w->ca, &err));
+	expect_no_connection(w, rpc_tls_new(creds.cert, creds.key, w->ca, &err));
 	free(ca);
 	pki_free_key(key);
-	free(id.cert);
-	pki_free_key(id.key);
+	free(creds.cert);
+	pki_free_key(creds.key);
 }
 
 static void a_server_signed_by_a_foreign_ca_is_refused(void **state)
@@ -273,7 +275,7 @@ static void a_cancellation_reaches_the_other_side(void **state)
 	rpc_stream_half_close(s);
 	run_until(w, &w->calls, 1);
 	rpc_stream_cancel(s);
-	assert_int_equal(w->ends, 0); /* the callback never runs inside the call */
+	assert_int_equal(w->ends, 0); /* on_end never runs inside rpc_stream_cancel */
 	run_until(w, &w->server_ends, 1);
 	assert_int_equal(w->ends, 1);
 	assert_int_equal(w->end.code, SW_ECANCELED);
@@ -333,17 +335,17 @@ static void an_oversized_message_is_refused(void **state)
 static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	uint64_t start;
+	uint64_t start_ms;
 
 	rpc_channel_keep_connected(w->channel, true);
 	call(w, &methods[SLOW], "x", 0);
 	run_until(w, &w->calls, 1);
-	start = uv_now(&w->loop);
+	start_ms = uv_now(&w->loop);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, SW_EUNAVAIL);
-	assert_true(uv_now(&w->loop) - start < 10000); /* sooner than a keepalive would notice */
+	assert_true(uv_now(&w->loop) - start_ms < 10000); /* sooner than a keepalive would notice */
 	run_until(w, &w->disconnects, 1);
 	assert_false(rpc_channel_is_up(w->channel));
 	assert_null(rpc_channel_peer(w->channel));
@@ -380,23 +382,23 @@ static void reconnects_back_off(void **state)
 	struct world *w = *state;
 	uv_tcp_t *listener = sw_new(uv_tcp_t);
 	unsigned accepted = 0;
-	struct sockaddr_in a;
-	int n = sizeof a;
-	uint64_t started = sw_mono_ms();
+	struct sockaddr_in addr;
+	int addr_len = sizeof addr;
+	uint64_t start_ms = sw_mono_ms();
 
 	uv_tcp_init(&w->loop, listener);
 	listener->data = &accepted;
-	uv_ip4_addr("127.0.0.1", 0, &a);
-	assert_int_equal(uv_tcp_bind(listener, (struct sockaddr *)&a, 0), 0);
+	uv_ip4_addr("127.0.0.1", 0, &addr);
+	assert_int_equal(uv_tcp_bind(listener, (struct sockaddr *)&addr, 0), 0);
 	assert_int_equal(uv_listen((uv_stream_t *)listener, 8, listener_on_connection), 0);
-	uv_tcp_getsockname(listener, (struct sockaddr *)&a, &n);
-	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", ntohs(a.sin_port));
+	uv_tcp_getsockname(listener, (struct sockaddr *)&addr, &addr_len);
+	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", ntohs(addr.sin_port));
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 	rpc_channel_keep_connected(w->channel, true);
 	run_until(w, &accepted, 3);
 	uv_close((uv_handle_t *)listener, connection_on_close);
 	/* The delays are 100 and 200 ms, minus at most 25 % jitter. */
-	assert_in_range(sw_mono_ms() - started, 225, LIMIT_MS);
+	assert_in_range(sw_mono_ms() - start_ms, 225, LIMIT_MS);
 }
 
 static void a_closing_server_lets_calls_finish(void **state)
@@ -454,17 +456,18 @@ static void many_quick_cancellations_do_not_close_the_connection(void **state)
 	assert_int_equal(w->disconnects, 0);
 }
 
-static void health_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void watch_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	struct world *w = arg;
 
 	(void)s;
 	w->messages++;
+	/* The fixture's byte counter is reused for the serving status. */
 	w->bytes = (size_t)((const Pb__HealthCheckResponse *)m)->status;
 }
 
-static const struct rpc_stream_ops health_ops = {
-	.on_message = health_on_message,
+static const struct rpc_stream_ops watch_ops = {
+	.on_message = watch_on_message,
 	.on_end = cli_on_end,
 };
 
@@ -477,7 +480,7 @@ static void calls_that_wait_for_a_connection_are_bounded(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:1");
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	for (unsigned i = 0; i <= RPC_MAX_WAITING; i++)
-		rpc_unary(w->channel, &methods[0], &request.base, 0, on_unary, w);
+		rpc_unary(w->channel, &methods[UNARY], &request.base, 0, on_unary, w);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, SW_EFULL);
 	assert_int_equal(w->ends, 1);
@@ -492,7 +495,7 @@ static void health_can_be_checked_and_watched(void **state)
 
 	start_server(w);
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
-	s = rpc_call(w->channel, &health_methods[1], 0, &health_ops, w);
+	s = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &watch_ops, w);
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
 	run_until(w, &w->messages, 1);
@@ -503,17 +506,18 @@ static void health_can_be_checked_and_watched(void **state)
 	rpc_stream_cancel(s);
 	run_until(w, &w->ends, 1);
 	request.service = (char *)"no.such";
-	rpc_unary(w->channel, &health_methods[0], &request.base, 5000, on_unary, w);
+	rpc_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 5000, on_unary, w);
 	run_until(w, &w->ends, 2);
 	assert_int_equal(w->end.code, SW_ENOTFOUND);
 }
 
-/* ---- The schema, status texts, limits ---- */
+/* ---- The schema, encodings and invalid requests ---- */
 
+/* `path` holds the `depth` types that enclose `d`. `*n_visited` counts the types visited. */
 static bool is_recursive(const ProtobufCMessageDescriptor *d,
-			 const ProtobufCMessageDescriptor **path, size_t depth, size_t *seen)
+			 const ProtobufCMessageDescriptor **path, size_t depth, size_t *n_visited)
 {
-	++*seen;
+	++*n_visited;
 	assert_true(depth < 64);
 	path[depth] = d;
 	for (size_t i = 0; i < depth; i++)
@@ -521,7 +525,7 @@ static bool is_recursive(const ProtobufCMessageDescriptor *d,
 			return true;
 	for (unsigned i = 0; i < d->n_fields; i++)
 		if (d->fields[i].type == PROTOBUF_C_TYPE_MESSAGE &&
-		    is_recursive(d->fields[i].descriptor, path, depth + 1, seen))
+		    is_recursive(d->fields[i].descriptor, path, depth + 1, n_visited))
 			return true;
 	return false;
 }
@@ -534,16 +538,18 @@ static void no_message_contains_itself(void **state)
 		&pb__health__descriptor, &pb__local__descriptor,   &pb__raft__descriptor,
 	};
 	const ProtobufCMessageDescriptor *path[64];
-	size_t seen = 0;
+	size_t n_visited = 0;
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(services); i++) {
 		for (unsigned k = 0; k < services[i]->n_methods; k++) {
-			assert_false(is_recursive(services[i]->methods[k].input, path, 0, &seen));
-			assert_false(is_recursive(services[i]->methods[k].output, path, 0, &seen));
+			assert_false(
+				is_recursive(services[i]->methods[k].input, path, 0, &n_visited));
+			assert_false(
+				is_recursive(services[i]->methods[k].output, path, 0, &n_visited));
 		}
 	}
-	assert_true(seen > 100);
+	assert_true(n_visited > 100);
 }
 
 static void timeouts_are_parsed_and_status_texts_are_percent_encoded(void **state)
@@ -602,7 +608,7 @@ static void messages_are_framed(void **state)
 	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), 1);
 	assert_int_equal(n, 0);
 	assert_int_equal(frame_next(&b, &offset, 10, &p, &n, &err), SW_ETOOBIG);
-	b.data[offset] = 1;
+	b.data[offset] = 1; /* the flag for a compressed message */
 	assert_int_equal(frame_next(&b, &offset, 100, &p, &n, &err), SW_EUNSUPP);
 	sw_buf_fini(&b);
 }
@@ -610,12 +616,12 @@ static void messages_are_framed(void **state)
 static void an_undecodable_request_is_blamed_on_the_caller(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	Pb__IssueReply wrong = PB__ISSUE_REPLY__INIT;
+	Pb__IssueReply wrong_type = PB__ISSUE_REPLY__INIT;
 	struct rpc_method m = methods[UNARY];
 
-	m.in = wrong.base.descriptor;
-	wrong.node_id = 1;
-	rpc_unary(w->channel, &m, &wrong.base, LIMIT_MS, on_unary, w);
+	m.in = wrong_type.base.descriptor;
+	wrong_type.node_id = 1;
+	rpc_unary(w->channel, &m, &wrong_type.base, LIMIT_MS, on_unary, w);
 	run_until(w, &w->ends, 1);
 	assert_int_equal(w->end.code, SW_EINVAL);
 	assert_int_equal(w->calls, 0);
@@ -642,7 +648,7 @@ static void a_unary_call_has_exactly_one_request(void **state)
 static void other_users_may_not_use_a_unix_socket(void **state)
 {
 	struct world *w = *state;
-	struct sockaddr_un a = {.sun_family = AF_UNIX};
+	struct sockaddr_un addr = {.sun_family = AF_UNIX};
 	struct sw_error err;
 	ssize_t n;
 	char byte;
@@ -651,11 +657,11 @@ static void other_users_may_not_use_a_unix_socket(void **state)
 	if (geteuid() != 0)
 		skip();
 	start_server(w);
-	snprintf(a.sun_path, sizeof a.sun_path, "/tmp/test-rpc-%d.sock", (int)getpid());
-	assert_int_equal(rpc_server_listen_unix(w->server, a.sun_path, 0666, &err), 0);
+	snprintf(addr.sun_path, sizeof addr.sun_path, "/tmp/test-rpc-%d.sock", (int)getpid());
+	assert_int_equal(rpc_server_listen_unix(w->server, addr.sun_path, 0666, &err), 0);
 	fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0);
-	assert_int_equal(seteuid(65534), 0);
-	n = connect(fd, (struct sockaddr *)&a, sizeof a);
+	assert_int_equal(seteuid(65534), 0); /* nobody */
+	n = connect(fd, (struct sockaddr *)&addr, sizeof addr);
 	assert_int_equal(seteuid(0), 0);
 	assert_int_equal(n, 0);
 	while ((n = read(fd, &byte, 1)) < 0)
@@ -677,7 +683,7 @@ int main(void)
 		TEST(a_refusal_names_the_required_role),
 		TEST(without_a_certificate_only_open_methods_work),
 		FROZEN(an_expired_certificate_is_refused),
-		FROZEN(a_foreign_ca_is_refused),
+		FROZEN(a_client_signed_by_a_foreign_ca_is_refused),
 		FROZEN(a_server_signed_by_a_foreign_ca_is_refused),
 		FROZEN(a_worker_that_poses_as_a_manager_is_refused),
 		FROZEN(another_cluster_is_refused),

@@ -1,5 +1,8 @@
 // links: rpc
-/* RPC connections: their timeouts, addresses, certificates and limits, and peers that misbehave. */
+/*
+ * RPC connections: their timeouts, addresses, certificates and limits, and peers that misbehave.
+ * The clock moves only when a test calls advance().
+ */
 #include "base/listen.h"
 #include "base/mem.h"
 #include "tests/unit/rpc_frozen.h"
@@ -14,10 +17,13 @@
 
 #include <cmocka.h>
 
+enum { HEALTH_CHECK, HEALTH_WATCH }; /* indexes into health_methods */
+enum { MAX_FIRST_BACKOFF_MS = 125 }; /* before the first reconnect: 100 ms, plus 25 % jitter */
+
 /*
  * Replaces the channel with one that fails fast. By default, it connects to the server as a worker.
  */
-static void reopen(struct world *w, struct rpc_channel_options options)
+static void reopen_channel(struct world *w, struct rpc_channel_options options)
 {
 	if (w->channel != NULL)
 		rpc_channel_close(w->channel, NULL, NULL);
@@ -28,7 +34,7 @@ static void reopen(struct world *w, struct rpc_channel_options options)
 	rpc_tls_unref(options.tls);
 }
 
-#define REOPEN(...) reopen(w, (struct rpc_channel_options){__VA_ARGS__})
+#define REOPEN(...) reopen_channel(w, (struct rpc_channel_options){__VA_ARGS__})
 
 /* Opens a TCP connection from 127.0.0.`host`. */
 static int connect_from(struct world *w, unsigned host)
@@ -49,6 +55,10 @@ static bool is_closed(int fd)
 	return recv(fd, &(char){0}, 1, MSG_DONTWAIT) == 0;
 }
 
+/*
+ * Starts a call that the server leaves unanswered, and waits until it has arrived. Returns the
+ * client's stream; the fixture keeps the server's.
+ */
 static struct rpc_stream *hold_call(struct world *w)
 {
 	struct rpc_stream *s = start_call(w, &methods[SLOW]);
@@ -63,7 +73,7 @@ static struct rpc_stream *hold_call(struct world *w)
 static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 {
 	static const struct {
-		unsigned keepalive_ms, idle_ms, answer_ms;
+		unsigned keepalive_ms, idle_ms, ping_timeout_ms;
 	} cases[] = {{0, 20000, 10000}, {1000, 1000, 1500}};
 	struct world *w = *state;
 
@@ -75,15 +85,15 @@ static void keepalives_distinguish_an_idle_server_from_a_dead_one(void **state)
 		c = hold_call(w)->conn;
 		expect_call(w, UNARY, 0, "");
 		for (int ping = 0; ping < 10; ping++) {
-			advance(w, cases[i].idle_ms + cases[i].answer_ms);
+			advance(w, cases[i].idle_ms + cases[i].ping_timeout_ms);
 			UNTIL(c->last_received_ms == uv_now(&w->loop));
 		}
-		advance(w, cases[i].answer_ms - 1);
+		advance(w, cases[i].ping_timeout_ms - 1);
 		expect_call(w, UNARY, 0, ""); /* Traffic postpones the next ping. */
 		uv_read_stop(&newest_conn(w->server)->uv.stream);
 		advance(w, cases[i].idle_ms - 1);
 		advance(w, 1);
-		advance(w, cases[i].answer_ms - 1);
+		advance(w, cases[i].ping_timeout_ms - 1);
 		assert_true(rpc_channel_is_up(w->channel));
 		advance(w, 1);
 		expect_end(w, 3 * (i + 1), SW_EUNAVAIL, "no answer to a keepalive");
@@ -98,7 +108,7 @@ static void connecting_to_a_silent_server_times_out(void **state)
 	assert_int_equal(sw_listen_tcp("127.0.0.1:0", &fd, NULL), 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", sw_listen_port(fd));
 	for (unsigned i = 0; i < 2; i++) {
-		REOPEN(.connect_ms = i * 700);
+		REOPEN(.connect_ms = i * 700); /* 0 selects the default of 5 s */
 		start_call(w, &methods[UNARY]);
 		advance(w, 0);
 		advance(w, i == 0 ? 4999 : 699);
@@ -112,17 +122,17 @@ static void connecting_to_a_silent_server_times_out(void **state)
 static void unauthenticated_connections_expire(void **state)
 {
 	struct world *w = *state;
-	sw_autoclose int silent = -1;
+	sw_autoclose int silent_fd = -1;
 
 	start_server(w);
-	silent = connect_from(w, 1);
+	silent_fd = connect_from(w, 1);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL), .keepalive_ms = DAY_MS);
 	expect_call(w, OPEN, 0, "");
-	advance(w, 9999);
+	advance(w, RPC_HANDSHAKE_MS - 1);
 	assert_int_equal(w->server->n_anonymous, 2);
 	advance(w, 1);
-	UNTIL(is_closed(silent));
-	advance(w, 109999);
+	UNTIL(is_closed(silent_fd));
+	advance(w, RPC_ANONYMOUS_LIFETIME_MS - RPC_HANDSHAKE_MS - 1);
 	assert_int_equal(w->server->n_anonymous, 1);
 	advance(w, 1);
 	assert_int_equal(w->server->n_anonymous, 0);
@@ -193,7 +203,7 @@ static void a_deadline_of_days_reaches_the_server(void **state)
 	assert_int_equal(rpc_stream_deadline(w->held), uv_now(&w->loop) + 3 * DAY_MS);
 }
 
-static void a_deadline_is_capped_and_outlasts_finished_calls(void **state)
+static void deadlines_are_capped_and_still_expire_after_other_calls_finish(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], UINT64_MAX, &cli_ops, w);
@@ -230,20 +240,20 @@ static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	uint64_t delay = 0;
+	uint64_t delay_ms = 0;
 
 	REOPEN(.address = "no port");
 	rpc_channel_keep_connected(w->channel, true);
 	advance(w, 0);
 	for (unsigned i = 0; i < 12; i++) {
-		/* A call fails when the next attempt does. */
+		/* The call fails when the next connection attempt does, which reveals the delay. */
 		start_call(w, &methods[UNARY]);
-		for (delay = 0; w->ends == i; delay += 25) {
-			assert_true(delay < (i == 0 ? 125 : 6250));
+		for (delay_ms = 0; w->ends == i; delay_ms += 25) {
+			assert_true(delay_ms < (i == 0 ? MAX_FIRST_BACKOFF_MS : 6250));
 			advance(w, 25);
 		}
 	}
-	assert_true(delay >= 3750);
+	assert_true(delay_ms >= 3750);
 }
 
 static void a_channel_without_calls_does_not_reconnect(void **state)
@@ -255,7 +265,7 @@ static void a_channel_without_calls_does_not_reconnect(void **state)
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
 	UNTIL(w->disconnects == 1);
 	rpc_channel_keep_connected(w->channel, false);
-	advance(w, 125);
+	advance(w, MAX_FIRST_BACKOFF_MS);
 	assert_int_equal(w->server->n_conns, 0);
 	hold_call(w);
 	conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
@@ -272,7 +282,7 @@ static void a_successful_connection_resets_the_backoff(void **state)
 		UNTIL(w->connects == i);
 		conn_fail(newest_conn(w->server), &(struct sw_error){.code = SW_EIO});
 		UNTIL(w->disconnects == i);
-		advance(w, 125);
+		advance(w, MAX_FIRST_BACKOFF_MS);
 	}
 }
 
@@ -287,14 +297,14 @@ static void idle_clients_and_watchers_do_not_delay_closing(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	static const struct rpc_stream_ops ops = {.on_end = cli_on_end};
-	struct rpc_stream *watch = rpc_call(w->channel, &health_methods[1], 0, &ops, w);
-	sw_autoclose int silent = connect_from(w, 1);
+	struct rpc_stream *watch = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, w);
+	sw_autoclose int silent_fd = connect_from(w, 1);
 
 	assert_true(rpc_stream_send_packed(watch, "", 0));
 	rpc_stream_half_close(watch);
 	UNTIL(watch->n_received == 1);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
-	UNTIL(w->server_closed && is_closed(silent) && w->ends == 1);
+	UNTIL(w->server_closed && is_closed(silent_fd) && w->ends == 1);
 }
 
 static void calls_in_flight_get_the_whole_grace_period(void **state)
@@ -383,7 +393,7 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 static void a_lost_connection_is_explained(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	sw_autofree char *closed =
+	sw_autofree char *closed_message =
 		sw_asprintf("connection to %s lost: closed by the other end", w->address);
 	struct conn *c;
 	int fd;
@@ -391,11 +401,11 @@ static void a_lost_connection_is_explained(void **state)
 	hold_call(w);
 	uv_fileno(&w->held->conn->uv.handle, &fd);
 	shutdown(fd, SHUT_WR);
-	expect_end(w, 1, SW_EUNAVAIL, closed);
+	expect_end(w, 1, SW_EUNAVAIL, closed_message);
 	hold_call(w);
 	SSL_shutdown(w->held->conn->ssl);
 	conn_mark_dirty(w->held->conn);
-	expect_end(w, 2, SW_EUNAVAIL, closed);
+	expect_end(w, 2, SW_EUNAVAIL, closed_message);
 	hold_call(w);
 	uv_fileno(&w->held->conn->uv.handle, &fd);
 	setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
@@ -454,7 +464,7 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	expect_call(w, UNARY, 0, "");
 	start_call(w, &methods[UNARY]);
 	UNTIL(w->disconnects == 1);
-	advance(w, 125);
+	advance(w, MAX_FIRST_BACKOFF_MS);
 	expect_end(w, 2, 0, "");
 	assert_non_null(w->held);
 	reply(w->held, "done");
@@ -525,7 +535,10 @@ static void unusable_addresses_are_explained(void **state)
 	}
 }
 
-/* A node chooses the address that it reports, and a local socket has no certificate to check. */
+/*
+ * A node can report any address. If it named a local socket, the manager would connect to that
+ * socket without checking a certificate.
+ */
 static void the_address_of_a_node_is_never_a_local_socket(void **state)
 {
 	struct world *w = *state;
@@ -554,11 +567,12 @@ static void both_ends_of_a_unix_socket_are_local_and_have_no_quota(void **state)
 {
 	struct world *w = *state;
 	char dir[] = "/tmp/test_rpc.XXXXXX";
-	struct rpc_channel *channels[130];
+	struct rpc_channel *channels[130]; /* more than the quota of 128 per peer */
 
 	start_server(w);
 	snprintf(w->address, sizeof w->address, "unix:%s/socket", mkdtemp(dir));
-	assert_int_equal(rpc_server_listen_unix(w->server, w->address + 5, 0600, NULL), 0);
+	assert_int_equal(
+		rpc_server_listen_unix(w->server, w->address + strlen("unix:"), 0600, NULL), 0);
 	for (size_t i = 0; i < SW_COUNT(channels); i++) {
 		start_channel(w, NULL);
 		channels[i] = w->channel;
@@ -578,9 +592,9 @@ static void both_ends_of_a_unix_socket_are_local_and_have_no_quota(void **state)
 static void calls_work_over_ipv6(void **state)
 {
 	struct world *w = *state;
-	sw_autoclose int probe = -1;
+	sw_autoclose int probe_fd = -1;
 
-	if (sw_listen_tcp("[::1]:0", &probe, NULL) != 0)
+	if (sw_listen_tcp("[::1]:0", &probe_fd, NULL) != 0)
 		skip();
 	strcpy(w->address, "[::1]:0");
 	start_server(w);
@@ -621,6 +635,7 @@ static void a_socket_file_has_the_requested_mode_and_is_removed_on_close(void **
 
 static void sockets_use_nodelay_keepalive_and_a_user_timeout(void **state)
 {
+	/* The level, the option and its expected value. */
 	static const int options[][3] = {{IPPROTO_TCP, TCP_NODELAY, 1},
 					 {SOL_SOCKET, SO_KEEPALIVE, 1},
 					 {IPPROTO_TCP, TCP_USER_TIMEOUT, 30000}};
@@ -640,8 +655,8 @@ static void sockets_use_nodelay_keepalive_and_a_user_timeout(void **state)
 static void the_peer_is_described_by_its_certificate(void **state)
 {
 	struct world *w = *state;
-	struct ident id = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
-	sw_autofree char *cert = id.cert, *key = id.key;
+	struct ident creds = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
+	sw_autofree char *cert = creds.cert, *key = creds.key;
 	const struct rpc_peer *peer;
 	struct pki_subject subject;
 
@@ -666,8 +681,8 @@ static void a_failed_renewal_keeps_the_working_certificate(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
-	struct ident id = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
-	sw_autofree char *cert = id.cert, *key = id.key;
+	struct ident creds = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
+	sw_autofree char *cert = creds.cert, *key = creds.key;
 
 	assert_int_equal(rpc_tls_renew(tls, cert, w->ca_key, w->ca, NULL), SW_EINVAL);
 	assert_int_equal(rpc_tls_renew(tls, cert, NULL, w->ca, NULL), SW_EINVAL);
@@ -697,14 +712,14 @@ static void a_client_without_a_certificate_verifies_the_server_if_it_has_a_root(
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster2", DAY_MS);
-	sw_autofree char *other = NULL, *other_key = NULL;
+	sw_autofree char *other_ca = NULL, *other_key = NULL;
 
 	start_server(w);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, NULL, NULL));
 	expect_call(w, OPEN, 0, "");
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
-	assert_int_equal(pki_new_root("cluster1", &other, &other_key, NULL), 0);
-	REOPEN(.tls = rpc_tls_new(NULL, NULL, other, NULL));
+	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
+	REOPEN(.tls = rpc_tls_new(NULL, NULL, other_ca, NULL));
 	expect_call(w, OPEN, SW_EUNAVAIL, "the other end's certificate: ");
 	w->second = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
 	assert_int_equal(rpc_server_listen_tls(w->second, "127.0.0.1:0", tls, NULL), 0);
@@ -716,6 +731,7 @@ static void a_client_without_a_certificate_verifies_the_server_if_it_has_a_root(
 
 static void the_server_picks_h2_among_the_offered_protocols(void **state)
 {
+	/* ALPN lists, in which each protocol is preceded by its length. The last one lacks h2. */
 	static const char *const offers[] = {"\3h2c\2h2", "\2x2\2h2", "\2h3\2h2", "\3h2c"};
 	struct world *w = *state;
 
@@ -744,18 +760,18 @@ static void a_node_certificate_must_name_a_node(void **state)
 	expect_call(w, UNARY, SW_EUNAVAIL, "");
 }
 
-static void rechecks_do_not_postpone_the_end_of_a_connection_with_an_old_root(void **state)
+static void rechecks_do_not_extend_the_grace_period_for_an_old_root(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *ca = NULL, *ca_key = NULL;
-	sw_autoclose int silent = -1;
+	sw_autoclose int silent_fd = -1;
 
 	start_server(w);
 	REOPEN(.keepalive_ms = DAY_MS);
 	hold_call(w);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
 	assert_int_equal(rpc_tls_renew(w->held->conn->tls, ca, ca_key, ca, NULL), 0);
-	silent = connect_from(w, 1);
+	silent_fd = connect_from(w, 1);
 	UNTIL(w->server->n_conns == 2);
 	for (int i = 0; i < 2; i++) {
 		assert_non_null(w->held);
@@ -786,15 +802,16 @@ static void each_kind_of_refusal_has_its_own_code(void **state)
 	assert_int_equal(w->calls, 0);
 }
 
-static void a_new_root_needs_its_bridge_and_replaces_old_connections(void **state)
+static void a_new_root_needs_a_cross_signature_and_replaces_old_connections(void **state)
 {
 	struct world *w = *state;
-	sw_autofree char *ca = NULL, *ca_key = NULL, *bridge = NULL;
+	sw_autofree char *ca = NULL, *ca_key = NULL, *cross_cert = NULL;
 
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	assert_int_equal(pki_cross_sign(ca, w->ca, w->ca_key, &bridge, NULL), 0);
-	struct ident id = make_ident(ca, ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
-	sw_autofree char *cert = id.cert, *key = id.key, *chain = sw_asprintf("%s%s", cert, bridge);
+	assert_int_equal(pki_cross_sign(ca, w->ca, w->ca_key, &cross_cert, NULL), 0);
+	struct ident creds = make_ident(ca, ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
+	sw_autofree char *cert = creds.cert, *key = creds.key,
+			 *chain = sw_asprintf("%s%s", cert, cross_cert);
 
 	start_server(w);
 	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
@@ -825,12 +842,12 @@ static void a_channel_to_any_node_accepts_a_worker(void **state)
 static void a_flood_evicts_the_oldest_silent_connection_from_the_same_address(void **state)
 {
 	struct world *w = *state;
-	int fds[66];
+	int fds[66]; /* one from 127.0.0.2, and from 127.0.0.3 one more than the limit of 64 */
 
 	start_server(w);
 	fds[0] = connect_from(w, 2);
 	fds[1] = connect_from(w, 3);
-	assert_int_equal(write(fds[1], "\x16", 1), 1);
+	assert_int_equal(write(fds[1], "\x16", 1), 1); /* the first byte of a TLS handshake */
 	UNTIL(w->server->n_conns == 2 && newest_conn(w->server)->received_data);
 	for (size_t i = 2; i < SW_COUNT(fds); i++) {
 		UNTIL(w->server->n_conns == i);
@@ -894,6 +911,7 @@ static void the_quota_counts_the_live_connections_of_one_name_and_role(void **st
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct conn *c = NULL;
 
+	/* The quota is 128. The first two connections differ from the client in role or name. */
 	for (int i = 0; i < 129; i++) {
 		c = add_conn(w, "10.0.0.1:1");
 		admission_end(c);
@@ -927,7 +945,7 @@ static void calls_that_no_longer_wait_do_not_count_against_the_limit(void **stat
 	}
 }
 
-static void a_message_may_be_as_large_as_the_limit_of_its_sender(void **state)
+static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *text = sw_asprintf("%099d", 0);
@@ -1037,7 +1055,7 @@ static void a_peer_that_does_not_speak_http2_is_disconnected(void **state)
 	assert_int_equal(w->server->options.max_connections, 7);
 	c = add_conn(w, "10.0.0.1:1");
 	conn_start(c, NULL);
-	assert_int_equal(c->max_message, 1000); /* It is below the limit for anonymous peers. */
+	assert_int_equal(c->max_message, 1000); /* 1000 is below the limit for anonymous peers. */
 	conn_feed(c, request, strlen(request));
 	assert_true(c->dead);
 }
@@ -1045,15 +1063,15 @@ static void a_peer_that_does_not_speak_http2_is_disconnected(void **state)
 static void connections_over_the_limit_are_closed(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	sw_autoclose int surplus = -1;
+	sw_autoclose int surplus_fd = -1;
 
 	w->server->options.max_connections = 1;
 	expect_call(w, UNARY, 0, "");
-	surplus = connect_from(w, 1);
-	UNTIL(is_closed(surplus));
+	surplus_fd = connect_from(w, 1);
+	UNTIL(is_closed(surplus_fd));
 }
 
-static void anonymous_callers_get_small_messages_and_few_calls(void **state)
+static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void **state)
 {
 	struct world *w = *state;
 	struct rpc_stream *s;
@@ -1105,6 +1123,7 @@ static void unprocessed_data_is_counted_and_limited(void **state)
 	assert_int_equal(newest_conn(w->server)->unhandled_bytes, 0);
 	newest_conn(w->server)->unhandled_bytes = RPC_MAX_UNHANDLED_BYTES;
 	expect_call(w, UNARY, SW_ETOOBIG, "too much unprocessed data");
+	/* This leaves just enough room for the request, which packs to 7 bytes. */
 	newest_conn(w->server)->unhandled_bytes = RPC_MAX_UNHANDLED_BYTES - RPC_FRAME_HEAD - 7;
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(newest_conn(w->server)->unhandled_bytes,
@@ -1296,6 +1315,7 @@ static void metadata_excludes_the_headers_of_the_transport(void **state)
 		assert_true(stream_receive_header(w->held, names[i], strlen(names[i]), "x", 1));
 		assert_null(rpc_stream_metadata(w->held, names[i]));
 	}
+	/* This header reaches the limit exactly: its name and HTTP/2's overhead take 33 bytes. */
 	assert_true(stream_receive_header(w->held, "t", 1, filler,
 					  RPC_MAX_HEADER_BYTES - w->held->headers_size - 33));
 	assert_non_null(rpc_stream_metadata(w->held, "t"));
@@ -1308,13 +1328,14 @@ static void header_values_are_converted_at_their_limits(void **state)
 		uint64_t ms;
 		const char *text;
 	} timeouts[] = {{99999999, "99999999m"}, {100000000, "100000S"}, {UINT64_MAX, "99999999S"}};
-	sw_autofree char *cut = status_decode("a%41", 3), *zeros = status_decode("a%00\0b", 6);
+	sw_autofree char *truncated = status_decode("a%41", 3),
+			 *with_nul = status_decode("a%00\0b", 6);
 	char text[16];
 	uint64_t ms;
 
 	(void)state;
-	assert_string_equal(cut, "a%4");
-	assert_string_equal(zeros, "a%00b");
+	assert_string_equal(truncated, "a%4");
+	assert_string_equal(with_nul, "a%00b");
 	assert_int_equal(status_code_by_name(sw_code_name(SW_ENOTFOUND), 3), 0);
 	for (size_t i = 0; i < SW_COUNT(timeouts); i++) {
 		timeout_format(timeouts[i].ms, text);
@@ -1445,7 +1466,7 @@ static void every_error_code_arrives_unchanged(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	for (int code = SW_EREVOKED; code < 0; code++) {
+	for (int code = SW_EREVOKED; code < 0; code++) { /* SW_EREVOKED is the lowest code */
 		hold_call(w);
 		rpc_stream_finish(w->held, &(struct sw_error){.code = code, .msg = "100%"});
 		expect_end(w, w->ends + 1, code, "");
@@ -1458,13 +1479,15 @@ static void health_on_reply(const ProtobufCMessage *m, const struct sw_error *st
 	*(int *)arg = m != NULL ? (int)((const Pb__HealthCheckResponse *)m)->status : status->code;
 }
 
-static int health_of(struct world *w, const char *service)
+/* Makes a health check. Returns the serving status, or a negative error code. */
+static int check_health(struct world *w, const char *service)
 {
 	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
 	int result = 0;
 
 	request.service = (char *)service;
-	rpc_unary(w->channel, &health_methods[0], &request.base, 0, health_on_reply, &result);
+	rpc_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 0, health_on_reply,
+		  &result);
 	while (result == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	return result;
@@ -1474,12 +1497,13 @@ static void a_health_check_reports_the_state_of_a_known_service(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_VIEWER);
 
-	assert_int_equal(health_of(w, "test.T"),
+	assert_int_equal(check_health(w, "test.T"),
 			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
-	assert_int_equal(health_of(w, "test"), SW_ENOTFOUND);
-	assert_int_equal(health_of(w, "test.U"), SW_ENOTFOUND);
+	assert_int_equal(check_health(w, "test"), SW_ENOTFOUND);
+	assert_int_equal(check_health(w, "test.U"), SW_ENOTFOUND);
 	rpc_server_set_serving(w->server, false);
-	assert_int_equal(health_of(w, ""), PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
+	assert_int_equal(check_health(w, ""),
+			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
 }
 
 static void health_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -1501,61 +1525,64 @@ static void a_health_watch_reports_changes_from_either_initial_state(void **stat
 	struct world *w = setup_connected(state, PKI_OU_VIEWER);
 	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
 
-	for (int start = 0; start < 2; start++) {
-		static int seen;
+	for (int initial = 0; initial < 2; initial++) {
+		static int status;
 		struct rpc_stream *s;
 
-		seen = 0;
-		rpc_server_set_serving(w->server, start);
-		s = rpc_call(w->channel, &health_methods[1], 0, &ops, &seen);
+		status = 0;
+		rpc_server_set_serving(w->server, initial);
+		s = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, &status);
 		assert_true(rpc_stream_send(s, &request.base));
 		rpc_stream_half_close(s);
-		for (int i = start; i < start + 3; i++) {
+		for (int i = initial; i < initial + 3; i++) {
 			rpc_server_set_serving(w->server, i % 2);
-			UNTIL(seen != 0);
-			assert_int_equal(seen, health_of(w, ""));
-			seen = 0;
+			UNTIL(status != 0);
+			assert_int_equal(status, check_health(w, ""));
+			status = 0;
 		}
 		rpc_stream_cancel(s);
-		UNTIL(seen == SW_ECANCELED);
+		UNTIL(status == SW_ECANCELED);
 	}
 }
 
-static struct rpc_stream *watch_health(struct world *w, const char *service, int *seen)
+/* Starts a watch that stores each serving status, and finally its error code, in `*status`. */
+static struct rpc_stream *watch_health(struct world *w, const char *service, int *status)
 {
 	static const struct rpc_stream_ops ops = {.on_message = health_on_message,
 						  .on_end = health_on_end};
 	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
-	struct rpc_stream *s = rpc_call(w->channel, &health_methods[1], 0, &ops, seen);
+	struct rpc_stream *s = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, status);
 
-	*seen = 0;
+	*status = 0;
 	request.service = (char *)service;
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
-	UNTIL(*seen != 0);
+	UNTIL(*status != 0);
 	return s;
 }
 
 static void a_health_watch_reports_only_changes_of_a_known_service(void **state)
 {
-	static int known, missing;
+	static int known_status, unknown_status;
 	struct world *w = setup_connected(state, PKI_OU_VIEWER);
-	struct rpc_stream *s = watch_health(w, "test.T", &known);
+	struct rpc_stream *s = watch_health(w, "test.T", &known_status);
 
-	watch_health(w, "test.U", &missing);
+	watch_health(w, "test.U", &unknown_status);
 	rpc_server_set_serving(w->server, true);
 	rpc_server_set_serving(w->server, false);
-	health_of(w, "");
-	health_of(w, "");
+	/* Two round trips let all pending messages arrive. */
+	check_health(w, "");
+	check_health(w, "");
 	assert_int_equal(s->n_received, 2);
-	assert_int_equal(missing, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
+	assert_int_equal(unknown_status,
+			 PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVICE_UNKNOWN);
 
 	/* A watcher that has fallen too far behind is cancelled. */
 	for (int i = 0; i < RPC_QUEUE_BYTES / RPC_FRAME_HEAD; i++)
 		rpc_server_set_serving(w->server, i % 2);
-	UNTIL(known == SW_ECANCELED);
+	UNTIL(known_status == SW_ECANCELED);
 	rpc_server_set_serving(w->server, true);
-	s = watch_health(w, "", &known);
+	s = watch_health(w, "", &known_status);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, NULL, NULL);
 	rpc_stream_pause(s, true);
 	UNTIL(s->got_trailers);
@@ -1585,7 +1612,8 @@ static void a_frame_may_be_as_large_as_the_limit(void **state)
 	assert_false(frame_wrap(&b, "", 0)); /* The buffer is full. */
 }
 
-static void a_peer_is_known_as_soon_as_the_state_has_caught_up(void **state)
+/* A manager is unconfirmed while the server's copy of the cluster's state does not list it. */
+static void a_peer_is_confirmed_as_soon_as_the_state_has_caught_up(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
@@ -1608,7 +1636,7 @@ int main(void)
 		TEST(each_call_ends_at_its_own_deadline),
 		TEST(a_later_deadline_does_not_postpone_an_earlier_one),
 		TEST(a_deadline_of_days_reaches_the_server),
-		TEST(a_deadline_is_capped_and_outlasts_finished_calls),
+		TEST(deadlines_are_capped_and_still_expire_after_other_calls_finish),
 		TEST(a_server_reports_an_expired_deadline_to_the_caller),
 		TEST(the_backoff_grows_from_100_ms_to_5_s),
 		TEST(a_channel_without_calls_does_not_reconnect),
@@ -1638,22 +1666,22 @@ int main(void)
 		TEST(a_client_without_a_certificate_verifies_the_server_if_it_has_a_root),
 		TEST(the_server_picks_h2_among_the_offered_protocols),
 		TEST(a_node_certificate_must_name_a_node),
-		TEST(rechecks_do_not_postpone_the_end_of_a_connection_with_an_old_root),
+		TEST(rechecks_do_not_extend_the_grace_period_for_an_old_root),
 		TEST(each_kind_of_refusal_has_its_own_code),
-		TEST(a_new_root_needs_its_bridge_and_replaces_old_connections),
+		TEST(a_new_root_needs_a_cross_signature_and_replaces_old_connections),
 		TEST(a_channel_to_any_node_accepts_a_worker),
 		TEST(a_flood_evicts_the_oldest_silent_connection_from_the_same_address),
 		TEST(anonymous_connections_from_many_addresses_are_limited),
 		TEST(the_oldest_connection_is_evicted_unless_another_is_silent),
 		TEST(the_quota_counts_the_live_connections_of_one_name_and_role),
 		TEST(calls_that_no_longer_wait_do_not_count_against_the_limit),
-		TEST(a_message_may_be_as_large_as_the_limit_of_its_sender),
+		TEST(a_message_may_be_exactly_as_large_as_the_limit),
 		TEST(a_full_queue_becomes_writable_when_it_is_half_empty),
 		TEST(a_full_socket_delays_messages_without_losing_them),
 		TEST(both_ends_announce_their_limits),
 		TEST(a_peer_that_does_not_speak_http2_is_disconnected),
 		TEST(connections_over_the_limit_are_closed),
-		TEST(anonymous_callers_get_small_messages_and_few_calls),
+		TEST(anonymous_callers_are_limited_to_small_messages_and_few_calls),
 		TEST(oversized_headers_and_replies_fail_only_their_call),
 		TEST(unprocessed_data_is_counted_and_limited),
 		TEST(packed_messages_respect_the_queue_limit),
@@ -1676,7 +1704,7 @@ int main(void)
 		TEST(a_health_watch_reports_changes_from_either_initial_state),
 		TEST(a_health_watch_reports_only_changes_of_a_known_service),
 		TEST(a_frame_may_be_as_large_as_the_limit),
-		TEST(a_peer_is_known_as_soon_as_the_state_has_caught_up),
+		TEST(a_peer_is_confirmed_as_soon_as_the_state_has_caught_up),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -30,7 +30,7 @@ static void changes_are_counted_per_namespace(void **state)
 	load_commands(&w, "flush ruleset\n");
 	second = rules_generation(fd);
 	assert_int_not_equal(second, first);
-	/* A socket belongs to the namespace in which it was created. */
+	/* The socket keeps reporting on the namespace in which it was created. */
 	rules_leave(&w);
 	assert_int_equal(rules_generation(fd), second);
 	close(fd);

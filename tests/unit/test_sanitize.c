@@ -27,7 +27,7 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 	accepted = sanitize_status(s, ASSIGNED_NODE, &reported);
 	assert_int_equal(strlen(accepted->message), AGENT_TEXT_MAX);
 	msg_free(&accepted->base);
-	reported.task_id = TASK + 1000; /* not known here yet */
+	reported.task_id = TASK + 1000; /* a task that this manager does not know yet */
 	reported.message = (char *)"starting";
 	accepted = sanitize_status(s, OTHER_NODE, &reported);
 	assert_string_equal(accepted->message, "starting");

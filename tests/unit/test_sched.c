@@ -1,5 +1,9 @@
 // links: leader
-/* Tests constraints and placement against SwarmKit's cases, and then against our own. */
+/*
+ * Tests constraints and placement, with cases from SwarmKit and with our own. SwarmKit's cases are
+ * JSON files (see cases.h). A placement case lists nodes, services and steps. Each step has the
+ * tasks that already run ("given"), actions ("do") and the outcome ("expect").
+ */
 #include "base/fs.h"
 #include "base/id.h"
 #include "base/mem.h"
@@ -38,29 +42,29 @@ static const char *string_field(const json_t *object, const char *key)
 	return s != NULL ? s : "";
 }
 
-static bool expects_ok(const json_t *c)
+static bool expects_ok(const json_t *test_case)
 {
-	return sw_streq(string_field(c, "expect"), "ok");
+	return sw_streq(string_field(test_case, "expect"), "ok");
 }
 
 /* ---- constraints ---- */
 
 static void constraints_parse_and_match(void **state)
 {
-	json_t *root = load_cases("constraint-parse.json"), *c;
+	json_t *root = load_cases("constraint-parse.json"), *test_case;
 	size_t i;
 
 	(void)state;
-	json_array_foreach (json_object_get(root, "cases"), i, c) {
+	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
 		struct constraint constraint = {0};
-		int rc = constraint_parse(string_field(c, "input"), &constraint, NULL);
+		int rc = constraint_parse(string_field(test_case, "input"), &constraint, NULL);
 
-		if ((rc == 0) != expects_ok(c))
-			fail_msg("%s: %d", string_field(c, "input"), rc);
-		if (rc == 0 && json_object_get(c, "match") != NULL)
-			assert_int_equal(
-				constraint_matches_value(&constraint, string_field(c, "value")),
-				json_is_true(json_object_get(c, "match")));
+		if ((rc == 0) != expects_ok(test_case))
+			fail_msg("%s: %d", string_field(test_case, "input"), rc);
+		if (rc == 0 && json_object_get(test_case, "match") != NULL)
+			assert_int_equal(constraint_matches_value(&constraint,
+								  string_field(test_case, "value")),
+					 json_is_true(json_object_get(test_case, "match")));
 		constraint_fini(&constraint);
 	}
 	json_decref(root);
@@ -90,70 +94,71 @@ static Pb__Node *new_node(void)
 	return n;
 }
 
-static Pb__Node *node_of_case(const json_t *c)
+static Pb__Node *node_from_json(const json_t *json)
 {
 	Pb__Node *n = new_node();
 
-	n->id = 1; /* nodeid-1 */
-	n->role = sw_streq(string_field(c, "role"), "manager") ? PB__NODE_ROLE__MANAGER
-							       : PB__NODE_ROLE__WORKER;
-	msg_set_str(&n->description->hostname, string_field(c, "hostname"));
-	msg_set_str(&n->description->address, string_field(c, "addr"));
-	msg_set_str(&n->description->platform->os, string_field(c, "os"));
-	msg_set_str(&n->description->platform->arch, string_field(c, "arch"));
-	set_labels(json_object_get(c, "labels"), &n->spec->labels, &n->spec->n_labels);
-	set_labels(json_object_get(c, "engine_labels"), &n->description->engine_labels,
+	n->id = 1; /* the cases call it "nodeid-1" */
+	n->role = sw_streq(string_field(json, "role"), "manager") ? PB__NODE_ROLE__MANAGER
+								  : PB__NODE_ROLE__WORKER;
+	msg_set_str(&n->description->hostname, string_field(json, "hostname"));
+	msg_set_str(&n->description->address, string_field(json, "addr"));
+	msg_set_str(&n->description->platform->os, string_field(json, "os"));
+	msg_set_str(&n->description->platform->arch, string_field(json, "arch"));
+	set_labels(json_object_get(json, "labels"), &n->spec->labels, &n->spec->n_labels);
+	set_labels(json_object_get(json, "engine_labels"), &n->description->engine_labels,
 		   &n->description->n_engine_labels);
 	return n;
 }
 
-/* IDs in the cases are words; ours are numbers. */
-static char *with_our_id(const char *expr)
+/* Replaces the cases' node ID, "nodeid-1", with our ID 1. The caller frees the result. */
+static char *translate_node_id(const char *expr)
 {
-	const char *at = strstr(expr, "nodeid-1");
+	const char *found = strstr(expr, "nodeid-1");
 
-	if (at == NULL)
+	if (found == NULL)
 		return sw_strdup(expr);
-	return sw_asprintf("%.*s%s%s", (int)(at - expr), expr, sw_id(1).s, at + 8);
+	return sw_asprintf("%.*s%s%s", (int)(found - expr), expr, sw_id(1).s,
+			   found + strlen("nodeid-1"));
 }
 
 static bool satisfies_constraints(const json_t *constraints, const Pb__Node *n, bool *ret_valid)
 {
-	bool ok = true;
+	bool matches = true;
 	size_t i;
 	json_t *item;
 
 	*ret_valid = true;
 	json_array_foreach (constraints, i, item) {
-		sw_autofree char *expr = with_our_id(json_string_value(item));
+		sw_autofree char *expr = translate_node_id(json_string_value(item));
 		struct constraint constraint = {0};
 
 		if (constraint_parse(expr, &constraint, NULL) != 0)
 			*ret_valid = false;
 		else
-			ok &= constraint_matches_node(&constraint, n);
+			matches &= constraint_matches_node(&constraint, n);
 		constraint_fini(&constraint);
 	}
-	return ok;
+	return matches;
 }
 
-static void constraints_choose_nodes(void **state)
+static void constraints_select_nodes(void **state)
 {
-	json_t *root = load_cases("constraint-node.json"), *c;
+	json_t *root = load_cases("constraint-node.json"), *test_case;
 	size_t i;
 
 	(void)state;
-	json_array_foreach (json_object_get(root, "cases"), i, c) {
-		const json_t *list = json_object_get(c, "constraints");
-		Pb__Node *n = node_of_case(json_object_get(c, "node"));
-		bool valid, ok = satisfies_constraints(list, n, &valid);
-		json_t *want = json_object_get(c, "match");
+	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
+		const json_t *list = json_object_get(test_case, "constraints");
+		Pb__Node *n = node_from_json(json_object_get(test_case, "node"));
+		bool valid, matches = satisfies_constraints(list, n, &valid);
+		json_t *expected = json_object_get(test_case, "match");
 
-		if (sw_streq(string_field(c, "expect"), "err"))
+		if (sw_streq(string_field(test_case, "expect"), "err"))
 			assert_false(valid);
-		else if (ok != json_is_true(want))
+		else if (matches != json_is_true(expected))
 			fail_msg("case %zu: %s: %d", i, json_string_value(json_array_get(list, 0)),
-				 ok);
+				 matches);
 		msg_free(&n->base);
 	}
 	json_decref(root);
@@ -163,7 +168,7 @@ static void our_extended_constraint_operators_work(void **state)
 {
 	static const struct {
 		const char *expr;
-		bool valid, ok;
+		bool valid, matches;
 	} cases[] = {
 		{"node.labels.zone in (a, b)", true, true},
 		{"node.labels.zone in (b)", true, false},
@@ -189,7 +194,7 @@ static void our_extended_constraint_operators_work(void **state)
 		assert_int_equal(constraint_parse(cases[i].expr, &constraint, NULL) == 0,
 				 cases[i].valid);
 		if (cases[i].valid)
-			assert_int_equal(constraint_matches_node(&constraint, n), cases[i].ok);
+			assert_int_equal(constraint_matches_node(&constraint, n), cases[i].matches);
 		constraint_fini(&constraint);
 	}
 	struct constraint constraint;
@@ -244,31 +249,32 @@ static void an_invalid_subnet_matches_no_address(void **state)
 
 /* ---- placement ---- */
 
-struct world {
+struct fixture {
 	struct store *store;
 	struct sched *sched;
 	struct store_watcher watcher;
-	uint64_t index, next_task;
-	const char *nodes[16]; /* nodes[i] is the name of the node with ID i + 1 */
+	uint64_t index; /* of the last committed transaction */
+	uint64_t last_task_id;
+	const char *node_names[16]; /* entry i belongs to the node with ID i + 1 */
 	size_t n_nodes;
-	const char *services[8];
+	const char *service_names[8];
 	size_t n_services;
-	uint64_t first_new_task; /* the ID of the first task that the current step created */
+	uint64_t first_new_task_id; /* the ID of the first task that the current step created */
 };
 
-static void world_on_change(void *arg, const struct store_change *c, uint64_t index)
+static void watcher_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
 	(void)index;
-	sched_on_change(((struct world *)arg)->sched, c);
+	sched_on_change(((struct fixture *)arg)->sched, c);
 }
 
-static void commit(struct world *w, struct store_tx *tx)
+static void commit(struct fixture *f, struct store_tx *tx)
 {
 	struct sw_error err = {0};
 	uint8_t *p;
 	size_t n = store_tx_pack(tx, &p);
 
-	if (store_apply(w->store, ++w->index, p, n, &err) != 0)
+	if (store_apply(f->store, ++f->index, p, n, &err) != 0)
 		fail_msg("%s", err.msg);
 	free(p);
 	store_tx_free(tx);
@@ -283,17 +289,17 @@ static uint64_t find_id(const char *const *names, size_t n, const char *name)
 	return 0;
 }
 
-static uint64_t node_id(const struct world *w, const char *name)
+static uint64_t find_node_id(const struct fixture *f, const char *name)
 {
-	return find_id(w->nodes, w->n_nodes, name);
+	return find_id(f->node_names, f->n_nodes, name);
 }
 
-static uint64_t service_id(const struct world *w, const char *name)
+static uint64_t find_service_id(const struct fixture *f, const char *name)
 {
-	return find_id(w->services, w->n_services, name);
+	return find_id(f->service_names, f->n_services, name);
 }
 
-static Pb__Resources *resources_of(const json_t *r)
+static Pb__Resources *resources_from_json(const json_t *json)
 {
 	Pb__Resources *out = sw_new(Pb__Resources);
 	const char *kind;
@@ -301,9 +307,9 @@ static Pb__Resources *resources_of(const json_t *r)
 	size_t i;
 
 	pb__resources__init(out);
-	out->nano_cpus = (uint64_t)json_integer_value(json_object_get(r, "nano_cpus"));
-	out->memory = (uint64_t)json_integer_value(json_object_get(r, "memory_bytes"));
-	json_object_foreach (json_object_get(r, "generic"), kind, value) {
+	out->nano_cpus = (uint64_t)json_integer_value(json_object_get(json, "nano_cpus"));
+	out->memory = (uint64_t)json_integer_value(json_object_get(json, "memory_bytes"));
+	json_object_foreach (json_object_get(json, "generic"), kind, value) {
 		size_t n = json_is_array(value) ? json_array_size(value) : 1;
 
 		for (i = 0; i < n; i++) {
@@ -322,22 +328,22 @@ static Pb__Resources *resources_of(const json_t *r)
 	return out;
 }
 
-static void add_node(struct world *w, const json_t *j)
+static void add_node(struct fixture *f, const json_t *json)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
-	Pb__Node *n = node_of_case(j);
-	const char *availability = string_field(j, "availability");
+	struct store_tx *tx = store_tx_new(f->store, 1);
+	Pb__Node *n = node_from_json(json);
+	const char *availability = string_field(json, "availability");
 
-	w->nodes[w->n_nodes++] = string_field(j, "id");
-	n->id = w->n_nodes;
-	n->state = sw_streq(string_field(j, "state"), "ready") ? PB__NODE_STATE__NODE_READY
-							       : PB__NODE_STATE__NODE_UNKNOWN;
+	f->node_names[f->n_nodes++] = string_field(json, "id");
+	n->id = f->n_nodes;
+	n->state = sw_streq(string_field(json, "state"), "ready") ? PB__NODE_STATE__NODE_READY
+								  : PB__NODE_STATE__NODE_UNKNOWN;
 	n->spec->availability = sw_streq(availability, "drain")   ? PB__AVAILABILITY__DRAIN
 				: sw_streq(availability, "pause") ? PB__AVAILABILITY__PAUSE
 								  : PB__AVAILABILITY__ACTIVE;
-	n->description->resources = resources_of(json_object_get(j, "resources"));
+	n->description->resources = resources_from_json(json_object_get(json, "resources"));
 	store_tx_create(tx, PB__KIND__KIND_NODE, n);
-	commit(w, tx);
+	commit(f, tx);
 }
 
 static void add_ports(Pb__Revision *r, const json_t *ports)
@@ -358,114 +364,117 @@ static void add_ports(Pb__Revision *r, const json_t *ports)
 }
 
 /* A service's revision has the same ID as the service. */
-static void add_service(struct world *w, const char *name, const json_t *j)
+static void add_service(struct fixture *f, const char *name, const json_t *json)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct store_tx *tx = store_tx_new(f->store, 1);
 	Pb__Revision *r = sw_new(Pb__Revision);
 	Pb__Placement *p = sw_new(Pb__Placement);
 	size_t i;
 	json_t *item;
 
-	w->services[w->n_services++] = name;
+	f->service_names[f->n_services++] = name;
 	pb__revision__init(r);
-	r->id = r->service_id = w->n_services;
+	r->id = r->service_id = f->n_services;
 	r->task = sw_new(Pb__TaskSpec);
 	pb__task_spec__init(r->task);
 	pb__placement__init(p);
 	r->task->placement = p;
-	json_array_foreach (json_object_get(j, "constraints"), i, item)
+	json_array_foreach (json_object_get(json, "constraints"), i, item)
 		msg_add_str(&p->constraints, &p->n_constraints, json_string_value(item));
-	json_array_foreach (json_object_get(j, "preferences"), i, item)
+	json_array_foreach (json_object_get(json, "preferences"), i, item)
 		msg_add_str(&p->spread, &p->n_spread, json_string_value(item));
-	p->max_replicas_per_node = (uint64_t)json_integer_value(json_object_get(j, "max_replicas"));
-	if (json_object_get(j, "reservations") != NULL)
-		r->task->reservations = resources_of(json_object_get(j, "reservations"));
+	p->max_replicas_per_node =
+		(uint64_t)json_integer_value(json_object_get(json, "max_replicas"));
+	if (json_object_get(json, "reservations") != NULL)
+		r->task->reservations = resources_from_json(json_object_get(json, "reservations"));
 
-	add_ports(r, json_object_get(j, "host_ports"));
+	add_ports(r, json_object_get(json, "host_ports"));
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
-	commit(w, tx);
+	commit(f, tx);
 }
 
-static Pb__Task *add_task(struct world *w, struct store_tx *tx, uint64_t service, uint64_t node)
+static Pb__Task *add_task(struct fixture *f, struct store_tx *tx, uint64_t service_id,
+			  uint64_t node_id)
 {
 	Pb__Task *t = sw_new(Pb__Task);
 
 	pb__task__init(t);
-	t->id = ++w->next_task;
-	t->service_id = t->revision_id = service;
-	t->node_id = node;
+	t->id = ++f->last_task_id;
+	t->service_id = t->revision_id = service_id;
+	t->node_id = node_id;
 	t->desired = PB__TASK_STATE__TASK_RUNNING;
-	t->state = node != 0 ? PB__TASK_STATE__TASK_RUNNING : PB__TASK_STATE__TASK_PENDING;
+	t->state = node_id != 0 ? PB__TASK_STATE__TASK_RUNNING : PB__TASK_STATE__TASK_PENDING;
 	return store_tx_create(tx, PB__KIND__KIND_TASK, t);
 }
 
-static void run_scheduler(struct world *w)
+static void run_scheduler(struct fixture *f)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1000);
+	struct store_tx *tx = store_tx_new(f->store, 1000);
 
-	sched_run(w->sched, tx, 1000);
-	commit(w, tx);
+	sched_run(f->sched, tx, 1000);
+	commit(f, tx);
 }
 
-static void add_given_tasks(struct world *w, const json_t *given)
+static void add_running_tasks(struct fixture *f, const json_t *given)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct store_tx *tx = store_tx_new(f->store, 1);
 	const char *svc, *node;
 	json_t *per_node, *n;
 
 	json_object_foreach (json_object_get(given, "running"), svc, per_node) {
 		json_object_foreach (per_node, node, n) {
 			for (json_int_t i = 0; i < json_integer_value(n); i++)
-				add_task(w, tx, service_id(w, svc), node_id(w, node));
+				add_task(f, tx, find_service_id(f, svc), find_node_id(f, node));
 		}
 	}
-	commit(w, tx);
+	commit(f, tx);
 }
 
-static void run_actions(struct world *w, const json_t *actions, const json_t *expect)
+static void run_actions(struct fixture *f, const json_t *actions, const json_t *expect)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct store_tx *tx = store_tx_new(f->store, 1);
 	const char *svc;
 	json_t *n;
 
-	w->first_new_task = w->next_task + 1;
+	f->first_new_task_id = f->last_task_id + 1;
 	json_object_foreach (json_object_get(actions, "create"), svc, n) {
 		for (json_int_t i = 0; i < json_integer_value(n); i++)
-			add_task(w, tx, service_id(w, svc), 0);
+			add_task(f, tx, find_service_id(f, svc), 0);
 	}
-	commit(w, tx);
+	commit(f, tx);
 	if (json_object_get(actions, "add_node") != NULL)
-		add_node(w, json_object_get(actions, "add_node"));
-	run_scheduler(w);
+		add_node(f, json_object_get(actions, "add_node"));
+	run_scheduler(f);
 	json_object_foreach (json_object_get(actions, "create_and_fail"), svc, n) {
 		for (json_int_t i = 0; i < json_integer_value(n); i++) {
-			json_t *want =
+			json_t *expected_node =
 				json_array_get(json_object_get(expect, "sequence"), (size_t)i);
 			Pb__Task *t;
 
-			tx = store_tx_new(w->store, 1);
-			add_task(w, tx, service_id(w, svc), 0);
-			commit(w, tx);
-			run_scheduler(w);
-			tx = store_tx_new(w->store, 1);
-			t = store_tx_edit(tx, PB__KIND__KIND_TASK, w->next_task);
-			assert_string_equal(w->nodes[t->node_id - 1], json_string_value(want));
+			tx = store_tx_new(f->store, 1);
+			add_task(f, tx, find_service_id(f, svc), 0);
+			commit(f, tx);
+			run_scheduler(f);
+			tx = store_tx_new(f->store, 1);
+			t = store_tx_edit(tx, PB__KIND__KIND_TASK, f->last_task_id);
+			assert_string_equal(f->node_names[t->node_id - 1],
+					    json_string_value(expected_node));
 			t->state = PB__TASK_STATE__TASK_FAILED;
 			t->state_ms = 1000;
-			commit(w, tx);
+			commit(f, tx);
 		}
 	}
 }
 
-static json_int_t count_tasks(const struct world *w, const char *service, uint64_t node,
+static json_int_t count_tasks(const struct fixture *f, const char *service, uint64_t node_id,
 			      bool new_only)
 {
 	struct store_iter it = {0};
 	json_int_t n = 0;
 
 	for (const Pb__Task *t;
-	     (t = store_next_service_task(w->store, service_id(w, service), &it)) != NULL;)
-		n += t->node_id == node && (!new_only || t->id >= w->first_new_task);
+	     (t = store_next_service_task(f->store, find_service_id(f, service), &it)) != NULL;)
+		n += t->node_id == node_id && (!new_only || t->id >= f->first_new_task_id);
 	return n;
 }
 
@@ -474,7 +483,11 @@ static int cmp_int(const void *a, const void *b)
 	return *(const int *)a - *(const int *)b;
 }
 
-static void check_counts(const struct world *w, const char *key, const json_t *expected)
+/*
+ * Checks the number of tasks per node. `key` is a service's name; with the suffix "_new", only the
+ * tasks that this step created are counted.
+ */
+static void check_counts(const struct fixture *f, const char *key, const json_t *expected)
 {
 	bool new_only = sw_ends_with(key, "_new");
 	sw_autofree char *svc = sw_strndup(key, strlen(key) - (new_only ? 4 : 0));
@@ -482,10 +495,10 @@ static void check_counts(const struct world *w, const char *key, const json_t *e
 	json_t *sorted = json_object_get(expected, "sorted_counts");
 	const char *node_name;
 	int actual[16];
-	size_t k = 0, i;
+	size_t n_actual = 0, i;
 
 	json_object_foreach (counts, node_name, n) {
-		assert_int_equal(count_tasks(w, svc, node_id(w, node_name), new_only),
+		assert_int_equal(count_tasks(f, svc, find_node_id(f, node_name), new_only),
 				 json_integer_value(n));
 	}
 	json_object_foreach (json_object_get(expected, "sum"), node_name, n) {
@@ -493,28 +506,28 @@ static void check_counts(const struct world *w, const char *key, const json_t *e
 		json_int_t sum = 0;
 
 		for (i = 0; parts[i] != NULL; i++)
-			sum += count_tasks(w, svc, node_id(w, parts[i]), new_only);
+			sum += count_tasks(f, svc, find_node_id(f, parts[i]), new_only);
 		assert_int_equal(sum, json_integer_value(n));
 		sw_strv_free(parts);
 	}
-	for (i = 0; sorted != NULL && i < w->n_nodes; i++) {
-		actual[k] = (int)count_tasks(w, svc, i + 1, new_only);
-		k += actual[k] > 0;
+	for (i = 0; sorted != NULL && i < f->n_nodes; i++) {
+		actual[n_actual] = (int)count_tasks(f, svc, i + 1, new_only);
+		n_actual += actual[n_actual] > 0;
 	}
-	qsort(actual, k, sizeof *actual, cmp_int);
+	qsort(actual, n_actual, sizeof *actual, cmp_int);
 	json_array_foreach (sorted, i, n)
 		assert_int_equal(actual[i], json_integer_value(n));
 }
 
-static void check_pending(const struct world *w, const json_t *expect)
+static void check_pending(const struct fixture *f, const json_t *expect)
 {
 	json_int_t pending = 0;
 	struct store_iter it = {0};
 	json_t *part;
 	size_t i;
 
-	for (const Pb__Task *t; (t = store_next_node_task(w->store, 0, &it)) != NULL;) {
-		if (t->id < w->first_new_task)
+	for (const Pb__Task *t; (t = store_next_node_task(f->store, 0, &it)) != NULL;) {
+		if (t->id < f->first_new_task_id)
 			continue;
 		pending++;
 		if (json_object_get(expect, "error") != NULL)
@@ -528,71 +541,71 @@ static void check_pending(const struct world *w, const json_t *expect)
 	assert_int_equal(pending, json_integer_value(json_object_get(expect, "pending")));
 }
 
-static void run_step(struct world *w, const json_t *step)
+static void run_step(struct fixture *f, const json_t *step)
 {
 	json_t *expect = json_object_get(step, "expect"), *expected;
 	const char *key;
 
-	add_given_tasks(w, json_object_get(step, "given"));
-	run_actions(w, json_object_get(step, "do"), expect);
+	add_running_tasks(f, json_object_get(step, "given"));
+	run_actions(f, json_object_get(step, "do"), expect);
 	json_object_foreach (expect, key, expected) {
 		if (json_is_object(expected))
-			check_counts(w, key, expected);
+			check_counts(f, key, expected);
 		if (sw_streq(key, "different_nodes")) {
 			/* Each service has one task, and the two must be on different nodes. */
-			for (size_t i = 0; i < w->n_nodes; i++)
-				assert_true(count_tasks(w, "a", i + 1, false) +
-						    count_tasks(w, "b", i + 1, false) <=
+			for (size_t i = 0; i < f->n_nodes; i++)
+				assert_true(count_tasks(f, "a", i + 1, false) +
+						    count_tasks(f, "b", i + 1, false) <=
 					    1);
 		}
 	}
 	if (json_object_get(expect, "pending") != NULL)
-		check_pending(w, expect);
+		check_pending(f, expect);
 }
 
-static void world_init(struct world *w, const json_t *c)
+static void fixture_init(struct fixture *f, const json_t *test_case)
 {
 	const char *name;
-	json_t *j;
+	json_t *item;
 	size_t i;
 
-	w->store = store_new();
-	w->sched = sched_new(w->store);
-	w->watcher = (struct store_watcher){.on_change = world_on_change, .arg = w};
-	store_watch(w->store, &w->watcher);
-	json_array_foreach (json_object_get(c, "nodes"), i, j)
-		add_node(w, j);
-	json_object_foreach (json_object_get(c, "services"), name, j)
-		add_service(w, name, j);
+	f->store = store_new();
+	f->sched = sched_new(f->store);
+	f->watcher = (struct store_watcher){.on_change = watcher_on_change, .arg = f};
+	store_watch(f->store, &f->watcher);
+	json_array_foreach (json_object_get(test_case, "nodes"), i, item)
+		add_node(f, item);
+	json_object_foreach (json_object_get(test_case, "services"), name, item)
+		add_service(f, name, item);
 }
 
-static void world_fini(struct world *w)
+static void fixture_fini(struct fixture *f)
 {
-	sched_free(w->sched);
-	store_free(w->store);
+	sched_free(f->sched);
+	store_free(f->store);
 }
 
-static void run_case(const json_t *c)
+static void run_case(const json_t *test_case)
 {
-	struct world w = {0};
-	json_t *j;
+	struct fixture f = {0};
+	json_t *step;
 	size_t i;
 
-	world_init(&w, c);
-	json_array_foreach (json_object_get(c, "steps"), i, j)
-		run_step(&w, j);
-	world_fini(&w);
+	fixture_init(&f, test_case);
+	json_array_foreach (json_object_get(test_case, "steps"), i, step)
+		run_step(&f, step);
+	fixture_fini(&f);
 }
 
 static void tasks_are_placed_as_in_swarmkit(void **state)
 {
-	json_t *root = load_cases("placement.json"), *c;
+	json_t *root = load_cases("placement.json"), *test_case;
 	size_t i;
 
 	(void)state;
-	json_array_foreach (json_object_get(root, "cases"), i, c) {
-		print_message("%s\n", string_field(c, "name"));
-		run_case(c);
+	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
+		print_message("%s\n", string_field(test_case, "name"));
+		run_case(test_case);
 	}
 	json_decref(root);
 }
@@ -610,57 +623,58 @@ static json_t *parse_scenario(const char *text)
 }
 
 /*
- * Adds a runnable task to the first service and returns its ID. If `node` is 0, the task is not
- * placed.
+ * Adds a task to the first service and returns its ID. The task runs on `node_id`, or is pending if
+ * `node_id` is 0.
  */
-static uint64_t add_one_task(struct world *w, uint64_t node)
+static uint64_t add_one_task(struct fixture *f, uint64_t node_id)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
+	struct store_tx *tx = store_tx_new(f->store, 1);
 
-	add_task(w, tx, 1, node);
-	commit(w, tx);
-	return w->next_task;
+	add_task(f, tx, 1, node_id);
+	commit(f, tx);
+	return f->last_task_id;
 }
 
-static void set_task_state(struct world *w, uint64_t task, Pb__TaskState desired,
+/* A `moving` task will be stopped once its successor runs on another node. */
+static void set_task_state(struct fixture *f, uint64_t task_id, Pb__TaskState desired,
 			   Pb__TaskState state, bool moving)
 {
-	struct store_tx *tx = store_tx_new(w->store, 1);
-	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, task);
+	struct store_tx *tx = store_tx_new(f->store, 1);
+	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, task_id);
 
 	t->desired = desired;
 	t->state = state;
 	t->moving = moving;
-	commit(w, tx);
+	commit(f, tx);
 }
 
-static uint64_t node_of_task(const struct world *w, uint64_t task)
+static uint64_t node_of_task(const struct fixture *f, uint64_t task_id)
 {
-	return store_task(w->store, task)->node_id;
+	return store_task(f->store, task_id)->node_id;
 }
 
-static void a_named_resource_belongs_to_one_task(void **state)
+static void a_generic_resource_belongs_to_one_task(void **state)
 {
 	json_t *scenario = parse_scenario(
 		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
 		"  \"resources\": {\"generic\": {\"gpu\": 1}}}],"
 		" \"services\": {\"a\": {\"reservations\": {\"generic\": {\"gpu\": 1}}}}}");
-	struct world w = {0};
-	uint64_t first, second;
+	struct fixture f = {0};
+	uint64_t first_id, second_id;
 
 	(void)state;
-	world_init(&w, scenario);
-	first = add_one_task(&w, 0);
-	run_scheduler(&w);
-	assert_int_equal(node_of_task(&w, first), 1);
-	second = add_one_task(&w, 0);
-	run_scheduler(&w);
-	assert_int_equal(node_of_task(&w, second), 0);
-	set_task_state(&w, first, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_SHUTDOWN,
+	fixture_init(&f, scenario);
+	first_id = add_one_task(&f, 0);
+	run_scheduler(&f);
+	assert_int_equal(node_of_task(&f, first_id), 1);
+	second_id = add_one_task(&f, 0);
+	run_scheduler(&f);
+	assert_int_equal(node_of_task(&f, second_id), 0);
+	set_task_state(&f, first_id, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_SHUTDOWN,
 		       false);
-	run_scheduler(&w);
-	assert_int_equal(node_of_task(&w, second), 1);
-	world_fini(&w);
+	run_scheduler(&f);
+	assert_int_equal(node_of_task(&f, second_id), 1);
+	fixture_fini(&f);
 	json_decref(scenario);
 }
 
@@ -670,21 +684,21 @@ static void tasks_placed_in_one_pass_get_different_named_resources(void **state)
 		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
 		"  \"resources\": {\"generic\": {\"gpu\": [\"x\", \"y\"]}}}],"
 		" \"services\": {\"a\": {\"reservations\": {\"generic\": {\"gpu\": 1}}}}}");
-	struct world w = {0};
+	struct fixture f = {0};
 	const Pb__Task *first, *second;
 	uint64_t first_id, second_id;
 
 	(void)state;
-	world_init(&w, scenario);
-	first_id = add_one_task(&w, 0);
-	second_id = add_one_task(&w, 0);
-	run_scheduler(&w);
-	first = store_task(w.store, first_id);
-	second = store_task(w.store, second_id);
+	fixture_init(&f, scenario);
+	first_id = add_one_task(&f, 0);
+	second_id = add_one_task(&f, 0);
+	run_scheduler(&f);
+	first = store_task(f.store, first_id);
+	second = store_task(f.store, second_id);
 	assert_int_equal(first->n_claims, 1);
 	assert_int_equal(second->n_claims, 1);
 	assert_string_not_equal(first->claims[0]->value, second->claims[0]->value);
-	world_fini(&w);
+	fixture_fini(&f);
 	json_decref(scenario);
 }
 
@@ -694,19 +708,19 @@ static void stopping_tasks_count_for_less_than_running_ones(void **state)
 	json_t *scenario = parse_scenario("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"},"
 					  "            {\"id\": \"B\", \"state\": \"ready\"}],"
 					  " \"services\": {\"a\": {}}}");
-	struct world w = {0};
-	uint64_t next;
+	struct fixture f = {0};
+	uint64_t next_id;
 
 	(void)state;
-	world_init(&w, scenario);
+	fixture_init(&f, scenario);
 	for (int i = 0; i < 2; i++)
-		set_task_state(&w, add_one_task(&w, 1), PB__TASK_STATE__TASK_SHUTDOWN,
+		set_task_state(&f, add_one_task(&f, 1), PB__TASK_STATE__TASK_SHUTDOWN,
 			       PB__TASK_STATE__TASK_RUNNING, false);
-	add_one_task(&w, 2);
-	next = add_one_task(&w, 0);
-	run_scheduler(&w);
-	assert_int_equal(node_of_task(&w, next), 1);
-	world_fini(&w);
+	add_one_task(&f, 2);
+	next_id = add_one_task(&f, 0);
+	run_scheduler(&f);
+	assert_int_equal(node_of_task(&f, next_id), 1);
+	fixture_fini(&f);
 	json_decref(scenario);
 }
 
@@ -714,25 +728,26 @@ static void a_moving_task_does_not_count_towards_max_replicas(void **state)
 {
 	json_t *scenario = parse_scenario("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"}],"
 					  " \"services\": {\"a\": {\"max_replicas\": 1}}}");
-	struct world w = {0};
-	uint64_t first, next;
+	struct fixture f = {0};
+	uint64_t first_id, next_id;
 
 	(void)state;
-	world_init(&w, scenario);
-	first = add_one_task(&w, 1);
-	next = add_one_task(&w, 0);
-	run_scheduler(&w);
-	assert_int_equal(node_of_task(&w, next), 0);
-	set_task_state(&w, first, PB__TASK_STATE__TASK_RUNNING, PB__TASK_STATE__TASK_RUNNING, true);
-	run_scheduler(&w);
-	assert_int_equal(node_of_task(&w, next), 1);
-	world_fini(&w);
+	fixture_init(&f, scenario);
+	first_id = add_one_task(&f, 1);
+	next_id = add_one_task(&f, 0);
+	run_scheduler(&f);
+	assert_int_equal(node_of_task(&f, next_id), 0);
+	set_task_state(&f, first_id, PB__TASK_STATE__TASK_RUNNING, PB__TASK_STATE__TASK_RUNNING,
+		       true);
+	run_scheduler(&f);
+	assert_int_equal(node_of_task(&f, next_id), 1);
+	fixture_fini(&f);
 	json_decref(scenario);
 }
 
 /*
- * Resources are freed when a task has exited, not when it is asked to stop. Passes may run in
- * between.
+ * Resources are freed when a task has exited, not when it is asked to stop. The waiting task must
+ * get them even if passes run between these two events.
  */
 static void waiting_tasks_get_freed_resources(void **state)
 {
@@ -740,24 +755,24 @@ static void waiting_tasks_get_freed_resources(void **state)
 		"{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\","
 		"  \"resources\": {\"memory_bytes\": 100}}],"
 		" \"services\": {\"a\": {\"reservations\": {\"memory_bytes\": 100}}}}");
-	struct world w = {0};
-	uint64_t first, next;
+	struct fixture f = {0};
+	uint64_t first_id, next_id;
 
 	(void)state;
-	world_init(&w, scenario);
-	first = add_one_task(&w, 1);
-	next = add_one_task(&w, 0);
-	run_scheduler(&w);
-	set_task_state(&w, first, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_RUNNING,
+	fixture_init(&f, scenario);
+	first_id = add_one_task(&f, 1);
+	next_id = add_one_task(&f, 0);
+	run_scheduler(&f);
+	set_task_state(&f, first_id, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_RUNNING,
 		       false);
-	run_scheduler(&w);
-	run_scheduler(&w);
-	assert_int_equal(node_of_task(&w, next), 0);
-	set_task_state(&w, first, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_SHUTDOWN,
+	run_scheduler(&f);
+	run_scheduler(&f);
+	assert_int_equal(node_of_task(&f, next_id), 0);
+	set_task_state(&f, first_id, PB__TASK_STATE__TASK_SHUTDOWN, PB__TASK_STATE__TASK_SHUTDOWN,
 		       false);
-	run_scheduler(&w);
-	assert_int_equal(node_of_task(&w, next), 1);
-	world_fini(&w);
+	run_scheduler(&f);
+	assert_int_equal(node_of_task(&f, next_id), 1);
+	fixture_fini(&f);
 	json_decref(scenario);
 }
 
@@ -765,12 +780,12 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(constraints_parse_and_match),
-		cmocka_unit_test(constraints_choose_nodes),
+		cmocka_unit_test(constraints_select_nodes),
 		cmocka_unit_test(our_extended_constraint_operators_work),
 		cmocka_unit_test(a_node_that_has_not_described_itself_matches_no_value),
 		cmocka_unit_test(an_invalid_subnet_matches_no_address),
 		cmocka_unit_test(tasks_are_placed_as_in_swarmkit),
-		cmocka_unit_test(a_named_resource_belongs_to_one_task),
+		cmocka_unit_test(a_generic_resource_belongs_to_one_task),
 		cmocka_unit_test(tasks_placed_in_one_pass_get_different_named_resources),
 		cmocka_unit_test(stopping_tasks_count_for_less_than_running_ones),
 		cmocka_unit_test(a_moving_task_does_not_count_towards_max_replicas),

@@ -1,8 +1,9 @@
 // links: sched
 // with: lib/msg_text.c
 /*
- * Scheduling passes over a state that is written as text: their order, what they see of their own
- * transaction, and where tasks with local volumes go.
+ * The scheduler's passes: the order in which they place tasks, what they see of their own
+ * transaction, and where they place tasks with local volumes. The cluster has two nodes, n1 and n2,
+ * with 2 MiB of memory each. Objects are written in the format of lib/msg_text.h.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -32,68 +33,75 @@ static struct {
 	struct store_watcher watcher;
 	struct store_tx *tx; /* collects the changes until the next commit or pass */
 	struct sw_buf text;
-	int64_t now;
-} world;
+	int64_t now_ms;
+} fixture;
 
 static void commit(void)
 {
 	sw_autofree uint8_t *packed = NULL;
-	size_t n = store_tx_pack(world.tx, &packed);
+	size_t n = store_tx_pack(fixture.tx, &packed);
 
-	store_tx_free(world.tx);
-	assert_int_equal(store_apply(world.store, store_index(world.store) + 1, packed, n, NULL),
-			 0);
-	world.tx = store_tx_new(world.store, ++world.now);
+	store_tx_free(fixture.tx);
+	assert_int_equal(
+		store_apply(fixture.store, store_index(fixture.store) + 1, packed, n, NULL), 0);
+	fixture.tx = store_tx_new(fixture.store, ++fixture.now_ms);
 }
 
 /* Creates the object, or changes the fields that the text names. */
 static void put_object(Pb__Kind kind, uint64_t id, char *takes_text)
 {
-	if (store_tx_get(world.tx, kind, id) != NULL) {
-		msg_text_edit(store_tx_edit(world.tx, kind, id), takes_text);
+	if (store_tx_get(fixture.tx, kind, id) != NULL) {
+		msg_text_edit(store_tx_edit(fixture.tx, kind, id), takes_text);
 	} else {
 		struct store_head *object = msg_text_read(store_kinds[kind].descriptor, takes_text);
 
 		object->id = id;
-		store_tx_create(world.tx, kind, object);
+		store_tx_create(fixture.tx, kind, object);
 	}
 	free(takes_text);
 }
 
-/* A service's revision has the same ID as the service. */
-static void put_service(unsigned id, const char *task, const char *rest)
+/*
+ * Adds a service, and a revision with the same ID. `task_spec` has the fields of the task spec, and
+ * `extra_fields` has further fields of the service.
+ */
+static void put_service(unsigned id, const char *task_spec, const char *extra_fields)
 {
 	PUT(SERVICE, id, "revision_id: %u spec { name: s%u replicas: 2 task { %s } } %s", id, id,
-	    task, rest);
-	PUT(REVISION, id, "service_id: %u task { %s }", id, task);
+	    task_spec, extra_fields);
+	PUT(REVISION, id, "service_id: %u task { %s }", id, task_spec);
 }
 
-/* A task's slot is its ID, and it is pending, unless `rest` says otherwise. */
-static void put_task(unsigned id, unsigned service, const char *rest)
+/* A task's slot is its ID, and it is pending, unless `extra_fields` says otherwise. */
+static void put_task(unsigned id, unsigned service_id, const char *extra_fields)
 {
 	PUT(TASK, id,
 	    "service_id: %u revision_id: %u slot: %u desired: TASK_RUNNING state: TASK_PENDING",
-	    service, service, id);
-	PUT(TASK, id, "%s", rest);
+	    service_id, service_id, id);
+	PUT(TASK, id, "%s", extra_fields);
 }
 
-static void record_start(unsigned task)
+static void record_start(unsigned task_id)
 {
-	sched_record_data_location(world.tx, store_tx_get(world.tx, PB__KIND__KIND_TASK, task));
+	sched_record_data_location(fixture.tx,
+				   store_tx_get(fixture.tx, PB__KIND__KIND_TASK, task_id));
 }
 
-/* Runs a pass, and returns the node of each task as a digit, in the order of the tasks' IDs. */
+/*
+ * Runs a pass. Returns one digit per task, in the order of their IDs: the ID of the task's node, or
+ * 0 if it has none.
+ */
 static const char *schedule_at_most(uint64_t max_tasks)
 {
 	struct store_iter it = {0};
 
-	sched_run(world.sched, world.tx, max_tasks);
+	sched_run(fixture.sched, fixture.tx, max_tasks);
 	commit();
-	sw_buf_reset(&world.text);
+	sw_buf_reset(&fixture.text);
 	for (const struct store_head *t;
-	     (t = store_next(world.store, PB__KIND__KIND_TASK, &it)) != NULL;)
-		sw_buf_addf(&world.text, "%u", (unsigned)((const Pb__Task *)t)->node_id);
-	return sw_buf_str(&world.text);
+	     (t = store_next(fixture.store, PB__KIND__KIND_TASK, &it)) != NULL;)
+		sw_buf_addf(&fixture.text, "%u", (unsigned)((const Pb__Task *)t)->node_id);
+	return sw_buf_str(&fixture.text);
 }
 
 static const char *schedule(void)
@@ -106,13 +114,14 @@ static void explanation_on_answer(void *arg, const struct sched_answer *a)
 	sw_buf_addf(arg, "%s (%s);", a->reason, a->detail);
 }
 
-static const char *explain(unsigned task)
+/* Commits, and returns "REASON (DETAIL);" for each node: why the task does or does not fit. */
+static const char *explain(unsigned task_id)
 {
 	commit();
-	sw_buf_reset(&world.text);
-	sched_explain(world.sched, store_task(world.store, task), explanation_on_answer,
-		      &world.text);
-	return sw_buf_str(&world.text);
+	sw_buf_reset(&fixture.text);
+	sched_explain(fixture.sched, store_task(fixture.store, task_id), explanation_on_answer,
+		      &fixture.text);
+	return sw_buf_str(&fixture.text);
 }
 
 static void watcher_on_change(void *arg, const struct store_change *c, uint64_t index)
@@ -124,30 +133,31 @@ static void watcher_on_change(void *arg, const struct store_change *c, uint64_t 
 static int setup(void **state)
 {
 	(void)state;
-	memset(&world, 0, sizeof world);
-	world.text.max = 4096;
-	world.store = store_new();
-	world.tx = store_tx_new(world.store, ++world.now);
+	memset(&fixture, 0, sizeof fixture);
+	fixture.text.max = 4096;
+	fixture.store = store_new();
+	fixture.tx = store_tx_new(fixture.store, ++fixture.now_ms);
 	for (unsigned id = 1; id <= 2; id++)
 		PUT(NODE, id,
 		    "state: NODE_READY spec { } description { hostname: n%u resources { memory: "
 		    "2097152 } }",
 		    id);
 	commit();
-	world.sched = sched_new(world.store);
-	world.watcher = (struct store_watcher){.on_change = watcher_on_change, .arg = world.sched};
-	store_watch(world.store, &world.watcher);
+	fixture.sched = sched_new(fixture.store);
+	fixture.watcher =
+		(struct store_watcher){.on_change = watcher_on_change, .arg = fixture.sched};
+	store_watch(fixture.store, &fixture.watcher);
 	return 0;
 }
 
 static int teardown(void **state)
 {
 	(void)state;
-	store_tx_free(world.tx);
-	store_unwatch(world.store, &world.watcher);
-	sched_free(world.sched);
-	store_free(world.store);
-	sw_buf_fini(&world.text);
+	store_tx_free(fixture.tx);
+	store_unwatch(fixture.store, &fixture.watcher);
+	sched_free(fixture.sched);
+	store_free(fixture.store);
+	sw_buf_fini(&fixture.text);
 	return 0;
 }
 
@@ -205,10 +215,10 @@ static void a_retry_examines_waiting_tasks_again(void **state)
 	PUT(TASK, 1, "message: stale");
 	commit();
 	schedule();
-	assert_string_equal(store_task(world.store, 1)->message, "stale");
-	sched_retry_waiting(world.sched);
+	assert_string_equal(store_task(fixture.store, 1)->message, "stale");
+	sched_retry_waiting(fixture.sched);
 	schedule();
-	assert_string_equal(store_task(world.store, 1)->message,
+	assert_string_equal(store_task(fixture.store, 1)->message,
 			    "no suitable node (insufficient resources on 2 nodes)");
 }
 
@@ -312,8 +322,8 @@ static void a_node_without_a_description_has_no_resources(void **state)
 	assert_string_equal(explain(1),
 			    "insufficient resources (memory: 1 MiB requested, 0 of 0 MiB free);"
 			    "not available for new tasks (it is paused);");
-	assert_true(
-		sched_may_stay(store_revision(world.store, 1)->task, store_node(world.store, 1)));
+	assert_true(sched_may_stay(store_revision(fixture.store, 1)->task,
+				   store_node(fixture.store, 1)));
 }
 
 static void a_task_without_a_revision_has_no_requirements(void **state)
@@ -323,7 +333,7 @@ static void a_task_without_a_revision_has_no_requirements(void **state)
 	assert_string_equal(explain(1), "fits ();fits ();");
 	assert_string_equal(schedule(), "1");
 	record_start(1);
-	assert_true(store_tx_is_empty(world.tx));
+	assert_true(store_tx_is_empty(fixture.tx));
 }
 
 static void missing_networks_and_capacities_are_tolerated(void **state)
@@ -344,11 +354,11 @@ static void a_task_waits_if_its_preassigned_node_does_not_exist(void **state)
 	put_service(1, "", "");
 	put_task(1, 1, "node_id: 9");
 	schedule();
-	assert_int_equal(store_task(world.store, 1)->state, PB__TASK_STATE__TASK_PENDING);
-	assert_false(sched_node_accepts(world.sched, 1, 1, 9, world.now));
+	assert_int_equal(store_task(fixture.store, 1)->state, PB__TASK_STATE__TASK_PENDING);
+	assert_false(sched_node_accepts(fixture.sched, 1, 1, 9, fixture.now_ms));
 }
 
-static void failures_are_remembered_as_long_as_their_revision(void **state)
+static void failures_are_remembered_until_their_revision_is_removed(void **state)
 {
 	(void)state;
 	put_service(1, "", "");
@@ -359,13 +369,13 @@ static void failures_are_remembered_as_long_as_their_revision(void **state)
 	commit();
 	PUT(REVISION, 1, "task { placement { } }");
 	commit();
-	assert_false(sched_node_accepts(world.sched, 1, 1, 1, world.now));
-	store_tx_remove(world.tx, PB__KIND__KIND_REVISION, 1);
+	assert_false(sched_node_accepts(fixture.sched, 1, 1, 1, fixture.now_ms));
+	store_tx_remove(fixture.tx, PB__KIND__KIND_REVISION, 1);
 	commit();
 	put_service(1, "", "");
 	commit();
-	assert_true(sched_node_accepts(world.sched, 1, 1, 1, world.now));
-	assert_true(sched_node_accepts(world.sched, 1, 1, 2, world.now));
+	assert_true(sched_node_accepts(fixture.sched, 1, 1, 1, fixture.now_ms));
+	assert_true(sched_node_accepts(fixture.sched, 1, 1, 2, fixture.now_ms));
 }
 
 static void the_fit_score_is_that_of_the_scarcest_requested_resource(void **state)
@@ -379,20 +389,20 @@ static void the_fit_score_is_that_of_the_scarcest_requested_resource(void **stat
 
 /* ---- local volumes ---- */
 
-/* Commits, and returns the number of slots that use the volume's copy on the node. */
-static size_t count_users(unsigned node)
+/* Commits, and returns the number of slots that use the node's copy of the volume "rows". */
+static size_t count_volume_users(unsigned node_id)
 {
 	struct store_iter it = {0};
 
 	commit();
 	for (const Pb__VolumeCopy *c;
-	     (c = store_next_volume_copy(world.store, "rows", &it)) != NULL;)
-		if (c->node_id == node)
+	     (c = store_next_volume_copy(fixture.store, "rows", &it)) != NULL;)
+		if (c->node_id == node_id)
 			return c->n_users;
 	return 0;
 }
 
-static void a_slot_uses_only_the_copy_where_it_last_started(void **state)
+static void a_slot_uses_only_the_copy_on_the_node_where_it_last_started(void **state)
 {
 	(void)state;
 	put_service(1, VOLUME, "");
@@ -400,16 +410,16 @@ static void a_slot_uses_only_the_copy_where_it_last_started(void **state)
 	put_task(2, 1, RUNS_ON(2));
 	for (unsigned i = 0; i < 4; i++) {
 		record_start(1 + i % 2);
-		assert_int_equal(count_users(1), 1);
+		assert_int_equal(count_volume_users(1), 1);
 	}
-	assert_int_equal(count_users(2), 1);
+	assert_int_equal(count_volume_users(2), 1);
 	put_task(3, 1, RUNS_ON(2) "slot: 1");
 	record_start(3);
-	assert_int_equal(count_users(1), 0);
+	assert_int_equal(count_volume_users(1), 0);
 	/* The newer task has run, even though it has failed since. */
 	PUT(TASK, 3, "state: TASK_REJECTED running_ms: 1");
 	record_start(1);
-	assert_int_equal(count_users(2), 2);
+	assert_int_equal(count_volume_users(2), 2);
 }
 
 static void a_task_adopts_only_an_unused_copy_on_an_existing_node(void **state)
@@ -431,7 +441,7 @@ static void a_pass_sees_the_copies_that_its_transaction_adds_and_removes(void **
 	put_service(1, VOLUME, "");
 	PUT(VOLUME_COPY, 1, "name: rows node_id: 1 used_ms: 30");
 	commit();
-	store_tx_remove(world.tx, PB__KIND__KIND_VOLUME_COPY, 1);
+	store_tx_remove(fixture.tx, PB__KIND__KIND_VOLUME_COPY, 1);
 	PUT(VOLUME_COPY, 2, "name: logs node_id: 1 used_ms: 20");
 	PUT(VOLUME_COPY, 3, "name: rows node_id: 2 used_ms: 10");
 	put_task(1, 1, "");
@@ -448,18 +458,19 @@ static void a_task_that_waits_for_its_data_is_written_once(void **state)
 	assert_string_equal(explain(1), "does not have the task's data (volume rows);not available "
 					"for new tasks (it is down);");
 	assert_string_equal(schedule(), "0");
-	assert_int_equal(store_task(world.store, 1)->home_id, 2);
+	assert_int_equal(store_task(fixture.store, 1)->home_id, 2);
 	assert_non_null(
-		strstr(store_task(world.store, 1)->message, "is on a node, which has been down"));
-	sched_retry_waiting(world.sched);
-	sched_run(world.sched, world.tx, 100);
-	assert_true(store_tx_is_empty(world.tx));
+		strstr(store_task(fixture.store, 1)->message, "is on a node, which has been down"));
+	sched_retry_waiting(fixture.sched);
+	sched_run(fixture.sched, fixture.tx, 100);
+	assert_true(store_tx_is_empty(fixture.tx));
 }
 
 static void slots_stay_together_only_if_their_stack_shares_the_volume(void **state)
 {
 	static const struct {
-		const char *task, *other_task, *stack, *nodes;
+		const char *task, *other_task; /* the task specs of services 1 and 2 */
+		const char *stack, *expected_nodes;
 	} rows[] = {
 		{VOLUME, VOLUME, IN_STACK, "111"},
 		{VOLUME "placement { }", VOLUME, IN_STACK, "111"},
@@ -477,7 +488,7 @@ static void slots_stay_together_only_if_their_stack_shares_the_volume(void **sta
 		put_task(2, 1, "");
 		schedule();
 		put_task(3, 1, "");
-		assert_string_equal(schedule(), rows[i].nodes);
+		assert_string_equal(schedule(), rows[i].expected_nodes);
 		teardown(state);
 		setup(state);
 	}
@@ -503,7 +514,7 @@ static void a_task_whose_service_or_revision_is_removed_holds_no_volume(void **s
 	put_task(1, 1, RUNS_ON(1));
 	put_task(2, 2, RUNS_ON(1) "revision_id: 9");
 	commit();
-	store_tx_remove(world.tx, PB__KIND__KIND_SERVICE, 1);
+	store_tx_remove(fixture.tx, PB__KIND__KIND_SERVICE, 1);
 	put_task(3, 3, "");
 	assert_string_equal(schedule(), "112");
 }
@@ -524,11 +535,11 @@ static void the_first_slot_that_leaves_its_data_behind_is_reported(void **state)
 
 	(void)state;
 	put_service(1, "container { " MOUNT("rows{{.Task.Slot}}") "} " ON_N1, "");
-	none = sched_stranded_data_warning(world.sched, world.tx, 1);
+	none = sched_stranded_data_warning(fixture.sched, fixture.tx, 1);
 	assert_null(none);
 	PUT(VOLUME_COPY, 1, "name: rows1 node_id: 2");
 	PUT(VOLUME_COPY, 2, "name: rows2 node_id: 2");
-	warning = sched_stranded_data_warning(world.sched, world.tx, 1);
+	warning = sched_stranded_data_warning(fixture.sched, fixture.tx, 1);
 	assert_non_null(warning);
 	assert_non_null(strstr(warning, "exclude n2, which has its data (volume rows1)"));
 }
@@ -550,9 +561,9 @@ int main(void)
 		TEST(a_task_without_a_revision_has_no_requirements),
 		TEST(missing_networks_and_capacities_are_tolerated),
 		TEST(a_task_waits_if_its_preassigned_node_does_not_exist),
-		TEST(failures_are_remembered_as_long_as_their_revision),
+		TEST(failures_are_remembered_until_their_revision_is_removed),
 		TEST(the_fit_score_is_that_of_the_scarcest_requested_resource),
-		TEST(a_slot_uses_only_the_copy_where_it_last_started),
+		TEST(a_slot_uses_only_the_copy_on_the_node_where_it_last_started),
 		TEST(a_task_adopts_only_an_unused_copy_on_an_existing_node),
 		TEST(a_pass_sees_the_copies_that_its_transaction_adds_and_removes),
 		TEST(a_task_that_waits_for_its_data_is_written_once),

@@ -1,7 +1,7 @@
 // links: container
 /*
- * The in-memory copy of the OCI runtime, tested with programs that print the file they were started
- * from.
+ * The in-memory copy of the OCI runtime, tested with readlink in place of the runtime. Given the
+ * argument /proc/self/exe, readlink prints the file that it was started from.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -18,66 +18,67 @@
 
 #include <cmocka.h>
 
-struct world {
+struct fixture {
 	char dir[40], program[60];
 	struct rt_sealed *sealed;
 };
 
-/* Replaces the file with a new one, as package managers do. */
-static void install(const struct world *w, const char *from)
+/* Replaces the program with a copy of `from`, by renaming, as package managers do. */
+static void install(const struct fixture *f, const char *from)
 {
 	sw_autofree char *command =
-		sw_asprintf("cp %s %s/new && mv %s/new %s", from, w->dir, w->dir, w->program);
+		sw_asprintf("cp %s %s/new && mv %s/new %s", from, f->dir, f->dir, f->program);
 
 	assert_int_equal(system(command), 0);
 }
 
 static int setup(void **state)
 {
-	struct world *w = sw_new(struct world);
+	struct fixture *f = sw_new(struct fixture);
 
-	strcpy(w->dir, "/tmp/test_sealed.XXXXXX");
-	assert_non_null(mkdtemp(w->dir));
-	snprintf(w->program, sizeof w->program, "%s/program", w->dir);
-	install(w, "/bin/readlink");
-	*state = w;
+	strcpy(f->dir, "/tmp/test_sealed.XXXXXX");
+	assert_non_null(mkdtemp(f->dir));
+	snprintf(f->program, sizeof f->program, "%s/program", f->dir);
+	install(f, "/bin/readlink");
+	*state = f;
 	return 0;
 }
 
 static int teardown(void **state)
 {
-	struct world *w = *state;
-	sw_autofree char *command = sw_asprintf("rm -r %s", w->dir);
+	struct fixture *f = *state;
+	sw_autofree char *command = sw_asprintf("rm -r %s", f->dir);
 
-	rt_sealed_free(w->sealed);
+	rt_sealed_free(f->sealed);
 	assert_int_equal(system(command), 0);
-	free(w);
+	free(f);
 	return 0;
 }
 
-static void expect_output(const struct world *w, const char *expected)
+/* Runs the sealed copy with the argument /proc/self/exe, and checks what it prints. */
+static void expect_output(const struct fixture *f, const char *expected)
 {
-	char *argv[] = {(char *)rt_sealed_path(w->sealed), (char *)"/proc/self/exe", NULL};
+	char *argv[] = {(char *)rt_sealed_path(f->sealed), (char *)"/proc/self/exe", NULL};
 	char out[200];
 	struct sw_error err;
-	int code;
+	int exit_code;
 
-	assert_int_equal(rt_run_program(argv, 10000, out, sizeof out, &code, &err), 0);
-	assert_int_equal(code, 0);
+	assert_int_equal(rt_run_program(argv, 10000, out, sizeof out, &exit_code, &err), 0);
+	assert_int_equal(exit_code, 0);
 	assert_string_equal(out, expected);
 }
 
 static void a_program_runs_from_its_sealed_copy(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 	char run_dir[60];
 
-	assert_int_equal(mkdir(strcat(strcpy(run_dir, w->dir), "/run"), 0700), 0);
-	w->sealed = rt_sealed_new(w->program, run_dir);
-	assert_non_null(w->sealed);
-	expect_output(w, "/memfd:program (deleted)\n");
+	assert_int_equal(mkdir(strcat(strcpy(run_dir, f->dir), "/run"), 0700), 0);
+	f->sealed = rt_sealed_new(f->program, run_dir);
+	assert_non_null(f->sealed);
+	expect_output(f, "/memfd:program (deleted)\n");
 
-	int fd = open(rt_sealed_path(w->sealed), O_RDONLY | O_CLOEXEC);
+	int fd = open(rt_sealed_path(f->sealed), O_RDONLY | O_CLOEXEC);
 
 	assert_int_equal(fcntl(fd, F_GET_SEALS),
 			 F_SEAL_SEAL | F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE);
@@ -86,65 +87,68 @@ static void a_program_runs_from_its_sealed_copy(void **state)
 
 static void an_upgraded_program_is_copied_again(void **state)
 {
-	struct world *w = *state;
-	sw_autofree char *old = sw_asprintf("%s/old", w->dir);
+	struct fixture *f = *state;
+	sw_autofree char *backup = sw_asprintf("%s/old", f->dir);
 	char run_dir[60];
 
-	assert_int_equal(mkdir(strcat(strcpy(run_dir, w->dir), "/run"), 0700), 0);
-	w->sealed = rt_sealed_new(w->program, run_dir);
-	assert_non_null(w->sealed);
-	assert_int_equal(linkat(AT_FDCWD, w->program, AT_FDCWD, old, 0), 0);
-	install(w, "/bin/echo");
-	expect_output(w, "/memfd:program (deleted)\n");
-	rt_sealed_refresh(w->sealed);
-	expect_output(w, "/proc/self/exe\n");
+	assert_int_equal(mkdir(strcat(strcpy(run_dir, f->dir), "/run"), 0700), 0);
+	f->sealed = rt_sealed_new(f->program, run_dir);
+	assert_non_null(f->sealed);
+	assert_int_equal(linkat(AT_FDCWD, f->program, AT_FDCWD, backup, 0), 0);
+	install(f, "/bin/echo");
+	expect_output(f, "/memfd:program (deleted)\n");
+	rt_sealed_refresh(f->sealed);
+	expect_output(f, "/proc/self/exe\n");
 	/* The upgrade is undone. */
-	assert_int_equal(rename(old, w->program), 0);
-	rt_sealed_refresh(w->sealed);
-	expect_output(w, "/memfd:program (deleted)\n");
+	assert_int_equal(rename(backup, f->program), 0);
+	rt_sealed_refresh(f->sealed);
+	expect_output(f, "/memfd:program (deleted)\n");
 }
 
-/* Runs `change` in the program's folder. Returns whether the program is then copied again. */
-static bool is_renewed_after(const struct world *w, const char *change)
+/*
+ * Runs the shell command `change` in the program's folder. Returns whether a refresh then copies
+ * the program again.
+ */
+static bool is_copied_again_after(const struct fixture *f, const char *change)
 {
-	sw_autofree char *command = sw_asprintf("cd %s && %s", w->dir, change);
-	sw_autoclose int old = open(rt_sealed_path(w->sealed), O_RDONLY | O_CLOEXEC);
+	sw_autofree char *command = sw_asprintf("cd %s && %s", f->dir, change);
+	sw_autoclose int old_fd = open(rt_sealed_path(f->sealed), O_RDONLY | O_CLOEXEC);
 	struct stat before, after;
 
 	assert_int_equal(system(command), 0);
-	rt_sealed_refresh(w->sealed);
-	assert_int_equal(fstat(old, &before), 0);
-	assert_int_equal(stat(rt_sealed_path(w->sealed), &after), 0);
+	rt_sealed_refresh(f->sealed);
+	assert_int_equal(fstat(old_fd, &before), 0);
+	assert_int_equal(stat(rt_sealed_path(f->sealed), &after), 0);
 	assert_int_equal(after.st_mode & 07777, 0755);
 	return before.st_ino != after.st_ino;
 }
 
 static void only_a_changed_and_readable_program_is_copied_again(void **state)
 {
-	struct world *w = *state;
-	sw_autofree char *run_dir = sw_asprintf("%s/run", w->dir),
-			 *stale = sw_asprintf("%s/program", run_dir);
+	struct fixture *f = *state;
+	sw_autofree char *run_dir = sw_asprintf("%s/run", f->dir),
+			 *stale_link = sw_asprintf("%s/program", run_dir);
 
-	assert_null(rt_sealed_new(w->program, run_dir));
+	assert_null(rt_sealed_new(f->program, run_dir));
 	assert_int_equal(mkdir(run_dir, 0700), 0);
-	assert_int_equal(symlink("/left/by/an/earlier/agent", stale), 0);
-	w->sealed = rt_sealed_new(w->program, run_dir);
-	assert_non_null(w->sealed);
-	assert_false(is_renewed_after(w, "true"));
-	assert_true(is_renewed_after(w, "touch -d @1 program"));
-	assert_true(is_renewed_after(w, "touch -d @2 program"));
-	assert_true(is_renewed_after(w, "touch -d @2.5 program"));
-	assert_true(is_renewed_after(w, "echo >>program && touch -d @2.5 program"));
-	assert_true(is_renewed_after(w, "cp -p program new && mv new program"));
-	assert_false(is_renewed_after(w, "rm program"));
-	assert_false(is_renewed_after(w, "mkdir program && : >program/file"));
+	assert_int_equal(symlink("/left/by/an/earlier/agent", stale_link), 0);
+	f->sealed = rt_sealed_new(f->program, run_dir);
+	assert_non_null(f->sealed);
+	assert_false(is_copied_again_after(f, "true"));
+	assert_true(is_copied_again_after(f, "touch -d @1 program"));
+	assert_true(is_copied_again_after(f, "touch -d @2 program"));
+	assert_true(is_copied_again_after(f, "touch -d @2.5 program"));
+	assert_true(is_copied_again_after(f, "echo >>program && touch -d @2.5 program"));
+	assert_true(is_copied_again_after(f, "cp -p program new && mv new program"));
+	assert_false(is_copied_again_after(f, "rm program"));
+	assert_false(is_copied_again_after(f, "mkdir program && : >program/file"));
 }
 
 static void a_missing_program_is_not_copied(void **state)
 {
-	struct world *w = *state;
+	struct fixture *f = *state;
 
-	assert_null(rt_sealed_new("no-such-program", w->dir));
+	assert_null(rt_sealed_new("no-such-program", f->dir));
 }
 
 int main(void)

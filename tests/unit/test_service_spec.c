@@ -10,7 +10,7 @@ struct fields {
 	const char *service, *task, *container;
 };
 
-static Pb__ServiceSpec *spec_of(struct fields f)
+static Pb__ServiceSpec *make_spec(struct fields f)
 {
 	sw_autofree char *text = sw_asprintf("name: web %s task { %s container { image: app %s } }",
 					     f.service ?: "", f.task ?: "", f.container ?: "");
@@ -67,8 +67,8 @@ static void each_limit_of_a_spec_is_enforced(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		sw_automsg Pb__ServiceSpec *valid = spec_of(rows[i].valid),
-					   *invalid = spec_of(rows[i].invalid);
+		sw_automsg Pb__ServiceSpec *valid = make_spec(rows[i].valid),
+					   *invalid = make_spec(rows[i].invalid);
 
 		if (ctl_check_service(&w->control, valid, &w->err) != 0)
 			fail_msg("row %zu: %s", i, w->err.msg);
@@ -113,7 +113,7 @@ static const Pb__Service *put_service(struct world *w, struct fields f)
 	struct store_tx *tx = store_tx_new(w->store, ++w->now);
 	int changed;
 
-	ctl_put_service(&w->control, tx, spec_of(f), 0, &changed);
+	ctl_put_service(&w->control, tx, make_spec(f), 0, &changed);
 	commit(w, tx);
 	store_tx_free(tx);
 	return find_service(w, "web");
@@ -123,7 +123,7 @@ static void only_some_changes_replace_tasks(void **state)
 {
 	static const struct {
 		struct fields before, after;
-		bool new_revision, update, same_family;
+		bool new_revision, starts_update, same_family;
 	} rows[] = {
 		{{0}, {"replicas: 2 labels { key: a }"}},
 		{{0}, {.container = "user: app"}, true, true},
@@ -137,12 +137,13 @@ static void only_some_changes_replace_tasks(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct world *w = world_new();
-		uint64_t first = put_service(w, rows[i].before)->revision_id;
+		uint64_t first_revision_id = put_service(w, rows[i].before)->revision_id;
 		const Pb__Service *s = put_service(w, rows[i].after);
 
-		assert_int_equal(s->revision_id != first, rows[i].new_revision);
-		assert_int_equal(s->update != NULL, rows[i].update);
-		assert_int_equal(store_revision(w->store, s->revision_id)->family_id == first,
+		assert_int_equal(s->revision_id != first_revision_id, rows[i].new_revision);
+		assert_int_equal(s->update != NULL, rows[i].starts_update);
+		assert_int_equal(store_revision(w->store, s->revision_id)->family_id ==
+					 first_revision_id,
 				 rows[i].same_family);
 		world_free(w);
 	}

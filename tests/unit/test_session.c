@@ -1,7 +1,7 @@
 // links: agent_cluster
 /*
- * A node's session with a manager, and the renewal of its certificate. The manager runs in the same
- * process. The objects are never freed, so each test has a separate loop.
+ * A node's session with a manager, and the renewal of its certificate. A fake manager runs in the
+ * same process. Sessions are never freed, so each test has a separate loop.
  */
 #include "agent/cluster/renew.h"
 #include "agent/cluster/session.h"
@@ -15,16 +15,17 @@
 
 #include <sys/stat.h>
 
-enum { NODE = 0xabc, TASK = 5 };
+enum { NODE_ID = 0xabc, TASK_ID = 5 };
 
 struct manager {
 	struct world *world;
 	struct rpc_stream *session;
-	unsigned hellos, ends, statuses, refusals, issued, heartbeats, acks;
-	char last_ack[40];
-	uint64_t seen;
+	unsigned hellos, session_ends, statuses, heartbeats, acks, certs_issued;
+	unsigned refusals_left; /* certificate requests that are still to be refused */
+	char last_ack[40];      /* the network ID, the version and the error, as in "5: 4" */
+	uint64_t seen_version;  /* the newest assignments that the node has seen, from its hello */
 	Pb__TaskState last_state;
-	Pb__NodeRole role;
+	Pb__NodeRole role; /* the role in the certificates that it issues */
 };
 
 struct node {
@@ -34,11 +35,12 @@ struct node {
 	struct rpc_tls *tls;
 	struct session *session;
 	char dir[64];
-	unsigned attached, assigned, tasks, removed, roles;
+	unsigned attached, assigned, removed, role_changes; /* calls of each callback */
+	unsigned n_tasks;                                   /* in the latest assignments */
 	Pb__NodeRole role;
 };
 
-static const char cluster[] = "0000000000xyz";
+static const char cluster_id[] = "0000000000xyz";
 
 /* ---- the manager ---- */
 
@@ -50,8 +52,8 @@ static void session_on_message(struct rpc_stream *s, const ProtobufCMessage *msg
 
 	if (m->hello != NULL) {
 		manager->hellos++;
-		manager->seen = m->hello->seen;
-		answer.node_id = NODE;
+		manager->seen_version = m->hello->seen;
+		answer.node_id = NODE_ID;
 		assert_true(rpc_stream_send(s, &answer.base));
 	}
 	manager->heartbeats += m->heartbeat;
@@ -74,7 +76,7 @@ static void session_on_end(struct rpc_stream *s, const struct sw_error *status, 
 	(void)status;
 	if (manager->session == s)
 		manager->session = NULL;
-	manager->ends++;
+	manager->session_ends++;
 }
 
 static void manager_on_session(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -96,20 +98,20 @@ static void manager_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, 
 	struct sw_error err;
 	sw_autofree char *cert = NULL;
 
-	if (manager->refusals > 0) {
-		manager->refusals--;
+	if (manager->refusals_left > 0) {
+		manager->refusals_left--;
 		sw_fail(&err, SW_EUNAVAIL, "no leader");
 		rpc_stream_finish(s, &err);
 		return;
 	}
 	sw_autofree char *csr = sw_strndup((char *)request->csr.data, request->csr.len);
 	assert_int_equal(
-		pki_sign(manager->world->ca, manager->world->ca_key, csr, sw_id(NODE).s,
+		pki_sign(manager->world->ca, manager->world->ca_key, csr, sw_id(NODE_ID).s,
 			 manager->role == PB__NODE_ROLE__MANAGER ? PKI_OU_MANAGER : PKI_OU_WORKER,
-			 cluster, DAY_MS, &cert, &err),
+			 cluster_id, DAY_MS, &cert, &err),
 		0);
 	r.certificate = (ProtobufCBinaryData){strlen(cert), (uint8_t *)cert};
-	manager->issued++;
+	manager->certs_issued++;
 	rpc_stream_reply(s, &r.base);
 }
 
@@ -141,7 +143,7 @@ static void node_on_assign(void *arg, const Pb__Assignments *m)
 {
 	struct node *node = arg;
 
-	node->tasks = (unsigned)m->n_tasks;
+	node->n_tasks = (unsigned)m->n_tasks;
 	node->assigned++;
 }
 
@@ -150,7 +152,7 @@ static void node_on_role(void *arg, Pb__NodeRole role)
 	struct node *node = arg;
 
 	node->role = role;
-	node->roles++;
+	node->role_changes++;
 }
 
 static void node_on_removed(void *arg)
@@ -160,29 +162,29 @@ static void node_on_removed(void *arg)
 
 static struct node *node_new(struct world *w, const char *ou)
 {
-	/* Sessions are never freed. Nodes are static, so that the leak sanitizer sees them. */
+	/* Sessions are never freed. Static nodes keep them reachable for the leak sanitizer. */
 	static struct node nodes[16], *next = nodes;
-	static const struct rpc_table none = {0};
+	static const struct rpc_table terminator = {0};
 	struct node *node = next++;
-	const struct rpc_table tables[] = {{manager_methods, &node->manager}, none};
+	const struct rpc_table tables[] = {{manager_methods, &node->manager}, terminator};
 	const struct rpc_server_options options = {.tables = tables};
 	struct sw_error err;
-	struct ident identity;
+	struct ident creds;
 
 	free(w->ca);
 	pki_free_key(w->ca_key);
-	assert_int_equal(pki_new_root(cluster, &w->ca, &w->ca_key, &err), 0);
+	assert_int_equal(pki_new_root(cluster_id, &w->ca, &w->ca_key, &err), 0);
 	node->manager.world = w;
 	w->server = rpc_server_new(&w->loop, &options);
-	node->tls = make_tls(w, PKI_OU_MANAGER, cluster, DAY_MS);
+	node->tls = make_tls(w, PKI_OU_MANAGER, cluster_id, DAY_MS);
 	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", node->tls, &err), 0);
 	rpc_tls_unref(node->tls);
 
-	identity = make_ident(w->ca, w->ca_key, ou, cluster, DAY_MS);
-	node->tls = rpc_tls_new(identity.cert, identity.key, w->ca, &err);
-	assert_int_equal(identity_set_credentials(&node->id, identity.cert, identity.key,
-						  sw_strdup(w->ca), &err),
-			 0);
+	creds = make_ident(w->ca, w->ca_key, ou, cluster_id, DAY_MS);
+	node->tls = rpc_tls_new(creds.cert, creds.key, w->ca, &err);
+	assert_int_equal(
+		identity_set_credentials(&node->id, creds.cert, creds.key, sw_strdup(w->ca), &err),
+		0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	node->id.managers = sw_strv_add(NULL, w->address);
 	strcpy(node->dir, "/tmp/test-session-XXXXXX");
@@ -209,11 +211,11 @@ static int node_stop(struct node *node)
 {
 	struct world *w = node->manager.world;
 	struct sw_error err;
-	unsigned ends = node->manager.ends;
+	unsigned session_ends = node->manager.session_ends;
 
 	session_stop(node->session);
 	if (node->manager.session != NULL)
-		run_until(w, &node->manager.ends, ends + 1);
+		run_until(w, &node->manager.session_ends, session_ends + 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	for (int i = 0; i < 100; i++)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
@@ -248,22 +250,22 @@ static void the_newest_version_seen_is_forgotten_on_leaving_the_cluster(void **s
 	send_assignments(node, 3);
 	rpc_stream_cancel(node->manager.session);
 	run_until(*state, &node->attached, 2);
-	assert_int_equal(node->manager.seen, 7);
+	assert_int_equal(node->manager.seen_version, 7);
 	session_stop(node->session);
-	run_until(*state, &node->manager.ends, 2);
+	run_until(*state, &node->manager.session_ends, 2);
 	session_start(node->session); /* as after leaving and joining another cluster */
 	run_until(*state, &node->attached, 3);
-	assert_int_equal(node->manager.seen, 0);
+	assert_int_equal(node->manager.seen_version, 0);
 	assert_int_equal(node_stop(node), 0);
 }
 
-static void report_status(struct node *node, Pb__TaskState s)
+static void report_status(struct node *node, Pb__TaskState task_state)
 {
-	Pb__TaskStatus st = PB__TASK_STATUS__INIT;
+	Pb__TaskStatus status = PB__TASK_STATUS__INIT;
 
-	st.task_id = TASK;
-	st.state = s;
-	session_send_status(node->session, &st);
+	status.task_id = TASK_ID;
+	status.state = task_state;
+	session_send_status(node->session, &status);
 }
 
 static void only_the_latest_status_is_sent_after_a_reconnect(void **state)
@@ -276,7 +278,7 @@ static void only_the_latest_status_is_sent_after_a_reconnect(void **state)
 	run_until(*state, &node->manager.statuses, 1);
 	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_RUNNING);
 	rpc_stream_cancel(node->manager.session);
-	run_until(*state, &node->attached, 2); /* it reconnects by itself */
+	run_until(*state, &node->attached, 2); /* the session reconnects by itself */
 	report_status(node, PB__TASK_STATE__TASK_COMPLETE);
 	run_until(*state, &node->manager.statuses, 2);
 	assert_int_equal(node->manager.last_state, PB__TASK_STATE__TASK_COMPLETE);
@@ -288,15 +290,15 @@ static void assignments_can_arrive_in_parts(void **state)
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 	Pb__Task task = PB__TASK__INIT;
 	Pb__TaskAssignment assignment = PB__TASK_ASSIGNMENT__INIT,
-			   *all[] = {&assignment, &assignment};
+			   *tasks[] = {&assignment, &assignment};
 	Pb__Assignments a = PB__ASSIGNMENTS__INIT;
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
 	sw_autofree uint8_t *packed = NULL;
 	size_t size;
 
 	assignment.task = &task;
-	task.id = TASK;
-	a.tasks = all;
+	task.id = TASK_ID;
+	a.tasks = tasks;
 	a.n_tasks = 2;
 	a.version = 9;
 	size = msg_pack(&a.base, &packed);
@@ -308,10 +310,10 @@ static void assignments_can_arrive_in_parts(void **state)
 		assert_true(rpc_stream_send(node->manager.session, &m.base));
 	}
 	run_until(*state, &node->assigned, 1);
-	assert_int_equal(node->tasks, 2);
+	assert_int_equal(node->n_tasks, 2);
 	rpc_stream_cancel(node->manager.session);
 	run_until(*state, &node->attached, 2);
-	assert_int_equal(node->manager.seen, 9);
+	assert_int_equal(node->manager.seen_version, 9);
 	assert_int_equal(node_stop(node), 0);
 }
 
@@ -351,6 +353,7 @@ static void the_session_reports_the_host_and_its_networks(void **state)
 	run_until(*state, &node->attached, 1);
 	assert_string_equal(session_manager(node->session), ((struct world *)*state)->address);
 	assert_non_null(session_channel(node->session));
+	/* Of two queued acknowledgements for network 5, only the later one is sent. */
 	session_send_ack(node->session, 5, 3, NULL);
 	session_send_ack(node->session, 5, 4, NULL);
 	run_until(*state, &node->manager.acks, 1);
@@ -365,7 +368,7 @@ static void the_session_reports_the_host_and_its_networks(void **state)
 	assert_null(session_manager(node->session));
 }
 
-static void the_managers_set_the_heartbeat_and_the_role(void **state)
+static void the_manager_sets_the_heartbeat_and_the_role(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 	Pb__ManagerMessage m = PB__MANAGER_MESSAGE__INIT;
@@ -378,13 +381,13 @@ static void the_managers_set_the_heartbeat_and_the_role(void **state)
 	m.role = PB__NODE_ROLE__MANAGER;
 	m.role_set = true;
 	assert_true(rpc_stream_send(node->manager.session, &m.base));
-	run_until(*state, &node->roles, 1);
+	run_until(*state, &node->role_changes, 1);
 	assert_int_equal(node->role, PB__NODE_ROLE__MANAGER);
 	assert_int_equal(node->removed, 0);
 	m.removed = true;
 	assert_true(rpc_stream_send(node->manager.session, &m.base));
 	run_until(*state, &node->removed, 1);
-	assert_int_equal(node->roles, 1);
+	assert_int_equal(node->role_changes, 1);
 	assert_int_equal(node_stop(node), 0);
 }
 
@@ -428,12 +431,12 @@ static void a_new_role_is_requested_until_it_is_granted(void **state)
 	session_start(node->session);
 	run_until(*state, &node->attached, 1);
 	renew_start(renew);
-	node->manager.refusals = 2;
+	node->manager.refusals_left = 2;
 	node->manager.role = PB__NODE_ROLE__WORKER;
 	renew_set_role(renew, PB__NODE_ROLE__WORKER);
 	while (node->id.role != PB__NODE_ROLE__WORKER)
 		uv_run(managerd_env.loop, UV_RUN_ONCE);
-	assert_int_equal(node->manager.issued, 1);
+	assert_int_equal(node->manager.certs_issued, 1);
 	renew_stop(renew);
 	assert_int_equal(node_stop(node), 0);
 }
@@ -460,7 +463,7 @@ int main(void)
 		cmocka_unit_test_setup(assignments_can_arrive_in_parts, setup),
 		cmocka_unit_test_setup(manager_addresses_are_saved, setup),
 		cmocka_unit_test_setup(the_session_reports_the_host_and_its_networks, setup),
-		cmocka_unit_test_setup(the_managers_set_the_heartbeat_and_the_role, setup),
+		cmocka_unit_test_setup(the_manager_sets_the_heartbeat_and_the_role, setup),
 		cmocka_unit_test_setup(a_revoked_certificate_means_that_the_node_was_removed,
 				       setup),
 		cmocka_unit_test_setup(a_new_role_is_requested_until_it_is_granted, setup),

@@ -14,18 +14,21 @@
 
 #include <cmocka.h>
 
-/* Sessions are never freed. The worlds are static, so that the leak sanitizer sees them. */
-static struct world {
+/*
+ * Each test uses the next fixture. Sessions are never freed; the static array keeps them reachable
+ * for the leak sanitizer.
+ */
+static struct fixture {
 	uv_loop_t loop;
 	struct sw_rand rand;
 	struct identity id;
 	struct rpc_tls *tls;
 	struct session *session;
 	const struct rpc_stream_ops *ops; /* NULL while there is no stream */
-	bool full;
-	unsigned dials, cancels, hellos, heartbeats, statuses, last_batch;
-	unsigned assigned, removed, distrusted, saves;
-} worlds[16], *w = worlds;
+	bool queue_full;                  /* makes rpc_stream_send refuse messages */
+	unsigned dials, cancels, hellos, heartbeats, statuses, last_batch_size;
+	unsigned assigned, removed, distrusted, address_saves;
+} fixtures[16], *f = fixtures;
 
 /* ---- fakes ---- */
 
@@ -36,8 +39,8 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	assert_int_equal(o->connect_ms, 2000);
 	assert_int_equal(o->keepalive_ms, 1000);
 	assert_true(o->fail_fast);
-	w->dials++;
-	return (struct rpc_channel *)w;
+	f->dials++;
+	return (struct rpc_channel *)f;
 }
 
 void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
@@ -49,8 +52,8 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 			    const struct rpc_stream_ops *ops, void *arg)
 {
 	(void)c, (void)m, (void)deadline_ms, (void)arg;
-	w->ops = ops;
-	return (struct rpc_stream *)w;
+	f->ops = ops;
+	return (struct rpc_stream *)f;
 }
 
 bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *msg)
@@ -58,26 +61,28 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *msg)
 	const Pb__AgentMessage *m = (const Pb__AgentMessage *)msg;
 
 	assert_non_null(s);
-	if (w->full)
+	if (f->queue_full)
 		return false;
-	w->hellos += m->hello != NULL;
-	w->heartbeats += m->hello == NULL && m->heartbeat;
-	w->last_batch = (unsigned)m->n_statuses;
-	w->statuses += w->last_batch;
+	f->hellos += m->hello != NULL;
+	f->heartbeats += m->hello == NULL && m->heartbeat;
+	f->last_batch_size = (unsigned)m->n_statuses;
+	f->statuses += f->last_batch_size;
 	return true;
 }
 
 void rpc_stream_cancel(struct rpc_stream *s)
 {
 	(void)s;
-	w->cancels++;
+	f->cancels++;
 }
 
-/* Jobs only write the managers' addresses, so they are counted instead of run. */
+/*
+ * The session's only job saves the managers' addresses. This fake counts it instead of running it.
+ */
 int uv_queue_work(uv_loop_t *loop, uv_work_t *request, uv_work_cb work, uv_after_work_cb done)
 {
 	(void)loop, (void)work;
-	assert_in_range(++w->saves, 1, 10);
+	assert_in_range(++f->address_saves, 1, 10);
 	done(request, 0);
 	return 0;
 }
@@ -93,65 +98,65 @@ static void node_on_attached(void *arg)
 	(void)arg;
 }
 
-/* Only the first assignments have a task. */
+/* Expects one task in the first message of assignments, and none in later ones. */
 static void node_on_assign(void *arg, const Pb__Assignments *m)
 {
 	(void)arg;
-	assert_int_equal(m->n_tasks, w->assigned++ == 0);
+	assert_int_equal(m->n_tasks, f->assigned++ == 0);
 }
 
 static void node_on_removed(void *arg)
 {
 	(void)arg;
-	w->removed++;
+	f->removed++;
 }
 
 static void node_on_distrusted(void *arg)
 {
 	(void)arg;
-	w->distrusted++;
+	f->distrusted++;
 }
 
 /* ---- steps ---- */
 
 static void advance(int64_t ms)
 {
-	loop_time_advance(&w->loop, ms);
+	loop_time_advance(&f->loop, ms);
 }
 
 static void receive(Pb__ManagerMessage m)
 {
-	w->ops->on_message(NULL, &m.base, w->session);
+	f->ops->on_message(NULL, &m.base, f->session);
 }
 
 static void attach(void)
 {
-	session_start(w->session);
+	session_start(f->session);
 	receive((Pb__ManagerMessage){0});
 	advance(0);
 }
 
 static void end_stream(int code)
 {
-	take_ptr(&w->ops)->on_end(NULL, &(struct sw_error){.code = code}, w->session);
+	take_ptr(&f->ops)->on_end(NULL, &(struct sw_error){.code = code}, f->session);
 }
 
 static int setup(void **state)
 {
 	(void)state;
-	w++;
+	f++;
 	loop_time_freeze();
-	uv_loop_init(&w->loop);
-	sw_rand_init(&w->rand, 1);
-	w->id = (struct identity){.cert = "cert",
+	uv_loop_init(&f->loop);
+	sw_rand_init(&f->rand, 1);
+	f->id = (struct identity){.cert = "cert",
 				  .node_id = 1,
 				  .not_after_ms = INT64_MAX,
 				  .managers = sw_strv_add(NULL, "m:1")};
-	w->tls = (struct rpc_tls *)w;
-	w->session = session_new(&(struct session_env){.loop = &w->loop,
-						       .rand = &w->rand,
-						       .id = &w->id,
-						       .tls = &w->tls,
+	f->tls = (struct rpc_tls *)f;
+	f->session = session_new(&(struct session_env){.loop = &f->loop,
+						       .rand = &f->rand,
+						       .id = &f->id,
+						       .tls = &f->tls,
 						       .describe = describe,
 						       .on_attached = node_on_attached,
 						       .on_assign = node_on_assign,
@@ -168,11 +173,11 @@ static void heartbeats_are_sent_twice_per_period(void **state)
 	attach();
 	for (unsigned n = 0; n < 2; n++) {
 		advance(CLUSTER_HEARTBEAT_MS / 2 - 1);
-		assert_int_equal(w->heartbeats, n);
+		assert_int_equal(f->heartbeats, n);
 		advance(1);
-		assert_int_equal(w->heartbeats, n + 1);
+		assert_int_equal(f->heartbeats, n + 1);
 	}
-	assert_int_equal(w->hellos, 1);
+	assert_int_equal(f->hellos, 1);
 }
 
 static void reconnects_back_off_until_a_manager_answers(void **state)
@@ -184,11 +189,11 @@ static void reconnects_back_off_until_a_manager_answers(void **state)
 		attach();
 		for (size_t i = 0; i < SW_COUNT(delays_ms); i++) {
 			end_stream(SW_EUNAVAIL);
-			session_start(w->session); /* this does not shorten the delay */
+			session_start(f->session); /* this does not shorten the delay */
 			advance(delays_ms[i] * 3 / 4 - 1);
-			assert_null(w->ops);
+			assert_null(f->ops);
 			advance(delays_ms[i] / 2 + 1);
-			assert_non_null(w->ops);
+			assert_non_null(f->ops);
 		}
 	}
 }
@@ -196,29 +201,29 @@ static void reconnects_back_off_until_a_manager_answers(void **state)
 static void a_node_is_not_attached_until_a_manager_answers(void **state)
 {
 	(void)state;
-	session_start(w->session);
-	assert_null(session_channel(w->session));
+	session_start(f->session);
+	assert_null(session_channel(f->session));
 	end_stream(SW_EAUTH);
-	assert_int_equal(w->distrusted, 1);
-	assert_false(session_was_attached(w->session, UINT64_MAX));
-	session_stop(w->session);
-	assert_false(uv_loop_alive(&w->loop));
+	assert_int_equal(f->distrusted, 1);
+	assert_false(session_was_attached(f->session, UINT64_MAX));
+	session_stop(f->session);
+	assert_false(uv_loop_alive(&f->loop));
 }
 
 static void dialling_waits_for_credentials_and_a_manager(void **state)
 {
-	char **managers = take_ptr(&w->id.managers);
+	char **managers = take_ptr(&f->id.managers);
 	struct rpc_tls *tls;
 
 	(void)state;
-	session_start(w->session);
-	w->id.managers = managers;
-	tls = take_ptr(&w->tls);
+	session_start(f->session);
+	f->id.managers = managers;
+	tls = take_ptr(&f->tls);
 	advance(2500);
-	assert_int_equal(w->dials, 0);
-	w->tls = tls;
+	assert_int_equal(f->dials, 0);
+	f->tls = tls;
 	advance(2500);
-	assert_int_equal(w->dials, 1);
+	assert_int_equal(f->dials, 1);
 }
 
 static void the_end_of_a_stopped_session_has_no_effect(void **state)
@@ -228,31 +233,31 @@ static void the_end_of_a_stopped_session_has_no_effect(void **state)
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(codes); i++) {
 		attach();
-		session_stop(w->session);
+		session_stop(f->session);
 		end_stream(codes[i]);
-		assert_false(uv_loop_alive(&w->loop));
+		assert_false(uv_loop_alive(&f->loop));
 	}
-	assert_int_equal(w->removed + w->distrusted, 0);
+	assert_int_equal(f->removed + f->distrusted, 0);
 }
 
 static void a_restart_waits_for_the_previous_stream_to_end(void **state)
 {
 	(void)state;
 	attach();
-	session_stop(w->session);
-	session_start(w->session);
-	assert_int_equal(w->dials, 1);
+	session_stop(f->session);
+	session_start(f->session);
+	assert_int_equal(f->dials, 1);
 	end_stream(SW_ECANCELED);
 	advance(2500);
-	assert_int_equal(w->dials, 2);
+	assert_int_equal(f->dials, 2);
 }
 
 static void a_stream_that_refuses_the_hello_is_cancelled(void **state)
 {
 	(void)state;
-	w->full = true;
-	session_start(w->session);
-	assert_int_equal(w->cancels, 1);
+	f->queue_full = true;
+	session_start(f->session);
+	assert_int_equal(f->cancels, 1);
 }
 
 static void updates_wait_for_room_and_are_sent_in_batches(void **state)
@@ -261,17 +266,18 @@ static void updates_wait_for_room_and_are_sent_in_batches(void **state)
 
 	(void)state;
 	attach();
-	w->full = true;
+	f->queue_full = true;
+	/* A batch holds 1000 statuses. */
 	for (status.task_id = 1; status.task_id <= 1003; status.task_id++)
-		session_send_status(w->session, &status);
+		session_send_status(f->session, &status);
 	advance(0);
-	session_send_description(w->session);
+	session_send_description(f->session);
 	advance(0);
-	w->full = false;
-	w->ops->on_writable(NULL, w->session);
-	assert_int_equal(w->hellos, 2);
-	assert_int_equal(w->statuses, 1003);
-	assert_int_equal(w->last_batch, 3);
+	f->queue_full = false;
+	f->ops->on_writable(NULL, f->session);
+	assert_int_equal(f->hellos, 2);
+	assert_int_equal(f->statuses, 1003);
+	assert_int_equal(f->last_batch_size, 3);
 }
 
 static void assignments_do_not_include_earlier_parts(void **state)
@@ -292,10 +298,10 @@ static void assignments_do_not_include_earlier_parts(void **state)
 		receive((Pb__ManagerMessage){.assignments_part = {size, packed},
 					     .last_part = true});
 	}
-	assert_int_equal(w->assigned, 2);
+	assert_int_equal(f->assigned, 2);
 }
 
-static void the_managers_are_saved_once_for_each_change(void **state)
+static void manager_addresses_are_saved_once_for_each_change(void **state)
 {
 	char *managers[] = {"m:2", "m:3"};
 
@@ -303,10 +309,10 @@ static void the_managers_are_saved_once_for_each_change(void **state)
 	attach();
 	for (int i = 0; i < 2; i++)
 		receive((Pb__ManagerMessage){.managers = managers, .n_managers = 2});
-	assert_int_equal(w->saves, 1);
-	w->id.leaving = true;
+	assert_int_equal(f->address_saves, 1);
+	f->id.leaving = true;
 	receive((Pb__ManagerMessage){.managers = managers, .n_managers = 1});
-	assert_int_equal(w->saves, 1);
+	assert_int_equal(f->address_saves, 1);
 }
 
 int main(void)
@@ -321,7 +327,7 @@ int main(void)
 		cmocka_unit_test_setup(a_stream_that_refuses_the_hello_is_cancelled, setup),
 		cmocka_unit_test_setup(updates_wait_for_room_and_are_sent_in_batches, setup),
 		cmocka_unit_test_setup(assignments_do_not_include_earlier_parts, setup),
-		cmocka_unit_test_setup(the_managers_are_saved_once_for_each_change, setup),
+		cmocka_unit_test_setup(manager_addresses_are_saved_once_for_each_change, setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -20,7 +20,7 @@ static int write_settings(struct world *w, Pb__Cluster *c)
 	return call(w, ctl_build_cluster_update, &request, &reply);
 }
 
-static void set_history(Pb__Cluster *c)
+static void set_history_limit(Pb__Cluster *c)
 {
 	c->task_history_limit = -1;
 }
@@ -30,7 +30,7 @@ static void set_heartbeat(Pb__Cluster *c)
 	c->heartbeat_ms = 5000;
 }
 
-static void set_expiry(Pb__Cluster *c)
+static void set_cert_expiry(Pb__Cluster *c)
 {
 	c->node_cert_ms = 3600 * 1000;
 }
@@ -45,7 +45,7 @@ static void add_pool(Pb__Cluster *c)
 	msg_add_str(&c->address_pools, &c->n_address_pools, "172.20.0.0/16");
 }
 
-static void set_invalid_history(Pb__Cluster *c)
+static void set_invalid_history_limit(Pb__Cluster *c)
 {
 	c->task_history_limit = -2;
 }
@@ -123,7 +123,7 @@ static void set_stale_version(Pb__Cluster *c)
 
 static void each_setting_can_be_changed(void **state)
 {
-	void (*const changes[])(Pb__Cluster *) = {set_history, set_heartbeat, set_expiry,
+	void (*const changes[])(Pb__Cluster *) = {set_history_limit, set_heartbeat, set_cert_expiry,
 						  set_placement, add_pool};
 
 	(void)state;
@@ -136,6 +136,7 @@ static void each_setting_can_be_changed(void **state)
 		after = read_settings(w);
 		assert_true(after->version > c->version);
 		assert_in_range(after->spec_version, c->version + 1, after->version);
+		/* Only these bookkeeping fields may differ from what was written. */
 		after->spec_version = c->spec_version;
 		after->version = c->version;
 		after->updated_ms = c->updated_ms;
@@ -152,16 +153,16 @@ static void writing_unchanged_settings_keeps_the_version(void **state)
 {
 	struct world *w = world_new();
 	Pb__Cluster *c = read_settings(w);
-	uint64_t before = store_cluster(w->store)->version;
+	uint64_t old_version = store_cluster(w->store)->version;
 
 	(void)state;
 	assert_int_equal(write_settings(w, c), 0);
-	assert_int_equal(store_cluster(w->store)->version, before);
+	assert_int_equal(store_cluster(w->store)->version, old_version);
 	msg_free(&c->base);
 	world_free(w);
 }
 
-/* An address pool may predate the validation rule, so unchanged values are not validated. */
+/* A stored address pool may predate a validation rule, so unchanged values are not validated. */
 static void old_invalid_pools_do_not_block_other_changes(void **state)
 {
 	struct world *w = world_new();
@@ -179,7 +180,7 @@ static void old_invalid_pools_do_not_block_other_changes(void **state)
 	world_free(w);
 }
 
-/* An existing certificate remains valid for its original period. */
+/* Shortening the lifetime of new certificates does not affect one that was issued for 90 days. */
 static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void **state)
 {
 	struct world *w = world_new();
@@ -199,7 +200,7 @@ static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void 
 	commit(w, tx);
 	store_tx_free(tx);
 	c = read_settings(w);
-	set_expiry(c);
+	set_cert_expiry(c);
 	assert_int_equal(write_settings(w, c), 0);
 	msg_free(&c->base);
 	request.ref = (char *)sw_id(99).s;
@@ -240,7 +241,7 @@ static void invalid_settings_are_refused_completely(void **state)
 		int code;
 		const char *message;
 	} rows[] = {
-		{set_invalid_history, SW_EINVAL, "history"},
+		{set_invalid_history_limit, SW_EINVAL, "history"},
 		{set_too_short_heartbeat, SW_EINVAL, "heartbeat 499 ms"},
 		{set_too_long_heartbeat, SW_EINVAL, "heartbeat"},
 		{set_too_short_expiry, SW_EINVAL, "expiry 3599999 ms: expected 1h"},
@@ -260,14 +261,14 @@ static void invalid_settings_are_refused_completely(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct world *w = world_new();
 		Pb__Cluster *c = read_settings(w);
-		uint64_t before = store_cluster(w->store)->version;
+		uint64_t old_version = store_cluster(w->store)->version;
 
 		set_placement(c);
 		rows[i].change(c);
 		assert_int_equal(write_settings(w, c), rows[i].code);
 		if (strstr(w->err.msg, rows[i].message) == NULL)
 			fail_msg("row %zu: %s", i, w->err.msg);
-		assert_int_equal(store_cluster(w->store)->version, before);
+		assert_int_equal(store_cluster(w->store)->version, old_version);
 		msg_free(&c->base);
 		world_free(w);
 	}
@@ -307,14 +308,14 @@ static void a_rotation_creates_a_new_root_cross_signed_by_the_old_one(void **sta
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, 1);
-	Pb__Cluster *edit = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
-	sw_autofree char *old = NULL, *old_key = NULL;
+	Pb__Cluster *editable = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
+	sw_autofree char *old_root = NULL, *old_key = NULL;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 
 	(void)state;
-	assert_int_equal(pki_new_root("c", &old, &old_key, NULL), 0);
-	edit->ca_cert = (ProtobufCBinaryData){strlen(old), (uint8_t *)sw_strdup(old)};
-	edit->ca_key = (ProtobufCBinaryData){strlen(old_key), (uint8_t *)sw_strdup(old_key)};
+	assert_int_equal(pki_new_root("c", &old_root, &old_key, NULL), 0);
+	editable->ca_cert = (ProtobufCBinaryData){strlen(old_root), (uint8_t *)sw_strdup(old_root)};
+	editable->ca_key = (ProtobufCBinaryData){strlen(old_key), (uint8_t *)sw_strdup(old_key)};
 	commit(w, tx);
 	store_tx_free(tx);
 	for (int i = 0; i < 2; i++) {
@@ -322,12 +323,12 @@ static void a_rotation_creates_a_new_root_cross_signed_by_the_old_one(void **sta
 		const Pb__Cluster *c = store_cluster(w->store);
 		sw_autofree char *root = sw_strndup((char *)c->ca_cert.data, c->ca_cert.len),
 				 *key = sw_strndup((char *)c->ca_key.data, c->ca_key.len),
-				 *bridges =
+				 *cross_certs =
 					 sw_strndup((char *)c->ca_bridges.data, c->ca_bridges.len);
 
 		assert_string_not_equal(key, old_key);
 		assert_int_equal(pki_check_ignoring_time(root, key, root, NULL), 0);
-		assert_int_equal(pki_check_ignoring_time(bridges, key, old, NULL), 0);
+		assert_int_equal(pki_check_ignoring_time(cross_certs, key, old_root, NULL), 0);
 	}
 	world_free(w);
 }

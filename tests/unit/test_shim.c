@@ -42,7 +42,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_TEXT = 1 << 20, LIMIT_S = 60 };
+enum { MAX_TEXT = 1 << 20, TIME_LIMIT_S = 60 };
 
 /* ---- the OCI runtime ---- */
 
@@ -78,10 +78,12 @@ static _Noreturn void run_script(char *script)
 	_exit(0);
 }
 
-/* Creates a terminal as runtimes do: sends the master to the shim and uses the slave. */
-static void open_terminal(const char *name)
+/*
+ * Creates a terminal as runtimes do: sends the master to the shim, and writes output to the slave.
+ */
+static void open_terminal(const char *socket_path)
 {
-	struct sockaddr_un a = {.sun_family = AF_UNIX};
+	struct sockaddr_un addr = {.sun_family = AF_UNIX};
 	union {
 		struct cmsghdr h;
 		char buffer[CMSG_SPACE(sizeof(int))];
@@ -92,16 +94,16 @@ static void open_terminal(const char *name)
 			   .msg_control = &control,
 			   .msg_controllen = sizeof control};
 	int sock = socket(AF_UNIX, SOCK_STREAM, 0), master = posix_openpt(O_RDWR | O_NOCTTY), slave;
-	struct termios t;
+	struct termios attrs;
 
-	snprintf(a.sun_path, sizeof a.sun_path, "%s", name);
-	if (connect(sock, (struct sockaddr *)&a, sizeof a) != 0 || grantpt(master) != 0 ||
+	snprintf(addr.sun_path, sizeof addr.sun_path, "%s", socket_path);
+	if (connect(sock, (struct sockaddr *)&addr, sizeof addr) != 0 || grantpt(master) != 0 ||
 	    unlockpt(master) != 0)
 		_exit(9);
 	slave = open(ptsname(master), O_RDWR | O_NOCTTY);
-	tcgetattr(slave, &t);
-	t.c_oflag &= ~(tcflag_t)OPOST;
-	tcsetattr(slave, TCSANOW, &t);
+	tcgetattr(slave, &attrs);
+	attrs.c_oflag &= ~(tcflag_t)OPOST;
+	tcsetattr(slave, TCSANOW, &attrs);
 	memcpy(CMSG_DATA(&control.h), &master, sizeof master);
 	(void)!sendmsg(sock, &m, 0);
 	close(sock);
@@ -117,7 +119,7 @@ static int fake_runtime(int argc, char **argv)
 	sw_autofree char *path = sw_asprintf("%s/script", bundle), *script = NULL;
 	struct sw_error err;
 	char pid[16];
-	pid_t runtime = getpid(), child;
+	pid_t runtime_pid = getpid(), child;
 
 	if (sw_read_file(path, MAX_TEXT, &script, NULL, &err) != 0)
 		return 9;
@@ -130,7 +132,7 @@ static int fake_runtime(int argc, char **argv)
 	child = fork();
 	if (child == 0) {
 		/* The shim reads the container's PID as soon as it has reaped the runtime. */
-		while (kill(runtime, 0) == 0)
+		while (kill(runtime_pid, 0) == 0)
 			usleep(1000);
 		run_script(script);
 	}
@@ -139,15 +141,18 @@ static int fake_runtime(int argc, char **argv)
 				    &err);
 }
 
-/* ---- the agent ---- */
+/* ---- the tests, which act as the agent ---- */
 
 static struct {
-	char dir[40], *answer, *log, *exit;
-} world;
+	char dir[40];
+	char *answer; /* the shim's answer at startup: "ok PID" or "err MESSAGE" */
+	char *log;
+	char *exit_file; /* contains the exit code, the signal and a timestamp */
+} fixture;
 
 static char *read_text(const char *name)
 {
-	sw_autofree char *path = sw_asprintf("%s/%s", world.dir, name);
+	sw_autofree char *path = sw_asprintf("%s/%s", fixture.dir, name);
 	struct sw_error err;
 	char *text = NULL;
 
@@ -158,8 +163,8 @@ static char *read_text(const char *name)
 static int setup(void **state)
 {
 	(void)state;
-	strcpy(world.dir, "/tmp/test_shim.XXXXXX");
-	return mkdtemp(world.dir) != NULL ? 0 : -1;
+	strcpy(fixture.dir, "/tmp/test_shim.XXXXXX");
+	return mkdtemp(fixture.dir) != NULL ? 0 : -1;
 }
 
 static int teardown(void **state)
@@ -167,26 +172,26 @@ static int teardown(void **state)
 	struct sw_error err;
 
 	(void)state;
-	free(take_ptr(&world.answer));
-	free(take_ptr(&world.log));
-	free(take_ptr(&world.exit));
-	return sw_remove_tree(world.dir, &err);
+	free(take_ptr(&fixture.answer));
+	free(take_ptr(&fixture.log));
+	free(take_ptr(&fixture.exit_file));
+	return sw_remove_tree(fixture.dir, &err);
 }
 
-/* Returns the shim's PID once it has answered. */
+/* Starts the shim with one more argument, `option`. Returns its PID once it has answered. */
 static pid_t start_shim(const char *script, const char *option)
 {
 	sw_autofree char *shim = sw_sibling_path("swarm-shim"),
 			 *self = realpath("/proc/self/exe", NULL);
-	sw_autofree char *path = sw_asprintf("%s/script", world.dir),
-			 *dir = sw_asprintf("dir=%s", world.dir),
-			 *bundle = sw_asprintf("bundle=%s", world.dir),
+	sw_autofree char *path = sw_asprintf("%s/script", fixture.dir),
+			 *dir = sw_asprintf("dir=%s", fixture.dir),
+			 *bundle = sw_asprintf("bundle=%s", fixture.dir),
 			 *runtime = sw_asprintf("runtime=%s", self),
-			 *root = sw_asprintf("root=%s", world.dir),
-			 *log = sw_asprintf("log=%s/log", world.dir);
+			 *root = sw_asprintf("root=%s", fixture.dir),
+			 *log = sw_asprintf("log=%s/log", fixture.dir);
 	char *argv[] = {shim,    (char *)"run", dir, bundle,         (char *)"id=c1",
 			runtime, root,          log, (char *)option, NULL};
-	int fds[2], null = open("/dev/null", O_RDWR);
+	int fds[2], null_fd = open("/dev/null", O_RDWR);
 	struct sw_error err;
 	char answer[400];
 	ssize_t n;
@@ -194,21 +199,22 @@ static pid_t start_shim(const char *script, const char *option)
 
 	assert_int_equal(sw_write_file_nosync(path, script, strlen(script), 0600, &err), 0);
 	assert_int_equal(pipe2(fds, O_CLOEXEC), 0);
-	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], null}, 5, &pid, &err), 0);
+	assert_int_equal(sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], null_fd}, 5, &pid, &err),
+			 0);
 	close(fds[1]);
 	n = read(fds[0], answer, sizeof answer - 1);
 	answer[n > 0 ? n : 0] = 0;
 	close(fds[0]);
-	close(null);
-	world.answer = sw_strdup(answer);
+	close(null_fd);
+	fixture.answer = sw_strdup(answer);
 	return pid;
 }
 
 static void wait_for_shim(pid_t shim)
 {
 	(void)sw_child_wait(shim);
-	world.log = read_text("log");
-	world.exit = read_text("exit");
+	fixture.log = read_text("log");
+	fixture.exit_file = read_text("exit");
 }
 
 /* Runs a container until it exits. */
@@ -218,29 +224,29 @@ static void run_container(const char *script, const char *option)
 }
 
 /* Compares the log's lines, without their timestamps. */
-static void expect_log(const char *want)
+static void expect_log(const char *expected)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
 
-	for (char *line = strtok(world.log, "\n"); line != NULL; line = strtok(NULL, "\n"))
+	for (char *line = strtok(fixture.log, "\n"); line != NULL; line = strtok(NULL, "\n"))
 		sw_buf_addf(&b, "%s\n", strchr(line, ' ') + 1);
-	assert_string_equal(sw_buf_str(&b), want);
+	assert_string_equal(sw_buf_str(&b), expected);
 	sw_buf_fini(&b);
 }
 
 static void the_shim_keeps_output_and_exit_status(void **state)
 {
-	sw_autofree char *pid = NULL, *ok = NULL;
+	sw_autofree char *pid = NULL, *expected_answer = NULL;
 
 	(void)state;
 	run_container("out one\nerr two\nout three\nexit 7\n", "log_files=2");
 	pid = read_text("pid");
-	ok = sw_asprintf("ok %s\n", pid);
-	assert_string_equal(world.answer, ok);
-	assert_non_null(sw_skip_prefix(world.exit, "7 0 1"));
-	assert_non_null(strstr(world.log, "stdout F one\n"));
-	assert_non_null(strstr(world.log, "stdout F three\n"));
-	assert_non_null(strstr(world.log, "stderr F two\n"));
+	expected_answer = sw_asprintf("ok %s\n", pid);
+	assert_string_equal(fixture.answer, expected_answer);
+	assert_non_null(sw_skip_prefix(fixture.exit_file, "7 0 1"));
+	assert_non_null(strstr(fixture.log, "stdout F one\n"));
+	assert_non_null(strstr(fixture.log, "stdout F three\n"));
+	assert_non_null(strstr(fixture.log, "stderr F two\n"));
 }
 
 /* Reads the log from a FIFO, as slowly as a busy disk would write it, and counts its lines. */
@@ -261,21 +267,21 @@ static int count_lines_slowly(const char *fifo)
 static void a_slow_disk_does_not_lose_the_last_output(void **state)
 {
 	enum { LINES = 100 };
-	sw_autofree char *fifo = sw_asprintf("%s/log", world.dir);
+	sw_autofree char *fifo = sw_asprintf("%s/log", fixture.dir);
 	struct sw_buf script = SW_BUF_INIT(MAX_TEXT);
-	pid_t disk;
+	pid_t reader_pid;
 	int status;
 
 	(void)state;
 	assert_int_equal(mkfifo(fifo, 0600), 0);
-	disk = fork();
-	if (disk == 0)
+	reader_pid = fork();
+	if (reader_pid == 0)
 		_exit(count_lines_slowly(fifo));
 	for (int i = 0; i < LINES; i++)
 		sw_buf_addf(&script, "out %01000d\n", i);
 	run_container(sw_buf_str(&script), "log_files=2");
 	sw_buf_fini(&script);
-	assert_int_equal(waitpid(disk, &status, 0), disk);
+	assert_int_equal(waitpid(reader_pid, &status, 0), reader_pid);
 	assert_int_equal(WEXITSTATUS(status), LINES);
 }
 
@@ -283,22 +289,22 @@ static void a_signal_is_distinguished_from_an_exit_status(void **state)
 {
 	(void)state;
 	run_container("signal 9\n", "log_files=2");
-	assert_non_null(sw_skip_prefix(world.exit, "137 9 1"));
+	assert_non_null(sw_skip_prefix(fixture.exit_file, "137 9 1"));
 }
 
 static void a_runtime_error_is_reported(void **state)
 {
 	(void)state;
 	run_container("refuse no such file: /srv\n", "log_files=2");
-	assert_string_equal(world.answer, "err no such file: /srv\n");
-	assert_string_equal(world.exit, "");
+	assert_string_equal(fixture.answer, "err no such file: /srv\n");
+	assert_string_equal(fixture.exit_file, "");
 }
 
 static void a_container_does_not_inherit_ignored_signals(void **state)
 {
 	(void)state;
 	run_container("signal 13\nout survived\n", "log_files=2");
-	assert_null(strstr(world.log, "survived"));
+	assert_null(strstr(fixture.log, "survived"));
 }
 
 static void output_is_discarded_without_a_log(void **state)
@@ -307,87 +313,87 @@ static void output_is_discarded_without_a_log(void **state)
 
 	(void)state;
 	run_container(script, "log=/no/such/folder/log");
-	assert_non_null(sw_skip_prefix(world.exit, "7 0 "));
+	assert_non_null(sw_skip_prefix(fixture.exit_file, "7 0 "));
 }
 
 static void terminal_output_is_logged_as_stdout(void **state)
 {
 	(void)state;
 	run_container("out one\nerr two\nexit 0\n", "tty=1");
-	assert_non_null(sw_skip_prefix(world.exit, "0 0 1"));
+	assert_non_null(sw_skip_prefix(fixture.exit_file, "0 0 1"));
 	expect_log("stdout F one\nstdout F two\n");
 }
 
 static void the_size_of_a_log_is_limited(void **state)
 {
-	sw_autofree char *older = NULL;
+	sw_autofree char *rotated_log = NULL;
 
 	(void)state;
 	run_container("out one\nout two\nout three\n", "log_size=50");
 	expect_log("stdout F three\n");
-	older = read_text("log.1");
-	assert_string_equal(older, ""); /* only one file is kept by default */
+	rotated_log = read_text("log.1");
+	assert_string_equal(rotated_log, ""); /* only one file is kept by default */
 }
 
 static void unfinished_lines_are_kept_although_an_orphan_holds_the_streams(void **state)
 {
 	(void)state;
 	run_container("orphan\nunfinished last\nexit 3\n", "log_files=2");
-	assert_non_null(sw_skip_prefix(world.exit, "3 0 1"));
-	assert_non_null(strstr(world.log, " last\n"));
-	assert_non_null(strstr(world.log, "stdout"));
-	assert_non_null(strstr(world.log, "stderr"));
+	assert_non_null(sw_skip_prefix(fixture.exit_file, "3 0 1"));
+	assert_non_null(strstr(fixture.log, " last\n"));
+	assert_non_null(strstr(fixture.log, "stdout"));
+	assert_non_null(strstr(fixture.log, "stderr"));
 }
 
 /*
- * Attaches a client that reads output and errors from `ret`. If `ret` is NULL, the client has
- * already disconnected.
+ * Attaches a client, and stores the read ends of its stdout and stderr pipes in `ret`. If `ret` is
+ * NULL, they are closed instead, as if the client had already disconnected.
  */
 static void attach_client(int ret[2])
 {
-	struct sockaddr_un a = {.sun_family = AF_UNIX};
+	struct sockaddr_un addr = {.sun_family = AF_UNIX};
 	union {
 		struct cmsghdr h;
 		char buffer[CMSG_SPACE(2 * sizeof(int))];
 	} control = {.h = {CMSG_LEN(2 * sizeof(int)), SOL_SOCKET, SCM_RIGHTS}};
-	struct msghdr m = {.msg_name = &a,
-			   .msg_namelen = sizeof a,
+	struct msghdr m = {.msg_name = &addr,
+			   .msg_namelen = sizeof addr,
 			   .msg_iov = &(struct iovec){&(char){ATTACH_KEEP_INPUT}, 1},
 			   .msg_iovlen = 1,
 			   .msg_control = &control,
 			   .msg_controllen = sizeof control};
 	sw_autoclose int sock = socket(AF_UNIX, SOCK_DGRAM, 0);
-	int ends[2];
+	int write_ends[2];
 
-	snprintf(a.sun_path, sizeof a.sun_path, "%s/" ATTACH_SOCKET, world.dir);
+	snprintf(addr.sun_path, sizeof addr.sun_path, "%s/" ATTACH_SOCKET, fixture.dir);
 	for (int i = 0; i < 2; i++) {
 		int fds[2];
 
 		assert_int_equal(pipe2(fds, O_CLOEXEC | O_NONBLOCK), 0);
-		ends[i] = fds[1];
+		write_ends[i] = fds[1];
 		if (ret != NULL)
 			ret[i] = fds[0];
 		else
 			close(fds[0]);
 	}
-	memcpy(CMSG_DATA(&control.h), ends, sizeof ends);
+	memcpy(CMSG_DATA(&control.h), write_ends, sizeof write_ends);
 	assert_int_equal(sendmsg(sock, &m, 0), 1);
-	close(ends[0]);
-	close(ends[1]);
+	close(write_ends[0]);
+	close(write_ends[1]);
 }
 
-static void expect_received(int takes_fd, const char *want)
+static void expect_received(int takes_fd, const char *expected)
 {
 	char text[16] = "";
 
-	assert_int_equal(read(takes_fd, text, sizeof text - 1), strlen(want));
-	assert_string_equal(text, want);
+	assert_int_equal(read(takes_fd, text, sizeof text - 1), strlen(expected));
+	assert_string_equal(text, expected);
 	close(takes_fd);
 }
 
 static void only_connected_clients_count_towards_the_limit(void **state)
 {
-	sw_autofree char *fifo = sw_asprintf("%s/go", world.dir),
+	sw_autofree char *fifo = sw_asprintf("%s/go", fixture.dir),
 			 *script = sw_asprintf("await %s\nout one\nerr two\n", fifo);
 	int clients[ATTACH_CLIENTS_MAX + 1][2];
 	pid_t shim;
@@ -409,6 +415,10 @@ static void only_connected_clients_count_towards_the_limit(void **state)
 
 /* ---- init (PID 1) ---- */
 
+/*
+ * Runs a shell script under the shim's init. Once the script has printed something, sends `signum`
+ * to init, unless it is 0. Returns init's exit code.
+ */
 static int run_init(const char *script, int signum)
 {
 	sw_autofree char *shim = sw_sibling_path("swarm-shim");
@@ -469,8 +479,8 @@ static void the_exit_file_appears_only_after_it_is_synced(void **state)
 	assert_int_equal(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
 	assert_int_equal(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter), 0);
 	run_container("exit 0\n", "log_files=2");
-	assert_non_null(sw_skip_prefix(world.answer, "ok "));
-	assert_string_equal(world.exit, "");
+	assert_non_null(sw_skip_prefix(fixture.answer, "ok "));
+	assert_string_equal(fixture.exit_file, "");
 }
 
 int main(int argc, char **argv)
@@ -501,8 +511,8 @@ int main(int argc, char **argv)
 						setup, teardown),
 	};
 
-	if (argc > 1 && sw_streq(argv[1], "--root"))
+	if (argc > 1 && sw_streq(argv[1], "--root")) /* the shim has started us as its runtime */
 		_exit(fake_runtime(argc, argv));
-	alarm(LIMIT_S);
+	alarm(TIME_LIMIT_S);
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,7 +1,7 @@
 // links: leader
 /*
- * The tasks of a service: when the first ones are created (depends_on), and which ones are removed
- * when the service is scaled down.
+ * The tasks of a service: when the first ones are created (depends_on), when they are replaced, and
+ * which ones are removed when the service is scaled down.
  */
 #include "tests/unit/leader_world.h"
 
@@ -18,6 +18,7 @@ static void set_capacity(struct world *w, uint64_t n)
 	assert_int_equal(commit(w, tx), 0);
 }
 
+/* Makes each task of "web" reserve 100 bytes of memory. */
 static void add_reservation(struct world *w)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -26,16 +27,18 @@ static void add_reservation(struct world *w)
 	assert_int_equal(commit(w, tx), 0);
 }
 
-/* Adds a service that waits for "web". */
+enum { DEPENDENT_ID = 500 };
+
+/* Adds a service that depends on "web", and returns its ID. */
 static uint64_t add_dependent(struct world *w, Pb__Condition c)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
 	Pb__Service *s = sw_new(Pb__Service);
 	Pb__Dependency *d = sw_new(Pb__Dependency);
-	Pb__Revision *r = new_revision(w, 500, "v1");
+	Pb__Revision *r = new_revision(w, DEPENDENT_ID, "v1");
 
 	pb__service__init(s);
-	s->id = 500;
+	s->id = DEPENDENT_ID;
 	s->revision_id = r->id;
 	s->spec = sw_new(Pb__ServiceSpec);
 	pb__service_spec__init(s->spec);
@@ -48,50 +51,50 @@ static uint64_t add_dependent(struct world *w, Pb__Condition c)
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, s);
 	assert_int_equal(commit(w, tx), 0);
-	return 500;
+	return DEPENDENT_ID;
 }
 
-static bool has_tasks(struct world *w, uint64_t service)
+static bool has_tasks(struct world *w, uint64_t service_id)
 {
 	struct store_iter it = {0};
 
-	return store_next_service_task(w->store, service, &it) != NULL;
+	return store_next_service_task(w->store, service_id, &it) != NULL;
 }
 
 static void a_dependency_is_met_when_all_replicas_run(void **state)
 {
 	struct world *w = world_new();
-	uint64_t dependent;
+	uint64_t dependent_id;
 
 	(void)state;
 	set_capacity(w, 1);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, 0);
 	add_reservation(w);
-	dependent = add_dependent(w, PB__CONDITION__SERVICE_STARTED);
+	dependent_id = add_dependent(w, PB__CONDITION__SERVICE_STARTED);
 	run(w, 500);
 	assert_int_equal(count_running(w, 0), 1);
-	assert_false(has_tasks(w, dependent));
+	assert_false(has_tasks(w, dependent_id));
 	set_capacity(w, 2);
 	run(w, 500);
-	assert_true(has_tasks(w, dependent));
+	assert_true(has_tasks(w, dependent_id));
 	world_free(w);
 }
 
 static void tasks_that_are_down_do_not_count_as_healthy(void **state)
 {
 	struct world *w = world_new();
-	uint64_t dependent;
+	uint64_t dependent_id;
 
 	(void)state;
 	w->down = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
-	dependent = add_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
+	dependent_id = add_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
 	run(w, 1000);
 	assert_int_equal(count_running(w, 0), 1);
-	assert_false(has_tasks(w, dependent));
+	assert_false(has_tasks(w, dependent_id));
 	w->down = false;
 	run(w, 1000);
-	assert_true(has_tasks(w, dependent));
+	assert_true(has_tasks(w, dependent_id));
 	world_free(w);
 }
 
@@ -124,8 +127,8 @@ static void scaling_down_balances_the_nodes(void **state)
 	assert_int_equal(count_running(w, 0), NODES + 1);
 	scale(w, NODES);
 	run(w, 50);
-	for (uint64_t node = 1; node <= NODES; node++)
-		assert_int_equal(count_running(w, node), 1);
+	for (uint64_t node_id = 1; node_id <= NODES; node_id++)
+		assert_int_equal(count_running(w, node_id), 1);
 	world_free(w);
 }
 
@@ -134,16 +137,16 @@ static void attempts_are_counted_even_without_task_history(void **state)
 	struct world *w = world_new();
 	struct store_iter it = {0};
 	struct store_tx *tx;
-	Pb__RestartPolicy *p = msg_new(&pb__restart_policy__descriptor);
+	Pb__RestartPolicy *policy = msg_new(&pb__restart_policy__descriptor);
 
 	(void)state;
 	w->fail_image = "v1";
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Cluster *)store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1))->task_history_limit = 1;
-	reserve(w, tx, 0, 0)->restart = p;
-	p->max_attempts = 3;
-	p->window_ms = 3600000;
+	reserve(w, tx, 0, 0)->restart = policy;
+	policy->max_attempts = 3;
+	policy->window_ms = 3600000;
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 60000);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
@@ -192,16 +195,17 @@ static void a_dependency_delays_only_the_first_start(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
-	uint64_t dependent;
+	uint64_t dependent_id;
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
-	dependent = add_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
+	dependent_id = add_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
 	run(w, 1000);
 	w->down = true;
 	run(w, 1000);
 	tx = store_tx_new(w->store, wall_ms(w));
-	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, dependent))->spec->replicas = 2;
+	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, dependent_id))->spec->replicas =
+		2;
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 100);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 3);

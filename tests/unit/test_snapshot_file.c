@@ -18,22 +18,23 @@
 
 #include <cmocka.h>
 
-enum { SIZE = 3000000 };
+enum { SNAPSHOT_SIZE = 3000000, SNAPSHOT_INDEX = 7 };
 
 static bool folder_sync_fails;
-static char synced[16]; /* one letter per fsync call: f for a file, d for a folder */
+static char sync_log[16]; /* one letter per fsync call: f for a file, d for a folder */
 
+/* Overrides libc's fsync, to record the calls and inject failures. */
 int fsync(int fd)
 {
 	struct stat st = {0};
 
-	if (fstat(fd, &st) == 0 && strlen(synced) < sizeof synced - 1)
-		strcat(synced, S_ISDIR(st.st_mode) ? "d" : "f");
+	if (fstat(fd, &st) == 0 && strlen(sync_log) < sizeof sync_log - 1)
+		strcat(sync_log, S_ISDIR(st.st_mode) ? "d" : "f");
 	errno = EIO;
 	return folder_sync_fails && S_ISDIR(st.st_mode) ? -1 : 0;
 }
 
-static size_t next_part(void *arg, uint8_t *buf, size_t cap)
+static size_t fill_next_part(void *arg, uint8_t *buf, size_t cap)
 {
 	size_t *remaining = arg, n = *remaining < cap ? *remaining : cap;
 
@@ -42,19 +43,19 @@ static size_t next_part(void *arg, uint8_t *buf, size_t cap)
 	return n;
 }
 
-static bool can_load(struct seal *seal, uint64_t max)
+static bool can_load(struct seal *seal, uint64_t max_size)
 {
 	sw_autofree uint8_t *p = NULL;
 	struct sw_error err;
 	size_t n;
 
-	return snapshot_load("s", seal, 7, max, &p, &n, &err) == 0;
+	return snapshot_load("s", seal, SNAPSHOT_INDEX, max_size, &p, &n, &err) == 0;
 }
 
 static void a_snapshot_is_synced_and_checked(void **state)
 {
 	char dir[] = "/tmp/test_snapshot_file.XXXXXX";
-	size_t remaining = SIZE;
+	size_t remaining = SNAPSHOT_SIZE;
 	struct seal *seal;
 	struct sw_error err;
 	glob_t files;
@@ -62,23 +63,25 @@ static void a_snapshot_is_synced_and_checked(void **state)
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)) ?: mkdir("s", 0700), 0);
 	assert_int_equal(seal_open("key", true, &seal, &err), 0);
-	*synced = 0;
-	assert_int_equal(snapshot_write("s", seal, 7, next_part, &remaining, &err), 0);
-	assert_string_equal(synced, "fd");
-	snapshot_remove_below("s", 6);
-	snapshot_remove_below("s", 7);
-	assert_true(can_load(seal, SIZE));
-	assert_false(can_load(seal, SIZE - 1));
+	*sync_log = 0;
+	assert_int_equal(
+		snapshot_write("s", seal, SNAPSHOT_INDEX, fill_next_part, &remaining, &err), 0);
+	assert_string_equal(sync_log, "fd");
+	snapshot_remove_below("s", SNAPSHOT_INDEX - 1);
+	snapshot_remove_below("s", SNAPSHOT_INDEX);
+	assert_true(can_load(seal, SNAPSHOT_SIZE));
+	assert_false(can_load(seal, SNAPSHOT_SIZE - 1));
 	assert_int_equal(glob("s/*", 0, NULL, &files), 0);
 	sw_autoclose int fd = open(files.gl_pathv[0], O_WRONLY);
 
 	globfree(&files);
-	assert_int_equal(pwrite(fd, "damaged!", 8, SIZE / 2), 8);
-	assert_false(can_load(seal, SIZE));
+	assert_int_equal(pwrite(fd, "damaged!", 8, SNAPSHOT_SIZE / 2), 8);
+	assert_false(can_load(seal, SNAPSHOT_SIZE));
 	folder_sync_fails = true;
-	assert_int_not_equal(snapshot_write("s", seal, 7, next_part, &remaining, &err), 0);
+	assert_int_not_equal(
+		snapshot_write("s", seal, SNAPSHOT_INDEX, fill_next_part, &remaining, &err), 0);
 	folder_sync_fails = false;
-	snapshot_remove_below("s", 8);
+	snapshot_remove_below("s", SNAPSHOT_INDEX + 1);
 	assert_int_equal(rmdir("s"), 0);
 	seal_close(seal);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, &err), 0);

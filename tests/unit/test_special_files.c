@@ -19,35 +19,35 @@
 
 #include <cmocka.h>
 
-static char top[64];
-static int watcher;
+static char root_dir[64];
+static int inotify_fd;
 
 static bool was_opened(void)
 {
 	char events[4096];
 
-	return read(watcher, events, sizeof events) > 0;
+	return read(inotify_fd, events, sizeof events) > 0;
 }
 
 static int setup(void **state)
 {
 	(void)state;
-	snprintf(top, sizeof top, "/tmp/test_special_files.XXXXXX");
-	assert_non_null(mkdtemp(top));
-	assert_int_equal(chdir(top) ?: mkdir("etc", 0755) ?: mkfifo("etc/passwd", 0644), 0);
-	watcher = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
-	assert_true(inotify_add_watch(watcher, "etc/passwd", IN_OPEN) >= 0);
+	snprintf(root_dir, sizeof root_dir, "/tmp/test_special_files.XXXXXX");
+	assert_non_null(mkdtemp(root_dir));
+	assert_int_equal(chdir(root_dir) ?: mkdir("etc", 0755) ?: mkfifo("etc/passwd", 0644), 0);
+	inotify_fd = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
+	assert_true(inotify_add_watch(inotify_fd, "etc/passwd", IN_OPEN) >= 0);
 	return 0;
 }
 
 static int teardown(void **state)
 {
 	(void)state;
-	close(watcher);
-	return chdir("/") ?: sw_remove_tree(top, NULL);
+	close(inotify_fd);
+	return chdir("/") ?: sw_remove_tree(root_dir, NULL);
 }
 
-/* Older kernels also report O_PATH lookups, which open nothing. */
+/* Skips the test on older kernels, whose inotify also reports O_PATH lookups as opens. */
 static void require_exact_events(void)
 {
 	close(open("etc/passwd", O_PATH | O_CLOEXEC));
@@ -61,21 +61,21 @@ static void preparing_a_container_opens_no_special_file(void **state)
 {
 	Pb__ContainerSpec c = PB__CONTAINER_SPEC__INIT;
 	Pb__TaskSpec task = PB__TASK_SPEC__INIT;
-	struct img_image image = {.layer_dirs = (char *[]){top, NULL},
+	struct img_image image = {.layer_dirs = (char *[]){root_dir, NULL},
 				  .config.cmd = (char *[]){"x", NULL}};
 	const struct rt_spec spec = {.id = "task", .task = &task, .netns = ""};
-	const struct rt_prepare_args p = {.spec = &spec,
-					  .dir = "container",
-					  .shim = "/shim",
-					  .cgroup_parent = "/swarm",
-					  .image = &image};
+	const struct rt_prepare_args args = {.spec = &spec,
+					     .dir = "container",
+					     .shim = "/shim",
+					     .cgroup_parent = "/swarm",
+					     .image = &image};
 	sw_autofree char *overlay = NULL;
 	struct sw_error err;
 
 	(void)state;
 	require_exact_events();
 	task.container = &c;
-	assert_int_equal(rt_prepare(&p, &overlay, &err), 0);
+	assert_int_equal(rt_prepare(&args, &overlay, &err), 0);
 	assert_false(was_opened());
 }
 
@@ -86,7 +86,7 @@ static void a_build_opens_no_special_file(void **state)
 
 	(void)state;
 	require_exact_events();
-	assert_int_equal(bld_root_open_dir(top, &root, NULL), 0);
+	assert_int_equal(bld_root_open_dir(root_dir, &root, NULL), 0);
 	text = bld_root_read_text(&root, "/etc/passwd");
 	bld_root_close(&root, NULL);
 	assert_string_equal(text, "");
@@ -97,12 +97,12 @@ static void reading_from_a_container_opens_no_special_file(void **state)
 {
 	const struct rt_container c = {.pid = getpid()};
 	sw_autofree char *text = NULL;
-	sw_autoclose int root = -1;
+	sw_autoclose int root_fd = -1;
 
 	(void)state;
 	require_exact_events();
-	root = open(top, O_PATH | O_CLOEXEC);
-	text = rt_inside_read_file(&c, root, "/etc/passwd");
+	root_fd = open(root_dir, O_PATH | O_CLOEXEC);
+	text = rt_inside_read_file(&c, root_fd, "/etc/passwd");
 	assert_string_equal(text, "");
 	assert_false(was_opened());
 }

@@ -1,8 +1,8 @@
 // links: cli compose
 /*
  * Tests the one-line notations of stack files and flags, and how ages and sizes are printed,
- * against the shared cases. Intentional differences are listed with their reasons, and must
- * actually differ.
+ * against cases from Docker's tests, which are JSON files (see cases.h). Intentional differences
+ * are listed with their reasons, and must actually differ.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -57,20 +57,20 @@ static bool expects_ok(const json_t *test_case)
 }
 
 /*
- * Runs `check` on the cases whose "fn" is `fn`, or on all of them if `fn` is NULL. `check` returns
- * false on a mismatch.
+ * Runs `check`, which returns false on a mismatch, on the cases in `file`. Unless `fn` is NULL,
+ * only the cases for the Go function of that name are run. There must be at least `min_cases`.
  */
 static void run_cases(const char *file, const char *fn, unsigned min_cases,
 		      bool (*check)(const json_t *test_case))
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", SW_CASES, file);
-	json_t *j = json_load_file(path, JSON_DECODE_INT_AS_REAL, NULL), *test_case;
+	json_t *root = json_load_file(path, JSON_DECODE_INT_AS_REAL, NULL), *test_case;
 	unsigned ran = 0, failed = 0;
 	size_t i;
 
-	if (j == NULL)
+	if (root == NULL)
 		skip_for_missing_path(path);
-	json_array_foreach (json_object_get(j, "cases"), i, test_case) {
+	json_array_foreach (json_object_get(root, "cases"), i, test_case) {
 		const char *input = string_field(test_case, "input") ?: "";
 		bool intentional = deviation_reason(input) != NULL, matches;
 
@@ -83,7 +83,7 @@ static void run_cases(const char *file, const char *fn, unsigned min_cases,
 		failed++;
 		printf("%s: \"%s\"%s\n", file, input, matches ? " no longer differs" : "");
 	}
-	json_decref(j);
+	json_decref(root);
 	printf("%s %s: %u cases\n", file, fn ? fn : "", ran);
 	assert_true(ran >= min_cases);
 	assert_int_equal(failed, 0);
@@ -91,7 +91,7 @@ static void run_cases(const char *file, const char *fn, unsigned min_cases,
 
 /* ---- variables ---- */
 
-static const char *case_env(void *arg, const char *name)
+static const char *fake_getenv(void *arg, const char *name)
 {
 	(void)arg;
 	return sw_streq(name, "FOO") ? "first" : sw_streq(name, "BAR") ? "" : NULL;
@@ -99,7 +99,7 @@ static const char *case_env(void *arg, const char *name)
 
 static bool check_interpolation(const json_t *test_case)
 {
-	struct interpolate_env env = {case_env, NULL};
+	struct interpolate_env env = {fake_getenv, NULL};
 	sw_autofree char *out = NULL;
 	struct sw_error err = {0};
 	int rc = interpolate(string_field(test_case, "input"), &env, &out, &err);
@@ -117,7 +117,7 @@ static void variables_are_interpolated(void **state)
 
 /* ---- which keys each file version supports ---- */
 
-static int read_text(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
 {
 	(void)max;
@@ -132,17 +132,17 @@ static int read_text(void *arg, const char *path, size_t max, char **ret, size_t
 static bool check_schema(const json_t *test_case)
 {
 	const char *key = strrchr(string_field(test_case, "what"), '.') + 1,
-		   *order[] = {"stack.yml"};
+		   *files[] = {"stack.yml"};
 	char *value = json_dumps(json_object_get(test_case, "value"), JSON_ENCODE_ANY);
 	sw_autofree char *text =
 		sw_asprintf("version: \"%s\"\nservices:\n  foo:\n    image: busybox\n    %s: %s\n",
 			    string_field(test_case, "version"), key, value);
-	struct compose_options options = {.files = order,
+	struct compose_options options = {.files = files,
 					  .n_files = 1,
 					  .working_dir = "/",
 					  .name = "s",
-					  .read = read_text,
-					  .getenv = case_env,
+					  .read = fake_read,
+					  .getenv = fake_getenv,
 					  .arg = text,
 					  .config_only = true};
 	struct compose_result r;
@@ -169,18 +169,21 @@ static bool check_size(const json_t *test_case, unsigned base)
 	return ok == expects_ok(test_case) && (!ok || bytes == number_field(test_case, "bytes"));
 }
 
-static bool check_human_size(const json_t *test_case)
+static bool check_decimal_size(const json_t *test_case)
 {
 	return check_size(test_case, 1000);
 }
 
-static bool check_ram(const json_t *test_case)
+static bool check_binary_size(const json_t *test_case)
 {
 	return check_size(test_case, 1024);
 }
 
-/* We print three digits, so cases with four are skipped, as are those above 64 bits. */
-static bool check_print_size(const json_t *test_case)
+/*
+ * We print three significant digits, so cases with four are skipped, as are sizes that need more
+ * than 64 bits.
+ */
+static bool check_printed_size(const json_t *test_case)
 {
 	double bytes = json_number_value(json_object_get(test_case, "input"));
 	size_t digits = strspn(string_field(test_case, "string"), "0123456789.");
@@ -193,9 +196,9 @@ static bool check_print_size(const json_t *test_case)
 static void sizes_are_parsed_and_printed(void **state)
 {
 	(void)state;
-	run_cases("specs/bytes.json", "FromHumanSize", 30, check_human_size);
-	run_cases("specs/bytes.json", "RAMInBytes", 12, check_ram);
-	run_cases("specs/bytes.json", "HumanSize", 5, check_print_size);
+	run_cases("specs/bytes.json", "FromHumanSize", 30, check_decimal_size);
+	run_cases("specs/bytes.json", "RAMInBytes", 12, check_binary_size);
+	run_cases("specs/bytes.json", "HumanSize", 5, check_printed_size);
 }
 
 static bool check_age(const json_t *test_case)
@@ -236,13 +239,13 @@ static void durations_are_parsed(void **state)
 static void words_are_split(void **state)
 {
 	char **words = unit_split_words("/bin/sh -c \"a ; \\ b\" 'c\\d' e\\ f # g\nh");
-	static const char *const want[] = {"/bin/sh", "-c", "a ;  b", "c\\d", "e f", "h"};
+	static const char *const expected[] = {"/bin/sh", "-c", "a ;  b", "c\\d", "e f", "h"};
 
 	(void)state;
 	assert_non_null(words);
-	assert_int_equal(sw_strv_len(words), SW_COUNT(want));
-	for (size_t i = 0; i < SW_COUNT(want); i++)
-		assert_string_equal(words[i], want[i]);
+	assert_int_equal(sw_strv_len(words), SW_COUNT(expected));
+	for (size_t i = 0; i < SW_COUNT(expected); i++)
+		assert_string_equal(words[i], expected[i]);
 	sw_strv_free(words);
 	assert_null(unit_split_words("a 'b"));
 	/* Only the white space that Docker recognizes separates words. */
@@ -263,15 +266,15 @@ static void free_ports(Pb__PortConfig **configs, size_t n)
 
 static const char *const protocols[] = {"tcp", "udp", "sctp"};
 
-static bool same_mapping(const Pb__PortConfig *p, const json_t *m)
+static bool mapping_matches(const Pb__PortConfig *p, const json_t *expected)
 {
 	sw_autofree char *target = sw_asprintf("%u/%s", p->target, protocols[p->protocol]);
 	sw_autofree char *published =
 		p->published ? sw_asprintf("%u", p->published) : sw_strdup("");
 
-	return sw_streq(target, string_field(m, "container")) &&
-	       sw_streq(published, string_field(m, "host_port")) &&
-	       sw_streq(p->host_ip, string_field(m, "host_ip"));
+	return sw_streq(target, string_field(expected, "container")) &&
+	       sw_streq(published, string_field(expected, "host_port")) &&
+	       sw_streq(p->host_ip, string_field(expected, "host_ip"));
 }
 
 static bool check_port_spec(const json_t *test_case)
@@ -285,18 +288,18 @@ static bool check_port_spec(const json_t *test_case)
 
 	matches = matches && (!ok || n == json_array_size(mappings));
 	for (size_t i = 0; ok && matches && i < n; i++)
-		matches = same_mapping(configs[i], json_array_get(mappings, i));
+		matches = mapping_matches(configs[i], json_array_get(mappings, i));
 	free_ports(configs, n);
 	return matches;
 }
 
-static bool same_port(const Pb__PortConfig *p, const json_t *m)
+static bool port_matches(const Pb__PortConfig *p, const json_t *expected)
 {
-	return sw_streq(protocols[p->protocol], string_field(m, "Protocol")) &&
-	       p->target == number_field(m, "TargetPort") &&
-	       p->published == number_field(m, "PublishedPort") &&
+	return sw_streq(protocols[p->protocol], string_field(expected, "Protocol")) &&
+	       p->target == number_field(expected, "TargetPort") &&
+	       p->published == number_field(expected, "PublishedPort") &&
 	       sw_streq(p->mode == PB__PUBLISH_MODE__PUBLISH_HOST ? "host" : "ingress",
-			string_field(m, "PublishMode"));
+			string_field(expected, "PublishMode"));
 }
 
 static bool check_publish(const json_t *test_case)
@@ -317,7 +320,7 @@ static bool check_publish(const json_t *test_case)
 		bool found = false;
 
 		for (size_t k = 0; k < n; k++)
-			found = found || same_port(configs[k], json_array_get(ports, i));
+			found = found || port_matches(configs[k], json_array_get(ports, i));
 		matches = found;
 	}
 	free_ports(configs, n);
@@ -348,47 +351,48 @@ static void ports_are_parsed(void **state)
 
 static const char *const mount_types[] = {"bind", "volume", "tmpfs"};
 
-static bool same_pairs(Pb__KeyValue *const *kv, size_t n, const json_t *want)
+static bool pairs_match(Pb__KeyValue *const *kv, size_t n, const json_t *expected)
 {
 	const char *key;
 	json_t *value;
 
-	if (n != json_object_size(want))
+	if (n != json_object_size(expected))
 		return false;
-	json_object_foreach ((json_t *)want, key, value) {
+	json_object_foreach ((json_t *)expected, key, value) {
 		if (!sw_streq(msg_kv_get(kv, n, key) ?: "?", json_string_value(value)))
 			return false;
 	}
 	return true;
 }
 
-static bool same_mount(const Pb__Mount *m, const json_t *want)
+static bool mount_matches(const Pb__Mount *m, const json_t *expected)
 {
-	const json_t *bind = json_object_get(want, "BindOptions") ?: json_object_get(want, "Bind");
-	const json_t *volume = json_object_get(want, "VolumeOptions");
-	const json_t *tmpfs = json_object_get(want, "TmpfsOptions");
+	const json_t *bind =
+		json_object_get(expected, "BindOptions") ?: json_object_get(expected, "Bind");
+	const json_t *volume = json_object_get(expected, "VolumeOptions");
+	const json_t *tmpfs = json_object_get(expected, "TmpfsOptions");
 	const json_t *driver = json_object_get(volume, "DriverConfig");
 
-	return sw_streq(mount_types[m->type], string_field(want, "Type")) &&
-	       sw_streq(m->source, string_field(want, "Source") ?: "") &&
-	       sw_streq(m->target, string_field(want, "Target") ?: "") &&
-	       m->read_only == json_is_true(json_object_get(want, "ReadOnly")) &&
+	return sw_streq(mount_types[m->type], string_field(expected, "Type")) &&
+	       sw_streq(m->source, string_field(expected, "Source") ?: "") &&
+	       sw_streq(m->target, string_field(expected, "Target") ?: "") &&
+	       m->read_only == json_is_true(json_object_get(expected, "ReadOnly")) &&
 	       sw_streq(m->propagation, string_field(bind, "Propagation") ?: "") &&
 	       m->no_copy == json_is_true(json_object_get(volume, "NoCopy")) &&
-	       same_pairs(m->labels, m->n_labels, json_object_get(volume, "Labels")) &&
+	       pairs_match(m->labels, m->n_labels, json_object_get(volume, "Labels")) &&
 	       sw_streq(m->driver, string_field(driver, "Name") ?: "") &&
-	       same_pairs(m->driver_opts, m->n_driver_opts, json_object_get(driver, "Options")) &&
+	       pairs_match(m->driver_opts, m->n_driver_opts, json_object_get(driver, "Options")) &&
 	       m->tmpfs_size == (uint64_t)number_field(tmpfs, "SizeBytes") &&
 	       m->tmpfs_mode == (uint32_t)number_field(tmpfs, "Mode");
 }
 
-static bool same_field(const Pb__Mount *m, const char *name, bool want)
+static bool mount_flag_matches(const Pb__Mount *m, const char *name, bool expected)
 {
 	if (sw_streq(name, "ReadOnly"))
-		return m->read_only == want;
+		return m->read_only == expected;
 	if (sw_streq(name, "VolumeOptions.NoCopy"))
-		return m->no_copy == want;
-	return sw_streq(name, "BindOptions.CreateMountpoint") && m->create_host_path == want;
+		return m->no_copy == expected;
+	return sw_streq(name, "BindOptions.CreateMountpoint") && m->create_host_path == expected;
 }
 
 static bool check_mount(const json_t *test_case)
@@ -399,10 +403,10 @@ static bool check_mount(const json_t *test_case)
 	     matches = ok == expects_ok(test_case);
 
 	if (ok && matches && string_field(test_case, "field"))
-		matches = same_field(m, string_field(test_case, "field"),
-				     json_is_true(json_object_get(test_case, "value")));
+		matches = mount_flag_matches(m, string_field(test_case, "field"),
+					     json_is_true(json_object_get(test_case, "value")));
 	else if (ok && matches)
-		matches = same_mount(m, json_object_get(test_case, "mount"));
+		matches = mount_matches(m, json_object_get(test_case, "mount"));
 	msg_free(m ? &m->base : NULL);
 	return matches;
 }
@@ -418,7 +422,7 @@ static bool check_volume(const json_t *test_case)
 		matches = (ok && *m->source) == json_is_true(has_source);
 	else
 		matches = ok == expects_ok(test_case) &&
-			  (!ok || same_mount(m, json_object_get(test_case, "volume")));
+			  (!ok || mount_matches(m, json_object_get(test_case, "volume")));
 	msg_free(m ? &m->base : NULL);
 	return matches;
 }
@@ -498,13 +502,13 @@ static bool check_file_ref(const json_t *test_case)
 
 static bool check_network(const json_t *test_case)
 {
-	const json_t *want = json_array_get(json_object_get(test_case, "attach"), 0);
+	const json_t *expected = json_array_get(json_object_get(test_case, "attach"), 0);
 	Pb__NetworkUse *use = NULL;
 	struct sw_error err;
 	bool ok = spec_parse_network(string_field(test_case, "input"), &use, &err) == 0,
 	     matches = ok == expects_ok(test_case);
 
-	matches = matches && (!ok || sw_streq(use->name, string_field(want, "Target")));
+	matches = matches && (!ok || sw_streq(use->name, string_field(expected, "Target")));
 	msg_free(use ? &use->base : NULL);
 	return matches;
 }
@@ -523,9 +527,9 @@ static bool check_ulimit(const json_t *test_case)
 	return matches;
 }
 
-static void image_references_follow_the_grammar_of_docker(void **state)
+static void image_references_follow_docker_grammar(void **state)
 {
-	/* Each reference consists of a prefix and a number of zeros. */
+	/* Each reference is `prefix`, followed by `zeros` times the digit 0. */
 	static const struct {
 		const char *prefix;
 		int zeros;
@@ -569,7 +573,7 @@ static void a_file_reference_takes_a_mode_up_to_7777(void **state)
 	assert_int_equal(r->mode, 07777);
 }
 
-static void other_values_are_parsed(void **state)
+static void file_references_networks_and_ulimits_are_parsed(void **state)
 {
 	(void)state;
 	run_cases("specs/secret-config.json", NULL, 6, check_file_ref);
@@ -617,10 +621,10 @@ int main(void)
 		cmocka_unit_test(invalid_mounts_are_refused_with_a_reason),
 		cmocka_unit_test(mount_options_must_suit_the_type),
 		cmocka_unit_test(mounts_are_parsed),
-		cmocka_unit_test(image_references_follow_the_grammar_of_docker),
+		cmocka_unit_test(image_references_follow_docker_grammar),
 		cmocka_unit_test(a_device_needs_an_absolute_source_and_at_most_three_parts),
 		cmocka_unit_test(a_file_reference_takes_a_mode_up_to_7777),
-		cmocka_unit_test(other_values_are_parsed),
+		cmocka_unit_test(file_references_networks_and_ulimits_are_parsed),
 		cmocka_unit_test(every_ulimit_that_docker_knows_is_accepted),
 		cmocka_unit_test(a_file_reference_refuses_unknown_options),
 	};

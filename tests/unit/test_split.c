@@ -1,5 +1,8 @@
 // links: image
-/* An archive is reproduced byte for byte from its unpacked files, in every tar format. */
+/*
+ * Split files (runtime/image/split.h): a tar archive in any format is reproduced byte for byte from
+ * its split file and its unpacked files.
+ */
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -20,6 +23,8 @@
 
 #include <cmocka.h>
 
+enum { TAR_SIZE_OFFSET = 124, TAR_TYPE_OFFSET = 156 }; /* fields of a tar header */
+
 static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	(void)err;
@@ -28,12 +33,16 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 static void a_split_archive_is_reassembled_exactly(void **state)
 {
+	/* Each command creates the archive "tar" from the folder "files". */
 	static const char *const commands[] = {
 		"tar cf tar -C files -H gnu .",
 		"tar cf tar -C files -H ustar .",
 		"tar cf tar -C files -H pax .",
 		"tar cf tar -C files -H v7 a",
-		/* The headers fill more than one record, and the set of names has to grow. */
+		/*
+		 * The headers fill more than one record of the split file, and the hash set that
+		 * detects duplicate names has to grow.
+		 */
 		"cd files && touch $(seq 600) && tar cf ../tar a $(seq 600)",
 		"tar cf tar -C files a && truncate -s 1100 tar", /* the archive ends in mid-block */
 		/* Only the extended header has the size, as for a file of 8 GiB. */
@@ -50,7 +59,7 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 		 "printf 7 | dd of=tar bs=1 seek=156 conv=notrunc status=none"),
 		/* A GNU header has times where ustar has the name's prefix. */
 		"tar cf tar -C files -H gnu --incremental a",
-		/* A long link target is not a name. */
+		/* A long link target must not be mistaken for a long name. */
 		("ln -s $(printf %0200d 1) files/link && tar cf tar -C files link a"),
 		/* The size is in base 256. */
 		("tar cf tar -C files a && printf '\\200\\0\\0\\0\\0\\0\\0\\0\\0\\0\\0\\4' | "
@@ -86,16 +95,16 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-/* Adds a header, followed by `payload` in whole blocks unless that is NULL. */
+/* Adds a tar header. Unless `payload` is NULL, it follows, padded to whole blocks. */
 static void add_entry(struct img_split *s, char type, const char *name, size_t size,
 		      const char *payload)
 {
-	char header[512] = {[156] = type};
+	char header[512] = {[TAR_TYPE_OFFSET] = type};
 	size_t padded = (size + 511) / 512 * 512;
 	sw_autofree char *blocks = sw_alloc(padded + 1);
 
 	snprintf(header, 100, "%s", name);
-	snprintf(header + 124, 12, "%011o", (unsigned)size);
+	snprintf(header + TAR_SIZE_OFFSET, 12, "%011o", (unsigned)size);
 	img_split_add(s, header, sizeof header);
 	if (payload == NULL)
 		return;
@@ -103,7 +112,7 @@ static void add_entry(struct img_split *s, char type, const char *name, size_t s
 	img_split_add(s, blocks, padded);
 }
 
-/* Joins the file "split" with the working folder, and removes it. */
+/* Rebuilds the archive from the file "split" and the working folder, then removes that file. */
 static int join_and_remove(struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf joined = SW_BUF_INIT(4 << 20);
@@ -116,11 +125,11 @@ static int join_and_remove(struct sw_error *err)
 static void archives_that_cannot_be_reproduced_are_recognized(void **state)
 {
 	static const struct {
-		char type;
+		char type; /* the tar type flag */
 		const char *name;
 		size_t size;
 		const char *payload;
-		int want; /* with the empty file "last" as the next entry */
+		int expected; /* the result of joining, if the empty file "last" follows once */
 	} rows[] = {
 		{'0', "first", 0, NULL, 0},
 		{'0', "./last", 0, NULL, SW_EUNSUPP},
@@ -153,7 +162,7 @@ static void archives_that_cannot_be_reproduced_are_recognized(void **state)
 				add_entry(s, '0', "last", 0, NULL);
 			assert_int_equal(img_split_end(s, NULL), 0);
 			assert_int_equal(join_and_remove(NULL),
-					 repeated ? SW_EUNSUPP : rows[i].want);
+					 repeated ? SW_EUNSUPP : rows[i].expected);
 		}
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
@@ -205,7 +214,8 @@ static void an_unfinished_split_file_is_removed(void **state)
 static void damaged_split_files_and_changed_layers_are_reported(void **state)
 {
 	static const struct {
-		const char *records, *message;
+		const char *records; /* the uncompressed content of the split file */
+		const char *message;
 		int code;
 	} rows[] = {
 		{"R", "truncated", SW_ECORRUPT},
@@ -217,7 +227,8 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 		{"F\4\4fifo", "layer file fifo was changed", SW_ECORRUPT},
 		{"F\4\4gone", "layer file gone: No such file", SW_ENOTFOUND},
 	};
-	char dir[] = "/tmp/test_split.XXXXXX", packed[100];
+	char dir[] = "/tmp/test_split.XXXXXX", compressed[100];
+	/* A record with a path of 4096 bytes, which is too long. */
 	sw_autofree char *long_name = sw_asprintf("F\4\200\40%04096d", 1);
 	struct sw_error err;
 	size_t n;
@@ -227,14 +238,14 @@ static void damaged_split_files_and_changed_layers_are_reported(void **state)
 	assert_int_equal(sw_write_file_nosync("a", "one\n", 4, 0600, NULL) ?: mkfifo("fifo", 0600),
 			 0);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		n = ZSTD_compress(packed, sizeof packed, rows[i].records, strlen(rows[i].records),
-				  1);
-		assert_int_equal(sw_write_file_nosync("split", packed, n, 0600, NULL), 0);
+		n = ZSTD_compress(compressed, sizeof compressed, rows[i].records,
+				  strlen(rows[i].records), 1);
+		assert_int_equal(sw_write_file_nosync("split", compressed, n, 0600, NULL), 0);
 		assert_int_equal(join_and_remove(&err), rows[i].code);
 		assert_non_null(strstr(err.msg, rows[i].message));
 	}
-	n = ZSTD_compress(packed, sizeof packed, long_name, strlen(long_name), 1);
-	assert_int_equal(sw_write_file_nosync("split", packed, n, 0600, NULL), 0);
+	n = ZSTD_compress(compressed, sizeof compressed, long_name, strlen(long_name), 1);
+	assert_int_equal(sw_write_file_nosync("split", compressed, n, 0600, NULL), 0);
 	assert_int_equal(join_and_remove(&err), SW_ECORRUPT);
 	assert_int_equal(img_split_join("a", ".", buf_sink, NULL, &err), SW_ECORRUPT);
 	assert_non_null(strstr(err.msg, "split file is damaged"));
@@ -247,14 +258,14 @@ static void incompressible_headers_are_kept_in_full(void **state)
 {
 	enum { NOISE_SIZE = 600000 };
 	sw_auto(sw_buf) struct sw_buf tar = SW_BUF_INIT(1 << 20), joined = SW_BUF_INIT(1 << 20);
-	char dir[] = "/tmp/test_split.XXXXXX", header[512] = {[156] = 'g'};
+	char dir[] = "/tmp/test_split.XXXXXX", header[512] = {[TAR_TYPE_OFFSET] = 'g'};
 	struct img_split *s;
 	struct sw_error err;
 	unsigned seed = 1;
 
 	(void)state;
 	assert_int_equal(chdir(mkdtemp(dir)), 0);
-	snprintf(header + 124, 12, "%011o", NOISE_SIZE);
+	snprintf(header + TAR_SIZE_OFFSET, 12, "%011o", NOISE_SIZE);
 	sw_buf_add(&tar, header, sizeof header);
 	for (int i = 0; i < NOISE_SIZE; i++)
 		sw_buf_addc(&tar, (char)(rand_r(&seed) >> 8));

@@ -21,9 +21,9 @@
 
 #include <cmocka.h>
 
-static char **files;
+static char **files; /* for the next load: alternating names and contents */
 
-static void put_build(const struct compose_build *b, struct sw_buf *out)
+static void print_build(const struct compose_build *b, struct sw_buf *out)
 {
 	char *const *lists[] = {b->args, b->labels, b->tags};
 
@@ -36,7 +36,8 @@ static void put_build(const struct compose_build *b, struct sw_buf *out)
 	sw_buf_addc(out, '\n');
 }
 
-static void put_stack(Pb__StackSpec *s, struct sw_buf *out)
+/* Prints how the stack differs from one with only the bare service. Removes the services of `s`. */
+static void print_stack(Pb__StackSpec *s, struct sw_buf *out)
 {
 	struct compose_result bare;
 
@@ -54,9 +55,9 @@ static void put_stack(Pb__StackSpec *s, struct sw_buf *out)
 
 static void add_file(const char *name, const char *text, bool is_service)
 {
-	sw_autofree char *whole = sw_asprintf("services: {a: {image: i, %s}}", text);
+	sw_autofree char *wrapped = sw_asprintf("services: {a: {image: i, %s}}", text);
 
-	files = sw_strv_add(sw_strv_add(files, name), is_service ? whole : text);
+	files = sw_strv_add(sw_strv_add(files, name), is_service ? wrapped : text);
 }
 
 static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
@@ -85,7 +86,7 @@ static int parse_option(const char *name, const char *value, Pb__ServiceSpec *s,
 	return sw_fail(err, SW_EINVAL, "the test has no option %s", name);
 }
 
-static void put_option(struct transcript *t, const char *name, const char *value)
+static void run_option(struct transcript *t, const char *name, const char *value)
 {
 	Pb__ServiceSpec *s = msg_text_read(&pb__service_spec__descriptor, "task { container { } }");
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 16);
@@ -101,14 +102,15 @@ static void put_option(struct transcript *t, const char *name, const char *value
 
 static void run_line(struct transcript *t, const char *line)
 {
-	static const char *const shell[] = {"SET", "yes", "_EMPTY", "", "HOME", "/home/ann", NULL};
+	static const char *const variables[] = {"SET",  "yes",       "_EMPTY", "",
+						"HOME", "/home/ann", NULL};
 	sw_auto(sw_buf) struct sw_buf out = SW_BUF_INIT(1 << 16);
 	sw_autofree char *copy = sw_strdup(line);
-	char *text = copy, *verb = transcript_word(&text), *second = strstr(text, " + ");
+	char *text = copy, *verb = transcript_word(&text), *second_file = strstr(text, " + ");
 	struct compose_result result;
 
 	if (*verb == '-') {
-		put_option(t, verb, text);
+		run_option(t, verb, text);
 		return;
 	}
 	if (sw_streq(verb, "file")) {
@@ -117,18 +119,18 @@ static void run_line(struct transcript *t, const char *line)
 		add_file(name, text, false);
 		return;
 	}
-	if (second != NULL) {
-		*second = 0;
-		add_file("b.yml", second + strlen(" + "), sw_streq(verb, "service"));
+	if (second_file != NULL) {
+		*second_file = 0;
+		add_file("b.yml", second_file + strlen(" + "), sw_streq(verb, "service"));
 	}
 	add_file("a.yml", text, sw_streq(verb, "service"));
-	if (world_load(&(struct world){(const char *const *)files, shell}, "a.yml",
-		       second != NULL ? "b.yml" : NULL, &result) == 0)
-		put_stack(result.spec, &out);
+	if (world_load(&(struct world){(const char *const *)files, variables}, "a.yml",
+		       second_file != NULL ? "b.yml" : NULL, &result) == 0)
+		print_stack(result.spec, &out);
 	for (size_t i = 0; i < result.n_builds; i++)
-		put_build(&result.builds[i], &out);
+		print_build(&result.builds[i], &out);
 	for (char *rest = result.diagnostics, *message; (message = strsep(&rest, "\n")) != NULL;)
-		if (*message != ' ')
+		if (*message != ' ') /* skips the indented lines that follow a message */
 			transcript_put(t, "! ", message);
 	transcript_put(t, "", sw_buf_str(&out));
 	compose_result_fini(&result);
@@ -142,17 +144,21 @@ static void files_load_as_in_their_transcripts(void **state)
 		transcripts_replay("stack_files", &(struct transcript_ops){.run = run_line}), 0);
 }
 
-static const char binary[] = "a\0$b\r\n";
+static const char binary_secret[] = "a\0$b\r\n";
 
-static int read_binary(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
-		       struct sw_error *err)
+/*
+ * A fake file system: "key" contains `binary_secret`, the stack file contains `arg`, and others are
+ * empty.
+ */
+static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
+		     struct sw_error *err)
 {
-	const char *text = sw_ends_with(path, "/key")   ? binary
+	const char *text = sw_ends_with(path, "/key")   ? binary_secret
 			   : sw_ends_with(path, ".yml") ? arg
 							: "";
 
 	(void)max, (void)err;
-	*ret_n = text == binary ? sizeof binary - 1 : strlen(text);
+	*ret_n = text == binary_secret ? sizeof binary_secret - 1 : strlen(text);
 	*ret = sw_memdup(text, *ret_n + 1);
 	return 0;
 }
@@ -164,14 +170,15 @@ static void a_secret_file_is_read_byte_for_byte(void **state)
 		.n_files = 1,
 		.name = "s",
 		.working_dir = "/w",
-		.read = read_binary,
+		.read = fake_read,
 		.arg = "{services: {a: {image: i, secrets: [k]}}, secrets: {k: {file: key}}}"};
 	struct compose_result result;
 
 	(void)state;
 	assert_int_equal(compose_load(&options, &result), 0);
-	assert_int_equal(result.spec->secrets[0]->data.len, sizeof binary - 1);
-	assert_memory_equal(result.spec->secrets[0]->data.data, binary, sizeof binary - 1);
+	assert_int_equal(result.spec->secrets[0]->data.len, sizeof binary_secret - 1);
+	assert_memory_equal(result.spec->secrets[0]->data.data, binary_secret,
+			    sizeof binary_secret - 1);
 	compose_result_fini(&result);
 }
 

@@ -4,7 +4,7 @@
  * Loading stack files from disk, tested with the transcripts in data/stack_loading (lib/sandbox.h).
  * "config ARGUMENTS" prints the merged file, and "load ARGUMENTS" prints what a deployment needs
  * besides the specs. An argument is a file, an option, or NAME=VALUE for an environment variable.
- * "--in FOLDER" sets the working folder.
+ * "--in FOLDER" sets the working folder, and "<FILE" redirects standard input.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -18,7 +18,7 @@
 
 enum { ARGUMENTS_MAX = 8 };
 
-static void show_result(const struct compose_options *options, const struct compose_result *result)
+static void print_result(const struct compose_options *options, const struct compose_result *result)
 {
 	json_t *json =
 		options->config_format == COMPOSE_JSON ? json_loads(result->config, 0, NULL) : NULL;
@@ -42,7 +42,8 @@ static void show_result(const struct compose_options *options, const struct comp
 static void load(struct compose_options options, char *args)
 {
 	const char *files[ARGUMENTS_MAX], *env_files[ARGUMENTS_MAX], *profiles[ARGUMENTS_MAX];
-	char *variables[ARGUMENTS_MAX] = {0}, **next = variables, **saved = environ;
+	char *variables[ARGUMENTS_MAX] = {0}, **next_variable = variables,
+	     **saved_environ = environ;
 	sw_autofree char *cwd = getcwd(NULL, 0);
 	struct compose_result result;
 	int rc;
@@ -66,18 +67,18 @@ static void load(struct compose_options options, char *args)
 		else if (*word == '<')
 			SW_ASSERT(freopen(word + 1, "r", stdin) != NULL);
 		else if (strchr(word, '=') != NULL)
-			*next++ = word;
+			*next_variable++ = word;
 		else
 			files[options.n_files++] = word;
 	}
 	environ = variables;
 	rc = compose_load(&options, &result);
-	environ = saved;
+	environ = saved_environ;
 	SW_ASSERT(chdir(cwd) == 0);
 	if (*result.diagnostics != 0)
 		sandbox_print("%s", result.diagnostics);
 	if (rc == 0)
-		show_result(&options, &result);
+		print_result(&options, &result);
 	else
 		SW_ASSERT(result.spec == NULL && result.config == NULL);
 	compose_result_fini(&result);
@@ -93,7 +94,7 @@ static void load_stack(char *args)
 	load((struct compose_options){0}, args);
 }
 
-static void begin(void)
+static void no_setup(void)
 {
 }
 
@@ -103,5 +104,5 @@ int main(void)
 							     {"load", load_stack}};
 
 	return sandbox_replay(
-		&(struct sandbox){"stack_loading", commands, SW_COUNT(commands), begin, NULL});
+		&(struct sandbox){"stack_loading", commands, SW_COUNT(commands), no_setup, NULL});
 }

@@ -17,10 +17,10 @@ static const char *broken_rule(Pb__Kind kind, void *old, void *next)
 static void the_state_of_a_task_only_advances(void **state)
 {
 	static const struct {
-		const char *rule; /* NULL if the change is allowed */
+		const char *rule; /* part of the broken rule's text; NULL if none is broken */
 		int state, desired;
 		uint32_t slot;
-		uint64_t node;
+		uint64_t node_id;
 	} changes[] = {
 		{NULL, PB__TASK_STATE__TASK_FAILED, PB__TASK_STATE__TASK_SHUTDOWN, 3, 7},
 		{NULL, PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 3, 7},
@@ -43,7 +43,7 @@ static void the_state_of_a_task_only_advances(void **state)
 		next.state = (Pb__TaskState)changes[i].state;
 		next.desired = (Pb__TaskState)changes[i].desired;
 		next.slot = changes[i].slot;
-		next.node_id = changes[i].node;
+		next.node_id = changes[i].node_id;
 		rule = broken_rule(PB__KIND__KIND_TASK, &old, &next);
 		if (changes[i].rule == NULL)
 			assert_null(rule);
@@ -58,7 +58,7 @@ static void the_state_of_a_task_only_advances(void **state)
 	old.node_id = 0;
 	next = old;
 	next.node_id = 7;
-	assert_null(broken_rule(PB__KIND__KIND_TASK, &old, &next)); /* it gets a node */
+	assert_null(broken_rule(PB__KIND__KIND_TASK, &old, &next)); /* the task is placed */
 	assert_null(broken_rule(PB__KIND__KIND_TASK, NULL, &next));
 	assert_null(broken_rule(PB__KIND__KIND_TASK, &old, NULL));
 }
@@ -67,36 +67,36 @@ static void a_virtual_address_never_changes(void **state)
 {
 	Pb__ServiceSpec spec = PB__SERVICE_SPEC__INIT;
 	Pb__TaskNetwork vips[] = {PB__TASK_NETWORK__INIT, PB__TASK_NETWORK__INIT};
-	Pb__TaskNetwork *a = &vips[0], *b = &vips[1];
+	Pb__TaskNetwork *old_vip = &vips[0], *new_vip = &vips[1];
 	Pb__Service old = PB__SERVICE__INIT, next = PB__SERVICE__INIT;
 
 	(void)state;
-	a->network_id = b->network_id = 5;
-	a->address = b->address = 100;
+	old_vip->network_id = new_vip->network_id = 5;
+	old_vip->address = new_vip->address = 100;
 	old.spec = next.spec = &spec;
 	old.n_vips = next.n_vips = 1;
-	old.vips = &a;
-	next.vips = &b;
+	old.vips = &old_vip;
+	next.vips = &new_vip;
 	assert_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
-	b->address = 101;
+	new_vip->address = 101;
 	assert_non_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
 	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_DNSRR;
 	assert_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
 	spec.endpoint_mode = PB__ENDPOINT_MODE__ENDPOINT_VIP;
-	b->network_id = 6; /* it moves to another network */
+	new_vip->network_id = 6; /* the service moves to another network */
 	assert_null(broken_rule(PB__KIND__KIND_SERVICE, &old, &next));
 }
 
 static void node_numbers_and_subnets_never_change(void **state)
 {
-	Pb__Node node = PB__NODE__INIT, other = PB__NODE__INIT;
+	Pb__Node node = PB__NODE__INIT, renumbered = PB__NODE__INIT;
 	Pb__Network net = PB__NETWORK__INIT, changed = PB__NETWORK__INIT;
 
 	(void)state;
-	other.number = 2;
-	assert_null(broken_rule(PB__KIND__KIND_NODE, &node, &other));
+	renumbered.number = 2;
+	assert_null(broken_rule(PB__KIND__KIND_NODE, &node, &renumbered));
 	node.number = 1;
-	assert_non_null(broken_rule(PB__KIND__KIND_NODE, &node, &other));
+	assert_non_null(broken_rule(PB__KIND__KIND_NODE, &node, &renumbered));
 	changed.prefix = 24;
 	changed.subnet = 0x0a000000;
 	changed.vni = 4097;

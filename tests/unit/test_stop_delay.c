@@ -1,5 +1,9 @@
 // links: agent_task
-/* How long the stop signal of a task is delayed for its last connections. */
+/*
+ * How long a task's stop signal is delayed, so that the task can accept its last connections. The
+ * arguments of stop_delay_poll are the time, the number of connections so far, and the number that
+ * are still queued.
+ */
 #include "agent/task/stop_delay.h"
 
 #include <setjmp.h>
@@ -18,12 +22,12 @@ static void a_task_without_connections_stops_at_once(void **state)
 }
 
 /* Polls at the agent's interval; returns the time at which the signal is sent. */
-static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now, uint64_t accepted,
-				unsigned waiting)
+static uint64_t poll_until_stop(struct stop_delay *d, uint64_t now_ms, uint64_t accepted,
+				unsigned queue_length)
 {
-	while (!stop_delay_poll(d, now, accepted, waiting))
-		now += STOP_DELAY_POLL_MS;
-	return now;
+	while (!stop_delay_poll(d, now_ms, accepted, queue_length))
+		now_ms += STOP_DELAY_POLL_MS;
+	return now_ms;
 }
 
 static void a_stop_waits_for_a_gap_in_new_connections(void **state)
@@ -37,8 +41,11 @@ static void a_stop_waits_for_a_gap_in_new_connections(void **state)
 	assert_int_equal(poll_until_stop(&d, 5050, 10, 0), 5040 + STOP_DELAY_IDLE_MS);
 }
 
-/* Regression test: a pause of the whole host caused eight connections in flight to be refused. */
-static void a_short_pause_is_not_enough(void **state)
+/*
+ * Regression test: when the whole host stalled, the stall counted as idle time, and connections in
+ * flight were refused.
+ */
+static void a_late_poll_adds_little_idle_time(void **state)
 {
 	struct stop_delay d = {0};
 
@@ -54,8 +61,8 @@ static void a_stop_waits_for_queued_connections(void **state)
 	struct stop_delay d = {0};
 
 	(void)state;
-	for (uint64_t now = 5000; now < 5500; now += STOP_DELAY_POLL_MS)
-		assert_false(stop_delay_poll(&d, now, 9, 1));
+	for (uint64_t now_ms = 5000; now_ms < 5500; now_ms += STOP_DELAY_POLL_MS)
+		assert_false(stop_delay_poll(&d, now_ms, 9, 1));
 	assert_true(stop_delay_poll(&d, 5510, 9, 0));
 }
 
@@ -66,35 +73,35 @@ static void a_stop_waits_for_queued_connections(void **state)
 static void queues_are_counted_only_when_needed(void **state)
 {
 	struct stop_delay d = {0};
-	uint64_t now = 5000;
+	uint64_t now_ms = 5000;
 
 	(void)state;
-	assert_false(stop_delay_needs_queue_length(&d, now, 0));
-	assert_false(stop_delay_needs_queue_length(&d, now, 9));
-	for (; now < 5000 + STOP_DELAY_IDLE_MS; now += STOP_DELAY_POLL_MS) {
-		assert_false(stop_delay_needs_queue_length(&d, now, 9));
-		assert_false(stop_delay_poll(&d, now, 9, 0));
+	assert_false(stop_delay_needs_queue_length(&d, now_ms, 0));
+	assert_false(stop_delay_needs_queue_length(&d, now_ms, 9));
+	for (; now_ms < 5000 + STOP_DELAY_IDLE_MS; now_ms += STOP_DELAY_POLL_MS) {
+		assert_false(stop_delay_needs_queue_length(&d, now_ms, 9));
+		assert_false(stop_delay_poll(&d, now_ms, 9, 0));
 	}
-	assert_true(stop_delay_needs_queue_length(&d, now, 9));
-	assert_false(stop_delay_needs_queue_length(&d, now, 10));
+	assert_true(stop_delay_needs_queue_length(&d, now_ms, 9));
+	assert_false(stop_delay_needs_queue_length(&d, now_ms, 10));
 	d.accepted = 0; /* as if the task had never had a connection */
-	assert_false(stop_delay_needs_queue_length(&d, now, 0));
+	assert_false(stop_delay_needs_queue_length(&d, now_ms, 0));
 }
 
 static void the_wait_is_bounded(void **state)
 {
 	struct stop_delay busy = {0}, stuck = {0};
-	uint64_t now = 5000, accepted = 1;
+	uint64_t now_ms = 5000, accepted = 1;
 
 	(void)state;
-	assert_false(stop_delay_poll(&busy, now, accepted, 0));
-	assert_false(stop_delay_poll(&stuck, now, 1, 3));
-	for (; now < 5000 + STOP_DELAY_MAX_MS; now += STOP_DELAY_POLL_MS) {
-		assert_false(stop_delay_poll(&busy, now, ++accepted, 0));
-		assert_false(stop_delay_poll(&stuck, now, 1, 3));
+	assert_false(stop_delay_poll(&busy, now_ms, accepted, 0));
+	assert_false(stop_delay_poll(&stuck, now_ms, 1, 3));
+	for (; now_ms < 5000 + STOP_DELAY_MAX_MS; now_ms += STOP_DELAY_POLL_MS) {
+		assert_false(stop_delay_poll(&busy, now_ms, ++accepted, 0));
+		assert_false(stop_delay_poll(&stuck, now_ms, 1, 3));
 	}
-	assert_true(stop_delay_poll(&busy, now, ++accepted, 0));
-	assert_true(stop_delay_poll(&stuck, now, 1, 3));
+	assert_true(stop_delay_poll(&busy, now_ms, ++accepted, 0));
+	assert_true(stop_delay_poll(&stuck, now_ms, 1, 3));
 }
 
 int main(void)
@@ -102,7 +109,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_task_without_connections_stops_at_once),
 		cmocka_unit_test(a_stop_waits_for_a_gap_in_new_connections),
-		cmocka_unit_test(a_short_pause_is_not_enough),
+		cmocka_unit_test(a_late_poll_adds_little_idle_time),
 		cmocka_unit_test(a_stop_waits_for_queued_connections),
 		cmocka_unit_test(queues_are_counted_only_when_needed),
 		cmocka_unit_test(the_wait_is_bounded),

@@ -15,14 +15,14 @@
 
 #include <cmocka.h>
 
-static uint64_t next_index;
+static uint64_t last_index;
 
 static int commit(struct store *s, struct store_tx *tx)
 {
 	struct sw_error err = {0};
 	uint8_t *packed;
 	size_t n = store_tx_pack(tx, &packed);
-	int rc = store_apply(s, ++next_index, packed, n, &err);
+	int rc = store_apply(s, ++last_index, packed, n, &err);
 
 	free(packed);
 	store_tx_free(tx);
@@ -41,14 +41,14 @@ static Pb__Service *new_service(uint64_t id, const char *name)
 	return svc;
 }
 
-static Pb__Task *new_task(uint64_t id, uint64_t service, uint64_t node)
+static Pb__Task *new_task(uint64_t id, uint64_t service_id, uint64_t node_id)
 {
 	Pb__Task *t = sw_new(Pb__Task);
 
 	pb__task__init(t);
 	t->id = id;
-	t->service_id = service;
-	t->node_id = node;
+	t->service_id = service_id;
+	t->node_id = node_id;
 	return t;
 }
 
@@ -57,7 +57,7 @@ static struct store *store_with_service(uint64_t id, const char *name)
 	struct store *s = store_new();
 	struct store_tx *tx = store_tx_new(s, 1000);
 
-	next_index = 0;
+	last_index = 0;
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(id, name));
 	assert_int_equal(commit(s, tx), 0);
 	return s;
@@ -97,7 +97,7 @@ static void the_second_of_two_conflicting_edits_fails_completely(void **state)
 	store_free(s);
 }
 
-static void names_are_unique_but_can_move_in_one_command(void **state)
+static void names_are_unique_but_can_be_reused_in_the_same_transaction(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct store_tx *tx = store_tx_new(s, 1);
@@ -145,20 +145,22 @@ static void references_resolve_by_id_then_name_then_prefix(void **state)
 
 static void a_prefix_matches_its_highest_id_and_a_full_id_wins_over_a_name(void **state)
 {
-	enum { LAST = 2 * 36 - 1 }; /* 000000000001z */
-	struct store *s = store_with_service(LAST, "web");
+	enum { HIGHEST_ID = 2 * 36 - 1 }; /* 000000000001z, the highest ID with the prefix below */
+	struct store *s = store_with_service(HIGHEST_ID, "web");
 	struct store_tx *tx = store_tx_new(s, 1);
 	const struct store_head *head;
 
 	(void)state;
 	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &head, NULL), 0);
-	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(LAST - 1, sw_id(LAST).s));
-	store_tx_create(tx, PB__KIND__KIND_TASK, new_task(LAST, LAST, 0));
+	store_tx_create(tx, PB__KIND__KIND_SERVICE,
+			new_service(HIGHEST_ID - 1, sw_id(HIGHEST_ID).s));
+	store_tx_create(tx, PB__KIND__KIND_TASK, new_task(HIGHEST_ID, HIGHEST_ID, 0));
 	assert_int_equal(commit(s, tx), 0);
 	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, "000000000001", &head, NULL),
 			 SW_EINVAL);
-	assert_int_equal(store_find_ref(s, PB__KIND__KIND_SERVICE, sw_id(LAST).s, &head, NULL), 0);
-	assert_int_equal(head->id, LAST);
+	assert_int_equal(
+		store_find_ref(s, PB__KIND__KIND_SERVICE, sw_id(HIGHEST_ID).s, &head, NULL), 0);
+	assert_int_equal(head->id, HIGHEST_ID);
 	/* Tasks have no names. */
 	assert_int_equal(store_find_ref(s, PB__KIND__KIND_TASK, "000000000001", &head, NULL), 0);
 	store_free(s);
@@ -207,13 +209,15 @@ static void tasks_are_found_by_service_and_node(void **state)
 	store_free(s);
 }
 
-static size_t save_snapshot(struct store *s, uint8_t *buf, size_t cap, size_t step)
+/* Writes a snapshot to `buf`, at most `chunk_size` bytes at a time. Returns its size. */
+static size_t save_snapshot(struct store *s, uint8_t *buf, size_t cap, size_t chunk_size)
 {
 	struct store_snapshot *snap = store_snapshot_begin(s);
-	size_t n = 0, got;
+	size_t n = 0, len;
 
-	while ((got = store_snapshot_next(snap, buf + n, step < cap - n ? step : cap - n)) > 0)
-		n += got;
+	while ((len = store_snapshot_next(snap, buf + n,
+					  chunk_size < cap - n ? chunk_size : cap - n)) > 0)
+		n += len;
 	store_snapshot_end(snap);
 	return n;
 }
@@ -222,7 +226,7 @@ static void a_snapshot_survives_a_round_trip(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *restored = store_new();
 	struct store_tx *tx = store_tx_new(s, 1);
-	static uint8_t a[100000], b[100000];
+	static uint8_t saved[100000], saved_again[100000];
 	struct sw_error err = {0};
 	size_t n;
 
@@ -230,19 +234,19 @@ static void a_snapshot_survives_a_round_trip(void **state)
 	for (uint64_t i = 1; i <= 300; i++)
 		store_tx_create(tx, PB__KIND__KIND_TASK, new_task(i, 7, i));
 	assert_int_equal(commit(s, tx), 0);
-	n = save_snapshot(s, a, sizeof a, 7);
-	assert_int_equal(store_restore(restored, a, n, &err), 0);
+	n = save_snapshot(s, saved, sizeof saved, 7);
+	assert_int_equal(store_restore(restored, saved, n, &err), 0);
 	assert_int_equal(store_index(restored), store_index(s));
 	assert_true(store_digest(restored) == store_digest(s));
-	assert_int_equal(save_snapshot(restored, b, sizeof b, 4096), n);
-	assert_memory_equal(a, b, n);
+	assert_int_equal(save_snapshot(restored, saved_again, sizeof saved_again, 4096), n);
+	assert_memory_equal(saved, saved_again, n);
 
-	assert_int_equal(store_restore(restored, a, n - 1, &err), SW_ECORRUPT);
+	assert_int_equal(store_restore(restored, saved, n - 1, &err), SW_ECORRUPT);
 	assert_int_equal(store_count(restored, PB__KIND__KIND_TASK), 0);
 	for (size_t i = 0; i < n; i += 97) {
-		a[i] ^= 0x40;
-		(void)!store_restore(restored, a, n, &err); /* may fail, but must not crash */
-		a[i] ^= 0x40;
+		saved[i] ^= 0x40;
+		(void)!store_restore(restored, saved, n, &err); /* may fail, but must not crash */
+		saved[i] ^= 0x40;
 	}
 	store_free(s);
 	store_free(restored);
@@ -256,7 +260,7 @@ static void a_snapshot_contains_every_kind_of_object(void **state)
 	struct sw_error err = {0};
 
 	(void)state;
-	next_index = 0;
+	last_index = 0;
 	for (int k = 1; k < STORE_KIND_NR; k++) {
 		const ProtobufCMessageDescriptor *d = store_kinds[k].descriptor;
 		struct store_head *head = sw_alloc(d->sizeof_message);
@@ -282,41 +286,42 @@ static void a_snapshot_contains_every_kind_of_object(void **state)
 	store_free(restored);
 }
 
-struct seen {
+struct change_counts {
 	int creates, updates, removes;
 };
 
 static void watcher_on_change(void *arg, const struct store_change *c, uint64_t index)
 {
-	struct seen *seen = arg;
+	struct change_counts *counts = arg;
 
 	(void)index;
-	seen->creates += c->old == NULL;
-	seen->removes += c->new == NULL;
-	seen->updates += c->old != NULL && c->new != NULL;
+	counts->creates += c->old == NULL;
+	counts->removes += c->new == NULL;
+	counts->updates += c->old != NULL && c->new != NULL;
 }
 
 static void watchers_see_the_old_and_the_new_object(void **state)
 {
 	struct store *s = store_with_service(7, "web");
-	struct seen seen = {0};
-	struct store_watcher w = {.on_change = watcher_on_change, .arg = &seen}, silent = {0};
+	struct change_counts counts = {0};
+	struct store_watcher w = {.on_change = watcher_on_change, .arg = &counts},
+			     no_callbacks = {0};
 	struct store_tx *tx = store_tx_new(s, 1);
 
 	(void)state;
 	store_watch(s, &w);
-	store_watch(s, &silent);
+	store_watch(s, &no_callbacks);
 	store_tx_edit(tx, PB__KIND__KIND_SERVICE, 7);
 	store_tx_create(tx, PB__KIND__KIND_SERVICE, new_service(8, "b"));
 	assert_int_equal(commit(s, tx), 0);
 	tx = store_tx_new(s, 1);
 	store_tx_remove(tx, PB__KIND__KIND_SERVICE, 8);
 	assert_int_equal(commit(s, tx), 0);
-	assert_int_equal(seen.creates, 1);
-	assert_int_equal(seen.updates, 1);
-	assert_int_equal(seen.removes, 1);
+	assert_int_equal(counts.creates, 1);
+	assert_int_equal(counts.updates, 1);
+	assert_int_equal(counts.removes, 1);
 	store_unwatch(s, &w);
-	store_unwatch(s, &silent);
+	store_unwatch(s, &no_callbacks);
 	store_free(s);
 }
 
@@ -330,18 +335,18 @@ static void watchers_are_notified_of_a_restored_snapshot(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *restored = store_new();
 	int resets = 0;
-	struct store_watcher w = {.on_reset = watcher_on_reset, .arg = &resets}, silent = {0};
+	struct store_watcher w = {.on_reset = watcher_on_reset, .arg = &resets}, no_callbacks = {0};
 	struct sw_error err = {0};
 	uint8_t buf[4096];
 
 	(void)state;
 	store_watch(restored, &w);
-	store_watch(restored, &silent);
+	store_watch(restored, &no_callbacks);
 	assert_int_equal(store_restore(restored, buf, save_snapshot(s, buf, sizeof buf, 512), &err),
 			 0);
 	assert_int_equal(resets, 1);
 	store_unwatch(restored, &w);
-	store_unwatch(restored, &silent);
+	store_unwatch(restored, &no_callbacks);
 	store_free(s);
 	store_free(restored);
 }
@@ -372,7 +377,7 @@ static int apply_row(struct store *s, Pb__Kind kind, uint64_t id, const char *ob
 	c.n_rows = 1;
 	c.rows = rows;
 	n = msg_pack(&c.base, &packed);
-	return store_apply(s, ++next_index, packed, n, NULL);
+	return store_apply(s, ++last_index, packed, n, NULL);
 }
 
 static void a_row_needs_a_kind_an_id_and_a_valid_object(void **state)
@@ -386,7 +391,7 @@ static void a_row_needs_a_kind_an_id_and_a_valid_object(void **state)
 	assert_int_equal(apply_row(s, PB__KIND__KIND_TASK, 9, "\xff"), SW_ECORRUPT);
 	assert_int_equal(apply_row(s, PB__KIND__KIND_TASK, 9, object), 0);
 	assert_int_equal(store_task(s, 9)->id, 9);
-	assert_int_equal(store_task(s, 9)->version, next_index);
+	assert_int_equal(store_task(s, 9)->version, last_index);
 	store_free(s);
 }
 
@@ -410,6 +415,7 @@ static void restoring_data_that_is_not_a_snapshot_leaves_the_state_alone(void **
 
 static void a_snapshot_with_an_invalid_row_is_damaged(void **state)
 {
+	/* Each frame is a 4-byte length and a row: empty, undecodable, or of an unknown kind. */
 	static const uint8_t frames[][6] = {
 		{0}, {1, 0, 0, 0, 0xff}, {2, 0, 0, 0, 8, STORE_KIND_NR}};
 	struct store *s = store_with_service(7, "web");
@@ -462,7 +468,7 @@ static void fields_of_a_newer_release_survive_an_edit(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	assert_int_equal(store_apply(s, ++next_index, packed, n, NULL), 0);
+	assert_int_equal(store_apply(s, ++last_index, packed, n, NULL), 0);
 	free(packed);
 	tx = store_tx_new(s, 2000);
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, 9))->spec->replicas = 3;
@@ -475,7 +481,7 @@ static void fields_of_a_newer_release_survive_an_edit(void **state)
 	store_free(s);
 }
 
-/* If this manager skipped the entry, its state would differ from the others'. */
+/* If this manager skipped the log entry, its state would differ from that of the other managers. */
 static void an_object_of_an_unknown_kind_stops_the_manager(void **state)
 {
 	struct store *s = store_with_service(7, "web");
@@ -484,13 +490,13 @@ static void an_object_of_an_unknown_kind_stops_the_manager(void **state)
 	size_t n = pack_row_with_unknown_field(&packed, STORE_KIND_NR);
 
 	(void)state;
-	assert_int_equal(store_apply(s, ++next_index, packed, n, &err), SW_EUNSUPP);
+	assert_int_equal(store_apply(s, ++last_index, packed, n, &err), SW_EUNSUPP);
 	assert_non_null(strstr(err.msg, "upgrade this manager"));
 	free(packed);
 	store_free(s);
 }
 
-static size_t pack_level(uint32_t level, uint8_t **ret)
+static size_t pack_command_with_level(uint32_t level, uint8_t **ret)
 {
 	Pb__Command c = PB__COMMAND__INIT;
 
@@ -503,18 +509,18 @@ static void an_entry_of_a_later_release_names_that_release(void **state)
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
 	uint8_t *packed;
-	size_t n = pack_level(LEVEL(3, 4), &packed);
+	size_t n = pack_command_with_level(LEVEL(3, 4), &packed);
 
 	(void)state;
-	assert_int_equal(store_apply(s, ++next_index, packed, n, &err), SW_EUNSUPP);
+	assert_int_equal(store_apply(s, ++last_index, packed, n, &err), SW_EUNSUPP);
 	assert_string_equal(err.msg, "entry 2 needs release 3.4: upgrade this manager");
 	store_set_supported_level(s, LEVEL(3, 4));
-	assert_int_equal(store_apply(s, ++next_index, packed, n, &err), 0);
+	assert_int_equal(store_apply(s, ++last_index, packed, n, &err), 0);
 	free(packed);
 	store_free(s);
 }
 
-static void set_level(struct store *s, uint32_t level)
+static void create_cluster(struct store *s, uint32_t level)
 {
 	struct store_tx *tx = store_tx_new(s, 1000);
 	Pb__Cluster *c = sw_new(Pb__Cluster);
@@ -527,12 +533,12 @@ static void set_level(struct store *s, uint32_t level)
 }
 
 /*
- * A manager that was down while the level rose learns the new level from the log or from a
- * snapshot.
+ * A manager that was down while the cluster's level was raised learns the new level from the log or
+ * from a snapshot.
  */
-static void a_manager_below_the_level_stops(void **state)
+static void a_manager_below_the_cluster_level_stops(void **state)
 {
-	struct store *s = store_with_service(7, "web"), *old = store_new();
+	struct store *s = store_with_service(7, "web"), *outdated = store_new();
 	static uint8_t buf[4096];
 	struct store_snapshot *snap;
 	struct store_tx *tx;
@@ -541,34 +547,34 @@ static void a_manager_below_the_level_stops(void **state)
 
 	(void)state;
 	store_set_supported_level(s, LEVEL(3, 4));
-	set_level(s, LEVEL(3, 4));
+	create_cluster(s, LEVEL(3, 4));
 	snap = store_snapshot_begin(s);
 	n = store_snapshot_next(snap, buf, sizeof buf);
 	store_snapshot_end(snap);
-	assert_int_equal(store_restore(old, buf, n, &err), SW_EUNSUPP);
+	assert_int_equal(store_restore(outdated, buf, n, &err), SW_EUNSUPP);
 	assert_string_equal(err.msg, "the cluster's state needs release 3.4: upgrade this manager");
-	tx = store_tx_new(old, 1000);
+	tx = store_tx_new(outdated, 1000);
 	Pb__Cluster *c = sw_new(Pb__Cluster);
 	pb__cluster__init(c);
 	c->id = 1;
 	c->level = LEVEL(3, 4);
 	store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
-	assert_int_equal(commit(old, tx), SW_EUNSUPP);
-	store_free(old);
+	assert_int_equal(commit(outdated, tx), SW_EUNSUPP);
+	store_free(outdated);
 	store_free(s);
 }
 
-static void stores_are_compared_at_the_same_entry(void **state)
+static void digests_are_compared_at_the_same_index(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	uint64_t old_digest = store_digest(s);
 
 	(void)state;
-	set_level(s, LEVEL_FIRST);
+	create_cluster(s, LEVEL_FIRST);
 	assert_false(store_digest_differs(s, 1, old_digest));
 	assert_true(store_digest_differs(s, 1, old_digest + 1));
 	assert_true(store_digest_differs(s, 2, old_digest));
-	assert_false(store_digest_differs(s, 3, old_digest)); /* not known yet */
+	assert_false(store_digest_differs(s, 3, old_digest)); /* index 3 has not been applied */
 	assert_false(store_digest_differs(s, 0, old_digest));
 	store_free(s);
 }
@@ -585,12 +591,12 @@ static void a_revocation_makes_managers_check_their_peers_again(void **state)
 static void an_edit_conflicts_with_a_removal_in_either_order(void **state)
 {
 	(void)state;
-	for (int removal = 0; removal < 2; removal++) {
+	for (int removal_index = 0; removal_index < 2; removal_index++) {
 		struct store *s = store_with_service(7, "web");
 		struct store_tx *tx[] = {store_tx_new(s, 1), store_tx_new(s, 1)};
 
-		store_tx_remove(tx[removal], PB__KIND__KIND_SERVICE, 7);
-		store_tx_edit(tx[!removal], PB__KIND__KIND_SERVICE, 7);
+		store_tx_remove(tx[removal_index], PB__KIND__KIND_SERVICE, 7);
+		store_tx_edit(tx[!removal_index], PB__KIND__KIND_SERVICE, 7);
 		assert_int_equal(commit(s, tx[0]), 0);
 		assert_int_equal(commit(s, tx[1]), SW_ECONFLICT);
 		store_free(s);
@@ -625,27 +631,28 @@ static void a_name_is_not_freed_by_an_edit_that_keeps_it(void **state)
 
 static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 {
-	struct store *to = store_with_service(8, "old"), *from = store_with_service(7, "web");
-	struct store_snapshot *snapshot = store_snapshot_begin(from);
+	struct store *target = store_with_service(8, "old"), *source = store_with_service(7, "web");
+	struct store_snapshot *snapshot = store_snapshot_begin(source);
 	uint8_t data[256] = {0}, *row;
 	size_t n = store_snapshot_next(snapshot, data, sizeof data);
 
 	(void)state;
 	store_snapshot_end(snapshot);
-	assert_int_equal(store_restore(to, data, n, NULL), 0);
-	assert_null(store_find_name(to, PB__KIND__KIND_SERVICE, "old"));
-	assert_false(store_digest_differs(to, 1, store_digest(from)));
+	assert_int_equal(store_restore(target, data, n, NULL), 0);
+	assert_null(store_find_name(target, PB__KIND__KIND_SERVICE, "old"));
+	assert_false(store_digest_differs(target, 1, store_digest(source)));
 	for (size_t size = 0; size <= n + 1; size++) {
-		assert_int_equal(store_restore(to, data, size, NULL), size == n ? 0 : SW_ECORRUPT);
-		assert_true(size != n || store_index(to) == 1);
+		assert_int_equal(store_restore(target, data, size, NULL),
+				 size == n ? 0 : SW_ECORRUPT);
+		assert_true(size != n || store_index(target) == 1);
 	}
-	assert_int_equal(store_count(to, PB__KIND__KIND_SERVICE), 0);
-	/* Only the digest reveals that a row's ID has changed. */
+	assert_int_equal(store_count(target, PB__KIND__KIND_SERVICE), 0);
+	/* Changes the row's ID from 7 to 9, which only the digest can reveal. */
 	row = memmem(data, n, "\7\0\0\0\0\0\0", 8);
 	*row = 9;
-	assert_int_equal(store_restore(to, data, n, NULL), SW_ECORRUPT);
-	store_free(from);
-	store_free(to);
+	assert_int_equal(store_restore(target, data, n, NULL), SW_ECORRUPT);
+	store_free(source);
+	store_free(target);
 }
 
 static void a_restore_frees_a_name_even_if_its_object_is_still_referenced(void **state)
@@ -669,7 +676,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(objects_have_a_version_and_timestamps),
 		cmocka_unit_test(the_second_of_two_conflicting_edits_fails_completely),
-		cmocka_unit_test(names_are_unique_but_can_move_in_one_command),
+		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
 		cmocka_unit_test(references_resolve_by_id_then_name_then_prefix),
 		cmocka_unit_test(a_prefix_matches_its_highest_id_and_a_full_id_wins_over_a_name),
 		cmocka_unit_test(a_name_is_not_freed_by_removing_another_kind_with_the_same_id),
@@ -685,8 +692,8 @@ int main(void)
 		cmocka_unit_test(fields_of_a_newer_release_survive_an_edit),
 		cmocka_unit_test(an_object_of_an_unknown_kind_stops_the_manager),
 		cmocka_unit_test(an_entry_of_a_later_release_names_that_release),
-		cmocka_unit_test(a_manager_below_the_level_stops),
-		cmocka_unit_test(stores_are_compared_at_the_same_entry),
+		cmocka_unit_test(a_manager_below_the_cluster_level_stops),
+		cmocka_unit_test(digests_are_compared_at_the_same_index),
 		cmocka_unit_test(a_revocation_makes_managers_check_their_peers_again),
 		cmocka_unit_test(an_edit_conflicts_with_a_removal_in_either_order),
 		cmocka_unit_test(an_object_that_is_created_and_removed_leaves_no_row),
