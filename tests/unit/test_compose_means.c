@@ -1,5 +1,5 @@
 // links: compose
-// with: lib/compose_world.c
+// with: lib/compose_fixture.c
 /*
  * Files for `docker compose` are interpreted as Compose interprets them; files with version "3.x"
  * follow the rules of Docker's stacks.
@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "base/mem.h"
 #include "base/str.h"
-#include "tests/lib/compose_world.h"
+#include "tests/lib/compose_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -28,7 +28,7 @@ static void dotenv_supplies_variables(void **state)
 	static const char *const variables[] = {"HOST", "shell", NULL};
 	static const char *const dotenv_disabled[] = {"COMPOSE_DISABLE_ENV_FILE", "1", "TAG", "9",
 						      NULL};
-	struct world w = {.files = files, .shell = variables};
+	struct fixture w = {.files = files, .shell = variables};
 	struct compose_result r;
 
 	(void)state;
@@ -68,7 +68,7 @@ static void the_project_name_becomes_the_stack_name(void **state)
 
 	(void)state;
 	assert_int_equal(
-		world_load(&(struct world){.files = files, .shell = variables}, "a.yml", NULL, &r),
+		world_load(&(struct fixture){.files = files, .shell = variables}, "a.yml", NULL, &r),
 		0);
 	assert_string_equal(world_container(&r, "a")->user, "s");
 	compose_result_fini(&r);
@@ -92,7 +92,7 @@ static void files_are_found_as_compose_finds_them(void **state)
 		NULL};
 	static const char *const variables[] = {"COMPOSE_FILE", "x/one.yaml:compose.override.yml",
 						"TAG", "1", NULL};
-	struct world w = {.files = files};
+	struct fixture w = {.files = files};
 	struct compose_result r;
 
 	(void)state;
@@ -120,7 +120,7 @@ static void compose_file_can_be_set_in_dotenv(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct world){.files = files}, NULL, NULL, &r), 0);
+	assert_int_equal(world_load(&(struct fixture){.files = files}, NULL, NULL, &r), 0);
 	assert_string_equal(world_container(&r, "a")->image, "x:3");
 	assert_string_equal(world_container(&r, "a")->user, "two");
 	compose_result_fini(&r);
@@ -131,7 +131,7 @@ static void a_missing_file_is_reported(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct world){0}, NULL, NULL, &r), SW_EINVAL);
+	assert_int_equal(world_load(&(struct fixture){0}, NULL, NULL, &r), SW_EINVAL);
 	assert_non_null(strstr(r.diagnostics, "name a stack file with -c"));
 	compose_result_fini(&r);
 }
@@ -183,7 +183,7 @@ static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct compose_result r;
 
-		assert_int_equal(world_load(&(struct world){.files = files}, rows[i].first,
+		assert_int_equal(world_load(&(struct fixture){.files = files}, rows[i].first,
 					    rows[i].second, &r),
 				 0);
 		assert_int_equal(world_service(&r, "a")->n_ports, rows[i].n_ports);
@@ -207,13 +207,13 @@ static void environment_overrides_every_env_file(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct world){.files = files, .shell = variables}, "a.yml",
+	assert_int_equal(world_load(&(struct fixture){.files = files, .shell = variables}, "a.yml",
 				    "b.yml", &r),
 			 0);
 	c = world_container(&r, "a");
 	world_assert_list(c->env, c->n_env, "A=own,B=2,C=own,D=own2,E=");
 	compose_result_fini(&r);
-	assert_int_equal(world_load(&(struct world){.files = files, .shell = variables}, "old.yml",
+	assert_int_equal(world_load(&(struct fixture){.files = files, .shell = variables}, "old.yml",
 				    "b.yml", &r),
 			 0);
 	c = world_container(&r, "a");
@@ -235,7 +235,7 @@ static void an_env_file_may_have_any_line_endings(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct world){.files = files}, "a.yml", NULL, &r), 0);
+	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), 0);
 	c = world_container(&r, "a");
 	world_assert_list(c->env, c->n_env, "A=1,B='2',C=3,D=4");
 	compose_result_fini(&r);

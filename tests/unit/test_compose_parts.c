@@ -1,5 +1,5 @@
 // links: compose
-// with: lib/compose_world.c
+// with: lib/compose_fixture.c
 /*
  * The `include`, `extends` and `profiles` keys of stack files, and the limits that stop an
  * untrusted file from making the loader run forever. The files are in an in-memory folder, /w.
@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/yaml.h"
-#include "tests/lib/compose_world.h"
+#include "tests/lib/compose_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -51,7 +51,7 @@ static void an_included_project_has_its_own_folder_and_variables(void **state)
 		"services: {d: {image: 'd:${TAG:-none}'}}",
 		NULL};
 	static const char *const shell_variables[] = {"TAG", "shell", NULL};
-	struct world w = {.files = files};
+	struct fixture w = {.files = files};
 	const Pb__ContainerSpec *c;
 	struct compose_result r;
 
@@ -94,7 +94,7 @@ static void the_including_file_takes_precedence(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct world){.files = files}, "a.yml", "b.yml", &r), 0);
+	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", "b.yml", &r), 0);
 	c = world_container(&r, "b");
 	assert_string_equal(c->user, "a");
 	assert_string_equal(c->hostname, "later");
@@ -121,7 +121,7 @@ static void a_file_that_is_included_twice_counts_once(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct world){.files = files}, "a.yml", NULL, &r), 0);
+	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), 0);
 	assert_int_equal(world_service(&r, "d")->task->placement->n_spread, 1);
 	compose_result_fini(&r);
 }
@@ -151,7 +151,7 @@ static void a_base_file_uses_its_own_folder_but_not_its_own_variables(void **sta
 	struct compose_result r;
 
 	(void)state;
-	if (world_load(&(struct world){.files = files}, "a.yml", NULL, &r) != 0)
+	if (world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r) != 0)
 		fail_msg("%s", r.diagnostics);
 	c = world_container(&r, "a");
 	assert_string_equal(c->image, "b:outer");
@@ -177,12 +177,12 @@ static void a_service_of_an_included_file_can_be_extended(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct world){.files = files, .profiles = all_profiles},
+	assert_int_equal(world_load(&(struct fixture){.files = files, .profiles = all_profiles},
 				    "a.yml", NULL, &r),
 			 0);
 	assert_string_equal(world_container(&r, "a")->image, "x:latest");
 	compose_result_fini(&r);
-	assert_int_equal(world_load(&(struct world){.files = files}, "a.yml", NULL, &r), 0);
+	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), 0);
 	assert_int_equal(r.spec->n_services, 0); /* profiles are inherited, too */
 	compose_result_fini(&r);
 }
@@ -204,7 +204,7 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 				 *const tools_and_all[] = {"tools", "all", NULL},
 				 *const shell[] = {"COMPOSE_PROFILES", " all , tools", NULL};
 	const struct {
-		struct world w;
+		struct fixture w;
 		/* expected: the number of services in the stack, and of web's dependencies */
 		size_t n_services, n_dependencies;
 	} rows[] = {
@@ -226,12 +226,12 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 		compose_result_fini(&r);
 	}
 	assert_int_equal(
-		world_load(&(struct world){.files = files, .profiles = tools}, "a.yml", NULL, &r),
+		world_load(&(struct fixture){.files = files, .profiles = tools}, "a.yml", NULL, &r),
 		SW_EINVAL);
 	assert_int_equal(r.n_errors, 1);
 	compose_result_fini(&r);
 	world_expect_refused(
-		&(struct world){.files = files, .profiles = tools},
+		&(struct fixture){.files = files, .profiles = tools},
 		"a.yml:4:52: services.tool.depends_on.db: db belongs to profile data, which is not "
 		"active: add --profile data, or write required: false");
 }
@@ -283,7 +283,7 @@ static void every_refusal_names_the_position_and_the_reason(void **state)
 					     "bad.env",  "A=1\nB C\n",
 					     NULL};
 
-		world_expect_refused(&(struct world){.files = files}, rows[i][1]);
+		world_expect_refused(&(struct fixture){.files = files}, rows[i][1]);
 	}
 }
 
@@ -312,7 +312,7 @@ static void expect_chain_refused(const char *top_text, const char *fmt, int n, c
 	sw_autofree char *last_name = sw_asprintf("%d.yml", n);
 
 	list = sw_strv_add(sw_strv_add(list, last_name), "services: {}");
-	if (world_load(&(struct world){.files = (const char *const *)list}, "a.yml", NULL, &r) ==
+	if (world_load(&(struct fixture){.files = (const char *const *)list}, "a.yml", NULL, &r) ==
 		    0 ||
 	    strstr(r.diagnostics, message) == NULL)
 		fail_msg("%s\nexpected %s\ngot %.1000s", fmt, message, r.diagnostics);
@@ -336,7 +336,7 @@ static void expect_one_error(const char *const *files, const char *message)
 {
 	struct compose_result r;
 
-	assert_int_equal(world_load(&(struct world){.files = files}, "a.yml", NULL, &r), SW_EINVAL);
+	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), SW_EINVAL);
 	if (r.n_errors != 1 || strstr(r.diagnostics, message) == NULL)
 		fail_msg("expected only %s\ngot %.1000s", message, r.diagnostics);
 	compose_result_fini(&r);
@@ -416,9 +416,9 @@ static void include_and_extends_are_bounded(void **state)
 	expect_chain_refused("services: {a: {extends: {file: 0.yml, service: a}}}\n",
 			     "services: {a: {extends: {file: #.yml, service: a}}}\n", 200,
 			     "98.yml:1:49: extends more than 100 services in a row");
-	world_expect_refused(&(struct world){.files = many_includes}, "many.yml:");
-	world_expect_refused(&(struct world){.files = many_extends}, "a.yml:");
-	world_expect_refused(&(struct world){.files = long_lists},
+	world_expect_refused(&(struct fixture){.files = many_includes}, "many.yml:");
+	world_expect_refused(&(struct fixture){.files = many_extends}, "a.yml:");
+	world_expect_refused(&(struct fixture){.files = long_lists},
 			     "b.yml:5:7: the files are too large to be merged");
 }
 

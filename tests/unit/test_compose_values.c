@@ -1,8 +1,8 @@
 // links: compose
-// with: lib/compose_world.c
+// with: lib/compose_fixture.c
 /* Validation of values in stack files: each valid value is paired with a similar invalid one. */
 #include "base/mem.h"
-#include "tests/lib/compose_world.h"
+#include "tests/lib/compose_fixture.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,7 +16,7 @@ static bool is_accepted(const char *prefix, const char *line)
 {
 	sw_autofree char *text = sw_asprintf(
 		"services:\n  db: {image: a}\n  web:\n    image: a\n%s%s\n", prefix, line);
-	const struct world w = {(const char *[]){"a.yml", text, NULL},
+	const struct fixture w = {(const char *[]){"a.yml", text, NULL},
 				(const char *[]){"SET", "1", NULL}};
 	struct compose_result r;
 	int rc = world_load(&w, "a.yml", NULL, &r);
@@ -85,7 +85,7 @@ static void a_config_has_exactly_one_source(void **state)
 /* A file with a `version` key follows the rules of `docker stack deploy`. */
 static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **state)
 {
-	const struct world w = {
+	const struct fixture w = {
 		(const char *[]){"a.yml",
 				 "version: '3.9'\nservices: {web: {image: a, env_file: vars}}",
 				 "vars", "\357\273\277A=2\n # comment\nSET\nUNSET\n", NULL},

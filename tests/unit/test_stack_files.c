@@ -1,5 +1,5 @@
 // links: compose
-// with: lib/compose_world.c lib/msg_text.c lib/transcript.c
+// with: lib/compose_fixture.c lib/msg_text.c lib/transcript.c
 /*
  * How stack files are converted to specs. In the transcripts in data/stack_files
  * (lib/transcript.h), "load TEXT" loads a file, and "service TEXT" loads a file with a single
@@ -11,7 +11,7 @@
 #include "base/str.h"
 #include "cli/compose/spec.h"
 #include "proto/msg.h"
-#include "tests/lib/compose_world.h"
+#include "tests/lib/compose_fixture.h"
 #include "tests/lib/msg_text.h"
 #include "tests/lib/transcript.h"
 
@@ -124,7 +124,7 @@ static void run_line(struct transcript *t, const char *line)
 		add_file("b.yml", second_file + strlen(" + "), sw_streq(verb, "service"));
 	}
 	add_file("a.yml", text, sw_streq(verb, "service"));
-	if (world_load(&(struct world){(const char *const *)files, variables}, "a.yml",
+	if (world_load(&(struct fixture){(const char *const *)files, variables}, "a.yml",
 		       second_file != NULL ? "b.yml" : NULL, &result) == 0)
 		print_stack(result.spec, &out);
 	for (size_t i = 0; i < result.n_builds; i++)

@@ -6,19 +6,19 @@
 
 #include "cli/compose/compose.h"
 
-struct world {
+struct fixture {
 	const char *const *files;    /* alternating names and contents; NULL-terminated */
 	const char *const *shell;    /* alternating variable names and values; NULL-terminated */
 	const char *const *profiles; /* values of --profile; NULL-terminated */
 };
 
 /** Loads the named files, or the default ones if both are NULL. The stack is named "s". */
-int world_load(const struct world *w, const char *first, const char *second,
+int world_load(const struct fixture *w, const char *first, const char *second,
 	       struct compose_result *ret);
 /** Loads `text` as the only file, a.yml. The test fails if it is refused. */
 void world_load_text(const char *text, struct compose_result *ret);
 /** Loads a.yml, which must be refused with a message that begins with `message`. */
-void world_expect_refused(const struct world *w, const char *message);
+void world_expect_refused(const struct fixture *w, const char *message);
 /** The same, with `text` as the only file. */
 void world_expect_text_refused(const char *text, const char *message);
 

@@ -1,4 +1,4 @@
-#include "tests/lib/compose_world.h"
+#include "tests/lib/compose_fixture.h"
 
 #include "base/error.h"
 #include "base/mem.h"
@@ -22,14 +22,14 @@ static const char *find_value(const char *const *list, const char *name)
 
 static const char *shell_getenv(void *arg, const char *name)
 {
-	return find_value(((const struct world *)arg)->shell, name);
+	return find_value(((const struct fixture *)arg)->shell, name);
 }
 
 static int read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
 {
 	const char *name = sw_skip_prefix(path, "/w/");
-	const char *text = find_value(((const struct world *)arg)->files, name ? name : path);
+	const char *text = find_value(((const struct fixture *)arg)->files, name ? name : path);
 
 	if (text == NULL)
 		return sw_fail(err, SW_ENOTFOUND, "open %s: no such file or directory", path);
@@ -40,7 +40,7 @@ static int read_file(void *arg, const char *path, size_t max, char **ret, size_t
 	return 0;
 }
 
-int world_load(const struct world *w, const char *first, const char *second,
+int world_load(const struct fixture *w, const char *first, const char *second,
 	       struct compose_result *ret)
 {
 	const char *names[] = {first, second};
@@ -63,11 +63,11 @@ void world_load_text(const char *text, struct compose_result *ret)
 {
 	const char *const files[] = {"a.yml", text, NULL};
 
-	if (world_load(&(struct world){.files = files}, "a.yml", NULL, ret) != 0)
+	if (world_load(&(struct fixture){.files = files}, "a.yml", NULL, ret) != 0)
 		fail_msg("%s\n%s", text, ret->diagnostics);
 }
 
-void world_expect_refused(const struct world *w, const char *message)
+void world_expect_refused(const struct fixture *w, const char *message)
 {
 	struct compose_result r;
 
@@ -81,7 +81,7 @@ void world_expect_text_refused(const char *text, const char *message)
 {
 	const char *const files[] = {"a.yml", text, NULL};
 
-	world_expect_refused(&(struct world){.files = files}, message);
+	world_expect_refused(&(struct fixture){.files = files}, message);
 }
 
 const Pb__ServiceSpec *world_service(const struct compose_result *r, const char *key)
