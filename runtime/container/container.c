@@ -402,7 +402,7 @@ static void adopt_container(struct rt *rt, const char *id)
 	if (c->record.image_id != NULL)
 		img_store_pin(rt->images, c->record.image_id);
 	for (volume = c->record.volumes; volume != NULL && *volume != NULL; volume++)
-		vol_hold(rt->volumes, *volume, id);
+		vol_mark_used(rt->volumes, *volume, id);
 	/*
 	 * The shim holds this lock while it runs, so a free lock means that it has exited.
 	 */
@@ -428,7 +428,7 @@ static void hold_anonymous_volumes(struct rt *rt, char *const *volumes)
 		sw_autofree char *id = vol_anonymous_user(*volumes);
 
 		if (id != NULL && rt_find(rt, id) != NULL)
-			vol_hold(rt->volumes, *volumes, id);
+			vol_mark_used(rt->volumes, *volumes, id);
 	}
 }
 

@@ -203,7 +203,7 @@ static int populate_volume(const struct rt_prepare_args *p, const char *overlay,
 
 		snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", fd);
 		if (fd >= 0)
-			rc = vol_fill(volume_path, fd_path, err);
+			rc = vol_populate(volume_path, fd_path, err);
 	}
 	umount2(merged, MNT_DETACH);
 	return rc;

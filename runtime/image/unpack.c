@@ -79,7 +79,7 @@ static int read_child_answer(const struct img_unpack *u, struct sw_error *err)
 	if (*msg == TAR_DONE)
 		return 0;
 	if (n > 0)
-		return sw_fail(err, *msg == TAR_FULL ? SW_EFULL : SW_ECORRUPT, "unpack: %s",
+		return sw_fail(err, *msg == TAR_DISK_FULL ? SW_EFULL : SW_ECORRUPT, "unpack: %s",
 			       msg + 1);
 	return report_child_death(u, err);
 }
@@ -116,9 +116,9 @@ static int child_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	if (u->split != NULL)
 		img_split_add(u->split, p, n);
 	u->plain_bytes += n;
-	if (u->plain_bytes > u->limits.bytes)
+	if (u->plain_bytes > u->limits.max_bytes)
 		return sw_fail(err, SW_ETOOBIG, "unpack: more than %llu bytes when decompressed",
-			       (unsigned long long)u->limits.bytes);
+			       (unsigned long long)u->limits.max_bytes);
 	return send_all(u, p, n, err);
 }
 
@@ -126,8 +126,8 @@ static struct tar_limits limits_with_defaults(const struct tar_limits *requested
 {
 	struct tar_limits limits = requested != NULL ? *requested : (struct tar_limits){0};
 
-	limits.bytes = limits.bytes != 0 ? limits.bytes : 64ull << 30;
-	limits.entries = limits.entries != 0 ? limits.entries : 4u << 20;
+	limits.max_bytes = limits.max_bytes != 0 ? limits.max_bytes : 64ull << 30;
+	limits.max_entries = limits.max_entries != 0 ? limits.max_entries : 4u << 20;
 	limits.stall_ms = limits.stall_ms != 0 ? limits.stall_ms : STALL_MS;
 	return limits;
 }
@@ -147,8 +147,8 @@ static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode
 		return sw_fail_sys(err, errno, "socketpair for the unpacker");
 	setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
 	snprintf(mode_text, sizeof mode_text, "%u", (unsigned)mode % TAR_MODES);
-	snprintf(bytes, sizeof bytes, "%llu", (unsigned long long)u->limits.bytes);
-	snprintf(entries, sizeof entries, "%llu", (unsigned long long)u->limits.entries);
+	snprintf(bytes, sizeof bytes, "%llu", (unsigned long long)u->limits.max_bytes);
+	snprintf(entries, sizeof entries, "%llu", (unsigned long long)u->limits.max_entries);
 	/* The child gets the socket as its standard input, and the folder as descriptor 3. */
 	rc = sw_spawn(argv, (const int[]){fds[1], -1, -1, root}, 4, &u->child, err);
 	close(fds[1]);

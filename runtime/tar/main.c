@@ -15,8 +15,8 @@ static int unpack_main(char **argv)
 	uint64_t mode;
 
 	if (!sw_parse_u64(argv[0], TAR_MODES - 1, &mode) ||
-	    !sw_parse_u64(argv[1], UINT64_MAX, &limits.bytes) ||
-	    !sw_parse_u64(argv[2], UINT64_MAX, &limits.entries))
+	    !sw_parse_u64(argv[1], UINT64_MAX, &limits.max_bytes) ||
+	    !sw_parse_u64(argv[2], UINT64_MAX, &limits.max_entries))
 		return 2;
 	return tar_unpack((enum tar_mode)mode, &limits);
 }

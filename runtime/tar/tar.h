@@ -28,13 +28,15 @@ enum tar_mode {
 };
 
 struct tar_limits {
-	uint64_t bytes;    /* size limit for decompressed data and for the files; 0 means 64 GiB */
-	uint64_t entries;  /* limit on the number of entries; 0 means 4 million */
-	uint32_t stall_ms; /* time limit without progress; 0 means two minutes */
+	uint64_t max_bytes; /* size limit for decompressed data and for the files; 0 means 64 GiB */
+	uint64_t max_entries; /* limit on the number of entries; 0 means 4 million */
+	uint32_t stall_ms;    /* time limit without progress; 0 means two minutes */
 };
 
-/** The first byte of the unpacker's answer. TAR_REFUSED and TAR_FULL are followed by a message. */
-enum { TAR_DONE = '+', TAR_REFUSED = '-', TAR_FULL = '!' /* the disk is full */ };
+/**
+ * The first byte of the unpacker's answer. TAR_REFUSED and TAR_DISK_FULL are followed by a message.
+ */
+enum { TAR_DONE = '+', TAR_REFUSED = '-', TAR_DISK_FULL = '!' /* the disk is full */ };
 
 /**
  * Normalizes an entry's name by removing "." components and extra slashes; the root becomes "".

@@ -39,7 +39,7 @@ struct unpacker {
 __attribute__((format(printf, 3, 4))) static int fail_sys(const struct unpacker *u, int errnum,
 							  const char *fmt, ...)
 {
-	char msg[400] = {errnum == ENOSPC || errnum == EDQUOT ? TAR_FULL : TAR_REFUSED};
+	char msg[400] = {errnum == ENOSPC || errnum == EDQUOT ? TAR_DISK_FULL : TAR_REFUSED};
 	size_t n;
 	va_list ap;
 
@@ -272,8 +272,8 @@ int tar_unpack(enum tar_mode mode, const struct tar_limits *limits)
 {
 	struct unpacker u = {.sock = SOCK_FD,
 			     .mode = mode,
-			     .max_entries = limits->entries,
-			     .max_bytes = limits->bytes};
+			     .max_entries = limits->max_entries,
+			     .max_bytes = limits->max_bytes};
 	int flags = ARCHIVE_EXTRACT_TIME | ARCHIVE_EXTRACT_PERM | ARCHIVE_EXTRACT_UNLINK |
 		    ARCHIVE_EXTRACT_SECURE_NODOTDOT | ARCHIVE_EXTRACT_SECURE_NOABSOLUTEPATHS;
 	struct sw_error err;

@@ -30,7 +30,7 @@ struct vol_store {
 
 enum { COPY_DEPTH_MAX = 256, OPTIONS_MAX = 16384 };
 
-bool vol_name_ok(const char *name)
+bool vol_name_is_valid(const char *name)
 {
 	size_t n = strlen(name);
 
@@ -239,7 +239,7 @@ int vol_use(struct vol_store *s, const char *name, char *const *options, const c
 	int rc;
 
 	SW_BLOCKS();
-	if (!vol_name_ok(name))
+	if (!vol_name_is_valid(name))
 		return sw_fail(err, SW_EINVAL,
 			       "volume name \"%s\": only letters, digits, _, . and - are allowed",
 			       name);
@@ -250,7 +250,7 @@ int vol_use(struct vol_store *s, const char *name, char *const *options, const c
 	pthread_mutex_unlock(&s->lock);
 	rc = ensure_volume(dir, name, options, &stored_options, err);
 	if (rc == 0)
-		vol_hold(s, name, user);
+		vol_mark_used(s, name, user);
 	if (rc == 0 && *stored_options != 0)
 		rc = mount_with_options(name, stored_options, path, err);
 	pthread_mutex_lock(&s->lock);
@@ -261,7 +261,7 @@ int vol_use(struct vol_store *s, const char *name, char *const *options, const c
 	return rc;
 }
 
-void vol_hold(struct vol_store *s, const char *name, const char *user)
+void vol_mark_used(struct vol_store *s, const char *name, const char *user)
 {
 	sw_autofree char *key = sw_asprintf("%s\t%s", user, name);
 
@@ -401,7 +401,7 @@ static int copy_tree(int from_dir_fd, int to_dir_fd, int depth)
 	return rc;
 }
 
-int vol_fill(const char *path, const char *from, struct sw_error *err)
+int vol_populate(const char *path, const char *from, struct sw_error *err)
 {
 	sw_autoclose int in = open(from, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	sw_autoclose int out = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -430,7 +430,7 @@ int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
 		return sw_fail_sys(err, errno, "list %s", s->dir);
 	*ret = NULL;
 	for (int i = 0; i < n; i++) {
-		if (vol_name_ok(entries[i]->d_name))
+		if (vol_name_is_valid(entries[i]->d_name))
 			*ret = sw_strv_add(*ret, entries[i]->d_name);
 		free(entries[i]);
 	}
@@ -461,7 +461,7 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 	int rc = 0;
 
 	SW_BLOCKS();
-	if (!vol_name_ok(name))
+	if (!vol_name_is_valid(name))
 		return sw_fail(err, SW_EINVAL, "volume name \"%s\" is not valid", name);
 	path = sw_asprintf("%s/%s", s->dir, name);
 	data_dir = sw_asprintf("%s/_data", path);

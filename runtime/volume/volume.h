@@ -14,7 +14,7 @@ int vol_open(const char *dir, struct vol_store **ret, struct sw_error *err) SW_M
 void vol_close(struct vol_store *s);
 
 /** Whether the name matches [a-zA-Z0-9][a-zA-Z0-9_.-]{0,254}. */
-bool vol_name_ok(const char *name);
+bool vol_name_is_valid(const char *name);
 
 /**
  * Creates the volume when it is first used, and marks it as used by `user`. *ret_path is the data
@@ -28,7 +28,7 @@ int vol_use(struct vol_store *s, const char *name, char *const *options, const c
  * Marks the volume as used by `user`, but creates and mounts nothing. The agent calls it after a
  * restart, for existing containers. Never blocks.
  */
-void vol_hold(struct vol_store *s, const char *name, const char *user);
+void vol_mark_used(struct vol_store *s, const char *name, const char *user);
 /**
  * Ends all uses by `user`, and unmounts volumes that nobody uses any more. May wait for a file
  * server.
@@ -41,7 +41,7 @@ bool vol_is_empty(const char *path);
  * Copies the content of the folder `from` (with owners, modes, times and links) into `path`, the
  * data folder of an empty volume.
  */
-int vol_fill(const char *path, const char *from, struct sw_error *err) SW_MUST_CHECK;
+int vol_populate(const char *path, const char *from, struct sw_error *err) SW_MUST_CHECK;
 
 /** The name of the anonymous volume for the container's i-th mount. The caller frees the result. */
 char *vol_anonymous_name(const char *user, size_t i);

@@ -149,7 +149,7 @@ static void write_split_file(const char *path, const uint8_t *tar, size_t n)
 
 static void unpack_and_repack(const char *dir, const char *split_path, const uint8_t *tar, size_t n)
 {
-	const struct tar_limits limits = {.bytes = 1 << 20, .entries = 100};
+	const struct tar_limits limits = {.max_bytes = 1 << 20, .max_entries = 100};
 	struct img_unpack_result result;
 	struct img_unpack *u = NULL;
 	struct sw_error err;

@@ -209,7 +209,7 @@ update_50_times() { for i in $(seq 50); do d service update -d --label-add "a=$i
 check "an update begins" d service update -d --force --update-delay 1s web
 check "50 more updates succeed meanwhile" update_50_times
 check "the managers' own changes don't invalidate a version" client bookkeeping web
-check "another client's changes invalidate a version" says "^500 update out of sequence" client two_writers web
+check "another client's changes invalidate a version" says "^500 update out of sequence" client conflicting_updates web
 update_ten_times_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add personN=1 web; }
 check "ten concurrent updates by swarmctl succeed" update_ten_times_at_once
 check "none of their changes is lost" is 10 field web '.Spec.Labels | keys | map(select(startswith("person"))) | length'

@@ -187,13 +187,13 @@ done <<'TXT'
 TXT
 check "truncated requests are refused" fault half
 check "nothing has changed" within 60 is web ctl n1 service ls --format '{{.Name}}'
-check "connections beyond 256 are refused" at n3 fault crowd 256
-check "the read-only socket allows 128 connections" at n2 read_only fault crowd 128
+check "connections beyond 256 are refused" at n3 fault too_many_connections 256
+check "the read-only socket allows 128 connections" at n2 read_only fault too_many_connections 128
 check "connections are accepted again afterwards" within 60 is OK at n3 api /_ping
 check "a filter with too many patterns is refused" \
 	says "at most 32" read_only api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
-check "large services are created" client heavy_services
-check "the memory for read-only clients' unread listings is limited" read_only fault hoard /services
+check "large services are created" client create_large_services
+check "the memory for read-only clients' unread listings is limited" read_only fault unread_listings /services
 check "the listings are freed when their clients hang up" within 60 is 200 read_only status /services
 check "the large services are removed" ctl n1 service rm heavy{0..19}
 

@@ -26,12 +26,12 @@ char *canned_next(const char **cursor, const char *word, const char *name)
 
 void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m)
 {
-	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT / 2);
+	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT_MAX / 2);
 	size_t used = strlen(c->requests);
 
 	sw_buf_adds(&b, method);
 	msg_text_put(m, &b);
-	snprintf(c->requests + used, CANNED_TEXT - used, "%s\n", sw_buf_str(&b));
+	snprintf(c->requests + used, CANNED_TEXT_MAX - used, "%s\n", sw_buf_str(&b));
 	sw_buf_fini(&b);
 }
 
@@ -40,9 +40,9 @@ static const char *method_name(const struct rpc_method *m)
 	return strrchr(m->path, '/') + 1;
 }
 
-bool canned_refusal(struct canned *c, const char *method, struct sw_error *ret)
+bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret)
 {
-	const char *cursor = c->given;
+	const char *cursor = c->lines;
 	sw_autofree char *text = canned_next(&cursor, "refuse", method);
 	int code = SW_EINTERNAL;
 	size_t code_len;
@@ -56,7 +56,7 @@ bool canned_refusal(struct canned *c, const char *method, struct sw_error *ret)
 		code--;
 	sw_fail(ret, code, "%s", text + code_len + (text[code_len] == ' '));
 	/* Overwrites the "refuse" line with '#', so that it is used only once. */
-	for (char *p = c->given + (cursor - c->given) - 1; p > c->given && p[-1] != '\n';)
+	for (char *p = c->lines + (cursor - c->lines) - 1; p > c->lines && p[-1] != '\n';)
 		*--p = '#';
 	return true;
 }
@@ -65,16 +65,16 @@ bool canned_refusal(struct canned *c, const char *method, struct sw_error *ret)
 static void send_answers(struct rpc_stream *s, const struct canned_method *method)
 {
 	const struct rpc_method *m = method->method;
-	const char *cursor = method->canned->given, *name = method_name(m);
+	const char *cursor = method->canned->lines, *name = method_name(m);
 	char *text = NULL;
 	struct sw_error err;
 	bool sent_any = false;
 
-	if (canned_refusal(method->canned, name, &err)) {
+	if (canned_take_refusal(method->canned, name, &err)) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
-	for (cursor = method->canned->given; !sent_any || text != NULL; sent_any = true) {
+	for (cursor = method->canned->lines; !sent_any || text != NULL; sent_any = true) {
 		text = canned_next(&cursor, "answer", name);
 		if (text == NULL && (sent_any || m->kind != RPC_UNARY))
 			break;
@@ -94,7 +94,7 @@ static void canned_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	const struct canned_method *method = arg;
 
 	canned_record(method->canned, method_name(method->method), m);
-	if (method->is_answered != NULL && method->is_answered(s, m))
+	if (method->answers_early != NULL && method->answers_early(s, m))
 		send_answers(s, method);
 }
 

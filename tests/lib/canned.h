@@ -11,11 +11,11 @@
 
 #include "proto/rpc/rpc.h"
 
-enum { CANNED_TEXT = 1 << 20 };
+enum { CANNED_TEXT_MAX = 1 << 20 };
 
 struct canned {
-	char given[CANNED_TEXT];    /* the test's "answer" and "refuse" lines */
-	char requests[CANNED_TEXT]; /* one line per request, such as "NodeUpdate ref: …" */
+	char lines[CANNED_TEXT_MAX];    /* the test's "answer" and "refuse" lines */
+	char requests[CANNED_TEXT_MAX]; /* one line per request, such as "NodeUpdate ref: …" */
 };
 
 /** One method's state, which is passed to canned_handle as `arg`. */
@@ -26,7 +26,7 @@ struct canned_method {
 	 * For client streams: returns true to answer right after this message, without waiting for
 	 * the client to half-close. May be NULL.
 	 */
-	bool (*is_answered)(struct rpc_stream *s, const ProtobufCMessage *m);
+	bool (*answers_early)(struct rpc_stream *s, const ProtobufCMessage *m);
 };
 void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
@@ -35,10 +35,10 @@ void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Appends a line for this request to c->requests. */
 void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m);
 /**
- * Finds the next line "WORD NAME …" at or after *cursor, which should start at canned.given, and
+ * Finds the next line "WORD NAME …" at or after *cursor, which should start at canned.lines, and
  * moves the cursor past it. Returns the rest of that line, which the caller frees, or NULL if there
  * are no more.
  */
 char *canned_next(const char **cursor, const char *word, const char *name);
 /** Returns true and fills `ret` if the call should fail. Each refusal is used only once. */
-bool canned_refusal(struct canned *c, const char *method, struct sw_error *ret);
+bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret);

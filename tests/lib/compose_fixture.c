@@ -40,51 +40,52 @@ static int read_file(void *arg, const char *path, size_t max, char **ret, size_t
 	return 0;
 }
 
-int world_load(const struct fixture *w, const char *first, const char *second,
-	       struct compose_result *ret)
+int fixture_load(const struct fixture *fixture, const char *first, const char *second,
+		 struct compose_result *ret)
 {
 	const char *names[] = {first, second};
 	struct compose_options options = {.files = names,
 					  .n_files = (first != NULL) + (second != NULL),
-					  .profiles = w->profiles,
+					  .profiles = fixture->profiles,
 					  .name = "s",
 					  .working_dir = "/w",
 					  .getenv = shell_getenv,
 					  .read = read_file,
-					  .arg = (void *)w,
+					  .arg = (void *)fixture,
 					  .with_builds = true};
 
-	while (w->profiles && w->profiles[options.n_profiles])
+	while (fixture->profiles && fixture->profiles[options.n_profiles])
 		options.n_profiles++;
 	return compose_load(&options, ret);
 }
 
-void world_load_text(const char *text, struct compose_result *ret)
+void fixture_load_text(const char *text, struct compose_result *ret)
 {
 	const char *const files[] = {"a.yml", text, NULL};
 
-	if (world_load(&(struct fixture){.files = files}, "a.yml", NULL, ret) != 0)
+	if (fixture_load(&(struct fixture){.files = files}, "a.yml", NULL, ret) != 0)
 		fail_msg("%s\n%s", text, ret->diagnostics);
 }
 
-void world_expect_refused(const struct fixture *w, const char *message)
+void fixture_expect_refused(const struct fixture *fixture, const char *message)
 {
 	struct compose_result r;
 
-	if (world_load(w, "a.yml", NULL, &r) == 0 || sw_skip_prefix(r.diagnostics, message) == NULL)
-		fail_msg("%.1000s\nexpected %s\ngot %s", find_value(w->files, "a.yml"), message,
-			 r.diagnostics);
+	if (fixture_load(fixture, "a.yml", NULL, &r) == 0 ||
+	    sw_skip_prefix(r.diagnostics, message) == NULL)
+		fail_msg("%.1000s\nexpected %s\ngot %s", find_value(fixture->files, "a.yml"),
+			 message, r.diagnostics);
 	compose_result_fini(&r);
 }
 
-void world_expect_text_refused(const char *text, const char *message)
+void fixture_expect_text_refused(const char *text, const char *message)
 {
 	const char *const files[] = {"a.yml", text, NULL};
 
-	world_expect_refused(&(struct fixture){.files = files}, message);
+	fixture_expect_refused(&(struct fixture){.files = files}, message);
 }
 
-const Pb__ServiceSpec *world_service(const struct compose_result *r, const char *key)
+const Pb__ServiceSpec *fixture_service(const struct compose_result *r, const char *key)
 {
 	for (size_t i = 0; i < r->spec->n_services; i++)
 		if (sw_streq(r->spec->services[i]->name + strlen("s_"), key))
@@ -93,12 +94,12 @@ const Pb__ServiceSpec *world_service(const struct compose_result *r, const char 
 	return NULL;
 }
 
-const Pb__ContainerSpec *world_container(const struct compose_result *r, const char *key)
+const Pb__ContainerSpec *fixture_container(const struct compose_result *r, const char *key)
 {
-	return world_service(r, key)->task->container;
+	return fixture_service(r, key)->task->container;
 }
 
-void world_assert_list(char *const *actual, size_t n, const char *expected)
+void assert_list_equal(char *const *actual, size_t n, const char *expected)
 {
 	sw_autofree char *joined = sw_strdup("");
 

@@ -13,17 +13,17 @@ struct fixture {
 };
 
 /** Loads the named files, or the default ones if both are NULL. The stack is named "s". */
-int world_load(const struct fixture *w, const char *first, const char *second,
-	       struct compose_result *ret);
+int fixture_load(const struct fixture *fixture, const char *first, const char *second,
+		 struct compose_result *ret);
 /** Loads `text` as the only file, a.yml. The test fails if it is refused. */
-void world_load_text(const char *text, struct compose_result *ret);
+void fixture_load_text(const char *text, struct compose_result *ret);
 /** Loads a.yml, which must be refused with a message that begins with `message`. */
-void world_expect_refused(const struct fixture *w, const char *message);
+void fixture_expect_refused(const struct fixture *fixture, const char *message);
 /** The same, with `text` as the only file. */
-void world_expect_text_refused(const char *text, const char *message);
+void fixture_expect_text_refused(const char *text, const char *message);
 
 /** Returns the spec of the service with this key in the file. The test fails if there is none. */
-const Pb__ServiceSpec *world_service(const struct compose_result *r, const char *key);
-const Pb__ContainerSpec *world_container(const struct compose_result *r, const char *key);
+const Pb__ServiceSpec *fixture_service(const struct compose_result *r, const char *key);
+const Pb__ContainerSpec *fixture_container(const struct compose_result *r, const char *key);
 /** Asserts that the strings, joined with commas, equal `expected`. */
-void world_assert_list(char *const *actual, size_t n, const char *expected);
+void assert_list_equal(char *const *actual, size_t n, const char *expected);

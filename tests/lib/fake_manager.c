@@ -70,7 +70,7 @@ static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t id)
 {
 	const ProtobufCEnumValue *e =
 		protobuf_c_enum_descriptor_get_value(&pb__kind__descriptor, kind);
-	const char *cursor = fake->canned.given;
+	const char *cursor = fake->canned.lines;
 	ProtobufCMessage *best = NULL;
 
 	for (char *text;
@@ -125,7 +125,7 @@ static void handle_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 	canned_record(&fake->canned, "List", m);
 	(void)arg;
-	if (canned_refusal(&fake->canned, "List", &err)) {
+	if (canned_take_refusal(&fake->canned, "List", &err)) {
 		rpc_stream_finish(s, &err);
 		return;
 	}
@@ -178,9 +178,9 @@ static void send_later_changes(struct rpc_stream *s)
 {
 	Pb__WatchEvent event = PB__WATCH_EVENT__INIT;
 
-	for (const char *cursor = fake->canned.given;
+	for (const char *cursor = fake->canned.lines;
 	     (cursor = strstr(cursor, "later ")) != NULL;) {
-		bool begins_line = cursor == fake->canned.given || cursor[-1] == '\n';
+		bool begins_line = cursor == fake->canned.lines || cursor[-1] == '\n';
 
 		cursor += strlen("later ");
 		if (!begins_line)
@@ -221,13 +221,13 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	canned_record(&fake->canned, "Watch", m);
 	w->stream = s;
 	rpc_stream_set_ops(s, &ops, w);
-	if (canned_refusal(&fake->canned, "Watch:now", &w->status)) {
+	if (canned_take_refusal(&fake->canned, "Watch:now", &w->status)) {
 		rpc_stream_finish(s, &w->status);
 		return;
 	}
 	uv_timer_init(&loop, &w->timer);
 	w->timer.data = w;
-	if (canned_refusal(&fake->canned, "Watch", &w->status))
+	if (canned_take_refusal(&fake->canned, "Watch", &w->status))
 		uv_timer_start(&w->timer, watcher_on_timer, REFUSAL_DELAY_MS, 0);
 	event.time_ms = sw_wall_ms();
 	for (size_t i = 0; i < request->n_kinds; i++) {
@@ -262,7 +262,7 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 	Pb__BuildEvent event = PB__BUILD_EVENT__INIT;
 	Pb__BuildNeed need = PB__BUILD_NEED__INIT;
 	uint32_t first_index = 0;
-	const char *cursor = fake->canned.given;
+	const char *cursor = fake->canned.lines;
 
 	if (request->part_case != PB__BUILD_REQUEST__PART_ENTRIES || !request->entries->last)
 		return;
@@ -301,8 +301,8 @@ static bool answers_early(struct rpc_stream *s, const ProtobufCMessage *m)
 static void handle_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
-	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT / 4);
-	const char *cursor = fake->canned.given;
+	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT_MAX / 4);
+	const char *cursor = fake->canned.lines;
 	sw_autofree char *answer = canned_next(&cursor, "answer", "ImageResolve");
 	ProtobufCMessage *reply;
 
@@ -332,7 +332,7 @@ static void send_row(struct rpc_stream *s, Pb__Kind kind)
 /* The canned answer is used as the backup's header. The state has two nodes and a secret. */
 static void handle_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	const char *cursor = fake->canned.given;
+	const char *cursor = fake->canned.lines;
 	sw_autofree char *answer = canned_next(&cursor, "answer", "Backup");
 	Pb__BackupPart part = PB__BACKUP_PART__INIT;
 	ProtobufCMessage *header =
@@ -373,7 +373,7 @@ static void handle_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	sw_autofree char *cert = sign_csr(csr, request->name, PKI_OU_OPERATOR);
 	sw_autofree char *address = sw_asprintf("127.0.0.1:%d", fake->port);
 
-	if (strstr(fake->canned.given, "OperatorIssue") != NULL) {
+	if (strstr(fake->canned.lines, "OperatorIssue") != NULL) {
 		canned_handle(s, m, arg);
 		return;
 	}
@@ -390,8 +390,8 @@ static void handle_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *
 /* Returns the rest of the first line "WORD METHOD …", and disables that line. The caller frees. */
 static char *consume_line(const char *word, const char *method)
 {
-	const char *cursor = fake->canned.given;
-	char *text = canned_next(&cursor, word, method), *lines = fake->canned.given;
+	const char *cursor = fake->canned.lines;
+	char *text = canned_next(&cursor, word, method), *lines = fake->canned.lines;
 
 	for (ptrdiff_t i = cursor - lines - 2; text != NULL && i >= 0 && lines[i] != '\n'; i--)
 		lines[i] = '#';
@@ -427,7 +427,7 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	sw_autofree char *text = NULL;
 	struct sw_error err;
 
-	if (method == &canned_methods[METHOD_Quorum] && strstr(fake->canned.given, name) == NULL) {
+	if (method == &canned_methods[METHOD_Quorum] && strstr(fake->canned.lines, name) == NULL) {
 		/*
 		 * swarmctl asks about the quorum whenever another call is slow. That depends on
 		 * timing, so the call is not recorded.

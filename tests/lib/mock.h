@@ -29,7 +29,7 @@ void mock_loop_defer(void (*cb)(void *), void *arg);
 /** Runs everything that is due now. */
 void mock_loop_settle(void);
 void mock_loop_wait(char *args);
-void mock_loop_refuse(char *args);
+void mock_loop_refuse_connects(char *args);
 /** Runs the oldest job. Returns false if there is none. */
 bool mock_loop_run_job(void);
 
@@ -40,21 +40,21 @@ bool mock_loop_run_job(void);
  * streams.
  */
 void mock_rpc_call(const char *label, const char *method, const ProtobufCMessage *request);
-void mock_rpc_as(char *args);
+void mock_rpc_set_caller(char *args);
 void mock_rpc_open(char *args);
 void mock_rpc_send(char *args);
 void mock_rpc_half_close(char *args);
 void mock_rpc_end(char *args);
-void mock_rpc_room(char *args);
+void mock_rpc_set_capacity(char *args);
 void mock_rpc_deadline(char *args);
 void mock_rpc_disconnect(char *args);
 void mock_rpc_accept(char *args);
-void mock_rpc_methods(char *args);
+void mock_rpc_print_methods(char *args);
 
 /* ---- mock_raft.c ---- */
 
 /** The latest snapshot. A restarted manager loads it. */
-extern struct sw_buf mock_raft_saved;
+extern struct sw_buf mock_raft_last_snapshot;
 
 /** Applies an entry to the manager's state, as if Raft had committed it. */
 void mock_raft_apply(const uint8_t *entry, size_t n);
@@ -66,6 +66,6 @@ void mock_raft_hold(char *args);
 void mock_raft_commit(char *args);
 void mock_raft_snapshot(char *args);
 void mock_raft_install(char *args);
-void mock_raft_frame(char *args);
+void mock_raft_send_frame(char *args);
 void mock_raft_break_disk(char *args);
 void mock_raft_fatal(char *args);

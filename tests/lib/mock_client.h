@@ -11,9 +11,9 @@
 /* ---- mock_http.c. Commands apply to the newest request that is still open. ---- */
 
 /** The options of the last call of http_server_new. */
-extern struct http_server_options mock_http_server;
+extern struct http_server_options mock_http_server_options;
 /** The most recent "Id" seen in a response. */
-extern char mock_http_id[65];
+extern char mock_http_last_id[65];
 
 /**
  * Creates a request from "METHOD PATH [BODY] [| FIELD...]". If fields are listed, only those fields

@@ -20,8 +20,8 @@ struct http_request {
 	bool ended, paused, websocket;
 };
 
-struct http_server_options mock_http_server;
-char mock_http_id[65];
+struct http_server_options mock_http_server_options;
+char mock_http_last_id[65];
 
 static struct sw_list requests = {&requests, &requests};
 static json_t *headers; /* of every request, by name */
@@ -30,7 +30,7 @@ static bool stalled;    /* the client has stopped reading */
 
 struct http_server *http_server_new(uv_loop_t *loop, const struct http_server_options *o)
 {
-	mock_http_server = *o;
+	mock_http_server_options = *o;
 	return NULL;
 }
 
@@ -162,7 +162,7 @@ static void print_body(const struct http_request *r, const char *p, size_t n)
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	if (*map_text(j, "Id") != 0)
-		snprintf(mock_http_id, sizeof mock_http_id, "%s", map_text(j, "Id"));
+		snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", map_text(j, "Id"));
 	if (r->fields != NULL) {
 		print_fields(r, j);
 		return;

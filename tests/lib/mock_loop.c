@@ -279,7 +279,7 @@ void uv_close(uv_handle_t *h, uv_close_cb cb)
 	mock_loop_defer(tcp_on_closed, h);
 }
 
-void mock_loop_refuse(char *args)
+void mock_loop_refuse_connects(char *args)
 {
 	for (struct callback *c; (c = find_callback(tcp_on_failed, NULL)) != NULL;)
 		callback_run(c);

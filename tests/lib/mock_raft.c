@@ -37,7 +37,7 @@ static struct cons {
 	bool held, disk_error;
 } raft;
 
-struct sw_buf mock_raft_saved = SW_BUF_INIT(4 << 20);
+struct sw_buf mock_raft_last_snapshot = SW_BUF_INIT(4 << 20);
 static uint64_t saved_index;
 
 /* ---- snapshots ---- */
@@ -47,17 +47,17 @@ static void save_state(const struct cons_fsm *fsm, uint64_t index)
 	static uint8_t part[256 << 10];
 	void *snapshot = fsm->snapshot_begin(fsm->arg);
 
-	sw_buf_reset(&mock_raft_saved);
+	sw_buf_reset(&mock_raft_last_snapshot);
 	for (size_t n; (n = fsm->snapshot_next(snapshot, part, sizeof part)) > 0;)
-		sw_buf_add(&mock_raft_saved, part, n);
+		sw_buf_add(&mock_raft_last_snapshot, part, n);
 	fsm->snapshot_end(snapshot);
 	saved_index = index;
 }
 
 static void load_state(const struct cons_fsm *fsm)
 {
-	SW_ASSERT(fsm->restore(fsm->arg, saved_index, (uint8_t *)mock_raft_saved.data,
-			       mock_raft_saved.len, NULL) == 0);
+	SW_ASSERT(fsm->restore(fsm->arg, saved_index, (uint8_t *)mock_raft_last_snapshot.data,
+			       mock_raft_last_snapshot.len, NULL) == 0);
 }
 
 void mock_raft_snapshot(char *args)
@@ -105,7 +105,7 @@ int cons_open(uv_loop_t *loop, const struct cons_options *options, struct cons *
 	mock_print("raft: start as %" PRIu64 " at %s", options->raft_id, options->address);
 	raft = (struct cons){.options = *options};
 	sw_list_init(&raft.waiting);
-	if (mock_raft_saved.len > 0) {
+	if (mock_raft_last_snapshot.len > 0) {
 		load_state(&options->fsm);
 		raft.index = saved_index;
 	}
@@ -319,7 +319,7 @@ void cons_membership_revoked(struct cons *c)
 	mock_print("raft: we are no longer a member");
 }
 
-void mock_raft_frame(char *args)
+void mock_raft_send_frame(char *args)
 {
 	const struct cons_transport *t = &raft.options.transport;
 	uint64_t raft_id = strtoull(transcript_word(&args), NULL, 10);

@@ -334,7 +334,7 @@ static struct rpc_stream *find_stream(const char *label)
 	not_found("stream", label);
 }
 
-void mock_rpc_as(char *args)
+void mock_rpc_set_caller(char *args)
 {
 	const char *role = transcript_word(&args), *node = transcript_word(&args);
 
@@ -405,7 +405,7 @@ void mock_rpc_end(char *args)
  * N [LABEL [silently]]: lets that stream, or else the next incoming call, send N more messages.
  * "silently" omits the on_writable callback.
  */
-void mock_rpc_room(char *args)
+void mock_rpc_set_capacity(char *args)
 {
 	int capacity = atoi(transcript_word(&args));
 	struct rpc_stream *s;
@@ -465,7 +465,7 @@ void mock_rpc_accept(char *args)
 }
 
 /* Prints each method of the server, with who may call it and where it is handled. */
-void mock_rpc_methods(char *args)
+void mock_rpc_print_methods(char *args)
 {
 	static const char *const routes[] = {"any manager", "the leader",
 					     "the leader, with retries"};

@@ -36,7 +36,7 @@ static struct probe {
 	int home_ns;              /* the namespace in which the test runs */
 	int sockets[MAX_SOCKETS]; /* a stack, with the DNS servers at the bottom */
 	size_t n_sockets;
-	char **flows; /* the arguments of each probe_track, indexed by client port offset */
+	char **flows; /* the arguments of each probe_add_flow, indexed by client port offset */
 	char **lines; /* results that wait to be sorted */
 } probe;
 
@@ -177,8 +177,8 @@ static void set_address(struct nf_conntrack *ct, enum nf_conntrack_attr ipv4,
 	nfct_set_attr(ct, family == AF_INET6 ? ipv6 : ipv4, &a);
 }
 
-/* Each connection gets a different client port, by which probe_flows identifies its entry. */
-void probe_track(char *args)
+/* Each connection gets a different client port, by which probe_list_flows identifies its entry. */
+void probe_add_flow(char *args)
 {
 	struct nfct_handle *h = open_conntrack(transcript_word(&args));
 	struct nf_conntrack *ct = nfct_new();
@@ -217,7 +217,7 @@ static int conntrack_on_entry(enum nf_conntrack_msg_type type, struct nf_conntra
 	return NFCT_CB_CONTINUE;
 }
 
-void probe_flows(char *args)
+void probe_list_flows(char *args)
 {
 	struct nfct_handle *h = open_conntrack(transcript_word(&args));
 

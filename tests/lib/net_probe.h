@@ -23,9 +23,9 @@ void probe_links(char *args);
  * NS udp|tcp|closed DESTINATION PORT RECEIVER [MARK]: adds a conntrack entry for a connection to
  * DESTINATION that was translated to RECEIVER.
  */
-void probe_track(char *args);
-/** NS: lists the connections that probe_track added and that still exist. */
-void probe_flows(char *args);
+void probe_add_flow(char *args);
+/** NS: lists the connections that probe_add_flow added and that still exist. */
+void probe_list_flows(char *args);
 /** NS tcp|udp ADDRESS PORT: occupies a port until the end of the transcript. */
 void probe_listen(char *args);
 /** NS ADDRESS PORT: connects to the latest listener. probe_read waits until the connection ends. */

@@ -27,7 +27,7 @@ static struct {
 	pthread_mutex_t lock;    /* guards what follows */
 	struct sw_strmap items;  /* "/v2/REPOSITORY/blobs/DIGEST", "…/manifests/TAG" */
 	struct sw_buf log;       /* "METHOD PATH" for each authorized request */
-	int64_t cut_after_bytes; /* see registry_cut; 0 for no cut */
+	int64_t cut_after_bytes; /* see registry_cut_next; 0 for no cut */
 } registry = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 struct request {
@@ -312,14 +312,14 @@ const char *registry_start(void)
 	return registry.host;
 }
 
-void registry_cut(int64_t after_bytes)
+void registry_cut_next(int64_t after_bytes)
 {
 	pthread_mutex_lock(&registry.lock);
 	registry.cut_after_bytes = after_bytes;
 	pthread_mutex_unlock(&registry.lock);
 }
 
-unsigned registry_count(const char *method, const char *substring)
+unsigned registry_count_requests(const char *method, const char *substring)
 {
 	sw_autostrv char **lines = NULL;
 	unsigned n = 0;

@@ -13,7 +13,7 @@
 /** Returns the registry's address, "127.0.0.1:PORT". */
 const char *registry_start(void);
 /** Closes the connection after this many bytes of the next blob response that is longer. */
-void registry_cut(int64_t after_bytes);
+void registry_cut_next(int64_t after_bytes);
 /** Counts the requests with this method whose path contains `substring`. */
-unsigned registry_count(const char *method, const char *substring);
+unsigned registry_count_requests(const char *method, const char *substring);
 void registry_stop(void);

@@ -27,9 +27,9 @@
 enum {
 	SLOTS = 12,
 	MEAN_STEP_MS = 30,
-	FAULT_MS = 300000,
+	FAULT_PHASE_MS = 300000,
 	CALM_PHASE_MS = 900000,
-	KILL_MS = 8000,
+	MAX_AGENT_DOWNTIME_MS = 8000,
 	LEAVE_TIMEOUT_MS = 10000
 };
 
@@ -63,7 +63,7 @@ static void fail(void *arg, const char *message, uint64_t task_id)
 
 	if (w->failure[0] == 0)
 		snprintf(w->failure, sizeof w->failure, "%s (task %s) at %llu ms", message,
-			 sw_id(task_id).s, (unsigned long long)w->sim.now);
+			 sw_id(task_id).s, (unsigned long long)w->sim.now_ms);
 }
 
 /* ---- the agent's reports and actions ---- */
@@ -103,7 +103,7 @@ static void host_on_start(void *arg, uint64_t task_id)
 		fail(w, "a task was started although it should stop", task_id);
 	for (const struct desired_task *other; t != NULL && (other = omap_next(&it)) != NULL;)
 		if (other != t && other->slot == t->slot && should_stop(other) &&
-		    host_runs(&w->host, other->id))
+		    host_runs_task(&w->host, other->id))
 			fail(w, "a task is started while another one of its slot is being stopped",
 			     task_id);
 }
@@ -125,7 +125,7 @@ static void kill_agent(struct world *w)
 	if (sim_chance(&w->sim, 20))
 		host_reboot(&w->host);
 	w->attached = false;
-	w->restart_at_ms = w->sim.now + sw_rand_below(&w->sim.rand, KILL_MS);
+	w->restart_at_ms = w->sim.now_ms + sw_rand_below(&w->sim.rand, MAX_AGENT_DOWNTIME_MS);
 	w->n_kills++;
 }
 
@@ -133,8 +133,8 @@ static void kill_agent(struct world *w)
 
 static const char *random_image(struct world *w)
 {
-	static const char *const images[] = {GOOD_IMAGE, HOST_CHECKED, HOST_CRASH,
-					     HOST_ONCE,  HOST_BAD,     HOST_UNHEALTHY};
+	static const char *const images[] = {GOOD_IMAGE,     IMAGE_WITH_CHECK,  IMAGE_CRASHING,
+					     IMAGE_ONE_SHOT, IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY};
 
 	/* In the calm phase, only the first two are used, since they keep running. */
 	return images[sw_rand_below(&w->sim.rand, w->host.calm ? 2 : SW_COUNT(images))];
@@ -166,7 +166,7 @@ static void reconcile_slot(struct world *w, uint32_t slot)
 {
 	struct desired_task *t = omap_get(&w->tasks, omap_id(w->current_ids[slot]));
 	bool cannot_run = w->host.calm && t != NULL && !sw_streq(t->image, GOOD_IMAGE) &&
-			  !sw_streq(t->image, HOST_CHECKED);
+			  !sw_streq(t->image, IMAGE_WITH_CHECK);
 
 	if (has_ended(t) || cannot_run || (!w->host.calm && sim_chance(&w->sim, 1)))
 		replace_task(w, slot, t);
@@ -236,7 +236,7 @@ static void send_assignments(struct world *w, bool snapshot)
 
 static void step_managers(struct world *w)
 {
-	w->next_step_ms = w->sim.now + 1 + sw_rand_below(&w->sim.rand, 2 * MEAN_STEP_MS);
+	w->next_step_ms = w->sim.now_ms + 1 + sw_rand_below(&w->sim.rand, 2 * MEAN_STEP_MS);
 	for (uint32_t i = 0; i < SLOTS; i++)
 		reconcile_slot(w, i);
 	if (w->host.tasks == NULL)
@@ -256,22 +256,23 @@ static void step_managers(struct world *w)
 
 static void run_for(struct world *w, uint64_t ms)
 {
-	for (uint64_t end = w->sim.now + ms; w->sim.now < end && w->failure[0] == 0;) {
+	for (uint64_t end = w->sim.now_ms + ms; w->sim.now_ms < end && w->failure[0] == 0;) {
 		bool agent_is_dead = w->host.tasks == NULL;
 		uint64_t next_event_ms = agent_is_dead && w->restart_at_ms < w->next_step_ms
 						 ? w->restart_at_ms
 						 : w->next_step_ms;
 
-		while (sim_step(&w->sim, next_event_ms > w->sim.now ? next_event_ms : w->sim.now) &&
+		while (sim_step(&w->sim,
+				next_event_ms > w->sim.now_ms ? next_event_ms : w->sim.now_ms) &&
 		       w->failure[0] == 0)
 			if (!agent_is_dead && !w->host.calm &&
 			    sw_rand_below(&w->sim.rand, 2000) == 0) {
 				kill_agent(w);
 				break;
 			}
-		if (agent_is_dead && w->sim.now >= w->restart_at_ms)
+		if (agent_is_dead && w->sim.now_ms >= w->restart_at_ms)
 			start_agent(w);
-		if (w->sim.now >= w->next_step_ms)
+		if (w->sim.now_ms >= w->next_step_ms)
 			step_managers(w);
 	}
 }
@@ -295,7 +296,7 @@ static void check_end(struct world *w)
 			fail(w, "a replaced task has not ended", t->id);
 		if (t->state != PB__TASK_STATE__TASK_RUNNING || t->down)
 			fail(w, "a task does not run at the end", t->id);
-		if (!host_runs(&w->host, t->id))
+		if (!host_runs_task(&w->host, t->id))
 			fail(w, "a task has no program at the end", t->id);
 	}
 	check_no_leftovers(w, &w->host.containers, "a container is left over");
@@ -315,7 +316,7 @@ static void leave_cluster(struct world *w)
 	w->former_tasks = w->tasks;
 	w->tasks = (struct omap){0};
 	tasks_drain(w->host.tasks, tasks_on_drained, &drained);
-	while (sim_step(&w->sim, w->sim.now + LEAVE_TIMEOUT_MS) && !drained)
+	while (sim_step(&w->sim, w->sim.now_ms + LEAVE_TIMEOUT_MS) && !drained)
 		;
 	if (!drained)
 		fail(w, "the node does not leave", 0);
@@ -336,7 +337,7 @@ static void free_tasks(struct omap *tasks)
 static bool run_seed(void *arg, uint64_t seed)
 {
 	static const struct host_ops ops = {
-		.status = agent_on_status, .on_start = host_on_start, .on_violation = fail};
+		.on_status = agent_on_status, .on_start = host_on_start, .on_violation = fail};
 	struct world *w = sw_new(struct world);
 	bool passed;
 
@@ -344,7 +345,7 @@ static bool run_seed(void *arg, uint64_t seed)
 	sim_init(&w->sim, seed);
 	host_init(&w->host, &w->sim, &ops, w);
 	start_agent(w);
-	run_for(w, FAULT_MS);
+	run_for(w, FAULT_PHASE_MS);
 	w->host.calm = true;
 	/*
 	 * Restart the agent. If it has failed to remove a container that has no record, it retries
@@ -371,5 +372,5 @@ static bool run_seed(void *arg, uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	return sim_seeds(argc, argv, run_seed, NULL);
+	return sim_run_seeds(argc, argv, run_seed, NULL);
 }

@@ -40,18 +40,18 @@ enum {
 	SECOND_NETWORK_ID,
 	MANAGERS = 3,
 	AGENTS = 8,
-	FAULT_MS = 30000,
-	HEAL_MS = 60000,
+	FAULT_PHASE_MS = 30000,
+	HEAL_PHASE_MS = 60000,
 	MAX_INDEX = 60000, /* states are compared only below this log index */
 	MAX_SERVICES = 12,
-	FILES = 4,         /* the number of secrets and configs, alternating */
-	REPORT_MS = 300,   /* the interval between an agent's reports */
-	KILL_MS = 8000,    /* after it is killed */
-	NODE_MEMORY = 600, /* seven nodes have room for all possible tasks */
-	TASK_MEMORY = 25,  /* the largest reservation of a task */
+	FILES = 4,                    /* the number of secrets and configs, alternating */
+	REPORT_MS = 300,              /* the interval between an agent's reports */
+	MAX_AGENT_DOWNTIME_MS = 8000, /* after it is killed */
+	NODE_MEMORY = 600,            /* seven nodes have room for all possible tasks */
+	MAX_TASK_MEMORY = 25,         /* the largest reservation of a task */
 };
 
-struct pending { /* a manager's proposal */
+struct pending_proposal { /* a manager's proposal */
 	struct sw_list link;
 	uint64_t index, term;
 	void (*done)(void *arg, int rc);
@@ -67,39 +67,39 @@ struct manager {
 	struct leader *leader;
 	struct assign *assign;
 	struct overview *overview;
-	struct sw_list pending;
-	uint64_t due_ms; /* the deadline for the next pass */
-	uint64_t epoch;  /* identifies its latest period as leader; 0 if it has never led */
+	struct sw_list proposals;
+	uint64_t next_pass_ms; /* the deadline for the next pass */
+	uint64_t epoch;        /* identifies its latest period as leader; 0 if it has never led */
 	bool leading, was_leading; /* `was_leading` is the value of `leading` at the last tick */
 	uint32_t level;            /* the level that its release supports */
-	size_t writes;             /* operators' writes in progress */
-	bool exclusive;            /* one of them is exclusive */
+	size_t n_writes;           /* operators' writes in progress */
+	bool has_exclusive_write;  /* one of them is exclusive */
 };
 
 struct agent {
 	struct world *world;
 	struct host host;
-	uint64_t node; /* IDs start at 1 */
+	uint64_t node_id; /* IDs start at 1 */
 	/* the ID that the host may have been assigned by an unanswered join request, or 0 */
-	uint64_t next_node;
-	uint32_t level; /* the level that its release supports */
-	int manager;    /* the manager it is attached to, or -1 */
-	uint64_t epoch; /* epoch of the leader that has received every task's status, or 0 */
-	uint64_t attach_ms, report_ms;
-	uint64_t start_ms; /* when it restarts after a kill */
+	uint64_t next_node_id;
+	uint32_t level;    /* the level that its release supports */
+	int manager_index; /* the manager it is attached to, or -1 */
+	uint64_t epoch;    /* epoch of the leader that has received every task's status, or 0 */
+	uint64_t next_attach_ms, next_report_ms;
+	uint64_t restart_at_ms; /* when it restarts after a kill */
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct omap endpoints;
-	struct sw_list views;  /* changes not yet applied by the kernel */
+	struct sw_list pending_views; /* changes not yet applied by the kernel */
 	uint64_t seen_version; /* of the last assignments that this run of the agent has received */
-	uint64_t last_version; /* like `seen_version`, but kept when the agent restarts */
-	uint64_t not_ready_ms; /* when a manager last considered this node not ready */
-	bool down;             /* the host is down */
-	bool cut_off;          /* cut off from all managers */
-	uint64_t login_version; /* of the registry credentials that it last received, or 0 */
-	bool mute;              /* it applies no network changes, but otherwise works */
+	uint64_t highest_version;   /* like `seen_version`, but kept when the agent restarts */
+	uint64_t last_not_ready_ms; /* when a manager last considered this node not ready */
+	bool down;                  /* the host is down */
+	bool cut_off;               /* cut off from all managers */
+	uint64_t login_version;     /* of the registry credentials that it last received, or 0 */
+	bool network_stuck;         /* it applies no network changes, but otherwise works */
 };
 
-struct service { /* what operators expect of a service after their acknowledged writes */
+struct expected_service { /* what operators expect of a service after their acknowledged writes */
 	uint64_t id;
 	char name[32];
 	uint64_t replicas;      /* as last acknowledged */
@@ -111,7 +111,7 @@ struct service { /* what operators expect of a service after their acknowledged 
 	bool task_failed; /* the calm phase has made one of its tasks crash or turn unhealthy */
 };
 
-struct file { /* a secret or config, by name */
+struct expected_file { /* a secret or config, by name */
 	Pb__Kind kind;
 	char name[16];
 	uint64_t id;    /* the last acknowledged version */
@@ -124,33 +124,35 @@ struct world {
 	struct sim_net net;
 	struct manager managers[MANAGERS];
 	struct agent agents[AGENTS];
-	struct service services[MAX_SERVICES];
+	struct expected_service services[MAX_SERVICES];
 	size_t n_services;
-	struct file files[FILES];
+	struct expected_file files[FILES];
 	/* counts the versions written so far; each version's content is its number */
-	uint64_t contents;
-	struct omap versions;    /* (ID of a secret or config, 0) -> its content, as a pointer */
-	struct omap generations; /* (stack ID, generation) -> its digest, as a pointer */
-	uint64_t deployed;       /* the number of acknowledged deploys that were checked */
-	uint64_t jobs[2];        /* a job and a scheduled job */
-	uint64_t data;           /* the service of cluster_data.c */
-	uint64_t global, device, last; /* the services of cluster_kinds.c */
-	uint32_t devices_seen;         /* bitmask: the device service's slots that have started */
-	uint64_t last_node;            /* the highest ID that a node ever had */
-	uint64_t logins;               /* how often the registry's credentials were changed */
-	uint64_t networks; /* the number of additional networks that operators have created */
+	uint64_t last_content;
+	struct omap file_contents; /* (ID of a secret or config, 0) -> its content, as a pointer */
+	struct omap generation_digests; /* (stack ID, generation) -> its digest, as a pointer */
+	uint64_t n_deploys_checked;     /* the number of acknowledged deploys that were checked */
+	uint64_t job_ids[2];            /* a job and a scheduled job */
+	uint64_t data_service_id;       /* the service of cluster_data.c */
+	uint64_t global_service_id, device_service_id,
+		dependent_service_id;  /* the services of cluster_kinds.c */
+	uint32_t started_device_slots; /* bitmask: the device service's slots that have started */
+	uint64_t last_node_id;         /* the highest ID that a node ever had */
+	uint64_t n_logins;             /* how often the registry's credentials were changed */
+	uint64_t
+		n_extra_networks; /* the number of additional networks that operators have created */
 	/* (task ID, 0) -> the time at which its stop was first requested, plus 1, as a pointer */
-	struct omap stopping;
+	struct omap stopping_since;
 	/* (task ID, 0) -> the time since which it has run without a break, plus 1, as a pointer */
-	struct omap arriving;
+	struct omap running_since;
 	uint64_t digests[MAX_INDEX]; /* the first state digest seen at each index */
-	uint64_t applied;            /* the highest index that a manager has applied */
-	uint64_t drained, arrived;   /* an arrival is a task becoming reachable */
-	uint64_t epochs;
-	bool downgrades;   /* hosts may be downgraded, so the level must not rise */
-	bool healing;      /* faults and random requests have ended */
-	bool calm;         /* everything has recovered, and nothing fails any more */
-	char failure[600]; /* empty until a check fails */
+	uint64_t max_applied;        /* the highest index that a manager has applied */
+	uint64_t n_stops_checked, n_arrivals_checked; /* an arrival is a task becoming reachable */
+	uint64_t last_epoch;
+	bool may_downgrade; /* hosts may be downgraded, so the level must not rise */
+	bool healing;       /* faults and random requests have ended */
+	bool calm;          /* everything has recovered, and nothing fails any more */
+	char failure[600];  /* empty until a check fails */
 };
 
 /** Fails the run. Only the first failure is kept; `a` and `b` are printed after its message. */
@@ -199,8 +201,7 @@ void views_drop(struct agent *a, bool also_applied);
  * Whether the host sends new connections to the task or, if `ready` is false, refuses them. This
  * covers connections from the host's own containers and those through the ingress.
  */
-bool views_route_matches(const struct agent *a, const struct store *s, const Pb__Task *t,
-			 bool ready);
+bool views_has_route(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready);
 
 /* cluster_client.c */
 void clients_tick(struct world *w);
@@ -218,7 +219,7 @@ void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, c
  */
 Pb__UpdateConfig *clients_update_config(void);
 /** Suspends or resumes the scheduled job. */
-void clients_suspend(struct world *w, struct manager *leader, bool suspend);
+void clients_suspend_schedule(struct world *w, struct manager *leader, bool suspend);
 const char *random_image(struct world *w);
 /** Whether the image always fails, so that an update to it must roll back. */
 bool is_failing_image(const char *image);
@@ -226,19 +227,19 @@ bool is_failing_image(const char *image);
 /* cluster_files.c */
 void files_create(struct manager *m, struct store_tx *tx);
 /** Writes new content for one file: only the services that use it may be updated. */
-void files_change(struct manager *m, struct file *f);
+void files_rewrite(struct manager *m, struct expected_file *f);
 /** Adds references to a random subset of the files. */
-void files_use(struct world *w, Pb__ContainerSpec *c);
+void files_add_refs(struct world *w, Pb__ContainerSpec *c);
 /** For struct host_ops; `arg` is the agent. A container must get its revision's versions. */
 void files_check_create(void *arg, uint64_t task_id, const struct rt_spec *spec);
 void files_check_change(struct manager *m, const struct store_change *c);
 /** Whether the service uses the file, according to this manager's state. */
-bool files_is_used(const struct manager *m, const struct file *f, uint64_t service_id);
+bool files_is_used(const struct manager *m, const struct expected_file *f, uint64_t service_id);
 void files_check_end(struct manager *m);
 
 /* cluster_data.c */
 uint64_t data_create(struct store_tx *tx, struct control *c);
-void data_check_placed(struct manager *m, const Pb__Task *old, const Pb__Task *next);
+void data_check_placement(struct manager *m, const Pb__Task *old, const Pb__Task *next);
 void data_check_end(struct manager *m);
 
 /* cluster_kinds.c */
@@ -249,7 +250,7 @@ void kinds_note_credentials(struct agent *a, const Pb__Assignments *m);
 void kinds_check_pull(void *arg, const char *image, const char *auth);
 void kinds_create(struct world *w, struct store_tx *tx, struct control *c);
 void kinds_use_network(Pb__TaskSpec *t, const char *name, uint64_t id);
-void kinds_check_change(struct manager *m, const Pb__Task *old, const Pb__Task *next);
+void kinds_check_task_change(struct manager *m, const Pb__Task *old, const Pb__Task *next);
 void kinds_check_devices(struct manager *m, const Pb__Node *n);
 void kinds_check_end(struct manager *m);
 
@@ -259,15 +260,15 @@ void nodes_add(struct store_tx *tx, uint64_t id);
 struct agent *agent_of(struct world *w, uint64_t node_id);
 void nodes_replace(struct world *w, struct manager *leader);
 /** After the faults, hosts with an unanswered join request learn their ID. */
-void nodes_settle(struct world *w, const struct store *s);
+void nodes_finish_joins(struct world *w, const struct store *s);
 
 /* cluster_releases.c */
-void releases_begin(struct world *w);
+void releases_init(struct world *w);
 void releases_tick(struct world *w, bool faults);
 /** Reports the agent's supported level to the leader. */
-void releases_describe(const struct agent *a, struct manager *leader);
+void releases_report_level(const struct agent *a, struct manager *leader);
 /** After the faults, upgrades all hosts so that the level rises. */
-void releases_heal(struct world *w);
+void releases_upgrade_all(struct world *w);
 
 /* cluster_stacks.c */
 /** Deploys, rolls back or removes the stack. */

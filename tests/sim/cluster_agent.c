@@ -8,9 +8,10 @@
 
 static bool is_attached(const struct agent *a)
 {
-	const struct manager *m = a->manager >= 0 ? &a->world->managers[a->manager] : NULL;
+	const struct manager *m =
+		a->manager_index >= 0 ? &a->world->managers[a->manager_index] : NULL;
 
-	return m != NULL && m->raft.core != NULL && assign_is_attached(m->assign, a->node);
+	return m != NULL && m->raft.core != NULL && assign_is_attached(m->assign, a->node_id);
 }
 
 /* The leader, if the agent's manager can reach it. */
@@ -19,7 +20,7 @@ static struct manager *reachable_leader(const struct agent *a)
 	struct manager *leader = find_leader(a->world);
 
 	return leader != NULL && is_attached(a) &&
-			       !a->world->net.blocked[a->manager][leader->net_index]
+			       !a->world->net.blocked[a->manager_index][leader->net_index]
 		       ? leader
 		       : NULL;
 }
@@ -30,7 +31,7 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 	struct manager *leader = reachable_leader(a);
 
 	if (leader != NULL && a->epoch == leader->epoch)
-		leader_record_status(leader->leader, a->node, s);
+		leader_record_status(leader->leader, a->node_id, s);
 	else
 		a->epoch = 0;
 }
@@ -41,17 +42,18 @@ static void send_report(struct agent *a)
 
 	if (leader == NULL)
 		return;
-	leader_record_heartbeat(leader->leader, a->node, a->world->sim.now);
-	assign_set_leader_index(a->world->managers[a->manager].assign, a->node,
+	leader_record_heartbeat(leader->leader, a->node_id, a->world->sim.now_ms);
+	assign_set_leader_index(a->world->managers[a->manager_index].assign, a->node_id,
 				store_index(leader->store));
-	if (!a->mute)
+	if (!a->network_stuck)
 		leader_record_applied(
-			leader->leader, a->node,
-			assign_applied_index(a->world->managers[a->manager].assign, a->node));
+			leader->leader, a->node_id,
+			assign_applied_index(a->world->managers[a->manager_index].assign,
+					     a->node_id));
 	if (a->epoch == leader->epoch)
 		return;
 	a->epoch = leader->epoch;
-	releases_describe(a, leader);
+	releases_report_level(a, leader);
 	tasks_report_all(a->host.tasks);
 }
 
@@ -59,10 +61,10 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 {
 	if (assignments->snapshot)
 		check_snapshot(a, assignments);
-	if (assignments->version < a->last_version)
-		world_fail(a->world, "a node received older assignments than before", a->node,
-			   a->last_version - assignments->version);
-	a->last_version = assignments->version;
+	if (assignments->version < a->highest_version)
+		world_fail(a->world, "a node received older assignments than before", a->node_id,
+			   a->highest_version - assignments->version);
+	a->highest_version = assignments->version;
 	kinds_note_credentials(a, assignments);
 	if (assignments->version > a->seen_version)
 		a->seen_version = assignments->version;
@@ -73,22 +75,22 @@ static void apply_assignments(struct agent *a, const Pb__Assignments *assignment
 static void detach(struct agent *a)
 {
 	if (is_attached(a))
-		assign_detach(a->world->managers[a->manager].assign, a->node);
-	a->manager = -1;
+		assign_detach(a->world->managers[a->manager_index].assign, a->node_id);
+	a->manager_index = -1;
 	a->epoch = 0;
 	views_drop(a, false);
-	a->attach_ms = a->world->sim.now + 50 + sw_rand_below(&a->world->sim.rand, 500);
+	a->next_attach_ms = a->world->sim.now_ms + 50 + sw_rand_below(&a->world->sim.rand, 500);
 }
 
 static void attach(struct agent *a)
 {
 	int manager_index = (int)sw_rand_below(&a->world->sim.rand, MANAGERS);
 
-	a->attach_ms = a->world->sim.now + 100;
+	a->next_attach_ms = a->world->sim.now_ms + 100;
 	if (a->world->managers[manager_index].raft.core == NULL || a->cut_off)
 		return;
-	a->manager = manager_index;
-	assign_attach(a->world->managers[manager_index].assign, a->node,
+	a->manager_index = manager_index;
+	assign_attach(a->world->managers[manager_index].assign, a->node_id,
 		      a->seen_version != 0 ? a->seen_version : ASSIGN_SEEN_UNKNOWN);
 	send_report(a);
 }
@@ -99,33 +101,34 @@ static void refuse_connections(const struct agent *a)
 	struct manager *leader = find_leader(a->world);
 
 	if (leader != NULL && !a->cut_off)
-		leader_record_refusal(leader->leader, a->node, a->world->sim.now);
+		leader_record_refusal(leader->leader, a->node_id, a->world->sim.now_ms);
 }
 
 void agent_tick(struct agent *a)
 {
-	uint64_t now = a->world->sim.now;
+	uint64_t now = a->world->sim.now_ms;
 	Pb__Assignments *assignments;
 
 	if (a->down)
 		return;
-	if (a->host.tasks == NULL && now < a->start_ms) {
+	if (a->host.tasks == NULL && now < a->restart_at_ms) {
 		refuse_connections(a);
 		return;
 	}
 	if (a->host.tasks == NULL)
 		host_start_agent(&a->host);
-	if (a->manager >= 0 && (a->cut_off || !is_attached(a)))
+	if (a->manager_index >= 0 && (a->cut_off || !is_attached(a)))
 		detach(a);
-	if (a->manager < 0 && now >= a->attach_ms)
+	if (a->manager_index < 0 && now >= a->next_attach_ms)
 		attach(a);
-	while (a->manager >= 0 && (assignments = assign_next(a->world->managers[a->manager].assign,
-							     a->node)) != NULL) {
+	while (a->manager_index >= 0 &&
+	       (assignments = assign_next(a->world->managers[a->manager_index].assign,
+					  a->node_id)) != NULL) {
 		apply_assignments(a, assignments);
 		msg_free(&assignments->base);
 	}
-	if (views_apply_due(a) || now >= a->report_ms) {
-		a->report_ms = now + REPORT_MS;
+	if (views_apply_due(a) || now >= a->next_report_ms) {
+		a->next_report_ms = now + REPORT_MS;
 		send_report(a);
 	}
 }
@@ -135,7 +138,7 @@ void agent_kill(struct agent *a, uint64_t ms)
 	detach(a);
 	host_kill_agent(&a->host);
 	a->seen_version = a->login_version = 0;
-	a->start_ms = a->world->sim.now + ms;
+	a->restart_at_ms = a->world->sim.now_ms + ms;
 }
 
 void agent_crash_host(struct agent *a)
@@ -149,18 +152,18 @@ void agent_crash_host(struct agent *a)
 void agent_init(struct agent *a, struct world *w, uint64_t node_id)
 {
 	static const struct host_ops ops = {
-		.status = agent_on_status,
+		.on_status = agent_on_status,
 		.on_pull = kinds_check_pull,
 		.on_create = files_check_create,
 		.on_start = check_start,
 		.on_stop = check_stop,
 		.on_view = views_receive,
-		.on_forget = views_forget,
+		.on_forget_network = views_forget,
 		.on_violation = report_violation,
 	};
 
-	*a = (struct agent){.world = w, .node = node_id, .manager = -1};
-	sw_list_init(&a->views);
+	*a = (struct agent){.world = w, .node_id = node_id, .manager_index = -1};
+	sw_list_init(&a->pending_views);
 	host_init(&a->host, &w->sim, &ops, a);
 }
 

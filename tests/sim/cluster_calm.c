@@ -21,7 +21,7 @@ static uint64_t min_running_of(const Pb__Service *s)
 
 static void run_checking_budgets(struct world *w, uint64_t ms)
 {
-	for (uint64_t end = w->sim.now + ms; w->sim.now < end && w->failure[0] == 0;) {
+	for (uint64_t end = w->sim.now_ms + ms; w->sim.now_ms < end && w->failure[0] == 0;) {
 		struct manager *leader = find_leader(w);
 		uint64_t running[MAX_SERVICES];
 
@@ -43,7 +43,7 @@ static void run_checking_budgets(struct world *w, uint64_t ms)
 static void update_all_services(struct world *w, const char *image)
 {
 	struct manager *leader = find_leader(w);
-	static struct service ignored_result;
+	static struct expected_service ignored_result;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
@@ -110,11 +110,11 @@ static bool fail_one_task(struct world *w, const struct store *store, uint64_t s
 	for (const Pb__Task *t; (t = store_next_service_task(store, service_id, &it)) != NULL;) {
 		struct agent *a = agent_of(w, t->node_id);
 
-		if (a == NULL || !task_is_live(t) || !host_is_healthy(&a->host, t->id))
+		if (a == NULL || !task_is_live(t) || !host_task_is_healthy(&a->host, t->id))
 			continue;
 		if (!unhealthy)
-			host_crash(&a->host, t->id);
-		return !unhealthy || host_make_unhealthy(&a->host, t->id);
+			host_crash_task(&a->host, t->id);
+		return !unhealthy || host_make_task_unhealthy(&a->host, t->id);
 	}
 	return false;
 }
@@ -166,8 +166,8 @@ static void restart_agents(struct world *w)
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, w->services[i].id);
 	}
 	for (int i = 0; i < AGENTS; i++)
-		agent_kill(&w->agents[i], sw_rand_below(&w->sim.rand, KILL_MS));
-	run_checking_budgets(w, KILL_MS + 5000);
+		agent_kill(&w->agents[i], sw_rand_below(&w->sim.rand, MAX_AGENT_DOWNTIME_MS));
+	run_checking_budgets(w, MAX_AGENT_DOWNTIME_MS + 5000);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++)
 		if (live_tasks_digest(leader->store, w->services[i].id) !=
@@ -182,7 +182,7 @@ static void restart_agents(struct world *w)
  */
 static void rewrite_file(struct world *w)
 {
-	struct file *f = &w->files[sw_rand_below(&w->sim.rand, FILES)];
+	struct expected_file *f = &w->files[sw_rand_below(&w->sim.rand, FILES)];
 	struct manager *leader = find_leader(w);
 
 	for (size_t i = 0; leader != NULL && i < w->n_services; i++) {
@@ -194,7 +194,7 @@ static void rewrite_file(struct world *w)
 		w->services[i].tasks_digest = live_tasks_digest(leader->store, s->id);
 	}
 	if (leader != NULL)
-		files_change(leader, f);
+		files_rewrite(leader, f);
 	run_checking_budgets(w, 60000);
 	leader = find_leader(w);
 	for (size_t i = 0; leader != NULL && w->failure[0] == 0 && i < w->n_services; i++) {
@@ -213,13 +213,13 @@ static void rewrite_file(struct world *w)
 static void scale_down_with_stuck_networks(struct world *w)
 {
 	struct manager *leader = find_leader(w);
-	static struct service ignored_result;
+	static struct expected_service ignored_result;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
 		return;
 	for (int i = 2; i < AGENTS; i++)
-		w->agents[i].mute = true;
+		w->agents[i].network_stuck = true;
 	tx = store_tx_new(leader->store, sw_wall_ms());
 	for (size_t i = 0; i < w->n_services; i++) {
 		const Pb__Service *s = store_service(leader->store, w->services[i].id);
@@ -235,20 +235,20 @@ static void scale_down_with_stuck_networks(struct world *w)
 	if (w->failure[0] == 0)
 		check_end(w);
 	for (int i = 0; i < AGENTS; i++)
-		w->agents[i].mute = false;
+		w->agents[i].network_stuck = false;
 }
 
 static void drain_two_nodes(struct world *w)
 {
 	struct manager *leader = find_leader(w);
-	static struct service ignored_result;
+	static struct expected_service ignored_result;
 	struct store_tx *tx;
 
 	if (leader == NULL || w->failure[0] != 0)
 		return;
 	tx = store_tx_new(leader->store, sw_wall_ms());
 	for (int i = 0; i < 2; i++)
-		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[i].node))
+		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[i].node_id))
 			->spec->availability = PB__AVAILABILITY__DRAIN;
 	for (size_t i = 0; i < w->n_services; i++)
 		if (store_service(leader->store, w->services[i].id) != NULL)
@@ -267,9 +267,10 @@ static void drain_two_nodes(struct world *w)
 		while (leader != NULL && omap_next(&it) != NULL) {
 			const Pb__Task *t = store_task(leader->store, it.key.a);
 
-			if (host_runs(&w->agents[i].host, it.key.a) && (t == NULL || t->run == 0))
+			if (host_runs_task(&w->agents[i].host, it.key.a) &&
+			    (t == NULL || t->run == 0))
 				world_fail(w, "a drained node still runs something", it.key.a,
-					   w->agents[i].node);
+					   w->agents[i].node_id);
 		}
 	}
 }
@@ -281,7 +282,7 @@ static void drain_two_nodes(struct world *w)
 static uint64_t count_missed_ticks(struct world *w)
 {
 	struct manager *leader = find_leader(w);
-	const Pb__Service *s = leader != NULL ? store_service(leader->store, w->jobs[1]) : NULL;
+	const Pb__Service *s = leader != NULL ? store_service(leader->store, w->job_ids[1]) : NULL;
 
 	return s != NULL && s->job != NULL &&
 			       s->spec->schedule->overlap == PB__OVERLAP__OVERLAP_ALLOW
@@ -293,7 +294,7 @@ static void run_calm_phase(struct world *w)
 {
 	struct manager *leader = find_leader(w);
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	static struct service ignored_result;
+	static struct expected_service ignored_result;
 	uint64_t missed = count_missed_ticks(w);
 
 	w->calm = true;
@@ -303,7 +304,7 @@ static void run_calm_phase(struct world *w)
 		w->services[i].had_failing_image = s != NULL && has_failing_image(leader->store, s);
 	}
 	for (int i = 0; i < AGENTS; i++)
-		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[i].node))
+		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[i].node_id))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
 	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
@@ -320,7 +321,7 @@ static void run_calm_phase(struct world *w)
 	if (w->failure[0] == 0)
 		check_end(w);
 	scale_down_with_stuck_networks(w);
-	update_all_services(w, HOST_UNHEALTHY);
+	update_all_services(w, IMAGE_UNHEALTHY);
 	run_checking_budgets(w, 60000);
 	if (w->failure[0] == 0)
 		check_rolled_back(w);
@@ -341,12 +342,12 @@ static void resume_schedule(struct world *w)
 	for (int i = 0; i < 20 && w->failure[0] == 0; i++) {
 		struct manager *leader = find_leader(w);
 		const Pb__Service *s =
-			leader != NULL ? store_service(leader->store, w->jobs[1]) : NULL;
+			leader != NULL ? store_service(leader->store, w->job_ids[1]) : NULL;
 
 		if (s != NULL && !s->spec->schedule->suspend)
 			return;
 		if (s != NULL)
-			clients_suspend(w, leader, false);
+			clients_suspend_schedule(w, leader, false);
 		world_run(w, 1000, false);
 	}
 }
@@ -359,7 +360,7 @@ void world_heal(struct world *w)
 	for (int i = 0; i < AGENTS; i++)
 		w->agents[i].host.calm = true;
 	memset(w->net.blocked, 0, sizeof w->net.blocked);
-	w->net.loss = w->net.dup = 0;
+	w->net.loss_percent = w->net.dup_percent = 0;
 	for (int i = 0; i < MANAGERS; i++) {
 		sim_disk_set_faults(w->managers[i].raft.disk, 0, 0);
 		if (w->managers[i].raft.core == NULL)
@@ -369,24 +370,24 @@ void world_heal(struct world *w)
 	world_run(w, 10000, false);
 	leader = find_leader(w);
 	if (leader != NULL)
-		nodes_settle(w, leader->store);
+		nodes_finish_joins(w, leader->store);
 	for (int i = 0; i < AGENTS; i++)
-		w->agents[i].down = w->agents[i].cut_off = w->agents[i].mute = false;
+		w->agents[i].down = w->agents[i].cut_off = w->agents[i].network_stuck = false;
 	world_run(w, 5000, false);
-	releases_heal(w);
+	releases_upgrade_all(w);
 	/* Healing does not undo drains, so make sure that at least one node accepts tasks. */
 	leader = find_leader(w);
-	if (leader != NULL && store_node(leader->store, w->agents[0].node) != NULL) {
+	if (leader != NULL && store_node(leader->store, w->agents[0].node_id) != NULL) {
 		struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-		static struct service ignored_result;
+		static struct expected_service ignored_result;
 
-		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[0].node))
+		((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, w->agents[0].node_id))
 			->spec->availability = PB__AVAILABILITY__ACTIVE;
 		client_propose(leader, tx, client_on_done, &ignored_result);
 		store_tx_free(tx);
 	}
 	resume_schedule(w);
-	world_run(w, HEAL_MS, false);
+	world_run(w, HEAL_PHASE_MS, false);
 	if (w->failure[0] == 0)
 		check_end(w);
 	if (w->failure[0] == 0)

@@ -29,8 +29,9 @@ static bool is_ready(const Pb__Node *n)
 static void note_stopping(struct world *w, uint64_t task_id, const Pb__Task *t)
 {
 	if ((t == NULL || t->desired > PB__TASK_STATE__TASK_RUNNING) &&
-	    !omap_has(&w->stopping, omap_id(task_id)))
-		omap_set(&w->stopping, omap_id(task_id), (void *)(uintptr_t)(w->sim.now + 1));
+	    !omap_has(&w->stopping_since, omap_id(task_id)))
+		omap_set(&w->stopping_since, omap_id(task_id),
+			 (void *)(uintptr_t)(w->sim.now_ms + 1));
 }
 
 const struct store *newest_store(const struct world *w)
@@ -50,7 +51,7 @@ void report_violation(void *arg, const char *message, uint64_t task_id)
 {
 	const struct agent *a = arg;
 
-	world_fail(a->world, message, task_id, a->node);
+	world_fail(a->world, message, task_id, a->node_id);
 }
 
 static bool lists_task(const Pb__Assignments *m, uint64_t task_id)
@@ -73,7 +74,8 @@ void check_snapshot(const struct agent *a, const Pb__Assignments *m)
 		const Pb__Task *t = store_task(newest_store(a->world), it.key.a);
 
 		if (t != NULL && task_is_live(t) && r->status == NULL && !lists_task(m, t->id))
-			world_fail(a->world, "a task that should run was dropped", t->id, a->node);
+			world_fail(a->world, "a task that should run was dropped", t->id,
+				   a->node_id);
 	}
 }
 
@@ -89,7 +91,7 @@ void check_accepted(const struct agent *a, const Pb__Assignments *m)
 		struct sw_error err;
 
 		if (!task_is_dead(t) && tasks_describe(a->host.tasks, t->id, &container, &err) != 0)
-			world_fail(a->world, "a task was not accepted", t->id, a->node);
+			world_fail(a->world, "a task was not accepted", t->id, a->node_id);
 	}
 }
 
@@ -105,11 +107,11 @@ void check_start(void *arg, uint64_t task_id)
 	const Pb__Task *t = s != NULL ? store_task(s, task_id) : NULL;
 
 	if (t != NULL && task_is_dead(t))
-		world_fail(w, "a task that has ended is started", task_id, a->node);
+		world_fail(w, "a task that has ended is started", task_id, a->node_id);
 	for (int i = 0; w->calm && t != NULL && i < AGENTS; i++)
-		if (!w->agents[i].mute && views_route_matches(&w->agents[i], s, t, true))
+		if (!w->agents[i].network_stuck && views_has_route(&w->agents[i], s, t, true))
 			world_fail(w, "a task that is down gets connections", task_id,
-				   w->agents[i].node);
+				   w->agents[i].node_id);
 }
 
 /*
@@ -122,21 +124,22 @@ void check_stop(void *arg, uint64_t task_id)
 	struct world *w = a->world;
 	const struct store *s = newest_store(w);
 	const Pb__Task *t = s != NULL ? store_task(s, task_id) : NULL;
-	uint64_t stopping_since = (uint64_t)(uintptr_t)omap_get(&w->stopping, omap_id(task_id));
+	uint64_t stopping_since =
+		(uint64_t)(uintptr_t)omap_get(&w->stopping_since, omap_id(task_id));
 
 	if (stopping_since == 0)
-		world_fail(w, "a task that should run was stopped", task_id, a->node);
+		world_fail(w, "a task that should run was stopped", task_id, a->node_id);
 	if (t == NULL || t->state != PB__TASK_STATE__TASK_RUNNING ||
-	    w->sim.now + 1 >= stopping_since + DRAIN_MS || a->not_ready_ms + 1 >= stopping_since ||
-	    !is_ready(store_node(s, a->node)))
+	    w->sim.now_ms + 1 >= stopping_since + DRAIN_MS ||
+	    a->last_not_ready_ms + 1 >= stopping_since || !is_ready(store_node(s, a->node_id)))
 		return;
 	for (int i = 0; i < AGENTS; i++)
-		if (w->agents[i].not_ready_ms + 1 < stopping_since &&
-		    is_ready(store_node(s, w->agents[i].node)) &&
-		    views_route_matches(&w->agents[i], s, t, true))
+		if (w->agents[i].last_not_ready_ms + 1 < stopping_since &&
+		    is_ready(store_node(s, w->agents[i].node_id)) &&
+		    views_has_route(&w->agents[i], s, t, true))
 			world_fail(w, "a task was stopped while a node still sends to it", t->id,
-				   w->agents[i].node);
-	w->drained++;
+				   w->agents[i].node_id);
+	w->n_stops_checked++;
 }
 
 /* ---- managers' decisions ---- */
@@ -144,32 +147,33 @@ void check_stop(void *arg, uint64_t task_id)
 static void note_running(struct world *w, const Pb__Task *t)
 {
 	if (t->state != PB__TASK_STATE__TASK_RUNNING || t->down)
-		omap_remove(&w->arriving, omap_id(t->id));
-	else if (!omap_has(&w->arriving, omap_id(t->id)))
-		omap_set(&w->arriving, omap_id(t->id), (void *)(uintptr_t)(w->sim.now + 1));
+		omap_remove(&w->running_since, omap_id(t->id));
+	else if (!omap_has(&w->running_since, omap_id(t->id)))
+		omap_set(&w->running_since, omap_id(t->id), (void *)(uintptr_t)(w->sim.now_ms + 1));
 }
 
 /* A task counts as reachable once every ready node sends it connections, or after DRAIN_MS. */
 static void check_arrival(const struct manager *m, const Pb__Task *old, const Pb__Task *next)
 {
 	struct world *w = m->world;
-	uint64_t running_since = (uint64_t)(uintptr_t)omap_get(&w->arriving, omap_id(next->id));
+	uint64_t running_since =
+		(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id(next->id));
 
 	if (next->n_networks == 0 || !next->reachable || (old != NULL && old->reachable) ||
 	    next->desired > PB__TASK_STATE__TASK_RUNNING ||
-	    w->sim.now + 1 >= running_since + DRAIN_MS)
+	    w->sim.now_ms + 1 >= running_since + DRAIN_MS)
 		return;
 	for (int i = 0; i < AGENTS; i++) {
 		const struct agent *a = &w->agents[i];
 
-		if (a->not_ready_ms + 1 < running_since &&
-		    is_ready(store_node(m->store, a->node)) &&
-		    views_route_matches(a, m->store, next, false))
+		if (a->last_not_ready_ms + 1 < running_since &&
+		    is_ready(store_node(m->store, a->node_id)) &&
+		    views_has_route(a, m->store, next, false))
 			world_fail(w,
 				   "a task is marked reachable although a node does not send to it",
-				   next->id, a->node);
+				   next->id, a->node_id);
 	}
-	w->arrived++;
+	w->n_arrivals_checked++;
 }
 
 void check_change(void *arg, const struct store_change *c, uint64_t index)
@@ -182,10 +186,10 @@ void check_change(void *arg, const struct store_change *c, uint64_t index)
 	if (c->kind == PB__KIND__KIND_TASK)
 		note_stopping(m->world, c->id, (const Pb__Task *)c->new);
 	if (c->kind == PB__KIND__KIND_TASK && c->new != NULL) {
-		data_check_placed(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
-		kinds_check_change(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		data_check_placement(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
+		kinds_check_task_change(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
-	if (c->kind == PB__KIND__KIND_TASK && c->new != NULL &&index > m->world->applied) {
+	if (c->kind == PB__KIND__KIND_TASK && c->new != NULL &&index > m->world->max_applied) {
 		note_running(m->world, (const Pb__Task *)c->new);
 		check_arrival(m, (const Pb__Task *)c->old, (const Pb__Task *)c->new);
 	}
@@ -193,10 +197,10 @@ void check_change(void *arg, const struct store_change *c, uint64_t index)
 	stacks_check_change(m, c);
 	if (c->kind == PB__KIND__KIND_NODE && c->new != NULL &&agent_of(m->world, c->id) != NULL &&
 	    (!is_ready((const Pb__Node *)c->old) || !is_ready((const Pb__Node *)c->new)))
-		agent_of(m->world, c->id)->not_ready_ms = m->world->sim.now;
+		agent_of(m->world, c->id)->last_not_ready_ms = m->world->sim.now_ms;
 	if (c->kind == PB__KIND__KIND_SERVICE) {
-		const char *violation =
-			sim_job_check((const Pb__Service *)c->old, (const Pb__Service *)c->new);
+		const char *violation = sim_job_check_change((const Pb__Service *)c->old,
+							     (const Pb__Service *)c->new);
 
 		if (violation != NULL)
 			world_fail(m->world, violation, c->id, index);
@@ -310,9 +314,10 @@ static void for_each_running(struct world *w, const struct store *store,
 		while (omap_next(&it) != NULL) {
 			const Pb__Task *t = store_task(store, it.key.a);
 
-			if (t == NULL && host_runs(&w->agents[i].host, it.key.a))
-				world_fail(w, "an unknown container", it.key.a, w->agents[i].node);
-			if (t != NULL && host_is_healthy(&w->agents[i].host, t->id))
+			if (t == NULL && host_runs_task(&w->agents[i].host, it.key.a))
+				world_fail(w, "an unknown container", it.key.a,
+					   w->agents[i].node_id);
+			if (t != NULL && host_task_is_healthy(&w->agents[i].host, t->id))
 				visit(arg, t);
 		}
 	}
@@ -372,15 +377,16 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 	     (head = store_next(s, PB__KIND__KIND_TASK, &it)) != NULL;) {
 		const Pb__Task *t = (const Pb__Task *)head;
 		uint64_t running_since =
-			(uint64_t)(uintptr_t)omap_get(&w->arriving, omap_id(t->id));
+			(uint64_t)(uintptr_t)omap_get(&w->running_since, omap_id(t->id));
 
 		if (running_since == 0 || !task_is_live(t) ||
-		    w->sim.now < running_since + PROPAGATION_MS)
+		    w->sim.now_ms < running_since + PROPAGATION_MS)
 			continue;
 		for (int i = 0; i < AGENTS; i++)
-			if (!w->agents[i].mute && views_route_matches(&w->agents[i], s, t, false))
+			if (!w->agents[i].network_stuck &&
+			    views_has_route(&w->agents[i], s, t, false))
 				world_fail(w, "a running task gets no connections", t->id,
-					   w->agents[i].node);
+					   w->agents[i].node_id);
 	}
 }
 
@@ -391,7 +397,7 @@ static void check_tasks_reachable(struct world *w, const struct store *s)
 static bool waits_for_restarts(const struct store *store, const Pb__Service *s)
 {
 	return has_failing_image(store, s) && s->spec->task->restart == NULL &&
-	       strcmp(s->spec->task->container->image, HOST_BAD) != 0;
+	       strcmp(s->spec->task->container->image, IMAGE_UNSTARTABLE) != 0;
 }
 
 void check_end(struct world *w)
@@ -411,18 +417,18 @@ void check_end(struct world *w)
 	stacks_check_end(leader);
 	data_check_end(leader);
 	kinds_check_end(leader);
-	for (size_t i = 0; i < SW_COUNT(w->jobs); i++) {
-		const Pb__Service *svc = store_service(leader->store, w->jobs[i]);
+	for (size_t i = 0; i < SW_COUNT(w->job_ids); i++) {
+		const Pb__Service *svc = store_service(leader->store, w->job_ids[i]);
 		const char *violation =
 			svc != NULL ? sim_job_check_end(leader->store, svc, sw_wall_ms()) : NULL;
 
 		if (violation != NULL)
-			world_fail(w, violation, w->jobs[i], i);
+			world_fail(w, violation, w->job_ids[i], i);
 		if (svc == NULL)
-			world_fail(w, "a job is lost", w->jobs[i], i);
+			world_fail(w, "a job is lost", w->job_ids[i], i);
 	}
 	for (size_t i = 0; i < w->n_services; i++) {
-		const struct service *s = &w->services[i];
+		const struct expected_service *s = &w->services[i];
 		const Pb__Service *svc = store_service(leader->store, s->id);
 
 		if (s->acked && !s->uncertain && !s->removing && svc == NULL)

@@ -10,7 +10,7 @@
 
 void client_on_done(void *arg, int rc)
 {
-	struct service *s = arg;
+	struct expected_service *s = arg;
 
 	if (rc == 0)
 		s->acked = true;
@@ -29,9 +29,9 @@ static void write_on_done(void *arg, int rc)
 {
 	struct write *write = arg;
 
-	write->manager->writes--;
+	write->manager->n_writes--;
 	if (write->exclusive)
-		write->manager->exclusive = false;
+		write->manager->has_exclusive_write = false;
 	write->done(write->arg, rc);
 	free(write);
 }
@@ -47,7 +47,7 @@ bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(v
 		done(arg, 0);
 		return true;
 	}
-	if (m->exclusive || (exclusive && m->writes > 0))
+	if (m->has_exclusive_write || (exclusive && m->n_writes > 0))
 		return false;
 	write = sw_new(struct write);
 	*write = (struct write){.manager = m, .done = done, .arg = arg, .exclusive = exclusive};
@@ -55,8 +55,8 @@ bool client_propose(struct manager *m, const struct store_tx *tx, void (*done)(v
 		free(write);
 		return false;
 	}
-	m->writes++;
-	m->exclusive = exclusive;
+	m->n_writes++;
+	m->has_exclusive_write = exclusive;
 	return true;
 }
 
@@ -91,7 +91,7 @@ static Pb__RestartPolicy *manager_restart_policy(void)
 	return p;
 }
 
-static Pb__ServiceSpec *new_spec(struct world *w, const struct service *s)
+static Pb__ServiceSpec *new_spec(struct world *w, const struct expected_service *s)
 {
 	Pb__ServiceSpec *spec = sw_new(Pb__ServiceSpec);
 
@@ -110,11 +110,11 @@ static Pb__ServiceSpec *new_spec(struct world *w, const struct service *s)
 	if (sim_chance(&w->sim, 80)) {
 		spec->task->reservations = sw_new(Pb__Resources);
 		pb__resources__init(spec->task->reservations);
-		spec->task->reservations->memory = 1 + sw_rand_below(&w->sim.rand, TASK_MEMORY);
+		spec->task->reservations->memory = 1 + sw_rand_below(&w->sim.rand, MAX_TASK_MEMORY);
 	}
 	if (sim_chance(&w->sim, 40))
 		spec->task->restart = manager_restart_policy();
-	files_use(w, spec->task->container);
+	files_add_refs(w, spec->task->container);
 	spec->update = clients_update_config();
 	spec->rollback = clients_update_config();
 	return spec;
@@ -136,7 +136,7 @@ static void put_service(struct manager *m, struct store_tx *tx, Pb__ServiceSpec 
 }
 
 /* Creates a network for the service in the same write, as deploying a stack does. */
-static void add_dedicated_network(struct store_tx *tx, const struct service *s,
+static void add_dedicated_network(struct store_tx *tx, const struct expected_service *s,
 				  Pb__ServiceSpec *spec, uint64_t network_id)
 {
 	Pb__Network *n = sw_new(Pb__Network);
@@ -152,7 +152,7 @@ static void add_dedicated_network(struct store_tx *tx, const struct service *s,
 
 static void create_service(struct world *w, struct manager *leader)
 {
-	struct service *s = &w->services[w->n_services++];
+	struct expected_service *s = &w->services[w->n_services++];
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	Pb__ServiceSpec *spec;
 
@@ -171,7 +171,7 @@ static void create_service(struct world *w, struct manager *leader)
 }
 
 struct change { /* an update, scaling or removal of a service in progress */
-	struct service *service;
+	struct expected_service *service;
 	uint64_t replicas;
 	bool remove;
 };
@@ -190,17 +190,17 @@ static void change_on_done(void *arg, int rc)
 
 bool is_failing_image(const char *image)
 {
-	return strcmp(image, HOST_BAD) == 0 || strcmp(image, HOST_UNHEALTHY) == 0 ||
-	       strcmp(image, HOST_CRASH) == 0;
+	return strcmp(image, IMAGE_UNSTARTABLE) == 0 || strcmp(image, IMAGE_UNHEALTHY) == 0 ||
+	       strcmp(image, IMAGE_CRASHING) == 0;
 }
 
 const char *random_image(struct world *w)
 {
-	static const char *const failing[] = {HOST_BAD, HOST_UNHEALTHY, HOST_CRASH};
+	static const char *const failing[] = {IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY, IMAGE_CRASHING};
 
 	if (!w->healing && sim_chance(&w->sim, 30))
 		return failing[sw_rand_below(&w->sim.rand, SW_COUNT(failing))];
-	return sim_chance(&w->sim, 30) ? HOST_CHECKED : "";
+	return sim_chance(&w->sim, 30) ? IMAGE_WITH_CHECK : "";
 }
 
 void begin_update(struct manager *m, struct store_tx *tx, uint64_t service_id, const char *image)
@@ -233,7 +233,7 @@ static void scale_service(struct manager *m, struct store_tx *tx, const Pb__Serv
 
 static void change_service(struct world *w, struct manager *leader)
 {
-	struct service *s = &w->services[sw_rand_below(&w->sim.rand, w->n_services)];
+	struct expected_service *s = &w->services[sw_rand_below(&w->sim.rand, w->n_services)];
 	const Pb__Service *old = store_service(leader->store, s->id);
 	struct store_tx *tx;
 	struct change *c;
@@ -263,8 +263,8 @@ static void change_service(struct world *w, struct manager *leader)
 
 static void randomize_availability(struct world *w, struct manager *leader)
 {
-	uint64_t node_id = w->agents[sw_rand_below(&w->sim.rand, AGENTS)].node;
-	static struct service ignored_result;
+	uint64_t node_id = w->agents[sw_rand_below(&w->sim.rand, AGENTS)].node_id;
+	static struct expected_service ignored_result;
 	struct store_tx *tx;
 	Pb__Node *n;
 
@@ -283,22 +283,22 @@ static void create_network(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
 	Pb__Network *n = sw_new(Pb__Network);
-	static struct service ignored_result;
+	static struct expected_service ignored_result;
 
 	pb__network__init(n);
 	n->id = sw_id_new(&w->sim.rand);
 	n->spec = sw_new(Pb__NetworkSpec);
 	pb__network_spec__init(n->spec);
-	n->spec->name = sw_asprintf("more%llu", (unsigned long long)++w->networks);
+	n->spec->name = sw_asprintf("more%llu", (unsigned long long)++w->n_extra_networks);
 	store_tx_create(tx, PB__KIND__KIND_NETWORK, n);
 	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 }
 
-void clients_suspend(struct world *w, struct manager *leader, bool suspend)
+void clients_suspend_schedule(struct world *w, struct manager *leader, bool suspend)
 {
-	const Pb__Service *s = store_service(leader->store, w->jobs[1]);
-	static struct service ignored_result;
+	const Pb__Service *s = store_service(leader->store, w->job_ids[1]);
+	static struct expected_service ignored_result;
 	Pb__ServiceSpec *spec;
 	struct store_tx *tx;
 
@@ -333,9 +333,9 @@ void clients_tick(struct world *w)
 	else if (w->n_services > 0 && sim_chance(&w->sim, 70))
 		change_service(w, leader);
 	else if (sim_chance(&w->sim, 20))
-		clients_suspend(w, leader, sim_chance(&w->sim, 50));
+		clients_suspend_schedule(w, leader, sim_chance(&w->sim, 50));
 	else if (sim_chance(&w->sim, 60))
-		files_change(leader, &w->files[sw_rand_below(&w->sim.rand, FILES)]);
+		files_rewrite(leader, &w->files[sw_rand_below(&w->sim.rand, FILES)]);
 	else
 		randomize_availability(w, leader);
 }

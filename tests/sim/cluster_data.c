@@ -54,11 +54,11 @@ static uint64_t data_node_of(const struct store *s, const Pb__Task *t)
 	return newest != NULL && store_node(s, newest->node_id) != NULL ? newest->node_id : 0;
 }
 
-void data_check_placed(struct manager *m, const Pb__Task *old, const Pb__Task *next)
+void data_check_placement(struct manager *m, const Pb__Task *old, const Pb__Task *next)
 {
 	uint64_t data_node_id;
 
-	if (next->service_id != m->world->data || next->node_id == 0 ||
+	if (next->service_id != m->world->data_service_id || next->node_id == 0 ||
 	    (old != NULL && old->node_id == next->node_id))
 		return;
 	data_node_id = data_node_of(m->store, next);
@@ -74,7 +74,7 @@ void data_check_end(struct manager *m)
 	uint64_t n = 0;
 
 	for (const Pb__Task *t;
-	     (t = store_next_service_task(m->store, m->world->data, &it)) != NULL;)
+	     (t = store_next_service_task(m->store, m->world->data_service_id, &it)) != NULL;)
 		n += task_is_live(t) && (t->state == PB__TASK_STATE__TASK_RUNNING ||
 					 strstr(t->message, "its data") != NULL);
 	if (n < REPLICAS)

@@ -17,13 +17,13 @@
 
 struct rewrite { /* a pending write of new content */
 	struct manager *manager;
-	struct file *file;
+	struct expected_file *file;
 	uint64_t version_id;
 };
 
 /* ---- operators ---- */
 
-static Pb__SecretSpec *new_content(struct world *w, const struct file *f)
+static Pb__SecretSpec *new_content(struct world *w, const struct expected_file *f)
 {
 	Pb__SecretSpec *s = sw_new(Pb__SecretSpec);
 	char text[24];
@@ -33,14 +33,14 @@ static Pb__SecretSpec *new_content(struct world *w, const struct file *f)
 	else
 		pb__config_spec__init((Pb__ConfigSpec *)s);
 	msg_set_str(&s->name, f->name);
-	snprintf(text, sizeof text, "%llu", (unsigned long long)++w->contents);
+	snprintf(text, sizeof text, "%llu", (unsigned long long)++w->last_content);
 	s->data.data = (uint8_t *)sw_strdup(text);
 	s->data.len = strlen(text);
 	return s;
 }
 
-static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx, struct file *f,
-				     uint64_t *ret_id)
+static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx,
+				     struct expected_file *f, uint64_t *ret_id)
 {
 	struct control c = control_of(m);
 	Pb__SecretSpec *spec = new_content(m->world, f);
@@ -53,7 +53,7 @@ static enum ctl_file_change put_file(struct manager *m, struct store_tx *tx, str
 void files_create(struct manager *m, struct store_tx *tx)
 {
 	for (int i = 0; i < FILES; i++) {
-		struct file *f = &m->world->files[i];
+		struct expected_file *f = &m->world->files[i];
 
 		f->kind = i % 2 == 0 ? PB__KIND__KIND_SECRET : PB__KIND__KIND_CONFIG;
 		snprintf(f->name, sizeof f->name, "file%d", i);
@@ -70,7 +70,7 @@ static void add_ref(Pb__FileRef ***refs, size_t *n, const char *name)
 	msg_add(refs, n, r);
 }
 
-void files_use(struct world *w, Pb__ContainerSpec *c)
+void files_add_refs(struct world *w, Pb__ContainerSpec *c)
 {
 	for (int i = 0; i < FILES; i++) {
 		if (!sim_chance(&w->sim, 40))
@@ -83,7 +83,7 @@ void files_use(struct world *w, Pb__ContainerSpec *c)
 }
 
 /* Returns the version of the file that the spec uses, or 0 if it uses none. */
-static uint64_t version_in(const Pb__TaskSpec *t, const struct file *f)
+static uint64_t version_in(const Pb__TaskSpec *t, const struct expected_file *f)
 {
 	const Pb__ContainerSpec *c = t->container;
 	Pb__FileRef **refs = f->kind == PB__KIND__KIND_SECRET ? c->secrets : c->configs;
@@ -97,7 +97,7 @@ static uint64_t version_in(const Pb__TaskSpec *t, const struct file *f)
 
 /* The transaction must give a new revision to exactly the services that use the file. */
 static void check_only_users_updated(struct manager *m, const struct store_tx *tx,
-				     const struct file *f, uint64_t version_id)
+				     const struct expected_file *f, uint64_t version_id)
 {
 	struct store_iter it = {0};
 
@@ -119,7 +119,7 @@ static void check_only_users_updated(struct manager *m, const struct store_tx *t
  * Right after a file changes, every service that uses it must have the new version, whatever else
  * was in progress.
  */
-static void check_users(struct manager *m, const struct file *f, uint64_t version_id)
+static void check_users(struct manager *m, const struct expected_file *f, uint64_t version_id)
 {
 	struct store_iter it = {0};
 
@@ -148,7 +148,7 @@ static void rewrite_on_done(void *arg, int rc)
 	free(r);
 }
 
-void files_change(struct manager *m, struct file *f)
+void files_rewrite(struct manager *m, struct expected_file *f)
 {
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
 	struct rewrite *r = sw_new(struct rewrite);
@@ -176,12 +176,12 @@ static uint64_t parse_number(const void *data, size_t n)
 
 static void note_version(struct world *w, const Pb__Secret *s)
 {
-	uintptr_t previous = (uintptr_t)omap_get(&w->versions, omap_id(s->id)),
+	uintptr_t previous = (uintptr_t)omap_get(&w->file_contents, omap_id(s->id)),
 		  current = (uintptr_t)parse_number(s->spec->data.data, s->spec->data.len);
 
 	if (previous != 0 && previous != current)
 		world_fail(w, "a version's content changed", s->id, current);
-	omap_set(&w->versions, omap_id(s->id), (void *)current);
+	omap_set(&w->file_contents, omap_id(s->id), (void *)current);
 }
 
 static void check_refs(struct manager *m, const Pb__Revision *r)
@@ -219,14 +219,14 @@ void files_check_change(struct manager *m, const struct store_change *c)
 		check_refs(m, (const Pb__Revision *)c->new);
 }
 
-bool files_is_used(const struct manager *m, const struct file *f, uint64_t service_id)
+bool files_is_used(const struct manager *m, const struct expected_file *f, uint64_t service_id)
 {
 	const Pb__Service *s = store_service(m->store, service_id);
 
 	return s != NULL && version_in(s->spec->task, f) != 0;
 }
 
-static bool is_used_by_revision(const struct store *store, const struct file *f,
+static bool is_used_by_revision(const struct store *store, const struct expected_file *f,
 				uint64_t version_id)
 {
 	struct store_iter it = {0};
@@ -260,7 +260,7 @@ void files_check_end(struct manager *m)
 	check_no_unused_versions(m, PB__KIND__KIND_SECRET);
 	check_no_unused_versions(m, PB__KIND__KIND_CONFIG);
 	for (int i = 0; i < FILES; i++) {
-		const struct file *f = &m->world->files[i];
+		const struct expected_file *f = &m->world->files[i];
 		const struct store_head *head = store_find_name(m->store, f->kind, f->name);
 
 		if (head == NULL || (!f->uncertain && head->id != f->id))
@@ -287,7 +287,7 @@ static void check_file(const struct agent *a, uint64_t task_id, const struct rt_
 		world_fail(a->world, "a task starts without a file of its revision", task_id,
 			   ref->object_id);
 	else if (parse_number(file->data, file->size) !=
-		 (uintptr_t)omap_get(&a->world->versions, omap_id(ref->object_id)))
+		 (uintptr_t)omap_get(&a->world->file_contents, omap_id(ref->object_id)))
 		world_fail(a->world, "a task starts with a version other than its revision's",
 			   task_id, ref->object_id);
 }

@@ -58,7 +58,7 @@ void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
 
 	global->mode = PB__SERVICE_MODE__GLOBAL;
 	kinds_use_network(global->task, SECOND_NETWORK, SECOND_NETWORK_ID);
-	w->global = ctl_create_service(c, tx, global, 0);
+	w->global_service_id = ctl_create_service(c, tx, global, 0);
 
 	msg_set_str(&device->task->container->image, REGISTRY "/device");
 	device->task->reservations = sw_new(Pb__Resources);
@@ -68,7 +68,7 @@ void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
 	one_device->amount = 1;
 	msg_add(&device->task->reservations->generic, &device->task->reservations->n_generic,
 		one_device);
-	w->device = ctl_create_service(c, tx, device, 0);
+	w->device_service_id = ctl_create_service(c, tx, device, 0);
 
 	dependent->task->placement = sw_new(Pb__Placement);
 	pb__placement__init(dependent->task->placement);
@@ -79,13 +79,13 @@ void kinds_create(struct world *w, struct store_tx *tx, struct control *c)
 	msg_add(&dependent->depends_on, &dependent->n_depends_on, dependency);
 	kinds_use_network(dependent->task, NETWORK, NETWORK_ID);
 	kinds_use_network(dependent->task, SECOND_NETWORK, SECOND_NETWORK_ID);
-	w->last = ctl_create_service(c, tx, dependent, 0);
+	w->dependent_service_id = ctl_create_service(c, tx, dependent, 0);
 }
 
 void kinds_log_in(struct world *w, struct manager *leader)
 {
 	struct store_tx *tx = store_tx_new(leader->store, sw_wall_ms());
-	static struct service ignored_result;
+	static struct expected_service ignored_result;
 	Pb__Registry *r;
 	char auth[24];
 
@@ -100,7 +100,7 @@ void kinds_log_in(struct world *w, struct manager *leader)
 		msg_set_str(&r->spec->name, REGISTRY);
 		store_tx_create(tx, PB__KIND__KIND_REGISTRY, r);
 	}
-	snprintf(auth, sizeof auth, "%llu", (unsigned long long)++w->logins);
+	snprintf(auth, sizeof auth, "%llu", (unsigned long long)++w->n_logins);
 	msg_set_str(&r->spec->auth, auth);
 	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
@@ -121,7 +121,7 @@ void kinds_check_pull(void *arg, const char *image, const char *auth)
 	if (strncmp(image, REGISTRY, strlen(REGISTRY)) == 0 &&
 	    (auth != NULL ? strtoull(auth, NULL, 10) : 0) != a->login_version)
 		world_fail(a->world, "an image is pulled with credentials other than the node's",
-			   a->node, a->login_version);
+			   a->node_id, a->login_version);
 }
 
 /* Every node that runs a task of "device" must have the registry's newest credentials. */
@@ -131,31 +131,33 @@ static void check_credentials(struct manager *m)
 	struct store_iter it = {0};
 
 	for (const Pb__Task *t;
-	     r != NULL && (t = store_next_service_task(m->store, m->world->device, &it)) != NULL;) {
+	     r != NULL &&
+	     (t = store_next_service_task(m->store, m->world->device_service_id, &it)) != NULL;) {
 		const struct agent *a = agent_of(m->world, t->node_id);
 
 		if (t->state == PB__TASK_STATE__TASK_RUNNING && task_is_live(t) && a != NULL &&
 		    a->login_version != strtoull(r->spec->auth, NULL, 10))
 			world_fail(m->world, "a node does not know a registry's credentials",
-				   a->node, a->login_version);
+				   a->node_id, a->login_version);
 	}
 }
 
-void kinds_check_change(struct manager *m, const Pb__Task *old, const Pb__Task *next)
+void kinds_check_task_change(struct manager *m, const Pb__Task *old, const Pb__Task *next)
 {
 	struct world *w = m->world;
 	const Pb__Service *s = store_service(m->store, next->service_id);
 
-	if (next->service_id == w->device && next->state >= PB__TASK_STATE__TASK_STARTING &&
+	if (next->service_id == w->device_service_id &&
+	    next->state >= PB__TASK_STATE__TASK_STARTING &&
 	    next->state <= PB__TASK_STATE__TASK_COMPLETE)
-		w->devices_seen |= 1U << next->slot;
-	if (next->service_id != w->last || old != NULL)
+		w->started_device_slots |= 1U << next->slot;
+	if (next->service_id != w->dependent_service_id || old != NULL)
 		return;
 	if (s == NULL || !s->opened)
 		world_fail(w, "a task was created although it must wait for a service", next->id,
 			   0);
 	for (unsigned slot = 1; slot <= DEVICE_REPLICAS; slot++)
-		if ((w->devices_seen >> slot & 1) == 0)
+		if ((w->started_device_slots >> slot & 1) == 0)
 			world_fail(w, "a task was created before its dependency", next->id, slot);
 }
 
@@ -165,7 +167,7 @@ void kinds_check_devices(struct manager *m, const Pb__Node *n)
 	uint64_t used = 0;
 
 	for (const Pb__Task *t; (t = store_next_node_task(m->store, n->id, &it)) != NULL;)
-		used += t->service_id == m->world->device && task_holds_resources(t);
+		used += t->service_id == m->world->device_service_id && task_holds_resources(t);
 	if (used > 1)
 		world_fail(m->world, "a device is assigned twice", n->id, used);
 }
@@ -186,7 +188,7 @@ void kinds_check_end(struct manager *m)
 {
 	struct store_iter it = {0};
 	struct world *w = m->world;
-	const Pb__Service *dependent = store_service(m->store, w->last);
+	const Pb__Service *dependent = store_service(m->store, w->dependent_service_id);
 	uint64_t eligible_nodes = 0;
 
 	for (const struct store_head *head;
@@ -196,18 +198,20 @@ void kinds_check_end(struct manager *m)
 				n->spec->availability == PB__AVAILABILITY__ACTIVE;
 
 		eligible_nodes += eligible;
-		if (count_running_on(m, w->global, n->id) != eligible)
+		if (count_running_on(m, w->global_service_id, n->id) != eligible)
 			world_fail(w, "a global service is not where it should be", n->id,
 				   eligible);
 	}
 	/* More tasks may run while a drained node keeps one that fits nowhere else. */
-	if (count_running_on(m, w->device, 0) <
+	if (count_running_on(m, w->device_service_id, 0) <
 	    (eligible_nodes < DEVICE_REPLICAS ? eligible_nodes : DEVICE_REPLICAS))
 		world_fail(w, "a device is left over while a task waits for one",
-			   count_running_on(m, w->device, 0), eligible_nodes);
+			   count_running_on(m, w->device_service_id, 0), eligible_nodes);
 	check_credentials(m);
 	if (dependent == NULL || (eligible_nodes >= DEVICE_REPLICAS && !dependent->opened) ||
-	    (dependent->opened && count_running_on(m, w->last, 0) != DEPENDENT_REPLICAS))
-		world_fail(w, "a service waits for a dependency that is met", w->last,
-			   count_running_on(m, w->last, 0));
+	    (dependent->opened &&
+	     count_running_on(m, w->dependent_service_id, 0) != DEPENDENT_REPLICAS))
+		world_fail(w, "a service waits for a dependency that is met",
+			   w->dependent_service_id,
+			   count_running_on(m, w->dependent_service_id, 0));
 }

@@ -17,8 +17,8 @@ static uint8_t *take_snapshot(void *arg, size_t *ret_n)
 
 static void answer_proposals(struct manager *m, uint64_t index, uint64_t term, int rc)
 {
-	sw_list_each_safe (l, &m->pending) {
-		struct pending *p = sw_list_entry(l, struct pending, link);
+	sw_list_each_safe (l, &m->proposals) {
+		struct pending_proposal *p = sw_list_entry(l, struct pending_proposal, link);
 
 		if (p->index != index)
 			continue;
@@ -59,8 +59,8 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	 */
 	if (index % (32 * MANAGERS) == 32u * m->net_index)
 		check_overview(m);
-	if (index > w->applied) {
-		w->applied = index;
+	if (index > w->max_applied) {
+		w->max_applied = index;
 		if (index % 16 == 0)
 			check_store(m);
 	}
@@ -102,7 +102,7 @@ void manager_init(struct manager *m, struct world *w, int net_index)
 
 	m->world = w;
 	m->net_index = net_index;
-	sw_list_init(&m->pending);
+	sw_list_init(&m->proposals);
 	sim_member_init(&m->raft, &w->net, net_index, MANAGERS, &ops, m);
 }
 
@@ -129,8 +129,8 @@ void manager_boot(struct manager *m)
 void manager_crash(struct manager *m)
 {
 	sim_member_crash(&m->raft);
-	for (struct sw_list *l; (l = sw_list_pop(&m->pending)) != NULL;) {
-		struct pending *p = sw_list_entry(l, struct pending, link);
+	for (struct sw_list *l; (l = sw_list_pop(&m->proposals)) != NULL;) {
+		struct pending_proposal *p = sw_list_entry(l, struct pending_proposal, link);
 
 		p->done(p->arg, SW_EUNKNOWN);
 		free(p);
@@ -146,20 +146,20 @@ bool manager_propose(struct manager *m, const struct store_tx *tx, void (*done)(
 {
 	uint64_t index, term;
 	struct cons_entry *e;
-	struct pending *p;
+	struct pending_proposal *p;
 	uint8_t *bytes;
 	size_t n = store_tx_pack(tx, &bytes);
 	int rc;
 
 	e = cons_entry_new(0, CONS_COMMAND, bytes, n);
-	rc = cons_core_propose(m->raft.core, m->world->sim.now, &e, 1, &index, &term);
+	rc = cons_core_propose(m->raft.core, m->world->sim.now_ms, &e, 1, &index, &term);
 	cons_entry_unref(e);
 	free(bytes);
 	if (rc != 0)
 		return false;
-	p = sw_new(struct pending);
-	*p = (struct pending){.index = index, .term = term, .done = done, .arg = arg};
-	sw_list_append(&m->pending, &p->link);
+	p = sw_new(struct pending_proposal);
+	*p = (struct pending_proposal){.index = index, .term = term, .done = done, .arg = arg};
+	sw_list_append(&m->proposals, &p->link);
 	return true;
 }
 
@@ -170,11 +170,11 @@ static void pass_on_done(void *arg, int rc)
 
 static void run_pass(struct manager *m)
 {
-	uint64_t now = m->world->sim.now;
+	uint64_t now = m->world->sim.now_ms;
 	struct store_tx *tx = leader_step(m->leader, sw_wall_ms(), now);
 	uint64_t delay_ms = leader_due_in(m->leader, sw_wall_ms(), now);
 
-	m->due_ms = delay_ms < UINT64_MAX - now ? now + delay_ms : UINT64_MAX;
+	m->next_pass_ms = delay_ms < UINT64_MAX - now ? now + delay_ms : UINT64_MAX;
 	if (leader_bug(m->leader) != NULL)
 		world_fail(m->world, leader_bug(m->leader)->rule, leader_bug(m->leader)->id, now);
 	if (tx == NULL)
@@ -187,8 +187,8 @@ static void run_pass(struct manager *m)
 static void end_leadership(struct manager *m)
 {
 	leader_end(m->leader);
-	for (struct sw_list *l; (l = sw_list_pop(&m->pending)) != NULL;) {
-		struct pending *p = sw_list_entry(l, struct pending, link);
+	for (struct sw_list *l; (l = sw_list_pop(&m->proposals)) != NULL;) {
+		struct pending_proposal *p = sw_list_entry(l, struct pending_proposal, link);
 
 		p->done(p->arg, SW_EUNKNOWN);
 		free(p);
@@ -197,19 +197,19 @@ static void end_leadership(struct manager *m)
 
 void manager_tick(struct manager *m)
 {
-	uint64_t now = m->world->sim.now;
+	uint64_t now = m->world->sim.now_ms;
 
 	if (m->raft.core == NULL)
 		return;
 	sim_member_tick(&m->raft);
 	if (m->leading && !m->was_leading) {
 		leader_begin(m->leader, now);
-		m->epoch = ++m->world->epochs;
+		m->epoch = ++m->world->last_epoch;
 	} else if (!m->leading && m->was_leading) {
 		end_leadership(m);
 	}
 	m->was_leading = m->leading;
-	if (m->leading && (leader_has_work(m->leader) || now >= m->due_ms ||
+	if (m->leading && (leader_has_work(m->leader) || now >= m->next_pass_ms ||
 			   leader_due_in(m->leader, sw_wall_ms(), now) == 0))
 		run_pass(m);
 }

@@ -29,7 +29,7 @@ void nodes_add(struct store_tx *tx, uint64_t id)
 struct agent *agent_of(struct world *w, uint64_t node_id)
 {
 	for (int i = 0; i < AGENTS; i++)
-		if (w->agents[i].node == node_id)
+		if (w->agents[i].node_id == node_id)
 			return &w->agents[i];
 	return NULL;
 }
@@ -38,9 +38,9 @@ struct agent *agent_of(struct world *w, uint64_t node_id)
 static void reinstall_as(struct agent *a, uint64_t node_id)
 {
 	host_wipe(&a->host);
-	a->node = node_id;
-	a->next_node = a->seen_version = a->last_version = 0;
-	a->not_ready_ms = a->world->sim.now;
+	a->node_id = node_id;
+	a->next_node_id = a->seen_version = a->highest_version = 0;
+	a->last_not_ready_ms = a->world->sim.now_ms;
 }
 
 static void replacement_on_done(void *arg, int rc)
@@ -48,38 +48,39 @@ static void replacement_on_done(void *arg, int rc)
 	struct agent *a = arg;
 
 	if (rc == 0)
-		reinstall_as(a, a->next_node);
+		reinstall_as(a, a->next_node_id);
 	else if (rc != SW_EUNKNOWN)
-		a->next_node = 0;
+		a->next_node_id = 0;
 }
 
 /* Replaces a host that is down, as an operator would: removes its node and joins a new one. */
 void nodes_replace(struct world *w, struct manager *leader)
 {
 	struct agent *a = &w->agents[sw_rand_below(&w->sim.rand, AGENTS)];
-	const Pb__Node *n = store_node(leader->store, a->node);
+	const Pb__Node *n = store_node(leader->store, a->node_id);
 	struct store_tx *tx;
 
-	if (!a->down || a->next_node != 0 || n == NULL || n->state != PB__NODE_STATE__NODE_DOWN ||
+	if (!a->down || a->next_node_id != 0 || n == NULL ||
+	    n->state != PB__NODE_STATE__NODE_DOWN ||
 	    n->raft_id != 0) /* a manager would have to be demoted first */
 		return;
 	tx = store_tx_new(leader->store, sw_wall_ms());
-	a->next_node = ++w->last_node;
-	store_tx_remove(tx, PB__KIND__KIND_NODE, a->node);
-	nodes_add(tx, a->next_node);
+	a->next_node_id = ++w->last_node_id;
+	store_tx_remove(tx, PB__KIND__KIND_NODE, a->node_id);
+	nodes_add(tx, a->next_node_id);
 	if (!client_propose(leader, tx, replacement_on_done, a))
-		a->next_node = 0;
+		a->next_node_id = 0;
 	store_tx_free(tx);
 }
 
 /* Reinstalls each host whose join request was committed but never answered. */
-void nodes_settle(struct world *w, const struct store *s)
+void nodes_finish_joins(struct world *w, const struct store *s)
 {
 	for (int i = 0; i < AGENTS; i++) {
 		struct agent *a = &w->agents[i];
 
-		if (a->next_node != 0 && store_node(s, a->next_node) != NULL)
-			reinstall_as(a, a->next_node);
-		a->next_node = 0;
+		if (a->next_node_id != 0 && store_node(s, a->next_node_id) != NULL)
+			reinstall_as(a, a->next_node_id);
+		a->next_node_id = 0;
 	}
 }

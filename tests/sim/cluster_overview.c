@@ -51,7 +51,7 @@ static bool reports_lost_nodes(const Pb__OverviewReply *reply, const struct stor
 
 void check_overview(struct manager *m)
 {
-	const struct overview_context context = {.now_ms = (int64_t)m->world->sim.now};
+	const struct overview_context context = {.now_ms = (int64_t)m->world->sim.now_ms};
 	struct overview *recount = overview_new(m->store, &sim_overview_request);
 	sw_automsg Pb__OverviewReply *expected =
 		overview_build_picture(recount, &context, SIZE_MAX);

@@ -10,9 +10,9 @@
 
 enum { OLD_LEVEL = LEVEL(0, 1), NEW_LEVEL = LEVEL(0, 2), RECORD_LEVELS_MS = 100 };
 
-void releases_begin(struct world *w)
+void releases_init(struct world *w)
 {
-	w->downgrades = sim_chance(&w->sim, 50);
+	w->may_downgrade = sim_chance(&w->sim, 50);
 	for (int i = 0; i < MANAGERS; i++)
 		w->managers[i].level = OLD_LEVEL;
 	/*
@@ -21,7 +21,7 @@ void releases_begin(struct world *w)
 	 * level.
 	 */
 	for (int i = 0; i < AGENTS; i++)
-		w->agents[i].level = w->downgrades || i == 0 ? OLD_LEVEL : NEW_LEVEL;
+		w->agents[i].level = w->may_downgrade || i == 0 ? OLD_LEVEL : NEW_LEVEL;
 }
 
 static void install_manager_release(struct manager *m, uint32_t level)
@@ -47,7 +47,7 @@ static void install_agent_release(struct agent *a, uint32_t level)
 /* Records each manager's level, as a manager does when it starts (manager/membership.c). */
 static void record_manager_levels(struct world *w, struct manager *leader)
 {
-	static struct service ignored_result;
+	static struct expected_service ignored_result;
 
 	for (int i = 0; i < MANAGERS; i++) {
 		const Pb__Node *n = store_node(leader->store, (uint64_t)i + 1);
@@ -64,16 +64,16 @@ static void record_manager_levels(struct world *w, struct manager *leader)
 	}
 }
 
-void releases_describe(const struct agent *a, struct manager *leader)
+void releases_report_level(const struct agent *a, struct manager *leader)
 {
-	const Pb__Node *n = store_node(leader->store, a->node);
+	const Pb__Node *n = store_node(leader->store, a->node_id);
 	Pb__NodeDescription *d;
 
 	if (n == NULL)
 		return;
 	d = msg_clone_of(Pb__NodeDescription, n->description);
 	d->level = a->level;
-	leader_record_description(leader->leader, a->node, d);
+	leader_record_description(leader->leader, a->node_id, d);
 	msg_free(&d->base);
 }
 
@@ -84,7 +84,7 @@ static void raise_level(struct manager *leader)
 	Pb__ClusterUpdateRequest request = PB__CLUSTER_UPDATE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	struct control c = control_of(leader);
-	static struct service ignored_result;
+	static struct expected_service ignored_result;
 	struct store_tx *tx;
 
 	if (cluster == NULL || cluster->next_level == 0)
@@ -106,9 +106,9 @@ void releases_tick(struct world *w, bool faults)
 {
 	struct sw_rand *rng = &w->sim.rand;
 	struct manager *leader = find_leader(w);
-	uint32_t level = w->downgrades && sim_chance(&w->sim, 50) ? OLD_LEVEL : NEW_LEVEL;
+	uint32_t level = w->may_downgrade && sim_chance(&w->sim, 50) ? OLD_LEVEL : NEW_LEVEL;
 
-	if (leader != NULL && w->sim.now % RECORD_LEVELS_MS == 0)
+	if (leader != NULL && w->sim.now_ms % RECORD_LEVELS_MS == 0)
 		record_manager_levels(w, leader);
 	if (!faults)
 		return;
@@ -116,11 +116,11 @@ void releases_tick(struct world *w, bool faults)
 		install_manager_release(&w->managers[sw_rand_below(rng, MANAGERS)], level);
 	if (sw_rand_below(rng, 500) == 0)
 		install_agent_release(&w->agents[sw_rand_below(rng, AGENTS)], level);
-	if (leader != NULL && !w->downgrades && sw_rand_below(rng, 100) == 0)
+	if (leader != NULL && !w->may_downgrade && sw_rand_below(rng, 100) == 0)
 		raise_level(leader);
 }
 
-void releases_heal(struct world *w)
+void releases_upgrade_all(struct world *w)
 {
 	for (int i = 0; i < MANAGERS; i++)
 		install_manager_release(&w->managers[i], NEW_LEVEL);

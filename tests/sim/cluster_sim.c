@@ -22,7 +22,7 @@ void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b)
 	if (w->failure[0] == 0)
 		snprintf(w->failure, sizeof w->failure, "%s (%llu, %llu) at %llu ms", message,
 			 (unsigned long long)a, (unsigned long long)b,
-			 (unsigned long long)w->sim.now);
+			 (unsigned long long)w->sim.now_ms);
 }
 
 static void inject_fault(struct world *w)
@@ -54,20 +54,20 @@ static void inject_fault(struct world *w)
 			agent_crash_host(a);
 		break;
 	case 6: /* boots the host, unless it is being replaced */
-		a->down = a->next_node != 0;
+		a->down = a->next_node_id != 0;
 		break;
 	case 7:
 		a->cut_off = true;
 		break;
 	case 8:
-		a->mute = true;
+		a->network_stuck = true;
 		break;
 	case 9:
-		a->mute = false;
+		a->network_stuck = false;
 		break;
 	case 10:
 		if (!a->down)
-			agent_kill(a, sw_rand_below(&w->sim.rand, KILL_MS));
+			agent_kill(a, sw_rand_below(&w->sim.rand, MAX_AGENT_DOWNTIME_MS));
 		break;
 	default:
 		a->cut_off = false;
@@ -76,14 +76,14 @@ static void inject_fault(struct world *w)
 
 void world_run(struct world *w, uint64_t ms, bool faults)
 {
-	for (uint64_t end = w->sim.now + ms; w->sim.now < end && w->failure[0] == 0;) {
-		uint64_t until = w->sim.now + 1;
+	for (uint64_t end = w->sim.now_ms + ms; w->sim.now_ms < end && w->failure[0] == 0;) {
+		uint64_t until = w->sim.now_ms + 1;
 
 		while (sim_step(&w->sim, until) && w->failure[0] == 0)
 			;
 		for (int i = 0; i < MANAGERS; i++)
 			manager_tick(&w->managers[i]);
-		for (int i = 0; i < AGENTS && w->sim.now % 5 == 0; i++)
+		for (int i = 0; i < AGENTS && w->sim.now_ms % 5 == 0; i++)
 			agent_tick(&w->agents[i]);
 		clients_tick(w);
 		releases_tick(w, faults);
@@ -135,12 +135,12 @@ static void bootstrap_cluster(struct world *w)
 		add_network(tx, SECOND_NETWORK_ID, SECOND_NETWORK);
 		for (uint64_t id = 1; id <= AGENTS; id++)
 			nodes_add(tx, id);
-		w->last_node = AGENTS;
+		w->last_node_id = AGENTS;
 		files_create(leader, tx);
-		w->jobs[0] = sim_job_create(tx, &w->sim.rand, "job", false);
-		w->jobs[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
+		w->job_ids[0] = sim_job_create(tx, &w->sim.rand, "job", false);
+		w->job_ids[1] = sim_job_create(tx, &w->sim.rand, "cron", true);
 		control = control_of(leader);
-		w->data = data_create(tx, &control);
+		w->data_service_id = data_create(tx, &control);
 		kinds_create(w, tx, &control);
 		if (manager_propose(leader, tx, bootstrap_on_done, &created))
 			world_run(w, 500, false);
@@ -157,14 +157,15 @@ static bool run_seed(void *arg, uint64_t seed)
 
 	(void)arg;
 	sim_init(&w->sim, seed);
-	w->net = (struct sim_net){.sim = &w->sim, .loss = 5, .dup = 5, .delay = 20};
+	w->net = (struct sim_net){
+		.sim = &w->sim, .loss_percent = 5, .dup_percent = 5, .max_delay_ms = 20};
 	w->net.deliver = manager_deliver;
 	w->net.arg = w;
 	for (int i = 0; i < MANAGERS; i++)
 		manager_init(&w->managers[i], w, i);
 	for (int i = 0; i < AGENTS; i++)
 		agent_init(&w->agents[i], w, (uint64_t)i + 1);
-	releases_begin(w);
+	releases_init(w);
 	world_run(w, 50, false);
 	for (int i = 0; i < MANAGERS; i++)
 		manager_boot(&w->managers[i]);
@@ -172,22 +173,23 @@ static bool run_seed(void *arg, uint64_t seed)
 	for (int i = 0; i < MANAGERS; i++)
 		sim_disk_set_faults(w->managers[i].raft.disk, 1, 1); /* in percent */
 	if (w->failure[0] == 0)
-		world_run(w, FAULT_MS, true);
+		world_run(w, FAULT_PHASE_MS, true);
 	if (w->failure[0] == 0)
 		world_heal(w);
 	passed = w->failure[0] == 0;
 	printf("seed %llu: %s, %llu entries, %zu services, %llu drained, %llu arrived, "
 	       "%llu deployed\n",
 	       (unsigned long long)seed, passed ? "good" : w->failure,
-	       (unsigned long long)w->applied, w->n_services, (unsigned long long)w->drained,
-	       (unsigned long long)w->arrived, (unsigned long long)w->deployed);
+	       (unsigned long long)w->max_applied, w->n_services,
+	       (unsigned long long)w->n_stops_checked, (unsigned long long)w->n_arrivals_checked,
+	       (unsigned long long)w->n_deploys_checked);
 	for (int i = 0; i < MANAGERS; i++)
 		if (w->managers[i].raft.core != NULL)
 			manager_crash(&w->managers[i]);
-	omap_fini(&w->stopping);
-	omap_fini(&w->arriving);
-	omap_fini(&w->versions);
-	omap_fini(&w->generations);
+	omap_fini(&w->stopping_since);
+	omap_fini(&w->running_since);
+	omap_fini(&w->file_contents);
+	omap_fini(&w->generation_digests);
 	sim_fini(&w->sim);
 	for (int i = 0; i < AGENTS; i++)
 		agent_fini(&w->agents[i]);
@@ -199,5 +201,5 @@ static bool run_seed(void *arg, uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	return sim_seeds(argc, argv, run_seed, NULL);
+	return sim_run_seeds(argc, argv, run_seed, NULL);
 }

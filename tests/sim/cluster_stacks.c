@@ -114,7 +114,7 @@ static void note_generation(struct manager *m, const Pb__StackGeneration *g)
 				   ? content_of(store_secret(m->store, g->secret_ids[0]))
 				   : 0,
 		 image_version = parse_number(g->spec->services[0]->task->container->image);
-	uintptr_t previous = (uintptr_t)omap_get(&m->world->generations, key_of(g)),
+	uintptr_t previous = (uintptr_t)omap_get(&m->world->generation_digests, key_of(g)),
 		  current = (uintptr_t)spec_digest(image_version, content);
 
 	/* A snapshot restores rows in any order, so the secret may not exist yet. */
@@ -122,7 +122,7 @@ static void note_generation(struct manager *m, const Pb__StackGeneration *g)
 		return;
 	if (previous != 0 && previous != current)
 		world_fail(m->world, "a generation changed", g->generation, current);
-	omap_set(&m->world->generations, key_of(g), (void *)current);
+	omap_set(&m->world->generation_digests, key_of(g), (void *)current);
 }
 
 void stacks_check_change(struct manager *m, const struct store_change *c)
@@ -237,7 +237,7 @@ static void deploy_on_done(void *arg, int rc)
 
 		if (actual != d->digest)
 			world_fail(w, "the services do not match the deploy", d->digest, actual);
-		w->deployed++;
+		w->n_deploys_checked++;
 	}
 	if (rc == 0 && (s == NULL || s->generation < d->generation))
 		world_fail(w, "an acknowledged generation is missing", d->stack_id, d->generation);
@@ -313,7 +313,7 @@ static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *
 	rc = ctl_build_stack_rollback(&c, tx, &request.base, &reply->base, &err);
 	if (rc == 0)
 		propose_deploy(leader, tx, reply,
-			       (uintptr_t)omap_get(&w->generations, key_of(target)));
+			       (uintptr_t)omap_get(&w->generation_digests, key_of(target)));
 	else if (rc != SW_EUNAVAIL)
 		world_fail(w, err.msg, target->generation, s->generation);
 	msg_free(&reply->base);
@@ -368,7 +368,8 @@ void stacks_check_end(struct manager *m)
 		world_fail(m->world, "a removed stack is still there", s->id, s->generation);
 		return;
 	}
-	expected = (uintptr_t)omap_get(&m->world->generations, omap_pair(s->id, s->generation));
+	expected =
+		(uintptr_t)omap_get(&m->world->generation_digests, omap_pair(s->id, s->generation));
 	if (expected == 0 || expected != current_digest(m->store, s->id))
 		world_fail(m->world, "a stack does not match its generation", expected,
 			   current_digest(m->store, s->id));

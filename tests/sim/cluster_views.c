@@ -60,7 +60,7 @@ void views_receive(void *arg, const Pb__NetworkView *v)
 	struct agent *a = arg;
 	struct pending_view *p = sw_new(struct pending_view);
 
-	p->due_ms = a->world->sim.now + sw_rand_below(&a->world->sim.rand, 200);
+	p->due_ms = a->world->sim.now_ms + sw_rand_below(&a->world->sim.rand, 200);
 	p->network_id = v->network_id;
 	p->version = v->version;
 	p->snapshot = v->snapshot;
@@ -69,14 +69,14 @@ void views_receive(void *arg, const Pb__NetworkView *v)
 			     v->endpoints[i]->ready && !v->endpoints[i]->draining);
 	for (size_t i = 0; i < v->n_removed; i++)
 		put_endpoint(&p->endpoints, omap_pair(v->removed[i], v->network_id), false);
-	sw_list_append(&a->views, &p->link);
+	sw_list_append(&a->pending_views, &p->link);
 }
 
 void views_forget(void *arg, uint64_t network_id)
 {
 	struct agent *a = arg;
 
-	sw_list_each_safe (l, &a->views) {
+	sw_list_each_safe (l, &a->pending_views) {
 		struct pending_view *p = sw_list_entry(l, struct pending_view, link);
 
 		if (p->network_id == network_id)
@@ -89,19 +89,19 @@ bool views_apply_due(struct agent *a)
 {
 	bool applied_any = false;
 
-	sw_list_each_safe (l, &a->views) {
+	sw_list_each_safe (l, &a->pending_views) {
 		struct pending_view *p = sw_list_entry(l, struct pending_view, link);
 		struct omap_iter it = omap_begin(&p->endpoints);
 
-		if (p->due_ms > a->world->sim.now || a->mute)
+		if (p->due_ms > a->world->sim.now_ms || a->network_stuck)
 			break;
 		if (p->snapshot)
 			drop_network_endpoints(a, p->network_id);
 		for (struct endpoint_state *e; (e = omap_next(&it)) != NULL;)
 			put_endpoint(&a->endpoints, it.key, e->ready);
-		if (a->manager >= 0)
-			assign_ack(a->world->managers[a->manager].assign, a->node, p->network_id,
-				   p->version);
+		if (a->manager_index >= 0)
+			assign_ack(a->world->managers[a->manager_index].assign, a->node_id,
+				   p->network_id, p->version);
 		drop_view(p);
 		applied_any = true;
 	}
@@ -110,7 +110,7 @@ bool views_apply_due(struct agent *a)
 
 void views_drop(struct agent *a, bool also_applied)
 {
-	sw_list_each_safe (l, &a->views)
+	sw_list_each_safe (l, &a->pending_views)
 		drop_view(sw_list_entry(l, struct pending_view, link));
 	if (also_applied)
 		free_values(&a->endpoints);
@@ -124,7 +124,8 @@ static bool has_clients(const struct agent *a, const struct store *s, const Pb__
 	while (t->n_networks > 0 && omap_next(&it) != NULL) {
 		const Pb__Task *client = store_task(s, it.key.a);
 
-		if (client != NULL && client->n_networks > 0 && host_runs(&a->host, client->id) &&
+		if (client != NULL && client->n_networks > 0 &&
+		    host_runs_task(&a->host, client->id) &&
 		    client->networks[0]->network_id == t->networks[0]->network_id)
 			return true;
 	}
@@ -141,8 +142,7 @@ static bool has_endpoint(const struct agent *a, uint64_t task_id, bool ready)
 	return false;
 }
 
-bool views_route_matches(const struct agent *a, const struct store *s, const Pb__Task *t,
-			 bool ready)
+bool views_has_route(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready)
 {
 	const struct endpoint_state *e =
 		omap_get(&a->endpoints, omap_pair(t->id, PB__NETWORK_ID__NETWORK_INGRESS));

@@ -21,8 +21,8 @@
 #include <string.h>
 
 enum {
-	FAULT_MS = 40000,
-	HEAL_MS = 24000,
+	FAULT_PHASE_MS = 40000,
+	HEAL_PHASE_MS = 24000,
 	JOIN_TIMEOUT_MS = 24000,
 	MAX_INDEX = 20000,
 	MAX_TERM = 4000,
@@ -61,7 +61,7 @@ static void fail(struct cluster *cluster, const char *message, uint64_t a, uint6
 	if (cluster->failure[0] == 0)
 		snprintf(cluster->failure, sizeof cluster->failure, "%s (%llu, %llu) at %llu ms",
 			 message, (unsigned long long)a, (unsigned long long)b,
-			 (unsigned long long)cluster->sim.now);
+			 (unsigned long long)cluster->sim.now_ms);
 }
 
 static uint8_t *take_snapshot(void *arg, size_t *ret_n)
@@ -193,7 +193,7 @@ static void propose(struct cluster *cluster)
 		if (node->raft.core == NULL || !cons_core_is_raft_leader(node->raft.core))
 			continue;
 		e = cons_entry_new(0, CONS_COMMAND, &value, sizeof value);
-		cons_core_propose(node->raft.core, cluster->sim.now, &e, 1, &first_index, &term);
+		cons_core_propose(node->raft.core, cluster->sim.now_ms, &e, 1, &first_index, &term);
 		cons_entry_unref(e);
 	}
 }
@@ -253,8 +253,8 @@ static void request_changes(struct cluster *cluster)
 
 		if (node->raft.core == NULL || !cons_core_is_raft_leader(node->raft.core))
 			continue;
-		if ((removal ? cons_core_remove_member(node->raft.core, cluster->sim.now, id)
-			     : cons_core_add_member(node->raft.core, cluster->sim.now, id,
+		if ((removal ? cons_core_remove_member(node->raft.core, cluster->sim.now_ms, id)
+			     : cons_core_add_member(node->raft.core, cluster->sim.now_ms, id,
 						    address)) != 0)
 			continue;
 		node->change.subject = subject->net_index;
@@ -273,7 +273,7 @@ static void break_connections(struct cluster *cluster, int net_index)
 	for (int i = 0; i < cluster->n; i++)
 		if (i != net_index && cluster->nodes[i].raft.core != NULL &&
 		    sim_chance(&cluster->sim, 80))
-			cons_core_peer_lost(cluster->nodes[i].raft.core, cluster->sim.now,
+			cons_core_peer_lost(cluster->nodes[i].raft.core, cluster->sim.now_ms,
 					    (uint64_t)net_index + 1);
 }
 
@@ -308,7 +308,7 @@ static void inject_fault(struct cluster *cluster)
 		break;
 	default:
 		if (node->raft.core != NULL)
-			cons_core_transfer_leadership(node->raft.core, cluster->sim.now, 0);
+			cons_core_transfer_leadership(node->raft.core, cluster->sim.now_ms, 0);
 	}
 }
 
@@ -321,9 +321,9 @@ static void tick_all(struct cluster *cluster)
 
 static void run_for(struct cluster *cluster, uint64_t ms, bool faults)
 {
-	for (uint64_t end = cluster->sim.now + ms;
-	     cluster->sim.now < end && cluster->failure[0] == 0;) {
-		uint64_t until = cluster->sim.now + 1;
+	for (uint64_t end = cluster->sim.now_ms + ms;
+	     cluster->sim.now_ms < end && cluster->failure[0] == 0;) {
+		uint64_t until = cluster->sim.now_ms + 1;
 
 		while (sim_step(&cluster->sim, until) && cluster->failure[0] == 0)
 			;
@@ -345,14 +345,14 @@ static void heal(struct cluster *cluster)
 	uint64_t applied_before;
 
 	memset(cluster->net.blocked, 0, sizeof cluster->net.blocked);
-	cluster->net.loss = cluster->net.dup = 0;
+	cluster->net.loss_percent = cluster->net.dup_percent = 0;
 	for (int i = 0; i < cluster->n; i++) {
 		sim_disk_set_faults(cluster->nodes[i].raft.disk, 0, 0);
 		if (cluster->nodes[i].raft.core == NULL)
 			boot_node(&cluster->nodes[i]);
 	}
 	applied_before = cluster->max_applied;
-	run_for(cluster, HEAL_MS, false);
+	run_for(cluster, HEAL_PHASE_MS, false);
 	for (int i = 0; i < cluster->n && cluster->failure[0] == 0; i++)
 		if (cluster->nodes[i].membership == MEMBER &&
 		    cluster->nodes[i].applied <= applied_before)
@@ -388,7 +388,8 @@ static bool run_seed(void *arg, uint64_t seed)
 	members = group_sizes[sw_rand_below(&cluster->sim.rand, 4)];
 	cluster->disabled_guards = options->disabled_guards;
 	cluster->dynamic_members = strncmp(options->mode, "members", 7) == 0;
-	cluster->net = (struct sim_net){.sim = &cluster->sim, .loss = 8, .dup = 8, .delay = 30};
+	cluster->net = (struct sim_net){
+		.sim = &cluster->sim, .loss_percent = 8, .dup_percent = 8, .max_delay_ms = 30};
 	cluster->net.in_order = strstr(options->mode, "inorder") != NULL;
 	cluster->net.deliver = deliver;
 	cluster->net.arg = cluster;
@@ -399,7 +400,7 @@ static bool run_seed(void *arg, uint64_t seed)
 		sim_disk_set_faults(cluster->nodes[i].raft.disk, 1, 1); /* in percent */
 		boot_node(&cluster->nodes[i]);
 	}
-	run_for(cluster, FAULT_MS, true);
+	run_for(cluster, FAULT_PHASE_MS, true);
 	if (cluster->failure[0] == 0)
 		heal(cluster);
 	if (cluster->failure[0] == 0 && cluster->dynamic_members)
@@ -427,5 +428,5 @@ int main(int argc, char **argv)
 		else if (strcmp(argv[i], "--off") == 0)
 			options.disabled_guards = (uint32_t)strtoul(argv[i + 1], NULL, 0);
 	}
-	return sim_seeds(argc, argv, run_seed, &options);
+	return sim_run_seeds(argc, argv, run_seed, &options);
 }

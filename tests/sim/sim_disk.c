@@ -186,8 +186,8 @@ void sim_disk_write(struct sim_disk *d, uint64_t seq, uint64_t from,
 	start_next_op(d);
 }
 
-void sim_disk_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_meta *m,
-		       uint64_t keep_from, const uint8_t *p, size_t n)
+void sim_disk_write_snapshot(struct sim_disk *d, uint64_t seq, const struct cons_meta *m,
+			     uint64_t keep_from, const uint8_t *p, size_t n)
 {
 	struct op *op = sw_new(struct op);
 

@@ -18,7 +18,7 @@ enum { EXIT_SIGKILL = 137, EXIT_SIGTERM = 143 };
 
 /* One run of the agent. Its tasks are never freed, so it is kept until this process exits. */
 struct agent_run {
-	struct sim_life process;
+	struct sim_process process;
 	struct tasks *tasks;
 	struct agent_run *previous;
 };
@@ -78,7 +78,7 @@ void img_image_free(struct img_image *image)
  */
 struct pending_result {
 	struct host *host;
-	struct sim_life *process;
+	struct sim_process *process;
 	uint64_t id; /* ID of the task, or the hash of an image's name */
 	img_pull_done pull_done;
 	void (*sandbox_done)(void *arg, const char *netns, const struct sw_error *err);
@@ -91,7 +91,7 @@ static void schedule_result(struct pending_result result, uint64_t ms,
 	struct pending_result *p = sw_new(struct pending_result);
 
 	*p = result;
-	p->process = p->host->life;
+	p->process = p->host->agent_process;
 	sim_after(p->host->sim, ms, fn, p);
 }
 
@@ -158,7 +158,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *s,
 
 static void drop_sandbox(struct host *h, uint64_t task_id)
 {
-	if (host_runs(h, task_id))
+	if (host_runs_task(h, task_id))
 		h->ops->on_violation(h->arg, "the network of a running program is removed",
 				     task_id);
 	omap_remove(&h->sandboxes, omap_id(task_id));
@@ -182,7 +182,7 @@ const char *net_sandbox_keep(struct net *n, const struct net_sandbox *s)
 
 	if (omap_get(&h->sandboxes, omap_id(s->task_id)) == NULL)
 		return NULL;
-	omap_set(&h->sandboxes, omap_id(s->task_id), h->life);
+	omap_set(&h->sandboxes, omap_id(s->task_id), h->agent_process);
 	return "/ns";
 }
 
@@ -198,24 +198,24 @@ void net_forget_network(struct net *n, uint64_t network_id)
 {
 	const struct host *h = (struct host *)n;
 
-	if (h->ops->on_forget != NULL)
-		h->ops->on_forget(h->arg, network_id);
+	if (h->ops->on_forget_network != NULL)
+		h->ops->on_forget_network(h->arg, network_id);
 }
 
 /* ---- programs ---- */
 
-bool host_runs(const struct host *h, uint64_t task_id)
+bool host_runs_task(const struct host *h, uint64_t task_id)
 {
 	const struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
 
 	return c != NULL && c->state == RT_RUNNING;
 }
 
-bool host_is_healthy(const struct host *h, uint64_t task_id)
+bool host_task_is_healthy(const struct host *h, uint64_t task_id)
 {
 	const struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
 
-	return c != NULL && c->state == RT_RUNNING && h->sim->now >= c->healthy_at_ms;
+	return c != NULL && c->state == RT_RUNNING && h->sim->now_ms >= c->healthy_at_ms;
 }
 
 static void program_end(struct rt_container *c, int code)
@@ -227,13 +227,13 @@ static void program_end(struct rt_container *c, int code)
 		tasks_on_exit(c->host->tasks, c, &c->exit);
 }
 
-void host_crash(struct host *h, uint64_t task_id)
+void host_crash_task(struct host *h, uint64_t task_id)
 {
-	if (host_runs(h, task_id))
+	if (host_runs_task(h, task_id))
 		program_end(omap_get(&h->containers, omap_id(task_id)), 1);
 }
 
-bool host_make_unhealthy(struct host *h, uint64_t task_id)
+bool host_make_task_unhealthy(struct host *h, uint64_t task_id)
 {
 	struct rt_container *c = omap_get(&h->containers, omap_id(task_id));
 
@@ -271,16 +271,16 @@ static void program_begin(struct rt_container *c)
 
 	c->state = RT_RUNNING;
 	c->check_failed = false;
-	c->healthy_at_ms = sw_streq(c->image, HOST_UNHEALTHY) ? UINT64_MAX
-			   : sw_streq(c->image, HOST_CHECKED)
-				   ? h->sim->now + random_delay(h, HOST_WARM_MS)
+	c->healthy_at_ms = sw_streq(c->image, IMAGE_UNHEALTHY) ? UINT64_MAX
+			   : sw_streq(c->image, IMAGE_WITH_CHECK)
+				   ? h->sim->now_ms + random_delay(h, MAX_WARM_UP_MS)
 				   : 0;
 	if (omap_get(&h->sandboxes, omap_id(c->task_id)) == NULL)
 		h->ops->on_violation(h->arg, "a program is started without its network",
 				     c->task_id);
-	if (sw_streq(c->image, HOST_CRASH))
+	if (sw_streq(c->image, IMAGE_CRASHING))
 		schedule_exit(c, random_delay(h, LIFETIME_MS / 4), 1);
-	else if (sw_streq(c->image, HOST_ONCE))
+	else if (sw_streq(c->image, IMAGE_ONE_SHOT))
 		schedule_exit(c, random_delay(h, LIFETIME_MS / 4), 0);
 	else if (should_fail(h, 20))
 		schedule_exit(c, random_delay(h, LIFETIME_MS), 1);
@@ -305,13 +305,13 @@ static void finish_start(struct rt_container *c)
 {
 	struct sw_error err;
 
-	if (sw_streq(c->image, HOST_BAD) || should_fail(c->host, 3)) {
+	if (sw_streq(c->image, IMAGE_UNSTARTABLE) || should_fail(c->host, 3)) {
 		(void)sw_fail(&err, SW_EPRECOND, "no such program");
 		op_end(c, RT_CREATED, &err);
 		return;
 	}
 	program_begin(c);
-	if (sw_streq(c->image, HOST_CRASH) && sim_chance(c->host->sim, 30))
+	if (sw_streq(c->image, IMAGE_CRASHING) && sim_chance(c->host->sim, 30))
 		program_end(c, 1); /* it crashes before its start is reported */
 	op_end(c, c->state, NULL);
 }
@@ -390,8 +390,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	c->task_id = task_id;
 	snprintf(c->id, sizeof c->id, "%s", spec->id);
 	snprintf(c->image, sizeof c->image, "%s", spec->image);
-	c->next = h->all;
-	h->all = *ret = c;
+	c->next = h->all_containers;
+	h->all_containers = *ret = c;
 	omap_set(&h->containers, omap_id(task_id), c);
 	return op_begin(c, CREATE, RT_CREATING, done, ctx);
 }
@@ -508,17 +508,17 @@ const struct rt_health *rt_health(const struct rt_container *c)
 {
 	static char *argv[] = {(char *)"check", NULL};
 	/* The numbers are the interval, timeout, start period, start interval and retries. */
-	static const struct rt_health lenient = {argv, 3000, 1000, HOST_WARM_MS, 300, 3},
+	static const struct rt_health lenient = {argv, 3000, 1000, MAX_WARM_UP_MS, 300, 3},
 				      quick = {argv, 500, 200, 500, 200, 2};
 
-	return sw_streq(c->image, HOST_CHECKED)     ? &lenient
-	       : sw_streq(c->image, HOST_UNHEALTHY) ? &quick
-						    : NULL;
+	return sw_streq(c->image, IMAGE_WITH_CHECK)  ? &lenient
+	       : sw_streq(c->image, IMAGE_UNHEALTHY) ? &quick
+						     : NULL;
 }
 
 struct rt_exec {
 	struct rt_container *container;
-	struct sim_life *process;
+	struct sim_process *process;
 	rt_exec_done done; /* NULL if cancelled */
 	void *ctx;
 };
@@ -531,7 +531,7 @@ static void exec_on_due(void *arg, bool fire)
 	if (!fire || e->process->dead || e->done == NULL)
 		return;
 	r.code = should_fail(e->container->host, 20) ||
-		 e->container->host->sim->now < e->container->healthy_at_ms;
+		 e->container->host->sim->now_ms < e->container->healthy_at_ms;
 	e->container->check_failed = r.code != 0;
 	e->done(&r, e->ctx);
 }
@@ -542,7 +542,7 @@ int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_e
 	struct rt_exec *e = sw_new(struct rt_exec);
 
 	(void)argv, (void)err;
-	*e = (struct rt_exec){c, c->host->life, done, ctx};
+	*e = (struct rt_exec){c, c->host->agent_process, done, ctx};
 	sim_after(c->host->sim, random_delay(c->host, timeout_ms), exec_on_due, e);
 	*ret = e;
 	return 0;
@@ -595,7 +595,7 @@ static void agent_on_status(void *arg, const Pb__TaskStatus *s)
 {
 	const struct host *h = arg;
 
-	h->ops->status(h->arg, s);
+	h->ops->on_status(h->arg, s);
 }
 
 static void agent_on_pulled(void *arg)
@@ -610,13 +610,13 @@ static void clean_up_after_start(struct host *h)
 	struct omap_iter it = omap_begin(&h->sandboxes);
 
 	for (const void *owner; (owner = omap_next(&it)) != NULL;)
-		if (owner != h->life)
+		if (owner != h->agent_process)
 			omap_set(&stale, it.key, h);
 	it = omap_begin(&stale);
 	while (omap_next(&it) != NULL)
 		drop_sandbox(h, it.key.a);
 	omap_fini(&stale);
-	for (struct rt_container *c = h->all; c != NULL; c = c->next)
+	for (struct rt_container *c = h->all_containers; c != NULL; c = c->next)
 		if (omap_get(&h->containers, omap_id(c->task_id)) == c && c->state == RT_EXITED)
 			tasks_on_exit(h->tasks, c, &c->exit);
 }
@@ -641,8 +641,8 @@ void host_start_agent(struct host *h)
 
 	run->previous = all_runs;
 	all_runs = run;
-	sim_life_begin(&run->process, h->sim);
-	h->life = &run->process;
+	sim_process_init(&run->process, h->sim);
+	h->agent_process = &run->process;
 	run->tasks = tasks_new(&env);
 	if (tasks_load(run->tasks, &err) != 0)
 		h->ops->on_violation(h->arg, "the task records could not be loaded", 0);
@@ -672,12 +672,12 @@ static void interrupt_op(struct rt_container *c)
 
 void host_kill_agent(struct host *h)
 {
-	if (h->life == NULL)
+	if (h->agent_process == NULL)
 		return;
-	h->life->dead = true;
-	h->life = NULL;
+	h->agent_process->dead = true;
+	h->agent_process = NULL;
 	h->tasks = NULL;
-	for (struct rt_container *c = h->all; c != NULL; c = c->next)
+	for (struct rt_container *c = h->all_containers; c != NULL; c = c->next)
 		if (c->op != NULL)
 			interrupt_op(c);
 }
@@ -735,8 +735,8 @@ void host_wipe(struct host *h)
 void host_fini(struct host *h)
 {
 	host_wipe(h);
-	for (struct rt_container *c; (c = h->all) != NULL;) {
-		h->all = c->next;
+	for (struct rt_container *c; (c = h->all_containers) != NULL;) {
+		h->all_containers = c->next;
 		free(c);
 	}
 }

@@ -13,43 +13,43 @@
 #include "tests/sim/sim_loop.h"
 
 /** Image names that select a behaviour. Any other image just keeps running. */
-#define HOST_CHECKED   "checked" /* the health check succeeds after a while */
-#define HOST_CRASH     "crash"   /* ends with an error after a while */
-#define HOST_ONCE      "once"    /* ends successfully after a while */
-#define HOST_BAD       "bad"     /* can't be started */
-#define HOST_UNHEALTHY "sick"    /* the health check never succeeds */
+#define IMAGE_WITH_CHECK  "checked" /* the health check succeeds after a while */
+#define IMAGE_CRASHING    "crash"   /* ends with an error after a while */
+#define IMAGE_ONE_SHOT    "once"    /* ends successfully after a while */
+#define IMAGE_UNSTARTABLE "bad"     /* can't be started */
+#define IMAGE_UNHEALTHY   "sick"    /* the health check never succeeds */
 
-enum { HOST_WARM_MS = 3000 }; /* how long HOST_CHECKED takes to become healthy, at most */
+enum { MAX_WARM_UP_MS = 3000 }; /* how long IMAGE_WITH_CHECK takes to become healthy, at most */
 
 /** Callbacks for the agent's actions. All except `on_status` and `on_violation` may be NULL. */
 struct host_ops {
 	/** Receives the status reports that the agent passes to tasks_env.on_status. */
-	void (*status)(void *arg, const Pb__TaskStatus *s);
+	void (*on_status)(void *arg, const Pb__TaskStatus *s);
 	void (*on_pull)(void *arg, const char *image, const char *auth);
 	void (*on_create)(void *arg, uint64_t task_id, const struct rt_spec *spec);
 	void (*on_start)(void *arg, uint64_t task_id);
 	/** Called when the agent stops a healthy program. */
 	void (*on_stop)(void *arg, uint64_t task_id);
 	void (*on_view)(void *arg, const Pb__NetworkView *v);
-	void (*on_forget)(void *arg, uint64_t network_id);
+	void (*on_forget_network)(void *arg, uint64_t network_id);
 	void (*on_violation)(void *arg, const char *message, uint64_t task_id);
 };
 
 struct host {
 	struct sim *sim;
 	const struct host_ops *ops;
-	void *arg;                /* passed to the callbacks in `ops` */
-	bool calm;                /* nothing fails at random any more */
-	struct sim_life *life;    /* NULL while no agent runs */
-	struct tasks *tasks;      /* the running agent's tasks */
-	struct net *net;          /* points to this struct, which stands in for the network */
-	char *address;            /* the node's IP address */
-	char records_dir[32];     /* this struct's address as text, in place of a path */
-	struct omap images;       /* the set of pulled images, keyed by (name hash, 0) */
-	struct omap containers;   /* (task ID, 0) -> struct rt_container */
-	struct omap sandboxes;    /* (task ID, 0) -> the agent process that created or adopted it */
-	struct omap records;      /* (task ID, 0) -> Pb__TaskRecord */
-	struct rt_container *all; /* a list that includes removed containers */
+	void *arg;                         /* passed to the callbacks in `ops` */
+	bool calm;                         /* nothing fails at random any more */
+	struct sim_process *agent_process; /* NULL while no agent runs */
+	struct tasks *tasks;               /* the running agent's tasks */
+	struct net *net;        /* points to this struct, which stands in for the network */
+	char *address;          /* the node's IP address */
+	char records_dir[32];   /* this struct's address as text, in place of a path */
+	struct omap images;     /* the set of pulled images, keyed by (name hash, 0) */
+	struct omap containers; /* (task ID, 0) -> struct rt_container */
+	struct omap sandboxes;  /* (task ID, 0) -> the agent process that created or adopted it */
+	struct omap records;    /* (task ID, 0) -> Pb__TaskRecord */
+	struct rt_container *all_containers; /* a list that includes removed containers */
 };
 
 /** Initializes the host, and switches this process's clocks to simulated time. */
@@ -70,16 +70,16 @@ void host_reboot(struct host *h);
 void host_wipe(struct host *h);
 
 /** Whether the task's container is running. */
-bool host_runs(const struct host *h, uint64_t task_id);
+bool host_runs_task(const struct host *h, uint64_t task_id);
 /**
  * Whether the task's program is running, is not being stopped, and passes its health check, if
  * any.
  */
-bool host_is_healthy(const struct host *h, uint64_t task_id);
+bool host_task_is_healthy(const struct host *h, uint64_t task_id);
 /** Ends the running program with an error. */
-void host_crash(struct host *h, uint64_t task_id);
+void host_crash_task(struct host *h, uint64_t task_id);
 /**
  * Makes the running program's health check fail from now on. Returns false if it has no health
  * check.
  */
-bool host_make_unhealthy(struct host *h, uint64_t task_id);
+bool host_make_task_unhealthy(struct host *h, uint64_t task_id);

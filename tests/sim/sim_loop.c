@@ -19,17 +19,17 @@ void sim_set_clocks(const struct sim *sim)
 
 uint64_t sw_mono_ms(void)
 {
-	return clock_source->now;
+	return clock_source->now_ms;
 }
 
 uint64_t sw_mono_us(void)
 {
-	return clock_source->now * 1000;
+	return clock_source->now_ms * 1000;
 }
 
 int64_t sw_wall_ms(void)
 {
-	return (int64_t)clock_source->now + WALL_OFFSET_MS;
+	return (int64_t)clock_source->now_ms + WALL_OFFSET_MS;
 }
 
 char *sw_time_rfc3339(int64_t wall_ms, char buf[32])
@@ -46,7 +46,7 @@ unsigned uv_available_parallelism(void)
 /* ---- the loop ---- */
 
 struct one_shot { /* a scheduled call, for a timer, a deferred call or a job */
-	struct sim_life *process;
+	struct sim_process *process;
 	void (*fn)(void *owner);
 	void *owner; /* NULL if cancelled */
 	struct one_shot *next;
@@ -77,19 +77,19 @@ static struct one_shot *schedule_once(uv_loop_t *loop, uint64_t ms, void (*fn)(v
 {
 	struct one_shot *shot = sw_new(struct one_shot);
 
-	*shot = (struct one_shot){.process = sim_life_of(loop), .fn = fn, .owner = owner};
+	*shot = (struct one_shot){.process = sim_process_of(loop), .fn = fn, .owner = owner};
 	sim_after(shot->process->sim, ms, one_shot_on_fire, shot);
 	return shot;
 }
 
-void sim_life_begin(struct sim_life *p, struct sim *sim)
+void sim_process_init(struct sim_process *p, struct sim *sim)
 {
-	*p = (struct sim_life){.sim = sim};
+	*p = (struct sim_process){.sim = sim};
 }
 
-struct sim_life *sim_life_of(uv_loop_t *loop)
+struct sim_process *sim_process_of(uv_loop_t *loop)
 {
-	return container_of(loop, struct sim_life, loop);
+	return container_of(loop, struct sim_process, loop);
 }
 
 void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer,
@@ -158,6 +158,6 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 	j->work = work;
 	j->done = done;
 	j->closer = closer;
-	(void)schedule_once(loop, sw_rand_below(&sim_life_of(loop)->sim->rand, MAX_JOB_MS),
+	(void)schedule_once(loop, sw_rand_below(&sim_process_of(loop)->sim->rand, MAX_JOB_MS),
 			    job_on_fire, j);
 }

@@ -2,8 +2,8 @@
  * Implements base/loop.h and base/clock.h in virtual time. Link sim_loop.c in place of the real
  * implementations.
  *
- * A struct sim_life is one run of a program. Once it is marked dead, its events no longer fire, as
- * if it had been killed. Its memory must last as long as the simulation.
+ * A struct sim_process is one run of a program. Once it is marked dead, its events no longer fire,
+ * as if it had been killed. Its memory must last as long as the simulation.
  */
 #pragma once
 
@@ -11,7 +11,7 @@
 
 #include <uv.h>
 
-struct sim_life {
+struct sim_process {
 	uv_loop_t loop; /* only identifies this run; it is never run as a loop */
 	struct sim *sim;
 	bool dead;
@@ -19,6 +19,6 @@ struct sim_life {
 
 /** Switches the clocks to this simulation's time. */
 void sim_set_clocks(const struct sim *sim);
-void sim_life_begin(struct sim_life *p, struct sim *sim);
+void sim_process_init(struct sim_process *p, struct sim *sim);
 /** Returns the run that owns this loop. */
-struct sim_life *sim_life_of(uv_loop_t *loop);
+struct sim_process *sim_process_of(uv_loop_t *loop);

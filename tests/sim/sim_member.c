@@ -21,13 +21,13 @@ static void io_commit_snapshot(void *arg, uint64_t seq, const struct cons_meta *
 {
 	struct sim_member *m = arg;
 
-	sim_disk_snapshot(m->disk, seq, meta, keep_from, m->snap, m->snap_n);
+	sim_disk_write_snapshot(m->disk, seq, meta, keep_from, m->snapshot, m->snapshot_size);
 }
 
 static void io_install_snapshot(void *arg, uint64_t seq, const struct cons_meta *meta,
 				const uint8_t *p, size_t n)
 {
-	sim_disk_snapshot(((struct sim_member *)arg)->disk, seq, meta, 0, p, n);
+	sim_disk_write_snapshot(((struct sim_member *)arg)->disk, seq, meta, 0, p, n);
 }
 
 static void io_take_snapshot(void *arg, const struct cons_meta *meta)
@@ -35,8 +35,8 @@ static void io_take_snapshot(void *arg, const struct cons_meta *meta)
 	struct sim_member *m = arg;
 
 	(void)meta;
-	free(m->snap);
-	m->snap = m->ops->take_snapshot(m->arg, &m->snap_n);
+	free(m->snapshot);
+	m->snapshot = m->ops->take_snapshot(m->arg, &m->snapshot_size);
 	m->snapshotting = true;
 }
 
@@ -125,8 +125,8 @@ static void io_on_change_done(void *arg, int status, uint64_t index)
 {
 	struct sim_member *m = arg;
 
-	if (m->ops->on_changed != NULL)
-		m->ops->on_changed(m->arg, status, index);
+	if (m->ops->on_change_done != NULL)
+		m->ops->on_change_done(m->arg, status, index);
 }
 
 static void io_on_fatal(void *arg, const struct sw_error *reason)
@@ -149,7 +149,7 @@ static void disk_on_written(void *arg, uint64_t seq)
 	struct sim_member *m = arg;
 
 	if (m->core != NULL)
-		cons_core_written(m->core, m->net->sim->now, seq);
+		cons_core_written(m->core, m->net->sim->now_ms, seq);
 	after_step(m);
 }
 
@@ -192,7 +192,7 @@ void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, i
 void sim_member_fini(struct sim_member *m)
 {
 	sim_disk_free(m->disk);
-	free(m->snap);
+	free(m->snapshot);
 }
 
 bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
@@ -213,7 +213,7 @@ bool sim_member_boot(struct sim_member *m, struct cons_core_options options)
 	sim_disk_load(m->disk, &state, &p, &n);
 	if (state.snapshot.index > 0)
 		m->ops->restore(m->arg, state.snapshot.index, p, n, NULL);
-	return cons_core_new(&options, &io, &state, m->net->sim->now, &m->core, NULL) == 0;
+	return cons_core_new(&options, &io, &state, m->net->sim->now_ms, &m->core, NULL) == 0;
 }
 
 void sim_member_crash(struct sim_member *m)
@@ -225,7 +225,7 @@ void sim_member_crash(struct sim_member *m)
 
 void sim_member_tick(struct sim_member *m)
 {
-	uint64_t now = m->net->sim->now;
+	uint64_t now = m->net->sim->now_ms;
 
 	if (m->snapshotting && sim_chance(m->net->sim, 10)) {
 		m->snapshotting = false;
@@ -241,6 +241,6 @@ void sim_member_receive(struct sim_member *m, int from, const uint8_t *p, size_t
 {
 	if (m->core == NULL)
 		return;
-	cons_core_receive(m->core, m->net->sim->now, (uint64_t)from + 1, "m", p, n);
+	cons_core_receive(m->core, m->net->sim->now_ms, (uint64_t)from + 1, "m", p, n);
 	after_step(m);
 }

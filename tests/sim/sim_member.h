@@ -17,7 +17,7 @@ struct sim_member_ops {
 	/** Called after every input to the core; may be NULL. */
 	void (*after_step)(void *arg);
 	/** Reports the result of a membership change; may be NULL. */
-	void (*on_changed)(void *arg, int status, uint64_t index);
+	void (*on_change_done)(void *arg, int status, uint64_t index);
 };
 
 struct sim_member {
@@ -26,8 +26,8 @@ struct sim_member {
 	struct cons_core *core; /* NULL while the member is down */
 	struct sim_disk *disk;
 	bool snapshotting; /* a snapshot is being written */
-	uint8_t *snap;
-	size_t snap_n;
+	uint8_t *snapshot;
+	size_t snapshot_size;
 	const struct sim_member_ops *ops;
 	void *arg;
 };

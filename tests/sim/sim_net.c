@@ -24,24 +24,24 @@ static void deliver_packet(void *arg, bool fire)
 static void schedule_packet(struct sim_net *net, int from, int to, const uint8_t *p, size_t len)
 {
 	struct packet *packet = sw_alloc(sizeof *packet + len);
-	uint64_t due_ms = net->sim->now + sw_rand_range(&net->sim->rand, 1, net->delay);
+	uint64_t due_ms = net->sim->now_ms + sw_rand_range(&net->sim->rand, 1, net->max_delay_ms);
 
 	*packet = (struct packet){.net = net, .from = from, .to = to, .len = len};
 	memcpy(packet->data, p, len);
-	if (net->in_order && due_ms < net->last_due[from][to])
-		due_ms = net->last_due[from][to];
-	net->last_due[from][to] = due_ms;
-	sim_after(net->sim, due_ms - net->sim->now, deliver_packet, packet);
+	if (net->in_order && due_ms < net->last_due_ms[from][to])
+		due_ms = net->last_due_ms[from][to];
+	net->last_due_ms[from][to] = due_ms;
+	sim_after(net->sim, due_ms - net->sim->now_ms, deliver_packet, packet);
 }
 
 bool sim_net_send(struct sim_net *net, int from, int to, const uint8_t *p, size_t len)
 {
 	if (net->blocked[from][to])
 		return false;
-	if (!net->in_order && sim_chance(net->sim, net->loss))
+	if (!net->in_order && sim_chance(net->sim, net->loss_percent))
 		return true;
 	schedule_packet(net, from, to, p, len);
-	if (!net->in_order && sim_chance(net->sim, net->dup))
+	if (!net->in_order && sim_chance(net->sim, net->dup_percent))
 		schedule_packet(net, from, to, p, len);
 	return true;
 }

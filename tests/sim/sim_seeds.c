@@ -28,7 +28,7 @@ static bool run_forked(bool (*run)(void *arg, uint64_t seed), void *arg, uint64_
 	return status == 0;
 }
 
-int sim_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), void *arg)
+int sim_run_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), void *arg)
 {
 	uint64_t first_seed = 1, count = 1, failures = 0;
 

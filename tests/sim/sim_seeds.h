@@ -17,4 +17,4 @@
  * process, which makes debugging easier. `run` prints a line and returns whether the seed passed.
  * Returns the exit status.
  */
-int sim_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), void *arg);
+int sim_run_seeds(int argc, char **argv, bool (*run)(void *arg, uint64_t seed), void *arg);

@@ -10,7 +10,7 @@ struct sim_event {
 
 void sim_init(struct sim *s, uint64_t seed)
 {
-	*s = (struct sim){.now = 1000};
+	*s = (struct sim){.now_ms = 1000};
 	sw_rand_init(&s->rand, seed);
 }
 
@@ -29,10 +29,10 @@ static void swap(struct sim_event *a, struct sim_event *b)
 
 void sim_after(struct sim *s, uint64_t ms, void (*fn)(void *arg, bool fire), void *arg)
 {
-	size_t i = s->n;
+	size_t i = s->n_events;
 
-	sw_grow(s->heap, s->cap, s->n + 1);
-	s->heap[s->n++] = (struct sim_event){s->now + ms, s->sequence++, fn, arg};
+	sw_grow(s->heap, s->cap, s->n_events + 1);
+	s->heap[s->n_events++] = (struct sim_event){s->now_ms + ms, s->next_sequence++, fn, arg};
 	for (; i > 0 && is_earlier(&s->heap[i], &s->heap[(i - 1) / 2]); i = (i - 1) / 2)
 		swap(&s->heap[i], &s->heap[(i - 1) / 2]);
 }
@@ -42,13 +42,13 @@ static struct sim_event pop(struct sim *s)
 	struct sim_event top = s->heap[0];
 	size_t i = 0;
 
-	s->heap[0] = s->heap[--s->n];
+	s->heap[0] = s->heap[--s->n_events];
 	for (;;) {
 		size_t left = 2 * i + 1, earliest = i;
 
-		if (left < s->n && is_earlier(&s->heap[left], &s->heap[earliest]))
+		if (left < s->n_events && is_earlier(&s->heap[left], &s->heap[earliest]))
 			earliest = left;
-		if (left + 1 < s->n && is_earlier(&s->heap[left + 1], &s->heap[earliest]))
+		if (left + 1 < s->n_events && is_earlier(&s->heap[left + 1], &s->heap[earliest]))
 			earliest = left + 1;
 		if (earliest == i)
 			return top;
@@ -61,19 +61,19 @@ bool sim_step(struct sim *s, uint64_t until)
 {
 	struct sim_event e;
 
-	if (s->n == 0 || s->heap[0].due_ms > until) {
-		s->now = until;
+	if (s->n_events == 0 || s->heap[0].due_ms > until) {
+		s->now_ms = until;
 		return false;
 	}
 	e = pop(s);
-	s->now = e.due_ms;
+	s->now_ms = e.due_ms;
 	e.fn(e.arg, true);
 	return true;
 }
 
 void sim_fini(struct sim *s)
 {
-	while (s->n > 0) {
+	while (s->n_events > 0) {
 		struct sim_event e = pop(s);
 
 		e.fn(e.arg, false);

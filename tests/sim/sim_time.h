@@ -10,11 +10,11 @@
 struct sim_event;
 
 struct sim {
-	uint64_t now;
+	uint64_t now_ms;
 	struct sw_rand rand;
 	struct sim_event *heap;
-	size_t n, cap;
-	uint64_t sequence;
+	size_t n_events, cap;
+	uint64_t next_sequence;
 };
 
 void sim_init(struct sim *s, uint64_t seed);

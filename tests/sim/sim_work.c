@@ -36,7 +36,7 @@ uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *n
 	pb__task_spec__init(r->task);
 	r->task->container = sw_new(Pb__ContainerSpec);
 	pb__container_spec__init(r->task->container);
-	msg_set_str(&r->task->container->image, HOST_ONCE);
+	msg_set_str(&r->task->container->image, IMAGE_ONE_SHOT);
 	s->revision_id = r->id;
 	s->spec->task = msg_clone_of(Pb__TaskSpec, r->task);
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
@@ -61,7 +61,7 @@ static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus 
 	if (after->next_ms < before->next_ms || after->runs < before->runs ||
 	    after->missed < before->missed)
 		return "a schedule moved backwards";
-	if ((uint64_t)(after->next_ms - before->next_ms) != ticks * SIM_JOB_EVERY_MS)
+	if ((uint64_t)(after->next_ms - before->next_ms) != ticks * SIM_JOB_PERIOD_MS)
 		return "a tick was lost or repeated";
 	return NULL;
 }
@@ -103,7 +103,7 @@ static const char *check_history(const Pb__JobStatus *j)
 	return j->n_history > MAX_KEPT_RUNS ? "old runs are not removed" : NULL;
 }
 
-const char *sim_job_check(const Pb__Service *old, const Pb__Service *new)
+const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new)
 {
 	const char *violation = NULL;
 
@@ -153,7 +153,7 @@ const char *sim_job_check_end(const struct store *s, const Pb__Service *svc, int
 	    (last_run->state != PB__JOB_STATE__JOB_SUCCEEDED ||
 	     last_run->completed != SIM_JOB_TOTAL || last_run->run != 1))
 		return "a job did not complete";
-	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_LATE_MS < now)
+	if (svc->spec->schedule != NULL && svc->job->next_ms + SIM_JOB_MAX_DELAY_MS < now)
 		return "a tick is late";
 	while (store_next_service_task(s, svc->id, &it) != NULL)
 		n_tasks++;

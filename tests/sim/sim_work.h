@@ -10,20 +10,20 @@
 enum {
 	SIM_JOB_TOTAL = 20,
 	SIM_JOB_CONCURRENT = 5,
-	SIM_JOB_EVERY_MS = 3000,
-	SIM_JOB_LATE_MS = 1000 /* how late a tick may be */
+	SIM_JOB_PERIOD_MS = 3000,
+	SIM_JOB_MAX_DELAY_MS = 1000 /* how late a tick may be */
 };
 
 /**
  * Creates a job with SIM_JOB_TOTAL completions or, with `cron`, one that runs a task every
- * SIM_JOB_EVERY_MS. Returns its ID.
+ * SIM_JOB_PERIOD_MS. Returns its ID.
  */
 uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *name, bool cron);
 /**
  * Checks a change to a job for lost or repeated ticks, and for runs with too many tasks. Returns
  * the violation, or NULL.
  */
-const char *sim_job_check(const Pb__Service *old, const Pb__Service *new);
+const char *sim_job_check_change(const Pb__Service *old, const Pb__Service *new);
 /** Checks the final state, after a period without faults. Returns the violation, or NULL. */
 const char *sim_job_check_end(const struct store *s, const Pb__Service *svc, int64_t now);
 /** Checks that no run has more concurrent tasks than allowed. Returns the violation, or NULL. */

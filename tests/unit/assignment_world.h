@@ -18,7 +18,7 @@
 enum { SERVICE = 101, REVISION, TASK, REGISTRY }; /* IDs */
 
 /* Commits and frees `tx`. *index is the store's last index, and is incremented. */
-static inline void commit_to(struct store *s, uint64_t *index, struct store_tx *tx)
+static inline void commit_to_store(struct store *s, uint64_t *index, struct store_tx *tx)
 {
 	sw_autofree uint8_t *entry = NULL;
 	size_t n = store_tx_pack(tx, &entry);
@@ -59,7 +59,7 @@ static inline void add_task(struct store_tx *tx, uint64_t node_id)
 }
 
 /* Sets the registry's credentials, creating the registry if necessary. */
-static inline void log_in_to(struct store *s, uint64_t *index, const char *auth)
+static inline void set_registry_auth(struct store *s, uint64_t *index, const char *auth)
 {
 	struct store_tx *tx = store_tx_new(s, 1);
 	Pb__Registry *r;
@@ -76,5 +76,5 @@ static inline void log_in_to(struct store *s, uint64_t *index, const char *auth)
 		store_tx_create(tx, PB__KIND__KIND_REGISTRY, r);
 	}
 	msg_set_str(&r->spec->auth, auth);
-	commit_to(s, index, tx);
+	commit_to_store(s, index, tx);
 }

@@ -24,7 +24,7 @@ struct world {
 	struct store *store;
 	struct sw_rand rand;
 	uint64_t index; /* of the last committed entry */
-	int64_t now;
+	int64_t now_ms;
 	struct sw_error err; /* cause of the last refusal */
 };
 
@@ -45,11 +45,11 @@ static inline struct world *world_new(void)
 
 	w->store = store_new();
 	sw_rand_init(&w->rand, 7);
-	w->now = 1000000;
+	w->now_ms = 1000000;
 	w->control.env.store = w->store;
 	w->control.env.leader = leader_new(w->store, 1);
 	w->control.env.proposer.rand = &w->rand;
-	tx = store_tx_new(w->store, w->now);
+	tx = store_tx_new(w->store, w->now_ms);
 	pb__cluster__init(cluster);
 	cluster->id = 1;
 	cluster_set_defaults(cluster);
@@ -76,7 +76,7 @@ typedef int (*build_fn)(struct control *c, struct store_tx *tx, const ProtobufCM
 /* Handles the request, and commits its transaction if it is accepted. */
 static inline int call(struct world *w, build_fn build, const void *request, void *reply)
 {
-	struct store_tx *tx = store_tx_new(w->store, ++w->now);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	int rc;
 
 	w->err = (struct sw_error){0};
@@ -92,8 +92,8 @@ static inline void run_pass(struct world *w)
 {
 	struct store_tx *tx;
 
-	w->now++;
-	while ((tx = leader_step(w->control.env.leader, w->now, (uint64_t)w->now)) != NULL) {
+	w->now_ms++;
+	while ((tx = leader_step(w->control.env.leader, w->now_ms, (uint64_t)w->now_ms)) != NULL) {
 		commit(w, tx);
 		store_tx_free(tx);
 		leader_finish_pass(w->control.env.leader, 0);
@@ -156,7 +156,7 @@ static inline Pb__StackSpec *new_stack(const char *image, const char *secret_dat
 	return s;
 }
 
-static inline int apply_with(struct world *w, Pb__StackSpec *spec, bool prune, bool dry_run,
+static inline int try_deploy(struct world *w, Pb__StackSpec *spec, bool prune, bool dry_run,
 			     Pb__StackApplyReply *reply)
 {
 	Pb__StackApplyRequest request = PB__STACK_APPLY_REQUEST__INIT;
@@ -180,7 +180,7 @@ static inline Pb__StackApplyReply *deploy(struct world *w, Pb__StackSpec *spec)
 {
 	Pb__StackApplyReply *r = new_reply();
 
-	if (apply_with(w, spec, false, false, r) != 0)
+	if (try_deploy(w, spec, false, false, r) != 0)
 		fail_msg("%s", w->err.msg);
 	msg_free(&spec->base);
 	return r;

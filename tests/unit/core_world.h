@@ -20,40 +20,40 @@
 
 enum { MAX_SENT = 512, CONF_MAX = 16 + 12 * CONS_MEMBERS_MAX };
 
-struct sent {
+struct sent_frame {
 	uint64_t to;
-	uint8_t *p;
-	size_t n;
+	uint8_t *data;
+	size_t len;
 	char address[16];
 };
 
 static struct core_world {
 	struct cons_core *core;
-	uint64_t now, id;
-	uint64_t term, vote;      /* as stored on disk */
-	uint64_t queued, written; /* sequence numbers of disk operations */
-	bool slow;                /* writes wait for disk_done */
-	size_t n_written;         /* counts the entries that were written */
-	uint64_t last_written;
-	struct sent sent[MAX_SENT];
+	uint64_t now_ms, id;
+	uint64_t term, vote;              /* as stored on disk */
+	uint64_t queued_seq, durable_seq; /* sequence numbers of disk operations */
+	bool slow_disk;                   /* writes wait for complete_disk_writes */
+	size_t n_written;                 /* counts the entries that were written */
+	uint64_t last_written_index;
+	struct sent_frame sent[MAX_SENT];
 	size_t n_sent;
-	unsigned opened; /* snapshots opened for sending */
-	uint64_t restored;
+	unsigned snapshots_opened; /* snapshots opened for sending */
+	uint64_t restored_index;
 	struct sw_error fatal; /* the reason passed to on_fatal */
-	int changed;           /* the status of the last membership change, or -1 */
+	int change_status;     /* the status of the last membership change, or -1 */
 	bool term_fails, send_fails, restore_fails, open_fails, read_fails;
 	/* the arguments of the latest calls to the snapshot callbacks */
-	uint64_t taken, taken_term, discarded, retired, keep_from;
-	char state[16]; /* the content of the last restored snapshot */
-	unsigned closed, role_calls, member_calls;
+	uint64_t taken_index, taken_term, discarded_index, retired_index, keep_from;
+	char restored_state[16]; /* the content of the last restored snapshot */
+	unsigned snapshots_closed, role_calls, member_calls;
 	bool leading;
-	uint64_t leader;
+	uint64_t leader_id;
 } w;
 
 /* The initial options and state of the next core that is started. */
 static struct cons_core_options next_options;
 static uint64_t next_vote;
-static uint64_t next_overlap; /* the number of log entries that the snapshot also covers */
+static uint64_t next_snapshot_overlap; /* the number of log entries that the snapshot also covers */
 
 /* ---- the core's callbacks ---- */
 
@@ -72,9 +72,9 @@ static void fake_write(void *arg, uint64_t seq, uint64_t from, struct cons_entry
 {
 	(void)arg;
 	(void)e;
-	w.queued = seq;
+	w.queued_seq = seq;
 	w.n_written += n;
-	w.last_written = from + n - 1;
+	w.last_written_index = from + n - 1;
 }
 
 static void fake_commit_snapshot(void *arg, uint64_t seq, const struct cons_meta *m,
@@ -83,7 +83,7 @@ static void fake_commit_snapshot(void *arg, uint64_t seq, const struct cons_meta
 	(void)arg;
 	(void)m;
 	w.keep_from = keep_from;
-	w.queued = seq;
+	w.queued_seq = seq;
 }
 
 static void fake_install_snapshot(void *arg, uint64_t seq, const struct cons_meta *m,
@@ -93,33 +93,33 @@ static void fake_install_snapshot(void *arg, uint64_t seq, const struct cons_met
 	(void)m;
 	(void)p;
 	(void)n;
-	w.queued = seq;
+	w.queued_seq = seq;
 }
 
 static void fake_take_snapshot(void *arg, const struct cons_meta *m)
 {
 	(void)arg;
-	w.taken = m->index;
+	w.taken_index = m->index;
 	w.taken_term = m->term;
 }
 
 static void fake_discard_snapshot(void *arg, uint64_t index)
 {
 	(void)arg;
-	w.discarded = index;
+	w.discarded_index = index;
 }
 
 static void fake_retire_snapshots(void *arg, uint64_t index)
 {
 	(void)arg;
-	w.retired = index;
+	w.retired_index = index;
 }
 
 static void *fake_open_snapshot(void *arg, uint64_t index, uint64_t *ret_size)
 {
 	(void)arg;
 	(void)index;
-	w.opened++;
+	w.snapshots_opened++;
 	*ret_size = 10;
 	return w.open_fails ? NULL : &w;
 }
@@ -137,14 +137,14 @@ static void fake_close_snapshot(void *arg, void *snapshot)
 {
 	(void)arg;
 	(void)snapshot;
-	w.closed++;
+	w.snapshots_closed++;
 }
 
 static bool fake_send(void *arg, uint64_t id, const char *address, const uint8_t *p, size_t n)
 {
 	(void)arg;
 	assert_true(w.n_sent < MAX_SENT);
-	w.sent[w.n_sent] = (struct sent){id, sw_memdup(p, n), n, ""};
+	w.sent[w.n_sent] = (struct sent_frame){id, sw_memdup(p, n), n, ""};
 	snprintf(w.sent[w.n_sent++].address, sizeof w.sent[0].address, "%s", address);
 	return !w.send_fails;
 }
@@ -161,8 +161,8 @@ static int fake_restore(void *arg, uint64_t index, const uint8_t *p, size_t n, s
 	(void)arg;
 	if (w.restore_fails)
 		return sw_fail(err, SW_ECORRUPT, "unreadable");
-	snprintf(w.state, sizeof w.state, "%.*s", (int)n, (const char *)p);
-	w.restored = index;
+	snprintf(w.restored_state, sizeof w.restored_state, "%.*s", (int)n, (const char *)p);
+	w.restored_index = index;
 	return 0;
 }
 
@@ -171,7 +171,7 @@ static void fake_on_role(void *arg, bool leading, uint64_t leader)
 	(void)arg;
 	w.role_calls++;
 	w.leading = leading;
-	w.leader = leader;
+	w.leader_id = leader;
 }
 
 static void fake_on_members(void *arg)
@@ -184,7 +184,7 @@ static void fake_on_change_done(void *arg, int status, uint64_t index)
 {
 	(void)arg;
 	(void)index;
-	w.changed = status;
+	w.change_status = status;
 }
 
 static void fake_on_fatal(void *arg, const struct sw_error *reason)
@@ -198,32 +198,32 @@ static void fake_on_fatal(void *arg, const struct sw_error *reason)
 static inline void clear_sent(void)
 {
 	for (size_t i = 0; i < w.n_sent; i++)
-		free(w.sent[i].p);
+		free(w.sent[i].data);
 	w.n_sent = 0;
 }
 
-static inline void disk_done(void)
+static inline void complete_disk_writes(void)
 {
-	while (w.written < w.queued) {
-		w.written = w.queued;
-		cons_core_written(w.core, w.now, w.queued);
+	while (w.durable_seq < w.queued_seq) {
+		w.durable_seq = w.queued_seq;
+		cons_core_written(w.core, w.now_ms, w.queued_seq);
 	}
 }
 
 /* Completes the queued writes, unless the test has made the disk slow. */
 static inline void settle(void)
 {
-	if (!w.slow)
-		disk_done();
+	if (!w.slow_disk)
+		complete_disk_writes();
 }
 
 /* Advances the clock in steps of a millisecond, as cons.c does. */
 static inline void advance(uint64_t ms)
 {
-	for (uint64_t end = w.now + ms; w.now < end;) {
-		w.now++;
-		if (cons_core_next_tick(w.core) <= w.now)
-			cons_core_tick(w.core, w.now);
+	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
+		w.now_ms++;
+		if (cons_core_next_tick(w.core) <= w.now_ms)
+			cons_core_tick(w.core, w.now_ms);
 		settle();
 	}
 }
@@ -234,7 +234,7 @@ static inline void receive_frame(uint64_t from, struct cons_frame f)
 	char *address = sw_asprintf("m%d", (int)from);
 
 	cons_frame_encode(&f, &b);
-	cons_core_receive(w.core, w.now, from, address, (const uint8_t *)b.data, b.len);
+	cons_core_receive(w.core, w.now_ms, from, address, (const uint8_t *)b.data, b.len);
 	free(address);
 	sw_buf_fini(&b);
 	settle();
@@ -244,13 +244,13 @@ static inline void receive_frame(uint64_t from, struct cons_frame f)
  * Finds the last frame of this type sent to `to` (to any peer if 0) since clear_sent. The contents
  * of its entries are already freed.
  */
-static inline bool sent_to(uint64_t to, enum cons_frame_type type, struct cons_frame *ret)
+static inline bool find_sent_frame(uint64_t to, enum cons_frame_type type, struct cons_frame *ret)
 {
 	for (size_t i = w.n_sent; i > 0; i--) {
-		const struct sent *s = &w.sent[i - 1];
+		const struct sent_frame *s = &w.sent[i - 1];
 		struct cons_frame f;
 
-		assert_int_equal(cons_frame_decode(s->p, s->n, &f, NULL), 0);
+		assert_int_equal(cons_frame_decode(s->data, s->len, &f, NULL), 0);
 		cons_frame_fini(&f);
 		if (f.type != type || (to != 0 && s->to != to))
 			continue;
@@ -262,14 +262,14 @@ static inline bool sent_to(uint64_t to, enum cons_frame_type type, struct cons_f
 }
 
 /* Whether this entry was sent to any peer since clear_sent. */
-static inline bool was_sent(uint64_t index)
+static inline bool entry_was_sent(uint64_t index)
 {
 	bool found = false;
 
 	for (size_t i = 0; i < w.n_sent; i++) {
 		struct cons_frame f;
 
-		assert_int_equal(cons_frame_decode(w.sent[i].p, w.sent[i].n, &f, NULL), 0);
+		assert_int_equal(cons_frame_decode(w.sent[i].data, w.sent[i].len, &f, NULL), 0);
 		found = found || (f.type == CONS_F_APPEND && f.append.prev_index < index &&
 				  index <= f.append.prev_index + f.append.n);
 		cons_frame_fini(&f);
@@ -283,7 +283,7 @@ static inline bool was_sent(uint64_t index)
  * Encodes a configuration as libraft does. `roles` has one letter for each member, from ID 1 on: V
  * for a voter, s for a standby, - for no member.
  */
-static inline size_t put_conf(const char *roles, uint8_t out[CONF_MAX])
+static inline size_t encode_raft_conf(const char *roles, uint8_t out[CONF_MAX])
 {
 	size_t offset = 9;
 
@@ -304,7 +304,7 @@ static inline size_t put_conf(const char *roles, uint8_t out[CONF_MAX])
 
 /*
  * A log entry as a test describes it: a term and, for a configuration entry, the roles as in
- * put_conf.
+ * encode_raft_conf.
  */
 struct row {
 	uint64_t term;
@@ -327,7 +327,8 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 	for (size_t i = 0; i < n; i++)
 		spans[i] = (struct cons_span){
 			rows[i].term, conf[i],
-			rows[i].roles != NULL ? (uint32_t)put_conf(rows[i].roles, conf[i]) : 1,
+			rows[i].roles != NULL ? (uint32_t)encode_raft_conf(rows[i].roles, conf[i])
+					      : 1,
 			rows[i].roles != NULL ? CONS_CONF_CHANGE : CONS_COMMAND};
 	f.append.prev_index = prev_index;
 	f.append.prev_term = prev_term;
@@ -354,33 +355,33 @@ static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t
 	struct cons_core_options options = next_options;
 	struct cons_disk_state disk = {.term = term,
 				       .vote = next_vote,
-				       .first_index = snapshot_index + 1 - next_overlap,
+				       .first_index = snapshot_index + 1 - next_snapshot_overlap,
 				       .n_entries = n};
 	uint8_t conf[CONF_MAX];
 
 	options.raft_id = options.seed = id;
 	options.address = "me";
 	next_options = (struct cons_core_options){0};
-	next_vote = next_overlap = 0;
+	next_vote = next_snapshot_overlap = 0;
 	memset(&w, 0, sizeof w);
-	w.now = 1000;
+	w.now_ms = 1000;
 	w.id = id;
 	w.term = term;
-	w.changed = -1;
+	w.change_status = -1;
 	if (snapshot_index > 0) {
 		disk.snapshot =
 			(struct cons_meta){.index = snapshot_index, .term = 1, .conf_index = 1};
-		disk.snapshot.conf_len = put_conf(snapshot_roles, conf);
+		disk.snapshot.conf_len = encode_raft_conf(snapshot_roles, conf);
 		disk.snapshot.conf = sw_memdup(conf, disk.snapshot.conf_len);
 	}
 	disk.entries = sw_new_n(struct cons_entry *, n + 1);
 	for (size_t i = 0; i < n; i++)
 		disk.entries[i] = rows[i].roles != NULL
 					  ? cons_entry_new(rows[i].term, CONS_CONF_CHANGE, conf,
-							   put_conf(rows[i].roles, conf))
+							   encode_raft_conf(rows[i].roles, conf))
 					  : cons_entry_new(rows[i].term, CONS_COMMAND, "c", 1);
-	assert_int_equal(cons_core_new(&options, &io, &disk, w.now, &w.core, NULL), 0);
-	cons_core_tick(w.core, w.now);
+	assert_int_equal(cons_core_new(&options, &io, &disk, w.now_ms, &w.core, NULL), 0);
+	cons_core_tick(w.core, w.now_ms);
 	settle();
 }
 
@@ -420,13 +421,13 @@ static inline void receive_rejection(uint64_t from, uint64_t rejected_index, uin
  * Makes the core the leader with the votes of `voter` and `second_voter` (which may be 0), and
  * commits the barrier entry that begins its term.
  */
-static inline void become_leader_with(uint64_t voter, uint64_t second_voter)
+static inline void become_leader_with_votes(uint64_t voter, uint64_t second_voter)
 {
 	for (int i = 0; i < 5000 && !cons_core_is_raft_leader(w.core); i++) {
 		struct cons_frame request, vote = {.type = CONS_F_VOTE_RESULT};
 
 		advance(1);
-		if (!sent_to(voter, CONS_F_VOTE, &request))
+		if (!find_sent_frame(voter, CONS_F_VOTE, &request))
 			continue;
 		clear_sent();
 		vote.term = request.term;
@@ -446,16 +447,16 @@ static inline void become_leader_with(uint64_t voter, uint64_t second_voter)
 /* One vote is enough in a group of two or three members. */
 static inline void become_leader(uint64_t voter)
 {
-	become_leader_with(voter, 0);
+	become_leader_with_votes(voter, 0);
 }
 
 /*
  * Advances the time while this follower sends an acknowledgement every 20 ms, so that the core
  * remains the leader.
  */
-static inline void advance_with_follower(uint64_t follower, uint64_t ms)
+static inline void advance_with_acks(uint64_t follower, uint64_t ms)
 {
-	for (uint64_t end = w.now + ms; w.now < end;) {
+	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
 		advance(20);
 		receive_ack(follower, cons_core_last_index(w.core));
 	}
@@ -464,9 +465,9 @@ static inline void advance_with_follower(uint64_t follower, uint64_t ms)
 /* Advances the time; meanwhile, this follower replies to appends and is otherwise silent. */
 static inline void advance_with_replies(uint64_t follower, uint64_t ms)
 {
-	for (uint64_t end = w.now + ms; w.now < end;) {
+	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {
 		advance(1);
-		if (sent_to(follower, CONS_F_APPEND, NULL)) {
+		if (find_sent_frame(follower, CONS_F_APPEND, NULL)) {
 			clear_sent();
 			receive_ack(follower, cons_core_last_index(w.core));
 		}
@@ -479,7 +480,7 @@ static inline void propose(void)
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, "c", 1);
 	uint64_t first_index, term;
 
-	assert_int_equal(cons_core_propose(w.core, w.now, &e, 1, &first_index, &term), 0);
+	assert_int_equal(cons_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
 	cons_entry_unref(e);
 	settle();
 }

@@ -21,7 +21,7 @@ enum {
 struct gate_world {
 	struct seen_view seen;
 	struct gate *gate;
-	uint64_t shown; /* the gate_state that was applied last */
+	uint64_t applied_state; /* the gate_state that was applied last */
 };
 
 static inline uint32_t address_of_task(void *arg, uint64_t task_id)
@@ -80,7 +80,8 @@ static inline void put_service(struct seen_view *s, uint64_t service_id, uint32_
 }
 
 /** Gives the published port to `owner_id`, updating both WEB and OTHER in one message. */
-static inline void put_port_owner_for(struct seen_view *s, Pb__Protocol protocol, uint64_t owner_id)
+static inline void put_protocol_port_owner(struct seen_view *s, Pb__Protocol protocol,
+					   uint64_t owner_id)
 {
 	Pb__ServiceView view[2] = {PB__SERVICE_VIEW__INIT, PB__SERVICE_VIEW__INIT};
 	Pb__ServiceView *both[] = {&view[0], &view[1]};
@@ -101,7 +102,7 @@ static inline void put_port_owner_for(struct seen_view *s, Pb__Protocol protocol
 
 static inline void put_port_owner(struct seen_view *s, uint64_t owner_id)
 {
-	put_port_owner_for(s, PB__PROTOCOL__TCP, owner_id);
+	put_protocol_port_owner(s, PB__PROTOCOL__TCP, owner_id);
 }
 
 /** Creates this node's gate, with no rules applied yet. */
@@ -122,30 +123,30 @@ static inline void gate_world_fini(struct gate_world *g)
  * Appends to `text` the commands that bring the gate to the desired state, and marks that state as
  * applied.
  */
-static inline void gate_write_next(struct gate_world *g, uint64_t rotation, struct sw_buf *text)
+static inline void gate_append_next(struct gate_world *g, uint64_t rotation, struct sw_buf *text)
 {
 	gate_refresh(g->gate, g->seen.view, SELF, rotation);
-	gate_text(g->gate, g->shown, text);
-	g->shown = gate_state(g->gate);
-	gate_trim_history(g->gate, g->shown);
+	gate_text(g->gate, g->applied_state, text);
+	g->applied_state = gate_state(g->gate);
+	gate_trim_history(g->gate, g->applied_state);
 }
 
 /** Sets up and applies a state in which WEB has the port and two local tasks. */
-static inline void gate_begin(struct gate_world *g, struct sw_buf *text)
+static inline void gate_setup_with_web(struct gate_world *g, struct sw_buf *text)
 {
 	*text = (struct sw_buf)SW_BUF_INIT(TEXT_MAX);
 	gate_world_init(g);
 	put_port_owner(&g->seen, WEB);
 	put_task(&g->seen, WEB, 1, 0, false);
 	put_task(&g->seen, WEB, 2, 0, false);
-	gate_write_next(g, 0, text);
+	gate_append_next(g, 0, text);
 }
 
-/** Like gate_write_next, but replaces the contents of `text`. */
+/** Like gate_append_next, but replaces the contents of `text`. */
 static inline void gate_apply_next(struct gate_world *g, struct sw_buf *text)
 {
 	sw_buf_reset(text);
-	gate_write_next(g, 0, text);
+	gate_append_next(g, 0, text);
 }
 
 static inline void gate_end(struct gate_world *g, struct sw_buf *text)

@@ -27,23 +27,23 @@ struct world {
 	struct store *store;
 	struct leader *leader;
 	struct sw_rand rand;
-	uint64_t index;          /* of the last committed entry */
-	uint64_t now;            /* monotonic time; see also wall_ms */
-	bool dead[NODES + 1];    /* indexed by node ID, from 1 to NODES */
-	const char *fail_image;  /* tasks with this image fail to start */
-	bool reject;             /* fail_image's tasks fail during preparation instead */
-	const char *hang_image;  /* tasks with this image remain in preparation */
-	const char *short_image; /* tasks with this image end after `short_ms` */
-	uint64_t short_ms;
-	size_t entry_rows; /* passes with more rows are refused; 0 for no limit */
-	bool short_fails;  /* short-lived tasks end with an error */
-	bool never_stops;  /* tasks ignore requests to stop */
-	bool down;         /* running tasks are between restarts, or unhealthy */
+	uint64_t index;                 /* of the last committed entry */
+	uint64_t now_ms;                /* monotonic time; see also wall_ms */
+	bool node_is_silent[NODES + 1]; /* indexed by node ID, from 1 to NODES */
+	const char *fail_image;         /* tasks with this image fail to start */
+	bool fails_early;               /* fail_image's tasks fail during preparation instead */
+	const char *hang_image;         /* tasks with this image remain in preparation */
+	const char *short_lived_image;  /* tasks with this image end after `short_life_ms` */
+	uint64_t short_life_ms;
+	size_t max_pass_rows;   /* passes with more rows are refused; 0 for no limit */
+	bool short_lived_fails; /* short-lived tasks end with an error */
+	bool never_stops;       /* tasks ignore requests to stop */
+	bool tasks_are_down;    /* running tasks are between restarts, or unhealthy */
 };
 
 static inline int64_t wall_ms(const struct world *w)
 {
-	return (int64_t)w->now + 1000000;
+	return (int64_t)w->now_ms + 1000000;
 }
 
 /* Commits and frees `tx`. */
@@ -90,7 +90,7 @@ static inline struct world *world_new(void)
 	for (uint64_t id = 1; id <= NODES; id++)
 		add_node(w, tx, id);
 	assert_int_equal(commit(w, tx), 0);
-	leader_begin(w->leader, w->now);
+	leader_begin(w->leader, w->now_ms);
 	return w;
 }
 
@@ -113,7 +113,7 @@ static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 
 	if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 		return w->never_stops ? t->state : PB__TASK_STATE__TASK_SHUTDOWN;
-	if (w->fail_image != NULL && w->reject && t->state == PB__TASK_STATE__TASK_PREPARING &&
+	if (w->fail_image != NULL && w->fails_early && t->state == PB__TASK_STATE__TASK_PREPARING &&
 	    strcmp(r->task->container->image, w->fail_image) == 0)
 		return PB__TASK_STATE__TASK_REJECTED;
 	if (w->fail_image != NULL && t->state == PB__TASK_STATE__TASK_STARTING &&
@@ -122,10 +122,11 @@ static inline Pb__TaskState next_state(const struct world *w, const Pb__Task *t)
 	if (w->hang_image != NULL && t->state == PB__TASK_STATE__TASK_PREPARING &&
 	    strcmp(r->task->container->image, w->hang_image) == 0)
 		return t->state;
-	if (w->short_image != NULL && t->state == PB__TASK_STATE__TASK_RUNNING &&
-	    strcmp(r->task->container->image, w->short_image) == 0 &&
-	    wall_ms(w) >= t->running_ms + (int64_t)w->short_ms)
-		return w->short_fails ? PB__TASK_STATE__TASK_FAILED : PB__TASK_STATE__TASK_COMPLETE;
+	if (w->short_lived_image != NULL && t->state == PB__TASK_STATE__TASK_RUNNING &&
+	    strcmp(r->task->container->image, w->short_lived_image) == 0 &&
+	    wall_ms(w) >= t->running_ms + (int64_t)w->short_life_ms)
+		return w->short_lived_fails ? PB__TASK_STATE__TASK_FAILED
+					    : PB__TASK_STATE__TASK_COMPLETE;
 	for (size_t i = 0; i < SW_COUNT(progression); i++)
 		if (progression[i] > t->state && progression[i] <= t->desired)
 			return progression[i];
@@ -141,17 +142,17 @@ static inline void agents_tick(struct world *w)
 		const Pb__Task *t = (const Pb__Task *)head;
 		Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
-		if (t->node_id == 0 || w->dead[t->node_id] ||
+		if (t->node_id == 0 || w->node_is_silent[t->node_id] ||
 		    t->state < PB__TASK_STATE__TASK_ASSIGNED || task_is_dead(t))
 			continue;
 		s.task_id = t->id;
 		s.state = next_state(w, t);
-		s.down = w->down && s.state == PB__TASK_STATE__TASK_RUNNING;
+		s.down = w->tasks_are_down && s.state == PB__TASK_STATE__TASK_RUNNING;
 		leader_record_status(w->leader, t->node_id, &s);
 	}
 	for (uint64_t id = 1; id <= NODES; id++)
-		if (!w->dead[id])
-			leader_record_heartbeat(w->leader, id, w->now);
+		if (!w->node_is_silent[id])
+			leader_record_heartbeat(w->leader, id, w->now_ms);
 }
 
 static inline void check_invariants(struct world *w)
@@ -174,12 +175,12 @@ static inline void check_invariants(struct world *w)
 /* Runs the agents and the leader for `ms`, in ticks of 10 ms. */
 static inline void run(struct world *w, uint64_t ms)
 {
-	for (uint64_t end = w->now + ms; w->now < end; w->now += 10) {
+	for (uint64_t end = w->now_ms + ms; w->now_ms < end; w->now_ms += 10) {
 		struct store_tx *tx;
 
 		agents_tick(w);
-		while ((tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL) {
-			if (w->entry_rows != 0 && store_tx_row_count(tx) > w->entry_rows) {
+		while ((tx = leader_step(w->leader, wall_ms(w), w->now_ms)) != NULL) {
+			if (w->max_pass_rows != 0 && store_tx_row_count(tx) > w->max_pass_rows) {
 				store_tx_free(tx);
 				leader_finish_pass(w->leader, SW_ETOOBIG);
 				break;

@@ -14,24 +14,24 @@
 #include <netinet/in.h>
 
 enum { MANAGERS = 3 };
-enum { FIRST = 0x100, CLUSTER = 0x77, WORKER = 0x200 }; /* IDs */
+enum { FIRST_MANAGER_ID = 0x100, CLUSTER = 0x77, WORKER = 0x200 }; /* IDs */
 
 struct member {
 	struct manager *manager;
-	char dir[100], identity[100], socket[50], address[64];
+	char dir[100], identity_dir[100], socket[50], address[64];
 	char *join[2]; /* the addresses to join through; NULL-terminated */
-	unsigned closed;
+	unsigned n_closed;
 };
 
 struct group {
 	struct world *world; /* the loop, the CA and the client (rpc_world.h) */
 	char dir[64];
-	struct member m[MANAGERS];
-	unsigned written, ends;
-	int rc;        /* result of the last write */
-	uint64_t node; /* with `role`, the input of fill_node */
+	struct member members[MANAGERS];
+	unsigned n_writes, n_replies;
+	int rc;           /* result of the last write */
+	uint64_t node_id; /* with `role`, the input of fill_node */
 	Pb__NodeRole role;
-	struct sw_error end; /* of the last call that on_reply saw */
+	struct sw_error last_status; /* of the last call that on_reply saw */
 };
 
 static inline const char *test_cluster_id(void)
@@ -49,7 +49,7 @@ static inline void on_fatal(void *arg, const struct sw_error *reason)
 	abort();
 }
 
-static inline int free_port(void)
+static inline int find_free_port(void)
 {
 	struct sockaddr_in addr = {.sin_family = AF_INET,
 				   .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -63,11 +63,11 @@ static inline int free_port(void)
 
 /* ---- certificates ---- */
 
-static inline struct ident make_node_ident(const struct world *w, uint64_t node_id, const char *ou,
-					   int64_t lifetime_ms)
+static inline struct credentials make_node_credentials(const struct world *w, uint64_t node_id,
+						       const char *ou, int64_t lifetime_ms)
 {
 	sw_autofree char *csr = NULL;
-	struct ident creds = {0};
+	struct credentials creds = {0};
 	struct sw_error err;
 
 	assert_int_equal(pki_new_request(&creds.key, &csr, &err), 0);
@@ -89,11 +89,11 @@ static inline void write_file(const char *dir, const char *name, const void *p, 
 static inline void write_identity(const struct world *w, const struct member *m, uint64_t node_id,
 				  int64_t lifetime_ms)
 {
-	struct ident creds = make_node_ident(w, node_id, PKI_OU_MANAGER, lifetime_ms);
+	struct credentials creds = make_node_credentials(w, node_id, PKI_OU_MANAGER, lifetime_ms);
 
-	write_file(m->identity, "cert.pem", creds.cert, strlen(creds.cert));
-	write_file(m->identity, "key.pem", creds.key, strlen(creds.key));
-	write_file(m->identity, "ca.pem", w->ca, strlen(w->ca));
+	write_file(m->identity_dir, "cert.pem", creds.cert, strlen(creds.cert));
+	write_file(m->identity_dir, "key.pem", creds.key, strlen(creds.key));
+	write_file(m->identity_dir, "ca.pem", w->ca, strlen(w->ca));
 	free(creds.cert);
 	pki_free_key(creds.key);
 }
@@ -115,9 +115,9 @@ static inline void write_bootstrap(const struct world *w, const struct member *m
 /* Starts manager `i`. Every manager but the first joins through the first. */
 static inline void start(struct group *g, size_t i)
 {
-	struct member *m = &g->m[i];
+	struct member *m = &g->members[i];
 	const struct manager_options options = {.state_dir = m->dir,
-						.identity_dir = m->identity,
+						.identity_dir = m->identity_dir,
 						.socket = m->socket,
 						.listen = m->address,
 						.advertise = m->address,
@@ -127,14 +127,14 @@ static inline void start(struct group *g, size_t i)
 	struct sw_error err = {0};
 
 	if (i > 0)
-		m->join[0] = g->m[0].address;
+		m->join[0] = g->members[0].address;
 	assert_int_equal(manager_new(&g->world->loop, &options, &m->manager, &err), 0);
 }
 
 /* Returns the first manager's store. */
 static inline const struct store *store_of(const struct group *g)
 {
-	return g->m[0].manager->store;
+	return g->members[0].manager->store;
 }
 
 static inline void on_written(void *arg, int rc, const struct sw_error *err)
@@ -143,7 +143,7 @@ static inline void on_written(void *arg, int rc, const struct sw_error *err)
 
 	(void)err;
 	g->rc = rc;
-	g->written++;
+	g->n_writes++;
 }
 
 /**
@@ -153,12 +153,12 @@ static inline void write_rows(struct group *g, void (*fill)(struct group *g, str
 {
 	do {
 		struct store_tx *tx = store_tx_new(store_of(g), 1);
-		unsigned before = g->written;
+		unsigned before = g->n_writes;
 
 		fill(g, tx);
-		manager_propose(g->m[0].manager, tx, on_written, g);
+		manager_propose(g->members[0].manager, tx, on_written, g);
 		store_tx_free(tx);
-		run_until(g->world, &g->written, before + 1);
+		run_until(g->world, &g->n_writes, before + 1);
 	} while (g->rc == SW_ECONFLICT);
 	assert_int_equal(g->rc, 0);
 }
@@ -167,12 +167,12 @@ static inline void fill_node(struct group *g, struct store_tx *tx)
 {
 	Pb__Node *n;
 
-	if (store_node(store_of(g), g->node) != NULL) {
-		n = store_tx_edit(tx, PB__KIND__KIND_NODE, g->node);
+	if (store_node(store_of(g), g->node_id) != NULL) {
+		n = store_tx_edit(tx, PB__KIND__KIND_NODE, g->node_id);
 	} else {
 		n = sw_new(Pb__Node);
 		pb__node__init(n);
-		n->id = g->node;
+		n->id = g->node_id;
 		n->spec = sw_new(Pb__NodeSpec);
 		pb__node_spec__init(n->spec);
 		n->role = g->role;
@@ -183,7 +183,7 @@ static inline void fill_node(struct group *g, struct store_tx *tx)
 
 static inline void write_node(struct group *g, uint64_t id, Pb__NodeRole role)
 {
-	g->node = id;
+	g->node_id = id;
 	g->role = role;
 	write_rows(g, fill_node);
 }
@@ -191,7 +191,7 @@ static inline void write_node(struct group *g, uint64_t id, Pb__NodeRole role)
 static inline size_t count_voters(const struct group *g)
 {
 	struct cons_member list[MAX_MEMBERS];
-	size_t n = cons_members(g->m[0].manager->cons, list, MAX_MEMBERS), voters = 0;
+	size_t n = cons_members(g->members[0].manager->cons, list, MAX_MEMBERS), voters = 0;
 
 	for (size_t i = 0; i < n; i++)
 		voters += list[i].voter;
@@ -214,35 +214,35 @@ static inline int group_setup(void **state)
 	strcpy(g->dir, "/tmp/test_manager.XXXXXX");
 	assert_non_null(mkdtemp(g->dir));
 	for (size_t i = 0; i < MANAGERS; i++) {
-		struct member *m = &g->m[i];
+		struct member *m = &g->members[i];
 
 		snprintf(m->dir, sizeof m->dir, "%s/%zu", g->dir, i);
-		snprintf(m->identity, sizeof m->identity, "%s/id%zu", g->dir, i);
+		snprintf(m->identity_dir, sizeof m->identity_dir, "%s/id%zu", g->dir, i);
 		snprintf(m->socket, sizeof m->socket, "%.40s/%zu.sock", g->dir, i);
-		snprintf(m->address, sizeof m->address, "127.0.0.1:%d", free_port());
-		write_identity(g->world, m, FIRST + i, DAY_MS);
+		snprintf(m->address, sizeof m->address, "127.0.0.1:%d", find_free_port());
+		write_identity(g->world, m, FIRST_MANAGER_ID + i, DAY_MS);
 	}
-	write_bootstrap(g->world, &g->m[0]);
+	write_bootstrap(g->world, &g->members[0]);
 	start(g, 0);
-	while (!g->m[0].manager->leading || store_cluster(store_of(g)) == NULL)
+	while (!g->members[0].manager->leading || store_cluster(store_of(g)) == NULL)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	return 0;
 }
 
 static inline void on_closed(void *arg)
 {
-	((struct member *)arg)->closed++;
+	((struct member *)arg)->n_closed++;
 }
 
-static inline void stop_all(struct group *g)
+static inline void stop_all_managers(struct group *g)
 {
 	for (size_t i = MANAGERS; i-- > 0;) {
-		unsigned before = g->m[i].closed;
+		unsigned before = g->members[i].n_closed;
 
-		if (g->m[i].manager == NULL)
+		if (g->members[i].manager == NULL)
 			continue;
-		manager_close(g->m[i].manager, on_closed, &g->m[i]);
-		run_until(g->world, &g->m[i].closed, before + 1);
+		manager_close(g->members[i].manager, on_closed, &g->members[i]);
+		run_until(g->world, &g->members[i].n_closed, before + 1);
 	}
 }
 
@@ -252,7 +252,7 @@ static inline int group_teardown(void **state)
 	void *world = g->world;
 	struct sw_error err;
 
-	stop_all(g);
+	stop_all_managers(g);
 	assert_int_equal(sw_remove_tree(g->dir, &err), 0);
 	free(g);
 	return teardown(&world);
@@ -263,12 +263,12 @@ static inline int group_teardown(void **state)
 /* Connects to manager `i` with a certificate for this node and organizational unit (role). */
 static inline void connect_to(struct group *g, size_t i, uint64_t node_id, const char *ou)
 {
-	struct ident creds = make_node_ident(g->world, node_id, ou, DAY_MS);
+	struct credentials creds = make_node_credentials(g->world, node_id, ou, DAY_MS);
 	struct sw_error err;
 
 	if (g->world->channel != NULL)
 		rpc_channel_close(g->world->channel, NULL, NULL);
-	strcpy(g->world->address, g->m[i].address);
+	strcpy(g->world->address, g->members[i].address);
 	start_channel(g->world, rpc_tls_new(creds.cert, creds.key, g->world->ca, &err));
 	free(creds.cert);
 	pki_free_key(creds.key);
@@ -279,6 +279,6 @@ static inline void on_reply(const ProtobufCMessage *m, const struct sw_error *st
 	struct group *g = arg;
 
 	(void)m;
-	g->end = *status;
-	g->ends++;
+	g->last_status = *status;
+	g->n_replies++;
 }

@@ -10,7 +10,7 @@ static inline int setup_frozen(void **state)
 {
 	loop_time_freeze();
 	setup(state);
-	sw_timer_stop(&((struct world *)*state)->limit);
+	sw_timer_stop(&((struct world *)*state)->watchdog);
 	alarm(2 * LIMIT_MS / 1000);
 	return 0;
 }
@@ -31,17 +31,18 @@ static inline void advance(struct world *w, int64_t ms)
 /** Waits until the client's `nth` call has ended with `code` and a message that contains `text`. */
 static inline void expect_end(struct world *w, unsigned nth, int code, const char *text)
 {
-	UNTIL(w->ends >= nth);
-	if (w->ends != nth || w->end.code != code || strstr(w->end.msg, text) == NULL)
-		fail_msg("call %u ended with %s: %s", w->ends, sw_code_name(w->end.code),
-			 w->end.msg);
+	UNTIL(w->client_ends >= nth);
+	if (w->client_ends != nth || w->client_status.code != code ||
+	    strstr(w->client_status.msg, text) == NULL)
+		fail_msg("call %u ended with %s: %s", w->client_ends,
+			 sw_code_name(w->client_status.code), w->client_status.msg);
 }
 
 /** Calls methods[method], and checks how the call ends, as expect_end does. */
 static inline void expect_call(struct world *w, int method, int code, const char *text)
 {
 	call(w, &methods[method], "hello", 0);
-	expect_end(w, w->ends + 1, code, text);
+	expect_end(w, w->client_ends + 1, code, text);
 }
 
 static inline struct conn *newest_conn(const struct rpc_server *s)
@@ -52,7 +53,7 @@ static inline struct conn *newest_conn(const struct rpc_server *s)
 /** Starts a call with a single request. */
 static inline struct rpc_stream *start_call(struct world *w, const struct rpc_method *m)
 {
-	struct rpc_stream *s = rpc_call(w->channel, m, 0, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, m, 0, &caller_ops, w);
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);

@@ -32,33 +32,33 @@ enum { LIMIT_MS = 60000 }; /* the time limit of one test */
 
 /* ---- the fixture: a loop, a CA, servers and channels ---- */
 
-struct ident {
+struct credentials {
 	char *cert, *key;
 };
 
 struct world {
 	uv_loop_t loop;
-	struct sw_timer limit;
+	struct sw_timer watchdog;
 	struct sw_closer closer;
 	char *ca, *ca_key;
-	struct rpc_server *server, *second;
+	struct rpc_server *server, *second_server;
 	struct rpc_channel *channel;
-	char address[64], path[64];
-	bool server_closed, stop;
+	char address[64], socket_path[64];
+	bool server_closed, channel_closed;
 	/* Seen by the handlers. */
-	struct rpc_stream *held; /* a call that its handler has left unanswered */
-	struct sw_error server_end;
+	struct rpc_stream *held_stream; /* a call that its handler has left unanswered */
+	struct sw_error server_status;
 	unsigned server_ends, server_messages, calls;
-	size_t sent, refused_sends;
-	enum rpc_role role;
+	size_t flood_sent, refused_sends;
+	enum rpc_role caller_role;
 	char caller[65];
 	/* Seen by the client. */
-	unsigned ends, messages, writable, half_closes;
-	struct sw_error end;
-	size_t bytes;
+	unsigned client_ends, messages, writable_events, half_closes;
+	struct sw_error client_status;
+	size_t bytes_received;
 	unsigned connects, disconnects;
 	/* For the tests of forwarding and admission. */
-	struct rpc_channel *leader;
+	struct rpc_channel *leader_channel;
 	bool no_leader, leading, refuse_all;
 	enum rpc_role demoted_role; /* the role that admit() assigns; 0 keeps the certificate's */
 	bool peers_are_unknown;
@@ -72,12 +72,13 @@ static inline void watchdog_on_timeout(struct sw_timer *t)
 	abort();
 }
 
-static inline struct ident make_ident(const char *ca, const char *ca_key, const char *ou,
-				      const char *organization, int64_t lifetime_ms)
+static inline struct credentials make_credentials(const char *ca, const char *ca_key,
+						  const char *ou, const char *organization,
+						  int64_t lifetime_ms)
 {
 	sw_autofree char *csr = NULL;
 	struct sw_error err;
-	struct ident creds = {0};
+	struct credentials creds = {0};
 	const char *cn = sw_streq(ou, PKI_OU_OPERATOR) ? "alice" : "0000000000abc";
 
 	assert_int_equal(pki_new_request(&creds.key, &csr, &err), 0);
@@ -89,7 +90,8 @@ static inline struct ident make_ident(const char *ca, const char *ca_key, const 
 static inline struct rpc_tls *make_tls(const struct world *w, const char *ou,
 				       const char *organization, int64_t lifetime_ms)
 {
-	struct ident creds = make_ident(w->ca, w->ca_key, ou, organization, lifetime_ms);
+	struct credentials creds =
+		make_credentials(w->ca, w->ca_key, ou, organization, lifetime_ms);
 	struct sw_error err;
 	struct rpc_tls *t = rpc_tls_new(creds.cert, creds.key, w->ca, &err);
 
@@ -105,9 +107,9 @@ static inline int setup(void **state)
 	struct sw_error err;
 
 	assert_int_equal(uv_loop_init(&w->loop), 0);
-	sw_timer_init(&w->limit, &w->loop, &w->closer, watchdog_on_timeout);
-	sw_timer_set(&w->limit, LIMIT_MS);
-	uv_unref((uv_handle_t *)&w->limit.uv);
+	sw_timer_init(&w->watchdog, &w->loop, &w->closer, watchdog_on_timeout);
+	sw_timer_set(&w->watchdog, LIMIT_MS);
+	uv_unref((uv_handle_t *)&w->watchdog.uv);
 	assert_int_equal(pki_new_root("cluster1", &w->ca, &w->ca_key, &err), 0);
 	*state = w;
 	return 0;
@@ -124,13 +126,13 @@ static inline int teardown(void **state)
 
 	if (w->channel != NULL)
 		rpc_channel_close(w->channel, NULL, NULL);
-	if (w->leader != NULL)
-		rpc_channel_close(w->leader, NULL, NULL);
+	if (w->leader_channel != NULL)
+		rpc_channel_close(w->leader_channel, NULL, NULL);
 	if (w->server != NULL)
 		rpc_server_close(w->server, 0, NULL, NULL);
-	if (w->second != NULL)
-		rpc_server_close(w->second, 0, NULL, NULL);
-	sw_timer_close(&w->limit);
+	if (w->second_server != NULL)
+		rpc_server_close(w->second_server, 0, NULL, NULL);
+	sw_timer_close(&w->watchdog);
 	sw_closer_close(&w->closer, on_all_closed);
 	uv_run(&w->loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&w->loop), 0);
@@ -169,10 +171,10 @@ static inline void handler_on_end(struct rpc_stream *s, const struct sw_error *s
 {
 	struct world *w = arg;
 
-	if (w->held == s)
-		w->held = NULL;
+	if (w->held_stream == s)
+		w->held_stream = NULL;
 	w->server_ends++;
-	w->server_end = *status;
+	w->server_status = *status;
 }
 
 static inline void echo_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -222,7 +224,7 @@ static const struct rpc_stream_ops count_ops = {
 static inline void record_caller(struct world *w, struct rpc_stream *s)
 {
 	w->calls++;
-	w->role = rpc_stream_peer(s)->role;
+	w->caller_role = rpc_stream_peer(s)->role;
 	snprintf(w->caller, sizeof w->caller, "%s", rpc_stream_peer(s)->name);
 }
 
@@ -251,7 +253,7 @@ static inline void do_hold(struct rpc_stream *s, const ProtobufCMessage *m, void
 
 	(void)m;
 	w->calls++;
-	w->held = s;
+	w->held_stream = s;
 	rpc_stream_set_ops(s, &end_ops, w);
 }
 
@@ -272,7 +274,7 @@ static inline void do_hold_without_ops(struct rpc_stream *s, const ProtobufCMess
 
 	(void)m;
 	w->calls++;
-	w->held = s;
+	w->held_stream = s;
 }
 
 static inline void do_echo_stream(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -294,13 +296,13 @@ static inline void send_flood(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 
-	while (w->sent < FLOOD) {
+	while (w->flood_sent < FLOOD) {
 		if (!send_reply(s, FLOOD_BYTES)) {
 			w->refused_sends++;
 			assert_true(rpc_stream_queued(s) < RPC_QUEUE_BYTES + FLOOD_BYTES + 64);
 			return;
 		}
-		w->sent++;
+		w->flood_sent++;
 	}
 	rpc_stream_finish(s, NULL);
 }
@@ -328,10 +330,10 @@ enum {
 	UNARY,
 	ERROR,
 	SLOW,
-	DEAF,
+	SLOW_WITHOUT_OPS,
 	BIDI,
 	COUNT,
-	FLOODS,
+	FLOOD_REPLIES,
 	MANAGER,
 	MANAGER_BIDI,
 	OPEN, /* needs no certificate */
@@ -339,7 +341,7 @@ enum {
 	LEADER_SLOW,
 	LEADER_IDEMPOTENT,
 	FORWARDED,
-	FORWARDED_WHOLE,
+	FORWARDED_UNARY,
 	NR /* the number of methods */
 };
 
@@ -347,10 +349,10 @@ static const struct rpc_method methods[] = {
 	[UNARY] = ROW("Unary", RPC_UNARY, MEMBERS, do_unary),
 	[ERROR] = ROW("Error", RPC_UNARY, MEMBERS, do_error),
 	[SLOW] = ROW("Slow", RPC_UNARY, MEMBERS, do_hold),
-	[DEAF] = ROW("SlowWithoutOps", RPC_UNARY, MEMBERS, do_hold_without_ops),
+	[SLOW_WITHOUT_OPS] = ROW("SlowWithoutOps", RPC_UNARY, MEMBERS, do_hold_without_ops),
 	[BIDI] = ROW("Bidi", RPC_BIDI, MEMBERS, do_echo_stream),
 	[COUNT] = ROW("Count", RPC_CLIENT_STREAM, MEMBERS, do_count),
-	[FLOODS] = ROW("Flood", RPC_SERVER_STREAM, MEMBERS, do_flood),
+	[FLOOD_REPLIES] = ROW("Flood", RPC_SERVER_STREAM, MEMBERS, do_flood),
 	[MANAGER] = ROW("Manager", RPC_UNARY, RPC_ROLE_MANAGER, do_unary),
 	[MANAGER_BIDI] = ROW("ManagerBidi", RPC_BIDI, RPC_ROLE_MANAGER, do_echo_stream),
 	[OPEN] = ROW("Open", RPC_UNARY, MEMBERS | RPC_ROLE_NONE, do_unary),
@@ -358,7 +360,7 @@ static const struct rpc_method methods[] = {
 	[LEADER_SLOW] = ROW("LeaderSlow", RPC_UNARY, MEMBERS, do_hold),
 	[LEADER_IDEMPOTENT] = ROW("LeaderIdempotent", RPC_UNARY, MEMBERS, do_answer_retry),
 	[FORWARDED] = ROW("Forwarded", RPC_BIDI, MEMBERS, do_echo_stream),
-	[FORWARDED_WHOLE] = ROW("ForwardedUnary", RPC_UNARY, MEMBERS, do_unary),
+	[FORWARDED_UNARY] = ROW("ForwardedUnary", RPC_UNARY, MEMBERS, do_unary),
 	[NR] = {0},
 };
 
@@ -433,10 +435,10 @@ static inline void caller_on_message(struct rpc_stream *s, const ProtobufCMessag
 
 	(void)s;
 	w->messages++;
-	w->bytes += ((const Pb__IssueReply *)m)->certificate.len;
+	w->bytes_received += ((const Pb__IssueReply *)m)->certificate.len;
 }
 
-static inline void cli_on_half_close(struct rpc_stream *s, void *arg)
+static inline void caller_on_half_close(struct rpc_stream *s, void *arg)
 {
 	struct world *w = arg;
 
@@ -449,35 +451,36 @@ static inline void caller_on_writable(struct rpc_stream *s, void *arg)
 	struct world *w = arg;
 
 	(void)s;
-	w->writable++;
+	w->writable_events++;
 }
 
-static inline void cli_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static inline void caller_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	struct world *w = arg;
 
 	(void)s;
-	w->ends++;
-	w->end = *status;
+	w->client_ends++;
+	w->client_status = *status;
 }
 
-static const struct rpc_stream_ops cli_ops = {
+static const struct rpc_stream_ops caller_ops = {
 	.on_message = caller_on_message,
-	.on_half_close = cli_on_half_close,
+	.on_half_close = caller_on_half_close,
 	.on_writable = caller_on_writable,
-	.on_end = cli_on_end,
+	.on_end = caller_on_end,
 };
 
-static inline void on_unary(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
+static inline void caller_on_reply(const ProtobufCMessage *m, const struct sw_error *status,
+				   void *arg)
 {
 	struct world *w = arg;
 	const Pb__IssueReply *r = (const Pb__IssueReply *)m;
 
 	assert_true((m != NULL) == (status->code == 0));
 	if (r != NULL)
-		w->bytes += r->certificate.len;
-	w->end = *status;
-	w->ends++;
+		w->bytes_received += r->certificate.len;
+	w->client_status = *status;
+	w->client_ends++;
 }
 
 /* Starts a unary call, without waiting for it. A timeout of 0 means none. */
@@ -487,15 +490,15 @@ static inline void call(struct world *w, const struct rpc_method *m, const char 
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
 
 	request.token = (char *)text;
-	rpc_unary(w->channel, m, &request.base, timeout_ms, on_unary, w);
+	rpc_unary(w->channel, m, &request.base, timeout_ms, caller_on_reply, w);
 }
 
 static inline void call_and_wait(struct world *w, const struct rpc_method *m)
 {
-	unsigned n = w->ends + 1;
+	unsigned n = w->client_ends + 1;
 
 	call(w, m, "hello", 5000);
-	run_until(w, &w->ends, n);
+	run_until(w, &w->client_ends, n);
 }
 
 static inline bool send_request(struct rpc_stream *s, size_t size)

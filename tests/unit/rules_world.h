@@ -22,7 +22,7 @@
 enum { MAX_RULE_LINES = 1024, RULES_MAX = 1 << 20 };
 
 struct rules_world {
-	int home; /* a descriptor of the original network namespace */
+	int original_ns; /* a descriptor of the original network namespace */
 	struct nft_ctx *nft;
 };
 
@@ -39,20 +39,20 @@ __attribute__((format(printf, 1, 2))) static inline void run(const char *format,
 		fail_msg("%s", command);
 }
 
-static inline void rules_enter(struct rules_world *w)
+static inline void rules_enter_namespace(struct rules_world *w)
 {
-	w->home = ns_self();
-	assert_true(w->home >= 0);
+	w->original_ns = ns_self();
+	assert_true(w->original_ns >= 0);
 	assert_int_equal(unshare(CLONE_NEWNET), 0);
 	w->nft = nft_ctx_new(NFT_CTX_DEFAULT);
 	run("ip link set lo up");
 }
 
-static inline void rules_leave(struct rules_world *w)
+static inline void rules_leave_namespace(struct rules_world *w)
 {
 	nft_ctx_free(w->nft);
-	ns_return(w->home);
-	close(w->home);
+	ns_return(w->original_ns);
+	close(w->original_ns);
 }
 
 static inline void rules_load(struct rules_world *w, struct sw_buf *text)

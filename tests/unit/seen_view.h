@@ -11,13 +11,13 @@
 #include <cmocka.h>
 
 struct seen_view {
-	uint64_t network, version;
+	uint64_t network_id, version;
 	struct view *view;
 };
 
 static inline void feed_view(struct seen_view *s, Pb__NetworkView *update)
 {
-	update->network_id = s->network;
+	update->network_id = s->network_id;
 	update->version = ++s->version;
 	assert_true(view_merge(s->view, update));
 }
@@ -31,7 +31,7 @@ static inline void feed_network(struct seen_view *s, uint64_t network_id)
 
 	spec.name = (char *)"net";
 	n.spec = &spec;
-	*s = (struct seen_view){.network = network_id, .view = view_new(network_id)};
+	*s = (struct seen_view){.network_id = network_id, .view = view_new(network_id)};
 	update.network = &n;
 	update.snapshot = true;
 	feed_view(s, &update);

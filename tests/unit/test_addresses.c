@@ -98,7 +98,7 @@ static void switch_leader(struct world *w, struct leader *other)
 {
 	leader_free(w->leader);
 	w->leader = other;
-	leader_begin(other, w->now);
+	leader_begin(other, w->now_ms);
 }
 
 static void a_new_leader_assigns_no_vni_twice(void **state)
@@ -223,7 +223,7 @@ static void a_task_gets_all_its_addresses_or_none(void **state)
 	for (int i = 0; i < 20; i++) {
 		run(w, 20);
 		leader_end(w->leader);
-		leader_begin(w->leader, w->now); /* a new term retries the allocation */
+		leader_begin(w->leader, w->now_ms); /* a new term retries the allocation */
 	}
 	assert_int_equal(count_running_tasks(w, 100), 1);
 	add_service(w, 101, 12, 1, 0, "", NULL);

@@ -33,7 +33,7 @@ static void idle_connections_do_not_block_others(void **state)
 	assert_true(w->server->n_conns <= MAX_PER_ADDRESS + 1);
 	start_channel(w, make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS));
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 	for (int i = 0; i < IDLE_CONNECTIONS; i++)
 		close(fd[i]);
 }
@@ -47,8 +47,8 @@ static void a_server_can_require_a_certificate(void **state)
 	w->server->options.need_certificate = true;
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	call(w, &methods[OPEN], "x", 500);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_ETIMEOUT);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	assert_int_equal(w->calls, 0);
 }
 
@@ -81,20 +81,20 @@ static void connections_per_certificate_are_limited(void **state)
 	for (int i = 0; i <= MAX_PER_PEER; i++) {
 		channels[i] = w->channel = rpc_channel_new(&w->loop, &options);
 		call(w, &methods[UNARY], "x", i < MAX_PER_PEER ? 5000 : 3000);
-		run_until(w, &w->ends, (unsigned)i + 1);
-		assert_int_equal(w->end.code, i < MAX_PER_PEER ? 0 : SW_ETIMEOUT);
+		run_until(w, &w->client_ends, (unsigned)i + 1);
+		assert_int_equal(w->client_status.code, i < MAX_PER_PEER ? 0 : SW_ETIMEOUT);
 	}
-	assert_non_null(strstr(w->end.msg, "more than 128 connections"));
+	assert_non_null(strstr(w->client_status.msg, "more than 128 connections"));
 	start_channel(w, tls_of_another_worker(w));
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 	rpc_channel_close(w->channel, NULL, NULL);
 	for (int i = 0; i <= MAX_PER_PEER; i++)
 		rpc_channel_close(channels[i], NULL, NULL);
 	rpc_tls_unref(tls);
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 }
 
 /* The call arrives with the last packet of the handshake. */
@@ -131,11 +131,11 @@ static void a_peer_that_is_revoked_later_is_disconnected(void **state)
 	run_until(w, &w->calls, 1);
 	rpc_server_recheck_admission(w->server);
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 	w->refuse_all = true;
 	rpc_server_recheck_admission(w->server);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, SW_EUNAVAIL);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 }
 
 /* The connection remains open; only calls that need the old role end. */
@@ -143,20 +143,20 @@ static void a_demoted_manager_can_still_make_worker_calls(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
-	rpc_call(w->channel, &methods[MANAGER_BIDI], 0, &cli_ops, w);
+	rpc_call(w->channel, &methods[MANAGER_BIDI], 0, &caller_ops, w);
 	call(w, &methods[SLOW], "x", 0);
 	run_until(w, &w->calls, 2);
 	w->demoted_role = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_EDENIED);
-	assert_non_null(w->held);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_EDENIED);
+	assert_non_null(w->held_stream);
 	call_and_wait(w, &methods[MANAGER]);
-	assert_int_equal(w->end.code, SW_EDENIED);
+	assert_int_equal(w->client_status.code, SW_EDENIED);
 	w->demoted_role = 0;
 	rpc_server_recheck_admission(w->server);
 	call_and_wait(w, &methods[MANAGER]);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->disconnects, 0);
 }
 
@@ -171,14 +171,14 @@ static void expect_server_call(struct world *w, uint64_t node_id, int code)
 					      .admit = admit,
 					      .arg = w,
 					      .fail_fast = true};
-	unsigned n = w->ends + 1;
+	unsigned n = w->client_ends + 1;
 
 	options.tls = make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS);
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(options.tls);
 	call(w, &methods[UNARY], "x", 5000);
-	run_until(w, &w->ends, n);
-	assert_int_equal(w->end.code, code);
+	run_until(w, &w->client_ends, n);
+	assert_int_equal(w->client_status.code, code);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
 }
 
@@ -192,7 +192,7 @@ static void a_call_for_one_node_reaches_no_other_node(void **state)
 	start_server(w);
 	expect_server_call(w, id, 0);
 	expect_server_call(w, id + 1, SW_EUNAVAIL);
-	assert_non_null(strstr(w->end.msg, "expected"));
+	assert_non_null(strstr(w->client_status.msg, "expected"));
 	assert_int_equal(w->calls, 1);
 }
 
@@ -216,12 +216,12 @@ static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(v
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	sw_autofree char *ca = NULL, *ca_key = NULL;
 	struct conn *c;
-	struct ident creds;
+	struct credentials creds;
 
 	call_and_wait(w, &methods[UNARY]);
 	c = sw_list_entry(w->server->conns.next, struct conn, link);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	creds = make_ident(ca, ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
+	creds = make_credentials(ca, ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	sw_autofree char *both_roots = sw_asprintf("%s%s", ca, w->ca);
 
 	for (int retired = 0; retired <= 1; retired++) {

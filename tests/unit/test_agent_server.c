@@ -43,13 +43,13 @@ static int call_status(const char *method_name, struct rpc_tls *takes_tls)
 	struct rpc_method method = methods[BIDI];
 
 	method.path = path;
-	fixture->ends = 0;
-	rpc_stream_half_close(rpc_call(channel, &method, 0, &cli_ops, fixture));
-	run_until(fixture, &fixture->ends, 1);
+	fixture->client_ends = 0;
+	rpc_stream_half_close(rpc_call(channel, &method, 0, &caller_ops, fixture));
+	run_until(fixture, &fixture->client_ends, 1);
 	rpc_channel_close(channel, NULL, NULL);
 	uv_run(&fixture->loop, UV_RUN_NOWAIT);
 	rpc_tls_unref(takes_tls);
-	return fixture->end.code;
+	return fixture->client_status.code;
 }
 
 static void workers_may_only_fetch_images_and_strangers_cannot_connect(void **state)

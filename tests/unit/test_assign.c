@@ -21,7 +21,7 @@ struct fixture {
 
 static void commit(struct fixture *f, struct store_tx *tx)
 {
-	commit_to(f->store, &f->index, tx);
+	commit_to_store(f->store, &f->index, tx);
 }
 
 static int setup(void **state)
@@ -50,7 +50,7 @@ static int teardown(void **state)
 
 static void log_in(struct fixture *f, const char *auth)
 {
-	log_in_to(f->store, &f->index, auth);
+	set_registry_auth(f->store, &f->index, auth);
 }
 
 /*

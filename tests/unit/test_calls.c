@@ -15,17 +15,17 @@ static const struct rpc_method *find_method(const char *path)
 
 static void connect_as_operator(struct group *g)
 {
-	snprintf(g->world->address, sizeof g->world->address, "unix:%s", g->m[0].socket);
+	snprintf(g->world->address, sizeof g->world->address, "unix:%s", g->members[0].socket);
 	start_channel(g->world, NULL);
 }
 
 static int call_method(struct group *g, const char *path, const ProtobufCMessage *request)
 {
-	unsigned ends_before = g->ends;
+	unsigned ends_before = g->n_replies;
 
 	rpc_unary(g->world->channel, find_method(path), request, 3000, on_reply, g);
-	run_until(g->world, &g->ends, ends_before + 1);
-	return g->end.code;
+	run_until(g->world, &g->n_replies, ends_before + 1);
+	return g->last_status.code;
 }
 
 /*
@@ -136,12 +136,13 @@ static void start_agent(struct group *g)
 {
 	const struct rpc_table tables[] = {{agent_methods, NULL}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
-	struct ident id = make_node_ident(g->world, WORKER, PKI_OU_WORKER, DAY_MS);
+	struct credentials id = make_node_credentials(g->world, WORKER, PKI_OU_WORKER, DAY_MS);
 	struct sw_error err;
 	struct rpc_tls *tls = rpc_tls_new(id.cert, id.key, g->world->ca, &err);
 
-	g->world->second = rpc_server_new(&g->world->loop, &options);
-	assert_int_equal(rpc_server_listen_tls(g->world->second, "127.0.0.1:0", tls, &err), 0);
+	g->world->second_server = rpc_server_new(&g->world->loop, &options);
+	assert_int_equal(rpc_server_listen_tls(g->world->second_server, "127.0.0.1:0", tls, &err),
+			 0);
 	rpc_tls_unref(tls);
 	free(id.cert);
 	pki_free_key(id.key);
@@ -158,7 +159,7 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 	n->description = sw_new(Pb__NodeDescription);
 	pb__node_description__init(n->description);
 	msg_set_str(&n->description->address, "127.0.0.1");
-	n->description->peer_port = (uint32_t)rpc_server_port(g->world->second);
+	n->description->peer_port = (uint32_t)rpc_server_port(g->world->second_server);
 	pb__service__init(s);
 	s->id = SERVICE;
 	s->spec = sw_new(Pb__ServiceSpec);
@@ -189,8 +190,8 @@ static void add_service_with_task(struct group *g, struct store_tx *tx)
 /* Runs the loop once and sends the agent's heartbeat. */
 static void run_with_heartbeat(struct group *g)
 {
-	leader_record_heartbeat(g->m[0].manager->leader, WORKER, sw_mono_ms());
-	sw_later_schedule(&g->m[0].manager->pass);
+	leader_record_heartbeat(g->members[0].manager->leader, WORKER, sw_mono_ms());
+	sw_later_schedule(&g->members[0].manager->pass);
 	uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 

@@ -31,9 +31,9 @@ static int fixture_setup(void **state)
 {
 	memset(&fixture, 0, sizeof fixture);
 	pb__command__init(&fixture.entry);
-	strcpy(fixture.member.identity, "/tmp/test_certificate.XXXXXX");
-	assert_non_null(mkdtemp(fixture.member.identity));
-	fixture.manager.options.identity_dir = fixture.member.identity;
+	strcpy(fixture.member.identity_dir, "/tmp/test_certificate.XXXXXX");
+	assert_non_null(mkdtemp(fixture.member.identity_dir));
+	fixture.manager.options.identity_dir = fixture.member.identity_dir;
 	fixture.manager.store = store_new();
 	fixture.manager.cons = (struct cons *)&fixture;
 	return setup(state);
@@ -47,7 +47,7 @@ static int fixture_teardown(void **state)
 	if (fixture.manager.tls != NULL)
 		rpc_tls_unref(fixture.manager.tls);
 	store_free(fixture.manager.store);
-	assert_int_equal(sw_remove_tree(fixture.member.identity, NULL), 0);
+	assert_int_equal(sw_remove_tree(fixture.member.identity_dir, NULL), 0);
 	return teardown(state);
 }
 
@@ -73,7 +73,7 @@ static void an_expired_certificate_is_extended_with_the_ca_in_an_unapplied_entry
 	struct manager *m = &fixture.manager;
 	struct sw_error err;
 
-	write_identity(w, &fixture.member, FIRST, -DAY_MS / 2);
+	write_identity(w, &fixture.member, FIRST_MANAGER_ID, -DAY_MS / 2);
 	add_row(PB__KIND__KIND_NODE, w->ca, w->ca_key, 9 * DAY_MS);
 	add_row(PB__KIND__KIND_CLUSTER, "", "no root", DAY_MS);
 	add_row(PB__KIND__KIND_CLUSTER, "another root", "another key", DAY_MS);
@@ -82,7 +82,7 @@ static void an_expired_certificate_is_extended_with_the_ca_in_an_unapplied_entry
 
 	add_row(PB__KIND__KIND_CLUSTER, w->ca, w->ca_key, 3 * DAY_MS);
 	assert_int_equal(certificate_load(m, &err), 0);
-	assert_int_equal(m->node_id, FIRST);
+	assert_int_equal(m->node_id, FIRST_MANAGER_ID);
 	assert_true(pki_is_valid_at(&m->cert, sw_wall_ms() + 2 * DAY_MS));
 	assert_false(pki_is_valid_at(&m->cert, sw_wall_ms() + 4 * DAY_MS));
 }
@@ -92,7 +92,7 @@ static void a_certificate_is_not_extended_before_the_log_is_open(void **state)
 	struct world *w = *state;
 	struct sw_error err;
 
-	write_identity(w, &fixture.member, FIRST, -DAY_MS / 2);
+	write_identity(w, &fixture.member, FIRST_MANAGER_ID, -DAY_MS / 2);
 	add_row(PB__KIND__KIND_CLUSTER, w->ca, w->ca_key, DAY_MS);
 	fixture.manager.cons = NULL;
 	assert_int_equal(certificate_load(&fixture.manager, &err), 0);
@@ -106,8 +106,8 @@ static void a_missing_or_damaged_identity_is_refused(void **state)
 
 	assert_int_equal(certificate_load(&fixture.manager, &err), SW_ENOTFOUND);
 	for (size_t i = 0; i < SW_COUNT(files); i++) {
-		write_identity(*state, &fixture.member, FIRST, DAY_MS);
-		write_file(fixture.member.identity, files[i], "junk", 4);
+		write_identity(*state, &fixture.member, FIRST_MANAGER_ID, DAY_MS);
+		write_file(fixture.member.identity_dir, files[i], "junk", 4);
 		assert_int_not_equal(certificate_load(&fixture.manager, &err), 0);
 		assert_null(fixture.manager.tls);
 	}
@@ -120,13 +120,13 @@ static void a_certificate_that_names_no_node_is_refused(void **state)
 	struct sw_error err;
 	char *key;
 
-	write_identity(w, &fixture.member, FIRST, DAY_MS);
+	write_identity(w, &fixture.member, FIRST_MANAGER_ID, DAY_MS);
 	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
 	pki_free_key(key);
 	assert_int_equal(
 		pki_sign(w->ca, w->ca_key, csr, "ann", PKI_OU_MANAGER, "c", DAY_MS, &cert, &err),
 		0);
-	write_file(fixture.member.identity, "cert.pem", cert, strlen(cert));
+	write_file(fixture.member.identity_dir, "cert.pem", cert, strlen(cert));
 	assert_int_equal(certificate_load(&fixture.manager, &err), SW_EPRECOND);
 }
 

@@ -36,9 +36,9 @@ static void start_command(const char *line, const char *answers)
 {
 	sw_autostrv char **words = unit_split_words(line);
 
-	snprintf(manager->canned.given, CANNED_TEXT, "object TASK id: 1task10000000 node_id: n\n%s",
-		 answers);
-	memset(manager->canned.requests, 0, CANNED_TEXT);
+	snprintf(manager->canned.lines, CANNED_TEXT_MAX,
+		 "object TASK id: 1task10000000 node_id: n\n%s", answers);
+	memset(manager->canned.requests, 0, CANNED_TEXT_MAX);
 	fflush(NULL);
 	child_pid = forkpty(&terminal_fd, NULL, NULL, NULL);
 	assert_true(child_pid >= 0);

@@ -151,7 +151,7 @@ static struct result run_command(char **words, const char *setup_lines, const ch
 	int saved_fds[3], stream_fds[3];
 	struct result r;
 
-	snprintf(manager->canned.given, CANNED_TEXT, "%s", setup_lines);
+	snprintf(manager->canned.lines, CANNED_TEXT_MAX, "%s", setup_lines);
 	manager->canned.requests[0] = 0;
 	manager->calls = 0;
 	fflush(NULL);
@@ -343,7 +343,8 @@ static struct {
 	char *input;
 	char *variable, *saved_value; /* set by "env" */
 	bool no_reruns;
-} script = {.objects = SW_BUF_INIT(CANNED_TEXT / 2), .answers = SW_BUF_INIT(CANNED_TEXT / 2)};
+} script = {.objects = SW_BUF_INIT(CANNED_TEXT_MAX / 2),
+	    .answers = SW_BUF_INIT(CANNED_TEXT_MAX / 2)};
 
 static void set_variable(const char *assignment)
 {

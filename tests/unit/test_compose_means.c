@@ -28,17 +28,17 @@ static void dotenv_supplies_variables(void **state)
 	static const char *const variables[] = {"HOST", "shell", NULL};
 	static const char *const dotenv_disabled[] = {"COMPOSE_DISABLE_ENV_FILE", "1", "TAG", "9",
 						      NULL};
-	struct fixture w = {.files = files, .shell = variables};
+	struct fixture fixture = {.files = files, .shell = variables};
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&w, "a.yml", NULL, &r), 0);
-	assert_string_equal(world_container(&r, "a")->image, "app:7");
-	assert_string_equal(world_container(&r, "a")->hostname, "shell");
+	assert_int_equal(fixture_load(&fixture, "a.yml", NULL, &r), 0);
+	assert_string_equal(fixture_container(&r, "a")->image, "app:7");
+	assert_string_equal(fixture_container(&r, "a")->hostname, "shell");
 	compose_result_fini(&r);
-	w.shell = dotenv_disabled;
-	assert_int_equal(world_load(&w, "a.yml", NULL, &r), 0);
-	assert_string_equal(world_container(&r, "a")->image, "app:9");
+	fixture.shell = dotenv_disabled;
+	assert_int_equal(fixture_load(&fixture, "a.yml", NULL, &r), 0);
+	assert_string_equal(fixture_container(&r, "a")->image, "app:9");
 	compose_result_fini(&r);
 }
 
@@ -47,7 +47,7 @@ static void an_unset_variable_is_reported_once(void **state)
 	struct compose_result r;
 
 	(void)state;
-	world_load_text(
+	fixture_load_text(
 		"services:\n  a: {image: x, hostname: \"$NO\", user: \"${NO}\", labels: {l: "
 		"\"${NO:-}\"}}\n",
 		&r);
@@ -67,10 +67,10 @@ static void the_project_name_becomes_the_stack_name(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(
-		world_load(&(struct fixture){.files = files, .shell = variables}, "a.yml", NULL, &r),
-		0);
-	assert_string_equal(world_container(&r, "a")->user, "s");
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = variables},
+				      "a.yml", NULL, &r),
+			 0);
+	assert_string_equal(fixture_container(&r, "a")->user, "s");
 	compose_result_fini(&r);
 }
 
@@ -92,18 +92,18 @@ static void files_are_found_as_compose_finds_them(void **state)
 		NULL};
 	static const char *const variables[] = {"COMPOSE_FILE", "x/one.yaml:compose.override.yml",
 						"TAG", "1", NULL};
-	struct fixture w = {.files = files};
+	struct fixture fixture = {.files = files};
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&w, NULL, NULL, &r), 0);
-	assert_string_equal(world_container(&r, "a")->image, "first:latest");
-	assert_string_equal(world_container(&r, "a")->user, "v");
+	assert_int_equal(fixture_load(&fixture, NULL, NULL, &r), 0);
+	assert_string_equal(fixture_container(&r, "a")->image, "first:latest");
+	assert_string_equal(fixture_container(&r, "a")->user, "v");
 	compose_result_fini(&r);
-	w.shell = variables;
-	assert_int_equal(world_load(&w, NULL, NULL, &r), 0);
-	assert_string_equal(world_container(&r, "a")->image, "named:1");
-	assert_string_equal(world_container(&r, "a")->user, "v");
+	fixture.shell = variables;
+	assert_int_equal(fixture_load(&fixture, NULL, NULL, &r), 0);
+	assert_string_equal(fixture_container(&r, "a")->image, "named:1");
+	assert_string_equal(fixture_container(&r, "a")->user, "v");
 	compose_result_fini(&r);
 }
 
@@ -120,9 +120,9 @@ static void compose_file_can_be_set_in_dotenv(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct fixture){.files = files}, NULL, NULL, &r), 0);
-	assert_string_equal(world_container(&r, "a")->image, "x:3");
-	assert_string_equal(world_container(&r, "a")->user, "two");
+	assert_int_equal(fixture_load(&(struct fixture){.files = files}, NULL, NULL, &r), 0);
+	assert_string_equal(fixture_container(&r, "a")->image, "x:3");
+	assert_string_equal(fixture_container(&r, "a")->user, "two");
 	compose_result_fini(&r);
 }
 
@@ -131,7 +131,7 @@ static void a_missing_file_is_reported(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct fixture){0}, NULL, NULL, &r), SW_EINVAL);
+	assert_int_equal(fixture_load(&(struct fixture){0}, NULL, NULL, &r), SW_EINVAL);
 	assert_non_null(strstr(r.diagnostics, "name a stack file with -c"));
 	compose_result_fini(&r);
 }
@@ -144,23 +144,23 @@ static void additional_yaml_documents_are_merged(void **state)
 	struct compose_result r;
 
 	(void)state;
-	world_load_text(text, &r);
+	fixture_load_text(text, &r);
 	assert_int_equal(r.spec->n_services, 2);
-	assert_string_equal(world_container(&r, "a")->user, "two");
+	assert_string_equal(fixture_container(&r, "a")->user, "two");
 	assert_int_equal(r.n_warnings, 0);
 	compose_result_fini(&r);
 
-	world_load_text(versioned, &r);
+	fixture_load_text(versioned, &r);
 	assert_int_equal(r.spec->n_services, 1);
 	assert_non_null(strstr(r.diagnostics, "a.yml:3:1: warning: a second document"));
 	compose_result_fini(&r);
 
-	world_expect_text_refused("services: {a: {image: x}}\n---\nservices: {a: {imagee: y}}\n",
-				  "a.yml:3:16: services.a.imagee: unknown key");
-	world_expect_text_refused("services: {a: {image: x}}\n---\n- y\n",
-				  "a.yml:3:1: top-level object must be a mapping");
-	world_expect_text_refused("services: {a: &a {image: x}}\n---\nservices: {b: *a}\n",
-				  "a.yml:3:15: no anchor &a above");
+	fixture_expect_text_refused("services: {a: {image: x}}\n---\nservices: {a: {imagee: y}}\n",
+				    "a.yml:3:16: services.a.imagee: unknown key");
+	fixture_expect_text_refused("services: {a: {image: x}}\n---\n- y\n",
+				    "a.yml:3:1: top-level object must be a mapping");
+	fixture_expect_text_refused("services: {a: &a {image: x}}\n---\nservices: {b: *a}\n",
+				    "a.yml:3:15: no anchor &a above");
 }
 
 /*
@@ -183,10 +183,10 @@ static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		struct compose_result r;
 
-		assert_int_equal(world_load(&(struct fixture){.files = files}, rows[i].first,
-					    rows[i].second, &r),
+		assert_int_equal(fixture_load(&(struct fixture){.files = files}, rows[i].first,
+					      rows[i].second, &r),
 				 0);
-		assert_int_equal(world_service(&r, "a")->n_ports, rows[i].n_ports);
+		assert_int_equal(fixture_service(&r, "a")->n_ports, rows[i].n_ports);
 		compose_result_fini(&r);
 	}
 }
@@ -207,17 +207,17 @@ static void environment_overrides_every_env_file(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct fixture){.files = files, .shell = variables}, "a.yml",
-				    "b.yml", &r),
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = variables},
+				      "a.yml", "b.yml", &r),
 			 0);
-	c = world_container(&r, "a");
-	world_assert_list(c->env, c->n_env, "A=own,B=2,C=own,D=own2,E=");
+	c = fixture_container(&r, "a");
+	assert_list_equal(c->env, c->n_env, "A=own,B=2,C=own,D=own2,E=");
 	compose_result_fini(&r);
-	assert_int_equal(world_load(&(struct fixture){.files = files, .shell = variables}, "old.yml",
-				    "b.yml", &r),
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .shell = variables},
+				      "old.yml", "b.yml", &r),
 			 0);
-	c = world_container(&r, "a");
-	world_assert_list(c->env, c->n_env, "A=1,B=2,C=\"$A\",D=$C$B,E=shell");
+	c = fixture_container(&r, "a");
+	assert_list_equal(c->env, c->n_env, "A=1,B=2,C=\"$A\",D=$C$B,E=shell");
 	compose_result_fini(&r);
 }
 
@@ -225,7 +225,7 @@ static void an_env_file_may_have_any_line_endings(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
-		"services: {a: {image: x, env_file: [{path: raw.env, format: raw}, w.env]}}",
+		"services: {a: {image: x, env_file: [{path: raw.env, format: raw}, fixture.env]}}",
 		"raw.env",
 		"A=1\r\nB='2'\r\n",
 		"w.env",
@@ -235,9 +235,9 @@ static void an_env_file_may_have_any_line_endings(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), 0);
-	c = world_container(&r, "a");
-	world_assert_list(c->env, c->n_env, "A=1,B='2',C=3,D=4");
+	assert_int_equal(fixture_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), 0);
+	c = fixture_container(&r, "a");
+	assert_list_equal(c->env, c->n_env, "A=1,B='2',C=3,D=4");
 	compose_result_fini(&r);
 }
 
@@ -267,12 +267,12 @@ static void a_service_whose_completion_is_awaited_becomes_a_job(void **state)
 			"  b: {image: y%s}\n  c: {image: z}\n",
 			rows[i].extra_keys);
 
-		world_load_text(text, &r);
-		assert_int_equal(world_service(&r, "a")->mode, PB__SERVICE_MODE__REPLICATED);
-		assert_int_equal(world_service(&r, "b")->mode, rows[i].mode);
-		assert_int_equal(world_service(&r, "c")->mode, PB__SERVICE_MODE__REPLICATED);
+		fixture_load_text(text, &r);
+		assert_int_equal(fixture_service(&r, "a")->mode, PB__SERVICE_MODE__REPLICATED);
+		assert_int_equal(fixture_service(&r, "b")->mode, rows[i].mode);
+		assert_int_equal(fixture_service(&r, "c")->mode, PB__SERVICE_MODE__REPLICATED);
 		if (rows[i].mode == PB__SERVICE_MODE__REPLICATED_JOB)
-			assert_int_equal(world_service(&r, "b")->task->restart->condition,
+			assert_int_equal(fixture_service(&r, "b")->task->restart->condition,
 					 PB__RESTART_CONDITION__RESTART_NONE);
 		compose_result_fini(&r);
 	}
@@ -281,9 +281,9 @@ static void a_service_whose_completion_is_awaited_becomes_a_job(void **state)
 static void assert_aliases(const struct compose_result *r, const char *key, size_t network_index,
 			   const char *expected)
 {
-	const Pb__NetworkUse *use = world_service(r, key)->task->networks[network_index];
+	const Pb__NetworkUse *use = fixture_service(r, key)->task->networks[network_index];
 
-	world_assert_list(use->aliases, use->n_aliases, expected);
+	assert_list_equal(use->aliases, use->n_aliases, expected);
 }
 
 static void container_names_and_links_become_aliases(void **state)
@@ -298,7 +298,7 @@ static void container_names_and_links_become_aliases(void **state)
 	struct compose_result r;
 
 	(void)state;
-	world_load_text(text, &r);
+	fixture_load_text(text, &r);
 	assert_aliases(&r, "db", 0, "db,the-db,sql");
 	assert_aliases(&r, "db", 1, "db,the-db");
 	assert_aliases(&r, "web", 0, "web");
@@ -306,20 +306,20 @@ static void container_names_and_links_become_aliases(void **state)
 	assert_int_equal(r.n_warnings, 0);
 	compose_result_fini(&r);
 
-	world_load_text(versioned, &r);
+	fixture_load_text(versioned, &r);
 	assert_aliases(&r, "db", 0, "db");
 	assert_int_equal(r.n_warnings, 4);
 	compose_result_fini(&r);
 
-	world_expect_text_refused(
+	fixture_expect_text_refused(
 		"services:\n  a: {image: x, container_name: n}\n  b: {image: x, container_name: "
 		"n}\n",
 		"a.yml:3:33: services.b.container_name: \"n\" is a name of service a");
-	world_expect_text_refused(
+	fixture_expect_text_refused(
 		"services:\n  a: {image: x, links: [\"b:c\"]}\n  b: {image: x}\n  c: {image: x}\n",
 		"a.yml:2:25: services.a.links[0]: \"c\" is a name of service c");
-	world_expect_text_refused("services:\n  a: {image: x, links: [\"b:c\"]}\n",
-				  "a.yml:2:25: services.a.links[0]: undefined service \"b\"");
+	fixture_expect_text_refused("services:\n  a: {image: x, links: [\"b:c\"]}\n",
+				    "a.yml:2:25: services.a.links[0]: undefined service \"b\"");
 }
 
 static void missing_bind_sources_are_created(void **state)
@@ -332,16 +332,16 @@ static void missing_bind_sources_are_created(void **state)
 	struct compose_result r;
 
 	(void)state;
-	world_load_text(text, &r);
-	assert_string_equal(world_container(&r, "a")->mounts[0]->source, "/w/d");
-	assert_true(world_container(&r, "a")->mounts[0]->create_host_path);
-	assert_true(world_container(&r, "a")->mounts[1]->create_host_path);
-	assert_false(world_container(&r, "a")->mounts[2]->create_host_path);
+	fixture_load_text(text, &r);
+	assert_string_equal(fixture_container(&r, "a")->mounts[0]->source, "/w/d");
+	assert_true(fixture_container(&r, "a")->mounts[0]->create_host_path);
+	assert_true(fixture_container(&r, "a")->mounts[1]->create_host_path);
+	assert_false(fixture_container(&r, "a")->mounts[2]->create_host_path);
 	assert_int_equal(sw_strv_len(r.local_folders), 1);
 	assert_string_equal(r.local_folders[0], "a.yml:1:36: services.a.volumes[0]");
 	compose_result_fini(&r);
-	world_load_text(versioned, &r);
-	assert_false(world_container(&r, "a")->mounts[0]->create_host_path);
+	fixture_load_text(versioned, &r);
+	assert_false(fixture_container(&r, "a")->mounts[0]->create_host_path);
 	assert_null(r.local_folders);
 	compose_result_fini(&r);
 }
@@ -368,8 +368,8 @@ static void duplicate_settings_must_agree(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		world_expect_text_refused(rows[i][0], rows[i][1]);
-	world_load_text(
+		fixture_expect_text_refused(rows[i][0], rows[i][1]);
+	fixture_load_text(
 		WITH_RESOURCES("cpus: 0.50, pids_limit: 5, mem_reservation: 1024k",
 			       "limits: {cpus: '0.5', memory: 1g}, reservations: {memory: 1m}"),
 		&r);
@@ -385,14 +385,14 @@ static void an_optional_dependency_may_be_missing(void **state)
 	struct compose_result r;
 
 	(void)state;
-	world_load_text(WITH_DEPENDENCY(", required: false"), &r);
-	assert_int_equal(world_service(&r, "a")->n_depends_on, 0);
+	fixture_load_text(WITH_DEPENDENCY(", required: false"), &r);
+	assert_int_equal(fixture_service(&r, "a")->n_depends_on, 0);
 	compose_result_fini(&r);
-	world_expect_text_refused(
+	fixture_expect_text_refused(
 		WITH_DEPENDENCY(", required: true"),
 		"a.yml:2:30: services.a.depends_on.b: depends on undefined service");
-	world_expect_text_refused(WITH_DEPENDENCY(""),
-				  "a.yml:2:30: services.a.depends_on.b: depends on undefined");
+	fixture_expect_text_refused(WITH_DEPENDENCY(""),
+				    "a.yml:2:30: services.a.depends_on.b: depends on undefined");
 #undef WITH_DEPENDENCY
 }
 
@@ -401,17 +401,17 @@ static void port_ranges_work_in_short_and_long_form(void **state)
 	struct compose_result short_form, long_form;
 
 	(void)state;
-	world_load_text("services: {a: {image: x, ports: ['8000-8002:80/udp', '90-91:90-91']}}",
-			&short_form);
-	world_load_text(
+	fixture_load_text("services: {a: {image: x, ports: ['8000-8002:80/udp', '90-91:90-91']}}",
+			  &short_form);
+	fixture_load_text(
 		"services: {a: {image: x, ports: [{target: 80, published: '8000-8002', protocol: "
 		"udp}, {target: '90-91', published: '90-91'}]}}",
 		&long_form);
-	assert_int_equal(world_service(&short_form, "a")->n_ports, 5);
-	assert_int_equal(world_service(&long_form, "a")->n_ports, 5);
+	assert_int_equal(fixture_service(&short_form, "a")->n_ports, 5);
+	assert_int_equal(fixture_service(&long_form, "a")->n_ports, 5);
 	for (size_t i = 0; i < 5; i++) {
-		const Pb__PortConfig *expected = world_service(&short_form, "a")->ports[i],
-				     *actual = world_service(&long_form, "a")->ports[i];
+		const Pb__PortConfig *expected = fixture_service(&short_form, "a")->ports[i],
+				     *actual = fixture_service(&long_form, "a")->ports[i];
 
 		assert_int_equal(expected->published, actual->published);
 		assert_int_equal(expected->target, actual->target);
@@ -419,7 +419,7 @@ static void port_ranges_work_in_short_and_long_form(void **state)
 	}
 	compose_result_fini(&short_form);
 	compose_result_fini(&long_form);
-	world_expect_text_refused(
+	fixture_expect_text_refused(
 		"services:\n  a: {image: x, ports: [{target: 80, published: 9-8}]}\n",
 		"a.yml:2:25: services.a.ports[0]: ");
 }
@@ -429,8 +429,8 @@ static void one_port_can_be_published_for_tcp_and_udp(void **state)
 	struct compose_result r;
 
 	(void)state;
-	world_load_text("services: {a: {image: x, ports: ['53:53', '53:53/udp', '53:53']}}", &r);
-	assert_int_equal(world_service(&r, "a")->n_ports, 2);
+	fixture_load_text("services: {a: {image: x, ports: ['53:53', '53:53/udp', '53:53']}}", &r);
+	assert_int_equal(fixture_service(&r, "a")->n_ports, 2);
 	compose_result_fini(&r);
 }
 
@@ -440,7 +440,7 @@ static void external_objects_are_needed_only_if_used(void **state)
 	struct compose_result r;
 
 	(void)state;
-	world_load_text("services: {a: {image: x, secrets: [t]}}\n" SECRETS, &r);
+	fixture_load_text("services: {a: {image: x, secrets: [t]}}\n" SECRETS, &r);
 	assert_int_equal(r.spec->n_external_secrets, 1);
 	assert_string_equal(r.spec->external_secrets[0], "t");
 	compose_result_fini(&r);
@@ -452,14 +452,14 @@ static void build_tags_are_added(void **state)
 	struct compose_result r;
 
 	(void)state;
-	world_load_text("services: {a: {build: {context: ./c, tags: ['r.example/a:1', 'a:2']}}}",
-			&r);
+	fixture_load_text("services: {a: {build: {context: ./c, tags: ['r.example/a:1', 'a:2']}}}",
+			  &r);
 	assert_int_equal(r.n_builds, 1);
 	assert_string_equal(r.builds[0].image, "s-a");
 	assert_string_equal(r.builds[0].context, "/w/c");
-	world_assert_list(r.builds[0].tags, sw_strv_len(r.builds[0].tags), "r.example/a:1,a:2");
+	assert_list_equal(r.builds[0].tags, sw_strv_len(r.builds[0].tags), "r.example/a:1,a:2");
 	compose_result_fini(&r);
-	world_expect_text_refused(
+	fixture_expect_text_refused(
 		"services:\n  a: {build: {tags: [\"A B\"]}}\n",
 		"a.yml:2:22: services.a.build.tags[0]: \"A B\" is not an image reference");
 }

@@ -51,29 +51,29 @@ static void an_included_project_has_its_own_folder_and_variables(void **state)
 		"services: {d: {image: 'd:${TAG:-none}'}}",
 		NULL};
 	static const char *const shell_variables[] = {"TAG", "shell", NULL};
-	struct fixture w = {.files = files};
+	struct fixture fixture = {.files = files};
 	const Pb__ContainerSpec *c;
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&w, "a.yml", NULL, &r), 0);
-	assert_string_equal(world_container(&r, "a")->image, "a:none");
-	assert_string_equal(world_container(&r, "a")->user, "outer");
-	c = world_container(&r, "b");
+	assert_int_equal(fixture_load(&fixture, "a.yml", NULL, &r), 0);
+	assert_string_equal(fixture_container(&r, "a")->image, "a:none");
+	assert_string_equal(fixture_container(&r, "a")->user, "outer");
+	c = fixture_container(&r, "b");
 	assert_string_equal(c->image, "b:db");
 	assert_string_equal(c->user, "outer");
 	assert_string_equal(c->mounts[0]->source, "/w/db/d");
-	world_assert_list(c->env, c->n_env, "B=db,O=none");
-	c = world_container(&r, "c");
+	assert_list_equal(c->env, c->n_env, "B=db,O=none");
+	c = fixture_container(&r, "c");
 	assert_string_equal(c->image, "c:y");
 	assert_string_equal(c->user, "x");
 	assert_string_equal(c->mounts[0]->source, "/w/d");
-	assert_string_equal(world_container(&r, "d")->image, "d:none");
+	assert_string_equal(fixture_container(&r, "d")->image, "d:none");
 	compose_result_fini(&r);
 
-	w.shell = shell_variables;
-	assert_int_equal(world_load(&w, "a.yml", NULL, &r), 0);
-	assert_string_equal(world_container(&r, "b")->image, "b:shell");
+	fixture.shell = shell_variables;
+	assert_int_equal(fixture_load(&fixture, "a.yml", NULL, &r), 0);
+	assert_string_equal(fixture_container(&r, "b")->image, "b:shell");
 	compose_result_fini(&r);
 }
 
@@ -94,12 +94,12 @@ static void the_including_file_takes_precedence(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", "b.yml", &r), 0);
-	c = world_container(&r, "b");
+	assert_int_equal(fixture_load(&(struct fixture){.files = files}, "a.yml", "b.yml", &r), 0);
+	c = fixture_container(&r, "b");
 	assert_string_equal(c->user, "a");
 	assert_string_equal(c->hostname, "later");
 	assert_string_equal(c->domainname, "y");
-	world_assert_list(c->cap_add, c->n_cap_add, "Y,A");
+	assert_list_equal(c->cap_add, c->n_cap_add, "Y,A");
 	assert_int_equal(r.spec->n_networks, 1);
 	compose_result_fini(&r);
 }
@@ -121,8 +121,8 @@ static void a_file_that_is_included_twice_counts_once(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), 0);
-	assert_int_equal(world_service(&r, "d")->task->placement->n_spread, 1);
+	assert_int_equal(fixture_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), 0);
+	assert_int_equal(fixture_service(&r, "d")->task->placement->n_spread, 1);
 	compose_result_fini(&r);
 }
 
@@ -151,19 +151,19 @@ static void a_base_file_uses_its_own_folder_but_not_its_own_variables(void **sta
 	struct compose_result r;
 
 	(void)state;
-	if (world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r) != 0)
+	if (fixture_load(&(struct fixture){.files = files}, "a.yml", NULL, &r) != 0)
 		fail_msg("%s", r.diagnostics);
-	c = world_container(&r, "a");
+	c = fixture_container(&r, "a");
 	assert_string_equal(c->image, "b:outer");
 	assert_string_equal(c->mounts[0]->source, "/w/sub/d");
-	world_assert_list(c->env, c->n_env, "A=a,E=outer");
-	world_assert_list(c->command, c->n_command, "run");
-	c = world_container(&r, "c");
-	world_assert_list(c->env, c->n_env, "A=a,E=outer");
+	assert_list_equal(c->env, c->n_env, "A=a,E=outer");
+	assert_list_equal(c->command, c->n_command, "run");
+	c = fixture_container(&r, "c");
+	assert_list_equal(c->env, c->n_env, "A=a,E=outer");
 	assert_string_equal(c->user, "c");
 	assert_int_equal(c->n_command, 0);
-	assert_int_equal(world_service(&r, "c")->n_ports, 1);
-	assert_int_equal(world_service(&r, "c")->ports[0]->target, 2);
+	assert_int_equal(fixture_service(&r, "c")->n_ports, 1);
+	assert_int_equal(fixture_service(&r, "c")->ports[0]->target, 2);
 	assert_int_equal(r.spec->n_services, 2);
 	compose_result_fini(&r);
 }
@@ -177,12 +177,12 @@ static void a_service_of_an_included_file_can_be_extended(void **state)
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&(struct fixture){.files = files, .profiles = all_profiles},
-				    "a.yml", NULL, &r),
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .profiles = all_profiles},
+				      "a.yml", NULL, &r),
 			 0);
-	assert_string_equal(world_container(&r, "a")->image, "x:latest");
+	assert_string_equal(fixture_container(&r, "a")->image, "x:latest");
 	compose_result_fini(&r);
-	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), 0);
+	assert_int_equal(fixture_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), 0);
 	assert_int_equal(r.spec->n_services, 0); /* profiles are inherited, too */
 	compose_result_fini(&r);
 }
@@ -204,7 +204,7 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 				 *const tools_and_all[] = {"tools", "all", NULL},
 				 *const shell[] = {"COMPOSE_PROFILES", " all , tools", NULL};
 	const struct {
-		struct fixture w;
+		struct fixture fixture;
 		/* expected: the number of services in the stack, and of web's dependencies */
 		size_t n_services, n_dependencies;
 	} rows[] = {
@@ -219,18 +219,18 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
-		assert_int_equal(world_load(&rows[i].w, "a.yml", NULL, &r), 0);
+		assert_int_equal(fixture_load(&rows[i].fixture, "a.yml", NULL, &r), 0);
 		assert_int_equal(r.spec->n_services, rows[i].n_services);
-		assert_int_equal(world_service(&r, "web")->n_depends_on, rows[i].n_dependencies);
+		assert_int_equal(fixture_service(&r, "web")->n_depends_on, rows[i].n_dependencies);
 		assert_int_equal(r.n_warnings, 0);
 		compose_result_fini(&r);
 	}
-	assert_int_equal(
-		world_load(&(struct fixture){.files = files, .profiles = tools}, "a.yml", NULL, &r),
-		SW_EINVAL);
+	assert_int_equal(fixture_load(&(struct fixture){.files = files, .profiles = tools}, "a.yml",
+				      NULL, &r),
+			 SW_EINVAL);
 	assert_int_equal(r.n_errors, 1);
 	compose_result_fini(&r);
-	world_expect_refused(
+	fixture_expect_refused(
 		&(struct fixture){.files = files, .profiles = tools},
 		"a.yml:4:52: services.tool.depends_on.db: db belongs to profile data, which is not "
 		"active: add --profile data, or write required: false");
@@ -283,7 +283,7 @@ static void every_refusal_names_the_position_and_the_reason(void **state)
 					     "bad.env",  "A=1\nB C\n",
 					     NULL};
 
-		world_expect_refused(&(struct fixture){.files = files}, rows[i][1]);
+		fixture_expect_refused(&(struct fixture){.files = files}, rows[i][1]);
 	}
 }
 
@@ -312,8 +312,8 @@ static void expect_chain_refused(const char *top_text, const char *fmt, int n, c
 	sw_autofree char *last_name = sw_asprintf("%d.yml", n);
 
 	list = sw_strv_add(sw_strv_add(list, last_name), "services: {}");
-	if (world_load(&(struct fixture){.files = (const char *const *)list}, "a.yml", NULL, &r) ==
-		    0 ||
+	if (fixture_load(&(struct fixture){.files = (const char *const *)list}, "a.yml", NULL,
+			 &r) == 0 ||
 	    strstr(r.diagnostics, message) == NULL)
 		fail_msg("%s\nexpected %s\ngot %.1000s", fmt, message, r.diagnostics);
 	compose_result_fini(&r);
@@ -336,7 +336,8 @@ static void expect_one_error(const char *const *files, const char *message)
 {
 	struct compose_result r;
 
-	assert_int_equal(world_load(&(struct fixture){.files = files}, "a.yml", NULL, &r), SW_EINVAL);
+	assert_int_equal(fixture_load(&(struct fixture){.files = files}, "a.yml", NULL, &r),
+			 SW_EINVAL);
 	if (r.n_errors != 1 || strstr(r.diagnostics, message) == NULL)
 		fail_msg("expected only %s\ngot %.1000s", message, r.diagnostics);
 	compose_result_fini(&r);
@@ -360,7 +361,7 @@ static void aliases_count_towards_the_depth(void **state)
 			expect_one_error((const char *[]){"a.yml", with_unknown_key, NULL},
 					 "more than 1000000 values or 64 levels");
 		} else {
-			world_load_text(sw_buf_str(&text), &r);
+			fixture_load_text(sw_buf_str(&text), &r);
 			compose_result_fini(&r);
 		}
 	}
@@ -416,10 +417,10 @@ static void include_and_extends_are_bounded(void **state)
 	expect_chain_refused("services: {a: {extends: {file: 0.yml, service: a}}}\n",
 			     "services: {a: {extends: {file: #.yml, service: a}}}\n", 200,
 			     "98.yml:1:49: extends more than 100 services in a row");
-	world_expect_refused(&(struct fixture){.files = many_includes}, "many.yml:");
-	world_expect_refused(&(struct fixture){.files = many_extends}, "a.yml:");
-	world_expect_refused(&(struct fixture){.files = long_lists},
-			     "b.yml:5:7: the files are too large to be merged");
+	fixture_expect_refused(&(struct fixture){.files = many_includes}, "many.yml:");
+	fixture_expect_refused(&(struct fixture){.files = many_extends}, "a.yml:");
+	fixture_expect_refused(&(struct fixture){.files = long_lists},
+			       "b.yml:5:7: the files are too large to be merged");
 }
 
 int main(void)

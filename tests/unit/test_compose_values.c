@@ -16,10 +16,10 @@ static bool is_accepted(const char *prefix, const char *line)
 {
 	sw_autofree char *text = sw_asprintf(
 		"services:\n  db: {image: a}\n  web:\n    image: a\n%s%s\n", prefix, line);
-	const struct fixture w = {(const char *[]){"a.yml", text, NULL},
-				(const char *[]){"SET", "1", NULL}};
+	const struct fixture fixture = {(const char *[]){"a.yml", text, NULL},
+					(const char *[]){"SET", "1", NULL}};
 	struct compose_result r;
-	int rc = world_load(&w, "a.yml", NULL, &r);
+	int rc = fixture_load(&fixture, "a.yml", NULL, &r);
 
 	compose_result_fini(&r);
 	return rc == 0;
@@ -85,7 +85,7 @@ static void a_config_has_exactly_one_source(void **state)
 /* A file with a `version` key follows the rules of `docker stack deploy`. */
 static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **state)
 {
-	const struct fixture w = {
+	const struct fixture fixture = {
 		(const char *[]){"a.yml",
 				 "version: '3.9'\nservices: {web: {image: a, env_file: vars}}",
 				 "vars", "\357\273\277A=2\n # comment\nSET\nUNSET\n", NULL},
@@ -93,8 +93,8 @@ static void a_bare_name_in_an_env_file_takes_its_value_from_the_shell(void **sta
 	struct compose_result r;
 
 	(void)state;
-	assert_int_equal(world_load(&w, "a.yml", NULL, &r), 0);
-	world_assert_list(world_container(&r, "web")->env, world_container(&r, "web")->n_env,
+	assert_int_equal(fixture_load(&fixture, "a.yml", NULL, &r), 0);
+	assert_list_equal(fixture_container(&r, "web")->env, fixture_container(&r, "web")->n_env,
 			  "A=2,SET=1");
 	compose_result_fini(&r);
 }

@@ -88,7 +88,7 @@ static void a_rollback_skips_generations_that_failed(void **state)
 	deploy_ok(w, new_stack("web:1", "k"));
 	deploy_ok(w, new_stack("web:2", "k"));
 	deploy_ok(w, new_stack("web:3", "k"));
-	tx = store_tx_new(w->store, w->now);
+	tx = store_tx_new(w->store, w->now_ms);
 	for (const struct store_head *head;
 	     (head = store_next(w->store, PB__KIND__KIND_STACK_GENERATION, &it)) != NULL;)
 		if (((const Pb__StackGeneration *)head)->generation == 2)
@@ -158,7 +158,7 @@ static void a_plan_changes_nothing(void **state)
 	spec->services[0]->replicas = 3;
 	msg_add_str(&spec->services[0]->task->container->env,
 		    &spec->services[0]->task->container->n_env, "A=1");
-	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ true, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ true, reply), 0);
 	assert_int_equal(w->index, index_before);
 	assert_string_equal(find_plan_item(reply, "service shop_web")->action, "update");
 	assert_true(has_change(find_plan_item(reply, "service shop_web"),
@@ -187,19 +187,19 @@ static void prune_removes_objects_that_are_no_longer_in_the_file(void **state)
 	Pb__StackSpec *spec = new_stack("web:1", "k1");
 
 	(void)state;
-	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	/* Without web, nothing uses the secret. */
 	msg_free(&spec->services[0]->base);
 	spec->services[0] = spec->services[--spec->n_services];
 	msg_free(&spec->secrets[--spec->n_secrets]->base);
 	reply = new_reply();
-	assert_int_equal(apply_with(w, spec, /* prune */ true, /* dry_run */ true, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ true, reply), 0);
 	assert_non_null(find_plan_item(reply, "secret shop_key"));
 	assert_string_equal(find_plan_item(reply, "secret shop_key")->action, "remove");
 	msg_free(&reply->base);
 	reply = new_reply();
-	assert_int_equal(apply_with(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
 	assert_int_equal(reply->n_removed, 2);
 	msg_free(&reply->base);
 	run_pass(w);
@@ -222,19 +222,19 @@ static void a_removed_service_can_be_created_again(void **state)
 	size_t n_services = spec->n_services;
 
 	(void)state;
-	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	reply = new_reply();
 	spec->n_services = 1;
-	assert_int_equal(apply_with(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ true, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	reply = new_reply();
 	spec->n_services = n_services;
-	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ false, reply),
+	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply),
 			 SW_EUNAVAIL);
 	assert_string_equal(w->err.msg, "service shop_db is still being removed");
 	run_pass(w);
-	assert_int_equal(apply_with(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, /* prune */ false, /* dry_run */ false, reply), 0);
 	msg_free(&reply->base);
 	msg_free(&spec->base);
 	world_free(w);
@@ -405,7 +405,7 @@ static void a_plan_shows_reordered_arguments(void **state)
 		msg_add_str(&c->command, &c->n_command, i == 0 ? "b" : "a");
 	}
 	deploy_ok(w, specs[0]);
-	assert_int_equal(apply_with(w, specs[1], /* prune */ false, /* dry_run */ true, reply), 0);
+	assert_int_equal(try_deploy(w, specs[1], /* prune */ false, /* dry_run */ true, reply), 0);
 	assert_true(has_change(find_plan_item(reply, "service shop_web"),
 			       "task.container.command: reordered"));
 	msg_free(&specs[1]->base);

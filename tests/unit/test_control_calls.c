@@ -446,7 +446,7 @@ static void call_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 /* Masks long random words, which differ on each run. Digests supplied by a test are kept. */
 static char *mask_random_words(const char *s)
 {
-	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT);
+	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT_MAX);
 
 	while (*s != 0) {
 		size_t n = strspn(s, "0123456789abcdefghijklmnopqrstuvwxyz");
@@ -541,12 +541,12 @@ static void call(const char *caller, const char *text)
 	put_masked("", sw_buf_str(&fixture.replies));
 	sw_buf_reset(&fixture.changes);
 	sw_buf_reset(&fixture.replies);
-	fixture.canned->requests[0] = fixture.canned->given[0] = 0;
+	fixture.canned->requests[0] = fixture.canned->lines[0] = 0;
 }
 
 static void run_line(struct transcript *t, const char *line)
 {
-	size_t len = strlen(fixture.canned->given);
+	size_t len = strlen(fixture.canned->lines);
 	const char *rest;
 
 	fixture.transcript = t;
@@ -554,7 +554,7 @@ static void run_line(struct transcript *t, const char *line)
 		create_object(rest);
 	} else if (sw_skip_prefix(line, "answer ") != NULL ||
 		   sw_skip_prefix(line, "refuse ") != NULL) {
-		snprintf(fixture.canned->given + len, CANNED_TEXT - len, "%s\n", line);
+		snprintf(fixture.canned->lines + len, CANNED_TEXT_MAX - len, "%s\n", line);
 	} else if (*line == '$') {
 		sw_autofree char *caller = sw_strndup(line + 1, strcspn(line, " ") - 1);
 
@@ -815,7 +815,7 @@ static int setup(void **state)
 
 	(void)state;
 	uv_loop_init(&fixture.loop);
-	fixture.changes.max = fixture.replies.max = CANNED_TEXT;
+	fixture.changes.max = fixture.replies.max = CANNED_TEXT_MAX;
 	snprintf(fixture.socket_path, sizeof fixture.socket_path, "/tmp/test_control_calls.%d",
 		 getpid());
 	assert_int_equal(pki_new_root("1clu000000000", &fixture.ca_cert, &fixture.ca_key, &err), 0);

@@ -36,7 +36,7 @@ static void a_new_member_is_not_mistaken_for_a_removed_one(void **state)
 	receive_append(2, 3, 2, 2, 2, ROWS({3, NULL}));
 	clear_sent();
 	advance(1000);
-	assert_true(sent_to(2, CONS_F_VOTE, NULL));
+	assert_true(find_sent_frame(2, CONS_F_VOTE, NULL));
 	receive_removal_notice(2, 3, 5);
 	assert_string_equal(w.fatal.msg, "");
 	assert_false(cons_core_has_failed(w.core));
@@ -65,7 +65,7 @@ static struct cons_frame snapshot_frame(uint64_t term, uint64_t index, uint8_t c
 	f.snapshot.last_term = f.snapshot.conf_index = 1;
 	f.snapshot.total = f.snapshot.n = 4;
 	f.snapshot.p = (const uint8_t *)"four";
-	f.snapshot.conf_len = (uint32_t)put_conf("VVV", conf);
+	f.snapshot.conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 	f.snapshot.conf = conf;
 	return f;
 }
@@ -82,7 +82,7 @@ static void a_snapshot_from_an_older_leader_is_rejected(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_frame(2, snapshot_frame(4, 50, conf));
-	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
 	assert_int_equal(f.append_result.rejected_index, 50);
 	assert_int_equal(f.append_result.last_index, 49);
@@ -96,7 +96,7 @@ static void an_append_may_begin_before_our_snapshot(void **state)
 	(void)state;
 	start_core_from_snapshot(1, 5, 50, "VVV", NULL, 0);
 	receive_append(2, 5, 48, 1, 52, ROWS({1, NULL}, {1, NULL}, {5, NULL}, {5, NULL}));
-	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 0);
 	assert_int_equal(f.append_result.last_index, 52);
 	assert_int_equal(cons_core_applied_index(w.core), 52);
@@ -105,7 +105,7 @@ static void an_append_may_begin_before_our_snapshot(void **state)
 static void the_log_on_disk_may_overlap_the_snapshot(void **state)
 {
 	(void)state;
-	next_overlap = 2;
+	next_snapshot_overlap = 2;
 	start_core_from_snapshot(1, 5, 50, "VVV", ROWS({1, NULL}, {1, NULL}, {5, NULL}));
 	assert_int_equal(cons_core_last_index(w.core), 51);
 	assert_int_equal(cons_core_applied_index(w.core), 50);
@@ -121,7 +121,7 @@ static void an_append_from_an_older_leader_is_rejected_at_its_own_index(void **s
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 4, 7, 3, 1, NULL, 0);
-	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 7);
 	assert_string_equal(w.sent[0].address, "m2");
 }
@@ -133,7 +133,7 @@ static void a_follower_with_a_short_log_reports_its_last_index(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}, {4, NULL}, {4, NULL}));
 	receive_append(2, 5, 9, 5, 1, NULL, 0);
-	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 9);
 	assert_int_equal(f.append_result.last_index, 3);
 }
@@ -146,7 +146,7 @@ static void an_append_from_an_older_leader_is_never_rejected_at_index_zero(void 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 4, 0, 0, 0, ROWS({1, "VVV"}));
-	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.term, 5);
 	assert_int_equal(f.append_result.rejected_index, 1);
 	assert_int_equal(f.append_result.last_index, 0);
@@ -163,16 +163,17 @@ static void an_entry_is_acknowledged_after_it_is_on_disk(void **state)
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
-	w.slow = true;
+	w.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}, {5, NULL}));
-	first_write_seq = w.queued;
+	first_write_seq = w.queued_seq;
 	receive_append(3, 6, 1, 1, 1, ROWS({6, NULL}, {6, NULL}));
-	assert_true(w.queued > first_write_seq);
+	assert_true(w.queued_seq > first_write_seq);
 	clear_sent();
-	cons_core_written(w.core, w.now, first_write_seq);
-	assert_false(sent_to(3, CONS_F_APPEND_RESULT, &f) && f.append_result.last_index > 1);
-	disk_done();
-	assert_true(sent_to(3, CONS_F_APPEND_RESULT, &f));
+	cons_core_written(w.core, w.now_ms, first_write_seq);
+	assert_false(find_sent_frame(3, CONS_F_APPEND_RESULT, &f) &&
+		     f.append_result.last_index > 1);
+	complete_disk_writes();
+	assert_true(find_sent_frame(3, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 3);
 }
 
@@ -207,13 +208,13 @@ static void a_refused_pre_vote_carries_our_term(void **state)
 	f.vote.last_index = f.vote.last_term = 1;
 	f.vote.pre_vote = true;
 	receive_frame(2, f);
-	assert_true(sent_to(2, CONS_F_VOTE_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 5);
 	assert_string_equal(w.sent[0].address, "m2");
 	/* A pre-vote for a later term is answered in that term. */
 	receive_frame(2, (struct cons_frame){CONS_F_VOTE, 9, .vote.pre_vote = true});
-	assert_true(sent_to(2, CONS_F_VOTE_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_VOTE_RESULT, &f));
 	assert_false(f.vote_result.granted);
 	assert_int_equal(f.term, 9);
 }
@@ -239,7 +240,7 @@ static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
-	cons_core_receive(w.core, w.now, 2, "m2", (const uint8_t *)"junk", 4);
+	cons_core_receive(w.core, w.now_ms, 2, "m2", (const uint8_t *)"junk", 4);
 	assert_int_equal(cons_core_members(w.core, members, 3), 3);
 	assert_false(members[1].reachable);
 }
@@ -267,17 +268,17 @@ static void one_snapshot_is_installed_at_a_time(void **state)
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
-	w.slow = true;
+	w.slow_disk = true;
 	receive_frame(2, snapshot_frame(5, 50, conf));
-	assert_true(sent_to(2, CONS_F_SNAPSHOT_ACK, NULL));
+	assert_true(find_sent_frame(2, CONS_F_SNAPSHOT_ACK, NULL));
 	clear_sent();
 	receive_frame(2, snapshot_frame(5, 60, conf));
-	assert_false(sent_to(2, CONS_F_SNAPSHOT_ACK, NULL));
-	disk_done();
-	assert_int_equal(w.restored, 50);
+	assert_false(find_sent_frame(2, CONS_F_SNAPSHOT_ACK, NULL));
+	complete_disk_writes();
+	assert_int_equal(w.restored_index, 50);
 	receive_frame(2, snapshot_frame(5, 60, conf));
-	disk_done();
-	assert_int_equal(w.restored, 60);
+	complete_disk_writes();
+	assert_int_equal(w.restored_index, 60);
 }
 
 /* S14: if libraft saw this vote, it would read fields that only a candidate has. */
@@ -299,10 +300,10 @@ static void no_frame_is_sent_to_member_zero(void **state)
 {
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
-	w.slow = true;
+	w.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}));
-	cons_core_peer_lost(w.core, w.now, 2);
-	disk_done();
+	cons_core_peer_lost(w.core, w.now_ms, 2);
+	complete_disk_writes();
 	for (size_t i = 0; i < w.n_sent; i++)
 		assert_int_not_equal(w.sent[i].to, 0);
 }
@@ -314,9 +315,9 @@ static void a_lost_leader_is_replaced_at_once(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	clear_sent();
-	cons_core_peer_lost(w.core, w.now, 2);
+	cons_core_peer_lost(w.core, w.now_ms, 2);
 	advance(20);
-	assert_true(sent_to(3, CONS_F_VOTE, NULL));
+	assert_true(find_sent_frame(3, CONS_F_VOTE, NULL));
 }
 
 /* S16: all entries of a conflicting term are skipped in one round trip, rather than one by one. */
@@ -329,7 +330,7 @@ static void a_conflicting_term_is_skipped_in_one_step(void **state)
 		   ROWS({1, "VVV"}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL}, {4, NULL},
 			{4, NULL}, {4, NULL}));
 	receive_append(2, 6, 8, 5, 1, NULL, 0);
-	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.rejected_index, 8);
 	assert_int_equal(f.append_result.last_index, 1);
 }
@@ -356,19 +357,19 @@ static void members_change_only_when_all_voters_are_up_to_date(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
 	last_index = cons_core_last_index(w.core);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 4, "m4"), 0);
-	advance_with_follower(2, 300);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
+	advance_with_acks(2, 300);
 	assert_int_equal(cons_core_last_index(w.core), last_index);
 	receive_ack(3, last_index);
-	advance_with_follower(2, 50);
+	advance_with_acks(2, 50);
 	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
 }
 
 /* Advances the time while members 2 and 3 answer. */
 static void advance_with_two_followers(uint64_t ms)
 {
-	for (uint64_t end_ms = w.now + ms; w.now < end_ms;) {
-		advance_with_follower(2, 20);
+	for (uint64_t end_ms = w.now_ms + ms; w.now_ms < end_ms;) {
+		advance_with_acks(2, 20);
 		receive_ack(3, cons_core_last_index(w.core));
 	}
 }
@@ -380,16 +381,16 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
 
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVVVV"}));
-	become_leader_with(2, 3);
+	become_leader_with_votes(2, 3);
 	last_index = cons_core_last_index(w.core);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 5), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 5), 0);
 	advance_with_two_followers(100);
 	assert_int_equal(cons_core_applied_index(w.core), last_index + 1);
 	/* A live voter cannot be removed while another voter is dead. */
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_with_two_followers(11000);
 	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 4), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 4), 0);
 	advance_with_two_followers(100);
 	assert_int_equal(cons_core_applied_index(w.core), last_index + 2);
 }
@@ -405,10 +406,10 @@ static void a_configuration_in_mid_batch_does_not_block_the_next_change(void **s
 	become_leader(2);
 	last_index = cons_core_last_index(w.core);
 	receive_ack(3, last_index);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 4), 0);
-	advance_with_follower(2, 100);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 4), 0);
+	advance_with_acks(2, 100);
 	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
-	assert_int_equal(w.changed, 0);
+	assert_int_equal(w.change_status, 0);
 }
 
 static void the_number_of_members_is_bounded(void **state)
@@ -420,13 +421,14 @@ static void the_number_of_members_is_bounded(void **state)
 		strcat(roles, i < 3 ? "V" : "S");
 	start_core(1, 5, ROWS({1, roles}));
 	become_leader(2);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 100, "m"), 0); /* room for one more */
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 100, "m"),
+			 0); /* room for one more */
 	teardown(NULL);
 	strcat(roles, "S");
 	start_core(1, 5, ROWS({1, roles}));
 	become_leader(2);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 100, "m"), SW_EFULL);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 5, "m5"), 0); /* already a member */
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 100, "m"), SW_EFULL);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 5, "m5"), 0); /* already a member */
 }
 
 /* S7: a leader does not write its own removal; it transfers the leadership first. */
@@ -439,9 +441,9 @@ static void a_leader_hands_over_before_it_leaves(void **state)
 	become_leader(2);
 	receive_ack(3, cons_core_last_index(w.core));
 	last_index = cons_core_last_index(w.core);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 1), SW_ENOTLEADER);
-	advance_with_follower(2, 100);
-	assert_true(sent_to(0, CONS_F_TIMEOUT_NOW, NULL));
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 1), SW_ENOTLEADER);
+	advance_with_acks(2, 100);
+	assert_true(find_sent_frame(0, CONS_F_TIMEOUT_NOW, NULL));
 	assert_int_equal(cons_core_last_index(w.core), last_index);
 }
 
@@ -453,15 +455,15 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
 	become_leader(2);
-	advance_with_follower(2, 40);
+	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
-	advance_with_follower(2, 100);
-	assert_int_equal(w.opened, 1);
+	advance_with_acks(2, 100);
+	assert_int_equal(w.snapshots_opened, 1);
 	for (int i = 0; i < 5; i++) {
 		receive_rejection(3, 100, 0);
-		advance_with_follower(2, 100);
+		advance_with_acks(2, 100);
 	}
-	assert_int_equal(w.opened, 1);
+	assert_int_equal(w.snapshots_opened, 1);
 }
 
 /*
@@ -474,10 +476,10 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	(void)state;
 	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
 	become_leader(2);
-	advance_with_follower(2, 40);
+	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
-	advance_with_follower(2, 100);
-	assert_int_equal(w.opened, 1);
+	advance_with_acks(2, 100);
+	assert_int_equal(w.snapshots_opened, 1);
 	f.term = cons_core_term(w.core);
 	f.ack.index = 100;
 	f.ack.received_bytes = 10;
@@ -488,9 +490,9 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	receive_frame(3, f);
 	for (int i = 0; i < 30; i++) {
 		receive_rejection(3, cons_core_last_index(w.core), 0);
-		advance_with_follower(2, 100);
+		advance_with_acks(2, 100);
 	}
-	assert_int_equal(w.opened, 2);
+	assert_int_equal(w.snapshots_opened, 2);
 }
 
 /* S11: a peer is not unreachable just because nothing was sent to it. */
@@ -504,7 +506,7 @@ static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 	for (uint64_t idle_ms = 10; idle_ms < 400; idle_ms += 10) {
 		advance_with_replies(2, idle_ms);
 		propose();
-		assert_true(sent_to(2, CONS_F_APPEND, &f));
+		assert_true(find_sent_frame(2, CONS_F_APPEND, &f));
 		assert_int_equal(f.append.n, 1);
 	}
 }
@@ -521,16 +523,16 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 	start_core(1, 5, ROWS({1, "V"}));
 	advance(50);
 	assert_true(cons_core_is_leader(w.core));
-	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance(50);
 	last_index = cons_core_last_index(w.core);
 	receive_ack(2, last_index);
 	advance(50);
 	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
-	assert_int_equal(w.last_written, last_index);
+	assert_int_equal(w.last_written_index, last_index);
 	receive_ack(2, last_index + 1);
-	assert_int_equal(w.last_written, last_index + 1);
-	assert_int_equal(w.changed, 0);
+	assert_int_equal(w.last_written_index, last_index + 1);
+	assert_int_equal(w.change_status, 0);
 }
 
 /*
@@ -544,17 +546,17 @@ static void a_held_change_is_written_when_the_second_voter_takes_over(void **sta
 	(void)state;
 	start_core(1, 5, ROWS({1, "V"}));
 	advance(50);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance(50);
 	last_index = cons_core_last_index(w.core);
 	term = cons_core_term(w.core);
 	receive_ack(2, last_index);
 	advance(50);
-	assert_int_equal(w.last_written, last_index);
+	assert_int_equal(w.last_written_index, last_index);
 	w.n_written = 0;
 	receive_append(2, term + 1, last_index + 1, term, last_index, ROWS({term + 1, NULL}));
 	assert_int_equal(w.n_written, 2);
-	assert_int_equal(w.last_written, last_index + 2);
+	assert_int_equal(w.last_written_index, last_index + 2);
 }
 
 /* S12 also applies when the number of voters drops from two to one. */
@@ -567,17 +569,17 @@ static void the_remaining_voter_writes_a_removal_before_sending_it(void **state)
 	become_leader(2);
 	last_index = cons_core_last_index(w.core);
 	receive_ack(3, last_index);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 2), 0);
-	w.slow = true;
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 2), 0);
+	w.slow_disk = true;
 	clear_sent();
 	advance(100);
 	assert_int_equal(cons_core_last_index(w.core), last_index + 1);
 	propose();
 	advance(100);
-	assert_false(was_sent(last_index + 1) || was_sent(last_index + 2));
-	disk_done();
+	assert_false(entry_was_sent(last_index + 1) || entry_was_sent(last_index + 2));
+	complete_disk_writes();
 	advance(100);
-	assert_true(was_sent(last_index + 1));
+	assert_true(entry_was_sent(last_index + 1));
 }
 
 /* S13: a delayed or duplicated rejection may date from before the follower caught up. */
@@ -592,12 +594,12 @@ static void a_late_rejection_does_not_stop_replication(void **state)
 	last_index = cons_core_last_index(w.core);
 	receive_ack(3, last_index);
 	/* Member 3 becomes unreachable, so it receives entries only with heartbeats. */
-	advance_with_follower(2, 1000);
+	advance_with_acks(2, 1000);
 	receive_rejection(3, last_index, 1);
 	propose();
 	clear_sent();
-	advance_with_follower(2, 200);
-	assert_true(sent_to(3, CONS_F_APPEND, &f));
+	advance_with_acks(2, 200);
+	assert_true(find_sent_frame(3, CONS_F_APPEND, &f));
 	assert_int_equal(f.append.prev_index, last_index);
 	assert_int_equal(f.append.n, 1);
 }
@@ -610,16 +612,16 @@ static void only_the_conflicting_term_is_skipped(void **state)
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}, {2, NULL}, {2, NULL}, {4, NULL}, {4, NULL}));
 	receive_append(2, 6, 5, 5, 1, NULL, 0);
-	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 3);
 	/* Committed entries are never skipped. */
 	receive_append(2, 6, 2, 2, 2, NULL, 0);
 	receive_append(2, 6, 3, 3, 2, NULL, 0);
-	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 2);
 	receive_append(2, 6, 4, 4, 4, NULL, 0);
 	receive_append(2, 6, 5, 5, 4, NULL, 0);
-	assert_true(sent_to(2, CONS_F_APPEND_RESULT, &f));
+	assert_true(find_sent_frame(2, CONS_F_APPEND_RESULT, &f));
 	assert_int_equal(f.append_result.last_index, 4);
 }
 

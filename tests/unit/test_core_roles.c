@@ -36,7 +36,7 @@ static struct cons_frame last_sent(uint64_t to, enum cons_frame_type type)
 {
 	struct cons_frame f = {0};
 
-	assert_true(sent_to(to, type, &f));
+	assert_true(find_sent_frame(to, type, &f));
 	return f;
 }
 
@@ -44,7 +44,7 @@ static int try_propose(void)
 {
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, "c", 1);
 	uint64_t first_index, term;
-	int rc = cons_core_propose(w.core, w.now, &e, 1, &first_index, &term);
+	int rc = cons_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term);
 
 	cons_entry_unref(e);
 	return rc;
@@ -54,13 +54,13 @@ static void expect_not_leader(int proposal_status)
 {
 	assert_false(cons_core_is_raft_leader(w.core) || cons_core_is_leader(w.core));
 	assert_int_equal(try_propose(), proposal_status);
-	assert_int_equal(cons_core_transfer_leadership(w.core, w.now, 2), SW_ENOTLEADER);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 4, "m4"), SW_ENOTLEADER);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), SW_ENOTLEADER);
 }
 
 static uint64_t ms_until_tick(void)
 {
-	return cons_core_next_tick(w.core) - w.now;
+	return cons_core_next_tick(w.core) - w.now_ms;
 }
 
 /* ---- elections ---- */
@@ -72,7 +72,7 @@ static bool grants_vote(uint64_t candidate, uint64_t term, uint64_t last_index, 
 
 	clear_sent();
 	receive_frame(candidate, f);
-	return sent_to(candidate, CONS_F_VOTE_RESULT, &f) && f.vote_result.granted;
+	return find_sent_frame(candidate, CONS_F_VOTE_RESULT, &f) && f.vote_result.granted;
 }
 
 static void a_vote_requires_an_up_to_date_log_and_is_recorded_for_the_sender(void **state)
@@ -114,23 +114,23 @@ static void a_leader_that_cannot_write_a_new_term_suspends_all_work(void **state
 {
 	(void)state;
 	start_as_leader("VVV");
-	w.slow = true;
+	w.slow_disk = true;
 	propose();
 	w.term_fails = true;
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	clear_sent();
 	expect_not_leader(SW_EUNAVAIL);
 	assert_int_equal(cons_core_term(w.core), 7);
-	disk_done();
-	cons_core_peer_lost(w.core, w.now, 2);
+	complete_disk_writes();
+	cons_core_peer_lost(w.core, w.now_ms, 2);
 	assert_int_equal(ms_until_tick(), 100);
 	advance(1000);
 	assert_int_equal(w.n_sent, 0);
 	assert_int_equal(cons_core_applied_index(w.core), 2);
 	w.term_fails = false;
-	cons_core_tick(w.core, w.now);
+	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.term, 7);
-	assert_int_equal(w.leader, 2);
+	assert_int_equal(w.leader_id, 2);
 	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 3);
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
 	assert_int_equal(cons_core_applied_index(w.core), 3);
@@ -142,11 +142,11 @@ static void entries_wait_for_their_term_to_be_written(void **state)
 	start_as_follower();
 	w.term_fails = true;
 	receive_append(3, 6, 1, 1, 1, ROWS({6, NULL}, {6, "VVVs"}));
-	cons_core_tick(w.core, w.now);
+	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_written, 0);
 	w.term_fails = false;
-	cons_core_tick(w.core, w.now);
-	disk_done();
+	cons_core_tick(w.core, w.now_ms);
+	complete_disk_writes();
 	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last_index, 2);
 }
 
@@ -157,7 +157,7 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	receive_append(2, 5, 1, 1, 1, ROWS({5, "V"}));
 	w.term_fails = true;
 	advance(2000);
-	cons_core_tick(w.core, w.now);
+	cons_core_tick(w.core, w.now_ms);
 	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(cons_core_leader(w.core, NULL), 0);
 	assert_int_equal(cons_core_term(w.core), 5);
@@ -165,8 +165,8 @@ static void a_sole_voter_waits_for_its_new_term_to_be_written(void **state)
 	assert_false(grants_vote(2, 9, 9, 9));
 	assert_int_equal(w.n_sent, 0);
 	w.term_fails = false;
-	cons_core_tick(w.core, w.now);
-	disk_done();
+	cons_core_tick(w.core, w.now_ms);
+	complete_disk_writes();
 	assert_true(w.leading);
 	assert_int_equal(w.term, 6);
 }
@@ -176,20 +176,20 @@ static void a_sole_voter_restarts_only_after_its_writes_are_durable(void **state
 {
 	(void)state;
 	start_core(1, 5, ROWS({1, "VV"}));
-	w.slow = true;
+	w.slow_disk = true;
 	receive_append(2, 5, 1, 1, 1, ROWS({5, "V"}));
 	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {2, 5}});
-	assert_int_equal(w.leader, 2);
+	assert_int_equal(w.leader_id, 2);
 	advance(2000);
 	clear_sent();
 	receive_append(2, 5, 2, 5, 2, ROWS({5, NULL}));
-	cons_core_tick(w.core, w.now);
+	cons_core_tick(w.core, w.now_ms);
 	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(ms_until_tick(), 100);
-	assert_int_equal(w.leader, 0);
+	assert_int_equal(w.leader_id, 0);
 	assert_int_equal(w.term, 5);
 	assert_int_equal(cons_core_last_index(w.core), 2);
-	disk_done();
+	complete_disk_writes();
 	assert_int_equal(w.n_sent, 0);
 	assert_true(w.leading);
 	assert_int_equal(w.term, 6);
@@ -236,18 +236,18 @@ static void a_handover_goes_to_the_named_voter_and_delays_changes(void **state)
 
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(cons_core_transfer_leadership(w.core, w.now, 9), SW_EPRECOND);
-	assert_int_equal(cons_core_transfer_leadership(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 9), SW_EPRECOND);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 3), 0);
 	f = last_sent(3, CONS_F_TIMEOUT_NOW);
 	assert_int_equal(f.term, 6);
 	assert_int_equal(f.timeout_now.last_index, 2);
 	assert_int_equal(f.timeout_now.last_term, 6);
 	assert_int_equal(try_propose(), SW_ENOTLEADER);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 4, "m4"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
 	advance(50);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	receive_append(3, 7, 2, 6, 2, NULL, 0);
-	assert_int_equal(w.changed, SW_ENOTLEADER);
+	assert_int_equal(w.change_status, SW_ENOTLEADER);
 	expect_not_leader(SW_ENOTLEADER);
 	assert_int_equal(w.fatal.code, 0);
 }
@@ -258,18 +258,18 @@ static void the_timers_follow_the_options(void **state)
 	next_options = (struct cons_core_options){.heartbeat_ms = 70, .election_ms = 3000};
 	start_as_follower();
 	assert_in_range(ms_until_tick(), 3000, 6000);
-	w.now += ms_until_tick() - 1;
-	cons_core_tick(w.core, w.now);
+	w.now_ms += ms_until_tick() - 1;
+	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_sent, 0);
 	advance(1);
 	assert_int_equal(w.n_sent, 2);
 	become_leader(2);
 	assert_int_equal(ms_until_tick(), 70);
 	clear_sent();
-	cons_core_tick(w.core, w.now += 69);
+	cons_core_tick(w.core, w.now_ms += 69);
 	assert_int_equal(w.n_sent, 0);
 	advance(1);
-	assert_true(sent_to(2, CONS_F_APPEND, NULL));
+	assert_true(find_sent_frame(2, CONS_F_APPEND, NULL));
 	assert_int_equal(ms_until_tick(), 70);
 }
 
@@ -295,9 +295,9 @@ static void a_standby_never_campaigns(void **state)
 	assert_int_equal(cons_core_leader(w.core, &address), 1);
 	assert_string_equal(address, "m1");
 	clear_sent();
-	cons_core_peer_lost(w.core, w.now, 1);
+	cons_core_peer_lost(w.core, w.now_ms, 1);
 	advance(100);
-	cons_core_tick(w.core, w.now += 5000);
+	cons_core_tick(w.core, w.now_ms += 5000);
 	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
 	assert_int_equal(w.n_sent, 0);
 	assert_int_equal(w.term, 5);
@@ -310,7 +310,7 @@ static void a_standby_is_skipped_in_the_failover_order(void **state)
 	(void)state;
 	start_core(3, 5, ROWS({1, "sVVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	cons_core_peer_lost(w.core, w.now += 50, 2);
+	cons_core_peer_lost(w.core, w.now_ms += 50, 2);
 	assert_int_equal(ms_until_tick(), 5);
 }
 
@@ -321,8 +321,8 @@ static void a_stall_of_twenty_milliseconds_postpones_the_election(void **state)
 		if (late_ms > 19)
 			teardown(NULL);
 		start_as_follower();
-		cons_core_tick(w.core, w.now += ms_until_tick() + late_ms);
-		cons_core_tick(w.core, w.now);
+		cons_core_tick(w.core, w.now_ms += ms_until_tick() + late_ms);
+		cons_core_tick(w.core, w.now_ms);
 		assert_int_equal(w.n_sent, late_ms == 20 ? 0 : 2);
 	}
 	assert_int_equal(ms_until_tick(), 100);
@@ -337,10 +337,10 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	(void)state;
 	start_core(3, 5, ROWS({1, "VVV"}));
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	cons_core_peer_lost(w.core, w.now, 1);
-	assert_int_equal(w.leader, 2);
-	cons_core_peer_lost(w.core, w.now, 2);
-	assert_int_equal(w.leader, 0);
+	cons_core_peer_lost(w.core, w.now_ms, 1);
+	assert_int_equal(w.leader_id, 2);
+	cons_core_peer_lost(w.core, w.now_ms, 2);
+	assert_int_equal(w.leader_id, 0);
 	clear_sent();
 	advance(34);
 	assert_int_equal(w.n_sent, 0);
@@ -350,10 +350,10 @@ static void followers_take_turns_to_replace_a_lost_leader(void **state)
 	assert_int_equal(w.n_sent, 4 * 2);
 	/* The next loss of the leader gets the same number of attempts. */
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
-	cons_core_peer_lost(w.core, w.now, 2);
+	cons_core_peer_lost(w.core, w.now_ms, 2);
 	clear_sent();
 	advance(34);
-	cons_core_tick(w.core, w.now);
+	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(w.n_sent, 0);
 	advance(351);
 	assert_int_equal(w.n_sent, 4 * 2);
@@ -363,21 +363,21 @@ static void a_leader_that_reconnects_is_not_replaced(void **state)
 {
 	(void)state;
 	start_as_follower();
-	cons_core_peer_lost(w.core, w.now, 2);
+	cons_core_peer_lost(w.core, w.now_ms, 2);
 	receive_append(2, 5, 1, 1, 1, NULL, 0);
 	advance(300);
-	assert_false(sent_to(0, CONS_F_VOTE, NULL));
+	assert_false(find_sent_frame(0, CONS_F_VOTE, NULL));
 }
 
 static void a_stalled_follower_postpones_the_election_once(void **state)
 {
 	(void)state;
 	start_as_follower();
-	w.now += 5000;
+	w.now_ms += 5000;
 	advance(99);
 	assert_int_equal(w.n_sent, 0);
 	advance(2);
-	assert_true(sent_to(0, CONS_F_VOTE, NULL));
+	assert_true(find_sent_frame(0, CONS_F_VOTE, NULL));
 }
 
 static void a_leader_steps_down_after_silence_but_not_after_its_own_stall(void **state)
@@ -385,7 +385,7 @@ static void a_leader_steps_down_after_silence_but_not_after_its_own_stall(void *
 	(void)state;
 	start_as_leader("VVV");
 	advance(150);
-	w.now += 5000;
+	w.now_ms += 5000;
 	advance(1);
 	assert_true(w.leading);
 	advance(1000);
@@ -403,7 +403,7 @@ static void leadership_is_announced_once_and_only_after_the_barrier(void **state
 	assert_true(cons_core_is_raft_leader(w.core));
 	assert_false(w.leading);
 	calls_before = w.role_calls;
-	advance_with_follower(2, 200);
+	advance_with_acks(2, 200);
 	assert_true(w.leading);
 	assert_int_equal(w.role_calls, calls_before + 1);
 }
@@ -419,7 +419,7 @@ static void propose_large_entries(void)
 
 	for (size_t i = 0; i < 3; i++)
 		entries[i] = cons_entry_new(0, CONS_COMMAND, data, 400000);
-	assert_int_equal(cons_core_propose(w.core, w.now, entries, 3, &first_index, &term), 0);
+	assert_int_equal(cons_core_propose(w.core, w.now_ms, entries, 3, &first_index, &term), 0);
 	for (size_t i = 0; i < 3; i++)
 		cons_entry_unref(entries[i]);
 }
@@ -486,36 +486,36 @@ static void an_entry_of_maximum_size_is_logged_without_copying_and_sent(void **s
 
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(cons_core_propose(w.core, w.now, &e, 1, &first_index, &term), 0);
+	assert_int_equal(cons_core_propose(w.core, w.now_ms, &e, 1, &first_index, &term), 0);
 	assert_ptr_equal(cons_core_entry(w.core, first_index), e);
 	cons_entry_unref(e);
-	assert_true(was_sent(first_index));
+	assert_true(entry_was_sent(first_index));
 }
 
 static void only_durable_entries_are_acknowledged(void **state)
 {
 	(void)state;
 	start_as_follower();
-	w.slow = true;
+	w.slow_disk = true;
 	for (uint64_t prev = 1; prev <= 3; prev++)
 		receive_append(2, 5, prev, prev > 1 ? 5 : 1, 1, ROWS({5, NULL}));
 	clear_sent();
-	cons_core_written(w.core, w.now, w.queued - 1);
+	cons_core_written(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 1);
 	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 3);
-	disk_done();
+	complete_disk_writes();
 	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 4);
 	/*
 	 * An entry that replaces another is acknowledged, although its index was already written.
 	 */
 	receive_append(3, 6, 3, 5, 1, ROWS({6, NULL}));
 	clear_sent();
-	disk_done();
+	complete_disk_writes();
 	assert_int_equal(last_sent(3, CONS_F_APPEND_RESULT).append_result.last_index, 4);
 	receive_append(3, 6, 4, 6, 1, ROWS({6, NULL}));
 	receive_append(2, 7, 4, 6, 1, ROWS({7, NULL}));
 	clear_sent();
-	cons_core_written(w.core, w.now, w.queued - 1);
+	cons_core_written(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
 }
 
@@ -525,7 +525,7 @@ static void the_commands_of_a_frame_are_written_together(void **state)
 	start_as_follower();
 	receive_append(2, 5, 1, 1, 1, ROWS({5, NULL}, {5, NULL}, {5, NULL}));
 	assert_int_equal(w.n_written, 3);
-	assert_int_equal(w.queued, 1);
+	assert_int_equal(w.queued_seq, 1);
 }
 
 static void committed_entries_that_are_sent_again_are_skipped(void **state)
@@ -554,15 +554,15 @@ static void a_member_that_has_stopped_does_nothing(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
-	w.slow = true;
+	w.slow_disk = true;
 	propose();
 	receive_ack(2, 3);
-	cons_core_membership_revoked(w.core, w.now);
+	cons_core_membership_revoked(w.core, w.now_ms);
 	clear_sent();
 	expect_not_leader(SW_ENOTLEADER);
-	disk_done();
+	complete_disk_writes();
 	receive_append(2, 7, 3, 6, 3, NULL, 0);
-	cons_core_tick(w.core, w.now += 100);
+	cons_core_tick(w.core, w.now_ms += 100);
 	assert_int_equal(cons_core_next_tick(w.core), UINT64_MAX);
 	assert_int_equal(w.n_sent, 0);
 	assert_int_equal(cons_core_commit_index(w.core), 2);
@@ -580,7 +580,7 @@ static void the_rest_of_a_batch_is_not_sent_after_a_frame_was_refused(void **sta
 static void frames_from_impossible_senders_are_ignored(void **state)
 {
 	uint8_t conf[CONF_MAX];
-	uint32_t conf_len = (uint32_t)put_conf("VVV", conf);
+	uint32_t conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 
 	(void)state;
 	start_as_leader("VVV");
@@ -611,21 +611,21 @@ static void the_log_is_compacted_once_a_snapshot_is_durable(void **state)
 	start_as_leader("VVV");
 	propose();
 	receive_ack(2, 3);
-	assert_int_equal(w.taken, 0);
+	assert_int_equal(w.taken_index, 0);
 	propose();
 	receive_ack(2, 4);
-	assert_int_equal(w.taken, 4);
+	assert_int_equal(w.taken_index, 4);
 	assert_int_equal(w.taken_term, 6);
-	w.taken = 0;
-	cons_core_snapshot_taken(w.core, w.now, false, 0);
-	assert_int_equal(w.discarded, 4);
+	w.taken_index = 0;
+	cons_core_snapshot_taken(w.core, w.now_ms, false, 0);
+	assert_int_equal(w.discarded_index, 4);
 	assert_int_equal(w.keep_from, 0);
-	assert_int_equal(w.taken, 4);
-	cons_core_snapshot_taken(w.core, w.now, true, 1);
+	assert_int_equal(w.taken_index, 4);
+	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.keep_from, 3);
-	assert_int_equal(w.retired, 0);
-	disk_done();
-	assert_int_equal(w.retired, 4);
+	assert_int_equal(w.retired_index, 0);
+	complete_disk_writes();
+	assert_int_equal(w.retired_index, 4);
 	assert_null(cons_core_entry(w.core, 2));
 	assert_non_null(cons_core_entry(w.core, 3));
 }
@@ -653,26 +653,26 @@ static void size_limits_trigger_snapshots_and_bound_the_kept_entries(void **stat
 	(void)state;
 	start_follower_with_snapshot(
 		(struct cons_core_options){.snapshot_bytes = 3, .snapshot_keep_bytes = 2}, 4);
-	assert_int_equal(w.taken, 13);
-	cons_core_snapshot_taken(w.core, w.now, true, 1);
+	assert_int_equal(w.taken_index, 13);
+	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
 	assert_int_equal(w.keep_from, 12);
 	commit_entry();
-	assert_int_equal(w.taken, 13);
+	assert_int_equal(w.taken_index, 13);
 	commit_entry();
-	assert_int_equal(w.taken, 16);
+	assert_int_equal(w.taken_index, 16);
 }
 
 static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void **state)
 {
 	(void)state;
 	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 2}, 2);
-	cons_core_snapshot_taken(w.core, w.now, true, 3);
+	cons_core_snapshot_taken(w.core, w.now_ms, true, 3);
 	assert_int_equal(w.keep_from, 11);
 	commit_entry();
 	commit_entry();
-	assert_int_equal(w.taken, 12);
+	assert_int_equal(w.taken_index, 12);
 	commit_entry();
-	assert_int_equal(w.taken, 15);
+	assert_int_equal(w.taken_index, 15);
 }
 
 static void a_leader_sends_its_newest_snapshot_for_compacted_entries(void **state)
@@ -682,14 +682,14 @@ static void a_leader_sends_its_newest_snapshot_for_compacted_entries(void **stat
 	(void)state;
 	start_follower_with_snapshot(
 		(struct cons_core_options){.snapshot_entries = 4, .snapshot_keep_entries = 2}, 4);
-	cons_core_snapshot_taken(w.core, w.now, true, 1);
-	disk_done();
+	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	complete_disk_writes();
 	become_leader(2);
 	receive_rejection(3, 14, 13);
-	advance_with_follower(2, 100);
-	assert_int_equal(w.opened, 0);
+	advance_with_acks(2, 100);
+	assert_int_equal(w.snapshots_opened, 0);
 	receive_rejection(3, 13, 10);
-	advance_with_follower(2, 100);
+	advance_with_acks(2, 100);
 	f = last_sent(3, CONS_F_SNAPSHOT);
 	assert_int_equal(f.snapshot.index, 14);
 	assert_int_equal(f.snapshot.last_term, 5);
@@ -704,7 +704,7 @@ static void a_leader_sends_its_newest_snapshot_for_compacted_entries(void **stat
 static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes)
 {
 	uint8_t conf[CONF_MAX];
-	uint32_t conf_len = (uint32_t)put_conf("VVVs", conf);
+	uint32_t conf_len = (uint32_t)encode_raft_conf("VVVs", conf);
 
 	clear_sent();
 	receive_frame(2, (struct cons_frame){CONS_F_SNAPSHOT, 5,
@@ -729,8 +729,8 @@ static void chunks_are_assembled_in_order_and_only_from_one_snapshot(void **stat
 	assert_int_equal(receive_chunk(50, 0, "ab"), 2);
 	assert_int_equal(receive_chunk(50, 0, "ab"), 2);
 	assert_int_equal(receive_chunk(50, 2, "cd"), 4);
-	assert_string_equal(w.state, "abcd");
-	assert_int_equal(w.retired, 50);
+	assert_string_equal(w.restored_state, "abcd");
+	assert_int_equal(w.retired_index, 50);
 	assert_int_equal(w.member_calls, 2);
 	assert_int_equal(cons_core_applied_index(w.core), 50);
 	assert_int_equal(cons_core_commit_index(w.core), 50);
@@ -746,9 +746,9 @@ static void a_superseded_snapshot_is_discarded(void **state)
 	start_as_follower();
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	cons_core_snapshot_taken(w.core, w.now, true, 1);
-	disk_done();
-	assert_int_equal(w.discarded, 1);
+	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	complete_disk_writes();
+	assert_int_equal(w.discarded_index, 1);
 	assert_int_equal(cons_core_snapshot_index(w.core), 50);
 }
 
@@ -774,7 +774,7 @@ static void a_snapshot_of_entries_that_we_have_is_not_installed(void **state)
 	start_core_from_snapshot(1, 5, 49, "VVV", ROWS({4, NULL}));
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	assert_int_equal(w.restored, 0);
+	assert_int_equal(w.restored_index, 0);
 	assert_int_equal(receive_chunk(50, 2, "cd"), 0);
 }
 
@@ -782,21 +782,21 @@ static void nothing_is_applied_or_compacted_while_installing_a_snapshot(void **s
 {
 	(void)state;
 	start_follower_with_snapshot((struct cons_core_options){.snapshot_bytes = 2}, 2);
-	w.slow = true;
+	w.slow_disk = true;
 	receive_append(2, 5, 12, 5, 12, ROWS({5, NULL}));
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
 	clear_sent();
-	w.taken = 0;
-	cons_core_snapshot_taken(w.core, w.now, true, 1);
-	assert_int_equal(w.discarded, 12);
-	cons_core_written(w.core, w.now, w.queued - 1);
+	w.taken_index = 0;
+	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	assert_int_equal(w.discarded_index, 12);
+	cons_core_written(w.core, w.now_ms, w.queued_seq - 1);
 	assert_int_equal(w.n_sent, 0);
-	disk_done();
+	complete_disk_writes();
 	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 50);
 	commit_entry();
-	disk_done();
-	assert_int_equal(w.taken, 0);
+	complete_disk_writes();
+	assert_int_equal(w.taken_index, 0);
 }
 
 static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **state)
@@ -812,14 +812,14 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 					    .n = 2}};
 
 	(void)state;
-	f.snapshot.conf_len = (uint32_t)put_conf("VVV", conf);
+	f.snapshot.conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 	start_follower_with_snapshot((struct cons_core_options){.snapshot_entries = 1}, 1);
-	w.slow = true;
-	w.taken = 0;
-	cons_core_snapshot_taken(w.core, w.now, true, 0);
-	assert_int_equal(w.taken, 0);
+	w.slow_disk = true;
+	w.taken_index = 0;
+	cons_core_snapshot_taken(w.core, w.now_ms, true, 0);
+	assert_int_equal(w.taken_index, 0);
 	receive_frame(2, f);
-	assert_false(sent_to(2, CONS_F_SNAPSHOT_ACK, NULL));
+	assert_false(find_sent_frame(2, CONS_F_SNAPSHOT_ACK, NULL));
 }
 
 static void a_snapshot_with_another_sender_term_or_size_starts_afresh(void **state)
@@ -828,7 +828,7 @@ static void a_snapshot_with_another_sender_term_or_size_starts_afresh(void **sta
 		uint64_t from, term, total;
 	} rows[] = {{3, 5, 4}, {2, 6, 4}, {2, 5, 6}};
 	uint8_t conf[CONF_MAX];
-	uint32_t conf_len = (uint32_t)put_conf("VVV", conf);
+	uint32_t conf_len = (uint32_t)encode_raft_conf("VVV", conf);
 
 	(void)state;
 	start_as_follower();
@@ -859,12 +859,12 @@ static void a_snapshot_waits_for_its_term_to_be_written(void **state)
 	w.term_fails = true;
 	receive_chunk(50, 0, "ab");
 	receive_chunk(50, 2, "cd");
-	assert_int_equal(w.restored, 0);
+	assert_int_equal(w.restored_index, 0);
 	w.term_fails = false;
-	cons_core_tick(w.core, w.now);
-	disk_done();
-	assert_string_equal(w.state, "abcd");
-	assert_int_equal(w.leader, 2);
+	cons_core_tick(w.core, w.now_ms);
+	complete_disk_writes();
+	assert_string_equal(w.restored_state, "abcd");
+	assert_int_equal(w.leader_id, 2);
 	receive_chunk(40, 0, "ab");
 	assert_int_equal(last_sent(2, CONS_F_SNAPSHOT_ACK).ack.index, 40);
 }
@@ -890,10 +890,10 @@ static void begin_snapshot_transfer(void)
 	next_options = (struct cons_core_options){.chunk_bytes = 4, .install_timeout_ms = 3000};
 	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
 	become_leader(2);
-	advance_with_follower(2, 40);
+	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
-	advance_with_follower(2, 100);
-	assert_int_equal(w.opened, 1);
+	advance_with_acks(2, 100);
+	assert_int_equal(w.snapshots_opened, 1);
 }
 
 /* Member 3 acknowledges part of a snapshot. Returns whether the core sends a chunk in reply. */
@@ -902,7 +902,7 @@ static bool ack_triggers_chunk(uint64_t term, uint64_t index, uint64_t received_
 	clear_sent();
 	receive_frame(
 		3, (struct cons_frame){CONS_F_SNAPSHOT_ACK, term, .ack = {index, received_bytes}});
-	return sent_to(3, CONS_F_SNAPSHOT, NULL);
+	return find_sent_frame(3, CONS_F_SNAPSHOT, NULL);
 }
 
 static void each_chunk_is_repeated_until_it_is_acknowledged(void **state)
@@ -914,13 +914,13 @@ static void each_chunk_is_repeated_until_it_is_acknowledged(void **state)
 	assert_true(ack_triggers_chunk(6, 100, 4));
 	assert_false(ack_triggers_chunk(6, 100, 4));
 	assert_false(ack_triggers_chunk(6, 100, 0));
-	advance_with_follower(2, 400);
+	advance_with_acks(2, 400);
 	assert_memory_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.p, "4567", 4);
 	assert_true(ack_triggers_chunk(6, 100, 8));
 	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.n, 2);
 	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.total, 10);
 	assert_false(ack_triggers_chunk(6, 100, 10));
-	assert_int_equal(w.closed, 1);
+	assert_int_equal(w.snapshots_closed, 1);
 }
 
 static void a_chunk_is_repeated_on_time_and_a_restarted_receiver_starts_over(void **state)
@@ -933,12 +933,12 @@ static void a_chunk_is_repeated_on_time_and_a_restarted_receiver_starts_over(voi
 	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.offset, 4);
 	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.n, 4);
 	clear_sent();
-	advance_with_follower(2, 380);
+	advance_with_acks(2, 380);
 	advance(19);
-	assert_false(sent_to(3, CONS_F_SNAPSHOT, NULL));
+	assert_false(find_sent_frame(3, CONS_F_SNAPSHOT, NULL));
 	assert_int_equal(ms_until_tick(), 1);
 	assert_false(ack_triggers_chunk(6, 100, 0));
-	w.now++;
+	w.now_ms++;
 	assert_true(ack_triggers_chunk(6, 100, 0));
 	w.read_fails = true;
 	assert_false(ack_triggers_chunk(6, 100, 4));
@@ -950,7 +950,7 @@ static void a_chunk_is_repeated_on_time_and_a_restarted_receiver_starts_over(voi
 static void reject_heartbeat(void)
 {
 	receive_rejection(3, cons_core_last_index(w.core), 0);
-	advance_with_follower(2, 100);
+	advance_with_acks(2, 100);
 }
 
 static void a_delivered_snapshot_is_not_repeated_while_its_result_is_awaited(void **state)
@@ -960,15 +960,15 @@ static void a_delivered_snapshot_is_not_repeated_while_its_result_is_awaited(voi
 	ack_triggers_chunk(6, 100, 10);
 	for (int i = 0; i < 20; i++)
 		reject_heartbeat();
-	assert_int_equal(w.opened, 1);
+	assert_int_equal(w.snapshots_opened, 1);
 	w.open_fails = true;
 	clear_sent();
 	reject_heartbeat();
-	assert_int_equal(w.opened, 2);
-	assert_false(sent_to(3, CONS_F_SNAPSHOT, NULL));
+	assert_int_equal(w.snapshots_opened, 2);
+	assert_false(find_sent_frame(3, CONS_F_SNAPSHOT, NULL));
 	w.open_fails = false;
 	reject_heartbeat();
-	assert_true(sent_to(3, CONS_F_SNAPSHOT, NULL));
+	assert_true(find_sent_frame(3, CONS_F_SNAPSHOT, NULL));
 }
 
 static void two_members_receive_a_snapshot_at_the_same_time(void **state)
@@ -977,15 +977,16 @@ static void two_members_receive_a_snapshot_at_the_same_time(void **state)
 	next_options.chunk_bytes = 4;
 	start_core_from_snapshot(1, 5, 100, "VVVs", ROWS({5, NULL}));
 	become_leader(2);
-	advance_with_follower(2, 40);
+	advance_with_acks(2, 40);
 	receive_rejection(3, 101, 0);
 	receive_rejection(4, 101, 0);
-	advance_with_follower(2, 100);
-	assert_int_equal(w.opened, 2);
-	assert_true(sent_to(3, CONS_F_SNAPSHOT, NULL) && sent_to(4, CONS_F_SNAPSHOT, NULL));
+	advance_with_acks(2, 100);
+	assert_int_equal(w.snapshots_opened, 2);
+	assert_true(find_sent_frame(3, CONS_F_SNAPSHOT, NULL) &&
+		    find_sent_frame(4, CONS_F_SNAPSHOT, NULL));
 	assert_true(ack_triggers_chunk(6, 100, 4));
-	assert_false(sent_to(4, CONS_F_SNAPSHOT, NULL));
-	advance_with_follower(2, 400);
+	assert_false(find_sent_frame(4, CONS_F_SNAPSHOT, NULL));
+	advance_with_acks(2, 400);
 	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.offset, 4);
 	assert_int_equal(last_sent(4, CONS_F_SNAPSHOT).snapshot.offset, 0);
 }
@@ -994,10 +995,10 @@ static void a_transfer_ends_when_its_receiver_is_removed(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
-	advance_with_follower(2, 1200);
-	assert_int_equal(w.changed, 0);
-	assert_int_equal(w.closed, 1);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	advance_with_acks(2, 1200);
+	assert_int_equal(w.change_status, 0);
+	assert_int_equal(w.snapshots_closed, 1);
 }
 
 static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
@@ -1008,12 +1009,12 @@ static void a_newer_snapshot_ends_the_transfer_of_the_old_one(void **state)
 	start_core_from_snapshot(1, 5, 100, "VVV", ROWS({5, NULL}));
 	become_leader(2);
 	receive_rejection(3, 101, 0);
-	advance_with_follower(2, 100);
-	cons_core_snapshot_taken(w.core, w.now, true, 1);
-	disk_done();
+	advance_with_acks(2, 100);
+	cons_core_snapshot_taken(w.core, w.now_ms, true, 1);
+	complete_disk_writes();
 	assert_false(ack_triggers_chunk(6, 100, 4));
-	advance_with_follower(2, 100);
-	assert_int_equal(w.closed, 1);
+	advance_with_acks(2, 100);
+	assert_int_equal(w.snapshots_closed, 1);
 	reject_heartbeat();
 	assert_int_equal(last_sent(3, CONS_F_SNAPSHOT).snapshot.index, 102);
 }
@@ -1022,10 +1023,10 @@ static void a_transfer_ends_at_its_deadline(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
-	advance_with_follower(2, 2800);
-	assert_int_equal(w.closed, 0);
-	advance_with_follower(2, 300);
-	assert_int_equal(w.closed, 1);
+	advance_with_acks(2, 2800);
+	assert_int_equal(w.snapshots_closed, 0);
+	advance_with_acks(2, 300);
+	assert_int_equal(w.snapshots_closed, 1);
 }
 
 static void a_transfer_ends_when_leadership_is_lost(void **state)
@@ -1033,7 +1034,7 @@ static void a_transfer_ends_when_leadership_is_lost(void **state)
 	(void)state;
 	begin_snapshot_transfer();
 	receive_append(2, 7, 102, 6, 102, NULL, 0);
-	assert_int_equal(w.closed, 1);
+	assert_int_equal(w.snapshots_closed, 1);
 }
 
 /* ---- members ---- */
@@ -1073,17 +1074,17 @@ static void invalid_and_redundant_changes_are_answered_without_an_entry(void **s
 	(void)state;
 	start_as_leader("VVV");
 	memset(long_address, 'a', CONS_ADDRESS_MAX + 1);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 0, "m"), SW_EINVAL);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 4, ""), SW_EINVAL);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 4, long_address), SW_EINVAL);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 4, long_address + 1), SW_EPRECOND);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), SW_EPRECOND);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 0, "m"), SW_EINVAL);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, ""), SW_EINVAL);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, long_address), SW_EINVAL);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, long_address + 1), SW_EPRECOND);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), SW_EPRECOND);
 	advance(1);
-	assert_int_equal(w.changed, 0);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 9), 0);
+	assert_int_equal(w.change_status, 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 9), 0);
 	advance(1);
-	assert_int_equal(w.changed, SW_ENOTFOUND);
+	assert_int_equal(w.change_status, SW_ENOTFOUND);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 }
 
@@ -1095,9 +1096,9 @@ static void the_thresholds_for_reachable_and_caught_up_are_exact(void **state)
 		propose();
 	assert_true(get_member(3).caught_up);
 	advance_with_replies(2, 799);
-	cons_core_tick(w.core, w.now);
+	cons_core_tick(w.core, w.now_ms);
 	assert_true(get_member(3).reachable);
-	cons_core_tick(w.core, ++w.now);
+	cons_core_tick(w.core, ++w.now_ms);
 	assert_false(get_member(3).reachable);
 	receive_ack(3, 2);
 	assert_true(get_member(2).reachable && get_member(3).reachable);
@@ -1113,7 +1114,7 @@ static void the_member_list_is_the_applied_one_unless_there_is_no_leader(void **
 	assert_int_equal(cons_core_members(w.core, members, 4), 3);
 	assert_true(members[0].caught_up);
 	assert_false(members[1].caught_up);
-	cons_core_peer_lost(w.core, w.now, 2);
+	cons_core_peer_lost(w.core, w.now_ms, 2);
 	assert_string_equal(get_member(4).address, "m4");
 }
 
@@ -1122,14 +1123,14 @@ static void a_blocked_removal_is_polled_and_times_out_after_ten_seconds(void **s
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
-	assert_int_equal(cons_core_remove_member(w.core, ++w.now, 2), 0);
+	assert_int_equal(cons_core_remove_member(w.core, ++w.now_ms, 2), 0);
 	assert_int_equal(ms_until_tick(), 0);
-	cons_core_tick(w.core, w.now);
+	cons_core_tick(w.core, w.now_ms);
 	assert_int_equal(ms_until_tick(), 20);
 	advance_with_replies(2, 9999);
-	assert_int_equal(w.changed, -1);
+	assert_int_equal(w.change_status, -1);
 	advance(1);
-	assert_int_equal(w.changed, SW_ETIMEOUT);
+	assert_int_equal(w.change_status, SW_ETIMEOUT);
 }
 
 static void a_change_that_is_not_durable_by_its_deadline_has_an_unknown_outcome(void **state)
@@ -1139,17 +1140,17 @@ static void a_change_that_is_not_durable_by_its_deadline_has_an_unknown_outcome(
 		if (adding)
 			teardown(NULL);
 		start_as_leader("VVs");
-		w.slow = true;
-		assert_int_equal(adding ? cons_core_add_member(w.core, w.now, 3, "m3")
-					: cons_core_remove_member(w.core, w.now, 3),
+		w.slow_disk = true;
+		assert_int_equal(adding ? cons_core_add_member(w.core, w.now_ms, 3, "m3")
+					: cons_core_remove_member(w.core, w.now_ms, 3),
 				 0);
-		for (int i = 0; i < 601 && w.changed == -1; i++) {
+		for (int i = 0; i < 601 && w.change_status == -1; i++) {
 			advance(100);
 			receive_ack(2, 2);
 			clear_sent();
 		}
 		assert_true(w.leading);
-		assert_int_equal(w.changed, SW_EUNKNOWN);
+		assert_int_equal(w.change_status, SW_EUNKNOWN);
 	}
 }
 
@@ -1160,26 +1161,26 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	become_leader(2);
 	receive_ack(4, 2);
 	receive_ack(3, 1);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 4, "m4"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 4, "m4"), 0);
 	advance(10);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 5), SW_EPRECOND);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 5), SW_EPRECOND);
 	advance(50);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 4), SW_EPRECOND);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 4), SW_EPRECOND);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	receive_ack(3, 2);
 	advance(20);
 	receive_ack(2, 3);
 	receive_ack(3, 3);
-	assert_int_equal(w.changed, 0);
+	assert_int_equal(w.change_status, 0);
 	assert_true(get_member(4).voter);
 	/* The next change waits until every voter has received the promotion. */
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance(40);
 	assert_int_equal(cons_core_last_index(w.core), 3);
 	receive_ack(4, 3);
 	advance(20);
-	assert_true(was_sent(4));
-	assert_int_equal(w.last_written, 4);
+	assert_true(entry_was_sent(4));
+	assert_int_equal(w.last_written_index, 4);
 }
 
 static void a_change_waits_for_the_barrier(void **state)
@@ -1188,17 +1189,17 @@ static void a_change_waits_for_the_barrier(void **state)
 	start_as_follower();
 	receive_frame(2, (struct cons_frame){CONS_F_TIMEOUT_NOW, 5, .timeout_now = {1, 1}});
 	receive_frame(2, (struct cons_frame){CONS_F_VOTE_RESULT, 6, .vote_result.granted = true});
-	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "moved"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "moved"), 0);
 	advance(50);
 	assert_int_equal(cons_core_last_index(w.core), 2);
 	assert_false(grants_vote(4, 9, 1, 1));
-	assert_false(sent_to(4, CONS_F_GONE, NULL));
+	assert_false(find_sent_frame(4, CONS_F_GONE, NULL));
 	receive_ack(2, 2);
 	advance(20);
 	assert_int_equal(cons_core_last_index(w.core), 3);
 	/* An uncommitted configuration does not justify a removal notice either. */
 	assert_false(grants_vote(4, 9, 1, 1));
-	assert_false(sent_to(4, CONS_F_GONE, NULL));
+	assert_false(find_sent_frame(4, CONS_F_GONE, NULL));
 }
 
 static void a_change_ends_only_when_its_own_entry_is_applied(void **state)
@@ -1206,12 +1207,12 @@ static void a_change_ends_only_when_its_own_entry_is_applied(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	propose();
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance(1);
 	receive_ack(2, 3);
-	assert_int_equal(w.changed, -1);
+	assert_int_equal(w.change_status, -1);
 	receive_ack(2, 4);
-	assert_int_equal(w.changed, 0);
+	assert_int_equal(w.change_status, 0);
 }
 
 static void a_live_voter_that_lags_does_not_block_its_own_removal(void **state)
@@ -1220,32 +1221,32 @@ static void a_live_voter_that_lags_does_not_block_its_own_removal(void **state)
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
 	receive_ack(3, 1);
-	w.slow = true;
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
+	w.slow_disk = true;
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance(1);
-	assert_true(was_sent(3));
+	assert_true(entry_was_sent(3));
 }
 
 static void an_added_standby_is_promoted_without_delay(void **state)
 {
 	(void)state;
 	start_as_leader("VV");
-	assert_int_equal(cons_core_add_member(w.core, w.now, 3, "m3"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
 	advance(1);
 	receive_ack(3, 3);
 	receive_ack(2, 3);
 	advance(1);
-	assert_int_equal(w.last_written, 4);
+	assert_int_equal(w.last_written_index, 4);
 }
 
 static void a_new_address_in_a_group_of_two_is_written_at_once(void **state)
 {
 	(void)state;
 	start_as_leader("VV");
-	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "moved"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "moved"), 0);
 	advance(1);
-	assert_int_equal(w.last_written, 3);
-	assert_true(was_sent(3));
+	assert_int_equal(w.last_written_index, 3);
+	assert_true(entry_was_sent(3));
 }
 
 /*
@@ -1256,10 +1257,10 @@ static void begin_promotion(void)
 {
 	start_core(1, 5, ROWS({1, "Vs"}));
 	receive_ack(2, 2);
-	assert_int_equal(cons_core_add_member(w.core, w.now += 7, 2, "m2"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms += 7, 2, "m2"), 0);
 	advance(21);
 	assert_int_equal(cons_core_last_index(w.core), 3);
-	assert_int_equal(w.last_written, 2);
+	assert_int_equal(w.last_written_index, 2);
 }
 
 static void a_held_promotion_is_abandoned_after_two_seconds(void **state)
@@ -1267,11 +1268,11 @@ static void a_held_promotion_is_abandoned_after_two_seconds(void **state)
 	(void)state;
 	next_options.election_ms = 5000;
 	begin_promotion();
-	assert_int_equal(cons_core_transfer_leadership(w.core, w.now, 2), SW_ENOTLEADER);
+	assert_int_equal(cons_core_transfer_leadership(w.core, w.now_ms, 2), SW_ENOTLEADER);
 	advance(1999);
-	assert_int_equal(w.changed, -1);
+	assert_int_equal(w.change_status, -1);
 	advance(1);
-	assert_int_equal(w.changed, SW_EUNKNOWN);
+	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_int_equal(w.term, 7);
 	assert_true(w.leading);
 }
@@ -1281,7 +1282,7 @@ static void a_held_promotion_is_abandoned_when_leadership_is_lost(void **state)
 	(void)state;
 	begin_promotion();
 	receive_frame(2, (struct cons_frame){CONS_F_APPEND_RESULT, 8, .append_result = {3, 2}});
-	assert_int_equal(w.changed, SW_EUNKNOWN);
+	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_int_equal(w.term, 9);
 	assert_true(w.leading);
 }
@@ -1291,27 +1292,27 @@ static void a_held_promotion_can_be_replaced_by_the_next_leader(void **state)
 	(void)state;
 	begin_promotion();
 	receive_append(2, 7, 2, 6, 2, ROWS({7, NULL}));
-	assert_int_equal(w.last_written, 3);
+	assert_int_equal(w.last_written_index, 3);
 	assert_int_equal(cons_core_last_term(w.core), 7);
-	assert_int_equal(w.leader, 2);
+	assert_int_equal(w.leader_id, 2);
 }
 
 static void a_standby_that_never_catches_up_is_not_promoted_and_can_be_removed(void **state)
 {
 	(void)state;
 	start_as_leader("VV");
-	assert_int_equal(cons_core_add_member(w.core, w.now, 3, "m3"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
 	advance_with_replies(2, 59999);
-	assert_int_equal(w.changed, -1);
+	assert_int_equal(w.change_status, -1);
 	advance_with_replies(2, 101);
-	assert_int_equal(w.changed, SW_ETIMEOUT);
+	assert_int_equal(w.change_status, SW_ETIMEOUT);
 	assert_false(get_member(3).voter);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 3, "m3"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 3, "m3"), 0);
 	advance_with_replies(2, 100);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
-	assert_int_equal(w.changed, SW_ECANCELED);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
+	assert_int_equal(w.change_status, SW_ECANCELED);
 	advance_with_replies(2, 200);
-	assert_int_equal(w.changed, 0);
+	assert_int_equal(w.change_status, 0);
 }
 
 static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address(void **state)
@@ -1319,11 +1320,11 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	(void)state;
 	start_core(1, 5, ROWS({1, "VVV"}));
 	become_leader(2);
-	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m3"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m3"), 0);
 	advance_with_replies(2, 200);
 	assert_string_equal(get_member(3).address, "moved-3.invalid:1");
 	assert_string_equal(get_member(1).address, "m1");
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance_with_replies(2, 200);
 	assert_int_equal(cons_core_members_index(w.core), 4);
 }
@@ -1332,10 +1333,10 @@ static void a_submitted_change_has_an_unknown_outcome_when_leadership_is_lost(vo
 {
 	(void)state;
 	start_as_leader("VVV");
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), 0);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), 0);
 	advance(1500);
-	assert_int_equal(w.changed, SW_EUNKNOWN);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 3), SW_ENOTLEADER);
+	assert_int_equal(w.change_status, SW_EUNKNOWN);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), SW_ENOTLEADER);
 }
 
 static void a_sole_voter_leads_again_if_the_second_disappears_during_its_promotion(void **state)
@@ -1343,11 +1344,11 @@ static void a_sole_voter_leads_again_if_the_second_disappears_during_its_promoti
 	(void)state;
 	start_core(1, 5, ROWS({1, "Vs"}));
 	advance(50);
-	assert_int_equal(cons_core_remove_member(w.core, w.now, 1), SW_EPRECOND);
+	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 1), SW_EPRECOND);
 	receive_ack(2, cons_core_last_index(w.core));
-	assert_int_equal(cons_core_add_member(w.core, w.now, 2, "m2"), 0);
+	assert_int_equal(cons_core_add_member(w.core, w.now_ms, 2, "m2"), 0);
 	advance(3000);
-	assert_int_equal(w.changed, SW_EUNKNOWN);
+	assert_int_equal(w.change_status, SW_EUNKNOWN);
 	assert_true(w.leading);
 	assert_false(get_member(2).voter);
 }
@@ -1357,7 +1358,7 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
 	(void)state;
 	start_as_leader("VVV");
 	assert_false(grants_vote(3, 6, 1, 1));
-	assert_false(sent_to(3, CONS_F_GONE, NULL));
+	assert_false(find_sent_frame(3, CONS_F_GONE, NULL));
 	receive_ack(4, 1);
 	assert_int_equal(w.n_sent, 1);
 	clear_sent();
@@ -1380,7 +1381,7 @@ static void an_excluded_member_checks_for_its_removal_once_per_timeout(void **st
 	assert_int_equal(f.vote.last_index, 2);
 	assert_int_equal(f.vote.last_term, 4);
 	clear_sent();
-	cons_core_tick(w.core, w.now += 399);
+	cons_core_tick(w.core, w.now_ms += 399);
 	assert_int_equal(w.n_sent, 0);
 	advance(1);
 	assert_int_equal(w.n_sent, 2);

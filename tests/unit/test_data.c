@@ -8,7 +8,7 @@
 
 static void add_node(struct world *w, uint64_t id, const char *hostname)
 {
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__Node *n = sw_new(Pb__Node);
 
 	pb__node__init(n);
@@ -47,7 +47,7 @@ static Pb__ServiceSpec *database_spec(const char *constraint)
 /* Places a task for the service's only slot on the node. */
 static void place_task(struct world *w, uint64_t service_id, uint64_t task_id, uint64_t node_id)
 {
-	struct store_tx *tx = store_tx_new(w->store, w->now++);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms++);
 	Pb__Task *t = sw_new(Pb__Task);
 
 	pb__task__init(t);
@@ -66,7 +66,7 @@ static void place_task(struct world *w, uint64_t service_id, uint64_t task_id, u
 /* The node reports that the task has started, and which volume it uses. */
 static void start_task(struct world *w, uint64_t task_id)
 {
-	struct store_tx *tx = store_tx_new(w->store, w->now++);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms++);
 	Pb__Task *t = store_tx_edit(tx, PB__KIND__KIND_TASK, task_id);
 
 	sched_record_data_location(tx, t);
@@ -101,7 +101,7 @@ static uint64_t create_database(struct world *w)
 
 	add_node(w, 1, "n1");
 	add_node(w, 2, "n2");
-	leader_begin(w->control.env.leader, w->now);
+	leader_begin(w->control.env.leader, w->now_ms);
 	request.spec = database_spec(NULL);
 	assert_int_equal(call(w, ctl_build_service_create, &request, &reply), 0);
 	assert_int_equal(reply.n_warnings, 0);
@@ -147,7 +147,7 @@ static void a_late_report_does_not_move_the_data_of_a_newer_task(void **state)
 
 static void add_volume_copy(struct world *w, uint64_t node_id, int64_t used_ms)
 {
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__VolumeCopy *c = sw_new(Pb__VolumeCopy);
 
 	pb__volume_copy__init(c);
@@ -174,7 +174,7 @@ static void a_task_is_placed_with_the_most_recently_used_copy_of_its_volume(void
 		add_node(w, 2, "n2");
 		add_volume_copy(w, newer_node_id, 20);
 		add_volume_copy(w, 3 - newer_node_id, 10);
-		leader_begin(w->control.env.leader, w->now);
+		leader_begin(w->control.env.leader, w->now_ms);
 		request.spec = database_spec(NULL);
 		request.spec->replicas = 1;
 		assert_int_equal(call(w, ctl_build_service_create, &request, &reply), 0);

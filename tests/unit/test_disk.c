@@ -142,7 +142,7 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 	(void)state;
 	uv_loop_init(&loop);
 	assert_int_equal(vol_open(volumes, &env.volumes, NULL), 0);
-	vol_hold(env.volumes, "used", "b");
+	vol_mark_used(env.volumes, "used", "b");
 	sw_rand_secret(content, sizeof content); /* random, in case the file system compresses */
 	/* A sparse file uses no space, whatever its apparent size. */
 	assert_int_equal(sw_mkdir_p(sparse_dir, 0700, NULL), 0);

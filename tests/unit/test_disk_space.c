@@ -9,7 +9,7 @@ enum { N_MANAGERS = 3 };
 static struct world *new_cluster(unsigned n_full)
 {
 	struct world *w = world_new();
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
 	for (unsigned i = 0; i < N_MANAGERS; i++) {
 		Pb__Node *n = sw_new(Pb__Node);

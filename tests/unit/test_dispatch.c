@@ -97,7 +97,7 @@ static char **stub_manager_addresses(void *arg)
 
 static void commit(struct fixture *f, struct store_tx *tx)
 {
-	commit_to(f->store, &f->index, tx);
+	commit_to_store(f->store, &f->index, tx);
 }
 
 static void add_cluster_and_node(struct fixture *f, struct store_tx *tx)
@@ -124,7 +124,7 @@ static void store_credentials(struct fixture *f, char letter, size_t n)
 	sw_autofree char *auth = sw_alloc(n + 1);
 
 	memset(auth, letter, n);
-	log_in_to(f->store, &f->index, auth);
+	set_registry_auth(f->store, &f->index, auth);
 }
 
 static struct rpc_tls *new_tls(struct fixture *f, const char *ou)

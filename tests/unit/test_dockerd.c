@@ -41,7 +41,7 @@
 
 #include <cmocka.h>
 
-enum { MAX_TEXT = CANNED_TEXT / 4, MAX_RESPONSE = 64 << 20, TIMEOUT_S = 60 };
+enum { MAX_TEXT = CANNED_TEXT_MAX / 4, MAX_RESPONSE = 64 << 20, TIMEOUT_S = 60 };
 
 static char dir[] = "/tmp/test_dockerd.XXXXXX", exec_id[65] = "$ID";
 static struct sockaddr_un sockets[2]; /* the second is read-only */
@@ -163,7 +163,7 @@ static void add_build_context(struct sw_buf *b)
 
 static void reset_fake(unsigned failing_call)
 {
-	snprintf(fake->canned.given, CANNED_TEXT, "%s%s", sw_buf_str(&answers),
+	snprintf(fake->canned.lines, CANNED_TEXT_MAX, "%s%s", sw_buf_str(&answers),
 		 sw_buf_str(&default_answers));
 	fake->canned.requests[0] = 0;
 	fake->calls = 0;
@@ -503,7 +503,7 @@ static void a_mounted_socket_or_a_client_keeps_the_server_running(void **state)
 		assert_int_equal(connect(fd, (struct sockaddr *)&sockets[i], sizeof *sockets), 0);
 		assert_int_equal(await_exit_or_calls(5), -1);
 		/* Comment out the answer, so that there are no containers. */
-		fake->canned.given[0] = '#';
+		fake->canned.lines[0] = '#';
 		assert_int_equal(await_exit_or_calls(5), -1);
 		close(fd);
 		assert_int_equal(await_exit_or_calls(1000), 0);

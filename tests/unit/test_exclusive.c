@@ -8,7 +8,7 @@
 /* Whether the write must wait until no other write is in progress. */
 static bool is_exclusive(struct world *w, build_fn build, const void *request, void *reply)
 {
-	struct store_tx *tx = store_tx_new(w->store, ++w->now);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	bool exclusive;
 
 	assert_int_equal(build(&w->control, tx, request, reply, &w->err), 0);
@@ -74,7 +74,7 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 
 		publish(spec->services[0], rows[i].web_port, rows[i].web_mode);
 		publish(spec->services[1], rows[i].db_port, rows[i].db_mode);
-		assert_int_equal(apply_with(w, spec, false, false, reply),
+		assert_int_equal(try_deploy(w, spec, false, false, reply),
 				 rows[i].accepted ? 0 : SW_EINVAL);
 		if (!rows[i].accepted)
 			assert_string_equal(w->err.msg, "service shop_db: port 8080 is already "
@@ -90,7 +90,7 @@ static void two_services_of_a_stack_cannot_claim_the_same_port_or_address(void *
 	spec->services[0]->replicas = 5;
 	join_network(spec->services[0], "net", "10.9.0.10");
 	join_network(spec->services[1], "net", "10.9.0.14");
-	assert_int_equal(apply_with(w, spec, false, false, reply), SW_EINVAL);
+	assert_int_equal(try_deploy(w, spec, false, false, reply), SW_EINVAL);
 	assert_string_equal(w->err.msg,
 			    "service shop_db: address 10.9.0.14 is already requested by "
 			    "service shop_web");
@@ -163,9 +163,9 @@ static void the_port_of_a_pruned_service_is_free(void **state)
 	run_pass(w);
 	msg_set_str(&spec->services[0]->name, "shop_front");
 	publish(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_INGRESS);
-	assert_int_equal(apply_with(w, spec, false, false, reply), SW_EPRECOND);
+	assert_int_equal(try_deploy(w, spec, false, false, reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "port 8080 is already published by service shop_web"));
-	assert_int_equal(apply_with(w, spec, true, false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, true, false, reply), 0);
 	expect_port_owner(w, 8080, "shop_front");
 	run_pass(w);
 	expect_port_owner(w, 8080, "shop_front");
@@ -189,17 +189,17 @@ static void a_host_port_is_free_only_after_its_service_is_removed(void **state)
 
 	(void)state;
 	publish(spec->services[0], 8080, PB__PUBLISH_MODE__PUBLISH_HOST);
-	assert_int_equal(apply_with(w, spec, false, false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, false, false, reply), 0);
 	msg_set_str(&spec->services[0]->name, "shop_front");
 	spec->services[0]->ports[0]->mode = PB__PUBLISH_MODE__PUBLISH_INGRESS;
-	assert_int_equal(apply_with(w, spec, true, false, reply), SW_EPRECOND);
+	assert_int_equal(try_deploy(w, spec, true, false, reply), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "shop_web, which must first be removed"));
 	web_ref.ref = (char *)"shop_web";
 	assert_int_equal(call(w, ctl_build_service_remove, &web_ref, &remove_reply), 0);
-	assert_int_equal(apply_with(w, spec, true, false, reply), SW_EUNAVAIL);
+	assert_int_equal(try_deploy(w, spec, true, false, reply), SW_EUNAVAIL);
 	assert_non_null(strstr(w->err.msg, "still published in host mode by service shop_web"));
 	run_pass(w);
-	assert_int_equal(apply_with(w, spec, true, false, reply), 0);
+	assert_int_equal(try_deploy(w, spec, true, false, reply), 0);
 	msg_free(&reply->base);
 	msg_free(&spec->base);
 	world_free(w);
@@ -230,7 +230,7 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	for (int step = 0; step < 3; step++) {
 		Pb__Network *n;
 
-		tx = store_tx_new(w->store, ++w->now);
+		tx = store_tx_new(w->store, ++w->now_ms);
 		n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, reply.id);
 		n->retired = step > 0;
 		n->spec->attachable = !n->spec->attachable;
@@ -238,7 +238,7 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 		commit(w, tx);
 		store_tx_free(tx);
 	}
-	tx = store_tx_new(w->store, ++w->now);
+	tx = store_tx_new(w->store, ++w->now_ms);
 	store_tx_remove(tx, PB__KIND__KIND_NETWORK, reply.id);
 	commit(w, tx);
 	store_tx_free(tx);
@@ -272,7 +272,7 @@ static void only_a_label_that_creates_a_stack_makes_a_write_exclusive(void **sta
 	assert_int_equal(call(w, ctl_build_secret_create, &create, &reply), 0);
 	stack_id = find_secret(w, "key")->stack_id;
 	deploy_ok(w, new_stack("web:1", "one"));
-	tx = store_tx_new(w->store, ++w->now);
+	tx = store_tx_new(w->store, ++w->now_ms);
 	assert_non_null(store_tx_edit(tx, PB__KIND__KIND_STACK, stack_id));
 	assert_false(ctl_is_exclusive(tx));
 	store_tx_remove(tx, PB__KIND__KIND_STACK, stack_id);

@@ -18,17 +18,17 @@ static struct rpc_channel *find_leader(void *arg, struct sw_error *ret_err)
 	w->leader_lookups++;
 	if (w->no_leader)
 		sw_fail(ret_err, SW_EUNAVAIL, "no leader now");
-	return w->no_leader || w->leading ? NULL : w->leader;
+	return w->no_leader || w->leading ? NULL : w->leader_channel;
 }
 
 static void forward_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
-	rpc_forward(s, ((struct world *)arg)->leader, m);
+	rpc_forward(s, ((struct world *)arg)->leader_channel, m);
 }
 
 /*
- * Sets up two servers: w->server is the leader and w->second the follower. The client calls the
- * follower, with a certificate for the organizational unit `ou`.
+ * Sets up two servers: w->server is the leader and w->second_server the follower. The client calls
+ * the follower, with a certificate for the organizational unit `ou`.
  */
 static struct world *setup_follower(void **state, const char *ou)
 {
@@ -46,16 +46,16 @@ static struct world *setup_follower(void **state, const char *ou)
 	}
 	follower_methods[LEADER_IDEMPOTENT].routing = RPC_LEADER_RETRY;
 	follower_methods[FORWARDED].handle = forward_call;
-	follower_methods[FORWARDED_WHOLE].handle = forward_call;
+	follower_methods[FORWARDED_UNARY].handle = forward_call;
 	start_server(w);
 	tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	to_leader.address = w->address;
 	to_leader.tls = tls;
-	w->leader = rpc_channel_new(&w->loop, &to_leader);
+	w->leader_channel = rpc_channel_new(&w->loop, &to_leader);
 	rpc_tls_unref(tls);
-	w->second = rpc_server_new(&w->loop, &options);
-	listen_on(w, w->second, "127.0.0.1:0");
-	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second));
+	w->second_server = rpc_server_new(&w->loop, &options);
+	listen_on(w, w->second_server, "127.0.0.1:0");
+	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second_server));
 	start_channel(w, make_tls(w, ou, "cluster1", DAY_MS));
 	return w;
 }
@@ -66,33 +66,33 @@ static void a_follower_forwards_calls_to_the_leader(void **state)
 	struct rpc_stream *s;
 
 	call_and_wait(w, &methods[LEADER_CALL]);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->bytes, 5);
-	assert_int_equal(w->role, RPC_ROLE_OPERATOR);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->bytes_received, 5);
+	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
 	assert_string_equal(w->caller, "alice");
 
-	w->bytes = 0;
-	s = rpc_call(w->channel, &methods[FORWARDED], 5000, &cli_ops, w);
+	w->bytes_received = 0;
+	s = rpc_call(w->channel, &methods[FORWARDED], 5000, &caller_ops, w);
 	for (unsigned i = 1; i <= 20; i++) {
 		assert_true(send_request(s, 100000));
 		run_until(w, &w->messages, i);
 	}
 	rpc_stream_half_close(s);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->bytes, 2000000);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->bytes_received, 2000000);
 
-	w->bytes = 0;
-	call(w, &methods[FORWARDED_WHOLE], "hello", 5000);
-	run_until(w, &w->ends, 3);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->bytes, 5);
+	w->bytes_received = 0;
+	call(w, &methods[FORWARDED_UNARY], "hello", 5000);
+	run_until(w, &w->client_ends, 3);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->bytes_received, 5);
 
 	call(w, &methods[LEADER_SLOW], "x", 100);
-	UNTIL(w->held != NULL);
+	UNTIL(w->held_stream != NULL);
 	advance(w, 100);
-	run_until(w, &w->ends, 4);
-	assert_int_equal(w->end.code, SW_ETIMEOUT);
+	run_until(w, &w->client_ends, 4);
+	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	run_until(w, &w->server_ends, 2);
 }
 
@@ -102,15 +102,15 @@ static void a_follower_reports_that_there_is_no_leader(void **state)
 
 	w->no_leader = true;
 	call(w, &methods[LEADER_CALL], "hello", 60000);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_EUNAVAIL);
-	assert_string_equal(w->end.msg, "no leader now");
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
+	assert_string_equal(w->client_status.msg, "no leader now");
 	w->no_leader = false;
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	call(w, &methods[LEADER_CALL], "hello", 60000);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, SW_EUNAVAIL);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 }
 
 static void a_call_waits_for_a_leader(void **state)
@@ -122,10 +122,10 @@ static void a_call_waits_for_a_leader(void **state)
 	call(w, &methods[LEADER_CALL], "hello", 60000);
 	run_until(w, &w->leader_lookups, 3);
 	w->no_leader = false;
-	rpc_server_leader_changed(w->second);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->bytes, 5);
+	rpc_server_leader_changed(w->second_server);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->bytes_received, 5);
 	assert_string_equal(w->caller, "alice");
 
 	/* The follower that was called is elected. */
@@ -135,28 +135,28 @@ static void a_call_waits_for_a_leader(void **state)
 	run_until(w, &w->leader_lookups, 3);
 	w->no_leader = false;
 	w->leading = true;
-	rpc_server_leader_changed(w->second);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, 0);
+	rpc_server_leader_changed(w->second_server);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls, 2);
 
 	/*
 	 * Waiting callers receive an error when the server closes, unless they have cancelled
 	 * first.
 	 */
-	w->second->leader_wait_ms = LIMIT_MS / 2;
+	w->second_server->leader_wait_ms = LIMIT_MS / 2;
 	w->no_leader = true;
 	w->leader_lookups = 0;
-	s = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &cli_ops, w);
+	s = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &caller_ops, w);
 	assert_true(send_request(s, 10));
 	call(w, &methods[LEADER_CALL], "hello", 60000);
 	run_until(w, &w->leader_lookups, 5);
 	rpc_stream_cancel(s);
-	rpc_server_close(w->second, 10 * LIMIT_MS, NULL, NULL);
-	w->second = NULL;
-	run_until(w, &w->ends, 4);
-	assert_int_equal(w->end.code, SW_EUNAVAIL);
-	assert_string_equal(w->end.msg, "this manager is stopping: ask another");
+	rpc_server_close(w->second_server, 10 * LIMIT_MS, NULL, NULL);
+	w->second_server = NULL;
+	run_until(w, &w->client_ends, 4);
+	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
+	assert_string_equal(w->client_status.msg, "this manager is stopping: ask another");
 	assert_int_equal(w->calls, 2);
 }
 
@@ -167,26 +167,27 @@ static void calls_that_wait_for_a_leader_are_bounded(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *streams[CALLS];
 
-	w->second->leader_wait_ms = 60000; /* sending takes a while on a busy machine */
+	w->second_server->leader_wait_ms = 60000; /* sending takes a while on a busy machine */
 	w->no_leader = true;
 	for (int i = 0; i < CALLS; i++) {
-		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &cli_ops, w);
+		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &caller_ops, w);
 		assert_true(send_request(streams[i], 4000000));
 		rpc_stream_half_close(streams[i]);
 		/* Wait until the follower has queued the call or, beyond the limit, refused it. */
-		while (w->second->forward_bytes < 4000000 * (size_t)(i < MAX_WAITING ? i + 1 : 0) ||
-		       (i >= MAX_WAITING && w->ends <= (unsigned)(i - MAX_WAITING)))
+		while (w->second_server->forward_bytes <
+			       4000000 * (size_t)(i < MAX_WAITING ? i + 1 : 0) ||
+		       (i >= MAX_WAITING && w->client_ends <= (unsigned)(i - MAX_WAITING)))
 			uv_run(&w->loop, UV_RUN_ONCE);
 	}
-	assert_int_equal(w->ends, CALLS - MAX_WAITING);
-	assert_int_equal(w->end.code, SW_EFULL);
+	assert_int_equal(w->client_ends, CALLS - MAX_WAITING);
+	assert_int_equal(w->client_status.code, SW_EFULL);
 	w->no_leader = false;
-	rpc_server_leader_changed(w->second);
-	run_until(w, &w->ends, CALLS);
-	assert_int_equal(w->end.code, 0);
+	rpc_server_leader_changed(w->second_server);
+	run_until(w, &w->client_ends, CALLS);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls, MAX_WAITING);
 	call_and_wait(w, &methods[LEADER_CALL]);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 }
 
 /*
@@ -200,15 +201,15 @@ static void a_call_is_forwarded_when_its_request_is_complete(void **state)
 	struct rpc_stream *streams[CALLS];
 
 	for (int i = 0; i < CALLS; i++)
-		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &cli_ops, w);
+		streams[i] = rpc_call(w->channel, &methods[LEADER_CALL], 60000, &caller_ops, w);
 	assert_true(send_request(streams[0], 10));
 	call_and_wait(w, &methods[LEADER_CALL]);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->second->n_forwards, CALLS);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->second_server->n_forwards, CALLS);
 	assert_int_equal(w->server->hub.n_streams, 0);
 	rpc_stream_half_close(streams[0]);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, 0);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls, 2);
 }
 
@@ -222,16 +223,16 @@ static void forwarded_calls_per_caller_are_limited(void **state)
 	w->no_leader = true;
 	for (int i = 0; i < CALLS; i++)
 		call(w, &methods[LEADER_CALL], "x", 10000);
-	run_until(w, &w->ends, CALLS - 128);
-	assert_int_equal(w->end.code, SW_EFULL);
-	assert_int_equal(w->second->n_forwards, 128);
+	run_until(w, &w->client_ends, CALLS - 128);
+	assert_int_equal(w->client_status.code, SW_EFULL);
+	assert_int_equal(w->second_server->n_forwards, 128);
 	start_channel(w, make_tls(w, PKI_OU_OPERATOR, "cluster1", DAY_MS));
 	call(w, &methods[LEADER_CALL], "x", 10000);
-	while (w->second->n_forwards < 129)
+	while (w->second_server->n_forwards < 129)
 		uv_run(&w->loop, UV_RUN_ONCE);
 	w->no_leader = false;
-	rpc_server_leader_changed(w->second);
-	run_until(w, &w->ends, CALLS + 1);
+	rpc_server_leader_changed(w->second_server);
+	run_until(w, &w->client_ends, CALLS + 1);
 	assert_int_equal(w->calls, 129);
 	rpc_channel_close(worker, NULL, NULL);
 }
@@ -244,8 +245,8 @@ static void the_outcome_of_a_write_is_unknown_when_the_leader_is_lost(void **sta
 	run_until(w, &w->calls, 1);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_EUNKNOWN);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_EUNKNOWN);
 	assert_int_equal(w->calls, 1);
 }
 
@@ -258,10 +259,10 @@ static void idempotent_calls_are_repeated(void **state)
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
 	w->leading = true;
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, 0);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls, 2);
-	assert_int_equal(w->bytes, 5);
+	assert_int_equal(w->bytes_received, 5);
 }
 
 /* The old leader is up but silent: it was cut off from the others. */
@@ -272,9 +273,9 @@ static void a_call_does_not_wait_for_a_deposed_leader(void **state)
 	call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
 	run_until(w, &w->calls, 1);
 	w->leading = true;
-	rpc_server_leader_changed(w->second);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, 0);
+	rpc_server_leader_changed(w->second_server);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls, 2);
 }
 
@@ -285,16 +286,16 @@ static void a_call_is_retried_with_the_next_leader(void **state)
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	char address[64];
 	struct rpc_channel_options options = {.address = address, .tls = tls};
-	struct rpc_channel *old_leader = w->leader;
+	struct rpc_channel *old_leader = w->leader_channel;
 
 	snprintf(address, sizeof address, "127.0.0.1:%d", rpc_server_port(w->server));
 	call(w, &methods[LEADER_IDEMPOTENT], "hello", 60000);
 	run_until(w, &w->calls, 1);
-	w->leader = rpc_channel_new(&w->loop, &options);
+	w->leader_channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
-	rpc_server_leader_changed(w->second);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, 0);
+	rpc_server_leader_changed(w->second_server);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->calls, 2);
 	rpc_channel_close(old_leader, NULL, NULL);
 }
@@ -309,13 +310,13 @@ static void forwarding_does_not_loop(void **state)
 	struct rpc_channel_options options = {.address = w->address};
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
-	rpc_channel_close(w->leader, NULL, NULL);
+	rpc_channel_close(w->leader_channel, NULL, NULL);
 	options.tls = tls;
-	w->leader = rpc_channel_new(&w->loop, &options);
+	w->leader_channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	call(w, &methods[LEADER_CALL], "hello", 60000);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_ENOTLEADER);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_ENOTLEADER);
 }
 
 static void the_reason_for_waiting_arrives_before_a_short_deadline(void **state)
@@ -326,7 +327,7 @@ static void the_reason_for_waiting_arrives_before_a_short_deadline(void **state)
 	call(w, &methods[LEADER_CALL], "x", 1000);
 	expect_call(w, UNARY, 0, "");
 	advance(w, 800);
-	assert_int_equal(w->second->n_forwards, 1);
+	assert_int_equal(w->second_server->n_forwards, 1);
 	advance(w, 150);
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 }
@@ -336,15 +337,16 @@ static void the_leader_sees_the_deadline_identity_and_disconnection_of_the_calle
 	struct world *w = setup_follower(state, PKI_OU_WORKER);
 
 	call(w, &methods[LEADER_SLOW], "x", 7000);
-	UNTIL(w->held != NULL);
-	assert_int_equal(rpc_stream_deadline(w->held), uv_now(&w->loop) + 7000);
-	assert_int_equal(rpc_stream_peer(w->held)->role, RPC_ROLE_WORKER);
-	assert_string_equal(sw_id(rpc_stream_peer(w->held)->node_id).s, "0000000000abc");
-	assert_string_equal(rpc_stream_peer(w->held)->address, w->held->conn->address);
+	UNTIL(w->held_stream != NULL);
+	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 7000);
+	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_WORKER);
+	assert_string_equal(sw_id(rpc_stream_peer(w->held_stream)->node_id).s, "0000000000abc");
+	assert_string_equal(rpc_stream_peer(w->held_stream)->address,
+			    w->held_stream->conn->address);
 	rpc_channel_close(take_ptr(&w->channel), NULL, NULL);
-	UNTIL(w->held == NULL && w->second->n_forwards == 0);
-	assert_int_equal(w->second->forward_bytes, 0);
-	assert_int_equal(w->second->callers.n, 0);
+	UNTIL(w->held_stream == NULL && w->second_server->n_forwards == 0);
+	assert_int_equal(w->second_server->forward_bytes, 0);
+	assert_int_equal(w->second_server->callers.n, 0);
 }
 
 static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(void **state)
@@ -355,11 +357,11 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	call(w, &methods[LEADER_CALL], "x", 60000);
 	expect_call(w, UNARY, 0, "");
 	advance(w, 4950);
-	assert_int_equal(w->second->n_forwards, 1);
+	assert_int_equal(w->second_server->n_forwards, 1);
 	advance(w, 50);
 	expect_end(w, 2, SW_EUNAVAIL, "no leader now");
 	call(w, &methods[LEADER_CALL], "x", 90);
-	UNTIL(w->ends == 3 || sw_timer_is_set(&w->second->leader_poll));
+	UNTIL(w->client_ends == 3 || sw_timer_is_set(&w->second_server->leader_poll));
 	advance(w, 50);
 	expect_end(w, 3, SW_EUNAVAIL, "no leader now");
 }
@@ -369,7 +371,8 @@ static void a_follower_checks_a_waiting_request_once_it_is_elected(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	for (unsigned messages = 0; messages < 2; messages++) {
-		struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &cli_ops, w);
+		struct rpc_stream *s =
+			rpc_call(w->channel, &methods[LEADER_CALL], 0, &caller_ops, w);
 
 		w->no_leader = true;
 		assert_true(messages == 0 || rpc_stream_send_packed(s, "\xff", 1));
@@ -380,7 +383,7 @@ static void a_follower_checks_a_waiting_request_once_it_is_elected(void **state)
 		advance(w, 50);
 		expect_end(w, 2 * messages + 2, SW_EINVAL,
 			   messages == 0 ? "but got none" : "can't be decoded");
-		UNTIL(w->second->n_forwards == 0);
+		UNTIL(w->second_server->n_forwards == 0);
 	}
 }
 
@@ -389,15 +392,16 @@ static void a_follower_accepts_calls_up_to_its_limits(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	for (unsigned excess = 0; excess < 2; excess++) {
-		w->second->n_forwards = 19999 + excess;
+		w->second_server->n_forwards = 19999 + excess;
 		expect_call(w, LEADER_CALL, excess ? SW_EFULL : 0,
 			    excess ? "forwarding 20000 calls" : "");
-		UNTIL(sw_list_empty(&w->second->forwards));
-		w->second->n_forwards = 0;
-		w->second->forward_bytes = (64 << 20) - 7 + excess; /* The request has 7 bytes. */
+		UNTIL(sw_list_empty(&w->second_server->forwards));
+		w->second_server->n_forwards = 0;
+		w->second_server->forward_bytes =
+			(64 << 20) - 7 + excess; /* The request has 7 bytes. */
 		expect_call(w, LEADER_CALL, excess ? SW_EFULL : 0, excess ? "MiB of calls" : "");
-		UNTIL(sw_list_empty(&w->second->forwards));
-		w->second->forward_bytes = 0;
+		UNTIL(sw_list_empty(&w->second_server->forwards));
+		w->second_server->forward_bytes = 0;
 	}
 }
 
@@ -409,7 +413,8 @@ static void operators_may_have_more_calls_in_progress_than_workers(void **state)
 	for (int i = 0; i < 129; i++)
 		start_call(w, &methods[LEADER_CALL]);
 	expect_call(w, UNARY, 0, "");
-	assert_int_equal((uintptr_t)sw_strmap_get(&w->second->callers, "operator alice"), 129);
+	assert_int_equal((uintptr_t)sw_strmap_get(&w->second_server->callers, "operator alice"),
+			 129);
 }
 
 static void a_call_forwarded_to_a_given_server_is_never_repeated(void **state)
@@ -418,15 +423,16 @@ static void a_call_forwarded_to_a_given_server_is_never_repeated(void **state)
 
 	follower_methods[SLOW].handle = forward_call;
 	start_call(w, &methods[SLOW]);
-	UNTIL(w->held != NULL);
-	rpc_stream_finish(w->held, &(struct sw_error){.code = SW_ECANCELED, .msg = "by the owner"});
+	UNTIL(w->held_stream != NULL);
+	rpc_stream_finish(w->held_stream,
+			  &(struct sw_error){.code = SW_ECANCELED, .msg = "by the owner"});
 	expect_end(w, 1, SW_ECANCELED, "by the owner");
 	start_call(w, &methods[SLOW]);
 	UNTIL(w->calls == 2);
-	rpc_stream_cancel(w->held);
+	rpc_stream_cancel(w->held_stream);
 	expect_end(w, 2, SW_EUNAVAIL, "the connection was closed");
 	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
-	UNTIL(!rpc_channel_is_up(w->leader));
+	UNTIL(!rpc_channel_is_up(w->leader_channel));
 	expect_call(w, SLOW, SW_EUNAVAIL, "no connection to");
 }
 
@@ -443,9 +449,10 @@ static void a_call_that_the_leader_keeps_refusing_ends_with_its_reason(void **st
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held != NULL);
-	rpc_stream_finish(w->held, &(struct sw_error){.code = SW_ENOTLEADER, .msg = "deposed"});
-	UNTIL(sw_timer_is_set(&w->second->leader_poll));
+	UNTIL(w->held_stream != NULL);
+	rpc_stream_finish(w->held_stream,
+			  &(struct sw_error){.code = SW_ENOTLEADER, .msg = "deposed"});
+	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
 	advance(w, 5000);
 	expect_end(w, 1, SW_ENOTLEADER, "deposed");
 }
@@ -455,18 +462,18 @@ static void only_a_known_manager_may_act_for_others(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held != NULL);
+	UNTIL(w->held_stream != NULL);
 	newest_conn(w->server)->peer.unconfirmed = true;
 	expect_call(w, LEADER_CALL, 0, "");
-	assert_int_equal(w->role, RPC_ROLE_MANAGER);
+	assert_int_equal(w->caller_role, RPC_ROLE_MANAGER);
 	admission_recheck(w->server);
 	expect_call(w, LEADER_CALL, 0, "");
-	assert_int_equal(w->role, RPC_ROLE_OPERATOR);
+	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
 	w->demoted_role = RPC_ROLE_WORKER;
 	rpc_server_recheck_admission(w->server);
 	expect_end(w, 3, SW_EDENIED, "no longer a manager");
 	expect_call(w, LEADER_CALL, 0, "");
-	assert_int_equal(w->role, RPC_ROLE_WORKER);
+	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 }
 
 static void a_forwarded_call_does_not_gain_the_role_of_the_follower(void **state)
@@ -484,16 +491,16 @@ static void a_write_is_repeated_only_if_the_leader_did_not_begin_it(void **state
 
 	start_call(w, &methods[LEADER_SLOW]);
 	UNTIL(w->calls == 1);
-	rpc_stream_finish(w->held, &deposed);
-	UNTIL(sw_timer_is_set(&w->second->leader_poll));
+	rpc_stream_finish(w->held_stream, &deposed);
+	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
 	advance(w, 50);
 	UNTIL(w->calls == 2);
-	stream_end(w->held, &deposed, NGHTTP2_REFUSED_STREAM);
-	UNTIL(sw_timer_is_set(&w->second->leader_poll));
+	stream_end(w->held_stream, &deposed, NGHTTP2_REFUSED_STREAM);
+	UNTIL(sw_timer_is_set(&w->second_server->leader_poll));
 	advance(w, 50);
 	UNTIL(w->calls == 3);
 	w->leading = true;
-	rpc_server_leader_changed(w->second);
+	rpc_server_leader_changed(w->second_server);
 	advance(w, 1);
 	expect_end(w, 1, SW_EUNKNOWN, "the leader has changed");
 	assert_int_equal(w->calls, 3);
@@ -504,15 +511,15 @@ static void an_election_that_keeps_the_leader_does_not_disturb_calls(void **stat
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held != NULL);
+	UNTIL(w->held_stream != NULL);
 	for (int electing = 1; electing >= 0; electing--) {
 		w->no_leader = electing;
-		rpc_server_leader_changed(w->second);
+		rpc_server_leader_changed(w->second_server);
 		advance(w, 1);
 	}
 	expect_call(w, LEADER_CALL, 0, "");
 	assert_int_equal(w->calls, 2);
-	reply(w->held, "done");
+	reply(w->held_stream, "done");
 	expect_end(w, 2, 0, "");
 }
 
@@ -521,11 +528,11 @@ static void a_recheck_that_demotes_nobody_does_not_disturb_forwarded_calls(void 
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held != NULL);
+	UNTIL(w->held_stream != NULL);
 	admission_recheck(w->server);
-	w->held->conn->peer.role = RPC_ROLE_WORKER; /* The next recheck restores the role. */
+	w->held_stream->conn->peer.role = RPC_ROLE_WORKER; /* The next recheck restores the role. */
 	admission_recheck(w->server);
-	reply(w->held, "done");
+	reply(w->held_stream, "done");
 	expect_end(w, 1, 0, "");
 }
 
@@ -537,7 +544,7 @@ static void the_leader_handles_a_call_that_was_forwarded_to_it(void **state)
 
 	w->leading = true;
 	*caller = (struct rpc_peer){.role = RPC_ROLE_OPERATOR, .name = "bob"};
-	s = channel_call(w->channel, &methods[LEADER_CALL], 0, caller, &cli_ops, w);
+	s = channel_call(w->channel, &methods[LEADER_CALL], 0, caller, &caller_ops, w);
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
 	expect_end(w, 1, 0, "");
@@ -549,9 +556,9 @@ static void a_closing_follower_lets_forwarded_calls_finish(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_SLOW]);
-	UNTIL(w->held != NULL);
-	rpc_server_close(take_ptr(&w->second), 1000, NULL, NULL);
-	reply(w->held, "done");
+	UNTIL(w->held_stream != NULL);
+	rpc_server_close(take_ptr(&w->second_server), 1000, NULL, NULL);
+	reply(w->held_stream, "done");
 	expect_end(w, 1, 0, "");
 }
 
@@ -560,17 +567,17 @@ static void a_partly_answered_call_is_not_repeated(void **state)
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
 	start_call(w, &methods[LEADER_IDEMPOTENT]);
-	UNTIL(w->held != NULL);
-	assert_true(send_reply(w->held, 1));
+	UNTIL(w->held_stream != NULL);
+	assert_true(send_reply(w->held_stream, 1));
 	UNTIL(w->messages == 1);
-	conn_fail(w->held->conn, &(struct sw_error){.code = SW_EIO});
+	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
 	expect_end(w, 1, SW_EUNAVAIL, "lost");
 }
 
 static void a_follower_refuses_oversized_and_excess_requests(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &caller_ops, w);
 
 	assert_true(send_request(s, 1) && send_request(s, 2));
 	expect_end(w, 1, SW_EINVAL, "a second one");
@@ -606,30 +613,30 @@ static struct rpc_stream *only_stream(const struct rpc_server *s)
 static void a_slow_caller_throttles_the_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *s = start_call(w, &methods[FLOODS]);
+	struct rpc_stream *s = start_call(w, &methods[FLOOD_REPLIES]);
 
-	follower_methods[FLOODS].routing = RPC_LEADER;
+	follower_methods[FLOOD_REPLIES].routing = RPC_LEADER;
 	rpc_stream_pause(s, true);
-	UNTIL(s->in.len == RPC_STREAM_WINDOW && only_stream(w->second)->queue_full);
+	UNTIL(s->in.len == RPC_STREAM_WINDOW && only_stream(w->second_server)->queue_full);
 	for (int i = 0; i < 10; i++)
 		advance(w, 0);
-	assert_true(w->sent < FLOOD);
+	assert_true(w->flood_sent < FLOOD);
 	rpc_stream_pause(s, false);
 	expect_end(w, 1, 0, "");
-	assert_int_equal(w->bytes, FLOOD * FLOOD_BYTES);
+	assert_int_equal(w->bytes_received, FLOOD * FLOOD_BYTES);
 }
 
 static void a_slow_receiver_throttles_a_forwarded_upload(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[COUNT], 0, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[COUNT], 0, &caller_ops, w);
 	unsigned sent = 1;
 
 	follower_methods[COUNT].handle = forward_call;
 	assert_true(send_request(s, 1));
 	UNTIL(w->server_messages == 1);
 	rpc_stream_pause(only_stream(w->server), true);
-	for (; !only_stream(w->second)->paused; uv_run(&w->loop, UV_RUN_NOWAIT)) {
+	for (; !only_stream(w->second_server)->paused; uv_run(&w->loop, UV_RUN_NOWAIT)) {
 		sent += send_request(s, FLOOD_BYTES);
 		assert_true(sent < FLOOD);
 	}

@@ -19,7 +19,7 @@ static void each_map_lookup_is_followed_by_a_fallback_rule(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	assert_true(contains(&text, "c_tcp_8080 ct mark set numgen inc mod 2 map { "));
 	assert_true(contains(&text, "c_tcp_8080 ct mark 0 ct mark set 0x40000000\n"));
 	assert_true(contains(&text,
@@ -36,7 +36,7 @@ static void an_ipv6_target_is_written_in_brackets(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	assert_true(contains(&text, "dnat ip6 to [fd6e:86b3:4c05::ac12:3]:80\n"));
 	gate_end(&g, &text);
 }
@@ -99,7 +99,7 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 		put_task(&g.seen, WEB, 1, 0, false);
 		put_node(&g.seen, SELF + 1, UNDERLAY + 1);
 		put_remote_task(&g.seen, 2);
-		gate_write_next(&g, i, &text);
+		gate_append_next(&g, i, &text);
 		assert_true(contains(&text, choices[i]));
 		gate_end(&g, &text);
 	}
@@ -171,7 +171,7 @@ static void the_rules_are_as_expected(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	assert_int_equal(strncmp(text.data, tables, strlen(tables)), 0);
 	gate_end(&g, &text);
 }
@@ -182,7 +182,7 @@ static void changed_tasks_do_not_touch_shared_maps(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_task(&g.seen, WEB, 2, 0, true);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
@@ -199,7 +199,7 @@ static void the_local_state_of_a_task_overrides_the_view(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_task(&g.seen, WEB, 1, 0, true);
 	put_task(&g.seen, WEB, 2, 0, true);
 	starting.task_id = 3;
@@ -231,7 +231,7 @@ static void removing_a_port_removes_its_chains(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "add element inet gate svc { tcp . 8081 : jump c_tcp_8081 }"));
@@ -254,7 +254,7 @@ static void a_port_that_moves_keeps_its_chains(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_port_owner(&g.seen, OTHER);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "flush chain inet gate c_tcp_8080\n"));
@@ -268,7 +268,7 @@ static void nodes_are_added_and_removed_as_elements(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "add element netdev gate nodes { 0x8 : "));
@@ -286,7 +286,7 @@ static void a_new_node_number_replaces_the_gate(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_node(&g.seen, SELF + 50, UNDERLAY);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "delete table inet gate\n"));
@@ -309,7 +309,7 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 		struct sw_buf text;
 		size_t n_peers;
 
-		gate_begin(&g, &text);
+		gate_setup_with_web(&g, &text);
 		old_node.node_id = ids[i];
 		old_node.number = SELF + 50;
 		old_node.address = UNDERLAY;
@@ -336,14 +336,14 @@ static void rules_of_an_earlier_run_are_recognized(void **state)
 	size_t n;
 
 	(void)state;
-	gate_begin(&g, &fresh);
+	gate_setup_with_web(&g, &fresh);
 	gate_text_takeover(g.gate, &takeover);
 	assert_int_equal(strncmp(takeover.data, "flush chain inet gate as_", 25), 0);
 	n = strcspn(takeover.data + 6, "\n"); /* 6 skips "flush " */
 	add_hash_chain = sw_asprintf("add %.*s\n", (int)n, takeover.data + 6);
 	assert_true(contains(&fresh, add_hash_chain));
 	assert_false(contains(&takeover, "delete"));
-	gate_begin(&other, &text);
+	gate_setup_with_web(&other, &text);
 	put_node(&other.seen, SELF + 50, UNDERLAY);
 	gate_apply_next(&other, &text);
 	assert_false(contains(&text, add_hash_chain));
@@ -364,12 +364,12 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
-	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
+	gate_setup_with_web(&g, &text);
+	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
 	gate_apply_next(&g, &text);
 	put_task(&g.seen, WEB, 1, 0, true);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	gate_stale_flows(g.gate, g.shown, &flows, &n, &cap);
+	gate_stale_flows(g.gate, g.applied_state, &flows, &n, &cap);
 	assert_int_equal(n, 1);
 	assert_int_equal(flows[0].backend, GATEWAY + 1);
 	n = 0; /* assume that the command failed, so the next one starts from state 0 */
@@ -394,7 +394,7 @@ static void expect_stale_flows(struct gate_world *g, const char *expected)
 	size_t n = 0, cap = 0;
 
 	gate_refresh(g->gate, g->seen.view, SELF, 0);
-	gate_stale_flows(g->gate, g->shown, &flows, &n, &cap);
+	gate_stale_flows(g->gate, g->applied_state, &flows, &n, &cap);
 	for (size_t i = 0; i < n; i++) {
 		assert_int_equal(flows[i].mask, flows[i].mark != 0 ? UINT32_MAX : 0);
 		sw_buf_addf(&text, "%u/%x/%u/%s ",
@@ -403,7 +403,7 @@ static void expect_stale_flows(struct gate_world *g, const char *expected)
 	}
 	free(flows);
 	assert_string_equal(sw_buf_str(&text), expected);
-	g->shown = gate_state(g->gate);
+	g->applied_state = gate_state(g->gate);
 }
 
 static void tcp_connections_last_until_their_task_is_gone(void **state)
@@ -412,7 +412,7 @@ static void tcp_connections_last_until_their_task_is_gone(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_task(&g.seen, WEB, 1, 0, true);
 	put_task(&g.seen, WEB, 2, 0, true);
 	expect_stale_flows(&g, "");
@@ -431,8 +431,8 @@ static void udp_flows_end_when_their_task_drains(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
-	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
+	gate_setup_with_web(&g, &text);
+	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
 	expect_stale_flows(&g, "");
 	put_task(&g.seen, WEB, 1, 0, true);
 	expect_stale_flows(&g, "1/0/0/udp ");
@@ -448,7 +448,7 @@ static void connections_of_a_lost_node_are_ended_once(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	peer.node_id = peer.number = SELF + 1;
 	peer.address = UNDERLAY + 1;
 	put_node(&g.seen, SELF + 2, UNDERLAY + 2);
@@ -470,14 +470,14 @@ static void history_is_kept_until_its_state_is_applied(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	feed_service_removal(&g.seen, WEB);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	gate_trim_history(g.gate, g.shown);
+	gate_trim_history(g.gate, g.applied_state);
 	expect_stale_flows(&g, "1/0/0/all 2/0/0/all ");
 	gate_text_takeover(g.gate, &takeover);
 	assert_true(contains(&takeover, "delete chain inet gate l_tcp_8080"));
-	gate_trim_history(g.gate, g.shown);
+	gate_trim_history(g.gate, g.applied_state);
 	sw_buf_reset(&takeover);
 	gate_text_takeover(g.gate, &takeover);
 	assert_false(contains(&takeover, "8080"));
@@ -490,10 +490,10 @@ static void each_protocol_of_a_port_is_removed_separately(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
-	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
+	gate_setup_with_web(&g, &text);
+	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
 	gate_refresh(g.gate, g.seen.view, SELF, 0);
-	put_port_owner_for(&g.seen, PB__PROTOCOL__SCTP, WEB);
+	put_protocol_port_owner(&g.seen, PB__PROTOCOL__SCTP, WEB);
 	gate_apply_next(&g, &text);
 	assert_true(contains(&text, "delete chain inet gate l_tcp_8080"));
 	assert_true(contains(&text, "delete chain inet gate l_udp_8080"));
@@ -508,7 +508,7 @@ static void only_ports_and_nodes_change_the_layout(void **state)
 	uint64_t before;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_node(&g.seen, SELF + 1, UNDERLAY + 1);
 	gate_apply_next(&g, &text);
 	before = gate_state(g.gate);
@@ -534,7 +534,7 @@ static void tasks_are_chosen_once_their_node_is_known(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_remote_task(&g.seen, 3);
 	gate_apply_next(&g, &text);
 	assert_string_equal(sw_buf_str(&text), "");
@@ -569,7 +569,7 @@ static void addresses_need_not_follow_the_order_of_tasks(void **state)
 	gate_world_init(&g);
 	gate_free(g.gate);
 	g.gate = gate_new(descending_address, NULL);
-	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
+	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
 	for (uint64_t id = 1; id <= 4; id++) {
 		put_task(&g.seen, WEB, id, 0, false);
 		expect_stale_flows(&g, "");
@@ -584,7 +584,7 @@ static void a_snapshot_replaces_all_services(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	snapshot.snapshot = true;
 	feed_view(&g.seen, &snapshot);
 	put_node(&g.seen, SELF, UNDERLAY);
@@ -601,7 +601,7 @@ static void a_node_without_a_number_has_no_rules_or_ports(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_node(&g.seen, 0, UNDERLAY);
 	gate_apply_next(&g, &text);
 	gate_text_takeover(g.gate, &text);
@@ -618,8 +618,8 @@ static void ports_are_sorted_by_number_and_protocol(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
-	put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, WEB);
+	gate_setup_with_web(&g, &text);
+	put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, WEB);
 	put_service(&g.seen, OTHER, 0, PUBLISHED);
 	put_service(&g.seen, OTHER + 1, 0, PUBLISHED - 1);
 	gate_apply_next(&g, &text);
@@ -641,16 +641,16 @@ static void stale_connections_are_recorded_once(void **state)
 	struct sw_buf text;
 
 	(void)state;
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	for (unsigned i = 0; i < 1000; i++) {
 		uint64_t before = gate_state(g.gate);
 
 		put_task(&g.seen, WEB, 1, 0, i % 2 == 0);
-		put_port_owner_for(&g.seen, PB__PROTOCOL__UDP, i % 2 == 0 ? OTHER : WEB);
+		put_protocol_port_owner(&g.seen, PB__PROTOCOL__UDP, i % 2 == 0 ? OTHER : WEB);
 		gate_refresh(g.gate, g.seen.view, SELF, 0);
 		assert_true(gate_state(g.gate) > before);
 	}
-	gate_stale_flows(g.gate, g.shown, &flows, &n, &cap);
+	gate_stale_flows(g.gate, g.applied_state, &flows, &n, &cap);
 	assert_in_range(n, 1, 8);
 	for (size_t i = 0; i < n; i++)
 		for (size_t k = 0; k < i; k++)
@@ -659,7 +659,7 @@ static void stale_connections_are_recorded_once(void **state)
 				     flows[i].port == flows[k].port);
 	free(flows);
 	sw_buf_reset(&text);
-	gate_text(g.gate, g.shown, &text);
+	gate_text(g.gate, g.applied_state, &text);
 	assert_true(text.len < 4096);
 	gate_end(&g, &text);
 }

@@ -18,9 +18,9 @@ static void load_old_rules(struct rules_world *w)
 	struct gate_world g;
 	struct sw_buf text;
 
-	rules_enter(w);
+	rules_enter_namespace(w);
 	run("ip link add vx up type bridge");
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	rules_load(w, &text);
 	put_service(&g.seen, WEB + 2, 0, PUBLISHED + 1);
 	gate_apply_next(&g, &text);
@@ -37,7 +37,7 @@ static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 
 	(void)state;
 	load_old_rules(&w);
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	gate_text_takeover(g.gate, &takeover);
 	rules_load(&w, &takeover);
 	after_takeover = rules_dump(&w);
@@ -50,7 +50,7 @@ static void a_takeover_drops_a_port_that_was_removed_meanwhile(void **state)
 	assert_non_null(strstr(after_republish, "tcp . 8081 : jump c_tcp_8081"));
 	sw_buf_fini(&takeover);
 	gate_end(&g, &text);
-	rules_leave(&w);
+	rules_leave_namespace(&w);
 }
 
 static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
@@ -64,7 +64,7 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	(void)state;
 	load_old_rules(&w);
 	before = rules_dump(&w);
-	gate_begin(&g, &text);
+	gate_setup_with_web(&g, &text);
 	put_node(&g.seen, SELF + 50, UNDERLAY);
 	gate_apply_next(&g, &text);
 	gate_text_takeover(g.gate, &takeover);
@@ -74,7 +74,7 @@ static void a_failed_takeover_leaves_the_rules_unchanged(void **state)
 	rules_load(&w, &text); /* creates the rules from scratch */
 	sw_buf_fini(&takeover);
 	gate_end(&g, &text);
-	rules_leave(&w);
+	rules_leave_namespace(&w);
 }
 
 /* ---- arbitrary transitions ---- */
@@ -215,7 +215,7 @@ static void load_next_state(struct fixture *f, struct rules_world *w)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_write_next(&f->g, 0, &text);
+	gate_append_next(&f->g, 0, &text);
 	rules_load(w, &text);
 	f->loaded_number = gate_node_number(f->g.gate);
 	sw_buf_fini(&text);
@@ -230,7 +230,7 @@ static void take_over(struct fixture *f, struct rules_world *w)
 	if (gate_node_number(f->g.gate) == f->loaded_number) {
 		gate_text_takeover(f->g.gate, &text);
 		rules_load(w, &text);
-		f->g.shown = gate_state(f->g.gate);
+		f->g.applied_state = gate_state(f->g.gate);
 	}
 	sw_buf_fini(&text);
 }
@@ -248,7 +248,7 @@ static void change_and_compare(struct fixture *f, struct rules_world *w)
 		take_over(f, w);
 	load_next_state(f, w);
 	changed = rules_dump(w);
-	f->g.shown = 0; /* makes the next load start from scratch */
+	f->g.applied_state = 0; /* makes the next load start from scratch */
 	load_next_state(f, w);
 	fresh = rules_dump(w);
 	assert_string_equal(changed, fresh);
@@ -261,7 +261,7 @@ static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 	struct rules_world w;
 
 	(void)state;
-	rules_enter(&w);
+	rules_enter_namespace(&w);
 	run("ip link add vx up type bridge");
 	gate_world_init(&f.g);
 	sw_rand_init(&f.rand, 7);
@@ -271,7 +271,7 @@ static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 	for (unsigned round = 0; round < ROUNDS; round++)
 		change_and_compare(&f, &w);
 	gate_world_fini(&f.g);
-	rules_leave(&w);
+	rules_leave_namespace(&w);
 }
 
 int main(void)

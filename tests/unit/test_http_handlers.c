@@ -200,19 +200,19 @@ static void start_dashboard(char *args)
 		return;
 	}
 	link = dashboard_url(dashboard);
-	snprintf(mock_http_id, sizeof mock_http_id, "%s", strchr(link, '=') + 1);
+	snprintf(mock_http_last_id, sizeof mock_http_last_id, "%s", strchr(link, '=') + 1);
 	mock_print("%s", link);
 }
 
 static void print_common_headers(char *args)
 {
-	for (const char *p = mock_http_server.headers; *p != 0; p = strchr(p, '\n') + 1)
+	for (const char *p = mock_http_server_options.headers; *p != 0; p = strchr(p, '\n') + 1)
 		mock_print("%.*s", (int)strcspn(p, "\r"), p);
 }
 
 static void request_dashboard(char *args)
 {
-	mock_http_server.on_request(mock_http_request(args), mock_http_server.arg);
+	mock_http_server_options.on_request(mock_http_request(args), mock_http_server_options.arg);
 }
 
 /* Sends a WebSocket text frame. Its masking key is zero, so the payload is sent unchanged. */
@@ -284,7 +284,7 @@ static void run_line(struct transcript *t, const char *line)
 		sw_autofree char *expanded =
 			id == NULL ? sw_strdup(command)
 				   : sw_asprintf("%.*s%s%s", (int)(id - command), command,
-						 mock_http_id, id + strlen("$ID"));
+						 mock_http_last_id, id + strlen("$ID"));
 
 		output = t;
 		transcript_run(expanded, commands, SW_COUNT(commands));

@@ -14,7 +14,7 @@ enum {
 
 static void add_node(struct world *w, uint64_t id, bool is_manager)
 {
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__Node *node = sw_new(Pb__Node);
 
 	pb__node__init(node);
@@ -264,7 +264,7 @@ static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 
 static void add_task(struct world *w, uint64_t node_id, const char *image)
 {
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__Revision *r = sw_new(Pb__Revision);
 	Pb__Task *t = sw_new(Pb__Task);
 

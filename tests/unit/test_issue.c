@@ -265,7 +265,7 @@ static int request_with_expired(struct world *w, const char *cert, const char *k
 	return call_issue(w, NULL, &request);
 }
 
-static void ident_free(struct ident *ident)
+static void ident_free(struct credentials *ident)
 {
 	free(ident->cert);
 	pki_free_key(ident->key);
@@ -274,7 +274,8 @@ static void ident_free(struct ident *ident)
 static void an_expired_certificate_is_renewed(void **state)
 {
 	struct world *w = *state;
-	struct ident old = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
+	struct credentials old =
+		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	struct sw_error err;
 
 	assert_int_not_equal(pki_check(old.cert, old.key, w->ca, &err), 0);
@@ -288,7 +289,8 @@ static void an_expired_certificate_is_renewed(void **state)
 static void a_certificate_as_recent_as_the_recorded_one_is_renewed(void **state)
 {
 	struct world *w = *state;
-	struct ident old = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
+	struct credentials old =
+		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	struct store_tx *tx = store_tx_new(authority.store, 1);
 	struct pki_subject s;
 
@@ -304,7 +306,7 @@ static void an_expired_certificate_that_names_no_node_is_refused(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *csr = NULL;
-	struct ident old;
+	struct credentials old;
 
 	assert_int_equal(pki_new_request(&old.key, &csr, NULL), 0);
 	assert_int_equal(pki_sign(w->ca, w->ca_key, csr, "ann", PKI_OU_WORKER, "cluster1",
@@ -318,18 +320,19 @@ static void an_expired_certificate_that_names_no_node_is_refused(void **state)
 static void expired_certificates_that_a_thief_might_hold_are_refused(void **state)
 {
 	struct world *w = *state;
-	struct ident old = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
-	struct ident operator_ident =
-		make_ident(w->ca, w->ca_key, PKI_OU_OPERATOR, "cluster1", -DAY_MS / 2);
-	struct ident other_key_pair, foreign;
+	struct credentials old =
+		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
+	struct credentials operator_ident =
+		make_credentials(w->ca, w->ca_key, PKI_OU_OPERATOR, "cluster1", -DAY_MS / 2);
+	struct credentials other_key_pair, foreign;
 	struct store_tx *tx;
 	char *ca, *ca_key;
 
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	foreign = make_ident(ca, ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
+	foreign = make_credentials(ca, ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	free(ca);
 	pki_free_key(ca_key);
-	other_key_pair = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
+	other_key_pair = make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", -DAY_MS / 2);
 	assert_int_equal(request_with_expired(w, old.cert, other_key_pair.key), SW_EAUTH);
 	assert_int_equal(request_with_expired(w, foreign.cert, foreign.key), SW_EAUTH);
 	assert_int_equal(request_with_expired(w, operator_ident.cert, operator_ident.key),
@@ -384,8 +387,10 @@ static void replace_ca(const char *cert, const char *key)
 static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 {
 	struct world *w = *state;
-	struct ident identity = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
-	struct ident forged = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
+	struct credentials identity =
+		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
+	struct credentials forged =
+		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	struct store_tx *tx = store_tx_new(authority.store, 1);
 	struct pki_subject s;
 	char *ca, *ca_key;
@@ -417,7 +422,8 @@ static void a_node_gets_a_valid_certificate_after_the_clock_jumps(void **state)
 {
 	static const int days_ahead[] = {200, 0, 1000, 100, 0};
 	struct world *w = *state;
-	struct ident node = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
+	struct credentials node =
+		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 
 	assert_int_equal(request_with_expired(w, node.cert, node.key), 0);
 	for (size_t i = 0; i < SW_COUNT(days_ahead); i++) {
@@ -439,7 +445,7 @@ static void an_operator_named_like_a_node_does_not_get_its_certificate(void **st
 
 	for (size_t i = 0; i < SW_COUNT(ous); i++) {
 		sw_autofree char *csr = NULL;
-		struct ident operator_ident;
+		struct credentials operator_ident;
 
 		assert_int_equal(pki_new_request(&operator_ident.key, &csr, NULL), 0);
 		assert_int_equal(pki_sign(w->ca, w->ca_key, csr, sw_id(NODE_ID).s, ous[i],

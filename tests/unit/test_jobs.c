@@ -30,8 +30,8 @@ static struct world *cluster_with_job(Pb__ServiceMode mode, uint64_t completions
 	struct world *w = world_new();
 	struct store_tx *tx;
 
-	w->short_image = "v1";
-	w->short_ms = 100;
+	w->short_lived_image = "v1";
+	w->short_life_ms = 100;
 	new_service(w, mode, completions, NO_NETWORK);
 	edit_service(w, &tx)->spec->max_concurrent = max_concurrent;
 	assert_int_equal(commit(w, tx), 0);
@@ -74,7 +74,7 @@ static void a_failing_job_is_retried_and_then_abandoned(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	w->short_fails = true;
+	w->short_lived_fails = true;
 	Pb__Revision *r;
 	tx = store_tx_new(w->store, wall_ms(w));
 	r = store_tx_edit(tx, PB__KIND__KIND_REVISION, web_service(w)->revision_id);
@@ -102,7 +102,7 @@ static void a_late_completion_counts_and_survives_history_trimming(void **state)
 	uint64_t late_id;
 
 	(void)state;
-	w->short_ms = 1000000;
+	w->short_life_ms = 1000000;
 	run(w, 500);
 	for (const Pb__Task *task;
 	     (task = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
@@ -153,7 +153,7 @@ static void a_global_job_does_not_wait_for_a_node_that_is_down(void **state)
 	(void)state;
 	while (store_count(w->store, PB__KIND__KIND_TASK) < NODES)
 		run(w, 10);
-	w->dead[2] = true;
+	w->node_is_silent[2] = true;
 	run(w, 60000);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
 	assert_int_equal(last_run(w)->completed, NODES - 1);
@@ -173,7 +173,7 @@ static void a_changed_job_starts_a_new_run(void **state)
 	s->revision_id = r->id;
 	store_tx_create(tx, PB__KIND__KIND_REVISION, r);
 	assert_int_equal(commit(w, tx), 0);
-	w->short_image = "v2";
+	w->short_lived_image = "v2";
 	run(w, 1000);
 	assert_int_equal(last_run(w)->run, 2);
 	assert_int_equal(last_run(w)->state, PB__JOB_STATE__JOB_SUCCEEDED);
@@ -223,14 +223,14 @@ static void a_change_of_leader_neither_skips_nor_repeats_a_tick(void **state)
 	runs_before = web_service(w)->job->runs;
 	/* There is no leader when a tick is due. The next leader runs it exactly once. */
 	leader_end(w->leader);
-	w->now += 1500;
-	leader_begin(w->leader, w->now);
+	w->now_ms += 1500;
+	leader_begin(w->leader, w->now_ms);
 	run(w, 1500);
 	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, runs_before + 2);
 	/* After several missed ticks, only the last one runs; the others count as missed. */
 	leader_end(w->leader);
-	w->now += 10000;
-	leader_begin(w->leader, w->now);
+	w->now_ms += 10000;
+	leader_begin(w->leader, w->now_ms);
 	run(w, 10);
 	assert_int_equal(web_service(w)->job->runs + web_service(w)->job->missed, runs_before + 7);
 	assert_int_equal(web_service(w)->job->missed, 4);
@@ -243,7 +243,7 @@ static void the_overlap_policy_is_respected(void **state)
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_FORBID);
 
 	(void)state;
-	w->short_ms = 5000;
+	w->short_life_ms = 5000;
 	run(w, 12000);
 	assert_true(count_live_tasks(w) <= 1);
 	assert_true(web_service(w)->job->missed >= 3);
@@ -251,7 +251,7 @@ static void the_overlap_policy_is_respected(void **state)
 	world_free(w);
 
 	w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_REPLACE);
-	w->short_ms = 5000;
+	w->short_life_ms = 5000;
 	run(w, 12000);
 	assert_true(count_live_tasks(w) <= 1);
 	assert_int_equal(web_service(w)->job->missed, 0);
@@ -259,7 +259,7 @@ static void the_overlap_policy_is_respected(void **state)
 	world_free(w);
 
 	w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
-	w->short_ms = 5000;
+	w->short_life_ms = 5000;
 	run(w, 12000);
 	assert_true(count_live_tasks(w) >= 2);
 	world_free(w);
@@ -271,10 +271,10 @@ static void at_most_a_hundred_runs_overlap(void **state)
 	struct store_tx *tx;
 
 	(void)state;
-	w->short_image = NULL; /* no task ever ends */
+	w->short_lived_image = NULL; /* no task ever ends */
 	for (int second = 0; second <= 101; second++) {
 		run(w, 10);
-		w->now += 990;
+		w->now_ms += 990;
 	}
 	assert_int_equal(count_live_tasks(w), 100);
 	assert_int_equal(web_service(w)->job->missed, 1);
@@ -394,7 +394,7 @@ static void a_dependency_on_completion_waits_for_the_job(void **state)
 	uint64_t app_id = new_dependent(w, PB__CONDITION__SERVICE_COMPLETED);
 
 	(void)state;
-	w->short_ms = 2000;
+	w->short_life_ms = 2000;
 	run(w, 3000); /* one of the two tasks has completed */
 	assert_int_equal(count_service_tasks(w, app_id), 0);
 	assert_string_equal(store_service(w->store, app_id)->blocked,
@@ -408,7 +408,7 @@ static void a_dependency_on_completion_waits_for_the_job(void **state)
 static void a_large_job_is_created_in_several_passes(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 20000, 0);
-	struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now);
+	struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 
 	(void)state;
 	assert_non_null(tx);
@@ -422,9 +422,9 @@ static void a_large_run_is_stopped_over_several_passes(void **state)
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 300, 0);
 
 	(void)state;
-	w->short_ms = 1000000;
+	w->short_life_ms = 1000000;
 	run(w, 500);
-	w->entry_rows = 200;
+	w->max_pass_rows = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__STOP_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 10000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v1", PB__TASK_STATE__TASK_RUNNING), 0);

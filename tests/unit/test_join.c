@@ -145,8 +145,8 @@ static int start_node(void *arg, struct sw_error *err)
 	if (n->identity.role != PB__NODE_ROLE__MANAGER)
 		return 0;
 	assert_int_equal(sw_mkdir_p(dir, 0755, err), 0);
-	n->world->second = rpc_server_new(&n->world->loop, &o);
-	return rpc_server_listen_unix(n->world->second, path, 0600, err);
+	n->world->second_server = rpc_server_new(&n->world->loop, &o);
+	return rpc_server_listen_unix(n->world->second_server, path, 0600, err);
 }
 
 /* ---- joining ---- */
@@ -209,8 +209,8 @@ static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 	n->node_id = m != NULL ? ((const Pb__JoinReply *)m)->node_id : 0;
 	if (m != NULL)
 		n->reported_role = ((const Pb__JoinReply *)m)->role;
-	n->world->end = *status;
-	n->world->ends++;
+	n->world->client_status = *status;
+	n->world->client_ends++;
 }
 
 /* `first` is an address to try before the manager's, or NULL. */
@@ -225,8 +225,8 @@ static int call_join(struct node *n, const char *first, const char *advertise)
 	request.advertise = (char *)advertise;
 	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
 		  n);
-	run_until(n->world, &n->world->ends, 1);
-	return n->world->end.code;
+	run_until(n->world, &n->world->client_ends, 1);
+	return n->world->client_status.code;
 }
 
 static void joining_tries_the_next_manager_if_one_is_unreachable(void **state)
@@ -271,7 +271,7 @@ static void joining_fails_if_the_node_cannot_start(void **state)
 
 	n->start_fails = true;
 	assert_int_equal(call_join(n, NULL, ""), SW_EIO);
-	assert_string_equal(n->world->end.msg, "no network");
+	assert_string_equal(n->world->client_status.msg, "no network");
 }
 
 static void joining_needs_a_valid_token_and_a_manager(void **state)
@@ -282,14 +282,15 @@ static void joining_needs_a_valid_token_and_a_manager(void **state)
 	request.token = n->token;
 	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
 		  n);
-	run_until(n->world, &n->world->ends, 1);
-	assert_int_equal(n->world->end.code, SW_EINVAL);
-	assert_string_equal(n->world->end.msg, "the address of a manager is required: host:port");
+	run_until(n->world, &n->world->client_ends, 1);
+	assert_int_equal(n->world->client_status.code, SW_EINVAL);
+	assert_string_equal(n->world->client_status.msg,
+			    "the address of a manager is required: host:port");
 	request.token = (char *)"nonsense";
 	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
 		  n);
-	run_until(n->world, &n->world->ends, 2);
-	assert_non_null(strstr(n->world->end.msg, "token"));
+	run_until(n->world, &n->world->client_ends, 2);
+	assert_non_null(strstr(n->world->client_status.msg, "token"));
 }
 
 static void a_refused_token_is_not_tried_on_the_next_manager(void **state)
@@ -332,18 +333,18 @@ static void init_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 		snprintf(n->reply, sizeof n->reply, "%s at %s, token %s",
 			 r->node_id == n->identity.node_id ? "the node" : "another node",
 			 r->address, r->worker_token);
-	n->world->end = *status;
-	n->world->ends++;
+	n->world->client_status = *status;
+	n->world->client_ends++;
 }
 
 static int call_init(struct node *n, const Pb__InitRequest *request)
 {
-	unsigned ends = n->world->ends;
+	unsigned ends = n->world->client_ends;
 
 	rpc_unary(n->world->channel, &server_methods[INIT], &request->base, LIMIT_MS, init_on_reply,
 		  n);
-	run_until(n->world, &n->world->ends, ends + 1);
-	return n->world->end.code;
+	run_until(n->world, &n->world->client_ends, ends + 1);
+	return n->world->client_status.code;
 }
 
 static void write_file(const char *dir, const char *name, const char *text)
@@ -464,14 +465,14 @@ static void an_incomplete_backup_is_not_restored(void **state)
 	request.restore.len = msg_pack(&header.base, &without_root);
 	request.restore.data = without_root;
 	assert_int_equal(call_init(n, &request), SW_EINVAL);
-	assert_string_equal(n->world->end.msg, "the backup's header is invalid");
+	assert_string_equal(n->world->client_status.msg, "the backup's header is invalid");
 	header.ca_cert = (ProtobufCBinaryData){strlen(n->world->ca), (uint8_t *)n->world->ca};
 	header.ca_key =
 		(ProtobufCBinaryData){strlen(n->world->ca_key), (uint8_t *)n->world->ca_key};
 	request.restore.len = msg_pack(&header.base, &without_state);
 	request.restore.data = without_state;
 	assert_int_not_equal(call_init(n, &request), 0);
-	assert_non_null(strstr(n->world->end.msg, "/run/restore"));
+	assert_non_null(strstr(n->world->client_status.msg, "/run/restore"));
 	assert_int_equal(n->n_starts, 0);
 }
 
@@ -507,8 +508,9 @@ static void init_gives_up_on_a_manager_that_does_not_come_up(void **state)
 	n->manager_starting = true;
 	n->refusal_delay_ms = 30000;
 	assert_int_equal(call_init(n, &(Pb__InitRequest)PB__INIT_REQUEST__INIT), SW_ETIMEOUT);
-	assert_non_null(strstr(n->world->end.msg, "the manager did not come up within 30 s: "));
-	assert_string_not_equal(strchr(n->world->end.msg, ':'), ": ");
+	assert_non_null(
+		strstr(n->world->client_status.msg, "the manager did not come up within 30 s: "));
+	assert_string_not_equal(strchr(n->world->client_status.msg, ':'), ": ");
 }
 
 static void the_files_for_the_first_manager_belong_to_its_user(void **state)

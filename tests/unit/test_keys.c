@@ -381,7 +381,7 @@ static char *store_file(const char *text, bool should_deploy, struct sw_buf *out
 		struct world *w = world_new();
 		Pb__StackApplyReply *reply = new_reply();
 
-		if (apply_with(w, r.spec, /* prune */ false, /* dry_run */ false, reply) != 0) {
+		if (try_deploy(w, r.spec, /* prune */ false, /* dry_run */ false, reply) != 0) {
 			error = sw_strdup(w->err.msg);
 		} else {
 			struct store *s = copy_via_snapshot(w->store);

@@ -38,7 +38,7 @@ static void one_pass_creates_and_places_tasks(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 100, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 100);
@@ -57,14 +57,14 @@ static void nothing_is_due_while_a_pass_is_in_flight(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	run(w, 200);
-	w->dead[2] = true;
+	w->node_is_silent[2] = true;
 	scale(w, 2);
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
-	w->now += 60000;
-	assert_true(leader_due_in(w->leader, wall_ms(w), w->now) == UINT64_MAX);
+	w->now_ms += 60000;
+	assert_true(leader_due_in(w->leader, wall_ms(w), w->now_ms) == UINT64_MAX);
 	leader_finish_pass(w->leader, commit(w, tx));
-	assert_true(leader_due_in(w->leader, wall_ms(w), w->now) < UINT64_MAX);
+	assert_true(leader_due_in(w->leader, wall_ms(w), w->now_ms) < UINT64_MAX);
 	world_free(w);
 }
 
@@ -92,15 +92,15 @@ static void reports_in_a_refused_pass_are_not_lost(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	leader_finish_pass(w->leader, commit(w, tx));
 	report_state(w, first_task(w)->node_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	store_tx_free(tx);
 	leader_finish_pass(w->leader, SW_ECONFLICT);
 	assert_true(leader_has_work(w->leader));
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(first_task(w)->state, PB__TASK_STATE__TASK_RUNNING);
@@ -116,12 +116,12 @@ static void a_refused_pass_is_repeated(void **state)
 	(void)state;
 	run(w, 100);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 10, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	store_tx_free(tx);
 	leader_finish_pass(w->leader, SW_ECONFLICT);
 	assert_true(leader_has_work(w->leader));
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 10);
@@ -136,12 +136,12 @@ static void a_node_can_only_report_on_its_own_tasks(void **state)
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	leader_finish_pass(w->leader, commit(w, tx));
 	owner_id = first_task(w)->node_id;
 	report_state(w, owner_id % NODES + 1, first_task(w), PB__TASK_STATE__TASK_FAILED);
 	report_state(w, owner_id, first_task(w), PB__TASK_STATE__TASK_RUNNING);
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(first_task(w)->state, PB__TASK_STATE__TASK_RUNNING);
@@ -156,12 +156,12 @@ static void progress_of_a_large_service_is_batched_but_failures_are_not(void **s
 
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 500, NO_NETWORK);
-	for (struct store_tx *tx; (tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL;)
+	for (struct store_tx *tx; (tx = leader_step(w->leader, wall_ms(w), w->now_ms)) != NULL;)
 		leader_finish_pass(w->leader, commit(w, tx));
 	t = store_next_service_task(w->store, web_id(w), &it);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
 	assert_false(leader_has_work(w->leader));
-	assert_int_equal(leader_due_in(w->leader, wall_ms(w), w->now), 50);
+	assert_int_equal(leader_due_in(w->leader, wall_ms(w), w->now_ms), 50);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_FAILED);
 	assert_true(leader_has_work(w->leader));
 	world_free(w);
@@ -169,14 +169,14 @@ static void progress_of_a_large_service_is_batched_but_failures_are_not(void **s
 
 static uint64_t due_in_ms(const struct world *w)
 {
-	return leader_due_in(w->leader, wall_ms(w), w->now);
+	return leader_due_in(w->leader, wall_ms(w), w->now_ms);
 }
 
 /* Commits passes until nothing is left to do. The clock is frozen and no agent reports. */
 static void settle(struct world *w)
 {
 	do {
-		struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now);
+		struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 
 		if (tx != NULL)
 			leader_finish_pass(w->leader, commit(w, tx));
@@ -186,7 +186,7 @@ static void settle(struct world *w)
 /* Runs a pass and fails it with `rc`. Returns the number of tasks that it would have written. */
 static size_t refuse_pass(struct world *w, int rc)
 {
-	struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now);
+	struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	struct store_iter it = {0};
 	const struct store_head *head;
 	size_t n = 0;
@@ -218,7 +218,7 @@ static void the_batch_time_depends_on_the_number_of_replicas(void **state)
 		assert_int_equal(leader_is_batching(w->leader), rows[i].batch_ms != 0);
 		if (rows[i].batch_ms != 0) {
 			assert_int_equal(due_in_ms(w), rows[i].batch_ms);
-			w->now += rows[i].batch_ms + 1;
+			w->now_ms += rows[i].batch_ms + 1;
 			assert_int_equal(due_in_ms(w), 0);
 		}
 		settle(w);
@@ -240,7 +240,7 @@ static void the_pause_after_failed_passes_doubles_up_to_five_seconds(void **stat
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	for (int round = 0; round < 3; round++) {
 		for (size_t i = 0; i < SW_COUNT(pauses_ms); i++) {
-			w->now += i > 0 ? due_in_ms(w) : 0;
+			w->now_ms += i > 0 ? due_in_ms(w) : 0;
 			agents_tick(w);
 			refuse_pass(w, SW_EIO);
 			assert_in_range(due_in_ms(w), pauses_ms[i] * 3 / 4, pauses_ms[i] * 5 / 4);
@@ -248,9 +248,9 @@ static void the_pause_after_failed_passes_doubles_up_to_five_seconds(void **stat
 		/* A new term resets the backoff, and so does a conflict. */
 		if (round == 0) {
 			leader_end(w->leader);
-			leader_begin(w->leader, w->now);
+			leader_begin(w->leader, w->now_ms);
 		} else {
-			w->now += due_in_ms(w);
+			w->now_ms += due_in_ms(w);
 			refuse_pass(w, SW_ECONFLICT);
 		}
 		assert_true(leader_has_work(w->leader));
@@ -268,10 +268,10 @@ static void the_row_limit_doubles_after_each_committed_pass(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, NO_NETWORK);
 	for (int i = 0; i < 2; i++) {
 		refuse_pass(w, SW_ETOOBIG);
-		w->now += due_in_ms(w);
+		w->now_ms += due_in_ms(w);
 	}
 	assert_in_range(refuse_pass(w, SW_ECONFLICT), 120, 125);
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_in_range(refuse_pass(w, SW_ECONFLICT), 240, 250);
 	world_free(w);
@@ -287,7 +287,7 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	run(w, 200);
 	scale(w, 2);
-	store_tx_free(leader_step(w->leader, wall_ms(w), w->now));
+	store_tx_free(leader_step(w->leader, wall_ms(w), w->now_ms));
 	t = first_task(w);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_RUNNING);
 	report_state(w, t->node_id, t, PB__TASK_STATE__TASK_FAILED);
@@ -296,7 +296,7 @@ static void a_former_leader_drops_its_pass_and_its_reports(void **state)
 	assert_false(leader_has_work(w->leader));
 	assert_false(leader_is_batching(w->leader));
 	assert_int_equal(due_in_ms(w), UINT64_MAX);
-	leader_begin(w->leader, w->now);
+	leader_begin(w->leader, w->now_ms);
 	assert_false(leader_is_batching(w->leader));
 	leader_finish_pass(w->leader, SW_EUNKNOWN); /* the outcome of the earlier term's pass */
 	assert_true(leader_has_work(w->leader));
@@ -322,7 +322,7 @@ static void removed_tasks_and_nodes_are_forgotten(void **state)
 	for (uint64_t id = 1; id <= NODES; id++)
 		store_tx_remove(tx, PB__KIND__KIND_NODE, id);
 	assert_int_equal(commit(w, tx), 0);
-	leader_record_refusal(w->leader, 1, w->now);
+	leader_record_refusal(w->leader, 1, w->now_ms);
 	settle(w);
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_NODE), 0);
 	assert_int_equal(due_in_ms(w), UINT64_MAX);
@@ -339,9 +339,9 @@ static void the_loss_of_many_nodes_is_spread_over_passes(void **state)
 	for (uint64_t id = NODES + 1; id <= TOTAL_NODES; id++)
 		add_node(w, tx, id);
 	assert_int_equal(commit(w, tx), 0);
-	leader_begin(w->leader, w->now);
+	leader_begin(w->leader, w->now_ms);
 	settle(w);
-	w->entry_rows = 80;
+	w->max_pass_rows = 80;
 	run(w, 7000);
 	for (uint64_t id = NODES + 1; id <= TOTAL_NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_DOWN);
@@ -358,13 +358,13 @@ static void a_pass_that_is_too_large_is_repeated_with_fewer_rows(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1000, NO_NETWORK);
 	for (int i = 0; i < 4; i++) {
-		uint64_t wait_ms = leader_due_in(w->leader, wall_ms(w), w->now);
+		uint64_t wait_ms = leader_due_in(w->leader, wall_ms(w), w->now_ms);
 
 		assert_true(i == 0 || (wait_ms > 0 && wait_ms < 10000));
 		assert_true(i == 0 || !leader_has_work(w->leader));
-		w->now += i > 0 ? wait_ms : 0;
-		leader_record_heartbeat(w->leader, 1, w->now);
-		tx = leader_step(w->leader, wall_ms(w), w->now);
+		w->now_ms += i > 0 ? wait_ms : 0;
+		leader_record_heartbeat(w->leader, 1, w->now_ms);
+		tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 		assert_non_null(tx);
 		assert_true(i < 2 || store_tx_row_count(tx) < previous_rows);
 		previous_rows = store_tx_row_count(tx);
@@ -399,12 +399,12 @@ static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_non_null(strstr(store_node(w->store, 1)->message, owner_id.s));
 	/* The first owner falls silent, as if its host had been reinstalled. */
-	w->dead[2] = true;
+	w->node_is_silent[2] = true;
 	run(w, 6000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_READY);
 	/* The first owner returns and wins, because it has had the address longer. */
-	w->dead[2] = false;
+	w->node_is_silent[2] = false;
 	run(w, 1000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_DOWN);
@@ -421,12 +421,12 @@ static void tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns(void *
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, NO_NETWORK);
 	run(w, 200);
-	w->dead[2] = true;
+	w->node_is_silent[2] = true;
 	run(w, 6000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_int_equal(count_running(w, 2), 0);
 	assert_int_equal(count_running(w, ALL_NODES), 6);
-	w->dead[2] = false;
+	w->node_is_silent[2] = false;
 	run(w, 1000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(count_running(w, ALL_NODES), 6);
@@ -445,9 +445,9 @@ static void a_leader_that_was_paused_declares_no_node_dead(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 6, NO_NETWORK);
 	run(w, 1000);
-	w->now += 60000;
-	assert_null(leader_step(w->leader, wall_ms(w), w->now));
-	w->dead[2] = true;
+	w->now_ms += 60000;
+	assert_null(leader_step(w->leader, wall_ms(w), w->now_ms));
+	w->node_is_silent[2] = true;
 	run(w, 3000);
 	for (uint64_t id = 1; id <= NODES; id++)
 		assert_int_equal(store_node(w->store, id)->state, PB__NODE_STATE__NODE_READY);
@@ -463,10 +463,10 @@ static void a_refused_connection_restarts_the_grace_period(void **state)
 
 	(void)state;
 	run(w, 100);
-	w->dead[2] = true;
+	w->node_is_silent[2] = true;
 	run(w, 3000);
-	w->now += 400;
-	leader_record_refusal(w->leader, 2, w->now);
+	w->now_ms += 400;
+	leader_record_refusal(w->leader, 2, w->now_ms);
 	run(w, 4000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	run(w, 10);
@@ -482,12 +482,12 @@ static void a_new_leader_waits_while_nodes_are_still_connecting(void **state)
 	(void)state;
 	run(w, 1000);
 	leader_end(w->leader);
-	leader_begin(w->leader, w->now);
+	leader_begin(w->leader, w->now_ms);
 	for (uint64_t id = 1; id <= NODES; id++)
-		w->dead[id] = true;
+		w->node_is_silent[id] = true;
 	for (uint64_t id = 1; id < NODES; id++) {
 		run(w, 2900);
-		w->dead[id] = false;
+		w->node_is_silent[id] = false;
 	}
 	run(w, 1900);
 	for (uint64_t id = 1; id <= NODES; id++)
@@ -525,7 +525,7 @@ static void the_former_ca_is_trusted_while_a_node_needs_it(void **state)
 	set_ca_number(w, 2, 1);
 	run(w, 1000);
 	assert_int_equal(store_cluster(w->store)->former_ca.len, 3);
-	w->dead[3] = true;
+	w->node_is_silent[3] = true;
 	run(w, 10000);
 	assert_int_equal(store_cluster(w->store)->former_ca.len, 0);
 	world_free(w);
@@ -574,10 +574,10 @@ static void a_global_service_follows_the_nodes(void **state)
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 500);
 	assert_int_equal(count_running(w, 1), 1);
-	w->dead[3] = true;
+	w->node_is_silent[3] = true;
 	run(w, 6000);
 	assert_int_equal(count_running(w, ALL_NODES), 2);
-	w->dead[3] = false;
+	w->node_is_silent[3] = false;
 	run(w, 1000);
 	assert_int_equal(count_running(w, ALL_NODES), 3);
 	world_free(w);
@@ -675,12 +675,12 @@ static void a_long_run_resets_the_back_off(void **state)
 	struct world *w = world_new();
 
 	(void)state;
-	w->short_image = "v1";
-	w->short_fails = true;
-	w->short_ms = 100;
+	w->short_lived_image = "v1";
+	w->short_lived_fails = true;
+	w->short_life_ms = 100;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, NO_NETWORK);
 	run(w, 40000); /* the restart delay is 32 s by now */
-	w->short_ms = 90000;
+	w->short_life_ms = 90000;
 	run(w, 60000);
 	assert_int_equal(count_running(w, ALL_NODES), 1);
 	while (count_running(w, ALL_NODES) == 1)
@@ -732,30 +732,30 @@ static void a_thousand_crash_loops_need_few_log_entries(void **state)
 	run(w, 1000);
 	assert_int_equal(count_running(w, ALL_NODES), TASKS);
 	for (int i = 0; i < TASKS; i++)
-		next_report_ms[i] = (int64_t)(w->now + sw_rand_below(&rand, 30000));
+		next_report_ms[i] = (int64_t)(w->now_ms + sw_rand_below(&rand, 30000));
 	index_before = w->index;
-	for (uint64_t end_ms = w->now + SECONDS * 1000; w->now < end_ms; w->now++) {
+	for (uint64_t end_ms = w->now_ms + SECONDS * 1000; w->now_ms < end_ms; w->now_ms++) {
 		struct store_iter it = {0};
 		int i = 0;
 
-		for (uint64_t id = 1; id <= NODES && w->now % 100 == 0; id++)
-			leader_record_heartbeat(w->leader, id, w->now);
+		for (uint64_t id = 1; id <= NODES && w->now_ms % 100 == 0; id++)
+			leader_record_heartbeat(w->leader, id, w->now_ms);
 		for (const Pb__Task *t;
 		     (t = store_next_service_task(w->store, web_id(w), &it)) != NULL; i++) {
 			Pb__TaskStatus s = PB__TASK_STATUS__INIT;
 
-			if ((int64_t)w->now < next_report_ms[i])
+			if ((int64_t)w->now_ms < next_report_ms[i])
 				continue;
 			s.task_id = t->id;
 			s.state = PB__TASK_STATE__TASK_RUNNING;
 			s.down = restarts[i] % 2 == 0;
 			s.restarts = ++restarts[i];
-			next_report_ms[i] = (int64_t)w->now + (s.down ? 30000 : 20);
+			next_report_ms[i] = (int64_t)w->now_ms + (s.down ? 30000 : 20);
 			leader_record_status(w->leader, t->node_id, &s);
 		}
 		while (leader_has_work(w->leader) ||
-		       leader_due_in(w->leader, wall_ms(w), w->now) == 0) {
-			struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now);
+		       leader_due_in(w->leader, wall_ms(w), w->now_ms) == 0) {
+			struct store_tx *tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 
 			if (tx == NULL)
 				break;
@@ -778,7 +778,7 @@ static void rejected_tasks_are_retried_with_a_back_off(void **state)
 
 	(void)state;
 	w->fail_image = "v1";
-	w->reject = true;
+	w->fails_early = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
 	run(w, 60000);
 	index_before = w->index;
@@ -927,14 +927,14 @@ static void a_new_leader_checks_all_services_in_small_passes(void **state)
 		add_idle_service(w, tx, i);
 	assert_int_equal(commit(w, tx), 0);
 	leader_end(w->leader);
-	leader_begin(w->leader, w->now);
+	leader_begin(w->leader, w->now_ms);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 3, NO_NETWORK);
-	tx = leader_step(w->leader, wall_ms(w), w->now);
+	tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(count_tasks(w, ALL_NODES, NULL, PB__TASK_STATE__TASK_ASSIGNED), 3);
 	for (; leader_has_work(w->leader); steps++) {
-		tx = leader_step(w->leader, wall_ms(w), w->now);
+		tx = leader_step(w->leader, wall_ms(w), w->now_ms);
 		if (tx != NULL)
 			leader_finish_pass(w->leader, commit(w, tx));
 		assert_true(steps < IDLE_SERVICES);
@@ -955,8 +955,8 @@ static void updating_the_messages_of_many_pending_tasks_is_spread_over_passes(vo
 	reserve(w, tx, 1 << 30, 0); /* the nodes have no memory */
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 100);
-	w->entry_rows = 200;
-	w->dead[3] = true;
+	w->max_pass_rows = 200;
+	w->node_is_silent[3] = true;
 	run(w, 10000);
 	for (const Pb__Task *t; (t = store_next_service_task(w->store, web_id(w), &it)) != NULL;)
 		assert_non_null(strstr(t->message, "on 2 nodes"));
@@ -970,7 +970,7 @@ static void an_update_of_all_tasks_at_once_is_spread_over_passes(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 300, NO_NETWORK);
 	run(w, 500);
-	w->entry_rows = 200;
+	w->max_pass_rows = 200;
 	begin_update(w, "v2", 0, PB__UPDATE_ORDER__START_FIRST, PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 10000);
 	assert_int_equal(count_tasks(w, ALL_NODES, "v2", PB__TASK_STATE__TASK_RUNNING), 300);

@@ -52,7 +52,7 @@ struct rt_container {
 
 /* An agent is never freed: as on a real node, it is killed, and the next one takes over. */
 static struct agent {
-	struct sim_life life;
+	struct sim_process life;
 	struct tasks *tasks;
 } agents[MAX_AGENTS], *agent = agents;
 static struct sim sim;
@@ -74,10 +74,10 @@ static struct {
  */
 static void print_item(const struct rt_container *c, const char *text)
 {
-	if (sim.now >= host.last_output_ms + STEP_MS) {
+	if (sim.now_ms >= host.last_output_ms + STEP_MS) {
 		sw_buf_addf(&out,
-			    "\nafter %.1f s:", (double)(sim.now - host.last_output_ms) / 1000);
-		host.last_output_ms = sim.now;
+			    "\nafter %.1f s:", (double)(sim.now_ms - host.last_output_ms) / 1000);
+		host.last_output_ms = sim.now_ms;
 	}
 	sw_buf_addf(&out, "%s%s", out.len > 0 ? " " : "", text);
 	if (c != NULL && c != &host.containers[msg_text_id("a")])
@@ -454,11 +454,11 @@ static void tasks_on_docker_mount(void *arg, Pb__Mount *m)
 
 static void advance_time(uint64_t ms)
 {
-	uint64_t end_ms = sim.now + ms;
+	uint64_t end_ms = sim.now_ms + ms;
 
 	while (sim_step(&sim, end_ms))
 		assert_false(out.overflow);
-	host.last_output_ms = sim.now = end_ms;
+	host.last_output_ms = sim.now_ms = end_ms;
 }
 
 static void do_restart_agent(char *args)
@@ -476,7 +476,7 @@ static void do_restart_agent(char *args)
 		host.containers[i].on_probe_done = NULL;
 	}
 	*host.held_op = 0;
-	sim_life_begin(&agent->life, &sim);
+	sim_process_init(&agent->life, &sim);
 	agent->tasks = tasks_new(&(struct tasks_env){.loop = &agent->life.loop,
 						     .rand = &sim.rand,
 						     .records_dir = dir,
@@ -503,7 +503,7 @@ static Pb__Assignments *staged; /* what the next "assign" sends along with its t
 static void do_case(char *args)
 {
 	memset(&host, 0, sizeof host);
-	host.last_output_ms = sim.now;
+	host.last_output_ms = sim.now_ms;
 	sw_rand_init(&sim.rand, 1);
 	msg_free((ProtobufCMessage *)staged);
 	staged = msg_text_read(&pb__assignments__descriptor,
@@ -553,7 +553,7 @@ static void do_exit(char *args)
 
 	c->state = RT_EXITED;
 	c->exit = (struct rt_exit){.code = atoi(args),
-				   .at_ms = (int64_t)sim.now,
+				   .at_ms = (int64_t)sim.now_ms,
 				   .oom = strstr(args, "oom") != NULL,
 				   .lost = strstr(args, "lost") != NULL,
 				   .incomplete = strstr(args, "incomplete") != NULL};
@@ -764,7 +764,7 @@ static void tasks_behave_as_in_their_transcripts(void **state)
 	(void)state;
 	assert_non_null(mkdtemp(dir));
 	sim_init(&sim, 1);
-	sim.now = 1000000;
+	sim.now_ms = 1000000;
 	sim_set_clocks(&sim);
 	n_mismatches = transcripts_replay("lifecycle", &ops);
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);

@@ -52,7 +52,7 @@ static void member_on_fatal(void *arg, const struct sw_error *reason)
 /* Advances the time by a millisecond. */
 static void step(struct sim *s)
 {
-	uint64_t until_ms = s->now + 1;
+	uint64_t until_ms = s->now_ms + 1;
 
 	while (sim_step(s, until_ms))
 		continue;
@@ -84,7 +84,7 @@ static void propose(struct sim *s, struct sim_member *m)
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, payload, MIB);
 	uint64_t first_index, term;
 
-	assert_int_equal(cons_core_propose(m->core, s->now, &e, 1, &first_index, &term), 0);
+	assert_int_equal(cons_core_propose(m->core, s->now_ms, &e, 1, &first_index, &term), 0);
 	cons_entry_unref(e);
 	run_until(s, m, is_caught_up);
 }

@@ -10,10 +10,10 @@
 static void join_all(struct group *g)
 {
 	for (size_t i = 1; i < MANAGERS; i++) {
-		write_node(g, FIRST + i, PB__NODE_ROLE__MANAGER);
+		write_node(g, FIRST_MANAGER_ID + i, PB__NODE_ROLE__MANAGER);
 		start(g, i);
 		while (count_voters(g) < i + 1 ||
-		       store_node(g->m[i].manager->store, FIRST + i) == NULL)
+		       store_node(g->members[i].manager->store, FIRST_MANAGER_ID + i) == NULL)
 			uv_run(&g->world->loop, UV_RUN_ONCE);
 	}
 }
@@ -22,14 +22,14 @@ static void join_all(struct group *g)
 static int request_raft_join(struct group *g, uint64_t node_id)
 {
 	Pb__RaftJoinRequest request = PB__RAFT_JOIN_REQUEST__INIT;
-	unsigned n_replies = g->ends;
+	unsigned n_replies = g->n_replies;
 
 	connect_to(g, 0, node_id, PKI_OU_MANAGER);
 	request.raft_id = 12345;
 	request.address = (char *)"127.0.0.1:1";
 	rpc_unary(g->world->channel, &raft_methods[RAFT_JOIN], &request.base, 5000, on_reply, g);
-	run_until(g->world, &g->ends, n_replies + 1);
-	return g->end.code;
+	run_until(g->world, &g->n_replies, n_replies + 1);
+	return g->last_status.code;
 }
 
 static void only_managers_can_join_the_raft_group(void **state)
@@ -57,7 +57,7 @@ static struct rpc_stream *open_stream_as(struct group *g, uint64_t raft_id)
 	struct rpc_stream *s = rpc_call(g->world->channel, &raft_methods[RAFT_STREAM], 0, &ops, g);
 
 	greeting.raft_id = raft_id;
-	greeting.address = g->m[2].address;
+	greeting.address = g->members[2].address;
 	assert_true(rpc_stream_send(s, &greeting.base));
 	return s;
 }
@@ -67,10 +67,10 @@ static void a_member_cannot_use_the_id_of_another(void **state)
 	struct group *g = *state;
 
 	join_all(g);
-	connect_to(g, 0, FIRST + 2, PKI_OU_MANAGER);
-	open_stream_as(g, g->m[1].manager->raft_id);
-	run_until(g->world, &g->ends, 1);
-	assert_int_not_equal(g->end.code, 0);
+	connect_to(g, 0, FIRST_MANAGER_ID + 2, PKI_OU_MANAGER);
+	open_stream_as(g, g->members[1].manager->raft_id);
+	run_until(g->world, &g->n_replies, 1);
+	assert_int_not_equal(g->last_status.code, 0);
 }
 
 /* ---- an agent connected to a follower ---- */
@@ -87,7 +87,7 @@ static void a_follower_forwards_agent_reports(void **state)
 
 	join_all(g);
 	write_node(g, WORKER, PB__NODE_ROLE__WORKER);
-	while (store_node(g->m[1].manager->store, WORKER) == NULL)
+	while (store_node(g->members[1].manager->store, WORKER) == NULL)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	connect_to(g, 1, WORKER, PKI_OU_WORKER);
 	s = rpc_call(g->world->channel, &dispatch_methods[0], 0, &ops, g);
@@ -112,11 +112,11 @@ static bool is_known_everywhere(const struct group *g, const struct member *m)
 {
 	for (size_t i = 0; i < MANAGERS; i++) {
 		struct cons_member list[MAX_MEMBERS];
-		size_t n = cons_members(g->m[i].manager->cons, list, MAX_MEMBERS), k = 0;
+		size_t n = cons_members(g->members[i].manager->cons, list, MAX_MEMBERS), k = 0;
 
 		while (k < n && !sw_streq(list[k].address, m->address))
 			k++;
-		if (k == n || cons_leader(g->m[i].manager->cons, NULL) == 0)
+		if (k == n || cons_leader(g->members[i].manager->cons, NULL) == 0)
 			return false;
 	}
 	return true;
@@ -131,16 +131,16 @@ static void managers_that_have_all_moved_find_each_other(void **state)
 	struct group *g = *state;
 
 	join_all(g);
-	g->m[0].join[0] = g->m[0].address;
+	g->members[0].join[0] = g->members[0].address;
 	for (int round = 0; round < 2; round++) {
-		stop_all(g);
+		stop_all_managers(g);
 		for (size_t i = 0; i < MANAGERS; i++)
-			snprintf(g->m[i].address, sizeof g->m[i].address, "127.0.0.1:%d",
-				 free_port());
+			snprintf(g->members[i].address, sizeof g->members[i].address,
+				 "127.0.0.1:%d", find_free_port());
 		for (size_t i = 0; i < MANAGERS; i++)
 			start(g, i);
 		for (size_t i = 0; i < MANAGERS; i++)
-			while (!is_known_everywhere(g, &g->m[i]))
+			while (!is_known_everywhere(g, &g->members[i]))
 				uv_run(&g->world->loop, UV_RUN_ONCE);
 	}
 }
@@ -150,14 +150,14 @@ static void managers_whose_certificates_have_expired_elect_a_leader(void **state
 	struct group *g = *state;
 
 	join_all(g);
-	stop_all(g);
+	stop_all_managers(g);
 	/* These certificates expired half an hour ago. */
 	for (size_t i = 0; i < MANAGERS; i++)
-		write_identity(g->world, &g->m[i], FIRST + i, -DAY_MS / 48);
+		write_identity(g->world, &g->members[i], FIRST_MANAGER_ID + i, -DAY_MS / 48);
 	for (size_t i = 0; i < MANAGERS; i++)
 		start(g, i);
 	for (size_t i = 0; i < MANAGERS; i++)
-		while (!is_known_everywhere(g, &g->m[i]))
+		while (!is_known_everywhere(g, &g->members[i]))
 			uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 
@@ -175,18 +175,18 @@ static bool has_event(const struct store *s, const char *action)
 static void managers_with_different_states_raise_an_alarm(void **state)
 {
 	struct group *g = *state;
-	struct manager *m = g->m[0].manager;
+	struct manager *m = g->members[0].manager;
 	Pb__StatusBatch batch = PB__STATUS_BATCH__INIT;
 
 	batch.index = store_index(m->store);
 	batch.digest = store_digest(m->store);
-	compare_digest(m, FIRST, &batch);
+	compare_digest(m, FIRST_MANAGER_ID, &batch);
 	assert_int_equal(omap_count(&m->diverged), 0);
 	batch.digest++;
-	compare_digest(m, FIRST, &batch);
+	compare_digest(m, FIRST_MANAGER_ID, &batch);
 	batch.digest--;
 	batch.index++; /* a digest for an entry that the leader has not applied is ignored */
-	compare_digest(m, FIRST, &batch);
+	compare_digest(m, FIRST_MANAGER_ID, &batch);
 	assert_int_equal(omap_count(&m->diverged), 1);
 	while (!has_event(m->store, "diverged"))
 		uv_run(&g->world->loop, UV_RUN_ONCE);
@@ -198,7 +198,8 @@ static void managers_report_which_level_they_support(void **state)
 
 	join_all(g);
 	for (size_t i = 0; i < MANAGERS; i++)
-		assert_int_equal(store_node(store_of(g), FIRST + i)->manager_level, level_highest);
+		assert_int_equal(store_node(store_of(g), FIRST_MANAGER_ID + i)->manager_level,
+				 level_highest);
 }
 
 static void raise_level(struct group *g, struct store_tx *tx)
@@ -212,30 +213,30 @@ static void a_manager_below_the_cluster_level_cannot_join(void **state)
 	struct group *g = *state;
 
 	write_node(g, WORKER, PB__NODE_ROLE__MANAGER);
-	store_set_supported_level(g->m[0].manager->store, LEVEL(9, 0));
+	store_set_supported_level(g->members[0].manager->store, LEVEL(9, 0));
 	write_rows(g, raise_level);
 	assert_int_equal(request_raft_join(g, WORKER), SW_EPRECOND);
-	assert_non_null(strstr(g->end.msg, "needs release 9.0"));
+	assert_non_null(strstr(g->last_status.msg, "needs release 9.0"));
 }
 
 static void a_recovery_demotes_the_other_managers_and_marks_lost_ones_as_down(void **state)
 {
 	struct group *g = *state;
-	sw_autofree char *marker = sw_asprintf("%s/recover", g->m[0].dir);
+	sw_autofree char *marker = sw_asprintf("%s/recover", g->members[0].dir);
 
 	join_all(g);
-	stop_all(g);
-	g->m[1].manager = g->m[2].manager = NULL;
+	stop_all_managers(g);
+	g->members[1].manager = g->members[2].manager = NULL;
 	/* The marker file requests a recovery, and lists the lost managers. */
-	write_file(g->m[0].dir, "recover", sw_id(FIRST + 1).s, SW_ID_LEN);
+	write_file(g->members[0].dir, "recover", sw_id(FIRST_MANAGER_ID + 1).s, SW_ID_LEN);
 	start(g, 0);
-	while (!g->m[0].manager->leading)
+	while (!g->members[0].manager->leading)
 		uv_run(&g->world->loop, UV_RUN_ONCE);
 	assert_int_equal(count_voters(g), 1);
 	assert_false(sw_path_exists(marker));
 	assert_true(has_event(store_of(g), "recover"));
 	for (unsigned i = 0; i < MANAGERS; i++) {
-		const Pb__Node *node = store_node(store_of(g), FIRST + i);
+		const Pb__Node *node = store_node(store_of(g), FIRST_MANAGER_ID + i);
 
 		assert_int_equal(node->spec->role == PB__NODE_ROLE__MANAGER, i == 0);
 		assert_int_equal(node->raft_id != 0, i == 0);

@@ -539,7 +539,8 @@ static void do_bootstrap(char *args)
 
 	write_file("state/bootstrap", packed, n);
 	if (bootstrap->term != 0)
-		write_file("state/restore", mock_raft_saved.data, mock_raft_saved.len);
+		write_file("state/restore", mock_raft_last_snapshot.data,
+			   mock_raft_last_snapshot.len);
 }
 
 static void do_load_id(char *args)
@@ -628,9 +629,9 @@ static const struct transcript_command commands[] = {
 	{"fail-start", do_fail_start}, /* STATE_DIR: shows why the manager does not start */
 	{"stop", do_stop},
 	{"reload", do_reload},
-	{"wait", mock_loop_wait},     /* MS */
-	{"refuse", mock_loop_refuse}, /* refuses the pending TCP connections */
-	{"respond", do_respond},      /* STATUS: answers a webhook; 0 means no connection */
+	{"wait", mock_loop_wait},              /* MS */
+	{"refuse", mock_loop_refuse_connects}, /* refuses the pending TCP connections */
+	{"respond", do_respond}, /* STATUS: answers a webhook; 0 means no connection */
 
 	{"add", do_add},         /* KIND ID FIELDS */
 	{"edit", do_edit},       /* KIND ID FIELDS */
@@ -642,18 +643,18 @@ static const struct transcript_command commands[] = {
 	{"service", do_service}, /* ID FIELDS: adds a service and a revision with that ID */
 	{"task", do_task},       /* ID SERVICE NODE FIELDS: adds a running task */
 
-	{"as", mock_rpc_as},     /* ROLE [NODE [forwarded]]: sets the caller of later calls */
-	{"open", mock_rpc_open}, /* LABEL METHOD FIELDS */
-	{"$", do_call},          /* METHOD FIELDS: opens a call with the label < */
-	{"send", mock_rpc_send}, /* LABEL FIELDS */
+	{"as", mock_rpc_set_caller}, /* ROLE [NODE [forwarded]]: sets the caller of later calls */
+	{"open", mock_rpc_open},     /* LABEL METHOD FIELDS */
+	{"$", do_call},              /* METHOD FIELDS: opens a call with the label < */
+	{"send", mock_rpc_send},     /* LABEL FIELDS */
 	{"half-close", mock_rpc_half_close}, /* LABEL */
 	{"end", mock_rpc_end},               /* LABEL [ERROR] */
 	/* MESSAGES [LABEL [silently]]: sets how many more messages a stream accepts */
-	{"room", mock_rpc_room},
+	{"room", mock_rpc_set_capacity},
 	{"deadline", mock_rpc_deadline},     /* LABEL MS */
 	{"disconnect", mock_rpc_disconnect}, /* ADDRESS ERROR */
 	{"accept", mock_rpc_accept},         /* ADDRESS: answers with the caller's certificate */
-	{"methods", mock_rpc_methods},
+	{"methods", mock_rpc_print_methods},
 	{"settings", do_settings}, /* FIELDS: calls ClusterUpdate */
 	{"digest", do_digest},     /* right|wrong: sends a state digest that matches or not */
 	{"enroll", do_enroll},     /* SECRET FIELDS: calls Issue with a join token */
@@ -664,8 +665,8 @@ static const struct transcript_command commands[] = {
 	{"hold", mock_raft_hold},       /* [off]: makes proposals and barriers wait */
 	{"commit", mock_raft_commit},   /* [ERROR]: ends the oldest request */
 	{"snapshot", mock_raft_snapshot},
-	{"install", mock_raft_install}, /* restores the snapshot */
-	{"frame", mock_raft_frame},     /* N [ADDRESS]: sends a Raft message */
+	{"install", mock_raft_install},  /* restores the snapshot */
+	{"frame", mock_raft_send_frame}, /* N [ADDRESS]: sends a Raft message */
 	{"break-disk", mock_raft_break_disk},
 	{"fatal", mock_raft_fatal}, /* ERROR */
 
@@ -727,7 +728,7 @@ static void run_line(struct transcript *t, const char *line)
 static void begin_file(const char *file)
 {
 	mock_loop_reset();
-	sw_buf_reset(&mock_raft_saved);
+	sw_buf_reset(&mock_raft_last_snapshot);
 	write_file("state/raft-id", "1\n", 2);
 	run_command(do_certificate, PKI_OU_MANAGER " %d", DAY_MS);
 }

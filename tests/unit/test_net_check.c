@@ -27,7 +27,7 @@ static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 static struct world *world_with_nodes(unsigned n_nodes, unsigned down_id)
 {
 	struct world *w = world_new();
-	struct store_tx *tx = store_tx_new(w->store, ++w->now);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 
 	for (unsigned id = 1; id <= n_nodes; id++)
 		add_node(tx, id,
@@ -56,7 +56,7 @@ static Pb__PortConfig *make_port(uint32_t published, Pb__PublishMode mode, const
 static void add_service(struct world *w, uint64_t id, Pb__PortConfig *takes_port,
 			unsigned node_mask, Pb__TaskState state)
 {
-	struct store_tx *tx = store_tx_new(w->store, ++w->now);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	sw_autofree char *name = sw_asprintf("s%u", (unsigned)id);
 	Pb__Service *s = sw_new(Pb__Service);
 
@@ -158,7 +158,7 @@ static void nodes_that_are_down_are_not_probed(void **state)
 static void nodes_without_an_address_are_not_probed(void **state)
 {
 	struct world *w = world_with_nodes(4, 0);
-	struct store_tx *tx = store_tx_new(w->store, ++w->now);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	Pb__Node *second = store_tx_edit(tx, PB__KIND__KIND_NODE, 2),
 		 *third = store_tx_edit(tx, PB__KIND__KIND_NODE, 3);
 
@@ -175,7 +175,7 @@ static void nodes_without_an_address_are_not_probed(void **state)
 static void tasks_of_removed_nodes_are_not_probed(void **state)
 {
 	struct world *w = world_with_nodes(3, 0);
-	struct store_tx *tx = store_tx_new(w->store, ++w->now);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 
 	(void)state;
 	store_tx_remove(tx, PB__KIND__KIND_NODE, 1);
@@ -283,7 +283,7 @@ static void ports_that_are_not_probed_have_a_reason(void **state)
 		msg_set_str(&p->interface, rows[i].interface);
 		p->protocol = rows[i].protocol;
 		add_service(w, 10, p, rows[i].node_mask, rows[i].task_state);
-		tx = store_tx_new(w->store, ++w->now);
+		tx = store_tx_new(w->store, ++w->now_ms);
 		s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
 		s->spec->replicas = rows[i].replicas;
 		commit(w, tx);
@@ -333,7 +333,7 @@ static void too_many_ports_are_reported(void **state)
 
 	(void)state;
 	add_service(w, 10, make_port(1, PB__PUBLISH_MODE__PUBLISH_INGRESS, ""), 1u << 1, running);
-	tx = store_tx_new(w->store, ++w->now);
+	tx = store_tx_new(w->store, ++w->now_ms);
 	s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
 	for (uint32_t i = 2; i <= PORTS; i++)
 		msg_add(&s->ports, &s->n_ports,
@@ -373,7 +373,7 @@ static void a_check_covers_a_limited_number_of_services_and_ports(void **state)
 			msg_add_str(&request->services, &request->n_services, "s10");
 		assert_int_equal(ctl_plan_net_check(&w->control, request, named_reply, &w->err),
 				 expected);
-		tx = store_tx_new(w->store, ++w->now);
+		tx = store_tx_new(w->store, ++w->now_ms);
 		s = store_tx_edit(tx, PB__KIND__KIND_SERVICE, 10);
 		for (uint32_t i = 2; i <= MAX_PORTS + excess; i++)
 			msg_add(&s->ports, &s->n_ports,

@@ -581,15 +581,15 @@ static void run_resolve(char *args)
 /* ---- transcripts ---- */
 
 static const struct transcript_command commands[] = {
-	{"show", run_show},         {"fail", run_fail},       {"hold", run_hold},
-	{"tick", run_tick},         {"open", run_open},       {"close", run_close},
-	{"settle", run_settle},     {"report", run_report},   {"check-kernel", run_check_kernel},
-	{"path", run_path},         {"view", run_view},       {"network", run_network},
-	{"node", run_node},         {"service", run_service}, {"task", run_task},
-	{"many", run_many},         {"forget", run_forget},   {"create", run_create},
-	{"keep", run_keep},         {"remove", run_remove},   {"resolve", run_resolve},
-	{"query", probe_query},     {"reply", probe_reply},   {"links", probe_links},
-	{"track", probe_track},     {"flows", probe_flows},   {"listen", probe_listen},
+	{"show", run_show},         {"fail", run_fail},          {"hold", run_hold},
+	{"tick", run_tick},         {"open", run_open},          {"close", run_close},
+	{"settle", run_settle},     {"report", run_report},      {"check-kernel", run_check_kernel},
+	{"path", run_path},         {"view", run_view},          {"network", run_network},
+	{"node", run_node},         {"service", run_service},    {"task", run_task},
+	{"many", run_many},         {"forget", run_forget},      {"create", run_create},
+	{"keep", run_keep},         {"remove", run_remove},      {"resolve", run_resolve},
+	{"query", probe_query},     {"reply", probe_reply},      {"links", probe_links},
+	{"track", probe_add_flow},  {"flows", probe_list_flows}, {"listen", probe_listen},
 	{"connect", probe_connect}, {"read", probe_read},
 };
 

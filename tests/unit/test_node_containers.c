@@ -141,23 +141,24 @@ static void stream_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 static void call_method(struct world *w, int method, const char *text)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
-						  .on_end = cli_on_end};
+						  .on_end = caller_on_end};
 	sw_automsg ProtobufCMessage *request = msg_text_read(server_methods[method].in, text);
 	struct rpc_stream *s = rpc_call(w->channel, &server_methods[method], 0, &ops, w);
 
 	sw_buf_reset(&trace);
-	w->messages = w->ends = 0;
+	w->messages = w->client_ends = 0;
 	assert_true(rpc_stream_send(s, request));
 	rpc_stream_half_close(s);
-	while (w->messages + w->ends == 0)
+	while (w->messages + w->client_ends == 0)
 		uv_run(&w->loop, UV_RUN_ONCE);
 }
 
 /* Waits for the call to end. Returns the name of its error code, or the trace if it succeeded. */
 static const char *wait_for_outcome(struct world *w)
 {
-	run_until(w, &w->ends, 1);
-	return w->end.code != 0 ? sw_code_name(w->end.code) : sw_buf_str(&trace);
+	run_until(w, &w->client_ends, 1);
+	return w->client_status.code != 0 ? sw_code_name(w->client_status.code)
+					  : sw_buf_str(&trace);
 }
 
 static int fixture_setup(void **state)
@@ -264,11 +265,12 @@ static void a_start_request_fails_if_its_container_fails(void **state)
 	msg_set_str(&containers[1]->status->message, "no such image");
 	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_FAIL);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
-	assert_string_equal(((struct world *)*state)->end.msg, "no such image");
+	assert_string_equal(((struct world *)*state)->client_status.msg, "no such image");
 	call_method(*state, ACT, "task_id: 0000000000002 verb: VERB_START");
 	journal_add(env.journal, STANDALONE_TASK, TASK_EVENT_DESTROY);
 	assert_string_equal(wait_for_outcome(*state), "SW_EPRECOND");
-	assert_string_equal(((struct world *)*state)->end.msg, "the container was removed");
+	assert_string_equal(((struct world *)*state)->client_status.msg,
+			    "the container was removed");
 }
 
 static void readers_get_new_events_and_can_ask_for_recent_ones(void **state)

@@ -7,7 +7,7 @@ enum { FIRST_MANAGER = 101, SECOND_MANAGER, WORKER };
 /* Adds a manager, or a worker if `raft_id` is 0. */
 static void add_node(struct world *w, uint64_t id, uint64_t raft_id)
 {
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__Node *node = sw_new(Pb__Node);
 
 	pb__node__init(node);
@@ -100,7 +100,7 @@ static void the_start_of_a_drain_is_recorded(void **state)
 	add_node(w, WORKER, 0);
 	assert_int_equal(update_node(w, WORKER, PB__NODE_ROLE__WORKER, PB__AVAILABILITY__DRAIN), 0);
 	drain_start_ms = store_node(w->store, WORKER)->availability_ms;
-	assert_int_equal(drain_start_ms, w->now);
+	assert_int_equal(drain_start_ms, w->now_ms);
 	assert_int_equal(update_node(w, WORKER, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__DRAIN),
 			 0);
 	assert_int_equal(store_node(w->store, WORKER)->availability_ms, drain_start_ms);

@@ -182,7 +182,7 @@ static void update_node(struct scenario_run *r, uint64_t id, const char *availab
 						: PB__AVAILABILITY__ACTIVE;
 	assert_int_equal(commit(r->world, tx), 0);
 	if (state != NULL)
-		r->world->dead[id] = sw_streq(state, "down");
+		r->world->node_is_silent[id] = sw_streq(state, "down");
 }
 
 static void run_action(struct scenario_run *r)

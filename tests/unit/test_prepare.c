@@ -285,7 +285,7 @@ static void a_filled_volume_has_the_owner_and_mode_of_the_image_folder(void **st
 	(void)state;
 	assert_true(mkdir(from, 0700) == 0 && chown(from, 7, 8) == 0 && chmod(from, 02750) == 0);
 	assert_int_equal(mkdir(to, 0755), 0);
-	assert_int_equal(vol_fill(to, from, NULL), 0);
+	assert_int_equal(vol_populate(to, from, NULL), 0);
 	assert_int_equal(stat(to, &st), 0);
 	assert_true(st.st_uid == 7 && st.st_gid == 8 && (st.st_mode & 07777) == 02750);
 }
@@ -384,7 +384,7 @@ static void filling_a_volume_preserves_owners_modes_and_links(void **state)
 
 	(void)state;
 	assert_int_equal(system(script), 0);
-	assert_int_equal(vol_fill(to, from, &err), 0);
+	assert_int_equal(vol_populate(to, from, &err), 0);
 	assert_owner_and_mode(to, "d", 5, 6, S_IFDIR | 0710);
 	assert_owner_and_mode(to, "d/f", 5, 6, S_IFREG | 04750);
 	assert_owner_and_mode(to, "l", 5, 6, S_IFLNK | 0777);

@@ -600,11 +600,11 @@ static void the_registry_is_asked_first_unless_the_image_was_built_in_the_cluste
 	fixture.n_nodes = 1;
 	fixture.name = sw_asprintf("%s/team/app:1", registry_start());
 	assert_int_equal(run_pull().code, 0);
-	assert_int_equal(registry_count("GET", "/manifests/"), 0);
+	assert_int_equal(registry_count_requests("GET", "/manifests/"), 0);
 	fixture.from_registry = true;
 	/* The registry does not have the image, so the other node's copy is used. */
 	assert_int_equal(run_pull().code, 0);
-	assert_int_not_equal(registry_count("GET", "/manifests/"), 0);
+	assert_int_not_equal(registry_count_requests("GET", "/manifests/"), 0);
 	registry_stop();
 }
 

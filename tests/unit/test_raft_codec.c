@@ -33,7 +33,10 @@
 		}                                 \
 	}
 
-/* A configuration as libraft encodes it (see put_conf): one voter with ID 1 and the address "m". */
+/*
+ * A configuration as libraft encodes it (see encode_raft_conf): one voter with ID 1 and the address
+ * "m".
+ */
 static const uint8_t one_voter[24] = {1, 1, [9] = 1, [17] = 'm', 0, 1};
 static uint8_t zeros[CONS_MAX_ENTRY + 1];
 
@@ -162,7 +165,7 @@ static void damaged_configurations_are_refused(void **state)
 
 	(void)state;
 	for (size_t i = 0; i < SW_COUNT(damage); i++) {
-		size_t n = put_conf("VV", conf);
+		size_t n = encode_raft_conf("VV", conf);
 
 		assert_true(cons_conf_is_valid(conf, n));
 		conf[damage[i].offset] = damage[i].value;
@@ -170,7 +173,7 @@ static void damaged_configurations_are_refused(void **state)
 	}
 	/* Addresses of every length. The first member's address begins at offset 17. */
 	for (size_t n = 0; n <= CONS_ADDRESS_MAX + 1; n++) {
-		put_conf("V", conf);
+		encode_raft_conf("V", conf);
 		memset(conf + 17, 0, 4);
 		memset(conf + 17, 'a', n);
 		assert_int_equal(cons_conf_is_valid(conf, 19 + n), n > 0 && n <= CONS_ADDRESS_MAX);
@@ -181,7 +184,7 @@ static void damaged_configurations_are_refused(void **state)
 	conf[19] = 2; /* the highest role */
 	assert_true(cons_conf_is_valid(conf, sizeof one_voter));
 	memset(roles, 'V', CONS_MEMBERS_MAX + 1);
-	assert_false(cons_conf_is_valid(conf, put_conf(roles, conf)));
+	assert_false(cons_conf_is_valid(conf, encode_raft_conf(roles, conf)));
 }
 
 int main(void)

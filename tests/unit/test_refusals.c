@@ -193,7 +193,7 @@ static void writes_are_refused_until_the_cluster_is_initialized(void **state)
 		{ctl_build_backup_done, &pb__empty__descriptor, &pb__id_reply__descriptor},
 	};
 	struct world *w = world_new();
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 
 	(void)state;
 	store_tx_remove(tx, PB__KIND__KIND_CLUSTER, 1);
@@ -241,7 +241,7 @@ static void an_unlock_key_exists_only_with_autolock(void **state)
 static void a_node_is_not_promoted_while_it_is_being_demoted(void **state)
 {
 	struct world *w = world_new();
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	sw_automsg Pb__NodeUpdateRequest *request = msg_text_read(
 		&pb__node_update_request__descriptor, "ref: n2 spec { role: MANAGER }");
 
@@ -264,7 +264,7 @@ static void only_nodes_that_are_up_delay_the_next_ca_rotation(void **state)
 	(void)state;
 	for (int up = 0; up <= 1; up++) {
 		struct world *w = world_new();
-		struct store_tx *tx = store_tx_new(w->store, w->now);
+		struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 		Pb__Cluster *c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
 		Pb__Node *n =
 			msg_text_read(&pb__node__descriptor,

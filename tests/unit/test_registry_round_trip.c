@@ -165,14 +165,14 @@ static void existing_blobs_are_not_uploaded_again(void **state)
 	assert_int_equal(push(fixture.image_name, REGISTRY_AUTH, &err), 0);
 	assert_true(has_output("Pushed"));
 	/* The layer and the configuration were uploaded. */
-	assert_int_equal(registry_count("PATCH", "uploads"), 2);
+	assert_int_equal(registry_count_requests("PATCH", "uploads"), 2);
 	assert_int_equal(push(fixture.image_name, REGISTRY_AUTH, &err), 0);
 	assert_true(has_output("Layer already exists"));
 	assert_int_equal(img_store_tag(fixture.store, fixture.image_id, other_name, &err), 0);
 	assert_int_equal(push(other_name, REGISTRY_AUTH, &err), 0);
 	assert_true(has_output("Mounted from another repository"));
 	/* Only the configuration is uploaded again. */
-	assert_int_equal(registry_count("PATCH", "uploads"), 3);
+	assert_int_equal(registry_count_requests("PATCH", "uploads"), 3);
 }
 
 static void wrong_or_missing_credentials_are_reported(void **state)
@@ -196,7 +196,7 @@ static void an_image_survives_a_round_trip_with_interrupted_downloads(void **sta
 	struct stat st;
 
 	(void)state;
-	registry_cut(NOISE_SIZE / 2);
+	registry_cut_next(NOISE_SIZE / 2);
 	result = pull(REGISTRY_AUTH);
 	assert_string_equal(result.err.msg, "");
 	assert_string_equal(result.id, fixture.image_id);

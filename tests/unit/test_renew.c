@@ -86,7 +86,8 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 		{0},
 	};
 	const struct rpc_table tables[] = {{ca_methods, w}, {0}};
-	struct ident creds = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, cluster_id, DAY_MS);
+	struct credentials creds =
+		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, cluster_id, DAY_MS);
 	struct sw_error err;
 
 	node.world = w;

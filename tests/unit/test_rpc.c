@@ -15,41 +15,41 @@ static void unary_calls_work_over_tls(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->bytes, 5);
-	assert_int_equal(w->role, RPC_ROLE_WORKER);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->bytes_received, 5);
+	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 	assert_string_equal(w->caller, "0000000000abc");
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_MANAGER);
 	assert_int_equal(w->connects, 1);
 	for (int i = 0; i < 300; i++)
 		call(w, &methods[UNARY], "abc", 5000);
-	run_until(w, &w->ends, 301);
-	assert_int_equal(w->bytes, 5 + 900);
+	run_until(w, &w->client_ends, 301);
+	assert_int_equal(w->bytes_received, 5 + 900);
 }
 
 static void streams_of_all_kinds_work(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 5000, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 5000, &caller_ops, w);
 
 	for (unsigned i = 1; i <= 3; i++) {
 		assert_true(send_request(s, 1000 * i));
 		run_until(w, &w->messages, i);
 	}
-	assert_int_equal(w->ends, 0);
+	assert_int_equal(w->client_ends, 0);
 	rpc_stream_half_close(s);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->bytes, 6000);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->bytes_received, 6000);
 	assert_int_equal(w->half_closes, 1);
 
 	w->server_messages = 0;
-	s = rpc_call(w->channel, &methods[COUNT], 5000, &cli_ops, w);
+	s = rpc_call(w->channel, &methods[COUNT], 5000, &caller_ops, w);
 	for (unsigned i = 0; i < 50; i++)
 		assert_true(send_request(s, 10));
 	rpc_stream_half_close(s);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, 0);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->server_messages, 50);
 	assert_int_equal(w->messages, 4);
 }
@@ -60,7 +60,7 @@ static void streams_of_all_kinds_work(void **state)
 static void a_slow_reader_holds_the_sender_back(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[FLOODS], 0, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[FLOOD_REPLIES], 0, &caller_ops, w);
 	size_t sent;
 
 	assert_true(send_request(s, 1));
@@ -68,40 +68,41 @@ static void a_slow_reader_holds_the_sender_back(void **state)
 	run_until(w, &w->messages, 1);
 	rpc_stream_pause(s, true);
 	do
-		sent = w->sent;
-	while (uv_run(&w->loop, UV_RUN_NOWAIT) != 0 && (w->refused_sends == 0 || sent != w->sent));
+		sent = w->flood_sent;
+	while (uv_run(&w->loop, UV_RUN_NOWAIT) != 0 &&
+	       (w->refused_sends == 0 || sent != w->flood_sent));
 	assert_true(w->refused_sends > 0);
-	assert_true(w->sent < FLOOD);
-	assert_int_equal(w->ends, 0);
+	assert_true(w->flood_sent < FLOOD);
+	assert_int_equal(w->client_ends, 0);
 	rpc_stream_pause(s, false);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, 0);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->messages, FLOOD);
-	assert_int_equal(w->bytes, FLOOD * FLOOD_BYTES);
+	assert_int_equal(w->bytes_received, FLOOD * FLOOD_BYTES);
 }
 
 /* A caller that sends one message at a time needs on_writable to know when to send the next. */
 static void an_empty_queue_is_reported_on_request(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &caller_ops, w);
 
 	assert_true(send_request(s, 1));
 	run_until(w, &w->messages, 1);
-	assert_int_equal(w->writable, 0);
+	assert_int_equal(w->writable_events, 0);
 	assert_true(send_request(s, 2));
 	assert_true(rpc_stream_queued(s) > 0);
 	rpc_stream_notify_empty(s);
-	assert_int_equal(w->writable, 0);
-	run_until(w, &w->writable, 1);
+	assert_int_equal(w->writable_events, 0);
+	run_until(w, &w->writable_events, 1);
 	assert_int_equal(rpc_stream_queued(s), 0);
 	run_until(w, &w->messages, 2);
 	rpc_stream_notify_empty(s);
-	assert_int_equal(w->writable, 1);
-	run_until(w, &w->writable, 2);
+	assert_int_equal(w->writable_events, 1);
+	run_until(w, &w->writable_events, 2);
 	rpc_stream_half_close(s);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->writable, 2);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->writable_events, 2);
 }
 
 static void errors_keep_their_code_and_text(void **state)
@@ -109,11 +110,11 @@ static void errors_keep_their_code_and_text(void **state)
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
 	call_and_wait(w, &methods[ERROR]);
-	assert_int_equal(w->end.code, SW_ECONFLICT);
-	assert_string_equal(w->end.msg, "version 3% \xc3\xa4lter\nas");
+	assert_int_equal(w->client_status.code, SW_ECONFLICT);
+	assert_string_equal(w->client_status.msg, "version 3% \xc3\xa4lter\nas");
 	call_and_wait(w, &unknown);
-	assert_int_equal(w->end.code, SW_EUNSUPP);
-	assert_non_null(strstr(w->end.msg, "/test.T/Nothing"));
+	assert_int_equal(w->client_status.code, SW_EUNSUPP);
+	assert_non_null(strstr(w->client_status.msg, "/test.T/Nothing"));
 }
 
 static void a_refusal_names_the_required_role(void **state)
@@ -121,12 +122,12 @@ static void a_refusal_names_the_required_role(void **state)
 	struct world *w = setup_connected(state, PKI_OU_OPERATOR);
 
 	call_and_wait(w, &methods[MANAGER]);
-	assert_int_equal(w->end.code, SW_EDENIED);
-	assert_non_null(strstr(w->end.msg, "requires the role manager"));
+	assert_int_equal(w->client_status.code, SW_EDENIED);
+	assert_non_null(strstr(w->client_status.msg, "requires the role manager"));
 	assert_int_equal(w->calls, 0);
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->role, RPC_ROLE_OPERATOR);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->caller_role, RPC_ROLE_OPERATOR);
 	assert_string_equal(w->caller, "alice");
 }
 
@@ -138,10 +139,10 @@ static void without_a_certificate_only_open_methods_work(void **state)
 	start_server(w);
 	start_channel(w, rpc_tls_new(NULL, NULL, NULL, &err));
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, SW_EAUTH);
+	assert_int_equal(w->client_status.code, SW_EAUTH);
 	call_and_wait(w, &methods[OPEN]);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->role, RPC_ROLE_NONE);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->caller_role, RPC_ROLE_NONE);
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
 }
 
@@ -152,9 +153,9 @@ static void expect_no_connection(struct world *w, struct rpc_tls *tls)
 	UNTIL(w->connects > 0 || !sw_streq(channel_error(w->channel), "not connected yet"));
 	assert_int_equal(w->connects, 0);
 	advance(w, 400);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_ETIMEOUT);
-	assert_non_null(strstr(w->end.msg, "could not connect"));
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
+	assert_non_null(strstr(w->client_status.msg, "could not connect"));
 	assert_int_equal(w->calls, 0);
 	assert_int_equal(w->connects, 0);
 }
@@ -165,7 +166,7 @@ static void an_expired_certificate_is_refused(void **state)
 
 	start_server(w);
 	expect_no_connection(w, make_tls(w, PKI_OU_MANAGER, "cluster1", -60000));
-	assert_non_null(strstr(w->end.msg, "expired"));
+	assert_non_null(strstr(w->client_status.msg, "expired"));
 }
 
 static void a_client_signed_by_a_foreign_ca_is_refused(void **state)
@@ -173,11 +174,11 @@ static void a_client_signed_by_a_foreign_ca_is_refused(void **state)
 	struct world *w = *state;
 	struct sw_error err;
 	char *ca, *key;
-	struct ident creds;
+	struct credentials creds;
 
 	start_server(w);
 	assert_int_equal(pki_new_root("cluster1", &ca, &key, &err), 0);
-	creds = make_ident(ca, key, PKI_OU_MANAGER, "cluster1", DAY_MS);
+	creds = make_credentials(ca, key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	/* The client trusts our server, so the server must be the one that refuses. */
 	expect_no_connection(w, rpc_tls_new(creds.cert, creds.key, w->ca, &err));
 	free(ca);
@@ -215,7 +216,7 @@ static void a_worker_that_poses_as_a_manager_is_refused(void **state)
 	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", tls, &err), 0);
 	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->server));
 	expect_no_connection(w, tls);
-	assert_non_null(strstr(w->end.msg, "expected a manager"));
+	assert_non_null(strstr(w->client_status.msg, "expected a manager"));
 }
 
 static void another_cluster_is_refused(void **state)
@@ -224,7 +225,7 @@ static void another_cluster_is_refused(void **state)
 
 	start_server(w);
 	expect_no_connection(w, make_tls(w, PKI_OU_MANAGER, "cluster2", DAY_MS));
-	assert_non_null(strstr(w->end.msg, "cluster"));
+	assert_non_null(strstr(w->client_status.msg, "cluster"));
 }
 
 static void a_refused_peer_receives_the_reason(void **state)
@@ -235,9 +236,9 @@ static void a_refused_peer_receives_the_reason(void **state)
 	call(w, &methods[UNARY], "x", 600);
 	UNTIL(!sw_streq(channel_error(w->channel), "not connected yet"));
 	advance(w, 600);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_ETIMEOUT);
-	assert_non_null(strstr(w->end.msg, "revoked yesterday"));
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
+	assert_non_null(strstr(w->client_status.msg, "revoked yesterday"));
 	assert_int_equal(w->calls, 0);
 	assert_int_equal(w->connects, 0);
 }
@@ -248,12 +249,12 @@ static void a_deadline_ends_both_sides(void **state)
 
 	call_and_wait(w, &methods[UNARY]); /* so that the deadline does not include the handshake */
 	call(w, &methods[SLOW], "x", 50);
-	UNTIL(w->held != NULL);
+	UNTIL(w->held_stream != NULL);
 	advance(w, 50);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, SW_ETIMEOUT);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 	run_until(w, &w->server_ends, 1);
-	assert_true(w->server_end.code == SW_ETIMEOUT || w->server_end.code == SW_ECANCELED);
+	assert_true(w->server_status.code == SW_ETIMEOUT || w->server_status.code == SW_ECANCELED);
 }
 
 static void the_earliest_deadline_expires_first(void **state)
@@ -262,47 +263,47 @@ static void the_earliest_deadline_expires_first(void **state)
 
 	call(w, &methods[SLOW], "", 10 * LIMIT_MS);
 	call(w, &methods[SLOW], "", 50);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_ETIMEOUT);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 }
 
 static void a_cancellation_reaches_the_other_side(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &caller_ops, w);
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
 	run_until(w, &w->calls, 1);
 	rpc_stream_cancel(s);
-	assert_int_equal(w->ends, 0); /* on_end never runs inside rpc_stream_cancel */
+	assert_int_equal(w->client_ends, 0); /* on_end never runs inside rpc_stream_cancel */
 	run_until(w, &w->server_ends, 1);
-	assert_int_equal(w->ends, 1);
-	assert_int_equal(w->end.code, SW_ECANCELED);
-	assert_int_equal(w->server_end.code, SW_ECANCELED);
+	assert_int_equal(w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_ECANCELED);
+	assert_int_equal(w->server_status.code, SW_ECANCELED);
 
 	call(w, &methods[SLOW], "x", 0);
 	run_until(w, &w->calls, 2);
-	rpc_stream_cancel(w->held);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, SW_ECANCELED);
+	rpc_stream_cancel(w->held_stream);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, SW_ECANCELED);
 }
 
 /* A handler without on_end may answer long after the caller has left. */
 static void a_late_answer_is_dropped(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[DEAF], 0, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW_WITHOUT_OPS], 0, &caller_ops, w);
 
 	assert_true(send_request(s, 1));
 	rpc_stream_half_close(s);
 	run_until(w, &w->calls, 1);
 	rpc_stream_cancel(s);
-	run_until(w, &w->ends, 1);
+	run_until(w, &w->client_ends, 1);
 	call_and_wait(w, &methods[UNARY]); /* ensures that the cancellation has arrived */
-	reply(w->held, "late");
+	reply(w->held_stream, "late");
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 }
 
 static void an_oversized_message_is_refused(void **state)
@@ -314,8 +315,8 @@ static void an_oversized_message_is_refused(void **state)
 
 	memset(big, 'x', sizeof big - 1);
 	call(w, &methods[UNARY], big, 5000);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_ETOOBIG); /* refused by the client */
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_ETOOBIG); /* refused by the client */
 
 	rpc_channel_close(w->channel, NULL, NULL);
 	options = (struct rpc_channel_options){
@@ -323,13 +324,13 @@ static void an_oversized_message_is_refused(void **state)
 	w->channel = rpc_channel_new(&w->loop, &options);
 	rpc_tls_unref(tls);
 	call(w, &methods[UNARY], big, 5000);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, SW_ETOOBIG); /* refused by the server */
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, SW_ETOOBIG); /* refused by the server */
 	big[RPC_MAX_MESSAGE - 100] = 0;
 	call(w, &methods[UNARY], big, 5000);
-	run_until(w, &w->ends, 3);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->bytes, RPC_MAX_MESSAGE - 100);
+	run_until(w, &w->client_ends, 3);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->bytes_received, RPC_MAX_MESSAGE - 100);
 }
 
 static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void **state)
@@ -343,8 +344,8 @@ static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void
 	start_ms = uv_now(&w->loop);
 	rpc_server_close(w->server, 0, NULL, NULL);
 	w->server = NULL;
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_EUNAVAIL);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_EUNAVAIL);
 	assert_true(uv_now(&w->loop) - start_ms < 10000); /* sooner than a keepalive would notice */
 	run_until(w, &w->disconnects, 1);
 	assert_false(rpc_channel_is_up(w->channel));
@@ -354,8 +355,8 @@ static void losing_the_server_ends_calls_at_once_and_the_channel_reconnects(void
 	for (int i = 0; i < 5; i++)
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 	start_server(w);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, 0);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->connects, 2);
 }
 
@@ -410,11 +411,11 @@ static void a_closing_server_lets_calls_finish(void **state)
 	rpc_server_close(w->server, 5000, NULL, NULL);
 	w->server = NULL;
 	run_until(w, &w->disconnects, 1); /* the GOAWAY has arrived, and the call continues */
-	assert_int_equal(w->ends, 0);
-	reply(w->held, "done");
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->bytes, 4);
+	assert_int_equal(w->client_ends, 0);
+	reply(w->held_stream, "done");
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->bytes_received, 4);
 }
 
 static void callers_on_a_unix_socket_have_the_local_role(void **state)
@@ -425,16 +426,16 @@ static void callers_on_a_unix_socket_have_the_local_role(void **state)
 	struct sw_error err;
 
 	start_server(w);
-	snprintf(w->path, sizeof w->path, "/tmp/test-rpc-%d.sock", (int)getpid());
-	assert_int_equal(rpc_server_listen_unix(w->server, w->path, 0600, &err), 0);
-	snprintf(address, sizeof address, "unix:%s", w->path);
+	snprintf(w->socket_path, sizeof w->socket_path, "/tmp/test-rpc-%d.sock", (int)getpid());
+	assert_int_equal(rpc_server_listen_unix(w->server, w->socket_path, 0600, &err), 0);
+	snprintf(address, sizeof address, "unix:%s", w->socket_path);
 	options.address = address;
 	w->channel = rpc_channel_new(&w->loop, &options);
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->role, RPC_ROLE_LOCAL);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->caller_role, RPC_ROLE_LOCAL);
 	call_and_wait(w, &methods[MANAGER]);
-	assert_int_equal(w->end.code, SW_EDENIED);
+	assert_int_equal(w->client_status.code, SW_EDENIED);
 }
 
 static void many_quick_cancellations_do_not_close_the_connection(void **state)
@@ -443,15 +444,15 @@ static void many_quick_cancellations_do_not_close_the_connection(void **state)
 
 	call_and_wait(w, &methods[UNARY]);
 	for (unsigned i = 0; i < 5000; i++) {
-		struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &cli_ops, w);
+		struct rpc_stream *s = rpc_call(w->channel, &methods[SLOW], 0, &caller_ops, w);
 
 		assert_true(send_request(s, 1));
 		uv_run(&w->loop, UV_RUN_NOWAIT);
 		rpc_stream_cancel(s);
 	}
-	run_until(w, &w->ends, 5001);
+	run_until(w, &w->client_ends, 5001);
 	call_and_wait(w, &methods[UNARY]);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->connects, 1);
 	assert_int_equal(w->disconnects, 0);
 }
@@ -463,12 +464,12 @@ static void watch_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	(void)s;
 	w->messages++;
 	/* The fixture's byte counter is reused for the serving status. */
-	w->bytes = (size_t)((const Pb__HealthCheckResponse *)m)->status;
+	w->bytes_received = (size_t)((const Pb__HealthCheckResponse *)m)->status;
 }
 
 static const struct rpc_stream_ops watch_ops = {
 	.on_message = watch_on_message,
-	.on_end = cli_on_end,
+	.on_end = caller_on_end,
 };
 
 static void calls_that_wait_for_a_connection_are_bounded(void **state)
@@ -480,10 +481,10 @@ static void calls_that_wait_for_a_connection_are_bounded(void **state)
 	snprintf(w->address, sizeof w->address, "127.0.0.1:1");
 	start_channel(w, rpc_tls_new(NULL, NULL, w->ca, &err));
 	for (unsigned i = 0; i <= RPC_MAX_WAITING; i++)
-		rpc_unary(w->channel, &methods[UNARY], &request.base, 0, on_unary, w);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_EFULL);
-	assert_int_equal(w->ends, 1);
+		rpc_unary(w->channel, &methods[UNARY], &request.base, 0, caller_on_reply, w);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_EFULL);
+	assert_int_equal(w->client_ends, 1);
 }
 
 static void health_can_be_checked_and_watched(void **state)
@@ -499,16 +500,17 @@ static void health_can_be_checked_and_watched(void **state)
 	assert_true(rpc_stream_send(s, &request.base));
 	rpc_stream_half_close(s);
 	run_until(w, &w->messages, 1);
-	assert_int_equal(w->bytes, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
+	assert_int_equal(w->bytes_received, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__SERVING);
 	rpc_server_set_serving(w->server, false);
 	run_until(w, &w->messages, 2);
-	assert_int_equal(w->bytes, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
+	assert_int_equal(w->bytes_received, PB__HEALTH_CHECK_RESPONSE__SERVING_STATUS__NOT_SERVING);
 	rpc_stream_cancel(s);
-	run_until(w, &w->ends, 1);
+	run_until(w, &w->client_ends, 1);
 	request.service = (char *)"no.such";
-	rpc_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 5000, on_unary, w);
-	run_until(w, &w->ends, 2);
-	assert_int_equal(w->end.code, SW_ENOTFOUND);
+	rpc_unary(w->channel, &health_methods[HEALTH_CHECK], &request.base, 5000, caller_on_reply,
+		  w);
+	run_until(w, &w->client_ends, 2);
+	assert_int_equal(w->client_status.code, SW_ENOTFOUND);
 }
 
 /* ---- The schema, encodings and invalid requests ---- */
@@ -621,9 +623,9 @@ static void an_undecodable_request_is_blamed_on_the_caller(void **state)
 
 	m.in = wrong_type.base.descriptor;
 	wrong_type.node_id = 1;
-	rpc_unary(w->channel, &m, &wrong_type.base, LIMIT_MS, on_unary, w);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, SW_EINVAL);
+	rpc_unary(w->channel, &m, &wrong_type.base, LIMIT_MS, caller_on_reply, w);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, SW_EINVAL);
 	assert_int_equal(w->calls, 0);
 }
 
@@ -634,13 +636,13 @@ static void a_unary_call_has_exactly_one_request(void **state)
 
 	m.kind = RPC_BIDI;
 	for (unsigned n = 0; n <= 2; n++) {
-		struct rpc_stream *s = rpc_call(w->channel, &m, 0, &cli_ops, w);
+		struct rpc_stream *s = rpc_call(w->channel, &m, 0, &caller_ops, w);
 
 		for (unsigned i = 0; i < n; i++)
 			assert_true(send_request(s, 1));
 		rpc_stream_half_close(s);
-		run_until(w, &w->ends, n + 1);
-		assert_int_equal(w->end.code, n == 1 ? 0 : SW_EINVAL);
+		run_until(w, &w->client_ends, n + 1);
+		assert_int_equal(w->client_status.code, n == 1 ? 0 : SW_EINVAL);
 	}
 	assert_int_equal(w->calls, 1);
 }

@@ -112,7 +112,7 @@ static void connecting_to_a_silent_server_times_out(void **state)
 		start_call(w, &methods[UNARY]);
 		advance(w, 0);
 		advance(w, i == 0 ? 4999 : 699);
-		assert_int_equal(w->ends, i);
+		assert_int_equal(w->client_ends, i);
 		assert_null(rpc_channel_peer(w->channel));
 		advance(w, 1);
 		expect_end(w, i + 1, SW_EUNAVAIL, "timed out while connecting");
@@ -146,7 +146,7 @@ static void a_refused_peer_that_stays_connected_is_dropped(void **state)
 	w->refuse_all = true;
 	rpc_server_recheck_admission(w->server);
 	UNTIL(w->server_ends == 1);
-	assert_int_equal(w->server_end.code, SW_EDENIED);
+	assert_int_equal(w->server_status.code, SW_EDENIED);
 	advance(w, RPC_LINGER_MS);
 	assert_int_equal(w->server->n_conns, 0);
 }
@@ -161,11 +161,11 @@ static void each_call_ends_at_its_own_deadline(void **state)
 	uv_read_stop(&newest_conn(w->server)->uv.stream); /* The server sees no cancellation. */
 	for (unsigned i = 1; i <= 3; i++) {
 		advance(w, 999);
-		assert_int_equal(w->ends, i - 1);
+		assert_int_equal(w->client_ends, i - 1);
 		advance(w, 1);
 		expect_end(w, i, SW_ETIMEOUT, "/test.T/Slow");
 		UNTIL(w->server_ends == i);
-		assert_int_equal(w->server_end.code, SW_ETIMEOUT);
+		assert_int_equal(w->server_status.code, SW_ETIMEOUT);
 	}
 	call(w, &methods[SLOW], "", 1000);
 	advance(w, 1000);
@@ -180,18 +180,18 @@ static void a_later_deadline_does_not_postpone_an_earlier_one(void **state)
 	start_channel(w, NULL);
 	call(w, &methods[UNARY], "", 1000);
 	call(w, &methods[UNARY], "", 2000);
-	rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 1500, &cli_ops, w));
+	rpc_stream_cancel(rpc_call(w->channel, &methods[UNARY], 1500, &caller_ops, w));
 	expect_end(w, 1, SW_ECANCELED, "");
 	for (unsigned ends = 2; ends <= 4; ends++) {
 		advance(w, 1000);
-		assert_int_equal(w->ends, ends);
-		assert_int_equal(w->end.code, SW_ETIMEOUT);
+		assert_int_equal(w->client_ends, ends);
+		assert_int_equal(w->client_status.code, SW_ETIMEOUT);
 		if (ends == 2)
 			call(w, &methods[UNARY], "", 2000);
 	}
 	call(w, &methods[UNARY], "", 1000);
 	advance(w, 1000);
-	assert_int_equal(w->ends, 5);
+	assert_int_equal(w->client_ends, 5);
 }
 
 static void a_deadline_of_days_reaches_the_server(void **state)
@@ -199,14 +199,14 @@ static void a_deadline_of_days_reaches_the_server(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	call(w, &methods[SLOW], "", 3 * DAY_MS);
-	UNTIL(w->held != NULL);
-	assert_int_equal(rpc_stream_deadline(w->held), uv_now(&w->loop) + 3 * DAY_MS);
+	UNTIL(w->held_stream != NULL);
+	assert_int_equal(rpc_stream_deadline(w->held_stream), uv_now(&w->loop) + 3 * DAY_MS);
 }
 
 static void deadlines_are_capped_and_still_expire_after_other_calls_finish(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], UINT64_MAX, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], UINT64_MAX, &caller_ops, w);
 
 	assert_int_equal(rpc_stream_deadline(s), uv_now(&w->loop) + 100 * DAY_MS);
 	for (unsigned i = 0; i < 2; i++) {
@@ -214,10 +214,10 @@ static void deadlines_are_capped_and_still_expire_after_other_calls_finish(void 
 		expect_end(w, 2 * i + 1, 0, "");
 		advance(w, 0);
 		call(w, &methods[SLOW], "", 1000);
-		UNTIL(w->held != NULL);
+		UNTIL(w->held_stream != NULL);
 		advance(w, 1000);
 		expect_end(w, 2 * i + 2, SW_ETIMEOUT, "/test.T/Slow");
-		UNTIL(w->held == NULL);
+		UNTIL(w->held_stream == NULL);
 	}
 }
 
@@ -228,11 +228,11 @@ static void a_server_reports_an_expired_deadline_to_the_caller(void **state)
 	call(w, &methods[UNARY], "", 500);
 	expect_end(w, 1, 0, "");
 	hold_call(w);
-	stream_set_deadline(w->held, uv_now(&w->loop) + 1000);
+	stream_set_deadline(w->held_stream, uv_now(&w->loop) + 1000);
 	advance(w, 1000);
 	expect_end(w, 2, SW_ETIMEOUT, "/test.T/Slow took longer than its deadline");
 	hold_call(w);
-	stream_set_deadline(w->held, uv_now(&w->loop) - 1);
+	stream_set_deadline(w->held_stream, uv_now(&w->loop) - 1);
 	advance(w, 1);
 	expect_end(w, 3, SW_ETIMEOUT, "took longer");
 }
@@ -248,7 +248,7 @@ static void the_backoff_grows_from_100_ms_to_5_s(void **state)
 	for (unsigned i = 0; i < 12; i++) {
 		/* The call fails when the next connection attempt does, which reveals the delay. */
 		start_call(w, &methods[UNARY]);
-		for (delay_ms = 0; w->ends == i; delay_ms += 25) {
+		for (delay_ms = 0; w->client_ends == i; delay_ms += 25) {
 			assert_true(delay_ms < (i == 0 ? MAX_FIRST_BACKOFF_MS : 6250));
 			advance(w, 25);
 		}
@@ -296,7 +296,7 @@ static void server_on_closed(void *arg)
 static void idle_clients_and_watchers_do_not_delay_closing(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	static const struct rpc_stream_ops ops = {.on_end = cli_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = caller_on_end};
 	struct rpc_stream *watch = rpc_call(w->channel, &health_methods[HEALTH_WATCH], 0, &ops, w);
 	sw_autoclose int silent_fd = connect_from(w, 1);
 
@@ -304,7 +304,7 @@ static void idle_clients_and_watchers_do_not_delay_closing(void **state)
 	rpc_stream_half_close(watch);
 	UNTIL(watch->n_received == 1);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
-	UNTIL(w->server_closed && is_closed(silent_fd) && w->ends == 1);
+	UNTIL(w->server_closed && is_closed(silent_fd) && w->client_ends == 1);
 }
 
 static void calls_in_flight_get_the_whole_grace_period(void **state)
@@ -314,7 +314,7 @@ static void calls_in_flight_get_the_whole_grace_period(void **state)
 	expect_call(w, UNARY, 0, "");
 	start_call(w, &methods[SLOW]);
 	rpc_server_close(take_ptr(&w->server), 3000, server_on_closed, w);
-	UNTIL(w->held != NULL);
+	UNTIL(w->held_stream != NULL);
 	advance(w, 2999);
 	assert_false(w->server_closed);
 	advance(w, 1);
@@ -324,7 +324,7 @@ static void calls_in_flight_get_the_whole_grace_period(void **state)
 static void a_closing_server_refuses_new_calls_and_closes_after_the_last(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct conn *client = hold_call(w)->conn, *server = w->held->conn;
+	struct conn *client = hold_call(w)->conn, *server = w->held_stream->conn;
 
 	uv_read_stop(&client->uv.stream);
 	rpc_server_close(take_ptr(&w->server), DAY_MS, server_on_closed, w);
@@ -336,7 +336,7 @@ static void a_closing_server_refuses_new_calls_and_closes_after_the_last(void **
 	assert_false(rpc_channel_is_up(w->channel));
 	assert_string_equal(strchr(channel_error(w->channel), ' '), " is going away");
 	uv_read_stop(&client->uv.stream);
-	rpc_stream_cancel(w->held);
+	rpc_stream_cancel(w->held_stream);
 	UNTIL(w->server_closed);
 }
 
@@ -344,15 +344,15 @@ static void a_closing_server_waits_for_a_handler_that_still_holds_a_call(void **
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
-	start_call(w, &methods[DEAF]);
-	UNTIL(w->held != NULL);
+	start_call(w, &methods[SLOW_WITHOUT_OPS]);
+	UNTIL(w->held_stream != NULL);
 	rpc_server_close(take_ptr(&w->server), 0, server_on_closed, w);
 	advance(w, 1);
 	expect_end(w, 1, SW_EUNAVAIL, "lost");
 	advance(w, 0);
 	assert_false(w->server_closed);
-	assert_int_equal(rpc_stream_peer(w->held)->role, RPC_ROLE_NONE);
-	rpc_stream_cancel(w->held);
+	assert_int_equal(rpc_stream_peer(w->held_stream)->role, RPC_ROLE_NONE);
+	rpc_stream_cancel(w->held_stream);
 	UNTIL(w->server_closed);
 }
 
@@ -367,9 +367,9 @@ static void closing_a_channel_calls_back_without_reporting_a_lost_connection(voi
 
 	rpc_channel_keep_connected(w->channel, true);
 	hold_call(w);
-	rpc_channel_close(take_ptr(&w->channel), set_flag, &w->stop);
-	UNTIL(w->stop);
-	assert_int_equal(w->ends, 1);
+	rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
+	UNTIL(w->channel_closed);
+	assert_int_equal(w->client_ends, 1);
 	assert_int_equal(w->disconnects, 0);
 }
 
@@ -381,11 +381,11 @@ static void a_channel_can_be_closed_while_it_connects(void **state)
 	const char *const addresses[] = {w->address, "managers:1", "unknown:1"};
 
 	for (unsigned i = 0; i < SW_COUNT(addresses); i++) {
-		w->stop = false;
+		w->channel_closed = false;
 		REOPEN(.address = addresses[i]);
 		hub_turn(start_call(w, &methods[UNARY])->hub);
-		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->stop);
-		UNTIL(w->stop);
+		rpc_channel_close(take_ptr(&w->channel), set_flag, &w->channel_closed);
+		UNTIL(w->channel_closed);
 		expect_end(w, i + 1, SW_ECANCELED, "was closed");
 	}
 }
@@ -399,18 +399,18 @@ static void a_lost_connection_is_explained(void **state)
 	int fd;
 
 	hold_call(w);
-	uv_fileno(&w->held->conn->uv.handle, &fd);
+	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
 	shutdown(fd, SHUT_WR);
 	expect_end(w, 1, SW_EUNAVAIL, closed_message);
 	hold_call(w);
-	SSL_shutdown(w->held->conn->ssl);
-	conn_mark_dirty(w->held->conn);
+	SSL_shutdown(w->held_stream->conn->ssl);
+	conn_mark_dirty(w->held_stream->conn);
 	expect_end(w, 2, SW_EUNAVAIL, closed_message);
 	hold_call(w);
-	uv_fileno(&w->held->conn->uv.handle, &fd);
+	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
 	setsockopt(fd, SOL_SOCKET, SO_LINGER, &(struct linger){.l_onoff = 1},
 		   sizeof(struct linger));
-	conn_fail(w->held->conn, &(struct sw_error){.code = SW_EIO});
+	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
 	expect_end(w, 3, SW_EUNAVAIL, "lost: read");
 	c = hold_call(w)->conn;
 	uv_read_stop(&c->uv.stream);
@@ -434,13 +434,13 @@ static void a_goaway_with_an_error_ends_calls_with_its_reason(void **state)
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		hold_call(w);
-		nghttp2_submit_goaway(w->held->conn->h2, NGHTTP2_FLAG_NONE, w->held->id,
-				      NGHTTP2_ENHANCE_YOUR_CALM, (const uint8_t *)cases[i][0],
-				      strlen(cases[i][0]));
-		conn_mark_dirty(w->held->conn);
+		nghttp2_submit_goaway(w->held_stream->conn->h2, NGHTTP2_FLAG_NONE,
+				      w->held_stream->id, NGHTTP2_ENHANCE_YOUR_CALM,
+				      (const uint8_t *)cases[i][0], strlen(cases[i][0]));
+		conn_mark_dirty(w->held_stream->conn);
 		expect_end(w, i + 1, SW_EUNAVAIL, "lost");
 		assert_string_equal(channel_error(w->channel), cases[i][1]);
-		assert_non_null(strstr(w->end.msg, "lost: refused by the other end"));
+		assert_non_null(strstr(w->client_status.msg, "lost: refused by the other end"));
 	}
 }
 
@@ -466,8 +466,8 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 	UNTIL(w->disconnects == 1);
 	advance(w, MAX_FIRST_BACKOFF_MS);
 	expect_end(w, 2, 0, "");
-	assert_non_null(w->held);
-	reply(w->held, "done");
+	assert_non_null(w->held_stream);
+	reply(w->held_stream, "done");
 	expect_end(w, 3, 0, "");
 	UNTIL(w->server->n_conns == 1);
 	assert_true(rpc_channel_is_up(w->channel));
@@ -509,7 +509,7 @@ static void every_address_of_a_name_is_tried_eventually(void **state)
 	start_server(w);
 	snprintf(w->address, sizeof w->address, "managers:%d", rpc_server_port(w->server));
 	while (w->calls == 0) {
-		assert_true(w->ends < 100);
+		assert_true(w->client_ends < 100);
 		REOPEN(0);
 		call_and_wait(w, &methods[UNARY]);
 	}
@@ -581,8 +581,8 @@ static void both_ends_of_a_unix_socket_are_local_and_have_no_quota(void **state)
 	rpc_server_recheck_admission(w->server);
 	hold_call(w);
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_LOCAL);
-	assert_string_equal(rpc_stream_peer(w->held)->name, "local");
-	assert_string_equal(rpc_stream_peer(w->held)->address, "unix");
+	assert_string_equal(rpc_stream_peer(w->held_stream)->name, "local");
+	assert_string_equal(rpc_stream_peer(w->held_stream)->address, "unix");
 	for (size_t i = 0; i + 1 < SW_COUNT(channels); i++)
 		rpc_channel_close(channels[i], NULL, NULL);
 	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
@@ -601,7 +601,7 @@ static void calls_work_over_ipv6(void **state)
 	snprintf(w->address, sizeof w->address, "[::1]:%d", rpc_server_port(w->server));
 	REOPEN(0);
 	hold_call(w);
-	assert_non_null(sw_skip_prefix(rpc_stream_peer(w->held)->address, "[::1]:"));
+	assert_non_null(sw_skip_prefix(rpc_stream_peer(w->held_stream)->address, "[::1]:"));
 }
 
 static void listening_needs_a_free_port_and_a_certificate(void **state)
@@ -626,9 +626,9 @@ static void a_socket_file_has_the_requested_mode_and_is_removed_on_close(void **
 	struct stat st;
 
 	start_server(w);
-	snprintf(w->path, sizeof w->path, "%s/socket", mkdtemp(dir));
-	assert_int_equal(rpc_server_listen_unix(w->server, w->path, 0620, NULL), 0);
-	assert_true(stat(w->path, &st) == 0 && (st.st_mode & 0777) == 0620);
+	snprintf(w->socket_path, sizeof w->socket_path, "%s/socket", mkdtemp(dir));
+	assert_int_equal(rpc_server_listen_unix(w->server, w->socket_path, 0620, NULL), 0);
+	assert_true(stat(w->socket_path, &st) == 0 && (st.st_mode & 0777) == 0620);
 	rpc_server_close(take_ptr(&w->server), 0, NULL, NULL);
 	assert_int_equal(rmdir(dir), 0);
 }
@@ -643,7 +643,7 @@ static void sockets_use_nodelay_keepalive_and_a_user_timeout(void **state)
 	int fd, value = 0;
 
 	hold_call(w);
-	uv_fileno(&w->held->conn->uv.handle, &fd);
+	uv_fileno(&w->held_stream->conn->uv.handle, &fd);
 	for (size_t i = 0; i < SW_COUNT(options); i++) {
 		getsockopt(fd, options[i][0], options[i][1], &value, &(socklen_t){sizeof value});
 		assert_int_equal(value, options[i][2]);
@@ -655,7 +655,8 @@ static void sockets_use_nodelay_keepalive_and_a_user_timeout(void **state)
 static void the_peer_is_described_by_its_certificate(void **state)
 {
 	struct world *w = *state;
-	struct ident creds = make_ident(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
+	struct credentials creds =
+		make_credentials(w->ca, w->ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
 	sw_autofree char *cert = creds.cert, *key = creds.key;
 	const struct rpc_peer *peer;
 	struct pki_subject subject;
@@ -663,17 +664,17 @@ static void the_peer_is_described_by_its_certificate(void **state)
 	start_server(w);
 	REOPEN(.tls = rpc_tls_new(cert, key, w->ca, NULL));
 	hold_call(w);
-	peer = rpc_stream_peer(w->held);
+	peer = rpc_stream_peer(w->held_stream);
 	assert_int_equal(pki_subject_of(cert, &subject, NULL), 0);
 	assert_string_equal(sw_id(peer->node_id).s, subject.cn);
 	assert_string_equal(peer->serial, subject.serial);
 	assert_int_equal(peer->issued_ms, subject.issued_ms);
 	assert_int_equal(peer->not_after_ms, subject.not_after_ms);
 	assert_int_equal(w->server->n_anonymous, 0);
-	assert_int_equal(SSL_get_min_proto_version(w->held->conn->ssl), TLS1_3_VERSION);
-	assert_int_equal(SSL_get_num_tickets(w->held->conn->ssl), 0);
-	assert_int_equal(SSL_get_verify_depth(w->held->conn->ssl), 3);
-	assert_int_equal(SSL_CTX_get_session_cache_mode(SSL_get_SSL_CTX(w->held->conn->ssl)),
+	assert_int_equal(SSL_get_min_proto_version(w->held_stream->conn->ssl), TLS1_3_VERSION);
+	assert_int_equal(SSL_get_num_tickets(w->held_stream->conn->ssl), 0);
+	assert_int_equal(SSL_get_verify_depth(w->held_stream->conn->ssl), 3);
+	assert_int_equal(SSL_CTX_get_session_cache_mode(SSL_get_SSL_CTX(w->held_stream->conn->ssl)),
 			 SSL_SESS_CACHE_OFF);
 }
 
@@ -681,7 +682,8 @@ static void a_failed_renewal_keeps_the_working_certificate(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_WORKER, "cluster1", DAY_MS);
-	struct ident creds = make_ident(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
+	struct credentials creds =
+		make_credentials(w->ca, w->ca_key, PKI_OU_MANAGER, "cluster1", DAY_MS);
 	sw_autofree char *cert = creds.cert, *key = creds.key;
 
 	assert_int_equal(rpc_tls_renew(tls, cert, w->ca_key, w->ca, NULL), SW_EINVAL);
@@ -691,7 +693,7 @@ static void a_failed_renewal_keeps_the_working_certificate(void **state)
 	start_server(w);
 	REOPEN(.tls = tls);
 	expect_call(w, UNARY, 0, "");
-	assert_int_equal(w->role, RPC_ROLE_WORKER);
+	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 }
 
 static void a_server_needs_a_key_for_its_certificate_and_a_root(void **state)
@@ -721,10 +723,10 @@ static void a_client_without_a_certificate_verifies_the_server_if_it_has_a_root(
 	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, other_ca, NULL));
 	expect_call(w, OPEN, SW_EUNAVAIL, "the other end's certificate: ");
-	w->second = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
-	assert_int_equal(rpc_server_listen_tls(w->second, "127.0.0.1:0", tls, NULL), 0);
+	w->second_server = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
+	assert_int_equal(rpc_server_listen_tls(w->second_server, "127.0.0.1:0", tls, NULL), 0);
 	rpc_tls_unref(tls);
-	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second));
+	snprintf(w->address, sizeof w->address, "127.0.0.1:%d", rpc_server_port(w->second_server));
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
 	expect_call(w, OPEN, SW_EUNAVAIL, "belongs to cluster cluster2; this is cluster cluster1");
 }
@@ -770,17 +772,17 @@ static void rechecks_do_not_extend_the_grace_period_for_an_old_root(void **state
 	REOPEN(.keepalive_ms = DAY_MS);
 	hold_call(w);
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
-	assert_int_equal(rpc_tls_renew(w->held->conn->tls, ca, ca_key, ca, NULL), 0);
+	assert_int_equal(rpc_tls_renew(w->held_stream->conn->tls, ca, ca_key, ca, NULL), 0);
 	silent_fd = connect_from(w, 1);
 	UNTIL(w->server->n_conns == 2);
 	for (int i = 0; i < 2; i++) {
-		assert_non_null(w->held);
+		assert_non_null(w->held_stream);
 		rpc_server_recheck_admission(w->server);
 		advance(w, 0);
 		advance(w, 30000);
 	}
-	assert_null(w->held);
-	assert_non_null(strstr(w->server_end.msg, "from before the root CA was rotated"));
+	assert_null(w->held_stream);
+	assert_non_null(strstr(w->server_status.msg, "from before the root CA was rotated"));
 }
 
 static void each_kind_of_refusal_has_its_own_code(void **state)
@@ -809,7 +811,7 @@ static void a_new_root_needs_a_cross_signature_and_replaces_old_connections(void
 
 	assert_int_equal(pki_new_root("cluster1", &ca, &ca_key, NULL), 0);
 	assert_int_equal(pki_cross_sign(ca, w->ca, w->ca_key, &cross_cert, NULL), 0);
-	struct ident creds = make_ident(ca, ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
+	struct credentials creds = make_credentials(ca, ca_key, PKI_OU_WORKER, "cluster1", DAY_MS);
 	sw_autofree char *cert = creds.cert, *key = creds.key,
 			 *chain = sw_asprintf("%s%s", cert, cross_cert);
 
@@ -821,7 +823,7 @@ static void a_new_root_needs_a_cross_signature_and_replaces_old_connections(void
 	advance(w, 20000);
 	expect_end(w, 2, SW_ECANCELED, "the root CA was rotated");
 	UNTIL(w->server_ends == 1);
-	assert_int_equal(w->server_end.code, SW_ECANCELED);
+	assert_int_equal(w->server_status.code, SW_ECANCELED);
 	assert_false(rpc_channel_is_up(w->channel));
 }
 
@@ -964,17 +966,17 @@ static void a_message_may_be_exactly_as_large_as_the_limit(void **state)
 		n = protobuf_c_message_pack(&request.base, packed);
 		assert_int_equal(n, 100 + excess);
 		call(w, &methods[UNARY], request.token, 0);
-		expect_end(w, w->ends + 1, code, error);
+		expect_end(w, w->client_ends + 1, code, error);
 		for (int forced = 0; forced < 2; forced++) {
 			struct rpc_stream *s =
-				rpc_call(w->channel, &methods[UNARY], 0, &cli_ops, w);
+				rpc_call(w->channel, &methods[UNARY], 0, &caller_ops, w);
 
 			if (forced)
 				stream_force_send(s, packed, n);
 			else
 				assert_true(rpc_stream_send_packed(s, packed, n));
 			rpc_stream_half_close(s);
-			expect_end(w, w->ends + 1, code, error);
+			expect_end(w, w->client_ends + 1, code, error);
 		}
 	}
 }
@@ -988,24 +990,24 @@ static void a_full_queue_becomes_writable_when_it_is_half_empty(void **state)
 
 	strcpy(w->address, "no port");
 	start_channel(w, NULL);
-	s = rpc_call(w->channel, &methods[BIDI], 0, &cli_ops, w);
+	s = rpc_call(w->channel, &methods[BIDI], 0, &caller_ops, w);
 	stream_force_send(s, bytes, RPC_QUEUE_BYTES - RPC_FRAME_HEAD);
 	assert_true(s->queue_full);
 	assert_false(send_request(s, 1));
 	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
 	advance(w, 0);
-	assert_int_equal(w->writable, 0);
+	assert_int_equal(w->writable_events, 0);
 	stream_provide_data(s, bytes, 1, &flags);
 	advance(w, 0);
-	assert_int_equal(w->writable, 1);
+	assert_int_equal(w->writable_events, 1);
 	rpc_stream_notify_empty(s);
 	stream_provide_data(s, bytes, RPC_QUEUE_BYTES / 2 - 1, &flags);
 	advance(w, 0);
-	assert_int_equal(w->writable, 1);
+	assert_int_equal(w->writable_events, 1);
 	assert_int_equal(s->out.len, 1); /* The bytes that were sent have been freed. */
 	stream_provide_data(s, bytes, 1, &flags);
 	advance(w, 0);
-	assert_int_equal(w->writable, 2);
+	assert_int_equal(w->writable_events, 2);
 	assert_int_equal(s->out.len, 0);
 	stream_force_send(s, bytes, 1);
 	assert_false(s->queue_full);
@@ -1015,23 +1017,23 @@ static void a_full_socket_delays_messages_without_losing_them(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_stream *s = hold_call(w);
-	struct conn *c = w->held->conn;
+	struct conn *c = w->held_stream->conn;
 
 	uv_send_buffer_size(&c->uv.handle, &(int){65536});
 	uv_read_stop(&s->conn->uv.stream);
-	assert_true(send_reply(w->held, 1000000));
-	rpc_stream_finish(w->held, NULL);
+	assert_true(send_reply(w->held_stream, 1000000));
+	rpc_stream_finish(w->held_stream, NULL);
 	UNTIL(c->unwritten_bytes > 0);
 	uv_read_start(&s->conn->uv.stream, c->uv.stream.alloc_cb, c->uv.stream.read_cb);
 	expect_end(w, 1, 0, "");
-	assert_int_equal(w->bytes, 1000000);
+	assert_int_equal(w->bytes_received, 1000000);
 	assert_int_equal(c->unwritten_bytes, 0);
 }
 
 static void both_ends_announce_their_limits(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	nghttp2_session *client = hold_call(w)->conn->h2, *server = w->held->conn->h2;
+	nghttp2_session *client = hold_call(w)->conn->h2, *server = w->held_stream->conn->h2;
 
 	assert_int_equal(nghttp2_session_get_remote_settings(server, NGHTTP2_SETTINGS_ENABLE_PUSH),
 			 0);
@@ -1079,7 +1081,7 @@ static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void *
 	start_server(w);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, w->ca, NULL));
 	expect_call(w, OPEN, 0, "");
-	s = rpc_call(w->channel, &methods[OPEN], 0, &cli_ops, w);
+	s = rpc_call(w->channel, &methods[OPEN], 0, &caller_ops, w);
 	assert_int_equal(nghttp2_session_get_remote_settings(
 				 s->conn->h2, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS),
 			 4);
@@ -1096,7 +1098,7 @@ static void oversized_headers_and_replies_fail_only_their_call(void **state)
 
 	w->server->options.max_message = 1000;
 	hold_call(w);
-	reply(w->held, text);
+	reply(w->held_stream, text);
 	expect_end(w, 1, SW_ETOOBIG, "limit of 1000 bytes");
 	long_path.path = text;
 	start_call(w, &long_path);
@@ -1111,11 +1113,11 @@ static void unprocessed_data_is_counted_and_limited(void **state)
 	struct conn *c = s->conn;
 
 	rpc_stream_pause(s, true);
-	assert_true(send_reply(w->held, 1000));
+	assert_true(send_reply(w->held_stream, 1000));
 	UNTIL(c->unhandled_bytes > 1000);
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(c->unhandled_bytes, s->in.len);
-	w->ends = 0;
+	w->client_ends = 0;
 	rpc_stream_cancel(s);
 	expect_end(w, 1, SW_ECANCELED, "");
 	assert_int_equal(c->unhandled_bytes, 0);
@@ -1133,11 +1135,11 @@ static void unprocessed_data_is_counted_and_limited(void **state)
 static void packed_messages_respect_the_queue_limit(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
-	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &cli_ops, w);
+	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, &caller_ops, w);
 
 	assert_true(send_request(s, RPC_QUEUE_BYTES));
 	assert_false(rpc_stream_send_packed(s, "", 0));
-	UNTIL(w->writable == 1);
+	UNTIL(w->writable_events == 1);
 }
 
 /* ---- Replies ---- */
@@ -1148,13 +1150,13 @@ static void a_paused_reader_gets_its_messages_before_the_end(void **state)
 	struct rpc_stream *s = hold_call(w);
 
 	rpc_stream_pause(s, true);
-	reply(w->held, "last words");
-	UNTIL(w->ends > 0 || s->got_trailers);
+	reply(w->held_stream, "last words");
+	UNTIL(w->client_ends > 0 || s->got_trailers);
 	advance(w, 0);
-	assert_int_equal(w->messages + w->half_closes + w->ends, 0);
+	assert_int_equal(w->messages + w->half_closes + w->client_ends, 0);
 	rpc_stream_pause(s, false);
 	expect_end(w, 1, 0, "");
-	assert_int_equal(w->bytes, 10);
+	assert_int_equal(w->bytes_received, 10);
 }
 
 static void a_unary_call_needs_exactly_one_valid_reply(void **state)
@@ -1171,9 +1173,9 @@ static void a_unary_call_needs_exactly_one_valid_reply(void **state)
 		call(w, &methods[SLOW], "", 0);
 		UNTIL(w->calls > i);
 		for (int k = 0; k < cases[i].count; k++)
-			assert_true(rpc_stream_send_packed(w->held, cases[i].bytes,
+			assert_true(rpc_stream_send_packed(w->held_stream, cases[i].bytes,
 							   strlen(cases[i].bytes)));
-		rpc_stream_finish(w->held, NULL);
+		rpc_stream_finish(w->held_stream, NULL);
 		expect_end(w, i + 1, SW_EINTERNAL, cases[i].error);
 	}
 }
@@ -1192,8 +1194,9 @@ static void plain_http_replies_are_errors(void **state)
 		nghttp2_nv status = {(uint8_t *)":status", (uint8_t *)cases[i].status, 7, 3, 0};
 
 		hold_call(w);
-		nghttp2_submit_response(w->held->conn->h2, w->held->id, &status, 1, NULL);
-		conn_mark_dirty(w->held->conn);
+		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, &status, 1,
+					NULL);
+		conn_mark_dirty(w->held_stream->conn);
 		expect_end(w, i + 1, cases[i].code, "the server");
 	}
 }
@@ -1233,9 +1236,9 @@ static void the_status_of_another_grpc_server_is_understood(void **state)
 
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		hold_call(w);
-		nghttp2_submit_response(w->held->conn->h2, w->held->id, nv,
+		nghttp2_submit_response(w->held_stream->conn->h2, w->held_stream->id, nv,
 					make_headers(nv, cases[i].headers), NULL);
-		conn_mark_dirty(w->held->conn);
+		conn_mark_dirty(w->held_stream->conn);
 		expect_end(w, i + 1, cases[i].code, cases[i].text);
 	}
 }
@@ -1252,7 +1255,7 @@ static void send_headers(struct world *w, struct conn *c, const char *method,
 
 	s->method = &methods[BIDI];
 	s->phase = PHASE_OPEN;
-	rpc_stream_set_ops(s, &cli_ops, w);
+	rpc_stream_set_ops(s, &caller_ops, w);
 	stream_attach(s, c);
 	s->id = nghttp2_submit_request(c->h2, NULL, nv, n + make_headers(nv + n, extra), NULL, s);
 	conn_mark_dirty(c);
@@ -1294,7 +1297,7 @@ static void a_manager_acts_for_another_caller_only_with_all_three_headers(void *
 	for (unsigned i = 0; i < SW_COUNT(cases); i++) {
 		send_headers(w, c, "POST", cases[i].headers);
 		expect_end(w, i + 1, 0, "");
-		assert_int_equal(w->role, cases[i].role);
+		assert_int_equal(w->caller_role, cases[i].role);
 	}
 	send_headers(w, c, "POST",
 		     (const char *[]){GRPC, "swarm-forwarded", "1", "swarm-role", "king",
@@ -1312,14 +1315,16 @@ static void metadata_excludes_the_headers_of_the_transport(void **state)
 
 	hold_call(w);
 	for (size_t i = 0; i < SW_COUNT(names); i++) {
-		assert_true(stream_receive_header(w->held, names[i], strlen(names[i]), "x", 1));
-		assert_null(rpc_stream_metadata(w->held, names[i]));
+		assert_true(
+			stream_receive_header(w->held_stream, names[i], strlen(names[i]), "x", 1));
+		assert_null(rpc_stream_metadata(w->held_stream, names[i]));
 	}
 	/* This header reaches the limit exactly: its name and HTTP/2's overhead take 33 bytes. */
-	assert_true(stream_receive_header(w->held, "t", 1, filler,
-					  RPC_MAX_HEADER_BYTES - w->held->headers_size - 33));
-	assert_non_null(rpc_stream_metadata(w->held, "t"));
-	assert_false(stream_receive_header(w->held, "u", 1, "", 0));
+	assert_true(
+		stream_receive_header(w->held_stream, "t", 1, filler,
+				      RPC_MAX_HEADER_BYTES - w->held_stream->headers_size - 33));
+	assert_non_null(rpc_stream_metadata(w->held_stream, "t"));
+	assert_false(stream_receive_header(w->held_stream, "u", 1, "", 0));
 }
 
 static void header_values_are_converted_at_their_limits(void **state)
@@ -1351,16 +1356,16 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_stream *s = hold_call(w);
 
-	assert_true(send_reply(w->held, 7));
-	rpc_stream_finish(w->held, &(struct sw_error){.msg = "not an error"});
-	assert_true(send_reply(w->held, 1) && rpc_stream_send_packed(w->held, "", 0));
-	stream_force_send(w->held, "", 0);
-	stream_abort(w->held, &(struct sw_error){.code = SW_EIO});
-	reply(w->held, "again");
-	UNTIL(w->ends == 1 && w->server_ends == 1);
-	assert_int_equal(w->end.code, 0);
+	assert_true(send_reply(w->held_stream, 7));
+	rpc_stream_finish(w->held_stream, &(struct sw_error){.msg = "not an error"});
+	assert_true(send_reply(w->held_stream, 1) && rpc_stream_send_packed(w->held_stream, "", 0));
+	stream_force_send(w->held_stream, "", 0);
+	stream_abort(w->held_stream, &(struct sw_error){.code = SW_EIO});
+	reply(w->held_stream, "again");
+	UNTIL(w->client_ends == 1 && w->server_ends == 1);
+	assert_int_equal(w->client_status.code, 0);
 	assert_int_equal(w->messages, 1);
-	assert_int_equal(w->bytes, 7);
+	assert_int_equal(w->bytes_received, 7);
 	assert_int_equal(w->half_closes, 1);
 
 	/* The first reason for the end of a call is the one that is reported. */
@@ -1370,7 +1375,7 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	expect_end(w, 2, SW_ECANCELED, "cancelled");
 	assert_int_equal(w->half_closes, 1);
 	UNTIL(w->server_ends == 2);
-	assert_string_equal(w->server_end.msg, "the caller has cancelled");
+	assert_string_equal(w->server_status.msg, "the caller has cancelled");
 }
 
 static void a_server_learns_how_its_own_call_ended(void **state)
@@ -1378,19 +1383,19 @@ static void a_server_learns_how_its_own_call_ended(void **state)
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
 	hold_call(w);
-	rpc_stream_pause(w->held, true);
-	reply(w->held, "done");
-	UNTIL(w->server_ends == 1 && w->ends == 1);
+	rpc_stream_pause(w->held_stream, true);
+	reply(w->held_stream, "done");
+	UNTIL(w->server_ends == 1 && w->client_ends == 1);
 	hold_call(w);
-	assert_true(send_reply(w->held, 1));
-	stream_abort(w->held, &(struct sw_error){.code = SW_EIO});
+	assert_true(send_reply(w->held_stream, 1));
+	stream_abort(w->held_stream, &(struct sw_error){.code = SW_EIO});
 	expect_end(w, 2, SW_EIO, "");
 	assert_int_equal(w->messages, 1); /* The queued message was dropped. */
 	hold_call(w);
-	reply(w->held, "done");
-	conn_fail(w->held->conn, &(struct sw_error){.code = SW_EIO});
+	reply(w->held_stream, "done");
+	conn_fail(w->held_stream->conn, &(struct sw_error){.code = SW_EIO});
 	UNTIL(w->server_ends == 3);
-	assert_int_equal(w->server_end.code, 0);
+	assert_int_equal(w->server_status.code, 0);
 }
 
 static void a_reply_to_an_abandoned_call_is_ignored(void **state)
@@ -1399,7 +1404,7 @@ static void a_reply_to_an_abandoned_call_is_ignored(void **state)
 
 	stream_end(hold_call(w), &(struct sw_error){.code = SW_EIO}, NGHTTP2_NO_ERROR);
 	expect_end(w, 1, SW_EIO, "");
-	reply(w->held, "late");
+	reply(w->held_stream, "late");
 	expect_call(w, UNARY, 0, "");
 	assert_int_equal(w->messages, 0);
 }
@@ -1410,7 +1415,7 @@ static void a_status_without_messages_is_a_complete_grpc_response(void **state)
 	struct rpc_stream *s = hold_call(w);
 
 	rpc_stream_pause(s, true);
-	rpc_stream_finish(w->held, &(struct sw_error){0});
+	rpc_stream_finish(w->held_stream, &(struct sw_error){0});
 	UNTIL(s->got_trailers);
 	assert_non_null(s->content_type);
 	assert_string_equal(s->content_type, "application/grpc");
@@ -1421,7 +1426,7 @@ static void a_status_without_messages_is_a_complete_grpc_response(void **state)
 
 static void callbacks_are_optional_and_a_half_close_is_reported_once(void **state)
 {
-	static const struct rpc_stream_ops ops = {.on_half_close = cli_on_half_close};
+	static const struct rpc_stream_ops ops = {.on_half_close = caller_on_half_close};
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[BIDI], 0, NULL, NULL);
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
@@ -1430,13 +1435,14 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	rpc_stream_notify_empty(s);
 	rpc_stream_half_close(s);
 	UNTIL(w->server_ends == 1 && w->calls == 2);
-	s = rpc_call(w->channel, &methods[COUNT], 0, &cli_ops, w);
+	s = rpc_call(w->channel, &methods[COUNT], 0, &caller_ops, w);
 	expect_call(w, UNARY, 0, "");
-	w->held = sw_list_entry(newest_conn(w->server)->streams.next, struct rpc_stream, link);
-	rpc_stream_set_ops(w->held, &ops, w);
+	w->held_stream =
+		sw_list_entry(newest_conn(w->server)->streams.next, struct rpc_stream, link);
+	rpc_stream_set_ops(w->held_stream, &ops, w);
 	rpc_stream_half_close(s);
 	UNTIL(w->half_closes == 1);
-	rpc_stream_notify_empty(w->held);
+	rpc_stream_notify_empty(w->held_stream);
 	advance(w, 0);
 	assert_int_equal(w->half_closes, 1);
 
@@ -1445,7 +1451,7 @@ static void callbacks_are_optional_and_a_half_close_is_reported_once(void **stat
 	UNTIL(newest_conn(w->server)->n_streams == 0);
 	advance(w, 0);
 	assert_int_equal(w->server->hub.n_streams, 1);
-	rpc_stream_finish(w->held, NULL);
+	rpc_stream_finish(w->held_stream, NULL);
 	UNTIL(w->server->hub.n_streams == 0);
 }
 
@@ -1456,9 +1462,9 @@ static void an_upload_gets_only_one_reply(void **state)
 
 	upload.kind = RPC_CLIENT_STREAM;
 	start_call(w, &upload);
-	UNTIL(w->held != NULL);
-	assert_true(send_reply(w->held, 1));
-	reply(w->held, "again");
+	UNTIL(w->held_stream != NULL);
+	assert_true(send_reply(w->held_stream, 1));
+	reply(w->held_stream, "again");
 	expect_end(w, 1, SW_EINTERNAL, "a second one");
 }
 
@@ -1468,9 +1474,9 @@ static void every_error_code_arrives_unchanged(void **state)
 
 	for (int code = SW_EREVOKED; code < 0; code++) { /* SW_EREVOKED is the lowest code */
 		hold_call(w);
-		rpc_stream_finish(w->held, &(struct sw_error){.code = code, .msg = "100%"});
-		expect_end(w, w->ends + 1, code, "");
-		assert_string_equal(w->end.msg, "100%");
+		rpc_stream_finish(w->held_stream, &(struct sw_error){.code = code, .msg = "100%"});
+		expect_end(w, w->client_ends + 1, code, "");
+		assert_string_equal(w->client_status.msg, "100%");
 	}
 }
 

@@ -21,7 +21,7 @@ static void changes_are_counted_per_namespace(void **state)
 	struct rules_world w;
 
 	(void)state;
-	rules_enter(&w);
+	rules_enter_namespace(&w);
 	fd = rules_open();
 	load_commands(&w, "table ip a { }\n");
 	first = rules_generation(fd);
@@ -31,7 +31,7 @@ static void changes_are_counted_per_namespace(void **state)
 	second = rules_generation(fd);
 	assert_int_not_equal(second, first);
 	/* The socket keeps reporting on the namespace in which it was created. */
-	rules_leave(&w);
+	rules_leave_namespace(&w);
 	assert_int_equal(rules_generation(fd), second);
 	close(fd);
 }

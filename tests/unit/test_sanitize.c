@@ -19,7 +19,7 @@ static void statuses_are_truncated_and_accepted_only_from_the_assigned_node(void
 
 	(void)state;
 	add_task(tx, ASSIGNED_NODE);
-	commit_to(s, &index, tx);
+	commit_to_store(s, &index, tx);
 	memset(text, 'x', sizeof text - 1);
 	reported.task_id = TASK;
 	reported.message = text;

@@ -110,7 +110,7 @@ static void services_have_stricter_names_than_other_objects(void **state)
 
 static const Pb__Service *put_service(struct world *w, struct fields f)
 {
-	struct store_tx *tx = store_tx_new(w->store, ++w->now);
+	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);
 	int changed;
 
 	ctl_put_service(&w->control, tx, make_spec(f), 0, &changed);

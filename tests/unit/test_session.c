@@ -169,7 +169,7 @@ static struct node *node_new(struct world *w, const char *ou)
 	const struct rpc_table tables[] = {{manager_methods, &node->manager}, terminator};
 	const struct rpc_server_options options = {.tables = tables};
 	struct sw_error err;
-	struct ident creds;
+	struct credentials creds;
 
 	free(w->ca);
 	pki_free_key(w->ca_key);
@@ -180,7 +180,7 @@ static struct node *node_new(struct world *w, const char *ou)
 	assert_int_equal(rpc_server_listen_tls(w->server, "127.0.0.1:0", node->tls, &err), 0);
 	rpc_tls_unref(node->tls);
 
-	creds = make_ident(w->ca, w->ca_key, ou, cluster_id, DAY_MS);
+	creds = make_credentials(w->ca, w->ca_key, ou, cluster_id, DAY_MS);
 	node->tls = rpc_tls_new(creds.cert, creds.key, w->ca, &err);
 	assert_int_equal(
 		identity_set_credentials(&node->id, creds.cert, creds.key, sw_strdup(w->ca), &err),

@@ -166,7 +166,7 @@ static void writing_unchanged_settings_keeps_the_version(void **state)
 static void old_invalid_pools_do_not_block_other_changes(void **state)
 {
 	struct world *w = world_new();
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__Cluster *c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
 
 	(void)state;
@@ -184,7 +184,7 @@ static void old_invalid_pools_do_not_block_other_changes(void **state)
 static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void **state)
 {
 	struct world *w = world_new();
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__NodeRemoveRequest request = PB__NODE_REMOVE_REQUEST__INIT;
 	Pb__IdReply reply = PB__ID_REPLY__INIT;
 	Pb__Node *n = sw_new(Pb__Node);
@@ -217,7 +217,7 @@ static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void 
 static void the_ca_key_cannot_be_changed(void **state)
 {
 	struct world *w = world_new();
-	struct store_tx *tx = store_tx_new(w->store, w->now);
+	struct store_tx *tx = store_tx_new(w->store, w->now_ms);
 	Pb__Cluster *c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, 1);
 
 	(void)state;

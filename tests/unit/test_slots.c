@@ -86,13 +86,13 @@ static void tasks_that_are_down_do_not_count_as_healthy(void **state)
 	uint64_t dependent_id;
 
 	(void)state;
-	w->down = true;
+	w->tasks_are_down = true;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	dependent_id = add_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
 	run(w, 1000);
 	assert_int_equal(count_running(w, 0), 1);
 	assert_false(has_tasks(w, dependent_id));
-	w->down = false;
+	w->tasks_are_down = false;
 	run(w, 1000);
 	assert_true(has_tasks(w, dependent_id));
 	world_free(w);
@@ -169,7 +169,7 @@ static void a_standalone_container_has_one_task_and_may_remove_itself(void **sta
 		assert_int_equal(commit(w, tx), 0);
 		run(w, 500);
 		assert_int_equal(count_running(w, 0), 1);
-		w->short_image = "v1";
+		w->short_lived_image = "v1";
 		run(w, 10000);
 		assert_int_equal(store_service(w->store, id) == NULL, auto_remove);
 		assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), !auto_remove);
@@ -185,7 +185,7 @@ static void a_new_leader_acts_on_changes_from_before_its_term(void **state)
 	run(w, 100);
 	leader_end(w->leader);
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 2, 0);
-	leader_begin(w->leader, w->now);
+	leader_begin(w->leader, w->now_ms);
 	run(w, 200);
 	assert_int_equal(count_running(w, 0), 2);
 	world_free(w);
@@ -201,7 +201,7 @@ static void a_dependency_delays_only_the_first_start(void **state)
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 1, 0);
 	dependent_id = add_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
 	run(w, 1000);
-	w->down = true;
+	w->tasks_are_down = true;
 	run(w, 1000);
 	tx = store_tx_new(w->store, wall_ms(w));
 	((Pb__Service *)store_tx_edit(tx, PB__KIND__KIND_SERVICE, dependent_id))->spec->replicas =

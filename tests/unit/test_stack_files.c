@@ -41,7 +41,7 @@ static void print_stack(Pb__StackSpec *s, struct sw_buf *out)
 {
 	struct compose_result bare;
 
-	world_load_text("services: {a: {image: i}}", &bare);
+	fixture_load_text("services: {a: {image: i}}", &bare);
 	for (size_t i = 0; i < s->n_services; i++) {
 		sw_buf_adds(out, "service");
 		msg_text_put_edit(&bare.spec->services[0]->base, &s->services[i]->base, out);
@@ -124,8 +124,8 @@ static void run_line(struct transcript *t, const char *line)
 		add_file("b.yml", second_file + strlen(" + "), sw_streq(verb, "service"));
 	}
 	add_file("a.yml", text, sw_streq(verb, "service"));
-	if (world_load(&(struct fixture){(const char *const *)files, variables}, "a.yml",
-		       second_file != NULL ? "b.yml" : NULL, &result) == 0)
+	if (fixture_load(&(struct fixture){(const char *const *)files, variables}, "a.yml",
+			 second_file != NULL ? "b.yml" : NULL, &result) == 0)
 		print_stack(result.spec, &out);
 	for (size_t i = 0; i < result.n_builds; i++)
 		print_build(&result.builds[i], &out);

@@ -163,7 +163,7 @@ static int setup(void **state)
 	struct fixture *f = sw_new(struct fixture);
 
 	f->gate_case = *state;
-	rules_enter(&f->rules);
+	rules_enter_namespace(&f->rules);
 	*state = f;
 	return 0;
 }
@@ -176,7 +176,7 @@ static int teardown(void **state)
 		helper_stop(&f->client);
 	for (size_t i = 0; i < f->n_servers; i++)
 		helper_stop(&f->servers[i]);
-	rules_leave(&f->rules);
+	rules_leave_namespace(&f->rules);
 	free(f);
 	return 0;
 }
@@ -338,7 +338,7 @@ static void apply_gate(struct fixture *f, struct gate_world *g, unsigned round)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
 
-	gate_write_next(g, round, &text);
+	gate_append_next(g, round, &text);
 	rules_load(&f->rules, &text);
 	sw_buf_fini(&text);
 }
@@ -405,7 +405,7 @@ static void take_over_gate(struct fixture *f, void *arg, unsigned round)
 	gate_refresh(g->gate, g->seen.view, SELF, round);
 	gate_text_takeover(g->gate, &text);
 	rules_load(&f->rules, &text);
-	g->shown = gate_state(g->gate);
+	g->applied_state = gate_state(g->gate);
 	sw_buf_fini(&text);
 }
 

@@ -64,7 +64,7 @@ int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret, struct sw_
 static void client_on_data(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)s;
-	((struct world *)arg)->bytes += ((const Pb__CopyReply *)m)->data.len;
+	((struct world *)arg)->bytes_received += ((const Pb__CopyReply *)m)->data.len;
 }
 
 static const struct rpc_method served_methods[] = {
@@ -87,7 +87,7 @@ static const struct rpc_stream *served_stream(const struct world *w)
 static void run_copy(struct world *w, bool slow_reader)
 {
 	static const struct rpc_stream_ops ops = {.on_message = client_on_data,
-						  .on_end = cli_on_end};
+						  .on_end = caller_on_end};
 	struct call_env env = {.loop = &w->loop};
 	const struct rpc_table tables[] = {{served_methods, &env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
@@ -112,8 +112,8 @@ static void run_copy(struct world *w, bool slow_reader)
 	       (served_stream(w) == NULL || rpc_stream_queued(served_stream(w)) < RPC_QUEUE_BYTES))
 		uv_run(&w->loop, UV_RUN_ONCE);
 	rpc_stream_pause(s, false);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->bytes, archive_size);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->bytes_received, archive_size);
 }
 
 static void a_successful_copy_delivers_all_data(void **state)
@@ -124,7 +124,7 @@ static void a_successful_copy_delivers_all_data(void **state)
 	fatal_signal = 0;
 	archive_size = 4;
 	run_copy(w, false);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 }
 
 static void a_large_copy_delivers_all_data_to_a_slow_reader(void **state)
@@ -135,7 +135,7 @@ static void a_large_copy_delivers_all_data_to_a_slow_reader(void **state)
 	fatal_signal = 0;
 	archive_size = 8 << 20;
 	run_copy(w, true);
-	assert_int_equal(w->end.code, 0);
+	assert_int_equal(w->client_status.code, 0);
 }
 
 static void a_failed_copy_reports_the_reason(void **state)
@@ -146,8 +146,8 @@ static void a_failed_copy_reports_the_reason(void **state)
 	fatal_signal = 0;
 	archive_size = 4;
 	run_copy(w, false);
-	assert_int_equal(w->end.code, SW_EPRECOND);
-	assert_string_equal(w->end.msg, error_text);
+	assert_int_equal(w->client_status.code, SW_EPRECOND);
+	assert_string_equal(w->client_status.msg, error_text);
 }
 
 static void a_copy_fails_if_swarm_tar_is_killed(void **state)
@@ -158,7 +158,7 @@ static void a_copy_fails_if_swarm_tar_is_killed(void **state)
 	fatal_signal = SIGKILL;
 	archive_size = 4;
 	run_copy(w, false);
-	assert_int_equal(w->end.code, SW_EPRECOND);
+	assert_int_equal(w->client_status.code, SW_EPRECOND);
 }
 
 int main(void)

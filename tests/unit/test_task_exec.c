@@ -75,7 +75,7 @@ static void client_on_reply(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	received_bytes[0] += r->out.len;
 	received_bytes[1] += r->err.len;
 	if (r->ended)
-		((struct world *)arg)->bytes = (size_t)r->code;
+		((struct world *)arg)->bytes_received = (size_t)r->code;
 }
 
 static const struct rpc_method served_methods[] = {
@@ -87,7 +87,7 @@ static const struct rpc_method served_methods[] = {
 static struct rpc_stream *start_exec(struct world *w, struct call_env *env, bool detach)
 {
 	static const struct rpc_stream_ops ops = {.on_message = client_on_reply,
-						  .on_end = cli_on_end};
+						  .on_end = caller_on_end};
 	const struct rpc_table tables[] = {{served_methods, env}, {0}};
 	const struct rpc_server_options options = {.tables = tables};
 	char *command[] = {(char *)"sleep"};
@@ -132,9 +132,9 @@ static void the_caller_gets_the_exit_code(void **state)
 
 	start_exec(w, &env, false);
 	end_process(3);
-	run_until(w, &w->ends, 1);
-	assert_int_equal(w->end.code, 0);
-	assert_int_equal(w->bytes, 3);
+	run_until(w, &w->client_ends, 1);
+	assert_int_equal(w->client_status.code, 0);
+	assert_int_equal(w->bytes_received, 3);
 	assert_int_equal(process.n_stops, 0);
 }
 
@@ -146,13 +146,13 @@ static void invalid_commands_are_not_started(void **state)
 					   "command: x detach: true tty: true",
 					   "command: x env: A",
 					   "command: x env: \"=a\""};
-	static const struct rpc_stream_ops ops = {.on_end = cli_on_end};
+	static const struct rpc_stream_ops ops = {.on_end = caller_on_end};
 	struct world *w = *state;
 	struct call_env env = {.hostname = "n1"};
 
 	start_exec(w, &env, false);
 	end_process(0);
-	run_until(w, &w->ends, 1);
+	run_until(w, &w->client_ends, 1);
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *text =
 			sw_asprintf("start { at { task_id: 0000000000005 } %s }", rows[i]);
@@ -160,8 +160,8 @@ static void invalid_commands_are_not_started(void **state)
 
 		assert_true(rpc_stream_send(rpc_call(w->channel, &served_methods[0], 0, &ops, w),
 					    request));
-		run_until(w, &w->ends, w->ends + 1);
-		assert_int_equal(w->end.code, SW_EINVAL);
+		run_until(w, &w->client_ends, w->client_ends + 1);
+		assert_int_equal(w->client_status.code, SW_EINVAL);
 	}
 }
 
@@ -206,10 +206,10 @@ static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 	run_until(w, &ticks, 1);
 	uv_close((uv_handle_t *)&timer, NULL);
 	rpc_stream_pause(s, false);
-	run_until(w, &w->ends, 1);
+	run_until(w, &w->client_ends, 1);
 	assert_int_equal(received_bytes[0], written);
 	assert_int_equal(received_bytes[1], 1);
-	assert_int_equal(w->bytes, 3);
+	assert_int_equal(w->bytes_received, 3);
 	close(fds[0]);
 	close(fds[1]);
 }

@@ -22,7 +22,7 @@ static void a_new_field_needs_the_new_level(void **state)
 		c->level = LEVEL(0, minor);
 		store_tx_create(tx, PB__KIND__KIND_CLUSTER, c);
 		add_task(tx, 1);
-		commit_to(s, &index, tx);
+		commit_to_store(s, &index, tx);
 		tx = store_tx_new(s, 2);
 		store_tx_remove(tx, PB__KIND__KIND_TASK, TASK);
 		c = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, cluster_id);

@@ -280,7 +280,7 @@ static void each_mode_unpacks_the_expected_files(void **state)
 		{TAR_LAYER, "truncate -s 100000 s; tar cSf in s", 0, "cmp s out/s"},
 		{TAR_LAYER, "truncate -s 100001 s; tar cSf in s", SW_ECORRUPT, "rmdir out"},
 	};
-	const struct tar_limits limits = {.bytes = 100000};
+	const struct tar_limits limits = {.max_bytes = 100000};
 	mode_t old_mask = umask(077);
 
 	(void)state;
@@ -344,7 +344,7 @@ static void absolute_names_are_unpacked_below_the_root(void **state)
 static void size_limits_are_enforced(void **state)
 {
 	static char big[100001];
-	const struct tar_limits byte_limit = {.bytes = 50000}, entry_limit = {.entries = 2};
+	const struct tar_limits byte_limit = {.max_bytes = 50000}, entry_limit = {.max_entries = 2};
 
 	(void)state;
 	memset(big, 'x', sizeof big - 1);
@@ -359,7 +359,7 @@ static void size_limits_are_enforced(void **state)
 static void a_decompression_bomb_is_stopped(void **state)
 {
 	enum { CHUNK = 1 << 20, CHUNKS = 512 };
-	const struct tar_limits limits = {.bytes = 64 << 20};
+	const struct tar_limits limits = {.max_bytes = 64 << 20};
 	struct packed packed = {sw_alloc(1 << 20), 0};
 	uint8_t *zeros = sw_alloc(CHUNK);
 	struct archive *a = archive_write_new();

@@ -160,14 +160,14 @@ static void a_failure_within_the_ratio_is_tolerated(void **state)
 	struct world *w = setup_replicas(4);
 
 	(void)state;
-	w->short_image = "v2";
-	w->short_fails = true;
-	w->short_ms = 100;
+	w->short_lived_image = "v2";
+	w->short_lived_fails = true;
+	w->short_life_ms = 100;
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, max_failure_ratio, 0.5);
 	run(w, 150);
-	w->short_image = NULL; /* one or two tasks have failed; the others will run */
+	w->short_lived_image = NULL; /* one or two tasks have failed; the others will run */
 	run(w, 5000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_image(w, "v2"), 4);
@@ -179,15 +179,15 @@ static void a_failure_after_the_monitor_time_does_not_fail_the_update(void **sta
 	struct world *w = setup_replicas(3);
 
 	(void)state;
-	w->short_image = "v2";
-	w->short_fails = true;
-	w->short_ms = 600; /* the monitor time is 500 ms */
+	w->short_lived_image = "v2";
+	w->short_lived_fails = true;
+	w->short_life_ms = 600; /* the monitor time is 500 ms */
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	SET_UPDATE_FIELD(w, delay_ms, 1000);
 	run(w, 2500);
 	assert_int_not_equal(update_state(w), PB__UPDATE_STATE__UPDATE_PAUSED);
-	w->short_image = NULL;
+	w->short_lived_image = NULL;
 	run(w, 8000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	world_free(w);
@@ -343,14 +343,14 @@ static void a_node_that_is_down_does_not_delay_an_update(void **state)
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__GLOBAL, 0, 0);
 	run(w, 300);
-	w->dead[3] = true;
+	w->node_is_silent[3] = true;
 	run(w, 6000);
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_PAUSE);
 	run(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_image(w, "v2"), 2);
-	w->dead[3] = false;
+	w->node_is_silent[3] = false;
 	run(w, 1000);
 	assert_int_equal(count_running_image(w, "v2"), 3);
 	assert_int_equal(count_running_image(w, "v1"), 0);
@@ -365,7 +365,7 @@ static void a_node_that_goes_down_does_not_fail_an_update(void **state)
 	begin_update(w, "v2", ONE_BY_ONE, PB__UPDATE_ORDER__STOP_FIRST,
 		     PB__FAILURE_ACTION__FAILURE_ROLLBACK);
 	run(w, 150);
-	w->dead[2] = true;
+	w->node_is_silent[2] = true;
 	run(w, 12000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_COMPLETED);
 	assert_int_equal(count_running_image(w, "v2"), 6);
@@ -464,10 +464,10 @@ static void report_new_task(struct world *w, Pb__TaskState state, uint32_t resta
 	s.state = state;
 	s.restarts = restarts;
 	leader_record_status(w->leader, t->node_id, &s);
-	w->now += 300; /* reports of restarts are sent in batches */
+	w->now_ms += 300; /* reports of restarts are sent in batches */
 	for (uint64_t id = 1; id <= NODES; id++)
-		leader_record_heartbeat(w->leader, id, w->now);
-	while ((tx = leader_step(w->leader, wall_ms(w), w->now)) != NULL)
+		leader_record_heartbeat(w->leader, id, w->now_ms);
+	while ((tx = leader_step(w->leader, wall_ms(w), w->now_ms)) != NULL)
 		leader_finish_pass(w->leader, commit(w, tx));
 }
 

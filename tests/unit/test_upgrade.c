@@ -35,8 +35,8 @@ static uint32_t cluster_level(const struct world *w)
 /* Advances the time by a day minus `remaining_ms`, and resets the nodes' heartbeat deadlines. */
 static void skip_day(struct world *w, uint64_t remaining_ms)
 {
-	w->now += UPGRADE_WAIT_MS - remaining_ms;
-	leader_begin(w->leader, w->now);
+	w->now_ms += UPGRADE_WAIT_MS - remaining_ms;
+	leader_begin(w->leader, w->now_ms);
 }
 
 static void the_level_rises_a_day_after_all_nodes_support_it(void **state)
@@ -89,11 +89,11 @@ static void the_leader_wakes_up_when_the_level_is_due(void **state)
 	for (uint64_t id = 1; id <= NODES; id++)
 		report_level(w, id, NEW);
 	due_ms = upgrade_due_ms(w->store);
-	assert_int_equal(leader_due_in(w->leader, due_ms - 60000, w->now), ALIVE_MAX_GAP_MS);
-	assert_int_equal(leader_due_in(w->leader, due_ms - 7, w->now), 7);
-	assert_int_equal(leader_due_in(w->leader, due_ms + 1, w->now), 0);
-	assert_null(leader_step(w->leader, due_ms - 1, w->now));
-	tx = leader_step(w->leader, due_ms, w->now);
+	assert_int_equal(leader_due_in(w->leader, due_ms - 60000, w->now_ms), ALIVE_MAX_GAP_MS);
+	assert_int_equal(leader_due_in(w->leader, due_ms - 7, w->now_ms), 7);
+	assert_int_equal(leader_due_in(w->leader, due_ms + 1, w->now_ms), 0);
+	assert_null(leader_step(w->leader, due_ms - 1, w->now_ms));
+	tx = leader_step(w->leader, due_ms, w->now_ms);
 	assert_non_null(tx);
 	leader_finish_pass(w->leader, commit(w, tx));
 	assert_int_equal(cluster_level(w), NEW);
@@ -125,7 +125,7 @@ static void a_node_that_is_down_still_holds_the_level_back(void **state)
 	struct world *w = setup_old_cluster();
 
 	(void)state;
-	w->dead[3] = true;
+	w->node_is_silent[3] = true;
 	run(w, 6000);
 	assert_int_equal(store_node(w->store, 3)->state, PB__NODE_STATE__NODE_DOWN);
 	report_level(w, 1, NEW);

@@ -75,7 +75,7 @@ static void expect_refused(struct world *w, Pb__StackSpec *s, const char *messag
 	Pb__StackApplyReply *r = new_reply();
 	uint64_t index_before = w->index;
 
-	assert_int_not_equal(apply_with(w, s, false, false, r), 0);
+	assert_int_not_equal(try_deploy(w, s, false, false, r), 0);
 	if (strstr(w->err.msg, message) == NULL)
 		fail_msg("%s", w->err.msg);
 	assert_int_equal(w->index, index_before);

@@ -184,7 +184,7 @@ static void a_new_volume_has_the_owner_of_the_image_folder(void **state)
 	assert_int_equal(mkdir(from, 0700) + mkdir(to, 0755), 0);
 	assert_int_equal(sw_write_file(file, "x", 1, 0640, &err), 0);
 	assert_int_equal(chown(from, 5, 6) + chown(file, 7, 8), 0);
-	assert_int_equal(vol_fill(to, from, &err), 0);
+	assert_int_equal(vol_populate(to, from, &err), 0);
 	assert_int_equal(stat(to, &st), 0);
 	assert_true(st.st_uid == 5 && st.st_gid == 6 && (st.st_mode & 07777) == 0700);
 	free(take_ptr(&file));
@@ -199,9 +199,9 @@ static void names_are_limited_to_255_characters(void **state)
 	sw_autofree char *name = sw_asprintf("%0256d", 1);
 
 	(void)state;
-	assert_false(vol_name_ok(name));
-	assert_true(vol_name_ok(name + 1));
-	assert_false(vol_name_ok(""));
+	assert_false(vol_name_is_valid(name));
+	assert_true(vol_name_is_valid(name + 1));
+	assert_false(vol_name_is_valid(""));
 	/* These names only resemble those of anonymous volumes. */
 	assert_null(vol_anonymous_user("anon-ymous"));
 	assert_null(vol_anonymous_user("data-1"));
@@ -228,7 +228,7 @@ static void filling_handles_missing_folders_conflicts_and_deep_trees(void **stat
 		struct sw_error err;
 
 		assert_int_equal(chdir(mkdtemp(dir)) ?: system(rows[i].script), 0);
-		assert_int_equal(vol_fill("to", "from", &err) == 0, rows[i].message == NULL);
+		assert_int_equal(vol_populate("to", "from", &err) == 0, rows[i].message == NULL);
 		if (rows[i].message != NULL)
 			assert_non_null(strstr(err.msg, rows[i].message));
 		assert_int_equal(system("rm -rf from to") ?: chdir("/") ?: rmdir(dir), 0);
@@ -262,9 +262,9 @@ static void filling_copies_large_files_and_times_and_reports_failures(void **sta
 	assert_int_equal(system("mkdir a b && mkfifo a/fifo && ln -s f a/l && truncate -s 17M a/f "
 				"&& touch -md @9 a/f"),
 			 0);
-	assert_int_equal(vol_fill("b", "a", NULL), 0);
+	assert_int_equal(vol_populate("b", "a", NULL), 0);
 	assert_int_equal(system("cmp a/f b/l && test $(stat -c %Y b/f) = 9 -a ! -e b/fifo"), 0);
-	assert_int_equal(vol_fill("b", "a", NULL), SW_EEXIST);
+	assert_int_equal(vol_populate("b", "a", NULL), SW_EEXIST);
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
@@ -295,7 +295,7 @@ static void filling_does_not_follow_a_link_that_appears_during_the_copy(void **s
 					"chmod -R 777 image && chmod 600 host"),
 				 0);
 		mid_copy_command = attacks[i];
-		assert_int_equal(vol_fill("volume", "image", NULL), 0);
+		assert_int_equal(vol_populate("volume", "image", NULL), 0);
 		assert_null(mid_copy_command);
 		assert_int_equal(stat("host", &st), 0);
 		assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);

@@ -171,7 +171,7 @@ static void a_dead_file_server_does_not_block_removals(void **state)
 	(void)state;
 	assert_int_equal(vol_open(mkdtemp(dir), &s, NULL), 0);
 	assert_int_equal(vol_use(s, "v", options, "first", &first_path, NULL), 0);
-	vol_hold(s, "other", "unrelated");
+	vol_mark_used(s, "other", "unrelated");
 	alarm(20);
 	busy_store = s;
 	data_accesses = 0;

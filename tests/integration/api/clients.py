@@ -83,7 +83,7 @@ def models():
     assert client.swarm.attrs["JoinTokens"]["Worker"] and len(client.nodes.list(filters={"role": "manager"})) == 3
 
 
-def two_writers(name):
+def conflicting_updates(name):
     """Updates a service twice from the same version, and prints the second update's error."""
     first, second = (connect().services.get(name) for _ in range(2))
     first.update(labels={"writer": "first"})
@@ -102,7 +102,7 @@ def bookkeeping(name):
     stale.update(labels={"late": "yes"})
 
 
-def heavy_services():
+def create_large_services():
     """Creates services whose listing takes 4 MB."""
     api = connect().api
     for i in range(20):

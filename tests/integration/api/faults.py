@@ -36,14 +36,14 @@ def half():
     assert error_status(send("POST /services/create HTTP/1.1\r\nHost: d\r\nContent-Length: 9999999\r\n\r\n")) == 413
 
 
-def crowd(limit):
+def too_many_connections(limit):
     """Opens as many connections as the server allows, and expects the next one to be refused."""
     connections = [send("GET /events HTTP/1.1\r\nHost: d\r\n\r\n") for _ in range(int(limit))]
     assert all(s.recv(12) == b"HTTP/1.1 200" for s in connections)
     assert error_status(send("GET /_ping HTTP/1.1\r\nHost: d\r\n\r\n")) == 503
 
 
-def hoard(path):
+def unread_listings(path):
     """Requests a large list on many connections and never reads it, until the server refuses."""
     connections = []
     for _ in range(100):
