@@ -68,11 +68,11 @@
 #define LS_OPTIONS_NO_ID OPTIONS(FILTER, FORMAT, QUIET)
 #define PS_OPTIONS       OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC, NO_RESOLVE)
 
-#define SKIP_CHECK                                                       \
-	{                                                                \
-		"skip-check", 0, "ITEM",                                 \
-			"Skip the named check (see swarmctl host check)" \
-			" (can be repeated)"                             \
+#define SKIP_CHECK                                     \
+	{                                              \
+		"skip-check", 0, "ITEM",               \
+			"Name of a host check to skip" \
+			" (can be repeated)"           \
 	}
 
 static const struct cli_option join_options[] = {

@@ -22,7 +22,8 @@ static int check_service_name(const char *name, struct sw_error *err)
 		ok = isalnum((unsigned char)name[i]) || strchr("-_", name[i]) != NULL;
 	return ok ? 0
 		  : sw_fail(err, SW_EINVAL,
-			    "service name \"%s\": expected 1 to 63 letters, digits, - and _, "
+			    "service name \"%s\": expected 1 to 63 letters, digits, hyphens or "
+			    "underscores, "
 			    "beginning and ending with a letter or digit",
 			    name);
 }
@@ -37,7 +38,8 @@ int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err
 		ok = isalnum((unsigned char)name[i]) || strchr("-_.", name[i]) != NULL;
 	return ok ? 0
 		  : sw_fail(err, SW_EINVAL,
-			    "%s name \"%s\": expected 1 to 64 letters, digits, -, _ and ., "
+			    "%s name \"%s\": expected 1 to 64 letters, digits, hyphens, "
+			    "underscores or dots, "
 			    "beginning and ending with a letter or digit",
 			    kind_name, name);
 }
@@ -225,11 +227,10 @@ static int check_health(const char *service_name, const Pb__Healthcheck *h, stru
 	    ((sw_streq(kind, "CMD") || sw_streq(kind, "CMD-SHELL")) && h->n_test > 1 &&
 	     h->test[1][0] != 0))
 		return 0;
-	return sw_fail(
-		err, SW_EINVAL,
-		"service %s: a health check of %zu word%s, beginning with \"%.40s\": expected "
-		"NONE, or CMD or CMD-SHELL and a command",
-		service_name, h->n_test, h->n_test == 1 ? "" : "s", kind);
+	return sw_fail(err, SW_EINVAL,
+		       "service %s: invalid healthcheck test that begins with \"%.40s\": "
+		       "expected [NONE], [CMD, ARG...] or [CMD-SHELL, COMMAND]",
+		       service_name, kind);
 }
 
 static int check_placeholders(const Pb__ServiceSpec *s, struct sw_error *err)

@@ -12,8 +12,10 @@ struct report { /* either `status` or `description` is set */
 	Pb__NodeDescription *description;
 };
 
+enum report_kind { REPORT_STATUS, REPORT_DESCRIPTION };
+
 struct reports {
-	struct omap waiting;   /* (task, 0) or (node, 1) -> struct report */
+	struct omap waiting;   /* (task or node ID, enum report_kind) -> struct report */
 	struct omap in_flight; /* reports in the pass that is in flight, with the same keys */
 };
 
@@ -70,7 +72,7 @@ void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatu
 
 	report->node_id = node_id;
 	report->status = msg_clone_of(Pb__TaskStatus, s);
-	add_report(r, omap_id(s->task_id), report);
+	add_report(r, omap_pair(s->task_id, REPORT_STATUS), report);
 }
 
 void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d)
@@ -79,7 +81,7 @@ void reports_add_description(struct reports *r, uint64_t node_id, const Pb__Node
 
 	report->node_id = node_id;
 	report->description = msg_clone_of(Pb__NodeDescription, d);
-	add_report(r, omap_pair(node_id, 1), report);
+	add_report(r, omap_pair(node_id, REPORT_DESCRIPTION), report);
 }
 
 /*

@@ -82,7 +82,7 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 	}
 }
 
-void explain_grants(const struct group *g, const struct node_info *n, struct sw_buf *b)
+void explain_privileges(const struct group *g, const struct node_info *n, struct sw_buf *b)
 {
 	const Pb__NodeDescription *d = n->node->description;
 	const char *grant = grant_find_missing(g->revision->task->container, d->allow, d->n_allow);

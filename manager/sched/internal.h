@@ -1,6 +1,6 @@
 /*
- * The scheduler's view of nodes and of the tasks to place. For sched/ only. A pass is one call of
- * sched_run. A family is a set of revisions that differ only in placement.
+ * The scheduler's view of nodes and of the tasks to place. For sched/ only. sched_run is called
+ * once per pass. A family is a set of revisions that differ only in placement.
  */
 #pragma once
 
@@ -81,7 +81,7 @@ extern const size_t sched_n_filters;
 void explain_ready(const struct group *g, const struct node_info *n, struct sw_buf *b);
 void explain_resources(const struct group *g, const struct node_info *n, struct sw_buf *b);
 void explain_constraints(const struct group *g, const struct node_info *n, struct sw_buf *b);
-void explain_grants(const struct group *g, const struct node_info *n, struct sw_buf *b);
+void explain_privileges(const struct group *g, const struct node_info *n, struct sw_buf *b);
 void explain_platform(const struct group *g, const struct node_info *n, struct sw_buf *b);
 void explain_ports(const struct group *g, const struct node_info *n, struct sw_buf *b);
 void explain_max_replicas(const struct group *g, const struct node_info *n, struct sw_buf *b);
@@ -133,7 +133,7 @@ bool sched_must_colocate(const struct sched *s, const struct store_tx *tx, const
  * refused. The caller frees the result.
  */
 char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter_index);
-/** Gives the task its share of the node's generic resources (claims.c). */
+/** Assigns the task the generic resources that it requests from the node (claims.c). */
 void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
 			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t);
 /**

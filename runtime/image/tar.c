@@ -5,8 +5,9 @@
 #include "base/str.h"
 
 #include <stdio.h>
+#include <tar.h>
 
-enum { BLOCK_BYTES = 512, PAX_MAX = 2 << 20, NAME_LEN = 100 };
+enum { BLOCK_BYTES = 512, PAX_MAX = 2 << 20, NAME_LEN = 100, PAX_TYPE = 'x' };
 #define OCTAL_MAX(digits) ((1ull << (3 * (digits))) - 1)
 
 /* Offsets of the fields of a ustar header. */
@@ -100,7 +101,7 @@ static int put_header(struct img_tar *t, const struct img_tar_entry *e, const ch
 	if (e->target != NULL)
 		put_text(header + TARGET_OFFSET, NAME_LEN, e->target);
 	memcpy(header + MAGIC_OFFSET, "ustar\00000", 8); /* "ustar", a NUL and the version "00" */
-	if (type == '3' || type == '4') {                /* a device */
+	if (type == CHRTYPE || type == BLKTYPE) {
 		put_octal(header + MAJOR_OFFSET, 7, e->major);
 		put_octal(header + MINOR_OFFSET, 7, e->minor);
 	}
@@ -122,7 +123,7 @@ static int put_padding(struct img_tar *t, size_t n, struct sw_error *err)
 static int put_pax(struct img_tar *t, const struct sw_buf *pax, struct sw_error *err)
 {
 	const struct img_tar_entry e = {.path = "PaxHeaders.0", .mode = 0644};
-	int rc = put_header(t, &e, e.path, 'x', pax->len, err);
+	int rc = put_header(t, &e, e.path, PAX_TYPE, pax->len, err);
 
 	if (rc == 0)
 		rc = t->sink(t->ctx, pax->data, pax->len, err);
@@ -132,7 +133,7 @@ static int put_pax(struct img_tar *t, const struct sw_buf *pax, struct sw_error 
 int img_tar_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_error *err)
 {
 	struct sw_buf pax = SW_BUF_INIT(PAX_MAX);
-	sw_autofree char *path = sw_asprintf("%s%s", e->path, e->type == '5' ? "/" : "");
+	sw_autofree char *path = sw_asprintf("%s%s", e->path, e->type == DIRTYPE ? "/" : "");
 	int rc = 0;
 
 	build_pax(e, path, &pax);
@@ -141,9 +142,9 @@ int img_tar_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_er
 	if (rc == 0 && pax.len > 0)
 		rc = put_pax(t, &pax, err);
 	if (rc == 0)
-		rc = put_header(t, e, path, e->type, e->type == '0' ? e->size : 0, err);
+		rc = put_header(t, e, path, e->type, e->type == REGTYPE ? e->size : 0, err);
 	sw_buf_fini(&pax);
-	t->remaining = e->type == '0' ? e->size : 0;
+	t->remaining = e->type == REGTYPE ? e->size : 0;
 	t->padding = (unsigned)((BLOCK_BYTES - t->remaining % BLOCK_BYTES) % BLOCK_BYTES);
 	return rc;
 }

@@ -17,7 +17,7 @@ elapsed_ms() { # COMMAND...
 median() { sort -n | awk '{ v[NR] = $1 } END { print v[int((NR + 1) / 2)] }'; }
 print_row() { printf '%-58s %12s   %s\n' "$1" "$2" "${3:-}"; }
 rss() { awk '/^VmRSS/ { s += $2 } END { printf "%.1f MiB", s / 1024 }' /proc/"$1"/status; }
-# The memory of several processes, counting shared pages once. For each file, that is the largest number of
+# The memory of several processes, counting shared pages once. Each mapped file contributes the most
 # clean pages in any one process, plus the dirty pages of all processes.
 combined_memory() { # PID...
 	local p
@@ -50,7 +50,7 @@ networks:
 YML
 }
 
-# Starts the same containers directly with the OCI runtime, two at a time.
+# The baseline: starts containers like those of stack_file with the OCI runtime alone, two at a time.
 run_bare_runtime() { # COUNT
 	local bundle n=$1 i
 	bundle=$(mktemp -d)
@@ -128,10 +128,10 @@ echo
 socket() { echo "$run/$1/run/manager.sock"; }
 leader_node=$(leader)
 for in_flight in 1 64 1024; do
-	print_row "service creates through the leader, $in_flight in flight" \
+	print_row "services created through the leader, $in_flight in flight" \
 		"$("$top/build/release/bin/bench_writes" $in_flight 3 "$(socket "$leader_node")" |
 			sed 's/.*failed, //; s/, longest.*//')" \
-		"$([ $in_flight = 64 ] && echo '>= 5,000 with 8 clients; Docker: 224')"
+		"$([ $in_flight = 64 ] && echo '>= 5,000; Docker: 224')"
 done
 follower=$([ "$leader_node" = n1 ] && echo n2 || echo n1)
 print_row "the same through a follower, 64 in flight" \

@@ -6,7 +6,7 @@ set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 deploys=${1:-25}
-AT_MOST_MS=${AT_MOST_MS:-900} # scaled with the load; ask.py reports a lost packet at any load
+AT_MOST_MS=${AT_MOST_MS:-900} # longer on a busy machine; ask.py detects a lost packet regardless
 
 cat >"$work/caller.yml" <<'YML'
 services:

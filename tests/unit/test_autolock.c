@@ -138,7 +138,7 @@ static void an_unchanged_setting_is_not_applied_again(void **state)
 	assert_int_equal(disk_key_callbacks, 1);
 }
 
-static void a_node_without_a_key_can_be_unlocked(void **state)
+static void a_node_whose_private_key_is_missing_can_be_unlocked(void **state)
 {
 	(void)state;
 	apply_setting(true, "first");
@@ -146,7 +146,7 @@ static void a_node_without_a_key_can_be_unlocked(void **state)
 	assert_int_equal(autolock_unlock(autolock, "first", &err), 0);
 }
 
-static void a_change_stops_at_a_key_that_cannot_be_read(void **state)
+static void a_new_setting_is_not_applied_while_the_private_key_is_unreadable(void **state)
 {
 	(void)state;
 	apply_setting(true, "first");
@@ -186,7 +186,7 @@ static void an_interrupted_change_is_completed(void **state)
 	assert_true(unlocks_after_reboot("first"));
 }
 
-static void a_demoted_manager_stays_locked_until_its_state_is_deleted(void **state)
+static void a_demoted_manager_keeps_its_key_encrypted_until_its_state_is_deleted(void **state)
 {
 	(void)state;
 	assert_int_equal(mkdir("manager", 0700), 0);
@@ -199,7 +199,7 @@ static void a_demoted_manager_stays_locked_until_its_state_is_deleted(void **sta
 	assert_true(unlocks_after_reboot(NULL));
 }
 
-/* The file is truncated, and then has a bit flipped, at each offset after its magic string. */
+/* Tries two kinds of damage at each offset after the magic string: truncation and a flipped bit. */
 static void damage_is_detected(void **state)
 {
 	sw_autofree char *file = NULL;
@@ -286,7 +286,7 @@ static void only_the_manager_can_read_the_keys(void **state)
 	assert_access(KEY_FILE, 0640, manager_group());
 }
 
-static void the_unlocked_key_of_a_former_cluster_is_deleted(void **state)
+static void the_decrypted_disk_key_of_a_former_cluster_is_deleted(void **state)
 {
 	(void)state;
 	apply_setting(true, "first");
@@ -304,17 +304,22 @@ int main(void)
 		cmocka_unit_test_setup(autolock_can_be_turned_off_and_on_again, reset_node),
 		cmocka_unit_test_setup(turning_autolock_off_keeps_the_disk_key, reset_node),
 		cmocka_unit_test_setup(an_unchanged_setting_is_not_applied_again, reset_node),
-		cmocka_unit_test_setup(a_node_without_a_key_can_be_unlocked, reset_node),
-		cmocka_unit_test_setup(a_change_stops_at_a_key_that_cannot_be_read, reset_node),
+		cmocka_unit_test_setup(a_node_whose_private_key_is_missing_can_be_unlocked,
+				       reset_node),
+		cmocka_unit_test_setup(
+			a_new_setting_is_not_applied_while_the_private_key_is_unreadable,
+			reset_node),
 		cmocka_unit_test_setup(the_unlock_key_cannot_change_while_the_node_is_locked,
 				       reset_node),
 		cmocka_unit_test_setup(an_interrupted_change_is_completed, reset_node),
-		cmocka_unit_test_setup(a_demoted_manager_stays_locked_until_its_state_is_deleted,
-				       reset_node),
+		cmocka_unit_test_setup(
+			a_demoted_manager_keeps_its_key_encrypted_until_its_state_is_deleted,
+			reset_node),
 		cmocka_unit_test(damage_is_detected),
 		cmocka_unit_test_setup(a_failed_change_is_retried, reset_node),
 		cmocka_unit_test_setup(only_the_manager_can_read_the_keys, reset_node),
-		cmocka_unit_test_setup(the_unlocked_key_of_a_former_cluster_is_deleted, reset_node),
+		cmocka_unit_test_setup(the_decrypted_disk_key_of_a_former_cluster_is_deleted,
+				       reset_node),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -225,7 +225,7 @@ static void an_env_file_may_have_any_line_endings(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",
-		"services: {a: {image: x, env_file: [{path: raw.env, format: raw}, fixture.env]}}",
+		"services: {a: {image: x, env_file: [{path: raw.env, format: raw}, w.env]}}",
 		"raw.env",
 		"A=1\r\nB='2'\r\n",
 		"w.env",

@@ -143,10 +143,10 @@ static void invalid_stack_specs_are_refused(void **state)
 	s = new_stack("web:1", "k1");
 	s->services[0]->task->container->healthcheck = make_healthcheck("CMD");
 	expect_refused(w, s,
-		       "a health check of 1 word, beginning with \"CMD\": expected NONE, or CMD");
+		       "invalid healthcheck test that begins with \"CMD\": expected [NONE], [CMD");
 	s = new_stack("web:1", "k1");
 	s->services[0]->task->container->healthcheck = make_healthcheck("curl");
-	expect_refused(w, s, "beginning with \"curl\"");
+	expect_refused(w, s, "begins with \"curl\"");
 	s = new_stack("web:1", "k1");
 	join_network(s->services[0], "host", "");
 	join_network(s->services[0], "none", "");
