@@ -36,7 +36,7 @@ struct agent {
 	struct agent_options options;
 	struct sw_rand rand;
 	char *identity_dir, *records_dir, *manager_dir, *cgroup_parent;
-	char *interface_prefix; /* begins the names of this agent's network interfaces */
+	char *interface_prefix; /* for the names of this agent's network interfaces */
 	char hostname[256];     /* this node's name in logs and messages */
 	uid_t manager_uid;
 	gid_t manager_gid;
@@ -204,8 +204,8 @@ static int refresh_address(struct agent *a, struct sw_error *err)
 }
 
 /*
- * Sets the addresses to try when no known manager answers: the managers in agent.conf and, if this
- * node is a manager, its own.
+ * Sets the addresses to try when no known manager answers: those in agent.conf and, if this node is
+ * a manager, the address of its own manager.
  */
 static void set_fallback_managers(struct agent *a)
 {
@@ -279,8 +279,8 @@ static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 }
 
 /*
- * Puts `managers` at the front of the list of known managers. The session picks them up by itself;
- * this node's manager is restarted, because it gets the list only at startup.
+ * Puts `managers` at the front of the list of known managers. The session notices the change by
+ * itself, but this node's manager has to be restarted, because it gets the list only at startup.
  */
 static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
@@ -831,8 +831,8 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 
 /*
  * Nothing is closed: when the agent starts again, it recovers its state from the disk and the
- * kernel, as it would after a crash. Only exec commands are killed, because their callers could not
- * reconnect to them.
+ * kernel, as it would after a crash. Only the processes started by `exec` are killed, because their
+ * callers would have no way to reconnect.
  */
 void agent_exit(struct agent *a)
 {

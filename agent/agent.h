@@ -14,7 +14,7 @@ struct agent_options {
 	/* This host's address or interface. If NULL, the one given to init or join is used. */
 	const char *advertise;
 	char *const *managers;     /* fallback managers, tried when no known one answers */
-	const char *listen;        /* listen address of the manager */
+	const char *listen;        /* listen address of this node's manager */
 	const char *runtime;       /* OCI runtime */
 	const char *shim;          /* path of swarm-shim */
 	const char *managerd;      /* path of swarm-managerd */
@@ -22,7 +22,7 @@ struct agent_options {
 	const char *hostname;      /* overrides the host's name; may be NULL */
 	const char *egress_subnet; /* subnet of the host's bridge; chosen automatically if NULL */
 	bool docker_socket;        /* whether to serve the Docker API */
-	const char *docker_group;  /* the group that may use the API, or NULL for root only */
+	const char *docker_group;  /* group that may use that API, or NULL for root only */
 	char *const *mirrors;      /* such as "docker.io=http://10.0.0.1:5000" */
 	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
 	char *const *registry_certs;      /* folders like Docker's certs.d */
@@ -35,8 +35,8 @@ struct agent_options {
 	char *const *labels;            /* engine labels, "key=value" */
 	char *const *allow;             /* privileges allowed to containers (proto/grant.h) */
 	char *const *generic_resources; /* generic resources, "kind=number" or "kind=name" */
-	uint64_t reserve_nano_cpus;     /* reserved for the host: tasks can't use them */
-	uint64_t reserve_memory;        /* likewise, in bytes */
+	uint64_t reserve_nano_cpus;     /* CPU reserved for the host, unavailable to tasks */
+	uint64_t reserve_memory;        /* bytes of memory reserved for the host */
 	const char *metrics_addr;       /* where /metrics is served, or "off" */
 	const struct sw_pulse *pulse;   /* detects stalls of the event loop */
 };

@@ -52,7 +52,7 @@ static void contact_next_manager(struct host_check *check);
 
 /*
  * Each manager that answers is called a second time with a padded request, to test whether
- * full-size packets get through in both directions. This handles the result.
+ * full-size packets get through in both directions. This function handles the result of that call.
  */
 static void host_check_on_padded_reply(const ProtobufCMessage *reply, const struct sw_error *status,
 				       void *arg)

@@ -1,6 +1,6 @@
 /*
- * Both `init` and `join` end by writing an identity to disk and calling the callback in struct
- * join_env, which starts the node.
+ * Both `init` and `join` end by writing an identity to disk and calling the `start_node` callback
+ * of struct join_env.
  */
 #include "agent/join.h"
 
@@ -56,7 +56,7 @@ struct enrollment {
 	struct rpc_channel *channel;
 	struct rpc_tls *tls;
 	char host[64];   /* this host's advertised address */
-	unsigned port;   /* the advertised port of its manager */
+	unsigned port;   /* the advertised port of this node's manager */
 	char *advertise; /* what `host` was resolved from, or "" if nothing was given */
 	char *listen;    /* listen address of this node's manager */
 	char *token;     /* the join token */
@@ -66,7 +66,7 @@ struct enrollment {
 	struct sw_timer poll; /* `init` polls the new manager until it answers */
 	uint64_t deadline_ms; /* when that polling ends */
 	uint64_t node_id;
-	struct sw_error last_error; /* of the last call to a manager */
+	struct sw_error last_error; /* why the last call to a manager failed */
 };
 
 static void enrollment_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
@@ -172,8 +172,8 @@ static int resolve_addresses(struct enrollment *enrollment, const char *advertis
 }
 
 /*
- * The port is checked before the cluster is created, because the only manager can't start if its
- * port is taken.
+ * The port is checked before the cluster is created, because a cluster whose only manager can't
+ * open its port would be unusable.
  */
 static int check_port_free(const struct enrollment *enrollment, struct sw_error *err)
 {
@@ -217,7 +217,7 @@ static int install_identity(struct enrollment *enrollment, char *takes_cert, cha
 
 /* ---- init ---- */
 
-/* Writes a file that only the manager may read into the manager's state folder. */
+/* Writes a file into the manager's state folder. Only the manager may read the file. */
 static int write_for_manager(const struct join_env *env, const char *name, const void *p, size_t n,
 			     struct sw_error *err)
 {
@@ -230,7 +230,7 @@ static int write_for_manager(const struct join_env *env, const char *name, const
 	return rc;
 }
 
-/* Moves the backup's state, which swarmctl has decrypted, to the manager's state folder. */
+/* Moves the backup's contents (already decrypted by swarmctl) to the manager's state folder. */
 static int hand_over_backup(const struct join_env *env, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/restore", env->run_dir);

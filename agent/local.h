@@ -1,4 +1,4 @@
-/** The agent's socket: methods for operators on this host. */
+/** The methods that operators on this host call through the agent's socket. */
 #pragma once
 
 #include "agent/host_check.h"
@@ -20,7 +20,7 @@ struct local_env {
 	/** Adds these addresses to the list of managers to try. */
 	int (*rejoin)(void *arg, char *const *managers, struct sw_error *err);
 	/**
-	 * Unlocks and starts the node. A wrong key is not an error, but leaves the node locked.
+	 * Unlocks and starts the node. A wrong key is not an error; it just leaves the node locked.
 	 * After an error, the program must exit.
 	 */
 	int (*unlock)(void *arg, const char *key, struct sw_error *err);

@@ -1,4 +1,4 @@
-/* The table of those methods on the agent's socket that access this node's tasks. */
+/* The methods that give access to this node's tasks through the agent's socket. */
 #include "agent/call/call.h"
 #include "agent/local.h"
 

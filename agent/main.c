@@ -78,7 +78,7 @@ static int check_grants(char *const *list, struct sw_error *err)
 	return rc;
 }
 
-/* Parses the CPUs and memory that are reserved for the host, and so unavailable to tasks. */
+/* Parses the amounts of CPU and memory that are reserved for the host and unavailable to tasks. */
 static int parse_reservations(const char *cpus, const char *memory, struct agent_options *options,
 			      struct sw_error *err)
 {
@@ -100,7 +100,10 @@ static int parse_reservations(const char *cpus, const char *memory, struct agent
 	return 0;
 }
 
-/* The default limit is too low, because the agent keeps three descriptors open per container. */
+/*
+ * The default limit on open files is too low, because the agent keeps three descriptors open per
+ * container.
+ */
 static void raise_file_limit(void)
 {
 	struct rlimit files;
@@ -174,7 +177,8 @@ int main(int argc, char **argv)
 		{"insecure-registry", SW_OPTION_LIST, &insecure, NULL,
 		 "Registry to use without TLS verification (can be repeated)"},
 		{"registry-certs", SW_OPTION_LIST, &certs, NULL,
-		 "Folder of HOST[:PORT]/ with ca.crt, client.cert, client.key (can be repeated; "
+		 "Folder with a HOST[:PORT] subfolder for each registry, holding ca.crt, "
+		 "client.cert and client.key (can be repeated; "
 		 "default /etc/swarm/certs.d and /etc/docker/certs.d)"},
 		{"label", SW_OPTION_LIST, &labels, NULL,
 		 "Engine label KEY=VALUE (can be repeated)"},
@@ -191,7 +195,7 @@ int main(int argc, char **argv)
 		{"docker-socket", SW_OPTION_STRING, &docker_socket, "on",
 		 "Offer the Docker API at docker.sock and docker-ro.sock: on or off"},
 		{"docker-group", SW_OPTION_STRING, &docker_group, NULL,
-		 "Group that may use these sockets, and so become root"},
+		 "Group that may use the Docker sockets (equivalent to root access)"},
 		{"debug", SW_OPTION_FLAG, &debug, NULL, "Enable debug logging"},
 		{0},
 	};

@@ -28,7 +28,7 @@ struct metrics {
 	struct http_server *server;
 	struct sw_timer listen_retry;
 	bool warned;      /* a failure to listen has been logged */
-	unsigned n_calls; /* pending calls to the manager, which continue if the client hangs up */
+	unsigned n_calls; /* pending calls to the manager, even if their clients have hung up */
 };
 
 /* An HTTP request that is waiting for the manager's metrics. */

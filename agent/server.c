@@ -13,8 +13,8 @@
 #include "proto/probe.pb-c.h"
 
 /*
- * Limits the connections from managers and from nodes that fetch layers, so that enough file
- * descriptors are left for containers.
+ * Limits incoming connections (from managers, and from nodes that fetch layers), so that enough
+ * file descriptors are left for containers.
  */
 enum { MAX_CONNECTIONS = 512 };
 enum { MAX_ROSTER_BYTES = 4 << 20 };
@@ -39,7 +39,7 @@ static const struct rpc_method call_methods[] = {
 	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, volumes_on_call},
 	{"/swarm.v1.Peer/Probe", &pb__probe_request__descriptor, &pb__probe_reply__descriptor,
 	 RPC_UNARY, RPC_ROLE_MANAGER, RPC_ANY_MANAGER, net_check_on_probe},
-	/* Managers forward these calls for an operator. */
+	/* Managers forward these calls on behalf of an operator. */
 	{"/swarm.v1.Control/Exec", &pb__exec_request__descriptor, &pb__exec_reply__descriptor,
 	 RPC_BIDI, RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL, RPC_ANY_MANAGER, exec_on_call},
 	{"/swarm.v1.Control/Forward", &pb__forward_request__descriptor,
@@ -66,7 +66,7 @@ struct server {
 	char **addresses;       /* listen addresses */
 	struct trust *trust;
 	bool has_left;          /* the node has left its cluster */
-	struct sw_job save_job; /* writes the roster */
+	struct sw_job save_job; /* writes the roster to disk */
 	uint8_t *to_save;       /* the packed roster to write next, or NULL */
 	uint8_t *saving;        /* the packed roster being written, or NULL */
 	size_t to_save_size, saving_size;
@@ -110,7 +110,7 @@ static void load_roster(struct server *s)
 		roster = msg_unpack(&pb__roster__descriptor, data, n);
 	if (roster == NULL)
 		return;
-	roster->index = 0; /* any later message from a manager is newer */
+	roster->index = 0; /* so that any roster from a manager counts as newer */
 	trust_set_roster(s->trust, roster, NULL);
 	msg_free(&roster->base);
 }

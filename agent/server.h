@@ -1,9 +1,9 @@
 /**
- * The agent's TLS server, which other nodes and managers call. Defines its methods and who may call
- * them.
+ * The agent's TLS server, which other nodes and managers call. This module defines the server's
+ * methods and who may call them.
  *
- * Managers send the roster of the cluster's members, which is stored so that it survives a restart.
- * A single instance lasts for the life of the program.
+ * Managers send the roster (the list of the cluster's members), and the server saves it so that it
+ * survives a restart. A single server lasts for the life of the program.
  */
 #pragma once
 
@@ -32,10 +32,13 @@ void server_start(struct server *s);
 /** Forgets the cluster's members. Call this when the node has left the cluster. */
 void server_forget_cluster(struct server *s);
 /**
- * Replaces the roster, which determines who may call. Returns false if the current roster is newer.
+ * Replaces the roster, which determines who may call. Returns false, and does nothing, if the
+ * current roster is newer than `roster`.
  */
 bool server_set_roster(struct server *s, const Pb__Roster *roster);
-/** Checks the open connections again. Call this when the root certificates have changed. */
+/**
+ * Rechecks the peers of all open connections. Call this when the root certificates have changed.
+ */
 void server_on_roots_changed(struct server *s);
 /** Returns 0 if assignments may be accepted from this manager (see trust_check_manager). */
 int server_verify_manager(const struct server *s, const struct rpc_peer *manager,

@@ -1,7 +1,7 @@
 /*
  * Local.ContainerAttach: connects the caller to the main process of a standalone container (one
  * created by `docker run`) until that process exits. If the container is not running, the call
- * waits for its next start, and misses none of its output.
+ * waits until it next starts, so that no output is missed.
  */
 #include "runtime/container/attach.h"
 #include "agent/call/call.h"

@@ -1,6 +1,6 @@
 /**
- * Handlers for the calls that access this node's tasks: exec, cp, port-forward, logs, usage, and
- * checks of its ports.
+ * Handlers for the calls that access this node's tasks: exec, cp, port-forward, logs, usage and
+ * port checks.
  *
  * The argument of each handler is the struct call_env. Handlers run on the loop; blocking work runs
  * on threads.
@@ -49,8 +49,8 @@ struct call_kind {
 };
 
 /**
- * The common part of a long-running call. Its owner is the handler's own struct for that call. Both
- * are freed once the stream has ended and the owner has closed all of its handles.
+ * The common part of a long-running call. It is embedded in its owner, a struct that the handler
+ * defines. The owner is freed once the stream has ended and all of the owner's handles are closed.
  */
 struct call { /* must be the first member of its owner */
 	const struct call_env *env;
@@ -61,8 +61,8 @@ struct call { /* must be the first member of its owner */
 
 /**
  * Allocates the call's owner, a zeroed struct of `size` bytes that receives the stream's events
- * through `ops`. Returns NULL if there are too many calls of this kind, after ending the stream
- * with an error.
+ * through `ops`. If too many calls of this kind are open, ends the stream with an error and returns
+ * NULL.
  */
 void *call_new(const struct call_env *env, struct rpc_stream *s, const struct rpc_stream_ops *ops,
 	       struct call_kind *kind, size_t size);
@@ -73,7 +73,7 @@ void call_reply(struct call *c, const ProtobufCMessage *m);
 /** Ends the stream with an error, because the caller closed its side without sending a request. */
 void call_fail_no_request(struct call *c);
 /**
- * Frees the owner once its handles have closed and its jobs have finished. After this call, the
- * owner must not open handles or start jobs.
+ * Frees the owner once its handles have closed and its jobs have finished. From now on, the owner
+ * must not open handles or start jobs.
  */
 void call_close(struct call *c);

@@ -1,6 +1,6 @@
 /*
- * Local.Containers lists this node's containers. Local.ContainerAct acts on one, and waits for the
- * result.
+ * Local.Containers lists this node's containers. Local.ContainerAct acts on one container, and
+ * waits for the result.
  */
 #include "agent/call/call.h"
 #include "agent/call/journal.h"
@@ -19,9 +19,9 @@ enum { PAGE_BYTES = 256 * 1024, HOSTNAME_DIGITS = 12 };
 /* ---- list ---- */
 
 /*
- * Finds the container that `ref` refers to, and adds it to the reply. A name takes precedence over
- * an ID prefix. A default hostname (a prefix of the task's ID) matches too, because programs use it
- * to look up their own container.
+ * Finds the container that `ref` refers to, and adds it to the reply. A match by name takes
+ * precedence over a match by ID prefix. A default hostname (a prefix of the task's ID) matches too,
+ * because programs use it to look up their own container.
  */
 static int add_matching_container(const struct tasks *tasks, const char *ref,
 				  Pb__ContainersReply *reply, struct sw_error *err)
@@ -71,7 +71,7 @@ void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	const Pb__ContainersRequest *request = (const Pb__ContainersRequest *)m;
 	const struct tasks *tasks = ((const struct call_env *)arg)->tasks;
 	sw_automsg Pb__ContainersReply *reply = msg_new(&pb__containers_reply__descriptor);
-	/* The list of networks starts after the ingress network. */
+	/* Only networks with a higher ID than the ingress network are listed. */
 	uint64_t network_id = PB__NETWORK_ID__NETWORK_INGRESS;
 	struct sw_error err;
 
@@ -90,7 +90,7 @@ void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 
 /* ---- act ---- */
 
-enum { ACTION_COMPLETE = 1 }; /* a result of `action_begin`: there is nothing to wait for */
+enum { ACTION_COMPLETE = 1 }; /* returned by action_begin if there is nothing to wait for */
 
 struct action {
 	struct call call;
@@ -168,7 +168,8 @@ static int action_begin(struct action *a, const Pb__ContainerActRequest *request
 		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, false, err);
 	case PB__CONTAINER_VERB__VERB_RESTART:
 		/*
-		 * A service's task may be replaced instead, so wait only for its exit.
+		 * A task of a service may be replaced rather than restarted, so for such a task,
+		 * wait only for the exit.
 		 */
 		if (c->revision->task->standalone != NULL)
 			a->awaited = TASK_EVENT_START;

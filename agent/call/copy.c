@@ -1,7 +1,8 @@
 /*
  * Control.Copy: transfers the files of a task's container as a tar stream, in either direction. A
- * child process, swarm-tar, does the work, confined to the container's root (runtime/tar) so that
- * no path or link can escape. This file handles the child's pipes and the operator's stream.
+ * child process, swarm-tar (runtime/tar), does the work. It is confined to the container's root
+ * directory, so no path or link can lead outside. This file handles the child's pipes and the
+ * operator's stream.
  *
  * If the stream breaks, the child is killed. Files that were already written are kept.
  */

@@ -3,9 +3,9 @@
  *
  *	awaiting the start message → running → ended (sending the last output) → exit reported
  *
- * Only one read is buffered: if the stream is full, the command's output is not read, and if the
- * command does not read, the stream is paused. When the caller disconnects, the command gets SIGHUP
- * and then SIGKILL.
+ * At most one chunk of data is buffered: if the stream is full, we stop reading the command's
+ * output, and if the command stops reading its input, we pause the stream. When the caller
+ * disconnects, the command gets SIGHUP and then SIGKILL.
  */
 #include "agent/call/stdio.h"
 
@@ -32,7 +32,7 @@ enum {
 
 struct exec {
 	struct call call;
-	struct rt_process *process; /* NULL unless it is running */
+	struct rt_process *process; /* NULL unless the command is running */
 	uint64_t task_id;           /* 0 until the start message has arrived */
 	bool tty, detach;
 	bool ended; /* the command has exited, or failed to start */
@@ -147,7 +147,7 @@ static void process_on_terminal(int fd, void *ctx)
 		rpc_stream_pause(e->call.stream, false);
 }
 
-/* Whether the task has ended, which also ends the command. */
+/* Whether the task has ended. A command never outlives its task. */
 static bool task_is_gone(const struct exec *e)
 {
 	struct sw_error ignored;
@@ -164,7 +164,7 @@ static void process_on_end(const struct rt_process_end *end, void *ctx)
 	e->process = NULL;
 	e->ended = true;
 	e->exit_reply.code = end->code;
-	/* Without a terminal, the reason is already on the command's standard error. */
+	/* Without a terminal, the reason has already been written to standard error. */
 	if (!end->started && (e->tty || e->detach))
 		snprintf(e->reason, sizeof e->reason, "%s", end->reason);
 	else if (end->started && task_is_gone(e))
@@ -322,7 +322,7 @@ void exec_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 						  .on_writable = exec_on_writable,
 						  .on_end = exec_on_end};
 	static const struct stdio_ops io_ops = {io_on_data, io_on_eof};
-	static struct call_kind kind = {.plural = "commands in tasks", .max_open = 1024};
+	static struct call_kind kind = {.plural = "exec sessions", .max_open = 1024};
 	struct exec *e = call_new(arg, s, &ops, &kind, sizeof *e);
 
 	(void)m;

@@ -55,7 +55,8 @@ static void forward_finish(struct forward *f, const struct sw_error *err)
 /* ---- connecting ---- */
 
 /*
- * Runs on a thread, which enters the task's namespace briefly. The socket stays in that namespace.
+ * Runs on a thread, which enters the task's network namespace just long enough to create the
+ * socket. The socket stays in that namespace.
  */
 static void connect_work(struct sw_job *job)
 {
@@ -85,7 +86,7 @@ static void connect_work(struct sw_job *job)
 	sw_fail_sys(&f->err, errno == EINPROGRESS ? ETIMEDOUT : errno,
 		    "nothing answers on port %u of task %s (127.0.0.1 inside it)", f->port,
 		    sw_id(f->task_id).s);
-	f->err.code = SW_EPRECOND; /* the error is the task's, not the node's */
+	f->err.code = SW_EPRECOND; /* the task is at fault, not the node */
 	sw_close_p(&f->fd);
 }
 
@@ -252,7 +253,7 @@ void forward_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 						  .on_half_close = forward_on_half_close,
 						  .on_writable = forward_on_writable,
 						  .on_end = forward_on_end};
-	static struct call_kind kind = {.plural = "connections into tasks", .max_open = 1024};
+	static struct call_kind kind = {.plural = "forwarded connections", .max_open = 1024};
 	struct forward *f = call_new(arg, s, &ops, &kind, sizeof *f);
 
 	(void)m;

@@ -62,8 +62,8 @@ static void reader_close(struct reader *r)
 }
 
 /*
- * Sends an event to the reader or, if `e` is NULL, the marker for the end of past events. Returns
- * false if the reader was too slow and was dropped.
+ * Sends the event `e` to the reader. If `e` is NULL, sends the marker that ends the past events.
+ * Returns false if the reader was too slow and was dropped.
  */
 static bool reader_send(struct reader *r, const struct entry *e)
 {

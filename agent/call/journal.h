@@ -9,12 +9,12 @@
 
 /** The journal lasts for the life of the program. */
 struct journal *journal_new(const struct tasks *tasks);
-/** Records an event, and passes it to the calls that wait for it. Implements tasks_env.event. */
+/** Records an event, and passes it to the calls that wait for it. Implements tasks_env.on_event. */
 void journal_add(struct journal *j, uint64_t task_id, enum task_event event);
 
 /**
- * A watch receives the events of one task, and is embedded in its owner. The owner ends it with
- * sw_list_remove(&link), which is safe even inside the watch's callback.
+ * A watch receives the events of one task, and is embedded in its owner. The owner cancels the
+ * watch with sw_list_remove(&link), which is safe even inside the watch's callback.
  */
 struct journal_watch {
 	struct sw_list link;

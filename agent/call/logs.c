@@ -1,6 +1,6 @@
 /*
- * Peer.Logs: sends the logs of this node's tasks to the manager that collects them. They are read
- * only as fast as the stream accepts them. With --follow, a timer checks for new lines and new
+ * Peer.Logs: sends the logs of this node's tasks to the manager that collects them. The logs are
+ * read no faster than the stream accepts them. With --follow, a timer checks for new lines and new
  * tasks every POLL_MS.
  */
 #include "agent/call/call.h"
@@ -19,7 +19,7 @@ struct source {
 	uint64_t task_id;
 	char *task_name;
 	struct log_reader *reader; /* NULL if the log has ended or does not exist */
-	uint64_t last_scan;        /* the last scan that found its container */
+	uint64_t last_scan;        /* number of the last scan that found its container */
 };
 
 /* The state of one call. */
@@ -31,7 +31,7 @@ struct subscription {
 	struct omap sources; /* struct source, by task ID */
 	struct sw_timer poll;
 	uint64_t n_scans;         /* how many times the node's tasks have been listed */
-	uint64_t current_task_id; /* the task that is being read */
+	uint64_t current_task_id; /* the task whose log is being read */
 	Pb__LogLine *held_line;   /* a line that did not fit into the stream */
 };
 
@@ -144,7 +144,7 @@ static int read_next_line(struct subscription *sub, struct source *src)
 {
 	/*
 	 * `finished` is computed before the read. Otherwise the container could write more and exit
-	 * between the two, and those lines would be lost.
+	 * between the read and that check, and its last lines would be lost.
 	 */
 	bool finished = !sub->request->follow || (sub->request->until_end &&
 						  tasks_task_ended(sub->env->tasks, src->task_id));
@@ -211,7 +211,7 @@ static void send_lines(struct subscription *sub)
 			break;
 		case LOG_AGAIN:
 			n_idle = 0;
-			/* The reader has reached its limit for one call, so yield now. */
+			/* log_reader_next has done all it may in one go, so yield now. */
 			n_lines = LINES_PER_TURN;
 			break;
 		default:

@@ -1,6 +1,6 @@
 /*
  * Peer.Probe: checks whether published ports can be reached from this host. A thread waits for the
- * sockets. When the caller disconnects or the agent stops, `cancel_fd` ends the wait.
+ * probes to finish. If the caller disconnects, `cancel_fd` ends the wait.
  */
 #include "agent/call/call.h"
 #include "agent/call/port_probe.h"
@@ -13,8 +13,8 @@
 #include <sys/eventfd.h>
 
 /*
- * PROBE_BUDGET_MS is long enough for all targets to time out, PROBE_CONCURRENT_MAX at a time.
- * Partial results are sent MARGIN_MS before the call's deadline.
+ * Targets are probed PROBE_CONCURRENT_MAX at a time, and PROBE_BUDGET_MS is enough even if they all
+ * time out. If the call's deadline comes sooner, the results so far are sent MARGIN_MS before it.
  */
 enum { PROBE_BUDGET_MS = 18000, MARGIN_MS = 1000 };
 
@@ -84,7 +84,7 @@ static uint64_t probe_duration_ms(const struct rpc_stream *s, uint64_t now_ms)
 void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct rpc_stream_ops ops = {.on_end = net_check_on_end};
-	static struct call_kind kind = {.plural = "checks of published ports", .max_open = 2};
+	static struct call_kind kind = {.plural = "port checks", .max_open = 2};
 	const Pb__ProbeRequest *request = (const Pb__ProbeRequest *)m;
 	const struct call_env *env = arg;
 	struct net_check *check;

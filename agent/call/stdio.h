@@ -1,9 +1,9 @@
 /**
  * Relays a program's standard input, output and error between its pipes and the caller's stream.
  *
- * A struct stdio is embedded in the struct that holds a call's state. Only one read is buffered: if
- * the stream is full, the program's output is not read, and if the program does not read, the
- * stream is paused. The call is not freed until every file has been closed.
+ * A struct stdio is embedded in the struct that holds a call's state. At most one chunk of data is
+ * buffered: if the stream is full, we stop reading the program's output, and if the program stops
+ * reading its input, we pause the stream. The call is not freed until every file has been closed.
  */
 #pragma once
 
@@ -49,8 +49,8 @@ struct stdio_pipes {
 int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_CHANNELS],
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Closes the program's ends of the pipes. Starts using our ends if the program was started, and
- * closes them otherwise.
+ * Closes the program's ends of the pipes. If the program was started, begins relaying through our
+ * ends; otherwise closes those too.
  */
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started);
 /** Starts relaying a descriptor. A terminal uses STDIO_OUT for both input and output. */
@@ -66,6 +66,7 @@ void stdio_resume(struct stdio *io);
 /** Whether all of the program's output has been sent, and no more will come. */
 bool stdio_is_finished(const struct stdio *io);
 /**
- * Closes every file. Further output of the program is lost. It is safe to call this more than once.
+ * Closes every file. Any further output from the program is lost. It is safe to call this more than
+ * once.
  */
 void stdio_close(struct stdio *io);

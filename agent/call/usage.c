@@ -19,7 +19,7 @@ struct usage {
 	struct sw_job job;
 	const char *state_dir; /* NULL unless the request is for the host's usage */
 	Pb__NodeUsage *reply;
-	pid_t *pids; /* processes of reply->tasks, in the same order */
+	pid_t *pids; /* the pid of each task in reply->tasks */
 	size_t pids_cap;
 	uint64_t task_filter; /* the task to measure, or 0 for all tasks */
 };
@@ -44,7 +44,9 @@ static void usage_on_container(const Pb__TaskAssignment *a, const struct rt_cont
 
 static void read_host_cpu(Pb__HostUsage *h)
 {
-	/* Columns of /proc/stat. The later ones (guest time) are already included in these. */
+	/*
+	 * Columns of /proc/stat. Guest time, which follows, is already counted in the first eight.
+	 */
 	enum { IDLE = 3, IOWAIT, N_COLUMNS = 8 };
 	FILE *f = fopen("/proc/stat", "re");
 	uint64_t ticks;

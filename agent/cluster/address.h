@@ -6,16 +6,16 @@
 #include <stdbool.h>
 
 /**
- * Converts "10.0.0.1", "10.0.0.1:2377" or an interface name to an address and a port. NULL selects
- * the only address that this host has besides loopback.
+ * Converts "10.0.0.1", "10.0.0.1:2377" or an interface name to an address and a port. If `text` is
+ * NULL, uses this host's address, and fails unless there is exactly one besides loopback.
  */
 int host_address_parse(const char *text, unsigned default_port, char ret_host[64],
 		       unsigned *ret_port, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Resolves `advertise`, the address or interface that was given to init or join. The agent does
  * this at each start, because an interface's address may change. If nothing was given, the result
- * is `previous` (may be NULL) if this host still has that address, or else the host's only address.
- * If the host has several, the source address of the default route is used.
+ * is, in order of preference: `previous` (may be NULL), provided that this host still has that
+ * address; the host's only address; or the source address of the default route.
  */
 int host_address_resolve(const char *advertise, const char *previous, char ret_host[64],
 			 struct sw_error *err) SW_MUST_CHECK;

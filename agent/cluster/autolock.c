@@ -19,7 +19,7 @@ enum { RETRY_MS = 1000, KEY_MODE = 0640 };
 struct autolock {
 	struct autolock_env env;
 	char *stored_path; /* the persistent copy of the disk key, encrypted while autolock is on */
-	char *unlocked_path; /* the decrypted disk key, on a tmpfs */
+	char *decrypted_path; /* the decrypted disk key, on a tmpfs */
 	char *node_key_path;
 	Pb__Autolock *setting; /* NULL until a manager has sent it */
 	struct sw_timer retry;
@@ -36,7 +36,7 @@ static int share_with_manager(const struct autolock *a, const char *path, struct
 /* Writes the decrypted disk key to `run_dir`. The file appears atomically, with its group set. */
 static int publish_disk_key(const struct autolock *a, const char *disk_key, struct sw_error *err)
 {
-	sw_autofree char *temporary = sw_asprintf("%s.new", a->unlocked_path);
+	sw_autofree char *temporary = sw_asprintf("%s.new", a->decrypted_path);
 	int rc = sw_write_file_nosync(temporary, disk_key, strlen(disk_key), KEY_MODE, err);
 	struct statfs fs;
 
@@ -45,7 +45,7 @@ static int publish_disk_key(const struct autolock *a, const char *disk_key, stru
 		       SW_STR("run-dir", a->env.run_dir));
 	if (rc == 0)
 		rc = share_with_manager(a, temporary, err);
-	return rc != 0 ? rc : sw_rename(temporary, a->unlocked_path, err);
+	return rc != 0 ? rc : sw_rename(temporary, a->decrypted_path, err);
 }
 
 int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error *err)
@@ -55,12 +55,13 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 
 	if (!sw_path_exists(a->stored_path)) {
 		/*
-		 * An agent killed while the node was leaving may have left a decrypted key behind.
+		 * If the agent was killed while the node was leaving its cluster, a decrypted disk
+		 * key may still exist.
 		 */
 		autolock_forget(a);
 		return 0;
 	}
-	if (!sw_path_exists(a->unlocked_path))
+	if (!sw_path_exists(a->decrypted_path))
 		rc = keyfile_read_with(unlock_key, a->stored_path, &disk_key, NULL, err);
 	if (disk_key != NULL)
 		rc = publish_disk_key(a, disk_key, err);
@@ -75,8 +76,8 @@ int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error 
 }
 
 /*
- * Whether the stored disk key can be read with `unlock_key`. If it is stored unencrypted, any key
- * works, and so does NULL.
+ * Whether the stored disk key can be read with `unlock_key`. If the disk key is stored unencrypted,
+ * any `unlock_key` works, even NULL.
  */
 static bool can_unlock_with(const struct autolock *a, const char *unlock_key)
 {
@@ -88,9 +89,9 @@ static bool can_unlock_with(const struct autolock *a, const char *unlock_key)
 }
 
 /*
- * Stores the disk key encrypted with `unlock_key`, first creating the disk key if there is none.
- * This must happen before anything is encrypted with the disk key. If `unlock_key` is NULL, the
- * disk key is stored unencrypted.
+ * Encrypts the disk key with `unlock_key` and stores it, creating a disk key first if there is
+ * none. The disk key must be stored before anything is encrypted with it. If `unlock_key` is NULL,
+ * the disk key is stored unencrypted.
  */
 static int store_disk_key(const struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
@@ -101,7 +102,7 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 	if (can_unlock_with(a, unlock_key) && (unlock_key == NULL || !can_unlock_with(a, NULL)))
 		return 0;
 	if (sw_path_exists(a->stored_path))
-		rc = keyfile_read_with(NULL, a->unlocked_path, &disk_key, NULL, err);
+		rc = keyfile_read_with(NULL, a->decrypted_path, &disk_key, NULL, err);
 	else
 		disk_key = keyfile_new_secret();
 	if (rc == 0)
@@ -113,7 +114,10 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 	return rc;
 }
 
-/* Every step is idempotent, so an agent that is killed midway finishes after its restart. */
+/*
+ * Every step is idempotent, so if the agent is killed midway, it completes the work after
+ * restarting.
+ */
 static int enable_lock(struct autolock *a, const char *unlock_key, struct sw_error *err)
 {
 	int rc;
@@ -189,7 +193,7 @@ void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting)
 void autolock_forget(struct autolock *a)
 {
 	drop_setting(a);
-	unlink(a->unlocked_path);
+	unlink(a->decrypted_path);
 }
 
 struct autolock *autolock_new(const struct autolock_env *env)
@@ -198,9 +202,9 @@ struct autolock *autolock_new(const struct autolock_env *env)
 
 	a->env = *env;
 	a->stored_path = sw_asprintf("%s/disk-key", env->identity_dir);
-	a->unlocked_path = sw_asprintf("%s/disk-key", env->run_dir);
+	a->decrypted_path = sw_asprintf("%s/disk-key", env->run_dir);
 	a->node_key_path = sw_asprintf("%s/key.pem", env->identity_dir);
 	sw_timer_init(&a->retry, env->loop, NULL, autolock_on_retry);
-	keyfile_init(a->unlocked_path);
+	keyfile_init(a->decrypted_path);
 	return a;
 }

@@ -1,10 +1,10 @@
 /**
  * Autolock: the private keys on a manager's disk can't be read without the cluster's unlock key.
  *
- * The keys are encrypted with this node's disk key (proto/pki/keyfile.h), and the disk key with the
- * unlock key. Changing the unlock key therefore takes only one atomic write. The decrypted disk key
- * is kept in `run_dir`, a tmpfs. As a result, the node stays unlocked when the agent or the manager
- * restarts, but a restart of the host locks it.
+ * The keys are encrypted with this node's disk key (proto/pki/keyfile.h), and the disk key is
+ * encrypted with the unlock key. Changing the unlock key therefore takes only one atomic write. The
+ * decrypted disk key is kept in `run_dir`, a tmpfs. As a result, the node stays unlocked when the
+ * agent or the manager restarts, but a restart of the host locks it.
  */
 #pragma once
 
@@ -19,8 +19,11 @@ struct autolock;
 struct autolock_env {
 	uv_loop_t *loop;
 	const char *identity_dir, *manager_dir, *run_dir;
-	gid_t manager_gid; /* group that may read the keys */
-	/** Called once a disk key exists. The manager must then encrypt the key of its log. */
+	gid_t manager_gid; /* group that may read the private keys */
+	/**
+	 * Called once a disk key exists. The manager must then encrypt its Raft log's key with the
+	 * disk key.
+	 */
 	void (*on_disk_key)(void *arg);
 	void *arg;
 };
@@ -28,11 +31,11 @@ struct autolock_env {
 /** A single instance lasts for the life of the program. */
 struct autolock *autolock_new(const struct autolock_env *env);
 /**
- * Makes the keys readable. `unlock_key` may be NULL. Returns SW_EAUTH if the node stays locked.
- * Blocks.
+ * Makes the private keys readable. `unlock_key` may be NULL. Returns SW_EAUTH if the node stays
+ * locked. This function blocks.
  */
 int autolock_unlock(struct autolock *a, const char *unlock_key, struct sw_error *err) SW_MUST_CHECK;
-/** Changes the files to match the cluster's setting, now or as soon as that is possible. */
+/** Updates the key files to match the cluster's autolock setting, now or as soon as possible. */
 void autolock_apply_setting(struct autolock *a, const Pb__Autolock *setting);
 /**
  * Discards the setting and the decrypted disk key. Call this after the node has left its cluster.

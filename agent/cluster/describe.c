@@ -62,7 +62,7 @@ static void add_routes(Pb__NodeDescription *d)
 		bool is_duplicate = false;
 
 		/*
-		 * Skip host routes, and the routes in 198.18.0.0/15, which we use internally
+		 * Skip /32 routes, and routes in 198.18.0.0/15, a range that we use internally
 		 * (overlay/plan_gate.c).
 		 */
 		if ((routes[i].address & 0xfffe0000) == 0xc6120000 || routes[i].prefix_len == 32)

@@ -10,7 +10,7 @@
 /** The facts that the agent supplies; the rest are read from the kernel. */
 struct describe_input {
 	const char *hostname; /* if NULL, the kernel's host name is used */
-	const char *address;  /* address in the cluster */
+	const char *address;  /* this host's advertised address */
 	const char *runtime;  /* the OCI runtime's name and version, or "" if there is no runtime */
 	const char *trouble;  /* why no container can run here, or NULL */
 	bool disk_full;       /* `trouble` is about a full disk */
@@ -28,5 +28,5 @@ Pb__NodeDescription *describe_node(const struct describe_input *info);
 /** The host's total CPUs (in billionths) and memory (in bytes), whether in use or not. */
 uint64_t describe_nano_cpus(void);
 uint64_t describe_memory(void);
-/** The kernel's name for this host's architecture (x86_64), as used in Docker's templates. */
+/** The kernel's name for this host's architecture, such as x86_64. Docker's templates use it. */
 const char *describe_arch(void);

@@ -58,8 +58,8 @@ struct egress_route *egress_routes(size_t *ret_n)
 }
 
 /**
- * Returns the first route that overlaps the subnet. Considers only routes through `gate_link` if
- * `via_gate` is set, and only routes through other interfaces otherwise.
+ * Returns the first route that overlaps the subnet. If `via_gate` is set, only routes through
+ * `gate_link` count; otherwise, only routes through other interfaces do.
  */
 static const struct egress_route *find_route(const struct egress_route *routes, size_t n,
 					     uint32_t address, unsigned prefix,
@@ -93,7 +93,7 @@ void egress_choose(const char *previous, const char *gate_link, const struct egr
 			if (find_route(routes, n, address, PREFIX_LEN, gate_link, false) == NULL)
 				return;
 		}
-	/* No subnet is free, so use the first. The operator can configure a smaller one. */
+	/* No subnet is free, so use the first anyway. The operator can configure a smaller one. */
 	snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[0].first_octet,
 		 ranges[0].second_octet_min, PREFIX_LEN);
 }

@@ -22,8 +22,8 @@ struct egress_route {
 struct egress_route *egress_routes(size_t *ret_n);
 
 /**
- * Chooses the first free subnet, unless the `previous` choice (may be NULL) can be kept. It is kept
- * if it is free, or if `gate_link` already uses it, because containers then have addresses in it.
+ * Keeps the `previous` subnet (may be NULL) if it is still free, or if `gate_link` already uses it
+ * (in which case containers have addresses in it). Otherwise chooses the first free subnet.
  * `gate_link` is the host's interface to the gate, the network namespace through which egress
  * passes. This function does no I/O.
  */

@@ -27,7 +27,7 @@ struct identity {
 	char *advertise; /* as given to init or join: an address, an interface or "" */
 	char *address;   /* the address of this host that `advertise` resolves to */
 	char *listen;    /* address:port that this node's manager listens on, if there is one */
-	bool locked;     /* the node is waiting for its unlock key; no other member is set */
+	bool locked;     /* the node is waiting for its unlock key; no other field is set */
 	bool leaving;    /* the node is leaving: nothing may be written or renewed any more */
 	bool stopped;    /* `swarmctl host stop` has finished; `leaving` also stays set */
 };
@@ -37,12 +37,12 @@ static inline bool identity_in_cluster(const struct identity *id)
 {
 	return id->cert != NULL && !id->leaving;
 }
-/** Returns false if the certificate has expired, or if the clock is wrong. */
+/** Returns false if the certificate has expired, or is not valid yet (the clock is wrong). */
 static inline bool identity_is_valid(const struct identity *id, int64_t wall_ms)
 {
 	return id->not_before_ms <= wall_ms && wall_ms < id->not_after_ms;
 }
-/** Returns SW_ENOTFOUND when no identity is stored. The certificate may have expired. */
+/** Returns SW_ENOTFOUND when no identity is stored. An expired certificate is not an error. */
 int identity_load(const char *dir, struct identity *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Writes the identity to disk, and makes the key readable by `group`, the group of the manager's
@@ -59,7 +59,8 @@ int identity_write_managers(const char *dir, char *const *managers,
 int identity_save_addresses(const struct identity *id, const char *dir,
 			    struct sw_error *err) SW_MUST_CHECK;
 /**
- * Adds "host[:port]" to a list of managers, with the default port if it has none. Returns the list.
+ * Adds `address` ("host[:port]") to a list of managers, and returns the list. An address without a
+ * port gets the default port.
  */
 char **identity_add_manager(char **managers, const char *address);
 /** Replaces the list of managers, in memory only. Returns false if nothing changed. */

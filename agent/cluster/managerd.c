@@ -1,7 +1,8 @@
 /*
- * Runs swarm-managerd as an unprivileged child in its own session while this node is a manager. The
- * manager outlives the agent, and a restarted agent finds it by a pid file and the program's name.
- * If the manager exits unexpectedly, it is restarted after a back-off.
+ * While this node is a manager, swarm-managerd runs as an unprivileged child in its own session
+ * (setsid). The manager outlives the agent, and a restarted agent finds it through a pid file,
+ * checking that the pid belongs to swarm-managerd. If the manager exits unexpectedly, it is
+ * restarted after a back-off.
  */
 #include "agent/cluster/managerd.h"
 
@@ -51,7 +52,7 @@ struct managerd {
 	/* Restarts the manager after a back-off, or kills it if it takes too long to stop. */
 	struct sw_timer timer;
 	struct sw_backoff backoff;
-	void (*on_stopped)(void *); /* the callback of managerd_stop */
+	void (*on_stopped)(void *); /* the callback passed to managerd_stop */
 	void *on_stopped_arg;
 };
 
@@ -68,8 +69,8 @@ static char *outdated_marker_path(const struct managerd *m)
 }
 
 /*
- * The marker file stays until a new manager process starts, because this agent may be killed before
- * then.
+ * The marker file stays until a new manager process starts, so that the mark is not lost if the
+ * next agent is killed before it restarts the manager.
  */
 void managerd_mark_outdated(const struct managerd *m)
 {
@@ -213,8 +214,8 @@ static char **add_join_options(char **argv, char *const *managers)
 /* ---- taking over ---- */
 
 /*
- * Checks the executable rather than the process name, because right after fexecve the name is just
- * the number of the descriptor that was executed.
+ * Checks the executable rather than the process name, because right after fexecve the process name
+ * is just the number of the descriptor that was executed.
  */
 static bool is_managerd(pid_t pid)
 {
@@ -232,8 +233,8 @@ static bool is_managerd(pid_t pid)
 }
 
 /*
- * Whether the process has the options that a new one would get. They differ if this host's address
- * has changed. The program's path is ignored.
+ * Whether the process has the options that a new one would get. It does not if, for example, this
+ * host's address has changed. The program's path is ignored.
  */
 static bool has_current_arguments(const struct managerd *m, pid_t pid)
 {
@@ -403,7 +404,7 @@ void managerd_start(struct managerd *m)
 void managerd_restart(struct managerd *m)
 {
 	if (!m->should_run || m->stopping || m->pid == 0)
-		return; /* it will be started anyway */
+		return; /* if it should run, it is about to be started anyway */
 	sw_info("restarting the manager", SW_INT("pid", m->pid));
 	m->stopping = true;
 	kill(m->pid, SIGTERM);

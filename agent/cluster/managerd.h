@@ -2,8 +2,8 @@
  * Runs swarm-managerd while the node's role is manager, and restarts it when it exits.
  *
  * The manager outlives the agent, and a restarted agent takes it over. If the agent was stopped
- * gracefully, as in an upgrade, the manager still runs the previous release and must restart, too
- * (turn.h). A single instance lasts for the life of the program.
+ * gracefully, as in an upgrade, the manager is assumed to be from the previous release, and must be
+ * restarted as well (turn.h). A single struct managerd lasts for the life of the program.
  */
 #pragma once
 
@@ -27,7 +27,7 @@ struct managerd_env {
 };
 
 struct managerd *managerd_new(const struct managerd_env *env);
-/** Starts the manager, or takes over a running one that has the same options. */
+/** Starts the manager, or takes over a running one if its options are up to date. */
 void managerd_start(struct managerd *m);
 /**
  * Marks the running manager as outdated. Call this when the agent is stopped gracefully, as in an
@@ -42,8 +42,8 @@ bool managerd_is_outdated(const struct managerd *m);
  */
 void managerd_restart(struct managerd *m);
 /**
- * Stops the manager, and deletes its state if `wipe` is set. `cb` (may be NULL) is called when that
- * is done, which may be within this call if the manager was not running.
+ * Stops the manager, and deletes its state if `wipe` is set. `cb` (may be NULL) is called
+ * afterwards. If the manager was not running, that may happen before this function returns.
  */
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg);
 /** Makes the manager reload its identity. */

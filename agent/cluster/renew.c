@@ -57,8 +57,9 @@ static void renew_on_manager_stopped(void *arg)
 }
 
 /*
- * The role in the certificate decides whether the manager runs. On a worker, the manager is stopped
- * and its state is deleted, so that it joins as a new member after a later promotion.
+ * The role in the certificate decides whether the manager runs. If the node has become a worker,
+ * its manager is stopped and the manager's state is deleted, so that it joins Raft as a new member
+ * if the node is promoted again.
  */
 static void apply_role(const struct renew_env *env)
 {
@@ -153,7 +154,7 @@ static void install_certificate(struct renewal *renewal)
 	sw_job_start(&renewal->job, renewal->owner->env.loop, NULL, write_work, renewal_on_written);
 }
 
-/* Returns a copy of the roots that the managers last sent, or else of this node's stored roots. */
+/* Returns a copy of the roots: those that the managers last sent, or else the stored ones. */
 static char *current_roots(const struct renew *r)
 {
 	return sw_strdup(r->roots != NULL ? r->roots : r->env.id->ca);
@@ -181,8 +182,8 @@ static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error
 }
 
 /*
- * Opens a channel without a certificate, because an expired one would be refused. Returns NULL if
- * no manager is known.
+ * Opens a channel that presents no client certificate, because an expired one would be refused.
+ * Returns NULL if no manager is known.
  */
 static struct rpc_channel *open_anonymous_channel(struct renewal *renewal)
 {
@@ -213,8 +214,8 @@ static bool is_signed_by_old_root(const struct renew *r)
 }
 
 /*
- * Whether the certificate is expired or untrusted. If so, it is sent inside the renewal request,
- * which is signed with the certificate's key.
+ * Whether the certificate is expired or untrusted. Such a certificate can't be used for TLS, so it
+ * is sent inside the renewal request, which is signed with the certificate's key.
  */
 static bool cert_is_unusable(const struct renew *r)
 {
@@ -223,9 +224,9 @@ static bool cert_is_unusable(const struct renew *r)
 
 /*
  * Creates the signing request, normally with a new key. The existing key is reused if the
- * certificate is unusable, or during a root rotation: if the agent is killed before it writes the
- * new certificate, the old one may no longer be trusted after the restart, and the managers can
- * then recognize the node only by its key.
+ * certificate is unusable, or during a root rotation. The reason is that the agent may be killed
+ * before it writes the new certificate. By the time it restarts, the old certificate may no longer
+ * be trusted, and the managers can then recognize the node only by its key.
  */
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)
@@ -264,7 +265,7 @@ static void request_renewal(struct renew *r)
 		retry_later(r);
 		renewal_free(renewal);
 	} else if (build_request(renewal, &request, &csr, &err) != 0) {
-		renewal_fail(renewal, "no signing request", &err);
+		renewal_fail(renewal, "signing request not created", &err);
 	} else {
 		rpc_unary(channel, &issue_method, &request.base, CALL_TIMEOUT_MS, renew_on_issued,
 			  renewal);
@@ -341,8 +342,8 @@ static void renew_on_timer(struct sw_timer *t)
 }
 
 /*
- * The random delay spreads the load: all nodes learn of a rotation at once, and each new
- * certificate adds an entry to the managers' Raft log.
+ * The random delay spreads the load: all nodes learn of a root rotation at the same time, and each
+ * new certificate adds an entry to the managers' Raft log.
  */
 void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots)
 {

@@ -1,9 +1,10 @@
 /**
- * Renews the node's certificate, before it expires and when the node's role changes. The role in
- * the certificate decides whether swarm-managerd runs.
+ * Renews the node's certificate before it expires, and also whenever the node's role changes. The
+ * role in the certificate decides whether swarm-managerd runs.
  *
  * A certificate that has expired (for example, because the host was off for months) or that
- * predates a CA rotation must be renewed first, because managers accept it for no other request.
+ * predates a CA rotation must be renewed before the node can do anything else, because managers
+ * accept it only for renewal.
  *
  * A single instance lasts for the life of the program.
  */
@@ -42,8 +43,8 @@ void renew_start(struct renew *r);
 /** Requests a certificate for the role that the managers have assigned to this node. */
 void renew_set_role(struct renew *r, Pb__NodeRole role);
 /**
- * Records the root certificates (PEM) that the managers trust. The first one signs new
- * certificates.
+ * Records the root certificates (PEM) that the managers trust. The first root is the one that signs
+ * new certificates.
  */
 void renew_set_roots(struct renew *r, const ProtobufCBinaryData *roots);
 /**

@@ -1,6 +1,6 @@
 /*
- * manager_choice.h picks the manager to connect to. While there is no stream, or while it is full,
- * the latest status of each task is queued here.
+ * manager_choice.h picks the manager to connect to. While there is no stream, or while the stream
+ * is full, the latest status of each task is queued here.
  */
 #include "agent/cluster/session.h"
 
@@ -50,19 +50,19 @@ struct session {
 	uint64_t detached_at_ms; /* when the last session ended, or 0 if there has been none */
 	uint64_t heartbeat_ms;   /* the heartbeat period, which the managers set */
 	/*
-	 * The version of the newest cluster state that managers have sent to this node. It is 0
-	 * while unknown, because before its restart the agent may have seen a newer state than its
-	 * records show. A manager that receives 0 asks the leader for the current version.
+	 * The version of the newest cluster state that managers have sent to this node. It starts
+	 * at 0 (unknown), because the previous agent process may have seen a newer state than the
+	 * records on disk show. A manager that receives 0 asks the leader for the current version.
 	 */
 	uint64_t seen_version;
-	struct sw_buf parts;  /* parts of assignments, until the last has arrived */
+	struct sw_buf parts;  /* collects assignments that arrive in parts */
 	struct omap statuses; /* unsent Pb__TaskStatus, by task ID */
 	struct omap acks;     /* unsent struct ack, by network ID */
 	struct sw_timer retry_timer, heartbeat_timer;
 	struct sw_later flush;
 	struct sw_backoff backoff;
 	bool description_changed; /* the hello message must be sent again */
-	struct sw_job save_job;   /* writes the managers' addresses */
+	struct sw_job save_job;   /* saves the managers' addresses to disk */
 	bool needs_save;          /* the addresses have changed since the last write began */
 	char **saving;            /* the list that is being written */
 	struct sw_error save_err;
@@ -381,8 +381,8 @@ static void dial(struct session *s)
 		.max_message = 16 << 20,
 		.connect_ms = 2000,
 		/*
-		 * If a manager's host dies, this node must attach to another before the node is
-		 * marked as down.
+		 * If a manager's host dies, this node must attach to another manager quickly, or it
+		 * will be marked as down.
 		 */
 		.keepalive_ms = 1000,
 		.fail_fast = true, /* rather than retry this manager, try another */
@@ -391,7 +391,7 @@ static void dial(struct session *s)
 	};
 	s->channel = rpc_channel_new(s->env.loop, &o);
 	s->stream = rpc_call(s->channel, &session_method, 0, &session_ops, s);
-	/* The queue is empty, so the first message fits. */
+	/* The new stream's send queue is empty, so the first message fits. */
 	if (!send_hello(s))
 		rpc_stream_cancel(s->stream);
 	sw_timer_set(&s->heartbeat_timer, s->heartbeat_ms / 2);

@@ -1,9 +1,10 @@
 /**
- * The stream to a manager: receives assignments and sends statuses. It is kept open while the node
- * is in a cluster: if it breaks, another manager is tried after a back-off.
+ * The stream on which this node receives assignments from a manager and sends back task statuses.
+ * It is kept open while the node is in a cluster: if it breaks, another manager is tried after a
+ * back-off.
  *
- * A single instance lasts for the life of the program. Callbacks fire on the loop; only `describe`
- * is also called within session_start.
+ * A single instance lasts for the life of the program. Callbacks are called from the event loop,
+ * except that session_start may also call `describe` directly.
  */
 #pragma once
 
@@ -33,7 +34,7 @@ struct session_env {
 	void (*on_assign)(void *arg, const Pb__Assignments *m);
 	/**
 	 * Delivers the roster, which lists the managers and the revoked certificates. `autolock`
-	 * reflects the same cluster state, and may be NULL.
+	 * (may be NULL) is the autolock setting at the time of that roster.
 	 */
 	void (*on_roster)(void *arg, const Pb__Roster *m, const Pb__Autolock *autolock);
 	/** Called with the role that the managers have assigned to this node. */
@@ -55,8 +56,8 @@ void session_stop(struct session *s);
 /** Queues a task's status for sending. It replaces any unsent status of the same task. */
 void session_send_status(struct session *s, const Pb__TaskStatus *status);
 /**
- * Reports that the kernel has applied this version of the network or, if `err` is set, why it has
- * not.
+ * Reports that this version of the network is now configured in the kernel. If `err` is set,
+ * reports that error instead.
  */
 void session_send_ack(struct session *s, uint64_t network_id, uint64_t version,
 		      const struct sw_error *err);
@@ -64,9 +65,9 @@ void session_send_ack(struct session *s, uint64_t network_id, uint64_t version,
 void session_send_description(struct session *s);
 const char *session_manager(const struct session *s); /* NULL while detached */
 /**
- * Returns the channel to the session's manager, for other calls, or NULL while detached. The
- * channel is valid until the loop's next turn.
+ * Returns the channel to the session's manager, or NULL while detached. The channel can carry other
+ * calls, and is valid until the loop's next turn.
  */
 struct rpc_channel *session_channel(const struct session *s);
-/** Whether the session is attached, or was attached within the given time. */
+/** Whether the session is attached, or was attached in the last `within_ms`. */
 bool session_was_attached(const struct session *s, uint64_t within_ms);

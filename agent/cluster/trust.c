@@ -8,7 +8,7 @@
 
 struct trust {
 	uint64_t roster_index;    /* version of the last roster */
-	int64_t roster_time_ms;   /* when it was made, or 0 until the first roster arrives */
+	int64_t roster_time_ms;   /* when that roster was made, or 0 if none has arrived */
 	struct omap managers;     /* the set of the managers' node IDs */
 	struct sw_strmap revoked; /* the common names of revoked certificates */
 };

@@ -1,6 +1,6 @@
 /**
- * The cluster's members, as reported by managers: which nodes are managers now, and which
- * certificates have been revoked before they expired. Decides who may connect to this agent.
+ * The cluster's members, as reported by managers: which nodes are managers now, and which unexpired
+ * certificates have been revoked. This module decides who may connect to this agent.
  */
 #pragma once
 
@@ -13,8 +13,8 @@ struct trust *trust_new(void);
 void trust_free(struct trust *t);
 /**
  * Replaces the stored roster (the list of managers and revoked certificates) with `roster`. Returns
- * false and ignores `roster` if it is older than the stored one. The connections of `server` (may
- * be NULL) are checked again.
+ * false and ignores `roster` if it is older than the stored one. Otherwise, the peers connected to
+ * `server` (may be NULL) are checked against the new roster.
  */
 bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_server *server);
 /**
@@ -25,9 +25,9 @@ bool trust_set_roster(struct trust *t, const Pb__Roster *roster, struct rpc_serv
 int trust_check_manager(const struct trust *t, const struct rpc_peer *manager,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
- * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed. A demoted node
- * that still has a manager's certificate is treated as a worker, so that it can't make calls on
- * behalf of others. Operators are refused: their calls must go through a manager, because only
- * managers have the list of operators.
+ * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed from the cluster. A
+ * demoted node that still has a manager's certificate is treated as a worker, so that it can't make
+ * calls on behalf of others. Operators are refused: their calls must go through a manager, because
+ * only managers have the list of operators.
  */
 int trust_admit(const struct trust *t, struct rpc_peer *peer, struct sw_error *err) SW_MUST_CHECK;

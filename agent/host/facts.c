@@ -70,8 +70,8 @@ static bool process_has_open_file(const char *pid, const char *link_target)
 }
 
 /**
- * Whether this process owns the socket. An agent that has left a cluster still holds its port,
- * which is not a conflict.
+ * Whether this process owns the socket. The agent keeps its port open after leaving a cluster, and
+ * that must not be reported as a conflict.
  */
 static bool is_own_socket(uint64_t inode)
 {
@@ -103,7 +103,7 @@ static char *socket_owner(uint64_t inode)
 
 /**
  * Records which program, if any, uses the port. `kernel_owner` is the name to report if the socket
- * belongs to the kernel itself; NULL ignores such sockets.
+ * belongs to the kernel itself; pass NULL to ignore such sockets.
  */
 static void read_port(struct host_port *p, unsigned number, bool udp, const char *kernel_owner)
 {
@@ -139,8 +139,8 @@ static void read_ports(const struct host_query *query, struct host_facts *facts)
 /* ---- addresses ---- */
 
 /**
- * Returns the name of the interface that has the address, if the address is leased (has a limited
- * lifetime), and NULL otherwise.
+ * If the address is leased (has a limited lifetime), returns the name of its interface. Otherwise
+ * returns NULL.
  */
 static char *find_leased_interface(uint32_t address)
 {
@@ -251,8 +251,8 @@ static int mount_overlay(const char *dir, struct sw_error *err)
 }
 
 /*
- * Reads the free space, and tries an overlay mount. Uses a private mount namespace, so that nobody
- * else sees the mount.
+ * Measures the free disk space, and tests whether overlayfs can be mounted. Uses a private mount
+ * namespace, so that nobody else sees the mount.
  */
 static void read_disk(const char *state_dir, struct host_facts *facts)
 {
@@ -313,7 +313,10 @@ static void read_all_facts(void *arg)
 	sw_strv_free(missing_features);
 }
 
-/* Uses a throwaway thread, because read_all_facts unshares its descriptors and its mounts. */
+/*
+ * Uses a throwaway thread, because read_all_facts unshares the descriptor table and the mount
+ * namespace of the thread that runs it.
+ */
 void host_facts_read(const struct host_query *query, struct host_facts *ret)
 {
 	SW_BLOCKS();

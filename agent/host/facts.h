@@ -11,8 +11,8 @@ struct host_query {
 };
 
 /**
- * Collects all facts except those about managers and the firewall; the caller sets `ret->is_member`
- * first. Kernel features are probed in throwaway namespaces. This takes about 100 ms, so call it
- * on a worker thread.
+ * Collects all facts except those about managers and the firewall; the caller must set
+ * `ret->is_member` first. Kernel features are probed in throwaway namespaces. This function blocks
+ * for about 100 ms, so don't call it on the loop's thread.
  */
 void host_facts_read(const struct host_query *query, struct host_facts *ret);
