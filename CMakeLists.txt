@@ -20,8 +20,8 @@ include(cmake/library.cmake)
 include(cmake/embed.cmake)
 include(cmake/packages.cmake)
 
-# The folder for helper programs that users never run. The path can't change, because the configurations of
-# existing containers refer to the shim by it.
+# The folder for helper programs that users never run. It must not move, because the configurations of
+# existing containers include the shim's path.
 set(SW_PROGRAMS libexec/swarm-node)
 
 add_subdirectory(base)
