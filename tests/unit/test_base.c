@@ -202,6 +202,7 @@ static void buf_stops_at_its_limit(void **state)
 	assert_false(sw_buf_adds(&b, "56789"));
 	assert_true(b.overflow);
 	assert_string_equal(sw_buf_str(&b), "1234");
+	assert_false(sw_buf_addf(&b, "%d", 56789));
 	assert_true(sw_buf_adds(&b, "5678"));
 	sw_buf_drop(&b, 6);
 	assert_string_equal(sw_buf_str(&b), "78");

@@ -288,6 +288,9 @@ static void a_digest_covers_everything_but_times(void **state)
 		bool changes_file, changes_folder;
 	} rows[] = {{"touch from/d/file", false, false},
 		    {"printf next >from/d/file", true, true},
+		    {"truncate -s 1M from/d/file", true, true},
+		    {"printf last | dd of=from/d/file bs=1K seek=999 conv=notrunc status=none",
+		     true, true},
 		    {"chmod 600 from/d/file", true, true},
 		    {"chown 9 from/d/file", true, true},
 		    {"chgrp 9 from/d/file", true, true},

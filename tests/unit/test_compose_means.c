@@ -107,6 +107,24 @@ static void files_are_found_as_compose_finds_them(void **state)
 	compose_result_fini(&r);
 }
 
+static void the_override_file_comes_from_the_folder_of_the_compose_file(void **state)
+{
+	static const char *const files[] = {"../compose.yaml",
+					    "services: {a: {image: x}}",
+					    "../compose.override.yml",
+					    "services: {a: {user: parent}}",
+					    "compose.override.yml",
+					    "services: {a: {user: current}}",
+					    NULL};
+	struct fixture fixture = {.files = files};
+	struct compose_result r;
+
+	(void)state;
+	assert_int_equal(fixture_load(&fixture, NULL, NULL, &r), 0);
+	assert_string_equal(fixture_container(&r, "a")->user, "parent");
+	compose_result_fini(&r);
+}
+
 static void compose_file_can_be_set_in_dotenv(void **state)
 {
 	static const char *const files[] = {".env",
@@ -471,6 +489,7 @@ int main(void)
 		cmocka_unit_test(an_unset_variable_is_reported_once),
 		cmocka_unit_test(the_project_name_becomes_the_stack_name),
 		cmocka_unit_test(files_are_found_as_compose_finds_them),
+		cmocka_unit_test(the_override_file_comes_from_the_folder_of_the_compose_file),
 		cmocka_unit_test(compose_file_can_be_set_in_dotenv),
 		cmocka_unit_test(a_missing_file_is_reported),
 		cmocka_unit_test(additional_yaml_documents_are_merged),

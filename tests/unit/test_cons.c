@@ -7,6 +7,7 @@
 #include "base/fs.h"
 #include "base/list.h"
 #include "base/mem.h"
+#include "base/str.h"
 #include "manager/consensus/cons.h"
 
 #include <fcntl.h>
@@ -854,6 +855,31 @@ static void a_node_that_was_never_a_member_cannot_recover_the_cluster(void **sta
 	assert_non_null(strstr(err.msg, "never became a member"));
 }
 
+static bool has_retried_snapshot(void *arg)
+{
+	(void)arg;
+	return n_snapshots_begun > 1;
+}
+
+static void the_log_is_kept_if_a_snapshot_cannot_be_written(void **state)
+{
+	sw_autofree char *key = sw_asprintf("%s/key", members[1].dir),
+			 *hidden_key = sw_asprintf("%s/key", base_dir);
+	struct machine saved;
+
+	(void)state;
+	start_first_member();
+	n_snapshots_begun = 0;
+	assert_int_equal(rename(key, hidden_key), 0); /* each snapshot reads the key again */
+	propose(1, 30000, 10);
+	assert_true(run_until(has_retried_snapshot, NULL));
+	saved = members[1].machine;
+	stop_member(1);
+	assert_int_equal(rename(hidden_key, key), 0);
+	start_member(1);
+	assert_true(run_until(all_have_converged, &saved));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -885,6 +911,8 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_node_that_was_never_a_member_cannot_recover_the_cluster, setup, teardown),
+		cmocka_unit_test_setup_teardown(the_log_is_kept_if_a_snapshot_cannot_be_written,
+						setup, teardown),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

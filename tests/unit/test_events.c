@@ -212,6 +212,25 @@ static void the_oldest_events_are_removed(void **state)
 	assert_int_equal(last_event(f)->object_id, EVENTS_KEPT + 1000);
 }
 
+static void a_generation_keeps_the_actor_who_created_it(void **state)
+{
+	struct fixture *f = *state;
+	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
+	Pb__StackGeneration *g = sw_new(Pb__StackGeneration);
+
+	pb__stack_generation__init(g);
+	g->id = 1;
+	store_tx_create(tx, PB__KIND__KIND_STACK_GENERATION, g);
+	events_set_actor(tx, "ann");
+	commit(f, tx);
+	tx = store_tx_new(f->store, f->now_ms);
+	g = store_tx_edit(tx, PB__KIND__KIND_STACK_GENERATION, 1);
+	g->failed = true;
+	events_set_actor(tx, "bob");
+	commit(f, tx);
+	assert_string_equal(store_stack_generation(f->store, 1)->actor, "ann");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -225,6 +244,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_oldest_events_are_removed, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_generation_keeps_the_actor_who_created_it, setup,
+						teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

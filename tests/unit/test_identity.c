@@ -211,6 +211,16 @@ static void an_unreadable_identity_is_not_a_missing_one(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
+static void a_manager_is_listed_once_even_if_given_without_a_port(void **state)
+{
+	char **managers = identity_add_manager(NULL, "10.0.0.1");
+
+	(void)state;
+	managers = identity_add_manager(managers, "10.0.0.1");
+	assert_int_equal(sw_strv_len(managers), 1);
+	sw_strv_free(managers);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -221,6 +231,7 @@ int main(void)
 		cmocka_unit_test(managers_are_written_one_per_line),
 		cmocka_unit_test(an_expired_identity_can_be_loaded),
 		cmocka_unit_test(an_unreadable_identity_is_not_a_missing_one),
+		cmocka_unit_test(a_manager_is_listed_once_even_if_given_without_a_port),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -139,12 +139,22 @@ static void an_owner_is_closed_only_after_its_job(void **state)
 	}
 }
 
+static void a_resolver_error_is_not_taken_for_an_errno(void **state)
+{
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(sw_fail_uv(&err, UV_EAI_NONAME, "look up a"), SW_EUNAVAIL);
+	assert_string_equal(err.msg, "look up a: unknown node or service");
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_timer_that_is_always_due_does_not_block_the_loop),
 		cmocka_unit_test(callbacks_run_once_and_leave_the_loop_idle),
 		cmocka_unit_test(an_owner_is_closed_only_after_its_job),
+		cmocka_unit_test(a_resolver_error_is_not_taken_for_an_errno),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -541,6 +541,26 @@ static void a_removed_service_is_kept_for_sandboxes_that_are_behind(void **state
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 
+static void a_shared_alias_resolves_to_every_service(void **state)
+{
+	struct fixture *f = *state;
+	Pb__ServiceView web = PB__SERVICE_VIEW__INIT, db, *services[] = {&web, &db};
+	char *alias = "shop";
+
+	web.service_id = WEB;
+	web.name = "shop_web";
+	web.vip = VIP;
+	web.aliases = &alias;
+	web.n_aliases = 1;
+	db = web;
+	db.service_id = DB;
+	db.name = "shop_db";
+	db.vip = VIP + 1;
+	feed_services(&f->seen, services, 2);
+	view_mark_applied(f->seen.view, f->seen.version);
+	assert_int_equal(lookup(f, "shop", DNS_A, ZONE_ANSWER).n_addresses, 2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -572,6 +592,8 @@ int main(void)
 		TEST(a_service_without_tasks_can_reappear),
 		TEST(removing_a_service_removes_its_chain),
 		TEST(a_removed_service_is_kept_for_sandboxes_that_are_behind),
+		cmocka_unit_test_setup_teardown(a_shared_alias_resolves_to_every_service, setup,
+						teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -174,12 +174,17 @@ static int fake_get_layer(void *ctx, const char *peer, const char *diff_id, int6
 	int64_t size = (int64_t)fixture.layer.len;
 	bool fails = node->calls >= node->good_calls &&
 		     node->calls < node->good_calls + node->failing_calls;
-	int rc =
-		send_range(node, from,
-			   fails && from + node->fail_after < size ? from + node->fail_after : size,
-			   sink, sink_ctx, err);
+	int rc;
 
-	(void)ctx, (void)diff_id;
+	(void)ctx;
+	if (!sw_streq(diff_id, fixture.packed.diff_id)) { /* any other layer never arrives */
+		while (!atomic_load(cancel))
+			(void)poll(NULL, 0, 1);
+		return sw_fail(err, SW_ECANCELED, "cancelled");
+	}
+	rc = send_range(node, from,
+			fails && from + node->fail_after < size ? from + node->fail_after : size,
+			sink, sink_ctx, err);
 	node->calls++;
 	if (rc < 0 || !fails)
 		return rc;
@@ -608,6 +613,19 @@ static void the_registry_is_asked_first_unless_the_image_was_built_in_the_cluste
 	registry_stop();
 }
 
+static void the_error_of_a_layer_is_not_hidden_by_the_layers_that_it_cancels(void **state)
+{
+	(void)state;
+	free(fixture.config);
+	fixture.config =
+		sw_asprintf("{\"architecture\":\"amd64\",\"os\":\"linux\",\"rootfs\":{\"type\":"
+			    "\"layers\",\"diff_ids\":[\"%s\",\"sha256:%064d\"]}}",
+			    fixture.packed.diff_id, 0);
+	fixture.n_nodes = 1;
+	fixture.nodes[0] = (struct node){.corrupt_at = 3000000};
+	assert_int_equal(run_pull().code, SW_ECORRUPT);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -628,6 +646,9 @@ int main(void)
 		TEST(a_layer_that_is_corrupt_on_every_node_is_reported),
 		TEST(documents_from_a_node_must_match_their_digests),
 		TEST(the_registry_is_asked_first_unless_the_image_was_built_in_the_cluster),
+		cmocka_unit_test_setup_teardown(
+			the_error_of_a_layer_is_not_hidden_by_the_layers_that_it_cancels, setup,
+			teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1030,6 +1030,33 @@ static void a_full_socket_delays_messages_without_losing_them(void **state)
 	assert_int_equal(c->unwritten_bytes, 0);
 }
 
+/* Reads from the socket directly, so that nothing is sent in response. Returns the bytes read. */
+static size_t discard_input(struct conn *c)
+{
+	char block[65536];
+	uv_os_fd_t fd;
+	ssize_t n;
+
+	assert_int_equal(uv_fileno(&c->uv.handle, &fd), 0);
+	n = read(fd, block, sizeof block);
+	return n > 0 ? (size_t)n : 0;
+}
+
+static void sending_resumes_when_the_socket_has_room_even_if_the_peer_is_silent(void **state)
+{
+	struct world *w = setup_connected(state, PKI_OU_WORKER);
+	struct rpc_stream *s = hold_call(w);
+	struct conn *c = w->held_stream->conn;
+	size_t n_read = 0;
+
+	uv_send_buffer_size(&c->uv.handle, &(int){65536});
+	uv_read_stop(&s->conn->uv.stream);
+	assert_true(send_reply(w->held_stream, 1000000));
+	rpc_stream_finish(w->held_stream, NULL);
+	UNTIL(c->unwritten_bytes > 0);
+	UNTIL((n_read += discard_input(s->conn)) >= 1000000);
+}
+
 static void both_ends_announce_their_limits(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
@@ -1684,6 +1711,7 @@ int main(void)
 		TEST(a_message_may_be_exactly_as_large_as_the_limit),
 		TEST(a_full_queue_becomes_writable_when_it_is_half_empty),
 		TEST(a_full_socket_delays_messages_without_losing_them),
+		TEST(sending_resumes_when_the_socket_has_room_even_if_the_peer_is_silent),
 		TEST(both_ends_announce_their_limits),
 		TEST(a_peer_that_does_not_speak_http2_is_disconnected),
 		TEST(connections_over_the_limit_are_closed),

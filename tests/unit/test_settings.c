@@ -231,6 +231,12 @@ static void the_ca_key_cannot_be_changed(void **state)
 	assert_int_equal(write_settings(w, c), 0);
 	assert_int_equal(store_cluster(w->store)->ca_key.len, 3);
 	msg_free(&c->base);
+	c = read_settings(w);
+	c->ca_key = (ProtobufCBinaryData){5, (uint8_t *)sw_strdup("other")};
+	assert_int_equal(write_settings(w, c), SW_EINVAL);
+	assert_int_equal(store_cluster(w->store)->ca_key.len, 3);
+	assert_memory_equal(store_cluster(w->store)->ca_key.data, "key", 3);
+	msg_free(&c->base);
 	world_free(w);
 }
 

@@ -16,6 +16,8 @@ static struct {
 	char log_path[MAX_TASKS][80]; /* each also serves as the task's container */
 	size_t n;
 	bool all_ended;
+	unsigned n_scans;       /* a followed log scans the tasks once in each turn of the loop */
+	unsigned n_first_reads; /* with until_end, each read asks whether its task has ended */
 } tasks;
 
 const char *rt_log_path(const struct rt_container *c)
@@ -29,6 +31,7 @@ void tasks_each_container(const struct tasks *all,
 			  void *arg)
 {
 	(void)all;
+	tasks.n_scans++;
 	for (size_t i = 0; i < tasks.n; i++) {
 		Pb__Task t = PB__TASK__INIT;
 		Pb__TaskAssignment a = PB__TASK_ASSIGNMENT__INIT;
@@ -50,6 +53,7 @@ char *task_display_name(const Pb__TaskAssignment *a)
 bool tasks_task_ended(const struct tasks *all, uint64_t task_id)
 {
 	(void)all, (void)task_id;
+	tasks.n_first_reads += tasks.n_scans == 1;
 	return tasks.all_ended;
 }
 
@@ -260,6 +264,30 @@ static void the_log_of_a_removed_task_is_closed(void **state)
 	assert_int_equal(sw_remove_tree(dir, NULL), 0);
 }
 
+static void skipping_many_damaged_lines_yields_to_the_loop(void **state)
+{
+	struct world *w = *state;
+	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
+	char dir[] = "/tmp/test_task_logs.XXXXXX";
+	Pb__TaskLogsRequest request = PB__TASK_LOGS_REQUEST__INIT;
+	FILE *f;
+
+	assert_non_null(mkdtemp(dir));
+	f = fopen(tasks.log_path[add_task(dir, 0)], "w");
+	assert_non_null(f);
+	for (int i = 0; i < 2000; i++)
+		fprintf(f, "%999s\n", "not a record");
+	fclose(f);
+	write_line(0, "last");
+	request.tail = -1;
+	request.follow = request.until_end = tasks.all_ended = true;
+	request_logs(w, &env, &request);
+	run_until(w, &received.ends, 1);
+	assert_string_equal(received.text, "web.1:last ");
+	assert_int_equal(tasks.n_first_reads, 1);
+	assert_int_equal(sw_remove_tree(dir, NULL), 0);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -273,6 +301,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(the_log_of_a_removed_task_is_closed, fixture_setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(skipping_many_damaged_lines_yields_to_the_loop,
+						fixture_setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

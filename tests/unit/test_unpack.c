@@ -335,9 +335,11 @@ static void links_cannot_lead_outside(void **state)
 static void absolute_names_are_unpacked_below_the_root(void **state)
 {
 	sw_autofree char *name = sw_asprintf("%s/escaped", test_dir);
+	sw_autofree char *below_root = sw_asprintf("root%s", name);
 
 	(void)state;
-	(void)!UNPACK(NULL, {'f', name, "x"});
+	assert_int_equal(UNPACK(NULL, {'f', name, "x"}), 0);
+	assert_true(exists(below_root));
 	assert_false(exists("escaped"));
 }
 

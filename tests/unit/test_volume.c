@@ -90,9 +90,10 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 static void a_bind_mounted_folder_can_be_read_only(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
-	sw_autofree char *path = NULL, *file = NULL, *device = NULL;
+	sw_autofree char *path = NULL, *file = NULL, *device = NULL, *options_path = NULL;
 	struct vol_store *s = NULL;
 	struct sw_error err;
+	struct stat st;
 
 	(void)state;
 	if (geteuid() != 0)
@@ -102,6 +103,10 @@ static void a_bind_mounted_folder_can_be_read_only(void **state)
 	device = sw_asprintf("device=%s", dir);
 	char *options[] = {(char *)"o=bind,ro", device, NULL};
 	assert_int_equal(vol_use(s, "data", options, "c1", &path, &err), 0);
+	/* The options may contain a password. */
+	options_path = sw_asprintf("%s/../options", path);
+	assert_int_equal(stat(options_path, &st), 0);
+	assert_int_equal(st.st_mode & 0777, 0600);
 	file = sw_asprintf("%s/file", path);
 	assert_int_not_equal(sw_write_file_nosync(file, "x", 1, 0600, &err), 0);
 	vol_release(s, "c1");
