@@ -35,6 +35,9 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	cli->client_options.run_dir = !sw_is_empty(dir) ? dir : "/run/swarm";
 	cli->client_options.context = cli_context(cli);
 	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
+	/* Commands would mistake a missing context for a missing object, which some of them ignore. */
+	if (rc == SW_ENOTFOUND)
+		rc = err->code = SW_EPRECOND;
 	if (rc == 0)
 		*ret = cli->client;
 	return rc;
