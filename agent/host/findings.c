@@ -170,8 +170,8 @@ static void check_address(const struct host_facts *facts, const struct item *ite
 }
 
 /**
- * An unreachable manager causes only a warning if another one answers, because one manager is
- * enough to join.
+ * One reachable manager is enough for joining, so as long as one answers, the unreachable ones
+ * cause only warnings.
  */
 static void check_manager_access(const struct host_facts *facts, const struct item *item,
 				 Pb__HostCheckReply *reply)
@@ -199,9 +199,9 @@ static void check_manager_access(const struct host_facts *facts, const struct it
 
 /**
  * Returns the pool that contains the address, or NULL. Also returns NULL if this host has a route
- * to the address, because networks are never given a routed subnet.
+ * to the address, because no network is given a subnet that overlaps one of the host's routes.
  */
-static const char *overlapping_pool(const struct host_facts *facts, uint32_t address)
+static const char *pool_containing(const struct host_facts *facts, uint32_t address)
 {
 	uint32_t pool;
 	unsigned prefix;
@@ -226,7 +226,7 @@ static void check_pools(const struct host_facts *facts, const struct item *item,
 		struct in_addr in;
 
 		if (inet_pton(AF_INET, *resolver, &in) == 1 &&
-		    (pool = overlapping_pool(facts, ntohl(in.s_addr))) != NULL)
+		    (pool = pool_containing(facts, ntohl(in.s_addr))) != NULL)
 			WARN("the name server %s is within the address pool %s, so a network could "
 			     "hide it; choose another pool, such as --default-addr-pool %s",
 			     *resolver, pool,

@@ -19,15 +19,15 @@ struct host_port {
 	char *used_by;   /* the other program that is using the port, or NULL */
 };
 
-struct host_manager {             /* a manager of the cluster to join */
+struct host_manager {             /* a manager of the cluster being joined */
 	char *address, *error;    /* `error` is NULL or a phrase such as "does not answer" */
-	bool drops_large_packets; /* it answers, but not to packets of full size */
+	bool drops_large_packets; /* it answers small packets, but not full-size ones */
 	int64_t clock_ahead_ms;   /* how far its clock is ahead of this host's */
 };
 
 /** The struct owns its strings and lists. A NULL member means that there is nothing to report. */
 struct host_facts {
-	bool is_member;             /* already in a cluster: ports and address are not checked */
+	bool is_member;             /* already in a cluster, so ports and address go unchecked */
 	char **missing_features;    /* networking features that the kernel lacks */
 	char **missing_controllers; /* cgroup controllers that are missing */
 	char *encryption_error;     /* why this host can't encrypt networks */
@@ -38,7 +38,7 @@ struct host_facts {
 	bool clock_unsynchronised; /* the clock is not synchronised */
 	char *address_error;       /* why this host has no address to advertise */
 	char *dhcp_interface;      /* the advertised address's interface, if it uses DHCP */
-	char *overlayfs_error;     /* why overlayfs does not work on the state folder */
+	char *overlayfs_error;     /* why overlayfs does not work in the state folder */
 	const char *state_dir;
 	uint64_t free_bytes;         /* free space in the state folder */
 	char **pools;                /* address pools of the new cluster */
@@ -52,7 +52,7 @@ struct host_facts {
 void host_facts_fini(struct host_facts *facts);
 
 /**
- * Adds at least one finding for each item checked (kernel, ports, clock and so on). This function
- * does no I/O.
+ * Checks each item (kernel, ports, clock and so on) and adds at least one finding for it to `ret`.
+ * Does no I/O.
  */
 void host_evaluate_facts(const struct host_facts *facts, Pb__HostCheckReply *ret);

@@ -1,6 +1,6 @@
 /**
  * Answers calls that need disk I/O: a thread prepares the reply, and the loop sends it. The caller
- * may have disconnected by then. A struct answer frees itself after the reply.
+ * may have disconnected by then. Each `struct answer` is freed automatically after the reply.
  */
 #pragma once
 
@@ -14,7 +14,7 @@ struct answer {
 	struct sw_error err;       /* `work` sets it on failure */
 	/**
 	 * Optional. If set, this node's images are reported to the managers before the reply is
-	 * sent, because the caller's next step may need the managers to know them.
+	 * sent, because the caller's next request may depend on that report.
 	 */
 	struct peers *report_to;
 	/* for answer.c only */

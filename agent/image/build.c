@@ -1,12 +1,12 @@
 /*
- * Handles the ImageBuild call: receives the build's files (its contexts, see receive.c), runs
- * runtime/builder on threads, and reports the progress.
+ * Handles the ImageBuild call: receives the build contexts (receive.c), runs runtime/builder on
+ * threads, and reports progress.
  *
  *	RECEIVING → BUILDING → DONE
  *
  * The build's threads never touch the loop: their messages and requests (for an image or a network)
- * go through a bounded queue with a lock and an async handle. A thread with a request waits on a
- * condition variable.
+ * go through a bounded queue with a lock and an async handle. A thread that makes a request waits
+ * on a condition variable for the answer.
  */
 #include "agent/image/images.h"
 #include "agent/image/receive.h"
@@ -84,7 +84,7 @@ struct build_call {
 
 	uint64_t sandbox_id;                  /* 0 until a step needs a network namespace */
 	char *netns;                          /* NULL until the sandbox exists */
-	struct loop_request *sandbox_waiters; /* steps that wait for the sandbox */
+	struct loop_request *sandbox_waiters; /* steps that are waiting for the sandbox */
 };
 
 static unsigned n_builds;
@@ -298,7 +298,7 @@ static void *build_thread(void *ctx)
 		rc = export_image(call, &err);
 	if (rc == 0)
 		call->image = images_summary(call->env->store, call->image_id);
-	/* The contexts are freed here, because removing whole trees would block the loop. */
+	/* Freeing a context deletes a tree of files, which is too slow to do on the loop. */
 	for (size_t i = 0; i < call->n_contexts; i++) {
 		bld_context_free(call->contexts[i]);
 		call->contexts[i] = NULL;
@@ -503,7 +503,7 @@ static void send_image(struct build_call *call)
 		(void)!rpc_stream_send(call->stream, &m.base);
 }
 
-/* Called once the managers know about the image, so that every node can find it. */
+/* Replies only after the image has been reported, so that every node can find it. */
 static void build_on_reported(void *arg)
 {
 	struct build_call *call = arg;
@@ -532,7 +532,7 @@ static void build_on_wake(uv_async_t *h)
 	if (call->thread_joined)
 		return;
 	pthread_join(call->thread, NULL);
-	/* A node that has left its cluster has no networks any more. */
+	/* If the node has left its cluster, the sandbox is already gone. */
 	if (call->sandbox_id != 0 && *call->env->net != NULL)
 		net_sandbox_remove(*call->env->net, call->sandbox_id);
 	call->thread_joined = true;
@@ -542,7 +542,7 @@ static void build_on_wake(uv_async_t *h)
 	peers_report(call->env->peers, build_on_reported, call);
 }
 
-/* Takes the Dockerfile from the request or, if the request has none, from the context. */
+/* Takes the Dockerfile from the request if it has one, or else from the build context. */
 static int load_dockerfile(struct build_call *call, struct sw_error *err)
 {
 	const Pb__BuildStart *start = call->start;

@@ -1,4 +1,4 @@
-/* Handles the calls on the agent's socket that pull images and load archives. */
+/* Handles two calls on the agent's socket: pulling an image and loading an archive. */
 #include "agent/image/images.h"
 
 #include "base/fs.h"
@@ -22,7 +22,7 @@ struct fetch { /* a pull or a load */
 	struct sw_timer progress_timer; /* reports the progress of a pull */
 	struct sw_closer closer;
 	char *import_as;  /* if set, the archive is a root file system to import under this name */
-	int fd;           /* the unnamed temporary file that holds a load's archive */
+	int fd;           /* an unnamed temporary file for the archive being loaded */
 	bool receiving;   /* the archive is still arriving */
 	char **image_ids; /* IDs of the new images */
 	Pb__ImageSummary **images; /* for the reply */

@@ -4,17 +4,17 @@
  *
  * Leftovers of interrupted pulls and builds are removed after a day.
  *
- * A run also trims the build cache, the cache folders (RUN --mount=type=cache) and the stored build
- * contexts, but at most once per INTERVAL_MS, because it must check every file. It removes entries
- * that no build has used for BUILD_CACHE_KEEP_MS, and then the least recently used ones until the
- * rest fit the limit.
+ * The collector also trims the build cache, the cache folders (RUN --mount=type=cache) and the
+ * stored build contexts. Trimming checks every file, so it is done at most once per INTERVAL_MS. It
+ * removes entries that have been unused for BUILD_CACHE_KEEP_MS, and then the least recently used
+ * ones until the rest fit the size limit.
  *
- * If the images' file system is fuller than the watermark, the collector frees space until usage is
- * SLACK_PERCENT below it. It first removes the whole build cache and all unused cache folders, and
- * then images, oldest first. It keeps images that a container uses, or that a current or previous
- * revision of a service refers to. A named image that was built or loaded in the cluster is only
- * removed if another node keeps it. Only the managers have this information, so no image is removed
- * while they are unreachable.
+ * If disk usage on the images' file system exceeds the watermark, the collector frees space until
+ * usage is SLACK_PERCENT below the watermark. It first removes the whole build cache and all unused
+ * cache folders, and then images, oldest first. It keeps images that a container uses, or that a
+ * current or previous revision of a service refers to. A named image that was built or loaded in
+ * the cluster is removed only if another node keeps a copy. Only the managers know about revisions
+ * and copies, so no image is removed while they are unreachable.
  */
 #include "agent/image/image_gc.h"
 
@@ -54,11 +54,11 @@ struct image_gc {
 	struct sw_job job;
 	bool busy;                    /* a collection is in progress */
 	bool over_watermark;          /* as measured when the collection began */
-	bool cache_check_due;         /* the limits of the build cache must be checked */
+	bool cache_check_due;         /* the build cache is due for a check against its limits */
 	uint64_t next_cache_check_ms; /* when the next check is due, in loop time */
 	struct sw_strmap keep;        /* the full names of the images that are needed */
-	struct sw_strmap spare; /* IDs of images built in the cluster that another node keeps */
-	bool has_keep_list;     /* a manager has answered, so `keep` and `spare` are valid */
+	struct sw_strmap spare;       /* IDs of cluster-built images that another node also keeps */
+	bool has_keep_list;           /* a manager has answered, so `keep` and `spare` are valid */
 	/* for the job only */
 	size_t images_removed, steps_removed, folders_removed;
 	unsigned percent_before, percent_after; /* disk usage */
@@ -115,8 +115,8 @@ static void remove_unused_images(struct image_gc *gc)
 
 	if (img_store_list(gc->env.store, &images, &n, &gc->err) != 0)
 		return;
-	for (size_t i = n; i-- > 0;) {   /* oldest first: the list begins with the newest */
-		struct sw_error ignored; /* the image may be in use */
+	for (size_t i = n; i-- > 0;) {   /* backwards, so that the oldest goes first */
+		struct sw_error ignored; /* removal fails if the image is in use */
 
 		if (!must_keep(gc, images[i]) &&
 		    disk_used_percent(&gc->env) > low_watermark(&gc->env) &&

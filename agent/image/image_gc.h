@@ -17,11 +17,10 @@ struct image_gc_env {
 	uv_loop_t *loop;
 	struct img_store *store;
 	const char *state_dir;
-	unsigned
-		watermark_percent; /* disk usage limit in percent; if 0, images are never removed */
+	unsigned watermark_percent;    /* disk usage limit; if 0, images are never removed */
 	const struct session *session; /* used to ask the managers which images are needed */
 };
 
 struct image_gc *image_gc_new(const struct image_gc_env *env);
-/** Starts a collection unless one is running. Call this after a pull or a build. */
+/** Starts garbage collection unless it is already running. Call this after a pull or a build. */
 void image_gc_now(struct image_gc *gc);

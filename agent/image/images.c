@@ -1,4 +1,4 @@
-/* Handles the calls on the agent's socket that operate on images that are already stored. */
+/* Handles calls on the agent's socket for stored images: list, inspect, tag, push and so on. */
 #include "agent/image/images.h"
 
 #include "agent/image/answer.h"
@@ -301,8 +301,8 @@ static void push_send_final(struct rpc_stream *s, void *arg)
 }
 
 /*
- * Reports this node's images to the managers before the reply, so that a deploy right after the
- * push resolves to the pushed image.
+ * Reports this node's images to the managers before the reply, so that a service deployed right
+ * after the push gets the pushed image.
  */
 static void push_before_reply(void *arg, void (*cb)(void *cb_arg), void *cb_arg)
 {

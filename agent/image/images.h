@@ -1,7 +1,7 @@
 /**
  * Handles calls about this node's images, from local clients and from managers.
  *
- * The argument of each handler is the struct images_env. Handlers run on the loop; disk I/O and
+ * Each handler's `arg` points to the struct images_env. Handlers run on the loop; disk I/O and
  * builds run on threads.
  */
 #pragma once
@@ -11,7 +11,7 @@
 #include "overlay/net.h"
 #include "proto/local.pb-c.h"
 
-/** Everything referenced here must outlive the servers. */
+/** Everything referenced here must outlive the RPC servers that call the handlers. */
 struct images_env {
 	uv_loop_t *loop;
 	struct img_store *store;
@@ -21,8 +21,8 @@ struct images_env {
 	struct image_gc *gc;
 	const char *state_dir, *run_dir;
 	/* only used by builds */
-	struct net *const *net;     /* *net is NULL while this node is in no cluster */
-	const char *runtime, *shim; /* the OCI runtime's program, and swarm-shim */
+	struct net *const *net;     /* *net is NULL while this node is not in a cluster */
+	const char *runtime, *shim; /* the executables of the OCI runtime and of swarm-shim */
 	const char *cgroup_parent;
 };
 
@@ -34,7 +34,10 @@ void images_on_save(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_push(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_history(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void images_on_prune(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-/** Describes an image; returns NULL if it no longer exists. The caller frees the result. Blocks. */
+/**
+ * Returns a summary of the image, or NULL if the image no longer exists. The caller frees the
+ * result. This function blocks.
+ */
 Pb__ImageSummary *images_summary(struct img_store *store, const char *id);
 
 /* fetch.c */
@@ -42,7 +45,7 @@ void fetch_on_pull(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void fetch_on_load(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* resolve.c */
-/** Looks up the current digest of an image's tag in its registry. */
+/** Asks an image's registry which digest the tag currently points to. */
 void resolve_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Tests whether a registry accepts a login. */
 void resolve_on_registry_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -16,7 +16,7 @@ struct peers_env {
 	uv_loop_t *loop;
 	struct img_store *store;
 	const struct session *session;
-	struct rpc_tls *const *tls; /* *tls is NULL until this node first joins */
+	struct rpc_tls *const *tls; /* *tls is NULL until this node first joins a cluster */
 };
 
 struct peers *peers_new(const struct peers_env *env);
@@ -33,6 +33,6 @@ void peers_report(struct peers *p, void (*cb)(void *arg), void *arg);
 /** Schedules a report without waiting for it. Call this when an image may have been added. */
 void peers_report_soon(struct peers *p);
 
-/** Handlers for the Peer service. `arg` is the struct peers. */
+/** Handlers for the Peer service. `arg` points to the struct peers. */
 void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void peers_on_layer(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);

@@ -1,7 +1,7 @@
 /*
- * Asks managers which nodes have an image, and fetches it from those nodes. Pull threads queue
- * their requests under a lock and wait; the loop makes the calls, and passes the data on piece by
- * piece.
+ * Asks managers which nodes have an image, and fetches it from those nodes. The threads that pull
+ * images queue their requests under a lock and wait; the loop makes the calls, and passes the data
+ * on piece by piece.
  */
 #include "agent/image/peers_internal.h"
 #include "base/clock.h"
@@ -78,7 +78,7 @@ static void submit_request(struct peer_request *req)
 	uv_async_send(&p->wake);
 }
 
-/* Waits for p->changed for at most 200 ms, so that the caller notices a cancellation soon. */
+/* Waits on p->changed for at most 200 ms, so that the caller notices a cancellation soon. */
 static void wait_briefly(struct peers *p)
 {
 	struct timespec t;
@@ -404,5 +404,5 @@ void peers_fetch_init(struct peers *p)
 	pthread_mutex_init(&p->lock, NULL);
 	pthread_cond_init(&p->changed, NULL);
 	if (uv_async_init(p->env.loop, &p->wake, peers_fetch_on_wake) != 0)
-		abort(); /* for example, when out of memory */
+		abort(); /* the host has run out of resources */
 }

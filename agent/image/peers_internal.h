@@ -14,7 +14,7 @@ enum { PEERS_CALL_TIMEOUT_MS = 20000 };
 
 struct peers {
 	struct peers_env env;
-	struct img_peers source;   /* the callbacks with which a pull fetches from other nodes */
+	struct img_peers source;   /* the puller's callbacks for fetching from other nodes */
 	struct sw_strmap channels; /* address -> struct rpc_channel */
 	/* fetching: peers_fetch.c */
 	uv_async_t wake;
@@ -33,7 +33,7 @@ struct peers {
 	struct sw_strmap reported_images; /* image ID -> fingerprint of what was last reported */
 	bool reporting;         /* images are being listed, or a report awaits its reply */
 	bool full_report_sent;  /* if false, the next report lists all images */
-	struct sw_list waiters; /* struct waiter: callers of peers_report, not yet called back */
+	struct sw_list waiters; /* struct waiter: peers_report calls that await their callback */
 	unsigned n_uploads;     /* layers that peers_serve.c is sending */
 };
 

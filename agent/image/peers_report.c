@@ -9,7 +9,7 @@
 
 enum {
 	POLL_MS = 200,
-	/* Requests and pulls trigger their own reports, so this only catches background changes. */
+	/* This can be long, because requests and pulls trigger their own reports. */
 	IDLE_POLL_MS = 2000,
 	REPORT_RETRY_MS = 3000,
 	CHANGES_MAX = 5000,
@@ -40,7 +40,7 @@ static uint64_t fingerprint_of(const struct img_image *image)
 		sw_buf_addf(&b, " %s", *name);
 	hash = sw_hash(sw_buf_str(&b), b.len);
 	sw_buf_fini(&b);
-	return hash | 1; /* never 0, because it is stored as a map's pointer value */
+	return hash | 1; /* never 0, which the map would return for a missing entry */
 }
 
 static void free_images(struct peers *p)
@@ -77,7 +77,10 @@ static bool is_listed(const struct peers *p, const char *id)
 	return false;
 }
 
-/* Adds the images that have changed or gone since the last report, or all if r->full is set. */
+/*
+ * Lists the images that were added, changed or removed since the last report, or every image if
+ * r->full is set.
+ */
 static void fill_report(struct peers *p, Pb__ImageReport *r)
 {
 	for (size_t i = 0; i < p->n_images && r->n_images < CHANGES_MAX; i++) {

@@ -5,7 +5,7 @@
 #include "base/str.h"
 #include "proto/msg.h"
 
-enum { UPLOADS_MAX = 16 /* layers that are sent in parallel */, AUTHORIZE_TIMEOUT_MS = 5000 };
+enum { UPLOADS_MAX = 16 /* layers sent in parallel */, AUTHORIZE_TIMEOUT_MS = 5000 };
 
 static void read_image_documents(struct answer *a)
 {
@@ -30,7 +30,7 @@ static const struct rpc_method authorize_method = {.path = "/swarm.v1.Images/May
 						   .out = &pb__image_access_reply__descriptor,
 						   .kind = RPC_UNARY};
 
-struct pending_request { /* a request that waits for a manager's permission */
+struct pending_request { /* a request that is waiting for a manager's permission */
 	struct peers *peers;
 	struct rpc_stream *stream;
 	ProtobufCMessage *request;
@@ -106,8 +106,8 @@ static int upload_remainder(void *arg, const void *p, size_t n, struct sw_error 
 }
 
 /*
- * Reads the whole layer, including the part that the receiver has, because its digest can only be
- * verified in full.
+ * Reads the whole layer, including the part that the receiver already has, because the digest
+ * covers all of it.
  */
 static int upload_work(void *arg, img_sink sink, void *ctx, const atomic_bool *cancel,
 		       struct sw_error *err)

@@ -163,5 +163,5 @@ void pump_start(uv_loop_t *loop, struct rpc_stream *s, const struct pump_ops *op
 	rpc_stream_set_ops(s, &stream_ops, pump);
 	if (uv_async_init(loop, &pump->wake, pump_on_wake) != 0 ||
 	    pthread_create(&pump->thread, NULL, pump_thread, pump) != 0)
-		abort(); /* for example, when out of memory */
+		abort(); /* the host has run out of resources */
 }

@@ -24,7 +24,7 @@ struct pump_ops {
 	void (*send_final)(struct rpc_stream *s, void *arg);
 	/**
 	 * Runs on the loop after `work` has succeeded, before `send_final`. The reply is held back
-	 * until it calls `cb`. May be NULL.
+	 * until this function calls `cb`. May be NULL.
 	 */
 	void (*before_reply)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	void (*free)(void *arg);

@@ -10,7 +10,7 @@
 
 enum {
 	NEED_BATCH = 4096, /* files requested per message */
-	/* the stream is paused while more bytes than this wait to be written */
+	/* the stream is paused while this many bytes are waiting to be written */
 	QUEUED_BYTES_MAX = 4 << 20,
 };
 
@@ -111,7 +111,10 @@ void receive_take_contexts(struct receive *r, struct bld_context **ret)
 		ret[i] = take_ptr(&r->contexts[i]);
 }
 
-/* Returns false if the job failed or `r` was freed while it ran; `r` must not be used then. */
+/*
+ * Returns false if the job failed, or if receive_free was called while the job ran. In both cases,
+ * `r` must not be used afterwards.
+ */
 static bool end_job(struct receive *r)
 {
 	r->busy = false;
@@ -191,7 +194,7 @@ void receive_writable(struct receive *r)
 		request_missing_files(r);
 }
 
-/* Refuses content that would fill the disk, before receiving it. */
+/* Checks in advance that the files to be received will fit on the disk. */
 static int check_disk_space(const struct receive *r, uint64_t bytes, struct sw_error *err)
 {
 	struct statvfs fs;

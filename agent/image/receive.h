@@ -1,10 +1,10 @@
 /**
  * Receives the contexts (source folders) of a build. The client first lists their entries, and then
- * sends the files that are missing from the pool, this node's store of files from earlier builds.
- * Jobs on worker threads do everything that blocks (looking up a million entries, writing files).
- * The stream is paused when the jobs fall behind.
+ * sends the files that are missing from the file pool (this node's cache of files from earlier
+ * builds). Everything that blocks, such as looking up entries or writing files, runs in jobs on
+ * worker threads. The stream is paused when the jobs fall behind.
  *
- * 	ENTRIES → LISTING (finds the missing files) → REQUESTING (asks for them) → FILES → ready
+ *	ENTRIES → LISTING (finds the missing files) → REQUESTING (asks for them) → FILES → ready
  */
 #pragma once
 

@@ -11,7 +11,7 @@
 
 struct resolve_job {
 	const struct img_registries *registries;
-	char *name; /* an image, or the registry's host for a login */
+	char *name; /* an image name or, for a login, the registry's host */
 	char *auth;
 };
 

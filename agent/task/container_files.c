@@ -1,4 +1,4 @@
-/* Files, labels and variables that describe a container's addresses, task and resources. */
+/* Generates a container's /etc/hosts, /etc/resolv.conf, labels and environment variables. */
 #include "agent/task/task.h"
 
 #include "base/buf.h"
@@ -110,7 +110,7 @@ char **task_labels(const struct task *t)
 	return labels;
 }
 
-/* Whether claim `i`, a share of a generic resource, is the task's first claim of its kind. */
+/* Whether claim `i` is the task's first claim on that kind of generic resource. */
 static bool is_first_of_kind(const Pb__Task *assigned, size_t i)
 {
 	for (size_t k = 0; k < i; k++)

@@ -43,7 +43,7 @@ static void describe_container(struct task *t, Pb__Container *c)
 	c->started_ms =
 		t->started_wall_ms != 0 ? t->started_wall_ms : t->assignment->task->running_ms;
 	c->failing_streak = t->health.failing_streak;
-	/* During RT_CREATING, a worker thread writes to the container: reading it would race. */
+	/* In RT_CREATING, a worker thread writes to t->container, so reading it here would race. */
 	if (t->container == NULL || rt_state_of(t->container) == RT_CREATING)
 		return;
 	if (rt_image_id(t->container) != NULL)
@@ -90,8 +90,8 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 }
 
 /*
- * Saves the desired state to disk before the caller acts on it. If the agent is killed in between,
- * it finds the record when it restarts, and can finish the start or stop.
+ * Saves the desired state to disk before the caller starts or stops the container. If the agent is
+ * killed in between, it finds the record when it restarts, and can finish the operation.
  */
 static void set_desired_running(struct task *t, bool running)
 {

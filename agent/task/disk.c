@@ -1,7 +1,8 @@
 /*
  * Watches the free space of the node's state folder. When space runs out, a thread sums the file
  * sizes of each container and volume to find the largest. The search is limited to a second, which
- * is enough in practice, because a disk that fills quickly is filled by only a few files.
+ * is enough in practice, because when a disk fills quickly, a few large files are usually the
+ * cause.
  */
 #include "agent/task/disk.h"
 
@@ -23,9 +24,9 @@ enum {
 };
 
 /*
- * The disk counts as full from when its free space drops below FULL_BYTES until it reaches
- * RECOVERED_BYTES. On small disks, the thresholds are 1/FULL_DIVISOR of the disk's size, and twice
- * that.
+ * The disk counts as full once its free space drops below FULL_BYTES, and stays so until
+ * RECOVERED_BYTES are free. On small disks, the two thresholds are 1/FULL_DIVISOR and
+ * 2/FULL_DIVISOR of the disk's size.
  */
 #define FULL_BYTES      ((uint64_t)32 << 20)
 #define RECOVERED_BYTES ((uint64_t)64 << 20)
@@ -61,7 +62,8 @@ static bool is_full(const struct disk *d)
 /* ---- the search ---- */
 
 /*
- * Returns the bytes used under `fd`, counting only until the time is up. Takes ownership of `fd`.
+ * Returns the bytes used under the folder `fd`. Stops counting at the search's deadline. Takes
+ * ownership of `fd`.
  */
 static uint64_t tree_size(const struct disk *d, int fd, int depth)
 {

@@ -18,8 +18,10 @@ struct disk_env {
 	const char *state_dir, *hostname;
 	struct vol_store *volumes;
 	const struct tasks *tasks;
-	/** Called when the disk becomes full or has space again. disk_problem then returns the new
-	 * state. */
+	/**
+	 * Called when the disk becomes full or has space again. By then, disk_problem reflects the
+	 * new state.
+	 */
 	void (*changed)(void *arg, bool full);
 	void *arg;
 };
@@ -28,6 +30,6 @@ struct disk_env {
 struct disk *disk_new(const struct disk_env *env);
 /**
  * Returns a message such as "the disk of node n1 is full: task web.1 holds 3.2 GB of it", or NULL
- * while there is space.
+ * if the disk is not full.
  */
 const char *disk_problem(const struct disk *d);

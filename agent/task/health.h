@@ -1,13 +1,14 @@
 /**
- * Derives a container's health from the results of its probes and the time. It does no I/O.
+ * Derives a container's health from its probes' results and their timing. This module does no I/O.
  *
  *	STARTING --success--> HEALTHY --`retries` failures in a row--> UNHEALTHY (final)
- *	    '---------------- `retries` failures that count ---------------^
+ *	    '----------------- `retries` counted failures -----------------^
  *
  * `retries`, the start period and the intervals are settings of the health check. Until the first
  * success, probes run at the start interval, if that is shorter than the normal one. In that phase,
- * at most one failure counts per normal interval, beginning one interval after the start period.
- * The extra probes can therefore find a container healthy sooner, but never unhealthy sooner.
+ * failures are ignored until one normal interval after the start period ends; from then on, at most
+ * one per normal interval is counted. The extra probes can therefore find a container healthy
+ * sooner, but never unhealthy sooner.
  */
 #pragma once
 
@@ -32,8 +33,8 @@ struct health health_begin(const struct rt_health *check, uint64_t started_ms, u
  */
 struct health health_resume(uint64_t now_ms, uint64_t delay_ms);
 /**
- * Records the result of a probe that began at `began_ms`. Returns true if the probe succeeded or
- * its failure counted.
+ * Records the result of a probe that began at `began_ms`. Returns false only if the probe failed
+ * and the failure was not counted.
  */
 bool health_record_probe(struct health *h, const struct rt_health *check, bool success,
 			 uint64_t began_ms, uint64_t now_ms);

@@ -1,6 +1,6 @@
 /**
- * Finds this host's OCI runtime. While there is none, the search is repeated every few seconds, in
- * case it is installed later.
+ * Finds this host's OCI runtime. If there is none, the search is repeated every few seconds, in
+ * case one is installed later.
  *
  * The callback fires on the loop. A single instance lasts for the life of the program.
  */
@@ -15,9 +15,7 @@ struct oci;
  * `program` must outlive the object.
  */
 struct oci *oci_new(uv_loop_t *loop, const char *program, void (*changed)(void *arg), void *arg);
-/**
- * Returns the runtime's name and version, such as "crun 1.8.1", or "" while there is no runtime.
- */
+/** Returns the runtime's name and version, such as "crun 1.8.1", or "" if none has been found. */
 const char *oci_version(const struct oci *oci);
-/** Why no container can run here, or NULL. */
+/** Returns the reason why containers can't run here, or NULL if they can. */
 const char *oci_problem(const struct oci *oci);

@@ -1,7 +1,7 @@
 /*
  * Runs health checks when they are due (as computed by health.c). Between two probes, a container
- * costs only an entry in `schedule`. At most CONCURRENT_MAX run in parallel, so that hanging checks
- * don't fill the host with processes; the others are delayed, but never skipped.
+ * costs only an entry in `schedule`. At most CONCURRENT_MAX probes run in parallel, so that hung
+ * probes don't fill the host with processes. Further probes are delayed, but never skipped.
  */
 #include "agent/task/task.h"
 
@@ -70,8 +70,8 @@ static void apply_result(struct task *t, const struct rt_exec_result *r)
 	if (task_is_standalone(t) && t->health.state == HEALTH_UNHEALTHY)
 		t->health.next_probe_ms = sw_mono_ms() + t->health_check->interval_ms;
 	/*
-	 * Only state changes, recoveries, the first failure and the first counted failure are
-	 * reported to the managers.
+	 * A result is reported to the managers only if it changes the state, ends a series of
+	 * failures, or is the first failure or the first counted failure of a series.
 	 */
 	t->probe_failing = !success;
 	if (t->health.state != previous_state || (success && was_failing) ||

@@ -12,8 +12,8 @@
 /** Creates the folder if it is missing. */
 int records_open(const char *dir, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes nothing if the record is the one that was saved last. *last_digest holds that record's
- * digest, or 0 if none was saved.
+ * Saves the record, unless it is unchanged since the last save. *last_digest is the digest from
+ * that save, or 0 before the first; this function updates it.
  */
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err) SW_MUST_CHECK;

@@ -1,10 +1,10 @@
 /*
- * Restarts in place: the agent restarts a container that has exited, as long as its restart policy
- * allows. The container keeps its files, log, addresses and task. The managers see no new task,
- * only changes to `restarts` and `down` in the task's status. The policy sets the delay. If it sets
- * none, the delay doubles from a second to five minutes, with jitter, and is reset when a run has
- * lasted a minute. If a task is restarted too many times in a row, this node gives up, and the task
- * is replaced elsewhere.
+ * Restarts exited containers in place, if their restart policy allows it. The container keeps its
+ * files, log, addresses and task. The managers see no new task, only changes to `restarts` and
+ * `down` in the task's status. If the policy sets no delay, the delay starts at a second and
+ * doubles up to five minutes, with jitter; it is reset once the container has run for a minute. If
+ * a task is restarted too many times in a row, this node gives up, and the task is replaced
+ * elsewhere.
  *
  * Jobs are not restarted in place (each attempt is a task), nor are tasks whose policy limits the
  * attempts within a window (the managers count those). A standalone container is never replaced, so
@@ -53,7 +53,9 @@ static uint64_t restart_delay_ms(struct task *t, const Pb__RestartPolicy *p)
 	for (uint32_t i = 1; i < t->consecutive_restarts && delay_ms < BACKOFF_MAX_MS; i++)
 		delay_ms *= 2;
 	delay_ms = delay_ms < BACKOFF_MAX_MS ? delay_ms : BACKOFF_MAX_MS;
-	/* Adds up to a tenth, so that containers that crashed together don't restart together. */
+	/*
+	 * Up to 10% jitter keeps containers that crashed together from restarting together.
+	 */
 	return delay_ms + sw_rand_below(t->env->rand, delay_ms / 10 + 1);
 }
 
@@ -69,7 +71,7 @@ bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_del
 		t->restart_at_ms = now_ms;
 		return true;
 	}
-	/* Only the tasks of a job have a run number. */
+	/* A nonzero `run` means that the task belongs to a job. */
 	if (t->assignment->task->run != 0 || (e->lost && !task_is_standalone(t)) ||
 	    !condition_allows(p, e) || (p->max_attempts > 0 && p->window_ms > 0) ||
 	    (p->max_attempts > 0 &&

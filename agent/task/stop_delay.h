@@ -1,12 +1,13 @@
 /**
  * Decides when to send the stop signal to a task.
  *
- * The task gets no new connections (the managers ensure that), but the last ones may still be in
- * transit on busy hosts, or in the accept queues of its sockets. The kernel would reset them when
- * the program stops listening. So the signal is sent when these queues are empty and no connection
- * has arrived for a moment, or after a maximum time. A task that has never had a connection is
- * stopped at once. A check that runs late adds only a little to the idle time, because on a host
- * that is too busy to run this agent, connections are late as well. This module does no I/O.
+ * By this point the managers have stopped directing new connections to the task, but the last ones
+ * may still be in transit on busy hosts, or in the accept queues of its sockets. The kernel would
+ * reset them when the program stops listening. So the signal is sent when these queues are empty
+ * and no connection has arrived for a moment, or after a maximum time. A task that has never had a
+ * connection is stopped at once. If a check runs late, only part of the wait counts as idle time,
+ * because a host that is too busy to run the agent also delays connections. This module does no
+ * I/O.
  */
 #pragma once
 
@@ -21,7 +22,7 @@ enum {
 
 /** A zeroed struct means that no check has run yet. Times are monotonic. */
 struct stop_delay {
-	uint64_t deadline_ms;  /* time at which the signal is sent at the latest */
+	uint64_t deadline_ms;  /* the latest time to send the signal */
 	uint64_t next_poll_ms; /* time of the next check, or 0 if none is needed */
 	uint64_t accepted;     /* number of connections so far */
 	uint64_t last_poll_ms; /* time of the last check */
@@ -30,12 +31,12 @@ struct stop_delay {
 
 /**
  * Whether stop_delay_poll needs `queue_length` now; if not, pass 0. Counting the queued connections
- * takes milliseconds, because the kernel scans all connections on the host.
+ * is slow (it takes milliseconds), because the kernel scans all connections on the host.
  */
 bool stop_delay_needs_queue_length(const struct stop_delay *d, uint64_t now_ms, uint64_t accepted);
 /**
  * Returns true if the signal should be sent now. `accepted` is the number of connections that the
- * task has had so far, and `queue_length` is the number in its accept queues
+ * task has had so far, and `queue_length` is the number waiting in its accept queues
  * (runtime/container/accept.h).
  */
 bool stop_delay_poll(struct stop_delay *d, uint64_t now_ms, uint64_t accepted,

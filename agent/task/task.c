@@ -10,8 +10,9 @@
  *
  * task_advance compares the task's desired state with its current step, and begins the next step.
  * Each callback records its result and calls task_advance again. A failure ends the task: it is
- * REJECTED if it had no process yet, and FAILED otherwise. ENDED keeps the container for its log
- * until the task is removed; it then moves to CLEANING and REMOVED.
+ * REJECTED if no process had been started yet, and FAILED otherwise. In ENDED, the container is
+ * kept so that its log can be read. When the task is removed from the node, it moves on to CLEANING
+ * and REMOVED.
  */
 #include "agent/task/task.h"
 
@@ -29,8 +30,8 @@
 #include <stdio.h>
 
 /*
- * The maximum number of attempts, a second apart, to remove a container. After that, it is left
- * until the agent restarts.
+ * Removing a container is attempted this many times, a second apart. After that, the container is
+ * left in place until the agent restarts.
  */
 enum { CLEANUP_ATTEMPTS_MAX = 300 };
 
@@ -68,7 +69,7 @@ static void send_status(void *arg)
 
 /*
  * Tells the network layer whether the task accepts connections. Returns true if send_status will be
- * called later, once this node's published ports forward to the task.
+ * called later, once this node forwards traffic from its published ports to the task.
  */
 static bool set_serving(struct task *t, bool serving)
 {
@@ -108,8 +109,8 @@ bool task_check_stall(struct task *t)
 	if (t->polls_in_step >= STALL_POLLS && task_state_of(t->status.state)->live)
 		reason = wait_reason(t->step, activity, t->status.message);
 	/*
-	 * A mount may wait for a file server, so the task gives up its turn (turns.h) to let others
-	 * be created.
+	 * Mounting can block on a file server, so the task gives up its turn (turns.h) to let other
+	 * tasks proceed.
 	 */
 	if (t->step == STEP_CREATING && t->container != NULL && rt_is_mounting(t->container))
 		tasks_end_turn(t->tasks, t);
@@ -225,7 +226,7 @@ static void task_on_image_lookup(struct sw_job *j)
  * Fails the task and returns false if it needs a privilege that agent.conf does not allow. The
  * managers should not place such a task here, but this host enforces its own rules too.
  */
-static bool check_grants(struct task *t)
+static bool check_privileges(struct task *t)
 {
 	char *const *allow = t->env->grants;
 	const char *missing_grant =
@@ -243,7 +244,7 @@ static void begin_pull(struct task *t)
 {
 	struct image_lookup *lookup;
 
-	if (!check_grants(t)) {
+	if (!check_privileges(t)) {
 		task_advance(t);
 		return;
 	}
@@ -463,7 +464,10 @@ static void mark_healthy(struct task *t)
 	report_state(t, PB__TASK_STATE__TASK_RUNNING, "");
 }
 
-/* Takes the task out of service at once. task_on_exit is called once its container has stopped. */
+/*
+ * Marks the task as down at once, and stops it. task_on_exit is called once its container has
+ * stopped.
+ */
 static void stop_unhealthy(struct task *t, const char *probe_output)
 {
 	probes_end(tasks_probes(t->tasks), t);
@@ -581,8 +585,8 @@ static bool schedule_restart(struct task *t, const struct rt_exit *e, const char
 	t->status.down = true;
 	/*
 	 * A healthy task must pass its check again, and an unhealthy one stays unhealthy until it
-	 * restarts. A task with a health check keeps its state, so that one that was never healthy
-	 * is not reported as RUNNING.
+	 * restarts. With a health check, the reported state is left unchanged, because a task that
+	 * was never healthy must not appear as RUNNING.
 	 */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
@@ -701,8 +705,8 @@ static void end_cleanup(struct task *t, const struct sw_error *err)
 	if (err != NULL)
 		sw_warn("container not removed", SW_ID("task", t->id), SW_ERR(err));
 	/*
-	 * The container's processes may be blocked on a file server that is down for now. Return to
-	 * STEP_ENDED, so that task_check_stall triggers another attempt.
+	 * The container's processes may be blocked on a file server that is temporarily down.
+	 * Return to STEP_ENDED, so that task_check_stall triggers another attempt.
 	 */
 	if (err != NULL && !tasks_is_draining(t->tasks) &&
 	    ++t->cleanup_attempts < CLEANUP_ATTEMPTS_MAX) {
@@ -845,7 +849,7 @@ void task_advance(struct task *t)
 		advance_startup(t);
 }
 
-/* Takes over a container recorded as running; if it has exited, task_on_exit follows. */
+/* Takes over a container that was running. If it has since exited, task_on_exit comes next. */
 static void adopt_running(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
 	t->step = STEP_RUNNING;
@@ -885,8 +889,9 @@ static void task_on_incomplete_removed(struct rt_container *c, const struct sw_e
 }
 
 /*
- * Handles a container that was left half-created when the agent exited: removes it and starts the
- * task again, because the task is not at fault. Returns false for any other container.
+ * Handles a container that was left half-created when the agent exited. The task is not at fault,
+ * so the container is removed and the task starts over. Returns false if the container is not
+ * half-created, or if its removal can't be started.
  */
 static bool recreate_if_incomplete(struct task *t, struct rt_container *c)
 {
@@ -923,7 +928,7 @@ void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *re
 	switch (rt_state_of(c)) {
 	case RT_RUNNING:
 	case RT_STARTING:
-	case RT_EXITED: /* task_on_exit follows, even if it exited while no agent was running */
+	case RT_EXITED: /* task_on_exit comes next, even if the agent was down at the time */
 		adopt_running(t, c, record);
 		return;
 	case RT_CREATED:

@@ -1,9 +1,9 @@
 /**
  * A task on this node. This header is private to its folder.
  *
- * A task belongs to its struct tasks, which frees it once it has been cleaned up
- * (tasks_delete_task). Everything here runs on the loop. task_advance may be called at any time and
- * begins the next step; operations that it begins call back later.
+ * Each task is owned by a `struct tasks`, and is freed by tasks_delete_task after its cleanup.
+ * Everything here runs on the loop. task_advance begins the task's next step, and may be called at
+ * any time. The operations that it starts report their results through callbacks.
  */
 #pragma once
 
@@ -23,9 +23,9 @@ enum task_step {
 	STEP_CREATED,
 	STEP_STARTING,
 	STEP_RUNNING,
-	STEP_STOPPING,         /* it is being stopped; task_on_exit follows */
+	STEP_STOPPING,         /* it is being stopped; task_on_exit comes next */
 	STEP_AWAITING_RESTART, /* it has exited, and awaits a restart in place (restart.c) */
-	STEP_ENDED,            /* its container is kept for its log */
+	STEP_ENDED,            /* its container is kept to preserve the log */
 	STEP_CLEANING,         /* its container is being removed */
 	STEP_REMOVED,
 };
@@ -41,12 +41,12 @@ struct task {
 	enum task_step polled_step; /* its step at the last task_check_stall */
 	unsigned polls_in_step;     /* how many times it was checked in that step */
 	struct rt_container *container;
-	char *netns;    /* path of its network namespace; "" for the host's, or "none" */
-	bool sandboxed; /* its network namespace was requested or taken over, and must be removed */
+	char *netns;    /* path of its network namespace; "" = the host's, "none" = no network */
+	bool sandboxed; /* it has requested or taken over a sandbox, which needs cleanup */
 	bool egress;    /* it may reach addresses outside its networks */
-	bool removed;   /* no longer assigned: remove everything */
+	bool removed;   /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
-	bool stopped_manually; /* tasks_stop was called for this run */
+	bool stopped_manually; /* tasks_stop was called since it last started */
 	bool desired_running;  /* standalone only: it was started, and not stopped since */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* see tasks_slot_is_taken */
@@ -56,8 +56,8 @@ struct task {
 	 */
 	uint64_t up_since_ms, restart_at_ms;
 	struct stop_delay stop_delay;
-	struct turn turn;          /* its permission to be created now, or its place in the queue */
-	uint32_t cleanup_attempts; /* failed attempts to remove its container */
+	struct turn turn;              /* its turn to create a container (turns.h) */
+	uint32_t cleanup_attempts;     /* failed attempts to remove its container */
 	uint32_t consecutive_restarts; /* restarts in place without a stable run in between */
 	struct health health;
 	const struct rt_health *health_check; /* the container's health check, while it is probed */
@@ -77,20 +77,18 @@ bool task_should_stop(const struct task *t);
 void task_advance(struct task *t);
 /** Handles the exit of the task's container. */
 void task_on_exit(struct task *t, const struct rt_exit *e);
-/**
- * After the agent restarts, restores the task from its record and its container, which may be NULL.
- */
+/** Restores the task from its record after an agent restart. `c` is its container, or NULL. */
 void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
 /**
  * Called every STALL_POLL_MS. If a task stays in one step, reports what it is waiting for. Returns
- * true if its container could not be removed, and task_advance must retry.
+ * true if its container could not be removed; the caller then calls task_advance to retry.
  */
 bool task_check_stall(struct task *t);
 /** Restarts a task in STEP_AWAITING_RESTART whose restart delay has passed. */
 void task_restart(struct task *t);
 /**
- * Sends the stop signal to a task in STEP_STOPPING once it has no more connections. Until then,
- * call this again at stop_delay.poll_ms.
+ * Sends the stop signal to a task in STEP_STOPPING once connections have stopped arriving
+ * (stop_delay.h). Until then, call this again at stop_delay.next_poll_ms.
  */
 void task_stop_when_idle(struct task *t);
 /**
@@ -118,7 +116,7 @@ static inline bool task_is_standalone(const struct task *t)
 	return t->revision->task->standalone != NULL;
 }
 
-/** Whether the task is a standalone container that waits for tasks_start. */
+/** Whether the task is a standalone container that stays stopped until tasks_start is called. */
 static inline bool task_is_kept_stopped(const struct task *t)
 {
 	return task_is_standalone(t) && !t->desired_running;
@@ -141,21 +139,21 @@ void probes_end(struct probes *p, struct task *t);
 
 /* wait_reason.c */
 /*
- * How often tasks are checked, and after how many checks in the same step a task reports what it is
- * waiting for.
+ * Tasks are checked every STALL_POLL_MS. After STALL_POLLS checks in the same step, a task reports
+ * what it is waiting for.
  */
 enum { STALL_POLL_MS = 1000, STALL_POLLS = 4 };
 /**
- * Describes what a task that is stuck in this step is waiting for, or returns NULL. `activity` is
- * the current operation on its container, or NULL; `status_message` is its status message. The
- * caller frees the result.
+ * Returns the reason why a task is stuck in `step`, or NULL if there is nothing to report.
+ * `activity` is the current operation on its container, or NULL; `status_message` is its status
+ * message. The caller frees the result.
  */
 char *wait_reason(enum task_step step, const char *activity, const char *status_message);
 
 /* restart.c */
 /**
  * Decides whether a task whose container has exited is restarted in place. If so, counts the
- * restart, sets its time and returns true.
+ * restart, sets restart_at_ms and returns true.
  */
 bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_delay_ms);
 /**
@@ -168,7 +166,10 @@ uint64_t restart_due_ms(const struct task *t);
 bool tasks_is_draining(const struct tasks *tasks);
 /** The first task with an ID above `after`, or NULL. */
 struct task *tasks_first_after(const struct tasks *tasks, uint64_t after);
-/** The credentials from the managers for the image's registry, as needed by img_pull, or NULL. */
+/**
+ * The credentials for the image's registry, in the form that img_pull takes, or NULL if the
+ * managers have sent none.
+ */
 const char *tasks_registry_auth(const struct tasks *tasks, const char *image);
 /**
  * Whether the container needs secrets or configs, but no manager has sent them since this agent
@@ -178,8 +179,8 @@ bool tasks_files_pending(const struct tasks *tasks, const Pb__ContainerSpec *c);
 const Pb__Secret *tasks_secret(const struct tasks *tasks, uint64_t id);
 const Pb__Config *tasks_config(const struct tasks *tasks, uint64_t id);
 /**
- * Whether the network's containers can't reach the outside. Returns false if the network is not
- * known.
+ * Whether the network is internal, meaning that it gives its containers no outside access. Returns
+ * false for an unknown network.
  */
 bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id);
 /**
@@ -203,9 +204,7 @@ void tasks_rearm_timer(struct tasks *tasks);
  * task_advance is called when the other task has ended.
  */
 bool tasks_slot_is_taken(struct tasks *tasks, struct task *t);
-/**
- * Wakes the tasks that are waiting for this task's slot. Call this when its container has ended.
- */
+/** Wakes the tasks that are waiting for the slot of `t`. Call this when `t` has ended. */
 void tasks_release_slot(struct tasks *tasks, const struct task *t);
 /**
  * Whether the task's container may be created now (agent/task/turns.h). If not, task_advance is

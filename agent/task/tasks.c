@@ -1,7 +1,7 @@
 /*
- * The set of tasks: compares the manager's assignments with the tasks that exist here. Records on
- * disk let a restarted agent continue without a manager. Secrets and configs are in memory only,
- * and are sent again with each session.
+ * Compares the managers' assignments with the tasks that exist here. Records on disk let a
+ * restarted agent continue without a manager. Secrets and configs are kept only in memory, and are
+ * sent again in each session.
  */
 #include "agent/task/records.h"
 #include "agent/task/task.h"
@@ -14,7 +14,7 @@
 #include "proto/msg.h"
 #include "proto/task_state.h"
 
-/* At most this many due tasks are handled per timer callback, as each may take milliseconds. */
+/* One timer callback handles at most this many tasks, because each may take milliseconds. */
 enum { DUE_BATCH = 16 };
 
 struct tasks {
@@ -28,7 +28,7 @@ struct tasks {
 	struct omap registries;      /* registry ID -> Pb__Registry, with its credentials */
 	struct omap secrets;         /* secret ID -> Pb__Secret */
 	struct omap configs;         /* config ID -> Pb__Config */
-	struct omap networks;        /* set of IDs: networks whose view has arrived */
+	struct omap networks;        /* IDs of the networks whose view has arrived */
 	struct omap network_specs;   /* network ID -> Pb__Network */
 	struct sw_timer due_timer;   /* fires at the earliest next_due_ms of any task */
 	struct sw_timer stall_timer; /* checks for tasks that are stuck in a step */
@@ -59,7 +59,7 @@ void tasks_rearm_timer(struct tasks *tasks)
 		sw_timer_set(&tasks->due_timer, earliest_ms > now_ms ? earliest_ms - now_ms : 0);
 }
 
-/* Restarts or stops the tasks that are due. A busy task is already being restarted. */
+/* Restarts or stops the tasks that are due. Skips busy tasks, which are already restarting. */
 static void tasks_on_due(struct sw_timer *timer)
 {
 	struct tasks *tasks = container_of(timer, struct tasks, due_timer);
@@ -187,11 +187,11 @@ void tasks_save(struct tasks *tasks, struct task *t)
 void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 {
 	/*
-	 * A queued task leaves nothing for a restarted agent to take over, and writing a thousand
-	 * records would delay the first container.
+	 * Queued tasks are not saved: they have nothing for a restarted agent to take over, and if
+	 * a thousand arrive at once, saving them all would delay the first container.
 	 */
 	bool queued = t->step == STEP_IDLE || turn_is_queued(&t->turn);
-	/* How a task ended no longer matters once it is being removed. */
+	/* Once a task is being removed, it no longer matters how it ended. */
 	bool being_removed = t->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE;
 
 	/*
@@ -328,8 +328,8 @@ static void apply_networks(struct tasks *tasks, const Pb__Assignments *m)
 }
 
 /*
- * Networks may have been removed while this node had no session, so after a snapshot (the complete
- * list of assignments), those that no task uses are dropped.
+ * Drops the networks that no task uses. Called after a snapshot (the complete list of assignments),
+ * because networks may have been removed while this node had no session.
  */
 static void drop_unused_networks(struct tasks *tasks)
 {
@@ -376,8 +376,8 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 	if (t->revision == NULL)
 		t->revision = msg_clone_of(Pb__Revision, revision);
 	/*
-	 * Save the request to stop, so that after the agent crashes, the task is not started again
-	 * and its successor waits for it.
+	 * Save the request to stop, so that even if the agent crashes, the task is not started
+	 * again, and its successor still waits for it to stop.
 	 */
 	if (t->step > STEP_IDLE && t->step < STEP_ENDED &&
 	    assigned->desired > PB__TASK_STATE__TASK_RUNNING)
@@ -408,8 +408,8 @@ static void remove_unlisted_tasks(struct tasks *tasks, const Pb__Assignments *m,
 }
 
 /*
- * Runs after the whole message has been handled, because a task may have to wait for another that
- * the same message stops.
+ * Runs after the whole message has been handled, because one message may start a task and also stop
+ * the predecessor that it must wait for.
  */
 static void advance_changed(struct omap *changed)
 {

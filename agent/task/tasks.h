@@ -1,12 +1,12 @@
 /**
- * The tasks of this node: compares those that the managers assign with those that exist, and acts
- * on the difference.
+ * Manages this node's tasks: compares the tasks that the managers assign with those that exist
+ * here, and acts on the difference.
  *
  * task.c advances each task one step at a time; operations on images, networks and containers call
  * back on the loop. Records on disk let a restarted agent continue without a manager. Secrets and
- * configs stay in memory and arrive with each session. A single instance lasts for the life of the
- * program. When the agent exits, the containers keep running until a restarted agent takes them
- * over.
+ * configs are kept only in memory, and are sent again in each session. A single `struct tasks`
+ * lasts for the life of the program. When the agent exits, the containers keep running until a
+ * restarted agent takes them over.
  */
 #pragma once
 
@@ -44,19 +44,19 @@ struct tasks_env {
 	const char *records_dir, *hostname;
 	const char *arch;       /* the kernel's name for the architecture */
 	char *const *grants;    /* privileges that agent.conf allows (proto/grant.h) */
-	struct net *const *net; /* *net is NULL while this node is in no cluster */
+	struct net *const *net; /* *net is NULL while this node is not in a cluster */
 	char *const *address;   /* this host's address in the cluster */
 	/**
 	 * Called when a task's status has changed and must be sent to the managers. It may be
 	 * called within any of the functions below.
 	 */
 	void (*on_status)(void *arg, const Pb__TaskStatus *status);
-	/** Called after each pull, which may have filled the disk. */
+	/** Called after each image pull, because the pull may have filled the disk. */
 	void (*on_pulled)(void *arg);
 	/** Reports a container event. The callback must not change the task. May be NULL. */
 	void (*on_event)(void *arg, uint64_t task_id, enum task_event event);
 	/**
-	 * Called before a container mounts a socket of the Docker API. The callback may replace the
+	 * Called before a container mounts a Docker API socket. The callback may replace the
 	 * mount's source. May be NULL.
 	 */
 	void (*on_docker_mount)(void *arg, Pb__Mount *m);
@@ -64,17 +64,21 @@ struct tasks_env {
 };
 
 struct tasks *tasks_new(const struct tasks_env *env);
-/** Takes over the tasks of earlier runs of the agent. Call this once *env->net exists. */
+/**
+ * Takes over the tasks that an earlier agent process left behind. Call this once *env->net exists.
+ */
 int tasks_load(struct tasks *tasks, struct sw_error *err) SW_MUST_CHECK;
-/** Applies a message from the managers: either a snapshot of all assignments, or changes. */
+/**
+ * Applies a message from the managers: either a snapshot of all assignments or a set of changes.
+ */
 void tasks_assign(struct tasks *tasks, const Pb__Assignments *m);
 /** Sends the status of every task to the managers again. */
 void tasks_report_all(struct tasks *tasks);
 /** Implements rt_options.on_exit. */
 void tasks_on_exit(struct tasks *tasks, struct rt_container *c, const struct rt_exit *e);
 /**
- * Stops and removes everything; cb is called when nothing is left, or within this call if there was
- * nothing to remove.
+ * Stops and removes all tasks. cb is called when none are left; if there are none to begin with, it
+ * is called before this function returns.
  */
 void tasks_drain(struct tasks *tasks, void (*cb)(void *), void *arg);
 
@@ -85,9 +89,9 @@ bool tasks_task_ended(const struct tasks *tasks, uint64_t task_id);
 /** Returns the container of a running task. If there is none, returns NULL and sets `err`. */
 struct rt_container *tasks_container(const struct tasks *tasks, uint64_t task_id,
 				     struct sw_error *err);
-/** The task's display name: "web.1". The caller frees the result. */
+/** The task's display name, such as "web.1". The caller frees the result. */
 char *task_display_name(const Pb__TaskAssignment *a);
-/** Calls back for every task that has a container, in the order of their IDs. */
+/** Calls back for every task that has a container, in order of task ID. */
 void tasks_each_container(const struct tasks *tasks,
 			  void (*cb)(const Pb__TaskAssignment *a, const struct rt_container *c,
 				     void *arg),
@@ -102,7 +106,7 @@ void tasks_each_container(const struct tasks *tasks,
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Container *ret);
 int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** The first network of this node with an ID above `after`, or NULL. */
+/** Returns this node's first network whose ID is above `after`, or NULL. */
 const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after);
 /**
  * Returns the task's container if it is running or waiting to be started. Otherwise returns NULL
@@ -112,8 +116,8 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 						 struct sw_error *err);
 
 /*
- * These start an operation, whose result is reported as a task_event. tasks_start and tasks_stop
- * return SW_EEXIST if the container is already in the requested state.
+ * The functions below only begin an operation; its result is reported as a task_event. tasks_start
+ * and tasks_stop return SW_EEXIST if the container is already in the requested state.
  */
 
 /** Only standalone containers can be started. */

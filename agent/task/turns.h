@@ -2,9 +2,9 @@
  * Decides which containers may be created now.
  *
  * A node may be assigned a thousand tasks at once. If all of them were joined to their networks
- * before the first container was created, nothing would run for a long time, and all would need
- * files and memory at the same time. So only a few tasks per processor proceed at a time, and the
- * others wait in order. A task's permission to proceed is called a turn.
+ * before the first container was created, nothing would run for a long time, and they would all
+ * need open files and memory at the same time. So only a few tasks per processor proceed at a time,
+ * and the others wait in order. A task's permission to proceed is called a turn.
  */
 #pragma once
 
@@ -14,7 +14,7 @@
 
 struct turns {
 	struct sw_list waiting;
-	unsigned n_granted, limit; /* turns that are granted now, and their maximum */
+	unsigned n_granted, limit; /* how many turns are currently granted, and the maximum */
 };
 
 /** Embedded in the task that takes a turn. */

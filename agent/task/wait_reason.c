@@ -6,7 +6,7 @@
 
 #include "base/str.h"
 
-/* The reason for each step, or NULL if the step needs none. */
+/* The reason for each step, or NULL if the step needs no explanation. */
 static const char *const reasons[STEP_REMOVED + 1] = {
 	[STEP_PULLING] = "looking for its image",
 	[STEP_JOINING] = "joining networks",
