@@ -1,5 +1,5 @@
 /**
- * Assertions catch bugs; a failure that the environment can cause is returned as an error instead.
+ * Assertions are for bugs only. If the environment can cause a failure, return an error instead.
  * Assertions stay on in release builds, so their expressions may have side effects.
  */
 #pragma once

@@ -1,8 +1,8 @@
 /**
  * Keeps blocking calls off the event loop. A function that may wait for a disk, a server or another
  * program starts with SW_BLOCKS(). If it is called on a loop's thread it logs a warning, and the
- * integration tests fail when they see that warning. With a slow disk, such a call would make the
- * node miss its heartbeats, and the managers would start its tasks elsewhere.
+ * integration tests fail when they see that warning. If the disk were slow, a blocking call on the
+ * loop would make the node miss its heartbeats, and the managers would start its tasks elsewhere.
  */
 #pragma once
 

@@ -1,4 +1,4 @@
-/** A growable byte buffer with a limit set at construction. Always NUL-terminated after `len`. */
+/** A growable byte buffer with a fixed size limit. The content is always followed by a NUL. */
 #pragma once
 
 #include "base/error.h"
@@ -23,7 +23,7 @@ void sw_buf_fini(struct sw_buf *b);
 void sw_buf_reset(struct sw_buf *b);
 /** Returns false and appends nothing if the limit would be exceeded. */
 bool sw_buf_add(struct sw_buf *b, const void *p, size_t n);
-/** Like sw_buf_add, for a string, a character and formatted text. */
+/** Like sw_buf_add, for a string, a character and formatted text, respectively. */
 bool sw_buf_adds(struct sw_buf *b, const char *s);
 bool sw_buf_addc(struct sw_buf *b, char c);
 bool sw_buf_addf(struct sw_buf *b, const char *fmt, ...) __attribute__((format(printf, 2, 3)));

@@ -1,4 +1,4 @@
-/** IPv4 subnets as text and as numbers, in host byte order. */
+/** Parses and compares IPv4 subnets. Numeric addresses are in host byte order. */
 #pragma once
 
 #include "base/error.h"

@@ -44,7 +44,7 @@ static bool parse_value(const struct field *f, const char *s, unsigned *ret)
 	return true;
 }
 
-/* Parses one element of a list: *, N or A-B, optionally followed by /STEP. Modifies `s`. */
+/* Parses one list element: "*", "N" or "A-B", optionally followed by "/STEP". Modifies `s`. */
 static bool parse_element(const struct field *f, char *s, uint64_t *bits)
 {
 	char *slash = strchr(s, '/'), *dash;
@@ -104,7 +104,7 @@ static const char *expand_macro(const char *s)
 	return s;
 }
 
-/* Splits `s` at blanks. Returns the number of words, of which at most `max` are kept. */
+/* Splits `s` at blanks. Returns the number of words, but stores at most `max` of them. */
 static size_t split_fields(char *s, char *words[], size_t max)
 {
 	size_t n = 0;
@@ -184,7 +184,7 @@ static bool day_matches(const struct sw_cron *c, const struct sw_date *d)
 	return c->any_day || c->any_weekday ? day && weekday : day || weekday;
 }
 
-/* Returns the first set bit at or after `from`, or -1. */
+/* Returns the position of the first set bit at or after `from`, or -1. */
 static int next_bit(uint64_t bits, int from)
 {
 	for (int i = from; i < 64; i++)
@@ -193,7 +193,7 @@ static int next_bit(uint64_t bits, int from)
 	return -1;
 }
 
-/* The first time of this day that matches and is later than `after_s`, or INT64_MAX. */
+/* Returns the day's earliest matching time after `after_s`, or INT64_MAX. */
 static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int64_t midnight_s,
 			   int64_t after_s)
 {
@@ -220,7 +220,9 @@ static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int
 static int64_t next_by_local_time(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s)
 {
 	int64_t local_s = after_s + sw_zone_offset(z, after_s);
-	/* Starts a day early: a time that a clock change skips can be due after midnight. */
+	/*
+	 * Starts a day early, because a clock change can push a due time past midnight.
+	 */
 	int64_t day = local_s / DAY_S - (local_s % DAY_S < 0) - 1;
 
 	for (int64_t end = day + SEARCH_YEARS * 366; day < end; day++) {

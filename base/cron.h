@@ -1,17 +1,18 @@
 /**
- * Parses cron expressions and computes when they are next due. It does no I/O.
+ * Parses cron expressions and computes when they are next due. This module does no I/O.
  *
  *	[second] minute hour day-of-month month day-of-week
  *	@yearly @monthly @weekly @daily @hourly
  *
- * A field is a comma-separated list of *, N or A-B, each with an optional /STEP. Months and
- * weekdays may be given by name (jan, mon), and both 0 and 7 mean Sunday. If both day fields are
- * restricted, either may match, as in cron. If there are only five fields, the seconds field
- * defaults to 0.
+ * A field is a comma-separated list. Each element is "*", "N" or "A-B", with an optional "/STEP".
+ * Months and weekdays may be given by name (jan, mon), and both 0 and 7 mean Sunday. If both day
+ * fields are restricted, a day needs to match only one of them, as in cron. If there are only five
+ * fields, the seconds field defaults to 0.
  *
- * When clocks change, an expression with a fixed hour is due exactly once for each time that it
- * names: at the moment of the change if the clock skips that time, and at the first occurrence if
- * the time occurs twice. An expression that matches every hour (*) follows elapsed time instead.
+ * Even when the clocks change for daylight saving, an expression with a fixed hour is due exactly
+ * once for each time of day that it names. A time that is skipped is due at the moment of the
+ * change; a time that occurs twice is due at its first occurrence. An expression that matches every
+ * hour (*) follows elapsed time instead.
  */
 #pragma once
 
@@ -34,7 +35,7 @@ enum { SW_CRON_MAX_TEXT = 256 };
 int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Returns the first time later than `after_s` (seconds since 1970) at which the expression is due
- * in the zone (UTC if `z` is NULL). Returns INT64_MAX if there is none within ten years, as for 30
- * February.
+ * in the zone (UTC if `z` is NULL). Returns INT64_MAX if there is none within ten years, for
+ * example if the expression names 30 February.
  */
 int64_t sw_cron_next(const struct sw_cron *c, const struct sw_zone *z, int64_t after_s);

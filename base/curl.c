@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 
-/* curl.h has macros with these names, which would hide the functions' addresses. */
+/* <curl/curl.h> defines macros with these names, which would hide the functions. */
 #undef curl_easy_getinfo
 #undef curl_easy_setopt
 
@@ -51,7 +51,7 @@ static int load_library(struct sw_error *err)
 	return 0;
 }
 
-/* Each call retries a failed load, because the library may be installed meanwhile. */
+/* If loading fails, the next call tries again, in case the library has been installed since. */
 int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err)
 {
 	int rc;

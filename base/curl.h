@@ -1,6 +1,6 @@
 /**
- * libcurl, loaded on first use. Together with the libraries that it needs for other protocols
- * (LDAP, Kerberos, RTMP, SSH), it would account for a fifth of an idle agent's memory.
+ * Loads libcurl on first use. If it were always loaded, libcurl and the libraries that it needs for
+ * other protocols (LDAP, Kerberos, RTMP, SSH) would account for a fifth of an idle agent's memory.
  */
 #pragma once
 
@@ -39,8 +39,8 @@ int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err) 
 /**
  * Resets the handle and sets the options that all requests share: HTTP and HTTPS only, a limit on
  * redirects, and timeouts. The request is also aborted when *cancel is set; `cancel` may be NULL.
- * libcurl writes the reason for a failure to `message`. Both pointers must stay valid until the
- * request has ended.
+ * libcurl writes the reason for a failure to `message`. Both `message` and `cancel` must stay valid
+ * until the request has ended.
  */
 void sw_curl_prepare(const struct curl *lib, CURL *handle, const char *url,
 		     char message[CURL_ERROR_SIZE], const atomic_bool *cancel);

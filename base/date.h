@@ -14,5 +14,5 @@ struct sw_date {
 struct sw_date sw_date_of(int64_t seconds);
 /** Returns the number of days from 1 January 1970 to the date. */
 int64_t sw_days_from_date(int64_t year, int month, int day);
-int sw_weekday(int64_t days); /* `days` since 1 January 1970; returns 0 for Sunday */
+int sw_weekday(int64_t days); /* `days` counts from 1 January 1970; returns 0 for Sunday */
 int sw_days_in_month(int64_t year, int month);

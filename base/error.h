@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-/* code, number, text, gRPC status, retry can help */
+/* Columns: code, number, text, gRPC status, whether a retry can help */
 #define SW_ERR_MAP(X)                                              \
 	X(SW_EINTERNAL, -1, "internal error", 13, false)           \
 	X(SW_EINVAL, -2, "invalid argument", 3, false)             \

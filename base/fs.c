@@ -78,7 +78,7 @@ int sw_open_regular(int root_fd, const char *path, enum sw_links links)
 		errno = ENXIO;
 		return -1;
 	}
-	/* This opens the file that was checked, even if its name now refers to another. */
+	/* This opens the file that was checked, even if its path now leads to another file. */
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", path_fd);
 	return open(fd_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
@@ -189,9 +189,9 @@ int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err)
 }
 
 /*
- * A container can nest tens of thousands of folders. Folders deeper than this are moved to the top
- * of the tree and removed from there, so that neither the number of open descriptors nor the stack
- * grows with the depth.
+ * A container can nest folders tens of thousands of levels deep. Folders deeper than
+ * REMOVE_DEPTH_MAX are moved to the top of the tree and removed from there, so that neither the
+ * number of open descriptors nor the stack grows with the depth.
  */
 enum { REMOVE_DEPTH_MAX = 32 };
 
@@ -213,7 +213,7 @@ static int move_to_top(struct removal *r, int dir_fd, const char *name)
 	}
 }
 
-/* Refuses to enter a mount, including a bind mount of the same file system. */
+/* Refuses to cross a mount point, even for a bind mount of the same file system. */
 static int open_folder(int dir_fd, const char *name)
 {
 	const struct open_how how = {.flags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC,

@@ -19,8 +19,8 @@ int sw_write_file(const char *path, const void *p, size_t n, mode_t mode,
 		  struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Like sw_write_file without fsync, for files that need not survive a reboot, such as those in
- * /run.
+ * Like sw_write_file, but without fsync. Use it for files that need not survive a reboot, such as
+ * those in /run.
  */
 int sw_write_file_nosync(const char *path, const void *p, size_t n, mode_t mode,
 			 struct sw_error *err) SW_MUST_CHECK;
@@ -54,17 +54,20 @@ struct open_how;
  */
 int sw_openat2(int dir_fd, const char *path, const struct open_how *how);
 
-/** Which symbolic links a lookup follows: all, all but the path's last component, or none. */
+/**
+ * Which symbolic links a lookup follows: all of them, all except one at the end of the path, or
+ * none.
+ */
 enum sw_links { SW_LINKS_ALL, SW_LINKS_NOT_LAST, SW_LINKS_NONE };
 
 /**
- * Opens a regular file in an untrusted tree for reading, with O_NONBLOCK. No link can escape from
+ * Opens a regular file in an untrusted tree, read-only and with O_NONBLOCK. No link can escape from
  * the folder `root_fd`. Other kinds of file are never opened, because merely opening a device can
  * affect the host. Returns a descriptor, or -1 with errno set: ENXIO if the file is not regular.
  */
 int sw_open_regular(int root_fd, const char *path, enum sw_links links);
 /**
- * Reads a file that sw_open_regular accepts; the caller frees the result. Returns NULL with errno
- * set on failure: EIO if the file was opened but can't be read, or is larger than `max`.
+ * Reads a file that sw_open_regular accepts; the caller frees the result. On failure, returns NULL
+ * and sets errno, which is EIO if the read fails or the file is larger than `max`.
  */
 char *sw_read_regular(int root_fd, const char *path, enum sw_links links, size_t max);

@@ -3,8 +3,8 @@
  *
  * The ID 0 means "no object". IDs are generated when a change is proposed to the managers'
  * replicated log, never when it is applied, so that all managers get the same ID. Among a million
- * live objects of one kind, the chance of a collision is 3 in 10^8; if one occurs, creating the
- * second object fails.
+ * live objects of one kind, the chance of a collision is 3 in 10^8. If two IDs do collide, the
+ * second object can't be created.
  */
 #pragma once
 

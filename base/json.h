@@ -10,8 +10,8 @@ static inline void sw_json_drop_p(json_t **j)
 #define sw_autojson __attribute__((cleanup(sw_json_drop_p)))
 
 /**
- * Returns an array of strings. A string that is not valid UTF-8 is added too, so that json_dumps
- * fails later; otherwise it would be dropped silently.
+ * Returns an array of strings. The strings are not checked for valid UTF-8, so an invalid one makes
+ * json_dumps fail later instead of being dropped silently.
  */
 static inline json_t *sw_json_strings(const char *const *strings, size_t n)
 {

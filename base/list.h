@@ -1,5 +1,6 @@
 /**
- * An intrusive doubly linked list. A zeroed link is not in a list; a list head must be initialised.
+ * An intrusive doubly linked list. A zeroed link is valid and counts as unlinked, but a list head
+ * needs sw_list_init.
  */
 #pragma once
 

@@ -1,12 +1,11 @@
 /**
- * Writes structured log lines to standard error. Each has a constant event name and key=value
+ * Writes structured log lines to standard error. Each line has a constant event name and key=value
  * pairs.
  *
  *	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
  *
  * The output is plain text on a terminal and JSON lines otherwise. Either log an error or return
- * it, but never do both. The deterministic code that does no I/O (see docs/style.md) does not log.
- * Secrets must never be logged.
+ * it, but never do both. Pure code (see docs/style.md) never logs. Secrets must never be logged.
  */
 #pragma once
 

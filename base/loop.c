@@ -58,7 +58,7 @@ void sw_timer_set(struct sw_timer *t, uint64_t delay_ms)
 	uv_update_time(t->uv.loop);
 	/*
 	 * libuv runs all timers that are due before it polls sockets again. A timer that rearmed
-	 * itself with a delay of 0 would therefore starve everything else.
+	 * itself with a delay of 0 would therefore starve everything else, so the minimum is 1 ms.
 	 */
 	SW_ASSERT(uv_timer_start(&t->uv, timer_on_fire, delay_ms > 0 ? delay_ms : 1, 0) == 0);
 }
@@ -208,8 +208,8 @@ int sw_fail_uv(struct sw_error *err, int status, const char *fmt, ...)
 	vsnprintf(context, sizeof context, fmt, ap);
 	va_end(ap);
 	/*
-	 * On Linux libuv's codes are negative errno values, except for name resolution (-3000 and
-	 * below).
+	 * On Linux, libuv's codes are negative errno values, except those for name resolution
+	 * (-3000 and below).
 	 */
 	if (status > -3000)
 		return sw_fail_sys(err, -status, "%s", context);

@@ -1,10 +1,10 @@
 /**
- * The parts of libuv's loop that we use besides streams: one-shot timers, callbacks deferred to the
- * end of the loop's current turn (iteration), and jobs that run on another thread.
+ * Wraps the libuv features that we use, other than streams: one-shot timers, callbacks deferred to
+ * the end of the loop's current turn (iteration), and jobs that run on another thread.
  *
- * Each is embedded in its owner. A timer's or job's callback never runs inside the call that
- * started it. After *_close, the memory must stay valid until the next turn of the loop; a closer
- * reports when it can be freed.
+ * Each of these structs is embedded in the object that owns it. A timer's or job's callback never
+ * runs inside the call that started it. After *_close, the memory must stay valid until the next
+ * turn of the loop; a struct sw_closer reports when it can be freed.
  */
 #pragma once
 
@@ -13,8 +13,8 @@
 #include <uv.h>
 
 /**
- * Counts an object's open handles. Its callback fires once, when closing has been requested and the
- * count is zero.
+ * Counts an object's open handles. The callback fires only once: when closing has been requested
+ * and the count is zero.
  */
 struct sw_closer {
 	unsigned n_open;
@@ -35,7 +35,7 @@ struct sw_timer {
 	struct sw_closer *closer;
 };
 
-/** `closer` (may be NULL) is held until the timer has been closed. */
+/** `closer`, if not NULL, counts the timer as an open handle until it has been closed. */
 void sw_timer_init(struct sw_timer *t, uv_loop_t *loop, struct sw_closer *closer,
 		   void (*cb)(struct sw_timer *));
 void sw_timer_set(struct sw_timer *t, uint64_t delay_ms);
@@ -58,8 +58,8 @@ void sw_later_schedule(struct sw_later *l);
 void sw_later_close(struct sw_later *l);
 
 /**
- * Blocking work. `work` runs in libuv's thread pool, and must touch only data that the loop leaves
- * alone meanwhile; `done` then runs on the loop.
+ * Blocking work. `work` runs in libuv's thread pool, and must not touch data that the loop uses in
+ * the meantime. `done` then runs on the loop.
  */
 struct sw_job {
 	union {
@@ -79,7 +79,8 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 
 /**
  * Like sw_job_start, but on a dedicated thread. Use it for work that may take minutes or wait for a
- * server, because the shared pool has only four threads. The caller limits how many run at once.
+ * server, because the shared pool has only four threads. The caller must limit how many such jobs
+ * run at once.
  */
 void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 			    void (*work)(struct sw_job *), void (*done)(struct sw_job *));
