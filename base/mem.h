@@ -3,7 +3,7 @@
  *
  * sw_alloc and related functions are for small, bounded sizes and abort when out of memory: a
  * manager that carried on after a failed allocation while applying a Raft log entry would diverge
- * from the other managers. sw_try_alloc takes a limit, and is for sizes that come from untrusted
+ * from the other managers. sw_try_alloc takes a limit: use it for sizes that come from untrusted
  * input.
  */
 #pragma once
@@ -54,7 +54,7 @@ static inline void sw_close_p(int *fd)
 	*fd = -1;
 }
 
-/** Locals that are released at the end of their scope. take_ptr and take_fd pass ownership on. */
+/** These release a local at the end of its scope. take_ptr and take_fd transfer ownership. */
 #define sw_autofree  __attribute__((cleanup(sw_free_p)))
 #define sw_autoclose __attribute__((cleanup(sw_close_p)))
 /**

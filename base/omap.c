@@ -17,8 +17,8 @@ struct chunk {
 };
 
 /*
- * A branch holds its chunk's lower bound, so that find_chunk does not touch the chunks. The first
- * chunk's bound is unused.
+ * Each branch stores the lower bound of its chunk's keys, so that find_chunk need not read the
+ * chunks. The first chunk's bound is unused.
  */
 struct omap_branch {
 	struct omap_key lower_bound;
@@ -41,7 +41,7 @@ void omap_fini(struct omap *m)
 }
 
 /*
- * Returns the index of the chunk where k belongs: the last one whose first key is <= k, or else 0.
+ * Returns the index of k's chunk: the last one whose lower bound is <= k, or else 0.
  */
 static size_t find_chunk(const struct omap *m, struct omap_key k)
 {
@@ -85,8 +85,8 @@ static void insert_chunk(struct omap *m, size_t index, struct omap_key lower_bou
 }
 
 /*
- * Splits a full chunk. When appending to the map, the old chunk is left almost full, so that keys
- * inserted in ascending order (as when a snapshot is loaded) waste no space.
+ * Splits a full chunk. If the new key goes at the end of the map, the old chunk is left almost
+ * full, so that keys inserted in ascending order (as when a snapshot is loaded) waste no space.
  */
 static void split_chunk(struct omap *m, size_t index, bool appending)
 {

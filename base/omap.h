@@ -1,10 +1,10 @@
 /**
  * An ordered map from a pair of 64-bit integers to a pointer: the basis of every table and index.
  *
- * Entries are stored in fixed-size sorted chunks, which a sorted array points to. A map with a
- * million entries takes about 26 bytes per entry, and iteration reads memory sequentially.
- * Iteration is in key order, the same on every machine. Values are not owned. Changing the map
- * invalidates every iterator: use omap_seek to continue.
+ * Entries are kept sorted in fixed-size chunks, and a sorted array points to the chunks. A map with
+ * a million entries takes about 26 bytes per entry, and iteration reads memory sequentially.
+ * Iteration follows key order, so it is the same on every machine. The map does not own its values.
+ * Changing the map invalidates every iterator: use omap_resume or omap_seek to continue.
  */
 #pragma once
 
@@ -56,7 +56,7 @@ static inline size_t omap_count(const struct omap *m)
 struct omap_iter {
 	const struct omap *map;
 	size_t chunk, slot;  /* the next entry: its chunk, and its position in that chunk */
-	struct omap_key key; /* key of the entry that omap_next returned last */
+	struct omap_key key; /* key of the entry most recently returned by omap_next */
 };
 
 /** Returns an iterator positioned before the first entry with key >= k. */

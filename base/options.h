@@ -1,8 +1,8 @@
 /**
  * Parses a daemon's command-line options, which are declared in a table. An option is written
- * --name VALUE or --name=VALUE, and a flag just --name. Every option can also be given in a file of
- * `name = value` lines (--config FILE); the command line takes precedence, except that a list gets
- * the values from both.
+ * --name VALUE or --name=VALUE, and a flag is just --name. Every option can also be given in a file
+ * of `name = value` lines (--config FILE); the command line takes precedence, except that a list
+ * gets the values from both.
  */
 #pragma once
 
@@ -25,8 +25,8 @@ struct sw_option {
 };
 
 /**
- * Parses the command line. The table ends with a row whose name is NULL. For --help and --version,
- * prints the text and exits with status 0.
+ * Parses the command line. The table ends with a row whose name is NULL. Given --help or --version,
+ * this prints the help or the version and exits with status 0.
  */
 int sw_options_parse(const char *program, const struct sw_option *table, int argc, char **argv,
 		     struct sw_error *err) SW_MUST_CHECK;

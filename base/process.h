@@ -1,6 +1,6 @@
 /**
- * Starts programs, and either waits for them or reports their exit on an event loop. This is safe
- * in a multithreaded process: no code of ours runs between fork and exec.
+ * Starts programs, and either waits for them or uses an event loop to report when they exit. This
+ * is safe in a multithreaded process: no code of ours runs between fork and exec.
  */
 #pragma once
 
@@ -14,9 +14,9 @@ enum { SW_SPAWN_MAX_FDS = 5 }; /* the maximum number of descriptors that sw_spaw
 
 /**
  * Starts argv (looked up in PATH) in a new session, so that kill(-PID) also reaches its children.
- * fds[i] becomes descriptor i of the program; entries of -1, and standard streams that are not
- * given, become /dev/null. No other file is inherited, even if a library opened it without CLOEXEC.
- * Does not wait for the program.
+ * fds[i] becomes descriptor i of the program. If fds[i] is -1, or a standard stream is not given,
+ * that descriptor is opened on /dev/null. No other file is inherited, even if a library opened it
+ * without CLOEXEC. Does not wait for the program.
  */
 int sw_spawn(char *const *argv, const int *fds, size_t n, pid_t *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -41,7 +41,7 @@ int sw_child_wait(pid_t pid);
 /** Like sw_child_wait, but does not wait. Returns false while the child is running. */
 bool sw_child_try_wait(pid_t pid, int *ret_status);
 
-/** A process whose exit is reported on an event loop. Embedded in its owner. */
+/** A process that an event loop watches until it exits. The struct is embedded in its owner. */
 struct sw_child {
 	pid_t pid;
 	int pidfd; /* -1 once the process has exited */
@@ -51,9 +51,9 @@ struct sw_child {
 };
 
 /**
- * Calls on_end once when the process exits, with the status as sw_child_wait returns it, or with -1
- * for a process that is not our child, such as one that an earlier run of this program started.
- * From then on `c` may be freed, or reused for another process. Returns false if there is no such
+ * Calls on_end when the process exits. The status is the same as from sw_child_wait, or -1 if the
+ * process is not our child (for example, if an earlier run of this program started it). Once on_end
+ * is called, `c` may be freed, or reused for another process. Returns false if there is no such
  * process. `closer` (may be NULL) is held until on_end has returned.
  */
 bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *closer, pid_t pid,
@@ -61,8 +61,8 @@ bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *close
 bool sw_child_is_watched(const struct sw_child *c);
 
 /**
- * Returns the path of the executable that `name` refers to, either as a path or through PATH, or
- * NULL if there is none. The caller frees the result.
+ * Returns the path of the executable `name`, or NULL if there is none. A name without a slash is
+ * looked up in PATH. The caller frees the result.
  */
 char *sw_find_program(const char *name);
 

@@ -1,7 +1,7 @@
 /**
- * A heartbeat timer that logs a warning when an event loop stalls for a second or more, because a
- * callback blocked or the host was overloaded or paused. The warning helps to explain other delays
- * and timeouts in the log.
+ * A heartbeat timer that logs a warning when an event loop stalls for a second or more. The cause
+ * may be a callback that blocked, or a host that was overloaded or paused. The warning helps to
+ * explain other delays and timeouts in the log.
  */
 #pragma once
 

@@ -24,5 +24,5 @@ uint64_t sw_rand_range(struct sw_rand *r, uint64_t lo, uint64_t hi);
  * can't supply them.
  */
 void sw_rand_secret(void *p, size_t n);
-/** Returns a seed for sw_rand_init from the kernel. */
+/** Returns a random number from the kernel, to use as the seed for sw_rand_init. */
 uint64_t sw_rand_seed(void);

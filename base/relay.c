@@ -40,7 +40,7 @@ static void read_input(struct relay *r)
 		return;
 	}
 	r->eof = true;
-	/* Reading a terminal whose other side is closed fails with EIO: treat it as the end. */
+	/* Reading a terminal whose other side is closed fails with EIO: treat that as EOF. */
 	r->ops->on_eof(r, n < 0 && errno != EIO ? errno : 0);
 }
 

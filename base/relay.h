@@ -27,7 +27,7 @@ struct relay_ops {
 	void (*on_eof)(struct relay *r, int sys_errno);
 	/** Everything that was queued has been written. */
 	void (*on_drained)(struct relay *r);
-	/** Called last, when the file is closed. */
+	/** The final callback: the file has been closed. */
 	void (*on_closed)(struct relay *r);
 };
 
@@ -61,7 +61,7 @@ bool relay_is_drained(const struct relay *r);
 /** Resumes reading after on_data returned false. */
 void relay_resume(struct relay *r);
 /**
- * Returns false if data had to be queued; in that case, write no more until on_drained. Data is
+ * Returns false if data had to be queued; in that case, write no more until on_drained. The data is
  * dropped if the other end is closed.
  */
 bool relay_write(struct relay *r, const void *p, size_t n);

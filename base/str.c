@@ -108,7 +108,9 @@ void *sw_unbase64(const char *s, size_t *ret_n)
 		free(out);
 		return NULL;
 	}
-	/* EVP_DecodeBlock counts the padding as zero bytes. */
+	/*
+	 * EVP_DecodeBlock decodes each "=" of padding as a NUL byte, and includes it in the count.
+	 */
 	for (size_t i = n; i > 0 && n - i < 2 && s[i - 1] == '='; i--)
 		n_decoded--;
 	out[n_decoded] = 0;

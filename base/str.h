@@ -38,7 +38,7 @@ char *sw_shorten(const char *s, size_t max);
 bool sw_parse_i64(const char *s, int64_t lo, int64_t hi, int64_t *ret);
 bool sw_parse_u64(const char *s, uint64_t hi, uint64_t *ret);
 
-/** Writes n bytes as lower-case hex into out[2n + 1], and returns `out`. */
+/** Writes n bytes as lower-case hex into `out`, which must hold 2n + 1 bytes. Returns `out`. */
 char *sw_hex(const void *p, size_t n, char *out);
 /** Decodes 2n hex digits into n bytes. Returns false if `s` does not begin with that many. */
 bool sw_unhex(const char *s, size_t n, void *out);
@@ -49,8 +49,8 @@ char *sw_base64(const void *p, size_t n);
 void *sw_unbase64(const char *s, size_t *ret_n);
 
 /**
- * FNV-1a with a final mix. It is suitable for hash tables, but is not safe against deliberate
- * collisions.
+ * Hashes with FNV-1a, followed by a mixing step. It is suitable for hash tables, but is not safe
+ * against deliberate collisions.
  */
 uint64_t sw_hash(const void *p, size_t n);
 uint64_t sw_hash_str(const char *s);
@@ -61,7 +61,7 @@ uint64_t sw_hash_str(const char *s);
  */
 bool sw_is_interface_name(const char *s);
 
-/** A strv is a NULL-terminated vector of strings that it owns. NULL is an empty strv. */
+/** A strv is a NULL-terminated vector that owns its strings. NULL is an empty strv. */
 char **sw_strv_add(char **v, const char *s); /* copies `s`; returns the grown vector */
 size_t sw_strv_len(char *const *v);
 bool sw_strv_has(char *const *v, const char *s);

@@ -1,5 +1,5 @@
 /*
- * Templates are parsed and evaluated in a single pass, with limits on depth and work. As in Go,
+ * A template is evaluated as it is parsed, with limits on depth and work. As in Go,
  * `dot` is the current value, which a template refers to as ".".
  */
 #include "base/template.h"
@@ -15,8 +15,8 @@
 #include <string.h>
 
 /*
- * Work is counted in steps. A step is an action ({{...}}), an element of a list, or STEP_BYTES of
- * text.
+ * Work is counted in steps. A step is an action ({{...}}), an element of a list, or STEP_BYTES
+ * bytes of text.
  */
 enum { MAX_STEPS = 1 << 20, STEP_BYTES = 64, MAX_VARIABLES = 32 };
 
@@ -81,7 +81,7 @@ static void skip_spaces(struct eval *e)
 
 /* ---- variables ---- */
 
-/* The length of the variable's name at `p`, with its $. */
+/* The length of the variable name at `p`, including the $. */
 static size_t name_length(const char *p)
 {
 	size_t n = 1;
@@ -112,7 +112,10 @@ static void end_scope(struct eval *e, size_t n_outer)
 		json_decref(e->variables[--e->n_variables].value);
 }
 
-/* Reads "$a :=", "$a =" or "$a, $b :=". Consumes nothing if the input is none of these. */
+/*
+ * Reads the start of an assignment, such as "$a =" or "$a, $b :=". Consumes nothing if there is
+ * none.
+ */
 static struct targets read_targets(struct eval *e)
 {
 	struct targets targets = {0};
@@ -196,7 +199,7 @@ static int check_missing_field(struct eval *e, const json_t *v, const char *name
 	return fail_at(e, "can't evaluate field %.64s", name);
 }
 
-/* Follows a path such as .Spec.Name, which may be empty, starting at the value `from`. */
+/* Follows a path such as .Spec.Name, starting at the value `from`. The path may be empty. */
 static int eval_field_path(struct eval *e, const json_t *from, json_t **ret)
 {
 	const json_t *v = from;
@@ -285,7 +288,7 @@ static int eval_parentheses(struct eval *e, const json_t *dot, json_t **ret)
 	if (*e->p != ')')
 		return fail_at(e, "unclosed left paren");
 	e->p++;
-	/* During a check, a function's result may be a placeholder that has no fields. */
+	/* With check_only, a function's result may be a placeholder that has no fields. */
 	return eval_field_path(e, is_check_only(e) && *e->p == '.' ? json_null() : v, ret);
 }
 
@@ -548,7 +551,9 @@ static int compare_keys(const void *a, const void *b)
 	return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-/* Returns a map's keys in sorted order, as Go visits them, or NULL for any other value. */
+/*
+ * Returns the keys of `v`, or NULL if it is not a map. Go visits keys in sorted order.
+ */
 static char **sorted_keys(json_t *v)
 {
 	size_t n = 0;
@@ -566,8 +571,8 @@ static char **sorted_keys(json_t *v)
 }
 
 /*
- * Evaluates the body of a loop once. A single loop variable gets the element; with two, the first
- * gets the key or index.
+ * Evaluates the body of a loop once. The last loop variable gets the element. If there are two
+ * variables, the first gets the key or index.
  */
 static int eval_iteration(struct eval *e, const struct targets *targets, json_t *key,
 			  json_t *element, bool taken, const char **ret_keyword)

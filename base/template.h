@@ -22,8 +22,8 @@ int template_render(const char *text, const json_t *data, struct sw_buf *out,
 /** Options for template_expand. */
 struct template_rules {
 	/**
-	 * Only validates the template, including branches that are not taken, before its values are
-	 * known. A null in the data stands for a value that is not known yet and may have any
+	 * Validates the template before its values are known, including the branches that are not
+	 * taken. A null in the data stands for an unknown value, which is assumed to have every
 	 * field. `lookup` is not called.
 	 */
 	bool check_only;
@@ -31,7 +31,7 @@ struct template_rules {
 	const char *const *lookup_names;
 	/**
 	 * Implements those functions: applies the one named `function` to `key`, and sets *ret to a
-	 * new reference to a string.
+	 * JSON string that the caller owns.
 	 */
 	int (*lookup)(void *arg, const char *function, const char *key, json_t **ret,
 		      struct sw_error *err);

@@ -144,9 +144,9 @@ static json_t *fn_print(json_t *const *args, size_t n)
 }
 
 /*
- * Appends `v` as the conversion at `p` specifies, such as "%-5s", and returns the text after the
- * conversion. Every verb other than %d and %q is treated as %s. `v` is NULL if the argument is
- * missing.
+ * `p` points to a conversion, such as "%-5s". Appends `v` in that format, and returns the text
+ * after the conversion. Every verb other than %d, %f and %q is treated as %s. `v` is NULL if the
+ * argument is missing.
  */
 static const char *format_conversion(const char *p, const json_t *v, struct sw_buf *b)
 {

@@ -6,12 +6,12 @@
 #include <jansson.h>
 
 enum { TEMPLATE_MAX_DEPTH = 16, TEMPLATE_MAX_ARGS = 8 };
-enum { TEMPLATE_MAX_STRING = 1 << 20 }; /* the length of a string value, in bytes */
+enum { TEMPLATE_MAX_STRING = 1 << 20 }; /* the maximum length of a string value, in bytes */
 
 struct template_function {
 	const char *name;
 	size_t min_args, max_args;
-	/** Borrows the arguments. Returns a new reference, or NULL if they are invalid. */
+	/** Borrows the arguments. Returns a new reference, or NULL if an argument is invalid. */
 	json_t *(*call)(json_t *const *args, size_t n);
 };
 
@@ -22,7 +22,7 @@ const struct template_function *template_function(const char *name);
 bool template_is_true(const json_t *v);
 /**
  * Appends `v` as Go's %v prints it: strings without quotes, maps as map[k:v], lists as [a b].
- * Callers pass a depth of 0.
+ * `depth` is for recursion: pass 0.
  */
 void template_format(const json_t *v, struct sw_buf *b, unsigned depth);
 /** Returns a new JSON string, which may contain any bytes. */

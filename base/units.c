@@ -136,8 +136,8 @@ uint64_t unit_ns_to_ms(int64_t ns)
 }
 
 /*
- * Parses the suffix of a size: nothing, "b", or a prefix letter with "", "b" or "ib", in any case.
- * Sets *ret to the exponent: 0 for bytes, 1 for k, and so on.
+ * Parses the unit of a size, ignoring case. It may be empty, "b", or a multiple such as "k", "kb"
+ * or "kib". Sets *ret to the exponent: 0 for bytes, 1 for k, and so on.
  */
 static bool parse_size_suffix(const char *s, unsigned *ret)
 {
@@ -175,7 +175,7 @@ bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret)
 	return true;
 }
 
-/* Parses decimal digits exactly, because a double would introduce rounding errors. */
+/* Uses integer arithmetic, because a double would introduce rounding errors. */
 bool unit_parse_nano_cpus(const char *s, int64_t *ret)
 {
 	int64_t v = 0;

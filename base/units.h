@@ -20,11 +20,11 @@ uint64_t unit_ns_to_ms(int64_t ns);
  */
 bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret);
 /**
- * Converts a number of CPUs, such as "0.5", exactly to billionths; returns false when it has more
- * than 9 decimals.
+ * Converts a number of CPUs, such as "0.5", to billionths of a CPU, without rounding. Returns false
+ * if the number has more than 9 decimal places.
  */
 bool unit_parse_nano_cpus(const char *s, int64_t *ret);
-/** Parses true, false and their YAML 1.1 synonyms: y, yes, on, n, no, off, ignoring case. */
+/** Parses "true", "false" and their YAML 1.1 synonyms (y, yes, on; n, no, off). Ignores case. */
 bool unit_parse_bool(const char *s, bool *ret);
 /** Parses an integer in YAML's notation: 12, -3, 0x1f, 0o17, 017, 0b11, 1_000. */
 bool unit_parse_int(const char *s, int64_t *ret);
@@ -37,8 +37,8 @@ bool unit_normalize_number(const char *s, char out[64]);
 /**
  * Splits `s` into a NULL-terminated vector of shell words, without expansion. Returns NULL if a
  * quote is left open. The caller frees the vector with sw_strv_free. Quoting follows Docker: a
- * backslash quotes any character except inside '…', and a '#' at the start of a word begins a
- * comment that runs to the end of the line.
+ * backslash escapes the next character (except inside single quotes), and a '#' at the start of a
+ * word begins a comment that runs to the end of the line.
  */
 char **unit_split_words(const char *s);
 /** Returns the edit distance between two words, for "did you mean" suggestions. */

@@ -2,7 +2,7 @@
  * Validates text that will be put into JSON, which must be UTF-8. Jansson returns NULL for any
  * other text, and silently omits a NULL element from an array or object.
  *
- * The checks return SW_EINVAL, and their messages never quote a value, which may be a secret.
+ * A failed check returns SW_EINVAL. The messages never quote a value, which may be a secret.
  */
 #pragma once
 

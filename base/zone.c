@@ -159,8 +159,9 @@ static bool parse_rule(struct cursor *c, struct rule *r)
 }
 
 /*
- * Parses the footer, a POSIX rule such as EST5EDT,M3.2.0,M11.1.0. Its offsets count westward, so
- * they are negated. If the footer can't be parsed, the last change in the file stays in force.
+ * Parses the footer, a POSIX rule such as EST5EDT,M3.2.0,M11.1.0. POSIX offsets are positive west
+ * of UTC, so they are negated. If the footer can't be parsed, the last change in the file stays in
+ * force.
  */
 static void read_footer(struct sw_zone *z, const char *p, size_t n)
 {
@@ -195,8 +196,8 @@ int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret, struct sw_error
 	bool valid = n <= SW_ZONE_MAX_FILE && read_counts(bytes, n, &c) && bytes[4] >= '2';
 
 	/*
-	 * The first part of the file has 32-bit times, for old readers. The second repeats it with
-	 * 64 bits.
+	 * The first part of the file has 32-bit times, for old readers. The second part repeats the
+	 * data with 64-bit times.
 	 */
 	if (valid) {
 		v1_size = HEADER_SIZE + body_size(&c, 4);
@@ -277,8 +278,8 @@ int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc)
 }
 
 /*
- * Tries the offsets that apply a day earlier and a day later, which bracket any nearby clock
- * change. One of them gives the right time, unless the change skips that time.
+ * Tries two offsets: those in force a day earlier and a day later, on either side of any nearby
+ * clock change. One of them gives the right answer, unless the change skips the time `local`.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local)
 {

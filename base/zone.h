@@ -1,8 +1,9 @@
 /**
  * Time zones, parsed from TZif files (RFC 8536). Does no I/O; the caller reads the file.
  *
- * After the last transition in the file, its footer rule applies (EST5EDT,M3.2.0,M11.1.0). Only
- * this form of POSIX rule is supported, because tzdata uses no other.
+ * For times after the last transition, the rule in the file's footer applies, such as
+ * "EST5EDT,M3.2.0,M11.1.0". Only this form of POSIX rule is supported, because tzdata uses no
+ * other.
  */
 #pragma once
 
@@ -20,17 +21,18 @@ int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 void sw_zone_free(struct sw_zone *z);
 /**
- * Returns the zone's offset in seconds east of UTC at the time `utc` (seconds since 1970). A NULL
+ * Returns the zone's offset, in seconds east of UTC, at the time `utc` (seconds since 1970). A NULL
  * `z` means UTC.
  */
 int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc);
 /**
- * Converts a local date and time (given as if it were UTC) to UTC. A time that a clock change skips
- * becomes the moment of the change; one that occurs twice becomes its first occurrence.
+ * Converts a local date and time (given as if it were UTC) to UTC. If a clock change skips that
+ * time, the result is the moment of the change. If the time occurs twice, the result is the first
+ * occurrence.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local);
 /**
- * Whether the name is safe to append to a path: it has only letters, digits, + - _ and /, and no
- * "..".
+ * Whether the name is safe to append to a path: it starts with a letter, and contains only
+ * characters from [A-Za-z0-9+_/-].
  */
 bool sw_zone_name_is_valid(const char *name);
