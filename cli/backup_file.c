@@ -84,7 +84,7 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel
 	stored_label.format = FORMAT_VERSION;
 	stored_label.salt = (ProtobufCBinaryData){sizeof salt, salt};
 	label_size = msg_pack(&stored_label.base, &packed_label);
-	/* The whole label serves as the salt, so decryption fails if it is changed. */
+	/* The whole label serves as the salt, so changing the label makes decryption fail. */
 	rc = pass_key_new(passphrase, packed_label, label_size, &key, err);
 	if (rc != 0)
 		return rc;

@@ -17,8 +17,8 @@ struct backup {
 };
 
 /**
- * Encrypts `content` and writes the file atomically. `content` is the head, added with
- * backup_put_head, followed by the state.
+ * Encrypts `content` and writes the file atomically. `content` consists of the head (see
+ * backup_put_head) and then the state.
  */
 int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel *label,
 		 const struct sw_buf *content, struct sw_error *err) SW_MUST_CHECK;
@@ -30,5 +30,8 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret,
 void backup_fini(struct backup *b);
 /** Adds the head, a packed ManagerBootstrap message, to an empty `content`. */
 void backup_put_head(struct sw_buf *content, const void *p, size_t n);
-/** Returns a readable summary of the cluster, the date and the contents. The caller frees. */
+/**
+ * Returns a summary for the user: the cluster's ID, and the backup's age and contents. The caller
+ * frees it.
+ */
 char *backup_describe(const struct backup *b);

@@ -31,7 +31,7 @@ static bool is_printable(const char *p, size_t n)
 
 	if (n == 1)
 		return c >= 0x20 && c < 0x7f;
-	/* U+0080 to U+009F can control terminals */
+	/* U+0080 to U+009F are control characters too. */
 	return n > 2 || c != 0xc2 || (unsigned char)p[1] >= 0xa0;
 }
 
@@ -129,8 +129,8 @@ static unsigned name_column_width(const struct board_row *rows, size_t n)
 }
 
 /*
- * Marks up to `max_rows` rows in `shown`. If the rows don't all fit, settled ones are hidden first,
- * and then the others from the bottom up. Returns the number of marked rows.
+ * Chooses at most `max_rows` rows, and marks them in `shown`. If the rows don't all fit, settled
+ * ones are hidden first, and then the others from the bottom up. Returns the number of marked rows.
  */
 static size_t choose_visible(const struct board_row *rows, size_t n, size_t max_rows, bool *shown)
 {

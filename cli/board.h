@@ -23,7 +23,7 @@ struct board_row {
 	bool settled;       /* the service has converged; such rows are hidden first */
 };
 
-/** Appends the text, with "?" for characters that could control a terminal. */
+/** Appends the text, replacing control characters and invalid UTF-8 with "?". */
 void board_add_printable(struct sw_buf *b, const char *text);
 /** Appends all rows in full, without a header. Used when the output is not a terminal. */
 void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n);
@@ -32,13 +32,13 @@ void board_format_plain(struct sw_buf *b, const struct board_row *rows, size_t n
  */
 void board_add_changes(struct sw_buf *b, const char *before, const char *after);
 /**
- * Appends at most `height` lines of at most `width` columns, each ended by a line feed. Smaller
- * sizes are raised to 2 lines and 10 columns.
+ * Appends at most `height` lines of at most `width` columns, each ended by a line feed. A `height`
+ * below 2 counts as 2, and a `width` below 10 as 10.
  */
 void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
 			unsigned height);
 /**
- * Returns the number of lines that the output of board_format_table occupies after the terminal has
+ * Returns how many lines `text`, the output of board_format_table, occupies after the terminal has
  * been resized to `width` columns.
  */
 unsigned board_count_lines(const char *text, unsigned width);

@@ -20,15 +20,15 @@ struct missing_file {
 };
 
 /*
- * The state of one build call. The client sends the start message and the file list, waits for the
- * builder to list the files it lacks, sends those, and then follows the build.
+ * The state of one call to the builder. The client sends the start message and the file list, waits
+ * for the builder to list the files it lacks, sends those, and then follows the build.
  */
 struct exchange {
 	struct client *client;
 	struct build_request *build;
 	const struct build_observer *observer;
 	enum { SEND_START, SEND_ENTRIES, AWAIT_MISSING, SEND_FILES, DONE } phase;
-	size_t context, entry; /* the next entry of the file lists to send */
+	size_t context, entry; /* the next entry to send: its context, and its index there */
 	struct missing_file *missing;
 	size_t n_missing, cap_missing;
 	size_t next_missing; /* index of the next file to send */
@@ -148,7 +148,7 @@ int build_read_inputs(struct build_request *b, const char *context, const char *
 
 /* ---- sending ---- */
 
-/* Sets *ret to ex->request, whose part of the given kind the caller has filled in. */
+/* Sets *ret to ex->request. The caller has already filled in the member that `kind` selects. */
 static int emit_request(struct exchange *ex, Pb__BuildRequest__PartCase kind,
 			ProtobufCMessage **ret)
 {
@@ -319,7 +319,7 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 
 /*
  * Drops tags that were not requested. The build may have run on a worker node, which is not trusted
- * to choose names: it could hijack the names of other images.
+ * to choose tags: it could hijack those of other images.
  */
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {
@@ -353,8 +353,8 @@ static int register_tags(struct client *c, const Pb__ImageSummary *image, struct
 }
 
 /*
- * Reads SOURCE_DATE_EPOCH from the build arguments or else the environment. If it is not set, files
- * keep their timestamps.
+ * Reads SOURCE_DATE_EPOCH from the build arguments or, failing that, from the environment. If it is
+ * not set, files keep their timestamps.
  */
 static int read_source_date_epoch(Pb__BuildStart *s, struct sw_error *err)
 {

@@ -60,13 +60,13 @@ static int check_limits(struct walk *w, const char *rel_path, const struct stat 
 	if (w->files->n == BLD_CONTEXT_ENTRIES_MAX)
 		return sw_fail(w->err, SW_ETOOBIG,
 			       "more than %d files in the context: "
-			       "exclude what the build does not need in .dockerignore",
+			       "use .dockerignore to exclude what the build does not need",
 			       BLD_CONTEXT_ENTRIES_MAX);
 	w->files->total_size += size;
 	if (w->files->total_size > (uint64_t)BLD_CONTEXT_GIB_MAX << 30)
 		return sw_fail(w->err, SW_ETOOBIG,
-			       "more than %d GiB of files in the context, with %s of %llu MiB: "
-			       "exclude what the build does not need in .dockerignore",
+			       "more than %d GiB of files in the context, including %s (%llu MiB): "
+			       "use .dockerignore to exclude what the build does not need",
 			       BLD_CONTEXT_GIB_MAX, rel_path, (unsigned long long)(size >> 20));
 	return 0;
 }
@@ -115,7 +115,10 @@ static int visit_entry(struct walk *w, int dir_fd, const char *name, const char 
 		else
 			rc = walk_folder(w, take_fd(&fd), rel_path, depth + 1);
 	}
-	/* An excluded folder is not listed. It was searched only for files that "!" re-includes. */
+	/*
+	 * An excluded folder is not listed. We entered it only to find files that a "!" pattern
+	 * re-includes.
+	 */
 	if (rc < 0 || excluded) {
 		free(file.path);
 		free(file.link_target);

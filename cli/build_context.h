@@ -27,8 +27,8 @@ struct build_files {
 };
 
 /**
- * Lists the folder, without the files that `ignore` (may be NULL) excludes, and hashes every file.
- * Fails as soon as one of the BLD_CONTEXT_ limits would be exceeded.
+ * Lists and hashes the files under `root`, except those excluded by `ignore` (may be NULL). Fails
+ * as soon as one of the BLD_CONTEXT_* limits would be exceeded.
  */
 int build_files_read(const char *root, const struct bld_ignore *ignore, struct build_files *ret,
 		     struct sw_error *err) SW_MUST_CHECK;

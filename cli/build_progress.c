@@ -95,7 +95,10 @@ static void get_terminal_size(int *rows, int *columns)
 	}
 }
 
-/* Appends a line that overwrites the old one, with `right` at the right margin, and counts it. */
+/*
+ * Appends a line that overwrites the one on the screen, and increments *n_lines. `right` is aligned
+ * with the right margin.
+ */
 static void add_line(struct sw_buf *b, int *n_lines, int columns, const char *left,
 		     const char *right)
 {

@@ -14,7 +14,7 @@
 int build_stack(struct cli *cli, struct compose_result *r, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Suggests --build for each service with a build section whose image could not be resolved to a
+ * Suggests --build if a service has a build section but its image could not be resolved to a
  * digest.
  */
 void build_stack_warn_unbuilt(const struct compose_result *r);

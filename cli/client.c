@@ -152,7 +152,8 @@ static int connect_agent(struct client *c, struct sw_error *err)
 
 /*
  * Sets `err` to explain why no manager answers on this host, and where to find one. Sets
- * *ret_starting if this node is a manager, whose process may still be starting.
+ * *ret_starting if this node has the manager role, in which case the manager process may still be
+ * starting.
  */
 static int explain_no_manager(struct client *c, const char *path, bool *ret_starting,
 			      struct sw_error *err)
@@ -329,7 +330,7 @@ static void client_on_quorum(const ProtobufCMessage *reply, const struct sw_erro
 
 /*
  * Managers delay calls while there is no leader, so a slow call may mean that quorum is lost. This
- * asks the manager whether it is, so that the user can be warned.
+ * asks the manager whether that is the case, so that the user can be warned.
  */
 static void client_on_slow(uv_timer_t *t)
 {
@@ -347,7 +348,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 {
 	static const struct rpc_stream_ops stream_ops = {.on_message = client_on_message,
 							 .on_end = client_on_end};
-	/* The tick also polls ops->next for messages, so it must then be fast. */
+	/* If ops->next is set, each tick polls it for messages, so ticks must be frequent. */
 	uint64_t tick_ms = ops->next != NULL ? 1 : ops->tick_ms;
 
 	c->ops = ops;
@@ -391,7 +392,7 @@ static void keep_reply(const ProtobufCMessage *m, void *arg)
 		*reply = msg_clone(m);
 }
 
-/* Connects to the first manager of the context that answers. */
+/* Tries the context's managers in order, and connects to the first one that answers. */
 static int connect_remote_manager(struct client *c, struct sw_error *err)
 {
 	struct sw_error first_err = {0};
@@ -458,9 +459,9 @@ void client_backoff_sleep(struct sw_backoff *b)
 }
 
 /*
- * Managers are briefly unavailable during an election or a restart. Calls that were certainly not
- * executed, and idempotent ones, are retried for a few seconds. With a context, the other managers
- * are tried too.
+ * Managers are briefly unavailable during an election or a restart. A call is retried for a few
+ * seconds if it is idempotent or is known not to have run. With a context, the other managers are
+ * tried too.
  */
 bool client_may_retry(enum cli_method m, const struct sw_error *err)
 {
@@ -479,8 +480,8 @@ struct retry {
 };
 
 /*
- * Returns whether to repeat the failed call. Before returning true, it sleeps and, with a context,
- * reconnects.
+ * Returns whether to repeat the failed call. Before returning true, it sleeps, and then reconnects
+ * if a context is in use.
  */
 static bool prepare_retry(struct client *c, enum cli_method m, struct retry *retry,
 			  struct sw_error *err)

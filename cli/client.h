@@ -38,7 +38,8 @@ enum {
 struct client_stream_ops {
 	void (*on_message)(const ProtobufCMessage *m, void *arg);
 	/**
-	 * Called every tick_ms (every millisecond if `next` is set) during the call; may be NULL.
+	 * Runs every tick_ms while the call lasts (every millisecond if `next` is set); may be
+	 * NULL.
 	 */
 	void (*on_tick)(void *arg);
 	uint64_t tick_ms;
@@ -46,8 +47,8 @@ struct client_stream_ops {
 	void (*on_interrupt)(void *arg);
 	/**
 	 * For bidirectional calls: supplies the next message to send, which must stay valid until
-	 * this callback is called again. Returns a CLIENT_NEXT_ value, or a negative code to fail
-	 * the call with *err.
+	 * this callback is called again. Returns one of the CLIENT_NEXT_* values. To make the call
+	 * fail, set *err and return its code.
 	 */
 	int (*next)(ProtobufCMessage **ret, void *arg, struct sw_error *err);
 	uint64_t timeout_ms; /* relative to the start of the call; 0 means no deadline */
@@ -68,15 +69,17 @@ void client_backoff_sleep(struct sw_backoff *b);
 
 /**
  * Connects to a manager, and returns the channel and the client's loop. This is for callers that
- * run the loop themselves, to handle files and sockets at the same time. The client owns both.
+ * run the loop themselves, to handle files and sockets at the same time. The client owns the
+ * channel and the loop.
  */
 int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t **ret_loop,
 			   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Opens another channel on the client's loop. Its calls fail at once while its manager is down. It
- * connects to this host's manager or, with a context, to the manager selected round-robin by
- * `attempt`. The caller closes the channel and frees the name.
+ * Opens another channel on the client's loop. It connects to this host's manager or, with a
+ * context, to one of the context's managers, which `attempt` selects round-robin. While that
+ * manager is down, calls fail at once. The caller closes the channel and frees *ret_name, which
+ * names the manager.
  */
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
 
@@ -95,8 +98,8 @@ int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
 void objects_fini(struct objects *o);
 /**
- * Appends the objects of one reply to `o`, whose allocated capacity is *cap. Returns false if one
- * can't be decoded, or there are too many.
+ * Appends the objects of one reply to `o`, whose allocated capacity is *cap. Returns false if an
+ * object can't be decoded, or there are too many.
  */
 bool objects_add_page(struct objects *o, size_t *cap, const ProtobufCMessageDescriptor *descriptor,
 		      const Pb__ListReply *page);

@@ -1,4 +1,4 @@
-/* The commands image build, save, push, tag, history and prune. */
+/* The `image` subcommands build, save, push, tag, history and prune. */
 #include "base/clock.h"
 #include "base/fs.h"
 #include "base/mem.h"
@@ -221,7 +221,8 @@ static int open_output(const char *text, struct output *o, int *ret_fd, struct s
 }
 
 /*
- * Undoes open_output. Returns `rc`, the build's result, or an error if only the unpacking failed.
+ * Undoes open_output. Returns `rc` (the build's result), unless the build succeeded and unpacking
+ * failed.
  */
 static int close_output(struct output *o, struct build_request *b, int rc, struct sw_error *err)
 {

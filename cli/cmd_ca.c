@@ -80,7 +80,7 @@ static int print_outcome(struct cli *cli, const Pb__Cluster *cluster, struct sw_
 			       "Issue new ones with: swarmctl operator issue NAME\n",
 			       sw_buf_str(&progress.operators));
 		printf("Join tokens have changed (swarmctl join-token worker). Make a new backup: "
-		       "nodes do not accept a cluster that is restored from an older one.\n");
+		       "nodes do not accept a cluster that is restored from an older backup.\n");
 	}
 	sw_buf_fini(&progress.down_nodes);
 	sw_buf_fini(&progress.operators);
@@ -104,9 +104,10 @@ static int wait_for_rotation(struct cli *cli, struct client *c, uint64_t timeout
 			return cli_flag(cli, "quiet") ? 0 : print_outcome(cli, r->cluster, err);
 		if (rc == 0 && sw_mono_ms() >= deadline_ms) {
 			cli->exit_status = EXIT_TIMEOUT;
-			return sw_fail(err, SW_ETIMEOUT,
-				       "some nodes do not have new certificates yet: the rotation "
-				       "continues, and the former root CA is trusted until then");
+			return sw_fail(
+				err, SW_ETIMEOUT,
+				"some nodes do not have new certificates yet: the rotation "
+				"continues, and the former root CA is trusted in the meantime");
 		}
 		client_backoff_sleep(&backoff);
 	}
@@ -157,7 +158,7 @@ int cmd_ca_rotate(struct cli *cli, struct sw_error *err)
 		rc = client_call(c, METHOD_CaRotate, &request.base, &r, err);
 	if (rc == 0 && !cli_flag(cli, "detach"))
 		rc = wait_for_rotation(cli, c, timeout_ms, err);
-	/* The rotation continues after a timeout, so the context must be renewed then too. */
+	/* Renew the context even if the wait timed out, because the rotation continues. */
 	if (r != NULL && cli_is_remote(cli) && renew_context(cli, c, err) != 0)
 		return err->code;
 	return rc;

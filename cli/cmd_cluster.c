@@ -225,7 +225,8 @@ static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_err
 		rc = sw_fail(
 			err, SW_EPRECOND,
 			"this is the last manager. Removing it erases all current state of the "
-			"swarm: %zu services, its secrets and configs. Use `--force` to do that",
+			"swarm: %zu services, and all secrets and configs. "
+			"Use `--force` to do that",
 			services.n);
 	return rc;
 }

@@ -1,6 +1,6 @@
 /*
- * `operator issue` and the `context` commands, which let an operator manage a cluster from another
- * host with a personal certificate.
+ * `operator issue` and the `context` commands, which let an operator use a personal certificate to
+ * manage a cluster from another host.
  */
 #include "cli/cmd.h"
 
@@ -49,7 +49,7 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
 	return rc;
 }
 
-/* Returns --name or else a name derived from the file's: "ann.ctx" is imported as "ann". */
+/* Returns the value of --name. The default comes from the file name: "ann.ctx" becomes "ann". */
 static char *imported_name(const struct cli *cli)
 {
 	const char *name_option = cli_get(cli, "name"), *path = cli->args[0];

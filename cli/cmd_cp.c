@@ -178,8 +178,8 @@ static int run_transfer(struct cp *c, struct sw_error *err)
 	if (c->has_thread)
 		pthread_join(c->thread, NULL);
 	/*
-	 * A failure on either side also makes the other side fail. The local error came first if
-	 * the call succeeded or if we cancelled it.
+	 * A failure on either side also makes the other side fail. If the call succeeded or we
+	 * cancelled it, the local error is the cause, so that one is reported.
 	 */
 	if (c->local_rc != 0 && (c->status.code == 0 || c->status.code == SW_ECANCELED))
 		*err = c->local_err;
@@ -222,8 +222,8 @@ static int copy_files(struct cp *c, const char *task_ref, char *path, struct sw_
 }
 
 /*
- * Returns the colon in TASK:PATH, or NULL for a local path, which begins with "/" or "." or has no
- * colon.
+ * Returns a pointer to the colon in TASK:PATH, or NULL for a local path. A path is local if it has
+ * no colon, or if it begins with a slash or a dot.
  */
 static const char *find_task_separator(const char *arg)
 {
@@ -247,6 +247,7 @@ int cmd_cp(struct cli *cli, struct sw_error *err)
 	if (*task_ref == 0 || *path == 0)
 		return sw_fail(err, SW_EINVAL, "expected TASK:PATH, not \"%s\"",
 			       c.upload ? to : from);
-	(void)setlocale(LC_CTYPE, "C.UTF-8"); /* for file names in the archive, as on the node */
+	/* File names in the archive are treated as UTF-8, as they are on the node. */
+	(void)setlocale(LC_CTYPE, "C.UTF-8");
 	return copy_files(&c, task_ref, path, err);
 }

@@ -43,7 +43,7 @@ static int resolve_on_thread(void *arg, const struct compose_result *loaded,
 }
 
 /*
- * Makes a test call, so that connection problems appear in the terminal before the link is printed.
+ * Makes a test call, so that connection problems appear in the terminal before the URL is printed.
  */
 static int check_access(struct cli *cli, uv_loop_t **ret_loop, struct sw_error *err)
 {

@@ -46,9 +46,9 @@ static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e
 
 /*
  * Applies --filter. Docker also accepts event=ACTION, and filters such as service=NAME or
- * service=ID. These keys are added temporarily under FilterOnly, the member of a row that is
- * matched but never printed. The ID has the same key as the name, so it goes in a nested
- * FilterOnly.
+ * service=ID. To support them, their keys are temporarily added to the row's FilterOnly member,
+ * which filters can match but which is never printed. The name and the ID need the same key, so the
+ * ID goes in a second FilterOnly inside the first.
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {

@@ -1,7 +1,7 @@
 /*
- * exec: runs a command in a task. Forwards standard input and the command's output; with -t, the
- * command gets a terminal, and the local terminal is put in raw mode. Exits with the command's
- * status.
+ * exec: runs a command in a task. Forwards standard input to the command, and prints its output.
+ * With -t, the command gets a terminal, and the local terminal is put in raw mode. Exits with the
+ * command's status.
  */
 #include "cli/cmd.h"
 

@@ -1,6 +1,6 @@
 /*
- * port-forward: listens on local ports, and relays each connection to a port of a task, over an RPC
- * stream of its own.
+ * port-forward: listens on local ports, and relays connections to a task's ports. Each connection
+ * has its own RPC stream.
  */
 #include "cli/cmd.h"
 

@@ -35,7 +35,7 @@ static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 		request.vxlan_port = (uint32_t)port; /* `init` itself rejects an invalid port */
 	for (size_t i = 0; (pool = cli_get_nth(cli, "default-addr-pool", i)) != NULL; i++)
 		msg_add_str(&request.address_pools, &request.n_address_pools, pool);
-	/* Without managers to join, the host would create a cluster, which has a default pool. */
+	/* If no managers are given, the check is for `init`, which would use the default pool. */
 	if (request.n_address_pools == 0 && n_managers == 0)
 		msg_add_str(&request.address_pools, &request.n_address_pools, default_pool);
 	if (rc == 0)

@@ -34,7 +34,7 @@ static size_t repository_len(const char *name)
 	return (size_t)(last_component - name) + strcspn(last_component, "@:");
 }
 
-/* As in Docker, a digest is listed only if the repository has no tag for the image. */
+/* As in Docker, REPOSITORY@DIGEST is listed only if the image has no tag in that repository. */
 static bool is_listed(const Pb__ImageSummary *image, const char *name)
 {
 	size_t repo_len = repository_len(name);
@@ -157,7 +157,7 @@ static void load_on_progress(const ProtobufCMessage *m, void *arg)
 	if (p->line[0] != 0)
 		printf("%s\n", p->line);
 	if (p->image != NULL && !sw_is_empty(l->chunk.import_as)) {
-		/* Print only the requested name: the same image may already have others. */
+		/* Print only the requested name: the image may already have other names. */
 		printf("Loaded image: %s\n", l->chunk.import_as);
 		return;
 	}

@@ -68,8 +68,8 @@ static int load_related(struct inspection *inspection, Pb__Kind kind, struct sw_
 }
 
 /*
- * Adds this host's containers on the network to its JSON, as Docker does. Does nothing if the host
- * has no agent.
+ * Adds the attached containers to a network's JSON. As in Docker, only those on this host are
+ * listed. Does nothing if the host has no agent.
  */
 static void add_network_containers(struct cli *cli, ProtobufCMessage *network, struct json_forms *f)
 {
@@ -140,7 +140,7 @@ static int find_image(struct cli *cli, const char *ref, struct json_forms *ret,
 
 /*
  * The object types, in the order in which Docker tries them. Those with `find_local` are looked up
- * on this host, and the others in the cluster by `kind`.
+ * on this host. The others are looked up in the cluster, by `kind`.
  */
 static const struct {
 	const char *name;
@@ -195,7 +195,8 @@ static int render_object(const char *format, json_t *object, struct sw_buf *out,
 
 /*
  * As in Docker, {{json .Spec}} omits unset fields, so a template that uses json is first tried on
- * the `printed` form. That fails if the template names an unset field.
+ * the `printed` form. If that fails, for example because the template names an unset field,
+ * `all_fields` is used.
  */
 static int render_forms(const char *format, const struct json_forms *f, struct sw_buf *out,
 			struct sw_error *err)

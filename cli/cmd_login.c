@@ -52,8 +52,9 @@ static void wipe_string(char *s)
 }
 
 /*
- * The agent checks the credentials with the registry. Only a rejection is an error, because this
- * host may have no agent, and other nodes may be able to reach a registry that this one can't.
+ * Asks the agent to try the credentials on the registry. Only a rejection is an error. Other
+ * failures are ignored, because this host may have no agent, and other nodes may be able to reach a
+ * registry that this one can't.
  */
 static int verify_credentials(struct cli *cli, char *host, char *auth, bool *ret_verified,
 			      struct sw_error *err)
