@@ -1,5 +1,5 @@
 /*
- * `net check`: has all nodes probe the published ports concurrently, and prints a row for each
+ * `net check`: tells all nodes to probe the published ports concurrently, and prints a row for each
  * failed probe. A port without failures gets a single summary row.
  */
 #include "cli/cmd.h"
@@ -32,7 +32,7 @@ struct probe {
 	const struct outcome_info *outcome;
 };
 
-/* Counts the outcomes of one port's probes. */
+/* The totals for one port's probes. */
 struct tally {
 	size_t passed, failed;
 	size_t inapplicable; /* probes of an address that the node does not have */
@@ -45,7 +45,7 @@ struct tally {
 struct report {
 	struct cli *cli;
 	json_t *rows;
-	struct probe *probes; /* results of nodes that answered, in display order */
+	struct probe *probes; /* from the nodes that answered, in display order */
 	size_t n_probes;
 	size_t tried_probes, failed_probes, unprobed_ports, unresponsive_nodes;
 };

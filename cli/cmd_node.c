@@ -70,8 +70,8 @@ static json_t *node_row(const struct cli *cli, const Pb__ClusterReply *r, uint64
 	bool as_table = cli_get(cli, "format") == NULL && !cli_flag(cli, "quiet");
 
 	/*
-	 * --format and --quiet show the full ID, because scripts compare it with the one from
-	 * `info`.
+	 * --format and --quiet show the full ID, because scripts compare it with the ID that `info`
+	 * prints.
 	 */
 	shown_id = sw_asprintf("%s%s", as_table ? cmd_format_id(cli, n->id, id) : sw_id(n->id).s,
 			       is_self && as_table ? " *" : "");
@@ -249,8 +249,8 @@ static int update_node_with_retry(struct cli *cli, const char *ref, const char *
 }
 
 /*
- * Before a drain, warns about tasks whose volumes are on the node: they can't run until it is
- * active again.
+ * Before a drain, warns about tasks whose volumes are on the node. Those tasks can't run until the
+ * node is active again.
  */
 static int warn_about_local_data(struct cli *cli, const char *ref, struct sw_error *err)
 {

@@ -39,8 +39,8 @@ static void add_quoted(struct sw_buf *script, const char *word)
 
 /*
  * Appends the commands that install the package on the remote host. They first copy this machine's
- * apt source, including its signing key. If this machine has none, the remote host's existing
- * sources are used.
+ * apt source file, which includes the signing key. If there is no such file, the remote host's
+ * existing sources are used.
  */
 static int add_install_commands(const struct cli *cli, struct sw_buf *script, struct sw_error *err)
 {
@@ -138,8 +138,8 @@ int cmd_node_add(struct cli *cli, struct sw_error *err)
 	int rc;
 
 	/*
-	 * The braces make the shell read the whole script first, so that no command consumes part
-	 * of it as input.
+	 * The braces make the shell read the whole script first, so that no command can consume the
+	 * rest of the script from standard input.
 	 */
 	sw_buf_adds(&script, "{\nset -e\n");
 	if ((rc = add_install_commands(cli, &script, err)) != 0 ||

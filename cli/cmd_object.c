@@ -1,5 +1,5 @@
 /*
- * The `create`, `ls`, `rm` and `update` commands that several kinds of objects share: networks,
+ * The `create`, `ls`, `rm` and `update` commands, shared by several kinds of objects: networks,
  * secrets, configs, volumes, registries, operators and services. The command's first word selects a
  * row of `kinds`. In this file, a "file" object is a secret or a config.
  */
@@ -69,7 +69,7 @@ static const struct object_kind *command_kind(const struct cli *cli)
 
 static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCMessage *object)
 {
-	/* Every kind begins with an ID and timestamps, so these can be read through `network`. */
+	/* All objects begin with an ID and timestamps, so one cast can read them for any kind. */
 	const Pb__Network *network = (const Pb__Network *)object;
 	char id[16], created[48], updated[48];
 	const char *name = "", *driver = "";
@@ -175,7 +175,7 @@ static int remove_object(struct cli *cli, size_t i, void *ctx, struct sw_error *
 	return 0;
 }
 
-/* Only services are awaited, because their tasks take time to stop. */
+/* Waits only if the object is a service, whose tasks take time to stop. */
 static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	const struct removal *r = ctx;

@@ -29,8 +29,8 @@ static const json_t *cached_image(struct cli *cli, const Pb__Container *c, json_
 }
 
 /*
- * Shortens the command and quotes it as a JSON string. That also escapes newlines, which would
- * disrupt the table.
+ * Shortens the container's command and quotes it as a JSON string. Quoting also escapes newlines,
+ * which would disrupt the table.
  */
 static char *quote_command(const char *command, bool no_trunc)
 {

@@ -39,7 +39,7 @@ static bool ask_for_confirmation(const char *lost_managers)
 	return fgets(line, sizeof line, stdin) != NULL && (line[0] == 'y' || line[0] == 'Y');
 }
 
-/* Waits for the manager to restart and elect itself, as it does after a recovery. */
+/* After a recovery, the manager restarts and elects itself. Waits until it has done so. */
 static int wait_until_leader(struct client *c, struct sw_error *err)
 {
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 500};
@@ -77,8 +77,8 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	lost_managers = format_lost_managers(preview);
 	if (cli_flag(cli, "look")) {
 		printf("Newest entry: %" PRIu64 " of term %" PRIu64 "\nNot answering: %s\n\n"
-		       "Recover on the manager with the highest term and, of those, the highest "
-		       "entry.\n",
+		       "Recover on the manager with the highest term. In a tie, choose the one "
+		       "with the highest entry.\n",
 		       preview->entry, preview->term, lost_managers);
 		return 0;
 	}

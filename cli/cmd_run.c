@@ -1,6 +1,6 @@
 /*
- * `run` starts a one-off task from an image, and `stack run` starts one from a service. The manager
- * creates a job service for the task. Both commands show the task's output, remove the job, and
+ * `run` starts a one-off task from an image, and `stack run` starts one from a service's spec. The
+ * manager creates a job to run the task. Both commands show the task's output, remove the job, and
  * exit with the task's status.
  */
 #include "cli/cmd.h"
@@ -207,7 +207,8 @@ static int remove_job(struct run *r, struct sw_error *err)
 }
 
 /*
- * Sets the command's exit status to the task's exit code, or to 1 if the task failed without one.
+ * Sets the command's exit status to the task's exit code, or to 1 if the task failed but has no
+ * exit code.
  */
 static int set_exit_status(struct run *r, struct sw_error *err)
 {

@@ -366,8 +366,8 @@ struct logs {
 	bool is_container; /* a container's lines are printed without a prefix */
 	bool interrupted;
 	/*
-	 * Long lines arrive in pieces. While a line is only partly printed, these hold its output
-	 * stream and the ID of its task. Otherwise `open_line_stream` is NULL.
+	 * Long lines arrive in pieces. While a line is only partly printed, these two fields hold
+	 * its output stream and the ID of its task. Otherwise `open_line_stream` is NULL.
 	 */
 	FILE *open_line_stream;
 	uint64_t open_line_task_id;

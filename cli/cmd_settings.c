@@ -1,4 +1,4 @@
-/* `update` and `cluster inspect`: settings of the whole cluster. */
+/* `update` and `cluster inspect`: change and show the cluster-wide settings. */
 #include "cli/settings.h"
 
 #include "base/json.h"
@@ -64,7 +64,7 @@ static int set_placement(Pb__Cluster *c, const char *value, struct sw_error *err
 	return sw_fail(err, SW_EINVAL, "expected spread or binpack, not \"%s\"", value);
 }
 
-/* Returns the index of the address pool, or c->n_address_pools if there is none. */
+/* Returns the index of the address pool, or c->n_address_pools if it is not found. */
 static size_t find_pool(const Pb__Cluster *c, const char *value)
 {
 	size_t i = 0;
@@ -131,8 +131,8 @@ static int remove_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 }
 
 /*
- * If the URL already has a webhook, the new one replaces it. This resets the filter, but delivery
- * continues where it left off.
+ * If the URL already has a webhook, the new one replaces it. The --webhook-only filter is reset,
+ * but event delivery continues where it left off.
  */
 static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 {
@@ -146,7 +146,7 @@ static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 	return c->webhooks[i] != w ? remove_webhook(c, url, err) : 0;
 }
 
-/* Handles --webhook-only, which limits the events of the webhook that --webhook-add just added. */
+/* Handles --webhook-only, which selects the events to post to the URL given with --webhook-add. */
 static int set_webhook_filter(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	Pb__Webhook *w = c->webhooks[c->n_webhooks - 1];
@@ -266,8 +266,8 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 }
 
 /*
- * Describes the cluster, including the nodes that run an older release and so keep its level from
- * rising.
+ * Describes the cluster. "OlderNodes" lists the nodes that run an older release and so keep the
+ * cluster's level from rising.
  */
 static json_t *describe_cluster(const Pb__ClusterReply *r, bool all_fields)
 {
@@ -289,7 +289,7 @@ int cmd_cluster_inspect(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0) {
 		if (r->cluster->level_held)
-			r->cluster->next_level_ms = 0; /* no upgrade is scheduled */
+			r->cluster->next_level_ms = 0; /* the level will not be raised */
 		json_array_append_new(inspected, describe_cluster(r, cmd_has_template(cli)));
 		rc = cmd_print_inspected(cli, inspected, err);
 	}

@@ -52,8 +52,8 @@ static int load_stack(struct cli *cli, struct compose_options *options, struct c
 }
 
 /*
- * Sends the stack to a manager. If the manager's error names an object, this adds the object's
- * position in the stack file.
+ * Sends the stack to a manager. If the manager returns an error that names an object, the object's
+ * position in the stack file is added to the message.
  */
 static int apply_stack(struct client *c, const Pb__StackApplyRequest *request,
 		       const struct compose_result *loaded, Pb__StackApplyReply **ret,
@@ -173,7 +173,7 @@ int cmd_stack_rollback(struct cli *cli, struct sw_error *err)
 						    : wait_converged(cli, stack_id, 0, false, err);
 }
 
-static int share_credentials(struct cli *cli, const Pb__StackSpec *s, struct sw_error *err)
+static int send_registry_credentials(struct cli *cli, const Pb__StackSpec *s, struct sw_error *err)
 {
 	sw_autofree char **images = sw_new_n(char *, s->n_services + 1);
 
@@ -207,7 +207,7 @@ int cmd_stack_deploy(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = resolve_stack(cli, &loaded, policy, err);
 	if (rc == 0 && cli_flag(cli, "with-registry-auth"))
-		rc = share_credentials(cli, loaded.spec, err);
+		rc = send_registry_credentials(cli, loaded.spec, err);
 	if (rc == 0) {
 		request.spec = loaded.spec;
 		request.prune = cli_flag(cli, "prune");

@@ -11,8 +11,8 @@
 enum { LINE_BYTES = 1024, LOGS_TIMEOUT_MS = 2000 };
 
 /*
- * Prints a line with its control characters replaced, because parts of the text come from nodes and
- * containers.
+ * Prints a line. Control characters are replaced, because parts of the text come from nodes and
+ * containers and can't be trusted.
  */
 static void print_line(const char *prefix, const char *text)
 {

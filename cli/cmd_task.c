@@ -62,8 +62,8 @@ static char *image_text(const struct cli *cli, const Pb__Revision *r)
 }
 
 /*
- * Returns the task's message, quoted, for the ERROR column. Without a health status or a pending
- * restart, the message is hidden if the task is running as desired or has shut down.
+ * Returns the task's message, quoted, for the ERROR column. Returns "" for a task that is running
+ * as desired or has shut down, unless it has a health status or is waiting to restart.
  */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {
@@ -101,7 +101,7 @@ static char *state_text(const Pb__Task *t)
 			   health[0] != 0 ? " (" : "", health, health[0] != 0 ? ")" : "");
 }
 
-/* `is_older` indents the row, to show that it is an earlier task of the replica above. */
+/* `is_older` indents the row, to mark its task as a predecessor of the task in the row above. */
 static json_t *task_row(const struct cli *cli, const struct named_task *named, bool is_older,
 			const Pb__Revision *r, const Pb__Node *n)
 {

@@ -1,6 +1,6 @@
 /*
- * `top`: shows the CPU, memory and network usage of tasks, from two readings of every node's
- * counters.
+ * `top`: shows the CPU, memory and network usage of tasks. CPU usage is calculated from two
+ * successive readings of each node's counters.
  */
 #include "cli/cmd.h"
 
@@ -20,7 +20,7 @@ enum { FIRST_INTERVAL_MS = 1000 };
 struct row {
 	const Pb__NodeUsage *node;
 	const Pb__TaskUsage *task;
-	double cpu_percent; /* of one processor; negative if not known yet */
+	double cpu_percent; /* 100 = one whole processor; negative if not known yet */
 };
 
 static const Pb__TaskUsage *find_task_usage(const Pb__UsageReply *r, uint64_t task_id,

@@ -1,7 +1,7 @@
 /*
  * The commands `volume ls`, `inspect`, `forget`, `rm` and `prune`. The cluster stores the volumes
  * that were declared with `volume create`, and each node tracks the volumes on its own disk. These
- * commands combine the two.
+ * commands combine both sources.
  */
 #include "cli/cmd.h"
 
@@ -40,8 +40,8 @@ static struct volume *find_or_add_volume(struct sw_strmap *volumes, const char *
 }
 
 /*
- * Lists the volumes on all nodes. The nodes also delete those named in `to_remove`, which may be
- * NULL.
+ * Asks all nodes for their volumes. If `to_remove` is not NULL, the nodes also delete the volumes
+ * that it names.
  */
 static int query_volumes(struct cli *cli, char **to_remove, Pb__UsageReply **ret,
 			 struct sw_error *err)
@@ -152,8 +152,8 @@ static json_t *describe_on_node(const Pb__NodeUsage *n, const Pb__VolumeUsage *u
 }
 
 /*
- * Returns Docker's fields plus the nodes that have the volume, or NULL if there is no such volume.
- * "Mountpoint" is taken from the first node.
+ * Returns the fields of `docker volume inspect`, plus a list of the nodes that have the volume.
+ * Returns NULL if there is no such volume. "Mountpoint" is taken from the first node.
  */
 static json_t *describe_volume(const char *name, const struct objects *declared,
 			       const Pb__UsageReply *r, const struct objects *copies)
@@ -283,7 +283,7 @@ static int remove_volume(struct cli *cli, size_t i, void *usage, struct sw_error
 	if (rc == 0)
 		rc = client_call(c, METHOD_VolumeRemove, &request.base, &reply, err);
 	if (rc == SW_ENOTFOUND && found_on_node)
-		rc = 0; /* the volume exists only on nodes */
+		rc = 0; /* never declared, but a node has it on disk */
 	if (rc == SW_ENOTFOUND && cli_flag(cli, "force"))
 		return 0;
 	if (rc == 0)
@@ -295,7 +295,7 @@ static int remove_volume(struct cli *cli, size_t i, void *usage, struct sw_error
 	return rc;
 }
 
-/* Whether a volume named on the command line is in use only by tasks that are stopping. */
+/* Whether any volume named on the command line is used only by tasks that are stopping. */
 static bool is_any_being_released(const struct cli *cli, const Pb__UsageReply *r)
 {
 	for (size_t i = 0; i < r->n_nodes; i++)
@@ -310,8 +310,8 @@ static bool is_any_being_released(const struct cli *cli, const Pb__UsageReply *r
 }
 
 /*
- * Waits for the volumes to be released first: `stack rm` returns once the tasks have stopped, but
- * the nodes remove the containers a moment later.
+ * First waits for the volumes to be released. They may still be in use just after `stack rm`, which
+ * returns once the tasks have stopped, a moment before the nodes remove the containers.
  */
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 {

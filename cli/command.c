@@ -91,7 +91,7 @@ static void write_and_free(struct sw_buf *b, FILE *f)
 	sw_buf_fini(b);
 }
 
-/* A pipe whose reader has exited, as with `swarmctl node ls | head -1`, is not an error. */
+/* Fails if output was lost, unless the reader of a pipe exited early, as `head -1` does. */
 static int check_stdout(struct sw_error *err)
 {
 	struct stat st;
@@ -103,8 +103,9 @@ static int check_stdout(struct sw_error *err)
 }
 
 /*
- * Runs the command, and then restores the flags of standard input. A command that polls standard
- * input makes it non-blocking, which would affect the programs that read it next.
+ * Runs the command, and then restores the fcntl flags of standard input. Some commands make
+ * standard input non-blocking in order to poll it, which would affect the programs that read it
+ * next.
  */
 static int run_command(const struct command *c, struct cli *cli, struct sw_error *err)
 {
@@ -188,7 +189,7 @@ int cli_main(int argc, char **argv)
 		write_and_free(&out, stdout);
 		return 0;
 	}
-	/* A final --version stands for the `version` command, so it is not a leading option. */
+	/* A trailing --version means the `version` command, so don't parse it as an option. */
 	n_leading = argc > 0 && sw_streq(argv[argc - 1], "--version")
 			    ? cli_count_leading_options(argc - 1, argv)
 			    : cli_count_leading_options(argc, argv);

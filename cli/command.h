@@ -21,8 +21,8 @@ struct cli_option {
 	const char *name; /* long form, without the dashes */
 	char letter;      /* short form, or 0 */
 	/*
-	 * The name of the value in the help text. NULL for a flag, which also accepts =true and
-	 * =false.
+	 * The placeholder for the value in the help text, such as "FILE". NULL for a flag, which
+	 * needs no value but accepts =true or =false.
 	 */
 	const char *arg;
 	const char *help;
@@ -40,7 +40,7 @@ struct command {
 	bool stop_at_first_arg;    /* options end at the first positional argument */
 };
 
-/** An option as given on the command line, by its long name. A bare flag has the value "true". */
+/** An option from the command line. `name` is its long form; a bare flag has the value "true". */
 struct cli_value {
 	const char *name, *value;
 };
@@ -54,7 +54,7 @@ struct cli {
 	size_t n_args;
 	struct client_options client_options; /* how to reach the cluster; set by cli_client */
 	struct client *client;                /* created by cli_client */
-	char *default_context;                /* used if no context was named */
+	char *default_context;                /* the context set by `context use` */
 	int exit_status;                      /* if not 0, overrides the default exit status */
 };
 
@@ -85,17 +85,17 @@ const char *cli_context(struct cli *cli);
 /** Returns the client, which `cli` owns. The first call creates it, without connecting. */
 int cli_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MUST_CHECK;
 
-/** Whether calls go to the managers of a context, instead of to this host's daemons. */
+/** Whether a context is selected, so that calls go to its managers, not to this host's daemons. */
 bool cli_is_remote(struct cli *cli);
 
 /* ---- parse.c ---- */
-/** Returns the number of arguments that precede the command, i.e. the options and their values. */
+/** Counts the arguments before the command: the global options and their values. */
 int cli_count_leading_options(int argc, char **argv);
 /** If the arguments begin with `words`, returns the number of words; otherwise 0. */
 int cli_match_words(const char *words, int argc, char **argv);
 /**
- * Returns the command that matches the most leading arguments, or NULL. *ret_n_words is the number
- * of arguments that it matches.
+ * Returns the longest command that the arguments begin with, or NULL. *ret_n_words is set to the
+ * number of words in its name.
  */
 const struct command *cli_find_command(int argc, char **argv, int *ret_n_words);
 /** Adds the options and arguments to `cli`. `c` is NULL for the options before the command. */
@@ -106,10 +106,7 @@ void cli_fini(struct cli *cli);
 /* ---- help.c ---- */
 /** Appends the help for a command, or the general help if `c` is NULL. */
 void cli_help(const struct command *c, struct sw_buf *out);
-/**
- * Lists the commands that begin with this word, as for "swarmctl node". Returns false if there are
- * none.
- */
+/** Lists the commands that begin with `word`, such as "node". Returns false if there are none. */
 bool cli_help_group(const char *word, struct sw_buf *out);
 /** Appends the manual page in troff format. */
 void cli_manual(struct sw_buf *out);

@@ -64,7 +64,7 @@
 	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver: golang"})
 
 #define LS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC)
-/* For objects that have no ID to shorten. */
+/* For objects that have no ID, and so no use for --no-trunc. */
 #define LS_OPTIONS_NO_ID OPTIONS(FILTER, FORMAT, QUIET)
 #define PS_OPTIONS       OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC, NO_RESOLVE)
 
@@ -168,7 +168,7 @@ static const struct cli_option node_update_options[] = {
 	{0},
 };
 
-/* These turn the rows of the lists in cli/service_flags.h into options. */
+/* These macros turn each row of the lists in cli/service_flags.h into options. */
 #define VALUE_OPTION(name, arg, fn, help)          {name, 0, arg, help},
 #define LETTER_OPTION(name, letter, arg, fn, help) {name, letter, arg, help},
 #define SWITCH_OPTION(name, letter, fn, help)      {name, letter, NULL, help},
@@ -389,7 +389,7 @@ static const struct cli_option events_options[] = {
 	{0},
 };
 
-/* Columns: words, usage, summary, options, handler, min_args, max_args, stop_at_arg. */
+/* Columns: words, usage, summary, options, handler, min_args, max_args, stop_at_first_arg. */
 const struct command cli_commands[] = {
 	{"init", "[OPTIONS]", "Initialize a cluster with this host as its first manager",
 	 init_options, cmd_init, 0, 0, false},

@@ -131,8 +131,8 @@ static int check_name(const char *name, struct sw_error *err)
 	return context_name_is_valid(name)
 		       ? 0
 		       : sw_fail(err, SW_EINVAL,
-				 "context name \"%s\": expected 1 to %d letters, digits, "
-				 "-, _ and ., not beginning with a dot",
+				 "context name \"%s\": expected 1 to %d letters, digits, hyphens, "
+				 "underscores or dots, not beginning with a dot",
 				 name, MAX_NAME_LEN);
 }
 

@@ -1,7 +1,8 @@
 /**
- * Operator contexts: the managers of a remote cluster, and the operator's identity. A context is a
- * file of `address` lines and PEM blocks (the cluster's CA certificate, the operator's certificate
- * and key), with mode 0600, in the user's configuration folder.
+ * A context holds the addresses of a remote cluster's managers, and an operator's credentials. It
+ * is stored in the user's configuration folder, in a file with mode 0600. The file contains
+ * `address` lines and three PEM blocks: the cluster's CA certificate, the operator's certificate,
+ * and the operator's key.
  */
 #pragma once
 
@@ -20,8 +21,8 @@ int context_parse(const char *text, struct context *ret, struct sw_error *err) S
 /** Serializes a context. The caller frees the result. */
 char *context_serialize(const struct context *c);
 /**
- * Names are used as file names, so they may contain only letters, digits, '-', '_' and '.', and
- * must not begin with a dot.
+ * A context's name becomes a file name, so it may contain only letters, digits, hyphens,
+ * underscores and dots, and must not begin with a dot.
  */
 bool context_name_is_valid(const char *name);
 /** Returns $XDG_CONFIG_HOME/swarm or ~/.config/swarm; the caller frees. */

@@ -1,5 +1,6 @@
 /*
- * Runs `docker-credential-NAME get`, which reads a server name and prints its credentials as JSON.
+ * Runs `docker-credential-NAME get`, which reads a server name and prints the credentials for that
+ * server as JSON.
  */
 #include "cli/credential_helper.h"
 
@@ -19,7 +20,7 @@
 
 enum { MAX_OUTPUT_BYTES = 64 * 1024 };
 
-/* On success, fds[0] reads the helper's output, and fds[1] writes to its input. */
+/* On success, fds[0] is a pipe from the helper's stdout, and fds[1] is a pipe to its stdin. */
 static int spawn_helper(const char *program, int fds[2], pid_t *ret_pid, struct sw_error *err)
 {
 	char *argv[] = {(char *)program, (char *)"get", NULL};

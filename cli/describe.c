@@ -135,7 +135,7 @@ static json_t *describe_value(const ProtobufCFieldDescriptor *f, const void *p, 
 	}
 }
 
-/* The default of a field that is not set. */
+/* The value to show for an unset field. */
 static json_t *zero_value(const ProtobufCFieldDescriptor *f)
 {
 	switch (f->type) {

@@ -6,11 +6,11 @@
 #include <stdbool.h>
 
 /**
- * Names are in Docker's style ("CreatedAt", "Spec"). Fields that are not set are omitted or, with
- * `all_fields`, given their default value, so that a template can distinguish them from fields that
- * don't exist.
+ * Field names are in Docker's style ("CreatedAt", "Spec"). Unset fields are normally omitted. With
+ * `all_fields`, they get their default value instead, so that a template can distinguish them from
+ * fields that don't exist.
  */
 json_t *describe_object(const ProtobufCMessage *m, bool all_fields);
-/** Converts one field in the same way, and adds it to `object` unless that key already exists. */
+/** Converts one field as describe_object would, and adds it to `object` unless already present. */
 void describe_field(json_t *object, const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f,
 		    bool all_fields);

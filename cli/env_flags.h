@@ -4,16 +4,16 @@
 #include "base/error.h"
 
 /**
- * Converts an --env argument to a spec's NAME=VALUE form. A name without a value takes its value
- * from our environment; if it is unset there, the bare name is kept. The caller frees *ret.
+ * Converts an --env argument to the NAME=VALUE form used in specs. A bare NAME takes its value from
+ * our environment, or stays bare if the variable is unset. The caller frees *ret.
  */
 int env_flag_parse(const char *text, char **ret, struct sw_error *err) SW_MUST_CHECK;
 
 typedef int (*env_flag_fn)(void *arg, const char *line, struct sw_error *err);
 /**
  * Calls `on_variable` for each NAME=VALUE line in a file. Lines are taken literally, as with
- * Docker's --env-file. For env_file in stack files, which has quotes and placeholders, see
- * cli/compose/env_file.c.
+ * Docker's --env-file. A stack file's env_file supports quotes and placeholders, and is parsed by
+ * cli/compose/env_file.c instead.
  */
 int env_flag_read_file(const char *path, env_flag_fn on_variable, void *arg,
 		       struct sw_error *err) SW_MUST_CHECK;

@@ -1,7 +1,8 @@
 /*
  * Filters are matched against the rows that are about to be printed. A row's FilterOnly member
- * holds extra values that can be matched but are not printed. A row's string matches if it starts
- * with the filter's value. If the row wraps the string in a list, it only has to contain the value.
+ * holds extra values that can be matched but are not printed. A string field matches if it starts
+ * with the filter's value. A string wrapped in a one-element array matches if it contains the value
+ * anywhere.
  */
 #include "cli/filter.h"
 
@@ -14,7 +15,7 @@
 
 enum { KEY_LIST_BYTES_MAX = 4096 };
 
-/* Compares a field's name with a key, ignoring case and the key's dashes and dots. */
+/* Compares a field's name with a filter key, ignoring case and any dashes or dots in the key. */
 static bool key_equals(const char *field, const char *key, size_t key_len)
 {
 	size_t k = 0;
@@ -104,7 +105,7 @@ bool filter_key_is_known(const json_t *row, const char *filter)
 	return false;
 }
 
-/* Appends "DesiredState" as "desired-state", "ID" as "id". */
+/* Appends a field's name as a filter key: "DesiredState" becomes "desired-state". */
 static void add_key(struct sw_buf *b, const char *field)
 {
 	for (const char *c = field; *c != 0; c++) {

@@ -9,15 +9,16 @@
 #include <stdbool.h>
 
 /**
- * Whether a row matches the filters. A key is a field of the row, compared without regard to case
- * or dashes ("desired-state"); "label" and "node.label" search the row's LabelMap member for KEY or
- * KEY=VALUE. Text matches by prefix.
+ * Whether a row matches the filters. A filter's key names a field of the row; case and dashes are
+ * ignored, so "desired-state" names DesiredState. A string field matches if it starts with the
+ * filter's value. The keys "label" and "node.label" search the row's LabelMap for a label, given as
+ * NAME or NAME=VALUE.
  */
 bool filter_match(const json_t *row, const char *const *filters, size_t n);
-/** Whether rows like this one have the filter's key. */
+/** Whether the filter's key names a field of `row`. */
 bool filter_key_is_known(const json_t *row, const char *filter);
 /**
- * The keys of rows like this one, as the user types them: "id, name, desired-state". The caller
- * frees.
+ * Returns the filter keys that are valid for `row`, such as "id, name, desired-state". The caller
+ * frees the result.
  */
 char *filter_keys(const json_t *row);

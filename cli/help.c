@@ -46,7 +46,7 @@ static size_t max_option_width(const struct cli_option *o, size_t min_width)
 	return min_width;
 }
 
-/* The option that follows `name` in alphabetical order, or NULL. */
+/* Returns the next option after `name` in alphabetical order, or NULL. */
 static const struct cli_option *option_after(const struct cli_option *o, const char *name)
 {
 	const struct cli_option *next = NULL;
@@ -157,7 +157,8 @@ static void complete_options(const struct cli_option *o, const char *prefix, str
 }
 
 /*
- * Finds the word of `c` that completes the last argument. The earlier arguments must match exactly.
+ * Finds the word in the command's name that completes the last argument. The earlier arguments must
+ * match exactly.
  */
 static bool complete_word(const struct command *c, int argc, char **argv, char word[64])
 {

@@ -14,7 +14,7 @@
 char *human_duration(int64_t seconds, char out[32])
 {
 	enum { MINUTE = 60, HOUR = 3600, DAY = 24 * HOUR, WEEK = 7 * DAY, MONTH = 30 * DAY };
-	/* The first row whose limit exceeds the value gives the unit. */
+	/* The unit comes from the first row whose limit is greater than `seconds`. */
 	static const struct {
 		int64_t limit, unit; /* in seconds */
 		const char *name;

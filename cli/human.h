@@ -23,8 +23,8 @@ char *human_memory(uint64_t bytes, char out[32]);
 /** Compares in natural order, so that service-2 comes before service-10. */
 int human_compare(const char *a, const char *b);
 /**
- * Parses "now", a duration before now (10m), seconds since 1970, or a date with an optional time
- * and zone. Without a zone, local time is assumed.
+ * Parses a point in time: "now", a duration ("10m" means ten minutes ago), seconds since 1970, or a
+ * date with an optional time and zone. Without a zone, local time is assumed.
  */
 int human_parse_time(const char *text, int64_t now_ms, int64_t *ret_ms,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -4,8 +4,8 @@
 #include "base/str.h"
 
 /*
- * Escapes what troff would interpret: backslashes, hyphens, and a dot or quote at the beginning of
- * a line.
+ * Escapes what troff would interpret: backslashes, hyphens, and a dot or apostrophe at the
+ * beginning of a line.
  */
 static void add_escaped(struct sw_buf *out, const char *s)
 {

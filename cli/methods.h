@@ -6,7 +6,7 @@
 
 #include "proto/methods.h"
 
-/* All methods of Control. */
+/* All methods of the Control service. */
 #define CONTROL_METHODS(X) CONTROL_WRITES(X) CONTROL_READS(X) CONTROL_NODE_CALLS(X)
 
 /* Columns: name, request type, reply type, kind of call. */
@@ -41,11 +41,11 @@
 	X(ImageHistory, image_ref, image_inspect_reply, RPC_UNARY)                     \
 	X(ImagePrune, image_prune_request, image_prune_reply, RPC_UNARY)
 
-/** Methods below METHOD_CONTROL_NR go to a manager; the others go to this host's agent. */
+/** Methods listed before METHOD_CONTROL_NR go to a manager; the others go to this host's agent. */
 enum cli_method {
 #define X(name, ...) METHOD_##name,
 	CONTROL_METHODS(X) METHOD_CONTROL_NR,
-	METHOD_CONTROL_LAST = METHOD_CONTROL_NR - 1, /* leaves no gap in the numbers */
+	METHOD_CONTROL_LAST = METHOD_CONTROL_NR - 1, /* avoids a gap in the numbering */
 	LOCAL_METHODS(X) METHOD_NR
 #undef X
 };

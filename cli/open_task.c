@@ -54,8 +54,8 @@ static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const st
 }
 
 /*
- * Prefers a task whose actual and desired states are both running, then the lowest slot, then the
- * newest task.
+ * Whether `a` is a better choice than `b`. A task that is running as desired wins. Ties go to the
+ * lower slot, and then to the newer task.
  */
 static bool is_preferred(const Pb__Task *a, const Pb__Task *b)
 {

@@ -71,10 +71,10 @@ struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s
 	int64_t monitor_ms;
 
 	/*
-	 * Once an update has finished, tasks of an earlier revision also count, because that
-	 * revision can differ only in placement.
+	 * During an update, only tasks of the current revision count. Afterward, older tasks count
+	 * too: any that remain differ from the current revision only in placement.
 	 */
-	bool rolling = service_is_updating(s);
+	bool is_updating = service_is_updating(s);
 
 	if (service_is_job(s))
 		return count_job_tasks(o, s);
@@ -89,7 +89,7 @@ struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s
 		    (tally.failing_task == NULL || t->state_ms > tally.failing_task->state_ms))
 			tally.failing_task = t;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING ||
-		    (rolling && t->revision_id != s->revision_id))
+		    (is_updating && t->revision_id != s->revision_id))
 			continue;
 		tally.desired += service_is_global(s);
 		tally.running += is_up(t);
@@ -120,8 +120,8 @@ bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s)
 }
 
 /*
- * Whether some tasks have failed, the restart policy will not replace them, and no other tasks are
- * starting.
+ * Whether the service is stuck: it has failed tasks that its restart policy will not replace, and
+ * no other tasks are starting.
  */
 static bool has_given_up(const struct outcome *o, const Pb__Service *s)
 {

@@ -1,6 +1,6 @@
 /**
- * Decides whether services that were created or changed have converged, have failed, or are still
- * in progress. A new task counts once it has stayed up for the monitor time of its service
+ * Decides whether a new or changed service has converged, has failed, or is still in progress. A
+ * new task counts as ready once it has stayed up for its service's monitor period
  * (--update-monitor). This module does no I/O; wait.c supplies the data.
  */
 #pragma once
@@ -14,8 +14,8 @@ struct outcome {
 	struct omap services, tasks; /* (id, 0) -> message */
 	/* The current time and the time when the watch began, both on the managers' clock. */
 	int64_t now_ms, began_ms;
-	int64_t monitor_ms; /* overrides the services' monitor time; ignored if negative */
-	/* The user requested a rollback, so a completed one counts as success. */
+	int64_t monitor_ms; /* overrides the services' monitor period; ignored if negative */
+	/* The user requested a rollback, so completing it counts as success. */
 	bool rollback_requested;
 };
 
@@ -23,15 +23,14 @@ struct outcome {
 struct outcome_tally {
 	uint64_t running; /* for a job, the number of completed tasks */
 	uint64_t desired;
-	uint64_t ready; /* reachable, and either healthy or up for the monitor time */
-	const Pb__Task
-		*failing_task; /* the newest task that failed, or is waiting for a known reason */
+	uint64_t ready; /* reachable, and either healthy or up for the monitor period */
+	const Pb__Task *failing_task; /* the latest task to report a failure or a reason to wait */
 };
 
 struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s);
 bool outcome_converged(const struct outcome *o, const Pb__Service *s);
 bool outcome_failed(const struct outcome *o, const Pb__Service *s);
-/** Whether the update was rolled back, although the user did not request that. */
+/** Whether the update was rolled back automatically, rather than at the user's request. */
 bool outcome_rolled_back(const struct outcome *o, const Pb__Service *s);
 /** Returns a task that is in a crash loop, or NULL. */
 const Pb__Task *outcome_crashing_task(const struct outcome *o, const Pb__Service *s);

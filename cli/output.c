@@ -158,7 +158,7 @@ int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret, struct sw_erro
 	return cmd_list_filtered(cli, kind, 0, 0, 0, ret, err);
 }
 
-/* Every kind of object begins with its ID (proto/types.proto), so one cast serves for all. */
+/* Every kind of object begins with its ID (proto/types.proto), so one cast fits all. */
 static uint64_t id_of(const ProtobufCMessage *m)
 {
 	return ((const Pb__Node *)m)->id;

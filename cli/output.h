@@ -8,17 +8,17 @@
 
 #include <jansson.h>
 
-/** Handles the command's argument number `i`. */
+/** Handles the command's i-th positional argument. */
 typedef int cmd_arg_fn(struct cli *cli, size_t i, void *ctx, struct sw_error *err);
 /**
- * Calls `step` for each argument. A failure is reported and does not stop the remaining arguments.
- * Returns the last error.
+ * Calls `step` for each argument. Continues after a failure. Returns the last error, and prints any
+ * earlier ones.
  */
 int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *step, void *ctx,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Like cmd_for_each_arg, but in two rounds: `begin` for all arguments, then `await`, so that the
- * changes proceed in parallel.
+ * Like cmd_for_each_arg, but in two rounds: it calls `begin` for every argument, and only then
+ * `await`, so that the changes proceed in parallel.
  */
 int cmd_begin_and_await_each(struct cli *cli, cmd_arg_fn *begin, cmd_arg_fn *await, void *ctx,
 			     struct sw_error *err) SW_MUST_CHECK;
@@ -45,16 +45,16 @@ int cmd_print_inspected(struct cli *cli, const json_t *objects, struct sw_error 
 /** Fetches all objects of a kind. */
 int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret,
 	     struct sw_error *err) SW_MUST_CHECK;
-/** Like cmd_list, but limited to a stack, service or node (0 = any). */
+/** Like cmd_list, but limited to a stack, service or node. An ID of 0 matches any. */
 int cmd_list_filtered(struct cli *cli, Pb__Kind kind, uint64_t stack_id, uint64_t service_id,
 		      uint64_t node_id, struct objects *ret, struct sw_error *err) SW_MUST_CHECK;
-/** The object with this ID in a list sorted by ID, or NULL. */
+/** Returns the object with this ID, or NULL. The list must be sorted by ID. */
 void *cmd_find_by_id(const struct objects *list, uint64_t id);
 /** Converts labels to a JSON object. */
 json_t *cmd_labels_to_json(Pb__KeyValue *const *kv, size_t n);
 /**
- * Formats the ports that are published on every node, as in "*:80->8080/tcp, …". Given a task,
- * formats its host-mode ports instead.
+ * Formats the ports that are published on every node, as in "*:80->8080/tcp, …". If `t` is not
+ * NULL, formats that task's host-mode ports instead.
  */
 char *cmd_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t);
 /** Counts a service's running and desired tasks. */
@@ -69,8 +69,8 @@ bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint
 /**
  * Finds the task that `ref` refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global
  * service, or just SERVICE (its first running task). If a slot has several tasks, the one that
- * should be running is preferred. Also returns a channel for calls to the task, and the channel's
- * loop (see client_connect_manager).
+ * should be running is preferred. Also returns an RPC channel for calls about the task, and the
+ * channel's event loop (see client_connect_manager).
  */
 int cmd_open_task(struct cli *cli, const char *ref, struct Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop,

@@ -86,7 +86,7 @@ static int fail_unknown_option(const struct command *c, char *takes_option, stru
 			      : sw_fail(err, SW_EINVAL, "unknown option: %s", option);
 }
 
-/* Parses argv[*i] as --name, --name=value or --name value. In the last form, advances *i. */
+/* Parses argv[*i] as --name, --name=value or --name value. The last form advances *i. */
 static int parse_long_option(struct cli *cli, const struct command *c, int argc, char **argv,
 			     int *i, struct sw_error *err)
 {

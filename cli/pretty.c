@@ -18,13 +18,13 @@ enum format {
 	DURATION,
 	BYTES,
 	CPUS,
-	CHOICE, /* the name of an object's only member */
+	CHOICE, /* an object with a single member, whose name is printed */
 	BASE64,
 };
 
 /*
- * A line of output: its label, which matches Docker's, and the path of its value in the object. A
- * line without a value is omitted.
+ * A line of output: its label, which matches Docker's, and the JSON path of its value. A line
+ * without a value is omitted.
  */
 struct line {
 	const char *label, *path;

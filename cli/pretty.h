@@ -1,5 +1,5 @@
 /**
- * `inspect --pretty`: formats an object, given as Docker's JSON, as human-readable, indented lines.
+ * `inspect --pretty`: turns an object in Docker's JSON format into indented, human-readable text.
  */
 #pragma once
 

@@ -1,7 +1,7 @@
 /**
- * Reads and writes registry credentials where `docker login` stores them: in config.json in
- * $DOCKER_CONFIG or ~/.docker, and in the helpers that it names (credsStore, credHelpers). Source:
- * https://docs.docker.com/reference/cli/docker/login/
+ * Reads and writes registry credentials where `docker login` stores them: in config.json (under
+ * $DOCKER_CONFIG or ~/.docker), or in a credential helper that the file names (credsStore,
+ * credHelpers). Source: https://docs.docker.com/reference/cli/docker/login/
  */
 #pragma once
 
@@ -13,8 +13,8 @@
  */
 char *registry_auth(const char *image);
 /**
- * Like registry_auth, given the registry's host name. If a helper fails, its message is shown as a
- * warning.
+ * Like registry_auth, but takes the registry's host name. If a credential helper fails, its message
+ * is shown as a warning.
  */
 char *registry_auth_for_host(const char *host);
 

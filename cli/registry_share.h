@@ -3,8 +3,8 @@
 
 #include "cli/command.h"
 
-/** Sends the user's credentials for one registry, if there are any. */
+/** Sends the user's credentials for the registry at `host`. Does nothing if there are none. */
 int registry_share_host(struct cli *cli, const char *host, struct sw_error *err) SW_MUST_CHECK;
-/** Like registry_share_host, for the registry of each image. */
+/** Calls registry_share_host for each registry that the images come from. */
 int registry_share(struct cli *cli, char *const *images, size_t n,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -26,8 +26,8 @@ int resolve_parse_policy(const char *word, enum resolve_policy *ret, struct sw_e
 }
 
 /*
- * Returns the image reference of the existing service with the spec's name, if it has the same tag
- * and is pinned to a digest. Otherwise returns NULL.
+ * Finds the existing service with the same name as `spec`. Returns its image reference if that is
+ * pinned to a digest and has the same tag as the image in `spec`. Otherwise returns NULL.
  */
 static const char *deployed_image(const struct objects *existing, const Pb__ServiceSpec *spec)
 {
@@ -63,7 +63,7 @@ static void warn_unresolved(const char *image, const char *deployed,
 			 image, resolved->error);
 }
 
-/* Each name is looked up once, no matter how many services use it. */
+/* Each image name is looked up once, no matter how many services use it. */
 static int request_digests(struct cli *cli, const struct sw_strmap *names,
 			   Pb__ImageResolveReply **ret, struct sw_error *err)
 {
@@ -100,7 +100,7 @@ static bool has_digest(const Pb__ResolvedImage *resolved, const char *image)
 
 /*
  * Replaces *image with the resolved reference. `deployed` is the service's current reference, or
- * NULL; that is kept if the content is the same, or if the lookup failed.
+ * NULL. If the lookup failed or found the same content, *image is set to `deployed` instead.
  */
 static void pin_image(char **image, const Pb__ResolvedImage *resolved, const char *deployed)
 {
@@ -135,7 +135,7 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 		const char *deployed = deployed_image(existing, specs[i]);
 
 		if (needs_lookup(*image, deployed, policy))
-			sw_strmap_set(&names, *image, cli); /* a set: the value is unused */
+			sw_strmap_set(&names, *image, cli); /* only the key matters */
 		else if (deployed != NULL)
 			msg_set_str(image, deployed);
 	}

@@ -29,8 +29,8 @@ int resolve_images(struct cli *cli, Pb__ServiceSpec *const *specs, size_t n,
 /** Like resolve_images, for a new service or a changed image; respects `--no-resolve-image`. */
 int resolve_image(struct cli *cli, Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Resolves the images that have no digest in the stack file, taking into account the digests that
- * the stack's services already use.
+ * Calls resolve_images for the services in a stack file, with the stack's deployed services as
+ * `existing`.
  */
 int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum resolve_policy policy,
 		  struct sw_error *err) SW_MUST_CHECK;

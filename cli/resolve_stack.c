@@ -10,8 +10,8 @@
 #include "proto/msg.h"
 
 /*
- * With Compose, a bind mount refers to a folder on the local host. In a cluster, the task may run
- * on any node.
+ * With Compose, a bind mount refers to a folder on the local host. In a cluster, it refers to a
+ * folder on whichever node runs the task.
  */
 static int warn_about_local_folders(struct cli *cli, const struct compose_result *loaded,
 				    struct sw_error *err)

@@ -17,7 +17,7 @@
 
 enum { MANAGERS_MAX = 16, CONNECT_TIMEOUT_MS = 2000 };
 
-/* Starts a non-blocking connect, whose result poll will report. Returns the socket, or -1. */
+/* Starts a non-blocking connect. Returns the socket, to be polled for the result, or -1. */
 static int start_connect(const char *address)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};

@@ -9,15 +9,15 @@
 #include <protobuf-c/protobuf-c.h>
 
 /**
- * Decrypts the backup, writes its state to a file for the agent, and returns its header for
- * InitRequest.restore. The caller frees the header. Fails if a manager of that cluster is still
- * reachable, unless --force is given.
+ * Decrypts the backup, writes the cluster state to a file for the agent, and returns the backup's
+ * header for InitRequest.restore. The caller frees the header. Fails if a manager of the original
+ * cluster is still reachable, unless --force is given.
  */
 int restore_prepare(struct cli *cli, const char *backup_path, ProtobufCBinaryData *ret_head,
 		    struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Removes the file that restore_prepare wrote. It is left behind if the agent refused the restore
- * or never answered.
+ * Removes the file that restore_prepare wrote. The file would otherwise be left behind if the agent
+ * refused the restore or never answered.
  */
 void restore_remove_state(const struct cli *cli);

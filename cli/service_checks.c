@@ -39,8 +39,8 @@ static char *target_path(const char *option, const char *value)
 }
 
 /*
- * An option may replace one of the service's existing mounts or files, but giving the same target
- * twice on one command line is a mistake.
+ * An option may replace one of the service's existing mounts, secrets or configs, but giving the
+ * same target path twice on one command line is a mistake.
  */
 static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 {
@@ -57,7 +57,7 @@ static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
 			if (other != NULL && sw_streq(other, target))
 				return sw_fail(
 					err, SW_EINVAL,
-					"--%s: \"%s\" has the same target as another one: %s",
+					"--%s: \"%s\" has the same target as an earlier option: %s",
 					option->name, option->value, target);
 		}
 	}
@@ -70,7 +70,7 @@ static int check_duplicate_targets(const struct cli *cli, struct sw_error *err)
  * Options that have no effect in some service modes.
  */
 static const struct {
-	const char *prefix; /* of the option's name */
+	const char *prefix; /* matched against the start of the option's name */
 	unsigned modes;     /* a bit set of MODE() values */
 	const char *reason;
 } mode_conflicts[] = {
