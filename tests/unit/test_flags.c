@@ -176,11 +176,11 @@ static const struct {
 
 	/* two mounts with one target */
 	{"--secret source=a,target=x --secret source=b,target=x", NULL,
-	 "--secret: \"source=b,target=x\" has the same target as another one: x", NULL},
+	 "--secret: \"source=b,target=x\" has the same target as an earlier option: x", NULL},
 	{"--mount type=volume,target=/a --mount type=tmpfs,target=/a", NULL,
-	 "has the same target as another one: /a", NULL},
+	 "has the same target as an earlier option: /a", NULL},
 	{"", "--secret-add source=a,target=x --secret-add source=b,target=x",
-	 "has the same target as another one: x", NULL},
+	 "has the same target as an earlier option: x", NULL},
 	{"--secret source=a,target=/x --config source=b,target=/x", NULL, "\"Name\":\"b\"", NULL},
 	{"--label target=/a --label target=/a", NULL, "\"Labels\":{\"target\":\"/a\"}", NULL},
 	{"--config source=a,target=/x", "--config-add source=b,target=/y",
