@@ -128,7 +128,10 @@ static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool addi
 	return rc;
 }
 
-/* Log options belong to a driver, so --log-driver clears them, even if it names the same driver. */
+/*
+ * Log options belong to a driver, so --log-driver clears them, even if it repeats the current
+ * driver.
+ */
 static void reset_log_options(const struct cli *cli, Pb__ServiceSpec *spec)
 {
 	Pb__LogDriver *log = spec->task->log;

@@ -86,12 +86,12 @@
 
 #define SERVICE_VALUES(X) SERVICE_TASK_VALUES(X) SERVICE_ONLY_VALUES(X)
 
-/* Options with a short form, whose letter is the second column. */
+/* Options that also have a one-letter form, which is given in the second column. */
 #define SERVICE_SHORT_OPTIONS(X)                                                         \
 	X("user", 'u', "USER[:GROUP]", user, "Username or UID, optionally with a group") \
 	X("workdir", 'w', "PATH", workdir, "Working directory inside the container")
 
-/* Options without a value. Columns: name, letter (or 0), function, help. */
+/* Switches: options that take no value. Columns: name, letter (or 0), function, help. */
 #define SERVICE_SWITCHES(X)                                                                   \
 	X("init", 0, init,                                                                    \
 	  "Use an init inside each container to forward signals and reap processes")          \
@@ -99,7 +99,7 @@
 	X("read-only", 0, read_only, "Mount the container's root filesystem as read only")    \
 	X("tty", 't', tty, "Allocate a pseudo-TTY")
 
-/* Options that accumulate when repeated, and have the same name in both commands. */
+/* Options that accumulate when repeated, and have the same name in `create` and `update`. */
 #define SERVICE_REPEATABLE(X)                                                              \
 	X("cap-add", "CAPABILITY", cap_add, "Add a Linux capability (can be repeated)")    \
 	X("cap-drop", "CAPABILITY", cap_drop, "Drop a Linux capability (can be repeated)") \
@@ -140,9 +140,6 @@ int service_flags_set_image(Pb__ServiceSpec *spec, const char *image,
 			    struct sw_error *err) SW_MUST_CHECK;
 /** Sets the container's command. If `n_words` is 0, the image's command is used. */
 void service_flags_set_command(Pb__ServiceSpec *spec, char *const *words, size_t n_words);
-/**
- * Applies the options to the spec: removals first, then the others in the order of the command
- * line.
- */
+/** Applies the -rm options to the spec first, and then the others, in command-line order. */
 int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec,
 			struct sw_error *err) SW_MUST_CHECK;

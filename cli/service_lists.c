@@ -28,7 +28,7 @@ static bool same_env_name(const char *existing, const char *value)
 	return strncmp(existing, value, n) == 0 && (existing[n] == '=' || existing[n] == 0);
 }
 
-/* A host name may have several addresses. The name alone matches all of them. */
+/* A host may have several NAME:ADDRESS entries. A bare NAME matches all of them. */
 static bool same_host(const char *existing, const char *value)
 {
 	size_t n = strlen(value);
@@ -74,7 +74,10 @@ static void upsert_string(char ***list, size_t *n, const char *value, same_fn sa
 #define ADD(name) int flag_add_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 #define RM(name)  int flag_rm_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
-/* RM_STRING defines the removal function for a list of strings; STRING_LIST defines both. */
+/*
+ * RM_STRING defines the removal function for a list of strings; STRING_LIST defines the add
+ * function as well.
+ */
 #define RM_STRING(name, parent, field, same)                                                     \
 	RM(name)                                                                                 \
 	{                                                                                        \
@@ -143,9 +146,9 @@ ADD(host)
 }
 
 /*
- * Adds a capability to `list`, which is cap_add or cap_drop. If it is in the `opposite` list, it is
- * only removed from there, which restores the node's default. The special name RESET is the only
- * way to clear a list.
+ * Adds a capability to `list`, which is cap_add or cap_drop. If the capability is in the `opposite`
+ * list, it is removed from there instead, which restores the node's default. The special name RESET
+ * clears `list`; nothing else does.
  */
 static int add_cap(char ***list, size_t *n, char **opposite, size_t *n_opposite, const char *value)
 {
@@ -250,7 +253,7 @@ static int add_pair(Pb__KeyValue ***pairs, size_t *n, const char *value, struct 
 	return 0;
 }
 
-/* Removes the elements that `matches` selects from a repeated field. */
+/* Removes all matching elements from a repeated field. */
 static int remove_if(void *array, size_t *n,
 		     bool (*matches)(const ProtobufCMessage *m, const char *value),
 		     const char *value, struct sw_error *err)
@@ -269,8 +272,8 @@ static int remove_if(void *array, size_t *n,
 }
 
 /*
- * Replaces the element that `matches` selects with `item`, or else appends `item`. Takes ownership
- * of `item`. `array_ptr` is the address of the repeated field.
+ * Stores `item` in place of the first matching element, or appends it if none matches. Takes
+ * ownership of `item`. `array_ptr` is the address of the repeated field.
  */
 static void upsert_item(void *array_ptr, size_t *n,
 			bool (*matches)(const ProtobufCMessage *m, const char *value),
@@ -439,7 +442,7 @@ ADD(network)
 		cli_warn("--network: ip6 has no effect: networks have IPv4 addresses only");
 	if (rc != 0)
 		return rc;
-	/* A bare name keeps the aliases and the address that the service has on that network. */
+	/* Adding a network again by name alone preserves the service's aliases and address. */
 	if (strchr(value, '=') == NULL && find_network(s->task, value) != NULL)
 		msg_free(&network->base);
 	else
@@ -457,7 +460,7 @@ RM(network)
 	return remove_if(s->task->networks, &s->task->n_networks, network_matches, value, err);
 }
 
-/* A port that is already published is not added again. */
+/* Skips a port if the service already has an identical one. */
 ADD(port)
 {
 	Pb__PortConfig **ports = NULL;
@@ -479,8 +482,8 @@ ADD(port)
 }
 
 /*
- * Accepts TARGET[/PROTOCOL] or the long form of --publish-add. As in Docker, the published port is
- * not compared: 8080:80 matches every port whose target is 80.
+ * `value` is TARGET[/PROTOCOL], or uses the long syntax of --publish-add. As in Docker, the
+ * published port is not compared: 8080:80 matches every port whose target is 80.
  */
 static bool port_matches(const ProtobufCMessage *m, const char *value)
 {

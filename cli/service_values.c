@@ -74,7 +74,7 @@ static int parse_enum(const char *const *words, const char *value, int *ret, str
 	return rc;
 }
 
-/* The signature of an option's setter. The SET_ macros below define whole setters. */
+/* The signature of an option's setter. The SET_ macros below also supply the body. */
 #define SET(name) int flag_set_##name(Pb__ServiceSpec *s, const char *value, struct sw_error *err)
 
 #define SET_ENUM(name, field, Enum, ...)                                \
@@ -207,7 +207,8 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 
 /*
  * Defines the setters of the --update-X or --rollback-X options. `config` is the spec's field,
- * `update` or `rollback`. `extra_action` is a failure action besides pause and continue, or NULL.
+ * `update` or `rollback`. `extra_action` is a third failure action, in addition to "pause" and
+ * "continue"; it may be NULL.
  */
 #define UPDATE_SETTERS(config, extra_action)                                                       \
 	SET(config##_parallelism)                                                                  \

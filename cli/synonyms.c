@@ -8,8 +8,8 @@
 #define DOCKER_CLI "docker -H unix:///run/swarm/docker.sock"
 
 /*
- * The first matching row applies. An empty `our_name` drops the matched words. A row that maps a
- * name to itself keeps a later row from matching.
+ * The first matching row applies. If its `our_name` is empty, the matched words are dropped. A row
+ * that maps a name to itself prevents later rows from matching.
  */
 static const struct {
 	const char *docker_name, *our_name;

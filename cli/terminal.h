@@ -10,21 +10,21 @@
 int terminal_set_raw(int fd, struct sw_error *err) SW_MUST_CHECK;
 void terminal_restore(void);
 /**
- * Writes to standard output or error without buffering. Blocks even if `fd` is non-blocking, as it
- * may be on a terminal: the standard streams share their flags there, and the event loop makes
- * standard input non-blocking. A broken pipe is not an error.
+ * Writes to standard output or error without buffering. Blocks even if `fd` is non-blocking. (The
+ * event loop makes standard input non-blocking, and on a terminal all three streams share that
+ * flag.) A broken pipe is not an error.
  */
 int terminal_write(int fd, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 /** Returns false if `fd` is not a terminal. */
 bool terminal_size(int fd, unsigned *ret_rows, unsigned *ret_columns);
 /**
- * Reads a line from standard input, and prompts first if the input is a terminal. With `secret`,
- * the input is not echoed.
+ * Reads a line from standard input. On a terminal, it first prints the prompt and, if `secret` is
+ * set, turns off echo.
  */
 int terminal_prompt(const char *prompt, bool secret, char **ret,
 		    struct sw_error *err) SW_MUST_CHECK;
 /**
- * Opens a pollable descriptor that delivers the input of `fd`. This is a duplicate of `fd` or, if
- * `fd` can't be polled (a regular file), a pipe that a thread fills.
+ * Opens a pollable descriptor that delivers the input of `fd`. Normally this is a duplicate of
+ * `fd`. If `fd` can't be polled (a regular file, for example), it is a pipe fed by a thread.
  */
 int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;

@@ -27,14 +27,14 @@ enum {
 struct wait {
 	struct cli *cli;
 	struct client *client;
-	/* The object that wait_removed waits for. The ID is 0 in wait_converged. */
+	/* The object whose removal we are waiting for. The ID is 0 in wait_converged. */
 	Pb__Kind removed_kind;
 	uint64_t removed_id;
 	uint64_t deadline_ms; /* on the monotonic clock */
 	struct outcome outcome;
 	int64_t clock_offset_ms;          /* the managers' clock minus ours */
-	bool still_exists;                /* the watch shows that removed_id still exists */
-	bool paused, rolled_back, failed; /* each is set if it holds for any service */
+	bool still_exists;                /* the object has not been removed yet */
+	bool paused, rolled_back, failed; /* each is set if at least one service is in that state */
 	bool synced;                      /* the watch's snapshot is complete */
 	bool needs_redraw;
 	bool done, timed_out, interrupted;
@@ -44,7 +44,7 @@ struct wait {
 
 /*
  * SWARM_MONITOR overrides the services' --update-monitor time, for scripts and tests that deploy
- * often. Sets *ret_ms to -1 if it is unset.
+ * often. If the variable is unset, *ret_ms is -1.
  */
 static int read_monitor_override(int64_t *ret_ms, struct sw_error *err)
 {
@@ -118,7 +118,7 @@ static int compare_by_name(const void *pa, const void *pb)
 
 /*
  * Replaces the previous table, which is just above the cursor. The terminal may have been resized
- * since.
+ * in the meantime.
  */
 static void redraw(struct wait *w, const struct board_row *rows, size_t n)
 {
@@ -170,7 +170,7 @@ static void draw_board(struct wait *w)
 	fflush(stdout);
 }
 
-/* Lists each task that should be running but is not, with the reason. */
+/* Lists each task that should be running but is not, and says why. */
 static void print_reasons(const struct wait *w)
 {
 	struct omap_iter it = omap_begin(&w->outcome.services);
@@ -197,7 +197,7 @@ static void print_reasons(const struct wait *w)
 	}
 }
 
-static void wait_on_log_line(const ProtobufCMessage *m, void *arg)
+static void print_log_line(const ProtobufCMessage *m, void *arg)
 {
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
 
@@ -211,7 +211,7 @@ static void wait_on_log_line(const ProtobufCMessage *m, void *arg)
 /* A program's last output usually explains why it exited. */
 static void print_log_tails(struct wait *w)
 {
-	const struct client_stream_ops ops = {.on_message = wait_on_log_line,
+	const struct client_stream_ops ops = {.on_message = print_log_line,
 					      .timeout_ms = LOG_TIMEOUT_MS};
 	struct omap_iter it = omap_begin(&w->outcome.services);
 
@@ -222,7 +222,7 @@ static void print_log_tails(struct wait *w)
 		struct sw_id_text id;
 		struct sw_error ignored;
 
-		/* Prefer the newest failing task, if it ever ran and has no health check. */
+		/* Prefer the newest failing task, if it has run and has no health check. */
 		if (failing != NULL && failing->running_ms != 0 &&
 		    failing->health == PB__TASK_HEALTH__HEALTH_NONE)
 			t = failing;
@@ -257,7 +257,7 @@ static void begin_evaluating(struct wait *w, int64_t manager_now_ms)
 		w->outcome.began_ms = manager_now_ms;
 }
 
-static void wait_on_message(const ProtobufCMessage *m, void *arg)
+static void on_watch_event(const ProtobufCMessage *m, void *arg)
 {
 	struct wait *w = arg;
 	const Pb__WatchEvent *event = (const Pb__WatchEvent *)m;
@@ -282,7 +282,7 @@ static void wait_on_message(const ProtobufCMessage *m, void *arg)
 	}
 }
 
-static void wait_on_tick(void *arg)
+static void on_tick(void *arg)
 {
 	struct wait *w = arg;
 
@@ -297,7 +297,7 @@ static void wait_on_tick(void *arg)
 	}
 }
 
-static void wait_on_interrupt(void *arg)
+static void on_interrupt(void *arg)
 {
 	struct wait *w = arg;
 
@@ -315,15 +315,15 @@ static void clear_objects(struct omap *objects)
 }
 
 /*
- * A watch may end early, because the leader changed or we read its events too slowly. It is then
- * restarted with a fresh snapshot.
+ * The watch ends early if the leader changes or if we read the events too slowly. In that case, it
+ * is restarted with a fresh snapshot.
  */
 static int run_watch(struct wait *w, const Pb__WatchRequest *req, struct sw_error *err)
 {
-	const struct client_stream_ops ops = {.on_message = wait_on_message,
-					      .on_tick = wait_on_tick,
+	const struct client_stream_ops ops = {.on_message = on_watch_event,
+					      .on_tick = on_tick,
 					      .tick_ms = TICK_MS,
-					      .on_interrupt = wait_on_interrupt};
+					      .on_interrupt = on_interrupt};
 	struct sw_backoff backoff = {.first_ms = 50, .max_ms = 1000};
 	int rc;
 

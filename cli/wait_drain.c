@@ -1,6 +1,6 @@
 /*
- * Waits until a node is empty: shows how many tasks it still runs, and lists them if the wait times
- * out.
+ * Waits until a node has no running tasks. Shows how many are left, and lists them if the wait
+ * times out.
  */
 #include "cli/wait.h"
 
@@ -23,7 +23,7 @@ struct drain {
 	struct client *client;
 	struct omap tasks; /* (id, 0) -> Pb__Task */
 	uint64_t deadline_ms;
-	size_t printed_count; /* the number of remaining tasks that was last printed */
+	size_t printed_count; /* the N of the last "N tasks left" line */
 	bool synced;          /* the watch's snapshot is complete */
 	bool done, timed_out, interrupted;
 };
@@ -92,7 +92,7 @@ static void drain_clear_tasks(struct drain *d)
 	omap_fini(&d->tasks);
 }
 
-/* A watch may end early, because the leader changed. It is then restarted with a fresh snapshot. */
+/* If the watch ends early because the leader changed, it is restarted with a fresh snapshot. */
 static int watch_tasks(struct drain *d, const Pb__WatchRequest *req, struct sw_error *err)
 {
 	const struct client_stream_ops ops = {.on_message = drain_on_message,

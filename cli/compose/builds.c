@@ -23,8 +23,8 @@ static bool is_known_key(const char *key)
 }
 
 /*
- * Returns the mapping under `key` as NAME=value strings. A name without a value takes its value
- * from the environment.
+ * Returns the mapping under `key` as NAME=value strings. A name that has no value is looked up in
+ * the environment.
  */
 static char **read_pairs(struct load *l, const struct yaml_node *build, const char *key)
 {

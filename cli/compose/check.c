@@ -138,8 +138,8 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 }
 
 /*
- * Whether a name without a value stays null under the key `k`, so that its value can later be taken
- * from the environment. Under other keys it becomes "".
+ * Whether, under the key `k`, a name without a value is left null, to be looked up in the
+ * environment later. Otherwise its value becomes "".
  */
 static bool bare_name_is_null(const struct schema_key *k)
 {

@@ -19,7 +19,7 @@ struct check {
 /** Normalises `root` (a mapping) in place. Reports errors, and drops the invalid values. */
 void check_file(struct check *c, struct yaml_node *root);
 
-/* Functions that expand short forms, defined in normal.c. See schema_key.normal. */
+/* Functions that expand short forms, defined in normal.c. See schema_key.normalize. */
 typedef struct yaml_node *schema_normalizer(struct check *c, struct yaml_node *n,
 					    const struct compose_path *path);
 schema_normalizer normalize_health_test, normalize_env_file, normalize_extra_hosts, normalize_names,

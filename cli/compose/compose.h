@@ -10,8 +10,9 @@
  * the end, so any step can report a line and column. All errors are collected, sorted and shown at
  * once.
  *
- * Only the named files, files that they refer to (include, extends, env_file, configs, secrets),
- * and .env are read. They may be untrusted: their number, depth and size are limited (load.h).
+ * The only files read are the stack files, the files they refer to (include, extends, env_file,
+ * configs, secrets) and .env. These may be untrusted, so their number, depth and size are limited
+ * (load.h).
  */
 #pragma once
 
@@ -42,8 +43,8 @@ struct compose_options {
 	/* The stack's name. Defaults to COMPOSE_PROJECT_NAME, or else to the file's `name:`. */
 	const char *name;
 	/*
-	 * An absolute path. Defaults to the folder of the first file, or to the current folder for
-	 * standard input.
+	 * The base for relative paths; must be absolute. Defaults to the folder of the first file,
+	 * or to the current folder for standard input.
 	 */
 	const char *working_dir;
 	compose_getenv_fn getenv; /* if NULL, the process's environment is used */
@@ -51,7 +52,7 @@ struct compose_options {
 	void *arg;                /* passed to `getenv` and `read` */
 	bool no_interpolation;    /* leave variables unexpanded */
 	bool with_builds;         /* fill in all fields of compose_result.builds */
-	/* Do not create a StackSpec or read the files of configs and secrets. */
+	/* Do not create a StackSpec, and do not read the data of configs and secrets. */
 	bool config_only;
 	/* The format of compose_result.config. */
 	enum { COMPOSE_NO_CONFIG, COMPOSE_YAML, COMPOSE_JSON } config_format;
@@ -74,18 +75,18 @@ struct compose_place {  /* the position of a service, network, volume, secret or
 };
 
 struct compose_result {
-	Pb__StackSpec *spec; /* NULL when there is any error, and with config_only */
+	Pb__StackSpec *spec; /* NULL after any error, or if config_only is set */
 	char *config;        /* the merged file, if requested; NULL when there is any error */
 	char *diagnostics;   /* the formatted errors and warnings; never NULL */
 	size_t n_errors, n_warnings;
-	/* Unless options.builds is set, only `service` and `image` are filled in. */
+	/* Unless options.with_builds is set, only `service` and `image` are filled in. */
 	struct compose_build *builds;
 	size_t n_builds;
 	struct compose_place *places; /* one for each object in the spec */
 	size_t n_places;
 	/*
-	 * The positions in the file of bind mounts whose source is a relative path. A node that
-	 * lacks such a folder would create it.
+	 * The position (as in compose_place) of each bind mount whose source is a relative path. If
+	 * that folder is missing on a node, the node creates it.
 	 */
 	char **local_folders;
 };
@@ -97,7 +98,7 @@ struct compose_result {
 int compose_load(const struct compose_options *options, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);
 /**
- * Finds the object that is named at the start of `message`, which comes from a manager. Returns the
- * position of its definition, or NULL if there is no such object.
+ * Takes a manager's `message` that begins by naming an object. Returns the position of that
+ * object's definition, or NULL if there is no such object.
  */
 const char *compose_place_of(const struct compose_result *r, const char *message);

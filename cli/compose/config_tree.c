@@ -32,8 +32,8 @@ static const struct {
 			     {"update_config", "max_failure_ratio"},
 			     {"tmpfs", "size"}},
   /*
-   * Keys that have already taken effect. Printing them would make the output fail to deploy from
-   * another folder or without --profile.
+   * Keys that have already taken effect. If they were printed, deploying the output would require
+   * the same folder and the same --profile options.
    */
 	omitted_once_resolved[] = {{"services", "env_file"}, {"services", "profiles"}};
 
@@ -203,7 +203,7 @@ static bool may_default_to_true(const char *key)
 	       sw_streq(key, "create_host_path");
 }
 
-/* Returns NULL if the key has no effect and should be omitted. */
+/* Returns NULL if the key is redundant and should be omitted. */
 static struct yaml_node *render_value(struct load *l, const struct schema_level *level,
 				      const struct schema_key *k, struct yaml_node *n,
 				      const struct yaml_node *parent)
@@ -252,8 +252,8 @@ static struct yaml_node *render_level(struct load *l, const struct schema_level 
 }
 
 /*
- * Doubles dollar signs, except in the placeholder for the stack's name, which is replaced at deploy
- * time.
+ * Doubles dollar signs, except in LOAD_NAME_PLACEHOLDER, which must still expand to the stack's
+ * name at deploy time.
  */
 static struct yaml_node *escape_text(struct load *l, struct yaml_node *n)
 {
@@ -296,8 +296,8 @@ struct yaml_node *config_tree(struct load *l, const struct yaml_node *root)
 	if (version == NULL || *version == 0 || sw_streq(version, "3"))
 		version = latest_version;
 	/*
-	 * A file with version 3.x is read by the rules of `docker stack deploy` instead of
-	 * Compose's. The output therefore has a version only if those rules applied to the input.
+	 * Version 3.x selects the rules of `docker stack deploy` instead of Compose's, so the
+	 * output gets a version only if the input was read under those rules.
 	 */
 	if (l->stack_rules)
 		yaml_set(l->pool, out, "version", yaml_new_text(l->pool, version, root));

@@ -12,11 +12,10 @@ struct convert {
 	const char *stack_name;
 	const struct yaml_node *root;
 	Pb__StackSpec *spec;
-	/* These maps serve as sets of the file's keys; their values are dummies. */
+	/* These maps are sets of names, as written in the stack file. The values are dummies. */
 	struct sw_strmap used_networks; /* the networks that some service uses */
 	struct sw_strmap used_volumes, used_secrets, used_configs;
-	struct sw_strmap
-		awaited_services; /* keys of the services that must complete before others start */
+	struct sw_strmap awaited_services; /* the services that must complete before others start */
 };
 
 /** Allocates a protobuf message with the initial value `init`. */
@@ -29,8 +28,8 @@ struct convert {
 void *convert_new(const void *initial);
 
 /*
- * These read the value under `key` in `map`, whose type has already been checked. A missing value
- * yields `fallback`, or else 0, false or no items.
+ * These read the value under `key` in `map`. The value's type has already been checked. For a
+ * missing value, convert_int returns `fallback`; the others yield 0, false or an empty list.
  */
 int64_t convert_int(const struct yaml_node *map, const char *key, int64_t fallback);
 bool convert_bool(const struct yaml_node *map, const char *key);
@@ -44,20 +43,20 @@ void convert_strings(const struct yaml_node *map, const char *key, char ***strin
 uint64_t convert_uint(struct convert *c, const struct yaml_node *map, const char *key,
 		      uint64_t fallback, uint64_t max, const struct compose_path *path);
 /**
- * Returns the index in `names` (NULL-terminated) of the text under `key`. Returns 0 if the key is
- * missing, and also, after reporting an error, if the text is not listed.
+ * Looks up the value of `key` in `names` (NULL-terminated) and returns its index. Returns 0 if the
+ * key is missing. If the value is not listed, reports an error and returns 0.
  */
 int convert_choice(struct convert *c, const struct yaml_node *map, const char *key,
 		   const char *const *names, const struct compose_path *path);
-/** Reports an error at `node`. The message names `path`, followed by `key` unless that is NULL. */
+/** Reports an error at `node`. The message begins with `path`, and then `key` if given. */
 void convert_error(struct convert *c, const struct yaml_node *node, const struct compose_path *path,
 		   const char *key, const char *fmt, ...) __attribute__((format(printf, 5, 6)));
 
 void convert_sort_pairs(Pb__KeyValue **pairs, size_t n);
 /**
- * Returns the full name of the network, volume, secret or config that is defined under `key`. This
- * is its `name` if it has one. Otherwise it is `key`, prefixed with the stack's name and "_" unless
- * the object is external. The caller frees.
+ * Returns the full name of the network, volume, secret or config that is defined under `key`. An
+ * explicit `name` takes precedence. Otherwise the result is `key` for an external object, and
+ * STACK_key for any other. The caller frees.
  */
 char *convert_full_name(struct convert *c, const struct yaml_node *object, const char *key);
 bool convert_is_external(const struct yaml_node *object);

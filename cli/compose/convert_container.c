@@ -1,4 +1,4 @@
-/* Converts the container settings of a service: commands, environment, files, privileges. */
+/* Converts the container settings of a service: commands, environment, files and privileges. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "cli/compose/convert.h"
@@ -124,8 +124,8 @@ static void convert_healthcheck(struct convert *c, Pb__ContainerSpec *out,
 }
 
 /*
- * Converts a service's "secrets" or "configs" (`kind`). The default target is `target_prefix`
- * followed by the source's name.
+ * Converts a service's references to `kind`, which is "secrets" or "configs". The default target is
+ * `target_prefix` followed by the source's name.
  */
 static void convert_file_refs(struct convert *c, const struct yaml_node *service, const char *kind,
 			      const char *target_prefix, Pb__FileRef ***out, size_t *n,

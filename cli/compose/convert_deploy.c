@@ -80,8 +80,8 @@ static void convert_history(struct convert *c, Pb__Schedule *out, const struct y
 }
 
 /*
- * Converts deploy.schedule, or the service's x-cron. The expression is parsed here, so that errors
- * have a position.
+ * Converts deploy.schedule, or the service's x-cron. The cron expression is validated here, so that
+ * errors can point to its position in the file.
  */
 static Pb__Schedule *convert_schedule(struct convert *c, const struct yaml_node *parent,
 				      const char *key, const struct compose_path *path)
@@ -214,7 +214,7 @@ static Pb__Resources *ensure_resources(Pb__Resources **field)
 }
 
 /*
- * Stores in *field a limit or reservation that is set directly on the service, such as `cpus`. If
+ * Sets *field from a service-level limit or reservation, such as `cpus`. If
  * deploy.resources sets it too (`deploy_value` is not NULL), *field already holds that value, and
  * the two must be equal.
  */
@@ -229,7 +229,7 @@ static void apply_service_limit(struct convert *c, const struct yaml_node *servi
 	*field = value;
 }
 
-/* Converts deploy.resources and, for values that it does not set, the service-level keys. */
+/* Converts deploy.resources and its service-level equivalents, such as `cpus`. */
 static void convert_resources(struct convert *c, Pb__TaskSpec *out, const struct yaml_node *service,
 			      const struct yaml_node *deploy,
 			      const struct compose_path *deploy_path)
@@ -288,7 +288,7 @@ static Pb__RestartPolicy *convert_restart_policy(struct convert *c, const struct
 	return out;
 }
 
-/* Converts `restart:` as in `docker run --restart`: no, always, unless-stopped, on-failure[:n]. */
+/* Converts `restart:`, which takes the same values as `docker run --restart`. */
 static Pb__RestartPolicy *convert_restart(struct convert *c, const struct yaml_node *service,
 					  const struct compose_path *path)
 {

@@ -10,8 +10,8 @@
 static const char *const mount_types[] = {"bind", "volume", "tmpfs", NULL};
 
 /*
- * Resolves a reference to a top-level volume. As in Docker, its full name, driver and labels are
- * part of the mount.
+ * Resolves a reference to a top-level volume. As in Docker, the volume's full name, driver and
+ * labels are copied into the mount.
  */
 static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_node *entry,
 			   const struct compose_path *path)
@@ -71,9 +71,9 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 }
 
 /*
- * Records a bind mount with a relative source. Each node that lacks the folder would create it
- * empty. The caller of compose_load decides whether to warn, because that depends on the number of
- * nodes.
+ * Records a bind mount with a relative source. On any node that lacks the folder, an empty one
+ * would be created. The caller of compose_load decides whether to warn, because that depends on the
+ * number of nodes.
  */
 static void record_local_folder(struct load *l, const struct yaml_node *source,
 				const struct compose_path *path)

@@ -14,7 +14,10 @@ struct name_table {
 	struct sw_strmap owners; /* maps "NETWORK NAME" to the service that owns the name */
 };
 
-/* Gives `service` the name on one network, or reports that another service already has it there. */
+/*
+ * Assigns `name` to `service` on one network. Reports an error if another service owns the name
+ * there.
+ */
 static void claim_name(struct name_table *names, const struct yaml_pair *service,
 		       Pb__NetworkUse *attachment, const char *name, const struct yaml_node *origin,
 		       const struct compose_path *path)

@@ -105,7 +105,8 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 	if (!!file + !!content + !!variable != 1) {
 		if (!object->damaged)
 			convert_error(c, object, path, NULL,
-				      "needs one of file, content, environment, or external: true");
+				      "needs exactly one of file, content and environment, "
+				      "unless it is external");
 		return false;
 	}
 	if (variable) {
@@ -208,8 +209,8 @@ void convert_objects(struct convert *c)
 	struct compose_path networks_path = {NULL, "networks", 0};
 
 	/*
-	 * Networks and volumes are created only if a service uses them; secrets and configs always
-	 * are.
+	 * Networks and volumes are created only if a service uses them; secrets and configs are
+	 * always created.
 	 */
 	for (size_t i = 0; i < c->used_networks.n; i++) {
 		const char *key = c->used_networks.entries[i].key;

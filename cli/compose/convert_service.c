@@ -135,14 +135,15 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 		return;
 	}
 	/*
-	 * Sharing another service's network may be a security measure (a VPN, for example), so it
-	 * is an error rather than a fallback to a different network.
+	 * Sharing a network namespace is not supported. The user may rely on it for security (a
+	 * VPN, for example), so we report an error instead of falling back to another network.
 	 */
 	if (mode &&
 	    (sw_skip_prefix(mode->text, "service:") || sw_skip_prefix(mode->text, "container:")))
-		convert_error(c, mode, &mode_path, NULL,
-			      "services do not share a network namespace: "
-			      "attach both to the same network, and reach the other by its name");
+		convert_error(
+			c, mode, &mode_path, NULL,
+			"services do not share a network namespace: "
+			"attach both to the same network, where they can reach each other by name");
 	else if (mode && !sw_streq(mode->text, "bridge") && !sw_streq(mode->text, "default"))
 		convert_error(c, mode, &mode_path, NULL,
 			      "expected host, none, bridge or default, found \"%.60s\"",

@@ -1,6 +1,6 @@
 /**
- * Errors and warnings in stack files, with their position and key. They are printed in source
- * order, with the source line and a caret.
+ * Errors and warnings about stack files, each with a position and a key path. They are printed in
+ * source order, with the source line and a caret.
  */
 #pragma once
 
@@ -20,8 +20,8 @@ enum {
 };
 
 /**
- * One step on the path from the root to a value. It is a local variable of the function that walks
- * the tree.
+ * One step on the path from the root to a value. Each step lives on the stack of the function that
+ * visits that value.
  */
 struct compose_path {
 	const struct compose_path *parent; /* NULL for a top-level key */
@@ -41,11 +41,11 @@ void diag_free(struct diag *d);
 uint16_t diag_add_source(struct diag *d, const char *name, const char *text, size_t len);
 const char *diag_source_name(const struct diag *d, uint16_t file);
 
-/** Adds a message at a node; `path` may be NULL. */
+/** Adds a message that points at the node `n`; `path` may be NULL. */
 void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node *n,
 	     const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 5, 6)));
-/** Adds a message at a 1-based position. Line 0 refers to the whole file. */
+/** Adds a message at a 1-based position. If `line` is 0, it is about the whole file. */
 void diag_pos(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
 	      uint32_t col, const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 7, 8)));

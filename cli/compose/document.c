@@ -29,8 +29,8 @@ static bool is_version_3(const struct yaml_node *root)
 }
 
 /*
- * Sets *ret_minor to the file's minor version, which determines which keys are valid. Under
- * Compose's rules, which apply unless the first file has version 3.x, it is always the newest.
+ * Sets *ret_minor to the minor version that determines which keys are valid. If the first file does
+ * not have version 3.x, Compose's rules apply and the newest version is always used.
  */
 static bool read_version(struct load *l, const struct yaml_node *root, unsigned *ret_minor)
 {
@@ -134,7 +134,7 @@ bool document_check(struct load *l, struct yaml_node *root)
 	move_external_names(l, root);
 	/*
 	 * Under the rules of `docker stack deploy`, a later file's env_file overrides an earlier
-	 * file's `environment`, so it is read before the files are merged.
+	 * file's `environment`, so env_file is read before the stack files are merged.
 	 */
 	if (l->stack_rules)
 		env_resolve_all(l, root);
@@ -142,8 +142,8 @@ bool document_check(struct load *l, struct yaml_node *root)
 }
 
 /*
- * Reports an unreadable file at the place that names it, or against the file itself if `from` is
- * NULL.
+ * Reports that a file can't be read. The error points at `from`, the node that names the file, or
+ * at the file itself if `from` is NULL.
  */
 static void report_unreadable(struct load *l, const struct scope *scope, const char *path,
 			      const struct yaml_node *from, const char *reason)
@@ -168,7 +168,7 @@ bool document_read(struct load *l, const struct scope *scope, const char *path,
 
 	if (from && l->n_files >= LOAD_FILES_MAX) {
 		diag_at(l->diag, DIAG_ERROR, from, NULL,
-			"more than %d files are included and extended", LOAD_FILES_MAX);
+			"more than %d files are included or extended", LOAD_FILES_MAX);
 		return false;
 	}
 	if (load_read_file(l, path, YAML_BYTES_MAX, &text, &len, &err)) {

@@ -1,6 +1,6 @@
 /**
- * Parses Compose's env file format, which is used for `.env` and, unless the stack file has version
- * 3.x, for env_file.
+ * Parses Compose's env file format. It is always used for `.env`, and also for env_file unless the
+ * stack file has version 3.x.
  *
  *	PLAIN=the rest of the line   # a comment begins after a space
  *	DOUBLE="two\nlines, $VARIABLES"
@@ -22,7 +22,7 @@ struct dotenv_place {
 
 /**
  * Adds the entries to `variables` (name -> char *, which the caller frees). A name without "="
- * takes its value from `env`, and is omitted if it is not set there. On failure, `error_place`
+ * takes its value from `env`, or is omitted if `env` has none. On failure, `error_place`
  * receives the position of the error.
  */
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,

@@ -1,7 +1,7 @@
 /*
- * Reports values that are valid in Compose but unsupported or ineffective here. Checking them now
- * gives the user a position in the file; otherwise a task would report them later, if at all. Keys
- * that never have an effect are marked in the schema.
+ * Reports values that are valid in Compose but that we ignore or don't support. Checking them now
+ * lets the message point to a position in the file; otherwise the problem would show up later in a
+ * task, if at all. Keys that never have an effect are marked in the schema.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -12,10 +12,7 @@
 
 enum { SUPPORTED_MAX = 5, MTU_MIN = 576, MTU_MAX = 65535 };
 
-/*
- * For each key, the supported values, and the severity and message with which other values are
- * reported.
- */
+/* The supported values of each key. Any other value is reported with `severity` and `note`. */
 static const struct {
 	const char *key;
 	const char *supported[SUPPORTED_MAX]; /* NULL-terminated */
@@ -31,8 +28,8 @@ static const struct {
 	{"cgroup", {"host", "private", ""}, DIAG_ERROR, "expected host or private"},
 	{"cgroupns_mode", {"host", "private", ""}, DIAG_ERROR, "expected host or private"},
 	/*
-	 * Other runtimes (gVisor, Kata) are chosen for stronger isolation, so ignoring them is
-	 * unsafe.
+	 * Other runtimes (gVisor, Kata) are chosen for stronger isolation, so it would be unsafe to
+	 * ignore the choice.
 	 */
 	{"runtime",
 	 {"runc", "crun", "io.containerd.runc.v2", ""},
@@ -44,7 +41,7 @@ static const struct {
 
 #define MTU_OPTION "com.docker.network.driver.mtu"
 
-/* The supported values. */
+/* The drivers and options that we support. */
 static const char *const log_drivers[] = {"", "json-file", "local", "none"};
 static const char *const log_options[] = {"max-size", "max-file"};
 static const char *const network_options[] = {MTU_OPTION, "encrypted"};
@@ -92,14 +89,15 @@ static void check_security_options(struct convert *c, const struct yaml_node *se
 
 		if (!IS_ONE_OF(security_options, list->items[i]->text))
 			diag_at(c->load->diag, DIAG_ERROR, list->items[i], &item_path,
-				"expected no-new-privileges, or seccomp, apparmor, "
-				"label or systempaths =unconfined. Containers run under Docker's "
-				"seccomp profile, and its AppArmor profile where the node has one; "
+				"expected no-new-privileges, seccomp=unconfined, "
+				"apparmor=unconfined, label=disable or systempaths=unconfined. "
+				"Containers run under Docker's seccomp profile, "
+				"and its AppArmor profile where the node has one; "
 				"they can't have profiles of their own");
 	}
 }
 
-/* Warns about each option in the mapping under `key` that is not in `known`. */
+/* Checks the options under `key`, and warns about any that are not in `known`. */
 static void warn_unknown_options(struct convert *c, const struct yaml_node *map, const char *key,
 				 const char *const *known, size_t n_known, const char *note,
 				 const struct compose_path *path)

@@ -117,8 +117,9 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 }
 
 /*
- * Returns the value of an `environment` entry. A name without a value gets one from the shell or
- * .env. Under the rules of `docker stack deploy`, so does a name with an empty value.
+ * Returns the value of an `environment` entry. A name without a value is looked up in the shell's
+ * environment and in .env. Under the rules of `docker stack deploy`, an empty value counts as no
+ * value.
  */
 static struct yaml_node *resolve_value(const struct env_reader *r, const struct yaml_pair *pair)
 {
@@ -158,7 +159,7 @@ void env_resolve(struct load *l, struct yaml_node *service, const struct compose
 		weight += yaml_weight(variables.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
 	merged->override = reset || (environment && environment->override);
-	/* The weight is counted only once, before the first iteration. */
+	/* `weight` is reset after the first iteration, so it is counted only once. */
 	for (size_t i = 0; load_count_values(l, weight, merged) && i < variables.n; i++, weight = 0)
 		yaml_append_pair(l->pool, merged,
 				 yaml_new_text(l->pool, variables.entries[i].key,

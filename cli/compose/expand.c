@@ -11,14 +11,14 @@ struct expand {
 	struct diag *diag;
 	const struct interpolate_env *env;
 	size_t *n_values; /* number of values in all files */
-	int depth;        /* nesting depth, counted through aliases */
+	int depth;        /* nesting depth after aliases are expanded */
 	bool too_large;
 };
 
 static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
 				   const struct compose_path *path);
 
-/* Variables are expanded everywhere but under the top-level key `version`. */
+/* Variables are expanded everywhere except under the top-level key `version`. */
 static bool should_interpolate(const struct compose_path *path)
 {
 	if (path == NULL)
@@ -39,7 +39,7 @@ static struct yaml_node *copy_scalar(struct expand *e, const struct yaml_node *n
 	*copy = *n;
 	if (e->env == NULL || memchr(n->text, '$', n->len) == NULL || !should_interpolate(path))
 		return copy;
-	/* interpolate appends to env->unset; the names already there have been warned about. */
+	/* interpolate() appends to env->unset_names. Warn only about the names that it adds. */
 	n_warned = e->env->unset_names ? sw_strv_len(*e->env->unset_names) : 0;
 	if (interpolate(n->text, e->env, &text, &err)) {
 		diag_at(e->diag, DIAG_ERROR, n, path, "%s", err.msg);

@@ -5,7 +5,7 @@
 #include "cli/compose/yaml.h"
 
 /**
- * If `env` is NULL, variables are left as they are. Variables below the top-level key `version` are
+ * If `env` is NULL, variables are left as they are. Variables under the top-level key `version` are
  * never replaced. Reports errors to `d`; returns NULL if the tree exceeds a limit. Adds the number
  * of new values to *n_values, because YAML_VALUES_MAX applies to all files together.
  */

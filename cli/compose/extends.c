@@ -6,12 +6,10 @@
 #include "base/str.h"
 #include "cli/compose/load.h"
 
-/*
- * Services that can be extended: those of the current document, or of a file that `extends` names.
- */
+/* A source of base services: the current document, or a file that `extends` refers to. */
 struct base_file {
 	struct base_file *next;
-	const struct scope *outer; /* the scope that it was read in, which provides its variables */
+	const struct scope *outer; /* the scope that provides the file's variables */
 	const char *path;          /* NULL for the current document */
 
 	/*
@@ -19,7 +17,7 @@ struct base_file {
 	 * extended. For the current document, the only item is its `services` mapping.
 	 */
 	struct yaml_node *docs;
-	struct sw_strmap resolved; /* name -> service without `extends` */
+	struct sw_strmap resolved; /* name -> service, already merged with its base */
 };
 
 /* The chain of services being extended, used to detect cycles. */
@@ -36,7 +34,7 @@ static struct yaml_node *resolve_extends(struct load *l, struct base_file *base_
 
 /* ---- services in other files ---- */
 
-/* Returns the file that the node `file` names. It is read only once per scope. */
+/* Loads the file whose path is in the node `file`. Each file is read only once per scope. */
 static struct base_file *load_base_file(struct load *l, const struct base_file *referrer,
 					const struct yaml_node *file)
 {
@@ -150,7 +148,7 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *base_f
 		base_file = load_base_file(l, base_file, file);
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, current);
-	/* The first call avoids walking the base if the limit has already been exceeded. */
+	/* The call with 0 only tests the limit, to skip tree_weight once it is exceeded. */
 	if (base && load_count_values(l, 0, extends) &&
 	    load_count_values(l, tree_weight(base), extends))
 		service = merge_services(l, base, service);

@@ -8,8 +8,8 @@
 
 /*
  * Creates the scope (folder and variables) of an included project. The folder is
- * `project_directory`, or else that of the project's first file. The including file's variables
- * take precedence over the project's own.
+ * `project_directory` if given, and otherwise the one that holds the project's first file. The
+ * including file's variables take precedence over the project's own.
  */
 static struct scope *create_project_scope(struct load *l, const struct yaml_node *item,
 					  const char *first_path)
@@ -85,8 +85,8 @@ static bool nodes_equal(const struct yaml_node *a, const struct yaml_node *b)
 }
 
 /*
- * Returns a copy of `map` without the objects that `existing` has in identical form, because
- * merging the two would duplicate the items of their lists.
+ * Copies `map`, leaving out each object that is defined identically in `existing`. Merging two
+ * identical definitions would duplicate the items in their lists.
  */
 static struct yaml_node *without_duplicates(struct load *l, const struct yaml_node *map,
 					    const struct yaml_node *existing)
@@ -103,7 +103,7 @@ static struct yaml_node *without_duplicates(struct load *l, const struct yaml_no
 	return out;
 }
 
-/* Returns the project's objects, without its name and its x- keys. */
+/* Returns the included project's objects. Its `name` and x- keys are left out. */
 static struct yaml_node *included_objects(struct load *l, const struct yaml_node *project,
 					  const struct yaml_node *root)
 {

@@ -1,8 +1,8 @@
 /**
  * Expands variables in values: $V ${V} ${V:-d} ${V-d} ${V:?e} ${V?e} ${V:+a} ${V+a}; $$ is a
- * literal dollar sign. In the word after an operator, ${…} can be nested, as in Compose. A $
- * without braces is an ordinary character there, as in Docker, so that ${PASSWORD:-$2y$05$…} leaves
- * the password hash intact.
+ * literal dollar sign. In the word after an operator, ${…} can be nested, as in Compose. Within
+ * that word, a $ without braces is an ordinary character, as in Docker, so that
+ * ${PASSWORD:-$2y$05$…} leaves the password hash intact.
  */
 #pragma once
 
@@ -17,7 +17,7 @@ struct interpolate_env {
 };
 
 /**
- * The caller frees *ret. Returns SW_EINVAL for invalid syntax or a required variable without a
+ * The caller frees *ret. Returns SW_EINVAL if the syntax is invalid or a required variable has no
  * value.
  */
 int interpolate(const char *text, const struct interpolate_env *env, char **ret,

@@ -101,8 +101,8 @@ static void check_same_version(struct load *l, const struct yaml_node *a, const 
 }
 
 /*
- * Chooses the stack's name as Compose does, if the user gave none: COMPOSE_PROJECT_NAME, or else
- * the name in the last file that has one.
+ * Chooses a name for the stack when the user gave none. Like Compose, it uses COMPOSE_PROJECT_NAME,
+ * or else the last `name:` in the files.
  */
 static void choose_stack_name(struct load *l, const struct scope *scope,
 			      const struct yaml_node *docs)
@@ -118,7 +118,8 @@ static void choose_stack_name(struct load *l, const struct scope *scope,
 	    interpolate(raw_name, &scope->env, &expanded_name, &ignored) == 0)
 		chosen = expanded_name;
 	/*
-	 * `stack config` has no stack name, so the variable is left to be expanded at deploy time.
+	 * `stack config` has no stack name, so it leaves ${COMPOSE_PROJECT_NAME} to be expanded at
+	 * deploy time.
 	 */
 	if (sw_is_empty(chosen) && l->options->config_only)
 		chosen = LOAD_NAME_PLACEHOLDER;
@@ -166,9 +167,9 @@ static char *project_folder(char *const *paths)
 }
 
 /*
- * Finds, reads and merges the stack files. Also reads the project's .env. Docker's `stack deploy`
- * does not, so there "app:${TAG}" ends up as "app:" (moby/moby#29133). If no file is named, the
- * .env of the current folder is read as well, because it may contain COMPOSE_FILE.
+ * Finds, reads and merges the stack files. Also reads the project's .env, unlike `docker stack
+ * deploy`, which turns "app:${TAG}" into "app:" (moby/moby#29133). If the user names no stack file,
+ * the .env of the current folder is read as well, because it may contain COMPOSE_FILE.
  */
 static struct yaml_node *load_project(struct load *l)
 {

@@ -1,5 +1,5 @@
 /**
- * The state and the functions shared by the steps of compose_load, which compose.h describes.
+ * State and functions shared by the steps of compose_load (see compose.h for the steps).
  * Internal to this folder. A tree is "normalised" once it has been checked and its short forms have
  * been replaced with long ones.
  */
@@ -68,8 +68,8 @@ uint16_t load_add_source(struct load *l, const struct scope *scope, const char *
 			 const char *text, size_t len);
 
 /**
- * Returns the absolute path of the stack file that the node `file` names; the caller frees. Reports
- * an error and returns NULL if it is a URL or a Git address.
+ * Resolves the node `file` to the absolute path of a stack file; the caller frees. Reports an error
+ * and returns NULL if the node holds a URL or a Git address.
  */
 char *load_local_path(struct load *l, const struct yaml_node *file);
 
@@ -80,12 +80,12 @@ char *load_local_path(struct load *l, const struct yaml_node *file);
 char **files_find_default(const struct scope *cwd_scope);
 
 /**
- * Adds the documents in a file to the list `docs`. If l->stack_rules is set, only the first is
- * added. Returns false if any could not be read. `from` is the node that names the file, or NULL.
+ * Reads a file and appends its YAML documents to `docs` (only the first, if l->stack_rules is set).
+ * Returns false if any document could not be read. `from` is the node that names the file, or NULL.
  */
 bool document_read(struct load *l, const struct scope *scope, const char *path,
 		   const struct yaml_node *from, struct yaml_node *docs);
-/** Returns a new tree without aliases, `<<` and variables; NULL after an error. */
+/** Returns a new tree with aliases, `<<` and variables expanded, or NULL after an error. */
 struct yaml_node *document_expand(struct load *l, const struct yaml_node *raw);
 /** Normalises an expanded document. Returns false if it can't be processed further. */
 bool document_check(struct load *l, struct yaml_node *root);
@@ -97,7 +97,7 @@ struct include_chain {
 };
 /**
  * Merges the files into one tree, with include and extends resolved. Returns NULL after an error.
- * `paths` is NULL-terminated; `from` is the list that names them, or NULL.
+ * `paths` is NULL-terminated; `from` is the YAML list that the paths came from, or NULL.
  */
 struct yaml_node *load_files(struct load *l, const struct scope *scope, char *const *paths,
 			     const struct yaml_node *from,
@@ -113,8 +113,8 @@ void extends_free_files(struct load *l);
 void profiles_apply(struct load *l, struct yaml_node *root, const struct scope *project);
 
 /**
- * These complete the `environment` of one service or of every service by reading env_file and
- * looking up the names that have no value.
+ * These fill in `environment`, for one service or for all of them: they read env_file, and look up
+ * the names that have no value.
  */
 void env_resolve(struct load *l, struct yaml_node *service, const struct compose_path *path);
 void env_resolve_all(struct load *l, struct yaml_node *root);
@@ -122,7 +122,7 @@ void env_resolve_all(struct load *l, struct yaml_node *root);
 struct yaml_node *merge_files(struct load *l, struct yaml_node *base, struct yaml_node *override);
 struct yaml_node *merge_services(struct load *l, struct yaml_node *base,
 				 struct yaml_node *override);
-/** Removes repeated items, and keys still marked !reset because no earlier file had them. */
+/** Removes duplicate list items and all keys tagged !reset. Call it after the last merge. */
 void merge_finalize(struct load *l, struct yaml_node *root);
 /** Adds every service's `build:` section to ret->builds. */
 void load_builds(struct load *l, const char *stack, const struct yaml_node *root,
@@ -135,9 +135,9 @@ void load_places(struct load *l, const char *stack, const struct yaml_node *root
 /** Converts a merged tree to a StackSpec. The result is incomplete if errors were reported. */
 Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml_node *root);
 /**
- * Builds the merged tree as shown by `stack config`, in Docker's format: normalised durations and
- * sizes, absolute paths, without empty and default values, and with short forms where the user
- * wrote them. Returns a new tree; `root` does not change.
+ * Converts the merged tree to the format of `docker stack config`: durations and sizes are
+ * normalised, paths are absolute, empty and default values are omitted, and some short forms are
+ * restored. Returns a new tree; `root` does not change.
  */
 struct yaml_node *config_tree(struct load *l, const struct yaml_node *root);
 /** These format a tree as text; the caller frees. */

@@ -10,9 +10,9 @@
 
 enum merge_strategy {
 	MERGE_REPLACE,     /* replaced as a whole */
-	MERGE_BY_IDENTITY, /* an item replaces one with the same identity; the result is sorted */
-	MERGE_KEEP_LAST,   /* lists are appended; the last item of each identity is kept */
-	MERGE_COMBINE,     /* lists are appended; items with the same identity are merged */
+	MERGE_BY_IDENTITY, /* new items replace old ones with the same identity; then sorted */
+	MERGE_KEEP_LAST,   /* concatenated; of items with the same identity, the last wins */
+	MERGE_COMBINE,     /* concatenated; items with the same identity are merged */
 	MERGE_LOGGING,     /* merged deeply if the driver is the same, replaced otherwise */
 };
 
@@ -21,7 +21,7 @@ struct merge_row {
 	enum { BOTH, STACKS, COMPOSE } applies_to;
 	const char *path; /* from the root; * matches any name */
 	enum merge_strategy strategy;
-	/* Returns a string that is equal for items that count as the same. The caller frees it. */
+	/* Returns the item's identity: a string that its duplicates share. The caller frees it. */
 	char *(*identity)(const struct yaml_node *item);
 	int (*compare)(const void *a, const void *b); /* sorts the merged items as Docker does */
 };
@@ -130,7 +130,7 @@ static int compare_by_published(const void *pa, const void *pb)
 	return port_a < port_b ? -1 : port_a > port_b ? 1 : compare_by_target(pa, pb);
 }
 
-/* By default mappings are merged by key, lists are appended, and single values replaced. */
+/* By default, mappings are merged by key, lists are concatenated, and scalars are replaced. */
 static const struct merge_row rows[] = {
 	{BOTH, "services.*.command", MERGE_REPLACE},
 	{BOTH, "services.*.entrypoint", MERGE_REPLACE},
@@ -299,11 +299,12 @@ static bool exceeds_work_limit(struct load *l, const struct yaml_node *base,
 {
 	bool already_exceeded = l->n_comparisons > LOAD_COMPARISONS_MAX;
 
-	/* Copying an item of the base is counted as 100 comparisons. */
+	/* Copying one item of `base` counts as 100 comparisons. */
 	l->n_comparisons += base->n * (override->n + 100);
 	if (!already_exceeded && l->n_comparisons > LOAD_COMPARISONS_MAX)
 		diag_at(l->diag, DIAG_ERROR, override, NULL,
-			"the files are too large to be merged: %zu values here with %zu of others",
+			"the files are too large to be merged: "
+			"this list or mapping has size %zu, and the earlier one has size %zu",
 			override->n, base->n);
 	return l->n_comparisons > LOAD_COMPARISONS_MAX;
 }
@@ -362,7 +363,7 @@ struct yaml_node *merge_services(struct load *l, struct yaml_node *base, struct 
 	return merge_maps(l, &path, base, override);
 }
 
-/* Keeps one item per identity, at the position of the first. */
+/* Keeps one item per identity, at the position where that identity first appears. */
 static void deduplicate(struct load *l, const struct compose_path *path, struct yaml_node *list,
 			const struct merge_row *row)
 {

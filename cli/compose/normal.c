@@ -36,7 +36,7 @@ static void put_true(struct check *c, struct yaml_node *map, const char *key)
 	yaml_set(c->pool, map, key, n);
 }
 
-/* Every short form is a scalar other than null. */
+/* A short form is always a non-null scalar. */
 static bool is_short_form(const struct yaml_node *n)
 {
 	return n->kind == YAML_SCALAR && !yaml_is_null(n);
@@ -205,7 +205,7 @@ struct yaml_node *normalize_volumes(struct check *c, struct yaml_node *n,
 	return list;
 }
 
-/* ---- lists of one-key objects ---- */
+/* ---- lists whose items may be abbreviated to one value ---- */
 
 /* Replaces each scalar in the list `n` with a mapping that holds it under `key`. */
 static struct yaml_node *wrap_items(struct check *c, struct yaml_node *n,
@@ -360,7 +360,7 @@ static int compare_by_text(const void *pa, const void *pb)
 	return strcmp((*a)->text, (*b)->text);
 }
 
-/* A mapping is unordered, so the result is sorted by name, as in Docker. */
+/* Mappings have no order, so the result is sorted by name, as in Docker. */
 static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node *n,
 					const struct compose_path *path)
 {
