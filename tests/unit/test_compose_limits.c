@@ -105,7 +105,8 @@ static void the_work_of_merging_is_limited(void **state)
 	(void)state;
 	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX - 404}, text, NULL);
 	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX - 403}, text,
-		    "too large to be merged: 1 values here with 2 of others");
+		    "too large to be merged: "
+		    "this list or mapping has size 1, and the earlier one has size 2");
 	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX}, text,
 		    "too large to be merged");
 }

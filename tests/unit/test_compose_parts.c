@@ -373,7 +373,7 @@ static void at_most_1000_files_are_read(void **state)
 
 	(void)state;
 	expect_one_error((const char *[]){"a.yml", text, "b.yml", "{}", NULL},
-			 "a.yml:1001:5: more than 1000 files are included and extended");
+			 "a.yml:1001:5: more than 1000 files are included or extended");
 }
 
 /* Three services extend the faulty b.yml, but its error is reported only once. */
@@ -413,7 +413,7 @@ static void include_and_extends_are_bounded(void **state)
 	expect_chain_refused("include: [0.yml]\n", "include: [#.yml]\n", 100,
 			     "31.yml:1:11: include goes more than 32 files deep");
 	expect_chain_refused("include: [0.yml]\n", "include: [#.yml, #.yml]\n", 20,
-			     "more than 1000 files are included and extended");
+			     "more than 1000 files are included or extended");
 	expect_chain_refused("services: {a: {extends: {file: 0.yml, service: a}}}\n",
 			     "services: {a: {extends: {file: #.yml, service: a}}}\n", 200,
 			     "98.yml:1:49: extends more than 100 services in a row");
