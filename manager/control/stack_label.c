@@ -4,8 +4,8 @@
  * removed with the last.
  *
  * ctl_join_stack and ctl_leave_stack edit the row even if nothing in it changes. Concurrent writes
- * to a stack therefore conflict and are retried, so that no object joins a stack that another write
- * has just found empty.
+ * to a stack therefore conflict and are retried, which prevents an object from joining a stack that
+ * another write has just found empty.
  */
 #include "manager/control/internal.h"
 

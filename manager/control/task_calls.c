@@ -1,8 +1,8 @@
 /*
- * Forwards calls that address a task (exec, copy and port forwarding). The first message names the
- * task and its node. All further messages are relayed between the operator and that node's agent.
- * This file only decides whether the node can be reached; the agent decides whether the task is
- * running.
+ * Relays calls that are directed at a task (exec, copy and port forwarding). The first message
+ * names the task and its node. From then on, messages are passed between the operator and that
+ * node's agent. This file only decides whether the node can be reached; the agent decides whether
+ * the task is running.
  *
  * The method table also lists the calls that query many agents (usage.c, net_check.c).
  */

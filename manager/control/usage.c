@@ -1,7 +1,7 @@
 /*
- * Control.Usage and Control.Volumes collect the agents' replies that arrive within QUERY_TIMEOUT_MS
- * (REMOVE_TIMEOUT_MS if something is to be removed). For nodes that did not answer, the reply gives
- * the reason.
+ * Control.Usage and Control.Volumes query the agents and collect the answers that arrive within
+ * QUERY_TIMEOUT_MS (REMOVE_TIMEOUT_MS if something is to be removed). For nodes that did not
+ * answer, the reply gives the reason.
  */
 #include "manager/control/internal.h"
 

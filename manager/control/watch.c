@@ -1,5 +1,5 @@
 /*
- * Control.Watch: sends changes to each watching stream as they are applied. If a reader is too
+ * Control.Watch: as changes are applied, sends them to each watching stream. If a reader is too
  * slow, its stream ends with an error that asks it to start over, because the queue is bounded and
  * no change may be dropped silently.
  *

@@ -1,9 +1,9 @@
 /*
  * Executes writes: builds a transaction from the current state, proposes it and replies. After a
  * conflict, the transaction is built again. If the method's `build` function returns SW_EUNAVAIL,
- * the write waits for the next change. A write that must not overlap with others (exclusive.c)
- * waits until those in flight have ended, and delays later ones. A waiting write is dropped when
- * its stream ends.
+ * the write waits for the store to change. A write that must not overlap with others (exclusive.c)
+ * waits for the writes in flight to end, and later writes wait for it. A waiting write is dropped
+ * when its stream ends.
  */
 #include "manager/control/internal.h"
 
@@ -32,7 +32,7 @@ struct op {
 	struct sw_error wait_reason;
 };
 
-/* Stops other writes from waiting for this one, if it was exclusive, and wakes them. */
+/* Gives up this write's exclusive status, if it has it, and wakes the waiting writes. */
 static void release_exclusivity(struct op *op)
 {
 	struct control *c = op->control;

@@ -43,7 +43,7 @@ static void session_free(struct session *s)
 	free(s);
 }
 
-/* A node is sent every task that was ever placed on it and still has a row. */
+/* Every task that was ever placed on a node is sent to that node, until its row is removed. */
 static bool is_assigned(const Pb__Task *t)
 {
 	return t->node_id != 0 && t->state >= PB__TASK_STATE__TASK_ASSIGNED;
@@ -141,8 +141,8 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after)
 /* ---- events ---- */
 
 /*
- * Whether the task must stop, but keeps running until the leader learns that no other node uses its
- * endpoint.
+ * Whether the task is due to stop but is being kept running until the leader learns that no other
+ * node uses its endpoint.
  */
 static bool is_stop_deferred(const Pb__Task *t)
 {
@@ -204,8 +204,8 @@ static bool pulls_from(const Pb__Revision *r, const char *host)
 }
 
 /*
- * New credentials are sent to the nodes that pull from that registry; removals are sent to all
- * nodes.
+ * A registry's new credentials are sent to the nodes that pull from it. If the credentials are
+ * removed, all nodes are told.
  */
 static void login_changed(struct assign *a, uint64_t registry_id, const Pb__Registry *next)
 {
@@ -343,7 +343,7 @@ static void flush_logins(struct session *s, Pb__Assignments *m)
 
 /*
  * The agent keeps a revision, with its secrets and configs, while one of its tasks uses it. The
- * session counts those tasks too, and sends the revision only with the first.
+ * session counts those tasks too, and sends the revision only with the first of them.
  */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {

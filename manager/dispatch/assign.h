@@ -2,13 +2,13 @@
  * Computes the assignments of each attached agent: its tasks, their dependencies, and the networks
  * they use.
  *
- * This module does no I/O. Store events mark items as dirty in a session; assign_next builds the
- * next message. A change costs work only in the sessions that it concerns: tasks are sent to their
- * node, and endpoints to the nodes that use their network. The first message of a session is a
- * snapshot.
+ * This module does no I/O. Changes to the store mark a session's items as dirty; assign_next builds
+ * the next message. A change causes work only for the sessions that it affects: tasks are sent to
+ * their node, and endpoints to the nodes that use their network. The first message of a session is
+ * a snapshot.
  *
  * If a running task must stop, its agent is notified only after the leader has released the task,
- * which means that no node sends it new connections (manager/leader/drain.h).
+ * that is, once no node sends new connections to the task (manager/leader/drain.h).
  */
 #pragma once
 
@@ -21,8 +21,8 @@ struct assign *assign_new(struct store *s);
 void assign_free(struct assign *a);
 
 /**
- * Calls `on_wake` when a session has something to send, and not again until assign_next has
- * returned NULL.
+ * Sets the callback that runs when a session has something to send. It does not run again for that
+ * session until assign_next has returned NULL.
  */
 void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint64_t node_id),
 			      void *arg);
@@ -53,8 +53,8 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after);
 
 /**
  * Returns the next message, which the caller frees with msg_free, or NULL. The message's size is
- * bounded, so call this again for the rest. `on_wake` is not called when a store that was behind
- * has caught up, so also call this periodically.
+ * bounded, so call this again for the rest. Call it periodically as well, because `on_wake` does
+ * not run when a lagging store catches up.
  */
 Pb__Assignments *assign_next(struct assign *a, uint64_t node_id);
 

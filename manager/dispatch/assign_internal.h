@@ -22,7 +22,7 @@ struct session {
 	bool needs_snapshot;     /* the initial snapshot is still to be sent */
 	bool awake;              /* on_wake was called; assign_next has not returned NULL since */
 	struct omap dirty_tasks; /* (task, 0): tasks to be sent or removed */
-	/* (task, 0) -> revision ID, or this session if the task had ended when it was first sent */
+	/* (task, 0) -> revision ID, or this session if the task ended before it was first sent */
 	struct omap sent_tasks;
 	struct omap revision_refs;      /* (revision, 0) -> how many sent tasks use it */
 	struct omap dirty_logins;       /* (registry, 0): credentials to be sent */

@@ -25,8 +25,8 @@ enum {
  */
 enum { EMPTY_REPORT_INTERVAL_MS = 1000 };
 /*
- * Larger assignments are split into parts of this size, so that other messages can be sent between
- * them.
+ * Assignments that exceed this size are split into parts, so that other messages can be sent
+ * between them.
  */
 enum { PART_BYTES = 1 << 20 };
 /* The most statuses kept for one node: enough for a thousand tasks with their history. */
@@ -102,7 +102,7 @@ static bool send_role(struct session *s)
 	return ok;
 }
 
-/* Lists only revocations of unexpired certificates, because expired ones are refused anyway. */
+/* Omits the revocations of expired certificates, because those are refused anyway. */
 static bool send_roster(const struct session *s)
 {
 	const struct store *st = s->dispatch->env.store;
@@ -322,7 +322,7 @@ static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
 	sw_closer_drop(&d->closer);
 }
 
-/* Nodes take turns, so that one that always has more to report does not hold up the others. */
+/* Nodes take turns, so that a node with a constant backlog does not hold up the others. */
 static void add_reports(struct dispatch *d, Pb__StatusBatch *b, bool with_heartbeats)
 {
 	struct omap_iter it = omap_seek(&d->sessions, omap_id(d->first_node_id));
@@ -380,9 +380,9 @@ static void dispatch_on_flush(struct sw_later *l)
 static void end_session(struct session *s, int code, const char *reason);
 
 /*
- * A manager that restarted, or is cut off from the others, may have an older state than a node has
- * already received. This function retries the node's session until the manager has caught up, and
- * ends it after MAX_BEHIND_MS.
+ * A manager that restarted, or is cut off from the others, may have a state that is older than the
+ * one a node has already received. This function retries the node's session while the manager
+ * catches up, and ends the session if that takes more than MAX_BEHIND_MS.
  */
 static void check_lagging_sessions(struct dispatch *d)
 {
@@ -403,8 +403,8 @@ static void check_lagging_sessions(struct dispatch *d)
 }
 
 /*
- * Ends the sessions if this manager can't reach a leader, because the other managers may have one.
- * That includes the local agent's session: if the others have rotated the CA meanwhile, this
+ * Ends the sessions if this manager can't reach a leader, because the other managers may still have
+ * one. Even the local agent's session is ended: if the others have rotated the CA meanwhile, this
  * manager can't rejoin them until its agent has asked one of them for a new certificate.
  */
 static void end_sessions_if_isolated(struct dispatch *d)

@@ -18,7 +18,7 @@ struct dispatch_env {
 	uv_loop_t *loop;
 	/**
 	 * Sends the sessions' reports to the leader. `cb` is called once, on a later turn of the
-	 * event loop: with the index of the leader's store, or with an error, after which the
+	 * event loop, with either the index of the leader's store or an error. After an error, the
 	 * report is repeated. `report` is not called again until `cb` has run.
 	 */
 	void (*report)(void *arg, const Pb__StatusBatch *b,

@@ -1,6 +1,6 @@
 /**
- * Checks agents' reports before they are stored: their size, and whether they match the cluster's
- * state. An agent's host may be under an attacker's control.
+ * Checks agents' reports before they are stored, because an agent's host may be under an attacker's
+ * control. Reports must be limited in size and must match the cluster's state.
  */
 #pragma once
 
@@ -10,7 +10,7 @@
 enum {
 	AGENT_MESSAGE_MAX = 2 << 20, /* in bytes: enough for a thousand statuses */
 	AGENT_TEXT_MAX = 1024, /* maximum length of a status message, as shown by "service ps" */
-	/* in bytes; kept small because every change to the node's row rewrites it */
+	/* in bytes; kept small because the description is rewritten whenever the node changes */
 	AGENT_DESCRIPTION_MAX = 64 * 1024,
 };
 

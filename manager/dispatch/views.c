@@ -41,7 +41,7 @@ void net_use_free(struct net_use *use)
 
 enum item_kind { ENDPOINT, SERVICE, PEER }; /* in the order of `sets` in mark_dirty */
 
-/** Marks one item of a network as changed in every session that uses it. */
+/** Marks one item of a network as changed in every session that uses the network. */
 static void mark_dirty(struct assign *a, uint64_t network_id, enum item_kind kind, uint64_t id)
 {
 	struct omap_iter it = omap_seek(&a->network_users, omap_pair(network_id, 0));
@@ -147,8 +147,8 @@ void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *n
 	if (same_task_view(old, next))
 		return;
 	/*
-	 * A placed task never changes its node, so a member need only be indexed when it starts to
-	 * use its networks, and unindexed when it stops.
+	 * A placed task never changes its node, so it is enough to index it when it starts using
+	 * its networks, and to unindex it when it stops using them.
 	 */
 	for_each_network(a, next != NULL ? next : old, mark_endpoint);
 	if (next != NULL && task_uses_networks(next))
@@ -265,7 +265,7 @@ static const Pb__Node *next_with_address(const struct store *s, const char *addr
 }
 
 /*
- * A reinstalled host has two rows with the same address. Agents are sent only the one that is up
+ * A reinstalled host has two rows with the same address. Views include only the row that is up
  * or, if both are down, the newer one.
  */
 static bool is_replaced(const struct store *s, const Pb__Node *n)
@@ -357,7 +357,7 @@ static const Pb__NetworkUse *find_network_use(const Pb__TaskSpec *t, uint64_t ne
 
 /*
  * A custom host name is sent so that it resolves in DNS, because programs may advertise it to their
- * peers. Agents derive default host names themselves (overlay/view.c).
+ * peers. Agents derive the default host names themselves (overlay/view.c).
  */
 static void add_hostname(Pb__Endpoint *e, const struct store *st, const Pb__Service *svc,
 			 const Pb__Revision *r, const Pb__Task *t)

@@ -1,7 +1,7 @@
 /**
  * Resolves conflicts between nodes that report the same address. The address belongs to the node
  * that is up and has had it longest. So a reinstalled host gets its address as soon as its old row
- * counts as down, and no node can take the address of one that is up.
+ * is marked as down, and a node that is up never loses its address to another.
  */
 #pragma once
 

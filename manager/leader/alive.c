@@ -18,10 +18,10 @@ struct alive {
 	struct omap contacts;  /* (node, 0) -> struct contact */
 	uint64_t mono_ms;      /* the time given to the last alive_set_time */
 	uint64_t heartbeat_ms; /* the heartbeat interval at that time */
-	/* nodes that were never heard from count as alive until this listening time */
+	/* until this listening time, nodes count as alive even if they have not been heard from */
 	uint64_t reconnect_deadline_ms;
 	uint64_t listening_ms;    /* the listening time as of `mono_ms` */
-	uint64_t last_arrival_ms; /* listening time at which the latest node first made contact */
+	uint64_t last_arrival_ms; /* listening time of the latest first contact from any node */
 };
 
 struct alive *alive_new(const struct store *s)

@@ -1,13 +1,15 @@
 /**
- * Tracks which nodes are alive, meaning those heard from within the grace period.
+ * Tracks which nodes are alive. A node is alive if it has been heard from within the grace period.
  *
  * The grace period is measured in "listening time", a clock that stops while the leader's process
- * or host is paused and can't receive heartbeats. Nodes reach a new leader only as fast as the
- * managers can accept them, so the missing nodes get more time as long as others keep arriving.
+ * or host is paused and can't receive heartbeats. After a change of leader, nodes can reconnect
+ * only as fast as the managers accept them, so the missing nodes get more time as long as others
+ * keep arriving.
  *
- * A host that refuses connections to its agent's port is up, and its containers keep running: the
- * agent is being upgraded, or was killed. The agent gets ALIVE_RESTART_MS to restart, as long as
- * the host keeps refusing connections. This module does no I/O.
+ * If a host refuses connections to its agent's port, the host is up and its containers are still
+ * running; only the agent is gone, because it is being upgraded or was killed. The agent gets
+ * ALIVE_RESTART_MS to restart, as long as the host keeps refusing connections. This module does no
+ * I/O.
  */
 #pragma once
 

@@ -8,7 +8,7 @@ enum wait_kind { WAIT_NONE, WAIT_REACHABLE, WAIT_RELEASE };
 
 struct waiter {
 	enum wait_kind kind;
-	uint64_t index;    /* the log entry from which views show the task as running or draining */
+	uint64_t index;    /* the log entry with which the task began running or draining */
 	uint64_t since_ms; /* monotonic start of the wait; 0 until the first check */
 };
 
@@ -241,7 +241,7 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 		edited->released = true;
 }
 
-/* Ends the needless waits of tasks that `tx` itself changes, which saves a second log entry. */
+/* Saves a log entry: if `tx` changes a task that need not wait, `tx` also ends the wait. */
 static void end_waits_in_tx(struct store_tx *tx)
 {
 	struct store_iter it = {0};

@@ -1,15 +1,15 @@
 /**
- * Waits for the nodes to apply their network views (the endpoints that they were sent) before a
- * task counts as reachable, and before it may be stopped.
+ * Makes a task wait until the nodes have applied their network views (the endpoints that they were
+ * sent): once before it counts as reachable, and again before it may be stopped.
  *
- * Views show a task's endpoint as ready from the log entry that marks the task as running, and as
- * draining from the entry that marks it to be stopped. Each node reports the index up to which its
- * kernel has applied its views (NodeReport.applied). The wait ends once all ready nodes that use
- * one of the task's networks have reached that entry. If the task publishes an ingress port, every
- * ready node must reach it. A starting task is then marked as reachable. A stopping task is marked
- * as released, and only then is its agent told to stop it. Nodes that are down don't count, and
- * nothing waits longer than DRAIN_MS. This module does no I/O. Everything but the time already
- * waited is derived from the store, so a new leader continues each wait.
+ * In the views, a task's endpoint becomes ready with the log entry that marks the task as running,
+ * and starts draining with the entry that marks it to be stopped. Each node reports the index up to
+ * which its kernel has applied its views (NodeReport.applied). The wait ends once all ready nodes
+ * that use one of the task's networks have reached the entry in question. If the task publishes an
+ * ingress port, every ready node must reach it. A starting task is then marked as reachable. A
+ * stopping task is marked as released, and only then is its agent told to stop it. Nodes that are
+ * down don't count, and nothing waits longer than DRAIN_MS. This module does no I/O. The waits are
+ * derived from the store, so a new leader takes them over; only their timeouts start again.
  */
 #pragma once
 
@@ -39,8 +39,8 @@ void drain_begin(struct drain *d);
 bool drain_record_applied(struct drain *d, uint64_t node_id, uint64_t index);
 
 /**
- * Marks the tasks whose wait is over as reachable or released, including those that `tx` changes.
- * Changes at most `max_rows` rows.
+ * Marks the tasks whose wait is over as reachable or released, including tasks that `tx` has
+ * already modified. Edits at most `max_rows` rows.
  */
 void drain_run(struct drain *d, struct store_tx *tx, uint64_t mono_ms, size_t max_rows);
 /** Returns the milliseconds until the next wait times out, or UINT64_MAX if nothing is waiting. */

@@ -21,13 +21,13 @@
 #include <stdio.h>
 
 /*
- * The maximum number of rows in a pass. They fill about a quarter of the largest Raft entry, so
- * that a pass is quick to write and read.
+ * The maximum number of rows in a pass. That many rows fill about a quarter of the largest Raft
+ * entry, so that a pass is quick to write and read.
  */
 enum { MAX_ROWS = 2000 };
 /*
- * Reports that contain only in-place restarts are batched, so that even many crash-looping tasks
- * cause only a few entries a second.
+ * Reports of in-place restarts are batched, so that even many crash-looping tasks cause only a few
+ * entries a second.
  */
 enum { BATCH_MS = 250 };
 /*
@@ -232,8 +232,8 @@ static uint64_t batch_delay_ms(const struct leader *l, const Pb__Task *t, const 
 }
 
 /*
- * A node may report only on its own tasks. Only the latest report for each task is kept, so a
- * report on another node's task would displace that node's own.
+ * A node may report only on its own tasks. Otherwise it could displace the report of the task's
+ * real node, because only the latest report for each task is kept.
  */
 void leader_record_status(struct leader *l, uint64_t node_id, const Pb__TaskStatus *s)
 {
@@ -337,7 +337,7 @@ static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Nod
 		set_ready_message(tx, n, alive_is_host_refusing(l->alive, n->id));
 }
 
-/* Returns true if not all changes fit into this pass. */
+/* Returns true if some changes had to be left for the next pass. */
 static bool update_all_liveness(struct leader *l, struct store_tx *tx)
 {
 	struct store_iter it = {0};
@@ -409,9 +409,9 @@ const struct leader_bug *leader_bug(const struct leader *l)
 }
 
 /*
- * Sets the size and the earliest start of the next pass from the result of the last. After a
- * conflict (an operator's write came first) there is no need to wait, because the next pass
- * includes that write.
+ * Sets the size and the earliest start of the next pass from the previous pass's result. After a
+ * conflict (an operator's write came first) there is no need to wait, because the next pass will
+ * see that write.
  */
 static void plan_next_pass(struct leader *l, int rc)
 {

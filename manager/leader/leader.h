@@ -5,10 +5,10 @@
  * A pass applies the agents' reports, marks unresponsive nodes as down, and then calls the
  * orchestrators, the allocator and the scheduler, in that order. They share one transaction, so the
  * tasks of a new service are created, given addresses and placed by a single Raft entry. The pass
- * also releases stopping tasks to which no node sends traffic any more. Only one pass is in flight
- * at a time, so each sees the outcome of the previous one. Other writers continue meanwhile, and a
- * pass that conflicts with them is simply computed again. This module does no I/O: it is given the
- * time and returns a transaction.
+ * also releases any stopping task once no node sends traffic to it. Only one pass is in flight at a
+ * time, so each sees the outcome of the previous one. Other writers continue meanwhile, and a pass
+ * that conflicts with them is simply computed again. This module does no I/O: it is given the time
+ * and returns a transaction.
  *
  * Every manager keeps the derived state (free resources, addresses, draining tasks) up to date, so
  * that a new leader need not scan a million tasks before its first pass.
@@ -30,7 +30,8 @@ void leader_set_zones(struct leader *l, const struct sw_zone *(*zone)(void *arg,
 		      void *arg);
 
 /**
- * Call this when this manager becomes the leader. All nodes count as last heard from at `mono_ms`.
+ * Call this when this manager becomes the leader. All nodes are treated as if they had been heard
+ * from at `mono_ms`.
  */
 void leader_begin(struct leader *l, uint64_t mono_ms);
 /**
@@ -77,13 +78,13 @@ struct leader_bug {
 const struct leader_bug *leader_bug(const struct leader *l);
 /** `rc` is the result of the proposal. The caller frees the pass's transaction. */
 void leader_finish_pass(struct leader *l, int rc);
-/** Whether a pass now could find something to do. */
+/** Whether a pass might find something to do if it ran now. */
 bool leader_has_work(const struct leader *l);
-/** Whether reports are being held back for batching. leader_due_in covers the batch's deadline. */
+/** Whether reports are being held back for batching. leader_due_in allows for their deadline. */
 bool leader_is_batching(const struct leader *l);
 /**
  * Returns the milliseconds until leader_step must be called, or UINT64_MAX if no call is scheduled
- * or leader_finish_pass must come first. If the call comes later than that, the leader assumes that
+ * or if leader_finish_pass must come first. If leader_step is called late, the leader assumes that
  * its process was paused, and extends the nodes' heartbeat deadlines.
  */
 uint64_t leader_due_in(const struct leader *l, int64_t wall_ms, uint64_t mono_ms);

@@ -1,7 +1,8 @@
 /**
- * Holds the agents' reports that are not in the store yet: the latest for each task and node. The
- * leader writes them in its next pass (one transaction of decisions). A report is kept until that
- * pass is committed, because nobody would send it to this leader again.
+ * Holds the agents' reports that are not in the store yet: the latest status of each task, and the
+ * latest description of each node. The leader writes them in its next pass (one transaction of
+ * decisions). A report is kept until that pass is committed, because nobody would send it to this
+ * leader again.
  */
 #pragma once
 
@@ -23,8 +24,8 @@ void reports_add_description(struct reports *r, uint64_t node_id, const Pb__Node
  */
 bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_rows);
 /**
- * Call this when the pass has been committed or refused. After a refusal, its reports are queued
- * for the next pass.
+ * Call this when the pass has been committed or refused. If it was refused, its reports are queued
+ * again for the next pass.
  */
 void reports_finish_pass(struct reports *r, bool committed);
 /** Whether reports are waiting for a pass. */

@@ -7,5 +7,5 @@
 
 #include "manager/store/tx.h"
 
-/** Drops the former CA in `tx` once no node that is up needs it. */
+/** Drops the former CA in `tx` once all nodes that are up have a new certificate. */
 void rotation_run(const struct store *s, struct store_tx *tx);

@@ -4,7 +4,7 @@
  *
  * The leader checks the transaction of each pass (leader.h) before it proposes it, and the
  * simulator checks every change that is applied. Managers do not check the rules when they apply
- * entries, because an entry that broke a rule would halt all managers at once. This module does no
+ * entries, because a single bad entry would then halt all managers at once. This module does no
  * I/O.
  */
 #pragma once

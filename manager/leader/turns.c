@@ -8,8 +8,9 @@ void turns_begin(struct turns *t, uint64_t mono_ms)
 }
 
 /*
- * Whether all other managers are caught up, or at least enough to form a majority without this one.
- * Staying on the old release is better than losing the quorum if this manager fails to start.
+ * Whether all other managers are caught up, or at least enough of them to form a majority without
+ * this one. Staying on the old release is better than losing the quorum if this manager fails to
+ * start.
  */
 static bool is_safe_to_restart(const struct turn_request *r)
 {

@@ -1,7 +1,7 @@
 /**
- * After an upgrade, managers restart one at a time, so that the others keep a majority, and a
- * release that fails to start takes down only one manager. Each agent polls the leader until it is
- * its manager's turn. The leader restarts last.
+ * After an upgrade, managers restart one at a time. That way the others keep a majority, and if the
+ * new release fails to start, only one manager goes down. Each agent polls the leader until its
+ * manager's turn comes. The leader restarts last.
  *
  * Only the leader knows whose turn it is. A new leader grants no turn at first, because its
  * predecessor may be restarting. This module does no I/O.
@@ -13,7 +13,7 @@
 
 enum {
 	TURN_MAX_MS = 60000,   /* the longest that one manager's turn may delay the others */
-	TURN_SETTLE_MS = 5000, /* how long a new leader grants no turn */
+	TURN_SETTLE_MS = 5000, /* how long a new leader waits before granting a turn */
 	/* the leader restarts once no other manager has asked for a turn for this long */
 	TURN_LEADER_WAIT_MS = 3000,
 };

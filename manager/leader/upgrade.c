@@ -21,7 +21,7 @@ static const Pb__Node *next_node_with_level(const struct store_tx *tx, struct st
 	return n;
 }
 
-/* The level that all nodes support, if it is above the cluster's, or else 0. */
+/* The highest level that all nodes support, or 0 if that is not above the cluster's level. */
 static uint32_t attainable_level(const struct store_tx *tx, const Pb__Cluster *c)
 {
 	struct store_iter it = {0};

@@ -1,11 +1,11 @@
 /**
- * Raises the cluster's level after an upgrade. The level names a release, and determines what the
- * managers may store (proto/level.h).
+ * Raises the cluster's level after an upgrade. The level corresponds to a release, and determines
+ * what the managers may store (proto/level.h).
  *
- * Once all nodes support a higher level, the leader waits for a day: until then, every node can be
- * downgraded to its previous release. An operator can shorten or extend the wait (`swarmctl update
- * --level`). Nodes that are down must support the level too, because they may come back. This
- * module does no I/O.
+ * Once all nodes support a higher level, the leader waits for a day before switching to it. During
+ * that day, any node can still be downgraded to its previous release. An operator can shorten or
+ * extend the wait (`swarmctl update --level`). Nodes that are down must support the level too,
+ * because they may come back. This module does no I/O.
  */
 #pragma once
 
@@ -23,5 +23,5 @@ void upgrade_run(struct store_tx *tx);
  * is holding the level.
  */
 int64_t upgrade_due_ms(const struct store *s);
-/** The highest level that any node supports. */
+/** The highest level that at least one node supports. */
 uint32_t upgrade_highest_level(const struct store *s);

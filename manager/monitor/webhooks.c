@@ -18,7 +18,7 @@ struct sender {
 	struct sw_backoff backoff;
 	bool busy;    /* a post is being sent or recorded */
 	bool failing; /* the last post failed */
-	/* The last post. `job` sends it on a thread, which owns the members below while it runs. */
+	/* The latest post. While `job` sends it on a thread, that thread owns the members below. */
 	struct sw_job job;
 	char *url, *body;
 	uint64_t index; /* Raft index of the newest event in the post */
@@ -178,7 +178,7 @@ static void wake_senders(void *arg)
 
 		if (hook == NULL || s->busy)
 			continue;
-		/* If the URL has changed, the back-off belonged to another webhook. */
+		/* A different URL means a different webhook, so the back-off starts over. */
 		if (s->failing && !sw_streq(s->url, hook->url)) {
 			s->failing = false;
 			sw_backoff_reset(&s->backoff);

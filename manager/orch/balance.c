@@ -15,7 +15,7 @@ enum { MIN_RUN_MS = 30 * 1000 }; /* younger tasks are not moved automatically */
 struct load {
 	uint64_t node_id;
 	uint64_t n_tasks; /* live tasks of the service, except those that are moving */
-	bool accepts;     /* the node can take another task, judged before any moves */
+	bool accepts;     /* the node can take another task, ignoring the planned moves */
 };
 
 struct balance {
@@ -54,7 +54,8 @@ static void measure_loads(struct balance *b, const struct store *s, const struct
 }
 
 /*
- * Finds the fullest node, and the emptiest that can take one more task. Ties go to the first node.
+ * Finds the fullest node, and the emptiest node that can take one more task. Ties go to the first
+ * node.
  */
 static void find_extremes(const struct balance *b, struct load **ret_fullest,
 			  struct load **ret_emptiest)
@@ -80,7 +81,7 @@ static bool is_chosen(const uint64_t *ids, size_t n, uint64_t id)
 
 /*
  * Chooses the youngest task that has run long enough, because older tasks have built up more state
- * that a move would lose. A task has run long enough if it started by `latest_start_ms`.
+ * that a move would lose. A task has run long enough if it started no later than `latest_start_ms`.
  */
 static const Pb__Task *choose_task(const struct store *s, const Pb__Service *svc, uint64_t node_id,
 				   int64_t latest_start_ms, const uint64_t *chosen, size_t n_chosen,

@@ -16,7 +16,7 @@ struct orch {
 	struct orch_placement placement;
 	uint64_t max_rows;          /* row limit for the current pass */
 	struct omap dirty_services; /* (service, 0): services to reconcile */
-	bool sweeping;              /* a one-time check of all services is in progress */
+	bool sweeping;              /* a sweep (a check of all services) is in progress */
 	uint64_t sweep_cursor;      /* services up to this ID have been checked */
 	struct omap timers;         /* (wall-clock ms, service): scheduled checks */
 	struct omap dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
@@ -81,13 +81,13 @@ Pb__Service *view_edit_service(struct view *v);
  */
 bool view_is_node_lost(const struct view *v, const Pb__Task *t);
 /**
- * Whether the task must leave its node, because it is marked as moving, or the node is drained or
- * excluded by the constraints.
+ * Whether the task must leave its node, either because it is marked as moving or because the node
+ * is drained or excluded by the constraints.
  */
 bool view_must_move(const struct view *v, const Pb__Task *t);
 /** Whether the task's node is drained or excluded by the constraints. */
 bool view_is_excluded(const struct view *v, const Pb__Task *t);
-/** Whether the task should run, has not ended, and is on an available node. */
+/** Whether the task is meant to be running, has not ended, and is on an available node. */
 bool view_is_live(const struct view *v, const Pb__Task *t);
 /** Whether the task has the service's current revision, or another of the same family. */
 bool view_has_current_family(const struct view *v, const Pb__Task *t);
@@ -100,7 +100,9 @@ bool view_is_current(const struct view *v, const Pb__Task *t);
  */
 Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,
 			   bool wait_for_old);
-/** Identifies the revisions that differ from this one only in placement, by the ID of the first. */
+/**
+ * Returns the ID of the first revision in `r`'s family (revisions that differ only in placement).
+ */
 uint64_t revision_family(const Pb__Revision *r);
 /**
  * Returns the wall-clock deadline of the node's drain in ms, or INT64_MAX if the node is not being
@@ -155,23 +157,26 @@ void slot_reconcile(struct view *v, const struct slot *s);
 /** Whether the slot has no live task and, under its restart policy, will get no new one. */
 bool slot_is_done(const struct view *v, const struct slot *s);
 /**
- * Whether the slot's task of the current revision has died. The restart policy then decides on its
- * successor, so an update must not create one.
+ * Whether a task of the current revision has died in this slot. The restart policy then decides on
+ * its successor, so an update must not create one.
  */
 bool slot_is_restarting(const struct view *v, const struct slot *s);
 /**
  * Whether the old task keeps running until the new one runs, either because of the spec's update
- * order, or because it is only being moved to rebalance the service.
+ * order or because the task is only being moved to rebalance the service.
  */
 bool slot_starts_first(const struct view *v, const struct slot *s);
 enum { SLOT_OUTDATED = false, SLOT_CURRENT = true }; /* values of `current` below */
-/** Returns the slot's most advanced live task among the current or the outdated ones, or NULL. */
+/**
+ * Returns the slot's most advanced live task, or NULL. `current` selects whether the current or the
+ * outdated tasks are searched.
+ */
 const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool current);
 
 /* restart.c */
 /**
- * Whether the task `dead`, the newest of its revision in the slot, gets a successor. If so, sets
- * the successor's earliest start time and its attempt number.
+ * Whether `dead` gets a successor. If so, sets the successor's earliest start time and attempt
+ * number. `dead` must be the newest task of its revision in the slot.
  */
 bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Task *dead,
 		       int64_t *ret_not_before_ms, uint32_t *ret_attempt);
@@ -187,8 +192,8 @@ void update_reconcile(struct view *v);
 
 /* balance.c */
 /**
- * Marks one task as moving, if the service rebalances automatically and no task is moving or
- * starting.
+ * Marks one task as moving, if the service rebalances automatically and none of its tasks is
+ * already moving or starting.
  */
 void balance_reconcile(struct view *v);
 

@@ -1,7 +1,7 @@
 /*
  * Starts the runs of a job and keeps their history. Without a schedule, each revision of the
  * service has one run, which begins at once. With a schedule, each tick (a time that matches the
- * schedule) has a run. The next tick is stored in the service's row. The transaction that begins a
+ * schedule) gets a run. The next tick is stored in the service's row. The transaction that begins a
  * run also advances that tick, so a change of leader can't lose or repeat a run. Ticks that get no
  * run are counted as missed, and the reason is recorded in the row.
  */
@@ -16,8 +16,8 @@
 #include <stdio.h>
 
 enum { KEEP_SUCCEEDED = 3, KEEP_FAILED = 1 }; /* runs kept in the history by default */
-enum { MAX_ACTIVE_RUNS = 100 };               /* limits runs that are allowed to overlap */
-enum { MAX_MISSED_TICKS = 10000 }; /* after a long outage, further ticks are not counted */
+enum { MAX_ACTIVE_RUNS = 100 };               /* the limit if the schedule lets runs overlap */
+enum { MAX_MISSED_TICKS = 10000 };            /* the most that are counted after a long outage */
 
 /* One-off services are kept this long after their run. */
 static const int64_t one_off_retention_ms = 3600 * 1000;

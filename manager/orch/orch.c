@@ -9,7 +9,7 @@
  * The maximum number of services that one call of orch_run checks. A new leader has to check all
  * services, and this limit lets it accept writes in between.
  */
-enum { MAX_SERVICES_PER_RUN = 128 };
+enum { MAX_SERVICES_PER_PASS = 128 };
 
 struct orch *orch_new(struct store *s, const struct orch_placement *p)
 {
@@ -58,9 +58,7 @@ static void mark_all_stacks(struct orch *o)
 		mark_stack(o, head->id);
 }
 
-/*
- * Services that depend on the set of nodes: global ones, and those that rebalance onto new nodes.
- */
+/* True for global services, and for services that rebalance onto new nodes. */
 static bool depends_on_nodes(const Pb__Service *s)
 {
 	return service_is_global(s) || s->spec->rebalance != PB__REBALANCE__REBALANCE_NEVER;
@@ -177,8 +175,8 @@ static void remove_service(struct view *v)
 }
 
 /*
- * A standalone container (one from `docker run`) keeps its one task even if its node is down or
- * drained, since its files are there. If the task was rejected, the client that created the
+ * A standalone container (created by `docker run`) keeps its single task even if its node is down
+ * or drained, since its files are there. If the task was rejected, the client that created the
  * container reads the reason and removes the container.
  */
 static void standalone_reconcile(struct view *v)
@@ -228,12 +226,12 @@ static void reconcile_service(struct orch *o, struct store_tx *tx, struct sw_ran
 }
 
 /*
- * Marks as many services of the sweep as one call of orch_run may check. This is done before any of
- * them is reconciled, so that no service is checked twice in a transaction.
+ * Marks the sweep's next services, up to the limit for one call of orch_run. All are marked before
+ * the first is reconciled, so that no service is checked twice in a transaction.
  */
 static void continue_sweep(struct orch *o)
 {
-	while (o->sweeping && omap_count(&o->dirty_services) < MAX_SERVICES_PER_RUN) {
+	while (o->sweeping && omap_count(&o->dirty_services) < MAX_SERVICES_PER_PASS) {
 		const struct store_head *head =
 			store_next_after(o->store, PB__KIND__KIND_SERVICE, o->sweep_cursor);
 
@@ -265,7 +263,7 @@ bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t m
 		stack_reconcile(&v, it.key.a);
 	}
 	continue_sweep(o);
-	for (unsigned n = 0; n < MAX_SERVICES_PER_RUN && store_tx_row_count(tx) < max_rows; n++) {
+	for (unsigned n = 0; n < MAX_SERVICES_PER_PASS && store_tx_row_count(tx) < max_rows; n++) {
 		struct omap_iter it = omap_begin(&o->dirty_services);
 
 		if (omap_next(&it) == NULL)

@@ -7,7 +7,7 @@
  * when a dead task is replaced. update.c rolls out new revisions and moves tasks off nodes. order.c
  * makes a service wait for its dependencies. jobs.c starts the runs of a job, and run.c creates
  * their tasks. balance.c evens out the nodes. reaper.c removes old tasks and revisions, and
- * stacks.c the unused objects of stacks.
+ * stacks.c removes the unused objects of stacks.
  */
 #pragma once
 
@@ -32,7 +32,7 @@ struct orch_placement {
 };
 
 /**
- * Selects the running tasks of a replicated service that should move to balance its nodes, and
+ * Selects the running tasks that should move so that a replicated service is spread evenly, and
  * writes up to `max` IDs to `ret`. Tasks that have run for less than `min_run_ms` are not moved;
  * *ret_due_ms is lowered to the time when the first of them becomes old enough. Returns the number
  * of IDs. Skips bin-packed services, and services that are spread by placement preferences.
@@ -51,15 +51,15 @@ void orch_free(struct orch *o);
 typedef const struct sw_zone *(*orch_zone_fn)(void *arg, const char *name);
 void orch_set_zones(struct orch *o, orch_zone_fn zone, void *arg);
 
-/** Marks the services and stacks that a committed change affects, for the next orch_run. */
+/** Marks the services and stacks affected by a committed change, so that orch_run checks them. */
 void orch_on_change(struct orch *o, const struct store_change *c);
 /** Forgets all marks and timers, and schedules a check of every service and stack. */
 void orch_reset(struct orch *o);
 
 /**
- * Reconciles the services that have changed or are due at the transaction's time. Draws IDs from
- * `r`. Stops after about `max_rows` rows, or after checking a limited number of services. Returns
- * true if there is more to do now.
+ * Reconciles the services that have changed or are due at the transaction's time. Uses `r` to
+ * generate IDs. Stops after about `max_rows` rows, or after checking a limited number of services.
+ * Returns true if there is more to do now.
  */
 bool orch_run(struct orch *o, struct store_tx *tx, struct sw_rand *r, uint64_t max_rows);
 /** The wall-clock time of the next scheduled action, in ms, or INT64_MAX if there is none. */

@@ -27,7 +27,7 @@ static bool task_meets_condition(const Pb__Task *t, Pb__Condition c)
 	}
 }
 
-/* Counts the service's slots that have met the condition, and its live tasks. */
+/* Counts the service's live tasks, and the slots that have met the condition. */
 static void count_satisfied(const struct view *v, const Pb__Service *s, Pb__Condition c,
 			    uint64_t *ret_satisfied, uint64_t *ret_live)
 {

@@ -1,6 +1,6 @@
 /*
- * Removes task history beyond the limit, ended tasks that are marked for removal, and unused
- * revisions.
+ * Removes unused revisions, tasks that exceed the history limit, and tasks that are marked for
+ * removal and have ended.
  */
 #include "manager/orch/internal.h"
 
@@ -17,7 +17,7 @@ static int64_t history_limit(const struct view *v)
 					     : NULL;
 	int64_t keep = c != NULL ? c->task_history_limit : CLUSTER_TASK_HISTORY;
 
-	/* restart.c counts restart attempts in the history. */
+	/* restart.c needs enough history to count the restart attempts. */
 	if (keep >= 0 && p != NULL && p->max_attempts > 0 && keep < (int64_t)p->max_attempts + 1)
 		keep = (int64_t)p->max_attempts + 1;
 	/*
@@ -48,8 +48,8 @@ static void remove_task(struct view *v, size_t i)
 }
 
 /*
- * The completed task of a job's slot is not history: without it, the slot would run again. run.c
- * removes it together with the rest of its slot.
+ * In a job, a completed task does not count as history: if it were trimmed, the slot would run
+ * again. run.c removes it together with the rest of its slot.
  */
 static bool is_history(const Pb__Task *t)
 {
@@ -105,8 +105,8 @@ void reaper_reconcile(struct view *v)
 	struct store_iter it = {0};
 
 	/*
-	 * This runs before tasks are removed: a revision outlives the last of its tasks by a pass,
-	 * since the resources that the task held are looked up in it.
+	 * This runs before tasks are removed: a revision must outlive its last task by one pass,
+	 * because it is needed to look up the resources that the task held.
 	 */
 	for (const Pb__Revision *r;
 	     (r = store_next_revision(v->orch->store, v->service->id, &it)) != NULL;)

@@ -22,7 +22,7 @@ struct candidate { /* a slot that may be removed when the service is scaled down
 	uint64_t rank_on_node;
 };
 
-/* Sorts the slots that should be removed first to the front. */
+/* Sorts slots in the order in which they should be removed. */
 static int compare_for_removal(const void *pa, const void *pb)
 {
 	const struct candidate *a = pa, *b = pb;
@@ -78,9 +78,9 @@ static void remove_slots(struct view *v, size_t excess)
 }
 
 /*
- * New slots get the lowest numbers that are unused, or whose slots are being removed. If an old
- * task is still stopping in such a slot, the agent lets it end first, and the new task takes over
- * its volumes and its name. Relies on v->slots being sorted by number.
+ * New slots get the lowest free numbers; the number of a slot that is being removed counts as free.
+ * If an old task is still stopping in such a slot, the agent waits for it to end, and the new task
+ * takes over its volumes and its name. Relies on v->slots being sorted by number.
  */
 static void add_slots(struct view *v, uint64_t missing)
 {

@@ -1,8 +1,9 @@
 /*
  * Creates and stops the tasks of one run of a job. A run has a slot for each completion that it
  * needs. A slot is done when one of its tasks has completed. A failed task is replaced as long as
- * the restart policy allows; then the slot is abandoned. At most max_concurrent slots are active at
- * a time. Only the newest few completed tasks are kept; the run keeps a count of the rest.
+ * the restart policy allows; after that, the slot is abandoned. At most max_concurrent slots are
+ * active at a time. Only the newest few completed tasks are kept; the run keeps a count of the
+ * rest.
  */
 #include "manager/orch/internal.h"
 
@@ -102,7 +103,7 @@ static void reconcile_run_slot(struct view *v, struct tally *tally, const struct
 		slot_promote(v, live);
 	} else if (restart_is_needed(v, s, s->tasks[s->n_tasks - 1], &not_before_ms, &attempt)) {
 		tally->live++;
-		/* As in slot_reconcile, a rejected task gets its successor after the delay. */
+		/* As in slot_reconcile, a rejected task gets no successor until the delay ends. */
 		if (s->tasks[s->n_tasks - 1]->state == PB__TASK_STATE__TASK_REJECTED &&
 		    not_before_ms > v->now_ms)
 			view_wake_at(v, not_before_ms);
@@ -154,7 +155,7 @@ static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun
 	}
 }
 
-/* If the total was lowered, removes the surplus slots that have not started yet. */
+/* If the run's total was lowered, removes the surplus slots that have not started yet. */
 static void drop_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
 		       const struct tally *tally)
 {
@@ -203,8 +204,8 @@ static int compare_by_end_time(const void *pa, const void *pb)
 }
 
 /*
- * Removes all but the newest KEEP_COMPLETED completed slots, each with its completed task and that
- * task's failed predecessors.
+ * Keeps the KEEP_COMPLETED slots that completed last, and removes the other completed slots with
+ * all their tasks, including failed ones.
  */
 static void trim_completed(struct view *v, const struct run_view *r, uint64_t run)
 {

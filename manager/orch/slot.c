@@ -4,7 +4,7 @@
  *	dead …  [stopping]  [old revision]  [current revision]
  *
  * A slot should have one live task of the current revision, on a node where it may stay; update.c
- * decides when a task of an old revision, or one that must move, is replaced.
+ * decides when to replace a task that has an old revision or must move.
  */
 #include "manager/orch/internal.h"
 
@@ -52,9 +52,9 @@ static int64_t stop_grace_ms(const struct view *v, const Pb__Task *t)
 }
 
 /*
- * Whether the task was told to stop and has not ended yet, on a node that can still report. Returns
- * false once the task has overrun its grace period by STOP_MARGIN_MS, so that it can't block its
- * successor forever.
+ * Whether the task was told to stop, has not ended yet, and is on a node that can still report.
+ * Returns false once the task has overrun its grace period by STOP_MARGIN_MS, so that it can't
+ * block its successor forever.
  */
 static bool is_stopping(struct view *v, const Pb__Task *t)
 {
@@ -118,7 +118,7 @@ bool slot_starts_first(const struct view *v, const struct slot *s)
 /* With stop-first, the new task waits for the old one to end. */
 static void promote_in_order(struct view *v, const struct slot *s, const Pb__Task *t)
 {
-	/* update.c waits for not_before_ms too, before it stops the old task. */
+	/* update.c needs this timer too: it does not stop the old task before not_before_ms. */
 	if (t->not_before_ms > v->now_ms)
 		view_wake_at(v, t->not_before_ms);
 	if (t->desired == PB__TASK_STATE__TASK_READY && !slot_starts_first(v, s) &&
@@ -184,8 +184,9 @@ void slot_reconcile(struct view *v, const struct slot *s)
 	if (old != NULL && !slot_is_restarting(v, s))
 		return; /* update.c decides when this task is stopped */
 	/*
-	 * A task that could not be prepared would fail again at once, so its successor is created
-	 * after the delay. The successor of a task that ran is prepared during the delay.
+	 * A task that could not be prepared would fail again at once, so its successor is not
+	 * created until the restart delay is over. Other successors are created now and prepared
+	 * during the delay.
 	 */
 	if (last_dead != NULL && last_dead->state == PB__TASK_STATE__TASK_REJECTED &&
 	    not_before_ms > v->now_ms) {

@@ -1,10 +1,9 @@
 /*
- * Removes the objects of a stack that nothing uses any more. When the last service of a stack that
- * is being removed is gone, its networks, secrets and configs are removed, and then its row.
- * Volumes stay until they are removed explicitly. A network that a service of another stack still
- * uses stays as long as that service does. Old versions of secrets and configs, and objects that
- * the stack file no longer declares, are kept as long as a revision or a retained generation of
- * their stack refers to them.
+ * Removes a stack's objects once nothing uses them. When a stack is removed, its services go first,
+ * then its networks, secrets and configs, and finally its row. Volumes stay until they are removed
+ * explicitly. A network stays as long as a service of another stack uses it. Old versions of
+ * secrets and configs, and objects that the stack file no longer declares, are kept as long as a
+ * revision or a retained generation of their stack refers to them.
  */
 #include "manager/orch/internal.h"
 

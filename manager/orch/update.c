@@ -1,7 +1,7 @@
 /*
  * Rolls out a new revision, and moves tasks off nodes where they may not stay. In both cases old
  * tasks are replaced with current ones, as many at a time as the update settings allow. Progress is
- * derived from the tasks alone. A slot is one of:
+ * derived from the tasks alone. A slot is in one of these states:
  *
  *	old     its live task has another revision or must move, and no task is current
  *	busy    a current task is not running yet, or has run for less than the update delay
@@ -11,7 +11,8 @@
  * As many old slots are updated at once as parallelism allows. Start-first stops the old task when
  * the new one runs. Stop-first stops it when the new one is prepared, so that the service stays up
  * while the image is pulled. Stop-first also stops the old task if the new one can't be placed,
- * because the old one may be in the way. In both cases the new task waits for the old one to end.
+ * because the old one may be in the way. With stop-first, the new task always waits for the old one
+ * to end.
  */
 #include "manager/orch/internal.h"
 
@@ -75,8 +76,8 @@ static int64_t progress_timeout_ms(const Pb__UpdateConfig *c)
 }
 
 /*
- * Finds a current task that the update created, and that has failed within the monitor time or
- * restarted in place. Returns NULL if there is none.
+ * Finds a current task that the update created, and that has either restarted in place or failed
+ * within the monitor time. Returns NULL if there is none.
  */
 static const Pb__Task *find_failed_task(const struct view *v, const struct slot *s)
 {
@@ -165,7 +166,7 @@ static void tally_slot(struct view *v, struct tally *tally, const struct slot *s
 	bool rolling = service_is_updating(v->service);
 	const Pb__Task *failed = rolling ? find_failed_task(v, s) : NULL;
 
-	/* A task with a home_id waits for the unavailable node that has its data. */
+	/* A task with a home_id is waiting for the node with its data to become available. */
 	if (is_node_ineligible(v, s) ||
 	    (failed == NULL && current == NULL && old == NULL && slot_is_done(v, s)) ||
 	    (current != NULL && current->home_id != 0))
@@ -189,7 +190,7 @@ static void tally_slots(struct view *v, struct tally *tally)
 		tally_slot(v, tally, &v->slots[i]);
 }
 
-/* Whether the scheduler or the allocator has tried, and found no node or no address. */
+/* Whether an attempt to find a node or an address for the task has failed. */
 static bool is_unschedulable(const Pb__Task *t)
 {
 	return t->state <= PB__TASK_STATE__TASK_PENDING && t->message[0] != 0;
@@ -205,7 +206,8 @@ static bool is_on_drained_node(const struct view *v, const Pb__Task *t)
 /*
  * With start-first, the old task stops when the new one runs; with stop-first, when the new one is
  * ready to run. If the new task can't be placed, the old one also stops if it may be blocking the
- * placement or must leave its node. On a node that is being drained, however, it keeps running.
+ * placement or must leave its node. The exception is an old task on a node that is being drained,
+ * which keeps running.
  */
 static bool should_stop_old(const struct view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
@@ -258,8 +260,8 @@ static void start_replacements(struct view *v, size_t max_slots)
 }
 
 /*
- * Schedules a check at the deadline of each node that is being drained. Until then, its tasks wait
- * for their turn to move; afterwards they count as lost (view_is_node_lost).
+ * Schedules a check at the deadline of each node that is being drained. Until then, the node's
+ * tasks wait for their turn to move; afterwards they count as lost (view_is_node_lost).
  */
 static void wake_for_drains(struct view *v)
 {
@@ -337,7 +339,7 @@ static void fail_update(struct view *v, const struct tally *tally)
 }
 
 /*
- * Marks the old tasks that remain when an update ends as moving, so that they are still replaced
+ * If old tasks remain when an update ends, marks them as moving, so that they are still replaced
  * once a new task runs.
  */
 static void mark_leftovers_moving(struct view *v)

@@ -31,7 +31,7 @@ static int compare_tasks(const void *pa, const void *pb)
 		return a->key < b->key ? -1 : 1;
 	if (a->task->created_ms != b->task->created_ms)
 		return a->task->created_ms < b->task->created_ms ? -1 : 1;
-	/* Of two tasks created in the same pass, the one that should still run is the younger. */
+	/* Of two tasks created in the same pass, the one not told to stop counts as newer. */
 	if (a->task->desired != b->task->desired)
 		return a->task->desired > b->task->desired ? -1 : 1;
 	return a->task->id < b->task->id ? -1 : a->task->id > b->task->id;
@@ -148,7 +148,7 @@ bool view_is_node_lost(const struct view *v, const Pb__Task *t)
 }
 
 /*
- * A change of placement alone does not replace tasks, so all tasks of the current family are
+ * Tasks are not replaced when only the placement changes, so all tasks of the current family are
  * checked against the current revision's constraints.
  */
 static bool is_excluded_from(const struct view *v, const Pb__Task *t, const Pb__Node *n)

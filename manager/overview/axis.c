@@ -87,7 +87,9 @@ static void add_fold(struct axis *a, struct span span, size_t number, const bool
 			add_own_line(a, i);
 }
 
-/* Returns a flag for each item: whether it gets one of the free lines. The caller frees it. */
+/*
+ * Returns a flag for each item: whether it gets one of the free lines. The caller frees the array.
+ */
 static bool *choose_own_lines(const struct axis *a, struct span span, size_t free_lines)
 {
 	bool *has_own_line = sw_new_n(bool, a->n_items);
@@ -102,8 +104,8 @@ static bool *choose_own_lines(const struct axis *a, struct span span, size_t fre
 }
 
 /*
- * Each group is a fold. If there is only one group, or there are too many, the folds are chunks of
- * equal length.
+ * Normally each group becomes a fold. If there is only one group, or there are too many groups, the
+ * folds are chunks of equal length instead.
  */
 static void add_folds(struct axis *a, struct span span, size_t max_lines)
 {

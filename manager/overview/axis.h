@@ -1,7 +1,7 @@
 /**
  * Arranges the items of one axis of the dashboard's grid (the nodes or the services) in a bounded
  * number of lines (columns or rows). If there are too many items, healthy ones share a line, called
- * a fold, and the others get their own lines as far as there is room. Does no I/O.
+ * a fold, and the others get their own lines while there is room. Does no I/O.
  */
 #pragma once
 
@@ -18,11 +18,11 @@ struct axis_item {
 	uint64_t id;
 	char *group, *name; /* the group is a service's stack or, for example, a node's zone */
 	enum axis_priority priority; /* set before axis_fold */
-	int line; /* set by axis_fold; AXIS_HIDDEN outside the range that is shown */
+	int line; /* set by axis_fold; AXIS_HIDDEN if the item is outside the range shown */
 };
 
 struct axis_line {
-	/* the item's ID or, for a fold, UINT64_MAX - 1 minus the fold's number */
+	/* the item's ID; the keys of folds count down from UINT64_MAX - 1 */
 	uint64_t key;
 	size_t first, last; /* indexes of its first and last items */
 	uint32_t count;     /* number of items, except those with lines of their own */
@@ -42,7 +42,7 @@ void axis_add(struct axis *a, uint64_t id, const char *group, const char *name);
 void axis_sort(struct axis *a);
 /**
  * Arranges the items of `range` (a fold that the user has expanded) in at most `max_lines` lines.
- * Uses all items if `range` is NULL, or if its first or last item no longer exists.
+ * Uses all items if `range` is NULL, or if the range's first or last item no longer exists.
  */
 void axis_fold(struct axis *a, const Pb__OverviewRange *range, size_t max_lines);
 /** Builds the heading of a line. The caller frees the result. */

@@ -10,9 +10,9 @@
 #include "proto/service_state.h"
 
 enum {
-	SAMPLE_MAX = 3,    /* nodes per column that the dashboard may ask for their usage */
+	SAMPLE_MAX = 3,    /* nodes per column whose usage the dashboard may query */
 	NETWORKS_MAX = 16, /* networks listed per row */
-	/* how long the tasks of a node that is down are shown as lost */
+	/* how long tasks are shown as lost after their node goes down */
 	SHOW_LOST_MS = 10 * 60 * 1000,
 };
 
@@ -57,8 +57,7 @@ static void add_columns(struct picture *p)
 }
 
 /*
- * While a row is being filled, it has a cell for each column, and a last one for tasks without a
- * node.
+ * While a row is being filled, it has a cell for each column, plus a final cell for unplaced tasks.
  */
 static void add_empty_row(struct picture *p, size_t line)
 {
@@ -90,7 +89,7 @@ static void row_drop_empty_cells(Pb__OverviewRow *row)
 	row->n_cells = kept;
 }
 
-/* The index of a column's cell in a row, or AXIS_HIDDEN. Key 0 stands for tasks without a node. */
+/* The index of a column's cell in a row, or AXIS_HIDDEN. Key 0 stands for unplaced tasks. */
 static int cell_index(const Pb__OverviewReply *r, uint64_t column_key)
 {
 	for (size_t i = 0; i < r->n_columns; i++)

@@ -14,7 +14,7 @@ enum { TEXT_BYTES = 400 }; /* maximum length of a message or an image's name */
 struct near_miss {
 	uint64_t task_id;
 	int64_t expires_ms;    /* wall-clock time at which this cache entry expires */
-	double fit_score;      /* see sched_fit_score; -1 if no node lacks only resources */
+	double fit_score;      /* see sched_fit_score; -1 if no node fails on resources alone */
 	char text[TEXT_BYTES]; /* empty unless the task is waiting for resources */
 };
 
@@ -26,8 +26,8 @@ struct overview {
 	struct axis nodes, services;
 	bool nodes_sorted, services_sorted;
 	/*
-	 * Finding a near miss checks every node, so it is done for only a few tasks, and the
-	 * results are cached.
+	 * Finding a near miss means checking every node, so it is done for only a few tasks, and
+	 * the results are cached.
 	 */
 	struct near_miss near_misses[3];
 };

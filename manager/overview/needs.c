@@ -1,6 +1,6 @@
 /*
- * Lists the problems that need an operator ("needs"), and writes the summary above the grid. Each
- * cause is listed once, however many tasks it affects.
+ * Lists the problems that need an operator's attention (each is called a "need"), and writes the
+ * summary above the grid. Each cause is listed once, however many tasks it affects.
  */
 #include "base/buf.h"
 #include "base/id.h"
@@ -113,7 +113,7 @@ static void need_add_running_count(Pb__Need *need, const struct verdict *v)
 			format_number(v->desired).s, tasks_are(v->desired));
 }
 
-/* Returns the task's ID, or 0 if `t` is NULL or was rejected and therefore has no logs. */
+/* Returns the task's ID, or 0 if there are no logs because `t` is NULL or was rejected. */
 static uint64_t task_id_for_logs(const Pb__Task *t)
 {
 	return t != NULL && t->state != PB__TASK_STATE__TASK_REJECTED ? t->id : 0;
@@ -180,7 +180,7 @@ static const char *describe_near_miss(struct picture *p, const Pb__Task *t)
 		else if (cache[i].task_id == t->id)
 			return cache[i].text;
 	/*
-	 * A task that waits for addresses, or for the node with its data, already has a more
+	 * A task that is waiting for addresses, or for the node with its data, already has a more
 	 * specific message.
 	 */
 	if (free_entry == NULL || p->context->sched == NULL || t->node_id != 0 ||

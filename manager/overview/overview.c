@@ -211,8 +211,8 @@ Pb__OverviewReply *overview_build_picture(struct overview *o,
 	if (!o->services_sorted)
 		sort_services(o);
 	/*
-	 * The verdicts can be computed only when all nodes' tasks are counted. They then determine
-	 * which nodes get columns of their own.
+	 * The verdicts can be computed only after the tasks of all nodes have been counted. The
+	 * verdicts in turn determine which nodes get columns of their own.
 	 */
 	if (!assign_columns(o, max_tasks))
 		return NULL;
@@ -233,8 +233,8 @@ Pb__OverviewReply *overview_build_picture(struct overview *o,
 }
 
 /*
- * Frees the unchanged rows or columns in `current`, and returns how many remain. They rarely move,
- * so each is compared only with the one at the same position in `previous`.
+ * Frees the unchanged rows or columns in `current`, and returns how many remain. Rows and columns
+ * rarely move, so each is compared only with the one at the same position in `previous`.
  */
 static size_t keep_changed(ProtobufCMessage **current, size_t n, ProtobufCMessage *const *previous,
 			   size_t n_previous)

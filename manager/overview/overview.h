@@ -2,9 +2,9 @@
  * Builds pictures of the cluster for one dashboard. A picture is one OverviewReply
  * (proto/overview.proto): a grid of services and nodes, and a list of problems. Does no I/O.
  *
- * Tasks are counted once, in several steps, and the counts are then updated incrementally. The time
- * to build a picture depends on the number of nodes, services and failed tasks, but not on the
- * number of healthy tasks.
+ * The initial count of the tasks is spread over several calls; after that, the counts are updated
+ * incrementally. The time to build a picture depends on the number of nodes, services and failed
+ * tasks, but not on the number of healthy tasks.
  */
 #pragma once
 
@@ -34,7 +34,7 @@ void overview_free(struct overview *o);
 Pb__OverviewReply *overview_build_picture(struct overview *o,
 					  const struct overview_context *context, size_t max_tasks);
 /**
- * Removes the rows and columns that have not changed since `previous`, which must be a complete
+ * Removes the rows and columns that are the same as in `previous`, which must be a complete
  * picture.
  */
 void overview_drop_unchanged(Pb__OverviewReply *picture, const Pb__OverviewReply *previous);

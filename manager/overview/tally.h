@@ -1,9 +1,9 @@
 /**
- * Counts tasks by revision and by column of the dashboard's grid, incrementally. Does no I/O.
+ * Keeps up-to-date counts of tasks, by revision and by column of the dashboard's grid. Does no I/O.
  *
  * A task's class depends only on the task itself, so a change to a service or a node never
- * reclassifies tasks. The caller assigns each node to a column. Tasks of a node without a column
- * are not counted yet, which lets the first count proceed in several steps.
+ * reclassifies tasks. The caller assigns each node to a column. A node's tasks are not counted
+ * until it has a column, which lets the initial count proceed in several steps.
  */
 #pragma once
 
@@ -36,7 +36,7 @@ struct tally {
 	struct omap columns; /* (node, 0) -> the key of its column */
 };
 
-/** Forgets everything but the store. */
+/** Empties the maps; `store` stays set. */
 void tally_clear(struct tally *t);
 void tally_on_change(struct tally *t, const struct store_change *c);
 /**

@@ -7,8 +7,8 @@
 #include "proto/task_state.h"
 
 /*
- * Resources held by tasks on the node, committed or placed in this pass. The tasks own the
- * elements.
+ * The resources held by the node's tasks, including tasks placed in this pass. The elements of
+ * `items` belong to those tasks.
  */
 struct held_resources {
 	Pb__GenericResource **items;

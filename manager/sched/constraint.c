@@ -240,7 +240,7 @@ bool constraint_matches_value(const struct constraint *c, const char *actual)
 	}
 }
 
-/* `subnet` is an address or address/prefix. Invalid ones match nothing. */
+/* `subnet` has the form ADDRESS or ADDRESS/PREFIX. An invalid subnet matches nothing. */
 static bool ip_in_subnet(const char *subnet, const char *actual)
 {
 	char subnet_addr[64];

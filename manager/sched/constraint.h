@@ -1,7 +1,7 @@
 /**
- * Placement constraints: `key OP value`, with == and != as in Docker, and the extensions `key in
- * (a, b)`, `key notin (a, b)`, `has key`, `!has key`. Values are compared ignoring case, and
- * wildcards are not supported.
+ * Placement constraints. Docker's forms are `key == value` and `key != value`; the extensions are
+ * `key in (a, b)`, `key notin (a, b)`, `has key` and `!has key`. Values are compared ignoring case,
+ * and wildcards are not supported.
  */
 #pragma once
 
@@ -29,8 +29,8 @@ void constraint_fini(struct constraint *c);
 /** Parses a constraint. Only the syntax is checked; see constraint_check_key. */
 int constraint_parse(const char *s, struct constraint *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that the key is known: node.id, .hostname, .ip, .role, .platform.os, .platform.arch,
- * node.labels.X, engine.labels.X.
+ * Checks that the key is known: node.id, node.hostname, node.ip, node.role, node.platform.os,
+ * node.platform.arch, node.labels.NAME or engine.labels.NAME.
  */
 int constraint_check_key(const struct constraint *c, struct sw_error *err) SW_MUST_CHECK;
 /**

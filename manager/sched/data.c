@@ -1,10 +1,10 @@
 /*
- * Finds the node that a task must run on because its named local volumes are there.
+ * Finds a task's home: the node that holds its named local volumes, where it must therefore run.
  *
  * The first rule that applies decides:
  * 1. If the task's slot has used the volume before, the task returns to the node where the slot
  *    last used it.
- * 2. If another service of its stack has the volume, the task is placed on that service's node, so
+ * 2. If another service of its stack uses the volume, the task is placed on that service's node, so
  *    that all tasks that share a volume stay together.
  * 3. If no service uses the volume now, the task is placed on the node where the volume was last
  *    used.
@@ -85,8 +85,8 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 }
 
 /*
- * A node that was unreachable may report a task's start late. If the slot's next task has started
- * elsewhere since, the newer task's node has the data.
+ * A node that was unreachable may be late in reporting that a task has started. If the slot's next
+ * task has meanwhile started elsewhere, the newer task's node has the data.
  */
 static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 {
@@ -142,7 +142,7 @@ struct search {
 	struct home *best;
 };
 
-/* Makes the node the best candidate if its affinity is stronger, or equal and more recent. */
+/* Makes the node the best candidate if it has a stronger affinity; ties go to the latest use. */
 static void consider_node(struct search *search, enum affinity affinity, uint64_t node_id,
 			  int64_t used_ms, const char *volume)
 {
@@ -209,9 +209,9 @@ static const Pb__Revision *revision_of(const struct search *search, uint64_t id)
 }
 
 /*
- * Whether another service of the stack uses the volume too, so that it should exist on only one
- * node. An unshared volume has a separate copy on each node that runs one of the service's tasks.
- * Always false if the service limits its replicas per node.
+ * Whether another service of the stack uses the volume too, in which case the volume should exist
+ * on only one node. An unshared volume has a separate copy on each node that runs one of the
+ * service's tasks. Always false if the service limits its replicas per node.
  */
 static bool volume_is_shared(const struct search *search, const char *volume)
 {

@@ -129,7 +129,7 @@ static char *reason_of(const struct filter *f)
 
 /*
  * Returns the filter to report for the node, or NULL if all pass. A lack of resources is reported
- * only if no other filter fails, because freeing resources would not help otherwise.
+ * only if no other filter fails, because only then would freeing resources help.
  */
 static const struct filter *refusing_filter(const struct sched *s, const struct group *g,
 					    const struct node_info *n)

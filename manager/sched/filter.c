@@ -170,7 +170,7 @@ static bool encryption_ok(const struct sched *s, const struct group *g, const st
 }
 
 /* Whether the node's administrator has allowed the privileges that the task needs. */
-static bool grants_ok(const struct sched *s, const struct group *g, const struct node_info *n)
+static bool privileges_ok(const struct sched *s, const struct group *g, const struct node_info *n)
 {
 	const Pb__NodeDescription *d = n->node->description;
 
@@ -184,7 +184,7 @@ const struct filter sched_filters[] = {
 	{"encryption", encryption_ok, "cannot encrypt the task's network: install wireguard-go",
 	 true, NULL},
 	{"resources", resources_ok, "insufficient resources %s", false, explain_resources},
-	{"privileges", grants_ok, "not allowed by the node's agent.conf %s", false,
+	{"privileges", privileges_ok, "not allowed by the node's agent.conf %s", false,
 	 explain_privileges},
 	{"constraints", constraints_ok, "scheduling constraints not satisfied %s", false,
 	 explain_constraints},
@@ -199,8 +199,8 @@ enum { REASON_VOLUME = SW_COUNT(sched_filters), REASON_OTHER };
 _Static_assert(REASON_OTHER + 1 == SCHED_REASONS, "each filter is a reason");
 
 /*
- * In the task's message, the filter that refused the most nodes comes first
- * (filter_describe_refusals).
+ * Looks at the first reason in the task's message, which is that of the filter that refused the
+ * most nodes (filter_describe_refusals).
  */
 size_t sched_reason_of(const Pb__Task *t)
 {

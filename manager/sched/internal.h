@@ -1,5 +1,5 @@
 /*
- * The scheduler's view of nodes and of the tasks to place. For sched/ only. sched_run is called
+ * The scheduler's state: the nodes, and the tasks to place. Private to sched/. sched_run is called
  * once per pass. A family is a set of revisions that differ only in placement.
  */
 #pragma once
@@ -32,7 +32,7 @@ struct sched {
 	/* (family of revisions, node) -> number of tasks that should keep running */
 	struct omap family_tasks;
 	struct omap failures;  /* (revision, node) -> struct failures */
-	struct omap pending;   /* (service, task) -> committed Pb__Task that waits to be placed */
+	struct omap pending;   /* (service, task) -> committed Pb__Task waiting to be placed */
 	bool capacity_changed; /* something was freed since the last pass: retry waiting tasks */
 };
 
@@ -90,7 +90,7 @@ void explain_max_replicas(const struct group *g, const struct node_info *n, stru
 bool filter_node_is_ready(const struct sched *s, const struct group *g, const struct node_info *n);
 /** The index of the first filter that refuses the node, or -1. */
 int filter_first_refusal(const struct sched *s, const struct group *g, const struct node_info *n);
-/** Whether the service's own constraints exclude the node. */
+/** Whether the service's placement constraints exclude the node. */
 bool filter_constraints_exclude(const struct sched *s, const struct group *g,
 				const struct node_info *n);
 /** Builds the message "no suitable node (…)" from the number of nodes that each filter refused. */
@@ -137,8 +137,8 @@ char *sched_explain_home_wait(const struct sched *s, const struct home *h, int f
 void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
 			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t);
 /**
- * Chooses and reserves a port on the node for each host-mode port that the revision leaves
- * unspecified.
+ * Chooses and reserves a port number on the node for each of the revision's host-mode ports that
+ * does not specify one.
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**

@@ -1,4 +1,4 @@
-/* Tracks the resources in use on each node, from store events. */
+/* Follows the store's changes to track the resources in use on each node. */
 #include "manager/sched/internal.h"
 
 #include "base/assert.h"
@@ -9,7 +9,7 @@
 /* Linux's ephemeral port range, from which Docker also chooses host ports. */
 enum { PORT_FIRST = 32768, PORT_LAST = 60999 };
 
-/* Adjusts a counter that is stored in place of the map's pointer. Removes it at zero. */
+/* Adjusts a counter that the map stores in place of a pointer. Removes the entry at zero. */
 static void count_add(struct omap *m, struct omap_key key, int64_t delta)
 {
 	intptr_t n = (intptr_t)omap_get(m, key) + (intptr_t)delta;
@@ -190,8 +190,8 @@ static bool is_waiting(const Pb__Task *t)
 }
 
 /*
- * Revisions never change and outlive their tasks, so a task's resources can be looked up both at
- * its start and at its end.
+ * Revisions are immutable and outlive their tasks, so a task's resources can be looked up both when
+ * it starts and when it ends.
  */
 static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__Task *next)
 {

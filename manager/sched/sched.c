@@ -1,9 +1,9 @@
 /*
- * A scheduling pass places waiting tasks in groups, each with the same service and revision. The
- * nodes that pass all filters form a tree of spread preferences, whose leaves are heaps ordered by
- * rank. Each task gets the best node of the emptiest branch. Resources are reserved as tasks are
- * placed. They are released at the end of the pass, because applying the committed transaction
- * reserves them again.
+ * The waiting tasks are placed one group at a time; a group's tasks have the same service and
+ * revision. The nodes that pass all filters are arranged in a tree with one level for each spread
+ * preference; its leaves are heaps of nodes, ordered by rank. Each task gets the best node of the
+ * emptiest branch. Resources are reserved as tasks are placed. They are released at the end of the
+ * pass, because applying the committed transaction reserves them again.
  */
 #include "manager/sched/internal.h"
 
@@ -21,7 +21,7 @@
 /* A node's sort keys, most significant first. Lower is better. */
 struct rank {
 	uint64_t faulty;       /* 1 if the revision keeps failing on the node */
-	uint64_t free_share;   /* free share of the node, or 0 unless tasks are bin-packed */
+	uint64_t free_share;   /* free share of the node when bin packing; otherwise 0 */
 	uint64_t family_tasks; /* the family's tasks that will stay on the node */
 	uint64_t service_tasks, all_tasks;
 	uint64_t share; /* share of the node that is reserved */
@@ -315,8 +315,8 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
 }
 
 /*
- * Places tasks that are tied to one node first, so that the others are placed according to the
- * remaining resources. Moves the IDs of those others to the front of `ids`, and returns their
+ * Places the tasks that are tied to one node. They go first, so that the others can't take the
+ * resources they need. Moves the IDs of those others to the front of `ids`, and returns their
  * number.
  */
 static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t *ids, size_t n)
@@ -335,7 +335,7 @@ static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t
 	return n_unpinned;
 }
 
-/* Places the n tasks of one group, which may exist only in the transaction. */
+/* Places the `n` tasks of one group. Some might not be committed yet. */
 static void place_group(struct pass *p, uint64_t *ids, size_t n)
 {
 	const Pb__Task *first = store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[0]);

@@ -1,13 +1,14 @@
 /**
  * The scheduler: places pending tasks on nodes, or records why it can't.
  *
- * It does no I/O. It tracks each node's usage (resources, ports, tasks by service) from store
- * events, so that the cost of a pass (a call of sched_run) depends on what changed. The ranking is
- * Docker's: nodes where this revision failed five times in five minutes come last; then it prefers
- * the fewest tasks of the service, the fewest tasks, and the smallest reserved share of the node. A
- * service's spread preferences take precedence over this ranking. If the cluster uses bin packing
- * (Cluster.placement), a task that reserves resources is placed on the fullest node that has room
- * for it, so that whole nodes remain for large tasks; tasks that reserve nothing are spread.
+ * It does no I/O. It follows the store's changes to track each node's usage (resources, ports,
+ * tasks by service), so the cost of sched_run depends only on what has changed. Nodes are ranked as
+ * in Docker. Those where the revision has failed five times in five minutes come last. Among the
+ * rest, the best is the node with the fewest tasks of the service, then the fewest tasks overall,
+ * then the smallest share of its resources reserved. A service's spread preferences take precedence
+ * over this ranking. If the cluster uses bin packing (Cluster.placement), a task that reserves
+ * resources is placed on the fullest node that has room for it, so that whole nodes stay free for
+ * large tasks; tasks that reserve nothing are spread.
  */
 #pragma once
 
@@ -34,9 +35,10 @@ void sched_reset(struct sched *s);
 void sched_retry_waiting(struct sched *s);
 
 /**
- * Places as many tasks as possible: committed ones and those that `tx` creates, if they are PENDING
- * and should run. Placed tasks get a node_id and become ASSIGNED; the others get the reason in
- * `message`. Stops after changing `max_tasks` tasks; returns true if there is more to do.
+ * Places as many as possible of the tasks that are PENDING and should run, whether they are
+ * committed or were created by `tx`. Placed tasks get a node_id and become ASSIGNED; the others get
+ * a `message` that says why they must wait. Stops after changing `max_tasks` tasks; returns true if
+ * there is more to do.
  */
 bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks);
 
@@ -78,7 +80,7 @@ struct sched_answer {
 	uint64_t free_nano_cpus, free_memory;
 };
 
-/** Returns the ratio of free to requested CPU or memory, whichever is lower. */
+/** Computes the ratio free/requested for CPU and for memory, and returns the lower one. */
 double sched_fit_score(const Pb__Resources *requested, uint64_t free_nano_cpus,
 		       uint64_t free_memory);
 /**

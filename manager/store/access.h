@@ -1,12 +1,14 @@
 /**
- * The current role of nodes and operators, from the cluster's state. A certificate only shows the
- * role that its owner had when it was signed.
+ * Looks up the current role of nodes and operators in the cluster's state. A certificate is not
+ * enough, because it shows only the role that its owner had at the time of signing.
  */
 #pragma once
 
 #include "manager/store/store.h"
 
-/** The role of a node: a demoted manager remains one until it has left the Raft group. */
+/**
+ * The role of a node: a demoted manager still counts as a manager until it has left the Raft group.
+ */
 Pb__NodeRole access_role(const Pb__Node *n);
 /** Whether the node or operator was removed, which revokes its certificate. */
 bool access_is_revoked(const struct store *s, const char *name);

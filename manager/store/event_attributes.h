@@ -7,7 +7,7 @@
 #include "manager/store/store.h"
 
 /**
- * Adds the attributes to `e`. `old` is NULL for a new object, `new` for a removed one, and both for
- * an event without an object.
+ * Adds the attributes to `e`. `old` is NULL if the object was created, and `new` is NULL if it was
+ * removed. Both are NULL if the event has no object.
  */
 void event_add_attributes(Pb__Event *e, const struct store_head *old, const struct store_head *new);

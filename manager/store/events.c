@@ -112,7 +112,7 @@ static void draft_cluster_event(const struct store_head *old, const struct store
 /* The kinds that have events. If `draft_update` is NULL, only creation and removal are reported. */
 static const struct {
 	Pb__Kind kind;
-	bool has_lifecycle; /* has events for creation and removal, too */
+	bool has_lifecycle; /* its creation and removal cause events */
 	void (*draft_update)(const struct store_head *old, const struct store_head *new,
 			     struct draft *draft);
 } tracked_kinds[] = {
@@ -132,8 +132,8 @@ static const struct {
 
 /*
  * If the transaction deletes the service or stack `id`, returns the operator who requested its
- * removal; otherwise returns NULL. The operator is stored in the object because the deletion and
- * its event come some time after the request.
+ * removal; otherwise returns NULL. The object records that operator, because the deletion and its
+ * event happen some time after the request.
  */
 static const char *remover_of(const struct store_tx *tx, uint64_t id)
 {

@@ -1,7 +1,7 @@
 /**
  * The durable log of events: rows of kind Event, written in the same transaction as the change that
- * they describe, so that every change has its event and every event its change. The oldest events
- * are removed to limit the log's size. This module does no I/O.
+ * they describe, so that neither is ever stored without the other. The oldest events are removed to
+ * limit the log's size. This module does no I/O.
  */
 #pragma once
 
@@ -20,10 +20,10 @@ struct event {
 /** Adds one event. Call this for events that events_record_changes cannot derive from a change. */
 void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *event);
 /**
- * Adds an event for each change in the transaction that is of interest to operators: objects
- * created and removed, services updated, nodes that go up or down, tasks that failed. If there are
- * more than EVENTS_PER_TX, a final event records how many were omitted. Event IDs increase with
- * time.
+ * Adds an event for each change in the transaction that is of interest to operators, for example
+ * when an object is created or removed, a service is updated, a node goes up or down, or a task
+ * fails. If there are more than EVENTS_PER_TX, a final event records how many were omitted. Event
+ * IDs increase with time.
  */
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
 /**
@@ -32,8 +32,8 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
  */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**
- * Removes the oldest events beyond EVENTS_KEPT, in batches. Only leader_step calls this,
- * because two writers that removed the same row would conflict.
+ * Removes the oldest events, in batches, so that about EVENTS_KEPT remain. Only leader_step calls
+ * this, because two writers that removed the same row would conflict.
  */
 void events_trim(struct store_tx *tx);
 /**

@@ -20,7 +20,7 @@ struct store {
 	struct {
 		uint64_t index, digest;
 	} recent[RECENT_DIGESTS];
-	uint32_t supported_level; /* the highest level (proto/level.h) that it can apply */
+	uint32_t supported_level; /* the highest level (proto/level.h) that the store can apply */
 };
 
 struct store_obj *store_obj_new(Pb__Kind kind, struct store_head *takes_head);

@@ -1,4 +1,4 @@
-/* The table of object kinds: what the store needs to know about each type, one row per kind. */
+/* The table of object kinds: what the store needs to know about each kind. */
 #include "manager/store/store.h"
 
 #include "base/mem.h"

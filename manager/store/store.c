@@ -91,9 +91,9 @@ void store_unwatch(struct store *s, struct store_watcher *w)
 }
 
 /*
- * The store's digest is the sum of this hash of (kind, id, version) over all rows, so it does not
- * depend on their order. It covers the contents too, since a version is the index of the one entry
- * that wrote the row.
+ * Hashes a row's kind, ID and version. The store's digest is the sum of these hashes, so it does
+ * not depend on the order of the rows. It indirectly covers their contents too, since a version
+ * identifies the Raft entry that wrote the row.
  */
 static uint64_t row_digest(const struct store_obj *o)
 {
@@ -108,8 +108,8 @@ static struct omap_key name_key(const struct store_obj *o)
 }
 
 /*
- * Adds the object to every index except by_id and to the digest or, if `add` is false, removes it
- * from them.
+ * Adds the object to the digest and to every index except by_id. If `add` is false, removes it
+ * instead.
  */
 static void update_indexes(struct store *s, struct store_obj *o, bool add)
 {
@@ -165,7 +165,7 @@ static struct store_obj *get_obj(const struct store *s, Pb__Kind kind, uint64_t 
 /* A decoded command: the old and the new object for each of its rows. */
 struct plan {
 	struct store_obj **new; /* NULL for a row that is removed */
-	struct store_obj **old; /* NULL for a row that is created; the others are referenced */
+	struct store_obj **old; /* NULL for a new row; the plan holds a reference to the rest */
 	size_t n;
 };
 

@@ -1,5 +1,5 @@
 /**
- * The cluster's state in memory: a table of immutable objects per kind, with indexes.
+ * The cluster's state in memory: for each kind of object, an indexed table of immutable objects.
  *
  * Objects are the messages of proto/types.proto. A committed object never changes: a transaction
  * (manager/store/tx.h) holds new versions of objects and is packed into a command, with one row per
@@ -84,15 +84,15 @@ struct store_watcher {
 struct store *store_new(void);
 void store_free(struct store *s);
 /**
- * Makes `level`, instead of level_highest, the highest level that the store supports. For tests
- * with managers of different releases.
+ * Sets the highest level that the store supports (by default, level_highest). This lets tests
+ * simulate managers of different releases.
  */
 void store_set_supported_level(struct store *s, uint32_t level);
 
 /* ---- changes and snapshots ---- */
 /**
- * The caller owns the watcher, which must exist until it is removed. Neither function may be called
- * from a watcher's callback.
+ * The caller owns the watcher, which must stay valid until store_unwatch. Neither of these
+ * functions may be called from a watcher's callback.
  */
 void store_watch(struct store *s, struct store_watcher *w);
 void store_unwatch(struct store *s, struct store_watcher *w);
@@ -100,9 +100,9 @@ void store_unwatch(struct store *s, struct store_watcher *w);
 /**
  * Applies the packed Pb__Command in Raft entry `index`, either completely or not at all. Returns
  * SW_ECONFLICT if a row is not at the version that the command expects, or SW_EEXIST if a name is
- * taken. The outcome is the same on every manager. The exception is SW_EUNSUPP: only a later
- * release can apply this entry, and this manager must stop, or its state would differ from the
- * others'.
+ * taken. The outcome is the same on every manager. The exception is SW_EUNSUPP, which means that
+ * only a later release can apply this entry. This manager must then stop, so that its state does
+ * not diverge from the others'.
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
 
@@ -112,7 +112,7 @@ int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct
  */
 int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
-/** Freezes the current state, at the cost of one reference per object. */
+/** Takes a snapshot of the current state, at the cost of one reference per object. */
 struct store_snapshot *store_snapshot_begin(struct store *s);
 /**
  * Fills `buf` and returns the number of bytes, or 0 at the end. May run on another thread while the
@@ -157,11 +157,12 @@ const struct store_head *store_next(const struct store *s, Pb__Kind kind, struct
  * iteration.
  */
 const struct store_head *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id);
-/** Iterates over the nodes' copies of the local volume of that name. */
+/** Iterates over the copies of the local volume `name`, one for each node that has it. */
 const Pb__VolumeCopy *store_next_volume_copy(const struct store *s, const char *name,
 					     struct store_iter *it);
 /**
- * These iterate over the tasks of a service or a node, in ID order. Node 0 has the unplaced tasks.
+ * These iterate over the tasks of a service or a node, in ID order. Node ID 0 selects the unplaced
+ * tasks.
  */
 const Pb__Task *store_next_service_task(const struct store *s, uint64_t service_id,
 					struct store_iter *it);
@@ -203,8 +204,8 @@ struct store_kind {
 extern const struct store_kind store_kinds[STORE_KIND_NR];
 const char *store_name_of(Pb__Kind kind, const struct store_head *head); /* "" if it has none */
 /**
- * These two functions take a network, secret or config. They return its stack's ID, and whether it
- * is retired, that is, kept only until nothing uses it.
+ * These two functions take a network, secret or config. The first returns its stack's ID. The
+ * second says whether it is retired, which means that it is kept only while something uses it.
  */
 uint64_t store_stack_of(Pb__Kind kind, const struct store_head *head);
 bool store_is_retired(Pb__Kind kind, const struct store_head *head);

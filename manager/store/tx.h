@@ -2,7 +2,7 @@
  * A transaction: edits on top of the committed state, packed into one command for Raft.
  *
  * Reads through the transaction see its own edits. The store does not change until the command is
- * applied; then either all rows take effect or none (store_apply).
+ * applied; then either all rows take effect or none do (store_apply).
  */
 #pragma once
 
@@ -11,8 +11,8 @@
 struct store_tx;
 
 /**
- * Begins a transaction. The wall-clock time `now_ms` becomes the created_ms and updated_ms of
- * objects.
+ * Begins a transaction. The wall-clock time `now_ms` is used for the created_ms and updated_ms of
+ * the objects that it writes.
  */
 struct store_tx *store_tx_new(const struct store *s, int64_t now_ms);
 void store_tx_free(struct store_tx *tx);
@@ -22,7 +22,7 @@ void store_tx_free(struct store_tx *tx);
  * may edit it until the transaction is packed.
  */
 void *store_tx_create(struct store_tx *tx, Pb__Kind kind, void *takes_head);
-/** Returns an editable copy of the object, the same one on each call. The object must exist. */
+/** Returns an editable copy of the object, which must exist. Later calls return the same copy. */
 void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 /** Does nothing if the object has already been removed. */
 void store_tx_remove(struct store_tx *tx, Pb__Kind kind, uint64_t id);
