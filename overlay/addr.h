@@ -1,11 +1,11 @@
 /**
- * Derives IPv6 addresses from IPv4 addresses, and formats both as text. Does no I/O.
+ * Derives IPv6 addresses from IPv4 addresses, and formats both kinds as text. Does no I/O.
  *
  * Every IPv4 address used between containers, gates (each node's routing namespace) and the host
- * has an IPv6 counterpart, which consists of a unique local prefix (RFC 4193) and the IPv4 address
- * in the last 32 bits. All clusters can share the prefix, because it only leaves a host inside
- * VXLAN. So only IPv4 addresses need to be allocated. The prefix length of an IPv6 subnet is that
- * of its IPv4 counterpart plus 96.
+ * has an IPv6 counterpart, so only IPv4 addresses need to be allocated. The counterpart consists of
+ * a unique local prefix (RFC 4193), with the IPv4 address in the last 32 bits. All clusters can
+ * share the prefix, because these addresses never leave a host except inside VXLAN packets. The
+ * prefix length of an IPv6 subnet is that of its IPv4 counterpart plus 96.
  */
 #pragma once
 
@@ -21,7 +21,7 @@ struct addr_text {
 	char s[INET6_ADDRSTRLEN];
 };
 
-/** Formats the IPv4 address, which is in host byte order, or its IPv6 counterpart. */
+/** Formats `address` (IPv4, in host byte order) or, for ADDR_IPV6, its IPv6 counterpart. */
 struct addr_text addr_text(enum addr_family family, uint32_t address);
 /** Returns the IPv6 counterpart of an IPv4 address. */
 struct in6_addr addr_to_ipv6(uint32_t address);

@@ -1,13 +1,13 @@
 /*
  * Appliers are the threads that change the kernel's network state. The event loop sends them
  * orders, which are batches of work (struct sync_order). The appliers share a file descriptor table
- * that is separate from the rest of the process.
+ * of their own, which the rest of the process does not use.
  *
- * libnftables waits with select, which aborts the process for a descriptor over 1,023. An agent has
- * thousands of descriptors, whereas the appliers' table holds only a few dozen. Pointers to orders
- * pass through a socket in both directions. Descriptors that an applier opens for the loop are sent
- * through the same socket (SCM_RIGHTS). As a further benefit, the agent's child processes can't
- * inherit descriptors that a library opened here.
+ * The reason is that libnftables calls select(), which aborts the process for a descriptor over
+ * 1,023. An agent has thousands of descriptors, whereas the appliers' table holds only a few dozen.
+ * Pointers to orders pass through a socket in both directions. Descriptors that an applier opens
+ * for the loop are sent through the same socket (SCM_RIGHTS). As a further benefit of the separate
+ * table, the agent's child processes can't inherit descriptors that a library opened in an applier.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -63,8 +63,8 @@ static struct sync_order *acquire_order(struct sync_order *order)
 #ifdef __SANITIZE_THREAD__
 /*
  * The thread sanitizer assumes a single descriptor table, in which equal numbers refer to the same
- * file. That causes false reports for the calls below, which only create and close descriptors and
- * access no shared memory.
+ * file. That causes false reports for the calls listed below, which only create and close
+ * descriptors and access no shared memory.
  */
 const char *__tsan_default_suppressions(void);
 const char *__tsan_default_suppressions(void)
@@ -140,7 +140,7 @@ struct startup {
 };
 
 /**
- * Gives this thread, and those that it starts, a new descriptor table that contains only the
+ * Gives this thread, and the threads that it starts, a new descriptor table that contains only the
  * standard streams and the appliers' sockets.
  */
 static int unshare_fd_table(const struct startup *s)

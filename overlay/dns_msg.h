@@ -1,5 +1,5 @@
 /**
- * Strictly parses DNS queries and writes answers (RFC 1035, with the EDNS payload size from RFC
+ * Parses DNS queries strictly, and writes answers (RFC 1035, with the EDNS payload size from RFC
  * 6891).
  */
 #pragma once
@@ -28,8 +28,8 @@ struct dns_query {
 	uint8_t opcode;
 	uint16_t udp_size; /* largest answer that the client accepts, at least 512 */
 	/*
-	 * in lower case, without the trailing dot; only letters, digits, '-', '_' and '.' are
-	 * accepted
+	 * In lower case, without the trailing dot. Only letters, digits, hyphens, underscores and
+	 * dots are accepted.
 	 */
 	char name[DNS_NAME_SIZE];
 	size_t question_end; /* offset after the question */
@@ -41,8 +41,8 @@ struct dns_query {
  */
 bool dns_read_query(const uint8_t *p, size_t n, struct dns_query *ret);
 /**
- * Checks that `answer` is an upstream server's answer to the query: the same ID, and the same
- * question except for case.
+ * Whether `answer`, from an upstream server, answers the query: it must have the same ID and the
+ * same question (ignoring case).
  */
 bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_end,
 		      const uint8_t *answer, size_t n);
@@ -57,8 +57,8 @@ struct dns_answer {
 };
 
 /**
- * Writes an answer of at most max bytes (512..65535). `query` is the query as received, and `q` its
- * parsed form. Returns the length.
+ * Writes an answer of at most `max` bytes (512 to 65535). `query` is the query as received, and `q`
+ * its parsed form. Returns the length.
  */
 size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max);

@@ -16,7 +16,7 @@ enum {
 	UPSTREAM_TIMEOUT_MS = 4000,
 	DEFER_MAX_MS = 3000,  /* less than the five seconds after which resolvers retry */
 	IN_FLIGHT_MAX = 1024, /* forwarded and deferred queries of all sandboxes */
-	/* queries per sandbox that may use the reserved half of IN_FLIGHT_MAX */
+	/* a sandbox with fewer queries than this may use the reserved half of IN_FLIGHT_MAX */
 	IN_FLIGHT_RESERVED = 8,
 	NETWORKS_MAX = 64,
 	UDP_ANSWER_MAX = 4096,
@@ -150,8 +150,8 @@ void dns_server_close(struct dns_server *server)
 }
 
 /*
- * Half of the node's limit is reserved for sandboxes with few queries, so that a flood can't starve
- * them.
+ * Half of the node's limit is reserved for sandboxes with few queries, so that a flood from another
+ * sandbox can't starve them.
  */
 static bool is_below_query_limit(const struct dns_sandbox *sandbox)
 {
@@ -218,7 +218,7 @@ static uint8_t unanswered_rcode(const struct dns_query *q)
 	return strchr(q->name, '.') == NULL ? DNS_NXDOMAIN : DNS_SERVFAIL;
 }
 
-/* Sends the query to the next upstream server or, if none is left, an error to the client. */
+/* Sends the query to the next upstream server. If none is left, sends the client an error. */
 static void forward_try_next_server(struct forward *f)
 {
 	char **servers =

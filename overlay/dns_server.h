@@ -1,7 +1,7 @@
 /**
  * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). It answers from
- * this node's views of the sandbox's networks, and forwards all other queries to upstream servers
- * from the host's namespace. It runs on a single loop thread.
+ * this node's views of the sandbox's networks, and forwards all other queries to upstream servers,
+ * using sockets in the host's namespace. It runs on a single loop thread.
  *
  * A query for a name inside the cluster is answered once its address is reachable. Until then, the
  * query is deferred, for a few seconds at most.
@@ -18,12 +18,12 @@ struct dns_sandbox;
 typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret, size_t max);
 
 /**
- * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. The server holds
- * `closer` until it has been freed.
+ * `upstreams` is NULL-terminated, or NULL to use the servers in /etc/resolv.conf. `closer` is held
+ * until the server has been freed.
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
 				  dns_views_fn *views, void *arg);
-/** Retries the deferred queries. Call it when addresses become reachable, and once a second. */
+/** Retries the deferred queries. Call it once a second, and whenever addresses become reachable. */
 void dns_server_retry_deferred(struct dns_server *server);
 /** Call this after every dns_sandbox of the server has been closed. */
 void dns_server_close(struct dns_server *server);

@@ -157,7 +157,10 @@ static bool find_jump_position(const struct firewall *f, const struct chain *c,
 	return true;
 }
 
-/* Whether the rule accepts packets, or passes them to a chain that may. LOG is not a chain. */
+/*
+ * Whether the rule accepts packets, or passes them to a chain (not a target such as LOG) that might
+ * accept them.
+ */
 static bool may_accept(const struct firewall *f, const struct chain *c, const struct rule *r)
 {
 	return r->verdict == ACCEPTS ||
@@ -165,8 +168,8 @@ static bool may_accept(const struct firewall *f, const struct chain *c, const st
 }
 
 /**
- * Whether another program accepts traffic from the gate, as firewalld does in a zone that has the
- * interface.
+ * Whether another program's rules accept traffic from the gate, as firewalld's do if the gate's
+ * interface is in one of its zones.
  */
 static bool is_already_permitted(const struct firewall *f, const struct chain *c,
 				 const struct firewall_path *path)
@@ -220,8 +223,8 @@ char **firewall_foreign_bridges(const struct plan_state *host)
 
 /**
  * Produces rule number i of our chain, or returns false if there is none. The first rule accepts
- * traffic to the gate, the next ones return for traffic from the gate to each foreign bridge, and
- * the last accepts all other traffic from the gate.
+ * traffic to the gate, and the last accepts traffic from the gate. In between, each foreign bridge
+ * has a "return" rule, so that traffic from the gate to that bridge is not accepted here.
  */
 static bool desired_rule(const struct firewall_path *path, size_t i, struct rule *ret)
 {

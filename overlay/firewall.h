@@ -3,9 +3,9 @@
  * administrators drop whatever is not permitted, and a packet must be accepted by every chain, so
  * we add a rule to their chains. This module only computes the commands: it does no I/O.
  *
- * Each chain that drops by policy, or by a rule without conditions, gets one rule: a jump to a
- * chain of ours, after all specific rules. So traffic that the administrator explicitly forbids
- * stays forbidden.
+ * If a chain drops packets by default (through its policy or a catch-all rule), we add a single
+ * jump to our own chain, after all of the specific rules. So traffic that the administrator
+ * explicitly forbids stays forbidden.
  */
 #pragma once
 
@@ -39,7 +39,7 @@ struct firewall_path {
 	const char *gate_interface; /* the host's interface to the gate, our routing namespace */
 	const char *chain_name;     /* name of our chain */
 	/*
-	 * Bridges that lead to other programs' containers, which our containers may only reach
+	 * Bridges that lead to other programs' containers, which our containers may reach only
 	 * through published ports.
 	 */
 	char *const *foreign_bridges; /* NULL-terminated; may be NULL */
@@ -57,5 +57,5 @@ void firewall_nft_text(const struct firewall *f, const struct firewall_path *pat
 /** Like firewall_nft_text, but writes input for `iptables-restore --noflush`. */
 void firewall_iptables_text(const struct firewall *f, const struct firewall_path *path,
 			    struct sw_buf *out);
-/** Names the chains that drop by default, such as "ip filter FORWARD". The caller frees. */
+/** Lists the chains that drop packets by default, such as "ip filter FORWARD". The caller frees. */
 char **firewall_dropping_chains(const struct firewall *f);

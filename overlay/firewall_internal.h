@@ -14,7 +14,7 @@ enum verdict {
 	DENIES,
 	RETURNS,
 	JUMPS,
-	GOES_TO, /* a jump without return */
+	GOES_TO, /* a jump that does not return */
 };
 
 struct rule {

@@ -26,7 +26,7 @@ struct search {
 	size_t n_found, cap_found;
 };
 
-/* Reads an address of either family; IPv4 addresses are returned mapped. */
+/* Reads an address of either family; an IPv4 address is returned as ::ffff:a.b.c.d. */
 static struct in6_addr address_of(const struct nf_conntrack *ct, enum nf_conntrack_attr ipv4,
 				  enum nf_conntrack_attr ipv6)
 {
@@ -97,7 +97,7 @@ static int flows_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *
 
 /*
  * A dump walks the entries of all namespaces, which takes tens of milliseconds. This namespace's
- * entry count can be read without a dump, so it is checked first.
+ * entry count can be read without a dump, so the dump is skipped if the count is 0.
  */
 static bool has_entries(void)
 {
@@ -117,7 +117,7 @@ static bool is_established_tcp4(const struct nf_conntrack *ct)
 }
 
 /*
- * The client may have reused its port for a connection to another backend since the dump. So the
+ * After the dump, the client may have reused its port for a connection to another backend. So the
  * entry is looked up by its reply tuple, which contains the backend; the kernel accepts either
  * tuple as the key.
  */
@@ -142,10 +142,10 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
 }
 
 /*
- * Deletes the entries that were found, and gets their TCP clients reset. A reset needs a sequence
- * number that only a packet from the client reveals, so we provoke such a packet (challenge.h).
- * That packet no longer belongs to a tracked connection, so it is rejected with a reset
- * (overlay/lb.c, gate_text.c).
+ * Deletes the entries that were found, and arranges for their TCP clients to receive a reset. A
+ * reset needs a sequence number that only a packet from the client reveals, so we provoke such a
+ * packet (challenge.h). That packet no longer belongs to a tracked connection, so it is rejected
+ * with a reset (overlay/lb.c, gate_text.c).
  */
 static int end_matches(struct nfct_handle *h, const struct search *s, struct sw_error *err)
 {

@@ -1,6 +1,5 @@
 /**
- * Ends connections that the kernel tracks, by deleting their conntrack entries in the calling
- * thread's network namespace.
+ * Ends connections by deleting their conntrack entries in the calling thread's network namespace.
  */
 #pragma once
 

@@ -84,8 +84,8 @@ static bool is_same_flow(const struct flow_filter *a, const struct flow_filter *
 }
 
 /*
- * Records connections that must be ended in the next state. Entries are unique, so that even
- * repeated failures can't make the list longer than the number of addresses and ports.
+ * Records connections that must be ended in the next state. Entries are unique, so the list is
+ * bounded by the number of addresses and ports, even if applying the rules keeps failing.
  */
 static void record_stale_flow(struct gate *g, struct flow_filter flow)
 {
@@ -144,8 +144,8 @@ static void end_node_flows(struct gate *g, uint32_t number)
 
 /**
  * Updates the list of other nodes' gates. Returns true if a gate was added, removed or moved. Nodes
- * with our own address are skipped: after this host is reinstalled, its old node is still listed,
- * but has no gate.
+ * with our own address are skipped: after this host is reinstalled, its former node is still
+ * listed, but has no gate.
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
 {
@@ -261,8 +261,8 @@ static bool publishes_udp(const struct gate_service *s)
 
 /**
  * Records the connections that a change to a service makes stale. UDP flows to a task or node that
- * no longer gets connections must be ended, or they would stay there. That is skipped for services
- * without UDP ports, because each search for flows lists all of the host's connections.
+ * no longer gets connections must be ended, or they would keep going to it. Services without UDP
+ * ports skip this step, because each search for flows has to list all of the host's connections.
  */
 static void record_stale_flows(struct gate *g, const struct gate_service *old,
 			       const struct gate_service *new)
@@ -321,9 +321,9 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 }
 
 /*
- * Other nodes may learn of a task earlier or later than this one. Connections that they send here
- * therefore go to a local task that is accepting connections or, if there is none, to one that is
- * draining or starting.
+ * Other nodes may learn of a task earlier or later than this node does. Connections that they send
+ * here therefore go to a local task that is accepting connections or, if there is none, to one that
+ * is draining or starting.
  */
 static struct gate_service *build_service(const struct gate *g, const struct view *v,
 					  const Pb__ServiceView *service_view, uint64_t self_id)

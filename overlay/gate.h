@@ -1,11 +1,11 @@
 /**
  * Routes published ports in the gate, the network namespace that connects this node's containers to
- * the host and to other nodes. The gate's rules choose a node, then a task, for each new
- * connection. This module numbers the successive states of those rules, and generates the nftables
+ * the host and to other nodes. For each new connection, the gate's rules choose first a node and
+ * then a task. This module numbers the successive states of those rules, and generates the nftables
  * commands that lead from an earlier state to the current one. It does no I/O.
  *
- * The node that accepted the connection chooses a node, weighted by its number of tasks, and marks
- * the connection; the gate of that node chooses one of its own tasks and translates the address.
+ * The gate that receives a connection chooses a node, favoring those with more tasks, and marks the
+ * connection; the chosen node's gate then picks one of its own tasks and translates the address.
  * The client's address does not change: replies are routed back by a mark, which the second gate
  * derives from the MAC address that the connection came from. For details and pitfalls, see
  * docs/protocols/ingress.md.
@@ -31,8 +31,8 @@ struct gate *gate_new(uint32_t (*local_address)(void *arg, uint64_t task_id), vo
 void gate_free(struct gate *g);
 
 /**
- * Records whether a local task accepts connections, before the view reflects this.
- * This takes effect when the task's service is next refreshed.
+ * Records whether a local task accepts connections, without waiting for the view to say so. The
+ * change takes effect when the task's service is next refreshed.
  */
 void gate_set_serving(struct gate *g, uint64_t task_id, bool serving);
 /** Undoes gate_set_serving, so that only the view counts. */
@@ -45,8 +45,8 @@ void gate_forget_task(struct gate *g, uint64_t task_id);
  */
 void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rotation);
 /**
- * These return this node's number (0 while it has none) and the sorted list of other gates, which
- * is valid until the next refresh.
+ * The first function returns this node's number (0 while it has none). The second returns the
+ * sorted list of other gates, which is valid until the next refresh.
  */
 uint32_t gate_node_number(const struct gate *g);
 const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n);
@@ -57,13 +57,13 @@ uint64_t gate_layout_state(const struct gate *g);
 
 /**
  * Appends the commands that take the gate from state `since` to the current state. If `since` is 0,
- * they replace any previous contents. Unchanged parts are not touched, so clients that connect
- * meanwhile are neither refused nor lost.
+ * the commands replace all existing rules. Unchanged parts are not touched, so clients that connect
+ * meanwhile are neither refused nor dropped.
  */
 void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out);
 /**
- * Like gate_text, but for a gate that an earlier run of the agent created, whatever its maps
- * contain. If its tables have a different structure, the first command fails and aborts the
+ * Like gate_text, but for a gate left by an earlier run of the agent. The contents of its maps do
+ * not matter. If its tables have a different structure, the first command fails and aborts the
  * transaction; the gate must then be rebuilt from state 0. Chains for ports that were removed
  * meanwhile remain, but are unreachable.
  */
@@ -77,7 +77,7 @@ void gate_stale_flows(const struct gate *g, uint64_t since, struct flow_filter *
 		      size_t *cap);
 /**
  * Discards the stale flows and removals recorded up to and including `state`. Call it once the gate
- * has reached the state and stale connections have been ended.
+ * has reached that state and the stale connections have been ended.
  */
 void gate_trim_history(struct gate *g, uint64_t state);
 
@@ -88,12 +88,13 @@ struct gate_port {
 	struct addr_bind binding;
 };
 /**
- * Whether the service is open: at least one of its tasks accepts connections. While none does, the
- * host's programs may use its ports.
+ * Whether the service is open: at least one of its tasks accepts connections. While a service is
+ * closed, the host's programs may use its ports.
  */
 bool gate_service_is_open(const struct gate *g, uint64_t service_id);
 /**
  * Stores the sorted ports of all open services in *ret, which the caller frees, and returns their
- * number. Set `include_closed` to get the ports of all services while the tasks are not known yet.
+ * number. With `include_closed`, closed services are included too, which is useful while the tasks
+ * are still unknown.
  */
 size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **ret);

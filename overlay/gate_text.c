@@ -5,8 +5,8 @@
  * Clients keep connecting during a change. A packet that is traversing the old rules may look up an
  * element after the new rules have taken effect. If the map was created or deleted along with the
  * rules, the lookup fails, even though both versions contain the element. Shared maps are therefore
- * kept and changed one element at a time, and a choice that uses its own map (round-robin) is
- * followed by a fallback rule that needs no map. See tests/unit/test_swap.c.
+ * never replaced, only changed one element at a time. A round-robin rule has a map of its own, so
+ * it is followed by a fallback rule that needs no map. See tests/unit/test_swap.c.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -89,12 +89,12 @@ static void add_service(const struct gate_service *s, struct sw_buf *out)
 
 /*
  * The interfaces are up0 (to the host), vx (to other gates) and gw0 (to the sandboxes). The masks
- * are GATE_REMOTE and GATE_LOCAL (gate.h). The maps svc and loc lead to each port's c_ and l_
- * chains, and the map entry gives the mark for the MAC address of another gate.
+ * are GATE_REMOTE and GATE_LOCAL (gate.h). The maps "svc" and "loc" lead to each port's c_ and l_
+ * chains, and the map named "entry" gives the mark for the MAC address of another gate.
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
- * ensures that the choice is made only once. We use jump rather than goto because the rules after
- * the choice mark the flow's packets.
+ * ensures that the choice is made only once. We use jump rather than goto because the rules that
+ * follow the choice still have to mark the flow's packets.
  */
 static const char static_chains[] =
 	"chain choose { meta l4proto . th dport vmap @svc; }\n"
@@ -112,8 +112,8 @@ static const char static_chains[] =
 	"}\n"
 	/*
 	 * Errors and resets that originate here carry the mark of the offending packet. They must
-	 * not follow that packet, but return to the node that the connection came from, or to the
-	 * host.
+	 * not be routed like that packet, but back to the host or to the node that the connection
+	 * came from.
 	 */
 	"chain leaving {\n"
 	"type route hook output priority mangle;\n"
@@ -155,8 +155,8 @@ static void add_node_elements(uint32_t number, const char *verb, struct sw_buf *
 }
 
 /**
- * Each command works whether the gate already has the element or not. The names do not depend on
- * the service, so a port that moves to another service keeps its elements and chains.
+ * Each command works whether or not the gate already has the element. The chains' names do not
+ * depend on the service, so a port that moves to another service keeps its elements and chains.
  */
 static void add_port_creation(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
 {
@@ -210,8 +210,8 @@ static void add_removal(const struct gate *g, const struct gate_removal *removal
 }
 
 /**
- * Appends commands that replace the tables, with the parts that can't be changed in place. Returns
- * a hash of those commands.
+ * Appends commands that recreate the tables, including everything that can't be changed in place.
+ * Returns a hash of those commands.
  */
 static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 {
@@ -243,7 +243,7 @@ static uint64_t add_tables(const struct gate *g, struct sw_buf *out)
 
 /*
  * An empty chain whose name records the hash of the tables. A takeover begins by flushing this
- * chain, so it fails if the existing tables differ from ours.
+ * chain, so the takeover fails if the existing tables differ from ours.
  */
 static const char hash_chain_format[] = "%s chain inet gate as_%016" PRIx64 "\n";
 
