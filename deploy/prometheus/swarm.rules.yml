@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. Each cluster needs a scrape job of its own.
-# The leader's metrics are grouped by job, so that an election does not reset an alert.
+# Metrics that only the leader reports are grouped by job, so that an election does not reset an alert.
 groups:
   - name: swarm
     rules:
@@ -9,7 +9,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The managers have no leader. Start those that are down, or see swarmctl cluster recover.
-      # Fires when the reachable managers outnumber the unreachable ones by two or fewer.
+      # Fires when a manager is unreachable and the quorum would not survive the loss of another.
       - alert: SwarmQuorumAtRisk
         expr: >
           max by (job) (swarm_raft_members{state="unreachable"} > 0) + 2
