@@ -79,7 +79,7 @@ static void report_on_reply(const ProtobufCMessage *reply, const struct sw_error
 		report_finish(arg, status->code, 0);
 }
 
-/* Fails the report in flight at once, instead of waiting for the former leader's answer. */
+/* Fails the pending report immediately, instead of waiting for the former leader's answer. */
 void batches_leader_changed(struct manager *m)
 {
 	struct report *old = take_ptr(&m->report), *copy;

@@ -3,7 +3,8 @@
  *
  * If the cluster has been switched off for months, all certificates have expired: the managers
  * refuse each other, and no leader can issue new ones. However, each manager has the root CA's key
- * in its log, so it extends its own certificate, in memory, until its agent has obtained a new one.
+ * in its log, so it extends its own certificate in memory, and uses that until its agent has
+ * obtained a new one.
  */
 #include "manager/internal.h"
 

@@ -1,7 +1,7 @@
 /*
  * Compares the managers' states. Each manager sends a digest of its state to the leader, along with
  * its agents' heartbeats. If the leader had a different digest at the same entry of the Raft log,
- * one of the two has not applied the log correctly, and an event alerts the operators.
+ * one of the two managers has not applied the log correctly, and an event alerts the operators.
  */
 #include "manager/internal.h"
 

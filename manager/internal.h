@@ -1,6 +1,6 @@
 /*
  * The state and functions that the files of swarm-managerd share. A "member" is a manager in the
- * Raft group, and a "link" is our pair of connections to one.
+ * Raft group, and a "link" is our pair of connections to another member.
  */
 #pragma once
 
@@ -29,7 +29,7 @@ struct link {
 	char address[MAX_ADDRESS];
 	/* the last index of our Raft log at the time the member announced its address, or 0 */
 	uint64_t index_at_announcement;
-	char configured_address[MAX_ADDRESS]; /* as in the last Raft configuration */
+	char configured_address[MAX_ADDRESS]; /* from the latest Raft configuration */
 	struct rpc_channel *channel;          /* for Raft frames and agents' reports */
 	/* for forwarded calls; a separate channel, so that they can't starve Raft traffic */
 	struct rpc_channel *call_channel;
@@ -91,7 +91,7 @@ struct manager {
 
 	struct turns turns;     /* leader only: which manager may restart */
 	struct omap diverged;   /* (node ID, 0): managers already reported as diverged */
-	struct sw_list probes;  /* probes of silent nodes' hosts */
+	struct sw_list probes;  /* probes of hosts that miss heartbeats */
 	struct sw_strmap zones; /* name -> struct sw_zone */
 	void (*close_cb)(void *);
 	void *close_arg;
@@ -114,7 +114,7 @@ void certificate_init(struct manager *m);
  * Reads the node's certificate, key and CA from the identity folder, and starts using them.
  */
 int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
-/** Encrypts the key of the Raft log once the agent has turned autolock on. */
+/** Encrypts the Raft log's encryption key, if the agent has turned autolock on. */
 void certificate_protect_log_key(struct manager *m);
 /**
  * Extends the certificate if it has expired, and calls certificate_protect_log_key. Runs again
@@ -129,8 +129,8 @@ extern const struct rpc_method raft_methods[]; /* the handlers take a struct man
 void links_update(struct manager *m);
 void links_close(struct manager *m);
 /**
- * Records the address that a member announced. Returns false if the address is invalid or `raft_id`
- * does not belong to `node_id`, the node in the member's certificate.
+ * Records the address that a member announced. Returns false if the address is invalid, or if
+ * `raft_id` does not belong to `node_id` (which comes from the member's certificate).
  */
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 			  const char *address);
@@ -169,8 +169,8 @@ size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
 
 /* recovery.c */
 /**
- * Arranges for the next start to create a new Raft group with only this manager, and then shuts the
- * program down cleanly.
+ * Schedules a recovery and shuts the program down cleanly. On its next start, this manager creates
+ * a new Raft group in which it is the only member.
  */
 int recovery_schedule(void *arg, struct sw_error *err);
 /** Carries out the recovery at startup, if recovery_schedule has requested one. */
@@ -194,7 +194,8 @@ void hosts_close(struct manager *m);
 /** Handles Raft.Status, which carries the reports of another manager's agents. */
 void batches_on_status(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg);
 /**
- * Abandons a report to a former leader, because the call may hang and delay the nodes' heartbeats.
+ * Abandons the report that was sent to the former leader, because that call may hang and delay the
+ * nodes' heartbeats.
  */
 void batches_leader_changed(struct manager *m);
 /** Sends the reports to the leader. On success, cb gets the Raft index of the leader's store. */
@@ -206,7 +207,7 @@ void batches_send(void *arg, const Pb__StatusBatch *batch,
  * Compares the digest of another manager's state with our own. For the leader only.
  */
 void compare_digest(struct manager *m, uint64_t node_id, const Pb__StatusBatch *batch);
-/** Forgets which managers were reported as diverged, so that they are reported again. */
+/** Forgets which managers were reported as diverged, so that they can be reported again. */
 void compare_reset(struct manager *m);
 
 /* restarts.c */

@@ -2,9 +2,9 @@
  * Maintains the connections to the other managers: two channels to each member of the Raft group,
  * one for Raft frames and heartbeat reports, and one for calls that are forwarded to the leader.
  *
- * A member's address is the one that it last announced, unless a later Raft configuration has
- * another one. Announcements are needed when all addresses have changed, because members must find
- * each other before they can agree on a new configuration.
+ * A member's address is the one that it last announced, unless a later Raft configuration gives it
+ * a different one. Announcements are needed when all addresses have changed, because members must
+ * find each other before they can agree on a new configuration.
  */
 #include "manager/internal.h"
 
@@ -78,8 +78,8 @@ static void link_on_state(struct rpc_channel *c, bool up, const struct sw_error 
 }
 
 /*
- * Checks the peer of an outgoing connection. Otherwise a removed manager that has taken over a
- * member's address would receive the log.
+ * Checks the peer of an outgoing connection. Without this check, a removed manager that has taken
+ * over a member's address would receive the log.
  */
 static int admit_link(void *arg, struct rpc_peer *peer, struct sw_error *err)
 {
@@ -247,9 +247,9 @@ struct inbound {
 };
 
 /*
- * Whether the Raft ID may belong to this node. Our state may be from before the node joined with
- * this ID, so any ID that no other node has is accepted. The leader's state is current, so the
- * leader also refuses an ID that differs from the one in the node's row.
+ * Whether the Raft ID may belong to this node. A follower's state may predate the node's joining,
+ * so a follower accepts any ID that is not in use by another node. The leader's state is current,
+ * so it also refuses an ID that differs from the one in the node's row.
  */
 static bool is_raft_id_of_node(const struct manager *m, uint64_t node_id, uint64_t raft_id)
 {
@@ -290,8 +290,8 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 /*
  * Ends the stream and returns true if the caller is not a manager. A manager that was demoted while
  * it was cut off keeps asking for votes until SW_EREVOKED tells it that it is no longer a member.
- * Only the leader may send that code, because another member's state may be older than the
- * caller's.
+ * Only the leader may send that code, because another member's state may predate the caller's
+ * promotion.
  */
 static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 {

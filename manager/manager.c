@@ -20,7 +20,7 @@
 #include <string.h>
 #include <unistd.h>
 
-enum { MAX_PEM = 64 * 1024, MAX_FAILURES = 4096, CLOSE_GRACE_MS = 1000 };
+enum { MAX_PEM = 64 * 1024, MAX_APPLY_ERRORS = 4096, CLOSE_GRACE_MS = 1000 };
 /* After this long without a leader, agents have backed off and are slow to reconnect. */
 enum { LONG_LEADERLESS_MS = 5000 };
 
@@ -282,7 +282,7 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 	if (rc == 0 || !cons_is_leader(m->cons))
 		return;
 	/* Keeps the error for proposal_on_committed. At the limit, the oldest is dropped. */
-	if (omap_count(&m->apply_errors) >= MAX_FAILURES) {
+	if (omap_count(&m->apply_errors) >= MAX_APPLY_ERRORS) {
 		struct omap_iter it = omap_begin(&m->apply_errors);
 
 		free(omap_next(&it));
@@ -418,7 +418,7 @@ static void manager_on_change(void *arg, const struct store_change *c, uint64_t 
 		recheck_admission(m);
 }
 
-/* Loading a Raft snapshot may have changed any caller's role. */
+/* After a Raft snapshot has been loaded, any caller may have a different role. */
 static void manager_on_reset(void *arg)
 {
 	recheck_admission(arg);
@@ -436,8 +436,8 @@ int manager_reload(struct manager *m, struct sw_error *err)
 }
 
 /*
- * Creates the Raft group atomically, so that an interrupted start leaves nothing that the next
- * start would mistake for a group.
+ * Creates the Raft group atomically, so that a crash leaves no partial group for the next start to
+ * find.
  */
 static int create_group(struct manager *m, const char *raft_dir, struct sw_error *err)
 {
@@ -468,7 +468,7 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 	explicit_bzero(data, n);
 	if (m->bootstrap == NULL)
 		return sw_fail(err, SW_ECORRUPT, "%s can't be decoded", path);
-	/* The group already exists if an earlier start was killed after creating it. */
+	/* The group already exists if an earlier run created it and was then killed. */
 	if (!sw_path_exists(raft_dir))
 		rc = create_group(m, raft_dir, err);
 	if (rc == 0 && m->bootstrap->term != 0) { /* the cluster was restored from a backup */
@@ -649,8 +649,8 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 }
 
 /*
- * The last step of closing. The steps run from manager_close upwards in this file: the RPC server
- * closes first, then the agents' sessions, the operator's API, and Raft.
+ * The last step of closing. The steps appear in reverse order, so read upwards from manager_close:
+ * the RPC server closes first, then the agents' sessions, the operator's API, and Raft.
  */
 static void manager_on_all_closed(struct sw_closer *c)
 {

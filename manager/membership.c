@@ -1,8 +1,8 @@
 /*
  * Maintains the members of the Raft group and their addresses. Every manager asks to join when it
  * starts: a new manager becomes a member, and an existing member has its current address and level
- * recorded. Any manager may be asked; it records the caller's address and forwards the call to the
- * leader, if there is one. A node that should no longer be a manager leaves the group.
+ * recorded. The request may go to any manager, which records the caller's address and forwards the
+ * call to the leader, if there is one. A node that should no longer be a manager leaves the group.
  *
  * The nodes' rows in the store are the desired state: a member whose Raft ID is in no row is
  * removed. A manager that has lost its state therefore joins with a new Raft ID, and the member
@@ -96,7 +96,9 @@ static void join_on_added(void *arg, int rc, uint64_t index)
 		join_finish(j, NULL);
 }
 
-/* A new member is recorded in its row first, or else membership_reconcile would remove it. */
+/*
+ * A new member is first recorded in its node's row, or else membership_reconcile would remove it.
+ */
 static void join_on_recorded(void *arg, int rc, const struct sw_error *err)
 {
 	struct join *j = arg;
@@ -151,7 +153,8 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 }
 
 /*
- * A call is forwarded only once, or it could loop between two managers that disagree on the leader.
+ * A call is forwarded only once; otherwise it could loop between two managers that disagree on the
+ * leader.
  */
 static void forward_to_leader(struct manager *m, struct rpc_stream *s, const ProtobufCMessage *msg)
 {
@@ -216,7 +219,10 @@ void membership_on_join(struct rpc_stream *s, const ProtobufCMessage *msg, void 
 
 /* ---- joining, on the new manager ---- */
 
-/* The next manager is asked soon; the backoff applies only after all of them have been tried. */
+/*
+ * The next manager is asked after a short delay; the backoff applies only once every manager has
+ * been tried.
+ */
 static void schedule_join_retry(struct manager *m)
 {
 	bool end_of_round = m->join_address_index % sw_strv_len(m->options.join) == 0;
@@ -342,7 +348,10 @@ static void clear_membership(struct manager *m, const Pb__Node *n)
 	struct store_tx *tx = store_tx_new(m->store, sw_wall_ms());
 	Pb__Node *edited = store_tx_edit(tx, PB__KIND__KIND_NODE, n->id);
 
-	/* The node keeps the role in its certificate until it requests a new certificate. */
+	/*
+	 * The `role` field follows the node's certificate, so it stays until the node requests a
+	 * new one.
+	 */
 	edited->raft_id = 0;
 	msg_set_str(&edited->manager_address, "");
 	m->removing_member = true;
@@ -382,7 +391,7 @@ void membership_reconcile(struct manager *m)
 		}
 		/*
 		 * An unreachable member is removed first, because it would block the removal of any
-		 * other.
+		 * other member.
 		 */
 		if (id_to_remove == 0 || !find_member(m, n->raft_id).reachable)
 			id_to_remove = n->raft_id;

@@ -1,7 +1,8 @@
 /*
  * A manager's Raft ID, which is stored beside its log. Each ID is used for one membership only: a
  * manager that was removed from the group gets a new ID and an empty log. Its agent normally
- * deletes the whole state on demotion, but the node may be promoted again before that happens.
+ * deletes the manager's state folder on demotion, but the node may be promoted again before that
+ * happens.
  */
 #pragma once
 
@@ -16,5 +17,5 @@
 int raft_id_load(const char *state_dir, uint64_t *ret, struct sw_error *err);
 /* Marks the ID as retired, because the group has removed this member. */
 void raft_id_retire(const char *state_dir);
-/* Deletes the log of a retired ID. Call this once this manager has joined the group again. */
+/* Deletes the log of a retired ID. Call this after the manager has rejoined the group. */
 void raft_id_delete_old_log(const char *state_dir);

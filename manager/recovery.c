@@ -3,8 +3,9 @@
  * only member, either after a permanent loss of quorum or from a backup.
  *
  * After a loss of quorum, the operator's call writes a marker file to the state folder, and the
- * manager exits. On its next start it creates the group and then removes the marker. A crash in
- * between repeats the recovery, which is safe because no other manager has joined yet.
+ * manager exits. On its next start it creates the group and then removes the marker. After a crash
+ * between these two steps, the recovery is repeated, which is safe because no other manager has
+ * joined yet.
  */
 #include "manager/internal.h"
 
@@ -102,8 +103,8 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		edited->raft_id = 0;
 		msg_set_str(&edited->manager_address, "");
 		/*
-		 * With this time, ca_admit also treats the node as a worker if it has obtained a
-		 * manager's certificate since this state was recorded.
+		 * This timestamp makes ca_admit treat the node as a worker, even if the node has
+		 * obtained a manager's certificate since this state was recorded.
 		 */
 		edited->manager_cert_ms = store_tx_now(tx);
 		if (r->lost_ids != NULL && strstr(r->lost_ids, sw_id(head->id).s) == NULL)
@@ -150,8 +151,8 @@ int recovery_schedule(void *arg, struct sw_error *err)
 
 /*
  * The marker is emptied first, because an unlink alone is not durable: a power failure could bring
- * it back, and the next start would drop the managers that have joined since. An empty marker is
- * ignored.
+ * the marker back, and the next start would drop the managers that have joined since. An empty
+ * marker is ignored.
  */
 static int remove_marker(const char *path, struct sw_error *err)
 {

@@ -115,7 +115,7 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 }
 
 /*
- * Node numbers are reused as late as possible. Other nodes may still track a removed node's
+ * Node numbers are reused as late as possible. The remaining nodes may still track a removed node's
  * connections, and must not attribute them to a new node.
  */
 static void alloc_node_changed(struct alloc *a, const Pb__Node *old, const Pb__Node *new)
@@ -212,7 +212,7 @@ static void allocate_network(struct alloc *a, struct store_tx *tx, uint64_t id)
 		if (cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
 			return; /* the API has already validated the subnet */
 	} else if (subnet_choose(a, tx, &subnet, &prefix, NULL) != 0) {
-		return; /* the messages of the network's tasks will say why */
+		return; /* the tasks on this network will report the failure */
 	}
 	n = store_tx_edit(tx, PB__KIND__KIND_NETWORK, id);
 	n->subnet = subnet;
@@ -357,8 +357,8 @@ static void allocate_task(struct alloc *a, struct store_tx *tx, uint64_t id)
 }
 
 /*
- * Returns the IDs of objects of this kind that `tx` edits or that are in `waiting`, which may be
- * NULL. The caller frees the result.
+ * Returns the IDs of objects of this kind that `tx` edits or that are in `waiting`. `waiting` may
+ * be NULL. The caller frees the result.
  */
 static uint64_t *collect_candidates(const struct store_tx *tx, Pb__Kind kind,
 				    const struct omap *waiting, size_t *ret_n)
@@ -402,7 +402,7 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows)
 	for (size_t k = 0; k < SW_COUNT(steps); k++) {
 		size_t n;
 		/*
-		 * Tasks that could not get an address are retried when an address has been freed.
+		 * Tasks that could not get an address are retried only after one has been freed.
 		 */
 		bool retry = steps[k].kind != PB__KIND__KIND_TASK || a->retry_tasks;
 		sw_autofree uint64_t *ids =

@@ -29,9 +29,9 @@ void alloc_retry(struct alloc *a);
 
 /**
  * Allocates resources to objects that are committed or that `tx` creates: networks get a VNI and a
- * subnet, services their published ports, and NEW tasks their addresses, after which they are
- * PENDING. If a task can't get its addresses, its message says why. Returns true if it left tasks
- * for the next call, because `tx` has more than 2 * `max_rows` rows.
+ * subnet, services get their published ports, and NEW tasks get their addresses and become PENDING.
+ * If a task can't get its addresses, its message says why. Returns true if some tasks were left for
+ * the next call because `tx` already has more than 2 * `max_rows` rows.
  */
 bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows);
 
@@ -42,14 +42,14 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows);
 int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
 			const Pb__NetworkSpec *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks services that are created or changed together: no two publish the same port on every node
- * or request the same address.
+ * Checks services that are created or changed together: no two of them may request the same
+ * address, or publish the same port unless both use host mode.
  */
 int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n,
 			  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that a service's requested addresses are available for its tasks. `service_id` is 0 for a
- * new service. The networks in `spec` must already be resolved.
+ * Checks that a service's claims (the fixed addresses that it requests) are available for its
+ * tasks. `service_id` is 0 for a new service. The networks in `spec` must already be resolved.
  */
 int alloc_check_claims(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
 		       const Pb__ServiceSpec *spec, struct sw_error *err) SW_MUST_CHECK;

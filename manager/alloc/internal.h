@@ -5,7 +5,7 @@
 #include "manager/alloc/alloc.h"
 
 enum {
-	/* avoids Docker's VNIs, which start at 4096 and may share our hosts and UDP port */
+	/* avoids Docker's VNIs (4096 and up), as Docker may use the same hosts and UDP port */
 	VNI_FIRST = 1 << 23,
 	VNI_LAST = (1 << 24) - 1,
 	/* the range from which a published port is chosen if the spec names none */
@@ -20,7 +20,7 @@ struct pool {
 	uint32_t subnet, size; /* size counts every address in the subnet */
 	uint64_t *used;        /* bitmap of the addresses in use */
 	uint64_t *claimed;     /* bitmap of the addresses that services request for their slots */
-	/* where the search continues, so that freed addresses are not reused at once */
+	/* where the next search starts, so that freed addresses are not reused immediately */
 	uint32_t next_offset;
 };
 
@@ -42,9 +42,9 @@ struct alloc {
 
 struct pool *pool_get(const struct alloc *a, uint64_t network_id);
 /**
- * Like pool_get, but creates a missing pool if the network has a subnet. One change can give a
- * network its subnet and assign addresses in it to tasks, and alloc_on_change may see the tasks
- * first.
+ * Like pool_get, but creates a missing pool if the network has a subnet. A single transaction can
+ * both give a network its subnet and give tasks addresses in that subnet, and alloc_on_change may
+ * see the tasks first.
  */
 struct pool *pool_ensure(struct alloc *a, uint64_t network_id);
 struct pool *pool_add(struct alloc *a, uint64_t network_id, uint32_t subnet, unsigned prefix,
@@ -70,7 +70,7 @@ void alloc_service_changed(struct alloc *a, const Pb__Service *old, const Pb__Se
 void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id);
 /**
  * Reserves the addresses that services request in this network, whose pool has just been created.
- * Includes the services in `tx`, which may be NULL.
+ * Includes the services in `tx`, unless `tx` is NULL.
  */
 void alloc_reserve_claims(struct alloc *a, const struct store_tx *tx, uint64_t network_id);
 /** Whether the service should have a virtual IP in the network. */

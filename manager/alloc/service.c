@@ -242,7 +242,7 @@ static bool has_port(Pb__PortConfig *const *ports, size_t n, const Pb__PortConfi
 /*
  * Returns the published port that this service already has for the same target, or 0. Reusing it
  * keeps the port stable across updates. Skips ports that the spec names explicitly, and those
- * already assigned to its earlier entries (`taken`).
+ * already assigned to earlier entries of the spec (`taken`).
  */
 static uint32_t find_previous_port(const Pb__Service *s, const Pb__PortConfig *requested,
 				   Pb__PortConfig *const *taken, size_t n_taken)
@@ -313,7 +313,7 @@ static void allocate_vips(struct alloc *a, Pb__Service *s)
 			continue;
 		address = pool_allocate(p);
 		if (address == 0)
-			continue; /* the messages of the service's tasks will say why */
+			continue; /* the service's tasks will report the failure */
 		vip = sw_new(Pb__TaskNetwork);
 		pb__task_network__init(vip);
 		vip->network_id = network_id;
@@ -369,8 +369,8 @@ void allocate_service(struct alloc *a, struct store_tx *tx, uint64_t id)
 /* ---- checks ---- */
 
 /*
- * Whether the service's removal is already committed, so its ports will soon be free. A removal in
- * the current transaction does not count.
+ * Whether the service's removal is already committed, in which case its ports will soon be free. A
+ * removal in the current transaction does not count.
  */
 static bool is_being_removed(const struct alloc *a, const Pb__Service *s)
 {
@@ -380,8 +380,8 @@ static bool is_being_removed(const struct alloc *a, const Pb__Service *s)
 }
 
 /*
- * Refuses an ingress port that another service publishes in host mode. Otherwise the other service
- * would answer on the nodes where it runs, and this one on all the rest.
+ * Refuses an ingress port that another service publishes in host mode. If both were allowed, the
+ * other service would answer on the nodes where it runs, and this service on the remaining nodes.
  */
 static int check_host_ports(const struct alloc *a, const struct store_tx *tx, uint64_t service_id,
 			    const Pb__PortConfig *p, struct sw_error *err)
@@ -459,8 +459,9 @@ static const Pb__ServiceSpec *find_port_conflict(struct omap *ingress_ports,
 
 		if (p->published == 0)
 			continue;
+		/* An ingress port also conflicts with the same port in host mode. */
 		if (other == NULL && is_ingress(p))
-			other = omap_get(host_ports, key); /* host-mode ports conflict too */
+			other = omap_get(host_ports, key);
 		*ret_port = p->published;
 		if (other != NULL && other != s)
 			return other;
@@ -515,7 +516,8 @@ int alloc_check_conflicts(Pb__ServiceSpec *const *specs, size_t n, struct sw_err
 }
 
 /**
- * Finds another service that requests one of the `n` addresses starting at `first` in this network.
+ * Finds another service that requests any of `n` consecutive addresses in this network, beginning
+ * with `first`.
  */
 static const Pb__Service *find_claimant(const struct alloc *a, uint64_t service_id,
 					uint64_t network_id, uint32_t first, uint64_t n)

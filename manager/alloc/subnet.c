@@ -16,8 +16,8 @@ bool network_uses_subnet(const Pb__NetworkSpec *spec)
 }
 
 /*
- * Gets the subnet that the network has, or that its spec requests. Returns false if there is
- * neither.
+ * Gets the network's assigned subnet, or else the one that its spec requests. Returns false if
+ * there is neither.
  */
 static bool get_subnet(const Pb__Network *n, uint32_t *ret_subnet, unsigned *ret_prefix)
 {
@@ -138,7 +138,7 @@ int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *re
 		       subnet_prefix);
 }
 
-/* The name of an overlapping network that the same transaction creates, or NULL. */
+/* The name of a network that `tx` creates and that overlaps the subnet, or NULL. */
 static const char *find_overlapping_new_network(const struct store_tx *tx, const char *own_name,
 						uint32_t subnet, unsigned prefix)
 {
@@ -195,7 +195,7 @@ static int check_subnet(const struct alloc *a, const struct store_tx *tx, const 
 	return 0;
 }
 
-/* The caller has checked the subnet. */
+/* Assumes that the subnet has already been checked. */
 static int check_gateway(const char *name, const Pb__IpamConfig *ipam, struct sw_error *err)
 {
 	uint32_t subnet, broadcast;

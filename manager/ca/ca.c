@@ -55,7 +55,7 @@ static int admit_operator(const struct store *store, const struct rpc_peer *peer
 /*
  * Checks a peer that presents a manager's certificate. A demoted peer is treated as a worker.
  * However, our state may be older than the certificate, if this manager was offline or has only
- * just joined. The peer is then marked as unknown, and its Raft messages are still accepted;
+ * just joined. The peer is then marked as unconfirmed, and its Raft messages are still accepted;
  * otherwise there might be no majority to elect a leader.
  */
 static void admit_manager(const struct store *store, struct rpc_peer *peer)
@@ -157,8 +157,9 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 }
 
 /*
- * Whether the certificate has the key that the cluster last certified for the node. An attacker
- * with the former CA's key could sign any certificate, but would not have the node's key.
+ * Whether the certificate is for the same key as the last one that the cluster issued to the node.
+ * An attacker with the former CA's key could sign any certificate, but would not have the node's
+ * key.
  */
 static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subject)
 {
@@ -170,8 +171,9 @@ static bool has_certified_key(const Pb__Node *n, const struct pki_subject *subje
  * Checks a certificate that TLS no longer accepts, because it has expired or the CA was rotated
  * while the node was offline. The node therefore sends the certificate in its request, and the
  * signing request (CSR) must be signed with the certificate's key. Only the node's latest
- * certificate is accepted, so an old copy is useless. A revocation is deleted once the node's last
- * certificate has expired, so we also require that the node still has a row.
+ * certificate is accepted, so an old copy is useless. The node must also still have a row: checking
+ * for a revocation is not enough, because revocations are deleted once the node's last certificate
+ * has expired.
  */
 static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 			      uint64_t *ret_node_id, struct sw_error *err)
@@ -209,8 +211,8 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 }
 
 /*
- * Identifies the caller: a new node by its token, or a known node by its certificate. Adds a new
- * node's row, or a known node's change of role, to `tx`.
+ * Identifies the caller: a new node by its token, or a known node by its certificate. For a new
+ * node, creates a row in `tx`; for a known node, records any change of role.
  */
 static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_peer *peer,
 			 const Pb__IssueRequest *req, uint64_t *ret_node_id, Pb__NodeRole *ret_role,
@@ -351,7 +353,10 @@ static int issue_prepare_reply(struct issue *issue, struct store_tx *tx,
 	return 0;
 }
 
-/* The warning is rate-limited, because anybody can trigger it and could otherwise fill the disk. */
+/*
+ * The warning is rate-limited, because anybody can trigger it, and a flood of warnings could fill
+ * the disk.
+ */
 static void warn_refused(struct ca *c, const struct rpc_stream *s, const struct sw_error *err)
 {
 	int64_t now = c->env.proposer.wall_ms(c->env.proposer.arg);

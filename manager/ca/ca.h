@@ -3,10 +3,10 @@
  * in which role.
  *
  * A joining node presents a token, and gets a row (a node object in the store) and a certificate
- * for the token's role. A node that renews its certificate presents the old one and gets one for
- * the role in its row: this is how promotions and demotions take effect. The node's latest
- * certificate is accepted for renewal even if it has expired (for example, because all hosts were
- * off for months) or the CA was rotated while the node was offline.
+ * for the token's role. A node that renews its certificate presents the old one, and gets a new one
+ * for the role recorded in its row: this is how promotions and demotions take effect. The node's
+ * latest certificate is accepted for renewal even if it has expired (for example, because all hosts
+ * were off for months) or the CA was rotated while the node was offline.
  */
 #pragma once
 
@@ -29,8 +29,8 @@ struct ca *ca_new(const struct ca_env *env);
 void ca_free(struct ca *c);
 
 /**
- * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed. If the peer was
- * demoted after its certificate was issued, lowers peer->role to that of a worker.
+ * Implements rpc_server_options.admit. Returns SW_EAUTH if the peer was removed from the cluster.
+ * If the peer was demoted after its certificate was issued, lowers peer->role to that of a worker.
  */
 int ca_admit(const struct ca *c, struct rpc_peer *peer, struct sw_error *err) SW_MUST_CHECK;
 
@@ -41,7 +41,7 @@ struct ca_bootstrap {
 	uint64_t cluster_id, node_id;
 	uint64_t raft_id;
 	struct pki_subject cert;          /* the node's certificate */
-	uint32_t ca_number;               /* number of the CA that signed it */
+	uint32_t ca_number;               /* identifies the CA that signed `cert` */
 	const char *ca_cert, *ca_key;     /* PEM */
 	const char *manager_address;      /* host:port of the first manager */
 	char *const *address_pools;       /* NULL-terminated; defaults to 10.0.0.0/8 */
@@ -54,7 +54,7 @@ void ca_record_cert(Pb__Node *n, const struct pki_subject *cert, uint32_t ca_num
 void ca_fill_bootstrap(struct store_tx *tx, struct sw_rand *rng,
 		       const struct ca_bootstrap *bootstrap);
 /**
- * Adds just the manager's node to an existing cluster. The CA, pools and port in `bootstrap` are
- * ignored.
+ * Adds only the manager's node object to `tx`. Ignores the cluster's settings in `bootstrap` (root
+ * CA, pools and port).
  */
 void ca_add_first_manager(struct store_tx *tx, const struct ca_bootstrap *bootstrap);

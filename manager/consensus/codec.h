@@ -1,8 +1,8 @@
 /**
  * Encodes and decodes the frames that Raft members exchange (docs/protocols/raft.md). Decoding
  * trusts nothing: every length is checked before memory is allocated. The conditions that libraft
- * asserts (entry types, order of terms, well-formed configurations) are checked here, because
- * Debian builds libraft without assertions.
+ * only checks with assertions (entry types, order of terms, well-formed configurations) are checked
+ * here, because Debian builds libraft with assertions disabled.
  */
 #pragma once
 

@@ -214,8 +214,8 @@ static void answer_proposal(struct cons *c, struct proposal *p, int status)
 }
 
 /*
- * A proposal succeeds when its index is applied with its term. If the applied entry has a different
- * term, the outcome is unknown.
+ * A proposal succeeds when an entry with the proposal's index and term is applied. If the applied
+ * entry has a different term, the outcome is unknown.
  */
 static void answer_up_to(struct cons *c, uint64_t index, uint64_t term)
 {

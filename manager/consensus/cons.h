@@ -4,7 +4,8 @@
  * No other folder includes raft.h.
  *
  * `cons` does not interpret proposals: they are opaque bytes, and the state machine gets them back
- * in the same order on every member. One thread (the loop's) owns it; the disk has its own worker.
+ * in the same order on every member. A `cons` may be used only on the loop's thread; it writes to
+ * disk on a separate thread.
  */
 #pragma once
 
@@ -26,7 +27,7 @@ struct cons_member {
 	bool self;
 	bool leader;
 	bool reachable; /* it has answered the leader within two election timeouts */
-	bool caught_up; /* the leader knows that it has all but the newest entries */
+	bool caught_up; /* as far as the leader knows, it lacks at most the newest entries */
 };
 
 /**
@@ -47,7 +48,7 @@ struct cons_fsm {
 	int (*restore)(void *arg, uint64_t index, const uint8_t *data, size_t n,
 		       struct sw_error *err);
 	/**
-	 * Leadership was won or lost. `leading` is reported only after the first entry of the new
+	 * Leadership was won or lost. `leading` becomes true only after the first entry of the new
 	 * term has been applied, so the state includes every acknowledged write. `leader_id` is 0
 	 * if no leader is known.
 	 */
@@ -86,9 +87,8 @@ struct cons_options {
 int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates the first member of a new group from the state as of entry
- * `index` in `term` of another group. Refuses a folder that already exists. `on_new_group` works
- * as in cons_recover.
+ * Creates the first member of a new group from another group's state, as of that group's entry
+ * `index` in `term`. Refuses a folder that already exists. `on_new_group` works as in cons_recover.
  */
 int cons_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
 		      uint64_t term, const struct cons_fsm *fsm,
@@ -97,14 +97,15 @@ int cons_create_group(const char *dir, uint64_t raft_id, const char *address, ui
 /**
  * Creates a new group from one member of a group that has lost its quorum (recovery.c). No process
  * may have the member's folder open. The state machine receives every entry in the member's log,
- * committed or not. Then `on_new_group` may change that state, as of the new group's first index.
+ * committed or not. Then `on_new_group` is called with the new group's first index, and may modify
+ * the state.
  */
 int cons_recover(const char *dir, uint64_t raft_id, const char *address, const struct cons_fsm *fsm,
 		 void (*on_new_group)(void *arg, uint64_t index),
 		 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Loads the state from disk, restores the snapshot and starts. With an empty folder, this member
- * waits to be added to a group.
+ * Loads the state from disk, restores the snapshot and starts the member. If the folder is empty,
+ * the member waits to be added to a group.
  */
 int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
 	      struct sw_error *err) SW_MUST_CHECK;
@@ -128,10 +129,10 @@ void cons_peer_lost(struct cons *c, uint64_t raft_id);
 void cons_membership_revoked(struct cons *c);
 
 /**
- * Proposes a copy of this entry. All proposals made in one turn of the event loop are sent as one
- * batch. cb is called exactly once, on a later turn: with 0 and the entry's index once it has been
- * applied here, SW_ENOTLEADER if it was certainly not accepted, or SW_EUNKNOWN if leadership was
- * lost and the entry may or may not be committed.
+ * Proposes an entry; the data is copied. All proposals made in one turn of the event loop are sent
+ * as one batch. cb is called exactly once, on a later turn: with 0 and the entry's index once it
+ * has been applied here, SW_ENOTLEADER if it was certainly not accepted, or SW_EUNKNOWN if
+ * leadership was lost and the entry may or may not be committed.
  */
 void cons_propose(struct cons *c, const uint8_t *p, size_t n,
 		  void (*cb)(void *arg, int status, uint64_t index), void *arg);
@@ -157,25 +158,27 @@ void cons_for_each_unapplied(const struct cons *c,
 					      size_t n),
 			     void *arg);
 /**
- * The last entry of the log, committed or not. Of several members, the one with the highest term
- * and then the highest index is the most up to date.
+ * The last entry of the log, committed or not. The member with the highest term is the most up to
+ * date; the index breaks ties.
  */
 void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index);
-/** The number of proposals in flight. Callers should pause above a few hundred. */
+/**
+ * The number of proposals in flight. Callers should stop proposing while it exceeds a few hundred.
+ */
 size_t cons_in_flight(const struct cons *c);
 
 /**
- * Fills `out` with the members of the last applied configuration, or of the newest one while there
- * is no leader. Returns their number.
+ * Fills `out` with the members of the last applied configuration and returns their number. While
+ * there is no leader, uses the newest configuration instead, even if it has not been applied.
  */
 size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap);
 /** The index of the last applied configuration. */
 uint64_t cons_members_index(const struct cons *c);
 /**
  * Only the leader can change the membership, and only one change at a time (SW_EPRECOND while
- * another is in progress). cb is called as for cons_propose. cons_add_member adds the member as a
- * standby (without a vote), lets it catch up and then makes it a voter. If the member is already a
- * voter, only its address is changed.
+ * another is in progress). cb is called in the same way as by cons_propose. cons_add_member adds
+ * the member as a standby (without a vote), lets it catch up and then makes it a voter. If the
+ * member is already a voter, only its address is changed.
  */
 void cons_add_member(struct cons *c, uint64_t raft_id, const char *address,
 		     void (*cb)(void *arg, int status, uint64_t index), void *arg);

@@ -1,5 +1,5 @@
 /*
- * Handles the events of the core, which is the I/O-free half of a Raft member (core.h): frames from
+ * Handles the events of the core, which is the I/O-free part of a Raft member (core.h): frames from
  * peers, completed disk writes, proposals, and startup. Each becomes one or more steps of libraft,
  * called "raft" below (step.c). After that, the core applies any committed entries, and begins a
  * snapshot if one is due. Labels such as S5 refer to the guards (workarounds for libraft's flaws)
@@ -128,7 +128,7 @@ static void start_raft(struct cons_core *c)
 	struct raft_snapshot_metadata meta = {0};
 	struct raft_entry *entries = NULL;
 
-	/* S5: a sole voter would lead again in its old term, so it begins a new one first. */
+	/* S5: a sole voter would lead again in its old term, so begin a new term first. */
 	if (is_sole_voter_in_log(c) && guard_enabled(c, CONS_S5)) {
 		if (!c->io.set_term(c->io.arg, c->term + 1, c->options.raft_id))
 			return; /* retried on the next tick */
@@ -282,9 +282,9 @@ static void apply_committed(struct cons_core *c)
 }
 
 /*
- * A snapshot writes the whole state. Waiting until the log is as large as the last snapshot keeps
- * the cost per entry independent of the cluster's size. The log's memory limit can still force an
- * earlier snapshot.
+ * A snapshot writes the whole state, so we wait until the log is as large as the last snapshot.
+ * That keeps the cost per entry independent of the cluster's size. The log's memory limit can still
+ * force an earlier snapshot.
  */
 static bool is_snapshot_due(const struct cons_core *c)
 {
@@ -593,7 +593,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 	core_step(c, &ev);
 }
 
-/* Updates the sender's slot or, if it has none, takes over the least recently used one. */
+/* Records when the sender was last heard from. An unknown sender takes the oldest slot. */
 static void record_contact(struct cons_core *c, uint64_t from)
 {
 	size_t slot = 0;
@@ -630,9 +630,9 @@ static bool send_gone(struct cons_core *c, uint64_t from, const char *address,
 }
 
 /*
- * Whether a committed configuration ever included us. If the leader fails while adding a member,
- * the addition may be lost. Such a member has not been removed, and will be added again. Being a
- * voter also proves membership, because only members are promoted.
+ * Whether a committed configuration ever included us. If none did, we have not been removed: the
+ * leader may have failed while adding us, and we will be added again. Being a voter also proves
+ * membership, because only members are promoted.
  */
 static bool was_member(const struct cons_core *c)
 {
@@ -666,8 +666,8 @@ void cons_core_receive(struct cons_core *c, uint64_t now, uint64_t from, const c
 		return;
 	}
 	/*
-	 * A term has only one leader: a frame that claims otherwise is forged, or an echo of our
-	 * own.
+	 * A term has only one leader: a frame that claims otherwise is either forged or an echo of
+	 * one that we sent.
 	 */
 	if ((f.type == CONS_F_APPEND || f.type == CONS_F_SNAPSHOT) &&
 	    f.term == raft_current_term(&c->raft) && raft_state(&c->raft) == RAFT_LEADER) {

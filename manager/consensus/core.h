@@ -1,11 +1,11 @@
 /**
- * The core is the half of a Raft member that does no I/O. It wraps libraft's raft_step in guards,
+ * The core is the part of a Raft member that does no I/O. It wraps libraft's raft_step in guards,
  * which work around its flaws (guards.c), and has no clock, loop, disk or network of its own. The
  * time is passed in as `now` (monotonic milliseconds), and all I/O goes through `struct cons_io`.
  * cons.c runs one core, and tests/sim runs many at once on virtual time.
  *
  * No function of struct cons_io may call back into the core; the core's owner passes results in
- * later. After each call, cons_core_next_tick returns the time at which to call cons_core_tick.
+ * later. After each call into the core, ask cons_core_next_tick when to call cons_core_tick.
  */
 #pragma once
 
@@ -36,8 +36,8 @@ struct cons_entry *cons_entry_ref(struct cons_entry *e);
 void cons_entry_unref(struct cons_entry *e);
 
 /**
- * The index, term and members that a snapshot covers. `conf` is an encoded configuration (codec.h),
- * which the struct owns.
+ * The index, term and members that a snapshot covers. `conf` is an encoded configuration (codec.h)
+ * and is owned by the struct.
  */
 struct cons_meta {
 	uint64_t index, term, conf_index;
@@ -71,11 +71,12 @@ struct cons_io {
 
 	/*
 	 * The next three functions add an operation to the disk queue, a single FIFO. `seq` numbers
-	 * the operations. The owner passes the highest durable one to cons_core_written.
+	 * the operations. The owner passes the `seq` of the latest durable operation to
+	 * cons_core_written.
 	 */
 	/**
-	 * Deletes every entry from index `from` on, then appends. The array belongs to the caller,
-	 * so take a reference to each entry that you keep.
+	 * Deletes every entry from index `from` on, then appends `entries`. The array belongs to
+	 * the caller, so take a reference to each entry that you keep.
 	 */
 	void (*write)(void *arg, uint64_t seq, uint64_t from, struct cons_entry *const *entries,
 		      size_t n);
@@ -93,8 +94,8 @@ struct cons_io {
 				 const uint8_t *p, size_t n);
 
 	/**
-	 * Writes the current state of the state machine to a snapshot file, outside the queue. The
-	 * result is reported to cons_core_snapshot_taken.
+	 * Writes the current state of the state machine to a snapshot file, bypassing the disk
+	 * queue. The result is reported to cons_core_snapshot_taken.
 	 */
 	void (*snapshot_take)(void *arg, const struct cons_meta *m);
 	/** Deletes a finished snapshot that is already out of date. */
@@ -134,9 +135,9 @@ struct cons_core_options {
 	/* a snapshot transfer that takes longer than this is restarted; 0 selects 60000 */
 	uint64_t install_timeout_ms;
 	/*
-	 * When to take a snapshot, and how much of the log to keep after it: limits in entries and
-	 * in bytes, whichever is reached first. Zeros select the defaults: 8192 and 4096 entries,
-	 * 64 and 16 MiB. The whole log is in memory.
+	 * A snapshot is taken after this many entries or bytes, whichever comes first (by default
+	 * 8192 entries or 64 MiB). The `keep` fields limit how much of the log is kept afterwards
+	 * (4096 entries or 16 MiB). Zeros select the defaults. The whole log is held in memory.
 	 */
 	uint64_t snapshot_entries, snapshot_keep_entries;
 	size_t snapshot_bytes, snapshot_keep_bytes;
@@ -169,8 +170,8 @@ void cons_core_peer_lost(struct cons_core *c, uint64_t now, uint64_t id);
 void cons_core_membership_revoked(struct cons_core *c, uint64_t now);
 
 /**
- * Proposes n entries (commands or barriers, whose terms are set here) at once. They get consecutive
- * indexes starting at *ret_first, and the term *ret_term. The caller keeps its references. Returns
+ * Proposes n entries (commands or barriers) as one batch. They get consecutive indexes starting at
+ * *ret_first, and their term is set to *ret_term. The caller keeps its references. Returns
  * SW_ENOTLEADER if this member is not the leader, or SW_EUNAVAIL while the term or vote can't be
  * written.
  */
@@ -178,8 +179,9 @@ int cons_core_propose(struct cons_core *c, uint64_t now, struct cons_entry **ent
 		      uint64_t *ret_first, uint64_t *ret_term);
 
 /**
- * These two add and remove a member. They return 0 if the change has started; on_change_done then
- * reports its result. They return SW_EPRECOND while another change is in progress.
+ * These two functions add or remove a member. They return 0 if the change has started;
+ * on_change_done then reports its result. They return SW_EPRECOND while another change is in
+ * progress.
  */
 int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const char *address);
 int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id);
@@ -188,7 +190,7 @@ int cons_core_transfer_leadership(struct cons_core *c, uint64_t now, uint64_t vo
 
 /** Whether this member has been elected and has applied the first entry of its term. */
 bool cons_core_is_leader(const struct cons_core *c);
-/** Whether this member has been elected, even if it has not applied that entry yet. */
+/** Whether this member has been elected, even if it has not yet applied its term's first entry. */
 bool cons_core_is_raft_leader(const struct cons_core *c);
 uint64_t cons_core_leader(const struct cons_core *c, const char **ret_address);
 uint64_t cons_core_term(const struct cons_core *c);

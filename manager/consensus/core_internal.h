@@ -103,10 +103,10 @@ struct cons_core {
 	bool installing;                    /* a received snapshot is being written to disk */
 	struct incoming_snapshot *incoming; /* the snapshot being received or installed */
 	bool taking_snapshot, committing_snapshot;
-	/* bytes of entries applied since the last snapshot; how many of them the new one covers */
+	/* bytes of entries applied since the last snapshot: in total, and up to `new_snapshot` */
 	size_t bytes_since_snapshot, new_snapshot_bytes;
 	size_t last_snapshot_size;  /* size of the last snapshot that this process took */
-	uint64_t new_snapshot_keep; /* entries to keep up to the new snapshot's index */
+	uint64_t new_snapshot_keep; /* how many entries covered by `new_snapshot` to keep */
 	struct cons_meta new_snapshot;
 
 	/* S12: the first entry whose local write is held back, or 0 */
@@ -116,7 +116,7 @@ struct cons_core {
 	/* S12: entries from this index on are not sent until they are on our own disk. */
 	uint64_t unsent_from;
 
-	bool was_leader; /* according to raft, at the end of the last event */
+	bool was_leader; /* raft's state was RAFT_LEADER at the end of the last event */
 	/* what was last reported to cons_io.on_role */
 	bool notified_leading;
 	uint64_t notified_leader_id;
@@ -127,7 +127,7 @@ struct cons_core {
 
 	uint64_t next_heartbeat_ms;
 	uint64_t next_election_ms; /* no election before this time */
-	/* start of raft's election timer when this process was last starved of CPU time */
+	/* raft's election_timer_start at the moment when we were last starved of CPU time */
 	uint64_t starved_timer_start_ms;
 	uint64_t next_removal_check_ms; /* when to check again whether we were removed */
 	uint64_t failover_due_ms;       /* time of the next quick fail-over attempt, or 0 */
@@ -217,8 +217,8 @@ void transfer_tick(struct cons_core *c);
 uint64_t transfer_next_tick(const struct cons_core *c);
 void transfer_stop_all(struct cons_core *c);
 /**
- * Returns the index of a snapshot that raft believes it is sending to this member but that will
- * never arrive. Returns 0 if there is none. Each loss is reported once.
+ * If raft believes that it is sending a snapshot to this member, but the snapshot will never
+ * arrive, returns its index; otherwise returns 0. Each loss is reported once.
  */
 uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer);
 /** Records that the member has all entries up to `index`. */

@@ -19,7 +19,7 @@ enum { RETRY_MS = 250, MAX_BATCH_BYTES = 8 * 1024 * 1024 };
 struct cons_disk {
 	struct disk_db *db;
 	pthread_mutex_t db_lock; /* protects `db`, which both threads use */
-	pthread_mutex_t lock;    /* protects the members below */
+	pthread_mutex_t lock;    /* protects the fields below */
 	pthread_cond_t wake;     /* signalled when a job is queued or the thread must stop */
 	pthread_t thread;
 	struct disk_job *head, **tail; /* jobs waiting to be written */
@@ -52,8 +52,8 @@ static void job_free_all(struct disk_job *j)
 }
 
 /*
- * Detaches the first jobs, up to MAX_BATCH_BYTES, from the queue, so that jobs added later can't
- * join the batch while it is being written. Call it with the lock held.
+ * Detaches up to MAX_BATCH_BYTES of jobs from the front of the queue, so that jobs added later
+ * can't join the batch while it is being written. Call it with the lock held.
  */
 static struct disk_job *batch_dequeue(struct cons_disk *d)
 {

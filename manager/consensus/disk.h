@@ -30,7 +30,7 @@ void cons_disk_close(struct cons_disk *d);
 
 /** Bypasses the queue, and blocks until the term and vote are durable. Returns false on failure. */
 bool cons_disk_set_term(struct cons_disk *d, uint64_t term, uint64_t vote);
-/** Queues a write. This and the next two functions implement those of struct cons_io (core.h). */
+/** Queues a write. This function and the next two implement the disk queue of cons_io (core.h). */
 void cons_disk_write(struct cons_disk *d, uint64_t seq, uint64_t from,
 		     struct cons_entry *const *entries, size_t n);
 void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
@@ -39,8 +39,8 @@ void cons_disk_snapshot_commit(struct cons_disk *d, uint64_t seq, const struct c
 void cons_disk_install(struct cons_disk *d, uint64_t seq, const struct cons_meta *m,
 		       const uint8_t *p, size_t n);
 /**
- * Returns the highest durable `seq`. Call it on the loop's thread, because it also drops the
- * finished writes' references to their entries.
+ * Returns the highest durable `seq`. Call it on the loop's thread, because it also releases the
+ * entries of finished writes.
  */
 uint64_t cons_disk_durable_seq(struct cons_disk *d);
 /** Returns true, and stores the reason in *ret, if writes are currently failing. */

@@ -122,7 +122,7 @@ static void reserve_space(struct disk_db *d)
 {
 	for (size_t i = 0; i < SW_COUNT(d->reservations); i++) {
 		struct reservation *r = &d->reservations[i];
-		/* After an fstat, Linux 6.13 and later would update the inode at the next write. */
+		/* Avoids fstat, after which Linux 6.13+ updates the inode on the next write. */
 		off_t size = lseek(r->fd, 0, SEEK_END);
 
 		if (size >= 0 && size + RESERVE_BYTES / 2 > r->reserved_end &&
@@ -148,8 +148,9 @@ static void open_reservations(struct disk_db *d)
 
 /*
  * SQLite can lose commits silently: recovery of a WAL stops at the first bad frame, and without the
- * WAL the database reverts to the last checkpoint. The mark, written after each commit, reveals
- * such a loss. It holds the count and, as a check, the count's complement.
+ * WAL the database reverts to the last checkpoint. The mark file, written after each commit,
+ * reveals such a loss. It holds the number of commits and, as a check, that number's bitwise
+ * complement.
  */
 static int write_mark(struct disk_db *d, struct sw_error *err)
 {
@@ -292,7 +293,7 @@ int disk_db_write_batch(struct disk_db *d, struct disk_job *first, struct sw_err
 {
 	int rc = 0;
 
-	/* The file of a received snapshot must be durable before the transaction that names it. */
+	/* The file of a received snapshot must be durable before a transaction refers to it. */
 	for (struct disk_job *j = first; j != NULL && rc == 0; j = j->next) {
 		struct byte_reader reader = {j->p, j->n};
 

@@ -5,15 +5,15 @@
 
 #include "manager/consensus/core.h"
 
-/** A job writes log entries, makes our own snapshot current, or installs a received snapshot. */
+/** A job writes log entries, commits a snapshot that we took, or installs one that we received. */
 enum disk_job_kind { DISK_WRITE, DISK_SNAPSHOT, DISK_INSTALL };
 
 struct disk_job {
 	enum disk_job_kind kind;
 	struct disk_job *next;
 	uint64_t seq;
-	uint64_t
-		from_index; /* the first index to overwrite (DISK_WRITE) or to keep (DISK_SNAPSHOT) */
+	/* the first index to overwrite (DISK_WRITE) or to keep (DISK_SNAPSHOT) */
+	uint64_t from_index;
 	struct cons_entry **entries; /* the job holds a reference to each entry */
 	size_t n_entries;
 	struct cons_meta meta;

@@ -1,6 +1,6 @@
 /*
  * Guards are numbered workarounds (S1, S2, ...) that make libraft safe to use. Most are functions
- * in this file. The others are marked with their number where they apply, in core.c, step.c,
+ * in this file. The others are inline, labelled with their number, in core.c, step.c,
  * timing.c and transfer.c.
  */
 #include "manager/consensus/core_internal.h"
@@ -59,20 +59,20 @@ bool guard_trim_append(struct cons_core *c, struct cons_frame *f)
  * a configuration change has the index of the batch's first entry, so a change must come first in
  * its batch.
  */
-uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *rows, uint32_t n)
+uint32_t guard_batch_length(const struct cons_core *c, const struct cons_span *entries, uint32_t n)
 {
 	if (!guard_enabled(c, CONS_S3))
 		return n;
 	for (uint32_t i = 1; i < n; i++)
-		if (rows[i].type == CONS_CONF_CHANGE)
+		if (entries[i].type == CONS_CONF_CHANGE)
 			return i;
 	return n;
 }
 
 /*
- * S4: the entries from index `from` onward are being deleted. Pending writes that include them
- * report only the earlier entries. libraft tracks written entries by index alone, and would
- * otherwise acknowledge entries that are not durable.
+ * S4: the entries from index `from` onward are being deleted. When a pending write that includes
+ * them completes, only its earlier entries are reported as written. libraft tracks written entries
+ * by index alone, and would otherwise acknowledge entries that are not durable.
  */
 void guard_truncate_writes(struct cons_core *c, uint64_t from)
 {
@@ -86,10 +86,10 @@ void guard_truncate_writes(struct cons_core *c, uint64_t from)
 }
 
 /*
- * S17: libraft waits for a result that names the index of the snapshot it asked to send, but its
- * heartbeats meanwhile refer to the newest snapshot. If a newer snapshot overtakes the transfer, or
- * the result is lost, no rejection ever names the awaited index, and nothing is sent until
- * install_snapshot_timeout. So the next rejection is rewritten to name the lost snapshot.
+ * S17: after asking us to send a snapshot, libraft waits for a result that names that snapshot's
+ * index. Meanwhile, its heartbeats refer to the newest snapshot. If a newer snapshot overtakes the
+ * transfer, or the result is lost, no rejection ever names the awaited index, and nothing is sent
+ * until install_snapshot_timeout. So the next rejection is rewritten to name the lost snapshot.
  */
 void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *f)
 {
@@ -108,8 +108,8 @@ void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *
 }
 
 /*
- * S13: a rejection of entries that are known to match is late or a duplicate, so it is rewritten as
- * a success.
+ * S13: if a follower rejects entries that are known to match, the rejection must be late or a
+ * duplicate, so it is rewritten as a success.
  */
 void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame *f)
 {
@@ -130,7 +130,7 @@ void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame
 
 /*
  * S16: when we reject entries because their term conflicts with ours, we report a lower last index,
- * so that the leader backs up over the whole term in one round trip. The reported index is never
+ * so that the leader skips back over the whole term in one round trip. The reported index is never
  * below our commit index.
  */
 static void guard_conflict_hint(const struct cons_core *c, struct raft_append_entries_result *r)
@@ -194,12 +194,12 @@ static unsigned count_up_to_date_voters(struct cons_core *c, uint64_t member_id,
 }
 
 /*
- * S7: the membership may change only when the barrier (the first entry of our term) is applied, and
- * all other voters have it and the latest configuration. There are two exceptions to the latter
- * rule. An address change (`same_roles`) does not affect the majority, and other members may be
- * waiting for their own address changes. The removal of an unreachable member needs only a majority
- * of the remaining voters, which can then elect a leader by themselves; otherwise two dead members
- * would block each other's removal.
+ * S7: the membership may change only when the barrier (the first entry of our term) has been
+ * applied, and all other voters have both the barrier and the latest configuration. There are two
+ * exceptions to the second condition. An address change (`same_roles`) does not affect the
+ * majority, and other members may be waiting for their own address changes. The removal of an
+ * unreachable member needs only a majority of the remaining voters, which can then elect a leader
+ * by themselves; otherwise two dead members would block each other's removal.
  */
 bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_roles)
 {

@@ -22,8 +22,7 @@ static void change_end(struct cons_core *c, int status, uint64_t index)
 
 /*
  * Returns the address to record for `s`. If the member being added has taken that address, `s` gets
- * a placeholder until it reports its new one, because libraft refuses a configuration with
- * duplicates.
+ * a placeholder until it reports its new address, because libraft refuses duplicate addresses.
  */
 static const char *address_to_record(const struct cons_core *c, const struct raft_server *s,
 				     char buf[64])
@@ -69,7 +68,10 @@ static int change_submit(struct cons_core *c, int role)
 	return rc;
 }
 
-/* Submits the change if guard S7 allows it, and waits if not; a permanent error ends the change. */
+/*
+ * Submits the change if guard S7 allows it; otherwise a later tick tries again. A permanent error
+ * ends the change.
+ */
 static void change_try(struct cons_core *c, int role, enum change_step next_step)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
@@ -86,8 +88,8 @@ static void change_try(struct cons_core *c, int role, enum change_step next_step
 }
 
 /*
- * Whether the member is nearly up to date: it can fetch the rest in less time than a commit takes.
- * Always false unless we are the leader.
+ * Whether the member is nearly up to date: it can fetch the missing entries in less time than a
+ * commit takes. Always false unless we are the leader.
  */
 static bool is_caught_up(const struct cons_core *c, uint64_t id)
 {
@@ -130,7 +132,7 @@ static void change_begin(struct cons_core *c)
 	else if (s->role == RAFT_VOTER && strcmp(s->address, c->change.address) == 0)
 		change_end(c, 0, c->applied_conf.conf_index);
 	else if (s->role == RAFT_VOTER)
-		change_try(c, RAFT_VOTER, STEP_PROMOTING); /* its address has changed */
+		change_try(c, RAFT_VOTER, STEP_PROMOTING); /* only its address has changed */
 	else
 		c->change.step = STEP_CATCH_UP; /* an earlier attempt made it a standby */
 }

@@ -1,6 +1,6 @@
 /**
- * The Raft log in memory: every entry from `first` on, whether or not it is on disk yet, and the
- * index and term of the snapshot before it.
+ * The Raft log in memory. It holds every entry from `first` on, whether or not it is on disk yet,
+ * and the index and term of the latest snapshot.
  */
 #pragma once
 

@@ -3,7 +3,7 @@
  *
  * The new group begins with a snapshot of everything in that member's log, at an index and a term
  * that the old group never reached. Agents follow the managers with the newest state, so they
- * follow this one at once, regardless of what they last received from the lost members. A lost
+ * follow this member at once, regardless of what they last received from the lost members. A lost
  * member that comes back finds a higher term and a newer configuration, and steps down.
  */
 #include "manager/consensus/cons.h"
@@ -55,8 +55,8 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
 }
 
 /*
- * Writes the new term, and then the snapshot. If the process dies between the two writes, the old
- * group has a member with a high term, which does no harm.
+ * Writes the new term, and then the snapshot. If the process dies between the two writes, it
+ * remains a member of the old group with a high term, which does no harm.
  */
 static int write_group(struct disk_db *db, uint64_t term, const struct cons_meta *meta,
 		       const struct sw_buf *state, struct sw_error *err)

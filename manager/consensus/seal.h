@@ -11,8 +11,8 @@ struct seal;
 enum { SEAL_OVERHEAD = 30 }; /* format (1 byte), key ID (1), nonce (12) and tag (16) */
 
 /**
- * Loads the 32-byte key from `path`. If the file is missing and `create` is set, generates it with
- * mode 0600.
+ * Loads the 32-byte key from `path`. If the file is missing and `create` is set, generates a key
+ * and stores it there with mode 0600.
  */
 int seal_open(const char *path, bool create, struct seal **ret, struct sw_error *err) SW_MUST_CHECK;
 void seal_close(struct seal *s);

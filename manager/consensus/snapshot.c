@@ -250,8 +250,8 @@ void snapshot_remove_below(const char *dir, uint64_t index)
 		if (digits == NULL)
 			continue;
 		/*
-		 * Even unfinished files are removed only if they are below `index`, because another
-		 * thread may be writing a newer one.
+		 * The limit also applies to unfinished files, because another thread may still be
+		 * writing a newer snapshot.
 		 */
 		index_in_name = strtoull(digits, NULL, 10);
 		if (index_in_name < index)

@@ -11,8 +11,8 @@
 #include <stdint.h>
 
 /**
- * Calls `next` for data until it returns 0, and writes that data. The file is created atomically
- * and durably. Each thread needs its own seal.
+ * Writes a snapshot, calling `next` for more data until it returns 0. The file is created
+ * atomically and durably. Each thread needs its own seal.
  */
 int snapshot_write(const char *dir, struct seal *seal, uint64_t index,
 		   size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg,

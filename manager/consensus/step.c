@@ -1,8 +1,8 @@
 /*
  * Passes one event to libraft ("raft" below), and carries out the resulting update in the order
- * that libraft requires. The term and vote are made durable first. Entries, snapshot, messages,
- * state and commit follow. Labels such as S12 refer to guards (workarounds for libraft's flaws);
- * see guards.c.
+ * that libraft requires. The term and vote are made durable first. Then come the entries, the
+ * snapshot, the messages, the state and the commit index. Labels such as S12 refer to guards
+ * (workarounds for libraft's flaws); see guards.c.
  */
 #include "manager/consensus/core.h"
 
@@ -21,7 +21,8 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	const struct raft_append_entries *a = &m->append_entries;
 	struct cons_frame f = {.type = CONS_F_APPEND, .term = a->term};
 	uint64_t prev = a->prev_log_index, end = prev + a->n_entries;
-	struct cons_span *rows = a->n_entries > 0 ? sw_new_n(struct cons_span, a->n_entries) : NULL;
+	struct cons_span *spans =
+		a->n_entries > 0 ? sw_new_n(struct cons_span, a->n_entries) : NULL;
 
 	/* S12: a change from two voters to one is sent only once it is on our own disk. */
 	if (c->unsent_from != 0 && end >= c->unsent_from)
@@ -29,7 +30,7 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 	f.append.prev_index = prev;
 	f.append.prev_term = a->prev_log_term;
 	f.append.commit_index = a->leader_commit;
-	f.append.entries = rows;
+	f.append.entries = spans;
 	do {
 		size_t bytes = 0;
 
@@ -39,16 +40,16 @@ static void send_append(struct cons_core *c, const struct raft_message *m)
 
 			if (e == NULL || (f.append.n > 0 && bytes + e->n > CONS_FRAME_SOFT_MAX))
 				break;
-			rows[f.append.n++] = (struct cons_span){e->term, e->data, e->n, e->type};
+			spans[f.append.n++] = (struct cons_span){e->term, e->data, e->n, e->type};
 			bytes += e->n + 16u; /* allow for the entry's header */
 		}
 		if (!core_send(c, m->server_id, m->server_address, &f) || f.append.n == 0)
 			break;
 		prev += f.append.n;
 		f.append.prev_index = prev;
-		f.append.prev_term = rows[f.append.n - 1].term;
+		f.append.prev_term = spans[f.append.n - 1].term;
 	} while (prev < end);
-	free(rows);
+	free(spans);
 }
 
 static void send_message(struct cons_core *c, struct raft_message *m)
@@ -128,9 +129,9 @@ static void collect_entries(struct cons_core *c, struct raft_update *u)
 
 /*
  * S12: detects when this leader changes the number of voters from one to two, or from two to one.
- * In the first case, we delay writing the change until the new voter has it; if we crashed in
- * between, no member could lead. In the second, we delay sending the change until we have written
- * it.
+ * In the first case, we delay writing the change until the new voter has it, because no member
+ * could lead if we crashed while only we had it. In the second case, we delay sending the change
+ * until we have written it.
  */
 static void check_voter_count_change(struct cons_core *c, uint64_t index,
 				     const struct cons_entry *e)
@@ -160,13 +161,13 @@ void step_queue_write(struct cons_core *c, uint64_t from)
 {
 	uint64_t last = mlog_last(&c->log);
 	size_t n = (size_t)(last + 1 - from);
-	struct cons_entry **rows = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
+	struct cons_entry **entries = sw_new_n(struct cons_entry *, n > 0 ? n : 1);
 
 	for (size_t i = 0; i < n; i++)
-		rows[i] = mlog_get(&c->log, from + i);
+		entries[i] = mlog_get(&c->log, from + i);
 	guard_truncate_writes(c, from);
-	c->io.write(c->io.arg, core_queue_disk_op(c, OP_WRITE, last), from, rows, n);
-	free(rows);
+	c->io.write(c->io.arg, core_queue_disk_op(c, OP_WRITE, last), from, entries, n);
+	free(entries);
 }
 
 static void append_held_entries(struct cons_core *c, uint64_t from)
@@ -275,7 +276,7 @@ static bool write_term(struct cons_core *c)
 
 /*
  * Suspends the update until the term and vote can be written. The recipients' addresses are copied,
- * because a reply points into the received message, which does not outlive the step.
+ * because the address of a reply points into the received message, which does not outlive the step.
  */
 static void stall(struct cons_core *c)
 {

@@ -59,7 +59,8 @@ static void tick_election(struct cons_core *c)
 
 /*
  * Whether the newest configuration we received (committed or not) excludes us. In that case no
- * leader sends us anything, and we may not campaign. A new member has no configuration at all.
+ * leader sends us anything, and we are not allowed to campaign. A new member has no configuration
+ * at all.
  */
 static bool is_excluded(const struct cons_core *c)
 {
@@ -94,7 +95,7 @@ void cons_core_membership_revoked(struct cons_core *c, uint64_t now)
 		core_fail_as_removed(c);
 }
 
-/* Quick fail-over: the leader's connection broke, so campaign without waiting out the timer. */
+/* Quick fail-over: the connection to the leader broke, so campaign before the timeout. */
 static void tick_failover(struct cons_core *c)
 {
 	bool leaderless_follower = raft_state(&c->raft) == RAFT_FOLLOWER &&
@@ -117,8 +118,8 @@ static void tick_failover(struct cons_core *c)
 }
 
 /*
- * A leader steps down when no majority has answered for an election timeout. Time during which it
- * was starved of CPU and sent nothing does not count.
+ * A leader steps down when no majority has answered for an election timeout. Any time during which
+ * the leader was starved of CPU, and so sent nothing, is not counted.
  */
 static void extend_contact_deadline(struct cons_core *c)
 {

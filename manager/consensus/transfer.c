@@ -38,7 +38,7 @@ static void transfer_free(struct cons_core *c, struct transfer *t)
 	free(t);
 }
 
-/* Returns the link to the peer's transfer. The link holds NULL if there is no such transfer. */
+/* Returns the list pointer that points to the peer's transfer, or to NULL if it has none. */
 static struct transfer **transfer_find(struct cons_core *c, uint64_t peer)
 {
 	struct transfer **link = &c->transfers;
@@ -48,7 +48,7 @@ static struct transfer **transfer_find(struct cons_core *c, uint64_t peer)
 	return link;
 }
 
-/* Ends a transfer. Unless the peer confirms the snapshot within `timeout_ms`, it counts as lost. */
+/* Ends a transfer. The snapshot counts as lost unless the peer confirms it within `timeout_ms`. */
 static void transfer_stop(struct cons_core *c, struct transfer **link, uint64_t timeout_ms)
 {
 	struct transfer *t = *link;
@@ -268,8 +268,8 @@ void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 	struct incoming_snapshot *incoming = c->incoming;
 
 	/*
-	 * S8: incoming chunks are dropped while a received snapshot is being installed, or one that
-	 * we took is being committed to disk.
+	 * S8: incoming chunks are dropped while a received snapshot is being installed, or while
+	 * our own snapshot is being committed to disk.
 	 */
 	if (c->installing || c->committing_snapshot)
 		return;

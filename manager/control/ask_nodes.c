@@ -1,4 +1,4 @@
-/* Sends a request to all nodes' agents in parallel, with a timeout for those that don't answer. */
+/* Sends a request to the agents of all nodes in parallel. Each call has a timeout. */
 #include "manager/control/internal.h"
 
 #include "proto/msg.h"

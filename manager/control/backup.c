@@ -88,7 +88,7 @@ static void pack_head(struct control *c, const Pb__Cluster *cluster, ProtobufCBi
 }
 
 /*
- * Called when the state includes every change that was acknowledged before the backup was
+ * Called once the state includes every change that was acknowledged before the backup was
  * requested.
  */
 static void backup_on_barrier(void *arg, int rc)

@@ -9,9 +9,9 @@
 #include <string.h>
 
 /*
- * A bridge is a new root certificate signed by the previous root, so that nodes that only trust the
- * old root accept the new one. A node that was offline for more than MAX_BRIDGES rotations has to
- * join again.
+ * A bridge is a copy of a new root certificate, cross-signed by the previous root. It lets nodes
+ * that trust only the old root accept the new one. A node that was offline for more than
+ * MAX_BRIDGES rotations has to join again.
  */
 enum { MAX_BRIDGES = 3 };
 
@@ -28,7 +28,7 @@ static void wipe_and_set(ProtobufCBinaryData *b, char *takes_text)
 	*b = (ProtobufCBinaryData){strlen(takes_text), (uint8_t *)takes_text};
 }
 
-/* Prepends a bridge certificate to the old ones, and keeps the newest MAX_BRIDGES. */
+/* Prepends a bridge certificate to the existing bridges, and keeps the newest MAX_BRIDGES. */
 static char *add_bridge(const char *bridge, const ProtobufCBinaryData *old)
 {
 	static const char pem_end[] = "-----END CERTIFICATE-----\n";

@@ -90,7 +90,7 @@ uint64_t ctl_longest_cert_ms(const Pb__Cluster *c)
 }
 
 /*
- * Checks that the request leaves the read-only fields unchanged. *ret_unchanged is set if it
+ * Checks that the request leaves the read-only fields unchanged. Sets *ret_unchanged if the request
  * changes nothing at all.
  */
 static int check_read_only_fields(const Pb__Cluster *old, const Pb__Cluster *next,

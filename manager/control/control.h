@@ -21,7 +21,7 @@ struct control_env {
 	struct proposer proposer;
 	/** Fills `out` with the members of the Raft group, and returns their number. */
 	size_t (*list_managers)(void *arg, Pb__ManagerStatus *out, size_t cap);
-	/** Returns the channel to the leader, like rpc_server_options.leader. May be NULL. */
+	/** Returns the channel to the leader, like rpc_server_options.leader_channel. Optional. */
 	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
 	/** Gets the term and index of the last entry in this manager's log, committed or not. */
 	void (*get_last_entry)(void *arg, uint64_t *ret_term, uint64_t *ret_index);
@@ -46,18 +46,17 @@ void control_end_overviews(struct control *c);
 void control_free(struct control *c, void (*cb)(void *), void *arg);
 
 /**
- * Returns the channel to a node's agent; the caller must not close it. Returns NULL if there is
- * none; the error then completes a sentence about the node ("is down").
+ * Returns the channel to a node's agent; the caller must not close it. If there is none, returns
+ * NULL with an error that is worded to follow the node's name ("is down").
  */
 struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id,
 					  struct sw_error *err);
 
-/** The methods for the server, whose handler argument must be the struct control. */
+/** The RPC methods of the operator's API. The handlers take a struct control. */
 extern const struct rpc_method control_methods[];
 /**
- * Calls that are forwarded to the agent that runs the task. Their argument is also the struct
- * control.
+ * Calls that are forwarded to the agent that runs the task. The handlers take a struct control.
  */
 extern const struct rpc_method control_task_methods[];
-/** The Images service, for agents. Its argument is also the struct control. */
+/** The Images service, for agents. The handlers take a struct control. */
 extern const struct rpc_method control_image_methods[];

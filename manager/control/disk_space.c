@@ -1,7 +1,7 @@
 /*
- * When the managers' disks are full, they can write only to the space that they reserved in advance
- * (consensus/disk_db.c). That space is kept for changes that remove objects. Changes that grow the
- * state are refused with an error that names a node whose disk is full.
+ * A manager whose disk is full can write only to the space that it reserved in advance
+ * (consensus/disk_db.c). That space is kept for changes that remove objects. Changes that enlarge
+ * the state are refused, and the error names a node with a full disk.
  */
 #include "manager/control/internal.h"
 
@@ -16,8 +16,8 @@ static const char *const state_growing_methods[] = {
 };
 
 /*
- * Returns the problem that a manager with a full disk reports, or NULL while a majority of the
- * managers have space.
+ * Returns NULL as long as a majority of the managers have free space. Otherwise returns the message
+ * from one whose disk is full.
  */
 static const char *disk_full_reason(const struct store *s)
 {

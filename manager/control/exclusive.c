@@ -1,10 +1,11 @@
 /*
- * Serializes writes that could conflict without touching the same rows. A service refers to
- * secrets, configs, networks and volumes. A write that removes or replaces such an object has
- * checked that nothing uses it. If a service is created at the same time, it could refer to an
- * object that no longer exists, and no version check would notice. The same applies to resources
- * that can have only one owner: published ports, subnets and addresses. writes.c proposes such a
- * write only when no other is in flight, and holds back later writes until it has completed.
+ * Serializes writes that could conflict even though they touch different rows. A service refers to
+ * secrets, configs, networks and volumes. A write that removes or replaces such an object first
+ * checks that nothing uses it. But a service that is created at the same time could end up
+ * referring to an object that no longer exists, and no version check would notice. The same applies
+ * to resources that can have only one owner: published ports, subnets and addresses. Such writes
+ * are "exclusive": writes.c proposes one only when no other write is in flight, and holds back
+ * later writes until it has completed.
  */
 #include "manager/control/internal.h"
 

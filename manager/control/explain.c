@@ -42,7 +42,7 @@ static double fit_score(const Pb__Resources *requested, const Pb__ExplainNode *n
 	return sched_fit_score(requested, n->free_nano_cpus, n->free_memory);
 }
 
-/* Nodes are listed by best fit if the task lacks resources, and otherwise by name. */
+/* Nodes that lack the resources for the task are sorted by best fit, and others by name. */
 static bool ranks_before(const Pb__Resources *requested, const Pb__ExplainNode *a,
 			 const Pb__ExplainNode *b)
 {
@@ -158,8 +158,8 @@ static Pb__ExplainTask *describe_task(const struct store *store, const Pb__Task 
 }
 
 /*
- * Adds the task to the reply, unless a listed task has the same reason, in which case it is only
- * counted.
+ * Adds the task to the reply. If a task with the same reason is already listed, only increments
+ * that entry's count.
  */
 static void add_task(struct control *c, Pb__ExplainReply *reply, const Pb__Task *t)
 {
@@ -228,9 +228,9 @@ static struct omap_key slot_key(const Pb__Task *t)
 }
 
 /*
- * Whether to list task `t`. `running` is the running task of the same slot, or NULL. A failure is
- * skipped if its slot is running again (`service ps` still shows it), unless `running` is the old
- * task that the failed one was meant to replace.
+ * Whether to list task `t`. `running` is the running task of the same slot, or NULL. A failed task
+ * is left to `service ps` if its slot has a running task, unless `running` is the old task that the
+ * failed one was meant to replace.
  */
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running)
 {

@@ -1,7 +1,7 @@
 /*
- * Keeps the most recent generations (deployed versions) of each stack, for rollbacks. The contents
- * of secrets and configs stay in their objects, which are kept as long as one of these generations
- * refers to them (manager/orch/stacks.c).
+ * Keeps the most recent generations (deployed versions) of each stack, for rollbacks. A generation
+ * stores the IDs of its secrets and configs, not their contents, so those objects are kept as long
+ * as a generation refers to them (manager/orch/stacks.c).
  */
 #include "manager/control/internal.h"
 

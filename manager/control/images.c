@@ -1,6 +1,6 @@
 /*
- * Tracks which nodes have which images. Agents report their images (Report). A node that needs one
- * asks a manager which nodes have it (Find), and then fetches it from those agents.
+ * Tracks which nodes have which images. Agents report their images (Report). A node that needs an
+ * image asks a manager which nodes have it (Find), and then fetches it from their agents.
  */
 #include "manager/control/internal.h"
 
@@ -22,14 +22,14 @@
 enum { REPORT_BYTES_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, NODE_IMAGES_MAX = 5000 };
 enum { NAMES_MAX = 1000, NAME_LEN_MAX = 1500, PEERS_MAX = 64 };
 /*
- * The size of a Find request is limited because its name is compared with every image. A valid
- * reference has at most 1024 characters.
+ * The size of a Find request is limited because the name in it is compared with every image's
+ * names. A valid reference has at most 1024 characters.
  */
 enum { FIND_BYTES_MAX = 4096 };
 
 /*
- * The ID of an image's row in the store: the first 64 bits of its "sha256:…" ID, or 0 if that is
- * malformed.
+ * The ID of an image's row in the store: the first 64 bits of the image's "sha256:…" ID, or 0 if
+ * that ID is malformed.
  */
 static uint64_t image_row_id(const char *image_id)
 {
@@ -87,9 +87,9 @@ static bool has_name(char *const *names, size_t n, const char *name)
 }
 
 /*
- * Whether `digest` should replace the recorded one; an image can have several manifests. `trusted`
- * means that an operator or a manager supplied it. Services are pinned to the recorded digest, so a
- * worker must not change it, not even when none is recorded yet.
+ * Whether `digest` should replace the recorded digest (an image can have several, one per
+ * manifest). `trusted` means that `digest` came from an operator or a manager. Services are pinned
+ * to the recorded digest, so a worker must not change it, not even when none is recorded yet.
  */
 static bool should_replace_digest(const Pb__Image *old, const char *digest, bool trusted)
 {
@@ -111,8 +111,8 @@ static bool changes_image(const Pb__Image *old, const Pb__ImageChange *change, u
 }
 
 /*
- * Only operators decide which image a name refers to. Root on a manager counts as an operator; a
- * name assigned on a worker is valid on that node alone.
+ * Only operators decide which image a name refers to. The root user on a manager counts as an
+ * operator; a name assigned on a worker is valid on that node alone.
  */
 static bool may_assign_names(const struct store_tx *tx, uint64_t node_id)
 {
@@ -213,8 +213,8 @@ static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 }
 
 /*
- * Removes the node from the images that a full report omits. Returns how many images are still
- * recorded for the node.
+ * If this is a full report, removes the node from the rows of the images that the report omits.
+ * Returns how many images are still recorded for the node.
  */
 static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *r)
 {
@@ -237,8 +237,8 @@ static size_t reconcile_node_images(struct store_tx *tx, const Pb__ImageReport *
 }
 
 /*
- * A full report comes from a node that has just started. Such a report does not reclaim names that
- * moved to other images while the node was down.
+ * A full report comes from a node that has just started. Such a report does not take back names
+ * that were reassigned to other images while the node was down.
  */
 static void apply_names(struct store_tx *tx, const Pb__ImageReport *r)
 {
@@ -407,7 +407,8 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 /*
  * Images.May: a node asks for permission before it sends an image to another node. Pulling an image
  * from a registry may have required credentials, so only nodes with a task that uses the image may
- * fetch it from other nodes. Images built in the cluster can be the base of a build on any node.
+ * fetch it from other nodes. Any node may fetch an image that was built in the cluster, because it
+ * may be the base of another build.
  */
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -436,9 +437,9 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 }
 
 /*
- * Images.Keep: lists the images that services need, and those that the caller may delete because
- * another node keeps them (`spare`). Every existing revision counts: current ones, and those that a
- * rollback could return to.
+ * Images.Keep: lists the images that services need, and the images that the caller may delete
+ * because another node keeps them (`spare`). An image is needed if any revision uses it: a current
+ * one, or one that a rollback could return to.
  */
 static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {

@@ -11,11 +11,11 @@ struct control {
 	struct store_watcher watcher;
 	struct sw_closer closer;
 	struct sw_later writes_later; /* retries the waiting writes */
-	/* fails waiting writes just before their deadline, so that callers learn the reason */
+	/* times out a waiting write just before its deadline, so that the caller learns why */
 	struct sw_timer poll_timer;
-	struct sw_list
-		waiting_writes; /* writes that wait for the state to change, or for their turn */
-	size_t n_proposed;      /* number of writes in flight */
+	/* writes that wait for the state to change, or for other writes to finish */
+	struct sw_list waiting_writes;
+	size_t n_proposed;               /* number of writes in flight */
 	const void *exclusive_write;     /* the write that the others wait for (exclusive.c) */
 	struct sw_list watches;          /* open Watch streams */
 	struct sw_list overviews;        /* open Overview streams */
@@ -87,8 +87,8 @@ void image_names_free(struct image_names *n);
 void image_names_add(struct image_names *n, const char *text, uint64_t image_id);
 /**
  * Assigns the collected names to their images in `tx`, removing them from any other image. If
- * `keep_existing` is set, a name that another image already has stays with that image. Makes a
- * single pass over the images, regardless of the number of names.
+ * `keep_existing` is set, a name that another image already has stays with that image. Scans the
+ * images only once, regardless of the number of names.
  */
 void image_names_apply(struct image_names *n, struct store_tx *tx, bool keep_existing);
 
@@ -108,8 +108,8 @@ struct ctl_ask {
 	size_t n_node_ids;
 	ProtobufCMessage *reply; /* the reply that the caller will get */
 	/**
-	 * Creates a node's request, which ask_nodes.c frees. `index` is the node's position,
-	 * in order of IDs.
+	 * Creates a node's request, which ask_nodes.c frees. `index` numbers the nodes that are
+	 * asked, in order of ID.
 	 */
 	ProtobufCMessage *(*build_request)(struct ctl_ask *a, size_t index, const Pb__Node *n);
 	/**
@@ -129,10 +129,10 @@ void ctl_ask_nodes(struct control *c, struct rpc_stream *s, struct ctl_ask *take
 void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 
 /* net_plan.c: decides which node probes which port. Does no I/O. */
-/* The limit on the probes of all nodes together, so that the results fit in one message. */
+/* Limits the total number of probes across all nodes, so that the results fit in one message. */
 enum { CTL_PROBES_MAX = 80000 };
 /**
- * Fills the ports and nodes of an empty reply. Each node's probes are listed, but have no results
+ * Adds the ports and nodes to an empty reply. Each node's probes are listed, but have no results
  * yet.
  */
 int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetCheckReply *ret,
@@ -161,7 +161,8 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_backup(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_quorum(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /**
- * Returns a copy of the object without its secret data and keys, which operators may not read back.
+ * Returns a copy of the object with secret data and keys removed, because operators are not allowed
+ * to read them back.
  */
 struct store_head *ctl_redacted_copy(Pb__Kind kind, const struct store_head *object);
 /**
@@ -179,7 +180,7 @@ void ctl_on_overview(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 /* watch.c */
 void ctl_on_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-/** Sends a committed change to the streams that watch it. */
+/** Sends a committed change to the Watch streams that are interested in it. */
 void ctl_watch_on_change(struct control *c, const struct store_change *ch, uint64_t index);
 /** Ends all watches, because the store's state has been replaced. */
 void ctl_watch_reset(struct control *c);
@@ -211,25 +212,27 @@ enum ctl_file_change {
 };
 int ctl_check_file(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Creates, updates or replaces the object with the spec's name. Sets *ret_id to its new or
- * unchanged ID.
+ * Creates, updates or replaces the object that the spec names. Sets *ret_id to the ID of the
+ * resulting object.
  */
 enum ctl_file_change ctl_put_file(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				  const ProtobufCMessage *spec, uint64_t stack_id,
 				  uint64_t *ret_id);
-/** Marks the object for removal once nothing uses it. Its name can be reused immediately. */
+/**
+ * Marks the object, so that it is removed once nothing uses it. Its name can be reused immediately.
+ */
 void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 
 /* stack_label.c: an object that is created individually belongs to the stack named in its label. */
 /**
- * Sets *ret to the ID of the stack that a new object's labels name, and creates that stack if
- * necessary. *ret is 0 if the labels name no stack.
+ * Finds the stack named in a new object's labels, creating it if necessary, and stores its ID in
+ * *ret. *ret is 0 if the labels name no stack.
  */
 int ctl_join_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels, size_t n,
 		   uint64_t *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Call this when the transaction removes an object from a stack (whose ID may be 0). If that was
- * its last object, the stack is removed too.
+ * Call this when the transaction removes an object; `stack_id` is the object's stack, or 0. If that
+ * was the stack's last object, the stack is removed too.
  */
 void ctl_leave_stack(struct store_tx *tx, uint64_t stack_id);
 
@@ -251,30 +254,30 @@ static inline bool ctl_has_seen_spec(uint64_t read_version, uint64_t spec_versio
 	       (read_version >= spec_version && read_version < version);
 }
 
-/* plan.c: describes what the transaction would change, as readable items. */
+/* plan.c: lists, in readable form, what the transaction would change. */
 void ctl_describe_plan(const struct store_tx *tx, Pb__StackApplyReply *reply);
 
 /* generation.c: previous versions of a stack. */
 void ctl_save_generation(struct control *c, struct store_tx *tx, uint64_t stack_id,
 			 uint64_t generation, const Pb__StackSpec *spec);
 /**
- * Loads the spec of a saved generation (0 selects the latest earlier one that did not fail), with
- * the data of its secrets and configs.
+ * Loads the spec of a saved generation, including the data of its secrets and configs. If
+ * `generation` is 0, loads the newest one that precedes the current generation and did not fail.
  */
 int ctl_load_generation(const struct control *c, const Pb__Stack *s, uint64_t generation,
 			Pb__StackSpec **ret, struct sw_error *err) SW_MUST_CHECK;
 
 /* service.c */
 /**
- * Replaces names in the spec with IDs, taking the changes in `tx` into account. The error
- * identifies the missing object.
+ * Replaces names in the spec with IDs, taking the changes in `tx` into account. If an object does
+ * not exist, the error names it.
  */
 int ctl_resolve_names(const struct store_tx *tx, Pb__ServiceSpec *spec,
 		      struct sw_error *err) SW_MUST_CHECK;
 enum { CTL_SERVICE_UNCHANGED, CTL_SERVICE_CREATED, CTL_SERVICE_UPDATED };
 /**
- * Creates or updates a service by name, with a resolved spec. Sets *ret_change to a CTL_SERVICE_
- * value.
+ * Creates or updates the service that the spec names. The spec must already be resolved
+ * (ctl_resolve_names). Sets *ret_change to a CTL_SERVICE_ value.
  */
 void ctl_put_service(struct control *c, struct store_tx *tx, Pb__ServiceSpec *takes_spec,
 		     uint64_t stack_id, int *ret_change);
@@ -283,7 +286,7 @@ void ctl_warn_of_stranded_data(const struct control *c, const struct store_tx *t
 			       uint64_t service_id, char ***warnings, size_t *n);
 int ctl_check_same_mode(const Pb__Service *old, const Pb__ServiceSpec *next,
 			struct sw_error *err) SW_MUST_CHECK;
-/** Updates every service that uses the secret or config to this version of it. */
+/** Makes every service that uses the secret or config switch to its new version, `id`. */
 void ctl_update_dependent_services(struct control *c, struct store_tx *tx, Pb__Kind kind,
 				   uint64_t id);
 /** Finds an object by its exact name, as of `tx`. Returns 0 or SW_ENOTFOUND. */

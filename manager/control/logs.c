@@ -1,7 +1,8 @@
 /*
- * Collects the log lines of a task, a service or a stack: one stream to the agent of each node that
- * has any of its tasks (Peer.Logs). If a node can't be reached, the reader gets a notice with the
- * node's name, and the other logs continue. A slow reader pauses all streams: nothing is dropped.
+ * Collects the log lines of a task, a service or a stack. It opens one stream (Peer.Logs) to the
+ * agent of each node that has any of the requested tasks. If a node can't be reached, the reader
+ * gets a notice with the node's name, and the other logs continue. If the reader is slow, all its
+ * streams are paused, so that nothing is dropped.
  *
  * With --follow, missing streams are opened whenever tasks or nodes change, and shortly after a
  * stream breaks. A reopened stream continues after the last line received.
@@ -17,7 +18,7 @@
 
 enum {
 	RETRY_MS = 1000,
-	/* how long a manager waits to catch up with the state that its caller has seen */
+	/* how long this manager waits for its state to catch up with what the caller has seen */
 	CATCH_UP_MS = 5000,
 	CLOCK_SKEW_MS = 10000, /* the nodes' clocks may differ by this much */
 };
@@ -211,7 +212,8 @@ static void open_source(struct source *src)
 	request.follow = r->request->follow;
 	request.until_end = r->request->until_end;
 	/*
-	 * --tail applies only to the initial streams; later ones get all lines since the request.
+	 * --tail applies only to the initial streams; later ones get every line logged since the
+	 * request was made.
 	 */
 	request.tail = r->initialized ? -1 : r->request->tail;
 	request.since_ms = r->request->since_ms;
@@ -323,8 +325,8 @@ static int resolve_target(struct log_reader *r, struct sw_error *err)
 }
 
 /*
- * Whether the caller has seen a newer state than ours. If so, the task may be missing here, or may
- * not have started yet.
+ * Whether the caller has seen a newer state than ours. If so, the requested task may be missing
+ * from our state, or may appear not to have started yet.
  */
 static bool is_behind(const struct log_reader *r)
 {

@@ -6,8 +6,9 @@
 #define OPERATOR_ROLES (RPC_ROLE_OPERATOR | RPC_ROLE_LOCAL)
 
 /*
- * CONTROL_WRITES and CONTROL_READS (proto/methods.h) call X for each method, with its name, that
- * name in snake case, its request and reply types, its kind of RPC and its routing to the leader.
+ * CONTROL_WRITES and CONTROL_READS (proto/methods.h) call X for each method. The arguments are the
+ * method's name, the same name in snake case, the request and reply types, the kind of RPC, and how
+ * the call is routed to the leader.
  */
 #define X(name, snake, in_, out_, kind_, routing_) \
 	static void on_##snake(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -28,8 +29,8 @@ enum {
 };
 
 /*
- * Not every read is harmless (a backup contains all secrets), so those open to non-operators are
- * listed explicitly.
+ * Not every read is harmless (a backup contains all secrets), so the reads that viewers and
+ * managers may call are listed explicitly.
  */
 #define READ_BIT(snake) (1 << READ_##snake)
 enum {

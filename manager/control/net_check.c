@@ -11,8 +11,8 @@
 
 /*
  * The time that an agent gets on top of what its probes need. An agent runs up to
- * PROBE_CONCURRENT_MAX probes at once, each for at most a second. It answers a second before the
- * deadline with the results it has; the rest of the margin allows for slow machines.
+ * PROBE_CONCURRENT_MAX probes at once, each for at most a second. One second before the deadline,
+ * it replies with the results it has so far; the rest of the margin allows for slow machines.
  */
 enum { MARGIN_MS = 3000 };
 
@@ -46,8 +46,8 @@ static void store_probe_reply(struct ctl_ask *a, size_t index, const ProtobufCMe
 }
 
 /*
- * The time that the busiest node needs if no port answers. An unresponsive node cannot delay the
- * result beyond that.
+ * The timeout is the time that the busiest node needs if all of its probes time out, plus a margin.
+ * An unresponsive node can't delay the result any longer than that.
  */
 static uint64_t probe_timeout_ms(const Pb__NetCheckReply *plan)
 {

@@ -1,8 +1,8 @@
 /*
  * Decides which node probes which published port: each node probes its own ports, and those of the
  * next node in order of IDs. So every port is tried on every node, both locally and over the
- * network, with two probes per node, regardless of the cluster's size. A node that is down neither
- * probes nor is probed.
+ * network, at a cost of two probes per node for each port, regardless of the cluster's size. A node
+ * that is down neither probes nor is probed.
  */
 #include "manager/control/internal.h"
 
@@ -20,13 +20,13 @@ struct plan {
 	Pb__NetCheckReply *reply;
 	const Pb__Node **nodes; /* in the order of reply->nodes */
 	size_t *successor;      /* per node: the next node that is up, possibly itself */
-	bool *has_task;         /* per node: whether the current service has a task running */
+	bool *has_task;         /* per node: whether it runs a task of the current service */
 	size_t ports_left;      /* how many more ports can be probed within the limits */
 };
 
 /* ---- nodes ---- */
 
-static bool is_reachable(const Pb__Node *n)
+static bool is_up(const Pb__Node *n)
 {
 	return n->state == PB__NODE_STATE__NODE_READY && n->description != NULL &&
 	       *n->description->address != 0;
@@ -43,13 +43,13 @@ static void plan_add_node(struct plan *p, const Pb__Node *n)
 	msg_add(&p->reply->nodes, &p->reply->n_nodes, node);
 }
 
-/* Links the reachable nodes into a ring, in which the last node's successor is the first. */
+/* Links the nodes that are up into a ring, in which the last node's successor is the first. */
 static void link_nodes(struct plan *p)
 {
 	size_t n = p->reply->n_nodes, last = n, next = n;
 
 	for (size_t i = n; i-- > 0;) {
-		if (!is_reachable(p->nodes[i]))
+		if (!is_up(p->nodes[i]))
 			continue;
 		last = last == n ? i : last;
 		p->successor[i] = next;
@@ -91,7 +91,7 @@ static bool is_specific_address(const char *host_ip)
 	return *host_ip != 0 && !sw_streq(host_ip, "0.0.0.0") && !sw_streq(host_ip, "::");
 }
 
-static bool lacks_desired_task(const struct candidate *c)
+static bool is_missing_task(const struct candidate *c)
 {
 	return !c->task_running && c->task_desired;
 }
@@ -116,7 +116,7 @@ static bool is_bound_to_interface(const struct candidate *c)
 	return *c->port->interface != 0;
 }
 
-/* Nodes are identified by their underlay addresses, which are IPv4. */
+/* Probes go to the nodes' underlay addresses, which are IPv4, so they can't reach such a port. */
 static bool is_ipv6_only(const struct candidate *c)
 {
 	return sw_streq(c->port->host_ip, "::");
@@ -133,7 +133,7 @@ static const struct reason {
 	const char *text;
 	bool fault; /* the reason is a problem, not just a note */
 } reasons[] = {
-	{lacks_desired_task, "no running task", true},
+	{is_missing_task, "no running task", true},
 	{has_no_running_task, "no running task, and none is desired", false},
 	{has_no_published_port, "not probed: no port has been assigned yet", true},
 	{is_sctp, "not probed: SCTP", false},
@@ -170,13 +170,13 @@ static void add_probes(struct plan *p, const Pb__PortConfig *port)
 	for (size_t i = 0; i < p->reply->n_nodes; i++) {
 		size_t next = p->successor[i];
 
-		if (!is_reachable(p->nodes[i]))
+		if (!is_up(p->nodes[i]))
 			continue;
 		if (everywhere || p->has_task[i])
 			plan_add_probe(p, i, i);
 		/*
-		 * A specific address is probed only locally: from another node, it could lead to a
-		 * different host.
+		 * A port that is bound to a specific address is probed only locally: from another
+		 * node, that address could lead to a different host.
 		 */
 		if (next != i && !is_specific_address(port->host_ip) &&
 		    (everywhere || p->has_task[next]))
@@ -221,7 +221,7 @@ static void scan_tasks(struct plan *p, struct candidate *c)
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		any_desired = true;
-		if (index == p->reply->n_nodes || !is_reachable(p->nodes[index]) || t->down ||
+		if (index == p->reply->n_nodes || !is_up(p->nodes[index]) || t->down ||
 		    t->state != PB__TASK_STATE__TASK_RUNNING)
 			continue;
 		p->has_task[index] = true;

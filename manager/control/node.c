@@ -1,4 +1,4 @@
-/* Builds the transactions that update and remove nodes, and manage join tokens and operators. */
+/* Builds the transactions that update or remove nodes, and those for join tokens and operators. */
 #include "manager/control/internal.h"
 
 #include "base/buf.h"
@@ -193,8 +193,8 @@ int ctl_build_join_token_get(struct control *c, struct store_tx *tx, const Proto
 }
 
 /*
- * Removes the operator if its certificate predates the last CA rotation, so that a new one can be
- * issued. Returns whether it did.
+ * Removes the operator if its certificate predates the last CA rotation, so that a new certificate
+ * can be issued. Returns true if the operator was removed.
  */
 static bool drop_outdated_operator(struct store_tx *tx, const Pb__Cluster *cluster, uint64_t id)
 {

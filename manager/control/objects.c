@@ -27,7 +27,7 @@ int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const cha
 
 /*
  * Returns the first service whose current or previous revision refers to the object, or NULL. A
- * service that is being removed is returned only if there is no other.
+ * service that is being removed is returned only if no other service uses the object.
  */
 static const Pb__Service *find_using_service(const struct store *s, uint64_t object_id)
 {
@@ -55,8 +55,8 @@ static const Pb__Service *find_using_service(const struct store *s, uint64_t obj
 }
 
 /*
- * If tasks that are being stopped still use the object, it is retired now and removed once they
- * have stopped (orch/stacks.c).
+ * If the object is still used by tasks that are shutting down, it is retired now and removed once
+ * they have stopped (orch/stacks.c).
  */
 int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, const char *ref,
 		      ProtobufCMessage *reply, struct sw_error *err)
@@ -171,8 +171,8 @@ int ctl_check_volume_unmounted(const struct control *c, const char *volume, stru
 }
 
 /*
- * A copy records that a node has data for a volume. Removes the volume's copies that `matches`
- * selects, and returns their number.
+ * A copy records that a node has data for a volume. This function removes those copies of the
+ * volume for which `matches` returns true, and returns their number.
  */
 static size_t remove_copies(struct control *c, struct store_tx *tx, const char *volume,
 			    bool (*matches)(const struct control *c, const Pb__VolumeCopy *copy))
@@ -198,8 +198,8 @@ static bool match_all(const struct control *c, const Pb__VolumeCopy *copy)
 }
 
 /*
- * Selects the copies that `volume forget` removes. A copy keeps tasks waiting only while its node
- * is unavailable.
+ * Selects the copies that `volume forget` removes. Only a copy on an unavailable node makes tasks
+ * wait.
  */
 static bool is_on_unavailable_node(const struct control *c, const Pb__VolumeCopy *copy)
 {

@@ -29,7 +29,7 @@ static void make_one_off(Pb__ServiceSpec *s)
 
 /*
  * The task runs alongside the service, with the service's secrets, configs and networks, but
- * without its name and ports. The last six characters of `id` make the new name unique.
+ * without its ports and under a new name. The last six characters of `id` make that name unique.
  */
 static Pb__ServiceSpec *derive_spec(const Pb__ServiceSpec *source, const Pb__ServiceRunRequest *r,
 				    uint64_t id)
@@ -68,7 +68,7 @@ static Pb__ServiceSpec *copy_with_default_name(const Pb__ServiceSpec *requested,
 	return s;
 }
 
-/* Docker's rule: only services can use an overlay network that is not attachable. */
+/* Docker's rule: if an overlay network is not attachable, only services can use it. */
 static int check_attachable(const struct store_tx *tx, const Pb__ServiceSpec *s,
 			    struct sw_error *err)
 {

@@ -1,7 +1,8 @@
 /*
- * Control.Overview: sends each reader (a dashboard) a summary of the cluster's state, called a
- * picture, every second (manager/overview/overview.h). Any manager can serve it, and it uses no
- * memory while there are no readers. A slow reader misses pictures, so its queue does not grow.
+ * Control.Overview: once a second, sends each reader (a dashboard) a summary of the cluster's
+ * state, called a picture (manager/overview/overview.h). Any manager can serve this call, which
+ * uses no memory while there are no readers. Pictures are skipped for a slow reader, so that its
+ * queue does not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
@@ -22,13 +23,13 @@ struct reader {
 	struct control *control;
 	struct rpc_stream *stream;
 	struct overview *overview;
-	Pb__OverviewReply *last_picture; /* complete, although only its changes were sent */
+	Pb__OverviewReply *last_picture; /* kept whole, though only the changes were sent */
 	/*
 	 * The leader's list of unreachable managers, or NULL. Followers don't talk to each other,
 	 * so only the leader knows which of them are reachable.
 	 */
 	Pb__QuorumReply *leader_reply;
-	uint64_t next_query_ms; /* loop time from which the leader may be asked again */
+	uint64_t next_query_ms; /* earliest time (uv_now) to ask the leader again */
 	struct sw_timer timer;
 	struct sw_closer closer;
 	bool once; /* the stream ends after the first picture */

@@ -39,8 +39,8 @@ static uint64_t family_of(const struct store_tx *tx, uint64_t revision_id)
 }
 
 /*
- * A task is kept if its revision differs only in placement and its node still meets the
- * constraints.
+ * A task is replaced unless the new revision is in the same family and the task's node still meets
+ * the constraints.
  */
 static bool is_replaced(const struct store_tx *tx, const Pb__Service *next, const Pb__Task *t)
 {

@@ -1,4 +1,4 @@
-/* Serves Control.ClusterGet and Control.List, and removes secrets from the objects in replies. */
+/* Serves Control.ClusterGet and Control.List, and redacts secrets in the objects it returns. */
 #include "manager/control/internal.h"
 
 #include "base/id.h"
@@ -268,7 +268,7 @@ static void list_on_end(struct rpc_stream *s, const struct sw_error *status, voi
 static const struct rpc_stream_ops list_ops = {.on_writable = list_on_writable,
 					       .on_end = list_on_end};
 
-/* Replies with a list of the one object that r->ref names. */
+/* Replies with a list that contains only the object named by r->ref. */
 static void reply_with_object(struct control *c, struct rpc_stream *s, const Pb__ListRequest *r)
 {
 	const struct store_head *head;

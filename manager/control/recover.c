@@ -18,7 +18,7 @@ static const char *manager_name(const struct control *c, const Pb__ManagerStatus
 
 /*
  * Stores the names of the managers that do not answer in `ret_names`. Returns their number, or 0 if
- * there is a leader or the others form a majority.
+ * there is a leader or if the reachable managers form a majority.
  */
 static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus managers[MANAGERS_MAX],
 				 char *ret_names[MANAGERS_MAX])

@@ -1,4 +1,4 @@
-/* Stores and removes registry credentials. Each host has one set, which a login replaces. */
+/* Stores and removes registry credentials. A new login to a host replaces the old one. */
 #include "manager/control/internal.h"
 
 #include "base/mem.h"

@@ -1,6 +1,6 @@
 /*
- * Control.ImageResolve: finds the digest that a tag refers to now. Services are created with that
- * digest, so that every node runs the same image even if the tag moves later.
+ * Control.ImageResolve: finds the digest that a tag currently refers to. Services are created with
+ * that digest, so that every node runs the same image even if the tag moves later.
  *
  * An image that was built or loaded in the cluster and never pushed takes precedence over a
  * registry's image of the same name, which could belong to a stranger. The reply includes a warning
@@ -15,7 +15,7 @@
 
 enum {
 	CONCURRENT_MAX = 8, /* registries queried in parallel */
-	IMAGES_MAX = 1000,  /* per request; this is more than any stack has */
+	IMAGES_MAX = 1000,  /* per request; enough for any stack */
 	REGISTRY_TIMEOUT_MS = 10000,
 	LOCAL_IMAGE_TIMEOUT_MS = 1000, /* used if an image in the cluster takes precedence */
 };
@@ -42,9 +42,10 @@ struct lookup {
 };
 
 /*
- * Returns the digest that identifies an image's content to every node, normally the manifest's. The
- * image ID is used instead if the image was loaded without a manifest. It is also used if only a
- * worker has reported the digest, since a hostile worker could name a different image.
+ * Returns the digest by which all nodes identify the image's content: normally the digest of its
+ * manifest. The image ID is used instead if the image was loaded without a manifest. It is also
+ * used if only a worker has reported the digest, since a hostile worker could name a different
+ * image.
  */
 static const char *digest_of(const Pb__Image *image)
 {
@@ -77,7 +78,7 @@ static const char *credentials_for(struct control *c, const Pb__ImageToResolve *
 }
 
 /*
- * Lists all digests of the image. A service that is pinned to any of them already runs this image,
+ * Lists all digests of the image. If a service is pinned to any of them, it already runs this image
  * and needs no new tasks.
  */
 static void add_digests(Pb__ResolvedImage *result, const Pb__Image *image)

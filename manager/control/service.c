@@ -24,8 +24,8 @@ int ctl_find_by_name(const struct store_tx *tx, Pb__Kind kind, const char *name,
 	}
 	committed = store_find_name(store_tx_store(tx), kind, name);
 	/*
-	 * If the transaction has changed the committed object, it has removed or renamed it:
-	 * otherwise the loop above would have found it.
+	 * If the transaction has changed the committed object, the object must have been removed or
+	 * renamed; otherwise the loop above would have found it.
 	 */
 	if (committed == NULL || store_tx_get(tx, kind, committed->id) != committed)
 		return SW_ENOTFOUND;
@@ -145,8 +145,8 @@ enum rollout {
 };
 
 /*
- * Copies the spec without its placement, and without its pull policy, which does not affect running
- * tasks.
+ * Copies the spec without its placement. The pull policy is dropped too, because it does not affect
+ * running tasks.
  */
 static Pb__TaskSpec *without_placement(const Pb__TaskSpec *t)
 {
@@ -176,7 +176,7 @@ static enum rollout required_rollout(const Pb__Revision *r, const Pb__ServiceSpe
 	return same ? ROLLOUT_PLACEMENT : ROLLOUT_ALL;
 }
 
-/* The new revision joins the family of `relative`, or starts a family if that is NULL. */
+/* The new revision joins the family of `relative`, or starts a new family if `relative` is NULL. */
 static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t service_id,
 			     const Pb__ServiceSpec *spec, const Pb__Revision *relative)
 {
@@ -213,8 +213,8 @@ static void save_rollback_target(Pb__Service *s, const Pb__ServiceSpec *next)
 }
 
 /*
- * A change that needs no new tasks resumes a paused update, and clears the status of a completed
- * one.
+ * Called for a change that needs no new tasks. Resumes a paused update, or clears the status of a
+ * completed one.
  */
 static void resume_or_clear_update(Pb__Service *s, int64_t now_ms)
 {
@@ -256,8 +256,8 @@ static bool same_schedule(const Pb__ServiceSpec *a, const Pb__ServiceSpec *b)
 }
 
 /*
- * Returns the previous revision if `spec` reverts an unfinished update to it, and NULL otherwise.
- * The tasks that the update has not reached keep running.
+ * If an update is unfinished and `spec` goes back to the previous revision, returns that revision;
+ * otherwise returns NULL. Reusing it lets the tasks that have not been updated yet keep running.
  */
 static const Pb__Revision *find_reverted_revision(const struct store_tx *tx, const Pb__Service *s,
 						  const Pb__ServiceSpec *spec)
@@ -406,7 +406,7 @@ int ctl_find_service(struct control *c, const char *ref, const Pb__Service **ret
 	return 0;
 }
 
-/* A retired network (one awaiting removal) is only available to its existing users. */
+/* A retired network (one awaiting removal) is available only to services that already use it. */
 static int refuse_retired_networks(const struct store_tx *tx, const Pb__ServiceSpec *spec,
 				   struct sw_error *err)
 {

@@ -1,7 +1,8 @@
 /*
- * Keeps a service's old order and spelling where a new spec means the same. Docker's CLI sorts
- * ports, secrets and configs, and writes CAP_NET_ADMIN for net_admin; swarmctl keeps the file's
- * order and spelling. Deploying the same file with both tools must not look like a change.
+ * Keeps the order and spelling of a service's old spec wherever the new spec is equivalent.
+ * Docker's CLI sorts ports, secrets and configs, and writes CAP_NET_ADMIN for net_admin; swarmctl
+ * keeps the stack file's order and spelling. Deploying the same file with both tools must not look
+ * like a change.
  */
 #include "manager/control/internal.h"
 
@@ -10,7 +11,7 @@
 
 #include <strings.h>
 
-/* If both lists of messages have the same elements, gives `list` the order of `old_list`. */
+/* If both lists of messages have the same elements, reorders `list` to match `old_list`. */
 static void keep_order(const void *old_list, size_t n_old, void *list, size_t n)
 {
 	ProtobufCMessage *const *old = old_list, **next = list;

@@ -169,7 +169,7 @@ static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw
 	return 0;
 }
 
-/* Checks against the final state, because a service may take over another service's port. */
+/* Called after all services have been applied, because one may take over another's port. */
 static int check_ports_free(struct apply *a, const Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	uint64_t id;
@@ -222,8 +222,8 @@ static const Pb__ServiceSpec *find_spec(const Pb__StackSpec *spec, const char *n
 
 /*
  * Returns a service that is part of a dependency cycle, or NULL. Works by removing services whose
- * dependencies have all been removed, until none are left or the rest depend on each other.
- * blocker[i] is a remaining dependency of service i.
+ * dependencies have all been removed, until none are left or only a cycle and its dependents
+ * remain. blocker[i] is a remaining dependency of service i.
  */
 static const Pb__ServiceSpec *find_cycle(const Pb__StackSpec *spec)
 {
@@ -439,7 +439,7 @@ static uint64_t plan_basis(const struct store *store, const char *name)
 }
 
 /*
- * A dry run does all of the work in a transaction that is then discarded. `basis` is the plan_basis
+ * A dry run builds the complete transaction, and then discards it. `basis` is the plan_basis
  * of a plan that the caller has reviewed, or 0.
  */
 static int apply_or_plan(struct control *c, struct store_tx *tx, const Pb__StackSpec *spec,
