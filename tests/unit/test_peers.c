@@ -417,5 +417,6 @@ int main(void)
 		cmocka_unit_test_setup(an_image_can_be_pulled_from_another_node, setup),
 	};
 
+	alarm(300); /* the deadline for the loops that poll */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

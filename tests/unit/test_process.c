@@ -375,5 +375,6 @@ int main(void)
 		cmocka_unit_test(the_first_executable_on_the_path_is_found),
 	};
 
+	alarm(300); /* the deadline for the loops that poll */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -943,5 +943,6 @@ int main(void)
 						setup, teardown),
 	};
 
+	alarm(300); /* the deadline for the loops that poll */
 	return cmocka_run_group_tests(tests, NULL, NULL);
 }
