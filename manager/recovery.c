@@ -192,7 +192,7 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 	if (rc == 0)
 		rc = remove_marker(path, err);
 	if (rc == 0)
-		sw_info("cluster recovered with this manager as its only one");
+		sw_info("cluster recovered: this is now its only manager");
 	/*
 	 * Pretends that the leader was lost long ago, so that agents get extra time to reconnect.
 	 */

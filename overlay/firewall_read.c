@@ -115,7 +115,7 @@ int firewall_read_nft(struct firewall *f, const char *json, struct sw_error *err
 
 	if (!json_is_array(list)) {
 		json_decref(root);
-		return sw_fail(err, SW_EIO, "the rules that nftables lists can't be read: %s",
+		return sw_fail(err, SW_EIO, "the nftables ruleset can't be parsed: %s",
 			       json_err.text);
 	}
 	for (size_t i = 0; i < json_array_size(list); i++) {

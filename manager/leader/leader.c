@@ -307,7 +307,7 @@ static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64
 	char reason[160];
 
 	snprintf(reason, sizeof reason,
-		 "its address %.64s belongs to node %s, which is up: use another one",
+		 "its address %.64s belongs to node %s, which is up: give it another address",
 		 n->description->address, sw_id(holder_id).s);
 	if (!sw_streq(n->message, reason))
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, reason);
@@ -315,7 +315,9 @@ static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64
 
 static void set_ready_message(struct store_tx *tx, const Pb__Node *n, bool host_is_refusing)
 {
-	const char *reason = host_is_refusing ? "its agent is not running; its containers are" : "";
+	const char *reason =
+		host_is_refusing ? "its agent is not running, but its containers may still be up"
+				 : "";
 
 	if (!sw_streq(n->message, reason))
 		msg_set_str(&((Pb__Node *)store_tx_edit(tx, PB__KIND__KIND_NODE, n->id))->message,

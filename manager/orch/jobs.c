@@ -137,10 +137,9 @@ static int64_t last_due_tick(struct view *v, const struct sw_cron *cron, const s
 		next_ms = next_tick_ms(cron, zone, tick_ms);
 	}
 	if (missed > 0)
-		record_missed(
-			v, missed,
-			"the cluster had no leader when they were due, and later runs superseded "
-			"them");
+		record_missed(v, missed,
+			      "some runs were due while the cluster had no leader, and later runs "
+			      "superseded them");
 	*ret_next_ms = next_ms > v->now_ms ? next_ms : next_tick_ms(cron, zone, v->now_ms);
 	return tick_ms;
 }
