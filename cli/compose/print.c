@@ -45,7 +45,7 @@ char *print_json(const struct yaml_node *root)
 	return with_newline;
 }
 
-/* Whether the text needs no quotes, because no YAML parser could misinterpret it. */
+/* Whether the text can be printed without quotes: no YAML parser could misinterpret it. */
 static bool is_safe_unquoted(const char *s)
 {
 	static const char *const keywords[] = {"true", "false", "null", "yes", "no",
@@ -106,7 +106,7 @@ static void put_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, b
 	}
 }
 
-/* Prints a value after "key:" or, if `after_dash` is set, after "-". Ends the line. */
+/* Prints a value and a newline. The value follows "-" if `after_dash` is set, or else "key:". */
 static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
 {
 	if (n->kind == YAML_SCALAR) {

@@ -1,6 +1,6 @@
 /*
  * Applies the `profiles` key: a service that lists profiles is left out of the stack unless one of
- * them is activated with --profile or COMPOSE_PROFILES.
+ * its profiles is activated with --profile or COMPOSE_PROFILES.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -39,8 +39,8 @@ static bool is_service_active(const struct yaml_node *service, char *const *acti
 }
 
 /*
- * The required dependencies of an active service must be active too. Inactive optional ones are
- * dropped.
+ * Checks that the required dependencies of an active service are active too. An optional dependency
+ * that is inactive is dropped.
  */
 static void check_dependencies(struct load *l, const struct yaml_pair *service,
 			       const struct yaml_node *inactive_services)

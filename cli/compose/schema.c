@@ -9,7 +9,7 @@
 #include <stdio.h>
 
 /*
- * A level is the table of the keys that one kind of mapping may have. Each row gives the key, its
+ * A level is a table of the keys allowed in one kind of mapping. Each row gives the key, its
  * type and the minor version of 3.x that introduced it (SPEC if it comes from the Compose
  * specification), followed by any options. By default a key is honoured, is optional and has no
  * short form.
@@ -298,7 +298,7 @@ const struct schema_key *schema_find(const struct schema_level *level, const cha
 const char *schema_nearest(const struct schema_level *level, const char *name)
 {
 	size_t len = strlen(name);
-	/* A suggestion must be closer than this. Longer names may have more typos. */
+	/* A suggestion's edit distance must be below this. Longer names may have more typos. */
 	unsigned best_distance = len < 4 ? 2 : len < 8 ? 3 : 4;
 	const char *nearest = NULL;
 

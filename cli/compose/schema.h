@@ -1,7 +1,7 @@
 /**
  * Describes every key of a stack file, in one table per level (a kind of mapping, such as a service
- * or its `deploy`). A table gives the version that introduced the key, the type of its value, and
- * its effect. These tables drive the validation in check.c and its error messages.
+ * or its `deploy`). Each row gives the version that introduced a key, the type of its value, and
+ * whether the key is honoured. These tables drive the validation and the error messages in check.c.
  */
 #pragma once
 
@@ -20,12 +20,12 @@ enum schema_type {
 	ST_BOOL,
 	ST_DURATION,  /* 1m30s */
 	ST_BYTES,     /* 50M */
-	ST_TEXT_LIST, /* a list of single values, or just one */
+	ST_TEXT_LIST, /* a single value, or a list of them */
 	ST_COMMAND,   /* a list, or a line that is split as in a shell */
 	ST_PAIRS,     /* a mapping of single values, or a list of KEY=VALUE */
 	ST_OBJECT,    /* a mapping with the keys of `sublevel` */
-	ST_NAMED,     /* a mapping of names to objects with the keys of `sublevel` */
-	ST_LIST,      /* a list of objects with the keys of `sublevel` */
+	ST_NAMED,     /* maps each name to an ST_OBJECT */
+	ST_LIST,      /* a list in which each item is an ST_OBJECT */
 };
 
 /** What happens when a file uses a key. */
@@ -82,6 +82,9 @@ const struct schema_key *schema_find(const struct schema_level *level, const cha
 const char *schema_nearest(const struct schema_level *level, const char *name);
 /** Returns a phrase for error messages, such as "a whole number". */
 const char *schema_type_text(enum schema_type t);
-/** Calls `visit` for every key below `root` with its dotted path ("services.*.deploy.mode"). */
+/**
+ * Calls `visit` for every key below `root`, passing the key's dotted path, such as
+ * "services.*.deploy.mode".
+ */
 void schema_walk(const struct schema_level *root,
 		 void (*visit)(void *arg, const char *path, const struct schema_key *k), void *arg);

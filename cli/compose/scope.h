@@ -1,6 +1,7 @@
 /**
- * A scope provides a stack file's variables and the folder for its relative paths. In an included
- * file, the outer project's variables take precedence over those of the included project.
+ * A scope provides a stack file's variables and the folder against which its relative paths are
+ * resolved. In an included file, the outer project's variables take precedence over those of the
+ * included project.
  */
 #pragma once
 
@@ -13,7 +14,8 @@ struct yaml_node;
 struct scope {
 	struct load *load;
 	/*
-	 * The enclosing scope, or NULL. Its variables and the shell's take precedence over `vars`.
+	 * The enclosing scope, or NULL. Its variables, and those in the process's environment, take
+	 * precedence over `vars`.
 	 */
 	const struct scope *outer;
 	char *dir;                  /* absolute */

@@ -1,6 +1,6 @@
 /**
- * Parsers for the one-line notations of ports, mounts, networks and the like, shared by stack files
- * (short forms) and by swarmctl's options.
+ * Parsers for the one-line notations of ports, mounts, networks and the like. The same notations
+ * are used in stack files (as short forms) and in swarmctl's options.
  */
 #pragma once
 
@@ -21,8 +21,8 @@ int spec_parse_publish(const char *s, Pb__PortConfig ***ports, size_t *n,
 		       struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Parses "[source:]target[:options]". A source that begins with '.', '/' or '~' denotes a bind
- * mount. Relative paths are not resolved.
+ * Parses "[source:]target[:options]". A source that begins with a dot, a slash or a tilde denotes a
+ * bind mount. Relative paths are not resolved.
  */
 int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Parses --mount: type=volume,source=…,target=… */
@@ -52,6 +52,6 @@ int spec_normalize_image(const char *s, char **ret, struct sw_error *err) SW_MUS
 bool spec_parse_protocol(const char *s, Pb__Protocol *ret);
 /** Parses "ingress" or "host". */
 bool spec_parse_publish_mode(const char *s, Pb__PublishMode *ret);
-/** Whether a log driver, or a log option, is supported. Unsupported ones have no effect. */
+/** Whether the log driver or log option is supported. Unsupported ones have no effect. */
 bool spec_supports_log_driver(const char *driver);
 bool spec_supports_log_option(const char *option);

@@ -1,4 +1,7 @@
-/** Parses key=value,key,… with CSV quoting, the format of Docker's long options. */
+/**
+ * Parses the long syntax of Docker options such as --mount: comma-separated fields of the form
+ * key=value or key, with CSV quoting.
+ */
 #pragma once
 
 #include "base/error.h"

@@ -54,7 +54,7 @@ static bool is_drive_colon(const char *start, const char *colon)
 }
 
 /*
- * Splits `text` at colons, except those that follow a Windows drive letter. Returns the number of
+ * Splits `text` at colons, but not at the colon after a Windows drive letter. Returns the number of
  * parts, or 0 if any part but the last is empty.
  */
 static size_t split_parts(char *text, char *parts[PARTS_MAX + 1])

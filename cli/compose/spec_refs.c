@@ -203,8 +203,8 @@ static bool is_digest(const char *s)
 }
 
 /*
- * Each component of a repository path consists of lower-case letters and digits, with ".", "_",
- * "__" or any number of "-" as separators.
+ * Each component of a repository path consists of lower-case letters and digits, which may be
+ * separated by a dot, by one or two underscores, or by any number of hyphens.
  */
 static bool is_repository_path(const char *s, size_t n)
 {

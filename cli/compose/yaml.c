@@ -88,8 +88,8 @@ struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
 }
 
 /*
- * Grows an array in the pool. The old copy stays until the pool is freed, which at most doubles the
- * memory.
+ * Grows an array in the pool. Old copies stay until the pool is freed, but together they are no
+ * larger than the current one.
  */
 static void *grow_array(struct yaml_pool *p, void *old, size_t n, size_t *cap, size_t item_size)
 {
@@ -302,7 +302,7 @@ static void open_node(struct yaml_reader *r, struct yaml_node *n, const yaml_eve
 	r->stack[r->depth++] = n;
 }
 
-/* Pairs with equal keys keep their order in the file. */
+/* Pairs with equal keys stay in the order in which the file has them. */
 static int compare_pair_keys(const void *pa, const void *pb)
 {
 	const struct yaml_pair *const *a = pa, *const *b = pb;

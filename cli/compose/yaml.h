@@ -1,7 +1,8 @@
 /**
- * Parses YAML into a tree of nodes with positions, from libyaml's events. Types are not resolved
- * here: a scalar consists of its text and whether it was quoted. An alias is a pointer to the
- * anchored node, never a copy, so the tree is really a directed acyclic graph.
+ * Parses YAML with libyaml, and builds a tree whose nodes record their positions in the file. Types
+ * are not resolved here: a scalar has only its text and a flag that says whether it was quoted. An
+ * alias is a pointer to the anchored node, never a copy, so the tree is really a directed acyclic
+ * graph.
  */
 #pragma once
 
@@ -9,7 +10,7 @@
 
 enum {
 	YAML_DEPTH_MAX = 64,
-	YAML_NODES_MAX = 100000, /* values written in one file */
+	YAML_NODES_MAX = 100000, /* values in one file, not counting copies */
 	/* values in all files, including copies made by aliases, `<<` and `extends` */
 	YAML_VALUES_MAX = 1000000,
 	YAML_MAP_MAX = 10000, /* keys of one mapping */
@@ -43,7 +44,7 @@ struct yaml_node {
 	bool reset;         /* !reset: removes the value set by earlier files */
 	bool override;      /* !override: replaces the value instead of merging */
 	uint32_t line, col; /* 1-based */
-	uint32_t end_line, end_col; /* after the last character */
+	uint32_t end_line, end_col; /* just past the last character */
 	const char *text;           /* scalar */
 	size_t len;                 /* of `text` */
 	struct yaml_node **items;   /* sequence */
@@ -54,7 +55,7 @@ struct yaml_node {
 /** Reads the documents of a YAML stream one by one. */
 struct yaml_reader;
 
-/** Errors are reported to `d`, as positions in source number `file`. */
+/** Errors are reported to `d`. `file` is the number that diag_add_source returned for `text`. */
 struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file, const char *text,
 			      size_t n);
 /** Returns false after an error. *ret is NULL if there are no more documents. */

@@ -16,7 +16,7 @@ bool allow_host(const char *host, unsigned port);
 /** Whether the Origin header is "http://" followed by `host`, the request's Host header. */
 bool allow_origin(const char *origin, const char *host);
 
-/** A call marked ALLOW_WITH_WRITE is allowed only if the dashboard was started with --write. */
+/** ALLOW_WITH_WRITE permits a call only if the dashboard was started with --write. */
 enum allow_policy { ALLOW_NEVER, ALLOW_WITH_WRITE, ALLOW_ALWAYS };
 
 /** Decides whether the page may make this call. `request` must have the method's request type. */

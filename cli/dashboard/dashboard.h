@@ -1,7 +1,7 @@
 /**
- * The server behind `swarmctl dashboard`. It serves a web page, and relays the page's calls from a
- * WebSocket to a manager (docs/protocols/dashboard.md). It listens on the loopback address only,
- * and runs until the process exits.
+ * The server behind `swarmctl dashboard`. It serves a web page, receives the page's calls over a
+ * WebSocket, and relays them to a manager (docs/protocols/dashboard.md). It listens on the loopback
+ * address only, and runs until the process exits.
  */
 #pragma once
 
@@ -15,12 +15,12 @@ struct dashboard;
 struct dashboard_env {
 	uv_loop_t *loop;
 	unsigned port;                    /* 0 selects any free port */
-	bool allow_writes;                /* pages may change the cluster */
+	bool allow_writes;                /* the page may change the cluster */
 	const struct rpc_method *methods; /* the methods of the Control service */
 	size_t n_methods;
 	/**
 	 * Opens a channel to a manager; `attempt` selects the manager round-robin. The caller
-	 * closes the channel, and frees *ret_name, which names the manager in messages.
+	 * closes the channel, and frees *ret_name, the manager's name as shown to the user.
 	 */
 	struct rpc_channel *(*connect)(void *arg, size_t attempt, char **ret_name);
 	/**

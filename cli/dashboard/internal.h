@@ -8,9 +8,9 @@ enum { KEY_BYTES = 16 };
 
 struct dashboard {
 	struct dashboard_env env;
-	char key[2 * KEY_BYTES + 1]; /* the secret in the link, in hex; pages must send it */
-	unsigned n_loading;          /* stack files being loaded on threads */
-	uint64_t quiet_until_ms;     /* loop time; until then, wrong keys are not logged */
+	char key[2 * KEY_BYTES + 1]; /* the access key, in hex; the page must send it */
+	unsigned n_loading;          /* LoadStack calls in progress, each on a thread */
+	uint64_t quiet_until_ms;     /* no wrong key is logged before this loop time */
 };
 
 /** Takes over a request that was upgraded to a WebSocket. */

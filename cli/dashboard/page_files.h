@@ -1,4 +1,4 @@
-/** The fonts and the files in page/, compiled into the program (cmake/embed.cmake). */
+/** The files in page/ and the fonts, compiled into the program (cmake/embed.cmake). */
 #pragma once
 
 struct embedded_file {

@@ -1,6 +1,6 @@
 /*
- * The dashboard's HTTP server. It serves the page's files without asking for the access key, since
- * they contain no secrets, and upgrades requests for /socket to a WebSocket.
+ * The dashboard's HTTP server. It serves the page's files and upgrades requests for /socket to a
+ * WebSocket. The files contain no secrets, so they can be fetched without the access key.
  */
 #include "base/digest.h"
 #include "base/listen.h"

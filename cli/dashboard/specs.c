@@ -8,8 +8,9 @@
 #include <limits.h>
 
 /*
- * The uploaded files appear to be in the virtual folder UPLOAD_DIR. It is deeply nested, so that a
- * path with ".." still resolves to somewhere below UPLOAD_ROOT, which shows that it was relative.
+ * The uploaded files appear to be in the virtual folder UPLOAD_DIR. That folder is deeply nested,
+ * so that even a path with ".." resolves to somewhere below UPLOAD_ROOT. This prefix then shows
+ * that the path was relative.
  */
 #define UPLOAD_ROOT "/(dropped)"
 #define UPLOAD_DIR  UPLOAD_ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"
@@ -23,7 +24,7 @@ enum {
 
 struct upload {
 	const json_t *files, *variables;
-	/* Both sets are sent to the page, which prompts the user for their members. */
+	/* Both sets are sent to the page, which asks the user to supply each file and variable. */
 	json_t *missing_paths;  /* requested by the loader, but not uploaded */
 	json_t *used_variables; /* looked up by the loader */
 };
@@ -43,7 +44,10 @@ static const char *upload_getenv(void *arg, const char *name)
 	return json_string_value(json_object_get(u->variables, name));
 }
 
-/* Returns the path relative to UPLOAD_DIR, unless it was absolute in the stack file. */
+/*
+ * Makes the path relative to UPLOAD_DIR. A path that was absolute in the stack file is returned
+ * unchanged.
+ */
 static char *relative_name(const char *path)
 {
 	struct sw_buf name = SW_BUF_INIT(PATH_MAX);
@@ -66,7 +70,7 @@ static int upload_read(void *arg, const char *path, size_t max, char **ret, size
 	sw_autofree void *content = base64 != NULL ? sw_unbase64(base64, ret_n) : NULL;
 
 	if (content == NULL) {
-		if (!sw_streq(name, ".env")) /* it is optional */
+		if (!sw_streq(name, ".env")) /* .env is optional */
 			add_to_set(u->missing_paths, name);
 		return sw_fail(err, SW_ENOTFOUND, "%s was not dropped with the stack file", name);
 	}
@@ -76,7 +80,7 @@ static int upload_read(void *arg, const char *path, size_t max, char **ret, size
 	return 0;
 }
 
-/* Refuses builds and relative mounts, which need the stack file's real folder. */
+/* Refuses builds and mounts of relative paths, since both need the stack file's real folder. */
 static int check_self_contained(const struct compose_result *loaded, struct sw_error *err)
 {
 	if (loaded->n_builds > 0)

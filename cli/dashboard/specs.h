@@ -1,5 +1,5 @@
 /**
- * The two dashboard calls that swarmctl answers itself instead of forwarding
+ * The two dashboard calls that swarmctl answers itself instead of forwarding them to a manager
  * (docs/protocols/dashboard.md). Each returns NULL on an error.
  */
 #pragma once
@@ -8,8 +8,8 @@
 #include "cli/dashboard/dashboard.h"
 
 /**
- * Loads stack files that the user dragged onto the page. Those files have no access to this host's
- * file system or environment. This function blocks.
+ * Loads stack files that the user dragged onto the page. They can't refer to this host's files or
+ * environment variables. This function blocks.
  */
 json_t *specs_load_stack(const struct dashboard_env *env, const json_t *request,
 			 struct sw_error *err);

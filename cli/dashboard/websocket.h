@@ -1,6 +1,6 @@
 /**
- * The server's end of a WebSocket (RFC 6455) with text messages. It does no I/O; wslay handles the
- * framing.
+ * The server's end of a WebSocket (RFC 6455) that carries text messages. It does no I/O; wslay
+ * handles the framing.
  */
 #pragma once
 
@@ -11,8 +11,8 @@
 struct websocket;
 
 /**
- * Both callbacks are called from within the functions below. on_text may send and close, but must
- * not free the WebSocket.
+ * Both callbacks are called from within the functions below. on_text may call websocket_send and
+ * websocket_close, but not websocket_free.
  */
 struct websocket_ops {
 	void (*on_text)(void *arg, const char *text, size_t n);

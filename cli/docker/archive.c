@@ -18,7 +18,7 @@ static json_int_t to_go_file_mode(unsigned mode)
 	return mode & 0777;
 }
 
-/* The RPC that copies the files, and the container that it addresses. */
+/* The container, and the RPC that copies files to or from it. */
 struct copy {
 	struct found_container container;
 	enum cli_method method;

@@ -1,8 +1,9 @@
 /*
- * Makes RPCs on behalf of the handler of a Docker API request, without blocking. The first time the
- * handler asks for something, the RPC is started and the handler gets no result. When the answer
- * arrives, it is cached and the handler runs again from the beginning. Answers are matched by
- * position, so a handler must ask for the same things in the same order on every run.
+ * Makes non-blocking RPCs for the handlers of Docker API requests. The first time a handler asks
+ * for something, the RPC is started and the handler gets no result. When the answer arrives, it is
+ * cached and the handler runs again from the beginning. Cached answers are returned in the order in
+ * which they were requested, so a handler must ask for the same things in the same order on every
+ * run.
  */
 #include "base/assert.h"
 #include "cli/docker/request.h"

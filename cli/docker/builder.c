@@ -1,10 +1,10 @@
 /*
  * POST /build, the classic builder's protocol: the client sends its context as a tar archive, and
- * reads lines of progress.
+ * reads progress messages, one per line.
  *
- * A thread unpacks the archive into a folder with swarm-tar, and then builds the image as `swarmctl
- * image build` would. A socket pair carries the archive from the event loop to the thread, and the
- * progress back. Closing the socket cancels the build.
+ * A thread runs swarm-tar to unpack the archive into a folder, and then builds the image as
+ * `swarmctl image build` would. A socket pair carries the archive from the event loop to the
+ * thread, and the progress back. Closing the loop's end cancels the build.
  */
 #include "base/fs.h"
 #include "base/process.h"
@@ -175,8 +175,8 @@ static void send_image_id(struct request *r, const struct builder *b)
 }
 
 /*
- * EOF arrives only after builder_on_done has closed the socket, so the thread's results can be read
- * here.
+ * EOF arrives only after builder_on_done has closed the socket. The thread has finished by then, so
+ * its results are safe to read.
  */
 static void relay_on_eof(struct relay *relay, int sys_errno)
 {
@@ -236,7 +236,10 @@ static void builder_on_close(struct request *r)
 
 /* ---- the request ---- */
 
-/* Reads a query parameter that holds a JSON object, and appends KEY=VALUE strings to *list. */
+/*
+ * Reads a query parameter that holds a JSON object, and appends the object's members to *list as
+ * KEY=VALUE strings.
+ */
 static void read_pairs_parameter(struct request *r, const char *parameter, char ***list, size_t *n)
 {
 	const char *text = request_text(r, parameter), *key;
@@ -278,7 +281,7 @@ static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 
 static void read_options(struct request *r, Pb__BuildStart *start)
 {
-	/* A query parameter, and what the user can do instead. */
+	/* Each row is an unsupported query parameter, and what the user can do instead. */
 	static const char *const unsupported[][2] = {
 		{"remote", "clone the repository, and build from that folder"},
 		{"extrahosts", "use addresses, or --network host"},

@@ -11,7 +11,7 @@
 
 /* ---- lookups ---- */
 
-/* Asks the agent for one page of its containers or, unless `ref` is "", for that container. */
+/* Asks the agent for the container `ref` or, if `ref` is "", for one page of all its containers. */
 static const Pb__ContainersReply *ask_containers(struct request *r, const char *ref,
 						 uint64_t after_task_id)
 {
@@ -146,8 +146,8 @@ const Pb__Container *find_local_container(struct request *r)
 /* ---- inspecting and listing ---- */
 
 /*
- * Returns the container's image. `cache` maps IDs to the images already fetched. A missing image is
- * not an error, because the container should still be shown.
+ * Returns the container's image. `cache` holds the images already fetched, keyed by ID. A missing
+ * image is not an error, because the container should still be shown.
  */
 static const json_t *cached_image(struct request *r, const Pb__Container *c, json_t *cache)
 {

@@ -1,6 +1,6 @@
 /**
- * swarm-dockerd: serves the Docker Engine API, as a client of this host's agent and manager. It
- * runs on a single event loop.
+ * swarm-dockerd: serves the Docker Engine API by calling this host's agent and manager. It runs on
+ * a single event loop.
  */
 #pragma once
 
@@ -10,8 +10,8 @@
 #include "proto/rpc/rpc.h"
 
 /**
- * The state of the program. Only the exec instances outlive a request, so they are all that a
- * restart loses.
+ * The state of the program. Only the exec instances outlive a request, so a restart loses nothing
+ * else.
  */
 struct dockerd {
 	uv_loop_t *loop;

@@ -1,6 +1,7 @@
 /*
- * GET /events: container events from this node's agent and, on a manager, cluster events. When the
- * leader changes, the cluster's events resume where they left off, and the client notices nothing.
+ * GET /events: streams container events from this node's agent. On a manager, it streams cluster
+ * events too. When the leader changes, the cluster's events resume where they left off, and the
+ * client notices nothing.
  */
 #include "base/clock.h"
 #include "base/omap.h"
@@ -32,7 +33,10 @@ struct events {
 
 /* ---- filters ---- */
 
-/* Applies filters such as container=NAME, which select the object ("actor") of an event. */
+/*
+ * Applies filters such as container=NAME, which select events by the object ("actor") that they
+ * concern.
+ */
 static bool matches_actor(const struct request *r, const json_t *event)
 {
 	static const char *const types[] = {"container", "service", "node",  "network",
@@ -79,8 +83,8 @@ static void events_on_close(struct request *r)
 
 /*
  * Sends the headers, if not yet sent, and the buffered events. Ends the response if `until` has
- * passed. The headers are held back until now because a client that has received them assumes that
- * it will miss no further event.
+ * passed. The headers are sent no earlier because, once a client has them, it assumes that it will
+ * miss no event.
  */
 static void flush_events(struct request *r)
 {
@@ -128,7 +132,7 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 		    NULL)
 		handle_event(r, e);
 	if (update->action == PB__WATCH_EVENT__ACTION__SYNC) {
-		/* Only the manager sets time_ms. As a number, this is the stream's index. */
+		/* Only the manager sets time_ms. from_manager doubles as the stream's index. */
 		bool from_manager = update->time_ms != 0;
 
 		state->unsynced_streams &= ~(1U << from_manager);
@@ -187,7 +191,7 @@ void events_follow(struct request *r)
 	if (!request_ok(r))
 		return;
 	message.past = *request_text(r, "since") != 0 || state.until_ms != 0;
-	/* `until` without `since` gives the time 1, which replays all past events. */
+	/* With `until` but no `since`, start at 1 ms, so that all past events are replayed. */
 	state.resume_at_ms = state.since_ms ?: message.past;
 	state.unsynced_streams = 1U << AGENT_STREAM | (unsigned)state.with_cluster
 							      << MANAGER_STREAM;

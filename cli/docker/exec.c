@@ -1,6 +1,6 @@
 /*
- * Handles `docker exec` and `docker attach`. Both hijack the HTTP connection: after the headers, it
- * carries the process's input and output.
+ * Handles `docker exec` and `docker attach`. Both hijack the HTTP connection: after the headers,
+ * the connection carries the process's input and output.
  */
 #include "base/rand.h"
 #include "cli/docker/find.h"
@@ -215,8 +215,8 @@ static void exec_on_data(struct request *r, const void *p, size_t n)
 }
 
 /*
- * Passes on the end of input only if the command reads input. Clients without input close their
- * side at once, but our RPC stream must stay open to carry terminal resizes.
+ * Forwards EOF only if the command's stdin is attached. Otherwise the client closes its side at
+ * once, but our RPC stream must stay open to carry terminal resizes.
  */
 static void exec_on_data_end(struct request *r)
 {
@@ -258,7 +258,7 @@ void exec_start(struct request *r)
 /* ---- attach ---- */
 
 /*
- * The client starts the container as soon as it gets our headers, so we delay them until the
+ * The client starts the container as soon as it gets our headers, so we send them only after the
  * agent's first message. Otherwise the container's first output could be missed. r->state says
  * whether the container has a terminal.
  */

@@ -24,8 +24,8 @@ static const struct file_kind *requested_kind(const struct request *r)
 }
 
 /*
- * Returns the i-th secret or config as JSON. Skips the old versions that updates leave behind,
- * which are named NAME~ID. The managers remove those automatically.
+ * Returns the i-th secret or config as JSON. Skips old versions, which are named NAME~ID. An update
+ * leaves such a version behind, and the managers remove it later.
  */
 static json_t *file_list_item(struct request *r, size_t i, const void *arg)
 {
@@ -62,7 +62,10 @@ void files_create(struct request *r)
 		reply_json(r, 201, json_pack("{ss}", "ID", sw_id(reply->id).s));
 }
 
-/* Docker only accepts new labels. We accept new data too, and update the services that use it. */
+/*
+ * Docker lets an update change only the labels. We let it change the data too, and then update the
+ * services that use the data.
+ */
 void files_update(struct request *r)
 {
 	const struct file_kind *kind = requested_kind(r);

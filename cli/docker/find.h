@@ -41,8 +41,8 @@ bool find_container(struct request *r, struct found_container *ret);
 /** Like find_container, but fails for a container on another node. */
 const Pb__Container *find_local_container(struct request *r);
 /**
- * Returns this node's containers, newest first, NULL-terminated. The caller frees the array. Sets
- * r->view.networks, like find_container.
+ * Returns this node's containers as a NULL-terminated array, newest first. The caller frees the
+ * array. Sets r->view.networks, like find_container.
  */
 const Pb__Container **find_local_containers(struct request *r);
 
@@ -51,7 +51,10 @@ const Pb__Container **find_local_containers(struct request *r);
 /** Returns the image as `docker image inspect` shows it. */
 json_t *find_image(struct request *r, const char *name);
 const Pb__ImageListReply *find_images(struct request *r);
-/** Joins a repository and the query parameter `tag`, which may be a digest. The caller frees. */
+/**
+ * Returns `repository` followed by the query parameter `tag`, which may be a digest. The caller
+ * frees.
+ */
 char *image_with_tag(const struct request *r, const char *repository);
 
 /* ---- volumes.c ---- */
@@ -68,7 +71,7 @@ void check_platform(struct request *r);
 
 /* ---- logs.c ---- */
 
-/** Responds with the container's log. The response may already have begun. */
+/** Responds with the container's log. The caller may already have sent the headers. */
 void logs_send(struct request *r, const struct found_container *c, bool follow);
 
 /* ---- system.c ---- */

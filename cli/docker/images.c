@@ -15,7 +15,8 @@ static const void *ask_image(struct request *r, enum cli_method m, const char *n
 					: ask(r, m, &req);
 	/*
 	 * Clients recognize a missing image by this exact message. An invalid name counts as
-	 * missing too, because `docker inspect` tries any name as an image.
+	 * missing too, because `docker inspect` looks up every name that it is given as a possible
+	 * image.
 	 */
 	if (r->err.code == SW_ENOTFOUND || (r->err.code == SW_EINVAL && m == METHOD_ImageInspect))
 		sw_fail(&r->err, SW_ENOTFOUND, "No such image: %s", name);
@@ -49,7 +50,7 @@ char *image_with_tag(const struct request *r, const char *repository)
 
 /* ---- listing and inspecting ---- */
 
-/* Keeps the names that the filter `reference` matches, and returns their number. */
+/* Keeps only the names that match the `reference` filter, and returns how many are left. */
 static size_t keep_matching_names(const struct request *r, json_t *names)
 {
 	for (size_t i = json_array_size(names); i-- > 0;) {
@@ -129,8 +130,8 @@ void images_tag(struct request *r)
 }
 
 /*
- * Appends what was removed to `report`. Returns whether the image was deleted, rather than just
- * untagged.
+ * Removes the image, and records the outcome in `report`. Returns whether the image was deleted,
+ * rather than just untagged.
  */
 static bool remove_image(struct request *r, const char *name, json_t *report)
 {

@@ -8,7 +8,7 @@
 enum { LINE_BYTES_MAX = 1 << 20 };
 
 struct log_options {
-	uint64_t service_id; /* for the IDs that precede each line ("details"); 0 omits them */
+	uint64_t service_id;        /* if not 0, each line is prefixed with IDs ("details") */
 	int64_t since_ms, until_ms; /* wall-clock times; 0 if unset */
 	int64_t tail;               /* number of lines from the end; -1 for all */
 	bool with_stdout, with_stderr, timestamps;
@@ -23,7 +23,7 @@ static void logs_on_line(struct request *r, const ProtobufCMessage *m)
 
 	/*
 	 * A notice says that some lines are missing. It can't be forwarded, because Docker's CLI
-	 * exits on a line without details (the node, service and task IDs).
+	 * exits if it receives a line without details (the node, service and task IDs).
 	 */
 	if (*line->notice != 0) {
 		sw_info("logs are incomplete", SW_STR("object", r->name),
@@ -80,9 +80,9 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 }
 
 /*
- * Streams the log of the service or task `id`. `seen_version` is the version of that object that we
- * have read, which the local manager may not have applied yet. With `until_end`, a task is followed
- * only until it ends.
+ * Streams the log of the service or task `id`. `seen_version` is the version at which we read it.
+ * If the local manager is behind that version, it catches up first. With `until_end`, a task is
+ * followed only until it ends.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_end)

@@ -1,7 +1,7 @@
 /*
  * swarm-dockerd serves the Docker Engine API. It inherits two listening sockets from the agent
- * (agent/docker_socket.h), the second of which is read-only. It exits when it is idle, unless a
- * container mounts one of the sockets.
+ * (agent/docker_socket.h), the second of which is read-only. The program exits when it is idle,
+ * unless a container mounts one of the sockets.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -16,8 +16,8 @@
 
 enum { N_SOCKETS = 2, FIRST_SOCKET_FD = 3, AGENT_TIMEOUT_MS = 30000, TRIM_DELAY_MS = 1000 };
 /*
- * The agent serves at most 256 log readers. Clients of the read-only socket must not be able to
- * take all of those slots.
+ * The agent serves at most 256 log readers. Clients of the read-only socket must not be able to use
+ * up that limit.
  */
 enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
 
@@ -52,8 +52,8 @@ static bool any_mounts_socket(const Pb__ContainersReply *page)
 static void fetch_containers(struct program *p, uint64_t after_task_id);
 
 /*
- * Exits after the last page of containers, unless a client has been active meanwhile, a build is
- * running, or a container mounts one of our sockets.
+ * Handles one page of the agent's list of containers. After the last page the program exits, unless
+ * a client has been active meanwhile, a build is running, or a container mounts one of our sockets.
  */
 static void main_on_containers(const ProtobufCMessage *m, const struct sw_error *status, void *arg)
 {
@@ -133,8 +133,8 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	};
 
 	/*
-	 * Calling listen() again puts our PID in the socket's peer credentials. That is how the
-	 * agent finds this process after the agent has restarted.
+	 * Calling listen() again puts our PID in the socket's peer credentials. That is how a
+	 * restarted agent finds this process.
 	 */
 	if (listen(FIRST_SOCKET_FD + i, SOMAXCONN) < 0)
 		return sw_fail_sys(err, errno,
@@ -145,7 +145,7 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	return 0;
 }
 
-/* Calls on this channel wait while the manager or agent is restarting. */
+/* RPCs made on this channel wait while the manager or agent is restarting. */
 static struct rpc_channel *open_channel(struct program *p, const char *name)
 {
 	sw_autofree char *address = sw_asprintf("unix:%s/%s", p->dockerd.run_dir, name);
@@ -188,8 +188,8 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 }
 
 /*
- * Drops the protection from the OOM killer that we inherit from the agent. When memory runs out,
- * this process should be killed before any container.
+ * We inherit the agent's protection against the OOM killer, and give it up here. When memory runs
+ * out, this process should be killed before any container.
  */
 static void drop_oom_protection(void)
 {

@@ -118,8 +118,8 @@ void networks_remove(struct request *r)
 }
 
 /*
- * Tries every network that matches the filters, and relies on the managers to refuse those that are
- * in use.
+ * Tries to remove every network that matches the filters, and relies on the managers to refuse if
+ * the network is in use.
  */
 void networks_prune(struct request *r)
 {

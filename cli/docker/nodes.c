@@ -35,7 +35,7 @@ void nodes_update(struct request *r)
 
 	if (n == NULL || docker_read_node(r->json, n->spec, &req->spec, &r->err) != 0)
 		return;
-	/* A stored drain timeout applies only to the drain for which it was set. */
+	/* A drain timeout applies to one drain only, so clear it when the availability changes. */
 	if (req->spec->availability != n->spec->availability)
 		req->spec->drain_ms = 0;
 	msg_set_str(&req->ref, r->name);

@@ -9,8 +9,8 @@
 
 enum { PATTERN_LEN_MAX = 300, PATTERN_OPERATORS_MAX = 8 };
 /*
- * Limits per filter key. Each value is compared with each object, and other clients must wait
- * meanwhile.
+ * The maximum number of values for one filter key. Each value is compared with each object, and
+ * other clients must wait meanwhile.
  */
 enum { VALUES_MAX = 2000, PATTERNS_MAX = 32 };
 

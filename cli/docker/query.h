@@ -1,5 +1,5 @@
 /**
- * Parses the query parameters and headers of Docker's clients: filters, flags, times and
+ * Parses the query parameters and headers that Docker's clients send: filters, flags, times and
  * credentials. It does no I/O.
  */
 #pragma once
@@ -19,8 +19,8 @@ enum filter_match {
 struct filter {
 	const char *key;
 	/*
-	 * The path of the value to compare in each listed object, such as "Spec.Name". NULL if the
-	 * handler applies the filter itself.
+	 * The path, such as "Spec.Name", of the field that the filter is compared with in each
+	 * object. NULL if the handler applies the filter itself.
 	 */
 	const char *json_path;
 	enum filter_match match;
@@ -35,12 +35,14 @@ int filters_parse(const char *text, const struct filter *known, json_t **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /** The i-th value for a key, or NULL. */
 const char *filters_value(const json_t *filters, const char *key, size_t i);
-/** Whether `filters` lacks the key, or one of the key's values matches `text`. */
+/** True if `filters` lacks the key, or if one of the key's values matches `text`. */
 bool filters_allow(const json_t *filters, const char *key, enum filter_match match,
 		   const char *text);
-/** Whether `filters` lacks the key, or the key's first value, as a boolean, equals `value`. */
+/**
+ * True if `filters` lacks the key, or if the key's first value, read as a boolean, equals `value`.
+ */
 bool filters_allow_flag(const json_t *filters, const char *key, bool value);
-/** Whether the object `labels` matches all of the key's values (see FILTER_LABEL). */
+/** Whether `labels`, a JSON object, matches all of the key's values (see FILTER_LABEL). */
 bool filters_allow_labels(const json_t *filters, const char *key, const json_t *labels);
 /** Whether the object passes all the filters in `known` that have a JSON path. */
 bool filters_allow_object(const json_t *filters, const struct filter *known, const json_t *object);
@@ -53,7 +55,10 @@ bool query_time(const char *text, int64_t *ret_ms);
  * Decodes a header that contains JSON in base64url. Returns NULL if the header is NULL or invalid.
  */
 json_t *query_header_json(const char *header);
-/** Turns Docker's AuthConfig into base64 of USER:PASSWORD, or "". The caller frees *ret. */
+/**
+ * Turns Docker's AuthConfig into USER:PASSWORD in base64, or into "" if it has no user. The caller
+ * frees *ret.
+ */
 int query_credentials(const json_t *config, char **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Like query_credentials, for the X-Registry-Auth header, which may be NULL. */
 int query_registry_auth(const char *header, char **ret, struct sw_error *err) SW_MUST_CHECK;

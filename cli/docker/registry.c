@@ -1,4 +1,4 @@
-/* Requests that reach a registry: login, pull, push, and resolving a tag to a digest. */
+/* Requests that involve a registry: login, pull, push, and resolving a tag to a digest. */
 #include "cli/docker/find.h"
 #include "proto/image_name.h"
 
@@ -23,8 +23,8 @@ void registry_login(struct request *r)
 }
 
 /*
- * Verifies the credentials first. The nodes keep one login per registry, so invalid credentials
- * would break other services too.
+ * Verifies the credentials before sharing them. The nodes keep one login per registry, so invalid
+ * credentials would break other services too.
  */
 void registry_share_auth(struct request *r, const char *image)
 {
@@ -35,7 +35,10 @@ void registry_share_auth(struct request *r, const char *image)
 	if (*auth == 0)
 		return;
 	check_login(r, host, auth);
-	/* Other errors are ignored: even if this node can't reach the registry, others may. */
+	/*
+	 * Only an authentication error counts: even if this node can't reach the registry, others
+	 * may.
+	 */
 	if (r->err.code != SW_EAUTH)
 		request_ignore_error(r, 0);
 	spec.name = host;
@@ -45,8 +48,8 @@ void registry_share_auth(struct request *r, const char *image)
 }
 
 /*
- * Resolves a tag to a digest, to which Docker's CLI then pins a service's image. An image that was
- * built in the cluster resolves to its digest in the cluster.
+ * Resolves a tag to a digest. Docker's CLI then pins a service's image to that digest. For an image
+ * that was built in the cluster, the digest is that of the cluster's copy.
  */
 void registry_resolve(struct request *r)
 {

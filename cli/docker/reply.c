@@ -4,8 +4,8 @@
 #include <endian.h>
 
 /*
- * The charset is omitted because Go's client shows an error's message only if the content type
- * matches exactly.
+ * The charset is omitted because Go's client shows an error's message only if the content type is
+ * exactly this string.
  */
 #define JSON_TYPE "application/json"
 
@@ -13,7 +13,8 @@ enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
 enum { MULTIPLEXED_TYPE_SINCE = 42 }; /* API 1.42 added a content type for framed output */
 enum { ITEMS_PER_BATCH = 1000 };      /* items to write before yielding to other clients */
 /*
- * A client that stops reading a list for this long is disconnected, so that the list can be freed.
+ * If a client stalls for this long while reading a list, it is disconnected so that the list can be
+ * freed.
  */
 enum { STALL_TIMEOUT_MS = 60000 };
 

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 
-enum { BODY_MAX = 4 << 20 }; /* large enough for the largest config in base64 */
+enum { BODY_MAX = 4 << 20 }; /* holds the largest config, encoded in base64 */
 /*
  * We stop reading from the HTTP client once this many bytes are queued on an RPC stream. That is
  * far below the stream's limit, so the next message always fits.
@@ -196,8 +196,8 @@ static void request_on_timer(struct sw_timer *t)
 }
 
 /*
- * Content-Type is not checked, because clients don't always set it. They may also send null or no
- * body in place of an empty object.
+ * Content-Type is not checked, because clients don't always set it. Instead of an empty object,
+ * they may send null or no body at all.
  */
 static void request_on_body(struct http_request *http, const char *body, size_t n, void *arg)
 {

@@ -1,10 +1,10 @@
 /**
  * A request from a Docker client, and the functions available to its handler.
  *
- * Most handlers need several answers from the agent or the manager, each depending on the last.
- * They are written as sequential code anyway. A handler makes each RPC with one of the `ask`
- * functions. The first time, `ask` starts the call and returns NULL, and the handler returns. When
- * the answer arrives, the handler runs again from the top, and every `ask` that it made before
+ * Most handlers need several answers from the agent or the manager, each depending on the previous
+ * one. Even so, handlers are written as sequential code. A handler makes each RPC with one of the
+ * `ask` functions. The first time, `ask` starts the call and returns NULL, and the handler returns.
+ * When the answer arrives, the handler runs again from the top, and every `ask` that it made before
  * returns its stored answer, so no call is made twice.
  *
  *	const Pb__Node *n = ask_object(r, PB__KIND__KIND_NODE, r->name);
@@ -13,9 +13,9 @@
  *		reply_json(r, 200, docker_node(n, &r->view));
  *
  * So a handler must make the same calls in the same order when it gets the same answers, and must
- * have no other side effects before its last `ask`. While a request waits or after it has failed,
- * every `ask` returns NULL and every `reply` does nothing: one check is enough after several calls.
- * To report an error, a handler fills r->err.
+ * have no other side effects before its last `ask`. While a request is waiting, and after it has
+ * failed, every `ask` returns NULL and every `reply` does nothing, so a single check after several
+ * calls is enough. To report an error, a handler fills r->err.
  */
 #pragma once
 
@@ -30,27 +30,28 @@
 enum { REQUEST_STREAMS_MAX = 2 };
 
 /**
- * The form of a streamed response, which also decides how an error is reported after the headers.
+ * The format of a streamed response. It also decides how an error is reported once the headers have
+ * been sent.
  */
 enum reply_format {
 	BODY_NONE, /* not started */
 	BODY_JSON,
-	BODY_PROGRESS, /* lines of JSON; an error is the last line */
-	BODY_FRAMES,   /* standard output and error, with a header for each frame */
+	BODY_PROGRESS, /* lines of JSON; an error is sent as the last line */
+	BODY_FRAMES,   /* stdout and stderr, in frames that each have a header */
 	BODY_TERMINAL, /* a terminal's raw output */
 	BODY_TAR,
 };
 
 /**
- * Callbacks for a request that continues after its handler's last run. Any may be NULL. Except for
- * on_close, none is called after the response has ended.
+ * Callbacks for a request that continues after its handler's last run. Any of them may be NULL.
+ * Except for on_close, none is called after the response has ended.
  */
 struct request_callbacks {
 	/** Called with each message from a call that stream_open has started. */
 	void (*on_message)(struct request *r, const ProtobufCMessage *m);
 	/**
 	 * Called when one of the request's streams has ended. If this is NULL, the response ends
-	 * with that status.
+	 * with the stream's status.
 	 */
 	void (*on_end)(struct request *r, const struct sw_error *status);
 	/** Called with bytes from the client. */
@@ -115,7 +116,7 @@ int64_t request_number(struct request *r, const char *name, int64_t fallback);
 /** Like request_number, for a time. Returns milliseconds since 1970; 0 if it is absent. */
 int64_t request_time(struct request *r, const char *name);
 /**
- * Returns the required parameter `api_minor`: the version of the object that the client has read
+ * Returns the required parameter `version`: the version of the object that the client has read
  * and wants to update.
  */
 uint64_t request_object_version(struct request *r);
@@ -132,19 +133,22 @@ void request_run(struct request *r);
  */
 void stream_open(struct request *r, const struct request_callbacks *callbacks, enum cli_method m,
 		 const void *first);
-/** Sends a message on the first stream. The client is paused while the stream can't keep up. */
+/**
+ * Sends a message on the first stream. Reading from the client is paused while the stream can't
+ * keep up.
+ */
 void stream_send(struct request *r, const void *message);
 
 /* ---- ask.c. Answers live as long as the request. ---- */
 
-/** Returns the reply, or the last message of a stream. */
+/** Makes an RPC and returns its reply. If the RPC streams its replies, returns the last one. */
 const void *ask(struct request *r, enum cli_method m, const void *message);
 /**
- * Like ask, but the call times out after `deadline_ms`. A value of 0 lets the call run until the
+ * Like ask, but the call times out after `timeout_ms`. A value of 0 lets the call run until the
  * client disconnects.
  */
 const void *ask_with_timeout(struct request *r, enum cli_method m, const void *message,
-			     uint64_t deadline_ms);
+			     uint64_t timeout_ms);
 /** Like ask, for the methods whose request is a Ref: an object's name, ID or ID prefix. */
 const Pb__IdReply *ask_by_ref(struct request *r, enum cli_method m, const char *ref);
 /** Discards the last answer, so that the next run repeats its call. */
@@ -158,8 +162,8 @@ void ask_retry_in(struct request *r, uint64_t delay_ms);
 void ask_poll_for(struct request *r, const char *what);
 
 /**
- * Returns all objects of a kind or, if `service_id` is not 0, those of that service. The list is
- * empty where ask would return NULL.
+ * Returns all objects of a kind or, if `service_id` is not 0, those of that service. In the cases
+ * where `ask` would return NULL, the list is empty.
  */
 struct objects ask_list(struct request *r, Pb__Kind kind, uint64_t service_id);
 const void *ask_object(struct request *r, Pb__Kind kind, const char *ref);
@@ -184,11 +188,14 @@ void reply_list(struct request *r, size_t n,
 
 /** Sends the headers, unless they were already sent. */
 void reply_begin(struct request *r, enum reply_format body);
-/** Sends the headers, after which data from the client is passed to the on_data callback. */
+/**
+ * Sends the headers and takes over the connection. Data from the client is then passed to the
+ * on_data callback.
+ */
 void reply_hijack(struct request *r, bool tty);
 void reply_bytes(struct request *r, const void *p, size_t n);
 void reply_line(struct request *r, json_t *takes_json);
-/** Writes a container's output, in frames unless it has a terminal. */
+/** Writes a container's output. The output is framed unless the container has a terminal. */
 void reply_output(struct request *r, bool is_stderr, const void *p, size_t n);
 /** Ends the response, whether or not it has started. `status` may be NULL. */
 void reply_end(struct request *r, const struct sw_error *status);

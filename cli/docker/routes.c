@@ -9,7 +9,7 @@
 /* The minor numbers of DOCKER_API_OLDEST and DOCKER_API_VERSION. */
 enum { OLDEST_MINOR = 24, NEWEST_MINOR = 47 };
 
-/* A filter that has only a key is applied by its handler. */
+/* A filter without a JSON path is applied by the route's handler. */
 static const struct filter node_filters[] = {
 	{"id", "ID", FILTER_PREFIX},
 	{"name", "Description.Hostname", FILTER_PREFIX},
@@ -237,8 +237,8 @@ static int parse_version_prefix(const char **path, unsigned *ret, struct sw_erro
 }
 
 /*
- * Returns the part of the path that matches the pattern's star, "" if the pattern has no star, or
- * NULL if the path does not match.
+ * Returns NULL if the path does not match. Otherwise returns the part that matches the pattern's
+ * star, or "" if the pattern has no star.
  */
 static char *match_path(const char *pattern, const char *path)
 {

@@ -19,7 +19,7 @@ struct route {
 	handler *handle;
 	unsigned flags;
 	const struct filter *filters;
-	const char *refusal; /* the advice in the 501 response, if there is no handler */
+	const char *refusal; /* for a route without a handler: advice for the 501 response */
 };
 
 struct route_match {
@@ -33,8 +33,8 @@ int routes_find(const char *method, const char *path, bool read_only, struct rou
 		struct sw_error *err) SW_MUST_CHECK;
 
 /*
- * The handlers, grouped by file. files_* serve secrets and configs, and run_* the lifecycle of
- * containers.
+ * The handlers, grouped by file. The files_* handlers serve secrets and configs. The run_* handlers
+ * create, start, stop and remove containers.
  */
 handler system_ping, system_version, system_info, system_df, system_plugin_list,
 	system_plugin_inspect;

@@ -1,7 +1,7 @@
 /*
  * The lifecycle of containers. A standalone container, which is what `docker run` creates, is
  * stored as a service with one task on this node (StandaloneContainer in proto/types.proto). The
- * managers create and remove it, and the agent starts and stops it.
+ * managers create and remove the container, and the agent starts and stops it.
  */
 #include "base/id.h"
 #include "cli/docker/find.h"
@@ -65,8 +65,8 @@ void run_create(struct request *r)
 		sw_fail(&r->err, SW_EINVAL,
 			"config cannot be empty in order to create a container");
 	/*
-	 * Compose replaces a container by creating a new one, removing the old one and renaming the
-	 * new one. We don't support renaming, so fail before the old one is lost.
+	 * To replace a container, Compose creates a new one, removes the old one, and then renames
+	 * the new one. We don't support renaming, so fail now, before the old container is lost.
 	 */
 	if (json_object_get(map_get(r->json, "Labels"), "com.docker.compose.replace") != NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
@@ -84,7 +84,7 @@ void run_create(struct request *r)
 			"Conflict. The container name \"/%s\" "
 			"or one of its ports is already in use",
 			name);
-	else if (r->err.code == SW_ENOTFOUND) /* a missing network; a 404 would cause a pull */
+	else if (r->err.code == SW_ENOTFOUND) /* no such network; a 404 would trigger a pull */
 		r->err.code = SW_EINVAL;
 	if (service != NULL && (t = await_created(r, service->id)) != NULL)
 		reply_json(r, 201,
@@ -210,8 +210,8 @@ static void act_if_exists(struct request *r, const Pb__Container *c, Pb__Contain
 }
 
 /*
- * The service is removed first, so that the removal completes even if we crash. We respond once the
- * name, ports and volumes are free.
+ * The service is removed first, so that the container goes away even if we crash. We respond once
+ * the container's name, ports and volumes are free.
  */
 static void remove_standalone(struct request *r, const Pb__Container *c)
 {

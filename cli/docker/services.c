@@ -173,7 +173,10 @@ void services_remove(struct request *r)
 
 /* ---- tasks ---- */
 
-/* Whether the filter is absent, or contains the object's name or a prefix of its ID. */
+/*
+ * True if the filter is absent, or if one of its values is the object's name or a prefix of the
+ * object's ID.
+ */
 static bool matches_ref_filter(const struct request *r, const char *key, uint64_t id,
 			       const char *name)
 {
@@ -203,8 +206,8 @@ static json_t *task_item(struct request *r, size_t i, const void *arg)
 	sw_autofree char *name = NULL;
 
 	/*
-	 * The finished tasks of a service that is being removed are hidden, because `docker stack
-	 * rm --detach=false` hangs if it sees one that later disappears.
+	 * While a service is being removed, hide its finished tasks: `docker stack rm
+	 * --detach=false` hangs if it sees a finished task that later disappears.
 	 */
 	if (s == NULL || s->spec->task->standalone != NULL || (s->removing && task_is_dead(t)) ||
 	    cmd_find_by_id(&r->view.revisions, t->revision_id) == NULL)

@@ -25,7 +25,7 @@ static json_t *cpu_stats(const struct sample *s)
 
 	/*
 	 * Older clients count the processors by the length of this list. We only know the total CPU
-	 * time, so we divide it evenly among them.
+	 * time, so we divide it evenly among the processors.
 	 */
 	for (json_int_t i = 0; i < cpus; i++)
 		json_array_append_new(per_cpu, json_integer((json_int_t)s->cpu_ns / cpus));
@@ -63,7 +63,7 @@ static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usag
 	return j;
 }
 
-/* Runs once per sample, through ask_retry_in. r->state holds the previous sample. */
+/* Runs once per sample; ask_retry_in schedules the next run. r->state holds the previous sample. */
 void stats_usage(struct request *r)
 {
 	const Pb__Container *c = find_local_container(r);
@@ -79,7 +79,7 @@ void stats_usage(struct request *r)
 	if (is_first_sample)
 		r->state = sw_new(struct sample);
 	j = stats_json(c, node_usage, r->state);
-	/* A single response needs two samples to show CPU usage, unless `one-shot` is set. */
+	/* A non-streamed response needs two samples to show CPU usage, unless `one-shot` is set. */
 	if (!stream && (!is_first_sample || request_flag(r, "one-shot"))) {
 		reply_json(r, 200, take_ptr(&j));
 		return;
@@ -132,7 +132,7 @@ static json_t *process_row(const char *pid)
 
 /*
  * Lists the processes in the container's cgroups. The columns are fixed, and `ps_args` only selects
- * the title of the last one. As in ps, that is CMD for -ef (the default) and COMMAND otherwise.
+ * the last column's title. As in ps, the title is CMD for -ef (the default) and COMMAND otherwise.
  */
 void stats_processes(struct request *r)
 {

@@ -63,8 +63,9 @@ void swarm_unlock(struct request *r)
 
 /*
  * Applies Docker's `spec` to the settings in `stored`, which must come from the handler's most
- * recent `ask`. The managers' own writes can make `stored` stale at any time. The update then fails
- * with a conflict, `stored` is freed, and the handler runs again to reread the settings.
+ * recent `ask`. The managers' own writes can make `stored` stale at any time. In that case the
+ * update fails with a conflict, this function frees `stored`, and the handler runs again to reread
+ * the settings.
  */
 static void change_settings(struct request *r, const json_t *spec, const Pb__Cluster *stored)
 {
@@ -114,8 +115,8 @@ void swarm_update(struct request *r)
 }
 
 /*
- * Clients send Docker's default listen address unless the user chose another. Dropping it selects
- * our own default, which uses another port if Docker is using 2377.
+ * Clients send Docker's default listen address unless the user chose another. Clearing that address
+ * selects our own default, which avoids port 2377 if Docker is using it.
  */
 static void drop_default_listen(char **listen)
 {
@@ -157,8 +158,8 @@ static const struct map_row init_request_rows[] = {
 static const struct map init_request_map = {init_request_rows};
 
 /*
- * Validates the settings in advance. They can only be applied once the cluster exists, when it is
- * too late to refuse.
+ * Validates the settings in advance. They can only be applied once the cluster exists, and by then
+ * it is too late to refuse the request.
  */
 static int check_settings(const json_t *spec, struct sw_error *err)
 {

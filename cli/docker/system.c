@@ -26,7 +26,7 @@ void system_version(struct request *r)
 		reply_json(r, 200, docker_version(host));
 }
 
-/* Answers even when the cluster has no leader, with the reason in Swarm.Error. */
+/* Answers even when the cluster has no leader. The failure is then reported in Swarm.Error. */
 void system_info(struct request *r)
 {
 	const Pb__InfoReply *host = ask_host(r, true);
@@ -59,7 +59,7 @@ static json_t *image_usage(const Pb__ImageSummary *image, const Pb__Container *c
 	return j;
 }
 
-/* Sizes are reported for images only. Shared layers are counted once per image. */
+/* Sizes are reported for images only. A shared layer is counted in every image that uses it. */
 void system_df(struct request *r)
 {
 	const Pb__ImageListReply *images = find_images(r);
@@ -93,7 +93,7 @@ void system_plugin_list(struct request *r)
 	reply_json(r, 200, json_array());
 }
 
-/* `docker inspect` tries every kind of object, and continues only after a 404. */
+/* `docker inspect` tries every kind of object, and moves on to the next kind only after a 404. */
 void system_plugin_inspect(struct request *r)
 {
 	sw_fail(&r->err, SW_ENOTFOUND, "plugin \"%s\" not found", r->name);

@@ -84,7 +84,7 @@ void volumes_inspect(struct request *r)
 	reply_json(r, 200, find_volume(r, r->name));
 }
 
-/* Creating a volume that exists is not an error. */
+/* Creating a volume that already exists is not an error. */
 void volumes_create(struct request *r)
 {
 	sw_automsg Pb__VolumeCreateRequest *req = msg_new(&pb__volume_create_request__descriptor);
@@ -101,8 +101,8 @@ void volumes_create(struct request *r)
 }
 
 /*
- * A volume with copies on other nodes is not removed. The managers would lose track of those
- * copies, and would no longer schedule tasks on the nodes that hold their data.
+ * A volume with copies on other nodes is not removed, because the managers would lose track of
+ * those copies and would no longer schedule tasks on the nodes that hold their data.
  */
 static void remove_from_cluster(struct request *r, const char *name, uint64_t this_node_id)
 {
@@ -149,8 +149,8 @@ void volumes_remove(struct request *r)
 }
 
 /*
- * Named volumes are removed only with all=true, and only on a manager, which knows whether a
- * service still needs them.
+ * Named volumes are removed only with all=true, and only on a manager, because a worker can't tell
+ * whether a service still needs them.
  */
 void volumes_prune(struct request *r)
 {

@@ -16,7 +16,7 @@ static const char *const health_names[] = {"none", "starting", "healthy", "unhea
 
 /* ---- configuration: the spec overrides the image ---- */
 
-/* Whether the spec sets the variable that `entry` (NAME=VALUE) names. */
+/* Whether the spec sets the variable NAME, where `entry` is NAME=VALUE. */
 static bool has_variable(const Pb__ContainerSpec *c, const char *entry)
 {
 	for (size_t i = 0; i < c->n_env; i++)
@@ -334,7 +334,10 @@ static json_t *port_list(json_t *ports)
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
 				 const struct docker_view *view)
 {
-	/* Each row is a path in the summary, and its source in the complete object. */
+	/*
+	 * Each row gives a path in the summary, and the path in the complete object that it is
+	 * copied from.
+	 */
 	static const char *const copied[][2] = {
 		{"Id", "Id"},
 		{"Image", "Config.Image"},

@@ -1,7 +1,7 @@
 /**
- * Converts our objects to the Docker Engine API's JSON, and its requests to our specs, for
- * swarm-dockerd and for swarmctl's `inspect`. It does no I/O. The caller owns every result, and
- * must free *ret even after an error.
+ * Converts our objects to the Docker Engine API's JSON, and converts that API's requests to our
+ * specs. Used by swarm-dockerd and by swarmctl's `inspect`. Nothing here does I/O. The caller owns
+ * every result, and must free *ret even after an error.
  *
  * https://docs.docker.com/reference/api/engine/version/v1.47/
  */
@@ -15,21 +15,22 @@
 #define DOCKER_API_VERSION "1.47"
 #define DOCKER_API_OLDEST  "1.24"
 /*
- * The release of Docker that has this API. Scripts compare the version with strings such as
- * "17.05", so our own version number would look too old.
+ * The Docker release that provides this API version. We report it because scripts compare the
+ * engine's version with strings such as "17.05", and our own version number would look too old.
  */
 #define DOCKER_ENGINE_VERSION "27.5.1"
 
 /**
- * The context of a conversion: related objects, and options that select the fields to write. Fields
- * that need a missing list or cluster are omitted.
+ * The context of a conversion: related objects, and options that select the fields to write. If a
+ * list or the cluster is not provided, the fields that depend on it are omitted.
  */
 struct docker_view {
 	struct objects networks, revisions; /* borrowed; sorted by ID */
 	const Pb__ClusterReply *cluster;
-	bool with_extensions; /* also writes our fields that Docker lacks */
+	bool with_extensions; /* also write the fields that only we have */
 	/*
-	 * Writes even unset fields, so that a --format template can tell them from misspelled ones.
+	 * Write unset fields too, so that a --format template can tell an unset field from a
+	 * misspelled field name.
 	 */
 	bool all_fields;
 };
@@ -102,14 +103,14 @@ struct docker_run {
 	json_t *warnings; /* an array that receives a message for each setting that has no effect */
 };
 /**
- * Converts the body of POST /containers/create to the spec of a service whose single task is that
- * container, on the node that `run` specifies.
+ * Converts the body of POST /containers/create to the spec of a service whose only task runs that
+ * container on the node run->node_id.
  */
 int docker_read_container(const json_t *j, const struct docker_run *run, Pb__ServiceSpec **ret,
 			  struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Removes the values of environment variables, the data of configs and the options of volume and
- * log drivers, at any depth.
+ * Removes sensitive data from `j` and everything nested in it: the values of environment variables,
+ * the data of configs, and the option values of volume drivers and log drivers.
  */
 void docker_redact(json_t *j);

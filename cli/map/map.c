@@ -73,7 +73,7 @@ static int fail_wrong_type(const json_t *found, json_type expected, struct sw_er
 		       names[found != NULL ? json_typeof(found) : JSON_NULL]);
 }
 
-/* Checks that all parents of the value are objects. */
+/* Checks that every value on the way to `path` is an object, or is absent. */
 static int check_parents(const json_t *j, const char *path, struct sw_error *err)
 {
 	size_t n = strcspn(path, ".");
@@ -398,7 +398,7 @@ static int compare_by_key(const void *a, const void *b)
 }
 
 /*
- * The pairs are sorted: JSON objects have no order, and a different order must not look like a
+ * Sorts the pairs, because JSON objects have no order, and a different order must not look like a
  * change.
  */
 static int read_pairs(const json_t *j, Pb__KeyValue ***list, size_t *n, struct sw_error *err)

@@ -17,7 +17,7 @@ enum map_flag {
 	MAP_ALWAYS = 1,      /* written even if it is zero or empty */
 	MAP_KEEP_EMPTY = 2,  /* an empty message is kept, instead of being read as absent */
 	MAP_POSITIVE = 4,    /* a number below 1 is read as if it were absent */
-	MAP_OUTPUT_ONLY = 8, /* output only; ignored in requests */
+	MAP_OUTPUT_ONLY = 8, /* written, but ignored in requests */
 };
 
 struct map_row {
@@ -54,8 +54,9 @@ json_t *map_write_list(const struct map *map, const void *messages, size_t n,
 int map_read(const struct map *map, const json_t *j, void *message,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sets *ret to a copy of `stored` with the client's changes, which are the differences between `j`
- * and the JSON form of `stored`. Fields that the JSON lacks keep their values (proto/msg_merge.h).
+ * Sets *ret to a copy of `stored` with the client's changes applied. The changes are the
+ * differences between `j` and the JSON form of `stored`. Fields that the JSON lacks keep their
+ * values (proto/msg_merge.h).
  */
 int map_update(const struct map *map, const json_t *j, const void *stored, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
@@ -66,12 +67,12 @@ int map_update(const struct map *map, const json_t *j, const void *stored, void 
 json_t *map_get(const json_t *j, const char *path);
 /** Returns "" if the value is not a string. */
 const char *map_text(const json_t *j, const char *path);
-/** Whether the value is present and not false, zero or empty. */
+/** Whether the value is present and is neither false, zero nor empty. */
 bool map_is_set(const json_t *j, const char *path);
-/** Fails with SW_EINVAL if the value is present with another type. */
+/** Fails with SW_EINVAL if the value is present but is not of type `type`. */
 int map_check_type(const json_t *j, const char *path, json_type type,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Creates missing parent objects. */
+/** Sets the value, creating any missing parent objects. */
 void map_set(json_t *j, const char *path, json_t *takes_value);
 void map_set_text(json_t *j, const char *path, const char *text);
 /** Writes null for a value that Docker omits, but only if the view has `all_fields` set. */
@@ -79,7 +80,7 @@ void map_set_absent(json_t *j, const char *path, const struct docker_view *view)
 
 /** If the text is not UTF-8, its non-ASCII bytes become question marks. */
 json_t *map_string(const char *text);
-/** 0 becomes Go's zero time. */
+/** Formats a time as RFC 3339. The time 0 becomes Go's zero time. */
 json_t *map_time(int64_t ms);
 /** Formats an address such as "10.0.1.7/24". A prefix length of 0 is omitted. */
 json_t *map_address(uint32_t address, unsigned prefix_len);

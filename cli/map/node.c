@@ -1,4 +1,4 @@
-/* Converts nodes, the cluster, and a host's version and info to Docker's JSON. */
+/* Builds Docker's JSON for nodes, for the cluster, and for a host's /version and /info. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -172,7 +172,7 @@ int docker_read_cluster(const json_t *j, Pb__Cluster *c, struct sw_error *err)
 
 /* ---- this host ---- */
 
-/* Returns an empty description if the host's is missing or incomplete. */
+/* Returns the host's description, or an empty one if it is missing or incomplete. */
 static const Pb__NodeDescription *host_description(const Pb__InfoReply *host)
 {
 	static Pb__Platform platform = PB__PLATFORM__INIT;
@@ -254,7 +254,10 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struc
 	return j;
 }
 
-/* Flags in /info that we report as true. Docker's CLI warns about missing support otherwise. */
+/*
+ * Flags in /info that we report as true. Otherwise Docker's CLI would warn that these features are
+ * missing.
+ */
 static const char *const features[] = {"MemoryLimit",       "SwapLimit", "CpuCfsPeriod",
 				       "CpuCfsQuota",       "PidsLimit", "IPv4Forwarding",
 				       "LiveRestoreEnabled"};

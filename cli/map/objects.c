@@ -67,7 +67,7 @@ static void network_write(json_t *j, const void *message, const struct docker_vi
 			json_pack("[{soso}]", "Subnet", map_address(n->subnet, n->prefix),
 				  "Gateway", map_address(n->gateway, 0)));
 	map_set(j, "Containers", json_object());
-	if (view->all_fields) /* --format templates may say .ID, the field's name in Go */
+	if (view->all_fields) /* --format templates may use .ID, the field's name in Go */
 		map_set_text(j, "ID", sw_id(n->id).s);
 }
 
@@ -235,7 +235,7 @@ static const struct {
 
 static const char *docker_action(const Pb__Event *e)
 {
-	/* A container from `docker run` is stored as a service, whose events are hidden. */
+	/* A container from `docker run` is stored as a service. Hide that service's events. */
 	if (sw_streq(e->kind, "service") &&
 	    msg_kv_get(e->attributes, e->n_attributes, "container") != NULL)
 		return NULL;
@@ -263,7 +263,7 @@ json_t *docker_event(const Pb__Event *e)
 						   : sw_id(e->object_id).s);
 	map_set(j, "Actor.Attributes", cmd_labels_to_json(e->attributes, e->n_attributes));
 	map_set_text(j, "Actor.Attributes.name", e->name);
-	if (is_local) { /* for clients from before API 1.22 */
+	if (is_local) { /* for clients older than API 1.22 */
 		map_set_text(j, "status", action);
 		map_set_text(j, "id", map_text(j, "Actor.ID"));
 		map_set_text(j, "from", map_text(j, "Actor.Attributes.image"));

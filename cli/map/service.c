@@ -1,4 +1,6 @@
-/* Converts services to and from Docker's JSON. Tasks are only converted to JSON. */
+/*
+ * Converts services to and from Docker's JSON. Tasks are converted in one direction only, to JSON.
+ */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -123,8 +125,8 @@ static const struct map_row spec_rows[] = {
 static const struct map spec = {spec_rows, spec_write, spec_read};
 
 /*
- * Copies the networks into TaskTemplate and replaces their names with IDs, as in our responses.
- * Otherwise an unchanged list would look like a change.
+ * Gives the networks the form that they have in our responses: inside TaskTemplate, and with IDs
+ * instead of names. Otherwise an unchanged list would look like a change.
  */
 static void normalize_networks(json_t *j, const struct docker_view *view)
 {
@@ -146,9 +148,9 @@ static void normalize_networks(json_t *j, const struct docker_view *view)
 }
 
 /*
- * If the client removed UpdateConfig or RollbackConfig, the merged message keeps only the progress
- * deadline, which Docker lacks, and its parallelism is 0. Restore the default parallelism, because
- * 0 would mean "all at once".
+ * If the client removed UpdateConfig or RollbackConfig, the merged message may still exist because
+ * it holds the progress deadline, a field that Docker lacks. Its parallelism is then 0. Restore the
+ * default parallelism, because 0 would mean "all at once".
  */
 static void restore_default_parallelism(const json_t *j, const char *path, Pb__UpdateConfig *merged)
 {
@@ -194,7 +196,7 @@ static void write_job(json_t *j, const Pb__Service *s)
 					     : NULL;
 	/*
 	 * A client that waits for a job reads the iteration number once, perhaps before the run has
-	 * begun. So a run that is about to begin is already counted.
+	 * begun. The number therefore includes a run that is about to begin.
 	 */
 	bool run_pending = s->spec->schedule == NULL &&
 			   (last_run == NULL || last_run->revision_id != s->revision_id);

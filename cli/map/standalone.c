@@ -130,7 +130,10 @@ static const struct {
 	{"NetworkingConfig.EndpointsConfig", JSON_OBJECT},
 };
 
-/* These fields of HostConfig only cause a warning, because the container works without them. */
+/*
+ * These HostConfig fields are unsupported. They cause only a warning, because the container works
+ * without them.
+ */
 static const char *const ignored_fields[] = {"BlkioDeviceReadBps",
 					     "BlkioDeviceReadIOps",
 					     "BlkioDeviceWriteBps",
@@ -177,7 +180,7 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 
 /*
  * The rules for service names are stricter than those for container names. If the container's name
- * breaks them, the service's name is derived from a hash of it.
+ * is not a valid service name, a hash of it is used to name the service.
  */
 static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 {
@@ -393,7 +396,7 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 	}
 	json_object_update(ports, map_get(j, "HostConfig.PortBindings"));
 	json_object_foreach (ports, key, bindings) {
-		/* A port without bindings is published once. */
+		/* A port without bindings is still published, on one host port. */
 		for (size_t i = 0; i == 0 || i < json_array_size(bindings); i++)
 			if (add_port(s, key, json_array_get(bindings, i), err) != 0)
 				return err->code;
@@ -415,8 +418,8 @@ int docker_read_container(const json_t *j, const struct docker_run *run, Pb__Ser
 		sw_asprintf("node.id==%s", sw_id(run->node_id).s));
 	t->container = msg_new(&pb__container_spec__descriptor);
 	/*
-	 * The image is pinned by ID, because the container's files depend on it and the tag may
-	 * move before the next start.
+	 * The image is pinned by ID, because the container's files depend on this exact image, and
+	 * the tag may point to another one by the next start.
 	 */
 	msg_set_str(&t->container->image, map_text(run->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");

@@ -203,7 +203,10 @@ static const struct map container = {container_rows, container_write, container_
 
 /* ---- resources and placement ---- */
 
-/* The rows write both forms of the resource. This removes the one that doesn't apply. */
+/*
+ * The table below writes the resource in both forms, named and discrete. This hook removes the one
+ * that doesn't apply.
+ */
 static void generic_resource_write(json_t *j, const void *message, const struct docker_view *view)
 {
 	(void)view;
@@ -316,7 +319,7 @@ static void task_spec_write(json_t *j, const void *message, const struct docker_
 
 	if (*t->network_mode != 0)
 		map_set(j, "Networks", json_pack("[{ss}]", "Target", t->network_mode));
-	/* Clients read these without checking that they exist. */
+	/* Clients read these two objects without checking that they exist. */
 	json_object_update_missing_new(j, json_pack("{s{}s{}}", "Resources", "Placement"));
 	map_set_text(j, "Runtime", "container");
 	if (view->with_extensions && (view->all_fields || *t->runtime != 0))

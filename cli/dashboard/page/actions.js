@@ -1,5 +1,5 @@
 // The changes that the page offers: rolling back, scaling, and draining or activating a node. Each call carries the
-// version that its plan was made from, so it fails if somebody else has changed the object in the meantime.
+// object version on which its plan was based, so the call fails if somebody else has changed the object since.
 import { call, getObject } from './cluster.js';
 import { h } from './dom.js';
 import { changeLine, planItem, proposeChange } from './sheet.js';
@@ -31,7 +31,7 @@ function stackItem(item, spec) {
 		describeEffect(item));
 }
 
-/** The plan of a StackApply or a StackRollback, for proposeChange(). */
+/** Plans a StackApply or a StackRollback, and returns the result in the form that proposeChange() expects. */
 export async function planStack(method, request, signal) {
 	const { plan, warnings, basis, changed } = await call(method, { ...request, dry_run: true }, signal);
 

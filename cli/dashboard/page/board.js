@@ -81,7 +81,7 @@ function networkLines() {
 	return [...lines.values()].filter(line => line.lane >= 0);
 }
 
-/** Draws the parts of the network lines that cross one row. A stack's heading has an index between two rows. */
+/** Draws the parts of the network lines that cross one row. For a stack's heading, `rowIndex` is fractional. */
 const networkSegments = (lines, rowIndex, joinedNetworks) => h('span.networks',
 	{ 'aria-hidden': 'true', title: joinedNetworks.join(', ') },
 	lines.filter(line => line.first <= rowIndex && rowIndex <= line.last).map(line => h('i', {
@@ -142,7 +142,7 @@ function stateText(row) {
 	return row.state === 'converged' ? row.image : row.state;
 }
 
-/** Draws each cell as blocks, or as a bar if it is a collapsed group or the row has too many tasks for blocks. */
+/** Draws each cell as blocks. A bar is used instead for a collapsed group, or if the blocks would not fit. */
 function updateCells(cells, row) {
 	const byColumn = new Map(row.cells.map(counts => [counts.column, counts]));
 	const maxTasks = Math.max(...row.cells.filter(counts => counts.column).map(countTasks));

@@ -3,7 +3,7 @@ import { Wire } from './wire.js';
 
 const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview ("picture") every second
 const FIRST_PICTURE_TIMEOUT_MS = 30e3;
-const LEADERLESS_TIMEOUT_MS = 15e3; // then another manager is tried, since this one may be cut off from the rest
+const LEADERLESS_TIMEOUT_MS = 15e3; // after this, try another manager: this one may be cut off from the rest
 
 export const cluster = {
 	picture: null, // an OverviewReply with all of its rows and columns
@@ -58,7 +58,7 @@ export function setOpenedGroups(groups) {
 	overviewController?.abort();
 }
 
-/** If any rows or columns are collapsed, the overview is requested again, so that it lists the matches separately. */
+/** Sets the search text. If any groups are collapsed, reloads the overview to give each match its own row or column. */
 export function setSearch(text) {
 	const { rows = [], columns = [] } = cluster.picture ?? {};
 
@@ -87,7 +87,7 @@ function handleOverview(reply) {
 }
 
 /**
- * Streams the overview. Resolves when the search or the opened groups change, which calls for a new request. The old
+ * Streams the overview. Resolves when a new request is needed because the search or the opened groups changed. The old
  * picture stays on the page until the new one arrives.
  */
 function followOverview() {
@@ -114,7 +114,7 @@ function followOverview() {
 	});
 }
 
-/** Keeps reconnecting, trying each manager in turn, until the key is refused. */
+/** Keeps reconnecting, trying each manager in turn, until the access key is refused. */
 export async function connect(key) {
 	setInterval(() => Date.now() > pictureDeadline && wire.close(), 1000);
 	for (let attempt = 0, failures = 0; cluster.outage?.code !== 'WRONG_KEY'; attempt++) {

@@ -1,5 +1,5 @@
-// Deploys stack files that are dropped, pasted or chosen. The dialog ("sheet") asks for any variables and
-// other files that the stack files refer to.
+// Deploys stack files that the user drags onto the page, pastes or picks. The dialog ("sheet") asks for any variables
+// and other files that the stack files refer to.
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
 import { byId, h } from './dom.js';
@@ -27,8 +27,8 @@ async function encodeFiles(files) {
 }
 
 /**
- * Picks the stack files by name, since other YAML files may be configs. Shorter names come first, so that compose.yml
- * precedes compose.override.yml.
+ * Picks the stack files by name, since a YAML file could also be a config. Shorter names come first, so that
+ * compose.yml precedes compose.override.yml.
  */
 function pickStackFiles(names) {
 	const yaml = names.filter(name => /\.ya?ml$/i.test(name));

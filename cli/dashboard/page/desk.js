@@ -1,5 +1,5 @@
 // The detail area ("desk") below the board. It shows one pane at a time. Each pane is drawn by a function that takes
-// (element, selection, signal); its calls and listeners end when the signal is aborted.
+// (element, selection, signal); the pane's calls and listeners end when the signal is aborted.
 import { cluster, on, select } from './cluster.js';
 import { commandPane } from './command.js';
 import { button, byId, errorMessage, fill, h, setClasses } from './dom.js';
@@ -59,7 +59,7 @@ on('selection', () => {
 		desk.scrollIntoView({ block: 'nearest' });
 });
 // A pane keeps what it shows while the connection is lost, and reloads afterwards. A command's output can't be
-// fetched again, so it stays.
+// fetched again, so the command pane is never reloaded.
 on('connection', () => {
 	if (cluster.selection?.tab !== 'command')
 		cluster.connected ? draw() : paneController.abort();

@@ -47,8 +47,8 @@ export function fill(element, ...children) {
 const lastDataByElement = new WeakMap();
 
 /**
- * Remembers `data` for this element, and returns whether it differs from last time. Callers use this to skip redraws,
- * which would lose the focus.
+ * Remembers `data` for this element, and returns whether it differs from last time. Callers use this to avoid needless
+ * redraws, since a redraw loses the focus.
  */
 export function dataChanged(element, data) {
 	const text = JSON.stringify(data), previous = lastDataByElement.get(element);
@@ -66,7 +66,7 @@ export const button = (text, onclick, attributes) => h('button', { type: 'button
 
 export const errorMessage = error => h('p.error', { role: 'alert' }, error.message);
 
-/** A command with a button that copies it. */
+/** Shows a command line, with a button that copies it to the clipboard. */
 export function commandBox(command) {
 	const code = h('code', command);
 	const copy = button('Copy', () => navigator.clipboard.writeText(code.textContent).then(

@@ -1,5 +1,5 @@
-// Keyboard and pointer navigation of the board. Only one cell is a tab stop, and the arrow keys choose which. A tooltip
-// shows the label of the cell that the keys or the mouse moved to.
+// Keyboard and pointer navigation of the board. Only one cell is a tab stop; the arrow keys move that stop. A tooltip
+// shows the label of the cell most recently reached with the keyboard or the mouse.
 import { byId, fill, h } from './dom.js';
 
 const board = byId('board'), tooltip = byId('tooltip');

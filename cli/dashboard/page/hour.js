@@ -23,8 +23,8 @@ const messageText = event => event.message.replace(UPDATE_STATE, '').replace('->
 // ---- the list ----
 
 /**
- * Events with the same key share a line: those of one transaction, and identical task failures of one service, which
- * would otherwise flood the list.
+ * Events with the same key share a line. This groups the events of one transaction. It also groups identical task
+ * failures of one service, which would otherwise flood the list.
  */
 const lineKey = event => event.kind === 'task' ? `${event.name.replace(/\d+$/, '')} ${event.message}` : event.version;
 
@@ -53,7 +53,7 @@ const agePosition = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) / 
 
 /**
  * Converts an event to a mark on the timeline, { lane, label, tone, from, to }, or to null if it is not shown. `tone`
- * is a CSS class. A mark with `to` is a span, and one without is a point. `laterEvents` are those of the same object.
+ * is a CSS class. A mark with `to` is a span, and one without is a point. `laterEvents` all concern the same object.
  */
 function toMark(event, laterEvents, now) {
 	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0];
@@ -78,8 +78,8 @@ function toMark(event, laterEvents, now) {
 }
 
 /**
- * Draws a lane: the marks of one stack, or of the nodes. Spans that overlap get tracks of their own, and points are
- * drawn where there is room. A label that does not fit into its span is drawn before it.
+ * Draws a lane: the marks of one stack, or of all nodes. Spans that overlap go on separate tracks, and points are
+ * drawn where there is room. A label that does not fit into its span is drawn to the left of the span.
  */
 function laneElement(marks, now, percentPerCharacter) {
 	const tracks = [[]];
@@ -108,7 +108,7 @@ function laneElement(marks, now, percentPerCharacter) {
 }
 
 function timeline(events, now, width) {
-	// Where points overlap, only the first is drawn, so a stack comes before its services.
+	// Where points overlap, only the first is drawn, so list a stack's events before those of its services.
 	const ordered = ['node', 'stack', 'service', 'task'].flatMap(kind =>
 		events.filter(event => event.kind === kind));
 	const marks = [...Map.groupBy(ordered, event => event.object_id).values()]

@@ -4,9 +4,9 @@ import { commandBox, fill, h } from './dom.js';
 import { base64ToText, byName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_LENGTH_MAX = 2000, NOTICES_MAX = 3;
-const TASKS_MAX = 100; // the most that the Explain call lists; larger services are read one task at a time
+const TASKS_MAX = 100; // Explain lists at most this many; a larger service's logs are shown one task at a time
 
-/** Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes become 99, which is ignored. */
+/** Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes are ignored (turned into 99). */
 function styleAfter(style, parameters) {
 	for (const code of parameters.replace(/(?<=^|;)[34]8;(5;\d+|2(;\d+){3})/g, '99').split(';').map(Number)) {
 		if (code === 0)

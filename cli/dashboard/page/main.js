@@ -1,4 +1,4 @@
-// Starts the page, and handles its keyboard shortcuts and the controls at its top.
+// Starts the page, and handles its keyboard shortcuts and the controls in its header.
 import { matchesSearch, openHeading } from './board.js';
 import { call, cluster, connect, getObject, mayWrite, select, setOpenedGroups, setSearch } from './cluster.js';
 import { chooseFiles } from './deploy.js';
@@ -66,7 +66,7 @@ function goBack() {
 	}
 }
 
-/** Opens a tab of the focused service, or else of the selected one. */
+/** Opens a tab for the service that has the focus or, if none has, for the selected service. */
 function openServiceTab(tab) {
 	document.activeElement.closest('.service[aria-selected=false]')?.click();
 	showTab(tab);

@@ -1,4 +1,4 @@
-// The confirmation dialog ("sheet"). Every change goes through it. It shows the effect and the equivalent command.
+// The dialog ("sheet") in which every change is confirmed. It shows the change's effect and the equivalent command.
 import { mayWrite, on, readOnlyReason } from './cluster.js';
 import { button, byId, commandBox, errorMessage, fill, h, setText } from './dom.js';
 
@@ -6,8 +6,8 @@ const sheet = byId('sheet');
 let sheetController = new AbortController();
 
 /**
- * Opens the sheet with the focus on its close button, and returns a signal that is aborted when it closes. `footer` may
- * have a `confirm` button, and content to show `before` the buttons.
+ * Opens the sheet with the focus on its close button, and returns a signal that fires when the sheet closes. In
+ * `footer`, `confirm` is an optional button, and `before` is optional content to show before the buttons.
  */
 export function showSheet(title, body, footer = {}) {
 	const close = button(footer.confirm ? 'Cancel' : 'Close', () => sheet.close());
@@ -31,7 +31,7 @@ sheet.addEventListener('close', () => {
 /** Renders a line of a plan: "path: old -> new", "path: + added" or "path: - removed". */
 export function changeLine(line, prefix) {
 	if (/^labels: . com\.docker\.stack\.image=/.test(line))
-		return null; // it only repeats the image
+		return null; // this label only repeats the image's name
 	const shortened = line.replace(/^task\.(container\.)?/, '').replace(/(@sha256:\w{8})\w+/g, '$1…');
 	const [, path, sign, value] = /^(\S+): (?:([+-]) )?(.*)$/s.exec(shortened) ?? [, '', '', shortened];
 	const [from, ...to] = value.split(' -> ');
@@ -47,7 +47,7 @@ export const planItem = (name, changes, effect) =>
 
 /**
  * Shows a change, and applies it when the operator confirms. `plan(signal)` resolves to { title, body, apply }; without
- * `apply` there is nothing to confirm. The plan is recomputed after input in `form`, and when it is out of date.
+ * `apply` there is nothing to confirm. The plan is recomputed when `form` is edited, and when applying it fails.
  */
 export function proposeChange({ title, verb, command, form, plan }) {
 	const body = h('div'), errorSlot = h('div.wide'), readOnlyNote = h('p.wide.muted'), commandSlot = h('div.grow');

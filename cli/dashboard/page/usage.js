@@ -34,7 +34,7 @@ on('picture', async () => {
 	const reply = await call('Usage', { nodes, host_only: true }).catch(() => ({ nodes: [] }));
 
 	usageByNodeId = new Map(reply.nodes.filter(node => node.host).map(usageEntry));
-	// CPU usage is calculated from two readings, so poll again without delay if a host has only one.
+	// CPU usage is calculated from two readings, so poll again without delay if a host has been read only once.
 	nextPollAt = [...usageByNodeId.values()].some(host => host.cpu === undefined) ? 0
 		: Date.now() + POLL_INTERVAL_MS;
 	inFlight = false;

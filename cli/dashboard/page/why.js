@@ -51,7 +51,7 @@ function tasksByVersion(row) {
 			h('small.muted', describeTasks(counts))));
 }
 
-/** Compares the task's request for the scarcer resource with what is free on the nodes that come closest. */
+/** Compares the memory or CPU that the task needs (whichever is scarcer) with what the roomiest nodes have free. */
 function shortageChart({ wanted, nodes, count: nodeCount }) {
 	const shareOf = (node, resource) => wanted[resource] ? node[`free_${resource}`] / wanted[resource] : Infinity;
 	const [resource, format] = shareOf(nodes[0], 'memory') <= shareOf(nodes[0], 'nano_cpus')

@@ -31,7 +31,7 @@ export class Wire {
 
 	/**
 	 * Starts a call, and passes each reply to `onMessage`. The promise settles when the call ends. If `signal`
-	 * cancels the call, it never settles, since nobody is waiting for it.
+	 * cancels the call, the promise never settles, since nobody is waiting for it.
 	 */
 	stream(name, message, onMessage, signal) {
 		const id = ++this.#lastId, { promise, resolve, reject } = Promise.withResolvers();
