@@ -1,4 +1,4 @@
-# Compiler flags for all our own code. Generated code gets the include paths only.
+# Compiler flags for all our own code. Generated code gets only the include paths.
 add_library(sw_flags INTERFACE)
 target_compile_options(sw_flags INTERFACE
 	-Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wconversion -Wvla
