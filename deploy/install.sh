@@ -1,13 +1,13 @@
 #!/bin/sh
-# Adds swarm's apt source to this host and installs from it.
+# Adds swarm's apt repository to this host, and installs swarm from it.
 #
 #     curl -fsSL URL/install.sh | sh                # for a cluster host
 #     curl -fsSL URL/install.sh | sh -s swarmctl    # only the client, for a laptop
 #
-# Nothing runs before the last line, so a download that is cut off changes nothing.
+# Nothing runs until the last line has been read, so an interrupted download changes nothing.
 set -eu
 
-# deploy/release puts the source's URL and signing key here.
+# deploy/release puts the repository's URL and signing key here.
 source_entry() {
 	cat <<'ENTRY'
 @SOURCE@
@@ -23,7 +23,7 @@ as_root() {
 	if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi
 }
 
-# A host that has just booted may still be installing its own updates.
+# Waits for dpkg's lock, because a host that has just booted may still be installing its own updates.
 apt_get() { as_root env DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300 "$@" </dev/null; }
 
 main() {

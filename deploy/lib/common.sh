@@ -26,16 +26,16 @@ build_programs() {
 	echo "$top/build/release/bin"
 }
 
-# scaled TIME: adjusts a time limit to the load. Time limits are written for an idle machine. On a busy one, a process
+# scaled TIME: adjusts a time limit to the load. Time limits are chosen for an idle machine. On a busy one, a process
 # gets only its share of the processors, so the limit is multiplied by the load per processor.
-# SWARM_SLOWDOWN is a further factor, for a machine whose load does not show how slow it is.
+# The result is also multiplied by SWARM_SLOWDOWN, which is for machines that are slow even when their load is low.
 scaled() {
 	local load cores=${cores:-$(nproc)}
 	IFS=. read -r load _ </proc/loadavg
 	echo $(($1 * (load > cores ? load : cores) * ${SWARM_SLOWDOWN:-1} / cores))
 }
 
-# wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds, for up to SECONDS scaled to the load.
+# wait_for SECONDS WHAT COMMAND...: retries the command until it succeeds. Gives up after `scaled SECONDS` seconds.
 wait_for() {
 	local began=$SECONDS limit=$1 what=$2
 	shift 2

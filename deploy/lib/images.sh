@@ -1,7 +1,7 @@
 # Builds the images for the lab's registry (busybox, nginx and redis) from Debian's packages.
 # shellcheck shell=bash
 
-# copy_program ROOT PROGRAM...: copies each program with the libraries that it loads.
+# copy_program ROOT PROGRAM...: copies each program, and the libraries that it loads, into ROOT.
 copy_program() {
 	local root=$1 program lib
 	shift
@@ -26,8 +26,8 @@ base_root() {
 	printf 'root:x:0:\ndaemon:x:1:\nnogroup:x:65534:\nwww-data:x:33:\nredis:x:999:\n' >"$root/etc/group"
 }
 
-# make_image LAYOUT NAME ROOT OPTION...: builds a single-layer image from the folder ROOT in the OCI layout LAYOUT.
-# The options are passed to `umoci config`.
+# make_image LAYOUT NAME ROOT OPTION...: builds a single-layer image from the folder ROOT, and stores it
+# in the OCI layout LAYOUT. The options are passed to `umoci config`.
 make_image() {
 	local layout=$1 name=$2 root=$3 bundle
 	shift 3
@@ -40,7 +40,7 @@ make_image() {
 	rm -rf "$bundle"
 }
 
-# nginx_root ROOT: like base_root, and adds nginx with a default site.
+# nginx_root ROOT: like base_root, but also adds nginx with a default site.
 nginx_root() {
 	local root=$1
 	base_root "$root"
@@ -70,7 +70,7 @@ CONF
 	echo '<h1>Welcome to nginx!</h1>' >"$root/usr/share/nginx/html/index.html"
 }
 
-# make_images LAYOUT: builds all images, unless they exist.
+# make_images LAYOUT: builds all images, unless they already exist.
 make_images() {
 	local layout=$1 work
 	[ -e "$layout/.done" ] && return
@@ -96,8 +96,8 @@ make_images() {
 	touch "$layout/.done"
 }
 
-# debian_tar TAR PACKAGE...: builds a root file system of Debian packages and their dependencies, unpacked but not configured.
-# The result is cached.
+# debian_tar TAR PACKAGE...: builds a root file system from Debian packages and their dependencies.
+# The packages are unpacked but not configured. Does nothing if TAR already exists.
 debian_tar() {
 	local tar=$1 packages
 	shift

@@ -1,7 +1,7 @@
 # Builds the disk image and apt repositories for deploy/vms. Set `top` to the project's root before sourcing this file.
 # shellcheck shell=bash
 
-# make_system FOLDER APT-URL: builds a plain Debian 12 with systemd and sshd, unless it exists. It writes
+# make_system FOLDER APT-URL: builds a plain Debian 12 with systemd and sshd, unless FOLDER has one. It writes
 # `disk`, `kernel`, dpkg's `status`, and root's ssh `key` into the folder.
 make_system() {
 	local folder=$1 url=$2 root=$1/root
@@ -32,8 +32,8 @@ make_system() {
 	mv "$folder/disk.new" "$folder/disk"
 }
 
-# mirror_debian SYSTEM PACKAGE...: turns SYSTEM/debian into an apt repository with those dependencies of the packages
-# that the system lacks. SYSTEM is a folder from make_system. A package may be a name or a .deb file.
+# mirror_debian SYSTEM PACKAGE...: turns SYSTEM/debian into an apt repository that holds whatever the system still
+# needs in order to install the packages. SYSTEM is a folder from make_system. A PACKAGE is a name or a .deb file.
 mirror_debian() {
 	local system=$1
 	shift

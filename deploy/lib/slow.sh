@@ -1,5 +1,5 @@
 # `lab slow`: delays a node's packets in user space, since not every kernel has netem. Part of deploy/lab.
-# Packets take this path, in which pNODE is the node's port, normally on the lab's switch:
+# The node's port, pNODE, is normally attached directly to the lab's switch. With a delay, packets take this path:
 #
 #     node - pNODE - bridge sNODE - tap aNODE - vde_switch - wirefilter - vde_switch - tap bNODE - the lab's switch
 # shellcheck shell=bash disable=SC2154
