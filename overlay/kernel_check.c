@@ -32,7 +32,7 @@ static const struct plan_step test_devices[] = {
 static void add_problem(char ***list, const char *feature, const struct sw_error *err)
 {
 	const char *reason = err->msg;
-	/* Keep only the first line, because nftables quotes the commands after it. */
+	/* Keep only the first line, because the rest of an nftables error quotes the commands. */
 	sw_autofree char *line =
 		sw_asprintf("%s: %.*s", feature, (int)strcspn(reason, "\n"), reason);
 
@@ -57,7 +57,8 @@ static void try_devices(int ns_fd, char ***missing_features)
 }
 
 /**
- * Tries to load the rules of an example host, and a chain on the egress hook, which the gate needs.
+ * Tries to load an example host's rules, and then a chain on the egress hook. The gate needs that
+ * hook.
  */
 static void try_rules(struct nft_ctx *nft, char ***missing_features)
 {

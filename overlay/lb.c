@@ -78,7 +78,7 @@ static int by_address(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/* Omits endpoints on nodes that are down, because their connections would be lost. */
+/* Omits endpoints on nodes that are down, because connections to them would be lost. */
 static size_t collect_members(const struct view *v, uint64_t service_id, struct member **ret)
 {
 	struct omap_iter it = omap_seek(&v->members, omap_id(service_id));
@@ -98,8 +98,8 @@ static size_t collect_members(const struct view *v, uint64_t service_id, struct 
 }
 
 /*
- * Updates an identical entry instead of adding another. The list therefore stays bounded even if a
- * sandbox keeps failing to apply its rules, which prevents trimming.
+ * Updates an identical entry instead of adding another. This keeps the list bounded even when it
+ * can't be trimmed because a sandbox keeps failing to apply its rules.
  */
 static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, bool all_protocols)
 {
@@ -284,8 +284,9 @@ static const char silence_resolver_rule[] =
 	"ip saddr 127.0.0.11 icmp type destination-unreachable drop";
 
 /**
- * The commands work regardless of the sandbox's previous rules for the service. A removed service
- * is therefore added before it is deleted, since deleting a missing one would fail.
+ * The commands work regardless of the sandbox's previous rules for the service. For a removed
+ * service, they first add the chain and the map element and then delete them, since deleting a
+ * missing object would fail.
  */
 static void append_service(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {

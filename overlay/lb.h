@@ -1,13 +1,13 @@
 /**
- * Load balancing in one network: the backends of each virtual address, and the nftables commands
- * that bring a sandbox's rules up to date. This module does no I/O.
+ * Load balancing in one network: tracks the backends of each virtual address, and generates the
+ * nftables commands that bring a sandbox's rules up to date. This module does no I/O.
  *
  * Each sandbox has one table per network. In that table, a verdict map sends each virtual address
  * to the chain of its service. The map is used at the output hook, so connections are balanced in
  * the sandbox that opens them. This also lets a sandbox reach itself through a virtual address.
  *
- * A chain is replaced as a whole: conntrack keeps open connections on their backend, and new ones
- * see only the new chain. A service without backends refuses connections.
+ * A chain is replaced as a whole: conntrack keeps open connections on their backend, and new
+ * connections see only the new chain. A service without backends refuses connections.
  */
 #pragma once
 
@@ -26,8 +26,8 @@ void lb_free(struct lb *lb);
  */
 void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation);
 /**
- * Returns a counter that starts at 0 and increases with each change. It identifies the rules that a
- * sandbox has applied.
+ * Returns a counter that starts at 0 and increases with each change. Callers use it to record which
+ * version of the rules a sandbox has applied.
  */
 uint64_t lb_generation(const struct lb *lb);
 /**
@@ -37,13 +37,13 @@ void lb_trim_history(struct lb *lb, uint64_t generation);
 
 /**
  * Appends the commands that take a sandbox from generation `since` to the current one. If `since`
- * is 0, they replace any previous contents.
+ * is 0, the commands replace the whole table.
  */
 void lb_append_commands(const struct lb *lb, uint64_t since, struct sw_buf *out);
 
 /**
- * Selects tracked connections that have become stale. Those that match all fields must be ended
- * once the new rules have been applied.
+ * Selects tracked connections that have become stale. Connections that match every field must be
+ * ended once the new rules have been applied.
  */
 struct flow_filter {
 	uint32_t vip, backend; /* 0 = any */

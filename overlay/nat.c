@@ -35,7 +35,7 @@ static const struct family {
 
 void nat_remove_table_text(const char *prefix, enum addr_family f, struct sw_buf *out)
 {
-	/* Adding first lets the removal succeed even if the table is missing. */
+	/* The table is added first, so that deleting it succeeds even if it did not exist. */
 	sw_buf_addf(out, "table %s %s_net\ndelete table %s %s_net\n", families[f].name, prefix,
 		    families[f].name, prefix);
 }
@@ -155,8 +155,8 @@ static void add_ports(const char *prefix, const struct plan_host *host, enum add
 }
 
 /*
- * These chains have a priority just ahead of those of dockerd and other programs. With equal
- * priorities, whichever chain was created last would run first.
+ * The priorities make these chains run just before the NAT chains of dockerd and other programs.
+ * With equal priorities, whichever chain was created last would run first.
  */
 static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
 {
@@ -173,8 +173,8 @@ static void add_inbound_chains(enum addr_family f, struct sw_buf *out)
  * A node's identity address (plan_identity) may only be reached through this table's NAT rules; a
  * client that addressed it directly would bypass the port's host_ip restriction. Containers must
  * not send VXLAN packets to a node, because they could impersonate other containers. Nor may they
- * connect to agents, whose only clients are managers and other agents. They may connect to
- * managers, because an operator's program may run in a container.
+ * connect to agents, whose only clients are managers and other agents. Containers may connect to
+ * managers, however, because an operator's program may run in a container.
  */
 static void add_drop_rules(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
@@ -195,10 +195,11 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 	if (f == ADDR_IPV4)
 		/*
 		 * Loopback addresses are routable on the link to the gate, so that the host gets
-		 * replies when it connects to a published port. Packets from the gate that are
-		 * addressed to them before NAT must therefore be dropped. Traffic to be encrypted
-		 * must leave through WireGuard; if its route were missing, it would otherwise take
-		 * the default route. These rules need no IPv6 version, because VXLAN uses IPv4.
+		 * replies when it connects to a published port. Packets from the gate that have a
+		 * loopback destination before NAT must therefore be dropped. Traffic of encrypted
+		 * networks may leave only through WireGuard, so that it can't take the default
+		 * route if the WireGuard route is missing. These rules need no IPv6 version,
+		 * because VXLAN uses IPv4.
 		 */
 		sw_buf_addf(out,
 			    "iifname \"%s\" ip daddr 127.0.0.0/8 drop\n"
@@ -214,15 +215,16 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 }
 
 /*
- * Only connections to a published port may enter the gate. The client keeps its address unless
- * replies to that address would not return through this host, as with loopback addresses and local
- * containers (ours or another program's). Our rule runs before Docker's, which would give Docker's
- * containers the source address of the link to the gate; that address is the same on every node.
+ * Only connections to a published port may enter the gate. The client's source address is preserved
+ * unless replies to it would not return through this host, which is the case for loopback addresses
+ * and local containers (ours or another program's). Our rule runs before Docker's, which would give
+ * Docker's containers the source address of the link to the gate; that address is the same on every
+ * node.
  */
 static void add_forwarding(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
 	uint32_t subnet = host->gateway & (UINT32_MAX << (32 - host->prefix));
-	struct addr_text host_address_parse = addr_text(f, host->underlay_address);
+	struct addr_text host_address = addr_text(f, host->underlay_address);
 	char subnet_text[INET6_ADDRSTRLEN + 4];
 
 	snprintf(subnet_text, sizeof subnet_text, "%s/%u", addr_text(f, subnet).s,
@@ -236,12 +238,12 @@ static void add_forwarding(const struct plan_host *host, enum addr_family f, str
 		sw_buf_addf(out,
 			    "oifname \"%s\" ip saddr 127.0.0.0/8 snat to %s\n"
 			    "oifname \"%s\" ip saddr @others snat to %s\n",
-			    host->gate_interface, host_address_parse.s, host->gate_interface,
-			    host_address_parse.s);
+			    host->gate_interface, host_address.s, host->gate_interface,
+			    host_address.s);
 	sw_buf_addf(out,
 		    "oifname \"%s\" %s saddr %s snat to %s\n"
 		    "%s saddr %s masquerade\n}\n",
-		    host->gate_interface, families[f].name, subnet_text, host_address_parse.s,
+		    host->gate_interface, families[f].name, subnet_text, host_address.s,
 		    families[f].name, subnet_text);
 }
 
@@ -375,8 +377,7 @@ int nftables_run(struct nft_ctx *ctx, const char *commands, char **ret_output, s
 }
 
 /*
- * Lists one table at a time: if two tables are listed in one run, nftables only prints the last
- * family.
+ * Lists one table at a time: if asked for both in one run, nftables prints only the last one.
  */
 int nat_list(struct nft_ctx *ctx, const char *prefix, bool ipv6, char **ret, struct sw_error *err)
 {

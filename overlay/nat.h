@@ -21,10 +21,10 @@ struct nat_port {
 };
 
 /**
- * nat_base_text replaces the tables with ones that have no ports. nat_ports_text replaces their
- * ports; `ports` are published by local tasks, `ingress_ports` on every node. Apply both in one
- * transaction, or only the second. Either way, a client that connects meanwhile gets the old ports
- * or the new ones.
+ * nat_base_text recreates the tables without any ports. nat_ports_text replaces the ports in them:
+ * `ports` are published by local tasks, and `ingress_ports` are published on every node. Run both
+ * sets of commands in one transaction, or run only those of nat_ports_text. Either way, a client
+ * that connects meanwhile gets the old ports or the new ones.
  */
 void nat_base_text(const char *prefix, const struct plan_host *host, struct sw_buf *out);
 void nat_ports_text(const char *prefix, const struct plan_host *host, const struct nat_port *ports,
@@ -33,7 +33,7 @@ void nat_ports_text(const char *prefix, const struct plan_host *host, const stru
 /** Replaces the set of subnets that other programs' containers use on this host. */
 void nat_foreign_subnets_text(const char *prefix, const struct plan_state *host,
 			      struct sw_buf *out);
-/** Removes one of the tables if it exists. */
+/** Removes the table for address family `f`, if it exists. */
 void nat_remove_table_text(const char *prefix, enum addr_family f, struct sw_buf *out);
 struct nft_ctx;
 /** Returns the rules as nftables prints them; the caller frees. */

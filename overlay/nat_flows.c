@@ -67,7 +67,7 @@ static bool should_end(const void *arg, const struct udp_flow *f)
 	return nat_flow_is_stale(arg, f);
 }
 
-/** Returns the number of IP addresses. If `out` is NULL, they are only counted. */
+/** Copies the interfaces' IP addresses to `out`, unless it is NULL. Returns their number. */
 static size_t copy_addresses(const struct ifaddrs *interfaces, struct in6_addr *out)
 {
 	size_t n = 0;

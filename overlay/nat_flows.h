@@ -1,9 +1,9 @@
 /**
  * Ends stale UDP flows on the host. Because of connection tracking, a client's datagrams follow the
- * same path for as long as it keeps sending, even if the rules change. A client that started
- * sending before the port was published would never get through, nor would one whose task was
- * replaced. So flows that the current rules would send elsewhere are ended, and the next datagram
- * starts a new flow.
+ * same path for as long as the client keeps sending, even if the rules change. A client that
+ * started sending before the port was published would never get through, nor would a client that
+ * was sending to a task that has since been replaced. So flows that the current rules would send
+ * elsewhere are ended, and the next datagram starts a new flow.
  */
 #pragma once
 

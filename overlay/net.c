@@ -91,7 +91,7 @@ bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind)
 }
 
 /*
- * A removal with VNI 0 is that of a network left by an earlier run. Its VNI is not known, so it
+ * VNI 0 stands for a network left by an earlier run. Its real VNI is not known, so its removal
  * conflicts with every overlay network.
  */
 bool network_awaits_removal(const struct net *n, const struct network *network)
@@ -116,7 +116,7 @@ void net_drop_namespace(struct net *n, char *takes_path, uint64_t id, uint32_t o
 	net_schedule_order(n);
 }
 
-/** Returns the next cleanup order, and creates it if necessary. */
+/** Returns the next cleanup order, creating it if necessary. */
 static struct sync_order *pending_cleanup(struct net *n)
 {
 	if (n->cleanup == NULL) {
@@ -162,7 +162,7 @@ static void start_cleanup(struct net *n)
 	applier_submit(n->appliers[APPLIER_REMOVE], take_ptr(&n->cleanup));
 }
 
-/** Completions that the callbacks add are left for the next call. */
+/** If a callback adds a completion, that completion is left for the next call. */
 static void run_completions(struct sw_list *completions)
 {
 	struct sw_list *l, batch;
@@ -237,7 +237,8 @@ static void notify_applied(const struct net *n, struct network *network, uint64_
 }
 
 /**
- * A version of a network counts as applied only when all sandboxes have been updated to it, too.
+ * A version of a network counts as applied only once every sandbox has been updated to that
+ * version.
  */
 static void record_network_results(struct net *n, const struct sync_order *order)
 {

@@ -1,6 +1,6 @@
 /**
- * The networks of this host: a namespace with a bridge and VXLAN for each cluster network, a
- * namespace (sandbox) for each container, a DNS resolver at 127.0.0.11, egress, and published
+ * The networks of this host: a namespace with a bridge and a VXLAN device for each cluster network,
+ * a namespace (sandbox) for each container, a DNS resolver at 127.0.0.11, egress, and published
  * ports.
  *
  * The caller declares the desired state (views of networks, sandboxes of containers), and one
@@ -45,8 +45,8 @@ struct net_options {
 };
 
 /**
- * Adopts the namespaces that an earlier run left behind. The first net_remove_leftovers removes
- * sandboxes that were not passed to net_sandbox_keep.
+ * Adopts the namespaces that an earlier run left behind. The first call to net_remove_leftovers
+ * removes the sandboxes that were not passed to net_sandbox_keep.
  */
 int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -56,14 +56,14 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
  */
 void net_close(struct net *n, void (*cb)(void *), void *arg);
 /**
- * Removes everything that this module created on the host, then closes it. Call it when the node
- * leaves the cluster.
+ * Like net_close, but first removes everything that this module created on the host. Call it when
+ * the node leaves the cluster.
  */
 void net_destroy(struct net *n, void (*cb)(void *), void *arg);
 
 /**
- * The name of the interface between the host and the gate, the namespace that routes egress and
- * published ports. The caller frees.
+ * The name of the interface that links the host to the gate (the namespace that routes egress and
+ * published ports). The caller frees.
  */
 char *net_gate_interface(const char *prefix);
 
@@ -77,7 +77,7 @@ uint32_t net_underlay_mtu(const struct net *n);
  */
 const char *net_wireguard_key(const struct net *n, const char **ret_error);
 
-/** Why the host's firewall may block container traffic, or "" if it does not. */
+/** Why the host's firewall may block container traffic, or "" if no problem was found. */
 const char *net_firewall_error(const struct net *n);
 /** The number of networks whose last change is waiting to be applied, or has failed. */
 unsigned net_count_pending(const struct net *n);
@@ -112,7 +112,7 @@ struct net_sandbox {
 /**
  * Creates the namespace with its interfaces, routes and resolver. `on_created` is called exactly
  * once, on a later loop iteration, with the path of the namespace (valid during the call) or the
- * reason for a failure. Creation waits up to 30 s for the views of its networks.
+ * reason for a failure. Creation waits up to 30 s for the views of the sandbox's networks.
  */
 void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 			void (*on_created)(void *arg, const char *netns,
@@ -127,13 +127,13 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
  */
 bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 			     void (*on_applied)(void *arg), void *arg);
-/** Removes the sandbox in the background. Unknown ones are ignored. */
+/** Removes the sandbox in the background. Does nothing if the task has no sandbox. */
 void net_sandbox_remove(struct net *n, uint64_t task_id);
 
 /**
  * Call this after net_open to declare that a sandbox from an earlier run is still needed; `spec`
- * must be the one that it was created with. Returns the path of its namespace, valid until the next
- * call into this module, or NULL if there is none.
+ * must be the spec that the sandbox was created with. Returns the path of its namespace, valid
+ * until the next call into this module, or NULL if there is none.
  */
 const char *net_sandbox_keep(struct net *n, const struct net_sandbox *spec);
 /**

@@ -1,5 +1,5 @@
 /*
- * Inspects the host: the interface that carries VXLAN (the underlay) and its MTU, IPv6 support, and
+ * Inspects the host: the MTU of the interface that carries VXLAN (the underlay), IPv6 support, and
  * the namespaces that an earlier run of the agent left behind. Also parses the egress subnet.
  */
 #include "base/fs.h"
@@ -64,7 +64,7 @@ int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret, s
 	}
 	/*
 	 * The loopback's MTU is 64 KB, more than a VXLAN device accepts. An MTU below IPv4's
-	 * minimum can't carry VXLAN packets.
+	 * minimum is too small for VXLAN packets.
 	 */
 	*ret = req.ifr_mtu > UNDERLAY_MTU_MAX   ? UNDERLAY_MTU_MAX
 	       : req.ifr_mtu < UNDERLAY_MTU_MIN ? UNDERLAY_MTU_MIN

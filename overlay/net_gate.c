@@ -1,7 +1,8 @@
 /*
- * Turns the view of the ingress network into orders (work for the applier thread) for the gate, the
- * namespace that routes published ports. Ports and nodes are stored on tmpfs, so that an agent that
- * starts while no manager is reachable does not remove their rules from the kernel.
+ * Keeps the gate (the namespace that routes published ports) in step with the view of the ingress
+ * network, by adding work to the applier thread's orders. Ports and nodes are stored on tmpfs, so
+ * that an agent that starts while no manager is reachable does not remove their rules from the
+ * kernel.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -68,8 +69,8 @@ static char *saved_state_path(const struct net *n)
 }
 
 /**
- * Stores the nodes, and the ports of those services that have a task accepting connections. Tasks
- * are not stored; they arrive with the view.
+ * Stores the nodes. Also stores the ports of each service that has a task accepting connections.
+ * Tasks are not stored; they arrive with the view.
  */
 static void gate_save(struct net *n)
 {

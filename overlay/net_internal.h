@@ -22,7 +22,7 @@ struct network {
 	struct view *view; /* empty for a leftover network, until its view arrives */
 	bool dirty;        /* must be included in the next order */
 	bool leftover;     /* left by an earlier run, and not known to be needed yet */
-	/* version that is in the kernel, but not in all sandboxes yet; 0 = none */
+	/* a version that its namespace has, but that some sandboxes still lack; 0 = none */
 	uint64_t kernel_version;
 	bool failed;        /* the last attempt to apply it failed */
 	bool update_failed; /* a sandbox could not be updated */
@@ -44,10 +44,9 @@ struct sandbox {
 	bool dirty;                /* must be included in the next order */
 	bool egress;               /* attached to the egress bridge in the gate */
 	Pb__TaskNetwork *networks; /* shallow copies */
-	uint64_t *
-		lb_generations; /* for each network: the lb_generation that the namespace has applied */
-	uint32_t
-		nft_generation; /* rules_generation after our last update, or 0 if there was none */
+	/* for each network: the lb_generation that the namespace has applied */
+	uint64_t *lb_generations;
+	uint32_t nft_generation; /* rules_generation after our last update; 0 = none */
 	size_t n_networks;
 	struct net_port *ports;
 	size_t n_ports;
@@ -85,7 +84,7 @@ struct net {
 	bool mtu_configured;
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
-	uint64_t ignored_mtu_node_id; /* a node whose MTU is ignored, or 0 */
+	uint64_t ignored_mtu_node_id; /* a node whose MTU is too small to adopt, or 0 */
 	struct plan_host host;        /* without the list of peers */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
@@ -94,8 +93,8 @@ struct net {
 	bool gate_from_saved_state;  /* the ingress view is still the saved one */
 	uint64_t gate_saved_layout;  /* the gate_layout_state that was last saved */
 	uint64_t gate_applied_state; /* the gate_state that is in the kernel */
-	uint64_t
-		gate_reported_version; /* the version of the ingress view last passed to on_applied */
+	/* the version of the ingress view last passed to on_applied */
+	uint64_t gate_reported_version;
 	int rules_fd;                  /* socket for rules_generation */
 	uint32_t gate_nft_generation;  /* the gate's rules_generation after our last update */
 	uint32_t host_nft_generation;  /* the host's rules_generation at the last tick */
@@ -109,7 +108,7 @@ struct net {
 	void *arg;
 	struct omap networks, sandboxes; /* (id, 0) → network, sandbox */
 	struct omap used_offsets;        /* (offset, 0) → non-NULL while the offset is in use */
-	/* namespaces to remove, once an order has disconnected them by updating all rules */
+	/* namespaces to remove once an update_all order has removed the rules that lead to them */
 	struct sync_drop *drops;
 	size_t n_drops, cap_drops;
 	struct sync_drop *disconnecting; /* drops that the order in progress is disconnecting */
@@ -128,7 +127,10 @@ struct net {
 	bool dirty;             /* a new order is needed */
 	bool leftovers_removed; /* net_remove_leftovers has been called */
 	bool order_running, cleanup_running, closing, destroying;
-	/* (task ID, 0): sandboxes whose on_serving is due after the next or the running order */
+	/*
+	 * (task ID, 0): sandboxes whose on_serving is due after the next order, or after the
+	 * current one
+	 */
 	struct omap notify_after_next, notify_after_current;
 	bool destroyed;   /* the order that removes everything has been submitted */
 	bool retry_rules; /* updating a sandbox or the gate failed; retry on the next tick */
@@ -141,7 +143,7 @@ struct net {
 /* net_sandbox.c */
 struct sandbox *sandbox_get(const struct net *n, uint64_t task_id);
 void sandbox_free(struct net *n, struct sandbox *sandbox);
-/** Removes the sandbox from the map and, if it may have a namespace, schedules its removal. */
+/** Removes the sandbox from n->sandboxes and, if it may have a namespace, schedules its removal. */
 void sandbox_drop(struct net *n, struct sandbox *sandbox);
 /** Whether the views of its networks have arrived, and no conflicting removal is pending. */
 bool sandbox_can_be_created(const struct net *n, const struct sandbox *sandbox);
@@ -151,7 +153,7 @@ char *sandbox_path(const struct net *n, uint64_t task_id, uint32_t offset);
 /** Adds the sandbox's desired state to the order. */
 void order_add_sandbox(const struct net *n, const struct sandbox *sandbox,
 		       struct sync_order *order);
-/** Adds the ports that the sandbox publishes in host mode to the order. */
+/** Adds the sandbox's host-mode ports to the order. */
 void order_add_ports(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
 /** Assigns the waiting on_serving callbacks to the order that is being submitted. */
 void serving_callbacks_assign(struct net *n);
@@ -162,13 +164,13 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result);
 /* net_gate.c: the ingress network */
 /** Returns a local task's address on the gate's bridge, or 0. This is gate_new's callback. */
 uint32_t gate_local_address(void *arg, uint64_t task_id);
-/** Call this when the view of the ingress network, or this node's part in it, has changed. */
+/** Call this when the view of the ingress network, or a local task in it, has changed. */
 void gate_update(struct net *n);
 /** Refreshes the task's service in the gate. Returns false if the task has no published port. */
 bool gate_update_task(struct net *n, uint64_t task_id);
 /**
- * Loads the state of the previous run, so that published ports keep working until a manager is
- * connected.
+ * Loads the state of the previous run, so that published ports keep working until the agent has
+ * connected to a manager.
  */
 void gate_load_saved(struct net *n);
 void gate_remove_saved(const struct net *n);
@@ -184,7 +186,7 @@ uint32_t wireguard_own_number(const struct net *n, const struct view *v);
 
 /* net_lb.c: virtual addresses in the sandboxes */
 /**
- * Adds the load-balancing rules that the sandbox lacks to the order. Call it after
+ * Adds the sandbox's missing load-balancing rules to the order. Call it after
  * order_add_sandbox.
  */
 void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
@@ -196,8 +198,8 @@ void net_lb_reset(struct net *n, struct sandbox *sandbox);
 
 /* net_find.c: inspecting the host at startup */
 /**
- * Finds the MTU of the interface that has the address. `name` caches the interface's name; it is
- * looked up if it is empty or that interface no longer exists.
+ * Finds the MTU of the interface that has the address. `name` caches the interface's name. The
+ * interface is looked up again if `name` is empty or no longer exists.
  */
 int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret,
 		      struct sw_error *err) SW_MUST_CHECK;
@@ -206,12 +208,12 @@ bool is_ipv6_usable(uint32_t mtu);
 int parse_egress_subnet(const char *text, struct plan_host *h, struct sw_error *err) SW_MUST_CHECK;
 /** The folder in which namespaces are mounted. The caller frees. */
 char *namespace_folder(const struct net *n);
-/** Adds the networks and sandboxes that an earlier run left mounted in namespace_folder. */
+/** Registers the networks and sandboxes that an earlier run left mounted in namespace_folder. */
 int find_existing_namespaces(struct net *n, struct sw_error *err) SW_MUST_CHECK;
 
 /* net.c */
 struct network *network_get(const struct net *n, uint64_t id);
-/** Returns the network with this ID, and creates it if necessary. */
+/** Returns the network with this ID, creating it if necessary. */
 struct network *network_add(struct net *n, uint64_t id);
 /** Schedules the removal of a namespace. The parameters are the members of struct sync_drop. */
 void net_drop_namespace(struct net *n, char *takes_path, uint64_t id, uint32_t offset_or_vni,
@@ -239,7 +241,7 @@ uint32_t net_mtu_of(const struct net *n, const struct view *v);
 /* net_order.c */
 void order_add_networks(struct net *n, struct sync_order *order);
 /**
- * Adds the dirty sandboxes to the order, and decides whether it updates the rules of all sandboxes.
- * Call it after order_add_networks.
+ * Adds the dirty sandboxes to the order, and decides whether the order also updates the rules of
+ * all sandboxes. Call this after order_add_networks.
  */
 void order_add_sandboxes(struct net *n, struct sync_order *order);

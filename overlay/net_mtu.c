@@ -10,8 +10,8 @@ void net_set_smallest_mtu(struct net *n, uint32_t mtu)
 {
 	n->smallest_mtu = mtu;
 	/*
-	 * A sandbox's egress interface gets the MTU of the path between gates, so that replies to
-	 * connections that came through another node always fit.
+	 * A sandbox's egress interface gets the MTU of the path between gates, so that its replies
+	 * always fit that path when a connection came through another node.
 	 */
 	n->host.mtu = view_overlay_mtu(mtu);
 	n->host.ipv6 = is_ipv6_usable(n->host.mtu);

@@ -85,8 +85,8 @@ void order_add_networks(struct net *n, struct sync_order *order)
 			continue;
 		}
 		/*
-		 * Without devices there is nothing to apply. If the gate uses the ingress network,
-		 * gate_record_result reports that one.
+		 * Without devices there is nothing to apply. The ingress network is reported by
+		 * gate_record_result instead, once this node has a number in it.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
@@ -125,7 +125,7 @@ void order_add_sandboxes(struct net *n, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
-	add_sandboxes_in_state(n, SANDBOX_WAITING, order); /* first, since tasks wait for them */
+	add_sandboxes_in_state(n, SANDBOX_WAITING, order); /* first: tasks need these to start */
 	order->update_all = order->n_sandboxes == 0 || n->order_started_ms >= n->update_all_due_ms;
 	add_sandboxes_in_state(n, SANDBOX_READY, order);
 	n->dirty = n->dirty || !order->update_all;

@@ -1,6 +1,6 @@
 /*
- * Tracks sandboxes, the network namespaces of containers, on the event loop: handles
- * requests to create and remove them, adds them to orders for the applier thread, and records the
+ * Tracks sandboxes (the network namespaces of containers) on the event loop: handles requests to
+ * create and remove sandboxes, adds the sandboxes to orders for the applier thread, and records the
  * results.
  */
 #include "base/clock.h"
@@ -13,7 +13,7 @@
 #include <stdio.h>
 
 enum { VIEW_WAIT_MS = 30000 };
-/* Positions of sandboxes' addresses in the egress subnet. Offset 1 is their gateway. */
+/* Positions of sandboxes' addresses in the egress subnet. The gateway has offset 1. */
 enum { OFFSET_FIRST = 2, OFFSET_LAST = 60000 };
 
 struct sandbox *sandbox_get(const struct net *n, uint64_t task_id)
@@ -114,8 +114,8 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
 }
 
 /**
- * Checks for conflicts with the ports of other sandboxes. Those are published with NAT rules, not
- * sockets, so trying to bind the port would not detect them.
+ * Checks for conflicts with the ports of other sandboxes. Those ports are published with NAT rules,
+ * not sockets, so trying to bind a port would not reveal a conflict.
  */
 static int check_ports(struct net *n, const struct net_sandbox *spec, struct sw_error *err)
 {

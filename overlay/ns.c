@@ -42,8 +42,8 @@ int ns_open(const char *path, int *ret_fd, struct sw_error *err)
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open namespace %s", path);
 	/*
-	 * A file without a mount remains if a run died between creating the file and mounting the
-	 * namespace on it.
+	 * The file has no mount if an earlier run of the agent died between creating the file and
+	 * mounting the namespace on it.
 	 */
 	if (fstatfs(fd, &st) < 0 || st.f_type != NSFS_TYPE)
 		return sw_fail(err, SW_ENOTFOUND, "no namespace is mounted at %s", path);
@@ -61,7 +61,7 @@ void ns_set_sysctl(const char *path, const char *value)
 
 /**
  * Like ns_set_sysctl, for several settings below one folder. The folder is opened only once,
- * because opening it gets slower with the number of namespaces.
+ * because opening it gets slower as the number of namespaces grows.
  */
 static void set_sysctls_in(const char *folder, const char *const (*settings)[2], size_t n)
 {
@@ -100,7 +100,7 @@ void ns_shorten_conntrack_timeouts(void)
 {
 	/*
 	 * If a task ends before the client has acknowledged its last data, its connection stays in
-	 * LAST_ACK for half a minute. In that time, a busy client may reuse the port.
+	 * LAST_ACK for half a minute. In that time, a busy client may reuse the source port.
 	 */
 	static const char *const settings[][2] = {
 		{"nf_conntrack_tcp_timeout_time_wait", "1"},

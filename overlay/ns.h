@@ -24,14 +24,14 @@ int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
 
 int ns_enter(int fd, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Writes a file under /proc/sys/net in the thread's namespace. Missing files are ignored: whatever
- * depends on the setting fails later, with a clearer error.
+ * Writes to a file under /proc/sys/net in the thread's namespace. Missing files are ignored:
+ * whatever depends on the setting fails later, with a clearer error.
  */
 void ns_set_sysctl(const char *path, const char *value);
 /**
- * Makes the kernel forget a TCP connection one second after it ends, instead of two minutes.
- * Namespaces with load-balancing rules need this. Otherwise, a client that reuses a port would be
- * sent to its previous task, which may be stopping or may have exited.
+ * Makes the kernel forget a TCP connection one second after it ends, rather than two minutes after.
+ * Namespaces with load-balancing rules need this. Otherwise, a client that reuses a source port
+ * would be sent to the same task as before, which may be stopping or may have exited.
  */
 void ns_shorten_conntrack_timeouts(void);
 /**

@@ -247,7 +247,7 @@ static void add_neigh_step(struct plan *p, enum plan_op op, uint32_t address)
 
 /**
  * Our MAC addresses (plan_mac) sort in the same order as their IP addresses, so the peers and the
- * actual entries can be compared in one pass.
+ * actual entries can be compared in a single scan.
  */
 static void fdb_merge(const struct plan_peer *peers, size_t n_peers, const char *device,
 		      const struct plan_fdb *actual, size_t n_actual, struct plan *p)

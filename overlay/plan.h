@@ -1,5 +1,5 @@
 /**
- * The desired state of the kernel, its current state, and the steps from one to the other. This
+ * The kernel's desired network state, its current state, and the steps from one to the other. This
  * module never calls the kernel.
  *
  * There are four kinds of namespace:
@@ -33,7 +33,7 @@ enum {
 	/* Base indexes of branches (extra bridges in the gate) and of their links to gw0. */
 	PLAN_BRANCH_INDEX = 900000,
 	PLAN_BRANCH_LINK_INDEX = 800000,
-	/* sandboxes in one branch; a bridge accepts 1,023 interfaces, including branches */
+	/* sandboxes per bridge; the limit is 1,023 ports, and gw0 also needs one per branch */
 	PLAN_BRANCH_SIZE = 900,
 	PLAN_GATE_TABLE = 100, /* the routing table that leads to other nodes' gates */
 	/* prefix length of the addresses that identify nodes and their gates */
@@ -57,7 +57,8 @@ struct plan_link {
 
 /*
  * An address of an interface. IPv6 addresses are listed only if they are derived from IPv4 ones
- * (overlay/addr.h), and are stored with that IPv4 address and prefix length.
+ * (overlay/addr.h), and each is stored as the IPv4 address and prefix length that it is derived
+ * from.
  */
 struct plan_addr {
 	int index;
@@ -79,7 +80,7 @@ struct plan_fdb {
 };
 
 /**
- * The state of one namespace. `fdb` (forwarding entries) and `neighs` (neighbours) are those of the
+ * The state of one namespace. `fdb` (forwarding entries) and `neighs` (neighbours) belong to its
  * VXLAN device.
  */
 struct plan_state {
@@ -149,7 +150,7 @@ struct plan_host {
 	uint32_t node_number; /* this node's number in the ingress network; 0 = it has none (yet) */
 	uint32_t vni;         /* of the mesh between gates */
 	uint16_t vxlan_port;
-	/* the other gates: identity and underlay address; sorted by identity */
+	/* the other gates, as pairs of plan_identity and underlay address; sorted by the former */
 	struct plan_peer *peers;
 	size_t n_peers;
 };
@@ -184,11 +185,11 @@ uint32_t plan_gate_end_address(const struct plan_host *h);
 enum plan_op {
 	PLAN_DEL_LINK,
 	PLAN_MARK_LINK,        /* marks a link for PLAN_DEL_MARKED_LINKS */
-	PLAN_DEL_MARKED_LINKS, /* deletes the marked links, so the kernel waits only once */
+	PLAN_DEL_MARKED_LINKS, /* deletes all marked links at once, which is faster */
 	PLAN_ADD_BRIDGE,
 	PLAN_ADD_VXLAN,
 	PLAN_ADD_WIREGUARD, /* the kernel's WireGuard */
-	PLAN_SET_LINK,      /* mtu, master, isolated, up */
+	PLAN_SET_LINK,      /* sets mtu, master and isolated, and brings the link up */
 	PLAN_PUT_ADDR,
 	PLAN_PUT_GATEWAY,
 	PLAN_PUT_ROUTE,      /* uses address, prefix, gateway, index and table */
@@ -199,7 +200,7 @@ enum plan_op {
 	PLAN_FORGET_MAC, /* removes a MAC address that the bridge learned on this port */
 	PLAN_PUT_NEIGH,
 	PLAN_DEL_NEIGH,
-	/* the inner end is in the sandbox; `name` is the end at the bridge */
+	/* `inner_name` is the end in the sandbox; `name` is the end at the bridge */
 	PLAN_ADD_VETH,
 	PLAN_OP_COUNT,
 };
@@ -240,7 +241,10 @@ void plan_mac(uint32_t address, uint8_t mac[6]);
 /** Appends a step and returns it. `name` may be NULL. */
 struct plan_step *plan_add_step(struct plan *p, enum plan_op op, enum plan_side side,
 				const char *name);
-/** Plans the address unless it already exists. With `ipv6`, also plans its IPv6 counterpart. */
+/**
+ * Plans to add the address unless it already exists. With `ipv6`, does the same for its IPv6
+ * counterpart.
+ */
 void plan_put_addr(struct plan *p, enum plan_side side, const struct plan_state *actual, int index,
 		   uint32_t address, uint8_t prefix, bool ipv6);
 /**
@@ -261,8 +265,8 @@ void plan_gate_diff(const struct plan_host *desired, const struct plan_state *ga
 void plan_branch_diff(const struct plan_host *desired, const char *name,
 		      const struct plan_state *gate, struct plan *p);
 /**
- * Returns the name of another interface that has an address in the sandboxes' subnet, and so would
- * receive replies meant for them. Returns NULL if there is none.
+ * Returns the name of a host interface, other than the link to the gate, that has an address in the
+ * sandboxes' subnet and so would receive replies meant for them. Returns NULL if there is none.
  */
 const char *plan_conflicting_interface(const struct plan_host *desired,
 				       const struct plan_state *host);
@@ -272,8 +276,8 @@ void plan_host_link_diff(const struct plan_host *desired, const struct plan_stat
 /** Plans a network's bridge and VXLAN device, with their entries. */
 void plan_net_diff(const struct plan_net *desired, const struct plan_state *actual, struct plan *p);
 /**
- * Plans interface `i` of the sandbox. `actual` is the state inside the sandbox, and `outer` that of
- * the bridge's namespace.
+ * Plans interface `i` of the sandbox. `actual` is the state inside the sandbox, and `outer` is the
+ * state of the bridge's namespace.
  */
 void plan_if_diff(const struct plan_sandbox *sandbox, size_t i, const struct plan_state *actual,
 		  const struct plan_state *outer, struct plan *p);

@@ -7,9 +7,9 @@
  *
  * The sandboxes' egress traffic leaves through the gate, and connections to published ports enter
  * through it: from the host through up0, or from the node that accepted them through vx. In both
- * cases they keep the client's address (docs/protocols/ingress.md). The destination of a packet on
- * vx depends on its mark, not on its address: there is a single route, to a next hop that does not
- * exist, and the MAC address of the right gate is inserted as the packet leaves
+ * cases the client's source address is preserved (docs/protocols/ingress.md). The destination of a
+ * packet on vx depends on its mark, not on its address: there is a single route, to a next hop that
+ * does not exist, and the MAC address of the right gate is inserted as the packet leaves
  * (overlay/gate_text.c).
  */
 #include "overlay/plan.h"
@@ -25,7 +25,7 @@
 enum { IDENTITY_SUBNET = 0xc6120000, MESH_SUBNET = 0xc6130000 };
 enum { NEXT_HOP = 0xa9fe6501 }; /* 169.254.101.1, a link-local address that no interface has */
 
-/* Stands in for the actual state when a device is recreated, because it loses its addresses. */
+/* Stands in for the actual state when a device is recreated, since the new one has no addresses. */
 static const struct plan_state empty_state;
 
 uint32_t plan_identity(uint32_t node_number)
@@ -108,8 +108,8 @@ static bool gate_vxlan_diff(const struct plan_host *h, const struct plan_state *
 }
 
 /**
- * Plans the route between gates. No gate has the MAC address of its next hop, so a packet whose MAC
- * address is not rewritten reaches nobody.
+ * Plans the route between gates. The route's next hop has a MAC address that belongs to no gate, so
+ * a packet whose destination MAC address is not rewritten reaches nobody.
  */
 static void add_mesh_route(enum addr_family f, struct plan *p)
 {
@@ -135,7 +135,7 @@ static unsigned branch_number(const char *name)
 	return (unsigned)strtoul(name + strlen("gw"), NULL, 10);
 }
 
-/** Plans the veth pair that links a branch, an extra bridge for more sandboxes, to gw0. */
+/** Plans the veth pair that links a branch (an extra bridge for more sandboxes) to gw0. */
 static void branch_link_diff(const struct plan_host *h, unsigned branch,
 			     const struct plan_state *actual, struct plan *p)
 {
@@ -195,8 +195,8 @@ static void branches_diff(const struct plan_host *h, const struct plan_state *ac
 }
 
 /**
- * Sandboxes reach each other through their networks, and through published ports, which the host
- * forwards, but never directly through their egress interfaces. The routing rule for marked packets
+ * Sandboxes must not reach each other directly through their egress interfaces, only through their
+ * networks or through published ports, which the host forwards. The routing rule for marked packets
  * has priority, so marked ICMP errors are not blocked.
  */
 static void add_isolation(const struct plan_host *h, struct plan *p)
@@ -225,7 +225,7 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 		return;
 	/*
 	 * The gate uses an address other than the node's identity, because ICMP errors that
-	 * originate here need a source that other nodes don't mistake for their own.
+	 * originate here need a source address that other nodes don't mistake for their own.
 	 */
 	plan_put_addr(p, PLAN_AT_BRIDGE, vxlan_kept ? actual : &empty_state, PLAN_MESH_INDEX,
 		      plan_mesh_address(h->node_number), 32, h->ipv6);

@@ -148,8 +148,8 @@ static struct nl_msg *wireguard_message(const struct plan_step *s)
 }
 
 /**
- * This message is sent on the host's socket, so the device appears in namespaces->bridge while its
- * UDP socket stays in the host's namespace.
+ * The device appears in namespaces->bridge, but its UDP socket stays in the host's namespace,
+ * because this message is sent on the host's netlink socket.
  */
 static struct nl_msg *vxlan_message(const struct plan_step *s,
 				    const struct rtnetlink_namespaces *namespaces)
@@ -414,8 +414,8 @@ int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
 }
 
 /**
- * A missing object counts as removed, an existing rule or route counts as added, and IPv6 steps
- * count as done where IPv6 is disabled.
+ * These are not failures: removing an object that is missing, adding a rule or route that exists,
+ * and an IPv6 step that is refused because IPv6 is disabled.
  */
 static bool is_benign_error(enum plan_op op, enum addr_family family, int error)
 {

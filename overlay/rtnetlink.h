@@ -3,8 +3,8 @@
  * state from dumps.
  *
  * A socket always belongs to the namespace in which it was opened; open it there, then use it from
- * anywhere. It must be closed before the namespace can be destroyed. Calls block, so use a helper
- * thread.
+ * anywhere. The namespace can't be destroyed until the socket is closed. Calls block, so use a
+ * helper thread.
  */
 #pragma once
 
@@ -18,27 +18,28 @@ int rtnetlink_open(struct rtnetlink **ret, struct sw_error *err) SW_MUST_CHECK;
 void rtnetlink_close(struct rtnetlink *rtnl);
 
 /**
- * Reads the namespace's state, as far as planning needs it. The caller frees the contents of
+ * Reads the parts of the namespace's state that planning needs. The caller frees the contents of
  * `ret`.
  */
 int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Adds the interface with this name to `ret` if it exists. Unlike rtnetlink_read, this does not get
- * slower with the number of interfaces.
+ * If an interface with this name exists, adds it to `ret`. Unlike rtnetlink_read, this does not get
+ * slower as the number of interfaces grows.
  */
 int rtnetlink_find(struct rtnetlink *rtnl, const char *name, struct plan_state *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
 /** File descriptors of the namespaces that a step may need. */
 struct rtnetlink_namespaces {
-	int bridge, sandbox; /* the namespace that has the bridge, and the container's */
+	int bridge, sandbox; /* the bridge's namespace and the container's */
 };
 
 /**
- * Queues a step; sends the batch when it is full. The error may be that of an earlier step. Queue
- * VXLAN devices on the host's socket, so that their UDP sockets stay in the host's namespace.
+ * Queues a step; sends the batch when it is full. An error may therefore come from an earlier step.
+ * Queue PLAN_ADD_VXLAN steps on the host's socket, so that the devices' UDP sockets stay in the
+ * host's namespace.
  */
 int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
 		  const struct rtnetlink_namespaces *namespaces,

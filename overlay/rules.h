@@ -15,7 +15,8 @@ int rules_open(void);
  */
 uint32_t rules_generation(int fd);
 /**
- * Returns a value that changes with the number of iptables-legacy rules, which have no generation
- * counter. Call it only if this namespace has such rules, because the query creates their tables.
+ * iptables-legacy has no generation counter, so this returns a value that changes with the number
+ * of its rules. Call it only if this namespace already has such rules, because the query would
+ * otherwise create the legacy tables.
  */
 uint32_t rules_iptables_fingerprint(void);

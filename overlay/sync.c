@@ -22,8 +22,8 @@
 #include <unistd.h>
 
 /*
- * Limits the sockets that wait to be closed, because libnftables needs a free descriptor below
- * 1,024 (applier.c).
+ * Limits the number of sockets waiting to be closed, because libnftables needs a free descriptor
+ * below 1,024 (applier.c).
  */
 enum { DEFERRED_FD_MAX = 511 };
 /*
@@ -58,7 +58,10 @@ void sync_free(struct sync_order *order)
 		free(order->lbs[i].lb_generations);
 	}
 	free(order->lbs);
-	/* The descriptors are in the appliers' table: closing them here would close other files. */
+	/*
+	 * These descriptors belong to the appliers' own descriptor table. Closing the same numbers
+	 * on this thread would close unrelated files.
+	 */
 	free(order->to_close.fds);
 	free(order->host.peers);
 	free(order->gate.text);
@@ -243,7 +246,7 @@ static int open_resolver_socket(struct worker *w, int ns_fd, int *ret_fd, struct
 }
 
 /**
- * Reads the state of a bridge, and of the end of the sandbox's veth pair that is attached to it.
+ * Reads the state of two interfaces: the bridge, and the bridge's end of the sandbox's veth pair.
  */
 static int read_outer_end(const struct netns *bridge_ns, const struct plan_if *interface,
 			  struct plan_state *ret, struct sw_error *err)
@@ -253,7 +256,7 @@ static int read_outer_end(const struct netns *bridge_ns, const struct plan_if *i
 	return rc == 0 ? rtnetlink_find(bridge_ns->rtnl, interface->outer_name, ret, err) : rc;
 }
 
-/** Adds a branch, an extra bridge linked to gw0. Each one holds PLAN_BRANCH_SIZE sandboxes. */
+/** Adds a branch: an extra bridge linked to gw0. Each branch holds PLAN_BRANCH_SIZE sandboxes. */
 static int create_branch(struct worker *w, const struct plan_host *h, const char *name,
 			 struct sw_error *err)
 {
@@ -435,8 +438,9 @@ static int apply_lb(struct worker *w, struct sync_order *order, struct sync_lb *
 /* ---- removal ---- */
 
 /**
- * Removes the namespace's interfaces before its mount. Otherwise a process that is still running in
- * the namespace would keep them alive, and a VXLAN device would keep its VNI in use.
+ * Removes the namespace's interfaces before unmounting it. Otherwise a process that is still
+ * running in the namespace would keep the interfaces alive, and a VXLAN device would keep its VNI
+ * in use.
  */
 static int drop_namespace(struct worker *w, const struct sync_drop *d, struct sw_error *err)
 {
@@ -554,7 +558,7 @@ void sync_run(struct worker *w, struct sync_order *order)
 		sw_wrap(&order->gate.err, "published ports in the gate");
 	if (apply_nat(w, order, &order->err) < 0)
 		sw_wrap(&order->err, "published ports");
-	else if (order->verify_host) /* net_firewall_error reports a failure */
+	else if (order->verify_host) /* any failure is reported by net_firewall_error */
 		(void)!apply_firewall(w, order, /* remove_all */ false, &order->firewall_err);
 	close_namespaces(w);
 }

@@ -1,11 +1,12 @@
 /**
  * An applier is a thread that changes the kernel's state, one order at a time.
  *
- * An order (struct sync_order) is a batch of work. It is plain data, owned by the applier while it
- * runs, and handed back with its results filled in. Only appliers ever leave the host's namespace.
+ * An order (struct sync_order) is a batch of work. It is plain data, which the applier owns while
+ * executing it and then hands back with its results filled in. Only appliers ever leave the host's
+ * namespace.
  *
  * There are two appliers: one creates things and the other removes them. The kernel needs tens of
- * milliseconds to remove an interface, which must not delay the creation of new ones.
+ * milliseconds to remove an interface, and that wait must not delay the creation of new ones.
  */
 #pragma once
 
@@ -29,7 +30,7 @@ struct sync_net {
 struct sync_sandbox {
 	struct plan_sandbox plan;
 	char *path;              /* path of its mount; owned */
-	bool is_new;             /* the sandbox is new, so its ports must be free */
+	bool is_new;             /* the sandbox is new, so check that its host ports are free */
 	bool needs_resolver;     /* open the socket of its resolver */
 	int resolver_fd;         /* result: the resolver's socket, or -1 */
 	uint32_t nft_generation; /* rules_generation after our last update; 0 = none */
@@ -64,7 +65,7 @@ struct sync_gate {           /* an update of the gate's rules for published port
 	size_t n_flows, cap_flows;
 	/* the gate_state and the version of the ingress view that are reached if this succeeds */
 	uint64_t state, version;
-	uint32_t nft_generation; /* rules_generation after our last update; also a result */
+	uint32_t nft_generation; /* rules_generation after our last update; in and out */
 	bool rules_changed;      /* result: another program changed the rules */
 	struct sw_error err;
 };
@@ -73,9 +74,9 @@ struct sync_gate {           /* an update of the gate's rules for published port
 struct sync_drop {
 	char *path;  /* owned */
 	uint64_t id; /* ID of the task or the network */
-	uint32_t
-		offset_or_vni; /* the sandbox's offset, or the network's VNI; 0 = none, or not known */
-	bool is_sandbox;       /* true for a sandbox, false for a network */
+	/* the sandbox's offset in the egress subnet, or the network's VNI; 0 = none or unknown */
+	uint32_t offset_or_vni;
+	bool is_sandbox; /* true for a sandbox, false for a network */
 };
 
 /**
@@ -98,7 +99,7 @@ struct sync_order {
 	struct sync_net *nets;
 	struct sync_sandbox *sandboxes;
 	struct sync_drop *drops;         /* what a cleanup or teardown order removes */
-	struct sync_close_list to_close; /* cleanup orders close these; other orders add to them */
+	struct sync_close_list to_close; /* closed by a cleanup order; filled by other orders */
 	struct sync_lb *lbs;
 	struct nat_port *ports; /* ports of all sandboxes, even those not in this order */
 	size_t n_nets, cap_nets, n_sandboxes, cap_sandboxes, n_lbs, cap_lbs, n_drops, cap_drops,
@@ -120,7 +121,7 @@ struct sync_order {
 struct sync_order *sync_new(const char *run_dir, const char *prefix);
 void sync_free(struct sync_order *order);
 
-/** The paths at which the namespaces of a network and of the gate are mounted. The caller frees. */
+/** The mount point of a network's namespace, or of the gate. The caller frees. */
 char *sync_net_path(const char *run_dir, uint64_t network_id);
 char *sync_gate_path(const char *run_dir);
 

@@ -1,5 +1,5 @@
 /*
- * Runs on the applier thread, and lets our traffic through the firewall chains of other programs.
+ * Lets our traffic through the firewall chains of other programs. Runs on the applier thread.
  * nftables and the kernel's older iptables (iptables-legacy) are separate, and a host may use both.
  */
 #include "base/fs.h"

@@ -1,6 +1,6 @@
 /*
- * Runs on the applier thread, and sets up the gate, the namespace that routes containers' egress
- * and published ports: its devices, settings and rules.
+ * Sets up the devices, settings and rules of the gate, the namespace that routes containers' egress
+ * and published ports. Runs on the applier thread.
  */
 #include "base/cidr.h"
 #include "base/fs.h"
@@ -26,8 +26,8 @@ static void write_gate_settings(void)
 		{"/proc/sys/net/ipv4/ip_forward", "1"},
 		{"/proc/sys/net/ipv4/fwmark_reflect", "1"},
 		/*
-		 * Only gw0 may answer ARP requests for the gateway's address. Its branches (the
-		 * extra bridges) would not forward the packets.
+		 * Only gw0 may answer ARP requests for the gateway's address. A branch (an extra
+		 * bridge) that answered would receive the packets but not forward them.
 		 */
 		{"/proc/sys/net/ipv4/conf/all/arp_ignore", "1"},
 		{"/proc/sys/net/ipv4/conf/all/rp_filter", "0"},
@@ -102,8 +102,8 @@ static void enable_ipv6_forwarding(void)
 }
 
 /**
- * Call this before the host's end of the link to the gate comes up, so that its addresses are
- * usable at once.
+ * Call this before bringing up the host's end of the link to the gate, so that the link's addresses
+ * are usable at once.
  */
 static void write_host_settings(const struct plan_host *h)
 {

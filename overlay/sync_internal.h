@@ -19,7 +19,7 @@ struct worker;
 
 /** sync_gate.c: creates or repairs the gate and its links. */
 int apply_gate(struct worker *w, struct sync_order *order, struct sw_error *err) SW_MUST_CHECK;
-/** Loads the rules for published ports, after the sandboxes have been created. */
+/** Loads the rules for published ports. Call it after the sandboxes have been created. */
 int apply_gate_ports(struct worker *w, struct sync_order *order,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -30,13 +30,13 @@ int tear_down_nat(struct worker *w, const struct sync_order *order,
 		  struct sw_error *err) SW_MUST_CHECK;
 void nat_fini(struct worker *w);
 /**
- * sync_firewall.c: adds rules that permit our traffic to other programs' firewalls, or removes them
- * if `remove_all` is set. Call it after apply_nat.
+ * sync_firewall.c: adds rules to other programs' firewalls to let our traffic through, or removes
+ * those rules if `remove_all` is set. Call it after apply_nat.
  */
 int apply_firewall(struct worker *w, struct sync_order *order, bool remove_all,
 		   struct sw_error *err) SW_MUST_CHECK;
 struct nft_ctx;
-/** The chains in the thread's namespace that drop by default (firewall_dropping_chains). */
+/** The chains in the thread's namespace that drop packets by default (firewall_dropping_chains). */
 char **list_dropping_chains(struct nft_ctx *nft);
 /** sync_wireguard.c: creates the WireGuard interface if necessary, and configures it. */
 int apply_wireguard(struct worker *w, const struct plan_host *h,
@@ -59,8 +59,8 @@ enum netns_mode { NETNS_FIND, NETNS_CREATE, NETNS_CREATE_IPV6 };
 int netns_open(struct worker *w, struct netns *netns, const char *path, enum netns_mode mode,
 	       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Executes each step on the socket of `bridge` or `sandbox`, depending on its side. VXLAN devices
- * are created on the host's socket.
+ * Executes each step on the socket of `bridge` or `sandbox`, depending on the step's `side`. VXLAN
+ * devices are created on the host's socket.
  */
 int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
 		 const struct plan *p, struct sw_error *err) SW_MUST_CHECK;
@@ -78,7 +78,8 @@ bool rules_unchanged(struct worker *w, struct sync_close_list *to_close, int ns_
  */
 uint32_t current_rules_generation(struct sync_close_list *to_close);
 /**
- * Runs nftables commands in the thread's current namespace, and adds their socket to `to_close`.
+ * Runs nftables commands in the thread's current namespace, and adds the socket that was used to
+ * `to_close`.
  */
 int run_nft(struct sync_close_list *to_close, const char *commands,
 	    struct sw_error *err) SW_MUST_CHECK;

@@ -1,6 +1,6 @@
 /*
- * Runs on the applier thread: loads the host's NAT rules, and ends the UDP flows that they would
- * send elsewhere.
+ * Runs on the applier thread: loads the host's NAT rules, and ends the UDP flows that the new rules
+ * would send elsewhere.
  */
 #include "base/mem.h"
 #include "base/str.h"

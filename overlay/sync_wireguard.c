@@ -1,4 +1,4 @@
-/* Runs on the applier thread, and sets up the WireGuard interface, its key and its peers. */
+/* Sets up the WireGuard interface, its key and its peers. Runs on the applier thread. */
 #include "base/mem.h"
 #include "base/str.h"
 #include "overlay/sync_internal.h"

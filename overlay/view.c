@@ -56,8 +56,8 @@ void view_task_name(const Pb__Endpoint *e, char *out, size_t size)
 }
 
 /**
- * Whether the host name is a valid name for this task alone. The service's name and aliases are
- * not, because they stand for all of its tasks.
+ * Whether the host name can be a DNS name for this task alone. The service's name and aliases
+ * can't, because they stand for all of its tasks.
  */
 static bool is_own_hostname(const Pb__Endpoint *e, const char *hostname)
 {
@@ -69,8 +69,8 @@ static bool is_own_hostname(const Pb__Endpoint *e, const char *hostname)
 }
 
 /**
- * Calls `visit` with every name of the endpoint. Stops and returns false as soon as `visit` does.
- * With `with_shared`, the name and aliases of the endpoint's service are included.
+ * Calls `visit` with every name of the endpoint. Stops and returns false as soon as `visit` returns
+ * false. With `with_shared`, the name and aliases of the endpoint's service are included.
  */
 static bool visit_names(const Pb__Endpoint *e, bool with_shared,
 			bool (*visit)(void *arg, const char *name), void *arg)
@@ -93,7 +93,7 @@ static bool visit_names(const Pb__Endpoint *e, bool with_shared,
 	view_task_name(e, name, sizeof name);
 	if (!visit(arg, name))
 		return false;
-	/* The container's host name, which it may advertise to its peers. */
+	/* The host name must resolve too, because the container may advertise it to its peers. */
 	if (e->hostname[0] == 0) {
 		snprintf(name, sizeof name, "%.12s", sw_id(e->task_id).s);
 		return visit(arg, name);
@@ -418,8 +418,8 @@ size_t view_find_endpoints(const struct view *v, const char *name,
 		const Pb__ServiceView *s = view_service(v, e->service_id);
 
 		/*
-		 * Skip the endpoint if all of its names differ: either only the hash matched, or
-		 * the name resolves to the service's virtual address.
+		 * Skip the endpoint if none of its names equals `name`: either only the hash
+		 * matched, or the name resolves to the service's virtual address.
 		 */
 		if (visit_names(e, s == NULL || s->vip == 0, name_differs, (void *)name))
 			continue;

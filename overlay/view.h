@@ -44,10 +44,10 @@ bool view_drop_endpoint(struct view *v, uint64_t task_id);
 bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */
 void view_mark_applied(struct view *v, uint64_t version);
-/** Returns false while the version that added the address has not been applied to the kernel. */
+/** Returns false until the version that added the address has been applied to the kernel. */
 bool view_can_reach(const struct view *v, uint32_t address);
 
-/** Returns true for networks with sandboxes: overlay and bridge, but not host and none. */
+/** Returns true for the drivers "overlay" and "bridge", and false for "host" and "none". */
 bool view_has_devices(const struct view *v);
 bool view_is_overlay(const struct view *v);
 /** Whether the network's traffic between nodes is encrypted. */
@@ -57,8 +57,8 @@ uint32_t view_overlay_mtu(uint32_t underlay_mtu);
 /**
  * Returns the smallest underlay MTU among this node (`own_mtu`) and the peers of the ingress
  * network, which contains all nodes. Ignores nodes that are down, and nodes whose MTU is too small
- * for IPv6 within VXLAN, because adopting it would disable IPv6 in all containers of the cluster.
- * `ret_ignored_id` receives the ID of a node whose MTU is too small, or 0.
+ * for IPv6 within VXLAN, because adopting such an MTU would disable IPv6 in all containers of the
+ * cluster. `ret_ignored_id` receives the ID of a node whose MTU is too small, or 0.
  */
 uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu, uint64_t *ret_ignored_id);
 /**
@@ -68,9 +68,10 @@ uint32_t view_smallest_mtu(const struct view *ingress, uint32_t own_mtu, uint64_
 uint32_t view_mtu(const struct view *v, uint32_t underlay_mtu);
 
 /**
- * Calls `visit` for the endpoints with this name (ignoring case); returns their number. If a
- * service has a virtual address, its name and aliases match no endpoints, because they resolve to
- * that address. Its endpoints are still found under names such as "tasks.NAME" and "NAME.SLOT".
+ * Calls `visit` for each endpoint with this name (ignoring case), and returns how many there are.
+ * If a service has a virtual address, its name and aliases match no endpoints, because they resolve
+ * to that address. The service's endpoints are still found under names such as "tasks.NAME" and
+ * "NAME.SLOT".
  */
 size_t view_find_endpoints(const struct view *v, const char *name,
 			   void (*visit)(void *arg, const Pb__Endpoint *e), void *arg);

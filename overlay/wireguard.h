@@ -18,8 +18,8 @@ struct wireguard_key {
 
 struct wireguard_peer {
 	char key[WIREGUARD_KEY_LEN + 1];
-	uint32_t node_number,
-		underlay_address; /* number in the ingress network; the host's IPv4 address */
+	uint32_t node_number;      /* its number in the ingress network */
+	uint32_t underlay_address; /* its host's IPv4 address */
 	uint16_t port;
 };
 
@@ -45,7 +45,7 @@ void wireguard_config_text(const struct wireguard_key *key, const struct wiregua
 			   size_t n, struct sw_buf *out);
 
 /**
- * Starts wireguard-go, which creates the interface, for kernels without WireGuard.
+ * For kernels without WireGuard: starts wireguard-go, which creates the interface.
  * Call it on a helper thread, in the host's namespace.
  */
 int wireguard_start_process(const char *name, struct sw_error *err) SW_MUST_CHECK;
