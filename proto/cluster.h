@@ -18,7 +18,7 @@ enum {
 	"Swarm is encrypted and needs to be unlocked before it can be used. Use \"swarmctl " \
 	"unlock\" to unlock it"
 
-/** Sets the defaults, except for address pools. */
+/** Sets every default except the address pools. */
 void cluster_set_defaults(Pb__Cluster *c);
 /** Returns the heartbeat period. `c` may be NULL if the cluster does not exist yet. */
 uint64_t cluster_heartbeat_ms(const Pb__Cluster *c);
@@ -27,7 +27,7 @@ int cluster_check(const Pb__Cluster *c, struct sw_error *err) SW_MUST_CHECK;
 /** The index of the webhook with this URL, or n_webhooks if there is none. */
 size_t cluster_find_webhook(const Pb__Cluster *c, const char *url);
 /**
- * Whether only the webhooks differ, as they do after each webhook delivery. Returns false if either
- * argument is NULL.
+ * Whether the two are equal apart from their webhooks, which change with each webhook delivery.
+ * Returns false if either argument is NULL.
  */
 bool cluster_equal_ignoring_webhooks(const Pb__Cluster *a, const Pb__Cluster *b);

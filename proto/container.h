@@ -17,7 +17,7 @@ struct container_id {
 struct container_id container_id(uint64_t task_id);
 /** Whether the ID of the task's container begins with `prefix`, which must not be empty. */
 bool container_id_has_prefix(uint64_t task_id, const char *prefix);
-/** Extracts the task's ID from a container ID of at least 16 digits. */
+/** Extracts the task's ID from a container ID, or from a prefix of at least 16 digits. */
 bool container_id_parse(const char *id, uint64_t *ret_task_id);
 
 /** Whether the text could be a short container ID, as `docker ps` prints it. */

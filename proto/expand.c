@@ -60,7 +60,7 @@ struct expansion {
 	struct sw_error *err;
 };
 
-/* Expands the text in place. Error messages identify it by `label` followed by `name`. */
+/* Expands the text in place. Error messages refer to the text as `label` followed by `name`. */
 static int expand_in_place(const struct expansion *e, char **text, const char *label,
 			   const char *name)
 {
@@ -181,8 +181,8 @@ static int fail_not_found(const char *kind, const char *key, struct sw_error *er
 }
 
 /*
- * In Docker, a template refers to a secret or config by its target path. We also accept its name,
- * but a matching target takes precedence.
+ * In Docker, a template refers to a secret or config by its target path. We also accept the name of
+ * the secret or config, but a matching target takes precedence.
  */
 static int lookup_file(const struct expand_files *files, bool is_secret, const char *key,
 		       json_t **ret, struct sw_error *err)

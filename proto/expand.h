@@ -1,7 +1,7 @@
 /**
  * Expands placeholders (base/template.h) in a container's environment, hostname and mounts, and in
- * secrets and configs that have templating enabled. Managers use this file to check placeholders
- * before anything is created, and agents to fill them in.
+ * secrets and configs that have templating enabled. Managers use this module to check placeholders
+ * before anything is created, and agents use it to fill them in.
  *
  *	.Service.ID .Service.Name .Service.Labels  .Task.ID .Task.Name .Task.Slot
  *	.Node.ID .Node.Hostname .Node.Platform.OS .Node.Platform.Architecture
@@ -31,7 +31,7 @@ char *expand_task_name(const struct expand_values *values);
 
 /**
  * Builds the JSON object in which placeholders are looked up: the `data` argument of the functions
- * below. If `values` is NULL, all its fields are empty. The caller owns the reference.
+ * below. If `values` is NULL, all the object's fields are empty. The caller owns the reference.
  */
 json_t *expand_build_data(const struct expand_values *values);
 /** Expands one string; the caller frees *ret. */

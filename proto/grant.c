@@ -66,7 +66,8 @@ static bool is_device_allowed(const char *path, char *const *allowed, size_t n)
 		const char *pattern = sw_skip_prefix(allowed[i], "devices=");
 
 		/*
-		 * A wildcard would match "..", so such paths could escape the allowed folder.
+		 * Paths with ".." never match, because they could escape the allowed folder through
+		 * a wildcard.
 		 */
 		if (pattern != NULL && strstr(path, "/..") == NULL &&
 		    fnmatch(pattern, path, FNM_PATHNAME) == 0)

@@ -19,17 +19,18 @@ char *image_full_name(const char *image);
  */
 char *image_familiar_name(const char *full_name);
 /**
- * Returns "app:latest@sha256:…": the name as written, with its tag, followed by the digest. An
- * earlier digest is replaced. The caller frees the result.
+ * Returns "app:latest@sha256:…": the name as written, with its tag, followed by the digest. Any
+ * digest already in the name is replaced. The caller frees the result.
  */
 char *image_pin(const char *image, const char *digest);
 /** Whether the name includes a digest. */
 bool image_is_pinned(const char *image);
 /**
- * The name as shown in lists, with the digest only if there is no tag. The caller frees the result.
+ * The name as shown in lists: the digest is dropped unless the name has no tag. The caller frees
+ * the result.
  */
 char *image_without_digest(const char *image);
-/** Whether both name the same repository and tag, ignoring digests. */
+/** Whether `a` and `b` refer to the same repository and tag, ignoring digests. */
 bool image_same_tag(const char *a, const char *b);
 /** Whether a shell pattern matches the name, with or without its tag and digest. */
 bool image_matches(const char *image, const char *pattern);

@@ -1,10 +1,10 @@
 /**
- * A cluster's level is a release number, such as 0.2, that all of its nodes support. It determines
- * what the managers may store.
+ * A cluster's level is a release number, such as 0.2, that all of the cluster's nodes support. It
+ * determines what the managers may store.
  *
  * Nodes of different releases work together while a cluster is upgraded. Nothing that an older
- * manager would not understand is stored until all nodes support it. Each incompatible change is
- * therefore a row in level.c, together with its level, which is the release that introduced it. The
+ * manager would not understand is stored until all nodes support it. Each incompatible change
+ * therefore has a row in level.c that gives its level: the release that introduced the change. The
  * cluster's level never decreases, and only the leader raises it (manager/leader/upgrade.h). This
  * module does no I/O.
  */
@@ -48,16 +48,16 @@ uint32_t level_of_cluster(const Pb__Cluster *cluster);
 uint32_t level_of_node(const Pb__Node *n);
 
 /**
- * Returns the first entry of `changes` that needs a level above `level` and that the message uses
- * at any depth, or NULL if there is none.
+ * Searches `m` and its nested messages for a field or message that needs a level above `level`.
+ * Returns the entry of `changes` for the first one found, or NULL if there is none.
  */
 const struct level_change *level_find_newer(const struct level_change *changes, uint32_t level,
 					    const ProtobufCMessage *m);
-/** Returns SW_EPRECOND if a program that supports `level` is too old for the cluster. */
+/** Returns SW_EPRECOND if a program whose highest level is `level` is too old for the cluster. */
 int level_check_highest(uint32_t level, const Pb__Cluster *cluster,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns SW_EPRECOND if the cluster is too old for a program that supports no level below
+ * Returns SW_EPRECOND if the cluster is too old for a program whose lowest supported level is
  * `lowest`.
  */
 int level_check_lowest(uint32_t lowest, const Pb__Cluster *cluster,

@@ -6,7 +6,10 @@
 
 #include <string.h>
 
-/* A name with a .Node placeholder is excluded, because it means a different volume on each node. */
+/*
+ * A volume is excluded if its name has a .Node placeholder, because that name refers to a different
+ * volume on each node.
+ */
 static bool is_local_volume(const Pb__Mount *m)
 {
 	return m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0 && !m->cache &&

@@ -13,7 +13,7 @@
 bool local_data_is_used(const Pb__TaskSpec *spec);
 /**
  * Returns the names of the task's local volumes, with placeholders expanded; free the list with
- * sw_strv_free. Returns NULL if there are none, and for tasks of global services, which never leave
- * their node.
+ * sw_strv_free. Returns NULL if there are none, or if the task belongs to a global service, since
+ * such tasks never leave their node.
  */
 char **local_data_volumes(const Pb__Service *s, const Pb__TaskSpec *spec, const Pb__Task *t);

@@ -23,7 +23,7 @@ size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret)
 }
 
 /*
- * An empty submessage takes two bytes packed and about a hundred in memory, so a small hostile
+ * An empty submessage takes two bytes when packed but about a hundred in memory, so a small hostile
  * message could exhaust memory. Unpacking may therefore allocate at most MAX_GROWTH times the
  * packed size, plus BASE_BUDGET. Our own messages stay far below that.
  */
@@ -172,7 +172,7 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown)
 	ProtobufCMessage *copy = sw_alloc(d->sizeof_message);
 
 	/*
-	 * Copy scalars, element counts and oneof cases at once; the loop deep-copies the rest.
+	 * Copy scalars, element counts and oneof cases in one go; the loop deep-copies the rest.
 	 */
 	memcpy(copy, m, d->sizeof_message);
 	copy->n_unknown_fields = 0;

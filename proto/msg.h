@@ -17,8 +17,9 @@ size_t msg_type_size(ProtobufCType t);
 /** Packs a message and returns its size; the caller frees *ret. */
 size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret);
 /**
- * Returns NULL if the bytes are not a valid message of this type, or if it would take far more
- * memory than its packed form. The depth is bounded, since the schema has no recursion.
+ * Returns NULL if the bytes are not a valid message of this type, or if the message would take far
+ * more memory than its packed form. The nesting depth is bounded, since no message type contains
+ * itself.
  */
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
 /** Returns a deep copy, without any unknown fields. */
@@ -40,7 +41,7 @@ static inline void msg_free_p(void *pp)
 enum msg_search { MSG_CONTINUE, MSG_FOUND, MSG_SKIP /* skip this message's fields */ };
 /**
  * Calls `visit` for the message (with `field` NULL) and each field that is set, at any depth, until
- * it returns MSG_FOUND. Returns whether it did.
+ * `visit` returns MSG_FOUND. Returns true if that happened.
  */
 bool msg_find(const ProtobufCMessage *m,
 	      enum msg_search (*visit)(void *arg, const ProtobufCMessage *m, const char *field),
@@ -50,7 +51,10 @@ size_t msg_heap_size(const ProtobufCMessage *m);
 
 #define msg_clone_of(type, m) ((type *)msg_clone(&(m)->base))
 
-/** Replaces a string field (frees the old one unless it is protobuf-c's shared empty string). */
+/**
+ * Sets a string field to a copy of `s`. Frees the old value unless it is protobuf-c's shared empty
+ * string.
+ */
 void msg_set_str(char **field, const char *s);
 /** Appends a copy of `s` to a repeated field. */
 void msg_add_str(char ***vec, size_t *n, const char *s);

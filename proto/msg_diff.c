@@ -169,8 +169,8 @@ static char **element_texts(const ProtobufCMessage *m, const ProtobufCFieldDescr
 }
 
 /*
- * Emits the `items` that `other` lacks, and returns their number. Each item of `other` can match
- * only once.
+ * Emits the `items` that `other` lacks, and returns how many there were. Each item of `other` can
+ * match only once.
  */
 static size_t emit_missing(struct diff *d, const char *path, const char *mark, char *const *items,
 			   uint32_t n, char *const *other, uint32_t n_other)

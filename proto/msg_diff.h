@@ -1,4 +1,6 @@
-/** Lists the differences between two messages of one type as readable lines: "a.b.c: 1 -> 2". */
+/**
+ * Describes how two messages of the same type differ, in readable lines such as "a.b.c: 1 -> 2".
+ */
 #pragma once
 
 #include <protobuf-c/protobuf-c.h>

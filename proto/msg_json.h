@@ -21,7 +21,7 @@ json_t *msg_to_json(const ProtobufCMessage *m);
 void *msg_from_json(const ProtobufCMessageDescriptor *d, const json_t *object,
 		    struct sw_error *err);
 /**
- * Converts any text to a JSON string. If the text is not UTF-8, "?" replaces all bytes outside
- * ASCII.
+ * Converts any text to a JSON string. If the text is not UTF-8, each non-ASCII byte is replaced
+ * with "?".
  */
 json_t *msg_json_string(const char *text);

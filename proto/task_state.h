@@ -1,4 +1,4 @@
-/** Task states, in order, and their meaning, in one table. */
+/** A single table of the task states, in order, with the meaning of each. */
 #pragma once
 
 #include "proto/types.pb-c.h"
@@ -18,7 +18,7 @@ struct task_state {
 /** Never returns NULL; an unknown number maps to the highest known state below it. */
 const struct task_state *task_state_of(Pb__TaskState s);
 
-/** Whether the task should run and has not ended, and so counts as a replica of its service. */
+/** Whether the task counts as a replica of its service: it is meant to run and has not ended. */
 static inline bool task_is_live(const Pb__Task *t)
 {
 	return t->desired <= PB__TASK_STATE__TASK_RUNNING && task_state_of(t->state)->live;
@@ -32,7 +32,7 @@ static inline bool task_is_dead(const Pb__Task *t)
 
 /**
  * Returns the time at which a running task last started. Restarting its container updates the task,
- * so after a restart that time is updated_ms.
+ * so after a restart this returns updated_ms.
  */
 static inline int64_t task_up_since_ms(const Pb__Task *t)
 {
@@ -58,9 +58,9 @@ static inline bool task_holds_resources(const Pb__Task *t)
 }
 
 /**
- * `p` is the port at index `i` of the task's revision, and is published in host mode. Returns its
- * port on the host: the one in the spec, or else the one chosen when the task was placed. Returns 0
- * if none has been chosen yet.
+ * `p` is the port at index `i` of the task's revision, and is published in host mode. Returns the
+ * host port: the one in the spec, or else the one chosen when the task was placed. Returns 0 if
+ * none has been chosen yet.
  */
 static inline uint32_t task_host_port(const Pb__Task *t, const Pb__PortConfig *p, size_t i)
 {

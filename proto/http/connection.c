@@ -72,7 +72,10 @@ static void connection_read(struct http_connection *c)
 		c->eof = true;
 	else
 		sw_buf_add(&c->in, bytes, (size_t)n);
-	/* The deadline for a request's head is not extended, however slowly it arrives. */
+	/*
+	 * New bytes extend the deadline, except during the head, which must arrive in time as a
+	 * whole.
+	 */
 	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD)
 		sw_timer_stop(&c->deadline);
 }
@@ -169,8 +172,9 @@ static void request_advance(struct http_request *r)
 	else if (request_accepts_input(r) && c->expired)
 		request_refuse(r, 408, "the rest of the request did not arrive in time");
 	/*
-	 * Over TCP a client that has disconnected looks like one that has only stopped sending,
-	 * until we write. Treat both as disconnected, or an idle stream would stay open forever.
+	 * Over TCP, we can't tell a client that has disconnected from one that has only closed its
+	 * sending side until we write to it. Treat both as disconnected, or an idle stream would
+	 * stay open forever.
 	 */
 	if (c->eof && c->is_tcp && r->output == HTTP_OUTPUT_STREAM)
 		c->broken = true;
@@ -211,8 +215,9 @@ static void connection_update_waits(struct http_connection *c)
 {
 	const struct http_request *r = c->request;
 	/*
-	 * libuv has no hang-up event: it reports a hang-up as whichever events are being watched.
-	 * So when we are not reading, we watch for urgent data just to see hang-ups.
+	 * libuv has no hang-up event: it reports a hang-up through whichever events are being
+	 * watched. So when we are not reading, we watch for urgent data, only in order to be told
+	 * of hang-ups.
 	 */
 	int events = !c->eof && c->in.len < IN_MAX ? UV_READABLE : UV_PRIORITIZED;
 

@@ -1,6 +1,6 @@
 /*
  * Shared by server.c (the listener), connection.c (reading, writing, deadlines) and request.c (the
- * handler's calls).
+ * functions that handlers call).
  */
 #pragma once
 

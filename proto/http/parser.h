@@ -6,7 +6,7 @@
 
 #include "base/buf.h"
 
-/** A parser reads one request. */
+/** Each parser reads only one request. */
 struct http_parser;
 
 struct http_head {
@@ -32,9 +32,11 @@ void http_parser_free(struct http_parser *p);
  */
 enum http_parsed http_parser_feed(struct http_parser *p, struct sw_buf *in, struct sw_buf *body,
 				  struct sw_error *err);
-/** The head is empty before HTTP_PARSED_HEAD. */
+/** The head is empty until http_parser_feed has returned HTTP_PARSED_HEAD. */
 const struct http_head *http_parser_head(const struct http_parser *p);
 
-/** These return the `nth` value (from 0) with that name, or NULL. Header names ignore case. */
+/**
+ * These return the `nth` value (from 0) with that name, or NULL. Header names are case-insensitive.
+ */
 const char *http_head_header(const struct http_head *h, const char *name, size_t nth);
 const char *http_head_query(const struct http_head *h, const char *name, size_t nth);

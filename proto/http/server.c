@@ -6,7 +6,7 @@
 #include <sys/socket.h>
 
 enum {
-	/* This many connections over the limit get a 503; further ones are closed at once. */
+	/* Up to this many excess connections get a 503; any more are closed at once. */
 	OVER_LIMIT_MAX = 16,
 	ACCEPTS_PER_TURN = 64,
 	ACCEPT_RETRY_MS = 100,

@@ -1,15 +1,15 @@
 /**
  * The project's HTTP/1.1 server, without TLS. Everything runs on one libuv loop.
  *
- * A connection has one request at a time. The handler gets it when its head (the request line and
- * headers) has arrived, and answers now or later in one of three ways:
+ * A connection carries one request at a time. The handler gets the request once its head (the
+ * request line and headers) has arrived, and answers now or later in one of three ways:
  *
  *     http_reply                                 the whole response at once
  *     http_begin,  http_write ..., http_finish   a stream of chunks
  *     http_hijack, http_write ..., http_finish   raw bytes in both directions
  *
  * The functions in this header never invoke a callback synchronously. A request with an `on_end`
- * callback is freed after that callback. One without it stays valid, even if its client
+ * callback is freed after that callback. A request without one stays valid, even if its client
  * disconnects, until http_reply, http_finish or http_abort.
  */
 #pragma once
@@ -74,7 +74,8 @@ const char *http_path(const struct http_request *r);
 /** The first header with that name, ignoring case, or NULL. */
 const char *http_header(const struct http_request *r, const char *name);
 /**
- * The decoded value of the first query parameter of that name, or NULL. "?all" has the value "".
+ * The decoded value of the first query parameter with that name, or NULL. In "?all", the parameter
+ * has the value "".
  */
 const char *http_query(const struct http_request *r, const char *name);
 /** Like http_query, for a parameter that is repeated; `i` counts from 0. */
@@ -83,8 +84,8 @@ const char *http_query_nth(const struct http_request *r, const char *name, size_
 /** Any callback may be NULL. After http_reply, http_finish or http_abort only on_end is called. */
 struct http_request_ops {
 	/**
-	 * Receives the whole body, NUL-terminated, after http_read_body. It lives as long as the
-	 * request.
+	 * Receives the whole body, NUL-terminated, after http_read_body. The body lives as long as
+	 * the request.
 	 */
 	void (*on_body)(struct http_request *r, const char *body, size_t n, void *arg);
 	/** Receives the next bytes, after http_stream_body or http_hijack. */
@@ -97,14 +98,14 @@ struct http_request_ops {
 	/** The output queue is empty again after http_write returned false. */
 	void (*on_writable)(struct http_request *r, void *arg);
 	/**
-	 * The final callback. It is called once, when the request has been answered or refused, its
-	 * client has disconnected, or the server is closing.
+	 * The final callback. It is called exactly once: when the request has been answered or
+	 * refused, when its client has disconnected, or when the server is closing.
 	 */
 	void (*on_end)(struct http_request *r, void *arg);
 };
 
 /**
- * `ops` is not copied, and can be replaced. A handler that needs on_end must call this before
+ * `ops` is not copied. A later call replaces it. A handler that needs on_end must call this before
  * on_request returns.
  */
 void http_set_ops(struct http_request *r, const struct http_request_ops *ops, void *arg);
@@ -115,12 +116,13 @@ void http_set_ops(struct http_request *r, const struct http_request_ops *ops, vo
  */
 void http_read_body(struct http_request *r, size_t max);
 /**
- * Passes the body to on_data as it arrives, without a limit. The response may begin before the body
- * ends.
+ * Passes the body to on_data as it arrives, with no size limit. The response may begin before the
+ * body ends.
  */
 void http_stream_body(struct http_request *r);
 /**
- * Pauses and resumes on_data and on_data_end; the socket then applies backpressure to the client.
+ * Pauses or resumes on_data and on_data_end. During a pause, the socket applies backpressure to the
+ * client.
  */
 void http_pause(struct http_request *r, bool paused);
 
@@ -135,9 +137,9 @@ void http_reply_text(struct http_request *r, int status, const char *line);
 /** Sends the head of a response of unknown length. */
 void http_begin(struct http_request *r, int status, const char *type);
 /**
- * Sends a head, after which the connection carries raw bytes. The status is 101 with "Upgrade:
- * `protocol`", or 200 if `protocol` is NULL. If the request has a body that was not read, the part
- * that has already arrived is dropped.
+ * Sends a head, after which the connection carries raw bytes. If `protocol` is NULL, the status is
+ * 200. Otherwise it is 101, and an Upgrade header names the protocol. If the request has a body
+ * that was not read, the part that has already arrived is dropped.
  */
 void http_hijack(struct http_request *r, const char *protocol, const char *type);
 /**

@@ -1,5 +1,5 @@
 /**
- * Shared by the files of proto/pki and by proto/rpc, which handles certificates as OpenSSL objects.
+ * Used within proto/pki, and by proto/rpc, which handles certificates as OpenSSL objects.
  */
 #pragma once
 
@@ -11,7 +11,7 @@ int pki_subject_of_x509(const X509 *cert, struct pki_subject *ret,
 			struct sw_error *err) SW_MUST_CHECK;
 /**
  * Checks that the certificate is signed by one of the roots, directly or through `chain` (may be
- * NULL). `flags` are OpenSSL's X509_V_FLAG_...
+ * NULL). `flags` takes OpenSSL's X509_V_FLAG_* values.
  */
 int pki_verify(X509_STORE *roots, X509 *cert, STACK_OF(X509) * chain, unsigned long flags,
 	       struct sw_error *err) SW_MUST_CHECK;

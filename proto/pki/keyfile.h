@@ -2,8 +2,8 @@
  * Files that hold private keys, encrypted or not (docs/formats/key-file.md).
  *
  * A node that uses autolock keeps a secret, the *disk key*, in a file in its run folder, which is
- * kept in memory (tmpfs). While that file exists, these functions encrypt the files that they write
- * with the disk key. All of them block, and any thread may call them.
+ * in memory (tmpfs). While that file exists, these functions use the disk key to encrypt every file
+ * that they write. All the functions block, and any thread may call them.
  */
 #pragma once
 
@@ -24,11 +24,13 @@ int keyfile_read(const char *path, char **ret, size_t *ret_n, struct sw_error *e
 int keyfile_write(const char *path, const void *p, size_t n, mode_t mode,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Encrypts a file that was written before there was a disk key. Does nothing while there is none.
+ * Encrypts a file that was written before there was a disk key. Does nothing if there is still no
+ * disk key.
  */
 int keyfile_encrypt(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Rewrites the file unencrypted, and removes the disk key. No other file may still need that key.
+ * Rewrites the file unencrypted, and removes the disk key. Call this only when no other file needs
+ * that key.
  */
 int keyfile_disable_encryption(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 
@@ -42,7 +44,7 @@ char *keyfile_new_secret(void);
 /** Returns SW_EAUTH if the file is encrypted, but with a different secret. */
 int keyfile_read_with(const char *secret, const char *path, char **ret, size_t *ret_n,
 		      struct sw_error *err) SW_MUST_CHECK;
-/** With a secret, this also overwrites the blocks of the old file. */
+/** If `secret` is not NULL, this also wipes the old file's blocks. */
 int keyfile_write_with(const char *secret, const char *path, const void *p, size_t n, mode_t mode,
 		       struct sw_error *err) SW_MUST_CHECK;
 /** Like keyfile_read_with, for file contents that are already in memory. Does no I/O. */

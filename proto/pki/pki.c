@@ -367,8 +367,8 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 /* ---- Reading certificates ---- */
 
 /*
- * Requires exactly one entry of `nid`: with two OUs, the reader and the signer could disagree on
- * the role.
+ * Requires exactly one entry of `nid`: with two OUs, the signer and the verifier could disagree
+ * about the role.
  */
 static bool get_name_entry(const X509_NAME *name, int nid, char *out, size_t size)
 {

@@ -51,9 +51,9 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_t lifetime_ms,
 	       char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Cross-signs a new root's key with the previous root. A node sends the result along with its
- * certificate from the new root, so that peers that trust only the previous root can verify that
- * certificate.
+ * Cross-signs a new root's key with the previous root. A node whose certificate is signed by the
+ * new root presents the result along with it, so that peers that trust only the previous root can
+ * still verify the node.
  */
 int pki_cross_sign(const char *new_ca, const char *ca_cert, const char *ca_key, char **ret_cert,
 		   struct sw_error *err) SW_MUST_CHECK;
@@ -86,15 +86,16 @@ void pki_free_key(char *key_pem);
 char *pki_token_format(const char *ca_cert, const char *secret, struct sw_error *err);
 /** A new secret of 25 base36 digits. */
 char *pki_token_new_secret(void);
-/** Parses a token. The error explains what is wrong with a mistyped one. */
+/** Parses a token. If it was mistyped, the error explains what is wrong. */
 int pki_token_parse(const char *token, char ret_digest[51], char ret_secret[26],
 		    struct sw_error *err) SW_MUST_CHECK;
 /** The root certificate's digest as it appears in a token: 50 base36 digits. */
 int pki_root_digest(const char *ca_cert, char ret_digest[51], struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that `received`, which came from an unauthenticated peer, is the root certificate with the
- * join token's digest, and returns a copy. Returns SW_EAUTH if the digest differs or if `received`
- * contains anything else, since extra certificates would be trusted too.
+ * Checks that `received`, which came from an unauthenticated peer, is a root certificate that
+ * matches the join token's digest, and returns a copy. Returns SW_EAUTH if the digest differs or if
+ * `received` contains anything besides that certificate, since extra certificates would be trusted
+ * too.
  */
 int pki_root_matching_digest(const char *received, const char digest[51], char **ret_cert,
 			     struct sw_error *err) SW_MUST_CHECK;

@@ -6,6 +6,6 @@
 
 #include "base/error.h"
 
-/** Sets `err` from `fmt` and the oldest entry of the queue, and empties the queue. */
+/** Sets `err` from `fmt` and the queue's oldest entry, and then empties the queue. */
 int pki_fail_ssl(struct sw_error *err, int code, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));

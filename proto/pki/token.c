@@ -14,7 +14,7 @@ enum { DIGEST_LEN = 50, SECRET_LEN = 25 };
 static const char prefix[] = "SWMTKN-1-";
 static const char digits[] = "0123456789abcdefghijklmnopqrstuvwxyz";
 
-/* Converts the big-endian number to base 36 by long division, overwriting it. */
+/* Converts the big-endian number to base 36 by long division. Overwrites `number`. */
 static void format_base36(uint8_t *number, size_t n, char *out, size_t len)
 {
 	for (size_t d = len; d-- > 0;) {

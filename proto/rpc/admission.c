@@ -3,7 +3,8 @@
  *
  * A connection is anonymous until it has presented a certificate. Anybody can open such
  * connections, so their number is limited. At the limit, a connection that has sent nothing is
- * evicted or, failing that, the oldest one, since a legitimate handshake takes only milliseconds.
+ * evicted. If there is none, the oldest is evicted, since a legitimate handshake takes only
+ * milliseconds.
  *
  * A certificate records the role that its owner had when it was signed. The server's `admit`
  * callback determines the current role. It is called when a connection begins, and again for all
@@ -99,7 +100,7 @@ static int check_quota(const struct conn *c, struct sw_error *err)
 }
 
 /*
- * Resets the peer's role to that of its certificate, and lets `admit` lower it or refuse the peer.
+ * Resets the peer's role to the one in its certificate, and lets `admit` demote or refuse the peer.
  */
 static int check_peer(struct conn *c, struct sw_error *err)
 {
@@ -123,7 +124,7 @@ void admission_authenticated(struct conn *c)
 		conn_refuse(c, &err);
 }
 
-/* Ends the calls that only the peer's former role allowed. */
+/* Ends the calls that the peer may no longer make in its new role. */
 static void abort_forbidden_streams(struct conn *c)
 {
 	struct sw_error err;

@@ -4,7 +4,8 @@
  *
  *	idle -> resolving/connecting -> up -> (broken) -> back-off -> connecting …
  *
- * A call that finds no connection waits in `waiting` until there is one or its deadline passes.
+ * A call that finds no connection stays in the `waiting` list until a connection is up or the
+ * call's deadline passes.
  */
 #include "base/assert.h"
 #include "base/id.h"
@@ -157,8 +158,8 @@ struct resolve {
 };
 
 /*
- * A name may resolve to several hosts, some of which are down. Picks a random address of the
- * preferred address family, which is that of the first result.
+ * A name may resolve to several hosts, some of which are down. This picks a random address in the
+ * preferred address family, which is the family of the first result.
  */
 static const struct sockaddr *choose_address(struct rpc_channel *c, const struct addrinfo *found)
 {
@@ -243,8 +244,8 @@ static void resolve_and_connect(struct conn *conn)
 static void connect_now(struct rpc_channel *c)
 {
 	/*
-	 * A node chooses the address that it advertises, and must not be able to point us to a unix
-	 * socket on this host.
+	 * A node can advertise any address that it likes, but it must not be able to point us to a
+	 * unix socket on this host.
 	 */
 	bool is_node = c->options.any_node || c->options.node_id != 0;
 	const char *path = is_node ? NULL : sw_skip_prefix(c->address, "unix:");

@@ -3,7 +3,7 @@
  *
  * In:  uv read -> conn_feed -> SSL_read -> nghttp2_session_mem_recv.
  * Out: conn_flush, once per loop iteration. Frames are gathered into TLS records of 16 KB, which
- *      are all sent in one write. Output pauses while RPC_QUEUE_BYTES bytes are unsent. Meanwhile
+ *      are all sent in one write. Output pauses once RPC_QUEUE_BYTES bytes are unsent. Meanwhile
  *      the streams' own queues fill up, and their owners are notified.
  */
 #include "base/assert.h"
@@ -138,7 +138,7 @@ static void conn_on_written(uv_write_t *uv, int status)
 	conn_mark_dirty(c);
 }
 
-/* Sends everything in the outgoing BIO with one system call if the socket has room. */
+/* Sends everything in the outgoing BIO. This takes a single system call if the socket has room. */
 static void flush_bio(struct conn *c)
 {
 	char *p;
@@ -487,7 +487,7 @@ static void check_keepalive(struct conn *c)
 	c->ping_pending = true;
 	nghttp2_submit_ping(c->h2, NGHTTP2_FLAG_NONE, NULL);
 	conn_mark_dirty(c);
-	/* Connections with short keepalives also get a short time to answer. */
+	/* If the keepalive interval is short, the peer also gets less time to answer. */
 	sw_timer_set(&c->timer, c->keepalive_ms * 3 / 2 < RPC_PING_TIMEOUT_MS
 					? c->keepalive_ms * 3 / 2
 					: RPC_PING_TIMEOUT_MS);

@@ -1,12 +1,12 @@
 /*
  * Forwards a call: messages pass through as bytes, in both directions, whatever the kind of call.
- * If the queue of one side is full, the other is paused. The caller's deadline, status and
- * cancellation are passed on too. So is the caller's identity, as metadata that is accepted from
- * managers only.
+ * If one side's queue is full, the other side is paused. The caller's deadline, status and
+ * cancellation are passed on too. So is the caller's identity, as metadata that the receiver
+ * accepts only from managers.
  *
  * A call for the leader is forwarded once its request is complete. It waits for a leader if
- * necessary, and is forwarded again if the leader definitely did not start processing it, or if the
- * call is idempotent:
+ * necessary. If the leader is lost, the call is forwarded again, provided that it is idempotent or
+ * that the leader definitely did not start processing it:
  *
  *	waiting -> forwarded -> answered -> finished
  *	   ^            |
@@ -64,8 +64,9 @@ struct rpc_peer *forward_original_caller(const struct rpc_stream *s)
 }
 
 /*
- * An election takes less than a second, and a call can wait through several. A waiting call is
- * retried every POLL_MS, and gives up DEADLINE_MARGIN_MS before its caller's deadline.
+ * An election takes less than a second, and a call may wait long enough for several elections. A
+ * waiting call is retried every POLL_MS, and gives up DEADLINE_MARGIN_MS before its caller's
+ * deadline.
  */
 enum { POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
 /*
@@ -74,14 +75,14 @@ enum { POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
  */
 enum { MAX_FORWARDS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
 /*
- * The connection to the leader carries 1000 calls at a time (RPC_MAX_STREAMS). No single node, and
- * no single address without a certificate, may use them all.
+ * The connection to the leader carries 1000 calls at a time (RPC_MAX_STREAMS). No single node or
+ * anonymous address may take up all of that capacity.
  */
 enum { MAX_PER_ANONYMOUS = 16, MAX_PER_NODE = 128 };
 
 struct forward {
 	struct rpc_stream *in;  /* from the caller; NULL once it has ended */
-	struct rpc_stream *out; /* NULL while waiting for a leader, and once it has ended */
+	struct rpc_stream *out; /* upstream; NULL while there is no leader, or once it has ended */
 	bool half_closed;       /* the caller has sent everything */
 	bool answered;          /* a reply has arrived, so the call can't be retried */
 
@@ -90,10 +91,10 @@ struct forward {
 	struct rpc_server *server;
 	char *caller; /* its key in server->callers */
 	struct rpc_channel *upstream;
-	uint8_t *request; /* the single message of such a call; NULL until it has arrived */
+	uint8_t *request; /* the call's only request message; NULL until it has arrived */
 	size_t request_size;
 	uint64_t give_up_at_ms; /* deadline for finding a leader, on uv_now's clock */
-	struct sw_error reason; /* why it is waiting */
+	struct sw_error reason; /* why the call is waiting */
 };
 
 /* ---- limits per caller ---- */
@@ -372,7 +373,10 @@ static void handle_locally(struct forward *f)
 	forward_maybe_free(f);
 }
 
-/* Forwards, retries, handles or fails the call, depending on who is the leader now. */
+/*
+ * Depending on who the leader is now, forwards the call, retries it, handles it locally or fails
+ * it.
+ */
 static void recheck_leader(struct forward *f)
 {
 	struct rpc_server *server = f->server;
@@ -383,7 +387,7 @@ static void recheck_leader(struct forward *f)
 	if (f->in == NULL || !stream_can_send(f->in))
 		return;
 	if (f->out != NULL) {
-		/* A former leader may be partitioned from us, and not answer for a long time. */
+		/* A former leader may be cut off from us, so don't wait for its answer. */
 		if (we_are_leader || (leader != NULL && leader != f->upstream))
 			rpc_stream_cancel(f->out);
 		return;

@@ -117,7 +117,7 @@ static int h2_on_data(nghttp2_session *h2, uint8_t flags, int32_t id, const uint
 	(void)flags, (void)arg;
 	/*
 	 * A slow or paused stream must not hold up the others: the connection's window is
-	 * replenished at once, and the stream's only when its messages have been handled.
+	 * replenished at once, but a stream's window only after its messages have been handled.
 	 */
 	nghttp2_session_consume_connection(h2, n);
 	if (s != NULL)
