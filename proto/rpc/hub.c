@@ -22,7 +22,7 @@ void hub_turn(struct hub *h)
 
 	/*
 	 * Streams that become ready during this turn are served in the next turn, so that a busy
-	 * one can't starve the others.
+	 * stream can't starve the others.
 	 */
 	move_all(&h->ready, &batch);
 	while ((l = sw_list_pop(&batch)) != NULL)

@@ -3,8 +3,8 @@
  *
  * Each server or channel has one hub, which runs streams and flushes connections at the end of a
  * loop iteration (a turn). Every callback to a stream's owner comes from the hub, never from inside
- * one of the owner's calls. A `struct conn` holds a connection's socket, TLS state and nghttp2
- * session. A stream represents one call.
+ * a function that the owner has called. A `struct conn` holds a connection's socket, TLS state and
+ * nghttp2 session. A stream represents one RPC.
  *
  * nghttp2's callbacks only record events and put the stream on the hub's list of ready streams.
  */
@@ -26,19 +26,19 @@ enum {
 	RPC_STREAM_WINDOW = 1 << 20,
 	RPC_CONN_WINDOW = 4 << 20,
 	RPC_MAX_STREAMS = 1000,
-	/* for a peer without a certificate: joining takes one call at a time */
+	/* for a peer without a certificate; a joining node makes only one call at a time */
 	RPC_MAX_STREAMS_ANONYMOUS = 4,
 	RPC_MAX_HEADER_BYTES = 16 * 1024,
 	RPC_MAX_UNHANDLED_BYTES = 64 << 20, /* bytes received but not yet handled, per connection */
 	RPC_MAX_MESSAGE = 4 << 20,
 	RPC_MAX_MESSAGE_ANONYMOUS = 64 * 1024,
-	RPC_MAX_WAITING = 10000, /* calls that wait for a channel to connect */
+	RPC_MAX_WAITING = 10000, /* calls waiting for a channel to connect */
 	RPC_FRAME_HEAD = 5,      /* gRPC's message prefix: a flags byte and the length */
 	RPC_HANDSHAKE_MS = 10000,
 	/* a connection without a certificate is only for joining the cluster */
 	RPC_ANONYMOUS_LIFETIME_MS = 120000,
 	RPC_PING_TIMEOUT_MS = 10000,
-	RPC_LINGER_MS = 1000, /* time for a refused peer to read the reason */
+	RPC_LINGER_MS = 1000, /* how long a refused peer has to read the reason */
 	/*
 	 * How long a connection may stay open once the peer's root certificate is no longer
 	 * trusted. Clients check for a new root at each keepalive, so a legitimate peer reconnects
@@ -62,7 +62,7 @@ struct hub {
 	struct sw_list ready;     /* streams with events to deliver */
 	struct sw_list dirty;     /* connections with data to send */
 	size_t n_streams;
-	void (*after_turn)(struct hub *); /* runs at the end of each turn, for the owner */
+	void (*after_turn)(struct hub *); /* the owner's hook; runs at the end of each turn */
 	char *read_buf;
 };
 
@@ -94,7 +94,7 @@ struct conn {
 	struct sw_list dirty_link;     /* in the hub's list of connections to flush */
 	struct sw_list anonymous_link; /* in server->anonymous */
 	struct hub *hub;
-	struct rpc_server *server; /* either server or channel is set */
+	struct rpc_server *server; /* exactly one of `server` and `channel` is set */
 	struct rpc_channel *channel;
 	const struct conn_ops *ops;
 	union {
@@ -113,7 +113,7 @@ struct conn {
 	BIO *in;              /* from the wire; owned by ssl */
 	BIO *out;             /* to the wire; owned by ssl if there is one */
 	char expected_cluster[33]; /* cluster that the peer must belong to; "" = any */
-	char expected_node[14];    /* node that the peer must be; "" = any */
+	char expected_node[14];    /* node ID that the peer must have; "" = any */
 	bool expect_manager;       /* client: the peer must be a manager */
 	bool any_node;             /* client: the peer may be an agent */
 	bool is_unix;
@@ -163,8 +163,8 @@ void conn_fail(struct conn *c, const struct sw_error *reason);
 /** Sends the reason to the peer, and then closes the connection. */
 void conn_refuse(struct conn *c, const struct sw_error *reason);
 /**
- * Shuts down gracefully: sends GOAWAY and a PING, and the final GOAWAY once the PING is answered.
- * The connection closes itself when its streams have ended.
+ * Shuts down gracefully: sends a first GOAWAY and a PING, then the final GOAWAY once the PING is
+ * answered. The connection closes itself when its streams have ended.
  */
 void conn_drain(struct conn *c);
 /** Call this when a stream has ended, so that a draining connection closes after its last one. */
@@ -198,7 +198,7 @@ void rpc_tls_prepare(struct rpc_tls *t, struct conn *c);
 bool rpc_tls_trusts_peer(struct conn *c);
 /** Whether `t` has both a certificate and a CA, as a server must. */
 bool rpc_tls_can_serve(const struct rpc_tls *t);
-/** Fills c->peer from the certificate after the handshake, and checks ALPN. */
+/** After the handshake: checks ALPN, and fills in c->peer from the certificate. */
 int rpc_tls_identify_peer(struct conn *c, struct sw_error *err) SW_MUST_CHECK;
 
 /* ---- stream.c, frame.c ---- */
@@ -219,7 +219,10 @@ enum phase {
 /** The state of one direction of a stream. */
 enum side {
 	SIDE_SENDING,
-	/* the last message was queued (local) or received (remote), but not yet passed on */
+	/*
+	 * The last message is queued but not yet sent (local), or received but not yet handled
+	 * (remote).
+	 */
 	SIDE_ENDING,
 	SIDE_ENDED,
 };
@@ -254,10 +257,11 @@ struct rpc_stream {
 	bool headers_sent; /* used only by servers */
 	bool deferred;     /* the queue ran empty, so nghttp2 must be resumed when there is data */
 	bool paused;
-	bool queue_full, notify_empty; /* call on_writable when the queue has room / is empty */
-	bool fail_fast;                /* client: does not wait for another attempt to connect */
-	bool got_trailers;             /* client: the server has reported a status */
-	bool refused; /* client: got REFUSED_STREAM, so the server never began the call */
+	bool queue_full;   /* call on_writable when the queue has room */
+	bool notify_empty; /* call on_writable when the queue is empty */
+	bool fail_fast;    /* client: does not wait for another attempt to connect */
+	bool got_trailers; /* client: the server has reported a status */
+	bool refused;      /* client: got REFUSED_STREAM, so the server never began the call */
 
 	struct sw_error *status;            /* how the call ended; NULL = OK */
 	struct sw_error *trailer_status;    /* server: what to put in the trailers; NULL = OK */
@@ -316,8 +320,8 @@ bool frame_pack(struct sw_buf *out, const ProtobufCMessage *m);
 /** Like frame_pack, for a message that is already packed. */
 bool frame_wrap(struct sw_buf *out, const void *p, size_t n);
 /**
- * Returns 1 and advances *offset if a whole message begins there, 0 if more bytes are needed, or a
- * negative code if the message is refused.
+ * Reads the message at *offset and advances *offset past it. Returns 1 on success, 0 if more bytes
+ * are needed, or a negative code if the message is refused.
  */
 int frame_next(const struct sw_buf *in, size_t *offset, size_t max, const void **ret_p,
 	       size_t *ret_n, struct sw_error *err);
@@ -353,7 +357,7 @@ struct rpc_server {
 	uint64_t leader_wait_ms;          /* how long a call waits for a leader */
 	size_t n_forwards, forward_bytes; /* length of `forwards`; size of their requests */
 	struct sw_strmap callers;         /* caller -> number of its calls in `forwards` */
-	struct sw_timer leader_poll;      /* retries calls that wait for a leader */
+	struct sw_timer leader_poll;      /* retries the calls waiting for a leader */
 	size_t n_conns;
 	bool serving, closing, hub_closed;
 	struct sw_timer grace_timer;
@@ -382,7 +386,7 @@ void health_notify_watchers(struct rpc_server *s);
 void forward_to_leader(struct rpc_stream *s);
 /** Call this when the leader may have changed. */
 void forward_recheck(struct rpc_server *s);
-/** Ends calls that wait for a leader, because the server is closing. */
+/** Called when the server closes. Ends the calls that are waiting for a leader. */
 void forward_abort_all(struct rpc_server *s);
 /**
  * The original caller of a call that a manager forwarded, or NULL if the call was not forwarded.
@@ -393,8 +397,8 @@ const char *role_name(enum rpc_role r);
 /* ---- channel.c ---- */
 
 /**
- * Takes ownership of `on_behalf_of`, which is the original caller of a forwarded call, or NULL for
- * our own calls. `deadline_ms` is relative to now; 0 means none.
+ * Starts a call. Takes ownership of `on_behalf_of`, which is the original caller of a forwarded
+ * call, or NULL for our own calls. `deadline_ms` is relative to now; 0 means none.
  */
 struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *m,
 				uint64_t deadline_ms, struct rpc_peer *on_behalf_of,

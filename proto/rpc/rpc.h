@@ -1,12 +1,13 @@
 /**
  * gRPC over HTTP/2 (nghttp2) and mutual TLS 1.3: servers, channels and streams.
  *
- * Everything runs on one thread and one libuv loop. A call is a `struct rpc_stream` on both sides,
- * with the same functions and callbacks. A unary call is a stream with one message each way.
+ * Everything runs on one thread and one libuv loop. Both client and server represent a call as a
+ * `struct rpc_stream`, with the same functions and callbacks. A unary call is a stream with one
+ * message each way.
  *
- * Rules on both sides: no callback runs inside the call that caused it; each stream ends exactly
- * once (`on_end`) and is freed after that; a message passed to a callback is valid until the
- * callback returns.
+ * These rules hold for clients and servers alike: no callback runs inside the function that
+ * triggered it; each stream ends exactly once (`on_end`) and is freed after that; a message passed
+ * to a callback is valid until the callback returns.
  *
  * Protocol: https://github.com/grpc/grpc/blob/master/doc/PROTOCOL-HTTP2.md
  */
@@ -54,7 +55,8 @@ struct rpc_peer {
 	int64_t issued_ms, not_after_ms;
 	/*
 	 * Set by `admit` if the certificate is a manager's, but our copy of the cluster's state
-	 * does not list the node as one yet. Such a peer can't make calls on behalf of others.
+	 * does not list the node as a manager yet. Such a peer can't make calls on behalf of
+	 * others.
 	 */
 	bool unconfirmed;
 };
@@ -72,35 +74,37 @@ struct rpc_stream_ops {
 	/** The peer has sent its last message. */
 	void (*on_half_close)(struct rpc_stream *s, void *arg);
 	/**
-	 * The send queue has room again after rpc_stream_send returned false, or is empty after
-	 * rpc_stream_notify_empty.
+	 * Called when the send queue has room again (if rpc_stream_send returned false), or when it
+	 * is empty (if rpc_stream_notify_empty was called).
 	 */
 	void (*on_writable)(struct rpc_stream *s, void *arg);
 	/**
 	 * Called exactly once, as the final callback. A client gets the status of the call (code 0
-	 * means OK). A server gets the reason if the call ended without our rpc_stream_finish
-	 * (cancelled, deadline, connection lost), and code 0 otherwise.
+	 * means OK). A server gets code 0 if it called rpc_stream_finish, and otherwise the reason
+	 * why the call ended (cancellation, deadline or lost connection).
 	 */
 	void (*on_end)(struct rpc_stream *s, const struct sw_error *status, void *arg);
 };
 
 /**
- * Whether a call goes to the leader. A follower then forwards it, and waits a few seconds for an
- * election if necessary. Only UNARY and SERVER_STREAM calls can be routed to the leader.
+ * Whether a call must be handled by the leader. A follower forwards such a call, waiting a few
+ * seconds for an election if necessary. Only UNARY and SERVER_STREAM calls can be routed to the
+ * leader.
  */
 enum rpc_routing {
 	RPC_ANY_MANAGER,
-	RPC_LEADER,       /* ends with SW_EUNKNOWN if the leader is lost meanwhile */
+	RPC_LEADER,       /* ends with SW_EUNKNOWN if the leader is lost during the call */
 	RPC_LEADER_RETRY, /* idempotent: the call is retried on the next leader */
 };
 
 /**
- * A method. Its server handler is called when the request headers have been accepted. For UNARY and
- * SERVER_STREAM it receives the single request message. For the other kinds it receives NULL, and
- * should call rpc_stream_set_ops. The handler answers, now or later, with rpc_stream_send and
- * rpc_stream_finish. A handler that answers later should set an on_end callback; the stream is
- * freed when that callback returns. Without on_end, a stream whose call has ended stays allocated
- * (and discards messages sent on it) until rpc_stream_finish, _reply or _cancel.
+ * An RPC method. On the server, its handler is called once the request headers have been accepted.
+ * For UNARY and SERVER_STREAM, the handler receives the single request message. For the other kinds
+ * it receives NULL, and should call rpc_stream_set_ops. The handler answers, now or later, with
+ * rpc_stream_send and rpc_stream_finish. A handler that answers later should set an on_end
+ * callback; the stream is freed when that callback returns. Without on_end, a stream whose call has
+ * ended stays allocated (and discards messages sent on it) until rpc_stream_finish, _reply or
+ * _cancel.
  */
 struct rpc_method {
 	const char *path; /* "/swarm.v1.Control/List" */
@@ -109,7 +113,7 @@ struct rpc_method {
 	unsigned roles; /* who may call it: a mask of enum rpc_role */
 	enum rpc_routing routing;
 	void (*handle)(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
-	size_t max_request; /* a stricter size limit for requests than the server's, or 0 */
+	size_t max_request; /* a request size limit that is stricter than the server's, or 0 */
 };
 
 /* ---- Streams, both sides ---- */
@@ -125,15 +129,15 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n) SW_MU
 /** The number of bytes in the send queue. */
 size_t rpc_stream_queued(const struct rpc_stream *s);
 /**
- * Requests a single on_writable call for when the queue is empty. If it is empty already, the call
- * is made on a later loop iteration.
+ * Requests a single on_writable call for when the queue is empty. If it is empty already,
+ * on_writable runs on a later loop iteration.
  */
 void rpc_stream_notify_empty(struct rpc_stream *s);
 /** Client: ends the sending side. */
 void rpc_stream_half_close(struct rpc_stream *s);
 /** Client: cancels the call; on_end follows with SW_ECANCELED. Server: resets the stream. */
 void rpc_stream_cancel(struct rpc_stream *s);
-/** Pauses and resumes incoming messages; flow control then holds the sender back. */
+/** Pauses or resumes incoming messages. During a pause, flow control holds the sender back. */
 void rpc_stream_pause(struct rpc_stream *s, bool paused);
 /**
  * Returns the peer, or the original caller if the call was forwarded. Once the connection has
@@ -180,8 +184,8 @@ struct rpc_server_options {
 	 */
 	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
 	/**
-	 * Refuses a peer that has been revoked or belongs to another cluster, or lowers its role
-	 * below that of its certificate. Called when a connection begins, and by
+	 * Refuses a peer that has been revoked or belongs to another cluster, or gives it a lower
+	 * role than its certificate states. Called when a connection begins, and by
 	 * rpc_server_recheck_admission. May be NULL.
 	 */
 	int (*admit)(void *arg, struct rpc_peer *peer, struct sw_error *err);
@@ -202,16 +206,16 @@ int rpc_server_listen_unix(struct rpc_server *s, const char *path, unsigned mode
  */
 int rpc_server_port(const struct rpc_server *s);
 /**
- * Call this when the leader has changed. It retries waiting calls, and those that the old leader
- * did not answer.
+ * Call this when the leader has changed. It retries the calls that are waiting for a leader, and
+ * those that the old leader did not answer.
  */
 void rpc_server_leader_changed(struct rpc_server *s);
 void rpc_server_set_serving(struct rpc_server *s, bool serving); /* for health checks */
 /**
  * Call this when a node or an operator was removed, a role has changed, or a root certificate is no
- * longer trusted. `admit` is called again for every connection. Refused connections are closed,
- * with SW_EREVOKED at the peer's end; calls that the new role does not allow are ended. Connections
- * whose certificate was signed by a former root are closed after a minute.
+ * longer trusted. `admit` is called again for every connection. Refused connections are closed, and
+ * the peer sees SW_EREVOKED; calls that the new role does not allow are ended. Connections whose
+ * certificate was signed by a former root are closed after a minute.
  */
 void rpc_server_recheck_admission(struct rpc_server *s);
 /**
@@ -224,7 +228,7 @@ void rpc_server_close(struct rpc_server *s, uint64_t grace_ms, void (*cb)(void *
 
 struct rpc_channel_options {
 	const char *address; /* "host:port", or "unix:/path" */
-	struct rpc_tls *tls; /* referenced; NULL for unix sockets */
+	struct rpc_tls *tls; /* the channel takes a reference; NULL for unix sockets */
 	size_t max_message;  /* 0 = 4 MiB */
 	uint64_t connect_ms; /* 0 = 5000 */
 	/*
@@ -233,15 +237,15 @@ struct rpc_channel_options {
 	 */
 	uint64_t keepalive_ms;
 	/**
-	 * Calls fail at once, with the reason, if the connection can't be made. The code is
-	 * SW_EREVOKED if the server no longer accepts our certificate, and SW_EAUTH if it does not
-	 * trust the root that signed it.
+	 * If set, calls fail as soon as an attempt to connect fails, and report the reason. The
+	 * code is SW_EREVOKED if the server no longer accepts our certificate, and SW_EAUTH if it
+	 * does not trust the root that signed it.
 	 */
 	bool fail_fast;
 	/**
 	 * With `any_node`, the server may be any node in the cluster, not just a manager. With
-	 * `node_id`, it must be that node, so that messages for one node never reach another that
-	 * has taken over its address.
+	 * `node_id`, it must be that node, so that messages for one node never reach another node
+	 * that has taken over its address.
 	 */
 	bool any_node;
 	uint64_t node_id;
@@ -287,20 +291,20 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 /* ---- TLS ---- */
 
 /**
- * Creates contexts for both directions from PEM text. Server side: client certificates are
- * requested and, if presented, must be signed by `ca`; a client without one has RPC_ROLE_NONE.
- * Client side: the server must present a manager certificate (OU swarm-manager) that is signed by
- * `ca` and belongs to the same cluster. Without `ca` (bootstrap) the client accepts any server, as
- * RPC_ROLE_NONE: its answers must be checked by other means (a joining node compares the reply of
- * Ca.Root with the digest in its join token). For a client without a certificate, `cert_pem` and
- * `key_pem` are NULL. TLS 1.3 only, ALPN "h2".
+ * Creates a TLS configuration, for both servers and clients, from PEM text. Server side: client
+ * certificates are requested and, if presented, must be signed by `ca`; a client without one has
+ * RPC_ROLE_NONE. Client side: the server must present a manager certificate (OU swarm-manager) that
+ * is signed by `ca` and belongs to the same cluster. Without `ca` (bootstrap) the client accepts
+ * any server and gives it RPC_ROLE_NONE, so the server's answers must be checked by other means (a
+ * joining node compares the reply of Ca.Root with the digest in its join token). For a client
+ * without a certificate, `cert_pem` and `key_pem` are NULL. TLS 1.3 only, ALPN "h2".
  */
 struct rpc_tls *rpc_tls_new(const char *cert_pem, const char *key_pem, const char *ca_pem,
 			    struct sw_error *err);
 struct rpc_tls *rpc_tls_ref(struct rpc_tls *t);
 void rpc_tls_unref(struct rpc_tls *t);
 /**
- * Swaps in a renewed certificate; open connections keep theirs. Channels reconnect if the new
+ * Swaps in a renewed certificate; open connections keep the old one. Channels reconnect if the new
  * roots do not verify their server's certificate.
  */
 int rpc_tls_renew(struct rpc_tls *t, const char *cert_pem, const char *key_pem, const char *ca_pem,

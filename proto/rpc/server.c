@@ -41,7 +41,7 @@ static void add_table(struct rpc_server *s, const struct rpc_method *m, void *ar
 }
 
 /*
- * Rechecks admission if that was requested. A closing server closes its hub once nothing uses it.
+ * Rechecks admission if that was requested. A closing server closes its hub once the hub is unused.
  */
 static void server_after_turn(struct hub *h)
 {
@@ -412,7 +412,9 @@ static bool route_to_leader(struct rpc_stream *s)
 		return false;
 	if (server->options.leader_channel(server->options.arg, &err) == NULL && err.code == 0)
 		return false;
-	/* Two managers that disagree on who leads must not forward a call back and forth. */
+	/*
+	 * Two managers that disagree on who the leader is must not forward a call back and forth.
+	 */
 	if (s->on_behalf_of != NULL || rpc_stream_metadata(s, "swarm-forwarded") != NULL)
 		refuse_call(s, SW_ENOTLEADER, "this manager is no longer the leader; try again");
 	else

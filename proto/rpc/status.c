@@ -27,7 +27,10 @@ char *status_encode(const char *msg)
 	return out;
 }
 
-/* Invalid escapes are kept: the specification forbids dropping the message because of them. */
+/*
+ * Invalid escapes are kept: the gRPC specification says that they must not cause the message to be
+ * dropped.
+ */
 char *status_decode(const char *p, size_t n)
 {
 	char *out = sw_alloc(n + 1);

@@ -10,15 +10,17 @@
  * ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
  * NOTIFIED: on_end was called. The stream is freed at once, or when its owner finishes it.
  *
- * A server's stream that is refused before its first stream_deliver_events goes from WAITING to CLOSED.
+ * A server's stream goes straight from WAITING to CLOSED if it is refused before
+ * stream_deliver_events has run for it.
  *
- * The states of each direction of an open stream, with the events that advance it:
+ * Each direction of an open stream also has a state, which advances as follows:
  *
  *	local:  SENDING -- half_close, finish --> ENDING -- the queue is empty ------> ENDED
  *	remote: SENDING -- END_STREAM ----------> ENDING -- all messages handled ----> ENDED
  *
- * nghttp2's callbacks and the owner's calls only record events; stream_deliver_events calls the owner (the
- * code that set the stream's callbacks) at the end of the loop iteration.
+ * nghttp2's callbacks and the rpc_stream_* functions only record events. At the end of the loop
+ * iteration, stream_deliver_events delivers them to the stream's owner (the code that set its
+ * callbacks).
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -186,8 +188,8 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 		memcpy(buf, s->out.data + s->out_sent, count);
 		s->out_sent += count;
 		/*
-		 * Dropping the sent bytes means moving the unsent ones, so wait until there are
-		 * none, or until enough was sent to justify the cost.
+		 * Dropping the sent bytes means moving the unsent ones, so wait until everything
+		 * has been sent, or at least enough to justify the cost.
 		 */
 		if (s->out_sent == s->out.len || s->out_sent > RPC_QUEUE_BYTES / 2) {
 			sw_buf_drop(&s->out, s->out_sent);
@@ -351,7 +353,9 @@ void rpc_stream_half_close(struct rpc_stream *s)
 	schedule_send(s);
 }
 
-/* Sends the status: after the queued messages, or alone if nothing was sent. */
+/*
+ * Sends the status after any queued messages. If none were sent, the status is the whole response.
+ */
 static void send_status(struct rpc_stream *s, const struct sw_error *err)
 {
 	s->local = SIDE_ENDING;
@@ -628,7 +632,7 @@ static void notify_half_close(struct rpc_stream *s)
 		s->ops->on_half_close(s, s->arg);
 }
 
-/* Calls the handler of a single-message request once the request is complete. */
+/* For a method that takes a single message: calls the handler once the request is complete. */
 static void dispatch_single_request(struct rpc_stream *s)
 {
 	ProtobufCMessage *m = s->request;

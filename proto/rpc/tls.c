@@ -1,9 +1,10 @@
 /*
- * TLS 1.3 with certificates on both ends.
+ * TLS 1.3 with certificates at both ends.
  *
- * The checks run inside the handshake, in the certificate callback, so that the peer gets an alert
- * instead of silence. Session tickets are disabled, because a resumed session would skip the check
- * for revoked peers, and reconnects are rare.
+ * The peer's certificate is checked during the handshake, in the certificate callback, so that a
+ * rejected peer gets a TLS alert rather than a silent close. Session tickets are disabled, because
+ * a resumed session would skip the check for revoked peers. This costs little, since reconnects are
+ * rare.
  */
 #include "base/assert.h"
 #include "base/id.h"
@@ -21,7 +22,7 @@ struct rpc_tls {
 	unsigned refs;
 	unsigned version; /* increases when the certificate or the roots change */
 	SSL_CTX *ctx;
-	char cluster[33]; /* cluster ID: the O field of our certificate, or else the CA's */
+	char cluster[33]; /* cluster ID: the O field of our certificate, or else of the CA's */
 	bool has_cert, has_ca;
 };
 
@@ -298,8 +299,8 @@ int rpc_tls_identify_peer(struct conn *c, struct sw_error *err)
 		return sw_fail(err, SW_EUNSUPP, "the other end does not speak HTTP/2");
 	x509 = SSL_get0_peer_certificate(c->ssl);
 	/*
-	 * A joining node has no CA yet and verifies nothing, so the peer is anonymous regardless of
-	 * its certificate.
+	 * A joining node has no CA yet and verifies nothing, so it treats the server as anonymous,
+	 * whatever certificate the server presents.
 	 */
 	if (x509 == NULL || SSL_get_verify_mode(c->ssl) == SSL_VERIFY_NONE)
 		return 0;
