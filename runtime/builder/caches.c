@@ -1,13 +1,13 @@
 /*
  * A step is a RUN instruction that is being executed. Each of its --mount=type=cache mounts is
- * backed by a folder in `caches_dir`, which is named after a hash of the cache's ID.
+ * backed by a folder in `caches_dir`. The folder is named after a hash of the cache's ID.
  *
- * A step locks the folder that it uses with flock, shared or exclusive as requested; removing a
+ * A step holds a shared or exclusive flock on its folder, depending on the sharing mode; removing a
  * folder requires an exclusive lock. The kernel releases the lock when a process is killed. Since a
- * folder may be removed between opening and locking it, the path is checked again once the lock is
- * held. A folder is renamed before it is emptied, so that a new step gets either the whole folder
- * or a new one, never a partly deleted one. If a process is killed while it empties a renamed
- * folder, the next bld_caches_prune deletes the rest.
+ * folder may be removed after it is opened but before it is locked, the path is checked again once
+ * the lock is held. A folder is renamed before it is emptied, so that a new step gets either the
+ * whole folder or a new one, never a partly deleted one. If a process is killed while emptying a
+ * renamed folder, the next bld_caches_prune deletes the rest.
  */
 #include "runtime/builder/caches.h"
 
@@ -116,7 +116,7 @@ static int by_most_recent_use(const void *a, const void *b)
 						   : strcmp(x->name, y->name);
 }
 
-/* Disk usage; the size of a file with several links is divided among them. */
+/* Disk usage; a file's size is divided among its hard links. */
 static uint64_t disk_usage(char *dir)
 {
 	char *const roots[] = {dir, NULL};

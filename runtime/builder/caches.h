@@ -1,7 +1,8 @@
 /**
- * The folders of RUN --mount=type=cache, which are kept between builds. A step (a running RUN
- * instruction) holds a lock on each folder that it uses, so that only unused ones are removed.
- * These functions may be called concurrently from several threads and processes.
+ * Manages the folders behind RUN --mount=type=cache, which are kept between builds. A step (a
+ * running RUN instruction) holds a lock on each folder that it uses, so that the folder can't be
+ * removed while in use. These functions may be called concurrently from several threads and
+ * processes.
  */
 #pragma once
 
@@ -31,9 +32,9 @@ void bld_cache_close(int fd);
 
 /**
  * Removes folders that have not been used since the Unix time `before_ms`, then the least recently
- * used ones until the rest take at most `keep_bytes`. A folder that a step is using is never
- * removed. Continues after a failure, and reports the first one. Adds the number and size of the
- * removed folders to *ret_n and *ret_bytes.
+ * used ones until the remaining folders take up at most `keep_bytes`. A folder that a step is using
+ * is never removed. Continues after errors, and reports the first error. Adds the number and size
+ * of the removed folders to *ret_n and *ret_bytes.
  */
 int bld_caches_prune(const char *caches_dir, int64_t before_ms, uint64_t keep_bytes, size_t *ret_n,
 		     uint64_t *ret_bytes, struct sw_error *err) SW_MUST_CHECK;

@@ -1,7 +1,7 @@
 /*
  * A build context is the list of files that a client sends for a build. Their contents are stored
- * in the pool, a folder shared by all builds, whose files are named by digest. The tree is the
- * context as a real folder, made on demand from hard links into the pool.
+ * in the pool, a folder that all builds share. Files in the pool are named after their digests. The
+ * tree is the context as a real folder, made on demand from hard links into the pool.
  */
 #include "runtime/builder/context.h"
 
@@ -40,8 +40,9 @@ struct bld_context {
 	size_t n, cap;
 	size_t path_bytes;      /* including link targets */
 	uint32_t *sorted_index; /* maps the sender's index to the index in `entries` */
-				/* the file that is being received */
-	int fd;                 /* -1 if there is none */
+
+	/* The file that is being received: */
+	int fd; /* -1 if there is none */
 	uint32_t receiving_index;
 	uint64_t received_bytes;
 	struct sw_sha256 *hash;
@@ -177,8 +178,8 @@ static const struct entry *find_entry(const struct bld_context *c, const char *p
 /* ---- the pool ---- */
 
 /*
- * The mode is part of the name, because a tree's files are hard links to the pool's and so share
- * their mode.
+ * The mode is part of the file name, because the files in a tree are hard links into the pool, and
+ * all links to a file have the same mode.
  */
 static char *pool_path(const struct bld_context *c, const struct entry *e)
 {
@@ -343,8 +344,8 @@ static void digest_entry(struct sw_sha256 *hash, const struct entry *e, const ch
 }
 
 /*
- * Hashes everything below a folder. Searches for "a/" rather than "a", because a sibling such as
- * "a.b" sorts between the folder and its entries.
+ * Hashes everything below a folder. For a folder "a", searches for "a/" rather than "a", because a
+ * sibling such as "a.b" sorts between the folder and its entries.
  */
 static void digest_below(struct sw_sha256 *hash, const struct bld_context *c, const char *dir,
 			 const struct bld_ignore *exclude)
@@ -510,7 +511,10 @@ static int make_entry(const struct bld_context *c, int root_fd, const struct ent
 	return 0;
 }
 
-/* Symbolic links are created after all folders and files, so that no path leads through one. */
+/*
+ * Symbolic links are created after all folders and files, so that no folder or file is created
+ * through a link.
+ */
 static int make_tree(const struct bld_context *c, const char *dir, struct sw_error *err)
 {
 	sw_autoclose int root_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -565,7 +569,7 @@ static int by_most_recent_use(const void *a, const void *b)
 }
 
 /*
- * Appends the pool's files to *files. They are one level down, in the folders that pool_path names.
+ * Appends the pool's files to *files. They are in subfolders, one level down (see pool_path).
  */
 static void list_pool(const char *dir, struct pool_file **files, size_t *n, size_t *cap, int depth)
 {

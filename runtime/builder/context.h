@@ -1,9 +1,9 @@
 /**
- * Holds a build's context (the files that the client sends) on the node that builds. A context is a
- * list of paths with digests. The files' contents are in a pool, a folder that is kept between
- * builds, so the client sends only those that are missing. A tree of files is assembled from the
- * list and the pool only when a Dockerfile instruction needs it, so a fully cached build never
- * creates one.
+ * Holds a build's context (the files that the client sends) on the node that runs the build. A
+ * context is a list of paths with digests. The files' contents are in a pool, a folder that is kept
+ * between builds, so the client sends only the files that the pool lacks. A tree of files is
+ * assembled from the list and the pool only when a Dockerfile instruction needs it, so a fully
+ * cached build never creates one.
  *
  * Paths come from another machine, so they are checked: they must be clean, relative and free of
  * "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
@@ -25,7 +25,8 @@ struct bld_context *bld_context_new(const char *pool);
 void bld_context_free(struct bld_context *c);
 
 /**
- * Adds a folder, file or link. `hex` is the SHA-256 of a file's content, `target` a link's target.
+ * Adds a folder, file or link. `hex` is the SHA-256 of a file's content; `target` is a link's
+ * target.
  */
 int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64_t size,
 		    int64_t mtime, const char *hex, const char *target,
@@ -36,8 +37,8 @@ int bld_context_seal(struct bld_context *c, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Finds the files whose content is not in the pool, and returns their count. *ret receives their
  * indexes (entries are numbered in the order they were added), and *ret_bytes their total size.
- * Identical files are listed only once. The caller frees *ret. Checks the pool for each file, so
- * don't call it on an event loop.
+ * Identical files are listed only once. The caller frees *ret. This function calls stat for every
+ * file, so don't call it on an event loop.
  */
 size_t bld_context_find_missing(struct bld_context *c, uint32_t **ret, uint64_t *ret_bytes);
 /**
@@ -49,7 +50,7 @@ int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t
 
 /** The file's modification time in seconds, as given by the sender; -1 if there is no such file. */
 int64_t bld_context_mtime(const struct bld_context *c, const char *path);
-/** Reads a file of the context. Returns SW_ENOTFOUND if there is no such file. */
+/** Reads a file from the context. Returns SW_ENOTFOUND if there is no such file. */
 int bld_context_read_file(const struct bld_context *c, const char *path, size_t max, char **ret,
 			  size_t *ret_n, struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -150,7 +150,7 @@ static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
 
 	if (!S_ISREG(st->st_mode) && fchownat(dir_fd, name, uid, gid, AT_SYMLINK_NOFOLLOW) < 0)
 		return sw_fail_sys(err, errno, "chown %s", name);
-	/* This comes after chown, which clears the set-uid bits. */
+	/* chmod must come after chown, because chown clears the set-uid bits. */
 	if (!S_ISLNK(st->st_mode) && fchmodat(dir_fd, name, mode, 0) < 0)
 		return sw_fail_sys(err, errno, "chmod %s", name);
 	(void)utimensat(dir_fd, name, ts, AT_SYMLINK_NOFOLLOW);
@@ -323,8 +323,8 @@ static bool dest_is_folder(const struct bld_copy *c, const char *dest)
 }
 
 /*
- * Like open_parent, for the destination of a file: dest itself or, if dest is a folder, the file's
- * own name inside it.
+ * Calls open_parent for the path that a file is copied to. That path is `dest`, or dest/NAME if
+ * `dest` is a folder (NAME is the base name of `source`).
  */
 static int open_dest_parent(const struct bld_copy *c, const char *source, const char *dest,
 			    int *ret_fd, char **ret_name, struct sw_error *err)

@@ -20,7 +20,7 @@ struct bld_copy {
 	/* supplies the files' modification times; if NULL, those in `from` are used */
 	const struct bld_context *mtime_source;
 	const char *source;               /* set internally by bld_copy_path */
-	const struct bld_ignore *exclude; /* paths relative to the source; may be NULL */
+	const struct bld_ignore *exclude; /* patterns relative to the source; may be NULL */
 	const atomic_bool *cancel;
 };
 
@@ -35,8 +35,8 @@ int bld_copy_path(const struct bld_copy *c, const char *source, const char *dest
 int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mode, const char *dest,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
- * The paths in a root that match a pattern, sorted, or NULL if there are none. The caller frees the
- * result.
+ * Returns a sorted list of the paths in `from` that match the pattern, or NULL if there are none.
+ * The caller frees the result.
  */
 char **bld_copy_find_matches(const struct bld_root *from, const char *pattern);
 /**

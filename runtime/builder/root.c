@@ -143,7 +143,9 @@ static int open_root(struct img_store *store, const char *mounts_dir, const char
 		rc = img_store_create_tmp(store, &r.empty_lower, err);
 		lower = r.empty_lower;
 	}
-	/* A single folder needs no mount, and overlayfs would reject it without an upper folder. */
+	/*
+	 * A single read-only folder needs no mount, and overlayfs would refuse to mount it anyway.
+	 */
 	if (rc == 0 && !writable && strchr(lower, ':') == NULL)
 		r.path = sw_strdup(lower);
 	else if (rc == 0)

@@ -15,13 +15,14 @@ struct bld_root {
 	char *mount_point; /* the mount point, or NULL if nothing is mounted */
 	/* overlayfs's upper folder, which receives all changes; NULL if the root is read-only */
 	char *upper;
-	/* overlayfs's work folder, and an empty lower folder if there are no layers; may be NULL */
-	char *work, *empty_lower;
+	char *work;        /* overlayfs's work folder; NULL if the root is read-only */
+	char *empty_lower; /* an empty lower folder if there are no layers; otherwise NULL */
 };
 
 /**
- * Mounts layers given by diff ID, lowest first. The caller must have called img_store_hold_layer
- * for each, or pinned their image. The mount point is created in `mounts_dir`.
+ * Mounts `layers`, a list of diff IDs with the lowest layer first. The caller must have called
+ * img_store_hold_layer for each layer, or pinned the image that they belong to. The mount point is
+ * created in `mounts_dir`.
  */
 int bld_root_open(struct img_store *store, const char *mounts_dir, char *const *layers,
 		  bool writable, struct bld_root *ret, struct sw_error *err) SW_MUST_CHECK;

@@ -10,7 +10,7 @@
 
 struct run_mount { /* one --mount flag */
 	enum { MOUNT_BIND, MOUNT_CACHE, MOUNT_TMPFS, MOUNT_SECRET } type;
-	char *target, *source, *id, *env, *from; /* the options of these names; NULL if not given */
+	char *target, *source, *id, *env, *from; /* option values; NULL if not given */
 	bool read_only, required;
 	enum bld_sharing sharing; /* for a cache */
 	uint64_t size;            /* for a tmpfs */
@@ -26,7 +26,7 @@ struct run {
 	char *id, *bundle;   /* the container's ID, and the path of its OCI bundle */
 	struct run_mount *mounts;
 	size_t n_mounts;
-	/* for run_mounts.c, while the command runs */
+	/* Used by run_mounts.c while the command runs: */
 	struct rt_mount *binds;
 	size_t n_binds, cap_binds;
 	struct bld_root *sources; /* the open trees that bind mounts come from */
@@ -40,13 +40,13 @@ struct run {
 /** Parses the --mount flags into r->mounts. */
 int run_mounts_parse(struct run *r) SW_MUST_CHECK;
 /**
- * Adds the mounts to the step's cache key: bind mounts with a digest of their content, caches and
- * secrets only by name.
+ * Adds the mounts to the step's cache key. A bind mount contributes a digest of its content; a
+ * cache or a secret contributes its ID, but not its content.
  */
 int run_mounts_add_to_key(struct run *r) SW_MUST_CHECK;
 /**
- * Prepares r->binds. Waits for a cache that another step has locked. `has_resolv_conf` says whether
- * /etc/resolv.conf will be mounted too.
+ * Prepares r->binds. Waits if another step has locked one of the caches. `has_resolv_conf` says
+ * whether /etc/resolv.conf will be mounted too.
  */
 int run_mounts_prepare(struct run *r, const struct bld_root *root,
 		       bool has_resolv_conf) SW_MUST_CHECK;

@@ -1,6 +1,6 @@
 /*
  * Writes the OCI bundle for a Dockerfile's RUN instruction: its config.json, and the files that are
- * mounted over those in /etc.
+ * mounted in /etc (hostname, hosts and resolv.conf).
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -21,7 +21,7 @@ static int write_bundle_file(const struct run *r, const char *name, const char *
 	return sw_write_file_nosync(path, text, strlen(text), mode, r->step->err);
 }
 
-/* If the command is a heredoc with a #! line, mounts it where BuildKit does. */
+/* If the command is a heredoc with a #! line, mounts it at the same path as BuildKit does. */
 static int write_script(struct run *r, const struct bld_root *root)
 {
 	sw_autofree char *path = sw_asprintf("%s/script", r->bundle);

@@ -1,7 +1,7 @@
 /*
  * Implements a Dockerfile's RUN --mount. The OCI runtime creates the mount points that the image
- * lacks, as empty files and folders ("stubs"). They are removed after the command, so that they
- * don't become part of the layer.
+ * lacks, as empty files and folders ("stubs"). They are removed once the command has run, so that
+ * they don't become part of the layer.
  */
 #include "runtime/builder/run.h"
 
@@ -402,7 +402,8 @@ static int bind_source(struct run *r, const struct bld_root *root, const struct 
 
 /*
  * Sorts by ID, so that all steps lock caches in the same order and can't deadlock. For equal IDs,
- * the strictest sharing mode comes first, because only the first mount opens the cache.
+ * the strictest sharing mode comes first, because the cache is opened only once, in the first
+ * mount's mode.
  */
 static int compare_caches(const void *a, const void *b)
 {

@@ -199,8 +199,8 @@ static void emit_warnings(struct build *b)
 }
 
 /*
- * Emits the Dockerfile line that caused the error, with a caret under the column, and adds its
- * position to `err`.
+ * Emits the Dockerfile line that caused the error, with a caret marking the column, and adds the
+ * file name and line number to `err`.
  */
 static void emit_error(struct build *b, struct sw_error *err)
 {

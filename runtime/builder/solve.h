@@ -2,8 +2,8 @@
  * Builds an image from a Dockerfile. Each stage that the target needs has its own thread. A step
  * (one instruction) takes its layer from the cache, or else runs in its own overlay mount.
  *
- * The cache key is a digest of the layers below the step, of the instruction with its variables
- * expanded, and of the content of the files that it reads.
+ * A step's cache key is a digest of three things: the layers below the step, the instruction with
+ * its variables expanded, and the content of the files that the step reads.
  */
 #pragma once
 
@@ -41,12 +41,11 @@ struct bld_event {
  */
 struct bld_host {
 	struct img_store *store;
-	const char *run_dir;        /* below /run: mount points, secrets, the OCI runtime's state */
+	const char *run_dir;        /* in /run; holds mounts, secrets and OCI runtime state */
 	const char *cache_dir;      /* for RUN --mount=type=cache */
 	const char *runtime, *shim; /* programs: the OCI runtime and swarm-shim */
 	const char *cgroup_parent;
-	unsigned
-		max_parallel_steps; /* how many steps may run at once; 0 selects the default of 2 */
+	unsigned max_parallel_steps; /* how many steps may run at once; 0 means 2 */
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
 	int (*get_image)(void *ctx, const char *name, bool pull, struct img_image **ret,
 			 struct sw_error *err);
@@ -73,8 +72,9 @@ struct bld_options {
 	const char *target;    /* the stage to build, or "" for the last one */
 	char *const *args;     /* --build-arg, as NAME=value */
 	char *const *labels;
-	char *const *tags;   /* NULL-terminated, or NULL */
-	bool no_cache, pull; /* ignore cached steps; pull base images even if they are stored */
+	char *const *tags; /* NULL-terminated, or NULL */
+	bool no_cache;     /* ignore cached steps */
+	bool pull;         /* pull base images even if they are already in the store */
 	struct bld_context *context;
 	const struct bld_named_context *named_contexts;
 	size_t n_named_contexts;
@@ -83,7 +83,7 @@ struct bld_options {
 	const char *network;  /* "default" (or ""), "none" or "host" */
 	const char *platform; /* "" means this machine's platform */
 	int64_t epoch;        /* SOURCE_DATE_EPOCH in seconds, or IMG_KEEP_TIMES if not given */
-	uint64_t memory, nano_cpus; /* limits of each RUN; 0 means no limit */
+	uint64_t memory, nano_cpus; /* limits for each RUN; 0 means no limit */
 };
 
 /**

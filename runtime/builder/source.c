@@ -88,8 +88,8 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 }
 
 /*
- * For a build context, uses the digests stored with it, unless the path passes through a link. In
- * all other cases, reads and hashes the files.
+ * For a build context, uses the digests that the client sent, unless the path passes through a
+ * link. In all other cases, reads and hashes the files.
  */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65])

@@ -23,6 +23,6 @@ void source_fini(struct source *src);
 /** A digest of the files that match the pattern. Returns SW_ENOTFOUND if there are none. */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65]) SW_MUST_CHECK;
-/** Opens the tree. bld_root_close closes it, and discards any changes. */
+/** Opens the source's tree. Close it with bld_root_close, which discards any changes. */
 int source_open(struct step *s, const struct source *src, bool writable,
 		struct bld_root *ret) SW_MUST_CHECK;

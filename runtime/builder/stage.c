@@ -390,8 +390,8 @@ static void *stage_thread(void *ctx)
 }
 
 /*
- * Starts a stage and its dependencies. Only literal stage names are found, because variables are
- * not expanded yet.
+ * Starts a stage and its dependencies. Only dependencies that are named literally are found,
+ * because variables have not been expanded yet.
  */
 static void start_needed_stages(struct build *b, size_t index, bool *seen)
 {

@@ -28,7 +28,7 @@ struct stage {
  */
 int stage_resolve_global_args(struct build *b, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Starts the stage and all stages that it names as a base or a source, so that they run in
+ * Starts the stage and all stages that it builds on or copies from, so that they all run in
  * parallel.
  */
 void stage_start(struct build *b, size_t index);

@@ -291,7 +291,10 @@ static int apply_env_or_label(struct apply *a)
 	return rc;
 }
 
-/* The instruction's arguments from index `first` on. In the shell form, the shell precedes them. */
+/*
+ * The instruction's arguments from index `first` on. In the shell form, they are preceded by the
+ * shell, such as "/bin/sh -c".
+ */
 static json_t *command_json(const struct apply *a, size_t first)
 {
 	char **args = a->instr->node->args;
@@ -315,7 +318,7 @@ static json_t *command_json(const struct apply *a, size_t first)
 
 /*
  * ENTRYPOINT clears a CMD inherited from the base image, but not one set in this stage. The
- * temporary key "swarm.cmd" records that this stage has set one.
+ * temporary key "swarm.cmd" records that this stage has set CMD.
  */
 static int apply_command(struct apply *a)
 {

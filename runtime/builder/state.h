@@ -27,7 +27,7 @@ json_t *bld_state_config(const struct bld_state *s);
 const char *bld_state_config_string(const struct bld_state *s, const char *key);
 /**
  * Looks the name up in the environment, then in the arguments. If it is unset, records the name for
- * a later warning and returns NULL. This function is the `get` callback of struct bld_shell.
+ * a later warning and returns NULL. This function is the `get_var` callback of struct bld_shell.
  */
 const char *bld_state_get_var(void *state, const char *name);
 /** These set and look up a variable in a NULL-terminated list of NAME=value strings. */
@@ -43,13 +43,12 @@ char **bld_state_shell(const struct bld_state *s);
 /** The working folder, or "/" if none is set. */
 const char *bld_state_workdir(const struct bld_state *s);
 
-/** Adds a step to the history. `diff_id` is NULL if the step changed no file. */
+/** Adds a step to the history. `diff_id` is NULL if the step did not change any files. */
 void bld_state_add_step(struct bld_state *s, const char *created_by, const char *created,
 			const char *diff_id);
 /**
- * Executes an instruction that changes only the configuration. Stores 0 or an error code in *ret_rc
- * and returns true. Returns false for any other kind of instruction. `created` is the time for the
- * history entry.
+ * If the instruction changes only the configuration, executes it, stores 0 or an error code in
+ * *ret_rc, and returns true. Otherwise, returns false. `created` is the time for the history entry.
  */
 bool bld_state_apply(struct bld_state *s, const struct bld_instr *instr, char escape,
 		     const char *created, int *ret_rc, struct sw_error *err);

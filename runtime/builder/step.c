@@ -88,8 +88,8 @@ void step_begin(struct step *s, enum bld_event_kind kind)
 }
 
 /*
- * Returns SOURCE_DATE_EPOCH if it is set, or else the time of the last layer, which stays the same
- * when all steps come from the cache.
+ * Returns SOURCE_DATE_EPOCH if it is set, or else the creation time of the last layer. Unlike the
+ * current time, this stays the same when all steps come from the cache.
  */
 const char *step_created_at(const struct step *s)
 {
@@ -100,7 +100,7 @@ const char *step_created_at(const struct step *s)
 					 : "1970-01-01T00:00:00Z";
 }
 
-/* Remembers a hold on a layer, so that it is released when the build ends. */
+/* Records that the build holds a layer, so that the layer is released when the build ends. */
 static void record_held_layer(struct build *b, const char *diff_id)
 {
 	pthread_mutex_lock(&b->lock);
@@ -126,7 +126,7 @@ static void release_step_slot(struct build *b)
 	pthread_mutex_unlock(&b->lock);
 }
 
-/* Packs the files that the step wrote as a layer. *ret_diff_id stays NULL if it wrote none. */
+/* Packs the step's changes into a layer. *ret_diff_id stays NULL if there are no changes. */
 static int store_layer(struct step *s, char *upper, char **ret_diff_id)
 {
 	sw_autofree char *split_path = sw_asprintf("%s.split", upper);
@@ -163,7 +163,10 @@ static int build_layer(struct step *s, bool from_scratch,
 	return rc == 0 ? store_layer(s, upper, ret_diff_id) : rc;
 }
 
-/* Dates the image by the mtime of its newest layer's folder, unless SOURCE_DATE_EPOCH is set. */
+/*
+ * Sets the image's creation time to the mtime of its newest layer's folder, unless
+ * SOURCE_DATE_EPOCH is set.
+ */
 static void set_created_time(struct step *s, const char *diff_id)
 {
 	sw_autofree char *dir = NULL;

@@ -1,7 +1,7 @@
 /**
- * A step executes one instruction of a Dockerfile. An instruction that may change files first adds
- * everything that its result depends on to its cache key, then calls step_add_layer, which takes
- * the layer from the cache or builds it.
+ * A step executes one instruction of a Dockerfile. If the instruction may change files, the step
+ * first builds a cache key from everything that affects the result. It then calls step_add_layer,
+ * which takes the layer from the cache or builds it.
  */
 #pragma once
 
@@ -23,11 +23,11 @@ struct step {
 	char escape;       /* the Dockerfile's escape character */
 	unsigned number;   /* the step's number in events */
 	char *name;        /* for the progress display, such as "[build 2/5] RUN make" */
-	struct sw_buf key; /* its digest is the cache key */
+	struct sw_buf key; /* the text that is hashed to form the cache key */
 	struct sw_error *err;
 };
 
-/** Adds a named string or list to the cache key. */
+/** These add a named string or list to the cache key. */
 void step_key_add(struct step *s, const char *name, const char *value);
 void step_key_add_list(struct step *s, const char *name, char *const *list);
 /** Expands the stage's variables in a word. The caller frees *ret. */
@@ -37,18 +37,19 @@ int step_expand_word(struct step *s, const char *text, char **ret) SW_MUST_CHECK
 void step_begin(struct step *s, enum bld_event_kind kind);
 /** Sends a line of the step's output, with asterisks in place of secrets. */
 void step_emit_line(struct step *s, const char *line);
-/** Records a warning about the instruction, unless the Dockerfile skips the check `rule`. */
+/** Records a warning about the instruction, unless the Dockerfile has disabled `rule`. */
 void step_warn(struct step *s, const char *rule, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
 /** Whether the build was cancelled, or another step has failed. */
 bool step_cancelled(const struct step *s);
-/** The step's date in the image's history. */
+/** The timestamp for the step's entry in the image's history. */
 const char *step_created_at(const struct step *s);
 
 /**
- * Looks the key up in the cache. On a miss, runs `work` in a writable root over the stage's layers
- * (or an empty root, with `from_scratch`), packs what it wrote as a layer, and adds that to the
- * cache. Then adds the layer to the image, with `created_by` as the text of its history entry.
+ * Looks s->key up in the cache. On a miss, runs `work` in a writable root on top of the stage's
+ * layers (or in an empty root, if `from_scratch` is set), packs the changes into a layer, and
+ * caches the layer. In either case, adds the layer to the image, with `created_by` as the text of
+ * its history entry.
  */
 int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 		   int (*work)(struct step *s, struct bld_root *root, void *arg),

@@ -227,8 +227,8 @@ static int verify_checksum(struct step *s, const struct download *download, cons
 }
 
 /*
- * Downloads ADD's URLs. Their content is part of the cache key, so this happens even if the step
- * turns out to be cached.
+ * Downloads ADD's URLs. Their content is part of the cache key, so they are downloaded even if the
+ * step turns out to be cached.
  */
 static int fetch_urls(struct step *s, struct copy *c)
 {
@@ -269,7 +269,7 @@ static int resolve_owner(struct step *s, const struct bld_root *root, const char
 	if (rc < 0)
 		return sw_wrap(s->err, "--chown=%s", owner);
 	*uid = user.uid;
-	/* As in Docker, a numeric user without a group is also used as the group ID. */
+	/* As in Docker, a numeric user ID doubles as the group ID if no group is given. */
 	*gid = strchr(owner, ':') == NULL && strspn(owner, "0123456789") == strlen(owner)
 		       ? user.uid
 		       : user.gid;
@@ -286,7 +286,7 @@ static bool is_archive(const unsigned char *p, size_t n)
 	       (n > 4 && memcmp(p, "\x28\xb5\x2f\xfd", 4) == 0);
 }
 
-/* Returns 1 after unpacking the source below dest, or 0 if it is not an archive. */
+/* Returns 1 after unpacking the source into dest, or 0 if the source is not an archive. */
 static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const char *source,
 			     const char *dest)
 {
@@ -325,7 +325,8 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
 }
 
 /*
- * For --parents: appends the source's path to dest, or only the part after "/./" if there is one.
+ * For --parents: appends the source's path to dest. If the pattern contains "/./", only the part of
+ * the path after that marker is appended.
  */
 static char *dest_with_parents(const char *pattern, const char *match, const char *dest)
 {
@@ -470,7 +471,7 @@ static int create_workdir(struct step *s, struct bld_root *root, void *arg)
 	gid_t gid = 0;
 	int fd = -1, rc = 0;
 
-	/* As in Docker, the folder belongs to the user of the following steps. */
+	/* As in Docker, the folder is owned by the current USER. */
 	if (*user != 0)
 		rc = resolve_owner(s, root, user, &uid, &gid);
 	if (rc == 0)

@@ -29,7 +29,7 @@ enum {
 /* ---- the command and its cache key ---- */
 
 /*
- * With a bare "RUN <<EOF", the heredoc is the script. In "RUN cat <<EOF" the shell reads the
+ * With a bare "RUN <<EOF", the heredoc is the script. With "RUN cat <<EOF", the shell reads the
  * heredoc itself.
  */
 static void build_command(struct run *r)
@@ -83,7 +83,9 @@ static char **proxy_env(const struct step *s)
 	return env;
 }
 
-/* Sets r->network from RUN --network, or else from the build's option. Also checks --security. */
+/*
+ * Sets r->network from RUN --network, or else from the build's --network. Also checks --security.
+ */
 static int select_network(struct run *r)
 {
 	const char *flag = r->step->instr->flag[BLD_F_NETWORK];
@@ -235,8 +237,8 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 }
 
 /*
- * The message includes the last line of the output, unless the build has secrets, because the line
- * might reveal one.
+ * The message includes the last line of the output. If the build has secrets, that line is left
+ * out, because it might reveal one.
  */
 static int fail_with_exit_code(struct run *r, const struct output *output, int exit_code)
 {
@@ -365,13 +367,13 @@ void bld_sweep(const char *run_dir, const char *runtime)
 	struct sw_error ignored;
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;)
-		if (*e->d_name == 'b') /* see the IDs that run_in_root generates */
+		if (*e->d_name == 'b') /* run_in_root's container IDs begin with 'b' */
 			delete_container(runtime, run_dir, e->d_name);
 	if (d != NULL)
 		closedir(d);
 	bld_root_sweep(mounts);
 	(void)!sw_remove_tree(bundles, &ignored);
-	/* Keep the folder itself, because it may be a mount point. */
+	/* Empty the secrets folder but keep it, because it may be a mount point. */
 	d = opendir(secrets);
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {
 		sw_autofree char *path = sw_asprintf("%s/%s", secrets, e->d_name);

@@ -68,7 +68,7 @@ static void finish_exit(struct rt_container *c)
 {
 	c->killing_remaining = rt_kill_remaining(c, c->pid_fd);
 	if (c->killing_remaining) {
-		/* A process that waits for a file server can take a long time to exit. */
+		/* A process that is blocked on a file server can take a long time to exit. */
 		c->poll_delay_ms = c->poll_delay_ms == 0 ? RT_POLL_MS : c->poll_delay_ms * 2;
 		c->poll_delay_ms =
 			c->poll_delay_ms < RT_POLL_MAX_MS ? c->poll_delay_ms : RT_POLL_MAX_MS;
@@ -404,7 +404,7 @@ static void adopt_container(struct rt *rt, const char *id)
 	for (volume = c->record.volumes; volume != NULL && *volume != NULL; volume++)
 		vol_mark_used(rt->volumes, *volume, id);
 	/*
-	 * The shim holds this lock while it runs, so a free lock means that it has exited.
+	 * The shim holds this lock while it runs, so if we can take the lock, the shim has exited.
 	 */
 	if (sw_lock_file(lock_path, &fd, &err) == 0) {
 		close(fd);

@@ -2,8 +2,9 @@
  * Manages this node's containers for the agent. All calls are made on the event loop's thread;
  * blocking work runs on other threads.
  *
- * Everything that is needed to find a container again is in its folder and in the kernel: when an
- * agent is killed, its containers keep running and logging, and the next rt_open takes them over.
+ * A container's folder and the kernel hold everything that is needed to find the container again.
+ * When an agent is killed, its containers keep running and logging, and the next rt_open takes them
+ * over.
  *
  *	CREATING --> CREATED --start--> RUNNING --(on_exit)--> EXITED --remove--> freed
  */
@@ -28,7 +29,7 @@ struct rt_exit {
 	int signal;       /* 0 if the container exited normally */
 	bool oom;         /* the OOM killer killed it or one of its children */
 	bool lost;        /* its exit status is unknown; `reason` says why */
-	bool incomplete;  /* the agent exited while creating it, so it never ran */
+	bool incomplete;  /* the container never ran: the agent exited while creating it */
 	int64_t at_ms;    /* wall-clock time of the exit, or 0 if unknown */
 	char reason[200]; /* an explanation for the user; may be empty */
 };
@@ -49,14 +50,14 @@ struct rt_options {
 	void (*on_exit)(struct rt_container *c, const struct rt_exit *exit, void *ctx);
 };
 
-struct rt_file {          /* a secret or config: on tmpfs, read-only in the container */
+struct rt_file {          /* a secret or config; kept on tmpfs and mounted read-only */
 	const char *path; /* absolute */
 	const void *data;
 	size_t size;
 	uint32_t uid, gid, mode;
 };
 
-/** rt_create copies the spec, so it need not outlive the call. */
+/** The spec need not outlive the call to rt_create, which copies it. */
 struct rt_spec {
 	const char *id;                  /* [a-z0-9][a-z0-9_.-]{0,63}: the task's ID as text */
 	const char *image;               /* reference or ID in the store */
@@ -77,7 +78,7 @@ struct rt_spec {
 
 /**
  * Sets up container management, and takes over the containers of earlier agents. This blocks.
- * Containers that have exited are reported on a later turn of the loop.
+ * Containers that have already exited are passed to on_exit on a later turn of the loop.
  */
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err) SW_MUST_CHECK;
@@ -104,8 +105,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Sends the stop signal now and SIGKILL after the grace period. Pass 0 as `signal` or -1 as
- * `grace_ms` to use the value from the spec or the image. on_exit reports the exit. Another call
- * restarts the timer with its own grace period.
+ * `grace_ms` to use the value from the spec or the image. on_exit reports the exit. Calling this
+ * again restarts the timer with the new grace period.
  */
 void rt_stop(struct rt_container *c, int signal, int64_t grace_ms);
 int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CHECK;
@@ -115,8 +116,8 @@ int rt_kill(struct rt_container *c, int signal, struct sw_error *err) SW_MUST_CH
  */
 int rt_reset(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the container, and kills it if it is running. On success, `c` is freed after the callback
- * returns.
+ * Removes the container, killing it first if it is running. On success, `c` is freed after the
+ * callback returns.
  */
 int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
@@ -129,7 +130,7 @@ struct rt_exec;
 typedef void (*rt_exec_done)(const struct rt_exec_result *r, void *ctx);
 
 /**
- * Runs a command in the container, with its user and environment. *ret may be passed to
+ * Runs a command in the container, with the container's user and environment. *ret may be passed to
  * rt_exec_cancel until the callback runs. The command is killed if the container exits.
  */
 int rt_exec(struct rt_container *c, char *const *argv, uint64_t timeout_ms, rt_exec_done done,
@@ -159,8 +160,8 @@ pid_t rt_pid(const struct rt_container *c); /* 0 before creation and after the e
 const char *rt_log_path(const struct rt_container *c);
 const char *rt_image_id(const struct rt_container *c);
 /**
- * The container's health check, from its spec and its image, or NULL if it has none. It lives as
- * long as `c`.
+ * The container's health check, from its spec and its image, or NULL if it has none. The result is
+ * valid as long as `c` is.
  */
 const struct rt_health *rt_health(const struct rt_container *c);
 const char *rt_label(const struct rt_container *c, const char *key); /* NULL if it is not set */

@@ -11,7 +11,7 @@
 /* The top of ops.c explains why there are two lanes. */
 enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANES };
 
-/** A queue of blocking operations, of which a limited number run at once, each on a thread. */
+/** A queue of blocking operations. A limited number of them run at once, each on its own thread. */
 struct rt_lane {
 	struct sw_list queue;            /* list of struct rt_op */
 	unsigned n_running, max_running; /* counts of operations */
@@ -30,8 +30,8 @@ struct rt {
 	struct vol_store *volumes;
 	struct rt_filters *filters; /* compiled seccomp profiles; NULL unless the runtime is crun */
 	/*
-	 * The sealed copy of the OCI runtime (`runtime` is then its path), or NULL if the installed
-	 * program is used.
+	 * The sealed copy of the OCI runtime (see sealed.h), or NULL if the installed program is
+	 * used. If there is a copy, `runtime` is its path.
 	 */
 	struct rt_sealed *sealed;
 	struct sw_strmap containers; /* ID -> struct rt_container */
@@ -51,7 +51,7 @@ struct rt_container {
 	bool exit_unreported; /* on_exit has yet to be called */
 	pid_t pid;            /* of its first process */
 	int pid_fd;
-	int lock_fd; /* its lock file, held during creation and then by the shim */
+	int lock_fd; /* its lock file; we hold the lock during creation, then the shim does */
 	struct sw_child shim;
 	struct sw_timer stop_timer; /* sends SIGKILL, or polls for remaining processes */
 	struct sw_closer closer;    /* counts the handles above */
@@ -85,7 +85,7 @@ struct rt_op {
 	rt_done done; /* the API caller's callback */
 	void *ctx;
 	struct rt_spec spec; /* for RT_OP_CREATE; rt_op_enqueue copies it */
-	/** Called on the loop when the operation has ended, before it is freed. It calls `done`. */
+	/** Called on the loop after the operation ends and before it is freed. Must call `done`. */
 	void (*on_ended)(struct rt_op *op);
 	/* results */
 	int rc;

@@ -86,7 +86,10 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_erro
 
 	if (pipe2(fds, O_CLOEXEC) < 0)
 		return sw_fail_sys(err, errno, "pipe");
-	/* The shim replies "ok PID" or "err MESSAGE" on descriptor 3, and gets the lock as 4. */
+	/*
+	 * The shim replies "ok PID" or "err MESSAGE" on descriptor 3, and inherits the lock as
+	 * descriptor 4.
+	 */
 	rc = sw_spawn(argv, (const int[]){-1, -1, -1, fds[1], lock_fd}, 5, &shim_pid, err);
 	close(fds[1]);
 	if (rc < 0) {

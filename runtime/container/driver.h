@@ -1,6 +1,6 @@
 /**
- * Runs the OCI runtime and the shim. Both block the caller, which should be a worker thread. Also
- * reads the host's settings and cgroups.
+ * Runs the OCI runtime and the shim, and reads the host's settings and cgroups. Running either
+ * program blocks the caller, so do it on a worker thread.
  */
 #pragma once
 
@@ -39,7 +39,7 @@ uint64_t rt_host_file_limit(void);
 /** Whether this host uses the unified cgroup v2 hierarchy. */
 bool rt_has_cgroup_v2(void);
 /**
- * The folder of the process's cgroup for a controller such as "memory", or NULL if there is none.
+ * Returns the process's cgroup folder for a controller such as "memory", or NULL if there is none.
  * The caller frees the result.
  */
 char *rt_cgroup_path(pid_t pid, const char *controller);

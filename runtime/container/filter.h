@@ -1,7 +1,8 @@
 /**
- * Compiles seccomp profiles in advance. crun compiles the profile for every container, which takes
- * a third of the time needed to create one. However, it also accepts a compiled profile in an
- * annotation. Other runtimes ignore the annotation, so the profile itself stays in the config.
+ * Compiles seccomp profiles in advance. By default, crun compiles the profile anew for every
+ * container, which accounts for a third of the container's creation time. To avoid that, we pass it
+ * a compiled profile in an annotation. Other runtimes ignore the annotation, so the profile itself
+ * stays in the config.
  */
 #pragma once
 
@@ -16,8 +17,8 @@ void rt_filters_free(struct rt_filters *f);
 #define RT_FILTER_ANNOTATION "run.oci.seccomp_bpf_data"
 
 /**
- * Returns `profile`, the config's linux.seccomp, as a BPF program in base64; the caller frees the
- * result. Compiled profiles are cached in `f`. Returns NULL for an unsupported profile,
- * which the runtime then compiles itself. Thread-safe.
+ * Compiles `profile` (linux.seccomp in config.json) and returns the BPF program in base64; the
+ * caller frees the result. Compiled profiles are cached in `f`. Returns NULL for an unsupported
+ * profile, which the runtime then compiles itself. Thread-safe.
  */
 char *rt_filters_get(struct rt_filters *f, const json_t *profile);

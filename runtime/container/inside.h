@@ -1,6 +1,6 @@
 /**
  * Accesses a running container's file system, including its volumes. Symbolic links can't escape
- * from its root.
+ * from the container's root.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ int rt_inside_open_netns(const struct rt_container *c, int *ret_fd,
 /**
  * Reads a small regular file below `root_fd`, a descriptor from rt_inside_open_root. Returns "" if
  * that fails. The caller frees the result. Files on a network file system are not read, because the
- * event loop would wait for as long as the server is down.
+ * event loop would block for as long as the file server is down.
  */
 char *rt_inside_read_file(const struct rt_container *c, int root_fd, const char *path);
 

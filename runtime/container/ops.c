@@ -2,10 +2,10 @@
  * Runs blocking container operations on worker threads. Operations wait in two queues ("lanes"),
  * each with its own limit on how many run at once.
  *
- * The limit of the runtime lane is proportional to the number of processors, because the OCI
- * runtime is mostly CPU-bound and more parallelism only adds latency. Mounting volumes and deleting
- * files may wait for a server or a disk for minutes. That happens in a lane of its own, so that one
- * dead file server does not keep other containers from starting.
+ * The runtime lane's limit is proportional to the number of processors, because the OCI runtime is
+ * mostly CPU-bound and more parallelism only adds latency. Mounting volumes and deleting files may
+ * wait for a server or a disk for minutes. These jobs get a lane of their own, so that one dead
+ * file server does not keep other containers from starting.
  */
 #include "runtime/container/container_internal.h"
 
@@ -29,8 +29,8 @@
 enum {
 	RUNTIME_TIMEOUT_MS = 60000,
 	/*
-	 * The OCI runtime also waits for the kernel at times, so one job per processor would leave
-	 * the processors idle.
+	 * The OCI runtime spends some of its time waiting for the kernel, so one job per processor
+	 * would leave the processors idle.
 	 */
 	RUNTIME_JOBS_PER_CPU = 2,
 	/* More jobs would only contend for the kernel's mount and cgroup locks. */
@@ -160,7 +160,7 @@ static int work_start(struct rt_op *op)
 	return run_runtime(op->container, "start", NULL, &op->err);
 }
 
-/* The shim writes the exit file, so it must exit before its folder is removed. */
+/* The shim writes the exit file, so wait for the shim to end before removing the folder. */
 static void wait_for_shim(const struct rt_op *op)
 {
 	struct pollfd p = {.fd = op->shim_fd, .events = POLLIN};
@@ -170,8 +170,7 @@ static void wait_for_shim(const struct rt_op *op)
 }
 
 /*
- * Removes everything that a run left behind except files: processes, the runtime's state, the
- * mount.
+ * Removes the processes, runtime state and mounts that a run left behind. Files are left alone.
  */
 static int work_clean_up(struct rt_op *op)
 {
@@ -179,7 +178,7 @@ static int work_clean_up(struct rt_op *op)
 	sw_autofree char *merged = rt_container_path(c, "merged");
 	struct sw_error ignored;
 
-	/* Errors are ignored, because this also fails if the container was never created. */
+	/* Errors are ignored, because "delete" also fails if the container was never created. */
 	(void)!run_runtime(c, "delete", "--force", &ignored);
 	wait_for_shim(op);
 	for (int waited_ms = 0; rt_kill_remaining(c, op->pid_fd); waited_ms += RT_POLL_MS) {
@@ -216,7 +215,8 @@ static int work_reset(struct rt_op *op)
 
 /*
  * Nobody waits for a removal, so it yields the processor to containers that are starting or
- * stopping. The priority belongs to this job's own thread, and the OCI runtime inherits it.
+ * stopping. The lower priority applies only to this job's thread, and to the OCI runtime, which
+ * inherits it.
  */
 static int work_clean_up_in_background(struct rt_op *op)
 {

@@ -1,7 +1,8 @@
 /*
  * Runs additional processes in a running container. Each runs under the OCI runtime's exec command,
- * which is our child, and has a folder for that command's files (process.json, pid, log,
- * console.sock). If the process has a terminal, the runtime passes it to us through console.sock.
+ * which is our child. Each also has a folder for the exec command's files (process.json, pid, log,
+ * console.sock). If the process has a terminal, the runtime passes the terminal to us through
+ * console.sock.
  *
  *	STARTING --pid file--> RUNNING --exec exits--> on_end
  *
@@ -85,8 +86,8 @@ static json_t *number_array(const uint32_t *numbers, size_t n)
 }
 
 /*
- * Makes the process run as the user `name`, who gets the capabilities that would apply if the
- * container had been started as that user.
+ * Makes the process run as the user `name`, with the capabilities that the container would have if
+ * it had been started as that user.
  */
 static int set_user(json_t *process, const struct rt_container *c, int root_fd, const char *name,
 		    struct sw_error *err)
@@ -348,8 +349,8 @@ static bool signal_process(const struct rt_process *p, int sig)
 		return false;
 	/*
 	 * The process's whole group gets the signal; with crun, an intermediate process leads that
-	 * group. But if the process shares the group of the runtime's exec command, it is signaled
-	 * alone.
+	 * group. But if the runtime's exec command is in the same group, only the process itself is
+	 * signaled.
 	 */
 	if (pgid > 1 && pgid != p->exec.pid)
 		(void)kill((pid_t)-pgid, sig);
@@ -359,8 +360,8 @@ static bool signal_process(const struct rt_process *p, int sig)
 }
 
 /*
- * Sends SIGHUP, and then SIGKILL until the process is gone. If the runtime's exec command outlives
- * the process, it is killed too.
+ * Sends SIGHUP, and then SIGKILL until the process is gone. Finally, kills the runtime's exec
+ * command if it has outlived the process.
  */
 static void process_on_stop_timer(struct sw_timer *t)
 {

@@ -20,10 +20,10 @@ struct rt_process_spec {
 	 * `user`.
 	 */
 	const char *user, *cwd;
-	bool tty; /* use a terminal instead of `in`, `out` and `err` */
+	bool tty; /* use a terminal instead of the descriptors `in`, `out` and `err` */
 	/*
-	 * If set, on_end is called as soon as the process runs, and the process continues on its
-	 * own. It can't be combined with `tty`.
+	 * If set, on_end is called as soon as the process has started, and the process continues on
+	 * its own. This can't be combined with `tty`.
 	 */
 	bool detach;
 	unsigned rows, columns; /* size of the terminal, or 0 if unknown */
@@ -54,7 +54,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 		     const struct rt_process_ops *ops, void *ctx, struct rt_process **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Sends SIGHUP now and SIGKILL after the grace period, to the process and its group; without a
- * grace period, kills them at once. on_end follows.
+ * Sends SIGHUP to the process and its group, then SIGKILL after the grace period. If `grace_ms` is
+ * 0, kills them at once. on_end is called later.
  */
 void rt_process_stop(struct rt_process *p, uint64_t grace_ms);

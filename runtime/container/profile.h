@@ -11,9 +11,9 @@
 
 /**
  * Computes a container's capabilities, as a JSON list of names: Docker's 14 defaults, with `add`
- * and `drop` applied. Those may contain names such as "NET_ADMIN" or "CAP_NET_ADMIN", or "ALL".
- * Returns SW_EINVAL for an unknown name. Capabilities that are missing from the bit mask
- * `host_caps` are left out; naming one in `add` is an error.
+ * and `drop` applied. Each entry of those lists is either "ALL" or a name such as "NET_ADMIN" or
+ * "CAP_NET_ADMIN". Returns SW_EINVAL for an unknown name. Capabilities that are missing from the
+ * bit mask `host_caps` are left out; it is an error to name one of them in `add`.
  */
 int rt_resolve_caps(char *const *add, size_t n_add, char *const *drop, size_t n_drop,
 		    bool privileged, uint64_t host_caps, json_t **ret,

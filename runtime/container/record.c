@@ -237,8 +237,8 @@ void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_e
 	    sscanf(text, "%d %d %lld", &e->code, &e->signal, &exit_ms) == 3) {
 		e->at_ms = exit_ms;
 		/*
-		 * The OOM killer may have hit a child and so caused the parent to fail. Any OOM
-		 * kill therefore counts if the container failed.
+		 * The OOM killer may have hit a child and thereby caused the parent to fail. So if
+		 * the container failed, any OOM kill in its cgroup is taken to be the cause.
 		 */
 		e->oom = e->code != 0 && r->memory_cgroup != NULL &&
 			 rt_cgroup_oom_kills(r->memory_cgroup) > 0;

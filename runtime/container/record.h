@@ -1,7 +1,7 @@
 /**
- * Reads and writes the small files in a container's folder, which let a restarted agent take the
- * container over: "container.json", "memory" (the path of its memory cgroup), "pid", "shim.pid" and
- * "exit". All calls block.
+ * Reads and writes the small files in a container's folder, which let a restarted agent take over
+ * the container. The files are "container.json", "memory" (the path of its memory cgroup), "pid",
+ * "shim.pid" and "exit". All calls block.
  */
 #pragma once
 
@@ -36,7 +36,8 @@ void rt_record_add_image(struct rt_record *r, const struct rt_spec *s,
 			 const struct img_image *image);
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Stores memory_cgroup, which is known later than the rest and is not written by rt_record_save.
+ * Stores memory_cgroup. rt_record_save omits it, because it becomes known later than the other
+ * fields.
  */
 int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err) SW_MUST_CHECK;
 int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
@@ -45,7 +46,7 @@ int rt_record_list(const char *containers_dir, char ***ret, struct sw_error *err
 
 /** Reads a PID file; returns 0 if the file does not exist. */
 pid_t rt_read_pid_file(const char *dir, const char *file);
-/** Whether the container's first process has executed the container's command. */
+/** Whether the container's first process has started running the container's command. */
 bool rt_command_has_started(pid_t pid);
 /**
  * Fills in *ret from the exit file and the cgroup's count of OOM kills. Sets `lost` and a reason if

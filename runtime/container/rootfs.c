@@ -66,8 +66,8 @@ int rt_ensure_tmpfs(const char *dir, struct sw_error *err)
 }
 
 /*
- * Reads a file from the topmost layer that has it, without mounting the image. Returns NULL if
- * there is none. Paths are resolved with the layer as their root, so no link can escape from it.
+ * Reads a file from the topmost layer that has it, without mounting the image. Returns NULL if no
+ * layer has it. Paths are resolved with the layer as their root, so no link can escape from it.
  */
 static char *read_image_file(const struct img_image *image, const char *path)
 {
@@ -249,7 +249,8 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0)
 			rc = use_volume(volumes, m, m->source, s->id, &path, err);
 		/*
-		 * Access the path now, so that any wait for a dead file server happens here.
+		 * Access the path now, so that a dead file server blocks this stage rather than a
+		 * later one.
 		 */
 		if (rc == 0)
 			(void)is_read_only_mount(path != NULL ? path : m->source);
@@ -258,10 +259,10 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 }
 
 /*
- * Mounts a subfolder of the volume at *path, and replaces *path with the mount point. Another
- * container that uses the volume can replace the subfolder with a symbolic link at any time. The
- * path is therefore resolved with the volume as its root, and the result is mounted where no
- * container can change it; the OCI runtime uses that mount.
+ * Mounts a subfolder of a volume. *path is the volume's folder on entry, and the new mount point on
+ * return. Another container that uses the volume can replace the subfolder with a symbolic link at
+ * any time. `subpath` is therefore resolved with the volume as its root, and the result is mounted
+ * where no container can change it; the OCI runtime uses that mount.
  */
 static int mount_subpath(const struct rt_prepare_args *p, const char *volume_name,
 			 const char *subpath, size_t mount_index, char **path, struct sw_error *err)

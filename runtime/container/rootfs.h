@@ -8,9 +8,8 @@
 
 struct rt_prepare_args {
 	const struct rt_spec *spec;
-	const char *dir; /* state_dir/containers/ID; will be created */
-	const char *
-		files_dir; /* run_dir/files/ID, on tmpfs; created if there are secrets or configs */
+	const char *dir;       /* state_dir/containers/ID; will be created */
+	const char *files_dir; /* run_dir/files/ID, on tmpfs; created for secrets and configs */
 	const char *shim, *cgroup_parent;
 	struct img_store *images;
 	struct vol_store *volumes;
@@ -20,7 +19,7 @@ struct rt_prepare_args {
 
 /**
  * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay receives the options
- * for mounting the root as an overlay, which the caller frees.
+ * for mounting the root as an overlay; the caller frees the string.
  */
 int rt_prepare(const struct rt_prepare_args *p, char **ret_overlay,
 	       struct sw_error *err) SW_MUST_CHECK;
@@ -30,12 +29,12 @@ int rt_prepare(const struct rt_prepare_args *p, char **ret_overlay,
  */
 void rt_unmount_subpaths(const char *dir);
 
-/** Creates and mounts the named volumes, before rt_prepare. May wait for file servers. */
+/** Creates and mounts the named volumes. Call this before rt_prepare. May wait for file servers. */
 int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s,
 		     struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Creates `dir` and mounts a tmpfs there unless it is already on one, so that secrets never reach a
- * disk.
+ * Creates `dir` and makes sure that it is on a tmpfs, mounting one if necessary, so that secrets
+ * never reach a disk.
  */
 int rt_ensure_tmpfs(const char *dir, struct sw_error *err) SW_MUST_CHECK;

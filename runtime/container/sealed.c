@@ -24,7 +24,7 @@ struct rt_sealed {
 	char *link_path;      /* the symbolic link to the copy */
 	pthread_mutex_t lock; /* guards the fields below */
 	struct stat copied;   /* the installed file's status when it was copied */
-	int fd;               /* the copy; the link names this number, so it must not change */
+	int fd;               /* the copy; this number is in the link, so it must not change */
 };
 
 static bool is_unchanged(const struct stat *a, const struct stat *b)

@@ -1,5 +1,6 @@
 /**
- * Starts the OCI runtime from a sealed (unmodifiable) copy in memory, made only once.
+ * Starts the OCI runtime from a sealed (unmodifiable) copy in memory. The copy is made once and
+ * then reused.
  *
  * crun and runc insist on running from a file that no container can write to. Whenever they are
  * started from their installed file, they make a sealed copy and re-execute themselves from it.
@@ -16,7 +17,7 @@ struct rt_sealed;
  */
 struct rt_sealed *rt_sealed_new(const char *program, const char *folder);
 
-/** The path of the link, which is what to execute. */
+/** The path of the symbolic link. Execute this path to run the copy. */
 const char *rt_sealed_path(const struct rt_sealed *s);
 
 /** Copies the program again if an upgrade has replaced it. Thread-safe. */

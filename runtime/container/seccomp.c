@@ -454,7 +454,7 @@ static void add_filtered_calls(const json_t *caps, json_t *rules)
 					      arg_condition(FAMILY_VSOCK, 0, "SCMP_CMP_GT")));
 	if (has_capability(caps, "CAP_SYS_ADMIN"))
 		return;
-	/* Without that capability, clone must not create namespaces. */
+	/* Without CAP_SYS_ADMIN, clone must not create namespaces. */
 	json_array_append_new(rules,
 			      new_rule(single_name("clone"), "SCMP_ACT_ALLOW",
 				       arg_condition(NAMESPACE_FLAGS, 0, "SCMP_CMP_MASKED_EQ")));

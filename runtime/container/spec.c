@@ -199,9 +199,9 @@ static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t 
 }
 
 /*
- * Unless the spec limits open files, applies systemd's default limits, which Docker's containers
- * also get. Otherwise containers would inherit the agent's limit, and programs that close all
- * descriptors up to the limit would take seconds to start.
+ * Unless the spec sets a limit on open files, applies systemd's default limits, which Docker's
+ * containers also get. Otherwise containers would inherit the agent's limit, and programs that
+ * close all descriptors up to the limit would take seconds to start.
  */
 static void add_default_nofile(const struct draft *d, json_t *rlimits)
 {
@@ -283,8 +283,8 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 			    has_security_opt(d, "no-new-privileges") ||
 				    has_security_opt(d, "no-new-privileges=true"));
 	/*
-	 * A user other than root has no capabilities until it runs a set-uid program, so the
-	 * capabilities are only in the bounding set.
+	 * A user other than root has no capabilities until it runs a set-uid program, so for such a
+	 * user, only the bounding set is filled in.
 	 */
 	json_t *cap_sets = json_object();
 	json_object_set(cap_sets, "bounding", (json_t *)caps);
@@ -297,8 +297,8 @@ static int build_process(const struct draft *d, const json_t *caps, json_t **ret
 	    !has_security_opt(d, "apparmor=unconfined"))
 		json_object_set_new(process, "apparmorProfile", json_string(d->plan->apparmor));
 	/*
-	 * Set even if it is 0: otherwise containers would inherit the agent's protection from the
-	 * OOM killer.
+	 * Set the score even if it is 0: otherwise containers would inherit the agent's protection
+	 * from the OOM killer.
 	 */
 	json_object_set_new(process, "oomScoreAdj", json_integer(d->spec->oom_score_adj));
 	rc = build_rlimits(d, process, err);
@@ -340,7 +340,8 @@ static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
 
 /*
  * Shallow targets are mounted first, so that /a does not cover /a/b. Only tmpfs mounts are taken
- * from the spec; its other mounts are in the plan, so they are just counted off at depth 0.
+ * from the spec. The spec's other mounts also appear in the plan, so here they are merely
+ * subtracted from `remaining` (at depth 0).
  */
 static void add_user_mounts(const struct draft *d)
 {
@@ -384,7 +385,8 @@ static void build_mounts(const struct draft *d)
 		char *ro = strstr(opts, ",ro");
 
 		/*
-		 * For a privileged container, drop a trailing "ro" or turn a leading one into "rw".
+		 * For a privileged container, drop a trailing "ro" or turn a leading "ro" into
+		 * "rw".
 		 */
 		if (d->spec->privileged && ro != NULL && ro[3] == 0)
 			*ro = 0;
@@ -494,7 +496,8 @@ static json_t *build_resources(const struct draft *d)
 		json_t *memory = json_pack("{s:I}", "limit", (json_int_t)limits->memory);
 
 		/*
-		 * As in Docker, allow as much swap as memory. The "swap" limit is their sum.
+		 * As in Docker, allow as much swap as memory. The "swap" field limits memory and
+		 * swap combined.
 		 */
 		if (d->plan->has_swap)
 			json_object_set_new(memory, "swap",
@@ -517,8 +520,9 @@ static json_t *build_resources(const struct draft *d)
 }
 
 /*
- * The mount propagation that the container's root needs, so that mounts can propagate between the
- * host and a bind mount. Otherwise the OCI runtime makes all mounts private first.
+ * Returns the propagation mode for the container's root, or NULL if no bind mount needs one.
+ * Without it, the OCI runtime makes all mounts private, so nothing can propagate between the host
+ * and a bind mount.
  */
 static const char *root_propagation(const struct draft *d)
 {

@@ -1,6 +1,6 @@
 /**
  * Creates the OCI config.json from a task's spec, the image's configuration and the prepared files.
- * Does no I/O, except to look up the host's devices that the spec names.
+ * Does no I/O, except to look up any host devices listed in the spec.
  */
 #pragma once
 
@@ -30,7 +30,7 @@ struct rt_plan {
 	bool has_hosts, has_resolv_conf;
 	const char *shim; /* path of swarm-shim, which also serves as the init process */
 	char *const *env; /* extra NAME=value pairs, which override all others; may be NULL */
-	const struct rt_mount *mounts; /* all but tmpfs mounts, which come from `task` */
+	const struct rt_mount *mounts; /* the bind mounts; tmpfs mounts come from `task` */
 	size_t n_mounts;
 	bool cgroup_v2, has_swap;   /* properties of the host */
 	const char *apparmor;       /* AppArmor profile, or NULL */

@@ -6,13 +6,12 @@
 #include <sys/types.h>
 
 struct rt_usage {
-	uint64_t cpu_ns;       /* total CPU time so far */
-	uint64_t memory;       /* in bytes, without the inactive page cache */
-	uint64_t memory_limit; /* 0 if there is no limit */
-	uint64_t received_bytes,
-		sent_bytes; /* network traffic; 0 in the host's network namespace */
+	uint64_t cpu_ns;                     /* total CPU time so far */
+	uint64_t memory;                     /* in bytes, excluding the inactive page cache */
+	uint64_t memory_limit;               /* 0 if there is no limit */
+	uint64_t received_bytes, sent_bytes; /* network traffic; 0 unless has_own_netns */
 	uint32_t n_processes;
-	bool has_own_netns; /* false if it uses the host's network namespace */
+	bool has_own_netns; /* false if the container uses the host's network namespace */
 };
 
 /**

@@ -3,7 +3,7 @@
  * container and another host.
  *
  * These functions block and may change the process's working folder. On a node, swarm-tar runs them
- * after changing its root to the container's, so that no path or symbolic link can escape from the
+ * after a chroot into the container, so that no path or symbolic link can escape from the
  * container. When they run in the command-line client, no link below the destination is followed.
  */
 #pragma once
@@ -13,9 +13,10 @@
 #include <stdint.h>
 
 /**
- * Writes `path` to `fd`. All names in the stream begin with the last component of the path, or with
- * "." if it ends in "/." (which selects only a folder's contents). With `follow_link`, a symbolic
- * link at the end of the path is followed.
+ * Writes the file or folder at `path` to `fd` as a tar stream. All names in the stream begin with
+ * the last component of the path, or with "." if the path ends in "/." (which selects a folder's
+ * contents without the folder itself). With `follow_link`, a symbolic link at the end of the path
+ * is followed.
  */
 int copy_out(const char *path, bool follow_link, int fd, struct sw_error *err) SW_MUST_CHECK;
 
@@ -25,20 +26,20 @@ int copy_out(const char *path, bool follow_link, int fd, struct sw_error *err) S
 char *copy_top_name(const char *path);
 
 /**
- * Reads a stream written by copy_out from `fd`. Like cp, it writes into `dest` if that is a folder,
- * and otherwise to the name `dest`. If the stream holds only a folder's contents, they go into
- * `dest`, which is created if necessary. With `keep_owners`, the owners recorded in the stream are
- * kept; otherwise files belong to the caller.
+ * Reads a stream written by copy_out from `fd`. As with cp, the copy goes inside `dest` if that is
+ * a folder; otherwise the copy itself is named `dest`. If the stream holds only a folder's
+ * contents, they go into `dest`, which is created if necessary. With `keep_owners`, the owners
+ * recorded in the stream are kept; otherwise files belong to the caller.
  *
- * `source` is the path that was requested from the sender. It alone determines the name created in
- * `dest`, and whether the stream holds a folder's contents. If it is NULL, the sender is trusted to
- * decide both.
+ * `source` is the path that was requested from the sender. This path, not the stream, determines
+ * which name is created in `dest` and whether only a folder's contents are being copied. If
+ * `source` is NULL, the sender is trusted to decide both.
  */
 int copy_in(int fd, const char *source, const char *dest, bool keep_owners,
 	    struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Unpacks any tar archive, which may be compressed with gzip, into the folder `dest`, preserving
+ * Unpacks an arbitrary tar archive, plain or gzipped, into the folder `dest`, preserving
  * ownership. It follows symbolic links, so it is safe only in swarm-tar, where no link can escape
  * from the root.
  */

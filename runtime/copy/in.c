@@ -58,7 +58,10 @@ static int enter_dir(const char *dir, struct sw_error *err)
 	return chdir(dir) == 0 ? 0 : sw_fail_sys(err, errno, "%s", dir);
 }
 
-/* Used when `dest` is not a folder: its last component is then a name in the parent folder. */
+/*
+ * Used when `dest` is not a folder. Enters its parent folder, and names the copy after the last
+ * component of `dest`.
+ */
 static int enter_parent(struct copy_in *in, const char *dest, struct sw_error *err)
 {
 	const char *slash = strrchr(dest, '/');

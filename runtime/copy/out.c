@@ -58,7 +58,9 @@ static int fail_archive(struct archive *a, const char *context, struct sw_error 
 	return sw_fail(err, SW_EIO, "%s: %s", context, reason != NULL ? reason : "unknown error");
 }
 
-/* Kernel file systems have no real content, and may be endless. */
+/*
+ * Files in kernel file systems such as /proc have no real content, and reading them may never end.
+ */
 static bool is_kernel_fs(const char *dir)
 {
 	static const long magics[] = {PROC_SUPER_MAGIC, SYSFS_MAGIC, CGROUP_SUPER_MAGIC,
@@ -176,7 +178,7 @@ int copy_out(const char *path, bool follow_link, int fd, struct sw_error *err)
 		rc = walk_source(&out, err);
 	if (rc == 0 && archive_write_close(out.tar) != ARCHIVE_OK)
 		rc = fail_archive(out.tar, "write the stream", err);
-	if (rc != 0) /* omits the end-of-archive marker, so that the reader notices */
+	if (rc != 0) /* omits the end-of-archive marker, so the receiver notices */
 		archive_write_fail(out.tar);
 	archive_entry_linkresolver_free(out.links);
 	archive_write_free(out.tar);

@@ -1,5 +1,5 @@
 /*
- * Loads images from archives. An archive's members may appear in any order, so it is first unpacked
+ * Loads images from archives. Members may appear in any order, so the archive is first unpacked
  * into a temporary folder of the image store. The members are then opened in a way that keeps links
  * from escaping the folder.
  */

@@ -1,15 +1,15 @@
 /**
- * Loads images from files: docker save archives, OCI archives, and tars of a root file system. All
- * functions block.
+ * Loads images from files: `docker save` archives, OCI archives, and tars of a root file system.
+ * All functions block.
  */
 #pragma once
 
 #include "runtime/image/store.h"
 
 /**
- * Loads a docker-archive or oci-archive (plain, gzip or zstd), detected from its content. From a
- * multi-platform index, it loads the image for this machine. *ret_ids receives a NULL-terminated
- * list of the loaded images' IDs, which the caller frees.
+ * Loads a docker-archive or oci-archive (plain, gzip or zstd); the format is detected from the
+ * content. From a multi-platform index, it loads the image for this machine. *ret_ids receives a
+ * NULL-terminated list of the loaded images' IDs; the caller frees the list.
  */
 int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err) SW_MUST_CHECK;
 

@@ -31,7 +31,7 @@ void img_certs_fini(struct img_certs *c)
 	*c = (struct img_certs){0};
 }
 
-/* The host may come from a server's response, so check that it names a single folder. */
+/* The host may come from a server's response, so check that it is safe to use as a folder name. */
 static bool is_valid_host(const char *host)
 {
 	return *host != 0 && *host != '.' &&
@@ -205,7 +205,7 @@ static bool has_listed_issuer(const STACK_OF(X509_NAME) * cas, const X509 *cert)
 	return false;
 }
 
-/* If the registry names no CA, it accepts any. */
+/* A registry that lists no CAs accepts a certificate from any CA. */
 static bool is_accepted_by_cas(const struct img_cert *cert, const STACK_OF(X509_NAME) * cas)
 {
 	if (sk_X509_NAME_num(cas) <= 0 || has_listed_issuer(cas, cert->leaf))

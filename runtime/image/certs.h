@@ -28,10 +28,10 @@ struct img_certs { /* zeroed if there are no certificates for this host */
 void img_certs_fini(struct img_certs *c);
 
 /**
- * Loads the certificates from the first of `dirs` (NULL-terminated or NULL) that has a folder for
- * `host`. Files are read each time, so new ones take effect at once. Returns SW_EPRECOND for a
- * certificate without its key, a key without its certificate, or a key that does not match its
- * certificate.
+ * Loads the certificates from the first of `dirs` that has a subfolder for `host`. `dirs` is
+ * NULL-terminated, and may be NULL. Nothing is cached, so new files take effect at once. Returns
+ * SW_EPRECOND for a certificate without its key, a key without its certificate, or a key that does
+ * not match its certificate.
  */
 int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -65,7 +65,7 @@ bool bld_check_skips(const struct bld_file *f, const char *rule)
 
 enum letter_case { LOWER = 1, UPPER = 2 };
 
-/* Returns which cases occur in the string, as a mask of enum letter_case. */
+/* Returns the letter cases that occur in the string, as a mask of enum letter_case. */
 static unsigned letter_cases(const char *s)
 {
 	unsigned found = 0;
@@ -173,7 +173,8 @@ static void check_stage(const struct check *c, size_t index)
 }
 
 /*
- * Whether a word in the name suggests a secret, as in DB_TOKEN or api-key, but not in PUBLIC_KEY.
+ * Whether a word in the name suggests a secret, as in DB_TOKEN or api-key. Names with the word
+ * "public", such as PUBLIC_KEY, are exempt.
  */
 static bool looks_like_secret(const char *name)
 {

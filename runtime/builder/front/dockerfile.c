@@ -14,7 +14,7 @@
 #include <stdio.h>
 
 enum {
-	FD_DIGITS_MAX = 6, /* for the 3 in 3<<EOF */
+	FD_DIGITS_MAX = 6, /* digits in a file descriptor, such as the 3 in 3<<EOF */
 	WARNINGS_MAX = 1000,
 };
 
@@ -155,7 +155,7 @@ static int set_escape(struct parser *p, const char *value)
 	return 0;
 }
 
-/* Parses "# name=value". The first line that is not a known directive ends the directives. */
+/* Parses "# name=value". The directives end at the first line that is not a known one. */
 static int parse_directive(struct parser *p, const char *line)
 {
 	const char *s = skip_blank(line), *eq;
@@ -209,12 +209,12 @@ static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 	size_t n_digits = strspn(word, "0123456789");
 	const char *name = sw_skip_prefix(word + n_digits, "<<");
 	char **raw_words = NULL, **words = NULL;
-	bool chomp, ok = false;
+	bool strip_tabs, ok = false;
 
 	if (name == NULL || n_digits > FD_DIGITS_MAX)
 		return false;
-	chomp = *name == '-';
-	name += chomp;
+	strip_tabs = *name == '-';
+	name += strip_tabs;
 	if (*name == 0 || strchr(name, '<') != NULL)
 		return false;
 	if (bld_shell_expand_words(&keep_quotes, name, &raw_words, &ignored) == 0 &&
@@ -222,7 +222,7 @@ static bool parse_heredoc_marker(const char *word, struct bld_heredoc *ret)
 	    sw_strv_len(raw_words) == 1 && sw_strv_len(words) == 1) {
 		*ret = (struct bld_heredoc){.name = sw_strdup(words[0]),
 					    .expand = sw_streq(raw_words[0], words[0]),
-					    .strip_tabs = chomp,
+					    .strip_tabs = strip_tabs,
 					    .fd = atoi(word)};
 		ok = true;
 	}
@@ -301,7 +301,10 @@ int bld_node_parse(const char *line, char escape, struct bld_node *ret, struct s
 	return bld_node_split(line, escape, ret, err);
 }
 
-/* Appends an instruction's continuation lines to `b`. Sets *ret_has_blank_line if one is blank. */
+/*
+ * Appends an instruction's continuation lines to `b`. Sets *ret_has_blank_line if any of them is
+ * blank.
+ */
 static int join_lines(struct parser *p, struct sw_buf *b, bool *ret_has_blank_line)
 {
 	bool continues = true;
@@ -404,7 +407,7 @@ int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_
 	if (rc == 0 && f.n_nodes == 0)
 		rc = sw_fail(err, SW_EINVAL, "file with no instructions");
 	if (rc < 0) {
-		/* The error is in the last instruction, unless the parser has read past it. */
+		/* Blame the most recent instruction, unless the parser has read past it. */
 		if (ret_pos != NULL)
 			*ret_pos =
 				f.n_nodes > 0 && f.nodes[f.n_nodes - 1].pos.last_line >=

@@ -37,8 +37,8 @@ static char *trimmed_copy(const char *s)
 }
 
 /*
- * Parses one --flag[=value]: quotes group words and are removed, and a backslash escapes the next
- * character. Returns the end of the flag.
+ * Parses one --flag[=value]. Quotes protect white space and are removed; a backslash escapes the
+ * next character. Returns the end of the flag.
  */
 static const char *parse_flag(const char *s, char **ret)
 {
@@ -62,7 +62,10 @@ static const char *parse_flag(const char *s, char **ret)
 	return s;
 }
 
-/* Parses the flags at the start of the arguments; "--" alone ends them. Returns the rest. */
+/*
+ * Parses the flags at the start of the arguments; a bare "--" ends the flags. Returns the remaining
+ * text.
+ */
 static const char *parse_flags(const char *s, char ***flags)
 {
 	for (;;) {
@@ -261,7 +264,9 @@ static int split_trigger(const char *rest, char escape, struct bld_node *n, stru
 
 	if (*rest == 0)
 		return 0;
-	/* Refusing this here limits the recursion through bld_node_parse to one level. */
+	/*
+	 * Refusing a nested ONBUILD here limits the recursion through bld_node_parse to one level.
+	 */
 	if (strcasecmp(keyword, "ONBUILD") == 0)
 		return sw_fail(err, SW_EINVAL,
 			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");

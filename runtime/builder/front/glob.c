@@ -192,8 +192,8 @@ static bool in_class(const struct token *t, uint32_t c)
 }
 
 /*
- * Adds `position`, a token index, to the set of positions that the match has reached. Also adds
- * those reached by skipping tokens that can match the empty string.
+ * Adds `position`, a token index, to the set of positions that the match has reached. If a token
+ * can match the empty string, the position after it is added too.
  */
 static void add_position(const struct bld_glob *g, bool *set, size_t position)
 {
@@ -203,7 +203,7 @@ static void add_position(const struct bld_glob *g, bool *set, size_t position)
 		set[++position] = true;
 }
 
-/* Adds to `next` the positions that the character `c` leads to from `position`. */
+/* Consumes the character `c` at `position`, and adds the resulting positions to `next`. */
 static void advance_position(const struct bld_glob *g, bool *next, size_t position, uint32_t c)
 {
 	const struct token *t = &g->tokens[position];

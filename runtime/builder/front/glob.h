@@ -21,11 +21,12 @@ bool bld_glob_match(const struct bld_glob *g, const char *path);
 bool bld_glob_has_wildcard(const char *pattern);
 
 /**
- * Like Go's path.Clean: removes "//" and "/./", and resolves "x/.." where possible. An empty path
- * becomes ".". The caller frees the result.
+ * Like Go's path.Clean: reduces "//" and "/./" to "/", and resolves "x/.." where possible. An empty
+ * path becomes ".". The caller frees the result.
  */
 char *bld_path_clean(const char *path);
 /**
- * Joins `path` to `base` unless it is absolute, and cleans the result. The caller frees the result.
+ * Returns base/path, or just `path` if it is absolute, cleaned as by bld_path_clean. The caller
+ * frees the result.
  */
 char *bld_path_join(const char *base, const char *path);

@@ -10,7 +10,7 @@ static mode_t user_class_mask(char c)
 	return c == 'u' ? 04700 : c == 'g' ? 02070 : c == 'o' ? 01007 : c == 'a' ? ALL_BITS : 0;
 }
 
-/* Parses the letters after an operator. Returns false for an unknown one. */
+/* Parses the letters after an operator. Returns false for an unknown letter. */
 static bool parse_bits(const char **s, struct bld_mode_op *op)
 {
 	if (**s == 'u' || **s == 'g' || **s == 'o') {

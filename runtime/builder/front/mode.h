@@ -10,7 +10,7 @@ enum { BLD_MODE_OPS_MAX = 16 };
 /** One operation of a symbolic mode, such as "go+r". */
 struct bld_mode_op {
 	char op;               /* '=', '+', '-' */
-	mode_t who;            /* the mask of the selected user classes (u, g, o) */
+	mode_t who;            /* the bits that belong to the selected classes (u, g, o) */
 	mode_t bits;           /* the permissions named after the operator */
 	bool conditional_exec; /* "X": the execute bit, but only for folders and executable files */
 	char copy_from;        /* the class whose bits are copied ('u', 'g' or 'o'), or 0 */

@@ -7,7 +7,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-/* An instruction is suggested for a misspelled name if their edit distance is below this. */
+/* A correction for a misspelled instruction is suggested if the edit distance is below this. */
 enum { SUGGEST_DISTANCE = 3 };
 
 enum flag_type { FLAG_TEXT, FLAG_BOOL, FLAG_LIST };
@@ -333,7 +333,7 @@ int bld_heredoc_index(const struct bld_node *n, size_t arg)
 
 /* ---- instructions ---- */
 
-/* The edit distance of two words, ignoring case. */
+/* The edit distance between two words, ignoring case. */
 static int edit_distance(const char *a, const char *b)
 {
 	int row[32];
@@ -502,7 +502,7 @@ int bld_stage_find(const struct bld_program *p, const char *name, size_t before)
 {
 	uint64_t number;
 
-	/* If several stages have the name, the last one is used. */
+	/* If several stages have the same name, the last one is used. */
 	for (size_t k = before < p->n_stages ? before : p->n_stages; k-- > 0;)
 		if (p->stages[k].name != NULL && strcasecmp(p->stages[k].name, name) == 0)
 			return (int)k;

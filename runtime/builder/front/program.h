@@ -1,6 +1,6 @@
 /**
- * Interprets a Dockerfile's instructions: kinds, flags, stages. Variables are not expanded yet.
- * Does no I/O.
+ * Interprets a Dockerfile's instructions: identifies their kinds, checks their flags, and groups
+ * them into stages. Variables are not expanded yet. Does no I/O.
  *
  * Strings point into the bld_file that the program was made from, which must outlive the program.
  */
@@ -106,14 +106,14 @@ bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag);
 char *bld_instr_trigger_text(const struct bld_instr *instr);
 const char *bld_kind_name(enum bld_kind k);
 /**
- * The index of the heredoc that a source of ADD or COPY refers to, or -1. `arg` is the source's
- * index in n->args.
+ * For ADD and COPY: the index of the heredoc that n->args[arg] refers to, or -1 if that argument is
+ * not a heredoc.
  */
 int bld_heredoc_index(const struct bld_node *n, size_t arg);
 
 /**
- * The index of the stage with that name or number, or -1. Only stages below the index `before` are
- * searched.
+ * The index of the stage with that name or number, or -1. Only stages whose index is less than
+ * `before` are searched.
  */
 int bld_stage_find(const struct bld_program *p, const char *name, size_t before);
 

@@ -10,7 +10,7 @@
 #include "base/str.h"
 
 enum { STEPS_MAX = 20000000, RESULT_MAX = 1 << 20 };
-enum { ANY_TEXT = 0x110000, ANY_CHAR }; /* wildcards, above the last Unicode code point */
+enum { ANY_TEXT = 0x110000, ANY_CHAR }; /* wildcards; these values lie outside Unicode */
 enum { NO_MATCH = -1, TOO_MANY_STEPS = -2 };
 
 struct text { /* decoded characters; an invalid UTF-8 byte counts as one character */
@@ -84,7 +84,7 @@ static void add_position(const struct matcher *m, bool *set, size_t position)
 }
 
 /*
- * Returns the end of the shortest (or `longest`) match that starts at `from`. Otherwise returns
+ * Returns the end of the shortest (or `longest`) match that starts at `from`. On failure, returns
  * NO_MATCH or TOO_MANY_STEPS.
  */
 static ssize_t match_at(struct matcher *m, size_t from, bool longest)

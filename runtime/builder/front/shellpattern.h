@@ -7,8 +7,8 @@
 #include "base/error.h"
 
 /**
- * Removes the shortest (or `longest`) match from the start of `value` or, with `suffix`, from its
- * end. The caller frees the result.
+ * Removes a match from the start of `value`, or from its end if `suffix` is set. `longest` selects
+ * the longest match instead of the shortest. The caller frees the result.
  */
 int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool longest, char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;

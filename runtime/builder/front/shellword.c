@@ -20,7 +20,7 @@ struct lex {
 
 struct output {
 	struct sw_buf text; /* the whole text as one word */
-	struct sw_buf word; /* the unfinished next element of `words` */
+	struct sw_buf word; /* the current word, not yet added to `words` */
 	bool in_word;
 	char **words;
 };
@@ -251,8 +251,8 @@ static int expand_dollar(struct lex *lex, char **ret)
 }
 
 /*
- * Reads a quoted string; the cursor is on the opening quote. Passing a bool as the length to
- * append_literal keeps the character only if the bool is true.
+ * Reads a quoted string; the cursor is on the opening quote. Some calls to append_literal pass a
+ * bool as the length, so that the character is kept only if the bool is true.
  */
 static int lex_quoted(struct lex *lex, char quote, struct output *o)
 {

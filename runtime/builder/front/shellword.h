@@ -2,7 +2,8 @@
  * Expands the words of a Dockerfile: quotes, escapes and every ${…} form, as Docker's builder does.
  *
  * This is not a shell: there are no commands, and only bld_shell_expand_words splits fields. Does
- * no I/O. The output and the nesting are bounded, so a hostile file can only cause an error.
+ * no I/O. The output size and nesting depth are limited, so the worst that a hostile file can cause
+ * is an error.
  */
 #pragma once
 
@@ -32,7 +33,7 @@ struct bld_shell {
 int bld_shell_expand(const struct bld_shell *s, const char *text, char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Expands the text and splits it at blanks outside quotes, including blanks from expanded values.
+ * Expands the text and splits it at unquoted blanks, even if they come from a variable's value.
  * The result is NULL-terminated, or NULL if there are no words.
  */
 int bld_shell_expand_words(const struct bld_shell *s, const char *text, char ***ret,
