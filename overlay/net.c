@@ -451,7 +451,6 @@ void net_remove_leftovers(struct net *n)
 	while ((sandbox = omap_next(&it)) != NULL) {
 		if (sandbox->state != SANDBOX_LEFTOVER)
 			continue;
-		it = omap_seek(&n->sandboxes, omap_id(sandbox->task_id));
 		sandbox_drop(n, sandbox);
 		it = omap_begin(&n->sandboxes);
 	}
