@@ -55,8 +55,8 @@ static int decompress_gzip(struct img_inflate *z, const unsigned char *p, size_t
 
 		if (!z->in_frame) {
 			/*
-			 * Zero bytes may pad the last member; another member would start with a
-			 * magic number.
+			 * Skip the zero padding that may follow a member. A new member never starts
+			 * with a zero byte.
 			 */
 			if (z->member_ended && *p == 0) {
 				p++, n--;

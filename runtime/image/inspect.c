@@ -50,7 +50,7 @@ static json_t *string_or_empty(const char *s)
 	return json_string(s != NULL ? s : "");
 }
 
-/* Durations are in nanoseconds, as in all of Docker's documents. Missing ones are omitted. */
+/* Durations are in nanoseconds, as in all of Docker's documents. Unset durations are omitted. */
 static json_t *health_json(const struct img_config *c)
 {
 	const struct {

@@ -1,7 +1,7 @@
 /**
  * Parses an image's JSON documents (index, manifest and configuration), in the OCI and Docker
- * schema 2 formats. They are untrusted, so types, sizes and counts are checked before anything is
- * stored. Does no I/O.
+ * schema 2 formats. The documents are untrusted, so types, sizes and counts are checked before
+ * anything is stored. Does no I/O.
  */
 #pragma once
 
@@ -61,7 +61,7 @@ struct img_config {
 	char **volumes;     /* paths */
 	char **ports;       /* "80/tcp" */
 	char **labels;      /* "key=value" */
-	char **shell;       /* runs commands in shell form; NULL means /bin/sh -c */
+	char **shell;       /* the shell for shell-form commands; NULL means /bin/sh -c */
 	char **health_test; /* the value of Healthcheck.Test, or NULL */
 	uint64_t health_interval_ms, health_timeout_ms, health_start_period_ms,
 		health_start_interval_ms;
@@ -87,7 +87,8 @@ int img_config_parse(const void *p, size_t n, struct img_config *ret,
 int img_layout_check(const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Whether the document is an index or a manifest list, according to its media type or its fields.
+ * Whether the document is an index (in Docker's terms, a manifest list), judging by its media type
+ * or its fields.
  */
 bool img_is_index(const char *media_type, const void *p, size_t n);
 

@@ -118,8 +118,8 @@ static int read_xattrs(struct pack *pack, const char *proc_path, struct xattrs *
 /* ---- entries ---- */
 
 /*
- * Returns the name under which a hard-linked file was already packed. If this is its first name,
- * records the name and returns NULL.
+ * Returns the name under which a hard-linked file was already packed. If the file has not been seen
+ * before, records its current name and returns NULL.
  */
 static const char *first_link_name(struct pack *pack, const struct stat *st)
 {

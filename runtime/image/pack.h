@@ -1,6 +1,6 @@
 /**
  * Turns the upper folder of an overlay mount into an image layer. It clamps timestamps, removes
- * overlayfs's own attributes, and writes the layer's archive, which is reproducible.
+ * overlayfs's own attributes, and writes the layer as a reproducible archive.
  */
 #pragma once
 

@@ -1,9 +1,9 @@
 /**
  * Keeps incomplete downloads on disk. A "part" is the bytes received so far of a blob from a
  * registry, or of a layer from another node. It is kept until the layer is in the image store. A
- * pull that was interrupted, even by a crash of the agent, resumes from there. Failing to keep a
- * part is not an error, and a kept part is not trusted until the digest of the whole blob has been
- * verified.
+ * pull that was interrupted, even by a crash of the agent, resumes where the part ends. Failing to
+ * keep a part is not an error, and a kept part is not trusted until the digest of the whole blob
+ * has been verified.
  */
 #pragma once
 
@@ -16,8 +16,8 @@
 struct img_part;
 
 /**
- * Opens the blob's partial download, including any bytes kept earlier. Returns NULL if no part will
- * be kept because the blob is small, the disk is nearly full, or another pull uses the part. The
+ * Opens the blob's partial download, including any bytes kept earlier. Returns NULL, and keeps
+ * nothing, if the blob is small, the disk is nearly full, or another pull is using the part. The
  * other functions accept a NULL part. `store_dir` is the image store's folder. `size` is -1 if it
  * is not known, as for uncompressed blobs; the part is then limited to a fraction of the free disk
  * space.
@@ -36,6 +36,6 @@ void img_part_add(struct img_part *p, const void *data, size_t n);
 int64_t img_part_size(const struct img_part *p);
 
 /**
- * Removes parts that no pull uses and that have not grown since the wall-clock time `before_ms`.
+ * Removes parts that are not in use and that have not grown since the wall-clock time `before_ms`.
  */
 void img_parts_prune(const char *store_dir, int64_t before_ms);

@@ -77,7 +77,7 @@ static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "image config is too large");
 }
 
-/* Fetches this platform's manifest, through the index if there is one; *ret is its text. */
+/* Fetches the text of this platform's manifest, going through the index if there is one. */
 static int fetch_manifest(struct img_registry *registry, const struct img_ref *ref, char **ret,
 			  size_t *ret_n, struct sw_error *err)
 {

@@ -1,4 +1,4 @@
-/** Pulls images on its own threads, so that a slow registry never ties up libuv's thread pool. */
+/** Pulls images on dedicated threads, so that a slow registry never ties up libuv's thread pool. */
 #pragma once
 
 #include "base/loop.h"
@@ -8,17 +8,17 @@
 struct img_puller;
 struct img_pull;
 
-struct img_location { /* an image that other nodes have */
+struct img_location { /* which other nodes have an image */
 	char *id;     /* the image's ID, or NULL if no node has the image */
-	bool local;   /* it was built or loaded on a node, not pulled from a registry */
+	bool local;   /* the image was built or loaded on a node, not pulled from a registry */
 	char **peers; /* the nodes' addresses, in order of preference; NULL-terminated */
 };
 
 void img_location_fini(struct img_location *l);
 
 /**
- * The callbacks that fetch images from other nodes. They run on the pull's threads, block, and
- * return early when *cancel is set.
+ * The callbacks that fetch images from other nodes. They run on the pull's threads and may block,
+ * but return early when *cancel is set.
  */
 struct img_peers {
 	/**
@@ -81,8 +81,8 @@ int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_
 	     void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Reports the stored and total layer counts of the pull started with `ctx`. Returns false if they
- * are not known yet.
+ * Finds the pull that was started with `ctx`, and reports how many of its layers are stored and how
+ * many there are in total. Returns false if the total is not known yet.
  */
 bool img_pull_progress(const struct img_puller *p, const void *ctx, unsigned *ret_done,
 		       unsigned *ret_total);

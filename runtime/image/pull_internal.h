@@ -31,7 +31,7 @@ struct img_pull {
 	atomic_bool finished;
 	atomic_uint layers_total, layers_done; /* for img_pull_progress */
 	atomic_bool stop;                      /* a layer failed, or the puller is closing */
-	/* The rest belongs to the pull's threads until `finished` is set. */
+	/* The fields below belong to the pull's threads until `finished` is set. */
 	struct img_manifest manifest;
 	struct img_config config;
 	struct img_location location; /* the nodes that have the image */
@@ -45,8 +45,8 @@ struct img_pull {
 };
 
 /**
- * Asks the managers which nodes have the image. Returns true if there are any. Stores the result in
- * pull->location.
+ * Asks the managers which nodes have the image, and stores the answer in pull->location. Returns
+ * true if any node has it.
  */
 bool img_pull_find_peers(struct img_pull *pull);
 

@@ -1,6 +1,6 @@
 /*
- * Fetches one layer from other nodes or the registry, falling back from one to the other. It is
- * hashed, decompressed and unpacked as it arrives. The received bytes are also kept on disk as a
+ * Fetches one layer from other nodes or the registry, falling back from one to the other. The layer
+ * is hashed, decompressed and unpacked as it arrives. The received bytes are also kept on disk as a
  * "part" (part.h), so that the next attempt can resume from any source.
  */
 #include "base/clock.h"
@@ -38,8 +38,8 @@ bool img_pull_find_peers(struct img_pull *pull)
 {
 	const struct img_peers *peers = pull->puller->options.peers;
 	/*
-	 * Search by ID once the registry has supplied it: managers track every ID, but only some
-	 * names.
+	 * Search by image ID as soon as the registry has supplied one: managers track every ID, but
+	 * only some names.
 	 */
 	const char *image_id = pull->manifest.config.digest;
 	struct img_location found = {0};
@@ -114,8 +114,8 @@ static int download_sink(void *ctx, const void *p, size_t n, struct sw_error *er
 }
 
 /*
- * Replays the bytes kept from an interrupted attempt into the unpacker, because that attempt's
- * folder is gone and the digest covers the whole layer.
+ * Replays the bytes kept from an interrupted attempt into the unpacker, because the files unpacked
+ * earlier are gone and the digest must cover the whole layer.
  */
 static int resume_from_part(struct fetch *f, struct img_unpack *u, const char *digest, int64_t size,
 			    struct sw_error *err)
@@ -203,7 +203,7 @@ static int get_from_peer(struct sources *src, size_t peer_index, struct sw_error
 		}
 		if (rc == SW_ECORRUPT) {
 			src->excluded[peer_index] = true;
-			src->suspect_error.code = 0; /* this node may have caused that error too */
+			src->suspect_error.code = 0; /* `peer` may be to blame for both errors */
 			peers->on_corrupt(peers->ctx, peer, src->diff_id, err);
 		} else if (rc == 0 && src->suspect_error.code != 0) {
 			peers->on_corrupt(peers->ctx, src->suspect, src->diff_id,
@@ -218,8 +218,8 @@ static int get_from_peer(struct sources *src, size_t peer_index, struct sw_error
 }
 
 /*
- * Tries each node once, beginning at index `start`, which differs by layer to spread the load. Sets
- * *ret_unavailable if a node was temporarily unavailable.
+ * Tries each node once, beginning at index `start`, which varies from layer to layer to spread the
+ * load. Sets *ret_unavailable if a node was temporarily unavailable.
  */
 static int try_peers(struct sources *src, size_t start, bool *ret_unavailable, struct sw_error *err)
 {
@@ -242,7 +242,7 @@ static int try_peers(struct sources *src, size_t start, bool *ret_unavailable, s
 
 /*
  * Gets the layer from the nodes that have the image. `may_retry` means that there is no other
- * source, so unreachable nodes are retried for some time, as long as there is progress.
+ * source, so unreachable nodes are retried until there has been no progress for some time.
  */
 static int get_from_peers(struct img_pull *pull, size_t layer, bool may_retry, struct sw_error *err)
 {
@@ -293,8 +293,8 @@ static int get_from_registry(struct img_pull *pull, struct img_registry *registr
 }
 
 /*
- * Waits for `ms`, polling for nodes that have pulled the image during the wait. Returns true if one
- * of them supplied the layer. Once *peer_err holds an error, the nodes are not tried again.
+ * Waits for `ms` milliseconds, and meanwhile polls for nodes that now have the image. Returns true
+ * if one of them supplied the layer. Once *peer_err holds an error, the nodes are not tried again.
  */
 static bool wait_polling_peers(struct img_pull *pull, size_t layer, int64_t ms,
 			       struct sw_error *peer_err)

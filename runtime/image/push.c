@@ -103,7 +103,10 @@ static int compress_layer(struct push *p, const char *diff_id, int *ret_fd, stru
 
 /* ---- uploading ---- */
 
-/* Returns true if the repository has the blob already, or could mount it from another one. */
+/*
+ * Returns true if the repository already has the blob, or has just mounted it from another
+ * repository.
+ */
 static bool reuse_blob(struct push *p, const char *digest)
 {
 	if (img_registry_has_blob(p->registry, digest)) {

@@ -23,7 +23,8 @@ void img_ref_fini(struct img_ref *r);
 int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Parses a name without defaults: the part before the first slash is the domain if it can be one.
+ * Parses a name without applying defaults. The part before the first slash is taken as the domain
+ * if it is a valid one.
  */
 int img_ref_parse_raw(const char *s, struct img_ref *ret, struct sw_error *err) SW_MUST_CHECK;
 

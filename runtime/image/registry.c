@@ -17,7 +17,7 @@
 enum {
 	ATTEMPTS_MAX = 5,
 	RETRY_AFTER_MAX_S = 60,  /* the longest Retry-After delay that we wait for */
-	RETRY_AFTER_SHORT_S = 5, /* the limit when there is another source */
+	RETRY_AFTER_SHORT_S = 5, /* the same limit, when there is another source */
 };
 
 #define ACCEPT_MANIFESTS                                                             \
@@ -457,7 +457,7 @@ int img_registry_request(struct call *c, size_t url_index, const char *accept, i
 }
 
 /*
- * Puts the registry's Retry-After delay at the start of the message, because the rest may be long.
+ * Puts the registry's Retry-After delay at the start of the message, where it can't be cut off.
  */
 static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw_error *err)
 {
@@ -470,10 +470,10 @@ static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw
 }
 
 /*
- * Tries all URLs in order, up to ATTEMPTS_MAX times while a retry can help. `kind` is "manifests"
- * or "blobs". A manifest request that gets no response fails at once, because other nodes may have
- * the image. A blob request is retried, because a registry that disappears in the middle of a pull
- * may be restarting.
+ * Tries all URLs in order. Makes up to ATTEMPTS_MAX such rounds, as long as a retry can help.
+ * `kind` is "manifests" or "blobs". A manifest request that gets no response fails at once, because
+ * other nodes may have the image. A blob request is retried, because a registry that disappears in
+ * the middle of a pull may be restarting.
  */
 static int fetch_with_retry(struct call *c, const char *kind, const char *reference,
 			    const char *accept, struct sw_error *err)

@@ -1,6 +1,6 @@
 /**
- * A libcurl client for Distribution v2 and OCI registries. Its calls block. Use one client per
- * thread and repository.
+ * A libcurl client for Distribution v2 and OCI registries. Its calls block. Each client serves one
+ * repository, on one thread.
  */
 #pragma once
 
@@ -29,7 +29,7 @@ struct img_registries { /* all configured registries */
 struct img_registry;
 
 /**
- * Creates a client for the repository in `ref`. `registries` and `cancel` (may be NULL) must
+ * Creates a client for the repository in `ref`. `registries` and the optional `cancel` flag must
  * outlive the client. `auth`, unless it is NULL, overrides the credentials in `registries`.
  */
 struct img_registry *img_registry_new(const struct img_ref *ref,
@@ -50,24 +50,27 @@ int img_registry_login(struct img_registry *r, struct sw_error *err) SW_MUST_CHE
 int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
 			      size_t *ret_n, char **ret_type, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns the tag's current digest, which is that of the index if there is one. The caller frees
- * the result.
+ * Returns the digest that the tag currently points to (for a multi-platform image, its index). The
+ * caller frees the result.
  */
 int img_registry_resolve(struct img_registry *r, const char *tag, char **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Streams a blob starting at `offset`, and resumes it after an interruption. The caller checks
- * the digest. Returns SW_ECORRUPT if its size is not `size` (pass -1 if the size is unknown).
+ * Streams a blob starting at `offset`, and resumes it after an interruption. The caller checks the
+ * digest. Returns SW_ECORRUPT if the blob is not `size` bytes long (pass -1 if the size is
+ * unknown).
  */
 int img_registry_get_blob(struct img_registry *r, const char *digest, int64_t offset, int64_t size,
 			  img_sink sink, void *ctx, struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Declares that blobs are also available elsewhere: if the registry asks us to wait for more than a
- * few seconds, calls fail with SW_EUNAVAIL.
+ * Declares that blobs are also available elsewhere. From then on, if the registry asks us to wait
+ * for more than a few seconds, calls fail with SW_EUNAVAIL.
  */
 void img_registry_set_other_source(struct img_registry *r);
-/** Returns the seconds to wait after a call that failed because of Retry-After, otherwise 0. */
+/**
+ * If the last call failed with a Retry-After delay, returns the seconds left to wait, otherwise 0.
+ */
 int64_t img_registry_retry_after_s(const struct img_registry *r);
 
 /* ---- pushing ---- */
@@ -81,7 +84,7 @@ void img_registry_enable_push(struct img_registry *r, const char *mount_from);
 bool img_registry_has_blob(struct img_registry *r, const char *digest);
 /**
  * Asks the registry to link ("mount") a blob from the repository `mount_from` into this one.
- * Returns false if it must be uploaded.
+ * Returns false if the blob must be uploaded instead.
  */
 bool img_registry_mount(struct img_registry *r, const char *digest);
 /**

@@ -8,8 +8,8 @@
 #include "runtime/image/registry.h"
 
 struct img_registry {
-	char *repository; /* repository */
-	char **urls;      /* base URLs, in the order to try */
+	char *repository; /* such as "library/redis" */
+	char **urls;      /* base URLs, in the order in which they are tried */
 	size_t n_urls;
 	size_t current_url;      /* index of the URL used most recently */
 	size_t first_origin_url; /* index of the first non-mirror URL; mirrors get no credentials */
@@ -47,7 +47,7 @@ struct call {
 	/* the response's Content-Type, WWW-Authenticate and Docker-Content-Digest headers */
 	char *response_type, *challenge, *digest;
 	int64_t retry_after_s; /* the response's Retry-After delay, or 0 */
-	int64_t received;      /* bytes of the blob so far */
+	int64_t received;      /* bytes of the blob received so far */
 	int64_t size;          /* expected size of the blob; 0 or -1 if not known */
 	long status;           /* the HTTP status, or 0 if there was no response */
 	int sink_rc;
@@ -57,8 +57,8 @@ struct call {
 };
 
 /**
- * Requests one URL, with the authentication that the server demands; `url_index` is the index of
- * its base URL in `urls`. `accept` is a whole Accept header, or NULL. The download starts at
+ * Sends the request to c->url, authenticating if the server demands it. `url_index` says which base
+ * URL in `urls` is being used. `accept` is a whole Accept header, or NULL. The download starts at
  * `offset`. Returns 0 for a 2xx status.
  */
 int img_registry_request(struct call *c, size_t url_index, const char *accept, int64_t offset,

@@ -1,8 +1,8 @@
 /*
  * Uploads blobs and manifests to a registry. A blob is sent in chunks, unless the registry can link
  * ("mount") it from another repository. Only the registry itself is contacted, never a mirror.
- * Requests that fail temporarily are retried as retry.h describes, separately for each call and for
- * each chunk of a blob.
+ * Requests that fail temporarily are retried as retry.h describes; the retry limits start afresh
+ * for each call and for each chunk of a blob.
  */
 #include "base/clock.h"
 #include "base/mem.h"
@@ -51,7 +51,10 @@ static int call_once(struct call *c, const char *path, struct sw_error *err)
 	return rc;
 }
 
-/* Waits after `c` has failed with `rc`. Returns 0 if it should be retried, or else an error. */
+/*
+ * Waits after `c` has failed with `rc`. Returns 0 if the call should be retried, and an error
+ * otherwise.
+ */
 static int wait_for_retry(const struct call *c, struct img_retry *retry, int rc,
 			  struct sw_error *err)
 {
@@ -115,8 +118,8 @@ bool img_registry_mount(struct img_registry *r, const char *digest)
 }
 
 /*
- * Returns the offset that follows the registry's Range header (such as "0-1023"), or -1 if there is
- * no such header.
+ * Returns the offset at which to continue an upload (1024 for "Range: 0-1023"), or -1 if the
+ * response has no Range header.
  */
 static int64_t next_offset(const struct call *c)
 {
@@ -196,7 +199,7 @@ static int send_chunk(struct upload *u, struct sw_error *err)
 			free(u->location);
 			u->location = take_ptr(&c.location);
 		}
-	} else if (sw_code_is_retryable(rc)) { /* also when the registry expects another offset */
+	} else if (sw_code_is_retryable(rc)) { /* includes a rejected offset */
 		rc = wait_for_retry(&c, &u->retry, rc, err);
 		if (rc == 0)
 			rc = query_upload_offset(u, err);

@@ -21,8 +21,8 @@ struct img_retry { /* initialized by img_retry_begin */
 };
 
 /**
- * Resets the attempts, and sets the deadline to IMG_RETRY_TIMEOUT_MS from now. Call this at the
- * start, and whenever there is progress.
+ * Resets the count of attempts, and sets the deadline to IMG_RETRY_TIMEOUT_MS from now. Call this
+ * at the start, and whenever there is progress.
  */
 void img_retry_begin(struct img_retry *r, uint64_t now_ms);
 /**
@@ -36,5 +36,5 @@ int64_t img_retry_next_delay(struct img_retry *r, uint64_t now_ms, int64_t retry
  * which case the error `code` decides.
  */
 bool img_retry_is_retryable(long status, int code);
-/** Sleeps for `ms`, or until *cancel (may be NULL) is set. */
+/** Sleeps for `ms`, or until *cancel is set. `cancel` may be NULL. */
 void img_sleep(uint64_t ms, const atomic_bool *cancel);

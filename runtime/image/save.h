@@ -4,8 +4,8 @@
 #include "runtime/image/store.h"
 
 /**
- * Writes a docker-archive that is also an OCI layout, as Docker 25 does. With `oci_only`, writes
- * only the layout. `refs` is a NULL-terminated list of names or IDs. An image given by name is
+ * Writes a docker-archive that is also an OCI layout, as Docker 25 does. With `oci_only`, writes a
+ * plain OCI layout. `refs` is a NULL-terminated list of names or IDs. An image given by name is
  * saved under that name only; one given by ID is saved with all its names. Layers are uncompressed.
  */
 int img_save(struct img_store *s, char *const *refs, bool oci_only, img_sink sink, void *ctx,

@@ -76,7 +76,7 @@ enum state {
 	META,         /* the payload of a pax header or a GNU long name */
 	FILE_PAYLOAD, /* a regular file's content, which the split file omits */
 	PADDING,
-	DISCARD, /* ignored, because the archive can't be rebuilt */
+	DISCARD, /* bytes to ignore, because the archive can't be rebuilt */
 };
 
 struct img_split {
@@ -171,8 +171,8 @@ static void put_file_record(struct img_split *s, uint64_t size, const char *path
 /* ---- parsing the tar archive ---- */
 
 /*
- * Parses an octal number, or base 256 if the top bit of the first byte is set. Returns -1 if
- * invalid.
+ * Parses a number, which is in octal, or in base 256 if the top bit of the first byte is set.
+ * Returns -1 if it is invalid.
  */
 static int64_t tar_number(const unsigned char *p, size_t n)
 {
@@ -298,8 +298,8 @@ static void handle_header(struct img_split *s)
 		handle_file(s, size);
 	} else {
 		/*
-		 * In images, only regular files have a payload, so any other entry with a nonzero
-		 * size is not supported. The size of devices, folders and FIFOs (types 3 to 6) is
+		 * In images, only regular files have a payload, so other entries with a nonzero
+		 * size are unsupported. The size of devices, folders and FIFOs (types 3 to 6) is
 		 * ignored.
 		 */
 		if (size != 0 && strchr("23456", kind) == NULL)

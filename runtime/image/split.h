@@ -6,7 +6,7 @@
  * The file is one zstd stream of records, each consisting of a type letter, a varint size, and:
  *	R  that many bytes of the archive
  *	F  the path (a varint length and bytes) of a file of that size, whose content belongs here
- *	X  nothing (size 0): the archive can't be rebuilt (it has duplicate names or sparse files)
+ *	X  nothing (size 0); marks an archive that can't be rebuilt (duplicate names, sparse files)
  */
 #pragma once
 
@@ -21,7 +21,8 @@ struct img_split;
 /** Starts writing a split file at `path`, which must not exist. */
 int img_split_new(const char *path, struct img_split **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Consumes the bytes of the (decompressed) tar as they arrive. img_split_end reports write errors.
+ * Consumes the bytes of the (decompressed) tar as they arrive. Write errors are reported later, by
+ * img_split_end.
  */
 void img_split_add(struct img_split *s, const void *p, size_t n);
 /** Frees s. If this returns 0, the file is complete; otherwise it has been removed. */
@@ -30,8 +31,8 @@ int img_split_end(struct img_split *s, struct sw_error *err) SW_MUST_CHECK;
 void img_split_abort(struct img_split *s);
 
 /**
- * Rebuilds and streams the archive from the split file at `path` and the files below the folder
- * `dir`. Returns SW_EUNSUPP if it can't be rebuilt. The caller checks the digest.
+ * Rebuilds the archive from the split file at `path` and the files under `dir`, and streams it to
+ * `sink`. Returns SW_EUNSUPP if the archive can't be rebuilt. The caller checks the digest.
  */
 int img_split_join(const char *path, const char *dir, img_sink sink, void *ctx,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -96,7 +96,7 @@ static int sweep_splits(const char *dir, struct sw_error *err)
 	return 0;
 }
 
-/* Removes mounts that a killed process left while it combined an image's layers. */
+/* Removes the mounts left behind by a process that was killed while combining an image's layers. */
 static void unmount_all(const char *tmp_dir)
 {
 	DIR *d = opendir(tmp_dir);
@@ -340,9 +340,10 @@ static int collect_unused(struct img_store *s, struct sw_strmap *ret, struct sw_
 }
 
 /*
- * Removes layers that no image or build step uses, except those that are held, in `keep`, or added
- * after `before_ms`. Rows are deleted first, so a crash leaves only folders, which img_db_sweep
- * removes. The folders are just renamed and added to *trash; empty_trash deletes them.
+ * Removes layers that no image or build step uses, except those that are held, are listed in
+ * `keep`, or were added after `before_ms`. Rows are deleted first, so a crash can leave only
+ * orphaned folders, which img_db_sweep removes. This function just renames the folders and adds
+ * them to *trash; empty_trash deletes them.
  */
 static int drop_unused(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
 		       char ***trash, struct sw_error *err)
@@ -372,8 +373,8 @@ static int drop_unused(struct img_store *s, int64_t before_ms, const struct sw_s
 }
 
 /*
- * Deletes the folders in `trash`. Call it without the lock. After an error, the rest is deleted
- * when the store is next opened.
+ * Deletes the folders in `trash`. Call it without the lock. Whatever can't be deleted now is
+ * deleted when the store is next opened.
  */
 static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 {
@@ -433,7 +434,8 @@ int img_store_remove(struct img_store *s, const char *name, struct sw_error *err
 	return rc != 0 ? rc : trash_rc;
 }
 
-static int tidy_locked(struct img_store *s, int64_t before_ms, char ***trash, struct sw_error *err)
+static int prune_unfinished_locked(struct img_store *s, int64_t before_ms, char ***trash,
+				   struct sw_error *err)
 {
 	const struct sw_strmap none = {0};
 
@@ -461,8 +463,8 @@ int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_
 		removed += rc == 0;
 	}
 	if (rc == 0)
-		rc = tidy_locked(s, all ? INT64_MAX : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, &trash,
-				 err);
+		rc = prune_unfinished_locked(
+			s, all ? INT64_MAX : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, &trash, err);
 	bytes -= img_db_layer_bytes(s->db);
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
@@ -483,7 +485,7 @@ int img_store_prune_unfinished(struct img_store *s, int64_t before_ms, struct sw
 	int rc, trash_rc;
 
 	lock_store(s);
-	rc = tidy_locked(s, before_ms, &trash, err);
+	rc = prune_unfinished_locked(s, before_ms, &trash, err);
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});
 	return rc != 0 ? rc : trash_rc;
@@ -533,7 +535,7 @@ int img_store_create_tmp(struct img_store *s, char **ret_dir, struct sw_error *e
 void img_store_drop_tmp(const char *dir)
 {
 	sw_autofree char *split = sw_asprintf("%s.split", dir);
-	struct sw_error ignored; /* the rest is removed when the store is next opened */
+	struct sw_error ignored; /* any leftovers are removed when the store is next opened */
 
 	(void)!sw_remove_tree(dir, &ignored);
 	unlink(split);
@@ -552,7 +554,7 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 /*
  * Replaces a damaged layer, keeping its name and row. Running containers continue to use the old
  * folder. The folders are exchanged atomically. Split files of the same archive are equivalent, so
- * the old and the new one both work with either folder.
+ * either split file works with either folder.
  */
 static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp,
 			 struct sw_error *err)

@@ -3,11 +3,12 @@
  * documents (configurations and manifests) are kept in SQLite. A pin protects an image from
  * removal, and a hold protects a single layer.
  *
- * Every function may be called from any thread. All of them block on the disk, except those for
- * pins and holds, and img_store_change_count. After a crash, an image is either complete or absent,
- * because folders are renamed into place before their row is committed, and folders without a row
- * are removed when the store is opened. Layers of an unfinished image are kept for a day, for the
- * next pull or build. Format: docs/formats/image-store.md.
+ * Every function may be called from any thread. All of them block on the disk, except
+ * img_store_change_count and the functions for pins and holds. After a crash, an image is either
+ * complete or absent, because folders are renamed into place before their row is committed, and
+ * folders without a row are removed when the store is opened. The layers of an unfinished image are
+ * kept for a day, so that the next pull or build can reuse them. Format:
+ * docs/formats/image-store.md.
  */
 #pragma once
 
@@ -53,15 +54,15 @@ int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 int img_store_tag(struct img_store *s, const char *id, const char *name,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the name, and the image if it has no other tag. Given an ID, removes all names and the
- * image. Returns SW_EPRECOND while a container uses it.
+ * Removes the name. The image is removed too if it has no other tag. Given an ID, removes the image
+ * and all its names. Returns SW_EPRECOND if that would remove an image that a container uses.
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes unused images without a name; with `all`, also those with one. Returns their number in
- * *ret_n, and the size of the removed layers in *ret_bytes. Also removes the leftovers of
- * interrupted pulls and builds that are older than IMG_UNFINISHED_KEEP_MS; with `all`, their age
- * does not matter.
+ * Removes unused images that have no name or, with `all`, every unused image. Returns the number of
+ * removed images in *ret_n, and the size of the removed layers in *ret_bytes. Also removes the
+ * leftovers of interrupted pulls and builds that are older than IMG_UNFINISHED_KEEP_MS; with `all`,
+ * their age does not matter.
  */
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
 		    struct sw_error *err) SW_MUST_CHECK;
@@ -82,7 +83,7 @@ int img_store_prune_unfinished(struct img_store *s, int64_t before_ms,
 void img_store_pin(struct img_store *s, const char *id);
 void img_store_unpin(struct img_store *s, const char *id);
 
-/** Marks an image that did not come from a registry. */
+/** Records that the image did not come from a registry. */
 int img_store_mark_local(struct img_store *s, const char *id, struct sw_error *err) SW_MUST_CHECK;
 /** Returns a counter that increases whenever images or names change. */
 uint64_t img_store_change_count(const struct img_store *s);
@@ -90,7 +91,7 @@ uint64_t img_store_change_count(const struct img_store *s);
 /* ---- for pulls and builds ---- */
 
 /**
- * Creates an empty folder on the store's file system, for img_store_add_layer or
+ * Creates an empty folder on the store's file system. When done, pass it to img_store_add_layer or
  * img_store_drop_tmp.
  */
 int img_store_create_tmp(struct img_store *s, char **ret_dir, struct sw_error *err) SW_MUST_CHECK;
@@ -98,8 +99,8 @@ int img_store_create_tmp(struct img_store *s, char **ret_dir, struct sw_error *e
 void img_store_drop_tmp(const char *dir);
 
 /**
- * Prevents a layer, even one that does not exist yet, from being removed, until
- * img_store_release_layer is called.
+ * Protects a layer from removal until img_store_release_layer is called. The layer need not exist
+ * yet.
  */
 void img_store_hold_layer(struct img_store *s, const char *diff_id);
 void img_store_release_layer(struct img_store *s, const char *diff_id);
@@ -126,8 +127,8 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 			   struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Adds an image whose layers are all in the store. It is durable when this returns. `manifest` may
- * be NULL.
+ * Adds an image whose layers are all in the store. The image is durable when this function returns.
+ * `manifest` may be NULL.
  */
 int img_store_add_image(struct img_store *s, const void *config, size_t config_n,
 			const void *manifest, size_t manifest_n, char *const *names, char **ret_id,
@@ -144,7 +145,7 @@ int img_store_documents(struct img_store *s, const char *id, char **ret_config,
 /* ---- the build cache: maps the cache key of a Dockerfile step to its layer ---- */
 
 /**
- * Returns SW_ENOTFOUND if the step is not known. The caller frees *ret_diff_id, which is NULL if
+ * Returns SW_ENOTFOUND if the step is not cached. The caller frees *ret_diff_id, which is NULL if
  * the step has no layer. The layer is held: call img_store_release_layer when done.
  */
 int img_store_step_find(struct img_store *s, const char *key, char **ret_diff_id,

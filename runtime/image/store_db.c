@@ -201,7 +201,7 @@ void img_db_close(struct img_db *db)
 }
 
 /*
- * Folder names are the row numbers in base 36, which keeps them short, so that many fit in one
+ * A folder's name is its row number in base 36. The names must be short so that many fit in one
  * mount option.
  */
 static char *layer_dir_name(int64_t n)
@@ -581,8 +581,8 @@ int img_db_step_find(struct img_db *db, const char *key, char **ret_diff_id, str
 	}
 	sqlite3_finalize(st);
 	/*
-	 * The time of last use is updated at most once an hour, so that a build of a hundred cached
-	 * steps rarely writes.
+	 * The time of last use is updated at most once an hour, so that a fully cached build rarely
+	 * has to write to the database.
 	 */
 	if (rc == 0)
 		rc = db_run(db,

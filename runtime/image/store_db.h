@@ -12,8 +12,8 @@ int img_db_open(const char *path, struct img_db **ret, struct sw_error *err) SW_
 void img_db_close(struct img_db *db);
 /**
  * Removes folders in `layers_dir` that have no row. If the host has rebooted (`boot_id` differs
- * from the stored value), recent layers may not have reached the disk. In that case, it first drops
- * the build steps whose layers were never synced, and all unused layers.
+ * from the stored value), recent layers may not have reached the disk. In that case, this function
+ * first drops all unused layers and any build steps whose layers were never synced.
  */
 int img_db_sweep(struct img_db *db, const char *layers_dir, const char *boot_id,
 		 struct sw_error *err) SW_MUST_CHECK;

@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-/* STALL_MS is longer than any delay that a busy disk causes for a write. */
+/* STALL_MS is longer than a write should ever take, even on a busy disk. */
 enum { STALL_MS = 120000, SOCKET_BUFFER = 1 << 20 };
 
 struct img_unpack {
@@ -223,8 +223,8 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 	int rc = img_inflate_end(u->inflate, err);
 
 	/*
-	 * Some tools, such as umoci, leave the last block unpadded; most tar readers accept that,
-	 * but libarchive does not.
+	 * Some tools, such as umoci, leave the last block unpadded. Most tar readers accept that,
+	 * but libarchive does not, so add the padding.
 	 */
 	if (rc == 0 && u->plain_bytes % 512 != 0) {
 		static const char zeros[512];

@@ -3,8 +3,8 @@
  * target folder as its root, so no name in the archive can reach anything outside it.
  *
  * The caller passes compressed bytes as they arrive. Hashing and decompression happen in the
- * caller's thread, and swarm-tar, a child process, writes the files. Only a socket buffer lies
- * between them.
+ * caller's thread, and swarm-tar, a child process, writes the files. The only buffer between the
+ * two is that of their socket.
  */
 #pragma once
 

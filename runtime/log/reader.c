@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <time.h>
 
-/* BUDGET limits what one call reads, because callers run on an event loop. */
+/* BUDGET_BYTES limits what one call reads, because callers run on an event loop. */
 enum {
 	TIMESTAMP_LEN = 30,
 	LINE_MAX_LEN = 16384 + 64,
@@ -19,8 +19,9 @@ enum {
 };
 
 /*
- * The reader first searches for the starting point, from the newest file to the oldest: by binary
- * search for a time, backwards for a number of lines. Then it reads forwards from there.
+ * The reader first searches for the starting point, from the newest file to the oldest: it finds
+ * `since_ns` by binary search, and `tail` by counting lines backwards. Then it reads forwards from
+ * there.
  */
 struct log_reader {
 	char *path;
@@ -131,7 +132,8 @@ static ssize_t read_at(struct log_reader *r, char *buf, size_t n, off_t offset)
 }
 
 /*
- * Whether the first record after `offset` is older than `since_ns`. *ret_line_offset is its offset.
+ * Whether the first record after `offset` is older than `since_ns`. *ret_line_offset receives that
+ * record's offset.
  */
 static bool is_before_since(struct log_reader *r, char *chunk, off_t offset, off_t *ret_line_offset)
 {
@@ -150,8 +152,8 @@ static bool is_before_since(struct log_reader *r, char *chunk, off_t offset, off
 }
 
 /*
- * Finds the offset of `since_ns` by binary search. The result may be slightly early; earlier
- * records are skipped while reading.
+ * Finds the offset of `since_ns` by binary search. The result may be slightly too early; the
+ * surplus records are skipped while reading.
  */
 static off_t find_since_offset(struct log_reader *r, char *chunk, off_t end)
 {
@@ -249,13 +251,13 @@ static bool next_file(struct log_reader *r)
 	int i = file_index(r->path, r->inode);
 
 	/*
-	 * Without `follow`, reading stops at the recorded end, whose file may have been deleted
-	 * since.
+	 * Without `follow`, reading stops in the file `end_inode`, or at once if that file has been
+	 * deleted.
 	 */
 	if (i == 0 || (!r->options.follow &&
 		       (r->inode == r->end_inode || file_index(r->path, r->end_inode) < 0)))
 		return false;
-	/* If rotation deleted the current file, continue with the oldest remaining one. */
+	/* If rotation deleted the file being read, continue with the oldest remaining one. */
 	return open_file(r, i > 0 ? i - 1 : file_index(r->path, 0));
 }
 

@@ -22,7 +22,7 @@ struct log_record {
 struct log_options {
 	int64_t since_ns; /* older records are skipped; 0 skips none */
 	int64_t tail;     /* how many of the last lines to read, or -1 for all */
-	bool follow;      /* if false, reading stops where the log ended at the first call */
+	bool follow;      /* if false, lines written after the first read are not returned */
 };
 
 struct log_reader;
@@ -34,7 +34,7 @@ void log_reader_close(struct log_reader *r);
 enum log_result {
 	LOG_END,    /* no more records for now; to follow the log, call again later */
 	LOG_RECORD, /* a record was stored in *ret */
-	LOG_AGAIN,  /* the limit for one call was reached without a record: call again */
+	LOG_AGAIN,  /* this call hit its read limit before it found a record: call again */
 };
 
 /** Returns an enum log_result or an error. Each call reads a limited part of the log. */

@@ -2,9 +2,9 @@
  * The protocol between the agent and a container's shim (its parent process) for attaching a client
  * to the container's input and output. Neither side waits for the other.
  *
- * For the input, the agent copies the shim's descriptor ATTACH_INPUT_FD, a pipe or the terminal,
- * with pidfd_getfd. For the output, it sends a one-byte datagram to the socket in the container's
- * folder. The datagram carries two non-blocking pipes, for stdout and stderr.
+ * For the input, the agent uses pidfd_getfd to copy the shim's descriptor ATTACH_INPUT_FD (a pipe
+ * or the terminal). For the output, the agent sends a one-byte datagram to the socket in the
+ * container's folder. The datagram carries two non-blocking pipes, for stdout and stderr.
  */
 #pragma once
 

@@ -42,7 +42,7 @@ static void rotate(struct logfile *l)
 }
 
 /*
- * Writes the buffered line. `tag` is 'F' if it is complete, or 'P' if it is partial. If the disk is
+ * Writes the buffered line. `tag` is 'F' for a full line, or 'P' for a partial one. If the disk is
  * full, lines are lost, but the container is never stopped.
  */
 static void put_line(struct logfile *l, struct stream *s, char tag)

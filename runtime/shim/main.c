@@ -4,7 +4,7 @@
  * It runs in a separate session, so it outlives the agent that started it. It mounts the
  * container's root in a private mount namespace (so nothing needs unmounting afterwards) and has
  * the OCI runtime create the container. It then copies the container's output to the log and
- * finally writes its exit status to the file "exit".
+ * finally writes the container's exit status to the file "exit".
  *
  *	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
  *	                             fd 4: a lock that is held until the shim exits
@@ -149,8 +149,8 @@ static void parse_arguments(struct shim *s, char **argv)
 
 /*
  * Unmounts the network namespaces of all other containers. The runtime copies and reads the mount
- * table several times, so each start would get slower with the number of containers. Nothing is
- * done unless the namespaces' folder is a mount point (see ns_isolate_folder).
+ * table several times, and a table that grew with every container would slow down each start.
+ * Nothing is done unless the namespaces' folder is a mount point (see ns_isolate_folder).
  */
 static int keep_only_netns(const char *path)
 {
@@ -158,7 +158,7 @@ static int keep_only_netns(const char *path)
 	int fd = open(path, O_RDONLY | O_CLOEXEC), rc = 0;
 
 	if (fd < 0)
-		return 0; /* the runtime will report it */
+		return 0; /* the runtime will report the error */
 	snprintf(folder, sizeof folder, "%s", path);
 	*strrchr(folder, '/') = 0;
 	snprintf(source, sizeof source, "/proc/self/fd/%d", fd);
@@ -244,8 +244,8 @@ static int spawn_runtime_create(struct shim *s)
 
 /*
  * Copies output to the log and to attached clients. Until the container has been created, any
- * output is the runtime's, and is kept for an error message. While clients are attached, reads at
- * most PIPE_BUF bytes, because their pipes may have no room for more.
+ * output comes from the runtime, and is saved in case an error must be reported. While clients are
+ * attached, reads at most PIPE_BUF bytes, because their pipes may have no room for more.
  */
 static void read_stream(struct shim *s, struct stream *stream)
 {
@@ -288,7 +288,7 @@ static void switch_to_console(struct shim *s)
 	dup3(fd, ATTACH_INPUT_FD, O_CLOEXEC);
 }
 
-/* A signal counts as 128 plus its number, as in a shell. */
+/* Death by a signal gives 128 plus the signal number, as in a shell. */
 static int exit_code(int wait_status)
 {
 	return WIFEXITED(wait_status) ? WEXITSTATUS(wait_status) : 128 + WTERMSIG(wait_status);
@@ -368,9 +368,9 @@ static bool reap_children(struct shim *s)
 }
 
 /*
- * A grandchild may hold the pipes open forever, so after the container exits, the shim waits for
- * output for only DRAIN_MS. On a busy host, output may still be unread by then; up to LATE_READS
- * more reads collect it.
+ * A grandchild may hold the pipes open forever, so after the container exits, the shim waits at
+ * most DRAIN_MS for more output. On a busy host, output may still be unread by then; up to
+ * LATE_READS more reads collect it.
  */
 static void event_loop(struct shim *s)
 {

@@ -1,6 +1,6 @@
 /**
- * Declares the parts of swarm-shim, the parent process of a container. It links only musl: nothing
- * from base/ is used here.
+ * Declares the parts of swarm-shim, the parent process of a container. It is linked only against
+ * musl, so nothing from base/ is used here.
  */
 #pragma once
 
@@ -60,14 +60,14 @@ struct attach {
 int attach_listen(struct attach *a, const char *dir);
 /** Receives a new client's pipes from the socket. */
 void attach_accept(struct attach *a);
-/** Returns a client's pipe that has no room for PIPE_BUF bytes, or -1 if there is none. */
+/** Returns a client's pipe that is too full to take PIPE_BUF bytes, or -1 if all have room. */
 int attach_find_full_pipe(const struct attach *a);
 /** Enlarges the clients' pipes to hold the remaining output of a container that has exited. */
 void attach_enlarge_pipes(const struct attach *a);
 /** Writes to all clients, and drops those that don't accept the data. */
 void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n);
 
-/* ---- init.c: process 1 inside a container that asked for one ---- */
+/* ---- init.c: process 1 inside a container that asked for an init ---- */
 
 /** Runs argv, forwards signals, reaps orphans, and returns the command's exit code. */
 int init_main(char **argv);

@@ -2,10 +2,10 @@
  * Confines swarm-tar with chroot, reduced capabilities and a seccomp filter. An attacker who takes
  * over this process through a malicious archive can only read and write files below one folder.
  *
- * Two capabilities that it keeps would otherwise allow an escape. Marking a folder as opaque for
- * overlayfs needs CAP_SYS_ADMIN, and CAP_MKNOD can create a node for the host's disk. Therefore the
- * filter allows no system call that mounts, enters a namespace or traces, and devices below the
- * folder of a layer can't be opened.
+ * The process must keep two capabilities that could allow an escape. CAP_SYS_ADMIN is needed to
+ * mark a folder as opaque for overlayfs, so the filter blocks the system calls that mount, enter a
+ * namespace or trace. CAP_MKNOD could create a device node for the host's disk, so a layer's folder
+ * is mounted with "nodev".
  */
 #include "runtime/tar/tar.h"
 

@@ -6,8 +6,8 @@
  *	swarm-tar out|follow|stat PATH        fd 1: the stream; fd 2: errors
  *	swarm-tar in|extract PATH             fd 0: the stream; fd 2: errors
  *
- * It is a separate program and not a fork: in a multi-threaded process the forked child can
- * deadlock on a lock of the C library that another thread held.
+ * It is a separate program rather than a fork, because the forked child of a multi-threaded process
+ * can deadlock on a C library lock that another thread was holding.
  */
 #pragma once
 
@@ -30,18 +30,18 @@ enum tar_mode {
 struct tar_limits {
 	uint64_t max_bytes; /* size limit for decompressed data and for the files; 0 means 64 GiB */
 	uint64_t max_entries; /* limit on the number of entries; 0 means 4 million */
-	uint32_t stall_ms;    /* time limit without progress; 0 means two minutes */
+	uint32_t stall_ms;    /* how long to wait for progress; 0 means two minutes */
 };
 
 /**
  * The first byte of the unpacker's answer. TAR_REFUSED and TAR_DISK_FULL are followed by a message.
  */
-enum { TAR_DONE = '+', TAR_REFUSED = '-', TAR_DISK_FULL = '!' /* the disk is full */ };
+enum { TAR_DONE = '+', TAR_REFUSED = '-', TAR_DISK_FULL = '!' };
 
 /**
  * Normalizes an entry's name by removing "." components and extra slashes; the root becomes "".
- * Returns false if a component is ".." or longer than 255 bytes, or if the name is longer than
- * 4095. `out` must have room for 4096 bytes. Does no I/O.
+ * Returns false if a component is ".." or longer than 255 bytes, or if the whole name is longer
+ * than 4095 bytes. `out` must have room for 4096 bytes. Does no I/O.
  */
 bool tar_normalize_name(const char *name, char *out);
 

@@ -1,7 +1,7 @@
 /*
  * Implements `swarm-tar unpack`. The process is chrooted to the target folder, so no symbolic link
- * or entry name can lead out of it. This file decides what an archive may create there. One refused
- * entry fails the whole archive.
+ * or entry name can lead out of it. This file decides what an archive may create there. If one
+ * entry is refused, so is the whole archive.
  *
  * Whiteouts (OCI image-spec, layer.md): ".wh.NAME" hides NAME in the layers below and becomes
  * overlayfs's 0:0 character device; ".wh..wh..opq" hides the folder's contents in those layers and
@@ -61,7 +61,7 @@ static int fail_write(const struct unpacker *u, const char *context)
 	return fail_sys(u, archive_errno(u->out), "%s: %s", context, archive_error_string(u->out));
 }
 
-/* Creates folders above `path` that the archive does not list. */
+/* Creates any missing parent folders of `path`, since the archive may not list them. */
 static int make_parents(const struct unpacker *u, char *path)
 {
 	for (char *s = strchr(path, '/'); s != NULL; s = strchr(s + 1, '/')) {
@@ -87,7 +87,7 @@ static bool is_whiteout(const struct stat *st)
 
 /*
  * Applies a whiteout. `base` is the last component of u->path, and begins with ".wh.". A whiteout
- * hides only lower layers, so a file of that name in this layer is kept.
+ * applies only to lower layers, so if this layer has the file that it names, the file is kept.
  */
 static int apply_whiteout(struct unpacker *u, char *base)
 {
@@ -261,7 +261,8 @@ static int unpack_entries(struct unpacker *u)
 	if (archive_write_close(u->out) != ARCHIVE_OK)
 		return fail_write(u, "finish");
 	/*
-	 * Drain the trailing padding: the parent sends the whole stream, since it also hashes it.
+	 * Drain the trailing padding, which the parent sends too because it hashes the whole
+	 * stream.
 	 */
 	while (read(u->sock, padding, sizeof padding) > 0)
 		;

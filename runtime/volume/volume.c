@@ -21,12 +21,15 @@ struct vol_store {
 	char *dir;
 	pthread_mutex_t lock;  /* never held during I/O */
 	struct sw_strmap uses; /* a set of "USER\tNAME" strings */
-	/* The volumes that a thread has claimed, to create, mount, unmount or remove them. */
+	/*
+	 * The volumes that are claimed: a thread is creating, mounting, unmounting or removing
+	 * them.
+	 */
 	struct sw_strmap claims;
 	pthread_cond_t claim_released;
 };
 
-#define TRASH_PREFIX ".gone-" /* a removed volume, until its files have been deleted */
+#define TRASH_PREFIX ".gone-" /* marks a removed volume until its files are deleted */
 
 enum { COPY_DEPTH_MAX = 256, OPTIONS_MAX = 16384 };
 
@@ -110,8 +113,8 @@ static int read_options(const char *dir, char **ret, struct sw_error *err)
 }
 
 /*
- * Creates the volume if it is new, and returns its stored options in *ret. Fails if `options`
- * differ from the stored ones, rather than ignoring them silently.
+ * Creates the volume if it is new, and returns its stored options in *ret. If `options` differ from
+ * the stored ones, it fails rather than silently ignoring them.
  */
 static int ensure_volume(const char *dir, const char *name, char *const *options, char **ret,
 			 struct sw_error *err)
@@ -218,7 +221,7 @@ static void release_claim(struct vol_store *s, const char *name)
 
 /*
  * The caller holds the lock and a claim. The lock is released during the unmount. Unmounting writes
- * back cached data, which takes seconds on a disk and longer with a server that is down.
+ * back cached data, which can take seconds on a disk, and longer if a file server is down.
  */
 static void unmount_if_unused(struct vol_store *s, const char *name)
 {
@@ -287,8 +290,8 @@ void vol_release(struct vol_store *s, const char *user)
 		}
 	for (char **name = names; name != NULL && *name != NULL; name++) {
 		/*
-		 * Only the last user unmounts. The others skip the claim, because the thread that
-		 * holds it may be waiting for a file server.
+		 * Only the last user unmounts. The others don't claim the volume, because the
+		 * thread that holds the claim may be waiting for a file server.
 		 */
 		if (find_use(s, *name) != NULL)
 			continue;

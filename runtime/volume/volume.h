@@ -19,14 +19,14 @@ bool vol_name_is_valid(const char *name);
 /**
  * Creates the volume when it is first used, and marks it as used by `user`. *ret_path is the data
  * folder. `options` (options.h) are stored with a new volume; later users must pass the same
- * options or none. The volume stays mounted while in use, so this may wait for a file server. Call
- * vol_release even after a failure.
+ * options or none. A volume with options is mounted until its last user releases it; mounting may
+ * wait for a file server. Call vol_release even after a failure.
  */
 int vol_use(struct vol_store *s, const char *name, char *const *options, const char *user,
 	    char **ret_path, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Marks the volume as used by `user`, but creates and mounts nothing. The agent calls it after a
- * restart, for existing containers. Never blocks.
+ * Marks the volume as used by `user`, but creates and mounts nothing. A restarted agent calls it
+ * for the containers that already exist. Never blocks.
  */
 void vol_mark_used(struct vol_store *s, const char *name, const char *user);
 /**
@@ -38,14 +38,17 @@ void vol_release(struct vol_store *s, const char *user);
 /** Whether the volume's data folder, `path`, is empty. */
 bool vol_is_empty(const char *path);
 /**
- * Copies the content of the folder `from` (with owners, modes, times and links) into `path`, the
+ * Copies the contents of the folder `from` (with owners, modes, times and links) into `path`, the
  * data folder of an empty volume.
  */
 int vol_populate(const char *path, const char *from, struct sw_error *err) SW_MUST_CHECK;
 
 /** The name of the anonymous volume for the container's i-th mount. The caller frees the result. */
 char *vol_anonymous_name(const char *user, size_t i);
-/** The user that an anonymous volume belongs to, or NULL for other volumes; the caller frees. */
+/**
+ * Returns the user that an anonymous volume belongs to, or NULL for other volumes. The caller frees
+ * the result.
+ */
 char *vol_anonymous_user(const char *name);
 /** Removes the anonymous volumes of a removed container. */
 int vol_remove_anonymous(struct vol_store *s, const char *user, struct sw_error *err) SW_MUST_CHECK;
