@@ -6,7 +6,7 @@ client.py use PORT JOURNAL FLAG_FILE RATE ADDRESS...
     row and file. Prints "N requests, F failed" and each kind of failure, with where and when it was first and last
     seen. Exits with 1 if any request failed.
 client.py read PORT FLAG_FILE RATE ADDRESS...
-    The same, but only reads the edition. Like a user, it retries once after a timeout or a lost connection; the
+    Like "use", but only reads the edition. As a user would, it retries once after a timeout or a lost connection; the
     first line also reports "R retried".
 client.py compare PORT JOURNAL ADDRESS
     Compares JOURNAL with the application's data, and prints "R rows, F files, M missing". Exits with 1 if anything is

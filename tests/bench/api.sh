@@ -1,6 +1,6 @@
 #!/bin/bash
-# Measures the Docker API: its idle memory, the time to list many tasks, and `docker service ls` compared with Docker's
-# own daemon.
+# Measures the Docker API: its memory when idle, the time to list many tasks, and the time for `docker service ls`,
+# compared with Docker's own daemon.
 # SERVICES (1000) and TASKS (10000) set the sizes.
 set -uo pipefail
 LAB=${LAB:-bapi}

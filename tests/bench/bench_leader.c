@@ -1,6 +1,6 @@
 /*
- * Measures placements per second and memory per task in a simulated cluster. The time covers the
- * leader's passes and applying their transactions, but not Raft or the disk.
+ * Measures placements per second and memory per task in a simulated cluster. The time includes
+ * running the leader's passes and applying their transactions, but not Raft or the disk.
  *
  *	bench_leader [NODES [TASKS [SERVICES]]]
  */

@@ -1,10 +1,10 @@
 /*
  * Measures the cost of setting up a container's network. Usage: bench_net [COUNT [joined]]
  *
- * Creates sandboxes without containers in a private namespace. Reports the time until the first is
- * ready and until all are, and the processor time for each batch of a hundred, which should not
- * grow. With "joined", the sandboxes are tasks of one service on one network, and each is announced
- * to all the others. Needs root.
+ * Runs in a private namespace, and creates sandboxes without containers. Reports the time until the
+ * first is ready and until all are, and the processor time for each batch of a hundred. That time
+ * should not grow from batch to batch. With "joined", the sandboxes are tasks of one service on one
+ * network, and each is announced to all the others. Needs root.
  */
 #include "base/clock.h"
 #include "base/fs.h"

@@ -1,11 +1,11 @@
 /*
  * Measures writes through a manager: for SECONDS, it keeps IN-FLIGHT requests open, each of which
  * creates a service with 0 replicas. Prints how many were accepted, and the longest gap between two
- * of them.
+ * accepted writes.
  *
  *	bench_writes IN-FLIGHT SECONDS SOCKET...
  *
- * With several sockets, each gets its share of the writes. A failed write is followed by a new one.
+ * With several sockets, the writes are divided among them. A failed write is followed by a new one.
  */
 #include "base/clock.h"
 #include "base/mem.h"

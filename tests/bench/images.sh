@@ -1,5 +1,6 @@
 #!/bin/bash
-# Measures image pulls, distribution, builds and memory on six nodes, compared with bare commands and other tools.
+# Measures image pulls, transfers between nodes, builds and memory on six nodes. For comparison, it also times other
+# tools, and the underlying commands on their own ("bare").
 # Each line shows what is measured, the result (the median of RUNS), and the target.
 set -uo pipefail
 LAB=${LAB:-bimg}
@@ -56,7 +57,7 @@ print_row "push of three layers, $((size / 1000000)) MB" "$(elapsed_ms ctl n1 im
 outside skopeo copy -q --src-tls-verify=false --dest-tls-verify=false "docker://$registry/bench/three:1" "docker://$registry/elsewhere/three:1"
 mkdir "$work/bare"
 outside skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/blobs"
-bare_pull() { # decompresses each layer, hashes it before and after, and unpacks it; layers run in parallel
+bare_pull() { # hashes, decompresses, hashes again and unpacks each layer, all layers in parallel
 	local blob
 	for blob in $(jq -r '.layers[].digest | sub("sha256:"; "")' "$work/blobs/manifest.json"); do
 		mkdir "$work/bare/$blob"

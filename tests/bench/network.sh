@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures throughput and latency of plain and encrypted overlays between two nodes, compared with veth and a hand-made
+# Measures throughput and latency of plain and encrypted overlays between two nodes, compared with veth and a hand-built
 # VXLAN. Also measures connections per second to a task: directly, through its service's virtual address, and
 # through its published port on the other node. SECONDS_EACH (3) sets the length of each measurement.
 set -uo pipefail
@@ -71,7 +71,7 @@ for a in $addresses; do
 done
 
 echo
-# Find the task's address and the service's virtual IP on the unencrypted network, which has the larger MTU.
+# Find the task's address and the service's virtual IP on the unencrypted network (the one with the larger MTU).
 device_to() { inside n1 "$client_ns" ip -o route get "$1" | sed 's/.* dev \([^ ]*\).*/\1/'; }
 is_unencrypted() { inside n1 "$client_ns" ip -o link show "$(device_to "$1")" | grep -q 'mtu 1450'; }
 task_address=$(for a in $addresses; do is_unencrypted "$a" && echo "$a"; done | head -n 1)

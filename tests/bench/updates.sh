@@ -1,5 +1,5 @@
 #!/bin/bash
-# Counts failed requests to a published port while its service changes: 1,000 requests/s, each on a new
+# Counts failed requests to a published port while its service changes. It sends 1,000 requests/s, each on a new
 # connection, through every node, during rolling updates, scaling and a drain. The service has a health
 # check, since without one a task gets connections before its server is listening. The script also measures
 # how long updates take.
@@ -25,7 +25,7 @@ services:
 YML
 }
 
-# Lists connections to the port that have been open for two seconds (requests take milliseconds), with their
+# Lists client connections that have been open for two seconds (a request takes only milliseconds), with their
 # conntrack entries on each host and gate. This shows where a reply was lost.
 report_stalled_connections() {
 	local n c port

@@ -1,8 +1,8 @@
 // links: compose
 /*
- * Fuzzes the stack file loader. The input is a stack file, up to two others that it may include or
- * extend, and a .env file, separated by form feeds. Loading must terminate, either with a complete
- * result or with an error message.
+ * Fuzzes the stack file loader. The input has up to four parts, separated by form feeds: a stack
+ * file, two more files that it may include or extend, and a .env file. Loading must terminate,
+ * either with a complete result or with an error message.
  */
 #include "base/assert.h"
 #include "base/error.h"
@@ -40,7 +40,10 @@ static struct input split_input(const char *p, size_t n)
 	return in;
 }
 
-/* Reads a fake file. Except for .env, the first character of its name selects the input part. */
+/*
+ * Reads a fake file. The first character of its name selects a part of the input; .env always gets
+ * the last part.
+ */
 static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
 {

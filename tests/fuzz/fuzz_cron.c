@@ -1,7 +1,7 @@
 // links: base
 /*
- * Fuzzes cron expressions and time zone files. The first byte of the input selects the parser,
- * which gets the rest.
+ * Fuzzes cron expressions and time zone files. The first byte of the input selects the parser, and
+ * the remaining bytes are parsed.
  */
 #include "base/cron.h"
 #include "base/mem.h"

@@ -1,8 +1,8 @@
 // links: dockerd
 /*
  * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. Random
- * bytes are seldom JSON, so it also serves as a list of changes to a valid body. A service that is
- * accepted must be unchanged after it is rendered and parsed again.
+ * bytes are seldom JSON, so to fuzz request bodies, the input is read as a list of changes to a
+ * valid body. A service that is accepted must be unchanged after it is rendered and parsed again.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -58,8 +58,8 @@ static void replace_nth(json_t *j, int *countdown, const json_t *replacement)
 }
 
 /*
- * Returns the sample body with one change per line. A line's first byte selects a value, and the
- * rest is its replacement: JSON if it parses, otherwise a string.
+ * Returns the sample body with one change for each line of `lines`. A line's first byte selects the
+ * value to replace. The rest of the line is the new value: JSON if it parses, otherwise a string.
  */
 static json_t *mutated_body(char *lines)
 {

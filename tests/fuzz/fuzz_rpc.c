@@ -1,6 +1,6 @@
 // links: rpc
 /*
- * Fuzzes the server's side of a connection without TLS. The low bits of the first input byte set
+ * Fuzzes the server's side of an unencrypted connection. The low bits of the first input byte set
  * the size of each read. If its top bit is set, the input is preceded by the client's preface, an
  * empty SETTINGS frame and the headers of a call, so that the fuzzer need not discover them.
  */

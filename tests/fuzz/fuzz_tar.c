@@ -1,10 +1,10 @@
 // links: image
 /*
  * Fuzzes layers made of arbitrary entries. A split file (split.h) is written for every layer.
- * Unpacking is slow because it starts a process (as root), so only one layer in sixteen is also
- * unpacked and reassembled, which must reproduce the archive. The input gives each entry's type,
- * name, link target and size, and can overwrite bytes anywhere in its header. Checksums are
- * computed here, since the fuzzer would never guess them.
+ * Unpacking is slow because it starts a process (which needs root), so only one layer in sixteen is
+ * also unpacked and reassembled; the result must equal the original archive. The input gives each
+ * entry's type, name, link target and size, and can overwrite bytes anywhere in the entry's header.
+ * Checksums are computed here, since the fuzzer would never guess them.
  */
 #include "base/digest.h"
 #include "base/fs.h"

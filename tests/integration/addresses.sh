@@ -36,9 +36,9 @@ networks:
 YML
 slot_addresses() { for n in n1 n2; do address $n a_fixed; done | sort | tr '\n' ' '; }
 check "slots 1 and 2 get the requested address and the next one" is "10.77.0.50/24 10.77.0.51/24 " slot_addresses
-check "other addresses are in the subnet" says '^10\.77\.0\.' address n1 a_any
+check "a task without a fixed address gets one in the subnet" says '^10\.77\.0\.' address n1 a_any
 check "the MTU is as requested" says 'mtu 1300 ' inside n1 a_any ip -o link show eth0
-check "scaling beyond the subnet is refused" says "10.77.0" not ctl n1 service scale -d a_fixed=300
+check "scaling to more tasks than the subnet can hold is refused" says "10.77.0" not ctl n1 service scale -d a_fixed=300
 check "the service is updated" ctl n1 service update --force a_fixed
 check "the addresses are unchanged" within 10 is "10.77.0.50/24 10.77.0.51/24 " slot_addresses
 
@@ -61,13 +61,14 @@ check "an invalid subnet is refused" says 'host bits' ctl n1 network create --su
 stack_with_option 'ipv4_address: 10.99.0.1' >"$work/r1.yml"
 check "an address outside the subnet is refused" says 'not within subnet 10.78.0.0/24' ctl n1 stack deploy -c "$work/r1.yml" r
 stack_with_option 'ipv4_address: 10.78.0.1' >"$work/r2.yml"
-check "the gateway's address is refused" says 'gateway' ctl n1 stack deploy -c "$work/r2.yml" r
+check "giving a task the gateway's address is refused" says 'gateway' ctl n1 stack deploy -c "$work/r2.yml" r
 stack_with_option 'ipv6_address: "fd00::5"' >"$work/r3.yml"
-check "an IPv6 address causes a warning with its position" says 'r3.yml:5:[0-9]+.*ipv6_address' ctl n1 stack deploy -c "$work/r3.yml" r
+check "an IPv6 address causes a warning with its line and column" \
+	says 'r3.yml:5:[0-9]+.*ipv6_address' ctl n1 stack deploy -c "$work/r3.yml" r
 ctl n1 stack rm r >/dev/null 2>&1
 
 echo "== kinds of networks"
-check "a stack with all four kinds is deployed" deploy k <<'YML'
+check "a stack that uses internal, bridge, host and none is deployed" deploy k <<'YML'
 services:
   inner: { image: busybox, command: sleep 100000, networks: [in], deploy: { mode: global } }
   local: { image: busybox, command: sleep 100000, networks: [br], deploy: { mode: global } }

@@ -47,7 +47,7 @@ task=$(task_of data) old_pid=$(main_pid n2 "$(task_of data)")
 "$lab" kill n2 agent
 kill -9 "$(cat "$state/n2/containers/containers/$task/shim.pid")"
 "$lab" start n2 >/dev/null 2>&1
-check "the task is replaced even if the agent was down during the kill" within 15 replacement_runs
+check "the task is replaced even if its shim was killed while the agent was down" within 15 replacement_runs
 check "the old process has exited by then" has_exited "$old_pid"
 
 echo "== a file server whose name does not resolve"
@@ -76,7 +76,7 @@ check "a task runs" within 10 runs n1 ending 1
 ctl n2 image prune -a --build-cache >"$work/prune.log" 2>&1 &
 prune=$!
 ctl n1 service scale ending=0 >/dev/null
-check "the node answers meanwhile" ctl n2 image ls
+check "the node answers while the image is being removed" ctl n2 image ls
 wait $prune
 check "the image is removed" says 'removed [1-9]' cat "$work/prune.log"
 check "the node was never marked as down" not says 'node down' ctl n1 events --since 1h --until 0s
@@ -93,7 +93,7 @@ check "the log says why the container is not removed" \
 on n2 umount "$folder/log/held"
 check "the container is removed once it is no longer busy" within 15 not ls -d "$folder"
 
-echo "== leaving while a build runs a command"
+echo "== the node leaves while a build is running a command"
 ctl n1 service rm data >/dev/null
 check "no container runs on the node" within 15 is 0 count_containers n2
 printf 'FROM busybox\nRUN sleep 9999%s; true\n' $$ | ctl n2 image build --progress plain - >"$work/build.log" 2>&1 &
@@ -103,7 +103,7 @@ pid=$(agent_pid n2)
 check "the node leaves" ctl n2 leave --force
 kill "$(pgrep -xf "sleep 9999$$")" # the build continues after the node has left
 wait $build
-check "the agent survives" is_alive "$pid"
+check "the agent survives the end of the build" is_alive "$pid"
 
 echo "== joining while the node is still leaving"
 join() { ctl n2 join --token "$(ctl n1 join-token -q worker)" --advertise-addr "$1" 192.168.77.1:2377; } # ADDRESS
@@ -114,7 +114,7 @@ check "a task that is slow to stop is running" within 15 test -e "$work/began"
 ctl n2 leave --force >/dev/null &
 leaving=$!
 check "the task receives the stop signal" within 15 test -e "$work/stopping"
-check "joining is refused meanwhile" says 'still leaving' join 192.168.77.2
+check "joining is refused while the node is still leaving" says 'still leaving' join 192.168.77.2
 touch "$work/end"
 wait $leaving
 on n2 ip addr add 192.168.77.102/24 dev eth0

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Checks that swarmctl's output and exit status can be trusted: no command may exit with 0 after a wrong answer.
-# RUNS (60) sets how many times `swarmctl run` is tried.
+# RUNS (60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail
 LAB=${LAB:-tanswer}
 SWARM_MONITOR=
@@ -19,7 +19,7 @@ crash='echo reached the database; sleep 1; echo lost it; exit 3'
 check "if the task exits after a second, create fails and prints the task's last output" \
 	fails "^    lost it" ctl n1 service create --name crash busybox sh -c "$crash"
 printf 'services:\n  web: {image: busybox, command: ["sh", "-c", "sleep 1; exit 3"]}\n' >"$work/crash.yml"
-check "the first deploy of a stack fails in the same way" \
+check "if the task exits after a second, the first deploy of a stack fails too" \
 	fails "non-zero exit .3." ctl n1 stack deploy -c "$work/crash.yml" crash
 ctl n1 service create --name up --update-monitor 15s busybox sleep 1000000 >"$work/up"
 check "a stable service is reported as running, then as converged" is "running converged" sh -c "grep -oE 'running|converged' '$work/up' | uniq | paste -sd' '"
@@ -27,7 +27,7 @@ SECONDS=0
 check "the service is scaled up" ctl n1 service scale up=3
 check "scaling up needs no monitoring period" test $SECONDS -lt 15
 
-echo "== run prints what its task printed"
+echo "== swarmctl run prints its task's output"
 count_lost_outputs() { # NODE RUNS
 	local i n=0
 	for ((i = 0; i < $2; i++)); do [ "$(ctl "$1" run --rm busybox echo hi)" = hi ] || n=$((n + 1)); done
@@ -42,7 +42,7 @@ check "a line of 100 kB without a newline arrives unchanged" is "$(sh -c "$long_
 
 echo "== removing several objects at once"
 check "rm reports which of three services is missing" fails "no such service: nope" ctl n1 service rm up nope crash
-check "rm removes the others" is crash_web ctl n1 service ls --format '{{.Name}}'
+check "rm still removes the other two" is crash_web ctl n1 service ls --format '{{.Name}}'
 check "removing a missing stack succeeds" says "Nothing found in stack: nope" ctl n1 stack rm nope crash
 
 echo "== a worker is asked to deploy"
@@ -61,14 +61,16 @@ s.accept()
 E
 python3 "$work/once.py" "$work/run/agent.sock" &
 within 60 says LISTEN ss -Hlx src "$work/run/agent.sock"
-check "the command does not wait for the agent" fails "no connection to" timeout 30 "$(cat "$run/bin")/swarmctl" --run-dir "$work/run" image pull busybox
+check "the command fails instead of waiting for the agent" \
+	fails "no connection to" timeout 30 "$(cat "$run/bin")/swarmctl" --run-dir "$work/run" image pull busybox
 
 echo "== formats"
 check "an unknown field is an error in ls" fails 'can.t evaluate field Foo' ctl n1 node ls --format '{{.Foo}}'
 check "an unknown field is an error in inspect" fails 'can.t evaluate field Foo' ctl n1 node inspect n1 --format '{{.Spec.Foo}}'
 check "an unset field prints nothing" is "" ctl n1 node inspect n1 --format '{{.Status.Message}}'
 for node in n1 n2; do
-	check "node ls marks $node with a star" is $node sh -c "'$lab' ctl $node node ls | awk '\$2 == \"*\" { print \$3 }'"
+	check "node ls on $node marks that node with a star" \
+		is $node sh -c "'$lab' ctl $node node ls | awk '\$2 == \"*\" { print \$3 }'"
 done
 
 echo "== host-mode ports without a published port number"
@@ -88,7 +90,8 @@ echo "== logs of a task that never stops writing"
 check "the service is created" ctl n1 service create --name yes busybox yes
 check "logs --tail 3 prints three lines and exits" \
 	is 3 sh -c "timeout $(scaled 10) '$lab' ctl n1 service logs --tail 3 yes | wc -l"
-check "logs prints the existing lines and exits" timeout "$(scaled 60)" sh -c "'$lab' ctl n1 service logs yes >/dev/null"
+check "logs without --tail prints the existing lines and exits" \
+	timeout "$(scaled 60)" sh -c "'$lab' ctl n1 service logs yes >/dev/null"
 
 echo "== the last manager"
 check "n2 is demoted" ctl n1 node demote n2

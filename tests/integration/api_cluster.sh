@@ -23,7 +23,7 @@ check "info reports an inactive node" is "inactive false" d info -f '{{.Swarm.Lo
 check "the host has no containers" is "" d ps -q
 check "service ls explains how to create a cluster" refused 'not a swarm manager.*swarm init' d service ls
 check "init prints the join command" says 'docker swarm join --token .* 192.168.77.1:2377' d swarm init --task-history-limit 4
-check "init applied its setting" is 4 ctl n1 cluster inspect --format '{{.TaskHistoryLimit}}'
+check "init applied --task-history-limit" is 4 ctl n1 cluster inspect --format '{{.TaskHistoryLimit}}'
 for n in n2 n3; do check "$n joins as a manager" says "as a manager" join $n manager; done
 check "n4 joins as a worker" says "as a worker" join n4 worker
 check "there is one leader" within 120 is "Leader Reachable Reachable" sorted d node ls --format '{{.ManagerStatus}}'
@@ -84,7 +84,8 @@ for docker in $(printf '%s\n' /usr/bin/docker "$preferred_docker" | uniq); do
 	check "service inspect --pretty shows the port" says "PublishedPort = 8080" d service inspect --pretty shop_web
 	check "inspect finds a service" is shop_web d inspect -f '{{.Spec.Name}}' shop_web
 	check "service logs applies --tail to each task" within 60 is 6 lines d service logs --tail 3 shop_web
-	check "the logs name each task" says '^shop_web\.1\.[0-9a-z]{12}@n[1-4] +\| 5' d service logs shop_web
+	check "log lines start with the task's name" \
+		says '^shop_web\.1\.[0-9a-z]{12}@n[1-4] +\| 5' d service logs shop_web
 	check "events shows the creation of the service" within 60 says 'service create .*name=shop_web' d events --since 1h --until 0s --filter type=service
 done
 for v in "" /v1.24 /v1.41 /v1.51; do check "GET $v/services lists both services" is "shop_data shop_web" sorted jq -r '.[].Spec.Name' <(api $v/services); done
@@ -112,7 +113,7 @@ while read -r words; do
 	eval "set -- $words"
 	check "$words" within 20 same_output "$@"
 done <"$here/api/same.txt"
-check "Prometheus finds the nodes, and each port of services and tasks" within 120 is "[4,3,5]" count_targets
+check "Prometheus discovers every node, and every port of the services and tasks" within 120 is "[4,3,5]" count_targets
 check "Prometheus logs no error" not grep level=error "$work/prometheus.log"
 kill $prometheus
 
@@ -124,7 +125,7 @@ for path in swarm/unlockkey images/busybox/get images/busybox/history distributi
 	check "it refuses /$path" is 403 read_only status /$path
 done
 check "it shows the names of environment variables" says '"PASSWORD="' read_only api /services
-for path in services tasks; do check "it shows no values in /$path" not says s3cret read_only api /$path; done
+for path in services tasks; do check "it hides their values in /$path" not says s3cret read_only api /$path; done
 check "it hides the values of a container's variables" \
 	says '"PATH="' read_only api "/containers/$(d ps -q -f name=shop_data)/json"
 check "it hides config data" is null jq '.[0].Spec.Data' <(read_only api /configs)
@@ -133,12 +134,13 @@ check "it hides join tokens" is '"" ""' xargs -d '\n' < <(read_only api /swarm |
 echo "== one stack, two tools"
 tasks=$(task_ids shop) spec=$(field shop_web .Spec)$(field shop_data .Spec)
 check "docker deploys swarmctl's stack" d stack deploy -c "$work/stack.yml" shop
-check "no spec has changed, depends_on and shm_size included" is "$spec" echo "$(field shop_web .Spec)$(field shop_data .Spec)"
+check "no spec has changed, not even depends_on or shm_size" \
+	is "$spec" echo "$(field shop_web .Spec)$(field shop_data .Spec)"
 check "no task has restarted" is "$tasks" task_ids shop
 check "swarmctl sets a progress deadline" ctl n1 service update -d --update-progress-deadline 7m shop_web
 spec=$(field shop_web '.Spec | del(.Mode)')
 check "service scale succeeds" d service scale shop_web=3
-check "scaling changes the replicas only" is "$spec" field shop_web '.Spec | del(.Mode)'
+check "scaling changes only the number of replicas" is "$spec" field shop_web '.Spec | del(.Mode)'
 check "docker removes the stack" d stack rm shop
 check "swarmctl no longer lists the stack" within 120 is "" ctl n1 stack ls -q
 sed -i /shm_size/d "$work/stack.yml"
@@ -163,16 +165,17 @@ check "the service keeps shm_size, which Docker's API lacks" is '["100000",33554
 check "the update completes" within 120 is completed d service inspect -f '{{.UpdateStatus.State}}' s2_data
 check "the other service has kept its tasks" is "$tasks" web_tasks
 echo second >"$work/page"
-check "a config gets new content, which Docker would refuse" d stack deploy -c "$work/stack.yml" s2
+check "a deploy can change a config's content, unlike in Docker" d stack deploy -c "$work/stack.yml" s2
 check "the new content is served" within 120 is second outside curl -s -m 5 192.168.77.4:8080
 check "the config's old version is not listed" is s2_page d config ls --format '{{.Name}}'
 check "a task is configured to take an hour to stop" d service update -q --stop-signal CONT --stop-grace-period 1h --secret-add s2_first s2_data
 slow_container=$(d ps -q -f name=s2_data)
-check "stack rm does not wait for it" d stack rm s2
-check "nothing of the stack is listed" is "" echo "$(d service ls -q)$(d secret ls -q)$(d network ls -q -f type=custom)"
+check "stack rm does not wait for that task" d stack rm s2
+check "none of the stack's objects is listed" \
+	is "" echo "$(d service ls -q)$(d secret ls -q)$(d network ls -q -f type=custom)"
 d stack deploy -c "$work/stack.yml" s2 >"$work/again" 2>&1 &
 check "the slow task is still running, and is killed" d kill "$slow_container"
-check "the deploy that waited for it succeeds" wait $!
+check "the deploy that was waiting for that task succeeds" wait $!
 check "swarmctl removes docker's stack" ctl n1 stack rm s2
 check "its network is gone" is "" ctl n1 network ls -q
 check "the demo's image is built" d build -q -t shop/web "$top/deploy/shop/web"
@@ -181,7 +184,8 @@ check "the demo's stack file is deployed, using the image built in the cluster" 
 check "the demo serves requests" within 120 outside curl -sf -m 5 192.168.77.2:8080
 revisions=$(field s3_web .RevisionID)$(field s3_data .RevisionID)
 check "a second deploy succeeds" d stack deploy -c "$top/deploy/shop/stack.yml" s3
-check "the deploy replaces no task" is "$revisions" echo "$(field s3_web .RevisionID)$(field s3_data .RevisionID)"
+check "the second deploy replaces no task" \
+	is "$revisions" echo "$(field s3_web .RevisionID)$(field s3_data .RevisionID)"
 check "stack rm waits if asked to" d stack rm $(cli_has_detach && echo --detach=false) s3
 check "the stack is gone" within 120 is "" ctl n1 stack ls -q
 
@@ -207,9 +211,10 @@ check "the label is rolled back" d service rollback -d web
 check "no task is replaced" is "$tasks" sorted d service ps -q -f desired-state=running web
 update_50_times() { for i in $(seq 50); do d service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" d service update -d --force --update-delay 1s web
-check "50 more updates succeed meanwhile" update_50_times
-check "the managers' own changes don't invalidate a version" client bookkeeping web
-check "another client's changes invalidate a version" says "^500 update out of sequence" client conflicting_updates web
+check "50 more updates succeed while the first is in progress" update_50_times
+check "the managers' own changes don't invalidate a service's version" client bookkeeping web
+check "another client's changes do invalidate the service's version" \
+	says "^500 update out of sequence" client conflicting_updates web
 update_ten_times_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add personN=1 web; }
 check "ten concurrent updates by swarmctl succeed" update_ten_times_at_once
 check "none of their changes is lost" is 10 field web '.Spec.Labels | keys | map(select(startswith("person"))) | length'
@@ -224,10 +229,10 @@ build_and_push() { # VERSION
 		d push $registry/app && d rmi $registry/app
 }
 check "a wrong password is refused" within 60 refused "401|unauthorized" login mule
-check "a wrong password is not given to the nodes either" is 401 status /services/create \
+check "service create with a wrong registry password is refused too" is 401 status /services/create \
 	-d "{\"TaskTemplate\":{\"ContainerSpec\":{\"Image\":\"$registry/app\"}}}" \
 	-H "X-Registry-Auth: $(echo '{"username":"gordon","password":"mule"}' | base64 -w 0)"
-check "nothing was stored" is "" ctl n1 registry ls -q
+check "no credentials were stored" is "" ctl n1 registry ls -q
 check "login succeeds" login horse
 check "push succeeds" build_and_push 1
 DOCKER_CONFIG=$work/nobody check "a private base image needs a login" \
@@ -235,7 +240,7 @@ DOCKER_CONFIG=$work/nobody check "a private base image needs a login" \
 check "the build uses the client's credentials" at n2 d build - <<<"FROM $registry/app"
 check "a worker pulls the private image" d service create "${quick_options[@]}" \
 	--name app --with-registry-auth --constraint node.role==worker $registry/app sleep 100000
-check "the cluster has exactly one login" is $registry ctl n1 registry ls --format '{{.Name}}'
+check "the cluster has stored exactly one registry login" is $registry ctl n1 registry ls --format '{{.Name}}'
 app_revision=$(field app .RevisionID) web_revision=$(field web .RevisionID)
 # These are the commands that Shepherd, a tool for automatic image updates, runs for each service.
 shepherd() { for s in app web; do d service update -q --detach=false --with-registry-auth --image "$(image_of $s | cut -d @ -f 1)" $s || return; done; }
@@ -252,10 +257,10 @@ set_history_limit() { # LIMIT [QUERY]
 }
 echo "correct horse battery" >"$work/passphrase"
 check "a backup is made" ctl n1 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
-check "the backup is recorded in the swarm's object" within 60 not is "$version" swarm_version
+check "the backup changes the version that GET /swarm reports" within 60 not is "$version" swarm_version
 check "an update that can't be completed is refused" is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
-check "neither the backup nor the refused update invalidates the version" is 200 set_history_limit 7
-check "a change of the settings invalidates it" is 500 set_history_limit 8
+check "neither the backup nor the refused update invalidates the earlier version" is 200 set_history_limit 7
+check "changing a setting does invalidate that version" is 500 set_history_limit 8
 
 echo "== nodes"
 token=$(d swarm join-token -q worker)
@@ -268,13 +273,14 @@ check "the node is drained" d node update --availability drain --label-add zone=
 check "swarmctl shows the node as drained" is "n5 Drain" ctl n1 node ls -f node.label=zone=a --format '{{.Hostname}} {{.Availability}}'
 check "the drain is reported as an event" within 60 says "node update .*availability.new=drain" d events --since 1h --until 0s -f node=n5
 check "the node is promoted" d node promote n5
-check "its socket serves the cluster" within 120 says "reachable" at n5 d node inspect -f '{{.ManagerStatus.Reachability}}' self
+check "its socket now answers requests about the cluster" \
+	within 120 says "reachable" at n5 d node inspect -f '{{.ManagerStatus.Reachability}}' self
 check "its keys are encrypted" within 120 grep -q SWLOCK "/var/lib/swarm-lab/$LAB/n5/identity/disk-key"
 "$lab" kill n5 all
 "$lab" reboot n5
-check "after a reboot it is locked" within 120 refused "docker swarm unlock" at n5 d node ls
-check "the key unlocks it" at n5 d swarm unlock < <(d swarm unlock-key -q)
-check "it serves the cluster again" within 120 at n5 d node ls
+check "after a reboot the node is locked" within 120 refused "docker swarm unlock" at n5 d node ls
+check "the unlock key unlocks the node" at n5 d swarm unlock < <(d swarm unlock-key -q)
+check "the node answers requests about the cluster again" within 120 at n5 d node ls
 check "the node is demoted" d node demote n5
 check "the node leaves" within 120 at n5 d swarm leave
 check "the node is removed" within 120 d node rm n5

@@ -31,11 +31,11 @@ id=$(d ps -q) remote_id=$(at n4 d ps -q)
 check "ps shows this node's containers" says '^[0-9a-f]{12} +busybox:latest +"sh -c .*Up .* web\.[0-9a-z]{13}\.' d ps
 check "ps prints JSON" is "$id" jq -r .ID <(d ps --format '{{json .}}')
 check "ps filters by label" is "$id" d ps -aq --filter label=com.docker.swarm.service.name=web
-check "ps finds nothing for another label" is "" d ps -aq --filter label=com.docker.swarm.service.name=other
+check "ps finds nothing when the label does not match" is "" d ps -aq --filter label=com.docker.swarm.service.name=other
 check "exec returns the command's status" exits 7 d exec "$id" sh -c 'exit 7'
 check "exec keeps stdout and stderr apart" is out sh -c "'$docker' exec $id sh -c 'echo out; echo err >&2' 2>/dev/null"
 check "exec forwards a change of terminal size" exits 3 docker_in_terminal "$resize_script" exec -it "$id" sh
-check "exec accepts an empty variable" is 201 status "/containers/$id/exec" -d '{"Cmd":["true"],"Env":[""]}'
+check "exec accepts an empty string in Env" is 201 status "/containers/$id/exec" -d '{"Cmd":["true"],"Env":[""]}'
 check "exec -d succeeds" d exec -d "$id" touch /done
 check "the background command ran" within 60 d exec "$id" test -e /done
 check "exec reaches a container on another node" is "$(at n4 d exec "$remote_id" hostname)" d exec "$remote_id" hostname
@@ -67,14 +67,15 @@ check "a task on a worker finds itself through its mounted socket" \
 event_actions() { d events --since 1h --until 0s -f "container=$1" --format '{{.Action}}' | xargs; }
 check "stop succeeds" d stop "$id"
 check "the task restarts" within 120 is "create start kill stop die start" event_actions "$id"
-check "rm is refused, and suggests an alternative" refused "service update --force" d rm -f "$id"
+check "rm refuses to remove a task's container, and suggests an alternative" \
+	refused "service update --force" d rm -f "$id"
 
 echo "== images"
 check "pull downloads the image" says "Downloaded newer image for nginx" d pull nginx
 check "pulling a missing image gives 404" is 404 status '/images/create?fromImage=192.168.77.250:5000/nothing' -X POST
 check "pull completes its progress bar" says "nginx.*: Pull complete" at n2 d pull nginx
-check "tag succeeds" d tag nginx mine:1
-check "images lists the new tag" is mine:1 d images --format '{{.Repository}}:{{.Tag}}' 'mi*'
+check "docker tag succeeds" d tag nginx mine:1
+check "docker images lists the new tag" is mine:1 d images --format '{{.Repository}}:{{.Tag}}' 'mi*'
 check "save succeeds" d save -o "$work/mine.tar" mine:1
 check "rmi removes the tag" says "Untagged: mine:1" d rmi mine:1
 check "load works on a worker" says "Loaded image: mine:1" at n4 d load -i "$work/mine.tar"
@@ -89,7 +90,7 @@ check "build uses the build argument" says "made for you" d build --build-arg WH
 check "build accepts a tag" d build -t app --iidfile "$work/iid" "$work/app"
 check "swarmctl builds the same image" is "$(cat "$work/iid")" ctl n1 image build -q "$work/app"
 check "docker-py builds the same image" is "$(cat "$work/iid")" client build "$work/app"
-check "history lists the steps" says "COPY text" d history app
+check "docker history lists the steps" says "COPY text" d history app
 check "a failed build is reported" refused "exit|code" d build - <<<$'FROM busybox\nRUN exit 3'
 
 echo "== run"
@@ -100,17 +101,17 @@ check "run forwards a change of terminal size" exits 3 docker_in_terminal "$resi
 check "a missing command gives exit status 127" exits 127 d run --rm busybox nothing
 check "privileges that the node does not allow are refused" refused "not allowed by .*agent.conf" d run --rm --privileged busybox true
 check "a network that is not attachable is refused" refused attachable d run --rm --network net busybox true
-check "these runs leave no service behind" within 120 is web ctl n1 service ls --format '{{.Name}}'
+check "these docker run commands leave no service behind" within 120 is web ctl n1 service ls --format '{{.Name}}'
 check "a server starts with a published port" d run -d -p 0:80 -v files:/files --name w.1 nginx
 server_answers() { says "Welcome" outside curl -s -m 5 "192.168.77.1:$(d port w.1 80 | cut -d : -f 2)"; }
 check "the server answers" within 60 server_answers
 check "docker does not list it as a service" is web d service ls --format '{{.Name}}'
-check "its name is taken" refused "already in use" d create --name w.1 busybox
-check "its volume is in use" refused "in use" d volume rm files
+check "another container can't take its name" refused "already in use" d create --name w.1 busybox
+check "its volume can't be removed while in use" refused "in use" d volume rm files
 check "a file is created in the container" d exec w.1 touch /kept
 check "stop succeeds" d stop w.1
 check "the container has exited" is exited state w.1
-check "cp is refused, and suggests starting the container" refused "start w.1 again" d cp w.1:/kept "$work/"
+check "cp fails, and suggests starting the container" refused "start w.1 again" d cp w.1:/kept "$work/"
 check "a second stop gives 304 (not modified)" is 304 status /containers/w.1/stop -X POST
 check "a container starts with --restart always" d run -d --restart always --name always busybox sleep 100000
 "$lab" kill n1 agent
@@ -136,7 +137,7 @@ check "the health check keeps running" within 120 says '^([3-9]|[0-9]{2,})$' d i
 d exec sick touch /well
 check "the container becomes healthy again" within 120 is sick d ps -f health=healthy --format '{{.Names}}'
 check "kill succeeds" d kill sick
-check "wait prints the exit status" is 137 d wait sick
+check "docker wait prints the exit status" is 137 d wait sick
 check "system prune removes the stopped container" says "$(d inspect -f '{{.Id}}' sick)" d system prune -f
 check "the calls made by Testcontainers work" client testcontainers
 cat >"$work/compose.yml" <<'YML'
@@ -186,14 +187,15 @@ done <<'TXT'
 503 POST /swarm/init {}
 TXT
 check "truncated requests are refused" fault half
-check "nothing has changed" within 60 is web ctl n1 service ls --format '{{.Name}}'
+check "the bad requests have changed nothing" within 60 is web ctl n1 service ls --format '{{.Name}}'
 check "connections beyond 256 are refused" at n3 fault too_many_connections 256
 check "the read-only socket allows 128 connections" at n2 read_only fault too_many_connections 128
 check "connections are accepted again afterwards" within 60 is OK at n3 api /_ping
 check "a filter with too many patterns is refused" \
 	says "at most 32" read_only api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
 check "large services are created" client create_large_services
-check "the memory for read-only clients' unread listings is limited" read_only fault unread_listings /services
+check "listings that read-only clients leave unread use a limited amount of memory" \
+	read_only fault unread_listings /services
 check "the listings are freed when their clients hang up" within 60 is 200 read_only status /services
 check "the large services are removed" ctl n1 service rm heavy{0..19}
 
@@ -238,7 +240,7 @@ in_background copy cp "$remote_id:/tmp/copy" "$work/late"
 copy=$!
 check "the node itself still answers" d ps
 "$lab" kill "$leader_node" manager
-check "a list request is retried" wait $list
+check "service ls is retried, and succeeds" wait $list
 if wait $write; then
 	check "a write that succeeds is stored" d secret inspect during
 else
@@ -250,7 +252,7 @@ else
 	check "an interrupted copy reports an error" test -s "$work/copy"
 fi
 for stream in log exec; do
-	check "the $stream ends" within 120 not kill -0 "${!stream}"
+	check "the $stream stream ends" within 120 not kill -0 "${!stream}"
 	check "its client exits with an error" not wait "${!stream}"
 done
 check "another config is created" within 120 d config create after "$work/app/text"
@@ -259,12 +261,12 @@ check "the events continue without duplicates" within 120 is "before after" xarg
 echo "== swarm-dockerd exits"
 never_crashed
 kill -9 "$(dockerd_pid n4)"
-check "if it is killed, the next client starts it again" within 60 is OK at n4 api /_ping
+check "if swarm-dockerd is killed, the next client starts it again" within 60 is OK at n4 api /_ping
 run_idle_dockerd() { # SECONDS: exits with 124 if swarm-dockerd is still running after that time
 	timeout "$1" python3 "$here/api/faults.py" activate "$work/idle$1" \
 		"$(cat "$run/bin")/swarm-dockerd" --run-dir "$run/n4/run" --state-dir "$work" --idle 10ms
 }
 check "it keeps running while a container has its socket mounted" exits 124 run_idle_dockerd 2
 check "the service is removed" ctl n1 service rm web
-check "now it exits when it is idle" run_idle_dockerd 120
+check "with no socket mounted, swarm-dockerd exits when it is idle" run_idle_dockerd 120
 finish

@@ -1,4 +1,4 @@
-"""The guest book's web service: stores the rows and files of ../../client.py in PostgreSQL."""
+"""The guest book's web service: stores the rows and files from ../../client.py in PostgreSQL."""
 import os
 
 import flask

@@ -1,4 +1,4 @@
-"""The ledger's web service: stores the rows and files of ../../client.py in a Redis cluster."""
+"""The ledger's web service: stores the rows and files from ../../client.py in a Redis cluster."""
 import flask
 import redis.cluster
 

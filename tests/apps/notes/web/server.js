@@ -1,4 +1,4 @@
-// The web service of the notes application: stores the rows and files of ../../client.py in PostgreSQL.
+// The web service of the notes application: stores the rows and files from ../../client.py in PostgreSQL.
 'use strict';
 const fs = require('fs');
 const http = require('http');
