@@ -1,6 +1,6 @@
 """Makes HTTP requests on demand, as a program in a task would.
 
-Each line of input is "NAME PORT"; NAME may be an address. The name is resolved at 127.0.0.11, then a page is
+Each line of input is "NAME PORT"; NAME may be an address. A name is looked up at 127.0.0.11; then a page is
 fetched. Each line of output gives the elapsed milliseconds, preceded by the error if there was one.
 """
 import socket

@@ -35,7 +35,7 @@ copy_programs() {
 		done
 	done
 }
-new_context() { # IMAGE-FOLDER: copies it to make a build context, and adds a base root file system
+new_context() { # FOLDER: makes a build context from a copy of atsea/FOLDER and a base root file system
 	cp -r "$here/atsea/$1" "$work/$1"
 	mkdir -p "$work/$1/rootfs"
 	base_root "$work/$1/rootfs"
@@ -102,7 +102,7 @@ echo "== secrets"
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=atseashop.com -days 2 -keyout "$work/key" -out "$work/cert" 2>/dev/null
 openssl rand -hex 16 | tr -d '\n' >"$work/password"
 openssl rand -hex 16 >"$work/token"
-check "a deploy without the secrets is refused and names them" \
+check "a deploy without the secrets is refused, and the error names them" \
 	says "postgres_password" ctl n1 stack deploy -c "$shop_dir/docker-stack.yml" atsea
 check "no service was created" is "" ctl n1 service ls -q
 for s in revprox_cert=cert revprox_key=key postgres_password=password staging_token=token; do
@@ -131,7 +131,7 @@ check "the plan for the same file shows no changes" \
 
 echo "== the payment gateway"
 check "the gateway waits for a node" runs n1 atsea_payment_gateway 0
-check "explain names the node label that it needs" says "pcidss" ctl n1 explain atsea_payment_gateway
+check "swarmctl explain names the missing node label" says "pcidss" ctl n1 explain atsea_payment_gateway
 check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
 check "the gateway runs" within 30 runs n1 atsea_payment_gateway 1
 check "it runs on the labelled worker" is n2 nodes_of atsea_payment_gateway
@@ -144,11 +144,11 @@ gateway=$(on n2 nsenter --net="$(netns n2 atsea_payment_gateway)" ip -o -4 addr 
 nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work/pcap" >/dev/null 2>&1 &
 servers+=($!)
 within 5 test -s "$work/pcap"
-check "it is reachable from the other worker" within 10 says "token $digest" fetch_across_nodes
+check "the gateway is reachable from the other worker" within 10 says "token $digest" fetch_across_nodes
 check "both application tasks answer through the proxy" is 2 servers_seen n1
 check "a capture shows the traffic on the unencrypted network" within 5 grep -qa "served by" "$work/pcap"
 check "the capture shows no plaintext from the payment network" not grep -qa "$digest" "$work/pcap"
-check "no secret is on a disk" not grep -rqsF -f "$work/token" "/var/lib/swarm-lab/$LAB"
+check "no disk holds the token in plaintext" not grep -rqsF -f "$work/token" "/var/lib/swarm-lab/$LAB"
 
 echo "== a broken application"
 before=$(image_of atsea_appserver)

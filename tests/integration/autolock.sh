@@ -15,13 +15,13 @@ has_secret() { within 120 is password ctl "$1" secret ls --format '{{.Name}}'; }
 
 start 2 1
 check "a secret is created" ctl n1 secret create password - <<<hunter2
-check "there is no key at first" says "no unlock key" not ctl n1 unlock-key
-check "turning autolock on shows the key" says 'SWMKEY-1-[A-Za-z0-9+/]{43}$' ctl n1 update --autolock
+check "there is no unlock key at first" says "no unlock key" not ctl n1 unlock-key
+check "turning autolock on prints the unlock key" says 'SWMKEY-1-[A-Za-z0-9+/]{43}$' ctl n1 update --autolock
 key=$(ctl n1 unlock-key -q)
 check "the manager encrypts its keys" within 120 keys_encrypted n1
 check "the CA is rotated" ctl n1 ca rotate
-check "no key is readable on its disk" is "" grep -rlF -e "PRIVATE KEY" -e SWMKEY -e hunter2 "$disks/n1"
-check "inspect does not show the key" not says SWMKEY ctl n1 cluster inspect
+check "the manager's disk holds no key in plaintext" is "" grep -rlF -e "PRIVATE KEY" -e SWMKEY -e hunter2 "$disks/n1"
+check "cluster inspect does not show the unlock key" not says SWMKEY ctl n1 cluster inspect
 
 echo "== restarts"
 "$lab" kill n1 all
@@ -30,8 +30,8 @@ check "restarted processes need no key" has_secret n1
 "$lab" reboot n1 n2
 check "a reboot locks the manager" state_is n1 locked
 check "commands explain how to unlock it" says 'swarmctl unlock' not ctl n1 node ls
-check "init does not overwrite it" says 'swarmctl unlock' not ctl n1 init
-check "it is unhealthy" within 60 says locked on n1 curl -s http://127.0.0.1:9323/healthz
+check "init does not overwrite its state" says 'swarmctl unlock' not ctl n1 init
+check "/healthz reports that it is locked" within 60 says locked on n1 curl -s http://127.0.0.1:9323/healthz
 check "a wrong key is refused" says "invalid key" not unlock n1 "${key}x"
 check "the right one is accepted" unlock n1 "$key"
 check "the state is back" has_secret n1
@@ -46,7 +46,7 @@ check "the manager is locked" state_is n1 locked
 check "the old key is refused" says "invalid key" not unlock n1 "$key"
 check "the new one is accepted" unlock n1 "$new_key"
 
-echo "== roles change"
+echo "== promotion and demotion"
 check "n2 is promoted" within 120 ctl n1 node promote n2
 check "n2 encrypts its keys" within 120 keys_encrypted n2
 check "it is a Raft member" within 120 says '^(reachable|leader)' manager_state n2
@@ -65,7 +65,7 @@ check "autolock is on again" ctl n1 update --autolock
 check "the change is saved to disk" within 120 keys_encrypted n1
 "$lab" reboot n1
 check "the manager is locked" state_is n1 locked
-check "it does not leave without --force" says "force" not ctl n1 leave
+check "it does not leave the cluster without --force" says "force" not ctl n1 leave
 check "it leaves when forced" ctl n1 leave --force
 check "it can create a new cluster" says SWMKEY-1- ctl n1 init --autolock
 check "the new keys are encrypted" within 120 keys_encrypted n1

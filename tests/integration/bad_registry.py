@@ -1,4 +1,4 @@
-"""A registry that misbehaves in a way selected by the repository's name. faults.sh lists most of the names.
+"""A misbehaving registry. The repository's name selects the fault; faults.sh lists most of the names.
 
 Usage: bad_registry.py ADDRESS PORT
 
@@ -67,7 +67,7 @@ def make_manifest(layer, diff_id=None, media_type="application/vnd.oci.image.lay
 
 
 PLAIN_LAYER = make_tar(("x", tarfile.REGTYPE, b"hello"))
-# Links and paths that escape the layer. Files must end up inside it, or be refused.
+# Links and paths that point outside the layer. Their files must either end up inside the layer or be refused.
 DOT_DOT_LAYER = make_tar(("../../../../../../../../tmp/swarm-escaped", tarfile.REGTYPE, b"out"))
 SYMLINK_LAYER = make_tar(("out", tarfile.SYMTYPE, "/tmp"), ("out/swarm-escaped", tarfile.REGTYPE, b"out"))
 HARD_LINK_LAYER = make_tar(("passwd", tarfile.LNKTYPE, "../../../../../../../etc/passwd"))
@@ -121,7 +121,7 @@ def layer_of(name):
     return json.loads(MANIFESTS[name])["layers"][0]["digest"]
 
 
-# repository -> layer, number of successful requests before the one that is refused, and the Retry-After value
+# repository -> (layer, number of requests that succeed before one is refused, Retry-After value)
 RATE_LIMITS = {
     "busy": (layer_of("busy"), 1, "50"),
     "rush": (layer_of("rush"), 1, "50"),

@@ -124,8 +124,8 @@ check "without --build: a missing image gets a hint to build it" says 'service p
 check "an existing image gets no hint" not says 'warning.*(app:1|plan_here)' plan
 
 echo "== remote builds"
-check "a build on another node succeeds" ctl n1 image build -q --on n2 -t there:1 "$work/stack/web"
-check "the image is there" sh -c "'$lab' ctl n2 image ls --format '{{.Repository}}' | grep -q there"
+check "a build with --on succeeds" ctl n1 image build -q --on n2 -t there:1 "$work/stack/web"
+check "the image is on the chosen node" sh -c "'$lab' ctl n2 image ls --format '{{.Repository}}' | grep -q there"
 ctl n1 operator issue ann -o "$work/ann.ctx" >/dev/null 2>&1
 remote_ctl() { nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" PATH=/usr/bin:/bin SWARM_RUN_DIR=/nowhere "$(<"$run/bin")/swarmctl" "$@"; }
 remote_ctl context import "$work/ann.ctx" >/dev/null 2>&1
@@ -150,14 +150,19 @@ refused "an unknown instruction" 'did you mean ENTRYPOINT' build_inline 'FROM sc
 refused "no FROM" 'no build stage' build_inline 'RUN x\n'
 refused "an unknown stage" 'target stage "x"' build_inline 'FROM scratch\n' --target x
 refused "a missing file" 'Dockerfile:2: "nosuch": not found' build_inline 'FROM scratch\nCOPY nosuch /\n'
-refused "a bad mode" 'chmod' build_inline 'FROM scratch\nCOPY --chmod=9 <<E /x\nE\n'
-refused "an unknown mount" 'unsupported mount type' build_inline 'FROM app:1\nRUN --mount=type=bogus true\n'
+refused "an invalid --chmod mode" 'chmod' build_inline 'FROM scratch\nCOPY --chmod=9 <<E /x\nE\n'
+refused "an unknown mount type" 'unsupported mount type' build_inline 'FROM app:1\nRUN --mount=type=bogus true\n'
 refused "a secret that was not given" 'secret nokey' build_inline 'FROM app:1\nRUN --mount=type=secret,id=nokey,required=true true\n'
-refused "a command that fails, with its status" 'exit code: 3' build_inline 'FROM app:1\nUSER root\nRUN exit 3\n'
-refused "a variable that must be set" 'X: is needed' build_inline 'FROM scratch\nENV A="${X:?is needed}"\n'
+refused "a failing command (its exit status is reported)" \
+	'exit code: 3' build_inline 'FROM app:1\nUSER root\nRUN exit 3\n'
+refused "a required variable that is unset" 'X: is needed' build_inline 'FROM scratch\nENV A="${X:?is needed}"\n'
 refused "an unknown base image" 'FROM|pull' build_inline 'FROM 127.0.0.1:1/no/such:1\n'
-check "a warning names its rule" build_inline 'FROM scratch\nENV a b\nCOPY <<E /x\nE\n'
-if output_has 'Dockerfile:2: LegacyKeyValueFormat'; then ok "the warning names its line"; else bad "the warning lacks its line"; fi
+check "a build with a warning succeeds" build_inline 'FROM scratch\nENV a b\nCOPY <<E /x\nE\n'
+if output_has 'Dockerfile:2: LegacyKeyValueFormat'; then
+	ok "the warning names its rule and line"
+else
+	bad "the warning lacks its line"
+fi
 
 echo "== paths that try to escape the context"
 mkdir -p "$work/escape/d"
@@ -172,12 +177,12 @@ else
 	bad "a link's target has changed"
 fi
 printf 'FROM scratch\nCOPY link /x\n' >"$work/escape/Dockerfile"
-refused "a source that escapes the context" 'not found' build n1 "$work/escape"
+refused "a source that escapes the context is refused" 'not found' build n1 "$work/escape"
 printf 'FROM scratch\nCOPY d/up/hostname /x\n' >"$work/escape/Dockerfile"
-refused "a folder that escapes the context" 'not found' build n1 "$work/escape"
+refused "a folder that escapes the context is refused" 'not found' build n1 "$work/escape"
 printf 'FROM app:1\nUSER root\nRUN ln -s / /esc\nCOPY a /esc/a\nRUN test -f /a\n' >"$work/escape/Dockerfile"
 echo a >"$work/escape/a"
-check "a link in the image stays in the image" build n1 "$work/escape"
+check "a link in the image is resolved within the image" build n1 "$work/escape"
 [ ! -e /a ] && ok "no file escaped" || bad "a file escaped"
 
 echo "== modification times"
@@ -189,7 +194,8 @@ refused "SOURCE_DATE_EPOCH clamps the times" 'exit code' build n1 "$work/escape"
 
 echo "== networks and limits"
 check "a build has egress and DNS" build_inline 'FROM app:1\nUSER root\nRUN ip addr | grep -q eth && grep -q 127.0.0.11 /etc/resolv.conf\n'
-check "network none has no connectivity" build_inline 'FROM app:1\nUSER root\nRUN --network=none [ "$(ls /sys/class/net | wc -l)" = 1 ]\n'
+check "a step with --network=none has no connectivity" \
+	build_inline 'FROM app:1\nUSER root\nRUN --network=none [ "$(ls /sys/class/net | wc -l)" = 1 ]\n'
 refused "a Dockerfile alone can't get the host's network" 'image build --network host' build_inline 'FROM app:1\nUSER root\nRUN --network=host true\n'
 check "--network host allows it" build_inline 'FROM app:1\nUSER root\nRUN --network=host [ "$(ls /sys/class/net | wc -l)" -gt 1 ]\n' --network host
 refused "the memory limit is enforced" 'exit code' build_inline 'FROM app:1\nUSER root\nRUN dd if=/dev/zero of=/dev/null bs=200M count=1\n' --memory 50m

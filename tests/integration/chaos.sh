@@ -1,7 +1,7 @@
 #!/bin/bash
 # chaos.sh [SECONDS [SEED]]: clients ask each service for its own name while services are scaled, updated, removed and
 # recreated. Meanwhile agents, managers and nodes are killed, and links are cut. No answer may ever come from another
-# service, and after recovery there must be no errors either.
+# service, and after recovery no request may fail.
 set -uo pipefail
 LAB=${LAB:-chaos}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -47,7 +47,7 @@ start_clients() { # FILE: the clients write to FILE.N until `stop_clients`
 }
 stop_clients() { kill "${clients[@]}"; wait "${clients[@]}" 2>/dev/null; clients=(); }
 
-# At most one node is down or cut off at a time, so that managers have a majority.
+# At most one node is down or cut off at a time, so that the managers keep their quorum.
 fault='' heal_at=0 # the current fault ("kill NODE" or "cut NODE"), and the value of $SECONDS at which it ends
 inject_fault() { # kill|cut NODE
 	[ -z "$fault" ] || return

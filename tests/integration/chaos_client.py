@@ -1,5 +1,5 @@
 """The client of chaos.sh. Until it is stopped, it sends requests to random services, which answer with their own names.
-It connects from outside to published ports, and from inside containers by service name. It prints "wrong ..." when
+It connects to published ports from outside, and to service names from inside containers. It prints "wrong ..." when
 another service answers, "error ..." when a request fails, and the number of requests at the end.
 
 chaos_client.py LAB-FOLDER SWITCH-NAMESPACE NODES SERVICE=PORT...

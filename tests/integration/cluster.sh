@@ -95,7 +95,7 @@ wait $writer
 slowest=$(sort -k2 -n "$work/acked" | tail -n 1 | cut -d' ' -f2)
 echo "     $kills leaders killed, $(wc -l <"$work/acked") writes acknowledged, slowest $slowest ms"
 check "leaders were killed and writes continued" enough_kills_and_writes
-check "no fail-over takes long" test "$slowest" -le "$(scaled 5000)"
+check "every fail-over is quick" test "$slowest" -le "$(scaled 5000)"
 within 15 ctl n1 node ls >/dev/null
 ctl n1 secret ls --format '{{.Name}}' | sort >"$work/stored"
 check "no acknowledged write is lost" is "" sh -c "cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
@@ -115,7 +115,7 @@ check "acknowledged writes have survived" within 10 is "" \
 echo "== promote, demote, remove, rejoin"
 check "a worker becomes a manager" ctl n1 node promote n4
 check "it is a Raft member" within 20 says '^(reachable|leader)' manager_state n4
-check "it accepts calls" within 10 ctl n4 node ls
+check "it accepts API calls" within 10 ctl n4 node ls
 check "it becomes a worker again" ctl n1 node demote n4
 check "it is no longer a Raft member" within 20 is "" manager_state n4
 old_leader=$(leader)
@@ -125,7 +125,7 @@ check "another manager becomes the leader" within 10 says "^n[^${old_leader#n}]\
 check "the former leader is promoted again" ctl $other node promote "$old_leader"
 check "there are three managers again" within 20 is 3 \
 	sh -c "'$lab' ctl $other node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'"
-check "it accepts calls" within 10 ctl n1 node ls
+check "n1 accepts API calls" within 10 ctl n1 node ls
 check "removing a node that is up is refused" within 10 says "down|leave|force" ctl n1 node rm n5
 check "a node leaves" ctl n5 leave
 check "it is removed" within 15 ctl n1 node rm n5
@@ -151,7 +151,7 @@ time.sleep(120)
 E
 python3 "$work/mute.py" "$work/connected" &
 servers+=($!)
-run_lone_manager() { # stops a manager while it is trying to join the mute server, and prints its exit status
+run_lone_manager() { # stops a manager while it waits for mute.py to answer its join request, and prints its exit status
 	local pid
 	mkdir -p "$work/lone"
 	"$(cat "$run/bin")/swarm-managerd" --state-dir "$work/lone" --socket "$work/lone.sock" \

@@ -43,7 +43,8 @@ deploy() { ctl n1 stack deploy --build app; }
 migrate_log() { cat data/runs; }
 check "deploy finds the file without -c" sh -c "'$lab' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
-check "host-specific folders are reported" grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
+check "a warning says that a bind folder differs from node to node" \
+	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
 check "the web service runs" within 10 runs n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
 	check "the image exists as $name" says "^$name\$" ctl n1 image ls --format '{{.Repository}}:{{.Tag}}'
@@ -58,13 +59,13 @@ check "the variables from env_file are set" is "two words two words" ctl n1 exec
 check "the missing bind folder was created" test -d "$work/app/data"
 check "the included service runs" within 10 runs n1 app_cache 1
 check "the included service has its own folders" test -d "$work/app/infra/state"
-check "config prints an equivalent stack" says '^No changes' sh -c \
+check "stack config prints an equivalent stack" says '^No changes' sh -c \
 	"'$lab' ctl n1 stack config | '$lab' ctl n1 stack deploy --build -c - app"
 check "a service with an inactive profile is not created" says 'no such' ctl n1 service ps app_debug
 check "a deploy with the profile succeeds" ctl n1 stack deploy --build --profile debug app
 check "the service is created" within 10 runs n1 app_debug 1
 check "a deploy without the profile succeeds" deploy
-check "a prune removes it" says 'Removing .*app_debug' ctl n1 stack deploy --build --prune app
+check "a deploy with --prune removes the service" says 'Removing .*app_debug' ctl n1 stack deploy --build --prune app
 for name in db the-database sql; do
 	check "$name can be looked up" says "Address.*10\\." ctl n1 exec app_web nslookup $name 127.0.0.11
 done

@@ -41,12 +41,13 @@ check "nothing runs" runs n1 s_web 0
 
 echo "== with credentials"
 check "login succeeds" login gordon $password
-check "only its owner can read config.json" is 600 stat -c %a "$DOCKER_CONFIG/config.json"
+check "config.json is readable only by its owner" is 600 stat -c %a "$DOCKER_CONFIG/config.json"
 check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
 check "it runs on every node" within 60 runs n1 s_web 2
 check "one registry is known" is "$reg" ctl n1 registry ls --format '{{.Name}}'
 check "the password is never shown" not says "$(auth_of $password)" ctl n1 registry inspect $reg
-check "it is not readable on any disk" not grep -rqsF -e "$(auth_of $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run"
+check "no disk holds it in plaintext" \
+	not grep -rqsF -e "$(auth_of $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run"
 "$lab" kill n2 agent
 "$lab" start n2
 ctl n2 image rm -f $reg/private/web >/dev/null 2>&1
@@ -63,7 +64,7 @@ echo '{"ServerURL": "'\$server'", "Username": "gordon", "Secret": "$password"}'
 SH
 chmod +x "$work/bin/docker-credential-lab"
 echo '{"credHelpers": {"'$reg'": "lab"}}' >"$DOCKER_CONFIG/config.json"
-check "the cluster's login is removed" ctl n1 registry rm $reg
+check "the credentials are removed from the cluster" ctl n1 registry rm $reg
 check "no registry is listed" is "" ctl n1 registry ls --format '{{.Name}}'
 check "a credential helper is called" env PATH="$work/bin:$PATH" timeout "$(scaled 60)" "$lab" ctl n1 stack deploy --with-registry-auth -c "$work/stack.yml" s
 check "the helper is called with Docker's protocol" is "get $reg" head -n 1 "$work/asked"

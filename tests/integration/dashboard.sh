@@ -5,7 +5,7 @@ LAB=${LAB:-idash}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 start 3 3
-# swarmctl on an operator's laptop, outside the cluster. The dashboard must not expand SECRET in stack files.
+# swarmctl on an operator's laptop, outside the cluster. The dashboard must not expand $SECRET in stack files.
 laptop=(nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" SECRET=of-the-laptop "$(cat "$run/bin")/swarmctl")
 with_context() { "${laptop[@]}" --context "$@"; }
 ip -n "swl-$LAB" link set lo up
@@ -18,7 +18,7 @@ serve() { # NAME CONTEXT [OPTION]: starts a dashboard, and waits until it has pr
 # browse NAME ARGS...: runs dashboard_client.py against the dashboard with that name
 browse() { nsenter --net="/run/netns/swl-$LAB" python3 "$here/dashboard_client.py" "$(cat "$work/$1.link")" "${@:2}"; }
 
-echo "== contexts" # ann is an operator with full access; wall is a viewer, who has read-only access
+echo "== contexts" # "ann" is an operator with full access; "wall" is a viewer, who has read-only access
 check "an operator's context is issued" within 60 ctl n1 operator issue ann -o "$work/ann.ctx"
 check "a read-only context is issued" within 60 ctl n1 operator issue --look wall -o "$work/wall.ctx"
 for name in ann wall; do check "context $name is imported" "${laptop[@]}" context import "$work/$name.ctx"; done
@@ -31,11 +31,12 @@ for command in "service rm web" "exec web true" "join-token manager" "operator i
 	check "a viewer is refused: $command" within 60 says "is read-only" with_context wall $command
 done
 
-echo "== the server"
+echo "== the dashboard's server"
 check "a read-only dashboard starts" serve readonly ann
 check "a writable dashboard starts" serve write ann --write
 check "a writable dashboard with a viewer's context starts" serve wall wall --write
-check "it listens on the loopback address only" is 3 sh -c "ip netns exec swl-$LAB ss -Hltnp | grep -c ' 127.0.0.1:.*swarmctl'"
+check "all three listen on the loopback address only" \
+	is 3 sh -c "ip netns exec swl-$LAB ss -Hltnp | grep -c ' 127.0.0.1:.*swarmctl'"
 check "wrong hosts, origins, keys and frames are refused" within 180 browse readonly hostile
 check "a wrong key is reported in the terminal" grep -q "wrong key" "$work/readonly.log"
 check "the overview counts the tasks" within 60 says '"headline":"1 of 1 task is running."' \

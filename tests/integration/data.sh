@@ -47,7 +47,7 @@ check "the node is down" within 15 node_is "$data_node" down
 wait_reason="its data .volume s_db. is on $data_node, which has been down since .* UTC."
 wait_reason+=" To start with an empty volume elsewhere: swarmctl volume forget s_db"
 check "service ps shows what the task is waiting for" within 10 says "$wait_reason" ctl n1 service ps --no-trunc s_db
-check "explain gives the same reason" says "$wait_reason" ctl n1 explain s_db
+check "swarmctl explain gives the same reason" says "$wait_reason" ctl n1 explain s_db
 check "a service whose volume is only a cache moves to another node" within 15 runs n1 s_scratch 1
 "$lab" start "$data_node"
 check "the database runs again when its node returns" within 30 runs n1 s_db 1
@@ -60,10 +60,11 @@ check "the stack is deployed again" ctl n1 stack deploy -c "$work/s.yml" s
 check "it runs where the data is" is "$data_node" task_node s_db
 check "the database has three rows" within 5 is 3 rows s_db
 check "volume inspect shows the node" says "\"Node\": \"$data_node\"" ctl n1 volume inspect s_db
-check "volume inspect shows the last user" says '"LastUsedBy": "s_(db|reader).1"' ctl n1 volume inspect s_db
+check "volume inspect shows the last task that used it" \
+	says '"LastUsedBy": "s_(db|reader).1"' ctl n1 volume inspect s_db
 
 echo "== the node is drained"
-check "drain lists the tasks that will wait" \
+check "draining prints the tasks that will have to wait" \
 	says "s_(db|reader).1 has its data .volume s_db. on this node, and will wait" \
 	ctl n1 node update --availability drain "$data_node"
 check "the node is empty" within 30 is 0 count_containers "$data_node"
@@ -78,7 +79,7 @@ check "the node is down" within 15 node_is "$data_node" down
 check "the task waits and reports why" within 10 says "swarmctl volume forget" ctl n1 service ps --no-trunc s_db
 check "node rm names the volumes in use" says "has data that services use: volumes s_db" ctl n1 node rm "$data_node"
 check "volume forget succeeds" ctl n1 volume forget s_db
-check "it starts elsewhere" within 20 runs n1 s_db 1
+check "the database starts on another node" within 20 runs n1 s_db 1
 check "its volume starts empty" within 5 is 1 rows s_db
 
 echo "== slots"
@@ -86,7 +87,8 @@ check "a service starts with one volume per slot" ctl n1 service create --name q
 before=$(ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort)
 ctl n1 service scale q=0 >/dev/null
 check "the service is scaled down and up again" ctl n1 service scale q=3
-check "each slot is where it was" is "$before" sh -c "'$lab' ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort"
+check "each slot is on the same node as before" is "$before" \
+	sh -c "'$lab' ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort"
 check "the slot has kept its rows" within 5 is 2 rows q.2
 
 echo "== anonymous volumes"

@@ -16,13 +16,13 @@ task_states() {
 before=$(task_states)
 check "the demo runs a second time" sh -c "'$top/deploy/demo' >'$work/second'"
 check "the second run changes nothing" is "$before" task_states
-check "the visits are still counted" grep -qE 'visit ([4-9]|1[0-9]), served by' "$work/second"
+check "the visit count continues from the first run" grep -qE 'visit ([4-9]|1[0-9]), served by' "$work/second"
 
 cd "$top" || exit 1
 check "the README's build command works with a relative path" ctl n1 image build -t hello:1 deploy/shop/web
 check "the README's deploy command works with a relative path" ctl n1 stack deploy -c deploy/shop/stack.yml shop
 
-echo "== all processes are killed, and the files remain"
+echo "== the lab's processes are killed, but its files remain"
 # The file n1/holder has the pid of the process that keeps n1's namespaces alive. Overwrite it with the pid of an
 # unrelated process, as if that pid had been reused. The lab must not kill that process.
 sleep 1000 &

@@ -46,7 +46,7 @@ ctl n1 image save big:1 >"$work/big.tar"
 check "a load fails" fails_disk_full sh -c "'$lab' ctl n2 image load <'$work/big.tar'"
 check "a build with a large context fails" fails_disk_full build n2 "$work/big"
 check "the error is reported before the upload" says 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' build n2 "$work/big"
-check "a build command fails" fails_disk_full build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
+check "a RUN step fails" fails_disk_full build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
 check "no partial result is kept" within 10 no_partial_files
 check "an image that fits is built" build_inline n2 'FROM small\nRUN echo fits > /fits\n' -t fits
 check "an image is built, to be pushed later" build_inline n2 'FROM small\nRUN head -c 12000000 /dev/urandom > /noise\n' -t "$registry/disk/noise:1"
@@ -54,12 +54,12 @@ head -c 200000000 /dev/zero >"$images/filler" 2>/dev/null
 check "disk full: a build fails" fails_disk_full build_inline n2 'FROM small\nRUN echo more > /more\n'
 check "disk full: a push fails" fails_disk_full ctl n2 image push "$registry/disk/noise:1"
 check "disk full: a pull fails" fails_disk_full ctl n2 image pull "$registry/other/big:1"
-check "an image is saved" sh -c "'$lab' ctl n2 image save small | tar -tO >/dev/null"
-check "images are listed" has_image small:latest
+check "disk full: an image can still be saved" sh -c "'$lab' ctl n2 image save small | tar -tO >/dev/null"
+check "disk full: images can still be listed" has_image small:latest
 check "the service keeps running" runs n1 steady 1
 "$lab" kill n2 agent
-check "the agent starts" "$lab" start n2
-check "the agent adopts its service" within 10 runs n1 steady 1
+check "disk full: the agent can restart" "$lab" start n2
+check "the agent adopts the running task" within 10 runs n1 steady 1
 rm "$images/filler"
 check "a push works once there is space" ctl n2 image push "$registry/disk/noise:1"
 ctl n2 image rm "$registry/disk/noise:1" >/dev/null
@@ -90,17 +90,19 @@ for i in one two three four; do build_noise_image $i 19; done
 ctl n1 service create -q -d --name kept --constraint node.hostname==n1 one:1 >/dev/null
 check "a service has two revisions" ctl n1 service update -d --image two:1 kept
 check "a build creates a cache folder" build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
-check "it is kept" cached_file
+check "the cache folder is kept" cached_file
 check "an image that no other node has is built" build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1
-for i in one two three; do check "there is room for $i" ctl n2 image pull $i:1; done
-for i in one two three; do check "$i is there" has_image $i:1; done
+for i in one two three; do check "there is room for image $i:1" ctl n2 image pull $i:1; done
+for i in one two three; do check "image $i:1 is present" has_image $i:1; done
 check "another pull uses more space" ctl n2 image pull four:1
 check "the oldest unreferenced image is removed" within 20 lacks_image three:1
 check "the cache folder is removed too" within 5 not_cached
-for i in one two four small own; do check "$i stays" has_image "$(echo $i:1 | sed s/small:1/small:latest/)"; done
+for i in one two four small own; do
+	check "image '$i' is kept" has_image "$(echo $i:1 | sed s/small:1/small:latest/)"
+done
 check "the removed image is pulled again" ctl n2 image pull three:1
 check "now the other unreferenced image is removed" within 20 lacks_image four:1
-for i in one two three own; do check "$i stays" has_image $i:1; done
+for i in one two three own; do check "image '$i' is kept" has_image $i:1; done
 check "the source node keeps all its images" is 4 sh -c "'$lab' ctl n1 image ls --format '{{.Repository}}' | grep -cE '(^|/)(one|two|three|four)\$'"
 check "the agent logged that the disk was above the watermark" grep -q 'above the watermark' "$run/n2/agent.log"
 

@@ -20,7 +20,7 @@ dd if=/dev/urandom of="$work/root/noise" bs=1M count=24 2>/dev/null
 tar -C "$work/root" -cf "$work/ctx/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCOPY <<E /etc/made\nhere\nE\nCMD ["sleep","100000"]\n' >"$work/ctx/Dockerfile"
 
-start 3 3 # only managers' tags apply cluster-wide
+start 3 3 # all are managers, because only a tag set on a manager applies cluster-wide
 
 echo "== from a node to the others, without a registry"
 check "an image is built on one node" ctl n2 image build -q -t shop/app:1 "$work/ctx"
@@ -35,7 +35,7 @@ within 10 sh -c "'$lab' ctl n1 stack ls -q | grep -q . && exit 1 || exit 0"
 check "an image loaded on one node can be pulled on another" sh -c "'$lab' ctl n2 image tag shop/app:1 loaded:1 && '$lab' ctl n2 image save loaded:1 | '$lab' ctl n1 image load && '$lab' ctl n3 image pull loaded:1"
 
 echo "== interrupted layer transfers"
-# n2 sends 3 MB a second; a layer of 25 MB is cut off after 8 MB. Bytes are counted on n3's interface.
+# n2 sends 3 MB a second; the transfer of a 25 MB layer is interrupted after 8 MB. Bytes are counted on n3's interface.
 layer_size=$(stat -c %s "$work/ctx/rootfs.tar")
 bytes_received() { on n3 awk '/eth0:/ { print $2 }' /proc/net/dev; }
 # An incomplete download is kept in the folder "part".
@@ -49,7 +49,7 @@ begin_pull() { # TITLE: starts a pull on n3, waits until 8 MB have arrived, and 
 	client=$!
 	check "$1: the transfer has started" within 20 part_exceeds 8000000
 }
-sent_once() { # succeeds if n3 has received little more than the layer's size since begin_pull
+sent_once() { # succeeds if n3 has received only slightly more than the layer's size since begin_pull
 	local got=$(($(bytes_received) - before))
 	echo "received $got bytes for a layer of $layer_size"
 	[ $got -gt "$layer_size" ] && [ $got -lt $((layer_size + layer_size / 10 + 1000000)) ]
@@ -94,7 +94,8 @@ check "the content is correct" sh -c "cmp $work/root/noise $(image_dir n3)/l/*/n
 remove_image n1 shop/app:1; remove_image n1 loaded:1; remove_image n3 shop/app:1
 within 10 lacks_image n1 shop/app
 check "the pull fails if no node has a good copy" says 'damaged|no layer|no node|not found|answered' ctl n3 image pull shop/app:1
-check "the node is named in the log" grep -q 'a node sent a damaged layer.*192.168.77.2:' "$run/n3/agent.log"
+check "the log names the node that sent the corrupt layer" \
+	grep -q 'a node sent a damaged layer.*192.168.77.2:' "$run/n3/agent.log"
 check "no corrupt data is kept" sh -c "[ -z \"\$(ls $(image_dir n3)/tmp)\" ]"
 
 echo "== registry and nodes"
@@ -103,10 +104,11 @@ check "the image is pushed" ctl n2 image push "$registry/team/app:1"
 check "a second push sends nothing" says 'already exists' ctl n2 image push "$registry/team/app:1"
 ctl n2 image tag "$registry/team/app:1" "$registry/team/copy:1"
 check "a push under another name reuses the layers" says 'Mounted|already exists' ctl n2 image push "$registry/team/copy:1"
-check "skopeo accepts it" nsenter --net="/run/netns/swl-$LAB-reg" skopeo inspect --tls-verify=false "docker://$registry/team/app:1"
+check "skopeo accepts the pushed image" \
+	nsenter --net="/run/netns/swl-$LAB-reg" skopeo inspect --tls-verify=false "docker://$registry/team/app:1"
 check "a node pulls from the registry when the source node is down" sh -c "'$lab' kill n2 agent; '$lab' ctl n1 image pull $registry/team/app:1; rc=\$?; '$lab' start n2; exit \$rc"
 kill -9 "$(cat "$run/registry.pid")" 2>/dev/null
-check "a node pulls from the nodes when the registry is down" within 10 ctl n3 image pull "$registry/team/app:1"
+check "a node pulls from its peers when the registry is down" within 10 ctl n3 image pull "$registry/team/app:1"
 check "both nodes have the same image ID" test "$(id_of n3 team/app)" = "$(id_of n1 team/app)"
 
 echo "== kill -9 during pulls"

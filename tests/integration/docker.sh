@@ -4,7 +4,7 @@
 set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
-# The arguments are sections of packages.list; "peer" has Docker. Exit status 77 marks the test as skipped.
+# The arguments are sections of packages.list; Docker is in "peer". Exit status 77 marks the test as skipped.
 "$top/deploy/install-deps" build run lab peer || { echo "skipped: its packages can't be installed"; exit 77; }
 registry=192.168.77.250:5000
 outside_ip=192.168.77.254
@@ -75,7 +75,7 @@ our_stack_works() {
 }
 
 start 2 2 --empty # two nodes that have not formed a cluster yet
-# A server outside both clusters, for the egress checks. It is started without outside(), because $! would then be the
+# A server outside both clusters, for the egress checks. It is not started through outside(), which would set $! to the
 # pid of a subshell instead of the server's.
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
 servers+=($!)
@@ -141,7 +141,7 @@ touch "$work/moved"
 wait $clients
 check "each client was answered: $(cat "$work/clients")" grep -q ' 0 failed' "$work/clients"
 check "the stack is removed" ctl n1 stack rm m
-check "Docker answers" within 10 docker_works first one 8000
+check "Docker answers again" within 10 docker_works first one 8000
 
 echo "== our agents restart"
 for n in n1 n2; do

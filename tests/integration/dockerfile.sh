@@ -7,7 +7,7 @@ LAB=${LAB:-tdfile}
 . "$top/deploy/lib/images.sh"
 
 # build_produces TITLE EXPECTATION... -- ARGS...: builds the Dockerfile on stdin and checks the resulting files.
-# The expectation "path=content" requires that content, and "path!" requires that the file does not exist.
+# An expectation is either "path=content" (the file has this content) or "path!" (the file does not exist).
 build_produces() {
 	local title=$1 expectations=() e got
 	shift
@@ -145,7 +145,7 @@ FROM base
 RUN --mount=type=cache,id=of-locked,sharing=locked,target=/c [ -z "$(ls /c)" ]
 D
 second=$!
-check "cache: a second build waits for a locked cache and reports this" \
+check "cache: a second build waits for a locked cache, and says so" \
 	within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
 touch "$(dirname "$(hold_marker)")/go"
 check "the first build succeeds" wait $holder
@@ -239,7 +239,7 @@ build_produces "a named context replaces an image" c=from-other -- --build-conte
 FROM scratch
 COPY --from=base f /c
 D
-build_produces "heredocs provide files and scripts" "a=v is 5" 'b=v is $V' c=script d=python -- "$ctx" <<'D'
+build_produces "heredocs work as files and as scripts" "a=v is 5" 'b=v is $V' c=script d=python -- "$ctx" <<'D'
 FROM base
 ENV V=5
 COPY <<E <<'Q' /
@@ -313,7 +313,10 @@ FROM one AS two
 RUN printf 2 >> /out
 FROM two
 D
-check "an image with configuration instructions is built" sh -c "printf '%s\n' 'FROM base' 'LABEL a=b \"c d\"=e' 'EXPOSE 80 53/udp' 'STOPSIGNAL 9' 'USER 5:6' 'WORKDIR /w' 'VOLUME [\"/v\"]' 'HEALTHCHECK --interval=7s --retries=4 CMD test -f /w' 'ENTRYPOINT [\"sleep\"]' 'CMD [\"100000\"]' | '$lab' ctl n1 image build -q -t conf --label x=y -"
+check "an image is built with LABEL, EXPOSE, USER and similar instructions" \
+	sh -c "printf '%s\n' 'FROM base' 'LABEL a=b \"c d\"=e' 'EXPOSE 80 53/udp' 'STOPSIGNAL 9' 'USER 5:6' \
+	'WORKDIR /w' 'VOLUME [\"/v\"]' 'HEALTHCHECK --interval=7s --retries=4 CMD test -f /w' \
+	'ENTRYPOINT [\"sleep\"]' 'CMD [\"100000\"]' | '$lab' ctl n1 image build -q -t conf --label x=y -"
 check "the configuration has the expected values" is '{"User":"5:6","ExposedPorts":{"53/udp":{},"80/tcp":{}},"Labels":{"a":"b","c d":"e","x":"y"},"StopSignal":"9","Healthcheck":{"Test":["CMD-SHELL","test -f /w"],"Interval":7000000000,"Retries":4}}' \
 	sh -c "'$lab' ctl n1 image inspect conf | jq -c '.[0].Config | { User, ExposedPorts, Labels, StopSignal, Healthcheck }'"
 build_produces "SOURCE_DATE_EPOCH sets the modification times" "out=1000000000" -- --build-arg SOURCE_DATE_EPOCH=1000000000 "$ctx" <<'D'
@@ -325,7 +328,7 @@ RUN stat -c %Y /f > /out
 D
 
 echo "== large and unusual contexts"
-mkdir -p "$run/many/a" # on tmpfs, to leave the disk to the builder
+mkdir -p "$run/many/a" # on tmpfs, so that only the builder uses the disk
 (cd "$run/many/a" && seq -f '%06g' 70000 | xargs touch)
 build_produces "70,000 identical files are copied, although that exceeds the hard link limit" out=70000 -- "$run/many" <<'D'
 FROM base
@@ -358,7 +361,11 @@ FROM base
 COPY . /x
 RUN find /x -mindepth 1 -print0 | tr -dc '\0' | wc -c > /out
 D
-if grep -q '^3 sockets, pipes or devices are left out of the context' "$work/out"; then ok "the skipped pipe is reported"; else bad "the skipped pipe is not reported"; fi
+if grep -q '^3 sockets, pipes or devices are left out of the context' "$work/out"; then
+	ok "the skipped special files are reported"
+else
+	bad "the skipped special files are not reported"
+fi
 truncate -s 3G "$work/odd/sparse"
 rm "$work/odd/fifo" "$work/odd/device" "$work/odd/socket"
 build_produces "a 3 GiB sparse file is copied" out=3221225472 -- "$work/odd" <<'D'

@@ -39,7 +39,7 @@ before=$(rules on n1 && rules in_gate && rules in_sandbox)
 echo "== the host's rules"
 has_our_rules() { on n1 nft list tables | grep -qv theirs; }
 firewall_reload='flush ruleset; add table inet theirs'
-on n1 nft "$firewall_reload" # repaired within a second, too quickly to check that the port was closed
+on n1 nft "$firewall_reload" # the repair takes under a second, so we can't check that this closes the port
 check "the host's rules are soon restored" within 5 has_our_rules
 check "the port answers" within 5 repeatedly fetch_port
 

@@ -85,7 +85,9 @@ check "traffic flows while an agent is dead" bash -c "get e_secretclient $secret
 "$lab" start n2
 check "traffic flows when the agent is back" \
 	within 10 bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
-check "the key is in no log and on no disk" bash -c "k=\$(cat /run/swarm-lab/$LAB/n1/run/net/wire.key); [ \${#k} = 44 ] && ! grep -rqF \"\$k\" /run/swarm-lab/$LAB/n1/*.log /var/lib/swarm-lab/$LAB/n1"
+check "the WireGuard key is not in any log or on disk" \
+	bash -c "k=\$(cat /run/swarm-lab/$LAB/n1/run/net/wire.key); [ \${#k} = 44 ] &&
+	! grep -rqF \"\$k\" /run/swarm-lab/$LAB/n1/*.log /var/lib/swarm-lab/$LAB/n1"
 
 echo "== behind a firewall with the documented rules"
 check "the firewall is on" on n2 nft -f - <<NFT

@@ -43,7 +43,7 @@ volumes:
 YML
 "$lab" kill n6 all
 within 20 node_is n6 down
-check "a worker that is off is removed" ctl n1 node rm --force n6
+check "a powered-off worker is removed" ctl n1 node rm --force n6
 check "a stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
 check "node inspect shows when a certificate expires" says '"CertExpiresAt": "20' ctl n1 node inspect n5
 check "node ls shows the days left" says '^(89|90)$' ctl n1 node ls --filter name=n5 --format '{{.CertDays}}'
@@ -55,7 +55,7 @@ check "their certificates are new" within 10 renewed n1 n2 n3 n4 n5
 check "the stack runs" within 30 runs n1 t_web 5
 check "the task with a volume runs on the node that has its data" within 20 is n5 nodes_of t_data
 check "the published port answers" within 10 fetch http://192.168.77.4:8080/
-check "the removed worker has left by itself" within 20 says 'Swarm: inactive' ctl n6 info
+check "the removed worker leaves the cluster by itself" within 20 says 'Swarm: inactive' ctl n6 info
 check "writes succeed" ctl n1 service scale t_web=7
 check "a node can join" ctl n6 join --token "$(ctl n1 join-token -q worker)" 192.168.77.1:2377
 check "the new node is ready" within 15 node_is n6 ready

@@ -16,28 +16,28 @@ within 60 registry_get "" || exit 1
 ctl n1 service create -q --name steady --replicas 2 busybox sleep 100000 >/dev/null
 check "a steady service runs" within 10 runs n1 steady 2
 
-# check_pull_error NAME IMAGE REASON [SECONDS]: creates a service with that image, checks that ps and explain
-# show the reason, and removes the service.
+# check_pull_error NAME IMAGE REASON [SECONDS]: creates a service with that image, checks that `service ps` and
+# `explain` show the reason, and removes the service.
 check_pull_error() {
 	local reason=$3 seconds=${4:-10}
 	ctl n1 service create -d --name "$1" "$2" >/dev/null
 	check "$1: reported in service ps" within "$seconds" says "$reason" ctl n1 service ps --no-trunc "$1"
-	check "$1: reported in explain" within "$seconds" says "$reason" ctl n1 explain "$1"
+	check "$1: reported by swarmctl explain" within "$seconds" says "$reason" ctl n1 explain "$1"
 	ctl n1 service rm "$1" >/dev/null
 }
 
-# The name of an image selects how bad_registry.py misbehaves. The descriptions in a row follow the order of its names.
+# The name of an image selects how bad_registry.py misbehaves. Each row describes its names in order.
 #   nothere, denied, locked, broken  answers 404, 403, 401, 500
 #   tokens                           its token server answers 500
-#   limited, later                   always answers 429, with a Retry-After of 1 s, 300 s
-#   hurried, pause                   answers 429 to the first requests for the manifest, for the layer
+#   limited, later                   always answers 429, with a Retry-After of 1 s (limited) or 300 s (later)
+#   hurried, pause                   answers 429 at first, for the manifest (hurried) or the layer (pause)
 #   busy, rush                       serves the layer once, and answers the second request with 429
-#   silent, noanswer, slow           never answers, hangs up, delays each blob by 2 s
-#   garbage, deep, empty, nolayers   the manifest is HTML, nested too deeply, {}, without a list of layers
+#   silent, noanswer, slow           never answers; hangs up; delays each blob by 2 s
+#   garbage, deep, empty, nolayers   the manifest is HTML; is nested too deeply; is {}; has no list of layers
 #   huge                             the manifest is 20 MiB long
 #   lying, badconfig, wrongdiff      a digest does not match: the layer's, the config's, the unpacked layer's
-#   wrongsize, toolong               the manifest gives the layer too small a size, too large a size
-#   short, flaky, stall              the layer's download is always cut off, is cut off until resumed, stalls halfway
+#   wrongsize, toolong               the layer's size in the manifest is too small; too large
+#   short, flaky, stall              the layer's download is always cut off; is cut off unless resumed; stalls halfway
 #   climb, link, hard                the layer tries to escape with "..", a symlink, a hard link
 #   good                             nothing is wrong
 ctl n1 image pull -q $reg/stall:1 >/dev/null 2>"$work/stall" & # checked at the end
@@ -79,7 +79,8 @@ check "one node pulls an image" ctl n1 image pull $reg/busy:1
 check "when rate-limited, a second node gets the layer from the first node" timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/busy:1
 ctl n2 image pull $reg/rush:1 >"$work/rush" 2>&1 &
 rush_pid=$!
-check "n1's pull succeeds while n2 pulls too and one of them is rate-limited" timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/rush:1
+check "both nodes pull at once and one is rate-limited: n1's pull succeeds" \
+	timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/rush:1
 check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$rush_pid -f /dev/null
 check "n2's pull succeeds" wait $rush_pid
 check "an interrupted download resumes" ctl n1 image pull $reg/flaky:1
@@ -128,10 +129,12 @@ ctl n1 stack deploy -d -c "$work/more.yml" more >/dev/null
 check "an unknown user is reported" within 10 says "nobodyhere" ctl n1 service ps --no-trunc more_nouser
 check "a missing bind source is reported" within 10 says "/no/such/folder" ctl n1 service ps --no-trunc more_nobind
 check "running out of memory is reported" within 15 says "memory" ctl n1 service ps --no-trunc more_oom
-check "explain says that no node has the label" within 10 says "disk" ctl n1 explain more_nowhere
-check "explain says that no node has enough resources" within 10 says "cpu" ctl n1 explain more_big
+check "swarmctl explain says that no node has the label" within 10 says "disk" ctl n1 explain more_nowhere
+check "swarmctl explain says that no node has enough resources" within 10 says "cpu" ctl n1 explain more_big
 check "a port conflict is reported" within 10 says "port already in use" ctl n1 stack ps --no-trunc more
-check "each task that does not run has a reason" within 10 is "" sh -c "'$lab' ctl n1 stack ps more --filter desired-state=running --format '{{.CurrentState}}|{{.Error}}' | grep -v '^Running' | grep '|\$'"
+check "a reason is shown for each task that is not running" within 10 is "" \
+	sh -c "'$lab' ctl n1 stack ps more --filter desired-state=running --format '{{.CurrentState}}|{{.Error}}' |
+	grep -v '^Running' | grep '|\$'"
 ctl n1 stack rm more >/dev/null
 
 echo "== the runtime binary is missing"
@@ -139,13 +142,13 @@ echo "== the runtime binary is missing"
 SWARM_AGENT_OPTIONS="$SWARM_AGENT_OPTIONS --runtime $work/late-runtime" "$lab" start n2 >/dev/null 2>&1
 check "the steady service runs elsewhere" within 20 runs n1 steady 2
 ctl n1 service create -d --name late --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
-check "explain names the missing runtime" within 10 says "late-runtime" ctl n1 explain late
+check "swarmctl explain names the missing runtime" within 10 says "late-runtime" ctl n1 explain late
 ln -s "$(command -v crun)" "$work/late-runtime"
 check "the runtime is found once it is installed" within 20 runs n1 late 1
 
 check "a stalled blob is requested again" wait $stall_pid
 check "the download resumes where it stopped" is "$(registry_get size/stall/x)" registry_get sent/stall/x
-check "a silent registry times out" within 60 says "too slow|time" ctl n1 service ps --no-trunc silent
+check "a pull from a silent registry times out" within 60 says "too slow|time" ctl n1 service ps --no-trunc silent
 
 echo "== other work continues"
 check "the steady service runs" within 10 runs n1 steady 2

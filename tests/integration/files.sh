@@ -101,8 +101,8 @@ check "its content is correct" is hunter2unique read_in s_web /run/secrets/pw
 check "the secret is not on the worker's disk" is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
 web=$(task_ids s_web) other=$(task_ids s_other)
 printf 'hunter3' >"$work/pw"
-check "new content is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
-check "the tasks that use it are replaced" not says "$(head -n 1 <<<"$web")" task_ids s_web
+check "the stack is deployed with a changed secret" ctl n1 stack deploy -c "$work/stack.yml" s
+check "the tasks that use the secret are replaced" not says "$(head -n 1 <<<"$web")" task_ids s_web
 check "other tasks are kept" is "$other" task_ids s_other
 check "the new tasks see the new content" is hunter3 read_in s_web /run/secrets/pw
 check "templates that include the secret are updated" says "u:hunter3@" read_in s_web /run/url
@@ -115,11 +115,14 @@ sed -i 's/{{.Task.Nome}}/{{.Task.Name}}/' "$work/stack.yml"
 printf 'a\nb {{if}}' >"$work/conf"
 check "a config that does not parse is refused" says 'config s_conf: template:2:7: expected a value' ctl n1 stack deploy -c "$work/stack.yml" s
 check "nothing was changed" is "$web" task_ids s_web
-check "-e names a variable that is unset on the client" env -u HOSTNAME "$lab" ctl n1 service create -q --name bare -e HOSTNAME -e B=1 busybox sleep 100000
-check "the variable is not set, regardless of the node and the image" is "" env_of bare HOSTNAME
+check "a service is created with -e HOSTNAME, which is unset on the client" \
+	env -u HOSTNAME "$lab" ctl n1 service create -q --name bare -e HOSTNAME -e B=1 busybox sleep 100000
+check "the task gets no HOSTNAME from the node or the image either" is "" env_of bare HOSTNAME
 check "other variables are set" is 1 env_of bare B
 printf '{{.Service.Labels.none}}' | ctl n1 config create --template-driver golang late - >/dev/null
-check "a template with an error that validation can't detect is accepted" ctl n1 service create -d --name late --restart-condition none --config source=late,target=/late busybox sleep 100000
+check "a faulty template is accepted if validation can't detect the fault" \
+	ctl n1 service create -d --name late --restart-condition none --config source=late,target=/late \
+	busybox sleep 100000
 check "the task is rejected on the node, with the reason" within 10 says '^rejected .*config late: template:1:18: can.t evaluate field none' \
 	ctl n1 service ps late --no-trunc --format '{{.CurrentState}} {{.Error}}'
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Hosts whose firewalls drop by default, as ufw, dockerd and administrators set them up. Published ports and egress
+# Hosts with default-drop firewalls, set up by ufw, dockerd or an administrator. Published ports and egress
 # still work, other programs' rules and containers are untouched, and none of our rules is left behind.
 set -uo pipefail
 LAB=${LAB:-firewall}
@@ -108,7 +108,7 @@ YML
 check "a stack with published ports is deployed" ctl n1 stack deploy -c "$work/stack.yml" t
 serve n2 t_web web 9000
 for n in n1 n2 n3; do serve $n t_all $n 9000; done
-# A server for the egress checks. It is started without outside(), because $! would then be the pid of a subshell.
+# A server for the egress checks. It is not started through outside(), which would set $! to the pid of a subshell.
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/echo.py" serve outside 7000 >/dev/null 2>&1 &
 servers+=($!)
 
@@ -165,7 +165,7 @@ if unpack_firewalls && overlay_system n2; then
 	check "ufw is reloaded" in_overlay ufw reload
 	check "all traffic passes" within 5 traffic_passes n2
 	check "a port is closed as documented" run_documented 'ufw route deny'
-	check "it no longer answers" within 5 not port_is_reachable
+	check "the port no longer answers" within 5 not port_is_reachable
 	check "ufw is off" in_overlay ufw disable
 	check "our rule is gone too" within 5 not says 'swarm-' on n2 iptables-nft -S
 
@@ -194,8 +194,9 @@ if unpack_firewalls && overlay_system n2; then
 	check "the documented firewalld rules are applied" run_documented 'firewall-cmd'
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 n2_is_reachable
-	check "our rule is in its table" within 5 says 'swarm-' on n2 nft list table inet firewalld
-	check "the interface is in a trusted zone" in_overlay firewall-cmd --zone=trusted --add-interface="$uplink"
+	check "our rule is in firewalld's table" within 5 says 'swarm-' on n2 nft list table inet firewalld
+	check "our interface is added to the trusted zone" \
+		in_overlay firewall-cmd --zone=trusted --add-interface="$uplink"
 	check "our rule is no longer needed" within 5 not says 'swarm-' on n2 nft list table inet firewalld
 	check "all traffic passes" within 5 traffic_passes n2
 	check "firewalld stops" in_overlay sh -c 'kill $(cat /run/firewalld.pid)'
@@ -214,7 +215,7 @@ table inet host {
 }
 NFT
 check "three nftables rules are documented" test "$(documented 'ip saddr' | wc -l)" = 3
-check "n3 stays ready behind them" throughout 5 node_is n3 ready # a silent node is down after 4 s
+check "n3 stays ready with these rules" throughout 5 node_is n3 ready # a silent node is marked as down after 4 s
 check "net check passes between all nodes" ctl n1 net check
 
 echo "== cleanup"

@@ -6,7 +6,7 @@ set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 deploys=${1:-25}
-AT_MOST_MS=${AT_MOST_MS:-900} # longer on a busy machine; ask.py detects a lost packet regardless
+AT_MOST_MS=${AT_MOST_MS:-900} # scaled up on a busy machine; that hides no lost packet, since ask.py checks for those
 
 cat >"$work/caller.yml" <<'YML'
 services:

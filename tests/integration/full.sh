@@ -1,5 +1,5 @@
 #!/bin/bash
-# Containers fill the disks of managers. If one disk in three is full, only task placement changes. When all are full,
+# Containers fill the disks of managers. One full disk out of three affects only task placement. When all are full,
 # removals still work, and the errors name the node whose disk is full and the task that filled it.
 # Set MANAGERS=1 to test a single node.
 set -uo pipefail
@@ -43,7 +43,7 @@ create_is_refused() {
 	says "disk of node n[1-3] is full: task (greedy|everywhere)" \
 		timeout "$(scaled 3)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
 }
-check "a new service is refused with that reason" within 5 create_is_refused
+check "a new service is refused, and the error names the disk and the task" within 5 create_is_refused
 [ "$managers" = 1 ] || check "the service that fills the disks can be removed" timeout "$(scaled 5)" "$lab" ctl n1 service rm everywhere
 check "the service that filled n1's disk is removed without delay" timeout "$(scaled 5)" "$lab" ctl n1 service rm greedy
 # shellcheck disable=SC2086

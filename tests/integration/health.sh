@@ -49,7 +49,7 @@ hanging_pid() { # prints the pid of the health check of service "long", if it is
 
 start 2 1
 
-echo "== a task is not running until its first successful check"
+echo "== a task does not count as running until its first successful health check"
 cat >"$work/stack.yml" <<'YML'
 services:
   db:
@@ -75,14 +75,15 @@ YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/stack.yml" h
 check "the client runs" within 20 runs n1 h_client 1
 check "db starts" within 10 says '^starting .*\(starting\).*no file' states h_db
-check "explain shows why db is not running yet" says "waiting for its first successful health check" ctl n1 explain h_db
-check "app waits for it" says "waiting for service h_db to be healthy" ctl n1 explain h_app
-check "DNS does not return it" is 0 count_addresses db h_client
+check "swarmctl explain shows why db is not running yet" \
+	says "waiting for its first successful health check" ctl n1 explain h_db
+check "app waits for db" says "waiting for service h_db to be healthy" ctl n1 explain h_app
+check "DNS does not return db" is 0 count_addresses db h_client
 within 10 touch_in h_db /ok
 check "db runs once its check succeeds" within 10 says '^running .*\(healthy\)' states h_db
 check "the failure message is cleared" not says 'no file' states h_db
 check "app runs" within 10 runs n1 h_app 1
-check "DNS returns it" within 5 is 1 count_addresses db h_client
+check "DNS now returns db" within 5 is 1 count_addresses db h_client
 check "inspect shows the task as healthy" \
 	says '"health": *"healthy"' sh -c "'$lab' ctl n1 task inspect $(task_ids h_db)"
 
@@ -100,7 +101,7 @@ echo "== a task becomes unhealthy"
 task=$(task_ids h_db)
 rm "/proc/${db#* }/root/ok"
 check "the failures are reported" within 20 says 'no file' states h_db
-check "it is restarted in place" within 20 says '"restarts": *1' sh -c "'$lab' ctl n1 task inspect $task"
+check "the task is restarted in place" within 20 says '"restarts": *1' sh -c "'$lab' ctl n1 task inspect $task"
 check "it keeps its files and is not healthy yet" within 10 says '^restarting .*"health check failed: no file' states h_db
 check "it has a container again" within 5 has_container h_db
 check "DNS does not return it" within 5 is 0 count_addresses db h_client
@@ -110,25 +111,26 @@ check "it is still the same task" is "$task" task_ids h_db
 check "no new task was created" is 1 sh -c "'$lab' ctl n1 service ps h_db --format x | wc -l"
 
 echo "== checks that keep failing or hang"
-check "create fails if the check fails and restarts are off" is 1 status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
+check "service create fails if the health check fails and restarts are off" \
+	is 1 status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'echo the word; false' --health-interval 200ms --health-retries 2 busybox sleep 100000
 check "the failure is reported" says 'unhealthy: the word' cat "$work/output"
 check "the task has failed with that reason" within 15 says '^failed .*unhealthy: the word' all_states bad
 check "its container is gone" within 5 not has_container bad
 check "a service is created with a check that hangs" ctl n1 service create -d --name hangs --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'sleep 12345 & sleep 12346' --health-interval 200ms --health-timeout 1s --health-retries 1 busybox sleep 100000
-check "the timeout is the reason" within 15 says 'unhealthy: no result within 1.0 s' all_states hangs
+check "the timeout is reported as the reason" within 15 says 'unhealthy: no result within 1.0 s' all_states hangs
 check "a service is created with a check that will hang later" ctl n1 service create -d --name slow --stop-grace-period 1s \
 	--health-cmd 'test -e /hang && sleep 12347; true' --health-interval 1s --health-start-interval 200ms --health-timeout 1s --health-retries 99 busybox sleep 100000
-check "it is healthy at first" within 10 runs n1 slow 1
+check "the task is healthy at first" within 10 runs n1 slow 1
 touch_in slow /hang
-check "then it hangs" within 10 says 'no result within 1.0 s' states slow
+check "then its health check hangs" within 10 says 'no result within 1.0 s' states slow
 rm "$(root_of slow)/hang"
 check "a command that hung is killed with its children" within 5 is 0 count_commands 12347
 
 check "a service is created with a check that hangs for a long time" ctl n1 service create -d --name long --stop-grace-period 1s --constraint node.hostname==n2 \
 	--health-cmd 'sleep 12348' --health-interval 1h --health-start-interval 1s --health-timeout 1h busybox sleep 100000
-check "it hangs" within 10 hanging_pid
+check "the health check hangs" within 10 hanging_pid
 old_pid=$(hanging_pid)
 "$lab" kill n2 agent
 "$lab" start n2
@@ -149,7 +151,7 @@ check "the image is built" ctl n1 image build -t checked "$work/img"
 check "the service is created" ctl n1 service create -d --name checked --stop-grace-period 1s checked
 check "the image's health check is used" within 20 says '^starting .*\(starting\)' states checked
 check "the health check is turned off" ctl n1 service update -d --no-healthcheck checked
-check "it runs unchecked" within 20 says '^running [^(]*$' states checked
+check "the task runs without a health check" within 20 says '^running [^(]*$' states checked
 ctl n1 service rm checked >/dev/null
 
 echo "== a version that is never healthy"

@@ -37,16 +37,17 @@ echo "== ports"
 check "a program holds port 2377" hold_port n2 tcp 2377
 check "the check warns that the fallback port will be used" finds ports warning '2377/tcp is in use by python3.*2387'
 options=(--listen-addr 0.0.0.0:2377)
-check "an explicit port that is taken is refused" \
+check "a port in use is an error if it was requested explicitly" \
 	refuses '2377/tcp is in use by python3' ctl n2 host check "${options[@]}"
 options=()
 check "a program holds port 4789" hold_port n2 udp 4789
 check "the port conflict is an error" refuses '4789/udp is in use by python3' ctl n2 host check
-check "join refuses the conflict too" refuses 'ERROR: ports: 4789/udp.*' ctl n2 join --token "$token" 192.168.77.1:2377
+check "the conflict makes join fail too" \
+	refuses 'ERROR: ports: 4789/udp.*' ctl n2 join --token "$token" 192.168.77.1:2377
 check "the error says what to do" refuses '--skip-check ports' ctl n2 join --token "$token" 192.168.77.1:2377
 
 echo "== addresses"
-check "an unreachable manager is refused" refuses '192.168.77.99:2377 does not answer' ctl n2 host check 192.168.77.99
+check "an unreachable manager is an error" refuses '192.168.77.99:2377 does not answer' ctl n2 host check 192.168.77.99
 check "a manager that refuses connections is reported" refuses '192.168.77.3:2377 refuses connections' ctl n2 host check 192.168.77.3
 on n2 nft -f - <<'NFT'
 table ip narrow { chain out { type filter hook output priority 0; ip length > 1400 tcp dport 2377 drop; }; }
@@ -57,10 +58,11 @@ on n2 ip addr add 192.168.78.2/24 dev eth0 valid_lft 3600 preferred_lft 3600
 options=(--advertise-addr 192.168.78.2)
 check "a DHCP address causes a warning" finds address warning '--advertise-addr eth0'
 on n2 ip addr del 192.168.78.2/24 dev eth0
-check "a missing interface is refused" refuses 'eth7 is neither' ctl n2 host check --advertise-addr eth7
+check "a missing interface is an error" refuses 'eth7 is neither' ctl n2 host check --advertise-addr eth7
 options=()
 on n2 sh -c "echo nameserver 10.200.0.1 >'$work/resolv' && mount --bind '$work/resolv' /etc/resolv.conf"
-check "a name server within the pool causes a warning" finds pools warning 'name server 10.200.0.1 is within the address pool 10.0.0.0/8'
+check "a name server within the address pool causes a warning" \
+	finds pools warning 'name server 10.200.0.1 is within the address pool 10.0.0.0/8'
 
 echo "== firewall and clock"
 on n1 sh -c "(
@@ -69,7 +71,8 @@ on n1 sh -c "(
 	exec sleep 1000
 ) | nft -i" >/dev/null 2>&1 &
 servers+=($!)
-check "a table owned by another program causes a warning" within 10 says 'firewall +warning .*table inet own can.t be changed .*accept traffic forwarded' ctl n1 host check
+check "an nftables table owned by another program causes a warning" within 10 says \
+	'firewall +warning .*table inet own can.t be changed .*accept traffic forwarded' ctl n1 host check
 check "net check reports that table too" says 'n1 +table inet own can.t be changed' ctl n1 net check
 on n2 iptables -P FORWARD DROP
 check "a firewall with a DROP policy is accepted" finds firewall ok 'ip filter FORWARD'

@@ -7,7 +7,7 @@ client would refuse to send them. hostile.sh checks the effects.
                                                manager that forwards an operator's call
     hostile.py node KEY ADDRESS PAYLOAD [ARG]  attaches as the key's owner, and sends one of PAYLOADS
     hostile.py images KEY ADDRESS...           reports a million image names
-    hostile.py impostor ADDRESS ROOT CERT      answers joining nodes with the real root certificate plus its own
+    hostile.py impostor ADDRESS ROOT CERT      sends joining nodes the real root certificate followed by CERT
 
 KEY is a node's identity folder. The modes idle, unfinished, node and impostor run until they are killed.
 """
@@ -33,7 +33,7 @@ def varint(n):
 
 
 def field(number, value):
-    """Encodes a protobuf field: bytes and str as they are, int as a varint, an Id as a fixed64."""
+    """Encodes a protobuf field: bytes or str with a length prefix, int as a varint, and Id as a fixed64."""
     if isinstance(value, int):
         return varint(number << 3) + varint(value)
     if isinstance(value, Id):
@@ -254,7 +254,7 @@ def images(key, *addresses):
 
 
 def impostor(address, root, cert):
-    """Answers Ca.Root on the first connection of a joining node, and prints any token sent on the next."""
+    """Answers Ca.Root on the first connection of a joining node, and prints any join token that it sends later."""
     ctx = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     ctx.load_cert_chain(cert)
     ctx.set_alpn_protocols(["h2"])

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Attacks from a stranger on the network, a container, a demoted and a removed manager, a thief with a worker's key,
+# The attackers: a stranger on the network, a container, a demoted and a removed manager, a thief with a worker's key,
 # and a man in the middle during a join. No attack may succeed, take another node down, or make the leader lose its
 # role. n4 is the manager that is demoted and removed; n5 is the worker whose key is stolen.
 set -uo pipefail
@@ -9,10 +9,10 @@ LAB=${LAB:-ihostile}
 node_ip() { echo "192.168.77.$1"; }
 outside=(nsenter --net="/run/netns/swl-$LAB")
 hostile=(python3 "$here/hostile.py")
-# Starts an attack that lasts until `stop_attack`, and waits for its first output. Takes a program, not a shell function:
-# `stop_attack` would kill only the subshell.
+# Starts an attack that lasts until `stop_attack`, and waits for its first output. Don't pass a shell function:
+# it would run in a subshell, and `stop_attack` would kill only that.
 start_attack() { # PROGRAM ARGUMENTS...
-	rm -f "$work/attack" # otherwise the last attack's output would end the wait
+	rm -f "$work/attack" # otherwise the previous attack's output would end the wait
 	"$@" >"$work/attack" 2>&1 &
 	attack_pid=$!
 	servers+=("$attack_pid")
@@ -25,8 +25,8 @@ stop_attack() {
 
 # check_undisturbed, below, compares the number of elections and the agents' pids with those from record_baseline.
 count_elections() { cat "$run"/n[123]/agent.log | grep -c '"event":"leading"'; }
-# A busy machine may cause an election without any attack. An attack that causes one does so every time.
-# So after an election, this function repeats the attacks, and fails only if there is another one.
+# A busy machine may cause an occasional election by itself, whereas an effective attack causes one every time.
+# So after an election, this function repeats the attacks, and fails only if a second election follows.
 same_leader() {
 	is "$elections" count_elections && return
 	echo "there was an election; a process waited up to $(cat "$work/max-delay") ms for a processor"
@@ -114,7 +114,7 @@ check "n4's key was accepted neither after its demotion nor after its removal" \
 	is good ctl n1 config ls --format '{{.Name}}'
 check_undisturbed "a former manager"
 
-echo "== a stolen worker's key"
+echo "== a key stolen from a worker"
 "$lab" kill n5 agent
 tasks=$(ctl n1 service ps web --no-trunc -q --filter desired-state=running)
 as_n5=("$lab" exec n5 "${hostile[@]}" node "$work/n5" "$(node_ip 2):2377")
@@ -131,7 +131,7 @@ worker_sends_too_much() {
 worker_sends_too_much
 # shellcheck disable=SC2086
 start_attack "${as_n5[@]}" tasks $tasks
-check "writes succeed while it reports on other nodes' tasks" ctl n1 service update -q --label-add a=b web
+check "writes succeed while the attacker reports on other nodes' tasks" ctl n1 service update -q --label-add a=b web
 check "those tasks are unchanged" is "$tasks" ctl n1 service ps web --no-trunc -q --filter desired-state=running
 stop_attack
 start_attack "${as_n5[@]}" address "$(node_ip 1)"
@@ -140,12 +140,12 @@ check "the other node stays up" node_is n1 ready
 stop_attack
 worker_reports_images() {
 	on n5 "${hostile[@]}" images "$work/n5" "$(node_ip 1):2377" "$(node_ip 2):2377" "$(node_ip 3):2377"
-	check "managers still answer after it reports a million image names" managers_keep_answering
+	check "managers still answer after the attacker reports a million image names" managers_keep_answering
 }
 worker_reports_images
 check "writes continue" ctl n1 config create after "$work/empty"
 worker_attacks() { worker_sends_too_much && worker_reports_images; }
-check_undisturbed "a stolen worker" worker_attacks
+check_undisturbed "a thief with a worker's key" worker_attacks
 
 echo "== a man in the middle during a join"
 cluster=$(openssl x509 -in "$work/n1/cert.pem" -noout -subject -nameopt multiline | awk '/organizationName/ { print $3 }')
@@ -153,7 +153,7 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2 -su
 	-keyout "$work/key" -out "$work/own.pem" 2>/dev/null
 cat "$work/key" >>"$work/own.pem"
 "$lab" start n4
-check "n4 has left" within 15 says 'not in a cluster|agent|inactive' ctl n4 info
+check "n4 has left the cluster" within 15 says 'not in a cluster|agent|inactive' ctl n4 info
 start_attack "$lab" exec n5 "${hostile[@]}" impostor "$(node_ip 5):7777" "$work/n1/ca.pem" "$work/own.pem"
 check "joining through an impostor is refused" says 'not in the cluster|added' ctl n4 join --skip-check managers --token "$(ctl n1 join-token -q manager)" --advertise-addr "$(node_ip 4)" "$(node_ip 5):7777"
 check "the impostor never sees the token" not grep SWMTKN "$work/attack"

@@ -122,12 +122,13 @@ for ((i = 0; i < kills; i++)); do
 	wait $client
 	"$lab" heal
 	"$lab" start n2 >/dev/null 2>&1 || bad "n2 does not start after kill $i, during a $kind after $delay_ms ms"
-	check "kill $((i + 1)), during a $kind after $delay_ms ms: nothing is left" within 10 is "" build_leftovers
+	check "kill $((i + 1)), during a $kind after $delay_ms ms: nothing is left behind" \
+		within 10 is "" build_leftovers
 done
 
 echo "== after all the kills"
 check "interrupted work can be pruned" ctl n2 image prune -a
-check "the store matches its index" within 5 is "" store_leftovers
+check "the image store's folders match its database" within 5 is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a pull works" within 20 pull "$registry/kill/app:1"
 check "the digests are correct" is "$expected_index" image_index n2
@@ -135,7 +136,7 @@ remove_image "$registry/kill/app:1" >/dev/null 2>&1
 check "a build works" build n2 --no-cache
 check "the digests are correct" is "$expected_index" image_index n2
 check "no secret is on the disk" not grep -rqa secret-4711 "$store" "$run/n2/agent.log"
-check "the store still matches its index" is "" store_leftovers
+check "the image store's folders still match its database" is "" store_leftovers
 remove_image "$registry/kill/app:1" >/dev/null 2>&1
 rm -rf "$store/pool" # files from build contexts, which are kept for the next build
 check "the store is empty when everything is removed" within 5 is "" sh -c "ls '$store/l' '$store/s' '$store/tmp' '$store/part' 2>/dev/null | grep -v ':\$' | grep ."

@@ -133,7 +133,7 @@ check "the client's port is preserved over IPv6" bash -c \
 check "the client's port is preserved" bash -c \
 	"ask tcp 192.168.77.1 9000 40001 | grep -q '^remote $client 40001 ' &&
 	ask udp 192.168.77.1 9001 40002 | grep -q '^remote $client 40002 '"
-# tally_answers PROTOCOL [HOST]: sends six requests, and prints how many each node's task answered, as in "2n1 2n2 2n3 "
+# tally_answers PROTOCOL [HOST]: sends six requests, and prints the number of answers per node, as in "2n1 2n2 2n3 "
 tally_answers() {
 	for i in 1 2 3 4 5 6; do ask "$1" "${2:-192.168.77.1}" 9100 | cut -d' ' -f1; done |
 		sort | uniq -c | awk '{ print $1 $2 }' | tr '\n' ' '
@@ -203,10 +203,13 @@ check "a port bound to one node's address answers from outside" \
 check "the port is closed on another node" bash -c "! ask tcp 192.168.77.2 5433"
 check "a port bound to one node's IPv6 address answers from outside" \
 	bash -c "ask tcp fd77::1 5434 | grep -q '^bound6 $client6 '"
-check "the port is closed on another node and over IPv4" bash -c "ask tcp fd77::2 5434 | grep -q Refused && ask tcp 192.168.77.1 5434 | grep -q Refused"
+check "the port is closed on another node, and also closed over IPv4" \
+	bash -c "ask tcp fd77::2 5434 | grep -q Refused && ask tcp 192.168.77.1 5434 | grep -q Refused"
 check "a port bound to an interface answers over IPv4 and IPv6" \
 	bash -c "ask tcp 192.168.77.1 9700 | grep -q '^at $client ' && ask tcp fd77::3 9700 | grep -q '^at $client6 '"
-check "it is closed if the interface is missing, and on other interfaces" bash -c "ask tcp 192.168.77.1 9701 | grep -q Refused && on n1 python3 $here/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
+check "such a port is closed on other interfaces, and everywhere if its interface is missing" bash -c \
+	"ask tcp 192.168.77.1 9701 | grep -q Refused &&
+	on n1 python3 $here/echo.py ask tcp 127.0.0.1 9700 | grep -q Refused"
 check "a port can be bound to both an interface and an address" \
 	bash -c "ask tcp 192.168.77.3 9702 | grep -q '^at $client ' && ask tcp 192.168.77.1 9702 | grep -q Refused"
 check "a host-mode port can be bound to an interface" \
@@ -229,14 +232,17 @@ check "a host-mode port answers over IPv6" bash -c "ask tcp fd77::3 9300 | grep 
 check "a host-mode port is closed on other nodes" bash -c "ask tcp 192.168.77.1 9300 | grep -q Refused"
 check "a host-mode port can be restricted to 127.0.0.1" bash -c "on n3 python3 $here/echo.py ask tcp 127.0.0.1 9301 | grep -q ^host && ! ask tcp 192.168.77.3 9301"
 auto=$(ctl n1 service ls --format '{{.Name}} {{.Ports}}' | sed -n 's/^t_auto .*:\([0-9]*\)->.*/\1/p')
-check "a port was chosen from 30000 upward" test "${auto:-0}" -ge 30000
+check "the assigned port is 30000 or higher" test "${auto:-0}" -ge 30000
 check "it answers on another node" bash -c "ask tcp 192.168.77.1 ${auto:-1} | grep -q '^auto $client '"
 
 echo "== a service without tasks"
 check "TCP is refused at once" bash -c "ask tcp 192.168.77.1 9500 | grep -q Refused"
 check "UDP is refused at once" bash -c "ask udp 192.168.77.1 9500 | grep -q Refused"
 check "IPv6 is refused at once" bash -c "ask tcp fd77::1 9500 | grep -q Refused && ask udp fd77::1 9500 | grep -q Refused"
-check "a closed port of a task is refused through the mesh" bash -c "ctl n1 service create -q --name closed -p 9600:9777 --constraint node.hostname==n2 busybox sleep 100000 && within 10 bash -c \"ask tcp 192.168.77.1 9600 | grep -q Refused\" && ask udp 192.168.77.1 9600 >/dev/null; ask tcp 192.168.77.1 9600 | grep -q Refused && ask tcp fd77::1 9600 | grep -q Refused"
+check "the mesh refuses connections if the task is not listening" bash -c \
+	"ctl n1 service create -q --name closed -p 9600:9777 --constraint node.hostname==n2 busybox sleep 100000 &&
+	within 10 bash -c \"ask tcp 192.168.77.1 9600 | grep -q Refused\" && ask udp 192.168.77.1 9600 >/dev/null;
+	ask tcp 192.168.77.1 9600 | grep -q Refused && ask tcp fd77::1 9600 | grep -q Refused"
 
 echo "== swarmctl net check probes the published ports"
 net_check() { ctl n1 net check "$@"; }
@@ -255,14 +261,17 @@ check "a TCP port is probed" says '^t_remote +9000/tcp +\* +\* +ok on 3 nodes, s
 check "a UDP port is probed with an empty datagram" says '^t_remote +9001/udp +\* +\* +ok on 3 nodes' net_check t_remote
 check "a host-mode port is probed on the task's node only" says '^t_host +9300/tcp .* ok on 1 node,' net_check t_host
 check "a port bound to one address is probed" says '^t_bound +192.168.77.1:5433/tcp .* ok on 1 node,' net_check t_bound
-check "loopback is probed on every node" says '^t_bound +127.0.0.1:5432/tcp .* ok on 3 nodes,' net_check t_bound
+check "a port bound to 127.0.0.1 is probed on every node" \
+	says '^t_bound +127.0.0.1:5432/tcp .* ok on 3 nodes,' net_check t_bound
 check "a port bound to an IPv6 address is probed" \
 	says '^t_bound6 +\[fd77::1\]:5434/tcp .* ok on 1 node,' net_check t_bound6
 check "a port bound to an interface is not probed" \
 	says '^t_at +9700/tcp +- +- +not probed: it is published on one interface only' net_check t_at
 check "a port without a task is not probed" \
 	says '^t_empty +9500/tcp +- +- +no running task, and none is desired' net_check t_empty
-check "each probe is shown: each node to itself and to the next" bash -c "[ \"\$(ctl n1 net check --all t_remote | grep -cE '^t_remote +9000/tcp +n[123] +n[123] +ok [0-9.]+ ms')\" = 6 ]"
+check "--all lists every probe: from each node to itself and to the next node" bash -c \
+	"[ \"\$(ctl n1 net check --all t_remote |
+	grep -cE '^t_remote +9000/tcp +n[123] +n[123] +ok [0-9.]+ ms')\" = 6 ]"
 check "refused probes are listed" fails '^closed +9600/tcp +n1 +n1 +refused' net_check closed
 check "failed probes are counted" fails 'net check: 6 of 6 probes failed' net_check closed
 on n2 nft -f - <<'NFT'
@@ -278,7 +287,7 @@ check "the other probes pass" fails 'net check: 1 of [0-9]+ probes failed$' net_
 on n2 nft delete table ip wall
 # shellcheck disable=SC2086
 check "all probes pass without the firewall" net_check $working_services
-check "the check also works through another manager" ctl n3 net check t_remote
+check "net check also works through another manager" ctl n3 net check t_remote
 check "an unknown service is reported" fails 'nothing' net_check nothing
 
 echo "== datagrams from a client that keeps sending from one port"
@@ -309,7 +318,8 @@ check_udp_reply "the replacement task replies in host mode" second 9800
 check_udp_reply "the replacement task replies in ingress mode" second 9801
 
 echo "== conflicts"
-check "a second service on a port is refused, naming its owner" bash -c "ctl n1 service create --name two -p 9000:80 busybox 2>&1 | grep -q 't_remote'"
+check "a second service on the same port is refused, and the error names the first" \
+	bash -c "ctl n1 service create --name two -p 9000:80 busybox 2>&1 | grep -q 't_remote'"
 
 echo "== packet sizes"
 for bytes in 1400 8000; do
@@ -343,13 +353,13 @@ for n in 1 2 3; do
 		"ask tcp 192.168.77.$n 9000 | grep -q '^remote $client ' &&
 		ask tcp fd77::$n 9000 | grep -q '^remote $client6 '"
 done
-# HELD keeps one connection open. Each line written to it sends a request, and it prints the answer.
+# The coprocess HELD keeps one connection open. For each line of input, it sends a request and prints the answer.
 coproc HELD { hold tcp 192.168.77.1 9000; }
 echo >&"${HELD[1]}"
 read -r -t "$(scaled 5)" line <&"${HELD[0]}"
-check "a connection is held" test "${line%% *}" = remote
+check "a long-lived connection is opened" test "${line%% *}" = remote
 for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
-# An agent that has published a new port has also rewritten the rules of the old ones.
+# Publish a new port as a marker: once an agent has a rule for it, it has also rewritten the rules for the old ports.
 ctl n1 service create -q -d --name marker --constraint node.hostname==n1 --stop-signal KILL -p 9377:9000 busybox sleep 100000 >/dev/null
 for n in n1 n2 n3; do check "the new agent of $n has written its rules" within 30 says '\b9377\b' on $n nft list ruleset; done
 ctl n1 service rm marker >/dev/null

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Images built here work with skopeo, umoci, podman and Docker. Images that those tools write, in each of their
-# formats, can be pulled or loaded, and run here.
+# formats, can be pulled or loaded here, and they run.
 set -uo pipefail
 LAB=${LAB:-tinter}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -104,7 +104,7 @@ check "Docker runs the loaded image" says "$expected" run_docker run --rm --netw
 check "an OCI archive is written" ctl n1 image build -q -o "type=oci,dest=$work/oci.tar" "$work/ctx"
 check "podman runs the archive" sh -c "true && $(declare -f outside run_podman); LAB=$LAB work=$work; id=\$(run_podman pull -q oci-archive:$work/oci.tar) && run_podman run --rm --network=none --cgroups=disabled $limits \$id | grep -q '$expected'"
 
-echo "== from skopeo and umoci"
+echo "== images from skopeo and umoci"
 cp -a "$work/layout" "$work/umoci"
 check "umoci changes the image's configuration" umoci config --image "$work/umoci:1" --tag 2 --config.label by=umoci
 for format in "oci gzip" "oci zstd" "v2s2 gzip"; do
@@ -117,7 +117,7 @@ check "skopeo writes a Docker archive" outside skopeo copy -q "oci:$work/umoci:2
 check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/skopeo.tar'"
 check "the image runs here" runs_here n2 from/skopeo:1
 
-echo "== from podman"
+echo "== images from podman"
 check "podman builds the image" run_podman build -q --isolation chroot --cap-add MKNOD --network host -t "$registry/podman/app:1" "$work/ctx"
 for format in oci v2s2; do
 	check "podman pushes $format" \
@@ -125,7 +125,11 @@ for format in oci v2s2; do
 		"$registry/podman/app:1" "$registry/podman/$format:1"
 	pulls_and_runs "podman's $format" "$registry/podman/$format:1"
 done
-check "podman makes an index" sh -c "$(declare -f outside run_podman); LAB=$LAB work=$work; run_podman manifest create many >/dev/null && run_podman manifest add many containers-storage:$registry/podman/app:1 && run_podman manifest push -q --all --tls-verify=false many docker://$registry/podman/many:1"
+check "podman pushes an image index" \
+	sh -c "$(declare -f outside run_podman); LAB=$LAB work=$work;
+	run_podman manifest create many >/dev/null &&
+	run_podman manifest add many containers-storage:$registry/podman/app:1 &&
+	run_podman manifest push -q --all --tls-verify=false many docker://$registry/podman/many:1"
 pulls_and_runs "podman's index" "$registry/podman/many:1"
 for format in docker-archive oci-archive; do
 	check "podman saves $format" \
@@ -135,12 +139,12 @@ for format in docker-archive oci-archive; do
 	check "the image runs here" runs_here n2 "$registry/podman/app:1"
 done
 
-echo "== from Docker"
+echo "== images from Docker"
 check "Docker builds the image" env DOCKER_BUILDKIT=0 DOCKER_CONFIG="$work/dock/config" docker -H "unix://$work/dock/sock" build -q --network none -t "$registry/docker/app:1" "$work/ctx"
 check "Docker pushes the image" run_docker push -q "$registry/docker/app:1"
 pulls_and_runs "Docker's image" "$registry/docker/app:1"
 check "the files of Docker's image are exported" sh -c "printf 'FROM $registry/docker/app:1\n' | '$lab' ctl n2 image build -q -o '$work/docker-files' -"
-check "Docker's files match ours" same_tree "$work/docker-files" "$work/local"
+check "they match the files of our own build" same_tree "$work/docker-files" "$work/local"
 run_docker tag "$registry/docker/app:1" saved/docker:1
 check "Docker saves the image" run_docker save -o "$work/docker.tar" saved/docker:1
 check "the archive is loaded" sh -c "'$lab' ctl n1 image load <'$work/docker.tar'"

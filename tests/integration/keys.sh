@@ -65,7 +65,8 @@ services:
 YML
 check "domainname is applied" task_says box 'cat /proc/sys/kernel/domainname' '^example\.test$'
 check "the domain name is in the hosts file" task_says box 'cat /etc/hosts' '[.0-9]+.box\.example\.test box$'
-check "host-gateway is the node" task_says box 'cat /etc/hosts' '^192\.168\.77\.1.host\.docker\.internal$'
+check "host-gateway resolves to the node's address" \
+	task_says box 'cat /etc/hosts' '^192\.168\.77\.1.host\.docker\.internal$'
 check "host-gateway answers" in_task box 'ping -c 1 -W 2 host.docker.internal'
 check "extra_hosts accepts NAME=ADDRESS" task_says box 'cat /etc/hosts' '^192\.0\.2\.1.there$'
 check "dns_opt is applied" task_says box 'cat /etc/resolv.conf' '^options .*timeout:3 use-vc'
@@ -73,10 +74,11 @@ check "systempaths=unconfined is applied" task_says box 'grep -c " /proc/[^ ]* "
 check "other containers keep their masked paths" task_says web 'grep -c " /proc/[^ ]* " /proc/mounts' '^[1-9]'
 check "create_host_path creates the folder" test -d "$work/made/here"
 check "rslave: the node mounts a tmpfs" on n1 mount -t tmpfs -o size=77k tmpfs "$work/shared/later"
-check "the task sees a later mount" task_says box 'df -k /slave/later' '^tmpfs +80 '
+check "the running task sees the new mount" task_says box 'df -k /slave/later' '^tmpfs +80 '
 check "rshared: the task mounts a tmpfs" in_task box 'mount -t tmpfs -o size=77k tmpfs /both/ours'
 check "the node sees the task's mount" says '^tmpfs +80 ' on n1 df -k "$work/both/ours"
-check "by default, a later mount is not seen" not task_says web 'df -k /private/later' '^tmpfs +80 '
+check "with the default propagation, a task does not see the new mount" \
+	not task_says web 'df -k /private/later' '^tmpfs +80 '
 check "a tmpfs has the requested size and mode" task_says box 'grep " /t " /proc/mounts' 'size=2048k,mode=750'
 for p in 0 1 2; do
 	check "port 800$p of a range answers" within 10 says "port 8$p" outside curl -s -m 3 http://192.168.77.2:800$p/
@@ -86,7 +88,8 @@ for p in 0 1; do
 done
 check "the port is closed on the other node" not outside curl -s -m 3 http://192.168.77.1:8010/
 ctl n1 service scale -d k_arm=1 >/dev/null
-check "explain says that no node matches the platform" within 10 says 'unsupported platform' ctl n1 explain k_arm
+check "swarmctl explain says that no node matches the platform" \
+	within 10 says 'unsupported platform' ctl n1 explain k_arm
 ctl n1 service scale -d k_arm=0 >/dev/null
 
 echo "== errors are reported with their position"
@@ -147,11 +150,13 @@ services:
 secrets:
   big: { file: ./big }
 YML
-check "an invalid bind address is refused" refused '2:3: services\.a: service r_a: port 80: host_ip 10\.0\.0 is not an IP address' <<'YML'
+check "an invalid host_ip is refused" \
+	refused '2:3: services\.a: service r_a: port 80: host_ip 10\.0\.0 is not an IP address' <<'YML'
 services:
   a: { image: busybox, ports: [ { target: 80, published: 80, host_ip: 10.0.0 } ] }
 YML
-check "an invalid bind interface is refused" refused '2:3: services\.a: service r_a: port 80: "eth 0" is not an interface name' <<'YML'
+check "an invalid x-interface is refused" \
+	refused '2:3: services\.a: service r_a: port 80: "eth 0" is not an interface name' <<'YML'
 services:
   a: { image: busybox, ports: [ { target: 80, published: 80, x-interface: "eth 0" } ] }
 YML
@@ -186,7 +191,7 @@ check "it can't join a network that is for services only" \
 	ctl n1 run --network a_closed busybox true
 status=0
 ctl n1 run -e WORD=seven busybox sh -c '[ "$WORD" = seven ] && exit 7' >/dev/null 2>&1 || status=$?
-check "its exit status is passed on" is 7 echo $status
+check "swarmctl run passes on the task's exit status" is 7 echo $status
 check "a named task starts in the background" ctl n1 run -d --name tool --network a_open busybox sleep 100000
 check "it runs" within 10 runs n1 tool 1
 check "other tasks can resolve its name" within 5 ctl n1 exec a_web nslookup tool

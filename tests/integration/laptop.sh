@@ -30,7 +30,7 @@ laptop() {
 }
 check "without a context, swarmctl explains what is missing" says "context|operator|agent" laptop node ls
 check "a context file is issued" ctl n1 operator issue ann -o "$work/ann.ctx"
-check "only its owner can read it" is 600 stat -c %a "$work/ann.ctx"
+check "it is readable only by its owner" is 600 stat -c %a "$work/ann.ctx"
 check "the context is imported" laptop context import "$work/ann.ctx"
 check "the context is selected" laptop context use ann
 check "node ls lists the nodes" says n2 laptop node ls
@@ -43,12 +43,12 @@ check "service ps lists the tasks" is 3 sh -c "true; $(declare -f laptop); LAB=$
 check "service logs shows the output" within 10 says "hello from web" laptop service logs far_web
 check "the service is scaled up" laptop service scale far_web=4
 check "inspect shows the service" says "far_web" laptop service inspect far_web
-check "explain counts the running tasks" says "4 of 4 tasks running" laptop explain far_web
+check "swarmctl explain counts the running tasks" says "4 of 4 tasks running" laptop explain far_web
 echo s3cret >"$work/s"
 check "secret create succeeds" laptop secret create s "$work/s"
 check "the secret's value is not shown" not says s3cret laptop secret inspect s
 check "secret rm succeeds" laptop secret rm s
-check "events shows the service" says far_web laptop events --since 10m --until now
+check "swarmctl events shows the service" says far_web laptop events --since 10m --until now
 check "the stack is removed" laptop stack rm far
 check "nothing runs" is 0 count_containers
 
@@ -59,8 +59,8 @@ servers+=("$stream_pid")
 check "operators are listed" says ann ctl n1 operator ls
 check "the operator is removed" ctl n1 operator rm ann
 stream_ended() { ! kill -0 "$stream_pid"; }
-check "its open stream is closed" within 5 stream_ended
-check "its context is refused" says "revoked" laptop node ls
+check "the laptop's event stream is closed" within 5 stream_ended
+check "the laptop's context is refused" says "revoked" laptop node ls
 check "a new context with the same name is issued" ctl n1 operator issue ann -o "$work/ann2.ctx"
 check "the old one is still refused" says "revoked" laptop node ls
 check "the new one is imported" laptop context import --name new "$work/ann2.ctx"

@@ -1,6 +1,6 @@
 # Helpers for the integration tests, which run on a lab: a cluster of nodes n1, n2, ... on this host (see deploy/lab).
 # A test sets LAB to its lab's name, sources this file, calls `start`, runs its checks, and ends with `finish`. The lab
-# is taken down however the test exits.
+# is taken down no matter how the test exits.
 #
 # A check is a title and a command, usually built from the wrappers below:
 #	check "20 containers run" within 10 is 20 count_containers
@@ -76,9 +76,9 @@ check() { # TITLE COMMAND...: passes if the command succeeds; its output is left
 	shift
 	if "$@" >"$work/out" 2>&1; then ok "$title"; else bad "$title"; sed 's/^/     /' "$work/out" | tail -n 8; fi
 }
-readonly -f ok bad check # a script that redefined one of these functions could never fail
+readonly -f ok bad check # a script that accidentally redefined one of these would always pass
 export -f scaled
-within() { # SECONDS COMMAND...: retries the command until it succeeds, for up to SECONDS scaled to the load
+within() { # SECONDS COMMAND...: retries the command until it succeeds, for up to SECONDS (longer on a busy machine)
 	local began=$SECONDS limit=$1 tries=0
 	shift
 	until "$@" >/dev/null 2>&1; do
@@ -145,7 +145,7 @@ containers() {
 		prefix=$(cat "$run/$n/run/cgroup" 2>/dev/null) || continue
 		for c in /sys/fs/cgroup/pids/"$prefix"/* /sys/fs/cgroup/"$prefix"/*; do
 			[ -d "$c" ] || continue
-			pid='' init_pid='' # pids wrap around, so the init process need not have the lowest
+			pid='' init_pid='' # the init process need not have the lowest pid, because pids wrap around
 			read -r init_pid 2>/dev/null <"/var/lib/swarm-lab/$LAB/$n/containers/containers/${c##*/}/pid"
 			while read -r p; do
 				[ -n "$pid" ] && [ "$p" != "$init_pid" ] || pid=$p

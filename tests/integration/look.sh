@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests exec, cp, port-forward, top and logs, from every manager and on every node, and their access control.
+# Tests exec, cp, port-forward, top and logs, including access control, from every manager and on every node.
 set -uo pipefail
 LAB=${LAB:-ilook}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -74,8 +74,8 @@ check "exec accepts a task ID" is "red" ctl n1 exec "$(ctl n1 service ps s_web -
 for n in n1 n2 n3 n4; do
 	check "exec reaches a global service's task on $n" says "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' | awk -v n=$n '$1 == n { print $2 }' | cut -c1-6)" ctl n2 exec s_all.$n hostname
 done
-check "its exit status is passed on" exits 7 ctl n1 exec s_web.1 sh -c 'exit 7'
-check "a signal gives status 128 plus its number" exits 143 ctl n1 exec s_web.1 sh -c 'kill -TERM $$'
+check "the command's exit status is passed on" exits 7 ctl n1 exec s_web.1 sh -c 'exit 7'
+check "a command killed by signal N gives status 128 + N" exits 143 ctl n1 exec s_web.1 sh -c 'kill -TERM $$'
 check "stdout is separate from stderr" is "out" sh -c "LAB=$LAB $lab ctl n1 exec s_web.1 sh -c 'echo out; echo err >&2' 2>/dev/null"
 check "stderr is separate from stdout" is "err" sh -c "LAB=$LAB $lab ctl n1 exec s_web.1 sh -c 'echo out; echo err >&2' 2>&1 >/dev/null"
 check "-e, -u and -w are applied" is "blue 65534 /tmp" ctl n3 exec -e COLOR=blue -u 65534 -w /tmp s_web.1 sh -c 'echo $COLOR $(id -u) $(pwd)'
@@ -112,11 +112,11 @@ check "job control and resizing work in a shell" exits 5 in_terminal 'expect #
 	type exit 5\n' n2 exec -it s_web.1 sh
 check "the shell exits on EOF" exits 0 in_terminal 'expect #
 	type \x04' n1 exec -it s_web.1 sh
-check "it gets a terminal even without input" says "/dev/pts/" ctl n1 exec -t s_web.1 tty
+check "-t provides a terminal even without -i" says "/dev/pts/" ctl n1 exec -t s_web.1 tty
 
 echo "== how exec ends"
 check "exec -d returns at once" exits 0 ctl n1 exec -d s_web.1 sleep 7262
-check "it keeps running" within 5 is 1 count_processes "sleep 7262 $"
+check "the detached command keeps running" within 5 is 1 count_processes "sleep 7262 $"
 ctl n1 exec s_web.1 sleep 7261 &
 check "a command runs" within 30 is 1 count_processes "sleep 7261 $"
 kill $(find_pids ".*swarmctl --run-dir $run/n1/run exec s_web.1 sleep 7261")
@@ -125,7 +125,7 @@ ctl n1 exec s_web.2 sleep 7263 >"$work/ended" 2>&1 &
 caller=$!
 check "a command runs in a task" within 30 is 1 count_processes "sleep 7263 $"
 ctl n1 service scale -d s_web=1 >/dev/null
-check "it ends when the task ends" within 20 not kill -0 $caller
+check "exec returns when the task ends" within 20 not kill -0 $caller
 check "the caller receives the reason" grep -q "task .* ended on node n4" "$work/ended"
 check "a task that has ended accepts no commands" says "has no task s_web.2|has ended" ctl n1 exec s_web.2 true
 
@@ -161,7 +161,8 @@ ctl n1 exec s_web.1 sh -c "mkdir -p $work && ln -s $work/secret /tmp/escape && l
 check "a link can't escape the container" says "No such file" ctl n1 cp -L s_web.1:/tmp/escape "$work/local/escaped"
 check "a file written through a link stays in the container" ctl n1 cp "$work/data" s_web.1:/tmp/outside/written
 check "nothing was written on the host" not ls "$work/written"
-check "a path above the root stays at the root" sh -c "LAB=$LAB $lab ctl n1 cp s_web.1:/tmp/up/bin - | tar -t | grep -q '^bin/'"
+check "a link that points above the root resolves to the container's root" \
+	sh -c "LAB=$LAB $lab ctl n1 cp s_web.1:/tmp/up/bin - | tar -t | grep -q '^bin/'"
 # A malicious tar stream is refused.
 python3 - "$work/evil.tar" <<'PY'
 import io, sys, tarfile
@@ -175,7 +176,7 @@ check "an archive that writes through its own link is refused" says "symlink" sh
 check "nothing was written through the link" not ctl n1 exec s_web.1 ls /tmp/evil-cp
 
 echo "== port-forward"
-check "a file is copied to the server" within 10 ctl n1 cp "$work/data" s_serve:/tmp/data
+check "a file is copied into the server's task" within 10 ctl n1 cp "$work/data" s_serve:/tmp/data
 ctl n2 port-forward s_serve 18080:80 127.0.0.1:18081:81 18082:9 >"$work/forward" 2>&1 &
 check "port-forward listens" within 10 grep -q "127.0.0.1:18082 -> port 9" "$work/forward"
 fetch() { on n2 python3 -c 'import sys, urllib.request; sys.stdout.buffer.write(urllib.request.urlopen(sys.argv[1], timeout=20).read())' "$1"; }
@@ -192,8 +193,8 @@ except OSError: pass # closed by the other end
 print(r.decode().strip())' "$1" "$2"
 }
 check "the reply arrives after a half-close" is 2000000 send 18081 2000000
-# These connections go to httpd, whose backlog is 9. The backlog of nc is only 2, and the kernel may reset
-# connections beyond it.
+# These connections go to httpd, whose listen backlog is 9, rather than to nc, whose backlog is only 2. The kernel may
+# reset connections that overflow the backlog.
 ctl n1 exec s_serve sh -c 'for i in $(seq 8); do seq ${i}000 >/tmp/$i; done'
 fetch_eight() {
 	local i
@@ -204,13 +205,14 @@ check "eight concurrent connections each get their own data" is "$(seq 8)" eval 
 check "a connection to an unused port is closed" is "" send 18082 1
 check "the failure is reported" within 10 grep -q "nothing answers on port 9 of task .*refused" "$work/forward"
 kill $(find_pids ".*swarmctl --run-dir $run/n2/run port-forward")
-check "it exits" within 10 is 0 count_processes ".*swarmctl --run-dir $run/n2/run port-forward"
+check "port-forward exits on SIGTERM" within 10 is 0 count_processes ".*swarmctl --run-dir $run/n2/run port-forward"
 check "invalid arguments are refused" says "expected ..ADDRESS" ctl n2 port-forward s_serve 80:x
 
 echo "== top"
 top() { ctl n3 top --format '{{.Name}} {{.Node}} {{.CPUPerc}} {{.MemUsage}} {{.NetIO}} {{.PIDs}}' "$@"; }
-check "a task that is limited to a quarter of a CPU uses about that" within 10 says "^s_spin.1 n4 ([12][0-9]|3[0-5])\.[0-9]+% (3[0-9]|4[0-5])" top s_spin
-check "its limit is shown" says "/ (105MB|100M)" top s_spin
+check "a task that is limited to a quarter of a CPU shows about 25%" \
+	within 10 says "^s_spin.1 n4 ([12][0-9]|3[0-5])\.[0-9]+% (3[0-9]|4[0-5])" top s_spin
+check "its memory limit is shown" says "/ (105MB|100M)" top s_spin
 check "a task downloads 3 MB" ctl n1 exec s_talk.1 wget -q -O /dev/null http://serve/data
 check "the traffic is shown" says "^s_serve.1 n4 .* / 3(\.[0-9]+)?MB [0-9]+$" top s_serve
 check "top can select a stack's tasks" says "s_all n1" top s
@@ -220,9 +222,11 @@ check "the busiest task comes first" within 10 is "s_spin.1" sh -c "LAB=$LAB $la
 
 echo "== logs"
 check "a service's logs are shown" says "s_talk.1.*@n.*begin" ctl n1 service logs s_talk
-check "errors are on stderr" is 2 sh -c "LAB=$LAB $lab ctl n2 logs s_talk 2>&1 >/dev/null | grep -c \"s_talk.*oops\""
+check "the tasks' stderr goes to stderr" \
+	is 2 sh -c "LAB=$LAB $lab ctl n2 logs s_talk 2>&1 >/dev/null | grep -c \"s_talk.*oops\""
 check "another manager serves a stack's logs" says "line 1 of" ctl n2 stack logs s
-check "--tail counts per task" is "2" sh -c "LAB=$LAB $lab ctl n1 logs --tail 1 --raw s_talk 2>/dev/null | grep -c tick"
+check "--tail applies to each task separately" \
+	is "2" sh -c "LAB=$LAB $lab ctl n1 logs --tail 1 --raw s_talk 2>/dev/null | grep -c tick"
 check "--timestamps adds the time" says "^20..-..-..T.*begin" ctl n1 logs -t s_talk
 check "--since omits older lines" not says "begin" ctl n1 logs --since 1s s_talk
 check "a 4 MB log arrives complete" is "60000" sh -c "LAB=$LAB $lab ctl n3 logs --raw s_much | grep -c '^line .* way$'"
@@ -235,16 +239,18 @@ check "-f shows tasks that start later, from their first line" within 20 grep -q
 echo "== a node is lost"
 "$lab" cut n4
 SECONDS=0
-check "logs does not wait for the lost node" exits 0 ctl n1 logs s_much
-check "logs returns promptly" [ $SECONDS -lt 25 ]
+check "swarmctl logs does not wait for the lost node" exits 0 ctl n1 logs s_much
+check "it returns promptly" [ $SECONDS -lt 25 ]
 check "n4 is down" within 20 node_is n4 down
-check "a node that is down is reported" says "on node n4, which is down" ctl n2 exec "$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' | awk '$1 == "n4" { print $2; exit }')" true
+check "exec reports that the node is down" says "on node n4, which is down" \
+	ctl n2 exec "$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
+	awk '$1 == "n4" { print $2; exit }')" true
 check "top also reports that the node is down" says "^node n4 is down" ctl n2 top
-check "logs names the missing node" says "node n4 is down: lines of 1 task are missing" ctl n1 logs s_much
+check "swarmctl logs names the missing node" says "node n4 is down: lines of 1 task are missing" ctl n1 logs s_much
 check "logs -f reports it too" within 10 grep -q "node n4 .*: lines of .* missing" "$work/follow"
 lines=$(wc -l <"$work/follow")
 has_more_lines() { [ "$(wc -l <"$work/follow")" -gt $((lines + 10)) ]; }
-check "logs -f continues with the others" within 10 has_more_lines
+check "logs -f continues with the other nodes" within 10 has_more_lines
 "$lab" heal
 check "n4 is back" within 30 node_is n4 ready
 ctl n1 service update --force s_much -d >/dev/null

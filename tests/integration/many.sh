@@ -1,6 +1,6 @@
 #!/bin/bash
-# Many replicas on one node: the agent survives, the first containers run while others wait, and the cost per
-# container stays constant. Usage: many.sh [REPLICAS]. tests/bench/thousand.sh measures the times.
+# Many replicas on one node: the agent survives, the first containers run without waiting for the rest, and the cost
+# per container stays constant. Usage: many.sh [REPLICAS]. tests/bench/thousand.sh measures the times.
 set -uo pipefail
 LAB=${LAB:-many}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -34,6 +34,6 @@ check "the agent uses few descriptors per container" \
 	descriptors_at_most $((before + FDS_PER_CONTAINER * replicas + SPARE_FDS))
 check "a shim mounts only its own network namespace" is 1 namespaces_per_shim
 check "the service is removed" ctl n1 service rm many
-check "nothing is left of their networks" within 60 is 0 count_sandboxes
-check "their descriptors are closed" within 20 descriptors_at_most $((before + SPARE_FDS))
+check "the tasks' sandboxes are gone" within 60 is 0 count_sandboxes
+check "the agent has closed their descriptors" within 20 descriptors_at_most $((before + SPARE_FDS))
 finish

@@ -9,7 +9,7 @@ LAB=${LAB:-imembers}
 state=/var/lib/swarm-lab/$LAB
 raft_id() { cat "$state/$1/manager/raft-id"; }
 count_members() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
-all_serve() { # NODE...: succeeds if each of them answers, and counts as many live managers as there are arguments
+all_serve() { # NODE...: succeeds if each of them answers, and sees one live manager per argument
 	local n
 	for n; do is $# count_members "$n" || return; done
 }
@@ -63,7 +63,7 @@ if [ "$leader_node" = n5 ]; then dead=(n5 n4); else dead=(n5 "$leader_node"); fi
 read -ra alive < <(printf 'n%s\n' 1 2 3 4 5 | grep -vx -e "${dead[0]}" -e "${dead[1]}" | xargs)
 for n in "${dead[@]}"; do "$lab" kill "$n" all; done
 for n in "${dead[@]}"; do check "$n is demoted" within 60 ctl "${alive[0]}" node demote "$n"; done
-check "both have left the group" within 60 not says unreachable ctl "${alive[0]}" node ls
+check "both have left the Raft group" within 60 not says unreachable ctl "${alive[0]}" node ls
 "$lab" kill "${alive[2]}" all
 check "the group survives another failure" within 60 ctl "${alive[0]}" config create after /etc/hostname
 finish

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Failures in the middle of an operation: a node dies during an update, a leader during a deploy, a service loses
-# its only node, a stack file is invalid.
+# Failures in the middle of an operation: a node dies during an update, a leader dies during a deploy, a service
+# loses its only node, or a stack file is invalid.
 set -uo pipefail
 LAB=${LAB:-mishap}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -71,14 +71,15 @@ echo "== a service's only node is cut off"
 check "a service is pinned to one node" ctl n1 service create -q --name only --constraint node.hostname==n3 --replicas 2 busybox sleep 100000
 "$lab" cut n3
 check "the node is down" within 15 node_is n3 down
-check "explain shows what the service is waiting for" within 10 says 'node.hostname==n3|not available' ctl n1 explain only
+check "swarmctl explain shows what the service is waiting for" \
+	within 10 says 'node.hostname==n3|not available' ctl n1 explain only
 check "other services still answer" answers n1
 "$lab" heal
 check "the service recovers when its node returns" within 30 runs n1 only 2
 check "the task is not duplicated" within 20 is 2 sh -c "'$lab' ctl n1 service ps only -q --filter desired-state=running | wc -l"
 ctl n1 service rm only >/dev/null
 
-echo "== stalled managers, as on a paused machine, do not cause rescheduling"
+echo "== no task is rescheduled when managers stall, as they do on a paused machine"
 # pause_managers SECONDS NODE...: stops and resumes their managers
 pause_managers() {
 	local n seconds=$1 pids=()
@@ -106,7 +107,7 @@ check "the tasks are the same" is "$before" tasks_of_web
 check "the tasks answer" answers n1
 
 echo "== invalid files do not affect running services"
-refused() { # TITLE PATTERN [STACK]: deploys the file on stdin, by default over the running stack
+refused() { # TITLE PATTERN [STACK]: deploys the file on stdin as STACK (default: the running stack)
 	cat >"$work/bad.yml"
 	check "$1" says "$2" ctl n1 stack deploy -c "$work/bad.yml" "${3:-m}"
 }
@@ -161,7 +162,7 @@ check "the service that took the port runs" within 20 runs n1 next 1
 check "the service that reuses the name runs" within 10 runs n1 slow 1
 ctl n1 service rm slow >/dev/null 2>&1 &
 servers+=($!)
-check "a network is removed after its last user" within 20 ctl n1 network rm way
+check "a network can be removed once its last service is gone" within 20 ctl n1 network rm way
 check "creating a service fails if its name is not freed in time" not wait $waiting_create
-check "the timeout names the service" says "timed out: service slower is still being removed" cat "$work/slower"
+check "the timeout error names the service" says "timed out: service slower is still being removed" cat "$work/slower"
 finish

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Metrics, health, alert rules and webhooks, while managers are lost.
+# Metrics, /healthz, alert rules and webhooks, both on a healthy cluster and as it loses managers.
 set -uo pipefail
 LAB=${LAB:-monitor}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -14,9 +14,9 @@ has_line() { scrape | grep -xF -- "$1"; }
 reports() { within 120 has_line "$1"; } # LINE: waits until the metrics of a live node contain this line
 # events_at PATH: prints the events that webhook.py has received at /PATH
 events_at() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work/$1" | sort -u; }
-# make_secret NODE NAME: can be retried, because on a busy host an election can leave the outcome of a write unknown.
+# make_secret NODE NAME: is safe to retry. On a busy host, an election can leave the outcome of a write unknown.
 make_secret() { ctl "$1" secret inspect "$2" || ctl "$1" secret create "$2" "$0"; }
-# promtool objects to gauges named _total, but those are Docker's names.
+# promtool objects to gauges whose names end in _total. Ours come from Docker, so strip the suffix before linting.
 lint() {
 	get "$(leader)" /metrics >"$work/metrics"
 	grep -q '^swarm_manager_leader 1' "$work/metrics" &&
@@ -24,7 +24,7 @@ lint() {
 }
 unknown_metrics() { grep -ohE 'swarm_[a-z_]+' "$@" | while read -r m; do grep -q "^# TYPE $m " "$work/metrics" || echo "$m"; done; }
 
-check "each alert fires on its problem, and not before" promtool test rules "$here/alerts.yml"
+check "each alert fires when its condition is met, and no earlier" promtool test rules "$here/alerts.yml"
 
 start 3 3
 echo "== metrics"
@@ -47,7 +47,8 @@ echo "== webhooks"
 nsenter --net="/run/netns/swl-$LAB" python3 "$here/webhook.py" 8000 "$work" 2>/dev/null &
 servers+=($!)
 touch "$work/all"
-check "only HTTP is accepted" within 60 says "expected an http" ctl n1 update --webhook-add file:///etc/passwd
+check "a webhook URL that is not HTTP is refused" \
+	within 60 says "expected an http" ctl n1 update --webhook-add file:///etc/passwd
 check "a webhook for all events is added" within 120 ctl n1 update --webhook-add $hooks/all
 check "a webhook for secrets is added while its server is down" within 120 ctl n1 update --webhook-add $hooks/late --webhook-only secret.create
 check "a secret is created" within 120 make_secret n1 first

@@ -43,20 +43,20 @@ check "the cluster has n2's new address" within 20 is_listed_at n2 11 n3
 check "all managers are reachable" within 15 is 3 count_managers n3
 check "a write succeeds" write_succeeds n1
 
-echo "== a new address while the host runs"
+echo "== a host changes its address without a reboot"
 on n3 ip addr del 192.168.77.13/24 dev eth0
 on n3 ip addr add 192.168.77.33/24 dev eth0
 on n3 ip route replace default via 192.168.77.254
 "$lab" kill n3 agent
 echo 33 >"$run/n3/last-octet"
 "$lab" start n3
-check "the manager uses the new address too" within 20 is_listed_at n3 33
+check "both the agent and the manager use the new address" within 20 is_listed_at n3 33
 check "all managers are reachable" within 15 is 3 count_managers n1
 check "a write succeeds" write_succeeds n3
 check "all nodes are ready" within 15 all_ready
 
 echo "== all nodes move at once and find a manager by name"
-echo "192.168.77.42 swarm.example.org" >>"$run/hosts" # where n2 will be
+echo "192.168.77.42 swarm.example.org" >>"$run/hosts" # n2's next address
 SWARM_AGENT_OPTIONS="--manager swarm.example.org" "$lab" move n1=41 n2=42 n3=43 n4=44
 for i in 1 2 3; do check "n$i has moved" within 30 is_listed_at n$i 4$i n$i; done
 check "a write succeeds" write_succeeds n1
@@ -64,7 +64,7 @@ check "all nodes are ready" within 20 all_ready
 
 echo "== all nodes move at once and rejoin manually"
 "$lab" move n1=51 n2=52 n3=53 n4=54
-for i in 1 3 4; do check "n$i is given the new address" ctl n$i rejoin 192.168.77.52; done
+for i in 1 3 4; do check "n$i is told n2's new address" ctl n$i rejoin 192.168.77.52; done
 for i in 1 2 3; do check "n$i has moved" within 30 is_listed_at n$i 5$i n$i; done
 check "a write succeeds" write_succeeds n3
 check "all nodes are ready" within 20 all_ready

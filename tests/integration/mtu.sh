@@ -1,5 +1,5 @@
 #!/bin/bash
-# Underlays with different MTUs: full-size packets arrive in both directions. The nodes share one switch, which
+# The nodes' links have different MTUs: full-size packets arrive in both directions. The nodes share one switch, which
 # drops packets that exceed a port's MTU.
 set -uo pipefail
 LAB=${LAB:-mtu}
@@ -19,7 +19,7 @@ restart_agents() {
 	local n
 	for n in n1 n2 n3; do "$lab" kill $n agent; "$lab" start $n; done
 }
-mtu_in() { # NODE INTERFACE: prints the MTU in the service's task on that node
+mtu_in() { # NODE INTERFACE: prints the MTU of that interface in the node's task
 	on "$1" nsenter --net="$(netns "$1" t_all)" ip -o link show dev "$2" | sed -n 's/.* mtu \([0-9]*\) .*/\1/p'
 }
 address_in() { on "$1" nsenter --net="$(netns "$1" t_all)" ip -o -4 addr show dev "$2" | awk '{ sub("/.*", "", $4); print $4 }'; }
@@ -75,7 +75,7 @@ for n in n1 n2 n3; do
 		servers+=($!)
 	done
 done
-check_mtu() { # SMALLEST-MTU: VXLAN takes 50 bytes of it, and WireGuard another 80
+check_mtu() { # SMALLEST-MTU: the VXLAN header takes 50 bytes of it, and WireGuard another 80
 	local n
 	for n in n1 n2 n3; do
 		check "$n: the overlay uses the smallest MTU" within 5 is $(($1 - 50)) mtu_in $n eth0

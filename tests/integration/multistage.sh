@@ -1,7 +1,7 @@
 #!/bin/bash
 # Builds and deploys the application in storefront/, which is modeled on the AtSea shop. One stage builds a front end
 # with npm, another compiles a server, and the last copies both into a small image. The base images are made from
-# Debian packages, and the lab's registry is stopped.
+# Debian packages. The lab's registry is stopped, so that nothing can be pulled from it.
 set -uo pipefail
 LAB=${LAB:-tatsea}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -45,7 +45,7 @@ export SOURCE_DATE_EPOCH=0 # makes builds reproducible, so that their digests ca
 start 3 1
 kill -9 "$(cat "$run/registry.pid")"
 
-echo "== on n1"
+echo "== building on n1"
 check "the base images are built" build_bases n1
 check "three stages are built" build n1 -t atsea:1 "$app"
 [ $failed = 0 ] || exit 1
@@ -56,7 +56,7 @@ echo 'console.log("more");' >"$app/react-app/src/main.js"
 check "the build succeeds after one line of the front end changed" build n1 -t atsea:2 "$app"
 if grep -A3 'RUN make$' "$work/out" | grep -q CACHED; then bad "make was cached, although COPY . . reads the changed file"; else ok "the steps that read the changed file are rebuilt"; fi
 echo 'console.log("shop");' >"$app/react-app/src/main.js"
-check "the change is reverted" build n1 -t atsea:1 "$app"
+check "the build succeeds after the change is reverted" build n1 -t atsea:1 "$app"
 cp "$work/out" "$work/output"
 check "every step comes from the cache" is "" uncached_steps
 
@@ -65,7 +65,7 @@ check "the tasks run" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$work/st
 check "they run on all nodes" runs_on_nodes 3
 check "each has the output of both stages" within 10 tasks_printed 5
 
-echo "== on n2 with an empty cache"
+echo "== building on n2 with an empty cache"
 ctl n1 stack rm shop >/dev/null
 check "n2's images and build cache are pruned" within 20 sh -c "'$lab' ctl n2 image prune -a --build-cache >/dev/null 2>&1; [ -z \"\$('$lab' ctl n2 image ls -q)\" ]"
 check "the base images are built" build_bases n2

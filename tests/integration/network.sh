@@ -60,14 +60,16 @@ check "an alias resolves" within 5 in_task n3 shop_client nslookup shop 127.0.0.
 check "tasks.server gives both tasks" within 5 is 2 sh -c "$(declare -f in_task ctl containers); lab=$lab run=$run; in_task n3 shop_client nslookup tasks.server 127.0.0.11 | grep -c 'Address.*10\\.'"
 check "a task's host name resolves" sh -c "'$lab' ctl n1 exec shop_client nslookup \$('$lab' ctl n1 exec shop_server.1 hostname | tr -d '\r') 127.0.0.11"
 check "a name qualified by its network resolves" says "Address.*10\." ctl n1 exec shop_client nslookup shop_server.shop_net 127.0.0.11
-check "every user may listen on port 80" is 0 ctl n1 exec shop_client cat /proc/sys/net/ipv4/ip_unprivileged_port_start
+check "non-root users may listen on port 80" \
+	is 0 ctl n1 exec shop_client cat /proc/sys/net/ipv4/ip_unprivileged_port_start
 check "an unknown name fails at once" says "NXDOMAIN|can't resolve|can't find" in_task n3 shop_client nslookup nosuchname 127.0.0.11
 check "a request crosses the overlay to another node" within 10 says "[0-9a-z]{12}" in_task n3 shop_client wget -q -O- http://server/
-check "the service answers a container on two networks" within 10 says "[0-9a-z]{12}" in_task n1 shop_both wget -q -O- http://server/
+check "a container that is on two networks reaches the service" \
+	within 10 says "[0-9a-z]{12}" in_task n1 shop_both wget -q -O- http://server/
 address=$(in_task n3 shop_client nslookup tasks.server 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
 check "outside the network the name is unknown" says "NXDOMAIN|can't resolve|can't find" in_task n3 shop_stranger nslookup server 127.0.0.11
 check "outside the network the address does not answer" not in_task n3 shop_stranger wget -q -O- "http://$address/"
-check "the address does not answer the host" not "$lab" exec n2 curl -sf --max-time 2 "http://$address/"
+check "the host can't reach the address" not "$lab" exec n2 curl -sf --max-time 2 "http://$address/"
 check "an internal network has no egress" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
 check "an ordinary network has egress" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254
 check "a ping of 60,000 bytes gets through" in_task n3 shop_client ping -c 1 -W 2 -s 60000 "$address"
@@ -106,11 +108,11 @@ echo "     ${ns:+namespace of the network: ${ns##*/}}"
 kill $tcpdump
 wait $tcpdump 2>/dev/null
 check "the capture contains cluster traffic" sh -c "tcpdump -nn -r '$work/wire.pcap' 'tcp port 2377' 2>/dev/null | head -n 50 | grep -q 2377"
-# Leave out the overlay's packets, which are plaintext unless the network is encrypted, and the registry's.
+# Leave out registry traffic and overlay traffic. The latter is plaintext unless the network is encrypted.
 tcpdump -r "$work/wire.pcap" -w "$work/control.pcap" 'not udp port 4789 and not tcp port 5000' 2>/dev/null
 check "no secret, name or token is visible on the wire" not grep -qaE 'verysecretword|shop_server|SWMTKN|swarm\.v1' "$work/control.pcap"
 check "the stack is removed" ctl n1 stack rm shop
-echo "== a fixed address moves to its client's node, and away again"
+echo "== a task with a fixed address moves to its client's node, and away again"
 deploy_fixed_address() { # NODE
 	cat >"$work/fixed.yml" <<YML
 services:

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Container options in a stack file, checked from inside the container, and the privileges that a node must allow.
+# Container options in a stack file, checked from inside the container. Some need privileges that the node must allow.
 # n1 allows them all, and n2 allows none.
 set -uo pipefail
 LAB=${LAB:-opts}
@@ -98,8 +98,8 @@ check "other containers have a seccomp filter" task_says plain 'grep Seccomp: /p
 check "pid: host shows the host's processes" task_says host 'ls -d /proc/[0-9]* | wc -l' '[0-9]{2}'
 check "n1 is drained" ctl n1 node update --availability drain n1
 check "the unprivileged task moves" within 30 is n2 nodes_of s_plain
-check "a task that no other node allows stays until the drain's deadline" is n1 nodes_of s_privileged
-check "explain names the missing permission" says 'allow = privileged' ctl n1 explain s_privileged
-check "explain names the missing device permission" says 'allow = devices' ctl n1 explain s_fuse
+check "the privileged task has nowhere to go, so it stays until the drain's deadline" is n1 nodes_of s_privileged
+check "swarmctl explain names the missing permission" says 'allow = privileged' ctl n1 explain s_privileged
+check "swarmctl explain names the missing device permission" says 'allow = devices' ctl n1 explain s_fuse
 ctl n1 stack rm s >/dev/null
 finish

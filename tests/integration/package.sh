@@ -38,7 +38,7 @@ echo "== removal"
 mkdir -p "$root/var/lib/swarm/identity"
 touch "$root/var/lib/swarm/identity/cert.pem"
 check "the package is removed" inside apt-get remove -y swarm-node
-check "the identity stays" test -e "$root/var/lib/swarm/identity/cert.pem"
+check "the node's identity is kept" test -e "$root/var/lib/swarm/identity/cert.pem"
 check "the packages are purged" inside apt-get purge -y swarm-node swarmctl
 check "none of our files are left" is "" sh -c "cd '$root' && find . -xdev -name '*swarm*' ! -path './var/cache/*' ! -path './var/log/*' ! -path './root/*' ! -path './proc/*'"
 finish

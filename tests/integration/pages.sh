@@ -17,7 +17,7 @@ untested() { # prints the commands that appear neither in this file nor in tests
 		grep -qF "'$line'" "$here/pages.sh" "$top/tests/machines/run" || echo "$line"
 	done
 }
-# run_example NODE LINE [ANSWER]: runs a documented command in a terminal, and gives that answer to every question.
+# run_example NODE LINE [ANSWER]: runs a documented command in a terminal, and replies ANSWER to every prompt.
 run_example() {
 	local line=${2/TOKEN/${token:-}}
 	line=${line/MANAGER/192.168.77.1} line=${line/ADDRESS/192.168.77.1} line=${line/NODE NODE/n2 n3}
@@ -45,7 +45,8 @@ check_example n1 'swarmctl net check'
 check_example n1 'swarmctl operator issue --look -o wall.ctx wall'
 check_example n1 'swarmctl cluster inspect'
 check_example n1 'swarmctl update --level hold'
-check "no higher level exists" says "level 0" not run_example n1 'swarmctl update --level now'
+check "update --level now fails, because the cluster is already at the highest level" \
+	says "level 0" not run_example n1 'swarmctl update --level now'
 check_example n1 'swarmctl update --level auto'
 check_example n1 'curl -f http://127.0.0.1:9323/metrics'
 check_example n1 'curl -f http://127.0.0.1:9323/healthz'
@@ -73,7 +74,7 @@ echo "== autolock.md"
 check_example n1 'swarmctl update --autolock'
 check_example n1 'swarmctl ca rotate'
 key=$(ctl n1 unlock-key -q)
-check "the manager has the key" within 120 test -e "$run/n1/run/disk-key"
+check "the manager has a disk key" within 120 test -e "$run/n1/run/disk-key"
 "$lab" reboot n1
 check_example n1 'swarmctl unlock' "$key"
 check_example n1 'swarmctl unlock-key'

@@ -69,7 +69,7 @@ task_pid() { # prints the pid of the init process of the global task on n1
 	id=$(ctl n1 service ps t_host --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' | awk '$1 == "n1" { print $2; exit }')
 	containers n1 | awk -v id="$id" '$1 == id { print $2 }'
 }
-has_new_process() { # PID: succeeds if the task has a different process, in its own network namespace
+has_new_process() { # PID: succeeds if the task's pid has changed, and it is not on the host's network
 	local new_pid
 	new_pid=$(task_pid)
 	[ -n "$new_pid" ] && [ "$new_pid" != "$1" ] &&
@@ -89,7 +89,7 @@ within 5 not kill -0 "$pid"
 check "a container that exited before a reboot is restarted" within 30 has_new_process "$pid"
 check "everything answers" within 30 all_answer
 
-echo "== two managers come back, without the one that created the cluster"
+echo "== two managers reboot while the one that created the cluster is down"
 "$lab" kill n1 all
 "$lab" reboot n2 n3
 check "they elect a leader" within 20 says 'n[23]' leader n2

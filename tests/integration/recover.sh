@@ -32,12 +32,14 @@ for round in $(seq "${ROUNDS:-1}"); do
 	surviving_containers >"$work/before"
 	for n in n2 n3; do "$lab" kill $n all; done
 	check "the last manager names the missing managers" within 20 says "n[23], n[23]" ctl n1 cluster recover --look
-	check "any command promptly names them and says what to do" says 'no majority: n[23] and n[23] do not answer.*cluster recover' \
+	check "an ordinary command fails promptly, names them, and says what to do" \
+		says 'no majority: n[23] and n[23] do not answer.*cluster recover' \
 		timeout "$(scaled 3)" "$lab" ctl n1 node ls
-	check "without confirmation recover does nothing" says "nothing was changed" not ctl n1 cluster recover </dev/null
+	check "cluster recover does nothing unless it is confirmed" \
+		says "nothing was changed" not ctl n1 cluster recover </dev/null
 	check "with --force the manager continues alone" ctl n1 cluster recover --force
 	check "it is the only manager" is 1 count_managers
-	check "the tokens are kept" is "$token" ctl n1 join-token -q worker
+	check "the join token is unchanged" is "$token" ctl n1 join-token -q worker
 	check "the secrets are kept" says key ctl n1 secret ls
 	check "all containers on the surviving nodes kept running" is "$(cat "$work/before")" surviving_containers
 	check "the port answers on the surviving nodes" within 15 answers n1 n4 n5
@@ -45,7 +47,7 @@ for round in $(seq "${ROUNDS:-1}"); do
 
 	echo "== round $round: the old majority comes back"
 	for n in n2 n3; do "$lab" start $n; done
-	for n in n2 n3; do check "$n is a worker" within 30 node_is $n ready; done
+	for n in n2 n3; do check "$n rejoins as a worker" within 30 node_is $n ready; done
 	check "there is one manager" is 1 count_managers
 	check "every container kept running" is "$(cat "$work/before")" surviving_containers
 	check "both are promoted" ctl n1 node promote n2 n3

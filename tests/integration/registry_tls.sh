@@ -1,5 +1,5 @@
 #!/bin/bash
-# A registry with a private CA that requires client certificates, configured through Docker's certs.d layout.
+# A registry that uses a private CA and requires client certificates. The agent gets both from a Docker-style certs.d.
 set -uo pipefail
 LAB=${LAB:-ttls}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -49,7 +49,7 @@ check "the push fails with the wrong CA" says "certificate" not push
 cp "$work/pki/servers.crt" "$dir/second.crt"
 check "with the right CA, the push still needs a client certificate" says "certificate" not push
 cp "$work/pki/agent.crt" "$dir/client.cert"
-check "a certificate without a key: the error names it" says "client\.key is missing" not push
+check "a certificate without a key: the error names the missing file" says "client\.key is missing" not push
 cp "$work/pki/stranger.key" "$dir/client.key"
 check "a mismatched key: the error names it" says "client\.key is not the key of .*client\.cert" not push
 cp "$work/ctx/Dockerfile" "$dir/client.cert"
@@ -61,7 +61,7 @@ cp "$work/pki/agent.key" "$dir/client.key"
 check "the push succeeds with the CA and a certificate" push
 cp "$work/pki/stranger.crt" "$dir/a.cert"
 cp "$work/pki/stranger.key" "$dir/a.key"
-check "the agent picks the certificate from the CA that the registry asks for" push
+check "the agent picks the certificate issued by a CA that the registry accepts" push
 rm "$dir"/client.*
 check "the push fails if no certificate is from that CA" says "certificate" not push
 mv "$dir/a.cert" "$dir/client.cert"

@@ -20,11 +20,11 @@ update() { rm -rf apt/var/lib/apt/lists/* && with_apt_config apt-get update --er
 check "a release is published" release 1 first
 cp www/swarm.sources other-key.sources
 check "a second release is published" release 2 second
-check "a version is released only once" says "different content" not release 2 changed
+check "a version can't be released again with different content" says "different content" not release 2 changed
 sed -n '/^Types:/,/END PGP/p' www/install.sh >apt/etc/apt/sources.list.d/swarm.sources
 check "apt accepts the source that install.sh adds" update
 check "apt lists both versions" is 2 eval 'with_apt_config apt-cache madison sample | wc -l'
-check "install.sh refuses to run until a release has filled it in" says template not sh "$top/deploy/install.sh"
+check "the unfilled install.sh template refuses to run" says template not sh "$top/deploy/install.sh"
 sed -i s/second/hacked/ www/Packages
 check "a changed index is refused" says "Hash Sum mismatch" not update
 cp other-key.sources apt/etc/apt/sources.list.d/swarm.sources

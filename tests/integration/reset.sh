@@ -1,5 +1,5 @@
 #!/bin/bash
-# When a task's node dies, each client gets a TCP reset instead of waiting, both on an overlay network and through a
+# When a task's node dies, its clients get a TCP reset rather than hanging, whether they use an overlay network or a
 # published port.
 set -uo pipefail
 LAB=${LAB:-reset}
@@ -21,7 +21,7 @@ except OSError as e:
     outcome = type(e).__name__
 print(outcome, int(time.monotonic() - began), flush=True)
 PY
-hold_connection() { # NAME HOST PORT COMMAND...: connects in the background, from the namespace that the command enters
+hold_connection() { # NAME HOST PORT COMMAND...: connects in the background; COMMAND enters the client's namespace
 	"${@:4}" python3 "$work/wait.py" "$2" "$3" >"$work/$1" 2>&1 &
 	servers+=($!)
 	check "a connection is opened $1" within 10 says open cat "$work/$1"

@@ -19,11 +19,11 @@ check "node inspect says that the agent is not running" within 5 says "its agent
 check "its tasks have not moved" is "$before" tasks
 "$lab" start n2
 "$lab" start n3
-check "they are still there when the agent is back" is "$before" tasks
+check "the tasks are unchanged when the agent is back" is "$before" tasks
 check "every container kept running" is 4 count_containers
-check "commands reach them" within 10 ctl n1 exec any true
+check "exec works again" within 10 ctl n1 exec any true
 
-echo "== the manager survives kill -9 of its agent, but is restarted after a clean stop, as in an upgrade"
+echo "== the manager survives kill -9 of its agent, but is restarted if the agent stopped cleanly, as in an upgrade"
 manager_pid() { cat "$run/n1/run/manager.pid"; }
 manager_restarted() { [ "$(manager_pid)" != "$1" ] && kill -0 "$(manager_pid)"; }
 old_pid=$(manager_pid)

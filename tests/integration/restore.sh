@@ -27,7 +27,7 @@ token=$(ctl n1 join-token -q worker)
 
 echo "== a backup"
 check "any manager can make a backup" says "4 nodes, 1 stacks, 2 services, 1 secrets" backup n2 "$work/backup"
-check "only its owner can read the file" is 600 stat -c %a "$work/backup"
+check "the file is readable only by its owner" is 600 stat -c %a "$work/backup"
 check "a worker can't make a backup" says "manager" not backup n3 "$work/none"
 check "the backup's content can be shown" says "saved .* ago" backup n3 "$work/backup" "$work/pass" --check
 check "a wrong passphrase is refused" says "passphrase is wrong" not backup n3 "$work/backup" "$work/wrong" --check
@@ -44,7 +44,7 @@ check "a restore is refused while the cluster is running" \
 	says "answers" not ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass"
 check "a cluster member refuses to restore, even by force" \
 	not ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass" --force
-check "nothing decrypted is kept" is "" find "$run/n1" -name restore
+check "no decrypted data is left behind" is "" find "$run/n1" -name restore
 
 echo "== all managers are gone"
 before=$(containers n3; containers n4)
@@ -56,13 +56,13 @@ rm -rf "/var/lib/swarm-lab/$LAB/n1"/* # a new machine with the old address
 check "the new machine restores the cluster" \
 	says "now a manager" ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass" \
 	--advertise-addr 192.168.77.1
-check "the token is restored" is "$token" ctl n1 join-token -q worker
+check "the join token is restored" is "$token" ctl n1 join-token -q worker
 check "the secret is restored" is key ctl n1 secret ls --format '{{.Name}}'
 check "the first worker finds the new manager" within 30 node_is n3 ready
 check "the second worker finds it too" within 30 node_is n4 ready
 check "their tasks run" within 10 runs n1 shop_web 2
 check "the containers are the same" is "$before" eval 'containers n3; containers n4'
-check "nothing decrypted is left" is "" find "$run/n1" "/var/lib/swarm-lab/$LAB/n1" -name restore
+check "no decrypted data is left behind" is "" find "$run/n1" "/var/lib/swarm-lab/$LAB/n1" -name restore
 check "the restored cluster accepts changes" ctl n1 service scale shop_web=3
 
 echo "== an old manager comes back"

@@ -12,7 +12,7 @@ store=/var/lib/swarm-lab/$LAB/n1/images
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$here/bad_registry.py" 192.168.77.250 5001 &
 servers+=($!)
-# size/REPOSITORY/x is the size of a layer, sent/REPOSITORY/x counts the bytes sent, and reset/REPOSITORY/x clears that.
+# size/REPO/x gives a layer's size. sent/REPO/x is a counter of the bytes sent, and reset/REPO/x resets it.
 query_registry() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$reg/v2/$1"; }
 within 60 query_registry "" || exit 1
 
@@ -39,7 +39,7 @@ remove_image() { ctl n1 image rm "$reg/$1:1" >/dev/null; }
 echo "== a registry with Range support"
 write_expected trickle
 interrupt_pull trickle
-check "the partial blob survives the agent" partial_size_is $half
+check "the partial blob survives the agent's death" partial_size_is $half
 check "the pull resumes" ctl n1 image pull $reg/trickle:1
 check "no byte was sent twice" is "$(query_registry size/trickle/x)" query_registry sent/trickle/x
 check "the content is correct" layer_is_intact
@@ -84,8 +84,8 @@ check "completed layers are kept" is 2 count_layers
 "$lab" kill n1 agent
 fake_host_crash
 "$lab" start n1 >/dev/null 2>&1 || bad "start"
-check "they are dropped after a host crash, as they may not be on disk" is 0 count_layers
-check "build steps are dropped too" is "(0,)" sql "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
+check "they are dropped after a host crash, as they may not have been synced" is 0 count_layers
+check "cached build steps are dropped too" is "(0,)" sql "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
 check "the pull resumes" ctl n1 image pull $reg/pair:1
 printf 'FROM scratch\nADD Dockerfile /\n' >"$work/ctx/Dockerfile"
 check "a build completes" ctl n1 image build -q -t whole:1 "$work/ctx"

@@ -1,6 +1,6 @@
 #!/bin/bash
 # `ca rotate`: the cluster gets a new certificate authority while services run and a node is down. Certificates
-# from the old one are then refused.
+# from the old CA are then refused.
 set -uo pipefail
 LAB=${LAB:-rotate}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -48,7 +48,7 @@ check "ann's context is refused with an explanation" within 5 says 'root CA was 
 check "ann gets a new context" eval "ctl n1 operator issue ann >'$work/ann.ctx' && laptop context import --name ann2 '$work/ann.ctx' && laptop --context ann2 node ls"
 for i in 1 2 3; do
 	check "n$i has a certificate from the new root" not is "$old_root" issuer "n$i"
-	check "n$i refuses a key from the old root" within 5 not key_is_accepted "$work/n1" $i
+	check "n$i refuses a certificate from the old root" within 5 not key_is_accepted "$work/n1" $i
 done
 rm "$work/load"
 wait "$load_pid"

@@ -1,5 +1,5 @@
 /*
- * A minimal stand-in for the agent, with which runtime.sh tests the container runtime:
+ * A minimal stand-in for the agent. runtime.sh uses it to test the container runtime:
  *
  *	rt_driver DIR SHIM RUNTIME load FILE | pull NAME | images
  *	rt_driver DIR SHIM RUNTIME run ID IMAGE MEMORY COMMAND…
@@ -8,8 +8,8 @@
  *		adopts existing containers, waits for them and removes them
  *
  * The environment sets further options: RT_CGROUP (the parent cgroup), RT_MIRROR (a mirror of
- * Docker Hub), RT_USER, RT_INIT and RT_VOLUME (the container's user, an init process, and a volume
- * at /etc). See also exec_inside.
+ * Docker Hub), RT_USER (the container's user), RT_INIT (adds an init process) and RT_VOLUME
+ * (mounts a volume at /etc). See also exec_inside.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -32,7 +32,7 @@ struct driver {
 	int exit_status;
 };
 
-/* Returns the exit status for a failure. */
+/* Always returns 1, for use as the exit status. */
 static int print_error(const struct sw_error *err)
 {
 	printf("error: %s\n", err->msg);
@@ -72,7 +72,7 @@ static void exec_on_end(const struct rt_process_end *e, void *ctx)
 	(void)!rt_kill(ctx, SIGKILL, &err);
 }
 
-/* Tells the shell to exit with its user ID plus 20, and copies the terminal's output. */
+/* Tells the shell to exit with its user ID plus 20, and prints the terminal's output. */
 static void exec_on_terminal(int fd, void *ctx)
 {
 	char buf[4096];

@@ -73,7 +73,7 @@ touch "/proc/$(pgrep -P "$(cat "$work/state/containers/k1/shim.pid")")/root/end"
 wait $agent
 expect adopt_container "exit k1 5 " "$(cat "$work/out")"
 
-# The shim dies while a fake OCI runtime hangs in "create". The odd duration identifies that process.
+# The shim dies while a fake OCI runtime hangs in "create". The unusual sleep time lets pgrep find that process.
 printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$work/slow"
 chmod +x "$work/slow"
 timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" "$work/slow" run k2 bb:1 0 sh > "$work/out" &
@@ -84,7 +84,7 @@ wait $agent || true
 expect dead_shim "died before the container was created" "$(cat "$work/out")"
 expect dead_shim_runtime "gone" "$(pgrep -f 'sleep 31[.]7' || echo gone)"
 
-# Pulls from a real registry.
+# Images are pulled from a real registry.
 cat > "$work/reg.yml" <<YML
 version: 0.1
 storage: {filesystem: {rootdirectory: $work/reg}}

@@ -30,9 +30,10 @@ start 3 1
 
 echo "== resources reserved for the host"
 check "the node reports its memory minus the reservation" is $(($(host_memory) - (300 << 20))) memory_of n2
-check "a task that asks for more is created" create_service large --reserve-memory $(($(host_memory) - (200 << 20)))
+check "a service that reserves more than that is created" \
+	create_service large --reserve-memory $(($(host_memory) - (200 << 20)))
 check "the task waits and reports why" within 5 says 'insufficient resources' ctl n1 service ps large --no-trunc
-check "it is removed" ctl n1 service rm large
+check "the service is removed" ctl n1 service rm large
 
 echo "== invalid settings are refused, and nothing changes"
 check "an update without options is refused" update_is_refused 'no changes were specified'
@@ -42,7 +43,7 @@ check "an invalid history limit is refused" \
 	update_is_refused 'task-history-limit: expected a number' --task-history-limit many
 check "an invalid heartbeat is refused" \
 	update_is_refused 'heartbeat 100 ms: expected 500ms to 5m' --dispatcher-heartbeat 100ms
-check "an invalid expiry is refused" update_is_refused 'expected 1h to' --cert-expiry 5m
+check "an invalid certificate expiry is refused" update_is_refused 'expected 1h to' --cert-expiry 5m
 check "a partly valid update is refused" \
 	update_is_refused 'expected 1h to' --placement-strategy binpack --cert-expiry 5m
 check "a pool that overlaps is refused" \
@@ -50,7 +51,7 @@ check "a pool that overlaps is refused" \
 check "a pool that is too small is refused" \
 	update_is_refused "a network's subnet is a /20" --addr-pool-add 192.168.5.0/24
 check "an invalid pool is refused" update_is_refused 'not an IPv4 address' --addr-pool-add nonsense/16
-check "an unknown pool is refused" update_is_refused 'has no address pool' --addr-pool-rm 172.16.0.0/12
+check "an unknown pool can't be removed" update_is_refused 'has no address pool' --addr-pool-rm 172.16.0.0/12
 check "the last pool can't be removed" update_is_refused '0 address pools' --addr-pool-rm 10.0.0.0/8
 
 echo "== placement"
@@ -61,10 +62,10 @@ check "the strategy is set to binpack" says 'Swarm updated' ctl n1 update --plac
 check "cluster inspect shows the strategy" is '"binpack"' setting Placement
 check "a service with reservations is created" create_service packed --replicas 3 --reserve-memory 20M
 check "its tasks run" wait_running packed 3
-check "it runs on one node" uses_nodes packed 1
+check "they run on one node" uses_nodes packed 1
 check "a service without reservations is created" create_service light --replicas 3
 check "its tasks run" wait_running light 3
-check "it is still spread over three nodes" uses_nodes light 3
+check "they are spread over three nodes despite binpack" uses_nodes light 3
 check "running tasks are not moved" uses_nodes spread 3
 check "there is nothing to rebalance" says 'nothing to move' ctl n1 rebalance --plan
 check "the strategy is set back to spread" ctl n1 update --placement-strategy spread
@@ -82,7 +83,7 @@ check "only the running task remains" within 5 is 1 count_tasks slot
 echo "== how soon a silent node is detected"
 check "a slow heartbeat is configured" ctl n1 update --dispatcher-heartbeat 20s
 all_ready() { is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Status}}'; }
-# After this wait, the last heartbeats would be overdue under the fast setting below. That must not mark nodes as down.
+# After this wait, the latest heartbeats are older than the fast setting below allows. The nodes must still stay ready.
 check "nodes stay ready between heartbeats" throughout 4 all_ready
 check "a fast heartbeat is configured" ctl n1 update --dispatcher-heartbeat 500ms
 check "no node is marked as down while the heartbeat changes" throughout 4 all_ready
@@ -104,7 +105,8 @@ check "an invalid value is refused" says 'placement-strategy: expected spread' c
 check "no cluster is created" says 'Swarm: inactive' ctl n3 info
 check "an expiry that is too short is refused" says 'expected 1h to' ctl n3 init --cert-expiry 5m
 check "no cluster is created" says 'Swarm: inactive' ctl n3 info
-check "an invalid size is refused" says 'subnet size 4: expected a prefix length of 8 to 30' ctl n3 init --subnet-size 4
+check "an invalid subnet size is refused" \
+	says 'subnet size 4: expected a prefix length of 8 to 30' ctl n3 init --subnet-size 4
 address=$(ctl n1 node inspect n3 --format '{{.Status.Addr}}')
 check "invalid pools are refused" says "a network's subnet is a /20" ctl n3 init --advertise-addr "$address" --default-addr-pool 192.168.0.0/24
 check "no cluster is created" says 'Swarm: inactive' ctl n3 info

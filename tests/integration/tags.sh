@@ -46,9 +46,9 @@ echo "== the tag moves in the registry"
 check "version two is pushed" publish two
 check "a forced update succeeds" ctl n1 service update --force --timeout "$(scaled 60)s" st_app
 check "every node still runs version one" is "one " versions st_app
-check "a deploy with --resolve-image never succeeds" deploy --resolve-image never
+check "the stack is deployed with --resolve-image=never" deploy --resolve-image never
 check "the version is kept" is "one " versions st_app
-check "a deploy with --resolve-image changed succeeds" deploy --resolve-image changed
+check "the stack is deployed with --resolve-image=changed" deploy --resolve-image changed
 check "the version is kept, because the name is unchanged" is "one " versions st_app
 check "stack plan shows the new digest" says "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work/s.yml" st
 check "the stack is deployed" deploy
@@ -78,7 +78,7 @@ sed -i '/build:/d' "$work/s.yml"
 check "the image is deployed from the registry" deploy
 check "no task is restarted" is "$before" task_ids st_own
 sed -i "s|$registry/$LAB/own:1|own/app:1|" "$work/s.yml"
-check "the service switches back to the name without a registry" deploy
+check "the service switches back to the unqualified image name" deploy
 before=$(task_ids st_own)
 
 echo "== a worker's tags apply only on that worker"
@@ -98,5 +98,6 @@ kill -9 "$(cat "$run/registry.pid")"
 within 5 not on n1 curl -s "http://$registry/v2/"
 check "deploy prints a warning" says "warning: image $image.*the service keeps its current version" deploy
 check "no task is restarted" is "$before" task_ids st_own
-check "an unknown tag is reported" says "could not be resolved to a digest" ctl n1 service create -d --name none "$registry/none/such:1"
+check "an image that can't be resolved is reported" \
+	says "could not be resolved to a digest" ctl n1 service create -d --name none "$registry/none/such:1"
 finish

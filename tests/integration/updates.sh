@@ -42,7 +42,7 @@ status_of() { # COMMAND...: prints its exit status
 
 start 3 3
 
-echo "== a stack and what a deploy would change"
+echo "== stack deploy and stack plan"
 write_stack busybox one hello
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" shop
 check "four tasks run" within 10 runs n1 shop_web 4
@@ -92,7 +92,7 @@ check "the output gives the reason" says "nosuchimage" cat "$work/output"
 check "four tasks run" within 20 runs n1 shop_web 4
 check "the failed update stopped no task" is "$web_tasks" task_ids shop_web
 check "a failing command pauses the update" is 5 status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
-check "explain gives the reason" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
+check "swarmctl explain gives the reason" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
 check "four tasks run" within 20 runs n1 shop_web 4
 
@@ -118,7 +118,7 @@ watcher=$!
 check "a drain with --wait completes" ctl n1 node update --availability drain --wait n3
 touch "$work/drained"
 wait $watcher
-check "no replica was lost meanwhile" is 0 sh -c "awk '\$1 < 4' '$work/counts' | wc -l"
+check "at least four tasks ran throughout" is 0 sh -c "awk '\$1 < 4' '$work/counts' | wc -l"
 check "n3 runs nothing" is 0 count_containers n3
 check "four tasks run" within 10 runs n1 shop_web 4
 ctl n1 node update --availability active n3 >/dev/null
@@ -138,7 +138,8 @@ services:
     deploy: { mode: replicated-job, restart_policy: { condition: none } }
 YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/order.yml" order
-check "explain says what the application is waiting for" within 2 says "waiting for service order_init to complete successfully" ctl n1 explain order_app
+check "swarmctl explain says what the application is waiting for" \
+	within 2 says "waiting for service order_init to complete successfully" ctl n1 explain order_app
 check "the job runs" within 15 runs n1 order_init 1
 check "the application does not run yet" runs n1 order_app 0
 ctl n1 exec order_init touch /tmp/done
@@ -164,7 +165,7 @@ old_leader=$(leader)
 "$lab" kill "$old_leader" manager
 other=n1
 [ "$old_leader" = n1 ] && other=n2
-check "it continues under another leader" within 20 has_run "$other" $((run_count + 4))
+check "it keeps its schedule under a new leader" within 20 has_run "$other" $((run_count + 4))
 check "it runs at most once per scheduled time" test "$run_count" -le $((EPOCHSECONDS / 2 - (scheduled_at - 1) / 2))
 check "the tasks of old runs are deleted" sh -c "[ \$('$lab' ctl $other service ps tick -q | wc -l) -le 6 ]"
 ctl "$other" service rm tick >/dev/null

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Two releases in one cluster, under steady requests: nodes are upgraded one by one, all managers are downgraded at
+# Two releases in one cluster, under a steady load: nodes are upgraded one by one, all managers are downgraded at
 # once and upgraded again, and then the level is raised, which rules out a downgrade. The new release is this
 # source tree with proto/level.c compiled differently, so that changing the placement strategy requires level 0.2.
 set -uo pipefail
@@ -31,7 +31,7 @@ install_all() { # FOLDER NODE...: installs on all these nodes at once
 	for n in "${@:2}"; do install_release "$n" "$1" & jobs+=($!); done
 	wait "${jobs[@]}"
 }
-# max_managers_down TIME: prints the largest number of managers that were down at once since then.
+# max_managers_down TIME: prints the largest number of managers that have been down at once since TIME.
 max_managers_down() {
 	sed -nE 's/.*"time":"([^"]+)".*"program":"(agent","event":"restarting the manager|manager","event":"manager started)".*/\1 \2/p' \
 		"$run"/n[123]/agent.log | sort |
@@ -78,7 +78,7 @@ follower=n1
 check "$follower is downgraded" install_release $follower "$old"
 check "it runs the old program" within 60 runs_program $follower "$old"
 check "it receives the new leader's writes" write_replicates old-follower
-check "the next level is no longer pending" within 10 not says '"NextLevel"' inspect_cluster
+check "the next level is no longer available" within 10 not says '"NextLevel"' inspect_cluster
 check "a change that the old release would not understand is refused" says "placement needs release 0.2 on all nodes" \
 	not ctl n1 update --placement-strategy binpack
 
@@ -94,7 +94,7 @@ count_postponed() { # prints how many followers have postponed their restart
 	local n
 	for n in "${followers[@]}"; do grep -E 'restarting the manager|manager restart postponed' "$run/$n/agent.log" | tail -n 1; done | grep -c 'too few of the other managers'
 }
-check "the upgrade stops at the first manager" within 30 is 1 count_postponed
+check "after the first manager fails to start, the second postpones its restart" within 30 is 1 count_postponed
 check "the cluster still works" ctl "$current_leader" config create broken "$work/stack.yml"
 check "both can be downgraded" install_all "$old" "${followers[@]}"
 for n in "${followers[@]}"; do check "$n runs the old program" within 60 runs_program $n "$old"; done
@@ -114,14 +114,14 @@ for n in n1 n2 n3; do check "$n runs the new program" within 90 runs_program $n 
 check "only one manager was down at a time" is 1 max_managers_down "$began"
 check "the next level is scheduled for a day later" within 10 says '"NextLevelAt"' inspect_cluster
 check "the cluster stays at the first level" is 0.1 level
-check "automatic raising is turned off" ctl n1 update --level hold
+check "automatic level changes are turned off" ctl n1 update --level hold
 check "the next level is no longer scheduled" not says '"NextLevelAt"' inspect_cluster
-check "automatic raising is turned on" ctl n1 update --level auto
+check "automatic level changes are turned on" ctl n1 update --level auto
 check "the next level is scheduled again" says '"NextLevelAt"' inspect_cluster
 check "the level is raised by hand" ctl n1 update --level now
 check "the cluster is at the next level" is 0.2 level
 check "an event reports the new level" says 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
-check "the new feature can be used" ctl n1 update --placement-strategy binpack
+check "the placement strategy can now be changed" ctl n1 update --placement-strategy binpack
 check "new writes reach all managers" write_replicates all-new
 
 echo "== nothing was lost"
@@ -140,7 +140,9 @@ log_of() { tail -n 30 "$run/$1/agent.log"; }
 follower=n1
 [ "$(leader)" != n1 ] || follower=n2
 check "$follower is downgraded" install_release $follower "$old"
-check "its manager restarts although no leader answers, and logs the release that it needs" within 90 says 'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' log_of $follower
+check "its manager restarts even without a leader's answer, and logs which release it needs" within 90 says \
+	'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' \
+	log_of $follower
 check "its agent logs the required release too" within 20 says 'needs release 0.2 or later on all nodes: upgrade this one' log_of $follower
 check "it is upgraded again" install_release $follower "$next"
 check "the node is ready" within 60 node_is $follower ready n3

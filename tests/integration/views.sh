@@ -1,6 +1,6 @@
 #!/bin/bash
-# A node is partitioned while services change. Soon after it reconnects, its names and virtual addresses match the
-# managers' state. If it was marked as down, it has new tasks. CUTS="5 60" sets the partition durations in seconds.
+# A node is cut off while services change. Soon after it reconnects, its DNS records and virtual addresses match the
+# managers' state. If it was marked as down, it gets new tasks. CUTS="5 60" sets the length of each cut, in seconds.
 set -uo pipefail
 LAB=${LAB:-views}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -50,9 +50,9 @@ for cut_s in ${CUTS:-2 5 20}; do
 	"$lab" cut n3
 	heal_at=$((SECONDS + cut_s))
 	for replicas in 1 5 2 4; do
-		ctl n1 service scale -d t_web=$replicas >/dev/null || bad "the service is scaled to $replicas"
+		ctl n1 service scale -d t_web=$replicas >/dev/null || bad "the service could not be scaled to $replicas"
 	done
-	ctl n1 service update --force t_web >/dev/null || bad "all tasks are replaced"
+	ctl n1 service update --force t_web >/dev/null || bad "the tasks could not be replaced"
 	update_s=$((SECONDS - heal_at + cut_s))
 	while [ $SECONDS -lt $heal_at ]; do sleep 0.2; done
 	"$lab" heal

@@ -80,7 +80,7 @@ echo "== names"
 vip=$(resolve web)
 check "a service's name resolves to one address" test "$(echo "$vip" | wc -l)" = 1
 check "its full name and its alias resolve to the same address" bash -c "[ \"\$(resolve v_web)\" = $vip ] && [ \"\$(resolve shopfront)\" = $vip ]"
-check "the tasks. prefix resolves to every task" test "$(resolve tasks.web | sort -u | wc -l)" = 3
+check "tasks.web resolves to every task" test "$(resolve tasks.web | sort -u | wc -l)" = 3
 check "a dnsrr service's name resolves to every task" test "$(resolve rr | sort -u | wc -l)" = 2
 
 echo "== load balancing"
@@ -88,7 +88,7 @@ requests_per_task() { # sends nine requests, and prints how many each task has a
 	for i in $(seq 9); do inside n1 v_client curl -s -m 3 "http://$vip/"; done |
 		sort | uniq -c | awk '{ printf "%s ", $1 }'
 }
-check "round robin is even (got $(requests_per_task))" test "$(requests_per_task)" = "3 3 3 "
+check "requests are spread evenly (got $(requests_per_task))" test "$(requests_per_task)" = "3 3 3 "
 check "a task reaches itself through the virtual address" bash -c "[ \"\$(for i in 1 2 3 4 5 6; do inside \$(ctl n1 service ps v_web --filter desired-state=running --format '{{.Node}}' | head -n 1) v_web curl -s -m 3 http://$vip/; done | sort -u | wc -l)\" = 3 ]"
 # Connections to a virtual address keep the kernel's default timeout of five days.
 idle_timeout() { inside n1 v_client sysctl -n net.netfilter.nf_conntrack_tcp_timeout_established; }
@@ -129,7 +129,7 @@ rc=$?
 check "no request was lost through the published port: $(head -n 1 "$work/load.port.out")" test $rc = 0
 sed -n '2,$p' "$work/load.port.out" | sed 's/^/     /'
 
-echo "== a program is stopped only after accepting its queued connections"
+echo "== a task is not stopped until it has accepted its queued connections"
 # queue.py PID TIMEOUT_MS runs in the task's network namespace. It leaves a connection unaccepted until shortly after it
 # reads a line, and reports whether the task's process is alive before and after it accepts the connection.
 cat >"$work/queue.py" <<'PY'
@@ -149,7 +149,7 @@ began = time.monotonic()
 report("waiting")
 sys.stdin.readline()
 time.sleep(0.4)  # the task must not be stopped during this time
-# The agent waits for a second at most. On a busy machine, that may have passed by now.
+# The agent waits at most one second. On a busy machine, that second may already be over.
 report("waited" if alive() or time.monotonic() - began >= 1 else "stopped early")
 s.accept()
 deadline = time.monotonic() + int(sys.argv[2]) / 1000
@@ -162,14 +162,14 @@ late_pid=$(containers n1 | grep -F "$(ctl n1 service ps late -q --no-trunc | hea
 coproc QUEUE { inside n1 late python3 "$work/queue.py" "$late_pid" "$(scaled 500)"; }
 exec {queue_in}>&"${QUEUE[1]}" {queue_out}<&"${QUEUE[0]}" # bash closes its own copies when the process ends
 next_report() { read -r -t 60 line <&"$queue_out" && echo "$line"; }
-check "a connection waits in its queue" is waiting next_report
+check "a connection waits in the task's accept queue" is waiting next_report
 ctl n1 service scale -d late=0 >/dev/null
 echo >&"$queue_in"
 check "the task is not stopped before it accepts the connection" is waited next_report
 check "it is stopped promptly afterwards" is dead next_report
 ctl n1 service rm late >/dev/null
 
-echo "== UDP senders switch to the remaining task when theirs is removed"
+echo "== a UDP sender whose task is removed switches to the remaining task"
 echo_tasks_run() {
 	[ "$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
 		grep -c Running)" = 2 ]

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests kernel features that this host may lack. An emulated machine (qemu) with Debian's cloud kernel and this
-# host's files runs vm/checks.sh. The kernel is downloaded once, to build/lab-vm.
+# Tests kernel features that this host may lack. It runs vm/checks.sh in an emulated machine (qemu) that has
+# Debian's cloud kernel and this host's files. The kernel is downloaded once, to build/lab-vm.
 set -uo pipefail
 LAB=${LAB:-vm}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -71,7 +71,7 @@ fi
 check "virtiofsd is installed" test -x $virtiofsd
 make_initrd
 SWARM_BIN=${SWARM_BIN:-$top/build/release/bin}
-start 1 1 # fills the lab's registry, whose files the machine uses too
+start 1 1 # only to fill the lab's registry, whose files the machine reuses
 "$lab" down
 run_machine
 if [ -e "$work/frozen" ] && ! grep -q '^FAIL' "$work/console"; then

@@ -74,7 +74,7 @@ check "the file appears on the host" is ours cat "$work/srv/new"
 check "a read-only bind mount shows the host's files" is theirs read_file s_web /fixed/file
 check "the read-only mount refuses writes" not write_file s_web /fixed/new x
 check "a template in the name is expanded" test -d "$(data_dir n2 s_web-1)"
-check "inspect shows a volume's label" says keep ctl n1 volume inspect s_plain
+check "volume inspect shows the label" says keep ctl n1 volume inspect s_plain
 
 echo "== a subpath that is a symbolic link to /"
 create_link() {
@@ -98,26 +98,28 @@ check "a tmpfs is not mounted twice" is 1 sh -c \
 	"grep -c ' $(data_dir n2 s_mem) ' /proc/$(cat "$run/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
 check "volume ls shows the nodes and tasks that use a volume" within 10 is 's_bound n2 s_web.1' \
 	ctl n1 volume ls --filter name=s_bound --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
-check "volume ls shows a volume that exists only on its node" is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
+check "volume ls shows a volume that only its node knows of" \
+	is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 check "no volume is listed as unused" is "" ctl n1 volume ls --filter dangling=true -q
-check "rm refuses a volume in use that exists only on its node" \
+check "volume rm refuses a volume that is in use, even if only its node knows of it" \
 	says 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
-check "rm refuses a volume in use" says 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
+check "volume rm refuses a volume that is in use" \
+	says 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
 check "the stack is removed" ctl n1 stack rm s
 check "data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "the bind mount's data is kept" is ours cat "$work/srv/new"
 check "the stack is deployed again" ctl n1 stack deploy -c "$work/stack.yml" s
-check "it finds its data" is kept read_file s_web /etc/mine
+check "the new task sees the old data" is kept read_file s_web /etc/mine
 check "the tmpfs starts empty" not read_file s_web /mem/f
 
-echo "== a volume created separately"
+echo "== a volume made with volume create"
 check "a volume is created with options" is declared ctl n1 volume create --driver local \
 	-o type=none -o o=bind --opt "device=$work/srv" --label keep=too declared
-check "a service uses it as declared" ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
+check "a service mounts it by name alone" ctl n1 service create -q --name consumer --constraint node.hostname==n2 \
 	--mount type=volume,source=declared,target=/d busybox sleep 100000
 check "the service sees its files" is deep read_file consumer /d/sub/file
 check "another driver is refused" says 'has the driver "rexray": only local' ctl n1 volume create -d rexray other
-check "its service is removed" ctl n1 service rm consumer
+check "the service is removed" ctl n1 service rm consumer
 check "then the volume can be removed" within 20 is declared ctl n1 volume rm declared
 
 echo "== invalid mounts"
@@ -152,14 +154,15 @@ echo "== removing volumes"
 ctl n1 service rm other device option fs gone sub nfs cifs >/dev/null
 check "the service is scaled to zero" ctl n1 service scale s_web=0
 check "its tasks are gone" within 20 is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
-check "rm refuses a volume that a service refers to" says 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
+check "volume rm refuses a volume that a service refers to" \
+	says 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
 check "its data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
 anon=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
-check "prune keeps it while it is in use" is "" ctl n1 volume prune
+check "volume prune keeps the volume while it is in use" is "" ctl n1 volume prune
 check "its service is removed" ctl n1 service rm nameless
 check "the anonymous volume is removed with its service" within 20 not says "$anon" ctl n1 volume ls
-check "prune removes nothing else" is "" ctl n1 volume prune
+check "volume prune removes nothing else" is "" ctl n1 volume prune
 check "a named volume is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "the stack is removed" ctl n1 stack rm s
 check "a bind volume can be removed right afterwards" is s_bound ctl n1 volume rm s_bound

@@ -1,6 +1,6 @@
 """Receives webhooks: webhook.py PORT FOLDER
 
-A POST to /NAME appends its JSON body to FOLDER/NAME. The answer is 503 as long as that file does not exist.
+A POST to /NAME appends its JSON body to FOLDER/NAME. Until that file exists, the answer is 503.
 """
 import http.server
 import pathlib

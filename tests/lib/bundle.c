@@ -48,8 +48,7 @@ int bundle_teardown(void **state)
 }
 
 /*
- * Flattens JSON to lines of "PATH VALUE". The seccomp profile is too long, so only its path is
- * shown.
+ * Flattens JSON to lines of "PATH VALUE". The seccomp profile is too long, so its VALUE is omitted.
  */
 static void put_json(const char *path, json_t *j, struct sw_buf *out)
 {

@@ -55,7 +55,7 @@ bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *
 	       sw_code_name(code)[code_len] != 0)
 		code--;
 	sw_fail(ret, code, "%s", text + code_len + (text[code_len] == ' '));
-	/* Overwrites the "refuse" line with '#', so that it is used only once. */
+	/* Blanks out the "refuse" line with '#' characters, so that it is used only once. */
 	for (char *p = c->lines + (cursor - c->lines) - 1; p > c->lines && p[-1] != '\n';)
 		*--p = '#';
 	return true;

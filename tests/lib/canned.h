@@ -3,7 +3,7 @@
  * for each answer:
  *
  *     answer NodeUpdate id: 7                      the reply; for a stream, one message per line
- *     refuse NodeUpdate SW_ECONFLICT it changed    the next such call fails
+ *     refuse NodeUpdate SW_ECONFLICT it changed    the next NodeUpdate call fails
  *
  * A unary method replies with its first answer, or with an empty message if it has none.
  */

@@ -12,17 +12,19 @@ struct fixture {
 	const char *const *profiles; /* values of --profile; NULL-terminated */
 };
 
-/** Loads the named files, or the default ones if both are NULL. The stack is named "s". */
+/** Loads `first` and `second`, or the default files if both are NULL. The stack is named "s". */
 int fixture_load(const struct fixture *fixture, const char *first, const char *second,
 		 struct compose_result *ret);
 /** Loads `text` as the only file, a.yml. The test fails if it is refused. */
 void fixture_load_text(const char *text, struct compose_result *ret);
 /** Loads a.yml, which must be refused with a message that begins with `message`. */
 void fixture_expect_refused(const struct fixture *fixture, const char *message);
-/** The same, with `text` as the only file. */
+/** Like fixture_expect_refused, with `text` as the only file. */
 void fixture_expect_text_refused(const char *text, const char *message);
 
-/** Returns the spec of the service with this key in the file. The test fails if there is none. */
+/**
+ * Returns the spec of the service that the stack file calls `key`. The test fails if there is none.
+ */
 const Pb__ServiceSpec *fixture_service(const struct compose_result *r, const char *key);
 const Pb__ContainerSpec *fixture_container(const struct compose_result *r, const char *key);
 /** Asserts that the strings, joined with commas, equal `expected`. */

@@ -294,7 +294,7 @@ static json_t *task_json(const Pb__TaskSpec *t)
 
 /* ---- the service ---- */
 
-/* The default action (pause) and order (stop-first) are empty, so docker_api_trim drops them. */
+/* The defaults (pause and stop-first) are written as "", so that docker_api_trim drops them. */
 static json_t *update_config_json(const Pb__UpdateConfig *u)
 {
 	static const char *const actions[] = {"", "continue", "rollback"};
@@ -314,9 +314,9 @@ static json_t *update_config_json(const Pb__UpdateConfig *u)
 }
 
 /*
- * Docker writes a global mode as an empty object, which docker_api_trim would drop. The dummy
- * member "is": "wanted" keeps it. test_compose.c adjusts Docker's output to match: it adds the same
- * member, and turns Init and Replicas into text.
+ * Docker writes a global mode as an empty object, which docker_api_trim would drop. A dummy member,
+ * {"is": "wanted"}, prevents that. test_compose.c adjusts Docker's output to match: it adds the
+ * same member, and turns Init and Replicas into text.
  */
 static json_t *mode_json(const Pb__ServiceSpec *s)
 {

@@ -1,6 +1,6 @@
 /**
- * Converts a StackSpec to the create requests that Docker's CLI derives from the same stack file,
- * so that a test can compare our Compose loader with Docker's.
+ * Converts a StackSpec to the API requests that `docker stack deploy` would send for its stack
+ * file, so that a test can compare our Compose loader with Docker's.
  */
 #pragma once
 

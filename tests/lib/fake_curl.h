@@ -15,5 +15,7 @@
 void fake_curl_reply(char *args);
 /** Selects what is printed for each request: "off", "urls" or "headers". */
 void fake_curl_trace(char *level);
-/** Returns false if tracing is off, as it must be while several threads make requests. */
+/**
+ * Returns whether requests are printed. Tracing must be off while several threads make requests.
+ */
 bool fake_curl_is_tracing(void);

@@ -63,8 +63,8 @@ static bool matches_ref(const ProtobufCMessage *object, const char *ref)
 }
 
 /*
- * Returns the object with the lowest ID above `id`, or NULL. Real managers also list by ID. The
- * caller frees.
+ * Returns the object with the lowest ID above `id`, or NULL. Real managers also list objects in ID
+ * order. The caller frees.
  */
 static ProtobufCMessage *next_object(Pb__Kind kind, uint64_t id)
 {
@@ -283,8 +283,8 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 
 /*
  * Decides when a client stream is answered. An exec without input is answered at once, and an
- * interactive one when its terminal is resized. A build is asked for its files here, but is
- * answered only after the client half-closes.
+ * interactive one when its terminal is resized. For a build, this requests the files; the answer
+ * follows only after the client half-closes.
  */
 static bool answers_early(struct rpc_stream *s, const ProtobufCMessage *m)
 {
@@ -297,7 +297,7 @@ static bool answers_early(struct rpc_stream *s, const ProtobufCMessage *m)
 		(exec->part_case == PB__EXEC_REQUEST__PART_START && !exec->start->input));
 }
 
-/* Every image resolves, unless there is a canned answer. */
+/* Sends the canned answer, if any. Otherwise resolves every image to a made-up digest. */
 static void handle_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
@@ -398,12 +398,12 @@ static char *consume_line(const char *word, const char *method)
 	return text;
 }
 
-static void ignored_on_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void ignore_message(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	(void)s, (void)m, (void)arg;
 }
 
-static void ignored_on_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
+static void ignore_end(struct rpc_stream *s, const struct sw_error *status, void *arg)
 {
 	(void)s, (void)status, (void)arg;
 }
@@ -420,8 +420,8 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 		[METHOD_Backup] = handle_backup,
 		[METHOD_OperatorIssue] = handle_issue,
 	};
-	static const struct rpc_stream_ops ignored = {.on_message = ignored_on_message,
-						      .on_end = ignored_on_end};
+	static const struct rpc_stream_ops ignored = {.on_message = ignore_message,
+						      .on_end = ignore_end};
 	const struct canned_method *method = arg;
 	const char *name = strrchr(method->method->path, '/') + 1;
 	sw_autofree char *text = NULL;
@@ -518,7 +518,7 @@ struct fake_manager *fake_manager_start(const char *dir)
 	fake = mmap(NULL, sizeof *fake, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (fake == MAP_FAILED || pipe(ready) != 0)
 		return NULL;
-	/* Not assigned to fake->pid directly: that is shared, so the child would store 0 there. */
+	/* Use a local variable: fake->pid is in shared memory, where the child would store 0. */
 	pid = fork();
 	if (pid == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);

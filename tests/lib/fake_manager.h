@@ -5,12 +5,12 @@
  *
  *     object SERVICE id: 5 spec { name: "web" }
  *
- * A canned refusal of a Watch is sent after the existing objects and a short delay. There are more
- * kinds of lines:
+ * A canned refusal of a Watch is sent after the existing objects and a short delay. The other kinds
+ * of lines are:
  *
- *     once ClusterGet self_id: 1     the reply to one call, before any "answer" is used
+ *     once ClusterGet self_id: 1     a one-time reply, which takes priority over "answer"
  *     later TASK id: 7               a change that Watch reports after the existing objects
- *     later -TASK id: 7              the same for a removal
+ *     later -TASK id: 7              like "later", but reports a removal
  *     interrupt Watch                the test gets SIGINT instead of a reply
  *     refuse Watch:now SW_EFULL      an immediate refusal, before any object is sent
  */
@@ -24,11 +24,11 @@
 
 /** Shared memory between the test and the server process. */
 struct fake_manager {
-	struct canned canned;   /* the test fills and reads it between commands */
+	struct canned canned;   /* the test writes and reads this between commands */
 	unsigned calls;         /* counts the calls; the test resets it */
 	unsigned failing_call;  /* the nth call fails with FAKE_FAILURE; 0 for none */
 	char failed_method[64]; /* the method of that call */
-	int port;               /* for operators, on 127.0.0.1 */
+	int port;               /* of the operator's API, on 127.0.0.1 */
 	pid_t pid;
 };
 

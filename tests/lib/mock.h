@@ -9,7 +9,7 @@
 #include "base/buf.h"
 #include "proto/rpc/rpc.h"
 
-/* Mocks have the signatures of the functions that they replace, and need few of the arguments. */
+/* Mocks have the signatures of the functions that they replace, but ignore most arguments. */
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 
 /* ---- provided by the test ---- */

@@ -25,7 +25,7 @@ struct rpc_stream {
 	char *destination; /* printed with the first message */
 	struct rpc_stream_ops ops;
 	void *arg;
-	ProtobufCMessage *reply; /* delivered just before the end */
+	ProtobufCMessage *reply; /* delivered just before on_end is called */
 	struct sw_error status;
 	size_t queued_bytes;
 	bool ended, paused, half_closed, awaits_writable;
@@ -159,7 +159,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 	mock_print("disconnect from the %s", c->name);
 }
 
-/* cli/client.c refers to these two, but no handler calls them. */
+/* The next two are needed only to link cli/client.c. No handler calls them. */
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
 {
 	abort();

@@ -1,5 +1,5 @@
 /**
- * Scripted replacements for both sides of an HTTP handler: the HTTP server that calls it, and the
+ * Scripted replacements for the code around an HTTP handler: the HTTP server that calls it, and the
  * RPC client that it calls. They run on the loop of mock.h. The functions that take `args` are
  * transcript commands; test_http_handlers.c documents their arguments.
  */
@@ -10,7 +10,7 @@
 
 /* ---- mock_http.c. Commands apply to the newest request that is still open. ---- */
 
-/** The options of the last call of http_server_new. */
+/** The options most recently passed to http_server_new. */
 extern struct http_server_options mock_http_server_options;
 /** The most recent "Id" seen in a response. */
 extern char mock_http_last_id[65];

@@ -1,6 +1,6 @@
 /*
  * Replaces manager/consensus. Proposals and barriers succeed at once unless the transcript has run
- * "hold". Held requests, and all membership changes, wait for its "commit".
+ * "hold". Held requests, and all membership changes, wait for the "commit" command.
  */
 #include "base/assert.h"
 #include "base/fs.h"

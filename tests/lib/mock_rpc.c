@@ -402,8 +402,8 @@ void mock_rpc_end(char *args)
 }
 
 /*
- * N [LABEL [silently]]: lets that stream, or else the next incoming call, send N more messages.
- * "silently" omits the on_writable callback.
+ * N [LABEL [silently]]: lets the stream LABEL (default: the next incoming call) send N more
+ * messages. "silently" omits the on_writable callback.
  */
 void mock_rpc_set_capacity(char *args)
 {

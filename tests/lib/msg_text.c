@@ -245,7 +245,7 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 		e = protobuf_c_enum_descriptor_get_value_by_name(f->descriptor, word);
 		if (e == NULL && (*word < '0' || *word > '9'))
 			syntax_error("no such value", word);
-		*(int *)p = e != NULL ? e->value : atoi(word); /* a number allows unknown values */
+		*(int *)p = e != NULL ? e->value : atoi(word); /* any number is accepted */
 		break;
 	case PROTOBUF_C_TYPE_BOOL:
 		*(protobuf_c_boolean *)p = sw_streq(word, "true");
@@ -266,7 +266,7 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 
 /*
  * Resets a field to its default. The old value is moved into a scratch message and freed with it,
- * which works for every type. The field's count or oneof case, if it has one, moves too.
+ * which works for every type. If the field has an item count or a oneof case, that is moved too.
  */
 static void clear_field(ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {

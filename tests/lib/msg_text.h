@@ -8,13 +8,13 @@
 
 #include <protobuf-c/protobuf-c.h>
 
-/** Appends the fields that are set. Bytes that are not text appear as their length. */
+/** Appends the fields that are set. Binary data is shown as "<N bytes>". */
 void msg_text_put(const ProtobufCMessage *m, struct sw_buf *out);
 /** Parses a message; a syntax error ends the program. The caller frees. */
 void *msg_text_read(const ProtobufCMessageDescriptor *d, const char *text);
 /**
- * Changes the fields that the text names. Nested messages are edited in the same way, a list is
- * replaced as a whole, and `-name` clears a field.
+ * Changes only the fields that appear in `text`. Nested messages are edited in the same way, a list
+ * is replaced as a whole, and `-name` clears a field.
  */
 void msg_text_edit(void *m, const char *text);
 /** Appends the edit that turns `old` into `next`. */

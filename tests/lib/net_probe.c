@@ -37,7 +37,7 @@ static struct probe {
 	int sockets[MAX_SOCKETS]; /* a stack, with the DNS servers at the bottom */
 	size_t n_sockets;
 	char **flows; /* the arguments of each probe_add_flow, indexed by client port offset */
-	char **lines; /* results that wait to be sorted */
+	char **lines; /* result lines, not yet sorted */
 } probe;
 
 static void enter_namespace(const char *name)
@@ -350,7 +350,8 @@ void probe_reply(char *args)
 			answer_query(probe.sockets[i], INADDR_LOOPBACK + 1 + i);
 	}
 	/*
-	 * Bytes 0-1 are the ID, 2 has the truncation flag, 3 the RCODE, and 7 counts the answers.
+	 * Bytes 0 and 1 are the ID. Byte 2 has the truncation flag, byte 3 the RCODE, and byte 7
+	 * the number of answers.
 	 */
 	assert_true(reply[0] == 7 && reply[1] == 9);
 	record += strlen((char *)record) + 5; /* skips the question */

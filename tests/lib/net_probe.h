@@ -9,8 +9,8 @@
 #include <uv.h>
 
 /**
- * Starts DNS servers at 127.0.0.2 and 127.0.0.3, which answer every query with their own address.
- * The commands write their results to `out`.
+ * Starts DNS servers at 127.0.0.2 and 127.0.0.3, each of which answers every query with its own
+ * address. The commands write their results to `out`.
  */
 void probe_begin(uv_loop_t *loop, struct sw_buf *out);
 void probe_end(void);
@@ -33,7 +33,7 @@ void probe_connect(char *args);
 void probe_read(char *args);
 /**
  * NS NAME [ptr|aaaa|chaos|status|edns]: sends a DNS query. probe_reply waits for the reply to the
- * latest query that is still open, and prints it.
+ * newest pending query, and prints it.
  */
 void probe_query(char *args);
 void probe_reply(char *args);

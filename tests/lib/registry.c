@@ -162,7 +162,7 @@ static void begin_upload(const char *repository)
 		sw_buf_reset(&item->content);
 }
 
-/* Handles a mount from another repository, or the start, a chunk or the end of an upload. */
+/* Handles a cross-repository mount, or one step of an upload (start, chunk or end). */
 static void handle_upload(const struct request *r, struct sw_buf *out)
 {
 	const char *digest = strstr(r->path, "digest="), *mount = strstr(r->path, "mount=");

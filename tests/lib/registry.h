@@ -1,6 +1,6 @@
 /**
- * An image registry over plain HTTP that runs in the test's threads and stores what is pushed.
- * Repositories share blobs only through cross-repository mounts, and every request needs
+ * An image registry over plain HTTP that runs in threads of the test process and stores what is
+ * pushed. Repositories share blobs only through cross-repository mounts, and every request needs
  * REGISTRY_AUTH. As an exception, any path below /files/ is public, and returns the path itself as
  * its content. Reads from the repository "busy" get status 429, with a retry after one minute.
  */
@@ -12,7 +12,7 @@
 
 /** Returns the registry's address, "127.0.0.1:PORT". */
 const char *registry_start(void);
-/** Closes the connection after this many bytes of the next blob response that is longer. */
+/** Cuts off the next blob response that exceeds `after_bytes`: sends that much, then hangs up. */
 void registry_cut_next(int64_t after_bytes);
 /** Counts the requests with this method whose path contains `substring`. */
 unsigned registry_count_requests(const char *method, const char *substring);

@@ -26,7 +26,7 @@ int sandbox_replay(const struct sandbox *s);
 void sandbox_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 /** Returns true if `rc` is 0, and prints the error otherwise. */
 bool sandbox_check(int rc, const struct sw_error *err);
-/** Runs a shell command, and prints its output and any status other than 0. */
+/** Runs a shell command, and prints its output, followed by its exit status if that is not 0. */
 void sandbox_shell(const char *command);
 /**
  * Returns the name of the file in blobs/ whose hash starts with `hex`, or "?". The caller frees.

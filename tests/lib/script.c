@@ -84,8 +84,8 @@ static void count_async(uv_handle_t *h, void *arg)
 }
 
 /*
- * A thread outside libuv's pool has an async handle while it runs, so the count reveals such
- * threads.
+ * Each running thread outside libuv's pool holds an async handle, so counting the handles detects
+ * those threads.
  */
 static unsigned count_asyncs(void)
 {
@@ -364,7 +364,7 @@ static void do_repeat(char *args)
 static const struct transcript_command commands[] = {
 	{"call", do_call},             /* METHOD FIELDS: calls the agent */
 	{"send", do_send},             /* FIELDS: a message on the latest stream */
-	{"send-large", do_send_large}, /* N FIELDS: the same, with N bytes in place of "%" */
+	{"send-large", do_send_large}, /* N FIELDS: like send; "%" becomes N bytes */
 	{"half-close", do_half_close},
 	{"end", do_end},           /* [CODE]: the other side ends all streams */
 	{"stream", do_stream},     /* full|writable */
@@ -373,7 +373,7 @@ static const struct transcript_command commands[] = {
 	{"refuse", do_refuse},     /* TEXT: fails that call */
 	{"wait", do_wait},         /* MS: advances the clock */
 	{"fail", do_fail},         /* OPERATION: makes it fail for the rest of the line */
-	{"busy", do_busy},         /* waits for threads only at the end of the line */
+	{"busy", do_busy},         /* doesn't wait for threads until the line ends */
 	{"until", do_until},       /* TEXT|blocked: waits for that result or a refused send */
 	{"repeat", do_repeat},     /* N COMMAND: repeats it without running the loop */
 	{"...", do_hide},          /* hides the line's results so far */

@@ -1,7 +1,7 @@
 /**
  * Runs parts of the agent from transcripts (transcript.h). script.c replaces proto/rpc and the
- * clocks: the transcript plays the other end of every call, and time passes only on its "wait"
- * command. After each command, the loop runs until it is idle and all jobs have ended.
+ * clocks: the transcript acts as the other end of every call, and only the "wait" command advances
+ * the clock. After each command, the loop runs until it is idle and all jobs have ended.
  *
  * In the results, ">" marks the messages that the agent sends. Results from other threads are
  * listed first, marked with "*". The commands that all tests share are listed at the end of

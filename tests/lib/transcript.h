@@ -1,6 +1,6 @@
 /**
  * A transcript is a text file in which each unindented line is a command for a test to run, and the
- * indented lines below it are the expected results. Empty lines and comments (#) stay as they are.
+ * indented lines below it are the expected results. Empty lines and comments (#) are not run.
  * As an exception, text indented below a line that starts with "object" or "answer" continues that
  * line. "~" stands for an empty line in a result.
  *

@@ -1,4 +1,4 @@
-// Measures the dashboard's CPU and memory cost in the browser, swarmctl and the manager. Figures are printed, not asserted.
+// Prints how much CPU and memory the dashboard costs the browser, swarmctl and the manager. Nothing is asserted.
 const fs = require('node:fs');
 const { inventedCluster, main, newPage, plainStack, until } = require('./lib.js');
 
@@ -44,7 +44,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 		deploy(`team${i}`, plainStack(10, replicas));
 	// Polls with `service ls`, because `swarmctl status` would inflate the manager's memory use, measured below.
 	await until(() => ctl('service', 'ls', '--format', '{{.Replicas}}').trim().split('\n').every(n => n === `${replicas}/${replicas}`), 600e3);
-	// The manager is measured twice: alone, and while a page watches it.
+	// The manager is measured twice: first without the dashboard, then with it open.
 	const alone = { memory: memoryMiB(manager.pid), load: await cpuLoad(manager.pid) };
 	const server = await dashboard();
 	let page;

@@ -1,7 +1,7 @@
 /*
- * A manager for the dashboard's tests, with the real store, leader and operator's API but simulated
- * nodes. There is no Raft and no agent: proposals are applied directly, and tasks run at once,
- * unless their first environment variable is BROKEN=1. SIGUSR1 stops the heartbeats of one node.
+ * A manager for the dashboard's tests. Its store, leader and operator's API are real, but its nodes
+ * are simulated. There is no Raft and no agent: proposals are applied directly, and tasks run at
+ * once, unless their first environment variable is BROKEN=1. SIGUSR1 stops one node's heartbeats.
  *
  *	invented_cluster SOCKET NODES ZONES
  */
@@ -38,7 +38,9 @@ static int apply_tx(const struct store_tx *tx, struct sw_error *err)
 	return store_apply(cluster.store, store_index(cluster.store) + 1, entry, n, err);
 }
 
-/* Nodes are assigned to zones round-robin. Each region has five zones, such as "fra-a". */
+/*
+ * Nodes are assigned to zones round-robin. Each region has five zones, such as "fra-a" to "fra-e".
+ */
 static void add_node(struct store_tx *tx, uint64_t id, unsigned n_zones)
 {
 	static const char *const regions[] = {"fra", "ams", "lon", "mad", "par", "waw"};
@@ -132,7 +134,7 @@ static void cluster_on_tick(struct sw_timer *timer)
 	}
 }
 
-/* Invents CPU, memory and disk usage that is constant for each node. */
+/* Invents CPU, memory and disk usage that varies by node, but not over time. */
 static void handle_usage(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__UsageRequest *request = (const Pb__UsageRequest *)m;

@@ -45,7 +45,7 @@ async function confirmDialog(page, verb) {
 }
 
 async function testChanges(page) {
-	await step('the page asks for the variable and config of a dropped stack file, and deploys it', async () => {
+	await step('a dropped stack file is deployed once its variable and config are supplied', async () => {
 		await page.sees('h1', 'Nothing is running.');
 		await dropStack(page, 'http://pay');
 		await confirmDialog(page, 'Deploy');
@@ -89,7 +89,7 @@ async function testChanges(page) {
 		await confirmDialog(page, 'Scale');
 		await page.sees('h1', 'All 5 tasks are running.');
 	});
-	await step('the dialog for going back to a generation detects a concurrent change', async () => {
+	await step('the "Go back" dialog detects a concurrent change', async () => {
 		await page.keyboard.press('v');
 		await page.clickButton('Go back…');
 		await page.sees('dialog', 'replicas 5 → 3');
@@ -114,7 +114,7 @@ async function testChanges(page) {
 async function testAccess(page, server) {
 	const { origin, port, hash } = new URL(server.line);
 
-	await step('the key is removed from the address bar, and survives a reload but not the closing of the tab', async () => {
+	await step('the key is hidden from the address bar; it survives a reload, but not a closed tab', async () => {
 		assert.equal(page.url(), `${origin}/`);
 		await page.reload();
 		await page.sees('.service');
@@ -139,7 +139,7 @@ async function testAccess(page, server) {
 			await other.close();
 		}
 	});
-	await step('a site on another port is refused, as is DNS rebinding to 127.0.0.1', async () => {
+	await step('cross-origin requests are refused, and so is DNS rebinding to 127.0.0.1', async () => {
 		const site = http.createServer((_, response) => response.end('<!doctype html><body>')).listen(8099, '127.0.0.1');
 		const evil = await newPage('http://127.0.0.1:8099/');
 		const outcomes = await evil.evaluate(target => {
@@ -230,7 +230,7 @@ async function testFailures(page, server) {
 		socket.once('framereceived', ({ payload }) => managers.push(`n${/(\d+):/.exec(JSON.parse(payload).hello.manager)[1]}`));
 	});
 	await page.reload();
-	await step('swarmctl does not buffer a flood of logs for a sleeping browser, which catches up', async () => {
+	await step('swarmctl buffers no log flood while the browser sleeps; the page then catches up', async () => {
 		const devtools = await page.context().newCDPSession(page);
 
 		ctl('service', 'create', '-d', '--name', 'flood', '--init', 'busybox', 'sleep', '100000');
@@ -258,7 +258,7 @@ async function testFailures(page, server) {
 		await page.sees('.story', 'service flood removed, by ann');
 		return `40 MB of logs, swarmctl grew by ${growthMiB.toFixed(1)} MiB`;
 	});
-	await step('when a host dies, a lamp lights and its tasks are drawn on other nodes', async () => {
+	await step('when a host dies, a lamp lights up and the host\'s tasks appear on other nodes', async () => {
 		const victim = managers.at(-1) === 'n3' ? 'n1' : 'n3';
 
 		lab('kill', victim, 'all');
@@ -275,7 +275,7 @@ async function testFailures(page, server) {
 		await page.sees('h1', 'All 3 tasks are running.');
 		return `after ${(tookMs / 1000).toFixed(1)} s`;
 	});
-	await step('when its manager dies, the page greys out the last state, then reconnects to another manager', async () => {
+	await step('when its manager dies, the page turns grey, then connects to another manager', async () => {
 		const connected = managers.at(-1);
 
 		await page.evaluate(() => new MutationObserver(() => {

@@ -65,7 +65,7 @@ def portainer():
 
 
 def portainer_agent(hostname):
-    """Finds its own container and its overlay network, and prints its service."""
+    """Finds its own container and overlay network, and prints the name of its service."""
     client = connect()
     container = client.containers.get(hostname)
     for endpoint in container.attrs["NetworkSettings"]["Networks"].values():
@@ -94,7 +94,7 @@ def conflicting_updates(name):
 
 
 def bookkeeping(name):
-    """Updates a service with a version that is stale only because of the managers' own changes."""
+    """Updates a service from an old version. This must succeed, because all later changes were the managers' own."""
     services = connect().services
     services.get(name).force_update()
     stale = services.get(name)
@@ -103,7 +103,7 @@ def bookkeeping(name):
 
 
 def create_large_services():
-    """Creates services whose listing takes 4 MB."""
+    """Creates enough large services to make the service list 4 MB long."""
     api = connect().api
     for i in range(20):
         container = docker.types.ContainerSpec("busybox", args=["x" * 2000] * 100)
@@ -111,7 +111,7 @@ def create_large_services():
 
 
 def cronjob():
-    """Follows events and runs a labelled service twice, as swarm-cronjob does."""
+    """Watches the events, and triggers a labelled service twice, as swarm-cronjob does."""
     client = connect()
     events = client.events(decode=True, filters={"type": "service"})
     client.services.create("busybox", "true", name="tick", labels={"cron.enable": "true", "cron.schedule": "* * * * *"},

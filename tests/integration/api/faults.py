@@ -44,7 +44,7 @@ def too_many_connections(limit):
 
 
 def unread_listings(path):
-    """Requests a large list on many connections and never reads it, until the server refuses."""
+    """Requests a large list on one connection after another, until the server refuses. Reads none of the lists."""
     connections = []
     for _ in range(100):
         connections.append(send(f"GET {path} HTTP/1.0\r\n\r\n"))
@@ -58,7 +58,7 @@ def unread_listings(path):
 def activate(path, *command):
     """Runs a command with two Unix sockets as descriptors 3 and 4, the way the agent starts swarm-dockerd."""
     sockets = [socket.socket(socket.AF_UNIX) for _ in range(2)]
-    # Moves them out of the way first, because they may already occupy 3 or 4.
+    # Copy the sockets to high descriptors first, because they may already occupy 3 or 4.
     copies = [os.dup2(s.fileno(), 100 + i) for i, s in enumerate(sockets)]
     for i, s in enumerate(sockets):
         s.bind(f"{path}{i}")

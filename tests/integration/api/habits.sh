@@ -1,5 +1,5 @@
 #!/bin/bash
-# Checks that command lines that Docker's users know also work with swarmctl. Runs each line of habits.txt with swarmctl
+# Checks that familiar Docker command lines also work with swarmctl. Runs each line of habits.txt with swarmctl
 # and with the docker CLI, which must be version 23 or later.
 set -uo pipefail
 LAB=${LAB:-apib}
@@ -14,7 +14,7 @@ reg=192.168.77.250:5001
 docker() { if [ "$tool" = docker ]; then at $node d "$@"; else ctl $node "$@"; fi; }
 on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
 quiet() { "$@" >"$work/quiet" 2>&1 || { cat "$work/quiet"; return 1; }; }
-# Each tool changes a service of its own, which is named $tool. These two print a part of it, selected by a jq filter.
+# Each tool changes a service of its own, which is named $tool. These functions apply a jq filter to that service.
 service_field() { api "/services/$tool" | jq -cS "$1"; }
 container_field() { service_field ".Spec.TaskTemplate.ContainerSpec$1"; }
 create() { quiet docker service create -q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL "$@"; }
@@ -45,7 +45,7 @@ first_output() { # ARG...: prints the first output of a command that keeps runni
 run_line() { (tool=$1 && eval "$2") </dev/null; } # TOOL LINE
 join_lines() { tr -s ' \t\n' ' ' | sed 's/^ //; s/ $//'; }
 normalized_output() { run_line "$@" | tr -s ' \t' ' ' | mask_ages | sort | join_lines; }
-# An age such as "13 seconds ago" may grow between the two commands, so it is checked for its form only.
+# An age such as "13 seconds ago" may grow between the two commands, so only its format is checked.
 mask_ages() { sed -E 's/([0-9]+ seconds?|About a minute|[0-9]+ minutes|Less than a second) ago/AGE/g'; }
 outputs_are_equal() { # LINE
 	local swarmctl_out docker_out

@@ -1,4 +1,4 @@
-# Helpers for the Docker API tests; source this file after ../lib.sh. Set DOCKER to the path of another CLI to test it.
+# Helpers for the Docker API tests; source this file after ../lib.sh. To test another CLI, set DOCKER to its path.
 # shellcheck shell=bash
 "$top/deploy/install-deps" build run lab clients || { echo "skipped: Docker's clients can't be installed"; exit 77; }
 docker=${DOCKER:-$(command -v docker)}

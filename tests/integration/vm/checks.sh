@@ -18,7 +18,7 @@ read_file() { cat "$(task_root "$1" "$2")$3"; }
 
 modprobe -a tun nfsd || exit 1
 start 2 1
-check "nodes get more time for heartbeats" ctl n1 update --dispatcher-heartbeat 10s # emulation stalls for seconds
+check "the heartbeat period is lengthened" ctl n1 update --dispatcher-heartbeat 10s # emulation stalls for seconds
 # Connects this machine to the lab's switch, so that the nodes can reach its NFS server.
 ip link add files type veth peer name files-hub
 ip link set files-hub netns "swl-$LAB"
@@ -104,7 +104,7 @@ check "the server has it" is hello cat "$work/nfs/word"
 check "the other node reads it" is hello read_file n2 f_app /nfs/word
 check "the stack is removed" ctl n1 stack rm f
 check "nothing stays mounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run/n1/agent.pid")/mounts"
-check "the data stays" is hello cat "$work/nfs/word"
+check "the data remains on the server" is hello cat "$work/nfs/word"
 rpc.nfsd 0
 kill "${servers[@]}"
 umount /proc/fs/nfsd

@@ -9,8 +9,8 @@ mount -t devpts pts /dev/pts
 mount -t cgroup2 cgroup2 /sys/fs/cgroup
 for d in /dev/shm /run; do mount -t tmpfs tmpfs $d; done
 mkdir -p /run/netns /run/dpkg
-# Nodes keep their data on a file system of their own: overlays can't be stacked, and when labs on the host change
-# /var/lib, its folders become stale here. Only dpkg's database is kept from the host.
+# Mount a tmpfs on /var/lib for the nodes' data, because overlays can't be stacked, and because the host's folders
+# would become stale here whenever a lab on the host changed them. Only dpkg's database is kept from the host.
 mount --bind /var/lib/dpkg /run/dpkg
 mount -t tmpfs tmpfs /var/lib
 mkdir -p /var/lib/dpkg /var/lib/swarm-lab
