@@ -184,8 +184,8 @@ done
 echo_vip=$(resolve echo)
 # For each line of input, a sender sends a datagram from the same socket, and prints the node that answered.
 run_sender() { on n1 nsenter --net="$client_ns" python3 "$here/echo.py" hold udp "$echo_vip" 9000; }
-coproc FIRST_MANAGER_ID { run_sender; }
-first_in=${FIRST_MANAGER_ID[1]} first_out=${FIRST_MANAGER_ID[0]}
+coproc FIRST { run_sender; }
+first_in=${FIRST[1]} first_out=${FIRST[0]}
 mkfifo "$work/in" "$work/out2"
 run_sender <"$work/in" >"$work/out2" &
 servers+=($!)
