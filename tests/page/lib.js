@@ -9,7 +9,7 @@ const { chromium } = require('playwright-core');
 const TIMEOUT_MS = 60e3;
 const SIZES = { narrow: { width: 390, height: 844 }, wide: { width: 1440, height: 900 } };
 
-// `top` is the repository's root. `work` is a temporary folder, which is also the home folder of the programs.
+// `top` is the repository's root. `work` is a temporary folder, which the programs also use as their HOME.
 const top = path.join(__dirname, '../..'), screenshotDir = `${top}/build/page/shots`;
 const work = fs.mkdtempSync('/tmp/swarm-page.'), env = { ...process.env, HOME: work, XDG_CONFIG_HOME: work };
 const programPath = name => `${process.env.SWARM_BIN}/${name}`;
@@ -21,7 +21,7 @@ process.on('exit', () => {
 	fs.rmSync(work, { recursive: true });
 });
 
-/** Starts a program. Resolves to the child process once it has printed a line, which is kept in its `line`. */
+/** Starts a program. Resolves to the child process once it prints a line, which is stored in `child.line`. */
 const startProgram = (name, ...args) => new Promise((resolve, reject) => {
 	const child = spawn(programPath(name), args, { env });
 
@@ -56,7 +56,7 @@ async function inventedCluster(nodes, zones) {
 	};
 }
 
-/** Returns a stack of identical services without networks. */
+/** Returns a stack of identical services that use no networks. */
 const plainStack = (services, replicas) => ({
 	services: Object.fromEntries(Array.from({ length: services }, (_, i) =>
 		[`s${i + 1}`, { image: 'app:1', network_mode: 'none', deploy: { replicas } }])),
@@ -92,7 +92,7 @@ async function newPage(link) {
 	return page;
 }
 
-/** For each width and theme, saves a screenshot and checks for axe-core violations and horizontal scrolling. */
+/** For each width and theme, saves a screenshot and looks for accessibility faults and horizontal scrolling. */
 async function inspect(page, name) {
 	await page.mouse.move(0, 0);
 	if (!await page.evaluate('!!window.axe'))

@@ -1,5 +1,5 @@
-// Takes the README's screenshot of the demo. To make it more interesting, shop_web is scaled up and given an update
-// that fails.
+// Takes the README's screenshot of the demo. To make the screenshot more interesting, shop_web is scaled up and
+// given an update that fails.
 const { main, newPage, swarmctl, top } = require('./lib.js');
 
 main(async () => {

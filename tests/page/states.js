@@ -46,7 +46,7 @@ async function testFortyNodes() {
 		await inspect(page, 'loading');
 		manager.kill('SIGCONT');
 	});
-	await step('an empty cluster shows the first steps', async () => {
+	await step('on an empty cluster, the page shows how to get started', async () => {
 		await page.sees('#board', 'Begin with a stack file');
 		await inspect(page, 'empty');
 	});
@@ -74,7 +74,7 @@ async function testFortyNodes() {
 		assert.match(await page.textContent('#announcer'), /shop_web cannot update/);
 		await inspect(page, 'troubles');
 	});
-	await step('the n key steps through the problems, and each shows its cause', async () => {
+	await step('pressing n steps through the problems and shows the cause of each', async () => {
 		for (const [name, text] of [['update', 'exited with code 1'], ['node', /now on fra-/], ['waits', '16 GiB wanted']]) {
 			await press(page, 'n');
 			await page.sees('.pane', text);
@@ -92,7 +92,7 @@ async function testFortyNodes() {
 		await press(page, 'Enter');
 		await page.sees('#desk h2', 'ops_logs');
 	});
-	await step('a search opens a task\'s service, whose versions show who changed what', async () => {
+	await step('searching for a task opens its service, whose versions show who changed what', async () => {
 		await press(page, '/');
 		await page.keyboard.type('shop_web.12\n');
 		await page.sees('#desk h2', 'shop_web');
@@ -110,7 +110,7 @@ async function testFortyNodes() {
 		await inspect(page, 'plan');
 		await press(page, 'Escape');
 	});
-	await step('the theme button overrides the system setting, and survives a reload', async () => {
+	await step('the chosen theme overrides the system setting and survives a reload', async () => {
 		await page.click('#theme');
 		await page.reload();
 		await page.sees('.story li');
@@ -137,7 +137,7 @@ async function testTenThousandNodes() {
 		deploy(`team${i}`, plainStack(10, 100));
 	const page = await newPage((await dashboard()).line);
 
-	await step('10,000 nodes are collapsed into groups, and unhealthy ones get their own columns', async () => {
+	await step('10,000 nodes are collapsed into groups, but each unhealthy node gets its own column', async () => {
 		await page.sees('h1', 'All 10,000 tasks are running.');
 		assert.deepEqual([await page.countOf('.node'), await page.countOf('.service')], [30, 10]);
 		manager.kill('SIGUSR1');

@@ -1,14 +1,14 @@
 /*
- * Simulates one node's tasks in virtual time, from a seed. The agent's own code (agent/task) runs
- * on a host where everything fails now and then. Managers replace tasks, the session breaks, and
- * the agent is killed at random moments.
+ * Simulates one node's tasks in virtual time; a seed determines the run. The agent's real code
+ * (agent/task) runs on a host where everything fails now and then. Managers replace tasks, the
+ * session breaks, and the agent is killed at random moments.
  *
  *	agent_sim [--seeds N --from S]
  *
- * Invariants: a task's state never moves backwards, a task that has ended does not run again, one
- * that must stop is not started, and a task does not start while another in its slot is being
- * stopped. After a period without faults, each slot must have one running task, with nothing else
- * left on the host. Nothing at all may remain once the node has left its cluster.
+ * Invariants: a task's state never moves backwards, a task that has ended does not run again, a
+ * task that was told to stop is not started, and a task does not start while another in its slot is
+ * being stopped. After a period without faults, each slot must have one running task, with nothing
+ * else left on the host. Nothing at all may remain once the node has left its cluster.
  */
 #include "base/digest.h"
 #include "base/id.h"
@@ -136,7 +136,7 @@ static const char *random_image(struct world *w)
 	static const char *const images[] = {GOOD_IMAGE,     IMAGE_WITH_CHECK,  IMAGE_CRASHING,
 					     IMAGE_ONE_SHOT, IMAGE_UNSTARTABLE, IMAGE_UNHEALTHY};
 
-	/* In the calm phase, only the first two are used, since they keep running. */
+	/* In the calm phase, only the first two are used, since their programs keep running. */
 	return images[sw_rand_below(&w->sim.rand, w->host.calm ? 2 : SW_COUNT(images))];
 }
 
@@ -204,7 +204,7 @@ static bool is_removed(const struct world *w, const struct desired_task *t)
 	return has_ended(t) && w->current_ids[t->slot] != t->id;
 }
 
-/* Sends changes, or everything in the first message of a session. */
+/* Sends what has changed. The first message of a session, the snapshot, carries everything. */
 static void send_assignments(struct world *w, bool snapshot)
 {
 	Pb__Assignments *m = sw_new(Pb__Assignments);
@@ -348,8 +348,8 @@ static bool run_seed(void *arg, uint64_t seed)
 	run_for(w, FAULT_PHASE_MS);
 	w->host.calm = true;
 	/*
-	 * Restart the agent. If it has failed to remove a container that has no record, it retries
-	 * only when it next starts.
+	 * Restart the agent: if it failed to remove a container that has no record, only a restart
+	 * makes it try again.
 	 */
 	if (w->host.tasks != NULL)
 		kill_agent(w);

@@ -8,7 +8,7 @@
  *	cluster_client.c    operators' requests
  *	cluster_files.c     versions of secrets and configs
  *	cluster_stacks.c    a stack and its generations
- *	cluster_data.c      a service with data on its nodes
+ *	cluster_data.c      a service that keeps data in local volumes
  *	cluster_kinds.c     services that are global, need devices, or have a dependency
  *	cluster_nodes.c     nodes that leave permanently, and nodes that join
  *	cluster_releases.c  upgrades, and the cluster's level
@@ -90,23 +90,23 @@ struct agent {
 	/* (task ID, network ID) -> struct endpoint_state: which tasks get connections */
 	struct omap endpoints;
 	struct sw_list pending_views; /* changes not yet applied by the kernel */
-	uint64_t seen_version; /* of the last assignments that this run of the agent has received */
-	uint64_t highest_version;   /* like `seen_version`, but kept when the agent restarts */
-	uint64_t last_not_ready_ms; /* when a manager last considered this node not ready */
-	bool down;                  /* the host is down */
-	bool cut_off;               /* cut off from all managers */
-	uint64_t login_version;     /* of the registry credentials that it last received, or 0 */
-	bool network_stuck;         /* it applies no network changes, but otherwise works */
+	uint64_t seen_version;        /* of the last assignments received since the agent started */
+	uint64_t highest_version;     /* like `seen_version`, but kept when the agent restarts */
+	uint64_t last_not_ready_ms;   /* when a manager last considered this node not ready */
+	bool down;                    /* the host is down */
+	bool cut_off;                 /* cut off from all managers */
+	uint64_t login_version;       /* of the registry credentials that it last received, or 0 */
+	bool network_stuck;           /* it applies no network changes, but otherwise works */
 };
 
 struct expected_service { /* what operators expect of a service after their acknowledged writes */
 	uint64_t id;
 	char name[32];
 	uint64_t replicas;      /* as last acknowledged */
-	bool acked, removing;   /* its creation, or its removal, was acknowledged */
+	bool acked, removing;   /* whether its creation and its removal were acknowledged */
 	bool uncertain;         /* the outcome of a write is unknown */
 	bool had_failing_image; /* its image was a failing one when the calm phase began */
-	uint64_t min_running;   /* tasks that must always run in the calm phase */
+	uint64_t min_running;   /* the fewest running tasks allowed in the calm phase */
 	uint64_t tasks_digest;  /* of its live tasks, before a step of the calm phase */
 	bool task_failed; /* the calm phase has made one of its tasks crash or turn unhealthy */
 };
@@ -133,17 +133,17 @@ struct world {
 	struct omap generation_digests; /* (stack ID, generation) -> its digest, as a pointer */
 	uint64_t n_deploys_checked;     /* the number of acknowledged deploys that were checked */
 	uint64_t job_ids[2];            /* a job and a scheduled job */
-	uint64_t data_service_id;       /* the service of cluster_data.c */
+	uint64_t data_service_id;       /* created by cluster_data.c */
 	uint64_t global_service_id, device_service_id,
-		dependent_service_id;  /* the services of cluster_kinds.c */
+		dependent_service_id;  /* created by cluster_kinds.c */
 	uint32_t started_device_slots; /* bitmask: the device service's slots that have started */
 	uint64_t last_node_id;         /* the highest ID that a node ever had */
-	uint64_t n_logins;             /* how often the registry's credentials were changed */
+	uint64_t n_logins;             /* how many times the registry credentials have changed */
 	uint64_t
 		n_extra_networks; /* the number of additional networks that operators have created */
 	/* (task ID, 0) -> the time at which its stop was first requested, plus 1, as a pointer */
 	struct omap stopping_since;
-	/* (task ID, 0) -> the time since which it has run without a break, plus 1, as a pointer */
+	/* (task ID, 0) -> the start of its current uninterrupted run, plus 1, as a pointer */
 	struct omap running_since;
 	uint64_t digests[MAX_INDEX]; /* the first state digest seen at each index */
 	uint64_t max_applied;        /* the highest index that a manager has applied */
@@ -159,8 +159,8 @@ struct world {
 void world_fail(struct world *w, const char *message, uint64_t a, uint64_t b);
 void world_run(struct world *w, uint64_t ms, bool faults);
 /**
- * Ends the faults: after a while, every acknowledged change must be in effect. Then the calm phase
- * begins (cluster_calm.c).
+ * Stops injecting faults, waits, and checks that every acknowledged change is in effect. Then runs
+ * the calm phase (cluster_calm.c).
  */
 void world_heal(struct world *w);
 
@@ -186,7 +186,7 @@ void agent_fini(struct agent *a);
 void agent_tick(struct agent *a);
 /** Kills the agent, and restarts it after `ms`. Its host and containers keep running. */
 void agent_kill(struct agent *a, uint64_t ms);
-/** Stops the host with its containers. */
+/** Crashes the host, which also ends its containers. */
 void agent_crash_host(struct agent *a);
 
 /* cluster_views.c */
@@ -198,8 +198,9 @@ bool views_apply_due(struct agent *a);
 /** Drops pending changes, and also the applied state if `also_applied` is set. */
 void views_drop(struct agent *a, bool also_applied);
 /**
- * Whether the host sends new connections to the task or, if `ready` is false, refuses them. This
- * covers connections from the host's own containers and those through the ingress.
+ * If `ready` is true, returns whether the host sends new connections to the task; otherwise,
+ * whether it refuses them. This covers connections from the host's own containers and those through
+ * the ingress.
  */
 bool views_has_route(const struct agent *a, const struct store *s, const Pb__Task *t, bool ready);
 
@@ -226,11 +227,14 @@ bool is_failing_image(const char *image);
 
 /* cluster_files.c */
 void files_create(struct manager *m, struct store_tx *tx);
-/** Writes new content for one file: only the services that use it may be updated. */
+/** Writes new content for one file, and checks that only the services that use it are updated. */
 void files_rewrite(struct manager *m, struct expected_file *f);
 /** Adds references to a random subset of the files. */
 void files_add_refs(struct world *w, Pb__ContainerSpec *c);
-/** For struct host_ops; `arg` is the agent. A container must get its revision's versions. */
+/**
+ * For struct host_ops; `arg` is the agent. A container must get the file versions that its revision
+ * names.
+ */
 void files_check_create(void *arg, uint64_t task_id, const struct rt_spec *spec);
 void files_check_change(struct manager *m, const struct store_change *c);
 /** Whether the service uses the file, according to this manager's state. */
@@ -259,7 +263,7 @@ void nodes_add(struct store_tx *tx, uint64_t id);
 /** Returns NULL if no host currently has this ID. */
 struct agent *agent_of(struct world *w, uint64_t node_id);
 void nodes_replace(struct world *w, struct manager *leader);
-/** After the faults, hosts with an unanswered join request learn their ID. */
+/** After the faults, gives each host whose join request went unanswered its new ID. */
 void nodes_finish_joins(struct world *w, const struct store *s);
 
 /* cluster_releases.c */
@@ -276,7 +280,7 @@ void stacks_tick(struct world *w, struct manager *leader);
 void stacks_check_change(struct manager *m, const struct store_change *c);
 void stacks_check_store(struct manager *m);
 void stacks_check_end(struct manager *m);
-/** Whether a revision, or a kept generation of the stack, uses the secret. */
+/** Whether a revision, or a stored generation of the stack, uses the secret. */
 bool stacks_use_secret(const struct store *store, uint64_t id);
 
 /* cluster_check.c, cluster_indexes.c and cluster_overview.c */

@@ -39,7 +39,7 @@ static void run_checking_budgets(struct world *w, uint64_t ms)
 	}
 }
 
-/* Updates every service to `image`, or to a random good image if it is NULL. */
+/* Updates every service to `image`. If `image` is NULL, each gets a random good image. */
 static void update_all_services(struct world *w, const char *image)
 {
 	struct manager *leader = find_leader(w);
@@ -62,7 +62,7 @@ static void update_all_services(struct world *w, const char *image)
 	store_tx_free(tx);
 }
 
-/* A version that never becomes healthy must be rolled back without an interruption. */
+/* A version that never becomes healthy must be rolled back with no downtime. */
 static void check_rolled_back(struct world *w)
 {
 	struct manager *leader = find_leader(w);
@@ -178,7 +178,8 @@ static void restart_agents(struct world *w)
 /* ---- other steps ---- */
 
 /*
- * Writes new content for a file: only services that use it may replace tasks, within their budgets.
+ * Writes new content for a file. Only the services that use it may replace their tasks, and they
+ * must stay within their budgets.
  */
 static void rewrite_file(struct world *w)
 {
@@ -209,7 +210,7 @@ static void rewrite_file(struct world *w)
 	}
 }
 
-/* If nodes apply no network changes, tasks must still be stopped, although later. */
+/* If nodes stop applying network changes, a scale-down may be delayed but must still finish. */
 static void scale_down_with_stuck_networks(struct world *w)
 {
 	struct manager *leader = find_leader(w);
@@ -257,7 +258,8 @@ static void drain_two_nodes(struct world *w)
 	client_propose(leader, tx, client_on_done, &ignored_result);
 	store_tx_free(tx);
 	/*
-	 * With bin packing, all of a service's tasks may be on one node, and they move one by one.
+	 * Allow plenty of time: bin packing may have put all of a service's tasks on one node, and
+	 * they move one by one.
 	 */
 	run_checking_budgets(w, 60000);
 	leader = find_leader(w);

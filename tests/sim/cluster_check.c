@@ -63,8 +63,8 @@ static bool lists_task(const Pb__Assignments *m, uint64_t task_id)
 }
 
 /*
- * A manager with an old state must not make a node drop tasks that the manager does not know about
- * yet.
+ * A manager that lags behind does not know about the newest tasks, but it must not make a node drop
+ * them.
  */
 void check_snapshot(const struct agent *a, const Pb__Assignments *m)
 {
@@ -115,8 +115,8 @@ void check_start(void *arg, uint64_t task_id)
 }
 
 /*
- * A healthy program may be stopped only at the managers' request, and only once no ready node sends
- * it new connections or DRAIN_MS has passed.
+ * A healthy program may be stopped only at the managers' request, and only after all ready nodes
+ * have stopped sending it new connections, or after DRAIN_MS.
  */
 void check_stop(void *arg, uint64_t task_id)
 {
@@ -443,8 +443,8 @@ void check_end(struct world *w)
 		if (svc->n_vips != svc->spec->task->n_networks)
 			world_fail(w, "a service without its virtual address", s->id, svc->n_vips);
 		/*
-		 * A service can keep a failing image: if it has no tasks, its update is never
-		 * rolled back.
+		 * A service can keep a failing image: if the service has no tasks, nothing fails,
+		 * so the update is never rolled back.
 		 */
 		if (!svc->removing && !has_failing_image(leader->store, svc) &&
 		    count_running(w, leader->store, s->id) != svc->spec->replicas)

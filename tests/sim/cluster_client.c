@@ -170,7 +170,7 @@ static void create_service(struct world *w, struct manager *leader)
 	store_tx_free(tx);
 }
 
-struct change { /* an update, scaling or removal of a service in progress */
+struct change { /* a pending write that updates, scales or removes a service */
 	struct expected_service *service;
 	uint64_t replicas;
 	bool remove;

@@ -1,6 +1,6 @@
 /*
- * A service whose slots have data on their nodes: a task must not be placed elsewhere while the
- * store records where its data is.
+ * A service whose slots keep data in local volumes. As long as the store records which node has a
+ * slot's data, the slot's tasks must not be placed on any other node.
  */
 #include "base/mem.h"
 #include "proto/msg.h"

@@ -116,8 +116,8 @@ static void check_only_users_updated(struct manager *m, const struct store_tx *t
 }
 
 /*
- * Right after a file changes, every service that uses it must have the new version, whatever else
- * was in progress.
+ * As soon as a file has changed, every service that uses it must have the new version, even if
+ * other writes were in progress.
  */
 static void check_users(struct manager *m, const struct expected_file *f, uint64_t version_id)
 {

@@ -1,6 +1,6 @@
 /*
  * The managers' indexes of reservations and addresses must always equal indexes rebuilt from the
- * store. A leader's indexes may be ahead by a pass.
+ * store. A leader's indexes may be one pass ahead of its store.
  */
 #include "manager/alloc/internal.h"
 #include "manager/sched/internal.h"

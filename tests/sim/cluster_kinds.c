@@ -2,7 +2,7 @@
  * One service of each special kind:
  *
  *	everywhere  global, on the second network
- *	device      each task needs a device, and each node has one; its image is in a registry that
+ *	device      each task needs a device, and each node has one; the image is in a registry that
  *	            requires credentials
  *	last        depends on "device", spreads over zones, and is on both networks
  *
@@ -202,7 +202,7 @@ void kinds_check_end(struct manager *m)
 			world_fail(w, "a global service is not where it should be", n->id,
 				   eligible);
 	}
-	/* More tasks may run while a drained node keeps one that fits nowhere else. */
+	/* This is only a lower bound: a drained node may keep a task that fits nowhere else. */
 	if (count_running_on(m, w->device_service_id, 0) <
 	    (eligible_nodes < DEVICE_REPLICAS ? eligible_nodes : DEVICE_REPLICAS))
 		world_fail(w, "a device is left over while a task waits for one",

@@ -45,7 +45,7 @@ static void apply_entry(void *arg, uint64_t index, const struct cons_entry *e)
 	answer_proposals(m, index, e->term, rc);
 	if (index >= MAX_INDEX)
 		return;
-	digest = store_digest(m->store) | 1; /* never 0, which means that none was seen yet */
+	digest = store_digest(m->store) | 1; /* 0 is reserved for "none seen yet" */
 	if (w->digests[index] == 0)
 		w->digests[index] = digest;
 	else if (w->digests[index] != digest)

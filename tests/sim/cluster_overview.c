@@ -34,7 +34,7 @@ static bool counts_running_tasks(const Pb__OverviewReply *reply, const struct st
 	return surplus == 0;
 }
 
-/* Whether the reply reports a node problem exactly when an undrained node is down. */
+/* Whether the reply reports a node problem if and only if an undrained node is down. */
 static bool reports_lost_nodes(const Pb__OverviewReply *reply, const struct store *s)
 {
 	struct store_iter it = {0};
@@ -56,7 +56,7 @@ void check_overview(struct manager *m)
 	sw_automsg Pb__OverviewReply *expected =
 		overview_build_picture(recount, &context, SIZE_MAX);
 	/*
-	 * Counts only a few tasks per call, so that Raft entries get applied while the initial
+	 * Count only a few tasks per call, so that Raft entries get applied while the initial
 	 * count is still in progress.
 	 */
 	sw_automsg Pb__OverviewReply *incremental =

@@ -1,6 +1,6 @@
 /*
- * Agents and managers are upgraded at random moments. In some runs they are also downgraded, and in
- * the others operators raise the cluster's level as soon as they can. No manager may encounter an
+ * Agents and managers are upgraded at random moments. In some runs they are also downgraded; in all
+ * other runs, operators raise the cluster's level as soon as they can. No manager may encounter an
  * entry or a snapshot that its release does not understand (cluster_manager.c).
  */
 #include "base/mem.h"

@@ -1,12 +1,13 @@
 /*
- * Simulates whole clusters in virtual time, from a seed. Managers run the real consensus core,
- * store, passes and assignments, with a hostile network and disks that lose unsynced data. Agents
- * run their real task code on hosts where everything fails now and then. cluster.h lists the files.
+ * Simulates whole clusters in virtual time; a seed determines the run. Managers run the real
+ * consensus core, store, passes and assignments, with a hostile network and disks that lose
+ * unsynced data. Agents run their real task code on hosts where everything fails now and then.
+ * cluster.h lists the files.
  *
  *	cluster_sim [--seeds N --from S]
  *
- * As log entries are applied, it checks that all managers have the same state at the same index,
- * and that the invariants of cluster_check.c hold.
+ * As log entries are applied, the simulator checks that all managers have the same state at the
+ * same index, and that the invariants of cluster_check.c hold.
  */
 #include "base/mem.h"
 #include "proto/cluster.h"

@@ -1,13 +1,13 @@
 /*
  * A stack is deployed, rolled back, removed and recreated while hosts fail. It has two services, a
  * secret, and a published port, which moves between the services depending on the image version. A
- * deploy is described by two small numbers, the version of the image and that of the secret's
- * content, so that identical deploys occur as well.
+ * deploy is described by two numbers: the image's version and the secret's content. Both have few
+ * possible values, so identical deploys occur as well.
  *
- * Checked: a generation never changes, and the secret versions that it refers to exist as long as
- * it is kept; at most ten generations are kept; right after an acknowledged deploy or rollback the
+ * Checked: a generation never changes, and the secret versions that it refers to exist for as long
+ * as it does; at most ten generations are kept; right after an acknowledged deploy or rollback the
  * services match it; an identical deploy changes nothing. At the end: the stack matches its newest
- * generation, and runs.
+ * generation, and all of its tasks are running.
  */
 #include "base/mem.h"
 #include "proto/control.pb-c.h"
@@ -29,7 +29,7 @@ struct deploy { /* a deploy or rollback in progress */
 	uint64_t digest; /* from spec_digest() */
 };
 
-/* Combines the two versions of a deploy into one number, which is never 0. */
+/* Combines the two numbers that describe a deploy into one, which is never 0. */
 static uint64_t spec_digest(uint64_t image_version, uint64_t content)
 {
 	return image_version << 32 | content;
@@ -292,7 +292,7 @@ static void deploy(struct world *w, struct manager *leader)
 	store_tx_free(tx);
 }
 
-/* Rolls back to a random kept generation. */
+/* Rolls back to one of the stored generations, chosen at random. */
 static void roll_back(struct world *w, struct manager *leader, const Pb__Stack *s)
 {
 	Pb__StackRollbackRequest request = PB__STACK_ROLLBACK_REQUEST__INIT;

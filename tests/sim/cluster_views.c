@@ -1,6 +1,6 @@
 /*
- * The state of the nodes' networks: whether new connections to a task are sent or refused. Hosts
- * apply changes after a delay, and then acknowledge them. A host whose network is stuck does
+ * Models each node's network state: whether it forwards or refuses new connections to each task.
+ * Hosts apply changes after a delay, and then acknowledge them. A host whose network is stuck does
  * neither until it recovers.
  */
 #include "base/mem.h"

@@ -1,10 +1,10 @@
 /*
- * Simulates a group of consensus cores in virtual time, from a seed, with a hostile network and
- * disk:
+ * Simulates a group of consensus cores in virtual time, with a hostile network and disk. A seed
+ * determines the run.
  *
  *     raft_sim [--seeds N --from S] [--mode MODE] [--off MASK]
  *
- * Modes: `hostile`; `inorder`, where links lose and reorder nothing; `members` and
+ * Modes: `hostile`; `inorder`, where links neither lose nor reorder packets; `members` and
  * `members-inorder`, where members also join and leave. Each new member gets its own index in the
  * network, so a removed member never returns under its old ID.
  *
@@ -217,8 +217,8 @@ static void boot_new_node(struct cluster *cluster)
 }
 
 /*
- * Picks a member to add or remove; request_changes then asks the leader. The last host index is
- * reserved for check_member_can_join.
+ * Picks a member to add or remove; request_changes then asks the leader to do so. The last host
+ * index is reserved for check_member_can_join.
  */
 static void plan_member_change(struct cluster *cluster)
 {
@@ -266,7 +266,7 @@ static void request_changes(struct cluster *cluster)
 
 /*
  * Tells the other members that their connections to this one broke, which makes them campaign
- * early. It may still be up.
+ * early. The member itself may still be up.
  */
 static void break_connections(struct cluster *cluster, int net_index)
 {
@@ -359,7 +359,7 @@ static void heal(struct cluster *cluster)
 			fail(cluster, "not caught up after healing", (uint64_t)i, applied_before);
 }
 
-/* After any history of changes, a new member must be able to join. */
+/* Whatever membership changes have happened, a new member must still be able to join. */
 static void check_member_can_join(struct cluster *cluster)
 {
 	boot_new_node(cluster);

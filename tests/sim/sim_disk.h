@@ -12,8 +12,8 @@ struct sim_disk;
 struct sim_disk *sim_disk_new(struct sim *s, void (*done)(void *arg, uint64_t seq), void *arg);
 void sim_disk_free(struct sim_disk *d);
 /**
- * Sets the chances, in percent, that an operation takes up to 8 s, and that term and vote can't be
- * written.
+ * Sets the probabilities of two faults: an operation hangs for up to 8 s (`hang_percent`), or
+ * writing the term and vote fails (`refuse_percent`).
  */
 void sim_disk_set_faults(struct sim_disk *d, unsigned hang_percent, unsigned refuse_percent);
 void sim_disk_crash(struct sim_disk *d);

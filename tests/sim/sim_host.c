@@ -73,8 +73,7 @@ void img_image_free(struct img_image *image)
 }
 
 /*
- * The result of pulling an image or creating a sandbox. The agent never receives it if it dies
- * first.
+ * The result of pulling an image or creating a sandbox. It is dropped if the agent dies first.
  */
 struct pending_result {
 	struct host *host;
@@ -603,7 +602,7 @@ static void agent_on_pulled(void *arg)
 	(void)arg;
 }
 
-/* Removes leftovers of earlier runs, and reports containers that have ended. */
+/* Removes sandboxes that the new agent has not adopted, and reports containers that have exited. */
 static void clean_up_after_start(struct host *h)
 {
 	struct omap stale = {0};

@@ -1,6 +1,6 @@
 /**
  * A simulated host with images, networks, containers and task records, on which the agent's real
- * task code (agent/task) runs. Link this file instead of runtime/, overlay/ and
+ * task code (agent/task) runs. Link sim_host.c instead of runtime/, overlay/ and
  * agent/task/records.c.
  *
  * Containers, networks and records outlive the agent. Until `calm` is set, everything fails now and
@@ -12,7 +12,7 @@
 #include "base/omap.h"
 #include "tests/sim/sim_loop.h"
 
-/** Image names that select a behaviour. Any other image just keeps running. */
+/** Image names that select a behaviour. With any other name, the program just keeps running. */
 #define IMAGE_WITH_CHECK  "checked" /* the health check succeeds after a while */
 #define IMAGE_CRASHING    "crash"   /* ends with an error after a while */
 #define IMAGE_ONE_SHOT    "once"    /* ends successfully after a while */
@@ -62,8 +62,8 @@ void host_start_agent(struct host *h);
 /** Does nothing if no agent runs. */
 void host_kill_agent(struct host *h);
 /**
- * Restarts the host, without an agent. Its disk is kept, but some task records are lost, as
- * unsynced writes would be.
+ * Reboots the host, but does not start the agent. Its disk is kept, but some task records are lost,
+ * as unsynced writes would be.
  */
 void host_reboot(struct host *h);
 /** Erases everything on the host, as a reinstallation does. No agent may be running. */

@@ -1,6 +1,6 @@
 /**
  * A member of a simulated Raft group: the real consensus core on a simulated disk and network. The
- * owner defines the replicated state.
+ * caller supplies the replicated state machine through struct sim_member_ops.
  */
 #pragma once
 
@@ -33,8 +33,8 @@ struct sim_member {
 };
 
 /**
- * Creates a member that is down. Its disk holds the first entry of a group of `members` voters. If
- * `members` is 0, the disk is empty and the member waits to join.
+ * Creates a member that is down. Its disk holds one log entry: the initial configuration, with
+ * `members` voters. If `members` is 0, the disk is empty and the member waits to join.
  */
 void sim_member_init(struct sim_member *m, struct sim_net *net, int net_index, int members,
 		     const struct sim_member_ops *ops, void *arg);

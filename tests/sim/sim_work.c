@@ -44,7 +44,7 @@ uint64_t sim_job_create(struct store_tx *tx, struct sw_rand *rand, const char *n
 	return id;
 }
 
-/* Between two versions of a job, the schedule advances by as many ticks as were run or missed. */
+/* Each change must advance the schedule by exactly the number of ticks that were run or missed. */
 static const char *check_ticks(const Pb__JobStatus *before, const Pb__JobStatus *after,
 			       bool suspended, int64_t now)
 {

@@ -1,6 +1,6 @@
 /*
- * A store with one service, its task on a node, and the credentials for the registry that holds its
- * image: everything that can be sent to an agent.
+ * Fills a store with everything that can be sent to an agent: a service, a task on a node, and the
+ * credentials for the registry that holds the service's image.
  */
 #pragma once
 

@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-/* Frees `path` (allocated by malloc) before skip(), which jumps out of the test. */
+/* Skips the test. Takes ownership of `path` and frees it first, because skip() does not return. */
 static inline void skip_for_missing_path(char *path)
 {
 	printf("skipped: no %s\n", path);

@@ -73,7 +73,7 @@ static inline void world_free(struct world *w)
 typedef int (*build_fn)(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			ProtobufCMessage *reply, struct sw_error *err);
 
-/* Handles the request, and commits its transaction if it is accepted. */
+/* Handles the request and, if it is accepted, commits the resulting transaction. */
 static inline int call(struct world *w, build_fn build, const void *request, void *reply)
 {
 	struct store_tx *tx = store_tx_new(w->store, ++w->now_ms);

@@ -241,8 +241,8 @@ static inline void receive_frame(uint64_t from, struct cons_frame f)
 }
 
 /*
- * Finds the last frame of this type sent to `to` (to any peer if 0) since clear_sent. The contents
- * of its entries are already freed.
+ * Finds the last frame of this type sent to `to` (to any peer if 0) since clear_sent. The entries
+ * that `ret` points to are already freed, so don't read them.
  */
 static inline bool find_sent_frame(uint64_t to, enum cons_frame_type type, struct cons_frame *ret)
 {
@@ -339,8 +339,8 @@ static inline void receive_append(uint64_t from, uint64_t term, uint64_t prev_in
 }
 
 /*
- * Starts core `id`. Its disk holds a snapshot up to index `snapshot_index`, with the members
- * `snapshot_roles`, followed by these entries.
+ * Starts core `id`. Its disk holds a snapshot up to index `snapshot_index`, with the members in
+ * `snapshot_roles`, and then the log entries in `rows`.
  */
 static inline void start_core_from_snapshot(uint64_t id, uint64_t term, uint64_t snapshot_index,
 					    const char *snapshot_roles, const struct row *rows,
@@ -451,7 +451,7 @@ static inline void become_leader(uint64_t voter)
 }
 
 /*
- * Advances the time while this follower sends an acknowledgement every 20 ms, so that the core
+ * Advances the clock. Meanwhile, `follower` sends an acknowledgement every 20 ms, so that the core
  * remains the leader.
  */
 static inline void advance_with_acks(uint64_t follower, uint64_t ms)
@@ -462,7 +462,7 @@ static inline void advance_with_acks(uint64_t follower, uint64_t ms)
 	}
 }
 
-/* Advances the time; meanwhile, this follower replies to appends and is otherwise silent. */
+/* Advances the clock. Meanwhile, `follower` replies to appends and is otherwise silent. */
 static inline void advance_with_replies(uint64_t follower, uint64_t ms)
 {
 	for (uint64_t end = w.now_ms + ms; w.now_ms < end;) {

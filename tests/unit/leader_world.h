@@ -1,7 +1,7 @@
 /*
  * A fixture (struct world) that runs the leader's logic with simulated agents, in virtual time and
  * without Raft or I/O. Passes are applied at once. Each agent advances its tasks by one state per
- * tick, and the fixture's members select how tasks misbehave.
+ * tick, and the fields of struct world control how tasks misbehave.
  */
 #pragma once
 

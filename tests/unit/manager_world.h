@@ -1,6 +1,6 @@
 /*
  * A fixture (struct group) that runs several managers in one event loop, each with its own folders.
- * The first one creates the cluster.
+ * The first manager creates the cluster.
  */
 #pragma once
 
@@ -29,7 +29,7 @@ struct group {
 	struct member members[MANAGERS];
 	unsigned n_writes, n_replies;
 	int rc;           /* result of the last write */
-	uint64_t node_id; /* with `role`, the input of fill_node */
+	uint64_t node_id; /* fill_node reads this field and `role` */
 	Pb__NodeRole role;
 	struct sw_error last_status; /* of the last call that on_reply saw */
 };
@@ -112,7 +112,7 @@ static inline void write_bootstrap(const struct world *w, const struct member *m
 
 /* ---- managers ---- */
 
-/* Starts manager `i`. Every manager but the first joins through the first. */
+/* Starts manager `i`. Manager 0 creates the cluster; the others join through it. */
 static inline void start(struct group *g, size_t i)
 {
 	struct member *m = &g->members[i];

@@ -511,8 +511,8 @@ static inline bool send_request(struct rpc_stream *s, size_t size)
 }
 
 /*
- * Ignores SIGPIPE, as the daemons do. Otherwise a write to a peer that has just closed kills the
- * test.
+ * Ignores SIGPIPE, as the daemons do. Otherwise, writing to a connection that the peer has just
+ * closed would kill the test.
  */
 __attribute__((constructor)) static void ignore_sigpipe(void)
 {

@@ -1,7 +1,7 @@
 // links: container
 /*
- * Tests the counting of waiting and accepted connections from the kernel's socket tables and TCP
- * counters.
+ * Tests how the kernel's socket tables and TCP counters are used to count waiting and accepted
+ * connections.
  */
 #include "base/mem.h"
 #include "runtime/container/accept.h"

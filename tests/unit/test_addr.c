@@ -17,7 +17,7 @@
 
 enum { TASK_ADDRESS = 0xac120005 }; /* 172.18.0.5 */
 
-static void ipv4_and_ipv6_addresses_share_a_number(void **state)
+static void an_ipv6_address_embeds_the_ipv4_address(void **state)
 {
 	struct in6_addr ipv6 = addr_to_ipv6(TASK_ADDRESS), other;
 
@@ -199,8 +199,8 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 	host.ipv6 = true;
 	plan_gate_diff(&host, &empty, &plan);
 	/*
-	 * The six steps add an address to each of the interfaces gw0 and vx; a next hop, a route
-	 * and a rule for traffic between gates; and the filter between sandboxes.
+	 * Two steps add addresses to the interfaces gw0 and vx. Three add a next hop, a route and a
+	 * rule for traffic between gates. The last adds the filter between sandboxes.
 	 */
 	assert_int_equal(count_ipv6_steps(&plan), 6);
 	plan_fini(&plan);
@@ -209,7 +209,7 @@ static void a_gate_without_ipv6_gets_no_ipv6_addresses(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(ipv4_and_ipv6_addresses_share_a_number),
+		cmocka_unit_test(an_ipv6_address_embeds_the_ipv4_address),
 		cmocka_unit_test(a_bind_address_selects_its_address_families),
 		cmocka_unit_test(ports_conflict_only_at_the_same_address),
 		cmocka_unit_test(interface_names_are_validated),

@@ -1,7 +1,7 @@
 // links: leader
 /*
  * Tests the allocator: addresses, VNIs, ports and node numbers must stay unique across passes and
- * changes of leader, also when a subnet is full. Networks have IDs from 1, and services from 100.
+ * changes of leader, even when a subnet is full. Networks have IDs from 1, and services from 100.
  */
 #include "base/cidr.h"
 #include "tests/unit/leader_world.h"
@@ -40,8 +40,8 @@ static void use_network(Pb__TaskSpec *t, uint64_t network_id, const char *addres
 
 /*
  * Adds a service without a virtual address. `second_network_id` may be 0. `address` is the address
- * that it requests for its first slot, or "" for any. If `depends_on` names a service that does not
- * exist, it gets no tasks.
+ * that it requests for its first slot, or "" for any. To keep the new service from getting tasks,
+ * set `depends_on` to a name that does not exist.
  */
 static void add_service(struct world *w, uint64_t id, uint64_t replicas, uint64_t network_id,
 			uint64_t second_network_id, const char *address, const char *depends_on)
@@ -211,7 +211,7 @@ static void the_number_of_a_removed_node_is_not_reused(void **state)
 	world_free(w);
 }
 
-/* A task that gets only one of two addresses keeps none. */
+/* A task that needs two addresses but can get only one must release it. */
 static void a_task_gets_all_its_addresses_or_none(void **state)
 {
 	struct world *w = world_new();
@@ -250,7 +250,7 @@ static void a_waiting_task_gets_the_next_free_address(void **state)
 	world_free(w);
 }
 
-/* Creates task `id` of service 100, and returns it as a pass of the allocator leaves it. */
+/* Creates task `id` of service 100, runs the allocator once, and returns the task. */
 static const Pb__Task *allocate_new_task(struct world *w, struct alloc *a, struct store_tx *tx,
 					 uint64_t id)
 {
@@ -296,7 +296,7 @@ static void a_task_without_an_address_says_why_it_waits(void **state)
 	world_free(w);
 }
 
-static void an_address_is_reserved_by_the_write_that_gives_its_network_a_subnet(void **state)
+static void a_requested_address_is_reserved_as_soon_as_its_network_has_a_subnet(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -453,7 +453,7 @@ static void request_port(struct world *w, uint64_t service_id, uint32_t target)
 	run(w, 20);
 }
 
-static void a_port_is_free_once_its_target_is_no_longer_requested(void **state)
+static void an_automatic_port_is_freed_when_its_target_port_changes(void **state)
 {
 	struct world *w = world_new();
 	Pb__PortConfig port = PB__PORT_CONFIG__INIT, *ports[] = {&port};
@@ -484,7 +484,7 @@ static void a_port_is_free_once_its_target_is_no_longer_requested(void **state)
 	world_free(w);
 }
 
-static void a_request_for_addresses_covers_1_to_4096_slots(void **state)
+static void a_service_reserves_at_least_1_and_at_most_4096_addresses(void **state)
 {
 	static const struct {
 		const char *address;
@@ -684,15 +684,15 @@ int main(void)
 		cmocka_unit_test(a_waiting_task_gets_the_next_free_address),
 		cmocka_unit_test(a_task_without_an_address_says_why_it_waits),
 		cmocka_unit_test(
-			an_address_is_reserved_by_the_write_that_gives_its_network_a_subnet),
+			a_requested_address_is_reserved_as_soon_as_its_network_has_a_subnet),
 		cmocka_unit_test(
 			a_follower_reserves_requested_addresses_when_a_network_gets_its_subnet),
 		cmocka_unit_test(a_waiting_task_learns_that_its_network_was_removed),
 		cmocka_unit_test(a_requested_address_is_not_assigned_to_another_service),
 		cmocka_unit_test(the_gateway_is_at_the_configured_address),
 		cmocka_unit_test(an_automatic_subnet_avoids_node_routes),
-		cmocka_unit_test(a_port_is_free_once_its_target_is_no_longer_requested),
-		cmocka_unit_test(a_request_for_addresses_covers_1_to_4096_slots),
+		cmocka_unit_test(an_automatic_port_is_freed_when_its_target_port_changes),
+		cmocka_unit_test(a_service_reserves_at_least_1_and_at_most_4096_addresses),
 		cmocka_unit_test(a_published_port_is_kept_when_another_is_added),
 		cmocka_unit_test(each_slot_gets_the_address_that_it_asked_for),
 		cmocka_unit_test(a_virtual_address_is_freed_when_the_service_no_longer_needs_it),

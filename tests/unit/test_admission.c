@@ -19,7 +19,7 @@ static int open_idle_connection(const struct world *w)
 	return fd;
 }
 
-static void idle_connections_do_not_block_others(void **state)
+static void idle_connections_do_not_block_other_clients(void **state)
 {
 	struct world *w = *state;
 	int fd[IDLE_CONNECTIONS];
@@ -243,7 +243,7 @@ static void a_connection_that_relies_on_a_retired_root_is_closed_after_a_delay(v
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(idle_connections_do_not_block_others),
+		TEST(idle_connections_do_not_block_other_clients),
 		TEST(a_server_can_require_a_certificate),
 		TEST(connections_per_certificate_are_limited),
 		TEST(a_refused_peer_cannot_make_calls),

@@ -488,7 +488,7 @@ static void do_disk(char *args)
 	session.describe(session.arg);
 }
 
-/* Prints the callback's name, then calls it. */
+/* Prints the callback's name, then makes the call. */
 #define TRACE_CALL(call) (script_print("%.*s:", (int)strcspn(#call, "("), #call), call)
 
 static void do_reports(char *args)

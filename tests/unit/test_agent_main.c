@@ -2,8 +2,8 @@
 // with: lib/transcript.c
 /*
  * The options and signals of swarm-agentd. Each line of the transcripts in data/agent_main is a
- * command line. The agent is a fake that prints its options and then raises SIGTERM. With the host
- * name "interrupted" it raises SIGINT instead, and with "broken" it fails to start.
+ * command line. The agent is a fake that prints its options and then raises SIGTERM. If the host
+ * name is "interrupted", it raises SIGINT instead; if the name is "broken", it fails to start.
  */
 #include "tests/unit/daemon_world.h"
 

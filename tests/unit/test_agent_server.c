@@ -6,7 +6,7 @@
 #include "proto/msg.h"
 #include "tests/unit/rpc_world.h"
 
-/* An agent's server is never closed, so its fixture is never freed. */
+/* An agent's server cannot be closed, so all tests share one, which is never freed. */
 static struct world *fixture;
 static struct server *server;
 
@@ -127,7 +127,7 @@ static void revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void a_node_that_has_left_refuses_all_calls(void **state)
+static void a_node_that_has_left_its_cluster_refuses_all_calls(void **state)
 {
 	(void)state;
 	server_forget_cluster(server);
@@ -145,7 +145,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(workers_may_only_fetch_images_and_strangers_cannot_connect),
 		cmocka_unit_test(a_node_outside_a_cluster_saves_no_roster),
-		cmocka_unit_test(a_node_that_has_left_refuses_all_calls),
+		cmocka_unit_test(a_node_that_has_left_its_cluster_refuses_all_calls),
 		cmocka_unit_test(
 			revocations_survive_a_restart_and_are_dropped_on_leaving_the_cluster),
 	};

@@ -51,7 +51,7 @@ static void fixture_free(struct fixture *f)
 }
 
 /*
- * Advances the time in small steps, as a leader does. Nodes up to `last_live_node` send heartbeats.
+ * Advances the time in small steps, as a leader does. Nodes 1 to `last_live_node` send heartbeats.
  */
 static void advance(struct fixture *f, uint64_t ms, uint64_t last_live_node)
 {
@@ -104,7 +104,7 @@ static void a_host_that_refuses_connections_is_up(void **state)
 	fixture_free(&f);
 }
 
-static void a_host_that_stops_refusing_connections_is_down(void **state)
+static void a_host_that_goes_silent_after_refusing_connections_is_down(void **state)
 {
 	struct fixture f = fixture_new();
 
@@ -210,7 +210,7 @@ static void a_new_leader_waits_longer_while_nodes_are_still_reconnecting(void **
 	fixture_free(&f);
 }
 
-static void new_arrivals_do_not_extend_the_grace_period_of_a_connected_node(void **state)
+static void a_connected_node_gets_no_extra_time_while_others_reconnect(void **state)
 {
 	struct fixture f = fixture_new();
 
@@ -224,7 +224,7 @@ static void new_arrivals_do_not_extend_the_grace_period_of_a_connected_node(void
 	fixture_free(&f);
 }
 
-static void the_time_to_reconnect_does_not_carry_over_to_the_next_term(void **state)
+static void extra_time_for_reconnecting_does_not_carry_over_to_the_next_term(void **state)
 {
 	struct fixture f = fixture_new();
 
@@ -278,13 +278,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_node_is_dead_after_the_grace_period),
 		cmocka_unit_test(a_host_that_refuses_connections_is_up),
-		cmocka_unit_test(a_host_that_stops_refusing_connections_is_down),
+		cmocka_unit_test(a_host_that_goes_silent_after_refusing_connections_is_down),
 		cmocka_unit_test(
 			a_shorter_heartbeat_interval_applies_once_the_node_has_received_it),
 		cmocka_unit_test(a_leader_that_stalled_marks_no_node_as_down),
 		cmocka_unit_test(a_new_leader_waits_longer_while_nodes_are_still_reconnecting),
-		cmocka_unit_test(new_arrivals_do_not_extend_the_grace_period_of_a_connected_node),
-		cmocka_unit_test(the_time_to_reconnect_does_not_carry_over_to_the_next_term),
+		cmocka_unit_test(a_connected_node_gets_no_extra_time_while_others_reconnect),
+		cmocka_unit_test(extra_time_for_reconnecting_does_not_carry_over_to_the_next_term),
 		cmocka_unit_test(nodes_have_more_time_after_a_long_election),
 		cmocka_unit_test(unknown_and_removed_nodes_are_not_alive),
 	};

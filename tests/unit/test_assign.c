@@ -73,7 +73,7 @@ static void expect_auth_sent(struct fixture *f, uint64_t node_id, const char *au
 	msg_free(&m->base);
 }
 
-static void an_agent_that_is_ahead_waits(void **state)
+static void an_agent_that_is_ahead_of_its_manager_waits(void **state)
 {
 	struct fixture *f = *state;
 
@@ -116,7 +116,7 @@ static void an_agent_with_older_state_is_served_at_once(void **state)
 	expect_auth_sent(f, PULLING_NODE, "");
 }
 
-static void credentials_are_sent_to_nodes_that_pull(void **state)
+static void credentials_are_sent_only_to_nodes_that_pull_the_image(void **state)
 {
 	struct fixture *f = *state;
 
@@ -146,8 +146,8 @@ static void unneeded_credentials_are_withdrawn(void **state)
 }
 
 /*
- * An agent keeps no revision for a task that ended before it was assigned. Such a task does not
- * count as a user of the revision, so the next task's message includes the revision.
+ * If a task has already ended when an agent first hears of it, the agent does not store its
+ * revision. The revision must therefore be sent with the next task that uses it.
  */
 static void no_revision_is_sent_for_an_ended_task(void **state)
 {
@@ -226,7 +226,7 @@ static void a_network_that_is_still_used_is_not_removed(void **state)
 	msg_free(&m->base);
 }
 
-/* Otherwise a thousand starting tasks would each be sent several times. */
+/* If reports were echoed, every task would be sent several times while it starts. */
 static void an_agent_is_not_sent_its_own_reports(void **state)
 {
 	struct fixture *f = *state;
@@ -262,7 +262,7 @@ static void count_wake(void *arg, uint64_t node_id)
 	++*(unsigned *)arg;
 }
 
-static void a_session_wakes_once_until_it_has_nothing_to_send(void **state)
+static void a_session_is_not_woken_again_until_it_has_sent_everything(void **state)
 {
 	struct fixture *f = *state;
 	unsigned wakes = 0;
@@ -384,7 +384,7 @@ static void add_two_nodes(struct fixture *f)
 	assign_ack(f->assign, OTHER_NODE, PB__NETWORK_ID__NETWORK_INGRESS, f->index);
 }
 
-/* Any node may get a task of a published service next, or send connections to one. */
+/* Any node may soon run a task of a published service, or forward connections to such a task. */
 static void all_nodes_learn_the_new_address_of_a_node(void **state)
 {
 	struct fixture *f = *state;
@@ -446,8 +446,8 @@ static void ended_tasks_are_left_out_of_a_rebuilt_view(void **state)
 }
 
 /*
- * The leader compares addresses as text, so it would not notice that PULLING_NODE already has this
- * address.
+ * All of these spell PULLING_NODE's address. The leader compares addresses as text, so it would not
+ * notice the duplicate.
  */
 static void another_spelling_of_an_address_is_not_announced(void **state)
 {
@@ -466,7 +466,7 @@ static void another_spelling_of_an_address_is_not_announced(void **state)
 	}
 }
 
-/* The applied index decides when tasks may stop, and when they count as reachable. */
+/* This matters because the applied index decides when tasks may stop or count as reachable. */
 static void an_unsent_version_does_not_count_as_applied(void **state)
 {
 	struct fixture *f = *state;
@@ -528,13 +528,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(large_networks_are_sent_in_separate_messages, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(an_agent_that_is_ahead_waits, setup, teardown),
+		cmocka_unit_test_setup_teardown(an_agent_that_is_ahead_of_its_manager_waits, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(an_agent_without_state_waits_for_the_leader, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(an_agent_with_older_state_is_served_at_once, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(credentials_are_sent_to_nodes_that_pull, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			credentials_are_sent_only_to_nodes_that_pull_the_image, setup, teardown),
 		cmocka_unit_test_setup_teardown(unneeded_credentials_are_withdrawn, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(no_revision_is_sent_for_an_ended_task, setup,
@@ -543,8 +544,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(an_agent_is_not_sent_its_own_reports, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_session_wakes_once_until_it_has_nothing_to_send,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_session_is_not_woken_again_until_it_has_sent_everything, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_node_without_a_session_is_ignored, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(only_one_node_is_announced_for_an_address, setup,

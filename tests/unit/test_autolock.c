@@ -78,7 +78,7 @@ static int reset_node(void **state)
 	return keyfile_write(KEY_FILE, KEY, strlen(KEY), 0640, &err);
 }
 
-static void only_the_latest_key_unlocks(void **state)
+static void only_the_latest_unlock_key_works(void **state)
 {
 	(void)state;
 	apply_setting(false, "");
@@ -97,7 +97,7 @@ static void only_the_latest_key_unlocks(void **state)
 	assert_false(key_is_plaintext());
 }
 
-static void a_renewal_encrypts_the_key_but_not_the_certificate(void **state)
+static void a_renewal_encrypts_the_private_key_but_not_the_certificate(void **state)
 {
 	sw_autofree char *cert = NULL;
 
@@ -172,10 +172,10 @@ static void the_unlock_key_cannot_change_while_the_node_is_locked(void **state)
 	assert_true(unlocks_after_reboot("first"));
 }
 
-static void an_interrupted_change_is_completed(void **state)
+static void enabling_autolock_can_be_resumed_after_an_interruption(void **state)
 {
 	(void)state;
-	/* This folder makes writing the decrypted disk key fail. */
+	/* With this folder in the way, the decrypted disk key cannot be written. */
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
 	apply_setting(true, "first");
 	assert_true(key_is_plaintext());
@@ -186,7 +186,7 @@ static void an_interrupted_change_is_completed(void **state)
 	assert_true(unlocks_after_reboot("first"));
 }
 
-static void a_demoted_manager_keeps_its_key_encrypted_until_its_state_is_deleted(void **state)
+static void a_demoted_manager_stays_encrypted_until_its_state_is_deleted(void **state)
 {
 	(void)state;
 	assert_int_equal(mkdir("manager", 0700), 0);
@@ -200,7 +200,7 @@ static void a_demoted_manager_keeps_its_key_encrypted_until_its_state_is_deleted
 }
 
 /* Tries two kinds of damage at each offset after the magic string: truncation and a flipped bit. */
-static void damage_is_detected(void **state)
+static void a_damaged_key_file_is_detected(void **state)
 {
 	sw_autofree char *file = NULL;
 	char *key;
@@ -248,7 +248,7 @@ static void expire_timer(uv_handle_t *h, void *arg)
 		sw_timer_set(container_of((uv_timer_t *)h, struct sw_timer, uv), 0);
 }
 
-static void a_failed_change_is_retried(void **state)
+static void enabling_autolock_is_retried_after_a_failure(void **state)
 {
 	(void)state;
 	assert_int_equal(mkdir("run/disk-key.new", 0700), 0);
@@ -298,8 +298,8 @@ static void the_decrypted_disk_key_of_a_former_cluster_is_deleted(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(only_the_latest_key_unlocks, reset_node),
-		cmocka_unit_test_setup(a_renewal_encrypts_the_key_but_not_the_certificate,
+		cmocka_unit_test_setup(only_the_latest_unlock_key_works, reset_node),
+		cmocka_unit_test_setup(a_renewal_encrypts_the_private_key_but_not_the_certificate,
 				       reset_node),
 		cmocka_unit_test_setup(autolock_can_be_turned_off_and_on_again, reset_node),
 		cmocka_unit_test_setup(turning_autolock_off_keeps_the_disk_key, reset_node),
@@ -311,12 +311,12 @@ int main(void)
 			reset_node),
 		cmocka_unit_test_setup(the_unlock_key_cannot_change_while_the_node_is_locked,
 				       reset_node),
-		cmocka_unit_test_setup(an_interrupted_change_is_completed, reset_node),
-		cmocka_unit_test_setup(
-			a_demoted_manager_keeps_its_key_encrypted_until_its_state_is_deleted,
-			reset_node),
-		cmocka_unit_test(damage_is_detected),
-		cmocka_unit_test_setup(a_failed_change_is_retried, reset_node),
+		cmocka_unit_test_setup(enabling_autolock_can_be_resumed_after_an_interruption,
+				       reset_node),
+		cmocka_unit_test_setup(a_demoted_manager_stays_encrypted_until_its_state_is_deleted,
+				       reset_node),
+		cmocka_unit_test(a_damaged_key_file_is_detected),
+		cmocka_unit_test_setup(enabling_autolock_is_retried_after_a_failure, reset_node),
 		cmocka_unit_test_setup(only_the_manager_can_read_the_keys, reset_node),
 		cmocka_unit_test_setup(the_decrypted_disk_key_of_a_former_cluster_is_deleted,
 				       reset_node),

@@ -72,7 +72,7 @@ static void a_wrong_passphrase_is_refused(void **state)
 	expect_refused("wrong", SW_EAUTH, "passphrase is wrong");
 }
 
-/* Writes the first n bytes, with a bit flipped at `offset` if that is less than n. */
+/* Writes the first n bytes of `intact`. If `offset` is less than n, flips a bit there. */
 static void write_damaged(const char *intact, size_t n, size_t offset)
 {
 	char *p = sw_memdup(intact, n);
@@ -130,14 +130,14 @@ static void chunks_cannot_be_swapped(void **state)
 	pass_key_free(k);
 }
 
-static void the_description_counts_each_kind(void **state)
+static void the_description_counts_the_objects_of_each_kind(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf rows = SW_BUF_INIT(10000);
 	Pb__BackupLabel label = PB__BACKUP_LABEL__INIT;
 	sw_autofree char *text = NULL;
 
 	(void)state;
-	/* A snapshot frames its header and rows like the backup's head, with a length prefix. */
+	/* Like a backup's head, a snapshot's header and rows each have a length prefix. */
 	backup_put_head(&rows, "header", 6);
 	backup_put_head(&rows, "\xff", 1); /* a row that can't be decoded */
 	/* Each kind gets as many rows as its enum value. */
@@ -175,7 +175,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_wrong_passphrase_is_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(damage_is_detected, setup, teardown),
 		cmocka_unit_test(chunks_cannot_be_swapped),
-		cmocka_unit_test(the_description_counts_each_kind),
+		cmocka_unit_test(the_description_counts_the_objects_of_each_kind),
 		cmocka_unit_test_teardown(content_without_a_complete_head_is_refused, teardown),
 	};
 

@@ -44,7 +44,9 @@ static void omap_agrees_with_a_model(void **state)
 		uint64_t k = sw_rand_below(&r, KEYS);
 		struct omap_key key = {k / 10, k % 10};
 
-		/* The share of insertions alternates, so that the map grows and shrinks. */
+		/*
+		 * Alternate between more and fewer insertions, so that the map grows and shrinks.
+		 */
 		if (sw_rand_below(&r, step % 20000 < 10000 ? 3 : 2) > 0) {
 			void *old = omap_set(&m, key, &present[k]);
 
@@ -278,7 +280,7 @@ static void backoff_doubles_to_its_cap(void **state)
 	assert_in_range(delay_ms, 750, 1250);
 }
 
-static void error_codes_survive_the_wire_or_map_to_similar_ones(void **state)
+static void error_codes_map_to_grpc_codes_and_back(void **state)
 {
 	(void)state;
 	/* SW_EREVOKED is the lowest code. */
@@ -352,7 +354,7 @@ static void call_blocking_function_with_permission(void)
 	call_blocking_function();
 }
 
-static void blocking_is_reported_only_on_a_loop(void **state)
+static void a_blocking_call_is_reported_only_on_an_event_loop_thread(void **state)
 {
 	(void)state;
 	assert_string_equal(capture_stderr(call_blocking_function), "");
@@ -457,7 +459,7 @@ static void random_values_cover_their_range(void **state)
 	assert_int_equal(seen, 0xf0); /* bits 4 to 7 */
 }
 
-/* This many upcoming calls alternate between failing with EINTR and returning a single digit. */
+/* The number of faulty calls left. They alternately fail with EINTR and return a single digit. */
 static int faulty_getrandom_calls;
 
 ssize_t getrandom(void *p, size_t n, unsigned flags)
@@ -553,7 +555,7 @@ void *dlopen(const char *name, int flags)
 
 static void a_missing_or_incomplete_libcurl_is_reported(void **state)
 {
-	/* Each row is the library that is loaded, and a part of the error message. */
+	/* Each row holds the library to load, and a part of the expected error message. */
 	static const char *const rows[][2] = {{"libnone.so", "libnone.so"},
 					      {"libc.so.6", "curl_easy_cleanup"}};
 	const struct curl *lib;
@@ -637,9 +639,9 @@ int main(void)
 		cmocka_unit_test(numbers_with_trailing_text_are_refused),
 		cmocka_unit_test(base64_survives_a_round_trip),
 		cmocka_unit_test(backoff_doubles_to_its_cap),
-		cmocka_unit_test(error_codes_survive_the_wire_or_map_to_similar_ones),
+		cmocka_unit_test(error_codes_map_to_grpc_codes_and_back),
 		cmocka_unit_test(system_errors_are_mapped_to_codes),
-		cmocka_unit_test(blocking_is_reported_only_on_a_loop),
+		cmocka_unit_test(a_blocking_call_is_reported_only_on_an_event_loop_thread),
 		cmocka_unit_test(the_log_is_json_unless_it_goes_to_a_terminal),
 		cmocka_unit_test(a_long_value_is_truncated_without_breaking_its_log_line),
 		cmocka_unit_test(the_log_is_timestamped_and_filtered_by_level),

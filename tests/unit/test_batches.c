@@ -1,6 +1,6 @@
 // links: manager
 /*
- * Agent reports that a follower forwards to the leader. The leader and its connection are
+ * How a follower forwards its agents' reports to the leader. The leader and its connection are
  * simulated.
  */
 #include "manager/internal.h"

@@ -105,7 +105,7 @@ static void no_line_is_wider_than_the_terminal(void **state)
 		}
 }
 
-/* A reason may come from a registry or from a program in a container. */
+/* The text of an error may come from a registry or from a program in a container. */
 static void control_characters_do_not_reach_the_terminal(void **state)
 {
 	const struct board_row hostile = {"a",

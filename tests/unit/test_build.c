@@ -88,7 +88,9 @@ static int teardown(void **state)
 
 /* ---- contexts and builds ---- */
 
-/* Adds a file, folder or link to the context. The contents follow in finish_context. */
+/*
+ * Adds a file, folder or link to the context. The files' contents are uploaded by finish_context.
+ */
 static void add_entry(struct fixture *f, const char *path, mode_t mode, const char *text)
 {
 	char hex[SW_SHA256_HEX_SIZE] = "";
@@ -199,7 +201,7 @@ static void copied_files_get_the_requested_owner_and_mode(void **state)
 }
 
 /* Everything in an instruction that affects its layer is part of the cache key. */
-static void only_an_identical_step_is_cached(void **state)
+static void only_an_identical_step_comes_from_the_cache(void **state)
 {
 	static const char *const variants[] = {
 		"COPY --chown=5:7 a /x/",           "COPY --chmod=600 --chown=5:6 a /x/",
@@ -224,7 +226,7 @@ static void only_an_identical_step_is_cached(void **state)
 	}
 }
 
-static void a_stage_copies_files_from_another(void **state)
+static void a_stage_can_copy_files_from_another_stage(void **state)
 {
 	struct fixture *f = *state;
 	struct stat st;
@@ -243,7 +245,7 @@ static void a_stage_copies_files_from_another(void **state)
 	assert_int_equal(f->err.code, SW_ENOTFOUND);
 }
 
-static void only_add_unpacks_archives(void **state)
+static void archives_are_unpacked_by_add_but_not_by_copy(void **state)
 {
 	static const char *const commands[] = {"tar c -C /etc passwd", "tar cz -C /etc passwd"};
 	static char data[2][1 << 20];
@@ -284,9 +286,12 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(copied_files_get_the_requested_owner_and_mode,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(only_an_identical_step_is_cached, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_stage_copies_files_from_another, setup, teardown),
-		cmocka_unit_test_setup_teardown(only_add_unpacks_archives, setup, teardown),
+		cmocka_unit_test_setup_teardown(only_an_identical_step_comes_from_the_cache, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_stage_can_copy_files_from_another_stage, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(archives_are_unpacked_by_add_but_not_by_copy, setup,
+						teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

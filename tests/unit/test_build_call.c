@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * The calls that build, pull and load images, with a simulated builder and puller. The transcripts
- * are in data/build_call; lib/script.h describes their format. A Dockerfile here is a list of
- * words, each of which is a step (see run_step).
+ * are in data/build_call; lib/script.h describes their format. In these tests, a Dockerfile is just
+ * a list of words, one for each step (see run_step).
  */
 #include "agent/image/images.h"
 #include "runtime/builder/solve.h"
@@ -128,7 +128,7 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 
 	(void)s;
 	SW_ASSERT(read(fd, text, sizeof text - 1) >= 0);
-	*ret_ids = sw_strv_split(text, ' '); /* an archive here is a list of IDs */
+	*ret_ids = sw_strv_split(text, ' '); /* a fake archive is a list of IDs */
 	return script_injected_error("load", err);
 }
 

@@ -1,6 +1,6 @@
 // links: build
 /*
- * The root file systems of build steps, and copying files between them. Each test runs in a
+ * The root file systems of build steps, and how files are copied between them. Each test runs in a
  * separate tmpfs.
  */
 #include "base/digest.h"
@@ -218,7 +218,7 @@ static void a_full_disk_fails_the_copy(void **state)
 
 static void an_entry_that_cannot_be_created_fails_the_copy(void **state)
 {
-	/* Each row is a source and a part of the error message. */
+	/* Each row holds a source path and a part of the expected error message. */
 	static const char *const rows[][2] = {{".", "create d: No space"},
 					      {"d", "create file: No space"},
 					      {"d/file", "create /: No space"},
@@ -259,7 +259,7 @@ static void the_depth_of_folders_is_limited(void **state)
 	assert_int_equal(bld_copy_path(&copy, ".", "/", &err), SW_ETOOBIG);
 }
 
-static void matches_are_sorted_and_relative(void **state)
+static void wildcard_matches_are_sorted_and_relative(void **state)
 {
 	/* Each row is a pattern and its matches. */
 	static const char *const rows[][2] = {{"/*/*", "d/file d/link d/more d/pipe "},
@@ -311,7 +311,7 @@ static void a_digest_covers_everything_but_times(void **state)
 	assert_int_equal(bld_copy_digest(&from, "none", NULL, after[0], &err), SW_ENOTFOUND);
 }
 
-static void a_root_confines_links_and_closes_its_descriptor(void **state)
+static void links_cannot_escape_a_root_and_no_descriptor_leaks(void **state)
 {
 	sw_autoclose int fd = -1;
 	struct bld_root missing;
@@ -388,9 +388,9 @@ int main(void)
 		TEST(an_entry_that_cannot_be_created_fails_the_copy),
 		TEST(a_copy_can_be_cancelled),
 		TEST(the_depth_of_folders_is_limited),
-		TEST(matches_are_sorted_and_relative),
+		TEST(wildcard_matches_are_sorted_and_relative),
 		TEST(a_digest_covers_everything_but_times),
-		TEST(a_root_confines_links_and_closes_its_descriptor),
+		TEST(links_cannot_escape_a_root_and_no_descriptor_leaks),
 		TEST(an_overlay_leaves_nothing_behind),
 		TEST(a_sweep_removes_stacked_mounts_but_not_their_folder),
 	};

@@ -89,7 +89,7 @@ static void entries_that_are_not_strings_are_skipped(void **state)
 	bld_state_fini(&s);
 }
 
-static void a_limited_number_of_unset_variables_is_remembered(void **state)
+static void at_most_100_unset_variables_are_remembered(void **state)
 {
 	struct bld_state s;
 
@@ -122,7 +122,7 @@ int main(void)
 		cmocka_unit_test(environment_variables_override_build_arguments),
 		cmocka_unit_test(a_configuration_must_be_an_object),
 		cmocka_unit_test(entries_that_are_not_strings_are_skipped),
-		cmocka_unit_test(a_limited_number_of_unset_variables_is_remembered),
+		cmocka_unit_test(at_most_100_unset_variables_are_remembered),
 		cmocka_unit_test(the_history_keeps_a_step_that_is_not_utf8),
 	};
 

@@ -7,8 +7,8 @@
  *
  *     with KEY[=VALUE]…   sets options for the next build
  *     build TEXT          builds "FROM scratch" followed by TEXT, in which "\n" is a newline
- *     refuse TEXT         does the same, for a build that should fail
- *     file [TEXT]         builds TEXT alone, or the file named Dockerfile if TEXT is omitted
+ *     refuse TEXT         like "build", but expects the build to fail
+ *     file [TEXT]         builds TEXT as it is; without TEXT, builds the file named Dockerfile
  *     stack N             mounts N copies of the last image's first layer
  *     show KEY…           prints a part of the last image's configuration
  *     image FIELDS        stores an image named "foreign", with these fields in its configuration
@@ -81,8 +81,9 @@ static void apply_mount(const json_t *m)
 }
 
 /*
- * Sets up the container's mounts, and runs its last argument in the host's shell. The container's
- * root is the working folder, $CONFIG is its configuration, and $TOP is the transcript's folder.
+ * Sets up the container's mounts, and runs its last argument in the host's shell. The shell starts
+ * in the container's root. $CONFIG holds the container's configuration, and $TOP is the
+ * transcript's folder.
  */
 static void run_container(const char *bundle)
 {
@@ -175,8 +176,8 @@ static void prune_store(char *args)
 }
 
 /*
- * Each of the options "cancel", "unlock" and "prune" performs its action when `text`, a step's name
- * or output, starts with the option's value.
+ * `text` is a step's name or a line of its output. If it starts with the value of the option
+ * "cancel", "unlock" or "prune", performs that action.
  */
 static void run_triggers(const char *text)
 {

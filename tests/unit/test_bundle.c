@@ -2,8 +2,8 @@
 // with: lib/bundle.c lib/msg_text.c lib/transcript.c
 /*
  * How each part of a task's spec affects its OCI bundle (lib/bundle.h). Each line of the
- * transcripts in data/bundle (lib/transcript.h) is a TaskSpec, followed by what it adds to the
- * bundle of an empty spec.
+ * transcripts in data/bundle (lib/transcript.h) is a TaskSpec. Its expected output is whatever its
+ * bundle has that an empty spec's bundle lacks.
  */
 #include "base/mem.h"
 #include "base/str.h"

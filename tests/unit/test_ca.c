@@ -1,7 +1,7 @@
 // links: ca
 /*
- * Peer admission: a manager checks a peer's access and role against the cluster's state, not just
- * its certificate.
+ * Peer admission: a manager decides a peer's access and role from the cluster's state, not from the
+ * certificate alone.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -129,7 +129,7 @@ static void a_demoted_manager_is_a_worker(void **state)
  * A manager that was down while others were promoted must accept their Raft messages, but not the
  * operators' calls that they forward. Such peers are admitted as "unconfirmed".
  */
-static void a_certificate_newer_than_our_state_decides_the_role(void **state)
+static void the_certificate_decides_the_role_if_it_is_newer_than_the_store(void **state)
 {
 	struct fixture *f = fixture_new();
 	struct rpc_peer peer = manager_peer(SIGNED_AT_MS);
@@ -200,7 +200,7 @@ static void an_operator_that_is_not_in_the_store_is_refused(void **state)
 	fixture_free(f);
 }
 
-/* A removed node's certificate stays valid for weeks. */
+/* Without revocation, a removed node's certificate would stay valid for weeks. */
 static void a_revoked_certificate_is_refused(void **state)
 {
 	struct fixture *f = fixture_new();
@@ -286,7 +286,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_demoted_manager_is_a_worker),
-		cmocka_unit_test(a_certificate_newer_than_our_state_decides_the_role),
+		cmocka_unit_test(the_certificate_decides_the_role_if_it_is_newer_than_the_store),
 		cmocka_unit_test(a_promoted_worker_is_a_worker_until_it_has_a_new_certificate),
 		cmocka_unit_test(an_operator_that_is_not_in_the_store_is_refused),
 		cmocka_unit_test(a_revoked_certificate_is_refused),

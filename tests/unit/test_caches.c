@@ -144,7 +144,7 @@ static uint64_t bytes_on_disk(const char *path)
 	return (uint64_t)st.st_blocks * 512;
 }
 
-static void a_cache_exactly_at_the_limits_is_kept_and_links_count_once(void **state)
+static void a_cache_exactly_at_the_limits_is_kept_and_hard_links_count_once(void **state)
 {
 	sw_autofree char *dir = make_cache("a", 0), *file = sw_asprintf("%s/file", dir),
 			 *hard_link = sw_asprintf("%s/link", dir);
@@ -201,7 +201,7 @@ static void opening_and_closing_both_count_as_use(void **state)
 	assert_int_equal(prune(sw_wall_ms() - 500000, UINT64_MAX, NULL), 0);
 }
 
-static void a_link_in_place_of_a_cache_is_neither_followed_nor_pruned(void **state)
+static void a_symlink_in_place_of_a_cache_is_neither_followed_nor_pruned(void **state)
 {
 	sw_autofree char *path = make_cache("a", 0);
 	struct sw_error err;
@@ -217,7 +217,10 @@ static void a_link_in_place_of_a_cache_is_neither_followed_nor_pruned(void **sta
 	assert_int_equal(count_entries(), 1);
 }
 
-/* A cache is removed by first prefixing its name with a dot. Here, that name is still taken. */
+/*
+ * Before a cache is removed, it is renamed with a leading dot. In this test, an earlier cache still
+ * has that name.
+ */
 static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **state)
 {
 	sw_autofree char *dir = make_cache("a", 0),
@@ -232,7 +235,7 @@ static void a_cache_is_not_pruned_while_its_predecessor_is_being_removed(void **
 	assert_int_equal(count_entries(), 2);
 }
 
-static void a_prune_reports_its_first_failure_and_continues(void **state)
+static void pruning_continues_after_failures_and_reports_the_first(void **state)
 {
 	struct sw_error err = {0};
 	uint64_t bytes = 0;
@@ -361,19 +364,20 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_least_recently_used_caches_are_removed_first,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_cache_exactly_at_the_limits_is_kept_and_links_count_once, setup,
+			a_cache_exactly_at_the_limits_is_kept_and_hard_links_count_once, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(caches_are_evicted_by_last_use_and_then_by_name,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(opening_and_closing_both_count_as_use, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
-			a_link_in_place_of_a_cache_is_neither_followed_nor_pruned, setup, teardown),
+			a_symlink_in_place_of_a_cache_is_neither_followed_nor_pruned, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_cache_is_not_pruned_while_its_predecessor_is_being_removed, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(a_prune_reports_its_first_failure_and_continues,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			pruning_continues_after_failures_and_reports_the_first, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_cache_in_use_is_not_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_locked_cache_is_used_by_one_step_at_a_time, setup,
 						teardown),

@@ -55,7 +55,7 @@ static void writes_succeed_before_and_after_an_exclusive_one(void **state)
 
 /* ---- watches ---- */
 
-/* The numbers of watch events received, by type. */
+/* How many watch events of each type were received. */
 static struct {
 	unsigned clusters, tokens, syncs;
 } received;
@@ -195,7 +195,7 @@ static void run_with_heartbeat(struct group *g)
 	uv_run(&g->world->loop, UV_RUN_ONCE);
 }
 
-static void a_followed_log_continues_after_its_last_line(void **state)
+static void a_followed_log_resumes_where_its_stream_broke(void **state)
 {
 	struct group *g = *state;
 	Pb__LogsRequest request = PB__LOGS_REQUEST__INIT;
@@ -230,7 +230,7 @@ int main(void)
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(a_watch_shows_no_secrets, group_setup,
 						group_teardown),
-		cmocka_unit_test_setup_teardown(a_followed_log_continues_after_its_last_line,
+		cmocka_unit_test_setup_teardown(a_followed_log_resumes_where_its_stream_broke,
 						group_setup, group_teardown),
 	};
 

@@ -1,5 +1,5 @@
 // links: container
-/* The capabilities of a container, and signal numbers. */
+/* How a container's capabilities are resolved, and how signal names are parsed. */
 #include "runtime/container/profile.h"
 
 #include <setjmp.h>
@@ -43,7 +43,7 @@ static void capabilities_are_added_and_dropped(void **state)
 	assert_false(has_cap("ALL", "CHOWN", ALL_CAPS, "CAP_CHOWN"));
 }
 
-/* Otherwise the OCI runtime would refuse to start the container. */
+/* The OCI runtime would refuse to start a container with such a capability. */
 static void a_container_gets_no_capability_that_the_host_lacks(void **state)
 {
 	char *add[] = {(char *)"SYS_ADMIN"};

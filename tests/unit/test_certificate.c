@@ -1,5 +1,7 @@
 // links: manager
-/* How a manager loads its certificate, and extends it if it has expired. Raft is simulated. */
+/*
+ * How a manager loads its certificate, and how it extends one that has expired. Raft is simulated.
+ */
 #include "base/clock.h"
 #include "tests/unit/manager_world.h"
 
@@ -67,7 +69,7 @@ static void add_row(Pb__Kind kind, const char *ca_cert, const char *ca_key,
 	msg_add(&fixture.entry.rows, &fixture.entry.n_rows, row);
 }
 
-static void an_expired_certificate_is_extended_with_the_ca_in_an_unapplied_entry(void **state)
+static void a_ca_from_an_unapplied_entry_can_extend_an_expired_certificate(void **state)
 {
 	struct world *w = *state;
 	struct manager *m = &fixture.manager;
@@ -135,7 +137,7 @@ static void a_certificate_that_names_no_node_is_refused(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(an_expired_certificate_is_extended_with_the_ca_in_an_unapplied_entry),
+		TEST(a_ca_from_an_unapplied_entry_can_extend_an_expired_certificate),
 		TEST(a_certificate_is_not_extended_before_the_log_is_open),
 		TEST(a_missing_or_damaged_identity_is_refused),
 		TEST(a_certificate_that_names_no_node_is_refused),

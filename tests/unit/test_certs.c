@@ -42,7 +42,7 @@ static void write_file(const char *host, const char *name, const char *text)
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0600, NULL), 0);
 }
 
-/* Searches certs_dir, between two locations that have no certificates. */
+/* Loads the host's certificates from three locations, of which only certs_dir has any. */
 static int load(const char *host, struct img_certs *certs)
 {
 	img_certs_fini(certs);
@@ -50,7 +50,7 @@ static int load(const char *host, struct img_certs *certs)
 			      &last_error);
 }
 
-static void only_complete_pairs_in_the_host_folder_are_loaded(void **state)
+static void a_client_certificate_is_loaded_only_with_its_matching_key(void **state)
 {
 	sw_autofree char *cert = NULL, *key = NULL, *other_cert = NULL, *other_key = NULL;
 	struct img_certs certs = {0};
@@ -152,7 +152,10 @@ static char *new_cert(const char *name, EVP_PKEY *key)
 	return pem;
 }
 
-/* Returns the certificate presented to a server that accepts `ca` (or any CA, if it is NULL). */
+/*
+ * Returns the certificate that the client presents to a server that accepts only `ca`. If `ca` is
+ * NULL, the server accepts any CA.
+ */
 static const X509 *presented_cert(const struct img_certs *certs, X509 *ca)
 {
 	SSL_CTX *server_ctx = SSL_CTX_new(TLS_server_method()),
@@ -214,7 +217,7 @@ static void the_first_certificate_from_an_accepted_ca_is_presented(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(only_complete_pairs_in_the_host_folder_are_loaded),
+		cmocka_unit_test(a_client_certificate_is_loaded_only_with_its_matching_key),
 		cmocka_unit_test(oversized_and_unreadable_folders_are_refused),
 		cmocka_unit_test(the_first_certificate_from_an_accepted_ca_is_presented),
 	};

@@ -334,7 +334,7 @@ static void listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay(void **
 			 0);
 }
 
-static void queued_data_outlasts_the_call(void **state)
+static void queued_data_is_still_delivered_after_the_call_ends(void **state)
 {
 	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
 			     call_succeeds, client_reads_to_the_end, sigterm_arrives),
@@ -351,7 +351,7 @@ static void input_after_the_end_of_the_call_is_dropped(void **state)
 	assert_false(peer.half_closed);
 }
 
-static void a_signal_does_not_wait_for_queued_data(void **state)
+static void sigterm_ends_the_command_even_if_data_is_still_queued(void **state)
 {
 	assert_int_equal(RUN(connect_to_first_port, call_begins, task_sends_until_paused,
 			     call_succeeds, sigterm_arrives),
@@ -378,9 +378,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(both_directions_wait_for_a_slow_reader),
 		cmocka_unit_test(listeners_have_so_reuseaddr_and_connections_have_tcp_nodelay),
-		cmocka_unit_test(queued_data_outlasts_the_call),
+		cmocka_unit_test(queued_data_is_still_delivered_after_the_call_ends),
 		cmocka_unit_test(input_after_the_end_of_the_call_is_dropped),
-		cmocka_unit_test(a_signal_does_not_wait_for_queued_data),
+		cmocka_unit_test(sigterm_ends_the_command_even_if_data_is_still_queued),
 		cmocka_unit_test(a_failure_on_either_side_ends_only_that_connection),
 		cmocka_unit_test(an_interrupt_cancels_open_calls),
 	};

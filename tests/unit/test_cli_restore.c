@@ -122,7 +122,7 @@ static void a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers
 	bootstrap.n_managers = 0;
 }
 
-static void a_cluster_is_not_restored_through_a_context(void **state)
+static void a_cluster_is_not_restored_through_a_remote_context(void **state)
 {
 	struct sw_error err;
 
@@ -138,7 +138,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(
 			a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers),
-		cmocka_unit_test(a_cluster_is_not_restored_through_a_context),
+		cmocka_unit_test(a_cluster_is_not_restored_through_a_remote_context),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

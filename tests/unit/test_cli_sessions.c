@@ -78,7 +78,7 @@ static bool has_echo(void)
 }
 
 /*
- * Returns the exit status, or 128 plus the signal number. The terminal's mode must have been
+ * Returns the exit status, or 128 plus the signal number. Also checks that the terminal's mode was
  * restored.
  */
 static int wait_for_exit(void)
@@ -126,7 +126,7 @@ static void login_asks_for_a_missing_user_name(void **state)
 	assert_non_null(strstr(manager->canned.requests, "auth: \"YW5uOndvcmQ=\""));
 }
 
-static void exec_forwards_every_key_and_the_size_of_the_terminal(void **state)
+static void exec_forwards_every_keystroke_and_the_size_of_the_terminal(void **state)
 {
 	(void)state;
 	start_command("swarmctl exec -it 1task1 sh", "answer Exec ended: true code: 3\n");
@@ -141,7 +141,7 @@ static void exec_forwards_every_key_and_the_size_of_the_terminal(void **state)
 	assert_non_null(strstr(manager->canned.requests, "Exec size { rows: 5 columns: 9 }"));
 }
 
-/* Polling the input makes the terminal non-blocking, for output too. */
+/* Polling the input makes the terminal non-blocking, which affects output too. */
 static void exec_waits_for_a_slow_terminal(void **state)
 {
 	enum { SIZE = 200000 };
@@ -347,7 +347,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(secrets_are_not_echoed),
 		cmocka_unit_test(login_asks_for_a_missing_user_name),
-		cmocka_unit_test(exec_forwards_every_key_and_the_size_of_the_terminal),
+		cmocka_unit_test(exec_forwards_every_keystroke_and_the_size_of_the_terminal),
 		cmocka_unit_test(exec_waits_for_a_slow_terminal),
 		cmocka_unit_test(port_forward_relays_each_port_and_defaults_to_loopback),
 		cmocka_unit_test(port_forward_reports_a_refused_connection_and_continues),

@@ -35,9 +35,9 @@ static struct rpc_stream {
 	bool full, input_ended, paused, was_paused;
 	unsigned calls;
 	unsigned failing_call; /* calls fail from this one on, counting from 1; 0 for none */
-	const ProtobufCMessage *const *replies; /* a call receives those of its reply type */
+	const ProtobufCMessage *const *replies; /* each call gets the ones of its reply type */
 	const struct rpc_method *method;
-	int upload_fd, download_fd; /* the peer saves data to one, and sends the other */
+	int upload_fd, download_fd; /* where the peer saves uploads and reads downloads */
 } peer;
 
 int usleep(useconds_t us)
@@ -275,7 +275,7 @@ static void a_command_has_one_client_and_a_default_run_directory(void **state)
 	cli_fini(&cli);
 }
 
-static void a_reader_that_has_exited_is_not_an_error(void **state)
+static void a_broken_pipe_on_standard_output_is_not_an_error(void **state)
 {
 	signal(SIGPIPE, SIG_IGN);
 	for (int is_socket = 0; is_socket <= 1; is_socket++) {
@@ -297,8 +297,8 @@ static void a_reader_that_has_exited_is_not_an_error(void **state)
 }
 
 /*
- * Runs a command with the file "big" as its input. The data it sends is saved in the file "sent",
- * and it receives the contents of `download_path`, unless that is "".
+ * Runs a command with the file "big" as its input. Whatever the command sends is saved in the file
+ * "sent". The peer replies with the contents of `download_path`, or with nothing if the path is "".
  */
 static int run_command(const char *line, const char *download_path)
 {
@@ -319,7 +319,7 @@ static void a_full_stream_loses_no_input(void **state)
 	assert_int_equal(system("cmp big sent"), 0);
 }
 
-static void standard_input_is_left_open_and_blocking(void **state)
+static void standard_input_stays_open_and_in_blocking_mode(void **state)
 {
 	int ends[2];
 
@@ -460,9 +460,9 @@ int main(void)
 		cmocka_unit_test(top_redraws_its_table_on_a_terminal_until_a_call_fails),
 		cmocka_unit_test(warnings_can_be_redirected),
 		cmocka_unit_test(a_command_has_one_client_and_a_default_run_directory),
-		cmocka_unit_test(a_reader_that_has_exited_is_not_an_error),
+		cmocka_unit_test(a_broken_pipe_on_standard_output_is_not_an_error),
 		cmocka_unit_test(a_full_stream_loses_no_input),
-		cmocka_unit_test(standard_input_is_left_open_and_blocking),
+		cmocka_unit_test(standard_input_stays_open_and_in_blocking_mode),
 		cmocka_unit_test(exec_without_input_closes_its_side_of_the_call),
 		cmocka_unit_test(a_call_is_cancelled_when_its_output_cannot_be_written),
 		cmocka_unit_test(a_ca_rotation_is_polled_until_the_timeout),

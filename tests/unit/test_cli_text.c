@@ -44,7 +44,7 @@ static void durations_are_rounded_as_in_docker(void **state)
 		assert_string_equal(human_duration(rows[i].seconds, text), rows[i].text);
 }
 
-static void sizes_are_decimal_and_memory_is_binary(void **state)
+static void sizes_use_decimal_units_and_memory_uses_binary_units(void **state)
 {
 	char text[32];
 
@@ -110,7 +110,7 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 	assert_true(sw_ends_with(b.data, "6 rolled back, 130 interrupted.\n"));
 }
 
-static void only_tables_are_aligned_and_the_last_cell_of_a_line_widens_no_column(void **state)
+static void only_tables_are_aligned_and_last_cells_do_not_widen_columns(void **state)
 {
 	static const char *const rows[][2] = {
 		{"{{.Name}}\t{{.Name}}", "web\tweb\n"},
@@ -168,7 +168,7 @@ static void a_job_counts_only_its_own_completed_tasks(void **state)
 	assert_int_equal(completed, 0);
 }
 
-static void a_generated_name_takes_40_characters_of_the_image_name(void **state)
+static void a_generated_name_uses_at_most_40_characters_of_the_image_name(void **state)
 {
 	sw_autofree char *image = sw_asprintf("registry/%050d:1", 0),
 			 *name = cmd_generate_name(image);
@@ -296,16 +296,15 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(durations_are_rounded_as_in_docker),
-		cmocka_unit_test(sizes_are_decimal_and_memory_is_binary),
+		cmocka_unit_test(sizes_use_decimal_units_and_memory_uses_binary_units),
 		cmocka_unit_test(times_are_parsed_with_or_without_their_smaller_units),
 		cmocka_unit_test(help_aligns_the_options_of_a_command_with_the_global_ones),
 		cmocka_unit_test(only_a_whole_word_names_a_group_of_commands),
 		cmocka_unit_test(the_manual_ends_with_the_exit_statuses),
-		cmocka_unit_test(
-			only_tables_are_aligned_and_the_last_cell_of_a_line_widens_no_column),
+		cmocka_unit_test(only_tables_are_aligned_and_last_cells_do_not_widen_columns),
 		cmocka_unit_test(a_port_with_an_unknown_protocol_is_still_shown),
 		cmocka_unit_test(a_job_counts_only_its_own_completed_tasks),
-		cmocka_unit_test(a_generated_name_takes_40_characters_of_the_image_name),
+		cmocka_unit_test(a_generated_name_uses_at_most_40_characters_of_the_image_name),
 		cmocka_unit_test(numbers_in_names_are_sorted_by_value),
 		cmocka_unit_test(live_progress_keeps_the_last_output_of_a_failed_step),
 		cmocka_unit_test(live_progress_fits_the_terminal),

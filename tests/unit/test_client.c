@@ -1,8 +1,8 @@
 // links: cli
 // with: lib/msg_text.c
 /*
- * swarmctl's RPC client, and the commands that depend on its timers. The RPC layer is a fake, in
- * which each turn of the loop advances the clocks by a millisecond.
+ * swarmctl's RPC client, and the commands that depend on its timers. The RPC layer is a fake.
+ * During a call, each turn of the loop advances the clocks by a millisecond.
  */
 #include "base/fs.h"
 #include "base/listen.h"
@@ -188,7 +188,7 @@ static void only_calls_to_the_agent_fail_fast(void **state)
 	assert_false(peer.options.fail_fast);
 }
 
-static void a_starting_manager_is_awaited_for_five_seconds(void **state)
+static void the_client_waits_five_seconds_for_a_manager_to_start(void **state)
 {
 	uint64_t start_ms = fake_now_ms;
 
@@ -342,7 +342,7 @@ static void count_on_message(const ProtobufCMessage *m, void *arg)
 	++*(unsigned *)arg;
 }
 
-static void a_stopped_call_is_cancelled_once_and_succeeds(void **state)
+static void a_call_stopped_by_the_client_is_cancelled_once_and_succeeds(void **state)
 {
 	const struct client_stream_ops ops = {
 		.on_message = count_on_message, .on_tick = stop_on_tick, .tick_ms = 1};
@@ -393,7 +393,7 @@ static void missing_and_undecodable_replies_are_errors(void **state)
 
 /* ---- commands ---- */
 
-static void events_end_at_the_first_tick_after_their_end_time(void **state)
+static void the_events_command_exits_at_the_first_tick_after_its_end_time(void **state)
 {
 	static const struct {
 		const char *line, *reply;
@@ -419,7 +419,7 @@ static void events_end_at_the_first_tick_after_their_end_time(void **state)
 	}
 }
 
-static void exec_with_a_terminal_keeps_its_side_open_for_resizes(void **state)
+static void exec_with_a_terminal_keeps_its_stream_open_to_send_resizes(void **state)
 {
 	peer.reply = "ended: true";
 	assert_int_equal(run_command("swarmctl exec -t web top"), 0);
@@ -454,7 +454,7 @@ static bool continue_on_tick(void *arg)
 	return true;
 }
 
-static void a_build_reads_its_files_once_all_are_requested(void **state)
+static void a_build_sends_files_only_after_all_of_them_are_requested(void **state)
 {
 	static const struct {
 		const char *change; /* a shell command that runs after the files are listed */
@@ -572,19 +572,19 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(only_calls_to_the_agent_fail_fast),
-		TEST(a_starting_manager_is_awaited_for_five_seconds),
+		TEST(the_client_waits_five_seconds_for_a_manager_to_start),
 		TEST(the_error_for_an_inaccessible_socket_suggests_root),
 		TEST(the_managers_of_a_context_are_tried_in_turn),
 		TEST(a_slow_call_warns_once_of_a_lost_majority),
 		TEST(an_upload_half_closes_once_and_pauses_on_a_full_queue),
-		TEST(a_stopped_call_is_cancelled_once_and_succeeds),
+		TEST(a_call_stopped_by_the_client_is_cancelled_once_and_succeeds),
 		TEST(a_request_that_is_too_large_fails),
 		TEST(a_retry_discards_the_replies_of_the_failed_call),
 		TEST(missing_and_undecodable_replies_are_errors),
-		TEST(events_end_at_the_first_tick_after_their_end_time),
-		TEST(exec_with_a_terminal_keeps_its_side_open_for_resizes),
+		TEST(the_events_command_exits_at_the_first_tick_after_its_end_time),
+		TEST(exec_with_a_terminal_keeps_its_stream_open_to_send_resizes),
 		TEST(an_observer_can_cancel_a_build),
-		TEST(a_build_reads_its_files_once_all_are_requested),
+		TEST(a_build_sends_files_only_after_all_of_them_are_requested),
 		TEST(the_dashboard_gets_its_options_and_the_control_methods),
 	};
 

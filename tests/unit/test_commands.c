@@ -1,9 +1,9 @@
 // links: cli
 // with: lib/fake_manager.c lib/canned.c lib/msg_text.c lib/transcript.c
 /*
- * Runs every swarmctl command against managers and an agent that record their requests. In the
- * transcripts (data/commands, lib/transcript.h), a line such as "$ node rm n1" runs a command and
- * is followed by its results:
+ * Runs every swarmctl command against fake managers and a fake agent, which record the requests
+ * they get. In the transcripts (data/commands, lib/transcript.h), a line such as "$ node rm n1"
+ * runs a command and is followed by its results:
  *
  *     > NodeRemove ref: "n1"     a request
  *     n1                         a line of standard output
@@ -22,8 +22,8 @@
  *     sh COMMAND         runs a shell command and shows its output
  *     no-reruns          from here on, the file's commands are not rerun
  *
- * Commands are rerun with each option omitted (check_options), and with each call failing
- * (check_failures).
+ * Each command is also rerun with one option omitted at a time (check_options), and with one call
+ * failing at a time (check_failures).
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -71,7 +71,7 @@ time_t time(time_t *ret)
 	return ret != NULL ? (*ret = NOW_S) : NOW_S;
 }
 
-/* Derives the keys of backups cheaply. test_backup uses the real function. */
+/* A fast stand-in for deriving a backup's key. test_backup uses the real function. */
 int EVP_PBE_scrypt(const char *pass, size_t n_pass, const unsigned char *salt, size_t n_salt,
 		   uint64_t n, uint64_t r, uint64_t p, uint64_t max_memory, unsigned char *key,
 		   size_t n_key)
@@ -118,9 +118,9 @@ static char *read_all(int fd)
 	return sw_buf_take(&b);
 }
 
-static int test_stderr_fd; /* the real standard error, while a command's is redirected */
+static int test_stderr_fd; /* the real standard error, saved while a command runs */
 static char *current_command;
-static int terminal_fd = -1; /* the next command's descriptor that is a terminal, or -1 */
+static int terminal_fd = -1; /* the next command gets a terminal on this descriptor, or -1 */
 static bool disk_full;
 
 /* Replaces `fd` with a terminal, and returns the side that receives the output. */
@@ -253,8 +253,8 @@ static const struct cli_option *find_option(const struct command *c, const char 
 #define END_OF_EVENTS "refuse Watch SW_EINTERNAL nothing more happens\n"
 
 /*
- * Reruns the command with each option left out in turn; the result must differ. Without the option,
- * the command might wait forever, so its watches are made to fail.
+ * Reruns the command with each option left out in turn; the result must differ. Watches are made to
+ * fail, because the command might otherwise wait forever without the option.
  */
 static void check_options(char **words, const char *setup_lines, const char *input,
 			  const struct result *with_option)
@@ -290,7 +290,7 @@ static void check_options(char **words, const char *setup_lines, const char *inp
 	}
 }
 
-/* Calls whose failure does not make the command fail, as "COMMAND: METHOD". */
+/* Calls that may fail without making the command fail. Each is written as "COMMAND: METHOD". */
 static const char *const optional_calls[] = {
 	"cluster backup: BackupDone",
 	"cluster recover: ClusterGet",
@@ -308,8 +308,8 @@ static const char *const optional_calls[] = {
 static unsigned misreported_failures;
 
 /*
- * Reruns a successful command with each of its calls failing in turn; it must report the error
- * unless the call is in optional_calls.
+ * Reruns a successful command with each of its calls failing in turn. The command must report the
+ * error unless the call is in optional_calls.
  */
 static void check_failures(char **words, const char *setup_lines, const char *input, unsigned calls)
 {
@@ -486,7 +486,7 @@ static void handle_line(struct transcript *t, const char *line)
 		fail_msg("unrecognized line: %s", line);
 }
 
-/* Each file begins in an empty folder, which is also the user's home. */
+/* Each transcript starts in an empty folder, which is also the user's home. */
 static void begin_file(const char *name)
 {
 	sw_autofree char *folder = sw_asprintf("%s/%s", dir, name);

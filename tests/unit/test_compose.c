@@ -3,8 +3,8 @@
 /*
  * Runs the collection of stack files in SW_CASES (see cases.h). The output of `stack config` and
  * the objects that a deploy would create are compared with the results of Docker's CLI for the same
- * files. Cases that differ on purpose are listed with their reasons, and fail if they no longer
- * differ.
+ * files. Cases that differ on purpose are listed with their reasons; the test fails if one of them
+ * stops differing.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -237,7 +237,8 @@ static char *describe_difference(const json_t *expected, const json_t *actual, c
 }
 
 /*
- * Loads `text` with the same options, and returns how its stack differs from `expected`, or NULL.
+ * Loads `text` in place of the files in `options`. Returns how the resulting stack differs from
+ * `expected`, or NULL.
  */
 static char *check_deploy_of_text(const struct compose_options *options, const char *text,
 				  const json_t *expected)
@@ -269,9 +270,9 @@ static char *check_deploy_of_text(const struct compose_options *options, const c
 }
 
 /*
- * The output of `stack config` must deploy the same stack as the files themselves. Output that has
- * a version and contains dollar signs is not checked: like Docker's, it does not escape them, so
- * they would be read as variables.
+ * The output of `stack config` must deploy the same stack as the files themselves. The check is
+ * skipped if the output has both a version and dollar signs: like Docker, we don't escape them in
+ * that case, so they would be read back as variables.
  */
 static char *check_printed_config(const struct compose_options *options, const json_t *expected)
 {
@@ -676,7 +677,7 @@ static char *check_error_message(const json_t *test_case, const char *output)
 	return NULL;
 }
 
-/* Compose prints each dollar sign in a value twice. */
+/* Compose escapes each dollar sign in a value by doubling it. */
 static json_t *parse_unescaping_dollars(const char *printed)
 {
 	struct sw_buf b = SW_BUF_INIT(1 << 20);

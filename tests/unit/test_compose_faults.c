@@ -125,8 +125,8 @@ static void every_error_names_its_line_and_column(void **state)
 }
 
 /*
- * Valid Docker and Compose settings that have a different effect here, or none, cause a warning or
- * an error. Those in `accepted` cause neither.
+ * If we ignore a valid Docker or Compose setting, or give it a different effect, the user must get
+ * a warning or an error. The settings in `accepted` cause neither.
  */
 static void no_key_is_silently_ignored(void **state)
 {
@@ -280,7 +280,7 @@ static void errors_are_sorted_and_show_the_line_with_a_caret(void **state)
 	assert_non_null(strstr(diagnostics, "    5 |     oops: 1\n      |     ^\n"));
 }
 
-static void the_longest_matching_name_gives_the_position(void **state)
+static void an_error_is_traced_to_the_object_with_the_longest_matching_name(void **state)
 {
 	struct compose_result r;
 
@@ -339,7 +339,7 @@ static void excerpts_omit_control_characters_and_long_lines(void **state)
 }
 
 /* Messages beyond the limit are only counted, and their notes are dropped. */
-static void a_report_shows_100_errors_and_200_warnings(void **state)
+static void at_most_100_errors_and_200_warnings_are_shown(void **state)
 {
 	(void)state;
 	for (int excess = 0; excess <= 1; excess++) {
@@ -424,10 +424,10 @@ int main(void)
 		cmocka_unit_test(a_platform_restricts_placement),
 		cmocka_unit_test(manager_errors_are_traced_to_a_line_in_the_file),
 		cmocka_unit_test(errors_are_sorted_and_show_the_line_with_a_caret),
-		cmocka_unit_test(the_longest_matching_name_gives_the_position),
+		cmocka_unit_test(an_error_is_traced_to_the_object_with_the_longest_matching_name),
 		cmocka_unit_test(messages_are_sorted_by_file_line_column_and_arrival),
 		cmocka_unit_test(excerpts_omit_control_characters_and_long_lines),
-		cmocka_unit_test(a_report_shows_100_errors_and_200_warnings),
+		cmocka_unit_test(at_most_100_errors_and_200_warnings_are_shown),
 		cmocka_unit_test(oversized_input_is_refused),
 		cmocka_unit_test(excess_errors_are_only_counted),
 	};

@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-/* Serves `arg` as the stack file, and two variables as any other file. */
+/* The stack file, a.yml, contains `arg`. Every other file defines two variables. */
 static int read_text(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)
 {
@@ -85,7 +85,7 @@ static void expansion_stops_at_the_first_value_over_the_limit(void **state)
 	expect_load(with_values_left(2), "<<: [{}, {}, {}]", "a.yml:1:10: merges (<<) go too deep");
 }
 
-static void no_file_is_read_beyond_the_total_size(void **state)
+static void no_more_files_are_read_once_the_total_size_exceeds_the_limit(void **state)
 {
 	static const char text[] = "services: {a: {env_file: e}}";
 	const size_t max_bytes_before = LOAD_BYTES_MAX - strlen(text);
@@ -132,7 +132,7 @@ int main(void)
 		cmocka_unit_test(inherited_values_count_once_for_each_service),
 		cmocka_unit_test(variables_from_env_files_count_as_values),
 		cmocka_unit_test(expansion_stops_at_the_first_value_over_the_limit),
-		cmocka_unit_test(no_file_is_read_beyond_the_total_size),
+		cmocka_unit_test(no_more_files_are_read_once_the_total_size_exceeds_the_limit),
 		cmocka_unit_test(the_work_of_merging_is_limited),
 		cmocka_unit_test(an_extends_chain_has_at_most_100_services),
 	};

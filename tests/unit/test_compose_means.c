@@ -58,7 +58,7 @@ static void an_unset_variable_is_reported_once(void **state)
 	compose_result_fini(&r);
 }
 
-static void the_project_name_becomes_the_stack_name(void **state)
+static void the_project_name_variable_expands_to_the_stack_name(void **state)
 {
 	static const char *const files[] = {
 		"a.yml", "name: other\nservices: {a: {image: x, user: '${COMPOSE_PROJECT_NAME}'}}",
@@ -125,7 +125,7 @@ static void the_override_file_comes_from_the_folder_of_the_compose_file(void **s
 	compose_result_fini(&r);
 }
 
-static void compose_file_can_be_set_in_dotenv(void **state)
+static void the_compose_file_variable_can_be_set_in_dotenv(void **state)
 {
 	static const char *const files[] = {".env",
 					    "COMPOSE_FILE=one.yaml;two.yaml\n"
@@ -182,8 +182,8 @@ static void additional_yaml_documents_are_merged(void **state)
 }
 
 /*
- * In a stack ("old"), a second mapping of port 80 replaces the first. In Compose ("two" and "new"),
- * both are kept.
+ * Under the stack rules (the file "old"), a second mapping of port 80 replaces the first. Under
+ * Compose's rules (the files "two" and "new"), both are kept.
  */
 static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 {
@@ -211,7 +211,7 @@ static void the_first_file_decides_between_compose_and_stack_rules(void **state)
 
 /* ---- environment ---- */
 
-static void environment_overrides_every_env_file(void **state)
+static void the_environment_key_overrides_every_env_file(void **state)
 {
 	static const char *const files[] = {
 		"a.yml",   "services: {a: {image: x, environment: {A: own, E: ''}}}",
@@ -364,7 +364,7 @@ static void missing_bind_sources_are_created(void **state)
 	compose_result_fini(&r);
 }
 
-static void duplicate_settings_must_agree(void **state)
+static void two_ways_of_giving_the_same_setting_must_agree(void **state)
 {
 #define WITH_RESOURCES(service, deploy) \
 	"services:\n  a: {image: x, " service ", deploy: {resources: {" deploy "}}}\n"
@@ -487,19 +487,19 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(dotenv_supplies_variables),
 		cmocka_unit_test(an_unset_variable_is_reported_once),
-		cmocka_unit_test(the_project_name_becomes_the_stack_name),
+		cmocka_unit_test(the_project_name_variable_expands_to_the_stack_name),
 		cmocka_unit_test(files_are_found_as_compose_finds_them),
 		cmocka_unit_test(the_override_file_comes_from_the_folder_of_the_compose_file),
-		cmocka_unit_test(compose_file_can_be_set_in_dotenv),
+		cmocka_unit_test(the_compose_file_variable_can_be_set_in_dotenv),
 		cmocka_unit_test(a_missing_file_is_reported),
 		cmocka_unit_test(additional_yaml_documents_are_merged),
 		cmocka_unit_test(the_first_file_decides_between_compose_and_stack_rules),
-		cmocka_unit_test(environment_overrides_every_env_file),
+		cmocka_unit_test(the_environment_key_overrides_every_env_file),
 		cmocka_unit_test(an_env_file_may_have_any_line_endings),
 		cmocka_unit_test(a_service_whose_completion_is_awaited_becomes_a_job),
 		cmocka_unit_test(container_names_and_links_become_aliases),
 		cmocka_unit_test(missing_bind_sources_are_created),
-		cmocka_unit_test(duplicate_settings_must_agree),
+		cmocka_unit_test(two_ways_of_giving_the_same_setting_must_agree),
 		cmocka_unit_test(an_optional_dependency_may_be_missing),
 		cmocka_unit_test(port_ranges_work_in_short_and_long_form),
 		cmocka_unit_test(one_port_can_be_published_for_tcp_and_udp),

@@ -104,7 +104,7 @@ static void the_including_file_takes_precedence(void **state)
 	compose_result_fini(&r);
 }
 
-/* If it were merged twice, list entries that have no key to merge by would be duplicated. */
+/* Merging the file twice would duplicate any list entries that cannot be matched by a key. */
 static void a_file_that_is_included_twice_counts_once(void **state)
 {
 	static const char *const files[] = {
@@ -343,7 +343,7 @@ static void expect_one_error(const char *const *files, const char *message)
 	compose_result_fini(&r);
 }
 
-static void aliases_count_towards_the_depth(void **state)
+static void yaml_aliases_count_towards_the_nesting_limit(void **state)
 {
 	(void)state;
 	for (int depth = YAML_DEPTH_MAX; depth <= YAML_DEPTH_MAX + 1; depth++) {
@@ -433,7 +433,7 @@ int main(void)
 		cmocka_unit_test(a_service_of_an_included_file_can_be_extended),
 		cmocka_unit_test(services_of_inactive_profiles_are_left_out),
 		cmocka_unit_test(every_refusal_names_the_position_and_the_reason),
-		cmocka_unit_test(aliases_count_towards_the_depth),
+		cmocka_unit_test(yaml_aliases_count_towards_the_nesting_limit),
 		cmocka_unit_test(at_most_1000_files_are_read),
 		cmocka_unit_test(a_base_file_is_read_once),
 		cmocka_unit_test(include_and_extends_are_bounded),

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-/* Whether a file loads when `prefix` and `line` are appended to its service "web". */
+/* Appends `prefix` and `line` to the service "web" of a small file. Returns whether it loads. */
 static bool is_accepted(const char *prefix, const char *line)
 {
 	sw_autofree char *text = sw_asprintf(

@@ -1,7 +1,7 @@
 // links: container
 /*
  * A container's OCI config.json: AppArmor, seccomp and path masking are on by default, and
- * security_opt disables only the one that it names.
+ * security_opt can disable each one without affecting the others.
  */
 #include "base/mem.h"
 #include "base/str.h"

@@ -29,7 +29,7 @@
 static char root_dir[64];
 
 /*
- * Returns 0 if `action` succeeds in a confined process, its errno if it fails, or 255 if the
+ * Runs `action` in a confined process. Returns 0 if it succeeds, errno if it fails, or 255 if the
  * process can't be confined.
  */
 static int run_confined(enum tar_job job, int (*action)(void))
@@ -101,7 +101,7 @@ static int write_file(void)
 	return open("/written", O_WRONLY | O_CREAT, 0600) >= 0 ? 0 : -1;
 }
 
-static void the_unpacker_can_do_what_layers_need(void **state)
+static void the_unpacker_has_the_privileges_to_write_a_layer(void **state)
 {
 	(void)state;
 	assert_int_equal(run_confined(TAR_JOB_UNPACK, write_layer_entries), 0);
@@ -171,7 +171,7 @@ static void each_job_has_only_the_privileges_that_it_needs(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(the_unpacker_can_do_what_layers_need),
+		cmocka_unit_test(the_unpacker_has_the_privileges_to_write_a_layer),
 		cmocka_unit_test(no_job_can_make_dangerous_system_calls),
 		cmocka_unit_test(the_unpacker_can_create_devices_but_not_open_them),
 		cmocka_unit_test(each_job_has_only_the_privileges_that_it_needs),

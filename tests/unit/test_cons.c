@@ -117,7 +117,7 @@ static void member_on_fatal(void *arg, const struct sw_error *err)
 /* Frames in flight. As with a socket, they arrive when the loop polls for input. */
 static struct {
 	uv_poll_t poll;
-	int fd; /* an eventfd; 0 before wire_open, when frames are delivered synchronously */
+	int fd; /* an eventfd, or 0 until wire_open; with 0, frames are delivered at once */
 	struct sw_list frames;
 } wire;
 
@@ -458,7 +458,7 @@ static void flip_bits(const char *name, off_t offset, uint8_t bits)
 	close(fd);
 }
 
-static void a_flipped_byte_is_refused(void **state)
+static void a_database_with_a_flipped_bit_is_refused(void **state)
 {
 	struct stat st;
 	char path[300];
@@ -470,7 +470,9 @@ static void a_flipped_byte_is_refused(void **state)
 	stop_member(1);
 	snprintf(path, sizeof path, "%s/raft.db", members[1].dir);
 	assert_int_equal(stat(path, &st), 0);
-	/* Damage to a free page has no effect; in that case, all entries must be intact. */
+	/*
+	 * Damage to a free page goes unnoticed. If the member starts, all entries must be intact.
+	 */
 	for (off_t offset = 300; offset < st.st_size; offset += st.st_size / 20, tries++) {
 		struct sw_error err = {0};
 
@@ -490,7 +492,7 @@ static void a_flipped_byte_is_refused(void **state)
 	assert_true(refusals > tries / 2);
 }
 
-static void a_lost_wal_is_refused(void **state)
+static void a_member_does_not_start_if_its_wal_is_missing(void **state)
 {
 	char path[300];
 	int status;
@@ -509,7 +511,7 @@ static void a_lost_wal_is_refused(void **state)
 	expect_start_refused(SW_ECORRUPT, "missing");
 }
 
-static void a_wrong_key_is_refused(void **state)
+static void a_wrong_encryption_key_is_refused(void **state)
 {
 	(void)state;
 	start_first_member();
@@ -519,7 +521,7 @@ static void a_wrong_key_is_refused(void **state)
 	expect_start_refused(SW_ECORRUPT, "key");
 }
 
-static void a_lost_database_is_refused(void **state)
+static void a_member_does_not_start_if_its_database_is_missing(void **state)
 {
 	char path[300];
 	struct sw_error err = {0};
@@ -534,10 +536,11 @@ static void a_lost_database_is_refused(void **state)
 }
 
 /*
- * The error must not advise discarding the log and joining again, as it does for a corrupt log. If
- * all managers had been downgraded, that would destroy the cluster's state.
+ * Unlike the error for a corrupt log, this one must not advise discarding the log and joining
+ * again. If all managers had been downgraded, following that advice would destroy the cluster's
+ * state.
  */
-static void the_log_of_a_later_release_is_kept(void **state)
+static void a_log_written_by_a_later_release_is_refused_but_kept(void **state)
 {
 	(void)state;
 	start_first_member();
@@ -602,7 +605,7 @@ static bool time_is_up(void *arg)
  * The host stalls for longer than an election timeout. The leader's frames are waiting to be read,
  * so no follower may treat the leader as silent.
  */
-static void a_stalled_host_keeps_its_leader(void **state)
+static void a_stall_of_the_host_does_not_cause_an_election(void **state)
 {
 	int leader;
 
@@ -655,7 +658,7 @@ static bool has_handed_over(void *arg)
 	return find_leader() == 2;
 }
 
-static void a_leader_hands_over_on_request(void **state)
+static void leadership_is_transferred_on_request(void **state)
 {
 	(void)state;
 	start_first_member();
@@ -886,18 +889,23 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_second_bootstrap_is_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_killed_member_recovers_from_its_disk, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_flipped_byte_is_refused, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_lost_wal_is_refused, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_wrong_key_is_refused, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_lost_database_is_refused, setup, teardown),
-		cmocka_unit_test_setup_teardown(the_log_of_a_later_release_is_kept, setup,
+		cmocka_unit_test_setup_teardown(a_database_with_a_flipped_bit_is_refused, setup,
 						teardown),
+		cmocka_unit_test_setup_teardown(a_member_does_not_start_if_its_wal_is_missing,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_wrong_encryption_key_is_refused, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_member_does_not_start_if_its_database_is_missing,
+						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			a_log_written_by_a_later_release_is_refused_but_kept, setup, teardown),
 		cmocka_unit_test_setup_teardown(three_members_replicate_and_replace_their_leader,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_stalled_host_keeps_its_leader, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_stall_of_the_host_does_not_cause_an_election,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_replaced_proposal_is_not_reported_as_written,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_leader_hands_over_on_request, setup, teardown),
+		cmocka_unit_test_setup_teardown(leadership_is_transferred_on_request, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(members_can_change_their_addresses, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(the_members_are_known_before_there_is_a_leader,

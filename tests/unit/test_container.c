@@ -180,7 +180,7 @@ static void operation_on_done(struct rt_container *c, const struct sw_error *err
 	--*(unsigned *)ctx;
 }
 
-/* A lane is a queue of operations, of which only a limited number run at a time. */
+/* A lane is a queue that limits how many of its operations run at once. */
 static void operations_wait_while_their_lane_is_full(void **state)
 {
 	Pb__ContainerSpec container = PB__CONTAINER_SPEC__INIT;

@@ -55,7 +55,7 @@ static int setup(void **state)
 	return 0;
 }
 
-static void hosts_file_has_the_container_and_extra_hosts(void **state)
+static void the_hosts_file_lists_the_container_and_its_extra_hosts(void **state)
 {
 	char *extra[] = {(char *)"db:10.9.9.9", (char *)"me:host-gateway", (char *)"no-colon"};
 	sw_autofree char *text = NULL;
@@ -179,7 +179,8 @@ static void generic_resources_become_one_variable_per_kind(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup(hosts_file_has_the_container_and_extra_hosts, setup),
+		cmocka_unit_test_setup(the_hosts_file_lists_the_container_and_its_extra_hosts,
+				       setup),
 		cmocka_unit_test_setup(resolv_conf_uses_the_embedded_dns_server_except_in_host_mode,
 				       setup),
 		cmocka_unit_test_setup(only_host_mode_defaults_to_the_resolv_conf_of_the_host,

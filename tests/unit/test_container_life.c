@@ -152,7 +152,10 @@ static void operation_on_done(struct rt_container *c, const struct sw_error *err
 	*(bool *)ctx = true;
 }
 
-/* Waits for the operation whose start returned `rc`. Until it ends, rt_remove must be refused. */
+/*
+ * Waits for an operation to end, and checks that rt_remove is refused in the meantime. `rc` is the
+ * result of the call that started the operation.
+ */
 static void await_operation(int rc)
 {
 	if (!check_result(rc))
@@ -312,7 +315,7 @@ static void process_on_terminal(int fd, void *ctx)
 	terminal_received = true;
 }
 
-/* "send-terminal FILE" passes a file to the only console socket, as the runtime would. */
+/* "send-terminal FILE" sends the file's descriptor to the console socket, as the runtime would. */
 static void do_send_terminal(char *args)
 {
 	sw_autoclose int file = open(args, O_RDONLY), fd = socket(AF_UNIX, SOCK_STREAM, 0);
@@ -338,7 +341,10 @@ static void do_send_terminal(char *args)
 	run_until(&terminal_received);
 }
 
-/* "exec plain|tty|detach [USER]" connects a process to the files stdin, stdout and stderr. */
+/*
+ * "exec plain|tty|detach [USER]" starts a process whose streams are redirected to files named
+ * stdin, stdout and stderr.
+ */
 static void do_exec(char *args)
 {
 	static const struct rt_process_ops ops = {.on_terminal = process_on_terminal,

@@ -1,7 +1,7 @@
 // links: build
 /*
- * A build context on the node that builds: which entries it accepts, which contents it requests
- * from the client, its digests, and the pool that keeps file contents between builds.
+ * A build context as the building node sees it: which entries it accepts, which contents it
+ * requests from the client, its digests, and the pool that keeps file contents between builds.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -134,7 +134,7 @@ static void truncated_content_is_requested_again(void **state)
 	bld_context_free(c);
 }
 
-/* The path in the pool `dir` of a file that contains `text` and has mode 0644. */
+/* Returns where the pool in `dir` stores a file that contains `text` and has mode 0644. */
 static char *content_path(const char *dir, const char *text)
 {
 	char hex[SW_SHA256_HEX_SIZE];
@@ -320,7 +320,7 @@ static void the_total_length_of_paths_is_bounded(void **state)
 		n++;
 	assert_int_equal(n, BLD_CONTEXT_PATHS_MAX / BLD_CONTEXT_PATH_MAX);
 	assert_int_equal(err.code, SW_ETOOBIG);
-	/* A link's target counts too, and the limit can be used to the last byte. */
+	/* A link's target counts too, and a total exactly at the limit is allowed. */
 	path[BLD_CONTEXT_PATHS_MAX % BLD_CONTEXT_PATH_MAX] = 0;
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path, &err), SW_ETOOBIG);
 	assert_int_equal(bld_context_add(c, "l", S_IFLNK, 0, 0, "", path + 1, &err), 0);
@@ -355,7 +355,7 @@ static void the_digest_of_a_folder_depends_on_its_own_files_only(void **state)
 	}
 }
 
-static void a_link_cannot_be_created_through_another(void **state)
+static void a_symlink_cannot_be_created_through_another_symlink(void **state)
 {
 	sw_autofree char *store_dir = sw_asprintf("%s/store", pool_dir),
 			 *escaped = sw_asprintf("%s/x", pool_dir);
@@ -466,8 +466,8 @@ static void a_digest_covers_names_modes_contents_and_targets(void **state)
 	}
 }
 
-/* The digest of a link would not change with the file that it points to. */
-static void a_path_through_or_to_a_link_has_no_digest(void **state)
+/* A link's digest would stay the same when the file that it points to changes. */
+static void a_path_that_involves_a_symlink_has_no_digest(void **state)
 {
 	static const struct {
 		const char *pattern;
@@ -495,7 +495,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(malformed_entries_and_uploads_are_refused),
 		cmocka_unit_test(an_interrupted_upload_leaves_no_file),
-		cmocka_unit_test(a_link_cannot_be_created_through_another),
+		cmocka_unit_test(a_symlink_cannot_be_created_through_another_symlink),
 		cmocka_unit_test(paths_outside_the_context_are_refused),
 		cmocka_unit_test(duplicate_paths_are_refused),
 		cmocka_unit_test(each_file_content_is_requested_once),
@@ -508,7 +508,7 @@ int main(void)
 		cmocka_unit_test(the_total_length_of_paths_is_bounded),
 		cmocka_unit_test(the_digest_of_a_folder_depends_on_its_own_files_only),
 		cmocka_unit_test(a_digest_covers_names_modes_contents_and_targets),
-		cmocka_unit_test(a_path_through_or_to_a_link_has_no_digest),
+		cmocka_unit_test(a_path_that_involves_a_symlink_has_no_digest),
 	};
 
 	return cmocka_run_group_tests(tests, setup, teardown);

@@ -143,7 +143,7 @@ static bool has_change(const Pb__PlanItem *item, const char *text)
 	return false;
 }
 
-static void a_plan_changes_nothing(void **state)
+static void a_dry_run_shows_a_plan_and_changes_nothing(void **state)
 {
 	struct world *w = world_new();
 	Pb__StackApplyReply *reply = new_reply();
@@ -261,7 +261,7 @@ static void a_placement_change_keeps_the_revision_family(void **state)
 	world_free(w);
 }
 
-static void new_secret_data_updates_services_but_new_labels_do_not(void **state)
+static void changing_a_secret_updates_services_but_relabelling_it_does_not(void **state)
 {
 	struct world *w = world_new();
 	Pb__SecretUpdateRequest request = PB__SECRET_UPDATE_REQUEST__INIT;
@@ -309,7 +309,7 @@ static void unused_old_secrets_are_removed(void **state)
 	world_free(w);
 }
 
-static void an_update_during_an_update_keeps_the_previous_version(void **state)
+static void scaling_during_an_update_keeps_the_version_to_roll_back_to(void **state)
 {
 	struct world *w = world_new();
 	Pb__ServiceScaleRequest request = PB__SERVICE_SCALE_REQUEST__INIT;
@@ -423,13 +423,13 @@ int main(void)
 		cmocka_unit_test(a_rollback_restores_images_and_secrets),
 		cmocka_unit_test(a_rollback_skips_generations_that_failed),
 		cmocka_unit_test(old_generations_are_removed),
-		cmocka_unit_test(a_plan_changes_nothing),
+		cmocka_unit_test(a_dry_run_shows_a_plan_and_changes_nothing),
 		cmocka_unit_test(prune_removes_objects_that_are_no_longer_in_the_file),
 		cmocka_unit_test(a_removed_service_can_be_created_again),
 		cmocka_unit_test(a_placement_change_keeps_the_revision_family),
-		cmocka_unit_test(new_secret_data_updates_services_but_new_labels_do_not),
+		cmocka_unit_test(changing_a_secret_updates_services_but_relabelling_it_does_not),
 		cmocka_unit_test(unused_old_secrets_are_removed),
-		cmocka_unit_test(an_update_during_an_update_keeps_the_previous_version),
+		cmocka_unit_test(scaling_during_an_update_keeps_the_version_to_roll_back_to),
 		cmocka_unit_test(a_rollback_keeps_the_tasks_that_were_not_updated),
 		cmocka_unit_test(a_rollback_cannot_be_rolled_back),
 	};

@@ -21,7 +21,7 @@
  *     pass                        runs the leader's loop until it is idle
  *     depose                      makes the manager lose its leadership
  *     $1 …, $2 …                  a call by manager n1, or by node n2
- *     $ann …, $viewer …           a call by a remote operator, or by a read-only one
+ *     $ann …, $viewer …           a call by a remote operator with full or read-only access
  *     $soon …                     a call with a short deadline
  *     $setup …                    a call whose result is shown only if it is refused
  *     $ … && …                    two concurrent calls
@@ -220,8 +220,8 @@ static int64_t fake_wall_ms(void *arg)
 }
 
 /*
- * The managers are the nodes with a Raft ID; the first one leads. Those that are down are
- * unreachable.
+ * Every node with a Raft ID is a manager, and is reachable if it is ready. The first manager leads
+ * if a majority is reachable.
  */
 static size_t fake_list_managers(void *arg, Pb__ManagerStatus *out, size_t cap)
 {
@@ -620,7 +620,8 @@ static void mirror_on_message(struct rpc_stream *s, const ProtobufCMessage *m, v
 	else
 		assert_non_null(omap_remove(&mirror->ids, omap_id(e->id)));
 	/*
-	 * Once the snapshot has begun, adds and removes events in both its sent and unsent parts.
+	 * While the snapshot is being sent, add and remove events both in the part that was already
+	 * sent and in the part that is still to come.
 	 */
 	if (mirror->n_received++ == 0) {
 		create_events(1, 1, 2);
@@ -665,7 +666,9 @@ static void reply_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	*reply = msg_clone(m);
 }
 
-/* Calls the method over TLS. Returns its only reply, which the caller frees, or NULL. */
+/*
+ * Calls the method over TLS. Returns the reply, which the caller frees, or NULL on failure.
+ */
 static void *fetch_reply(const char *caller, const char *method, const void *request)
 {
 	static const struct rpc_stream_ops ops = {.on_message = reply_on_message,
@@ -845,7 +848,7 @@ static void list_on_page(struct rpc_stream *s, const ProtobufCMessage *m, void *
 	*(size_t *)arg += ((const Pb__ListReply *)m)->n_objects;
 }
 
-static void a_list_of_many_pages_has_each_object_once(void **state)
+static void a_list_that_spans_many_pages_contains_each_object_once(void **state)
 {
 	static const struct rpc_stream_ops ops = {.on_message = list_on_page,
 						  .on_end = call_on_end};
@@ -878,7 +881,7 @@ int main(void)
 		cmocka_unit_test(replies_list_a_limited_number_of_tasks_and_peers),
 		cmocka_unit_test(requests_out_of_range_are_refused),
 		cmocka_unit_test(viewers_are_read_only),
-		cmocka_unit_test(a_list_of_many_pages_has_each_object_once),
+		cmocka_unit_test(a_list_that_spans_many_pages_contains_each_object_once),
 	};
 
 	signal(SIGPIPE, SIG_IGN);

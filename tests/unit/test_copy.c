@@ -30,8 +30,8 @@ struct entry {
 };
 
 /*
- * Creates the test's folder and makes it the working folder. It contains "in", the destination of
- * copies, and "outside", to which no copy may write. *state is the folder's path.
+ * Creates the test's folder and makes it the working folder. It has two subfolders: copies go to
+ * "in", and must never write to "outside". *state is the folder's path.
  */
 static int setup(void **state)
 {
@@ -264,7 +264,7 @@ static void an_empty_stream_is_an_error(void **state)
 	assert_int_equal(copy_in(fd, "/top", dest, false, &err), SW_ENOTFOUND);
 }
 
-/* The stream comes from a node, which must not be able to choose a name in the destination. */
+/* The stream comes from a node, which must not be able to choose the name of the local copy. */
 static void the_requested_path_determines_the_local_name(void **state)
 {
 	static const struct {

@@ -69,7 +69,7 @@ static void copies_arrive_where_docker_puts_them(void **state)
 }
 
 /*
- * Each row is a shell command that must succeed, and builds on the rows before it. The shell
+ * Each row is a shell command that must succeed. Later rows depend on earlier ones. The shell
  * functions `from` and `to` run swarm-tar in the folders a and b.
  */
 static void metadata_is_preserved_and_failures_are_reported(void **state)

@@ -6,7 +6,7 @@
  *
  * The fixture is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or {term,
  * roles} for a configuration. The roles have one letter per member, from ID 1 on: V for a voter, s
- * for a standby, - for none. The most common calls are:
+ * for a standby, and "-" for an unused ID. The most common calls are:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
@@ -71,8 +71,8 @@ static struct cons_frame snapshot_frame(uint64_t term, uint64_t index, uint8_t c
 }
 
 /*
- * S1: the sender may be the leader of our term by now, and must not mistake the answer for a
- * success.
+ * S1: by the time our answer arrives, the sender may have become the leader of our term. It must
+ * not mistake the answer for a success.
  */
 static void a_snapshot_from_an_older_leader_is_rejected(void **state)
 {
@@ -114,7 +114,7 @@ static void the_log_on_disk_may_overlap_the_snapshot(void **state)
 	assert_null(cons_core_entry(w.core, 52));
 }
 
-static void an_append_from_an_older_leader_is_rejected_at_its_own_index(void **state)
+static void an_append_from_an_older_leader_is_rejected_at_the_index_it_names(void **state)
 {
 	struct cons_frame f;
 
@@ -178,8 +178,8 @@ static void an_entry_is_acknowledged_after_it_is_on_disk(void **state)
 }
 
 /*
- * S5: a follower that becomes the only member leads in a new term, because another member may have
- * led in the current one.
+ * S5: a follower that becomes the only member must begin a new term, because the current term may
+ * already have had a leader.
  */
 static void the_last_voter_begins_a_new_term(void **state)
 {
@@ -246,8 +246,8 @@ static void an_undecodable_frame_does_not_make_its_sender_reachable(void **state
 }
 
 /*
- * S5: the newest configuration determines whether we are the sole voter. It may be in the log or in
- * the snapshot.
+ * S5: the newest configuration, whether it is in the log or in the snapshot, determines whether we
+ * are the sole voter.
  */
 static void a_sole_voter_starts_in_a_new_term(void **state)
 {
@@ -349,7 +349,7 @@ static void terms_never_decrease_in_a_log(void **state)
 /* ---- leading ---- */
 
 /* S7: a voter that has not answered may not know yet that it is a voter. */
-static void members_change_only_when_all_voters_are_up_to_date(void **state)
+static void membership_changes_wait_until_all_voters_are_up_to_date(void **state)
 {
 	uint64_t last_index;
 
@@ -395,7 +395,10 @@ static void two_dead_voters_do_not_block_each_others_removal(void **state)
 	assert_int_equal(cons_core_applied_index(w.core), last_index + 2);
 }
 
-/* S3: libraft would record the change under the wrong index, and never see it as committed. */
+/*
+ * S3: without the guard, libraft would record the configuration under the wrong index, and never
+ * see it as committed.
+ */
 static void a_configuration_in_mid_batch_does_not_block_the_next_change(void **state)
 {
 	uint64_t last_index;
@@ -448,7 +451,8 @@ static void a_leader_hands_over_before_it_leaves(void **state)
 }
 
 /*
- * S9: a follower rejects heartbeats until it has the snapshot. That must not start more transfers.
+ * S9: a follower rejects heartbeats until it has the snapshot. These rejections must not start more
+ * transfers.
  */
 static void only_one_snapshot_is_sent_at_a_time(void **state)
 {
@@ -466,9 +470,7 @@ static void only_one_snapshot_is_sent_at_a_time(void **state)
 	assert_int_equal(w.snapshots_opened, 1);
 }
 
-/*
- * S17: the follower had received the whole snapshot, and restarted before it could acknowledge it.
- */
+/* S17: the follower receives the whole snapshot, but restarts before it can report success. */
 static void a_snapshot_that_was_lost_is_sent_again(void **state)
 {
 	struct cons_frame f = {.type = CONS_F_SNAPSHOT_ACK};
@@ -495,7 +497,7 @@ static void a_snapshot_that_was_lost_is_sent_again(void **state)
 	assert_int_equal(w.snapshots_opened, 2);
 }
 
-/* S11: a peer is not unreachable just because nothing was sent to it. */
+/* S11: a peer must not count as unreachable merely because nothing was sent to it for a while. */
 static void an_entry_is_sent_at_once_after_an_idle_period(void **state)
 {
 	struct cons_frame f;
@@ -536,10 +538,10 @@ static void a_second_voter_writes_its_promotion_before_the_leader_does(void **st
 }
 
 /*
- * S12: the first voter has held back its write of the promotion. That entry is in the new leader's
- * log, so it is written along with later entries.
+ * S12: the first voter has held back its write of the promotion. The new leader's log contains that
+ * entry, so the first voter must now write it along with the later ones.
  */
-static void a_held_change_is_written_when_the_second_voter_takes_over(void **state)
+static void a_held_promotion_is_written_when_the_second_voter_takes_over(void **state)
 {
 	uint64_t last_index, term;
 
@@ -634,7 +636,7 @@ int main(void)
 		cmocka_unit_test_teardown(an_append_may_begin_before_our_snapshot, teardown),
 		cmocka_unit_test_teardown(the_log_on_disk_may_overlap_the_snapshot, teardown),
 		cmocka_unit_test_teardown(
-			an_append_from_an_older_leader_is_rejected_at_its_own_index, teardown),
+			an_append_from_an_older_leader_is_rejected_at_the_index_it_names, teardown),
 		cmocka_unit_test_teardown(a_follower_with_a_short_log_reports_its_last_index,
 					  teardown),
 		cmocka_unit_test_teardown(an_entry_is_acknowledged_after_it_is_on_disk, teardown),
@@ -650,7 +652,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_lost_leader_is_replaced_at_once, teardown),
 		cmocka_unit_test_teardown(a_conflicting_term_is_skipped_in_one_step, teardown),
 		cmocka_unit_test_teardown(terms_never_decrease_in_a_log, teardown),
-		cmocka_unit_test_teardown(members_change_only_when_all_voters_are_up_to_date,
+		cmocka_unit_test_teardown(membership_changes_wait_until_all_voters_are_up_to_date,
 					  teardown),
 		cmocka_unit_test_teardown(two_dead_voters_do_not_block_each_others_removal,
 					  teardown),
@@ -669,8 +671,8 @@ int main(void)
 		cmocka_unit_test_teardown(only_the_conflicting_term_is_skipped, teardown),
 		cmocka_unit_test_teardown(
 			an_append_from_an_older_leader_is_never_rejected_at_index_zero, teardown),
-		cmocka_unit_test_teardown(a_held_change_is_written_when_the_second_voter_takes_over,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_held_promotion_is_written_when_the_second_voter_takes_over, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -5,8 +5,8 @@
  *
  * The fixture is in core_world.h. ROWS lists log entries as {term, NULL} for a command, or {term,
  * roles} for a configuration. The roles have one letter per member, from ID 1 on: V for a voter, s
- * for a standby, - for none. A barrier is the empty entry with which a leader begins its term. The
- * most common calls are:
+ * for a standby, and "-" for an unused ID. A barrier is the empty entry with which a leader begins
+ * its term. The most common calls are:
  *
  *     start_core(own ID, term, entries on disk)
  *     receive_append(sender, term, previous index, previous term, commit index, entries)
@@ -230,7 +230,7 @@ static void the_chosen_successor_campaigns_at_once(void **state)
 	assert_true(last_sent(3, CONS_F_VOTE).vote.disrupt_leader);
 }
 
-static void a_handover_goes_to_the_named_voter_and_delays_changes(void **state)
+static void a_handover_goes_to_the_named_voter_and_blocks_new_entries(void **state)
 {
 	struct cons_frame f;
 
@@ -252,7 +252,7 @@ static void a_handover_goes_to_the_named_voter_and_delays_changes(void **state)
 	assert_int_equal(w.fatal.code, 0);
 }
 
-static void the_timers_follow_the_options(void **state)
+static void heartbeat_and_election_timers_use_the_configured_intervals(void **state)
 {
 	(void)state;
 	next_options = (struct cons_core_options){.heartbeat_ms = 70, .election_ms = 3000};
@@ -329,8 +329,8 @@ static void a_stall_of_twenty_milliseconds_postpones_the_election(void **state)
 }
 
 /*
- * The first voter campaigns after 5 ms, and each further one 30 ms later. Each makes four attempts,
- * with one frame per peer.
+ * The first voter campaigns after 5 ms, and each of the others 30 ms after the one before. Each
+ * makes four attempts, with one frame per peer.
  */
 static void followers_take_turns_to_replace_a_lost_leader(void **state)
 {
@@ -380,7 +380,7 @@ static void a_stalled_follower_postpones_the_election_once(void **state)
 	assert_true(find_sent_frame(0, CONS_F_VOTE, NULL));
 }
 
-static void a_leader_steps_down_after_silence_but_not_after_its_own_stall(void **state)
+static void a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -478,7 +478,7 @@ static void a_late_rejection_of_matching_entries_changes_nothing(void **state)
 	assert_int_equal(last_sent(3, CONS_F_APPEND).append.prev_index, 3);
 }
 
-static void an_entry_of_maximum_size_is_logged_without_copying_and_sent(void **state)
+static void a_maximum_size_entry_is_sent_and_is_appended_without_a_copy(void **state)
 {
 	sw_autofree void *data = sw_alloc(CONS_MAX_ENTRY);
 	struct cons_entry *e = cons_entry_new(0, CONS_COMMAND, data, CONS_MAX_ENTRY);
@@ -506,7 +506,8 @@ static void only_durable_entries_are_acknowledged(void **state)
 	complete_disk_writes();
 	assert_int_equal(last_sent(2, CONS_F_APPEND_RESULT).append_result.last_index, 4);
 	/*
-	 * An entry that replaces another is acknowledged, although its index was already written.
+	 * A replacement entry gets its own acknowledgement, even though an entry at its index was
+	 * already written.
 	 */
 	receive_append(3, 6, 3, 5, 1, ROWS({6, NULL}));
 	clear_sent();
@@ -675,7 +676,7 @@ static void a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot(void
 	assert_int_equal(w.taken_index, 15);
 }
 
-static void a_leader_sends_its_newest_snapshot_for_compacted_entries(void **state)
+static void a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries(void **state)
 {
 	struct cons_frame f;
 
@@ -698,7 +699,7 @@ static void a_leader_sends_its_newest_snapshot_for_compacted_entries(void **stat
 }
 
 /*
- * Delivers two bytes of a four-byte snapshot, and returns the byte count that the core
+ * Delivers a two-byte chunk of a four-byte snapshot, and returns the byte count that the core
  * acknowledges.
  */
 static uint64_t receive_chunk(uint64_t index, uint64_t offset, const char *bytes)
@@ -822,7 +823,7 @@ static void chunks_are_dropped_while_our_own_snapshot_is_being_committed(void **
 	assert_false(find_sent_frame(2, CONS_F_SNAPSHOT_ACK, NULL));
 }
 
-static void a_snapshot_with_another_sender_term_or_size_starts_afresh(void **state)
+static void a_transfer_restarts_if_the_sender_or_the_term_or_the_size_changes(void **state)
 {
 	static const struct {
 		uint64_t from, term, total;
@@ -882,8 +883,8 @@ static void a_snapshot_that_cannot_be_restored_stops_the_member(void **state)
 }
 
 /*
- * As the leader of term 6, begins to send member 3 the snapshot at index 100. It has 10 bytes,
- * which are sent in chunks of 4.
+ * Makes the core the leader of term 6, and has it begin sending the snapshot at index 100 to member
+ * 3. The snapshot's 10 bytes are sent in chunks of 4.
  */
 static void begin_snapshot_transfer(void)
 {
@@ -905,7 +906,7 @@ static bool ack_triggers_chunk(uint64_t term, uint64_t index, uint64_t received_
 	return find_sent_frame(3, CONS_F_SNAPSHOT, NULL);
 }
 
-static void each_chunk_is_repeated_until_it_is_acknowledged(void **state)
+static void each_chunk_is_resent_until_it_is_acknowledged(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
@@ -923,7 +924,7 @@ static void each_chunk_is_repeated_until_it_is_acknowledged(void **state)
 	assert_int_equal(w.snapshots_closed, 1);
 }
 
-static void a_chunk_is_repeated_on_time_and_a_restarted_receiver_starts_over(void **state)
+static void a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
@@ -953,7 +954,7 @@ static void reject_heartbeat(void)
 	advance_with_acks(2, 100);
 }
 
-static void a_delivered_snapshot_is_not_repeated_while_its_result_is_awaited(void **state)
+static void a_delivered_snapshot_is_not_resent_while_its_result_is_pending(void **state)
 {
 	(void)state;
 	begin_snapshot_transfer();
@@ -1067,7 +1068,7 @@ static void the_member_list_shows_which_members_are_reachable_and_up_to_date(voi
 	assert_int_equal(cons_core_members(w.core, &first_member, 1), 1);
 }
 
-static void invalid_and_redundant_changes_are_answered_without_an_entry(void **state)
+static void invalid_and_redundant_membership_changes_add_no_log_entry(void **state)
 {
 	char long_address[CONS_ADDRESS_MAX + 2] = "";
 
@@ -1104,7 +1105,7 @@ static void the_thresholds_for_reachable_and_caught_up_are_exact(void **state)
 	assert_true(get_member(2).reachable && get_member(3).reachable);
 }
 
-static void the_member_list_is_the_applied_one_unless_there_is_no_leader(void **state)
+static void unapplied_members_are_listed_only_while_there_is_no_leader(void **state)
 {
 	struct cons_member members[4];
 
@@ -1133,7 +1134,7 @@ static void a_blocked_removal_is_polled_and_times_out_after_ten_seconds(void **s
 	assert_int_equal(w.change_status, SW_ETIMEOUT);
 }
 
-static void a_change_that_is_not_durable_by_its_deadline_has_an_unknown_outcome(void **state)
+static void a_membership_change_whose_write_hangs_has_an_unknown_outcome(void **state)
 {
 	(void)state;
 	for (int adding = 0; adding <= 1; adding++) {
@@ -1183,7 +1184,7 @@ static void a_promotion_waits_for_the_voters_but_not_for_other_standbys(void **s
 	assert_int_equal(w.last_written_index, 4);
 }
 
-static void a_change_waits_for_the_barrier(void **state)
+static void a_membership_change_waits_for_the_barrier(void **state)
 {
 	(void)state;
 	start_as_follower();
@@ -1202,7 +1203,7 @@ static void a_change_waits_for_the_barrier(void **state)
 	assert_false(find_sent_frame(4, CONS_F_GONE, NULL));
 }
 
-static void a_change_ends_only_when_its_own_entry_is_applied(void **state)
+static void a_membership_change_ends_only_when_its_own_entry_is_applied(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -1329,7 +1330,7 @@ static void a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address
 	assert_int_equal(cons_core_members_index(w.core), 4);
 }
 
-static void a_submitted_change_has_an_unknown_outcome_when_leadership_is_lost(void **state)
+static void a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost(void **state)
 {
 	(void)state;
 	start_as_leader("VVV");
@@ -1339,7 +1340,7 @@ static void a_submitted_change_has_an_unknown_outcome_when_leadership_is_lost(vo
 	assert_int_equal(cons_core_remove_member(w.core, w.now_ms, 3), SW_ENOTLEADER);
 }
 
-static void a_sole_voter_leads_again_if_the_second_disappears_during_its_promotion(void **state)
+static void a_sole_voter_leads_again_if_a_standby_vanishes_while_being_promoted(void **state)
 {
 	(void)state;
 	start_core(1, 5, ROWS({1, "Vs"}));
@@ -1367,7 +1368,10 @@ static void only_a_non_member_receives_a_removal_notice(void **state)
 	assert_int_equal(last_sent(4, CONS_F_GONE).gone.conf_index, 1);
 }
 
-/* A member that its newest configuration omits sends pre-votes to learn whether it was removed. */
+/*
+ * If a member is missing from its own newest configuration, it sends pre-votes to learn whether it
+ * was removed.
+ */
 static void an_excluded_member_checks_for_its_removal_once_per_timeout(void **state)
 {
 	struct cons_frame f;
@@ -1400,7 +1404,7 @@ static void a_standby_accepts_a_removal_notice_only_if_its_addition_was_committe
 	assert_int_equal(w.fatal.code, SW_EREVOKED);
 }
 
-static void a_member_stops_on_its_committed_removal_but_not_on_an_outdated_notice(void **state)
+static void a_member_ignores_an_old_notice_but_stops_once_its_removal_commits(void **state)
 {
 	(void)state;
 	start_as_follower();
@@ -1429,9 +1433,10 @@ int main(void)
 		cmocka_unit_test_teardown(a_partitioned_member_does_not_raise_its_term, teardown),
 		cmocka_unit_test_teardown(only_a_handover_overrides_a_live_leader, teardown),
 		cmocka_unit_test_teardown(the_chosen_successor_campaigns_at_once, teardown),
-		cmocka_unit_test_teardown(a_handover_goes_to_the_named_voter_and_delays_changes,
+		cmocka_unit_test_teardown(a_handover_goes_to_the_named_voter_and_blocks_new_entries,
 					  teardown),
-		cmocka_unit_test_teardown(the_timers_follow_the_options, teardown),
+		cmocka_unit_test_teardown(
+			heartbeat_and_election_timers_use_the_configured_intervals, teardown),
 		cmocka_unit_test_teardown(members_have_different_election_timeouts, teardown),
 		cmocka_unit_test_teardown(a_standby_never_campaigns, teardown),
 		cmocka_unit_test_teardown(a_standby_is_skipped_in_the_failover_order, teardown),
@@ -1441,7 +1446,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_leader_that_reconnects_is_not_replaced, teardown),
 		cmocka_unit_test_teardown(a_stalled_follower_postpones_the_election_once, teardown),
 		cmocka_unit_test_teardown(
-			a_leader_steps_down_after_silence_but_not_after_its_own_stall, teardown),
+			a_leader_steps_down_if_peers_are_silent_but_not_if_it_stalls, teardown),
 		cmocka_unit_test_teardown(leadership_is_announced_once_and_only_after_the_barrier,
 					  teardown),
 		cmocka_unit_test_teardown(large_batches_are_split_into_frames, teardown),
@@ -1452,7 +1457,7 @@ int main(void)
 		cmocka_unit_test_teardown(a_late_rejection_of_matching_entries_changes_nothing,
 					  teardown),
 		cmocka_unit_test_teardown(
-			an_entry_of_maximum_size_is_logged_without_copying_and_sent, teardown),
+			a_maximum_size_entry_is_sent_and_is_appended_without_a_copy, teardown),
 		cmocka_unit_test_teardown(only_durable_entries_are_acknowledged, teardown),
 		cmocka_unit_test_teardown(the_commands_of_a_frame_are_written_together, teardown),
 		cmocka_unit_test_teardown(committed_entries_that_are_sent_again_are_skipped,
@@ -1469,8 +1474,8 @@ int main(void)
 					  teardown),
 		cmocka_unit_test_teardown(
 			a_snapshot_waits_until_the_log_is_as_large_as_the_last_snapshot, teardown),
-		cmocka_unit_test_teardown(a_leader_sends_its_newest_snapshot_for_compacted_entries,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_leader_sends_its_newest_snapshot_in_place_of_compacted_entries, teardown),
 		cmocka_unit_test_teardown(chunks_are_assembled_in_order_and_only_from_one_snapshot,
 					  teardown),
 		cmocka_unit_test_teardown(a_superseded_snapshot_is_discarded, teardown),
@@ -1482,17 +1487,17 @@ int main(void)
 			nothing_is_applied_or_compacted_while_installing_a_snapshot, teardown),
 		cmocka_unit_test_teardown(
 			chunks_are_dropped_while_our_own_snapshot_is_being_committed, teardown),
-		cmocka_unit_test_teardown(a_snapshot_with_another_sender_term_or_size_starts_afresh,
-					  teardown),
+		cmocka_unit_test_teardown(
+			a_transfer_restarts_if_the_sender_or_the_term_or_the_size_changes,
+			teardown),
 		cmocka_unit_test_teardown(a_snapshot_waits_for_its_term_to_be_written, teardown),
 		cmocka_unit_test_teardown(a_snapshot_that_cannot_be_restored_stops_the_member,
 					  teardown),
-		cmocka_unit_test_teardown(each_chunk_is_repeated_until_it_is_acknowledged,
-					  teardown),
+		cmocka_unit_test_teardown(each_chunk_is_resent_until_it_is_acknowledged, teardown),
 		cmocka_unit_test_teardown(
-			a_chunk_is_repeated_on_time_and_a_restarted_receiver_starts_over, teardown),
+			a_chunk_is_resent_on_time_and_a_restarted_receiver_starts_over, teardown),
 		cmocka_unit_test_teardown(
-			a_delivered_snapshot_is_not_repeated_while_its_result_is_awaited, teardown),
+			a_delivered_snapshot_is_not_resent_while_its_result_is_pending, teardown),
 		cmocka_unit_test_teardown(two_members_receive_a_snapshot_at_the_same_time,
 					  teardown),
 		cmocka_unit_test_teardown(a_transfer_ends_when_its_receiver_is_removed, teardown),
@@ -1502,22 +1507,21 @@ int main(void)
 		cmocka_unit_test_teardown(a_transfer_ends_when_leadership_is_lost, teardown),
 		cmocka_unit_test_teardown(
 			the_member_list_shows_which_members_are_reachable_and_up_to_date, teardown),
-		cmocka_unit_test_teardown(
-			invalid_and_redundant_changes_are_answered_without_an_entry, teardown),
+		cmocka_unit_test_teardown(invalid_and_redundant_membership_changes_add_no_log_entry,
+					  teardown),
 		cmocka_unit_test_teardown(the_thresholds_for_reachable_and_caught_up_are_exact,
 					  teardown),
 		cmocka_unit_test_teardown(
-			the_member_list_is_the_applied_one_unless_there_is_no_leader, teardown),
+			unapplied_members_are_listed_only_while_there_is_no_leader, teardown),
 		cmocka_unit_test_teardown(
 			a_blocked_removal_is_polled_and_times_out_after_ten_seconds, teardown),
 		cmocka_unit_test_teardown(
-			a_change_that_is_not_durable_by_its_deadline_has_an_unknown_outcome,
-			teardown),
+			a_membership_change_whose_write_hangs_has_an_unknown_outcome, teardown),
 		cmocka_unit_test_teardown(
 			a_promotion_waits_for_the_voters_but_not_for_other_standbys, teardown),
-		cmocka_unit_test_teardown(a_change_waits_for_the_barrier, teardown),
-		cmocka_unit_test_teardown(a_change_ends_only_when_its_own_entry_is_applied,
-					  teardown),
+		cmocka_unit_test_teardown(a_membership_change_waits_for_the_barrier, teardown),
+		cmocka_unit_test_teardown(
+			a_membership_change_ends_only_when_its_own_entry_is_applied, teardown),
 		cmocka_unit_test_teardown(a_live_voter_that_lags_does_not_block_its_own_removal,
 					  teardown),
 		cmocka_unit_test_teardown(an_added_standby_is_promoted_without_delay, teardown),
@@ -1536,10 +1540,9 @@ int main(void)
 			a_silent_voter_can_be_removed_and_does_not_block_a_change_of_address,
 			teardown),
 		cmocka_unit_test_teardown(
-			a_submitted_change_has_an_unknown_outcome_when_leadership_is_lost,
-			teardown),
+			a_submitted_removal_has_an_unknown_outcome_if_leadership_is_lost, teardown),
 		cmocka_unit_test_teardown(
-			a_sole_voter_leads_again_if_the_second_disappears_during_its_promotion,
+			a_sole_voter_leads_again_if_a_standby_vanishes_while_being_promoted,
 			teardown),
 		cmocka_unit_test_teardown(only_a_non_member_receives_a_removal_notice, teardown),
 		cmocka_unit_test_teardown(
@@ -1548,7 +1551,7 @@ int main(void)
 			a_standby_accepts_a_removal_notice_only_if_its_addition_was_committed,
 			teardown),
 		cmocka_unit_test_teardown(
-			a_member_stops_on_its_committed_removal_but_not_on_an_outdated_notice,
+			a_member_ignores_an_old_notice_but_stops_once_its_removal_commits,
 			teardown),
 	};
 

@@ -164,11 +164,11 @@ static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 	t = sw_cron_next(&half_hourly, zone, parse_utc("2024-03-30 12:00:00"));
 	assert_true(t == parse_utc("2024-03-31 01:00:00"));
 	assert_true(sw_cron_next(&half_hourly, zone, t) == parse_utc("2024-04-01 00:00:00"));
-	/* A tick in the repeated hour runs only on its first occurrence. */
+	/* A tick in the repeated hour runs only the first time around. */
 	t = sw_cron_next(&daily, zone, parse_utc("2024-10-26 12:00:00"));
 	assert_true(t == parse_utc("2024-10-27 00:30:00"));
 	assert_true(sw_cron_next(&daily, zone, t) == parse_utc("2024-10-28 01:30:00"));
-	/* A schedule with * in the hour field follows elapsed time. */
+	/* With * in the hour field, ticks stay evenly spaced when the clocks change. */
 	t = parse_utc("2024-10-27 00:00:00");
 	for (int i = 0; i < 12; i++) {
 		int64_t next = sw_cron_next(&quarter_hourly, zone, t);
@@ -179,8 +179,8 @@ static void daylight_saving_neither_skips_nor_repeats_a_tick(void **state)
 	sw_zone_free(zone);
 }
 
-/* After the last transition in the file, the rule in its footer applies. */
-static void times_beyond_the_zone_file_are_computed(void **state)
+/* After a zone file's last transition, the rule in the file's footer applies. */
+static void offsets_are_computed_for_times_after_the_last_transition(void **state)
 {
 	struct sw_zone *new_york = load_zone("America/New_York"),
 		       *sydney = load_zone("Australia/Sydney");
@@ -229,7 +229,7 @@ static void every_date_in_four_centuries_survives_a_round_trip(void **state)
 /* Describes a TZif file (RFC 8536) for make_zone to generate. */
 struct zone_file {
 	uint32_t isut, isstd, leap, times, types, chars; /* the counts in the header */
-	int32_t offset;    /* in seconds, of the last local time type; the others are UTC */
+	int32_t offset;    /* the last local time type's offset in seconds; the others have 0 */
 	uint8_t type;      /* the local time type that every transition leads to */
 	bool simultaneous; /* all transitions are at time 0, instead of one second apart */
 	char version;      /* 0 selects '2' */
@@ -317,7 +317,7 @@ static void zone_files_are_accepted_up_to_their_limits(void **state)
 
 enum { FALLBACK_OFFSET = 77 }; /* applies if the footer is ignored */
 
-/* Asserts the offset at `time`, both in a file with a transition at 0 and in one with none. */
+/* Asserts the offset at `time`, in two files: one with a transition at time 0, one with none. */
 static void expect_footer_offset(const char *footer, int64_t time, int32_t expected)
 {
 	for (uint32_t times = 0; times <= 1; times++) {
@@ -448,7 +448,9 @@ static void offsets_agree_with_the_c_library(void **state)
 
 static void schedules_follow_the_local_clock(void **state)
 {
-	/* Each case has a zone, an expression, a time and the next tick. Both times are UTC. */
+	/*
+	 * Each case has a zone, an expression, a start time and the next tick. Both times are UTC.
+	 */
 	static const char *const cases[][4] = {
 		{"Europe/Berlin", "0 9 * * *", "2024-03-31 00:00:00", "2024-03-31 07:00:00"},
 		{"Europe/Berlin", "0 9 * * *", "2024-10-27 00:00:00", "2024-10-27 08:00:00"},
@@ -496,7 +498,7 @@ int main(void)
 		cmocka_unit_test(syntax_errors_are_reported),
 		cmocka_unit_test(the_next_tick_is_computed),
 		cmocka_unit_test(daylight_saving_neither_skips_nor_repeats_a_tick),
-		cmocka_unit_test(times_beyond_the_zone_file_are_computed),
+		cmocka_unit_test(offsets_are_computed_for_times_after_the_last_transition),
 		cmocka_unit_test(the_last_sunday_of_a_month_is_found),
 		cmocka_unit_test(every_date_in_four_centuries_survives_a_round_trip),
 		cmocka_unit_test(zone_files_are_accepted_up_to_their_limits),

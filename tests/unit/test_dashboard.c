@@ -93,7 +93,7 @@ static void record_length(void *log, const char *text, size_t n)
 	sw_buf_addf(log, "<%zu ending in %c>", n, text[n - 1]);
 }
 
-static void a_long_frame_is_read_in_one_call_and_a_close_is_sent_at_once(void **state)
+static void a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once(void **state)
 {
 	static const struct websocket_ops ops = {record_length, record_bytes};
 	enum { HEADER = 8, LENGTH = 0x4000 };
@@ -160,7 +160,10 @@ static int stub_resolve(void *arg, const struct compose_result *loaded, struct s
 static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(void **state)
 {
 	static const struct dashboard_env env = {.resolve_images = stub_resolve};
-	/* Each case has a line of the service, and text that the reply or error must contain. */
+	/*
+	 * Each case has a line for the service's definition, and text that the reply or error must
+	 * contain.
+	 */
 	static const char *const cases[][2] = {
 		{"env_file: ../given.env", "\"env\":[\"A=1\"]"},
 		{"env_file: /etc/os-release", "\"missing\":{\"/etc/os-release\":true}"},
@@ -192,8 +195,8 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 	}
 }
 
-/* Loads `text` as the file s.yml, which the request lists `times` times as a stack file. */
-static json_t *load_dropped(const char *text, unsigned times)
+/* Loads `text` as the file s.yml. `copies` is how many times the request lists that file. */
+static json_t *load_dropped(const char *text, unsigned copies)
 {
 	static const struct dashboard_env env = {.resolve_images = stub_resolve};
 	sw_autofree char *base64 = sw_base64(text, strlen(text));
@@ -201,7 +204,7 @@ static json_t *load_dropped(const char *text, unsigned times)
 		json_pack("{ss s[] s{ss}}", "name", "s", "stack_files", "files", "s.yml", base64);
 	struct sw_error err;
 
-	while (times-- > 0)
+	while (copies-- > 0)
 		json_array_append_new(json_object_get(request, "stack_files"),
 				      json_string("s.yml"));
 	return specs_load_stack(&env, request, &err);
@@ -245,7 +248,7 @@ int main(void)
 		cmocka_unit_test(only_our_own_host_and_origin_are_allowed),
 		cmocka_unit_test(only_listed_calls_are_forwarded),
 		cmocka_unit_test(only_kinds_that_the_page_shows_have_a_descriptor),
-		cmocka_unit_test(a_long_frame_is_read_in_one_call_and_a_close_is_sent_at_once),
+		cmocka_unit_test(a_long_frame_arrives_whole_and_a_close_frame_is_sent_only_once),
 		cmocka_unit_test(frames_are_read_byte_by_byte),
 		cmocka_unit_test(a_dropped_file_can_use_only_the_files_and_variables_sent_with_it),
 		cmocka_unit_test(dropped_files_are_bounded),

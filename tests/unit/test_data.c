@@ -130,7 +130,9 @@ static void a_constraint_that_excludes_the_node_with_the_data_causes_a_warning(v
 	world_free(w);
 }
 
-/* The first task's node was lost before it could report the start, and has now returned. */
+/*
+ * The first task's node was lost before it could report that the task had started. Now it returns.
+ */
 static void a_late_report_does_not_move_the_data_of_a_newer_task(void **state)
 {
 	struct world *w = world_new();
@@ -160,7 +162,7 @@ static void add_volume_copy(struct world *w, uint64_t node_id, int64_t used_ms)
 	store_tx_free(tx);
 }
 
-static void a_task_is_placed_with_the_most_recently_used_copy_of_its_volume(void **state)
+static void a_task_goes_to_the_node_where_its_volume_was_used_last(void **state)
 {
 	(void)state;
 	for (uint64_t newer_node_id = 1; newer_node_id <= 2; newer_node_id++) {
@@ -193,7 +195,7 @@ int main(void)
 		cmocka_unit_test(
 			a_constraint_that_excludes_the_node_with_the_data_causes_a_warning),
 		cmocka_unit_test(a_late_report_does_not_move_the_data_of_a_newer_task),
-		cmocka_unit_test(a_task_is_placed_with_the_most_recently_used_copy_of_its_volume),
+		cmocka_unit_test(a_task_goes_to_the_node_where_its_volume_was_used_last),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

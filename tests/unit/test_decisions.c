@@ -4,10 +4,11 @@
  * The leader's decisions and the messages to agents, one rule at a time. The transcripts in
  * data/decisions (lib/transcript.h) set up a state and show how it changes; `commands` below lists
  * the commands that they may use, and "; " separates commands on a line. Fields are written as in
- * lib/msg_text.h. IDs are words, and those that the leader generates are shown as @1, @2…
+ * lib/msg_text.h. Transcripts use words as IDs. The IDs that the leader generates are shown as @1,
+ * @2…
  *
- * As in a real manager, the leader runs a pass only when it asks for one, so a missing wake-up
- * appears as a missing change.
+ * As in a real manager, a pass runs only when the leader asks for one. If the leader forgets to
+ * ask, a change is missing from the transcript.
  */
 #include "base/id.h"
 #include "base/mem.h"
@@ -391,7 +392,8 @@ static void do_restore(char *args)
 
 /*
  * Runs until nothing is left to do. Each pass is tried three times. The first attempt is refused.
- * During the other two the leadership ends; the second is then lost, while the third is committed.
+ * The second is lost in a change of leader. The third is committed, but the leadership ends before
+ * the leader hears of it.
  */
 static void do_run_interrupted(char *args)
 {
@@ -801,7 +803,7 @@ static const struct transcript_command commands[] = {
 	/* ID REVISION SLOT NODE [STATE[/DESIRED] FIELDS]: both states default to RUNNING */
 	{"task", do_task},
 	{"run", do_run},       /* [MS]: lets the leader work, and shows the changes */
-	{"settle", do_settle}, /* like run, but no time passes and nothing is shown */
+	{"settle", do_settle}, /* like run, but the clock stays put and nothing is shown */
 	{"run-interrupted", do_run_interrupted}, /* like run, but every pass is interrupted */
 	/* [MS]: a new term begins, after MS milliseconds without a leader */
 	{"elect", do_elect},

@@ -32,7 +32,7 @@ int statfs(const char *path, struct statfs *ret)
 	return sw_streq(path, "/sys/fs/cgroup") ? 0 : -1;
 }
 
-static void a_node_describes_its_options_and_its_host(void **state)
+static void a_description_covers_the_agent_options_and_the_host(void **state)
 {
 	char *labels[] = {(char *)"zone=a=b", (char *)"ssd", NULL};
 	char *generic[] = {(char *)"gpu=2", NULL}, *allow[] = {(char *)"privileged", NULL};
@@ -119,7 +119,7 @@ static void reservations_never_make_host_resources_negative(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_node_describes_its_options_and_its_host),
+		cmocka_unit_test(a_description_covers_the_agent_options_and_the_host),
 		cmocka_unit_test(architectures_have_their_docker_names),
 		cmocka_unit_test(reservations_never_make_host_resources_negative),
 	};

@@ -77,7 +77,7 @@ static void disk_on_changed(void *arg, bool full)
 	fake_disk.reported_full = full;
 }
 
-/* Sets the free space and waits for 20 checks. Returns how often the disk's state has changed. */
+/* Sets the free space and waits for 20 checks. Returns the number of state changes so far. */
 static unsigned set_free_and_count_changes(uv_loop_t *loop, uint64_t free_bytes)
 {
 	fake_disk.free = free_bytes;

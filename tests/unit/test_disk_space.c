@@ -40,7 +40,7 @@ static int check_with_full_disks(unsigned n_full, const char *method_path)
 	return rc;
 }
 
-static void writes_need_a_majority_with_disk_space(void **state)
+static void writes_need_free_disk_space_on_a_majority_of_managers(void **state)
 {
 	(void)state;
 	assert_int_equal(check_with_full_disks(0, CONTROL_PATH "StackApply"), 0);
@@ -52,7 +52,7 @@ static void writes_need_a_majority_with_disk_space(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(writes_need_a_majority_with_disk_space),
+		cmocka_unit_test(writes_need_free_disk_space_on_a_majority_of_managers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

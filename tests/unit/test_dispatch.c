@@ -381,7 +381,7 @@ static bool send_statuses(struct fixture *f, uint64_t first_task_id, size_t n, s
 	return rpc_stream_send(f->stream, &m.base);
 }
 
-/* A report above the RPC size limit would never arrive, nor would the heartbeats in it. */
+/* A report that exceeds the RPC size limit would never arrive, nor would its heartbeats. */
 static void a_report_to_the_leader_fits_in_one_message(void **state)
 {
 	struct fixture *f = *state;
@@ -433,7 +433,7 @@ static void expect_end(struct fixture *f, int code)
 	assert_int_equal(f->end_status.code, code);
 }
 
-/* The description is stored in the node's object, so it adds to every change of that object. */
+/* The description is stored in the node's object, so it makes every write of that object larger. */
 static void long_descriptions_are_refused(void **state)
 {
 	struct fixture *f = *state;
@@ -548,7 +548,7 @@ static void an_agent_learns_of_roles_keys_and_revocations(void **state)
 	await_text(f, &f->sent_text, "removed: true");
 }
 
-static void changes_are_reported_again_after_a_failure_and_to_a_new_leader(void **state)
+static void changes_are_reported_again_after_a_failure_or_a_change_of_leader(void **state)
 {
 	struct fixture *f = *state;
 	sw_autofree char *first = sw_asprintf("statuses { task_id: %s message: first }",
@@ -603,7 +603,7 @@ static void attach_again(struct fixture *f, const char *hello)
 	agent_sends(f, hello);
 }
 
-static void a_session_ends_on_replacement_manager_lag_or_node_removal(void **state)
+static void a_session_ends_when_it_is_replaced_or_cannot_be_served(void **state)
 {
 	struct fixture *f = *state;
 
@@ -644,14 +644,14 @@ int main(void)
 		cmocka_unit_test_setup_teardown(an_agent_learns_of_roles_keys_and_revocations,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			changes_are_reported_again_after_a_failure_and_to_a_new_leader, setup,
+			changes_are_reported_again_after_a_failure_or_a_change_of_leader, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_silent_agent_is_not_reported_as_alive, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_manager_without_a_leader_disconnects_its_agents,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_session_ends_on_replacement_manager_lag_or_node_removal, setup, teardown),
+			a_session_ends_when_it_is_replaced_or_cannot_be_served, setup, teardown),
 	};
 	signal(SIGPIPE, SIG_IGN);
 	return cmocka_run_group_tests(tests, NULL, NULL);

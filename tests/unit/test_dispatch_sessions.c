@@ -33,7 +33,7 @@ struct rpc_stream {
 	bool full;           /* makes rpc_stream_send fail */
 	bool wants_writable; /* the dispatcher is waiting for on_writable */
 	size_t queued_bytes;
-	int status; /* OPEN, or the code that the stream was finished with */
+	int status; /* STILL_OPEN, or the code that the stream ended with */
 };
 
 static struct {
@@ -378,7 +378,10 @@ static void each_large_message_is_sent_in_parts_from_offset_zero(void **state)
 	}
 }
 
-/* Changes an object. The first agent must then be sent `expected`, or nothing if that is NULL. */
+/*
+ * Changes an object. The first agent must then receive `expected`, or nothing if `expected` is
+ * NULL.
+ */
 static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char *expected)
 {
 	run_turn();
@@ -390,7 +393,7 @@ static void expect_sent(Pb__Kind kind, uint64_t id, const char *text, const char
 			 sw_buf_str(&agent1->received));
 }
 
-static void the_role_is_sent_only_when_it_or_the_settings_change(void **state)
+static void an_agent_is_sent_its_role_and_settings_only_when_they_change(void **state)
 {
 	(void)state;
 	expect_sent(PB__KIND__KIND_NODE, 1, "message: busy", NULL);
@@ -466,7 +469,7 @@ static void a_network_is_sent_while_the_node_has_a_live_task_on_it(void **state)
 	expect_sent(PB__KIND__KIND_TASK, 1, NULL, "removed_tasks");
 	assert_false(has_received(agent1, "removed_networks"));
 
-	/* A network that is needed again before its removal was sent is kept. */
+	/* If a network is needed again before its removal has been sent, the removal is dropped. */
 	put_object(PB__KIND__KIND_TASK, 2, NULL);
 	put_object(PB__KIND__KIND_TASK, 3,
 		   "node_id: 1 revision_id: r state: TASK_ASSIGNED networks { network_id: 7 }");
@@ -493,7 +496,7 @@ static void a_peer_is_announced_with_its_first_task_and_withdrawn_with_its_last(
 	expect_sent(PB__KIND__KIND_TASK, 3, NULL, "removed_peers: 0000000000002");
 }
 
-static void the_ingress_view_changes_only_with_published_ports(void **state)
+static void only_services_that_publish_ports_affect_the_ingress_view(void **state)
 {
 	(void)state;
 	expect_sent(PB__KIND__KIND_SERVICE, 1,
@@ -551,7 +554,7 @@ static void expect_full_report(void)
 	}
 }
 
-static void current_statuses_are_resent_to_a_new_leader_and_after_a_failure(void **state)
+static void current_statuses_are_resent_after_a_failure_or_a_change_of_leader(void **state)
 {
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 3, "node_id: 1");
@@ -623,7 +626,7 @@ static void the_size_of_a_report_is_limited_to_one_mebibyte(void **state)
 	assert_int_equal(total, 1500 + 1);
 }
 
-static void known_tasks_are_still_updated_at_the_limit_of_statuses(void **state)
+static void known_tasks_are_still_updated_once_the_status_limit_is_reached(void **state)
 {
 	(void)state;
 	send_statuses(agent1, 20000);
@@ -635,7 +638,7 @@ static void known_tasks_are_still_updated_at_the_limit_of_statuses(void **state)
 	assert_int_equal(fixture.report->nodes[0]->statuses[0]->pid, 7);
 }
 
-static void a_failed_report_is_repeated_without_removed_tasks_or_older_data(void **state)
+static void a_retried_report_omits_removed_tasks_and_data_already_delivered(void **state)
 {
 	(void)state;
 	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1");
@@ -663,7 +666,7 @@ static void an_idle_manager_reports_once_a_second(void **state)
 	assert_null(fixture.report);
 }
 
-static void a_node_has_applied_nothing_before_its_snapshot(void **state)
+static void acks_are_ignored_until_the_node_has_been_sent_its_snapshot(void **state)
 {
 	(void)state;
 	open_session(agent3);
@@ -810,7 +813,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			each_large_message_is_sent_in_parts_from_offset_zero, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			the_role_is_sent_only_when_it_or_the_settings_change, setup, teardown),
+			an_agent_is_sent_its_role_and_settings_only_when_they_change, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_revocation_is_not_listed_once_it_has_expired,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
@@ -823,13 +827,13 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_peer_is_announced_with_its_first_task_and_withdrawn_with_its_last, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(the_ingress_view_changes_only_with_published_ports,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			only_services_that_publish_ports_affect_the_ingress_view, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			heartbeats_wait_for_the_timer_and_only_changes_are_reported, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			current_statuses_are_resent_to_a_new_leader_and_after_a_failure, setup,
+			current_statuses_are_resent_after_a_failure_or_a_change_of_leader, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes, setup,
@@ -839,14 +843,16 @@ int main(void)
 		cmocka_unit_test_setup_teardown(the_size_of_a_report_is_limited_to_one_mebibyte,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			known_tasks_are_still_updated_at_the_limit_of_statuses, setup, teardown),
+			known_tasks_are_still_updated_once_the_status_limit_is_reached, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_failed_report_is_repeated_without_removed_tasks_or_older_data, setup,
+			a_retried_report_omits_removed_tasks_and_data_already_delivered, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(an_idle_manager_reports_once_a_second, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_node_has_applied_nothing_before_its_snapshot,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			acks_are_ignored_until_the_node_has_been_sent_its_snapshot, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			the_applied_version_of_a_node_is_that_of_its_slowest_network, setup,
 			teardown),
