@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * Forwarding a sandbox's queries for external names. The test has its own network namespace, so
- * that it can listen on port 53.
+ * How a sandbox's queries for external names are forwarded. The test has its own network namespace,
+ * so that it can listen on port 53.
  */
 #include "base/mem.h"
 #include "overlay/dns_msg.h"
@@ -41,7 +41,7 @@ static void closer_on_closed(struct sw_closer *c)
 	(void)c;
 }
 
-/* Returns a socket that is bound (for a server) or connected to port 53 of the address. */
+/* Returns a UDP socket for port 53 of the address: bound if `is_server`, otherwise connected. */
 static int open_udp(const char *address, bool is_server)
 {
 	struct sockaddr_in addr = {
@@ -73,7 +73,10 @@ static void answer_query(int fd, uint8_t rcode)
 	}
 }
 
-/* Of the container's own servers, the first has a closed port and the second never answers. */
+/*
+ * The container has three DNS servers: the first has a closed port, the second never answers, and
+ * the third works.
+ */
 static void queries_are_forwarded_unless_the_container_is_internal(void **state)
 {
 	/* The response code shows which server has answered. */
@@ -196,7 +199,7 @@ static uint16_t resolve_through(int upstream)
 	return id;
 }
 
-static void three_silent_servers_get_four_seconds_each(void **state)
+static void at_most_three_servers_are_tried_for_four_seconds_each(void **state)
 {
 	(void)state;
 	start_server(upstream_addresses, NULL);
@@ -214,7 +217,7 @@ static void three_silent_servers_get_four_seconds_each(void **state)
 	assert_false(is_readable(fixture.client));
 }
 
-static void a_name_without_a_dot_does_not_exist_if_no_server_answers(void **state)
+static void a_dotless_name_gets_nxdomain_if_no_server_answers(void **state)
 {
 	(void)state;
 	start_server((char *[]){"192.0.2.1", NULL}, NULL);
@@ -244,7 +247,7 @@ static void forwarded_queries_have_random_ids(void **state)
 	assert_true(varies);
 }
 
-static void fragments_and_responses_get_no_answer(void **state)
+static void truncated_headers_and_responses_are_ignored(void **state)
 {
 	static const uint8_t fragment[DNS_HEADER_SIZE - 1] = {7};
 	static const uint8_t response[DNS_HEADER_SIZE] = {8, 0, 0x80};
@@ -253,7 +256,7 @@ static void fragments_and_responses_get_no_answer(void **state)
 	start_server(upstream_addresses, NULL);
 	send(fixture.client, fragment, sizeof fragment, 0);
 	send(fixture.client, response, sizeof response, 0);
-	/* The first answer to arrive must be the one to this query, which lacks its question. */
+	/* This query lacks its question, so it gets FORMERR. No other answer may arrive first. */
 	send(fixture.client, query, DNS_HEADER_SIZE, 0);
 	expect_answer(fixture.client, DNS_FORMERR);
 }
@@ -372,12 +375,13 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(queries_are_forwarded_unless_the_container_is_internal),
-		cmocka_unit_test_teardown(three_silent_servers_get_four_seconds_each, teardown),
-		cmocka_unit_test_teardown(a_name_without_a_dot_does_not_exist_if_no_server_answers,
+		cmocka_unit_test_teardown(at_most_three_servers_are_tried_for_four_seconds_each,
+					  teardown),
+		cmocka_unit_test_teardown(a_dotless_name_gets_nxdomain_if_no_server_answers,
 					  teardown),
 		cmocka_unit_test_teardown(unusable_servers_are_skipped_at_once, teardown),
 		cmocka_unit_test_teardown(forwarded_queries_have_random_ids, teardown),
-		cmocka_unit_test_teardown(fragments_and_responses_get_no_answer, teardown),
+		cmocka_unit_test_teardown(truncated_headers_and_responses_are_ignored, teardown),
 		cmocka_unit_test_teardown(a_sandbox_may_have_eight_pending_queries_during_a_flood,
 					  teardown),
 		cmocka_unit_test_teardown(changes_to_resolv_conf_take_effect, teardown),

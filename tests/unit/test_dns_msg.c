@@ -33,7 +33,7 @@ static struct dns_query parse_query(void)
 	return q;
 }
 
-static void a_query_is_read_in_lower_case(void **state)
+static void the_name_in_a_query_is_converted_to_lower_case(void **state)
 {
 	struct dns_query q = parse_query();
 
@@ -69,7 +69,7 @@ static void truncated_and_malformed_queries_are_refused(void **state)
 	}
 }
 
-/* Each prefix of the message ends at an inaccessible page, so reading beyond it crashes. */
+/* Each prefix of the message is placed just before an inaccessible page, so an overread crashes. */
 static void nothing_is_read_beyond_the_end_of_a_message(void **state)
 {
 	uint8_t packet[] = "\1\2\1\0\0\1\0\0\0\0\0\1" QUESTION "\2ab\300\14\0\20\0\1\0\0\0\0\0\1x";
@@ -266,14 +266,14 @@ static void other_records_are_skipped_but_a_second_opt_is_refused(void **state)
 	(void)state;
 	assert_true(dns_read_query(with_other_record, sizeof with_other_record - 1, &q) &&
 		    q.has_edns);
-	assert_int_equal(q.udp_size, DNS_UDP_SIZE); /* smaller sizes are ignored */
+	assert_int_equal(q.udp_size, DNS_UDP_SIZE); /* a size below 512 is raised to 512 */
 	assert_false(dns_read_query(two_opts, sizeof two_opts - 1, &q));
 }
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_query_is_read_in_lower_case),
+		cmocka_unit_test(the_name_in_a_query_is_converted_to_lower_case),
 		cmocka_unit_test(truncated_and_malformed_queries_are_refused),
 		cmocka_unit_test(nothing_is_read_beyond_the_end_of_a_message),
 		cmocka_unit_test(messages_and_record_labels_have_a_maximum_length),

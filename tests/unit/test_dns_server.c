@@ -35,8 +35,8 @@ static size_t stub_no_views(void *arg, uint64_t task_id, const struct view **ret
 }
 
 /*
- * When the agent exits, the sockets and the server are closed in one loop iteration; their handles
- * close in the next.
+ * When the agent exits, it closes the sockets and the server in one loop iteration, but libuv
+ * finishes closing their handles only in the next.
  */
 static void the_server_outlives_its_sandboxes(void **state)
 {
@@ -114,7 +114,7 @@ static int response_code(int fd)
 	return recv(fd, answer, sizeof answer, 0) > 3 ? answer[3] & 15 : -1;
 }
 
-static void a_query_waits_for_the_rules_but_not_forever(void **state)
+static void a_query_waits_for_the_network_rules_but_not_forever(void **state)
 {
 	const struct sockaddr_in loopback = {.sin_family = AF_INET,
 					     .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -190,7 +190,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_server_outlives_its_sandboxes),
-		cmocka_unit_test(a_query_waits_for_the_rules_but_not_forever),
+		cmocka_unit_test(a_query_waits_for_the_network_rules_but_not_forever),
 		cmocka_unit_test(a_sandbox_may_have_512_deferred_queries),
 	};
 

@@ -6,7 +6,7 @@
  *
  *     object TYPE FIELDS     sets the object of that type, and makes it the current one
  *     edit FIELDS            changes the current object
- *     show [PATH...]         prints its JSON; `inspect`, `template` and `summary` are other views
+ *     show [PATH...]         prints its JSON; `inspect`, `template` and `summary` print variants
  *     read TYPE JSON         prints the message that a request is converted to
  *     image JSON             sets the image that containers use
  */

@@ -1,8 +1,8 @@
 // links: dockerd
 // with: lib/msg_text.c
 /*
- * Conversion between Docker's JSON and our messages, and the paths and queries of Docker's API. The
- * JSON in this file uses single quotes.
+ * Tests the conversion between Docker's JSON and our messages, and the parsing of API paths and
+ * queries. The JSON in this file uses single quotes.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -372,7 +372,7 @@ static void paths_are_routed_to_their_handlers(void **state)
 	}
 }
 
-static void a_newer_api_version_is_served_as_the_newest(void **state)
+static void an_api_version_that_is_too_new_falls_back_to_ours(void **state)
 {
 	static const struct {
 		const char *path;
@@ -394,7 +394,7 @@ static void a_newer_api_version_is_served_as_the_newest(void **state)
 	assert_int_equal(routes_find("GET", "/nothing", true, &match, &err), SW_ENOTFOUND);
 }
 
-static void a_filter_matches_any_of_its_values_but_requires_all_labels(void **state)
+static void a_filter_needs_one_matching_value_but_a_label_filter_needs_all(void **state)
 {
 	static const struct filter known_filters[] = {{"name", "Name", FILTER_PATTERN},
 						      {"id", "Id", FILTER_PREFIX},
@@ -439,8 +439,8 @@ static void a_filter_matches_any_of_its_values_but_requires_all_labels(void **st
 }
 
 /*
- * Checks that routing each request returns `rc`, and that the route's flags within `mask` equal
- * `flags`.
+ * Checks that routes_find returns `rc` for each request, and that the route's flags, masked with
+ * `mask`, equal `flags`.
  */
 static void assert_routes(const char *const *requests, int rc, unsigned mask, unsigned flags)
 {
@@ -593,7 +593,7 @@ static void lists_in_requests_are_bounded(void **state)
 	}
 }
 
-static void headers_strings_flags_and_times_are_read_as_in_docker(void **state)
+static void request_values_are_parsed_as_in_docker(void **state)
 {
 	sw_autojson json_t *header = query_header_json("eyJhIjoiPz8_Pj4-In0"),
 			   *text = map_string("a\x7f\x80\xff");
@@ -621,14 +621,14 @@ int main(void)
 		cmocka_unit_test(a_container_name_has_at_most_253_characters),
 		cmocka_unit_test(a_list_may_have_up_to_10000_entries),
 		cmocka_unit_test(paths_are_routed_to_their_handlers),
-		cmocka_unit_test(a_newer_api_version_is_served_as_the_newest),
-		cmocka_unit_test(a_filter_matches_any_of_its_values_but_requires_all_labels),
+		cmocka_unit_test(an_api_version_that_is_too_new_falls_back_to_ours),
+		cmocka_unit_test(a_filter_needs_one_matching_value_but_a_label_filter_needs_all),
 		cmocka_unit_test(only_cluster_requests_need_a_manager),
 		cmocka_unit_test(a_container_in_the_wrong_state_is_a_conflict),
 		cmocka_unit_test(unsupported_requests_are_recognized),
 		cmocka_unit_test(filters_are_bounded),
 		cmocka_unit_test(lists_in_requests_are_bounded),
-		cmocka_unit_test(headers_strings_flags_and_times_are_read_as_in_docker),
+		cmocka_unit_test(request_values_are_parsed_as_in_docker),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

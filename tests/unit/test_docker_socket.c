@@ -135,7 +135,7 @@ static void expect_mount_source(struct docker_socket *sockets, const char *reque
 	assert_string_equal(m->source, expected);
 }
 
-static void our_socket_is_used_only_if_the_docker_socket_is_missing(void **state)
+static void our_socket_is_mounted_only_if_the_host_has_no_docker_socket(void **state)
 {
 	struct docker_socket *sockets = open_sockets();
 
@@ -194,7 +194,7 @@ int main(void)
 						NULL),
 		cmocka_unit_test_setup_teardown(another_program_is_not_killed, setup, NULL),
 		cmocka_unit_test_setup_teardown(
-			our_socket_is_used_only_if_the_docker_socket_is_missing, setup, NULL),
+			our_socket_is_mounted_only_if_the_host_has_no_docker_socket, setup, NULL),
 	};
 
 	alarm(300);

@@ -9,9 +9,9 @@
  *     [read-only] METHOD PATH [BODY] [| FIELD...]
  *
  * Its result lists the RPC calls that it caused (except plain lookups), the HTTP status, and the
- * response body or its selected FIELDs. $ID stands for the ID of the last exec instance, and
- * the body "tar" for a build context. The fake's "answer" and "refuse" lines, and "header NAME:
- * VALUE" lines, apply only to the next request; "keep" makes the preceding answers the defaults for
+ * response body or its selected FIELDs. $ID stands for the ID of the last exec instance, and a BODY
+ * of "tar" stands for a build context. Lines that begin with "answer" or "refuse" (for the fake) or
+ * with "header" apply only to the next request; "keep" makes the preceding answers the defaults for
  * the rest of the file.
  *
  * A successful request is then repeated with each of its calls failing in turn. Failures that are
@@ -71,7 +71,8 @@ static char *split_at(char *text, const char *separator)
 }
 
 /*
- * Returns the whole response, without carriage returns and with other control characters in octal.
+ * Returns the whole response. Carriage returns are dropped, and other control characters except
+ * newlines are written in octal.
  */
 static char *send_request(bool read_only, const char *request, const struct sw_buf *body)
 {
@@ -98,8 +99,8 @@ static char *send_request(bool read_only, const char *request, const struct sw_b
 }
 
 /*
- * Adds to the transcript the lines of `text` that begin with one of the prefixes, or all the other
- * lines if `matching` is false. Each line is preceded by `mark`.
+ * Copies lines of `text` to the transcript, each preceded by `mark`. If `matching` is true, it
+ * copies the lines that begin with one of the prefixes; otherwise, the lines that do not.
  */
 static void put_lines(struct transcript *t, const char *mark, char *text,
 		      const char *const *prefixes, bool matching)
@@ -439,7 +440,10 @@ static void cpu_times_are_spread_over_all_processors(void **state)
 	assert_response("GET /containers/c/stats?stream=0&one-shot=1 HTTP/1.0\r\n\r\n", expected);
 }
 
-/* Returns the server's exit status, or -1 once it has made `n` more calls to the fake. */
+/*
+ * Waits until the server exits or makes `n` more calls to the fake. Returns its exit status, or -1
+ * if it is still running.
+ */
 static int await_exit_or_calls(unsigned n)
 {
 	unsigned target_calls = fake->calls + n;
@@ -455,7 +459,7 @@ static int await_exit_or_calls(unsigned n)
 	return status;
 }
 
-static void an_idle_server_checks_all_containers_and_exits(void **state)
+static void an_idle_server_exits_if_no_container_mounts_its_socket(void **state)
 {
 	(void)state;
 	set_answers("once Containers more: true containers { assignment { task { id: t } } "
@@ -475,7 +479,7 @@ static void an_idle_server_exits_if_the_agent_fails(void **state)
 	assert_int_equal(await_exit_or_calls(2), 0);
 }
 
-static void the_server_needs_its_sockets_and_a_valid_idle_time(void **state)
+static void the_server_needs_its_sockets_and_a_valid_idle_timeout(void **state)
 {
 	sw_autofree char *program = sw_sibling_path("swarm-dockerd");
 	char *argv[] = {program, "--run-dir", dir, "--state-dir", dir, "--idle", "1ms", NULL};
@@ -545,9 +549,9 @@ int main(void)
 		cmocka_unit_test(top_lists_the_processes_of_a_cgroup),
 		cmocka_unit_test(top_omits_the_processes_of_other_cgroups),
 		cmocka_unit_test(cpu_times_are_spread_over_all_processors),
-		cmocka_unit_test(an_idle_server_checks_all_containers_and_exits),
+		cmocka_unit_test(an_idle_server_exits_if_no_container_mounts_its_socket),
 		cmocka_unit_test(an_idle_server_exits_if_the_agent_fails),
-		cmocka_unit_test(the_server_needs_its_sockets_and_a_valid_idle_time),
+		cmocka_unit_test(the_server_needs_its_sockets_and_a_valid_idle_timeout),
 		cmocka_unit_test(a_mounted_socket_or_a_client_keeps_the_server_running),
 	};
 

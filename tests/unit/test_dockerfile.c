@@ -1,7 +1,7 @@
 // links: front
 /*
- * The Dockerfile front end: word expansion, parsing and build checks. Many cases are read from the
- * folder SW_CASES, and come from the tests of the reference parser, BuildKit.
+ * The Dockerfile front end: word expansion, parsing and build checks. Many cases come from the
+ * tests of BuildKit, the reference parser, and are read from the folder SW_CASES.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -268,8 +268,8 @@ static char *dump_file(const struct bld_file *f)
 
 /*
  * The reference parser accepts \u0000 in an argument. No program can receive a zero byte, so we
- * refuse it. This function checks the refusal, and then truncates `text` and `expected` before that
- * line.
+ * refuse it. This function checks the refusal, and then truncates `text` and `expected` before the
+ * line that contains it.
  */
 static void truncate_at_zero_byte_line(char *text, size_t *len, char *expected)
 {
@@ -676,7 +676,7 @@ static void invalid_files_are_refused(void **state)
 static void unusual_files_are_parsed_or_refused(void **state)
 {
 	static const char *const rows[][2] = {
-		/* the text, and its last instruction or the error */
+		/* Each row has a file, and then either its last instruction or the error. */
 		{"FROM a AS Zz09-_.", "(from \"a\" \"AS\" \"Zz09-_.\")"},
 		{"FROM a\rAS\rb", "(from \"a\" \"AS\" \"b\")"},
 		{"FROM a\nCOPY --chown='a b'\\c -x y", "(copy [\"--chown=a bc\"] \"-x\" \"y\")"},
@@ -765,7 +765,8 @@ static void the_file_size_and_the_number_of_warnings_are_limited(void **state)
 }
 
 /*
- * Only stages with an index below `before` count. Of two with the same name, the later wins.
+ * Only stages with an index below `before` are searched. If two have the same name, the later one
+ * wins.
  */
 static void stages_are_found_by_name_and_number(void **state)
 {
@@ -840,7 +841,7 @@ static void a_message_shows_the_line_and_a_caret(void **state)
 	bld_file_fini(&f);
 }
 
-static void the_caret_marks_the_column_of_an_existing_line(void **state)
+static void the_caret_marks_the_column_if_the_line_exists(void **state)
 {
 	sw_autofree char *with_caret =
 		bld_format_diagnostic("f", "abcd", 4, (struct bld_pos){1, 1, 3}, "m");
@@ -999,7 +1000,7 @@ static void a_value_begins_after_the_first_equals_sign(void **state)
 }
 
 /* Otherwise each ONBUILD would add a level of recursion to the parser. */
-static void a_chain_of_onbuild_is_refused_regardless_of_case_and_flags(void **state)
+static void nested_onbuild_is_refused_regardless_of_case_and_flags(void **state)
 {
 	struct bld_node n = {0};
 
@@ -1028,13 +1029,13 @@ int main(void)
 		cmocka_unit_test(stages_are_found_by_name_and_number),
 		cmocka_unit_test(instructions_have_the_right_line_numbers),
 		cmocka_unit_test(a_message_shows_the_line_and_a_caret),
-		cmocka_unit_test(the_caret_marks_the_column_of_an_existing_line),
+		cmocka_unit_test(the_caret_marks_the_column_if_the_line_exists),
 		cmocka_unit_test(an_onbuild_trigger_owns_its_heredocs),
 		cmocka_unit_test(heredocs_keep_their_text),
 		cmocka_unit_test(docker_build_checks_give_warnings),
 		cmocka_unit_test(a_clean_file_gives_no_warning),
 		cmocka_unit_test(a_value_begins_after_the_first_equals_sign),
-		cmocka_unit_test(a_chain_of_onbuild_is_refused_regardless_of_case_and_flags),
+		cmocka_unit_test(nested_onbuild_is_refused_regardless_of_case_and_flags),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -82,7 +82,7 @@ static void the_last_line_needs_no_newline(void **state)
 	}
 }
 
-static void values_may_add_up_to_one_megabyte(void **state)
+static void values_are_limited_to_one_megabyte_in_total(void **state)
 {
 	(void)state;
 	for (int excess = 0; excess <= 1; excess++) {
@@ -153,7 +153,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_form_of_a_line_is_parsed),
 		cmocka_unit_test(the_last_line_needs_no_newline),
-		cmocka_unit_test(values_may_add_up_to_one_megabyte),
+		cmocka_unit_test(values_are_limited_to_one_megabyte_in_total),
 		cmocka_unit_test(values_that_expand_without_bound_are_refused),
 		cmocka_unit_test(errors_name_their_line),
 	};

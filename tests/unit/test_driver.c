@@ -44,7 +44,7 @@ static void each_cgroup_controller_has_its_folder(void **state)
 	expect_cgroup_dir(v1, true, "memory", NULL);
 }
 
-static void only_the_message_from_the_runtime_is_reported(void **state)
+static void log_prefixes_are_stripped_from_runtime_messages(void **state)
 {
 	char runc[] = "time=\"2026-01-02\" level=error msg=\"no such file\"\n";
 	char crun[] = "2026-01-02T10:11:12.123456Z: no such file\n", plain[] = "no\nfile \n";
@@ -104,8 +104,8 @@ static void the_file_limit_of_the_host_is_the_hard_limit(void **state)
 }
 
 /*
- * A cgroup lists such processes as PID 0. Signalling PID 0 would kill the caller's process group,
- * so the call is made in a child with its own session.
+ * A cgroup lists processes from other PID namespaces as PID 0. Signalling PID 0 would kill the
+ * caller's process group, so the call is made in a child with its own session.
  */
 static void processes_in_other_pid_namespaces_are_not_killed(void **state)
 {
@@ -159,7 +159,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_cgroup_controller_has_its_folder),
-		cmocka_unit_test(only_the_message_from_the_runtime_is_reported),
+		cmocka_unit_test(log_prefixes_are_stripped_from_runtime_messages),
 		cmocka_unit_test(only_a_leading_timestamp_is_removed_from_a_message),
 		cmocka_unit_test(a_shim_must_reply_with_a_pid),
 		cmocka_unit_test(the_file_limit_of_the_host_is_the_hard_limit),

@@ -41,14 +41,14 @@ static void the_previous_subnet_is_kept_if_it_is_still_free(void **state)
 	expect_subnet("172.25.0.0/16", "172.25.0.0/16", "xup", SW_COUNT(routes));
 	/* After a reboot, docker_gwbridge took our subnet first. */
 	expect_subnet("172.20.0.0/16", "172.18.0.0/16", "xup", SW_COUNT(routes));
-	/* The route belongs to our own interface, so the subnet is kept. */
+	/* The only route to this subnet is on our own interface, so the subnet is kept. */
 	expect_subnet("172.22.0.0/16", "172.22.0.0/16", "xup", SW_COUNT(routes));
 	/* A subnet that our own interface uses is kept even if another route overlaps it. */
 	expect_subnet("172.16.0.0/12", "172.16.0.0/12", "xup", SW_COUNT(routes));
 	expect_subnet("172.20.0.0/16", "nonsense", "xup", SW_COUNT(routes));
 }
 
-static void a_host_without_a_free_subnet_gets_the_first(void **state)
+static void the_first_candidate_is_used_if_no_subnet_is_free(void **state)
 {
 	static const struct egress_route lower_half = {"eth0", 0, 1},
 					 upper_half = {"eth0", 0x80000000, 1};
@@ -65,7 +65,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_first_free_subnet_is_chosen),
 		cmocka_unit_test(the_previous_subnet_is_kept_if_it_is_still_free),
-		cmocka_unit_test(a_host_without_a_free_subnet_gets_the_first),
+		cmocka_unit_test(the_first_candidate_is_used_if_no_subnet_is_free),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -212,7 +212,7 @@ static void the_oldest_events_are_removed(void **state)
 	assert_int_equal(last_event(f)->object_id, EVENTS_KEPT + 1000);
 }
 
-static void a_generation_keeps_the_actor_who_created_it(void **state)
+static void the_actor_of_a_generation_remains_its_creator(void **state)
 {
 	struct fixture *f = *state;
 	struct store_tx *tx = store_tx_new(f->store, f->now_ms);
@@ -244,8 +244,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(events_are_trimmed_in_batches, setup, teardown),
 		cmocka_unit_test_setup_teardown(the_oldest_events_are_removed, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_generation_keeps_the_actor_who_created_it, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(the_actor_of_a_generation_remains_its_creator,
+						setup, teardown),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,7 +1,8 @@
 // links: control
 /*
  * Resources with a single owner: names, published ports, subnets and addresses. A write that could
- * conflict with another over one of them is "exclusive": it must not overlap with other writes.
+ * compete with another write for such a resource is "exclusive": no other write may be in progress
+ * at the same time.
  */
 #include "tests/unit/control_world.h"
 
@@ -128,7 +129,7 @@ static void expect_port_owner(struct world *w, uint32_t port, const char *owner)
 
 /*
  * A service can take over another's port in a single deploy, whichever of the two comes first in
- * the file. It owns the port at once, even before a pass has assigned it.
+ * the file. The new owner holds the port at once, even before a pass has assigned it.
  */
 static void a_port_can_move_between_services_in_one_deploy(void **state)
 {
@@ -151,7 +152,7 @@ static void a_port_can_move_between_services_in_one_deploy(void **state)
 	world_free(w);
 }
 
-/* When a service is renamed and deployed with --prune, the same deploy removes the old one. */
+/* When a service is renamed and deployed with --prune, that deploy also removes the old service. */
 static void the_port_of_a_pruned_service_is_free(void **state)
 {
 	struct world *w = world_new();
@@ -251,7 +252,7 @@ static void requesting_an_address_or_retiring_a_network_is_exclusive(void **stat
 	world_free(w);
 }
 
-static void only_a_label_that_creates_a_stack_makes_a_write_exclusive(void **state)
+static void a_stack_write_is_exclusive_only_if_a_label_creates_the_stack(void **state)
 {
 	struct world *w = world_new();
 	Pb__SecretCreateRequest create = PB__SECRET_CREATE_REQUEST__INIT;
@@ -378,8 +379,8 @@ static void fixed_addresses_of_different_services_must_not_overlap(void **state)
 }
 
 /*
- * With Docker, services disappear at once. Here the port is free at once, and the name and the
- * network a moment later.
+ * In Docker, a removed service disappears at once. Here it releases its port at once, but its name
+ * and its network only a moment later.
  */
 static void a_removed_service_frees_its_port_at_once_and_its_name_later(void **state)
 {
@@ -445,7 +446,7 @@ int main(void)
 		cmocka_unit_test(the_port_of_a_pruned_service_is_free),
 		cmocka_unit_test(a_host_port_is_free_only_after_its_service_is_removed),
 		cmocka_unit_test(requesting_an_address_or_retiring_a_network_is_exclusive),
-		cmocka_unit_test(only_a_label_that_creates_a_stack_makes_a_write_exclusive),
+		cmocka_unit_test(a_stack_write_is_exclusive_only_if_a_label_creates_the_stack),
 		cmocka_unit_test(a_write_that_claims_a_unique_value_is_exclusive),
 		cmocka_unit_test(fixed_addresses_of_different_services_must_not_overlap),
 		cmocka_unit_test(a_removed_service_frees_its_port_at_once_and_its_name_later),

@@ -1,5 +1,5 @@
 // links: proto base
-/* Expanding template placeholders in container specs, secrets and configs. */
+/* How template placeholders are expanded in container specs, secrets and configs. */
 #include "base/id.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -74,7 +74,7 @@ static void each_placeholder_expands_to_its_value(void **state)
 	msg_free(&c->base);
 }
 
-static void the_slot_of_a_global_task_is_its_node(void **state)
+static void the_slot_of_a_global_task_is_its_node_id(void **state)
 {
 	struct expand_values global_values = values;
 	Pb__ContainerSpec *c = make_container();
@@ -225,7 +225,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_placeholder_expands_to_its_value),
-		cmocka_unit_test(the_slot_of_a_global_task_is_its_node),
+		cmocka_unit_test(the_slot_of_a_global_task_is_its_node_id),
 		cmocka_unit_test(errors_name_the_position),
 		cmocka_unit_test(long_hostnames_are_refused),
 		cmocka_unit_test(templates_can_read_env_secrets_and_configs),

@@ -214,7 +214,7 @@ static void a_node_that_allows_a_privilege_is_suitable(void **state)
 	expect_reason(f, "fits");
 }
 
-static void a_node_with_another_label_is_explained(void **state)
+static void a_node_with_the_wrong_label_value_is_explained(void **state)
 {
 	struct fixture *f = *state;
 
@@ -260,7 +260,7 @@ static void a_node_at_the_replica_limit_is_explained(void **state)
 }
 
 /*
- * The scheduler gives this reason without details. Missing details once crashed the manager.
+ * The scheduler gives this reason without details. The lack of details used to crash the manager.
  */
 static void a_node_that_cannot_encrypt_is_explained(void **state)
 {
@@ -295,8 +295,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_node_that_allows_a_privilege_is_suitable, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_node_with_another_label_is_explained, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(a_node_with_the_wrong_label_value_is_explained,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_node_without_the_label_is_explained, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_node_of_another_platform_is_explained, setup,

@@ -33,8 +33,8 @@ static json_t *profile_with_cap(const char *cap)
 }
 
 /*
- * Runs in the child. Returns 0 if everything is as expected, otherwise the number of the failed
- * check.
+ * Runs in the child. Returns 0 if everything is as expected, or a number that identifies the check
+ * that failed.
  */
 static int try_syscalls(const char *program, bool may_chroot)
 {
@@ -107,7 +107,7 @@ static json_t *profile_with_conditions(json_t *conditions)
 
 /*
  * Runs in the child. Calls getppid with 4, 5 and 6 as its third argument, and returns a mask of the
- * refused calls: the bits 0x4, 0x2 and 0x1, in that order.
+ * calls that were refused: 0x4 for the first, 0x2 for the second, 0x1 for the third.
  */
 static int refused_arguments(const char *program)
 {
@@ -155,7 +155,7 @@ static void a_rule_compares_the_argument_that_it_names(void **state)
 	rt_filters_free(filters);
 }
 
-static void unknown_profiles_are_left_to_the_runtime(void **state)
+static void unsupported_profiles_are_left_to_the_runtime(void **state)
 {
 	struct rt_filters *filters = rt_filters_new();
 	json_t *unsupported[] = {
@@ -228,7 +228,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_seccomp_profile_is_enforced),
 		cmocka_unit_test(a_rule_compares_the_argument_that_it_names),
-		cmocka_unit_test(unknown_profiles_are_left_to_the_runtime),
+		cmocka_unit_test(unsupported_profiles_are_left_to_the_runtime),
 		cmocka_unit_test(dangerous_calls_need_their_capability),
 	};
 

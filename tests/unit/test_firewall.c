@@ -65,7 +65,9 @@ static void only_chains_that_drop_by_default_get_a_rule(void **state)
 		"-I FORWARD 1 ");
 	expect_change("-P FORWARD ACCEPT\n-N deny\n-A FORWARD -j deny\n-A deny -j DROP\n",
 		      "-I FORWARD 1 ");
-	/* Conditional rules, logging and jumps that return do not hide the drop behind them. */
+	/*
+	 * The drop is found even if it follows conditional rules, log rules, or jumps that return.
+	 */
 	expect_change("-P FORWARD ACCEPT\n-N a\n-N b\n-A FORWARD -j a\n-A a -p tcp -j ACCEPT\n"
 		      "-A a -j LOG\n-A a -j b\n-A a -j DROP\n",
 		      "-I FORWARD 1 ");
@@ -89,14 +91,14 @@ static void blocking_rules_come_before_ours(void **state)
 	expect_change("-P FORWARD ACCEPT\n-A FORWARD -p tcp -j DROP\n-A FORWARD -j LOG\n"
 		      "-A FORWARD -j REJECT\n-A FORWARD -i eth1 -j ACCEPT\n",
 		      "-I FORWARD 2 ");
-	/* As with ufw, the last chains are empty or log the packets that will be dropped. */
+	/* As with ufw, the last chains are either empty or only log what will be dropped. */
 	expect_change("-P FORWARD DROP\n-N before\n-N log\n-N reject\n-A FORWARD -j before\n"
 		      "-A FORWARD -j log\n-A FORWARD -j reject\n-A before -p icmp -j ACCEPT\n"
 		      "-A log -m limit --limit 3/min -j LOG --log-prefix \"[UFW BLOCK] \"\n",
 		      "-I FORWARD 2 ");
 }
 
-static void a_rule_is_written_once(void **state)
+static void our_rules_are_rewritten_only_when_necessary(void **state)
 {
 	(void)state;
 	expect_no_change("-P FORWARD DROP\n" JUMP OWN_RULES);
@@ -181,7 +183,7 @@ static void only_rules_that_differ_are_changed(void **state)
 		/* Another program has begun to accept our traffic. */
 		{"-P FORWARD DROP\n-A FORWARD -i abcup -j ACCEPT\n" JUMP OWN_RULES,
 		 "*filter\n:swarm-abc - [0:0]\n-D FORWARD 2\n-X swarm-abc\nCOMMIT\n"},
-		/* A drop in a chain that forwarded packets never reach does not matter. */
+		/* A drop does not matter if no forwarded packet can reach its chain. */
 		{"-P FORWARD ACCEPT\n-N a\n-A a -j DROP\n" OWN_RULES,
 		 "*filter\n:swarm-abc - [0:0]\n-X swarm-abc\nCOMMIT\n"},
 	};
@@ -248,7 +250,7 @@ static void tables_do_not_affect_each_other(void **state)
 	}
 }
 
-/* Printed by `nft -j list table ip filter` on Debian 12, for rules made with iptables-nft. */
+/* Printed by `nft -j list table ip filter` on Debian 12, for rules created with iptables-nft. */
 static const char nft_listing[] =
 	"{\"nftables\": [{\"metainfo\": {\"json_schema_version\": 1}},"
 	"{\"chain\": {\"family\": \"ip\", \"table\": \"filter\", \"name\": \"FORWARD\", "
@@ -386,7 +388,7 @@ static void iptables_options_are_parsed(void **state)
 	}
 }
 
-/* All dropping chains of a table jump to the same chain of ours. */
+/* We add one chain to a table, and each of the table's dropping chains jumps to it. */
 static void two_chains_of_a_table_share_our_chain(void **state)
 {
 	static const char listing[] =
@@ -440,7 +442,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_chains_that_drop_by_default_get_a_rule),
 		cmocka_unit_test(blocking_rules_come_before_ours),
-		cmocka_unit_test(a_rule_is_written_once),
+		cmocka_unit_test(our_rules_are_rewritten_only_when_necessary),
 		cmocka_unit_test(docker_containers_are_reachable_only_at_their_ports),
 		cmocka_unit_test(our_rules_are_removed_completely),
 		cmocka_unit_test(only_rules_that_differ_are_changed),

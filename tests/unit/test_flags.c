@@ -48,8 +48,8 @@ static int apply_flags(const char *command, const char *flags, const char *arg,
 }
 
 /*
- * Returns the spec as JSON after `service create` and then `service update` (unless `update` is
- * NULL) with these flags, or the error message. The caller frees the result.
+ * Applies the flags of `service create` and then, unless `update` is NULL, those of `service
+ * update`. Returns the resulting spec as JSON, or the error message. The caller frees the result.
  */
 static char *spec_after(const char *create, const char *update)
 {
@@ -85,7 +85,7 @@ static const struct {
 	 NULL},
 	{"--env-file test_flags.none", NULL, "--env-file", NULL},
 
-	/* removing a missing value is not an error */
+	/* removing a value that is not there is not an error */
 	{"--label a=1", "--label-rm b --mount-rm /x --dns-rm 1.1.1.1 --constraint-rm a==b",
 	 "\"Labels\":{\"a\":\"1\"}", NULL},
 
@@ -169,12 +169,12 @@ static const struct {
 	{"--entrypoint a~b", "--entrypoint=", "\"Container\":{}", NULL},
 	{"-w /tmp", NULL, "\"Workdir\":\"/tmp\"", NULL},
 
-	/* 0 differs from unset */
+	/* an explicit 0 is not the same as an unset value */
 	{"--stop-grace-period 0s", NULL, "\"StopGraceMs\":0", NULL},
 	{"--restart-delay 0s --update-monitor 0s", NULL, "\"DelayMs\":0", NULL},
 	{"--init=false", NULL, "\"Init\":false", NULL},
 
-	/* two mounts with one target */
+	/* two mounts with the same target */
 	{"--secret source=a,target=x --secret source=b,target=x", NULL,
 	 "--secret: \"source=b,target=x\" has the same target as an earlier option: x", NULL},
 	{"--mount type=volume,target=/a --mount type=tmpfs,target=/a", NULL,
@@ -207,7 +207,10 @@ static void flags_set_the_expected_fields(void **state)
 	assert_int_equal(n_failed, 0);
 }
 
-/* Invalid values are refused before a manager is called; there is none here. */
+/*
+ * No manager is running, so a valid command line ends with EXIT_UNREACHABLE, and an invalid one
+ * must fail before that.
+ */
 static void invalid_command_lines_fail_before_connecting(void **state)
 {
 	static const struct {

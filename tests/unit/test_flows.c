@@ -18,7 +18,9 @@
 
 enum { CLIENT = 0x0a090001, VIP = 0x0a090002, BACKEND = 0x0a090003, OTHER = 0x0a090004 };
 
-/* Adds an entry for UDP packets from a client to VIP:port, which are sent to `backend`. */
+/*
+ * Adds an entry for UDP packets from a client to VIP:port, translated so that they reach `backend`.
+ */
 static int add_flow(uint16_t port, uint32_t backend)
 {
 	struct nfct_handle *h = nfct_open(CONNTRACK, 0);
@@ -52,7 +54,10 @@ static int add_port_to_sum(enum nf_conntrack_msg_type type, struct nf_conntrack 
 	return NFCT_CB_CONTINUE;
 }
 
-/* Returns the sum of the destination ports of all entries, which shows which entries remain. */
+/*
+ * Returns the sum of the destination ports of all entries, from which a test can tell which ones
+ * remain.
+ */
 static unsigned sum_of_ports(void)
 {
 	struct nfct_handle *h = nfct_open(CONNTRACK, 0);
@@ -100,7 +105,7 @@ static bool reconnect_before_removal(const void *arg, const struct udp_flow *flo
 	return true;
 }
 
-/* Adds an entry for packets from `from` that `to` answers itself, without translation. */
+/* Adds an entry without address translation: `to` itself answers the packets from `from`. */
 static void add_direct_flow(uint8_t protocol, const char *from, const char *to, uint16_t port)
 {
 	struct nfct_handle *h = nfct_open(CONNTRACK, 0);

@@ -128,7 +128,7 @@ static void a_call_waits_for_a_leader(void **state)
 	assert_int_equal(w->bytes_received, 5);
 	assert_string_equal(w->caller, "alice");
 
-	/* The follower that was called is elected. */
+	/* The follower itself becomes the leader while the call waits. */
 	w->no_leader = true;
 	w->leader_lookups = 0;
 	call(w, &methods[LEADER_CALL], "hello", 60000);
@@ -191,10 +191,10 @@ static void calls_that_wait_for_a_leader_are_bounded(void **state)
 }
 
 /*
- * Otherwise, calls whose request never arrives would block the connection to
+ * Otherwise, a call whose request never arrives would block the connection to
  * the leader.
  */
-static void a_call_is_forwarded_when_its_request_is_complete(void **state)
+static void a_call_is_forwarded_only_once_its_request_is_complete(void **state)
 {
 	enum { CALLS = 50 };
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
@@ -319,7 +319,7 @@ static void forwarding_does_not_loop(void **state)
 	assert_int_equal(w->client_status.code, SW_ENOTLEADER);
 }
 
-static void the_reason_for_waiting_arrives_before_a_short_deadline(void **state)
+static void a_call_with_a_short_deadline_reports_no_leader_before_it_expires(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -366,7 +366,7 @@ static void a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near(v
 	expect_end(w, 3, SW_EUNAVAIL, "no leader now");
 }
 
-static void a_follower_checks_a_waiting_request_once_it_is_elected(void **state)
+static void a_newly_elected_leader_validates_its_waiting_requests(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -444,7 +444,7 @@ static void a_revoked_follower_reports_the_reason_at_once(void **state)
 	expect_call(w, LEADER_CALL, SW_EREVOKED, "revoked yesterday");
 }
 
-static void a_call_that_the_leader_keeps_refusing_ends_with_its_reason(void **state)
+static void a_call_that_stays_refused_ends_with_the_error_of_the_leader(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 
@@ -574,7 +574,7 @@ static void a_partly_answered_call_is_not_repeated(void **state)
 	expect_end(w, 1, SW_EUNAVAIL, "lost");
 }
 
-static void a_follower_refuses_oversized_and_excess_requests(void **state)
+static void a_follower_refuses_a_second_request_or_an_oversized_one(void **state)
 {
 	struct world *w = setup_follower(state, PKI_OU_OPERATOR);
 	struct rpc_stream *s = rpc_call(w->channel, &methods[LEADER_CALL], 0, &caller_ops, w);
@@ -655,22 +655,22 @@ int main(void)
 		REAL_TIME(a_follower_reports_that_there_is_no_leader),
 		REAL_TIME(a_call_waits_for_a_leader),
 		REAL_TIME(calls_that_wait_for_a_leader_are_bounded),
-		REAL_TIME(a_call_is_forwarded_when_its_request_is_complete),
+		REAL_TIME(a_call_is_forwarded_only_once_its_request_is_complete),
 		REAL_TIME(forwarded_calls_per_caller_are_limited),
 		REAL_TIME(the_outcome_of_a_write_is_unknown_when_the_leader_is_lost),
 		REAL_TIME(idempotent_calls_are_repeated),
 		REAL_TIME(a_call_does_not_wait_for_a_deposed_leader),
 		REAL_TIME(a_call_is_retried_with_the_next_leader),
 		REAL_TIME(forwarding_does_not_loop),
-		FROZEN(the_reason_for_waiting_arrives_before_a_short_deadline),
+		FROZEN(a_call_with_a_short_deadline_reports_no_leader_before_it_expires),
 		FROZEN(the_leader_sees_the_deadline_identity_and_disconnection_of_the_caller),
 		FROZEN(a_call_waits_five_seconds_for_a_leader_unless_its_deadline_is_near),
-		FROZEN(a_follower_checks_a_waiting_request_once_it_is_elected),
+		FROZEN(a_newly_elected_leader_validates_its_waiting_requests),
 		FROZEN(a_follower_accepts_calls_up_to_its_limits),
 		FROZEN(operators_may_have_more_calls_in_progress_than_workers),
 		FROZEN(a_call_forwarded_to_a_given_server_is_never_repeated),
 		FROZEN(a_revoked_follower_reports_the_reason_at_once),
-		FROZEN(a_call_that_the_leader_keeps_refusing_ends_with_its_reason),
+		FROZEN(a_call_that_stays_refused_ends_with_the_error_of_the_leader),
 		FROZEN(only_a_known_manager_may_act_for_others),
 		FROZEN(a_forwarded_call_does_not_gain_the_role_of_the_follower),
 		FROZEN(a_write_is_repeated_only_if_the_leader_did_not_begin_it),
@@ -679,7 +679,7 @@ int main(void)
 		FROZEN(the_leader_handles_a_call_that_was_forwarded_to_it),
 		FROZEN(a_closing_follower_lets_forwarded_calls_finish),
 		FROZEN(a_partly_answered_call_is_not_repeated),
-		FROZEN(a_follower_refuses_oversized_and_excess_requests),
+		FROZEN(a_follower_refuses_a_second_request_or_an_oversized_one),
 		FROZEN(anonymous_callers_share_the_quota_of_their_address),
 		FROZEN(a_slow_caller_throttles_the_leader),
 		FROZEN(a_slow_receiver_throttles_a_forwarded_upload),

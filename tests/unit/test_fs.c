@@ -206,7 +206,7 @@ ssize_t write(int fd, const void *p, size_t n)
 	return writes_left-- % 2 == 0 ? -1 : syscall(SYS_write, fd, p, 1);
 }
 
-static void short_writes_continue_and_a_full_disk_keeps_the_old_file(void **state)
+static void short_writes_are_resumed_and_the_old_file_survives_a_full_disk(void **state)
 {
 	(void)state;
 	writes_left = 8;
@@ -333,7 +333,10 @@ static void removal_does_not_follow_links(void **state)
 	expect_content("data/f", "kept");
 }
 
-/* One call of unlinkat for "tree/victim" fails. With ENOENT, that folder is really removed. */
+/*
+ * Makes one unlinkat call for "tree/victim" fail. If the error is ENOENT, the folder is actually
+ * removed first.
+ */
 static struct unlink_fault {
 	int nth_call, error; /* calls are counted from 1 */
 } unlink_fault;
@@ -379,7 +382,8 @@ static void removal_reports_errors_except_for_entries_that_vanish(void **state)
 
 	(void)state;
 	/*
-	 * Removing a folder takes three calls: as a file, as a folder, and again once it is empty.
+	 * A folder takes three unlinkat calls: the first treats it as a file, the second as a
+	 * folder, and the third follows once it has been emptied.
 	 */
 	for (int call = 1; call <= 3; call++) {
 		assert_int_equal(sw_mkdir_p("tree/victim/d", 0700, NULL), 0);
@@ -452,7 +456,8 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(removal_does_not_enter_a_tmpfs, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			short_writes_continue_and_a_full_disk_keeps_the_old_file, setup, teardown),
+			short_writes_are_resumed_and_the_old_file_survives_a_full_disk, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_failed_sync_fails_the_write, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_socket_gets_its_mode_and_needs_its_folder, setup,
 						teardown),

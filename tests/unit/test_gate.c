@@ -57,8 +57,8 @@ static void put_remote_task(struct seen_view *s, uint64_t id)
 }
 
 /*
- * A node's tasks can stay in the view after it is marked as down. The connections to that node are
- * ended only once, so any connection sent there afterwards would hang.
+ * After a node is marked as down, its tasks can stay in the view. Connections to it are ended only
+ * once, so any that were sent there later would hang.
  */
 static void a_node_that_is_down_gets_no_connections(void **state)
 {
@@ -106,8 +106,8 @@ static void nodes_start_their_round_robin_at_different_tasks(void **state)
 }
 
 /*
- * Update this test whenever a rule changes. Without it, only the cluster tests would notice a
- * missing rule. overlay/gate_text.c explains each rule.
+ * Update this test whenever a rule changes. Without this test, only the cluster tests would notice
+ * a missing rule. overlay/gate_text.c explains each rule.
  */
 static void the_rules_are_as_expected(void **state)
 {
@@ -248,7 +248,7 @@ static void removing_a_port_removes_its_chains(void **state)
 	gate_end(&g, &text);
 }
 
-static void a_port_that_moves_keeps_its_chains(void **state)
+static void a_port_that_moves_to_another_service_keeps_its_chains(void **state)
 {
 	struct gate_world g;
 	struct sw_buf text;
@@ -324,9 +324,9 @@ static void an_old_node_with_our_address_is_ignored(void **state)
 }
 
 /**
- * A table is taken over only if it has the expected structure, whose hash is in the name of an
- * empty chain ("as_HASH"). The first command of a takeover flushes that chain, and fails if it is
- * missing.
+ * A table is taken over only if it has the expected structure. A hash of the structure is stored in
+ * the name of an empty chain ("as_HASH"). A takeover begins by flushing that chain, so it fails if
+ * the chain is missing.
  */
 static void rules_of_an_earlier_run_are_recognized(void **state)
 {
@@ -384,8 +384,8 @@ static void ending_connections_is_retried_until_it_succeeds(void **state)
 }
 
 /*
- * Refreshes the gate and checks the filters for the connections that must be ended. Each is written
- * as "TASK/MARK/PORT/PROTOCOLS ", with 0 for any.
+ * Refreshes the gate and checks the filters for the connections that must be ended. Each filter is
+ * written as "TASK/MARK/PORT/PROTOCOLS ", where 0 is a wildcard.
  */
 static void expect_stale_flows(struct gate_world *g, const char *expected)
 {
@@ -528,7 +528,7 @@ static void only_ports_and_nodes_change_the_layout(void **state)
 	gate_end(&g, &text);
 }
 
-static void tasks_are_chosen_once_their_node_is_known(void **state)
+static void a_task_gets_connections_only_once_its_node_is_known(void **state)
 {
 	struct gate_world g;
 	struct sw_buf text;
@@ -673,7 +673,10 @@ static size_t count_ports(const struct gate *g, bool include_closed)
 	return n;
 }
 
-/* Until a task can answer, the port is left to any program on the host that uses it. */
+/*
+ * Until a task can answer, the gate leaves the port alone, so a program on the host can still use
+ * it.
+ */
 static void a_port_is_claimed_only_while_a_task_can_answer(void **state)
 {
 	struct sw_buf text = SW_BUF_INIT(TEXT_MAX);
@@ -711,7 +714,7 @@ int main(void)
 		cmocka_unit_test(changed_tasks_do_not_touch_shared_maps),
 		cmocka_unit_test(the_local_state_of_a_task_overrides_the_view),
 		cmocka_unit_test(removing_a_port_removes_its_chains),
-		cmocka_unit_test(a_port_that_moves_keeps_its_chains),
+		cmocka_unit_test(a_port_that_moves_to_another_service_keeps_its_chains),
 		cmocka_unit_test(nodes_are_added_and_removed_as_elements),
 		cmocka_unit_test(a_new_node_number_replaces_the_gate),
 		cmocka_unit_test(an_old_node_with_our_address_is_ignored),
@@ -723,7 +726,7 @@ int main(void)
 		cmocka_unit_test(history_is_kept_until_its_state_is_applied),
 		cmocka_unit_test(each_protocol_of_a_port_is_removed_separately),
 		cmocka_unit_test(only_ports_and_nodes_change_the_layout),
-		cmocka_unit_test(tasks_are_chosen_once_their_node_is_known),
+		cmocka_unit_test(a_task_gets_connections_only_once_its_node_is_known),
 		cmocka_unit_test(addresses_need_not_follow_the_order_of_tasks),
 		cmocka_unit_test(a_snapshot_replaces_all_services),
 		cmocka_unit_test(a_node_without_a_number_has_no_rules_or_ports),

@@ -10,8 +10,8 @@
 /* ---- leftovers of an earlier run ---- */
 
 /**
- * Loads the rules of an earlier run: WEB's port, and a port of a service that no longer exists at
- * the next start.
+ * Loads the rules of an earlier run: WEB's port, and the port of a service that will be gone when
+ * the agent restarts.
  */
 static void load_old_rules(struct rules_world *w)
 {
@@ -254,7 +254,7 @@ static void change_and_compare(struct fixture *f, struct rules_world *w)
 	assert_string_equal(changed, fresh);
 }
 
-/** The rules must be the same however many changes arrive at once. */
+/** The resulting rules must not depend on how many changes arrive at once. */
 static void changes_in_place_give_the_same_rules_as_a_fresh_start(void **state)
 {
 	struct fixture f = {.own_number = SELF};

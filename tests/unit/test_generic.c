@@ -1,7 +1,7 @@
 // links: proto
 /*
- * Generic resources: parsing a node's options, and assigning resources to tasks. Some cases are
- * read from the folder SW_CASES, and come from swarmkit's tests.
+ * Generic resources: parsing a node's options, and assigning resources to tasks. Some cases come
+ * from swarmkit's tests, and are read from the folder SW_CASES.
  */
 #include "base/fs.h"
 #include "base/mem.h"
@@ -145,7 +145,7 @@ static void run_claim_case(const json_t *test_case)
 	msg_free(&expected->base);
 }
 
-/* A client of the API may list a kind twice. */
+/* A client of the API may request the same kind of resource twice. */
 static void a_named_resource_is_claimed_once(void **state)
 {
 	Pb__GenericResource first = PB__GENERIC_RESOURCE__INIT, second = PB__GENERIC_RESOURCE__INIT;

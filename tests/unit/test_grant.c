@@ -11,8 +11,8 @@
 #include <cmocka.h>
 
 /*
- * Checks which grant the container lacks on a host that allows only `granted`. Either name may be
- * NULL for none.
+ * Checks that `expected` is the privilege that the container needs but lacks, on a host that allows
+ * only `granted`. Either may be NULL, meaning none.
  */
 static void expect_missing_grant(Pb__ContainerSpec *c, const char *expected, const char *granted)
 {

@@ -44,8 +44,8 @@ static void early_failures_do_not_count(void **state)
 }
 
 /*
- * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, that is the
- * start period plus one interval for each retry.
+ * Returns how long a task takes to become unhealthy if every probe fails. As in Docker, it takes
+ * the start period plus one interval for each retry.
  */
 static uint64_t ms_until_unhealthy(const struct rt_health *config, uint64_t start_ms)
 {
@@ -152,7 +152,7 @@ static void health_check_times_default_to_those_of_the_image(void **state)
 	assert_int_equal(h.retries, 5);
 }
 
-/* Checks the command that results from `spec` and `image`, also after a round trip through JSON. */
+/* Checks the command that results from `spec` and `image`, before and after a JSON round trip. */
 static void assert_check_command(const Pb__Healthcheck *spec, const struct img_config *image,
 				 const char *expected)
 {

@@ -164,7 +164,7 @@ static void a_port_is_in_use_while_a_socket_listens_on_it(void **state)
 	assert_true(host_port_is_free(ntohs(addr.sin_port)));
 }
 
-static void an_address_is_guessed_only_if_there_is_just_one(void **state)
+static void an_address_is_guessed_only_if_the_host_has_exactly_one(void **state)
 {
 	struct sw_error err;
 	unsigned port;
@@ -193,7 +193,7 @@ int main(void)
 		cmocka_unit_test(a_previous_address_that_is_unusable_is_replaced),
 		cmocka_unit_test(the_error_says_why_there_is_no_address),
 		cmocka_unit_test(a_port_is_in_use_while_a_socket_listens_on_it),
-		cmocka_unit_test(an_address_is_guessed_only_if_there_is_just_one),
+		cmocka_unit_test(an_address_is_guessed_only_if_the_host_has_exactly_one),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -61,7 +61,7 @@ uint32_t net_underlay_mtu(const struct net *n)
 	return 1400;
 }
 
-/* The tests pass the key itself in place of the struct net. */
+/* The tests pass the WireGuard key, a string, in place of the struct net. */
 const char *net_wireguard_key(const struct net *n, const char **ret_error)
 {
 	*ret_error = "a reason";
@@ -133,7 +133,7 @@ static void ports_in_use_by_other_programs_are_found(void **state)
 	sw_child_wait(child);
 }
 
-/* Reads the facts from a fake /proc and /sys/fs/cgroup, which the shell script fills. */
+/* Reads the facts from a fake /proc and /sys/fs/cgroup, which `script` fills with files. */
 static const struct host_facts *read_facts_from_files(const char *script)
 {
 	const struct host_facts *f;
@@ -167,7 +167,7 @@ static void ipv6_and_kernel_sockets_are_found(void **state)
 	assert_null(f->ports[HOST_PORT_VXLAN].used_by);
 	assert_string_equal(f->ports[HOST_PORT_WIREGUARD].used_by, "another WireGuard interface");
 	assert_int_equal(f->n_routes, 0);
-	assert_null(f->missing_controllers); /* they are unknown, rather than missing */
+	assert_null(f->missing_controllers); /* the controllers are unknown, not missing */
 }
 
 static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
@@ -189,7 +189,7 @@ static void missing_controllers_are_found_in_both_cgroup_versions(void **state)
 	}
 }
 
-/* A file named "check" makes the trial mount fail, because that needs a folder of this name. */
+/* The trial mount needs a folder named "check", so a file with that name makes it fail. */
 static void a_failed_trial_mount_is_blamed_on_the_kernel_only_if_it_lacks_overlayfs(void **state)
 {
 	static const struct {

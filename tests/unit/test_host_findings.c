@@ -77,7 +77,9 @@ static void missing_kernel_features_are_reported(void **state)
 	expect_finding(&f, "encryption", WARNING, "wg is not installed");
 }
 
-/* If Docker's manager has port 2377, ours picks another, unless the user specified a port. */
+/*
+ * If Docker's manager is using port 2377, ours picks another port, unless the user specified one.
+ */
 static void ports_in_use_are_reported(void **state)
 {
 	struct host_facts f = good_host();
@@ -111,7 +113,10 @@ static void chains_that_drop_packets_are_listed(void **state)
 	expect_finding(&f, "firewall", WARNING, "not permitted");
 }
 
-/* Certificates are backdated by an hour, so only a difference of more than an hour is refused. */
+/*
+ * Certificates are backdated by an hour, so a host is refused only if its clock is off by more than
+ * that.
+ */
 static void a_clock_difference_of_a_few_seconds_is_accepted(void **state)
 {
 	struct host_manager m = {.address = (char *)"10.0.0.1:2377", .clock_ahead_ms = 4000};
@@ -155,7 +160,7 @@ static void one_reachable_manager_is_enough(void **state)
 	expect_finding(&f, "managers", WARNING, "MTU");
 }
 
-static void an_ambiguous_address_is_refused_and_a_leased_one_gives_a_warning(void **state)
+static void an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning(void **state)
 {
 	struct host_facts f = good_host();
 
@@ -168,8 +173,8 @@ static void an_ambiguous_address_is_refused_and_a_leased_one_gives_a_warning(voi
 }
 
 /*
- * Subnets are chosen to avoid the host's routes. That does not protect a name server that is
- * reached through the default route.
+ * Subnets are chosen so that they do not overlap the host's routes, but a subnet can still hide a
+ * name server that is reached through the default route.
  */
 static void a_pool_that_contains_a_name_server_is_reported(void **state)
 {
@@ -223,7 +228,8 @@ int main(void)
 		cmocka_unit_test(chains_that_drop_packets_are_listed),
 		cmocka_unit_test(a_clock_difference_of_a_few_seconds_is_accepted),
 		cmocka_unit_test(one_reachable_manager_is_enough),
-		cmocka_unit_test(an_ambiguous_address_is_refused_and_a_leased_one_gives_a_warning),
+		cmocka_unit_test(
+			an_ambiguous_address_is_refused_and_a_dhcp_address_gives_a_warning),
 		cmocka_unit_test(a_pool_that_contains_a_name_server_is_reported),
 		cmocka_unit_test(too_little_disk_space_is_reported),
 	};

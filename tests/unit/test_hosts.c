@@ -19,7 +19,10 @@ enum { NODE_ID = 7 };
 
 static unsigned n_refusals;
 
-/* The next two functions replace the leader's. The only node's heartbeat is always overdue. */
+/*
+ * The next two functions stand in for the leader. There is one node, and its heartbeat is always
+ * overdue.
+ */
 size_t leader_late_nodes(const struct leader *l, uint64_t *ret, size_t max)
 {
 	(void)l;
@@ -71,7 +74,7 @@ static uint16_t bind_any_port(int fd)
 	return ntohs(addr.sin_port);
 }
 
-/* Only a refused connection proves that the host is up and its agent is not. */
+/* A refused connection means that the host is up but its agent is not running. */
 static void only_a_refused_connection_shows_that_a_host_is_up(void **state)
 {
 	int fd = socket(AF_INET, SOCK_STREAM, 0);

@@ -31,7 +31,7 @@ static struct {
 	socklen_t address_size;
 	struct http_request *last_request; /* the latest one that reached the handler */
 	unsigned n_connections;
-	unsigned n_started, n_ended; /* count only requests that have an on_end callback */
+	unsigned n_started, n_ended; /* only requests with an on_end callback are counted */
 	size_t flooded_bytes;
 	struct sw_buf received; /* what the client has read */
 } fixture;
@@ -90,7 +90,8 @@ static void request_on_end(struct http_request *r, void *arg)
  *   /stream   echoes the body as it arrives; with ?paused, starts paused
  *   /flood    sends LARGE_SIZE zeros
  *
- * Any other path is answered with the second "q" parameter, or else the header X, or else the path.
+ * For any other path, the response is the first of these that exists: the second "q" parameter, the
+ * header X, the path itself.
  */
 static void server_on_request(struct http_request *r, void *arg)
 {
@@ -305,7 +306,7 @@ static void a_malformed_chunk_is_refused_at_once(void **state)
 	stop_server();
 }
 
-static void the_limit_on_a_head_does_not_apply_to_its_body(void **state)
+static void the_header_size_limit_does_not_apply_to_the_body(void **state)
 {
 	sw_autofree char *request =
 		sw_asprintf("POST /stream HTTP/1.0\r\nX: %0205d\r\n" LENGTH(300) "%0300d", 0, 1);
@@ -449,7 +450,7 @@ static void send_text(int fd, const char *text)
 	loop_time_advance(&fixture.loop, 0);
 }
 
-static void progress_extends_the_deadline_of_a_body_but_not_of_a_head(void **state)
+static void progress_extends_the_deadline_for_a_body_but_not_for_headers(void **state)
 {
 	int head_fd, body_fd;
 
@@ -471,7 +472,7 @@ static void progress_extends_the_deadline_of_a_body_but_not_of_a_head(void **sta
 	loop_time_resume();
 }
 
-static void a_body_gets_the_full_timeout_however_late_its_head_was(void **state)
+static void a_body_gets_the_full_timeout_even_after_slow_headers(void **state)
 {
 	int fd;
 
@@ -725,7 +726,7 @@ static void an_empty_write_does_not_end_a_stream(void **state)
 	stop_server();
 }
 
-static void the_rest_of_an_abandoned_upload_is_not_a_request(void **state)
+static void the_rest_of_an_abandoned_upload_is_not_parsed_as_a_request(void **state)
 {
 	int fd;
 
@@ -765,7 +766,7 @@ static void a_half_closed_client_still_gets_its_response(void **state)
 
 static void connections_far_over_the_limit_are_closed_at_once(void **state)
 {
-	int fds[MAX_CONNECTIONS + 16]; /* the first 16 over the limit stay open, to get a 503 */
+	int fds[MAX_CONNECTIONS + 16]; /* up to 16 excess connections are kept, to get a 503 */
 
 	(void)state;
 	start_server(AF_UNIX, LONG_TIMEOUT_MS);
@@ -839,7 +840,7 @@ int main(void)
 		cmocka_unit_test(valid_requests_are_answered),
 		cmocka_unit_test(invalid_requests_are_refused),
 		cmocka_unit_test(a_malformed_chunk_is_refused_at_once),
-		cmocka_unit_test(the_limit_on_a_head_does_not_apply_to_its_body),
+		cmocka_unit_test(the_header_size_limit_does_not_apply_to_the_body),
 		cmocka_unit_test(silent_clients_are_dropped),
 		cmocka_unit_test(connections_are_limited),
 		cmocka_unit_test(a_slow_reader_throttles_the_handler),
@@ -847,7 +848,7 @@ int main(void)
 		cmocka_unit_test(a_hang_up_ends_an_idle_stream),
 		cmocka_unit_test(a_request_without_an_on_end_callback_outlives_its_server),
 		cmocka_unit_test(an_aborted_response_closes_the_connection_without_its_last_chunk),
-		cmocka_unit_test(progress_extends_the_deadline_of_a_body_but_not_of_a_head),
+		cmocka_unit_test(progress_extends_the_deadline_for_a_body_but_not_for_headers),
 		cmocka_unit_test(paused_uploads_and_hijacked_connections_have_no_deadline),
 		cmocka_unit_test(a_client_is_dropped_only_when_it_stops_reading),
 		cmocka_unit_test(a_closing_connection_lingers_for_five_seconds),
@@ -861,12 +862,12 @@ int main(void)
 		cmocka_unit_test(a_hijacked_connection_ends_with_its_response),
 		cmocka_unit_test(statuses_204_and_304_have_no_body),
 		cmocka_unit_test(an_empty_write_does_not_end_a_stream),
-		cmocka_unit_test(the_rest_of_an_abandoned_upload_is_not_a_request),
+		cmocka_unit_test(the_rest_of_an_abandoned_upload_is_not_parsed_as_a_request),
 		cmocka_unit_test(a_half_closed_client_still_gets_its_response),
 		cmocka_unit_test(connections_far_over_the_limit_are_closed_at_once),
 		cmocka_unit_test(accepting_pauses_while_descriptors_are_exhausted),
 		cmocka_unit_test(a_restarted_server_uses_its_own_headers_and_error_format),
-		cmocka_unit_test(a_body_gets_the_full_timeout_however_late_its_head_was),
+		cmocka_unit_test(a_body_gets_the_full_timeout_even_after_slow_headers),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,10 +1,10 @@
 // links: dockerd
 // with: lib/mock_loop.c lib/mock_http.c lib/mock_calls.c lib/msg_text.c lib/transcript.c
 /*
- * The handlers of the Docker API and of the dashboard, step by step and in virtual time: streams,
- * slow clients, retries and timeouts. The clock starts at 10,000 seconds. The transcripts are in
- * data/http_handlers, and their commands are listed at the end of this file. In a command, $ID
- * stands for the most recent "Id" in a response, or for the key in the dashboard's URL.
+ * Runs the handlers of the Docker API and of the dashboard step by step, in virtual time, to test
+ * streams, slow clients, retries and timeouts. The clock starts at 10,000 seconds. The transcripts
+ * are in data/http_handlers, and their commands are listed at the end of this file. In a command,
+ * $ID stands for the most recent "Id" in a response, or for the key in the dashboard's URL.
  */
 #include "base/assert.h"
 #include "base/listen.h"
@@ -127,7 +127,7 @@ void relay_close(struct relay *r)
 	mock_loop_defer(relay_on_closed, r);
 }
 
-/* These three are never called. They exist because other code in the library links to them. */
+/* These three are never called. They exist because other code in the library refers to them. */
 bool relay_is_open(const struct relay *r)
 {
 	abort();
@@ -260,10 +260,10 @@ static const struct transcript_command commands[] = {
 	{"answer", mock_calls_answer},          /* METHOD FIELDS: answers every such call */
 	{"hold", mock_calls_hold},              /* METHOD: removes the answer set by "answer" */
 	{"send", mock_calls_send},              /* METHOD FIELDS */
-	{"event", mock_calls_event},            /* METHOD FIELDS of an Event */
+	{"event", mock_calls_event},            /* METHOD FIELDS: sends an Event */
 	{"reply", mock_calls_reply},            /* METHOD FIELDS: the last message */
 	{"end", mock_calls_end},                /* METHOD [CODE MESSAGE] */
-	{"queue", mock_calls_queue},            /* METHOD BYTES that are still unsent */
+	{"queue", mock_calls_queue},            /* METHOD BYTES: sets the amount of unsent data */
 	{"held-bytes", add_read_only_bytes},    /* N: adds to the read-only memory use */
 	{"exec-bytes", add_exec_bytes},         /* N: adds to the execs' memory use */
 	{"build-prints", deliver_build_output}, /* TEXT, in which ~ is a newline */
@@ -309,7 +309,7 @@ static void end_file(void)
 	mock_calls_reset();
 	/*
 	 * The next transcript generates the same random IDs, so the list of execs must be emptied.
-	 * Only exec.c can free them, so they are moved to another list.
+	 * Only exec.c can free its entries, so they are moved to another list.
 	 */
 	sw_list_each_safe (link, &dockerd.execs) {
 		sw_list_remove(link);

@@ -16,8 +16,8 @@
 
 #include <cmocka.h>
 
-/* The result tells the caller whether to rewrite the file, which costs two fsyncs. */
-static void unchanged_managers_are_not_written_again(void **state)
+/* Rewriting the file costs two fsyncs, so identity_set_managers returns whether it is necessary. */
+static void an_unchanged_manager_list_is_not_written_again(void **state)
 {
 	char *managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.2:2377"};
 	char *other_managers[] = {(char *)"10.0.0.1:2377", (char *)"10.0.0.3:2377"};
@@ -50,8 +50,8 @@ static void managers_are_written_one_per_line(void **state)
 }
 
 /*
- * A node that was off for months must still load its identity, so that its containers can run while
- * the certificate is being renewed.
+ * A node that was powered off for months must still be able to load its identity, so that its
+ * containers can run while the certificate is being renewed.
  */
 static void an_expired_identity_can_be_loaded(void **state)
 {
@@ -193,7 +193,7 @@ static void an_interrupted_renewal_leaves_a_usable_identity(void **state)
  * If an unreadable identity counted as missing, `init` or `join` would be allowed, and would delete
  * the manager's state.
  */
-static void an_unreadable_identity_is_not_a_missing_one(void **state)
+static void an_unreadable_identity_is_not_treated_as_missing(void **state)
 {
 	char dir[] = "/tmp/test-identity-XXXXXX";
 	sw_autofree char *cert_path = sw_asprintf("%s/cert.pem", mkdtemp(dir));
@@ -227,10 +227,10 @@ int main(void)
 		cmocka_unit_test(a_certificate_must_name_a_node_and_a_cluster),
 		cmocka_unit_test(addresses_are_optional_and_may_end_in_a_newline),
 		cmocka_unit_test(an_interrupted_renewal_leaves_a_usable_identity),
-		cmocka_unit_test(unchanged_managers_are_not_written_again),
+		cmocka_unit_test(an_unchanged_manager_list_is_not_written_again),
 		cmocka_unit_test(managers_are_written_one_per_line),
 		cmocka_unit_test(an_expired_identity_can_be_loaded),
-		cmocka_unit_test(an_unreadable_identity_is_not_a_missing_one),
+		cmocka_unit_test(an_unreadable_identity_is_not_treated_as_missing),
 		cmocka_unit_test(a_manager_is_listed_once_even_if_given_without_a_port),
 	};
 

@@ -114,8 +114,8 @@ static bool contains(const json_t *array, const char *s)
 }
 
 /*
- * Cases marked legacy_walker differ intentionally: like BuildKit, we enter an excluded folder if a
- * "!" pattern with a wildcard may match files in it.
+ * Cases marked legacy_walker are skipped, because we differ from them on purpose: like BuildKit, we
+ * enter an excluded folder if a "!" pattern with a wildcard may match files in it.
  */
 static void ignored_files_are_left_out_of_the_context(void **state)
 {
@@ -207,7 +207,7 @@ static void malformed_and_overlong_globs_are_refused(void **state)
 	bld_glob_free(g);
 }
 
-static void only_folders_on_the_way_to_an_exception_are_entered(void **state)
+static void an_excluded_folder_is_entered_only_if_it_may_hold_an_exception(void **state)
 {
 	char **lines = bld_ignore_parse("/ \n", 3);
 	char *patterns[] = {"out", " ", "!src/keep", "!doc*/a", NULL};
@@ -303,7 +303,7 @@ int main(void)
 		cmocka_unit_test(ignored_files_are_left_out_of_the_context),
 		cmocka_unit_test(globs_match_whole_characters_and_folders),
 		cmocka_unit_test(malformed_and_overlong_globs_are_refused),
-		cmocka_unit_test(only_folders_on_the_way_to_an_exception_are_entered),
+		cmocka_unit_test(an_excluded_folder_is_entered_only_if_it_may_hold_an_exception),
 		cmocka_unit_test(only_relative_paths_are_joined),
 		cmocka_unit_test(paths_are_cleaned),
 		cmocka_unit_test(a_pattern_with_many_stars_does_not_take_exponential_time),

@@ -13,7 +13,7 @@
 /* A fake manager, and the lists that it returns when asked which images to keep. */
 static struct {
 	struct world *world;
-	char *images[4]; /* names that services use */
+	char *images[4]; /* names of images that services use */
 	char *spare[4];  /* IDs of local images that another node also has */
 	size_t n_images, n_spare;
 } manager;
@@ -69,7 +69,7 @@ static bool has_image(struct img_store *s, const char *id)
 	return found;
 }
 
-/* Counts this process's threads. There is an extra one while a collection runs. */
+/* Counts this process's threads. There is an extra one during garbage collection. */
 static unsigned count_threads(void)
 {
 	DIR *d = opendir("/proc/self/task");
@@ -93,7 +93,7 @@ static void images_that_may_be_needed_are_kept(void **state)
 	unsigned threads_before;
 
 	if (statvfs("/tmp", &disk) != 0 || (disk.f_blocks - disk.f_bfree) < disk.f_blocks / 50)
-		skip(); /* the disk must be clearly above the watermark of 1% */
+		skip(); /* disk usage must be well above the 1% watermark */
 	assert_non_null(mkdtemp(dir));
 	assert_int_equal(img_store_open(dir, &store, &err), 0);
 	manager.world = w;

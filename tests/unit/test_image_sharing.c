@@ -16,11 +16,11 @@
 #include <sys/statvfs.h>
 
 enum { MAX_IMAGES = 32, WATERMARK_PERCENT = 85, HOUR_MS = 3600 * 1000 };
-enum { PERCENT_PER_IMAGE = 3 }; /* the disk space that removing an image frees */
+enum { PERCENT_PER_IMAGE = 3 }; /* disk space freed by removing one image */
 
 static Pb__ImageChange *images[MAX_IMAGES]; /* oldest first; removed images leave gaps */
 static size_t n_images;
-static size_t n_numbered; /* additional images, with only a number as their ID */
+static size_t n_numbered; /* the count of additional images, whose IDs are plain numbers */
 static uint64_t change_count;
 static unsigned used_percent;
 static bool has_session;
@@ -356,7 +356,7 @@ static const struct transcript_command commands[] = {
 	{"report", do_report},           /* a caller waits until the images have been reported */
 	{"pull", do_pull},               /* find|documents|layer */
 	{"cancel", do_cancel},           /* cancels the pull */
-	{"hold", do_hold},               /* on|off: the pull's disk is stalled */
+	{"hold", do_hold},               /* on|off: stalls the pull's writes to disk */
 	{"collect", do_collect}, /* PERCENT: creates or runs the collector at this disk usage */
 	{0},
 };

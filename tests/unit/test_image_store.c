@@ -109,8 +109,8 @@ static int fake_poll(struct pollfd *fds, nfds_t n, int timeout_ms)
 int poll(struct pollfd *fds, nfds_t n, int ms) __attribute__((alias("fake_poll")));
 
 /*
- * "clock" prints the time, and "clock SECONDS" sets it. "clock +HOURS" sets it that far ahead of
- * the real time, so that files appear to be that old.
+ * "clock" prints the time, and "clock SECONDS" sets it. "clock +HOURS" sets it HOURS ahead of the
+ * real time, so that files appear HOURS old.
  */
 static void do_clock(char *args)
 {
@@ -383,8 +383,8 @@ static struct {
 
 /*
  * "nodes IMAGE built|pulled SECONDS NODE…" makes the image available on these nodes once the clock
- * reaches SECONDS. The node "down" never answers, and "empty" has lost its layers. Without
- * arguments, there is no cluster.
+ * reaches SECONDS. A node named "down" never answers, and one named "empty" has lost its layers.
+ * Without arguments, there is no cluster.
  */
 static void do_nodes(char *args)
 {

@@ -1,5 +1,5 @@
 // links: control
-/* The managers' records of images: which reports they accept, and how many. */
+/* How the managers keep track of images: which reports they accept, and the limits that apply. */
 #include "base/str.h"
 #include "proto/peer.pb-c.h"
 #include "tests/unit/control_world.h"
@@ -247,8 +247,7 @@ static void a_worker_cannot_change_a_digest(void **state)
 }
 
 /*
- * Services are pinned to the digest, so a worker could otherwise make them run an image of its
- * choice.
+ * Services are pinned to the digest. If a worker could set it, the worker could choose their image.
  */
 static void a_worker_cannot_add_a_digest_to_an_imported_image(void **state)
 {
@@ -308,7 +307,7 @@ static void only_nodes_that_run_an_image_may_fetch_it(void **state)
 }
 
 /* Regression test: a report with many names kept the leader's only thread busy for minutes. */
-static void many_names_are_resolved_in_one_pass(void **state)
+static void many_names_are_resolved_in_a_single_scan(void **state)
 {
 	struct world *w = *state;
 	Pb__ImageReport *r = sw_new(Pb__ImageReport);
@@ -358,7 +357,7 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(only_nodes_that_run_an_image_may_fetch_it, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(many_names_are_resolved_in_one_pass, setup,
+		cmocka_unit_test_setup_teardown(many_names_are_resolved_in_a_single_scan, setup,
 						teardown),
 	};
 

@@ -1,5 +1,7 @@
 // links: image
-/* Compression and decompression of layers, however the input is split into chunks. */
+/*
+ * Layers are compressed and decompressed correctly, no matter how the input is split into chunks.
+ */
 #include "base/buf.h"
 #include "runtime/image/deflate.h"
 
@@ -107,7 +109,7 @@ static void gzip_may_be_padded_but_its_checksum_must_match(void **state)
 	assert_int_equal(decompress(&b, PLAIN_SIZE, 1000), SW_ECORRUPT);
 }
 
-static void input_shorter_than_a_magic_number_is_plain_or_truncated(void **state)
+static void very_short_input_is_either_uncompressed_or_truncated(void **state)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(PLAIN_SIZE);
 
@@ -136,7 +138,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(concatenated_streams_are_read_and_damage_is_reported),
 		cmocka_unit_test(gzip_may_be_padded_but_its_checksum_must_match),
-		cmocka_unit_test(input_shorter_than_a_magic_number_is_plain_or_truncated),
+		cmocka_unit_test(very_short_input_is_either_uncompressed_or_truncated),
 		cmocka_unit_test(a_stream_may_end_exactly_at_the_end_of_the_buffer),
 	};
 

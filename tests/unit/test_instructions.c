@@ -1,8 +1,8 @@
 // links: build
 // with: lib/registry.c lib/transcript.c
 /*
- * The result of each Dockerfile instruction. In the transcripts in data/build (lib/transcript.h)
- * each line is built as a Dockerfile, preceded by any "base …" lines; "\n" stands for a newline.
+ * The result of each Dockerfile instruction. In the transcripts in data/build (lib/transcript.h),
+ * each line is appended to any "base …" lines and built as a Dockerfile; "\n" stands for a newline.
  * The build's results follow the line:
  *
  *     | sh -c make               the OCI runtime's command and settings (fake_runtime below)
@@ -64,7 +64,7 @@ static struct {
 	atomic_bool cancel;
 } fixture;
 
-/* ---- the fake OCI runtime: the builder runs this same program in place of runc ---- */
+/* ---- the fake OCI runtime: the builder runs this test program in place of runc ---- */
 
 static void print_bind_mount(const char *target, const char *source, const char *mode)
 {
@@ -274,7 +274,7 @@ static void show_files(const char *layer, const char *subdir)
 
 		if (lstat(path, &st) != 0)
 			continue;
-		if (sw_streq(name, "/dated")) /* the only file whose time is shown */
+		if (sw_streq(name, "/dated")) /* the only file whose mtime is shown */
 			sw_buf_addf(&fixture.result, "modified at %lld\n", (long long)st.st_mtime);
 		if (S_ISLNK(st.st_mode) && readlink(path, target, sizeof target - 1) > 0)
 			text = sw_asprintf("-> %s", target);
@@ -358,7 +358,7 @@ static void build(const char *line)
 	show_config();
 }
 
-/* ---- the last image in other forms ---- */
+/* ---- "image …": saving and inspecting the last image ---- */
 
 static int write_to_fd(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
@@ -435,7 +435,7 @@ static char *mask_host_details(const char *s)
 	while (*s != 0) {
 		static const char *const hidden[] = {"\"Architecture\"", "\"Added\"", DEFAULT_PATH};
 		const char *hex = sw_skip_prefix(s, "sha256:");
-		size_t n = 1; /* characters to consume; more than one are masked */
+		size_t n = 1; /* characters to consume; if n > 1, they are masked */
 
 		for (size_t i = 0; i < SW_COUNT(hidden); i++)
 			if (sw_skip_prefix(s, hidden[i]) != NULL)

@@ -1,7 +1,7 @@
 // links: ca
 /*
- * The certificate authority's answers to nodes that join and renew: which of them get a
- * certificate, and for which role.
+ * How the certificate authority answers nodes that join or renew their certificates: which of them
+ * get a certificate, and for which role.
  */
 #include "base/clock.h"
 #include "manager/ca/ca.h"
@@ -191,7 +191,7 @@ static void the_token_decides_the_role(void **state)
 	}
 }
 
-static void wrong_foreign_and_empty_tokens_are_refused(void **state)
+static void a_wrong_token_a_foreign_one_and_an_empty_one_are_refused(void **state)
 {
 	struct world *w = *state;
 	char *other_ca, *other_key;
@@ -227,7 +227,7 @@ static void a_node_below_the_level_of_the_cluster_cannot_join(void **state)
 	assert_int_equal(store_count(authority.store, PB__KIND__KIND_NODE), 1);
 }
 
-/* The node's current role counts, not the role in its certificate. */
+/* The role comes from the store, not from the node's old certificate. */
 static void a_renewed_certificate_has_the_stored_role_of_the_node(void **state)
 {
 	static const Pb__NodeRole roles[] = {PB__NODE_ROLE__MANAGER, PB__NODE_ROLE__WORKER,
@@ -251,9 +251,9 @@ static void a_renewed_certificate_has_the_stored_role_of_the_node(void **state)
 	}
 }
 
-/* ---- expired certificates, as after a node was off for months ---- */
+/* ---- expired certificates, as on a node that was powered off for months ---- */
 
-/* Sends a request that presents `cert` as the expired certificate and is signed with `key`. */
+/* Sends a request, signed with `key`, that presents `cert` as the expired certificate. */
 static int request_with_expired(struct world *w, const char *cert, const char *key)
 {
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
@@ -286,7 +286,7 @@ static void an_expired_certificate_is_renewed(void **state)
 	ident_free(&old);
 }
 
-static void a_certificate_as_recent_as_the_recorded_one_is_renewed(void **state)
+static void the_most_recently_issued_certificate_can_be_renewed(void **state)
 {
 	struct world *w = *state;
 	struct credentials old =
@@ -417,7 +417,7 @@ static void a_node_that_was_offline_is_recognized_by_its_key(void **state)
 	ident_free(&forged);
 }
 
-/* Each jump leaves the node's certificate invalid: expired, or not valid yet. */
+/* After each jump of the clock, the node's certificate is either expired or not yet valid. */
 static void a_node_gets_a_valid_certificate_after_the_clock_jumps(void **state)
 {
 	static const int days_ahead[] = {200, 0, 1000, 100, 0};
@@ -438,7 +438,7 @@ static void a_node_gets_a_valid_certificate_after_the_clock_jumps(void **state)
 	ident_free(&node);
 }
 
-static void an_operator_named_like_a_node_does_not_get_its_certificate(void **state)
+static void an_operator_named_after_a_node_gets_no_node_certificate(void **state)
 {
 	static const char *const ous[] = {PKI_OU_OPERATOR, PKI_OU_VIEWER};
 	struct world *w = *state;
@@ -464,16 +464,16 @@ int main(void)
 						fixture_teardown),
 		cmocka_unit_test_setup_teardown(a_node_below_the_level_of_the_cluster_cannot_join,
 						fixture_setup, fixture_teardown),
-		cmocka_unit_test_setup_teardown(wrong_foreign_and_empty_tokens_are_refused,
-						fixture_setup, fixture_teardown),
+		cmocka_unit_test_setup_teardown(
+			a_wrong_token_a_foreign_one_and_an_empty_one_are_refused, fixture_setup,
+			fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			a_renewed_certificate_has_the_stored_role_of_the_node, fixture_setup,
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(an_expired_certificate_is_renewed, fixture_setup,
 						fixture_teardown),
-		cmocka_unit_test_setup_teardown(
-			a_certificate_as_recent_as_the_recorded_one_is_renewed, fixture_setup,
-			fixture_teardown),
+		cmocka_unit_test_setup_teardown(the_most_recently_issued_certificate_can_be_renewed,
+						fixture_setup, fixture_teardown),
 		cmocka_unit_test_setup_teardown(
 			an_expired_certificate_that_names_no_node_is_refused, fixture_setup,
 			fixture_teardown),
@@ -486,7 +486,7 @@ int main(void)
 			a_node_gets_a_valid_certificate_after_the_clock_jumps, fixture_setup,
 			fixture_teardown),
 		cmocka_unit_test_setup_teardown(
-			an_operator_named_like_a_node_does_not_get_its_certificate, fixture_setup,
+			an_operator_named_after_a_node_gets_no_node_certificate, fixture_setup,
 			fixture_teardown),
 	};
 

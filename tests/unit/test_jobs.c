@@ -22,7 +22,7 @@ static const Pb__JobRun *last_run(struct world *w)
 
 /*
  * Returns a cluster with a job named "web", whose tasks complete after 100 ms. If `max_concurrent`
- * is 0, they all run at once.
+ * is 0, all the tasks run at once.
  */
 static struct world *cluster_with_job(Pb__ServiceMode mode, uint64_t completions,
 				      uint64_t max_concurrent)
@@ -48,7 +48,7 @@ static size_t count_live_tasks(struct world *w)
 	return n;
 }
 
-static void a_job_respects_its_concurrency(void **state)
+static void a_job_respects_its_concurrency_limit(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 30, 4);
 
@@ -91,7 +91,7 @@ static void a_failing_job_is_retried_and_then_abandoned(void **state)
 	world_free(w);
 }
 
-/* A task was abandoned and retried because its node was lost, but it completed after all. */
+/* A task's node was lost, so the task was given up and replaced, but it completed after all. */
 static void a_late_completion_counts_and_survives_history_trimming(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 2, 0);
@@ -195,7 +195,7 @@ static struct world *cluster_with_cron_job(const char *cron, Pb__Overlap overlap
 	return w;
 }
 
-static void a_schedule_starts_runs_and_old_runs_are_removed(void **state)
+static void scheduled_runs_are_started_and_old_ones_are_removed(void **state)
 {
 	struct world *w = cluster_with_cron_job("*/2 * * * * *", PB__OVERLAP__OVERLAP_ALLOW);
 
@@ -221,7 +221,7 @@ static void a_change_of_leader_neither_skips_nor_repeats_a_tick(void **state)
 	(void)state;
 	run(w, 4000);
 	runs_before = web_service(w)->job->runs;
-	/* There is no leader when a tick is due. The next leader runs it exactly once. */
+	/* There is no leader when a tick is due. The next leader starts that run exactly once. */
 	leader_end(w->leader);
 	w->now_ms += 1500;
 	leader_begin(w->leader, w->now_ms);
@@ -324,7 +324,7 @@ static void an_unknown_time_zone_is_reported(void **state)
 
 /* ---- depends_on ---- */
 
-/* Creates a service "app" that depends on "web", which exists already or is created later. */
+/* Creates a service "app" that depends on "web", which need not exist yet. */
 static uint64_t new_dependent(struct world *w, Pb__Condition condition)
 {
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -361,7 +361,7 @@ static size_t count_service_tasks(struct world *w, uint64_t service_id)
 	return n;
 }
 
-static void a_service_waits_for_its_dependency_only_once_and_reports_why(void **state)
+static void a_dependency_blocks_only_the_first_start_and_the_reason_is_shown(void **state)
 {
 	struct world *w = world_new();
 	uint64_t app_id = new_dependent(w, PB__CONDITION__SERVICE_HEALTHY);
@@ -404,7 +404,7 @@ static void a_dependency_on_completion_waits_for_the_job(void **state)
 	world_free(w);
 }
 
-/* A pass must fit in one log entry. */
+/* The changes from one pass must fit in one Raft log entry. */
 static void a_large_job_is_created_in_several_passes(void **state)
 {
 	struct world *w = cluster_with_job(PB__SERVICE_MODE__REPLICATED_JOB, 20000, 0);
@@ -436,20 +436,20 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_large_job_is_created_in_several_passes),
-		cmocka_unit_test(a_job_respects_its_concurrency),
+		cmocka_unit_test(a_job_respects_its_concurrency_limit),
 		cmocka_unit_test(a_large_run_is_stopped_over_several_passes),
 		cmocka_unit_test(a_late_completion_counts_and_survives_history_trimming),
 		cmocka_unit_test(a_failing_job_is_retried_and_then_abandoned),
 		cmocka_unit_test(a_global_job_runs_once_on_each_node),
 		cmocka_unit_test(a_global_job_does_not_wait_for_a_node_that_is_down),
 		cmocka_unit_test(a_changed_job_starts_a_new_run),
-		cmocka_unit_test(a_schedule_starts_runs_and_old_runs_are_removed),
+		cmocka_unit_test(scheduled_runs_are_started_and_old_ones_are_removed),
 		cmocka_unit_test(a_change_of_leader_neither_skips_nor_repeats_a_tick),
 		cmocka_unit_test(the_overlap_policy_is_respected),
 		cmocka_unit_test(at_most_a_hundred_runs_overlap),
 		cmocka_unit_test(a_suspended_schedule_starts_nothing),
 		cmocka_unit_test(an_unknown_time_zone_is_reported),
-		cmocka_unit_test(a_service_waits_for_its_dependency_only_once_and_reports_why),
+		cmocka_unit_test(a_dependency_blocks_only_the_first_start_and_the_reason_is_shown),
 		cmocka_unit_test(a_dependency_on_completion_waits_for_the_job),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

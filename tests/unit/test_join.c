@@ -213,7 +213,7 @@ static void join_on_reply(const ProtobufCMessage *m, const struct sw_error *stat
 	n->world->client_ends++;
 }
 
-/* `first` is an address to try before the manager's, or NULL. */
+/* `first` is an address to try before that of the real manager, or NULL. */
 static int call_join(struct node *n, const char *first, const char *advertise)
 {
 	char *managers[] = {(char *)first, n->world->address};
@@ -297,7 +297,7 @@ static void a_refused_token_is_not_tried_on_the_next_manager(void **state)
 {
 	struct node *n = *state;
 
-	/* The manager is listed twice. A leading zero keeps it from counting as a duplicate. */
+	/* The manager is listed twice. A leading zero in the port hides the duplicate. */
 	sw_autofree char *alias = sw_asprintf("127.0.0.1:0%d", rpc_server_port(n->world->server));
 
 	sw_fail(&n->refusal, SW_EAUTH, "the token was rotated");
@@ -356,7 +356,7 @@ static void write_file(const char *dir, const char *name, const char *text)
 	assert_int_equal(sw_write_file_nosync(path, text, strlen(text), 0644, &err), 0);
 }
 
-/* Reads a file in the manager's folder. Returns NULL unless it is private to the manager. */
+/* Reads a file in the manager's folder. Returns NULL unless the file's mode is 0600. */
 static char *read_private_file(const char *dir, const char *name, size_t *ret_n)
 {
 	sw_autofree char *path = sw_asprintf("%s/%s", dir, name);
@@ -625,8 +625,7 @@ static void init_avoids_the_port_of_a_docker_manager(void **state)
 }
 
 /*
- * The user interrupts a slow `join` and runs `init`, and then the manager's reply
- * arrives.
+ * The user interrupts a slow `join` and runs `init`, and only then does the reply to `join` arrive.
  */
 static void a_late_certificate_does_not_replace_a_newer_identity(void **state)
 {

@@ -34,7 +34,7 @@ static int teardown(void **state)
 	return sw_remove_tree(dir, NULL);
 }
 
-/* Expects "file" to hold the text "key", with mode 0640, and to be encrypted or not. */
+/* Checks that "file" holds the text "key", has mode 0640, and is encrypted or not as specified. */
 static void expect_key(bool encrypted)
 {
 	sw_autofree char *key = NULL, *plain = NULL;
@@ -90,7 +90,7 @@ static void secrets_and_salts_are_never_reused(void **state)
 
 	(void)state;
 	assert_int_equal(strlen(secret), 52);
-	assert_string_not_equal(secret + 40, other_secret + 40); /* random right to the end */
+	assert_string_not_equal(secret + 40, other_secret + 40); /* even the tail is random */
 	for (int i = 0; i < 2; i++) {
 		assert_int_equal(keyfile_write_with(secret, "file", "key", 3, 0600, NULL), 0);
 		assert_int_equal(
@@ -129,7 +129,7 @@ static void encrypting_wipes_the_plain_key_and_decrypting_restores_it(void **sta
 	}
 }
 
-static void the_error_for_a_truncated_file_names_it(void **state)
+static void a_truncated_file_is_reported_by_name(void **state)
 {
 	sw_autofree char *key = NULL;
 	struct sw_error err;
@@ -169,7 +169,7 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			encrypting_wipes_the_plain_key_and_decrypting_restores_it, setup, teardown),
-		cmocka_unit_test_setup_teardown(the_error_for_a_truncated_file_names_it, setup,
+		cmocka_unit_test_setup_teardown(a_truncated_file_is_reported_by_name, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_file_with_a_second_hard_link_is_not_wiped, setup,
 						teardown),

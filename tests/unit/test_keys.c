@@ -1,10 +1,11 @@
 // links: compose control agent_task
 // with: lib/bundle.c lib/msg_text.c
 /*
- * Checks that no key of a stack file is lost on its way to the store or to the container. Each
- * supported key is set to two different values, and the rows that managers keep must differ, even
- * after a snapshot is restored. New keys are picked up automatically. If sensible values cannot be
- * derived from a key's type, the test fails until the key gets a row in `values`.
+ * Checks that no key of a stack file is lost on its way to the store or to the container. For each
+ * supported key, the stack is deployed twice, with different values. The rows that the managers
+ * store must then differ, even after a snapshot is restored. New keys are picked up automatically.
+ * If sensible values cannot be derived from a key's type, the test fails until the key gets an
+ * entry in `values`.
  */
 #include "base/buf.h"
 #include "base/str.h"
@@ -15,7 +16,7 @@
 
 #include <jansson.h>
 
-/* Keys whose values are never stored. A reason may begin with the test that covers the key. */
+/* Keys whose values are never stored. Some reasons start with the test that covers the key. */
 static const struct {
 	const char *path, *reason;
 } not_stored[] = {
@@ -66,7 +67,7 @@ static const struct {
 };
 
 /*
- * Two different values, for keys that can't use those from value_by_type. "null" leaves the key
+ * Pairs of values for the keys that value_by_type does not suit. "null" leaves the key
  * out.
  */
 static const struct {
@@ -284,7 +285,7 @@ static const char *fake_getenv(void *arg, const char *name)
 
 /*
  * stack.yml contains the text in `arg`, and there is no .env. Any other file contains F="NAME",
- * with its own name.
+ * where NAME is the file's name.
  */
 static int fake_read_file(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 			  struct sw_error *err)
@@ -336,8 +337,9 @@ static struct store *copy_via_snapshot(struct store *s)
 }
 
 /*
- * Packs everything that a deploy creates, except the copy of the file. The task spec in a service's
- * row is left out: a task's settings must be in its revision, because agents receive nothing else.
+ * Packs everything that a deploy creates, except the stored copy of the stack file. The task spec
+ * in a service's row is left out: a task's settings must be in its revision, because agents receive
+ * nothing else.
  */
 static void pack_rows(struct store *s, struct sw_buf *out)
 {
@@ -365,7 +367,7 @@ static void pack_rows(struct store *s, struct sw_buf *out)
 }
 
 /*
- * Loads and deploys the file, and appends the stored rows to `out`. Without `should_deploy`,
+ * Loads and deploys the file, and appends the stored rows to `out`. If `should_deploy` is false,
  * appends the loaded spec instead. Returns an error message, or NULL on success.
  */
 static char *store_file(const char *text, bool should_deploy, struct sw_buf *out)
@@ -541,7 +543,7 @@ static void every_type_has_a_description_for_errors(void **state)
 	assert_string_equal(schema_type_text(ST_LIST), "a list");
 }
 
-/* `arg` points to a key's name. Sets that name to NULL if `k` has it and is refused. */
+/* `arg` points to a key's name. If `k` is that key and is refused, sets the name to NULL. */
 static void clear_if_refused(void *arg, const char *path, const struct schema_key *k)
 {
 	const char **name = arg;

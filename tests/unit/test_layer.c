@@ -105,8 +105,8 @@ static void identical_files_give_identical_archives(void **state)
 	assert_int_equal(stat(dir1, &st), 0);
 	assert_int_equal(st.st_mtime, 1000);
 	/*
-	 * Packing removes overlayfs's own attributes from the disk, except for the one that marks
-	 * opaque folders.
+	 * Packing removes overlayfs's own attributes from the files on disk, except for the one
+	 * that marks opaque folders.
 	 */
 	sw_autofree char *sub = sw_asprintf("%s/sub", dir1);
 	char value[8];
@@ -151,7 +151,7 @@ static void the_archive_has_links_whiteouts_and_clamped_times(void **state)
 				     "a 0 0\nb 120 120\nlink 600 600\nsub 600 600\n");
 }
 
-static void only_portable_attributes_are_packed_in_order_and_once(void **state)
+static void packed_attributes_are_portable_sorted_and_not_repeated(void **state)
 {
 	/* A POSIX ACL: version 2, then entries for the owner, the group and others. */
 	static const char acl[] = "\2\0\0\0\1\0\7\0\0\0\0\0\4\0\5\0\0\0\0\0\40\0\5\0\0\0\0\0";
@@ -274,7 +274,7 @@ static void a_layer_survives_a_round_trip(void **state)
 	sw_buf_fini(&joined);
 }
 
-/* An archive written by the installed tar is reproduced exactly, whatever its format. */
+/* An archive written by the system's tar command is reproduced exactly, whatever its format. */
 static void archives_from_other_tools_are_read(void **state)
 {
 	static const char *const formats[] = {"gnu", "pax", "ustar"};
@@ -341,9 +341,10 @@ static int count_bytes(void *ctx, const void *p, size_t n, struct sw_error *err)
 }
 
 /*
- * A build step's layer exists as long as the step does, and a changed file on the disk is detected.
+ * A layer is kept as long as its build step is cached. Also checks that the store notices when a
+ * file in the layer has been altered on disk.
  */
-static void the_store_keeps_layers_that_steps_need(void **state)
+static void the_store_keeps_the_layers_of_cached_build_steps(void **state)
 {
 	sw_autofree char *path = sw_asprintf("%s/store", temp_dir);
 	sw_autofree char *tmp = NULL, *split = NULL, *found_diff_id = NULL, *dir = NULL;
@@ -520,7 +521,7 @@ static struct {
 	bool image_was_recorded;
 } sync_spy;
 
-/* Overrides libc's syncfs to record the store's calls. */
+/* Overrides libc's syncfs to record when the store calls it. */
 int syncfs(int fd)
 {
 	struct img_image *image = NULL;
@@ -555,7 +556,7 @@ static void layers_are_synced_before_their_image_is_recorded(void **state)
 	img_store_close(store);
 }
 
-/* Returns the CPU time in milliseconds that it takes to pack n files with two names each. */
+/* Packs n files with two names each, and returns the CPU time used, in milliseconds. */
 static long time_packing_links(int n)
 {
 	sw_autofree char *dir = sw_asprintf("%s/links%d", temp_dir, n);
@@ -618,13 +619,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(identical_files_give_identical_archives),
 		cmocka_unit_test(the_archive_has_links_whiteouts_and_clamped_times),
-		cmocka_unit_test(only_portable_attributes_are_packed_in_order_and_once),
+		cmocka_unit_test(packed_attributes_are_portable_sorted_and_not_repeated),
 		cmocka_unit_test(a_missing_folder_or_an_overlong_path_is_not_packed),
 		cmocka_unit_test(the_depth_limit_does_not_count_sibling_folders),
 		cmocka_unit_test(a_layer_survives_a_round_trip),
 		cmocka_unit_test(archives_from_other_tools_are_read),
 		cmocka_unit_test(a_duplicate_name_in_an_archive_is_reported),
-		cmocka_unit_test(the_store_keeps_layers_that_steps_need),
+		cmocka_unit_test(the_store_keeps_the_layers_of_cached_build_steps),
 		cmocka_unit_test(a_removal_does_not_disturb_unfinished_work),
 		cmocka_unit_test(images_in_use_are_not_removed),
 		cmocka_unit_test(an_image_is_kept_while_it_has_a_name),

@@ -1,6 +1,6 @@
 // links: leader
 /*
- * The leader's passes as a whole: spreading of tasks, loss of nodes, updates, restarts, addresses.
+ * Tests whole passes of the leader: task spreading, node loss, updates, restarts and addresses.
  * The agents are simulated (leader_world.h). `run(w, ms)` advances the virtual time, and
  * `new_service` creates the service "web" with the image "v1".
  */
@@ -23,7 +23,7 @@ static void replicas_are_spread_and_scaled(void **state)
 	assert_int_equal(count_running(w, ALL_NODES), 4);
 	for (uint64_t id = 1; id <= NODES; id++)
 		assert_in_range(count_running(w, id), 1, 2);
-	/* Tasks removed by scaling leave no history. */
+	/* Tasks that are removed by scaling down are not kept as history. */
 	assert_int_equal(store_count(w->store, PB__KIND__KIND_TASK), 4);
 	scale(w, 0);
 	run(w, 200);
@@ -148,7 +148,7 @@ static void a_node_can_only_report_on_its_own_tasks(void **state)
 	world_free(w);
 }
 
-static void progress_of_a_large_service_is_batched_but_failures_are_not(void **state)
+static void progress_reports_of_a_large_service_are_batched_but_failures_are_not(void **state)
 {
 	struct world *w = world_new();
 	struct store_iter it = {0};
@@ -223,7 +223,7 @@ static void the_batch_time_depends_on_the_number_of_replicas(void **state)
 		}
 		settle(w);
 		assert_false(leader_is_batching(w->leader));
-		/* Repeating a state other than RUNNING does not change the batch time. */
+		/* A repeated report of a state other than RUNNING is batched in the same way. */
 		t = first_task(w);
 		report_state(w, t->node_id, t, PB__TASK_STATE__TASK_PREPARING);
 		assert_int_equal(leader_has_work(w->leader), rows[i].batch_ms == 0);
@@ -384,7 +384,7 @@ static void report_address(struct world *w, uint64_t node_id, const char *addres
 	leader_record_description(w->leader, node_id, &d);
 }
 
-/* A node that claimed another node's address would receive its traffic. */
+/* A node that claimed another node's address would receive that node's traffic. */
 static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 {
 	struct world *w = world_new();
@@ -398,12 +398,14 @@ static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_non_null(strstr(store_node(w->store, 1)->message, owner_id.s));
-	/* The first owner falls silent, as if its host had been reinstalled. */
+	/* The original owner falls silent, as if its host had been reinstalled. */
 	w->node_is_silent[2] = true;
 	run(w, 6000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_DOWN);
 	assert_int_equal(store_node(w->store, 1)->state, PB__NODE_STATE__NODE_READY);
-	/* The first owner returns and wins, because it has had the address longer. */
+	/*
+	 * The original owner returns and gets the address back, because its claim is older.
+	 */
 	w->node_is_silent[2] = false;
 	run(w, 1000);
 	assert_int_equal(store_node(w->store, 2)->state, PB__NODE_STATE__NODE_READY);
@@ -414,7 +416,7 @@ static void the_address_of_a_live_node_cannot_be_claimed(void **state)
 	world_free(w);
 }
 
-static void tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns(void **state)
+static void tasks_of_a_dead_node_are_replaced_and_then_stopped_if_it_returns(void **state)
 {
 	struct world *w = world_new();
 
@@ -437,7 +439,7 @@ static void tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns(void *
 	world_free(w);
 }
 
-/* After the machine was paused, the leader's timer fires before it has read any heartbeat. */
+/* When a paused machine resumes, the leader's timer fires before any heartbeat has been read. */
 static void a_leader_that_was_paused_declares_no_node_dead(void **state)
 {
 	struct world *w = world_new();
@@ -552,7 +554,7 @@ static void drain_moves_tasks_and_pause_does_not(void **state)
 	world_free(w);
 }
 
-static void a_global_service_follows_the_nodes(void **state)
+static void a_global_service_has_one_task_on_each_available_node(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -670,7 +672,7 @@ static void a_crash_loop_backs_off_and_history_is_bounded(void **state)
 	}
 }
 
-static void a_long_run_resets_the_back_off(void **state)
+static void a_task_that_runs_for_long_enough_resets_the_back_off(void **state)
 {
 	struct world *w = world_new();
 
@@ -691,8 +693,8 @@ static void a_long_run_resets_the_back_off(void **state)
 }
 
 /*
- * One failure among three tasks is tolerated; the second pauses the update, but only if the first
- * is still counted.
+ * One failure among three tasks is tolerated; the second pauses the update, so the first must still
+ * be counted after its task is deleted.
  */
 static void an_update_counts_failures_even_without_task_history(void **state)
 {
@@ -809,7 +811,7 @@ static void add_small_network(struct world *w)
  * A node's kernel may hang while its agent keeps running. The node then never confirms that it has
  * stopped sending connections to a task. That must not keep the task from stopping.
  */
-static void a_node_that_confirms_nothing_does_not_block_a_stop(void **state)
+static void a_task_stops_even_if_a_node_never_confirms(void **state)
 {
 	struct world *w = world_new();
 
@@ -952,7 +954,7 @@ static void updating_the_messages_of_many_pending_tasks_is_spread_over_passes(vo
 	(void)state;
 	new_service(w, PB__SERVICE_MODE__REPLICATED, 0, NO_NETWORK);
 	edit_service(w, &tx)->spec->replicas = 500;
-	reserve(w, tx, 1 << 30, 0); /* the nodes have no memory */
+	reserve(w, tx, 1 << 30, 0); /* no node has this much memory */
 	assert_int_equal(commit(w, tx), 0);
 	run(w, 100);
 	w->max_pass_rows = 200;
@@ -987,7 +989,8 @@ int main(void)
 		cmocka_unit_test(reports_in_a_refused_pass_are_not_lost),
 		cmocka_unit_test(a_refused_pass_is_repeated),
 		cmocka_unit_test(a_node_can_only_report_on_its_own_tasks),
-		cmocka_unit_test(progress_of_a_large_service_is_batched_but_failures_are_not),
+		cmocka_unit_test(
+			progress_reports_of_a_large_service_are_batched_but_failures_are_not),
 		cmocka_unit_test(the_batch_time_depends_on_the_number_of_replicas),
 		cmocka_unit_test(the_pause_after_failed_passes_doubles_up_to_five_seconds),
 		cmocka_unit_test(the_row_limit_doubles_after_each_committed_pass),
@@ -998,21 +1001,21 @@ int main(void)
 		cmocka_unit_test(an_update_of_all_tasks_at_once_is_spread_over_passes),
 		cmocka_unit_test(updating_the_messages_of_many_pending_tasks_is_spread_over_passes),
 		cmocka_unit_test(the_address_of_a_live_node_cannot_be_claimed),
-		cmocka_unit_test(tasks_of_a_dead_node_are_replaced_and_stopped_when_it_returns),
+		cmocka_unit_test(tasks_of_a_dead_node_are_replaced_and_then_stopped_if_it_returns),
 		cmocka_unit_test(a_leader_that_was_paused_declares_no_node_dead),
 		cmocka_unit_test(a_refused_connection_restarts_the_grace_period),
 		cmocka_unit_test(a_new_leader_waits_while_nodes_are_still_connecting),
 		cmocka_unit_test(the_former_ca_is_trusted_while_a_node_needs_it),
 		cmocka_unit_test(drain_moves_tasks_and_pause_does_not),
-		cmocka_unit_test(a_global_service_follows_the_nodes),
+		cmocka_unit_test(a_global_service_has_one_task_on_each_available_node),
 		cmocka_unit_test(an_update_replaces_tasks_one_by_one),
 		cmocka_unit_test(a_failing_update_pauses_or_rolls_back),
 		cmocka_unit_test(a_crash_loop_backs_off_and_history_is_bounded),
-		cmocka_unit_test(a_long_run_resets_the_back_off),
+		cmocka_unit_test(a_task_that_runs_for_long_enough_resets_the_back_off),
 		cmocka_unit_test(an_update_counts_failures_even_without_task_history),
 		cmocka_unit_test(a_thousand_crash_loops_need_few_log_entries),
 		cmocka_unit_test(rejected_tasks_are_retried_with_a_back_off),
-		cmocka_unit_test(a_node_that_confirms_nothing_does_not_block_a_stop),
+		cmocka_unit_test(a_task_stops_even_if_a_node_never_confirms),
 		cmocka_unit_test(the_leader_continues_from_a_restored_snapshot),
 		cmocka_unit_test(addresses_of_removed_tasks_are_reused),
 		cmocka_unit_test(a_removed_service_leaves_nothing_behind),

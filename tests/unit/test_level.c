@@ -13,7 +13,7 @@
 
 #include <cmocka.h>
 
-static void a_newer_field_is_found_at_any_depth(void **state)
+static void a_field_that_is_too_new_is_found_at_any_depth(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 1), &pb__service_spec__descriptor, "name"},
@@ -43,7 +43,7 @@ static void a_newer_field_is_found_at_any_depth(void **state)
 }
 
 /* A field that is explicitly set counts as used, even if its value is zero. */
-static void an_explicit_zero_is_found(void **state)
+static void an_explicit_zero_counts_as_using_a_field(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 2), &pb__restart_policy__descriptor, "delay_ms"},
@@ -58,7 +58,7 @@ static void an_explicit_zero_is_found(void **state)
 }
 
 /* Otherwise a new field in an upgraded agent's report could make all the leader's writes fail. */
-static void agent_reports_are_exempt(void **state)
+static void agent_reports_are_exempt_from_the_level_check(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 2), &pb__resources__descriptor, "pids"},
@@ -77,8 +77,8 @@ static void agent_reports_are_exempt(void **state)
 }
 
 /*
- * Managers of release 0.1 know the kinds up to KIND_VOLUME_COPY. Each later kind must have a row in
- * `level_changes`, and this program must support every level in that table.
+ * Managers running release 0.1 know the object kinds up to KIND_VOLUME_COPY. Each later kind must
+ * have a row in `level_changes`, and this program must support every level in that table.
  */
 static void every_new_field_has_a_level(void **state)
 {
@@ -119,7 +119,7 @@ static void a_node_supports_the_lower_of_its_agent_and_manager_levels(void **sta
 	assert_int_equal(level_of_node(&n), LEVEL(0, 3));
 }
 
-static void the_first_newer_field_is_reported(void **state)
+static void the_first_change_above_the_level_is_reported(void **state)
 {
 	static const struct level_change changes[] = {
 		{LEVEL(0, 2), &pb__mount__descriptor, "cache"},
@@ -171,12 +171,12 @@ static void only_the_named_field_is_found_and_every_list_item_is_searched(void *
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_newer_field_is_found_at_any_depth),
-		cmocka_unit_test(an_explicit_zero_is_found),
-		cmocka_unit_test(agent_reports_are_exempt),
+		cmocka_unit_test(a_field_that_is_too_new_is_found_at_any_depth),
+		cmocka_unit_test(an_explicit_zero_counts_as_using_a_field),
+		cmocka_unit_test(agent_reports_are_exempt_from_the_level_check),
 		cmocka_unit_test(every_new_field_has_a_level),
 		cmocka_unit_test(a_node_supports_the_lower_of_its_agent_and_manager_levels),
-		cmocka_unit_test(the_first_newer_field_is_reported),
+		cmocka_unit_test(the_first_change_above_the_level_is_reported),
 		cmocka_unit_test(the_error_for_an_unsupported_level_names_the_required_release),
 		cmocka_unit_test(only_the_named_field_is_found_and_every_list_item_is_searched),
 	};

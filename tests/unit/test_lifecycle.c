@@ -1,10 +1,10 @@
 // links: agent_task
 // with: lib/msg_text.c lib/transcript.c sim/sim_loop.c sim/sim_time.c
 /*
- * The life of a task on its node, in virtual time, with a runtime, an image store and a network
- * that follow a script. The transcripts in data/lifecycle (lib/transcript.h) show the calls to
- * these fakes, the events (!) and the reported statuses (=). `commands` below lists the
- * available commands; after each command the agent gets 100 ms to act.
+ * The life of a task on its node, in virtual time. The runtime, the image store and the network are
+ * scripted fakes. The transcripts in data/lifecycle (lib/transcript.h) show the calls to these
+ * fakes, the events (!) and the reported statuses (=). `commands` below lists the available
+ * commands; after each command the agent gets 100 ms to act.
  */
 #include "agent/task/task.h"
 #include "base/fs.h"
@@ -69,8 +69,8 @@ static struct {
 } host;
 
 /*
- * Adds `text` to the line's results. It is preceded by the elapsed time if there was a pause, and
- * followed by @LETTER if `c` belongs to a task other than "a".
+ * Adds `text` to the results of the current line. If there was a pause, the elapsed time comes
+ * first. The text is followed by @LETTER if `c` belongs to a task other than "a".
  */
 static void print_item(const struct rt_container *c, const char *text)
 {
@@ -361,7 +361,7 @@ const char *rt_id(const struct rt_container *c)
 
 const char *rt_image_id(const struct rt_container *c)
 {
-	assert_int_not_equal(c->state, RT_CREATING); /* a thread is still writing to it */
+	assert_int_not_equal(c->state, RT_CREATING); /* a thread would still be writing the ID */
 	return "sha256:1";
 }
 
@@ -404,7 +404,7 @@ uint64_t rt_accepted_count(pid_t pid)
 unsigned rt_accept_queue_length(pid_t pid)
 {
 	assert_int_equal(pid, FAKE_PID);
-	assert_int_not_equal(host.accepted, 0); /* with none accepted, this slow call is needless */
+	assert_int_not_equal(host.accepted, 0); /* else this slow call should have been skipped */
 	return host.queued;
 }
 
@@ -712,8 +712,10 @@ static void do_hide(char *args)
 
 static const struct transcript_command commands[] = {
 	{"case", do_case}, /* TITLE: starts over with an empty node */
-	/* no-image|verbose|published: removes the image, shows the specs, or publishes a port */
-	/* no-network: the next agent has no network layer */
+	/*
+	 * no-image: removes the image; verbose: shows the specs; published: publishes a port;
+	 * no-network: the next agent has no network layer
+	 */
 	{"set", do_set},
 	{"spec", do_spec}, /* FIELDS: edits the TaskSpec of new tasks */
 	{"with", do_with}, /* FIELDS: adds to the next assignment */
@@ -730,9 +732,9 @@ static const struct transcript_command commands[] = {
 	{"probe", do_probe},
 	/* ACCEPTED QUEUED: the connection counts of every container */
 	{"connections", do_connections},
-	{"fail", do_fail},     /* [OPERATION] ends with an error from now on */
-	{"refuse", do_refuse}, /* [OPERATION] can't be started from now on */
-	{"hold", do_hold},     /* [OPERATION] hangs until the next "hold" */
+	{"fail", do_fail},     /* [OPERATION]: it ends with an error from now on */
+	{"refuse", do_refuse}, /* [OPERATION]: it can't be started from now on */
+	{"hold", do_hold},     /* [OPERATION]: it hangs until the next "hold" */
 	{"docker", do_docker}, /* start, stop, restart, kill N, exec or ps, applied to task "a" */
 	{"agent", do_restart_agent}, /* the agent is killed and started again */
 	{"reboot", do_reboot},       /* like "agent", but the network namespaces are lost */

@@ -162,7 +162,10 @@ static void addresses_routes_and_rules_are_written(void **state)
 	rtnetlink_close(rtnl);
 }
 
-/* Only IPv6 addresses that are derived from IPv4 ones (overlay/addr.h) are read; fd77::1 is not. */
+/*
+ * An IPv6 address is read only if it is derived from an IPv4 one (overlay/addr.h), so fd77::1 is
+ * ignored.
+ */
 static void addresses_of_both_families_are_read(void **state)
 {
 	static const struct plan_step steps[] = {

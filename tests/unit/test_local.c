@@ -2,7 +2,7 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 // wraps: vol_list vol_remove
 /*
- * Calls on the agent's socket whose outcome depends on other parts of the node, which are
+ * Tests the calls on the agent's socket that depend on other parts of the node. Those parts are
  * simulated. The transcripts are in data/local (lib/script.h).
  */
 #include "agent/local.h"
@@ -75,7 +75,7 @@ int __wrap_vol_remove(struct vol_store *s, const char *name, struct sw_error *er
 	return script_injected_error(name, err);
 }
 
-/* If a handler exits, the transcript shows that and continues. Otherwise the exit is real. */
+/* An exit inside a handler is only recorded in the transcript. Any other exit is real. */
 void _exit(int status)
 {
 	while (exit_point == NULL)

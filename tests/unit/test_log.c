@@ -120,7 +120,7 @@ static void the_log_is_read_completely_and_in_order(void **state)
 	log_reader_close(long_tail);
 }
 
-/* One call never occupies its thread for long, whatever the log contains. */
+/* No single call blocks its thread for long, whatever the log contains. */
 static void each_call_reads_a_bounded_amount(void **state)
 {
 	struct log_reader *r = open_log(0, LINES - 5, /* follow */ false);
@@ -142,7 +142,7 @@ static void each_call_reads_a_bounded_amount(void **state)
 	log_reader_close(r);
 }
 
-/* Otherwise the reader might never finish, because the container may keep ahead of it. */
+/* Otherwise the reader might never finish, because the container may write faster than it reads. */
 static void a_reader_that_does_not_follow_stops_at_the_original_end(void **state)
 {
 	struct log_reader *not_following = open_log(0, 2, /* follow */ false),
@@ -255,7 +255,7 @@ static void a_read_error_is_reported(void **state)
  * The file being read was removed by a rotation, so reading continues with the oldest remaining
  * file.
  */
-static void a_slow_reader_only_misses_rotated_lines(void **state)
+static void a_slow_reader_continues_after_its_file_is_rotated_away(void **state)
 {
 	sw_autofree char *log_path = sw_asprintf("%s/own", dir),
 			 *older = sw_asprintf("%s.1", log_path);
@@ -302,7 +302,7 @@ static int teardown(void **state)
 	return sw_remove_tree(dir, &err);
 }
 
-static void old_lines_are_found_in_the_middle_of_a_rotation(void **state)
+static void old_lines_are_found_while_a_rotation_is_in_progress(void **state)
 {
 	sw_autofree char *missing_log = sw_asprintf("%s/rotating", dir),
 			 *older = sw_asprintf("%s.1", missing_log);
@@ -347,8 +347,8 @@ int main(void)
 		cmocka_unit_test(all_lines_at_the_starting_time_are_included),
 		cmocka_unit_test(skipping_a_large_damaged_part_takes_several_calls),
 		cmocka_unit_test(a_read_error_is_reported),
-		cmocka_unit_test(a_slow_reader_only_misses_rotated_lines),
-		cmocka_unit_test(old_lines_are_found_in_the_middle_of_a_rotation),
+		cmocka_unit_test(a_slow_reader_continues_after_its_file_is_rotated_away),
+		cmocka_unit_test(old_lines_are_found_while_a_rotation_is_in_progress),
 		cmocka_unit_test(a_line_with_any_damaged_part_is_not_a_record),
 	};
 

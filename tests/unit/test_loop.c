@@ -1,5 +1,5 @@
 // links: base
-/* The guarantees that base/loop.h adds to libuv's. */
+/* What base/loop.h guarantees in addition to libuv. */
 #include "base/clock.h"
 #include "base/loop.h"
 #include "base/mem.h"
@@ -105,7 +105,7 @@ static void callbacks_run_once_and_leave_the_loop_idle(void **state)
 	assert_int_equal(uv_loop_close(&loop), 0);
 }
 
-/* Counts a job's work function, its completion callback, and the closing of its owner. */
+/* Incremented by a job's work function, by its completion callback, and when its owner closes. */
 static unsigned job_steps;
 
 static void job_on_step(struct sw_job *j)

@@ -126,7 +126,7 @@ static bool is_known_everywhere(const struct group *g, const struct member *m)
  * All managers know the first one's new address, as they would from DNS. The first one knows only
  * its own address.
  */
-static void managers_that_have_all_moved_find_each_other(void **state)
+static void managers_find_each_other_after_all_their_addresses_change(void **state)
 {
 	struct group *g = *state;
 
@@ -261,8 +261,9 @@ int main(void)
 						group_setup, group_teardown),
 		cmocka_unit_test_setup_teardown(a_follower_forwards_agent_reports, group_setup,
 						group_teardown),
-		cmocka_unit_test_setup_teardown(managers_that_have_all_moved_find_each_other,
-						group_setup, group_teardown),
+		cmocka_unit_test_setup_teardown(
+			managers_find_each_other_after_all_their_addresses_change, group_setup,
+			group_teardown),
 		cmocka_unit_test_setup_teardown(
 			managers_whose_certificates_have_expired_elect_a_leader, group_setup,
 			group_teardown),

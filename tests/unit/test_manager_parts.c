@@ -1,13 +1,13 @@
 // links: manager
 // with: lib/mock_loop.c lib/mock_raft.c lib/mock_rpc.c lib/msg_text.c lib/transcript.c
 /*
- * A whole manager (node n1, Raft ID 1) whose clock, peers and Raft group are scripted by the
+ * Tests a whole manager (node n1, Raft ID 1) whose clock, peers and Raft group are scripted by the
  * transcripts in data/manager. A transcript can therefore force any order of events, such as a slow
  * reader, a late reply or a proposal that is still in flight.
  *
  * A line consists of commands from the `commands` table below, separated by "; ". It may also use:
  *
- *   | REGEX    at the end: shows only the matching results, and failed calls (marked with "!")
+ *   | REGEX    at the end: shows only matching results, plus any failed calls (marked with "!")
  *   | !        at the end: shows only failed calls
  *   <3*text>   repeats the text three times, with % replaced by 1, 2 and 3
  *   <csr>      stands for a certificate signing request
@@ -46,7 +46,7 @@ static struct {
 	struct store_watcher watcher;
 	struct sw_buf out;    /* the results of the current line */
 	bool editing;         /* the transcript itself is changing the state */
-	char *surviving_path; /* a file that survives its next removal */
+	char *surviving_path; /* the next unlink of this file has no effect */
 	long http_status;     /* the response to webhook requests; 0 means no connection */
 } fixture = {.out = SW_BUF_INIT(TEXT_MAX)};
 
@@ -485,7 +485,7 @@ static void write_file(const char *path, const void *p, size_t n)
 	assert_int_equal(sw_write_file_nosync(path, p, n, 0600, NULL), 0);
 }
 
-/* Overrides the C library's function, for the command lose-unlink. */
+/* Overrides the C library's function to implement the "lose-unlink" command. */
 int unlink(const char *path)
 {
 	if (fixture.surviving_path == NULL || !sw_streq(path, fixture.surviving_path))
@@ -656,9 +656,9 @@ static const struct transcript_command commands[] = {
 	{"accept", mock_rpc_accept},         /* ADDRESS: answers with the caller's certificate */
 	{"methods", mock_rpc_print_methods},
 	{"settings", do_settings}, /* FIELDS: calls ClusterUpdate */
-	{"digest", do_digest},     /* right|wrong: sends a state digest that matches or not */
+	{"digest", do_digest},     /* right|wrong: sends a correct or incorrect state digest */
 	{"enroll", do_enroll},     /* SECRET FIELDS: calls Issue with a join token */
-	{"report", do_report},     /* FIELDS: passes on a report from this manager's agents */
+	{"report", do_report},     /* FIELDS: forwards a report from this manager's agents */
 
 	{"members", mock_raft_members}, /* N[,leader][,lost][,behind][,standby][,moved]… */
 	{"role", mock_raft_role},       /* announces the leader; until then there are no passes */
@@ -672,7 +672,7 @@ static const struct transcript_command commands[] = {
 
 	{"write", do_write}, /* PATH TEXT */
 	{"files", do_files}, /* lists the state folder, with file modes */
-	/* PATH: the file survives its next removal, as after a power failure */
+	/* PATH: the next unlink of this file is lost, as in a power failure */
 	{"lose-unlink", do_lose_unlink},
 	{"certificate", do_certificate}, /* ROLE LIFETIME_MS: replaces n1's certificate */
 	{"bootstrap", do_bootstrap}, /* FIELDS: if they set a term, restores the saved snapshot */

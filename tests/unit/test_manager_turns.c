@@ -1,7 +1,7 @@
 // links: leader
 /*
- * The order in which managers restart after an upgrade. turns_request returns NULL if it grants the
- * turn, and otherwise the reason for waiting.
+ * The order in which managers restart after an upgrade. turns_request returns NULL if the manager
+ * may restart now, and otherwise the reason why it must wait.
  */
 #include "manager/leader/turns.h"
 

@@ -55,9 +55,9 @@ static void increment_counter(const char *state_dir, const char *counter)
 }
 
 /*
- * Increments the counter "starts", and then "reloads" for each SIGHUP. Other counters record the
- * conditions that the process was started in. Exits at once if the parent of the state folder has a
- * file named "broken".
+ * Increments the counter "starts" once, and the counter "reloads" on each SIGHUP. Other counters
+ * record the conditions that the process was started in. Exits at once if the parent of the state
+ * folder has a file named "broken".
  */
 static int fake_manager_main(const char *state_dir)
 {
@@ -138,8 +138,8 @@ static struct managerd *make_managerd(struct fixture *f, uv_loop_t *loop)
 }
 
 /*
- * struct managerd is never freed. The fixtures that point to it are static, so that the leak
- * sanitizer does not report it.
+ * struct managerd is never freed. The fixtures that point to it are static, which keeps the leak
+ * sanitizer quiet.
  */
 static int setup(void **state)
 {
@@ -416,7 +416,9 @@ static void a_manager_that_does_not_stop_is_killed(void **state)
 	uv_walk(&f->loop, expire_timer, NULL);
 	while (f->n_stops == 0)
 		uv_run(&f->loop, UV_RUN_ONCE);
-	/* After the deadline, the fake manager would have died of its own alarm. */
+	/*
+	 * The fake manager's own alarm is not due yet, so the agent must have killed it.
+	 */
 	assert_true(sw_mono_ms() < deadline_ms);
 }
 
@@ -448,7 +450,7 @@ static void a_wipe_deletes_the_state_and_the_pid_file(void **state)
 	assert_false(has_run_file(f, "manager.pid"));
 }
 
-static void a_stop_or_a_start_during_a_wipe_waits_for_it(void **state)
+static void a_stop_or_a_start_waits_for_a_wipe_to_finish(void **state)
 {
 	struct fixture *f = *state;
 
@@ -624,7 +626,7 @@ static void a_manager_gets_five_seconds_to_stop(void **state)
 	LOOP_UNTIL(&f->loop, count_starts(f) == 2);
 }
 
-static void a_worker_stops_the_manager_of_an_earlier_agent(void **state)
+static void an_agent_can_stop_a_manager_that_an_earlier_agent_started(void **state)
 {
 	struct fixture *f = *state;
 
@@ -637,7 +639,7 @@ static void a_worker_stops_the_manager_of_an_earlier_agent(void **state)
 		uv_run(&f->loop, UV_RUN_ONCE);
 }
 
-static void a_missing_program_is_tried_again(void **state)
+static void a_start_is_retried_if_the_program_is_missing(void **state)
 {
 	struct fixture *f = *state;
 
@@ -677,7 +679,7 @@ int main(int argc, char **argv)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_wipe_deletes_the_state_and_the_pid_file, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_stop_or_a_start_during_a_wipe_waits_for_it, setup,
+		cmocka_unit_test_setup_teardown(a_stop_or_a_start_waits_for_a_wipe_to_finish, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_manager_can_be_started_after_a_stop, setup,
 						teardown),
@@ -695,9 +697,10 @@ int main(int argc, char **argv)
 						teardown),
 		cmocka_unit_test_setup_teardown(a_manager_gets_five_seconds_to_stop, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_worker_stops_the_manager_of_an_earlier_agent,
-						setup, teardown),
-		cmocka_unit_test_setup_teardown(a_missing_program_is_tried_again, setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			an_agent_can_stop_a_manager_that_an_earlier_agent_started, setup, teardown),
+		cmocka_unit_test_setup_teardown(a_start_is_retried_if_the_program_is_missing, setup,
+						teardown),
 	};
 
 	if (argc > 2)

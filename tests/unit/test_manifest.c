@@ -21,8 +21,8 @@
 	"'os':'linux','architecture':'arm','rootfs':{'type':'layers','diff_ids':[" DIGEST "]}"
 
 /*
- * Returns a JSON object with the members of `base` and `overrides`; the latter win. Both use
- * single quotes.
+ * Returns a JSON object with the members of `base` and `overrides`; on a conflict, `overrides`
+ * wins. Both are written with single quotes.
  */
 static char *make_document(const char *base, const char *overrides)
 {
@@ -182,7 +182,7 @@ static void health_durations_become_milliseconds_and_retries_are_capped(void **s
 static void the_lists_of_a_configuration_are_limited(void **state)
 {
 	static const struct {
-		/* Each item is its number between `item_start` and `item_end`. */
+		/* Each item consists of `item_start`, a sequence number and `item_end`. */
 		const char *start, *item_start, *item_end, *end;
 		int max;
 	} rows[] = {
@@ -321,7 +321,8 @@ static void the_number_of_layers_is_limited(void **state)
 }
 
 /*
- * Two parsers could read a repeated key differently, and so see different images under one digest.
+ * Two parsers could read a repeated key differently, and would then see different images for the
+ * same digest.
  */
 static void a_document_is_one_object_of_limited_size_with_unique_keys(void **state)
 {

@@ -1,7 +1,7 @@
 // links: compose
 /*
- * Merging stack files: each case has two files and the expected result. Every case runs twice:
- * under Compose's rules, and with a `version` key added, under the rules of Docker's stacks.
+ * How stack files are merged. Each case has two files and the expected result, and runs twice:
+ * first under Compose's rules, and then with a `version` key, which selects Docker's stack rules.
  */
 #include "base/error.h"
 #include "base/mem.h"
@@ -23,8 +23,8 @@ static const char *stub_getenv(void *arg, const char *name)
 }
 
 /*
- * Returns the path itself as the file's content. Absolute paths, such as that of .env, do not
- * exist.
+ * Returns the path itself as the file's content. Absolute paths, such as that of .env, are reported
+ * as missing.
  */
 static int read_path_as_content(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 				struct sw_error *err)

@@ -39,7 +39,7 @@ static void the_size_of_a_batch_is_limited(void **state)
 	mlog_fini(&l);
 }
 
-static void entries_keep_their_index_when_the_log_is_trimmed(void **state)
+static void entries_keep_their_indexes_when_the_log_is_trimmed(void **state)
 {
 	struct mlog l = make_log();
 
@@ -66,7 +66,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_size_of_a_batch_is_limited),
-		cmocka_unit_test(entries_keep_their_index_when_the_log_is_trimmed),
+		cmocka_unit_test(entries_keep_their_indexes_when_the_log_is_trimmed),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,6 @@
 // links: monitor
 // with: lib/msg_text.c
-/* The metrics of a cluster's state, and the events sent to webhooks. */
+/* Metrics that describe a cluster's state, and the events that are sent to webhooks. */
 #include "base/json.h"
 #include "base/metrics.h"
 #include "base/str.h"
@@ -213,7 +213,7 @@ static void every_non_ascii_byte_of_invalid_utf8_is_replaced(void **state)
 	assert_string_equal(text.data, "node down n1: ?~?\n");
 }
 
-static void a_delivery_ends_after_a_hundred_events(void **state)
+static void a_delivery_is_split_after_a_hundred_events(void **state)
 {
 	Pb__Webhook webhook = PB__WEBHOOK__INIT;
 
@@ -278,7 +278,7 @@ int main(void)
 		TEST(selected_events_are_sent_once_even_if_the_clock_goes_back),
 		TEST(a_filter_matches_whole_words_only),
 		TEST(every_non_ascii_byte_of_invalid_utf8_is_replaced),
-		TEST(a_delivery_ends_after_a_hundred_events),
+		TEST(a_delivery_is_split_after_a_hundred_events),
 		TEST(a_summary_ends_at_the_first_line_that_does_not_fit),
 		TEST(a_backlog_is_split_at_log_entry_boundaries),
 		TEST(misspelled_events_are_refused),

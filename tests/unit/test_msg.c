@@ -1,6 +1,6 @@
 // links: proto
 // with: lib/msg_text.c
-/* Decoding, copying and merging messages. */
+/* How messages are decoded, copied and merged. */
 #include "base/mem.h"
 #include "proto/local.pb-c.h"
 #include "proto/msg.h"

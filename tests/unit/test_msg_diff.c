@@ -47,7 +47,7 @@ static void each_difference_is_reported_once(void **state)
 	a.env = before;
 	b.env = after;
 	a.n_env = b.n_env = 3;
-	/* One of two equal items was removed. */
+	/* A=1 was listed twice, and one copy was removed. */
 	expect_diff(&a, &b, 10, "image: web:1 -> web:2\nenv: - A=1\nenv: + C=3\n");
 	expect_diff(&a, &b, 1, "image: web:1 -> web:2\n… and 2 more\n");
 }

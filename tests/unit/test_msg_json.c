@@ -30,8 +30,8 @@ static void fill_value(const ProtobufCFieldDescriptor *f, void *p, int byte)
 }
 
 /*
- * Returns a message with every field set, except that each oneof has only its first field. Numbers
- * are filled with `byte`.
+ * Returns a message with every field set, except that each oneof has only its first field. Every
+ * byte of a numeric field is set to `byte`.
  */
 static void *make_filled(const ProtobufCMessageDescriptor *d, int byte)
 {
@@ -93,7 +93,7 @@ static void javascript_can_read_every_value(void **state)
 	assert_string_equal(text, "{\"name\":\"a?\",\"soft\":-1,\"hard\":\"9223372036854775807\"}");
 }
 
-static void signed_numbers_become_strings_beyond_the_exact_range(void **state)
+static void signed_numbers_too_large_for_javascript_become_strings(void **state)
 {
 	static const char *const cases[] = {
 		"{\"name\":\"\",\"soft\":-9007199254740991,\"hard\":9007199254740991}",
@@ -199,7 +199,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(every_message_of_the_api_survives_a_round_trip),
 		cmocka_unit_test(javascript_can_read_every_value),
-		cmocka_unit_test(signed_numbers_become_strings_beyond_the_exact_range),
+		cmocka_unit_test(signed_numbers_too_large_for_javascript_become_strings),
 		cmocka_unit_test(an_enum_value_of_a_newer_release_is_shown_as_a_number),
 		cmocka_unit_test(errors_name_the_field),
 		cmocka_unit_test(numbers_must_fit_their_fields),

@@ -1,7 +1,7 @@
 // links: overlay
 /*
- * The text of the host's nftables rules, UDP flows that outlive a change of those rules, and the
- * check for a free port.
+ * Tests the text of the host's nftables rules, the detection of UDP flows that outlive a rule
+ * change, and the check for whether a port is free.
  */
 #include "overlay/nat_flows.h"
 
@@ -263,7 +263,7 @@ static void udp_flows_to_a_former_task_are_stale(void **state)
 		{"fd77::1", "fd6e:86b3:4c05::c612:3", 514, false},
 		{"10.0.0.1", "198.18.0.3", 515, true},
 		{"10.0.0.1", "198.18.0.4", 514, true},
-		/* created by other programs */
+		/* translated by another program's rules */
 		{"10.0.0.1", "192.168.5.5", 53, false},
 	};
 	const struct nat_port port = {
@@ -379,7 +379,10 @@ static void tables_are_listed_for_each_family_in_use(void **state)
 	nft_ctx_free(nft);
 }
 
-/* Connections that the server closed first stay in TIME_WAIT for a minute. */
+/*
+ * A connection that the server closed first stays in TIME_WAIT for a minute, but that must not make
+ * the port look busy.
+ */
 static void a_port_is_free_once_its_socket_is_closed(void **state)
 {
 	struct sockaddr_in to = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};

@@ -37,7 +37,7 @@ enum {
 	FIRST_SERVICE_ID = 5,
 	ROUNDS = 10,
 	FIRST_TASK_ID = 7,
-	/* FD_SETSIZE: a process aborts if it calls select on a higher descriptor */
+	/* FD_SETSIZE: passing select a descriptor this high aborts the process */
 	SELECT_MAX = 1024,
 	TIMEOUT_MS = 10000,
 	SILENCE_MS = 500, /* how long to wait for an answer that may never come */
@@ -182,8 +182,8 @@ static int resolve_web(struct fixture *f)
 }
 
 /*
- * An agent has several descriptors for each container, and clients may open any number of
- * connections.
+ * An agent can exceed FD_SETSIZE: it has several descriptors for each container, and clients may
+ * open any number of connections.
  */
 static void networking_works_with_a_thousand_open_files(void **state)
 {
@@ -317,7 +317,7 @@ static void the_vxlan_port_and_the_broadcast_address_are_configured(void **state
 }
 
 /* The test makes WireGuard unavailable by shadowing its programs with /bin/false. */
-static void an_encrypted_network_is_not_created_without_encryption(void **state)
+static void an_encrypted_network_is_not_created_without_wireguard(void **state)
 {
 	Pb__KeyValue encrypted = PB__KEY_VALUE__INIT, *opts[] = {&encrypted};
 	Pb__NetworkSpec spec = PB__NETWORK_SPEC__INIT;
@@ -387,8 +387,8 @@ static void containers_do_not_reach_agents(void **state)
 }
 
 /*
- * Clients may use any source port. One in 64,000 happens to pick the agent's port number, and must
- * still get an answer.
+ * Clients may use any source port, so about one connection in 64,000 comes from the agent's port
+ * number. It must still get an answer.
  */
 static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 {
@@ -408,7 +408,8 @@ static void a_client_may_use_the_same_port_number_as_the_agent(void **state)
 }
 
 /**
- * Retries after a timeout, because the kernel is slow to activate interfaces when there are many.
+ * Retries after a timeout, because the kernel is slow to activate an interface when there are many
+ * of them.
  */
 static int connect_with_retries(const struct fixture *f, uint32_t address, uint16_t port)
 {
@@ -420,7 +421,7 @@ static int connect_with_retries(const struct fixture *f, uint32_t address, uint1
 	return error;
 }
 
-/* A bridge has at most 1,023 interfaces. */
+/* A bridge holds at most 1,023 interfaces, so this many containers need more than one bridge. */
 static void more_than_a_thousand_containers_fit_on_a_node(void **state)
 {
 	struct fixture f;
@@ -443,7 +444,7 @@ int main(void)
 		cmocka_unit_test(containers_do_not_reach_each_other_through_the_gateway),
 		cmocka_unit_test(a_sandbox_can_be_recreated_while_its_predecessor_is_being_removed),
 		cmocka_unit_test(the_vxlan_port_and_the_broadcast_address_are_configured),
-		cmocka_unit_test(an_encrypted_network_is_not_created_without_encryption),
+		cmocka_unit_test(an_encrypted_network_is_not_created_without_wireguard),
 		cmocka_unit_test(containers_do_not_reach_agents),
 		cmocka_unit_test(more_than_a_thousand_containers_fit_on_a_node),
 		cmocka_unit_test(a_client_may_use_the_same_port_number_as_the_agent),

@@ -23,7 +23,7 @@ static void add_node(struct store_tx *tx, uint64_t id, Pb__NodeState state)
 	store_tx_create(tx, PB__KIND__KIND_NODE, node);
 }
 
-/* Creates nodes n1, n2 and so on. The node `down_id` is down; 0 means that all are up. */
+/* Creates nodes n1, n2 and so on. All are up except node `down_id`, which may be 0 for none. */
 static struct world *world_with_nodes(unsigned n_nodes, unsigned down_id)
 {
 	struct world *w = world_new();
@@ -50,8 +50,8 @@ static Pb__PortConfig *make_port(uint32_t published, Pb__PublishMode mode, const
 }
 
 /*
- * Adds a service with this port, and a task in this state on each node whose bit (1u << ID) is set
- * in `node_mask`.
+ * Adds a service with this port. Each node whose bit (1u << ID) is set in `node_mask` gets one of
+ * its tasks, in the given state.
  */
 static void add_service(struct world *w, uint64_t id, Pb__PortConfig *takes_port,
 			unsigned node_mask, Pb__TaskState state)
@@ -87,7 +87,7 @@ static const Pb__TaskState running = PB__TASK_STATE__TASK_RUNNING;
 
 /* ---- checking the plan ---- */
 
-/* Plans a check of this service, or of all services if it is NULL. The caller frees. */
+/* Plans a check of this service, or of all services if `service` is NULL. The caller frees. */
 static Pb__NetCheckReply *make_plan(struct world *w, const char *service)
 {
 	Pb__NetCheckRequest request = PB__NET_CHECK_REQUEST__INIT;
@@ -323,7 +323,7 @@ static void the_check_can_be_limited_to_named_services(void **state)
 	world_free(w);
 }
 
-static void too_many_ports_are_reported(void **state)
+static void ports_beyond_the_probe_limit_are_marked_as_unprobed(void **state)
 {
 	enum { PORTS = PROBE_TARGETS_MAX / 2 + 1 };
 	struct world *w = world_with_nodes(2, 0);
@@ -434,7 +434,7 @@ int main(void)
 		cmocka_unit_test(probes_carry_the_address_and_port_of_their_target),
 		cmocka_unit_test(ports_that_are_not_probed_have_a_reason),
 		cmocka_unit_test(the_check_can_be_limited_to_named_services),
-		cmocka_unit_test(too_many_ports_are_reported),
+		cmocka_unit_test(ports_beyond_the_probe_limit_are_marked_as_unprobed),
 		cmocka_unit_test(a_check_covers_a_limited_number_of_services_and_ports),
 		cmocka_unit_test(results_of_a_large_cluster_fit_in_a_message),
 	};

@@ -122,7 +122,7 @@ static void tick(struct net *n)
 	settle(&fixture.loop);
 }
 
-static void the_whole_kernel_state_is_compared_within_a_minute(void **state)
+static void the_whole_kernel_state_is_verified_at_least_once_a_minute(void **state)
 {
 	for (int i = 0; i < TICKS_PER_MINUTE; i++)
 		tick(*state);
@@ -153,8 +153,8 @@ static void a_failed_balancer_update_is_retried_at_the_next_tick(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(the_whole_kernel_state_is_compared_within_a_minute,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			the_whole_kernel_state_is_verified_at_least_once_a_minute, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_failed_balancer_update_is_retried_at_the_next_tick, setup, teardown),
 	};

@@ -5,10 +5,11 @@
  * transcript has its own network namespace and its own /run. This host is node 1; node N is at
  * 10.0.0.N.
  *
- * The test replaces the applier threads and the clock. After each line, it completes orders until
- * none are left. In files named kernel_*, the orders change the real kernel; in the others, they
- * succeed unless the file says otherwise. Each command is described above its function, here and in
- * lib/net_probe.h. A line of the form "in NS COMMAND" runs a shell command.
+ * The test replaces the applier threads and the clock. After each transcript line, it completes
+ * orders until none are left. In files named kernel_*, the orders change the real kernel; in the
+ * others, they are simulated, and succeed unless "fail" says otherwise. Each command is described
+ * above its function, here or in lib/net_probe.h. A line of the form "in NS COMMAND" runs a shell
+ * command.
  */
 #include "base/fs.h"
 #include "base/id.h"
@@ -130,7 +131,7 @@ static void put_ports(const struct sync_order *order)
 static void put_update(const char *target, const char *text, const struct flow_filter *flows,
 		       size_t n_flows)
 {
-	/* Skip the fixed tables that precede this command; test_gate.c checks those. */
+	/* Skip the fixed tables at the start of the text; test_gate.c checks those. */
 	const char *rest = strstr(text, "add element inet gate identity ");
 
 	if (is_shown("updates"))
@@ -514,7 +515,7 @@ static struct net_port parse_port(Pb__Protocol protocol, char *text)
 }
 
 /*
- * Implements "create", and "keep", which adopts the sandbox of an earlier run. Their arguments are:
+ * Implements "create" and "keep"; the latter adopts a sandbox from an earlier run. Both take:
  *
  *   ID [internal] [NETWORK=ADDRESS]... [tcp=PORT]... [udp=PORT]... [dns=ADDRESS]...
  */

@@ -1,5 +1,7 @@
 // links: overlay
-/* The orders that the agent hands to the applier thread, and how it handles their results. */
+/*
+ * The orders that the agent passes to the applier thread, and what the agent does with the results.
+ */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/str.h"
@@ -274,7 +276,7 @@ static void feed_node(struct seen_view *s, uint64_t id, uint32_t address)
 	feed_peer(s, &p);
 }
 
-static void encrypted_traffic_goes_to_other_hosts_only(void **state)
+static void only_other_hosts_become_wireguard_peers(void **state)
 {
 	Pb__NetworkSpec *spec;
 	struct fixture f;
@@ -345,7 +347,7 @@ static void a_network_does_not_count_as_applied_if_a_sandbox_failed(void **state
 	net_lb_record_results(&f.net, f.order);
 	assert_int_equal(f.order->nets[0].err.code, SW_EIO);
 	assert_true(f.network.update_failed && f.net.retry_rules);
-	assert_int_equal(lb_generation, 0); /* so all rules will be loaded again */
+	assert_int_equal(lb_generation, 0); /* 0 makes all rules load again */
 	omap_fini(&f.net.sandboxes);
 	fixture_fini(&f);
 }
@@ -446,7 +448,7 @@ static void balancing_rules_are_rewritten_after_a_failure_or_an_outside_change(v
 	fixture_fini(&f);
 }
 
-/* net_on_applied stores this on success, and the error code on failure. */
+/* net_on_applied stores APPLIED on success, or the error code on failure. */
 enum { APPLIED = 1 };
 
 static void net_on_applied(void *arg, uint64_t network_id, uint64_t version,
@@ -585,7 +587,7 @@ static void open_ports_are_saved_for_the_next_run(void **state)
 	fixture_fini(&f);
 }
 
-static void the_gate_follows_the_sandboxes_of_local_tasks(void **state)
+static void the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready(void **state)
 {
 	const struct net_sandbox spec = {.task_id = 3, .egress = true};
 	struct sync_sandbox result = {.plan.task_id = 3, .resolver_fd = -1};
@@ -630,7 +632,7 @@ static void count_call(void *arg)
 	++*(int *)arg;
 }
 
-static void a_serving_task_waits_for_an_order_that_began_after_its_change(void **state)
+static void a_serving_change_is_confirmed_only_by_an_order_that_began_after_it(void **state)
 {
 	struct sandbox sandbox = {.task_id = 3, .state = SANDBOX_READY, .offset = 2};
 	int reported = 0, calls = 0;
@@ -643,7 +645,7 @@ static void a_serving_task_waits_for_an_order_that_began_after_its_change(void *
 	assert_false(net_sandbox_set_serving(&f.net, 3, true, count_call, &calls)); /* no sandbox */
 	omap_set(&f.net.sandboxes, omap_id(3), &sandbox);
 	assert_true(net_sandbox_set_serving(&f.net, 3, true, count_call, &calls));
-	serving_callbacks_run(&f.net); /* an order that was already running */
+	serving_callbacks_run(&f.net); /* completes an order that began before the change */
 	assert_int_equal(calls, 0);
 
 	serving_callbacks_assign(&f.net);
@@ -721,7 +723,7 @@ static void a_failed_gate_update_is_retried_and_acknowledged_once(void **state)
 	fixture_fini(&f);
 }
 
-static void a_service_that_a_snapshot_omits_loses_its_rules(void **state)
+static void a_service_missing_from_a_snapshot_loses_its_rules(void **state)
 {
 	Pb__NetworkView empty = PB__NETWORK_VIEW__INIT;
 	struct lb *lb = lb_new(NETWORK_ID);
@@ -752,7 +754,7 @@ int main(void)
 		cmocka_unit_test(an_order_has_the_ports_and_rules_of_existing_sandboxes),
 		cmocka_unit_test(many_sandboxes_are_created_in_several_batches),
 		cmocka_unit_test(freeing_an_order_closes_no_descriptors),
-		cmocka_unit_test(encrypted_traffic_goes_to_other_hosts_only),
+		cmocka_unit_test(only_other_hosts_become_wireguard_peers),
 		cmocka_unit_test(encryption_waits_for_node_numbers),
 		cmocka_unit_test(a_network_does_not_count_as_applied_if_a_sandbox_failed),
 		cmocka_unit_test(a_new_underlay_mtu_is_reported),
@@ -761,11 +763,12 @@ int main(void)
 		cmocka_unit_test(history_is_kept_for_the_sandbox_that_is_furthest_behind),
 		cmocka_unit_test(the_gate_is_taken_over_once_and_its_generation_is_tracked),
 		cmocka_unit_test(open_ports_are_saved_for_the_next_run),
-		cmocka_unit_test(the_gate_follows_the_sandboxes_of_local_tasks),
-		cmocka_unit_test(a_serving_task_waits_for_an_order_that_began_after_its_change),
+		cmocka_unit_test(the_gate_is_open_for_a_local_task_only_while_its_sandbox_is_ready),
+		cmocka_unit_test(
+			a_serving_change_is_confirmed_only_by_an_order_that_began_after_it),
 		cmocka_unit_test(a_saved_state_reserves_ports_but_leaves_the_rules_alone),
 		cmocka_unit_test(a_failed_gate_update_is_retried_and_acknowledged_once),
-		cmocka_unit_test(a_service_that_a_snapshot_omits_loses_its_rules),
+		cmocka_unit_test(a_service_missing_from_a_snapshot_loses_its_rules),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -41,7 +41,7 @@ static void timer_on_timeout(uv_timer_t *t)
 	*(bool *)t->data = true;
 }
 
-/* Runs the loop long enough that the periodic timer of `struct net` fires. */
+/* Runs the loop long enough for the periodic timer of `struct net` to fire. */
 static void tick(uv_loop_t *loop)
 {
 	bool timed_out = false;
@@ -56,7 +56,7 @@ static void tick(uv_loop_t *loop)
 	uv_run(loop, UV_RUN_NOWAIT);
 }
 
-static void all_overdue_sandboxes_fail_at_once(void **state)
+static void all_overdue_sandboxes_fail_on_the_same_tick(void **state)
 {
 	Pb__TaskNetwork network = PB__TASK_NETWORK__INIT;
 	const Pb__TaskNetwork *networks[] = {&network};
@@ -99,7 +99,7 @@ static void all_overdue_sandboxes_fail_at_once(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(all_overdue_sandboxes_fail_at_once),
+		cmocka_unit_test(all_overdue_sandboxes_fail_on_the_same_tick),
 	};
 
 	if (geteuid() != 0)

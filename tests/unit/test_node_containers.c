@@ -193,7 +193,7 @@ static int fixture_teardown(void **state)
 
 static void a_name_takes_precedence_over_an_id_prefix(void **state)
 {
-	/* a request, and either the one-digit IDs of the listed tasks or an error */
+	/* Each row has a request and its result: the one-digit IDs of the tasks, or an error. */
 	static const char *const rows[][2] = {
 		{"", "12"},
 		{"after: 0000000000001", "2"},
@@ -213,8 +213,8 @@ static void a_name_takes_precedence_over_an_id_prefix(void **state)
 static void an_action_is_answered_when_it_has_taken_effect(void **state)
 {
 	/*
-	 * These events follow each request. The exit code is incremented before each one, so the N
-	 * in "done N" is the number of events that preceded the answer.
+	 * These events follow each request. The exit code is incremented before each event, so the
+	 * N in "done N" is the number of events that preceded the answer.
 	 */
 	static const enum task_event events[] = {TASK_EVENT_DIE, TASK_EVENT_START, TASK_EVENT_FAIL,
 						 TASK_EVENT_DESTROY};

@@ -1,20 +1,20 @@
 // links: agent
 // with: lib/msg_text.c lib/registry.c lib/transcript.c
 /*
- * Calls on an agent's socket that manage the node's images, volumes and cluster membership, with a
- * fake registry (lib/registry.h). The transcripts are in data/node (lib/transcript.h). Their
- * commands are:
+ * Tests the calls on an agent's socket that manage the node's images, volumes and cluster
+ * membership. The registry is a fake (lib/registry.h). The transcripts are in data/node
+ * (lib/transcript.h). Their commands are:
  *
  *   $ METHOD FIELDS    makes a call; the results are its replies, or "! CODE message"
  *   drop NAME          removes a file from the current archive
- *   be STATE           makes the node a WORKER or a MANAGER, or LOCKED, LEAVING or STOPPED
+ *   be STATE           sets the node's state: WORKER, MANAGER, LOCKED, LEAVING or STOPPED
  *   cache ID           creates a small cache folder, as RUN --mount=type=cache does
  *   pin ID, unpin ID   marks an image as used, or no longer used, by a container
  *
  * An archive in a reply becomes the current archive, which ImageLoad sends. The initial archive
- * contains only the file "a", which begins with "one". The same file is the context of builds. HOST
- * stands for the registry's address, AUTH for its credentials, and #N for the Nth distinct digest
- * that has appeared.
+ * contains only the file "a", which begins with "one". That file also serves as the build context.
+ * HOST stands for the registry's address, AUTH for its credentials, and #N for the Nth distinct
+ * digest that has appeared.
  */
 #include "agent/local.h"
 #include "base/digest.h"
@@ -547,7 +547,9 @@ static int setup(void **state)
 	return 0;
 }
 
-/* The session, peers and the image garbage collector are never freed, so the loop stays open. */
+/*
+ * The session, the peers and the image garbage collector are never freed, so the loop stays open.
+ */
 static int teardown(void **state)
 {
 	sw_autofree char *secrets = sw_asprintf("%s/build/secrets", fixture.top_dir);

@@ -1,8 +1,9 @@
 // links: agent
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
- * A node's session, metrics, host check, Docker sockets and search for an OCI runtime, in virtual
- * time. The transcripts are in data/node_parts (lib/script.h).
+ * Tests several parts of a node in virtual time: its session, metrics, host check and Docker
+ * sockets, and its search for an OCI runtime. The transcripts are in data/node_parts
+ * (lib/script.h).
  */
 #include "agent/docker_socket.h"
 #include "agent/host/facts.h"

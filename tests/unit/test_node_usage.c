@@ -258,7 +258,7 @@ static void a_caller_that_has_disconnected_gets_no_reply(void **state)
 	caller_disconnects = false;
 }
 
-static void a_volume_is_being_released_once_its_tasks_are_told_to_stop(void **state)
+static void a_volume_is_marked_as_releasing_once_its_tasks_are_told_to_stop(void **state)
 {
 	Pb__VolumesRequest request = PB__VOLUMES_REQUEST__INIT;
 
@@ -305,7 +305,7 @@ int main(void)
 		cmocka_unit_test(counters_that_cannot_be_read_are_left_out),
 		cmocka_unit_test(usage_can_be_limited_to_one_task),
 		cmocka_unit_test(a_caller_that_has_disconnected_gets_no_reply),
-		cmocka_unit_test(a_volume_is_being_released_once_its_tasks_are_told_to_stop),
+		cmocka_unit_test(a_volume_is_marked_as_releasing_once_its_tasks_are_told_to_stop),
 		cmocka_unit_test(a_failure_to_list_the_volumes_is_reported),
 		cmocka_unit_test(volumes_are_listed_with_their_users_after_a_prune),
 	};

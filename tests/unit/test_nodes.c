@@ -65,14 +65,17 @@ static void the_last_manager_cannot_be_demoted(void **state)
 	assert_int_equal(demote(w, FIRST_MANAGER), 0);
 	assert_int_equal(demote(w, SECOND_MANAGER), SW_EPRECOND);
 	assert_non_null(strstr(w->err.msg, "is the last manager"));
-	/* The demoted node still has a manager's certificate and a vote. */
+	/*
+	 * The demoted node can't be promoted again yet: it still has a manager's certificate and a
+	 * vote.
+	 */
 	assert_int_equal(
 		update_node(w, FIRST_MANAGER, PB__NODE_ROLE__MANAGER, PB__AVAILABILITY__ACTIVE),
 		SW_EUNAVAIL);
 	world_free(w);
 }
 
-static void running_nodes_and_managers_are_not_removed(void **state)
+static void removal_is_refused_for_a_manager_and_needs_force_for_a_live_worker(void **state)
 {
 	struct world *w = world_new();
 
@@ -111,7 +114,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_last_manager_cannot_be_demoted),
-		cmocka_unit_test(running_nodes_and_managers_are_not_removed),
+		cmocka_unit_test(
+			removal_is_refused_for_a_manager_and_needs_force_for_a_live_worker),
 		cmocka_unit_test(the_start_of_a_drain_is_recorded),
 	};
 

@@ -192,7 +192,7 @@ static void only_the_containers_of_services_get_swarm_labels(void **state)
 		container,
 		"assignment { service_name: \"web\" task { id: 1 node_id: 2 service_id: 3 } } "
 		"revision { task { container { labels { key: \"a\" } labels { key: \"b\" } } } }");
-	/* These mounts serve only as owners of the two label lists. */
+	/* These mounts exist only to hold the two label lists. */
 	sw_automsg Pb__Mount *of_service = READ_MSG(mount, ""), *standalone = READ_MSG(mount, "");
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(1000);
 
@@ -227,7 +227,7 @@ static void both_docker_sockets_are_recognised(void **state)
 
 static void only_named_local_volumes_tie_a_task_to_its_node(void **state)
 {
-	/* a change to the mount of the volume "db", and the resulting local volume, if any */
+	/* Each row has an edit to the mount of volume "db", and the local volume that results. */
 	static const char *const cases[][2] = {
 		{"", "db"},
 		{"driver: \"local\"", "db"},

@@ -159,7 +159,7 @@ static void a_container_is_confined_as_in_docker(void **state)
 		expect_json(config, sets[i], docker_caps);
 	}
 	assert_null(json_at(config, "process.capabilities.ambient"));
-	expect_json(config, "process.oomScoreAdj", "0"); /* the agent's own value is -900 */
+	expect_json(config, "process.oomScoreAdj", "0"); /* not the agent's -900 */
 	assert_null(json_at(config, "process.capabilities.inheritable"));
 	expect_json(config, "process.apparmorProfile", "\"docker-default\"");
 	expect_json(config, "root.readonly", "false");
@@ -225,7 +225,7 @@ static void mounts_are_as_restricted_as_in_docker(void **state)
 	json_decref(config);
 }
 
-static void binds_are_ordered_by_depth_and_checked(void **state)
+static void bind_mounts_are_validated_and_sorted_by_depth(void **state)
 {
 	struct rt_mount binds[] = {{.source = "/1", .target = "/a/b"},
 				   {.source = "/2", .target = "//a", .propagation = "slave"}};
@@ -251,7 +251,7 @@ static void binds_are_ordered_by_depth_and_checked(void **state)
 	assert_string_equal(err.msg, "a mount's source is not valid UTF-8");
 }
 
-static const char *machine; /* if set, uname reports this instead of the real one */
+static const char *machine; /* if set, uname reports this machine type */
 
 int uname(struct utsname *ret)
 {
@@ -506,7 +506,7 @@ static void service_variables_override_or_remove_image_variables(void **state)
 	json_decref(config);
 }
 
-static void a_device_is_allowed_with_its_permissions_only(void **state)
+static void a_device_gets_only_the_requested_permissions(void **state)
 {
 	Pb__Device d = PB__DEVICE__INIT;
 	struct sw_error err;
@@ -704,7 +704,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_container_is_confined_as_in_docker),
 		cmocka_unit_test(mounts_are_as_restricted_as_in_docker),
-		cmocka_unit_test(binds_are_ordered_by_depth_and_checked),
+		cmocka_unit_test(bind_mounts_are_validated_and_sorted_by_depth),
 		cmocka_unit_test(the_seccomp_profile_covers_every_abi_of_the_machine),
 		cmocka_unit_test(all_socket_families_but_alg_and_vsock_are_allowed),
 		cmocka_unit_test(only_a_confined_container_gets_a_compiled_filter),
@@ -714,7 +714,7 @@ int main(void)
 		cmocka_unit_test(resource_limits_are_set),
 		cmocka_unit_test(open_files_are_limited_as_in_docker),
 		cmocka_unit_test(service_variables_override_or_remove_image_variables),
-		cmocka_unit_test(a_device_is_allowed_with_its_permissions_only),
+		cmocka_unit_test(a_device_gets_only_the_requested_permissions),
 		cmocka_unit_test(a_block_device_keeps_its_attributes),
 		cmocka_unit_test(each_host_mode_shares_only_its_own_namespace),
 		cmocka_unit_test(settings_are_applied_on_a_host_with_swap_and_cgroup_v1),

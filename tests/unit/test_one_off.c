@@ -1,5 +1,8 @@
 // links: control
-/* One-off tasks (`run` and `stack run`), which either have their own spec or copy a service's. */
+/*
+ * One-off tasks (`run` and `stack run`), which either have their own spec or copy the spec of a
+ * service.
+ */
 #include "tests/unit/control_world.h"
 
 static void a_one_off_command_becomes_a_job(void **state)

@@ -1,5 +1,5 @@
 // links: cli
-/* Operator contexts: files with a private key in the user's configuration folder. */
+/* Operator contexts: files in the user's configuration folder that hold a private key. */
 #include "base/buf.h"
 #include "base/fs.h"
 #include "base/mem.h"

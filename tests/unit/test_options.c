@@ -1,5 +1,5 @@
 // links: base
-/* Options of a daemon from the command line and from a configuration file. */
+/* How a daemon reads its options from the command line and from a configuration file. */
 #include "base/fs.h"
 #include "base/mem.h"
 #include "base/options.h"
@@ -47,7 +47,9 @@ static int teardown(void **state)
 	return 0;
 }
 
-/* Writes `config` to the configuration file, and parses it with the command line `args`. */
+/*
+ * Writes `config` to the configuration file, and parses it together with the command line `args`.
+ */
 static int parse(struct fixture *f, const char *config, const char *const *args)
 {
 	const struct sw_option table[] = {
@@ -109,7 +111,7 @@ static void a_flag_takes_no_argument_and_the_last_value_wins(void **state)
 	assert_false(f->quiet);
 }
 
-/* Expects the option to print this text and to end the process successfully. */
+/* Checks that the option makes the process print this text and exit with status 0. */
 static void assert_prints_and_exits(struct fixture *f, const char *option, const char *expected)
 {
 	const struct sw_option table[] = {
