@@ -1,8 +1,9 @@
 // links: leader
 /*
  * Tests the orchestrators against SwarmKit's scenarios (sched/orchestrator.json in the shared
- * cases). A scenario creates one service and then takes steps, each with an action ("do") and its
- * expected result ("expect"). `deviations` lists the scenarios that we change on purpose.
+ * cases). A scenario creates one service and then runs a series of steps, each with an action
+ * ("do") and its expected result ("expect"). `deviations` lists the scenarios in which we
+ * deliberately differ from SwarmKit.
  */
 #include "base/str.h"
 #include "tests/unit/cases.h"
@@ -146,7 +147,10 @@ static void add_constraint(struct scenario_run *r)
 	assert_int_equal(commit(r->world, tx), 0);
 }
 
-/* Reports the exit of one running task: the one in the "slot" of `exit_spec`, or else any. */
+/*
+ * Reports the exit of one running task: the one in the slot that `exit_spec` names, or any task if
+ * it names none.
+ */
 static void end_task(struct scenario_run *r, const json_t *exit_spec)
 {
 	bool failed = sw_streq(json_string_value(json_object_get(exit_spec, "state")), "failed");
@@ -237,8 +241,8 @@ static const char *expected_text(const struct scenario_run *r, const char *key)
 }
 
 /*
- * Runs long enough for the service to settle. Meanwhile checks that enough tasks keep running, and
- * that updated tasks start far enough apart.
+ * Runs long enough for the service to settle. Along the way, checks that enough tasks keep running,
+ * and that updated tasks start far enough apart.
  */
 static void settle(struct scenario_run *r)
 {
@@ -270,7 +274,7 @@ static uint64_t count_replacements(const struct scenario_run *r)
 	return count_task_records(r->world) - r->n_old_records;
 }
 
-/* Whether each task that ran before the step still runs. */
+/* Whether every task that was running before the step is still running. */
 static bool old_tasks_are_running(const struct scenario_run *r)
 {
 	for (size_t i = 0; i < r->n_old_tasks; i++) {

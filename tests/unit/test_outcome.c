@@ -17,7 +17,7 @@
 
 enum { START_MS = 1000000 };
 
-/* A service with two replicas and the revision ID 7, and its tasks. */
+/* A service and its tasks. The service has two replicas, and its revision ID is 7. */
 struct fixture {
 	struct outcome outcome;
 	Pb__Service service;
@@ -101,9 +101,7 @@ static void the_spec_sets_the_monitor_time(void **state)
 	fixture_fini(&f);
 }
 
-/*
- * After a job has changed, its latest run is still the old revision's until the leader's next pass.
- */
+/* When a job changes, its latest run belongs to the old revision until the leader's next pass. */
 static void an_old_run_does_not_complete_a_changed_job(void **state)
 {
 	static const Pb__JobState final_states[] = {PB__JOB_STATE__JOB_SUCCEEDED,
@@ -207,9 +205,9 @@ static void a_service_whose_tasks_keep_exiting_has_failed(void **state)
 	"} "
 
 /*
- * Each row starts from a service with two replicas whose tasks have long been running, and applies
- * its edits (see msg_text_edit). In the edits, the time 1000000 is START_MS, which means "just
- * now".
+ * Each row starts from a service with two replicas whose tasks have been running for a long time,
+ * and applies the row's edits (see msg_text_edit). In the edits, the time 1000000 is START_MS,
+ * which means "just now".
  */
 static void the_outcome_depends_on_the_service_and_its_tasks(void **state)
 {

@@ -144,7 +144,7 @@ static void the_number_of_addresses_is_limited(void **state)
 	assert_int_equal(lookup(f, "shop_db", DNS_A, ZONE_ANSWER).n_addresses, ZONE_ADDRESSES_MAX);
 }
 
-static void a_container_finds_others_by_their_host_names(void **state)
+static void a_container_host_name_resolves_to_its_address(void **state)
 {
 	struct fixture *f = *state;
 	uint64_t task_id = 0x123456789abcdef0;
@@ -182,7 +182,7 @@ static void without_a_virtual_address_a_name_resolves_to_the_tasks(void **state)
 	assert_int_equal(r.addresses[0], 0x0a00000c);
 }
 
-static void a_task_that_is_not_ready_has_no_address(void **state)
+static void a_task_that_is_not_ready_is_left_out_of_answers(void **state)
 {
 	put_task(*state, 2, WEB, "shop_web", 0x0a00000b, false);
 	assert_int_equal(lookup(*state, "tasks.shop_web", DNS_A, ZONE_ANSWER).n_addresses, 1);
@@ -218,7 +218,7 @@ static void addresses_resolve_to_names(void **state)
 	lookup(*state, "9.9.9.9.in-addr.arpa", DNS_PTR, ZONE_FORWARD);
 }
 
-static void a_reverse_name_consists_of_four_bytes(void **state)
+static void a_reverse_lookup_needs_exactly_four_valid_octets(void **state)
 {
 	/* Each of these would match a task if its numbers were allowed to overflow. */
 	static const char *const invalid[] = {"256.1.1.1.in-addr.arpa",
@@ -337,7 +337,7 @@ static void draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows(voi
 }
 
 /* The node's tasks stay in the view, because they may still be running behind a partition. */
-static void a_node_that_is_down_loses_all_connections(void **state)
+static void all_connections_to_a_node_are_dropped_when_it_goes_down(void **state)
 {
 	struct fixture *f = *state;
 	Pb__NodePeer node = PB__NODE_PEER__INIT;
@@ -372,8 +372,8 @@ static void a_node_that_is_down_loses_all_connections(void **state)
 }
 
 /*
- * While the updates of a sandbox keep failing, its stale flows must all be remembered. Recording
- * each only once keeps memory use bounded.
+ * As long as a sandbox cannot be updated, all of its stale flows must be remembered. Recording each
+ * flow only once keeps memory use bounded.
  */
 static void stale_flows_are_recorded_once(void **state)
 {
@@ -396,7 +396,7 @@ static void stale_flows_are_recorded_once(void **state)
 	free(flows);
 }
 
-static void backends_are_listed_by_address(void **state)
+static void backends_are_sorted_by_address(void **state)
 {
 	sw_autofree char *rules = NULL;
 
@@ -507,7 +507,7 @@ static void the_overlay_mtu_is_that_of_the_smallest_underlay(void **state)
  * Otherwise a node could keep the MTU of all containers low after it has gone down, or push that
  * MTU below the minimum for IPv6.
  */
-static void down_nodes_and_tiny_mtus_do_not_limit_the_mtu(void **state)
+static void the_overlay_mtu_ignores_down_nodes_and_tiny_mtus(void **state)
 {
 	struct fixture *f = *state;
 	Pb__NodePeer down = PB__NODE_PEER__INIT, tiny = PB__NODE_PEER__INIT;
@@ -565,28 +565,28 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(the_overlay_mtu_is_that_of_the_smallest_underlay),
-		TEST(down_nodes_and_tiny_mtus_do_not_limit_the_mtu),
+		TEST(the_overlay_mtu_ignores_down_nodes_and_tiny_mtus),
 		TEST(a_service_name_resolves_to_its_virtual_address),
 		TEST(tasks_have_their_own_names),
 		TEST(addresses_are_shuffled),
 		TEST(the_number_of_addresses_is_limited),
-		TEST(a_container_finds_others_by_their_host_names),
+		TEST(a_container_host_name_resolves_to_its_address),
 		TEST(a_name_can_be_qualified_by_its_network),
 		TEST(a_name_of_one_letter_can_be_qualified),
 		TEST(without_a_virtual_address_a_name_resolves_to_the_tasks),
-		TEST(a_task_that_is_not_ready_has_no_address),
+		TEST(a_task_that_is_not_ready_is_left_out_of_answers),
 		TEST(a_lookup_waits_until_the_view_is_applied),
 		TEST(addresses_resolve_to_names),
-		TEST(a_reverse_name_consists_of_four_bytes),
+		TEST(a_reverse_lookup_needs_exactly_four_valid_octets),
 		TEST(known_names_have_no_ipv6_address),
 		TEST(a_fresh_sandbox_gets_the_whole_table),
 		TEST(a_change_rewrites_only_the_affected_rules),
 		TEST(a_service_without_backends_refuses_connections),
 		TEST(a_service_that_reappears_is_added_again),
 		TEST(draining_a_backend_ends_udp_flows_and_removing_it_ends_all_flows),
-		TEST(a_node_that_is_down_loses_all_connections),
+		TEST(all_connections_to_a_node_are_dropped_when_it_goes_down),
 		TEST(stale_flows_are_recorded_once),
-		TEST(backends_are_listed_by_address),
+		TEST(backends_are_sorted_by_address),
 		TEST(a_sandbox_that_missed_trimmed_changes_gets_the_whole_table),
 		TEST(a_service_is_removed_only_once),
 		TEST(a_service_without_tasks_can_reappear),

@@ -113,9 +113,9 @@ static const char *problems_text(void)
 }
 
 /*
- * Describes each cell of the first row by its node ID and one letter per task, the initial of the
- * counter that includes the task. "1:rr 2:f" means two running tasks on node 1 and a failing one on
- * node 2.
+ * Describes each cell of the first row by its node ID, followed by one letter per task: the initial
+ * of the counter that includes the task. "1:rr 2:f" means two running tasks on node 1 and a failing
+ * one on node 2.
  */
 static const char *cells_text(void)
 {
@@ -255,9 +255,9 @@ static void a_global_task_on_a_removed_node_is_not_a_failure(void **state)
 	assert_string_equal(cells_text(), "1:r");
 }
 
-static void a_row_names_the_state_of_its_service(void **state)
+static void a_row_shows_the_state_of_its_service(void **state)
 {
-	/* The fields of the spec, those of the service, and the expected state. */
+	/* Each row: spec fields, service fields, expected state. */
 	static const char *const rows[][3] = {
 		{"task { }", "", "converged"},
 		{"replicas: 1", "", "stopping"},
@@ -312,14 +312,14 @@ static void the_headline_counts_tasks_or_problems(void **state)
 		if (n == 10)
 			assert_string_equal(fixture.reply->headline, "10 things need you.");
 	}
-	/* The first problems stay when the list overflows. */
+	/* When the list overflows, the problems at its start are kept. */
 	put_object(PB__KIND__KIND_SERVICE, 99, sw_strdup("spec { name: z } job { missed_ms: 1 }"));
 	assert_string_equal(build_picture()->needs[23]->title, "s24 missed a run");
 }
 
 static void notices_expire_after_an_hour(void **state)
 {
-	/* The fields of the spec, those of the service, and the expected notice. */
+	/* Each row: spec fields, service fields, expected notice. */
 	static const char *const cases[][3] = {
 		{"", "update { state: ROLLBACK_COMPLETED completed_ms: 1 }", ""},
 		{"", "update { state: ROLLBACK_COMPLETED completed_ms: 1 automatic: true }",
@@ -385,7 +385,7 @@ static void healthy_nodes_are_folded(void **state)
 	assert_int_equal(fixture.reply->rows[0]->total->running, 400);
 }
 
-static void nodes_are_folded_only_if_they_exceed_the_columns(void **state)
+static void nodes_are_folded_only_if_they_outnumber_the_columns(void **state)
 {
 	(void)state;
 	for (unsigned id = 4; id <= 8; id++)
@@ -445,7 +445,7 @@ static void nodes_without_zones_are_grouped_by_their_numbered_names(void **state
 	}
 }
 
-static void a_node_moves_when_its_zone_changes(void **state)
+static void the_column_of_a_node_moves_when_its_zone_changes(void **state)
 {
 	struct store_tx *tx;
 
@@ -459,7 +459,7 @@ static void a_node_moves_when_its_zone_changes(void **state)
 	assert_string_equal(columns_text(), "n2, n3, n1");
 }
 
-static void an_expanded_range_hides_the_other_nodes_unless_it_is_reversed(void **state)
+static void an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored(void **state)
 {
 	Pb__OverviewRange range = PB__OVERVIEW_RANGE__INIT;
 
@@ -476,7 +476,8 @@ static void an_expanded_range_hides_the_other_nodes_unless_it_is_reversed(void *
 static void the_requested_number_of_rows_is_limited(void **state)
 {
 	/*
-	 * The services are folded into half of the allowed rows; 120 divides evenly in each case.
+	 * The services are folded into half as many rows as are allowed. In each case, the 120
+	 * services divide evenly among those rows.
 	 */
 	static const struct {
 		uint32_t requested, expected;
@@ -509,7 +510,7 @@ static void services_outside_the_expanded_range_still_reserve_resources(void **s
 	assert_int_equal(fixture.reply->columns[0]->reserved_memory, 5);
 }
 
-static void a_snapshot_replaces_the_counts(void **state)
+static void restoring_a_snapshot_replaces_the_counts(void **state)
 {
 	struct store_snapshot *snapshot = store_snapshot_begin(fixture.store);
 	uint8_t data[4096];
@@ -550,7 +551,7 @@ static void many_tasks_are_counted_in_several_steps(void **state)
 	assert_string_equal(cells_text(), "1:r 2:r");
 }
 
-static void a_fold_shows_a_generation_only_within_one_stack(void **state)
+static void a_fold_shows_a_generation_only_if_it_covers_a_single_stack(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 61; id++) {
@@ -593,7 +594,7 @@ static const char *details_text(void)
 	return sw_buf_str(&fixture.text);
 }
 
-static void a_lost_node_counts_only_tasks_that_can_be_replaced(void **state)
+static void only_replaceable_tasks_are_counted_for_a_lost_node(void **state)
 {
 	(void)state;
 	put_task(3, 2, 3, NEW_REV, "desired: TASK_SHUTDOWN state: TASK_RUNNING");
@@ -615,7 +616,7 @@ static void at_most_five_lost_nodes_are_named(void **state)
 	assert_string_equal(details_text(), "n2, n3, n4, n5, n6 and others swarmctl node ls");
 }
 
-static void a_node_that_cannot_run_tasks_has_not_lost_any(void **state)
+static void a_node_that_cannot_run_tasks_is_not_said_to_have_lost_any(void **state)
 {
 	sw_autofree char *expected = sw_asprintf("Disk full. swarmctl explain %s", sw_id(2).s);
 
@@ -659,7 +660,7 @@ static void without_a_scheduler_waiting_tasks_show_their_own_message(void **stat
 	assert_string_equal(problems_text(), "web has no suitable node for 2 tasks");
 }
 
-static void a_problem_names_its_cause_and_the_next_command(void **state)
+static void a_problem_states_its_cause_and_suggests_a_command(void **state)
 {
 	(void)state;
 	put_task(2, 2, 2, NEW_REV,
@@ -723,32 +724,32 @@ int main(void)
 		TEST(a_crash_loop_is_shown_for_old_tasks_but_not_for_starting_ones),
 		TEST(a_service_being_removed_counts_only_running_tasks_as_desired),
 		TEST(a_global_task_on_a_removed_node_is_not_a_failure),
-		TEST(a_row_names_the_state_of_its_service),
+		TEST(a_row_shows_the_state_of_its_service),
 		TEST(lost_tasks_are_shown_for_ten_minutes),
 		TEST(a_job_that_never_missed_a_run_has_no_notice),
 		TEST(the_headline_counts_tasks_or_problems),
 		TEST(notices_expire_after_an_hour),
 		TEST(problems_are_sorted_by_urgency),
 		TEST(healthy_nodes_are_folded),
-		TEST(nodes_are_folded_only_if_they_exceed_the_columns),
+		TEST(nodes_are_folded_only_if_they_outnumber_the_columns),
 		TEST(groups_are_folded_if_they_fit_in_three_quarters_of_the_columns),
 		TEST(nodes_without_zones_are_grouped_by_their_numbered_names),
-		TEST(a_node_moves_when_its_zone_changes),
-		TEST(an_expanded_range_hides_the_other_nodes_unless_it_is_reversed),
+		TEST(the_column_of_a_node_moves_when_its_zone_changes),
+		TEST(an_expanded_range_hides_other_nodes_but_a_reversed_range_is_ignored),
 		TEST(the_requested_number_of_rows_is_limited),
 		TEST(services_outside_the_expanded_range_still_reserve_resources),
-		TEST(a_snapshot_replaces_the_counts),
+		TEST(restoring_a_snapshot_replaces_the_counts),
 		TEST(the_overview_stays_bounded_in_a_mass_failure),
 		TEST(many_tasks_are_counted_in_several_steps),
-		TEST(a_fold_shows_a_generation_only_within_one_stack),
+		TEST(a_fold_shows_a_generation_only_if_it_covers_a_single_stack),
 		TEST(only_changes_are_sent),
-		TEST(a_lost_node_counts_only_tasks_that_can_be_replaced),
+		TEST(only_replaceable_tasks_are_counted_for_a_lost_node),
 		TEST(at_most_five_lost_nodes_are_named),
-		TEST(a_node_that_cannot_run_tasks_has_not_lost_any),
+		TEST(a_node_that_cannot_run_tasks_is_not_said_to_have_lost_any),
 		TEST(a_missing_leader_is_a_problem_even_if_all_managers_answer),
 		TEST(a_single_restart_is_worded_in_the_singular),
 		TEST(without_a_scheduler_waiting_tasks_show_their_own_message),
-		TEST(a_problem_names_its_cause_and_the_next_command),
+		TEST(a_problem_states_its_cause_and_suggests_a_command),
 		TEST(only_failures_of_tasks_that_are_still_needed_are_shown),
 	};
 

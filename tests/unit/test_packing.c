@@ -3,8 +3,8 @@
 #include "tests/unit/leader_world.h"
 
 /*
- * Creates a cluster with the given strategy, whose nodes have the given amounts of memory and 1000
- * nano-CPUs each.
+ * Creates a cluster with the given strategy. Each node has 1000 nano-CPUs and the given amount of
+ * memory.
  */
 static struct world *make_cluster(const uint64_t memory[NODES], Pb__PlacementStrategy placement)
 {
@@ -18,7 +18,10 @@ static struct world *make_cluster(const uint64_t memory[NODES], Pb__PlacementStr
 	return w;
 }
 
-/* Creates a service whose tasks each reserve `memory` and `nano_cpus`, and waits until they run. */
+/*
+ * Creates a service whose tasks each reserve `memory` and `nano_cpus`, and waits until the tasks
+ * are running.
+ */
 static void deploy(struct world *w, uint64_t replicas, uint64_t memory, uint64_t nano_cpus)
 {
 	struct store_tx *tx;
@@ -48,14 +51,11 @@ static void tasks_with_reservations_fill_one_node_after_another(void **state)
 		 * with enough room is chosen.
 		 */
 		{{1000, 400, 2000}, binpack, 5, 300, 0, {3, 1, 1}},
-		/* The scarcest resource determines the share. */
+		/* The scarcest resource determines how full a node is. */
 		{{1000, 1000, 1000}, binpack, 6, 100, 250, {4, 2, 0}},
 		/* Tasks without reservations are spread. */
 		{{1000, 1000, 1000}, binpack, 6, 0, 0, {2, 2, 2}},
-		/*
-		 * Among nodes with the same number of tasks, the one with the fewest reservations
-		 * is chosen.
-		 */
+		/* Among nodes with the same number of tasks, the least full one is chosen. */
 		{{1000, 10000, 0}, spread, 3, 100, 0, {1, 2, 0}},
 		/* Tasks that don't fit have to wait. */
 		{{200, 300, 0}, binpack, 6, 100, 0, {2, 3, 0}},

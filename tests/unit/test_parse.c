@@ -22,7 +22,7 @@ static int parse(const char *line, struct cli *cli, struct sw_error *err)
 	assert_non_null(c);
 	memset(cli, 0, sizeof *cli);
 	rc = cli_parse(cli, c, argc - n_words, argv + n_words, err);
-	for (size_t i = 0; i < cli->n_values; i++) /* they point into argv */
+	for (size_t i = 0; i < cli->n_values; i++) /* the values point into argv */
 		cli->values[i].value = strdup(cli->values[i].value);
 	sw_strv_free(argv);
 	return rc;
@@ -81,7 +81,7 @@ static void options_may_follow_an_argument(void **state)
 	free_cli(&cli);
 }
 
-static void global_options_are_read_without_a_command(void **state)
+static void global_options_are_parsed_even_if_there_is_no_command(void **state)
 {
 	char *argv[] = {(char *)"word", (char *)"--context", (char *)"prod"};
 	struct cli cli = {0};
@@ -227,7 +227,7 @@ int main(void)
 		cmocka_unit_test(options_after_the_container_command_belong_to_that_command),
 		cmocka_unit_test(options_can_be_mixed_with_arguments),
 		cmocka_unit_test(options_may_follow_an_argument),
-		cmocka_unit_test(global_options_are_read_without_a_command),
+		cmocka_unit_test(global_options_are_parsed_even_if_there_is_no_command),
 		cmocka_unit_test(leading_options_are_counted_with_their_values),
 		cmocka_unit_test(short_options_have_several_forms),
 		cmocka_unit_test(each_command_takes_as_many_arguments_as_its_usage_says),

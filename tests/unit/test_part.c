@@ -101,7 +101,7 @@ static void a_part_that_outgrows_its_blob_is_discarded(void **state)
 	p = img_part_open(store_dir, DIGEST, BLOB_SIZE);
 	img_part_add(p, blob, BLOB_SIZE);
 	img_part_close(p, true);
-	/* Another manifest gives a smaller size. */
+	/* Another manifest declares a smaller size for the same blob. */
 	p = img_part_open(store_dir, DIGEST, BLOB_SIZE - 1);
 	assert_int_equal(img_part_size(p), 0);
 	img_part_close(p, false);
@@ -178,7 +178,7 @@ static void unsuitable_blobs_get_no_part(void **state)
 	img_part_close(no_part, true);
 }
 
-static void a_blob_of_unknown_size_is_kept(void **state)
+static void a_blob_of_unknown_size_gets_a_part(void **state)
 {
 	struct img_part *p = img_part_open(store_dir, DIGEST, -1);
 
@@ -216,7 +216,7 @@ int main(void)
 		cmocka_unit_test(a_truncated_part_cannot_be_replayed),
 		cmocka_unit_test(a_complete_part_is_kept_and_an_oversized_one_is_emptied),
 		cmocka_unit_test(unsuitable_blobs_get_no_part),
-		cmocka_unit_test(a_blob_of_unknown_size_is_kept),
+		cmocka_unit_test(a_blob_of_unknown_size_gets_a_part),
 		cmocka_unit_test(old_parts_are_removed),
 	};
 

@@ -1,5 +1,5 @@
 // links: cli
-/* Prompting for a passphrase, and the binding of a sealed chunk to its position and salt. */
+/* How a passphrase is prompted for, and how a sealed chunk is bound to its position and salt. */
 #include "base/mem.h"
 #include "cli/passphrase.h"
 #include "cli/terminal.h"

@@ -2,7 +2,7 @@
 // with: lib/msg_text.c
 /*
  * Image transfer between peers: a node locates an image through a manager and downloads it from
- * another node. All three run in this process.
+ * another node. The manager and both nodes run in this process.
  */
 #include "agent/cluster/session.h"
 #include "agent/image/peers.h"
@@ -27,8 +27,8 @@ enum { PIECE_SIZE = 128 << 10, N_PIECES = 64 };
 
 static struct {
 	/*
-	 * Each test's struct world is never freed; `all_worlds` keeps the leak sanitizer from
-	 * reporting it.
+	 * The tests never free their worlds; `all_worlds` keeps the leak sanitizer from reporting
+	 * them.
 	 */
 	struct world *world, *all_worlds[3];
 	size_t n_worlds;
@@ -381,7 +381,7 @@ static void an_image_can_be_pulled_from_another_node(void **state)
 	img_puller_close(puller, puller_on_closed, w);
 	run_until(w, &w->client_ends, 2);
 
-	/* A store that can't be read is not reported as empty. */
+	/* If the store can't be read, nothing is sent: an empty report would be wrong. */
 	sw_buf_reset(&fixture.report_log);
 	assert_int_equal(img_store_tag(source_env.store, fixture.image_id, "app:1", &err), 0);
 	rename_table(source_dir, "images", "hidden");

@@ -62,7 +62,7 @@ static int teardown(void **state)
 	return 0;
 }
 
-static void a_signed_certificate_has_its_subject(void **state)
+static void a_signed_certificate_has_the_given_subject(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *csr = NULL;
@@ -133,7 +133,7 @@ static void an_expired_certificate_is_not_valid(void **state)
 	pki_free_key(key);
 }
 
-/* A manager extends its own certificate after months without power. */
+/* A manager that has been switched off for months extends its own certificate. */
 static void extending_a_certificate_changes_only_its_validity_period(void **state)
 {
 	struct ca *ca = *state;
@@ -161,7 +161,7 @@ static void extending_a_certificate_changes_only_its_validity_period(void **stat
 	assert_int_equal(pki_subject_of(extended, &after, &err), 0);
 	assert_string_equal(after.cn, before.cn);
 	assert_string_equal(after.ou, before.ou);
-	/* The time of issue is kept, so an extended certificate does not pass for a newer one. */
+	/* The time of issue is kept, so an extended certificate is not mistaken for a newer one. */
 	assert_int_equal(after.issued_ms, before.issued_ms);
 	assert_string_not_equal(after.serial, before.serial);
 	pki_free_key(key);
@@ -190,8 +190,8 @@ static void a_request_proves_possession_of_the_key(void **state)
 }
 
 /*
- * The clocks of the leader that signs and of the node that verifies may differ: a certificate is
- * valid from an hour before its creation.
+ * The clocks of the leader that signs and of the node that verifies may differ, so a certificate is
+ * backdated by an hour.
  */
 static void clocks_may_differ_by_an_hour(void **state)
 {
@@ -234,11 +234,11 @@ static void invalid_requests_are_not_signed(void **state)
 				  &cert, &err),
 			 SW_EINVAL);
 	assert_int_equal(pki_new_request(&key, &csr, &err), 0);
-	/* The key belongs to another CA. */
+	/* The signing key belongs to another CA. */
 	assert_int_equal(pki_sign(ca->cert, ca->other_key, csr, "x", PKI_OU_WORKER, "o", HOUR_MS,
 				  &cert, &err),
 			 SW_EINVAL);
-	/* Changes a character in the middle of the key or the signature. */
+	/* Changes a character in the middle of the request, within its key or signature. */
 	p = strchr(csr, '\n') + 130;
 	*p = *p == 'A' ? 'B' : 'A';
 	assert_int_not_equal(
@@ -316,8 +316,9 @@ static void a_mistyped_token_is_explained(void **state)
 }
 
 /*
- * A peer that trusts only the former root accepts a new certificate if it comes with the
- * cross-signed new root. This does not work in the other direction.
+ * A peer that trusts only the former root accepts a new certificate if the cross-signed new root is
+ * attached. The reverse does not hold: a peer that trusts only the new root rejects an old
+ * certificate.
  */
 static void cross_signing_links_the_new_root_to_the_former_one(void **state)
 {
@@ -363,7 +364,9 @@ static void only_identical_secrets_compare_equal(void **state)
 	assert_true(pki_secret_equal("", ""));
 }
 
-/* Agents compare the time of issue with the timestamp of their list of managers. */
+/*
+ * An agent compares the time of issue with the timestamp of its manager list, so it must be exact.
+ */
 static void the_time_of_issue_is_not_backdated(void **state)
 {
 	sw_autofree char *root = NULL, *root_key = NULL, *key = NULL, *csr = NULL, *cert = NULL;
@@ -381,7 +384,7 @@ static void the_time_of_issue_is_not_backdated(void **state)
 }
 
 /*
- * Asks a new CA to sign a request for a key on this curve. A `forged` request is signed with a
+ * Asks a new CA to sign a request for a key on the given curve. A `forged` request is signed with a
  * different key.
  */
 static int sign_request_on_curve(const char *curve, bool forged)
@@ -473,7 +476,9 @@ static void an_ambiguous_role_is_refused(void **state)
 static void subject_fields_must_be_present_and_fit(void **state)
 {
 	static const struct {
-		/* `index` is the field's position in the subject. A length of -1 omits it. */
+		/*
+		 * `index` is the field's position in the subject. A `length` of -1 omits the field.
+		 */
 		int index, nid, length, code;
 	} cases[] = {
 		{0, NID_organizationName, 32, 0},         {0, NID_organizationName, 33, SW_EINVAL},
@@ -523,7 +528,7 @@ static void a_subject_with_an_empty_field_is_not_signed(void **state)
 	assert_int_not_equal(pki_new_root("", &cert, &key, NULL), 0);
 }
 
-static void extending_works_after_the_clock_was_set_back(void **state)
+static void a_certificate_can_be_extended_after_the_clock_is_set_back(void **state)
 {
 	struct ca *ca = *state;
 	struct pki_subject before, after;
@@ -543,12 +548,12 @@ static void extending_works_after_the_clock_was_set_back(void **state)
 	}
 }
 
-static void the_first_unreadable_argument_is_explained(void **state)
+static void the_error_names_the_first_unreadable_argument(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *longest = sw_asprintf("%-65536s", ca->cert);
 	sw_autofree char *too_long = sw_asprintf("%s ", longest);
-	/* The CA's certificate, its key, the request, and the start of the expected message. */
+	/* Each row: CA certificate, CA key, request, start of the expected message. */
 	const char *const cases[][4] = {
 		{NULL, "", "", "the certificate is empty"},
 		{too_long, "", "", "the certificate is too long"},
@@ -578,7 +583,7 @@ static void the_first_unreadable_argument_is_explained(void **state)
 	assert_string_equal(err.msg, "no reason");
 }
 
-static void a_leaf_has_limited_uses_and_its_own_key_digest(void **state)
+static void a_leaf_certificate_has_restricted_key_usage_and_its_own_key_digest(void **state)
 {
 	struct ca *ca = *state;
 	sw_autofree char *key = NULL, *csr = NULL, *cert = NULL, *extended = NULL;
@@ -677,7 +682,7 @@ static void a_token_encodes_the_whole_digest(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_signed_certificate_has_its_subject),
+		cmocka_unit_test(a_signed_certificate_has_the_given_subject),
 		cmocka_unit_test(no_certificate_outlives_its_root),
 		cmocka_unit_test(an_expired_certificate_is_not_valid),
 		cmocka_unit_test(extending_a_certificate_changes_only_its_validity_period),
@@ -695,9 +700,10 @@ int main(void)
 		cmocka_unit_test(an_ambiguous_role_is_refused),
 		cmocka_unit_test(subject_fields_must_be_present_and_fit),
 		cmocka_unit_test(a_subject_with_an_empty_field_is_not_signed),
-		cmocka_unit_test(extending_works_after_the_clock_was_set_back),
-		cmocka_unit_test(the_first_unreadable_argument_is_explained),
-		cmocka_unit_test(a_leaf_has_limited_uses_and_its_own_key_digest),
+		cmocka_unit_test(a_certificate_can_be_extended_after_the_clock_is_set_back),
+		cmocka_unit_test(the_error_names_the_first_unreadable_argument),
+		cmocka_unit_test(
+			a_leaf_certificate_has_restricted_key_usage_and_its_own_key_digest),
 		cmocka_unit_test(a_cross_signed_root_expires_with_the_former_root),
 		cmocka_unit_test(damaged_pem_never_passes_a_check),
 		cmocka_unit_test(a_token_encodes_the_whole_digest),

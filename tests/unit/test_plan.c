@@ -1,7 +1,7 @@
 // links: overlay
 /*
  * Planning the changes that bring a network's forwarding entries to their desired state, without
- * touching the bridges and routes of other programs.
+ * touching bridges or routes that belong to other programs.
  */
 #include "overlay/plan.h"
 
@@ -82,7 +82,7 @@ static struct plan_addr addrs[] = {
 	{.index = 3, .address = 0xac120001, .prefix = 16}, /* 172.18.0.1 */
 	{.index = 7, .address = 0xc0a80101, .prefix = 24}, /* 192.168.1.1 */
 	{.index = 8, .address = 0xac13fffd, .prefix = 30}, /* 172.19.255.253 */
-	/* IPv6 addresses neither conflict with a subnet nor lead to the IPv4 gateway. */
+	/* IPv6 addresses are ignored when looking for conflicts and for the IPv4 gateway. */
 	{.index = 2, .family = ADDR_IPV6, .address = 0xac130001, .prefix = 16},
 	{.index = 3, .family = ADDR_IPV6, .address = 0xc0a80101, .prefix = 24},
 };
@@ -97,11 +97,11 @@ static void only_a_container_bridge_counts_as_foreign(void **state)
 	(void)state;
 	assert_true(plan_is_foreign_bridge(&docker_host, 3));  /* docker_gwbridge */
 	assert_false(plan_is_foreign_bridge(&docker_host, 2)); /* not a bridge */
-	assert_false(plan_is_foreign_bridge(&docker_host, 5)); /* eth1 is on it */
+	assert_false(plan_is_foreign_bridge(&docker_host, 5)); /* eth1 is attached to it */
 	assert_false(plan_is_foreign_bridge(&docker_host, 7)); /* the host's gateway is behind it */
 }
 
-static void entries_are_compared_in_any_order(void **state)
+static void the_order_of_entries_does_not_matter(void **state)
 {
 	struct plan_peer peers[] = {{ADDR_A, HOST}, {ADDR_B, HOST}},
 			 reversed[] = {{ADDR_B, HOST}, {ADDR_A, HOST}};
@@ -196,7 +196,7 @@ static void an_address_on_another_interface_does_not_count(void **state)
 	plan_fini(&p);
 }
 
-static void the_uplink_is_replaced_if_the_host_lacks_its_end(void **state)
+static void the_uplink_is_replaced_if_its_host_end_is_missing(void **state)
 {
 	const struct plan_host host = {
 		.gateway = 0xac130001, .prefix = 16, .gate_interface = "yup"};
@@ -210,7 +210,7 @@ static void the_uplink_is_replaced_if_the_host_lacks_its_end(void **state)
 	plan_fini(&p);
 }
 
-static void a_broken_veth_pair_is_replaced_with_its_address(void **state)
+static void a_broken_veth_pair_is_replaced_and_gets_its_address_back(void **state)
 {
 	static const struct {
 		int inner_index;
@@ -272,11 +272,11 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_differences_are_changed),
 		cmocka_unit_test(only_a_container_bridge_counts_as_foreign),
-		cmocka_unit_test(entries_are_compared_in_any_order),
+		cmocka_unit_test(the_order_of_entries_does_not_matter),
 		cmocka_unit_test(a_device_that_differs_is_repaired_or_replaced),
 		cmocka_unit_test(an_address_on_another_interface_does_not_count),
-		cmocka_unit_test(the_uplink_is_replaced_if_the_host_lacks_its_end),
-		cmocka_unit_test(a_broken_veth_pair_is_replaced_with_its_address),
+		cmocka_unit_test(the_uplink_is_replaced_if_its_host_end_is_missing),
+		cmocka_unit_test(a_broken_veth_pair_is_replaced_and_gets_its_address_back),
 		cmocka_unit_test(foreign_routes_are_left_alone),
 	};
 

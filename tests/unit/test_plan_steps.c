@@ -45,7 +45,7 @@ static struct plan_link *find_link(struct plan_state *s, const char *name)
 	return (struct plan_link *)plan_find_link(s, name);
 }
 
-/* An `index` of 0 picks an unused one. */
+/* If `index` is 0, an unused index is chosen. */
 static struct plan_link *add_link(struct plan_state *s, const char *name, enum plan_link_kind kind,
 				  int index)
 {
@@ -97,7 +97,7 @@ static void apply_neigh_step(struct plan_state *s, const struct plan_step *step)
 	size_t i = 0;
 
 	if (!sw_streq(step->name, "vxlan0"))
-		return; /* other devices' neighbours are written every time, so are not tracked */
+		return; /* other devices' neighbours are not tracked: they are always rewritten */
 	while (i < s->n_neighs && s->neighs[i].address != step->address)
 		i++;
 	if (step->op == PLAN_DEL_NEIGH) {
@@ -201,7 +201,7 @@ static void apply_step(const struct plan_step *step, struct plan_state *outside,
 		apply_neigh_step(s, step);
 		break;
 	default:
-		break; /* routes and rules are written every time, so are not tracked */
+		break; /* routes and rules are not tracked: they are always rewritten */
 	}
 }
 
@@ -250,7 +250,7 @@ static void append_step(struct sw_buf *b, const struct plan_step *step)
 
 /* ---- commands ---- */
 
-/* Plans the steps for `object`, and returns the two namespaces in which they run. */
+/* Plans the steps for `object`, and returns the two namespaces in which the steps run. */
 static void plan_object(const char *object, struct plan *p, struct plan_state **ret_outside,
 			struct plan_state **ret_inside)
 {
@@ -355,7 +355,7 @@ static void set_field(const char *text)
 	fail_msg("no such field: %s", name);
 }
 
-/* For each number N in `text`, adds a node at 10.0.0.N with a gate and a task at 10.9.0.N. */
+/* For each number N in `text`, adds a node at 10.0.0.N, its gate, and a task at 10.9.0.N. */
 static void set_peers(const char *text)
 {
 	size_t n = 0;

@@ -106,7 +106,7 @@ static void each_kind_of_response_has_a_distinct_outcome(void **state)
 	batch_free(b);
 }
 
-/* A listener with a full queue drops connections, as a firewall does. */
+/* A listener whose queue is full, so that it drops new connections as a firewall would. */
 struct black_hole {
 	int fd, queued_fds[4];
 	unsigned port;
@@ -314,7 +314,10 @@ void freeifaddrs(struct ifaddrs *interfaces)
 
 static void the_address_of_every_interface_is_probed(void **state)
 {
-	/* The first four are this host's: those from getifaddrs above, and the loopback. */
+	/*
+	 * The first four belong to this host: three from getifaddrs above, and the loopback
+	 * address.
+	 */
 	static const char *const addresses[] = {"224.0.0.1", "ff05::1", "224.0.0.2", "::1",
 						"224.0.0.3", "ff05::2", "0.0.0.0",   "::"};
 	struct batch *b = batch_new();

@@ -28,8 +28,8 @@ static struct img_store *image_store;
 static struct img_image *image;
 
 /*
- * Stores the image app:1, which has one layer and the stop signal SIGUSR1, and loads it into
- * `image`.
+ * Stores the image app:1 and loads it into `image`. It has one layer, and its stop signal is
+ * SIGUSR1.
  */
 static void add_image(void)
 {
@@ -165,7 +165,7 @@ static void the_stop_signal_of_the_image_is_used(void **state)
 	}
 }
 
-/* Adds a layer whose etc/passwd contains `text`, or that removes the file if `text` is NULL. */
+/* Adds a layer whose etc/passwd contains `text`. If `text` is NULL, the layer removes that file. */
 static void add_passwd_layer(const char *text, struct img_pack_result *ret)
 {
 	sw_autofree char *layer_dir = NULL, *split_path = NULL, *etc = NULL, *file = NULL;
@@ -302,7 +302,7 @@ static void assert_owner_and_mode(const char *dir, const char *name, unsigned ui
 	assert_int_equal(st.st_mode, mode);
 }
 
-static void secrets_are_read_only_and_have_their_owner_and_mode(void **state)
+static void secrets_are_read_only_and_have_the_requested_owner_and_mode(void **state)
 {
 	sw_autofree char *dir = sw_asprintf("%s/s", tmp_dir),
 			 *config_path = sw_asprintf("%s/config.json", dir),
@@ -395,7 +395,7 @@ static void only_anonymous_volumes_are_removed_with_their_container(void **state
 	sw_autofree char *dir = sw_asprintf("%s/own", tmp_dir),
 			 *anonymous_a = vol_anonymous_name("a", 0),
 			 *anonymous_ab = vol_anonymous_name("ab", 0), *outside = NULL;
-	/* A volume, and the container that uses it. */
+	/* Each row: a volume, and the container that uses it. */
 	const char *const uses[][2] = {{anonymous_a, "a"}, {"named", "a"}, {anonymous_ab, "ab"}};
 	sw_autostrv char **remaining = NULL;
 	struct vol_store *store;
@@ -466,7 +466,7 @@ static void each_of_many_layers_gets_a_separate_folder(void **state)
 
 		assert_int_equal(img_store_create_tmp(image_store, &layer_dir, &err), 0);
 		split_path = sw_asprintf("%s.split", layer_dir);
-		/* With a file in each folder, reusing a folder's name would fail. */
+		/* Each folder holds a file, so that reusing a folder's name would fail. */
 		file = sw_asprintf("%s/file", layer_dir);
 		assert_int_equal(sw_write_file_nosync(split_path, "", 0, 0600, &err), 0);
 		assert_int_equal(sw_write_file_nosync(file, "", 0, 0600, &err), 0);
@@ -482,7 +482,7 @@ int main(void)
 		cmocka_unit_test(a_user_name_is_refused_if_an_upper_layer_removes_passwd),
 		cmocka_unit_test(a_new_volume_is_filled_from_the_image_unless_nocopy_is_set),
 		cmocka_unit_test(a_filled_volume_has_the_owner_and_mode_of_the_image_folder),
-		cmocka_unit_test(secrets_are_read_only_and_have_their_owner_and_mode),
+		cmocka_unit_test(secrets_are_read_only_and_have_the_requested_owner_and_mode),
 		cmocka_unit_test(the_layers_of_an_image_must_fit_in_one_mount),
 		cmocka_unit_test(filling_a_volume_preserves_owners_modes_and_links),
 		cmocka_unit_test(only_anonymous_volumes_are_removed_with_their_container),

@@ -14,15 +14,15 @@
 enum { N_TASKS = 40, MAX_CONCURRENT = 32 };
 
 /*
- * Each test has its own fixture. A struct probes is never freed, so the fixtures are static, which
- * keeps the leak sanitizer from reporting it.
+ * Each test has its own fixture. The fixtures are static so that the leak sanitizer does not report
+ * their `probes`, which are never freed.
  */
 static struct fixture {
 	uv_loop_t loop;
 	struct sw_rand rand;
 	struct probes *probes;
 	struct task tasks[N_TASKS];
-	unsigned n_started, n_reports; /* checks started, and calls of task_report_health */
+	unsigned n_started, n_reports; /* calls to rt_exec and to task_report_health */
 	char health_text[512];         /* from the last report */
 	rt_exec_done check_done;       /* the callback of the check that started last */
 	void *check_ctx;               /* its argument, which is the task */

@@ -1,5 +1,7 @@
 // links: base
-/* File descriptors and signals that child processes inherit, and how their exit is reported. */
+/*
+ * Child processes: which descriptors and signal settings they inherit, and how exits are reported.
+ */
 #include "base/mem.h"
 #include "base/process.h"
 #include "base/str.h"
@@ -15,7 +17,10 @@
 
 #include <cmocka.h>
 
-/* Starts a shell whose descriptor i is our fds[i], or /dev/null for -1. Does not wait for it. */
+/*
+ * Starts a shell without waiting for it. Its descriptor i is our fds[i], or /dev/null if fds[i] is
+ * -1.
+ */
 static pid_t spawn_script(const char *script, const int *fds, size_t n)
 {
 	char *argv[] = {(char *)"sh", (char *)"-c", (char *)script, NULL};
@@ -46,7 +51,7 @@ static void read_output(const char *script, char *out, size_t size)
 
 static void only_the_listed_descriptors_are_inherited(void **state)
 {
-	/* This descriptor lacks O_CLOEXEC, like those of some libraries. */
+	/* This descriptor lacks O_CLOEXEC, like those that some libraries open. */
 	int unlisted_fd = open("/dev/zero", O_RDONLY);
 	char out[4096];
 
@@ -302,7 +307,7 @@ static void a_sibling_is_in_the_folder_of_this_program(void **state)
 	assert_string_equal(sibling, self);
 }
 
-/* The shell's child outlives it, and is then adopted by another process. */
+/* The sleep process outlives the shell that started it, and is adopted by another process. */
 static void the_status_is_unknown_if_the_process_is_not_our_child(void **state)
 {
 	struct fixture *f = fixture_new();

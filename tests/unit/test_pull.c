@@ -22,7 +22,7 @@
 
 #include <cmocka.h>
 
-#define IMAGE_NAME "localhost:1/team/app:1" /* nothing listens there */
+#define IMAGE_NAME "localhost:1/team/app:1" /* nothing listens on that port */
 enum { NOISE_SIZE = 4 << 20, LAYER_MAX = NOISE_SIZE + (1 << 20), MAX_NODES = 3 };
 
 static struct {
@@ -32,7 +32,7 @@ static struct {
 	char *config;
 	bool from_registry;    /* the image came from a registry, not from a build */
 	bool forged_by_all;    /* every node sends an altered configuration */
-	char *name, *manifest; /* if NULL: IMAGE_NAME, and no manifest */
+	char *name, *manifest; /* NULL means IMAGE_NAME and no manifest, respectively */
 	const char *forger;    /* if set, only this node sends an altered configuration */
 	struct img_store *store;
 	/* The nodes are named "a", "b" and "c". */
@@ -314,7 +314,10 @@ static void only_pulls_with_the_same_credentials_are_shared(void **state)
 				 0);
 	uv_run(&pulls.state.loop, UV_RUN_DEFAULT);
 	assert_int_equal(uv_loop_close(&pulls.state.loop), 0);
-	/* The callbacks of a shared pull run consecutively, so three pulls make two boundaries. */
+	/*
+	 * The callbacks of a shared pull run consecutively, so with three distinct pulls there are
+	 * two boundaries.
+	 */
 	for (size_t i = 1; i < pulls.n_finished; i++)
 		n_boundaries += pulls.finished[i] != pulls.finished[i - 1];
 	assert_int_equal(n_boundaries, 2);
@@ -339,7 +342,7 @@ static int find_until_cancelled(void *ctx, const char *name, const atomic_bool *
 	return sw_fail(err, SW_ECANCELED, "cancelled");
 }
 
-static void four_pulls_run_at_once_and_closing_cancels_the_queue(void **state)
+static void four_pulls_run_concurrently_and_closing_cancels_the_queued_ones(void **state)
 {
 	atomic_uint started = 0;
 	const struct img_peers peers = {.find = find_until_cancelled, .ctx = &started};
@@ -434,7 +437,7 @@ static void a_restarted_agent_resumes_a_download(void **state)
 	expect_stored("");
 }
 
-static void a_lost_node_is_abandoned(void **state)
+static void a_node_that_keeps_disconnecting_is_abandoned(void **state)
 {
 	(void)state;
 	fixture.n_nodes = 1;
@@ -494,7 +497,9 @@ static void a_corrupt_saved_part_is_fetched_again(void **state)
 	expect_stored("?");
 }
 
-/* Creates a manifest that refers to this configuration, and pins the image name to its digest. */
+/*
+ * Creates a manifest for the given configuration, and pins the image name to the manifest's digest.
+ */
 static void pin_manifest(const char *config_digest)
 {
 	char hex[SW_SHA256_HEX_SIZE];
@@ -512,8 +517,8 @@ static void pin_manifest(const char *config_digest)
 }
 
 /*
- * A node sends the pinned manifest with another configuration. Accepting it would run the wrong
- * image.
+ * A node sends the pinned manifest together with a configuration that the manifest does not refer
+ * to. Accepting the pair would run the wrong image.
  */
 static void a_manifest_must_match_its_configuration(void **state)
 {
@@ -541,7 +546,7 @@ static void an_image_without_a_manifest_is_pinned_by_its_id(void **state)
 	expect_stored("");
 }
 
-static void the_next_node_supplies_the_documents_after_a_forgery(void **state)
+static void a_forged_configuration_is_fetched_again_from_another_node(void **state)
 {
 	char hex[SW_SHA256_HEX_SIZE];
 	sw_autofree char *pinned = NULL;
@@ -577,7 +582,7 @@ static void a_layer_that_is_corrupt_on_every_node_is_reported(void **state)
 	assert_false(has_part());
 }
 
-static void documents_from_a_node_must_match_their_digests(void **state)
+static void the_manifest_and_configuration_from_a_node_must_match_their_digests(void **state)
 {
 	char hex[SW_SHA256_HEX_SIZE];
 	struct img_image *image;
@@ -613,7 +618,7 @@ static void the_registry_is_asked_first_unless_the_image_was_built_in_the_cluste
 	registry_stop();
 }
 
-static void the_error_of_a_layer_is_not_hidden_by_the_layers_that_it_cancels(void **state)
+static void the_error_of_a_failed_layer_is_not_hidden_by_cancelled_layers(void **state)
 {
 	(void)state;
 	free(fixture.config);
@@ -631,23 +636,23 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 		TEST(only_pulls_with_the_same_credentials_are_shared),
-		TEST(four_pulls_run_at_once_and_closing_cancels_the_queue),
+		TEST(four_pulls_run_concurrently_and_closing_cancels_the_queued_ones),
 		TEST(another_node_resumes_an_interrupted_download),
 		TEST(a_node_that_reconnects_resumes_the_download),
 		TEST(a_restarted_agent_resumes_a_download),
-		TEST(a_lost_node_is_abandoned),
+		TEST(a_node_that_keeps_disconnecting_is_abandoned),
 		TEST(a_corrupt_layer_is_fetched_again_from_another_node),
 		TEST(a_corrupt_part_is_fetched_again_from_another_node),
 		TEST(the_sender_of_a_corrupt_part_is_still_blamed_after_a_retry),
 		TEST(a_corrupt_saved_part_is_fetched_again),
 		TEST(a_manifest_must_match_its_configuration),
 		TEST(an_image_without_a_manifest_is_pinned_by_its_id),
-		TEST(the_next_node_supplies_the_documents_after_a_forgery),
+		TEST(a_forged_configuration_is_fetched_again_from_another_node),
 		TEST(a_layer_that_is_corrupt_on_every_node_is_reported),
-		TEST(documents_from_a_node_must_match_their_digests),
+		TEST(the_manifest_and_configuration_from_a_node_must_match_their_digests),
 		TEST(the_registry_is_asked_first_unless_the_image_was_built_in_the_cluster),
 		cmocka_unit_test_setup_teardown(
-			the_error_of_a_layer_is_not_hidden_by_the_layers_that_it_cancels, setup,
+			the_error_of_a_failed_layer_is_not_hidden_by_cancelled_layers, setup,
 			teardown),
 	};
 

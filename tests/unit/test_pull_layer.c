@@ -1,7 +1,7 @@
 // links: image
 /*
- * Downloading one layer: resuming from a part on disk, and falling back from one source to the
- * next. The registry and the other nodes are simulated.
+ * Downloading one layer: resuming from a part (a partial download on disk), and falling back from
+ * one source to the next. The registry and the other nodes are simulated.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -171,7 +171,7 @@ static int teardown(void **state)
 }
 
 /*
- * Pulls the layer with its first bytes already on disk. If `corrupt_at` is not 0, the byte at that
+ * Pulls a layer whose first bytes are already on disk. If `corrupt_at` is not 0, the byte at that
  * offset is damaged.
  */
 static void pull_with_part(size_t corrupt_at)
@@ -207,7 +207,7 @@ static void only_the_missing_bytes_are_requested(void **state)
 	assert_int_equal(fixture.last_offset, PART_SIZE);
 }
 
-/* Pulls the layer from the nodes a and b, which follow `script`, and then from `registry`. */
+/* Pulls the layer from nodes "a" and "b", which follow `script`, and then from `registry`. */
 static int pull_from_nodes(const char *script, struct img_registry *registry)
 {
 	static const struct img_peers peers = {
@@ -235,7 +235,7 @@ static void nodes_are_retried_while_they_make_progress_without_corruption(void *
 	assert_true(fixture.paused_ms > 0);
 	assert_int_equal(pull_from_nodes("cuuuupuuuu", NULL), SW_EUNAVAIL);
 	assert_string_equal(fixture.peer_log, "a!bbbbbbbbb");
-	/* A node is reported as corrupt only if a download from offset 0 fails as well. */
+	/* A node is blamed for corrupt data only if a download from offset 0 fails as well. */
 	assert_int_equal(pull_from_nodes("cck", NULL), 0);
 	assert_string_equal(fixture.peer_log, "aa!b");
 	assert_int_equal(pull_from_nodes("", NULL), 0);

@@ -2,7 +2,7 @@
 /*
  * Pushing to a registry that temporarily refuses requests. The registry is a thread that follows a
  * script: it refuses one kind of request a set number of times, with or without Retry-After, and
- * then succeeds.
+ * then accepts it.
  */
 #include "base/buf.h"
 #include "base/fs.h"
@@ -60,7 +60,7 @@ static struct {
 	size_t uploaded_bytes; /* the total size of accepted chunks */
 } registry;
 
-/* Reads one request with its body. Returns false at EOF, or if the client speaks TLS. */
+/* Reads one request, including its body. Returns false at EOF, or if the client speaks TLS. */
 static bool read_request(int fd, struct sw_buf *head, size_t *ret_body_size)
 {
 	const char *head_end = NULL, *length_header;
@@ -211,7 +211,7 @@ static void refuse(int kind, unsigned times, const char *response)
 
 #define BUSY "429 Too Many Requests\r\n"
 
-static void a_mount_is_retried_when_the_registry_is_busy(void **state)
+static void a_blob_mount_is_retried_when_the_registry_is_busy(void **state)
 {
 	struct img_registry *r;
 
@@ -223,7 +223,7 @@ static void a_mount_is_retried_when_the_registry_is_busy(void **state)
 	img_registry_free(r);
 }
 
-static void a_refused_mount_is_not_repeated(void **state)
+static void a_permanently_refused_blob_mount_is_not_retried(void **state)
 {
 	struct img_registry *r;
 
@@ -291,7 +291,7 @@ static void a_permanent_failure_of_an_upload_is_reported(void **state)
 	assert_int_equal(registry.requests[PUT_UPLOAD], 1);
 }
 
-static void a_retry_after_of_an_hour_fails_the_push_at_once(void **state)
+static void a_push_fails_at_once_if_the_registry_asks_to_wait_an_hour(void **state)
 {
 	static const int refused_kinds[] = {POST_UPLOAD, PATCH_UPLOAD, PUT_UPLOAD};
 	struct sw_error err;
@@ -308,7 +308,7 @@ static void a_retry_after_of_an_hour_fails_the_push_at_once(void **state)
 	}
 }
 
-static void retry_after_can_be_a_date(void **state)
+static void the_retry_after_header_can_be_a_date(void **state)
 {
 	struct sw_error err = {0};
 
@@ -321,7 +321,7 @@ static void retry_after_can_be_a_date(void **state)
 
 /* ---- the retry policy ---- */
 
-static void retry_after_is_honoured(void **state)
+static void the_retry_after_header_is_honoured(void **state)
 {
 	struct sw_rand rand;
 	struct img_retry retry;
@@ -340,11 +340,11 @@ static void retry_after_is_honoured(void **state)
 	assert_int_equal(img_retry_next_delay(&retry, now_ms, 30, &rand), 30000);
 	now_ms += IMG_RETRY_TIMEOUT_MS;
 	assert_int_equal(img_retry_next_delay(&retry, now_ms, 1, &rand), -1);
-	img_retry_begin(&retry, now_ms); /* as after progress, such as an accepted chunk */
+	img_retry_begin(&retry, now_ms); /* as happens when a chunk is accepted */
 	assert_int_equal(img_retry_next_delay(&retry, now_ms, 120, &rand), 120000);
 }
 
-static void without_retry_after_the_attempts_are_limited(void **state)
+static void attempts_are_limited_if_there_is_no_retry_after_header(void **state)
 {
 	struct sw_rand rand;
 	struct img_retry retry;
@@ -381,17 +381,17 @@ static void only_retryable_statuses_are_retried(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		WITH_REGISTRY(a_mount_is_retried_when_the_registry_is_busy),
-		WITH_REGISTRY(a_refused_mount_is_not_repeated),
+		WITH_REGISTRY(a_blob_mount_is_retried_when_the_registry_is_busy),
+		WITH_REGISTRY(a_permanently_refused_blob_mount_is_not_retried),
 		WITH_REGISTRY(a_failed_chunk_resumes_at_the_offset_that_the_registry_reports),
 		WITH_REGISTRY(the_final_put_is_retried),
 		WITH_REGISTRY(the_final_put_is_retried_even_without_retry_after),
 		WITH_REGISTRY(an_upload_succeeds_if_only_its_response_was_lost),
 		WITH_REGISTRY(a_permanent_failure_of_an_upload_is_reported),
-		WITH_REGISTRY(a_retry_after_of_an_hour_fails_the_push_at_once),
-		WITH_REGISTRY(retry_after_can_be_a_date),
-		cmocka_unit_test(retry_after_is_honoured),
-		cmocka_unit_test(without_retry_after_the_attempts_are_limited),
+		WITH_REGISTRY(a_push_fails_at_once_if_the_registry_asks_to_wait_an_hour),
+		WITH_REGISTRY(the_retry_after_header_can_be_a_date),
+		cmocka_unit_test(the_retry_after_header_is_honoured),
+		cmocka_unit_test(attempts_are_limited_if_there_is_no_retry_after_header),
 		cmocka_unit_test(only_retryable_statuses_are_retried),
 	};
 

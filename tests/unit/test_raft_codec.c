@@ -20,7 +20,7 @@
 	}
 /*
  * A snapshot frame in term 5 with a two-byte chunk. The arguments are the snapshot's index and
- * term, its configuration's index, its total size, and the chunk's offset.
+ * term, the configuration's index, the snapshot's total size, and the chunk's offset.
  */
 #define SNAPSHOT(...)                             \
 	{                                         \
@@ -41,8 +41,8 @@ static const uint8_t one_voter[24] = {1, 1, [9] = 1, [17] = 'm', 0, 1};
 static uint8_t zeros[CONS_MAX_ENTRY + 1];
 
 /*
- * Returns the result of decoding a frame. If it is valid, checks that encoding it yields the same
- * bytes.
+ * Decodes a frame and returns the status. If the frame is valid, checks that re-encoding it yields
+ * the same bytes.
  */
 static int round_trip(const void *p, size_t n)
 {
@@ -83,7 +83,7 @@ static void only_complete_frames_of_our_version_are_accepted(void **state)
 	for (size_t i = 0; i < SW_COUNT(frames); i++) {
 		cons_frame_encode(&frames[i], &b);
 		sw_buf_addc(&b, 0);
-		/* Only the frame's exact length is valid: no prefix, and no extra byte. */
+		/* The frame is invalid if it is cut short or has an extra byte. */
 		for (size_t n = 1; n <= b.len; n++)
 			assert_int_equal(round_trip(b.data, n), n == b.len - 1 ? 0 : SW_EINVAL);
 		b.data[0]++; /* the version */
@@ -154,8 +154,8 @@ static void damaged_configurations_are_refused(void **state)
 		uint8_t offset, value;
 	} damage[] = {
 		{0, 2},  /* an unknown format */
-		{1, 1},  /* more members than the count */
-		{1, 3},  /* fewer members than the count */
+		{1, 1},  /* the member count is too low */
+		{1, 3},  /* the member count is too high */
 		{21, 0}, /* an ID of 0 */
 		{21, 1}, /* a duplicate ID */
 		{32, 3}, /* an unknown role */

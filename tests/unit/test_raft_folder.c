@@ -106,7 +106,7 @@ static int teardown(void **state)
 	return uv_loop_close(&fixture.loop) ?: chdir("/") ?: sw_remove_tree(fixture.dir, NULL);
 }
 
-/* Queues an entry of term 3 for each letter. `first_index` is also the write's sequence number. */
+/* Queues one entry per letter, all in term 3. `first_index` is also the write's sequence number. */
 static void append_entries(uint64_t first_index, const char *letters)
 {
 	struct cons_entry *entries[8] = {0};
@@ -120,8 +120,8 @@ static void append_entries(uint64_t first_index, const char *letters)
 }
 
 /*
- * Queues a snapshot up to entry 10, either received or taken locally. A local one keeps entries 9
- * and up.
+ * Queues a snapshot that covers the log up to entry 10. It is either received from the leader or
+ * taken locally; a local one leaves entries 9 and up in the log.
  */
 static void queue_snapshot(bool received)
 {
@@ -257,7 +257,7 @@ static void a_closed_folder_leaves_no_descriptor_open(void **state)
 	assert_int_equal(count_descriptors(), before);
 }
 
-static void errors_name_missing_and_unusable_paths(void **state)
+static void the_error_names_a_missing_or_unusable_path(void **state)
 {
 	char long_path[PATH_MAX + 1] = "";
 	struct snapshot_file *f;
@@ -296,7 +296,7 @@ static void a_write_counts_only_once_it_is_synced_and_is_retried_until_then(void
 	expect_log(1, "ab");
 }
 
-static void a_failing_disk_refuses_a_vote_and_can_still_be_closed(void **state)
+static void a_failing_disk_cannot_record_a_vote_but_can_still_be_closed(void **state)
 {
 	(void)state;
 	expect_log(1, "");
@@ -320,7 +320,7 @@ static void a_snapshot_that_cannot_be_written_does_not_replace_the_log(void **st
 	assert_false(sw_path_exists("raft/snap-00000000000000000010.tmp"));
 }
 
-/* Creates a new folder with a snapshot up to entry 10, and the entries 11 to 13. */
+/* Creates a new folder that holds a snapshot at index 10 and entries 11 to 13. */
 static void create_populated_folder(void)
 {
 	assert_int_equal(sw_remove_tree("raft", NULL), 0);
@@ -362,7 +362,7 @@ static void an_edited_database_is_refused(void **state)
 	}
 }
 
-static void a_database_without_one_of_its_tables_is_refused(void **state)
+static void a_database_with_a_missing_table_is_refused(void **state)
 {
 	static const char *const edits[] = {"DROP TABLE log", "DROP TABLE state",
 					    "DROP TABLE count", "DELETE FROM count"};
@@ -396,7 +396,7 @@ static void a_failed_statement_rolls_its_transaction_back(void **state)
 	expect_log(11, "abc");
 }
 
-static void a_damaged_snapshot_header_and_a_long_key_are_refused(void **state)
+static void a_damaged_snapshot_header_and_an_oversized_key_file_are_refused(void **state)
 {
 	FILE *f;
 
@@ -479,7 +479,7 @@ static void nonces_and_keys_differ_and_every_byte_is_authenticated(void **state)
 	seal_close(other_key);
 }
 
-/* Supplies 2 MiB: a quarter each of a, b, c and d. */
+/* Supplies 2 MiB in four quarters, filled with 'a', 'b', 'c' and 'd' respectively. */
 static size_t supply_next_quarter(void *arg, uint8_t *buf, size_t cap)
 {
 	int *quarter = arg;
@@ -526,7 +526,7 @@ static void a_snapshot_is_read_at_any_offset_and_only_under_its_own_index(void *
 	seal_close(seal);
 }
 
-/* ---- a member on the folder ---- */
+/* ---- a member that uses the folder ---- */
 
 static void fsm_apply(void *arg, uint64_t index, const uint8_t *p, size_t n)
 {
@@ -609,7 +609,10 @@ static void start_leader(void)
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 }
 
-/* A new group's index and term jump ahead of the old group's, by 2^32 and 1000 (see recovery.c). */
+/*
+ * A new group's index and term exceed the old group's by 2^32 and 1000 respectively (see
+ * recovery.c).
+ */
 static void expect_new_group(uint64_t old_index, uint64_t old_term, const char *state)
 {
 	expect_log(old_index + (1ULL << 32) + 1, "");
@@ -659,7 +662,7 @@ static void a_new_group_releases_the_snapshot_that_it_wrote(void **state)
 	assert_int_equal(calls, 1);
 }
 
-static void a_snapshot_that_the_state_machine_refuses_prevents_start_and_recovery(void **state)
+static void startup_and_recovery_fail_if_the_state_machine_refuses_the_snapshot(void **state)
 {
 	(void)state;
 	create_populated_folder();
@@ -736,7 +739,7 @@ static void receive_heartbeat(uint64_t sender_id, uint64_t term)
 	sw_buf_fini(&b);
 }
 
-/* Lets a follower process its queue, and returns the ID of its leader afterwards. */
+/* Lets a follower process its queue, and then returns the ID of its leader. */
 static uint64_t leader_after_next_turn(void)
 {
 	int answer = PENDING;
@@ -782,7 +785,7 @@ static void proposals_of_a_deposed_leader_have_an_unknown_outcome(void **state)
 	assert_int_equal(leader_after_next_turn(), 2);
 }
 
-static void closing_leaves_the_outcome_of_a_running_change_unknown(void **state)
+static void closing_leaves_the_outcome_of_a_membership_change_unknown(void **state)
 {
 	int change = PENDING, barrier = PENDING;
 
@@ -801,7 +804,7 @@ static void request_on_index(void *arg, int status, uint64_t index)
 	*(uint64_t *)arg = index;
 }
 
-static void proposals_get_their_own_indexes_and_barriers_share_the_next(void **state)
+static void each_proposal_gets_its_own_index_and_barriers_share_the_next_one(void **state)
 {
 	uint64_t indexes[4] = {0}, last_applied;
 
@@ -834,10 +837,10 @@ static void a_large_log_is_replaced_by_a_snapshot(void **state)
 	while (!cons_is_leader(fixture.member))
 		uv_run(&fixture.loop, UV_RUN_ONCE);
 	assert_int_equal(calls, 1);
-	/* A dummy for an old snapshot. Its removal shows that a new one has been taken. */
+	/* A stand-in for an old snapshot. Its removal shows that a new one has been taken. */
 	assert_int_equal(link("raft/mark", "raft/snap-00000000000000000001"), 0);
 	cons_propose(fixture.member, (const uint8_t *)"a", 1, NULL, NULL);
-	/* By default, a snapshot is due after 8192 entries, and 4096 of them are kept. */
+	/* By default, a snapshot is due after 8192 entries, and the last 4096 stay in the log. */
 	for (int i = 0; i < 8189; i++)
 		cons_propose(fixture.member, (const uint8_t *)"", 0, NULL, NULL);
 	cons_barrier(fixture.member, request_on_answer, &answer);
@@ -886,23 +889,25 @@ int main(void)
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(a_closed_folder_leaves_no_descriptor_open, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(errors_name_missing_and_unusable_paths, setup,
+		cmocka_unit_test_setup_teardown(the_error_names_a_missing_or_unusable_path, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(
 			a_write_counts_only_once_it_is_synced_and_is_retried_until_then, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_failing_disk_refuses_a_vote_and_can_still_be_closed, setup, teardown),
+			a_failing_disk_cannot_record_a_vote_but_can_still_be_closed, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_snapshot_that_cannot_be_written_does_not_replace_the_log, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(an_edited_database_is_refused, setup, teardown),
-		cmocka_unit_test_setup_teardown(a_database_without_one_of_its_tables_is_refused,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(a_database_with_a_missing_table_is_refused, setup,
+						teardown),
 		cmocka_unit_test_setup_teardown(a_failed_statement_rolls_its_transaction_back,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_damaged_snapshot_header_and_a_long_key_are_refused, setup, teardown),
+			a_damaged_snapshot_header_and_an_oversized_key_file_are_refused, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_bootstrap_begins_in_term_one, setup, teardown),
 		cmocka_unit_test_setup_teardown(truncated_zeroed_and_missing_files_are_refused,
 						setup, teardown),
@@ -919,8 +924,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(a_new_group_releases_the_snapshot_that_it_wrote,
 						setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_snapshot_that_the_state_machine_refuses_prevents_start_and_recovery,
-			setup, teardown),
+			startup_and_recovery_fail_if_the_state_machine_refuses_the_snapshot, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(
 			a_barrier_waits_for_earlier_writes_and_entries_are_limited_in_size, setup,
 			teardown),
@@ -933,9 +938,9 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			proposals_of_a_deposed_leader_have_an_unknown_outcome, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			closing_leaves_the_outcome_of_a_running_change_unknown, setup, teardown),
+			closing_leaves_the_outcome_of_a_membership_change_unknown, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			proposals_get_their_own_indexes_and_barriers_share_the_next, setup,
+			each_proposal_gets_its_own_index_and_barriers_share_the_next_one, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(a_large_log_is_replaced_by_a_snapshot, setup,
 						teardown),

@@ -32,7 +32,7 @@ static size_t count_reachable(struct world *w)
 	return n;
 }
 
-static void a_task_without_networks_is_reachable_when_it_runs(void **state)
+static void a_task_without_networks_is_reachable_as_soon_as_it_runs(void **state)
 {
 	struct world *w = world_new();
 
@@ -64,7 +64,7 @@ static void a_task_is_reachable_once_each_node_of_its_network_confirms_it(void *
 	world_free(w);
 }
 
-/* The task is running, so a deploy must not wait for it forever. */
+/* The task is already running, so one silent node must not hold up a deploy forever. */
 static void the_wait_for_a_node_that_never_confirms_times_out(void **state)
 {
 	struct world *w = world_new();
@@ -96,7 +96,7 @@ static void add_running_task(struct store_tx *tx, uint64_t task_id, uint64_t nod
 }
 
 /* Nodes that are down or do not use the network are not waited for. */
-static void only_live_nodes_of_the_network_count(void **state)
+static void only_live_nodes_on_the_network_are_waited_for(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -137,7 +137,7 @@ static bool pass_ends_wait(struct world *w, struct drain *d, uint64_t task_id, u
 	return ended;
 }
 
-static void a_node_counts_only_while_it_has_a_live_task_on_the_network(void **state)
+static void a_node_is_waited_for_only_while_it_has_a_live_task_on_the_network(void **state)
 {
 	static const struct {
 		Pb__TaskState before, after; /* the states of task 12, on node 2 */
@@ -273,10 +273,10 @@ static void only_a_stopping_task_skips_the_wait_when_its_node_is_down(void **sta
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(a_task_without_networks_is_reachable_when_it_runs),
+		cmocka_unit_test(a_task_without_networks_is_reachable_as_soon_as_it_runs),
 		cmocka_unit_test(a_task_is_reachable_once_each_node_of_its_network_confirms_it),
-		cmocka_unit_test(only_live_nodes_of_the_network_count),
-		cmocka_unit_test(a_node_counts_only_while_it_has_a_live_task_on_the_network),
+		cmocka_unit_test(only_live_nodes_on_the_network_are_waited_for),
+		cmocka_unit_test(a_node_is_waited_for_only_while_it_has_a_live_task_on_the_network),
 		cmocka_unit_test(a_wait_lasts_ten_seconds_from_its_first_check),
 		cmocka_unit_test(the_applied_index_of_a_node_is_kept_until_the_node_is_removed),
 		cmocka_unit_test(only_a_stopping_task_skips_the_wait_when_its_node_is_down),

@@ -132,7 +132,7 @@ static void send_file(struct fixture *f, uint32_t i)
 	assert_int_equal(receive_file(f->receive, &file, &f->err), 0);
 }
 
-/* Sends the entry for a file with the digest of `data`, and returns the receiver's status. */
+/* Sends the entry for a file that contains `data`, and returns the receiver's status. */
 static int send_entry(struct fixture *f, uint32_t context, ProtobufCBinaryData data, uint64_t size,
 		      bool last)
 {
@@ -165,7 +165,7 @@ static void send_piece(struct fixture *f, uint32_t context, ProtobufCBinaryData 
 static const ProtobufCBinaryData first_data = {5, (uint8_t *)"first"},
 				 second_data = {6, (uint8_t *)"second"};
 
-static void files_that_arrive_during_a_write_are_written(void **state)
+static void files_that_arrive_during_a_write_are_not_lost(void **state)
 {
 	struct fixture *f = *state;
 	struct bld_context *context;
@@ -200,7 +200,7 @@ static void the_stream_is_paused_while_four_megabytes_wait_to_be_written(void **
 		send_entry(f, 0, (ProtobufCBinaryData){sizeof zeros, zeros}, sizeof zeros, true),
 		0);
 	run_jobs(f);
-	/* The first piece does not wait, because it is written at once. */
+	/* The first piece does not count as waiting, because it is written at once. */
 	for (int i = 1; i <= 5; i++) {
 		assert_false(stream.paused);
 		send_piece(f, 0, piece, i == 5);
@@ -287,8 +287,8 @@ static void a_sender_that_stops_early_gets_an_error(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test_setup_teardown(files_that_arrive_during_a_write_are_written, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(files_that_arrive_during_a_write_are_not_lost,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_stream_is_paused_while_four_megabytes_wait_to_be_written, setup,
 			teardown),

@@ -199,7 +199,9 @@ static void the_default_grace_period_is_ten_seconds(void **state)
 	rt_record_fini(&r);
 }
 
-/* JSON can't hold the invalid argument, so a restarted agent would run the check without it. */
+/*
+ * JSON can't hold the invalid argument, so a restarted agent would silently drop it from the check.
+ */
 static void a_health_check_that_is_not_utf8_is_refused(void **state)
 {
 	const struct rt_record r = {.health.argv = (char *[]){"check", "\xe9", NULL}};

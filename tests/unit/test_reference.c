@@ -1,7 +1,7 @@
 // links: image
 /*
- * Parsing of image names and documents, checked against the test cases of distribution/reference
- * and the OCI image specification, and normalization of the paths in a layer.
+ * Parsing of image names and documents, and normalization of the paths in a layer. The parsers are
+ * checked against the test cases of distribution/reference and the OCI image specification.
  */
 #include "base/digest.h"
 #include "base/fs.h"
@@ -70,7 +70,7 @@ static void names_are_normalized(void **state)
 	run_name_cases("refs/normalize.json", img_ref_parse);
 	run_name_cases("refs/docker-ref.json", img_ref_parse_pull);
 	run_name_cases("refs/parse.json", img_ref_parse_raw);
-	/* Telling IDs from names is left to the image store, so the usual parser applies. */
+	/* It is the image store that tells IDs from names, so these cases use the usual parser. */
 	run_name_cases("refs/any.json", img_ref_parse);
 }
 
@@ -313,8 +313,8 @@ static void run_document_cases(const char *file, const char *type)
 					strlen(doc), &err);
 
 		/*
-		 * We accept invalid URLs, since layers are never fetched from them. Such a case
-		 * counts as refused.
+		 * We accept invalid URLs, since we never fetch layers from a URL. The upstream
+		 * cases expect a refusal, so pretend that there was one.
 		 */
 		if (reason != NULL && strstr(reason, "urls does not match format") != NULL)
 			rc = rc == 0 ? SW_EINVAL : rc;

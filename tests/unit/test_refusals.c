@@ -1,8 +1,8 @@
 // links: control
 // with: lib/msg_text.c
 /*
- * Which of an operator's writes are refused. A list of STEPS is a series of calls to one cluster,
- * each with its expected result.
+ * Which of an operator's writes are refused. The STEPS macro makes a series of calls to one
+ * cluster, and checks the result of each.
  */
 #include "base/str.h"
 #include "proto/pki/pki.h"
@@ -117,7 +117,7 @@ static void webhooks_have_distinct_http_urls_and_get_no_past_events(void **state
 	world_free(w);
 }
 
-static void the_url_and_the_filters_of_a_webhook_are_limited(void **state)
+static void the_url_and_filter_list_of_a_webhook_are_limited_in_length(void **state)
 {
 	struct world *w = world_new();
 
@@ -160,7 +160,7 @@ static void a_cluster_has_at_most_64_address_pools(void **state)
 	world_free(w);
 }
 
-static void the_host_and_the_credentials_of_a_registry_are_limited(void **state)
+static void the_host_and_credentials_of_a_registry_are_limited_in_length(void **state)
 {
 	static const struct {
 		int host_length, auth_length, code;
@@ -293,9 +293,9 @@ int main(void)
 		cmocka_unit_test(a_stack_with_conflicting_or_missing_objects_is_refused),
 		cmocka_unit_test(a_fixed_address_needs_a_subnet_one_replica_and_stop_first_updates),
 		cmocka_unit_test(webhooks_have_distinct_http_urls_and_get_no_past_events),
-		cmocka_unit_test(the_url_and_the_filters_of_a_webhook_are_limited),
+		cmocka_unit_test(the_url_and_filter_list_of_a_webhook_are_limited_in_length),
 		cmocka_unit_test(a_cluster_has_at_most_64_address_pools),
-		cmocka_unit_test(the_host_and_the_credentials_of_a_registry_are_limited),
+		cmocka_unit_test(the_host_and_credentials_of_a_registry_are_limited_in_length),
 		cmocka_unit_test(writes_are_refused_until_the_cluster_is_initialized),
 		cmocka_unit_test(an_unlock_key_exists_only_with_autolock),
 		cmocka_unit_test(a_node_is_not_promoted_while_it_is_being_demoted),

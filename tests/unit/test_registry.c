@@ -58,7 +58,8 @@ static struct {
 } server;
 
 /*
- * The server is the mirror when it is addressed as 127.0.0.1, and the registry itself as localhost.
+ * The server acts as the mirror when addressed as 127.0.0.1, and as the registry itself when
+ * addressed as localhost.
  */
 static void respond(int fd, const char *request)
 {

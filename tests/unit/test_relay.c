@@ -181,7 +181,7 @@ static void later_writes_do_not_overtake_queued_ones(void **state)
 	}
 }
 
-static void a_reset_is_reported_and_unblocks_the_writer(void **state)
+static void a_connection_reset_is_reported_and_unblocks_the_writer(void **state)
 {
 	struct fixture *f = *state;
 	sw_autofree char *zeros = sw_alloc(LARGE_SIZE);
@@ -212,7 +212,7 @@ static void nothing_is_read_once_a_callback_has_closed_the_relay(void **state)
 	assert_int_equal(f->received.len, 0);
 }
 
-/* Replaces the relay with one on another file descriptor. */
+/* Closes the relay and reopens it on another file descriptor. */
 static void reopen(struct fixture *f, int takes_fd, bool reading)
 {
 	relay_close(&f->relay);
@@ -364,8 +364,8 @@ int main(void)
 						teardown),
 		cmocka_unit_test_setup_teardown(later_writes_do_not_overtake_queued_ones, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(a_reset_is_reported_and_unblocks_the_writer, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(
+			a_connection_reset_is_reported_and_unblocks_the_writer, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			nothing_is_read_once_a_callback_has_closed_the_relay, setup, teardown),
 		cmocka_unit_test_setup_teardown(ending_the_output_closes_a_pipe, setup, teardown),

@@ -111,8 +111,9 @@ static void start_manager_node(struct world *w, const char *identity_dir)
 }
 
 /*
- * A manager is demoted, and promoted again while it fetches its worker certificate. The promotion
- * must take effect at once: the test would time out before the periodic check noticed it.
+ * A manager is demoted and then, while it is fetching its worker certificate, promoted again. The
+ * promotion must take effect at once; if it were left to the periodic check, the test would time
+ * out.
  */
 static void a_promotion_during_a_renewal_takes_effect(void **state)
 {

@@ -1,7 +1,7 @@
 // links: agent_cluster
 /*
- * When a node renews its certificate, and when it restarts an outdated manager. The test controls
- * time, timers and calls.
+ * When a node renews its certificate, and when it restarts an outdated manager. The clock, the
+ * timers and the RPC calls are all faked.
  */
 #include "agent/cluster/renew.h"
 #include "agent/cluster/turn.h"
@@ -225,7 +225,7 @@ static void answer_call(const ProtobufCMessage *reply, int code)
 	finish_job();
 }
 
-/* Issues a manager's certificate that is valid for 100 days. */
+/* Issues a manager certificate that is valid for 100 days. */
 static char *sign(const char *csr)
 {
 	char *cert;
@@ -348,7 +348,7 @@ static void a_distrusted_node_renews_or_learns_that_it_was_removed(void **state)
 	assert_int_equal(fixture.removals, 1);
 }
 
-static void a_rotation_renews_the_certificate_and_then_drops_the_old_root(void **state)
+static void a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root(void **state)
 {
 	sw_autofree char *old_root = fixture.ca, *both_roots = NULL;
 
@@ -378,7 +378,10 @@ static void an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader(voi
 	(void)state;
 	fixture.manager_is_outdated = true;
 	turn_request_if_outdated(t);
-	/* For 100 s the leader refuses the turn. Then no leader answers for 60 s. */
+	/*
+	 * For 100 s the leader denies the manager its turn to restart. Then no leader answers for
+	 * 60 s.
+	 */
 	for (int second = 0; second < 100 + 60; second++) {
 		assert_int_equal(fixture.restarts, 0);
 		fire_timer();
@@ -432,7 +435,7 @@ static void a_distrusted_node_waits_until_it_knows_a_manager(void **state)
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
-static void no_request_is_sent_with_a_damaged_key(void **state)
+static void no_request_is_sent_while_the_private_key_is_damaged(void **state)
 {
 	(void)state;
 	fixture.id.key[0] = '?';
@@ -526,7 +529,10 @@ static void a_failed_renewal_is_retried_with_another_manager(void **state)
 	grant_request(WITH_OLD_CERTIFICATE);
 }
 
-/* Answers with the node's current certificate. The job that saves it is left unfinished. */
+/*
+ * Answers the pending request with the node's current certificate, but leaves the job that saves it
+ * unfinished.
+ */
 static void reissue_certificate(void)
 {
 	Pb__IssueReply r = PB__ISSUE_REPLY__INIT;
@@ -567,7 +573,7 @@ static void a_renewal_does_not_restore_the_identity_of_a_node_that_left(void **s
 	assert_false(sw_path_exists(fixture.identity_dir));
 }
 
-static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity(void **state)
+static void a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk(void **state)
 {
 	(void)state;
 	renew_on_distrusted(fixture.renew);
@@ -584,7 +590,7 @@ static void nothing_is_renewed_without_a_reason(void **state)
 	renew_on_distrusted(fixture.renew);
 	answer_call(NULL, SW_EUNAVAIL);
 	renew_set_roots(fixture.renew, &(ProtobufCBinaryData){5, (uint8_t *)"other"});
-	renew_stop(fixture.renew); /* discards both reasons, as on leaving the cluster */
+	renew_stop(fixture.renew); /* forgets both reasons to renew, as when the node leaves */
 	assert_null(fixture.timer);
 	renew_start(fixture.renew);
 	renew_set_role(fixture.renew, PB__NODE_ROLE__MANAGER);
@@ -651,7 +657,7 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			a_distrusted_node_renews_or_learns_that_it_was_removed, setup, teardown),
 		cmocka_unit_test_setup_teardown(
-			a_rotation_renews_the_certificate_and_then_drops_the_old_root, setup,
+			a_ca_rotation_renews_the_certificate_and_then_drops_the_old_root, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
 			an_outdated_manager_waits_for_its_turn_unless_there_is_no_leader, setup,
@@ -661,8 +667,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(an_overdue_renewal_starts_at_once, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_distrusted_node_waits_until_it_knows_a_manager,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(no_request_is_sent_with_a_damaged_key, setup,
-						teardown),
+		cmocka_unit_test_setup_teardown(no_request_is_sent_while_the_private_key_is_damaged,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			roots_that_change_during_a_renewal_are_installed_after_it, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_renewal_starts_exactly_when_it_is_due, setup,
@@ -678,7 +684,7 @@ int main(void)
 			a_renewal_does_not_restore_the_identity_of_a_node_that_left, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(
-			a_node_that_is_stopped_during_a_renewal_keeps_its_identity, setup,
+			a_node_that_is_stopped_during_a_renewal_keeps_its_identity_on_disk, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(nothing_is_renewed_without_a_reason, setup,
 						teardown),

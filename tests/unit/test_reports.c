@@ -6,7 +6,7 @@
 #include "tests/lib/msg_text.h"
 #include "tests/unit/leader_world.h"
 
-/* Adds a status of `t`, written in the format of lib/msg_text.h. */
+/* Reports a status for `t`. `text` is in the format of lib/msg_text.h. */
 static void report(struct reports *reports, const Pb__Task *t, const char *text)
 {
 	sw_automsg Pb__TaskStatus *s = msg_text_read(&pb__task_status__descriptor, text);
@@ -16,7 +16,7 @@ static void report(struct reports *reports, const Pb__Task *t, const char *text)
 }
 
 /*
- * Writes the waiting reports to a transaction, without committing it. The task, in text format,
+ * Writes the pending reports to a transaction, without committing it. The text form of the task
  * must then contain `expected`. If `expected` is NULL, the task must not change.
  */
 static void expect_pass(struct world *w, struct reports *reports, const Pb__Task *t,
@@ -48,7 +48,7 @@ static const Pb__Task *start_task(struct world *w)
 
 static void each_status_change_is_stored(void **state)
 {
-	/* The reported status, and the text that is expected in the stored task. */
+	/* Each row: a reported status, and the text expected in the stored task. */
 	static const char *const rows[][2] = {
 		{"state: TASK_RUNNING", NULL},
 		{"state: TASK_STARTING message: \"late\"", NULL},
@@ -74,7 +74,7 @@ static void each_status_change_is_stored(void **state)
 	world_free(w);
 }
 
-static void the_newest_report_survives_a_refused_pass(void **state)
+static void the_newest_report_is_kept_if_a_pass_fails_to_commit(void **state)
 {
 	struct world *w = world_new();
 	const Pb__Task *t = start_task(w);
@@ -94,7 +94,7 @@ static void the_newest_report_survives_a_refused_pass(void **state)
 	world_free(w);
 }
 
-static void a_report_from_another_node_is_ignored(void **state)
+static void a_report_from_the_wrong_node_is_ignored(void **state)
 {
 	struct world *w = world_new();
 	const Pb__Task *t = start_task(w);
@@ -153,8 +153,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(each_status_change_is_stored),
-		cmocka_unit_test(the_newest_report_survives_a_refused_pass),
-		cmocka_unit_test(a_report_from_another_node_is_ignored),
+		cmocka_unit_test(the_newest_report_is_kept_if_a_pass_fails_to_commit),
+		cmocka_unit_test(a_report_from_the_wrong_node_is_ignored),
 		cmocka_unit_test(the_address_timestamp_changes_only_with_the_address),
 		cmocka_unit_test(reports_in_flight_are_dropped_when_leadership_is_lost),
 	};

@@ -95,7 +95,7 @@ static Pb__Service *make_service(const char *image)
 	return s;
 }
 
-/* Checks what "app:1" in a stack file resolves to if the service already runs `deployed`. */
+/* Checks how "app:1" in a stack file is resolved when the service already runs `deployed`. */
 static void expect_resolved(const char *deployed, enum resolve_policy policy, const char *expected)
 {
 	Pb__Service *old = make_service(deployed), *next = make_service("app:1");
@@ -121,7 +121,7 @@ static void the_digest_changes_only_if_the_content_has_changed(void **state)
 	expect_resolved("app:1@" DIGEST1, RESOLVE_ALWAYS, "app:1@" DIGEST1);
 }
 
-static void a_failed_lookup_warns_which_version_will_run(void **state)
+static void after_a_failed_lookup_a_warning_says_which_version_will_run(void **state)
 {
 	(void)state;
 	registry.error = "down";
@@ -163,7 +163,7 @@ static void a_pinned_image_is_kept_without_a_lookup(void **state)
 	msg_free(&other->base);
 }
 
-static void a_deployed_version_needs_no_registry(void **state)
+static void the_deployed_version_can_be_kept_without_the_registry(void **state)
 {
 	(void)state;
 	registry.requests = 0;
@@ -180,9 +180,9 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(the_digest_changes_only_if_the_content_has_changed),
-		cmocka_unit_test(a_failed_lookup_warns_which_version_will_run),
+		cmocka_unit_test(after_a_failed_lookup_a_warning_says_which_version_will_run),
 		cmocka_unit_test(a_pinned_image_is_kept_without_a_lookup),
-		cmocka_unit_test(a_deployed_version_needs_no_registry),
+		cmocka_unit_test(the_deployed_version_can_be_kept_without_the_registry),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 // links: agent_task
-/* How often a container is restarted in place, and after what delay. */
+/* How many times a container is restarted in place, and after what delay. */
 #include "agent/task/task.h"
 #include "base/rand.h"
 #include "tests/unit/frozen_time.h"
@@ -78,7 +78,7 @@ static void max_attempts_counts_all_restarts(void **state)
 	policy.max_attempts = 3;
 	policy._delay_case = PB__RESTART_POLICY___DELAY_DELAY_MS;
 	policy.delay_ms = 7;
-	stored_task.attempt = 1; /* created by the managers, after a failure on another node */
+	stored_task.attempt = 1; /* the task replaces one that failed on another node */
 	assert_true(run_and_restart(&t, MINUTE_MS, &delay_ms));
 	assert_int_equal(delay_ms, 7);
 	assert_true(run_and_restart(&t, MINUTE_MS, &delay_ms));

@@ -1,5 +1,5 @@
 // links: image
-/* How often, and when, a registry request is retried. */
+/* When, and how many times, a registry request is retried. */
 #include "base/error.h"
 #include "runtime/image/retry.h"
 
@@ -40,7 +40,7 @@ static void delays_grow_and_attempts_are_limited(void **state)
 	assert_false(retry.delay_too_long);
 }
 
-static void retry_after_is_respected(void **state)
+static void the_retry_after_header_is_respected(void **state)
 {
 	struct img_retry retry;
 
@@ -58,7 +58,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(only_temporary_errors_are_retried),
 		cmocka_unit_test(delays_grow_and_attempts_are_limited),
-		cmocka_unit_test(retry_after_is_respected),
+		cmocka_unit_test(the_retry_after_header_is_respected),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-static json_t *row; /* the row of a listing to which the filters are applied */
+static json_t *row; /* the row that the filters are applied to */
 
 static int setup(void **state)
 {
@@ -70,7 +70,7 @@ static void keys_with_a_common_prefix_are_distinct(void **state)
 	assert_false(matches_both("name=db", "names=db"));
 }
 
-static void labels_match_by_key_or_value(void **state)
+static void labels_match_by_key_or_by_key_and_value(void **state)
 {
 	(void)state;
 	assert_true(matches("label=eu") && matches("label=tier=front") &&
@@ -105,7 +105,7 @@ int main(void)
 		TEST(a_key_without_a_value_matches_any_text),
 		TEST(numbers_never_match),
 		TEST(keys_with_a_common_prefix_are_distinct),
-		TEST(labels_match_by_key_or_value),
+		TEST(labels_match_by_key_or_by_key_and_value),
 		TEST(values_of_one_key_are_alternatives_and_all_keys_must_match),
 		TEST(filter_keys_are_listed_as_users_type_them),
 	};

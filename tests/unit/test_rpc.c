@@ -55,7 +55,8 @@ static void streams_of_all_kinds_work(void **state)
 }
 
 /*
- * Sends 6.4 MB to a reader that stops after the first message: the server's queue remains bounded.
+ * Sends 6.4 MB to a reader that pauses after the first message. The server's queue must remain
+ * bounded.
  */
 static void a_slow_reader_holds_the_sender_back(void **state)
 {
@@ -131,7 +132,7 @@ static void a_refusal_names_the_required_role(void **state)
 	assert_string_equal(w->caller, "alice");
 }
 
-static void without_a_certificate_only_open_methods_work(void **state)
+static void a_caller_without_a_certificate_can_use_only_public_methods(void **state)
 {
 	struct world *w = *state;
 	struct sw_error err;
@@ -219,7 +220,7 @@ static void a_worker_that_poses_as_a_manager_is_refused(void **state)
 	assert_non_null(strstr(w->client_status.msg, "expected a manager"));
 }
 
-static void another_cluster_is_refused(void **state)
+static void a_peer_from_another_cluster_is_refused(void **state)
 {
 	struct world *w = *state;
 
@@ -243,7 +244,7 @@ static void a_refused_peer_receives_the_reason(void **state)
 	assert_int_equal(w->connects, 0);
 }
 
-static void a_deadline_ends_both_sides(void **state)
+static void a_deadline_ends_a_call_on_both_sides(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
 
@@ -378,7 +379,7 @@ static void listener_on_connection(uv_stream_t *listener, int status)
 	++*accepted;
 }
 
-static void reconnects_back_off(void **state)
+static void reconnection_attempts_back_off(void **state)
 {
 	struct world *w = *state;
 	uv_tcp_t *listener = sw_new(uv_tcp_t);
@@ -398,7 +399,7 @@ static void reconnects_back_off(void **state)
 	rpc_channel_keep_connected(w->channel, true);
 	run_until(w, &accepted, 3);
 	uv_close((uv_handle_t *)listener, connection_on_close);
-	/* The delays are 100 and 200 ms, minus at most 25 % jitter. */
+	/* The delays are 100 and 200 ms; jitter shortens them by at most 25 %. */
 	assert_in_range(sw_mono_ms() - start_ms, 225, LIMIT_MS);
 }
 
@@ -472,7 +473,7 @@ static const struct rpc_stream_ops watch_ops = {
 	.on_end = caller_on_end,
 };
 
-static void calls_that_wait_for_a_connection_are_bounded(void **state)
+static void the_number_of_calls_waiting_for_a_connection_is_limited(void **state)
 {
 	struct world *w = *state;
 	Pb__IssueRequest request = PB__ISSUE_REQUEST__INIT;
@@ -532,8 +533,8 @@ static bool is_recursive(const ProtobufCMessageDescriptor *d,
 	return false;
 }
 
-/* protobuf-c's decoder recurses without a limit: a recursive type would allow a remote crash. */
-static void no_message_contains_itself(void **state)
+/* protobuf-c's decoder has no recursion limit, so a recursive type would let a peer crash us. */
+static void no_message_type_contains_itself(void **state)
 {
 	static const ProtobufCServiceDescriptor *const services[] = {
 		&pb__ca__descriptor,     &pb__control__descriptor, &pb__dispatch__descriptor,
@@ -683,26 +684,26 @@ int main(void)
 		TEST(an_empty_queue_is_reported_on_request),
 		TEST(errors_keep_their_code_and_text),
 		TEST(a_refusal_names_the_required_role),
-		TEST(without_a_certificate_only_open_methods_work),
+		TEST(a_caller_without_a_certificate_can_use_only_public_methods),
 		FROZEN(an_expired_certificate_is_refused),
 		FROZEN(a_client_signed_by_a_foreign_ca_is_refused),
 		FROZEN(a_server_signed_by_a_foreign_ca_is_refused),
 		FROZEN(a_worker_that_poses_as_a_manager_is_refused),
-		FROZEN(another_cluster_is_refused),
+		FROZEN(a_peer_from_another_cluster_is_refused),
 		FROZEN(a_refused_peer_receives_the_reason),
-		FROZEN(a_deadline_ends_both_sides),
+		FROZEN(a_deadline_ends_a_call_on_both_sides),
 		TEST(the_earliest_deadline_expires_first),
 		TEST(a_cancellation_reaches_the_other_side),
 		TEST(a_late_answer_is_dropped),
 		TEST(an_oversized_message_is_refused),
 		TEST(losing_the_server_ends_calls_at_once_and_the_channel_reconnects),
-		TEST(reconnects_back_off),
+		TEST(reconnection_attempts_back_off),
 		TEST(a_closing_server_lets_calls_finish),
 		TEST(callers_on_a_unix_socket_have_the_local_role),
 		TEST(many_quick_cancellations_do_not_close_the_connection),
-		TEST(calls_that_wait_for_a_connection_are_bounded),
+		TEST(the_number_of_calls_waiting_for_a_connection_is_limited),
 		TEST(health_can_be_checked_and_watched),
-		cmocka_unit_test(no_message_contains_itself),
+		cmocka_unit_test(no_message_type_contains_itself),
 		cmocka_unit_test(timeouts_are_parsed_and_status_texts_are_percent_encoded),
 		cmocka_unit_test(messages_are_framed),
 		TEST(an_undecodable_request_is_blamed_on_the_caller),

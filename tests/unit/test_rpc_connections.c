@@ -56,8 +56,8 @@ static bool is_closed(int fd)
 }
 
 /*
- * Starts a call that the server leaves unanswered, and waits until it has arrived. Returns the
- * client's stream; the fixture keeps the server's.
+ * Starts a call that the server leaves unanswered, and waits until the server has received it.
+ * Returns the client's stream; the fixture keeps the server's.
  */
 static struct rpc_stream *hold_call(struct world *w)
 {
@@ -321,7 +321,7 @@ static void calls_in_flight_get_the_whole_grace_period(void **state)
 	assert_true(w->server_closed);
 }
 
-static void a_closing_server_refuses_new_calls_and_closes_after_the_last(void **state)
+static void a_closing_server_refuses_new_calls_and_closes_once_its_calls_end(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct conn *client = hold_call(w)->conn, *server = w->held_stream->conn;
@@ -361,7 +361,7 @@ static void set_flag(void *arg)
 	*(bool *)arg = true;
 }
 
-static void closing_a_channel_calls_back_without_reporting_a_lost_connection(void **state)
+static void closing_a_channel_runs_its_callback_and_reports_no_lost_connection(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -477,7 +477,8 @@ static void a_connection_that_runs_out_of_stream_ids_is_replaced(void **state)
 /* ---- Addresses ---- */
 
 /*
- * Overrides libc's resolver: the name "managers" has two addresses. Nothing listens on the first.
+ * Overrides libc's resolver: the name "managers" has two addresses, and only the second has a
+ * listener.
  */
 int getaddrinfo(const char *name, const char *port, const struct addrinfo *hints,
 		struct addrinfo **ret)
@@ -536,8 +537,8 @@ static void unusable_addresses_are_explained(void **state)
 }
 
 /*
- * A node can report any address. If it named a local socket, the manager would connect to that
- * socket without checking a certificate.
+ * A node can report any address. If that address could name a local socket, the manager would
+ * connect to that socket without checking a certificate.
  */
 static void the_address_of_a_node_is_never_a_local_socket(void **state)
 {
@@ -635,7 +636,7 @@ static void a_socket_file_has_the_requested_mode_and_is_removed_on_close(void **
 
 static void sockets_use_nodelay_keepalive_and_a_user_timeout(void **state)
 {
-	/* The level, the option and its expected value. */
+	/* Each row: socket level, option, expected value. */
 	static const int options[][3] = {{IPPROTO_TCP, TCP_NODELAY, 1},
 					 {SOL_SOCKET, SO_KEEPALIVE, 1},
 					 {IPPROTO_TCP, TCP_USER_TIMEOUT, 30000}};
@@ -696,7 +697,7 @@ static void a_failed_renewal_keeps_the_working_certificate(void **state)
 	assert_int_equal(w->caller_role, RPC_ROLE_WORKER);
 }
 
-static void a_server_needs_a_key_for_its_certificate_and_a_root(void **state)
+static void a_server_needs_a_certificate_its_key_and_a_root(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *rootless = rpc_tls_new(w->ca, w->ca_key, NULL, NULL);
@@ -710,7 +711,7 @@ static void a_server_needs_a_key_for_its_certificate_and_a_root(void **state)
 	assert_int_equal(err.code, SW_EINVAL);
 }
 
-static void a_client_without_a_certificate_verifies_the_server_if_it_has_a_root(void **state)
+static void an_anonymous_client_that_has_a_root_verifies_the_server(void **state)
 {
 	struct world *w = *state;
 	struct rpc_tls *tls = make_tls(w, PKI_OU_MANAGER, "cluster2", DAY_MS);
@@ -762,7 +763,7 @@ static void a_node_certificate_must_name_a_node(void **state)
 	expect_call(w, UNARY, SW_EUNAVAIL, "");
 }
 
-static void rechecks_do_not_extend_the_grace_period_for_an_old_root(void **state)
+static void rechecking_admission_does_not_extend_the_grace_period_of_an_old_root(void **state)
 {
 	struct world *w = *state;
 	sw_autofree char *ca = NULL, *ca_key = NULL;
@@ -844,7 +845,7 @@ static void a_channel_to_any_node_accepts_a_worker(void **state)
 static void a_flood_evicts_the_oldest_silent_connection_from_the_same_address(void **state)
 {
 	struct world *w = *state;
-	int fds[66]; /* one from 127.0.0.2, and from 127.0.0.3 one more than the limit of 64 */
+	int fds[66]; /* 1 from 127.0.0.2, and 65 from 127.0.0.3 (the limit is 64) */
 
 	start_server(w);
 	fds[0] = connect_from(w, 2);
@@ -908,7 +909,7 @@ static void the_oldest_connection_is_evicted_unless_another_is_silent(void **sta
 	assert_int_equal(host_length("unix"), 4);
 }
 
-static void the_quota_counts_the_live_connections_of_one_name_and_role(void **state)
+static void the_quota_counts_live_connections_with_the_same_name_and_role(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct conn *c = NULL;
@@ -1030,7 +1031,7 @@ static void a_full_socket_delays_messages_without_losing_them(void **state)
 	assert_int_equal(c->unwritten_bytes, 0);
 }
 
-/* Reads from the socket directly, so that nothing is sent in response. Returns the bytes read. */
+/* Reads from the socket directly, so that nothing is sent in response. Returns the byte count. */
 static size_t discard_input(struct conn *c)
 {
 	char block[65536];
@@ -1117,7 +1118,7 @@ static void anonymous_callers_are_limited_to_small_messages_and_few_calls(void *
 	expect_end(w, 2, SW_ETOOBIG, "at most 65536");
 }
 
-static void oversized_headers_and_replies_fail_only_their_call(void **state)
+static void an_oversized_header_or_reply_fails_only_its_own_call(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	sw_autofree char *text = sw_asprintf("/%0*d", RPC_MAX_HEADER_BYTES, 0);
@@ -1171,7 +1172,7 @@ static void packed_messages_respect_the_queue_limit(void **state)
 
 /* ---- Replies ---- */
 
-static void a_paused_reader_gets_its_messages_before_the_end(void **state)
+static void a_paused_reader_gets_its_messages_before_the_call_ends(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	struct rpc_stream *s = hold_call(w);
@@ -1239,7 +1240,7 @@ static size_t make_headers(nghttp2_nv *nv, const char *const *words)
 	return n;
 }
 
-static void the_status_of_another_grpc_server_is_understood(void **state)
+static void the_status_from_a_third_party_grpc_server_is_understood(void **state)
 {
 	static const struct {
 		const char *headers[7];
@@ -1270,7 +1271,7 @@ static void the_status_of_another_grpc_server_is_understood(void **state)
 	}
 }
 
-/* Sends a request without a body. `extra` has the names and values of further headers. */
+/* Sends a request without a body. `extra` lists the names and values of additional headers. */
 static void send_headers(struct world *w, struct conn *c, const char *method,
 			 const char *const *extra)
 {
@@ -1354,7 +1355,7 @@ static void metadata_excludes_the_headers_of_the_transport(void **state)
 	assert_false(stream_receive_header(w->held_stream, "u", 1, "", 0));
 }
 
-static void header_values_are_converted_at_their_limits(void **state)
+static void extreme_header_values_are_converted_correctly(void **state)
 {
 	static const struct {
 		uint64_t ms;
@@ -1395,7 +1396,7 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	assert_int_equal(w->bytes_received, 7);
 	assert_int_equal(w->half_closes, 1);
 
-	/* The first reason for the end of a call is the one that is reported. */
+	/* If a call is ended twice, the first reason is reported. */
 	s = hold_call(w);
 	rpc_stream_cancel(s);
 	stream_end(s, &(struct sw_error){.code = SW_EIO}, NGHTTP2_CANCEL);
@@ -1405,7 +1406,7 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	assert_string_equal(w->server_status.msg, "the caller has cancelled");
 }
 
-static void a_server_learns_how_its_own_call_ended(void **state)
+static void a_handler_learns_how_its_call_ended(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 
@@ -1512,7 +1513,7 @@ static void health_on_reply(const ProtobufCMessage *m, const struct sw_error *st
 	*(int *)arg = m != NULL ? (int)((const Pb__HealthCheckResponse *)m)->status : status->code;
 }
 
-/* Makes a health check. Returns the serving status, or a negative error code. */
+/* Runs a health check. Returns the serving status, or a negative error code. */
 static int check_health(struct world *w, const char *service)
 {
 	Pb__HealthCheckRequest request = PB__HEALTH_CHECK_REQUEST__INIT;
@@ -1578,7 +1579,10 @@ static void a_health_watch_reports_changes_from_either_initial_state(void **stat
 	}
 }
 
-/* Starts a watch that stores each serving status, and finally its error code, in `*status`. */
+/*
+ * Starts a watch that stores each serving status in `*status`. When the watch ends, its error code
+ * is stored there.
+ */
 static struct rpc_stream *watch_health(struct world *w, const char *service, int *status)
 {
 	static const struct rpc_stream_ops ops = {.on_message = health_on_message,
@@ -1594,7 +1598,7 @@ static struct rpc_stream *watch_health(struct world *w, const char *service, int
 	return s;
 }
 
-static void a_health_watch_reports_only_changes_of_a_known_service(void **state)
+static void a_health_watch_reports_only_status_changes_of_a_known_service(void **state)
 {
 	static int known_status, unknown_status;
 	struct world *w = setup_connected(state, PKI_OU_VIEWER);
@@ -1645,7 +1649,7 @@ static void a_frame_may_be_as_large_as_the_limit(void **state)
 	assert_false(frame_wrap(&b, "", 0)); /* The buffer is full. */
 }
 
-/* A manager is unconfirmed while the server's copy of the cluster's state does not list it. */
+/* A manager is unconfirmed until it appears in the server's copy of the cluster state. */
 static void a_peer_is_confirmed_as_soon_as_the_state_has_caught_up(void **state)
 {
 	struct world *w = setup_connected(state, PKI_OU_MANAGER);
@@ -1676,9 +1680,9 @@ int main(void)
 		TEST(a_successful_connection_resets_the_backoff),
 		TEST(idle_clients_and_watchers_do_not_delay_closing),
 		TEST(calls_in_flight_get_the_whole_grace_period),
-		TEST(a_closing_server_refuses_new_calls_and_closes_after_the_last),
+		TEST(a_closing_server_refuses_new_calls_and_closes_once_its_calls_end),
 		TEST(a_closing_server_waits_for_a_handler_that_still_holds_a_call),
-		TEST(closing_a_channel_calls_back_without_reporting_a_lost_connection),
+		TEST(closing_a_channel_runs_its_callback_and_reports_no_lost_connection),
 		TEST(a_channel_can_be_closed_while_it_connects),
 		TEST(a_lost_connection_is_explained),
 		TEST(a_goaway_with_an_error_ends_calls_with_its_reason),
@@ -1695,18 +1699,18 @@ int main(void)
 		TEST(sockets_use_nodelay_keepalive_and_a_user_timeout),
 		TEST(the_peer_is_described_by_its_certificate),
 		TEST(a_failed_renewal_keeps_the_working_certificate),
-		TEST(a_server_needs_a_key_for_its_certificate_and_a_root),
-		TEST(a_client_without_a_certificate_verifies_the_server_if_it_has_a_root),
+		TEST(a_server_needs_a_certificate_its_key_and_a_root),
+		TEST(an_anonymous_client_that_has_a_root_verifies_the_server),
 		TEST(the_server_picks_h2_among_the_offered_protocols),
 		TEST(a_node_certificate_must_name_a_node),
-		TEST(rechecks_do_not_extend_the_grace_period_for_an_old_root),
+		TEST(rechecking_admission_does_not_extend_the_grace_period_of_an_old_root),
 		TEST(each_kind_of_refusal_has_its_own_code),
 		TEST(a_new_root_needs_a_cross_signature_and_replaces_old_connections),
 		TEST(a_channel_to_any_node_accepts_a_worker),
 		TEST(a_flood_evicts_the_oldest_silent_connection_from_the_same_address),
 		TEST(anonymous_connections_from_many_addresses_are_limited),
 		TEST(the_oldest_connection_is_evicted_unless_another_is_silent),
-		TEST(the_quota_counts_the_live_connections_of_one_name_and_role),
+		TEST(the_quota_counts_live_connections_with_the_same_name_and_role),
 		TEST(calls_that_no_longer_wait_do_not_count_against_the_limit),
 		TEST(a_message_may_be_exactly_as_large_as_the_limit),
 		TEST(a_full_queue_becomes_writable_when_it_is_half_empty),
@@ -1716,19 +1720,19 @@ int main(void)
 		TEST(a_peer_that_does_not_speak_http2_is_disconnected),
 		TEST(connections_over_the_limit_are_closed),
 		TEST(anonymous_callers_are_limited_to_small_messages_and_few_calls),
-		TEST(oversized_headers_and_replies_fail_only_their_call),
+		TEST(an_oversized_header_or_reply_fails_only_its_own_call),
 		TEST(unprocessed_data_is_counted_and_limited),
 		TEST(packed_messages_respect_the_queue_limit),
-		TEST(a_paused_reader_gets_its_messages_before_the_end),
+		TEST(a_paused_reader_gets_its_messages_before_the_call_ends),
 		TEST(a_unary_call_needs_exactly_one_valid_reply),
 		TEST(plain_http_replies_are_errors),
-		TEST(the_status_of_another_grpc_server_is_understood),
+		TEST(the_status_from_a_third_party_grpc_server_is_understood),
 		TEST(only_grpc_post_requests_are_served),
 		TEST(a_manager_acts_for_another_caller_only_with_all_three_headers),
 		TEST(metadata_excludes_the_headers_of_the_transport),
-		TEST(header_values_are_converted_at_their_limits),
+		TEST(extreme_header_values_are_converted_correctly),
 		TEST(nothing_follows_the_end_of_a_reply),
-		TEST(a_server_learns_how_its_own_call_ended),
+		TEST(a_handler_learns_how_its_call_ended),
 		TEST(a_reply_to_an_abandoned_call_is_ignored),
 		TEST(a_status_without_messages_is_a_complete_grpc_response),
 		TEST(callbacks_are_optional_and_a_half_close_is_reported_once),
@@ -1736,7 +1740,7 @@ int main(void)
 		TEST(every_error_code_arrives_unchanged),
 		TEST(a_health_check_reports_the_state_of_a_known_service),
 		TEST(a_health_watch_reports_changes_from_either_initial_state),
-		TEST(a_health_watch_reports_only_changes_of_a_known_service),
+		TEST(a_health_watch_reports_only_status_changes_of_a_known_service),
 		TEST(a_frame_may_be_as_large_as_the_limit),
 		TEST(a_peer_is_confirmed_as_soon_as_the_state_has_caught_up),
 	};

@@ -1,7 +1,5 @@
 // links: overlay
-/*
- * Detecting changes to the nftables rules, by any program, through the kernel's generation counter.
- */
+/* Using the kernel's generation counter to detect when any program changes the nftables rules. */
 #include "overlay/rules.h"
 #include "tests/unit/rules_world.h"
 
@@ -36,7 +34,7 @@ static void changes_are_counted_per_namespace(void **state)
 	close(fd);
 }
 
-static void without_a_socket_changes_are_unknown(void **state)
+static void the_generation_is_unknown_without_a_socket(void **state)
 {
 	(void)state;
 	assert_int_equal(rules_generation(-1), 0);
@@ -45,7 +43,7 @@ static void without_a_socket_changes_are_unknown(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(without_a_socket_changes_are_unknown),
+		cmocka_unit_test(the_generation_is_unknown_without_a_socket),
 		cmocka_unit_test(changes_are_counted_per_namespace),
 	};
 

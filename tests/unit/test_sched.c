@@ -1,8 +1,8 @@
 // links: leader
 /*
  * Tests constraints and placement, with cases from SwarmKit and with our own. SwarmKit's cases are
- * JSON files (see cases.h). A placement case lists nodes, services and steps. Each step has the
- * tasks that already run ("given"), actions ("do") and the outcome ("expect").
+ * JSON files (see cases.h). A placement case lists nodes, services and steps. Each step lists the
+ * tasks that are already running ("given"), the actions ("do") and the outcome ("expect").
  */
 #include "base/fs.h"
 #include "base/id.h"
@@ -49,7 +49,7 @@ static bool expects_ok(const json_t *test_case)
 
 /* ---- constraints ---- */
 
-static void constraints_parse_and_match(void **state)
+static void constraints_are_parsed_and_matched(void **state)
 {
 	json_t *root = load_cases("constraint-parse.json"), *test_case;
 	size_t i;
@@ -702,8 +702,11 @@ static void tasks_placed_in_one_pass_get_different_named_resources(void **state)
 	json_decref(scenario);
 }
 
-/* Stopping tasks will soon exit, so the next task is placed on the node with fewer running ones. */
-static void stopping_tasks_count_for_less_than_running_ones(void **state)
+/*
+ * Tasks that are stopping will soon exit, so the next task goes to the node with fewer running
+ * tasks.
+ */
+static void a_stopping_task_counts_for_less_than_a_running_one(void **state)
 {
 	json_t *scenario = parse_scenario("{\"nodes\": [{\"id\": \"A\", \"state\": \"ready\"},"
 					  "            {\"id\": \"B\", \"state\": \"ready\"}],"
@@ -747,7 +750,7 @@ static void a_moving_task_does_not_count_towards_max_replicas(void **state)
 
 /*
  * Resources are freed when a task has exited, not when it is asked to stop. The waiting task must
- * get them even if passes run between these two events.
+ * get them even if the scheduler runs between the stop request and the exit.
  */
 static void waiting_tasks_get_freed_resources(void **state)
 {
@@ -779,7 +782,7 @@ static void waiting_tasks_get_freed_resources(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		cmocka_unit_test(constraints_parse_and_match),
+		cmocka_unit_test(constraints_are_parsed_and_matched),
 		cmocka_unit_test(constraints_select_nodes),
 		cmocka_unit_test(our_extended_constraint_operators_work),
 		cmocka_unit_test(a_node_that_has_not_described_itself_matches_no_value),
@@ -787,7 +790,7 @@ int main(void)
 		cmocka_unit_test(tasks_are_placed_as_in_swarmkit),
 		cmocka_unit_test(a_generic_resource_belongs_to_one_task),
 		cmocka_unit_test(tasks_placed_in_one_pass_get_different_named_resources),
-		cmocka_unit_test(stopping_tasks_count_for_less_than_running_ones),
+		cmocka_unit_test(a_stopping_task_counts_for_less_than_a_running_one),
 		cmocka_unit_test(a_moving_task_does_not_count_towards_max_replicas),
 		cmocka_unit_test(waiting_tasks_get_freed_resources),
 	};

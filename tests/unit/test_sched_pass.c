@@ -47,7 +47,7 @@ static void commit(void)
 	fixture.tx = store_tx_new(fixture.store, ++fixture.now_ms);
 }
 
-/* Creates the object, or changes the fields that the text names. */
+/* Creates the object or, if it exists, changes the fields given in the text. */
 static void put_object(Pb__Kind kind, uint64_t id, char *takes_text)
 {
 	if (store_tx_get(fixture.tx, kind, id) != NULL) {
@@ -62,8 +62,8 @@ static void put_object(Pb__Kind kind, uint64_t id, char *takes_text)
 }
 
 /*
- * Adds a service, and a revision with the same ID. `task_spec` has the fields of the task spec, and
- * `extra_fields` has further fields of the service.
+ * Adds a service, and a revision with the same ID. `task_spec` holds the fields of the task spec,
+ * and `extra_fields` holds additional fields of the service.
  */
 static void put_service(unsigned id, const char *task_spec, const char *extra_fields)
 {
@@ -72,7 +72,7 @@ static void put_service(unsigned id, const char *task_spec, const char *extra_fi
 	PUT(REVISION, id, "service_id: %u task { %s }", id, task_spec);
 }
 
-/* A task's slot is its ID, and it is pending, unless `extra_fields` says otherwise. */
+/* Unless `extra_fields` says otherwise, the task is pending and its slot equals its ID. */
 static void put_task(unsigned id, unsigned service_id, const char *extra_fields)
 {
 	PUT(TASK, id,
@@ -88,7 +88,7 @@ static void record_start(unsigned task_id)
 }
 
 /*
- * Runs a pass. Returns one digit per task, in the order of their IDs: the ID of the task's node, or
+ * Runs a pass. Returns one digit per task, in order of task ID: the ID of the task's node, or
  * 0 if it has none.
  */
 static const char *schedule_at_most(uint64_t max_tasks)
@@ -264,7 +264,7 @@ static void the_replica_limit_holds_within_a_pass_and_ignores_stopping_tasks(voi
 	assert_string_equal(schedule(), "122");
 }
 
-static void usage_follows_a_task_to_another_node(void **state)
+static void resource_usage_follows_a_task_to_another_node(void **state)
 {
 	(void)state;
 	put_service(1, "reservations { memory: 2097152 } placement { max_replicas_per_node: 1 }",
@@ -402,7 +402,7 @@ static size_t count_volume_users(unsigned node_id)
 	return 0;
 }
 
-static void a_slot_uses_only_the_copy_on_the_node_where_it_last_started(void **state)
+static void a_slot_uses_only_the_volume_copy_on_the_node_where_it_last_started(void **state)
 {
 	(void)state;
 	put_service(1, VOLUME, "");
@@ -422,7 +422,7 @@ static void a_slot_uses_only_the_copy_on_the_node_where_it_last_started(void **s
 	assert_int_equal(count_volume_users(2), 2);
 }
 
-static void a_task_adopts_only_an_unused_copy_on_an_existing_node(void **state)
+static void a_task_adopts_only_an_unused_volume_copy_on_an_existing_node(void **state)
 {
 	(void)state;
 	put_service(1, VOLUME, "");
@@ -435,7 +435,7 @@ static void a_task_adopts_only_an_unused_copy_on_an_existing_node(void **state)
 	assert_string_equal(schedule(), "2");
 }
 
-static void a_pass_sees_the_copies_that_its_transaction_adds_and_removes(void **state)
+static void a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes(void **state)
 {
 	(void)state;
 	put_service(1, VOLUME, "");
@@ -448,7 +448,7 @@ static void a_pass_sees_the_copies_that_its_transaction_adds_and_removes(void **
 	assert_string_equal(schedule(), "2");
 }
 
-static void a_task_that_waits_for_its_data_is_written_once(void **state)
+static void a_task_that_waits_for_its_data_is_not_rewritten_in_every_pass(void **state)
 {
 	(void)state;
 	put_service(1, VOLUME, "");
@@ -494,7 +494,7 @@ static void slots_stay_together_only_if_their_stack_shares_the_volume(void **sta
 	}
 }
 
-static void services_of_a_new_stack_that_share_a_volume_share_a_node(void **state)
+static void in_a_new_stack_services_with_a_common_volume_share_a_node(void **state)
 {
 	(void)state;
 	for (unsigned id = 1; id <= 2; id++) {
@@ -519,7 +519,7 @@ static void a_task_whose_service_or_revision_is_removed_holds_no_volume(void **s
 	assert_string_equal(schedule(), "112");
 }
 
-static void a_problem_with_a_node_is_explained_before_its_lack_of_data(void **state)
+static void an_unavailable_node_is_explained_as_such_even_if_it_lacks_the_data(void **state)
 {
 	(void)state;
 	put_service(1, VOLUME, "");
@@ -554,7 +554,7 @@ int main(void)
 		TEST(a_placed_task_counts_among_the_tasks_of_its_service),
 		TEST(a_placed_task_counts_among_the_tasks_of_its_node),
 		TEST(the_replica_limit_holds_within_a_pass_and_ignores_stopping_tasks),
-		TEST(usage_follows_a_task_to_another_node),
+		TEST(resource_usage_follows_a_task_to_another_node),
 		TEST(only_host_ports_conflict),
 		TEST(an_invalid_stored_constraint_is_ignored),
 		TEST(a_node_without_a_description_has_no_resources),
@@ -563,14 +563,14 @@ int main(void)
 		TEST(a_task_waits_if_its_preassigned_node_does_not_exist),
 		TEST(failures_are_remembered_until_their_revision_is_removed),
 		TEST(the_fit_score_is_that_of_the_scarcest_requested_resource),
-		TEST(a_slot_uses_only_the_copy_on_the_node_where_it_last_started),
-		TEST(a_task_adopts_only_an_unused_copy_on_an_existing_node),
-		TEST(a_pass_sees_the_copies_that_its_transaction_adds_and_removes),
-		TEST(a_task_that_waits_for_its_data_is_written_once),
+		TEST(a_slot_uses_only_the_volume_copy_on_the_node_where_it_last_started),
+		TEST(a_task_adopts_only_an_unused_volume_copy_on_an_existing_node),
+		TEST(a_pass_sees_the_volume_copies_that_its_transaction_adds_and_removes),
+		TEST(a_task_that_waits_for_its_data_is_not_rewritten_in_every_pass),
 		TEST(slots_stay_together_only_if_their_stack_shares_the_volume),
-		TEST(services_of_a_new_stack_that_share_a_volume_share_a_node),
+		TEST(in_a_new_stack_services_with_a_common_volume_share_a_node),
 		TEST(a_task_whose_service_or_revision_is_removed_holds_no_volume),
-		TEST(a_problem_with_a_node_is_explained_before_its_lack_of_data),
+		TEST(an_unavailable_node_is_explained_as_such_even_if_it_lacks_the_data),
 		TEST(the_first_slot_that_leaves_its_data_behind_is_reported),
 	};
 

@@ -1,7 +1,7 @@
 // links: container
 /*
  * The in-memory copy of the OCI runtime, tested with readlink in place of the runtime. Given the
- * argument /proc/self/exe, readlink prints the file that it was started from.
+ * argument /proc/self/exe, readlink prints the path of its own executable.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -23,7 +23,9 @@ struct fixture {
 	struct rt_sealed *sealed;
 };
 
-/* Replaces the program with a copy of `from`, by renaming, as package managers do. */
+/*
+ * Replaces the program with a copy of `from`. Like a package manager, renames the copy into place.
+ */
 static void install(const struct fixture *f, const char *from)
 {
 	sw_autofree char *command =

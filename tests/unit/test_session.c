@@ -23,9 +23,9 @@ struct manager {
 	unsigned hellos, session_ends, statuses, heartbeats, acks, certs_issued;
 	unsigned refusals_left; /* certificate requests that are still to be refused */
 	char last_ack[40];      /* the network ID, the version and the error, as in "5: 4" */
-	uint64_t seen_version;  /* the newest assignments that the node has seen, from its hello */
+	uint64_t seen_version;  /* the newest assignment version, as reported in the hello */
 	Pb__TaskState last_state;
-	Pb__NodeRole role; /* the role in the certificates that it issues */
+	Pb__NodeRole role; /* the role for which certificates are issued */
 };
 
 struct node {
@@ -162,7 +162,10 @@ static void node_on_removed(void *arg)
 
 static struct node *node_new(struct world *w, const char *ou)
 {
-	/* Sessions are never freed. Static nodes keep them reachable for the leak sanitizer. */
+	/*
+	 * The nodes are static so that their sessions, which are never freed, are not reported as
+	 * leaks.
+	 */
 	static struct node nodes[16], *next = nodes;
 	static const struct rpc_table terminator = {0};
 	struct node *node = next++;
@@ -441,7 +444,7 @@ static void a_new_role_is_requested_until_it_is_granted(void **state)
 	assert_int_equal(node_stop(node), 0);
 }
 
-static void a_detached_node_counts_as_attached_only_for_a_while(void **state)
+static void a_detached_node_counts_as_recently_attached_only_for_a_while(void **state)
 {
 	struct node *node = node_new(*state, PKI_OU_WORKER);
 
@@ -467,7 +470,8 @@ int main(void)
 		cmocka_unit_test_setup(a_revoked_certificate_means_that_the_node_was_removed,
 				       setup),
 		cmocka_unit_test_setup(a_new_role_is_requested_until_it_is_granted, setup),
-		cmocka_unit_test_setup(a_detached_node_counts_as_attached_only_for_a_while, setup),
+		cmocka_unit_test_setup(a_detached_node_counts_as_recently_attached_only_for_a_while,
+				       setup),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -77,7 +77,8 @@ void rpc_stream_cancel(struct rpc_stream *s)
 }
 
 /*
- * The session's only job saves the managers' addresses. This fake counts it instead of running it.
+ * The session's only background job is saving the managers' addresses. This fake counts the job
+ * instead of running it.
  */
 int uv_queue_work(uv_loop_t *loop, uv_work_t *request, uv_work_cb work, uv_after_work_cb done)
 {
@@ -98,7 +99,7 @@ static void node_on_attached(void *arg)
 	(void)arg;
 }
 
-/* Expects one task in the first message of assignments, and none in later ones. */
+/* Expects one task in the first Assignments message, and none in later ones. */
 static void node_on_assign(void *arg, const Pb__Assignments *m)
 {
 	(void)arg;
@@ -180,7 +181,7 @@ static void heartbeats_are_sent_twice_per_period(void **state)
 	assert_int_equal(f->hellos, 1);
 }
 
-static void reconnects_back_off_until_a_manager_answers(void **state)
+static void reconnection_attempts_back_off_until_a_manager_answers(void **state)
 {
 	static const int64_t delays_ms[] = {100, 200, 400, 800, 1600, 2000, 2000};
 
@@ -226,7 +227,7 @@ static void dialling_waits_for_credentials_and_a_manager(void **state)
 	assert_int_equal(f->dials, 1);
 }
 
-static void the_end_of_a_stopped_session_has_no_effect(void **state)
+static void an_error_on_the_stream_of_a_stopped_session_has_no_effect(void **state)
 {
 	static const int codes[] = {SW_EREVOKED, SW_EAUTH};
 
@@ -260,7 +261,7 @@ static void a_stream_that_refuses_the_hello_is_cancelled(void **state)
 	assert_int_equal(f->cancels, 1);
 }
 
-static void updates_wait_for_room_and_are_sent_in_batches(void **state)
+static void updates_wait_for_room_in_the_queue_and_are_sent_in_batches(void **state)
 {
 	Pb__TaskStatus status = PB__TASK_STATUS__INIT;
 
@@ -280,7 +281,7 @@ static void updates_wait_for_room_and_are_sent_in_batches(void **state)
 	assert_int_equal(f->last_batch_size, 3);
 }
 
-static void assignments_do_not_include_earlier_parts(void **state)
+static void new_assignments_contain_no_leftovers_from_earlier_ones(void **state)
 {
 	Pb__TaskAssignment task = PB__TASK_ASSIGNMENT__INIT, *tasks[] = {&task};
 	Pb__Assignments a = PB__ASSIGNMENTS__INIT;
@@ -319,14 +320,18 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup(heartbeats_are_sent_twice_per_period, setup),
-		cmocka_unit_test_setup(reconnects_back_off_until_a_manager_answers, setup),
+		cmocka_unit_test_setup(reconnection_attempts_back_off_until_a_manager_answers,
+				       setup),
 		cmocka_unit_test_setup(a_node_is_not_attached_until_a_manager_answers, setup),
 		cmocka_unit_test_setup(dialling_waits_for_credentials_and_a_manager, setup),
-		cmocka_unit_test_setup(the_end_of_a_stopped_session_has_no_effect, setup),
+		cmocka_unit_test_setup(an_error_on_the_stream_of_a_stopped_session_has_no_effect,
+				       setup),
 		cmocka_unit_test_setup(a_restart_waits_for_the_previous_stream_to_end, setup),
 		cmocka_unit_test_setup(a_stream_that_refuses_the_hello_is_cancelled, setup),
-		cmocka_unit_test_setup(updates_wait_for_room_and_are_sent_in_batches, setup),
-		cmocka_unit_test_setup(assignments_do_not_include_earlier_parts, setup),
+		cmocka_unit_test_setup(updates_wait_for_room_in_the_queue_and_are_sent_in_batches,
+				       setup),
+		cmocka_unit_test_setup(new_assignments_contain_no_leftovers_from_earlier_ones,
+				       setup),
 		cmocka_unit_test_setup(manager_addresses_are_saved_once_for_each_change, setup),
 	};
 

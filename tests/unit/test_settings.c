@@ -180,7 +180,7 @@ static void old_invalid_pools_do_not_block_other_changes(void **state)
 	world_free(w);
 }
 
-/* Shortening the lifetime of new certificates does not affect one that was issued for 90 days. */
+/* Shortening the lifetime of new certificates does not affect an existing 90-day certificate. */
 static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void **state)
 {
 	struct world *w = world_new();
@@ -213,7 +213,7 @@ static void a_removed_node_is_refused_for_as_long_as_its_certificate_lasts(void 
 	world_free(w);
 }
 
-/* Only managers have the key: operators never receive it, and an update keeps it. */
+/* Only managers have the key: operators never receive it, and an update leaves it unchanged. */
 static void the_ca_key_cannot_be_changed(void **state)
 {
 	struct world *w = world_new();
@@ -240,7 +240,7 @@ static void the_ca_key_cannot_be_changed(void **state)
 	world_free(w);
 }
 
-static void invalid_settings_are_refused_completely(void **state)
+static void an_update_with_an_invalid_setting_changes_nothing(void **state)
 {
 	const struct {
 		void (*change)(Pb__Cluster *);
@@ -288,7 +288,7 @@ static int edit_settings(struct world *w, const char *text)
 	return write_settings(w, c);
 }
 
-static void other_changes_keep_the_unlock_key_and_webhook_delivery_positions(void **state)
+static void unrelated_changes_keep_the_unlock_key_and_webhook_delivery_positions(void **state)
 {
 	struct world *w = world_new();
 
@@ -347,8 +347,9 @@ int main(void)
 		cmocka_unit_test(old_invalid_pools_do_not_block_other_changes),
 		cmocka_unit_test(a_removed_node_is_refused_for_as_long_as_its_certificate_lasts),
 		cmocka_unit_test(the_ca_key_cannot_be_changed),
-		cmocka_unit_test(invalid_settings_are_refused_completely),
-		cmocka_unit_test(other_changes_keep_the_unlock_key_and_webhook_delivery_positions),
+		cmocka_unit_test(an_update_with_an_invalid_setting_changes_nothing),
+		cmocka_unit_test(
+			unrelated_changes_keep_the_unlock_key_and_webhook_delivery_positions),
 		cmocka_unit_test(a_rotation_creates_a_new_root_cross_signed_by_the_old_one),
 	};
 

@@ -7,7 +7,7 @@
  *     out TEXT, err TEXT    prints a line
  *     unfinished TEXT       prints to both streams, without a newline
  *     await FIFO            waits until the test opens the FIFO
- *     orphan                leaves a process behind that keeps both streams open
+ *     orphan                leaves behind a process that keeps both streams open
  *     exit N, signal N      exits, or raises the signal
  *     refuse TEXT           makes the runtime fail to create the container
  */
@@ -178,7 +178,9 @@ static int teardown(void **state)
 	return sw_remove_tree(fixture.dir, &err);
 }
 
-/* Starts the shim with one more argument, `option`. Returns its PID once it has answered. */
+/*
+ * Starts the shim with `option` as an extra argument. Returns the shim's PID once it has answered.
+ */
 static pid_t start_shim(const char *script, const char *option)
 {
 	sw_autofree char *shim = sw_sibling_path("swarm-shim"),
@@ -223,7 +225,7 @@ static void run_container(const char *script, const char *option)
 	wait_for_shim(start_shim(script, option));
 }
 
-/* Compares the log's lines, without their timestamps. */
+/* Compares the log with `expected`, ignoring timestamps. */
 static void expect_log(const char *expected)
 {
 	struct sw_buf b = SW_BUF_INIT(MAX_TEXT);
@@ -307,7 +309,7 @@ static void a_container_does_not_inherit_ignored_signals(void **state)
 	assert_null(strstr(fixture.log, "survived"));
 }
 
-static void output_is_discarded_without_a_log(void **state)
+static void output_is_discarded_if_the_log_cannot_be_opened(void **state)
 {
 	sw_autofree char *script = sw_asprintf("out %0100000d\nexit 7\n", 0);
 
@@ -335,7 +337,7 @@ static void the_size_of_a_log_is_limited(void **state)
 	assert_string_equal(rotated_log, ""); /* only one file is kept by default */
 }
 
-static void unfinished_lines_are_kept_although_an_orphan_holds_the_streams(void **state)
+static void unfinished_lines_are_logged_even_if_an_orphan_keeps_the_streams_open(void **state)
 {
 	(void)state;
 	run_container("orphan\nunfinished last\nexit 3\n", "log_files=2");
@@ -391,7 +393,7 @@ static void expect_received(int takes_fd, const char *expected)
 	close(takes_fd);
 }
 
-static void only_connected_clients_count_towards_the_limit(void **state)
+static void disconnected_clients_do_not_count_towards_the_attach_limit(void **state)
 {
 	sw_autofree char *fifo = sw_asprintf("%s/go", fixture.dir),
 			 *script = sw_asprintf("await %s\nout one\nerr two\n", fifo);
@@ -417,7 +419,7 @@ static void only_connected_clients_count_towards_the_limit(void **state)
 
 /*
  * Runs a shell script under the shim's init. Once the script has printed something, sends `signum`
- * to init, unless it is 0. Returns init's exit code.
+ * to init (0 sends nothing). Returns init's exit code.
  */
 static int run_init(const char *script, int signum)
 {
@@ -487,15 +489,17 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(
-			unfinished_lines_are_kept_although_an_orphan_holds_the_streams, setup,
+			unfinished_lines_are_logged_even_if_an_orphan_keeps_the_streams_open, setup,
 			teardown),
-		cmocka_unit_test_setup_teardown(only_connected_clients_count_towards_the_limit,
-						setup, teardown),
+		cmocka_unit_test_setup_teardown(
+			disconnected_clients_do_not_count_towards_the_attach_limit, setup,
+			teardown),
 		cmocka_unit_test_setup_teardown(a_slow_disk_does_not_lose_the_last_output, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_container_does_not_inherit_ignored_signals, setup,
 						teardown),
-		cmocka_unit_test_setup_teardown(output_is_discarded_without_a_log, setup, teardown),
+		cmocka_unit_test_setup_teardown(output_is_discarded_if_the_log_cannot_be_opened,
+						setup, teardown),
 		cmocka_unit_test_setup_teardown(the_shim_keeps_output_and_exit_status, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_signal_is_distinguished_from_an_exit_status,

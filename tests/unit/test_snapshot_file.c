@@ -21,7 +21,7 @@
 enum { SNAPSHOT_SIZE = 3000000, SNAPSHOT_INDEX = 7 };
 
 static bool folder_sync_fails;
-static char sync_log[16]; /* one letter per fsync call: f for a file, d for a folder */
+static char sync_log[16]; /* one letter per fsync call: f (file) or d (directory) */
 
 /* Overrides libc's fsync, to record the calls and inject failures. */
 int fsync(int fd)

@@ -1,8 +1,8 @@
 // links: cli compose
 /*
- * Tests the one-line notations of stack files and flags, and how ages and sizes are printed,
- * against cases from Docker's tests, which are JSON files (see cases.h). Intentional differences
- * are listed with their reasons, and must actually differ.
+ * Tests the short syntaxes used in stack files and flags, and the printing of ages and sizes. The
+ * cases are JSON files taken from Docker's tests (see cases.h). `deviations` lists the cases in
+ * which we deliberately differ from Docker; the test fails if one of them no longer differs.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -57,7 +57,7 @@ static bool expects_ok(const json_t *test_case)
 }
 
 /*
- * Runs `check`, which returns false on a mismatch, on the cases in `file`. Unless `fn` is NULL,
+ * Runs `check` on the cases in `file`. `check` returns false on a mismatch. Unless `fn` is NULL,
  * only the cases for the Go function of that name are run. There must be at least `min_cases`.
  */
 static void run_cases(const char *file, const char *fn, unsigned min_cases,
@@ -180,8 +180,8 @@ static bool check_binary_size(const json_t *test_case)
 }
 
 /*
- * We print three significant digits, so cases with four are skipped, as are sizes that need more
- * than 64 bits.
+ * We print three significant digits, so cases with four digits are skipped, as are sizes that need
+ * more than 64 bits.
  */
 static bool check_printed_size(const json_t *test_case)
 {
@@ -529,7 +529,7 @@ static bool check_ulimit(const json_t *test_case)
 
 static void image_references_follow_docker_grammar(void **state)
 {
-	/* Each reference is `prefix`, followed by `zeros` times the digit 0. */
+	/* Each reference is `prefix` followed by the given number of zeros. */
 	static const struct {
 		const char *prefix;
 		int zeros;

@@ -95,7 +95,7 @@ static void a_split_archive_is_reassembled_exactly(void **state)
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
-/* Adds a tar header. Unless `payload` is NULL, it follows, padded to whole blocks. */
+/* Adds a tar header, followed by `payload` (if not NULL), padded to whole blocks. */
 static void add_entry(struct img_split *s, char type, const char *name, size_t size,
 		      const char *payload)
 {
@@ -112,7 +112,7 @@ static void add_entry(struct img_split *s, char type, const char *name, size_t s
 	img_split_add(s, blocks, padded);
 }
 
-/* Rebuilds the archive from the file "split" and the working folder, then removes that file. */
+/* Rebuilds the archive from the file "split" and the working folder, then removes "split". */
 static int join_and_remove(struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf joined = SW_BUF_INIT(4 << 20);
@@ -129,7 +129,7 @@ static void archives_that_cannot_be_reproduced_are_recognized(void **state)
 		const char *name;
 		size_t size;
 		const char *payload;
-		int expected; /* the result of joining, if the empty file "last" follows once */
+		int expected; /* the result of joining if one empty file, "last", follows */
 	} rows[] = {
 		{'0', "first", 0, NULL, 0},
 		{'0', "./last", 0, NULL, SW_EUNSUPP},

@@ -3,9 +3,10 @@
 /*
  * How stack files are converted to specs. In the transcripts in data/stack_files
  * (lib/transcript.h), "load TEXT" loads a file, and "service TEXT" loads a file with a single
- * service "a" that has an image and the keys in TEXT. " + " separates two files that are merged,
- * and "file NAME TEXT" adds a file for the next line. The result shows what differs from a stack
- * with that bare service. "--OPTION VALUE" parses the value of a command line option.
+ * service, "a", which has an image plus the keys in TEXT. " + " separates two files that are
+ * merged, and "file NAME TEXT" creates a file that the next line can use. The output shows how the
+ * result differs from a stack with just the bare service: "a" with only its image. "--OPTION VALUE"
+ * parses the value of a command line option.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -36,7 +37,10 @@ static void print_build(const struct compose_build *b, struct sw_buf *out)
 	sw_buf_addc(out, '\n');
 }
 
-/* Prints how the stack differs from one with only the bare service. Removes the services of `s`. */
+/*
+ * Prints how the stack differs from one with only the bare service. As a side effect, removes the
+ * services from `s`.
+ */
 static void print_stack(Pb__StackSpec *s, struct sw_buf *out)
 {
 	struct compose_result bare;
@@ -147,8 +151,8 @@ static void files_load_as_in_their_transcripts(void **state)
 static const char binary_secret[] = "a\0$b\r\n";
 
 /*
- * A fake file system: "key" contains `binary_secret`, the stack file contains `arg`, and others are
- * empty.
+ * A fake file system: "key" contains `binary_secret`, the stack file contains `arg`, and all other
+ * files are empty.
  */
 static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)

@@ -1,8 +1,8 @@
 // links: agent_task
 /*
  * How long a task's stop signal is delayed, so that the task can accept its last connections. The
- * arguments of stop_delay_poll are the time, the number of connections so far, and the number that
- * are still queued.
+ * arguments of stop_delay_poll are the time, the number of connections accepted so far, and the
+ * number still queued.
  */
 #include "agent/task/stop_delay.h"
 
@@ -67,10 +67,10 @@ static void a_stop_waits_for_queued_connections(void **state)
 }
 
 /*
- * Regression test: stopping a thousand tasks together kept the agent busy for five seconds,
- * counting queued connections.
+ * Regression test: stopping a thousand tasks together made the agent spend five seconds counting
+ * queued connections.
  */
-static void queues_are_counted_only_when_needed(void **state)
+static void queued_connections_are_counted_only_when_needed(void **state)
 {
 	struct stop_delay d = {0};
 	uint64_t now_ms = 5000;
@@ -111,7 +111,7 @@ int main(void)
 		cmocka_unit_test(a_stop_waits_for_a_gap_in_new_connections),
 		cmocka_unit_test(a_late_poll_adds_little_idle_time),
 		cmocka_unit_test(a_stop_waits_for_queued_connections),
-		cmocka_unit_test(queues_are_counted_only_when_needed),
+		cmocka_unit_test(queued_connections_are_counted_only_when_needed),
 		cmocka_unit_test(the_wait_is_bounded),
 	};
 

@@ -81,7 +81,7 @@ static void objects_have_a_version_and_timestamps(void **state)
 	store_free(s);
 }
 
-static void the_second_of_two_conflicting_edits_fails_completely(void **state)
+static void the_second_of_two_conflicting_transactions_changes_nothing(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct store_tx *a = store_tx_new(s, 1), *b = store_tx_new(s, 1);
@@ -143,7 +143,7 @@ static void references_resolve_by_id_then_name_then_prefix(void **state)
 	store_free(s);
 }
 
-static void a_prefix_matches_its_highest_id_and_a_full_id_wins_over_a_name(void **state)
+static void a_prefix_matches_the_last_id_in_its_range_and_an_id_wins_over_a_name(void **state)
 {
 	enum { HIGHEST_ID = 2 * 36 - 1 }; /* 000000000001z, the highest ID with the prefix below */
 	struct store *s = store_with_service(HIGHEST_ID, "web");
@@ -209,7 +209,7 @@ static void tasks_are_found_by_service_and_node(void **state)
 	store_free(s);
 }
 
-/* Writes a snapshot to `buf`, at most `chunk_size` bytes at a time. Returns its size. */
+/* Writes a snapshot to `buf`, at most `chunk_size` bytes at a time. Returns the total size. */
 static size_t save_snapshot(struct store *s, uint8_t *buf, size_t cap, size_t chunk_size)
 {
 	struct store_snapshot *snap = store_snapshot_begin(s);
@@ -330,7 +330,7 @@ static void watcher_on_reset(void *arg)
 	++*(int *)arg;
 }
 
-/* Watchers keep pointers to objects that a restore frees. */
+/* Watchers must be told, because they keep pointers to objects that a restore frees. */
 static void watchers_are_notified_of_a_restored_snapshot(void **state)
 {
 	struct store *s = store_with_service(7, "web"), *restored = store_new();
@@ -413,9 +413,12 @@ static void restoring_data_that_is_not_a_snapshot_leaves_the_state_alone(void **
 	store_free(s);
 }
 
-static void a_snapshot_with_an_invalid_row_is_damaged(void **state)
+static void a_snapshot_with_an_invalid_row_is_reported_as_damaged(void **state)
 {
-	/* Each frame is a 4-byte length and a row: empty, undecodable, or of an unknown kind. */
+	/*
+	 * Each frame is a 4-byte length followed by a row that is empty, undecodable or of an
+	 * unknown kind.
+	 */
 	static const uint8_t frames[][6] = {
 		{0}, {1, 0, 0, 0, 0xff}, {2, 0, 0, 0, 8, STORE_KIND_NR}};
 	struct store *s = store_with_service(7, "web");
@@ -504,7 +507,7 @@ static size_t pack_command_with_level(uint32_t level, uint8_t **ret)
 	return msg_pack(&c.base, ret);
 }
 
-static void an_entry_of_a_later_release_names_that_release(void **state)
+static void the_error_for_an_entry_from_a_later_release_names_that_release(void **state)
 {
 	struct store *s = store_with_service(7, "web");
 	struct sw_error err;
@@ -647,7 +650,7 @@ static void a_snapshot_replaces_everything_and_must_be_intact(void **state)
 		assert_true(size != n || store_index(target) == 1);
 	}
 	assert_int_equal(store_count(target, PB__KIND__KIND_SERVICE), 0);
-	/* Changes the row's ID from 7 to 9, which only the digest can reveal. */
+	/* Changes the row's ID from 7 to 9. Only the digest can reveal this damage. */
 	row = memmem(data, n, "\7\0\0\0\0\0\0", 8);
 	*row = 9;
 	assert_int_equal(store_restore(target, data, n, NULL), SW_ECORRUPT);
@@ -675,10 +678,11 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(objects_have_a_version_and_timestamps),
-		cmocka_unit_test(the_second_of_two_conflicting_edits_fails_completely),
+		cmocka_unit_test(the_second_of_two_conflicting_transactions_changes_nothing),
 		cmocka_unit_test(names_are_unique_but_can_be_reused_in_the_same_transaction),
 		cmocka_unit_test(references_resolve_by_id_then_name_then_prefix),
-		cmocka_unit_test(a_prefix_matches_its_highest_id_and_a_full_id_wins_over_a_name),
+		cmocka_unit_test(
+			a_prefix_matches_the_last_id_in_its_range_and_an_id_wins_over_a_name),
 		cmocka_unit_test(a_name_is_not_freed_by_removing_another_kind_with_the_same_id),
 		cmocka_unit_test(tasks_are_found_by_service_and_node),
 		cmocka_unit_test(a_snapshot_survives_a_round_trip),
@@ -688,10 +692,10 @@ int main(void)
 		cmocka_unit_test(invalid_commands_are_refused),
 		cmocka_unit_test(a_row_needs_a_kind_an_id_and_a_valid_object),
 		cmocka_unit_test(restoring_data_that_is_not_a_snapshot_leaves_the_state_alone),
-		cmocka_unit_test(a_snapshot_with_an_invalid_row_is_damaged),
+		cmocka_unit_test(a_snapshot_with_an_invalid_row_is_reported_as_damaged),
 		cmocka_unit_test(fields_of_a_newer_release_survive_an_edit),
 		cmocka_unit_test(an_object_of_an_unknown_kind_stops_the_manager),
-		cmocka_unit_test(an_entry_of_a_later_release_names_that_release),
+		cmocka_unit_test(the_error_for_an_entry_from_a_later_release_names_that_release),
 		cmocka_unit_test(a_manager_below_the_cluster_level_stops),
 		cmocka_unit_test(digests_are_compared_at_the_same_index),
 		cmocka_unit_test(a_revocation_makes_managers_check_their_peers_again),

@@ -1,5 +1,5 @@
 // links: base
-/* Parsing numbers, encodings and socket addresses, truncating text, and listening on a port. */
+/* Parsing numbers, encodings and socket addresses; truncating text; listening on a port. */
 #include "base/listen.h"
 #include "base/mem.h"
 #include "base/str.h"

@@ -2,7 +2,7 @@
 /*
  * Changes nftables rules in the real kernel while clients connect, and checks that no connection is
  * refused. A packet that arrives just as new rules take effect may miss its map element in both the
- * old rules and the new. That is why each map lookup has a fallback rule, and maps are never
+ * old rules and the new. That is why each map lookup has a fallback rule, and why maps are never
  * recreated.
  */
 #include "overlay/lb.h"
@@ -90,9 +90,9 @@ static void abort_connection(int fd)
 }
 
 /**
- * Reads an address from `in` and listens only there, so that an untranslated connection is refused.
- * Sends a byte on each connection. Clients wait for that byte, so the accept queue can't overflow
- * while this process is starved of CPU.
+ * Reads an address from `in` and listens only on that address, so that a connection that misses NAT
+ * is refused. Sends a byte on each connection. Clients wait for that byte, so the accept queue
+ * can't overflow while this process is starved of CPU.
  */
 static void serve(int in, int out)
 {
@@ -187,8 +187,8 @@ static long ms_between(const struct timespec *a, const struct timespec *b)
 }
 
 /**
- * Calls `change` repeatedly, for at least STRESS_MS, while the client connects. Returns the number
- * of failed connections.
+ * Calls `change` repeatedly, for at least STRESS_MS, while the client keeps connecting. Returns the
+ * number of failed connections.
  */
 static unsigned count_failures(struct fixture *f, struct in6_addr address, uint16_t port,
 			       void (*change)(struct fixture *f, void *arg, unsigned round),
@@ -277,7 +277,7 @@ static void change_other_service(struct fixture *f, void *arg, unsigned round)
 	apply_backends(f, v, round);
 }
 
-static void changing_a_virtual_address_refuses_no_connection(void **state)
+static void no_connection_is_refused_while_load_balancing_rules_change(void **state)
 {
 	struct fixture *f = *state;
 	struct vip_fixture v = {.lb = lb_new(NETWORK_ID)};
@@ -383,7 +383,7 @@ static void move_port(struct fixture *f, void *arg, unsigned round)
 	apply_gate(f, g, round);
 }
 
-/** Moves the port to a new service while the old one is removed. */
+/** Moves the port to a new service and removes the old service in the same update. */
 static void hand_over_port(struct fixture *f, void *arg, unsigned round)
 {
 	struct gate_world *g = arg;
@@ -413,15 +413,15 @@ static struct gate_case {
 	const char *name;
 	void (*change)(struct fixture *f, void *arg, unsigned round);
 } gate_cases[] = {
-	{"a port whose tasks change", change_tasks},
-	{"a port while another is added and removed", change_ports},
-	{"a port while nodes join and leave", change_nodes},
-	{"a port that moves", move_port},
-	{"a port that is handed over", hand_over_port},
-	{"a gate that is taken over", take_over_gate},
+	{"a port stays open while its tasks change", change_tasks},
+	{"a port stays open while another is added and removed", change_ports},
+	{"a port stays open while nodes join and leave", change_nodes},
+	{"a port stays open while it moves between services", move_port},
+	{"a port stays open while its service is replaced", hand_over_port},
+	{"a port stays open while a restarted agent takes over the gate", take_over_gate},
 };
 
-static void changing_the_gate_refuses_no_connection(void **state)
+static void no_connection_is_refused_while_the_gate_changes(void **state)
 {
 	struct fixture *f = *state;
 	const struct gate_case *c = f->gate_case;
@@ -470,7 +470,7 @@ static void recreate_host_rules(struct fixture *f, void *arg, unsigned round)
 	change_host_ports(f, NULL, round);
 }
 
-static void changing_a_host_port_refuses_no_connection(void **state)
+static void no_connection_is_refused_while_host_ports_change(void **state)
 {
 	struct fixture *f = *state;
 
@@ -487,16 +487,17 @@ static void changing_a_host_port_refuses_no_connection(void **state)
 int main(void)
 {
 	struct CMUnitTest tests[SW_COUNT(gate_cases) + 2] = {
-		cmocka_unit_test_setup_teardown(changing_a_virtual_address_refuses_no_connection,
+		cmocka_unit_test_setup_teardown(
+			no_connection_is_refused_while_load_balancing_rules_change, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(no_connection_is_refused_while_host_ports_change,
 						setup, teardown),
-		cmocka_unit_test_setup_teardown(changing_a_host_port_refuses_no_connection, setup,
-						teardown),
 	};
 
 	for (size_t i = 0; i < SW_COUNT(gate_cases); i++)
 		tests[i + 2] = (struct CMUnitTest){gate_cases[i].name,
-						   changing_the_gate_refuses_no_connection, setup,
-						   teardown, &gate_cases[i]};
+						   no_connection_is_refused_while_the_gate_changes,
+						   setup, teardown, &gate_cases[i]};
 	if (geteuid() != 0) {
 		print_message("skipped: network namespaces need root\n");
 		return 77;

@@ -1,5 +1,5 @@
 // links: image
-/* Our tar writer, read back by libarchive. */
+/* Our tar writer. Its output is read back with libarchive. */
 #include "base/buf.h"
 #include "base/mem.h"
 #include "runtime/image/tar.h"

@@ -386,7 +386,7 @@ static void timer_on_tick(uv_timer_t *t)
 	(void)t;
 }
 
-/* Runs the loop until exactly these requests have been made, or until the timeout. */
+/* Runs the loop until exactly the requests in `calls` have been made, or until the timeout. */
 static void run_until(const char *calls, uint64_t timeout_ms)
 {
 	uint64_t deadline_ms = sw_mono_ms() + timeout_ms;
@@ -400,7 +400,7 @@ static void run_until(const char *calls, uint64_t timeout_ms)
 	uv_run(&fixture->loop, UV_RUN_NOWAIT);
 }
 
-/* Expects exactly these requests, in this order. */
+/* Expects exactly the requests in `calls`, in that order. */
 static void expect_calls(const char *calls)
 {
 	run_until(calls, TIMEOUT_MS);
@@ -469,7 +469,9 @@ static int teardown(void **state)
 	return sw_remove_tree(fixture->dir, &err);
 }
 
-/* Advances a task until its container is created but not started. The image is present. */
+/*
+ * Advances a task, whose image is already present, until it asks for its container to be created.
+ */
 static struct rt_container *prepare_task(uint64_t task_id, uint32_t slot)
 {
 	fixture->has_image = true;
@@ -545,8 +547,8 @@ static void an_image_is_pulled_according_to_the_policy(void **state)
 	}
 }
 
-/* Other tasks may share the pull, so it continues, but its result is not used. */
-static void a_task_that_is_stopped_while_it_pulls_is_not_created(void **state)
+/* Other tasks may share the pull, so the pull continues, but this task ignores the result. */
+static void a_task_that_is_stopped_during_its_pull_gets_no_container(void **state)
 {
 	(void)state;
 	assign(5, 1, PB__TASK_STATE__TASK_RUNNING);
@@ -693,7 +695,7 @@ static void a_restart_in_place_waits_for_the_secrets(void **state)
  * Otherwise the stopping program would close its sockets, and the kernel would reset the
  * connections still in its accept queue.
  */
-static void a_stop_waits_until_connections_have_drained(void **state)
+static void a_stop_waits_until_the_accept_queue_is_empty(void **state)
 {
 	(void)state;
 	(void)run_task(5, 1);
@@ -713,7 +715,9 @@ static void a_task_that_had_no_connections_stops_at_once(void **state)
 	assert_string_equal(fixture->calls, "stop");
 }
 
-/* The container's processes may be waiting for a file server that will come back. */
+/*
+ * The container's processes may be stuck waiting for a file server that is only temporarily down.
+ */
 static void a_failed_container_removal_is_retried(void **state)
 {
 	sw_autofree char *record_path = sw_asprintf("%s/%s", fixture->dir, sw_id(5).s);
@@ -855,13 +859,13 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(a_task_pulls_its_image_joins_its_networks_and_starts),
 		cmocka_unit_test(an_image_is_pulled_according_to_the_policy),
-		TEST(a_task_that_is_stopped_while_it_pulls_is_not_created),
+		TEST(a_task_that_is_stopped_during_its_pull_gets_no_container),
 		TEST(an_error_after_the_process_started_fails_the_task),
 		TEST(a_task_whose_process_never_started_is_rejected),
 		cmocka_unit_test(a_task_that_exits_while_unhealthy_counts_as_failed),
 		TEST(a_container_that_exits_is_restarted_in_place),
 		TEST(a_restart_in_place_waits_for_the_secrets),
-		TEST(a_stop_waits_until_connections_have_drained),
+		TEST(a_stop_waits_until_the_accept_queue_is_empty),
 		TEST(a_task_that_had_no_connections_stops_at_once),
 		TEST(a_failed_container_removal_is_retried),
 		cmocka_unit_test(a_task_waits_for_its_predecessor_in_the_slot),

@@ -2,8 +2,8 @@
 // with: lib/msg_text.c lib/script.c lib/transcript.c
 /*
  * The agent's calls that access a task: exec, attach, cp, port forwarding, logs, events and port
- * checks. The transcripts in data/task_calls (see lib/script.h for their format) play both the
- * caller and the process in the task.
+ * checks. The transcripts in data/task_calls (see lib/script.h for their format) act as both the
+ * caller and the process inside the task.
  */
 #include "agent/call/call.h"
 #include "agent/call/journal.h"
@@ -203,7 +203,10 @@ int setns(int fd, int type)
 	return 0;
 }
 
-/* The connection becomes a socket pair, which delivers without delay. Only port 80 is open. */
+/*
+ * Replaces the socket with one end of a socket pair, so that data arrives without delay. Only port
+ * 80 is open.
+ */
 int connect(int fd, const struct sockaddr *to, socklen_t n)
 {
 	int pair[2];
@@ -228,7 +231,8 @@ const char *net_firewall_error(const struct net *n)
 }
 
 /*
- * Reports each target's port as its latency. A probe without targets lasts until it is cancelled.
+ * Reports each target's port number as its latency. A probe without targets lasts until it is
+ * cancelled.
  */
 void port_probe(Pb__ProbeTarget *const *targets, Pb__ProbeResult *const *results, size_t n,
 		uint64_t deadline_ms, int cancel_fd)
@@ -350,7 +354,7 @@ static void do_leaks(char *args)
 }
 
 static const struct transcript_command commands[] = {
-	{"container", do_container}, /* FIELDS: edits the only container, that of task "a" */
+	{"container", do_container}, /* FIELDS: edits the only container (task "a") */
 	{"event", do_event},         /* NAME: adds the event to the journal */
 	{"out", do_out},             /* TEXT: the process writes it to stdout */
 	{"err", do_err},             /* TEXT: the process writes it to stderr */

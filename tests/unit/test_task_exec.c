@@ -170,7 +170,7 @@ static void timer_on_tick(uv_timer_t *t)
 	++*(unsigned *)t->data;
 }
 
-/* The pipes stay open, as if the command had left a child behind. */
+/* The pipes stay open, as if the command had left a child process running. */
 static void a_slow_reader_gets_all_output_before_the_exit_code(void **state)
 {
 	static const char chunk[4096];

@@ -1,5 +1,5 @@
 // links: agent_call
-/* Log lines of a node's tasks, sent over a connection. The tasks are simulated. */
+/* Streaming the logs of a node's tasks to a caller. The tasks are simulated. */
 #include "agent/call/call.h"
 #include "base/fs.h"
 #include "proto/peer.pb-c.h"
@@ -13,11 +13,11 @@ static const uint64_t node_id = 9;
 /* ---- the tasks ---- */
 
 static struct {
-	char log_path[MAX_TASKS][80]; /* each also serves as the task's container */
+	char log_path[MAX_TASKS][80]; /* each path doubles as the task's container pointer */
 	size_t n;
 	bool all_ended;
-	unsigned n_scans;       /* a followed log scans the tasks once in each turn of the loop */
-	unsigned n_first_reads; /* with until_end, each read asks whether its task has ended */
+	unsigned n_scans;       /* following a log scans the tasks once per turn of the loop */
+	unsigned n_first_reads; /* reads in the first turn; each calls tasks_task_ended */
 } tasks;
 
 const char *rt_log_path(const struct rt_container *c)
@@ -85,7 +85,7 @@ static size_t add_task(const char *dir, unsigned n_lines)
 
 static struct {
 	char text[4000];
-	unsigned lines, ends; /* the numbers of lines and of ended streams */
+	unsigned lines, ends; /* lines received, and streams that have ended */
 } received;
 
 static void reader_on_line(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -160,7 +160,7 @@ static void tail_applies_to_each_task(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-static void a_followed_log_includes_new_tasks_and_final_lines(void **state)
+static void following_logs_picks_up_new_tasks_and_final_lines(void **state)
 {
 	struct world *w = *state;
 	const struct call_env env = {.loop = &w->loop, .hostname = "n1", .node_id = &node_id};
@@ -292,7 +292,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test_setup_teardown(tail_applies_to_each_task, fixture_setup, teardown),
-		cmocka_unit_test_setup_teardown(a_followed_log_includes_new_tasks_and_final_lines,
+		cmocka_unit_test_setup_teardown(following_logs_picks_up_new_tasks_and_final_lines,
 						fixture_setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			the_log_of_a_task_stays_open_until_the_task_has_ended, fixture_setup,

@@ -1,6 +1,6 @@
 // links: base
 /*
- * What templates render, and the positions and reasons that their errors report. "The check" is the
+ * Template rendering, and the position and reason given in each error. "The check" is the
  * check_only mode, which validates a template before its values are known.
  */
 #include "base/mem.h"
@@ -23,7 +23,7 @@ static json_t *sample_data(void)
 			 "Unknown");
 }
 
-/* Returns "FUNCTION:KEY", or fails for the key "none". Counts its calls in `arg`. */
+/* Returns "FUNCTION:KEY", or fails for the key "none". Counts its calls in `*arg`. */
 static int lookup(void *arg, const char *function, const char *key, json_t **ret,
 		  struct sw_error *err)
 {
@@ -73,8 +73,8 @@ static void assert_refused(const char *text, const char *expected)
 }
 
 /*
- * Asserts that both rendering and the check refuse the template, and that the check looks up no
- * value.
+ * Asserts that both rendering and the check refuse the template, and that the check performs no
+ * lookups.
  */
 static void assert_check_refuses(const char *text, const char *expected)
 {
@@ -431,7 +431,7 @@ static void values_and_variables_are_bounded(void **state)
 	sw_auto(sw_buf) struct sw_buf declarations = SW_BUF_INIT(1000);
 
 	(void)state;
-	/* Each call of json doubles the number of backslashes. */
+	/* Each call to the json function doubles the number of backslashes. */
 	assert_refused("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = json "
 		       "$a}}{{end}}",
 		       "template:1:67: an argument of json is too long");
@@ -458,7 +458,7 @@ static void templates_exactly_at_the_limits_are_accepted(void **state)
 		sw_buf_adds(&declarations, "{{$a:=1}}");
 	sw_buf_adds(&declarations, "{{$a = 2}}{{$a}}");
 	assert_renders(sw_buf_str(&declarations), "2");
-	/* A loop's variables count once, however often it repeats. */
+	/* A loop's variables count once, no matter how many iterations it has. */
 	assert_renders("{{range $i, $v := split `,,,,,,,,,,,,,,,,,,,,` `,`}}{{$v}}{{end}}", "");
 	assert_renders("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		       "$a}}{{end}}{{len $a}}",

@@ -97,8 +97,8 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 	p.issued_ms = ROSTER_TIME_MS;
 	assert_int_equal(trust_check_manager(t, &p, &err), SW_EDENIED);
 	/*
-	 * A certificate that is newer than the roster is accepted, because all managers may have
-	 * been replaced while this node was down.
+	 * If the certificate is newer than the roster, the manager is accepted, because all
+	 * managers may have been replaced while this node was down.
 	 */
 	p.issued_ms = ROSTER_TIME_MS + 1;
 	assert_int_equal(trust_check_manager(t, &p, &err), 0);
@@ -107,7 +107,7 @@ static void assignments_from_a_former_manager_are_refused(void **state)
 	trust_free(t);
 }
 
-static void a_manager_with_older_state_is_ignored(void **state)
+static void an_older_roster_is_ignored(void **state)
 {
 	struct trust *t = trust_new();
 	struct rpc_peer removed = make_peer(RPC_ROLE_WORKER, 7, "0000000000007");
@@ -145,7 +145,7 @@ int main(void)
 		cmocka_unit_test(removed_nodes_are_refused),
 		cmocka_unit_test(a_former_manager_counts_as_a_worker),
 		cmocka_unit_test(assignments_from_a_former_manager_are_refused),
-		cmocka_unit_test(a_manager_with_older_state_is_ignored),
+		cmocka_unit_test(an_older_roster_is_ignored),
 		cmocka_unit_test(open_connections_are_checked_against_each_new_roster),
 	};
 

@@ -1,6 +1,6 @@
 // links: base
 /*
- * Parsing and printing the values in stack files and options: durations, sizes, numbers and
+ * Parsing and printing the values used in stack files and options: durations, sizes, numbers and
  * commands.
  */
 #include "base/buf.h"
@@ -135,7 +135,7 @@ static void integers_and_booleans_are_parsed_as_in_yaml(void **state)
 		{"9223372036854775807", INT64_MAX},
 		{"9223372036854775808", INVALID},
 	};
-	/* False and true alternate. */
+	/* The words alternate between false and true. */
 	static const char *const words[] = {"False", "True", "n", "Y", "NO", "yes", "off", "ON"};
 	sw_autofree char *too_long = sw_asprintf("%080d", 1);
 	int64_t number;

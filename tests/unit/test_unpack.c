@@ -153,7 +153,7 @@ static void overlayfs_attributes_in_a_layer_are_not_applied(void **state)
 	assert_false(has_attribute("unprivileged", "user.overlay.redirect"));
 }
 
-/* A folder that was removed and created again shows nothing from lower layers. */
+/* A folder that was removed and then recreated must hide its contents in lower layers. */
 static void a_folder_that_replaces_a_whiteout_is_opaque(void **state)
 {
 	(void)state;
@@ -319,8 +319,8 @@ static void a_missing_folder_or_unreadable_archive_leaves_nothing_behind(void **
 	img_unpack_abort(NULL);
 }
 
-/* A path that goes through a link must resolve inside the layer, or the layer is refused. */
-static void links_cannot_lead_outside(void **state)
+/* A path that goes through a link either resolves inside the layer or gets the layer refused. */
+static void links_cannot_lead_outside_the_layer(void **state)
 {
 	sw_autofree char *target = sw_asprintf("%s", test_dir);
 	sw_autofree char *through_link = sw_strdup("out/escaped");
@@ -393,8 +393,9 @@ static void damage_is_detected(void **state)
 
 	(void)state;
 	/*
-	 * Corrupts each byte after the gzip header, and truncates the archive at every seventh
-	 * length. Neither may cause a crash, and truncation must cause an error.
+	 * First corrupts each byte after the gzip header in turn. Then, separately, truncates the
+	 * archive to every seventh length. Neither may cause a crash, and truncation must cause an
+	 * error.
 	 */
 	for (size_t i = 10; i < packed.len; i++) {
 		packed.data[i] ^= 0xff;
@@ -421,8 +422,8 @@ static void *churn_locales(void *arg)
 }
 
 /*
- * A child that was forked without exec could inherit the locale lock while the other thread holds
- * it, and would then wait for it forever.
+ * A child forked while the other thread holds the locale lock inherits it in the locked state.
+ * Unless the child calls exec, it may wait for that lock forever.
  */
 static void the_unpacker_cannot_deadlock_on_locks_of_other_threads(void **state)
 {
@@ -460,8 +461,8 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 	(void)state;
 	for (int stalls = 0; stalls < 2; stalls++) {
 		/*
-		 * The killed child gets the default limit, because on a busy machine it may take
-		 * longer than 300 ms to exit.
+		 * The killed child gets the default stall timeout, because on a busy machine it may
+		 * take longer than 300 ms to exit.
 		 */
 		const struct tar_limits limits = {.stall_ms = stalls ? 300 : 0};
 		sw_autofree char *dir = sw_asprintf("%s/stuck%d", test_dir, stalls);
@@ -524,7 +525,7 @@ int main(void)
 		cmocka_unit_test(only_folders_become_opaque),
 		cmocka_unit_test(each_mode_unpacks_the_expected_files),
 		cmocka_unit_test(a_missing_folder_or_unreadable_archive_leaves_nothing_behind),
-		cmocka_unit_test(links_cannot_lead_outside),
+		cmocka_unit_test(links_cannot_lead_outside_the_layer),
 		cmocka_unit_test(absolute_names_are_unpacked_below_the_root),
 		cmocka_unit_test(size_limits_are_enforced),
 		cmocka_unit_test(a_decompression_bomb_is_stopped),

@@ -62,7 +62,7 @@ static void an_update_to_a_missing_image_rolls_back_at_the_deadline(void **state
 	set_progress_deadline(w, 3000);
 	run(w, 2000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__UPDATE_RUNNING);
-	/* Nothing was stopped for a task that could not even be prepared. */
+	/* No old task was stopped to make way for one that could not even be prepared. */
 	assert_int_equal(count_running_image(w, "v1"), 5);
 	run(w, 9000);
 	assert_int_equal(update_state(w), PB__UPDATE_STATE__ROLLBACK_COMPLETED);
@@ -75,7 +75,7 @@ static void an_update_to_a_missing_image_rolls_back_at_the_deadline(void **state
 }
 
 /* The revision is kept even when it has no tasks left, because `service rollback` needs it. */
-static void the_revision_before_an_update_is_kept(void **state)
+static void the_previous_revision_is_kept_after_an_update(void **state)
 {
 	struct world *w = setup_replicas(2);
 	struct store_tx *tx = store_tx_new(w->store, wall_ms(w));
@@ -114,7 +114,7 @@ static void the_progress_deadline_does_not_limit_the_whole_update(void **state)
 	world_free(w);
 }
 
-static void failure_action_continue_reports_the_failures(void **state)
+static void an_update_that_continues_past_failures_reports_them(void **state)
 {
 	struct world *w = setup_replicas(4);
 
@@ -214,7 +214,7 @@ static void a_paused_update_reports_the_reason_and_a_new_update_replaces_it(void
 	world_free(w);
 }
 
-static void the_update_delay_separates_starts(void **state)
+static void new_tasks_start_at_least_the_update_delay_apart(void **state)
 {
 	struct world *w = setup_replicas(3);
 	size_t first_seen_ms[4] = {0}; /* indexed by the number of updated tasks; 0 means not yet */
@@ -294,7 +294,7 @@ static void a_drain_without_spare_capacity_waits_for_its_deadline(void **state)
 	world_free(w);
 }
 
-static void start_first_may_exceed_max_replicas_per_node(void **state)
+static void a_start_first_update_may_exceed_max_replicas_per_node(void **state)
 {
 	struct world *w = world_new();
 	struct store_tx *tx;
@@ -335,7 +335,10 @@ static void start_first_may_exceed_max_replicas_per_node(void **state)
 	world_free(w);
 }
 
-/* The update of a global service ignores a node that is down, and updates it later. */
+/*
+ * The update of a global service skips a node that is down; that node's task is updated when it
+ * returns.
+ */
 static void a_node_that_is_down_does_not_delay_an_update(void **state)
 {
 	struct world *w = world_new();
@@ -382,8 +385,8 @@ static void set_availability(struct world *w, uint64_t node_id, Pb__Availability
 }
 
 /*
- * A node that becomes active again gets its share of the tasks if the service allows rebalancing,
- * and no replica is missing meanwhile.
+ * If the service allows rebalancing, a node that becomes active again gets its share of the tasks.
+ * The number of running replicas never drops while they move.
  */
 static void tasks_move_to_a_node_that_returns(void **state)
 {
@@ -446,7 +449,7 @@ static void rebalancing_ignores_full_nodes(void **state)
 /* ---- edge cases ---- */
 
 /*
- * Runs a pass in which the agent reports this status for the first running task of the new
+ * Runs a pass in which the agent reports the given status for the first running task of the new
  * revision.
  */
 static void report_new_task(struct world *w, Pb__TaskState state, uint32_t restarts)
@@ -536,7 +539,7 @@ static size_t count_all_running(struct world *w)
 }
 
 /* Otherwise the new task would find the port or the data still in use. */
-static void stop_first_waits_until_the_old_task_has_stopped(void **state)
+static void a_stop_first_update_waits_until_the_old_task_has_stopped(void **state)
 {
 	struct world *w = setup_replicas(3);
 
@@ -594,17 +597,17 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(an_update_to_a_missing_image_rolls_back_at_the_deadline),
-		cmocka_unit_test(the_revision_before_an_update_is_kept),
+		cmocka_unit_test(the_previous_revision_is_kept_after_an_update),
 		cmocka_unit_test(the_progress_deadline_does_not_limit_the_whole_update),
-		cmocka_unit_test(failure_action_continue_reports_the_failures),
+		cmocka_unit_test(an_update_that_continues_past_failures_reports_them),
 		cmocka_unit_test(old_tasks_stop_once_their_successors_finally_run),
 		cmocka_unit_test(a_failure_within_the_ratio_is_tolerated),
 		cmocka_unit_test(a_failure_after_the_monitor_time_does_not_fail_the_update),
 		cmocka_unit_test(a_paused_update_reports_the_reason_and_a_new_update_replaces_it),
-		cmocka_unit_test(the_update_delay_separates_starts),
+		cmocka_unit_test(new_tasks_start_at_least_the_update_delay_apart),
 		cmocka_unit_test(a_drain_keeps_the_replica_count_and_follows_the_update_order),
 		cmocka_unit_test(a_drain_without_spare_capacity_waits_for_its_deadline),
-		cmocka_unit_test(start_first_may_exceed_max_replicas_per_node),
+		cmocka_unit_test(a_start_first_update_may_exceed_max_replicas_per_node),
 		cmocka_unit_test(a_node_that_is_down_does_not_delay_an_update),
 		cmocka_unit_test(a_node_that_goes_down_does_not_fail_an_update),
 		cmocka_unit_test(tasks_move_to_a_node_that_returns),
@@ -612,7 +615,7 @@ int main(void)
 		cmocka_unit_test(a_restart_in_place_fails_an_update),
 		cmocka_unit_test(an_update_continues_at_exactly_the_failure_ratio),
 		cmocka_unit_test(the_last_task_is_monitored_as_well),
-		cmocka_unit_test(stop_first_waits_until_the_old_task_has_stopped),
+		cmocka_unit_test(a_stop_first_update_waits_until_the_old_task_has_stopped),
 		cmocka_unit_test(a_generation_that_rolled_back_is_marked_as_failed),
 	};
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,5 @@
 // links: control
-/* Invalid requests are refused with a message that says what was expected, and change nothing. */
+/* An invalid request changes nothing, and is refused with a message that says what was expected. */
 #include "tests/unit/control_world.h"
 
 /* Otherwise tasks would wait forever for a network that no node can create. */

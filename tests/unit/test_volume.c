@@ -171,7 +171,7 @@ static void a_volume_stays_mounted_while_it_is_used(void **state)
 	assert_int_equal(sw_remove_tree(dir, &err), 0);
 }
 
-/* A database that does not run as root must be able to write to its volume. */
+/* Otherwise a database that does not run as root could not write to its volume. */
 static void a_new_volume_has_the_owner_of_the_image_folder(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
@@ -258,7 +258,7 @@ static void a_folder_with_any_entry_is_not_empty(void **state)
 	vol_close(s);
 }
 
-static void filling_copies_large_files_and_times_and_reports_failures(void **state)
+static void filling_copies_large_files_keeps_timestamps_and_reports_failures(void **state)
 {
 	char dir[] = "/tmp/test-volume-XXXXXX";
 
@@ -308,7 +308,7 @@ static void filling_does_not_follow_a_link_that_appears_during_the_copy(void **s
 	}
 }
 
-static void users_are_listed_for_the_exact_name(void **state)
+static void users_are_listed_only_for_the_exact_volume_name(void **state)
 {
 	static const char *const uses[][2] = {
 		{"data", "c1"}, {"data2", "c2"}, {"dat", "c3"}, {"data", "c4"}};
@@ -343,9 +343,9 @@ int main(void)
 		cmocka_unit_test(names_are_limited_to_255_characters),
 		cmocka_unit_test(filling_handles_missing_folders_conflicts_and_deep_trees),
 		cmocka_unit_test(a_folder_with_any_entry_is_not_empty),
-		cmocka_unit_test(filling_copies_large_files_and_times_and_reports_failures),
+		cmocka_unit_test(filling_copies_large_files_keeps_timestamps_and_reports_failures),
 		cmocka_unit_test(filling_does_not_follow_a_link_that_appears_during_the_copy),
-		cmocka_unit_test(users_are_listed_for_the_exact_name),
+		cmocka_unit_test(users_are_listed_only_for_the_exact_volume_name),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

@@ -145,7 +145,7 @@ static void failed_mounts_are_explained_and_undone(void **state)
 	}
 }
 
-/* Without its options, the volume would be an empty local folder after a power failure. */
+/* If a power failure lost the options, the volume would turn into an empty local folder. */
 static void the_options_of_a_new_volume_are_synced(void **state)
 {
 	char dir[] = "/tmp/test_volume_options.XXXXXX";

@@ -26,7 +26,7 @@ enum { MINUTE_MS = 60 * 1000 };
 
 /*
  * One event of a scripted watch stream. SYNC completes a snapshot, BREAK breaks the stream once,
- * and OUTAGE breaks it on every attempt. After END, time passes until the wait stops.
+ * and OUTAGE breaks it again after every reconnect. After END, time passes until the wait stops.
  */
 struct step {
 	enum { END, PUT, DELETE, SYNC, TICK, BREAK, OUTAGE, INTERRUPT } action;
@@ -35,7 +35,7 @@ struct step {
 
 static struct {
 	const struct step *script; /* the steps that remain, or NULL for the default stream */
-	Pb__WatchRequest request;  /* the most recent one */
+	Pb__WatchRequest request;  /* the most recent request */
 	int64_t clock_offset_ms;   /* how far the managers' clock is ahead */
 	bool is_terminal;
 	struct winsize window;
@@ -269,8 +269,8 @@ static void reset_fake(const char *timeout)
 }
 
 /*
- * Waits for the object with ID 5 to be removed or, if `removed_kind` is KIND_NONE, to converge.
- * Records the output.
+ * Waits for the object with ID 5 to be removed or, if `removed_kind` is KIND_NONE, to converge. The
+ * output is stored in `fake.printed`.
  */
 static int run_script(Pb__Kind removed_kind, const struct step *script)
 {
@@ -310,7 +310,7 @@ static void a_wait_times_out_while_no_manager_answers(void **state)
 	assert_int_equal(fake.n_streams, 10);
 }
 
-static void the_monitor_time_follows_the_environment_and_the_managers_clock(void **state)
+static void the_monitor_time_is_set_by_the_environment_and_uses_the_cluster_clock(void **state)
 {
 	struct service web;
 	const struct step *script = SCRIPT({PUT, &web.service}, {PUT, &web.task}, {SYNC, NULL});
@@ -343,7 +343,7 @@ static void objects_that_are_gone_no_longer_count(void **state)
 	expect_wait(SCRIPT({PUT, &db.service}, {SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
 			   {PUT, &web.task}, {SYNC, NULL}),
 		    0, 100);
-	/* Neither the old snapshot nor a part of the new one decides the outcome. */
+	/* The outcome must not be decided from the old snapshot, or from an incomplete new one. */
 	expect_wait(SCRIPT({PUT, &web.task}, {SYNC, NULL}, {BREAK, NULL}, {PUT, &web.service},
 			   {SYNC, NULL}),
 		    SW_ETIMEOUT, 1000);
@@ -418,7 +418,7 @@ static size_t count_printed(const char *text)
 	return n;
 }
 
-static void progress_prints_a_line_only_when_it_changes(void **state)
+static void a_progress_line_is_printed_only_when_it_changes(void **state)
 {
 	struct service web, db;
 
@@ -442,7 +442,7 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 	static const struct {
 		struct winsize window;
 		const char *erase; /* the escape sequence that erases the previous table */
-		size_t db_lines;   /* how often the row of db is printed */
+		size_t db_lines;   /* how many times the row for db is printed */
 	} rows[] = {
 		{{.ws_row = 5, .ws_col = 80}, "\033[4A\033[J", 2},
 		/* If the table does not fit, converged services are hidden first. */
@@ -470,7 +470,7 @@ static void a_terminal_shows_one_table_that_fits_its_window(void **state)
 	}
 }
 
-static void a_removal_ends_when_the_object_is_gone(void **state)
+static void the_wait_for_a_removal_ends_when_the_object_is_gone(void **state)
 {
 	const Pb__Kind kind = PB__KIND__KIND_SERVICE;
 	struct service web, db;
@@ -546,13 +546,14 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_wait_respects_its_timeout),
 		cmocka_unit_test(a_wait_times_out_while_no_manager_answers),
-		cmocka_unit_test(the_monitor_time_follows_the_environment_and_the_managers_clock),
+		cmocka_unit_test(
+			the_monitor_time_is_set_by_the_environment_and_uses_the_cluster_clock),
 		cmocka_unit_test(objects_that_are_gone_no_longer_count),
 		cmocka_unit_test(an_update_that_is_resumed_during_the_wait_can_still_succeed),
 		cmocka_unit_test(a_failed_wait_shows_the_output_of_a_program_that_exited),
-		cmocka_unit_test(progress_prints_a_line_only_when_it_changes),
+		cmocka_unit_test(a_progress_line_is_printed_only_when_it_changes),
 		cmocka_unit_test(a_terminal_shows_one_table_that_fits_its_window),
-		cmocka_unit_test(a_removal_ends_when_the_object_is_gone),
+		cmocka_unit_test(the_wait_for_a_removal_ends_when_the_object_is_gone),
 		cmocka_unit_test(a_task_that_runs_for_its_monitor_time_has_converged),
 		cmocka_unit_test(
 			progress_ignores_partial_snapshots_and_shows_a_past_failure_only_once),

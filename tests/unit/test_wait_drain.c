@@ -103,7 +103,10 @@ static void send_ended_task(const struct client_stream_ops *ops, void *arg,
 	free(event.object.data);
 }
 
-/* The first stream shows two tasks and breaks. One or both tasks exit before the second stream. */
+/*
+ * The first stream reports two tasks and then breaks. One or both tasks exit before the second
+ * stream opens.
+ */
 int client_stream(struct client *c, enum cli_method m, const ProtobufCMessage *request,
 		  const struct client_stream_ops *ops, void *arg, struct sw_error *err)
 {

@@ -1,5 +1,5 @@
 // links: agent_task
-/* A task that remains in one step reports what it waits for. */
+/* A task that is stuck in one step reports what it is waiting for. */
 #include "agent/task/task.h"
 
 #include <setjmp.h>

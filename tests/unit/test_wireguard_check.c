@@ -15,7 +15,7 @@
 
 static bool module_exists, module_loaded;
 
-/* The host has the program wg, but not wireguard-go. */
+/* The host has the wg program, but not wireguard-go. */
 int access(const char *path, int mode)
 {
 	(void)mode;

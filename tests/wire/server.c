@@ -28,7 +28,7 @@ static void unary_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void 
 
 /* ---- Server stream: sends the same message `count` times ---- */
 
-/* The state of a server stream. A client stream uses only `count`. */
+/* The state of a server stream. Client streams reuse it, but need only `count`. */
 struct counter {
 	ProtobufCBinaryData data;
 	uint32_t sent, count;

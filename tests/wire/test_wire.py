@@ -220,8 +220,8 @@ class RawClient:
 
 
 def quick_cancels(fixture, channel):
-    """The server tolerates many cancelled calls. RawClient is needed because a stock client that cancels before
-    its HEADERS are sent resets a stream that is still idle, which ends the connection (grpc/grpc#19655)."""
+    """The server tolerates many cancelled calls. This needs RawClient: if a stock client cancels before sending
+    its HEADERS, it resets a stream that is still idle, and that ends the connection (grpc/grpc#19655)."""
     with RawClient(fixture, "manager") as raw:
         assert raw.call_and_cancel(9000) is None
         raw.socket.sendall(raw.call_frames(20001, b"/wire.Echo/Unary", msg(b"ok")))
@@ -236,7 +236,7 @@ def quick_cancels(fixture, channel):
 
 
 def reset_flood(fixture, channel):
-    """Cancelling more calls than any client needs is an attack (CVE-2023-44487), even from a manager."""
+    """A flood of cancellations counts as an attack (CVE-2023-44487), even if it comes from a manager."""
     with RawClient(fixture, "manager") as raw:
         try:
             assert raw.call_and_cancel(50000) is not None, "50,000 streams reset without a GOAWAY"
