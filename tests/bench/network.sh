@@ -80,7 +80,7 @@ vip=$(ctl n1 service inspect s_server | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | 
 		is_unencrypted "$ip" && inside n1 "$client_ns" curl -s -m 1 -o /dev/null "http://$ip/" && echo "$ip"
 	done | head -n 1)
 # Connections in TIME_WAIT from one measurement would collide with the next one's, and delay them by milliseconds.
-inside n2 "$s" sh -c 'echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets'
+inside n2 "$server_ns" sh -c 'echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets'
 print_row "connections: the task itself" "$(connection_rate inside n1 "$client_ns" "http://$task_address/")"
 print_row "connections: the service's virtual address" \
 	"$(connection_rate inside n1 "$client_ns" "http://$vip/")" "<= 7 us more"
