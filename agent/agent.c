@@ -48,7 +48,7 @@ struct agent {
 	/* cluster/ */
 	struct session *session;
 	struct managerd *managerd;
-	struct turn *turn;
+	struct turn *turn; /* restarts the manager after an upgrade */
 	struct renew *renew;
 	struct autolock *autolock;
 	/* task/ */
@@ -204,8 +204,8 @@ static int refresh_address(struct agent *a, struct sw_error *err)
 }
 
 /*
- * Sets the addresses to try when no known manager answers: those in agent.conf and, if this node is
- * a manager, the address of its own manager.
+ * Sets the addresses to try when no known manager answers: those in agent.conf and, on a manager
+ * node, the address of the local swarm-managerd.
  */
 static void set_fallback_managers(struct agent *a)
 {
@@ -298,8 +298,10 @@ static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 	return identity_write_managers(a->identity_dir, a->id.managers, err);
 }
 
-/* The state of stop_cluster_parts, which drains tasks, stops the manager and removes networks. */
-struct leave_request {
+/*
+ * The state of stop_cluster_parts, which removes the tasks, stops the manager and removes networks.
+ */
+struct stop_request {
 	struct agent *agent;
 	bool permanent; /* also delete the identity and the manager's state */
 	void (*cb)(void *);
@@ -321,7 +323,7 @@ static void forget_cluster(struct agent *a)
 
 static void agent_on_net_destroyed(void *arg)
 {
-	struct leave_request *request = arg;
+	struct stop_request *request = arg;
 
 	if (request->permanent) {
 		forget_cluster(request->agent);
@@ -335,7 +337,7 @@ static void agent_on_net_destroyed(void *arg)
 
 static void agent_on_manager_stopped(void *arg)
 {
-	struct leave_request *request = arg;
+	struct stop_request *request = arg;
 	struct net *net = take_ptr(&request->agent->net);
 
 	if (net != NULL)
@@ -344,9 +346,9 @@ static void agent_on_manager_stopped(void *arg)
 		agent_on_net_destroyed(request);
 }
 
-static void agent_on_drained(void *arg)
+static void agent_on_tasks_removed(void *arg)
 {
-	struct leave_request *request = arg;
+	struct stop_request *request = arg;
 
 	managerd_stop(request->agent->managerd, request->permanent, agent_on_manager_stopped,
 		      request);
@@ -355,16 +357,16 @@ static void agent_on_drained(void *arg)
 /* Removes containers and networks, and stops the manager; cb is called last. */
 static void stop_cluster_parts(struct agent *a, bool permanent, void (*cb)(void *arg), void *arg)
 {
-	struct leave_request *request;
+	struct stop_request *request;
 
 	if (a->id.leaving)
 		return;
 	a->id.leaving = true;
-	request = sw_new(struct leave_request);
-	*request = (struct leave_request){a, permanent, cb, arg};
+	request = sw_new(struct stop_request);
+	*request = (struct stop_request){a, permanent, cb, arg};
 	renew_stop(a->renew);
 	session_stop(a->session);
-	tasks_drain(a->tasks, agent_on_drained, request);
+	tasks_drain(a->tasks, agent_on_tasks_removed, request);
 }
 
 static void leave_cluster(void *agent, void (*cb)(void *arg), void *arg)
@@ -650,7 +652,7 @@ static void agent_on_task_event(void *arg, uint64_t task_id, enum task_event eve
 	journal_add(((struct agent *)arg)->journal, task_id, event);
 }
 
-static void mount_docker_socket(void *arg, Pb__Mount *m)
+static void agent_on_docker_mount(void *arg, Pb__Mount *m)
 {
 	docker_socket_prepare_mount(((struct agent *)arg)->docker, m);
 }
@@ -681,7 +683,7 @@ static void create_tasks(struct agent *a)
 		.on_status = agent_on_task_status,
 		.on_pulled = agent_on_pulled,
 		.on_event = agent_on_task_event,
-		.on_docker_mount = a->options.docker_socket ? mount_docker_socket : NULL,
+		.on_docker_mount = a->options.docker_socket ? agent_on_docker_mount : NULL,
 		.arg = a,
 	};
 	a->tasks = tasks_new(&tasks_env);

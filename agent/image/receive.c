@@ -9,7 +9,7 @@
 #include <sys/statvfs.h>
 
 enum {
-	NEED_BATCH = 4096, /* files requested per message */
+	FILES_PER_REQUEST = 4096, /* files requested per message */
 	/* the stream is paused while this many bytes are waiting to be written */
 	QUEUED_BYTES_MAX = 4 << 20,
 };
@@ -37,8 +37,8 @@ struct receive {
 	struct bld_context **contexts;
 	struct missing_files *missing; /* one for each context */
 	size_t n_contexts, n_missing;
-	enum { ENTRIES, LISTING, REQUESTING, FILES } phase;
-	bool free_requested;                /* receive_free has been called */
+	enum { ENTRIES, FINDING_MISSING, REQUESTING, FILES } phase;
+	bool free_pending;                  /* receive_free has been called */
 	bool client_finished;               /* receive_finish has been called */
 	struct piece *queued, **queue_tail; /* pieces for the next write job */
 	size_t queued_bytes;
@@ -99,7 +99,7 @@ void receive_free(struct receive *r)
 {
 	if (r == NULL)
 		return;
-	r->free_requested = true;
+	r->free_pending = true;
 	atomic_store(&r->stop, true);
 	if (!r->busy)
 		receive_destroy(r);
@@ -118,7 +118,7 @@ void receive_take_contexts(struct receive *r, struct bld_context **ret)
 static bool end_job(struct receive *r)
 {
 	r->busy = false;
-	if (r->free_requested)
+	if (r->free_pending)
 		receive_destroy(r);
 	else if (r->err.code != 0)
 		r->ready(r->arg, &r->err);
@@ -168,9 +168,9 @@ static void request_missing_files(struct receive *r)
 		struct missing_files *missing = &r->missing[i];
 
 		while (missing->n_requested < missing->n) {
-			size_t n = missing->n - missing->n_requested < NEED_BATCH
+			size_t n = missing->n - missing->n_requested < FILES_PER_REQUEST
 					   ? missing->n - missing->n_requested
-					   : NEED_BATCH;
+					   : FILES_PER_REQUEST;
 
 			if (!request_batch(r, (uint32_t)i, missing->index + missing->n_requested, n,
 					   false))
@@ -211,7 +211,7 @@ static int check_disk_space(const struct receive *r, uint64_t bytes, struct sw_e
 		       (unsigned long long)(bytes >> 20), (unsigned long long)(free_bytes >> 20));
 }
 
-static void list_work(struct sw_job *j)
+static void find_missing_work(struct sw_job *j)
 {
 	struct receive *r = container_of(j, struct receive, job);
 	uint64_t total_bytes = 0;
@@ -229,7 +229,7 @@ static void list_work(struct sw_job *j)
 	(void)!check_disk_space(r, total_bytes, &r->err);
 }
 
-static void receive_on_listed(struct sw_job *j)
+static void receive_on_missing_found(struct sw_job *j)
 {
 	struct receive *r = container_of(j, struct receive, job);
 
@@ -255,8 +255,8 @@ int receive_entries(struct receive *r, const Pb__BuildEntries *batch, struct sw_
 				     entry->size, entry->mtime, hex, entry->target, err);
 	}
 	if (rc == 0 && batch->last) {
-		r->phase = LISTING;
-		start_job(r, list_work, receive_on_listed);
+		r->phase = FINDING_MISSING;
+		start_job(r, find_missing_work, receive_on_missing_found);
 	}
 	return rc;
 }

@@ -35,7 +35,7 @@ struct img_pull {
 	struct img_manifest manifest;
 	struct img_config config;
 	struct img_location location; /* the nodes that have the image */
-	bool peers_only; /* a node supplied the configuration, so the registry is not used */
+	bool peers_only; /* a peer supplied the image's config, so the registry is not used */
 	atomic_size_t next_layer; /* index of the next layer for a thread to fetch */
 	/* protects `location`, `err` and `rc`, which the layer threads share */
 	pthread_mutex_t lock;

@@ -193,7 +193,7 @@ int img_unpack_add(struct img_unpack *u, const void *p, size_t n, struct sw_erro
 	return img_inflate_add(u->inflate, p, n, err);
 }
 
-static void finish_unpack(struct img_unpack *u, bool kill_child, struct img_unpack_result *result)
+static void unpack_destroy(struct img_unpack *u, bool kill_child, struct img_unpack_result *result)
 {
 	uint8_t compressed[SW_SHA256_SIZE], plain[SW_SHA256_SIZE];
 	char hex[SW_SHA256_HEX_SIZE];
@@ -237,7 +237,7 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 	}
 	if (rc == 0 && u->split != NULL)
 		rc = img_split_end(take_ptr(&u->split), err);
-	finish_unpack(u, rc < 0, &result);
+	unpack_destroy(u, rc < 0, &result);
 	if (rc == 0)
 		*ret = result;
 	return rc;
@@ -246,7 +246,7 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 void img_unpack_abort(struct img_unpack *u)
 {
 	if (u != NULL)
-		finish_unpack(u, true, NULL);
+		unpack_destroy(u, true, NULL);
 }
 
 int img_unpack_fd(int fd, const char *dir, enum tar_mode mode, const struct tar_limits *limits,

@@ -65,7 +65,7 @@ YML
 echo "== listing and inspecting"
 check "swarmctl deploys a stack" ctl n1 stack deploy -d -c "$work/stack.yml" shop
 check "the visualizer's calls work while tasks are starting" says '^4 ' client visualizer
-check "its web service runs" within 120 runs n1 shop_web 2
+check "the stack's web service runs" within 120 runs n1 shop_web 2
 check "its data service runs" within 120 runs n1 shop_data 1
 preferred_docker=$docker
 for docker in $(printf '%s\n' /usr/bin/docker "$preferred_docker" | uniq); do
@@ -133,7 +133,7 @@ check "it hides join tokens" is '"" ""' xargs -d '\n' < <(read_only api /swarm |
 
 echo "== one stack, two tools"
 tasks=$(task_ids shop) spec=$(field shop_web .Spec)$(field shop_data .Spec)
-check "docker deploys swarmctl's stack" d stack deploy -c "$work/stack.yml" shop
+check "docker redeploys the stack that swarmctl deployed" d stack deploy -c "$work/stack.yml" shop
 check "no spec has changed, not even depends_on or shm_size" \
 	is "$spec" echo "$(field shop_web .Spec)$(field shop_data .Spec)"
 check "no task has restarted" is "$tasks" task_ids shop
@@ -174,9 +174,9 @@ check "stack rm does not wait for that task" d stack rm s2
 check "none of the stack's objects is listed" \
 	is "" echo "$(d service ls -q)$(d secret ls -q)$(d network ls -q -f type=custom)"
 d stack deploy -c "$work/stack.yml" s2 >"$work/again" 2>&1 &
-check "the slow task is still running, and is killed" d kill "$slow_container"
+check "docker kill stops the slow task, which was still running" d kill "$slow_container"
 check "the deploy that was waiting for that task succeeds" wait $!
-check "swarmctl removes docker's stack" ctl n1 stack rm s2
+check "swarmctl removes the stack that docker deployed" ctl n1 stack rm s2
 check "its network is gone" is "" ctl n1 network ls -q
 check "the demo's image is built" d build -q -t shop/web "$top/deploy/shop/web"
 check "the demo's stack file is deployed, using the image built in the cluster" \
