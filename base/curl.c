@@ -2,7 +2,7 @@
 
 #include "base/mem.h"
 
-/* <curl/curl.h> defines macros with these names, which would hide the functions. */
+/* libcurl's header defines macros with these names, which would hide the functions. */
 #undef curl_easy_getinfo
 #undef curl_easy_setopt
 
