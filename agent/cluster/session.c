@@ -1,6 +1,6 @@
 /*
- * manager_choice.h picks the manager to connect to. While there is no stream, or while the stream
- * is full, the latest status of each task is queued here.
+ * manager_choice.h picks the manager to connect to. The latest status of each task is queued here
+ * whenever the stream is closed or full.
  */
 #include "agent/cluster/session.h"
 

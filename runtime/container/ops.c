@@ -214,7 +214,7 @@ static int work_reset(struct rt_op *op)
 }
 
 /*
- * Nobody waits for a removal, so it yields the processor to containers that are starting or
+ * A removal is rarely urgent, so it yields the processor to containers that are starting or
  * stopping. The lower priority applies only to this job's thread, and to the OCI runtime, which
  * inherits it.
  */
