@@ -376,7 +376,7 @@ FROM base
 COPY --from=big /out /out
 D
 truncate -s 100G "$work/odd/sparse"
-refused "a 100 GiB file is refused before it is read" 'more than 64 GiB .* sparse of 102400 MiB.*dockerignore' "$work/odd" <<'D'
+refused "a 100 GiB file is refused before it is read" 'more than 64 GiB .* sparse \(102400 MiB\).*dockerignore' "$work/odd" <<'D'
 FROM base
 COPY sparse /s
 D
