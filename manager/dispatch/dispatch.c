@@ -50,7 +50,9 @@ struct session {
 	bool has_hello;         /* the agent's hello has arrived */
 	bool role_due;          /* a message about role and managers is due */
 	bool roster_due;        /* the list of managers and revocations is due */
-	bool heartbeat_pending; /* a message has arrived since the last report */
+	bool heartbeat_pending; /* the next report with heartbeats must include the node */
+	bool agent_is_active;   /* a message has arrived since the last report */
+	bool resend_due;        /* the agent's next message causes all statuses to be sent again */
 	bool in_report;         /* the node is included in the report that is in flight */
 	bool has_unsent;        /* a task status or the description has not been sent */
 	Pb__NodeDescription *description;
@@ -244,6 +246,14 @@ static bool spend_budget(struct budget *b, const ProtobufCMessage *m)
 	return true;
 }
 
+static bool is_description_stored(const struct session *s)
+{
+	const Pb__Node *n = store_node(s->dispatch->env.store, s->node_id);
+
+	return n != NULL && n->description != NULL &&
+	       msg_equal(&n->description->base, &s->description->base);
+}
+
 static Pb__NodeReport *build_node_report(struct session *s, struct budget *budget)
 {
 	Pb__NodeReport *r = sw_new(Pb__NodeReport);
@@ -253,6 +263,9 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 	pb__node_report__init(r);
 	r->node_id = s->node_id;
 	r->applied = assign_applied_index(s->dispatch->assign, s->node_id);
+	/* A former leader may have lost the description, or a stale session overwritten it. */
+	if (s->agent_is_active && s->description != NULL && !is_description_stored(s))
+		s->description_sent = false;
 	if (!s->description_sent && s->description != NULL) {
 		complete = spend_budget(budget, &s->description->base);
 		if (complete)
@@ -270,7 +283,7 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 		msg_add(&r->statuses, &r->n_statuses, msg_clone(&report->status->base));
 	}
 	s->in_report = true;
-	s->heartbeat_pending = false;
+	s->heartbeat_pending = s->agent_is_active = false;
 	s->has_unsent = !complete;
 	return r;
 }
@@ -480,6 +493,16 @@ static void handle_hello(struct session *s, const Pb__AgentHello *h)
 	sw_info("agent attached", SW_ID("node", s->node_id));
 }
 
+static void mark_statuses_unsent(struct session *s)
+{
+	struct omap_iter it = omap_begin(&s->task_reports);
+
+	for (struct task_report *report; (report = omap_next(&it)) != NULL;)
+		report->sent = false;
+	s->has_unsent = true;
+	s->resend_due = false;
+}
+
 static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage *m, void *arg)
 {
 	struct session *s = arg;
@@ -494,7 +517,9 @@ static void session_on_message(struct rpc_stream *stream, const ProtobufCMessage
 		end_session(s, err.code, err.msg);
 		return;
 	}
-	s->heartbeat_pending = true;
+	s->heartbeat_pending = s->agent_is_active = true;
+	if (s->resend_due)
+		mark_statuses_unsent(s);
 	if (message->hello != NULL)
 		handle_hello(s, message->hello);
 	for (size_t i = 0; i < message->n_statuses; i++)
@@ -659,6 +684,18 @@ static void dispatch_on_reset(void *arg)
 	broadcast_roster(arg);
 }
 
+static bool advances_task_state(const struct dispatch *d, const Pb__TaskStatus *status)
+{
+	const Pb__Task *t = store_task(d->env.store, status->task_id);
+
+	return t != NULL && status->state > t->state;
+}
+
+/*
+ * A session may be stale: if a host changes its address, the old connection stays open here until
+ * it times out, while the agent already reports to another manager. States only advance, so they
+ * are always safe to repeat. Everything else waits for the agent's next message.
+ */
 void dispatch_resend_reports(struct dispatch *d)
 {
 	struct omap_iter it = omap_begin(&d->sessions);
@@ -666,10 +703,10 @@ void dispatch_resend_reports(struct dispatch *d)
 	for (struct session *s; (s = omap_next(&it)) != NULL;) {
 		struct omap_iter reports = omap_begin(&s->task_reports);
 
-		s->has_unsent = s->heartbeat_pending = true;
-		s->description_sent = false;
+		s->has_unsent = s->heartbeat_pending = s->resend_due = true;
 		for (struct task_report *report; (report = omap_next(&reports)) != NULL;)
-			report->sent = false;
+			if (advances_task_state(d, report->status))
+				report->sent = false;
 	}
 	if (!d->closer.closing)
 		sw_later_schedule(&d->flush);

@@ -209,7 +209,7 @@ static int setup(void **state)
 	for (uint64_t i = 0; i < SW_COUNT(fixture.agents); i++) {
 		fixture.agents[i] =
 			(struct rpc_stream){.peer.node_id = i + 1, .received.max = MAX_TEXT};
-		put_object(PB__KIND__KIND_NODE, i + 1, "spec { }");
+		put_object(PB__KIND__KIND_NODE, i + 1, "spec { } description { }");
 	}
 	for (struct rpc_stream *s = agent1; s <= agent2; s++) {
 		open_session(s);
@@ -544,14 +544,11 @@ static void heartbeats_wait_for_the_timer_and_only_changes_are_reported(void **s
 	assert_int_equal(agent1->received.len, 0);
 }
 
-/* The report must have the description and two statuses for each of the two nodes. */
-static void expect_full_report(void)
+static void expect_two_statuses_per_node(void)
 {
 	assert_int_equal(fixture.report->n_nodes, 2);
-	for (size_t i = 0; i < 2; i++) {
+	for (size_t i = 0; i < 2; i++)
 		assert_int_equal(fixture.report->nodes[i]->n_statuses, 2);
-		assert_non_null(fixture.report->nodes[i]->description);
-	}
 }
 
 static void current_statuses_are_resent_after_a_failure_or_a_change_of_leader(void **state)
@@ -565,12 +562,52 @@ static void current_statuses_are_resent_after_a_failure_or_a_change_of_leader(vo
 	put_object(PB__KIND__KIND_TASK, 3, NULL);
 	run_turn();
 	dispatch_resend_reports(fixture.dispatch);
+	send_statuses(agent1, 1); /* nothing new, but the agents are evidently alive */
+	send_statuses(agent2, 1);
 	run_turn();
-	expect_full_report();
+	expect_two_statuses_per_node();
 	answer_report(SW_EUNAVAIL);
 	assert_null(fixture.report);
 	fire_timer_after(250);
-	expect_full_report();
+	expect_two_statuses_per_node();
+}
+
+static void a_description_is_resent_after_a_failure(void **state)
+{
+	(void)state;
+	agent_sends(agent1, "hello { description { hostname: new } }");
+	answer_report(SW_EUNAVAIL);
+	fire_timer_after(250);
+	assert_string_equal(fixture.report->nodes[0]->description->hostname, "new");
+}
+
+/* The agent has moved to another manager, and reported a new address and task 1's health there. */
+static void a_silent_session_gives_a_new_leader_only_states_that_it_lacks(void **state)
+{
+	(void)state;
+	put_object(PB__KIND__KIND_TASK, 1, "node_id: 1 state: TASK_RUNNING down: true");
+	put_object(PB__KIND__KIND_TASK, 2, "node_id: 1 state: TASK_RUNNING");
+	agent_sends(agent1, "statuses { task_id: 1 state: TASK_RUNNING } "
+			    "statuses { task_id: 2 state: TASK_FAILED }");
+	answer_report(0);
+	put_object(PB__KIND__KIND_NODE, 1, "description { address: 10.0.0.2 }");
+	dispatch_resend_reports(fixture.dispatch);
+	run_turn();
+	assert_null(fixture.report->nodes[0]->description);
+	assert_int_equal(fixture.report->nodes[0]->n_statuses, 1);
+	assert_int_equal(fixture.report->nodes[0]->statuses[0]->task_id, 2);
+}
+
+static void a_live_session_corrects_a_stale_description_in_the_store(void **state)
+{
+	(void)state;
+	put_object(PB__KIND__KIND_NODE, 1, "description { address: 10.0.0.2 }");
+	agent_sends(agent1, "heartbeat: true");
+	agent_sends(agent2, "heartbeat: true");
+	fire_timer_after(250);
+	assert_non_null(fixture.report->nodes[0]->description);
+	assert_string_equal(fixture.report->nodes[0]->description->address, "");
+	assert_null(fixture.report->nodes[1]->description);
 }
 
 static void a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes(void **state)
@@ -835,6 +872,13 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			current_statuses_are_resent_after_a_failure_or_a_change_of_leader, setup,
 			teardown),
+		cmocka_unit_test_setup_teardown(a_description_is_resent_after_a_failure, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(
+			a_silent_session_gives_a_new_leader_only_states_that_it_lacks, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			a_live_session_corrects_a_stale_description_in_the_store, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			a_flood_of_statuses_is_bounded_and_does_not_hold_up_other_nodes, setup,
 			teardown),
