@@ -8,7 +8,7 @@
 #include "manager/overview/overview.h"
 #include "manager/overview/tally.h"
 
-enum { TEXT_BYTES = 400 }; /* maximum length of a message or an image's name */
+enum { TEXT_BYTES = 400 }; /* maximum length of a message or an image name */
 
 /** The node that comes closest to having room for a task. */
 struct near_miss {

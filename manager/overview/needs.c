@@ -41,14 +41,15 @@ static struct number_text format_number(uint64_t n)
 	return text;
 }
 
-static const char *tasks_are(uint64_t n)
+static const char *task_noun_and_verb(uint64_t n)
 {
 	return n == 1 ? "task is" : "tasks are";
 }
 
 /*
- * Inserts a new need after all needs that are at least as urgent. The list has room for one more
- * than NEEDS_MAX, so that the caller can always fill in the new need, even if it is dropped later.
+ * Inserts a new need after all needs that are at least as urgent. The list has one spare entry
+ * beyond NEEDS_MAX, so that the caller can always fill in the new need, even if it is dropped
+ * later.
  */
 static Pb__Need *need_new(struct picture *p, Pb__NeedKind kind, int64_t since_ms, char *takes_title)
 {
@@ -110,10 +111,10 @@ static Pb__Need *service_need_new(struct picture *p, const Pb__Service *s, Pb__N
 static void need_add_running_count(Pb__Need *need, const struct verdict *v)
 {
 	need_add_detail(need, "%s of %s %s running.", format_number(v->running).s,
-			format_number(v->desired).s, tasks_are(v->desired));
+			format_number(v->desired).s, task_noun_and_verb(v->desired));
 }
 
-/* Returns the task's ID, or 0 if there are no logs because `t` is NULL or was rejected. */
+/* Returns the task's ID, or 0 if `t` is NULL or was rejected and therefore has no logs. */
 static uint64_t task_id_for_logs(const Pb__Task *t)
 {
 	return t != NULL && t->state != PB__TASK_STATE__TASK_REJECTED ? t->id : 0;
@@ -244,7 +245,7 @@ static void add_service_needs(struct picture *p, const struct verdict *v)
 
 /* ---- nodes ---- */
 
-/* A node that was drained before it went down is under maintenance. */
+/* A node that is both drained and down is assumed to be under maintenance. */
 static bool node_is_unexpectedly_down(const Pb__Node *n)
 {
 	return node_is_down(n) && n->spec->availability != PB__AVAILABILITY__DRAIN;
@@ -330,8 +331,8 @@ static void add_quorum_need(struct picture *p)
 			sw_buf_addf(&names, "%s%s", unreachable++ > 0 ? ", " : "",
 				    manager_name(p, m));
 	p->reply->has_leader = leader != NULL;
-	p->reply->quorum = sw_asprintf("%zu manager%s, %s leads", total, total == 1 ? "" : "s",
-				       leader ?: "nobody");
+	p->reply->quorum = sw_asprintf("%zu manager%s, %s%s", total, total == 1 ? "" : "s",
+				       leader != NULL ? "led by " : "no leader", leader ?: "");
 	if (leader != NULL && unreachable == 0)
 		return;
 	need = need_new(p, PB__NEED_KIND__NEED_QUORUM, 0,
@@ -346,7 +347,7 @@ static void add_quorum_need(struct picture *p)
 				"Tasks keep running. Start the missing managers; if they are lost "
 				"for good, see swarmctl cluster recover --help.");
 	else if (2 * (total - unreachable - 1) <= total) /* no majority after another failure */
-		need_add_detail(need, "If one more fails, nothing can be changed.");
+		need_add_detail(need, "If one more fails, the cluster will lose quorum.");
 	if (leader != NULL)
 		need->command = sw_strdup("swarmctl node ls");
 }
@@ -359,7 +360,7 @@ static char *needs_headline(uint32_t n)
 					    "Five", "Six", "Seven", "Eight", "Nine"};
 	struct number_text digits = format_number(n);
 
-	return sw_asprintf("%s %s you.", n < SW_COUNT(words) ? words[n] : digits.s,
+	return sw_asprintf("%s %s attention.", n < SW_COUNT(words) ? words[n] : digits.s,
 			   n == 1 ? "thing needs" : "things need");
 }
 
@@ -379,7 +380,7 @@ static char *tasks_sentence(const struct picture *p)
 	if (running == desired && desired > 1)
 		return sw_asprintf("All %s tasks are running.", format_number(desired).s);
 	return sw_asprintf("%s of %s %s running.", format_number(running).s,
-			   format_number(desired).s, tasks_are(desired));
+			   format_number(desired).s, task_noun_and_verb(desired));
 }
 
 static char *nodes_sentence(const struct store *s)

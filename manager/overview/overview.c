@@ -147,7 +147,7 @@ static enum axis_priority priority_of(const struct overview *o, const struct axi
 }
 
 /*
- * Computes each service's verdict and folds the service axis into the allowed number of rows
+ * Computes each service's verdict and collapses the services into the allowed number of rows
  * (axis_fold). Also adds the nodes with failing tasks to the set `failing_nodes`.
  */
 static void fold_services(struct picture *p, struct omap *failing_nodes)
@@ -233,11 +233,12 @@ Pb__OverviewReply *overview_build_picture(struct overview *o,
 }
 
 /*
- * Frees the unchanged rows or columns in `current`, and returns how many remain. Rows and columns
- * rarely move, so each is compared only with the one at the same position in `previous`.
+ * Removes and frees the unchanged rows or columns in `current`, and returns how many are left. Rows
+ * and columns rarely move, so each is compared only with the one at the same position in
+ * `previous`.
  */
-static size_t keep_changed(ProtobufCMessage **current, size_t n, ProtobufCMessage *const *previous,
-			   size_t n_previous)
+static size_t drop_unchanged_lines(ProtobufCMessage **current, size_t n,
+				   ProtobufCMessage *const *previous, size_t n_previous)
 {
 	size_t kept = 0;
 
@@ -251,8 +252,8 @@ static size_t keep_changed(ProtobufCMessage **current, size_t n, ProtobufCMessag
 
 void overview_drop_unchanged(Pb__OverviewReply *picture, const Pb__OverviewReply *previous)
 {
-	picture->n_rows = keep_changed((void *)picture->rows, picture->n_rows,
-				       (void *)previous->rows, previous->n_rows);
-	picture->n_columns = keep_changed((void *)picture->columns, picture->n_columns,
-					  (void *)previous->columns, previous->n_columns);
+	picture->n_rows = drop_unchanged_lines((void *)picture->rows, picture->n_rows,
+					       (void *)previous->rows, previous->n_rows);
+	picture->n_columns = drop_unchanged_lines((void *)picture->columns, picture->n_columns,
+						  (void *)previous->columns, previous->n_columns);
 }

@@ -2,8 +2,8 @@
  * Keeps up-to-date counts of tasks, by revision and by column of the dashboard's grid. Does no I/O.
  *
  * A task's class depends only on the task itself, so a change to a service or a node never
- * reclassifies tasks. The caller assigns each node to a column. A node's tasks are not counted
- * until it has a column, which lets the initial count proceed in several steps.
+ * reclassifies tasks. The caller assigns each node to a column. Tasks are not counted until their
+ * node has a column, which lets the initial count proceed in several steps.
  */
 #pragma once
 
@@ -14,7 +14,7 @@ enum tally_class {
 	TALLY_STARTING,
 	TALLY_WAITING,  /* the scheduler has found no node */
 	TALLY_DEGRADED, /* unhealthy, or between two restarts */
-	TALLY_STANDBY,  /* waits for its restart delay, or for the task that it replaces */
+	TALLY_STANDBY,  /* waiting out its restart delay, or for its predecessor to stop */
 	TALLY_STOPPING, /* told to stop; includes tasks whose node is down */
 	TALLY_ENDED,
 	TALLY_CLASSES,

@@ -70,7 +70,7 @@ static void verdict_add_revision(struct verdict *v, const struct tally *t, uint6
 			v->desired += cell->tasks[class];
 	}
 	/*
-	 * A one-off task's failure is not shown, because the user who started it sees the result.
+	 * Failures of one-off tasks are not shown, because the user sees the result directly.
 	 */
 	if (v->service->one_off || v->service->removing)
 		return;

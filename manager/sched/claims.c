@@ -1,4 +1,4 @@
-/* Assigns a node's generic resources (such as GPUs) to a task when it is placed. */
+/* Assigns generic resources (such as GPUs) to a task that is being placed on a node. */
 #include "manager/sched/internal.h"
 
 #include "base/mem.h"

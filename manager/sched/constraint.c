@@ -139,7 +139,7 @@ enum key_kind {
 static const struct {
 	const char *name;
 	enum key_kind kind;
-	bool is_prefix; /* a label's name follows */
+	bool is_prefix; /* the key continues with a label name */
 } keys[] = {
 	{"node.id", KEY_ID, false},
 	{"node.hostname", KEY_HOSTNAME, false},
@@ -151,7 +151,7 @@ static const struct {
 	{"engine.labels.", KEY_ENGINE_LABEL, true},
 };
 
-/* Returns an enum key_kind, or -1. For a label's key, *ret_label is the label's name. */
+/* Returns an enum key_kind, or -1. If the key names a label, *ret_label is that name. */
 static int key_kind_of(const char *key, const char **ret_label)
 {
 	for (size_t i = 0; i < SW_COUNT(keys); i++) {
@@ -217,7 +217,7 @@ const char *constraint_node_value(const char *key, const Pb__Node *n, char buf[6
 	}
 }
 
-static bool lists_value(const struct constraint *c, const char *actual)
+static bool is_listed(const struct constraint *c, const char *actual)
 {
 	for (char **value = c->values; *value != NULL; value++)
 		if (strcasecmp(*value, actual) == 0)
@@ -234,9 +234,9 @@ bool constraint_matches_value(const struct constraint *c, const char *actual)
 		return actual == NULL;
 	case CONSTRAINT_EQ:
 	case CONSTRAINT_IN:
-		return lists_value(c, actual != NULL ? actual : "");
+		return is_listed(c, actual != NULL ? actual : "");
 	default:
-		return !lists_value(c, actual != NULL ? actual : "");
+		return !is_listed(c, actual != NULL ? actual : "");
 	}
 }
 

@@ -1,10 +1,12 @@
 /*
- * Finds a task's home: the node that holds its named local volumes, where it must therefore run.
+ * Finds a task's home: the node that holds the task's named local volumes, and on which the task
+ * must therefore run.
  *
  * The first rule that applies decides:
  * 1. If the task's slot has used the volume before, the task returns to the node where the slot
  *    last used it.
- * 2. If another service of its stack uses the volume, the task is placed on that service's node, so
+ * 2. If another service in the same stack uses the volume, the task is placed on that service's
+ * node, so
  *    that all tasks that share a volume stay together.
  * 3. If no service uses the volume now, the task is placed on the node where the volume was last
  *    used.
@@ -32,7 +34,7 @@ static uint64_t volume_copy_id(const char *name, uint64_t node_id)
 	return sw_hash_str(key) | 1;
 }
 
-/* A copy's users are the slots that use it. Returns this slot's index, or n_users if absent. */
+/* Returns the slot's index among the users of the volume copy, or n_users if it is not one. */
 static size_t find_user(const Pb__VolumeCopy *c, uint64_t service_id, uint32_t slot)
 {
 	size_t i = 0;
@@ -59,7 +61,7 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 		     const Pb__Task *t)
 {
 	uint64_t id = volume_copy_id(volume, t->node_id);
-	sw_autofree char *user = sw_asprintf("%s.%u", s->spec->name, t->slot);
+	sw_autofree char *user_name = sw_asprintf("%s.%u", s->spec->name, t->slot);
 	Pb__VolumeCopy *c;
 
 	if (store_tx_get(tx, PB__KIND__KIND_VOLUME_COPY, id) != NULL) {
@@ -73,7 +75,7 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 		store_tx_create(tx, PB__KIND__KIND_VOLUME_COPY, c);
 	}
 	c->used_ms = store_tx_now(tx);
-	msg_set_str(&c->last_user, user);
+	msg_set_str(&c->last_user, user_name);
 	if (find_user(c, t->service_id, t->slot) == c->n_users) {
 		Pb__VolumeUser *u = sw_new(Pb__VolumeUser);
 
@@ -85,8 +87,8 @@ static void add_user(struct store_tx *tx, const char *volume, const Pb__Service 
 }
 
 /*
- * A node that was unreachable may be late in reporting that a task has started. If the slot's next
- * task has meanwhile started elsewhere, the newer task's node has the data.
+ * A node that was unreachable may be late in reporting that a task has started. If a newer task in
+ * the same slot has started elsewhere in the meantime, the newer task's node has the data.
  */
 static bool is_superseded(const struct store_tx *tx, const Pb__Task *t)
 {
@@ -336,7 +338,7 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 		if (n != NULL && filter_constraints_exclude(s, &g, n))
 			warning = sw_asprintf(
 				"service %s: its placement constraints exclude %s, which has "
-				"its data (volume %s): it starts with an empty volume "
+				"its data (volume %s), so it will start with an empty volume "
 				"elsewhere",
 				service->spec->name, hostname_of(n), home.volume);
 		free(home.volume);
@@ -349,18 +351,18 @@ char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *
 static char *describe_node_problem(const struct node_info *n, int filter_index)
 {
 	struct sw_date d = sw_date_of(n->node->state_ms / 1000);
-	const char *text = sched_filters[filter_index].reason;
+	const char *reason = sched_filters[filter_index].reason;
 
 	if (n->node->state != PB__NODE_STATE__NODE_READY)
 		return sw_asprintf("has been down since %04lld-%02d-%02d %02d:%02d UTC",
 				   (long long)d.year, d.month, d.day, d.hour, d.minute);
 	if (n->node->spec->availability != PB__AVAILABILITY__ACTIVE)
 		return sw_asprintf(
-			"takes no tasks (availability %s)",
+			"is not accepting tasks (availability %s)",
 			n->node->spec->availability == PB__AVAILABILITY__DRAIN ? "drain" : "pause");
-	/* Omit the " %s" that stands for the number of nodes. */
+	/* Omit the filter's " %s" placeholder for the number of nodes. */
 	return sw_asprintf("can't take the task: %.*s",
-			   (int)(strlen(text) - strlen(strstr(text, " %s") ?: "")), text);
+			   (int)(strlen(reason) - strlen(strstr(reason, " %s") ?: "")), reason);
 }
 
 char *sched_explain_home_wait(const struct sched *s, const struct home *h, int filter_index)

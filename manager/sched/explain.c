@@ -75,9 +75,9 @@ void explain_constraints(const struct group *g, const struct node_info *n, struc
 		actual = constraint_node_value(c.key, n->node, scratch);
 		sw_buf_addf(b, "%s%s", b->len > 0 ? "; " : "", p->constraints[i]);
 		if (actual != NULL && *actual != 0)
-			sw_buf_addf(b, ", the node has %.80s", actual);
+			sw_buf_addf(b, ", but the node's value is %.80s", actual);
 		else
-			sw_buf_adds(b, ", the node has none");
+			sw_buf_adds(b, ", but the node has no such value");
 		constraint_fini(&c);
 	}
 }
@@ -87,7 +87,7 @@ void explain_privileges(const struct group *g, const struct node_info *n, struct
 	const Pb__NodeDescription *d = n->node->description;
 	const char *grant = grant_find_missing(g->revision->task->container, d->allow, d->n_allow);
 
-	sw_buf_addf(b, "it has no \"allow = %s\"", grant);
+	sw_buf_addf(b, "missing \"allow = %s\"", grant);
 }
 
 void explain_platform(const struct group *g, const struct node_info *n, struct sw_buf *b)
@@ -118,7 +118,7 @@ void explain_max_replicas(const struct group *g, const struct node_info *n, stru
 	sw_buf_addf(b, "%" PRIu64, g->revision->task->placement->max_replicas_per_node);
 }
 
-/* The filter's text without the placeholder for the number of nodes. */
+/* Returns the filter's reason without the placeholder for the number of nodes. */
 static char *reason_of(const struct filter *f)
 {
 	const char *placeholder = strstr(f->reason, " %s");

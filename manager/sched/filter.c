@@ -184,7 +184,7 @@ const struct filter sched_filters[] = {
 	{"encryption", encryption_ok, "cannot encrypt the task's network: install wireguard-go",
 	 true, NULL},
 	{"resources", resources_ok, "insufficient resources %s", false, explain_resources},
-	{"privileges", privileges_ok, "not allowed by the node's agent.conf %s", false,
+	{"privileges", privileges_ok, "privileges not allowed by agent.conf %s", false,
 	 explain_privileges},
 	{"constraints", constraints_ok, "scheduling constraints not satisfied %s", false,
 	 explain_constraints},
@@ -196,11 +196,11 @@ const struct filter sched_filters[] = {
 const size_t sched_n_filters = SW_COUNT(sched_filters);
 
 enum { REASON_VOLUME = SW_COUNT(sched_filters), REASON_OTHER };
-_Static_assert(REASON_OTHER + 1 == SCHED_REASONS, "each filter is a reason");
+_Static_assert(REASON_OTHER + 1 == SCHED_REASONS, "SCHED_REASONS does not match the filter table");
 
 /*
- * Looks at the first reason in the task's message, which is that of the filter that refused the
- * most nodes (filter_describe_refusals).
+ * Uses the first reason in the task's message, because filter_describe_refusals starts with the
+ * filter that refused the most nodes.
  */
 size_t sched_reason_of(const Pb__Task *t)
 {

@@ -1,6 +1,6 @@
 /*
- * The scheduler's state: the nodes, and the tasks to place. Private to sched/. sched_run is called
- * once per pass. A family is a set of revisions that differ only in placement.
+ * The scheduler's state: the nodes, and the tasks to place. Private to sched/. A pass is one call
+ * to sched_run. A family is a set of revisions that differ only in placement.
  */
 #pragma once
 
@@ -13,7 +13,7 @@ enum {
 	FAULTY_COUNT = 5, /* see sched_is_faulty */
 	FAULTY_MS = 5 * 60 * 1000,
 	SHARE_WHOLE = 1000000,  /* shares of a node are measured in millionths */
-	SCHED_FILTERS_MAX = 16, /* the size of arrays with an element for each filter */
+	SCHED_FILTERS_MAX = 16, /* an upper bound on sched_n_filters, for array sizes */
 };
 
 struct node_info {
@@ -64,8 +64,8 @@ struct filter {
 	const char *name; /* the label used in metrics */
 	bool (*accepts)(const struct sched *s, const struct group *g, const struct node_info *n);
 	/**
-	 * The reason for a refusal. A trailing %s is replaced with a count, such as "on 2 nodes".
-	 * If `count_first` is set, there is no %s, and "2 nodes" precedes the reason.
+	 * The reason for a refusal. A trailing %s is replaced with a phrase such as "on 2 nodes".
+	 * If `count_first` is set, there is no %s, and the count ("2 nodes") precedes the reason.
 	 */
 	const char *reason;
 	bool count_first;
@@ -137,13 +137,13 @@ char *sched_explain_home_wait(const struct sched *s, const struct home *h, int f
 void sched_claim_generic(const struct sched *s, struct node_info *n, const Pb__Revision *r,
 			 Pb__Task *const *placed, size_t n_placed, Pb__Task *t);
 /**
- * Chooses and reserves a port number on the node for each of the revision's host-mode ports that
- * does not specify one.
+ * Chooses and reserves a free port on the node for each of the revision's host-mode ports that has
+ * no published port number.
  */
 void sched_choose_ports(struct node_info *n, const Pb__Revision *r, Pb__Task *t);
 /**
  * Like sched_account_task, for a task placed in this pass. Also counts the task in `family_tasks`.
- * The pass undoes both when it ends, because the task is counted again when the transaction is
- * applied.
+ * Both changes are undone at the end of the pass, because the task is counted again when the
+ * transaction is applied.
  */
 void sched_account_placed(struct sched *s, const Pb__Task *t, const Pb__Revision *r, int sign);

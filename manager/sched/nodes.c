@@ -10,7 +10,7 @@
 enum { PORT_FIRST = 32768, PORT_LAST = 60999 };
 
 /* Adjusts a counter that the map stores in place of a pointer. Removes the entry at zero. */
-static void count_add(struct omap *m, struct omap_key key, int64_t delta)
+static void adjust_count(struct omap *m, struct omap_key key, int64_t delta)
 {
 	intptr_t n = (intptr_t)omap_get(m, key) + (intptr_t)delta;
 
@@ -94,11 +94,11 @@ static void update_family_count(struct sched *s, const Pb__Task *old, const Pb__
 	if (r == NULL || (was_counted && is_counted && old->node_id == new->node_id))
 		return;
 	if (was_counted) {
-		count_add(&s->family_tasks, family_key(r, old->node_id), -1);
+		adjust_count(&s->family_tasks, family_key(r, old->node_id), -1);
 		s->capacity_changed = true;
 	}
 	if (is_counted)
-		count_add(&s->family_tasks, family_key(r, new->node_id), 1);
+		adjust_count(&s->family_tasks, family_key(r, new->node_id), 1);
 }
 
 bool sched_is_faulty(const struct sched *s, uint64_t revision_id, uint64_t node_id, int64_t now_ms)
@@ -132,7 +132,7 @@ static struct omap_key port_key(const Pb__PortConfig *p, uint32_t number)
 static void account_port(struct node_info *n, const Pb__PortConfig *p, uint32_t number, int sign)
 {
 	if (p->mode == PB__PUBLISH_MODE__PUBLISH_HOST && number != 0)
-		count_add(&n->ports, port_key(p, number), sign);
+		adjust_count(&n->ports, port_key(p, number), sign);
 }
 
 void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
@@ -141,7 +141,7 @@ void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 	const Pb__Resources *requested =
 		r != NULL && r->task != NULL ? r->task->reservations : NULL;
 
-	count_add(&s->service_tasks, omap_pair(t->service_id, t->node_id), sign);
+	adjust_count(&s->service_tasks, omap_pair(t->service_id, t->node_id), sign);
 	if (n == NULL)
 		return;
 	n->n_tasks += (uint64_t)sign;
@@ -149,9 +149,9 @@ void sched_account_task(struct sched *s, struct node_info *n, const Pb__Task *t,
 		n->reserved_nano_cpus += requested->nano_cpus * (uint64_t)sign;
 		n->reserved_memory += requested->memory * (uint64_t)sign;
 		for (size_t i = 0; i < requested->n_generic; i++)
-			count_add(&n->reserved_generic,
-				  omap_id(sw_hash_str(requested->generic[i]->kind)),
-				  (int64_t)requested->generic[i]->amount * sign);
+			adjust_count(&n->reserved_generic,
+				     omap_id(sw_hash_str(requested->generic[i]->kind)),
+				     (int64_t)requested->generic[i]->amount * sign);
 	}
 	for (size_t i = 0; r != NULL && i < r->n_ports; i++)
 		account_port(n, r->ports[i], task_host_port(t, r->ports[i], i), sign);
@@ -180,7 +180,7 @@ void sched_account_placed(struct sched *s, const Pb__Task *t, const Pb__Revision
 {
 	sched_account_task(s, node_info_get(s, t->node_id), t, r, sign);
 	if (r != NULL)
-		count_add(&s->family_tasks, family_key(r, t->node_id), sign);
+		adjust_count(&s->family_tasks, family_key(r, t->node_id), sign);
 }
 
 static bool is_waiting(const Pb__Task *t)
@@ -190,33 +190,33 @@ static bool is_waiting(const Pb__Task *t)
 }
 
 /*
- * Revisions are immutable and outlive their tasks, so a task's resources can be looked up both when
- * it starts and when it ends.
+ * Revisions are immutable and outlive their tasks, so a task releases exactly the resources that it
+ * reserved.
  */
-static void sched_task_changed(struct sched *s, const Pb__Task *old, const Pb__Task *next)
+static void sched_task_changed(struct sched *s, const Pb__Task *before, const Pb__Task *after)
 {
-	bool held_resources = old != NULL && task_holds_resources(old);
-	bool holds_resources = next != NULL && task_holds_resources(next);
+	bool held_resources = before != NULL && task_holds_resources(before);
+	bool holds_resources = after != NULL && task_holds_resources(after);
 
-	update_family_count(s, old, next);
-	if (held_resources && (!holds_resources || old->node_id != next->node_id)) {
-		sched_account_task(s, node_info_get(s, old->node_id), old,
-				   store_revision(s->store, old->revision_id), -1);
+	update_family_count(s, before, after);
+	if (held_resources && (!holds_resources || before->node_id != after->node_id)) {
+		sched_account_task(s, node_info_get(s, before->node_id), before,
+				   store_revision(s->store, before->revision_id), -1);
 		s->capacity_changed = true;
 		held_resources = false;
 	}
 	if (holds_resources && !held_resources)
-		sched_account_task(s, node_info_get(s, next->node_id), next,
-				   store_revision(s->store, next->revision_id), 1);
-	if (next != NULL && task_state_of(next->state)->failed && next->node_id != 0 &&
-	    (old == NULL || !task_state_of(old->state)->failed))
-		record_failure(s, next);
+		sched_account_task(s, node_info_get(s, after->node_id), after,
+				   store_revision(s->store, after->revision_id), 1);
+	if (after != NULL && task_state_of(after->state)->failed && after->node_id != 0 &&
+	    (before == NULL || !task_state_of(before->state)->failed))
+		record_failure(s, after);
 
-	if (old != NULL && is_waiting(old))
-		omap_remove(&s->pending, omap_pair(old->service_id, old->id));
-	if (next != NULL && is_waiting(next)) {
-		omap_set(&s->pending, omap_pair(next->service_id, next->id), (void *)next);
-		s->capacity_changed |= old == NULL || !is_waiting(old);
+	if (before != NULL && is_waiting(before))
+		omap_remove(&s->pending, omap_pair(before->service_id, before->id));
+	if (after != NULL && is_waiting(after)) {
+		omap_set(&s->pending, omap_pair(after->service_id, after->id), (void *)after);
+		s->capacity_changed |= before == NULL || !is_waiting(before);
 	}
 }
 
@@ -252,7 +252,7 @@ static void sched_node_changed(struct sched *s, const Pb__Node *old, const Pb__N
 	}
 }
 
-static void revision_removed(struct sched *s, uint64_t revision_id)
+static void forget_failures(struct sched *s, uint64_t revision_id)
 {
 	struct omap_iter it = omap_seek(&s->failures, omap_id(revision_id));
 
@@ -274,10 +274,13 @@ void sched_on_change(struct sched *s, const struct store_change *c)
 		return;
 	case PB__KIND__KIND_REVISION:
 		if (c->new == NULL)
-			revision_removed(s, c->id);
+			forget_failures(s, c->id);
 		return;
 	case PB__KIND__KIND_VOLUME_COPY:
-		/* Once a copy is removed, tasks that waited for its node can run elsewhere. */
+		/*
+		 * Tasks that were waiting for this copy's node can run elsewhere once it is
+		 * removed.
+		 */
 		s->capacity_changed |= c->new == NULL;
 		return;
 	default:

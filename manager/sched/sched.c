@@ -1,9 +1,9 @@
 /*
  * The waiting tasks are placed one group at a time; a group's tasks have the same service and
  * revision. The nodes that pass all filters are arranged in a tree with one level for each spread
- * preference; its leaves are heaps of nodes, ordered by rank. Each task gets the best node of the
- * emptiest branch. Resources are reserved as tasks are placed. They are released at the end of the
- * pass, because applying the committed transaction reserves them again.
+ * preference; the tree's leaves are heaps of nodes, ordered by rank. Each task gets the best node
+ * of the emptiest branch. Resources are reserved as tasks are placed. They are released at the end
+ * of the pass, because applying the committed transaction reserves them again.
  */
 #include "manager/sched/internal.h"
 
@@ -153,7 +153,7 @@ struct pass {
 	struct store_tx *tx;
 	Pb__Task **placed; /* the tasks are owned by the transaction */
 	size_t n_placed, cap_placed;
-	size_t n_explained; /* the number of tasks that got a new reason for waiting */
+	size_t n_new_reasons; /* tasks that were given a new reason for waiting */
 };
 
 /*
@@ -245,7 +245,7 @@ static void set_pending_reason(struct pass *p, uint64_t task_id, const char *rea
 		return;
 	msg_set_str(&((Pb__Task *)store_tx_edit(p->tx, PB__KIND__KIND_TASK, task_id))->message,
 		    reason);
-	p->n_explained++;
+	p->n_new_reasons++;
 }
 
 static void place_on_node(struct pass *p, const struct group *g, uint64_t task_id, uint64_t node_id)
@@ -259,8 +259,9 @@ static void place_on_node(struct pass *p, const struct group *g, uint64_t task_i
 }
 
 /*
- * Leaves the task pending. `home_id` is the node with the task's data if that node accepts no tasks
- * at all, and 0 if another filter refused it.
+ * Leaves the task pending because its home node (the one with its data) was refused. `home_id` is
+ * that node's ID if the node is not accepting any tasks, and 0 if it was refused for another
+ * reason.
  */
 static void wait_for_home(struct pass *p, const Pb__Task *t, uint64_t home_id, const char *reason)
 {
@@ -288,8 +289,8 @@ static void place_preassigned(struct pass *p, const struct group *g, const Pb__T
 
 /*
  * Places the task on its home node (the one with its data), or makes it wait for that node. Returns
- * false if the task may be placed anywhere. A constraint that excludes the home node takes
- * precedence, because an operator set it deliberately.
+ * false if the task may be placed anywhere. If a constraint excludes the home node, the constraint
+ * wins, because an operator set it deliberately.
  */
 static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task *t)
 {
@@ -315,9 +316,9 @@ static bool place_at_home(struct pass *p, const struct group *g, const Pb__Task 
 }
 
 /*
- * Places the tasks that are tied to one node. They go first, so that the others can't take the
- * resources they need. Moves the IDs of those others to the front of `ids`, and returns their
- * number.
+ * Places the tasks that are tied to one node. These go first, so that other tasks can't use up that
+ * node's resources. Moves the IDs of the remaining tasks to the front of `ids`, and returns how
+ * many there are.
  */
 static size_t place_pinned_tasks(struct pass *p, const struct group *g, uint64_t *ids, size_t n)
 {
@@ -351,7 +352,7 @@ static void place_group(struct pass *p, uint64_t *ids, size_t n)
 		if (i > 0 && colocate &&
 		    place_at_home(p, &g, store_tx_get(p->tx, PB__KIND__KIND_TASK, ids[i]))) {
 			if (root != NULL)
-				branch_free(root); /* its counts do not include this task */
+				branch_free(root); /* the tree has not counted this task */
 			root = NULL;
 			continue;
 		}
@@ -445,10 +446,10 @@ bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks)
 	sw_autofree struct waiting_task *waiting = collect_waiting(s, tx, &n);
 	sw_autofree uint64_t *ids = sw_new_n(uint64_t, n);
 
-	while (next < n && p.n_placed + p.n_explained < max_tasks) {
+	while (next < n && p.n_placed + p.n_new_reasons < max_tasks) {
 		size_t group_size = 0;
 
-		while (next < n && group_size < max_tasks - p.n_placed - p.n_explained &&
+		while (next < n && group_size < max_tasks - p.n_placed - p.n_new_reasons &&
 		       (group_size == 0 ||
 			(waiting[next].service_id == waiting[next - 1].service_id &&
 			 waiting[next].revision_id == waiting[next - 1].revision_id)))

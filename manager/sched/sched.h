@@ -1,14 +1,15 @@
 /**
- * The scheduler: places pending tasks on nodes, or records why it can't.
+ * The scheduler: places pending tasks on nodes, or records why they can't be placed.
  *
- * It does no I/O. It follows the store's changes to track each node's usage (resources, ports,
- * tasks by service), so the cost of sched_run depends only on what has changed. Nodes are ranked as
- * in Docker. Those where the revision has failed five times in five minutes come last. Among the
- * rest, the best is the node with the fewest tasks of the service, then the fewest tasks overall,
- * then the smallest share of its resources reserved. A service's spread preferences take precedence
- * over this ranking. If the cluster uses bin packing (Cluster.placement), a task that reserves
- * resources is placed on the fullest node that has room for it, so that whole nodes stay free for
- * large tasks; tasks that reserve nothing are spread.
+ * The scheduler does no I/O. It follows the store's changes to track each node's usage (resources,
+ * ports, tasks by service), so the cost of sched_run depends only on what has changed. Nodes are
+ * ranked as in Docker. Nodes on which the revision's tasks have failed five times in five minutes
+ * come last. Among the rest, the best is the node with the fewest tasks of the service, then the
+ * fewest tasks overall, then the smallest share of its resources reserved. A service's spread
+ * preferences take precedence over this ranking. If the cluster uses bin packing
+ * (Cluster.placement), a task that reserves resources is placed on the fullest node that has room
+ * for it, so that whole nodes stay free for large tasks. Tasks that reserve nothing are still
+ * spread across the nodes.
  */
 #pragma once
 
@@ -35,14 +36,14 @@ void sched_reset(struct sched *s);
 void sched_retry_waiting(struct sched *s);
 
 /**
- * Places as many as possible of the tasks that are PENDING and should run, whether they are
- * committed or were created by `tx`. Placed tasks get a node_id and become ASSIGNED; the others get
- * a `message` that says why they must wait. Stops after changing `max_tasks` tasks; returns true if
- * there is more to do.
+ * Tries to place every task that is PENDING and should run, whether it is already committed or was
+ * created by `tx`. Placed tasks get a node_id and become ASSIGNED; the others get a `message` that
+ * says why they must wait. Stops after changing `max_tasks` tasks; returns true if there is more to
+ * do.
  */
 bool sched_run(struct sched *s, struct store_tx *tx, uint64_t max_tasks);
 
-/** Whether a task of this spec may stay on the node that it is on (constraints, availability). */
+/** Whether the node still meets the spec's constraints and is not being drained. */
 bool sched_may_stay(const Pb__TaskSpec *spec, const Pb__Node *n);
 /** Whether a global service should have a task on this node. */
 bool sched_is_eligible(const Pb__TaskSpec *spec, const Pb__Node *n);
@@ -55,15 +56,15 @@ bool sched_node_accepts(void *sched, uint64_t service_id, uint64_t revision_id, 
 			int64_t now_ms);
 
 /**
- * Records that the task's node now has the data of its local volumes. Call this when the task
- * starts.
+ * Records that the data in the task's local volumes is now on the task's node. Call this when the
+ * task starts.
  */
 void sched_record_data_location(struct store_tx *tx, const Pb__Task *t);
 
 /**
- * Returns a warning for the operator if the service's constraints exclude the node with its data,
- * in which case the service will start with an empty volume elsewhere. Returns NULL if no data is
- * left behind. The caller frees the result.
+ * Returns a warning for the operator if the service's constraints exclude the node that holds its
+ * data, in which case the service will start with an empty volume elsewhere. Returns NULL if no
+ * data is left behind. The caller frees the result.
  */
 char *sched_stranded_data_warning(const struct sched *s, const struct store_tx *tx,
 				  uint64_t service_id);

@@ -1,6 +1,6 @@
 /*
- * Computes how full a node is from its tasks' reservations. The measure is the dominant share: the
- * largest fraction of any one resource that is reserved.
+ * Computes how full a node is, based on its tasks' reservations. The measure is the dominant share:
+ * the reserved fraction of whichever resource is most heavily reserved.
  */
 #include "manager/sched/internal.h"
 
@@ -15,7 +15,7 @@ static uint64_t share_of(uint64_t used, uint64_t total)
 	return (uint64_t)((double)used / (double)total * SHARE_WHOLE);
 }
 
-static uint64_t larger(uint64_t a, uint64_t b)
+static uint64_t max_u64(uint64_t a, uint64_t b)
 {
 	return a > b ? a : b;
 }
@@ -28,15 +28,15 @@ uint64_t sched_dominant_share(const struct node_info *n)
 
 	if (capacity == NULL)
 		return 0;
-	share = larger(share_of(n->reserved_nano_cpus, capacity->nano_cpus),
-		       share_of(n->reserved_memory, capacity->memory));
+	share = max_u64(share_of(n->reserved_nano_cpus, capacity->nano_cpus),
+			share_of(n->reserved_memory, capacity->memory));
 	for (size_t i = 0; i < capacity->n_generic; i++) {
 		const char *kind = capacity->generic[i]->kind;
 		uint64_t used = (uint64_t)(uintptr_t)omap_get(&n->reserved_generic,
 							      omap_id(sw_hash_str(kind)));
 
-		share = larger(share, share_of(used, generic_count(capacity->generic,
-								   capacity->n_generic, kind)));
+		share = max_u64(share, share_of(used, generic_count(capacity->generic,
+								    capacity->n_generic, kind)));
 	}
 	return share;
 }

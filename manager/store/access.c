@@ -34,7 +34,7 @@ static bool same_keys(const Pb__Cluster *a, const Pb__Cluster *b)
 
 bool access_is_affected_by(const struct store_change *c)
 {
-	const Pb__Node *old = (const Pb__Node *)c->old, *next = (const Pb__Node *)c->new;
+	const Pb__Node *before = (const Pb__Node *)c->old, *after = (const Pb__Node *)c->new;
 
 	if (c->kind == PB__KIND__KIND_REVOCATION || c->kind == PB__KIND__KIND_OPERATOR)
 		return true;
@@ -42,6 +42,6 @@ bool access_is_affected_by(const struct store_change *c)
 		return !same_keys((const Pb__Cluster *)c->old, (const Pb__Cluster *)c->new);
 	if (c->kind != PB__KIND__KIND_NODE)
 		return false;
-	return (old != NULL && access_role(old) == PB__NODE_ROLE__MANAGER) !=
-	       (next != NULL && access_role(next) == PB__NODE_ROLE__MANAGER);
+	return (before != NULL && access_role(before) == PB__NODE_ROLE__MANAGER) !=
+	       (after != NULL && access_role(after) == PB__NODE_ROLE__MANAGER);
 }

@@ -1,6 +1,6 @@
 /**
- * Machine-readable attributes of a change, under Docker's keys, such as "replicas.old" and
- * "replicas.new". Does no I/O.
+ * Describes a change in machine-readable event attributes. The keys are Docker's, such as
+ * "replicas.old" and "replicas.new". Does no I/O.
  */
 #pragma once
 

@@ -109,10 +109,13 @@ static void draft_cluster_event(const struct store_head *old, const struct store
 		 "releases older than %s can no longer be used", level_text(after->level).s);
 }
 
-/* The kinds that have events. If `draft_update` is NULL, only creation and removal are reported. */
+/*
+ * The kinds of object that cause events. If `draft_update` is NULL, only creation and removal are
+ * reported.
+ */
 static const struct {
 	Pb__Kind kind;
-	bool has_lifecycle; /* its creation and removal cause events */
+	bool reports_lifecycle; /* creation and removal cause events */
 	void (*draft_update)(const struct store_head *old, const struct store_head *new,
 			     struct draft *draft);
 } tracked_kinds[] = {
@@ -132,8 +135,8 @@ static const struct {
 
 /*
  * If the transaction deletes the service or stack `id`, returns the operator who requested its
- * removal; otherwise returns NULL. The object records that operator, because the deletion and its
- * event happen some time after the request.
+ * removal; otherwise returns NULL. The operator's name is kept in the object, because the deletion
+ * and its event happen some time after the request.
  */
 static const char *remover_of(const struct store_tx *tx, uint64_t id)
 {
@@ -191,9 +194,9 @@ static char *event_subject_name(const struct store_tx *tx, Pb__Kind kind,
 static void draft_event(size_t kind_index, const struct store_head *old,
 			const struct store_head *new, struct draft *draft)
 {
-	if (old == NULL && tracked_kinds[kind_index].has_lifecycle)
+	if (old == NULL && tracked_kinds[kind_index].reports_lifecycle)
 		draft->action = "create";
-	else if (new == NULL && tracked_kinds[kind_index].has_lifecycle)
+	else if (new == NULL && tracked_kinds[kind_index].reports_lifecycle)
 		draft->action = "remove";
 	else if (old != NULL && new != NULL && tracked_kinds[kind_index].draft_update != NULL)
 		tracked_kinds[kind_index].draft_update(old, new, draft);
@@ -225,8 +228,8 @@ void events_record_changes(struct store_tx *tx, struct sw_rand *rand)
 	if (omitted > 0) {
 		struct draft draft = {.action = "more"};
 
-		snprintf(draft.message_buf, sizeof draft.message_buf,
-			 "and %u more at the same time", omitted);
+		snprintf(draft.message_buf, sizeof draft.message_buf, "%u more event%s omitted",
+			 omitted, omitted == 1 ? "" : "s");
 		add_draft(tx, rand, "event", 0, "", &draft);
 	}
 }

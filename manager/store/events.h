@@ -28,12 +28,12 @@ void events_add(struct store_tx *tx, struct sw_rand *rand, const struct event *e
 void events_record_changes(struct store_tx *tx, struct sw_rand *rand);
 /**
  * Records the actor (the operator who made the request) in the events and the stack generations
- * that the transaction creates, and in the objects that it removes.
+ * that the transaction creates, and in the services and stacks that it marks for removal.
  */
 void events_set_actor(struct store_tx *tx, const char *actor);
 /**
  * Removes the oldest events, in batches, so that about EVENTS_KEPT remain. Only leader_step calls
- * this, because two writers that removed the same row would conflict.
+ * this, because two writers would conflict if they removed the same row.
  */
 void events_trim(struct store_tx *tx);
 /**

@@ -3,7 +3,7 @@
 
 #include "manager/store/store.h"
 
-/* The objects of one kind. Each map's values are struct store_obj; the comments give the keys. */
+/* The objects of one kind. All maps hold struct store_obj; the comments show their keys. */
 struct table {
 	struct omap by_id;     /* (id, 0) */
 	struct omap by_name;   /* (hash of name, id) */

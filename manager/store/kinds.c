@@ -79,7 +79,7 @@ static uint64_t service_stack_id(const struct store_head *head)
 	return ((const Pb__Service *)head)->stack_id;
 }
 
-static uint64_t copy_name_hash(const struct store_head *head)
+static uint64_t volume_copy_name_hash(const struct store_head *head)
 {
 	return sw_hash_str(((const Pb__VolumeCopy *)head)->name);
 }
@@ -121,11 +121,12 @@ const struct store_kind store_kinds[STORE_KIND_NR] = {
 	[PB__KIND__KIND_VOLUME_COPY] = {"volume copy",
 					&pb__volume_copy__descriptor,
 					NULL,
-					{{copy_name_hash}}},
+					{{volume_copy_name_hash}}},
 };
 
-#define X(KIND, name, type) \
-	_Static_assert((int)PB__KIND__KIND_##KIND < (int)STORE_KIND_NR, "kind without a row");
+#define X(KIND, name, type)                                             \
+	_Static_assert((int)PB__KIND__KIND_##KIND < (int)STORE_KIND_NR, \
+		       "STORE_KIND_NR is too small");
 STORE_KINDS(X)
 #undef X
 

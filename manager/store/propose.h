@@ -10,9 +10,10 @@
 struct proposer {
 	/**
 	 * Proposes the changes in `tx`, which the caller still owns. `cb` is called exactly once,
-	 * on a later turn of the event loop. Its `rc` is 0 if this manager has applied the changes.
-	 * The errors are SW_ECONFLICT and SW_EEXIST (see store_apply), SW_ENOTLEADER, SW_EUNKNOWN
-	 * (the outcome is unknown) and SW_ETOOBIG (the changes don't fit into a Raft entry).
+	 * on a later iteration of the event loop. Its `rc` is 0 if this manager has applied the
+	 * changes. The errors are SW_ECONFLICT and SW_EEXIST (see store_apply), SW_ENOTLEADER,
+	 * SW_EUNKNOWN (the outcome is unknown) and SW_ETOOBIG (the changes don't fit into a Raft
+	 * entry).
 	 */
 	void (*propose)(void *arg, const struct store_tx *tx,
 			void (*cb)(void *cb_arg, int rc, const struct sw_error *err), void *cb_arg);

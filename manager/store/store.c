@@ -92,8 +92,8 @@ void store_unwatch(struct store *s, struct store_watcher *w)
 
 /*
  * Hashes a row's kind, ID and version. The store's digest is the sum of these hashes, so it does
- * not depend on the order of the rows. It indirectly covers their contents too, since a version
- * identifies the Raft entry that wrote the row.
+ * not depend on the order of the rows. The digest indirectly covers the rows' contents too, since a
+ * version identifies the Raft entry that wrote the row.
  */
 static uint64_t row_digest(const struct store_obj *o)
 {
@@ -165,7 +165,7 @@ static struct store_obj *get_obj(const struct store *s, Pb__Kind kind, uint64_t 
 /* A decoded command: the old and the new object for each of its rows. */
 struct plan {
 	struct store_obj **new; /* NULL for a row that is removed */
-	struct store_obj **old; /* NULL for a new row; the plan holds a reference to the rest */
+	struct store_obj **old; /* NULL for a new row; the plan holds a reference to each */
 	size_t n;
 };
 
@@ -207,16 +207,17 @@ static int decode_row(const struct store *s, const Pb__Row *r, uint64_t index,
 	/* check_entry_level catches this first, unless the kind is missing from level.c. */
 	if (r->kind >= STORE_KIND_NR)
 		return sw_fail(err, SW_EUNSUPP,
-			       "entry %" PRIu64 " has an object of kind %d, which only a later "
-			       "release knows: upgrade this manager",
+			       "entry %" PRIu64 " has an object of kind %d, which this release "
+			       "does not support: upgrade this manager",
 			       index, r->kind);
 	if (r->kind <= 0 || r->id == 0)
-		return sw_fail(err, SW_ECORRUPT, "row of unknown kind %d", r->kind);
+		return sw_fail(err, SW_ECORRUPT, "a row has an invalid kind (%d) or no ID",
+			       r->kind);
 	if (r->object.len == 0)
 		return 0;
 	head = msg_unpack(store_kinds[r->kind].descriptor, r->object.data, r->object.len);
 	if (head == NULL)
-		return sw_fail(err, SW_ECORRUPT, "row %s %s can't be decoded",
+		return sw_fail(err, SW_ECORRUPT, "the row for %s %s can't be decoded",
 			       store_kinds[r->kind].name, sw_id(r->id).s);
 	head->id = r->id;
 	head->version = index;
@@ -259,8 +260,7 @@ static int check_row(const struct store *s, const Pb__Command *c, const struct p
 		return sw_fail(err, SW_ECONFLICT, "%s %s was removed", kind, sw_id(r->id).s);
 	if (old != NULL && old->head->version != r->expect)
 		return sw_fail(err, SW_ECONFLICT,
-			       "%s %s has changed: version %" PRIu64
-			       " was read, but it is now %" PRIu64,
+			       "%s %s has changed: expected version %" PRIu64 ", found %" PRIu64,
 			       kind, sw_id(r->id).s, r->expect, old->head->version);
 	if (new != NULL && store_kinds[r->kind].name_of != NULL)
 		return check_name_is_free(s, c, p, new, err);
@@ -448,7 +448,7 @@ int store_find_ref(const struct store *s, Pb__Kind kind, const char *ref,
 	if (first == NULL || first->head->id > max_id)
 		return sw_fail(err, SW_ENOTFOUND, "no such %s: %s", kind_name, ref);
 	if (second != NULL && second->head->id <= max_id)
-		return sw_fail(err, SW_EINVAL, "%s %s is ambiguous: %s and %s start with it",
+		return sw_fail(err, SW_EINVAL, "%s %s is ambiguous: %s and %s have this prefix",
 			       kind_name, ref, sw_id(first->head->id).s, sw_id(second->head->id).s);
 	found = first->head;
 out:

@@ -19,7 +19,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* X(KIND, name, message type). There is one Cluster; other objects are found by their IDs. */
+/* X(KIND, name, message type). There is only one Cluster; other objects are looked up by ID. */
 #define STORE_KINDS(X) X(CLUSTER, cluster, Pb__Cluster) STORE_KINDS_BY_ID(X)
 #define STORE_KINDS_BY_ID(X)                                       \
 	X(NODE, node, Pb__Node)                                    \
@@ -84,8 +84,8 @@ struct store_watcher {
 struct store *store_new(void);
 void store_free(struct store *s);
 /**
- * Sets the highest level that the store supports (by default, level_highest). This lets tests
- * simulate managers of different releases.
+ * Sets the highest level (proto/level.h) that the store supports; the default is level_highest.
+ * This lets tests simulate managers of different releases.
  */
 void store_set_supported_level(struct store *s, uint32_t level);
 
@@ -101,7 +101,7 @@ void store_unwatch(struct store *s, struct store_watcher *w);
  * Applies the packed Pb__Command in Raft entry `index`, either completely or not at all. Returns
  * SW_ECONFLICT if a row is not at the version that the command expects, or SW_EEXIST if a name is
  * taken. The outcome is the same on every manager. The exception is SW_EUNSUPP, which means that
- * only a later release can apply this entry. This manager must then stop, so that its state does
+ * this release is too old to apply the entry. This manager must then stop, so that its state does
  * not diverge from the others'.
  */
 int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct sw_error *err);
@@ -112,7 +112,7 @@ int store_apply(struct store *s, uint64_t index, const void *p, size_t n, struct
  */
 int store_restore(struct store *s, const void *p, size_t n, struct sw_error *err) SW_MUST_CHECK;
 
-/** Takes a snapshot of the current state, at the cost of one reference per object. */
+/** Takes a snapshot of the current state. Objects are referenced rather than copied. */
 struct store_snapshot *store_snapshot_begin(struct store *s);
 /**
  * Fills `buf` and returns the number of bytes, or 0 at the end. May run on another thread while the
@@ -127,8 +127,8 @@ uint64_t store_index(const struct store *s); /* index of the last applied comman
 /** A hash of the state. Equal states have equal digests, regardless of their history. */
 uint64_t store_digest(const struct store *s);
 /**
- * Whether `digest`, which another store had at `index`, differs from this store's digest at the
- * same index. Returns false if this store's digest at that index is not known.
+ * Whether another store's `digest` at `index` differs from this store's digest at the same index.
+ * Returns false if this store's digest at that index is not known.
  */
 bool store_digest_differs(const struct store *s, uint64_t index, uint64_t digest);
 size_t store_count(const struct store *s, Pb__Kind kind);
@@ -153,8 +153,8 @@ struct store_iter {
 /** Iterates over the objects of one kind. */
 const struct store_head *store_next(const struct store *s, Pb__Kind kind, struct store_iter *it);
 /**
- * Returns the object with the lowest ID above `id`. Use it if commands may be applied during the
- * iteration.
+ * Returns the object with the lowest ID above `id`. Use this instead of store_next if commands may
+ * be applied during the iteration.
  */
 const struct store_head *store_next_after(const struct store *s, Pb__Kind kind, uint64_t id);
 /** Iterates over the copies of the local volume `name`, one for each node that has it. */
@@ -174,7 +174,7 @@ const Pb__Revision *store_next_revision(const struct store *s, uint64_t service_
 const Pb__Service *store_next_stack_service(const struct store *s, uint64_t stack_id,
 					    struct store_iter *it);
 
-/** Iterates over a stack's retained generations, in ID order rather than by number. */
+/** Iterates over a stack's retained generations, ordered by ID, not generation number. */
 const Pb__StackGeneration *store_next_generation(const struct store *s, uint64_t stack_id,
 						 struct store_iter *it);
 
@@ -203,9 +203,7 @@ struct store_kind {
 };
 extern const struct store_kind store_kinds[STORE_KIND_NR];
 const char *store_name_of(Pb__Kind kind, const struct store_head *head); /* "" if it has none */
-/**
- * These two functions take a network, secret or config. The first returns its stack's ID. The
- * second says whether it is retired, which means that it is kept only while something uses it.
- */
+/** Returns the ID of the stack that a network, secret or config belongs to. */
 uint64_t store_stack_of(Pb__Kind kind, const struct store_head *head);
+/** Whether a network, secret or config is retired: kept only as long as something uses it. */
 bool store_is_retired(Pb__Kind kind, const struct store_head *head);

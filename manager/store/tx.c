@@ -78,7 +78,7 @@ void *store_tx_edit(struct store_tx *tx, Pb__Kind kind, uint64_t id)
 	SW_ASSERT(old != NULL);
 	e = sw_new(struct edit);
 	e->expected_version = old->version;
-	/* Keep unknown fields: a leader of a newer release wrote them, and may read them again. */
+	/* Keep unknown fields: a newer release wrote them, and may need them again. */
 	e->head = msg_clone_with_unknown(&old->base);
 	e->head->updated_ms = tx->now_ms;
 	omap_set(&tx->edits, edit_key(kind, id), e);
@@ -190,8 +190,8 @@ int store_tx_check(const struct store_tx *tx, struct sw_error *err)
 		if (newer != NULL)
 			return sw_fail(
 				err, SW_EPRECOND,
-				"%s%s%s needs release %s on all nodes, and the cluster still "
-				"has level %s: see swarmctl cluster inspect",
+				"%s%s%s needs release %s on all nodes, but the cluster is still "
+				"at level %s: see swarmctl cluster inspect",
 				newer->message->short_name, newer->field != NULL ? "." : "",
 				newer->field != NULL ? newer->field : "",
 				level_text(newer->since).s, level_text(level).s);

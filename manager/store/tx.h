@@ -37,8 +37,8 @@ int64_t store_tx_now(const struct store_tx *tx);
 const struct store *store_tx_store(const struct store_tx *tx);
 
 /**
- * Iterates over the edits of one kind in ID order. A NULL in *ret means that the object was
- * removed. Zero `it` before the first call.
+ * Iterates over the edits of one kind in ID order. *ret is NULL if the object was removed. Zero
+ * `it` before the first call.
  */
 bool store_tx_next_edit(const struct store_tx *tx, Pb__Kind kind, struct store_iter *it,
 			uint64_t *ret_id, const struct store_head **ret);

@@ -68,7 +68,8 @@ check "draining prints the tasks that will have to wait" \
 	says "s_(db|reader).1 has its data .volume s_db. on this node, and will wait" \
 	ctl n1 node update --availability drain "$data_node"
 check "the node is empty" within 30 is 0 count_containers "$data_node"
-check "the task waits and reports why" within 30 says "takes no tasks .availability drain" ctl n1 service ps --no-trunc s_db
+check "the task waits and reports why" within 30 says "is not accepting tasks .availability drain" \
+	ctl n1 service ps --no-trunc s_db
 ctl n1 node update --availability active "$data_node" >/dev/null 2>&1
 check "it runs again when the node is active" within 30 runs n1 s_db 1
 check "the database has four rows" within 5 is 4 rows s_db

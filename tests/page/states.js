@@ -64,7 +64,7 @@ async function testFortyNodes() {
 		Object.assign(shop.services.web, { image: 'shop/web:4.13.0', environment: ['BROKEN=1'] });
 		deploy('shop', shop);
 		ctl('service', 'update', '-d', '--no-resolve-image', '--image', 'media/resize:0.8.0', 'media_resize');
-		await page.sees('h1', 'Three things need you.');
+		await page.sees('h1', 'Three things need attention.');
 		await page.sees('.service', '0.7.4 → 0.8.0, 51 of 96');
 		await page.sees('.lamp', /The closest fit is fra-.-0[678], which is short of memory: 16384 MiB requested/);
 		await page.sees('.lamp', /replaced on other nodes: [1-9]/);

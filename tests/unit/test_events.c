@@ -174,8 +174,8 @@ static void events_beyond_the_limit_are_summarized(void **state)
 	commit(f, tx);
 	assert_int_equal(store_count(f->store, PB__KIND__KIND_EVENT), EVENTS_PER_TX + 1);
 	while ((head = store_next(f->store, PB__KIND__KIND_EVENT, &it)) != NULL)
-		has_summary |= strcmp(((const Pb__Event *)head)->message,
-				      "and 25 more at the same time") == 0;
+		has_summary |=
+			strcmp(((const Pb__Event *)head)->message, "25 more events omitted") == 0;
 	assert_true(has_summary);
 }
 

@@ -202,7 +202,7 @@ static void a_node_that_denies_a_privilege_is_explained(void **state)
 	struct fixture *f = *state;
 
 	f->task_spec->container->privileged = true;
-	expect_reason(f, "not allowed by the node's agent.conf (it has no \"allow = privileged\")");
+	expect_reason(f, "privileges not allowed by agent.conf (missing \"allow = privileged\")");
 }
 
 static void a_node_that_allows_a_privilege_is_suitable(void **state)
@@ -219,9 +219,8 @@ static void a_node_with_the_wrong_label_value_is_explained(void **state)
 	struct fixture *f = *state;
 
 	msg_kv_set(&f->node->spec->labels, &f->node->spec->n_labels, "disk", "hdd");
-	expect_reason(
-		f,
-		"scheduling constraints not satisfied (node.labels.disk == ssd, the node has hdd)");
+	expect_reason(f, "scheduling constraints not satisfied (node.labels.disk == ssd, but the "
+			 "node's value is hdd)");
 }
 
 static void a_node_without_the_label_is_explained(void **state)

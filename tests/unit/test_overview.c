@@ -308,9 +308,9 @@ static void the_headline_counts_tasks_or_problems(void **state)
 			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", n));
 		assert_int_equal(build_picture()->n_needs, n < 24 ? n : 24);
 		if (n == 9)
-			assert_string_equal(fixture.reply->headline, "Nine things need you.");
+			assert_string_equal(fixture.reply->headline, "Nine things need attention.");
 		if (n == 10)
-			assert_string_equal(fixture.reply->headline, "10 things need you.");
+			assert_string_equal(fixture.reply->headline, "10 things need attention.");
 	}
 	/* When the list overflows, the problems at its start are kept. */
 	put_object(PB__KIND__KIND_SERVICE, 99, sw_strdup("spec { name: z } job { missed_ms: 1 }"));
@@ -354,7 +354,7 @@ static void problems_are_sorted_by_urgency(void **state)
 	assert_string_equal(
 		problems_text(),
 		"1 of 3 managers is unreachable; n2 is down; web has no suitable node for 1 task");
-	assert_string_equal(fixture.reply->headline, "Three things need you.");
+	assert_string_equal(fixture.reply->headline, "Three things need attention.");
 	remove_object(PB__KIND__KIND_TASK, 1);
 	put_node(2, "DOWN", "availability: DRAIN");
 	fixture.managers[0].leader = false;
@@ -535,7 +535,7 @@ static void the_overview_stays_bounded_in_a_mass_failure(void **state)
 			   sw_asprintf("spec { name: \"s%u\" } job { missed_ms: 1 }", id));
 	}
 	assert_string_equal(build_picture()->needs[0]->title, "1,000 nodes are down");
-	assert_string_equal(fixture.reply->headline, "1,001 things need you.");
+	assert_string_equal(fixture.reply->headline, "1,001 things need attention.");
 	assert_int_equal(fixture.reply->n_needs, 24);
 	assert_int_equal(fixture.reply->n_columns, 8);
 	assert_in_range(fixture.reply->n_rows, 2, 60);

@@ -308,7 +308,7 @@ static void an_invalid_stored_constraint_is_ignored(void **state)
 		    "");
 	put_task(1, 1, "");
 	assert_string_equal(explain(1), "scheduling constraints not satisfied (node.hostname == "
-					"n2, the node has n1);fits ();");
+					"n2, but the node's value is n1);fits ();");
 	assert_string_equal(schedule(), "2");
 }
 
