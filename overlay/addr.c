@@ -7,15 +7,15 @@
 #include <string.h>
 
 /* fd6e:86b3:4c05::/48; the 40-bit global ID was chosen at random (RFC 4193, 3.2). */
-static const uint8_t prefix[12] = {0xfd, 0x6e, 0x86, 0xb3, 0x4c, 0x05};
+static const uint8_t ula_prefix[12] = {0xfd, 0x6e, 0x86, 0xb3, 0x4c, 0x05};
 
 struct in6_addr addr_to_ipv6(uint32_t address)
 {
 	uint32_t low = htonl(address);
 	struct in6_addr a;
 
-	memcpy(a.s6_addr, prefix, sizeof prefix);
-	memcpy(a.s6_addr + sizeof prefix, &low, sizeof low);
+	memcpy(a.s6_addr, ula_prefix, sizeof ula_prefix);
+	memcpy(a.s6_addr + sizeof ula_prefix, &low, sizeof low);
 	return a;
 }
 
@@ -23,9 +23,9 @@ uint32_t addr_from_ipv6(const void *ipv6)
 {
 	uint32_t low;
 
-	if (memcmp(ipv6, prefix, sizeof prefix) != 0)
+	if (memcmp(ipv6, ula_prefix, sizeof ula_prefix) != 0)
 		return 0;
-	memcpy(&low, (const uint8_t *)ipv6 + sizeof prefix, sizeof low);
+	memcpy(&low, (const uint8_t *)ipv6 + sizeof ula_prefix, sizeof low);
 	return ntohl(low);
 }
 

@@ -1,11 +1,11 @@
 /**
  * Derives IPv6 addresses from IPv4 addresses, and formats both kinds as text. Does no I/O.
  *
- * Every IPv4 address used between containers, gates (each node's routing namespace) and the host
- * has an IPv6 counterpart, so only IPv4 addresses need to be allocated. The counterpart consists of
- * a unique local prefix (RFC 4193), with the IPv4 address in the last 32 bits. All clusters can
- * share the prefix, because these addresses never leave a host except inside VXLAN packets. The
- * prefix length of an IPv6 subnet is that of its IPv4 counterpart plus 96.
+ * Every IPv4 address that containers, the host and the gate (a node's routing namespace) use among
+ * themselves has an IPv6 counterpart, so only IPv4 addresses need to be allocated. The counterpart
+ * consists of a unique local prefix (RFC 4193), with the IPv4 address in the last 32 bits. All
+ * clusters can share the prefix, because these addresses never leave a host except inside VXLAN
+ * packets. The prefix length of an IPv6 subnet is that of its IPv4 counterpart plus 96.
  */
 #pragma once
 

@@ -3,11 +3,12 @@
  * orders, which are batches of work (struct sync_order). The appliers share a file descriptor table
  * of their own, which the rest of the process does not use.
  *
- * The reason is that libnftables calls select(), which aborts the process for a descriptor over
- * 1,023. An agent has thousands of descriptors, whereas the appliers' table holds only a few dozen.
- * Pointers to orders pass through a socket in both directions. Descriptors that an applier opens
- * for the loop are sent through the same socket (SCM_RIGHTS). As a further benefit of the separate
- * table, the agent's child processes can't inherit descriptors that a library opened in an applier.
+ * They need a separate table because libnftables calls select(), which aborts the process if a
+ * descriptor is above 1023. An agent has thousands of descriptors, whereas the appliers' table
+ * holds only a few dozen. Pointers to orders pass through a socket in both directions. Descriptors
+ * that an applier opens for the loop are sent through the same socket (SCM_RIGHTS). As a further
+ * benefit of the separate table, the agent's child processes can't inherit descriptors that a
+ * library opened in an applier.
  */
 #include "base/assert.h"
 #include "base/mem.h"
@@ -25,7 +26,7 @@ enum { FIRST_FREE_FD = STDERR_FILENO + 1 };
 struct applier {
 	uv_thread_t thread;
 	uv_poll_t poll;
-	/* ends of the socket; `thread_fd` is a descriptor in the appliers' table */
+	/* the two ends of the socket pair; `thread_fd` is a descriptor in the appliers' table */
 	int loop_fd, thread_fd;
 	struct worker worker;
 	void (*on_done)(void *arg, struct sync_order *order);
@@ -131,7 +132,7 @@ static void applier_run(void *arg)
 	close(a->thread_fd);
 }
 
-/* ---- start ---- */
+/* ---- startup ---- */
 
 struct startup {
 	struct applier *const *appliers; /* an array of length APPLIERS */
@@ -148,7 +149,7 @@ static int unshare_fd_table(const struct startup *s)
 	int temporary_fds[APPLIERS];
 
 	if (unshare(CLONE_FILES) < 0)
-		return sw_fail_sys(s->err, errno, "unshare the file descriptors");
+		return sw_fail_sys(s->err, errno, "unshare the file descriptor table");
 	for (size_t i = 0; i < APPLIERS; i++) {
 		temporary_fds[i] =
 			fcntl(s->appliers[i]->thread_fd, F_DUPFD_CLOEXEC, FIRST_FREE_FD + APPLIERS);
@@ -181,7 +182,7 @@ static void start_threads(void *arg)
 
 /* ---- on the loop ---- */
 
-/** Returns the socket that came with the answer, or -1. */
+/** Returns the descriptor that was attached to the answer, or -1. */
 static int receive_answer(const struct applier *a, struct answer *ret)
 {
 	struct iovec iov = {ret, sizeof *ret};
@@ -216,8 +217,9 @@ static void applier_on_answer(uv_poll_t *poll, int status, int events)
 		applier->on_done(applier->arg, answer.order);
 }
 
-int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, struct sync_order *s),
-		   void *arg, struct applier *ret[APPLIERS], struct sw_error *err)
+int appliers_start(uv_loop_t *loop,
+		   void (*const on_done[APPLIERS])(void *arg, struct sync_order *order), void *arg,
+		   struct applier *ret[APPLIERS], struct sw_error *err)
 {
 	struct startup startup = {.appliers = ret, .err = err};
 	int pairs[APPLIERS][2];
@@ -228,7 +230,7 @@ int appliers_start(uv_loop_t *loop, void (*const done[APPLIERS])(void *arg, stru
 		ret[i] = sw_new(struct applier);
 		*ret[i] = (struct applier){.loop_fd = pairs[i][0],
 					   .thread_fd = pairs[i][1],
-					   .on_done = done[i],
+					   .on_done = on_done[i],
 					   .arg = arg};
 	}
 	SW_ASSERT(uv_thread_create(&starter, start_threads, &startup) == 0);

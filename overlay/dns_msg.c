@@ -135,7 +135,7 @@ bool dns_is_answer_to(const uint8_t *query, size_t query_len, size_t question_en
 	if (question_end > query_len || n < DNS_HEADER_SIZE || (answer[2] & QR) == 0 ||
 	    memcmp(query, answer, 2) != 0)
 		return false;
-	if (get16(answer + 4) == 0) /* some servers refuse without repeating the question */
+	if (get16(answer + 4) == 0) /* some servers omit the question from an error */
 		return (answer[3] & 15) != DNS_OK;
 	if (get16(answer + 4) != 1 || n < question_end)
 		return false;

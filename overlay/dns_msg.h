@@ -63,6 +63,6 @@ struct dns_answer {
 size_t dns_write_answer(const uint8_t *query, const struct dns_query *q, const struct dns_answer *a,
 			uint8_t *out, size_t max);
 /**
- * Writes a 12-byte header with only the response code, for queries that dns_read_query rejected.
+ * Writes a header-only error response to a malformed or unsupported query.
  */
 size_t dns_write_error(const uint8_t *query, uint8_t rcode, uint8_t out[DNS_HEADER_SIZE]);

@@ -17,7 +17,7 @@ enum {
 	DEFER_MAX_MS = 3000,  /* less than the five seconds after which resolvers retry */
 	IN_FLIGHT_MAX = 1024, /* forwarded and deferred queries of all sandboxes */
 	/* a sandbox with fewer queries than this may use the reserved half of IN_FLIGHT_MAX */
-	IN_FLIGHT_RESERVED = 8,
+	FEW_QUERIES = 8,
 	NETWORKS_MAX = 64,
 	UDP_ANSWER_MAX = 4096,
 	RESOLV_CONF_MAX = 64 << 10
@@ -50,7 +50,7 @@ struct dns_sandbox {
 	bool may_forward, closing;
 };
 
-/** A query forwarded to the upstream servers. It has its own socket, so that its port is random. */
+/** A query forwarded to the upstream servers. Each has its own socket and a random source port. */
 struct forward {
 	struct sw_list link; /* in dns_sandbox.forwards */
 	struct dns_server *server;
@@ -96,8 +96,8 @@ static char **read_resolv_conf(void)
 }
 
 /*
- * The host's name servers may change at any time because of DHCP, a VPN, or a network that comes up
- * late.
+ * Rereads /etc/resolv.conf if it has changed. The host's name servers may change at any time
+ * because of DHCP, a VPN, or a network that comes up late.
  */
 static void refresh_upstreams(struct dns_server *server)
 {
@@ -114,13 +114,13 @@ static void refresh_upstreams(struct dns_server *server)
 }
 
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
-				  dns_views_fn *views, void *arg)
+				  dns_views_fn *get_views, void *arg)
 {
 	struct dns_server *server = sw_new(struct dns_server);
 
 	server->loop = loop;
 	server->closer = closer;
-	server->get_views = views;
+	server->get_views = get_views;
 	server->arg = arg;
 	sw_list_init(&server->deferred_queries);
 	sw_rand_init(&server->rand, sw_rand_seed());
@@ -150,13 +150,13 @@ void dns_server_close(struct dns_server *server)
 }
 
 /*
- * Half of the node's limit is reserved for sandboxes with few queries, so that a flood from another
+ * Half of IN_FLIGHT_MAX is reserved for sandboxes with few queries, so that a flood from another
  * sandbox can't starve them.
  */
 static bool is_below_query_limit(const struct dns_sandbox *sandbox)
 {
 	return sandbox->server->in_flight <
-	       (sandbox->in_flight < IN_FLIGHT_RESERVED ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
+	       (sandbox->in_flight < FEW_QUERIES ? IN_FLIGHT_MAX : IN_FLIGHT_MAX / 2);
 }
 
 /* ---- forwarding ---- */
@@ -183,7 +183,7 @@ static void forward_on_timer_close(uv_handle_t *h)
 	forward_release_handle(container_of((uv_timer_t *)h, struct forward, timer.uv));
 }
 
-static void forward_end(struct forward *f)
+static void forward_close(struct forward *f)
 {
 	if (f->closing)
 		return;
@@ -240,7 +240,7 @@ static void forward_try_next_server(struct forward *f)
 	f->query[1] = (uint8_t)f->parsed.id;
 	send_rcode(f->sandbox, (struct sockaddr *)&f->client, f->query, &f->parsed,
 		   unanswered_rcode(&f->parsed));
-	forward_end(f);
+	forward_close(f);
 }
 
 static void forward_on_timer(struct sw_timer *t)
@@ -272,7 +272,7 @@ static void forward_on_recv(uv_udp_t *udp, ssize_t n, const uv_buf_t *buf,
 	buf->base[0] = (char)(f->parsed.id >> 8);
 	buf->base[1] = (char)f->parsed.id;
 	send_datagram(f->sandbox, (struct sockaddr *)&f->client, (uint8_t *)buf->base, (size_t)n);
-	forward_end(f);
+	forward_close(f);
 }
 
 static void forward_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
@@ -337,7 +337,7 @@ static void deferred_query_free(struct deferred_query *deferred)
 	free(deferred);
 }
 
-/** Answers, forwards or defers the query. It may be deferred until the time `deadline_ms`. */
+/** Answers, forwards or defers the query. It is not deferred beyond `deadline_ms`. */
 static void answer_query(struct dns_sandbox *sandbox, const uint8_t *query, size_t len,
 			 const struct sockaddr *from, uint64_t deadline_ms)
 {
@@ -440,7 +440,7 @@ static void sandbox_on_close(uv_handle_t *h)
 void dns_sandbox_close(struct dns_sandbox *sandbox)
 {
 	sw_list_each_safe (l, &sandbox->forwards)
-		forward_end(sw_list_entry(l, struct forward, link));
+		forward_close(sw_list_entry(l, struct forward, link));
 	sw_list_each_safe (l, &sandbox->server->deferred_queries) {
 		struct deferred_query *deferred = sw_list_entry(l, struct deferred_query, link);
 

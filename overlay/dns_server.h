@@ -1,7 +1,8 @@
 /**
- * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). It answers from
- * this node's views of the sandbox's networks, and forwards all other queries to upstream servers,
- * using sockets in the host's namespace. It runs on a single loop thread.
+ * The resolver at 127.0.0.11:53 in every sandbox (a container's network namespace). It resolves
+ * names in the sandbox's networks from this node's view of them (view.h), and forwards all other
+ * queries to upstream servers, using sockets in the host's namespace. It runs entirely on the event
+ * loop's thread.
  *
  * A query for a name inside the cluster is answered once its address is reachable. Until then, the
  * query is deferred, for a few seconds at most.
@@ -22,7 +23,7 @@ typedef size_t dns_views_fn(void *arg, uint64_t task_id, const struct view **ret
  * until the server has been freed.
  */
 struct dns_server *dns_server_new(uv_loop_t *loop, struct sw_closer *closer, char *const *upstreams,
-				  dns_views_fn *views, void *arg);
+				  dns_views_fn *get_views, void *arg);
 /** Retries the deferred queries. Call it once a second, and whenever addresses become reachable. */
 void dns_server_retry_deferred(struct dns_server *server);
 /** Call this after every dns_sandbox of the server has been closed. */
@@ -30,7 +31,7 @@ void dns_server_close(struct dns_server *server);
 
 /**
  * Starts answering one sandbox's queries on the socket `udp_fd`, and takes ownership of it.
- * `may_forward` allows queries to go upstream; it is false for sandboxes without egress.
+ * `may_forward` allows queries to go upstream; it is false for sandboxes without external access.
  * `upstreams` is copied; if it is NULL, the server's list is used.
  */
 struct dns_sandbox *dns_sandbox_open(struct dns_server *server, uint64_t task_id, int udp_fd,

@@ -43,10 +43,10 @@ static void shuffle(struct zone_result *result, struct sw_rand *rand)
 {
 	for (size_t i = result->n_addresses; i > 1; i--) {
 		size_t k = (size_t)sw_rand_below(rand, i);
-		uint32_t swapped = result->addresses[i - 1];
+		uint32_t tmp = result->addresses[i - 1];
 
 		result->addresses[i - 1] = result->addresses[k];
-		result->addresses[k] = swapped;
+		result->addresses[k] = tmp;
 	}
 }
 
@@ -85,7 +85,7 @@ static const char *strip_network(const struct view *v, const char *name, char *b
 }
 
 /**
- * Writes the full name of the task or service with that address. Returns false if there is none in
+ * Writes the full name of the task or service that has `address`. Returns false if there is none in
  * this network.
  */
 static bool reverse_lookup(const struct view *v, uint32_t address, char *out, size_t size)

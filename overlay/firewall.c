@@ -117,7 +117,7 @@ static bool denies_all(const struct firewall *f, const struct chain *c, const st
 	return false;
 }
 
-/** Whether the rule accepts or denies anything, as opposed to only counting or logging. */
+/** Whether the rule can accept or deny a packet, as opposed to only counting or logging. */
 static bool has_verdict(const struct firewall *f, const struct chain *c, const struct rule *r,
 			unsigned depth)
 {
@@ -190,7 +190,7 @@ static bool is_already_permitted(const struct firewall *f, const struct chain *c
 
 char **firewall_dropping_chains(const struct firewall *f)
 {
-	static const struct firewall_path none = {.chain_name = ""};
+	static const struct firewall_path no_path = {.chain_name = ""};
 	char **names = NULL;
 	size_t position;
 
@@ -198,7 +198,7 @@ char **firewall_dropping_chains(const struct firewall *f)
 		const struct chain *c = &f->chains[i];
 		sw_autofree char *name = sw_asprintf("%s %s %s", c->family, c->table, c->name);
 
-		if (c->on_forward_hook && find_jump_position(f, c, &none, &position))
+		if (c->on_forward_hook && find_jump_position(f, c, &no_path, &position))
 			names = sw_strv_add(names, name);
 	}
 	return names;
@@ -222,9 +222,10 @@ char **firewall_foreign_bridges(const struct plan_state *host)
 }
 
 /**
- * Produces rule number i of our chain, or returns false if there is none. The first rule accepts
- * traffic to the gate, and the last accepts traffic from the gate. In between, each foreign bridge
- * has a "return" rule, so that traffic from the gate to that bridge is not accepted here.
+ * Stores in *ret the rule that our chain should have at index `i`; returns false past the end. The
+ * first rule accepts traffic to the gate, and the last accepts traffic from the gate. In between,
+ * each foreign bridge has a "return" rule, so that traffic from the gate to that bridge is not
+ * accepted here.
  */
 static bool desired_rule(const struct firewall_path *path, size_t i, struct rule *ret)
 {
@@ -255,7 +256,7 @@ static bool has_desired_rules(const struct chain *our_chain, const struct firewa
 	return our_chain->n_rules == i;
 }
 
-/* ---- the differences ---- */
+/* ---- computing the changes ---- */
 
 /** What must change in one forward chain, and in our chain in the same table. */
 struct change {
@@ -331,7 +332,7 @@ static void add_interfaces(const struct rule *r, const char *in_format, const ch
 		sw_buf_addf(out, out_format, r->out_interface);
 }
 
-/* The rules use no sets, because iptables must be able to list them. */
+/* The rules avoid nftables sets, which would prevent iptables from listing the table. */
 static void add_nft_change(const struct change *change, struct sw_buf *out)
 {
 	const struct chain *c = change->chain;

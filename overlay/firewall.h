@@ -1,10 +1,11 @@
 /**
- * Lets forwarded traffic through the firewalls of other programs. ufw, dockerd and many
- * administrators drop whatever is not permitted, and a packet must be accepted by every chain, so
- * we add a rule to their chains. This module only computes the commands: it does no I/O.
+ * Lets forwarded traffic through the firewalls of other programs. The rules set up by ufw, dockerd
+ * and many administrators drop all traffic that they don't explicitly permit. A packet must be
+ * accepted by every forward chain, so accepting it in our own table is not enough: we have to add a
+ * rule to their chains. This module only computes the commands: it does no I/O.
  *
  * If a chain drops packets by default (through its policy or a catch-all rule), we add a single
- * jump to our own chain, after all of the specific rules. So traffic that the administrator
+ * jump to our own chain, after all of the specific rules, so traffic that the administrator
  * explicitly forbids stays forbidden.
  */
 #pragma once
@@ -21,7 +22,7 @@ void firewall_free(struct firewall *f);
 
 /** Adds the chains and rules in the output of `nft -j list chains` or `nft -j list table`. */
 int firewall_read_nft(struct firewall *f, const char *json, struct sw_error *err) SW_MUST_CHECK;
-/** Adds the table "filter" as `iptables -S` prints it; `family` is ip or ip6. */
+/** Adds the filter table from the output of `iptables -S`. `family` is "ip" or "ip6". */
 void firewall_read_iptables(struct firewall *f, const char *family, const char *listing);
 
 struct firewall_table {
@@ -39,8 +40,8 @@ struct firewall_path {
 	const char *gate_interface; /* the host's interface to the gate, our routing namespace */
 	const char *chain_name;     /* name of our chain */
 	/*
-	 * Bridges that lead to other programs' containers, which our containers may reach only
-	 * through published ports.
+	 * Bridges that lead to other programs' containers. Our containers may reach those
+	 * containers only through their published ports.
 	 */
 	char *const *foreign_bridges; /* NULL-terminated; may be NULL */
 	bool remove_all;              /* remove our chain and all jumps to it */

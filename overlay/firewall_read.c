@@ -51,8 +51,8 @@ static void read_match(struct rule *r, const json_t *match)
 		snprintf(interface, IF_NAMESIZE, "%s", name);
 }
 
-/* nft lists only the names of iptables modules, without their arguments. */
-static void read_module(struct rule *r, const json_t *xt)
+/* Reads an iptables extension ("xt"), for which nft lists only the name, not the arguments. */
+static void read_xt_extension(struct rule *r, const json_t *xt)
 {
 	const char *name = get_string(xt, "name");
 
@@ -67,7 +67,7 @@ static void read_statement(struct rule *r, const char *key, const json_t *value)
 	if (sw_streq(key, "match"))
 		read_match(r, value);
 	else if (sw_streq(key, "xt"))
-		read_module(r, value);
+		read_xt_extension(r, value);
 	else if (parse_verdict(key, &r->verdict)) {
 		free(r->target);
 		r->target = sw_strdup(get_string(value, "target"));

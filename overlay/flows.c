@@ -18,7 +18,7 @@ struct search {
 	/* for matches_any_flow */
 	const struct flow_filter *flows;
 	size_t n_flows;
-	/* for matches_udp_filter */
+	/* for matches_udp_callback */
 	bool (*should_end)(const void *arg, const struct udp_flow *f);
 	const void *arg;
 	/* copies of the matching entries */
@@ -71,7 +71,7 @@ static bool matches_any_flow(const struct search *s, const struct nf_conntrack *
 	return false;
 }
 
-static bool matches_udp_filter(const struct search *s, const struct nf_conntrack *ct)
+static bool matches_udp_callback(const struct search *s, const struct nf_conntrack *ct)
 {
 	struct udp_flow f;
 
@@ -96,10 +96,10 @@ static int flows_on_entry(enum nf_conntrack_msg_type type, struct nf_conntrack *
 }
 
 /*
- * A dump walks the entries of all namespaces, which takes tens of milliseconds. This namespace's
- * entry count can be read without a dump, so the dump is skipped if the count is 0.
+ * A conntrack dump walks the entries of all namespaces, which takes tens of milliseconds. This
+ * namespace's entry count can be read without a dump, so the dump is skipped if the count is 0.
  */
-static bool has_entries(void)
+static bool may_have_entries(void)
 {
 	sw_autofree char *text = NULL;
 	struct sw_error ignored;
@@ -147,7 +147,7 @@ static int destroy_entry(struct nfct_handle *h, const struct nf_conntrack *ct)
  * packet (challenge.h). That packet no longer belongs to a tracked connection, so it is rejected
  * with a reset (overlay/lb.c, gate_text.c).
  */
-static int end_matches(struct nfct_handle *h, const struct search *s, struct sw_error *err)
+static int end_found_flows(struct nfct_handle *h, const struct search *s, struct sw_error *err)
 {
 	int challenge_fd = -1;
 
@@ -157,7 +157,7 @@ static int end_matches(struct nfct_handle *h, const struct search *s, struct sw_
 		/* The entry may have expired in the meantime. */
 		if (destroy_entry(h, ct) < 0 && errno != ENOENT) {
 			challenge_close(challenge_fd);
-			return sw_fail_sys(err, errno, "end a tracked connection");
+			return sw_fail_sys(err, errno, "delete a conntrack entry");
 		}
 		if (is_established_tcp4(ct))
 			challenge_send(
@@ -178,7 +178,7 @@ static int search_and_end(struct search *s, struct sw_error *err)
 	struct nfct_handle *h;
 	int rc;
 
-	if (!has_entries())
+	if (!may_have_entries())
 		return 0;
 	h = nfct_open(CONNTRACK, 0);
 	if (h == NULL)
@@ -187,7 +187,7 @@ static int search_and_end(struct search *s, struct sw_error *err)
 	if (nfct_query(h, NFCT_Q_DUMP, &both_families) < 0)
 		rc = sw_fail_sys(err, errno, "list tracked connections");
 	else
-		rc = end_matches(h, s, err);
+		rc = end_found_flows(h, s, err);
 	nfct_callback_unregister(h);
 	for (size_t i = 0; i < s->n_found; i++)
 		nfct_destroy(s->found[i]);
@@ -206,7 +206,7 @@ int flows_end(const struct flow_filter *flows, size_t n, struct sw_error *err)
 int flows_end_udp(bool (*should_end)(const void *arg, const struct udp_flow *f), const void *arg,
 		  struct sw_error *err)
 {
-	struct search s = {.matches = matches_udp_filter, .should_end = should_end, .arg = arg};
+	struct search s = {.matches = matches_udp_callback, .should_end = should_end, .arg = arg};
 
 	return search_and_end(&s, err);
 }

@@ -9,8 +9,8 @@
 #include <netinet/in.h>
 
 /**
- * Ends the connections that match any of `flows`. Clients whose TCP connection has lost its task
- * get a reset at once; otherwise they would wait until they time out.
+ * Ends the connections that match any of `flows`. TCP clients are sent a reset at once, so that
+ * they don't have to wait for a timeout.
  */
 int flows_end(const struct flow_filter *flows, size_t n, struct sw_error *err) SW_MUST_CHECK;
 

@@ -130,8 +130,8 @@ static int compare_peers(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/** Ends connections to and from a node that died, so that clients notice at once. */
-static void end_node_flows(struct gate *g, uint32_t number)
+/** Marks the connections to and from a dead node as stale, so that clients get a prompt reset. */
+static void record_stale_node_flows(struct gate *g, uint32_t number)
 {
 	if (omap_set(&g->down_nodes, omap_id(number), g) != NULL)
 		return;
@@ -144,8 +144,8 @@ static void end_node_flows(struct gate *g, uint32_t number)
 
 /**
  * Updates the list of other nodes' gates. Returns true if a gate was added, removed or moved. Nodes
- * with our own address are skipped: after this host is reinstalled, its former node is still
- * listed, but has no gate.
+ * with our own address are skipped: if this host was reinstalled, the cluster still lists its old
+ * node, which no longer has a gate.
  */
 static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id)
 {
@@ -161,7 +161,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 		    p->address == 0)
 			continue;
 		if (p->down)
-			end_node_flows(g, p->number);
+			record_stale_node_flows(g, p->number);
 		else
 			omap_remove(&g->down_nodes, omap_id(p->number));
 		peers[n++] = (struct plan_peer){plan_identity(p->number), p->address};
@@ -174,7 +174,7 @@ static bool refresh_peers(struct gate *g, const struct view *v, uint64_t self_id
 			k++;
 		if (k < n && peers[k].address == g->peers[i].address)
 			continue;
-		end_node_flows(g, gate_peer_number(&g->peers[i]));
+		record_stale_node_flows(g, gate_peer_number(&g->peers[i]));
 		record_removal(
 			g, (struct gate_removal){.node_number = gate_peer_number(&g->peers[i])});
 	}
@@ -243,7 +243,7 @@ static struct gate_mapping *ingress_ports(const Pb__ServiceView *service_view, s
 			.published = (uint16_t)p->published,
 			.target = (uint16_t)p->target,
 		};
-		/* Managers accept only valid bindings. */
+		/* Parsing should not fail, because the managers validate bindings. */
 		if (addr_bind_parse(p->host_ip, p->interface, &mapping->binding))
 			n++;
 	}
@@ -264,8 +264,8 @@ static bool publishes_udp(const struct gate_service *s)
  * no longer gets connections must be ended, or they would keep going to it. Services without UDP
  * ports skip this step, because each search for flows has to list all of the host's connections.
  */
-static void record_stale_flows(struct gate *g, const struct gate_service *old,
-			       const struct gate_service *new)
+static void record_stale_service_flows(struct gate *g, const struct gate_service *old,
+				       const struct gate_service *new)
 {
 	bool has_udp = publishes_udp(old);
 
@@ -295,7 +295,7 @@ static void record_stale_flows(struct gate *g, const struct gate_service *old,
 	}
 }
 
-/* The states of a local task, best first. Only tasks in the best available state are used. */
+/* The states of a local task, best first. Only the tasks in the best state get connections. */
 enum readiness { ACCEPTING, DRAINING, STARTING, STOPPED, NO_TASK };
 
 static enum readiness readiness_of(const struct gate *g, const Pb__Endpoint *e)
@@ -321,9 +321,9 @@ static enum readiness best_local_readiness(const struct gate *g, const struct vi
 }
 
 /*
- * Other nodes may learn of a task earlier or later than this node does. Connections that they send
- * here therefore go to a local task that is accepting connections or, if there is none, to one that
- * is draining or starting.
+ * Other nodes may learn of a task earlier or later than this node does. Connections that those
+ * nodes send here therefore go to a local task that is accepting connections or, if there is none,
+ * to one that is draining or starting.
  */
 static struct gate_service *build_service(const struct gate *g, const struct view *v,
 					  const Pb__ServiceView *service_view, uint64_t self_id)
@@ -397,7 +397,7 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 	if (service_view == NULL) {
 		if (old == NULL)
 			return UNCHANGED;
-		record_stale_flows(g, old, &empty);
+		record_stale_service_flows(g, old, &empty);
 		record_removed_ports(g, old, &empty);
 		omap_remove(&g->services, omap_id(service_id));
 		gate_service_free(old);
@@ -422,14 +422,14 @@ static enum change_level gate_refresh_service(struct gate *g, const struct view 
 	new->rotation = (size_t)(rotation % (new->n_marks > 0 ? new->n_marks : 1));
 	omap_set(&g->services, omap_id(service_id), new);
 	if (old != NULL) {
-		record_stale_flows(g, old, new);
+		record_stale_service_flows(g, old, new);
 		record_removed_ports(g, old, new);
 		gate_service_free(old);
 	}
 	return change;
 }
 
-/** Whether any flow has been recorded for the next state. */
+/** Whether any stale flow has been recorded for the next state. */
 static bool has_new_stale_flows(const struct gate *g)
 {
 	for (size_t i = 0; i < g->n_stale_flows; i++)

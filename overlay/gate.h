@@ -1,8 +1,8 @@
 /**
  * Routes published ports in the gate, the network namespace that connects this node's containers to
  * the host and to other nodes. For each new connection, the gate's rules choose first a node and
- * then a task. This module numbers the successive states of those rules, and generates the nftables
- * commands that lead from an earlier state to the current one. It does no I/O.
+ * then a task. This module assigns a number to each successive state of those rules, and generates
+ * the nftables commands that lead from an earlier state to the current one. It does no I/O.
  *
  * The gate that receives a connection chooses a node, favoring those with more tasks, and marks the
  * connection; the chosen node's gate then picks one of its own tasks and translates the address.
@@ -16,7 +16,7 @@
 #include "overlay/lb.h"
 #include "overlay/plan.h"
 
-/* A connection's mark. */
+/* Flags in a connection's conntrack mark. */
 #define GATE_REMOTE 0x80000000U /* came from the node whose number is in the low bits */
 #define GATE_LOCAL  0x40000000U /* goes to one of this node's tasks */
 /* With neither flag, the connection goes to the node whose number is in the low bits. */
@@ -31,24 +31,22 @@ struct gate *gate_new(uint32_t (*local_address)(void *arg, uint64_t task_id), vo
 void gate_free(struct gate *g);
 
 /**
- * Records whether a local task accepts connections, without waiting for the view to say so. The
- * change takes effect when the task's service is next refreshed.
+ * Records whether a local task accepts connections, before the managers confirm it in the view
+ * (view.h). The change takes effect when the task's service is next refreshed.
  */
 void gate_set_serving(struct gate *g, uint64_t task_id, bool serving);
-/** Undoes gate_set_serving, so that only the view counts. */
+/** Undoes gate_set_serving, so that the task's state is again taken from the view alone. */
 void gate_forget_task(struct gate *g, uint64_t task_id);
 
 /**
  * Updates `g` with what has changed in `v`, the view of the ingress network, and clears the view's
- * record of changes. `self_id` is this node's ID. `rotation` is a random offset at which round
- * robin starts.
+ * record of changes. `self_id` is this node's ID. `rotation` is a random starting offset for
+ * round-robin balancing.
  */
 void gate_refresh(struct gate *g, struct view *v, uint64_t self_id, uint64_t rotation);
-/**
- * The first function returns this node's number (0 while it has none). The second returns the
- * sorted list of other gates, which is valid until the next refresh.
- */
+/** Returns this node's number, or 0 if it has none yet. */
 uint32_t gate_node_number(const struct gate *g);
+/** Returns the sorted list of other nodes' gates, which is valid until the next refresh. */
 const struct plan_peer *gate_peers(const struct gate *g, size_t *ret_n);
 /** Returns the number of the current state. It starts at 0 and increases with each change. */
 uint64_t gate_state(const struct gate *g);
@@ -64,8 +62,8 @@ void gate_text(const struct gate *g, uint64_t since, struct sw_buf *out);
 /**
  * Like gate_text, but for a gate left by an earlier run of the agent. The contents of its maps do
  * not matter. If its tables have a different structure, the first command fails and aborts the
- * transaction; the gate must then be rebuilt from state 0. Chains for ports that were removed
- * meanwhile remain, but are unreachable.
+ * transaction; the gate must then be rebuilt from state 0. If ports were removed while the agent
+ * was down, their chains stay behind but are unreachable.
  */
 void gate_text_takeover(const struct gate *g, struct sw_buf *out);
 /**
@@ -93,8 +91,8 @@ struct gate_port {
  */
 bool gate_service_is_open(const struct gate *g, uint64_t service_id);
 /**
- * Stores the sorted ports of all open services in *ret, which the caller frees, and returns their
- * number. With `include_closed`, closed services are included too, which is useful while the tasks
- * are still unknown.
+ * Stores the sorted ports of all open services in *ret, which the caller frees, and returns how
+ * many there are. With `include_closed`, closed services are included too, which is useful until
+ * the agent has learned which tasks exist.
  */
 size_t gate_ports(const struct gate *g, bool include_closed, struct gate_port **ret);

@@ -16,7 +16,7 @@ struct gate_service {
 	uint64_t ports_state;   /* the last state in which its ports changed, opened or closed */
 	struct gate_mapping *ports;
 	size_t n_ports;
-	uint32_t *marks;           /* a connection mark (gate.h) for each accepting task; sorted */
+	uint32_t *marks;           /* a connection mark (gate.h) for each ready task; sorted */
 	uint32_t *backends;        /* addresses of the local tasks that get connections; sorted */
 	uint32_t *local_addresses; /* addresses of all local tasks, in any state; sorted */
 	size_t n_marks, n_backends, n_local_addresses;

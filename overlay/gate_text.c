@@ -2,11 +2,12 @@
  * Generates the nftables commands that take the gate's rules from one state to the next. The gate
  * is the network namespace that routes connections to published ports.
  *
- * Clients keep connecting during a change. A packet that is traversing the old rules may look up an
- * element after the new rules have taken effect. If the map was created or deleted along with the
- * rules, the lookup fails, even though both versions contain the element. Shared maps are therefore
- * never replaced, only changed one element at a time. A round-robin rule has a map of its own, so
- * it is followed by a fallback rule that needs no map. See tests/unit/test_swap.c.
+ * Clients keep connecting during a change. A packet that is still traversing the old rules may look
+ * up a map element after the new rules have taken effect. If the map was replaced along with the
+ * rules, the lookup fails, even though both the old and the new map contain the element. Shared
+ * maps are therefore never replaced, only changed one element at a time. A round-robin rule has an
+ * inline map, which is replaced with it, so the rule is followed by a fallback rule that needs no
+ * map. See tests/unit/test_swap.c.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -69,7 +70,7 @@ static void add_dnat_rules(const struct gate_service *s, const struct gate_mappi
 		    addr_text(family, s->backends[s->n_backends - 1]).s, port->target);
 }
 
-/* Rewrites the port's chain l_PROTO_PORT, which translates the address to a local task's. */
+/* Rewrites the port's chain l_PROTO_PORT, which sends the connection to a local task (DNAT). */
 static void add_task_choice(const struct gate_service *s, const struct gate_mapping *port,
 			    struct sw_buf *out)
 {
@@ -89,8 +90,9 @@ static void add_service(const struct gate_service *s, struct sw_buf *out)
 
 /*
  * The interfaces are up0 (to the host), vx (to other gates) and gw0 (to the sandboxes). The masks
- * are GATE_REMOTE and GATE_LOCAL (gate.h). The maps "svc" and "loc" lead to each port's c_ and l_
- * chains, and the map named "entry" gives the mark for the MAC address of another gate.
+ * are GATE_REMOTE and GATE_LOCAL (gate.h). The map "svc" leads to each port's c_ chain
+ * (add_node_choice), "loc" leads to its l_ chain (add_task_choice), and "entry" translates another
+ * gate's MAC address into a mark.
  *
  * "ct state new" matches every packet of a flow that has not had a reply yet, so "ct mark 0"
  * ensures that the choice is made only once. We use jump rather than goto because the rules that
@@ -155,8 +157,9 @@ static void add_node_elements(uint32_t number, const char *verb, struct sw_buf *
 }
 
 /**
- * Each command works whether or not the gate already has the element. The chains' names do not
- * depend on the service, so a port that moves to another service keeps its elements and chains.
+ * Appends commands that create a port's chains and map elements. They succeed even if these already
+ * exist. The chains' names do not depend on the service, so a port that moves to another service
+ * keeps its elements and chains.
  */
 static void add_port_creation(Pb__Protocol protocol, unsigned published, struct sw_buf *out)
 {
@@ -196,7 +199,7 @@ static bool is_published(const struct gate *g, Pb__Protocol protocol, uint16_t p
 	return false;
 }
 
-/* Adds the element first, so that deleting it can't fail. */
+/* Appends commands that remove a node or a port. It is added first, so deletion can't fail. */
 static void add_removal(const struct gate *g, const struct gate_removal *removal,
 			struct sw_buf *out)
 {
