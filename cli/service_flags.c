@@ -109,10 +109,10 @@ static int apply_option(Pb__ServiceSpec *spec, const struct flag *flag,
 }
 
 /*
- * Applies the -rm options if `adding` is false, and all the others if it is true. The caller
+ * Applies the -rm options if `removals` is true, and all the others if it is false. The caller
  * applies removals first, so `--env-rm A --env-add A=1` sets A regardless of the options' order.
  */
-static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool adding,
+static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool removals,
 			 struct sw_error *err)
 {
 	int rc = 0;
@@ -121,7 +121,7 @@ static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool addi
 		const struct cli_value *option = &cli->values[i];
 		const struct flag *f = find_flag(option->name);
 
-		if (f != NULL && sw_ends_with(option->name, "-rm") != adding &&
+		if (f != NULL && sw_ends_with(option->name, "-rm") == removals &&
 		    !is_overridden_cap_drop(cli, option))
 			rc = apply_option(spec, f, option, err);
 	}
@@ -129,8 +129,7 @@ static int apply_options(const struct cli *cli, Pb__ServiceSpec *spec, bool addi
 }
 
 /*
- * Log options belong to a driver, so --log-driver clears them, even if it repeats the current
- * driver.
+ * Log options belong to a driver, so --log-driver clears them, even if it names the current driver.
  */
 static void reset_log_options(const struct cli *cli, Pb__ServiceSpec *spec)
 {
@@ -170,13 +169,13 @@ int service_flags_apply(const struct cli *cli, Pb__ServiceSpec *spec, struct sw_
 	int rc = service_flags_check(cli, spec, err);
 
 	if (rc == 0)
-		rc = apply_options(cli, spec, false /* adding */, err);
+		rc = apply_options(cli, spec, true /* removals */, err);
 	if (rc == 0)
 		rc = read_env_files(cli, spec, err);
 	if (rc != 0)
 		return rc;
 	reset_log_options(cli, spec);
-	rc = apply_options(cli, spec, true /* adding */, err);
+	rc = apply_options(cli, spec, false /* removals */, err);
 	if (rc == 0)
 		drop_empty_submessages(spec);
 	return rc;

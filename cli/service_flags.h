@@ -10,18 +10,18 @@
 
 #include "cli/command.h"
 
-/* Options that apply to any task, including one-off tasks. */
+/* Single-valued options that apply to any task, including one-off tasks. */
 #define SERVICE_TASK_VALUES(X)                                                                  \
 	X("entrypoint", "COMMAND", entrypoint, "Overwrite the default ENTRYPOINT of the image") \
 	X("health-cmd", "COMMAND", health_cmd, "Command to run to check health")                \
 	X("health-interval", "DURATION", health_interval,                                       \
-	  "Time between running the check (default 30s)")                                       \
+	  "Time between health checks (default 30s)")                                           \
 	X("health-retries", "N", health_retries,                                                \
 	  "Consecutive failures needed to report unhealthy (default 3)")                        \
 	X("health-start-interval", "DURATION", health_start_interval,                           \
-	  "Time between running the check during the start period (default 5s)")                \
+	  "Time between health checks during the start period (default 5s)")                    \
 	X("health-start-period", "DURATION", health_start_period,                               \
-	  "Time for the container to start before failures count")                              \
+	  "Startup period during which failed checks are not counted")                          \
 	X("health-timeout", "DURATION", health_timeout,                                         \
 	  "Maximum time to allow one check to run (default 30s)")                               \
 	X("hostname", "NAME", hostname, "Container hostname")                                   \
@@ -36,7 +36,7 @@
 	  "Time to wait before force killing a container (default 10s)")                        \
 	X("stop-signal", "SIGNAL", stop_signal, "Signal to stop the container")
 
-/* Options that apply only to services: scale, schedule, restarts and updates. */
+/* Single-valued options that apply only to services: scale, schedule, restarts and updates. */
 #define SERVICE_ONLY_VALUES(X)                                                                   \
 	X("endpoint-mode", "MODE", endpoint_mode, "Endpoint mode: vip (default) or dnsrr")       \
 	X("max-concurrent", "N", max_concurrent,                                                 \
@@ -63,8 +63,8 @@
 	X("rollback-parallelism", "N", rollback_parallelism,                                     \
 	  "Maximum number of tasks rolled back at once (0 for all)")                             \
 	X("rollback-progress-deadline", "DURATION", rollback_progress,                           \
-	  "Time each new task has to start (default 10m)")                                       \
-	X("schedule", "CRON", schedule, "Cron expression for the job's start times")             \
+	  "Maximum time for each new task to start (default 10m)")                               \
+	X("schedule", "CRON", schedule, "Cron expression for when to run the job")               \
 	X("schedule-overlap", "WORD", schedule_overlap,                                          \
 	  "Action if the previous run is still active: allow, forbid or replace")                \
 	X("schedule-suspend", "BOOL", schedule_suspend, "Suspend the schedule")                  \
@@ -82,7 +82,7 @@
 	X("update-parallelism", "N", update_parallelism,                                         \
 	  "Maximum number of tasks updated at once (0 for all)")                                 \
 	X("update-progress-deadline", "DURATION", update_progress,                               \
-	  "Time each new task has to start (default 10m)")
+	  "Maximum time for each new task to start (default 10m)")
 
 #define SERVICE_VALUES(X) SERVICE_TASK_VALUES(X) SERVICE_ONLY_VALUES(X)
 

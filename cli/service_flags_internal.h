@@ -1,4 +1,4 @@
-/** One function per service flag, each changing a spec. Internal to the service_*.c files. */
+/** The functions that apply each service option to a spec. Internal to the service_*.c files. */
 #pragma once
 
 #include "base/mem.h"

@@ -28,7 +28,7 @@ static bool same_env_name(const char *existing, const char *value)
 	return strncmp(existing, value, n) == 0 && (existing[n] == '=' || existing[n] == 0);
 }
 
-/* A host may have several NAME:ADDRESS entries. A bare NAME matches all of them. */
+/* A host name may have several NAME:ADDRESS entries. A bare NAME matches all of them. */
 static bool same_host(const char *existing, const char *value)
 {
 	size_t n = strlen(value);
@@ -56,7 +56,7 @@ static int remove_string(char **list, size_t *n, const char *value, same_fn same
 			list[kept++] = list[i];
 	}
 	*n = kept;
-	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "the service has no \"%s\"", value);
+	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing matches \"%s\"", value);
 }
 
 static void upsert_string(char ***list, size_t *n, const char *value, same_fn same)
@@ -109,7 +109,7 @@ static bool is_ip_address(const char *s)
 ADD(dns)
 {
 	if (!is_ip_address(value))
-		return flag_fail_expected("an address", value, err);
+		return flag_fail_expected("an IP address", value, err);
 	upsert_string(&s->task->container->dns, &s->task->container->n_dns, value, same_string);
 	return 0;
 }
@@ -148,7 +148,7 @@ ADD(host)
 /*
  * Adds a capability to `list`, which is cap_add or cap_drop. If the capability is in the `opposite`
  * list, it is removed from there instead, which restores the node's default. The special name RESET
- * clears `list`; nothing else does.
+ * clears `list`.
  */
 static int add_cap(char ***list, size_t *n, char **opposite, size_t *n_opposite, const char *value)
 {
@@ -268,7 +268,7 @@ static int remove_if(void *array, size_t *n,
 			items[kept++] = items[i];
 	}
 	*n = kept;
-	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "the service has no \"%s\"", value);
+	return kept < n_before ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing matches \"%s\"", value);
 }
 
 /*
@@ -437,9 +437,10 @@ ADD(network)
 	int rc = spec_parse_network(value, &network, err);
 
 	if (rc == 0 && network->n_driver_opts > 0)
-		cli_warn("--network: driver-opt has no effect: interfaces have no options");
+		cli_warn("--network: driver-opt has no effect: per-interface options are not "
+			 "supported");
 	if (rc == 0 && *network->ipv6_address != 0)
-		cli_warn("--network: ip6 has no effect: networks have IPv4 addresses only");
+		cli_warn("--network: ip6 has no effect: only IPv4 is supported");
 	if (rc != 0)
 		return rc;
 	/* Adding a network again by name alone preserves the service's aliases and address. */

@@ -16,7 +16,7 @@ static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *
 	int64_t ns;
 
 	if (!unit_parse_duration(value, &ns) || ns < 0)
-		return flag_fail_expected("a duration (10s, 1m30s)", value, err);
+		return flag_fail_expected("a duration such as 10s or 1m30s", value, err);
 	*ret = unit_ns_to_ms(ns);
 	return 0;
 }
@@ -26,7 +26,7 @@ static int parse_cpus(const char *value, uint64_t *ret, struct sw_error *err)
 	int64_t nano_cpus;
 
 	if (!unit_parse_nano_cpus(value, &nano_cpus) || nano_cpus < 0)
-		return flag_fail_expected("a number of CPUs (0.5)", value, err);
+		return flag_fail_expected("a number of CPUs such as 0.5", value, err);
 	*ret = (uint64_t)nano_cpus;
 	return 0;
 }
@@ -36,7 +36,7 @@ static int parse_bytes(const char *value, uint64_t *ret, struct sw_error *err)
 	int64_t n;
 
 	if (!unit_parse_bytes(value, 1024, &n) || n < 0)
-		return flag_fail_expected("a size (50M)", value, err);
+		return flag_fail_expected("a size such as 50M", value, err);
 	*ret = (uint64_t)n;
 	return 0;
 }
@@ -169,7 +169,7 @@ SET(log_driver)
 	(void)err;
 	if (!spec_supports_log_driver(value))
 		cli_warn("--log-driver: \"%s\" has no effect: "
-			 "logs are kept on the node, for \"swarmctl service logs\"",
+			 "logs stay on the node; read them with \"swarmctl service logs\"",
 			 value);
 	ENSURE_MSG(s->task->log, Pb__LogDriver, log_driver);
 	msg_set_str(&s->task->log->name, value);
@@ -207,8 +207,8 @@ static Pb__UpdateConfig *ensure_update_config(Pb__UpdateConfig **c)
 
 /*
  * Defines the setters of the --update-X or --rollback-X options. `config` is the spec's field,
- * `update` or `rollback`. `extra_action` is a third failure action, in addition to "pause" and
- * "continue"; it may be NULL.
+ * `update` or `rollback`. `extra_action` is a failure action to accept besides "pause" and
+ * "continue", or NULL.
  */
 #define UPDATE_SETTERS(config, extra_action)                                                       \
 	SET(config##_parallelism)                                                                  \
@@ -291,7 +291,7 @@ SET(health_retries)
 	uint64_t n;
 
 	if (!sw_parse_u64(value, 10000, &n))
-		return flag_fail_expected("a number", value, err);
+		return flag_fail_expected("a number from 0 to 10000", value, err);
 	ensure_healthcheck(s)->retries = (uint32_t)n;
 	return 0;
 }

@@ -52,7 +52,7 @@ static const struct {
 			    "run, use " DOCKER_CLI " container prune"},
 	{"container update", "use swarmctl service update"},
 	{"context create",
-	 "use swarmctl operator issue on a manager, then swarmctl context import here"},
+	 "run swarmctl operator issue on a manager, then swarmctl context import on this machine"},
 	{"create", "use swarmctl service create, or " DOCKER_CLI " create"},
 	{"kill", "use " DOCKER_CLI " kill"},
 	{"network connect", "use swarmctl service update --network-add"},
@@ -71,19 +71,19 @@ static const struct {
 	const char *command, *option, *short_option, *advice;
 } missing_options[] = {
 	{"", "--host", "-H",
-	 "for a remote cluster, use swarmctl operator issue on a manager, "
-	 "then swarmctl context import here"},
+	 "for a remote cluster, run swarmctl operator issue on a manager, "
+	 "then swarmctl context import on this machine"},
 	{"init", "--force-new-cluster", "", "use swarmctl cluster recover"},
 	{"run", "--interactive", "-i",
 	 "use swarmctl exec -it in a task, or " DOCKER_CLI " run -it"},
-	{"run", "--restart", "", "use swarmctl service create, whose tasks are restarted"},
+	{"run", "--restart", "", "use swarmctl service create; a service restarts its tasks"},
 	{"run", "--volume", "-v", "use --mount type=bind,source=PATH,target=PATH, or type=volume"},
 	{"image prune", "--filter", "", "use " DOCKER_CLI " image prune --filter"},
 	{"network create", "--ingress", "", "the ingress network is built in: just publish ports"},
 	{"network create", "--ip-range", "",
-	 "addresses come from the whole --subnet: choose a smaller one"},
+	 "addresses are allocated from the whole subnet, so choose a smaller one with --subnet"},
 	{"volume create", "--name", "",
-	 "give the name as the argument: swarmctl volume create NAME"},
+	 "pass the name as an argument: swarmctl volume create NAME"},
 };
 
 char **synonyms_apply(int argc, char **argv)

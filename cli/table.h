@@ -1,6 +1,6 @@
 /**
- * Prints rows (JSON objects of strings) according to --format: as a table, as JSON lines, or using
- * a template.
+ * Prints rows (JSON objects of strings) according to --format: as a table, as JSON lines, or
+ * through a template.
  */
 #pragma once
 

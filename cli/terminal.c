@@ -107,13 +107,13 @@ int terminal_open_pollable(int fd, int *ret_fd, struct sw_error *err)
 	pthread_t thread;
 
 	if (duplicate < 0)
-		return sw_fail_sys(err, errno, "standard input");
+		return sw_fail_sys(err, errno, "duplicate standard input");
 	if (is_pollable(duplicate)) {
 		*ret_fd = take_fd(&duplicate);
 		return 0;
 	}
 	if (pipe2(fds, O_CLOEXEC) != 0)
-		return sw_fail_sys(err, errno, "pipe");
+		return sw_fail_sys(err, errno, "create a pipe");
 	c = sw_new(struct copy_fds);
 	*c = (struct copy_fds){take_fd(&duplicate), fds[1]};
 	if (pthread_create(&thread, NULL, copy_thread_main, c) != 0)

@@ -28,8 +28,8 @@ struct wait {
 	struct cli *cli;
 	struct client *client;
 	/* The object whose removal we are waiting for. The ID is 0 in wait_converged. */
-	Pb__Kind removed_kind;
-	uint64_t removed_id;
+	Pb__Kind removal_kind;
+	uint64_t removal_id;
 	uint64_t deadline_ms; /* on the monotonic clock */
 	struct outcome outcome;
 	int64_t clock_offset_ms;          /* the managers' clock minus ours */
@@ -70,7 +70,8 @@ int wait_parse_timeout(const struct cli *cli, uint64_t *ret_ms, struct sw_error 
 		return 0;
 	if (!unit_parse_duration(text, &ns) || ns <= 0)
 		return sw_fail(err, SW_EINVAL,
-			       "--timeout: expected a duration (90s, 10m), not \"%s\"", text);
+			       "--timeout: expected a duration such as 90s or 10m, not \"%s\"",
+			       text);
 	*ret_ms = unit_ns_to_ms(ns);
 	return 0;
 }
@@ -80,7 +81,7 @@ static void evaluate_services(struct wait *w)
 	struct omap_iter it = omap_begin(&w->outcome.services);
 	bool all_settled = omap_count(&w->outcome.services) > 0;
 
-	if (!w->synced || w->removed_id != 0)
+	if (!w->synced || w->removal_id != 0)
 		return;
 	w->outcome.now_ms = sw_wall_ms() + w->clock_offset_ms;
 	w->failed = w->paused = w->rolled_back = false;
@@ -155,7 +156,7 @@ static void draw_board(struct wait *w)
 	sw_autofree struct board_row *rows = NULL;
 	size_t n = 0;
 
-	if (w->quiet || !w->synced || !w->needs_redraw || w->removed_id != 0)
+	if (w->quiet || !w->synced || !w->needs_redraw || w->removal_id != 0)
 		return;
 	w->needs_redraw = false;
 	rows = sw_new_n(struct board_row, omap_count(&w->outcome.services) + 1);
@@ -222,7 +223,7 @@ static void print_log_tails(struct wait *w)
 		struct sw_id_text id;
 		struct sw_error ignored;
 
-		/* Prefer the newest failing task, if it has run and has no health check. */
+		/* Prefer the newest failing task, provided it has run and has no health check. */
 		if (failing != NULL && failing->running_ms != 0 &&
 		    failing->health == PB__TASK_HEALTH__HEALTH_NONE)
 			t = failing;
@@ -249,7 +250,7 @@ static void apply_event(struct omap *objects, const ProtobufCMessageDescriptor *
 				: omap_remove(objects, omap_id(event->id)));
 }
 
-static void begin_evaluating(struct wait *w, int64_t manager_now_ms)
+static void on_snapshot_complete(struct wait *w, int64_t manager_now_ms)
 {
 	w->synced = true;
 	w->clock_offset_ms = manager_now_ms - sw_wall_ms();
@@ -264,16 +265,16 @@ static void on_watch_event(const ProtobufCMessage *m, void *arg)
 
 	w->needs_redraw = true;
 	if (event->action == PB__WATCH_EVENT__ACTION__SYNC)
-		begin_evaluating(w, event->time_ms);
+		on_snapshot_complete(w, event->time_ms);
 	else if (event->kind == PB__KIND__KIND_SERVICE)
 		apply_event(&w->outcome.services, &pb__service__descriptor, event);
 	else if (event->kind == PB__KIND__KIND_TASK)
 		apply_event(&w->outcome.tasks, &pb__task__descriptor, event);
-	if (w->removed_id != 0 && event->id == w->removed_id && event->kind == w->removed_kind) {
+	if (w->removal_id != 0 && event->id == w->removal_id && event->kind == w->removal_kind) {
 		w->still_exists = event->action == PB__WATCH_EVENT__ACTION__PUT;
 		w->done = !w->still_exists;
 	}
-	if (w->removed_id != 0 && w->synced && !w->still_exists)
+	if (w->removal_id != 0 && w->synced && !w->still_exists)
 		w->done = true;
 	evaluate_services(w);
 	if (w->done) {
@@ -286,7 +287,7 @@ static void on_tick(void *arg)
 {
 	struct wait *w = arg;
 
-	evaluate_services(w); /* new tasks may have outlasted the monitor time by now */
+	evaluate_services(w); /* the new tasks' monitoring period may have ended by now */
 	w->needs_redraw |= w->done;
 	draw_board(w);
 	if (w->done) {
@@ -361,7 +362,7 @@ static int wait_init(struct wait *w, struct cli *cli, struct sw_error *err)
 }
 
 /* Converts an unsuccessful wait into an error, and sets the matching exit status. */
-static int wait_fail(struct wait *w, struct sw_error *err)
+static int wait_to_error(struct wait *w, struct sw_error *err)
 {
 	if (w->paused) {
 		w->cli->exit_status = EXIT_PAUSED;
@@ -375,7 +376,8 @@ static int wait_fail(struct wait *w, struct sw_error *err)
 		return sw_fail(err, SW_EPRECOND,
 			       "the service did not converge: its tasks keep failing");
 	return sw_fail(err, SW_ETIMEOUT,
-		       "timed out waiting for the service to converge; the change continues");
+		       "timed out waiting for the service to converge; "
+		       "the change continues in the background");
 }
 
 int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool rollback,
@@ -395,12 +397,12 @@ int wait_converged(struct cli *cli, uint64_t stack_id, uint64_t service_id, bool
 		rc = run_watch(&w, &req, err);
 	if (rc == 0 && w.interrupted) {
 		fprintf(stderr, "Interrupted. The change continues in the background; "
-				"check it with: swarmctl service ls\n");
+				"check its progress with: swarmctl service ls\n");
 		cli->exit_status = EXIT_INTERRUPTED;
 	} else if (rc == 0 && (w.timed_out || w.failed)) {
 		print_reasons(&w);
 		print_log_tails(&w);
-		rc = wait_fail(&w, err);
+		rc = wait_to_error(&w, err);
 	}
 	clear_objects(&w.outcome.services);
 	clear_objects(&w.outcome.tasks);
@@ -412,7 +414,7 @@ int wait_removed(struct cli *cli, Pb__Kind kind, uint64_t id, const char *name,
 		 struct sw_error *err)
 {
 	Pb__WatchRequest req = PB__WATCH_REQUEST__INIT;
-	struct wait w = {.removed_kind = kind, .removed_id = id};
+	struct wait w = {.removal_kind = kind, .removal_id = id};
 	int rc = wait_init(&w, cli, err);
 
 	req.kinds = &kind;

@@ -153,7 +153,8 @@ int wait_drained(struct cli *cli, const char *node_ref, struct sw_error *err)
 
 		print_remaining_tasks(&d);
 		rc = sw_fail(err, SW_ETIMEOUT,
-			     "node %s is still running %zu task%s: the drain continues; "
+			     "node %s is still running %zu task%s; "
+			     "the drain continues in the background, and "
 			     "\"swarmctl explain TASK\" shows what a task is waiting for",
 			     node_ref, remaining, remaining == 1 ? "" : "s");
 	}

@@ -8,16 +8,16 @@
 #include "cli/compose/convert.h"
 #include "cli/compose/spec.h"
 
-static const char *const known_keys[] = {
+static const char *const build_keys[] = {
 	"context",   "dockerfile", "dockerfile_inline", "args", "target",
 	"labels",    "network",    "no_cache",          "pull", "tags",
 	"platforms", "cache_from", "cache_to",
 };
 
-static bool is_known_key(const char *key)
+static bool is_build_key(const char *key)
 {
-	for (size_t i = 0; i < SW_COUNT(known_keys); i++)
-		if (sw_streq(known_keys[i], key))
+	for (size_t i = 0; i < SW_COUNT(build_keys); i++)
+		if (sw_streq(build_keys[i], key))
 			return true;
 	return sw_skip_prefix(key, "x-") != NULL;
 }
@@ -85,14 +85,14 @@ static void warn_ignored_keys(struct load *l, const struct yaml_node *build,
 		const struct yaml_node *key = build->pairs[i].key;
 		struct compose_path key_path = {path, key->text, 0};
 
-		if (!is_known_key(key->text))
+		if (!is_build_key(key->text))
 			diag_at(l->diag, DIAG_WARNING, key, &key_path,
-				"has no effect on a build here");
+				"has no effect: the builder does not support this key");
 		else if (sw_streq(key->text, "cache_from") || sw_streq(key->text, "cache_to") ||
 			 sw_streq(key->text, "platforms"))
 			diag_at(l->diag, DIAG_WARNING, key, &key_path,
 				"has no effect: "
-				"a node builds for its own architecture, from its own cache");
+				"a node builds for its own architecture and uses its own cache");
 	}
 }
 

@@ -9,8 +9,8 @@
 
 static struct yaml_node *check_value(struct check *c, const struct schema_key *k,
 				     struct yaml_node *n, const struct compose_path *path);
-static void check_level(struct check *c, const struct schema_level *level, struct yaml_node *map,
-			const struct compose_path *path);
+static void check_mapping(struct check *c, const struct schema_level *level, struct yaml_node *map,
+			  const struct compose_path *path);
 
 static struct yaml_node *report_wrong_type(struct check *c, const struct yaml_node *n,
 					   const struct compose_path *path, const char *expected)
@@ -112,8 +112,7 @@ static struct yaml_node *check_command(struct check *c, struct yaml_node *n,
 		return report_wrong_type(c, n, path, schema_type_text(ST_COMMAND));
 	words = unit_split_words(n->text);
 	if (words == NULL) {
-		diag_at(c->diag, DIAG_ERROR, n, path, "a quote is not closed in \"%.80s\"",
-			n->text);
+		diag_at(c->diag, DIAG_ERROR, n, path, "unterminated quote in \"%.80s\"", n->text);
 		return NULL;
 	}
 	list = yaml_new(c->pool, YAML_SEQ, n);
@@ -138,8 +137,8 @@ static bool check_pair_value(struct check *c, struct yaml_node *n, const struct 
 }
 
 /*
- * Whether, under the key `k`, a name without a value is left null, to be looked up in the
- * environment later. Otherwise its value becomes "".
+ * Decides what happens to a name that has no value in the mapping under `k`. If true, the value
+ * stays null and is looked up in the environment later. If false, it becomes "".
  */
 static bool bare_name_is_null(const struct schema_key *k)
 {
@@ -246,11 +245,11 @@ static struct yaml_node *check_named_objects(struct check *c, const struct schem
 		}
 		if (pair->value->kind != YAML_MAP) {
 			report_wrong_type(c, pair->value, &child_path,
-					  needs_body ? "a mapping" : "a mapping or nothing");
+					  needs_body ? "a mapping" : "a mapping or null");
 			n->damaged = true;
 			continue;
 		}
-		check_level(c, k->sublevel, pair->value, &child_path);
+		check_mapping(c, k->sublevel, pair->value, &child_path);
 		n->pairs[kept++] = *pair;
 	}
 	n->damaged |= kept < n->n;
@@ -272,7 +271,7 @@ static struct yaml_node *check_object_list(struct check *c, const struct schema_
 			report_wrong_type(c, n->items[i], &child_path, "a mapping");
 			continue;
 		}
-		check_level(c, k->sublevel, n->items[i], &child_path);
+		check_mapping(c, k->sublevel, n->items[i], &child_path);
 		n->items[kept++] = n->items[i];
 	}
 	n->n = kept;
@@ -307,7 +306,7 @@ static struct yaml_node *check_value(struct check *c, const struct schema_key *k
 	case ST_OBJECT:
 		if (n->kind != YAML_MAP)
 			return report_wrong_type(c, n, path, schema_type_text(k->type));
-		check_level(c, k->sublevel, n, path);
+		check_mapping(c, k->sublevel, n, path);
 		return n;
 	default:
 		return check_scalar(c, k->type, n, path);
@@ -338,15 +337,16 @@ static bool check_key(struct check *c, const struct schema_level *level, const s
 	if (!synthetic && k->since_minor != SCHEMA_COMPOSE_SPEC &&
 	    k->since_minor > c->minor_version) {
 		diag_at(c->diag, DIAG_ERROR, pair->key, path,
-			"unknown key in version 3.%u; it needs version \"3.%u\" or none",
+			"is not available in version 3.%u; "
+			"set the version to \"3.%u\" or later, or omit it",
 			c->minor_version, k->since_minor);
 		return false;
 	}
 	return true;
 }
 
-static bool check_pair(struct check *c, const struct schema_level *level, struct yaml_pair *pair,
-		       bool synthetic, const struct compose_path *path)
+static bool check_entry(struct check *c, const struct schema_level *level, struct yaml_pair *pair,
+			bool synthetic, const struct compose_path *path)
 {
 	const struct schema_key *k = schema_find(level, pair->key->text);
 	struct yaml_node *n;
@@ -366,15 +366,15 @@ static bool check_pair(struct check *c, const struct schema_level *level, struct
 	return true;
 }
 
-static void check_level(struct check *c, const struct schema_level *level, struct yaml_node *map,
-			const struct compose_path *path)
+static void check_mapping(struct check *c, const struct schema_level *level, struct yaml_node *map,
+			  const struct compose_path *path)
 {
 	size_t kept = 0;
 
 	for (size_t i = 0; i < map->n; i++) {
 		struct compose_path child_path = {path, map->pairs[i].key->text, 0};
 
-		if (check_pair(c, level, &map->pairs[i], map->synthetic, &child_path))
+		if (check_entry(c, level, &map->pairs[i], map->synthetic, &child_path))
 			map->pairs[kept++] = map->pairs[i];
 		else
 			map->damaged = true;
@@ -388,5 +388,5 @@ static void check_level(struct check *c, const struct schema_level *level, struc
 
 void check_file(struct check *c, struct yaml_node *root)
 {
-	check_level(c, &schema_top, root, NULL);
+	check_mapping(c, &schema_top, root, NULL);
 }

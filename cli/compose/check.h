@@ -16,7 +16,7 @@ struct check {
 	bool stack_rules;       /* the rules of `docker stack deploy` apply, not Compose's */
 };
 
-/** Normalises `root` (a mapping) in place. Reports errors, and drops the invalid values. */
+/** Normalises `root` (a mapping) in place. Reports errors and drops invalid values. */
 void check_file(struct check *c, struct yaml_node *root);
 
 /* Functions that expand short forms, defined in normal.c. See schema_key.normalize. */

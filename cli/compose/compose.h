@@ -61,7 +61,7 @@ struct compose_options {
 struct compose_build { /* a service's `build:` */
 	char *service; /* full name: STACK_SERVICE */
 	char *image;   /* name for the image: the service's `image`, or STACK-SERVICE */
-	char *context; /* an absolute path */
+	char *context; /* an absolute path or a URL */
 	char *dockerfile, *dockerfile_inline, *target, *network; /* empty if not specified */
 	char **args, **labels;                                   /* NAME=value */
 	char **tags;                                             /* additional names */
@@ -69,7 +69,7 @@ struct compose_build { /* a service's `build:` */
 };
 void compose_build_fini(struct compose_build *b);
 
-struct compose_place {  /* the position of a service, network, volume, secret or config */
+struct compose_place {  /* where a service, network, volume, secret or config is defined */
 	char *object;   /* how the manager's messages refer to it, e.g. "service shop_web" */
 	char *position; /* e.g. "stack.yml:12:3: services.web" */
 };
@@ -85,8 +85,8 @@ struct compose_result {
 	struct compose_place *places; /* one for each object in the spec */
 	size_t n_places;
 	/*
-	 * The position (as in compose_place) of each bind mount whose source is a relative path. If
-	 * that folder is missing on a node, the node creates it.
+	 * The position (as in compose_place) of each bind mount whose source is a relative path. A
+	 * node that lacks the source folder creates an empty one.
 	 */
 	char **local_folders;
 };
@@ -98,7 +98,7 @@ struct compose_result {
 int compose_load(const struct compose_options *options, struct compose_result *ret);
 void compose_result_fini(struct compose_result *r);
 /**
- * Takes a manager's `message` that begins by naming an object. Returns the position of that
- * object's definition, or NULL if there is no such object.
+ * Finds the object named at the start of `message`, an error from a manager. Returns the position
+ * of its definition, or NULL if the stack has no such object.
  */
 const char *compose_place_of(const struct compose_result *r, const char *message);

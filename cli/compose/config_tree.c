@@ -32,8 +32,8 @@ static const struct {
 			     {"update_config", "max_failure_ratio"},
 			     {"tmpfs", "size"}},
   /*
-   * Keys that have already taken effect. If they were printed, deploying the output would require
-   * the same folder and the same --profile options.
+   * Keys that have already taken effect. If they were printed, the output could be
+   * deployed only from the same folder and with the same --profile options.
    */
 	omitted_once_resolved[] = {{"services", "env_file"}, {"services", "profiles"}};
 
@@ -49,8 +49,8 @@ static bool is_key_listed(const char *const *table, size_t n, const char *level,
 	return false;
 }
 
-static struct yaml_node *render_level(struct load *l, const struct schema_level *level,
-				      const struct yaml_node *map);
+static struct yaml_node *render_mapping(struct load *l, const struct schema_level *level,
+					const struct yaml_node *map);
 
 /* Creates a scalar that is printed without quotes: a number or a boolean. */
 static struct yaml_node *unquoted_node(struct load *l, const char *text,
@@ -100,7 +100,7 @@ static struct yaml_node *render_path(struct load *l, const struct yaml_node *n)
 	return yaml_new_text(l->pool, absolute, n);
 }
 
-/* Keys that begin with x- have no schema, so the types of their scalars follow YAML's rules. */
+/* The schema does not describe x- keys, so the scalars under them are typed by YAML's rules. */
 static struct yaml_node *render_untyped(struct load *l, const struct yaml_node *n)
 {
 	struct yaml_node *out = yaml_new(l->pool, n->kind, n);
@@ -170,7 +170,7 @@ static struct yaml_node *render_named_objects(struct load *l, const struct schem
 		}
 		value = short_form(l, k->sublevel, map->pairs[i].value);
 		if (value == NULL)
-			value = render_level(l, k->sublevel, map->pairs[i].value);
+			value = render_mapping(l, k->sublevel, map->pairs[i].value);
 		if (yaml_get_text(value, "external") && yaml_get(value, "name") == NULL)
 			yaml_set(l->pool, value, "name", yaml_new_text(l->pool, key->text, key));
 		yaml_append_pair(l->pool, out, key, value);
@@ -188,7 +188,7 @@ static struct yaml_node *render_list(struct load *l, const struct schema_key *k,
 		const char *type;
 
 		if (item == NULL)
-			item = render_level(l, k->sublevel, list->items[i]);
+			item = render_mapping(l, k->sublevel, list->items[i]);
 		type = yaml_get_text(item, "type");
 		if (type && sw_streq(type, "bind") && yaml_get_text(item, "source"))
 			yaml_set(l->pool, item, "source", render_path(l, yaml_get(item, "source")));
@@ -218,7 +218,7 @@ static struct yaml_node *render_value(struct load *l, const struct schema_level 
 	if (k->type == ST_LIST && n->kind == YAML_SEQ)
 		return render_list(l, k, n);
 	if (k->type == ST_OBJECT)
-		return n->kind == YAML_MAP ? render_level(l, k->sublevel, n) : NULL;
+		return n->kind == YAML_MAP ? render_mapping(l, k->sublevel, n) : NULL;
 	if (k->type == ST_BOOL && sw_streq(n->text, "false") && !may_default_to_true(k->name))
 		return NULL;
 	if (is_zero && IS_LISTED(omitted_if_zero, level->name, k->name))
@@ -234,8 +234,8 @@ static struct yaml_node *render_value(struct load *l, const struct schema_level 
 	return n;
 }
 
-static struct yaml_node *render_level(struct load *l, const struct schema_level *level,
-				      const struct yaml_node *map)
+static struct yaml_node *render_mapping(struct load *l, const struct schema_level *level,
+					const struct yaml_node *map)
 {
 	struct yaml_node *out = yaml_new(l->pool, YAML_MAP, map);
 
@@ -288,7 +288,7 @@ static struct yaml_node *escape_tree(struct load *l, struct yaml_node *n)
 
 struct yaml_node *config_tree(struct load *l, const struct yaml_node *root)
 {
-	struct yaml_node *out = render_level(l, &schema_top, root);
+	struct yaml_node *out = render_mapping(l, &schema_top, root);
 	const char *version = yaml_get_text(root, "version");
 	char latest_version[16];
 

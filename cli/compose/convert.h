@@ -54,9 +54,9 @@ void convert_error(struct convert *c, const struct yaml_node *node, const struct
 
 void convert_sort_pairs(Pb__KeyValue **pairs, size_t n);
 /**
- * Returns the full name of the network, volume, secret or config that is defined under `key`. An
- * explicit `name` takes precedence. Otherwise the result is `key` for an external object, and
- * STACK_key for any other. The caller frees.
+ * Returns the full name of the network, volume, secret or config `object`, which is defined under
+ * `key`. An explicit `name` takes precedence. Otherwise the result is `key` for an external object,
+ * and STACK_key for any other. The caller frees the result.
  */
 char *convert_full_name(struct convert *c, const struct yaml_node *object, const char *key);
 bool convert_is_external(const struct yaml_node *object);

@@ -124,8 +124,8 @@ static void convert_healthcheck(struct convert *c, Pb__ContainerSpec *out,
 }
 
 /*
- * Converts a service's references to `kind`, which is "secrets" or "configs". The default target is
- * `target_prefix` followed by the source's name.
+ * Converts a service's references to secrets or configs; `kind` is "secrets" or "configs". The
+ * default target is `target_prefix` followed by the source's name.
  */
 static void convert_file_refs(struct convert *c, const struct yaml_node *service, const char *kind,
 			      const char *target_prefix, Pb__FileRef ***out, size_t *n,
@@ -149,8 +149,8 @@ static void convert_file_refs(struct convert *c, const struct yaml_node *service
 		if (definition == NULL) {
 			if (!ref->damaged && (definitions == NULL || !definitions->damaged))
 				convert_error(c, ref, &item_path, NULL,
-					      "undefined %.*s \"%.60s\": "
-					      "it is not in the top-level %s",
+					      "undefined %.*s \"%.60s\"; "
+					      "declare it under the top-level %s key",
 					      (int)strlen(kind) - 1, kind, source ? source : "",
 					      kind);
 			continue;
@@ -193,7 +193,7 @@ static void convert_ulimits(struct convert *c, Pb__ContainerSpec *out,
 		/* -1 means unlimited. */
 		if (!limits->damaged && u->hard != -1 && (u->soft == -1 || u->soft > u->hard))
 			convert_error(c, limits, &item_path, NULL,
-				      "the soft limit is above the hard one");
+				      "the soft limit exceeds the hard limit");
 		msg_add(&out->ulimits, &out->n_ulimits, u);
 	}
 	if (out->n_ulimits > 1)

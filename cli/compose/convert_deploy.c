@@ -57,7 +57,8 @@ static void convert_mode(struct convert *c, Pb__ServiceSpec *out, const struct y
 	} else if (yaml_get_text(count_map, count_key)) {
 		convert_error(c, yaml_get(count_map, count_key),
 			      in_deploy ? deploy_path : deploy_path->parent, count_key,
-			      "needs mode replicated or replicated-job, not %s", modes[out->mode]);
+			      "requires the mode to be replicated or replicated-job, not %s",
+			      modes[out->mode]);
 	}
 }
 
@@ -159,7 +160,8 @@ static Pb__UpdateConfig *convert_update_config(struct convert *c, const struct y
 		struct compose_path action_path = {&key_path, "failure_action", 0};
 
 		diag_at(c->load->diag, DIAG_WARNING, yaml_get(config, "failure_action"),
-			&action_path, "is treated as pause: a rollback is not rolled back");
+			&action_path,
+			"is treated as pause, because a rollback can't be rolled back");
 		out->failure_action = PB__FAILURE_ACTION__FAILURE_PAUSE;
 	}
 	return out;
@@ -214,9 +216,8 @@ static Pb__Resources *ensure_resources(Pb__Resources **field)
 }
 
 /*
- * Sets *field from a service-level limit or reservation, such as `cpus`. If
- * deploy.resources sets it too (`deploy_value` is not NULL), *field already holds that value, and
- * the two must be equal.
+ * Sets *field to `value`, a service-level limit or reservation such as `cpus`. If deploy.resources
+ * also sets this field (`deploy_value` is not NULL), the two values must be equal.
  */
 static void apply_service_limit(struct convert *c, const struct yaml_node *service, const char *key,
 				uint64_t value, const char *deploy_value, const char *deploy_key,
@@ -319,7 +320,7 @@ static Pb__RestartPolicy *convert_restart(struct convert *c, const struct yaml_n
 	return out;
 }
 
-/* Checks the syntax only; the manager validates the keys. */
+/* Checks only the syntax; the manager validates keys such as node.role. */
 static bool is_valid_constraint(const char *text)
 {
 	static const char *const operators[] = {"==", "!=", " notin (", " in ("};
@@ -352,7 +353,8 @@ static void convert_placement(struct convert *c, Pb__TaskSpec *out, const struct
 
 		if (!is_valid_constraint(text))
 			convert_error(c, list->items[i], &item_path, NULL,
-				      "\"%.80s\" is not of the form node.role==worker, "
+				      "invalid constraint \"%.80s\"; "
+				      "expected a form such as node.role==worker, "
 				      "node.labels.disk!=hdd, node.labels.zone in (a, b), "
 				      "node.labels.zone notin (a, b), "
 				      "has node.labels.ssd or !has node.labels.ssd",

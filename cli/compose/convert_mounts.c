@@ -27,8 +27,8 @@ static void resolve_volume(struct convert *c, Pb__Mount *m, const struct yaml_no
 	if (volume == NULL) {
 		if (volumes == NULL || !volumes->damaged)
 			convert_error(c, entry, path, NULL,
-				      "undefined volume \"%.60s\": "
-				      "it is not in the top-level volumes",
+				      "undefined volume \"%.60s\"; "
+				      "declare it under the top-level volumes key",
 				      m->source);
 		return;
 	}
@@ -71,16 +71,16 @@ static void convert_mount_options(struct convert *c, Pb__Mount *m, const struct 
 }
 
 /*
- * Records a bind mount with a relative source. On any node that lacks the folder, an empty one
- * would be created. The caller of compose_load decides whether to warn, because that depends on the
- * number of nodes.
+ * Records a bind mount with a relative source. Any node that lacks the folder will create an empty
+ * one. The caller of compose_load decides whether to warn, because that depends on the number of
+ * nodes.
  */
-static void record_local_folder(struct load *l, const struct yaml_node *source,
-				const struct compose_path *path)
+static void record_relative_bind(struct load *l, const struct yaml_node *source,
+				 const struct compose_path *path)
 {
-	sw_autofree char *place = diag_format_place(l->diag, source, path);
+	sw_autofree char *position = diag_format_place(l->diag, source, path);
 
-	l->local_folders = sw_strv_add(l->local_folders, place);
+	l->local_folders = sw_strv_add(l->local_folders, position);
 }
 
 static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struct yaml_node *entry,
@@ -106,7 +106,7 @@ static void convert_mount(struct convert *c, Pb__ContainerSpec *out, const struc
 		resolve_volume(c, m, entry, path);
 	} else if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && source) {
 		if (m->create_host_path && *source != '/' && *source != '~')
-			record_local_folder(c->load, yaml_get(entry, "source"), path);
+			record_relative_bind(c->load, yaml_get(entry, "source"), path);
 		sw_autofree char *absolute =
 			scope_resolve_path(scope_of(c->load, yaml_get(entry, "source")), source);
 
@@ -147,7 +147,8 @@ static void convert_tmpfs(struct convert *c, Pb__ContainerSpec *out, const struc
 		m->read_only |= sw_streq(options[i], "ro");
 		if (!valid && !sw_streq(options[i], "ro") && !sw_streq(options[i], "rw"))
 			convert_error(c, item, path, NULL,
-				      "\"%.60s\" is not one of size=64m, mode=1777, ro, rw",
+				      "invalid option \"%.60s\"; "
+				      "expected size=BYTES, mode=OCTAL, ro or rw",
 				      options[i]);
 	}
 	sw_strv_free(options);

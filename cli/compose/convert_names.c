@@ -29,7 +29,7 @@ static void claim_name(struct name_table *names, const struct yaml_pair *service
 		return;
 	if (owner != NULL) {
 		convert_error(names->convert, origin, path, NULL,
-			      "\"%.60s\" is a name of service %s on the same network", name,
+			      "\"%.60s\" already refers to service %s on the same network", name,
 			      owner->key->text);
 		return;
 	}

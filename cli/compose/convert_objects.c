@@ -104,9 +104,10 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 
 	if (!!file + !!content + !!variable != 1) {
 		if (!object->damaged)
-			convert_error(c, object, path, NULL,
-				      "needs exactly one of file, content and environment, "
-				      "unless it is external");
+			convert_error(
+				c, object, path, NULL,
+				"must have exactly one of the keys file, content and environment, "
+				"unless it is external");
 		return false;
 	}
 	if (variable) {
@@ -128,8 +129,9 @@ static bool read_data(struct convert *c, const struct yaml_node *object,
 		len = strlen(data);
 	}
 	if (len == 0 || len >= max_bytes) {
-		convert_error(c, object, path, NULL, "contains %zu bytes; 1 to %zu are allowed",
-			      len, max_bytes - 1);
+		convert_error(c, object, path, NULL,
+			      "contains %zu bytes; the size must be from 1 to %zu bytes", len,
+			      max_bytes - 1);
 		free(data);
 		return false;
 	}

@@ -67,8 +67,9 @@ static void convert_ports(struct convert *c, Pb__ServiceSpec *out, const struct 
 				      "\"%.60s\" is not one of ingress, host", mode);
 		if (out->endpoint_mode == PB__ENDPOINT_MODE__ENDPOINT_DNSRR &&
 		    port->mode == PB__PUBLISH_MODE__PUBLISH_INGRESS)
-			convert_error(c, entry, &item_path, NULL,
-				      "endpoint_mode dnsrr allows only ports of mode host");
+			convert_error(
+				c, entry, &item_path, NULL,
+				"endpoint_mode dnsrr requires ports to be published in host mode");
 		msg_add(&out->ports, &out->n_ports, port);
 	}
 }
@@ -93,8 +94,8 @@ static void attach_network(struct convert *c, Pb__ServiceSpec *out, const char *
 	if (network == NULL && !sw_streq(network_key, "default")) {
 		if (networks == NULL || !networks->damaged)
 			convert_error(c, origin, path, NULL,
-				      "undefined network \"%.60s\": "
-				      "it is not in the top-level networks",
+				      "undefined network \"%.60s\"; "
+				      "declare it under the top-level networks key",
 				      network_key);
 		return;
 	}
@@ -142,12 +143,11 @@ static void convert_networks(struct convert *c, Pb__ServiceSpec *out, const char
 	    (sw_skip_prefix(mode->text, "service:") || sw_skip_prefix(mode->text, "container:")))
 		convert_error(
 			c, mode, &mode_path, NULL,
-			"services do not share a network namespace: "
+			"services can't share a network namespace; "
 			"attach both to the same network, where they can reach each other by name");
 	else if (mode && !sw_streq(mode->text, "bridge") && !sw_streq(mode->text, "default"))
 		convert_error(c, mode, &mode_path, NULL,
-			      "expected host, none, bridge or default, found \"%.60s\"",
-			      mode->text);
+			      "expected host, none, bridge or default, not \"%.60s\"", mode->text);
 	for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 		struct compose_path item_path = {&key_path, map->pairs[i].key->text, 0};
 

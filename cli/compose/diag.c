@@ -238,9 +238,10 @@ static void append_location(struct sw_buf *b, const struct diag *d, uint16_t fil
 char *diag_format_place(const struct diag *d, const struct yaml_node *n,
 			const struct compose_path *path)
 {
-	sw_autofree char *keys = compose_path_text(path);
+	sw_autofree char *path_text = compose_path_text(path);
 
-	return sw_asprintf("%s:%u:%u: %s", diag_source_name(d, n->file), n->line, n->col, keys);
+	return sw_asprintf("%s:%u:%u: %s", diag_source_name(d, n->file), n->line, n->col,
+			   path_text);
 }
 
 static void render_message(struct sw_buf *b, const struct diag *d, const struct message *m)

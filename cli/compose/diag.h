@@ -45,7 +45,7 @@ const char *diag_source_name(const struct diag *d, uint16_t file);
 void diag_at(struct diag *d, enum diag_severity severity, const struct yaml_node *n,
 	     const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 5, 6)));
-/** Adds a message at a 1-based position. If `line` is 0, it is about the whole file. */
+/** Adds a message at a 1-based position. If `line` is 0, the message applies to the whole file. */
 void diag_pos(struct diag *d, enum diag_severity severity, uint16_t file, uint32_t line,
 	      uint32_t col, const struct compose_path *path, const char *fmt, ...)
 	__attribute__((format(printf, 7, 8)));
@@ -55,13 +55,13 @@ void diag_note(struct diag *d, const struct yaml_node *n, const char *text);
 size_t diag_error_count(const struct diag *d);
 size_t diag_warning_count(const struct diag *d);
 
-/** Returns text such as "stack.yml:12:7: services.web.ports[0]"; the caller frees. */
+/** Returns text such as "stack.yml:12:7: services.web.ports[0]". The caller frees it. */
 char *diag_format_place(const struct diag *d, const struct yaml_node *n,
 			const struct compose_path *path);
-/** Returns text such as "services.web.ports[0]"; the caller frees. */
+/** Returns text such as "services.web.ports[0]". The caller frees it. */
 char *compose_path_text(const struct compose_path *p);
 /**
  * Formats all messages, sorted by file, line and column. Returns "" if there are none. The caller
- * frees.
+ * frees the result.
  */
 char *diag_render(struct diag *d);

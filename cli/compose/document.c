@@ -73,7 +73,7 @@ static void move_external_name(struct load *l, struct yaml_node *object, const c
 			name = external->pairs[i].value;
 		else
 			diag_at(l->diag, DIAG_ERROR, external->pairs[i].key, &path,
-				"external may only contain a name");
+				"the only key allowed under \"external\" is \"name\"");
 	external->n = 0;
 	if (name && yaml_get(object, "name")) {
 		diag_at(l->diag, DIAG_ERROR, name, &path,
@@ -88,7 +88,7 @@ static void move_external_name(struct load *l, struct yaml_node *object, const c
 		if (sw_streq(kind, "volumes") && sw_streq(external->text, "true") &&
 		    yaml_get(object, conflicting_keys[i]))
 			diag_at(l->diag, DIAG_ERROR, yaml_get(object, conflicting_keys[i]), &path,
-				"external and %s conflict", conflicting_keys[i]);
+				"an external volume can't specify %s", conflicting_keys[i]);
 }
 
 static void move_external_names(struct load *l, struct yaml_node *root)

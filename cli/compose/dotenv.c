@@ -15,7 +15,7 @@ struct parser {
 	const struct interpolate_env *env;
 	struct sw_strmap *variables;
 	size_t value_bytes; /* total size of the values */
-	struct dotenv_place *error_place;
+	struct dotenv_place *error_pos;
 	struct sw_error *err;
 };
 
@@ -29,13 +29,12 @@ static const char *dotenv_lookup(void *arg, const char *name)
 
 static int syntax_error(struct parser *parser, const char *pos, const char *message)
 {
-	*parser->error_place = (struct dotenv_place){1, 1};
+	*parser->error_pos = (struct dotenv_place){1, 1};
 	for (const char *p = parser->text; p < pos; p++) {
 		if (*p == '\n')
-			*parser->error_place =
-				(struct dotenv_place){parser->error_place->line + 1, 1};
+			*parser->error_pos = (struct dotenv_place){parser->error_pos->line + 1, 1};
 		else if (((unsigned char)*p & 0xc0) != 0x80) /* count characters, not bytes */
-			parser->error_place->col++;
+			parser->error_pos->col++;
 	}
 	return sw_fail(parser->err, SW_EINVAL, "%s", message);
 }
@@ -155,14 +154,14 @@ static int parse_line(struct parser *parser)
 	free(sw_strmap_set(parser->variables, name, value));
 	return parser->value_bytes <= VALUE_BYTES_MAX
 		       ? 0
-		       : syntax_error(parser, start, "the values are larger than 1 MB in total");
+		       : syntax_error(parser, start, "the total size of the values exceeds 1 MB");
 }
 
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
-		 struct dotenv_place *error_place, struct sw_error *err)
+		 struct dotenv_place *error_pos, struct sw_error *err)
 {
 	struct parser parser = {
-		.env = env, .variables = variables, .error_place = error_place, .err = err};
+		.env = env, .variables = variables, .error_pos = error_pos, .err = err};
 	int rc = 0;
 
 	/* Skip a UTF-8 byte order mark. */

@@ -2,7 +2,7 @@
  * Parses Compose's env file format. It is always used for `.env`, and also for env_file unless the
  * stack file has version 3.x.
  *
- *	PLAIN=the rest of the line   # a comment begins after a space
+ *	PLAIN=the rest of the line   # a comment must be preceded by a space
  *	DOUBLE="two\nlines, $VARIABLES"
  *	SINGLE='taken literally'
  *	export ALSO=this
@@ -22,8 +22,8 @@ struct dotenv_place {
 
 /**
  * Adds the entries to `variables` (name -> char *, which the caller frees). A name without "="
- * takes its value from `env`, or is omitted if `env` has none. On failure, `error_place`
+ * takes its value from `env`, or is omitted if `env` has none. On failure, `error_pos`
  * receives the position of the error.
  */
 int dotenv_parse(const char *text, const struct interpolate_env *env, struct sw_strmap *variables,
-		 struct dotenv_place *error_place, struct sw_error *err) SW_MUST_CHECK;
+		 struct dotenv_place *error_pos, struct sw_error *err) SW_MUST_CHECK;

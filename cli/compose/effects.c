@@ -1,7 +1,7 @@
 /*
- * Reports values that are valid in Compose but that we ignore or don't support. Checking them now
- * lets the message point to a position in the file; otherwise the problem would show up later in a
- * task, if at all. Keys that never have an effect are marked in the schema.
+ * Reports values that are valid in Compose but that we ignore or don't support. Checking them at
+ * load time lets the message point to a position in the file; otherwise the problem would show up
+ * later in a task, if at all. Keys that never have an effect are marked in the schema.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -19,12 +19,13 @@ static const struct {
 	enum diag_severity severity;
 	const char *note;
 } value_rules[] = {
-	{"isolation", {"default", ""}, DIAG_WARNING, "has no effect: it is for Windows"},
+	{"isolation", {"default", ""}, DIAG_WARNING, "ignored, because it applies only to Windows"},
 	{"pid", {"host", "private", ""}, DIAG_ERROR, "expected host or an empty value"},
 	{"ipc",
 	 {"host", "private", "shareable", ""},
 	 DIAG_ERROR,
-	 "expected host or an empty value: containers can't share this namespace with each other"},
+	 "expected host or an empty value; "
+	 "containers can't share an IPC namespace with each other"},
 	{"cgroup", {"host", "private", ""}, DIAG_ERROR, "expected host or private"},
 	{"cgroupns_mode", {"host", "private", ""}, DIAG_ERROR, "expected host or private"},
 	/*
@@ -34,7 +35,7 @@ static const struct {
 	{"runtime",
 	 {"runc", "crun", "io.containerd.runc.v2", ""},
 	 DIAG_ERROR,
-	 "a service can't choose its runtime: "
+	 "a service can't choose its runtime; "
 	 "each node sets its own with `runtime = ...` in agent.conf"},
 	{"userns_mode", {"host", ""}, DIAG_ERROR, "expected host or an empty value"},
 };
@@ -91,9 +92,9 @@ static void check_security_options(struct convert *c, const struct yaml_node *se
 			diag_at(c->load->diag, DIAG_ERROR, list->items[i], &item_path,
 				"expected no-new-privileges, seccomp=unconfined, "
 				"apparmor=unconfined, label=disable or systempaths=unconfined. "
-				"Containers run under Docker's seccomp profile, "
-				"and its AppArmor profile where the node has one; "
-				"they can't have profiles of their own");
+				"Custom profiles are not supported: containers use Docker's "
+				"default seccomp profile and, if the node has it, "
+				"Docker's AppArmor profile");
 	}
 }
 
@@ -135,11 +136,11 @@ static void check_logging(struct convert *c, const struct yaml_node *service,
 	if (driver && !spec_supports_log_driver(driver))
 		diag_at(c->load->diag, DIAG_WARNING, yaml_get(log, "driver"), &driver_path,
 			"\"%.60s\" has no effect: "
-			"logs are kept on the node, for \"swarmctl service logs\"",
+			"logs stay on the node; read them with \"swarmctl service logs\"",
 			driver);
 	else
 		warn_unknown_options(c, log, "options", log_options, SW_COUNT(log_options),
-				     "supported options are max-size and max-file", &key_path);
+				     "only max-size and max-file are supported", &key_path);
 }
 
 void convert_check_service(struct convert *c, const struct yaml_node *service,
@@ -172,10 +173,10 @@ void convert_check_network(struct convert *c, const struct yaml_node *network,
 		convert_error(c, yaml_get(network, "driver"), path, "driver",
 			      "\"%.60s\" is not supported: "
 			      "expected overlay, or bridge for a node-local network "
-			      "(a service on the host's own network has network_mode: host)",
+			      "(to use the host's network, set network_mode: host on the service)",
 			      driver);
 	warn_unknown_options(c, network, "driver_opts", network_options, SW_COUNT(network_options),
-			     "supported options are com.docker.network.driver.mtu and encrypted",
+			     "only com.docker.network.driver.mtu and encrypted are supported",
 			     path);
 	check_mtu(c, network, path);
 }

@@ -12,7 +12,7 @@ enum { ENV_FILE_BYTES_MAX = 1 << 20, ENV_LINES_MAX = 10000 };
 
 struct env_reader {
 	struct load *load;
-	/* the scope of the stack file that names this env file */
+	/* The scope of the stack file that names this env file. */
 	const struct scope *scope;
 	const struct yaml_node *environment; /* the service's `environment`; may be NULL */
 	struct sw_strmap values;             /* the variables read so far: name -> char * */
@@ -60,7 +60,7 @@ static int parse_raw_line(struct env_reader *r, char *line, struct sw_error *err
 	return 0;
 }
 
-static int parse_raw(struct env_reader *r, char *text, struct dotenv_place *error_place,
+static int parse_raw(struct env_reader *r, char *text, struct dotenv_place *error_pos,
 		     struct sw_error *err)
 {
 	char *line = text, *next;
@@ -68,7 +68,7 @@ static int parse_raw(struct env_reader *r, char *text, struct dotenv_place *erro
 
 	if (strncmp(line, "\xef\xbb\xbf", 3) == 0) /* UTF-8 byte order mark */
 		line += 3;
-	for (*error_place = (struct dotenv_place){0, 1}; line && rc == 0; line = next) {
+	for (*error_pos = (struct dotenv_place){0, 1}; line && rc == 0; line = next) {
 		size_t len;
 
 		next = strchr(line, '\n');
@@ -77,7 +77,7 @@ static int parse_raw(struct env_reader *r, char *text, struct dotenv_place *erro
 		len = strlen(line);
 		if (len > 0 && line[len - 1] == '\r')
 			line[len - 1] = 0;
-		if (++error_place->line > ENV_LINES_MAX)
+		if (++error_pos->line > ENV_LINES_MAX)
 			return sw_fail(err, SW_ETOOBIG, "more than %d lines", ENV_LINES_MAX);
 		rc = parse_raw_line(r, line, err);
 	}
@@ -93,7 +93,7 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 	const char *format = yaml_get_text(item, "format");
 	const struct interpolate_env env = {.getenv = env_lookup, .arg = r};
 	sw_autofree char *absolute = NULL, *text = NULL;
-	struct dotenv_place error_place = {0};
+	struct dotenv_place error_pos = {0};
 	struct sw_error err = {0};
 	size_t len = 0;
 	int rc;
@@ -107,11 +107,11 @@ static void read_env_file(struct env_reader *r, const struct yaml_node *item,
 		return;
 	if (rc == 0)
 		rc = r->load->stack_rules || (format && sw_streq(format, "raw"))
-			     ? parse_raw(r, text, &error_place, &err)
-			     : dotenv_parse(text, &env, &r->values, &error_place, &err);
-	if (rc && error_place.line)
-		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file,
-			error_place.line, error_place.col, err.msg);
+			     ? parse_raw(r, text, &error_pos, &err)
+			     : dotenv_parse(text, &env, &r->values, &error_pos, &err);
+	if (rc && error_pos.line)
+		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s:%u:%u: %s", file, error_pos.line,
+			error_pos.col, err.msg);
 	else if (rc)
 		diag_at(r->load->diag, DIAG_ERROR, item, path, "%s", err.msg);
 }
@@ -159,7 +159,7 @@ void env_resolve(struct load *l, struct yaml_node *service, const struct compose
 		weight += yaml_weight(variables.entries[i].value);
 	merged = yaml_new(l->pool, YAML_MAP, environment ? environment : files);
 	merged->override = reset || (environment && environment->override);
-	/* `weight` is reset after the first iteration, so it is counted only once. */
+	/* The first iteration adds `weight` to the total for all files; later ones add 0. */
 	for (size_t i = 0; load_count_values(l, weight, merged) && i < variables.n; i++, weight = 0)
 		yaml_append_pair(l->pool, merged,
 				 yaml_new_text(l->pool, variables.entries[i].key,

@@ -107,7 +107,8 @@ static void add_pairs(struct expand *e, struct merge_state *m, const struct yaml
 static void apply_merge_key(struct expand *e, struct merge_state *m, const struct yaml_node *from)
 {
 	if (++e->depth > YAML_DEPTH_MAX || ++*e->n_values > YAML_VALUES_MAX) {
-		diag_at(e->diag, DIAG_ERROR, from, m->path, "merges (<<) go too deep");
+		diag_at(e->diag, DIAG_ERROR, from, m->path,
+			"merge keys (<<) are too numerous or nested too deeply");
 		e->too_large = true;
 	} else if (from->kind == YAML_MAP) {
 		add_pairs(e, m, from);
@@ -141,8 +142,9 @@ static struct yaml_node *copy_node(struct expand *e, const struct yaml_node *n,
 	if (e->depth >= YAML_DEPTH_MAX || *e->n_values > YAML_VALUES_MAX) {
 		if (!e->too_large)
 			diag_at(e->diag, DIAG_ERROR, n, NULL,
-				"too large after resolving aliases, include and extends: "
-				"more than %d values or %d levels",
+				"the stack is too large after resolving aliases, "
+				"include and extends: "
+				"more than %d values or %d levels of nesting",
 				YAML_VALUES_MAX, YAML_DEPTH_MAX);
 		e->too_large = true;
 		return yaml_new(e->pool, YAML_SCALAR, n);

@@ -100,7 +100,7 @@ static struct yaml_node *find_definition(struct load *l, const struct base_file 
 	return found;
 }
 
-/* ---- one service ---- */
+/* ---- extending a service ---- */
 
 static size_t tree_weight(const struct yaml_node *n)
 {
@@ -122,13 +122,13 @@ static bool report_bad_chain(struct load *l, const struct extends_chain *chain,
 			return true;
 		}
 	if (chain->length > LOAD_EXTENDS_MAX)
-		diag_at(l->diag, DIAG_ERROR, origin, NULL, "extends more than %d services in a row",
-			LOAD_EXTENDS_MAX);
+		diag_at(l->diag, DIAG_ERROR, origin, NULL,
+			"the chain of extended services is longer than %d", LOAD_EXTENDS_MAX);
 	return chain->length > LOAD_EXTENDS_MAX;
 }
 
 /*
- * Returns the service merged with its base. If the base is missing, reports that and marks the
+ * Returns the service merged with its base. If the base is missing, reports an error and marks the
  * service `damaged`, which suppresses follow-up errors.
  */
 static struct yaml_node *extend_service(struct load *l, struct base_file *base_file,
@@ -148,7 +148,10 @@ static struct yaml_node *extend_service(struct load *l, struct base_file *base_f
 		base_file = load_base_file(l, base_file, file);
 	if (name && base_file)
 		base = resolve_extends(l, base_file, name->text, name, current);
-	/* The call with 0 only tests the limit, to skip tree_weight once it is exceeded. */
+	/*
+	 * The first call adds nothing. It avoids tree_weight if the limit has already been
+	 * exceeded.
+	 */
 	if (base && load_count_values(l, 0, extends) &&
 	    load_count_values(l, tree_weight(base), extends))
 		service = merge_services(l, base, service);

@@ -45,8 +45,8 @@ static bool may_include(struct load *l, const struct yaml_node *origin, const ch
 			return false;
 		}
 	if (depth > LOAD_INCLUDE_MAX)
-		diag_at(l->diag, DIAG_ERROR, origin, NULL, "include goes more than %d files deep",
-			LOAD_INCLUDE_MAX);
+		diag_at(l->diag, DIAG_ERROR, origin, NULL,
+			"includes are nested more than %d levels deep", LOAD_INCLUDE_MAX);
 	return depth <= LOAD_INCLUDE_MAX;
 }
 
@@ -65,7 +65,7 @@ static struct yaml_node *load_included_project(struct load *l, const struct yaml
 		paths = sw_strv_add(paths, path ? path : "");
 	}
 	if (paths == NULL && !item->damaged)
-		diag_at(l->diag, DIAG_ERROR, item, NULL, "include needs a path");
+		diag_at(l->diag, DIAG_ERROR, item, NULL, "an include entry needs a path");
 	if (valid && paths)
 		root = load_files(l, create_project_scope(l, item, paths[0]), paths, list,
 				  include_chain);

@@ -11,7 +11,7 @@ enum { NESTING_MAX = 16, RESULT_BYTES_MAX = 1 << 20 };
 struct interpolation {
 	const struct interpolate_env *env;
 	int depth;
-	bool in_unused_branch; /* if set, missing variables are not reported */
+	bool in_unused_word; /* in a word that will be discarded, so unset variables are ignored */
 };
 
 static int expand_string(struct interpolation *state, const char **cursor, bool braced,
@@ -63,18 +63,18 @@ static int expand_operator(struct interpolation *state, const char *start, const
 	char op = (*cursor)[has_colon];
 	bool is_set = value && (!has_colon || *value);
 	struct sw_buf word = SW_BUF_INIT(RESULT_BYTES_MAX);
-	bool was_unused = state->in_unused_branch;
+	bool was_unused = state->in_unused_word;
 	int rc;
 
 	if (op == 0 || strchr("-?+", op) == NULL)
 		return invalid_syntax(start, err);
 	*cursor += has_colon + 1;
-	state->in_unused_branch = was_unused || (op == '+' ? !is_set : is_set);
+	state->in_unused_word = was_unused || (op == '+' ? !is_set : is_set);
 	rc = expand_string(state, cursor, true, &word, err);
-	state->in_unused_branch = was_unused;
+	state->in_unused_word = was_unused;
 	if (rc == 0 && **cursor != '}')
 		rc = invalid_syntax(start, err);
-	if (rc == 0 && op == '?' && !is_set && !state->in_unused_branch)
+	if (rc == 0 && op == '?' && !is_set && !state->in_unused_word)
 		rc = sw_fail(err, SW_EINVAL, "required variable %.*s is missing a value%s%s",
 			     (int)name_len, name, word.len ? ": " : "", sw_buf_str(&word));
 	if (rc == 0 && op == '+')
@@ -99,14 +99,15 @@ static int expand_variable(struct interpolation *state, const char **cursor, str
 	*cursor = name + name_len;
 	if (!has_brace || **cursor == '}') {
 		value = lookup_variable(state, name, name_len);
-		if (value == NULL && !state->in_unused_branch)
+		if (value == NULL && !state->in_unused_word)
 			record_unset(state, name, name_len);
 		sw_buf_adds(out, value ? value : "");
 		*cursor += has_brace;
 		return 0;
 	}
 	if (++state->depth > NESTING_MAX)
-		return sw_fail(err, SW_EINVAL, "variables nested more than %d deep", NESTING_MAX);
+		return sw_fail(err, SW_EINVAL, "variables are nested more than %d levels deep",
+			       NESTING_MAX);
 	int rc = expand_operator(state, start, cursor, name, name_len, out, err);
 
 	state->depth--;

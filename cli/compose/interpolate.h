@@ -1,8 +1,8 @@
 /**
- * Expands variables in values: $V ${V} ${V:-d} ${V-d} ${V:?e} ${V?e} ${V:+a} ${V+a}; $$ is a
- * literal dollar sign. In the word after an operator, ${…} can be nested, as in Compose. Within
- * that word, a $ without braces is an ordinary character, as in Docker, so that
- * ${PASSWORD:-$2y$05$…} leaves the password hash intact.
+ * Expands variables in values. The forms are $V, ${V}, ${V:-default}, ${V:?error} and
+ * ${V:+alternative}; the last three may omit the colon. $$ is a literal dollar sign. In the word
+ * after an operator, ${…} can be nested, as in Compose. Within that word, a $ without braces is an
+ * ordinary character, as in Docker, so that ${PASSWORD:-$2y$05$…} leaves the password hash intact.
  */
 #pragma once
 
@@ -12,7 +12,7 @@
 struct interpolate_env {
 	compose_getenv_fn getenv;
 	void *arg;
-	/* collects the distinct names that have neither a value nor a default; may be NULL */
+	/* If not NULL, collects each name that has neither a value nor a default, once. */
 	char ***unset_names;
 };
 

@@ -35,7 +35,7 @@ int load_read_file(struct load *l, const char *path, size_t max_bytes, char **re
 
 	if (l->bytes_read > LOAD_BYTES_MAX)
 		return sw_fail(err, SW_ETOOBIG,
-			       "%s is not read: the files before it already exceed %d MB", path,
+			       "can't read %s: the files read so far already exceed %d MB", path,
 			       LOAD_BYTES_MAX >> 20);
 	if (l->options->read)
 		rc = l->options->read(l->options->arg, path, max_bytes, ret, ret_len, err);
@@ -65,7 +65,8 @@ char *load_local_path(struct load *l, const struct yaml_node *file)
 	if (strstr(file->text, "://") == NULL && sw_skip_prefix(file->text, "git@") == NULL)
 		return scope_resolve_path(scope_of(l, file), file->text);
 	diag_at(l->diag, DIAG_ERROR, file, NULL,
-		"stack files are not fetched: copy the file to this machine and use its path");
+		"remote stack files are not supported; "
+		"copy the file to this machine and use its path");
 	return NULL;
 }
 
@@ -97,7 +98,7 @@ static void check_same_version(struct load *l, const struct yaml_node *a, const 
 
 	if (l->stack_rules && version_a && version_b && !sw_streq(version_a, version_b))
 		diag_at(l->diag, DIAG_ERROR, yaml_get(b, "version"), &path,
-			"version mismatched between two files: %s and %s", version_a, version_b);
+			"the files have different versions (%s and %s)", version_a, version_b);
 }
 
 /*
@@ -109,7 +110,7 @@ static void choose_stack_name(struct load *l, const struct scope *scope,
 {
 	const char *chosen = scope_get(scope, "COMPOSE_PROJECT_NAME"), *raw_name = NULL;
 	sw_autofree char *expanded_name = NULL;
-	struct sw_error ignored; /* reported again when the file is checked */
+	struct sw_error ignored; /* the error is reported later, when the file is expanded */
 
 	for (size_t i = 0; i < docs->n; i++)
 		if (yaml_get_text(docs->items[i], "name"))
@@ -167,9 +168,9 @@ static char *project_folder(char *const *paths)
 }
 
 /*
- * Finds, reads and merges the stack files. Also reads the project's .env, unlike `docker stack
- * deploy`, which turns "app:${TAG}" into "app:" (moby/moby#29133). If the user names no stack file,
- * the .env of the current folder is read as well, because it may contain COMPOSE_FILE.
+ * Finds, reads and merges the stack files. Also reads the project's .env. (`docker stack deploy`
+ * does not, so it turns "app:${TAG}" into "app:"; see moby/moby#29133.) If the user names no stack
+ * file, the .env of the current folder is read as well, because it may contain COMPOSE_FILE.
  */
 static struct yaml_node *load_project(struct load *l)
 {
@@ -194,8 +195,8 @@ static struct yaml_node *load_project(struct load *l)
 	if (paths == NULL) {
 		diag_pos(l->diag, DIAG_ERROR, load_add_source(l, cwd_scope, "compose.yaml", "", 0),
 			 0, 0, NULL,
-			 "is neither in this folder nor in one above it: "
-			 "name a stack file with -c");
+			 "not found in this folder or any parent folder; "
+			 "specify a stack file with -c");
 		return NULL;
 	}
 	dir = options->working_dir ? sw_strdup(".") : project_folder(paths);
@@ -221,7 +222,8 @@ static void produce_result(struct load *l, const struct yaml_node *root, struct 
 		ret->local_folders = l->local_folders;
 	} else if (!l->options->config_only) {
 		diag_at(l->diag, DIAG_ERROR, root, NULL,
-			"the stack has no name: give one, or write name: in the file");
+			"the stack has no name; "
+			"pass one as an argument, or set \"name\" in the file");
 	}
 	if (diag_error_count(l->diag) > 0)
 		return;

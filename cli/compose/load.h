@@ -68,8 +68,8 @@ uint16_t load_add_source(struct load *l, const struct scope *scope, const char *
 			 const char *text, size_t len);
 
 /**
- * Resolves the node `file` to the absolute path of a stack file; the caller frees. Reports an error
- * and returns NULL if the node holds a URL or a Git address.
+ * Resolves the text of `file` to the absolute path of a stack file, which the caller frees. Reports
+ * an error and returns NULL if the node holds a URL or a Git address.
  */
 char *load_local_path(struct load *l, const struct yaml_node *file);
 
@@ -127,7 +127,7 @@ void merge_finalize(struct load *l, struct yaml_node *root);
 /** Adds every service's `build:` section to ret->builds. */
 void load_builds(struct load *l, const char *stack, const struct yaml_node *root,
 		 struct compose_result *ret);
-/** Resolves a build context to an absolute path or a URL; the caller frees. */
+/** Resolves a build context to an absolute path or a URL, which the caller frees. */
 char *load_build_context(const struct load *l, const struct yaml_node *context);
 /** Adds the position of every service, network, volume, secret and config to ret->places. */
 void load_places(struct load *l, const char *stack, const struct yaml_node *root,
@@ -140,6 +140,6 @@ Pb__StackSpec *convert_stack(struct load *l, const char *name, const struct yaml
  * restored. Returns a new tree; `root` does not change.
  */
 struct yaml_node *config_tree(struct load *l, const struct yaml_node *root);
-/** These format a tree as text; the caller frees. */
+/** These format a tree as text, which the caller frees. */
 char *print_yaml(const struct yaml_node *root);
 char *print_json(const struct yaml_node *root);

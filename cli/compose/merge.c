@@ -17,13 +17,15 @@ enum merge_strategy {
 };
 
 struct merge_row {
-	/* Whether the row applies under the rules of `docker stack deploy`, of Compose, or both. */
-	enum { BOTH, STACKS, COMPOSE } applies_to;
+	/*
+	 * Whether the row applies under the rules of `docker stack deploy`, of Compose, or of both.
+	 */
+	enum { ALL_RULES, STACK_RULES, COMPOSE_RULES } applies_to;
 	const char *path; /* from the root; * matches any name */
 	enum merge_strategy strategy;
 	/* Returns the item's identity: a string that its duplicates share. The caller frees it. */
 	char *(*identity)(const struct yaml_node *item);
-	int (*compare)(const void *a, const void *b); /* sorts the merged items as Docker does */
+	int (*compare)(const void *a, const void *b); /* Docker's order for the merged items */
 };
 
 static const char *text_or_default(const struct yaml_node *item, const char *key,
@@ -94,7 +96,7 @@ static char *config_identity(const struct yaml_node *item)
 
 static char *device_identity(const struct yaml_node *item)
 {
-	struct sw_error ignored; /* reported again when the devices are checked */
+	struct sw_error ignored; /* the error is reported later, by convert_devices */
 	Pb__Device *d;
 	char *target;
 
@@ -132,30 +134,31 @@ static int compare_by_published(const void *pa, const void *pb)
 
 /* By default, mappings are merged by key, lists are concatenated, and scalars are replaced. */
 static const struct merge_row rows[] = {
-	{BOTH, "services.*.command", MERGE_REPLACE},
-	{BOTH, "services.*.entrypoint", MERGE_REPLACE},
+	{ALL_RULES, "services.*.command", MERGE_REPLACE},
+	{ALL_RULES, "services.*.entrypoint", MERGE_REPLACE},
 	/* A mix of two commands would be meaningless. */
-	{BOTH, "services.*.healthcheck.test", MERGE_REPLACE},
-	{BOTH, "services.*.ulimits.*", MERGE_REPLACE},
-	{BOTH, "services.*.logging", MERGE_LOGGING},
+	{ALL_RULES, "services.*.healthcheck.test", MERGE_REPLACE},
+	{ALL_RULES, "services.*.ulimits.*", MERGE_REPLACE},
+	{ALL_RULES, "services.*.logging", MERGE_LOGGING},
 
-	{STACKS, "networks.*", MERGE_REPLACE},
-	{STACKS, "volumes.*", MERGE_REPLACE},
-	{STACKS, "secrets.*", MERGE_REPLACE},
-	{STACKS, "configs.*", MERGE_REPLACE},
-	{STACKS, "services.*.networks.*.aliases", MERGE_REPLACE},
-	{STACKS, "services.*.ports", MERGE_BY_IDENTITY, published_identity, compare_by_published},
-	{STACKS, "services.*.volumes", MERGE_BY_IDENTITY, target_identity, compare_by_target},
-	{STACKS, "services.*.secrets", MERGE_BY_IDENTITY, source_identity, compare_by_source},
-	{STACKS, "services.*.configs", MERGE_BY_IDENTITY, source_identity, compare_by_source},
+	{STACK_RULES, "networks.*", MERGE_REPLACE},
+	{STACK_RULES, "volumes.*", MERGE_REPLACE},
+	{STACK_RULES, "secrets.*", MERGE_REPLACE},
+	{STACK_RULES, "configs.*", MERGE_REPLACE},
+	{STACK_RULES, "services.*.networks.*.aliases", MERGE_REPLACE},
+	{STACK_RULES, "services.*.ports", MERGE_BY_IDENTITY, published_identity,
+	 compare_by_published},
+	{STACK_RULES, "services.*.volumes", MERGE_BY_IDENTITY, target_identity, compare_by_target},
+	{STACK_RULES, "services.*.secrets", MERGE_BY_IDENTITY, source_identity, compare_by_source},
+	{STACK_RULES, "services.*.configs", MERGE_BY_IDENTITY, source_identity, compare_by_source},
 
-	{COMPOSE, "networks.*.ipam.config", MERGE_COMBINE, subnet_identity},
-	{COMPOSE, "services.*.ports", MERGE_KEEP_LAST, port_identity},
-	{COMPOSE, "services.*.volumes", MERGE_KEEP_LAST, target_identity},
-	{COMPOSE, "services.*.devices", MERGE_KEEP_LAST, device_identity},
-	{COMPOSE, "services.*.secrets", MERGE_KEEP_LAST, secret_identity},
-	{COMPOSE, "services.*.configs", MERGE_KEEP_LAST, config_identity},
-	{COMPOSE, "services.*.env_file", MERGE_KEEP_LAST, path_identity},
+	{COMPOSE_RULES, "networks.*.ipam.config", MERGE_COMBINE, subnet_identity},
+	{COMPOSE_RULES, "services.*.ports", MERGE_KEEP_LAST, port_identity},
+	{COMPOSE_RULES, "services.*.volumes", MERGE_KEEP_LAST, target_identity},
+	{COMPOSE_RULES, "services.*.devices", MERGE_KEEP_LAST, device_identity},
+	{COMPOSE_RULES, "services.*.secrets", MERGE_KEEP_LAST, secret_identity},
+	{COMPOSE_RULES, "services.*.configs", MERGE_KEEP_LAST, config_identity},
+	{COMPOSE_RULES, "services.*.env_file", MERGE_KEEP_LAST, path_identity},
 };
 
 /* Compares the path with the pattern key by key, beginning with the innermost. */
@@ -180,7 +183,7 @@ static bool path_matches(const struct compose_path *path, const char *pattern)
 static const struct merge_row *find_row(const struct load *l, const struct compose_path *path)
 {
 	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		if (rows[i].applies_to != (l->stack_rules ? COMPOSE : STACKS) &&
+		if (rows[i].applies_to != (l->stack_rules ? COMPOSE_RULES : STACK_RULES) &&
 		    path_matches(path, rows[i].path))
 			return &rows[i];
 	return NULL;
@@ -304,7 +307,8 @@ static bool exceeds_work_limit(struct load *l, const struct yaml_node *base,
 	if (!already_exceeded && l->n_comparisons > LOAD_COMPARISONS_MAX)
 		diag_at(l->diag, DIAG_ERROR, override, NULL,
 			"the files are too large to be merged: "
-			"this list or mapping has size %zu, and the earlier one has size %zu",
+			"this list or mapping has size %zu, "
+			"and the one that it overrides has size %zu",
 			override->n, base->n);
 	return l->n_comparisons > LOAD_COMPARISONS_MAX;
 }

@@ -79,8 +79,8 @@ static struct yaml_node *port_node(struct check *c, const Pb__PortConfig *p,
 }
 
 /* Parses `text`, which may be a range of ports, and appends one mapping per port to `list`. */
-static void push_ports(struct check *c, struct yaml_node *list, const char *text,
-		       const struct yaml_node *item, const struct compose_path *path)
+static void append_ports(struct check *c, struct yaml_node *list, const char *text,
+			 const struct yaml_node *item, const struct compose_path *path)
 {
 	struct sw_error err = {0};
 	Pb__PortConfig **ports = NULL;
@@ -129,13 +129,13 @@ struct yaml_node *normalize_ports(struct check *c, struct yaml_node *n,
 		sw_autofree char *range = NULL;
 
 		if (is_short_form(item)) {
-			push_ports(c, list, item->text, item, &item_path);
+			append_ports(c, list, item->text, item, &item_path);
 		} else if (is_range(item, "published")) {
 			const char *target = yaml_get_text(item, "target");
 
 			range = sw_asprintf("%s:%s", yaml_get_text(item, "published"),
 					    target ? target : "");
-			push_ports(c, list, range, item, &item_path);
+			append_ports(c, list, range, item, &item_path);
 		} else {
 			yaml_append_item(c->pool, list, item);
 		}
@@ -175,8 +175,7 @@ static void check_bind_source(struct check *c, struct yaml_node *map,
 
 	if (type == NULL || !sw_streq(type, "bind") || (source && *source))
 		return;
-	diag_at(c->diag, DIAG_ERROR, map, path,
-		"a bind mount needs a source: the path on the node");
+	diag_at(c->diag, DIAG_ERROR, map, path, "a bind mount needs a source (a path on the node)");
 	map->damaged = true;
 }
 
@@ -344,8 +343,8 @@ static char *without_brackets(const char *address)
 	return sw_strdup(address);
 }
 
-static void push_host(struct check *c, struct yaml_node *list, const char *name, size_t name_len,
-		      const char *address, const struct yaml_node *origin)
+static void append_host(struct check *c, struct yaml_node *list, const char *name, size_t name_len,
+			const char *address, const struct yaml_node *origin)
 {
 	sw_autofree char *bare_address = without_brackets(address);
 	sw_autofree char *line = sw_asprintf("%.*s:%s", (int)name_len, name, bare_address);
@@ -371,8 +370,8 @@ static struct yaml_node *hosts_from_map(struct check *c, const struct yaml_node 
 		struct compose_path item_path = {path, pair->key->text, 0};
 
 		if (is_short_form(pair->value))
-			push_host(c, list, pair->key->text, pair->key->len, pair->value->text,
-				  pair->value);
+			append_host(c, list, pair->key->text, pair->key->len, pair->value->text,
+				    pair->value);
 		else
 			diag_at(c->diag, DIAG_ERROR, pair->value, &item_path,
 				"must be an address, not %s", yaml_kind_name(pair->value));
@@ -406,10 +405,10 @@ struct yaml_node *normalize_extra_hosts(struct check *c, struct yaml_node *n,
 		sep = strchr(item->text, '=');
 		sep = sep ? sep : strchr(item->text, ':');
 		if (sep)
-			push_host(c, list, item->text, (size_t)(sep - item->text), sep + 1, item);
+			append_host(c, list, item->text, (size_t)(sep - item->text), sep + 1, item);
 		else
 			diag_at(c->diag, DIAG_WARNING, item, &item_path,
-				"has no effect: \"%.60s\" has no address; write NAME:ADDRESS",
+				"has no effect: \"%.60s\" has no address; expected NAME:ADDRESS",
 				item->text);
 	}
 	return list;
