@@ -79,10 +79,12 @@ static void variables_from_env_files_count_as_values(void **state)
 static void expansion_stops_at_the_first_value_over_the_limit(void **state)
 {
 	(void)state;
-	expect_load(with_values_left(1), "x-a: [a, b, c, d]", "a.yml:1:13: too large after");
+	expect_load(with_values_left(1), "x-a: [a, b, c, d]",
+		    "a.yml:1:13: the stack is too large after");
 	expect_load(with_values_left(0), "{x-a: a, x-b: b, x-c: c, <<: {}}",
-		    "a.yml:1:15: too large after");
-	expect_load(with_values_left(2), "<<: [{}, {}, {}]", "a.yml:1:10: merges (<<) go too deep");
+		    "a.yml:1:15: the stack is too large after");
+	expect_load(with_values_left(2), "<<: [{}, {}, {}]",
+		    "a.yml:1:10: merge keys (<<) are too numerous or nested too deeply");
 }
 
 static void no_more_files_are_read_once_the_total_size_exceeds_the_limit(void **state)
@@ -93,7 +95,7 @@ static void no_more_files_are_read_once_the_total_size_exceeds_the_limit(void **
 	(void)state;
 	expect_load((struct load){.bytes_read = max_bytes_before}, text, NULL);
 	expect_load((struct load){.bytes_read = max_bytes_before + 1}, text,
-		    "/w/e is not read: the files before it already exceed 64 MB");
+		    "can't read /w/e: the files read so far already exceed 64 MB");
 }
 
 static void the_work_of_merging_is_limited(void **state)
@@ -106,7 +108,7 @@ static void the_work_of_merging_is_limited(void **state)
 	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX - 404}, text, NULL);
 	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX - 403}, text,
 		    "too large to be merged: "
-		    "this list or mapping has size 1, and the earlier one has size 2");
+		    "this list or mapping has size 1, and the one that it overrides has size 2");
 	expect_load((struct load){.n_comparisons = LOAD_COMPARISONS_MAX}, text,
 		    "too large to be merged");
 }
@@ -122,7 +124,8 @@ static void an_extends_chain_has_at_most_100_services(void **state)
 			sw_buf_addf(&text, "  s%d: {extends: s%d}\n", i, i + 1);
 		sw_buf_addf(&text, "  s%d: {}\n", length);
 		expect_load((struct load){0}, sw_buf_str(&text),
-			    length > 100 ? "extends more than 100 services in a row" : NULL);
+			    length > 100 ? "the chain of extended services is longer than 100"
+					 : NULL);
 	}
 }
 

@@ -150,7 +150,7 @@ static void a_missing_file_is_reported(void **state)
 
 	(void)state;
 	assert_int_equal(fixture_load(&(struct fixture){0}, NULL, NULL, &r), SW_EINVAL);
-	assert_non_null(strstr(r.diagnostics, "name a stack file with -c"));
+	assert_non_null(strstr(r.diagnostics, "specify a stack file with -c"));
 	compose_result_fini(&r);
 }
 
@@ -332,10 +332,10 @@ static void container_names_and_links_become_aliases(void **state)
 	fixture_expect_text_refused(
 		"services:\n  a: {image: x, container_name: n}\n  b: {image: x, container_name: "
 		"n}\n",
-		"a.yml:3:33: services.b.container_name: \"n\" is a name of service a");
+		"a.yml:3:33: services.b.container_name: \"n\" already refers to service a");
 	fixture_expect_text_refused(
 		"services:\n  a: {image: x, links: [\"b:c\"]}\n  b: {image: x}\n  c: {image: x}\n",
-		"a.yml:2:25: services.a.links[0]: \"c\" is a name of service c");
+		"a.yml:2:25: services.a.links[0]: \"c\" already refers to service c");
 	fixture_expect_text_refused("services:\n  a: {image: x, links: [\"b:c\"]}\n",
 				    "a.yml:2:25: services.a.links[0]: undefined service \"b\"");
 }

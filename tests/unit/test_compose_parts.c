@@ -246,11 +246,12 @@ static void every_refusal_names_the_position_and_the_reason(void **state)
 		{"include: [b/../a.yml]\n", "a.yml:1:11: circular include"},
 		{"include: [good.yml, {path: [good.yml, none.yml]}]\n",
 		 "a.yml:1:39: open /w/none.yml: no such file"},
-		{"include: [{path: []}]\n", "a.yml:1:11: include needs a path"},
+		{"include: [{path: []}]\n", "a.yml:1:11: an include entry needs a path"},
 		{"include: [{env_file: x}]\n", "a.yml:1:11: include[0]: path is required"},
 		{"include:\n  - https://example.org/compose.yaml\n",
-		 "a.yml:2:5: stack files are not fetched: copy the file to this machine"},
-		{"include: ['git@example.org:x/y']\n", "a.yml:1:11: stack files are not fetched"},
+		 "a.yml:2:5: remote stack files are not supported; copy the file to this machine"},
+		{"include: ['git@example.org:x/y']\n",
+		 "a.yml:1:11: remote stack files are not supported"},
 		{"include: [{path: good.yml, env_file: none.env}]\n",
 		 "a.yml:1:38: open /w/none.env: no such file"},
 		{"include: [{path: good.yml, env_file: bad.env}]\n",
@@ -268,7 +269,7 @@ static void every_refusal_names_the_position_and_the_reason(void **state)
 		{"services:\n  a: {extends: {file: none.yml, service: a}}\n",
 		 "a.yml:2:23: open /w/none.yml: no such file"},
 		{"services:\n  a: {extends: {file: 'https://x/y', service: a}}\n",
-		 "a.yml:2:23: stack files are not fetched"},
+		 "a.yml:2:23: remote stack files are not supported"},
 		{"services:\n  a: {extends: {file: bad.yml, service: b}}\n",
 		 "bad.yml:1:16: services.b.imagee: unknown key"},
 		{"services:\n  a: {extends: {file: good.yml}}\n",
@@ -359,7 +360,7 @@ static void yaml_aliases_count_towards_the_nesting_limit(void **state)
 				sw_asprintf("unchecked: 1\n%s", sw_buf_str(&text));
 
 			expect_one_error((const char *[]){"a.yml", with_unknown_key, NULL},
-					 "more than 1000000 values or 64 levels");
+					 "more than 1000000 values or 64 levels of nesting");
 		} else {
 			fixture_load_text(sw_buf_str(&text), &r);
 			compose_result_fini(&r);
@@ -411,12 +412,12 @@ static void include_and_extends_are_bounded(void **state)
 
 	(void)state;
 	expect_chain_refused("include: [0.yml]\n", "include: [#.yml]\n", 100,
-			     "31.yml:1:11: include goes more than 32 files deep");
+			     "31.yml:1:11: includes are nested more than 32 levels deep");
 	expect_chain_refused("include: [0.yml]\n", "include: [#.yml, #.yml]\n", 20,
 			     "more than 1000 files are included or extended");
 	expect_chain_refused("services: {a: {extends: {file: 0.yml, service: a}}}\n",
 			     "services: {a: {extends: {file: #.yml, service: a}}}\n", 200,
-			     "98.yml:1:49: extends more than 100 services in a row");
+			     "98.yml:1:49: the chain of extended services is longer than 100");
 	fixture_expect_refused(&(struct fixture){.files = many_includes}, "many.yml:");
 	fixture_expect_refused(&(struct fixture){.files = many_extends}, "a.yml:");
 	fixture_expect_refused(&(struct fixture){.files = long_lists},

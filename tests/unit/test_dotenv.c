@@ -142,7 +142,7 @@ static void values_that_expand_without_bound_are_refused(void **state)
 	for (int i = 1; i < 30; i++)
 		sw_buf_addf(&b, "A%d=$A%d$A%d\n", i, i - 1, i - 1);
 	assert_int_equal(dotenv_parse(sw_buf_str(&b), &env, &variables, &place, &err), SW_EINVAL);
-	assert_string_equal(err.msg, "the values are larger than 1 MB in total");
+	assert_string_equal(err.msg, "the total size of the values exceeds 1 MB");
 	assert_int_equal(place.line, 17);
 	sw_buf_fini(&b);
 	sw_strmap_fini(&variables, free);

@@ -123,9 +123,9 @@ static const struct {
 	{"--host a:(fd00::1]", NULL, "--host: expected NAME:ADDRESS", NULL},
 	{"--host a", NULL, "--host: expected NAME:ADDRESS, not \"a\"", NULL},
 	{"--host a:b", NULL, "--host: expected NAME:ADDRESS, not \"a:b\"", NULL},
-	{"--dns foo", NULL, "--dns: expected an address, not \"foo\"", NULL},
+	{"--dns foo", NULL, "--dns: expected an IP address, not \"foo\"", NULL},
 	{"--generic-resource gpu", NULL, "expected KIND=N, not \"gpu\"", NULL},
-	{"--limit-memory -1", NULL, "expected a size (50M), not \"-1\"", NULL},
+	{"--limit-memory -1", NULL, "expected a size such as 50M, not \"-1\"", NULL},
 	{"--sysctl a", NULL, "--sysctl: expected KEY=VALUE, not \"a\"", NULL},
 
 	/* ports */
