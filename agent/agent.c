@@ -1,4 +1,4 @@
-/* Creates the parts of the agent, and connects them to each other through their callbacks. */
+/* Creates the agent's modules, and connects them to each other through their callbacks. */
 #include "agent/agent.h"
 
 #include "agent/call/journal.h"
@@ -48,7 +48,7 @@ struct agent {
 	/* cluster/ */
 	struct session *session;
 	struct managerd *managerd;
-	struct turn *turn; /* restarts the manager after an upgrade */
+	struct turn *restarter; /* restarts the manager after an upgrade */
 	struct renew *renew;
 	struct autolock *autolock;
 	/* task/ */
@@ -120,8 +120,8 @@ static int find_manager_user(struct agent *a, struct sw_error *err)
 	user = getpwnam(a->options.manager_user);
 	if (user == NULL)
 		return sw_fail(err, SW_EPRECOND,
-			       "managers run as user %s, which does not exist: adduser --system "
-			       "--group --no-create-home %s",
+			       "the manager's user, %s, does not exist: create it with "
+			       "adduser --system --group --no-create-home %s",
 			       a->options.manager_user, a->options.manager_user);
 	a->manager_uid = user->pw_uid;
 	a->manager_gid = user->pw_gid;
@@ -141,8 +141,7 @@ static void agent_on_network_applied(void *arg, uint64_t network_id, uint64_t ve
 	struct agent *a = arg;
 
 	if (err != NULL)
-		sw_warn("network could not be reconciled", SW_ID("network", network_id),
-			SW_ERR(err));
+		sw_warn("failed to configure a network", SW_ID("network", network_id), SW_ERR(err));
 	session_send_ack(a->session, network_id, version, err);
 }
 
@@ -180,7 +179,7 @@ static int open_net(struct agent *a, struct sw_error *err)
 
 /*
  * Resolves this host's address again, and saves it if it has changed. The agent's advertise-addr
- * option takes precedence over the one given to init or join.
+ * option takes precedence over the address given to `init` or `join`.
  */
 static int refresh_address(struct agent *a, struct sw_error *err)
 {
@@ -221,7 +220,7 @@ static void set_fallback_managers(struct agent *a)
 }
 
 /* Starts everything that needs the node's identity. */
-static int start_cluster_parts(void *arg, struct sw_error *err)
+static int start_node(void *arg, struct sw_error *err)
 {
 	struct agent *a = arg;
 	bool is_manager = a->id.role == PB__NODE_ROLE__MANAGER;
@@ -246,7 +245,7 @@ static int start_cluster_parts(void *arg, struct sw_error *err)
 	else /* wipe any manager state that an earlier run left behind */
 		managerd_stop(a->managerd, true, NULL, NULL);
 	session_start(a->session);
-	turn_request_if_outdated(a->turn);
+	turn_request_if_outdated(a->restarter);
 	peers_reset_report(a->peers);
 	server_start(a->server);
 	renew_start(a->renew);
@@ -274,13 +273,14 @@ static int resume_node(void *arg, const char *unlock_key, struct sw_error *err)
 	if (rc == 0)
 		rc = refresh_address(a, err);
 	if (rc == 0)
-		return start_cluster_parts(a, err);
+		return start_node(a, err);
 	return rc == SW_ENOTFOUND ? 0 : rc;
 }
 
 /*
  * Puts `managers` at the front of the list of known managers. The session notices the change by
- * itself, but this node's manager has to be restarted, because it gets the list only at startup.
+ * itself, but this node's manager has to be restarted, because it receives the list only at
+ * startup.
  */
 static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 {
@@ -298,10 +298,8 @@ static int rejoin(void *arg, char *const *managers, struct sw_error *err)
 	return identity_write_managers(a->identity_dir, a->id.managers, err);
 }
 
-/*
- * The state of stop_cluster_parts, which removes the tasks, stops the manager and removes networks.
- */
-struct stop_request {
+/* The state of tear_down_node while it is in progress. */
+struct teardown {
 	struct agent *agent;
 	bool permanent; /* also delete the identity and the manager's state */
 	void (*cb)(void *);
@@ -315,7 +313,7 @@ static void forget_cluster(struct agent *a)
 
 	if (identity_remove(&a->id, a->identity_dir, &err) != 0 ||
 	    sw_remove_tree(a->records_dir, &err) != 0 || records_open(a->records_dir, &err) != 0)
-		sw_err("the identity was not removed", SW_ERR(&err));
+		sw_err("failed to delete this node's identity or task records", SW_ERR(&err));
 	autolock_forget(a->autolock);
 	server_forget_cluster(a->server);
 	sw_info("left the cluster");
@@ -323,63 +321,62 @@ static void forget_cluster(struct agent *a)
 
 static void agent_on_net_destroyed(void *arg)
 {
-	struct stop_request *request = arg;
+	struct teardown *t = arg;
 
-	if (request->permanent) {
-		forget_cluster(request->agent);
+	if (t->permanent) {
+		forget_cluster(t->agent);
 	} else {
-		request->agent->id.stopped = true;
+		t->agent->id.stopped = true;
 		sw_info("node stopped");
 	}
-	request->cb(request->arg);
-	free(request);
+	t->cb(t->arg);
+	free(t);
 }
 
 static void agent_on_manager_stopped(void *arg)
 {
-	struct stop_request *request = arg;
-	struct net *net = take_ptr(&request->agent->net);
+	struct teardown *t = arg;
+	struct net *net = take_ptr(&t->agent->net);
 
 	if (net != NULL)
-		net_destroy(net, agent_on_net_destroyed, request);
+		net_destroy(net, agent_on_net_destroyed, t);
 	else
-		agent_on_net_destroyed(request);
+		agent_on_net_destroyed(t);
 }
 
 static void agent_on_tasks_removed(void *arg)
 {
-	struct stop_request *request = arg;
+	struct teardown *t = arg;
 
-	managerd_stop(request->agent->managerd, request->permanent, agent_on_manager_stopped,
-		      request);
+	managerd_stop(t->agent->managerd, t->permanent, agent_on_manager_stopped, t);
 }
 
-/* Removes containers and networks, and stops the manager; cb is called last. */
-static void stop_cluster_parts(struct agent *a, bool permanent, void (*cb)(void *arg), void *arg)
+/* Removes the tasks, stops the manager, removes the networks, and then calls `cb`. */
+static void tear_down_node(struct agent *a, bool permanent, void (*cb)(void *arg), void *arg)
 {
-	struct stop_request *request;
+	struct teardown *t;
 
 	if (a->id.leaving)
 		return;
 	a->id.leaving = true;
-	request = sw_new(struct stop_request);
-	*request = (struct stop_request){a, permanent, cb, arg};
+	t = sw_new(struct teardown);
+	*t = (struct teardown){a, permanent, cb, arg};
 	renew_stop(a->renew);
 	session_stop(a->session);
-	tasks_drain(a->tasks, agent_on_tasks_removed, request);
+	tasks_drain(a->tasks, agent_on_tasks_removed, t);
 }
 
 static void leave_cluster(void *agent, void (*cb)(void *arg), void *arg)
 {
-	stop_cluster_parts(agent, true, cb, arg);
+	tear_down_node(agent, true, cb, arg);
 }
 
 static void stop_node(void *agent, void (*cb)(void *arg), void *arg)
 {
-	stop_cluster_parts(agent, false, cb, arg);
+	tear_down_node(agent, false, cb, arg);
 }
 
-/* ---- cluster/ ---- */
+/* ---- the modules in cluster/ ---- */
 
 static int verify_manager(void *arg, struct rpc_peer *manager, struct sw_error *err)
 {
@@ -390,7 +387,7 @@ static Pb__NodeDescription *build_description(void *arg)
 {
 	const struct agent *a = arg;
 	const char *disk_error = disk_problem(a->disk);
-	const struct describe_input host = {
+	const struct describe_input input = {
 		.hostname = a->options.hostname,
 		.address = a->id.address,
 		.runtime = oci_version(a->oci),
@@ -405,7 +402,7 @@ static Pb__NodeDescription *build_description(void *arg)
 		.net = a->net,
 	};
 
-	return describe_node(&host);
+	return describe_node(&input);
 }
 
 static void agent_on_attached(void *arg)
@@ -460,7 +457,7 @@ static void agent_on_removed(void *arg)
 	leave_cluster(arg, agent_on_left, arg);
 }
 
-static void create_cluster_parts(struct agent *a)
+static void create_cluster_modules(struct agent *a)
 {
 	const struct session_env session_env = {
 		.loop = a->loop,
@@ -503,7 +500,7 @@ static void create_cluster_parts(struct agent *a)
 	a->autolock = autolock_new(&autolock_env);
 	a->session = session_new(&session_env);
 	a->managerd = managerd_new(&managerd_env);
-	a->turn = turn_new(a->loop, a->session, a->managerd);
+	a->restarter = turn_new(a->loop, a->session, a->managerd);
 
 	const struct renew_env renew_env = {
 		.loop = a->loop,
@@ -522,7 +519,7 @@ static void create_cluster_parts(struct agent *a)
 	a->renew = renew_new(&renew_env);
 }
 
-/* ---- image/ ---- */
+/* ---- the modules in image/ ---- */
 
 /*
  * Converts the configured mirrors ("docker.io=http://10.0.0.1:5000") and insecure registries
@@ -555,7 +552,7 @@ static void configure_registries(struct agent *a)
 							   .cert_dirs = a->options.registry_certs}};
 }
 
-static void create_image_parts(struct agent *a)
+static void create_image_modules(struct agent *a)
 {
 	const struct image_gc_env gc_env = {
 		.loop = a->loop,
@@ -591,7 +588,7 @@ static void create_image_parts(struct agent *a)
 	};
 }
 
-/* ---- task/ ---- */
+/* ---- the modules in task/ ---- */
 
 static void agent_on_container_exit(struct rt_container *c, const struct rt_exit *e, void *ctx)
 {
@@ -630,7 +627,7 @@ static int open_runtime(struct agent *a, struct sw_error *err)
 	    (rc = vol_open(volumes_dir, &a->volumes, err)) != 0)
 		return rc;
 	configure_registries(a);
-	create_image_parts(a);
+	create_image_modules(a);
 	return rt_open(a->loop, &options, a->images, a->volumes, &a->rt, err);
 }
 
@@ -766,7 +763,7 @@ static int open_local_socket(struct agent *a, struct sw_error *err)
 		.manager_user = a->options.manager_user,
 		.manager_uid = a->manager_uid,
 		.manager_gid = a->manager_gid,
-		.start_node = start_cluster_parts,
+		.start_node = start_node,
 		.arg = a,
 	};
 	a->check_env = (struct host_check_env){
@@ -813,7 +810,7 @@ int agent_new(uv_loop_t *loop, const struct agent_options *o, struct agent **ret
 	    (rc = sw_mkdir_p(o->run_dir, 0755, err)) != 0 || (rc = record_cgroup(a, err)) != 0 ||
 	    (rc = records_open(a->records_dir, err)) != 0)
 		return rc; /* the process exits, so nothing needs to be cleaned up */
-	create_cluster_parts(a);
+	create_cluster_modules(a);
 	rc = open_runtime(a, err);
 	if (rc == 0 && o->docker_socket)
 		rc = docker_socket_open(loop, &a->options, &a->docker, err);

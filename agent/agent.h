@@ -11,21 +11,21 @@ struct agent;
 struct agent_options {
 	const char *state_dir; /* /var/lib/swarm */
 	const char *run_dir;   /* /run/swarm: sockets and namespaces */
-	/* This host's address or interface. If NULL, the one given to init or join is used. */
+	/* This host's address or interface. If NULL, the one given to `init` or `join` is used. */
 	const char *advertise;
-	char *const *managers;     /* fallback managers, tried when no known one answers */
-	const char *listen;        /* listen address of this node's manager */
-	const char *runtime;       /* OCI runtime */
-	const char *shim;          /* path of swarm-shim */
-	const char *managerd;      /* path of swarm-managerd */
-	const char *manager_user;  /* user that the manager runs as */
-	const char *hostname;      /* overrides the host's name; may be NULL */
-	const char *egress_subnet; /* subnet of the host's bridge; chosen automatically if NULL */
-	bool docker_socket;        /* whether to serve the Docker API */
-	const char *docker_group;  /* group that may use that API, or NULL for root only */
-	char *const *mirrors;      /* such as "docker.io=http://10.0.0.1:5000" */
+	char *const *managers;            /* fallbacks, tried when no known manager answers */
+	const char *listen;               /* listen address of this node's manager */
+	const char *runtime;              /* OCI runtime */
+	const char *shim;                 /* path of swarm-shim */
+	const char *managerd;             /* path of swarm-managerd */
+	const char *manager_user;         /* user that the manager runs as */
+	const char *hostname;             /* overrides the host's name; may be NULL */
+	const char *egress_subnet;        /* for outbound traffic; chosen automatically if NULL */
+	bool docker_socket;               /* whether to serve the Docker API */
+	const char *docker_group;         /* group that may use that API, or NULL for root only */
+	char *const *mirrors;             /* such as "docker.io=http://10.0.0.1:5000" */
 	char *const *insecure_registries; /* registries that may be used without verified HTTPS */
-	char *const *registry_certs;      /* folders like Docker's certs.d */
+	char *const *registry_certs;      /* folders laid out like Docker's certs.d */
 	/*
 	 * Unused images are removed when disk usage exceeds this percentage. 0 disables the
 	 * removal.
@@ -33,7 +33,7 @@ struct agent_options {
 	unsigned disk_watermark;
 	unsigned peer_port;             /* port where other nodes fetch layers, or 0 for none */
 	char *const *labels;            /* engine labels, "key=value" */
-	char *const *allow;             /* privileges allowed to containers (proto/grant.h) */
+	char *const *allow;             /* privileges that containers may have (proto/grant.h) */
 	char *const *generic_resources; /* generic resources, "kind=number" or "kind=name" */
 	uint64_t reserve_nano_cpus;     /* CPU reserved for the host, unavailable to tasks */
 	uint64_t reserve_memory;        /* bytes of memory reserved for the host */

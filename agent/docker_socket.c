@@ -82,14 +82,14 @@ static void start_dockerd(struct docker_socket *d)
 		     sw_child_watch(&d->child, d->loop, NULL, pid, dockerd_on_exit);
 	if (d->running)
 		return;
-	sw_warn("swarm-dockerd not started", SW_ERR(&err));
+	sw_warn("failed to start swarm-dockerd", SW_ERR(&err));
 	/* Drop the pending connection, or its client would wait forever. */
 	for (int i = 0; i < N_SOCKETS; i++)
 		close(accept4(d->fds[i], NULL, NULL, SOCK_CLOEXEC));
 	sw_timer_set(&d->restart_delay, RESTART_DELAY_MS);
 }
 
-/* Returns a pidfd of the process that last called listen on the socket, or -1. */
+/* Returns a pidfd of the process that last called listen(2) on the socket, or -1. */
 static int open_listener_pidfd(const char *path)
 {
 	sw_autoclose int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);

@@ -12,8 +12,7 @@
 #include "proto/types.pb-c.h"
 
 /**
- * A single instance lasts for the life of the program; the options must stay valid for just as
- * long.
+ * A single instance lasts for the life of the program, and so must the options passed to it.
  */
 struct docker_socket;
 
@@ -21,7 +20,7 @@ int docker_socket_open(uv_loop_t *loop, const struct agent_options *o, struct do
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
  * Call this for each of a container's mounts before creating the container. If the source is
- * Docker's socket and the host has none, the mount is changed to use our socket. If the mount then
- * refers to one of our sockets, swarm-dockerd is started.
+ * Docker's usual socket path and nothing exists there, the mount is changed to use our socket. If
+ * the mount then refers to one of our sockets, swarm-dockerd is started.
  */
 void docker_socket_prepare_mount(struct docker_socket *d, Pb__Mount *m);

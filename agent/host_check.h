@@ -16,7 +16,7 @@ struct host_check_env {
 	uv_loop_t *loop;
 	const struct identity *id;
 	struct net *const *net;         /* *net is NULL while this node is in no cluster */
-	const char *advertise, *listen; /* from agent.conf; may be NULL */
+	const char *advertise, *listen; /* addresses from agent.conf; may be NULL */
 	const char *state_dir;
 	unsigned peer_port;
 };

@@ -1,6 +1,6 @@
 /*
- * Both `init` and `join` end by writing an identity to disk and calling the `start_node` callback
- * of struct join_env.
+ * Both `init` and `join` finish by writing an identity to disk and calling the `start_node`
+ * callback of struct join_env.
  */
 #include "agent/join.h"
 
@@ -55,16 +55,16 @@ struct enrollment {
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct rpc_channel *channel;
 	struct rpc_tls *tls;
-	char host[64];   /* this host's advertised address */
-	unsigned port;   /* the advertised port of this node's manager */
-	char *advertise; /* what `host` was resolved from, or "" if nothing was given */
-	char *listen;    /* listen address of this node's manager */
-	char *token;     /* the join token */
-	char *key, *ca;  /* this node's private key and the cluster's root certificate */
-	char **managers; /* addresses of the managers to try */
-	size_t current_manager;
-	struct sw_timer poll; /* `init` polls the new manager until it answers */
-	uint64_t deadline_ms; /* when that polling ends */
+	char host[64];          /* this host's advertised address */
+	unsigned port;          /* the advertised port of this node's manager */
+	char *advertise;        /* what `host` was resolved from, or "" if nothing was given */
+	char *listen;           /* listen address of this node's manager */
+	char *token;            /* the join token */
+	char *key, *ca;         /* this node's private key and the cluster's root certificate */
+	char **managers;        /* addresses of the managers to try */
+	size_t current_manager; /* index into `managers` */
+	struct sw_timer poll;   /* `init` polls the new manager until it answers */
+	uint64_t deadline_ms;   /* when `init` stops polling */
 	uint64_t node_id;
 	struct sw_error last_error; /* why the last call to a manager failed */
 };
@@ -270,7 +270,7 @@ static int write_bootstrap(const struct enrollment *enrollment,
 	return rc;
 }
 
-/* Signs this host's certificate, and starts the first manager. */
+/* Issues this node's certificate, and starts the first manager. */
 static int bootstrap_cluster(struct enrollment *enrollment, const Pb__ManagerBootstrap *bootstrap,
 			     const char *ca_key, struct sw_error *err)
 {
@@ -417,7 +417,7 @@ static void handle_failed_attempt(struct enrollment *enrollment, const struct sw
 
 	drop_channel(enrollment);
 	enrollment->last_error = *reason;
-	/* Another manager may succeed, unless the error is on our side. */
+	/* Another manager may succeed, unless the error is permanent. */
 	if (sw_code_is_retryable(reason->code) &&
 	    enrollment->managers[++enrollment->current_manager] != NULL &&
 	    enrollment->stream != NULL) {
@@ -509,7 +509,7 @@ static void join_on_root(const ProtobufCMessage *reply, const struct sw_error *s
 	free(take_ptr(&enrollment->ca));
 	if (pki_root_matching_digest(received_roots, digest, &enrollment->ca, &reason) != 0) {
 		sw_fail(&err, SW_EAUTH,
-			"the manager at %s is not in the cluster that the join token is for: %s",
+			"the manager at %s is not in the cluster that issued the join token: %s",
 			enrollment->managers[enrollment->current_manager], reason.msg);
 		enrollment_finish(enrollment, NULL, &err);
 		return;
@@ -556,7 +556,7 @@ void join_cluster(const struct join_env *env, struct rpc_stream *s, const Pb__Jo
 	if (rc == 0)
 		rc = resolve_addresses(enrollment, r->advertise, r->listen, &err);
 	if (rc == 0 && r->n_managers == 0)
-		rc = sw_fail(&err, SW_EINVAL, "the address of a manager is required: host:port");
+		rc = sw_fail(&err, SW_EINVAL, "the address of a manager (HOST:PORT) is required");
 	if (rc != 0) {
 		enrollment_finish(enrollment, NULL, &err);
 		return;

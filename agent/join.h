@@ -1,6 +1,6 @@
 /**
  * How a host becomes a node: `init` creates a cluster with this host as its first manager, and
- * `join` requests a certificate from a manager of an existing one.
+ * `join` requests a certificate from a manager of an existing cluster.
  */
 #pragma once
 
@@ -15,9 +15,9 @@
 struct join_env {
 	uv_loop_t *loop;
 	struct sw_rand *rand;
-	struct identity *id; /* filled in by init or join */
+	struct identity *id; /* filled in by `init` or `join` */
 	const char *identity_dir, *manager_dir, *run_dir;
-	const char *advertise, *listen; /* used if the request has none; may be NULL */
+	const char *advertise, *listen; /* defaults for the request's addresses; may be NULL */
 	const char *manager_user;
 	uid_t manager_uid;
 	gid_t manager_gid;

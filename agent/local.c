@@ -87,7 +87,7 @@ static void local_on_unlock(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	}
 	if (env->id->locked)
 		fail_call(s, SW_EINVAL,
-			  "invalid key. A manager that was down while the key was rotated needs "
+			  "invalid key: if this manager was down when the key was rotated, use "
 			  "the old key");
 	else
 		rpc_stream_reply(s, &reply.base);
@@ -122,7 +122,7 @@ static void local_on_left(void *arg)
 static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const struct local_env *env = arg;
-	struct leave_call *leave;
+	struct leave_call *call;
 
 	if (env->id->locked && !((const Pb__LeaveRequest *)m)->force) {
 		fail_call(s, SW_EPRECOND,
@@ -141,15 +141,15 @@ static void local_on_leave(struct rpc_stream *s, const ProtobufCMessage *m, void
 	if (env->id->role == PB__NODE_ROLE__MANAGER && !((const Pb__LeaveRequest *)m)->force) {
 		fail_call(s, SW_EPRECOND,
 			  "this node is a manager: demote it first (swarmctl node demote "
-			  "%s), or use --force: the cluster will then be left with an unreachable "
+			  "%s), or use --force, which leaves the cluster with an unreachable "
 			  "manager",
 			  sw_id(env->id->node_id).s);
 		return;
 	}
-	leave = sw_new(struct leave_call);
-	leave->stream = s;
-	rpc_stream_set_ops(s, &leave_ops, leave);
-	env->leave(env->arg, local_on_left, leave);
+	call = sw_new(struct leave_call);
+	call->stream = s;
+	rpc_stream_set_ops(s, &leave_ops, call);
+	env->leave(env->arg, local_on_left, call);
 }
 
 static void local_on_host_stop(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -247,38 +247,40 @@ static void local_on_volume_remove(struct rpc_stream *s, const ProtobufCMessage 
 	answer_in_thread(((const struct local_env *)arg)->loop, arg, s, m, remove_volume);
 }
 
-#define ROW(name, in_, out_, kind, fn)                                                        \
+#define METHOD(name, in_, out_, kind, fn)                                                     \
 	{                                                                                     \
 		"/swarm.v1.Local/" name, &pb__##in_##__descriptor, &pb__##out_##__descriptor, \
 			kind, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, fn                             \
 	}
 
 const struct rpc_method local_methods[] = {
-	ROW("ClusterInit", init_request, init_reply, RPC_UNARY, local_on_init),
-	ROW("ClusterJoin", join_request, join_reply, RPC_UNARY, local_on_join),
-	ROW("ClusterRejoin", rejoin_request, rejoin_reply, RPC_UNARY, local_on_rejoin),
-	ROW("ClusterLeave", leave_request, leave_reply, RPC_UNARY, local_on_leave),
-	ROW("ClusterUnlock", unlock_request, unlock_reply, RPC_UNARY, local_on_unlock),
-	ROW("HostCheck", host_check_request, host_check_reply, RPC_UNARY, local_on_host_check),
-	ROW("HostStop", empty, leave_reply, RPC_UNARY, local_on_host_stop),
-	ROW("Info", info_request, info_reply, RPC_UNARY, local_on_info),
-	ROW("VolumeList", volume_list_request, volume_list_reply, RPC_UNARY, local_on_volume_list),
-	ROW("VolumeRemove", volume_ref, volume_remove_reply, RPC_UNARY, local_on_volume_remove),
+	METHOD("ClusterInit", init_request, init_reply, RPC_UNARY, local_on_init),
+	METHOD("ClusterJoin", join_request, join_reply, RPC_UNARY, local_on_join),
+	METHOD("ClusterRejoin", rejoin_request, rejoin_reply, RPC_UNARY, local_on_rejoin),
+	METHOD("ClusterLeave", leave_request, leave_reply, RPC_UNARY, local_on_leave),
+	METHOD("ClusterUnlock", unlock_request, unlock_reply, RPC_UNARY, local_on_unlock),
+	METHOD("HostCheck", host_check_request, host_check_reply, RPC_UNARY, local_on_host_check),
+	METHOD("HostStop", empty, leave_reply, RPC_UNARY, local_on_host_stop),
+	METHOD("Info", info_request, info_reply, RPC_UNARY, local_on_info),
+	METHOD("VolumeList", volume_list_request, volume_list_reply, RPC_UNARY,
+	       local_on_volume_list),
+	METHOD("VolumeRemove", volume_ref, volume_remove_reply, RPC_UNARY, local_on_volume_remove),
 	{0},
 };
 
 const struct rpc_method local_image_methods[] = {
-	ROW("ImageList", image_list_request, image_list_reply, RPC_UNARY, images_on_list),
-	ROW("ImagePull", image_pull_request, image_progress, RPC_SERVER_STREAM, fetch_on_pull),
-	ROW("ImageLoad", image_load_request, image_progress, RPC_BIDI, fetch_on_load),
-	ROW("ImageInspect", image_ref, image_inspect_reply, RPC_UNARY, images_on_inspect),
-	ROW("ImageRemove", image_ref, image_remove_reply, RPC_UNARY, images_on_remove),
-	ROW("ImageBuild", build_request, build_event, RPC_BIDI, build_on_call),
-	ROW("ImageTag", image_tag_request, image_tag_reply, RPC_UNARY, images_on_tag),
-	ROW("ImageSave", image_save_request, image_data, RPC_SERVER_STREAM, images_on_save),
-	ROW("ImagePush", image_push_request, image_progress, RPC_SERVER_STREAM, images_on_push),
-	ROW("ImageHistory", image_ref, image_inspect_reply, RPC_UNARY, images_on_history),
-	ROW("RegistryCheck", registry_check_request, empty, RPC_UNARY, resolve_on_registry_check),
-	ROW("ImagePrune", image_prune_request, image_prune_reply, RPC_UNARY, images_on_prune),
+	METHOD("ImageList", image_list_request, image_list_reply, RPC_UNARY, images_on_list),
+	METHOD("ImagePull", image_pull_request, image_progress, RPC_SERVER_STREAM, fetch_on_pull),
+	METHOD("ImageLoad", image_load_request, image_progress, RPC_BIDI, fetch_on_load),
+	METHOD("ImageInspect", image_ref, image_inspect_reply, RPC_UNARY, images_on_inspect),
+	METHOD("ImageRemove", image_ref, image_remove_reply, RPC_UNARY, images_on_remove),
+	METHOD("ImageBuild", build_request, build_event, RPC_BIDI, build_on_call),
+	METHOD("ImageTag", image_tag_request, image_tag_reply, RPC_UNARY, images_on_tag),
+	METHOD("ImageSave", image_save_request, image_data, RPC_SERVER_STREAM, images_on_save),
+	METHOD("ImagePush", image_push_request, image_progress, RPC_SERVER_STREAM, images_on_push),
+	METHOD("ImageHistory", image_ref, image_inspect_reply, RPC_UNARY, images_on_history),
+	METHOD("RegistryCheck", registry_check_request, empty, RPC_UNARY,
+	       resolve_on_registry_check),
+	METHOD("ImagePrune", image_prune_request, image_prune_reply, RPC_UNARY, images_on_prune),
 	{0},
 };

@@ -15,7 +15,7 @@ struct local_env {
 	struct vol_store *volumes;
 	const struct join_env *join;
 	const struct host_check_env *check;
-	/** Describes this host. The caller frees the result. */
+	/** Returns a description of this host. The caller frees the result. */
 	Pb__NodeDescription *(*describe)(void *arg);
 	/** Adds these addresses to the list of managers to try. */
 	int (*rejoin)(void *arg, char *const *managers, struct sw_error *err);
@@ -30,13 +30,14 @@ struct local_env {
 	 */
 	void (*leave)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	/**
-	 * Like `leave`, but the identity and the manager's state stay on disk, so the node resumes
-	 * when the agent restarts.
+	 * Like `leave`, but the identity and the manager's state stay on disk, so that the node
+	 * resumes when the agent restarts.
 	 */
 	void (*stop)(void *arg, void (*cb)(void *cb_arg), void *cb_arg);
 	void *arg;
 };
 
-extern const struct rpc_method local_methods[];       /* argument: the struct local_env */
-extern const struct rpc_method local_image_methods[]; /* argument: the struct images_env */
-extern const struct rpc_method local_call_methods[];  /* argument: the struct call_env */
+/* The comment on each table names the argument that its handlers receive. */
+extern const struct rpc_method local_methods[];       /* struct local_env */
+extern const struct rpc_method local_image_methods[]; /* struct images_env */
+extern const struct rpc_method local_call_methods[];  /* struct call_env */

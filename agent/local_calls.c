@@ -2,23 +2,23 @@
 #include "agent/call/call.h"
 #include "agent/local.h"
 
-#define ROW(name, in_, out_, kind, fn)                                                        \
+#define METHOD(name, in_, out_, kind, fn)                                                     \
 	{                                                                                     \
 		"/swarm.v1.Local/" name, &pb__##in_##__descriptor, &pb__##out_##__descriptor, \
 			kind, RPC_ROLE_LOCAL, RPC_ANY_MANAGER, fn                             \
 	}
 
 const struct rpc_method local_call_methods[] = {
-	ROW("Containers", containers_request, containers_reply, RPC_UNARY, containers_on_list),
-	ROW("ContainerAct", container_act_request, container_act_reply, RPC_SERVER_STREAM,
-	    containers_on_act),
-	ROW("ContainerEvents", container_events_request, watch_event, RPC_SERVER_STREAM,
-	    journal_on_events),
-	ROW("ContainerAttach", exec_request, exec_reply, RPC_BIDI, attach_on_call),
-	ROW("TaskExec", exec_request, exec_reply, RPC_BIDI, exec_on_call),
-	ROW("TaskCopy", copy_request, copy_reply, RPC_BIDI, copy_on_call),
-	ROW("TaskLogs", task_logs_request, log_line, RPC_SERVER_STREAM, logs_on_call),
-	ROW("TaskUsage", usage_request, node_usage, RPC_UNARY, usage_on_call),
-	ROW("NodeVolumes", volumes_request, node_usage, RPC_UNARY, volumes_on_call),
+	METHOD("Containers", containers_request, containers_reply, RPC_UNARY, containers_on_list),
+	METHOD("ContainerAct", container_act_request, container_act_reply, RPC_SERVER_STREAM,
+	       containers_on_act),
+	METHOD("ContainerEvents", container_events_request, watch_event, RPC_SERVER_STREAM,
+	       journal_on_events),
+	METHOD("ContainerAttach", exec_request, exec_reply, RPC_BIDI, attach_on_call),
+	METHOD("TaskExec", exec_request, exec_reply, RPC_BIDI, exec_on_call),
+	METHOD("TaskCopy", copy_request, copy_reply, RPC_BIDI, copy_on_call),
+	METHOD("TaskLogs", task_logs_request, log_line, RPC_SERVER_STREAM, logs_on_call),
+	METHOD("TaskUsage", usage_request, node_usage, RPC_UNARY, usage_on_call),
+	METHOD("NodeVolumes", volumes_request, node_usage, RPC_UNARY, volumes_on_call),
 	{0},
 };

@@ -87,13 +87,14 @@ static int parse_reservations(const char *cpus, const char *memory, struct agent
 	if (cpus != NULL && (!unit_parse_nano_cpus(cpus, &nano_cpus) || nano_cpus < 0 ||
 			     (uint64_t)nano_cpus >= describe_nano_cpus()))
 		return sw_fail(err, SW_EINVAL,
-			       "reserve-cpus %s: expected a number of processors (0.5), fewer than "
-			       "the host has",
+			       "reserve-cpus %s: expected a number of CPUs, such as 0.5, that is "
+			       "less than the host's total",
 			       cpus);
 	if (memory != NULL && (!unit_parse_bytes(memory, 1024, &bytes) || bytes < 0 ||
 			       (uint64_t)bytes >= describe_memory()))
 		return sw_fail(err, SW_EINVAL,
-			       "reserve-memory %s: expected a size (512M), less than the host has",
+			       "reserve-memory %s: expected a size, such as 512M, that is less "
+			       "than the host's total",
 			       memory);
 	options->reserve_nano_cpus = (uint64_t)nano_cpus;
 	options->reserve_memory = (uint64_t)bytes;
@@ -155,23 +156,23 @@ int main(int argc, char **argv)
 		{"advertise-addr", SW_OPTION_STRING, &advertise, NULL,
 		 "Address or interface of this host"},
 		{"manager", SW_OPTION_LIST, &managers, NULL,
-		 "Name or address of a manager, tried when no known one answers (can be repeated)"},
+		 "Name or address to try when no known manager answers (can be repeated)"},
 		{"listen-addr", SW_OPTION_STRING, &listen, NULL,
 		 "Listen address of this node's manager"},
 		{"runtime", SW_OPTION_STRING, &runtime, "crun", "OCI runtime"},
 		{"shim", SW_OPTION_STRING, &shim, NULL, "Path of swarm-shim"},
 		{"managerd", SW_OPTION_STRING, &managerd, NULL, "Path of swarm-managerd"},
 		{"manager-user", SW_OPTION_STRING, &manager_user, "swarm",
-		 "User that managers run as"},
+		 "User that this node's manager runs as"},
 		{"hostname", SW_OPTION_STRING, &hostname, NULL, "Name of this node"},
 		{"egress-subnet", SW_OPTION_STRING, &egress_subnet, NULL,
 		 "Subnet for the containers' outbound traffic"},
 		{"disk-watermark", SW_OPTION_STRING, &watermark, "85",
-		 "Disk usage, in percent, above which unused images are removed (0 for never)"},
+		 "Disk usage, in percent, above which unused images are removed (0 to disable)"},
 		{"peer-port", SW_OPTION_STRING, &peer_port, "2378",
-		 "Port for calls from other nodes, such as for image layers (0 to disable)"},
+		 "Port that serves image layers, logs and exec to other nodes (0 to disable)"},
 		{"metrics-addr", SW_OPTION_STRING, &metrics_addr, "127.0.0.1:9323",
-		 "Address or interface that serves /metrics and /healthz, or off"},
+		 "Address or interface on which to serve /metrics and /healthz, or \"off\""},
 		{"registry-mirror", SW_OPTION_LIST, &mirrors, NULL,
 		 "Mirror to try first, as REGISTRY=URL (can be repeated)"},
 		{"insecure-registry", SW_OPTION_LIST, &insecure, NULL,
@@ -181,19 +182,19 @@ int main(int argc, char **argv)
 		 "client.cert and client.key (can be repeated; "
 		 "default /etc/swarm/certs.d and /etc/docker/certs.d)"},
 		{"label", SW_OPTION_LIST, &labels, NULL,
-		 "Engine label KEY=VALUE (can be repeated)"},
+		 "Engine label, as KEY=VALUE (can be repeated)"},
 		{"node-generic-resource", SW_OPTION_LIST, &generic, NULL,
-		 "KIND=NUMBER or KIND=NAME that tasks can reserve (can be repeated)"},
+		 "Resource that tasks can reserve, as KIND=NUMBER or KIND=NAME (can be repeated)"},
 		{"reserve-cpus", SW_OPTION_STRING, &reserve_cpus, NULL,
-		 "CPUs kept for the host, such as 0.5"},
+		 "CPUs reserved for the host, such as 0.5"},
 		{"reserve-memory", SW_OPTION_STRING, &reserve_memory, NULL,
-		 "Memory kept for the host, such as 512M"},
+		 "Memory reserved for the host, such as 512M"},
 		{"allow", SW_OPTION_LIST, &allow, NULL,
-		 "What containers may do here: privileged, devices[=GLOB], pid-host, ipc-host, "
-		 "cgroupns-host, userns-host, unconfined (can be repeated)"},
-		{"check", SW_OPTION_FLAG, &check_only, NULL, "Only check the options, and exit"},
+		 "Privilege that containers may request: privileged, devices[=GLOB], pid-host, "
+		 "ipc-host, cgroupns-host, userns-host, unconfined (can be repeated)"},
+		{"check", SW_OPTION_FLAG, &check_only, NULL, "Check the options and exit"},
 		{"docker-socket", SW_OPTION_STRING, &docker_socket, "on",
-		 "Offer the Docker API at docker.sock and docker-ro.sock: on or off"},
+		 "Serve the Docker API on docker.sock and docker-ro.sock: on or off"},
 		{"docker-group", SW_OPTION_STRING, &docker_group, NULL,
 		 "Group that may use the Docker sockets (equivalent to root access)"},
 		{"debug", SW_OPTION_FLAG, &debug, NULL, "Enable debug logging"},

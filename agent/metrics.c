@@ -28,7 +28,7 @@ struct metrics {
 	struct http_server *server;
 	struct sw_timer listen_retry;
 	bool warned;      /* a failure to listen has been logged */
-	unsigned n_calls; /* pending calls to the manager, even if their clients have hung up */
+	unsigned n_calls; /* pending calls to the manager, including abandoned scrapes */
 };
 
 /* An HTTP request that is waiting for the manager's metrics. */
@@ -49,7 +49,7 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 	struct statvfs fs;
 
 	m = sw_metric_begin(out, "swarm_build_info", "gauge",
-			    "The agent's release, and its highest level.");
+			    "The agent's release, and the highest state level that it supports.");
 	sw_metric_add(m, 1, "version", level_release, "level", level_text(level_highest).s, NULL);
 	sw_metric_gauge(out, "swarm_node_manager", "Whether this node is a manager.",
 			is_manager(env));
@@ -67,10 +67,10 @@ static void write_node_metrics(const struct metrics_env *env, struct sw_buf *out
 				"Fraction of free space on the disk that holds this node's state.",
 				(double)fs.f_bavail / (double)fs.f_blocks);
 	sw_metric_gauge(out, "swarm_networks_pending",
-			"Networks whose last change is not in the kernel yet.",
+			"Networks whose latest change has not been applied to the kernel yet.",
 			*env->net != NULL ? net_count_pending(*env->net) : 0);
 	m = sw_metric_begin(out, "swarm_loop_stall_seconds_total", "counter",
-			    "Time that the agent has lost in stalls of a second or more.");
+			    "Total duration of event loop stalls that lasted a second or more.");
 	sw_metric_add(m, (double)env->pulse->stalled_ms / 1000, NULL);
 }
 
@@ -147,7 +147,7 @@ static void metrics_on_request(struct http_request *r, void *arg)
 	struct metrics *m = arg;
 
 	if (!is_health_request(r) && !sw_streq(http_path(r), "/metrics")) {
-		http_reply_text(r, 404, "not found: this server has /metrics and /healthz");
+		http_reply_text(r, 404, "not found: try /metrics or /healthz");
 	} else if (!sw_streq(http_method(r), "GET") && !sw_streq(http_method(r), "HEAD")) {
 		http_add_header(r, "Allow", "GET, HEAD");
 		http_reply_text(r, 405, "method not allowed: use GET");
@@ -189,7 +189,7 @@ static void metrics_try_listen(struct sw_timer *t)
 		return;
 	}
 	if (!m->warned)
-		sw_warn("metrics are not served: check metrics-addr in agent.conf", SW_ERR(&err));
+		sw_warn("can't serve metrics: check metrics-addr in agent.conf", SW_ERR(&err));
 	m->warned = true;
 	sw_timer_set(&m->listen_retry, LISTEN_RETRY_MS);
 }

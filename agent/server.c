@@ -95,6 +95,7 @@ int server_verify_manager(const struct server *s, const struct rpc_peer *manager
 
 /* ---- saving and loading the roster ---- */
 
+/* The roster's file is named "belonging" because it records which nodes belong to the cluster. */
 static char *roster_path(const struct server *s)
 {
 	return sw_asprintf("%s/belonging", s->env.identity_dir);
@@ -110,7 +111,7 @@ static void load_roster(struct server *s)
 		roster = msg_unpack(&pb__roster__descriptor, data, n);
 	if (roster == NULL)
 		return;
-	roster->index = 0; /* so that any roster from a manager counts as newer */
+	roster->index = 0; /* so that any roster from a manager replaces this one */
 	trust_set_roster(s->trust, roster, NULL);
 	msg_free(&roster->base);
 }
@@ -183,7 +184,7 @@ void server_start(struct server *s)
 	if (rpc_server_listen_tls(s->rpc, address, *s->env.tls, &err) == 0)
 		s->addresses = sw_strv_add(s->addresses, address);
 	else
-		sw_warn("images can't be served to other nodes", SW_ERR(&err));
+		sw_warn("failed to open the port for calls from other nodes", SW_ERR(&err));
 }
 
 /*

@@ -1,7 +1,7 @@
 /*
  * Local.ContainerAttach: connects the caller to the main process of a standalone container (one
  * created by `docker run`) until that process exits. If the container is not running, the call
- * waits until it next starts, so that no output is missed.
+ * waits for the container to start, so that no output is missed.
  */
 #include "runtime/container/attach.h"
 #include "agent/call/call.h"
@@ -91,7 +91,7 @@ static int attach_start(struct attach *a, const Pb__ExecStart *start, struct sw_
 	Pb__Container container;
 
 	if (a->watch.task_id != 0 || start->at == NULL)
-		return sw_fail(err, SW_EINVAL, "the first message, and no other, must name a task");
+		return sw_fail(err, SW_EINVAL, "expected a single start message that names a task");
 	if (tasks_describe(a->call.env->tasks, start->at->task_id, &container, err) != 0)
 		return err->code;
 	if (container.revision->task->standalone == NULL)

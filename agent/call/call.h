@@ -49,10 +49,11 @@ struct call_kind {
 };
 
 /**
- * The common part of a long-running call. It is embedded in its owner, a struct that the handler
- * defines. The owner is freed once the stream has ended and all of the owner's handles are closed.
+ * The common part of a long-running call. It is the first member of its owner, a struct that the
+ * handler defines. The owner is freed once the stream has ended and all of the owner's handles are
+ * closed.
  */
-struct call { /* must be the first member of its owner */
+struct call {
 	const struct call_env *env;
 	struct call_kind *kind;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected or been answered */
@@ -60,15 +61,15 @@ struct call { /* must be the first member of its owner */
 };
 
 /**
- * Allocates the call's owner, a zeroed struct of `size` bytes that receives the stream's events
- * through `ops`. If too many calls of this kind are open, ends the stream with an error and returns
- * NULL.
+ * Allocates the call's owner, a zeroed struct of `size` bytes, and makes it the argument of the
+ * callbacks in `ops`. If too many calls of this kind are open, ends the stream with an error and
+ * returns NULL.
  */
 void *call_new(const struct call_env *env, struct rpc_stream *s, const struct rpc_stream_ops *ops,
 	       struct call_kind *kind, size_t size);
-/** Ends the stream, which must still exist. A NULL `err` means success. */
+/** Ends the stream, which must still be open. A NULL `err` means success. */
 void call_finish(struct call *c, const struct sw_error *err);
-/** Ends the stream with a single message as the whole answer. */
+/** Sends `m` as the reply, and ends the stream. */
 void call_reply(struct call *c, const ProtobufCMessage *m);
 /** Ends the stream with an error, because the caller closed its side without sending a request. */
 void call_fail_no_request(struct call *c);

@@ -14,7 +14,7 @@
 
 #include <signal.h>
 
-enum { PAGE_BYTES = 256 * 1024, HOSTNAME_DIGITS = 12 };
+enum { PAGE_BYTES = 256 * 1024, DEFAULT_HOSTNAME_LEN = 12 };
 
 /* ---- list ---- */
 
@@ -39,7 +39,7 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 			break;
 		}
 		if (container_id_has_prefix(task_id, ref) ||
-		    (strlen(ref) == HOSTNAME_DIGITS &&
+		    (strlen(ref) == DEFAULT_HOSTNAME_LEN &&
 		     sw_skip_prefix(sw_id(task_id).s, ref) != NULL)) {
 			found = c;
 			n_matches++;
@@ -53,7 +53,9 @@ static int add_matching_container(const struct tasks *tasks, const char *ref,
 	return 0;
 }
 
-/* Adds about PAGE_BYTES of containers to the reply, starting after the task `after_id`. */
+/*
+ * Adds about PAGE_BYTES of container descriptions to the reply, starting after the task `after_id`.
+ */
 static void add_page(const struct tasks *tasks, uint64_t after_id, Pb__ContainersReply *reply)
 {
 	Pb__Container c;
@@ -71,7 +73,7 @@ void containers_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	const Pb__ContainersRequest *request = (const Pb__ContainersRequest *)m;
 	const struct tasks *tasks = ((const struct call_env *)arg)->tasks;
 	sw_automsg Pb__ContainersReply *reply = msg_new(&pb__containers_reply__descriptor);
-	/* Only networks with a higher ID than the ingress network are listed. */
+	/* Skip the ingress network, which has the lowest ID. */
 	uint64_t network_id = PB__NETWORK_ID__NETWORK_INGRESS;
 	struct sw_error err;
 
@@ -144,7 +146,7 @@ static int resize_terminal(struct tasks *tasks, const Pb__ContainerActRequest *r
 	if (c == NULL)
 		return err->code;
 	if (request->size == NULL)
-		return sw_fail(err, SW_EINVAL, "the request has no size");
+		return sw_fail(err, SW_EINVAL, "the request has no terminal size");
 	return rt_attach_resize(c, request->size->rows, request->size->columns, err) != 0
 		       ? err->code
 		       : ACTION_COMPLETE;
@@ -168,8 +170,8 @@ static int action_begin(struct action *a, const Pb__ContainerActRequest *request
 		return tasks_stop(tasks, request->task_id, signal, request->grace_ms, false, err);
 	case PB__CONTAINER_VERB__VERB_RESTART:
 		/*
-		 * A task of a service may be replaced rather than restarted, so for such a task,
-		 * wait only for the exit.
+		 * Only a standalone container is certain to start again. A service's task may be
+		 * replaced instead, so in that case wait only for the exit.
 		 */
 		if (c->revision->task->standalone != NULL)
 			a->awaited = TASK_EVENT_START;

@@ -1,8 +1,8 @@
 /*
- * Control.Copy: transfers the files of a task's container as a tar stream, in either direction. A
- * child process, swarm-tar (runtime/tar), does the work. It is confined to the container's root
- * directory, so no path or link can lead outside. This file handles the child's pipes and the
- * operator's stream.
+ * Control.Copy: copies files into or out of a task's container as a tar stream. A child process,
+ * swarm-tar (runtime/tar), does the work. The child is confined to the container's root directory,
+ * so no path or link can lead outside. This file handles the child's pipes and the operator's
+ * stream.
  *
  * If the stream breaks, the child is killed. Files that were already written are kept.
  */
@@ -121,7 +121,7 @@ static void watch_child(struct copy *c)
 }
 
 /* Returns the swarm-tar subcommand for the request. */
-static const char *tar_verb(const Pb__CopyStart *start)
+static const char *tar_subcommand(const Pb__CopyStart *start)
 {
 	if (start->put)
 		return start->extract ? "extract" : "in";
@@ -130,9 +130,9 @@ static const char *tar_verb(const Pb__CopyStart *start)
 
 static int copy_start(struct copy *c, const Pb__CopyStart *start, struct sw_error *err)
 {
-	const char *verb = tar_verb(start);
+	const char *subcommand = tar_subcommand(start);
 	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
-	char *argv[] = {program, (char *)verb, start->path, NULL};
+	char *argv[] = {program, (char *)subcommand, start->path, NULL};
 	struct rt_container *container =
 		tasks_inspectable_container(c->call.env->tasks, start->at->task_id, err);
 	const bool wanted[STDIO_CHANNELS] = {
@@ -175,7 +175,7 @@ static void copy_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	if (m->part_case != PB__COPY_REQUEST__PART_START || c->started || m->start->at == NULL ||
 	    *m->start->path == 0)
 		rc = sw_fail(&err, SW_EINVAL,
-			     "the first message, and no other, must name a task and a path");
+			     "expected a single start message that names a task and a path");
 	if (rc == 0)
 		rc = copy_start(c, m->start, &err);
 	c->started = true;

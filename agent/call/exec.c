@@ -88,8 +88,8 @@ static bool io_on_data(struct stdio *io, enum stdio_channel channel, const void 
 }
 
 /*
- * Also checks the kernel's buffer, because on a busy host the drain timer may fire before the loop
- * has read the pending output.
+ * Unread data in the kernel's buffer counts too, because on a busy host the drain timer may fire
+ * before the loop has read the pending output.
  */
 static bool has_unsent_output(const struct relay *r)
 {
@@ -219,10 +219,10 @@ static int check_exec_start(const struct exec *e, const Pb__ExecStart *start, st
 		return sw_fail(err, SW_EINVAL, "the command was already started");
 	if (start->at == NULL || start->at->task_id == 0 || start->n_command == 0 ||
 	    *start->command[0] == 0)
-		return sw_fail(err, SW_EINVAL, "a task and a command are needed");
+		return sw_fail(err, SW_EINVAL, "a task and a command are required");
 	if (start->detach && (start->tty || start->input))
 		return sw_fail(err, SW_EINVAL,
-			       "a detached command has neither a terminal nor input");
+			       "a detached command can't have a terminal or standard input");
 	for (size_t i = 0; i < start->n_env; i++)
 		if (strchr(start->env[i], '=') == NULL || *start->env[i] == '=')
 			return sw_fail(err, SW_EINVAL, "\"%.80s\" is not of the form NAME=VALUE",
@@ -276,7 +276,7 @@ static void exec_on_message(struct rpc_stream *s, const ProtobufCMessage *msg, v
 	}
 }
 
-/* A terminal can't be half-closed, so it is sent the end-of-file character instead. */
+/* A terminal can't be half-closed, so we write the end-of-file character to it instead. */
 static void exec_on_half_close(struct rpc_stream *s, void *arg)
 {
 	static const char end_of_input = 4; /* Ctrl-D */

@@ -20,7 +20,9 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
-/* Allows for TCP's retries after 1, 3 and 7 seconds, in case the task's listen queue is full. */
+/*
+ * Long enough for TCP's retries after 1, 3 and 7 seconds, in case the task's listen queue is full.
+ */
 enum { CONNECT_TIMEOUT_MS = 10000 };
 
 struct forward {
@@ -69,7 +71,7 @@ static void connect_work(struct sw_job *job)
 	int on = 1;
 
 	if (host_netns < 0) {
-		sw_fail_sys(&f->err, errno, "open this host's network namespace");
+		sw_fail_sys(&f->err, errno, "failed to open this host's network namespace");
 		return;
 	}
 	if (ns_enter(f->netns_fd, &f->err) != 0)
@@ -84,8 +86,7 @@ static void connect_work(struct sw_job *job)
 			return;
 	}
 	sw_fail_sys(&f->err, errno == EINPROGRESS ? ETIMEDOUT : errno,
-		    "nothing answers on port %u of task %s (127.0.0.1 inside it)", f->port,
-		    sw_id(f->task_id).s);
+		    "failed to connect to 127.0.0.1:%u in task %s", f->port, sw_id(f->task_id).s);
 	f->err.code = SW_EPRECOND; /* the task is at fault, not the node */
 	sw_close_p(&f->fd);
 }
@@ -177,8 +178,8 @@ static int forward_start(struct forward *f, const Pb__ForwardStart *start, struc
 	if (f->task_id != 0 || start->at == NULL || start->at->task_id == 0 || start->port == 0 ||
 	    start->port > 65535)
 		return sw_fail(err, SW_EINVAL,
-			       "the first message, and no other, must name a task and a port from "
-			       "1 to 65535");
+			       "expected a single start message that names a task and a port "
+			       "from 1 to 65535");
 	f->task_id = start->at->task_id;
 	f->port = start->port;
 	c = tasks_container(f->call.env->tasks, f->task_id, err);

@@ -62,8 +62,8 @@ static void reader_close(struct reader *r)
 }
 
 /*
- * Sends the event `e` to the reader. If `e` is NULL, sends the marker that ends the past events.
- * Returns false if the reader was too slow and was dropped.
+ * Sends the event `e` to the reader. If `e` is NULL, sends the marker that separates past events
+ * from new ones. Returns false if the reader was too slow and was dropped.
  */
 static bool reader_send(struct reader *r, const struct entry *e)
 {

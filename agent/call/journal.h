@@ -1,6 +1,6 @@
 /**
- * Keeps the latest events of this node's containers in memory, and notifies the calls that wait for
- * new ones.
+ * Keeps the latest events of this node's containers in memory, and notifies the calls that are
+ * waiting for new events.
  */
 #pragma once
 
@@ -9,7 +9,7 @@
 
 /** The journal lasts for the life of the program. */
 struct journal *journal_new(const struct tasks *tasks);
-/** Records an event, and passes it to the calls that wait for it. Implements tasks_env.on_event. */
+/** Records an event, and passes it to the waiting calls. Implements tasks_env.on_event. */
 void journal_add(struct journal *j, uint64_t task_id, enum task_event event);
 
 /**

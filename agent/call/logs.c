@@ -12,14 +12,14 @@
 #include "proto/peer.pb-c.h"
 #include "runtime/log/reader.h"
 
-enum { POLL_MS = 250, LINES_PER_TURN = 1000, SUBSCRIPTIONS_MAX = 256 };
+enum { POLL_MS = 250, LINES_PER_BATCH = 1000, SUBSCRIPTIONS_MAX = 256 };
 
 /* The log of one task. */
 struct source {
 	uint64_t task_id;
 	char *task_name;
 	struct log_reader *reader; /* NULL if the log has ended or does not exist */
-	uint64_t last_scan;        /* number of the last scan that found its container */
+	uint64_t last_scan;        /* value of n_scans when the container was last seen */
 };
 
 /* The state of one call. */
@@ -139,7 +139,7 @@ static bool send_held_line(struct subscription *sub)
 	return true;
 }
 
-/* If this returns LOG_RECORD, the line is in sub->held_line, ready to be sent. */
+/* If this function returns LOG_RECORD, the line is in sub->held_line, ready to be sent. */
 static int read_next_line(struct subscription *sub, struct source *src)
 {
 	/*
@@ -179,7 +179,7 @@ static bool is_finished(const struct subscription *sub)
 
 /*
  * Sends lines, task by task, until there are no more or the stream is full. The timer or
- * logs_on_writable calls this again later.
+ * logs_on_writable resumes sending later.
  */
 static void send_lines(struct subscription *sub)
 {
@@ -200,7 +200,7 @@ static void send_lines(struct subscription *sub)
 		}
 		if (src == NULL || n_idle > omap_count(&sub->sources))
 			break;
-		if (n_lines++ >= LINES_PER_TURN) { /* yield to the event loop */
+		if (n_lines++ >= LINES_PER_BATCH) { /* yield to the event loop */
 			sw_timer_set(&sub->poll, 0);
 			return;
 		}
@@ -211,8 +211,8 @@ static void send_lines(struct subscription *sub)
 			break;
 		case LOG_AGAIN:
 			n_idle = 0;
-			/* log_reader_next has done all it may in one go, so yield now. */
-			n_lines = LINES_PER_TURN;
+			/* log_reader_next has reached its read limit, so yield now. */
+			n_lines = LINES_PER_BATCH;
 			break;
 		default:
 			sub->current_task_id++; /* omap_seek then finds the next source */

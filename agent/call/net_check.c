@@ -14,7 +14,8 @@
 
 /*
  * Targets are probed PROBE_CONCURRENT_MAX at a time, and PROBE_BUDGET_MS is enough even if they all
- * time out. If the call's deadline comes sooner, the results so far are sent MARGIN_MS before it.
+ * time out. If the call's deadline comes sooner, the results so far are sent MARGIN_MS before that
+ * deadline.
  */
 enum { PROBE_BUDGET_MS = 18000, MARGIN_MS = 1000 };
 
@@ -74,11 +75,11 @@ static Pb__ProbeReply *new_reply(size_t n)
 /* Returns how long probing may take, so that the reply still meets the call's deadline. */
 static uint64_t probe_duration_ms(const struct rpc_stream *s, uint64_t now_ms)
 {
-	uint64_t call_deadline_ms = rpc_stream_deadline(s), earliest_reply_ms = now_ms + MARGIN_MS;
+	uint64_t call_deadline_ms = rpc_stream_deadline(s), min_deadline_ms = now_ms + MARGIN_MS;
 
-	if (call_deadline_ms == 0 || call_deadline_ms > earliest_reply_ms + PROBE_BUDGET_MS)
+	if (call_deadline_ms == 0 || call_deadline_ms > min_deadline_ms + PROBE_BUDGET_MS)
 		return PROBE_BUDGET_MS;
-	return call_deadline_ms > earliest_reply_ms ? call_deadline_ms - earliest_reply_ms : 0;
+	return call_deadline_ms > min_deadline_ms ? call_deadline_ms - min_deadline_ms : 0;
 }
 
 void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
@@ -91,7 +92,7 @@ void net_check_on_probe(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	struct sw_error err;
 
 	if (request->n_targets > PROBE_TARGETS_MAX) {
-		sw_fail(&err, SW_ETOOBIG, "%zu ports to probe; at most %d are allowed",
+		sw_fail(&err, SW_ETOOBIG, "too many ports to probe (%zu): the limit is %d",
 			request->n_targets, PROBE_TARGETS_MAX);
 		rpc_stream_finish(s, &err);
 		return;

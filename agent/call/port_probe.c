@@ -39,8 +39,8 @@ struct port_probe {
 	Pb__ProbeTarget *const *targets;
 	Pb__ProbeResult *const *results;
 	size_t n_targets;
-	size_t next_target;                            /* index of the next one to try */
-	struct attempt attempts[PROBE_CONCURRENT_MAX]; /* those in progress */
+	size_t next_target;                            /* index of the next target to try */
+	struct attempt attempts[PROBE_CONCURRENT_MAX]; /* the attempts in progress */
 	size_t n_attempts;
 	uint64_t deadline_us;
 };
@@ -53,7 +53,7 @@ union address {
 	struct sockaddr_in6 ipv6;
 };
 
-/* Returns the length of the address, or 0 if the text is not an address. */
+/* Returns the length of the address, or 0 if the target's address or port is invalid. */
 static socklen_t parse_target(const Pb__ProbeTarget *t, union address *ret)
 {
 	*ret = (union address){0};
@@ -167,7 +167,7 @@ static void begin_attempt(struct port_probe *probe, size_t target_index)
 	int errnum;
 
 	if (size == 0 || (size_t)t->protocol >= SW_COUNT(transports)) {
-		set_failure(result, size == 0 ? "invalid address or port" : "neither TCP nor UDP");
+		set_failure(result, size == 0 ? "invalid address or port" : "unsupported protocol");
 		return;
 	}
 	if (t->own && !is_host_address(&addr)) {

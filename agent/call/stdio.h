@@ -49,8 +49,8 @@ struct stdio_pipes {
 int stdio_make_pipes(struct stdio_pipes *p, const bool wanted[STDIO_CHANNELS],
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Closes the program's ends of the pipes. If the program was started, begins relaying through our
- * ends; otherwise closes those too.
+ * Closes our copies of the program's ends of the pipes. If the program was started, begins relaying
+ * through the other ends; otherwise closes those too.
  */
 void stdio_adopt_pipes(struct stdio *io, struct stdio_pipes *p, bool started);
 /** Starts relaying a descriptor. A terminal uses STDIO_OUT for both input and output. */

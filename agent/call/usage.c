@@ -45,7 +45,8 @@ static void usage_on_container(const Pb__TaskAssignment *a, const struct rt_cont
 static void read_host_cpu(Pb__HostUsage *h)
 {
 	/*
-	 * Columns of /proc/stat. Guest time, which follows, is already counted in the first eight.
+	 * Columns of /proc/stat. The later columns hold guest time, which the first eight already
+	 * include.
 	 */
 	enum { IDLE = 3, IOWAIT, N_COLUMNS = 8 };
 	FILE *f = fopen("/proc/stat", "re");

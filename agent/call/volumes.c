@@ -1,6 +1,6 @@
 /*
- * Peer.Volumes: lists or removes this node's volumes, and reports the tasks that use them. The disk
- * is accessed on a thread.
+ * Peer.Volumes: lists or removes this node's volumes, and reports which tasks use each one. The
+ * disk is accessed on a thread.
  */
 #include "agent/call/call.h"
 

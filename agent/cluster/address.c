@@ -22,7 +22,7 @@ static int interface_address(const char *name, char ret[64], struct sw_error *er
 	unsigned n_found = 0;
 
 	if (getifaddrs(&interfaces) < 0)
-		return sw_fail(err, SW_EIO, "this host's addresses can't be read");
+		return sw_fail(err, SW_EIO, "failed to read this host's addresses");
 	for (struct ifaddrs *ifa = interfaces; ifa != NULL; ifa = ifa->ifa_next) {
 		const struct sockaddr_in *in = (const struct sockaddr_in *)ifa->ifa_addr;
 

@@ -28,7 +28,7 @@ struct autolock {
 static int share_with_manager(const struct autolock *a, const char *path, struct sw_error *err)
 {
 	if (chown(path, (uid_t)-1, a->env.manager_gid) != 0)
-		return sw_fail_sys(err, errno, "change the group of %s to %u", path,
+		return sw_fail_sys(err, errno, "failed to change the group of %s to %u", path,
 				   a->env.manager_gid);
 	return 0;
 }
@@ -98,7 +98,7 @@ static int store_disk_key(const struct autolock *a, const char *unlock_key, stru
 	char *disk_key = NULL;
 	int rc = 0;
 
-	/* Nothing to do if the file is already stored that way. */
+	/* Nothing to do if the file is already encrypted (or unencrypted) as requested. */
 	if (can_unlock_with(a, unlock_key) && (unlock_key == NULL || !can_unlock_with(a, NULL)))
 		return 0;
 	if (sw_path_exists(a->stored_path))
@@ -155,7 +155,7 @@ static void apply_setting(struct autolock *a)
 	struct sw_error err;
 	int rc = 0;
 
-	/* Only managers receive the unlock key; on a worker, `enabled` comes without one. */
+	/* Only managers receive the unlock key; a worker receives just the `enabled` flag. */
 	if (!sw_is_empty(a->setting->key))
 		rc = enable_lock(a, a->setting->key, &err);
 	else if (sw_path_exists(a->stored_path))
@@ -163,7 +163,7 @@ static void apply_setting(struct autolock *a)
 					 : store_disk_key(a, NULL, &err);
 	if (rc == 0)
 		return;
-	sw_err("autolock setting not applied, retrying", SW_ERR(&err));
+	sw_err("failed to apply the autolock setting, retrying", SW_ERR(&err));
 	sw_timer_set(&a->retry, RETRY_MS);
 }
 

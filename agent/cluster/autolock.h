@@ -21,8 +21,8 @@ struct autolock_env {
 	const char *identity_dir, *manager_dir, *run_dir;
 	gid_t manager_gid; /* group that may read the private keys */
 	/**
-	 * Called once a disk key exists. The manager must then encrypt its Raft log's key with the
-	 * disk key.
+	 * Called once a disk key exists. The manager must then use the disk key to encrypt the key
+	 * of its Raft log.
 	 */
 	void (*on_disk_key)(void *arg);
 	void *arg;

@@ -112,10 +112,10 @@ uint64_t describe_memory(void)
 	return sysinfo(&si) == 0 ? (uint64_t)si.totalram * si.mem_unit : 0;
 }
 
-Pb__NodeDescription *describe_node(const struct describe_input *info)
+Pb__NodeDescription *describe_node(const struct describe_input *input)
 {
 	Pb__NodeDescription *description = sw_new(Pb__NodeDescription);
-	char *const *labels = info->labels, *const *generic = info->generic_resources;
+	char *const *labels = input->labels, *const *generic = input->generic_resources;
 	char kernel_hostname[256] = "";
 	struct utsname u;
 
@@ -123,7 +123,7 @@ Pb__NodeDescription *describe_node(const struct describe_input *info)
 	uname(&u);
 	gethostname(kernel_hostname, sizeof kernel_hostname - 1);
 	msg_set_str(&description->hostname,
-		    info->hostname != NULL ? info->hostname : kernel_hostname);
+		    input->hostname != NULL ? input->hostname : kernel_hostname);
 	description->platform = sw_new(Pb__Platform);
 	pb__platform__init(description->platform);
 	msg_set_str(&description->platform->os, "linux");
@@ -131,8 +131,8 @@ Pb__NodeDescription *describe_node(const struct describe_input *info)
 	description->resources = sw_new(Pb__Resources);
 	pb__resources__init(description->resources);
 	description->resources->nano_cpus =
-		unreserved(describe_nano_cpus(), info->reserve_nano_cpus);
-	description->resources->memory = unreserved(describe_memory(), info->reserve_memory);
+		unreserved(describe_nano_cpus(), input->reserve_nano_cpus);
+	description->resources->memory = unreserved(describe_memory(), input->reserve_memory);
 	for (size_t i = 0; labels != NULL && labels[i] != NULL; i++)
 		add_label(description, labels[i]);
 	/* main.c has already validated these resources. */
@@ -140,19 +140,19 @@ Pb__NodeDescription *describe_node(const struct describe_input *info)
 		(void)!generic_parse_and_add(description->resources, generic[i], NULL);
 	msg_set_str(&description->version, level_release);
 	description->level = level_highest;
-	msg_set_str(&description->runtime, info->runtime);
+	msg_set_str(&description->runtime, input->runtime);
 	msg_set_str(&description->cgroup, cgroup_kind());
-	msg_set_str(&description->address, info->address);
+	msg_set_str(&description->address, input->address);
 	msg_set_str(&description->kernel, u.release);
 	add_routes(description);
-	if (info->net != NULL) {
-		description->mtu = net_underlay_mtu(info->net);
-		add_wireguard_key(description, info->net);
+	if (input->net != NULL) {
+		description->mtu = net_underlay_mtu(input->net);
+		add_wireguard_key(description, input->net);
 	}
-	description->peer_port = info->peer_port;
-	for (size_t i = 0; info->allow != NULL && info->allow[i] != NULL; i++)
-		msg_add_str(&description->allow, &description->n_allow, info->allow[i]);
-	description->disk_full = info->disk_full;
-	msg_set_str(&description->trouble, info->trouble != NULL ? info->trouble : "");
+	description->peer_port = input->peer_port;
+	for (size_t i = 0; input->allow != NULL && input->allow[i] != NULL; i++)
+		msg_add_str(&description->allow, &description->n_allow, input->allow[i]);
+	description->disk_full = input->disk_full;
+	msg_set_str(&description->trouble, input->trouble != NULL ? input->trouble : "");
 	return description;
 }

@@ -13,9 +13,9 @@ struct describe_input {
 	const char *address;  /* this host's advertised address */
 	const char *runtime;  /* the OCI runtime's name and version, or "" if there is no runtime */
 	const char *trouble;  /* why no container can run here, or NULL */
-	bool disk_full;       /* `trouble` is about a full disk */
+	bool disk_full;       /* the cause of `trouble` is a full disk */
 	char *const *labels;  /* engine labels, "key=value" */
-	char *const *allow;   /* privileges allowed to containers (proto/grant.h) */
+	char *const *allow;   /* privileges that containers may have (proto/grant.h) */
 	char *const *generic_resources; /* generic resources, already validated */
 	uint64_t reserve_nano_cpus;     /* reserved for the host */
 	uint64_t reserve_memory;
@@ -24,9 +24,12 @@ struct describe_input {
 };
 
 /** The caller frees the result. */
-Pb__NodeDescription *describe_node(const struct describe_input *info);
+Pb__NodeDescription *describe_node(const struct describe_input *input);
 /** The host's total CPUs (in billionths) and memory (in bytes), whether in use or not. */
 uint64_t describe_nano_cpus(void);
 uint64_t describe_memory(void);
-/** The kernel's name for this host's architecture, such as x86_64. Docker's templates use it. */
+/**
+ * The kernel's name for this host's architecture, such as x86_64. Service templates use this form,
+ * as in Docker.
+ */
 const char *describe_arch(void);

@@ -93,7 +93,10 @@ void egress_choose(const char *previous, const char *gate_link, const struct egr
 			if (find_route(routes, n, address, PREFIX_LEN, gate_link, false) == NULL)
 				return;
 		}
-	/* No subnet is free, so use the first anyway. The operator can configure a smaller one. */
+	/*
+	 * No subnet is free, so use the first anyway. The operator can override it with
+	 * egress-subnet.
+	 */
 	snprintf(ret, EGRESS_TEXT_SIZE, "%u.%u.0.0/%d", ranges[0].first_octet,
 		 ranges[0].second_octet_min, PREFIX_LEN);
 }
@@ -105,7 +108,7 @@ int egress_subnet(const char *dir, const char *gate_link, char ret[EGRESS_TEXT_S
 	sw_autofree struct egress_route *routes = NULL;
 	size_t n = 0;
 
-	/* the file is missing on the first run */
+	/* The file does not exist on the first run. */
 	(void)!sw_read_file(path, EGRESS_TEXT_SIZE - 1, &previous, NULL, NULL);
 	routes = egress_routes(&n);
 	egress_choose(previous, gate_link, routes, n, ret);

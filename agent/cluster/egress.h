@@ -1,6 +1,6 @@
 /**
  * The subnet from which this host's containers get their addresses for outbound (egress) traffic.
- * It must be free on this host: other programs, such as Docker, use such ranges as well.
+ * The subnet must not already be in use on this host, for example by Docker.
  */
 #pragma once
 
@@ -24,8 +24,8 @@ struct egress_route *egress_routes(size_t *ret_n);
 /**
  * Keeps the `previous` subnet (may be NULL) if it is still free, or if `gate_link` already uses it
  * (in which case containers have addresses in it). Otherwise chooses the first free subnet.
- * `gate_link` is the host's interface to the gate, the network namespace through which egress
- * passes. This function does no I/O.
+ * `gate_link` is the host's interface to the gate, the network namespace through which outbound
+ * traffic passes. This function does no I/O.
  */
 void egress_choose(const char *previous, const char *gate_link, const struct egress_route *routes,
 		   size_t n, char ret[EGRESS_TEXT_SIZE]);

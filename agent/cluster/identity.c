@@ -121,7 +121,7 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err)
 		rc = read_subject(&id, err);
 	if (rc != 0) {
 		identity_fini(&id);
-		sw_wrap(err, "identity in %s", dir);
+		sw_wrap(err, "failed to load the identity from %s", dir);
 		return rc;
 	}
 	if (managers != NULL) {

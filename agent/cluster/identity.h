@@ -1,8 +1,8 @@
 /**
- * This node's certificate, key and cluster addresses, stored under STATE/identity.
+ * This node's certificate, key and cluster addresses, stored in identity/ under the state folder.
  *
- * There is one struct identity, which the parts of the agent share. It is read and changed on the
- * loop only.
+ * There is one struct identity, which the agent's modules share. Only the loop's thread may read or
+ * change it.
  */
 #pragma once
 
@@ -24,11 +24,11 @@ struct identity {
 	 * to disk.
 	 */
 	char **fallbacks;
-	char *advertise; /* as given to init or join: an address, an interface or "" */
+	char *advertise; /* from `init` or `join`: an address, an interface or "" */
 	char *address;   /* the address of this host that `advertise` resolves to */
 	char *listen;    /* address:port that this node's manager listens on, if there is one */
 	bool locked;     /* the node is waiting for its unlock key; no other field is set */
-	bool leaving;    /* the node is leaving: nothing may be written or renewed any more */
+	bool leaving;    /* the node is leaving: nothing more may be written or renewed */
 	bool stopped;    /* `swarmctl host stop` has finished; `leaving` also stays set */
 };
 
@@ -50,7 +50,7 @@ int identity_load(const char *dir, struct identity *ret, struct sw_error *err) S
  */
 int identity_write(const char *dir, gid_t group, const char *cert, const char *key, const char *ca,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Replaces the certificate, key and roots, in memory only. */
+/** Replaces the certificate, key and root certificates, in memory only. */
 int identity_set_credentials(struct identity *id, char *takes_cert, char *takes_key, char *takes_ca,
 			     struct sw_error *err) SW_MUST_CHECK;
 int identity_write_managers(const char *dir, char *const *managers,

@@ -1,8 +1,9 @@
 /**
  * Chooses the manager that a node attaches to: a random pick from those that have not failed since
  * the last success. Failures are remembered because a manager that hangs still accepts connections,
- * so every attempt to use it wastes time. The fallbacks (names from agent.conf) are tried when all
- * known addresses have failed, for example after a network was renumbered. This module does no I/O.
+ * so each attempt to use it would cost a full timeout. The fallbacks (names from agent.conf) are
+ * tried when all known addresses have failed, for example after a network was renumbered. This
+ * module does no I/O.
  */
 #pragma once
 

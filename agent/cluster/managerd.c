@@ -1,7 +1,7 @@
 /*
  * While this node is a manager, swarm-managerd runs as an unprivileged child in its own session
- * (setsid). The manager outlives the agent, and a restarted agent finds it through a pid file,
- * checking that the pid belongs to swarm-managerd. If the manager exits unexpectedly, it is
+ * (setsid). The manager outlives the agent, and a restarted agent finds it through a pid file and
+ * checks that the pid still belongs to swarm-managerd. If the manager exits unexpectedly, it is
  * restarted after a back-off.
  */
 #include "agent/cluster/managerd.h"
@@ -40,7 +40,7 @@ struct managerd {
 	struct managerd_env env;
 	pid_t pid; /* 0 if the manager is not running */
 	int pidfd;
-	int exit_status; /* of the last process, as a shell reports it, or -1 if unknown */
+	int exit_status; /* the last exit status, as a shell would report it; -1 if unknown */
 	uv_poll_t poll;
 	bool should_run;
 	bool stopping; /* the process was told to stop; no new one starts until it has exited */
@@ -139,7 +139,7 @@ static void managerd_on_wiped(struct sw_job *j)
 	struct managerd *m = container_of(j, struct managerd, wipe_job);
 
 	if (m->wipe_err.code != 0)
-		sw_warn("manager state not removed", SW_ERR(&m->wipe_err));
+		sw_warn("failed to delete the manager's state", SW_ERR(&m->wipe_err));
 	m->wipe_err = (struct sw_error){0};
 	m->wiping = false;
 	handle_exit(m);
@@ -187,7 +187,10 @@ char *managerd_address(const struct identity *id)
 	return sw_asprintf("%s:%u", id->address, host_port(id->listen, MANAGER_PORT));
 }
 
-/* Builds the manager's options. A running manager is restarted if they change. */
+/*
+ * Builds the first part of the manager's command line: the options that a running manager must
+ * match in order to be kept.
+ */
 static char **build_arguments(const struct managerd *m)
 {
 	const struct managerd_env *env = &m->env;
@@ -233,8 +236,8 @@ static bool is_managerd(pid_t pid)
 }
 
 /*
- * Whether the process has the options that a new one would get. It does not if, for example, this
- * host's address has changed. The program's path is ignored.
+ * Whether the process was started with the options that a new manager would get. They differ if,
+ * for example, this host's address has changed. The program's path is ignored.
  */
 static bool has_current_arguments(const struct managerd *m, pid_t pid)
 {
@@ -271,7 +274,7 @@ static bool adopt_managerd(struct managerd *m)
 		return false;
 	if (!watch_process(m, (pid_t)pid))
 		return false;
-	sw_info("manager taken over", SW_INT("pid", pid));
+	sw_info("took over the running manager", SW_INT("pid", pid));
 	return true;
 }
 
@@ -290,11 +293,11 @@ static int make_dirs(struct managerd *m, struct sw_error *err)
 		return rc;
 	if (chown(env->manager_dir, env->uid, env->gid) < 0 ||
 	    chown(sock_dir, env->uid, env->gid) < 0)
-		return sw_fail_sys(err, errno, "change the owner of %s to %s", env->manager_dir,
-				   env->user);
+		return sw_fail_sys(err, errno, "failed to change the owner of %s to %s",
+				   env->manager_dir, env->user);
 	unlink(link_path);
 	if (symlink("manager/manager.sock", link_path) < 0)
-		return sw_fail_sys(err, errno, "create %s", link_path);
+		return sw_fail_sys(err, errno, "failed to create %s", link_path);
 	return 0;
 }
 
@@ -404,7 +407,7 @@ void managerd_start(struct managerd *m)
 void managerd_restart(struct managerd *m)
 {
 	if (!m->should_run || m->stopping || m->pid == 0)
-		return; /* if it should run, it is about to be started anyway */
+		return; /* if the manager should run, it is about to be started anyway */
 	sw_info("restarting the manager", SW_INT("pid", m->pid));
 	m->stopping = true;
 	kill(m->pid, SIGTERM);

@@ -46,7 +46,7 @@ void managerd_restart(struct managerd *m);
  * afterwards. If the manager was not running, that may happen before this function returns.
  */
 void managerd_stop(struct managerd *m, bool wipe, void (*cb)(void *), void *arg);
-/** Makes the manager reload its identity. */
+/** Makes the manager reload the node's certificate and key. */
 void managerd_reload(struct managerd *m);
 /** Whether the manager should be running: it was started, and has not been stopped since. */
 bool managerd_should_run(const struct managerd *m);

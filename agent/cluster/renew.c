@@ -53,7 +53,7 @@ struct renewal {
 static void renew_on_manager_stopped(void *arg)
 {
 	(void)arg;
-	sw_info("manager stopped: this node is a worker now");
+	sw_info("manager stopped: this node is now a worker");
 }
 
 /*
@@ -134,7 +134,7 @@ static void renewal_on_written(struct sw_job *j)
 		(void)!rpc_tls_renew(*env->tls, env->id->cert, env->id->key, env->id->ca,
 				     &renewal->err);
 	if (renewal->err.code != 0) {
-		renewal_fail(renewal, "certificate not installed", &renewal->err);
+		renewal_fail(renewal, "failed to install the certificate", &renewal->err);
 		return;
 	}
 	renewal_free(renewal);
@@ -149,12 +149,15 @@ static void renewal_on_written(struct sw_job *j)
 	schedule_renewal(owner);
 }
 
-static void install_certificate(struct renewal *renewal)
+static void install_credentials(struct renewal *renewal)
 {
 	sw_job_start(&renewal->job, renewal->owner->env.loop, NULL, write_work, renewal_on_written);
 }
 
-/* Returns a copy of the roots: those that the managers last sent, or else the stored ones. */
+/*
+ * Returns a copy of the root certificates: those that the managers last sent, or else the stored
+ * ones.
+ */
 static char *current_roots(const struct renew *r)
 {
 	return sw_strdup(r->roots != NULL ? r->roots : r->env.id->ca);
@@ -172,12 +175,12 @@ static void renew_on_issued(const ProtobufCMessage *reply, const struct sw_error
 		renewal_free(renewal);
 		env->on_removed(env->arg);
 	} else if (issued == NULL) {
-		renewal_fail(renewal, "certificate not renewed", status);
+		renewal_fail(renewal, "failed to renew the certificate", status);
 	} else {
 		renewal->cert =
 			sw_strndup((char *)issued->certificate.data, issued->certificate.len);
 		renewal->ca = current_roots(renewal->owner);
-		install_certificate(renewal);
+		install_credentials(renewal);
 	}
 }
 
@@ -224,9 +227,9 @@ static bool cert_is_unusable(const struct renew *r)
 
 /*
  * Creates the signing request, normally with a new key. The existing key is reused if the
- * certificate is unusable, or during a root rotation. The reason is that the agent may be killed
- * before it writes the new certificate. By the time it restarts, the old certificate may no longer
- * be trusted, and the managers can then recognize the node only by its key.
+ * certificate is unusable, or during a root rotation. This guards against the agent being killed
+ * before it writes the new certificate: by the time the agent restarts, the old certificate may no
+ * longer be trusted, and the managers can then recognise the node only by its key.
  */
 static int build_request(struct renewal *renewal, Pb__IssueRequest *request, char **ret_csr,
 			 struct sw_error *err)
@@ -265,14 +268,17 @@ static void request_renewal(struct renew *r)
 		retry_later(r);
 		renewal_free(renewal);
 	} else if (build_request(renewal, &request, &csr, &err) != 0) {
-		renewal_fail(renewal, "signing request not created", &err);
+		renewal_fail(renewal, "failed to create a certificate signing request", &err);
 	} else {
 		rpc_unary(channel, &issue_method, &request.base, CALL_TIMEOUT_MS, renew_on_issued,
 			  renewal);
 	}
 }
 
-/* Stores the managers' current roots. This node's certificate and key stay as they are. */
+/*
+ * Stores the root certificates that the managers now trust. This node's certificate and key stay as
+ * they are.
+ */
 static void install_roots(struct renew *r)
 {
 	struct renewal *renewal;
@@ -285,7 +291,7 @@ static void install_roots(struct renew *r)
 	renewal->cert = sw_strdup(r->env.id->cert);
 	renewal->ca = current_roots(r);
 	renewal->roots_only = true;
-	install_certificate(renewal);
+	install_credentials(renewal);
 }
 
 static void arm_renewal_timer(struct renew *r)

@@ -17,14 +17,14 @@
 #include "proto/msg.h"
 
 /*
- * The size limit for assignments that arrive in parts. It is high because they include all secrets
- * and configs of the node's tasks.
+ * The size limit for assignments that arrive in parts. It is high because assignments include all
+ * secrets and configs of the node's tasks.
  */
 #define ASSIGNMENTS_MAX_BYTES ((size_t)1 << 30)
 
 /*
- * BACKOFF_MAX_MS is short because, when the managers return, this node must reach them before a new
- * leader marks it as down.
+ * BACKOFF_MAX_MS is short because, after an outage of the managers, this node must reconnect before
+ * the new leader marks it as down.
  */
 enum { BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 2000, STATUS_BATCH_MAX = 1000 };
 
@@ -214,7 +214,7 @@ static void session_on_saved(struct sw_job *j)
 	struct session *s = container_of(j, struct session, save_job);
 
 	if (s->save_err.code != 0)
-		sw_warn("managers' addresses not saved", SW_ERR(&s->save_err));
+		sw_warn("failed to save the managers' addresses", SW_ERR(&s->save_err));
 	sw_strv_free(take_ptr(&s->saving));
 	save_managers(s);
 }
@@ -234,7 +234,7 @@ static void apply_assignments(struct session *s, const Pb__Assignments *m)
 	s->env.on_assign(s->env.arg, m);
 }
 
-static void drop_parts(struct session *s)
+static void reset_parts(struct session *s)
 {
 	if (s->parts.data != NULL)
 		explicit_bzero(s->parts.data, s->parts.len);
@@ -254,7 +254,7 @@ static void receive_assignments_part(struct session *s, const Pb__ManagerMessage
 	if (!m->last_part)
 		return;
 	assignments = msg_unpack(&pb__assignments__descriptor, s->parts.data, s->parts.len);
-	drop_parts(s);
+	reset_parts(s);
 	if (assignments == NULL) {
 		sw_warn("assignments can't be decoded");
 		rpc_stream_cancel(s->stream);
@@ -313,7 +313,7 @@ static void drop_channel(struct session *s)
 		s->detached_at_ms = sw_mono_ms();
 	s->channel = NULL;
 	s->attached = false;
-	drop_parts(s);
+	reset_parts(s);
 	sw_timer_stop(&s->heartbeat_timer);
 	if (c == NULL)
 		return;
@@ -435,7 +435,7 @@ struct session *session_new(const struct session_env *env)
 
 	s->env = *env;
 	s->heartbeat_ms = CLUSTER_HEARTBEAT_MS;
-	drop_parts(s);
+	reset_parts(s);
 	s->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};
 	sw_timer_init(&s->retry_timer, env->loop, NULL, session_on_retry);
 	sw_timer_init(&s->heartbeat_timer, env->loop, NULL, session_on_heartbeat);

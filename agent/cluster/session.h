@@ -26,7 +26,7 @@ struct session_env {
 	struct rpc_tls *const *tls; /* *tls is NULL until this node first joins */
 	/** Checks a manager before assignments are accepted from it (rpc_channel_options.admit). */
 	int (*verify_manager)(void *arg, struct rpc_peer *manager, struct sw_error *err);
-	/** Describes this host as it is now; the session frees the result. */
+	/** Returns a current description of this host, which the session frees. */
 	Pb__NodeDescription *(*describe)(void *arg);
 	/** Called when a manager has answered. That manager needs every task's status. */
 	void (*on_attached)(void *arg);
@@ -51,7 +51,7 @@ struct session_env {
 
 struct session *session_new(const struct session_env *env);
 void session_start(struct session *s);
-/** Ends the stream and does not reconnect until started again. */
+/** Ends the stream. The session does not reconnect until session_start is called again. */
 void session_stop(struct session *s);
 /** Queues a task's status for sending. It replaces any unsent status of the same task. */
 void session_send_status(struct session *s, const Pb__TaskStatus *status);
@@ -61,12 +61,12 @@ void session_send_status(struct session *s, const Pb__TaskStatus *status);
  */
 void session_send_ack(struct session *s, uint64_t network_id, uint64_t version,
 		      const struct sw_error *err);
-/** Sends this host's changed description to the managers, if there is a session. */
+/** Sends this host's description again. Call this when the description has changed. */
 void session_send_description(struct session *s);
 const char *session_manager(const struct session *s); /* NULL while detached */
 /**
  * Returns the channel to the session's manager, or NULL while detached. The channel can carry other
- * calls, and is valid until the loop's next turn.
+ * calls, and is valid until the next iteration of the event loop.
  */
 struct rpc_channel *session_channel(const struct session *s);
 /** Whether the session is attached, or was attached in the last `within_ms`. */

@@ -23,67 +23,68 @@ struct turn {
 	char reason[80];         /* why the restart was last postponed */
 };
 
-static void postpone_restart(struct turn *t, const char *reason)
+static void postpone_restart(struct turn *r, const char *reason)
 {
-	if (!sw_streq(t->reason, reason))
+	if (!sw_streq(r->reason, reason))
 		sw_info("manager restart postponed", SW_STR("reason", reason));
-	snprintf(t->reason, sizeof t->reason, "%s", reason);
-	sw_timer_set(&t->timer, POLL_MS);
+	snprintf(r->reason, sizeof r->reason, "%s", reason);
+	sw_timer_set(&r->timer, POLL_MS);
 }
 
-static void handle_no_leader(struct turn *t, const char *reason)
+static void handle_no_leader(struct turn *r, const char *reason)
 {
-	if (sw_mono_ms() < t->answered_at_ms + LEADERLESS_MAX_MS)
-		postpone_restart(t, reason);
+	if (sw_mono_ms() < r->answered_at_ms + LEADERLESS_MAX_MS)
+		postpone_restart(r, reason);
 	else
-		managerd_restart(t->managerd);
+		managerd_restart(r->managerd);
 }
 
-static void turn_on_reply(const ProtobufCMessage *reply, const struct sw_error *status, void *arg)
+static void restarter_on_reply(const ProtobufCMessage *reply, const struct sw_error *status,
+			       void *arg)
 {
-	struct turn *t = arg;
-	const Pb__TurnReply *r = (const Pb__TurnReply *)reply;
+	struct turn *r = arg;
+	const Pb__TurnReply *answer = (const Pb__TurnReply *)reply;
 
-	if (!managerd_is_outdated(t->managerd))
+	if (!managerd_is_outdated(r->managerd))
 		return;
-	if (r == NULL) {
-		handle_no_leader(t, status->msg);
+	if (answer == NULL) {
+		handle_no_leader(r, status->msg);
 		return;
 	}
-	t->answered_at_ms = sw_mono_ms();
-	if (r->granted)
-		managerd_restart(t->managerd);
+	r->answered_at_ms = sw_mono_ms();
+	if (answer->granted)
+		managerd_restart(r->managerd);
 	else
-		postpone_restart(t, r->why);
+		postpone_restart(r, answer->why);
 }
 
-static void turn_on_timer(struct sw_timer *timer)
+static void restarter_on_timer(struct sw_timer *timer)
 {
-	struct turn *t = container_of(timer, struct turn, timer);
-	struct rpc_channel *c = session_channel(t->session);
+	struct turn *r = container_of(timer, struct turn, timer);
+	struct rpc_channel *c = session_channel(r->session);
 	Pb__TurnRequest request = PB__TURN_REQUEST__INIT;
 
-	if (!managerd_is_outdated(t->managerd))
+	if (!managerd_is_outdated(r->managerd))
 		return;
 	if (c == NULL)
-		handle_no_leader(t, "no manager answers");
+		handle_no_leader(r, "no manager answers");
 	else
-		rpc_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, turn_on_reply, t);
+		rpc_unary(c, &turn_method, &request.base, CALL_TIMEOUT_MS, restarter_on_reply, r);
 }
 
-void turn_request_if_outdated(struct turn *t)
+void turn_request_if_outdated(struct turn *r)
 {
-	t->answered_at_ms = sw_mono_ms();
-	if (managerd_is_outdated(t->managerd))
-		sw_timer_set(&t->timer, 0);
+	r->answered_at_ms = sw_mono_ms();
+	if (managerd_is_outdated(r->managerd))
+		sw_timer_set(&r->timer, 0);
 }
 
 struct turn *turn_new(uv_loop_t *loop, const struct session *session, struct managerd *managerd)
 {
-	struct turn *t = sw_new(struct turn);
+	struct turn *r = sw_new(struct turn);
 
-	t->session = session;
-	t->managerd = managerd;
-	sw_timer_init(&t->timer, loop, NULL, turn_on_timer);
-	return t;
+	r->session = session;
+	r->managerd = managerd;
+	sw_timer_init(&r->timer, loop, NULL, restarter_on_timer);
+	return r;
 }

@@ -1,7 +1,8 @@
 /**
- * Restarts this node's manager after an upgrade, when the leader gives it a turn, that is,
- * permission to restart (manager/leader/turns.h). If there is no leader for a minute, the manager
- * restarts without permission, because the new release may fix whatever is preventing an election.
+ * Restarts this node's manager after an upgrade, once the leader gives permission. The leader makes
+ * managers take turns, so that the cluster keeps its quorum (manager/leader/turns.h). If there is
+ * no leader for a minute, the manager restarts without permission, because the new release may fix
+ * whatever is preventing an election.
  *
  * A single instance lasts for the life of the program.
  */
@@ -15,7 +16,7 @@ struct turn;
 /** `session` and `managerd` must outlive the object. */
 struct turn *turn_new(uv_loop_t *loop, const struct session *session, struct managerd *managerd);
 /**
- * Asks for a turn if the manager is from the previous release. Call this after starting the
- * manager.
+ * Asks for permission to restart if the manager is from the previous release. Call this after
+ * starting the manager.
  */
-void turn_request_if_outdated(struct turn *t);
+void turn_request_if_outdated(struct turn *r);

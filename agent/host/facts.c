@@ -102,10 +102,11 @@ static char *socket_owner(uint64_t inode)
 }
 
 /**
- * Records which program, if any, uses the port. `kernel_owner` is the name to report if the socket
+ * Records which program, if any, uses the port. `kernel_label` is the name to report if the socket
  * belongs to the kernel itself; pass NULL to ignore such sockets.
  */
-static void read_port(struct host_port *p, unsigned number, bool udp, const char *kernel_owner)
+static void read_port_owner(struct host_port *p, unsigned number, bool udp,
+			    const char *kernel_label)
 {
 	uint64_t inode = find_socket(udp ? "/proc/net/udp" : "/proc/net/tcp", number, !udp);
 
@@ -115,11 +116,11 @@ static void read_port(struct host_port *p, unsigned number, bool udp, const char
 	if (inode == 0 || is_own_socket(inode))
 		return;
 	p->used_by = socket_owner(inode);
-	if (p->used_by == NULL && kernel_owner != NULL)
-		p->used_by = sw_strdup(kernel_owner);
+	if (p->used_by == NULL && kernel_label != NULL)
+		p->used_by = sw_strdup(kernel_label);
 }
 
-static void read_ports(const struct host_query *query, struct host_facts *facts)
+static void read_port_owners(const struct host_query *query, struct host_facts *facts)
 {
 	const char *listen =
 		!sw_is_empty(query->request->listen) ? query->request->listen : query->listen;
@@ -127,13 +128,13 @@ static void read_ports(const struct host_query *query, struct host_facts *facts)
 		query->request->vxlan_port != 0 ? query->request->vxlan_port : VXLAN_PORT;
 
 	facts->has_listen_addr = listen != NULL;
-	read_port(&facts->ports[HOST_PORT_MANAGER],
-		  host_port(listen != NULL ? listen : "", MANAGER_PORT), false, "the kernel");
-	read_port(&facts->ports[HOST_PORT_NODE], query->peer_port, false, "the kernel");
+	read_port_owner(&facts->ports[HOST_PORT_MANAGER],
+			host_port(listen != NULL ? listen : "", MANAGER_PORT), false, "the kernel");
+	read_port_owner(&facts->ports[HOST_PORT_NODE], query->peer_port, false, "the kernel");
 	/* The kernel shares this port between VXLAN devices, such as Docker's and ours. */
-	read_port(&facts->ports[HOST_PORT_VXLAN], vxlan_port, true, NULL);
-	read_port(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, true,
-		  "another WireGuard interface");
+	read_port_owner(&facts->ports[HOST_PORT_VXLAN], vxlan_port, true, NULL);
+	read_port_owner(&facts->ports[HOST_PORT_WIREGUARD], WIREGUARD_PORT, true,
+			"another WireGuard interface");
 }
 
 /* ---- addresses ---- */
@@ -254,7 +255,7 @@ static int mount_overlay(const char *dir, struct sw_error *err)
  * Measures the free disk space, and tests whether overlayfs can be mounted. Uses a private mount
  * namespace, so that nobody else sees the mount.
  */
-static void read_disk(const char *state_dir, struct host_facts *facts)
+static void check_disk(const char *state_dir, struct host_facts *facts)
 {
 	sw_autofree char *dir = sw_asprintf("%s/check", state_dir), *filesystems = NULL;
 	struct sw_error err;
@@ -297,7 +298,7 @@ static void read_all_facts(void *arg)
 	if (unshare(CLONE_FILES) == 0)
 		close_range(STDERR_FILENO + 1, ~0U, 0);
 	if (!facts->is_member) {
-		read_ports(query, facts);
+		read_port_owners(query, facts);
 		read_address(query, facts);
 	}
 	facts->routes = egress_routes(&facts->n_routes);
@@ -306,7 +307,7 @@ static void read_all_facts(void *arg)
 	facts->clock_unsynchronised = adjtimex(&clock) == TIME_ERROR;
 	if (wireguard_check(&err) != 0)
 		facts->encryption_error = sw_strdup(err.msg);
-	read_disk(query->state_dir, facts);
+	check_disk(query->state_dir, facts);
 	net_check_kernel(&facts->dropping_chains, &missing_features);
 	for (char **feature = missing_features; feature != NULL && *feature != NULL; feature++)
 		facts->missing_features = sw_strv_add(facts->missing_features, *feature);
