@@ -203,7 +203,7 @@ fetch_eight() {
 }
 check "eight concurrent connections each get their own data" is "$(seq 8)" eval 'fetch_eight | sort'
 check "a connection to an unused port is closed" is "" send 18082 1
-check "the failure is reported" within 10 grep -q "nothing answers on port 9 of task .*refused" "$work/forward"
+check "the failure is reported" within 10 grep -q "failed to connect to 127.0.0.1:9 in task .*refused" "$work/forward"
 kill $(find_pids ".*swarmctl --run-dir $run/n2/run port-forward")
 check "port-forward exits on SIGTERM" within 10 is 0 count_processes ".*swarmctl --run-dir $run/n2/run port-forward"
 check "invalid arguments are refused" says "expected ..ADDRESS" ctl n2 port-forward s_serve 80:x

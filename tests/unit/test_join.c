@@ -285,7 +285,7 @@ static void joining_needs_a_valid_token_and_a_manager(void **state)
 	run_until(n->world, &n->world->client_ends, 1);
 	assert_int_equal(n->world->client_status.code, SW_EINVAL);
 	assert_string_equal(n->world->client_status.msg,
-			    "the address of a manager is required: host:port");
+			    "the address of a manager (HOST:PORT) is required");
 	request.token = (char *)"nonsense";
 	rpc_unary(n->world->channel, &server_methods[JOIN], &request.base, LIMIT_MS, join_on_reply,
 		  n);

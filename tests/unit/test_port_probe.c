@@ -102,7 +102,7 @@ static void each_kind_of_response_has_a_distinct_outcome(void **state)
 	assert_int_equal(b->results[4]->outcome, PB__PROBE_OUTCOME__PROBE_FAILED);
 	assert_string_equal(b->results[4]->error, "invalid address or port");
 	assert_int_equal(b->results[5]->outcome, PB__PROBE_OUTCOME__PROBE_FAILED);
-	assert_string_equal(b->results[6]->error, "neither TCP nor UDP");
+	assert_string_equal(b->results[6]->error, "unsupported protocol");
 	batch_free(b);
 }
 
