@@ -20,7 +20,7 @@ include(cmake/library.cmake)
 include(cmake/embed.cmake)
 include(cmake/packages.cmake)
 
-# The folder for helper programs that users never run. It must not move, because the configurations of
+# The folder for helper programs that users never run directly. It must not move, because the configurations of
 # existing containers include the shim's path.
 set(SW_PROGRAMS libexec/swarm-node)
 
