@@ -284,6 +284,8 @@ static void reset_attempt(struct img_pull *pull)
 	atomic_store(&pull->layers_done, 0);
 	if (pull->rc < 0) { /* a layer's thread failed and stopped the others */
 		atomic_store(&pull->stop, false);
+		if (atomic_load(&pull->puller->cancel)) /* the puller was closed meanwhile */
+			atomic_store(&pull->stop, true);
 		pull->rc = 0;
 	}
 }
@@ -381,16 +383,22 @@ static void start_queued(struct img_puller *p)
 {
 	sw_list_each (i, &p->pulls) {
 		struct img_pull *pull = sw_list_entry(i, struct img_pull, link);
+		int rc;
 
-		if (pull->started || p->n_running >= PARALLEL_PULLS)
+		if (pull->started || atomic_load(&pull->finished) || p->n_running >= PARALLEL_PULLS)
 			continue;
-		pull->started = true;
-		if (pthread_create(&pull->thread, NULL, pull_thread, pull) == 0) {
+		rc = pthread_create(&pull->thread, NULL, pull_thread, pull);
+		if (rc == 0) {
+			pull->started = true;
 			p->n_running++;
 			continue;
 		}
-		pull->started = false; /* retried when another pull finishes */
-		break;
+		if (p->n_running > 0)
+			break; /* retried when another pull finishes */
+		pull->rc = sw_fail(&pull->err, SW_EFULL, "pull %s: failed to start a thread: %s",
+				   pull->name, strerror(rc));
+		atomic_store(&pull->finished, true);
+		uv_async_send(&p->wake);
 	}
 }
 
@@ -419,7 +427,7 @@ static void puller_on_wake(uv_async_t *h)
 			if (pull->started) {
 				pthread_join(pull->thread, NULL);
 				p->n_running--;
-			} else {
+			} else if (!atomic_load(&pull->finished)) {
 				pull->rc = sw_fail(&pull->err, SW_ECANCELED, "pull %s: cancelled",
 						   pull->name);
 			}

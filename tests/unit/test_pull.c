@@ -14,6 +14,7 @@
 #include "tests/lib/registry.h"
 
 #include <poll.h>
+#include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -368,6 +369,24 @@ static void four_pulls_run_concurrently_and_closing_cancels_the_queued_ones(void
 	assert_int_equal(atomic_load(&started), 4);
 }
 
+/* No thread can start while the default stack is larger than the address space. */
+static void a_pull_fails_if_its_thread_cannot_start(void **state)
+{
+	pthread_attr_t original, too_large;
+	struct sw_error err;
+
+	(void)state;
+	assert_int_equal(pthread_getattr_default_np(&original), 0);
+	pthread_attr_init(&too_large);
+	assert_int_equal(pthread_attr_setstacksize(&too_large, SIZE_MAX / 4), 0);
+	assert_int_equal(pthread_setattr_default_np(&too_large), 0);
+	err = run_pull();
+	assert_int_equal(pthread_setattr_default_np(&original), 0);
+	pthread_attr_destroy(&too_large);
+	pthread_attr_destroy(&original);
+	assert_non_null(strstr(err.msg, "failed to start a thread"));
+}
+
 static int64_t total_bytes_sent(void)
 {
 	int64_t total = 0;
@@ -637,6 +656,7 @@ int main(void)
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
 		TEST(only_pulls_with_the_same_credentials_are_shared),
 		TEST(four_pulls_run_concurrently_and_closing_cancels_the_queued_ones),
+		TEST(a_pull_fails_if_its_thread_cannot_start),
 		TEST(another_node_resumes_an_interrupted_download),
 		TEST(a_node_that_reconnects_resumes_the_download),
 		TEST(a_restarted_agent_resumes_a_download),
