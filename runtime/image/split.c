@@ -285,10 +285,14 @@ static void handle_header(struct img_split *s)
 	put_raw(s, h, BLOCK_BYTES);
 	if (memcmp(h, zero, BLOCK_BYTES) == 0)
 		return;
+	if (size < 0) {
+		s->unreproducible = true;
+		return;
+	}
 	/* A pax header (x, g), or a GNU long name or link target (L, K). */
 	if (strchr("xgLK", kind) != NULL && kind != 0) {
 		s->meta_kind = kind;
-		begin_payload(s, META, size >= 0 ? (uint64_t)size : 0);
+		begin_payload(s, META, (uint64_t)size);
 		return;
 	}
 	if (s->next_size >= 0)

@@ -167,6 +167,25 @@ static void archives_that_cannot_be_reproduced_are_recognized(void **state)
 	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
 }
 
+static void an_archive_with_a_negative_size_cannot_be_reproduced(void **state)
+{
+	char dir[] = "/tmp/test_split.XXXXXX";
+	struct img_split *s;
+
+	(void)state;
+	assert_int_equal(chdir(mkdtemp(dir)), 0);
+	for (const char *type = "0x"; *type != 0; type++) {
+		char header[512] = {'a', [TAR_TYPE_OFFSET] = *type};
+
+		memset(header + TAR_SIZE_OFFSET, 0xff, 12); /* -1 in base 256 */
+		assert_int_equal(img_split_new("split", &s, NULL), 0);
+		img_split_add(s, header, sizeof header);
+		assert_int_equal(img_split_end(s, NULL), 0);
+		assert_int_equal(join_and_remove(NULL), SW_EUNSUPP);
+	}
+	assert_int_equal(chdir("/") ?: sw_remove_tree(dir, NULL), 0);
+}
+
 static void a_repeated_name_is_found_among_thousands(void **state)
 {
 	enum { NAMES = 3000 };
@@ -283,6 +302,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(a_split_archive_is_reassembled_exactly),
 		cmocka_unit_test(archives_that_cannot_be_reproduced_are_recognized),
+		cmocka_unit_test(an_archive_with_a_negative_size_cannot_be_reproduced),
 		cmocka_unit_test(a_repeated_name_is_found_among_thousands),
 		cmocka_unit_test(an_unfinished_split_file_is_removed),
 		cmocka_unit_test(damaged_split_files_and_changed_layers_are_reported),
