@@ -15,7 +15,7 @@ enum {
 	MAX_HOSTNAME = 64,
 };
 
-static const struct template_rules check_only = {.check_only = true};
+static const struct template_rules check_only_rules = {.check_only = true};
 
 char *expand_task_name(const struct expand_values *values)
 {
@@ -83,9 +83,9 @@ static int expand_env(const struct expansion *e, Pb__ContainerSpec *c)
 	int rc = 0;
 
 	for (size_t i = 0; rc == 0 && i < c->n_env; i++) {
-		sw_autofree char *name = sw_strndup(c->env[i], strcspn(c->env[i], "="));
+		sw_autofree char *variable = sw_strndup(c->env[i], strcspn(c->env[i], "="));
 
-		rc = expand_in_place(e, &c->env[i], "environment ", name);
+		rc = expand_in_place(e, &c->env[i], "environment variable ", variable);
 	}
 	return rc;
 }
@@ -164,7 +164,7 @@ int expand_text(const char *text, const json_t *data, char **ret, struct sw_erro
 int expand_check_container(const Pb__ContainerSpec *c, struct sw_error *err)
 {
 	json_t *empty_data = expand_build_data(NULL);
-	const struct expansion e = {&check_only, empty_data, err};
+	const struct expansion e = {&check_only_rules, empty_data, err};
 	int rc = expand_fields(&e, (Pb__ContainerSpec *)c); /* a check does not modify the spec */
 
 	json_decref(empty_data);
@@ -235,7 +235,7 @@ static int render_content(const ProtobufCBinaryData *in, const struct template_r
 	int rc;
 
 	if (memchr(in->data, 0, in->len) != NULL)
-		return sw_fail(err, SW_EINVAL, "a template can't contain a zero byte");
+		return sw_fail(err, SW_EINVAL, "a template may not contain a zero byte");
 	text = sw_strndup((const char *)in->data, in->len);
 	rc = template_expand(text, rules, data, out, err);
 	explicit_bzero(text, in->len);

@@ -43,7 +43,8 @@ int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *e
 			       "generic resource \"%.80s\": expected KIND=NUMBER or KIND=NAME",
 			       text);
 	if (r->n_generic >= GENERIC_MAX)
-		return sw_fail(err, SW_EINVAL, "more than %d generic resources", GENERIC_MAX);
+		return sw_fail(err, SW_EINVAL, "a node can have at most %d generic resources",
+			       GENERIC_MAX);
 	for (size_t i = 0; i < r->n_generic; i++) {
 		const Pb__GenericResource *g = r->generic[i];
 

@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "proto/types.pb-c.h"
 
-enum { GENERIC_MAX = 1000 }; /* limit for one node */
+enum { GENERIC_MAX = 1000 }; /* generic resources per node */
 
 /** Parses a node's "KIND=N" or "KIND=NAME" option, and adds the resource to `r`. */
 int generic_parse_and_add(Pb__Resources *r, const char *text, struct sw_error *err) SW_MUST_CHECK;
@@ -19,7 +19,7 @@ uint64_t generic_count(Pb__GenericResource *const *list, size_t n, const char *k
 /**
  * Picks the `requested` resources from the node's `available` ones, in order and skipping those in
  * `taken`, and appends them to *ret. If there are not enough, it appends fewer than requested, so
- * call generic_count first.
+ * check with generic_count first.
  */
 void generic_claim(const Pb__Resources *available, const Pb__Resources *requested,
 		   Pb__GenericResource *const *taken, size_t n_taken, Pb__GenericResource ***ret,

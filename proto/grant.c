@@ -98,7 +98,8 @@ int grant_check_name(const char *text, struct sw_error *err)
 		sw_buf_addf(&known, "%s, ", grants[i].name);
 	}
 	if (!found)
-		rc = sw_fail(err, SW_EINVAL, "allow \"%.80s\": expected %s%s or devices=/PATTERN",
+		rc = sw_fail(err, SW_EINVAL,
+			     "invalid allow setting \"%.80s\": expected %s%s or devices=/PATTERN",
 			     text, sw_buf_str(&known), devices_grant);
 	sw_buf_fini(&known);
 	return rc;

@@ -18,8 +18,8 @@ char *image_host(const char *image)
 	return take_ptr(&first_part);
 }
 
-/* Returns "app:latest" for both "app" and "app@sha256:…". */
-static char *with_tag(const char *image)
+/* Drops any digest, and adds ":latest" if the name has no tag. */
+static char *tagged_name(const char *image)
 {
 	sw_autofree char *name = sw_strndup(image, strcspn(image, "@"));
 	const char *last_part = strrchr(name, '/');
@@ -31,7 +31,7 @@ static char *with_tag(const char *image)
 
 char *image_full_name(const char *image)
 {
-	sw_autofree char *name = with_tag(image), *host = image_host(name);
+	sw_autofree char *name = tagged_name(image), *host = image_host(name);
 	const char *path = sw_skip_prefix(name, "index.docker.io/");
 
 	if (path == NULL)
@@ -54,7 +54,7 @@ char *image_familiar_name(const char *full_name)
 
 char *image_pin(const char *image, const char *digest)
 {
-	sw_autofree char *name = with_tag(image);
+	sw_autofree char *name = tagged_name(image);
 
 	return sw_asprintf("%s@%s", name, digest);
 }

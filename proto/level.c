@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#ifdef SW_NEXT /* the release after this one, for tests/integration/upgrade.sh */
+#ifdef SW_NEXT /* simulates the next release, for tests/integration/upgrade.sh */
 const char level_release[] = "0.2.0";
 const uint32_t level_highest = LEVEL(0, 2), level_lowest = LEVEL(0, 1);
 #else
@@ -59,7 +59,7 @@ int level_check_highest(uint32_t level, const Pb__Cluster *cluster, struct sw_er
 	if (cluster == NULL || level_or_default(level) >= needed)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
-		       "this cluster needs release %s or later on all nodes: upgrade this one",
+		       "this cluster needs release %s or later on all nodes: upgrade this node",
 		       level_text(needed).s);
 }
 
@@ -70,8 +70,9 @@ int level_check_lowest(uint32_t lowest, const Pb__Cluster *cluster, struct sw_er
 	if (cluster == NULL || level >= lowest)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
-		       "this release can't lead a cluster of level %s: "
-		       "install release %s on all nodes first, then swarmctl update --level now",
+		       "this release can't lead a cluster at level %s: "
+		       "install release %s on all nodes first, "
+		       "then run swarmctl update --level now",
 		       level_text(level).s, level_text(lowest).s);
 }
 

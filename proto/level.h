@@ -2,11 +2,11 @@
  * A cluster's level is a release number, such as 0.2, that all of the cluster's nodes support. It
  * determines what the managers may store.
  *
- * Nodes of different releases work together while a cluster is upgraded. Nothing that an older
- * manager would not understand is stored until all nodes support it. Each incompatible change
- * therefore has a row in level.c that gives its level: the release that introduced the change. The
- * cluster's level never decreases, and only the leader raises it (manager/leader/upgrade.h). This
- * module does no I/O.
+ * Nodes of different releases work together while a cluster is upgraded. Data that an older manager
+ * would not understand is stored only once all nodes support it. Each incompatible change therefore
+ * has a row in level.c that gives its level: the release that introduced the change. The cluster's
+ * level never decreases, and only the leader raises it (manager/leader/upgrade.h). This module does
+ * no I/O.
  */
 #pragma once
 

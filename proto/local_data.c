@@ -28,8 +28,8 @@ bool local_data_is_used(const Pb__TaskSpec *spec)
 }
 
 /*
- * Expands "data-{{.Task.Slot}}" to "data-1". Returns NULL for an invalid template, which the node
- * will refuse too.
+ * Expands "data-{{.Task.Slot}}" to "data-1". Returns NULL for an invalid template, which the agent
+ * will reject in any case.
  */
 static char *expand_volume_name(const char *source, const Pb__Service *s, const Pb__Task *t)
 {

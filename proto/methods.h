@@ -1,7 +1,7 @@
 /**
  * The methods of the Control service, listed once for both servers and clients. Each row gives the
- * name, the name in snake case, the request and reply types, an enum rpc_kind, and an enum
- * rpc_routing, which says whether the call goes to the leader and whether it may be retried
+ * method's name in CamelCase and in snake_case, the request and reply types, an enum rpc_kind, and
+ * an enum rpc_routing, which says whether the call goes to the leader and whether it may be retried
  * (rpc.h).
  */
 #pragma once

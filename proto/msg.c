@@ -118,9 +118,9 @@ static void *clone_message(const ProtobufCMessage *m, bool keep_unknown);
 static void copy_element(const ProtobufCFieldDescriptor *f, void *dst, const void *src,
 			 bool keep_unknown)
 {
-	const ProtobufCBinaryData *bin;
+	const ProtobufCBinaryData *bytes;
 	char *const *str;
-	ProtobufCMessage *const *sub;
+	ProtobufCMessage *const *submessage;
 	void *copy;
 
 	switch (f->type) {
@@ -137,15 +137,15 @@ static void copy_element(const ProtobufCFieldDescriptor *f, void *dst, const voi
 		}
 		return;
 	case PROTOBUF_C_TYPE_BYTES:
-		bin = src;
+		bytes = src;
 		*(ProtobufCBinaryData *)dst = (ProtobufCBinaryData){
-			.len = bin->len,
-			.data = bin->len > 0 ? sw_memdup(bin->data, bin->len) : NULL,
+			.len = bytes->len,
+			.data = bytes->len > 0 ? sw_memdup(bytes->data, bytes->len) : NULL,
 		};
 		return;
 	case PROTOBUF_C_TYPE_MESSAGE:
-		sub = src;
-		copy = *sub != NULL ? clone_message(*sub, keep_unknown) : NULL;
+		submessage = src;
+		copy = *submessage != NULL ? clone_message(*submessage, keep_unknown) : NULL;
 		memcpy(dst, &copy, sizeof copy);
 		return;
 	default:
@@ -232,8 +232,8 @@ bool msg_equal(const ProtobufCMessage *a, const ProtobufCMessage *b)
 static size_t element_heap_size(const ProtobufCFieldDescriptor *f, const void *src)
 {
 	char *const *str = src;
-	ProtobufCMessage *const *sub = src;
-	const ProtobufCBinaryData *bin = src;
+	ProtobufCMessage *const *submessage = src;
+	const ProtobufCBinaryData *bytes = src;
 
 	switch (f->type) {
 	case PROTOBUF_C_TYPE_STRING:
@@ -241,9 +241,9 @@ static size_t element_heap_size(const ProtobufCFieldDescriptor *f, const void *s
 			       ? 0
 			       : strlen(*str) + 1 + MALLOC_OVERHEAD;
 	case PROTOBUF_C_TYPE_BYTES:
-		return bin->len > 0 ? bin->len + MALLOC_OVERHEAD : 0;
+		return bytes->len > 0 ? bytes->len + MALLOC_OVERHEAD : 0;
 	case PROTOBUF_C_TYPE_MESSAGE:
-		return *sub != NULL ? msg_heap_size(*sub) : 0;
+		return *submessage != NULL ? msg_heap_size(*submessage) : 0;
 	default:
 		return 0;
 	}

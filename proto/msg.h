@@ -22,7 +22,7 @@ size_t msg_pack(const ProtobufCMessage *m, uint8_t **ret);
  * itself.
  */
 void *msg_unpack(const ProtobufCMessageDescriptor *d, const void *p, size_t n);
-/** Returns a deep copy, without any unknown fields. */
+/** Returns a deep copy, leaving out any unknown fields. */
 void *msg_clone(const ProtobufCMessage *m);
 /**
  * Like msg_clone, but keeps unknown fields from a newer release. Use it for objects that will be
@@ -40,8 +40,8 @@ static inline void msg_free_p(void *pp)
 #define sw_automsg __attribute__((cleanup(msg_free_p)))
 enum msg_search { MSG_CONTINUE, MSG_FOUND, MSG_SKIP /* skip this message's fields */ };
 /**
- * Calls `visit` for the message (with `field` NULL) and each field that is set, at any depth, until
- * `visit` returns MSG_FOUND. Returns true if that happened.
+ * Walks `m` and its nested messages, calling `visit` once for each message (with `field` NULL) and
+ * once for each field that is set. Stops and returns true as soon as `visit` returns MSG_FOUND.
  */
 bool msg_find(const ProtobufCMessage *m,
 	      enum msg_search (*visit)(void *arg, const ProtobufCMessage *m, const char *field),

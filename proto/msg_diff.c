@@ -9,7 +9,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-enum { MAX_SHOWN_TEXT = 200, MAX_PATH = 256, MAX_ELEMENT = 4 << 20 };
+enum { MAX_SHOWN_LEN = 200, FIELD_PATH_SIZE = 256, MAX_VALUE_LEN = 4 << 20 };
 
 struct diff {
 	size_t max_lines, n_changes;
@@ -23,10 +23,10 @@ static void emit_change(struct diff *d, const char *path, const char *mark, cons
 {
 	if (d->n_changes++ >= d->max_lines)
 		return;
-	sw_autofree char *line = b != NULL
-					 ? sw_asprintf("%s: %.*s -> %.*s", path, MAX_SHOWN_TEXT, a,
-						       MAX_SHOWN_TEXT, b)
-					 : sw_asprintf("%s: %s%.*s", path, mark, MAX_SHOWN_TEXT, a);
+	sw_autofree char *line =
+		b != NULL
+			? sw_asprintf("%s: %.*s -> %.*s", path, MAX_SHOWN_LEN, a, MAX_SHOWN_LEN, b)
+			: sw_asprintf("%s: %s%.*s", path, mark, MAX_SHOWN_LEN, a);
 	d->on_line(d->arg, line);
 }
 
@@ -40,7 +40,7 @@ static uint32_t element_count(const ProtobufCMessage *m, const ProtobufCFieldDes
 	return (uint32_t) * (const size_t *)((const char *)m + f->quantifier_offset);
 }
 
-/* Returns false only for a oneof member that is not the selected one. */
+/* Returns true unless the field is an unselected member of a oneof. */
 static bool is_set(const ProtobufCMessage *m, const ProtobufCFieldDescriptor *f)
 {
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) == 0)
@@ -152,7 +152,7 @@ static void format_message(const ProtobufCMessage *m, struct sw_buf *out)
 
 static char *element_text(const ProtobufCFieldDescriptor *f, const void *elements, size_t i)
 {
-	struct sw_buf b = SW_BUF_INIT(MAX_ELEMENT);
+	struct sw_buf b = SW_BUF_INIT(MAX_VALUE_LEN);
 
 	format_value(f, (const char *)elements + i * msg_type_size(f->type), &b);
 	return sw_buf_take(&b);
@@ -169,8 +169,8 @@ static char **element_texts(const ProtobufCMessage *m, const ProtobufCFieldDescr
 }
 
 /*
- * Emits the `items` that `other` lacks, and returns how many there were. Each item of `other` can
- * match only once.
+ * Emits a line for each of the `items` that `other` lacks, and returns how many there were. Each
+ * item of `other` can match only once.
  */
 static size_t emit_missing(struct diff *d, const char *path, const char *mark, char *const *items,
 			   uint32_t n, char *const *other, uint32_t n_other)
@@ -240,7 +240,7 @@ static void diff_messages(struct diff *d, const char *path, const ProtobufCMessa
 static void diff_field(struct diff *d, const char *path, const ProtobufCMessage *a,
 		       const ProtobufCMessage *b, const ProtobufCFieldDescriptor *f)
 {
-	struct sw_buf old = SW_BUF_INIT(MAX_ELEMENT), new = SW_BUF_INIT(MAX_ELEMENT);
+	struct sw_buf old = SW_BUF_INIT(MAX_VALUE_LEN), new = SW_BUF_INIT(MAX_VALUE_LEN);
 
 	if (is_set(a, f))
 		format_value(f, field_pointer(a, f), &old);
@@ -269,7 +269,7 @@ static void diff_messages(struct diff *d, const char *path, const ProtobufCMessa
 	b = b != NULL ? b : empty;
 	for (unsigned i = 0; i < desc->n_fields; i++) {
 		const ProtobufCFieldDescriptor *f = &desc->fields[i];
-		char field_path[MAX_PATH];
+		char field_path[FIELD_PATH_SIZE];
 
 		snprintf(field_path, sizeof field_path, "%s%s%s", path, path[0] != 0 ? "." : "",
 			 f->name);

@@ -130,7 +130,7 @@ static const char *scalar_from_json(const ProtobufCFieldDescriptor *f, const jso
 		enum_value =
 			protobuf_c_enum_descriptor_get_value_by_name(f->descriptor, text ?: "");
 		*(int *)p = enum_value != NULL ? enum_value->value : 0;
-		return enum_value != NULL ? NULL : "the name of one of its values";
+		return enum_value != NULL ? NULL : "the name of an enum value";
 	case PROTOBUF_C_TYPE_FIXED64:
 		return text != NULL && (*text == 0 || sw_id_parse(text, p)) ? NULL : "an ID";
 	case PROTOBUF_C_TYPE_UINT64:
@@ -174,7 +174,8 @@ static int field_from_json(ProtobufCMessage *m, const ProtobufCFieldDescriptor *
 
 	if ((f->flags & PROTOBUF_C_FIELD_FLAG_ONEOF) != 0) {
 		if (*(uint32_t *)quantifier != 0)
-			return sw_fail(err, SW_EINVAL, "another field of its oneof is set");
+			return sw_fail(err, SW_EINVAL,
+				       "another field in the same oneof is already set");
 		*(uint32_t *)quantifier = f->id;
 	}
 	if (f->label != PROTOBUF_C_LABEL_REPEATED)

@@ -107,7 +107,7 @@ static void merge_submessage(const struct merge *m, const ProtobufCFieldDescript
 }
 
 /* Returns the field that identifies an element of a list, or NULL if its type has none. */
-static const ProtobufCFieldDescriptor *identity_field(const ProtobufCMessageDescriptor *d)
+static const ProtobufCFieldDescriptor *identifying_field(const ProtobufCMessageDescriptor *d)
 {
 	const ProtobufCFieldDescriptor *f =
 		protobuf_c_message_descriptor_get_field_by_name(d, "target");
@@ -117,28 +117,28 @@ static const ProtobufCFieldDescriptor *identity_field(const ProtobufCMessageDesc
 
 static void merge_list(const struct merge *m, const ProtobufCFieldDescriptor *f)
 {
-	const ProtobufCFieldDescriptor *identity = identity_field(f->descriptor);
+	const ProtobufCFieldDescriptor *id_field = identifying_field(f->descriptor);
 	ProtobufCMessage **stored = FIELD_AT(ProtobufCMessage **, m->result, f->offset);
 	ProtobufCMessage **shown = FIELD_AT(ProtobufCMessage **, m->shown, f->offset);
 	ProtobufCMessage **sent = FIELD_AT(ProtobufCMessage **, m->sent, f->offset);
 	size_t n_shown = FIELD_AT(size_t, m->shown, f->quantifier_offset),
 	       n_sent = FIELD_AT(size_t, m->sent, f->quantifier_offset);
 	bool can_pair =
-		identity != NULL && n_shown == FIELD_AT(size_t, m->result, f->quantifier_offset);
+		id_field != NULL && n_shown == FIELD_AT(size_t, m->result, f->quantifier_offset);
 	/* The values of both maps point into `shown`. */
-	sw_auto(omap) struct omap by_content = {0}, by_identity = {0};
+	sw_auto(omap) struct omap by_content = {0}, by_id = {0};
 
 	if (msg_same_set(shown, n_shown, sent, n_sent))
 		return;
 	for (size_t i = 0; can_pair && i < n_shown; i++) {
 		omap_set(&by_content, message_key(shown[i]), &shown[i]);
-		omap_set(&by_identity, field_key(shown[i], identity), &shown[i]);
+		omap_set(&by_id, field_key(shown[i], id_field), &shown[i]);
 	}
 	for (size_t i = 0; can_pair && i < n_sent; i++) {
 		ProtobufCMessage **match = omap_get(&by_content, message_key(sent[i])), *merged;
 
 		if (match == NULL)
-			match = omap_get(&by_identity, field_key(sent[i], identity));
+			match = omap_get(&by_id, field_key(sent[i], id_field));
 		if (match == NULL)
 			continue;
 		merged = msg_merge(stored[match - shown], *match, sent[i]);

@@ -11,7 +11,7 @@ struct task_state {
 	const char *name; /* as printed, lower case */
 	bool live;        /* not a final state; the container exists or will be created */
 	bool placed;      /* reserves resources on its node */
-	bool started;     /* its program has been started; false if that is not known */
+	bool started;     /* the task's program is known to have been started */
 	bool failed;      /* ended in a way that restart policies count as a failure */
 };
 
@@ -58,9 +58,9 @@ static inline bool task_holds_resources(const Pb__Task *t)
 }
 
 /**
- * `p` is the port at index `i` of the task's revision, and is published in host mode. Returns the
- * host port: the one in the spec, or else the one chosen when the task was placed. Returns 0 if
- * none has been chosen yet.
+ * Returns the host port for `p`, a host-mode port at index `i` of the task's revision. This is the
+ * port set in the spec, or else the one chosen when the task was placed. Returns 0 if none has been
+ * chosen yet.
  */
 static inline uint32_t task_host_port(const Pb__Task *t, const Pb__PortConfig *p, size_t i)
 {

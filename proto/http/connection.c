@@ -11,9 +11,9 @@
 #include <sys/socket.h>
 
 enum {
-	IN_MAX = 64 << 10,    /* reading pauses at this many unparsed bytes */
-	OUT_FULL = 256 << 10, /* http_write returns false at this many queued bytes */
-	OUT_MAX = 256 << 20,  /* the connection is aborted at this many queued bytes */
+	IN_MAX = 64 << 10,          /* reading pauses at this many unparsed bytes */
+	OUT_HIGH_WATER = 256 << 10, /* http_write returns false at this many queued bytes */
+	OUT_MAX = 256 << 20,        /* the connection is aborted at this many queued bytes */
 	/*
 	 * Closing a socket with unread input resets it, and the client may lose the response. So we
 	 * keep reading for this long after the last response.
@@ -37,7 +37,7 @@ bool http_connection_send(struct http_connection *c, const void *p, size_t n)
 	if (!c->broken && !sw_buf_add(&c->out, p, n))
 		c->broken = true;
 	sw_later_schedule(&c->step);
-	return !c->broken && queued_bytes(c) < OUT_FULL;
+	return !c->broken && queued_bytes(c) < OUT_HIGH_WATER;
 }
 
 static void connection_write(struct http_connection *c)
@@ -73,8 +73,8 @@ static void connection_read(struct http_connection *c)
 	else
 		sw_buf_add(&c->in, bytes, (size_t)n);
 	/*
-	 * New bytes extend the deadline, except during the head, which must arrive in time as a
-	 * whole.
+	 * New bytes extend the deadline, except while the head is being read: the whole head must
+	 * arrive before one deadline.
 	 */
 	if (n > 0 && c->request != NULL && c->request->input != HTTP_INPUT_HEAD)
 		sw_timer_stop(&c->deadline);
@@ -146,8 +146,7 @@ static void request_parse_body(struct http_request *r)
 	} else if (r->input == HTTP_INPUT_STREAM) {
 		request_deliver(r, &r->body, r->body_complete);
 	} else if (r->body.overflow || r->head->content_length > r->body.max) {
-		sw_fail(&err, SW_ETOOBIG, "the request's body is larger than %zu bytes",
-			r->body.max);
+		sw_fail(&err, SW_ETOOBIG, "the request body is larger than %zu bytes", r->body.max);
 		request_refuse(r, 413, err.msg);
 	} else if (r->body_complete) {
 		r->input = HTTP_INPUT_DONE;
@@ -172,8 +171,8 @@ static void request_advance(struct http_request *r)
 	else if (request_accepts_input(r) && c->expired)
 		request_refuse(r, 408, "the rest of the request did not arrive in time");
 	/*
-	 * Over TCP, we can't tell a client that has disconnected from one that has only closed its
-	 * sending side until we write to it. Treat both as disconnected, or an idle stream would
+	 * Until we write to a TCP client, we can't tell whether it has disconnected or has only
+	 * closed its sending side. Treat both cases as a disconnection, or an idle stream would
 	 * stay open forever.
 	 */
 	if (c->eof && c->is_tcp && r->output == HTTP_OUTPUT_STREAM)
@@ -196,28 +195,28 @@ static void connection_on_poll(uv_poll_t *poll, int status, int events)
 static void connection_on_deadline(struct sw_timer *t)
 {
 	struct http_connection *c = container_of(t, struct http_connection, deadline);
-	bool waits_for_bytes = c->request != NULL || (queued_bytes(c) == 0 && !c->last_request);
+	bool expects_input = c->request != NULL || (queued_bytes(c) == 0 && !c->last_request);
 
 	/*
 	 * Our own loop may have been stalled, in which case the client's bytes are waiting in the
 	 * socket.
 	 */
-	if (waits_for_bytes && c->in.len == 0)
+	if (expects_input && c->in.len == 0)
 		connection_read(c);
-	if (!waits_for_bytes || c->in.len == 0) {
+	if (!expects_input || c->in.len == 0) {
 		c->expired = true;
 		c->broken |= c->request == NULL;
 	}
 	sw_later_schedule(&c->step);
 }
 
-static void connection_update_waits(struct http_connection *c)
+static void connection_update_poll_and_deadline(struct http_connection *c)
 {
 	const struct http_request *r = c->request;
 	/*
 	 * libuv has no hang-up event: it reports a hang-up through whichever events are being
-	 * watched. So when we are not reading, we watch for urgent data, only in order to be told
-	 * of hang-ups.
+	 * watched. So when we are not reading, we watch for urgent data, just to be notified of
+	 * hang-ups.
 	 */
 	int events = !c->eof && c->in.len < IN_MAX ? UV_READABLE : UV_PRIORITIZED;
 
@@ -297,7 +296,7 @@ static void connection_on_step(struct sw_later *l)
 	if (c->broken)
 		connection_close(c);
 	else
-		connection_update_waits(c);
+		connection_update_poll_and_deadline(c);
 }
 
 void http_connection_open(struct http_server *s, int takes_fd, bool over_limit)
@@ -315,5 +314,5 @@ void http_connection_open(struct http_server *s, int takes_fd, bool over_limit)
 	sw_later_init(&c->step, s->loop, &c->closer, connection_on_step);
 	sw_timer_init(&c->deadline, s->loop, &c->closer, connection_on_deadline);
 	sw_list_append(&s->connections, &c->link);
-	connection_update_waits(c);
+	connection_update_poll_and_deadline(c);
 }

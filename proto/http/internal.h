@@ -70,8 +70,8 @@ struct http_request {
 	enum http_output output;
 	struct sw_buf body, response_headers;
 	bool body_complete, paused;
-	bool queue_full; /* on_writable is pending */
-	bool abandoned;  /* the request has ended, and is freed when the handler responds */
+	bool queue_full; /* call on_writable once the output queue is empty */
+	bool abandoned; /* the connection is gone; the request is freed when the handler responds */
 };
 
 void http_server_on_connection_closed(struct http_server *s);

@@ -94,7 +94,7 @@ static bool percent_decode(char *s, bool plus_is_space)
 	return true;
 }
 
-static bool query_split(char *query, struct sw_buf *pairs)
+static bool split_query(char *query, struct sw_buf *pairs)
 {
 	for (char *value; (value = strsep(&query, "&")) != NULL;) {
 		char *name = strsep(&value, "=");
@@ -118,8 +118,9 @@ static int finish_head(struct http_parser *p, struct sw_error *err)
 			       p->llhttp.http_major, p->llhttp.http_minor);
 	if (path == NULL || path[0] != '/')
 		return sw_fail(err, SW_EINVAL, "expected a path that begins with /");
-	if (!percent_decode(path, false) || !query_split(query, &h->query))
-		return sw_fail(err, SW_EINVAL, "invalid URL escape: expected %%01 to %%ff");
+	if (!percent_decode(path, false) || !split_query(query, &h->query))
+		return sw_fail(err, SW_EINVAL,
+			       "invalid URL escape: expected a code from %%01 to %%ff");
 	h->method = llhttp_method_name(p->llhttp.method);
 	h->path = path;
 	h->headers = p->headers;
@@ -153,7 +154,7 @@ enum http_parsed http_parser_feed(struct http_parser *p, struct sw_buf *in, stru
 		return HTTP_PARSED_ERROR;
 	}
 	if (!p->has_head && p->head_size == p->max_head) {
-		sw_fail(err, SW_ETOOBIG, "the request's headers are larger than %zu bytes",
+		sw_fail(err, SW_ETOOBIG, "the request headers are larger than %zu bytes",
 			p->max_head);
 		return HTTP_PARSED_ERROR;
 	}
@@ -190,7 +191,7 @@ const struct http_head *http_parser_head(const struct http_parser *p)
 	return &p->head;
 }
 
-static const char *pairs_find(const struct sw_buf *pairs,
+static const char *find_value(const struct sw_buf *pairs,
 			      int (*compare)(const char *, const char *), const char *name,
 			      size_t nth)
 {
@@ -208,10 +209,10 @@ static const char *pairs_find(const struct sw_buf *pairs,
 
 const char *http_head_header(const struct http_head *h, const char *name, size_t nth)
 {
-	return pairs_find(&h->headers, strcasecmp, name, nth);
+	return find_value(&h->headers, strcasecmp, name, nth);
 }
 
 const char *http_head_query(const struct http_head *h, const char *name, size_t nth)
 {
-	return pairs_find(&h->query, strcmp, name, nth);
+	return find_value(&h->query, strcmp, name, nth);
 }

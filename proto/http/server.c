@@ -7,8 +7,8 @@
 
 enum {
 	/* Up to this many excess connections get a 503; any more are closed at once. */
-	OVER_LIMIT_MAX = 16,
-	ACCEPTS_PER_TURN = 64,
+	EXCESS_CONNECTIONS_MAX = 16,
+	ACCEPT_BATCH_SIZE = 64,
 	ACCEPT_RETRY_MS = 100,
 };
 
@@ -30,7 +30,7 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 	struct http_server *s = container_of(poll, struct http_server, poll);
 
 	(void)status, (void)events;
-	for (int i = 0; i < ACCEPTS_PER_TURN && !s->closer.closing; i++) {
+	for (int i = 0; i < ACCEPT_BATCH_SIZE && !s->closer.closing; i++) {
 		sw_autoclose int fd = accept4(s->fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
 
 		if (fd < 0 && errno != EAGAIN) {
@@ -43,7 +43,7 @@ static void server_on_poll(uv_poll_t *poll, int status, int events)
 		}
 		if (fd < 0)
 			return;
-		if (s->n_connections >= s->options.max_connections + OVER_LIMIT_MAX)
+		if (s->n_connections >= s->options.max_connections + EXCESS_CONNECTIONS_MAX)
 			continue;
 		sw_closer_hold(&s->closer);
 		http_connection_open(s, take_fd(&fd),

@@ -59,7 +59,7 @@ void http_server_listen(struct http_server *s, int takes_fd);
 /** Ends all requests and connections. `cb` (may be NULL) is called once, and `s` is freed. */
 void http_server_close(struct http_server *s, void (*cb)(void *), void *arg);
 
-/* ---- The request. Its strings live as long as it does. ---- */
+/* ---- The request (returned strings live as long as the request) ---- */
 
 /**
  * Returns the method, such as "GET". The handler answers HEAD like GET, and the server omits the
@@ -105,8 +105,8 @@ struct http_request_ops {
 };
 
 /**
- * `ops` is not copied. A later call replaces it. A handler that needs on_end must call this before
- * on_request returns.
+ * Sets or replaces the request's callbacks. `ops` is not copied. A handler that needs on_end must
+ * call this before on_request returns.
  */
 void http_set_ops(struct http_request *r, const struct http_request_ops *ops, void *arg);
 /**
@@ -137,9 +137,9 @@ void http_reply_text(struct http_request *r, int status, const char *line);
 /** Sends the head of a response of unknown length. */
 void http_begin(struct http_request *r, int status, const char *type);
 /**
- * Sends a head, after which the connection carries raw bytes. If `protocol` is NULL, the status is
- * 200. Otherwise it is 101, and an Upgrade header names the protocol. If the request has a body
- * that was not read, the part that has already arrived is dropped.
+ * Sends the response's head, after which the connection carries raw bytes. If `protocol` is NULL,
+ * the status is 200. Otherwise it is 101, and an Upgrade header names the protocol. If the request
+ * has a body that was not read, the part that has already arrived is dropped.
  */
 void http_hijack(struct http_request *r, const char *protocol, const char *type);
 /**

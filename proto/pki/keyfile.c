@@ -73,7 +73,7 @@ int keyfile_decode(const char *secret, const void *p, size_t n, char **ret, size
 		pass_key_free(key);
 		if (!decrypted)
 			return sw_fail(err, SW_EAUTH,
-				       "the file is damaged, or encrypted with another key");
+				       "the file is damaged or was encrypted with another key");
 	}
 	if (ret_n != NULL)
 		*ret_n = plain.len;

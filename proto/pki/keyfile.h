@@ -1,5 +1,6 @@
 /**
- * Files that hold private keys, encrypted or not (docs/formats/key-file.md).
+ * Reads and writes files that hold private keys, with or without encryption
+ * (docs/formats/key-file.md).
  *
  * A node that uses autolock keeps a secret, the *disk key*, in a file in its run folder, which is
  * in memory (tmpfs). While that file exists, these functions use the disk key to encrypt every file

@@ -97,14 +97,14 @@ static char *bio_text(BIO *bio)
 	return sw_strndup(p, (size_t)n);
 }
 
-static char *write_cert(X509 *x509)
+static char *cert_to_pem(X509 *x509)
 {
 	auto_bio *bio = BIO_new(BIO_s_mem());
 
 	return bio != NULL && PEM_write_bio_X509(bio, x509) == 1 ? bio_text(bio) : NULL;
 }
 
-static char *write_key(EVP_PKEY *pkey)
+static char *key_to_pem(EVP_PKEY *pkey)
 {
 	auto_bio *bio = BIO_new(BIO_s_secmem());
 
@@ -193,14 +193,15 @@ static const struct extension leaf_extensions[] = {
 	{NID_authority_key_identifier, "keyid"},      {0, NULL},
 };
 
-static bool add_extensions(X509 *x509, X509 *issuer, const struct extension *spec)
+static bool add_extensions(X509 *x509, X509 *issuer, const struct extension *extension)
 {
 	X509V3_CTX ctx;
 
 	X509V3_set_ctx_nodb(&ctx);
 	X509V3_set_ctx(&ctx, issuer, x509, NULL, NULL, 0);
-	for (; spec->value != NULL; spec++) {
-		X509_EXTENSION *ext = X509V3_EXT_conf_nid(NULL, &ctx, spec->nid, spec->value);
+	for (; extension->value != NULL; extension++) {
+		X509_EXTENSION *ext =
+			X509V3_EXT_conf_nid(NULL, &ctx, extension->nid, extension->value);
 		bool ok = ext != NULL && X509_add_ext(x509, ext, -1) == 1;
 
 		X509_EXTENSION_free(ext);
@@ -225,12 +226,12 @@ int pki_new_root(const char *cluster_id, char **ret_cert, char **ret_key, struct
 	    X509_set_pubkey(x509, key) != 1 || !add_extensions(x509, x509, root_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot create the root certificate");
-	cert = write_cert(x509);
-	key_pem = write_key(key);
+	cert = cert_to_pem(x509);
+	key_pem = key_to_pem(key);
 	if (cert == NULL || key_pem == NULL) {
 		free(cert);
 		pki_free_key(key_pem);
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot write the root certificate");
+		return pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the root certificate");
 	}
 	*ret_cert = cert;
 	*ret_key = key_pem;
@@ -257,9 +258,9 @@ int pki_cross_sign(const char *new_ca, const char *ca_cert, const char *ca_key, 
 	    !add_extensions(x509, ca, cross_signed_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot sign the new root certificate");
-	*ret_cert = write_cert(x509);
+	*ret_cert = cert_to_pem(x509);
 	return *ret_cert != NULL ? 0
-				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot write a certificate");
+				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the certificate");
 }
 
 int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err)
@@ -281,7 +282,7 @@ int pki_csr_for_key(const char *key, char **ret_csr, struct sw_error *err)
 int pki_new_request(char **ret_key, char **ret_csr, struct sw_error *err)
 {
 	auto_pkey *key = EVP_EC_gen("P-256");
-	char *key_pem = key != NULL ? write_key(key) : NULL;
+	char *key_pem = key != NULL ? key_to_pem(key) : NULL;
 	int rc;
 
 	if (key_pem == NULL)
@@ -298,7 +299,7 @@ int pki_new_request(char **ret_key, char **ret_csr, struct sw_error *err)
  * Returns the request's public key, after checking that the sender has the private key. The key is
  * owned by *ret_req.
  */
-static EVP_PKEY *verified_request_key(const char *csr, X509_REQ **ret_req, struct sw_error *err)
+static EVP_PKEY *verified_csr_key(const char *csr, X509_REQ **ret_req, struct sw_error *err)
 {
 	auto_bio *bio = pem_bio(csr, "certificate request", err);
 	EVP_PKEY *pkey;
@@ -316,7 +317,7 @@ static EVP_PKEY *verified_request_key(const char *csr, X509_REQ **ret_req, struc
 		return NULL;
 	}
 	if (X509_REQ_verify(*ret_req, pkey) != 1) {
-		pki_fail_ssl(err, SW_EDENIED, "the certificate request's signature is wrong");
+		pki_fail_ssl(err, SW_EDENIED, "the certificate request's signature is invalid");
 		return NULL;
 	}
 	return pkey;
@@ -338,7 +339,7 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	auto_x509 *ca = read_cert(ca_cert, err);
 	auto_pkey *key = ca != NULL ? read_key(ca_key, err) : NULL;
 	auto_req *req = NULL;
-	EVP_PKEY *subject_key = key != NULL ? verified_request_key(csr, &req, err) : NULL;
+	EVP_PKEY *subject_key = key != NULL ? verified_csr_key(csr, &req, err) : NULL;
 	auto_x509 *x509 = X509_new();
 	int64_t now = sw_wall_ms() / 1000, not_after = now + lifetime_ms / 1000;
 	char *pem;
@@ -357,9 +358,9 @@ int pki_sign(const char *ca_cert, const char *ca_key, const char *csr, const cha
 	    X509_set_pubkey(x509, subject_key) != 1 || !add_extensions(x509, ca, leaf_extensions) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot sign a certificate for %s", cn);
-	pem = write_cert(x509);
+	pem = cert_to_pem(x509);
 	if (pem == NULL)
-		return pki_fail_ssl(err, SW_EINTERNAL, "cannot write the certificate for %s", cn);
+		return pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the certificate for %s", cn);
 	*ret_cert = pem;
 	return 0;
 }
@@ -441,9 +442,9 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
 	if (!set_random_serial(x509) || !set_validity(x509, not_before, not_after) ||
 	    X509_sign(x509, key, EVP_sha256()) == 0)
 		return pki_fail_ssl(err, SW_EINTERNAL, "cannot extend a certificate");
-	*ret_cert = write_cert(x509);
+	*ret_cert = cert_to_pem(x509);
 	return *ret_cert != NULL ? 0
-				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot write a certificate");
+				 : pki_fail_ssl(err, SW_EINTERNAL, "cannot encode the certificate");
 }
 
 static void free_stack(STACK_OF(X509) * *p)
@@ -553,13 +554,13 @@ int pki_check_request(const char *csr, const char *cert, struct sw_error *err)
 {
 	auto_x509 *x509 = read_cert(cert, err);
 	auto_req *req = NULL;
-	EVP_PKEY *pkey = x509 != NULL ? verified_request_key(csr, &req, err) : NULL;
+	EVP_PKEY *pkey = x509 != NULL ? verified_csr_key(csr, &req, err) : NULL;
 
 	if (pkey == NULL)
 		return err != NULL ? err->code : SW_EINVAL;
 	if (EVP_PKEY_eq(pkey, X509_get0_pubkey(x509)) != 1)
 		return pki_fail_ssl(err, SW_EAUTH,
-				    "the request was not made with the certificate's key");
+				    "the request was not signed with the certificate's key");
 	return 0;
 }
 
@@ -581,7 +582,7 @@ int pki_root_matching_digest(const char *received, const char digest[51], char *
 			     struct sw_error *err)
 {
 	auto_x509 *x509 = read_cert(received, err);
-	sw_autofree char *cert = x509 != NULL ? write_cert(x509) : NULL;
+	sw_autofree char *cert = x509 != NULL ? cert_to_pem(x509) : NULL;
 	char actual[51];
 
 	if (x509 == NULL)
@@ -591,9 +592,10 @@ int pki_root_matching_digest(const char *received, const char digest[51], char *
 	if (!sw_streq(actual, digest))
 		return sw_fail(err, SW_EAUTH, "the root certificate does not match the join token");
 	if (!sw_streq(cert, received))
-		return sw_fail(err, SW_EAUTH,
-			       "the answer contains more than the cluster's root certificate: "
-			       "an attacker on the network may have added to it");
+		return sw_fail(
+			err, SW_EAUTH,
+			"the reply contains extra data besides the cluster's root certificate: "
+			"an attacker on the network may have tampered with it");
 	*ret_cert = take_ptr(&cert);
 	return 0;
 }

@@ -52,8 +52,8 @@ int pki_extend(const char *ca_cert, const char *ca_key, const char *cert, int64_
 	       char **ret_cert, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Cross-signs a new root's key with the previous root. A node whose certificate is signed by the
- * new root presents the result along with it, so that peers that trust only the previous root can
- * still verify the node.
+ * new root also presents the cross-signed certificate, so that peers that trust only the previous
+ * root can still verify the node.
  */
 int pki_cross_sign(const char *new_ca, const char *ca_cert, const char *ca_key, char **ret_cert,
 		   struct sw_error *err) SW_MUST_CHECK;

@@ -82,22 +82,23 @@ int pki_token_parse(const char *token, char ret_digest[51], char ret_secret[26],
 	if (p == NULL)
 		return sw_fail(
 			err, SW_EINVAL,
-			"a join token starts with %s; show it with: swarmctl join-token worker",
+			"a join token starts with %s; to get one, run swarmctl join-token worker",
 			prefix);
 	if (!read_digits(&p, DIGEST_LEN, digest))
 		return sw_fail(err, SW_EINVAL,
-			       "the join token's first part is %zu digits and letters "
-			       "instead of %d; copy it again",
-			       strspn(p, digits), DIGEST_LEN);
+			       "the join token's first part should have %d letters and digits, "
+			       "but has %zu; copy the token again",
+			       DIGEST_LEN, strspn(p, digits));
 	if (*p++ != '-')
-		return sw_fail(err, SW_EINVAL, "the join token has no second part; copy it again");
+		return sw_fail(err, SW_EINVAL,
+			       "the join token has no second part; copy the token again");
 	if (!read_digits(&p, SECRET_LEN, secret))
 		return sw_fail(err, SW_EINVAL,
-			       "the join token's second part is %zu digits and letters "
-			       "instead of %d; copy it again",
-			       strspn(p, digits), SECRET_LEN);
+			       "the join token's second part should have %d letters and digits, "
+			       "but has %zu; copy the token again",
+			       SECRET_LEN, strspn(p, digits));
 	if (*p != 0)
-		return sw_fail(err, SW_EINVAL, "the join token has extra characters at its end");
+		return sw_fail(err, SW_EINVAL, "the join token has extra characters at the end");
 	memcpy(ret_digest, digest, sizeof digest);
 	memcpy(ret_secret, secret, sizeof secret);
 	return 0;

@@ -3,12 +3,12 @@
  *
  * A connection is anonymous until it has presented a certificate. Anybody can open such
  * connections, so their number is limited. At the limit, a connection that has sent nothing is
- * evicted. If there is none, the oldest is evicted, since a legitimate handshake takes only
- * milliseconds.
+ * evicted. If all have sent something, the oldest is evicted, since a legitimate handshake takes
+ * only milliseconds.
  *
- * A certificate records the role that its owner had when it was signed. The server's `admit`
- * callback determines the current role. It is called when a connection begins, and again for all
- * connections when roles or root certificates may have changed.
+ * A certificate records the role that its owner had when it was signed. The current role is
+ * determined by the server's `admit` callback, which is called when a connection begins, and again
+ * for all connections when roles or root certificates may have changed.
  */
 #include "base/str.h"
 #include "proto/rpc/internal.h"

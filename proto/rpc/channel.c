@@ -16,7 +16,12 @@
 
 #include <stdio.h>
 
-enum { CONNECT_MS = 5000, KEEPALIVE_MS = 20000, BACKOFF_FIRST_MS = 100, BACKOFF_MAX_MS = 5000 };
+enum {
+	CONNECT_TIMEOUT_MS = 5000,
+	KEEPALIVE_MS = 20000,
+	BACKOFF_FIRST_MS = 100,
+	BACKOFF_MAX_MS = 5000
+};
 
 struct rpc_channel {
 	struct hub hub;
@@ -190,7 +195,7 @@ static void resolve_on_done(uv_getaddrinfo_t *uv, int status, struct addrinfo *f
 	sw_closer_drop(&conn->closer);
 }
 
-/* Splits "host:port" or "[v6]:port" into its two halves. */
+/* Parses "host:port" or "[IPv6 address]:port". */
 static int split_host_port(const char *address, char host[256], int *ret_port, struct sw_error *err)
 {
 	const char *colon = strrchr(address, ':');
@@ -198,7 +203,7 @@ static int split_host_port(const char *address, char host[256], int *ret_port, s
 	uint64_t port;
 
 	if (host_len == 0 || host_len > 255 || !sw_parse_u64(colon + 1, 65535, &port))
-		return sw_fail(err, SW_EINVAL, "%s is not host:port", address);
+		return sw_fail(err, SW_EINVAL, "%s is not in the form host:port", address);
 	if (host_len > 2 && address[0] == '[' && address[host_len - 1] == ']') {
 		address++;
 		host_len -= 2;
@@ -371,7 +376,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	if (c->options.max_message == 0)
 		c->options.max_message = RPC_MAX_MESSAGE;
 	if (c->options.connect_ms == 0)
-		c->options.connect_ms = CONNECT_MS;
+		c->options.connect_ms = CONNECT_TIMEOUT_MS;
 	if (c->options.keepalive_ms == 0)
 		c->options.keepalive_ms = KEEPALIVE_MS;
 	c->backoff = (struct sw_backoff){.first_ms = BACKOFF_FIRST_MS, .max_ms = BACKOFF_MAX_MS};

@@ -19,7 +19,7 @@
 enum {
 	TLS_RECORD_SIZE = 16 * 1024,
 	READ_BUF_SIZE = 64 * 1024,
-	USER_TIMEOUT_MS = 30000,
+	TCP_USER_TIMEOUT_MS = 30000,
 	TCP_KEEPALIVE_S = 20
 };
 
@@ -95,8 +95,8 @@ static void fail_ssl(struct conn *c, const char *operation)
 		ERR_clear_error();
 		c->distrusted = true;
 		sw_fail(&err, SW_EAUTH,
-			"the other end does not trust our certificate: it is from another cluster, "
-			"or from before the root CA was rotated");
+			"the other end does not trust our certificate, which is from another "
+			"cluster or was issued before the root CA was rotated");
 	} else {
 		pki_fail_ssl(&err, SW_EUNAVAIL, "%s", operation);
 	}
@@ -272,7 +272,7 @@ void conn_flush(struct conn *c)
 	    ((c->goaway && c->n_streams == 0) ||
 	     (nghttp2_session_want_read(c->h2) == 0 && nghttp2_session_want_write(c->h2) == 0)))
 		fail_with_message(c, SW_EUNAVAIL,
-				  c->goaway ? "closed after its last call" : "closed");
+				  c->goaway ? "closed after the last call ended" : "closed");
 }
 
 void conn_mark_dirty(struct conn *c)
@@ -460,7 +460,7 @@ static void disconnect_from_old_root(struct conn *c)
 {
 	struct sw_error err;
 
-	sw_fail(&err, SW_ECANCELED, "connecting again, because the root CA was rotated");
+	sw_fail(&err, SW_ECANCELED, "reconnecting because the root CA was rotated");
 	while (!sw_list_empty(&c->streams))
 		stream_end(sw_list_entry(c->streams.next, struct rpc_stream, link), &err,
 			   NGHTTP2_CANCEL);
@@ -477,7 +477,7 @@ static void check_keepalive(struct conn *c)
 		return;
 	}
 	if (c->ping_pending) {
-		fail_with_message(c, SW_EUNAVAIL, "no answer to a keepalive in time");
+		fail_with_message(c, SW_EUNAVAIL, "no answer to a keepalive ping");
 		return;
 	}
 	if (idle_ms < c->keepalive_ms) {
@@ -501,17 +501,17 @@ static void conn_on_timer(struct sw_timer *t)
 		check_keepalive(c);
 	else if (c->ready && c->has_old_root)
 		fail_with_message(c, SW_EUNAVAIL,
-				  "the certificate is from before the root CA was rotated");
+				  "the certificate was issued before the root CA was rotated");
 	else if (c->ready)
 		fail_with_message(c, SW_EUNAVAIL,
-				  "connections without a certificate end after two minutes");
+				  "connections without a certificate are limited to two minutes");
 	else
 		fail_with_message(c, SW_ETIMEOUT, "timed out while connecting");
 }
 
 static void tune_socket(struct conn *c)
 {
-	unsigned timeout_ms = USER_TIMEOUT_MS;
+	unsigned timeout_ms = TCP_USER_TIMEOUT_MS;
 	int fd;
 
 	if (c->is_unix || uv_fileno(&c->uv.handle, &fd) != 0)

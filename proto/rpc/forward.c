@@ -64,9 +64,8 @@ struct rpc_peer *forward_original_caller(const struct rpc_stream *s)
 }
 
 /*
- * An election takes less than a second, and a call may wait long enough for several elections. A
- * waiting call is retried every POLL_MS, and gives up DEADLINE_MARGIN_MS before its caller's
- * deadline.
+ * A call that is waiting for a leader is retried every POLL_MS, and gives up DEADLINE_MARGIN_MS
+ * before its caller's deadline.
  */
 enum { POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
 /*
@@ -75,10 +74,10 @@ enum { POLL_MS = 50, DEADLINE_MARGIN_MS = 100 };
  */
 enum { MAX_FORWARDS = 20000, MAX_BUFFERED_BYTES = 64 << 20 };
 /*
- * The connection to the leader carries 1000 calls at a time (RPC_MAX_STREAMS). No single node or
- * anonymous address may take up all of that capacity.
+ * The connection to the leader carries 1000 calls at a time (RPC_MAX_STREAMS). No single worker or
+ * anonymous host may take up all of that capacity.
  */
-enum { MAX_PER_ANONYMOUS = 16, MAX_PER_NODE = 128 };
+enum { MAX_CALLS_PER_ANONYMOUS_HOST = 16, MAX_CALLS_PER_WORKER = 128 };
 
 struct forward {
 	struct rpc_stream *in;  /* from the caller; NULL once it has ended */
@@ -109,8 +108,8 @@ static char *caller_key(const struct rpc_peer *p)
 static size_t max_calls(const struct rpc_peer *p)
 {
 	if (p->role == RPC_ROLE_NONE)
-		return MAX_PER_ANONYMOUS;
-	return p->role == RPC_ROLE_WORKER ? MAX_PER_NODE : MAX_FORWARDS;
+		return MAX_CALLS_PER_ANONYMOUS_HOST;
+	return p->role == RPC_ROLE_WORKER ? MAX_CALLS_PER_WORKER : MAX_FORWARDS;
 }
 
 /* Adds `delta` to the number of this caller's open calls, and returns the new count. */
@@ -172,7 +171,7 @@ static void in_on_raw(struct rpc_stream *s, const void *p, size_t n, void *arg)
 	}
 	if (f->server != NULL && f->server->forward_bytes + n > MAX_BUFFERED_BYTES) {
 		sw_fail(&err, SW_EFULL,
-			"this manager already holds %zu MiB of calls for the leader",
+			"this manager has already buffered %zu MiB of requests for the leader",
 			f->server->forward_bytes >> 20);
 		finish_forward(f, &err);
 		return;
@@ -284,8 +283,8 @@ static void out_on_end(struct rpc_stream *s, const struct sw_error *status, void
 		finish_forward(f, status);
 	} else {
 		sw_fail(&outcome_unknown, SW_EUNKNOWN,
-			"the leader was lost while the request was under way (%s): "
-			"it may or may not have been done; check, and try again if necessary",
+			"the leader was lost while the request was under way (%s), so the request "
+			"may or may not have taken effect; check, and try again if necessary",
 			status->msg);
 		finish_forward(f, &outcome_unknown);
 	}
@@ -374,8 +373,8 @@ static void handle_locally(struct forward *f)
 }
 
 /*
- * Depending on who the leader is now, forwards the call, retries it, handles it locally or fails
- * it.
+ * Forwards the call, retries it, handles it locally or fails it, depending on who the leader is
+ * now.
  */
 static void recheck_leader(struct forward *f)
 {
