@@ -110,7 +110,9 @@ check "templates that include the secret are updated" says "u:hunter3@" read_in 
 echo "== invalid templates"
 web=$(task_ids s_web)
 sed -i 's/{{.Task.Name}}/{{.Task.Nome}}/' "$work/stack.yml"
-check "an unknown field is refused" says 'service s_web: environment WHO: template:1:12: can.t evaluate field Nome' ctl n1 stack deploy -c "$work/stack.yml" s
+check "an unknown field is refused" \
+	says 'service s_web: environment variable WHO: template:1:12: can.t evaluate field Nome' \
+	ctl n1 stack deploy -c "$work/stack.yml" s
 sed -i 's/{{.Task.Nome}}/{{.Task.Name}}/' "$work/stack.yml"
 printf 'a\nb {{if}}' >"$work/conf"
 check "a config that does not parse is refused" says 'config s_conf: template:2:7: expected a value' ctl n1 stack deploy -c "$work/stack.yml" s

@@ -133,7 +133,8 @@ check "an unknown constraint key is refused" refused '2:3: services\.s: service 
 services:
   s: { image: busybox, deploy: { placement: { constraints: [node.colour == red] } } }
 YML
-check "an invalid placeholder is refused" refused '2:3: services\.s: service r_s: environment X: template:1:10: can.t evaluate field Nome' <<'YML'
+check "an invalid placeholder is refused" refused \
+	'2:3: services\.s: service r_s: environment variable X: template:1:10: can.t evaluate field Nome' <<'YML'
 services:
   s: { image: busybox, environment: { X: "{{.Task.Nome}}" } }
 YML

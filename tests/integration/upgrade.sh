@@ -143,7 +143,8 @@ check "$follower is downgraded" install_release $follower "$old"
 check "its manager restarts even without a leader's answer, and logs which release it needs" within 90 says \
 	'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' \
 	log_of $follower
-check "its agent logs the required release too" within 20 says 'needs release 0.2 or later on all nodes: upgrade this one' log_of $follower
+check "its agent logs the required release too" \
+	within 20 says 'needs release 0.2 or later on all nodes: upgrade this node' log_of $follower
 check "it is upgraded again" install_release $follower "$next"
 check "the node is ready" within 60 node_is $follower ready n3
 check "it works as a manager" within 60 write_replicates after-all

@@ -101,11 +101,12 @@ static void errors_name_the_position(void **state)
 	(void)state;
 	msg_add_str(&c->env, &c->n_env, "A={{.Service.Nope}}");
 	assert_int_equal(expand_check_container(c, &err), SW_EINVAL);
-	assert_string_equal(err.msg, "environment A: template:1:13: can't evaluate field Nope");
+	assert_string_equal(err.msg,
+			    "environment variable A: template:1:13: can't evaluate field Nope");
 	msg_set_str(&c->env[0], "A={{secret \"x\"}}"); /* allowed only inside secrets and configs */
 	assert_int_equal(expand_check_container(c, &err), SW_EINVAL);
-	assert_string_equal(err.msg,
-			    "environment A: template:1:5: function \"secret\" not defined");
+	assert_string_equal(
+		err.msg, "environment variable A: template:1:5: function \"secret\" not defined");
 	/* Whether a label exists is known only when the container starts. */
 	msg_set_str(&c->env[0], "A={{.Service.Labels.none}}");
 	assert_int_equal(expand_check_container(c, &err), 0);
@@ -218,7 +219,7 @@ static void a_template_that_fails_gives_the_reason(void **state)
 	assert_int_equal(render("{{secret \"away\"}}", &actual, &len, &err), SW_EINVAL);
 	assert_non_null(strstr(err.msg, "has not arrived from the manager"));
 	assert_int_equal(expand_check_content(&with_zero_byte, &err), SW_EINVAL);
-	assert_string_equal(err.msg, "a template can't contain a zero byte");
+	assert_string_equal(err.msg, "a template may not contain a zero byte");
 }
 
 int main(void)

@@ -399,7 +399,7 @@ static void a_follower_accepts_calls_up_to_its_limits(void **state)
 		w->second_server->n_forwards = 0;
 		w->second_server->forward_bytes =
 			(64 << 20) - 7 + excess; /* The request has 7 bytes. */
-		expect_call(w, LEADER_CALL, excess ? SW_EFULL : 0, excess ? "MiB of calls" : "");
+		expect_call(w, LEADER_CALL, excess ? SW_EFULL : 0, excess ? "MiB of requests" : "");
 		UNTIL(sw_list_empty(&w->second_server->forwards));
 		w->second_server->forward_bytes = 0;
 	}

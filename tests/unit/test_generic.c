@@ -193,7 +193,7 @@ static void amounts_and_the_number_of_resources_are_limited(void **state)
 		assert_int_equal(generic_parse_and_add(node, text, NULL), 0);
 	}
 	assert_int_equal(generic_parse_and_add(node, "gpu=extra", &err), SW_EINVAL);
-	assert_string_equal(err.msg, "more than 1000 generic resources");
+	assert_string_equal(err.msg, "a node can have at most 1000 generic resources");
 }
 
 static void named_resources_are_reused_when_free(void **state)

@@ -295,15 +295,16 @@ static void a_mistyped_token_is_explained(void **state)
 	} cases[] = {
 		{"", "starts with SWMTKN-1-"},
 		{"SWMTKN-2-x", "starts with SWMTKN-1-"},
-		{"SWMTKN-1-abc-def", "first part is 3"},
+		{"SWMTKN-1-abc-def", "first part should have 50 letters and digits, but has 3"},
 		{"SWMTKN-1-01234567890123456789012345678901234567890123456789", "no second part"},
-		{"SWMTKN-1-01234567890123456789012345678901234567890123456789-abc", "is 3 digits"},
+		{"SWMTKN-1-01234567890123456789012345678901234567890123456789-abc",
+		 "should have 25 letters and digits, but has 3"},
 		{"SWMTKN-1-01234567890123456789012345678901234567890123456789-"
 		 "0123456789012345678901234 ",
-		 "extra characters at its end"},
+		 "extra characters at the end"},
 		{"SWMTKN-1-0123456789012345678901234567890123456789012345678Z-"
 		 "0123456789012345678901234",
-		 "is 49 digits"},
+		 "should have 50 letters and digits, but has 49"},
 	};
 	char digest[51], secret[26];
 	struct sw_error err;

@@ -520,9 +520,9 @@ static void unusable_addresses_are_explained(void **state)
 {
 	static const char *const cases[][2] = {
 		{"unknown:1", "look up unknown:1"},
-		{"host", "is not host:port"},
-		{":1", "is not host:port"},
-		{"host:65536", "is not host:port"},
+		{"host", "is not in the form host:port"},
+		{":1", "is not in the form host:port"},
+		{"host:65536", "is not in the form host:port"},
 		{"[127.0.0.1x:1", "look up [127.0.0.1x:1"},
 		{"x127.0.0.1]:1", "look up x127.0.0.1]:1"},
 		{"224.0.0.1:1", "connect to 224.0.0.1:1"},
@@ -545,9 +545,9 @@ static void the_address_of_a_node_is_never_a_local_socket(void **state)
 	struct world *w = *state;
 
 	REOPEN(.address = "unix:/proc/none", .node_id = 1);
-	expect_call(w, UNARY, SW_EUNAVAIL, "is not host:port");
+	expect_call(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
 	REOPEN(.address = "unix:/proc/none", .any_node = true);
-	expect_call(w, UNARY, SW_EUNAVAIL, "is not host:port");
+	expect_call(w, UNARY, SW_EUNAVAIL, "is not in the form host:port");
 }
 
 static void an_overlong_host_name_is_refused(void **state)
@@ -783,7 +783,7 @@ static void rechecking_admission_does_not_extend_the_grace_period_of_an_old_root
 		advance(w, 30000);
 	}
 	assert_null(w->held_stream);
-	assert_non_null(strstr(w->server_status.msg, "from before the root CA was rotated"));
+	assert_non_null(strstr(w->server_status.msg, "issued before the root CA was rotated"));
 }
 
 static void each_kind_of_refusal_has_its_own_code(void **state)
