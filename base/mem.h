@@ -1,10 +1,10 @@
 /**
  * Memory allocation, and automatic cleanup at the end of a scope.
  *
- * sw_alloc and related functions are for small, bounded sizes and abort when out of memory: a
- * manager that carried on after a failed allocation while applying a Raft log entry would diverge
- * from the other managers. sw_try_alloc takes a limit: use it for sizes that come from untrusted
- * input.
+ * sw_alloc and related functions are for small, bounded sizes. They abort when out of memory,
+ * because a manager that carried on after a failed allocation while applying a Raft log entry would
+ * diverge from the other managers. sw_try_alloc takes a limit: use it for sizes that come from
+ * untrusted input.
  */
 #pragma once
 
@@ -41,7 +41,10 @@ void *sw_try_alloc(size_t max, size_t n);
 		}                                                        \
 	} while (0)
 
-/** The _p functions take the address of a variable, as the cleanup attribute requires. */
+/**
+ * Functions whose names end in _p take the address of a variable, as the cleanup attribute
+ * requires.
+ */
 static inline void sw_free_p(void *pp)
 {
 	free(*(void **)pp);
@@ -54,7 +57,10 @@ static inline void sw_close_p(int *fd)
 	*fd = -1;
 }
 
-/** These release a local at the end of its scope. take_ptr and take_fd transfer ownership. */
+/**
+ * These release a local variable at the end of its scope. To prevent that, move the value out with
+ * take_ptr or take_fd.
+ */
 #define sw_autofree  __attribute__((cleanup(sw_free_p)))
 #define sw_autoclose __attribute__((cleanup(sw_close_p)))
 /**

@@ -19,10 +19,10 @@ void sw_metric_gauge(struct sw_buf *out, const char *name, const char *help, dou
 
 enum { SW_HISTOGRAM_BUCKETS = 12 };
 
-/** Durations, in buckets from 5 ms to 10 s. A zeroed struct is empty. */
+/** A histogram of durations, with buckets from 5 ms to 10 s. A zeroed struct is empty. */
 struct sw_histogram {
 	uint64_t counts[SW_HISTOGRAM_BUCKETS];
-	double sum; /* of all durations, in seconds */
+	double sum; /* the total of all durations, in seconds */
 };
 
 void sw_histogram_observe(struct sw_histogram *h, double seconds);

@@ -17,8 +17,8 @@ struct chunk {
 };
 
 /*
- * Each branch stores the lower bound of its chunk's keys, so that find_chunk need not read the
- * chunks. The first chunk's bound is unused.
+ * A branch points to one chunk. It also stores the lower bound of the chunk's keys, so that
+ * find_chunk need not read the chunks. The first chunk's bound is unused.
  */
 struct omap_branch {
 	struct omap_key lower_bound;
@@ -41,7 +41,8 @@ void omap_fini(struct omap *m)
 }
 
 /*
- * Returns the index of k's chunk: the last one whose lower bound is <= k, or else 0.
+ * Returns the index of the chunk in which `k` belongs: the last one whose lower bound is <= k, or
+ * else 0.
  */
 static size_t find_chunk(const struct omap *m, struct omap_key k)
 {

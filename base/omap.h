@@ -31,9 +31,9 @@ struct omap_branch;
 
 /** A zeroed struct is empty and usable. */
 struct omap {
-	struct omap_branch *branches; /* one per chunk */
+	struct omap_branch *branches; /* the sorted array: one element per chunk */
 	size_t n_chunks, cap_branches;
-	size_t count; /* of entries */
+	size_t count; /* the number of entries */
 };
 
 void omap_fini(struct omap *m);
@@ -69,5 +69,5 @@ static inline struct omap_iter omap_begin(const struct omap *m)
 void omap_resume(struct omap_iter *it);
 /** Returns the next value, or NULL at the end. */
 void *omap_next(struct omap_iter *it);
-/** Like omap_next, but returns NULL unless the first half of the entry's key is `a`. */
+/** Like omap_next, but returns NULL unless the entry's key.a equals `a`. */
 void *omap_next_in(struct omap_iter *it, uint64_t a);

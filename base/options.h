@@ -2,7 +2,7 @@
  * Parses a daemon's command-line options, which are declared in a table. An option is written
  * --name VALUE or --name=VALUE, and a flag is just --name. Every option can also be given in a file
  * of `name = value` lines (--config FILE); the command line takes precedence, except that a list
- * gets the values from both.
+ * option collects the values from both.
  */
 #pragma once
 

@@ -16,7 +16,7 @@
 extern char **environ;
 
 enum { N_STDIO = 3 };         /* standard input, output and error */
-enum { FIRST_SPARE_FD = 10 }; /* higher than any descriptor that a child gets */
+enum { FIRST_SPARE_FD = 10 }; /* higher than any descriptor passed to a child */
 
 /* ---- starting ---- */
 

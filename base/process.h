@@ -36,7 +36,10 @@ int sw_spawn_group(char *const *argv, const int *fds, size_t n, pid_t *ret,
 int sw_spawn_attached(char *const *argv, const int *fds, size_t n, pid_t *ret,
 		      struct sw_error *err) SW_MUST_CHECK;
 
-/** Waits until a child has ended. Returns its exit status, or 128 + the signal that ended it. */
+/**
+ * Waits until a child has ended. Returns its exit status, or 128 + the signal number if it was
+ * killed.
+ */
 int sw_child_wait(pid_t pid);
 /** Like sw_child_wait, but does not wait. Returns false while the child is running. */
 bool sw_child_try_wait(pid_t pid, int *ret_status);
@@ -54,7 +57,7 @@ struct sw_child {
  * Calls on_end when the process exits. The status is the same as from sw_child_wait, or -1 if the
  * process is not our child (for example, if an earlier run of this program started it). Once on_end
  * is called, `c` may be freed, or reused for another process. Returns false if there is no such
- * process. `closer` (may be NULL) is held until on_end has returned.
+ * process. Unless `closer` is NULL, it is held (see sw_closer_hold) until on_end has returned.
  */
 bool sw_child_watch(struct sw_child *c, uv_loop_t *loop, struct sw_closer *closer, pid_t pid,
 		    void (*on_end)(struct sw_child *c, int status)) SW_MUST_CHECK;

@@ -6,32 +6,32 @@
 
 enum { INTERVAL_MS = 1000, STALL_THRESHOLD_MS = 1000 };
 
-static void schedule_beat(struct sw_pulse *p)
+static void schedule_check(struct sw_pulse *detector)
 {
-	p->due_ms = sw_mono_ms() + INTERVAL_MS;
-	sw_timer_set(&p->timer, INTERVAL_MS);
+	detector->due_ms = sw_mono_ms() + INTERVAL_MS;
+	sw_timer_set(&detector->timer, INTERVAL_MS);
 }
 
-static void pulse_on_beat(struct sw_timer *t)
+static void detector_on_timer(struct sw_timer *t)
 {
-	struct sw_pulse *p = container_of(t, struct sw_pulse, timer);
+	struct sw_pulse *detector = container_of(t, struct sw_pulse, timer);
 	uint64_t now = sw_mono_ms();
 
-	if (now >= p->due_ms + STALL_THRESHOLD_MS) {
-		p->stalled_ms += now - p->due_ms;
-		sw_warn("event loop stalled", SW_INT("ms", now - p->due_ms));
+	if (now >= detector->due_ms + STALL_THRESHOLD_MS) {
+		detector->stalled_ms += now - detector->due_ms;
+		sw_warn("event loop stalled", SW_INT("ms", now - detector->due_ms));
 	}
-	schedule_beat(p);
+	schedule_check(detector);
 }
 
-void sw_pulse_start(struct sw_pulse *p, uv_loop_t *loop)
+void sw_pulse_start(struct sw_pulse *detector, uv_loop_t *loop)
 {
-	sw_timer_init(&p->timer, loop, NULL, pulse_on_beat);
-	schedule_beat(p);
-	uv_unref((uv_handle_t *)&p->timer.uv);
+	sw_timer_init(&detector->timer, loop, NULL, detector_on_timer);
+	schedule_check(detector);
+	uv_unref((uv_handle_t *)&detector->timer.uv);
 }
 
-void sw_pulse_stop(struct sw_pulse *p)
+void sw_pulse_stop(struct sw_pulse *detector)
 {
-	sw_timer_close(&p->timer);
+	sw_timer_close(&detector->timer);
 }

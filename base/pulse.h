@@ -1,5 +1,5 @@
 /**
- * A heartbeat timer that logs a warning when an event loop stalls for a second or more. The cause
+ * A periodic timer that logs a warning when an event loop stalls for a second or more. The cause
  * may be a callback that blocked, or a host that was overloaded or paused. The warning helps to
  * explain other delays and timeouts in the log.
  */
@@ -13,6 +13,6 @@ struct sw_pulse {
 	uint64_t stalled_ms; /* the sum of all delays that were logged */
 };
 
-/** `p` must live as long as the loop. It does not keep the loop running. */
-void sw_pulse_start(struct sw_pulse *p, uv_loop_t *loop);
-void sw_pulse_stop(struct sw_pulse *p);
+/** `detector` must live as long as the loop. Its timer does not keep the loop running. */
+void sw_pulse_start(struct sw_pulse *detector, uv_loop_t *loop);
+void sw_pulse_stop(struct sw_pulse *detector);

@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 /*
- * The limit of the write queue. It can be reached only if the owner keeps writing after relay_write
- * has returned false.
+ * The maximum size of the write queue. It can be reached only if the owner keeps writing after
+ * relay_write has returned false.
  */
 enum { WRITE_QUEUE_MAX = 64 << 20 };
 
@@ -20,7 +20,7 @@ static size_t pending_bytes(const struct relay *r)
 	return r->out.len - r->out_offset;
 }
 
-/* Passes the bytes that were read to the owner. Reading pauses until the owner accepts them. */
+/* Offers the buffered input to the owner. If the owner refuses it, reading pauses. */
 static void offer_input(struct relay *r)
 {
 	r->paused = r->chunk_len > 0 && !r->ops->on_data(r, r->chunk, r->chunk_len);
@@ -44,7 +44,7 @@ static void read_input(struct relay *r)
 	r->ops->on_eof(r, n < 0 && errno != EIO ? errno : 0);
 }
 
-static void end_writing(struct relay *r)
+static void shut_down_output(struct relay *r)
 {
 	if (shutdown(r->fd, SHUT_WR) != 0 && errno == ENOTSOCK)
 		relay_close(r);
@@ -65,7 +65,7 @@ static void write_output(struct relay *r)
 	sw_buf_reset(&r->out);
 	r->out_offset = 0;
 	if (r->output_ended)
-		end_writing(r);
+		shut_down_output(r);
 	if (!r->closing && r->ops->on_drained != NULL)
 		r->ops->on_drained(r);
 }
@@ -98,13 +98,13 @@ static void update_poll(struct relay *r)
 		uv_poll_stop(&r->poll);
 }
 
-int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool read, const struct relay_ops *ops,
+int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool readable, const struct relay_ops *ops,
 	       struct sw_error *err)
 {
 	int rc;
 
 	*r = (struct relay){
-		.fd = -1, .ops = ops, .readable = read, .out = SW_BUF_INIT(WRITE_QUEUE_MAX)};
+		.fd = -1, .ops = ops, .readable = readable, .out = SW_BUF_INIT(WRITE_QUEUE_MAX)};
 	rc = uv_poll_init(loop, &r->poll, fd);
 	if (rc != 0)
 		return sw_fail(err, SW_EUNSUPP, "file descriptor %d can't be polled: %s", fd,
@@ -166,7 +166,7 @@ void relay_end_output(struct relay *r)
 		return;
 	r->output_ended = true;
 	if (pending_bytes(r) == 0)
-		end_writing(r);
+		shut_down_output(r);
 }
 
 static void relay_on_close(uv_handle_t *h)

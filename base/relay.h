@@ -47,14 +47,14 @@ struct relay {
 };
 
 /**
- * Takes ownership of the fd, which must be pollable; writing to it must not block. If `read` is
- * false, the relay only writes. Returns SW_EUNSUPP if the fd can't be polled (a plain file), in
- * which case the caller still owns it.
+ * Takes ownership of the fd, which must be pollable; writing to it must not block. If `readable` is
+ * false, the relay only writes. Returns SW_EUNSUPP if the fd can't be polled (a regular file, for
+ * example), in which case the caller still owns it.
  */
-int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool read, const struct relay_ops *ops,
+int relay_open(struct relay *r, uv_loop_t *loop, int fd, bool readable, const struct relay_ops *ops,
 	       struct sw_error *err) SW_MUST_CHECK;
 bool relay_is_open(const struct relay *r);
-/** Whether nothing more will be read: the file has ended, is closed, or is only for writing. */
+/** Whether nothing more will be read: the file has reached EOF, is closed, or is write-only. */
 bool relay_input_has_ended(const struct relay *r);
 /** Whether the write queue is empty. */
 bool relay_is_drained(const struct relay *r);

@@ -40,7 +40,7 @@ bool sw_parse_u64(const char *s, uint64_t hi, uint64_t *ret);
 
 /** Writes n bytes as lower-case hex into `out`, which must hold 2n + 1 bytes. Returns `out`. */
 char *sw_hex(const void *p, size_t n, char *out);
-/** Decodes 2n hex digits into n bytes. Returns false if `s` does not begin with that many. */
+/** Decodes 2n hex digits into n bytes. Returns false if `s` does not begin with 2n hex digits. */
 bool sw_unhex(const char *s, size_t n, void *out);
 
 /** Encodes the bytes as standard, padded base64. The caller frees the result. */
@@ -61,7 +61,9 @@ uint64_t sw_hash_str(const char *s);
  */
 bool sw_is_interface_name(const char *s);
 
-/** A strv is a NULL-terminated vector that owns its strings. NULL is an empty strv. */
+/**
+ * A strv (string vector) is a NULL-terminated array that owns its strings. NULL is an empty strv.
+ */
 char **sw_strv_add(char **v, const char *s); /* copies `s`; returns the grown vector */
 size_t sw_strv_len(char *const *v);
 bool sw_strv_has(char *const *v, const char *s);

@@ -25,7 +25,7 @@ struct variable {
 	json_t *value;
 };
 
-/* The variables on the left of := or =. */
+/* The targets of an assignment: the variables on the left of := or =. */
 struct targets {
 	const char *names[2];
 	size_t n;
@@ -42,7 +42,7 @@ struct eval {
 	size_t steps;
 	bool skipping;                            /* inside a branch that is not taken */
 	const json_t *root;                       /* the template's data */
-	struct variable variables[MAX_VARIABLES]; /* those in scope, the innermost last */
+	struct variable variables[MAX_VARIABLES]; /* those in scope, innermost last */
 	size_t n_variables;
 };
 
@@ -187,7 +187,7 @@ static bool is_go_struct(const json_t *v)
 	return true;
 }
 
-/* Called when `v` has no field `name`. Returns 0 if that is not an error. */
+/* Called when `v` has no field called `name`. Returns 0 if the field is allowed to be missing. */
 static int check_missing_field(struct eval *e, const json_t *v, const char *name)
 {
 	if (e->rules == NULL && !e->skipping && is_go_struct(v))
@@ -255,13 +255,14 @@ static int eval_string(struct eval *e, json_t **ret)
 /* Parses the literals true and false. */
 static bool eval_boolean(struct eval *e, json_t **ret)
 {
-	const char *yes = sw_skip_prefix(e->p, "true"), *no = sw_skip_prefix(e->p, "false");
-	const char *rest = yes != NULL ? yes : no;
+	const char *after_true = sw_skip_prefix(e->p, "true"),
+		   *after_false = sw_skip_prefix(e->p, "false");
+	const char *rest = after_true != NULL ? after_true : after_false;
 
 	if (rest == NULL || isalnum((unsigned char)*rest))
 		return false;
 	e->p = rest;
-	*ret = json_boolean(yes != NULL);
+	*ret = json_boolean(after_true != NULL);
 	return true;
 }
 
@@ -343,7 +344,8 @@ static int call_lookup(struct eval *e, const char *name, json_t *const *args, si
 	return fail_at(e, "%s", err.msg);
 }
 
-static size_t count_steps(const json_t *v)
+/* The number of steps that are charged for processing `v`. */
+static size_t value_cost(const json_t *v)
 {
 	return json_string_length(v) / STEP_BYTES + json_array_size(v);
 }
@@ -362,12 +364,12 @@ static int apply_function(struct eval *e, const char *name, json_t *const *args,
 	for (size_t i = 0; i < n; i++) {
 		if (json_string_length(args[i]) > TEMPLATE_MAX_STRING)
 			return fail_at(e, "an argument of %s is too long", name);
-		e->steps += count_steps(args[i]);
+		e->steps += value_cost(args[i]);
 	}
 	if (e->steps > MAX_STEPS)
-		return fail_at(e, "too long");
+		return fail_at(e, "too complex to evaluate");
 	if ((*ret = f->call(args, n)) != NULL) {
-		e->steps += count_steps(*ret);
+		e->steps += value_cost(*ret);
 		return 0;
 	}
 	if (!e->skipping && !is_check_only(e))
@@ -418,7 +420,7 @@ static int eval_pipeline(struct eval *e, const json_t *dot, json_t **ret)
 	int rc;
 
 	if (++e->depth > TEMPLATE_MAX_DEPTH || ++e->steps > MAX_STEPS)
-		return fail_at(e, "nested too deeply, or too long");
+		return fail_at(e, "nested too deeply, or too complex");
 	for (;;) {
 		json_t *next = NULL;
 
@@ -552,7 +554,8 @@ static int compare_keys(const void *a, const void *b)
 }
 
 /*
- * Returns the keys of `v`, or NULL if it is not a map. Go visits keys in sorted order.
+ * Returns the keys of `v` in sorted order, which is how Go visits them. Returns NULL if `v` is not
+ * a map.
  */
 static char **sorted_keys(json_t *v)
 {
@@ -571,8 +574,8 @@ static char **sorted_keys(json_t *v)
 }
 
 /*
- * Evaluates the body of a loop once. The last loop variable gets the element. If there are two
- * variables, the first gets the key or index.
+ * Evaluates the body of a loop once. A single loop variable is set to the element. With two
+ * variables, the first is set to the key or index, and the second to the element.
  */
 static int eval_iteration(struct eval *e, const struct targets *targets, json_t *key,
 			  json_t *element, bool taken, const char **ret_keyword)
@@ -723,12 +726,14 @@ static int eval_block(struct eval *e, const json_t *dot, const char **ret_keywor
 		size_t text_len = action != NULL ? (size_t)(action - e->p) : strlen(e->p);
 
 		e->steps += 1 + text_len / STEP_BYTES;
-		if (e->steps > MAX_STEPS || e->out->overflow)
-			return fail_at(e, "too long");
+		if (e->out->overflow)
+			return fail_at(e, "the result is too long");
+		if (e->steps > MAX_STEPS)
+			return fail_at(e, "too complex to evaluate");
 		if (!e->skipping) {
 			size_t trimmed_len = text_len;
 
-			/* "{{- " trims the whitespace before it. */
+			/* "{{- " trims the preceding whitespace. */
 			if (action != NULL && action[2] == '-' && isspace((unsigned char)action[3]))
 				while (trimmed_len > 0 &&
 				       isspace((unsigned char)e->p[trimmed_len - 1]))

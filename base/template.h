@@ -40,7 +40,7 @@ struct template_rules {
 
 /**
  * Expands a template in a container's configuration. A missing field is an error. Error messages
- * never quote the template, which may be a secret.
+ * never quote the template, because it may contain secrets.
  */
 int template_expand(const char *text, const struct template_rules *rules, const json_t *data,
 		    struct sw_buf *out, struct sw_error *err) SW_MUST_CHECK;

@@ -155,14 +155,14 @@ static const char *format_conversion(const char *p, const json_t *v, struct sw_b
 	size_t precision_len = p[len + width_digits] == '.'
 				       ? 1 + strspn(p + len + width_digits + 1, "0123456789")
 				       : 0;
-	size_t verb_at = len + width_digits + precision_len;
+	size_t verb_index = len + width_digits + precision_len;
 	sw_autofree char *text = NULL, *out = NULL;
 
-	if (len + width_digits > 6 || precision_len > 4 || p[verb_at] == 0) {
+	if (len + width_digits > 6 || precision_len > 4 || p[verb_index] == 0) {
 		sw_buf_adds(b, "%!(BADFORMAT)");
-		return p + verb_at;
+		return p + verb_index;
 	}
-	len = verb_at;
+	len = verb_index;
 	memcpy(spec, p, len);
 	if (v == NULL) {
 		sw_buf_addf(b, "%%!%c(MISSING)", p[len]);

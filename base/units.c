@@ -22,8 +22,8 @@ static const struct {
 };
 
 /*
- * Parses digits with at most one point, such as "12", "1.5" or ".5". Returns the rest of the text,
- * or NULL if there is no digit.
+ * Parses digits with at most one decimal point, such as "12", "1.5" or ".5". Returns the rest of
+ * the text, or NULL if there is no digit.
  */
 static const char *parse_decimal(const char *s, double *ret)
 {
@@ -179,7 +179,7 @@ bool unit_parse_bytes(const char *s, unsigned base, int64_t *ret)
 bool unit_parse_nano_cpus(const char *s, int64_t *ret)
 {
 	int64_t v = 0;
-	int decimals = -1; /* digits read after the point; -1 before the point */
+	int decimals = -1; /* decimal places read so far; -1 until the decimal point */
 	bool negative = *s == '-', has_digit = false;
 
 	if (*s == '-' || *s == '+')
@@ -344,7 +344,7 @@ bool unit_normalize_number(const char *s, char out[64])
 /* As in Docker, only these characters separate words. */
 static const char word_separators[] = " \t\r\n";
 
-/* Reads one word from *s into b; returns false when a quote is left open. */
+/* Reads one word from *s into `b`. Returns false when a quote is left open. */
 static bool parse_word(const char **s, struct sw_buf *b)
 {
 	char quote = 0;

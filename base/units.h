@@ -1,6 +1,6 @@
 /**
- * Parsers for the values in stack files and options: durations, sizes, numbers, booleans and shell
- * words. The parsers return false if the text is invalid.
+ * Parsers for the values in stack files and command-line options: durations, sizes, numbers,
+ * booleans and shell words. The parsers return false if the text is invalid.
  */
 #pragma once
 
@@ -30,7 +30,7 @@ bool unit_parse_bool(const char *s, bool *ret);
 bool unit_parse_int(const char *s, int64_t *ret);
 bool unit_parse_float(const char *s, double *ret);
 /**
- * Formats a numeric scalar as Docker does (1.50 → "1.5", 0x10 → "16", 1e3 → "1000") into `out`.
+ * Writes the number `s` to `out` in Docker's notation (1.50 → "1.5", 0x10 → "16", 1e3 → "1000").
  * Returns false if `s` is not a number.
  */
 bool unit_normalize_number(const char *s, char out[64]);

@@ -1,8 +1,9 @@
 /**
- * Validates text that will be put into JSON, which must be UTF-8. Jansson returns NULL for any
- * other text, and silently omits a NULL element from an array or object.
+ * Validates text that will be put into JSON, which must be UTF-8. Given invalid text, Jansson
+ * returns NULL instead of a JSON string, and the element is then silently omitted from its array or
+ * object.
  *
- * A failed check returns SW_EINVAL. The messages never quote a value, which may be a secret.
+ * A failed check returns SW_EINVAL. The messages never quote a value, because it may be a secret.
  */
 #pragma once
 

@@ -6,9 +6,15 @@
 
 #include <ctype.h>
 
-enum { HEADER_SIZE = 44, TYPE_SIZE = 6, MAX_TIMES = 4000, MAX_TYPES = 256, DAY_SECONDS = 86400 };
+enum {
+	HEADER_SIZE = 44,
+	TYPE_RECORD_SIZE = 6,
+	MAX_TRANSITIONS = 4000,
+	MAX_TYPES = 256,
+	SECONDS_PER_DAY = 86400
+};
 
-/* A change of the zone's offset, which RFC 8536 calls a transition. */
+/* A change of the zone's offset from UTC. RFC 8536 calls it a transition. */
 struct change {
 	int64_t time;   /* seconds since 1970 */
 	int32_t offset; /* seconds east of UTC after the change */
@@ -30,7 +36,7 @@ struct sw_zone {
 	/* The file's footer gives the rule for all times after the last change. */
 	bool has_footer, has_dst;
 	int32_t standard_offset, dst_offset; /* seconds east of UTC; DST is daylight saving time */
-	/* Each is given in the local time that is in force before the change. */
+	/* Each rule is expressed in the local time that is in force before its change. */
 	struct rule dst_start, dst_end;
 };
 
@@ -46,7 +52,10 @@ static int64_t read_be64(const uint8_t *p)
 	return (int64_t)((uint64_t)read_be32(p) << 32 | read_be32(p + 4));
 }
 
-/* How many records of each kind follow a header: isutcnt, isstdcnt and so on in RFC 8536. */
+/*
+ * The number of records of each kind that follow a header. RFC 8536 calls these fields isutcnt,
+ * isstdcnt, leapcnt, timecnt, typecnt and charcnt.
+ */
 struct counts {
 	size_t isut, isstd, leap, times, types, chars;
 };
@@ -57,15 +66,15 @@ static bool read_counts(const uint8_t *p, size_t n, struct counts *c)
 		return false;
 	*c = (struct counts){read_be32(p + 20), read_be32(p + 24), read_be32(p + 28),
 			     read_be32(p + 32), read_be32(p + 36), read_be32(p + 40)};
-	return c->isut <= MAX_TYPES && c->isstd <= MAX_TYPES && c->leap <= MAX_TIMES &&
-	       c->times <= MAX_TIMES && c->types > 0 && c->types <= MAX_TYPES &&
+	return c->isut <= MAX_TYPES && c->isstd <= MAX_TYPES && c->leap <= MAX_TRANSITIONS &&
+	       c->times <= MAX_TRANSITIONS && c->types > 0 && c->types <= MAX_TYPES &&
 	       c->chars <= SW_ZONE_MAX_FILE;
 }
 
 /* `time_size` is the size of one timestamp: 4 or 8 bytes. */
 static size_t body_size(const struct counts *c, size_t time_size)
 {
-	return c->times * (time_size + 1) + c->types * TYPE_SIZE + c->chars +
+	return c->times * (time_size + 1) + c->types * TYPE_RECORD_SIZE + c->chars +
 	       c->leap * (time_size + 4) + c->isstd + c->isut;
 }
 
@@ -80,12 +89,12 @@ static bool read_body(struct sw_zone *z, const uint8_t *p, const struct counts *
 			return false;
 		z->changes[i] = (struct change){
 			read_be64(p + i * 8),
-			(int32_t)read_be32(types + (size_t)type_index[i] * TYPE_SIZE)};
+			(int32_t)read_be32(types + (size_t)type_index[i] * TYPE_RECORD_SIZE)};
 		if (i > 0 && z->changes[i].time <= z->changes[i - 1].time)
 			return false;
 	}
 	for (size_t i = 0; i < c->types; i++) {
-		int32_t offset = (int32_t)read_be32(types + i * TYPE_SIZE);
+		int32_t offset = (int32_t)read_be32(types + i * TYPE_RECORD_SIZE);
 
 		if (offset < -26 * 3600 || offset > 26 * 3600)
 			return false;
@@ -213,8 +222,7 @@ int sw_zone_parse(const void *p, size_t n, struct sw_zone **ret, struct sw_error
 	}
 	if (!valid) {
 		sw_zone_free(z);
-		return sw_fail(err, SW_ECORRUPT,
-			       "it is not a time zone file (TZif, version 2 or later)");
+		return sw_fail(err, SW_ECORRUPT, "not a time zone file (TZif, version 2 or later)");
 	}
 	*ret = z;
 	return 0;
@@ -239,7 +247,7 @@ static int64_t rule_local_time(const struct rule *r, int64_t year)
 
 	if (day >= month_start + sw_days_in_month(year, r->month))
 		day -= 7;
-	return day * DAY_SECONDS + r->time_of_day;
+	return day * SECONDS_PER_DAY + r->time_of_day;
 }
 
 static int32_t footer_offset(const struct sw_zone *z, int64_t utc)
@@ -279,12 +287,12 @@ int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc)
 
 /*
  * Tries two offsets: those in force a day earlier and a day later, on either side of any nearby
- * clock change. One of them gives the right answer, unless the change skips the time `local`.
+ * clock change. One of them gives the right answer, unless `local` is a time that the change skips.
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local)
 {
-	int32_t old_offset = sw_zone_offset(z, local - DAY_SECONDS),
-		new_offset = sw_zone_offset(z, local + DAY_SECONDS);
+	int32_t old_offset = sw_zone_offset(z, local - SECONDS_PER_DAY),
+		new_offset = sw_zone_offset(z, local + SECONDS_PER_DAY);
 	int64_t utc_if_old = local - old_offset, utc_if_new = local - new_offset;
 	int64_t lo, hi;
 

@@ -32,7 +32,7 @@ int32_t sw_zone_offset(const struct sw_zone *z, int64_t utc);
  */
 int64_t sw_zone_to_utc(const struct sw_zone *z, int64_t local);
 /**
- * Whether the name is safe to append to a path: it starts with a letter, and contains only
+ * Whether the name is safe to use in a file path: it starts with a letter, and contains only
  * characters from [A-Za-z0-9+_/-].
  */
 bool sw_zone_name_is_valid(const char *name);

@@ -251,15 +251,16 @@ static void work_and_output_are_bounded(void **state)
 	text[sizeof text - 1] = 0;
 	assert_refused(text, "template:1:400: the result is longer than 200 bytes");
 	strcpy(text + 201, "{{1}}{{nope}}"); /* evaluation stops once the output is full */
-	assert_refused(text, "template:1:207: too long");
+	assert_refused(text, "template:1:207: the result is too long");
 	for (int i = 0; i < 100; i++)
 		sw_buf_adds(&deep, "{{if true}}");
-	assert_check_refuses(sw_buf_str(&deep), "template:1:171: nested too deeply, or too long");
+	assert_check_refuses(sw_buf_str(&deep),
+			     "template:1:171: nested too deeply, or too complex");
 	sw_buf_reset(&deep);
 	sw_buf_adds(&deep, "{{");
 	for (int i = 0; i < 100; i++)
 		sw_buf_addc(&deep, '(');
-	assert_check_refuses(sw_buf_str(&deep), "template:1:18: nested too deeply, or too long");
+	assert_check_refuses(sw_buf_str(&deep), "template:1:18: nested too deeply, or too complex");
 	sw_buf_fini(&deep);
 }
 
@@ -354,7 +355,7 @@ static void loops_without_output_are_bounded(void **state)
 		json_array_append_new(list, json_null());
 	assert_int_equal(template_render("{{range $}}{{range $}}{{end}}{{end}}", list, &out, &err),
 			 SW_EINVAL);
-	assert_non_null(strstr(err.msg, "too long"));
+	assert_non_null(strstr(err.msg, "too complex"));
 	/* Loops in a branch that is not taken cost nothing. */
 	assert_int_equal(template_render("{{if false}}{{range $}}{{range $}}{{end}}{{end}}{{end}}",
 					 list, &out, &err),
@@ -365,7 +366,7 @@ static void loops_without_output_are_bounded(void **state)
 		sw_buf_adds(&comments, "{{/**/}}");
 	sw_buf_adds(&comments, "{{end}}");
 	assert_int_equal(template_render(sw_buf_str(&comments), list, &out, &err), SW_EINVAL);
-	assert_non_null(strstr(err.msg, "too long"));
+	assert_non_null(strstr(err.msg, "too complex"));
 	json_decref(list);
 }
 
@@ -439,11 +440,11 @@ static void values_and_variables_are_bounded(void **state)
 	assert_refused(
 		"{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		"$a}}{{end}}{{range split `,,,,,,,,,` `,`}}{{if split $a `a`}}{{end}}{{end}}",
-		"template:1:130: too long");
+		"template:1:130: too complex to evaluate");
 	assert_refused("{{$a := `a`}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{$a = print $a "
 		       "$a}}{{end}}{{range split `,,,,,,,,,,,,,,,,,,,` `,`}}{{if eq $a $a $a "
 		       "$a}}{{end}}{{end}}",
-		       "template:1:128: too long");
+		       "template:1:128: too complex to evaluate");
 	for (int i = 0; i < 33; i++)
 		sw_buf_adds(&declarations, "{{$a:=1}}");
 	assert_check_refuses(sw_buf_str(&declarations), "template:1:291: too many variables");
