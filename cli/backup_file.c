@@ -115,8 +115,9 @@ static int decrypt_chunks(struct backup *b, struct pass_key *key, const uint8_t 
 					       "%s can't be decrypted: the passphrase is wrong, "
 					       "or the file's header is damaged",
 					       path);
-			return sw_fail(err, SW_ECORRUPT, "%s is damaged or cut off after %llu MiB",
-				       path, (unsigned long long)i);
+			return sw_fail(err, SW_ECORRUPT,
+				       "%s is damaged or truncated after %llu MiB", path,
+				       (unsigned long long)i);
 		}
 		b->content_size += n - PASS_TAG_SIZE;
 	}
@@ -129,7 +130,7 @@ static int split_sections(struct backup *b, const char *path, struct sw_error *e
 
 	b->head.data = (uint8_t *)(uintptr_t)read_block(&p, end, &b->head.len);
 	if (b->head.data == NULL)
-		return sw_fail(err, SW_ECORRUPT, "%s has no header", path);
+		return sw_fail(err, SW_ECORRUPT, "%s is damaged: its content is incomplete", path);
 	b->state = (ProtobufCBinaryData){(size_t)(end - p), (uint8_t *)(uintptr_t)p};
 	return 0;
 }
@@ -156,8 +157,9 @@ int backup_read(const char *path, const char *passphrase, struct backup *ret, st
 	b.content = sw_alloc(file_size);
 	if (b.label->format != FORMAT_VERSION)
 		rc = sw_fail(err, SW_EUNSUPP,
-			     "%s has format %u, but this program supports %d: use release %s", path,
-			     b.label->format, FORMAT_VERSION, b.label->version);
+			     "%s has format version %u, but this program supports only version %d: "
+			     "use release %s",
+			     path, b.label->format, FORMAT_VERSION, b.label->version);
 	if (rc == 0)
 		rc = pass_key_new(passphrase, label, label_size, &key, err);
 	if (rc == 0)
@@ -187,9 +189,9 @@ char *backup_describe(const struct backup *b)
 		Pb__Kind kind;
 		const char *name;
 	} counted_kinds[] = {
-		{PB__KIND__KIND_NODE, "nodes"},       {PB__KIND__KIND_STACK, "stacks"},
-		{PB__KIND__KIND_SERVICE, "services"}, {PB__KIND__KIND_SECRET, "secrets"},
-		{PB__KIND__KIND_CONFIG, "configs"},   {PB__KIND__KIND_VOLUME, "volumes"},
+		{PB__KIND__KIND_NODE, "node"},       {PB__KIND__KIND_STACK, "stack"},
+		{PB__KIND__KIND_SERVICE, "service"}, {PB__KIND__KIND_SECRET, "secret"},
+		{PB__KIND__KIND_CONFIG, "config"},   {PB__KIND__KIND_VOLUME, "volume"},
 	};
 	const uint8_t *p = b->state.data, *end = p + b->state.len, *packed_row;
 	size_t counts[SW_COUNT(counted_kinds)] = {0}, n;
@@ -207,7 +209,7 @@ char *backup_describe(const struct backup *b)
 	sw_buf_addf(&text, "Cluster %s, saved %s by release %s:", sw_id(b->label->cluster_id).s,
 		    human_ago(b->label->saved_ms, sw_wall_ms(), ago), b->label->version);
 	for (size_t i = 0; i < SW_COUNT(counted_kinds); i++)
-		sw_buf_addf(&text, "%s %zu %s", i == 0 ? "" : ",", counts[i],
-			    counted_kinds[i].name);
+		sw_buf_addf(&text, "%s %zu %s%s", i == 0 ? "" : ",", counts[i],
+			    counted_kinds[i].name, counts[i] == 1 ? "" : "s");
 	return sw_buf_take(&text);
 }

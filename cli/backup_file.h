@@ -9,7 +9,7 @@
 #include "proto/store.pb-c.h"
 
 struct backup {
-	Pb__BackupLabel *label;    /* not encrypted, but authenticated */
+	Pb__BackupLabel *label;    /* the file's header: authenticated, but not encrypted */
 	ProtobufCBinaryData head;  /* a packed ManagerBootstrap message */
 	ProtobufCBinaryData state; /* a snapshot of the store */
 	char *content;             /* the buffer that head and state point into */
@@ -17,8 +17,8 @@ struct backup {
 };
 
 /**
- * Encrypts `content` and writes the file atomically. `content` consists of the head (see
- * backup_put_head) and then the state.
+ * Encrypts `content` and writes the file atomically. `content` begins with a ManagerBootstrap
+ * message (see backup_put_head), which is followed by the state.
  */
 int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel *label,
 		 const struct sw_buf *content, struct sw_error *err) SW_MUST_CHECK;
@@ -28,7 +28,7 @@ int backup_write(const char *path, const char *passphrase, const Pb__BackupLabel
 int backup_read(const char *path, const char *passphrase, struct backup *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 void backup_fini(struct backup *b);
-/** Adds the head, a packed ManagerBootstrap message, to an empty `content`. */
+/** Begins an empty `content` with its head: a packed ManagerBootstrap message. */
 void backup_put_head(struct sw_buf *content, const void *p, size_t n);
 /**
  * Returns a summary for the user: the cluster's ID, and the backup's age and contents. The caller

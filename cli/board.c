@@ -157,7 +157,7 @@ static void summarize_hidden(struct sw_buf *b, const struct board_row *rows, siz
 		n_settled += !shown[i] && rows[i].settled;
 	}
 	if (n_settled == n_hidden)
-		snprintf(text, sizeof text, "… and %zu more, settled", n_hidden);
+		snprintf(text, sizeof text, "… and %zu more (settled)", n_hidden);
 	else
 		snprintf(text, sizeof text, "… and %zu more, %zu of them settled", n_hidden,
 			 n_settled);

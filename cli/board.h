@@ -1,6 +1,6 @@
 /**
  * The progress table that swarmctl shows while it waits for services to converge: one line per
- * service, cut to the width of the terminal. This module only formats the table; wait.c draws it.
+ * service, truncated to the terminal's width. This module only formats the table; wait.c draws it.
  *
  *	SERVICE    TASKS STATE
  *	shop_db    1/1   converged
@@ -38,7 +38,7 @@ void board_add_changes(struct sw_buf *b, const char *before, const char *after);
 void board_format_table(struct sw_buf *b, const struct board_row *rows, size_t n, unsigned width,
 			unsigned height);
 /**
- * Returns how many lines `text`, the output of board_format_table, occupies after the terminal has
- * been resized to `width` columns.
+ * Returns the number of screen lines that `text` occupies after the terminal has been resized to
+ * `width` columns. `text` comes from board_format_table.
  */
 unsigned board_count_lines(const char *text, unsigned width);

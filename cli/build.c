@@ -127,14 +127,14 @@ int build_read_inputs(struct build_request *b, const char *context, const char *
 	int rc;
 
 	if (sw_streq(context, "-") && file == NULL) {
-		/* The context is empty: there is only a Dockerfile. */
+		/* The Dockerfile comes from standard input, and the context is empty. */
 		msg_set_str(&b->start->file, "Dockerfile");
 		add_context(b, "");
 		return read_dockerfile(b, "-", err);
 	}
 	if (strstr(context, "://") != NULL || sw_skip_prefix(context, "git@") != NULL)
 		return sw_fail(err, SW_EUNSUPP,
-			       "context %s: expected a folder: clone the repository first",
+			       "context %s is not a local folder: clone the repository first",
 			       context);
 	msg_set_str(&b->start->file, file != NULL ? file : "Dockerfile");
 	rc = read_dockerfile(b, path, err);
@@ -289,7 +289,7 @@ static void build_on_interrupt(void *arg)
 {
 	struct exchange *ex = arg;
 
-	sw_fail(&ex->err, SW_ECANCELED, "cancelled: the build was stopped");
+	sw_fail(&ex->err, SW_ECANCELED, "the build was cancelled");
 	client_stop(ex->client);
 }
 
@@ -303,9 +303,12 @@ static void build_on_tick(void *arg)
 
 static void warn_skipped(const struct build_files *f)
 {
-	if (f->n_skipped > 0)
+	if (f->n_skipped == 1)
+		fprintf(stderr, "skipped a socket, pipe or device in the context: %s\n",
+			f->first_skipped);
+	else if (f->n_skipped > 1)
 		fprintf(stderr,
-			"%zu sockets, pipes or devices are left out of the context, such as %s\n",
+			"skipped %zu sockets, pipes or devices in the context, including %s\n",
 			f->n_skipped, f->first_skipped);
 }
 
@@ -319,7 +322,7 @@ static bool is_requested_tag(const Pb__BuildStart *s, const char *name)
 
 /*
  * Drops tags that were not requested. The build may have run on a worker node, which is not trusted
- * to choose tags: it could hijack those of other images.
+ * to choose tags: it could hijack the tags of other images.
  */
 static void keep_requested_tags(const Pb__BuildStart *s, Pb__ImageSummary *image)
 {

@@ -8,8 +8,8 @@
 #include "proto/local.pb-c.h"
 
 struct build_request {
-	Pb__BuildStart *start; /* owned; contexts[0] is the main one */
-	/* One file list for each of start->contexts. It is empty if the context is an image. */
+	Pb__BuildStart *start; /* owned; contexts[0] is the main context */
+	/* One file list for each of start->contexts. The list is empty for an image context. */
 	struct build_files *files;
 	bool live;        /* redraw the progress in place, for a terminal */
 	bool quiet;       /* show only warnings */

@@ -54,8 +54,8 @@ static int check_limits(struct walk *w, const char *rel_path, const struct stat 
 
 	if (strlen(rel_path) > BLD_CONTEXT_PATH_MAX)
 		return sw_fail(w->err, SW_ETOOBIG,
-			       "%.100s…: a path of %zu bytes; at most %d are allowed: "
-			       "exclude the folder in .dockerignore",
+			       "%.100s…: the path is %zu bytes long, but the limit is %d; "
+			       "use .dockerignore to exclude its folder",
 			       rel_path, strlen(rel_path), BLD_CONTEXT_PATH_MAX);
 	if (w->files->n == BLD_CONTEXT_ENTRIES_MAX)
 		return sw_fail(w->err, SW_ETOOBIG,

@@ -9,7 +9,7 @@
 #include <sys/types.h>
 
 struct build_file {
-	char *path;        /* path in the context */
+	char *path;        /* relative to the context's root */
 	char *link_target; /* NULL unless this is a symbolic link */
 	mode_t mode;
 	uint64_t size;
@@ -18,7 +18,7 @@ struct build_file {
 };
 
 struct build_files {
-	int root_fd; /* file descriptor of the folder, or 0 until it is opened */
+	int root_fd; /* the context's root folder, or 0 until it is opened */
 	struct build_file *items;
 	size_t n, cap;
 	uint64_t total_size; /* total size of the regular files */

@@ -18,14 +18,14 @@ struct vertex {
 	unsigned number;
 	enum state state;
 	char *name;
-	char *tail[TAIL_LINES]; /* last lines of its output, the oldest first */
+	char *tail[TAIL_LINES]; /* the last lines of its output, oldest first */
 	uint64_t started_ms, duration_ms;
 };
 
 struct build_progress {
 	bool live, quiet;
 	struct vertex *vertices;
-	size_t n, cap;                 /* of `vertices` */
+	size_t n, cap;                 /* the length and capacity of `vertices` */
 	int drawn_lines;               /* lines drawn last time, which the next redraw overwrites */
 	uint64_t started_ms, drawn_ms; /* monotonic times of the start and the last redraw */
 	struct sw_buf warnings;        /* shown at the end if the display is live */

@@ -18,7 +18,7 @@ void build_progress_step(struct build_progress *p, const Pb__BuildStep *s);
  * redraw.
  */
 void build_progress_tick(struct build_progress *p);
-/** Draws the final state and frees p (may be NULL). */
+/** Draws the final state and frees `p`, which may be NULL. */
 void build_progress_end(struct build_progress *p);
 /**
  * Formats a step as plain lines, for output that is not a terminal. The caller frees the result.

@@ -67,7 +67,7 @@ static int build_service_image(struct cli *cli, const struct compose_build *buil
 	if (rc == 0)
 		rc = build_run(cli, &b, ret, err);
 	build_request_fini(&b);
-	return rc < 0 ? sw_wrap(err, "build of %s", build->service) : 0;
+	return rc < 0 ? sw_wrap(err, "failed to build %s", build->service) : 0;
 }
 
 /* Pins the service's image to the digest that was just built. */

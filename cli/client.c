@@ -18,8 +18,8 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
-enum { RETRY_WINDOW_MS = 10000, MANAGER_START_MS = 5000, MANAGER_POLL_MS = 50 };
-/* For calls that delete many files or stop containers. */
+enum { RETRY_WINDOW_MS = 10000, MANAGER_START_TIMEOUT_MS = 5000, MANAGER_POLL_MS = 50 };
+/* The timeout for calls that delete many files or stop containers. */
 enum { LONG_CALL_TIMEOUT_MS = 30 * 60 * 1000 };
 enum { SLOW_CALL_MS = 2000, QUORUM_TIMEOUT_MS = 1000 };
 enum { SEND_HIGH_WATER = 256 * 1024 }; /* half of the send queue's limit */
@@ -140,12 +140,14 @@ static int connect_agent(struct client *c, struct sw_error *err)
 		return 0;
 	if (c->remote)
 		return sw_fail(err, SW_EPRECOND,
-			       "this command applies to one host: run it there, without a context");
+			       "this command acts on a single host: "
+			       "run it on that host, without a context");
 	rc = open_unix(c, path, true /* fail_fast */, &c->agent, err);
 	if (rc == 0)
 		return 0;
 	if (err->sys_errno == EACCES)
-		return sw_fail(err, SW_EDENIED, "%s: permission denied: run it as root", path);
+		return sw_fail(err, SW_EDENIED, "%s: permission denied; run this command as root",
+			       path);
 	return sw_fail(err, SW_EUNAVAIL,
 		       "no agent answers at %s: is swarm-agentd running on this host?", path);
 }
@@ -168,8 +170,9 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 	if (rc != 0)
 		return sw_fail(
 			err, SW_EUNAVAIL,
-			"neither a manager nor an agent answers in %s: is swarm-agentd running "
-			"on this host? From elsewhere, use a context (swarmctl context --help)",
+			"neither a manager nor an agent answers on the sockets in %s: "
+			"is swarm-agentd running on this host? "
+			"To manage a remote cluster, use a context (swarmctl context --help)",
 			c->run_dir);
 	*ret_starting = r->in_cluster && r->role == PB__NODE_ROLE__MANAGER;
 	if (r->locked)
@@ -179,29 +182,29 @@ static int explain_no_manager(struct client *c, const char *path, bool *ret_star
 			"this node is not in a cluster: run swarmctl init or swarmctl join first");
 	else if (*ret_starting)
 		sw_fail(err, SW_EUNAVAIL,
-			"the manager of this node does not answer at %s: it may be starting", path);
+			"this node's manager is not answering at %s: it may be starting", path);
 	else
 		sw_fail(err, SW_EPRECOND,
-			"this node is not a manager: run this on %s%s or use a context",
+			"this node is not a manager: run this command on %s%s, or use a context",
 			sw_is_empty(r->manager) ? "a manager" : "the manager at ", r->manager);
 	msg_free(&r->base);
 	return err->code;
 }
 
 /*
- * Connects to this host's manager. Retries for up to MANAGER_START_MS, because the agent may be
- * restarting the manager.
+ * Connects to this host's manager. Retries for up to MANAGER_START_TIMEOUT_MS, because the agent
+ * may be restarting the manager.
  */
 static int connect_local_manager(struct client *c, struct sw_error *err)
 {
 	sw_autofree char *path = sw_asprintf("%s/manager.sock", c->run_dir);
-	uint64_t deadline_ms = sw_mono_ms() + MANAGER_START_MS;
+	uint64_t deadline_ms = sw_mono_ms() + MANAGER_START_TIMEOUT_MS;
 	bool starting;
 
-	while (open_unix(c, path, false /* no fail_fast */, &c->control, err) != 0) {
+	while (open_unix(c, path, false /* fail_fast */, &c->control, err) != 0) {
 		if (err->sys_errno == EACCES)
-			return sw_fail(err, SW_EDENIED, "%s: permission denied: run it as root",
-				       path);
+			return sw_fail(err, SW_EDENIED,
+				       "%s: permission denied; run this command as root", path);
 		explain_no_manager(c, path, &starting, err);
 		if (!starting || sw_mono_ms() >= deadline_ms)
 			return err->code;
@@ -322,17 +325,17 @@ static void client_on_quorum(const ProtobufCMessage *reply, const struct sw_erro
 			sw_buf_adds(&names, i + 1 < r->n_lost ? ", " : " and ");
 		sw_buf_adds(&names, r->lost[i]);
 	}
-	cli_warn("no majority: %s %s not answer. To continue without %s: swarmctl cluster recover",
-		 sw_buf_str(&names), r->n_lost == 1 ? "does" : "do",
-		 r->n_lost == 1 ? "it" : "them");
+	cli_warn("the managers have no majority: %s %s not answering. "
+		 "To continue without %s, run: swarmctl cluster recover",
+		 sw_buf_str(&names), r->n_lost == 1 ? "is" : "are", r->n_lost == 1 ? "it" : "them");
 	sw_buf_fini(&names);
 }
 
 /*
  * Managers delay calls while there is no leader, so a slow call may mean that quorum is lost. This
- * asks the manager whether that is the case, so that the user can be warned.
+ * callback asks the manager about the quorum, so that the user can be warned.
  */
-static void client_on_slow(uv_timer_t *t)
+static void client_on_slow_call(uv_timer_t *t)
 {
 	struct client *c = t->data;
 	Pb__Empty request = PB__EMPTY__INIT;
@@ -364,7 +367,7 @@ static int run_call(struct client *c, struct rpc_channel *ch, enum cli_method m,
 	c->slow_timer.data = c;
 	c->call_channel = ch;
 	if (m < METHOD_CONTROL_NR && !c->quorum_warned)
-		uv_timer_start(&c->slow_timer, client_on_slow, SLOW_CALL_MS, 0);
+		uv_timer_start(&c->slow_timer, client_on_slow_call, SLOW_CALL_MS, 0);
 	watch_signal(c, &c->sigint, SIGINT);
 	watch_signal(c, &c->sigterm, SIGTERM);
 	if (request != NULL) {
@@ -413,8 +416,7 @@ static int connect_remote_manager(struct client *c, struct sw_error *err)
 		rpc_channel_close(ch, NULL, NULL);
 	}
 	*err = first_err;
-	sw_wrap(err, "none of the %zu managers of this context answers",
-		sw_strv_len(c->context.addresses));
+	sw_wrap(err, "none of this context's managers can be reached");
 	return err->code;
 }
 
@@ -629,7 +631,7 @@ int client_list(struct client *c, const Pb__ListRequest *request, struct objects
 	if (rc == 0 && collector.decode_failed)
 		rc = sw_fail(
 			err, SW_ECORRUPT,
-			"the manager's list can't be decoded: is it running a different release?");
+			"the reply can't be decoded: is the manager running a different release?");
 	if (rc == 0)
 		*ret = collector.objects;
 	else

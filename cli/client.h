@@ -13,7 +13,7 @@
 struct client;
 
 struct client_options {
-	const char *run_dir; /* folder of agent.sock and manager.sock */
+	const char *run_dir; /* the folder that contains agent.sock and manager.sock */
 	const char *context; /* if empty or NULL, this host is used */
 };
 
@@ -22,13 +22,13 @@ int client_new(const struct client_options *o, struct client **ret,
 void client_free(struct client *c);
 
 /**
- * Sends one request and waits for the reply. `ret` is the address of a pointer to the reply's type;
- * the caller frees the reply with msg_free.
+ * Sends one request and waits for the reply. `ret` is the address of a pointer that receives the
+ * reply, such as a Pb__InfoReply **. The caller frees the reply with msg_free.
  */
 int client_call(struct client *c, enum cli_method m, const ProtobufCMessage *request, void *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 
-/** The results of client_stream_ops.next. */
+/** The return values of client_stream_ops.next. */
 enum {
 	CLIENT_NEXT_END = 0,     /* there are no more messages */
 	CLIENT_NEXT_MESSAGE = 1, /* *ret is the next message */
@@ -78,8 +78,8 @@ int client_connect_manager(struct client *c, struct rpc_channel **ret, uv_loop_t
 /**
  * Opens another channel on the client's loop. It connects to this host's manager or, with a
  * context, to one of the context's managers, which `attempt` selects round-robin. While that
- * manager is down, calls fail at once. The caller closes the channel and frees *ret_name, which
- * names the manager.
+ * manager is down, calls fail at once. The caller closes the channel and frees *ret_name, the
+ * manager's name for use in messages.
  */
 struct rpc_channel *client_new_channel(struct client *c, size_t attempt, char **ret_name);
 
@@ -91,8 +91,8 @@ struct objects {
 int client_list(struct client *c, const Pb__ListRequest *request, struct objects *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 /**
- * Fetches the object whose name or ID is `ref`. `ret` is the address of a pointer to the object's
- * type; the caller frees the object with msg_free.
+ * Fetches the object whose name or ID is `ref`. `ret` is the address of a pointer that receives the
+ * object, such as a Pb__Node **. The caller frees the object with msg_free.
  */
 int client_get(struct client *c, Pb__Kind kind, const char *ref, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;

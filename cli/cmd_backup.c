@@ -48,7 +48,8 @@ static int save_backup(struct cli *cli, const char *path, const char *passphrase
 	if (rc == 0)
 		rc = client_stream(c, METHOD_Backup, &request.base, &ops, &d, err);
 	if (rc == 0 && (d.content.overflow || d.label.cluster_id == 0))
-		rc = sw_fail(err, SW_ETOOBIG, "the managers sent no usable state");
+		rc = sw_fail(err, SW_ETOOBIG,
+			     "the cluster state that the manager sent is invalid or too large");
 	if (rc == 0)
 		rc = backup_write(path, passphrase, &d.label, &d.content, err);
 	if (d.content.data != NULL)
@@ -93,7 +94,8 @@ int cmd_cluster_backup(struct cli *cli, struct sw_error *err)
 	printf("%s\n", summary);
 	if (!check_only) {
 		record_backup_time(cli);
-		printf("You need the passphrase to restore it. Keep both outside this cluster.\n");
+		printf("You will need the passphrase to restore this backup. "
+		       "Keep both outside the cluster.\n");
 	}
 	backup_fini(&b);
 	return 0;

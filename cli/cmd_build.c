@@ -19,7 +19,7 @@
 
 enum { SECRET_MAX = 500 << 10 };
 
-/* ---- options of a build ---- */
+/* ---- build options ---- */
 
 /*
  * Reads --build-arg, --tag and --label. A build argument without "=" takes its value from the
@@ -255,7 +255,7 @@ static int read_build_options(struct cli *cli, struct build_request *b, struct s
 		return sw_fail(err, SW_EINVAL, "--progress %s: expected auto, tty, plain or quiet",
 			       progress);
 	if (cli_flag(cli, "push") && cli_get_nth(cli, "tag", 0) == NULL)
-		return sw_fail(err, SW_EINVAL, "--push needs a --tag to push to");
+		return sw_fail(err, SW_EINVAL, "--push requires --tag");
 	read_list_options(cli, s);
 	msg_set_str(&s->target, cli_get(cli, "target") != NULL ? cli_get(cli, "target") : "");
 	msg_set_str(&s->network, cli_get(cli, "network") != NULL ? cli_get(cli, "network") : "");
@@ -292,8 +292,8 @@ static int push_image(struct cli *cli, const char *name, bool quiet, struct sw_e
 }
 
 /* Handles --iidfile and --push, and prints the new image's ID and names. */
-static int publish_and_report(struct cli *cli, const struct build_request *b,
-			      const Pb__ImageSummary *image, struct sw_error *err)
+static int finish_build(struct cli *cli, const struct build_request *b,
+			const Pb__ImageSummary *image, struct sw_error *err)
 {
 	const char *iidfile = cli_get(cli, "iidfile"), *tag;
 	int rc = 0;
@@ -308,7 +308,7 @@ static int publish_and_report(struct cli *cli, const struct build_request *b,
 	else if (rc == 0)
 		fprintf(stderr, "image %s\n", image->id);
 	for (size_t i = 0; rc == 0 && !b->quiet && i < image->n_names; i++)
-		fprintf(stderr, "named %s\n", image->names[i]);
+		fprintf(stderr, "tagged %s\n", image->names[i]);
 	return rc;
 }
 
@@ -334,7 +334,7 @@ int cmd_image_build(struct cli *cli, struct sw_error *err)
 		rc = build_run(cli, &b, &image, err);
 	rc = close_output(&out, &b, rc, err);
 	if (rc == 0)
-		rc = publish_and_report(cli, &b, image, err);
+		rc = finish_build(cli, &b, image, err);
 	msg_free(image != NULL ? &image->base : NULL);
 	build_request_fini(&b);
 	return rc;

@@ -1,4 +1,4 @@
-/* ca: shows the root certificate, and replaces the certificate authority without downtime. */
+/* ca: shows the root certificate, or rotates the certificate authority without downtime. */
 #include "cli/cmd.h"
 
 #include "base/clock.h"
@@ -73,14 +73,15 @@ static int print_outcome(struct cli *cli, const Pb__Cluster *cluster, struct sw_
 		       "%zu of %zu nodes have new certificates.\n",
 		       progress.n_rotated, progress.n_nodes);
 		if (progress.down_nodes.len > 0)
-			printf("These nodes are down, and will get theirs when they return: %s\n",
+			printf("These nodes are down, "
+			       "and will get new certificates when they return: %s\n",
 			       sw_buf_str(&progress.down_nodes));
 		if (progress.operators.len > 0)
 			printf("The contexts of these operators no longer work: %s\n"
 			       "Issue new ones with: swarmctl operator issue NAME\n",
 			       sw_buf_str(&progress.operators));
-		printf("Join tokens have changed (swarmctl join-token worker). Make a new backup: "
-		       "nodes do not accept a cluster that is restored from an older backup.\n");
+		printf("The join tokens have changed (see swarmctl join-token). Make a new backup: "
+		       "nodes will not trust a cluster restored from an earlier one.\n");
 	}
 	sw_buf_fini(&progress.down_nodes);
 	sw_buf_fini(&progress.operators);
@@ -139,8 +140,9 @@ static int renew_context(struct cli *cli, struct client *c, struct sw_error *err
 	context_fini(&renewed);
 	return rc == 0 ? 0
 		       : sw_wrap(err,
-				 "the root CA is being rotated, but the context %s has no new "
-				 "certificate. Issue one on a manager (swarmctl operator issue)",
+				 "the root CA is being rotated, but context %s could not be "
+				 "renewed "
+				 "(run swarmctl operator issue on a manager)",
 				 cli->client_options.context);
 }
 

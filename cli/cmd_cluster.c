@@ -172,7 +172,7 @@ int cmd_rejoin(struct cli *cli, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	printf("This node will look for its managers at the given addresses. "
-	       "Do the same on the other nodes.\n");
+	       "Run this command on the other nodes too.\n");
 	msg_free(&r->base);
 	return 0;
 }
@@ -225,9 +225,9 @@ static int fail_if_last_manager(struct cli *cli, struct client *c, struct sw_err
 		rc = sw_fail(
 			err, SW_EPRECOND,
 			"this is the last manager. Removing it erases all current state of the "
-			"swarm: %zu services, and all secrets and configs. "
-			"Use `--force` to do that",
-			services.n);
+			"swarm: %zu service%s, and all secrets and configs. "
+			"Use `--force` to leave anyway",
+			services.n, services.n == 1 ? "" : "s");
 	return rc;
 }
 

@@ -49,7 +49,10 @@ int cmd_operator_issue(struct cli *cli, struct sw_error *err)
 	return rc;
 }
 
-/* Returns the value of --name. The default comes from the file name: "ann.ctx" becomes "ann". */
+/*
+ * Returns the name for an imported context: the value of --name, or else the file's base name, so
+ * that "ann.ctx" becomes "ann".
+ */
 static char *imported_name(const struct cli *cli)
 {
 	const char *name_option = cli_get(cli, "name"), *path = cli->args[0];
@@ -74,7 +77,7 @@ int cmd_context_import(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0 && sw_streq(name, "-"))
 		rc = sw_fail(err, SW_EINVAL,
-			     "a name is needed for a context from standard input: --name NAME");
+			     "--name is required when the context is read from standard input");
 	if (rc == 0 && sw_streq(name, "default"))
 		rc = sw_fail(err, SW_EINVAL,
 			     "\"default\" stands for this host: choose another name with --name");
@@ -84,8 +87,8 @@ int cmd_context_import(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = context_save(name, text, err);
 	if (rc == 0)
-		printf("%s\nUse it with: swarmctl --context %s, "
-		       "or make it the default: swarmctl context use %s\n",
+		printf("%s\nUse it with `swarmctl --context %s`, "
+		       "or make it the default with `swarmctl context use %s`\n",
 		       name, name, name);
 	if (text != NULL)
 		pki_free_key(text);

@@ -241,7 +241,7 @@ int cmd_cp(struct cli *cli, struct sw_error *err)
 
 	if ((from_colon == NULL) == (to_colon == NULL))
 		return sw_fail(err, SW_EINVAL,
-			       "expected TASK:PATH on one side, a local path on the other");
+			       "one argument must be TASK:PATH, and the other a local path");
 	task_ref = sw_strndup(c.upload ? to : from, (size_t)(colon - (c.upload ? to : from)));
 	path = sw_strdup(colon + 1);
 	if (*task_ref == 0 || *path == 0)

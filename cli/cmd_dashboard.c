@@ -17,7 +17,7 @@ static struct rpc_channel *connect_manager(void *arg, size_t attempt, char **ret
 
 /*
  * Pins the stack's images to their digests. This runs on a helper thread, so it creates its own
- * client: the main thread is running the existing client's loop.
+ * client: the existing client's loop is in use by the main thread.
  */
 static int resolve_on_thread(void *arg, const struct compose_result *loaded,
 			     struct sw_buf *warnings, struct sw_error *err)
@@ -82,7 +82,7 @@ int cmd_dashboard(struct cli *cli, struct sw_error *err)
 	puts(link);
 	fflush(stdout);
 	fprintf(stderr, "%s Press Ctrl-C to stop.\n",
-		env.allow_writes ? "Whoever has this link can change the cluster."
+		env.allow_writes ? "Anyone with this link can change the cluster."
 				 : "The page is read-only; --write allows changes.");
 	uv_run(env.loop, UV_RUN_DEFAULT);
 	return 0;

@@ -46,9 +46,9 @@ static json_t *event_row(const struct event_watcher *watcher, const Pb__Event *e
 
 /*
  * Applies --filter. Docker also accepts event=ACTION, and filters such as service=NAME or
- * service=ID. To support them, their keys are temporarily added to the row's FilterOnly member,
- * which filters can match but which is never printed. The name and the ID need the same key, so the
- * ID goes in a second FilterOnly inside the first.
+ * service=ID. The row has no such keys, so they are temporarily added under "FilterOnly", a member
+ * that filters can match but that is never printed. An object can't hold the same key twice, so the
+ * ID goes in a second "FilterOnly" object, nested inside the first.
  */
 static bool matches_filters(const struct event_watcher *watcher, json_t *row, const Pb__Event *e)
 {
@@ -77,8 +77,8 @@ static int read_filters(struct event_watcher *watcher, struct sw_error *err)
 			return sw_fail(err, SW_EINVAL, "more than %d filters", FILTERS_MAX);
 		if (strchr(filter, '=') == NULL || !filter_key_is_known(known_keys, filter))
 			return sw_fail(err, SW_EINVAL,
-				       "invalid filter \"%s\": expected KEY=VALUE, with one of the "
-				       "keys %s",
+				       "invalid filter \"%s\": expected KEY=VALUE, "
+				       "where KEY is one of %s",
 				       filter, keys);
 		watcher->filters[watcher->n_filters++] = filter;
 	}
@@ -110,7 +110,7 @@ static int print_row(const struct event_watcher *watcher, json_t *row, const Pb_
 	return rc;
 }
 
-static void events_on_event(const ProtobufCMessage *m, void *arg)
+static void events_on_message(const ProtobufCMessage *m, void *arg)
 {
 	struct event_watcher *watcher = arg;
 	const Pb__WatchEvent *update = (const Pb__WatchEvent *)m;
@@ -158,7 +158,7 @@ static void events_on_interrupt(void *arg)
 
 int cmd_events(struct cli *cli, struct sw_error *err)
 {
-	const struct client_stream_ops ops = {.on_message = events_on_event,
+	const struct client_stream_ops ops = {.on_message = events_on_message,
 					      .on_tick = events_on_tick,
 					      .tick_ms = 500,
 					      .on_interrupt = events_on_interrupt};

@@ -178,8 +178,8 @@ static int check_exec_options(struct exec *e, struct sw_error *err)
 	if (e->tty && cli_flag(e->cli, "interactive") &&
 	    !terminal_size(STDIN_FILENO, &rows, &columns))
 		return sw_fail(err, SW_EINVAL,
-			       "-t: stdin is not a terminal; "
-			       "omit -t for input from a file or a pipe");
+			       "stdin is not a terminal: "
+			       "omit -t when the input comes from a file or a pipe");
 	return 0;
 }
 
@@ -208,7 +208,7 @@ static int exec_result(struct exec *e, struct sw_error *err)
 		return err->code;
 	}
 	if (!e->exited)
-		return sw_fail(err, SW_EIO, "the call ended before the command did");
+		return sw_fail(err, SW_EIO, "the session ended before the command exited");
 	e->cli->exit_status = e->exit_code & 255;
 	return *e->reason != 0 ? sw_fail(err, SW_EPRECOND, "%s", e->reason) : 0;
 }

@@ -21,7 +21,7 @@ struct forwarder;
 struct listener {
 	struct forwarder *forwarder;
 	struct sockaddr_in address;
-	unsigned task_port; /* where connections are forwarded to */
+	unsigned task_port; /* the task's port, to which connections are forwarded */
 	uv_poll_t poll;
 	int fd;
 };

@@ -46,16 +46,16 @@ static int run_host_check(struct cli *cli, char **managers, size_t n_managers,
 	return rc;
 }
 
-static int fail_if_refused(const Pb__HostCheckReply *r, struct sw_error *err)
+static int fail_if_checks_failed(const Pb__HostCheckReply *r, struct sw_error *err)
 {
-	unsigned n_refused = 0;
+	unsigned n_failed = 0;
 
 	for (size_t i = 0; i < r->n_findings; i++)
-		n_refused += r->findings[i]->verdict == PB__HOST_VERDICT__HOST_REFUSED;
-	return n_refused == 0
-		       ? 0
-		       : sw_fail(err, SW_EPRECOND, "this host can't be a node: %u %s to be fixed",
-				 n_refused, n_refused == 1 ? "problem has" : "problems have");
+		n_failed += r->findings[i]->verdict == PB__HOST_VERDICT__HOST_REFUSED;
+	return n_failed == 0 ? 0
+			     : sw_fail(err, SW_EPRECOND,
+				       "this host can't be a node yet: %u problem%s must be fixed",
+				       n_failed, n_failed == 1 ? "" : "s");
 }
 
 int cmd_host_check(struct cli *cli, struct sw_error *err)
@@ -82,7 +82,7 @@ int cmd_host_check(struct cli *cli, struct sw_error *err)
 		rc = cmd_print_rows(cli, rows, "table {{.Item}}\t{{.Result}}\t{{.Details}}", NULL,
 				    err);
 	json_decref(rows);
-	return rc != 0 ? rc : fail_if_refused(r, err);
+	return rc != 0 ? rc : fail_if_checks_failed(r, err);
 }
 
 /* ---- before init and join ---- */
@@ -111,7 +111,7 @@ static int validate_skip_options(const struct cli *cli, const Pb__HostCheckReply
 		if (!known)
 			return sw_fail(err, SW_EINVAL,
 				       "--skip-check %s: "
-				       "expected an item that swarmctl host check lists",
+				       "no such check (swarmctl host check lists them)",
 				       skipped);
 	}
 	return 0;
@@ -120,7 +120,7 @@ static int validate_skip_options(const struct cli *cli, const Pb__HostCheckReply
 int host_preflight(struct cli *cli, char **managers, size_t n_managers, struct sw_error *err)
 {
 	sw_automsg Pb__HostCheckReply *r = NULL;
-	const char *refused_item = NULL;
+	const char *failed_check = NULL;
 	int rc = run_host_check(cli, managers, n_managers, &r, err);
 
 	if (rc == 0)
@@ -134,12 +134,12 @@ int host_preflight(struct cli *cli, char **managers, size_t n_managers, struct s
 			f->verdict == PB__HOST_VERDICT__HOST_REFUSED ? "ERROR" : "WARNING", f->item,
 			f->text);
 		if (f->verdict == PB__HOST_VERDICT__HOST_REFUSED)
-			refused_item = f->item;
+			failed_check = f->item;
 	}
-	if (refused_item != NULL)
+	if (failed_check != NULL)
 		rc = sw_fail(err, SW_EPRECOND,
 			     "this host can't be a node yet. To try anyway, add --skip-check %s",
-			     refused_item);
+			     failed_check);
 	return rc;
 }
 
@@ -151,6 +151,7 @@ int cmd_host_stop(struct cli *cli, struct sw_error *err)
 
 	if (rc == 0)
 		printf("Node stopped. "
-		       "It is still a member of the swarm, and returns when its agent restarts.\n");
+		       "It is still a member of the swarm, "
+		       "and will come back when its agent restarts.\n");
 	return rc;
 }

@@ -25,7 +25,7 @@ static const char *bare_digest(const char *id)
 	return hex != NULL ? hex : id;
 }
 
-/* The length of the repository in "repository:tag" or "repository@sha256:…". */
+/* The length of the repository name in "repository:tag" or "repository@sha256:…". */
 static size_t repository_len(const char *name)
 {
 	const char *slash = strrchr(name, '/');
@@ -57,8 +57,8 @@ static bool matches_name_argument(const struct cli *cli, const char *full_name)
 
 /*
  * Returns the pattern of the first `reference` filter that matches the image, or "". The generic
- * row filter (filter.c) compares prefixes and does not support wildcards. The caller therefore
- * stores this pattern in the row, so that the generic filter finds an exact match.
+ * row filter (filter.c) does not support wildcards, so the caller stores the pattern itself in the
+ * row, where the generic filter finds it as an exact match.
  */
 static const char *matching_reference(const struct cli *cli, const char *full_name)
 {
@@ -139,7 +139,7 @@ static int next_chunk(ProtobufCMessage **ret, void *arg, struct sw_error *err)
 		n = read(l->fd, l->data, sizeof l->data);
 	while (n < 0 && errno == EINTR);
 	if (n < 0)
-		return sw_fail_sys(err, errno, "reading the archive");
+		return sw_fail_sys(err, errno, "read the archive");
 	if (n == 0)
 		return CLIENT_NEXT_END;
 	l->chunk.data = (ProtobufCBinaryData){(size_t)n, l->data};

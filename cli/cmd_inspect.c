@@ -139,8 +139,8 @@ static int find_image(struct cli *cli, const char *ref, struct json_forms *ret,
 }
 
 /*
- * The object types, in the order in which Docker tries them. Those with `find_local` are looked up
- * on this host. The others are looked up in the cluster, by `kind`.
+ * The object types, in the order in which Docker tries them. Types that have a `find_local`
+ * function are looked up on this host. The others are looked up in the cluster, by `kind`.
  */
 static const struct {
 	const char *name;

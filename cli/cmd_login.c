@@ -52,7 +52,7 @@ static void wipe_string(char *s)
 }
 
 /*
- * Asks the agent to try the credentials on the registry. Only a rejection is an error. Other
+ * Asks the agent to check the credentials with the registry. Only a rejection is an error. Other
  * failures are ignored, because this host may have no agent, and other nodes may be able to reach a
  * registry that this one can't.
  */
@@ -75,13 +75,13 @@ static int verify_credentials(struct cli *cli, char *host, char *auth, bool *ret
 int cmd_login(struct cli *cli, struct sw_error *err)
 {
 	sw_autofree char *host = registry_argument(cli);
-	char *user, *password, *plain = NULL, *auth = NULL;
+	char *user, *password, *user_and_password = NULL, *auth = NULL;
 	bool verified = false;
 	int rc = read_credentials(cli, &user, &password, err);
 
 	if (rc == 0) {
-		plain = sw_asprintf("%s:%s", user, password);
-		auth = sw_base64(plain, strlen(plain));
+		user_and_password = sw_asprintf("%s:%s", user, password);
+		auth = sw_base64(user_and_password, strlen(user_and_password));
 		rc = verify_credentials(cli, host, auth, &verified, err);
 	}
 	if (rc == 0)
@@ -91,11 +91,11 @@ int cmd_login(struct cli *cli, struct sw_error *err)
 	if (rc == 0 && verified)
 		puts("Login Succeeded");
 	else if (rc == 0)
-		printf("Credentials for %s saved, but they could not be verified from this host\n",
+		printf("Saved the credentials for %s, but could not verify them from this host\n",
 		       host);
 	free(user);
 	wipe_string(password);
-	wipe_string(plain);
+	wipe_string(user_and_password);
 	wipe_string(auth);
 	return rc;
 }

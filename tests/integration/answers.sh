@@ -47,7 +47,8 @@ check "removing a missing stack succeeds" says "Nothing found in stack: nope" ct
 
 echo "== a worker is asked to deploy"
 printf 'services: { made: { image: made, build: { dockerfile_inline: "FROM busybox" } } }\n' >"$work/made.yml"
-check "the error says where to deploy" fails "not a manager: run this on" ctl n3 stack deploy --build -c "$work/made.yml" made
+check "the error says where to deploy" fails "not a manager: run this command on" \
+	ctl n3 stack deploy --build -c "$work/made.yml" made
 check "the worker has built nothing" not says made ctl n3 image ls
 
 echo "== an agent that exits between two connections"

@@ -361,7 +361,7 @@ FROM base
 COPY . /x
 RUN find /x -mindepth 1 -print0 | tr -dc '\0' | wc -c > /out
 D
-if grep -q '^3 sockets, pipes or devices are left out of the context' "$work/out"; then
+if grep -q '^skipped 3 sockets, pipes or devices in the context' "$work/out"; then
 	ok "the skipped special files are reported"
 else
 	bad "the skipped special files are not reported"
@@ -388,7 +388,8 @@ os.chdir(sys.argv[1])
 for _ in range(int(sys.argv[3])): os.mkdir(sys.argv[2]); os.chdir(sys.argv[2])' "$@"
 }
 make_nested "$work/long" "$(printf 'x%.0s' {1..200})" 25
-refused "paths longer than the kernel allows are refused" 'a path of [0-9]+ bytes; at most 4095 are allowed.*dockerignore' "$work/long" <<'D'
+refused "paths longer than the kernel allows are refused" \
+	'the path is [0-9]+ bytes long, but the limit is 4095.*dockerignore' "$work/long" <<'D'
 FROM base
 COPY . /x
 D

@@ -79,7 +79,8 @@ check "a firewall with a DROP policy is accepted" finds firewall ok 'ip filter F
 "$lab" kill n3 agent
 SWARM_AGENT_ENV="LD_PRELOAD=$(echo /usr/lib/*/faketime/libfaketimeMT.so.1) FAKETIME=-2h FAKETIME_DONT_FAKE_MONOTONIC=1" "$lab" start n3
 check "a clock two hours behind is an error" refuses 'clock +error +.* 7[12][0-9][0-9] s behind that of the manager' ctl n3 host check 192.168.77.1
-check "--skip-check rejects an unknown item" refuses 'expected an item that swarmctl host check lists' ctl n2 join --skip-check time --token "$token" 192.168.77.1:2377
+check "--skip-check rejects an unknown item" refuses 'no such check' \
+	ctl n2 join --skip-check time --token "$token" 192.168.77.1:2377
 check "the node can still be forced to join" ctl n2 join --skip-check ports --token "$token" 192.168.77.1:2377
 check "its manager listens on the fallback port" within 20 on n1 bash -c '</dev/tcp/192.168.77.2/2387'
 finish

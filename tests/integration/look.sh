@@ -154,7 +154,7 @@ check "a missing source is reported" says "/nosuch: No such file" ctl n1 cp s_we
 check "nothing was created" not ls "$work/local/nosuch"
 check "a missing folder is reported" says "/nosuch: No such file" ctl n1 cp "$work/data" s_web.1:/nosuch/x
 check "a folder can't overwrite a file" says "is a file" ctl n1 cp "$work/tree" s_web.1:/tmp/other
-check "a copy between two local paths is refused" says "expected TASK:PATH" ctl n1 cp /tmp/a /tmp/b
+check "a copy between two local paths is refused" says "must be TASK:PATH" ctl n1 cp /tmp/a /tmp/b
 # A link in the container is followed inside it, never on its host.
 echo host >"$work/secret"
 ctl n1 exec s_web.1 sh -c "mkdir -p $work && ln -s $work/secret /tmp/escape && ln -s $work /tmp/outside && ln -s ../../../../../../../../.. /tmp/up"

@@ -33,7 +33,7 @@ for round in $(seq "${ROUNDS:-1}"); do
 	for n in n2 n3; do "$lab" kill $n all; done
 	check "the last manager names the missing managers" within 20 says "n[23], n[23]" ctl n1 cluster recover --look
 	check "an ordinary command fails promptly, names them, and says what to do" \
-		says 'no majority: n[23] and n[23] do not answer.*cluster recover' \
+		says 'no majority: n[23] and n[23] are not answering.*cluster recover' \
 		timeout "$(scaled 3)" "$lab" ctl n1 node ls
 	check "cluster recover does nothing unless it is confirmed" \
 		says "nothing was changed" not ctl n1 cluster recover </dev/null

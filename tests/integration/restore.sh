@@ -26,7 +26,7 @@ check "a secret is created" ctl n1 secret create key "$work/pass"
 token=$(ctl n1 join-token -q worker)
 
 echo "== a backup"
-check "any manager can make a backup" says "4 nodes, 1 stacks, 2 services, 1 secrets" backup n2 "$work/backup"
+check "any manager can make a backup" says "4 nodes, 1 stack, 2 services, 1 secret," backup n2 "$work/backup"
 check "the file is readable only by its owner" is 600 stat -c %a "$work/backup"
 check "a worker can't make a backup" says "manager" not backup n3 "$work/none"
 check "the backup's content can be shown" says "saved .* ago" backup n3 "$work/backup" "$work/pass" --check

@@ -105,7 +105,7 @@ static void damage_is_detected(void **state)
 	 * remaining chunks are intact, but none of them is marked as the last.
 	 */
 	write_damaged(intact, n - (4 + 4 + 4 + PASS_TAG_SIZE), n);
-	expect_refused("right", SW_ECORRUPT, "cut off after 2 MiB");
+	expect_refused("right", SW_ECORRUPT, "truncated after 2 MiB");
 	free(intact);
 }
 
@@ -165,7 +165,7 @@ static void content_without_a_complete_head_is_refused(void **state)
 	backup_put_head(&content, "head", 4);
 	content.len--;
 	assert_int_equal(backup_write(path, "right", &label, &content, NULL), 0);
-	expect_refused("right", SW_ECORRUPT, "no header");
+	expect_refused("right", SW_ECORRUPT, "content is incomplete");
 }
 
 int main(void)

@@ -61,7 +61,7 @@ static void settled_services_are_hidden_first(void **state)
 	expect_board((struct board_row[]){three_rows[0], three_rows[0], three_rows[0]}, 3, 80, 3,
 		     "SERVICE   TASKS STATE\n"
 		     "shop_db   1/1   converged\n"
-		     "… and 2 more, settled\n");
+		     "… and 2 more (settled)\n");
 	expect_board(three_rows, 1, 80, 1,
 		     "SERVICE   TASKS STATE\n"
 		     "shop_db   1/1   converged\n");

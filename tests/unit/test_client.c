@@ -211,7 +211,7 @@ static void the_error_for_an_inaccessible_socket_suggests_root(void **state)
 	for (size_t i = 0; i < SW_COUNT(methods); i++) {
 		assert_int_equal(run_stream(methods[i], (struct client_stream_ops){0}, NULL),
 				 SW_EDENIED);
-		assert_non_null(strstr(error.msg, "run it as root"));
+		assert_non_null(strstr(error.msg, "run this command as root"));
 	}
 }
 
@@ -274,14 +274,15 @@ static void a_slow_call_warns_once_of_a_lost_majority(void **state)
 		{METHOD_Info, 2010, 0, "lost: a", NULL},
 		{METHOD_List, 2010, 2, NULL, NULL},
 		{METHOD_List, 2010, 2, "", NULL},
-		{METHOD_List, 2010, 1, "lost: a", "a does not answer. To continue without it"},
+		{METHOD_List, 2010, 1, "lost: a", "a is not answering. To continue without it"},
 		{METHOD_List, 2010, 1, "lost: a lost: b lost: c",
-		 "a, b and c do not answer. To continue without them"},
+		 "a, b and c are not answering. To continue without them"},
 	};
 
 	for (size_t i = 0; i < SW_COUNT(rows); i++) {
 		sw_autofree char *expected =
-			sw_asprintf("warning: no majority: %s: swarmctl cluster recover\n",
+			sw_asprintf("warning: the managers have no majority: %s, "
+				    "run: swarmctl cluster recover\n",
 				    rows[i].warning ?: "");
 		char text[256] = "";
 		FILE *f = fmemopen(text, sizeof text, "w");
