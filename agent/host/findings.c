@@ -78,7 +78,7 @@ static void check_kernel(const struct host_facts *facts, const struct item *item
 		       *feature);
 	for (char *const *controller = facts->missing_controllers;
 	     controller != NULL && *controller != NULL; controller++)
-		REFUSE("the cgroup controller %s is off; add cgroup_enable=%s to the kernel's "
+		REFUSE("the cgroup controller %s is disabled; add cgroup_enable=%s to the kernel's "
 		       "command line",
 		       *controller, *controller);
 }
@@ -101,10 +101,10 @@ static void check_listen_ports(const struct host_facts *facts, const struct item
 		       "0.0.0.0:PORT",
 		       ports[HOST_PORT_MANAGER].number, program);
 	else if (program != NULL)
-		WARN("%u/tcp is in use by %s; this host's manager listens on 2387 instead",
+		WARN("%u/tcp is in use by %s; this host's manager will listen on 2387 instead",
 		     ports[HOST_PORT_MANAGER].number, program);
 	if ((program = ports[HOST_PORT_NODE].used_by) != NULL)
-		REFUSE("%u/tcp is in use by %s; choose another port with peer-port in agent.conf",
+		REFUSE("%u/tcp is in use by %s; set peer-port in agent.conf to another port",
 		       ports[HOST_PORT_NODE].number, program);
 	if ((program = ports[HOST_PORT_VXLAN].used_by) != NULL)
 		REFUSE("%u/udp is in use by %s; choose another port for the whole cluster with "
@@ -132,7 +132,7 @@ static void check_firewall(const struct host_facts *facts, const struct item *it
 		     "%s",
 		     facts->firewall_error);
 	else if (*chains != 0)
-		NOTE("a rule for containers is added to %s", chains);
+		NOTE("a rule that accepts container traffic will be added to %s", chains);
 }
 
 static void check_clock(const struct host_facts *facts, const struct item *item,
@@ -164,8 +164,8 @@ static void check_address(const struct host_facts *facts, const struct item *ite
 	if (facts->address_error != NULL)
 		REFUSE("%s", facts->address_error);
 	if (facts->dhcp_interface != NULL)
-		WARN("the address is assigned by DHCP and may change; give the interface instead: "
-		     "--advertise-addr %s",
+		WARN("the address is assigned by DHCP and may change; specify the interface "
+		     "instead: --advertise-addr %s",
 		     facts->dhcp_interface);
 }
 
@@ -176,7 +176,7 @@ static void check_address(const struct host_facts *facts, const struct item *ite
 static void check_manager_access(const struct host_facts *facts, const struct item *item,
 				 Pb__HostCheckReply *reply)
 {
-	size_t unreachable = 0;
+	size_t n_unreachable = 0;
 
 	for (size_t i = 0; i < facts->n_managers; i++)
 		if (facts->managers[i].drops_large_packets)
@@ -185,15 +185,15 @@ static void check_manager_access(const struct host_facts *facts, const struct it
 			     facts->managers[i].address);
 
 	for (size_t i = 0; i < facts->n_managers; i++)
-		unreachable += facts->managers[i].error != NULL;
+		n_unreachable += facts->managers[i].error != NULL;
 	for (size_t i = 0; i < facts->n_managers; i++)
 		if (facts->managers[i].error != NULL)
 			add_finding(reply, item,
-				    unreachable == facts->n_managers
+				    n_unreachable == facts->n_managers
 					    ? PB__HOST_VERDICT__HOST_REFUSED
 					    : PB__HOST_VERDICT__HOST_WARNING,
-				    "%s %s; check the address, and that the host's firewall lets "
-				    "the port through",
+				    "%s %s; check that the address is correct and that the "
+				    "port is open in that host's firewall",
 				    facts->managers[i].address, facts->managers[i].error);
 }
 
@@ -228,7 +228,8 @@ static void check_pools(const struct host_facts *facts, const struct item *item,
 		if (inet_pton(AF_INET, *resolver, &in) == 1 &&
 		    (pool = pool_containing(facts, ntohl(in.s_addr))) != NULL)
 			WARN("the name server %s is within the address pool %s, so a network could "
-			     "hide it; choose another pool, such as --default-addr-pool %s",
+			     "make it unreachable; choose another pool, such as "
+			     "--default-addr-pool %s",
 			     *resolver, pool,
 			     (ntohl(in.s_addr) >> 24) == 10 ? "172.24.0.0/13" : "10.0.0.0/8");
 	}
@@ -238,7 +239,7 @@ static void check_disk_space(const struct host_facts *facts, const struct item *
 			     Pb__HostCheckReply *reply)
 {
 	if (facts->overlayfs_error != NULL)
-		REFUSE("%s is on a file system that overlayfs does not accept (%s); mount ext4 or "
+		REFUSE("%s is on a file system that overlayfs does not support (%s); mount ext4 or "
 		       "xfs there",
 		       facts->state_dir, facts->overlayfs_error);
 	if (facts->free_bytes < (uint64_t)FREE_MIN_GIB * GIB)

@@ -25,20 +25,23 @@ struct host_manager {             /* a manager of the cluster being joined */
 	int64_t clock_ahead_ms;   /* how far its clock is ahead of this host's */
 };
 
-/** The struct owns its strings and lists. A NULL member means that there is nothing to report. */
+/**
+ * The struct owns its strings and lists, except `state_dir`. A NULL member means that there is
+ * nothing to report.
+ */
 struct host_facts {
-	bool is_member;             /* already in a cluster, so ports and address go unchecked */
+	bool is_member;             /* already in a cluster: skip the port and address checks */
 	char **missing_features;    /* networking features that the kernel lacks */
 	char **missing_controllers; /* cgroup controllers that are missing */
 	char *encryption_error;     /* why this host can't encrypt networks */
 	struct host_port ports[HOST_PORT_COUNT];
-	bool has_listen_addr;      /* the manager's port was chosen by the user */
-	char **dropping_chains;    /* firewall chains that drop forwarded packets */
-	char *firewall_error;      /* why the firewall may block container traffic */
-	bool clock_unsynchronised; /* the clock is not synchronised */
-	char *address_error;       /* why this host has no address to advertise */
-	char *dhcp_interface;      /* the advertised address's interface, if it uses DHCP */
-	char *overlayfs_error;     /* why overlayfs does not work in the state folder */
+	bool has_listen_addr;   /* the manager's port was chosen by the user */
+	char **dropping_chains; /* firewall chains that drop forwarded packets */
+	char *firewall_error;   /* why the firewall may block container traffic */
+	bool clock_unsynchronised;
+	char *address_error;   /* why this host has no address to advertise */
+	char *dhcp_interface;  /* the advertised address's interface, if it uses DHCP */
+	char *overlayfs_error; /* why overlayfs does not work in the state folder */
 	const char *state_dir;
 	uint64_t free_bytes;         /* free space in the state folder */
 	char **pools;                /* address pools of the new cluster */

@@ -3,7 +3,7 @@
 #include "base/mem.h"
 #include "proto/msg.h"
 
-enum { SLOW_JOBS_MAX = 8 }; /* more would not help, because they share one disk */
+enum { SLOW_JOBS_MAX = 8 }; /* more would not be faster on a single disk */
 
 static unsigned n_slow_jobs;
 

@@ -1,6 +1,7 @@
 /**
- * Answers calls that need disk I/O: a thread prepares the reply, and the loop sends it. The caller
- * may have disconnected by then. Each `struct answer` is freed automatically after the reply.
+ * Replies to RPC calls that need disk I/O: a thread prepares the reply, and the loop sends it. The
+ * caller may have disconnected by then. Each `struct answer` is freed automatically after the
+ * reply.
  */
 #pragma once
 

@@ -4,9 +4,9 @@
  *
  *	RECEIVING → BUILDING → DONE
  *
- * The build's threads never touch the loop: their messages and requests (for an image or a network)
- * go through a bounded queue with a lock and an async handle. A thread that makes a request waits
- * on a condition variable for the answer.
+ * The build's threads never touch the loop: they queue their events and their requests (for an
+ * image or a network) under a lock, and wake the loop with an async handle. A thread that makes a
+ * request waits on a condition variable for the answer.
  */
 #include "agent/image/images.h"
 #include "agent/image/receive.h"
@@ -32,7 +32,7 @@
 enum {
 	CONTEXTS_MAX = 32,
 	EVENTS_MAX = 512, /* the build blocks when this many events are queued */
-	OUTPUT_CHUNK = 256 << 10,
+	OUTPUT_CHUNK_BYTES = 256 << 10,
 	DOCKERFILE_MAX = 1 << 20,
 	BUILDS_MAX = 16,
 };
@@ -120,7 +120,7 @@ static int write_output(void *ctx, const void *p, size_t n, struct sw_error *err
 
 	while (n > 0) {
 		struct queued_event *event = sw_new(struct queued_event);
-		size_t length = n < OUTPUT_CHUNK ? n : OUTPUT_CHUNK;
+		size_t length = n < OUTPUT_CHUNK_BYTES ? n : OUTPUT_CHUNK_BYTES;
 
 		if (atomic_load(&call->cancel)) {
 			free(event);
@@ -399,8 +399,8 @@ static void ensure_sandbox(struct build_call *call, struct loop_request *r)
 	}
 	if (*call->env->net == NULL) {
 		sw_fail(&r->err, SW_EPRECOND,
-			"this node is not in a cluster, so it has no network for RUN: use "
-			"--network host or none");
+			"this node is not in a cluster, so RUN steps have no network: use "
+			"--network host or --network none");
 		complete_request(r);
 		return;
 	}
@@ -503,7 +503,10 @@ static void send_image(struct build_call *call)
 		(void)!rpc_stream_send(call->stream, &m.base);
 }
 
-/* Replies only after the image has been reported, so that every node can find it. */
+/*
+ * The reply is sent only after the image has been reported to the managers, so that every node can
+ * find it.
+ */
 static void build_on_reported(void *arg)
 {
 	struct build_call *call = arg;
@@ -537,7 +540,7 @@ static void build_on_wake(uv_async_t *h)
 		net_sandbox_remove(*call->env->net, call->sandbox_id);
 	call->thread_joined = true;
 	image_gc_now(call->env->gc);
-	sw_info("image built", SW_STR("image", call->image_id != NULL ? call->image_id : "none"),
+	sw_info("build ended", SW_STR("image", call->image_id != NULL ? call->image_id : "none"),
 		SW_INT("ms", sw_mono_ms() - call->started_ms), SW_STR("error", call->err.msg));
 	peers_report(call->env->peers, build_on_reported, call);
 }
@@ -593,10 +596,12 @@ static void build_on_received(void *arg, const struct sw_error *err)
 static int handle_start(struct build_call *call, const Pb__BuildStart *start, struct sw_error *err)
 {
 	if (call->n_contexts > 0)
-		return sw_fail(err, SW_EINVAL, "the build was already started");
+		return sw_fail(err, SW_EINVAL, "the build has already been started");
 	if (start->n_contexts == 0 || start->n_contexts > CONTEXTS_MAX ||
 	    *start->contexts[0]->image != 0)
-		return sw_fail(err, SW_EINVAL, "a build must have 1 to %d contexts", CONTEXTS_MAX);
+		return sw_fail(err, SW_EINVAL,
+			       "a build must have 1 to %d contexts, the first of which is a folder",
+			       CONTEXTS_MAX);
 	if (start->epoch < 0)
 		return sw_fail(err, SW_EINVAL, "SOURCE_DATE_EPOCH is before 1970");
 	if (!sw_streq(start->output, "") && !sw_streq(start->output, "oci") &&
@@ -621,7 +626,7 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	if (call->building)
 		return;
 	if (call->receive == NULL && request->part_case != PB__BUILD_REQUEST__PART_START) {
-		sw_fail(&err, SW_EINVAL, "the build was not started");
+		sw_fail(&err, SW_EINVAL, "the build has not been started");
 		abort_build(call, &err);
 		return;
 	}
@@ -654,7 +659,7 @@ static void build_on_half_close(struct rpc_stream *s, void *arg)
 		receive_finish(call->receive);
 		return;
 	}
-	sw_fail(&err, SW_EINVAL, "the build was not started");
+	sw_fail(&err, SW_EINVAL, "the build has not been started");
 	abort_build(call, &err);
 }
 
@@ -701,8 +706,8 @@ void build_on_call(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	(void)m;
 	if (n_builds >= BUILDS_MAX) {
-		sw_fail(&err, SW_EFULL,
-			"this node is already running %u builds: wait until one ends", n_builds);
+		sw_fail(&err, SW_EFULL, "this node is already running %u builds: try again later",
+			n_builds);
 		rpc_stream_finish(s, &err);
 		return;
 	}

@@ -19,7 +19,7 @@ struct fetch { /* a pull or a load */
 	const struct images_env *env;
 	struct rpc_stream *stream; /* NULL once the caller has disconnected */
 	struct sw_job job;
-	struct sw_timer progress_timer; /* reports the progress of a pull */
+	struct sw_timer progress_timer; /* sends a pull's progress at intervals */
 	struct sw_closer closer;
 	char *import_as;  /* if set, the archive is a root file system to import under this name */
 	int fd;           /* an unnamed temporary file for the archive being loaded */
@@ -188,7 +188,7 @@ static void load_on_message(struct rpc_stream *s, const ProtobufCMessage *m, voi
 	rc = sw_write_all(f->fd, request->data.data, request->data.len);
 	if (rc == 0)
 		return;
-	sw_fail_sys(&f->err, -rc, "store the archive");
+	sw_fail_sys(&f->err, -rc, "cannot store the archive");
 	f->receiving = false;
 	fetch_finish(f);
 }
@@ -216,7 +216,7 @@ void fetch_on_load(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	if (n_loads >= LOADS_MAX)
 		sw_fail(&err, SW_EFULL, "already loading %u archives: try again later", n_loads);
 	else if ((fd = open(env->state_dir, O_TMPFILE | O_RDWR | O_CLOEXEC, 0600)) < 0)
-		sw_fail_sys(&err, errno, "store the archive in %s", env->state_dir);
+		sw_fail_sys(&err, errno, "cannot store the archive in %s", env->state_dir);
 	if (fd < 0) {
 		rpc_stream_finish(s, &err);
 		return;

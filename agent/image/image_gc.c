@@ -5,16 +5,16 @@
  * Leftovers of interrupted pulls and builds are removed after a day.
  *
  * The collector also trims the build cache, the cache folders (RUN --mount=type=cache) and the
- * stored build contexts. Trimming checks every file, so it is done at most once per INTERVAL_MS. It
- * removes entries that have been unused for BUILD_CACHE_KEEP_MS, and then the least recently used
- * ones until the rest fit the size limit.
+ * stored build contexts. It removes entries that have been unused for BUILD_CACHE_KEEP_MS, and then
+ * the least recently used ones until the rest fit within the size limit. Trimming examines every
+ * file, so it is done at most once per INTERVAL_MS.
  *
  * If disk usage on the images' file system exceeds the watermark, the collector frees space until
- * usage is SLACK_PERCENT below the watermark. It first removes the whole build cache and all unused
- * cache folders, and then images, oldest first. It keeps images that a container uses, or that a
- * current or previous revision of a service refers to. A named image that was built or loaded in
- * the cluster is removed only if another node keeps a copy. Only the managers know about revisions
- * and copies, so no image is removed while they are unreachable.
+ * usage is HEADROOM_PERCENT below the watermark. It first removes the whole build cache and all
+ * unused cache folders, and then images, oldest first. It keeps images that a container uses, or
+ * that a current or previous revision of a service refers to. A named image that was built or
+ * loaded in the cluster is removed only if another node keeps a copy. Only the managers know about
+ * revisions and copies, so no image is removed while they are unreachable.
  */
 #include "agent/image/image_gc.h"
 
@@ -35,10 +35,10 @@ enum {
 	FIRST_RUN_MS = 30000,
 	INTERVAL_MS = 300000,
 	QUERY_TIMEOUT_MS = 10000,
-	SLACK_PERCENT = 5,
+	HEADROOM_PERCENT = 5,
 };
 
-/* Limits on the build cache: a maximum age, and a size in bytes for each kind of entry. */
+/* Limits on the build cache: a maximum age, and a maximum size in bytes for each kind of entry. */
 struct cache_limits {
 	int64_t age_ms; /* how long unused caches are kept */
 	uint64_t step_bytes, context_bytes, folder_bytes;
@@ -52,13 +52,13 @@ struct image_gc {
 	struct image_gc_env env;
 	struct sw_timer timer;
 	struct sw_job job;
-	bool busy;                    /* a collection is in progress */
-	bool over_watermark;          /* as measured when the collection began */
-	bool cache_check_due;         /* the build cache is due for a check against its limits */
-	uint64_t next_cache_check_ms; /* when the next check is due, in loop time */
-	struct sw_strmap keep;        /* the full names of the images that are needed */
-	struct sw_strmap spare;       /* IDs of cluster-built images that another node also keeps */
-	bool has_keep_list;           /* a manager has answered, so `keep` and `spare` are valid */
+	bool busy;              /* a collection is in progress */
+	bool over_watermark;    /* as measured when the collection began */
+	bool trim_due;          /* it is time to trim the build cache */
+	uint64_t next_trim_ms;  /* when to trim it next, by uv_now */
+	struct sw_strmap keep;  /* the full names of the images that are needed */
+	struct sw_strmap spare; /* IDs of images built in the cluster that another node keeps */
+	bool has_keep_list;     /* a manager has answered, so both sets are valid */
 	/* for the job only */
 	size_t images_removed, steps_removed, folders_removed;
 	unsigned percent_before, percent_after; /* disk usage */
@@ -88,7 +88,8 @@ static unsigned disk_used_percent(const struct image_gc_env *env)
 
 static unsigned low_watermark(const struct image_gc_env *env)
 {
-	return env->watermark_percent > SLACK_PERCENT ? env->watermark_percent - SLACK_PERCENT : 0;
+	return env->watermark_percent > HEADROOM_PERCENT ? env->watermark_percent - HEADROOM_PERCENT
+							 : 0;
 }
 
 /* ---- the job ---- */
@@ -127,7 +128,7 @@ static void remove_unused_images(struct image_gc *gc)
 	free(images);
 }
 
-static void prune_build_cache(struct image_gc *gc, const struct cache_limits *limits)
+static void trim_build_cache(struct image_gc *gc, const struct cache_limits *limits)
 {
 	sw_autofree char *contexts_dir = sw_asprintf("%s/images/pool", gc->env.state_dir);
 	sw_autofree char *caches_dir = sw_asprintf("%s/images/cache", gc->env.state_dir);
@@ -152,8 +153,8 @@ static void gc_work(struct sw_job *j)
 							  : sw_wall_ms() - IMG_UNFINISHED_KEEP_MS,
 				       &gc->err) != 0)
 		return;
-	if (gc->over_watermark || gc->cache_check_due)
-		prune_build_cache(gc, gc->over_watermark ? &zero_limits : &normal_limits);
+	if (gc->over_watermark || gc->trim_due)
+		trim_build_cache(gc, gc->over_watermark ? &zero_limits : &normal_limits);
 	if (!gc->over_watermark)
 		return;
 	if (gc->has_keep_list && disk_used_percent(&gc->env) > low_watermark(&gc->env))
@@ -220,9 +221,9 @@ void image_gc_now(struct image_gc *gc)
 	gc->over_watermark =
 		gc->env.watermark_percent != 0 && gc->percent_before > gc->env.watermark_percent;
 	gc->busy = true;
-	gc->cache_check_due = uv_now(gc->env.loop) >= gc->next_cache_check_ms;
-	if (gc->cache_check_due)
-		gc->next_cache_check_ms = uv_now(gc->env.loop) + INTERVAL_MS;
+	gc->trim_due = uv_now(gc->env.loop) >= gc->next_trim_ms;
+	if (gc->trim_due)
+		gc->next_trim_ms = uv_now(gc->env.loop) + INTERVAL_MS;
 	if (!gc->over_watermark) {
 		sw_job_start_dedicated(&gc->job, gc->env.loop, NULL, gc_work,
 				       image_gc_on_collected);
@@ -232,7 +233,7 @@ void image_gc_now(struct image_gc *gc)
 		rpc_unary(manager, &keep_method, &request.base, QUERY_TIMEOUT_MS,
 			  image_gc_on_keep_list, gc);
 	} else {
-		sw_fail(&err, SW_EUNAVAIL, "detached");
+		sw_fail(&err, SW_EUNAVAIL, "not connected to a manager");
 		image_gc_on_keep_list(NULL, &err, gc);
 	}
 }

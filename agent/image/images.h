@@ -1,5 +1,5 @@
 /**
- * Handles calls about this node's images, from local clients and from managers.
+ * Handles calls about this node's images, whether from local clients or from managers.
  *
  * Each handler's `arg` points to the struct images_env. Handlers run on the loop; disk I/O and
  * builds run on threads.

@@ -1,6 +1,6 @@
 /**
  * Shares images between nodes: reports this node's images to the managers, fetches images from
- * other agents, and serves their requests.
+ * other nodes, and serves images to them.
  *
  * A single instance lasts for the life of the program.
  */

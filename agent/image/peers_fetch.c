@@ -12,8 +12,8 @@
 
 enum {
 	FIND_TIMEOUT_MS = 3000,
-	QUEUE_MAX = 1 << 20,       /* bytes of a layer that are buffered for the thread */
-	STALL_TIMEOUT_MS = 120000, /* a layer transfer fails after this long without data */
+	QUEUED_BYTES_MAX = 1 << 20, /* bytes of a layer buffered for the pull thread */
+	STALL_TIMEOUT_MS = 120000,  /* a layer transfer fails after this long without data */
 };
 
 struct piece {
@@ -66,7 +66,7 @@ static const struct rpc_method layer_method = {"/swarm.v1.Peer/Layer",
 					       false,
 					       NULL};
 
-/* ---- the threads' side ---- */
+/* ---- on the pull threads ---- */
 
 /* Hands the request to the loop. The caller must hold the lock. */
 static void submit_request(struct peer_request *req)
@@ -184,7 +184,7 @@ static struct piece *next_piece(struct peer_request *req, bool cancelled)
 		return NULL;
 	piece = sw_list_entry(l, struct piece, link);
 	req->queued_bytes -= piece->len;
-	if (req->paused && req->queued_bytes < QUEUE_MAX / 2)
+	if (req->paused && req->queued_bytes < QUEUED_BYTES_MAX / 2)
 		uv_async_send(&req->peers->wake);
 	return piece;
 }
@@ -250,7 +250,7 @@ static void peers_fetch_on_corrupt(void *ctx, const char *peer, const char *diff
 		SW_STR("layer", diff_id), SW_ERR(err));
 }
 
-/* ---- the loop's side ---- */
+/* ---- on the loop ---- */
 
 static void finish_request(struct peer_request *req, const struct sw_error *err)
 {
@@ -304,7 +304,7 @@ static void layer_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	pthread_mutex_lock(&req->peers->lock);
 	sw_list_append(&req->pieces, &piece->link);
 	req->queued_bytes += piece->len;
-	if (req->queued_bytes > QUEUE_MAX && !req->paused) {
+	if (req->queued_bytes > QUEUED_BYTES_MAX && !req->paused) {
 		req->paused = true;
 		rpc_stream_pause(s, true);
 	}
@@ -329,7 +329,8 @@ static void begin_request(struct peers *p, struct peer_request *req)
 	struct sw_error err;
 
 	if (*p->env.tls == NULL || (req->kind == FETCH_LOCATION && manager == NULL)) {
-		sw_fail(&err, SW_EUNAVAIL, "no manager to ask for images");
+		sw_fail(&err, SW_EUNAVAIL,
+			"cannot fetch from other nodes without a connection to a manager");
 		finish_request(req, &err);
 		return;
 	}
@@ -370,7 +371,7 @@ static void resume_or_cancel_layers(struct peers *p)
 			continue;
 		if (req->cancel == NULL || atomic_load(req->cancel)) {
 			rpc_stream_cancel(req->stream);
-		} else if (req->paused && req->queued_bytes < QUEUE_MAX / 2) {
+		} else if (req->paused && req->queued_bytes < QUEUED_BYTES_MAX / 2) {
 			req->paused = false;
 			rpc_stream_pause(req->stream, false);
 		}

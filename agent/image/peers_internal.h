@@ -33,7 +33,7 @@ struct peers {
 	struct sw_strmap reported_images; /* image ID -> fingerprint of what was last reported */
 	bool reporting;         /* images are being listed, or a report awaits its reply */
 	bool full_report_sent;  /* if false, the next report lists all images */
-	struct sw_list waiters; /* struct waiter: peers_report calls that await their callback */
+	struct sw_list waiters; /* a struct waiter for each pending peers_report call */
 	unsigned n_uploads;     /* layers that peers_serve.c is sending */
 };
 

@@ -9,7 +9,10 @@
 
 enum {
 	POLL_MS = 200,
-	/* This can be long, because requests and pulls trigger their own reports. */
+	/*
+	 * Used while there is nothing to report. It can be long, because image commands and pulls
+	 * trigger their own reports.
+	 */
 	IDLE_POLL_MS = 2000,
 	REPORT_RETRY_MS = 3000,
 	CHANGES_MAX = 5000,
@@ -40,7 +43,7 @@ static uint64_t fingerprint_of(const struct img_image *image)
 		sw_buf_addf(&b, " %s", *name);
 	hash = sw_hash(sw_buf_str(&b), b.len);
 	sw_buf_fini(&b);
-	return hash | 1; /* never 0, which the map would return for a missing entry */
+	return hash | 1; /* never 0, which in the map means a missing entry */
 }
 
 static void free_images(struct peers *p)
@@ -195,10 +198,10 @@ static void peers_report_on_listed(struct sw_job *j)
 		return;
 	}
 	if (p->list_error.code != 0) {
-		sw_warn("images can't be listed", SW_ERR(&p->list_error));
+		sw_warn("failed to list images", SW_ERR(&p->list_error));
 		peers_report_on_reply(NULL, &p->list_error, p);
 	} else if (manager == NULL) {
-		sw_fail(&status, SW_EUNAVAIL, "detached");
+		sw_fail(&status, SW_EUNAVAIL, "not connected to a manager");
 		peers_report_on_reply(NULL, &status, p);
 	} else if (r->n_images == 0 && !r->full) {
 		peers_report_on_reply(NULL, &status, p);

@@ -48,10 +48,10 @@ static void peers_serve_on_authorized(const ProtobufCMessage *reply, const struc
 	} else {
 		if (reply != NULL)
 			sw_fail(&err, SW_ENOTFOUND,
-				"only nodes with a task of this image may have it");
+				"only nodes with a task that uses this image may fetch it");
 		else
 			sw_fail(&err, SW_EUNAVAIL,
-				"no manager could check who may have the image: %s", status->msg);
+				"no manager could authorize access to the image: %s", status->msg);
 		rpc_stream_finish(pending->stream, &err);
 	}
 	msg_free(pending->request);
@@ -72,7 +72,7 @@ void peers_on_image(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 
 	if (manager == NULL) {
 		sw_fail(&err, SW_EUNAVAIL,
-			"this node has no manager that could check who may have the image");
+			"no manager is connected to authorize access to the image");
 		rpc_stream_finish(s, &err);
 		return;
 	}

@@ -1,6 +1,6 @@
 /**
- * Connects a thread that produces bytes to the stream that sends them. A bounded buffer between the
- * two lets the stream's flow control throttle the thread. The thread is cancelled when the caller
+ * Connects a thread that produces bytes to the stream that sends them. The buffer between the two
+ * is bounded, so a slow stream slows the thread down. The thread is cancelled when the caller
  * disconnects.
  */
 #pragma once

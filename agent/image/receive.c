@@ -161,7 +161,7 @@ static bool request_batch(struct receive *r, uint32_t context, uint32_t *index, 
 	return rpc_stream_send(r->stream, &m.base);
 }
 
-/* Sends as much as the stream accepts; receive_writable sends the rest. */
+/* Sends as many batches as the stream accepts; receive_writable sends the rest. */
 static void request_missing_files(struct receive *r)
 {
 	for (size_t i = 0; i < r->n_contexts; i++) {
@@ -201,13 +201,14 @@ static int check_disk_space(const struct receive *r, uint64_t bytes, struct sw_e
 	uint64_t free_bytes;
 
 	if (statvfs(img_store_dir(r->store), &fs) != 0)
-		return sw_fail_sys(err, errno, "read the free space for images");
+		return sw_fail_sys(err, errno, "cannot determine the free disk space");
 	free_bytes = (uint64_t)fs.f_bavail * fs.f_frsize;
 	if (bytes <= free_bytes)
 		return 0;
 	return sw_fail(err, SW_EFULL,
 		       "not enough disk space on the builder: the context needs another %llu MiB, "
-		       "%llu MiB are free; exclude files in .dockerignore, or prune images",
+		       "but only %llu MiB are free; exclude files with .dockerignore, or "
+		       "prune images",
 		       (unsigned long long)(bytes >> 20), (unsigned long long)(free_bytes >> 20));
 }
 

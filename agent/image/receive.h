@@ -4,7 +4,7 @@
  * builds). Everything that blocks, such as looking up entries or writing files, runs in jobs on
  * worker threads. The stream is paused when the jobs fall behind.
  *
- *	ENTRIES → FINDING_MISSING → REQUESTING (asks for them) → FILES → ready
+ *	ENTRIES → FINDING_MISSING → REQUESTING → FILES → `ready` is called
  */
 #pragma once
 

@@ -89,7 +89,7 @@ static int try_login(void *arg, img_sink sink, void *ctx, const atomic_bool *can
 	return rc;
 }
 
-static void send_accepted(struct rpc_stream *s, void *arg)
+static void send_login_accepted(struct rpc_stream *s, void *arg)
 {
 	Pb__Empty r = PB__EMPTY__INIT;
 
@@ -100,7 +100,7 @@ static void send_accepted(struct rpc_stream *s, void *arg)
 void resolve_on_registry_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	static const struct pump_ops ops = {
-		.work = try_login, .send_final = send_accepted, .free = resolve_job_free};
+		.work = try_login, .send_final = send_login_accepted, .free = resolve_job_free};
 	const Pb__RegistryCheckRequest *request = (const Pb__RegistryCheckRequest *)m;
 	const struct images_env *env = arg;
 	struct resolve_job *job = sw_new(struct resolve_job);

@@ -91,7 +91,7 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 
 /*
  * Saves the desired state to disk before the caller starts or stops the container. If the agent is
- * killed in between, it finds the record when it restarts, and can finish the operation.
+ * killed before that is done, the restarted agent finds the record and can finish the operation.
  */
 static void set_desired_running(struct task *t, bool running)
 {
@@ -115,7 +115,7 @@ int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err)
 		return sw_fail(err, SW_EEXIST, "the container is already running");
 	if (!task_is_standalone(t))
 		return sw_fail(err, SW_EPRECOND,
-			       "the container belongs to a service, which starts it: use docker "
+			       "the container is managed by a service: use docker "
 			       "service update --force %s",
 			       t->assignment->service_name);
 	if (t->step >= STEP_ENDED || task_should_stop(t))

@@ -1,5 +1,5 @@
 /*
- * Watches the free space of the node's state folder. When space runs out, a thread sums the file
+ * Watches the free space in the node's state folder. When space runs out, a thread sums the file
  * sizes of each container and volume to find the largest. The search is limited to a second, which
  * is enough in practice, because when a disk fills quickly, a few large files are usually the
  * cause.
@@ -134,8 +134,8 @@ static void search_work(struct sw_job *j)
 		measure_candidate(
 			d, path,
 			task_name != NULL
-				? sw_asprintf("task %s, through volume %s,", task_name, *volume)
-				: sw_asprintf("volume %s, which no task uses,", *volume));
+				? sw_asprintf("task %s (via volume %s)", task_name, *volume)
+				: sw_asprintf("volume %s (not used by any task)", *volume));
 		sw_strv_free(users);
 	}
 	sw_strv_free(volumes);

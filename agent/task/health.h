@@ -1,5 +1,5 @@
 /**
- * Derives a container's health from its probes' results and their timing. This module does no I/O.
+ * Derives a container's health from the results and timing of its probes. This module does no I/O.
  *
  *	STARTING --success--> HEALTHY --`retries` failures in a row--> UNHEALTHY (final)
  *	    '----------------- `retries` counted failures -----------------^
@@ -7,8 +7,8 @@
  * `retries`, the start period and the intervals are settings of the health check. Until the first
  * success, probes run at the start interval, if that is shorter than the normal one. In that phase,
  * failures are ignored until one normal interval after the start period ends; from then on, at most
- * one per normal interval is counted. The extra probes can therefore find a container healthy
- * sooner, but never unhealthy sooner.
+ * one failure per normal interval is counted. With the extra probes, a container can therefore be
+ * declared healthy sooner, but is never declared unhealthy sooner.
  */
 #pragma once
 

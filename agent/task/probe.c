@@ -55,7 +55,7 @@ static char *format_output(const struct task *t, const struct rt_exec_result *r)
 				   (double)t->health_check->timeout_ms / 1000, sep, output);
 	if (output[0] != 0)
 		return sw_strdup(output);
-	return sw_asprintf("exit status %d, without output", r->code);
+	return sw_asprintf("exit status %d (no output)", r->code);
 }
 
 static void apply_result(struct task *t, const struct rt_exec_result *r)

@@ -18,7 +18,7 @@ int records_open(const char *dir, struct sw_error *err)
 	return sw_mkdir_p(dir, 0700, err);
 }
 
-/* Records need no fsync, because a power failure that loses them also ends their containers. */
+/* Records need no fsync, because a power failure that loses them also kills the containers. */
 int records_save(const char *dir, const Pb__TaskRecord *r, uint64_t *last_digest,
 		 struct sw_error *err)
 {

@@ -2,7 +2,7 @@
  * Stores this node's tasks on disk, one file each, so that a restarted agent can take them over
  * without a manager.
  *
- * The calls block, but the files are small and not synced.
+ * These functions block, but only briefly, because the files are small and are not fsynced.
  */
 #pragma once
 

@@ -3,12 +3,12 @@
  * files, log, addresses and task. The managers see no new task, only changes to `restarts` and
  * `down` in the task's status. If the policy sets no delay, the delay starts at a second and
  * doubles up to five minutes, with jitter; it is reset once the container has run for a minute. If
- * a task is restarted too many times in a row, this node gives up, and the task is replaced
- * elsewhere.
+ * a task is restarted too many times in a row, this node gives up, and the managers replace the
+ * task.
  *
- * Jobs are not restarted in place (each attempt is a task), nor are tasks whose policy limits the
- * attempts within a window (the managers count those). A standalone container is never replaced, so
- * its node never gives up.
+ * Jobs are not restarted in place (each attempt is a new task), nor are tasks whose policy limits
+ * the attempts within a window (the managers count those attempts). A standalone container is never
+ * replaced, so its node never gives up.
  */
 #include "agent/task/task.h"
 
@@ -19,8 +19,8 @@
 enum {
 	BACKOFF_FIRST_MS = 1000,
 	BACKOFF_MAX_MS = 5 * 60 * 1000,
-	STABLE_MS = 60 * 1000,
-	CONSECUTIVE_MAX = 10
+	STABLE_AFTER_MS = 60 * 1000,
+	CONSECUTIVE_RESTARTS_MAX = 10
 };
 
 static const Pb__RestartPolicy *policy_of(const struct task *t)
@@ -77,9 +77,9 @@ bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_del
 	    (p->max_attempts > 0 &&
 	     t->assignment->task->attempt + t->status.restarts >= p->max_attempts))
 		return false;
-	if (t->up_since_ms != 0 && now_ms - t->up_since_ms >= STABLE_MS)
+	if (t->up_since_ms != 0 && now_ms - t->up_since_ms >= STABLE_AFTER_MS)
 		t->consecutive_restarts = 0;
-	if (t->consecutive_restarts >= CONSECUTIVE_MAX && !task_is_standalone(t))
+	if (t->consecutive_restarts >= CONSECUTIVE_RESTARTS_MAX && !task_is_standalone(t))
 		return false;
 	t->consecutive_restarts++;
 	t->status.restarts++;

@@ -16,7 +16,8 @@ static int parse_owner(const char *kind, const char *s, uint32_t *ret, struct sw
 	uint64_t id = 0;
 
 	if (s[0] != 0 && !sw_parse_u64(s, UINT32_MAX, &id))
-		return sw_fail(err, SW_EINVAL, "%s: \"%s\" is not a numeric id", kind, s);
+		return sw_fail(err, SW_EINVAL, "%s owner \"%s\" is not a numeric user or group ID",
+			       kind, s);
 	*ret = (uint32_t)id;
 	return 0;
 }

@@ -4,10 +4,10 @@
  * By this point the managers have stopped directing new connections to the task, but the last ones
  * may still be in transit on busy hosts, or in the accept queues of its sockets. The kernel would
  * reset them when the program stops listening. So the signal is sent when these queues are empty
- * and no connection has arrived for a moment, or after a maximum time. A task that has never had a
- * connection is stopped at once. If a check runs late, only part of the wait counts as idle time,
- * because a host that is too busy to run the agent also delays connections. This module does no
- * I/O.
+ * and no connection has arrived for a moment, or at the latest after STOP_DELAY_MAX_MS. A task that
+ * has never had a connection is stopped at once. If a poll runs late, only part of the wait counts
+ * as idle time, because a host that is too busy to run the agent also delays connections. This
+ * module does no I/O.
  */
 #pragma once
 
@@ -20,13 +20,13 @@ enum {
 	STOP_DELAY_POLL_MS = 10,
 };
 
-/** A zeroed struct means that no check has run yet. Times are monotonic. */
+/** A zeroed struct means that no poll has run yet. Times are monotonic. */
 struct stop_delay {
 	uint64_t deadline_ms;  /* the latest time to send the signal */
-	uint64_t next_poll_ms; /* time of the next check, or 0 if none is needed */
+	uint64_t next_poll_ms; /* time of the next poll, or 0 if none is needed */
 	uint64_t accepted;     /* number of connections so far */
-	uint64_t last_poll_ms; /* time of the last check */
-	uint64_t idle_ms;      /* time without a new connection, up to the last check */
+	uint64_t last_poll_ms; /* time of the last poll */
+	uint64_t idle_ms;      /* time without a new connection, as of the last poll */
 };
 
 /**

@@ -30,8 +30,8 @@
 #include <stdio.h>
 
 /*
- * Removing a container is attempted this many times, a second apart. After that, the container is
- * left in place until the agent restarts.
+ * The agent tries this many times to remove a container, a second apart. After that, the container
+ * is left in place until the agent restarts.
  */
 enum { CLEANUP_ATTEMPTS_MAX = 300 };
 
@@ -69,7 +69,7 @@ static void send_status(void *arg)
 
 /*
  * Tells the network layer whether the task accepts connections. Returns true if send_status will be
- * called later, once this node forwards traffic from its published ports to the task.
+ * called later, once this node has begun to forward traffic from published ports to the task.
  */
 static bool set_serving(struct task *t, bool serving)
 {
@@ -223,14 +223,14 @@ static void task_on_image_lookup(struct sw_job *j)
 }
 
 /*
- * Fails the task and returns false if it needs a privilege that agent.conf does not allow. The
- * managers should not place such a task here, but this host enforces its own rules too.
+ * If the task needs a privilege that agent.conf does not allow, fails the task and returns false.
+ * The managers should not place such a task here, but this host enforces its own rules too.
  */
 static bool check_privileges(struct task *t)
 {
-	char *const *allow = t->env->grants;
+	char *const *grants = t->env->grants;
 	const char *missing_grant =
-		grant_find_missing(t->revision->task->container, allow, sw_strv_len(allow));
+		grant_find_missing(t->revision->task->container, grants, sw_strv_len(grants));
 	struct sw_error err;
 
 	if (missing_grant == NULL)
@@ -305,18 +305,18 @@ bool task_fill_sandbox(struct task *t, struct net_sandbox *ret)
 		.n_dns = revision->task->container->n_dns,
 	};
 	for (size_t i = 0; i < revision->n_ports; i++) {
-		struct addr_bind host;
+		struct addr_bind binding;
 
 		/* The managers have already validated the address. */
 		if (revision->ports[i]->mode == PB__PUBLISH_MODE__PUBLISH_HOST &&
 		    addr_bind_parse(revision->ports[i]->host_ip, revision->ports[i]->interface,
-				    &host))
+				    &binding))
 			ports[ret->n_ports++] = (struct net_port){
 				.protocol = revision->ports[i]->protocol,
 				.target = (uint16_t)revision->ports[i]->target,
 				.published = (uint16_t)task_host_port(t->assignment->task,
 								      revision->ports[i], i),
-				.binding = host,
+				.binding = binding,
 			};
 	}
 	return true;
@@ -579,14 +579,14 @@ static bool schedule_restart(struct task *t, const struct rt_exit *e, const char
 	if (task_should_stop(t) || !restart_schedule(t, e, &delay_ms))
 		return false;
 	sw_autofree char *message =
-		sw_asprintf("restart %u in %.1f s%s%s", t->status.restarts, (double)delay_ms / 1000,
-			    reason[0] != 0 ? ": " : "", reason);
+		sw_asprintf("restarting in %.1f s (restart count %u)%s%s", (double)delay_ms / 1000,
+			    t->status.restarts, reason[0] != 0 ? ": " : "", reason);
 	t->step = STEP_AWAITING_RESTART;
 	t->status.down = true;
 	/*
-	 * A healthy task must pass its check again, and an unhealthy one stays unhealthy until it
-	 * restarts. With a health check, the reported state is left unchanged, because a task that
-	 * was never healthy must not appear as RUNNING.
+	 * A healthy task must pass its health check again; an unhealthy one stays unhealthy until
+	 * it restarts. If the task has a health check, its reported state is left unchanged,
+	 * because a task that was never healthy must not appear as RUNNING.
 	 */
 	if (t->status.health == PB__TASK_HEALTH__HEALTH_HEALTHY)
 		t->status.health = PB__TASK_HEALTH__HEALTH_STARTING;
@@ -675,8 +675,8 @@ void task_on_exit(struct task *t, const struct rt_exit *e)
 		snprintf(reason, sizeof reason, "%s", e->reason);
 	else if (e->oom)
 		snprintf(reason, sizeof reason,
-			 "task: non-zero exit (%d): out of memory: the kernel killed "
-			 "it at its memory limit",
+			 "task: non-zero exit (%d): out of memory (the container reached "
+			 "its memory limit)",
 			 e->code);
 	else if (e->code != 0)
 		snprintf(reason, sizeof reason, "task: non-zero exit (%d)%s%s", e->code,
@@ -826,7 +826,7 @@ static void advance_startup(struct task *t)
 	case STEP_CREATED:
 		report_state(t, PB__TASK_STATE__TASK_READY,
 			     tasks_slot_is_taken(t->tasks, t)
-				     ? "the previous task of its slot is being stopped"
+				     ? "the previous task in its slot is being stopped"
 				     : "");
 		if (t->assignment->task->desired >= PB__TASK_STATE__TASK_RUNNING &&
 		    !t->awaits_slot && !task_is_kept_stopped(t))
@@ -849,7 +849,7 @@ void task_advance(struct task *t)
 		advance_startup(t);
 }
 
-/* Takes over a container that was running. If it has since exited, task_on_exit comes next. */
+/* Takes over a container that was running. If it has since exited, task_on_exit will be called. */
 static void adopt_running(struct task *t, struct rt_container *c, const Pb__TaskRecord *record)
 {
 	t->step = STEP_RUNNING;
@@ -875,8 +875,8 @@ static void adopt_running(struct task *t, struct rt_container *c, const Pb__Task
 	}
 }
 
-static void task_on_incomplete_removed(struct rt_container *c, const struct sw_error *err,
-				       void *ctx)
+static void task_on_incomplete_container_removed(struct rt_container *c, const struct sw_error *err,
+						 void *ctx)
 {
 	struct task *t = ctx;
 
@@ -898,7 +898,7 @@ static bool recreate_if_incomplete(struct task *t, struct rt_container *c)
 	struct sw_error err;
 
 	if (rt_state_of(c) != RT_EXITED || !rt_exit_of(c)->incomplete ||
-	    rt_remove(c, task_on_incomplete_removed, t, &err) != 0)
+	    rt_remove(c, task_on_incomplete_container_removed, t, &err) != 0)
 		return false;
 	t->step = STEP_IDLE;
 	t->busy = true;
@@ -928,7 +928,7 @@ void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *re
 	switch (rt_state_of(c)) {
 	case RT_RUNNING:
 	case RT_STARTING:
-	case RT_EXITED: /* task_on_exit comes next, even if the agent was down at the time */
+	case RT_EXITED: /* task_on_exit is called even for an exit that the agent missed */
 		adopt_running(t, c, record);
 		return;
 	case RT_CREATED:

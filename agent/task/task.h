@@ -42,12 +42,12 @@ struct task {
 	unsigned polls_in_step;     /* how many times it was checked in that step */
 	struct rt_container *container;
 	char *netns;    /* path of its network namespace; "" = the host's, "none" = no network */
-	bool sandboxed; /* it has requested or taken over a sandbox, which needs cleanup */
+	bool sandboxed; /* it has requested or taken over a sandbox that must be removed */
 	bool egress;    /* it may reach addresses outside its networks */
 	bool removed;   /* it is no longer assigned to this node, and must be cleaned up */
 	bool stop_requested;   /* it is being stopped because task_should_stop is true */
 	bool stopped_manually; /* tasks_stop was called since it last started */
-	bool desired_running;  /* standalone only: it was started, and not stopped since */
+	bool desired_running;  /* standalone only: the user wants it to be running */
 	bool busy;             /* an operation is in progress, so task_advance does nothing */
 	bool awaits_slot;      /* see tasks_slot_is_taken */
 	/*
@@ -73,7 +73,7 @@ struct task *task_new(struct tasks *tasks, const struct tasks_env *env, uint64_t
 void task_free(struct task *t);
 /** Whether the task was removed from this node, or the managers want it shut down. */
 bool task_should_stop(const struct task *t);
-/** Begins the next step, unless one is in progress. Level-triggered: may be called at any time. */
+/** Begins the next step, unless one is in progress. It is safe to call this at any time. */
 void task_advance(struct task *t);
 /** Handles the exit of the task's container. */
 void task_on_exit(struct task *t, const struct rt_exit *e);
@@ -81,7 +81,8 @@ void task_on_exit(struct task *t, const struct rt_exit *e);
 void task_adopt(struct task *t, struct rt_container *c, const Pb__TaskRecord *r);
 /**
  * Called every STALL_POLL_MS. If a task stays in one step, reports what it is waiting for. Returns
- * true if its container could not be removed; the caller then calls task_advance to retry.
+ * true if an earlier attempt to remove the task's container failed; the caller then calls
+ * task_advance to retry.
  */
 bool task_check_stall(struct task *t);
 /** Restarts a task in STEP_AWAITING_RESTART whose restart delay has passed. */
@@ -92,10 +93,10 @@ void task_restart(struct task *t);
  */
 void task_stop_when_idle(struct task *t);
 /**
- * Reports a change in the task's health, or a failed probe. `text` is the output of the last
+ * Reports a change in the task's health, or a failed probe. `probe_output` comes from the last
  * probe.
  */
-void task_report_health(struct task *t, const char *text);
+void task_report_health(struct task *t, const char *probe_output);
 /**
  * Fills in the description of the task's network namespace. Returns false if the task uses the
  * host's network or has no network. The caller frees ret->ports.
@@ -162,9 +163,9 @@ bool restart_schedule(struct task *t, const struct rt_exit *e, uint64_t *ret_del
 uint64_t restart_due_ms(const struct task *t);
 
 /* tasks.c: functions for the other files in this folder. */
-/** Whether tasks_drain has been called and some tasks remain. */
+/** Whether tasks_drain has been called and is still in progress. */
 bool tasks_is_draining(const struct tasks *tasks);
-/** The first task with an ID above `after`, or NULL. */
+/** The first task with an ID greater than `after`, or NULL. */
 struct task *tasks_first_after(const struct tasks *tasks, uint64_t after);
 /**
  * The credentials for the image's registry, in the form that img_pull takes, or NULL if the
@@ -194,8 +195,8 @@ struct probes *tasks_probes(const struct tasks *tasks);
 /** Writes the task's record to disk, if it has changed. */
 void tasks_save(struct tasks *tasks, struct task *t);
 /**
- * Sets the timer for the task that is due first. Call this when a task starts to wait for its
- * restart or for its connections to drain.
+ * Sets the timer for the earliest pending restart or stop. Call this when a task starts to wait for
+ * its restart or for its connections to drain.
  */
 void tasks_rearm_timer(struct tasks *tasks);
 /**

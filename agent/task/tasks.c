@@ -1,7 +1,6 @@
 /*
- * Compares the managers' assignments with the tasks that exist here. Records on disk let a
- * restarted agent continue without a manager. Secrets and configs are kept only in memory, and are
- * sent again in each session.
+ * Compares the managers' assignments with the tasks that exist here; see tasks.h. Where an omap is
+ * used as a set, the value `tasks` is only a non-NULL placeholder.
  */
 #include "agent/task/records.h"
 #include "agent/task/task.h"
@@ -15,31 +14,31 @@
 #include "proto/task_state.h"
 
 /* One timer callback handles at most this many tasks, because each may take milliseconds. */
-enum { DUE_BATCH = 16 };
+enum { DUE_BATCH_MAX = 16 };
 
 struct tasks {
 	struct tasks_env env;
 	struct turns turns;
 	bool slot_released;          /* a task has ended, and another may be waiting for its slot */
 	bool has_snapshot;           /* a manager has sent all tasks and their secrets */
-	struct sw_later resume;      /* resumes the tasks that wait for a turn or a slot */
+	struct sw_later resume;      /* resumes tasks waiting for a turn or a slot */
 	struct omap tasks;           /* task ID -> struct task */
 	struct omap revisions;       /* revision ID -> Pb__Revision */
 	struct omap registries;      /* registry ID -> Pb__Registry, with its credentials */
 	struct omap secrets;         /* secret ID -> Pb__Secret */
 	struct omap configs;         /* config ID -> Pb__Config */
-	struct omap networks;        /* IDs of the networks whose view has arrived */
+	struct omap networks;        /* set of IDs of the networks known to this node */
 	struct omap network_specs;   /* network ID -> Pb__Network */
 	struct sw_timer due_timer;   /* fires at the earliest next_due_ms of any task */
 	struct sw_timer stall_timer; /* checks for tasks that are stuck in a step */
 	struct probes *probes;
-	void (*on_drained)(void *);
-	void *drained_arg;
+	void (*on_all_removed)(void *);
+	void *all_removed_arg;
 };
 
 /*
- * When the task is next due for a restart in place, or for a check of whether its connections have
- * drained.
+ * Returns when the task next needs attention, either to restart in place or to check whether its
+ * connections have drained. Returns UINT64_MAX if neither is pending.
  */
 static uint64_t next_due_ms(const struct task *t)
 {
@@ -66,7 +65,7 @@ static void tasks_on_due(struct sw_timer *timer)
 	struct omap due_tasks = {0};
 	struct omap_iter it = omap_begin(&tasks->tasks);
 	uint64_t now_ms = sw_mono_ms();
-	unsigned budget = DUE_BATCH;
+	unsigned budget = DUE_BATCH_MAX;
 
 	for (struct task *t; (t = omap_next(&it)) != NULL;)
 		if (next_due_ms(t) <= now_ms && !t->busy)
@@ -181,7 +180,7 @@ void tasks_save(struct tasks *tasks, struct task *t)
 	if (!task_state_of(t->status.state)->live)
 		record.status = (Pb__TaskStatus *)&t->status;
 	if (records_save(tasks->env.records_dir, &record, &t->record_digest, &err) != 0)
-		sw_warn("task not recorded", SW_ID("task", t->id), SW_ERR(&err));
+		sw_warn("failed to save a task record", SW_ID("task", t->id), SW_ERR(&err));
 }
 
 void tasks_save_if_needed(struct tasks *tasks, struct task *t)
@@ -191,12 +190,12 @@ void tasks_save_if_needed(struct tasks *tasks, struct task *t)
 	 * a thousand arrive at once, saving them all would delay the first container.
 	 */
 	bool queued = t->step == STEP_IDLE || turn_is_queued(&t->turn);
-	/* Once a task is being removed, it no longer matters how it ended. */
+	/* Once a task is being removed, how it ended no longer matters. */
 	bool being_removed = t->assignment->task->desired == PB__TASK_STATE__TASK_REMOVE;
 
 	/*
-	 * A restarted agent needs the record to recognize the container, and to know its spec and
-	 * how it ended.
+	 * A restarted agent needs the record to recognize the container, and to know the task's
+	 * spec and how it ended.
 	 */
 	if ((t->status.state <= PB__TASK_STATE__TASK_PREPARING && !queued) ||
 	    (!task_state_of(t->status.state)->live && !being_removed))
@@ -209,11 +208,11 @@ void tasks_delete_task(struct tasks *tasks, struct task *t)
 	records_remove(tasks->env.records_dir, t->id);
 	omap_remove(&tasks->tasks, omap_id(t->id));
 	task_free(t);
-	if (tasks->on_drained != NULL && omap_count(&tasks->tasks) == 0) {
-		void (*cb)(void *) = tasks->on_drained;
+	if (tasks->on_all_removed != NULL && omap_count(&tasks->tasks) == 0) {
+		void (*cb)(void *) = tasks->on_all_removed;
 
-		tasks->on_drained = NULL;
-		cb(tasks->drained_arg);
+		tasks->on_all_removed = NULL;
+		cb(tasks->all_removed_arg);
 	}
 }
 
@@ -365,7 +364,7 @@ static void apply_task(struct tasks *tasks, const Pb__TaskAssignment *assignment
 			return;
 		if (revision == NULL || revision->task == NULL ||
 		    revision->task->container == NULL) {
-			sw_warn("assignment without its revision", SW_ID("task", assigned->id));
+			sw_warn("task assigned without its revision", SW_ID("task", assigned->id));
 			return;
 		}
 		t = task_new(tasks, &tasks->env, assigned->id);
@@ -518,8 +517,8 @@ void tasks_drain(struct tasks *tasks, void (*cb)(void *), void *arg)
 		cb(arg);
 		return;
 	}
-	tasks->on_drained = cb;
-	tasks->drained_arg = arg;
+	tasks->on_all_removed = cb;
+	tasks->all_removed_arg = arg;
 	advance_changed(&all);
 }
 
@@ -532,7 +531,7 @@ struct probes *tasks_probes(const struct tasks *tasks)
 
 bool tasks_is_draining(const struct tasks *tasks)
 {
-	return tasks->on_drained != NULL;
+	return tasks->on_all_removed != NULL;
 }
 
 const char *tasks_registry_auth(const struct tasks *tasks, const char *image)
@@ -566,6 +565,7 @@ bool tasks_network_is_internal(const struct tasks *tasks, uint64_t id)
 
 static void *first_after(const struct omap *map, uint64_t id)
 {
+	/* omap_id(id) is the pair (id, 0), so this seeks just past it. */
 	struct omap_iter it = omap_seek(map, omap_pair(id, 1));
 
 	return omap_next(&it);

@@ -65,7 +65,8 @@ struct tasks_env {
 
 struct tasks *tasks_new(const struct tasks_env *env);
 /**
- * Takes over the tasks that an earlier agent process left behind. Call this once *env->net exists.
+ * Takes over the tasks that an earlier agent process left behind. Call this after *env->net has
+ * been set.
  */
 int tasks_load(struct tasks *tasks, struct sw_error *err) SW_MUST_CHECK;
 /**
@@ -100,13 +101,13 @@ void tasks_each_container(const struct tasks *tasks,
 /* ---- containers.c: individual containers, for Docker's clients ---- */
 
 /**
- * Describes the first task with an ID above `after`; returns false if there is none. *ret points
- * into the task.
+ * Describes the first task with an ID greater than `after`; returns false if there is none. *ret
+ * points into the task.
  */
 bool tasks_describe_next(const struct tasks *tasks, uint64_t after, Pb__Container *ret);
 int tasks_describe(const struct tasks *tasks, uint64_t task_id, Pb__Container *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Returns this node's first network whose ID is above `after`, or NULL. */
+/** Returns this node's first network whose ID is greater than `after`, or NULL. */
 const Pb__Network *tasks_next_network(const struct tasks *tasks, uint64_t after);
 /**
  * Returns the task's container if it is running or waiting to be started. Otherwise returns NULL
@@ -123,8 +124,8 @@ struct rt_container *tasks_inspectable_container(const struct tasks *tasks, uint
 /** Only standalone containers can be started. */
 int tasks_start(struct tasks *tasks, uint64_t task_id, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Stops the container as rt_stop does. A standalone container stays stopped unless `restart` is
- * set; other containers follow their restart policy.
+ * Stops the container; `signal` and `grace_ms` are as for rt_stop. A standalone container stays
+ * stopped unless `restart` is set; other containers follow their restart policy.
  */
 int tasks_stop(struct tasks *tasks, uint64_t task_id, int signal, int64_t grace_ms, bool restart,
 	       struct sw_error *err) SW_MUST_CHECK;

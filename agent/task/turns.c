@@ -1,8 +1,8 @@
 #include "agent/task/turns.h"
 
 /*
- * Several turns per processor keep the kernel busy: while one task waits for its networks, another
- * can create its container.
+ * Several turns per processor keep the kernel busy: while one task waits to join its networks,
+ * another task's container can be created.
  */
 enum { TURNS_PER_CPU = 4, TURNS_MIN = 8 };
 

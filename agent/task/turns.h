@@ -1,5 +1,5 @@
 /**
- * Decides which containers may be created now.
+ * Limits how many containers are created at once.
  *
  * A node may be assigned a thousand tasks at once. If all of them were joined to their networks
  * before the first container was created, nothing would run for a long time, and they would all
@@ -17,7 +17,7 @@ struct turns {
 	unsigned n_granted, limit; /* how many turns are currently granted, and the maximum */
 };
 
-/** Embedded in the task that takes a turn. */
+/** Each task embeds one of these. */
 struct turn {
 	struct sw_list link; /* in turns.waiting while the turn is queued */
 	bool granted;
@@ -30,7 +30,13 @@ static inline bool turn_is_queued(const struct turn *turn)
 {
 	return sw_list_linked(&turn->link);
 }
-/** Ends the turn, or the wait for it. Returns true if a waiter may now take a turn. */
+/**
+ * Ends a granted turn, or removes a queued one from the queue. Returns true if a waiter may now
+ * take a turn.
+ */
 bool turns_end(struct turns *t, struct turn *turn);
-/** Returns the next waiter if a turn is free. The waiter must call turns_take again. */
+/**
+ * Dequeues the next waiter if a turn is free; otherwise returns NULL. The waiter must call
+ * turns_take again.
+ */
 struct turn *turns_next(struct turns *t);
