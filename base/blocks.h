@@ -1,8 +1,9 @@
 /**
  * Keeps blocking calls off the event loop. A function that may wait for a disk, a server or another
- * program starts with SW_BLOCKS(). If it is called on a loop's thread it logs a warning, and the
- * integration tests fail when they see that warning. If the disk were slow, a blocking call on the
- * loop would make the node miss its heartbeats, and the managers would start its tasks elsewhere.
+ * program starts with SW_BLOCKS(). If such a function is called on an event loop's thread, it logs
+ * a warning, which makes the integration tests fail. The rule matters because, on a slow disk, a
+ * blocking call on the loop would make the node miss its heartbeats, and the managers would start
+ * its tasks elsewhere.
  */
 #pragma once
 
@@ -16,12 +17,12 @@ void sw_warn_if_on_loop(const char *function);
 /** Records whether this thread runs an event loop. Returns the previous value. */
 bool sw_mark_loop_thread(bool is_loop_thread);
 
-static inline void sw_blocks_restore(const bool *previous)
+static inline void sw_restore_loop_mark(const bool *previous)
 {
 	(void)sw_mark_loop_thread(*previous);
 }
 
 /** Allows blocking calls until the end of the scope. Explain each use in a comment. */
-#define SW_MAY_BLOCK()                                                         \
-	__attribute__((cleanup(sw_blocks_restore), unused)) bool sw_watched_ = \
+#define SW_MAY_BLOCK()                                                                    \
+	__attribute__((cleanup(sw_restore_loop_mark), unused)) bool sw_was_loop_thread_ = \
 		sw_mark_loop_thread(false)

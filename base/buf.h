@@ -11,7 +11,7 @@ struct sw_buf {
 	char *data; /* NULL until the first append; then data[len] is 0 */
 	size_t len, cap;
 	size_t max;    /* maximum length of the content */
-	bool overflow; /* an append was refused; content is truncated but valid */
+	bool overflow; /* an append was refused, so the content is incomplete */
 };
 
 #define SW_BUF_INIT(limit)     \
@@ -36,5 +36,5 @@ void *sw_buf_reserve(struct sw_buf *b, size_t n);
 void sw_buf_drop(struct sw_buf *b, size_t n);
 /** Returns the content as a string that the caller frees; the buffer is empty afterwards. */
 char *sw_buf_take(struct sw_buf *b);
-/** Returns the content as a string, which is never NULL. */
+/** Returns the content as a string. Never returns NULL. */
 const char *sw_buf_str(const struct sw_buf *b);

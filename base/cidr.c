@@ -56,9 +56,9 @@ int cidr_check_pools(char *const *pools, size_t n, unsigned subnet_size, struct 
 			return sw_wrap(err, "address pool");
 		if (pool_prefix > subnet_size)
 			return sw_fail(err, SW_EINVAL,
-				       "address pool %s: a network's subnet is a /%u, which is "
-				       "larger; make the pool larger or the subnets smaller "
-				       "(swarmctl init --subnet-size)",
+				       "address pool %s is too small, because a network's "
+				       "subnet is a /%u; make the pool larger or the subnets "
+				       "smaller (swarmctl init --subnet-size)",
 				       pools[i], subnet_size);
 		for (size_t k = 0; k < i; k++)
 			if (cidr_parse(pools[k], &other, &other_prefix, NULL) == 0 &&

@@ -135,8 +135,8 @@ int sw_cron_parse(const char *s, struct sw_cron *ret, struct sw_error *err)
 
 	if (n >= sizeof text)
 		return sw_fail(err, SW_EINVAL,
-			       "cron expression has %zu characters; fewer than %d are allowed", n,
-			       SW_CRON_MAX_TEXT);
+			       "cron expression has %zu characters; the maximum is %d", n,
+			       SW_CRON_MAX_TEXT - 1);
 	snprintf(text, sizeof text, "%s", expand_macro(s));
 	n = split_fields(text, words, N_FIELDS);
 	if (n != N_FIELDS && n != N_FIELDS - 1)
@@ -198,7 +198,7 @@ static int64_t next_in_day(const struct sw_cron *c, const struct sw_zone *z, int
 			   int64_t after_s)
 {
 	for (int hour = -1; (hour = next_bit(c->hour, hour + 1)) >= 0;) {
-		/* Skips whole hours and minutes that have already passed. */
+		/* Skip whole hours and minutes that have already passed. */
 		if (sw_zone_to_utc(z, midnight_s + hour * 3600 + 3599) <= after_s)
 			continue;
 		for (int minute = -1; (minute = next_bit(c->minute, minute + 1)) >= 0;) {
@@ -221,7 +221,7 @@ static int64_t next_by_local_time(const struct sw_cron *c, const struct sw_zone 
 {
 	int64_t local_s = after_s + sw_zone_offset(z, after_s);
 	/*
-	 * Starts a day early, because a clock change can push a due time past midnight.
+	 * Start a day early, because a clock change can push a due time past midnight.
 	 */
 	int64_t day = local_s / DAY_S - (local_s % DAY_S < 0) - 1;
 

@@ -12,7 +12,7 @@
  * Even when the clocks change for daylight saving, an expression with a fixed hour is due exactly
  * once for each time of day that it names. A time that is skipped is due at the moment of the
  * change; a time that occurs twice is due at its first occurrence. An expression that matches every
- * hour (*) follows elapsed time instead.
+ * hour (*) follows elapsed time instead of the local clock.
  */
 #pragma once
 

@@ -33,7 +33,7 @@ struct curl {
 
 /**
  * Creates a handle, which the caller frees with (*ret_lib)->easy_cleanup. This function is
- * thread-safe. Fails if the host does not have the library.
+ * thread-safe. It fails if libcurl is not installed.
  */
 int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err) SW_MUST_CHECK;
 /**

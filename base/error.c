@@ -134,8 +134,8 @@ int sw_code_grpc(int code)
 int sw_code_from_grpc(int status)
 {
 	/*
-	 * Statuses 8 and 14 each belong to several codes, so the switch picks one. Other statuses
-	 * map to the first matching row.
+	 * Several codes share status 8, and several share 14, so the switch picks one for each.
+	 * Other statuses map to the first matching row.
 	 */
 	switch (status) {
 	case 0:

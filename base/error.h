@@ -21,7 +21,7 @@
 	X(SW_EDENIED, -11, "permission denied", 7, false)          \
 	X(SW_EAUTH, -12, "not authenticated", 16, false)           \
 	X(SW_ETOOBIG, -13, "too large", 8, false)                  \
-	X(SW_EFULL, -14, "no room", 8, true)                       \
+	X(SW_EFULL, -14, "out of resources", 8, true)              \
 	X(SW_ECORRUPT, -15, "data is damaged", 15, false)          \
 	X(SW_EUNSUPP, -16, "not supported", 12, false)             \
 	X(SW_EIO, -17, "input/output error", 14, true)             \

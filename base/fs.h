@@ -28,7 +28,7 @@ int sw_write_file_nosync(const char *path, const void *p, size_t n, mode_t mode,
 /** Renames the file, then fsyncs the destination folder. */
 int sw_rename(const char *from, const char *to, struct sw_error *err) SW_MUST_CHECK;
 
-/** Like mkdir -p. The last component gets `mode`, its parents get 0755. */
+/** Like mkdir -p. The last component gets `mode`; its parents get 0755. */
 int sw_mkdir_p(const char *path, mode_t mode, struct sw_error *err) SW_MUST_CHECK;
 
 /**
@@ -67,7 +67,7 @@ enum sw_links { SW_LINKS_ALL, SW_LINKS_NOT_LAST, SW_LINKS_NONE };
  */
 int sw_open_regular(int root_fd, const char *path, enum sw_links links);
 /**
- * Reads a file that sw_open_regular accepts; the caller frees the result. On failure, returns NULL
- * and sets errno, which is EIO if the read fails or the file is larger than `max`.
+ * Opens a file with sw_open_regular and returns its contents, which the caller frees. On failure,
+ * returns NULL and sets errno, which is EIO if the read fails or the file is larger than `max`.
  */
 char *sw_read_regular(int root_fd, const char *path, enum sw_links links, size_t max);

@@ -3,7 +3,7 @@
  *
  * The ID 0 means "no object". IDs are generated when a change is proposed to the managers'
  * replicated log, never when it is applied, so that all managers get the same ID. Among a million
- * live objects of one kind, the chance of a collision is 3 in 10^8. If two IDs do collide, the
+ * existing objects of one kind, the chance of a collision is 3 in 10^8. If two IDs do collide, the
  * second object can't be created.
  */
 #pragma once
@@ -26,7 +26,7 @@ uint64_t sw_id_new(struct sw_rand *r); /* never 0 */
  * sw_id(task->id).s
  */
 struct sw_id_text sw_id(uint64_t id);
-/** Parses a complete ID, not a prefix. */
+/** Parses a complete ID, not a prefix. Refuses the ID 0. */
 bool sw_id_parse(const char *s, uint64_t *ret_id);
 /** Parses a prefix of 1 to 13 digits. The IDs that match it are in the range [*ret_lo, *ret_hi]. */
 bool sw_id_parse_prefix(const char *s, uint64_t *ret_lo, uint64_t *ret_hi);

@@ -3,11 +3,11 @@
 
 #include <jansson.h>
 
-static inline void sw_json_drop_p(json_t **j)
+static inline void sw_json_decref_p(json_t **j)
 {
 	json_decref(*j);
 }
-#define sw_autojson __attribute__((cleanup(sw_json_drop_p)))
+#define sw_autojson __attribute__((cleanup(sw_json_decref_p)))
 
 /**
  * Returns an array of strings. The strings are not checked for valid UTF-8, so an invalid one makes

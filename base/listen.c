@@ -16,14 +16,14 @@ int sw_listen_parse(const char *address, struct sockaddr_storage *ret, struct sw
 	size_t n;
 
 	if (colon == NULL || !sw_parse_u64(colon + 1, 65535, &port))
-		return sw_fail(err, SW_EINVAL, "%s is not address:port", address);
+		return sw_fail(err, SW_EINVAL, "%s is not of the form address:port", address);
 	n = (size_t)(colon - address);
 	if (n >= 2 && address[0] == '[' && address[n - 1] == ']') {
 		host_start++;
 		n -= 2;
 	}
 	if (n >= sizeof host)
-		return sw_fail(err, SW_EINVAL, "%s is not address:port", address);
+		return sw_fail(err, SW_EINVAL, "%s is not of the form address:port", address);
 	memcpy(host, host_start, n);
 	host[n] = 0;
 	memset(ret, 0, sizeof *ret);
@@ -56,8 +56,7 @@ int sw_listen_unix(const char *path, unsigned mode, int *ret_fd, struct sw_error
 	struct stat st;
 
 	if (strlen(path) >= sizeof addr.sun_path)
-		return sw_fail(err, SW_EINVAL, "the socket's path %s is longer than 107 bytes",
-			       path);
+		return sw_fail(err, SW_EINVAL, "socket path %s is longer than 107 bytes", path);
 	strcpy(addr.sun_path, path);
 	if (lstat(path, &st) == 0) {
 		if (!S_ISSOCK(st.st_mode))

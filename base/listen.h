@@ -10,8 +10,8 @@ int sw_listen_parse(const char *address, struct sockaddr_storage *ret,
 		    struct sw_error *err) SW_MUST_CHECK;
 /** If the port is 0, the kernel chooses a free port. */
 int sw_listen_tcp(const char *address, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
-/** Replaces a stale socket file. The caller removes the file when it is done. */
+/** Replaces any existing socket at `path`. The caller removes the socket file after use. */
 int sw_listen_unix(const char *path, unsigned mode, int *ret_fd,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** The port of a TCP socket, or 0. */
+/** Returns the port of a TCP socket, or 0 for a Unix socket or on failure. */
 int sw_listen_port(int fd);

@@ -1,6 +1,6 @@
 /**
- * Writes structured log lines to standard error. Each line has a constant event name and key=value
- * pairs.
+ * Writes structured log lines to standard error. Each line has a fixed event name, followed by
+ * key=value pairs.
  *
  *	sw_info("task started", SW_ID("task", t->id), SW_INT("pid", pid));
  *

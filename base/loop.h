@@ -1,10 +1,10 @@
 /**
  * Wraps the libuv features that we use, other than streams: one-shot timers, callbacks deferred to
- * the end of the loop's current turn (iteration), and jobs that run on another thread.
+ * the end of the current loop iteration, and jobs that run on another thread.
  *
  * Each of these structs is embedded in the object that owns it. A timer's or job's callback never
  * runs inside the call that started it. After *_close, the memory must stay valid until the next
- * turn of the loop; a struct sw_closer reports when it can be freed.
+ * loop iteration; a struct sw_closer reports when it can be freed.
  */
 #pragma once
 
@@ -13,8 +13,8 @@
 #include <uv.h>
 
 /**
- * Counts an object's open handles. The callback fires only once: when closing has been requested
- * and the count is zero.
+ * Counts an object's open handles. The callback fires once, when closing has been requested and the
+ * count has reached zero.
  */
 struct sw_closer {
 	unsigned n_open;
@@ -43,7 +43,7 @@ void sw_timer_stop(struct sw_timer *t);
 bool sw_timer_is_set(const struct sw_timer *t);
 void sw_timer_close(struct sw_timer *t);
 
-/** A callback that runs once at the end of this turn, however many times it was scheduled. */
+/** A callback that runs once at the end of this loop iteration, however often it was scheduled. */
 struct sw_later {
 	uv_check_t check;
 	uv_idle_t idle; /* keeps the loop from blocking while a call is pending */
@@ -58,8 +58,8 @@ void sw_later_schedule(struct sw_later *l);
 void sw_later_close(struct sw_later *l);
 
 /**
- * Blocking work. `work` runs in libuv's thread pool, and must not touch data that the loop uses in
- * the meantime. `done` then runs on the loop.
+ * A job that may block. `work` runs in libuv's thread pool, and must not touch data that the loop
+ * uses in the meantime. `done` then runs on the loop.
  */
 struct sw_job {
 	union {
@@ -85,6 +85,6 @@ void sw_job_start(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer *closer,
 			    void (*work)(struct sw_job *), void (*done)(struct sw_job *));
 
-/** Maps a libuv status (negative errno) to an error. */
+/** Like sw_fail_sys, but for a libuv status code. */
 int sw_fail_uv(struct sw_error *err, int status, const char *fmt, ...)
 	__attribute__((format(printf, 3, 4)));
