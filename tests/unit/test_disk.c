@@ -125,8 +125,8 @@ static void the_largest_consumer_of_a_full_disk_is_named(void **state)
 	static const char *const rows[][2] = {
 		{"containers/containers/a/upper/deep", "task web holds"},
 		{"containers/containers/b/log", "task db holds"},
-		{"volumes/unused/_data", "volume unused, which no task uses, holds"},
-		{"volumes/used/_data", "task db, through volume used, holds"},
+		{"volumes/unused/_data", "volume unused (not used by any task) holds"},
+		{"volumes/used/_data", "task db (via volume used) holds"},
 		{"containers/containers/a/log", "task web holds"},
 	};
 	static char content[256 << 10];

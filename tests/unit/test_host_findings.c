@@ -87,7 +87,7 @@ static void ports_in_use_are_reported(void **state)
 	(void)state;
 	f.ports[HOST_PORT_MANAGER] = (struct host_port){2377, (char *)"dockerd"};
 	expect_finding(&f, "ports", WARNING,
-		       "2377/tcp is in use by dockerd; this host's manager listens on 2387");
+		       "2377/tcp is in use by dockerd; this host's manager will listen on 2387");
 	f.has_listen_addr = true;
 	expect_finding(&f, "ports", REFUSED, "--listen-addr");
 	f = good_host();
@@ -193,7 +193,8 @@ static void a_pool_that_contains_a_name_server_is_reported(void **state)
 	f.pools = LIST("invalid", "10.0.0.0/8", "172.24.0.0/13");
 	f.resolvers = LIST("172.24.0.2");
 	expect_finding(&f, "pools", WARNING,
-		       "172.24.0.0/13, so a network could hide it; choose another pool, such as "
+		       "172.24.0.0/13, so a network could make it unreachable; "
+		       "choose another pool, such as "
 		       "--default-addr-pool 10.0.0.0/8");
 	f.resolvers = LIST("fd00::1");
 	f.pools = LIST("0.0.0.0/1", "128.0.0.0/1");

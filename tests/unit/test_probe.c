@@ -118,7 +118,7 @@ static void the_output_of_a_failed_check_becomes_one_short_line(void **state)
 	} rows[] = {
 		{{.code = 1, .output = "a\tb\177c\037d\r\n"}, "a b c d"},
 		{{.code = 1, .output = "caf\303\251"}, "caf\303\251"},
-		{{.code = 7, .output = " \n"}, "exit status 7, without output"},
+		{{.code = 7, .output = " \n"}, "exit status 7 (no output)"},
 		{{.timed_out = true}, "no result within 1.0 s"},
 		{{.timed_out = true, .output = "connecting\n"},
 		 "no result within 1.0 s: connecting"},

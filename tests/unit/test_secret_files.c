@@ -90,8 +90,9 @@ static void the_error_names_the_kind_of_file_and_its_problem(void **state)
 		char *uid, *gid;
 		const char *message;
 	} rows[] = {
-		{true, 1, "root", "", "secret: \"root\" is not a numeric id"},
-		{false, 2, "1", "4294967296", "config: \"4294967296\" is not a numeric id"},
+		{true, 1, "root", "", "secret owner \"root\" is not a numeric user or group ID"},
+		{false, 2, "1", "4294967296",
+		 "config owner \"4294967296\" is not a numeric user or group ID"},
 		{true, 2, "", "", "secret key has not arrived from the manager"},
 		{false, 1, "", "", "config key has not arrived from the manager"},
 	};

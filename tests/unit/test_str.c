@@ -90,7 +90,7 @@ static void an_overlong_host_is_refused(void **state)
 
 	(void)state;
 	assert_int_equal(sw_listen_parse(address, &parsed, &err), SW_EINVAL);
-	assert_non_null(strstr(err.msg, "is not address:port"));
+	assert_non_null(strstr(err.msg, "is not of the form address:port"));
 }
 
 static void a_port_is_exclusive_but_reusable_after_a_restart(void **state)

@@ -650,7 +650,8 @@ static void a_container_that_exits_is_restarted_in_place(void **state)
 	ended_ms = uv_now(&fixture->loop);
 	exit_container(c, 3);
 	assert_true(fixture->down);
-	assert_string_equal(fixture->message, "restart 1 in 0.3 s: task: non-zero exit (3)");
+	assert_string_equal(fixture->message,
+			    "restarting in 0.3 s (restart count 1): task: non-zero exit (3)");
 	expect_calls("reset");
 	assert_true(uv_now(&fixture->loop) - ended_ms >= DELAY_MS);
 	complete_op(c, NULL);
@@ -761,7 +762,7 @@ static void a_task_waits_for_its_predecessor_in_the_slot(void **state)
 		if (rows[i].waits) {
 			expect_no_calls();
 			assert_string_equal(fixture->message,
-					    "the previous task of its slot is being stopped");
+					    "the previous task in its slot is being stopped");
 			exit_container(old, 0);
 			expect_calls("leave start");
 		} else {

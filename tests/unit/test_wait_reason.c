@@ -27,7 +27,8 @@ static void running_and_ended_tasks_wait_for_nothing(void **state)
 	(void)state;
 	assert_null(wait_reason(STEP_RUNNING, NULL, ""));
 	assert_null(wait_reason(STEP_ENDED, NULL, ""));
-	assert_null(wait_reason(STEP_AWAITING_RESTART, NULL, "restart 3 in 8.0 s"));
+	assert_null(
+		wait_reason(STEP_AWAITING_RESTART, NULL, "restarting in 8.0 s (restart count 3)"));
 	assert_null(wait_reason(STEP_RUNNING, "starting container", ""));
 }
 
