@@ -18,7 +18,7 @@ static const struct outcome_info {
 } outcomes[] = {
 	[PB__PROBE_OUTCOME__PROBE_NOT_TRIED] = {"not tried: timed out", false, true},
 	[PB__PROBE_OUTCOME__PROBE_OK] = {NULL, true, false},
-	[PB__PROBE_OUTCOME__PROBE_NO_REFUSAL] = {"no refusal", true, false},
+	[PB__PROBE_OUTCOME__PROBE_NO_REFUSAL] = {"not refused", true, false},
 	[PB__PROBE_OUTCOME__PROBE_REFUSED] = {"refused", false, true},
 	[PB__PROBE_OUTCOME__PROBE_SILENT] = {"no answer in 1 s", false, true},
 	[PB__PROBE_OUTCOME__PROBE_FAILED] = {NULL, false, true},
@@ -36,7 +36,7 @@ struct probe {
 struct tally {
 	size_t passed, failed;
 	size_t inapplicable; /* probes of an address that the node does not have */
-	size_t inconclusive; /* probes that passed only because they were not refused */
+	size_t inconclusive; /* UDP probes that got neither a reply nor a refusal */
 	size_t passed_nodes; /* target nodes with at least one probe that passed */
 	uint32_t slowest_us;
 };
@@ -150,7 +150,7 @@ static void add_summary_row(struct report *r, const Pb__NetCheckPort *port, cons
 	const char *plural = t->passed_nodes == 1 ? "" : "s";
 	sw_autofree char *text =
 		t->inconclusive > 0
-			? sw_asprintf("no refusal on %zu node%s", t->passed_nodes, plural)
+			? sw_asprintf("not refused on %zu node%s", t->passed_nodes, plural)
 			: sw_asprintf("ok on %zu node%s, slowest %.2f ms", t->passed_nodes, plural,
 				      (double)t->slowest_us / 1000);
 
@@ -178,7 +178,7 @@ static struct tally count_outcomes(const struct probe *probes, size_t n)
 	return t;
 }
 
-/* `probes` contains only the probes of this port. */
+/* `probes` must contain only the probes of `port`. */
 static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 			  const struct probe *probes, size_t n)
 {
@@ -198,13 +198,14 @@ static void add_port_rows(struct report *r, const Pb__NetCheckPort *port,
 	if (t.passed == 0 && t.failed == 0) {
 		r->unprobed_ports++;
 		add_row(r, port, "-", "-",
-			t.inapplicable > 0 ? "no node that answered has this address"
-					   : "no node that could probe it answered");
+			t.inapplicable > 0 ? "none of the responding nodes has this address"
+					   : "none of the nodes that could probe it responded");
 	} else if (t.failed == 0 && !show_all) {
 		add_summary_row(r, port, &t);
 	}
 }
 
+/* Adds rows for the node's own problems. n->error continues the sentence "node NAME …". */
 static void add_node_rows(struct report *r, const Pb__NetCheckNode *n)
 {
 	sw_autofree char *text = sw_asprintf("node %s %s", n->name, n->error);
@@ -235,7 +236,7 @@ static void add_all_rows(struct report *r, const Pb__NetCheckReply *reply)
 
 /* ---- the command ---- */
 
-static void add_count(struct sw_buf *b, size_t n, const char *singular, const char *plural)
+static void append_count(struct sw_buf *b, size_t n, const char *singular, const char *plural)
 {
 	if (n > 0)
 		sw_buf_addf(b, "%s%zu %s", b->len > 0 ? ", " : "", n, n == 1 ? singular : plural);
@@ -244,12 +245,14 @@ static void add_count(struct sw_buf *b, size_t n, const char *singular, const ch
 static int overall_result(const struct report *r, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(400);
-	sw_autofree char *failed_text = sw_asprintf("of %zu probes failed", r->tried_probes);
+	sw_autofree char *failed_text = sw_asprintf("of %zu probe%s failed", r->tried_probes,
+						    r->tried_probes == 1 ? "" : "s");
 	int rc = 0;
 
-	add_count(&b, r->failed_probes, failed_text, failed_text);
-	add_count(&b, r->unprobed_ports, "port could not be probed", "ports could not be probed");
-	add_count(&b, r->unresponsive_nodes, "node did not answer", "nodes did not answer");
+	append_count(&b, r->failed_probes, failed_text, failed_text);
+	append_count(&b, r->unprobed_ports, "port could not be probed",
+		     "ports could not be probed");
+	append_count(&b, r->unresponsive_nodes, "node did not answer", "nodes did not answer");
 	if (b.len > 0)
 		rc = sw_fail(err, SW_EPRECOND, "%s", sw_buf_str(&b));
 	return rc;

@@ -20,7 +20,7 @@ enum { ROLE_CHANGE_TIMEOUT_MS = 30000, DAY_MS = 24 * 3600 * 1000 };
 static const char *const state_names[] = {"Unknown", "Ready", "Down", "Disconnected"};
 static const char *const availability_names[] = {"Active", "Pause", "Drain"};
 /* The values of --availability. */
-static const char *const availability_words[] = {"active", "pause", "drain"};
+static const char *const availability_values[] = {"active", "pause", "drain"};
 
 static const char *enum_name(const char *const *names, size_t n, unsigned i)
 {
@@ -187,10 +187,10 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 	if (role != NULL)
 		spec->role =
 			sw_streq(role, "manager") ? PB__NODE_ROLE__MANAGER : PB__NODE_ROLE__WORKER;
-	while (availability != NULL && i < SW_COUNT(availability_words) &&
-	       !sw_streq(availability, availability_words[i]))
+	while (availability != NULL && i < SW_COUNT(availability_values) &&
+	       !sw_streq(availability, availability_values[i]))
 		i++;
-	if (i == SW_COUNT(availability_words))
+	if (i == SW_COUNT(availability_values))
 		return sw_fail(err, SW_EINVAL,
 			       "availability \"%s\": expected active, pause or drain",
 			       availability);
@@ -203,7 +203,8 @@ static int apply_spec_options(struct cli *cli, Pb__NodeSpec *spec, const char *r
 	else if (deadline != NULL &&
 		 (!unit_parse_duration(deadline, &deadline_ns) || deadline_ns <= 0))
 		return sw_fail(err, SW_EINVAL,
-			       "--drain-deadline: expected a duration (5m), not \"%s\"", deadline);
+			       "--drain-deadline: expected a duration such as 5m, not \"%s\"",
+			       deadline);
 	else if (deadline != NULL)
 		spec->drain_ms = unit_ns_to_ms(deadline_ns);
 	return apply_label_options(cli, spec, err);

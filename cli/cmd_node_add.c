@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <sys/mman.h>
 
-#define APT_SOURCE "/etc/apt/sources.list.d/swarm.sources" /* as deploy/install.sh writes it */
+#define APT_SOURCE "/etc/apt/sources.list.d/swarm.sources" /* written by deploy/install.sh */
 #define ROOT_SHELL "sh -c '[ $(id -u) = 0 ] && exec sh; exec sudo -n sh'"
 
 enum {
@@ -38,9 +38,9 @@ static void add_quoted(struct sw_buf *script, const char *word)
 }
 
 /*
- * Appends the commands that install the package on the remote host. They first copy this machine's
- * apt source file, which includes the signing key. If there is no such file, the remote host's
- * existing sources are used.
+ * Appends the commands that install the package on the remote host. The commands first copy this
+ * machine's apt source file, which includes the signing key. If this machine has no such file, the
+ * remote host's existing sources are used.
  */
 static int add_install_commands(const struct cli *cli, struct sw_buf *script, struct sw_error *err)
 {

@@ -1,7 +1,7 @@
 /*
  * The `create`, `ls`, `rm` and `update` commands, shared by several kinds of objects: networks,
  * secrets, configs, volumes, registries, operators and services. The command's first word selects a
- * row of `kinds`. In this file, a "file" object is a secret or a config.
+ * row of `kinds`.
  */
 #include "cli/cmd.h"
 
@@ -27,7 +27,7 @@ struct object_kind {
 	Pb__Kind kind;
 	enum cli_method create, remove; /* METHOD_NR if there is no such method */
 	const char *columns;            /* the default format of `ls` */
-	const char *const *headers;     /* as for table_print */
+	const char *const *headers;     /* column headers; see table_print */
 };
 
 static const char *const network_headers[] = {"ID", "NETWORK ID", NULL};
@@ -69,7 +69,7 @@ static const struct object_kind *command_kind(const struct cli *cli)
 
 static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCMessage *object)
 {
-	/* All objects begin with an ID and timestamps, so one cast can read them for any kind. */
+	/* All objects begin with an ID and timestamps, so `network` can read those for any kind. */
 	const Pb__Network *network = (const Pb__Network *)object;
 	char id[16], created[48], updated[48];
 	const char *name = "", *driver = "";
@@ -175,7 +175,7 @@ static int remove_object(struct cli *cli, size_t i, void *ctx, struct sw_error *
 	return 0;
 }
 
-/* Waits only if the object is a service, whose tasks take time to stop. */
+/* Waits only for services, because their tasks take time to stop. */
 static int await_object_removal(struct cli *cli, size_t i, void *ctx, struct sw_error *err)
 {
 	const struct removal *r = ctx;
@@ -246,7 +246,8 @@ static int create_network(struct cli *cli, const struct object_kind *k, struct s
 		return sw_fail(err, SW_EINVAL, "--gateway requires --subnet");
 	if (cli_get_nth(cli, "subnet", 1) != NULL || cli_get_nth(cli, "gateway", 1) != NULL)
 		return sw_fail(err, SW_EINVAL,
-			       "a network has one subnet: give --subnet and --gateway only once");
+			       "a network can have only one subnet: "
+			       "give --subnet and --gateway only once");
 	s = sw_new(Pb__NetworkSpec);
 	pb__network_spec__init(s);
 	msg_set_str(&s->name, cli->args[0]);
@@ -291,8 +292,8 @@ _Static_assert(sizeof(Pb__SecretSpec) == sizeof(Pb__ConfigSpec) &&
 		       offsetof(Pb__SecretSpec, data) == offsetof(Pb__ConfigSpec, data),
 	       "secrets and configs must have the same layout");
 
-/* Creates a secret or a config. */
-static int create_file(struct cli *cli, const struct object_kind *k, struct sw_error *err)
+static int create_secret_or_config(struct cli *cli, const struct object_kind *k,
+				   struct sw_error *err)
 {
 	Pb__SecretCreateRequest secret_request = PB__SECRET_CREATE_REQUEST__INIT;
 	Pb__ConfigCreateRequest config_request = PB__CONFIG_CREATE_REQUEST__INIT;
@@ -322,8 +323,8 @@ static int create_file(struct cli *cli, const struct object_kind *k, struct sw_e
 }
 
 /* If the spec has no data, only the labels change. */
-static int update_file(struct cli *cli, const struct object_kind *k, Pb__SecretSpec *s,
-		       struct sw_error *err)
+static int update_secret_or_config(struct cli *cli, const struct object_kind *k, Pb__SecretSpec *s,
+				   struct sw_error *err)
 {
 	Pb__SecretUpdateRequest secret_request = PB__SECRET_UPDATE_REQUEST__INIT;
 	Pb__ConfigUpdateRequest config_request = PB__CONFIG_UPDATE_REQUEST__INIT;
@@ -385,7 +386,7 @@ int cmd_file_update(struct cli *cli, struct sw_error *err)
 			free(object->spec->data.data);
 			object->spec->data = (ProtobufCBinaryData){len, (uint8_t *)data};
 		}
-		rc = update_file(cli, k, object->spec, err);
+		rc = update_secret_or_config(cli, k, object->spec, err);
 		if (data != NULL)
 			explicit_bzero(data, len);
 	}
@@ -403,6 +404,6 @@ int cmd_object_create(struct cli *cli, struct sw_error *err)
 	case PB__KIND__KIND_VOLUME:
 		return create_volume(cli, k, err);
 	default:
-		return create_file(cli, k, err);
+		return create_secret_or_config(cli, k, err);
 	}
 }

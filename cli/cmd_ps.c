@@ -29,8 +29,8 @@ static const json_t *cached_image(struct cli *cli, const Pb__Container *c, json_
 }
 
 /*
- * Shortens the container's command and quotes it as a JSON string. Quoting also escapes newlines,
- * which would disrupt the table.
+ * Shortens the container's command and quotes it as a JSON string. Quoting also escapes any
+ * newlines, so that they can't break the table's layout.
  */
 static char *quote_command(const char *command, bool no_trunc)
 {

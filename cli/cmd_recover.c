@@ -29,10 +29,10 @@ static bool ask_for_confirmation(const char *lost_managers)
 	char line[16];
 
 	printf("WARNING! This manager will continue alone, from its own copy of the state.\n"
-	       "  - These managers are removed: %s\n"
-	       "  - Their nodes become workers when they come back\n"
-	       "  - Changes that only they know about are lost\n"
-	       "If one of them can be started again, do that instead.\n"
+	       "  - These managers will be removed: %s\n"
+	       "  - Their nodes will become workers if they come back\n"
+	       "  - Changes that only they know about will be lost\n"
+	       "If you can restart one of them, do that instead.\n"
 	       "Are you sure you want to continue? [y/N] ",
 	       lost_managers);
 	fflush(stdout);
@@ -54,8 +54,8 @@ static int wait_until_leader(struct client *c, struct sw_error *err)
 			return 0;
 		if (sw_mono_ms() > deadline_ms)
 			return sw_fail(err, SW_EUNAVAIL,
-				       "the manager has not become the leader after %d s: "
-				       "its log says why (journalctl -u swarm-agentd)",
+				       "the manager did not become the leader within %d s: "
+				       "see its log (journalctl -u swarm-agentd)",
 				       RECOVER_TIMEOUT_MS / 1000);
 		client_backoff_sleep(&backoff);
 	}
@@ -76,9 +76,9 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 		return rc;
 	lost_managers = format_lost_managers(preview);
 	if (cli_flag(cli, "look")) {
-		printf("Newest entry: %" PRIu64 " of term %" PRIu64 "\nNot answering: %s\n\n"
-		       "Recover on the manager with the highest term. In a tie, choose the one "
-		       "with the highest entry.\n",
+		printf("Last log entry: %" PRIu64 " of term %" PRIu64 "\nNot answering: %s\n\n"
+		       "Run the recovery on the manager with the highest term. If the terms "
+		       "are equal, choose the one with the highest entry number.\n",
 		       preview->entry, preview->term, lost_managers);
 		return 0;
 	}
@@ -89,8 +89,8 @@ int cmd_cluster_recover(struct cli *cli, struct sw_error *err)
 	if (rc == 0)
 		rc = wait_until_leader(c, err);
 	if (rc == 0)
-		printf("The cluster was recovered, and this is its only manager. "
-		       "To add two more:\n\n"
+		printf("The cluster was recovered, and this node is now its only manager. "
+		       "To add two more managers, run:\n\n"
 		       "    swarmctl node promote NODE NODE\n");
 	return rc;
 }

@@ -21,17 +21,17 @@ struct run {
 	struct cli *cli;
 	struct client *client;
 	uint64_t service_id;
-	Pb__Task *task;      /* the most recently received version */
+	Pb__Task *task;      /* the latest version of the task that was received */
 	uint64_t task_index; /* the Raft index of that version */
 	bool until_end;      /* wait until the task ends, not just until it runs */
-	bool target_reached; /* the task has ended or, without `until_end`, is running */
+	bool wait_done;      /* the task has ended, or it runs and `until_end` is false */
 	bool job_removed;    /* the job was removed while this command was watching it */
 	bool interrupted;
 };
 
 /* ---- the task ---- */
 
-static bool has_reached_target(const struct run *r)
+static bool is_wait_done(const struct run *r)
 {
 	if (r->task == NULL)
 		return false;
@@ -52,8 +52,8 @@ static void run_on_event(const ProtobufCMessage *m, void *arg)
 		   e->action == PB__WATCH_EVENT__ACTION__REMOVE) {
 		r->job_removed = true;
 	}
-	r->target_reached = has_reached_target(r);
-	if (r->target_reached || r->job_removed)
+	r->wait_done = is_wait_done(r);
+	if (r->wait_done || r->job_removed)
 		client_stop(r->client);
 }
 
@@ -74,12 +74,12 @@ static int wait_for_task(struct run *r, bool until_end, struct sw_error *err)
 	int rc;
 
 	r->until_end = until_end;
-	r->target_reached = has_reached_target(r);
+	r->wait_done = is_wait_done(r);
 	request.kinds = kinds;
 	request.n_kinds = SW_COUNT(kinds);
 	request.service_id = r->service_id;
 	request.snapshot = true;
-	while (!r->target_reached && !r->job_removed && !r->interrupted) {
+	while (!r->wait_done && !r->job_removed && !r->interrupted) {
 		rc = client_stream(r->client, METHOD_Watch, &request.base, &ops, r, err);
 		if (rc != 0 && !sw_code_is_retryable(rc) && rc != SW_ECANCELED)
 			return rc;
@@ -244,14 +244,16 @@ static int run_one_off(struct cli *cli, int (*start)(struct run *r, struct sw_er
 		return 0;
 	}
 	rc = wait_for_task(&r, false, err); /* until it runs */
-	if (rc == 0 && r.target_reached && !r.interrupted)
+	if (rc == 0 && r.wait_done && !r.interrupted)
 		rc = follow_output(&r, err);
 	if (rc == 0 && !r.interrupted)
 		rc = wait_for_task(&r, true, err); /* until it ends */
 	if (rc == 0)
 		rc = set_exit_status(&r, err);
 	if (!cli_flag(cli, "keep") && remove_job(&r, &remove_err) != 0)
-		fprintf(stderr, "swarmctl: the one-off service %s will be kept for an hour: %s\n",
+		fprintf(stderr,
+			"swarmctl: could not remove the one-off service %s, "
+			"so it will be kept for an hour: %s\n",
 			sw_id(r.service_id).s, remove_err.msg);
 	msg_free(r.task != NULL ? &r.task->base : NULL);
 	return rc;

@@ -21,7 +21,7 @@
 #include <string.h>
 
 enum {
-	CONFLICT_RETRY_MS = 10000, /* how long an update is retried after a conflict */
+	CONFLICT_RETRY_MS = 10000, /* how long to keep retrying an update that conflicts */
 	MAX_SCALE = 1000000,
 };
 
@@ -254,7 +254,7 @@ static int apply_args_option(struct cli *cli, Pb__ServiceSpec *s, struct sw_erro
 	char **words = text != NULL ? unit_split_words(text) : NULL;
 
 	if (text != NULL && words == NULL)
-		return sw_fail(err, SW_EINVAL, "--args: a quote is not closed in \"%s\"", text);
+		return sw_fail(err, SW_EINVAL, "--args: unclosed quote in \"%s\"", text);
 	if (words != NULL)
 		service_flags_set_command(s, words, sw_strv_len(words));
 	sw_strv_free(words);
@@ -367,17 +367,17 @@ struct logs {
 	bool interrupted;
 	/*
 	 * Long lines arrive in pieces. While a line is only partly printed, these two fields hold
-	 * its output stream and the ID of its task. Otherwise `open_line_stream` is NULL.
+	 * its output stream and the ID of its task. Otherwise `partial_line_stream` is NULL.
 	 */
-	FILE *open_line_stream;
-	uint64_t open_line_task_id;
+	FILE *partial_line_stream;
+	uint64_t partial_line_task_id;
 };
 
-static void end_open_line(struct logs *l)
+static void end_partial_line(struct logs *l)
 {
-	if (l->open_line_stream != NULL)
-		fputc('\n', l->open_line_stream);
-	l->open_line_stream = NULL;
+	if (l->partial_line_stream != NULL)
+		fputc('\n', l->partial_line_stream);
+	l->partial_line_stream = NULL;
 }
 
 /* Prints a prefix such as "web.1.k3j2@n1    | ". */
@@ -398,11 +398,12 @@ static void logs_on_line(const ProtobufCMessage *m, void *arg)
 	struct logs *l = arg;
 	const Pb__LogLine *line = (const Pb__LogLine *)m;
 	FILE *out = line->is_stderr ? stderr : stdout;
-	bool is_continuation = l->open_line_stream == out && l->open_line_task_id == line->task_id;
+	bool is_continuation =
+		l->partial_line_stream == out && l->partial_line_task_id == line->task_id;
 	char timestamp[32];
 
 	if (!is_continuation)
-		end_open_line(l);
+		end_partial_line(l);
 	fflush(stdout);
 	if (line->notice[0] != 0) {
 		fprintf(stderr, "%s\n", line->notice);
@@ -413,10 +414,10 @@ static void logs_on_line(const ProtobufCMessage *m, void *arg)
 	if (!is_continuation && !cli_flag(l->cli, "raw") && !l->is_container)
 		print_prefix(l, line, out);
 	fwrite(line->line.data, 1, line->line.len, out);
-	l->open_line_stream = out;
-	l->open_line_task_id = line->task_id;
+	l->partial_line_stream = out;
+	l->partial_line_task_id = line->task_id;
 	if (!line->partial)
-		end_open_line(l);
+		end_partial_line(l);
 	fflush(out);
 	if (ferror(stdout))
 		client_stop(l->client);
@@ -440,7 +441,7 @@ static int fill_logs_request(struct cli *cli, Pb__LogsRequest *request, struct s
 	request->tail = -1; /* all lines */
 	if (tail != NULL && !sw_streq(tail, "all") &&
 	    !sw_parse_i64(tail, 0, 1 << 30, &request->tail))
-		return sw_fail(err, SW_EINVAL, "--tail: expected a number or all, not \"%s\"",
+		return sw_fail(err, SW_EINVAL, "--tail: expected a number or \"all\", not \"%s\"",
 			       tail);
 	if (since != NULL && human_parse_time(since, sw_wall_ms(), &request->since_ms, err) != 0)
 		return sw_wrap(err, "--since");
@@ -467,7 +468,7 @@ int cmd_service_logs(struct cli *cli, struct sw_error *err)
 		rc = cli_client(cli, &l.client, err);
 	if (rc == 0)
 		rc = client_stream(l.client, METHOD_ServiceLogs, &request.base, &ops, &l, err);
-	end_open_line(&l);
+	end_partial_line(&l);
 	if (l.interrupted)
 		cli->exit_status = EXIT_INTERRUPTED;
 	return rc;

@@ -32,8 +32,8 @@ static int parse_duration_ms(const char *value, uint64_t *ret, struct sw_error *
 	int64_t ns;
 
 	if (!unit_parse_duration(value, &ns) || ns <= 0)
-		return sw_fail(err, SW_EINVAL, "expected a duration (5s, 2160h), not \"%s\"",
-			       value);
+		return sw_fail(err, SW_EINVAL,
+			       "expected a duration such as 5s or 2160h, not \"%s\"", value);
 	*ret = unit_ns_to_ms(ns);
 	return 0;
 }
@@ -94,15 +94,14 @@ static int remove_pool(Pb__Cluster *c, const char *value, struct sw_error *err)
 	return 0;
 }
 
-/* Handles --level. The cluster's level is the release whose storage format its managers may use. */
+/* Handles --level. The level names the release whose storage format the managers may use. */
 static int set_level(Pb__Cluster *c, const char *value, struct sw_error *err)
 {
 	if (sw_streq(value, "now") && c->next_level == 0)
-		return sw_fail(
-			err, SW_EPRECOND,
-			"the cluster has level %s, and no higher one that all nodes support: "
-			"swarmctl cluster inspect lists the older nodes",
-			level_text(level_of_cluster(c)).s);
+		return sw_fail(err, SW_EPRECOND,
+			       "the cluster is at level %s, the highest that all nodes support: "
+			       "run swarmctl cluster inspect to see which nodes need an upgrade",
+			       level_text(level_of_cluster(c)).s);
 	if (sw_streq(value, "now"))
 		c->level = c->next_level;
 	else if (sw_streq(value, "hold") || sw_streq(value, "auto"))
@@ -131,7 +130,7 @@ static int remove_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
 }
 
 /*
- * If the URL already has a webhook, the new one replaces it. The --webhook-only filter is reset,
+ * If the URL already has a webhook, that webhook is replaced: its --webhook-only filter is reset,
  * but event delivery continues where it left off.
  */
 static int add_webhook(Pb__Cluster *c, const char *url, struct sw_error *err)
@@ -266,8 +265,8 @@ int cmd_cluster_update(struct cli *cli, struct sw_error *err)
 }
 
 /*
- * Describes the cluster. "OlderNodes" lists the nodes that run an older release and so keep the
- * cluster's level from rising.
+ * Describes the cluster. "OlderNodes" lists the nodes whose older release prevents the cluster's
+ * level from being raised.
  */
 static json_t *describe_cluster(const Pb__ClusterReply *r, bool all_fields)
 {

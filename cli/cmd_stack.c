@@ -65,10 +65,10 @@ static int apply_stack(struct client *c, const Pb__StackApplyRequest *request,
 	return position != NULL ? sw_wrap(err, "%s", position) : rc;
 }
 
-static void print_names(const char *verb, char *const *list, size_t n)
+static void print_names(const char *verb, char *const *names, size_t n)
 {
 	for (size_t i = 0; i < n; i++)
-		printf("%s %s\n", verb, list[i]);
+		printf("%s %s\n", verb, names[i]);
 }
 
 static void print_changes(const struct cli *cli, const Pb__StackApplyReply *r)
@@ -109,8 +109,8 @@ static void print_plan(const Pb__StackApplyReply *r)
 		printf("No changes: the stack matches the file (generation %llu)\n",
 		       (unsigned long long)r->generation);
 	else
-		printf("%zu change%s, %llu running task%s replaced or stopped\n", r->n_plan,
-		       r->n_plan == 1 ? "" : "s", (unsigned long long)affected_tasks,
+		printf("%zu change%s, %llu running task%s would be replaced or stopped\n",
+		       r->n_plan, r->n_plan == 1 ? "" : "s", (unsigned long long)affected_tasks,
 		       affected_tasks == 1 ? "" : "s");
 }
 

@@ -62,8 +62,9 @@ static char *image_text(const struct cli *cli, const Pb__Revision *r)
 }
 
 /*
- * Returns the task's message, quoted, for the ERROR column. Returns "" for a task that is running
- * as desired or has shut down, unless it has a health status or is waiting to restart.
+ * Returns the task's message, quoted, for the ERROR column. Returns "" if the task has shut down,
+ * or is running and is meant to keep running. However, the message is always shown for a task that
+ * has a health status or is waiting to restart.
  */
 static char *error_text(const struct cli *cli, const Pb__Task *t)
 {

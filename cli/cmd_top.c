@@ -15,7 +15,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-enum { FIRST_INTERVAL_MS = 1000 };
+enum { FIRST_INTERVAL_MS = 1000 }; /* the time between the first two readings */
 
 struct row {
 	const Pb__NodeUsage *node;
@@ -69,7 +69,7 @@ static int check_ref_exists(const char *ref, const Pb__UsageReply *r, struct sw_
 	for (size_t i = 0; i < r->n_nodes; i++) {
 		const Pb__NodeUsage *n = r->nodes[i];
 
-		/* The task may be on a node that did not answer. */
+		/* If a node did not answer, a matching task may be running there. */
 		if (sw_streq(n->node, ref) || *n->error != 0)
 			return 0;
 		for (size_t k = 0; k < n->n_tasks; k++)
@@ -120,7 +120,7 @@ static json_t *row_to_json(const struct cli *cli, const struct row *r)
 		r->task->own_network
 			? sw_asprintf("%s / %s", human_size(r->task->received, received),
 				      human_size(r->task->sent, sent))
-			: sw_strdup("host's");
+			: sw_strdup("host network");
 
 	return json_pack("{sssssssssssssssi}", "ID", cmd_format_id(cli, r->task->task_id, id),
 			 "Name", r->task->name, "Node", r->node->node, "CPUPerc", cpu, "MemUsage",

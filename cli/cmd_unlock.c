@@ -51,7 +51,7 @@ int cmd_unlock_key(struct cli *cli, struct sw_error *err)
 	}
 	if (request.rotate)
 		printf("Successfully rotated manager unlock key.\n"
-		       "Keep the old key for managers that are down or locked now.\n\n");
+		       "Keep the old key for any managers that are currently down or locked.\n\n");
 	printf("To unlock a swarm manager after it restarts, run the `swarmctl unlock`\n"
 	       "command and provide the following key:\n\n"
 	       "    %s\n\n"

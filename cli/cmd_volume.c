@@ -270,7 +270,7 @@ static int first_removal_error(const Pb__UsageReply *r, struct sw_error *err)
 static int remove_volume(struct cli *cli, size_t i, void *usage, struct sw_error *err)
 {
 	char *name = cli->args[i], *names[] = {name, NULL};
-	sw_automsg Pb__UsageReply *removal = NULL;
+	sw_automsg Pb__UsageReply *removal_reply = NULL;
 	Pb__Ref request = PB__REF__INIT;
 	sw_automsg Pb__IdReply *reply = NULL;
 	struct client *c;
@@ -287,9 +287,9 @@ static int remove_volume(struct cli *cli, size_t i, void *usage, struct sw_error
 	if (rc == SW_ENOTFOUND && cli_flag(cli, "force"))
 		return 0;
 	if (rc == 0)
-		rc = query_volumes(cli, names, &removal, err);
+		rc = query_volumes(cli, names, &removal_reply, err);
 	if (rc == 0)
-		rc = first_removal_error(removal, err);
+		rc = first_removal_error(removal_reply, err);
 	if (rc == 0)
 		printf("%s\n", name);
 	return rc;
@@ -310,8 +310,8 @@ static bool is_any_being_released(const struct cli *cli, const Pb__UsageReply *r
 }
 
 /*
- * First waits for the volumes to be released. They may still be in use just after `stack rm`, which
- * returns once the tasks have stopped, a moment before the nodes remove the containers.
+ * First waits for the volumes to be released. They may still be in use just after `stack rm`: that
+ * command returns once the tasks have stopped, but the nodes remove the containers a moment later.
  */
 int cmd_volume_rm(struct cli *cli, struct sw_error *err)
 {

@@ -35,7 +35,10 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err)
 	cli->client_options.run_dir = !sw_is_empty(dir) ? dir : "/run/swarm";
 	cli->client_options.context = cli_context(cli);
 	rc = cli->client != NULL ? 0 : client_new(&cli->client_options, &cli->client, err);
-	/* Commands would mistake a missing context for a missing object, which some of them ignore. */
+	/*
+	 * The context does not exist. Change the error code, because commands take SW_ENOTFOUND to
+	 * mean a missing object, and some of them ignore that error.
+	 */
 	if (rc == SW_ENOTFOUND)
 		rc = err->code = SW_EPRECOND;
 	if (rc == 0)
@@ -91,7 +94,10 @@ static void write_and_free(struct sw_buf *b, FILE *f)
 	sw_buf_fini(b);
 }
 
-/* Fails if output was lost, unless the reader of a pipe exited early, as `head -1` does. */
+/*
+ * Fails if a write to standard output failed. Pipes and sockets are exempt, because their reader
+ * may exit early, as `head -1` does.
+ */
 static int check_stdout(struct sw_error *err)
 {
 	struct stat st;
@@ -104,8 +110,8 @@ static int check_stdout(struct sw_error *err)
 
 /*
  * Runs the command, and then restores the fcntl flags of standard input. Some commands make
- * standard input non-blocking in order to poll it, which would affect the programs that read it
- * next.
+ * standard input non-blocking in order to poll it, and that setting would otherwise affect the next
+ * program that reads from it.
  */
 static int run_command(const struct command *c, struct cli *cli, struct sw_error *err)
 {

@@ -8,10 +8,10 @@
 
 /** Exit statuses. */
 enum {
-	EXIT_FAILED = 1,      /* the command or the deployed services failed */
+	EXIT_FAILED = 1,      /* the command failed, or a deployed service did */
 	EXIT_USAGE = 2,       /* the command line is invalid */
 	EXIT_TIMEOUT = 3,     /* --timeout expired; the change continues in the background */
-	EXIT_UNREACHABLE = 4, /* no manager or agent answers */
+	EXIT_UNREACHABLE = 4, /* no manager or agent could be reached */
 	EXIT_PAUSED = 5,      /* an update failed, and awaits an operator's decision */
 	EXIT_ROLLED_BACK = 6, /* an update failed, and was rolled back */
 	EXIT_INTERRUPTED = 130,
@@ -89,16 +89,19 @@ int cli_client(struct cli *cli, struct client **ret, struct sw_error *err) SW_MU
 bool cli_is_remote(struct cli *cli);
 
 /* ---- parse.c ---- */
-/** Counts the arguments before the command: the global options and their values. */
+/** Counts the arguments that precede the command name: global options and their values. */
 int cli_count_leading_options(int argc, char **argv);
 /** If the arguments begin with `words`, returns the number of words; otherwise 0. */
 int cli_match_words(const char *words, int argc, char **argv);
 /**
- * Returns the longest command that the arguments begin with, or NULL. *ret_n_words is set to the
- * number of words in its name.
+ * Returns the command named by the first arguments, or NULL. If several commands match, the one
+ * with the longest name wins. *ret_n_words is set to the number of words in that name.
  */
 const struct command *cli_find_command(int argc, char **argv, int *ret_n_words);
-/** Adds the options and arguments to `cli`. `c` is NULL for the options before the command. */
+/**
+ * Adds the options and arguments to `cli`. `c` is NULL when parsing the global options that precede
+ * the command name.
+ */
 int cli_parse(struct cli *cli, const struct command *c, int argc, char **argv,
 	      struct sw_error *err) SW_MUST_CHECK;
 void cli_fini(struct cli *cli);

@@ -21,7 +21,7 @@
 	{                                                                             \
 		"pretty", 0, NULL, "Print the information in a human friendly format" \
 	}
-#define NO_PROMPT                                                                    \
+#define IGNORED_FORCE                                                                \
 	{                                                                            \
 		"force", 'f', NULL, "Accepted for compatibility; there is no prompt" \
 	}
@@ -56,11 +56,11 @@
 
 #define OPTIONS(...) ((const struct cli_option[]){__VA_ARGS__, {0}})
 
-/* Options of `update` and `create` for secrets and configs. */
-#define FILE_UPDATE_OPTIONS                                                               \
+/* Options of `secret update` and `secret create`. The `config` commands share them. */
+#define SECRET_UPDATE_OPTIONS                                                             \
 	OPTIONS({"label-add", 0, "KEY=VALUE", "Add or update a label (can be repeated)"}, \
 		{"label-rm", 0, "KEY", "Remove a label (can be repeated)"})
-#define FILE_CREATE_OPTIONS \
+#define SECRET_CREATE_OPTIONS \
 	OPTIONS(LABEL, {"template-driver", 0, "NAME", "Template driver: golang"})
 
 #define LS_OPTIONS OPTIONS(FILTER, FORMAT, QUIET, NO_TRUNC)
@@ -85,17 +85,17 @@ static const struct cli_option join_options[] = {
 };
 
 #define CLUSTER_SETTINGS                                                                          \
-	{"task-history-limit", 0, "N", "Old tasks kept per slot (default 5, -1 for all)"},        \
+	{"task-history-limit", 0, "N", "Old tasks to keep per slot (default 5, -1 for all)"},     \
 		{"dispatcher-heartbeat", 0, "DURATION",                                           \
 		 "Interval between node heartbeats (default 1s)"},                                \
 		{"autolock", 0, NULL, "Require an unlock key to start a manager after a reboot"}, \
 		{"cert-expiry", 0, "DURATION",                                                    \
 		 "Validity period of node certificates (default 2160h)"},                         \
 	{                                                                                         \
-		"placement-strategy", 0, "WORD", "Task placement: spread (default) or binpack"    \
+		"placement-strategy", 0, "NAME", "Task placement: spread (default) or binpack"    \
 	}
 
-#define PASSPHRASE                                                                                \
+#define PASSPHRASE_FILE                                                                           \
 	{                                                                                         \
 		"passphrase-file", 0, "FILE", "Read the passphrase from a file instead of asking" \
 	}
@@ -106,13 +106,13 @@ static const struct cli_option init_options[] = {
 	{"listen-addr", 0, "ADDRESS", "Listen address of the manager (default 0.0.0.0:2377)"},
 	{"default-addr-pool", 0, "SUBNET",
 	 "Address pool for network subnets (default 10.0.0.0/8; can be repeated)"},
-	{"subnet-size", 0, "PREFIX", "Prefix length of each network's subnet (default 20)"},
-	{"default-addr-pool-mask-length", 0, "PREFIX", "Alias for --subnet-size"},
+	{"subnet-size", 0, "LENGTH", "Prefix length of each network's subnet (default 20)"},
+	{"default-addr-pool-mask-length", 0, "LENGTH", "Alias for --subnet-size"},
 	{"data-path-port", 0, "PORT", "UDP port for overlay network traffic (default 4789)"},
-	{"availability", 0, "WORD", "Availability of the node: active, pause or drain"},
+	{"availability", 0, "STATE", "Availability of the node: active, pause or drain"},
 	{"from-backup", 0, "FILE", "Restore a cluster from a backup (swarmctl cluster backup)"},
-	PASSPHRASE,
-	{"force", 'f', NULL, "Restore even if an old manager's address responds"},
+	PASSPHRASE_FILE,
+	{"force", 'f', NULL, "Restore even if a manager of the old cluster responds"},
 	SKIP_CHECK,
 	CLUSTER_SETTINGS,
 	{0},
@@ -134,7 +134,7 @@ static const struct cli_option cluster_update_options[] = {
 	{"addr-pool-add", 0, "SUBNET", "Add an address pool for new networks (can be repeated)"},
 	{"addr-pool-rm", 0, "SUBNET",
 	 "Remove an address pool; existing networks keep their subnets (can be repeated)"},
-	{"level", 0, "WORD",
+	{"level", 0, "WHEN",
 	 "When to enable a new release's storage format: "
 	 "auto (a day after the last node is upgraded), now or hold"},
 	{"webhook-add", 0, "URL", "Post the cluster's events to this URL"},
@@ -145,7 +145,7 @@ static const struct cli_option cluster_update_options[] = {
 };
 
 static const struct cli_option node_add_options[] = {
-	{"role", 0, "WORD", "Role of the new nodes: worker (default) or manager"},
+	{"role", 0, "ROLE", "Role of the new nodes: worker (default) or manager"},
 	{"advertise-addr", 0, "ADDRESS",
 	 "Address or interface that other nodes use to reach the host"},
 	SKIP_CHECK,
@@ -156,7 +156,7 @@ static const struct cli_option node_add_options[] = {
 };
 
 static const struct cli_option node_update_options[] = {
-	{"availability", 0, "WORD", "Availability of the node: active, pause or drain"},
+	{"availability", 0, "STATE", "Availability of the node: active, pause or drain"},
 	{"drain-deadline", 0, "DURATION", "Stop remaining tasks after this time (default 10m)"},
 	{"force", 0, NULL, "Stop all tasks at once, ignoring each service's update order"},
 	{"wait", 0, NULL, "Wait until the node has no tasks left"},
@@ -241,18 +241,18 @@ static const struct cli_option build_options[] = {
 	{"tag", 't', "NAME", "Name and optionally a tag, as name:tag (can be repeated)"},
 	{"target", 0, "STAGE", "Set the target build stage (default: the last)"},
 	{"build-arg", 0, "NAME[=VALUE]", "Set a build-time variable (can be repeated)"},
-	{"build-context", 0, "NAME=WHERE",
+	{"build-context", 0, "NAME=SOURCE",
 	 "Additional build context: a folder or docker-image://IMAGE"},
 	{"secret", 0, "id=NAME[,src=FILE]", "Secret to expose to the build (can be repeated)"},
 	{"label", 0, "KEY=VALUE", "Set metadata for the image (can be repeated)"},
 	{"no-cache", 0, NULL, "Do not use the cache when building the image"},
 	{"pull", 0, NULL, "Always attempt to pull newer base images"},
 	{"push", 0, NULL, "Push the image after the build"},
-	{"output", 'o', "WHERE",
+	{"output", 'o', "DEST",
 	 "Output destination: DIR, or type=image|local|tar|oci|docker,dest=PATH"},
 	{"on", 0, "NODE",
-	 "Node to build on (default: this host, or the least busy node when remote)"},
-	{"progress", 0, "FORM", "Type of progress output: auto (default), tty, plain or quiet"},
+	 "Node to build on (default: this host or, with a context, the least busy node)"},
+	{"progress", 0, "TYPE", "Type of progress output: auto (default), tty, plain or quiet"},
 	{"iidfile", 0, "FILE", "Write the image ID to a file"},
 	{"network", 0, "MODE", "Networking mode for RUN instructions: default, none or host"},
 	{"platform", 0, "OS/ARCH", "Set the target platform of the build"},
@@ -264,7 +264,7 @@ static const struct cli_option build_options[] = {
 
 static const struct cli_option image_save_options[] = {
 	{"output", 'o', "FILE", "Write to a file instead of standard output"},
-	{"format", 0, "FORM", "Archive format: docker (default; also a valid OCI layout) or oci"},
+	{"format", 0, "FORMAT", "Archive format: docker (default; also a valid OCI layout) or oci"},
 	{0},
 };
 
@@ -272,7 +272,7 @@ static const struct cli_option image_prune_options[] = {
 	{"all", 'a', NULL,
 	 "Also remove tagged images that no container uses, and incomplete pulls"},
 	{"build-cache", 0, NULL, "Also remove the whole build cache"},
-	NO_PROMPT,
+	IGNORED_FORCE,
 	{0},
 };
 
@@ -284,7 +284,7 @@ static const struct cli_option logs_options[] = {
 	{"no-task-ids", 0, NULL, "Do not include task IDs in output"},
 	{"details", 0, NULL, "Accepted for compatibility; lines have no extra attributes"},
 	{"timestamps", 't', NULL, "Show timestamps"},
-	{"raw", 0, NULL, "Do not prefix lines with the task"},
+	{"raw", 0, NULL, "Do not prefix lines with the task name"},
 	NO_TRUNC,
 	NO_RESOLVE,
 	{0},
@@ -301,16 +301,16 @@ static const struct cli_option exec_options[] = {
 };
 
 /* Options of all commands that read stack files. */
-#define STACK_FILE                                                                              \
+#define STACK_FILE_OPTIONS                                                                      \
 	{"compose-file", 'c', "FILE", "Stack file, or - for standard input (can be repeated)"}, \
 		{"env-file", 0, "FILE",                                                         \
-		 "Variables for the stack file, instead of .env (can be repeated)"},            \
+		 "Read variables from this file instead of .env (can be repeated)"},            \
 	{                                                                                       \
 		"profile", 0, "NAME", "Enable a profile (can be repeated)"                      \
 	}
 
 static const struct cli_option deploy_options[] = {
-	STACK_FILE,
+	STACK_FILE_OPTIONS,
 	{"prune", 0, NULL, "Remove services that the file no longer defines"},
 	{"build", 0, NULL, "Build images before deploying"},
 	{"resolve-image", 0, "WHEN",
@@ -323,7 +323,7 @@ static const struct cli_option deploy_options[] = {
 };
 
 static const struct cli_option plan_options[] = {
-	STACK_FILE,
+	STACK_FILE_OPTIONS,
 	{"resolve-image", 0, "WHEN",
 	 "Query the registry to resolve image digests: always (default), changed or never"},
 	{"prune", 0, NULL, "Also show the services that deploy --prune would remove"},
@@ -331,7 +331,7 @@ static const struct cli_option plan_options[] = {
 };
 
 static const struct cli_option stack_config_options[] = {
-	STACK_FILE,
+	STACK_FILE_OPTIONS,
 	{"skip-interpolation", 0, NULL, "Do not interpolate variables"},
 	{"format", 0, "FORMAT", "Format output as yaml (default) or json"},
 	{0},
@@ -350,13 +350,14 @@ static const struct cli_option network_create_options[] = {
 
 static const struct cli_option volume_create_options[] = {
 	{"driver", 'd', "DRIVER", "Driver: local (default)"},
-	{"opt", 'o', "KEY=VALUE", "Driver option: type, device or o (can be repeated)"},
+	{"opt", 'o', "KEY=VALUE",
+	 "Driver option; KEY is \"type\", \"device\" or \"o\" (can be repeated)"},
 	{"label", 0, "KEY=VALUE", "Set a label (can be repeated)"},
 	{0},
 };
 
 static const struct cli_option dashboard_options[] = {
-	{"port", 'p', "PORT", "Listen on this port of 127.0.0.1 (default: any free one)"},
+	{"port", 'p', "PORT", "Port to listen on at 127.0.0.1 (default: any free port)"},
 	{"write", 0, NULL,
 	 "Allow the dashboard to deploy, roll back, scale, drain and run commands"},
 	{0},
@@ -423,7 +424,7 @@ const struct command cli_commands[] = {
 	 OPTIONS(INSPECT_FORMAT), cmd_cluster_inspect, 0, 0, false},
 	{"cluster backup", "[OPTIONS] FILE",
 	 "Save the cluster's state, encrypted with a passphrase",
-	 OPTIONS(PASSPHRASE, {"check", 0, NULL, "Only show what is in an existing backup"}),
+	 OPTIONS(PASSPHRASE_FILE, {"check", 0, NULL, "Only show what is in an existing backup"}),
 	 cmd_cluster_backup, 1, 1, false},
 	{"cluster recover", "[OPTIONS]",
 	 "Make this node the only manager after a permanent loss of quorum",
@@ -519,10 +520,10 @@ const struct command cli_commands[] = {
 	{"network rm", "NETWORK...", "Remove one or more networks", NULL, cmd_object_rm, 1,
 	 NO_LIMIT, false},
 	{"secret create", "[OPTIONS] SECRET FILE|-",
-	 "Create a secret from a file or standard input", FILE_CREATE_OPTIONS, cmd_object_create, 2,
-	 2, false},
+	 "Create a secret from a file or standard input", SECRET_CREATE_OPTIONS, cmd_object_create,
+	 2, 2, false},
 	{"secret update", "[OPTIONS] SECRET [FILE|-]",
-	 "Change a secret and restart the services that use it", FILE_UPDATE_OPTIONS,
+	 "Change a secret and restart the services that use it", SECRET_UPDATE_OPTIONS,
 	 cmd_file_update, 1, 2, false},
 	{"login", "[OPTIONS] [REGISTRY]", "Log in to a registry (default docker.io)",
 	 OPTIONS({"username", 'u', "USER", "Username"},
@@ -544,10 +545,10 @@ const struct command cli_commands[] = {
 	{"secret rm", "SECRET...", "Remove one or more secrets", NULL, cmd_object_rm, 1, NO_LIMIT,
 	 false},
 	{"config create", "[OPTIONS] CONFIG FILE|-",
-	 "Create a config from a file or standard input", FILE_CREATE_OPTIONS, cmd_object_create, 2,
-	 2, false},
+	 "Create a config from a file or standard input", SECRET_CREATE_OPTIONS, cmd_object_create,
+	 2, 2, false},
 	{"config update", "[OPTIONS] CONFIG [FILE|-]",
-	 "Change a config and restart the services that use it", FILE_UPDATE_OPTIONS,
+	 "Change a config and restart the services that use it", SECRET_UPDATE_OPTIONS,
 	 cmd_file_update, 1, 2, false},
 	{"config ls", "[OPTIONS]", "List configs", LS_OPTIONS, cmd_object_ls, 0, 0, false},
 	{"config inspect", "[OPTIONS] CONFIG...",
@@ -563,12 +564,12 @@ const struct command cli_commands[] = {
 	 "Display detailed information on one or more volumes", OPTIONS(INSPECT_FORMAT),
 	 cmd_volume_inspect, 1, NO_LIMIT, false},
 	{"volume forget", "VOLUME...",
-	 "Let services start with empty volumes when the nodes with their data are unreachable",
-	 NULL, cmd_volume_forget, 1, NO_LIMIT, false},
+	 "Let services start with an empty volume if the node with the data is unreachable", NULL,
+	 cmd_volume_forget, 1, NO_LIMIT, false},
 	{"volume rm", "[OPTIONS] VOLUME...", "Remove volumes and delete their data on every node",
 	 OPTIONS({"force", 'f', NULL, "Ignore volumes that do not exist"}), cmd_volume_rm, 1,
 	 NO_LIMIT, false},
-	{"volume prune", "[OPTIONS]", "Remove unused anonymous volumes", OPTIONS(NO_PROMPT),
+	{"volume prune", "[OPTIONS]", "Remove unused anonymous volumes", OPTIONS(IGNORED_FORCE),
 	 cmd_volume_prune, 0, 0, false},
 	{"task inspect", "[OPTIONS] TASK...", "Display detailed information on one or more tasks",
 	 OPTIONS(INSPECT_FORMAT), cmd_inspect, 1, NO_LIMIT, false},
@@ -612,8 +613,8 @@ const struct command cli_commands[] = {
 	 "Execute a command in a running task, on any node", exec_options, cmd_exec, 2, NO_LIMIT,
 	 true},
 	{"cp", "[OPTIONS] TASK:PATH PATH|- | PATH|- TASK:PATH",
-	 "Copy files between a task and this host (- streams a tar archive)",
-	 OPTIONS({"archive", 'a', NULL, "Keep owner and group (needs root)"},
+	 "Copy files between a task and this host (use - to stream a tar archive)",
+	 OPTIONS({"archive", 'a', NULL, "Preserve owner and group (requires root)"},
 		 {"follow-link", 'L', NULL, "Follow a symbolic link in the source path"}),
 	 cmd_cp, 2, 2, false},
 	{"port-forward", "TASK [[ADDRESS:]LOCAL:]PORT...",
@@ -635,8 +636,8 @@ const struct command cli_commands[] = {
 	 false},
 	{"dashboard", "[OPTIONS]", "Serve a live view of the cluster to your browser",
 	 dashboard_options, cmd_dashboard, 0, 0, false},
-	{"status", "", "List problems in the cluster, and exit with 1 if there are any", NULL,
-	 cmd_status, 0, 0, false},
+	{"status", "", "List problems in the cluster, and exit with status 1 if there are any",
+	 NULL, cmd_status, 0, 0, false},
 	{"explain", "TASK|SERVICE|NODE", "Explain the state of a task, service or node", NULL,
 	 cmd_explain, 1, 1, false},
 	{"events", "[OPTIONS]", "Stream cluster events", events_options, cmd_events, 0, 0, false},

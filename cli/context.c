@@ -38,10 +38,9 @@ static char *read_pem_block(const char **p)
 static int check_context(const struct context *c, struct sw_error *err)
 {
 	if (c->ca == NULL || c->cert == NULL || c->key == NULL || sw_strv_len(c->addresses) == 0)
-		return sw_fail(
-			err, SW_EINVAL,
-			"not a context: expected lines \"address HOST:PORT\", two certificates "
-			"(cluster, operator) and a key");
+		return sw_fail(err, SW_EINVAL,
+			       "not a context file: expected \"address HOST:PORT\" lines, "
+			       "the CA certificate, the operator's certificate and a key");
 	return pki_check(c->cert, c->key, c->ca, err);
 }
 

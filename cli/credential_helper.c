@@ -1,6 +1,6 @@
 /*
- * Runs `docker-credential-NAME get`, which reads a server name and prints the credentials for that
- * server as JSON.
+ * Runs `docker-credential-NAME get`, which reads a server name from standard input and prints the
+ * credentials for that server as JSON.
  */
 #include "cli/credential_helper.h"
 
@@ -78,7 +78,7 @@ char *credential_helper_get(const char *name, const char *server)
 	json_t *reply;
 
 	if (spawn_helper(program, fds, &pid, &err) != 0) {
-		cli_warn("credentials of %s: %s", server, err.msg);
+		cli_warn("could not get the credentials for %s: %s", server, err.msg);
 		return NULL;
 	}
 	signal(SIGPIPE, SIG_IGN);

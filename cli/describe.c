@@ -54,7 +54,7 @@ static json_t *enum_value(const ProtobufCEnumDescriptor *d, int value)
 	const char *s = e != NULL ? e->name : "UNKNOWN";
 	json_t *json;
 
-	/* Removes the enum's prefix, so that TASK_RUNNING becomes "running". */
+	/* Remove the enum's prefix, so that TASK_RUNNING becomes "running". */
 	for (size_t i = 0; i < SW_COUNT(prefixes); i++) {
 		const char *rest = sw_skip_prefix(s, prefixes[i]);
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { ENV_FILE_MAX_BYTES = 1 << 20 };
+enum { MAX_ENV_FILE_BYTES = 1 << 20 };
 
 int env_flag_parse(const char *text, char **ret, struct sw_error *err)
 {
@@ -37,7 +37,7 @@ int env_flag_read_file(const char *path, env_flag_fn on_variable, void *arg, str
 {
 	sw_autofree char *text = NULL;
 	char *line, *next;
-	int rc = sw_read_file(path, ENV_FILE_MAX_BYTES, &text, NULL, err);
+	int rc = sw_read_file(path, MAX_ENV_FILE_BYTES, &text, NULL, err);
 
 	if (rc != 0)
 		return rc;

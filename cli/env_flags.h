@@ -4,8 +4,9 @@
 #include "base/error.h"
 
 /**
- * Converts an --env argument to the NAME=VALUE form used in specs. A bare NAME takes its value from
- * our environment, or stays bare if the variable is unset. The caller frees *ret.
+ * Converts an --env argument to the NAME=VALUE form used in specs. A NAME without a value takes its
+ * value from our environment; if the variable is unset there, the NAME is returned unchanged. The
+ * caller frees *ret.
  */
 int env_flag_parse(const char *text, char **ret, struct sw_error *err) SW_MUST_CHECK;
 

@@ -13,7 +13,7 @@
 #include <ctype.h>
 #include <strings.h>
 
-enum { KEY_LIST_BYTES_MAX = 4096 };
+enum { MAX_KEY_LIST_BYTES = 4096 };
 
 /* Compares a field's name with a filter key, ignoring case and any dashes or dots in the key. */
 static bool key_equals(const char *field, const char *key, size_t key_len)
@@ -117,7 +117,7 @@ static void add_key(struct sw_buf *b, const char *field)
 
 char *filter_keys(const json_t *row)
 {
-	struct sw_buf b = SW_BUF_INIT(KEY_LIST_BYTES_MAX);
+	struct sw_buf b = SW_BUF_INIT(MAX_KEY_LIST_BYTES);
 	const char *field;
 	json_t *value;
 

@@ -7,8 +7,7 @@
 #include <stdio.h>
 
 /*
- * The main help text has one line for each of these groups, instead of a line for each of their
- * commands.
+ * The main help text lists each of these groups on a single line instead of listing its commands.
  */
 static const struct {
 	const char *word, *summary;
@@ -101,10 +100,15 @@ void cli_help(const struct command *c, struct sw_buf *out)
 			sw_buf_addf(out, "  %-20s %s\n", c->words, c->summary);
 	sw_buf_adds(out, "\nOptions:\n");
 	add_options_help(cli_global_options, width, out);
-	sw_buf_adds(out, "\nExit status: 0 done (stack deploy: converged), 1 failed, "
-			 "2 bad command line,\n"
-			 "3 timed out, 4 no manager or agent answers, 5 update paused, 6 rolled "
-			 "back,\n130 interrupted.\n");
+	sw_buf_adds(out, "\nExit status:\n"
+			 "  0    Success (for stack deploy, the stack has converged)\n"
+			 "  1    The command failed\n"
+			 "  2    The command line is invalid\n"
+			 "  3    The command timed out\n"
+			 "  4    No manager or agent could be reached\n"
+			 "  5    An update failed and was paused\n"
+			 "  6    An update failed and was rolled back\n"
+			 "  130  The command was interrupted\n");
 	sw_buf_adds(out, "\nRun 'swarmctl COMMAND --help' for more information on a command.\n");
 }
 
@@ -157,8 +161,8 @@ static void complete_options(const struct cli_option *o, const char *prefix, str
 }
 
 /*
- * Finds the word in the command's name that completes the last argument. The earlier arguments must
- * match exactly.
+ * If a word of the command's name completes the last argument, copies that word to `word` and
+ * returns true. The earlier arguments must match the preceding words exactly.
  */
 static bool complete_word(const struct command *c, int argc, char **argv, char word[64])
 {

@@ -1,4 +1,4 @@
-/** Queries to this host's agent. The caller frees each returned message with msg_free. */
+/** Functions that query this host's agent. The caller frees each returned message with msg_free. */
 #pragma once
 
 #include "cli/command.h"
@@ -6,7 +6,9 @@
 
 #include <jansson.h>
 
-/** Returns the container that `ref` names. If `ref` is "", returns all containers, newest first. */
+/**
+ * Returns the container identified by `ref`. If `ref` is "", returns all containers, newest first.
+ */
 int host_list_containers(struct cli *cli, const char *ref, Pb__ContainersReply **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
 /** Returns the image's details in Docker's JSON format. Release them with json_decref. */

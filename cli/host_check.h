@@ -4,8 +4,8 @@
 #include "cli/command.h"
 
 /**
- * Checks whether this host can be a node, and prints any warnings. Fails if a check fails and is
- * not named in --skip-check. `managers` lists the managers of the cluster to join, and is empty for
- * a new cluster.
+ * Checks whether this host can be a node, and prints any warnings. Returns an error if any check
+ * fails, unless that check was skipped with --skip-check. `managers` lists the managers of the
+ * cluster to join, and is empty for a new cluster.
  */
 int host_preflight(struct cli *cli, char **managers, size_t n, struct sw_error *err) SW_MUST_CHECK;

@@ -4,8 +4,8 @@
 #include "base/str.h"
 
 /*
- * Escapes what troff would interpret: backslashes, hyphens, and a dot or apostrophe at the
- * beginning of a line.
+ * Escapes the characters that are special to troff: backslashes, hyphens, and a dot or apostrophe
+ * at the beginning of a line.
  */
 static void add_escaped(struct sw_buf *out, const char *s)
 {
@@ -58,9 +58,13 @@ void cli_manual(struct sw_buf *out)
 		sw_buf_adds(out, ".\n");
 		add_options(out, c->options);
 	}
-	sw_buf_adds(out,
-		    ".SH EXIT STATUS\n"
-		    "0 done (stack deploy: converged), 1 failed, 2 bad command line, 3 timed out, "
-		    "4 no manager or agent answers, 5 update paused, 6 rolled back, 130 "
-		    "interrupted.\n");
+	sw_buf_adds(out, ".SH EXIT STATUS\n"
+			 ".TP\n0\nSuccess (for stack deploy, the stack has converged)\n"
+			 ".TP\n1\nThe command failed\n"
+			 ".TP\n2\nThe command line is invalid\n"
+			 ".TP\n3\nThe command timed out\n"
+			 ".TP\n4\nNo manager or agent could be reached\n"
+			 ".TP\n5\nAn update failed and was paused\n"
+			 ".TP\n6\nAn update failed and was rolled back\n"
+			 ".TP\n130\nThe command was interrupted\n");
 }

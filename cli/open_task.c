@@ -54,8 +54,8 @@ static bool matches_slot_or_node(const Pb__Task *t, const char *suffix, const st
 }
 
 /*
- * Whether `a` is a better choice than `b`. A task that is running as desired wins. Ties go to the
- * lower slot, and then to the newer task.
+ * Whether `a` is a better choice than `b`. A task that is running, and is meant to keep running,
+ * wins. Ties go to the lower slot, and then to the newer task.
  */
 static bool is_preferred(const Pb__Task *a, const Pb__Task *b)
 {
@@ -103,14 +103,15 @@ static int find_by_id(struct client *c, const char *ref, Pb__TaskLocation *ret,
 
 	if (rc == SW_ENOTFOUND)
 		return sw_fail(err, rc,
-			       "no such task: %s (expected an id, SERVICE.SLOT or SERVICE)", ref);
+			       "no such task: %s (expected a task ID, SERVICE.SLOT or SERVICE)",
+			       ref);
 	if (rc != 0)
 		return rc;
 	ret->task_id = t->id;
 	ret->node_id = t->node_id;
 	if (t->node_id == 0)
-		rc = sw_fail(err, SW_EPRECOND, "task %s has no node yet: it is %s", ref,
-			     task_state_of(t->state)->name);
+		rc = sw_fail(err, SW_EPRECOND, "task %s is not assigned to a node: its state is %s",
+			     ref, task_state_of(t->state)->name);
 	msg_free(&t->base);
 	return rc;
 }

@@ -24,7 +24,7 @@ int operator_issue(struct client *c, const char *name, bool read_only, struct co
 	rc = client_call(c, METHOD_OperatorIssue, &req.base, &reply, err);
 	if (rc == 0 && read_only && !reply->read_only)
 		rc = sw_fail(err, SW_EUNSUPP,
-			     "the managers are too old for --look: "
+			     "the managers are too old to support --look: "
 			     "upgrade them, run swarmctl operator rm %s, and try again",
 			     name);
 	if (rc != 0) {

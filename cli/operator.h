@@ -5,8 +5,8 @@
 #include "cli/context.h"
 
 /**
- * Generates a key locally, and gets a certificate for it from the managers. *ret is a context (the
- * credentials and the managers' addresses) that has no name yet. The caller frees it with
+ * Generates a key locally, and gets a certificate for it from the managers. *ret is set to a
+ * context that holds the credentials and the managers' addresses. The caller frees it with
  * context_fini.
  */
 int operator_issue(struct client *c, const char *name, bool read_only, struct context *ret,

@@ -4,7 +4,7 @@
 #include "proto/task_state.h"
 
 enum {
-	DEFAULT_MONITOR_MS = 5000, /* the same default as for updates */
+	DEFAULT_MONITOR_MS = 5000, /* the same default that rolling updates use */
 };
 
 /*
@@ -50,8 +50,8 @@ static bool is_up(const Pb__Task *t)
 }
 
 /*
- * Whether the service's current version has proved stable, so that additional tasks need no
- * monitoring.
+ * Whether a task of the current revision had already been up for the monitor period when the watch
+ * began. If so, additional tasks need no monitoring.
  */
 static bool has_proved_stable(const struct outcome *o, const Pb__Service *s)
 {
@@ -84,7 +84,7 @@ struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s
 		if (t->service_id != s->id)
 			continue;
 		if (t->desired > PB__TASK_STATE__TASK_RUNNING && t->state_ms < o->began_ms)
-			continue; /* failed before this deploy began */
+			continue; /* an old task from before the watch began */
 		if (t->message[0] != 0 && (t->down || t->state != PB__TASK_STATE__TASK_RUNNING) &&
 		    (tally.failing_task == NULL || t->state_ms > tally.failing_task->state_ms))
 			tally.failing_task = t;

@@ -23,8 +23,8 @@ struct outcome {
 struct outcome_tally {
 	uint64_t running; /* for a job, the number of completed tasks */
 	uint64_t desired;
-	uint64_t ready; /* reachable, and either healthy or up for the monitor period */
-	const Pb__Task *failing_task; /* the latest task to report a failure or a reason to wait */
+	uint64_t ready; /* tasks that are reachable, and healthy or up for the monitor period */
+	const Pb__Task *failing_task; /* the last task to report a failure or why it is waiting */
 };
 
 struct outcome_tally outcome_count(const struct outcome *o, const Pb__Service *s);

@@ -48,7 +48,8 @@ static int filter_rows(struct cli *cli, json_t *rows, struct sw_error *err)
 
 	for (const char *f; (f = cli_get_nth(cli, "filter", n)) != NULL;) {
 		if (n == MAX_FILTERS)
-			return sw_fail(err, SW_EINVAL, "more than %d filters", MAX_FILTERS);
+			return sw_fail(err, SW_EINVAL, "too many filters (the limit is %d)",
+				       MAX_FILTERS);
 		if (strchr(f, '=') == NULL)
 			return sw_fail(err, SW_EINVAL, "filter \"%s\": expected KEY=VALUE", f);
 		if (json_array_size(rows) > 0 && !filter_key_is_known(json_array_get(rows, 0), f))
@@ -158,7 +159,7 @@ int cmd_list(struct cli *cli, Pb__Kind kind, struct objects *ret, struct sw_erro
 	return cmd_list_filtered(cli, kind, 0, 0, 0, ret, err);
 }
 
-/* Every kind of object begins with its ID (proto/types.proto), so one cast fits all. */
+/* Every kind of object begins with its ID (proto/types.proto), so this cast works for any kind. */
 static uint64_t id_of(const ProtobufCMessage *m)
 {
 	return ((const Pb__Node *)m)->id;
@@ -256,7 +257,7 @@ bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint
 	const Pb__JobRun *run = s->job != NULL && s->job->n_history > 0
 					? s->job->history[s->job->n_history - 1]
 					: NULL;
-	uint64_t completed = run != NULL ? run->trimmed : 0, run_tasks = 0;
+	uint64_t completed = run != NULL ? run->trimmed : 0, n_tasks_in_run = 0;
 
 	if (s->spec->mode != PB__SERVICE_MODE__REPLICATED_JOB &&
 	    s->spec->mode != PB__SERVICE_MODE__GLOBAL_JOB)
@@ -267,10 +268,11 @@ bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint
 		if (run == NULL || t->service_id != s->id || t->run != run->run)
 			continue;
 		completed += t->state == PB__TASK_STATE__TASK_COMPLETE;
-		run_tasks += t->state == PB__TASK_STATE__TASK_COMPLETE || task_is_live(t);
+		n_tasks_in_run += t->state == PB__TASK_STATE__TASK_COMPLETE || task_is_live(t);
 	}
 	*ret_completed = completed;
-	*ret_total = s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB ? run_tasks : s->spec->replicas;
+	*ret_total =
+		s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB ? n_tasks_in_run : s->spec->replicas;
 	return true;
 }
 

@@ -11,7 +11,7 @@
 /** Handles the command's i-th positional argument. */
 typedef int cmd_arg_fn(struct cli *cli, size_t i, void *ctx, struct sw_error *err);
 /**
- * Calls `step` for each argument. Continues after a failure. Returns the last error, and prints any
+ * Calls `step` for each argument, even after a failure. Returns the last error, and prints any
  * earlier ones.
  */
 int cmd_for_each_arg(struct cli *cli, cmd_arg_fn *step, void *ctx,
@@ -34,7 +34,7 @@ int cmd_call(struct cli *cli, enum cli_method m, const ProtobufCMessage *req, vo
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Applies --filter (cli/filter.h), and prints the remaining rows according to --format and -q.
- * `columns` and `headers` are as for table_print.
+ * See table_print for `columns` and `headers`.
  */
 int cmd_print_rows(struct cli *cli, json_t *rows, const char *columns, const char *const *headers,
 		   struct sw_error *err) SW_MUST_CHECK;
@@ -61,16 +61,16 @@ char *cmd_format_ports(Pb__PortConfig *const *ports, size_t n, const Pb__Task *t
 void cmd_count_tasks(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_running,
 		     uint64_t *ret_desired);
 /**
- * Counts the completed and desired tasks of a job's last run. Returns false if the service is not a
- * job.
+ * Counts the completed tasks of a job's last run, and the total that the run needs. Returns false
+ * if the service is not a job.
  */
 bool cmd_count_completed(const Pb__Service *s, const struct objects *tasks, uint64_t *ret_completed,
 			 uint64_t *ret_total);
 /**
  * Finds the task that `ref` refers to: an ID or ID prefix, SERVICE.SLOT, SERVICE.NODE for a global
- * service, or just SERVICE (its first running task). If a slot has several tasks, the one that
- * should be running is preferred. Also returns an RPC channel for calls about the task, and the
- * channel's event loop (see client_connect_manager).
+ * service, or just SERVICE (its first running task). If a slot has several tasks, the running one
+ * is preferred. Also returns an RPC channel for calls about the task, and the channel's event loop
+ * (see client_connect_manager).
  */
 int cmd_open_task(struct cli *cli, const char *ref, struct Pb__TaskLocation *ret,
 		  struct rpc_channel **ret_channel, uv_loop_t **ret_loop,

@@ -77,6 +77,7 @@ static bool is_bool(const char *s)
 	return sw_streq(s, "true") || sw_streq(s, "false");
 }
 
+/* Frees `takes_option`. */
 static int fail_unknown_option(const struct command *c, char *takes_option, struct sw_error *err)
 {
 	sw_autofree char *option = takes_option;

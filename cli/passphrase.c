@@ -38,7 +38,7 @@ static int read_first_line(const char *path, char **ret, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	(*ret)[strcspn(*ret, "\r\n")] = 0;
-	return !sw_is_empty(*ret) ? 0 : sw_fail(err, SW_EINVAL, "%s has no passphrase", path);
+	return !sw_is_empty(*ret) ? 0 : sw_fail(err, SW_EINVAL, "%s contains no passphrase", path);
 }
 
 int passphrase_read(struct cli *cli, bool confirm, char **ret, struct sw_error *err)

@@ -18,7 +18,7 @@ enum format {
 	DURATION,
 	BYTES,
 	CPUS,
-	CHOICE, /* an object with a single member, whose name is printed */
+	MEMBER_NAME, /* an object with a single member; only the member's name is printed */
 	BASE64,
 };
 
@@ -38,7 +38,7 @@ static const struct line service_lines[] = {
 	{"ID", "ID"},
 	{"Name", "Spec.Name"},
 	{"Labels", "Spec.Labels"},
-	{"Service Mode", "Spec.Mode", CHOICE},
+	{"Service Mode", "Spec.Mode", MEMBER_NAME},
 	{" Replicas", "Spec.Mode.Replicated.Replicas"},
 	{" Completions", "Spec.Mode.ReplicatedJob.TotalCompletions"},
 	{" Schedule", "Spec.Schedule.Cron"},
@@ -186,7 +186,7 @@ static void print_value(enum format format, const json_t *value, struct sw_buf *
 	} else if (format == CAPITALIZED && json_string_length(value) > 0) {
 		sw_buf_addf(out, " %c%s", toupper(*json_string_value(value)),
 			    json_string_value(value) + 1);
-	} else if (format == CHOICE) {
+	} else if (format == MEMBER_NAME) {
 		sw_buf_addf(out, " %s", json_object_iter_key(json_object_iter((json_t *)value)));
 	} else {
 		print_inline("", value, out);

@@ -38,7 +38,7 @@ static const char *find_helper(const json_t *config, const char *host, const cha
 						       ?: json_object_get(helpers, host));
 
 	/*
-	 * With a credential store, config.json has an empty entry for each registry in the store.
+	 * If credsStore is set, "auths" has an empty entry for each registry in that store.
 	 */
 	if (helper == NULL && sw_is_empty(stored_auth) &&
 	    json_object_get(json_object_get(config, "auths"), config_key(host)) != NULL)
@@ -93,7 +93,7 @@ static int load_config(const char *path, json_t **ret, struct sw_error *err)
 	if (json_is_object(*ret))
 		return 0;
 	json_decref(*ret);
-	return sw_fail(err, SW_ECORRUPT, "%s is not valid JSON: correct it or move it away", path);
+	return sw_fail(err, SW_ECORRUPT, "%s is not valid JSON: fix or remove the file", path);
 }
 
 int registry_auth_save(const char *host, const char *auth, struct sw_error *err)

@@ -1,7 +1,8 @@
 /**
- * Reads and writes registry credentials where `docker login` stores them: in config.json (under
- * $DOCKER_CONFIG or ~/.docker), or in a credential helper that the file names (credsStore,
- * credHelpers). Source: https://docs.docker.com/reference/cli/docker/login/
+ * Reads registry credentials from where `docker login` stores them: config.json (under
+ * $DOCKER_CONFIG or ~/.docker), or a credential helper named in that file (credsStore,
+ * credHelpers). New credentials are always written to config.json. Source:
+ * https://docs.docker.com/reference/cli/docker/login/
  */
 #pragma once
 

@@ -26,8 +26,8 @@ int resolve_parse_policy(const char *word, enum resolve_policy *ret, struct sw_e
 }
 
 /*
- * Finds the existing service with the same name as `spec`. Returns its image reference if that is
- * pinned to a digest and has the same tag as the image in `spec`. Otherwise returns NULL.
+ * Finds the existing service with the same name as `spec`. Returns that service's image if the
+ * image is pinned to a digest and has the same tag as the image in `spec`. Otherwise returns NULL.
  */
 static const char *deployed_image(const struct objects *existing, const Pb__ServiceSpec *spec)
 {
@@ -85,7 +85,8 @@ static int request_digests(struct cli *cli, const struct sw_strmap *names,
 		rc = client_call(c, METHOD_ImageResolve, &req->base, ret, err);
 	msg_free(&req->base);
 	if (rc == 0 && (*ret)->n_images != names->n)
-		rc = sw_fail(err, SW_ECORRUPT, "the manager resolved %zu of %zu images",
+		rc = sw_fail(err, SW_ECORRUPT,
+			     "the manager returned the wrong number of images (%zu, not %zu)",
 			     (*ret)->n_images, names->n);
 	return rc;
 }

@@ -13,8 +13,8 @@
  * With Compose, a bind mount refers to a folder on the local host. In a cluster, it refers to a
  * folder on whichever node runs the task.
  */
-static int warn_about_local_folders(struct cli *cli, const struct compose_result *loaded,
-				    struct sw_error *err)
+static int warn_about_relative_binds(struct cli *cli, const struct compose_result *loaded,
+				     struct sw_error *err)
 {
 	sw_auto(objects) struct objects nodes = {0};
 	int rc = loaded->local_folders ? cmd_list(cli, PB__KIND__KIND_NODE, &nodes, err) : 0;
@@ -42,7 +42,7 @@ int resolve_stack(struct cli *cli, const struct compose_result *loaded, enum res
 	else if (rc == SW_ENOTFOUND)
 		rc = 0;
 	if (rc == 0)
-		rc = warn_about_local_folders(cli, loaded, err);
+		rc = warn_about_relative_binds(cli, loaded, err);
 	if (rc == 0)
 		rc = resolve_images(cli, loaded->spec->services, loaded->spec->n_services,
 				    &existing, policy, err);

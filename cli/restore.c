@@ -15,9 +15,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { MANAGERS_MAX = 16, CONNECT_TIMEOUT_MS = 2000 };
+enum { MAX_MANAGERS = 16, CONNECT_TIMEOUT_MS = 2000 };
 
-/* Starts a non-blocking connect. Returns the socket, to be polled for the result, or -1. */
+/* Starts a non-blocking connect. Returns a socket to poll for the result, or -1 on failure. */
 static int start_connect(const char *address)
 {
 	const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
@@ -41,7 +41,7 @@ static int start_connect(const char *address)
 /* The index of the first manager that accepts a connection, or -1. */
 static int first_reachable(char *const *managers, size_t n)
 {
-	struct pollfd fds[MANAGERS_MAX];
+	struct pollfd fds[MAX_MANAGERS];
 	int found = -1, n_pending = 0;
 
 	for (size_t i = 0; i < n; i++) {
@@ -72,8 +72,8 @@ static int check_old_cluster_down(const ProtobufCBinaryData *head, struct sw_err
 	sw_automsg Pb__ManagerBootstrap *bootstrap =
 		msg_unpack(&pb__manager_bootstrap__descriptor, head->data, head->len);
 	size_t n = bootstrap == NULL                      ? 0
-		   : bootstrap->n_managers < MANAGERS_MAX ? bootstrap->n_managers
-							  : MANAGERS_MAX;
+		   : bootstrap->n_managers < MAX_MANAGERS ? bootstrap->n_managers
+							  : MAX_MANAGERS;
 	int reachable_index = bootstrap == NULL ? -1 : first_reachable(bootstrap->managers, n);
 
 	if (bootstrap != NULL && bootstrap->ca_key.len > 0)
@@ -81,8 +81,8 @@ static int check_old_cluster_down(const ProtobufCBinaryData *head, struct sw_err
 	if (reachable_index < 0)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
-		       "%s, a manager of the original cluster, still answers: join that cluster, "
-		       "or run swarmctl cluster recover there. "
+		       "a manager of the original cluster still responds at %s: "
+		       "join that cluster, or run swarmctl cluster recover on that manager. "
 		       "Use --force if another program now has that address",
 		       bootstrap->managers[reachable_index]);
 }

@@ -5,7 +5,7 @@
 #include "cli/compose/spec.h"
 #include "proto/msg.h"
 
-static int check_health_flags(const struct cli *cli, struct sw_error *err)
+static int check_health_options(const struct cli *cli, struct sw_error *err)
 {
 	for (size_t i = 0; cli_flag(cli, "no-healthcheck") && i < cli->n_values; i++)
 		if (sw_skip_prefix(cli->values[i].name, "health-") != NULL)
@@ -96,7 +96,7 @@ static int check_mode_conflicts(const struct cli *cli, const Pb__ServiceSpec *s,
 
 int service_flags_check(const struct cli *cli, const Pb__ServiceSpec *spec, struct sw_error *err)
 {
-	int rc = check_health_flags(cli, err);
+	int rc = check_health_options(cli, err);
 
 	if (rc == 0)
 		rc = check_duplicate_targets(cli, err);

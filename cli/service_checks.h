@@ -1,6 +1,6 @@
 /**
  * Rejects options of `service create` and `service update` that conflict with each other or with
- * the service.
+ * the service's mode.
  */
 #pragma once
 
