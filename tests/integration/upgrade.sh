@@ -66,7 +66,7 @@ done
 check "the manager with the old release is still the leader" is "$old_leader" leader "$old_leader"
 check "its writes reach all managers" write_replicates old-leader
 check "cluster inspect lists the nodes with an older release" within 10 says "\"$old_leader \(0.1.0\)\"" inspect_cluster
-check "the level can't be raised yet" says "no higher one that all nodes support" not ctl n1 update --level now
+check "the level can't be raised yet" says "the highest that all nodes support" not ctl n1 update --level now
 check "the old leader, $old_leader, is upgraded" install_release "$old_leader" "$next"
 check "it runs the new program, too" within 60 runs_program "$old_leader" "$next"
 check "new writes reach all managers" write_replicates new-leader

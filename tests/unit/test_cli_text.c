@@ -106,8 +106,8 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 
 	(void)state;
 	cli_manual(&b);
-	assert_non_null(strstr(b.data, "\n.SH EXIT STATUS\n0 done"));
-	assert_true(sw_ends_with(b.data, "6 rolled back, 130 interrupted.\n"));
+	assert_non_null(strstr(b.data, "\n.SH EXIT STATUS\n.TP\n0\nSuccess"));
+	assert_true(sw_ends_with(b.data, "\n130\nThe command was interrupted\n"));
 }
 
 static void only_tables_are_aligned_and_last_cells_do_not_widen_columns(void **state)
