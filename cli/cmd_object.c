@@ -107,9 +107,10 @@ static json_t *object_row(const struct cli *cli, Pb__Kind kind, const ProtobufCM
 			"UpdatedAt", updated);
 	json_object_set_new(row, "LabelMap", labels);
 	if (kind == PB__KIND__KIND_OPERATOR)
-		json_object_set_new(
-			row, "Access",
-			json_string(((const Pb__Operator *)object)->read_only ? "look" : "full"));
+		json_object_set_new(row, "Access",
+				    json_string(((const Pb__Operator *)object)->read_only
+							? "read-only"
+							: "full"));
 	return row;
 }
 
