@@ -14,6 +14,14 @@ is_listed_at() { # NODE LAST-OCTET [VIA-NODE]: succeeds if the cluster lists the
 	says "\"Addr\": \"192.168.77.$2\"" ctl "${3:-n1}" node inspect "$1" &&
 		says "\"Addr\": \"192.168.77.$2:2377\"" ctl "${3:-n1}" node inspect "$1"
 }
+move_without_reboot() { # NODE LAST-OCTET: only the agent restarts, and its old connections are never closed
+	on "$1" ip -4 addr flush dev eth0
+	on "$1" ip addr add "192.168.77.$2/24" dev eth0
+	on "$1" ip route replace default via 192.168.77.254
+	"$lab" kill "$1" agent
+	echo "$2" >"$run/$1/last-octet"
+	"$lab" start "$1"
+}
 writes=0
 write_succeeds() { # NODE: makes one write, which may have to wait for an election
 	writes=$((writes + 1))
@@ -44,16 +52,22 @@ check "all managers are reachable" within 15 is 3 count_managers n3
 check "a write succeeds" write_succeeds n1
 
 echo "== a host changes its address without a reboot"
-on n3 ip addr del 192.168.77.13/24 dev eth0
-on n3 ip addr add 192.168.77.33/24 dev eth0
-on n3 ip route replace default via 192.168.77.254
-"$lab" kill n3 agent
-echo 33 >"$run/n3/last-octet"
-"$lab" start n3
+move_without_reboot n3 33
 check "both the agent and the manager use the new address" within 20 is_listed_at n3 33
 check "all managers are reachable" within 15 is 3 count_managers n1
 check "a write succeeds" write_succeeds n3
 check "all nodes are ready" within 15 all_ready
+
+echo "== the leader changes while a manager still has a session from a worker's old address"
+for octet in 34 35 36 37; do # the worker chooses its manager at random
+	move_without_reboot n4 $octet
+	has_new_address=(says "\"Addr\": \"192.168.77.$octet\"" ctl n1 node inspect n4)
+	check "the worker has moved" within 20 "${has_new_address[@]}"
+	"$lab" kill "$(leader)" manager
+	check "a write succeeds" within 20 write_succeeds n1
+	check "all managers are reachable" within 15 is 3 count_managers n1
+	check "the worker keeps its new address" within 5 "${has_new_address[@]}"
+done
 
 echo "== all nodes move at once and find a manager by name"
 echo "192.168.77.42 swarm.example.org" >>"$run/hosts" # n2's next address
