@@ -42,7 +42,7 @@ void load_places(struct load *l, const char *stack_name, const struct yaml_node 
 
 		for (size_t i = 0; map && map->kind == YAML_MAP && i < map->n; i++) {
 			const struct yaml_pair *pair = &map->pairs[i];
-			/* Everything except a service (k == 0) may have a `name` key. */
+			/* A `name` key overrides the name, except for services (k == 0). */
 			sw_autofree char *name =
 				convert_full_name(&c, k > 0 ? pair->value : NULL, pair->key->text);
 

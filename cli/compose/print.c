@@ -106,7 +106,7 @@ static void put_pairs(struct sw_buf *b, const struct yaml_node *n, int indent, b
 	}
 }
 
-/* Prints a value and a newline. The value follows "-" if `after_dash` is set, or else "key:". */
+/* Prints a value and a newline. The caller has printed "-" (if `after_dash`) or "key:". */
 static void put_node(struct sw_buf *b, const struct yaml_node *n, int indent, bool after_dash)
 {
 	if (n->kind == YAML_SCALAR) {

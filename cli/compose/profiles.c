@@ -63,7 +63,7 @@ static void check_dependencies(struct load *l, const struct yaml_pair *service,
 			continue;
 		diag_at(l->diag, DIAG_ERROR, depends_on->pairs[i].key, &item_path,
 			"%.60s belongs to profile %.60s, which is not active: "
-			"add --profile %.60s, or write required: false",
+			"add --profile %.60s, or set required: false",
 			name, yaml_get(dependency, "profiles")->items[0]->text,
 			yaml_get(dependency, "profiles")->items[0]->text);
 	}

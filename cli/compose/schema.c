@@ -14,9 +14,10 @@
  * specification), followed by any options. By default a key is honoured, is optional and has no
  * short form.
  */
-#define LEVEL_OF(others, var, title, ...)                            \
-	static const struct schema_key var##_keys[] = {__VA_ARGS__}; \
-	static const struct schema_level var = {title, var##_keys, SW_COUNT(var##_keys), others}
+#define LEVEL_OF(unknown_keys, var, title, ...)                                          \
+	static const struct schema_key var##_keys[] = {__VA_ARGS__};                     \
+	static const struct schema_level var = {title, var##_keys, SW_COUNT(var##_keys), \
+						unknown_keys}
 #define LEVEL(...)            LEVEL_OF(LEVEL_CLOSED, __VA_ARGS__)
 #define EXTENSIBLE_LEVEL(...) LEVEL_OF(LEVEL_EXTENSIBLE, __VA_ARGS__)
 #define SPEC                  SCHEMA_COMPOSE_SPEC
@@ -29,17 +30,18 @@
 #define REQUIRED              .required = true
 #define NULLABLE              .nullable = true
 
-#define SINGLE_HOST_ONLY "has no meaning in a cluster"
-#define USE_LIMITS       "write deploy.resources.limits instead"
+#define SINGLE_HOST_ONLY "it only makes sense on a single host"
+#define WINDOWS_ONLY     "it only applies to Windows"
+#define USE_LIMITS       "use deploy.resources.limits instead"
 
 LEVEL(update_config, "update_config", {"parallelism", ST_INT, 0}, {"delay", ST_DURATION, 0},
       {"failure_action", ST_TEXT, 0}, {"monitor", ST_DURATION, 0},
       {"max_failure_ratio", ST_NUMBER, 0}, {"order", ST_TEXT, 4},
       {"progress_deadline", ST_DURATION, SPEC,
-       NOTE("extension: a new task fails if it is not running by then (default 10m; 0s disables "
-	    "it)")},
+       NOTE("extension: a new task fails unless it is running within this time "
+	    "(default 10m; 0s means no limit)")},
       {"x-progress-deadline", ST_DURATION, 0,
-       NOTE("the same, for files that other tools read too")});
+       NOTE("same as progress_deadline, for files shared with other tools")});
 
 LEVEL(discrete_resource, "discrete_resource_spec", {"kind", ST_TEXT, 5}, {"value", ST_INT, 5});
 
@@ -67,12 +69,13 @@ LEVEL(schedule_history, "history", {"success", ST_INT, SPEC}, {"failure", ST_INT
 
 LEVEL(schedule, "schedule",
       {"cron", ST_TEXT, SPEC, REQUIRED, NOTE("[second] minute hour day month weekday")},
-      {"timezone", ST_TEXT, SPEC, NOTE("a tzdata name, such as Europe/Berlin; UTC when absent")},
+      {"timezone", ST_TEXT, SPEC, NOTE("a tzdata name, such as Europe/Berlin; defaults to UTC")},
       {"overlap", ST_TEXT, SPEC, NOTE("allow, forbid or replace")},
       {"history", ST_OBJECT, SPEC, SUB(schedule_history),
        NOTE("how many past runs keep their tasks")},
       {"suspend", ST_BOOL, SPEC},
-      {"start_deadline", ST_DURATION, SPEC, NOTE("a run that is later than this is skipped")});
+      {"start_deadline", ST_DURATION, SPEC,
+       NOTE("a run is skipped if it is delayed by more than this")});
 
 LEVEL(deploy, "deploy", {"mode", ST_TEXT, 0}, {"replicas", ST_INT, 0}, {"labels", ST_PAIRS, 0},
       {"update_config", ST_OBJECT, 0, SUB(update_config)},
@@ -94,7 +97,7 @@ LEVEL(logging, "logging", {"driver", ST_TEXT, 0}, {"options", ST_PAIRS, 0, NULLA
 
 EXTENSIBLE_LEVEL(
 	service_network, "networks of a service", {"aliases", ST_TEXT_LIST, 0},
-	{"driver_opts", ST_PAIRS, 13, WARN("interfaces have no options")},
+	{"driver_opts", ST_PAIRS, 13, WARN("network interfaces take no options")},
 	{"ipv4_address", ST_TEXT, 0},
 	{"ipv6_address", ST_TEXT, 0, WARN("networks have IPv4 addresses only")},
 	{"priority", ST_INT, SPEC, WARN("networks are attached in the order of their names")},
@@ -132,8 +135,8 @@ EXTENSIBLE_LEVEL(file_ref, "secrets[] and configs[]", {"source", ST_TEXT, 1},
 LEVEL(ulimit, "ulimits.*", {"soft", ST_INT, 0, REQUIRED}, {"hard", ST_INT, 0, REQUIRED});
 
 LEVEL(dependency, "depends_on.*", {"condition", ST_TEXT, SPEC},
-      {"required", ST_BOOL, SPEC, NOTE("if false, the service may be missing")},
-      {"restart", ST_BOOL, SPEC, WARN("a service is not restarted when another one is")});
+      {"required", ST_BOOL, SPEC, NOTE("if false, the dependency need not be in the stack")},
+      {"restart", ST_BOOL, SPEC, WARN("services are not restarted along with their dependencies")});
 
 LEVEL(env_file, "env_file[]", {"path", ST_TEXT, SPEC, REQUIRED}, {"required", ST_BOOL, SPEC},
       {"format", ST_TEXT, SPEC});
@@ -159,7 +162,7 @@ EXTENSIBLE_LEVEL(
 	{"env_file", ST_LIST, 0, SUB(env_file), NORMALIZE(normalize_env_file)},
 	{"labels", ST_PAIRS, 0}, {"deploy", ST_OBJECT, 0, SUB(deploy), NULLABLE},
 	{"x-cron", ST_OBJECT, 0, SUB(schedule),
-	 NOTE("same as deploy.schedule, for files that other tools read too")},
+	 NOTE("same as deploy.schedule, for files shared with other tools")},
 	{"x-rebalance", ST_TEXT, 0, NOTE("same as deploy.rebalance")}, {"hostname", ST_TEXT, 0},
 	{"domainname", ST_TEXT, 0}, {"user", ST_TEXT, 0}, {"working_dir", ST_TEXT, 0},
 	{"group_add", ST_TEXT_LIST, SPEC},
@@ -168,14 +171,14 @@ EXTENSIBLE_LEVEL(
 	{"healthcheck", ST_OBJECT, 0, SUB(healthcheck)}, {"init", ST_BOOL, 7},
 	{"logging", ST_OBJECT, 0, SUB(logging)},
 	{"networks", ST_NAMED, 0, SUB(service_network), NORMALIZE(normalize_names)},
-	{"network_mode", ST_TEXT, 0, NOTE("host, none, bridge and default")},
+	{"network_mode", ST_TEXT, 0, NOTE("host, none, bridge or default")},
 	{"ports", ST_LIST, 0, SUB(port), NORMALIZE(normalize_ports)},
 	{"volumes", ST_LIST, 0, SUB(mount), NORMALIZE(normalize_volumes)},
 	{"tmpfs", ST_TEXT_LIST, 0},
 	{"secrets", ST_LIST, 1, SUB(file_ref), NORMALIZE(normalize_refs)},
 	{"configs", ST_LIST, 3, SUB(file_ref), NORMALIZE(normalize_refs)},
 	{"depends_on", ST_NAMED, 0, SUB(dependency), NORMALIZE(normalize_depends_on),
-	 NOTE("no task is created before the conditions are met for the first time")},
+	 NOTE("no task is created until the conditions have been met once")},
 	{"restart", ST_TEXT, 0, NOTE("used if deploy.restart_policy is absent")},
 	{"isolation", ST_TEXT, 5}, {"read_only", ST_BOOL, 0}, {"stdin_open", ST_BOOL, 0},
 	{"tty", ST_BOOL, 0}, {"stop_grace_period", ST_DURATION, 0}, {"stop_signal", ST_TEXT, 0},
@@ -186,12 +189,13 @@ EXTENSIBLE_LEVEL(
 	{"security_opt", ST_TEXT_LIST, 0}, {"pid", ST_TEXT, 0}, {"ipc", ST_TEXT, 0},
 	{"userns_mode", ST_TEXT, 0}, {"cgroupns_mode", ST_TEXT, 9},
 	{"cgroup", ST_TEXT, SPEC, NOTE("host or private, like cgroupns_mode")},
-	{"cgroup_parent", ST_TEXT, 0, WARN("containers are in their agent's cgroup")},
+	{"cgroup_parent", ST_TEXT, 0,
+	 WARN("containers are always placed under their agent's cgroup")},
 	{"shm_size", ST_BYTES, 0}, {"oom_score_adj", ST_INT, 13},
 	{"mac_address", ST_TEXT, 0, WARN("MAC addresses are derived from IP addresses")},
 	{"pull_policy", ST_TEXT, SPEC}, {"platform", ST_TEXT, SPEC},
 	{"runtime", ST_TEXT, SPEC,
-	 NOTE("runc or crun; either way, each node uses its own runtime")},
+	 NOTE("runc or crun, but each node uses its own runtime regardless")},
 	{"scale", ST_INT, SPEC, NOTE("used if deploy.replicas is absent")},
 	{"cpus", ST_TEXT, SPEC, NOTE("used if deploy.resources.limits.cpus is absent")},
 	{"pids_limit", ST_INT, SPEC, NOTE("used if deploy.resources.limits.pids is absent")},
@@ -199,38 +203,39 @@ EXTENSIBLE_LEVEL(
 	 NOTE("used if deploy.resources.reservations.memory is absent")},
 	{"build", ST_OBJECT, 0, SUB(build), NORMALIZE(normalize_build), NULLABLE,
 	 NOTE("for `stack deploy --build`")},
-	{"credential_spec", ST_OBJECT, 3, SUB(credential_spec), WARN("it is for Windows")},
+	{"credential_spec", ST_OBJECT, 3, SUB(credential_spec), WARN(WINDOWS_ONLY)},
 	{"container_name", ST_TEXT, 0,
 	 WARN_IN_STACKS("containers are named after their service and task; "
-			"without a `version`, other services can look the name up")},
+			"in a file without `version`, this name becomes a DNS alias")},
 	{"expose", ST_TEXT_LIST, 0,
 	 WARN("services on one network can reach all of each other's ports")},
 	{"external_links", ST_TEXT_LIST, 0, WARN("services reach each other by name on a network")},
 	{"links", ST_TEXT_LIST, 0,
 	 WARN_IN_STACKS("services reach each other by name on a network")},
 	{"annotations", ST_PAIRS, SPEC, WARN("annotations are not supported")},
-	{"attach", ST_BOOL, SPEC, WARN("a deploy does not attach to services")},
+	{"attach", ST_BOOL, SPEC, WARN("deploying never attaches to a service's output")},
 	{"blkio_config", ST_ANY, SPEC, WARN("disk I/O limits are not supported")},
-	{"cpu_count", ST_ANY, SPEC, WARN("it is for Windows")},
-	{"cpu_percent", ST_ANY, SPEC, WARN("it is for Windows")},
+	{"cpu_count", ST_ANY, SPEC, WARN(WINDOWS_ONLY)},
+	{"cpu_percent", ST_ANY, SPEC, WARN(WINDOWS_ONLY)},
 	{"cpu_period", ST_ANY, SPEC, WARN(USE_LIMITS)},
 	{"cpu_rt_period", ST_ANY, SPEC, WARN("real-time scheduling is not supported")},
 	{"cpu_rt_runtime", ST_ANY, SPEC, WARN("real-time scheduling is not supported")},
 	{"develop", ST_ANY, SPEC, WARN(SINGLE_HOST_ONLY)},
-	{"device_cgroup_rules", ST_TEXT_LIST, SPEC, WARN("name the devices in `devices`")},
+	{"device_cgroup_rules", ST_TEXT_LIST, SPEC,
+	 WARN("list the devices under `devices` instead")},
 	{"mem_swappiness", ST_ANY, SPEC, WARN("the node's own setting applies")},
 	{"oom_kill_disable", ST_ANY, SPEC, WARN("the OOM killer can't be disabled")},
 	{"post_start", ST_ANY, SPEC, WARN("hooks are not run")},
 	{"pre_stop", ST_ANY, SPEC, WARN("hooks are not run")},
 	{"profiles", ST_TEXT_LIST, SPEC,
-	 NOTE("the service is deployed when one of them is active")},
+	 NOTE("the service is deployed only if one of these profiles is active")},
 	{"storage_opt", ST_ANY, SPEC, WARN("the node's own settings apply")},
 	{"use_api_socket", ST_ANY, SPEC,
 	 REFUSE("it would give the container control of the whole cluster")},
-	{"uts", ST_TEXT, SPEC, REFUSE("the host's name can't be shared")},
+	{"uts", ST_TEXT, SPEC, REFUSE("the host's UTS namespace can't be shared")},
 	{"extends", ST_OBJECT, 0, SUB(extends), NORMALIZE(normalize_extends)},
-	{"volume_driver", ST_ANY, 0, REFUSE("set the driver of the top-level volume")},
-	{"volumes_from", ST_ANY, 0, REFUSE("name the volume in both services")},
+	{"volume_driver", ST_ANY, 0, REFUSE("set `driver` in the top-level `volumes` section")},
+	{"volumes_from", ST_ANY, 0, REFUSE("mount the same named volume in both services")},
 	{"cpu_quota", ST_ANY, 0, REFUSE(USE_LIMITS)},
 	{"cpu_shares", ST_ANY, 0, REFUSE("use deploy.resources.reservations.cpus instead")},
 	{"cpuset", ST_ANY, 0, REFUSE(USE_LIMITS)},
@@ -244,7 +249,7 @@ LEVEL(ipam_config, "ipam.config[]", {"subnet", ST_TEXT, 0}, {"gateway", ST_TEXT,
       {"ip_range", ST_TEXT, SPEC, WARN("addresses come from the whole subnet")},
       {"aux_addresses", ST_PAIRS, SPEC, WARN("addresses can't be reserved")});
 
-LEVEL(ipam, "ipam", {"driver", ST_TEXT, 0, NOTE("only the default one is supported")},
+LEVEL(ipam, "ipam", {"driver", ST_TEXT, 0, NOTE("only the default driver is supported")},
       {"config", ST_LIST, 0, SUB(ipam_config)},
       {"options", ST_PAIRS, SPEC, WARN("the IPAM driver has no options")});
 
@@ -264,7 +269,7 @@ EXTENSIBLE_LEVEL(secret, "secrets", {"name", ST_TEXT, 0}, {"file", ST_TEXT, 1},
 		 {"environment", ST_TEXT, SPEC}, {"content", ST_TEXT, SPEC},
 		 {"external", ST_BOOL, 1, NORMALIZE(normalize_external)}, {"labels", ST_PAIRS, 1},
 		 {"driver", ST_TEXT, 8,
-		  NOTE("refused when the stack is deployed: there are no secret drivers")},
+		  NOTE("refused at deploy time, since secret drivers are not supported")},
 		 {"driver_opts", ST_PAIRS, 8}, {"template_driver", ST_TEXT, 8});
 
 EXTENSIBLE_LEVEL(config, "configs", {"name", ST_TEXT, 0}, {"file", ST_TEXT, 3},
@@ -274,7 +279,7 @@ EXTENSIBLE_LEVEL(config, "configs", {"name", ST_TEXT, 0}, {"file", ST_TEXT, 3},
 
 static const struct schema_key top_keys[] = {
 	{"version", ST_TEXT, 0, NOTE("\"3\" to \"3.13\"; defaults to the newest")},
-	{"name", ST_TEXT, SPEC, NOTE("the stack's name, unless the command gives one")},
+	{"name", ST_TEXT, SPEC, NOTE("the stack's name, unless one is given on the command line")},
 	{"services", ST_NAMED, 0, SUB(service)},
 	{"networks", ST_NAMED, 0, SUB(network)},
 	{"volumes", ST_NAMED, 0, SUB(volume)},

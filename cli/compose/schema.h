@@ -1,7 +1,8 @@
 /**
  * Describes every key of a stack file, in one table per level (a kind of mapping, such as a service
- * or its `deploy`). Each row gives the version that introduced a key, the type of its value, and
- * whether the key is honoured. These tables drive the validation and the error messages in check.c.
+ * or its `deploy`). Each row gives a key's name, the type of its value, the file format version
+ * that introduced it, and whether it is supported. These tables drive the validation and the error
+ * messages in check.c.
  */
 #pragma once
 
@@ -24,7 +25,7 @@ enum schema_type {
 	ST_COMMAND,   /* a list, or a line that is split as in a shell */
 	ST_PAIRS,     /* a mapping of single values, or a list of KEY=VALUE */
 	ST_OBJECT,    /* a mapping with the keys of `sublevel` */
-	ST_NAMED,     /* maps each name to an ST_OBJECT */
+	ST_NAMED,     /* a mapping from user-chosen names to ST_OBJECTs */
 	ST_LIST,      /* a list in which each item is an ST_OBJECT */
 };
 
@@ -47,12 +48,12 @@ struct schema_key {
 	 */
 	unsigned char since_minor;
 	enum schema_class class;
-	const struct schema_level
-		*sublevel; /* the nested keys of an ST_OBJECT, ST_NAMED or ST_LIST */
+	/* The nested keys of an ST_OBJECT, ST_NAMED or ST_LIST. */
+	const struct schema_level *sublevel;
 	/* Replaces short forms with long ones before the type is checked. Returns NULL on error. */
 	struct yaml_node *(*normalize)(struct check *c, struct yaml_node *n,
 				       const struct compose_path *path);
-	const char *note; /* explains a warning or an error, or gives a hint */
+	const char *note; /* appended to the warning or error, if any; otherwise documentation */
 	bool required;
 	bool nullable;
 	/*
@@ -63,11 +64,11 @@ struct schema_key {
 };
 
 struct schema_level {
-	const char *name; /* name of the level in the documentation */
+	const char *name; /* config_tree.c recognizes levels by this name */
 	const struct schema_key *keys;
 	size_t n_keys;
 	enum {
-		LEVEL_CLOSED,
+		LEVEL_CLOSED,     /* unknown keys are errors */
 		LEVEL_EXTENSIBLE, /* x-… keys are allowed */
 		LEVEL_OPEN,       /* any key is allowed */
 	} unknown_keys;           /* the policy for keys that are not in the table */

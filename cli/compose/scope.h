@@ -20,11 +20,11 @@ struct scope {
 	const struct scope *outer;
 	char *dir;                  /* absolute */
 	struct sw_strmap vars;      /* variables from env files: name -> value */
-	struct interpolate_env env; /* looks variables up in this scope */
+	struct interpolate_env env; /* lets interpolation look up this scope's variables */
 };
 
 /**
- * Creates a scope that lives until scope_free_all is called. `dir` may be relative to the outer
+ * Creates a scope, which lives until scope_free_all is called. `dir` may be relative to the outer
  * scope's folder.
  */
 struct scope *scope_new(struct load *l, const struct scope *outer, const char *dir);

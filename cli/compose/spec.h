@@ -28,8 +28,8 @@ int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err) SW_M
 /** Parses --mount: type=volume,source=…,target=… */
 int spec_parse_mount(const char *s, Pb__Mount **ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns an error message if the mount is invalid, or NULL otherwise. Detects options that belong
- * to another mount type, and a missing source or target.
+ * Returns an error message if the mount is invalid, or NULL otherwise. For example, a mount is
+ * invalid if it lacks a target, or has options that belong to another mount type.
  */
 const char *spec_mount_error(const Pb__Mount *m);
 

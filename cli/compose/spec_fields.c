@@ -27,7 +27,7 @@ static int parse_field(const char **cursor, struct sw_buf *b, struct sw_error *e
 		sw_buf_addc(b, *p);
 	}
 	if (*p != '"' || (p[1] && p[1] != ','))
-		return sw_fail(err, SW_EINVAL, "quotes do not match in \"%.100s\"", *cursor);
+		return sw_fail(err, SW_EINVAL, "mismatched quotes in \"%.100s\"", *cursor);
 	*cursor = p + 1;
 	return 0;
 }

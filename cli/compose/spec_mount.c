@@ -28,9 +28,9 @@ const char *spec_mount_error(const Pb__Mount *m)
 	if (*m->target == 0)
 		return "a mount needs a target";
 	if (m->type == PB__MOUNT_TYPE__MOUNT_BIND && *m->source == 0)
-		return "a bind needs a source";
+		return "a bind mount needs a source";
 	if (m->type == PB__MOUNT_TYPE__MOUNT_TMPFS && *m->source)
-		return "a tmpfs has no source";
+		return "a tmpfs mount can't have a source";
 	if (has_bind_options && m->type != PB__MOUNT_TYPE__MOUNT_BIND)
 		return "bind options are incompatible with this type of mount";
 	if (has_volume_options && m->type != PB__MOUNT_TYPE__MOUNT_VOLUME)
@@ -40,7 +40,7 @@ const char *spec_mount_error(const Pb__Mount *m)
 	if (*m->propagation && !is_propagation(m->propagation))
 		return "propagation must be [r]private, [r]shared or [r]slave";
 	if (m->tmpfs_mode > 07777)
-		return "the mode of a tmpfs is 07777 at most";
+		return "the mode of a tmpfs mount must be at most 07777";
 	return NULL;
 }
 
@@ -112,7 +112,7 @@ int spec_parse_volume(const char *s, Pb__Mount **ret, struct sw_error *err)
 	size_t n;
 
 	if (*s == 0)
-		return sw_fail(err, SW_EINVAL, "the volume is empty");
+		return sw_fail(err, SW_EINVAL, "the volume specification is empty");
 	n = split_parts(text, parts);
 	if (n == 0)
 		return sw_fail(err, SW_EINVAL, "empty section between colons in volume \"%s\"", s);
@@ -174,7 +174,8 @@ static int parse_mount_type(Pb__Mount *m, const char *value, struct sw_error *er
 			m->type = (Pb__MountType)i;
 			return 0;
 		}
-	return sw_fail(err, SW_EINVAL, "mount type \"%s\": expected bind, volume or tmpfs", value);
+	return sw_fail(err, SW_EINVAL, "invalid mount type \"%s\": expected bind, volume or tmpfs",
+		       value);
 }
 
 static int parse_bind_option(struct mount_parser *parser, const char *key, const char *value,
@@ -187,7 +188,7 @@ static int parse_bind_option(struct mount_parser *parser, const char *key, const
 		msg_set_str(&parser->mount->propagation, value);
 		return 0;
 	}
-	return sw_fail(err, SW_EINVAL, "unknown option '%s' for a bind", key);
+	return sw_fail(err, SW_EINVAL, "unknown option '%s' for a bind mount", key);
 }
 
 static int parse_volume_option(struct mount_parser *parser, const char *key, const char *value,
@@ -207,7 +208,7 @@ static int parse_volume_option(struct mount_parser *parser, const char *key, con
 	else if (sw_streq(key, "volume-opt"))
 		add_key_value(&parser->mount->driver_opts, &parser->mount->n_driver_opts, value);
 	else
-		return sw_fail(err, SW_EINVAL, "unknown option '%s' for a volume", key);
+		return sw_fail(err, SW_EINVAL, "unknown option '%s' for a volume mount", key);
 	return 0;
 }
 
@@ -230,7 +231,7 @@ static int parse_tmpfs_option(struct mount_parser *parser, const char *key, cons
 			return 0;
 		}
 	}
-	return sw_fail(err, SW_EINVAL, "invalid option '%s=%s' for a tmpfs", key,
+	return sw_fail(err, SW_EINVAL, "invalid option '%s=%s' for a tmpfs mount", key,
 		       value ? value : "");
 }
 

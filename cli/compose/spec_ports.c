@@ -76,8 +76,8 @@ static void add_port(Pb__PortConfig ***ports, size_t *n, const Pb__PortConfig *p
 }
 
 /*
- * Ranges of equal length are mapped one to one. A single target is published on every port of the
- * published range. `s` is the original text, for error messages.
+ * Ranges of equal length are mapped one to one. If there is only one target port, every published
+ * port maps to it. `s` is the original text, for error messages.
  */
 static int add_range(const char *s, const Pb__PortConfig *prototype,
 		     const struct port_range *target, const struct port_range *published,
@@ -91,7 +91,7 @@ static int add_range(const char *s, const Pb__PortConfig *prototype,
 		return 0;
 	}
 	if (n_targets != 1 && n_targets != published->hi - published->lo + 1)
-		return sw_fail(err, SW_EINVAL, "ranges of different length in port \"%s\"", s);
+		return sw_fail(err, SW_EINVAL, "the two ranges in port \"%s\" differ in length", s);
 	for (uint32_t i = 0; i <= published->hi - published->lo; i++)
 		add_port(ports, n, prototype, n_targets == 1 ? target->lo : target->lo + i,
 			 published->lo + i);
@@ -109,7 +109,7 @@ int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct s
 		*slash = 0;
 		if (!spec_parse_protocol(slash + 1, &prototype.protocol))
 			return sw_fail(err, SW_EINVAL,
-				       "protocol of port \"%s\" must be tcp, udp or sctp", s);
+				       "the protocol of port \"%s\" must be tcp, udp or sctp", s);
 	}
 	colon = strrchr(text, ':');
 	if (colon) {
@@ -124,14 +124,15 @@ int spec_parse_ports(const char *s, Pb__PortConfig ***ports, size_t *n, struct s
 	}
 	if (!parse_range(colon ? colon + 1 : text, &target) || target.lo == 0)
 		return sw_fail(err, SW_EINVAL,
-			       "port \"%s\" is not [[ip:]published:]target[/protocol] with numbers "
-			       "from 1 to 65535 or ranges lo-hi",
+			       "invalid port \"%s\": expected [[ip:]published:]target[/protocol], "
+			       "where each port is a number from 1 to 65535 "
+			       "or a range such as 80-89",
 			       s);
 	if (ip && !unbracket_ip(ip))
 		return sw_fail(err, SW_EINVAL, "\"%s\" in port \"%s\" is not an IP address", ip, s);
 	if (!sw_is_empty(published_text) && !parse_range(published_text, &published))
 		return sw_fail(err, SW_EINVAL,
-			       "published part of port \"%s\" is not a number or range", s);
+			       "the published port in \"%s\" is not a number or a range", s);
 	if (ip)
 		prototype.host_ip = ip;
 	return add_range(s, &prototype, &target, sw_is_empty(published_text) ? NULL : &published,
@@ -150,13 +151,14 @@ static int parse_publish_field(void *arg, const char *key, const char *value, st
 	if (sw_streq(key, "protocol")) {
 		if (spec_parse_protocol(value, &p->protocol))
 			return 0;
-		return sw_fail(err, SW_EINVAL, "protocol \"%s\": expected tcp, udp or sctp", value);
+		return sw_fail(err, SW_EINVAL, "invalid protocol \"%s\": expected tcp, udp or sctp",
+			       value);
 	}
 	if (sw_streq(key, "mode")) {
 		if (spec_parse_publish_mode(value, &p->mode))
 			return 0;
-		return sw_fail(err, SW_EINVAL, "publish mode \"%s\": expected ingress or host",
-			       value);
+		return sw_fail(err, SW_EINVAL,
+			       "invalid publish mode \"%s\": expected ingress or host", value);
 	}
 	if (sw_streq(key, "host_ip")) {
 		msg_set_str(&p->host_ip, value);

@@ -29,7 +29,8 @@ static int parse_ref_field(void *arg, const char *key, const char *value, struct
 		mode = strtoul(value, &end, 8);
 		if (*end || end == value || mode > 07777)
 			return sw_fail(err, SW_EINVAL,
-				       "mode \"%s\": expected an octal number such as 0440", value);
+				       "invalid mode \"%s\": expected an octal number such as 0440",
+				       value);
 		ref->mode = (uint32_t)mode;
 	} else {
 		return sw_fail(err, SW_EINVAL, "unknown option '%s'", key);
@@ -83,7 +84,8 @@ static int parse_network_field(void *arg, const char *key, const char *value, st
 		char *eq = strchr(name, '=');
 
 		if (eq == NULL)
-			return sw_fail(err, SW_EINVAL, "driver-opt \"%s\" is not key=value", value);
+			return sw_fail(err, SW_EINVAL,
+				       "invalid driver-opt \"%s\": expected key=value", value);
 		*eq = 0;
 		msg_kv_set(&network->driver_opts, &network->n_driver_opts, name, eq + 1);
 	} else {
@@ -126,7 +128,8 @@ int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 	bool known = false;
 
 	if (soft_text == NULL)
-		return sw_fail(err, SW_EINVAL, "ulimit \"%s\" is not name=soft[:hard]", s);
+		return sw_fail(err, SW_EINVAL, "invalid ulimit \"%s\": expected name=soft[:hard]",
+			       s);
 	*soft_text++ = 0;
 	for (size_t i = 0; i < SW_COUNT(names); i++)
 		known |= sw_streq(names[i], text);
@@ -136,12 +139,15 @@ int spec_parse_ulimit(const char *s, Pb__Ulimit **ret, struct sw_error *err)
 	if (hard_text)
 		*hard_text++ = 0;
 	if (!sw_parse_i64(soft_text, -1, INT64_MAX, &soft))
-		return sw_fail(err, SW_EINVAL, "ulimit \"%s\" is not name=soft[:hard]", s);
+		return sw_fail(err, SW_EINVAL, "invalid ulimit \"%s\": expected name=soft[:hard]",
+			       s);
 	hard = soft;
 	if (hard_text && !sw_parse_i64(hard_text, -1, INT64_MAX, &hard))
-		return sw_fail(err, SW_EINVAL, "ulimit \"%s\" is not name=soft[:hard]", s);
+		return sw_fail(err, SW_EINVAL, "invalid ulimit \"%s\": expected name=soft[:hard]",
+			       s);
 	if (hard != -1 && (soft == -1 || soft > hard))
-		return sw_fail(err, SW_EINVAL, "the soft limit of \"%s\" is above the hard one", s);
+		return sw_fail(err, SW_EINVAL, "the soft limit of \"%s\" exceeds the hard limit",
+			       s);
 	u = (Pb__Ulimit *)msg_clone(&empty.base);
 	msg_set_str(&u->name, text);
 	u->soft = soft;
@@ -178,8 +184,7 @@ int spec_parse_device(const char *s, Pb__Device **ret, struct sw_error *err)
 	sw_strv_free(parts);
 	if (!valid)
 		return sw_fail(err, SW_EINVAL,
-			       "device \"%s\" is not /source[:/target[:rwm]] with absolute paths",
-			       s);
+			       "invalid device \"%s\": expected /source[:/target[:rwm]]", s);
 	return 0;
 }
 
@@ -256,7 +261,7 @@ static size_t registry_host_length(const char *s, size_t n)
 }
 
 /* Skips Docker Hub's host name, and the "library/" prefix (8 bytes) of its official images. */
-static const char *without_default_host(const char *s)
+static const char *skip_docker_hub_prefix(const char *s)
 {
 	static const char *const hosts[] = {"docker.io/", "index.docker.io/"};
 
@@ -292,6 +297,7 @@ int spec_normalize_image(const char *s, char **ret, struct sw_error *err)
 			       "\"%s\" is not an image reference "
 			       "([host[:port]/]name[:tag][@sha256:…], with a lower-case name)",
 			       s);
-	*ret = sw_asprintf("%s%s", without_default_host(s), at_sign || tag_colon ? "" : ":latest");
+	*ret = sw_asprintf("%s%s", skip_docker_hub_prefix(s),
+			   at_sign || tag_colon ? "" : ":latest");
 	return 0;
 }

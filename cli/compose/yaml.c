@@ -88,8 +88,8 @@ struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
 }
 
 /*
- * Grows an array in the pool. Old copies stay until the pool is freed, but together they are no
- * larger than the current one.
+ * Grows an array in the pool. The old copies are not freed until the pool is, but since the size
+ * doubles each time, together they are smaller than the current array.
  */
 static void *grow_array(struct yaml_pool *p, void *old, size_t n, size_t *cap, size_t item_size)
 {
@@ -260,7 +260,7 @@ static struct yaml_node *find_anchor(struct yaml_reader *r, const yaml_event_t *
 		fail_at(r, &e->start_mark, message);
 		return NULL;
 	}
-	snprintf(message, sizeof message, "no anchor &%.60s above", name);
+	snprintf(message, sizeof message, "undefined anchor &%.60s", name);
 	fail_at(r, &e->start_mark, message);
 	return NULL;
 }
@@ -285,7 +285,7 @@ static void attach_node(struct yaml_reader *r, struct yaml_node *n, const yaml_e
 	} else if (n->kind != YAML_SCALAR) {
 		fail_at(r, &e->start_mark, "the key of a mapping must be a single value");
 	} else if (parent->n >= YAML_MAP_MAX) {
-		fail_at(r, &e->start_mark, "a mapping may have 10000 keys at most");
+		fail_at(r, &e->start_mark, "a mapping may have at most 10000 keys");
 	} else {
 		*key = n;
 	}
@@ -294,7 +294,7 @@ static void attach_node(struct yaml_reader *r, struct yaml_node *n, const yaml_e
 static void open_node(struct yaml_reader *r, struct yaml_node *n, const yaml_event_t *e)
 {
 	if (r->depth >= YAML_DEPTH_MAX) {
-		fail_at(r, &e->start_mark, "nested more than 64 levels deep");
+		fail_at(r, &e->start_mark, "values are nested more than 64 levels deep");
 		return;
 	}
 	n->open = true;
@@ -302,7 +302,7 @@ static void open_node(struct yaml_reader *r, struct yaml_node *n, const yaml_eve
 	r->stack[r->depth++] = n;
 }
 
-/* Pairs with equal keys stay in the order in which the file has them. */
+/* Pairs with equal keys keep their order from the file. */
 static int compare_pair_keys(const void *pa, const void *pb)
 {
 	const struct yaml_pair *const *a = pa, *const *b = pb;
@@ -427,12 +427,13 @@ static void report_parser_error(struct yaml_reader *r)
 	const yaml_mark_t *m = &p->problem_mark;
 
 	if (p->error == YAML_READER_ERROR)
-		diag_pos(r->diag, DIAG_ERROR, r->file, 0, 0, NULL, "not UTF-8 text at byte %zu: %s",
-			 p->problem_offset, p->problem ? p->problem : "bad character");
+		diag_pos(r->diag, DIAG_ERROR, r->file, 0, 0, NULL,
+			 "invalid UTF-8 text at byte %zu: %s", p->problem_offset,
+			 p->problem ? p->problem : "bad character");
 	else
 		diag_pos(r->diag, DIAG_ERROR, r->file, (uint32_t)m->line + 1,
-			 (uint32_t)m->column + 1, NULL, "not YAML: %s%s%s",
-			 p->problem ? p->problem : "broken", p->context ? " " : "",
+			 (uint32_t)m->column + 1, NULL, "invalid YAML: %s%s%s",
+			 p->problem ? p->problem : "syntax error", p->context ? " " : "",
 			 p->context ? p->context : "");
 	r->failed = true;
 }
@@ -449,7 +450,7 @@ struct yaml_reader *yaml_open(struct yaml_pool *p, struct diag *d, uint16_t file
 		abort(); /* out of memory */
 	yaml_parser_set_input_string(&r->parser, (const unsigned char *)text, n);
 	if (n > YAML_BYTES_MAX) {
-		diag_pos(d, DIAG_ERROR, file, 0, 0, NULL, "larger than 4 MB");
+		diag_pos(d, DIAG_ERROR, file, 0, 0, NULL, "the file is larger than 4 MB");
 		r->failed = true;
 	}
 	return r;

@@ -38,7 +38,7 @@ struct yaml_node {
 	uint16_t file;      /* the number that diag_add_source returned */
 	bool quoted;        /* a quoted or block scalar, or one in which variables were expanded */
 	bool open;          /* still being parsed, so an alias to it would be a cycle */
-	bool damaged;       /* an invalid child was dropped, so don't report missing keys */
+	bool damaged;       /* an invalid child was removed, so don't report missing keys */
 	bool bare_literal;  /* scalar: a number or boolean, printed without quotes */
 	bool synthetic;     /* map: generated from a short form; valid in any file version */
 	bool reset;         /* !reset: removes the value set by earlier files */
@@ -64,7 +64,7 @@ bool yaml_next_document(struct yaml_reader *r, struct yaml_node **ret);
 void yaml_warn_extra_document(struct yaml_reader *r);
 void yaml_close(struct yaml_reader *r);
 
-/** These create a node at the position of `origin` (which may be NULL). */
+/** These two functions create a node at the position of `origin` (which may be NULL). */
 struct yaml_node *yaml_new(struct yaml_pool *p, enum yaml_kind kind,
 			   const struct yaml_node *origin);
 struct yaml_node *yaml_new_text(struct yaml_pool *p, const char *text,
@@ -87,7 +87,7 @@ bool yaml_is_null(const struct yaml_node *n);
 /** Returns a phrase for error messages, such as "a mapping" or "a list". */
 const char *yaml_kind_name(const struct yaml_node *n);
 /**
- * Returns how much the node counts towards YAML_VALUES_MAX, excluding its children. A long string
- * counts as several values.
+ * Returns how much the node itself, without its children, counts towards YAML_VALUES_MAX. A long
+ * string counts as several values.
  */
 size_t yaml_weight(const struct yaml_node *n);

@@ -57,9 +57,9 @@ static bool is_dry_run_rollback(const void *request)
 
 static const struct {
 	const char *method;
-	enum allow_policy allow;
+	enum allow_policy policy;
 	/*
-	 * If this returns true, the request is always allowed, whatever `allow` says. May be NULL.
+	 * If this returns true, the request is always allowed, regardless of `policy`. May be NULL.
 	 */
 	bool (*is_read_only)(const void *request);
 } call_rules[] = {
@@ -83,6 +83,6 @@ enum allow_policy allow_policy_for_call(const char *method, const ProtobufCMessa
 			return call_rules[i].is_read_only != NULL &&
 					       call_rules[i].is_read_only(request)
 				       ? ALLOW_ALWAYS
-				       : call_rules[i].allow;
+				       : call_rules[i].policy;
 	return ALLOW_NEVER;
 }

@@ -11,7 +11,7 @@
 
 struct dashboard;
 
-/** Provided by the rest of the program. */
+/** The settings and callbacks that the caller provides. */
 struct dashboard_env {
 	uv_loop_t *loop;
 	unsigned port;                    /* 0 selects any free port */

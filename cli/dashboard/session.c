@@ -1,7 +1,7 @@
 /*
  * Serves the WebSocket of one open dashboard page: checks the access key in the page's first
- * message (the "hello"), and then relays the page's calls to a manager. The calls' streams are
- * paused whenever the page can't keep up.
+ * message (the "hello"), and then relays the page's calls to a manager. Replies from the manager
+ * are paused whenever the page can't keep up.
  */
 #include "base/list.h"
 #include "base/loop.h"

@@ -8,11 +8,11 @@
 #include <limits.h>
 
 /*
- * The uploaded files appear to be in the virtual folder UPLOAD_DIR. That folder is deeply nested,
- * so that even a path with ".." resolves to somewhere below UPLOAD_ROOT. This prefix then shows
- * that the path was relative.
+ * The loader is told that the uploaded files are in UPLOAD_DIR, a folder that does not exist. It is
+ * deeply nested, so that even a path with ".." resolves to somewhere below UPLOAD_ROOT. A resolved
+ * path that starts with UPLOAD_ROOT was therefore relative in the stack file.
  */
-#define UPLOAD_ROOT "/(dropped)"
+#define UPLOAD_ROOT "/(uploaded)"
 #define UPLOAD_DIR  UPLOAD_ROOT "/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-/-"
 
 enum {
@@ -72,7 +72,7 @@ static int upload_read(void *arg, const char *path, size_t max, char **ret, size
 	if (content == NULL) {
 		if (!sw_streq(name, ".env")) /* .env is optional */
 			add_to_set(u->missing_paths, name);
-		return sw_fail(err, SW_ENOTFOUND, "%s was not dropped with the stack file", name);
+		return sw_fail(err, SW_ENOTFOUND, "%s was not uploaded with the stack file", name);
 	}
 	if (*ret_n > max)
 		return sw_fail(err, SW_ETOOBIG, "%s is larger than %zu bytes", name, max);
@@ -80,7 +80,10 @@ static int upload_read(void *arg, const char *path, size_t max, char **ret, size
 	return 0;
 }
 
-/* Refuses builds and mounts of relative paths, since both need the stack file's real folder. */
+/*
+ * Refuses `build` sections and bind mounts with relative paths, since both need the stack file's
+ * real folder.
+ */
 static int check_self_contained(const struct compose_result *loaded, struct sw_error *err)
 {
 	if (loaded->n_builds > 0)
@@ -95,11 +98,12 @@ static int check_self_contained(const struct compose_result *loaded, struct sw_e
 		for (size_t k = 0; k < s->task->container->n_mounts; k++)
 			if (sw_skip_prefix(s->task->container->mounts[k]->source, UPLOAD_ROOT) !=
 			    NULL)
-				return sw_fail(err, SW_EUNSUPP,
-					       "service %s mounts a relative path, but a dropped "
-					       "file has no folder: write an absolute path, "
-					       "or run swarmctl stack deploy",
-					       s->name);
+				return sw_fail(
+					err, SW_EUNSUPP,
+					"service %s mounts a relative path, which can't be "
+					"resolved in an uploaded file: use an absolute path, "
+					"or run swarmctl stack deploy",
+					s->name);
 	}
 	return 0;
 }
@@ -143,7 +147,7 @@ json_t *specs_load_stack(const struct dashboard_env *env, const json_t *request,
 			 missing_paths, "variables", used_variables);
 }
 
-static void changes_add(void *changes, const char *line)
+static void append_change(void *changes, const char *line)
 {
 	json_array_append_new(changes, msg_json_string(line));
 }
@@ -159,6 +163,6 @@ json_t *specs_diff(const json_t *request, struct sw_error *err)
 	if (from == NULL || to == NULL)
 		return NULL;
 	changes = json_array();
-	msg_diff(type, from, to, CHANGES_MAX, changes_add, changes);
+	msg_diff(type, from, to, CHANGES_MAX, append_change, changes);
 	return json_pack("{so}", "changes", changes);
 }

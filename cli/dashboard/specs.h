@@ -8,8 +8,8 @@
 #include "cli/dashboard/dashboard.h"
 
 /**
- * Loads stack files that the user dragged onto the page. They can't refer to this host's files or
- * environment variables. This function blocks.
+ * Loads stack files that the user dragged onto the page. The stack files have no access to this
+ * host's other files or its environment variables. This function blocks.
  */
 json_t *specs_load_stack(const struct dashboard_env *env, const json_t *request,
 			 struct sw_error *err);

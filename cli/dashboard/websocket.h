@@ -11,8 +11,8 @@
 struct websocket;
 
 /**
- * Both callbacks are called from within the functions below. on_text may call websocket_send and
- * websocket_close, but not websocket_free.
+ * Both callbacks are called synchronously, from the functions below. on_text may call
+ * websocket_send and websocket_close, but not websocket_free.
  */
 struct websocket_ops {
 	void (*on_text)(void *arg, const char *text, size_t n);

@@ -7,7 +7,7 @@
 /* Converts a POSIX mode to Go's fs.FileMode. */
 static json_int_t to_go_file_mode(unsigned mode)
 {
-	/* A POSIX file type, and Go's bits for it. */
+	/* Each row is a POSIX file type and the corresponding fs.FileMode bits. */
 	static const unsigned types[][2] = {{S_IFDIR, 1U << 31}, {S_IFLNK, 1U << 27},
 					    {S_IFBLK, 1U << 26}, {S_IFCHR, 1U << 26 | 1U << 21},
 					    {S_IFIFO, 1U << 25}, {S_IFSOCK, 1U << 24}};

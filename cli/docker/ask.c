@@ -17,8 +17,8 @@ enum {
 };
 
 /*
- * Limits the total size of the answers cached for clients of the read-only socket, which are not
- * trusted. Otherwise each of their connections could keep a list of all tasks in memory.
+ * Limits the total size of the answers cached for the untrusted clients of the read-only socket.
+ * Without a limit, each of their connections could keep a list of all tasks in memory.
  */
 enum { READ_ONLY_BYTES_MAX = 128 << 20 };
 
@@ -146,8 +146,8 @@ static void begin_call(struct request *r, enum cli_method method, const void *me
 }
 
 /*
- * Returns the next cached answer, or NULL if its call failed. If no answer is cached, starts the
- * call and returns NULL.
+ * Returns the next cached answer, or NULL if its call failed. If the answer is not cached yet,
+ * starts the call and returns NULL.
  */
 static const struct answer *get_answer(struct request *r, enum cli_method method,
 				       const void *message, uint64_t timeout_ms)

@@ -1,10 +1,10 @@
 /*
- * POST /build, the classic builder's protocol: the client sends its context as a tar archive, and
- * reads progress messages, one per line.
+ * Handles POST /build, the protocol of Docker's classic builder: the client sends the build context
+ * as a tar archive, and reads progress messages, one per line.
  *
  * A thread runs swarm-tar to unpack the archive into a folder, and then builds the image as
- * `swarmctl image build` would. A socket pair carries the archive from the event loop to the
- * thread, and the progress back. Closing the loop's end cancels the build.
+ * `swarmctl image build` would. The event loop sends the archive to the thread over a socket pair,
+ * and reads the progress messages from it. Closing the loop's socket cancels the build.
  */
 #include "base/fs.h"
 #include "base/process.h"
@@ -95,7 +95,8 @@ static int build_from_folder(struct builder *b, const char *dir, struct sw_error
 	struct stat st;
 	int rc;
 
-	if (!builder_has_client(b)) /* the archive may have been cut off between two files */
+	/* If the client has gone, the archive may be incomplete even though it unpacked cleanly. */
+	if (!builder_has_client(b))
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	if (relative == NULL || *relative != '/' || stat(dockerfile_path, &st) != 0 ||
 	    !S_ISREG(st.st_mode))
@@ -155,7 +156,7 @@ static bool relay_on_data(struct relay *relay, const void *p, size_t n)
 	return true;
 }
 
-/* Clients parse the image's ID from these lines. */
+/* Sends the final lines of a successful build, from which clients parse the image's ID. */
 static void send_image_id(struct request *r, const struct builder *b)
 {
 	reply_begin(r, BODY_PROGRESS);
@@ -257,8 +258,8 @@ static void read_pairs_parameter(struct request *r, const char *parameter, char 
 }
 
 /*
- * Docker clients send the credentials of all their registries. Unusable ones are skipped, because
- * the build may not need them.
+ * Docker clients send the credentials for every registry that they know. Invalid credentials are
+ * skipped rather than refused, because the build may not need them.
  */
 static void read_registry_logins(const struct request *r, Pb__BuildStart *start)
 {
@@ -284,7 +285,7 @@ static void read_options(struct request *r, Pb__BuildStart *start)
 	/* Each row is an unsupported query parameter, and what the user can do instead. */
 	static const char *const unsupported[][2] = {
 		{"remote", "clone the repository, and build from that folder"},
-		{"extrahosts", "use addresses, or --network host"},
+		{"extrahosts", "use IP addresses instead of names, or --network host"},
 		{"squash", "use a multi-stage build"},
 		{"session", "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
 	};

@@ -1,6 +1,6 @@
 /*
- * Finds, lists and inspects containers for the Docker API. The ask functions return no result while
- * their RPC is pending; the handler then runs again when the answer arrives (see ask.c).
+ * Finds, lists and inspects containers for the Docker API. The ask_* functions return no result
+ * while their RPC is pending; the handler then runs again when the answer arrives (see ask.c).
  */
 #include "base/clock.h"
 #include "base/id.h"
@@ -169,8 +169,8 @@ void containers_inspect(struct request *r)
 					    &r->view));
 }
 
-static bool filter_allows_either(const struct request *r, const char *key, const char *a,
-				 const char *b)
+static bool filter_matches_either(const struct request *r, const char *key, const char *a,
+				  const char *b)
 {
 	return filters_allow(r->filters, key, FILTER_EQUAL, a) ||
 	       filters_allow(r->filters, key, FILTER_EQUAL, b);
@@ -188,11 +188,11 @@ static bool passes_filters(const struct request *r, const Pb__Container *c, cons
 	bool image_ok = filters_allow(r->filters, "ancestor", FILTER_EQUAL, c->image_id);
 
 	for (size_t i = 0; i < spec->n_networks; i++)
-		network_ok |= filter_allows_either(r, "network", spec->networks[i]->name,
-						   sw_id(spec->networks[i]->network_id).s);
+		network_ok |= filter_matches_either(r, "network", spec->networks[i]->name,
+						    sw_id(spec->networks[i]->network_id).s);
 	for (size_t i = 0; i < spec->container->n_mounts; i++)
-		volume_ok |= filter_allows_either(r, "volume", spec->container->mounts[i]->source,
-						  spec->container->mounts[i]->target);
+		volume_ok |= filter_matches_either(r, "volume", spec->container->mounts[i]->source,
+						   spec->container->mounts[i]->target);
 	for (size_t i = 0; (ancestor = filters_value(r->filters, "ancestor", i)) != NULL; i++)
 		image_ok |= image_same_tag(ancestor, container_image(c));
 	return network_ok && volume_ok && image_ok && request_filters_match(r, summary) &&

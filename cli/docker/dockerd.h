@@ -10,8 +10,8 @@
 #include "proto/rpc/rpc.h"
 
 /**
- * The state of the program. Only the exec instances outlive a request, so a restart loses nothing
- * else.
+ * The state of the program. Only exec instances outlive a request, so they are all that a restart
+ * loses.
  */
 struct dockerd {
 	uv_loop_t *loop;

@@ -1,7 +1,7 @@
 /*
  * GET /events: streams container events from this node's agent. On a manager, it streams cluster
- * events too. When the leader changes, the cluster's events resume where they left off, and the
- * client notices nothing.
+ * events too. When the leader changes, the stream of cluster events resumes where it left off, so
+ * the client sees no gap.
  */
 #include "base/clock.h"
 #include "base/omap.h"
@@ -25,7 +25,7 @@ struct events {
 	struct omap buffered;
 	bool replaying; /* the manager is sending past events, which may be duplicates */
 	/*
-	 * The ID and time of the latest cluster event. A new watch resumes from there.
+	 * The ID and time of the latest cluster event, from which a new watch resumes.
 	 */
 	uint64_t last_event_id;
 	int64_t resume_at_ms;
@@ -69,7 +69,7 @@ static bool matches_filters(const struct request *r, const json_t *event)
 
 /* ---- the stream ---- */
 
-/* Frees the buffered events. flush_events calls this too. */
+/* Frees the buffered events. Also called by flush_events. */
 static void events_on_close(struct request *r)
 {
 	struct events *state = r->state;
@@ -82,9 +82,9 @@ static void events_on_close(struct request *r)
 }
 
 /*
- * Sends the headers, if not yet sent, and the buffered events. Ends the response if `until` has
- * passed. The headers are sent no earlier because, once a client has them, it assumes that it will
- * miss no event.
+ * Sends the headers, if not yet sent, and the buffered events. Ends the response if the `until`
+ * time has passed. The headers are held back until now because a client takes them as a sign that
+ * it is subscribed to all further events.
  */
 static void flush_events(struct request *r)
 {
@@ -132,7 +132,10 @@ static void events_on_message(struct request *r, const ProtobufCMessage *m)
 		    NULL)
 		handle_event(r, e);
 	if (update->action == PB__WATCH_EVENT__ACTION__SYNC) {
-		/* Only the manager sets time_ms. from_manager doubles as the stream's index. */
+		/*
+		 * Only the manager sets time_ms. from_manager is 0 or 1, so it is also the index of
+		 * the stream (AGENT_STREAM or MANAGER_STREAM).
+		 */
 		bool from_manager = update->time_ms != 0;
 
 		state->unsynced_streams &= ~(1U << from_manager);
@@ -191,7 +194,10 @@ void events_follow(struct request *r)
 	if (!request_ok(r))
 		return;
 	message.past = *request_text(r, "since") != 0 || state.until_ms != 0;
-	/* With `until` but no `since`, start at 1 ms, so that all past events are replayed. */
+	/*
+	 * With `until` but no `since`, message.past is 1. Resuming from 1 ms after the epoch
+	 * replays all past events.
+	 */
 	state.resume_at_ms = state.since_ms ?: message.past;
 	state.unsynced_streams = 1U << AGENT_STREAM | (unsigned)state.with_cluster
 							      << MANAGER_STREAM;

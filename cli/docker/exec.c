@@ -10,14 +10,14 @@ enum { EXEC_BYTES_MAX = 1 << 20 }; /* enough for a few thousand exec instances *
 enum { EXIT_CANNOT_RUN = 126 };
 
 /*
- * An exec instance: one command. It is kept in memory because clients create, start and inspect it
- * in separate requests.
+ * An exec instance represents one command. It is kept in memory because clients create, start and
+ * inspect it in separate requests.
  */
 struct exec {
 	struct sw_list link;
 	char id[65]; /* 32 random bytes, in hex */
 	Pb__ExecStart *start;
-	size_t bytes; /* its memory, which counts towards EXEC_BYTES_MAX */
+	size_t bytes; /* memory used; counts towards EXEC_BYTES_MAX */
 	bool local;   /* the container is on this node */
 	bool attach_stdout, attach_stderr, started;
 	struct request *start_request; /* NULL unless the command is running */
@@ -115,7 +115,7 @@ static const struct map_row exec_config_rows[] = {
 	{"WorkingDir", "workdir"},
 	{"Tty", "tty"},
 	{"AttachStdin", "input"},
-	{"Privileged", .refusal = "a command has the capabilities of its container"},
+	{"Privileged", .refusal = "a command always runs with its container's capabilities"},
 	{0},
 };
 static const struct map exec_config = {exec_config_rows, .read = exec_config_read};
@@ -215,8 +215,8 @@ static void exec_on_data(struct request *r, const void *p, size_t n)
 }
 
 /*
- * Forwards EOF only if the command's stdin is attached. Otherwise the client closes its side at
- * once, but our RPC stream must stay open to carry terminal resizes.
+ * Forwards EOF only if the command's stdin is attached. Without stdin, the client closes its side
+ * at once, but our RPC stream must stay open to carry terminal resizes.
  */
 static void exec_on_data_end(struct request *r)
 {

@@ -63,8 +63,8 @@ void files_create(struct request *r)
 }
 
 /*
- * Docker lets an update change only the labels. We let it change the data too, and then update the
- * services that use the data.
+ * In Docker, an update can only change the labels. Here it can change the data too, in which case
+ * the services that use the data are updated.
  */
 void files_update(struct request *r)
 {

@@ -18,7 +18,7 @@ const Pb__Service *find_service(struct request *r, const char *ref);
 /* ---- containers.c ---- */
 
 /**
- * A container that find_container has found. `info` may point to `remote`, so don't copy this
+ * The result of find_container. `info` may point to `remote`, so don't copy this
  * struct.
  */
 struct found_container {
@@ -52,8 +52,8 @@ const Pb__Container **find_local_containers(struct request *r);
 json_t *find_image(struct request *r, const char *name);
 const Pb__ImageListReply *find_images(struct request *r);
 /**
- * Returns `repository` followed by the query parameter `tag`, which may be a digest. The caller
- * frees.
+ * Returns "repository:tag" or "repository@digest", using the query parameter `tag`. Without that
+ * parameter, returns just the repository. The caller frees.
  */
 char *image_with_tag(const struct request *r, const char *repository);
 

@@ -15,8 +15,8 @@ static const void *ask_image(struct request *r, enum cli_method m, const char *n
 					: ask(r, m, &req);
 	/*
 	 * Clients recognize a missing image by this exact message. An invalid name counts as
-	 * missing too, because `docker inspect` looks up every name that it is given as a possible
-	 * image.
+	 * missing too, because `docker inspect` tries each of its arguments as an image name,
+	 * whatever kind of object it names.
 	 */
 	if (r->err.code == SW_ENOTFOUND || (r->err.code == SW_EINVAL && m == METHOD_ImageInspect))
 		sw_fail(&r->err, SW_ENOTFOUND, "No such image: %s", name);
@@ -273,7 +273,7 @@ void images_save(struct request *r)
 	if (*r->name != 0)
 		msg_add_str(&req->refs, &req->n_refs, r->name);
 	if (req->n_refs == 0)
-		sw_fail(&r->err, SW_EINVAL, "expected the parameter \"names\"");
+		sw_fail(&r->err, SW_EINVAL, "the parameter \"names\" is required");
 	else
 		stream_open(r, &callbacks, METHOD_ImageSave, req);
 }

@@ -13,7 +13,7 @@ function describeEffect({ action, restarts, parallelism }) {
 	return restarts > 0 && `${formatCount(restarts, 'task')} replaced, ${describeParallelism(parallelism)}`;
 }
 
-function stackItem(item, spec) {
+function stackPlanItem(item, spec) {
 	const name = item.what.replace(/^service /, '');
 	const newService = item.action === 'create' && spec?.services.find(s => s.name === name);
 	const actionLabel = {
@@ -25,7 +25,7 @@ function stackItem(item, spec) {
 	if (newService)
 		return planItem(name,
 			h('div.change', actionLabel, ` image ${newService.task.container.image.split('@')[0]}`),
-			newService.mode.startsWith('GLOBAL') ? 'a task on each node'
+			newService.mode.startsWith('GLOBAL') ? 'one task per node'
 				: formatCount(newService.replicas, 'new task'));
 	return planItem(name, [h('div.change', actionLabel), item.changes.map(line => changeLine(line))],
 		describeEffect(item));
@@ -39,7 +39,7 @@ export async function planStack(method, request, signal) {
 		plan,
 		body: [
 			h('p.muted', changed ? 'Nothing has been changed yet.' : 'The stack is already in this state.'),
-			plan.map(item => stackItem(item, request.spec)),
+			plan.map(item => stackPlanItem(item, request.spec)),
 			warnings.map(warning => planItem(h('span.bad', 'Warning'), warning)),
 		],
 		apply: changed && (sheetSignal => call(method, { ...request, basis }, sheetSignal)),
@@ -48,7 +48,7 @@ export async function planStack(method, request, signal) {
 
 export const rollBackStack = (name, generation) => proposeChange({
 	title: `Roll ${name} back to generation ${generation}`,
-	verb: 'Go back',
+	verb: 'Roll back',
 	command: () => `swarmctl stack rollback ${shellQuote(name)} ${generation}`,
 	plan: signal => planStack('StackRollback', { ref: name, generation }, signal),
 });
@@ -66,7 +66,7 @@ export const rollBackService = (id, name) => proposeChange({
 
 		return {
 			body: [
-				h('p.muted', 'Tasks that differ from the earlier version are replaced, ' +
+				h('p.muted', 'Tasks that differ from the earlier version will be replaced, ' +
 					`${describeParallelism(prev_spec.rollback?.parallelism ?? 1)}.`),
 				planItem(name, changes.map(line => changeLine(line))),
 			],
@@ -90,7 +90,7 @@ export function scaleService(id, name) {
 			const replicas = input.valueAsNumber, delta = replicas - spec.replicas;
 
 			if (!input.validity.valid || delta === 0)
-				return { body: h('p.muted', `It has ${formatCount(spec.replicas, 'replica')} now.`) };
+				return { body: h('p.muted', `Currently ${formatCount(spec.replicas, 'replica')}.`) };
 			return {
 				body: planItem(name, changeLine(`replicas: ${spec.replicas} -> ${replicas}`),
 					delta > 0 ? formatCount(delta, 'new task')
@@ -103,10 +103,11 @@ export function scaleService(id, name) {
 	});
 }
 
+// Availability -> [button label, description of the effect]
 const AVAILABILITIES = {
-	DRAIN: ['Drain', 'Its tasks move to other nodes, and it gets no new ones. ' +
-		'Tasks with data on this node wait until it is active again.'],
-	ACTIVE: ['Activate', 'It accepts tasks again.'],
+	DRAIN: ['Drain', 'Tasks on this node will move to other nodes, and no new ones will start here. ' +
+		'Tasks whose data is on this node will wait until it is active again.'],
+	ACTIVE: ['Activate', 'The node will accept tasks again.'],
 };
 
 export function setAvailability(id, name, availability) {

@@ -18,7 +18,7 @@ export const countTasks = counts => sum(statesIn(counts), state => counts[state]
 export const describeTasks = counts =>
 	statesIn(counts).map(state => `${formatNumber(counts[state])} ${STATE_LABELS[state]}`).join(', ') || 'no tasks';
 
-/** Draws at most `max` blocks per state, and animates those that the `previous` counts did not include. */
+/** Draws at most `max` blocks per state, and animates those that are new since the `previous` counts. */
 export const taskBlocks = (counts, max, previous = counts) => statesIn(counts).map(state =>
 	Array.from({ length: Math.min(counts[state], max) }, (_, i) =>
 		h(`i.block.${state}${i >= (previous[state] ?? 0) ? '.appearing' : ''}`)));

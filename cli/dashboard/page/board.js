@@ -21,7 +21,7 @@ const board = byId('board');
 let layout, width = innerWidth, columnHeaders = [], rowViews = [], meterRows = [];
 
 const isDown = column => column.down === column.heading.count;
-const trackStyle = place => ({ 'grid-column': place.track });
+const gridColumnStyle = place => ({ 'grid-column': place.track });
 
 /** Selects a service or a node, or opens a collapsed group ("fold"). */
 export function openHeading(axis, heading) {
@@ -48,7 +48,7 @@ function columnHeader(column, i) {
 	return gridCell('columnheader', `/${column.heading.key}`, {
 		classes: { node: true, down: column.down, off: column.availability !== 'ACTIVE',
 			vertical: place.vertical },
-		style: trackStyle(place),
+		style: gridColumnStyle(place),
 		'aria-label': describeColumn(column),
 		onclick: () => openHeading('nodes', column.heading),
 	}, column.manager && h('i.manager-ring', { classes: { leader: column.leader } }), h('span', place.label));
@@ -61,7 +61,7 @@ const headerRows = () => h('div.headers', { role: 'rowgroup' },
 		gridCell('columnheader', '/service', { class: 'label' },
 			h('span.visually-hidden', 'Service'), legend()),
 		h('span.networks', { 'aria-hidden': 'true' }, 'networks'),
-		gridCell('columnheader', '/', { class: 'unplaced', style: trackStyle(layout.unplaced) },
+		gridCell('columnheader', '/', { class: 'unplaced', style: gridColumnStyle(layout.unplaced) },
 			h('span', 'no node')),
 		columnHeaders));
 
@@ -81,7 +81,7 @@ function networkLines() {
 	return [...lines.values()].filter(line => line.lane >= 0);
 }
 
-/** Draws the parts of the network lines that cross one row. For a stack's heading, `rowIndex` is fractional. */
+/** Draws the parts of the network lines that cross one row. A stack's heading has a `rowIndex` such as 2.5. */
 const networkSegments = (lines, rowIndex, joinedNetworks) => h('span.networks',
 	{ 'aria-hidden': 'true', title: joinedNetworks.join(', ') },
 	lines.filter(line => line.first <= rowIndex && rowIndex <= line.last).map(line => h('i', {
@@ -94,7 +94,7 @@ const stackHeading = (row, networks) => h('div.row.stack', { 'aria-hidden': 'tru
 	h('span.label', h('b', row.heading.group), `generation ${row.generation}`),
 	networks,
 	cluster.picture.columns.map((column, i) =>
-		isDown(column) && h('i.hatched', { style: trackStyle(layout.places[i]) })));
+		isDown(column) && h('i.hatched', { style: gridColumnStyle(layout.places[i]) })));
 
 function newRow({ heading }, networks) {
 	const newCell = (column, place) => ({
@@ -104,7 +104,7 @@ function newRow({ heading }, networks) {
 		capacity: column ? layout.capacity : 4,
 		element: gridCell('gridcell', `${heading.key}/${column?.heading.key}`, {
 			class: column && isDown(column) ? 'cell hatched' : 'cell',
-			style: trackStyle(place),
+			style: gridColumnStyle(place),
 		}),
 	});
 	const cells = [newCell(null, layout.unplaced),
@@ -124,12 +124,12 @@ function newRow({ heading }, networks) {
 
 function stateText(row) {
 	const { failing, waiting, updated } = row.total;
-	const trouble = failing + waiting > 0 && describeTasks({ failing, waiting });
+	const problems = failing + waiting > 0 && describeTasks({ failing, waiting });
 
 	if (row.state === 'paused')
-		return trouble ? `paused, ${trouble}` : 'update paused';
-	if (trouble)
-		return trouble;
+		return problems ? `paused, ${problems}` : 'update paused';
+	if (problems)
+		return problems;
 	if (row.heading.fold)
 		return formatCount(row.heading.count, 'service');
 	if (row.updating) {
@@ -180,12 +180,12 @@ function newMeterRow(resource) {
 	const cells = cluster.picture.columns.map((column, i) =>
 		gridCell('gridcell', `${resource.key}/${column.heading.key}`, {
 			class: isDown(column) ? 'hatched' : 'meter',
-			style: trackStyle(layout.places[i]),
+			style: gridColumnStyle(layout.places[i]),
 			onclick: () => openHeading('nodes', column.heading),
 		}));
 	const element = h(`div.row.usage.${resource.key}`, { role: 'row', 'data-name': resource.title },
 		gridCell('rowheader', resource.key, { class: 'label' }, h('span.name', resource.title), total),
-		gridCell('gridcell', `${resource.key}/`, { style: trackStyle(layout.unplaced) }),
+		gridCell('gridcell', `${resource.key}/`, { style: gridColumnStyle(layout.unplaced) }),
 		cells);
 
 	return { resource, element, total, cells };
@@ -196,7 +196,7 @@ const describeShares = (used, reserved) =>
 		reserved > 0 && `${formatPercent(reserved)} reserved`].filter(Boolean).join(', ');
 
 /** Returns the mean of `shareOf(column)` over the nodes for which the share is known. */
-function meanOf(shareOf) {
+function meanShare(shareOf) {
 	const known = cluster.picture.columns.filter(column => Number.isFinite(shareOf(column)));
 
 	return sum(known, column => shareOf(column) * column.heading.count) /
@@ -206,12 +206,12 @@ function meanOf(shareOf) {
 function updateMeterRow({ resource, total, cells }) {
 	const usedOf = column => usedShare(column, resource.key);
 
-	setText(total, describeShares(meanOf(usedOf), meanOf(resource.reserved)));
+	setText(total, describeShares(meanShare(usedOf), meanShare(resource.reserved)));
 	cluster.picture.columns.forEach((column, i) => {
 		const used = usedOf(column), reserved = resource.reserved(column);
 		const sampled = column.heading.fold && used >= 0
 			? ` (usage is sampled on ${formatCount(column.sample.length, 'node')})` : '';
-		const label = `${column.heading.name}: ${describeShares(used, reserved) || 'not known'}${sampled}`;
+		const label = `${column.heading.name}: ${describeShares(used, reserved) || 'unknown'}${sampled}`;
 
 		if (!dataChanged(cells[i], label))
 			return;
@@ -226,7 +226,7 @@ function updateMeterRow({ resource, total, cells }) {
 
 const gettingStarted = () => h('div.first-steps',
 	h('h2', 'Begin with a stack file'),
-	h('p', 'Drop it anywhere on this page to see what it would do, or run:'),
+	h('p', 'Drop one anywhere on this page to preview its deployment, or run:'),
 	commandBox('swarmctl stack deploy -c stack.yml shop'),
 	h('p', 'This command shows how to add nodes:'),
 	commandBox('swarmctl join-token worker'));
@@ -271,10 +271,10 @@ function highlight() {
 		return;
 	const { rows, columns } = cluster.picture;
 
-	for (const [lines, elements] of [[rows, rowViews.map(view => view.element)], [columns, columnHeaders]])
-		lines.forEach((line, i) => {
-			elements[i].ariaSelected = line.heading.key === cluster.selection?.id;
-			setClasses(elements[i], { sought: cluster.search && matchesSearch(line) });
+	for (const [items, elements] of [[rows, rowViews.map(view => view.element)], [columns, columnHeaders]])
+		items.forEach((item, i) => {
+			elements[i].ariaSelected = item.heading.key === cluster.selection?.id;
+			setClasses(elements[i], { sought: cluster.search && matchesSearch(item) });
 		});
 }
 

@@ -1,4 +1,4 @@
-// What the page knows about the cluster, and the connection that keeps it current.
+// What the page knows about the cluster, and the connection that keeps this data up to date.
 import { Wire } from './wire.js';
 
 const SILENCE_TIMEOUT_MS = 10e3; // a manager sends an overview ("picture") every second
@@ -7,9 +7,9 @@ const LEADERLESS_TIMEOUT_MS = 15e3; // after this, try another manager: this one
 
 export const cluster = {
 	picture: null, // an OverviewReply with all of its rows and columns
-	connected: false, // pictures are arriving
+	connected: false, // whether pictures are arriving
 	outage: null, // why the connection was lost: { code, message, manager }
-	writeEnabled: false, // swarmctl dashboard was started with --write
+	writeEnabled: false, // whether swarmctl dashboard was started with --write
 	openedGroups: [], // the expanded groups, outermost first: { axis: 'nodes' or 'services', heading }
 	search: '', // the text in the search box
 	selection: null, // { kind: 'service' or 'node', id, name, tab, task }
@@ -44,8 +44,8 @@ export function readOnlyReason() {
 	if (cluster.picture.read_only)
 		return 'This context is read-only.';
 	if (!cluster.writeEnabled)
-		return 'This page is read-only. Type the command, or start swarmctl dashboard with --write.';
-	return cluster.picture.has_leader ? '' : 'No leader: nothing can be changed now.';
+		return 'This page is read-only. Run the command yourself, or start swarmctl dashboard with --write.';
+	return cluster.picture.has_leader ? '' : 'No leader: changes are not possible until one is elected.';
 }
 
 export function select(selection) {
@@ -64,15 +64,15 @@ export function setSearch(text) {
 
 	cluster.search = text;
 	emit('search');
-	if ([...rows, ...columns].some(line => line.heading.fold))
+	if ([...rows, ...columns].some(item => item.heading.fold))
 		overviewController.abort();
 }
 
 /** A reply has only the rows and columns that changed. The others are taken from the previous picture. */
 function mergeByKey(keys, previous = [], changed) {
-	const lines = new Map([...previous, ...changed].map(line => [line.heading.key, line]));
+	const itemByKey = new Map([...previous, ...changed].map(item => [item.heading.key, item]));
 
-	return keys.map(key => lines.get(key));
+	return keys.map(key => itemByKey.get(key));
 }
 
 function handleOverview(reply) {

@@ -13,10 +13,10 @@ export async function commandPane(pane, { id }, signal) {
 	const tasks = (await call('Explain', { ref: id }, signal)).running.sort(byName);
 
 	if (tasks.length === 0)
-		return fill(pane, h('p', 'No task of this service is running.'));
+		return fill(pane, h('p', 'This service has no running tasks.'));
 	const taskSelect = h('select', { 'aria-label': 'Task', onchange: showCliHint },
 		tasks.map(task => h('option', `${task.name} on ${task.node}`)));
-	const input = h('input.line', { 'aria-label': 'Command', placeholder: 'A command', required: true,
+	const input = h('input.line', { 'aria-label': 'Command', placeholder: 'Command', required: true,
 		disabled: !mayWrite(), spellcheck: 'false' });
 	const output = h('pre.lines', { role: 'log', tabindex: 0, 'aria-label': 'Output' },
 		!mayWrite() && readOnlyReason());
@@ -38,11 +38,11 @@ export async function commandPane(pane, { id }, signal) {
 		});
 	}
 
-	function finish(remark) {
+	function finish(note) {
 		execController.abort();
 		runButton.disabled = false;
 		stopButton.hidden = true;
-		print((outputText.endsWith('\n') ? '' : '\n') + (remark && `[${remark}]\n`));
+		print((outputText.endsWith('\n') ? '' : '\n') + (note && `[${note}]\n`));
 	}
 
 	function run(event) {

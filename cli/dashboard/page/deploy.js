@@ -1,5 +1,5 @@
-// Deploys stack files that the user drags onto the page, pastes or picks. The dialog ("sheet") asks for any variables
-// and other files that the stack files refer to.
+// Deploys stack files that the user drops, pastes or selects. The dialog ("sheet") asks for any variables and other
+// files that the stack files refer to.
 import { planStack } from './actions.js';
 import { call, cluster } from './cluster.js';
 import { byId, h } from './dom.js';
@@ -21,7 +21,7 @@ async function encodeFiles(files) {
 
 	if (bytes > UPLOAD_BYTES_MAX)
 		throw new Error(`The files total ${formatBytes(bytes)}, ` +
-			`but the page accepts at most ${formatBytes(UPLOAD_BYTES_MAX)}. Type the command instead.`);
+			`but the page accepts at most ${formatBytes(UPLOAD_BYTES_MAX)}. Use a terminal instead.`);
 	return Object.fromEntries(await Promise.all([...files].map(async ([path, file]) =>
 		[path, await readAsBase64(file)])));
 }
@@ -42,7 +42,7 @@ function planTitle(plan, stack) {
 
 	if (plan.length === 0)
 		return `This file changes nothing in ${stack}`;
-	return serviceCount > 0 ? `This file changes ${formatCount(serviceCount, 'service')} of ${stack}`
+	return serviceCount > 0 ? `This file changes ${formatCount(serviceCount, 'service')} in ${stack}`
 		: `This file changes ${stack}`;
 }
 

@@ -39,14 +39,14 @@ function draw() {
 	const { selection } = cluster, tab = selection?.kind === 'service' && (selection.tab ?? 'why');
 	const title = selection?.name ?? 'The last hour', hadFocus = desk.contains(document.activeElement);
 	const pane = h('div.pane', { role: tab ? 'tabpanel' : 'group', tabindex: 0, 'aria-label': tab || title });
-	const corner = selection ? button('Back to the last hour', () => select(null), { class: 'quiet corner' })
-		: h('span.corner.hint.muted', h('kbd', '↑'), ' ', h('kbd', '↓'), ' move around the board, ',
-			h('kbd', '?'), ' all shortcuts');
+	const cornerItem = selection ? button('Back to the last hour', () => select(null), { class: 'quiet corner' })
+		: h('span.corner.hint.muted', h('kbd', '↑'), ' ', h('kbd', '↓'), ' to move around the board, ',
+			h('kbd', '?'), ' for all shortcuts');
 
 	paneController.abort();
 	paneController = new AbortController();
 	setClasses(desk, { tall: selection });
-	fill(desk, h('div.tabs', h('h2', title), tab && tabList(tab), corner), pane);
+	fill(desk, h('div.tabs', h('h2', title), tab && tabList(tab), cornerItem), pane);
 	if (hadFocus)
 		selection ? (desk.querySelector('[aria-selected=true]') ?? pane).focus() : focusBoard();
 	(TABS[tab] ?? (selection ? nodePane : hourPane))(pane, selection, paneController.signal)

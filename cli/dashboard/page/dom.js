@@ -1,4 +1,4 @@
-// Builds DOM elements. Names, labels and logs are untrusted, so they only ever become text nodes.
+// Builds DOM elements. Names, labels and logs are untrusted, so they are inserted as text, never as HTML.
 import { escapeControls } from './text.js';
 
 export const byId = id => document.getElementById(id);

@@ -1,5 +1,5 @@
-// Keyboard and pointer navigation of the board. Only one cell is a tab stop; the arrow keys move that stop. A tooltip
-// shows the label of the cell most recently reached with the keyboard or the mouse.
+// Keyboard and pointer navigation of the board. Only one cell at a time is a tab stop, and the arrow keys choose which.
+// A tooltip shows the label of the cell most recently reached with the keyboard or the mouse.
 import { byId, fill, h } from './dom.js';
 
 const board = byId('board'), tooltip = byId('tooltip');
@@ -24,6 +24,7 @@ function moveTabStop(cell) {
 	tabStop.tabIndex = 0;
 }
 
+/** Calls `rebuild`, and then restores the tab stop and the focus to the cell that had them. */
 export function preserveFocus(rebuild) {
 	const hadFocus = board.contains(document.activeElement);
 

@@ -23,12 +23,12 @@ const messageText = event => event.message.replace(UPDATE_STATE, '').replace('->
 // ---- the list ----
 
 /**
- * Events with the same key share a line. This groups the events of one transaction. It also groups identical task
- * failures of one service, which would otherwise flood the list.
+ * Events with the same key share a line. The key groups the events of one transaction, which have the same version. It
+ * also groups identical task failures of one service, which would otherwise flood the list.
  */
 const lineKey = event => event.kind === 'task' ? `${event.name.replace(/\d+$/, '')} ${event.message}` : event.version;
 
-/** Renders a group of events as one line. If one of them concerns a stack or a node, the line describes that one. */
+/** Renders a group of events as one line, which describes the main event: preferably one about a stack or a node. */
 function eventLine(events) {
 	const main = events.find(({ kind }) => kind === 'stack' || kind === 'node') ?? events.find(isUpdatePause) ??
 		events.find(({ name }) => name) ?? events[0];
@@ -53,7 +53,8 @@ const agePosition = ageMs => 100 * (1 - Math.log1p(Math.max(ageMs, 0) / 60e3) / 
 
 /**
  * Converts an event to a mark on the timeline, { lane, label, tone, from, to }, or to null if it is not shown. `tone`
- * is a CSS class. A mark with `to` is a span, and one without is a point. `laterEvents` all concern the same object.
+ * is a CSS class. A mark with `to` is a span, and one without is a point. `laterEvents` are the same object's
+ * subsequent events.
  */
 function toMark(event, laterEvents, now) {
 	const lane = event.kind === 'node' ? 'Nodes' : event.name.split(/[_.]/)[0];

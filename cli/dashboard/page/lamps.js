@@ -18,7 +18,8 @@ let lamps = new Map(), showAll = false;
 
 const objectIdOf = need => need.service_id || need.node_id;
 
-function openNeed(need, tab = 'why') {
+/** Selects the service or node that an alert is about. */
+function selectSubject(need, tab = 'why') {
 	select({ kind: need.service_id ? 'service' : 'node', id: objectIdOf(need), name: need.name, tab,
 		task: need.task_id });
 }
@@ -28,14 +29,14 @@ export function openNextNeed() {
 	const next = needs[(needs.findIndex(need => objectIdOf(need) === cluster.selection?.id) + 1) % needs.length];
 
 	if (next)
-		openNeed(next);
+		selectSubject(next);
 }
 
 const lampActions = lamp => [
-	lamp.need.service_id && button('Why', () => openNeed(lamp.need)),
-	lamp.need.task_id && button('Logs', () => openNeed(lamp.need, 'logs')),
+	lamp.need.service_id && button('Why', () => selectSubject(lamp.need)),
+	lamp.need.task_id && button('Logs', () => selectSubject(lamp.need, 'logs')),
 	lamp.need.can_roll_back && button('Roll back…', () => rollBackService(lamp.need.service_id, lamp.need.name)),
-	lamp.need.node_id && button(`Tasks of ${lamp.need.name}`, () => openNeed(lamp.need)),
+	lamp.need.node_id && button(`Tasks on ${lamp.need.name}`, () => selectSubject(lamp.need)),
 	!objectIdOf(lamp.need) && lamp.need.command && commandBox(lamp.need.command),
 ];
 

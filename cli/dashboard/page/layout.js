@@ -1,14 +1,14 @@
 // Computes the positions and headings of the board's columns for a given width.
 import { stripPrefix, sum } from './text.js';
 
-// Widths. The first three are those of the fixed columns: service names, network lines, and tasks without a node.
+// The first three are the widths of the fixed columns: service names, network lines, and tasks without a node.
 const LABEL_PX = 300, NETWORKS_PX = 60, UNPLACED_PX = 36, CHARACTER_WIDTH_PX = 7, ROOMY_COLUMN_PX = 72;
 
 export const narrowScreen = matchMedia('(max-width: 760px)');
 
 /**
- * Assigns each column a section, a label and a CSS grid track. For example, node fra-b-07 gets the label "07" in the
- * section "fra-b". The layout is `roomy` if the columns are wide enough for full names.
+ * Gives each column a section and a "place", which is its label and its CSS grid track. For example, node fra-b-07 gets
+ * the label "07" in the section "fra-b". The layout is `roomy` if the columns are wide enough for full names.
  */
 export function computeLayout(columns, width) {
 	const fixedWidths = narrowScreen.matches ? [16] : [LABEL_PX, NETWORKS_PX, UNPLACED_PX];

@@ -1,13 +1,13 @@
-// The "logs" pane: the output of a service's tasks, merged in order of time.
+// The "logs" pane: the output of a service's tasks, merged in chronological order.
 import { call, rowOf, stream } from './cluster.js';
 import { commandBox, fill, h } from './dom.js';
 import { base64ToText, byName, formatTime, shellQuote, shorten } from './text.js';
 
 const LINES_MAX = 1000, LINE_LENGTH_MAX = 2000, NOTICES_MAX = 3;
-const TASKS_MAX = 100; // Explain lists at most this many; a larger service's logs are shown one task at a time
+const TASKS_MAX = 100; // the most that Explain lists; larger services show their logs one task at a time
 
-/** Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes are ignored (turned into 99). */
-function styleAfter(style, parameters) {
+/** Applies an ANSI style (SGR) sequence to `style`. 256-colour and RGB codes become 99, which has no effect. */
+function applyStyleCodes(style, parameters) {
 	for (const code of parameters.replace(/(?<=^|;)[34]8;(5;\d+|2(;\d+){3})/g, '99').split(';').map(Number)) {
 		if (code === 0)
 			style = {};
@@ -26,7 +26,7 @@ export function renderAnsi(text) {
 	return text.replace(/\r(?=\n|$)/g, '').split(/\x1b\[([\d;]*)m/).map((part, i) => {
 		if (i % 2 === 0)
 			return part && h('span', { 'data-colour': style.colour, classes: { bold: style.bold } }, part);
-		style = styleAfter(style, part);
+		style = applyStyleCodes(style, part);
 		return null;
 	});
 }
@@ -49,7 +49,7 @@ export async function logsPane(pane, { id, name, task }, signal) {
 		Math.max(running.length, rowOf(id)?.wanted ?? 0) < TASKS_MAX &&
 			h('option', { value: name }, 'All tasks'),
 		failing.map(taskOption), running.toSorted(byName).map(taskOption));
-	const filter = h('input', { type: 'search', placeholder: 'Only lines with…', 'aria-label': 'Only lines with',
+	const filter = h('input', { type: 'search', placeholder: 'Filter lines…', 'aria-label': 'Filter lines',
 		oninput: applyFilter });
 	const followCheckbox = h('input', { type: 'checkbox', checked: true, onchange: flush });
 	const lines = h('div.lines', { role: 'log', tabindex: 0, 'aria-live': 'off', 'aria-label': 'Log lines' });

@@ -66,7 +66,7 @@ function goBack() {
 	}
 }
 
-/** Opens a tab for the service that has the focus or, if none has, for the selected service. */
+/** Opens a tab for the focused service or, failing that, for the selected service. */
 function openServiceTab(tab) {
 	document.activeElement.closest('.service[aria-selected=false]')?.click();
 	showTab(tab);
@@ -108,9 +108,9 @@ addEventListener('keydown', event => {
 byId('deploy').onclick = chooseFiles;
 byId('access').onclick = () => mayWrite()
 	? showSheet('This page can make changes',
-		h('p', 'Each change shows its effect first, and waits for you to confirm.'))
+		h('p', 'You will see the effect of each change, and be asked to confirm it.'))
 	: showSheet('This page is read-only', [
-		h('p', 'Each button shows the equivalent command. ' +
+		h('p', 'Buttons only show the equivalent command. ' +
 			'To make changes here, run this with a context that is not read-only:'),
 		commandBox('swarmctl dashboard --write'),
 	]);

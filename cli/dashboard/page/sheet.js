@@ -92,7 +92,7 @@ export function proposeChange({ title, verb, command, form, plan }) {
 			sheet.close();
 		} catch (error) {
 			fill(errorSlot, errorMessage(error.code === 'SW_ECONFLICT'
-				? { message: 'It has changed since you looked. This is the new plan.' }
+				? { message: 'The plan was out of date. Please review the new one.' }
 				: error));
 			makePlan();
 		}

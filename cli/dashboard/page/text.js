@@ -42,7 +42,7 @@ export function formatDuration(ms) {
 	return `${Math.max(0, Math.floor(ms / unitMs))} ${unit}`;
 }
 
-/** Short names for the old and the new version of an update. */
+/** Names the versions before and after an update: by image tag if the tags differ, otherwise "old" and "new". */
 export function versionNames({ previous_image, image }) {
 	const tags = [previous_image, image].map(name => name.split(':').at(-1));
 

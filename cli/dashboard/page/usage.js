@@ -1,5 +1,5 @@
-// The hosts' CPU, memory and disk usage. Only the nodes on the board are queried, plus a sample from each
-// collapsed group.
+// The hosts' CPU, memory and disk usage. It is fetched only for the nodes that have their own column, and for a sample
+// of each collapsed group.
 import { call, cluster, emit, on } from './cluster.js';
 import { sum } from './text.js';
 

@@ -39,9 +39,9 @@ async function generationRow(generation, previous, isCurrent, signal) {
 			generation.actor && `, by ${generation.actor}`),
 		h('td', lines.slice(0, CHANGES_MAX),
 			lines.length > CHANGES_MAX && `and ${lines.length - CHANGES_MAX} more`,
-			generation.failed && h('div.bad', 'It failed, and was rolled back.')),
+			generation.failed && h('div.bad', 'Failed and was rolled back.')),
 		h('td', isCurrent ? 'current'
-			: button('Go back…', () => rollBackStack(generation.spec.name, generation.generation))));
+			: button('Roll back…', () => rollBackStack(generation.spec.name, generation.generation))));
 }
 
 async function versionHistory(id, signal) {

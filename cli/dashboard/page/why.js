@@ -51,7 +51,7 @@ function tasksByVersion(row) {
 			h('small.muted', describeTasks(counts))));
 }
 
-/** Compares the memory or CPU that the task needs (whichever is scarcer) with what the roomiest nodes have free. */
+/** Compares the memory or CPU that the task needs (whichever is scarcer) with what the emptiest nodes have free. */
 function shortageChart({ wanted, nodes, count: nodeCount }) {
 	const shareOf = (node, resource) => wanted[resource] ? node[`free_${resource}`] / wanted[resource] : Infinity;
 	const [resource, format] = shareOf(nodes[0], 'memory') <= shareOf(nodes[0], 'nano_cpus')
@@ -59,28 +59,28 @@ function shortageChart({ wanted, nodes, count: nodeCount }) {
 		: ['nano_cpus', formatCpus];
 
 	return shareOf(nodes[0], resource) < 1 && h('div.shortage',
-		h('small.wanted', `${format(wanted[resource])} wanted`),
+		h('small.wanted', `${format(wanted[resource])} requested`),
 		nodes.map(node => [
 			h('span', node.name),
 			h('i', { style: { '--share': Math.min(shareOf(node, resource), 1) } }),
 			h('small.muted', `${format(node[`free_${resource}`])} free`),
 		]),
 		nodeCount > nodes.length && [h('span', `${formatNumber(nodeCount - nodes.length)} more`),
-			h('small.muted', 'with no more room than these')]);
+			h('small.muted', 'with no more free than these')]);
 }
 
 /** Shows why a group of nodes (an ExplainRefusal) can't take a task. */
 function refusalDetails(group) {
 	const { reason, nodes, count: nodeCount } = group;
 	const details = [...Map.groupBy(nodes, node => node.detail)]
-		.map(([detail, alike]) => alike.map(node => node.name).join(', ') + (detail && `: ${detail}`));
+		.map(([detail, matching]) => matching.map(node => node.name).join(', ') + (detail && `: ${detail}`));
 
 	return group.wanted && shortageChart(group) ||
 		factList([[formatCount(nodeCount, 'node'),
 			`${reason} (${nodeCount > nodes.length ? 'such as ' : ''}${details.join('; ')})`]]);
 }
 
-function taskReason(task, withOutput, signal) {
+function taskExplanation(task, withOutput, signal) {
 	const hasLogs = task.failing && task.state !== 'TASK_REJECTED', output = h('p');
 	const state = task.refusals.length > 0 ? 'no suitable node' : task.failing ? 'failed' : enumWord(task.state);
 
@@ -120,8 +120,8 @@ export async function whyPane(pane, { id, name }, signal) {
 				service.spec.mode === 'REPLICATED' && button('Scale…', () => scaleService(id, name)));
 		if (dataChanged(reasons, [tasks, omitted]))
 			fill(reasons, tasks.toSorted((a, b) => b.failing - a.failing).map((task, i) =>
-				taskReason(task, i < LOG_PREVIEWS_MAX, signal)),
-				omitted > 0 && h('p.reason', `${formatCount(omitted, 'more task')} with other reasons`),
+				taskExplanation(task, i < LOG_PREVIEWS_MAX, signal)),
+				omitted > 0 && h('p.reason', `${formatCount(omitted, 'more task')} not shown`),
 				tasks.length === 0 && h('h3', 'No task is waiting or failing'));
 		if (dataChanged(factsBox, serviceFacts(service)))
 			fill(factsBox, factList(serviceFacts(service)));
@@ -131,7 +131,7 @@ export async function whyPane(pane, { id, name }, signal) {
 // ---- a node ----
 
 const nodeFacts = ({ spec, role, description: host = {}, message }) => [
-	['Trouble', message || host.trouble],
+	['Problem', message || host.trouble],
 	['Role', `${enumWord(role)}, availability ${enumWord(spec.availability)}`],
 	['Address', host.address],
 	['Size', host.resources && `${formatCpus(host.resources.nano_cpus)}, ${formatBytes(host.resources.memory)}`],
@@ -162,7 +162,7 @@ export async function nodePane(pane, { id, name }, signal) {
 						button('Activate…', () => setAvailability(id, name, 'ACTIVE'))));
 		if (dataChanged(list, [isUp, tasks, omitted]))
 			fill(list, h('h3', tasks.length === 0 ? 'No tasks'
-				: isUp ? 'What runs here' : 'Its tasks, and where they run now'),
+				: isUp ? 'Tasks on this node' : 'Tasks that were on this node'),
 				factList(tasks.toSorted(byName).map(task => [task.name, outcome(task)])),
 				omitted > 0 && h('p', `and ${formatNumber(omitted)} more`));
 	});

@@ -1,4 +1,4 @@
-// One WebSocket to swarmctl, which carries calls to one manager (docs/protocols/dashboard.md).
+// A WebSocket connection to swarmctl, which relays the page's calls to one manager (docs/protocols/dashboard.md).
 
 const CLOSE_WRONG_KEY = 4001;
 const CONNECTION_LOST = { code: 'SW_EUNAVAIL', message: 'The connection was lost before the answer arrived.' };
