@@ -36,7 +36,7 @@ async function dropStack(page, url) {
 	await page.getByLabel('$PAYMENT_URL').fill(url);
 	await page.getByLabel('bin/serve.sh')
 		.setInputFiles({ name: 'serve.sh', mimeType: 'text/plain', buffer: Buffer.from(SERVE_SCRIPT) });
-	await page.sees('dialog h2', 'This file changes 1 service of shop');
+	await page.sees('dialog h2', 'This file changes 1 service in shop');
 }
 
 async function confirmDialog(page, verb) {
@@ -59,7 +59,7 @@ async function testChanges(page) {
 		await page.keyboard.press('l');
 		await until(async () => await page.countOf('.lines > div') === 6);
 		await inspect(page, 'logs');
-		await page.getByLabel('Only lines with').fill('ready');
+		await page.getByLabel('Filter lines').fill('ready');
 		assert.equal(await page.countOf('.lines > div:visible'), 3);
 	});
 	await step('a command runs in a task', async () => {
@@ -89,14 +89,14 @@ async function testChanges(page) {
 		await confirmDialog(page, 'Scale');
 		await page.sees('h1', 'All 5 tasks are running.');
 	});
-	await step('the "Go back" dialog detects a concurrent change', async () => {
+	await step('the stack rollback dialog detects a concurrent change', async () => {
 		await page.keyboard.press('v');
-		await page.clickButton('Go back…');
+		await page.clickButton('Roll back…');
 		await page.sees('dialog', 'replicas 5 → 3');
 		ctl('service', 'scale', '-d', 'shop_web=4');
-		await page.clickButton('Go back');
-		await page.sees('dialog', /replicas 4 → 3.*It has changed since you looked/);
-		await confirmDialog(page, 'Go back');
+		await page.clickButton('Roll back');
+		await page.sees('dialog', /replicas 4 → 3.*The plan was out of date/);
+		await confirmDialog(page, 'Roll back');
 		await page.sees('h1', 'All 3 tasks are running.');
 	});
 	await step('a node is drained and activated', async () => {

@@ -75,7 +75,8 @@ async function testFortyNodes() {
 		await inspect(page, 'troubles');
 	});
 	await step('pressing n steps through the problems and shows the cause of each', async () => {
-		for (const [name, text] of [['update', 'exited with code 1'], ['node', /now on fra-/], ['waits', '16 GiB wanted']]) {
+		for (const [name, text] of [['update', 'exited with code 1'], ['node', /now on fra-/],
+			['waits', '16 GiB requested']]) {
 			await press(page, 'n');
 			await page.sees('.pane', text);
 			await inspect(page, `why-${name}`);
@@ -105,7 +106,7 @@ async function testFortyNodes() {
 		shop.services.api.deploy.replicas = 72;
 		shop.services.pay = service('shop/pay:1.0.0', 4, ['inside']);
 		await page.dropFiles({ 'stack.yml': JSON.stringify({ name: 'shop', ...shop }) });
-		await page.sees('dialog h2', 'This file changes 3 services of shop');
+		await page.sees('dialog h2', 'This file changes 3 services in shop');
 		await page.sees('.item', /tasks replaced, 3 at a time/);
 		await inspect(page, 'plan');
 		await press(page, 'Escape');

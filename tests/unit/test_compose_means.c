@@ -178,7 +178,7 @@ static void additional_yaml_documents_are_merged(void **state)
 	fixture_expect_text_refused("services: {a: {image: x}}\n---\n- y\n",
 				    "a.yml:3:1: top-level object must be a mapping");
 	fixture_expect_text_refused("services: {a: &a {image: x}}\n---\nservices: {b: *a}\n",
-				    "a.yml:3:15: no anchor &a above");
+				    "a.yml:3:15: undefined anchor &a");
 }
 
 /*

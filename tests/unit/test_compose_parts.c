@@ -233,7 +233,7 @@ static void services_of_inactive_profiles_are_left_out(void **state)
 	fixture_expect_refused(
 		&(struct fixture){.files = files, .profiles = tools},
 		"a.yml:4:52: services.tool.depends_on.db: db belongs to profile data, which is not "
-		"active: add --profile data, or write required: false");
+		"active: add --profile data, or set required: false");
 }
 
 /* ---- errors and limits ---- */

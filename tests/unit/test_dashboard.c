@@ -168,7 +168,7 @@ static void a_dropped_file_can_use_only_the_files_and_variables_sent_with_it(voi
 		{"env_file: ../given.env", "\"env\":[\"A=1\"]"},
 		{"env_file: /etc/os-release", "\"missing\":{\"/etc/os-release\":true}"},
 		{"env_file: ../../a/b.env", "\"missing\":{\"../../a/b.env\":true}"},
-		{"extends: { file: /etc/passwd, service: root }", "/etc/passwd was not dropped"},
+		{"extends: { file: /etc/passwd, service: root }", "/etc/passwd was not uploaded"},
 		{"environment: [\"A=${PATH:-none}${GIVEN}\"]", "\"env\":[\"A=none7\"]"},
 		{"environment: [PATH]", "\"variables\":{\"PATH\":true}"},
 		{"user: a\n  b: { image: x, volumes: [\"/a:/a\", \"./b:/b\"] }",

@@ -433,7 +433,7 @@ static void invalid_mounts_are_refused_with_a_reason(void **state)
 		int (*parse)(const char *s, Pb__Mount **ret, struct sw_error *err);
 		const char *text, *reason;
 	} rows[] = {
-		{spec_parse_volume, "", "the volume is empty"},
+		{spec_parse_volume, "", "the volume specification is empty"},
 		{spec_parse_volume, ":/a", "empty section"},
 		{spec_parse_volume, "/a:/b:ro:/d:/e:/f", "too many colons"},
 		{spec_parse_mount, "dst=/a,consistency", "unknown option 'consistency'"},
@@ -462,7 +462,8 @@ static void mount_options_must_suit_the_type(void **state)
 	assert_int_equal(spec_parse_mount("type=tmpfs,dst=/a,tmpfs-mode=7777", &tmpfs, NULL), 0);
 	assert_int_equal(tmpfs->tmpfs_mode, 07777);
 	tmpfs->tmpfs_mode++;
-	assert_string_equal(spec_mount_error(tmpfs), "the mode of a tmpfs is 07777 at most");
+	assert_string_equal(spec_mount_error(tmpfs),
+			    "the mode of a tmpfs mount must be at most 07777");
 	msg_set_str(&tmpfs->driver, "local");
 	assert_non_null(sw_skip_prefix(spec_mount_error(tmpfs), "volume options are incompatible"));
 	msg_set_str(&tmpfs->driver, "");

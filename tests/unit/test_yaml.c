@@ -122,12 +122,12 @@ static void errors_name_their_position_and_reason(void **state)
 {
 	static const char *const rows[][2] = {
 		{"a: &x [*x]", "f:1:8: alias *x refers to a value that contains it"},
-		{"a: *x", "f:1:4: no anchor &x above"},
-		{"- *x", "f:1:3: no anchor &x above"},
-		{"&x a\n---\n*x", "f:3:1: no anchor &x above"},
-		{"a: \xff", "f: not UTF-8 text at byte 3: invalid leading UTF-8 octet"},
-		{"a: b: c", "f:1:5: not YAML: mapping values are not allowed in this context"},
-		{"a: 'b", "f:1:6: not YAML: found unexpected end of stream "
+		{"a: *x", "f:1:4: undefined anchor &x"},
+		{"- *x", "f:1:3: undefined anchor &x"},
+		{"&x a\n---\n*x", "f:3:1: undefined anchor &x"},
+		{"a: \xff", "f: invalid UTF-8 text at byte 3: invalid leading UTF-8 octet"},
+		{"a: b: c", "f:1:5: invalid YAML: mapping values are not allowed in this context"},
+		{"a: 'b", "f:1:6: invalid YAML: found unexpected end of stream "
 			  "while scanning a quoted scalar"},
 	};
 
@@ -153,7 +153,7 @@ static void only_the_first_10000_anchors_are_kept(void **state)
 
 	(void)state;
 	assert_string_equal(read_valid_yaml(at_limit)->items[10000]->text, "b");
-	assert_refused(over_limit, "f:10002:3: no anchor &b above");
+	assert_refused(over_limit, "f:10002:3: undefined anchor &b");
 }
 
 static void a_file_is_limited_to_4_mb(void **state)
@@ -164,7 +164,7 @@ static void a_file_is_limited_to_4_mb(void **state)
 
 	(void)state;
 	read_valid_yaml(at_limit);
-	assert_refused(over_limit, "f: larger than 4 MB");
+	assert_refused(over_limit, "f: the file is larger than 4 MB");
 }
 
 static int setup(void **state)
