@@ -8,7 +8,7 @@
 enum { LINE_BYTES_MAX = 1 << 20 };
 
 struct log_options {
-	uint64_t service_id;        /* if not 0, each line is prefixed with IDs ("details") */
+	uint64_t service_id;        /* if not 0, lines get Docker's "details" prefix */
 	int64_t since_ms, until_ms; /* wall-clock times; 0 if unset */
 	int64_t tail;               /* number of lines from the end; -1 for all */
 	bool with_stdout, with_stderr, timestamps;
@@ -55,7 +55,10 @@ static void logs_on_deadline(struct request *r)
 static const struct request_callbacks callbacks = {.on_message = logs_on_line,
 						   .on_timer = logs_on_deadline};
 
-/* Reads the parameters, and begins the response. *follow becomes false if `until` has passed. */
+/*
+ * Reads the query parameters and begins the response. Clears *follow if the time in `until` is in
+ * the past.
+ */
 static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spec, bool *follow)
 {
 	struct log_options *l = r->state = sw_new(struct log_options);
@@ -80,9 +83,9 @@ static struct log_options *begin_logs(struct request *r, const Pb__TaskSpec *spe
 }
 
 /*
- * Streams the log of the service or task `id`. `seen_version` is the version at which we read it.
- * If the local manager is behind that version, it catches up first. With `until_end`, a task is
- * followed only until it ends.
+ * Streams the log of the service or task `id`. `seen_version` is the object's version when we
+ * looked it up. If the local manager has not reached that version yet, it catches up first. With
+ * `until_end`, a task is followed only until it ends.
  */
 static void stream_from_manager(struct request *r, uint64_t id, uint64_t seen_version, bool follow,
 				bool until_end)

@@ -1,7 +1,7 @@
 /*
  * swarm-dockerd serves the Docker Engine API. It inherits two listening sockets from the agent
- * (agent/docker_socket.h), the second of which is read-only. The program exits when it is idle,
- * unless a container mounts one of the sockets.
+ * (agent/docker_socket.h); the second one accepts only read-only requests. The program exits when
+ * it is idle, unless a container mounts one of the sockets.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -24,7 +24,7 @@ enum { CONNECTIONS_MAX = 256, READ_ONLY_CONNECTIONS_MAX = 128 };
 struct listener {
 	struct program *program;
 	bool read_only;
-	unsigned connections;
+	unsigned n_clients;
 };
 
 struct program {
@@ -62,13 +62,13 @@ static void main_on_containers(const ProtobufCMessage *m, const struct sw_error 
 
 	(void)status;
 	if (sw_timer_is_set(&p->idle_timer) ||
-	    p->listeners[0].connections + p->listeners[1].connections + p->dockerd.n_builds > 0 ||
+	    p->listeners[0].n_clients + p->listeners[1].n_clients + p->dockerd.n_builds > 0 ||
 	    (page != NULL && any_mounts_socket(page)))
 		sw_timer_set(&p->idle_timer, p->idle_timeout_ms);
 	else if (page != NULL && page->more)
 		fetch_containers(p, page->containers[page->n_containers - 1]->assignment->task->id);
 	else
-		_exit(0); /* the agent keeps the sockets open, so no client is refused */
+		_exit(0); /* the agent keeps the sockets open, so clients can still connect */
 }
 
 static void fetch_containers(struct program *p, uint64_t after_task_id)
@@ -109,11 +109,11 @@ static void listener_on_refusal(struct http_request *http, int status, const cha
 	dockerd_reply_error(http, status, message);
 }
 
-static void listener_on_connections(unsigned n, void *arg)
+static void listener_on_connection_count(unsigned n, void *arg)
 {
 	struct listener *l = arg;
 
-	l->connections = n;
+	l->n_clients = n;
 	sw_timer_set(&l->program->idle_timer, l->program->idle_timeout_ms);
 	sw_timer_set(&l->program->trim_timer, TRIM_DELAY_MS);
 }
@@ -123,7 +123,7 @@ static int listener_open(struct program *p, int i, struct sw_error *err)
 	const struct http_server_options options = {
 		.on_request = listener_on_request,
 		.on_refusal = listener_on_refusal,
-		.on_connections = listener_on_connections,
+		.on_connections = listener_on_connection_count,
 		.arg = &p->listeners[i],
 		.max_connections = i > 0 ? READ_ONLY_CONNECTIONS_MAX : CONNECTIONS_MAX,
 		.headers = "Api-Version: " DOCKER_API_VERSION "\r\n"
@@ -158,10 +158,10 @@ static int program_start(struct program *p, int argc, char **argv, struct sw_err
 	static char *run_dir, *state_dir, *idle;
 	const struct sw_option options[] = {
 		{"run-dir", SW_OPTION_STRING, &run_dir, "/run/swarm",
-		 "Folder of the agent's and the manager's sockets"},
+		 "Folder that contains the agent and manager sockets"},
 		{"state-dir", SW_OPTION_STRING, &state_dir, "/var/lib/swarm",
 		 "Folder for build contexts"},
-		{"idle", SW_OPTION_STRING, &idle, "10m", "Exit after this time without a client"},
+		{"idle", SW_OPTION_STRING, &idle, "10m", "Exit after being idle for this long"},
 		{0},
 	};
 	int64_t idle_ns;

@@ -1,6 +1,6 @@
 /*
- * The /networks endpoints. A manager shows all the cluster's networks; a worker shows those that it
- * uses.
+ * The /networks endpoints. A manager shows all the cluster's networks; a worker shows only the ones
+ * in use on that node.
  */
 #include "base/id.h"
 #include "cli/docker/find.h"

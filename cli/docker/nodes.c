@@ -1,7 +1,7 @@
 /* The /nodes endpoints. */
 #include "cli/docker/request.h"
 
-static json_t *node_item(struct request *r, size_t i, const void *arg)
+static json_t *make_node_item(struct request *r, size_t i, const void *arg)
 {
 	const struct objects *nodes = arg;
 
@@ -16,7 +16,7 @@ void nodes_list(struct request *r)
 	struct objects nodes = ask_list(r, PB__KIND__KIND_NODE, 0);
 
 	r->view.cluster = ask_cluster(r);
-	reply_list(r, nodes.n, node_item, &nodes, sizeof nodes);
+	reply_list(r, nodes.n, make_node_item, &nodes, sizeof nodes);
 }
 
 void nodes_inspect(struct request *r)

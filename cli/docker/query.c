@@ -9,8 +9,8 @@
 
 enum { PATTERN_LEN_MAX = 300, PATTERN_OPERATORS_MAX = 8 };
 /*
- * The maximum number of values for one filter key. Each value is compared with each object, and
- * other clients must wait meanwhile.
+ * Limits on the number of values for one filter key. They are needed because every value is
+ * compared with every object, which blocks other clients.
  */
 enum { VALUES_MAX = 2000, PATTERNS_MAX = 32 };
 
@@ -22,16 +22,16 @@ enum { VALUES_MAX = 2000, PATTERNS_MAX = 32 };
  */
 static bool is_safe_pattern(const char *pattern)
 {
-	unsigned operators = 0;
+	unsigned n_operators = 0;
 
 	for (const char *p = pattern; *p != 0; p++) {
 		if (*p == '{' || (*p == '\\' && p[1] != '.' && p[1] != '-' && p[1] != '/'))
 			return false;
 		if (strchr("*+", *p) != NULL && p > pattern && strchr("*+?)", p[-1]) != NULL)
 			return false;
-		operators += strchr("*+?^$(", *p) != NULL;
+		n_operators += strchr("*+?^$(", *p) != NULL;
 	}
-	return operators <= PATTERN_OPERATORS_MAX && strlen(pattern) <= PATTERN_LEN_MAX;
+	return n_operators <= PATTERN_OPERATORS_MAX && strlen(pattern) <= PATTERN_LEN_MAX;
 }
 
 static int add_value(json_t *list, const struct filter *f, const char *value, struct sw_error *err)
@@ -44,8 +44,9 @@ static int add_value(json_t *list, const struct filter *f, const char *value, st
 	if (value == NULL)
 		return sw_fail(err, SW_EINVAL, "invalid filter '%s': expected strings", f->key);
 	if (f->match == FILTER_PATTERN && !is_safe_pattern(value))
-		return sw_fail(err, SW_EINVAL, "invalid filter '%s=%.60s': use a simpler pattern",
-			       f->key, value);
+		return sw_fail(err, SW_EINVAL,
+			       "invalid filter '%s=%.60s': the pattern is too complex", f->key,
+			       value);
 	json_array_append_new(list, json_string(value));
 	return 0;
 }

@@ -1,6 +1,6 @@
 /**
  * Parses the query parameters and headers that Docker's clients send: filters, flags, times and
- * credentials. It does no I/O.
+ * credentials. Nothing here does I/O.
  */
 #pragma once
 
@@ -19,8 +19,8 @@ enum filter_match {
 struct filter {
 	const char *key;
 	/*
-	 * The path, such as "Spec.Name", of the field that the filter is compared with in each
-	 * object. NULL if the handler applies the filter itself.
+	 * The path of the field to compare in each object, such as "Spec.Name". NULL if the handler
+	 * applies the filter itself.
 	 */
 	const char *json_path;
 	enum filter_match match;
@@ -28,7 +28,7 @@ struct filter {
 
 /**
  * Parses the `filters` parameter, which is either {"key": {"value": true}}, as the Go client sends
- * it, or {"key": ["value"]}. *ret has the second form. `text` may be NULL. `known` lists the
+ * it, or {"key": ["value"]}. *ret always has the second form. `text` may be NULL. `known` lists the
  * accepted keys, and ends with a zeroed row.
  */
 int filters_parse(const char *text, const struct filter *known, json_t **ret,
@@ -56,8 +56,8 @@ bool query_time(const char *text, int64_t *ret_ms);
  */
 json_t *query_header_json(const char *header);
 /**
- * Turns Docker's AuthConfig into USER:PASSWORD in base64, or into "" if it has no user. The caller
- * frees *ret.
+ * Converts Docker's AuthConfig to USER:PASSWORD in base64, or to "" if it has no username. The
+ * caller frees *ret.
  */
 int query_credentials(const json_t *config, char **ret, struct sw_error *err) SW_MUST_CHECK;
 /** Like query_credentials, for the X-Registry-Auth header, which may be NULL. */

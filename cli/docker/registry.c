@@ -23,8 +23,8 @@ void registry_login(struct request *r)
 }
 
 /*
- * Verifies the credentials before sharing them. The nodes keep one login per registry, so invalid
- * credentials would break other services too.
+ * Verifies the credentials before sharing them. The nodes keep only one login per registry, so
+ * invalid credentials would also break other services that pull from it.
  */
 void registry_share_auth(struct request *r, const char *image)
 {
@@ -36,8 +36,8 @@ void registry_share_auth(struct request *r, const char *image)
 		return;
 	check_login(r, host, auth);
 	/*
-	 * Only an authentication error counts: even if this node can't reach the registry, others
-	 * may.
+	 * Ignore everything but authentication errors: other nodes may be able to reach the
+	 * registry even if this one can't.
 	 */
 	if (r->err.code != SW_EAUTH)
 		request_ignore_error(r, 0);
@@ -68,7 +68,8 @@ void registry_resolve(struct request *r)
 	at_sign = reply->n_images == 1 ? strchr(reply->images[0]->pinned, '@') : NULL;
 	if (at_sign == NULL)
 		sw_fail(&r->err, SW_ENOTFOUND, "%s: %s", r->name,
-			reply->n_images == 1 ? reply->images[0]->error : "not resolved");
+			reply->n_images == 1 ? reply->images[0]->error
+					     : "could not resolve the image");
 	else
 		reply_json(
 			r, 200,
@@ -86,9 +87,9 @@ static void send_status_line(struct request *r, const char *prefix, const char *
 }
 
 /*
- * The first message arrives only after the image is found, so a missing image or a wrong password
- * can still be reported as an HTTP status. r->state is the ID of the image that had this name
- * before the pull.
+ * The response begins with the agent's first message, which arrives only once the image has been
+ * found. A missing image or a wrong password can therefore be reported as an HTTP status. r->state
+ * is the ID of the image that had this name before the pull.
  */
 static void pull_on_message(struct request *r, const ProtobufCMessage *m)
 {

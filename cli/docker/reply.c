@@ -10,8 +10,8 @@
 #define JSON_TYPE "application/json"
 
 enum { FRAME_STDOUT = 1, FRAME_STDERR, FRAME_ERROR };
-enum { MULTIPLEXED_TYPE_SINCE = 42 }; /* API 1.42 added a content type for framed output */
-enum { ITEMS_PER_BATCH = 1000 };      /* items to write before yielding to other clients */
+enum { MULTIPLEXED_API_MINOR = 42 }; /* API 1.42 added a content type for framed output */
+enum { ITEMS_PER_BATCH = 1000 };     /* items to write before yielding to other clients */
 /*
  * If a client stalls for this long while reading a list, it is disconnected so that the list can be
  * freed.
@@ -77,18 +77,18 @@ static int http_status_for(const struct request *r, int code)
 
 static const char *content_type(const struct request *r)
 {
-	if (r->reply_format == BODY_FRAMES && r->api_minor >= MULTIPLEXED_TYPE_SINCE)
+	if (r->reply_format == BODY_FRAMES && r->api_minor >= MULTIPLEXED_API_MINOR)
 		return "application/vnd.docker.multiplexed-stream";
 	if (r->reply_format == BODY_FRAMES || r->reply_format == BODY_TERMINAL)
 		return "application/vnd.docker.raw-stream";
 	return r->reply_format == BODY_TAR ? "application/x-tar" : JSON_TYPE;
 }
 
-void reply_begin(struct request *r, enum reply_format body)
+void reply_begin(struct request *r, enum reply_format format)
 {
 	if (r->reply_format != BODY_NONE)
 		return;
-	r->reply_format = body;
+	r->reply_format = format;
 	http_begin(r->http, 200, content_type(r));
 	if (sw_streq(http_method(r->http), "HEAD"))
 		reply_end(r, NULL);
@@ -107,7 +107,7 @@ void reply_bytes(struct request *r, const void *p, size_t n)
 		r->output_full = !http_write(r->http, p, n);
 }
 
-/* Each line is sent as one HTTP chunk, because docker-py parses chunks separately. */
+/* Each line is sent as one HTTP chunk, because docker-py parses each chunk on its own. */
 void reply_line(struct request *r, json_t *takes_json)
 {
 	sw_autofree char *text = encode_json(takes_json, r->read_only, "",

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 
-enum { BODY_MAX = 4 << 20 }; /* holds the largest config, encoded in base64 */
+enum { BODY_MAX = 4 << 20 }; /* enough for the largest config in base64 */
 /*
  * We stop reading from the HTTP client once this many bytes are queued on an RPC stream. That is
  * far below the stream's limit, so the next message always fits.
@@ -116,7 +116,7 @@ static void stream_on_end(struct rpc_stream *s, const struct sw_error *status, v
 }
 
 void stream_open(struct request *r, const struct request_callbacks *callbacks, enum cli_method m,
-		 const void *first)
+		 const void *first_message)
 {
 	static const struct rpc_stream_ops ops = {.on_message = stream_on_message,
 						  .on_writable = stream_on_writable,
@@ -127,7 +127,7 @@ void stream_open(struct request *r, const struct request_callbacks *callbacks, e
 
 	r->callbacks = callbacks;
 	r->streams[r->streams[0] == NULL ? 0 : 1] = s;
-	(void)!rpc_stream_send(s, first);
+	(void)!rpc_stream_send(s, first_message);
 	if (callbacks->on_data == NULL)
 		rpc_stream_half_close(s);
 }
@@ -250,7 +250,7 @@ static void request_on_writable(struct http_request *http, void *arg)
 		r->callbacks->on_writable(r);
 }
 
-static void request_on_closed(struct sw_closer *closer)
+static void request_free(struct sw_closer *closer)
 {
 	free(container_of(closer, struct request, closer));
 }
@@ -274,7 +274,7 @@ static void request_on_end(struct http_request *http, void *arg)
 	free(r->state);
 	free(r->name);
 	sw_timer_close(&r->timer);
-	sw_closer_close(&r->closer, request_on_closed);
+	sw_closer_close(&r->closer, request_free);
 }
 
 void dockerd_serve(struct dockerd *d, struct http_request *http, bool read_only)

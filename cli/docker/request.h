@@ -12,7 +12,7 @@
  *	if (n != NULL)
  *		reply_json(r, 200, docker_node(n, &r->view));
  *
- * So a handler must make the same calls in the same order when it gets the same answers, and must
+ * Given the same answers, a handler must therefore make the same calls in the same order. It must
  * have no other side effects before its last `ask`. While a request is waiting, and after it has
  * failed, every `ask` returns NULL and every `reply` does nothing, so a single check after several
  * calls is enough. To report an error, a handler fills r->err.
@@ -44,10 +44,10 @@ enum reply_format {
 
 /**
  * Callbacks for a request that continues after its handler's last run. Any of them may be NULL.
- * Except for on_close, none is called after the response has ended.
+ * Only on_close is called after the response has ended.
  */
 struct request_callbacks {
-	/** Called with each message from a call that stream_open has started. */
+	/** Called for each message that arrives on a stream from stream_open. */
 	void (*on_message)(struct request *r, const ProtobufCMessage *m);
 	/**
 	 * Called when one of the request's streams has ended. If this is NULL, the response ends
@@ -63,7 +63,8 @@ struct request_callbacks {
 	/** Called when r->timer fires. If this is NULL, the handler runs again. */
 	void (*on_timer)(struct request *r);
 	/**
-	 * Always called last. r->state is freed afterwards, unless the callback takes it over.
+	 * Always called last. r->state is freed afterwards, unless the callback takes ownership and
+	 * sets it to NULL.
 	 */
 	void (*on_close)(struct request *r);
 };
@@ -76,7 +77,7 @@ struct request {
 	json_t *json;       /* the request body; an empty object if there is none */
 	json_t *filters;    /* the `filters` parameter, as parsed by filters_parse */
 	unsigned api_minor; /* 47 for API 1.47 */
-	bool read_only;     /* it arrived on the read-only socket */
+	bool read_only;     /* the request arrived on the read-only socket */
 	uint64_t began_ms;  /* on the loop's clock */
 	int64_t began_wall_ms;
 	struct docker_view view;
@@ -92,8 +93,8 @@ struct request {
 	/* Private to request.c, ask.c and reply.c. */
 	struct answer **answers;
 	size_t n_answers, cap_answers;
-	size_t n_asked; /* answers used so far by the handler's current run */
-	bool waiting;   /* for an answer, or for the timer of a retry */
+	size_t n_asked; /* number of `ask` calls answered in the handler's current run */
+	bool waiting;   /* for an answer or a retry timer */
 	bool finished;  /* the response has ended */
 	struct sw_closer closer;
 };
@@ -128,11 +129,11 @@ bool request_filters_match(const struct request *r, const json_t *object);
 void request_run(struct request *r);
 
 /**
- * Starts a call in a free slot of r->streams, sends the message `first`, and delivers the replies
+ * Starts a call in a free slot of r->streams, sends `first_message`, and delivers the replies
  * to `callbacks`. The stream is paused while the client can't keep up.
  */
 void stream_open(struct request *r, const struct request_callbacks *callbacks, enum cli_method m,
-		 const void *first);
+		 const void *first_message);
 /**
  * Sends a message on the first stream. Reading from the client is paused while the stream can't
  * keep up.
@@ -156,8 +157,8 @@ void ask_discard_last(struct request *r);
 /** Discards the last answer, and runs the handler again after `delay_ms`. */
 void ask_retry_in(struct request *r, uint64_t delay_ms);
 /**
- * Like ask_retry_in, for polling. After two minutes the request fails with "timed out waiting for
- * `what`".
+ * Like ask_retry_in, for polling. Once the request is two minutes old, it fails with a timeout.
+ * `what` completes the message "timed out waiting for ...".
  */
 void ask_poll_for(struct request *r, const char *what);
 
@@ -179,15 +180,16 @@ void ask_close(struct request *r);
 void reply_json(struct request *r, int status, json_t *takes_json);
 void reply_empty(struct request *r, int status);
 /**
- * Streams a JSON list at the pace of the client, applying the route's filters. `make_item` builds
- * each of the `n` elements, or returns NULL to skip one. It receives a copy of `arg`.
+ * Streams a JSON list as fast as the client reads it, applying the route's filters. `make_item`
+ * builds each of the `n` elements, or returns NULL to skip one. `arg` is copied, so it may point to
+ * a local variable.
  */
 void reply_list(struct request *r, size_t n,
 		json_t *(*make_item)(struct request *r, size_t i, const void *arg), const void *arg,
 		size_t arg_size);
 
 /** Sends the headers, unless they were already sent. */
-void reply_begin(struct request *r, enum reply_format body);
+void reply_begin(struct request *r, enum reply_format format);
 /**
  * Sends the headers and takes over the connection. Data from the client is then passed to the
  * on_data callback.

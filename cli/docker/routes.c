@@ -148,7 +148,7 @@ static const struct route routes[] = {
 	{"DELETE", "/volumes/*", volumes_remove, ROUTE_CONFLICT},
 
 	{"GET", "/images/json", images_list, 0, image_filters},
-	{"GET", "/images/search", .refusal = "search on the registry's web site"},
+	{"GET", "/images/search", .refusal = "search on the registry's website"},
 	{"GET", "/images/get", images_save, ROUTE_PRIVATE},
 	{"GET", "/images/*/get", images_save, ROUTE_PRIVATE},
 	{"GET", "/images/*/json", images_inspect},
@@ -163,7 +163,7 @@ static const struct route routes[] = {
 	{"GET", "/distribution/*/json", registry_resolve, ROUTE_MANAGER | ROUTE_PRIVATE},
 	{"POST", "/build", builder_build},
 	{"POST", "/build/prune", images_prune_cache, 0, cache_prune_filters},
-	{"POST", "/build/cancel", .refusal = "close the build's connection"},
+	{"POST", "/build/cancel", .refusal = "to cancel a build, close its connection"},
 	{"POST", "/session", .refusal = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
 	{"POST", "/grpc", .refusal = "set DOCKER_BUILDKIT=0, or use swarmctl image build"},
 	{"POST", "/commit", .refusal = "build the image from a Dockerfile"},
@@ -187,14 +187,15 @@ static const struct route routes[] = {
 	{"POST", "/containers/*/exec", exec_create, ROUTE_JSON | ROUTE_CONFLICT},
 	{"GET", "/containers/*/attach/ws", .refusal = "use POST /containers/ID/attach"},
 	{"GET", "/containers/*/export", .refusal = "use docker cp CONTAINER:/ -"},
-	{"GET", "/containers/*/changes", .refusal = "use docker exec to list its files"},
+	{"GET", "/containers/*/changes",
+	 .refusal = "use docker exec to list the container's files"},
 	{"POST", "/containers/*/pause", .refusal = "use docker stop, or docker kill --signal STOP"},
 	{"POST", "/containers/*/unpause",
 	 .refusal = "use docker start, or docker kill --signal CONT"},
 	{"POST", "/containers/*/rename",
-	 .refusal = "remove the container and create it again (docker-compose down, then up)"},
+	 .refusal = "remove and recreate the container (with Compose, run down and then up)"},
 	{"POST", "/containers/*/update",
-	 .refusal = "use docker service update, or create the container again"},
+	 .refusal = "use docker service update, or recreate the container"},
 	{NULL, "/containers/*/checkpoints", .refusal = "keep the container's state in a volume"},
 	{"DELETE", "/containers/*", run_remove, ROUTE_CONFLICT},
 
@@ -209,8 +210,8 @@ static const struct route routes[] = {
 };
 
 /*
- * Strips a prefix such as /v1.47 from *path, and sets *ret to the minor version. A client that asks
- * for a newer version gets our newest, whereas Docker would refuse it.
+ * Strips a prefix such as /v1.47 from *path, and sets *ret to the minor version. If a client asks
+ * for a version newer than ours, we use our newest, whereas Docker would refuse the request.
  */
 static int parse_version_prefix(const char **path, unsigned *ret, struct sw_error *err)
 {
@@ -237,8 +238,8 @@ static int parse_version_prefix(const char **path, unsigned *ret, struct sw_erro
 }
 
 /*
- * Returns NULL if the path does not match. Otherwise returns the part that matches the pattern's
- * star, or "" if the pattern has no star.
+ * Returns NULL if the path does not match. Otherwise returns the part that matches the * in the
+ * pattern, or "" if there is no *.
  */
 static char *match_path(const char *pattern, const char *path)
 {

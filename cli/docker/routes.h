@@ -8,27 +8,27 @@ typedef void handler(struct request *r);
 
 enum route_flag {
 	ROUTE_MANAGER = 1,  /* this node must be a manager */
-	ROUTE_JSON = 2,     /* has a JSON body */
-	ROUTE_PRIVATE = 4,  /* refused on the read-only socket, although it is a GET */
+	ROUTE_JSON = 2,     /* the request has a JSON body */
+	ROUTE_PRIVATE = 4,  /* a GET that is refused on the read-only socket */
 	ROUTE_CONFLICT = 8, /* SW_EPRECOND maps to status 409 instead of 400 */
 };
 
 struct route {
 	const char *method; /* NULL matches any method; GET also matches HEAD */
-	const char *path;   /* a star stands for a name, which may contain slashes */
+	const char *path;   /* a * matches a name, which may contain slashes */
 	handler *handle;
 	unsigned flags;
 	const struct filter *filters;
-	const char *refusal; /* for a route without a handler: advice for the 501 response */
+	const char *refusal; /* if there is no handler: what to do instead, sent with status 501 */
 };
 
 struct route_match {
 	const struct route *route;
-	char *name;         /* the part of the path that matched the star; the caller frees */
+	char *name;         /* the part of the path that matched the *; the caller frees it */
 	unsigned api_minor; /* 47 for API 1.47 */
 };
 
-/** Finds the route for a request. `read_only` means that it arrived on the read-only socket. */
+/** Finds the route for a request. `read_only` is set for requests on the read-only socket. */
 int routes_find(const char *method, const char *path, bool read_only, struct route_match *ret,
 		struct sw_error *err) SW_MUST_CHECK;
 

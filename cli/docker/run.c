@@ -43,7 +43,10 @@ static const Pb__Task *await_created(struct request *r, uint64_t service_id)
 		if (ask_by_ref(r, METHOD_ServiceRemove, sw_id(service_id).s) != NULL)
 			report_create_error(r, t->message);
 	} else if (t == NULL || t->state < PB__TASK_STATE__TASK_READY) {
-		ask_poll_for(r, "the container: see swarmctl service ls and swarmctl explain");
+		ask_poll_for(
+			r,
+			"the container to be created: find its service with swarmctl service ls, "
+			"then run swarmctl explain");
 	}
 	return request_ok(r) ? t : NULL;
 }
@@ -70,7 +73,8 @@ void run_create(struct request *r)
 	 */
 	if (json_object_get(map_get(r->json, "Labels"), "com.docker.compose.replace") != NULL)
 		sw_fail(&r->err, SW_EUNSUPP,
-			"replacing a container is not supported: use docker compose down, then up");
+			"replacing a container is not supported: "
+			"run docker compose down, then docker compose up");
 	check_platform(r);
 	image = find_image(r, image_name); /* a 404 makes the client pull the image */
 	if ((host = ask_host(r, false)) == NULL ||
@@ -108,7 +112,7 @@ static void act_on_container(struct request *r, Pb__ContainerVerb verb)
 	int64_t seconds = request_number(r, "t", 0);
 
 	req.signal = request_text(r, "signal");
-	/* Without `t`, the container's own grace period applies. A negative `t` means no limit. */
+	/* The parameter `t` overrides the container's grace period; negative means no limit. */
 	req.grace_ms =
 		*request_text(r, "t") == 0 ? -1 : 1000 * (seconds >= 0 ? seconds : INT32_MAX);
 	ask_with_timeout(r, METHOD_ContainerAct, &req, 0);
@@ -153,7 +157,7 @@ void run_resize(struct request *r)
 
 /*
  * The agent's first message confirms that it is waiting. We then send the response headers, which
- * tell the client that it can start the container without missing its exit.
+ * tell the client that it can now start the container and will not miss the exit.
  */
 static void wait_on_message(struct request *r, const ProtobufCMessage *m)
 {
@@ -210,8 +214,8 @@ static void act_if_exists(struct request *r, const Pb__Container *c, Pb__Contain
 }
 
 /*
- * The service is removed first, so that the container goes away even if we crash. We respond once
- * the container's name, ports and volumes are free.
+ * The service is removed first, so that the container goes away even if this process crashes. Waits
+ * until the container's name, ports and volumes are free.
  */
 static void remove_standalone(struct request *r, const Pb__Container *c)
 {
@@ -219,8 +223,8 @@ static void remove_standalone(struct request *r, const Pb__Container *c)
 
 	if (!ask_is_manager(r) && request_ok(r))
 		sw_fail(&r->err, SW_EUNAVAIL,
-			"This node is not a swarm manager. Remove the container on one: "
-			"swarmctl service rm %s",
+			"This node is not a swarm manager. To remove the container, "
+			"run this on a manager: swarmctl service rm %s",
 			c->assignment->service_name);
 	ask_by_ref(r, METHOD_ServiceRemove, service_id.s);
 	request_ignore_error(r, SW_ENOTFOUND);
@@ -253,8 +257,8 @@ void run_remove(struct request *r)
 }
 
 /*
- * Prunes only standalone containers. The containers of old tasks belong to their service's history,
- * which the managers trim.
+ * Prunes only standalone containers. The containers of old tasks are part of their service's task
+ * history, and are removed when the managers trim that history.
  */
 void run_prune(struct request *r)
 {

@@ -60,7 +60,7 @@ static int compare_by_service(const void *a, const void *b)
 static json_t *service_status_json(const Pb__Service *s, const struct objects *tasks)
 {
 	uint64_t running, desired, completed = 0, total;
-	struct objects matching = {0};
+	struct objects own_tasks = {0};
 	size_t first = 0;
 
 	/* A binary search finds the service's first task. */
@@ -72,17 +72,17 @@ static json_t *service_status_json(const Pb__Service *s, const struct objects *t
 		else
 			end = middle;
 	}
-	for (; first + matching.n < tasks->n &&
-	       task_service_id(tasks->items[first + matching.n]) == s->id;
-	     matching.n++)
-		matching.items = tasks->items + first;
-	cmd_count_tasks(s, &matching, &running, &desired);
-	cmd_count_completed(s, &matching, &completed, &total);
+	for (; first + own_tasks.n < tasks->n &&
+	       task_service_id(tasks->items[first + own_tasks.n]) == s->id;
+	     own_tasks.n++)
+		own_tasks.items = tasks->items + first;
+	cmd_count_tasks(s, &own_tasks, &running, &desired);
+	cmd_count_completed(s, &own_tasks, &completed, &total);
 	return json_pack("{sIsIsI}", "RunningTasks", (json_int_t)running, "DesiredTasks",
 			 (json_int_t)desired, "CompletedTasks", (json_int_t)completed);
 }
 
-static json_t *service_item(struct request *r, size_t i, const void *arg)
+static json_t *make_service_item(struct request *r, size_t i, const void *arg)
 {
 	static const char *const modes[] = {"replicated", "global", "replicated-job", "global-job",
 					    NULL};
@@ -109,7 +109,7 @@ void services_list(struct request *r)
 	if (lists.tasks.n > 1)
 		qsort(lists.tasks.items, lists.tasks.n, sizeof *lists.tasks.items,
 		      compare_by_service);
-	reply_list(r, lists.services.n, service_item, &lists, sizeof lists);
+	reply_list(r, lists.services.n, make_service_item, &lists, sizeof lists);
 }
 
 void services_inspect(struct request *r)
@@ -190,14 +190,15 @@ static bool matches_ref_filter(const struct request *r, const char *key, uint64_
 	return i == 0;
 }
 
-static uint64_t revision_family(const struct request *r, uint64_t revision_id)
+/* Revisions that differ only in placement belong to the same family. */
+static uint64_t revision_family_id(const struct request *r, uint64_t revision_id)
 {
 	const Pb__Revision *found = cmd_find_by_id(&r->view.revisions, revision_id);
 
 	return found != NULL && found->family_id != 0 ? found->family_id : revision_id;
 }
 
-static json_t *task_item(struct request *r, size_t i, const void *arg)
+static json_t *make_task_item(struct request *r, size_t i, const void *arg)
 {
 	const struct object_lists *lists = arg;
 	const Pb__Task *t = (const Pb__Task *)lists->tasks.items[i];
@@ -223,8 +224,8 @@ static json_t *task_item(struct request *r, size_t i, const void *arg)
 	    !filters_allow(r->filters, "desired-state", FILTER_EQUAL,
 			   task_state_of(t->desired)->name) ||
 	    !filters_allow_flag(r->filters, "_up-to-date",
-				revision_family(r, t->revision_id) ==
-					revision_family(r, s->revision_id)))
+				revision_family_id(r, t->revision_id) ==
+					revision_family_id(r, s->revision_id)))
 		return NULL;
 	return docker_task(t, &r->view);
 }
@@ -248,7 +249,7 @@ void tasks_list(struct request *r)
 	r->view.networks = ask_list(r, PB__KIND__KIND_NETWORK, 0);
 	if (filters_value(r->filters, "node", 0) != NULL)
 		lists.nodes = ask_list(r, PB__KIND__KIND_NODE, 0);
-	reply_list(r, lists.tasks.n, task_item, &lists, sizeof lists);
+	reply_list(r, lists.tasks.n, make_task_item, &lists, sizeof lists);
 }
 
 void tasks_inspect(struct request *r)

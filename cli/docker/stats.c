@@ -17,30 +17,33 @@ struct sample {
 	uint64_t time_ns, cpu_ns;
 };
 
-/* Clients divide the container's CPU time by the total time of all processors. */
+/*
+ * Clients compute CPU usage by dividing total_usage by system_cpu_usage, which is the elapsed time
+ * multiplied by the number of processors.
+ */
 static json_t *cpu_stats(const struct sample *s)
 {
-	json_int_t cpus = sysconf(_SC_NPROCESSORS_ONLN);
+	json_int_t n_cpus = sysconf(_SC_NPROCESSORS_ONLN);
 	json_t *per_cpu = json_array();
 
 	/*
-	 * Older clients count the processors by the length of this list. We only know the total CPU
-	 * time, so we divide it evenly among the processors.
+	 * Older clients take the length of this list as the number of processors. We only know the
+	 * total CPU time, so we divide it evenly among the processors.
 	 */
-	for (json_int_t i = 0; i < cpus; i++)
-		json_array_append_new(per_cpu, json_integer((json_int_t)s->cpu_ns / cpus));
+	for (json_int_t i = 0; i < n_cpus; i++)
+		json_array_append_new(per_cpu, json_integer((json_int_t)s->cpu_ns / n_cpus));
 	return json_pack("{s{sIso}sIsI}", "cpu_usage", "total_usage", (json_int_t)s->cpu_ns,
 			 "percpu_usage", per_cpu, "system_cpu_usage",
-			 (json_int_t)(s->time_ns * (uint64_t)cpus & INT64_MAX), "online_cpus",
-			 cpus);
+			 (json_int_t)(s->time_ns * (uint64_t)n_cpus & INT64_MAX), "online_cpus",
+			 n_cpus);
 }
 
 /* A stopped container reports zeros. */
 static json_t *stats_json(const Pb__Container *c, const Pb__NodeUsage *node_usage,
 			  struct sample *previous)
 {
-	static const Pb__TaskUsage none = PB__TASK_USAGE__INIT;
-	const Pb__TaskUsage *usage = node_usage->n_tasks > 0 ? node_usage->tasks[0] : &none;
+	static const Pb__TaskUsage no_usage = PB__TASK_USAGE__INIT;
+	const Pb__TaskUsage *usage = node_usage->n_tasks > 0 ? node_usage->tasks[0] : &no_usage;
 	const struct sample now = {sw_wall_ms(), node_usage->time_ns, usage->cpu_ns};
 	sw_autofree char *name = container_name(c);
 	json_t *j = json_pack("{ssss+}", "id", container_id(c->assignment->task->id).s, "name", "/",
@@ -96,8 +99,11 @@ void stats_usage(struct request *r)
 
 /* ---- top ---- */
 
-/* Returns NULL if the process has exited. NUL bytes become spaces. */
-static char *read_proc(const char *pid, const char *file)
+/*
+ * Reads /proc/PID/FILE, replacing NUL separators with spaces. Returns NULL if the process has
+ * exited.
+ */
+static char *read_proc_file(const char *pid, const char *file)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%s/%s", pid, file);
 	char *text;
@@ -113,7 +119,8 @@ static char *read_proc(const char *pid, const char *file)
 
 static json_t *process_row(const char *pid)
 {
-	sw_autofree char *line = read_proc(pid, "stat"), *command = read_proc(pid, "cmdline"),
+	sw_autofree char *line = read_proc_file(pid, "stat"),
+			 *command = read_proc_file(pid, "cmdline"),
 			 *dir = sw_asprintf("/proc/%s", pid);
 	const char *fields = strrchr(line ?: "", ')');
 	unsigned long ppid, user_ticks, system_ticks, seconds;
@@ -143,7 +150,7 @@ void stats_processes(struct request *r)
 	if (c == NULL)
 		return;
 	sw_autofree char *main_pid = sw_asprintf("%u", c->pid),
-			 *cgroups = read_proc(main_pid, "cgroup");
+			 *cgroups = read_proc_file(main_pid, "cgroup");
 	DIR *proc = cgroups != NULL ? opendir("/proc") : NULL;
 	json_t *rows;
 
@@ -153,8 +160,9 @@ void stats_processes(struct request *r)
 	}
 	rows = json_array();
 	for (const struct dirent *e; (e = readdir(proc)) != NULL;) {
-		sw_autofree char *process_cgroups =
-			isdigit((unsigned char)*e->d_name) ? read_proc(e->d_name, "cgroup") : NULL;
+		sw_autofree char *process_cgroups = isdigit((unsigned char)*e->d_name)
+							    ? read_proc_file(e->d_name, "cgroup")
+							    : NULL;
 
 		if (process_cgroups != NULL && sw_streq(process_cgroups, cgroups))
 			json_array_append_new(rows, process_row(e->d_name));

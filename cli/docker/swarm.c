@@ -1,4 +1,4 @@
-/* /swarm: creating, joining and leaving a cluster, and its settings. */
+/* The /swarm endpoints: create, join, leave or unlock a cluster, and change its settings. */
 #include "base/id.h"
 #include "cli/docker/request.h"
 #include "proto/cluster.h"
@@ -94,7 +94,10 @@ void swarm_update(struct request *r)
 
 	if (current == NULL)
 		return;
-	/* An older version is accepted if the settings have not changed since (spec_version). */
+	/*
+	 * The client's version may be outdated, as long as it is not older than the last change to
+	 * the settings (spec_version).
+	 */
 	if (version != current->cluster->version &&
 	    (version < current->cluster->spec_version || version > current->cluster->version))
 		sw_fail(&r->err, SW_ECONFLICT,
@@ -115,10 +118,10 @@ void swarm_update(struct request *r)
 }
 
 /*
- * Clients send Docker's default listen address unless the user chose another. Clearing that address
- * selects our own default, which avoids port 2377 if Docker is using it.
+ * Clients send Docker's default listen address unless the user chose another. We clear that address
+ * so that our own default applies, which picks another port if Docker is using 2377.
  */
-static void drop_default_listen(char **listen)
+static void clear_default_listen_address(char **listen)
 {
 	if (sw_streq(*listen, "0.0.0.0:2377"))
 		msg_set_str(listen, "");
@@ -158,7 +161,7 @@ static const struct map_row init_request_rows[] = {
 static const struct map init_request_map = {init_request_rows};
 
 /*
- * Validates the settings in advance. They can only be applied once the cluster exists, and by then
+ * Validates the settings before the cluster is created. They can only be applied afterwards, when
  * it is too late to refuse the request.
  */
 static int check_settings(const json_t *spec, struct sw_error *err)
@@ -182,7 +185,7 @@ void swarm_init(struct request *r)
 	if (map_read(&init_request_map, r->json, req, &r->err) != 0 ||
 	    check_settings(spec, &r->err) != 0)
 		return;
-	drop_default_listen(&req->listen);
+	clear_default_listen_address(&req->listen);
 	check.advertise = req->advertise;
 	check.listen = req->listen;
 	check.address_pools = req->address_pools;
@@ -222,8 +225,9 @@ void swarm_join(struct request *r)
 	if (map_is_set(r->json, "Availability") &&
 	    !sw_streq(map_text(r->json, "Availability"), "active"))
 		sw_fail(&r->err, SW_EUNSUPP,
-			"a node joins as active: use docker node update --availability afterwards");
-	drop_default_listen(&req->listen);
+			"a node always joins with availability \"active\": "
+			"change it afterwards with docker node update --availability");
+	clear_default_listen_address(&req->listen);
 	check.advertise = req->advertise;
 	check.listen = req->listen;
 	check.managers = req->managers;

@@ -93,7 +93,10 @@ void system_plugin_list(struct request *r)
 	reply_json(r, 200, json_array());
 }
 
-/* `docker inspect` tries every kind of object, and moves on to the next kind only after a 404. */
+/*
+ * `docker inspect` tries each kind of object in turn, and moves on only after a 404, so we must not
+ * answer with 501.
+ */
 void system_plugin_inspect(struct request *r)
 {
 	sw_fail(&r->err, SW_ENOTFOUND, "plugin \"%s\" not found", r->name);

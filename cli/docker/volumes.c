@@ -114,7 +114,7 @@ static void remove_from_cluster(struct request *r, const char *name, uint64_t th
 		if (sw_streq(c->name, name) && c->node_id != this_node_id)
 			sw_fail(&r->err, SW_EPRECOND,
 				"volume %s has data on other nodes: "
-				"swarmctl volume rm deletes it on all of them",
+				"use swarmctl volume rm to delete it from every node",
 				name);
 	}
 	ask_by_ref(r, METHOD_VolumeRemove, name);
@@ -149,8 +149,8 @@ void volumes_remove(struct request *r)
 }
 
 /*
- * Named volumes are removed only with all=true, and only on a manager, because a worker can't tell
- * whether a service still needs them.
+ * Named volumes are removed only if the filter all=true is given and this node is a manager. A
+ * worker can't tell whether a service still needs them.
  */
 void volumes_prune(struct request *r)
 {

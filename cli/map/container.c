@@ -16,8 +16,8 @@ static const char *const health_names[] = {"none", "starting", "healthy", "unhea
 
 /* ---- configuration: the spec overrides the image ---- */
 
-/* Whether the spec sets the variable NAME, where `entry` is NAME=VALUE. */
-static bool has_variable(const Pb__ContainerSpec *c, const char *entry)
+/* Whether the spec sets the environment variable that `entry` (NAME=VALUE) names. */
+static bool has_env_variable(const Pb__ContainerSpec *c, const char *entry)
 {
 	for (size_t i = 0; i < c->n_env; i++)
 		if (strncmp(c->env[i], entry, strcspn(entry, "=") + 1) == 0)
@@ -41,7 +41,7 @@ static void inherit_image_config(json_t *config, const Pb__ContainerSpec *c,
 	if (!c->entrypoint_set && !c->command_set)
 		json_object_set(config, "Cmd", map_get(image_config, "Cmd") ?: json_null());
 	for (size_t i = 0; i < json_array_size(env); i++)
-		if (!has_variable(c, json_string_value(json_array_get(env, i)) ?: ""))
+		if (!has_env_variable(c, json_string_value(json_array_get(env, i)) ?: ""))
 			json_array_append(map_get(config, "Env"), json_array_get(env, i));
 	json_object_update_missing(map_get(config, "Labels"), map_get(image_config, "Labels"));
 	json_object_update_missing(map_get(config, "ExposedPorts"),
@@ -76,13 +76,13 @@ static void write_config(json_t *j, const Pb__Container *c, const json_t *image)
 
 static void write_path_and_args(json_t *j)
 {
-	json_t *words = json_array();
+	json_t *args = json_array();
 
-	json_array_extend(words, map_get(j, "Config.Entrypoint"));
-	json_array_extend(words, map_get(j, "Config.Cmd"));
-	map_set_text(j, "Path", json_string_value(json_array_get(words, 0)) ?: "");
-	json_array_remove(words, 0);
-	map_set(j, "Args", words);
+	json_array_extend(args, map_get(j, "Config.Entrypoint"));
+	json_array_extend(args, map_get(j, "Config.Cmd"));
+	map_set_text(j, "Path", json_string_value(json_array_get(args, 0)) ?: "");
+	json_array_remove(args, 0);
+	map_set(j, "Args", args);
 }
 
 static void write_host_config(json_t *host_config, const Pb__TaskSpec *spec)
@@ -195,8 +195,8 @@ static json_t *network_endpoint(const Pb__NetworkUse *use, const Pb__Task *t,
 	for (size_t i = 0; i < use->n_aliases; i++)
 		json_array_append_new(aliases, json_string(use->aliases[i]));
 	/*
-	 * If the container's short ID were not among its aliases, docker-compose would disconnect
-	 * the container to add that alias.
+	 * docker-compose expects the container's short ID among the aliases, and would otherwise
+	 * disconnect the container in order to add it.
 	 */
 	json_array_append_new(aliases, json_sprintf("%.12s", container_id(t->id).s));
 	map_set(j, "Aliases", aliases);
@@ -273,7 +273,7 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 {
 	static const char *const health_suffixes[] = {"", " (health: starting)", " (healthy)",
 						      " (unhealthy)", NULL};
-	char time[48];
+	char duration[48];
 
 	switch (c->state) {
 	case PB__CONTAINER_STATE__CONTAINER_CREATED:
@@ -281,7 +281,7 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 	case PB__CONTAINER_STATE__CONTAINER_RUNNING:
 		return json_sprintf(
 			"Up %s%s",
-			human_duration((now_ms - (c->started_ms ?: now_ms)) / 1000, time),
+			human_duration((now_ms - (c->started_ms ?: now_ms)) / 1000, duration),
 			words_lookup(health_suffixes, c->status->health));
 	case PB__CONTAINER_STATE__CONTAINER_REMOVING:
 		return json_string("Removal In Progress");
@@ -290,7 +290,7 @@ static json_t *status_text(const Pb__Container *c, int64_t now_ms)
 			"%s (%d) %s",
 			c->state == PB__CONTAINER_STATE__CONTAINER_EXITED ? "Exited" : "Restarting",
 			c->status->exit_code,
-			human_ago(c->finished_ms ?: c->status->time_ms, now_ms, time));
+			human_ago(c->finished_ms ?: c->status->time_ms, now_ms, duration));
 	}
 }
 
@@ -334,10 +334,7 @@ static json_t *port_list(json_t *ports)
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
 				 const struct docker_view *view)
 {
-	/*
-	 * Each row gives a path in the summary, and the path in the complete object that it is
-	 * copied from.
-	 */
+	/* Each row is {path in the summary, source path in the complete object}. */
 	static const char *const copied[][2] = {
 		{"Id", "Id"},
 		{"Image", "Config.Image"},

@@ -27,10 +27,10 @@
 struct docker_view {
 	struct objects networks, revisions; /* borrowed; sorted by ID */
 	const Pb__ClusterReply *cluster;
-	bool with_extensions; /* also write the fields that only we have */
+	bool with_extensions; /* also write our fields that Docker lacks */
 	/*
-	 * Write unset fields too, so that a --format template can tell an unset field from a
-	 * misspelled field name.
+	 * Write unset fields too, so that a --format template can distinguish an unset field from a
+	 * misspelled one.
 	 */
 	bool all_fields;
 };
@@ -91,7 +91,10 @@ json_t *docker_container(const Pb__Container *c, const json_t *image,
 json_t *docker_container_summary(const Pb__Container *c, const json_t *image, int64_t now_ms,
 				 const struct docker_view *view);
 
-/** Adds the container to the result of docker_network, if it runs on that network. */
+/**
+ * Adds the container to `network` (from docker_network) if the container is running and attached to
+ * that network.
+ */
 void docker_network_add_container(json_t *network, const Pb__Container *c,
 				  const struct docker_view *view);
 

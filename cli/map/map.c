@@ -73,7 +73,7 @@ static int fail_wrong_type(const json_t *found, json_type expected, struct sw_er
 		       names[found != NULL ? json_typeof(found) : JSON_NULL]);
 }
 
-/* Checks that every value on the way to `path` is an object, or is absent. */
+/* Checks that each parent in `path` is either an object or absent. */
 static int check_parents(const json_t *j, const char *path, struct sw_error *err)
 {
 	size_t n = strcspn(path, ".");
@@ -296,7 +296,7 @@ json_t *map_write_list(const struct map *map, const void *messages, size_t n,
 
 /* ---- reading ---- */
 
-/* Sets *ret to the index of `text` in `words`. An empty text selects the first word. */
+/* Sets *ret to the index of `text` in `words`. An empty string selects the first word. */
 static int read_word(const char *const *words, const char *text, int *ret, struct sw_error *err)
 {
 	sw_auto(sw_buf) struct sw_buf choices = SW_BUF_INIT(200);
@@ -336,9 +336,9 @@ static int read_text(const struct map_row *row, const ProtobufCFieldDescriptor *
 static int read_integer(const ProtobufCFieldDescriptor *f, json_int_t n, void *p,
 			struct sw_error *err)
 {
-	bool wide = msg_type_size(f->type) == sizeof(int64_t);
+	bool is_64_bit = msg_type_size(f->type) == sizeof(int64_t);
 	bool is_unsigned = f->type == PROTOBUF_C_TYPE_UINT64 || f->type == PROTOBUF_C_TYPE_UINT32;
-	json_int_t maximum = wide          ? INT64_MAX
+	json_int_t maximum = is_64_bit     ? INT64_MAX
 			     : is_unsigned ? UINT32_MAX
 					   : INT32_MAX,
 		   minimum = is_unsigned ? 0 : -maximum;
@@ -346,7 +346,7 @@ static int read_integer(const ProtobufCFieldDescriptor *f, json_int_t n, void *p
 	if (n < minimum || n > maximum)
 		return sw_fail(err, SW_EINVAL, "expected a number from %lld to %lld, found %lld",
 			       minimum, maximum, n);
-	if (wide)
+	if (is_64_bit)
 		FIELD_AT(uint64_t, p, 0) =
 			sw_ends_with(f->name, "_ms") ? unit_ns_to_ms(n) : (uint64_t)n;
 	else
@@ -401,7 +401,7 @@ static int compare_by_key(const void *a, const void *b)
  * Sorts the pairs, because JSON objects have no order, and a different order must not look like a
  * change.
  */
-static int read_pairs(const json_t *j, Pb__KeyValue ***list, size_t *n, struct sw_error *err)
+static int read_key_values(const json_t *j, Pb__KeyValue ***list, size_t *n, struct sw_error *err)
 {
 	const char *key;
 	json_t *value;
@@ -431,7 +431,7 @@ static int read_list(const struct map_row *row, const ProtobufCFieldDescriptor *
 	if (json_array_size(j) + json_object_size(j) > LIST_MAX)
 		return sw_fail(err, SW_EINVAL, "expected at most %d entries", LIST_MAX);
 	if (is_key_value_list(f))
-		return read_pairs(j, (Pb__KeyValue ***)list, n, err);
+		return read_key_values(j, (Pb__KeyValue ***)list, n, err);
 	if (!single && !json_is_array(j))
 		return fail_wrong_type(j, JSON_ARRAY, err);
 	for (size_t i = 0; rc == 0 && i < (single ? 1 : json_array_size(j)); i++) {
@@ -483,11 +483,11 @@ int map_update(const struct map *map, const json_t *j, const void *stored, void 
 {
 	const ProtobufCMessageDescriptor *d = ((const ProtobufCMessage *)stored)->descriptor;
 	sw_autojson json_t *stored_json = map_write(map, stored, &(struct docker_view){0});
-	sw_automsg ProtobufCMessage *shown = msg_new(d), *sent = msg_new(d);
+	sw_automsg ProtobufCMessage *original = msg_new(d), *sent = msg_new(d);
 	int rc = map_read(map, j, sent, err);
 
 	if (rc == 0)
-		rc = map_read(map, stored_json, shown, err);
-	*(void **)ret = rc == 0 ? msg_merge(stored, shown, sent) : NULL;
+		rc = map_read(map, stored_json, original, err);
+	*(void **)ret = rc == 0 ? msg_merge(stored, original, sent) : NULL;
 	return rc;
 }

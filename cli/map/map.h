@@ -1,7 +1,7 @@
 /**
- * Tables that relate the fields of a message to Docker's JSON, and drive the conversion in both
- * directions: "write" converts a message to JSON, and "read" converts JSON to a message. There is
- * no I/O.
+ * Table-driven conversion between protobuf messages and Docker's JSON. The same table serves both
+ * directions: "write" converts a message to JSON, and "read" converts JSON to a message. Nothing
+ * here does I/O.
  *
  * The field's type decides how its value is written: an ID as text, a time as RFC 3339, a duration
  * in nanoseconds, bytes in base64, and a list of KeyValue as an object. Like Go's JSON decoder,
@@ -15,7 +15,7 @@
 
 enum map_flag {
 	MAP_ALWAYS = 1,      /* written even if it is zero or empty */
-	MAP_KEEP_EMPTY = 2,  /* an empty message is kept, instead of being read as absent */
+	MAP_KEEP_EMPTY = 2,  /* an empty JSON object is read as an empty message, not as absent */
 	MAP_POSITIVE = 4,    /* a number below 1 is read as if it were absent */
 	MAP_OUTPUT_ONLY = 8, /* written, but ignored in requests */
 };
@@ -55,8 +55,8 @@ int map_read(const struct map *map, const json_t *j, void *message,
 	     struct sw_error *err) SW_MUST_CHECK;
 /**
  * Sets *ret to a copy of `stored` with the client's changes applied. The changes are the
- * differences between `j` and the JSON form of `stored`. Fields that the JSON lacks keep their
- * values (proto/msg_merge.h).
+ * differences between `j` and the JSON form of `stored`. Fields that have no JSON equivalent keep
+ * their stored values (proto/msg_merge.h).
  */
 int map_update(const struct map *map, const json_t *j, const void *stored, void *ret,
 	       struct sw_error *err) SW_MUST_CHECK;
@@ -75,12 +75,14 @@ int map_check_type(const json_t *j, const char *path, json_type type,
 /** Sets the value, creating any missing parent objects. */
 void map_set(json_t *j, const char *path, json_t *takes_value);
 void map_set_text(json_t *j, const char *path, const char *text);
-/** Writes null for a value that Docker omits, but only if the view has `all_fields` set. */
+/** Marks a value as absent: writes null if view->all_fields is set, and otherwise does nothing. */
 void map_set_absent(json_t *j, const char *path, const struct docker_view *view);
 
-/** If the text is not UTF-8, its non-ASCII bytes become question marks. */
+/**
+ * Makes a JSON string. If the text is not valid UTF-8, its non-ASCII bytes become question marks.
+ */
 json_t *map_string(const char *text);
-/** Formats a time as RFC 3339. The time 0 becomes Go's zero time. */
+/** Formats a time as RFC 3339. 0 becomes Go's zero time, 0001-01-01T00:00:00Z. */
 json_t *map_time(int64_t ms);
 /** Formats an address such as "10.0.1.7/24". A prefix length of 0 is omitted. */
 json_t *map_address(uint32_t address, unsigned prefix_len);

@@ -115,8 +115,9 @@ int docker_read_node(const json_t *j, const Pb__NodeSpec *stored, Pb__NodeSpec *
 	*ret = NULL;
 	/* A missing field would get its default, which for Role would demote a manager. */
 	if (!map_is_set(j, "Role") || !map_is_set(j, "Availability"))
-		return sw_fail(err, SW_EINVAL,
-			       "expected the node's whole spec, with Role and Availability");
+		return sw_fail(
+			err, SW_EINVAL,
+			"expected the node's complete spec, including Role and Availability");
 	return map_update(&node_spec, j, stored, ret, err);
 }
 
@@ -133,7 +134,7 @@ static const struct map_row cluster_spec_rows[] = {
 	{"EncryptionConfig.AutoLockManagers", "autolock", MAP_ALWAYS},
 	{"Raft.SnapshotInterval", .refusal = "the managers decide when to take snapshots"},
 	{"Raft.KeepOldSnapshots", .refusal = "use swarmctl cluster backup"},
-	{"TaskDefaults.LogDriver", .refusal = "set the log driver of each service"},
+	{"TaskDefaults.LogDriver", .refusal = "set the log driver on each service"},
 	{0},
 };
 static const struct map cluster_spec = {cluster_spec_rows};
@@ -258,9 +259,9 @@ static json_t *swarm_info(const Pb__InfoReply *host, size_t n_nodes, const struc
  * Flags in /info that we report as true. Otherwise Docker's CLI would warn that these features are
  * missing.
  */
-static const char *const features[] = {"MemoryLimit",       "SwapLimit", "CpuCfsPeriod",
-				       "CpuCfsQuota",       "PidsLimit", "IPv4Forwarding",
-				       "LiveRestoreEnabled"};
+static const char *const supported_features[] = {"MemoryLimit",       "SwapLimit", "CpuCfsPeriod",
+						 "CpuCfsQuota",       "PidsLimit", "IPv4Forwarding",
+						 "LiveRestoreEnabled"};
 
 static const char *const constant_fields[][2] = {
 	{"ServerVersion", DOCKER_ENGINE_VERSION},
@@ -279,8 +280,8 @@ json_t *docker_info(const Pb__InfoReply *host, size_t n_images, size_t n_nodes,
 	sw_autofree char *runtime = runtime_name(desc);
 	json_t *j = json_object(), *labels = json_array();
 
-	for (size_t i = 0; i < SW_COUNT(features); i++)
-		map_set(j, features[i], json_true());
+	for (size_t i = 0; i < SW_COUNT(supported_features); i++)
+		map_set(j, supported_features[i], json_true());
 	for (size_t i = 0; i < SW_COUNT(constant_fields); i++)
 		map_set_text(j, constant_fields[i][0], constant_fields[i][1]);
 	for (size_t i = 0; i < desc->n_engine_labels; i++)

@@ -15,9 +15,10 @@
 static const struct map_row ipam_rows[] = {
 	{"Subnet", "subnet"},
 	{"Gateway", "gateway"},
-	{"IPRange", .refusal = "addresses come from the whole subnet: choose a smaller one"},
+	{"IPRange",
+	 .refusal = "addresses are allocated from the whole subnet, so use a smaller subnet"},
 	{"AuxiliaryAddresses",
-	 .refusal = "addresses come from the whole subnet: choose a smaller one"},
+	 .refusal = "addresses are allocated from the whole subnet, so use a smaller subnet"},
 	{0},
 };
 static const struct map ipam = {ipam_rows};
@@ -29,8 +30,8 @@ static int network_spec_read(const json_t *j, void *message, struct sw_error *er
 	(void)j;
 	if (s->ingress)
 		return sw_fail(err, SW_EUNSUPP,
-			       "the ingress network is built in: just publish ports");
-	if (*s->driver == 0) /* Docker's default; ours would be overlay */
+			       "the ingress network is built in and does not need to be created");
+	if (*s->driver == 0) /* use Docker's default, not ours (overlay) */
 		msg_set_str(&s->driver, "bridge");
 	return 0;
 }
@@ -138,7 +139,7 @@ static const struct map_row volume_spec_rows[] = {
 	{"DriverOpts", "driver_opts"},
 	{"Labels", "labels"},
 	{"ClusterVolumeSpec",
-	 .refusal = "use a local volume, with NFS or CIFS options if nodes share it"},
+	 .refusal = "use a local volume; to share it between nodes, set NFS or CIFS options"},
 	{0},
 };
 static const struct map volume_spec = {volume_spec_rows};
@@ -221,10 +222,10 @@ json_t *docker_image(const char *inspect_json)
 
 /*
  * The events that Docker's clients see. The first matching row wins. A NULL `action` matches any
- * action; a NULL `docker_name` leaves the action's name unchanged.
+ * action; a NULL `docker_action` leaves the action's name unchanged.
  */
 static const struct {
-	const char *kind, *action, *docker_name;
+	const char *kind, *action, *docker_action;
 } events[] = {
 	{"container"},      {"service"},
 	{"network"},        {"secret"},
@@ -233,7 +234,7 @@ static const struct {
 	{"node", "remove"}, {"node", NULL, "update"},
 };
 
-static const char *docker_action(const Pb__Event *e)
+static const char *event_action(const Pb__Event *e)
 {
 	/* A container from `docker run` is stored as a service. Hide that service's events. */
 	if (sw_streq(e->kind, "service") &&
@@ -242,13 +243,13 @@ static const char *docker_action(const Pb__Event *e)
 	for (size_t i = 0; i < SW_COUNT(events); i++)
 		if (sw_streq(events[i].kind, e->kind) &&
 		    sw_streq(events[i].action ?: e->action, e->action))
-			return events[i].docker_name ?: e->action;
+			return events[i].docker_action ?: e->action;
 	return NULL;
 }
 
 json_t *docker_event(const Pb__Event *e)
 {
-	const char *action = docker_action(e);
+	const char *action = event_action(e);
 	bool is_local = sw_streq(e->kind, "container");
 	json_t *j;
 
@@ -271,7 +272,7 @@ json_t *docker_event(const Pb__Event *e)
 	return j;
 }
 
-/* ---- for the read-only socket ---- */
+/* ---- redaction for the read-only socket ---- */
 
 static void redact_environment(json_t *list)
 {
@@ -284,7 +285,8 @@ static void redact_environment(json_t *list)
 }
 
 /*
- * Any option of a volume or log driver may be a credential, such as o=password=… or splunk-token.
+ * Any option of a volume or log driver may be a credential, such as a CIFS password or a Splunk
+ * token.
  */
 static void redact_options(json_t *options)
 {

@@ -55,7 +55,7 @@ static const struct map replicated_job = {replicated_job_rows};
 
 /* Indexed by ServiceMode. */
 static const struct {
-	const char *json;
+	const char *json_path;
 	const struct map *map;
 } modes[] = {
 	{"Mode.Replicated", &replicated},
@@ -70,11 +70,11 @@ static void spec_write(json_t *j, const void *message, const struct docker_view 
 
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
 		if (i != s->mode)
-			map_set_absent(j, modes[i].json, view);
+			map_set_absent(j, modes[i].json_path, view);
 		else if (view->all_fields && modes[i].map == &no_settings)
-			map_set_text(j, modes[i].json, "{}"); /* truthy in a template, as in Go */
+			map_set_text(j, modes[i].json_path, "{}"); /* makes {{if}} true */
 		else
-			map_set(j, modes[i].json,
+			map_set(j, modes[i].json_path,
 				map_write(modes[i].map, s, &(struct docker_view){0}));
 	}
 	if (s->mode == PB__SERVICE_MODE__REPLICATED_JOB && s->max_concurrent == 0)
@@ -89,7 +89,7 @@ static int spec_read(const json_t *j, void *message, struct sw_error *err)
 
 	s->replicas = 1;
 	for (size_t i = 0; i < SW_COUNT(modes); i++) {
-		const json_t *mode = map_get(j, modes[i].json);
+		const json_t *mode = map_get(j, modes[i].json_path);
 
 		if (mode == NULL)
 			continue;
@@ -99,7 +99,7 @@ static int spec_read(const json_t *j, void *message, struct sw_error *err)
 		s->replicas = modes[i].map != &no_settings ? 1 : 0;
 		s->max_concurrent = modes[i].map == &replicated_job ? 1 : 0;
 		if (map_read(modes[i].map, mode, s, err) != 0)
-			return sw_wrap(err, "%s", modes[i].json);
+			return sw_wrap(err, "%s", modes[i].json_path);
 		if (modes[i].map == &replicated_job && map_get(mode, "TotalCompletions") == NULL)
 			s->replicas = s->max_concurrent;
 	}
@@ -125,7 +125,7 @@ static const struct map_row spec_rows[] = {
 static const struct map spec = {spec_rows, spec_write, spec_read};
 
 /*
- * Gives the networks the form that they have in our responses: inside TaskTemplate, and with IDs
+ * Rewrites the list of networks to match our responses: inside TaskTemplate, and with IDs
  * instead of names. Otherwise an unchanged list would look like a change.
  */
 static void normalize_networks(json_t *j, const struct docker_view *view)
@@ -178,18 +178,19 @@ int docker_read_service(const json_t *body, const Pb__ServiceSpec *stored,
 /* ---- the service ---- */
 
 /*
- * Returns the network of `use`, or NULL if `use` has no address yet. Such entries must be omitted,
- * because clients reject the whole response if they can't parse one of its addresses.
+ * Returns the attachment's network, or NULL if the attachment has no address yet. Such attachments
+ * must be omitted, because clients reject the whole response if they can't parse one of its
+ * addresses.
  */
-static const Pb__Network *network_if_assigned(const Pb__TaskNetwork *use,
-					      const struct docker_view *view)
+static const Pb__Network *network_if_allocated(const Pb__TaskNetwork *attachment,
+					       const struct docker_view *view)
 {
-	const Pb__Network *n = cmd_find_by_id(&view->networks, use->network_id);
+	const Pb__Network *n = cmd_find_by_id(&view->networks, attachment->network_id);
 
-	return n != NULL && n->prefix != 0 && use->address != 0 ? n : NULL;
+	return n != NULL && n->prefix != 0 && attachment->address != 0 ? n : NULL;
 }
 
-static void write_job(json_t *j, const Pb__Service *s)
+static void write_job_status(json_t *j, const Pb__Service *s)
 {
 	const Pb__JobRun *last_run = s->job != NULL && s->job->n_history > 0
 					     ? s->job->history[s->job->n_history - 1]
@@ -213,7 +214,7 @@ static void service_write(json_t *j, const void *message, const struct docker_vi
 	json_t *vips = json_array();
 
 	for (size_t i = 0; i < s->n_vips; i++) {
-		const Pb__Network *n = network_if_assigned(s->vips[i], view);
+		const Pb__Network *n = network_if_allocated(s->vips[i], view);
 
 		if (n != NULL)
 			json_array_append_new(
@@ -224,7 +225,7 @@ static void service_write(json_t *j, const void *message, const struct docker_vi
 	map_set(j, "Endpoint.VirtualIPs", vips);
 	if (s->spec->mode == PB__SERVICE_MODE__REPLICATED_JOB ||
 	    s->spec->mode == PB__SERVICE_MODE__GLOBAL_JOB)
-		write_job(j, s);
+		write_job_status(j, s);
 	else
 		map_set_absent(j, "JobStatus", view);
 }
@@ -264,7 +265,10 @@ static void write_status(json_t *j, const Pb__Task *t, const struct docker_view 
 	 * and awaiting a restart is reported as "starting".
 	 */
 	const char *state = t->down ? "starting" : task_state_of(t->state)->name;
-	/* If Status.Err is set, Docker's CLI shows it instead of the progress bar. */
+	/*
+	 * Only real problems go in Status.Err, because Docker's CLI shows it instead of the
+	 * progress bar.
+	 */
 	bool has_error = task_state_of(t->state)->failed || t->down ||
 			 t->state == PB__TASK_STATE__TASK_PENDING;
 
@@ -306,7 +310,7 @@ static json_t *attachments_json(const Pb__Task *t, const struct docker_view *vie
 	json_t *list = json_array();
 
 	for (size_t i = 0; i < t->n_networks; i++) {
-		const Pb__Network *n = network_if_assigned(t->networks[i], view);
+		const Pb__Network *n = network_if_allocated(t->networks[i], view);
 
 		if (n != NULL)
 			json_array_append_new(

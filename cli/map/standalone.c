@@ -58,10 +58,11 @@ static const struct map_row container_config_rows[] = {
 	{"HostConfig.Sysctls", "sysctls"},
 	{"HostConfig.Ulimits", "ulimits", MAP_ALWAYS, &map_ulimit},
 	{"HostConfig.UsernsMode", "userns_mode", MAP_ALWAYS},
-	{"HostConfig.DeviceRequests", .refusal = "name the devices with --device"},
+	{"HostConfig.DeviceRequests", .refusal = "list each device with --device"},
 	{"HostConfig.Links",
-	 .refusal = "put both containers on a network, where they find each other by name"},
-	{"HostConfig.Runtime", .refusal = "the node's agent.conf chooses the runtime"},
+	 .refusal =
+		 "put both containers on the same network, where they can find each other by name"},
+	{"HostConfig.Runtime", .refusal = "set the runtime in the node's agent.conf"},
 	{"HostConfig.VolumeDriver", .refusal = "use a local volume"},
 	{"HostConfig.VolumesFrom", .refusal = "mount the same named volumes in both containers"},
 	{0},
@@ -112,11 +113,13 @@ static const struct map_row endpoint_rows[] = {
 };
 static const struct map endpoint = {endpoint_rows};
 
-/* The expected types of the fields that the functions below read without a map. */
+/*
+ * The expected types of the fields that the functions below read directly, without a mapping table.
+ */
 static const struct {
-	const char *json;
+	const char *json_path;
 	json_type type;
-} custom_fields[] = {
+} direct_fields[] = {
 	{"StopTimeout", JSON_INTEGER},
 	{"Volumes", JSON_OBJECT},
 	{"ExposedPorts", JSON_OBJECT},
@@ -155,20 +158,20 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 	static const char *const namespaces[] = {"NetworkMode", "PidMode", "IpcMode"};
 	const json_t *host_config = map_get(j, "HostConfig");
 
-	for (size_t i = 0; i < SW_COUNT(custom_fields); i++) {
-		const json_t *value = map_get(j, custom_fields[i].json);
+	for (size_t i = 0; i < SW_COUNT(direct_fields); i++) {
+		const json_t *value = map_get(j, direct_fields[i].json_path);
 
-		if (map_check_type(j, custom_fields[i].json, custom_fields[i].type, err) != 0)
+		if (map_check_type(j, direct_fields[i].json_path, direct_fields[i].type, err) != 0)
 			return err->code;
 		if (json_array_size(value) + json_object_size(value) > ENTRIES_MAX)
 			return sw_fail(err, SW_EINVAL, "%s: expected at most %d entries",
-				       custom_fields[i].json, ENTRIES_MAX);
+				       direct_fields[i].json_path, ENTRIES_MAX);
 	}
 	for (size_t i = 0; i < SW_COUNT(namespaces); i++)
 		if (sw_skip_prefix(map_text(host_config, namespaces[i]), "container:") != NULL)
 			return sw_fail(err, SW_EUNSUPP,
-				       "%s: containers can't share a namespace: use docker exec, "
-				       "or a common network",
+				       "%s: containers can't share a namespace; use docker exec, "
+				       "or put them on the same network",
 				       namespaces[i]);
 	for (size_t i = 0; i < SW_COUNT(ignored_fields); i++)
 		if (map_is_set(host_config, ignored_fields[i]))
@@ -180,7 +183,7 @@ static int check_fields(const json_t *j, json_t *warnings, struct sw_error *err)
 
 /*
  * The rules for service names are stricter than those for container names. If the container's name
- * is not a valid service name, a hash of it is used to name the service.
+ * is not a valid service name, the service is named after a hash of it.
  */
 static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 {
@@ -201,7 +204,7 @@ static int read_name(const char *name, Pb__ServiceSpec *s, struct sw_error *err)
 	return 0;
 }
 
-static int read_process(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
+static int read_container_config(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	Pb__ContainerSpec *c = s->task->container;
 	const json_t *timeout = map_get(j, "StopTimeout");
@@ -221,7 +224,7 @@ static int read_process(const json_t *j, Pb__ServiceSpec *s, struct sw_error *er
 	return rc;
 }
 
-static int read_limits(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
+static int read_limits_and_logging(const json_t *j, Pb__ServiceSpec *s, struct sw_error *err)
 {
 	json_int_t quota = json_integer_value(map_get(j, "HostConfig.CpuQuota"));
 	json_int_t period = json_integer_value(map_get(j, "HostConfig.CpuPeriod"));
@@ -288,7 +291,8 @@ static int read_tmpfs(Pb__Mount *m, const char *text, struct sw_error *err)
 			m->read_only = true;
 		else if (!sw_strv_has(default_options, option))
 			return sw_fail(err, SW_EINVAL,
-				       "tmpfs %s: expected size=, mode=, ro or rw, found \"%.40s\"",
+				       "tmpfs %s: expected size=BYTES, mode=OCTAL, ro or rw, "
+				       "found \"%.40s\"",
 				       m->target, option);
 	}
 	return 0;
@@ -374,7 +378,7 @@ static int add_port(Pb__ServiceSpec *s, const char *key, const json_t *binding,
 	    (*host_port != 0 && !sw_parse_u64(host_port, 65535, &published)))
 		return sw_fail(err, SW_EINVAL,
 			       "invalid port specification \"%.20s:%.20s\": "
-			       "expected one such as 8080:80/tcp",
+			       "expected a mapping such as 8080:80/tcp",
 			       host_port, key);
 	p->mode = PB__PUBLISH_MODE__PUBLISH_HOST;
 	p->target = (uint32_t)target;
@@ -396,7 +400,7 @@ static int read_ports(const json_t *j, const json_t *image, Pb__ServiceSpec *s,
 	}
 	json_object_update(ports, map_get(j, "HostConfig.PortBindings"));
 	json_object_foreach (ports, key, bindings) {
-		/* A port without bindings is still published, on one host port. */
+		/* The loop runs at least once, so that a port without bindings is published too. */
 		for (size_t i = 0; i == 0 || i < json_array_size(bindings); i++)
 			if (add_port(s, key, json_array_get(bindings, i), err) != 0)
 				return err->code;
@@ -419,13 +423,13 @@ int docker_read_container(const json_t *j, const struct docker_run *run, Pb__Ser
 	t->container = msg_new(&pb__container_spec__descriptor);
 	/*
 	 * The image is pinned by ID, because the container's files depend on this exact image, and
-	 * the tag may point to another one by the next start.
+	 * the tag may point to a different image by the time the container restarts.
 	 */
 	msg_set_str(&t->container->image, map_text(run->image, "Id"));
 	msg_set_str(&t->container->pull_policy, "never");
 	if (map_read(&standalone, j, t->standalone, err) != 0 ||
 	    check_fields(j, run->warnings, err) != 0 || read_name(run->name, s, err) != 0 ||
-	    read_process(j, s, err) != 0 || read_limits(j, s, err) != 0 ||
+	    read_container_config(j, s, err) != 0 || read_limits_and_logging(j, s, err) != 0 ||
 	    read_restart(j, s, err) != 0 || read_mounts(j, s, err) != 0 ||
 	    read_networks(j, s, err) != 0)
 		return err->code;

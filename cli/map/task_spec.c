@@ -14,7 +14,7 @@ static const struct map_row mount_rows[] = {
 	{"ReadOnly", "read_only"},
 	{"BindOptions.Propagation", "propagation"},
 	{"BindOptions.CreateMountpoint", "create_host_path"},
-	{"BindOptions.NonRecursive", .refusal = "bind mounts include the mounts below them"},
+	{"BindOptions.NonRecursive", .refusal = "bind mounts are always recursive"},
 	{"VolumeOptions.NoCopy", "no_copy"},
 	{"VolumeOptions.Labels", "labels"},
 	{"VolumeOptions.Subpath", "subpath"},
@@ -63,9 +63,10 @@ static int config_ref_read(const json_t *j, void *message, struct sw_error *err)
 	sw_autofree char *absolute = sw_asprintf("/%s", ref->target);
 
 	if (map_get(j, "Runtime") != NULL)
-		return sw_fail(err, SW_EUNSUPP,
-			       "credential specs are for Windows: give config %s a File",
-			       ref->name);
+		return sw_fail(
+			err, SW_EUNSUPP,
+			"config %s: Runtime is only for Windows credential specs; use File instead",
+			ref->name);
 	if (*ref->target != '/')
 		msg_set_str(&ref->target, absolute);
 	return 0;
@@ -82,9 +83,9 @@ static const struct map_row config_ref_rows[] = {
 };
 static const struct map config_ref = {config_ref_rows, .read = config_ref_read};
 
-/* Relates our security options to the members of Docker's Privileges. */
+/* Maps our security options to the fields of Docker's Privileges object. */
 static const struct {
-	const char *option, *json, *mode; /* if `mode` is NULL, the JSON value is a boolean */
+	const char *option, *json_path, *mode; /* if `mode` is NULL, the JSON value is a boolean */
 } privileges[] = {
 	{"no-new-privileges", "Privileges.NoNewPrivileges", NULL},
 	{"seccomp=unconfined", "Privileges.Seccomp.Mode", "unconfined"},
@@ -101,7 +102,7 @@ static void write_privilege(json_t *j, const char *security_opt)
 		*separator = sw_streq(separator + 1, "true") ? 0 : '=';
 	for (size_t i = 0; i < SW_COUNT(privileges); i++)
 		if (sw_streq(option, privileges[i].option))
-			map_set(j, privileges[i].json,
+			map_set(j, privileges[i].json_path,
 				privileges[i].mode != NULL ? json_string(privileges[i].mode)
 							   : json_true());
 }
@@ -157,8 +158,8 @@ static int container_read(const json_t *j, void *message, struct sw_error *err)
 		msg_set_str(&c->isolation, "");
 	for (size_t i = 0; i < SW_COUNT(privileges); i++)
 		if (privileges[i].mode != NULL
-			    ? sw_streq(map_text(j, privileges[i].json), privileges[i].mode)
-			    : map_is_set(j, privileges[i].json))
+			    ? sw_streq(map_text(j, privileges[i].json_path), privileges[i].mode)
+			    : map_is_set(j, privileges[i].json_path))
 			msg_add_str(&c->security_opt, &c->n_security_opt, privileges[i].option);
 	return read_hosts(c, err);
 }
@@ -175,8 +176,9 @@ static const struct map_row container_rows[] = {
 	{"Dir", "workdir"},
 	{"User", "user"},
 	{"Groups", "group_add"},
-	{"Privileges.CredentialSpec", .refusal = "credential specs are for Windows"},
-	{"Privileges.Seccomp.Profile", .refusal = "use the default profile, or unconfined"},
+	{"Privileges.CredentialSpec", .refusal = "credential specs are only for Windows"},
+	{"Privileges.Seccomp.Profile",
+	 .refusal = "use the default profile, or set Mode to unconfined"},
 	{"Init", "init"},
 	{"StopSignal", "stop_signal"},
 	{"TTY", "tty"},
