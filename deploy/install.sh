@@ -27,12 +27,13 @@ as_root() {
 apt_get() { as_root env DEBIAN_FRONTEND=noninteractive apt-get -q -y -o DPkg::Lock::Timeout=300 "$@" </dev/null; }
 
 main() {
-	source_entry | grep -q '^URIs:' || die "this is a template: use the install.sh in a folder made by deploy/release"
-	command -v apt-get >/dev/null || die "this host has no apt: the packages are for Debian 12 and later"
-	[ "$(id -u)" = 0 ] || command -v sudo >/dev/null || die "this host has no sudo: run the script as root"
+	source_entry | grep -q '^URIs:' ||
+		die "this file is only a template: use the install.sh that deploy/release generates"
+	command -v apt-get >/dev/null || die "apt-get not found: the packages require Debian 12 or later"
+	[ "$(id -u)" = 0 ] || command -v sudo >/dev/null || die "sudo not found: run the script as root"
 	case $(dpkg --print-architecture) in
 	amd64 | arm64) ;;
-	*) die "this host is $(dpkg --print-architecture): there are packages for amd64 and arm64" ;;
+	*) die "unsupported architecture $(dpkg --print-architecture): only amd64 and arm64 are supported" ;;
 	esac
 	[ $# -gt 0 ] || set -- swarm-node
 	umask 022

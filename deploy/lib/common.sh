@@ -21,13 +21,13 @@ build_programs() {
 	mkdir -p "$top/build"
 	if ! { (cd "$top" && cmake --preset release && cmake --build --preset release --target swarm-agentd swarm-managerd swarmctl swarm-shim swarm-tar swarm-dockerd) >"$log" 2>&1; }; then
 		tail -n 40 "$log" >&2
-		die "the build failed: $log"
+		die "the build failed: see $log"
 	fi
 	echo "$top/build/release/bin"
 }
 
-# scaled TIME: adjusts a time limit to the load. Time limits are chosen for an idle machine. On a busy one, a process
-# gets only its share of the processors, so the limit is multiplied by the load per processor.
+# scaled TIME: prints a time limit, adjusted for the system load. Time limits are chosen for an idle machine. If the
+# load average exceeds the number of processors, the limit is multiplied by the load per processor.
 # The result is also multiplied by SWARM_SLOWDOWN, which is for machines that are slow even when their load is low.
 scaled() {
 	local load cores=${cores:-$(nproc)}
@@ -41,7 +41,7 @@ wait_for() {
 	shift 2
 	until "$@" >/dev/null 2>&1; do
 		[ $((SECONDS - began)) -le "$limit" ] || [ $((SECONDS - began)) -le "$(scaled "$limit")" ] ||
-			{ echo "gave up waiting: $what" >&2; return 1; }
+			{ echo "timed out waiting for $what" >&2; return 1; }
 		sleep 0.05
 	done
 }

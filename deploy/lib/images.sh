@@ -1,8 +1,8 @@
 # Builds the images for the lab's registry (busybox, nginx and redis) from Debian's packages.
 # shellcheck shell=bash
 
-# copy_program ROOT PROGRAM...: copies each program, and the libraries that it loads, into ROOT.
-copy_program() {
+# copy_programs ROOT PROGRAM...: copies each program, and the libraries that it loads, into ROOT.
+copy_programs() {
 	local root=$1 program lib
 	shift
 	for program; do
@@ -44,7 +44,7 @@ make_image() {
 nginx_root() {
 	local root=$1
 	base_root "$root"
-	copy_program "$root" /usr/sbin/nginx
+	copy_programs "$root" /usr/sbin/nginx
 	mkdir -p "$root"/etc/nginx/conf.d "$root"/usr/share/nginx/html "$root"/var/{log/nginx,lib/nginx/body,cache/nginx,www}
 	cp /etc/nginx/mime.types "$root/etc/nginx/"
 	ln -sf /dev/stdout "$root/var/log/nginx/access.log"
@@ -86,7 +86,7 @@ make_images() {
 		--config.env PATH=/bin:/usr/bin:/sbin:/usr/sbin --config.exposedports 80/tcp --config.stopsignal SIGQUIT
 
 	base_root "$work/redis"
-	copy_program "$work/redis" /usr/bin/redis-server /usr/bin/redis-cli
+	copy_programs "$work/redis" /usr/bin/redis-server /usr/bin/redis-cli
 	mkdir -p "$work/redis/data"
 	chown 999:999 "$work/redis/data"
 	make_image "$layout" redis "$work/redis" --config.cmd redis-server --config.cmd --bind --config.cmd 0.0.0.0 \

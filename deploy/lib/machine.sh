@@ -1,9 +1,9 @@
 # Builds the disk image and apt repositories for deploy/vms. Set `top` to the project's root before sourcing this file.
 # shellcheck shell=bash
 
-# make_system FOLDER APT-URL: builds a plain Debian 12 with systemd and sshd, unless FOLDER has one. It writes
-# `disk`, `kernel`, dpkg's `status`, and root's ssh `key` into the folder.
-make_system() {
+# make_base_system FOLDER APT-URL: builds a minimal Debian 12 system with systemd and sshd, unless FOLDER already
+# contains one. Writes the files `disk`, `kernel`, `status` (dpkg's package list) and `key` (root's ssh key) to FOLDER.
+make_base_system() {
 	local folder=$1 url=$2 root=$1/root
 	[ ! -e "$folder/disk" ] || return 0
 	say "building the machines' disk image (first run only)"
@@ -32,16 +32,17 @@ make_system() {
 	mv "$folder/disk.new" "$folder/disk"
 }
 
-# mirror_debian SYSTEM PACKAGE...: turns SYSTEM/debian into an apt repository that holds whatever the system still
-# needs in order to install the packages. SYSTEM is a folder from make_system. A PACKAGE is a name or a .deb file.
+# mirror_debian FOLDER PACKAGE...: creates an apt repository in FOLDER/debian with everything that the base system
+# needs in order to install the packages. FOLDER comes from make_base_system. Each PACKAGE is a name or a .deb file.
 mirror_debian() {
-	local system=$1
+	local folder=$1
 	shift
-	mkdir -p "$system/debian/partial"
+	mkdir -p "$folder/debian/partial"
 	apt-get -qq update
-	apt-get -qq -o Dir::State::status="$system/status" -o Dir::Cache::archives="$system/debian" -o Dir::Cache::pkgcache= \
+	apt-get -qq -o Dir::State::status="$folder/status" -o Dir::Cache::archives="$folder/debian" \
+		-o Dir::Cache::pkgcache= \
 		-o APT::Sandbox::User=root --download-only --no-install-recommends install "$@"
-	(cd "$system/debian" && apt-ftparchive packages . >Packages)
+	(cd "$folder/debian" && apt-ftparchive packages . >Packages)
 }
 
 # release_for_test FOLDER URL PACKAGE.deb...: runs deploy/release with a throwaway signing key.

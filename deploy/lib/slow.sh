@@ -4,7 +4,7 @@
 #     node - pNODE - bridge sNODE - tap aNODE - vde_switch - wirefilter - vde_switch - tap bNODE - the lab's switch
 # shellcheck shell=bash disable=SC2154
 
-# slow NODE MS: delays each packet by MS in both directions. An MS of 0 removes the delay.
+# slow NODE MS: delays each packet by MS milliseconds in each direction. If MS is 0, the delay is removed.
 slow() {
 	local node=$1 ms=$2 d=$run/$1/slow side
 	check_node "$node"
