@@ -8,9 +8,9 @@
 #include <string.h>
 
 /*
- * S1: a message from an older leader never reaches libraft, because libraft's answer could be read
- * as a success. We answer with our term and a rejection instead. Returns true if the message was
- * handled here.
+ * S1: a message from the leader of an earlier term is not passed to libraft, whose answer could be
+ * mistaken for a success. We answer with our term and a rejection instead. Returns true if the
+ * message was handled here.
  */
 bool guard_stale_term(struct cons_core *c, uint64_t from, const char *address,
 		      const struct cons_frame *f)
@@ -89,7 +89,8 @@ void guard_truncate_writes(struct cons_core *c, uint64_t from)
  * S17: after asking us to send a snapshot, libraft waits for a result that names that snapshot's
  * index. Meanwhile, its heartbeats refer to the newest snapshot. If a newer snapshot overtakes the
  * transfer, or the result is lost, no rejection ever names the awaited index, and nothing is sent
- * until install_snapshot_timeout. So the next rejection is rewritten to name the lost snapshot.
+ * until install_snapshot_timeout. To avoid that wait, the next rejection is rewritten to name the
+ * lost snapshot.
  */
 void guard_lost_snapshot(struct cons_core *c, uint64_t from, struct cons_frame *f)
 {
@@ -129,9 +130,9 @@ void guard_stale_rejection(struct cons_core *c, uint64_t from, struct cons_frame
 }
 
 /*
- * S16: when we reject entries because their term conflicts with ours, we report a lower last index,
- * so that the leader skips back over the whole term in one round trip. The reported index is never
- * below our commit index.
+ * S16: when we reject entries because the preceding entry in our log has a conflicting term, we
+ * report a lower last index, so that the leader skips back over the whole term in one round trip.
+ * The reported index is never below our commit index.
  */
 static void guard_conflict_hint(const struct cons_core *c, struct raft_append_entries_result *r)
 {
@@ -196,10 +197,11 @@ static unsigned count_up_to_date_voters(struct cons_core *c, uint64_t member_id,
 /*
  * S7: the membership may change only when the barrier (the first entry of our term) has been
  * applied, and all other voters have both the barrier and the latest configuration. There are two
- * exceptions to the second condition. An address change (`same_roles`) does not affect the
- * majority, and other members may be waiting for their own address changes. The removal of an
- * unreachable member needs only a majority of the remaining voters, which can then elect a leader
- * by themselves; otherwise two dead members would block each other's removal.
+ * exceptions to the second condition. First, an address change (`same_roles`) is always exempt: it
+ * does not affect the majority, and the other voters may be unreachable until their own addresses
+ * are updated. Second, an unreachable member may be removed once a majority of the remaining voters
+ * are up to date, since they can elect a leader by themselves; otherwise two dead members would
+ * block each other's removal.
  */
 bool guard_change_allowed(struct cons_core *c, uint64_t member_id, bool same_roles)
 {

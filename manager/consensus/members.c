@@ -1,8 +1,8 @@
 /*
- * Changes the membership of the Raft group, one member at a time. Adding a member makes it a
- * standby (which gets the log but has no vote), lets it catch up, and then makes it a voter. Each
- * step waits until guard_change_allowed (S7 in guards.c) permits it. The functions that query the
- * core's state are here too.
+ * Changes the membership of the Raft group, one member at a time. A new member starts as a standby
+ * (which gets the log but has no vote), and becomes a voter once it has caught up. Each step waits
+ * until guard_change_allowed (S7 in guards.c) permits it. The functions that query the core's state
+ * are here too.
  */
 #include "base/mem.h"
 #include "manager/consensus/core_internal.h"
@@ -72,7 +72,7 @@ static int change_submit(struct cons_core *c, int role)
  * Submits the change if guard S7 allows it; otherwise a later tick tries again. A permanent error
  * ends the change.
  */
-static void change_try(struct cons_core *c, int role, enum change_step next_step)
+static void change_try_submit(struct cons_core *c, int role, enum change_step next_step)
 {
 	const struct raft_server *s = core_find_server(&c->raft.configuration, c->change.raft_id);
 	int rc;
@@ -102,7 +102,7 @@ static bool is_caught_up(const struct cons_core *c, uint64_t id)
 
 /*
  * A standby becomes a voter once it has caught up. libraft's own CATCH_UP rounds are not used,
- * because a round that begins when the standby is already up to date would only end with the next
+ * because a round that begins when the standby is already up to date would not end until the next
  * entry, which may never come.
  */
 static void change_catch_up(struct cons_core *c)
@@ -116,7 +116,7 @@ static void change_catch_up(struct cons_core *c)
 	if (!is_caught_up(c, c->change.raft_id))
 		return;
 	c->change.step = STEP_PROMOTE;
-	change_try(c, RAFT_VOTER, STEP_PROMOTING);
+	change_try_submit(c, RAFT_VOTER, STEP_PROMOTING);
 }
 
 static void change_begin(struct cons_core *c)
@@ -126,13 +126,13 @@ static void change_begin(struct cons_core *c)
 	if (c->change.kind == CHANGE_REMOVE && s == NULL)
 		change_end(c, SW_ENOTFOUND, 0);
 	else if (c->change.kind == CHANGE_REMOVE)
-		change_try(c, ROLE_REMOVED, STEP_APPLYING);
+		change_try_submit(c, ROLE_REMOVED, STEP_APPLYING);
 	else if (s == NULL)
-		change_try(c, RAFT_STANDBY, STEP_APPLYING);
+		change_try_submit(c, RAFT_STANDBY, STEP_APPLYING);
 	else if (s->role == RAFT_VOTER && strcmp(s->address, c->change.address) == 0)
 		change_end(c, 0, c->applied_conf.conf_index);
 	else if (s->role == RAFT_VOTER)
-		change_try(c, RAFT_VOTER, STEP_PROMOTING); /* only its address has changed */
+		change_try_submit(c, RAFT_VOTER, STEP_PROMOTING); /* only its address has changed */
 	else
 		c->change.step = STEP_CATCH_UP; /* an earlier attempt made it a standby */
 }
@@ -153,7 +153,7 @@ void members_tick(struct cons_core *c)
 	} else if (c->change.step == STEP_CATCH_UP) {
 		change_catch_up(c);
 	} else if (c->change.step == STEP_PROMOTE) {
-		change_try(c, RAFT_VOTER, STEP_PROMOTING);
+		change_try_submit(c, RAFT_VOTER, STEP_PROMOTING);
 	}
 }
 
@@ -182,7 +182,7 @@ uint64_t members_next_tick(const struct cons_core *c)
 	return c->change.kind != CHANGE_NONE ? c->change.next_poll_ms : UINT64_MAX;
 }
 
-static int change_request(struct cons_core *c, uint64_t now, enum change_kind kind, uint64_t id,
+static int request_change(struct cons_core *c, uint64_t now, enum change_kind kind, uint64_t id,
 			  const char *address)
 {
 	c->now = now;
@@ -206,7 +206,7 @@ int cons_core_add_member(struct cons_core *c, uint64_t now, uint64_t id, const c
 	if (c->started && core_find_server(&c->raft.configuration, id) == NULL &&
 	    c->raft.configuration.n >= CONS_MEMBERS_MAX)
 		return SW_EFULL;
-	return change_request(c, now, CHANGE_ADD, id, address);
+	return request_change(c, now, CHANGE_ADD, id, address);
 }
 
 /* A leader never removes itself: it transfers leadership, and its successor removes it. */
@@ -225,7 +225,7 @@ int cons_core_remove_member(struct cons_core *c, uint64_t now, uint64_t id)
 	if (c->change.kind == CHANGE_ADD && c->change.raft_id == id &&
 	    c->change.step == STEP_CATCH_UP)
 		change_end(c, SW_ECANCELED, 0);
-	return change_request(c, now, CHANGE_REMOVE, id, NULL);
+	return request_change(c, now, CHANGE_REMOVE, id, NULL);
 }
 
 /* ---- queries ---- */
@@ -326,7 +326,8 @@ size_t cons_core_members(const struct cons_core *c, struct cons_member *out, siz
 
 	/*
 	 * After a restart, no entry is applied until there is a leader. Until then, report the
-	 * latest configuration in the log: its members are the ones that can elect a leader.
+	 * latest configuration in the log, because its members are the ones that can elect a
+	 * leader.
 	 */
 	if (c->started && leader_id == 0 && c->raft.configuration.n > 0) {
 		for (; n < c->raft.configuration.n && n < cap; n++)

@@ -1,3 +1,4 @@
+/* The in-memory Raft log, and helpers for the entry and snapshot types of core.h. */
 #include "manager/consensus/mlog.h"
 
 #include "base/assert.h"

@@ -24,8 +24,8 @@ struct cons_entry *mlog_get(const struct mlog *l, uint64_t index);
 /** Returns 0 if the term is not known. */
 uint64_t mlog_term(const struct mlog *l, uint64_t index);
 /**
- * Returns how many entries, counting back from `index`, fit within both limits. The result is at
- * least 1.
+ * Returns how many entries, counting back from `index`, fit within `max_entries` and `max_bytes`.
+ * The result is at least 1.
  */
 uint64_t mlog_count_fitting(const struct mlog *l, uint64_t index, uint64_t max_entries,
 			    size_t max_bytes);

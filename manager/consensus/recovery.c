@@ -2,9 +2,9 @@
  * Creates a new Raft group from one member of a group that has lost its quorum.
  *
  * The new group begins with a snapshot of everything in that member's log, at an index and a term
- * that the old group never reached. Agents follow the managers with the newest state, so they
- * follow this member at once, regardless of what they last received from the lost members. A lost
- * member that comes back finds a higher term and a newer configuration, and steps down.
+ * that the old group never reached. Agents accept only a manager whose state is at least as new as
+ * what they have seen, so this lets them accept the new group at once. A lost member that comes
+ * back finds a higher term and a newer configuration, and steps down.
  */
 #include "manager/consensus/cons.h"
 
@@ -55,8 +55,8 @@ static int serialize_snapshot(const struct cons_fsm *fsm, struct sw_buf *out, st
 }
 
 /*
- * Writes the new term, and then the snapshot. If the process dies between the two writes, it
- * remains a member of the old group with a high term, which does no harm.
+ * Writes the new term, and then the snapshot. If the process dies between the two writes, this
+ * manager remains a member of the old group with a high term, which does no harm.
  */
 static int write_group(struct disk_db *db, uint64_t term, const struct cons_meta *meta,
 		       const struct sw_buf *state, struct sw_error *err)
@@ -88,7 +88,7 @@ static int create_group(struct disk_db *db, const struct new_group *g, struct sw
 	meta.term = g->term + TERM_AHEAD;
 	meta.conf = cons_core_initial_conf(g->raft_id, g->address, &meta.conf_len);
 	if (meta.conf == NULL)
-		return sw_fail(err, SW_EINVAL, "Raft ID %llu at \"%s\" can't be a member",
+		return sw_fail(err, SW_EINVAL, "invalid Raft member (ID %llu, address \"%s\")",
 			       (unsigned long long)g->raft_id, g->address);
 	g->on_new_group(g->fsm->arg, meta.index);
 	rc = serialize_snapshot(g->fsm, &state, err);

@@ -42,10 +42,12 @@ int seal_open(const char *path, bool create, struct seal **ret, struct sw_error 
 	}
 	rc = keyfile_read(path, &key_data, &n, err);
 	if (rc != 0)
-		return sw_wrap(err, "the key of the Raft log");
+		return sw_wrap(err, "can't read the Raft log's encryption key");
 	if (n != KEY_SIZE)
-		return sw_fail(err, SW_ECORRUPT, "%s has %zu bytes, but a key has %d: restore it",
-			       path, n, KEY_SIZE);
+		return sw_fail(
+			err, SW_ECORRUPT,
+			"key file %s has length %zu instead of %d: restore the original file", path,
+			n, KEY_SIZE);
 	s = sw_new(struct seal);
 	memcpy(s->key, key_data, KEY_SIZE);
 	OPENSSL_cleanse(key_data, n);

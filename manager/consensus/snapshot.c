@@ -35,7 +35,7 @@ static void snapshot_path(const char *dir, uint64_t index, char out[PATH_MAX])
 	snprintf(out, PATH_MAX, "%s/snap-%020llu", dir, (unsigned long long)index);
 }
 
-/* Fills a chunk. Only the last one can be short. */
+/* Fills `buf` with one chunk and returns its length. Only the last chunk can be short. */
 static size_t fill_chunk(size_t (*next)(void *arg, uint8_t *buf, size_t cap), void *arg,
 			 uint8_t *buf)
 {
@@ -131,10 +131,11 @@ int snapshot_open(const char *dir, struct seal *seal, uint64_t index, struct sna
 	    memcmp(head, magic, sizeof head) != 0 ||
 	    body_len % SEALED_CHUNK_BYTES < SEAL_OVERHEAD) {
 		close(fd);
-		return sw_fail(err, SW_ECORRUPT,
-			       "snapshot %s is damaged: remove this manager's data folder and join "
-			       "it again as a new manager",
-			       path);
+		return sw_fail(
+			err, SW_ECORRUPT,
+			"snapshot %s is damaged: remove this manager's data folder and rejoin "
+			"the cluster as a new manager",
+			path);
 	}
 	f = sw_new(struct snapshot_file);
 	f->fd = fd;
@@ -165,7 +166,7 @@ static int load_chunk(struct snapshot_file *f, uint64_t number, struct sw_error 
 	    !seal_decrypt(f->seal, chunk_name(f->index, number, last), f->sealed, len, f->plain))
 		return sw_fail(err, SW_ECORRUPT,
 			       "chunk %llu of snapshot %llu is damaged: remove this manager's data "
-			       "folder and join it again as a new manager",
+			       "folder and rejoin the cluster as a new manager",
 			       (unsigned long long)number, (unsigned long long)f->index);
 	f->cached_chunk = number;
 	f->cached_len = len - SEAL_OVERHEAD;
@@ -214,10 +215,11 @@ int snapshot_load(const char *dir, struct seal *seal, uint64_t index, uint64_t m
 	n = (size_t)f->size;
 	p = sw_try_alloc((size_t)max + 1, n + 1);
 	if (p == NULL)
-		rc = sw_fail(err, SW_ETOOBIG, "snapshot %llu has %zu bytes, the limit is %llu",
+		rc = sw_fail(err, SW_ETOOBIG,
+			     "snapshot %llu is too large (%zu bytes; the limit is %llu)",
 			     (unsigned long long)index, n, (unsigned long long)max);
 	else if (f->size == 0)
-		rc = load_chunk(f, 0, err); /* it is empty, but must be intact */
+		rc = load_chunk(f, 0, err); /* even an empty snapshot is authenticated */
 	else if (snapshot_read(f, 0, p, n, err) != n)
 		rc = SW_ECORRUPT;
 	snapshot_close(f);
@@ -250,8 +252,8 @@ void snapshot_remove_below(const char *dir, uint64_t index)
 		if (digits == NULL)
 			continue;
 		/*
-		 * The limit also applies to unfinished files, because another thread may still be
-		 * writing a newer snapshot.
+		 * Even unfinished files are kept unless they are below `index`, because another
+		 * thread may still be writing a newer snapshot.
 		 */
 		index_in_name = strtoull(digits, NULL, 10);
 		if (index_in_name < index)

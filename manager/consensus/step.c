@@ -11,7 +11,7 @@
 #include "base/str.h"
 #include "manager/consensus/core_internal.h"
 
-enum { HOLD_MS = 2000 }; /* S12: how long our write may wait for a new voter's ack */
+enum { HOLD_MS = 2000 }; /* S12: how long to delay a write for a new voter's ack */
 
 /*
  * Sends the message's entries in one or more frames, each of up to about CONS_FRAME_SOFT_MAX bytes.
@@ -130,8 +130,8 @@ static void collect_entries(struct cons_core *c, struct raft_update *u)
 /*
  * S12: detects when this leader changes the number of voters from one to two, or from two to one.
  * In the first case, we delay writing the change until the new voter has it, because no member
- * could lead if we crashed while only we had it. In the second case, we delay sending the change
- * until we have written it.
+ * could lead if we crashed while holding the only copy. In the second case, we delay sending the
+ * change until we have written it.
  */
 static void check_voter_count_change(struct cons_core *c, uint64_t index,
 				     const struct cons_entry *e)
@@ -276,7 +276,7 @@ static bool write_term(struct cons_core *c)
 
 /*
  * Suspends the update until the term and vote can be written. The recipients' addresses are copied,
- * because the address of a reply points into the received message, which does not outlive the step.
+ * because a reply's destination points into the received message, which does not outlive the step.
  */
 static void stall(struct cons_core *c)
 {
@@ -305,8 +305,8 @@ int core_step(struct cons_core *c, struct raft_event *ev)
 		return rc;
 	if (rc == RAFT_SHUTDOWN) {
 		core_fatal(c, SW_ECORRUPT,
-			   "this manager's log differs from the cluster's in a committed entry: "
-			   "remove its data folder and join it again as a new manager");
+			   "a committed entry in this manager's log differs from the cluster's: "
+			   "remove the data folder and rejoin the cluster as a new manager");
 		return rc;
 	}
 	if (rc != 0) {

@@ -1,6 +1,6 @@
 /*
- * The timers of a Raft member's core (core.h): heartbeats, elections, quick fail-over after the
- * connection to the leader breaks, and checks for whether this member was removed. Also computes
+ * The timers of the Raft core (core.h): heartbeats, elections, quick fail-over after the connection
+ * to the leader breaks, and periodic checks on whether this member has been removed. Also computes
  * when the core must be called next.
  */
 #include "manager/consensus/core.h"
@@ -19,7 +19,7 @@ enum {
 	FAILOVER_TRIES = 4,
 };
 
-static void step_timeout(struct cons_core *c)
+static void deliver_timeout(struct cons_core *c)
 {
 	struct raft_event ev = {.type = RAFT_TIMEOUT};
 
@@ -54,7 +54,7 @@ static void tick_election(struct cons_core *c)
 	if (core_is_sole_voter(c) && guard_enabled(c, CONS_S5))
 		core_restart(c);
 	else
-		step_timeout(c);
+		deliver_timeout(c);
 }
 
 /*
@@ -95,7 +95,10 @@ void cons_core_membership_revoked(struct cons_core *c, uint64_t now)
 		core_fail_as_removed(c);
 }
 
-/* Quick fail-over: the connection to the leader broke, so campaign before the timeout. */
+/*
+ * Quick fail-over: the connection to the leader broke, so campaign without waiting for the election
+ * timeout.
+ */
 static void tick_failover(struct cons_core *c)
 {
 	bool leaderless_follower = raft_state(&c->raft) == RAFT_FOLLOWER &&
@@ -114,7 +117,7 @@ static void tick_failover(struct cons_core *c)
 	/* Backdate the election timer, so that libraft sees it as expired. */
 	c->raft.election_timer_start =
 		c->now > 2 * c->options.election_ms ? c->now - 2 * c->options.election_ms : 0;
-	step_timeout(c);
+	deliver_timeout(c);
 }
 
 /*
@@ -145,7 +148,7 @@ void cons_core_tick(struct cons_core *c, uint64_t now)
 		} else if (c->now >= c->next_heartbeat_ms) {
 			extend_contact_deadline(c);
 			c->next_heartbeat_ms = c->now + c->options.heartbeat_ms;
-			step_timeout(c);
+			deliver_timeout(c);
 		}
 	}
 	if (c->started && !c->restarting && !c->stalled)
@@ -159,7 +162,7 @@ void cons_core_tick(struct cons_core *c, uint64_t now)
 	core_after_event(c);
 }
 
-/* A non-voter never campaigns; libraft's timeout for it is always overdue, so it is ignored. */
+/* A non-voter never campaigns, so its libraft timeout, which is always overdue, is ignored. */
 static uint64_t next_election_due(const struct cons_core *c)
 {
 	struct raft *r = (struct raft *)(uintptr_t)&c->raft; /* raft_role only reads */

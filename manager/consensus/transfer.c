@@ -38,7 +38,7 @@ static void transfer_free(struct cons_core *c, struct transfer *t)
 	free(t);
 }
 
-/* Returns the list pointer that points to the peer's transfer, or to NULL if it has none. */
+/* Returns the list link that points to the peer's transfer. If there is none, *link is NULL. */
 static struct transfer **transfer_find(struct cons_core *c, uint64_t peer)
 {
 	struct transfer **link = &c->transfers;
@@ -98,7 +98,7 @@ static void transfer_send(struct cons_core *c, struct transfer *t)
 
 	t->sent_ms = c->now;
 	if (c->snapshot.index != t->index)
-		return; /* a newer snapshot has replaced it: transfer_tick ends the transfer */
+		return; /* there is a newer snapshot, so transfer_tick will end this transfer */
 	if (chunk_len > 0 &&
 	    c->io.snapshot_read(c->io.arg, t->snapshot, t->offset, p, chunk_len) != chunk_len)
 		return;
@@ -247,7 +247,7 @@ static void incoming_deliver(struct cons_core *c, uint64_t from, const char *add
 	ev.receive.message = &m;
 	core_step(c, &ev);
 	/*
-	 * If the update included the snapshot (now being installed, or held until the term is
+	 * If raft accepted the snapshot (which is now being installed, or is held until the term is
 	 * written), we must free the message's configuration and data. Otherwise raft has freed
 	 * them.
 	 */
@@ -276,8 +276,8 @@ void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 	if (f->snapshot.index <= c->commit_index) {
 		/*
 		 * We already have everything in this snapshot, so acknowledge all of it. The
-		 * leader's raft finds out when we answer its next heartbeat, which refers to this
-		 * index.
+		 * leader's raft learns this from our answer to its next heartbeat, which refers to
+		 * the snapshot's index.
 		 */
 		ack.ack.index = f->snapshot.index;
 		ack.ack.received_bytes = f->snapshot.total;

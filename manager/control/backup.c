@@ -66,9 +66,10 @@ static const struct rpc_stream_ops backup_ops = {.on_writable = backup_on_writab
 						 .on_end = backup_on_end};
 
 /*
- * Packs the information that the restored cluster's first manager needs before it loads the state.
+ * Packs the backup's header: what the first manager of a restored cluster needs to know before it
+ * loads the state.
  */
-static void pack_head(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
+static void pack_header(struct control *c, const Pb__Cluster *cluster, ProtobufCBinaryData *ret)
 {
 	Pb__ManagerBootstrap head = PB__MANAGER_BOOTSTRAP__INIT;
 	Pb__ManagerStatus statuses[16];
@@ -108,7 +109,7 @@ static void backup_on_barrier(void *arg, int rc)
 		return;
 	}
 	b->snapshot = store_snapshot_begin(c->env.store);
-	pack_head(c, store_cluster(c->env.store), &b->part.head);
+	pack_header(c, store_cluster(c->env.store), &b->part.head);
 	backup_continue(b);
 }
 

@@ -20,7 +20,7 @@ static char *copy_as_string(const ProtobufCBinaryData *b)
 	return sw_strndup((const char *)b->data, b->len);
 }
 
-static void wipe_and_set(ProtobufCBinaryData *b, char *takes_text)
+static void wipe_and_replace(ProtobufCBinaryData *b, char *takes_text)
 {
 	if (b->data != NULL)
 		explicit_bzero(b->data, b->len);
@@ -63,7 +63,7 @@ static int check_rotation_complete(const struct store *s, const Pb__Cluster *c,
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
 		       "the last rotation is not complete: node %s does not have its new "
-		       "certificate yet. If it can't get one, stop its agent",
+		       "certificate yet. If the node can't renew it, stop its agent",
 		       store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)unrotated));
 }
 
@@ -93,10 +93,10 @@ int ctl_build_ca_rotate(struct control *c, struct store_tx *tx, const ProtobufCM
 		return rc;
 	}
 	next = store_tx_edit(tx, PB__KIND__KIND_CLUSTER, old->id);
-	wipe_and_set(&next->ca_cert, cert);
-	wipe_and_set(&next->ca_key, key);
-	wipe_and_set(&next->former_ca, take_ptr(&former_cert));
-	wipe_and_set(&next->ca_bridges, add_bridge(bridge, &old->ca_bridges));
+	wipe_and_replace(&next->ca_cert, cert);
+	wipe_and_replace(&next->ca_key, key);
+	wipe_and_replace(&next->former_ca, take_ptr(&former_cert));
+	wipe_and_replace(&next->ca_bridges, add_bridge(bridge, &old->ca_bridges));
 	next->ca_number++;
 	((Pb__IdReply *)reply)->id = old->id;
 	return 0;

@@ -20,8 +20,8 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 	int rc = 0;
 
 	if (index >= CLUSTER_WEBHOOKS_MAX)
-		return sw_fail(err, SW_EINVAL, "%zu webhooks: expected at most %d", c->n_webhooks,
-			       CLUSTER_WEBHOOKS_MAX);
+		return sw_fail(err, SW_EINVAL, "too many webhooks (%zu): the limit is %d",
+			       c->n_webhooks, CLUSTER_WEBHOOKS_MAX);
 	if ((sw_is_empty(sw_skip_prefix(w->url, "http://")) &&
 	     sw_is_empty(sw_skip_prefix(w->url, "https://"))) ||
 	    strlen(w->url) > MAX_URL_LEN || strpbrk(w->url, " \t\r\n") != NULL)
@@ -30,8 +30,9 @@ static int check_webhook(const Pb__Cluster *c, size_t index, struct sw_error *er
 	if (cluster_find_webhook(c, w->url) != index)
 		return sw_fail(err, SW_EINVAL, "webhook \"%.200s\" is listed twice", w->url);
 	if (w->n_only > MAX_WEBHOOK_EVENTS)
-		return sw_fail(err, SW_EINVAL, "a webhook names %zu events: expected at most %d",
-			       w->n_only, MAX_WEBHOOK_EVENTS);
+		return sw_fail(err, SW_EINVAL,
+			       "too many events for one webhook (%zu): the limit is %d", w->n_only,
+			       MAX_WEBHOOK_EVENTS);
 	for (size_t i = 0; rc == 0 && i < w->n_only; i++)
 		rc = events_check_name(w->only[i], err);
 	return rc;
@@ -46,7 +47,8 @@ static int check_cluster(const Pb__Cluster *c, struct sw_error *err)
 	if (rc != 0)
 		return rc;
 	if (c->n_address_pools == 0 || c->n_address_pools > MAX_POOLS)
-		return sw_fail(err, SW_EINVAL, "%zu address pools: expected 1 to %d",
+		return sw_fail(err, SW_EINVAL,
+			       "invalid number of address pools (%zu): expected 1 to %d",
 			       c->n_address_pools, MAX_POOLS);
 	return 0;
 }
@@ -132,7 +134,7 @@ int ctl_build_cluster_update(struct control *c, struct store_tx *tx, const Proto
 		return sw_fail(err, SW_EUNAVAIL, "the cluster is not initialized yet");
 	((Pb__IdReply *)reply)->id = old->id;
 	if (next == NULL)
-		return sw_fail(err, SW_EINVAL, "the request has no cluster");
+		return sw_fail(err, SW_EINVAL, "the request has no cluster settings");
 	if (next->version != old->version)
 		return sw_fail(err, SW_ECONFLICT,
 			       "the cluster's settings have changed since they were read: read "

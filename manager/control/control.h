@@ -14,7 +14,7 @@
 
 struct control;
 
-/** Provided by the rest of the program. */
+/** What the API needs from the rest of the manager. */
 struct control_env {
 	struct store *store;
 	struct leader *leader;
@@ -55,7 +55,7 @@ struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id,
 /** The RPC methods of the operator's API. The handlers take a struct control. */
 extern const struct rpc_method control_methods[];
 /**
- * Calls that are forwarded to the agent that runs the task. The handlers take a struct control.
+ * The methods that are forwarded to a task's agent. The handlers take a struct control.
  */
 extern const struct rpc_method control_task_methods[];
 /** The Images service, for agents. The handlers take a struct control. */

@@ -16,8 +16,8 @@ static const char *const state_growing_methods[] = {
 };
 
 /*
- * Returns NULL as long as a majority of the managers have free space. Otherwise returns the message
- * from one whose disk is full.
+ * Returns NULL as long as a majority of the managers have free space. Otherwise returns the problem
+ * reported by one of the managers whose disk is full.
  */
 static const char *disk_full_reason(const struct store *s)
 {
@@ -47,7 +47,7 @@ int ctl_check_disk_space(const struct store *s, const struct rpc_method *m, stru
 	for (size_t i = 0; i < SW_COUNT(state_growing_methods); i++)
 		if (sw_streq(m->path, state_growing_methods[i]) &&
 		    (reason = disk_full_reason(s)) != NULL)
-			return sw_fail(err, SW_EPRECOND, "%s. Remove something there first",
+			return sw_fail(err, SW_EPRECOND, "%s. Free up space on that node first",
 				       reason);
 	return 0;
 }

@@ -3,9 +3,9 @@
  * secrets, configs, networks and volumes. A write that removes or replaces such an object first
  * checks that nothing uses it. But a service that is created at the same time could end up
  * referring to an object that no longer exists, and no version check would notice. The same applies
- * to resources that can have only one owner: published ports, subnets and addresses. Such writes
- * are "exclusive": writes.c proposes one only when no other write is in flight, and holds back
- * later writes until it has completed.
+ * to resources that can have only one owner: published ports, subnets and addresses. Writes of
+ * either kind are "exclusive": writes.c proposes an exclusive write only when no other write is in
+ * flight, and holds back later writes until it has completed.
  */
 #include "manager/control/internal.h"
 

@@ -1,6 +1,7 @@
 /*
- * Control.Explain: the reasons for the state of a task, service or node, as data and as text. Tasks
- * and nodes with the same reason are grouped, so the answer is short in a cluster of any size.
+ * Control.Explain: explains why a task, service or node is in its current state, both as structured
+ * data and as text. Tasks and nodes with the same reason are grouped, so the answer is short in a
+ * cluster of any size.
  */
 #include "manager/control/internal.h"
 
@@ -42,7 +43,7 @@ static double fit_score(const Pb__Resources *requested, const Pb__ExplainNode *n
 	return sched_fit_score(requested, n->free_nano_cpus, n->free_memory);
 }
 
-/* Nodes that lack the resources for the task are sorted by best fit, and others by name. */
+/* Nodes that lack resources are sorted by how nearly the task fits; other nodes, by name. */
 static bool ranks_before(const Pb__Resources *requested, const Pb__ExplainNode *a,
 			 const Pb__ExplainNode *b)
 {
@@ -114,9 +115,9 @@ static const char *wait_reason(const struct store *store, const Pb__Task *t)
 	if (n != NULL && n->state == PB__NODE_STATE__NODE_DOWN)
 		return "its node, which is down";
 	if (t->desired == PB__TASK_STATE__TASK_READY && t->state <= PB__TASK_STATE__TASK_READY)
-		return "its restart delay, or the end of the task that it replaces";
+		return "its restart delay to elapse, or its predecessor to stop";
 	if (t->health == PB__TASK_HEALTH__HEALTH_UNHEALTHY)
-		return "its replacement: it is unhealthy";
+		return "a replacement, because it is unhealthy";
 	if (t->health == PB__TASK_HEALTH__HEALTH_STARTING)
 		return "its first successful health check";
 	if (t->state < PB__TASK_STATE__TASK_RUNNING)
@@ -213,10 +214,10 @@ static void explain_job(Pb__ExplainReply *reply, const Pb__Service *s)
 
 	if (s->job == NULL)
 		return;
-	add_line(reply, "  %llu runs started, %llu ticks missed", (unsigned long long)s->job->runs,
+	add_line(reply, "  runs: %llu started, %llu missed", (unsigned long long)s->job->runs,
 		 (unsigned long long)s->job->missed);
 	if (s->job->message[0] != 0)
-		add_line(reply, "  last missed: %s", s->job->message);
+		add_line(reply, "  last missed run: %s", s->job->message);
 	if (s->job->next_ms != 0 && s->job->next_ms != INT64_MAX)
 		add_line(reply, "  next run at %s", sw_time_rfc3339(s->job->next_ms, time));
 }
@@ -229,8 +230,8 @@ static struct omap_key slot_key(const Pb__Task *t)
 
 /*
  * Whether to list task `t`. `running` is the running task of the same slot, or NULL. A failed task
- * is left to `service ps` if its slot has a running task, unless `running` is the old task that the
- * failed one was meant to replace.
+ * is listed only if its slot has no running task, or if it was meant to replace `running`. Other
+ * failures can be seen with `service ps`.
  */
 static bool needs_explaining(const Pb__Service *s, const Pb__Task *t, const Pb__Task *running)
 {
@@ -343,6 +344,7 @@ void ctl_on_explain(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 	for (size_t i = 0; i < reply->n_tasks; i++)
 		add_task_lines(c->env.store, reply, reply->tasks[i]);
 	if (reply->omitted > 0)
-		add_line(reply, "and %u more tasks", reply->omitted);
+		add_line(reply, "and %u more task%s", reply->omitted,
+			 reply->omitted == 1 ? "" : "s");
 	rpc_stream_reply(s, &reply->base);
 }

@@ -39,7 +39,8 @@ int ctl_check_file(Pb__Kind kind, const ProtobufCMessage *spec, struct sw_error 
 	if (s->data.len == 0)
 		return sw_fail(err, SW_EINVAL, "%s %s is empty", kind_name, s->name);
 	if (s->data.len >= max_size(kind))
-		return sw_fail(err, SW_EINVAL, "%s %s has %zu bytes; fewer than %zu are allowed",
+		return sw_fail(err, SW_EINVAL,
+			       "%s %s is too large (%zu bytes): it must be under %zu bytes",
 			       kind_name, s->name, s->data.len, max_size(kind));
 	if (s->template_driver[0] != 0 && !sw_streq(s->template_driver, "golang"))
 		return sw_fail(err, SW_EINVAL,
@@ -80,7 +81,7 @@ static bool same_content(const Pb__SecretSpec *a, const Pb__SecretSpec *b)
 	       sw_streq(a->template_driver, b->template_driver);
 }
 
-/* Updates the object in place when only its labels differ, since no task uses those. */
+/* Updates the object in place when only its labels differ, since labels do not affect tasks. */
 static void update_labels(struct store_tx *tx, Pb__Kind kind, uint64_t id,
 			  const ProtobufCMessage *spec)
 {

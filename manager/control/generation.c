@@ -107,8 +107,8 @@ int ctl_load_generation(const struct control *c, const Pb__Stack *stack, uint64_
 			       "stack %s has no earlier generation to roll back to", stack->name);
 	if (g == NULL)
 		return sw_fail(err, SW_ENOTFOUND,
-			       "stack %s has no generation %" PRIu64 " on record: it is at %" PRIu64
-			       ", and the last %d are kept",
+			       "stack %s has no generation %" PRIu64 ": the current one is %" PRIu64
+			       ", and only the last %d are kept",
 			       stack->name, generation, stack->generation, GENERATIONS_KEPT);
 	spec = msg_clone_of(Pb__StackSpec, g->spec);
 	for (size_t i = 0; i < spec->n_secrets && i < g->n_secret_ids; i++)

@@ -8,7 +8,7 @@
 struct name {
 	const char *text;  /* owned by the request */
 	uint64_t image_id; /* the image that should get the name */
-	bool up_to_date;   /* the name stays with the image that has it now */
+	bool stays;        /* the name stays with its current image */
 };
 
 struct image_names {
@@ -54,7 +54,7 @@ void image_names_add(struct image_names *n, const char *text, uint64_t image_id)
 	name->image_id = image_id;
 }
 
-/* Whether the image keeps the name. If it does, the name is marked as up to date. */
+/* Whether the image keeps the name. If so, this is recorded in the name's entry. */
 static bool keeps_name(const struct image_names *n, const char *text, uint64_t image_id,
 		       bool keep_existing)
 {
@@ -62,8 +62,8 @@ static bool keeps_name(const struct image_names *n, const char *text, uint64_t i
 
 	if (name == NULL)
 		return true;
-	name->up_to_date |= keep_existing || name->image_id == image_id;
-	return name->up_to_date;
+	name->stays |= keep_existing || name->image_id == image_id;
+	return name->stays;
 }
 
 static void remove_reassigned_names(const struct image_names *n, struct store_tx *tx,
@@ -103,8 +103,8 @@ void image_names_apply(struct image_names *n, struct store_tx *tx, bool keep_exi
 	}
 	for (const struct name *name; (name = omap_next(&names)) != NULL;) {
 		Pb__Image *image =
-			name->up_to_date ? NULL
-					 : store_tx_edit(tx, PB__KIND__KIND_IMAGE, name->image_id);
+			name->stays ? NULL
+				    : store_tx_edit(tx, PB__KIND__KIND_IMAGE, name->image_id);
 
 		if (image != NULL)
 			msg_add_str(&image->names, &image->n_names, name->text);

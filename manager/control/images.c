@@ -22,8 +22,8 @@
 enum { REPORT_BYTES_MAX = 2 << 20, REPORTED_IMAGES_MAX = 5000, NODE_IMAGES_MAX = 5000 };
 enum { NAMES_MAX = 1000, NAME_LEN_MAX = 1500, PEERS_MAX = 64 };
 /*
- * The size of a Find request is limited because the name in it is compared with every image's
- * names. A valid reference has at most 1024 characters.
+ * A Find request must be small, because the requested name is compared with the names of every
+ * image. A valid reference has at most 1024 characters.
  */
 enum { FIND_BYTES_MAX = 4096 };
 
@@ -111,10 +111,11 @@ static bool changes_image(const Pb__Image *old, const Pb__ImageChange *change, u
 }
 
 /*
- * Only operators decide which image a name refers to. The root user on a manager counts as an
- * operator; a name assigned on a worker is valid on that node alone.
+ * Whether the node's reports may set image names and digests. Only operators may do that, and the
+ * root user on a manager counts as an operator. A name assigned on a worker is valid on that node
+ * alone.
  */
-static bool may_assign_names(const struct store_tx *tx, uint64_t node_id)
+static bool is_trusted_node(const struct store_tx *tx, uint64_t node_id)
 {
 	const Pb__Node *n = store_tx_get(tx, PB__KIND__KIND_NODE, node_id);
 
@@ -128,7 +129,7 @@ static void put_image(struct store_tx *tx, const Pb__ImageChange *change, uint64
 	const Pb__Image *old = store_tx_get(tx, PB__KIND__KIND_IMAGE, id);
 	Pb__Image *image;
 
-	/* The row is found by the first part of the ID. If the rest differs, the ID is forged. */
+	/* Rows are keyed by the first 64 bits of the ID. If the rest differs, the ID is forged. */
 	if (old != NULL && !sw_streq(old->image_id, change->image_id))
 		return;
 	if (change->gone) {
@@ -168,8 +169,9 @@ int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufC
 
 	(void)c;
 	if (r->n_names > NAMES_MAX)
-		return sw_fail(err, SW_ETOOBIG, "%zu names for an image; at most %d are allowed",
-			       r->n_names, NAMES_MAX);
+		return sw_fail(err, SW_ETOOBIG,
+			       "too many names for one image (%zu): the limit is %d", r->n_names,
+			       NAMES_MAX);
 	if (image == NULL || !sw_streq(image->image_id, r->image_id))
 		return sw_fail(err, SW_ENOTFOUND, "no node has image %.80s", r->image_id);
 	if (strlen(r->digest) > NAME_LEN_MAX)
@@ -190,8 +192,9 @@ int ctl_build_image_name(struct control *c, struct store_tx *tx, const ProtobufC
 static int check_report(const Pb__ImageReport *r, struct sw_error *err)
 {
 	if (r->n_images > REPORTED_IMAGES_MAX)
-		return sw_fail(err, SW_ETOOBIG, "a report of %zu images: at most %d are allowed",
-			       r->n_images, REPORTED_IMAGES_MAX);
+		return sw_fail(err, SW_ETOOBIG,
+			       "too many images in one report (%zu): the limit is %d", r->n_images,
+			       REPORTED_IMAGES_MAX);
 	for (size_t i = 0; i < r->n_images; i++) {
 		const Pb__ImageChange *change = r->images[i];
 
@@ -273,10 +276,9 @@ int ctl_build_image_report(struct control *c, struct store_tx *tx, const Protobu
 	if (store_tx_get(tx, PB__KIND__KIND_NODE, r->node_id) == NULL)
 		return 0;
 	if (reconcile_node_images(tx, r) > NODE_IMAGES_MAX)
-		return sw_fail(err, SW_EFULL,
-			       "this node has already reported %d images, the maximum",
+		return sw_fail(err, SW_EFULL, "this node has exceeded the limit of %d images",
 			       NODE_IMAGES_MAX);
-	trusted = may_assign_names(tx, r->node_id);
+	trusted = is_trusted_node(tx, r->node_id);
 	for (size_t i = 0; i < r->n_images; i++)
 		put_image(tx, r->images[i], r->node_id, trusted);
 	if (trusted)
@@ -407,8 +409,8 @@ bool ctl_may_fetch_image(const struct store *s, uint64_t node_id, const char *im
 /*
  * Images.May: a node asks for permission before it sends an image to another node. Pulling an image
  * from a registry may have required credentials, so only nodes with a task that uses the image may
- * fetch it from other nodes. Any node may fetch an image that was built in the cluster, because it
- * may be the base of another build.
+ * fetch it from other nodes. Any node may fetch an image that was built in the cluster, because
+ * such an image may be the base of another build.
  */
 static void images_on_access_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
@@ -438,8 +440,8 @@ static bool is_kept_elsewhere(const struct store *s, const Pb__Image *image, uin
 
 /*
  * Images.Keep: lists the images that services need, and the images that the caller may delete
- * because another node keeps them (`spare`). An image is needed if any revision uses it: a current
- * one, or one that a rollback could return to.
+ * because another node keeps them (`spare`). An image is needed if any revision uses it: either a
+ * current revision, or one that a rollback could return to.
  */
 static void images_on_keep(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {

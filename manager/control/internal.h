@@ -11,7 +11,7 @@ struct control {
 	struct store_watcher watcher;
 	struct sw_closer closer;
 	struct sw_later writes_later; /* retries the waiting writes */
-	/* times out a waiting write just before its deadline, so that the caller learns why */
+	/* fails a waiting write just before its deadline, so that the caller gets the reason */
 	struct sw_timer poll_timer;
 	/* writes that wait for the state to change, or for other writes to finish */
 	struct sw_list waiting_writes;
@@ -32,8 +32,8 @@ struct ctl_write {
 	const struct rpc_method *method;
 	/**
 	 * Returns 0 to propose `tx` (or to reply at once if it is empty), or SW_EUNAVAIL to be
-	 * called again when the state changes, until the call's deadline. Any other error refuses
-	 * the write. `reply` is a zeroed message of the method's reply type.
+	 * called again when the state changes, until the call's deadline. Any other error is
+	 * returned to the caller. `reply` is a zeroed message of the method's reply type.
 	 */
 	int (*build)(struct control *c, struct store_tx *tx, const ProtobufCMessage *request,
 		     ProtobufCMessage *reply, struct sw_error *err);
@@ -68,11 +68,11 @@ int ctl_check_disk_space(const struct store *s, const struct rpc_method *m,
 			 struct sw_error *err) SW_MUST_CHECK;
 
 /* images.c */
-/** The channel to the node's agent. The node must have an address and a port. */
+/** Returns the channel to the node's agent. The node must have an address and a port. */
 struct rpc_channel *ctl_get_or_open_channel(struct control *c, const Pb__Node *n);
 /** Closes all channels that ctl_get_or_open_channel has opened. */
 void ctl_close_agent_channels(struct control *c);
-/** Finds an image by full name, "repository@digest" or ID; returns NULL if no node has it. */
+/** Finds an image by full name, "repository@digest" or ID; returns NULL if it is unknown. */
 const Pb__Image *ctl_find_image(const struct store *s, const char *name);
 
 /** Whether the node may fetch the image from another node. */
@@ -98,8 +98,8 @@ void ctl_on_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void 
 /* ask_nodes.c */
 /**
  * A request that is sent to all nodes' agents in parallel. The replies that arrive within
- * `timeout_ms` make up the result. Once `reply` has been sent, both it and this struct are freed,
- * so an enclosing struct must have this one as its first member.
+ * `timeout_ms` make up the result. After the reply is sent, ask_nodes.c frees both `reply` and this
+ * struct. If this struct is embedded in another, it must therefore be the first member.
  */
 struct ctl_ask {
 	const struct rpc_method *method; /* the method to call on the agents */
@@ -108,8 +108,8 @@ struct ctl_ask {
 	size_t n_node_ids;
 	ProtobufCMessage *reply; /* the reply that the caller will get */
 	/**
-	 * Creates a node's request, which ask_nodes.c frees. `index` numbers the nodes that are
-	 * asked, in order of ID.
+	 * Creates a node's request, which ask_nodes.c frees. `index` is the node's position among
+	 * those that are asked, in order of ID.
 	 */
 	ProtobufCMessage *(*build_request)(struct ctl_ask *a, size_t index, const Pb__Node *n);
 	/**
@@ -137,7 +137,7 @@ enum { CTL_PROBES_MAX = 80000 };
  */
 int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetCheckReply *ret,
 		       struct sw_error *err) SW_MUST_CHECK;
-/** Builds the request for plan->node_ids[node_index]. The caller frees it. */
+/** Builds the request for plan->nodes[node_index]. The caller frees it. */
 Pb__ProbeRequest *ctl_new_probe_request(const struct store *s, const Pb__NetCheckReply *plan,
 					size_t node_index);
 
@@ -154,7 +154,7 @@ void ctl_on_volumes(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 int ctl_check_volume_unmounted(const struct control *c, const char *volume,
 			       struct sw_error *err) SW_MUST_CHECK;
 
-/* read.c */
+/* read.c, recover.c and backup.c */
 void ctl_on_cluster_get(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_list(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
@@ -189,8 +189,8 @@ void ctl_watch_reset(struct control *c);
 int ctl_check_service(const struct control *c, const Pb__ServiceSpec *spec,
 		      struct sw_error *err) SW_MUST_CHECK;
 /**
- * Checks that no other service has the spec's ports. `self` is the service's ID, or 0 for a new
- * service. Ports and addresses that `tx` removes from other services count as free.
+ * Checks that no other service publishes the spec's ports. `self` is the service's ID, or 0 for a
+ * new service. Ports and addresses that `tx` removes from other services count as free.
  */
 int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uint64_t self,
 			 const Pb__ServiceSpec *s, struct sw_error *err) SW_MUST_CHECK;
@@ -231,8 +231,8 @@ void ctl_retire_file(struct store_tx *tx, Pb__Kind kind, uint64_t id);
 int ctl_join_stack(struct control *c, struct store_tx *tx, Pb__KeyValue *const *labels, size_t n,
 		   uint64_t *ret, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Call this when the transaction removes an object; `stack_id` is the object's stack, or 0. If that
- * was the stack's last object, the stack is removed too.
+ * Call this when the transaction removes an object; `stack_id` is the object's stack, or 0. If the
+ * stack has no other objects, the stack is removed too.
  */
 void ctl_leave_stack(struct store_tx *tx, uint64_t stack_id);
 
@@ -306,7 +306,7 @@ uint64_t ctl_create_service(struct control *c, struct store_tx *tx, Pb__ServiceS
 			    uint64_t stack_id);
 bool ctl_same_ports(Pb__PortConfig *const *a, size_t n_a, Pb__PortConfig *const *b, size_t n_b);
 
-/** Each of these fills a transaction from a request: one function per write method (methods.c). */
+/** One function per write method (methods.c). Each fills a transaction from a request. */
 typedef int ctl_build_fn(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			 ProtobufCMessage *reply, struct sw_error *err);
 ctl_build_fn ctl_build_stack_apply;

@@ -1,8 +1,8 @@
 /*
  * Collects the log lines of a task, a service or a stack. It opens one stream (Peer.Logs) to the
  * agent of each node that has any of the requested tasks. If a node can't be reached, the reader
- * gets a notice with the node's name, and the other logs continue. If the reader is slow, all its
- * streams are paused, so that nothing is dropped.
+ * (the client that asked for the logs) gets a notice with the node's name, and the other nodes'
+ * streams continue. If the reader is slow, all its streams are paused, so that nothing is dropped.
  *
  * With --follow, missing streams are opened whenever tasks or nodes change, and shortly after a
  * stream breaks. A reopened stream continues after the last line received.
@@ -48,7 +48,7 @@ struct source {
 	uint64_t node_id;
 	struct rpc_stream *stream; /* NULL if the stream has broken or ended */
 	bool finished;             /* no more lines will arrive */
-	bool notice_sent;          /* a notice was sent since the last line */
+	bool notice_sent;          /* a notice has been sent since the last line */
 	int64_t last_line_ms;      /* timestamp of the last line received */
 	size_t n_tasks;            /* how many of the requested tasks are on this node */
 };
@@ -103,7 +103,7 @@ static void report_missing_lines(struct source *src, const char *reason)
 	if (src->notice_sent)
 		return;
 	src->notice_sent = true;
-	snprintf(text, sizeof text, "node %s %.220s: lines of %zu task%s are missing",
+	snprintf(text, sizeof text, "node %s %.220s: the logs of %zu task%s are missing",
 		 node_name(src->log_reader, src->node_id), reason, src->n_tasks,
 		 src->n_tasks == 1 ? "" : "s");
 	send_notice(src->log_reader, text);
@@ -186,7 +186,7 @@ static void source_on_end(struct rpc_stream *s, const struct sw_error *status, v
 	src->stream = NULL;
 	src->finished = !follows_forever(r);
 	if (status->code != 0) {
-		snprintf(reason, sizeof reason, "does not answer (%.250s)", status->msg);
+		snprintf(reason, sizeof reason, "is not responding (%.250s)", status->msg);
 		report_missing_lines(src, reason);
 	}
 	if (!reader_maybe_finish(r) && !sw_timer_is_set(&r->control->logs_retry))

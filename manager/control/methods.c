@@ -29,7 +29,7 @@ enum {
 };
 
 /*
- * Not every read is harmless (a backup contains all secrets), so the reads that viewers and
+ * Not every read is harmless (a backup contains all secrets), so the read methods that viewers and
  * managers may call are listed explicitly.
  */
 #define READ_BIT(snake) (1 << READ_##snake)

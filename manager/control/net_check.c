@@ -12,7 +12,8 @@
 /*
  * The time that an agent gets on top of what its probes need. An agent runs up to
  * PROBE_CONCURRENT_MAX probes at once, each for at most a second. One second before the deadline,
- * it replies with the results it has so far; the rest of the margin allows for slow machines.
+ * the agent replies with the results it has so far; the rest of the margin allows for slow
+ * machines.
  */
 enum { MARGIN_MS = 3000 };
 
@@ -23,18 +24,19 @@ static const struct rpc_method probe_method = {
 	.kind = RPC_UNARY,
 };
 
-static ProtobufCMessage *build_probe_request(struct ctl_ask *a, size_t index, const Pb__Node *n)
+static ProtobufCMessage *build_probe_request(struct ctl_ask *fanout, size_t index,
+					     const Pb__Node *n)
 {
 	(void)n;
-	return &ctl_new_probe_request(a->control->env.store, (const Pb__NetCheckReply *)a->reply,
-				      index)
+	return &ctl_new_probe_request(fanout->control->env.store,
+				      (const Pb__NetCheckReply *)fanout->reply, index)
 			->base;
 }
 
-static void store_probe_reply(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
-			      const char *error)
+static void record_probe_reply(struct ctl_ask *fanout, size_t index, const ProtobufCMessage *m,
+			       const char *error)
 {
-	Pb__NetCheckNode *node = ((Pb__NetCheckReply *)a->reply)->nodes[index];
+	Pb__NetCheckNode *node = ((Pb__NetCheckReply *)fanout->reply)->nodes[index];
 	const Pb__ProbeReply *r = (const Pb__ProbeReply *)m;
 
 	if (r == NULL)
@@ -66,7 +68,7 @@ void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 	Pb__NetCheckReply *reply = sw_new(Pb__NetCheckReply);
 	struct control *c = arg;
 	struct sw_error err;
-	struct ctl_ask *a;
+	struct ctl_ask *fanout;
 
 	pb__net_check_reply__init(reply);
 	if (ctl_plan_net_check(c, (const Pb__NetCheckRequest *)m, reply, &err) != 0) {
@@ -74,11 +76,11 @@ void ctl_on_net_check(struct rpc_stream *s, const ProtobufCMessage *m, void *arg
 		msg_free(&reply->base);
 		return;
 	}
-	a = sw_new(struct ctl_ask);
-	*a = (struct ctl_ask){.method = &probe_method,
-			      .timeout_ms = probe_timeout_ms(reply),
-			      .reply = &reply->base,
-			      .build_request = build_probe_request,
-			      .on_reply = store_probe_reply};
-	ctl_ask_nodes(c, s, a);
+	fanout = sw_new(struct ctl_ask);
+	*fanout = (struct ctl_ask){.method = &probe_method,
+				   .timeout_ms = probe_timeout_ms(reply),
+				   .reply = &reply->base,
+				   .build_request = build_probe_request,
+				   .on_reply = record_probe_reply};
+	ctl_ask_nodes(c, s, fanout);
 }

@@ -1,8 +1,8 @@
 /*
  * Decides which node probes which published port: each node probes its own ports, and those of the
  * next node in order of IDs. So every port is tried on every node, both locally and over the
- * network, at a cost of two probes per node for each port, regardless of the cluster's size. A node
- * that is down neither probes nor is probed.
+ * network, at a cost of two probes per node for each port, regardless of the cluster's size. Nodes
+ * that are down are left out.
  */
 #include "manager/control/internal.h"
 
@@ -43,7 +43,7 @@ static void plan_add_node(struct plan *p, const Pb__Node *n)
 	msg_add(&p->reply->nodes, &p->reply->n_nodes, node);
 }
 
-/* Links the nodes that are up into a ring, in which the last node's successor is the first. */
+/* Forms a ring of the nodes that are up: the last node's successor is the first node. */
 static void link_nodes(struct plan *p)
 {
 	size_t n = p->reply->n_nodes, last = n, next = n;
@@ -91,7 +91,7 @@ static bool is_specific_address(const char *host_ip)
 	return *host_ip != 0 && !sw_streq(host_ip, "0.0.0.0") && !sw_streq(host_ip, "::");
 }
 
-static bool is_missing_task(const struct candidate *c)
+static bool lacks_desired_task(const struct candidate *c)
 {
 	return !c->task_running && c->task_desired;
 }
@@ -133,10 +133,10 @@ static const struct reason {
 	const char *text;
 	bool fault; /* the reason is a problem, not just a note */
 } reasons[] = {
-	{is_missing_task, "no running task", true},
+	{lacks_desired_task, "no running task", true},
 	{has_no_running_task, "no running task, and none is desired", false},
 	{has_no_published_port, "not probed: no port has been assigned yet", true},
-	{is_sctp, "not probed: SCTP", false},
+	{is_sctp, "not probed: SCTP probes are not supported", false},
 	{is_bound_to_interface, "not probed: it is published on one interface only", false},
 	{is_ipv6_only, "not probed: it is published on IPv6 addresses only", false},
 	{is_over_limit, "not probed: too many ports for one check; name the services to check",
@@ -279,8 +279,9 @@ int ctl_plan_net_check(struct control *c, const Pb__NetCheckRequest *r, Pb__NetC
 	int rc = 0;
 
 	if (r->n_services > NAMED_SERVICES_MAX)
-		return sw_fail(err, SW_ETOOBIG, "%zu services were named; at most %d are allowed",
-			       r->n_services, NAMED_SERVICES_MAX);
+		return sw_fail(err, SW_ETOOBIG,
+			       "%zu services were specified; at most %d are allowed", r->n_services,
+			       NAMED_SERVICES_MAX);
 	p.nodes = sw_new_n(const Pb__Node *, n + 1);
 	p.successor = sw_new_n(size_t, n + 1);
 	p.has_task = sw_new_n(bool, n + 1);

@@ -1,4 +1,4 @@
-/* Builds the transactions that update or remove nodes, and those for join tokens and operators. */
+/* Updates and removes nodes, hands out join tokens, and adds and removes operators. */
 #include "manager/control/internal.h"
 
 #include "base/buf.h"
@@ -100,14 +100,14 @@ static int remove_volume_copies(struct control *c, struct store_tx *tx, const Pb
 		for (size_t i = 0; i < copy->n_users; i++)
 			used |= store_service(c->env.store, copy->users[i]->service_id) != NULL;
 		if (used)
-			sw_buf_addf(&in_use, "%s%s (of %s)", in_use.len > 0 ? ", " : "", copy->name,
-				    copy->last_user);
+			sw_buf_addf(&in_use, "%s%s (used by %s)", in_use.len > 0 ? ", " : "",
+				    copy->name, copy->last_user);
 		store_tx_remove(tx, PB__KIND__KIND_VOLUME_COPY, copy->id);
 	}
 	if (in_use.len > 0 && !force)
 		rc = sw_fail(err, SW_EPRECOND,
-			     "node %s has data that services use: volumes %s. With --force it will "
-			     "be removed, and they will start with empty volumes elsewhere",
+			     "node %s has volumes that are in use: %s. If you remove it with "
+			     "--force, the services will start elsewhere with empty volumes",
 			     store_name_of(PB__KIND__KIND_NODE, (const struct store_head *)n),
 			     sw_buf_str(&in_use));
 	return rc;
@@ -132,7 +132,7 @@ int ctl_build_node_remove(struct control *c, struct store_tx *tx, const Protobuf
 	if (node->state == PB__NODE_STATE__NODE_READY && !r->force)
 		return sw_fail(
 			err, SW_EPRECOND,
-			"node %s is up: let it leave the cluster or stop its agent first, or use "
+			"node %s is still up: make it leave the cluster, stop its agent, or use "
 			"--force",
 			store_name_of(PB__KIND__KIND_NODE, head));
 	rc = remove_volume_copies(c, tx, node, r->force, err);

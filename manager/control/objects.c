@@ -93,7 +93,7 @@ int ctl_build_network_create(struct control *c, struct store_tx *tx, const Proto
 	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
 	if (sw_streq(spec->name, "host") || sw_streq(spec->name, "none"))
-		return sw_fail(err, SW_EINVAL, "network name %s is predefined", spec->name);
+		return sw_fail(err, SW_EINVAL, "the network name \"%s\" is reserved", spec->name);
 	if ((rc = ctl_check_name("network", spec->name, err)) != 0 ||
 	    (rc = ctl_check_name_available(tx, PB__KIND__KIND_NETWORK, spec->name, err)) != 0 ||
 	    (rc = alloc_check_network(leader_alloc(c->env.leader), tx, spec, err)) != 0 ||
@@ -171,8 +171,8 @@ int ctl_check_volume_unmounted(const struct control *c, const char *volume, stru
 }
 
 /*
- * A copy records that a node has data for a volume. This function removes those copies of the
- * volume for which `matches` returns true, and returns their number.
+ * A VolumeCopy records that a node has data for a volume. Removes the volume's copies for which
+ * `matches` returns true, and returns their number.
  */
 static size_t remove_copies(struct control *c, struct store_tx *tx, const char *volume,
 			    bool (*matches)(const struct control *c, const Pb__VolumeCopy *copy))
@@ -242,7 +242,6 @@ int ctl_build_volume_forget(struct control *c, struct store_tx *tx, const Protob
 	(void)reply;
 	if (remove_copies(c, tx, name, is_on_unavailable_node) == 0)
 		return sw_fail(err, SW_ENOTFOUND,
-			       "no node that is down, drained or paused has data for volume %s",
-			       name);
+			       "volume %s has no data on any down, drained or paused node", name);
 	return 0;
 }

@@ -1,7 +1,7 @@
 /*
  * Creates one-off tasks, which are either derived from a service (`swarmctl stack run`) or have
  * their own spec (`swarmctl run`). Each is a job with one task that is not retried. orch/jobs.c
- * removes it an hour after it ends (Service.one_off). A standalone container (one from `docker
+ * removes the job an hour after it ends (Service.one_off). A standalone container (one from `docker
  * run`) is created here too, but is never removed automatically.
  */
 #include "manager/control/internal.h"
@@ -108,7 +108,7 @@ static int one_off_from_spec(struct control *c, struct store_tx *tx,
 	int rc;
 
 	if (requested->task == NULL || requested->task->container == NULL)
-		return sw_fail(err, SW_EINVAL, "the task has no container");
+		return sw_fail(err, SW_EINVAL, "the task has no container spec");
 	s = copy_with_default_name(requested, ctl_new_id(c));
 	if (s->task->standalone == NULL)
 		make_one_off(s);

@@ -1,8 +1,8 @@
 /*
  * Control.Overview: once a second, sends each reader (a dashboard) a summary of the cluster's
- * state, called a picture (manager/overview/overview.h). Any manager can serve this call, which
- * uses no memory while there are no readers. Pictures are skipped for a slow reader, so that its
- * queue does not grow.
+ * state, called a picture (manager/overview/overview.h). Any manager can serve this call. No memory
+ * is used while there are no readers. A slow reader misses some pictures, so that its queue does
+ * not grow.
  */
 #include "manager/overview/overview.h"
 #include "manager/control/internal.h"
@@ -13,7 +13,7 @@ enum {
 	READERS_MAX = 32,
 	MANAGERS_MAX = 16,
 	PICTURE_INTERVAL_MS = 1000,
-	TASKS_PER_TURN = 20000, /* tasks to scan before yielding to the event loop */
+	TASKS_PER_BATCH = 20000, /* tasks to scan before yielding to the event loop */
 	LEADER_QUERY_INTERVAL_MS = 3000,
 	LEADER_QUERY_TIMEOUT_MS = 2000
 };
@@ -26,7 +26,7 @@ struct reader {
 	Pb__OverviewReply *last_picture; /* kept whole, though only the changes were sent */
 	/*
 	 * The leader's list of unreachable managers, or NULL. Followers don't talk to each other,
-	 * so only the leader knows which of them are reachable.
+	 * so only the leader knows which followers are reachable.
 	 */
 	Pb__QuorumReply *leader_reply;
 	uint64_t next_query_ms; /* earliest time (uv_now) to ask the leader again */
@@ -142,7 +142,7 @@ static void reader_on_timer(struct sw_timer *t)
 	}
 	if (reader_query_leader(r))
 		return;
-	picture = overview_build_picture(r->overview, &context, TASKS_PER_TURN);
+	picture = overview_build_picture(r->overview, &context, TASKS_PER_BATCH);
 	sw_timer_set(t, picture != NULL ? PICTURE_INTERVAL_MS : 0);
 	if (picture != NULL)
 		reader_send(r, picture);

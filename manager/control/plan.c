@@ -51,7 +51,7 @@ static bool is_replaced(const struct store_tx *tx, const Pb__Service *next, cons
 	return n != NULL && !sched_may_stay(next->spec->task, n);
 }
 
-static uint64_t count_restarts(const struct store_tx *tx, const Pb__Service *next)
+static uint64_t count_affected_tasks(const struct store_tx *tx, const Pb__Service *next)
 {
 	struct store_iter it = {0};
 	uint64_t n = 0;
@@ -81,7 +81,7 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 		}
 		item = add_item(reply, PB__KIND__KIND_SERVICE, next->spec->name,
 				next->removing ? "remove" : "update");
-		item->restarts = count_restarts(tx, next);
+		item->restarts = count_affected_tasks(tx, next);
 		if (item->restarts > 0 && !next->removing)
 			item->parallelism =
 				next->spec->update != NULL ? next->spec->update->parallelism : 1;
@@ -90,7 +90,10 @@ static void plan_services(const struct store_tx *tx, Pb__StackApplyReply *reply)
 	}
 }
 
-/* A retired object (NAME~ID) is listed as removed, unless a new object replaces it. */
+/*
+ * A retired secret or config (renamed to NAME~ID) is listed as removed, unless a new object
+ * replaces it.
+ */
 static void plan_files(const struct store_tx *tx, Pb__Kind kind, Pb__StackApplyReply *reply)
 {
 	struct store_iter it = {0};

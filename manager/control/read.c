@@ -80,7 +80,7 @@ static void add_outdated_nodes(const struct store *store, Pb__ClusterReply *r)
 			continue;
 		text = sw_asprintf("%s (%s%s)", n->description->hostname, n->description->version,
 				   level_of_node(n) < n->description->level
-					   ? ", its manager has not restarted yet"
+					   ? "; its manager has not restarted yet"
 					   : "");
 		msg_add_str(&r->older, &r->n_older, text);
 	}

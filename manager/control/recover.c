@@ -17,7 +17,7 @@ static const char *manager_name(const struct control *c, const Pb__ManagerStatus
 }
 
 /*
- * Stores the names of the managers that do not answer in `ret_names`. Returns their number, or 0 if
+ * Fills `ret_names` with the names of the unreachable managers. Returns their number, or 0 if
  * there is a leader or if the reachable managers form a majority.
  */
 static size_t find_lost_managers(const struct control *c, Pb__ManagerStatus managers[MANAGERS_MAX],
@@ -72,8 +72,8 @@ void ctl_on_recover(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 			     "command there, without a context");
 	else if (r.n_lost == 0)
 		rc = sw_fail(&err, SW_EPRECOND,
-			     "the managers have a majority: there is nothing to recover. swarmctl "
-			     "node ls lists them");
+			     "a majority of the managers are reachable, so there is nothing to "
+			     "recover (see swarmctl node ls)");
 	else if (!((const Pb__RecoverRequest *)m)->look)
 		rc = c->env.recover(c->env.arg, &err);
 	if (rc != 0)

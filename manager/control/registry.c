@@ -22,13 +22,14 @@ static int check_registry(const Pb__RegistrySpec *s, struct sw_error *err)
 		return sw_fail(err, SW_EINVAL, "registry \"%.80s\": expected HOST or HOST:PORT",
 			       s->name);
 	if (strlen(s->auth) > MAX_AUTH_LEN)
-		return sw_fail(err, SW_EINVAL,
-			       "the credentials of registry %s have %zu bytes, more than %d",
-			       s->name, strlen(s->auth), MAX_AUTH_LEN);
+		return sw_fail(
+			err, SW_EINVAL,
+			"the credentials for registry %s are too long (%zu bytes; the limit is %d)",
+			s->name, strlen(s->auth), MAX_AUTH_LEN);
 	decoded = sw_unbase64(s->auth, &n);
 	if (decoded == NULL || memchr(decoded, ':', n) == NULL || decoded[0] == ':')
 		return sw_fail(err, SW_EINVAL,
-			       "the credentials of registry %s are not USER:PASSWORD in base64",
+			       "the credentials for registry %s are not USER:PASSWORD in base64",
 			       s->name);
 	explicit_bzero(decoded, n);
 	return 0;

@@ -14,8 +14,8 @@
 #include "proto/peer.pb-c.h"
 
 enum {
-	CONCURRENT_MAX = 8, /* registries queried in parallel */
-	IMAGES_MAX = 1000,  /* per request; enough for any stack */
+	LOOKUPS_MAX = 8,   /* in flight at once */
+	IMAGES_MAX = 1000, /* per request; enough for any stack */
 	REGISTRY_TIMEOUT_MS = 10000,
 	LOCAL_IMAGE_TIMEOUT_MS = 1000, /* used if an image in the cluster takes precedence */
 };
@@ -44,8 +44,8 @@ struct lookup {
 /*
  * Returns the digest by which all nodes identify the image's content: normally the digest of its
  * manifest. The image ID is used instead if the image was loaded without a manifest. It is also
- * used if only a worker has reported the digest, since a hostile worker could name a different
- * image.
+ * used if only a worker has reported the digest, since a hostile worker could report the digest of
+ * a different image.
  */
 static const char *digest_of(const Pb__Image *image)
 {
@@ -107,8 +107,8 @@ static void set_result(struct resolve *r, size_t index, const char *digest,
 	} else if (in_cluster != NULL && in_cluster->local && !was_pushed(in_cluster, full_name)) {
 		if (digest != NULL && !sw_streq(digest, digest_of(in_cluster)))
 			msg_set_str(&result->error,
-				    "the image built in this cluster is used; the registry has "
-				    "another one (to use that: swarmctl image pull)");
+				    "using the image built in this cluster; to use the registry's "
+				    "version instead, run swarmctl image pull");
 		digest = digest_of(in_cluster);
 	} else if (digest == NULL && in_cluster != NULL) {
 		sw_autofree char *reason = sw_asprintf("%s", status->msg);
@@ -157,7 +157,7 @@ static void resolve_image(struct resolve *r, size_t index)
 	const Pb__Image *in_cluster = ctl_find_image(r->control->env.store, full_name);
 	Pb__ResolveRequest request = PB__RESOLVE_REQUEST__INIT;
 	struct rpc_channel *agent = NULL;
-	struct sw_error err = {0};
+	struct sw_error err = {0}, reason;
 	struct lookup *l;
 
 	if (image_is_pinned(image->name)) {
@@ -166,9 +166,9 @@ static void resolve_image(struct resolve *r, size_t index)
 	}
 	if (sw_strmap_get(&r->unresponsive, host) != NULL)
 		sw_fail(&err, SW_EUNAVAIL, "registry %s did not answer", host);
-	else if ((agent = control_agent_channel(r->control, r->control->env.self_node_id, &err)) ==
-		 NULL)
-		sw_wrap(&err, "the manager's own node");
+	else if ((agent = control_agent_channel(r->control, r->control->env.self_node_id,
+						&reason)) == NULL)
+		sw_fail(&err, reason.code, "the manager's own node %s", reason.msg);
 	if (agent == NULL) {
 		set_result(r, index, NULL, &err);
 		return;
@@ -189,7 +189,7 @@ static void resolve_continue(struct resolve *r)
 {
 	struct sw_closer *closer = &r->control->closer;
 
-	while (r->next < r->request->n_images && r->pending < CONCURRENT_MAX)
+	while (r->next < r->request->n_images && r->pending < LOOKUPS_MAX)
 		resolve_image(r, r->next++);
 	if (r->pending > 0)
 		return;

@@ -43,7 +43,7 @@ static int resolve_files(const struct store_tx *tx, const char *service_name, Pb
 	return 0;
 }
 
-/* "host" and "none" are not real networks. They mean that the task has no network of its own. */
+/* "host" and "none" are not real networks. They select a network mode instead. */
 static bool is_network_mode(const char *name)
 {
 	return sw_streq(name, "host") || sw_streq(name, "none");
@@ -176,17 +176,17 @@ static enum rollout required_rollout(const Pb__Revision *r, const Pb__ServiceSpe
 	return same ? ROLLOUT_PLACEMENT : ROLLOUT_ALL;
 }
 
-/* The new revision joins the family of `relative`, or starts a new family if `relative` is NULL. */
+/* The new revision joins the family of `parent`, or starts a new family if `parent` is NULL. */
 static uint64_t new_revision(struct control *c, struct store_tx *tx, uint64_t service_id,
-			     const Pb__ServiceSpec *spec, const Pb__Revision *relative)
+			     const Pb__ServiceSpec *spec, const Pb__Revision *parent)
 {
 	Pb__Revision *r = sw_new(Pb__Revision);
 
 	pb__revision__init(r);
 	r->id = ctl_new_id(c);
 	r->service_id = service_id;
-	if (relative != NULL)
-		r->family_id = relative->family_id != 0 ? relative->family_id : relative->id;
+	if (parent != NULL)
+		r->family_id = parent->family_id != 0 ? parent->family_id : parent->id;
 	r->task = msg_clone_of(Pb__TaskSpec, spec->task);
 	for (size_t i = 0; i < spec->n_ports; i++)
 		msg_add(&r->ports, &r->n_ports, msg_clone(&spec->ports[i]->base));
@@ -292,7 +292,7 @@ static void begin_update(struct control *c, struct store_tx *tx, Pb__Service *s,
 				 : new_revision(c, tx, s->id, takes_spec,
 						rollout == ROLLOUT_PLACEMENT ? current : NULL);
 	if (is_job(takes_spec))
-		return; /* its next run uses the new revision */
+		return; /* the job's next run uses the new revision */
 	if (s->update == NULL) {
 		s->update = sw_new(Pb__UpdateStatus);
 		pb__update_status__init(s->update);

@@ -59,8 +59,8 @@ static int apply_network(struct apply *a, const Pb__NetworkSpec *spec, struct sw
 		rc = check_owner(a, PB__KIND__KIND_NETWORK, spec->name, old->stack_id, err);
 		if (rc == 0 && !msg_equal(&old->spec->base, &spec->base)) {
 			sw_autofree char *warning = sw_asprintf(
-				"network %s exists with a different definition and is left "
-				"unchanged: remove the stack and deploy it again to change it",
+				"network %s already exists with a different definition: to apply "
+				"the new one, remove the stack and deploy it again",
 				spec->name);
 			msg_add_str(&a->reply->warnings, &a->reply->n_warnings, warning);
 		}
@@ -169,7 +169,7 @@ static int apply_service(struct apply *a, const Pb__ServiceSpec *spec, struct sw
 	return 0;
 }
 
-/* Called after all services have been applied, because one may take over another's port. */
+/* Called after all services have been applied, because one service may take over another's port. */
 static int check_ports_free(struct apply *a, const Pb__ServiceSpec *spec, struct sw_error *err)
 {
 	uint64_t id;
@@ -221,9 +221,9 @@ static const Pb__ServiceSpec *find_spec(const Pb__StackSpec *spec, const char *n
 }
 
 /*
- * Returns a service that is part of a dependency cycle, or NULL. Works by removing services whose
- * dependencies have all been removed, until none are left or only a cycle and its dependents
- * remain. blocker[i] is a remaining dependency of service i.
+ * Returns a service that is part of a dependency cycle, or NULL. Repeatedly removes the services
+ * that have no remaining dependencies. Any that are left at the end are in a cycle, or depend on
+ * one. blocker[i] is a remaining dependency of service i.
  */
 static const Pb__ServiceSpec *find_cycle(const Pb__StackSpec *spec)
 {
@@ -271,7 +271,7 @@ static int check_dependencies(const Pb__StackSpec *spec, struct sw_error *err)
 			if (find_spec(spec, s->depends_on[k]->service) == NULL)
 				return sw_fail(
 					err, SW_ENOTFOUND,
-					"service %s depends on %s, which the stack does not have",
+					"service %s depends on %s, which is not in the stack",
 					s->name, s->depends_on[k]->service);
 	}
 	cycle = find_cycle(spec);
@@ -415,8 +415,8 @@ static int apply_stack(struct control *c, struct store_tx *tx, const Pb__StackSp
 }
 
 /*
- * Returns a digest of the state on which a plan is based: the stack's generation and its services'
- * specs. The digest is never 0.
+ * Returns a hash of the state on which a plan is based: the stack's generation and its services'
+ * specs. The hash is never 0.
  */
 static uint64_t plan_basis(const struct store *store, const char *name)
 {
@@ -470,7 +470,7 @@ int ctl_build_stack_apply(struct control *c, struct store_tx *tx, const Protobuf
 	const Pb__StackApplyRequest *r = (const Pb__StackApplyRequest *)m;
 
 	if (r->spec == NULL)
-		return sw_fail(err, SW_EINVAL, "the request has no stack");
+		return sw_fail(err, SW_EINVAL, "the request has no stack spec");
 	return apply_or_plan(c, tx, r->spec, r->prune, r->dry_run, r->basis,
 			     (Pb__StackApplyReply *)reply, err);
 }
