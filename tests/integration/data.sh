@@ -78,7 +78,7 @@ echo "== abandoning the data"
 "$lab" kill "$data_node" all
 check "the node is down" within 15 node_is "$data_node" down
 check "the task waits and reports why" within 10 says "swarmctl volume forget" ctl n1 service ps --no-trunc s_db
-check "node rm names the volumes in use" says "has data that services use: volumes s_db" ctl n1 node rm "$data_node"
+check "node rm names the volumes in use" says "has volumes that are in use: s_db" ctl n1 node rm "$data_node"
 check "volume forget succeeds" ctl n1 volume forget s_db
 check "the database starts on another node" within 20 runs n1 s_db 1
 check "its volume starts empty" within 5 is 1 rows s_db

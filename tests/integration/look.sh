@@ -246,8 +246,8 @@ check "exec reports that the node is down" says "on node n4, which is down" \
 	ctl n2 exec "$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
 	awk '$1 == "n4" { print $2; exit }')" true
 check "top also reports that the node is down" says "^node n4 is down" ctl n2 top
-check "swarmctl logs names the missing node" says "node n4 is down: lines of 1 task are missing" ctl n1 logs s_much
-check "logs -f reports it too" within 10 grep -q "node n4 .*: lines of .* missing" "$work/follow"
+check "swarmctl logs names the missing node" says "node n4 is down: the logs of 1 task are missing" ctl n1 logs s_much
+check "logs -f reports it too" within 10 grep -q "node n4 .*: the logs of .* missing" "$work/follow"
 lines=$(wc -l <"$work/follow")
 has_more_lines() { [ "$(wc -l <"$work/follow")" -gt $((lines + 10)) ]; }
 check "logs -f continues with the other nodes" within 10 has_more_lines

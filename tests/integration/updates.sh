@@ -109,7 +109,9 @@ printf three >"$work/key"
 check "secret update succeeds" ctl n1 secret update shop_key "$work/key"
 check "the services that use it are updated" within 30 says " three" ctl n1 service logs shop_web
 check "the tasks of db are unchanged" is "$db_tasks" task_ids shop_db
-check "a secret that is too large is refused" says "has 512000 bytes; fewer than 512000" sh -c "head -c 512000 /dev/zero | '$lab' ctl n1 secret create big -"
+check "a secret that is too large is refused" \
+	says "is too large .512000 bytes.: it must be under 512000" \
+	sh -c "head -c 512000 /dev/zero | '$lab' ctl n1 secret create big -"
 
 echo "== drain"
 check "web is stable" within 20 runs n1 shop_web 4

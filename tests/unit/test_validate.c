@@ -53,7 +53,8 @@ static void secret_sizes_and_template_drivers_are_checked(void **state)
 	(void)state;
 	assert_int_equal(create_secret(w, "a", 511999, ""), 0);
 	assert_int_equal(create_secret(w, "b", 512000, ""), SW_EINVAL);
-	assert_non_null(strstr(w->err.msg, "secret b has 512000 bytes; fewer than 512000"));
+	assert_non_null(strstr(w->err.msg,
+			       "secret b is too large (512000 bytes): it must be under 512000"));
 	assert_int_equal(create_secret(w, "c", 0, ""), SW_EINVAL);
 	assert_int_equal(create_secret(w, "d", 10, "golang"), 0);
 	assert_int_equal(create_secret(w, "e", 10, "jinja"), SW_EINVAL);
@@ -122,7 +123,7 @@ static void invalid_stack_specs_are_refused(void **state)
 	expect_refused(w, s, "circular depends_on");
 	s = new_stack("web:1", "k1");
 	add_dependency(s->services[0], "shop_cache");
-	expect_refused(w, s, "depends on shop_cache, which the stack does not have");
+	expect_refused(w, s, "depends on shop_cache, which is not in the stack");
 	s = new_stack("web:1", "k1");
 	use_secret(s->services[0], "shop_key");
 	expect_refused(w, s, "have the same target shop_key");
