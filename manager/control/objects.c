@@ -82,6 +82,13 @@ int ctl_remove_unused(struct control *c, struct store_tx *tx, Pb__Kind kind, con
 	return 0;
 }
 
+int ctl_check_network_name(const char *name, struct sw_error *err)
+{
+	if (sw_streq(name, "host") || sw_streq(name, "none"))
+		return sw_fail(err, SW_EINVAL, "the network name \"%s\" is reserved", name);
+	return ctl_check_name("network", name, err);
+}
+
 int ctl_build_network_create(struct control *c, struct store_tx *tx, const ProtobufCMessage *m,
 			     ProtobufCMessage *reply, struct sw_error *err)
 {
@@ -92,9 +99,7 @@ int ctl_build_network_create(struct control *c, struct store_tx *tx, const Proto
 
 	if (spec == NULL)
 		return sw_fail(err, SW_EINVAL, "the request has no spec");
-	if (sw_streq(spec->name, "host") || sw_streq(spec->name, "none"))
-		return sw_fail(err, SW_EINVAL, "the network name \"%s\" is reserved", spec->name);
-	if ((rc = ctl_check_name("network", spec->name, err)) != 0 ||
+	if ((rc = ctl_check_network_name(spec->name, err)) != 0 ||
 	    (rc = ctl_check_name_available(tx, PB__KIND__KIND_NETWORK, spec->name, err)) != 0 ||
 	    (rc = alloc_check_network(leader_alloc(c->env.leader), tx, spec, err)) != 0 ||
 	    (rc = ctl_join_stack(c, tx, spec->labels, spec->n_labels, &stack_id, err)) != 0)

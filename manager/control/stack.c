@@ -69,7 +69,7 @@ static int apply_network(struct apply *a, const Pb__NetworkSpec *spec, struct sw
 				false;
 		return rc;
 	}
-	if ((rc = ctl_check_name("network", spec->name, err)) != 0 ||
+	if ((rc = ctl_check_network_name(spec->name, err)) != 0 ||
 	    (rc = alloc_check_network(leader_alloc(a->control->env.leader), a->tx, spec, err)) != 0)
 		return rc;
 	n = sw_new(Pb__Network);
