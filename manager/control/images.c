@@ -568,7 +568,9 @@ static void build_on_message(struct rpc_stream *s, const ProtobufCMessage *m, vo
 	const Pb__Node *n = NULL;
 	struct sw_error err;
 
-	if (c->closer.closing || r->part_case != PB__BUILD_REQUEST__PART_START)
+	if (c->closer.closing)
+		sw_fail(&err, SW_EUNAVAIL, "this manager is stopping");
+	else if (r->part_case != PB__BUILD_REQUEST__PART_START)
 		sw_fail(&err, SW_EINVAL, "a build must begin with a start message");
 	else
 		n = choose_build_node(c, r->start->node, &err);
