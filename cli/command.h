@@ -17,6 +17,12 @@ enum {
 	EXIT_INTERRUPTED = 130,
 };
 
+/** The exit statuses as the help and the manual list them. An empty entry ends the list. */
+extern const struct cli_exit_status {
+	int status;
+	const char *meaning;
+} cli_exit_statuses[];
+
 struct cli_option {
 	const char *name; /* long form, without the dashes */
 	char letter;      /* short form, or 0 */

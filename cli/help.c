@@ -6,6 +6,18 @@
 
 #include <stdio.h>
 
+const struct cli_exit_status cli_exit_statuses[] = {
+	{0, "Success (for stack deploy, the stack has converged)"},
+	{EXIT_FAILED, "The command failed"},
+	{EXIT_USAGE, "The command line is invalid"},
+	{EXIT_TIMEOUT, "The command timed out"},
+	{EXIT_UNREACHABLE, "No manager or agent could be reached"},
+	{EXIT_PAUSED, "An update failed and was paused"},
+	{EXIT_ROLLED_BACK, "An update failed and was rolled back"},
+	{EXIT_INTERRUPTED, "The command was interrupted"},
+	{0},
+};
+
 /*
  * The main help text lists each of these groups on a single line instead of listing its commands.
  */
@@ -100,15 +112,9 @@ void cli_help(const struct command *c, struct sw_buf *out)
 			sw_buf_addf(out, "  %-20s %s\n", c->words, c->summary);
 	sw_buf_adds(out, "\nOptions:\n");
 	add_options_help(cli_global_options, width, out);
-	sw_buf_adds(out, "\nExit status:\n"
-			 "  0    Success (for stack deploy, the stack has converged)\n"
-			 "  1    The command failed\n"
-			 "  2    The command line is invalid\n"
-			 "  3    The command timed out\n"
-			 "  4    No manager or agent could be reached\n"
-			 "  5    An update failed and was paused\n"
-			 "  6    An update failed and was rolled back\n"
-			 "  130  The command was interrupted\n");
+	sw_buf_adds(out, "\nExit status:\n");
+	for (const struct cli_exit_status *e = cli_exit_statuses; e->meaning != NULL; e++)
+		sw_buf_addf(out, "  %-4d %s\n", e->status, e->meaning);
 	sw_buf_adds(out, "\nRun 'swarmctl COMMAND --help' for more information on a command.\n");
 }
 

@@ -58,13 +58,7 @@ void cli_manual(struct sw_buf *out)
 		sw_buf_adds(out, ".\n");
 		add_options(out, c->options);
 	}
-	sw_buf_adds(out, ".SH EXIT STATUS\n"
-			 ".TP\n0\nSuccess (for stack deploy, the stack has converged)\n"
-			 ".TP\n1\nThe command failed\n"
-			 ".TP\n2\nThe command line is invalid\n"
-			 ".TP\n3\nThe command timed out\n"
-			 ".TP\n4\nNo manager or agent could be reached\n"
-			 ".TP\n5\nAn update failed and was paused\n"
-			 ".TP\n6\nAn update failed and was rolled back\n"
-			 ".TP\n130\nThe command was interrupted\n");
+	sw_buf_adds(out, ".SH EXIT STATUS\n");
+	for (const struct cli_exit_status *e = cli_exit_statuses; e->meaning != NULL; e++)
+		sw_buf_addf(out, ".TP\n%d\n%s\n", e->status, e->meaning);
 }

@@ -20,7 +20,7 @@ void passphrase_free(char *passphrase)
 static int prompt_passphrase(bool confirm, char **ret, struct sw_error *err)
 {
 	char *confirmation = NULL;
-	int rc = terminal_prompt("Passphrase", true, ret, err);
+	int rc = terminal_prompt("Enter passphrase", true, ret, err);
 
 	if (rc == 0 && confirm &&
 	    (terminal_prompt("Repeat the passphrase", true, &confirmation, err) != 0 ||

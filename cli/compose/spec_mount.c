@@ -184,11 +184,12 @@ static int parse_bind_option(struct mount_parser *parser, const char *key, const
 	parser->has_bind_keys = true;
 	if (sw_streq(key, "bind-create-src"))
 		return parse_bool_option(key, value, &parser->mount->create_host_path, err);
-	if (value && sw_streq(key, "bind-propagation")) {
-		msg_set_str(&parser->mount->propagation, value);
-		return 0;
-	}
-	return sw_fail(err, SW_EINVAL, "unknown option '%s' for a bind mount", key);
+	if (!sw_streq(key, "bind-propagation"))
+		return sw_fail(err, SW_EINVAL, "unknown option '%s' for a bind mount", key);
+	if (value == NULL)
+		return sw_fail(err, SW_EINVAL, "option '%s' needs a value", key);
+	msg_set_str(&parser->mount->propagation, value);
+	return 0;
 }
 
 static int parse_volume_option(struct mount_parser *parser, const char *key, const char *value,

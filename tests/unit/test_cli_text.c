@@ -107,7 +107,11 @@ static void the_manual_ends_with_the_exit_statuses(void **state)
 	(void)state;
 	cli_manual(&b);
 	assert_non_null(strstr(b.data, "\n.SH EXIT STATUS\n.TP\n0\nSuccess"));
-	assert_true(sw_ends_with(b.data, "\n130\nThe command was interrupted\n"));
+	assert_true(sw_ends_with(b.data, ".TP\n3\nThe command timed out\n"
+					 ".TP\n4\nNo manager or agent could be reached\n"
+					 ".TP\n5\nAn update failed and was paused\n"
+					 ".TP\n6\nAn update failed and was rolled back\n"
+					 ".TP\n130\nThe command was interrupted\n"));
 }
 
 static void only_tables_are_aligned_and_last_cells_do_not_widen_columns(void **state)
