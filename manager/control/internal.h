@@ -197,6 +197,7 @@ int ctl_check_ports_free(const struct control *c, const struct store_tx *tx, uin
 int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err) SW_MUST_CHECK;
 
 /* objects.c */
+int ctl_check_network_name(const char *name, struct sw_error *err) SW_MUST_CHECK;
 int ctl_check_name_available(const struct store_tx *tx, Pb__Kind kind, const char *name,
 			     struct sw_error *err) SW_MUST_CHECK;
 /** Removes a network, secret or config. Returns SW_EPRECOND if a service uses it. */
