@@ -8,7 +8,7 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: The managers have no leader. Start those that are down, or see swarmctl cluster recover.
+          summary: The managers have no leader. Start any that are down, or use swarmctl cluster recover.
       # Fires when a manager is unreachable and the quorum would not survive the loss of another.
       - alert: SwarmQuorumAtRisk
         expr: >
@@ -29,7 +29,7 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: The manager {{ $labels.instance }} is locked. Run swarmctl unlock there.
+          summary: The manager {{ $labels.instance }} is locked. Run swarmctl unlock on its host.
       - alert: SwarmReplicasMissing
         expr: >
           max by (job, service) (swarm_service_replicas{kind="running"})
@@ -57,14 +57,14 @@ groups:
         expr: time() - max by (job) (swarm_backup_timestamp_seconds) > 2 * 86400
         labels: { severity: warning }
         annotations:
-          summary: The cluster has no backup from the last two days. Run swarmctl cluster backup.
+          summary: The cluster has not been backed up for two days. Run swarmctl cluster backup.
       # Nodes renew their certificates while at least 20% of the lifetime is left.
       # Lower the 14-day threshold if --cert-expiry is under 70 days.
       - alert: SwarmCertificateExpiring
         expr: swarm_certificate_expiry_timestamp_seconds - time() < 14 * 86400
         labels: { severity: warning }
         annotations:
-          summary: The certificate of {{ $labels.instance }} was not renewed. See the log of its agent.
+          summary: The certificate of {{ $labels.instance }} has not been renewed. See the agent's log on that node.
       - alert: SwarmDiskLow
         expr: swarm_disk_free_ratio < 0.1
         for: 5m
