@@ -4,8 +4,8 @@
 #include "base/clock.h"
 
 /*
- * Reports carry the heartbeats and are sent one at a time, so this timeout must be well below the
- * nodes' grace period (manager/leader/alive.h).
+ * Reports carry the nodes' heartbeats, and only one batch is in flight at a time, so this timeout
+ * must be well below the nodes' grace period (manager/leader/alive.h).
  */
 enum { REPORT_TIMEOUT_MS = 1500 };
 
@@ -79,16 +79,19 @@ static void report_on_reply(const ProtobufCMessage *reply, const struct sw_error
 		report_finish(arg, status->code, 0);
 }
 
-/* Fails the pending report immediately, instead of waiting for the former leader's answer. */
+/*
+ * Fails the pending report without waiting for the former leader's answer. The RPC still refers to
+ * the original struct, so the callback moves to a copy.
+ */
 void batches_leader_changed(struct manager *m)
 {
-	struct report *old = take_ptr(&m->report), *copy;
+	struct report *abandoned = take_ptr(&m->report), *copy;
 
-	if (old == NULL)
+	if (abandoned == NULL)
 		return;
 	copy = sw_new(struct report);
-	*copy = *old;
-	old->cb = NULL;
+	*copy = *abandoned;
+	abandoned->cb = NULL;
 	manager_defer(m, report_on_deferred, copy, SW_EUNAVAIL);
 }
 

@@ -3,8 +3,8 @@
  *
  * If the cluster has been switched off for months, all certificates have expired: the managers
  * refuse each other, and no leader can issue new ones. However, each manager has the root CA's key
- * in its log, so it extends its own certificate in memory, and uses that until its agent has
- * obtained a new one.
+ * in its Raft log, so it can sign an extended copy of its own certificate. It keeps that copy in
+ * memory and uses it until the agent has obtained a new certificate.
  */
 #include "manager/internal.h"
 
@@ -117,7 +117,8 @@ static int extend_certificate(struct manager *m, const char *ca_pem, char **cert
 	int rc;
 
 	if (c == NULL)
-		return sw_fail(err, SW_ENOTFOUND, "this manager does not have the root's key yet");
+		return sw_fail(err, SW_ENOTFOUND,
+			       "this manager does not have the root CA's key yet");
 	key = sw_strndup((char *)c->ca_key.data, c->ca_key.len);
 	rc = pki_extend(ca_pem, key, *cert, (int64_t)c->node_cert_ms, &extended, err);
 	pki_free_key(key);
@@ -127,7 +128,7 @@ static int extend_certificate(struct manager *m, const char *ca_pem, char **cert
 		return rc;
 	free(*cert);
 	*cert = extended;
-	sw_info("certificate has expired: extended until the agent has a new one");
+	sw_info("expired certificate extended until the agent obtains a new one");
 	return load_subject(m, *cert, err);
 }
 
@@ -165,7 +166,7 @@ void certificate_protect_log_key(struct manager *m)
 	struct sw_error err;
 
 	if (cons_protect_key(m->cons, &err) != 0)
-		sw_err("the key of the Raft log is not encrypted, retrying", SW_ERR(&err));
+		sw_err("can't encrypt the Raft log's key, will retry", SW_ERR(&err));
 }
 
 void certificate_check(struct manager *m)
@@ -173,7 +174,7 @@ void certificate_check(struct manager *m)
 	struct sw_error err;
 
 	if (!pki_is_valid_at(&m->cert, sw_wall_ms()) && certificate_load(m, &err) != 0)
-		sw_err("identity not reloaded", SW_ERR(&err));
+		sw_err("can't reload the node's identity", SW_ERR(&err));
 	certificate_protect_log_key(m);
 	sw_timer_set(&m->cert_timer, CHECK_INTERVAL_MS);
 }

@@ -17,7 +17,7 @@ static void compare_on_event_recorded(void *arg, int rc, const struct sw_error *
 {
 	(void)arg;
 	if (rc != 0)
-		sw_warn("event not recorded", SW_ERR(err));
+		sw_warn("can't record the divergence event", SW_ERR(err));
 }
 
 static void report_divergence(struct manager *m, uint64_t node_id, uint64_t index)
@@ -27,10 +27,11 @@ static void report_divergence(struct manager *m, uint64_t node_id, uint64_t inde
 	char reason[160];
 
 	snprintf(reason, sizeof reason,
-		 "the state of its manager differs from the leader's at entry %" PRIu64
+		 "this manager's state differs from the leader's at entry %" PRIu64
 		 ": demote the node, then promote it again",
 		 index);
-	sw_err("managers disagree", SW_ID("node", node_id), SW_INT("entry", index));
+	sw_err("a manager's state differs from the leader's", SW_ID("node", node_id),
+	       SW_INT("entry", index));
 	events_add(tx, &m->rand,
 		   &(struct event){"node", "diverged", node_id,
 				   n != NULL ? store_name_of(PB__KIND__KIND_NODE, n) : "", reason});

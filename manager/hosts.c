@@ -8,7 +8,7 @@
 #include "base/clock.h"
 
 enum {
-	LATE_NODES_MAX = 256,      /* the most nodes probed in one pass */
+	LATE_NODES_MAX = 256,      /* maximum number of nodes probed in one pass */
 	CONNECT_TIMEOUT_MS = 1500, /* a host that is up answers at once */
 };
 

@@ -64,10 +64,10 @@ struct manager {
 	struct rpc_server *server;
 	struct webhooks *webhooks;
 	struct census census;                 /* used only by the leader */
-	struct sw_histogram proposal_latency; /* latency of our own proposals */
+	struct sw_histogram proposal_latency; /* covers only our own proposals */
 
 	struct store_watcher watcher;
-	struct sw_later pass; /* runs the leader's next pass */
+	struct sw_later pass; /* runs the next pass of the leader's loop */
 	struct sw_later members_changed;
 	struct sw_timer pass_timer;   /* fires when the leader's next pass is due */
 	struct sw_later run_deferred; /* runs the callbacks in `deferred` */
@@ -89,7 +89,7 @@ struct manager {
 	struct sw_backoff join_backoff;
 	bool joining, removing_member, membership_closed;
 
-	struct turns turns;     /* leader only: which manager may restart */
+	struct turns turns;     /* leader only: whose turn it is to restart */
 	struct omap diverged;   /* (node ID, 0): managers already reported as diverged */
 	struct sw_list probes;  /* probes of hosts that miss heartbeats */
 	struct sw_strmap zones; /* name -> struct sw_zone */
@@ -117,8 +117,8 @@ int certificate_load(struct manager *m, struct sw_error *err) SW_MUST_CHECK;
 /** Encrypts the Raft log's encryption key, if the agent has turned autolock on. */
 void certificate_protect_log_key(struct manager *m);
 /**
- * Extends the certificate if it has expired, and calls certificate_protect_log_key. Runs again
- * every minute.
+ * Extends the certificate if it has expired, and calls certificate_protect_log_key. Then schedules
+ * itself to run again in a minute.
  */
 void certificate_check(struct manager *m);
 
@@ -134,7 +134,7 @@ void links_close(struct manager *m);
  */
 bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 			  const char *address);
-/** The member's current address. */
+/** Returns the member's current address. */
 const char *links_address(const struct manager *m, const struct cons_member *member);
 /** Implements cons_transport.send. */
 bool links_send(void *arg, uint64_t raft_id, const char *address, const uint8_t *p, size_t n);
@@ -162,8 +162,8 @@ uint64_t membership_node_id(const struct manager *m, uint64_t raft_id);
 /** Returns the members' current addresses. The caller frees the vector. */
 char **membership_addresses(void *arg);
 /**
- * Fills `out` with the status of each member, and returns their number. The addresses are valid
- * until the next call.
+ * Fills `out` with the status of each member, and returns the number of members. The addresses are
+ * valid until the next call.
  */
 size_t membership_status(void *arg, Pb__ManagerStatus *out, size_t cap);
 
@@ -176,8 +176,8 @@ int recovery_schedule(void *arg, struct sw_error *err);
 /** Carries out the recovery at startup, if recovery_schedule has requested one. */
 int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw_error *err);
 /**
- * Creates the Raft group in `raft_dir` from the backup's state, which `swarmctl init` has put into
- * the state folder.
+ * Creates the Raft group in `raft_dir` from the backup that `swarmctl init` has put into the state
+ * folder.
  */
 int recovery_restore_backup(struct manager *m, const char *raft_dir, struct sw_error *err);
 void recovery_delete_backup(const struct manager *m);
@@ -217,6 +217,6 @@ extern const struct rpc_method restart_methods[]; /* the handlers take a struct 
 extern const struct rpc_method metrics_methods[]; /* the handlers take a struct manager */
 
 /* zones.c */
-/** A time zone from this host's tzdata, or NULL. Valid until zones_close. */
+/** Returns a time zone from this host's tzdata, or NULL. The result is valid until zones_close. */
 const struct sw_zone *zones_get(void *arg, const char *name);
 void zones_close(struct manager *m);

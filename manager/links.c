@@ -3,8 +3,8 @@
  * one for Raft frames and heartbeat reports, and one for calls that are forwarded to the leader.
  *
  * A member's address is the one that it last announced, unless a later Raft configuration gives it
- * a different one. Announcements are needed when all addresses have changed, because members must
- * find each other before they can agree on a new configuration.
+ * a different one. Announcements are needed in case all addresses change at once, because members
+ * must find each other before they can agree on a new configuration.
  */
 #include "manager/internal.h"
 
@@ -171,9 +171,9 @@ static void link_move(struct link *l, const char *address)
 }
 
 /*
- * Adopts the configured address only if it has changed. A configuration change for another member
- * repeats this member's old address, which must not override an address that this member has
- * announced since.
+ * Adopts the configured address only if it has changed. A new configuration that concerns some
+ * other member still lists this member's old address, which must not override one that this member
+ * has announced in the meantime.
  */
 static void apply_configured_address(struct manager *m, const struct cons_member *member,
 				     uint64_t conf_index)
@@ -247,9 +247,9 @@ struct inbound {
 };
 
 /*
- * Whether the Raft ID may belong to this node. A follower's state may predate the node's joining,
- * so a follower accepts any ID that is not in use by another node. The leader's state is current,
- * so it also refuses an ID that differs from the one in the node's row.
+ * Whether the Raft ID may belong to this node. A follower's state may date from before the node
+ * joined, so a follower accepts any ID that is not in use by another node. The leader's state is
+ * current, so it also refuses an ID that differs from the one in the node's row.
  */
 static bool is_raft_id_of_node(const struct manager *m, uint64_t node_id, uint64_t raft_id)
 {
@@ -289,9 +289,9 @@ bool links_record_address(struct manager *m, uint64_t node_id, uint64_t raft_id,
 
 /*
  * Ends the stream and returns true if the caller is not a manager. A manager that was demoted while
- * it was cut off keeps asking for votes until SW_EREVOKED tells it that it is no longer a member.
- * Only the leader may send that code, because another member's state may predate the caller's
- * promotion.
+ * it was cut off keeps asking for votes until it receives SW_EREVOKED, which means "you are no
+ * longer a member". Only the leader may send that code, because another member's state may predate
+ * the caller's promotion.
  */
 static bool refuse_former_member(const struct manager *m, struct rpc_stream *s)
 {

@@ -56,7 +56,7 @@ static void main_on_hup(uv_signal_t *s, int signum)
 
 	(void)signum;
 	if (manager_reload(p->manager, &err) != 0)
-		sw_err("identity not reloaded", SW_ERR(&err));
+		sw_err("can't reload the node's identity", SW_ERR(&err));
 	else
 		sw_info("identity reloaded");
 }
@@ -80,7 +80,7 @@ static void install_signal(struct program *p, uv_signal_t *s, int signum, uv_sig
  * SIGHUP is blocked during startup, because the agent may request a reload before the handler is
  * installed.
  */
-static void mask_hup(int how)
+static void mask_sighup(int how)
 {
 	sigset_t hup;
 
@@ -107,15 +107,15 @@ int main(int argc, char **argv)
 		{"advertise", SW_OPTION_STRING, &advertise, NULL,
 		 "Address that other nodes use to reach this manager"},
 		{"join", SW_OPTION_LIST, &join, NULL,
-		 "Manager to ask for membership (can be repeated)"},
+		 "Address of a manager to join through (can be repeated)"},
 		{"disk-key", SW_OPTION_STRING, &disk_key_path, "/run/swarm/disk-key",
-		 "File with the key that decrypts the other keys, if autolock is used"},
+		 "File with the key that decrypts this node's keys when autolock is on"},
 		{"debug", SW_OPTION_FLAG, &debug, NULL, "Enable debug logging"},
 		{0},
 	};
 	struct sw_error err = {0};
 
-	mask_hup(SIG_BLOCK);
+	mask_sighup(SIG_BLOCK);
 	/*
 	 * Sets the process name, which would otherwise be a number if the program was executed
 	 * through a file descriptor.
@@ -142,7 +142,7 @@ int main(int argc, char **argv)
 	install_signal(&program, &program.term, SIGTERM, main_on_term);
 	install_signal(&program, &program.interrupt, SIGINT, main_on_term);
 	install_signal(&program, &program.hup, SIGHUP, main_on_hup);
-	mask_hup(SIG_UNBLOCK);
+	mask_sighup(SIG_UNBLOCK);
 	sw_info("manager started", SW_STR("listen", settings.listen),
 		SW_STR("advertise", settings.advertise), SW_STR("version", SW_VERSION));
 	sw_pulse_start(&program.pulse, &program.loop);

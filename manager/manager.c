@@ -26,7 +26,7 @@ enum { LONG_LEADERLESS_MS = 5000 };
 
 /* ---- deferred callbacks ---- */
 
-static void manager_on_defer(struct sw_later *l)
+static void manager_on_run_deferred(struct sw_later *l)
 {
 	struct manager *m = container_of(l, struct manager, run_deferred);
 
@@ -65,14 +65,14 @@ static void explain_failure(const struct proposal *p, int rc, struct sw_error *e
 		return;
 	case SW_ETOOBIG:
 		sw_fail(err, rc,
-			"the change has %zu bytes; at most %d fit in one log entry: split it into "
+			"the change is too large (%zu bytes; the limit is %d): split it into "
 			"smaller changes",
 			p->size, CONS_MAX_ENTRY);
 		return;
 	case SW_EUNKNOWN:
 		sw_fail(err, rc,
-			"leadership changed while the change was under way: it may or may "
-			"not have been made; check, and try again if necessary");
+			"the leader was lost, so the change may or may not have been made: "
+			"check, and try again if necessary");
 		return;
 	default:
 		sw_fail(err, rc, "the change was not made: %s", sw_code_text(rc));
@@ -162,7 +162,7 @@ static void pass_on_done(void *arg, int rc, const struct sw_error *err)
 	struct manager *m = arg;
 
 	if (rc != 0 && rc != SW_ECONFLICT)
-		sw_warn("pass not committed", SW_ERR(err));
+		sw_warn("can't commit the leader's pass", SW_ERR(err));
 	leader_finish_pass(m->leader, rc);
 	schedule_pass_if_needed(m);
 	manager_arm_pass_timer(m);
@@ -174,7 +174,7 @@ static void run_pass(struct manager *m)
 
 	hosts_probe_late_nodes(m);
 	if (leader_bug(m->leader) != NULL)
-		sw_err("pass dropped: it would break a rule",
+		sw_err("leader's pass discarded: it would violate a state rule",
 		       SW_STR("rule", leader_bug(m->leader)->rule),
 		       SW_ID("object", leader_bug(m->leader)->id));
 	if (tx == NULL) {
@@ -191,7 +191,7 @@ static void manager_on_pass(struct sw_later *l)
 	run_pass(container_of(l, struct manager, pass));
 }
 
-static void manager_on_due(struct sw_timer *t)
+static void manager_on_pass_timer(struct sw_timer *t)
 {
 	run_pass(container_of(t, struct manager, pass_timer));
 }
@@ -218,7 +218,7 @@ static void manager_on_bootstrapped(void *arg, int rc, const struct sw_error *er
 
 	m->bootstrapping = false;
 	if (rc != 0) {
-		sw_warn("bootstrap not committed", SW_ERR(err));
+		sw_warn("can't commit the new cluster's initial state", SW_ERR(err));
 		return;
 	}
 	sw_info("cluster created", SW_ID("cluster", m->bootstrap->cluster_id));
@@ -281,7 +281,7 @@ static void fsm_apply(void *arg, uint64_t index, const uint8_t *data, size_t n)
 		manager_fatal(m, &err);
 	if (rc == 0 || !cons_is_leader(m->cons))
 		return;
-	/* Keeps the error for proposal_on_committed. At the limit, the oldest is dropped. */
+	/* Keeps the error for proposal_on_committed. If the map is full, drops the oldest error. */
 	if (omap_count(&m->apply_errors) >= MAX_APPLY_ERRORS) {
 		struct omap_iter it = omap_begin(&m->apply_errors);
 
@@ -360,8 +360,8 @@ static void fsm_on_role(void *arg, bool leading, uint64_t leader_id)
 }
 
 /*
- * Runs only once if several Raft configurations were applied together (after a restart, for
- * example), because only the latest one matters.
+ * If several Raft configurations are applied together (after a restart, for example), this runs
+ * only once, because only the latest configuration matters.
  */
 static void manager_on_members_changed(struct sw_later *l)
 {
@@ -467,11 +467,11 @@ static int load_bootstrap(struct manager *m, struct sw_error *err)
 	m->bootstrap = msg_unpack(&pb__manager_bootstrap__descriptor, data, n);
 	explicit_bzero(data, n);
 	if (m->bootstrap == NULL)
-		return sw_fail(err, SW_ECORRUPT, "%s can't be decoded", path);
+		return sw_fail(err, SW_ECORRUPT, "can't decode %s", path);
 	/* The group already exists if an earlier run created it and was then killed. */
 	if (!sw_path_exists(raft_dir))
 		rc = create_group(m, raft_dir, err);
-	if (rc == 0 && m->bootstrap->term != 0) { /* the cluster was restored from a backup */
+	if (rc == 0 && m->bootstrap->term != 0) { /* restored from a backup */
 		/*
 		 * The backup is deleted before the bootstrap file; otherwise a crash could leave
 		 * the backup behind.
@@ -539,7 +539,7 @@ static void get_last_entry(void *arg, uint64_t *ret_term, uint64_t *ret_index)
 	cons_last_entry(((struct manager *)arg)->cons, ret_term, ret_index);
 }
 
-static void create_parts(struct manager *m)
+static void create_components(struct manager *m)
 {
 	const struct proposer proposer = {manager_propose, manager_wall_ms, &m->rand, m};
 	const struct control_env control_env = {
@@ -622,9 +622,9 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 	m->leader = leader_new(m->store, sw_rand_seed());
 	leader_set_zones(m->leader, zones_get, m);
 	sw_later_init(&m->pass, loop, &m->closer, manager_on_pass);
-	sw_later_init(&m->run_deferred, loop, &m->closer, manager_on_defer);
+	sw_later_init(&m->run_deferred, loop, &m->closer, manager_on_run_deferred);
 	sw_later_init(&m->members_changed, loop, &m->closer, manager_on_members_changed);
-	sw_timer_init(&m->pass_timer, loop, &m->closer, manager_on_due);
+	sw_timer_init(&m->pass_timer, loop, &m->closer, manager_on_pass_timer);
 	m->watcher = (struct store_watcher){
 		.on_change = manager_on_change, .on_reset = manager_on_reset, .arg = m};
 	store_watch(m->store, &m->watcher);
@@ -635,7 +635,7 @@ int manager_new(uv_loop_t *loop, const struct manager_options *options, struct m
 		return rc; /* no cleanup is needed, because the process exits */
 	membership_init(m);
 	certificate_init(m);
-	create_parts(m);
+	create_components(m);
 	if ((rc = open_consensus(m, err)) != 0)
 		return rc;
 	certificate_check(m); /* peers would refuse an expired certificate */
@@ -679,7 +679,7 @@ static void cons_on_closed(void *arg)
 {
 	struct manager *m = arg;
 
-	manager_on_defer(&m->run_deferred);
+	manager_on_run_deferred(&m->run_deferred);
 	store_unwatch(m->store, &m->watcher);
 	sw_later_close(&m->pass);
 	sw_later_close(&m->run_deferred);

@@ -16,7 +16,7 @@ struct manager_options {
 	const char *socket;       /* unix socket for local operators */
 	const char *listen;       /* address:port */
 	const char *advertise;    /* address:port at which others reach us */
-	char *const *join; /* NULL-terminated: managers that a new manager asks for membership */
+	char *const *join;        /* NULL-terminated addresses of the managers to join through */
 	/** Called when the manager can't continue or was removed. The process should exit. */
 	void (*on_fatal)(void *arg, const struct sw_error *reason);
 	void *arg;

@@ -1,8 +1,9 @@
 /*
  * Maintains the members of the Raft group and their addresses. Every manager asks to join when it
- * starts: a new manager becomes a member, and an existing member has its current address and level
- * recorded. The request may go to any manager, which records the caller's address and forwards the
- * call to the leader, if there is one. A node that should no longer be a manager leaves the group.
+ * starts: a new manager becomes a member, and an existing member has its current address and
+ * supported cluster level (proto/level.h) recorded. The request may go to any manager, which
+ * records the caller's address and forwards the call to the leader, if there is one. A node that
+ * should no longer be a manager leaves the group.
  *
  * The nodes' rows in the store are the desired state: a member whose Raft ID is in no row is
  * removed. A manager that has lost its state therefore joins with a new Raft ID, and the member
@@ -97,7 +98,8 @@ static void join_on_added(void *arg, int rc, uint64_t index)
 }
 
 /*
- * A new member is first recorded in its node's row, or else membership_reconcile would remove it.
+ * A new member is added to the group only after it has been recorded in its node's row; otherwise
+ * membership_reconcile would remove it as an orphan.
  */
 static void join_on_recorded(void *arg, int rc, const struct sw_error *err)
 {
@@ -139,10 +141,10 @@ static int check_join(const struct manager *m, const Pb__Node *n, const Pb__Raft
 		      struct sw_error *err)
 {
 	if (n == NULL || n->spec->role != PB__NODE_ROLE__MANAGER)
-		return sw_fail(err, SW_EDENIED, "this node was not promoted to manager");
+		return sw_fail(err, SW_EDENIED, "this node has not been promoted to manager");
 	if (req->raft_id == 0 || strlen(req->address) >= MAX_ADDRESS ||
 	    strchr(req->address, ':') == NULL)
-		return sw_fail(err, SW_EINVAL, "a Raft ID and a host:port address are needed");
+		return sw_fail(err, SW_EINVAL, "a Raft ID and a host:port address are required");
 	if (n->raft_id != req->raft_id && membership_node_id(m, req->raft_id) != 0)
 		return sw_fail(err, SW_EDENIED, "this Raft ID belongs to another node");
 	if (n->raft_id != req->raft_id && find_member(m, n->raft_id).reachable)
@@ -323,7 +325,7 @@ static void removal_on_done(void *arg, int rc, const struct sw_error *err)
 		membership_reconcile(m);
 		return;
 	}
-	sw_warn("member not removed yet", SW_ERR(err));
+	sw_warn("membership change failed, will retry", SW_ERR(err));
 	sw_timer_set(&m->removal_timer, sw_backoff_next(&m->removal_backoff, &m->rand));
 }
 
@@ -349,8 +351,8 @@ static void clear_membership(struct manager *m, const Pb__Node *n)
 	Pb__Node *edited = store_tx_edit(tx, PB__KIND__KIND_NODE, n->id);
 
 	/*
-	 * The `role` field follows the node's certificate, so it stays until the node requests a
-	 * new one.
+	 * The `role` field reflects the node's certificate, so it is left unchanged until the node
+	 * requests a new certificate.
 	 */
 	edited->raft_id = 0;
 	msg_set_str(&edited->manager_address, "");

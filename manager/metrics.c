@@ -27,7 +27,8 @@ static void write_own_metrics(const struct manager *m, struct sw_buf *out)
 }
 
 /*
- * Only the leader reports on the whole cluster, so that sums over all nodes count everything once.
+ * Only the leader reports on the whole cluster, so that summing over all nodes counts nothing
+ * twice.
  */
 static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 {
@@ -42,12 +43,12 @@ static void write_cluster_metrics(const struct manager *m, struct sw_buf *out)
 		diverged +=
 			omap_has(&m->diverged, omap_id(membership_node_id(m, members[i].raft_id)));
 	}
-	metric = sw_metric_begin(out, "swarm_raft_members", "gauge", "Managers that have a vote.");
+	metric = sw_metric_begin(out, "swarm_raft_members", "gauge", "Voting managers.");
 	sw_metric_add(metric, reachable, "state", "reachable", NULL);
 	sw_metric_add(metric, voters - reachable, "state", "unreachable", NULL);
 	sw_metric_gauge(out, "swarm_store_diverged",
 			"Managers whose state differs from the leader's.", diverged);
-	sw_metric_gauge(out, "swarm_webhooks_failing", "Webhooks whose last post failed.",
+	sw_metric_gauge(out, "swarm_webhooks_failing", "Webhooks whose last delivery failed.",
 			webhooks_count_failing(m->webhooks));
 	census_write(&m->census, m->store, out);
 }

@@ -71,15 +71,15 @@ void raft_id_retire(const char *state_dir)
 	struct sw_error err;
 
 	if (sw_rename(path, old_id_path, &err) != 0)
-		sw_warn("Raft ID not retired", SW_ERR(&err));
+		sw_warn("can't retire the Raft ID", SW_ERR(&err));
 }
 
 void raft_id_delete_old_log(const char *state_dir)
 {
-	SW_MAY_BLOCK(); /* a few files, which rarely exist */
+	SW_MAY_BLOCK(); /* deletes a few files at most, and usually none */
 	sw_autofree char *old_log_path = sw_asprintf(LOG_PATH_FMT RETIRED_SUFFIX, state_dir);
 	struct sw_error err;
 
 	if (sw_remove_tree(old_log_path, &err) != 0)
-		sw_warn("old Raft log not deleted", SW_ERR(&err));
+		sw_warn("can't delete the old Raft log", SW_ERR(&err));
 }

@@ -112,13 +112,13 @@ static void recovery_on_new_group(void *arg, uint64_t index)
 		/* A lost node is marked as down, so that its tasks are replaced at once. */
 		edited->state = PB__NODE_STATE__NODE_DOWN;
 		edited->state_ms = store_tx_now(tx);
-		msg_set_str(&edited->message, "the cluster was recovered without it");
+		msg_set_str(&edited->message, "the cluster was recovered without this node");
 	}
 	if (store_node(r->store, r->manager->node_id) == NULL)
 		add_own_node(r->manager, tx);
 	events_add(tx, &r->manager->rand,
 		   &(struct event){"cluster", "recover", 0, "",
-				   "without the other managers, which were lost"});
+				   "the cluster was recovered without its other managers"});
 	events_record_changes(tx, &r->manager->rand);
 	n = store_tx_pack(tx, &bytes);
 	SW_ASSERT(store_apply(r->store, index, bytes, n, NULL) == 0);
@@ -192,7 +192,7 @@ int recovery_run_if_scheduled(struct manager *m, const char *raft_dir, struct sw
 	if (rc == 0)
 		rc = remove_marker(path, err);
 	if (rc == 0)
-		sw_info("cluster recovered: this is now its only manager");
+		sw_info("cluster recovered: this node is now the only manager");
 	/*
 	 * Pretends that the leader was lost long ago, so that agents get extra time to reconnect.
 	 */

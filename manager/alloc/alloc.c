@@ -103,8 +103,8 @@ static void alloc_network_changed(struct alloc *a, const Pb__Network *old, const
 		omap_remove(&a->waiting_networks, omap_id(new->id));
 		pool_ensure(a, new->id);
 		/*
-		 * Services may have requested addresses before the network had a subnet, and no
-		 * change to those services will be reported now.
+		 * Services may have requested addresses before the network had a subnet. Those
+		 * services are not changing, so their addresses must be reserved here.
 		 */
 		if (old != NULL && old->prefix == 0 && has_explicit_subnet(new->spec))
 			alloc_reserve_claims(a, NULL, new->id);
@@ -260,8 +260,8 @@ static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__
 
 	if (p == NULL) {
 		(void)sw_fail(err, SW_EFULL,
-			      "network %s has no subnet: none is left in the cluster's address "
-			      "pools",
+			      "network %s has no subnet: the cluster's address pools are "
+			      "exhausted",
 			      n->spec->name);
 		return 0;
 	}
@@ -276,7 +276,7 @@ static uint32_t choose_address(struct alloc *a, const Pb__Network *n, const Pb__
 	}
 	address = pool_allocate(p);
 	if (address == 0)
-		(void)sw_fail(err, SW_EFULL, "network %s has no free address: all %u are taken",
+		(void)sw_fail(err, SW_EFULL, "network %s has no free address (capacity: %u)",
 			      n->spec->name, p->size - 3 /* network, gateway and broadcast */);
 	return address;
 }
@@ -402,7 +402,8 @@ bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows)
 	for (size_t k = 0; k < SW_COUNT(steps); k++) {
 		size_t n;
 		/*
-		 * Tasks that could not get an address are retried only after one has been freed.
+		 * Tasks that could not get an address are retried only when an address may have
+		 * become available.
 		 */
 		bool retry = steps[k].kind != PB__KIND__KIND_TASK || a->retry_tasks;
 		sw_autofree uint64_t *ids =

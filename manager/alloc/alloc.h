@@ -36,8 +36,8 @@ void alloc_retry(struct alloc *a);
 bool alloc_run(struct alloc *a, struct store_tx *tx, uint64_t max_rows);
 
 /**
- * Checks that a network with this spec can be created: its subnets are valid and overlap neither
- * another network (including those that `tx` creates) nor any node's routes.
+ * Checks that a network with this spec can be created: its subnet must be valid, and must not
+ * overlap any node's routes or any other network (including those that `tx` creates).
  */
 int alloc_check_network(const struct alloc *a, const struct store_tx *tx,
 			const Pb__NetworkSpec *spec, struct sw_error *err) SW_MUST_CHECK;

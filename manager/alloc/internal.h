@@ -1,4 +1,4 @@
-/* The allocator's state. For alloc/ only. */
+/* The allocator's state, private to alloc/. */
 #pragma once
 
 #include "base/omap.h"
@@ -8,13 +8,16 @@ enum {
 	/* avoids Docker's VNIs (4096 and up), as Docker may use the same hosts and UDP port */
 	VNI_FIRST = 1 << 23,
 	VNI_LAST = (1 << 24) - 1,
-	/* the range from which a published port is chosen if the spec names none */
+	/* the range from which a published port is chosen if the spec does not specify one */
 	PORT_FIRST = 30000,
 	PORT_LAST = 32767,
-	NODE_NUMBER_MAX = 65534, /* the ingress network is a /16 */
+	NODE_NUMBER_MAX = 65534, /* each node needs an address in the ingress network, a /16 */
 };
 
-/** The addresses of one network (not one of the cluster's address pools). */
+/**
+ * The addresses of one network. Not to be confused with the cluster's address pools, from which
+ * subnets are taken.
+ */
 struct pool {
 	uint64_t network_id;
 	uint32_t subnet, size; /* size counts every address in the subnet */
@@ -56,7 +59,7 @@ uint32_t pool_allocate(struct pool *p);
 bool pool_allocate_address(struct pool *p, uint32_t address);
 void pool_set_used(struct pool *p, uint32_t address, bool used);
 /** Reserves the address for the service that requests it, so that pool_allocate skips it. */
-void pool_set_claimed(struct pool *p, uint32_t address, bool reserved);
+void pool_set_claimed(struct pool *p, uint32_t address, bool claimed);
 
 /** An IPv4 address in dotted notation. */
 struct alloc_ip_text {

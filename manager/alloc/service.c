@@ -402,7 +402,7 @@ static int check_host_ports(const struct alloc *a, const struct store_tx *tx, ui
 					       s->spec->name,
 					       is_being_removed(a, s) ? ", which is being removed"
 					       : s->removing ? ", which must first be removed by a "
-							       "separate deploy"
+							       "separate deployment"
 							     : "");
 	}
 	return 0;
@@ -553,12 +553,12 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 
 	if (first == 0)
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: ipv4_address %s of network %s is not an IPv4 address",
+			       "service %s: ipv4_address %s on network %s is not an IPv4 address",
 			       spec->name, use->ipv4_address, use->name);
 	if (spec->mode != PB__SERVICE_MODE__REPLICATED)
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: ipv4_address is for replicated services: slot 1 gets "
-			       "this address, slot 2 the next one",
+			       "service %s: ipv4_address requires a replicated service (slot 1 "
+			       "gets this address, slot 2 the next, and so on)",
 			       spec->name);
 	if (spec->update != NULL && spec->update->order == PB__UPDATE_ORDER__START_FIRST)
 		return sw_fail(
@@ -568,25 +568,26 @@ static int check_claim(const struct alloc *a, const struct store_tx *tx, uint64_
 			spec->name);
 	if (ipam == NULL || cidr_parse(ipam->subnet, &subnet, &prefix, NULL) != 0)
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: ipv4_address needs network %s to have a subnet of its "
-			       "own: give it one (ipam)",
+			       "service %s: ipv4_address requires network %s to have an explicit "
+			       "subnet (set one under ipam)",
 			       spec->name, use->name);
 	if (first <= subnet || first - subnet + count >= 1ULL << (32 - prefix))
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: addresses from %s for %u task%s are not within subnet "
-			       "%s of network %s",
+			       "service %s: the address range starting at %s (for %u task%s) is "
+			       "not within subnet %s of network %s",
 			       spec->name, use->ipv4_address, (unsigned)count,
 			       count == 1 ? "" : "s", ipam->subnet, use->name);
 	gateway = inet_pton(AF_INET, ipam->gateway, &in) == 1 ? ntohl(in.s_addr) : subnet + 1;
 	if (gateway >= first && gateway - first < count)
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: addresses from %s include the gateway of network %s",
+			       "service %s: the address range starting at %s includes the gateway "
+			       "of network %s",
 			       spec->name, use->ipv4_address, use->name);
 	other = find_claimant(a, service_id, use->network_id, first, count);
 	if (other != NULL)
 		return sw_fail(err, other->removing ? SW_EUNAVAIL : SW_EPRECOND,
-			       "service %s: addresses from %s of network %s overlap those of "
-			       "service %s%s",
+			       "service %s: the address range starting at %s on network %s "
+			       "overlaps that of service %s%s",
 			       spec->name, use->ipv4_address, use->name, other->spec->name,
 			       other->removing ? ", which is being removed" : "");
 	return 0;

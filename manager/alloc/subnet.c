@@ -47,7 +47,7 @@ const Pb__Network *subnet_find_overlapping_network(const struct alloc *a, uint32
 	return NULL;
 }
 
-static bool overlaps_in_tx(const struct store_tx *tx, uint32_t subnet, unsigned prefix)
+static bool overlaps_network_in_tx(const struct store_tx *tx, uint32_t subnet, unsigned prefix)
 {
 	struct store_iter it = {0};
 	const struct store_head *object;
@@ -127,18 +127,18 @@ int subnet_choose(const struct alloc *a, const struct store_tx *tx, uint32_t *re
 							    subnet_prefix) != NULL ||
 			    subnet_find_overlapping_route(a, (uint32_t)candidate, subnet_prefix,
 							  &route, &route_prefix) != NULL ||
-			    overlaps_in_tx(tx, (uint32_t)candidate, subnet_prefix))
+			    overlaps_network_in_tx(tx, (uint32_t)candidate, subnet_prefix))
 				continue;
 			*ret_subnet = (uint32_t)candidate;
 			*ret_prefix = subnet_prefix;
 			return 0;
 		}
 	}
-	return sw_fail(err, SW_EFULL, "no free /%u is left in the cluster's address pools",
+	return sw_fail(err, SW_EFULL, "no free /%u subnet is left in the cluster's address pools",
 		       subnet_prefix);
 }
 
-/* The name of a network that `tx` creates and that overlaps the subnet, or NULL. */
+/* Returns the name of another network in `tx` that overlaps the subnet, or NULL. */
 static const char *find_overlapping_new_network(const struct store_tx *tx, const char *own_name,
 						uint32_t subnet, unsigned prefix)
 {
@@ -189,7 +189,7 @@ static int check_subnet(const struct alloc *a, const struct store_tx *tx, const 
 	if (node != NULL)
 		return sw_fail(err, SW_EPRECOND,
 			       "network %s: subnet %s overlaps %s/%u, which node %s already has a "
-			       "route to: choose another",
+			       "route to: choose another subnet",
 			       name, cidr, alloc_format_ip(route).s, route_prefix,
 			       node->description->hostname);
 	return 0;
@@ -306,13 +306,13 @@ bool pool_allocate_address(struct pool *p, uint32_t address)
 	return true;
 }
 
-void pool_set_claimed(struct pool *p, uint32_t address, bool reserved)
+void pool_set_claimed(struct pool *p, uint32_t address, bool claimed)
 {
 	uint32_t i = address - p->subnet;
 
 	if (i >= p->size)
 		return;
-	if (reserved)
+	if (claimed)
 		p->claimed[i / 64] |= 1ULL << (i % 64);
 	else
 		p->claimed[i / 64] &= ~(1ULL << (i % 64));

@@ -14,7 +14,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-enum { MAX_CSR = 8192, PADDING_MAX = 4096, WARN_EVERY_MS = 1000 };
+enum { MAX_PEM_BYTES = 8192, MAX_PADDING_BYTES = 4096, WARNING_INTERVAL_MS = 1000 };
 
 struct ca {
 	struct ca_env env;
@@ -102,7 +102,7 @@ static void ca_on_root(struct rpc_stream *s, const ProtobufCMessage *msg, void *
 	reply.ca_cert = cluster->ca_cert;
 	reply.now_ms = sw_wall_ms();
 	/* The padding is echoed, so that the caller can test that full-size packets arrive. */
-	if (((const Pb__RootRequest *)msg)->padding.len <= PADDING_MAX)
+	if (((const Pb__RootRequest *)msg)->padding.len <= MAX_PADDING_BYTES)
 		reply.padding = ((const Pb__RootRequest *)msg)->padding;
 	rpc_stream_reply(s, &reply.base);
 }
@@ -144,8 +144,8 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 		return rc;
 	if (!sw_streq(digest, our_digest))
 		return sw_fail(err, SW_EAUTH,
-			       "the join token belongs to another cluster, or is from before the "
-			       "root CA was rotated: get the current one from a manager (swarmctl "
+			       "the join token belongs to another cluster, or predates a root CA "
+			       "rotation: get the current token from a manager (swarmctl "
 			       "join-token worker)");
 	t = find_token(c->env.store, secret);
 	if (t == NULL)
@@ -157,7 +157,7 @@ static int check_token(struct ca *c, const char *token, Pb__NodeRole *ret_role,
 }
 
 /*
- * Whether the certificate is for the same key as the last one that the cluster issued to the node.
+ * Whether this certificate has the same key as the last certificate issued to the node.
  * An attacker with the former CA's key could sign any certificate, but would not have the node's
  * key.
  */
@@ -192,7 +192,8 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 		return rc;
 	if (sw_streq(subject.ou, PKI_OU_OPERATOR) || sw_streq(subject.ou, PKI_OU_VIEWER) ||
 	    !sw_id_parse(subject.cn, ret_node_id))
-		return sw_fail(err, SW_EAUTH, "the expired certificate of %s is not a node's",
+		return sw_fail(err, SW_EAUTH,
+			       "the expired certificate of %s is not a node certificate",
 			       subject.cn);
 	n = store_node(c->env.store, *ret_node_id);
 	key_matches = has_certified_key(n, &subject);
@@ -205,7 +206,7 @@ static int check_expired_cert(const struct ca *c, const Pb__IssueRequest *req,
 	if (!key_matches && subject.issued_ms < n->cert_ms)
 		return sw_fail(err, SW_EAUTH,
 			       "the expired certificate of node %s is not its latest one: remove "
-			       "the node, and join it again",
+			       "the node and have it rejoin the cluster",
 			       subject.cn);
 	return 0;
 }
@@ -244,8 +245,8 @@ static int identify_node(struct ca *c, struct store_tx *tx, const struct rpc_pee
 	n = node_id != 0 ? store_node(c->env.store, node_id) : NULL;
 	if (n == NULL)
 		return sw_fail(err, SW_EAUTH,
-			       "a join token, or the certificate of a node of this "
-			       "cluster, is needed to get a certificate");
+			       "a certificate request must include a join token or come from a "
+			       "node of this cluster");
 	*ret_node_id = n->id;
 	*ret_role = n->spec->role;
 	if (n->role != n->spec->role)
@@ -329,11 +330,12 @@ static int issue_prepare_reply(struct issue *issue, struct store_tx *tx,
 
 	if (store_cluster(c->env.store) == NULL)
 		return sw_fail(err, SW_EPRECOND, "the cluster is not initialized yet");
-	if (req->csr.len == 0 || req->csr.len > MAX_CSR || req->expired.len > MAX_CSR)
+	if (req->csr.len == 0 || req->csr.len > MAX_PEM_BYTES || req->expired.len > MAX_PEM_BYTES)
 		return sw_fail(err, SW_EINVAL,
-			       "the signing request has %zu bytes and its certificate %zu; up to "
-			       "%d are allowed",
-			       req->csr.len, req->expired.len, MAX_CSR);
+			       "invalid size of the signing request (%zu) or the expired "
+			       "certificate (%zu): the request is required, and each is limited to "
+			       "%d bytes",
+			       req->csr.len, req->expired.len, MAX_PEM_BYTES);
 	rc = identify_node(c, tx, rpc_stream_peer(issue->stream), req, &issue->reply.node_id,
 			   &issue->reply.role, err);
 	if (rc == 0)
@@ -361,10 +363,11 @@ static void warn_refused(struct ca *c, const struct rpc_stream *s, const struct 
 {
 	int64_t now = c->env.proposer.wall_ms(c->env.proposer.arg);
 
-	if (now >= c->last_warning_ms && now - c->last_warning_ms < WARN_EVERY_MS)
+	if (now >= c->last_warning_ms && now - c->last_warning_ms < WARNING_INTERVAL_MS)
 		return;
 	c->last_warning_ms = now;
-	sw_warn("certificate refused", SW_STR("peer", rpc_stream_peer(s)->address), SW_ERR(err));
+	sw_warn("certificate request refused", SW_STR("peer", rpc_stream_peer(s)->address),
+		SW_ERR(err));
 }
 
 static void ca_on_issue(struct rpc_stream *s, const ProtobufCMessage *msg, void *arg)

@@ -308,7 +308,7 @@ int cons_frame_decode(const uint8_t *p, size_t n, struct cons_frame *ret, struct
 		r.malformed = true;
 	if (r.malformed || r.remaining != 0) {
 		cons_frame_fini(&f);
-		return sw_fail(err, SW_EINVAL, "a malformed Raft frame of type %d, %zu bytes",
+		return sw_fail(err, SW_EINVAL, "malformed Raft frame (type %d, length %zu)",
 			       (int)f.type, n);
 	}
 	*ret = f;

@@ -47,7 +47,7 @@ struct cons_frame {
 			uint32_t n;
 		} append;
 		struct cons_append_result {
-			uint64_t rejected_index; /* the rejected index, or 0 on success */
+			uint64_t rejected_index; /* 0 on success */
 			uint64_t last_index;     /* the follower's last index */
 			uint16_t features;
 		} append_result;
@@ -71,7 +71,7 @@ struct cons_frame {
 		} timeout_now;
 		struct cons_snapshot_ack {
 			uint64_t index;
-			uint64_t received_bytes; /* number of bytes received so far */
+			uint64_t received_bytes; /* the total so far */
 		} ack;
 		struct {
 			uint64_t conf_index;

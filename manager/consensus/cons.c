@@ -2,7 +2,7 @@
  * Runs a Raft member on an event loop. The public functions only queue work. Everything happens in
  * `run_turn`, once per turn (iteration) of the loop. It passes completed disk writes, frames from
  * peers, proposals (in one batch) and timeouts to the Raft logic in core.c, and then calls the
- * callbacks that are due. So no callback ever fires inside a cons_ call.
+ * callbacks that are due. As a result, no callback ever fires inside the call that queued its work.
  */
 #include "manager/consensus/cons.h"
 
@@ -75,7 +75,7 @@ struct cons {
 	struct {
 		struct sw_job job;
 		bool running, ok;
-		void *fsm; /* the result of cons_fsm.snapshot_begin */
+		void *handle; /* the result of cons_fsm.snapshot_begin */
 		uint64_t index;
 		size_t size;
 		struct sw_error err;
@@ -101,8 +101,8 @@ static void io_snapshot_commit(void *arg, uint64_t seq, const struct cons_meta *
 	cons_disk_snapshot_commit(((struct cons *)arg)->disk, seq, m, keep_from);
 }
 
-static void io_install(void *arg, uint64_t seq, const struct cons_meta *m, const uint8_t *p,
-		       size_t n)
+static void io_snapshot_install(void *arg, uint64_t seq, const struct cons_meta *m,
+				const uint8_t *p, size_t n)
 {
 	cons_disk_install(((struct cons *)arg)->disk, seq, m, p, n);
 }
@@ -110,7 +110,7 @@ static void io_install(void *arg, uint64_t seq, const struct cons_meta *m, const
 static size_t snapshot_on_read(void *arg, uint8_t *buf, size_t cap)
 {
 	struct cons *c = arg;
-	size_t n = c->options.fsm.snapshot_next(c->snap.fsm, buf, cap);
+	size_t n = c->options.fsm.snapshot_next(c->snap.handle, buf, cap);
 
 	c->snap.size += n;
 	return n;
@@ -135,10 +135,10 @@ static void snapshot_on_done(struct sw_job *j)
 {
 	struct cons *c = container_of(j, struct cons, snap.job);
 
-	c->options.fsm.snapshot_end(c->snap.fsm);
+	c->options.fsm.snapshot_end(c->snap.handle);
 	c->snap.running = false;
 	if (!c->snap.ok)
-		sw_warn("snapshot failed, will be retried", SW_ERR(&c->snap.err));
+		sw_warn("can't write a snapshot, will retry", SW_ERR(&c->snap.err));
 	if (!c->closing && !c->fatal)
 		cons_core_snapshot_taken(c->core, sw_mono_ms(), c->snap.ok, c->snap.size);
 	run_turn(c);
@@ -153,7 +153,7 @@ static void io_snapshot_take(void *arg, const struct cons_meta *m)
 	c->snap.index = m->index;
 	c->snap.size = 0;
 	c->snap.err = (struct sw_error){0};
-	c->snap.fsm = c->options.fsm.snapshot_begin(c->options.fsm.arg);
+	c->snap.handle = c->options.fsm.snapshot_begin(c->options.fsm.arg);
 	sw_job_start(&c->snap.job, c->loop, &c->closer, snapshot_work, snapshot_on_done);
 }
 
@@ -261,7 +261,7 @@ static void io_on_members(void *arg)
 		c->options.fsm.on_members(c->options.fsm.arg);
 }
 
-static void io_on_changed(void *arg, int status, uint64_t index)
+static void io_on_change_done(void *arg, int status, uint64_t index)
 {
 	struct cons *c = arg;
 	struct proposal *p;
@@ -287,7 +287,7 @@ static const struct cons_io io_callbacks = {
 	.set_term = io_set_term,
 	.write = io_write,
 	.snapshot_commit = io_snapshot_commit,
-	.snapshot_install = io_install,
+	.snapshot_install = io_snapshot_install,
 	.snapshot_take = io_snapshot_take,
 	.snapshot_discard = io_snapshot_discard,
 	.snapshot_retire = io_snapshot_retire,
@@ -299,11 +299,11 @@ static const struct cons_io io_callbacks = {
 	.restore = io_restore,
 	.on_role = io_on_role,
 	.on_members = io_on_members,
-	.on_change_done = io_on_changed,
+	.on_change_done = io_on_change_done,
 	.on_fatal = io_on_fatal,
 };
 
-/* ---- a turn ---- */
+/* ---- one turn of the event loop ---- */
 
 static void queue_answer(struct cons *c, done_cb cb, void *arg, int status)
 {
@@ -313,7 +313,7 @@ static void queue_answer(struct cons *c, done_cb cb, void *arg, int status)
 	sw_list_append(&c->answered, &p->link);
 }
 
-static void start_change(struct cons *c, struct event *e)
+static void start_membership_change(struct cons *c, struct event *e)
 {
 	uint64_t now = sw_mono_ms();
 	int rc = e->kind == EV_ADD ? cons_core_add_member(c->core, now, e->raft_id, e->address)
@@ -345,7 +345,7 @@ static void handle_events(struct cons *c)
 		else if (e->kind == EV_TRANSFER)
 			cons_core_transfer_leadership(c->core, now, 0 /* any voter */);
 		else
-			start_change(c, e);
+			start_membership_change(c, e);
 		free(e);
 	}
 }
@@ -447,7 +447,7 @@ static void log_disk_health(struct cons *c)
 	bool disk_failing = cons_disk_error(c->disk, &reason);
 
 	if (disk_failing && !c->disk_failing)
-		sw_err("the Raft log can't be written, retrying", SW_ERR(&reason));
+		sw_err("can't write the Raft log, retrying", SW_ERR(&reason));
 	else if (!disk_failing && c->disk_failing)
 		sw_info("the Raft log can be written again");
 	c->disk_failing = disk_failing;
@@ -481,7 +481,7 @@ static void run_turn(struct cons *c)
 	if (c->closing || c->fatal) {
 		fail_proposals(c, &c->pending, SW_ENOTLEADER);
 		fail_proposals(c, &c->in_flight, SW_EUNKNOWN);
-		io_on_changed(c, SW_EUNKNOWN, 0);
+		io_on_change_done(c, SW_EUNKNOWN, 0);
 		drop_events(c);
 	} else if (!cons_core_is_raft_leader(c->core)) {
 		fail_proposals(c, &c->in_flight, SW_EUNKNOWN);
@@ -627,7 +627,7 @@ void cons_close(struct cons *c, void (*cb)(void *), void *arg)
 	sw_later_schedule(&c->later);
 }
 
-/* ---- calls ---- */
+/* ---- requests and queries ---- */
 
 static struct event *event_push(struct cons *c, enum event_kind kind, uint64_t raft_id,
 				const char *address, const uint8_t *p, size_t n)
@@ -702,8 +702,8 @@ void cons_barrier(struct cons *c, done_cb cb, void *arg)
 		proposal_push(c, NULL, cb, arg);
 }
 
-static void change_push(struct cons *c, enum event_kind kind, uint64_t raft_id, const char *address,
-			done_cb cb, void *arg)
+static void membership_change_push(struct cons *c, enum event_kind kind, uint64_t raft_id,
+				   const char *address, done_cb cb, void *arg)
 {
 	struct event *e;
 
@@ -718,12 +718,12 @@ static void change_push(struct cons *c, enum event_kind kind, uint64_t raft_id, 
 
 void cons_add_member(struct cons *c, uint64_t raft_id, const char *address, done_cb cb, void *arg)
 {
-	change_push(c, EV_ADD, raft_id, address, cb, arg);
+	membership_change_push(c, EV_ADD, raft_id, address, cb, arg);
 }
 
 void cons_remove_member(struct cons *c, uint64_t raft_id, done_cb cb, void *arg)
 {
-	change_push(c, EV_REMOVE, raft_id, NULL, cb, arg);
+	membership_change_push(c, EV_REMOVE, raft_id, NULL, cb, arg);
 }
 
 void cons_transfer_leadership(struct cons *c)

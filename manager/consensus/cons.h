@@ -1,7 +1,7 @@
 /**
  * `cons` (consensus) is a member of the cluster's Raft group. It wraps libraft's step API in guards
- * (workarounds for its flaws), keeps the log in SQLite, and sends messages over our own channels.
- * No other folder includes raft.h.
+ * (workarounds for libraft's flaws), keeps the log in SQLite, and sends messages over our own
+ * channels. No other folder includes raft.h.
  *
  * `cons` does not interpret proposals: they are opaque bytes, and the state machine gets them back
  * in the same order on every member. A `cons` may be used only on the loop's thread; it writes to
@@ -27,12 +27,13 @@ struct cons_member {
 	bool self;
 	bool leader;
 	bool reachable; /* it has answered the leader within two election timeouts */
-	bool caught_up; /* as far as the leader knows, it lacks at most the newest entries */
+	bool caught_up; /* as far as the leader knows, its log is nearly up to date */
 };
 
 /**
  * The replicated state machine. Its functions are called on the loop's thread (except for
- * `snapshot_next`), and never inside a cons_ call.
+ * `snapshot_next`), and never from inside a cons_* function, apart from those that open, create or
+ * recover a member.
  */
 struct cons_fsm {
 	/** Applies the committed entry `index`. Must not fail. */
@@ -83,12 +84,12 @@ struct cons_options {
 	uint64_t seed;
 };
 
-/** Creates the first member of a new group. Refuses a folder that is already in use. */
+/** Creates the first member of a new group. Fails if the folder is already in use. */
 int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 		   struct sw_error *err) SW_MUST_CHECK;
 /**
  * Creates the first member of a new group from another group's state, as of that group's entry
- * `index` in `term`. Refuses a folder that already exists. `on_new_group` works as in cons_recover.
+ * `index` in `term`. Fails if the folder already exists. `on_new_group` works as in cons_recover.
  */
 int cons_create_group(const char *dir, uint64_t raft_id, const char *address, uint64_t index,
 		      uint64_t term, const struct cons_fsm *fsm,
@@ -115,7 +116,10 @@ int cons_open(uv_loop_t *loop, const struct cons_options *o, struct cons **ret,
  */
 void cons_close(struct cons *c, void (*cb)(void *), void *arg);
 
-/** Encrypts the log's key if this node now has a disk key (proto/pki/keyfile.h). May block. */
+/**
+ * Encrypts the file that holds the log's encryption key, if this node now has a disk key
+ * (proto/pki/keyfile.h). May block.
+ */
 int cons_protect_key(struct cons *c, struct sw_error *err) SW_MUST_CHECK;
 
 /** Receives a frame from the member with Raft ID `from`, which the transport has authenticated. */
@@ -130,9 +134,9 @@ void cons_membership_revoked(struct cons *c);
 
 /**
  * Proposes an entry; the data is copied. All proposals made in one turn of the event loop are sent
- * as one batch. cb is called exactly once, on a later turn: with 0 and the entry's index once it
- * has been applied here, SW_ENOTLEADER if it was certainly not accepted, or SW_EUNKNOWN if
- * leadership was lost and the entry may or may not be committed.
+ * as one batch. cb is called exactly once, on a later turn: with 0 and the index once the entry has
+ * been applied here, with SW_ENOTLEADER if the entry was definitely not accepted, or with
+ * SW_EUNKNOWN if leadership was lost and the entry may or may not be committed.
  */
 void cons_propose(struct cons *c, const uint8_t *p, size_t n,
 		  void (*cb)(void *arg, int status, uint64_t index), void *arg);
@@ -158,8 +162,8 @@ void cons_for_each_unapplied(const struct cons *c,
 					      size_t n),
 			     void *arg);
 /**
- * The last entry of the log, committed or not. The member with the highest term is the most up to
- * date; the index breaks ties.
+ * Gets the term and index of the log's last entry, committed or not. When members are compared, the
+ * one with the highest term is the most up to date; the index breaks ties.
  */
 void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_index);
 /**
@@ -168,8 +172,9 @@ void cons_last_entry(const struct cons *c, uint64_t *ret_term, uint64_t *ret_ind
 size_t cons_in_flight(const struct cons *c);
 
 /**
- * Fills `out` with the members of the last applied configuration and returns their number. While
- * there is no leader, uses the newest configuration instead, even if it has not been applied.
+ * Fills `out` with the members of the last applied configuration and returns how many there are.
+ * While there is no leader, it uses the newest configuration instead, even if it has not been
+ * applied.
  */
 size_t cons_members(const struct cons *c, struct cons_member *out, size_t cap);
 /** The index of the last applied configuration. */
@@ -183,8 +188,8 @@ uint64_t cons_members_index(const struct cons *c);
 void cons_add_member(struct cons *c, uint64_t raft_id, const char *address,
 		     void (*cb)(void *arg, int status, uint64_t index), void *arg);
 /**
- * A leader that is asked to remove itself transfers leadership and then fails with SW_ENOTLEADER.
- * The caller must repeat the request on the new leader.
+ * If the leader is asked to remove itself, it transfers leadership, and the call fails with
+ * SW_ENOTLEADER. The caller must repeat the request on the new leader.
  */
 void cons_remove_member(struct cons *c, uint64_t raft_id,
 			void (*cb)(void *arg, int status, uint64_t index), void *arg);

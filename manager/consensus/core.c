@@ -190,7 +190,7 @@ void core_restart(struct cons_core *c)
 	}
 }
 
-static void restart_if_drained(struct cons_core *c)
+static void restart_if_disk_idle(struct cons_core *c)
 {
 	if (!c->restarting || c->n_ops > 0 || c->stalled || c->committing_snapshot)
 		return;
@@ -328,7 +328,7 @@ void core_after_event(struct cons_core *c)
 	 */
 	if (c->hold_from != 0 && !c->restarting && raft_state(&c->raft) != RAFT_LEADER)
 		core_restart(c);
-	/* S12: the write goes ahead once the new voter has the change. */
+	/* S12: the held-back write proceeds once the new voter has received the change. */
 	if (c->hold_from != 0 && !c->restarting) {
 		raft_index match = 0;
 
@@ -342,7 +342,7 @@ void core_after_event(struct cons_core *c)
 			core_restart(c);
 		}
 	}
-	restart_if_drained(c);
+	restart_if_disk_idle(c);
 	if (!c->started)
 		return;
 	apply_committed(c);
@@ -402,7 +402,7 @@ static void finish_snapshot_install(struct cons_core *c)
 
 	if (c->io.restore(c->io.arg, incoming->meta.index, incoming->p, incoming->n, &err) != 0) {
 		core_fatal(c, SW_ECORRUPT,
-			   "the snapshot up to entry %llu from the leader can't be used: %s",
+			   "can't restore the leader's snapshot (up to entry %llu): %s",
 			   (unsigned long long)incoming->meta.index, err.msg);
 		return;
 	}
@@ -504,7 +504,10 @@ static void receive_append(struct cons_core *c, uint64_t from, const char *addre
 		struct raft_message m = {.type = RAFT_APPEND_ENTRIES};
 		struct raft_event ev = {.type = RAFT_RECEIVE};
 		struct raft_entry *entries = n > 0 ? sw_new_n(struct raft_entry, n) : NULL;
-		/* raft expects the entries to share an allocation; raft or core_step frees it */
+		/*
+		 * raft expects the entries to share one allocation (`batch`), so it gets a dummy,
+		 * which raft or core_step frees.
+		 */
 		void *dummy_batch = n > 0 ? raft_malloc(1) : NULL;
 
 		for (uint32_t i = 0; i < n; i++) {
@@ -593,7 +596,7 @@ static void receive_control_frame(struct cons_core *c, uint64_t from, const char
 	core_step(c, &ev);
 }
 
-/* Records when the sender was last heard from. An unknown sender takes the oldest slot. */
+/* Records when the sender was last heard from. A new sender replaces the oldest record. */
 static void record_contact(struct cons_core *c, uint64_t from)
 {
 	size_t slot = 0;
@@ -786,9 +789,10 @@ int cons_core_new(const struct cons_core_options *o, const struct cons_io *io,
 
 	if (disk->n_entries > 0 && disk->first_index == 1 && disk->snapshot.index == 0 &&
 	    disk->entries[0]->type != CONS_CONF_CHANGE)
-		return sw_fail(err, SW_ECORRUPT,
-			       "entry 1 of the log is not the first configuration: the data folder "
-			       "is damaged; remove it and join again");
+		return sw_fail(
+			err, SW_ECORRUPT,
+			"the log is damaged (its first entry is not a configuration): remove "
+			"this manager's data folder and rejoin the cluster as a new manager");
 	c = sw_new(struct cons_core);
 	c->options = *o;
 	set_default_options(&c->options);

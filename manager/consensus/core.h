@@ -1,11 +1,12 @@
 /**
- * The core is the part of a Raft member that does no I/O. It wraps libraft's raft_step in guards,
- * which work around its flaws (guards.c), and has no clock, loop, disk or network of its own. The
+ * The core is the part of a Raft member that does no I/O. It wraps raft_step in guards, which work
+ * around libraft's flaws (guards.c). The core has no clock, loop, disk or network of its own. The
  * time is passed in as `now` (monotonic milliseconds), and all I/O goes through `struct cons_io`.
  * cons.c runs one core, and tests/sim runs many at once on virtual time.
  *
  * No function of struct cons_io may call back into the core; the core's owner passes results in
- * later. After each call into the core, ask cons_core_next_tick when to call cons_core_tick.
+ * later. After each call into the core, use cons_core_next_tick to find out when cons_core_tick is
+ * next due.
  */
 #pragma once
 
@@ -205,7 +206,7 @@ bool cons_core_has_failed(const struct cons_core *c);
 size_t cons_core_members(const struct cons_core *c, struct cons_member *out, size_t cap);
 uint64_t cons_core_members_index(const struct cons_core *c);
 
-/** The encoded configuration with a single voter, for a bootstrap; the caller frees the result. */
+/** Encodes a new group's configuration, which has a single voter. The caller frees the result. */
 uint8_t *cons_core_initial_conf(uint64_t id, const char *address, size_t *ret_n);
 
 /* Bits for cons_core_disable_guards, one per guard (guards.c). For tests only. */

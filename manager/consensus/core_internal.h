@@ -1,5 +1,5 @@
 /**
- * The state of the core (core.h), for the files of consensus/ that implement it. "raft" means
+ * The state of the core (core.h), shared by the files that implement the core. "raft" means
  * libraft. Labels such as S4 refer to the guards (workarounds for libraft's flaws) in guards.c. All
  * times are in monotonic milliseconds.
  */
@@ -19,7 +19,7 @@ enum op_kind { OP_WRITE, OP_SNAPSHOT, OP_INSTALL };
 struct disk_op {
 	enum op_kind kind;
 	uint64_t seq;
-	uint64_t last_index; /* OP_WRITE: the last of its entries that is still valid (S4) */
+	uint64_t last_index; /* OP_WRITE: its last entry that is still valid (S4) */
 	bool superseded;     /* OP_WRITE: a snapshot was installed after it */
 };
 
@@ -123,7 +123,7 @@ struct cons_core {
 	uint64_t barrier_index; /* index of the barrier entry of our term, or 0 */
 	uint64_t n_submitted;   /* number of entries being submitted to raft, or 0 */
 	struct cons_entry **submitted;
-	const struct cons_frame *receiving; /* the AppendEntries being processed */
+	const struct cons_frame *receiving; /* the AppendEntries frame being processed */
 
 	uint64_t next_heartbeat_ms;
 	uint64_t next_election_ms; /* no election before this time */
@@ -221,7 +221,7 @@ void transfer_stop_all(struct cons_core *c);
  * arrive, returns its index; otherwise returns 0. Each loss is reported once.
  */
 uint64_t transfer_take_lost_index(struct cons_core *c, uint64_t peer);
-/** Records that the member has all entries up to `index`. */
+/** Records that the peer has all entries up to `index`. */
 void transfer_record_match(struct cons_core *c, uint64_t peer, uint64_t index);
 void incoming_on_chunk(struct cons_core *c, uint64_t from, const char *address,
 		       const struct cons_frame *f);

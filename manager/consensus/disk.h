@@ -14,7 +14,7 @@
 
 struct cons_disk;
 
-/** Creates the folder of a group's first member. Refuses a folder that is already in use. */
+/** Creates the folder of a group's first member. Fails if the folder is already in use. */
 int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 			struct sw_error *err) SW_MUST_CHECK;
 /**

@@ -18,7 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#define REJOIN_ADVICE "remove this manager's data folder and join it again as a new manager"
+#define REJOIN_ADVICE "remove this manager's data folder and rejoin the cluster as a new manager"
 
 /* Kinds of encrypted records, for struct seal_name; snapshot.c uses kind 3. */
 enum { SEAL_ENTRY = 1, SEAL_TERM = 2, SEAL_META = 4 };
@@ -32,7 +32,7 @@ enum { Q_INSERT_ENTRY, Q_DELETE_FROM, Q_DELETE_BELOW, Q_SET_STATE, Q_SET_COUNT, 
  * The columns (docs/formats/raft-log.md): i is an entry's index, t is its term * 4 + its type, k is
  * SEAL_TERM or SEAL_META, and b is encrypted data.
  */
-static const char *const sql[N_QUERIES] = {
+static const char *const query_texts[N_QUERIES] = {
 	[Q_INSERT_ENTRY] = "INSERT INTO log (i, t, b) VALUES (?1, ?2, ?3)",
 	[Q_DELETE_FROM] = "DELETE FROM log WHERE i >= ?1",
 	[Q_DELETE_BELOW] = "DELETE FROM log WHERE i < ?1",
@@ -89,7 +89,7 @@ static int step_statement(struct disk_db *d, int query, struct sw_error *err)
 	int rc = sqlite3_step(d->queries[query]);
 
 	if (rc != SQLITE_DONE)
-		fail_db(d, err, sql[query]);
+		fail_db(d, err, query_texts[query]);
 	sqlite3_reset(d->queries[query]);
 	return rc == SQLITE_DONE ? 0 : SW_EIO;
 }
@@ -122,7 +122,10 @@ static void reserve_space(struct disk_db *d)
 {
 	for (size_t i = 0; i < SW_COUNT(d->reservations); i++) {
 		struct reservation *r = &d->reservations[i];
-		/* Avoids fstat, after which Linux 6.13+ updates the inode on the next write. */
+		/*
+		 * Uses lseek because, on Linux 6.13+, an fstat forces the next write to update the
+		 * inode.
+		 */
 		off_t size = lseek(r->fd, 0, SEEK_END);
 
 		if (size >= 0 && size + RESERVE_BYTES / 2 > r->reserved_end &&
@@ -175,8 +178,9 @@ static int check_mark(struct disk_db *d, struct sw_error *err)
 	if (mark > d->n_commits)
 		return sw_fail(
 			err, SW_ECORRUPT,
-			"%s/raft.db has %llu transactions, expected %llu: it or its WAL was "
-			"damaged or replaced, and acknowledged entries are missing: " REJOIN_ADVICE,
+			"%s/raft.db is missing acknowledged entries (its transaction count is %llu "
+			"instead of %llu), because it or its WAL was damaged or "
+			"replaced: " REJOIN_ADVICE,
 			d->dir, (unsigned long long)d->n_commits, (unsigned long long)mark);
 	return 0;
 }
@@ -369,7 +373,7 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 	file_path(d, "raft.db", path);
 	if (sqlite3_open_v2(path, &d->db, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE, NULL) !=
 	    SQLITE_OK)
-		return fail_db(d, err, "opening");
+		return fail_db(d, err, "opening the database");
 	rc = run_sql(d,
 		     "PRAGMA locking_mode = EXCLUSIVE;"
 		     "PRAGMA journal_mode = WAL;"
@@ -387,9 +391,9 @@ static int open_sqlite(struct disk_db *d, bool is_new, struct sw_error *err)
 	if (rc == 0)
 		rc = query_integer(d, "SELECT n FROM count", &d->n_commits, err);
 	for (int i = 0; i < N_QUERIES && rc == 0; i++)
-		if (sqlite3_prepare_v3(d->db, sql[i], -1, SQLITE_PREPARE_PERSISTENT, &d->queries[i],
-				       NULL) != SQLITE_OK)
-			rc = fail_db(d, err, sql[i]);
+		if (sqlite3_prepare_v3(d->db, query_texts[i], -1, SQLITE_PREPARE_PERSISTENT,
+				       &d->queries[i], NULL) != SQLITE_OK)
+			rc = fail_db(d, err, query_texts[i]);
 	return rc;
 }
 
@@ -417,7 +421,8 @@ static int open_files(struct disk_db *d, bool is_new, struct sw_error *err)
 	file_path(d, "raft.db", db_path);
 	if (!is_new && !sw_path_exists(db_path))
 		return sw_fail(err, SW_ECORRUPT,
-			       "%s is missing, but the folder was in use: " REJOIN_ADVICE, db_path);
+			       "%s is missing, but the folder is not empty: " REJOIN_ADVICE,
+			       db_path);
 	file_path(d, "key", path);
 	rc = seal_open(path, is_new, &d->seal, err);
 	if (rc != 0)
@@ -444,7 +449,7 @@ int disk_db_open(const char *dir, uint64_t raft_id, struct disk_db **ret, struct
 
 	(void)raft_id;
 	if (strlen(dir) >= sizeof d->dir)
-		return sw_fail(err, SW_EINVAL, "the folder's path is too long");
+		return sw_fail(err, SW_EINVAL, "the data folder's path is too long");
 	rc = sw_mkdir_p(dir, 0700, err);
 	if (rc != 0)
 		return rc;
@@ -514,8 +519,8 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 		    !seal_decrypt(d->seal, (struct seal_name){(uint64_t)kind, 0, 0}, p, n, plain)) {
 			free(plain);
 			rc = sw_fail(err, SW_ECORRUPT,
-				     "%s/raft.db is damaged, or %s/key is not its key: restore the "
-				     "key, or " REJOIN_ADVICE,
+				     "%s/raft.db is damaged, or %s/key is the wrong key: restore "
+				     "the original key, or " REJOIN_ADVICE,
 				     d->dir, d->dir);
 		} else {
 			*ret = plain;
@@ -560,13 +565,14 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 		state->first_index = index;
 	if (index != state->first_index + state->n_entries)
 		return sw_fail(err, SW_ECORRUPT,
-			       "%s/raft.db: entry %llu is followed by %llu: " REJOIN_ADVICE, d->dir,
+			       "%s/raft.db has a gap between entries %llu and %llu: " REJOIN_ADVICE,
+			       d->dir,
 			       (unsigned long long)(state->first_index + state->n_entries - 1),
 			       (unsigned long long)index);
 	if (n < SEAL_OVERHEAD || n > CONS_MAX_ENTRY + SEAL_OVERHEAD)
 		return sw_fail(err, SW_ECORRUPT,
-			       "%s/raft.db: entry %llu is damaged: " REJOIN_ADVICE, d->dir,
-			       (unsigned long long)index);
+			       "entry %llu in %s/raft.db is damaged: " REJOIN_ADVICE,
+			       (unsigned long long)index, d->dir);
 	e = sw_alloc(sizeof *e + n - SEAL_OVERHEAD);
 	e->refs = 1;
 	e->term = term_and_type / 4;
@@ -576,8 +582,8 @@ static int load_entry(struct disk_db *d, sqlite3_stmt *s, struct cons_disk_state
 	    (e->type == CONS_CONF_CHANGE && !cons_conf_is_valid(e->data, e->n))) {
 		cons_entry_unref(e);
 		return sw_fail(err, SW_ECORRUPT,
-			       "%s/raft.db: entry %llu is damaged: " REJOIN_ADVICE, d->dir,
-			       (unsigned long long)index);
+			       "entry %llu in %s/raft.db is damaged: " REJOIN_ADVICE,
+			       (unsigned long long)index, d->dir);
 	}
 	sw_grow(state->entries, *cap, state->n_entries + 1);
 	state->entries[state->n_entries++] = e;
@@ -596,7 +602,8 @@ static int load_entries(struct disk_db *d, struct cons_disk_state *state, struct
 	while ((step_rc = sqlite3_step(s)) == SQLITE_ROW && rc == 0)
 		rc = load_entry(d, s, state, &cap, err);
 	if (rc == 0 && step_rc != SQLITE_DONE)
-		rc = fail_db(d, err, "reading the log: " REJOIN_ADVICE);
+		rc = sw_fail(err, SW_EIO, "can't read the log in %s/raft.db (%s): " REJOIN_ADVICE,
+			     d->dir, sqlite3_errmsg(d->db));
 	sqlite3_finalize(s);
 	return rc;
 }
@@ -616,12 +623,13 @@ static int check_no_gap(const struct disk_db *d, struct cons_disk_state *state,
 	}
 	if (state->first_index > snapshot_index + 1 ||
 	    state->first_index + state->n_entries - 1 < snapshot_index)
-		return sw_fail(err, SW_ECORRUPT,
-			       "%s/raft.db has entries %llu to %llu and a snapshot up to %llu: "
-			       "entries are missing: " REJOIN_ADVICE,
-			       d->dir, (unsigned long long)state->first_index,
-			       (unsigned long long)(state->first_index + state->n_entries - 1),
-			       (unsigned long long)snapshot_index);
+		return sw_fail(
+			err, SW_ECORRUPT,
+			"%s/raft.db is missing entries (the log covers %llu to %llu, and the "
+			"snapshot ends at %llu): " REJOIN_ADVICE,
+			d->dir, (unsigned long long)state->first_index,
+			(unsigned long long)(state->first_index + state->n_entries - 1),
+			(unsigned long long)snapshot_index);
 	return 0;
 }
 
@@ -635,7 +643,8 @@ int disk_db_load(struct disk_db *d, struct cons_disk_state *ret, uint8_t **ret_s
 	int rc = load_state(d, SEAL_TERM, &p, &n, err);
 
 	if (rc == 0 && (p == NULL || n != 16))
-		rc = sw_fail(err, SW_ECORRUPT, "%s/raft.db has no term: " REJOIN_ADVICE, d->dir);
+		rc = sw_fail(err, SW_ECORRUPT,
+			     "%s/raft.db has no record of the Raft term: " REJOIN_ADVICE, d->dir);
 	if (rc == 0) {
 		state.term = get_le64(p);
 		state.vote = get_le64(p + 8);
@@ -678,7 +687,7 @@ int cons_disk_bootstrap(const char *dir, uint64_t raft_id, const char *address,
 		return rc;
 	conf = cons_core_initial_conf(raft_id, address, &n);
 	if (conf == NULL)
-		return sw_fail(err, SW_EINVAL, "Raft ID %llu at \"%s\" can't be a member",
+		return sw_fail(err, SW_EINVAL, "invalid Raft member (ID %llu, address \"%s\")",
 			       (unsigned long long)raft_id, address);
 	rc = disk_db_open(dir, raft_id, &d, err);
 	if (rc != 0)
