@@ -279,7 +279,7 @@ static void a_task_without_an_address_says_why_it_waits(void **state)
 	tx = store_tx_new(w->store, wall_ms(w));
 	assert_int_equal(allocate_new_task(w, a, tx, 1)->n_networks, 1);
 	waiting = allocate_new_task(w, a, tx, 2);
-	assert_string_equal(waiting->message, "network net1 has no free address: all 1 are taken");
+	assert_string_equal(waiting->message, "network net1 has no free address (capacity: 1)");
 	assert_int_equal(commit(w, tx), 0);
 	tx = store_tx_new(w->store, wall_ms(w));
 	store_tx_remove(tx, PB__KIND__KIND_TASK, 1);

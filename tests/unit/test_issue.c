@@ -313,7 +313,8 @@ static void an_expired_certificate_that_names_no_node_is_refused(void **state)
 				  -DAY_MS / 2, &old.cert, NULL),
 			 0);
 	assert_int_equal(request_with_expired(w, old.cert, old.key), SW_EAUTH);
-	assert_string_equal(authority.status.msg, "the expired certificate of ann is not a node's");
+	assert_string_equal(authority.status.msg,
+			    "the expired certificate of ann is not a node certificate");
 	ident_free(&old);
 }
 
