@@ -29,7 +29,7 @@ static const struct plan_step test_devices[] = {
 	 .port = 4789},
 };
 
-static void add_problem(char ***list, const char *feature, const struct sw_error *err)
+static void add_missing_feature(char ***list, const char *feature, const struct sw_error *err)
 {
 	const char *reason = err->msg;
 	/* Keep only the first line, because the rest of an nftables error quotes the commands. */
@@ -46,24 +46,25 @@ static void try_devices(int ns_fd, char ***missing_features)
 	struct sw_error err;
 
 	if (rtnetlink_open(&rtnl, &err) < 0) {
-		add_problem(missing_features, "netlink", &err);
+		add_missing_feature(missing_features, "netlink", &err);
 		return;
 	}
 	for (size_t i = 0; i < SW_COUNT(test_devices); i++)
 		if (rtnetlink_add(rtnl, &test_devices[i], &namespaces, &err) < 0 ||
 		    rtnetlink_flush(rtnl, &err) < 0)
-			add_problem(missing_features, "network devices", &err);
+			add_missing_feature(missing_features, "network devices", &err);
 	rtnetlink_close(rtnl);
 }
 
 /**
- * Tries to load an example host's rules, and then a chain on the egress hook. The gate needs that
- * hook.
+ * Tries to load the NAT rules of a made-up host, and then a chain on the netdev egress hook, which
+ * is needed for published ports.
  */
 static void try_rules(struct nft_ctx *nft, char ***missing_features)
 {
-	static const char egress[] = "table netdev t { chain c { type filter hook egress device "
-				     "\"lo\" priority 0; }\n}\n";
+	static const char egress_chain[] =
+		"table netdev t { chain c { type filter hook egress device "
+		"\"lo\" priority 0; }\n}\n";
 	const struct plan_host host = {.gateway = 0xac120001, /* 172.18.0.1 */
 				       .prefix = 16,
 				       .underlay_address = 0xc0000201, /* 192.0.2.1 */
@@ -79,9 +80,10 @@ static void try_rules(struct nft_ctx *nft, char ***missing_features)
 	nat_base_text("t", &host, &text);
 	nat_ports_text("t", &host, NULL, 0, NULL, 0, &text);
 	if (nftables_run(nft, sw_buf_str(&text), NULL, &err) < 0)
-		add_problem(missing_features, "nf_tables with NAT", &err);
-	if (nftables_run(nft, egress, NULL, &err) < 0)
-		add_problem(missing_features, "nf_tables with egress hooks (Linux 5.16)", &err);
+		add_missing_feature(missing_features, "nf_tables with NAT", &err);
+	if (nftables_run(nft, egress_chain, NULL, &err) < 0)
+		add_missing_feature(missing_features, "nf_tables with egress hooks (Linux 5.16)",
+				    &err);
 }
 
 void net_check_kernel(char ***ret_dropping_chains, char ***ret_missing_features)
@@ -96,7 +98,7 @@ void net_check_kernel(char ***ret_dropping_chains, char ***ret_missing_features)
 	}
 	if (unshare(CLONE_NEWNET) < 0) {
 		(void)sw_fail_sys(&err, errno, "unshare");
-		add_problem(ret_missing_features, "network namespaces", &err);
+		add_missing_feature(ret_missing_features, "network namespaces", &err);
 		return;
 	}
 	sw_autoclose int ns_fd = ns_self();

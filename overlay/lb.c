@@ -7,17 +7,17 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-struct member { /* an endpoint of a service */
+struct backend { /* an endpoint of a service */
 	uint32_t address;
 	bool accepting; /* accepts new connections */
 };
 
 struct service {
 	uint64_t id;
-	uint64_t changed_in; /* the generation of its last change */
+	uint64_t changed_in; /* the generation in which it last changed */
 	uint32_t vip;
-	struct member *members; /* sorted by address */
-	size_t n_members;
+	struct backend *backends; /* sorted by address */
+	size_t n_backends;
 	size_t rotation; /* the offset at which the round-robin begins */
 	bool removed;
 };
@@ -45,7 +45,7 @@ struct lb *lb_new(uint64_t network_id)
 
 static void lb_service_free(struct service *s)
 {
-	free(s->members);
+	free(s->backends);
 	free(s);
 }
 
@@ -72,28 +72,28 @@ uint64_t lb_generation(const struct lb *lb)
 
 static int by_address(const void *a, const void *b)
 {
-	uint32_t x = ((const struct member *)a)->address;
-	uint32_t y = ((const struct member *)b)->address;
+	uint32_t x = ((const struct backend *)a)->address;
+	uint32_t y = ((const struct backend *)b)->address;
 
 	return (x > y) - (x < y);
 }
 
 /* Omits endpoints on nodes that are down, because connections to them would be lost. */
-static size_t collect_members(const struct view *v, uint64_t service_id, struct member **ret)
+static size_t collect_backends(const struct view *v, uint64_t service_id, struct backend **ret)
 {
 	struct omap_iter it = omap_seek(&v->members, omap_id(service_id));
-	struct member *members = NULL;
+	struct backend *backends = NULL;
 	size_t n = 0, cap = 0;
 
 	for (const Pb__Endpoint *e; (e = omap_next_in(&it, service_id)) != NULL;) {
 		if (e->address == 0 || view_node_is_down(v, e->node_id))
 			continue;
-		sw_grow(members, cap, n + 1);
-		members[n++] = (struct member){e->address, view_accepts_connections(e)};
+		sw_grow(backends, cap, n + 1);
+		backends[n++] = (struct backend){e->address, view_accepts_connections(e)};
 	}
 	if (n > 0)
-		qsort(members, n, sizeof *members, by_address);
-	*ret = members;
+		qsort(backends, n, sizeof *backends, by_address);
+	*ret = backends;
 	return n;
 }
 
@@ -118,16 +118,17 @@ static void record_stale_flow(struct lb *lb, uint32_t vip, uint32_t backend, boo
 }
 
 /**
- * Compares the service's members with `new`, and records the connections that become stale. Returns
- * true if the lists differ.
+ * Compares the service's backends with `new`, and records the connections that become stale.
+ * Returns true if the lists differ.
  */
-static bool diff_members(struct lb *lb, const struct service *s, const struct member *new, size_t n)
+static bool diff_backends(struct lb *lb, const struct service *s, const struct backend *new,
+			  size_t n)
 {
-	bool differs = s->n_members != n;
+	bool differs = s->n_backends != n;
 	size_t k = 0;
 
-	for (size_t i = 0; i < s->n_members; i++) {
-		const struct member *old = &s->members[i];
+	for (size_t i = 0; i < s->n_backends; i++) {
+		const struct backend *old = &s->backends[i];
 
 		while (k < n && new[k].address < old->address)
 			k++;
@@ -145,34 +146,34 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 {
 	struct service *s = omap_get(&lb->services, omap_id(id));
 	const Pb__ServiceView *service_view = view_service(v, id);
-	struct member *members = NULL;
+	struct backend *backends = NULL;
 	size_t n;
-	bool differs;
+	bool is_new;
 
 	if (service_view == NULL || service_view->vip == 0) {
 		if (s == NULL || s->removed)
 			return;
-		diff_members(lb, s, NULL, 0);
+		diff_backends(lb, s, NULL, 0);
 		s->removed = true;
-		s->n_members = 0;
+		s->n_backends = 0;
 		s->changed_in = lb->generation + 1;
 		return;
 	}
-	n = collect_members(v, id, &members);
-	differs = s == NULL || s->removed;
+	n = collect_backends(v, id, &backends);
+	is_new = s == NULL || s->removed;
 	if (s == NULL) {
 		s = sw_new(struct service);
 		s->id = id;
 		omap_set(&lb->services, omap_id(id), s);
 	}
 	s->vip = service_view->vip; /* constant for the life of the service */
-	if (!diff_members(lb, s, members, n) && !differs) {
-		free(members);
+	if (!diff_backends(lb, s, backends, n) && !is_new) {
+		free(backends);
 		return;
 	}
-	free(s->members);
-	s->members = members;
-	s->n_members = n;
+	free(s->backends);
+	s->backends = backends;
+	s->n_backends = n;
 	s->removed = false;
 	s->rotation = (size_t)(rotation % (n > 0 ? n : 1));
 	s->changed_in = lb->generation + 1;
@@ -180,22 +181,23 @@ static void lb_refresh_service(struct lb *lb, const struct view *v, uint64_t id,
 
 void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation)
 {
-	struct omap_iter it = omap_begin(&v->changed_services), known = omap_begin(&lb->services);
+	struct omap_iter it = omap_begin(&v->changed_services),
+			 known_it = omap_begin(&lb->services);
 	bool changed = false;
 
 	while (!v->all_changed && omap_next(&it) != NULL)
 		lb_refresh_service(lb, v, it.key.a, rotation);
 	if (v->all_changed) {
-		while (omap_next(&known) != NULL)
-			lb_refresh_service(lb, v, known.key.a, rotation);
+		while (omap_next(&known_it) != NULL)
+			lb_refresh_service(lb, v, known_it.key.a, rotation);
 		it = omap_begin(&v->services);
 		while (omap_next(&it) != NULL)
 			lb_refresh_service(lb, v, it.key.a, rotation);
 	}
 	omap_fini(&v->changed_services);
 	v->all_changed = false;
-	known = omap_begin(&lb->services);
-	for (const struct service *s; (s = omap_next(&known)) != NULL && !changed;)
+	known_it = omap_begin(&lb->services);
+	for (const struct service *s; (s = omap_next(&known_it)) != NULL && !changed;)
 		changed = s->changed_in > lb->generation;
 	if (changed)
 		lb->generation++;
@@ -238,8 +240,8 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 	uint32_t last_backend = 0;
 	size_t n_accepting = 0, n_written = 0;
 
-	for (size_t i = 0; i < s->n_members; i++)
-		n_accepting += s->members[i].accepting;
+	for (size_t i = 0; i < s->n_backends; i++)
+		n_accepting += s->backends[i].accepting;
 	if (n_accepting == 0) {
 		sw_buf_addf(out,
 			    "add rule ip lb_%s s_%s meta l4proto tcp reject with tcp reset\n"
@@ -250,13 +252,13 @@ static void append_backends(const struct lb *lb, const struct service *s, struct
 	sw_buf_addf(out, "add rule ip lb_%s s_%s dnat to ", net.s, id.s);
 	if (n_accepting > 1)
 		sw_buf_addf(out, "numgen inc mod %zu map { ", n_accepting);
-	for (size_t i = 0; i < s->n_members; i++) {
-		if (!s->members[i].accepting)
+	for (size_t i = 0; i < s->n_backends; i++) {
+		if (!s->backends[i].accepting)
 			continue;
 		if (n_accepting > 1)
 			sw_buf_addf(out, "%s%zu : ", n_written > 0 ? ", " : "",
 				    (n_written + s->rotation) % n_accepting);
-		last_backend = s->members[i].address;
+		last_backend = s->backends[i].address;
 		sw_buf_adds(out, ip_text(last_backend).s);
 		n_written++;
 	}
@@ -277,16 +279,16 @@ static const char dispatch_rule[] = "ct state new ip daddr vmap @vips";
 
 /*
  * While the agent restarts, nothing listens on the resolver's port. A client that gets "port
- * unreachable" fails the lookup at once; one that gets no reply sends its query again. So this rule
- * drops the ICMP errors.
+ * unreachable" fails the lookup at once; one that gets no reply sends its query again. This rule
+ * therefore drops the ICMP errors.
  */
 static const char silence_resolver_rule[] =
 	"ip saddr 127.0.0.11 icmp type destination-unreachable drop";
 
 /**
- * The commands work regardless of the sandbox's previous rules for the service. For a removed
- * service, they first add the chain and the map element and then delete them, since deleting a
- * missing object would fail.
+ * Appends the commands for one service. They work regardless of the sandbox's existing rules. For a
+ * removed service, they first add the chain and the map element and then delete them, since
+ * deleting a missing object would fail.
  */
 static void append_service(const struct lb *lb, const struct service *s, struct sw_buf *out)
 {

@@ -27,11 +27,12 @@ void lb_free(struct lb *lb);
 void lb_refresh(struct lb *lb, struct view *v, uint64_t rotation);
 /**
  * Returns a counter that starts at 0 and increases with each change. Callers use it to record which
- * version of the rules a sandbox has applied.
+ * version of the rules is loaded in a sandbox.
  */
 uint64_t lb_generation(const struct lb *lb);
 /**
- * Discards the changes that led up to `generation`. Call it once all sandboxes have applied them.
+ * Discards the history of changes up to `generation`. Call this once all sandboxes have applied
+ * those changes.
  */
 void lb_trim_history(struct lb *lb, uint64_t generation);
 
@@ -54,7 +55,7 @@ struct flow_filter {
 };
 /**
  * Appends the filters for the connections that have become stale after generation `since`; none if
- * `since` is 0. *flows is a growing array of length *n and capacity *cap.
+ * `since` is 0. `*flows` is a dynamic array with length `*n` and capacity `*cap`.
  */
 void lb_stale_flows(const struct lb *lb, uint64_t since, struct flow_filter **flows, size_t *n,
 		    size_t *cap);

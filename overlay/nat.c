@@ -22,9 +22,9 @@ static const struct {
 };
 
 /*
- * The differences between the address families. `forwardable` matches the addresses whose
- * connections can be forwarded. Loopback addresses can be routed into the gate for IPv4 only, and
- * link-local addresses can't be routed at all.
+ * What differs between the address families. `forwardable` is an nftables match for the destination
+ * addresses that can be forwarded to a container. Loopback addresses can be routed into the gate
+ * for IPv4 only, and link-local addresses can't be routed at all.
  */
 static const struct family {
 	const char *name, *set_type, *forwardable;
@@ -144,12 +144,12 @@ static void add_ports(const char *prefix, const struct plan_host *host, enum add
 		      const struct nat_port *ports, size_t n_ports,
 		      const struct gate_port *ingress_ports, size_t n_ingress, struct sw_buf *out)
 {
-	sw_autofree char *rule =
+	sw_autofree char *rule_start =
 		sw_asprintf("add rule %s %s_net published ", families[f].name, prefix);
 
 	add_set_elements(prefix, ingress_ports, n_ingress, f, out);
 	for (size_t i = 0; i < n_ports; i++)
-		add_host_port(&ports[i], f, rule, out);
+		add_host_port(&ports[i], f, rule_start, out);
 	if (host->node_number != 0)
 		add_ingress_rules(prefix, host, f, out);
 }
@@ -194,12 +194,12 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 			    host->gate_interface, host->agent_port);
 	if (f == ADDR_IPV4)
 		/*
-		 * Loopback addresses are routable on the link to the gate, so that the host gets
-		 * replies when it connects to a published port. Packets from the gate that have a
-		 * loopback destination before NAT must therefore be dropped. Traffic of encrypted
-		 * networks may leave only through WireGuard, so that it can't take the default
-		 * route if the WireGuard route is missing. These rules need no IPv6 version,
-		 * because VXLAN uses IPv4.
+		 * We enable route_localnet on the link to the gate, so that the host can reach a
+		 * published port through 127.0.0.1. That would also expose the host's loopback
+		 * services to containers, so packets from the gate to a loopback address are
+		 * dropped before NAT. Traffic of encrypted networks may leave only through
+		 * WireGuard, so that it can't take the default route if the WireGuard route is
+		 * missing. These rules need no IPv6 version, because VXLAN uses IPv4.
 		 */
 		sw_buf_addf(out,
 			    "iifname \"%s\" ip daddr 127.0.0.0/8 drop\n"
@@ -217,9 +217,9 @@ static void add_drop_rules(const struct plan_host *host, enum addr_family f, str
 /*
  * Only connections to a published port may enter the gate. The client's source address is preserved
  * unless replies to it would not return through this host, which is the case for loopback addresses
- * and local containers (ours or another program's). Our rule runs before Docker's, which would give
- * Docker's containers the source address of the link to the gate; that address is the same on every
- * node.
+ * and local containers (ours or another program's). Our source NAT must run before Docker's.
+ * Docker's would masquerade its containers as the host's end of the link to the gate, and that
+ * address is the same on every node.
  */
 static void add_forwarding(const struct plan_host *host, enum addr_family f, struct sw_buf *out)
 {
@@ -303,14 +303,14 @@ static int open_probe_socket(const struct nat_port *p, int domain, struct sw_err
 	int on = 1;
 
 	if (fd < 0)
-		return sw_fail_sys(err, errno, "open a socket to try port %u", p->published);
+		return sw_fail_sys(err, errno, "open a socket to probe port %u", p->published);
 	if (p->binding.interface[0] != 0 &&
 	    setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, p->binding.interface,
 		       (socklen_t)strlen(p->binding.interface)) < 0) {
 		int saved_errno = errno;
 
 		close(fd);
-		return sw_fail_sys(err, saved_errno, "publish port %u at interface %s of this node",
+		return sw_fail_sys(err, saved_errno, "publish port %u on interface %s of this node",
 				   p->published, p->binding.interface);
 	}
 	if (domain == AF_INET6)
@@ -338,8 +338,8 @@ static int probe_port(const struct nat_port *p, enum addr_family f, struct sw_er
 		return 0;
 	if (errno == EADDRINUSE)
 		return sw_fail(err, SW_EEXIST,
-			       "host port %u/%s is in use on this node by another program; free it "
-			       "or publish another port",
+			       "host port %u/%s is in use by another program on this node; free it "
+			       "or publish a different port",
 			       p->published, protocols[p->protocol].name);
 	return sw_fail_sys(err, errno, "bind host port %u/%s", p->published,
 			   protocols[p->protocol].name);
@@ -350,7 +350,7 @@ int nat_probe_port(const struct nat_port *p, bool ipv6, struct sw_error *err)
 	int rc = 0;
 
 	if ((size_t)p->protocol >= SW_COUNT(protocols) || p->published == 0)
-		return sw_fail(err, SW_EINVAL, "published port %u of protocol %d is not valid",
+		return sw_fail(err, SW_EINVAL, "invalid published port %u (protocol %d)",
 			       p->published, (int)p->protocol);
 	for (enum addr_family f = ADDR_IPV4; f <= (ipv6 ? ADDR_IPV6 : ADDR_IPV4) && rc == 0; f++)
 		if (addr_bind_has_family(&p->binding, f))

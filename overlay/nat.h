@@ -23,8 +23,8 @@ struct nat_port {
 /**
  * nat_base_text recreates the tables without any ports. nat_ports_text replaces the ports in them:
  * `ports` are published by local tasks, and `ingress_ports` are published on every node. Run both
- * sets of commands in one transaction, or run only those of nat_ports_text. Either way, a client
- * that connects meanwhile gets the old ports or the new ones.
+ * sets of commands in one transaction, or run only those of nat_ports_text. Either way the change
+ * is atomic: a client sees either the old ports or the new ones.
  */
 void nat_base_text(const char *prefix, const struct plan_host *host, struct sw_buf *out);
 void nat_ports_text(const char *prefix, const struct plan_host *host, const struct nat_port *ports,

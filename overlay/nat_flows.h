@@ -22,5 +22,7 @@ struct nat_mappings { /* the contents of the host's rules; borrowed */
 
 /** Whether the current rules would send the flow elsewhere. Does no I/O. */
 bool nat_flow_is_stale(const struct nat_mappings *m, const struct udp_flow *f);
-/** Ends the stale flows in the thread's namespace. Looks up the local addresses itself. */
+/**
+ * Ends the stale flows in the thread's namespace. The caller need not fill in `local_addresses`.
+ */
 int nat_end_stale_flows(const struct nat_mappings *m, struct sw_error *err) SW_MUST_CHECK;

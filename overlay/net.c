@@ -67,7 +67,7 @@ void net_mark_all_dirty(struct net *n)
 /* ---- removals ---- */
 
 /** Adjusts the number of removals in progress for an ID or a VNI. `delta` is 1 or -1. */
-static void count_removal(struct net *n, uint64_t id, enum removal_kind kind, intptr_t delta)
+static void adjust_removal_count(struct net *n, uint64_t id, enum removal_kind kind, intptr_t delta)
 {
 	struct omap_key key = {id, kind};
 	intptr_t count = (intptr_t)omap_get(&n->removals, key) + delta;
@@ -78,11 +78,12 @@ static void count_removal(struct net *n, uint64_t id, enum removal_kind kind, in
 		omap_remove(&n->removals, key);
 }
 
-static void count_drop(struct net *n, const struct sync_drop *d, intptr_t delta)
+/** Counts the drop as a removal in progress (`delta` is 1), or stops counting it (-1). */
+static void track_drop(struct net *n, const struct sync_drop *d, intptr_t delta)
 {
-	count_removal(n, d->id, d->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
+	adjust_removal_count(n, d->id, d->is_sandbox ? REMOVAL_SANDBOX : REMOVAL_NETWORK, delta);
 	if (!d->is_sandbox)
-		count_removal(n, d->offset_or_vni, REMOVAL_VNI, delta);
+		adjust_removal_count(n, d->offset_or_vni, REMOVAL_VNI, delta);
 }
 
 bool net_is_removing(const struct net *n, uint64_t id, enum removal_kind kind)
@@ -112,11 +113,11 @@ void net_drop_namespace(struct net *n, char *takes_path, uint64_t id, uint32_t o
 						  .id = id,
 						  .offset_or_vni = offset_or_vni,
 						  .is_sandbox = is_sandbox};
-	count_drop(n, &n->drops[n->n_drops++], 1);
+	track_drop(n, &n->drops[n->n_drops++], 1);
 	net_schedule_order(n);
 }
 
-/** Returns the next cleanup order, creating it if necessary. */
+/** Returns the cleanup order that is waiting to be submitted, creating it if necessary. */
 static struct sync_order *pending_cleanup(struct net *n)
 {
 	if (n->cleanup == NULL) {
@@ -136,8 +137,8 @@ static void add_drops(struct sync_order *order, struct sync_drop *takes_drops, s
 }
 
 /**
- * Queues the cleanup after an order: removing the namespaces that it disconnected, and closing its
- * unused sockets.
+ * Queues the cleanup that follows a finished order: removing the namespaces that no rule leads to
+ * any more, and closing the sockets that the order no longer needs.
  */
 static void queue_cleanup(struct net *n, const struct sync_order *order)
 {
@@ -162,7 +163,7 @@ static void start_cleanup(struct net *n)
 	applier_submit(n->appliers[APPLIER_REMOVE], take_ptr(&n->cleanup));
 }
 
-/** If a callback adds a completion, that completion is left for the next call. */
+/** Reports the queued creation failures. Any that a callback adds are left for the next call. */
 static void run_completions(struct sw_list *completions)
 {
 	struct sw_list *l, batch;
@@ -202,7 +203,7 @@ static void maybe_submit_order(struct net *n)
 	n->order_started_ms = sw_mono_ms();
 	order_add_networks(n, order);
 	order_add_sandboxes(n, order);
-	if (order->update_all) { /* this order disconnects everything in `drops` */
+	if (order->update_all) { /* this order removes the rules that lead to `drops` */
 		n->disconnecting = take_ptr(&n->drops);
 		n->n_disconnecting = n->n_drops;
 		n->n_drops = n->cap_drops = 0;
@@ -275,7 +276,7 @@ const char *net_firewall_error(const struct net *n)
 	return n->firewall_error;
 }
 
-/** Logs a firewall error only once, however often the change is retried. */
+/** Stores the order's firewall error, and logs it unless it is the same as the previous one. */
 static void record_firewall_result(struct net *n, const struct sync_order *order)
 {
 	const char *reason = order->firewall_err.code != 0 ? order->firewall_err.msg : "";
@@ -284,7 +285,7 @@ static void record_firewall_result(struct net *n, const struct sync_order *order
 		return;
 	n->has_legacy_iptables = order->has_legacy_iptables;
 	if (*reason != 0 && !sw_streq(reason, n->firewall_error))
-		sw_warn("the host's firewall may stop containers' traffic",
+		sw_warn("the host's firewall may block container traffic",
 			SW_ERR(&order->firewall_err));
 	free(n->firewall_error);
 	n->firewall_error = sw_strdup(reason);
@@ -298,12 +299,12 @@ static void net_on_order_done(void *arg, struct sync_order *order)
 
 	n->order_running = false;
 	if (order->err.code != 0) {
-		sw_warn("host network not applied", SW_ERR(&order->err));
+		sw_warn("failed to configure the host's network", SW_ERR(&order->err));
 		n->verify_host = true;
 	}
 	queue_cleanup(n, order);
 	order->to_close.n = 0;
-	if (order->update_all) /* limits such orders to a third of the time; see net_order.c */
+	if (order->update_all) /* at most a third of the applier's time; see net_order.c */
 		n->update_all_due_ms = sw_mono_ms() + 2 * (sw_mono_ms() - n->order_started_ms);
 	net_lb_record_results(n, order);
 	record_network_results(n, order);
@@ -331,13 +332,13 @@ static void net_on_cleanup_done(void *arg, struct sync_order *order)
 
 	n->cleanup_running = false;
 	if (order->err.code != 0)
-		sw_warn("failed to remove the host's network setup", SW_ERR(&order->err));
+		sw_warn("failed to clean up the host's network configuration", SW_ERR(&order->err));
 	for (size_t i = 0; i < order->n_drops; i++) {
 		const struct sync_drop *d = &order->drops[i];
 
 		if (d->is_sandbox && d->offset_or_vni != 0)
 			omap_remove(&n->used_offsets, omap_id(d->offset_or_vni));
-		count_drop(n, d, -1);
+		track_drop(n, d, -1);
 	}
 	bool had_drops = order->n_drops > 0;
 	sync_free(order);
@@ -553,7 +554,8 @@ int net_open(uv_loop_t *loop, const struct net_options *options, struct net **re
 	if (sw_is_empty(options->name_prefix) || strlen(options->name_prefix) > PREFIX_MAX ||
 	    strspn(options->name_prefix, "abcdefghijklmnopqrstuvwxyz0123456789") !=
 		    strlen(options->name_prefix))
-		return sw_fail(err, SW_EINVAL, "interface prefix must be 1 to %d of a-z and 0-9",
+		return sw_fail(err, SW_EINVAL,
+			       "interface prefix must be 1 to %d lowercase letters or digits",
 			       PREFIX_MAX);
 	n = sw_new(struct net);
 	n->loop = loop;

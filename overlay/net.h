@@ -1,7 +1,7 @@
 /**
  * The networks of this host: a namespace with a bridge and a VXLAN device for each cluster network,
- * a namespace (sandbox) for each container, a DNS resolver at 127.0.0.11, egress, and published
- * ports.
+ * a namespace (sandbox) for each container, a DNS resolver at 127.0.0.11, outbound traffic
+ * (egress), and published ports.
  *
  * The caller declares the desired state (views of networks, sandboxes of containers), and one
  * reconciler applies it to the kernel at startup, after each change and periodically. After a kill
@@ -30,7 +30,7 @@ struct net_options {
 	uint64_t node_id;          /* this node's ID in views */
 	uint32_t underlay_address; /* the local IPv4 address for VXLAN, in host byte order */
 	uint32_t underlay_mtu;     /* if 0, the MTU of the underlay's interface is used */
-	uint16_t agent_port;       /* the agents' port, which containers can't reach; 0 = none */
+	uint16_t agent_port;       /* the agents' port, blocked for containers; 0 = none */
 	const char *egress_subnet; /* must be unused on this host; defaults to 172.18.0.0/16 */
 	char *const *upstream_dns; /* a NULL-terminated list, or NULL to use resolv.conf */
 	/**
@@ -45,8 +45,8 @@ struct net_options {
 };
 
 /**
- * Adopts the namespaces that an earlier run left behind. The first call to net_remove_leftovers
- * removes the sandboxes that were not passed to net_sandbox_keep.
+ * Adopts the namespaces that an earlier run left behind. Next, pass the sandboxes that are still
+ * needed to net_sandbox_keep, and call net_remove_leftovers to remove the others.
  */
 int net_open(uv_loop_t *loop, const struct net_options *options, struct net **ret,
 	     struct sw_error *err) SW_MUST_CHECK;
@@ -119,11 +119,11 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 					   const struct sw_error *err),
 			void *arg);
 /**
- * Call this when a task starts or stops accepting connections. The view alone is not enough,
- * because other nodes may send connections for a new task before this node's view shows the task.
- * Returns true if the rules for published ports still need updating. In that case `on_applied`
- * (which may be NULL) is called after the update, provided that the sandbox still exists. A later
- * call replaces the callback.
+ * Call this when a task starts or stops accepting connections. The network's view reports the same
+ * thing, but may arrive too late: other nodes can already be forwarding connections to the new
+ * task. Returns true if the rules for published ports have yet to be updated. In that case
+ * `on_applied` (which may be NULL) is called after the update, provided that the sandbox still
+ * exists. A later call replaces the callback.
  */
 bool net_sandbox_set_serving(struct net *n, uint64_t task_id, bool serving,
 			     void (*on_applied)(void *arg), void *arg);

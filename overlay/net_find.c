@@ -25,7 +25,7 @@ enum {
 	UNDERLAY_MTU_MAX = 9000,
 };
 
-static int find_interface(uint32_t address, char name[IF_NAMESIZE], struct sw_error *err)
+static int find_interface_by_address(uint32_t address, char name[IF_NAMESIZE], struct sw_error *err)
 {
 	struct ifaddrs *interfaces;
 
@@ -40,8 +40,8 @@ static int find_interface(uint32_t address, char name[IF_NAMESIZE], struct sw_er
 	if (name[0] != 0)
 		return 0;
 	return sw_fail(err, SW_ENOTFOUND,
-		       "no interface has the underlay address %u.%u.%u.%u: give another one, or an "
-		       "interface's name, as advertise-addr",
+		       "no interface has the underlay address %u.%u.%u.%u; set advertise-addr to "
+		       "another address or to an interface name",
 		       address >> 24, address >> 16 & 255, address >> 8 & 255, address & 255);
 }
 
@@ -54,7 +54,7 @@ int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret, s
 
 	if (fd < 0)
 		return sw_fail_sys(err, errno, "open a socket to read the underlay's MTU");
-	if (!name_cached && (rc = find_interface(address, name, err)) != 0)
+	if (!name_cached && (rc = find_interface_by_address(address, name, err)) != 0)
 		return rc;
 	memcpy(req.ifr_name, name, IF_NAMESIZE);
 	if (ioctl(fd, SIOCGIFMTU, &req) < 0) {

@@ -1,8 +1,8 @@
 /*
  * Keeps the gate (the namespace that routes published ports) in step with the view of the ingress
- * network, by adding work to the applier thread's orders. Ports and nodes are stored on tmpfs, so
- * that an agent that starts while no manager is reachable does not remove their rules from the
- * kernel.
+ * network, by adding work to the applier thread's orders. The lists of ports and nodes are saved on
+ * tmpfs. Without them, an agent that restarts while no manager is reachable would remove the ports'
+ * rules from the kernel.
  */
 #include "base/fs.h"
 #include "base/log.h"
@@ -69,8 +69,8 @@ static char *saved_state_path(const struct net *n)
 }
 
 /**
- * Stores the nodes. Also stores the ports of each service that has a task accepting connections.
- * Tasks are not stored; they arrive with the view.
+ * Saves the nodes, and the ports of each service that has a task accepting connections. Tasks are
+ * not saved; they arrive with the next view.
  */
 static void gate_save(struct net *n)
 {
@@ -96,7 +96,7 @@ static void gate_save(struct net *n)
 	packed = sw_alloc(protobuf_c_message_get_packed_size(&saved.base) + 1);
 	if (sw_write_file_nosync(path, packed, protobuf_c_message_pack(&saved.base, packed), 0600,
 				 &err) != 0)
-		sw_warn("published ports not stored", SW_ERR(&err));
+		sw_warn("failed to save the published ports", SW_ERR(&err));
 	free(saved.services);
 	free(saved.peers);
 }

@@ -22,7 +22,7 @@ struct network {
 	struct view *view; /* empty for a leftover network, until its view arrives */
 	bool dirty;        /* must be included in the next order */
 	bool leftover;     /* left by an earlier run, and not known to be needed yet */
-	/* a version that its namespace has, but that some sandboxes still lack; 0 = none */
+	/* a version applied to the network's namespace but not yet to all sandboxes; 0 = none */
 	uint64_t kernel_version;
 	bool failed;        /* the last attempt to apply it failed */
 	bool update_failed; /* a sandbox could not be updated */
@@ -44,7 +44,7 @@ struct sandbox {
 	bool dirty;                /* must be included in the next order */
 	bool egress;               /* attached to the egress bridge in the gate */
 	Pb__TaskNetwork *networks; /* shallow copies */
-	/* for each network: the lb_generation that the namespace has applied */
+	/* for each network: the lb_generation of the rules in this sandbox */
 	uint64_t *lb_generations;
 	uint32_t nft_generation; /* rules_generation after our last update; 0 = none */
 	size_t n_networks;
@@ -62,7 +62,7 @@ struct sandbox {
 /** Kinds of removal. An ID or a VNI remains in use until its removal is complete. */
 enum removal_kind { REMOVAL_SANDBOX, REMOVAL_NETWORK, REMOVAL_VNI };
 
-/** Reports, on a later turn of the loop, that a sandbox could not be created. */
+/** A failure to create a sandbox, queued so that on_created runs on a later loop iteration. */
 struct completion {
 	struct sw_list link;
 	void (*on_created)(void *arg, const char *netns, const struct sw_error *err);
@@ -84,13 +84,13 @@ struct net {
 	bool mtu_configured;
 	/* the smallest MTU of the cluster's underlays, which determines the MTU of all overlays */
 	uint32_t smallest_mtu;
-	uint64_t ignored_mtu_node_id; /* a node whose MTU is too small to adopt, or 0 */
+	uint64_t ignored_mtu_node_id; /* a node whose MTU is ignored as too small, or 0 */
 	struct plan_host host;        /* without the list of peers */
 	struct wireguard_key wireguard_key;
 	char *wireguard_error; /* why this host can't encrypt */
 	struct gate *gate;
-	bool gate_taken_over;        /* gate_text_takeover has been tried */
-	bool gate_from_saved_state;  /* the ingress view is still the saved one */
+	bool gate_taken_over;        /* we tried to reuse an earlier run's rules */
+	bool gate_from_saved_state;  /* the ingress view came from gate_load_saved */
 	uint64_t gate_saved_layout;  /* the gate_layout_state that was last saved */
 	uint64_t gate_applied_state; /* the gate_state that is in the kernel */
 	/* the version of the ingress view last passed to on_applied */
@@ -111,12 +111,12 @@ struct net {
 	/* namespaces to remove once an update_all order has removed the rules that lead to them */
 	struct sync_drop *drops;
 	size_t n_drops, cap_drops;
-	struct sync_drop *disconnecting; /* drops that the order in progress is disconnecting */
+	struct sync_drop *disconnecting; /* drops whose rules the current order is removing */
 	size_t n_disconnecting;
 	struct sync_order *cleanup; /* removals waiting for the applier, or NULL */
 	/* (ID or VNI, enum removal_kind) -> number of removals in progress */
 	struct omap removals;
-	struct sw_list completions; /* due at the end of this turn */
+	struct sw_list completions; /* creation failures that have yet to be reported */
 	struct sw_later later;
 	struct sw_timer tick;
 	unsigned ticks;
@@ -145,7 +145,9 @@ struct sandbox *sandbox_get(const struct net *n, uint64_t task_id);
 void sandbox_free(struct net *n, struct sandbox *sandbox);
 /** Removes the sandbox from n->sandboxes and, if it may have a namespace, schedules its removal. */
 void sandbox_drop(struct net *n, struct sandbox *sandbox);
-/** Whether the views of its networks have arrived, and no conflicting removal is pending. */
+/**
+ * Whether the views of the sandbox's networks have arrived, and no conflicting removal is pending.
+ */
 bool sandbox_can_be_created(const struct net *n, const struct sandbox *sandbox);
 /** Gives the resolver the views of a task's networks (dns_views_fn). */
 size_t sandbox_views(void *arg, uint64_t task_id, const struct view **ret, size_t max);
@@ -169,8 +171,8 @@ void gate_update(struct net *n);
 /** Refreshes the task's service in the gate. Returns false if the task has no published port. */
 bool gate_update_task(struct net *n, uint64_t task_id);
 /**
- * Loads the state of the previous run, so that published ports keep working until the agent has
- * connected to a manager.
+ * Loads the ports and nodes that the previous run saved, so that published ports keep working until
+ * the agent has connected to a manager.
  */
 void gate_load_saved(struct net *n);
 void gate_remove_saved(const struct net *n);
@@ -191,7 +193,9 @@ uint32_t wireguard_own_number(const struct net *n, const struct view *v);
  */
 void order_add_lb(const struct net *n, const struct sandbox *sandbox, struct sync_order *order);
 void net_lb_record_results(struct net *n, struct sync_order *order);
-/** For each network, drops the load-balancing history that all of its sandboxes have applied. */
+/**
+ * For each network, discards the load-balancing changes that are already in all of its sandboxes.
+ */
 void net_lb_trim_history(struct net *n);
 /** Marks the sandbox's rules as unknown, so that the next order rewrites them all. */
 void net_lb_reset(struct net *n, struct sandbox *sandbox);
@@ -199,7 +203,7 @@ void net_lb_reset(struct net *n, struct sandbox *sandbox);
 /* net_find.c: inspecting the host at startup */
 /**
  * Finds the MTU of the interface that has the address. `name` caches the interface's name. The
- * interface is looked up again if `name` is empty or no longer exists.
+ * interface is looked up again if `name` is empty or no interface has that name any more.
  */
 int find_underlay_mtu(uint32_t address, char name[IF_NAMESIZE], uint32_t *ret,
 		      struct sw_error *err) SW_MUST_CHECK;

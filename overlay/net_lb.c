@@ -1,8 +1,8 @@
 /*
  * Maintains the rules for services' virtual addresses. Each sandbox (a container's network
  * namespace) is brought up to date with the load-balancing state of its networks. After a failure,
- * the next attempt starts from scratch. A network counts as applied only when all sandboxes on this
- * host have applied it.
+ * the next attempt starts from scratch. A version of a network counts as applied only when all its
+ * sandboxes on this host have been updated.
  */
 #include "base/log.h"
 #include "base/mem.h"
@@ -66,7 +66,10 @@ void net_lb_record_results(struct net *n, struct sync_order *order)
 		const struct sync_lb *result = &order->lbs[i];
 		struct sandbox *sandbox = sandbox_get(n, result->task_id);
 
-		/* The sandbox was removed meanwhile, so its result no longer matters. */
+		/*
+		 * Skip a sandbox that was removed, and perhaps requested again, while the order
+		 * ran.
+		 */
 		if (sandbox == NULL || sandbox->state == SANDBOX_WAITING)
 			continue;
 		sandbox->nft_generation = result->err.code == 0 ? result->nft_generation : 0;
@@ -96,15 +99,15 @@ void net_lb_reset(struct net *n, struct sandbox *sandbox)
 
 void net_lb_trim_history(struct net *n)
 {
-	struct omap_iter it = omap_begin(&n->networks), sandboxes;
+	struct omap_iter it = omap_begin(&n->networks), sandbox_it;
 	struct network *network;
 	struct sandbox *sandbox;
 
 	while ((network = omap_next(&it)) != NULL) {
 		uint64_t oldest_generation = lb_generation(network->lb);
 
-		sandboxes = omap_begin(&n->sandboxes);
-		while ((sandbox = omap_next(&sandboxes)) != NULL)
+		sandbox_it = omap_begin(&n->sandboxes);
+		while ((sandbox = omap_next(&sandbox_it)) != NULL)
 			for (size_t i = 0; i < sandbox->n_networks; i++)
 				if (sandbox->networks[i].network_id == network->view->network_id &&
 				    sandbox->lb_generations[i] < oldest_generation)

@@ -10,8 +10,8 @@ void net_set_smallest_mtu(struct net *n, uint32_t mtu)
 {
 	n->smallest_mtu = mtu;
 	/*
-	 * A sandbox's egress interface gets the MTU of the path between gates, so that its replies
-	 * always fit that path when a connection came through another node.
+	 * Containers' egress interfaces get the overlay MTU too. A connection to a published port
+	 * may arrive through another node, and the replies must then fit into VXLAN packets.
 	 */
 	n->host.mtu = view_overlay_mtu(mtu);
 	n->host.ipv6 = is_ipv6_usable(n->host.mtu);
@@ -23,8 +23,8 @@ void net_update_cluster_mtu(struct net *n, const struct view *ingress)
 	uint32_t mtu = view_smallest_mtu(ingress, n->underlay_mtu, &ignored_node_id);
 
 	if (ignored_node_id != n->ignored_mtu_node_id && ignored_node_id != 0)
-		sw_warn("a node's underlay has an MTU below 1,330, which is too small for "
-			"overlays: large packets to it are lost; give its interface a larger one",
+		sw_warn("a node's underlay MTU is below 1,330, too small for overlay networks; "
+			"large packets to that node will be lost until its MTU is raised",
 			SW_ID("node", ignored_node_id));
 	n->ignored_mtu_node_id = ignored_node_id;
 	if (mtu == n->smallest_mtu)

@@ -22,7 +22,7 @@ static int by_address(const void *a, const void *b)
 	return (x > y) - (x < y);
 }
 
-/** Returns the node's WireGuard address, or 0 if it has no key and so gets no traffic. */
+/** Returns the node's WireGuard address, or 0 if the node can't receive encrypted traffic. */
 static uint32_t node_wireguard_address(const struct view *v, uint64_t node_id)
 {
 	const Pb__NodePeer *p = omap_get(&v->peers, omap_id(node_id));
@@ -85,8 +85,9 @@ void order_add_networks(struct net *n, struct sync_order *order)
 			continue;
 		}
 		/*
-		 * Without devices there is nothing to apply. The ingress network is reported by
-		 * gate_record_result instead, once this node has a number in it.
+		 * A network without devices has nothing to apply, so it is reported as applied at
+		 * once. The exception is the ingress network, which gate_record_result reports once
+		 * this node has been assigned a node number.
 		 */
 		view_mark_applied(network->view, network->view->version);
 		if (network->view->network_id != PB__NETWORK_ID__NETWORK_INGRESS ||
@@ -125,7 +126,7 @@ void order_add_sandboxes(struct net *n, struct sync_order *order)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 
-	add_sandboxes_in_state(n, SANDBOX_WAITING, order); /* first: tasks need these to start */
+	add_sandboxes_in_state(n, SANDBOX_WAITING, order); /* tasks are waiting for these */
 	order->update_all = order->n_sandboxes == 0 || n->order_started_ms >= n->update_all_due_ms;
 	add_sandboxes_in_state(n, SANDBOX_READY, order);
 	n->dirty = n->dirty || !order->update_all;

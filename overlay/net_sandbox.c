@@ -78,9 +78,10 @@ static void sandbox_copy_spec(struct sandbox *sandbox, const struct net_sandbox 
 }
 
 /**
- * Allocates an offset, the position of a sandbox's address in the egress subnet. Offsets on the
- * gate's main bridge are used round-robin, to delay the reuse of addresses. The branch bridges add
- * a hop, so they are used only when the main bridge is full.
+ * Allocates an offset, the position of a sandbox's address in the egress subnet. The offset also
+ * determines which bridge the sandbox joins. Offsets on the main bridge are used round-robin, to
+ * delay the reuse of addresses. The overflow bridges (branches) add a hop, so they are used only
+ * when the main bridge is full.
  */
 static int allocate_offset(struct net *n, uint32_t *ret, struct sw_error *err)
 {
@@ -117,7 +118,7 @@ static bool ports_conflict(const struct net_port *a, const struct net_port *b)
  * Checks for conflicts with the ports of other sandboxes. Those ports are published with NAT rules,
  * not sockets, so trying to bind a port would not reveal a conflict.
  */
-static int check_ports(struct net *n, const struct net_sandbox *spec, struct sw_error *err)
+static int check_port_conflicts(struct net *n, const struct net_sandbox *spec, struct sw_error *err)
 {
 	struct omap_iter it = omap_begin(&n->sandboxes);
 	struct sandbox *sandbox;
@@ -159,7 +160,7 @@ void net_sandbox_create(struct net *n, const struct net_sandbox *spec,
 	sandbox->created_arg = arg;
 	sandbox_copy_spec(sandbox, spec);
 	if (rc == 0)
-		rc = check_ports(n, spec, &err);
+		rc = check_port_conflicts(n, spec, &err);
 	if (rc == 0 && spec->egress)
 		rc = allocate_offset(n, &sandbox->offset, &err);
 	if (rc < 0) {
@@ -236,7 +237,8 @@ void net_sandbox_remove(struct net *n, uint64_t task_id)
 	if (sandbox == NULL)
 		return;
 	if (sandbox->on_created != NULL) {
-		(void)sw_fail(&err, SW_ECANCELED, "removed while it was being created");
+		(void)sw_fail(&err, SW_ECANCELED,
+			      "the sandbox was removed while it was being created");
 		fail_creation(n, sandbox, &err);
 	}
 	drop_endpoints(n, sandbox);
@@ -359,8 +361,8 @@ void sandbox_record_result(struct net *n, struct sync_sandbox *result)
 	void *arg;
 
 	/*
-	 * A waiting sandbox has not been part of any order, so the result belongs to an earlier
-	 * sandbox of the same task, which was removed.
+	 * Ignore the result if its sandbox has been removed. A sandbox that is still waiting has
+	 * not been part of any order, so it must be a replacement for the removed one.
 	 */
 	if (sandbox == NULL || sandbox->state == SANDBOX_WAITING) {
 		sw_close_p(&result->resolver_fd);

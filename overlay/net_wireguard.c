@@ -84,7 +84,8 @@ void order_add_wireguard(const struct net *n, struct sync_order *order)
 	if (n->wireguard_error != NULL)
 		(void)sw_fail(&order->wireguard.err, SW_EUNSUPP, "%s", n->wireguard_error);
 	else if (order->wireguard.node_number == 0)
-		(void)sw_fail(&order->wireguard.err, SW_EUNAVAIL, "this node has no number yet");
+		(void)sw_fail(&order->wireguard.err, SW_EUNAVAIL,
+			      "this node has not been assigned a WireGuard address yet");
 	order->wireguard.needed = order->wireguard.err.code == 0;
 	free(peers);
 }

@@ -76,9 +76,9 @@ static void set_sysctls_in(const char *folder, const char *const (*settings)[2],
 }
 
 /**
- * If `ipv6` is false, IPv6 is disabled, since neighbour discovery packets would only be dropped.
- * Otherwise our interfaces have only the addresses that we assign, and router advertisements and
- * duplicate address detection are turned off.
+ * If `ipv6` is false, IPv6 is disabled, since its neighbour discovery packets would just be
+ * dropped. Otherwise our interfaces have only the addresses that we assign, and router
+ * advertisements and duplicate address detection are turned off.
  */
 static void set_ipv6(bool ipv6)
 {
@@ -100,7 +100,8 @@ void ns_shorten_conntrack_timeouts(void)
 {
 	/*
 	 * If a task ends before the client has acknowledged its last data, its connection stays in
-	 * LAST_ACK for half a minute. In that time, a busy client may reuse the source port.
+	 * LAST_ACK, by default for half a minute. That is long enough for a busy client to reuse
+	 * the source port, so this timeout is shortened as well.
 	 */
 	static const char *const settings[][2] = {
 		{"nf_conntrack_tcp_timeout_time_wait", "1"},

@@ -19,7 +19,7 @@ int ns_open(const char *path, int *ret_fd, struct sw_error *err) SW_MUST_CHECK;
  */
 int ns_create(const char *path, int home_fd, bool ipv6, int *ret_fd,
 	      struct sw_error *err) SW_MUST_CHECK;
-/** Unmounts and unlinks the namespace. A missing one is not an error. */
+/** Unmounts and unlinks the namespace. It is not an error if there is none. */
 int ns_remove(const char *path, struct sw_error *err) SW_MUST_CHECK;
 
 int ns_enter(int fd, struct sw_error *err) SW_MUST_CHECK;
@@ -41,10 +41,10 @@ void ns_shorten_conntrack_timeouts(void);
 void ns_return(int home_fd);
 
 /**
- * Makes the folder in which namespaces are mounted a private mount point. New mounts in it then do
- * not propagate to the mount namespace of every container's shim, and a shim can unmount the
- * existing ones with one call. This is only an optimization, so failures are ignored. A folder that
- * is not empty is left as it is.
+ * Turns the folder that holds the namespace mounts into a private mount point. New mounts in it
+ * then do not propagate to the mount namespace of every container's shim, and a shim can unmount
+ * the existing ones with one call. This is only an optimization, so failures are ignored. A folder
+ * that is not empty is left as it is.
  */
 void ns_isolate_folder(const char *folder);
 /** Undoes ns_isolate_folder: unmounts the folder and all mounts in it. Ignores failures. */

@@ -47,7 +47,7 @@ const char *plan_op_name(enum plan_op op)
 		[PLAN_PUT_BLOCK_RULE] = "isolate containers",
 		[PLAN_PUT_FDB] = "add forwarding entry",
 		[PLAN_DEL_FDB] = "remove forwarding entry",
-		[PLAN_FORGET_MAC] = "forget learned port",
+		[PLAN_FORGET_MAC] = "forget learned MAC address on",
 		[PLAN_PUT_NEIGH] = "add neighbour",
 		[PLAN_DEL_NEIGH] = "remove neighbour",
 		[PLAN_ADD_VETH] = "create veth pair",
@@ -212,8 +212,9 @@ static int by_address(const void *a, const void *b)
 }
 
 /*
- * The bridge has learned that the MAC address is behind the VXLAN device. If the next task to get
- * the address runs on this node, the bridge would misdirect its packets for minutes.
+ * Makes the bridge forget that the MAC address is behind the VXLAN device. Otherwise, if the
+ * address were next given to a task on this node, the bridge would misdirect that task's packets
+ * for minutes.
  */
 static void forget_learned_mac(struct plan *p, const char *device, const uint8_t mac[6])
 {

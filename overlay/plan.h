@@ -25,18 +25,18 @@ enum {
 	/*
 	 * VXLAN devices are created through the host's namespace. Linux before 6.13 rejects an
 	 * index that is in use on the host, even though the new device ends up in another
-	 * namespace, so we use indexes higher than any other device will get.
+	 * namespace, so we use indexes that are too high for any host device to have.
 	 */
 	PLAN_VX_INDEX = 1000001,   /* a network's vxlan0 */
 	PLAN_MESH_INDEX = 1000000, /* the gate's vx */
 	PLAN_ETH_INDEX = 2,        /* eth0; eth1 and the others follow */
-	/* Base indexes of branches (extra bridges in the gate) and of their links to gw0. */
+	/* Base indexes of branches (overflow bridges in the gate) and of their links to gw0. */
 	PLAN_BRANCH_INDEX = 900000,
 	PLAN_BRANCH_LINK_INDEX = 800000,
-	/* sandboxes per bridge; the limit is 1,023 ports, and gw0 also needs one per branch */
+	/* sandboxes per bridge; a bridge has at most 1,023 ports, and gw0 needs one per branch */
 	PLAN_BRANCH_SIZE = 900,
 	PLAN_GATE_TABLE = 100, /* the routing table that leads to other nodes' gates */
-	/* prefix length of the addresses that identify nodes and their gates */
+	/* prefix length of the range that holds nodes' identity addresses and mesh addresses */
 	PLAN_IDENTITY_PREFIX = 15,
 };
 
@@ -56,9 +56,8 @@ struct plan_link {
 };
 
 /*
- * An address of an interface. IPv6 addresses are listed only if they are derived from IPv4 ones
- * (overlay/addr.h), and each is stored as the IPv4 address and prefix length that it is derived
- * from.
+ * An address of an interface. Our IPv6 addresses are derived from IPv4 ones (overlay/addr.h), and
+ * are stored here in their IPv4 form. Other IPv6 addresses are not listed.
  */
 struct plan_addr {
 	int index;
@@ -143,11 +142,11 @@ struct plan_host {
 	char gate_interface[PLAN_NAME_SIZE];      /* name of the host's end of the link */
 	char wireguard_interface[PLAN_NAME_SIZE]; /* name of the WireGuard interface */
 	bool ipv6;                                /* this host has IPv6 */
-	/* the agents' port, on this and other nodes, which containers can't reach; 0 = none */
+	/* the port that all nodes' agents listen on, which is blocked for containers; 0 = none */
 	uint16_t agent_port;
 	/* the UDP port for VXLAN inside WireGuard; unencrypted packets to it are dropped */
 	uint16_t encrypted_vxlan_port;
-	uint32_t node_number; /* this node's number in the ingress network; 0 = it has none (yet) */
+	uint32_t node_number; /* this node's number in the ingress network; 0 = none yet */
 	uint32_t vni;         /* of the mesh between gates */
 	uint16_t vxlan_port;
 	/* the other gates, as pairs of plan_identity and underlay address; sorted by the former */
@@ -164,8 +163,8 @@ void plan_outer_name(char name[PLAN_NAME_SIZE], const char *prefix, uint32_t off
 void plan_bridge_name(char name[PLAN_NAME_SIZE], uint32_t offset);
 
 /**
- * A node's address in the ingress network. It is routed into the node's gate, but assigned to no
- * interface.
+ * A node's identity address: its address in the ingress network. It is routed into the node's gate,
+ * but assigned to no interface.
  */
 uint32_t plan_identity(uint32_t node_number);
 /**
@@ -188,7 +187,7 @@ enum plan_op {
 	PLAN_DEL_MARKED_LINKS, /* deletes all marked links at once, which is faster */
 	PLAN_ADD_BRIDGE,
 	PLAN_ADD_VXLAN,
-	PLAN_ADD_WIREGUARD, /* the kernel's WireGuard */
+	PLAN_ADD_WIREGUARD, /* an in-kernel WireGuard interface */
 	PLAN_SET_LINK,      /* sets mtu, master and isolated, and brings the link up */
 	PLAN_PUT_ADDR,
 	PLAN_PUT_GATEWAY,
@@ -260,7 +259,7 @@ void plan_fdb_diff(const struct plan_peer *peers, size_t n, const char *device,
  */
 void plan_gate_diff(const struct plan_host *desired, const struct plan_state *gate, struct plan *p);
 /**
- * Plans the named branch: an extra bridge, linked to gw0, for sandboxes that gw0 has no room for.
+ * Plans the named branch: an overflow bridge, linked to gw0, for sandboxes that do not fit on gw0.
  */
 void plan_branch_diff(const struct plan_host *desired, const char *name,
 		      const struct plan_state *gate, struct plan *p);

@@ -6,10 +6,10 @@
  *	                   vx -- VXLAN, no bridge -- other gates
  *
  * The sandboxes' egress traffic leaves through the gate, and connections to published ports enter
- * through it: from the host through up0, or from the node that accepted them through vx. In both
- * cases the client's source address is preserved (docs/protocols/ingress.md). The destination of a
- * packet on vx depends on its mark, not on its address: there is a single route, to a next hop that
- * does not exist, and the MAC address of the right gate is inserted as the packet leaves
+ * through it: on up0 if this host accepted them, or on vx if another node did. In both cases the
+ * client's source address is preserved (docs/protocols/ingress.md). The destination of a packet on
+ * vx depends on its mark, not on its address: there is a single route, to a next hop that does not
+ * exist, and the MAC address of the right gate is inserted as the packet leaves
  * (overlay/gate_text.c).
  */
 #include "overlay/plan.h"
@@ -135,7 +135,7 @@ static unsigned branch_number(const char *name)
 	return (unsigned)strtoul(name + strlen("gw"), NULL, 10);
 }
 
-/** Plans the veth pair that links a branch (an extra bridge for more sandboxes) to gw0. */
+/** Plans the veth pair that links a branch (an overflow bridge) to gw0. */
 static void branch_link_diff(const struct plan_host *h, unsigned branch,
 			     const struct plan_state *actual, struct plan *p)
 {
@@ -165,8 +165,8 @@ static void branch_link_diff(const struct plan_host *h, unsigned branch,
 }
 
 /*
- * The link's port on gw0 is isolated, like the port of a sandbox, so that sandboxes on different
- * branches can't reach each other through the gate.
+ * The gw0 port that leads to the branch is isolated, like the port of a sandbox, so that sandboxes
+ * on different branches can't reach each other through the gate.
  */
 void plan_branch_diff(const struct plan_host *h, const char *name, const struct plan_state *actual,
 		      struct plan *p)
@@ -224,8 +224,9 @@ void plan_gate_diff(const struct plan_host *h, const struct plan_state *actual, 
 	if (h->node_number == 0)
 		return;
 	/*
-	 * The gate uses an address other than the node's identity, because ICMP errors that
-	 * originate here need a source address that other nodes don't mistake for their own.
+	 * The gate gets its own mesh address, distinct from the node's identity address. ICMP
+	 * errors that originate here need a source address that other nodes don't mistake for their
+	 * own.
 	 */
 	plan_put_addr(p, PLAN_AT_BRIDGE, vxlan_kept ? actual : &empty_state, PLAN_MESH_INDEX,
 		      plan_mesh_address(h->node_number), 32, h->ipv6);
@@ -266,8 +267,8 @@ const char *plan_conflicting_interface(const struct plan_host *h, const struct p
 }
 
 /*
- * The kernel chooses the index of the host's end of the link. So a plan that creates the link can't
- * assign its addresses; that takes a second call.
+ * The kernel chooses the interface index of the host's end, so a plan that creates the link can't
+ * also assign its addresses. That takes a second call.
  */
 void plan_host_link_diff(const struct plan_host *h, const struct plan_state *host,
 			 const struct plan_state *gate, struct plan *p)

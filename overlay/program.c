@@ -14,7 +14,7 @@
 
 enum { TIMEOUT_MS = 10000, POLL_MS = 50, REASON_MAX = 200, OUTPUT_MAX = 16 << 20 };
 
-/* Kills the program at the deadline. Processes that it leaves running are not waited for. */
+/* Waits for the program, but not for its children. Kills it if it runs past the timeout. */
 static int wait_for_exit(pid_t pid, int stderr_fd, const char *name, struct sw_error *err)
 {
 	sw_autoclose int pidfd = (int)syscall(SYS_pidfd_open, pid, 0);
@@ -55,8 +55,8 @@ static int read_all(int fd, char **ret, struct sw_error *err)
 }
 
 /*
- * The standard streams are in-memory files. With pipes, the program and this thread could block
- * each other beyond the deadline.
+ * The standard streams are in-memory files rather than pipes, because a full pipe could block the
+ * program or this thread indefinitely.
  */
 int program_run(char *const *argv, const char *input, char **ret_output, struct sw_error *err)
 {

@@ -23,8 +23,8 @@
 
 enum {
 	/*
-	 * Each answer takes about 800 bytes of the socket's 200 KB receive buffer, and all the
-	 * answers to a batch must fit.
+	 * Each reply takes about 800 bytes of the socket's 200 KB receive buffer, and all the
+	 * replies to a batch must fit.
 	 */
 	BATCH_MESSAGES = 64,
 	BATCH_BYTES = 64 << 10,
@@ -176,8 +176,8 @@ static struct nl_msg *vxlan_message(const struct plan_step *s,
 }
 
 /**
- * This message is sent on the sandbox's socket, because only the end in the requesting namespace is
- * guaranteed to get the requested index.
+ * This message is sent on the sandbox's socket, because the kernel guarantees the requested index
+ * only for the veth end in the socket's own namespace.
  */
 static struct nl_msg *veth_message(const struct plan_step *s,
 				   const struct rtnetlink_namespaces *namespaces)
@@ -261,7 +261,7 @@ static struct nl_msg *address_message(const struct plan_step *s)
 }
 
 /**
- * A prefix length of 0 makes it a default route. A route that names a device is marked on-link, so
+ * A prefix length of 0 means the default route. A route that names a device is marked on-link, so
  * its gateway need not be in one of the device's subnets.
  */
 static struct nl_msg *route_message(const struct plan_step *s)
@@ -287,7 +287,7 @@ static struct nl_msg *route_message(const struct plan_step *s)
 	return m;
 }
 
-/** Matches packets with any mark: "not fwmark 0". */
+/** The rule matches packets with any nonzero mark ("not fwmark 0"). */
 static struct nl_msg *mark_rule_message(const struct plan_step *s)
 {
 	struct nl_msg *m = new_message(RTM_NEWRULE, NLM_F_CREATE | NLM_F_EXCL);
@@ -405,7 +405,7 @@ int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
 	ok = sw_buf_add(&rtnl->out, h, NLMSG_ALIGN(h->nlmsg_len));
 	nlmsg_free(m);
 	if (!ok)
-		return sw_fail(err, SW_EINTERNAL, "netlink batch over %d bytes", BATCH_BYTES);
+		return sw_fail(err, SW_EINTERNAL, "netlink batch exceeds %d bytes", BATCH_BYTES);
 	rtnl->queued[rtnl->n_queued].op = s->op;
 	rtnl->queued[rtnl->n_queued].family = s->family;
 	snprintf(rtnl->queued[rtnl->n_queued].name, PLAN_NAME_SIZE, "%s", s->name);
@@ -456,7 +456,7 @@ int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err)
 	rtnl->n_queued = 0;
 	rtnl->seq += n;
 	if (size < 0)
-		return sw_fail_sys(err, errno, "send %u messages to netlink", n);
+		return sw_fail_sys(err, errno, "send a netlink batch of size %u", n);
 	while (answered < n) {
 		size = receive_messages(rtnl, err);
 		if (size < 0)
@@ -642,11 +642,11 @@ static int request_dump(struct rtnetlink *rtnl, const struct dump *d, struct sw_
 	sent = send(nl_socket_get_fd(rtnl->socket), nlmsg_hdr(m), nlmsg_hdr(m)->nlmsg_len, 0);
 	nlmsg_free(m);
 	if (sent < 0)
-		return sw_fail_sys(err, errno, "send a dump request to netlink");
+		return sw_fail_sys(err, errno, "send a netlink dump request");
 	return 0;
 }
 
-/** Returns 1 if the state changed during the dump, which must then be repeated. */
+/** Returns 1 if the state changed during the dump, in which case the dump must be repeated. */
 static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_state *state,
 		     struct sw_error *err)
 {
@@ -670,7 +670,7 @@ static int read_dump(struct rtnetlink *rtnl, const struct dump *d, struct plan_s
 				return interrupted;
 			if (h->nlmsg_type == NLMSG_ERROR)
 				return sw_fail_sys(err, -((struct nlmsgerr *)nlmsg_data(h))->error,
-						   "dump of netlink type %d", d->type);
+						   "read a netlink dump of type %d", d->type);
 			d->parse(state, h);
 		}
 	}
@@ -697,7 +697,9 @@ int rtnetlink_read(struct rtnetlink *rtnl, struct plan_state *ret, struct sw_err
 	}
 	if (rc != 0) {
 		plan_state_fini(&state);
-		return rc < 0 ? rc : sw_fail(err, SW_EUNAVAIL, "interfaces keep changing");
+		return rc < 0 ? rc
+			      : sw_fail(err, SW_EUNAVAIL,
+					"the network state kept changing while it was being read");
 	}
 	*ret = state;
 	return 0;
@@ -715,7 +717,7 @@ int rtnetlink_find(struct rtnetlink *rtnl, const char *name, struct plan_state *
 	n = send(nl_socket_get_fd(rtnl->socket), nlmsg_hdr(m), nlmsg_hdr(m)->nlmsg_len, 0);
 	nlmsg_free(m);
 	if (n < 0)
-		return sw_fail_sys(err, errno, "ask netlink for %s", name);
+		return sw_fail_sys(err, errno, "send a netlink request for interface %s", name);
 	for (;;) {
 		n = receive_messages(rtnl, err);
 		if (n < 0)
@@ -731,7 +733,7 @@ int rtnetlink_find(struct rtnetlink *rtnl, const char *name, struct plan_state *
 			if (h->nlmsg_type != NLMSG_ERROR)
 				read_link(ret, h);
 			else if (e->error != -ENODEV)
-				return sw_fail_sys(err, -e->error, "find %s", name);
+				return sw_fail_sys(err, -e->error, "look up interface %s", name);
 			return 0;
 		}
 	}

@@ -37,12 +37,12 @@ struct rtnetlink_namespaces {
 };
 
 /**
- * Queues a step; sends the batch when it is full. An error may therefore come from an earlier step.
- * Queue PLAN_ADD_VXLAN steps on the host's socket, so that the devices' UDP sockets stay in the
- * host's namespace.
+ * Queues a step, first sending the current batch if it is full. An error may therefore come from an
+ * earlier step. Queue PLAN_ADD_VXLAN steps on the host's socket, so that the devices' UDP sockets
+ * stay in the host's namespace.
  */
 int rtnetlink_add(struct rtnetlink *rtnl, const struct plan_step *s,
 		  const struct rtnetlink_namespaces *namespaces,
 		  struct sw_error *err) SW_MUST_CHECK;
-/** Sends the queue and waits for the answers; returns the first error. */
+/** Sends the queued steps and waits for the replies. Returns the first error. */
 int rtnetlink_flush(struct rtnetlink *rtnl, struct sw_error *err) SW_MUST_CHECK;

@@ -13,7 +13,7 @@
 #include <netlink/msg.h>
 #include <sys/socket.h>
 
-enum { ANSWER_MAX = 4096 };
+enum { REPLY_MAX = 4096 };
 
 int rules_open(void)
 {
@@ -29,15 +29,15 @@ uint32_t rules_generation(int fd)
 			      .nlmsg_type = NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETGEN,
 			      .nlmsg_flags = NLM_F_REQUEST},
 		     .body = {.nfgen_family = AF_UNSPEC, .version = NFNETLINK_V0}};
-	char answer[ANSWER_MAX] __attribute__((aligned(8)));
-	struct nlmsghdr *h = (struct nlmsghdr *)answer;
+	char reply[REPLY_MAX] __attribute__((aligned(8)));
+	struct nlmsghdr *h = (struct nlmsghdr *)reply;
 	struct nlattr *attribute;
 	ssize_t n;
 
-	/* The kernel answers before send() returns, so recv() need not wait. */
+	/* The kernel replies before send() returns, so recv() need not wait. */
 	if (fd < 0 || send(fd, &request, sizeof request, 0) < 0)
 		return 0;
-	n = recv(fd, answer, sizeof answer, MSG_DONTWAIT);
+	n = recv(fd, reply, sizeof reply, MSG_DONTWAIT);
 	if (n < 0 || !nlmsg_ok(h, (int)n) ||
 	    h->nlmsg_type != (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_NEWGEN))
 		return 0;

@@ -27,7 +27,8 @@
  */
 enum { DEFERRED_FD_MAX = 511 };
 /*
- * Removals are split into batches, because no interface can be created while a removal is running.
+ * Removals are split into batches, because the kernel can't create interfaces while it is removing
+ * others.
  */
 enum { DROP_BATCH = 100 };
 enum { RESOLVER_ADDRESS = INADDR_LOOPBACK + 10 }; /* 127.0.0.11 */
@@ -107,14 +108,14 @@ int netns_load(struct netns *netns, struct sw_error *err)
 int netns_open(struct worker *w, struct netns *netns, const char *path, enum netns_mode mode,
 	       struct sw_error *err)
 {
-	struct sw_error reason;
-	int rc = ns_open(path, &netns->fd, &reason);
+	struct sw_error ns_err;
+	int rc = ns_open(path, &netns->fd, &ns_err);
 
 	netns->created = rc == SW_ENOTFOUND && mode != NETNS_FIND;
 	if (netns->created)
-		rc = ns_create(path, w->home_fd, mode == NETNS_CREATE_IPV6, &netns->fd, &reason);
+		rc = ns_create(path, w->home_fd, mode == NETNS_CREATE_IPV6, &netns->fd, &ns_err);
 	if (rc < 0)
-		return sw_fail(err, reason.code, "%s", reason.msg);
+		return sw_fail(err, ns_err.code, "%s", ns_err.msg);
 	rc = ns_enter(netns->fd, err);
 	if (rc < 0)
 		return rc;
@@ -248,15 +249,17 @@ static int open_resolver_socket(struct worker *w, int ns_fd, int *ret_fd, struct
 /**
  * Reads the state of two interfaces: the bridge, and the bridge's end of the sandbox's veth pair.
  */
-static int read_outer_end(const struct netns *bridge_ns, const struct plan_if *interface,
-			  struct plan_state *ret, struct sw_error *err)
+static int read_outer_links(const struct netns *bridge_ns, const struct plan_if *interface,
+			    struct plan_state *ret, struct sw_error *err)
 {
 	int rc = rtnetlink_find(bridge_ns->rtnl, interface->bridge_name, ret, err);
 
 	return rc == 0 ? rtnetlink_find(bridge_ns->rtnl, interface->outer_name, ret, err) : rc;
 }
 
-/** Adds a branch: an extra bridge linked to gw0. Each branch holds PLAN_BRANCH_SIZE sandboxes. */
+/**
+ * Adds a branch: an overflow bridge linked to gw0. Each branch holds PLAN_BRANCH_SIZE sandboxes.
+ */
 static int create_branch(struct worker *w, const struct plan_host *h, const char *name,
 			 struct sw_error *err)
 {
@@ -286,12 +289,12 @@ static int apply_interfaces(struct worker *w, const struct sync_order *order,
 
 		if (bridge_ns == NULL)
 			return SW_EIO;
-		rc = read_outer_end(bridge_ns, &desired->ifs[i], &outer, err);
+		rc = read_outer_links(bridge_ns, &desired->ifs[i], &outer, err);
 		if (rc == 0 && network_id == 0 &&
 		    plan_find_link(&outer, desired->ifs[i].bridge_name) == NULL) {
 			rc = create_branch(w, &order->host, desired->ifs[i].bridge_name, err);
 			if (rc == 0)
-				rc = read_outer_end(bridge_ns, &desired->ifs[i], &outer, err);
+				rc = read_outer_links(bridge_ns, &desired->ifs[i], &outer, err);
 		}
 		if (rc == 0) {
 			plan_if_diff(desired, i, &sandbox->state, &outer, &p);
@@ -403,7 +406,7 @@ int run_nft(struct sync_close_list *to_close, const char *commands, struct sw_er
 		close(lowest_free_fd);
 	ctx = nft_ctx_new(NFT_CTX_DEFAULT);
 	if (ctx == NULL)
-		return sw_fail(err, SW_EIO, "libnftables can't be initialized");
+		return sw_fail(err, SW_EIO, "failed to initialize libnftables");
 	rc = nftables_run(ctx, commands, NULL, err);
 	duplicate_fd = lowest_free_fd >= 0 && is_nft_socket(lowest_free_fd)
 			       ? fcntl(lowest_free_fd, F_DUPFD_CLOEXEC, 0)
@@ -418,11 +421,11 @@ static int apply_lb(struct worker *w, struct sync_order *order, struct sync_lb *
 		    struct sw_error *err)
 {
 	sw_autoclose int fd = -1;
-	struct sw_error reason;
-	int rc = ns_open(lb->path, &fd, &reason);
+	struct sw_error ns_err;
+	int rc = ns_open(lb->path, &fd, &ns_err);
 
 	if (rc < 0)
-		return sw_fail(err, reason.code, "%s", reason.msg);
+		return sw_fail(err, ns_err.code, "%s", ns_err.msg);
 	rc = ns_enter(fd, err);
 	if (rc < 0)
 		return rc;
@@ -486,7 +489,7 @@ static void drop_egress_links(struct worker *w, const struct sync_order *order)
 		plan_add_step(&plan, PLAN_DEL_MARKED_LINKS, PLAN_AT_BRIDGE, NULL);
 	if (plan.n > 0 && netns_open(w, &gate, path, NETNS_FIND, NULL) == 0 &&
 	    execute_plan(w, &gate, NULL, &plan, &err) < 0)
-		sw_warn("egress interfaces not removed in one batch",
+		sw_warn("failed to remove the egress interfaces in one batch",
 			SW_ERR(&err)); /* drop_namespace removes them one by one */
 	netns_fini(&gate);
 	plan_fini(&plan);
@@ -530,10 +533,10 @@ void sync_run(struct worker *w, struct sync_order *order)
 		return;
 	}
 	if ((order->verify_host || w->gate.fd < 0) && apply_gate(w, order, &order->err) < 0)
-		sw_wrap(&order->err, "the egress network");
+		sw_wrap(&order->err, "set up egress");
 	if (order->wireguard.needed &&
 	    apply_wireguard(w, &order->host, &order->wireguard, &order->wireguard.err) < 0)
-		sw_wrap(&order->wireguard.err, "encryption");
+		sw_wrap(&order->wireguard.err, "set up encryption");
 	for (size_t i = 0; i < order->n_nets; i++)
 		if (order->nets[i].encrypted && order->wireguard.err.code != 0)
 			/* never fall back to an unencrypted network */
@@ -552,12 +555,13 @@ void sync_run(struct worker *w, struct sync_order *order)
 
 		if (!sandbox_creation_failed(order, lb->task_id) &&
 		    apply_lb(w, order, lb, &lb->err) < 0)
-			sw_wrap(&lb->err, "virtual addresses of task %s", sw_id(lb->task_id).s);
+			sw_wrap(&lb->err, "update the load balancer of task %s",
+				sw_id(lb->task_id).s);
 	}
 	if (order->gate.text != NULL && apply_gate_ports(w, order, &order->gate.err) < 0)
-		sw_wrap(&order->gate.err, "published ports in the gate");
+		sw_wrap(&order->gate.err, "update the gate's rules for published ports");
 	if (apply_nat(w, order, &order->err) < 0)
-		sw_wrap(&order->err, "published ports");
+		sw_wrap(&order->err, "update the host's NAT rules");
 	else if (order->verify_host) /* any failure is reported by net_firewall_error */
 		(void)!apply_firewall(w, order, /* remove_all */ false, &order->firewall_err);
 	close_namespaces(w);

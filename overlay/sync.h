@@ -43,9 +43,7 @@ struct sync_lb { /* an update of a sandbox's load-balancing rules */
 	char *path, *text;         /* the sandbox's mount, and nftables commands; owned */
 	struct flow_filter *flows; /* owned: connections to end after the update */
 	size_t n_flows, cap_flows;
-	/*
-	 * owned; for each of the sandbox's networks, the lb_generation that is reached on success
-	 */
+	/* for each of the sandbox's networks, its lb_generation after this update; owned */
 	uint64_t *lb_generations;
 	uint32_t nft_generation; /* result: rules_generation after this update */
 	struct sw_error err;
@@ -60,10 +58,10 @@ struct sync_wireguard { /* the WireGuard interface, if a network needs it */
 
 struct sync_gate {           /* an update of the gate's rules for published ports */
 	char *text;          /* nftables commands, or NULL if there are none; owned */
-	char *takeover_text; /* commands to try first on a gate from an earlier run, or NULL; owned */
+	char *takeover_text; /* tried first, to reuse an earlier run's rules; or NULL; owned */
 	struct flow_filter *flows;
 	size_t n_flows, cap_flows;
-	/* the gate_state and the version of the ingress view that are reached if this succeeds */
+	/* the gate_state and the version of the ingress view that this update applies */
 	uint64_t state, version;
 	uint32_t nft_generation; /* rules_generation after our last update; in and out */
 	bool rules_changed;      /* result: another program changed the rules */
@@ -80,7 +78,7 @@ struct sync_drop {
 };
 
 /**
- * nftables sockets that are no longer needed. They are closed in the background, because close
+ * nftables sockets that are no longer needed. They are closed in the background, because close()
  * blocks until the kernel has finished the deletions made through them.
  */
 struct sync_close_list {
@@ -88,7 +86,7 @@ struct sync_close_list {
 	size_t n, cap;
 };
 
-/** An order. */
+/** A batch of work for an applier, and its results. */
 struct sync_order {
 	struct plan_host host; /* the order owns host.peers */
 	struct sync_gate gate;
@@ -115,7 +113,7 @@ struct sync_order {
 	 */
 	bool has_legacy_iptables;
 	struct sw_error firewall_err;
-	atomic_uint handovers; /* counts the handovers between threads; see applier.c */
+	atomic_uint handovers; /* synchronizes handovers between threads; see applier.c */
 };
 
 struct sync_order *sync_new(const char *run_dir, const char *prefix);
@@ -135,7 +133,7 @@ enum { APPLIER_CREATE, APPLIER_REMOVE, APPLIERS };
 int appliers_start(uv_loop_t *loop,
 		   void (*const on_done[APPLIERS])(void *arg, struct sync_order *order), void *arg,
 		   struct applier *ret[APPLIERS], struct sw_error *err) SW_MUST_CHECK;
-/** Takes ownership of the order. Call this only after the previous order's `on_done`. */
+/** Takes ownership of the order. Call this only after `on_done` has run for the previous order. */
 void applier_submit(struct applier *a, struct sync_order *takes_order);
 /**
  * Call this after the last `on_done`. `cb` is called on a later loop iteration, once the applier

@@ -60,13 +60,13 @@ static int explain_table_error(const struct firewall_table *table, const struct 
 	if (sw_streq(table->name, "firewalld"))
 		return sw_fail(err, SW_EPRECOND,
 			       "firewalld does not accept rules from other programs; run "
-			       "firewall-cmd --permanent --zone=trusted --add-interface=%s, and "
+			       "firewall-cmd --permanent --zone=trusted --add-interface=%s && "
 			       "firewall-cmd --reload",
 			       path->gate_interface);
 	return sw_fail(
 		err, SW_EPRECOND,
 		"table %s %s can't be changed (%.*s); add rules that accept traffic forwarded "
-		"from and to interface %s",
+		"to and from interface %s",
 		table->family, table->name, (int)strcspn(reason.msg, "\n"), reason.msg,
 		path->gate_interface);
 }
@@ -87,7 +87,7 @@ static int permit_in_table(struct worker *w, const struct firewall_table *table,
 	return rc;
 }
 
-/** Every table is tried, even if one can't be changed. */
+/** Adds our rules to all other programs' tables, continuing past any that can't be changed. */
 static int permit_in_nftables(struct worker *w, const char *own_table,
 			      const struct firewall_path *path, struct sw_error *err)
 {
@@ -119,7 +119,9 @@ static const struct family {
 	{"ip6", "/proc/self/net/ip6_tables_names", "ip6tables-legacy", "ip6tables-legacy-restore"},
 };
 
-/** Reads the table names from /proc, because listing the table with iptables would create it. */
+/**
+ * Reads the table names from /proc, because listing the filter table with iptables would create it.
+ */
 static bool has_filter_table(const struct family *f)
 {
 	sw_autofree char *names = NULL;

@@ -17,8 +17,9 @@
 #include <unistd.h>
 
 /**
- * Writes the gate's sysctls. By default, a new namespace filters by reverse path and passes bridged
- * packets to iptables. Either would drop packets from other gates, or between two containers.
+ * Writes the gate's sysctls. A new namespace may use reverse-path filtering and pass bridged
+ * packets to iptables. Both are turned off, because they would drop packets that come from other
+ * gates or travel between two containers.
  */
 static void write_gate_settings(void)
 {
@@ -26,7 +27,7 @@ static void write_gate_settings(void)
 		{"/proc/sys/net/ipv4/ip_forward", "1"},
 		{"/proc/sys/net/ipv4/fwmark_reflect", "1"},
 		/*
-		 * Only gw0 may answer ARP requests for the gateway's address. A branch (an extra
+		 * Only gw0 may answer ARP requests for the gateway's address. A branch (an overflow
 		 * bridge) that answered would receive the packets but not forward them.
 		 */
 		{"/proc/sys/net/ipv4/conf/all/arp_ignore", "1"},
@@ -75,8 +76,8 @@ static void set_interface_sysctl(const char *family, const char *interface, cons
 }
 
 /**
- * A host that forwards packets ignores router advertisements, and so loses its address and route,
- * unless accept_ra is 2 on each interface that relies on those advertisements.
+ * With forwarding on, Linux ignores router advertisements unless accept_ra is 2, so the host would
+ * lose its IPv6 address and route. We therefore first raise accept_ra to 2 wherever it is 1.
  */
 static void enable_ipv6_forwarding(void)
 {
@@ -130,16 +131,16 @@ static int apply_gate_devices(struct worker *w, const struct plan_host *h, struc
 	return rc;
 }
 
-static int check_route_conflict(const struct plan_host *h, const struct plan_state *host,
-				struct sw_error *err)
+static int check_subnet_conflict(const struct plan_host *h, const struct plan_state *host,
+				 struct sw_error *err)
 {
 	const char *conflict = plan_conflicting_interface(h, host);
 
 	if (conflict == NULL)
 		return 0;
 	return sw_fail(err, SW_EPRECOND,
-		       "interface %s has an address in %s/%u, the subnet of the containers: give "
-		       "them another one with egress-subnet in agent.conf",
+		       "interface %s has an address in the containers' subnet %s/%u; set "
+		       "egress-subnet in agent.conf to a different subnet",
 		       conflict, addr_text(ADDR_IPV4, h->gateway & cidr_mask(h->prefix)).s,
 		       h->prefix);
 }
@@ -169,7 +170,7 @@ static int apply_host_link(struct worker *w, const struct plan_host *h, struct s
 		if (existed)
 			break;
 	}
-	return rc == 0 ? check_route_conflict(h, &w->host.state, err) : rc;
+	return rc == 0 ? check_subnet_conflict(h, &w->host.state, err) : rc;
 }
 
 int apply_gate(struct worker *w, struct sync_order *order, struct sw_error *err)
@@ -203,7 +204,7 @@ int apply_gate_ports(struct worker *w, struct sync_order *order, struct sw_error
 	int rc;
 
 	if (w->gate.fd < 0)
-		return sw_fail(err, SW_EUNAVAIL, "the gate is not running");
+		return sw_fail(err, SW_EUNAVAIL, "the gate namespace has not been set up");
 	rc = ns_enter(w->gate.fd, err);
 	if (rc < 0)
 		return rc;

@@ -52,15 +52,18 @@ int tear_down_gate(struct worker *w, const struct sync_order *order,
  */
 bool sandbox_creation_failed(const struct sync_order *order, uint64_t task_id);
 void netns_fini(struct netns *netns);
-/** Reads the current state. The cost grows with the number of interfaces. */
+/**
+ * Reads the namespace's current state into `netns->state`. The cost grows with the number of
+ * interfaces.
+ */
 int netns_load(struct netns *netns, struct sw_error *err) SW_MUST_CHECK;
 /** Whether to create a missing namespace, and whether to enable IPv6 in it. */
 enum netns_mode { NETNS_FIND, NETNS_CREATE, NETNS_CREATE_IPV6 };
 int netns_open(struct worker *w, struct netns *netns, const char *path, enum netns_mode mode,
 	       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Executes each step on the socket of `bridge` or `sandbox`, depending on the step's `side`. VXLAN
- * devices are created on the host's socket.
+ * Executes each step in the namespace `bridge` or `sandbox`, depending on the step's `side`. VXLAN
+ * devices are created through the host's netlink socket.
  */
 int execute_plan(struct worker *w, struct netns *bridge, struct netns *sandbox,
 		 const struct plan *p, struct sw_error *err) SW_MUST_CHECK;
@@ -84,14 +87,14 @@ uint32_t current_rules_generation(struct sync_close_list *to_close);
 int run_nft(struct sync_close_list *to_close, const char *commands,
 	    struct sw_error *err) SW_MUST_CHECK;
 
-enum { WORKER_NAMESPACES = 32 }; /* each one uses two file descriptors */
+enum { CACHED_NAMESPACES_MAX = 32 }; /* each namespace uses two file descriptors */
 
 /** What an applier thread keeps between orders. */
 struct worker {
 	int home_fd; /* descriptor of the host's namespace */
 	struct netns host;
-	struct netns gate;                          /* opened when first needed */
-	struct netns namespaces[WORKER_NAMESPACES]; /* of networks; cached during one order */
+	struct netns gate;                              /* opened when first needed */
+	struct netns namespaces[CACHED_NAMESPACES_MAX]; /* of networks; kept for one order */
 	size_t n_namespaces;
 	struct nft_ctx *nft;
 	uint64_t wireguard_digest; /* digest of the WireGuard settings; 0 = none yet */

@@ -24,7 +24,7 @@ static int ensure_nft(struct worker *w, struct sw_error *err)
 {
 	if (w->nft == NULL)
 		w->nft = nft_ctx_new(NFT_CTX_DEFAULT);
-	return w->nft != NULL ? 0 : sw_fail(err, SW_EIO, "libnftables can't be initialized");
+	return w->nft != NULL ? 0 : sw_fail(err, SW_EIO, "failed to initialize libnftables");
 }
 
 /** Whether the host's tables are still exactly as we loaded them. */
@@ -58,8 +58,8 @@ static bool publishes_udp(const struct sync_order *order)
 }
 
 /**
- * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call it after the rules
- * have changed.
+ * Ends the stale UDP flows, if the old or the new rules publish a UDP port. Call this after the
+ * rules have changed.
  */
 static int end_host_flows(struct worker *w, const struct sync_order *order, struct sw_error *err)
 {

@@ -6,15 +6,15 @@
 
 #include <stdio.h>
 
-/** Uses the kernel's WireGuard, or a userspace implementation. */
+/** Tries the kernel's WireGuard first, and falls back to wireguard-go. */
 static int create_device(struct worker *w, const char *name, struct sw_error *err)
 {
 	struct plan_step step = {.op = PLAN_ADD_WIREGUARD};
 	struct plan p = {.steps = &step, .n = 1};
-	struct sw_error reason = {0};
+	struct sw_error ignored_err = {0};
 
 	snprintf(step.name, sizeof step.name, "%s", name);
-	if (execute_plan(w, &w->host, NULL, &p, &reason) == 0)
+	if (execute_plan(w, &w->host, NULL, &p, &ignored_err) == 0)
 		return 0;
 	return wireguard_start_process(name, err);
 }

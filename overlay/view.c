@@ -56,10 +56,10 @@ void view_task_name(const Pb__Endpoint *e, char *out, size_t size)
 }
 
 /**
- * Whether the host name can be a DNS name for this task alone. The service's name and aliases
- * can't, because they stand for all of its tasks.
+ * Whether the host name can serve as a DNS name for this task alone. It can't if it equals the
+ * service's name or one of its aliases, because those stand for all of the service's tasks.
  */
-static bool is_own_hostname(const Pb__Endpoint *e, const char *hostname)
+static bool is_task_specific_hostname(const Pb__Endpoint *e, const char *hostname)
 {
 	for (size_t i = 0; i < e->n_aliases; i++)
 		if (strcasecmp(e->aliases[i], hostname) == 0)
@@ -70,7 +70,7 @@ static bool is_own_hostname(const Pb__Endpoint *e, const char *hostname)
 
 /**
  * Calls `visit` with every name of the endpoint. Stops and returns false as soon as `visit` returns
- * false. With `with_shared`, the name and aliases of the endpoint's service are included.
+ * false. If `with_shared` is set, the name and aliases of the endpoint's service are included.
  */
 static bool visit_names(const Pb__Endpoint *e, bool with_shared,
 			bool (*visit)(void *arg, const char *name), void *arg)
@@ -98,7 +98,7 @@ static bool visit_names(const Pb__Endpoint *e, bool with_shared,
 		snprintf(name, sizeof name, "%.12s", sw_id(e->task_id).s);
 		return visit(arg, name);
 	}
-	return is_own_hostname(e, e->hostname) ? visit(arg, e->hostname) : true;
+	return is_task_specific_hostname(e, e->hostname) ? visit(arg, e->hostname) : true;
 }
 
 static bool visit_all_names(const Pb__Endpoint *e, bool (*visit)(void *arg, const char *name),

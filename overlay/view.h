@@ -40,23 +40,28 @@ void view_free(struct view *v);
  * if it existed.
  */
 bool view_drop_endpoint(struct view *v, uint64_t task_id);
-/** Merges a snapshot or a delta. Returns false, changing nothing, for an outdated delta. */
+/** Merges a snapshot or a delta. Ignores an outdated delta and returns false. */
 bool view_merge(struct view *v, const Pb__NetworkView *update);
 /** Records that this version has been applied to the kernel. */
 void view_mark_applied(struct view *v, uint64_t version);
-/** Returns false until the version that added the address has been applied to the kernel. */
+/** Whether the version that added the address has been applied to the kernel. */
 bool view_can_reach(const struct view *v, uint32_t address);
 
-/** Returns true for the drivers "overlay" and "bridge", and false for "host" and "none". */
+/**
+ * Whether the network needs its own bridge and interfaces: true for the drivers "overlay" and
+ * "bridge", false for "host" and "none".
+ */
 bool view_has_devices(const struct view *v);
 bool view_is_overlay(const struct view *v);
 /** Whether the network's traffic between nodes is encrypted. */
 bool view_is_encrypted(const struct view *v);
-/** The MTU that remains inside VXLAN. The underlay is the host network that carries VXLAN. */
+/**
+ * The underlay's MTU minus the VXLAN overhead. The underlay is the host network that carries VXLAN.
+ */
 uint32_t view_overlay_mtu(uint32_t underlay_mtu);
 /**
- * Returns the smallest underlay MTU among this node (`own_mtu`) and the peers of the ingress
- * network, which contains all nodes. Ignores nodes that are down, and nodes whose MTU is too small
+ * Returns the smallest underlay MTU in the cluster. `own_mtu` is this node's; the other nodes are
+ * the peers of the ingress network. Ignores nodes that are down, and nodes whose MTU is too small
  * for IPv6 within VXLAN, because adopting such an MTU would disable IPv6 in all containers of the
  * cluster. `ret_ignored_id` receives the ID of a node whose MTU is too small, or 0.
  */

@@ -139,8 +139,8 @@ static bool is_installed(const char *name)
 }
 
 /*
- * On a host that has just booted, the module may not be loaded yet. Looking up its netlink family
- * makes the kernel load the module before send() returns.
+ * On a host that has just booted, the WireGuard module may not be loaded yet. Looking up its
+ * netlink family makes the kernel load the module before send() returns.
  */
 static bool kernel_has_wireguard(void)
 {
@@ -169,8 +169,9 @@ int wireguard_check(struct sw_error *err)
 		return sw_fail(err, SW_EUNSUPP,
 			       "the program wg is not installed (package wireguard-tools)");
 	if (!kernel_has_wireguard() && !is_installed("wireguard-go"))
-		return sw_fail(err, SW_EUNSUPP,
-			       "the kernel has no WireGuard, and wireguard-go is not installed "
-			       "(package wireguard-go)");
+		return sw_fail(
+			err, SW_EUNSUPP,
+			"the kernel has no WireGuard support, and wireguard-go is not installed "
+			"(package wireguard-go)");
 	return 0;
 }
