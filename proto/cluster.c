@@ -22,16 +22,18 @@ uint64_t cluster_heartbeat_ms(const Pb__Cluster *c)
 int cluster_check(const Pb__Cluster *c, struct sw_error *err)
 {
 	if (c->task_history_limit < -1)
-		return sw_fail(err, SW_EINVAL,
-			       "task history limit %d: expected a number of tasks, or -1 for all",
-			       c->task_history_limit);
+		return sw_fail(
+			err, SW_EINVAL,
+			"invalid task history limit %d: expected a number of tasks, or -1 for all",
+			c->task_history_limit);
 	if (c->heartbeat_ms < MIN_HEARTBEAT_MS || c->heartbeat_ms > MAX_HEARTBEAT_MS)
-		return sw_fail(err, SW_EINVAL, "dispatcher heartbeat %llu ms: expected 500ms to 5m",
+		return sw_fail(err, SW_EINVAL,
+			       "invalid dispatcher heartbeat %llu ms: expected 500ms to 5m",
 			       (unsigned long long)c->heartbeat_ms);
 	if (c->node_cert_ms < HOUR_MS || c->node_cert_ms > MAX_CERT_HOURS * HOUR_MS)
-		return sw_fail(err, SW_EINVAL, "certificate expiry %llu ms: expected 1h to %lluh",
-			       (unsigned long long)c->node_cert_ms,
-			       (unsigned long long)MAX_CERT_HOURS);
+		return sw_fail(
+			err, SW_EINVAL, "invalid certificate expiry %llu ms: expected 1h to %lluh",
+			(unsigned long long)c->node_cert_ms, (unsigned long long)MAX_CERT_HOURS);
 	if (c->placement > PB__PLACEMENT_STRATEGY__PLACEMENT_BINPACK)
 		return sw_fail(err, SW_EINVAL, "unknown placement strategy %d", c->placement);
 	return 0;

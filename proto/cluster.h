@@ -13,7 +13,7 @@ enum {
 	CLUSTER_STATE_MAX = 1 << 30, /* maximum size in bytes of the state in a backup */
 };
 
-/** The error that a locked node returns. */
+/** The error message that a node returns while the swarm is locked (autolock). */
 #define CLUSTER_LOCKED_TEXT                                                                  \
 	"Swarm is encrypted and needs to be unlocked before it can be used. Use \"swarmctl " \
 	"unlock\" to unlock it"

@@ -8,8 +8,8 @@
 #define STACK_LABEL "com.docker.stack.namespace"
 
 /**
- * 64 hex digits. The first 16 are the task's ID, so that a manager can find any container of the
- * cluster.
+ * 64 hex digits. The first 16 are the task's ID, so that a manager can find any container in the
+ * cluster from its ID alone.
  */
 struct container_id {
 	char s[65];
@@ -30,7 +30,7 @@ static inline bool container_is_up(const Pb__Container *c)
 	       c->state == PB__CONTAINER_STATE__CONTAINER_RESTARTING;
 }
 
-/** A qsort comparator for pointers to containers. */
+/** A qsort comparator for an array of `Pb__Container *`. */
 int container_newest_first(const void *a, const void *b);
 
 /**
