@@ -349,13 +349,13 @@ static void a_port_is_probed_only_where_it_is_published(void **state)
 	}
 	port.binding = make_binding("", "missing");
 	assert_true(nat_probe_port(&port, false, &err) < 0);
-	assert_non_null(strstr(err.msg, "publish port 53 at interface missing of this node"));
+	assert_non_null(strstr(err.msg, "publish port 53 on interface missing of this node"));
 	/* For SCTP, only a conflict is an error, because the kernel may lack the protocol. */
 	port.protocol = PB__PROTOCOL__SCTP;
 	assert_int_equal(nat_probe_port(&port, false, &err), 0);
 	port.protocol = PB__PROTOCOL__SCTP + 1;
 	assert_int_equal(nat_probe_port(&port, false, &err), SW_EINVAL);
-	assert_string_equal(err.msg, "published port 53 of protocol 3 is not valid");
+	assert_string_equal(err.msg, "invalid published port 53 (protocol 3)");
 	assert_int_equal(nat_probe_port(&(struct nat_port){0}, false, &err), SW_EINVAL);
 }
 

@@ -64,7 +64,7 @@ static void a_lack_of_descriptors_is_reported(void **state)
 	assert_int_equal(setrlimit(RLIMIT_NOFILE, &limit), 0);
 	expect_error(rc[0], &err[0], "open a route netlink socket");
 	expect_error(rc[1], &err[1], "create an in-memory file");
-	expect_error(rc[2], &err[2], "open a socket to try port 80");
+	expect_error(rc[2], &err[2], "open a socket to probe port 80");
 	expect_error(rc[3], &err[3], "list the host's addresses");
 	expect_error(rc[4], &err[4], "open the connection tracker");
 	expect_error(rc[5], &err[5], "open a socket to read the underlay's MTU");
@@ -114,7 +114,7 @@ static void netlink_failures_are_retried_or_reported(void **state)
 	assert_int_equal(rtnetlink_open(&rtnl, &err), 0);
 	faults.last_seq = UINT32_MAX;
 	faults.interruptions = 5; /* a dump is attempted five times */
-	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "interfaces keep changing");
+	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "the network state kept changing");
 	faults.interruptions = 4;
 	assert_int_equal(rtnetlink_read(rtnl, &actual, &err), 0);
 	assert_int_equal(faults.interruptions, 0);
@@ -124,8 +124,8 @@ static void netlink_failures_are_retried_or_reported(void **state)
 	expect_error(rtnetlink_flush(rtnl, &err), &err, "read from netlink");
 	faults.recv_errno = 0;
 	faults.reply_errno = EPERM;
-	expect_error(rtnetlink_find(rtnl, "lo", &actual, &err), &err, "find lo");
-	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "dump of netlink type");
+	expect_error(rtnetlink_find(rtnl, "lo", &actual, &err), &err, "look up interface lo");
+	expect_error(rtnetlink_read(rtnl, &actual, &err), &err, "read a netlink dump of type");
 	faults.reply_errno = 0;
 	plan_state_fini(&actual);
 	rtnetlink_close(rtnl);
