@@ -72,8 +72,8 @@ static void handle_watch(struct rpc_stream *s, const ProtobufCMessage *m, void *
 
 	rpc_stream_set_ops(s, &watch_ops, server);
 	/*
-	 * The method tables don't grow, so an unknown service stays unknown. The stream stays open
-	 * nevertheless.
+	 * The method tables don't grow, so an unknown service stays unknown. The protocol requires
+	 * the stream to stay open anyway.
 	 */
 	if (status != SERVICE_UNKNOWN)
 		sw_list_append(&server->watchers, &s->watch_link);

@@ -1,6 +1,6 @@
 /*
- * A hub schedules the work of one server or channel. At the end of each loop iteration (a turn), it
- * runs the streams' callbacks and then flushes each connection's output.
+ * A hub schedules the work of one server or channel. It runs at the end of a loop iteration: it
+ * calls the streams' callbacks and then flushes each connection's output.
  */
 #include "base/assert.h"
 #include "proto/rpc/internal.h"
@@ -9,27 +9,27 @@ enum { READ_BUF_BYTES = 64 * 1024 };
 
 static void move_all(struct sw_list *from, struct sw_list *to)
 {
-	struct sw_list *l;
+	struct sw_list *link;
 
 	sw_list_init(to);
-	while ((l = sw_list_pop(from)) != NULL)
-		sw_list_append(to, l);
+	while ((link = sw_list_pop(from)) != NULL)
+		sw_list_append(to, link);
 }
 
 void hub_turn(struct hub *h)
 {
-	struct sw_list batch, *l;
+	struct sw_list batch, *link;
 
 	/*
-	 * Streams that become ready during this turn are served in the next turn, so that a busy
+	 * Streams that become ready during this run are served in the next one, so that a busy
 	 * stream can't starve the others.
 	 */
 	move_all(&h->ready, &batch);
-	while ((l = sw_list_pop(&batch)) != NULL)
-		stream_deliver_events(sw_list_entry(l, struct rpc_stream, ready_link));
+	while ((link = sw_list_pop(&batch)) != NULL)
+		stream_deliver_events(sw_list_entry(link, struct rpc_stream, ready_link));
 	move_all(&h->dirty, &batch);
-	while ((l = sw_list_pop(&batch)) != NULL)
-		conn_flush(sw_list_entry(l, struct conn, dirty_link));
+	while ((link = sw_list_pop(&batch)) != NULL)
+		conn_flush(sw_list_entry(link, struct conn, dirty_link));
 	h->after_turn(h);
 }
 
@@ -86,11 +86,11 @@ void stream_set_deadline(struct rpc_stream *s, uint64_t deadline)
 }
 
 void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
-	      void (*after_turn)(struct hub *))
+	      void (*after_run)(struct hub *))
 {
 	h->loop = loop;
 	h->closer = closer;
-	h->after_turn = after_turn;
+	h->after_turn = after_run;
 	sw_list_init(&h->ready);
 	sw_list_init(&h->dirty);
 	sw_later_init(&h->later, loop, closer, hub_on_later);

@@ -1,10 +1,11 @@
 /**
  * Internal declarations shared by the files of proto/rpc.
  *
- * Each server or channel has one hub, which runs streams and flushes connections at the end of a
- * loop iteration (a turn). Every callback to a stream's owner comes from the hub, never from inside
- * a function that the owner has called. A `struct conn` holds a connection's socket, TLS state and
- * nghttp2 session. A stream represents one RPC.
+ * Each server or channel has one hub, which runs at the end of a loop iteration to deliver the
+ * streams' events and flush the connections. Every callback to a stream's owner (the code that set
+ * its callbacks) comes from the hub, never from inside a function that the owner has called. A
+ * `struct conn` holds a connection's socket, TLS state and nghttp2 session. A stream represents one
+ * RPC.
  *
  * nghttp2's callbacks only record events and put the stream on the hub's list of ready streams.
  */
@@ -26,7 +27,7 @@ enum {
 	RPC_STREAM_WINDOW = 1 << 20,
 	RPC_CONN_WINDOW = 4 << 20,
 	RPC_MAX_STREAMS = 1000,
-	/* for a peer without a certificate; a joining node makes only one call at a time */
+	/* for a peer without a certificate, such as a joining node (one call at a time) */
 	RPC_MAX_STREAMS_ANONYMOUS = 4,
 	RPC_MAX_HEADER_BYTES = 16 * 1024,
 	RPC_MAX_UNHANDLED_BYTES = 64 << 20, /* bytes received but not yet handled, per connection */
@@ -41,8 +42,8 @@ enum {
 	RPC_LINGER_MS = 1000, /* how long a refused peer has to read the reason */
 	/*
 	 * How long a connection may stay open once the peer's root certificate is no longer
-	 * trusted. Clients check for a new root at each keepalive, so a legitimate peer reconnects
-	 * within this time.
+	 * trusted. Clients check whether the root has changed each time their keepalive timer
+	 * fires, so a legitimate peer reconnects within this time.
 	 */
 	RPC_OLD_ROOT_GRACE_MS = 60000,
 };
@@ -62,18 +63,18 @@ struct hub {
 	struct sw_list ready;     /* streams with events to deliver */
 	struct sw_list dirty;     /* connections with data to send */
 	size_t n_streams;
-	void (*after_turn)(struct hub *); /* the owner's hook; runs at the end of each turn */
+	void (*after_turn)(struct hub *); /* called after each run */
 	char *read_buf;
 };
 
 void hub_init(struct hub *h, uv_loop_t *loop, struct sw_closer *closer,
-	      void (*after_turn)(struct hub *));
-/** Schedules a turn. */
+	      void (*after_run)(struct hub *));
+/** Schedules the hub to run at the end of the loop iteration. */
 void hub_wake(struct hub *h);
-/** Runs a turn at once instead of scheduling it. For tests. */
+/** Runs the hub at once. Outside hub.c, only tests call this. */
 void hub_turn(struct hub *h);
 /**
- * Call this when no streams or connections are left. The closer reports when the hub has closed.
+ * Call this when no streams or connections are left. h->closer reports when the hub has closed.
  */
 void hub_close(struct hub *h);
 void hub_fini(struct hub *h);
@@ -104,7 +105,10 @@ struct conn {
 		uv_pipe_t pipe;
 	} uv;
 	uv_connect_t connect_req;
-	/* the handshake's timeout; later, the keepalive or an anonymous connection's lifetime */
+	/*
+	 * Enforces the handshake's timeout. After the handshake, a client uses it for keepalives,
+	 * and a server to disconnect a peer that is anonymous or no longer trusted.
+	 */
 	struct sw_timer timer;
 	struct sw_closer closer;
 	SSL *ssl; /* NULL on unix sockets */
@@ -155,7 +159,7 @@ void conn_start(struct conn *c, SSL_CTX *ctx);
 void conn_handshake(struct conn *c);
 /** Processes bytes received from the socket. */
 void conn_feed(struct conn *c, const void *p, size_t n);
-/** Schedules conn_flush for the end of the turn. */
+/** Schedules conn_flush for the hub's next run. */
 void conn_mark_dirty(struct conn *c);
 void conn_flush(struct conn *c);
 /** Ends the connection: its streams end with SW_EUNAVAIL. Does nothing if it has already ended. */
@@ -174,13 +178,13 @@ void conn_check_drained(struct conn *c);
 
 /** Registers a new connection that has not presented a certificate yet. May evict an older one. */
 void admission_begin(struct conn *c);
-/** After the handshake: admits the peer in its current role, or refuses it. */
+/** After the handshake: admits the peer with the role that it currently has, or refuses it. */
 void admission_authenticated(struct conn *c);
 /** Undoes admission_begin once the connection has presented a certificate or has ended. */
 void admission_end(struct conn *c);
 /** The length of the host in "host:port". */
 size_t host_length(const char *address);
-/** Calls `admit` again for every connection. */
+/** Calls the server's `admit` callback again for every connection. */
 void admission_recheck(struct rpc_server *s);
 
 /* ---- h2.c ---- */
@@ -247,7 +251,7 @@ struct rpc_stream {
 	struct sw_buf out; /* framed messages to send, starting at out_sent */
 	size_t out_sent;
 	unsigned n_received;       /* number of messages received */
-	ProtobufCMessage *request; /* the request of a single-message call */
+	ProtobufCMessage *request; /* server: the request, if the method takes just one */
 
 	enum phase phase;
 	enum side local, remote;
@@ -259,7 +263,7 @@ struct rpc_stream {
 	bool paused;
 	bool queue_full;   /* call on_writable when the queue has room */
 	bool notify_empty; /* call on_writable when the queue is empty */
-	bool fail_fast;    /* client: does not wait for another attempt to connect */
+	bool fail_fast;    /* client: fail if an attempt to connect fails */
 	bool got_trailers; /* client: the server has reported a status */
 	bool refused;      /* client: got REFUSED_STREAM, so the server never began the call */
 
@@ -283,7 +287,7 @@ struct rpc_stream {
 struct rpc_stream *stream_new(struct hub *h, size_t max_message);
 /** Schedules stream_deliver_events, which delivers the stream's pending events to its owner. */
 void stream_mark_ready(struct rpc_stream *s);
-/** Whether the call is still open on both sides and our last message has not been queued. */
+/** Whether the call has not ended and our last message has not been queued. */
 bool stream_can_send(const struct rpc_stream *s);
 /** The peer has sent its last frame. */
 void stream_on_remote_end(struct rpc_stream *s);
@@ -292,7 +296,7 @@ void stream_on_remote_end(struct rpc_stream *s);
  * with the code `h2_error`, unless that is NGHTTP2_NO_ERROR.
  */
 void stream_end(struct rpc_stream *s, const struct sw_error *status, uint32_t h2_error);
-/** Delivers the stream's pending events to its owner. Frees the stream after the last one. */
+/** Delivers the stream's pending events to its owner. Frees the stream after its final event. */
 void stream_deliver_events(struct rpc_stream *s);
 void stream_on_closed(struct rpc_stream *s, uint32_t h2_error);
 void stream_on_deadline(struct rpc_stream *s);
@@ -352,7 +356,7 @@ struct rpc_server {
 	struct sw_list watchers;  /* streams that watch the health service */
 	struct sw_list anonymous; /* connections without a certificate, oldest first */
 	unsigned n_anonymous;
-	bool recheck_admission;           /* call admission_recheck at the end of the turn */
+	bool recheck_admission;           /* call admission_recheck after the hub's next run */
 	struct sw_list forwards;          /* calls being forwarded to the leader */
 	uint64_t leader_wait_ms;          /* how long a call waits for a leader */
 	size_t n_forwards, forward_bytes; /* length of `forwards`; size of their requests */
@@ -380,8 +384,8 @@ void health_notify_watchers(struct rpc_server *s);
 /* ---- forward.c ---- */
 
 /**
- * Takes over a single-message call and forwards it to the leader, waiting for an election if
- * necessary.
+ * Takes over a call whose request is a single message, and forwards it to the leader, waiting for
+ * an election if necessary.
  */
 void forward_to_leader(struct rpc_stream *s);
 /** Call this when the leader may have changed. */
@@ -403,7 +407,9 @@ const char *role_name(enum rpc_role r);
 struct rpc_stream *channel_call(struct rpc_channel *c, const struct rpc_method *m,
 				uint64_t deadline_ms, struct rpc_peer *on_behalf_of,
 				const struct rpc_stream_ops *ops, void *arg);
-/** After the handshake: checks that this is the right server, and that it is still trusted. */
+/**
+ * After the handshake: passes the server to the channel's `admit` callback, which may refuse it.
+ */
 int channel_admit(struct conn *conn, struct sw_error *err) SW_MUST_CHECK;
 /** Call this when a stream ends while it is still waiting for a connection. */
 void channel_forget_waiting(struct rpc_channel *c);

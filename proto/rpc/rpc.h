@@ -38,7 +38,7 @@ enum rpc_role {
 	RPC_ROLE_VIEWER = 32, /* a read-only operator */
 };
 
-/** Whether the certificate is a person's, not a node's. */
+/** Whether the role belongs to a person rather than a node. */
 static inline bool rpc_role_is_person(enum rpc_role role)
 {
 	return role == RPC_ROLE_OPERATOR || role == RPC_ROLE_VIEWER;
@@ -54,9 +54,9 @@ struct rpc_peer {
 	const char *serial;
 	int64_t issued_ms, not_after_ms;
 	/*
-	 * Set by `admit` if the certificate is a manager's, but our copy of the cluster's state
-	 * does not list the node as a manager yet. Such a peer can't make calls on behalf of
-	 * others.
+	 * Set by the `admit` callback if the certificate is a manager's, but our copy of the
+	 * cluster's state does not list the node as a manager yet. Such a peer can't make calls on
+	 * behalf of others.
 	 */
 	bool unconfirmed;
 };
@@ -100,11 +100,11 @@ enum rpc_routing {
 /**
  * An RPC method. On the server, its handler is called once the request headers have been accepted.
  * For UNARY and SERVER_STREAM, the handler receives the single request message. For the other kinds
- * it receives NULL, and should call rpc_stream_set_ops. The handler answers, now or later, with
- * rpc_stream_send and rpc_stream_finish. A handler that answers later should set an on_end
+ * it receives NULL, and should call rpc_stream_set_ops. The handler answers, immediately or later,
+ * with rpc_stream_send and rpc_stream_finish. A handler that answers later should set an on_end
  * callback; the stream is freed when that callback returns. Without on_end, a stream whose call has
- * ended stays allocated (and discards messages sent on it) until rpc_stream_finish, _reply or
- * _cancel.
+ * ended stays allocated (and discards messages sent on it) until the handler calls
+ * rpc_stream_finish, rpc_stream_reply or rpc_stream_cancel.
  */
 struct rpc_method {
 	const char *path; /* "/swarm.v1.Control/List" */
@@ -140,8 +140,8 @@ void rpc_stream_cancel(struct rpc_stream *s);
 /** Pauses or resumes incoming messages. During a pause, flow control holds the sender back. */
 void rpc_stream_pause(struct rpc_stream *s, bool paused);
 /**
- * Returns the peer, or the original caller if the call was forwarded. Once the connection has
- * closed, the peer is anonymous, so copy anything that on_end needs beforehand.
+ * Returns the peer, or the original caller if the call was forwarded. Once the call has ended, it
+ * may return an anonymous peer instead, so copy in advance any details that on_end will need.
  */
 const struct rpc_peer *rpc_stream_peer(const struct rpc_stream *s);
 /** Returns the absolute deadline on uv_now's clock, or 0 if there is none. */
@@ -153,8 +153,9 @@ const char *rpc_stream_metadata(const struct rpc_stream *s, const char *name);
 
 /**
  * Forwards a call of any kind to another server that has the same method; this takes ownership of
- * the stream. The identity of the original caller is passed on too; the other server trusts it only
- * if we are a manager. `first` (may be NULL) is a message that was already read from the stream.
+ * the stream. The identity of the original caller is passed on too; the other server believes it
+ * only if we are a manager. `first` (may be NULL) is a message that was already read from the
+ * stream.
  */
 void rpc_forward(struct rpc_stream *s, struct rpc_channel *to, const ProtobufCMessage *first);
 
@@ -184,8 +185,8 @@ struct rpc_server_options {
 	 */
 	struct rpc_channel *(*leader_channel)(void *arg, struct sw_error *ret_err);
 	/**
-	 * Refuses a peer that has been revoked or belongs to another cluster, or gives it a lower
-	 * role than its certificate states. Called when a connection begins, and by
+	 * Decides whether to admit a peer. It can refuse the peer (for example, a revoked one), or
+	 * give it a lower role than its certificate states. Called when a connection begins, and by
 	 * rpc_server_recheck_admission. May be NULL.
 	 */
 	int (*admit)(void *arg, struct rpc_peer *peer, struct sw_error *err);
@@ -212,10 +213,11 @@ int rpc_server_port(const struct rpc_server *s);
 void rpc_server_leader_changed(struct rpc_server *s);
 void rpc_server_set_serving(struct rpc_server *s, bool serving); /* for health checks */
 /**
- * Call this when a node or an operator was removed, a role has changed, or a root certificate is no
- * longer trusted. `admit` is called again for every connection. Refused connections are closed, and
- * the peer sees SW_EREVOKED; calls that the new role does not allow are ended. Connections whose
- * certificate was signed by a former root are closed after a minute.
+ * Call this when a node or an operator has been removed, a role has changed, or a root certificate
+ * is no longer trusted. `admit` is called again for every connection. Refused connections are
+ * closed, and the peer sees SW_EREVOKED; calls that the new role does not allow are ended.
+ * Connections whose certificate was signed by a root that is no longer trusted are closed after a
+ * minute.
  */
 void rpc_server_recheck_admission(struct rpc_server *s);
 /**
@@ -232,8 +234,8 @@ struct rpc_channel_options {
 	size_t max_message;  /* 0 = 4 MiB */
 	uint64_t connect_ms; /* 0 = 5000 */
 	/*
-	 * A PING is sent after this time without traffic (20000 if left at 0). The peer has 1.5
-	 * times as long, at most 10 s, to answer.
+	 * The idle time after which a PING is sent; 0 = 20000. The peer must answer within 1.5
+	 * times this interval or 10 s, whichever is shorter.
 	 */
 	uint64_t keepalive_ms;
 	/**
@@ -291,13 +293,18 @@ void rpc_unary(struct rpc_channel *c, const struct rpc_method *m, const Protobuf
 /* ---- TLS ---- */
 
 /**
- * Creates a TLS configuration, for both servers and clients, from PEM text. Server side: client
- * certificates are requested and, if presented, must be signed by `ca`; a client without one has
- * RPC_ROLE_NONE. Client side: the server must present a manager certificate (OU swarm-manager) that
- * is signed by `ca` and belongs to the same cluster. Without `ca` (bootstrap) the client accepts
- * any server and gives it RPC_ROLE_NONE, so the server's answers must be checked by other means (a
- * joining node compares the reply of Ca.Root with the digest in its join token). For a client
- * without a certificate, `cert_pem` and `key_pem` are NULL. TLS 1.3 only, ALPN "h2".
+ * Creates a TLS configuration, for both servers and clients, from PEM text.
+ *
+ * Server side: client certificates are requested and, if presented, must be signed by `ca_pem`; a
+ * client without one has RPC_ROLE_NONE.
+ *
+ * Client side: the server must present a manager certificate (OU swarm-manager) that is signed by
+ * `ca_pem` and belongs to the same cluster. Without `ca_pem`, the client accepts any server and
+ * gives it RPC_ROLE_NONE, so the server's answers must be checked by other means (a joining node
+ * compares the reply of Ca.Root with the digest in its join token). For a client without a
+ * certificate, `cert_pem` and `key_pem` are NULL.
+ *
+ * Only TLS 1.3 is supported, with the ALPN protocol "h2".
  */
 struct rpc_tls *rpc_tls_new(const char *cert_pem, const char *key_pem, const char *ca_pem,
 			    struct sw_error *err);

@@ -41,9 +41,10 @@ static void add_table(struct rpc_server *s, const struct rpc_method *m, void *ar
 }
 
 /*
- * Rechecks admission if that was requested. A closing server closes its hub once the hub is unused.
+ * Rechecks admission if that was requested. If the server is closing, closes the hub once no
+ * listeners, connections or streams are left.
  */
-static void server_after_turn(struct hub *h)
+static void server_after_hub_run(struct hub *h)
 {
 	struct rpc_server *s = container_of(h, struct rpc_server, hub);
 
@@ -63,7 +64,7 @@ static void server_on_grace_expired(struct sw_timer *t)
 	struct rpc_server *s = container_of(t, struct rpc_server, grace_timer);
 	struct sw_error err;
 
-	sw_fail(&err, SW_EUNAVAIL, "the server has closed");
+	sw_fail(&err, SW_EUNAVAIL, "the server has shut down");
 	sw_list_each_safe (l, &s->conns)
 		conn_fail(sw_list_entry(l, struct conn, link), &err);
 	hub_wake(&s->hub);
@@ -96,7 +97,7 @@ struct rpc_server *rpc_server_new(uv_loop_t *loop, const struct rpc_server_optio
 	sw_list_init(&s->listeners);
 	sw_list_init(&s->watchers);
 	sw_list_init(&s->forwards);
-	hub_init(&s->hub, loop, &s->closer, server_after_turn);
+	hub_init(&s->hub, loop, &s->closer, server_after_hub_run);
 	sw_timer_init(&s->grace_timer, loop, &s->closer, server_on_grace_expired);
 	sw_timer_init(&s->leader_poll, loop, &s->closer, server_on_leader_poll);
 	add_table(s, health_methods, s);
@@ -227,7 +228,8 @@ static int identify_unix_peer(struct conn *c, struct sw_error *err)
 		return sw_fail(err, SW_EDENIED,
 			       "the caller's credentials can't be read from the socket");
 	if (cred.uid != 0 && cred.uid != geteuid())
-		return sw_fail(err, SW_EDENIED, "user %u may not use this socket: run it as root",
+		return sw_fail(err, SW_EDENIED,
+			       "user %u may not use this socket: run the command as root",
 			       (unsigned)cred.uid);
 	c->peer.role = RPC_ROLE_LOCAL;
 	snprintf(c->name, sizeof c->name, "local");
@@ -275,9 +277,9 @@ static void listener_on_connection(uv_stream_t *stream, int status)
 	c->uv.handle.data = c;
 	rc = uv_accept(stream, &c->uv.stream);
 	if (rc != 0)
-		sw_fail_uv(&err, rc, "accept");
+		sw_fail_uv(&err, rc, "accept a connection");
 	else if (s->n_conns > s->options.max_connections)
-		rc = sw_fail(&err, SW_EFULL, "more than %u connections",
+		rc = sw_fail(&err, SW_EFULL, "too many connections: the limit is %u",
 			     s->options.max_connections);
 	if (rc != 0)
 		conn_fail(c, &err);
@@ -304,7 +306,8 @@ int rpc_server_listen_tls(struct rpc_server *s, const char *address, struct rpc_
 	int rc;
 
 	if (!rpc_tls_can_serve(tls))
-		return sw_fail(err, SW_EINVAL, "a server needs a certificate, its key and the CA");
+		return sw_fail(err, SW_EINVAL,
+			       "a server needs a certificate, its key and a CA certificate");
 	rc = sw_listen_parse(address, &addr, err);
 	if (rc != 0)
 		return rc;
@@ -377,7 +380,7 @@ static int check_role(const struct rpc_stream *s, const struct rpc_method *m, st
 	if (peer->role == RPC_ROLE_VIEWER)
 		return sw_fail(err, SW_EDENIED,
 			       "the context of %s is read-only: "
-			       "%s needs one that was issued without --look",
+			       "%s requires a context issued without --look",
 			       peer->name, strrchr(m->path, '/') + 1);
 	for (size_t i = 0; i < SW_COUNT(roles); i++) {
 		size_t n = strlen(required);
@@ -431,8 +434,9 @@ void server_accept_call(struct rpc_stream *s)
 
 	if (!s->is_post || s->content_type == NULL ||
 	    sw_skip_prefix(s->content_type, "application/grpc") == NULL) {
-		refuse_call(s, SW_EINVAL,
-			    "not a gRPC request: expected a POST of application/grpc");
+		refuse_call(
+			s, SW_EINVAL,
+			"not a gRPC request: expected a POST with content type application/grpc");
 		return;
 	}
 	if (entry == NULL) {

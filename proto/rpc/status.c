@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Printable ASCII except '%' stays as it is; every other byte becomes %XX. */
+/* Printable ASCII except '%' is left unchanged; every other byte becomes %XX. */
 char *status_encode(const char *msg)
 {
 	static const char hex[] = "0123456789ABCDEF";
@@ -129,7 +129,7 @@ void status_from_h2(uint32_t h2_error, struct sw_error *err)
 		sw_fail(err, SW_EFULL, "the server is receiving too many calls");
 		return;
 	default:
-		sw_fail(err, SW_EINTERNAL, "the call failed: HTTP/2 %s",
+		sw_fail(err, SW_EINTERNAL, "the call failed with HTTP/2 error %s",
 			nghttp2_http2_strerror(h2_error));
 	}
 }
@@ -159,5 +159,6 @@ void status_from_http(int status, struct sw_error *err)
 		code = SW_EUNAVAIL;
 		break;
 	}
-	sw_fail(err, code, "the server answered HTTP %d, not gRPC", status);
+	sw_fail(err, code, "the server answered with HTTP status %d instead of a gRPC response",
+		status);
 }

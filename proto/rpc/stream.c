@@ -5,7 +5,7 @@
  *	   |           |           |               ^
  *	   +-----------+-----------+--> ABORTED ---+
  *
- * WAITING: a client's stream has no connection yet, or a server's stream is new.
+ * WAITING: a client's stream has no connection yet, or a server has not looked at the request yet.
  * CLOSED: nghttp2 has seen the last frame. Pending messages are still delivered.
  * ABORTED: cancelled, past its deadline, or disconnected. Pending messages are dropped.
  * NOTIFIED: on_end was called. The stream is freed at once, or when its owner finishes it.
@@ -188,8 +188,8 @@ ssize_t stream_provide_data(struct rpc_stream *s, uint8_t *buf, size_t n, uint32
 		memcpy(buf, s->out.data + s->out_sent, count);
 		s->out_sent += count;
 		/*
-		 * Dropping the sent bytes means moving the unsent ones, so wait until everything
-		 * has been sent, or at least enough to justify the cost.
+		 * Dropping the sent bytes means moving the unsent ones, so do it only when
+		 * everything has been sent, or when enough has been sent to justify the cost.
 		 */
 		if (s->out_sent == s->out.len || s->out_sent > RPC_QUEUE_BYTES / 2) {
 			sw_buf_drop(&s->out, s->out_sent);
@@ -281,8 +281,11 @@ bool stream_can_send(const struct rpc_stream *s)
 
 static void fail_call(struct rpc_stream *s, const struct sw_error *err);
 
-/* Schedules sending if the message was queued. Otherwise it was too big, and the call fails. */
-static void after_send(struct rpc_stream *s, bool queued)
+/*
+ * If the message was queued, schedules its transmission. Otherwise, the message was too big, so
+ * fails the call.
+ */
+static void send_or_fail(struct rpc_stream *s, bool queued)
 {
 	struct sw_error err;
 
@@ -295,7 +298,7 @@ static void after_send(struct rpc_stream *s, bool queued)
 }
 
 /* Whether the queue can take another message. If not, on_writable is called once it can. */
-static bool check_queue_space(struct rpc_stream *s)
+static bool has_queue_space(struct rpc_stream *s)
 {
 	if (rpc_stream_queued(s) < RPC_QUEUE_BYTES)
 		return true;
@@ -307,10 +310,10 @@ bool rpc_stream_send(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	if (!stream_can_send(s))
 		return true;
-	if (!check_queue_space(s))
+	if (!has_queue_space(s))
 		return false;
-	after_send(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
-			      frame_pack(&s->out, m));
+	send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
+				frame_pack(&s->out, m));
 	return true;
 }
 
@@ -318,9 +321,9 @@ bool rpc_stream_send_packed(struct rpc_stream *s, const void *p, size_t n)
 {
 	if (!stream_can_send(s))
 		return true;
-	if (!check_queue_space(s))
+	if (!has_queue_space(s))
 		return false;
-	after_send(s, n <= s->max_message && frame_wrap(&s->out, p, n));
+	send_or_fail(s, n <= s->max_message && frame_wrap(&s->out, p, n));
 	return true;
 }
 
@@ -328,7 +331,7 @@ void stream_force_send(struct rpc_stream *s, const void *p, size_t n)
 {
 	if (!stream_can_send(s))
 		return;
-	after_send(s, n <= s->max_message && frame_wrap(&s->out, p, n));
+	send_or_fail(s, n <= s->max_message && frame_wrap(&s->out, p, n));
 	if (rpc_stream_queued(s) >= RPC_QUEUE_BYTES)
 		s->queue_full = true;
 }
@@ -354,7 +357,8 @@ void rpc_stream_half_close(struct rpc_stream *s)
 }
 
 /*
- * Sends the status after any queued messages. If none were sent, the status is the whole response.
+ * Sends the status after any queued messages. If the call has produced no messages, the status is
+ * the whole response.
  */
 static void send_status(struct rpc_stream *s, const struct sw_error *err)
 {
@@ -396,8 +400,8 @@ void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 void rpc_stream_reply(struct rpc_stream *s, const ProtobufCMessage *m)
 {
 	if (stream_can_send(s))
-		after_send(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
-				      frame_pack(&s->out, m));
+		send_or_fail(s, protobuf_c_message_get_packed_size(m) <= s->max_message &&
+					frame_pack(&s->out, m));
 	rpc_stream_finish(s, NULL);
 }
 
@@ -542,7 +546,7 @@ static void deliver_messages(struct rpc_stream *s)
 
 /* ---- Ending and event delivery ---- */
 
-/* Returns the status from the trailers, or an error if they are missing. */
+/* Returns the status from the trailers (NULL for OK), or an error if they are missing. */
 static struct sw_error *client_status(const struct rpc_stream *s)
 {
 	struct sw_error err = {0};
@@ -567,7 +571,7 @@ void stream_on_closed(struct rpc_stream *s, uint32_t h2_error)
 		stream_detach(s);
 		stream_mark_ready(s);
 	} else if (s->server_side) {
-		sw_fail(&err, SW_ECANCELED, "the caller has cancelled");
+		sw_fail(&err, SW_ECANCELED, "the caller has cancelled the call");
 		stream_end(s, &err, NGHTTP2_NO_ERROR);
 	} else if (s->got_trailers || h2_error == NGHTTP2_NO_ERROR) {
 		s->status = client_status(s);

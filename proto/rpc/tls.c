@@ -22,7 +22,7 @@ struct rpc_tls {
 	unsigned refs;
 	unsigned version; /* increases when the certificate or the roots change */
 	SSL_CTX *ctx;
-	char cluster[33]; /* cluster ID: the O field of our certificate, or else of the CA's */
+	char cluster[33]; /* cluster ID: the O field of our certificate or, without one, the CA's */
 	bool has_cert, has_ca;
 };
 
@@ -53,7 +53,7 @@ static int use_cert(SSL_CTX *ctx, const char *cert_pem, const char *key_pem, str
 	return 0;
 }
 
-/* Trusts one root certificate, or several while the root is being replaced. */
+/* Trusts one root certificate, or several during a root rotation. */
 static int use_ca(SSL_CTX *ctx, const char *ca_pem, struct sw_error *err)
 {
 	X509_STORE *store = SSL_CTX_get_cert_store(ctx);
@@ -118,8 +118,7 @@ static int build_context(struct rpc_tls *t, const char *cert, const char *key, c
 	int rc = 0;
 
 	if ((cert == NULL) != (key == NULL))
-		return sw_fail(err, SW_EINVAL,
-			       "a certificate needs its key, and a key its certificate");
+		return sw_fail(err, SW_EINVAL, "a certificate and its key must be given together");
 	if (cert != NULL || ca != NULL)
 		rc = pki_subject_of(cert != NULL ? cert : ca, &subject, err);
 	if (rc != 0)
@@ -212,11 +211,11 @@ static int check_subject(const struct conn *c, const X509 *x509, struct pki_subj
 			       "the certificate belongs to cluster %s; this is cluster %s",
 			       subject.o, c->expected_cluster);
 	if (c->expected_node[0] != 0 && !sw_streq(subject.cn, c->expected_node))
-		return sw_fail(err, SW_EDENIED, "node %s answered, expected node %s", subject.cn,
-			       c->expected_node);
+		return sw_fail(err, SW_EDENIED, "expected node %s, but node %s answered",
+			       c->expected_node, subject.cn);
 	if (c->expect_manager && !sw_streq(subject.ou, PKI_OU_MANAGER))
-		return sw_fail(err, SW_EDENIED, "%s is a %s, expected a manager", subject.cn,
-			       subject.ou);
+		return sw_fail(err, SW_EDENIED, "expected a manager, but %s has the role %s",
+			       subject.cn, subject.ou);
 	for (size_t i = 0; i < SW_COUNT(roles); i++) {
 		if (!sw_streq(subject.ou, roles[i].ou))
 			continue;
@@ -237,7 +236,8 @@ static int tls_on_verify(int ok, X509_STORE_CTX *store)
 
 	if (!ok) {
 		if (c->verify_error.code == 0)
-			sw_fail(&c->verify_error, SW_EAUTH, "the other end's certificate: %s",
+			sw_fail(&c->verify_error, SW_EAUTH,
+				"cannot verify the other end's certificate: %s",
 				X509_verify_cert_error_string(X509_STORE_CTX_get_error(store)));
 		return 0;
 	}
@@ -312,7 +312,7 @@ int rpc_tls_identify_peer(struct conn *c, struct sw_error *err)
 	snprintf(c->serial, sizeof c->serial, "%s", subject.serial);
 	snprintf(c->name, sizeof c->name, "%s", subject.cn);
 	if (!rpc_role_is_person(role) && !sw_id_parse(subject.cn, &c->peer.node_id))
-		return sw_fail(err, SW_EDENIED, "the certificate's CN %s is not a node id",
+		return sw_fail(err, SW_EDENIED, "the certificate's CN %s is not a node ID",
 			       subject.cn);
 	return 0;
 }
