@@ -18,15 +18,15 @@ struct build {
 	struct bld_file file;
 	struct bld_program program;
 	char **global_args;             /* NAME=value of the ARGs before the first FROM */
-	char created[32];               /* SOURCE_DATE_EPOCH as text, or "" if it was not given */
+	char created[32];               /* SOURCE_DATE_EPOCH in RFC 3339 format, or "" if unset */
 	char *mounts_dir, *secrets_dir; /* folders that hold mount points and secret files */
 	struct stage *stages;           /* one for each of program.stages */
 	pthread_mutex_t lock;
 	pthread_cond_t changed;    /* signalled when a step or a stage ends */
 	unsigned free_slots;       /* how many more steps may run concurrently */
 	unsigned last_step_number; /* steps are numbered to identify them in events */
-	char **held_layers;        /* diff IDs of the layers that are held until the build ends */
-	char **pinned_images;      /* IDs of the images that are pinned until the build ends */
+	char **held_layers;        /* diff IDs of the layers to release when the build ends */
+	char **pinned_images;      /* IDs of the images to unpin when the build ends */
 	struct bld_warnings warnings;
 	/* The first failure. Steps read `failed` without the lock. */
 	atomic_bool failed;
@@ -35,7 +35,7 @@ struct build {
 };
 
 /** Sends a struct bld_event with these fields to b->host. May be called from any thread. */
-void build_event(struct build *b, enum bld_event_kind kind, unsigned vertex, const char *name,
-		 const char *text, uint64_t duration_ms);
+void build_emit_event(struct build *b, enum bld_event_kind kind, unsigned step_number,
+		      const char *name, const char *text, uint64_t duration_ms);
 /** The --build-context with this name, or NULL. */
 const struct bld_named_context *build_find_named_context(const struct build *b, const char *name);

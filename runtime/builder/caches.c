@@ -58,7 +58,7 @@ static int open_and_lock_folder(const char *dir, const char *id, int lock_mode, 
 		if (fd < 0 && errno == ENOENT)
 			continue;
 		if (fd < 0)
-			return sw_fail_sys(err, errno, "cache %s", id);
+			return sw_fail_sys(err, errno, "open cache %s", id);
 		if (lock_folder(fd, lock_mode | LOCK_NB) < 0) {
 			rc = errno == EWOULDBLOCK ? 1
 						  : sw_fail_sys(err, errno, "lock cache %s", id);
@@ -116,7 +116,7 @@ static int by_most_recent_use(const void *a, const void *b)
 						   : strcmp(x->name, y->name);
 }
 
-/* Disk usage; a file's size is divided among its hard links. */
+/* Returns a folder's disk usage in bytes. A file's size is divided among its hard links. */
 static uint64_t disk_usage(char *dir)
 {
 	char *const roots[] = {dir, NULL};
@@ -158,7 +158,7 @@ static size_t list_folders(const char *caches_dir, struct folder **ret)
 	return n;
 }
 
-/* Returns 1 if the folder was removed, 0 if it is in use or no longer exists. */
+/* Returns 1 if the folder was removed, or 0 if it is in use or no longer exists. */
 static int remove_folder(const char *caches_dir, const char *name, struct sw_error *err)
 {
 	sw_autofree char *dir = sw_asprintf("%s/%s", caches_dir, name);

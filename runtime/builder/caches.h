@@ -1,5 +1,5 @@
 /**
- * Manages the folders behind RUN --mount=type=cache, which are kept between builds. A step (a
+ * Manages the folders that back RUN --mount=type=cache, and keeps them between builds. A step (a
  * running RUN instruction) holds a lock on each folder that it uses, so that the folder can't be
  * removed while in use. These functions may be called concurrently from several threads and
  * processes.

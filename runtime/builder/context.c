@@ -22,11 +22,14 @@
 #include <sys/sendfile.h>
 #include <sys/stat.h>
 
-enum { KEEP_RECENT_S = 600, SENDFILE_MAX = 64 << 20 };
+enum {
+	KEEP_RECENT_S = 600, /* files used this recently are never pruned */
+	SENDFILE_MAX = 64 << 20,
+};
 
 struct entry {
 	char *path;
-	char *target; /* of a symbolic link, or NULL */
+	char *target; /* a symbolic link's target, or NULL */
 	mode_t mode;
 	uint64_t size;
 	int64_t mtime; /* seconds; not part of any digest */
@@ -118,9 +121,9 @@ static int charge_quota(struct bld_context *c, size_t bytes, struct sw_error *er
 	atomic_fetch_sub(&total_entries, 1);
 	atomic_fetch_sub(&total_path_bytes, bytes);
 	return sw_fail(err, SW_ETOOBIG,
-		       "context: all builds of a node together may hold %d entries with %d MiB of "
-		       "paths, and this one has %zu so far: exclude files in .dockerignore, or "
-		       "wait for other builds",
+		       "context: the builds on a node share a limit of %d entries and %d MiB of "
+		       "paths (entries in this context so far: %zu); exclude files with "
+		       ".dockerignore, or wait for other builds to finish",
 		       BLD_CONTEXT_ENTRIES_MAX, BLD_CONTEXT_PATHS_MAX >> 20, c->n);
 }
 
@@ -136,9 +139,10 @@ int bld_context_add(struct bld_context *c, const char *path, mode_t mode, uint64
 		return sw_fail(err, SW_EINVAL, "context: %.200s is not a file, folder or link",
 			       path);
 	if (S_ISREG(mode) && (strlen(hex) != 64 || !sw_unhex(hex, sizeof e.digest, e.digest)))
-		return sw_fail(err, SW_EINVAL, "context: %.200s has no digest", path);
+		return sw_fail(err, SW_EINVAL, "context: %.200s has no valid digest", path);
 	if (S_ISLNK(mode) && (*target == 0 || strlen(target) > BLD_CONTEXT_PATH_MAX))
-		return sw_fail(err, SW_EINVAL, "context: the link %.200s has no target", path);
+		return sw_fail(err, SW_EINVAL, "context: the link %.200s has no valid target",
+			       path);
 	rc = charge_quota(c, strlen(path) + (S_ISLNK(mode) ? strlen(target) : 0), err);
 	if (rc < 0)
 		return rc;
@@ -162,7 +166,7 @@ int bld_context_seal(struct bld_context *c, struct sw_error *err)
 	for (size_t i = 0; i < c->n; i++) {
 		c->sorted_index[c->entries[i].index] = (uint32_t)i;
 		if (i > 0 && sw_streq(c->entries[i - 1].path, c->entries[i].path))
-			return sw_fail(err, SW_EINVAL, "context: %.200s occurs twice",
+			return sw_fail(err, SW_EINVAL, "context: %.200s is listed twice",
 				       c->entries[i].path);
 	}
 	return 0;
@@ -190,8 +194,8 @@ static char *pool_path(const struct bld_context *c, const struct entry *e)
 }
 
 /*
- * Whether the pool has the entry's content. If so, refreshes the file's mtime, so that it is not
- * pruned before the build has read it.
+ * Whether the pool has the entry's content. If so, refreshes the file's mtime, so that the file is
+ * not pruned before the build has read it.
  */
 static bool touch_if_in_pool(const struct bld_context *c, const struct entry *e)
 {
@@ -285,7 +289,7 @@ int bld_context_put(struct bld_context *c, uint32_t index, const void *p, size_t
 
 	if (index >= c->n || c->sorted_index == NULL ||
 	    !S_ISREG(c->entries[c->sorted_index[index]].mode))
-		return sw_fail(err, SW_EINVAL, "context: no file has the number %u", index);
+		return sw_fail(err, SW_EINVAL, "context: there is no file with index %u", index);
 	e = &c->entries[c->sorted_index[index]];
 	if (c->fd >= 0 && c->receiving_index != index)
 		return sw_fail(err, SW_EINVAL, "context: the parts of two files are interleaved");
@@ -344,8 +348,8 @@ static void digest_entry(struct sw_sha256 *hash, const struct entry *e, const ch
 }
 
 /*
- * Hashes everything below a folder. For a folder "a", searches for "a/" rather than "a", because a
- * sibling such as "a.b" sorts between the folder and its entries.
+ * Hashes everything below a folder. For a folder "a", the binary search looks for "a/" rather than
+ * "a", because a sibling such as "a.b" sorts between the folder and its entries.
  */
 static void digest_below(struct sw_sha256 *hash, const struct bld_context *c, const char *dir,
 			 const struct bld_ignore *exclude)
@@ -495,17 +499,18 @@ static int make_entry(const struct bld_context *c, int root_fd, const struct ent
 	}
 	if (S_ISLNK(e->mode))
 		return symlinkat(e->target, root_fd, e->path) < 0
-			       ? sw_fail_sys(err, errno, "link %s", e->path)
+			       ? sw_fail_sys(err, errno, "create link %s", e->path)
 			       : 0;
 	pool_file = pool_path(c, e);
 	if (linkat(AT_FDCWD, pool_file, root_fd, e->path, 0) < 0) {
-		int rc = errno == EMLINK ? replace_with_copy(pool_file, err)
-					 : sw_fail_sys(err, errno, "content of %s", e->path);
+		int rc = errno == EMLINK
+				 ? replace_with_copy(pool_file, err)
+				 : sw_fail_sys(err, errno, "create a hard link for %s", e->path);
 
 		if (rc < 0)
 			return rc;
 		if (linkat(AT_FDCWD, pool_file, root_fd, e->path, 0) < 0)
-			return sw_fail_sys(err, errno, "content of %s", e->path);
+			return sw_fail_sys(err, errno, "create a hard link for %s", e->path);
 	}
 	(void)utimensat(AT_FDCWD, pool_file, NULL, 0); /* mark it as recently used */
 	return 0;
@@ -569,7 +574,7 @@ static int by_most_recent_use(const void *a, const void *b)
 }
 
 /*
- * Appends the pool's files to *files. They are in subfolders, one level down (see pool_path).
+ * Appends the pool's files to *files, descending one level into its subfolders (see pool_path).
  */
 static void list_pool(const char *dir, struct pool_file **files, size_t *n, size_t *cap, int depth)
 {

@@ -7,7 +7,7 @@
  *
  * Paths come from another machine, so they are checked: they must be clean, relative and free of
  * "..". All contexts of this process together hold at most BLD_CONTEXT_ENTRIES_MAX entries and
- * BLD_CONTEXT_PATHS_MAX bytes of paths. Only bld_context_tree takes a lock.
+ * BLD_CONTEXT_PATHS_MAX bytes of paths. bld_context_tree is the only function that takes a lock.
  */
 #pragma once
 
@@ -16,7 +16,7 @@
 
 #include <sys/types.h>
 
-enum { BLD_CONTEXT_PATHS_MAX = 256 << 20 };
+enum { BLD_CONTEXT_PATHS_MAX = 256 << 20 }; /* bytes of paths in all contexts */
 
 struct bld_context;
 
@@ -56,14 +56,14 @@ int bld_context_read_file(const struct bld_context *c, const char *path, size_t 
 /**
  * Computes a digest of everything that matches the pattern and is not excluded. Returns
  * SW_ENOTFOUND if the pattern matches nothing. Returns SW_EUNSUPP if a path passes through a
- * symbolic link; the caller must then hash the files in bld_context_tree instead.
+ * symbolic link; the caller must then hash the files in the folder that bld_context_tree returns.
  */
 int bld_context_digest(const struct bld_context *c, const char *pattern,
 		       const struct bld_ignore *exclude, char *hex,
 		       struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns a folder that holds the context's files. It is created on first use and removed with the
- * context.
+ * Returns the path of a folder that holds the context's files. The folder is created on first use
+ * and removed with the context.
  */
 int bld_context_tree(struct bld_context *c, struct img_store *store, const char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -127,8 +127,8 @@ static void copy_xattrs(int in, int out)
 }
 
 /*
- * Returns the modification time from c->mtime_source, or else from `st`. `rel` is the file's path
- * relative to c->source.
+ * Returns the modification time that c->mtime_source has for the file, or else the one in `st`.
+ * `rel` is the file's path relative to c->source.
  */
 static int64_t source_mtime(const struct bld_copy *c, const char *rel, const struct stat *st)
 {
@@ -161,8 +161,8 @@ static int set_metadata(const struct bld_copy *c, int dir_fd, const char *name,
  * Copies a regular file's content, owner and extended attributes. The owner is set before the
  * attributes, because chown clears file capabilities.
  */
-static int fill_file(const struct bld_copy *c, int in, int out, const char *name,
-		     struct sw_error *err)
+static int copy_data_and_attrs(const struct bld_copy *c, int in, int out, const char *name,
+			       struct sw_error *err)
 {
 	struct stat st;
 	int rc = copy_data(c, in, out, name, err);
@@ -188,7 +188,7 @@ static int copy_file(const struct bld_copy *c, int from_dir, const char *name, i
 	out = openat(to_dir, to_name, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", to_name);
-	return fill_file(c, in, out, to_name, err);
+	return copy_data_and_attrs(c, in, out, to_name, err);
 }
 
 static int copy_special_file(int from_dir, const char *name, int to_dir, const char *to_name,
@@ -203,7 +203,7 @@ static int copy_special_file(int from_dir, const char *name, int to_dir, const c
 			return sw_fail_sys(err, errno, "read link %s", name);
 		target[n] = 0;
 		return symlinkat(target, to_dir, to_name) < 0
-			       ? sw_fail_sys(err, errno, "link %s", to_name)
+			       ? sw_fail_sys(err, errno, "create link %s", to_name)
 			       : 0;
 	}
 	if (mknodat(to_dir, to_name, st->st_mode, st->st_rdev) < 0)
@@ -211,8 +211,9 @@ static int copy_special_file(int from_dir, const char *name, int to_dir, const c
 	return 0;
 }
 
-/* Removes a file that is in the way. A file can't replace a folder, or vice versa. */
-static int clear_dest(int to_dir, const char *to_name, bool source_is_folder, struct sw_error *err)
+/* Removes a file that is in the way. Fails if a file would replace a folder, or vice versa. */
+static int remove_existing_dest(int to_dir, const char *to_name, bool source_is_folder,
+				struct sw_error *err)
 {
 	struct stat st;
 
@@ -262,7 +263,7 @@ static int copy_entry(const struct bld_copy *c, int from_dir, const char *name, 
 		return 0;
 	st.st_mtime = source_mtime(c, rel, &st);
 	is_folder = S_ISDIR(st.st_mode);
-	rc = clear_dest(to_dir, to_name, is_folder, err);
+	rc = remove_existing_dest(to_dir, to_name, is_folder, err);
 	if (rc == 0 && is_folder)
 		rc = copy_folder(c, from_dir, name, to_dir, to_name, rel, depth, err);
 	else if (rc == 0 && S_ISREG(st.st_mode))
@@ -295,8 +296,8 @@ static int copy_tree(const struct bld_copy *c, int from_dir, int to_dir, const c
 }
 
 /*
- * Opens the folder that holds `path`, creating any missing folders, and returns the last component
- * of the path.
+ * Opens the folder that holds `path`, creating any missing folders, and stores the last component
+ * of the path in *ret_name.
  */
 static int open_parent(const struct bld_copy *c, const char *path, int *ret_fd, char **ret_name,
 		       struct sw_error *err)
@@ -350,7 +351,7 @@ static int copy_one_file(const struct bld_copy *c, int path_fd, const struct sta
 	int rc = open_dest_parent(c, source, dest, &to_dir, &name, err);
 
 	if (rc == 0)
-		rc = clear_dest(to_dir, name, false, err);
+		rc = remove_existing_dest(to_dir, name, false, err);
 	if (rc < 0)
 		return rc;
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", path_fd);
@@ -360,7 +361,7 @@ static int copy_one_file(const struct bld_copy *c, int path_fd, const struct sta
 	out = openat(to_dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (out < 0)
 		return sw_fail_sys(err, errno, "create %s", dest);
-	rc = fill_file(c, in, out, source, err);
+	rc = copy_data_and_attrs(c, in, out, source, err);
 	return rc == 0 ? set_metadata(c, to_dir, name, st, err) : rc;
 }
 
@@ -386,7 +387,7 @@ int bld_copy_path(const struct bld_copy *options, const char *source, const char
 
 		rc = open_dest_parent(c, source, dest, &to_dir, &name, err);
 		if (rc == 0)
-			rc = clear_dest(to_dir, name, false, err);
+			rc = remove_existing_dest(to_dir, name, false, err);
 		if (rc == 0 && mknodat(to_dir, name, st.st_mode, st.st_rdev) < 0)
 			rc = sw_fail_sys(err, errno, "create %s", dest);
 		return rc == 0 ? set_metadata(c, to_dir, name, &st, err) : rc;
@@ -404,7 +405,7 @@ int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mod
 	int rc = open_parent(c, dest, &to_dir, &name, err);
 
 	if (rc == 0)
-		rc = clear_dest(to_dir, name, false, err);
+		rc = remove_existing_dest(to_dir, name, false, err);
 	if (rc < 0)
 		return rc;
 	out = openat(to_dir, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
@@ -427,7 +428,9 @@ int bld_copy_bytes(const struct bld_copy *c, const void *p, size_t n, mode_t mod
 
 /* ---- patterns ---- */
 
-/* Descends only into folders that match the leading components of the pattern. */
+/*
+ * Adds the paths below `dir` that match `parts` (the remaining components of a pattern) to *found.
+ */
 static void collect_matches(const struct bld_root *from, char **parts, const char *dir,
 			    char ***found)
 {

@@ -34,7 +34,7 @@ int bld_fetch(const char *url, size_t max, const atomic_bool *cancel, char **ret
 		if (result == CURLE_ABORTED_BY_CALLBACK)
 			return sw_fail(err, SW_ECANCELED, "cancelled");
 		if (too_big)
-			return sw_fail(err, SW_ETOOBIG, "%s: larger than %zu bytes", url, max);
+			return sw_fail(err, SW_ETOOBIG, "%s is larger than %zu bytes", url, max);
 		return sw_fail(err, SW_EUNAVAIL, "%s: %s", url,
 			       *error_text != 0 ? error_text : lib->easy_strerror(result));
 	}

@@ -54,14 +54,14 @@ int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t 
 				return sw_fail_sys(err, errno, "chown %s", prefix);
 		}
 		if (fd < 0)
-			return sw_fail_sys(err, errno, "folder %s", prefix);
+			return sw_fail_sys(err, errno, "open or create folder %s", prefix);
 		close(parent_fd);
 		parent_fd = take_fd(&fd);
 		*end = separator;
 		s = end;
 	}
 	if (parent_fd < 0)
-		return sw_fail_sys(err, errno, "open the root");
+		return sw_fail_sys(err, errno, "open the root folder");
 	*ret_fd = take_fd(&parent_fd);
 	return 0;
 }
@@ -123,7 +123,7 @@ static int mount_overlay(struct bld_root *r, const char *mounts_dir, const char 
 
 		rmdir(r->mount_point);
 		free(take_ptr(&r->mount_point));
-		return sw_fail_sys(err, saved_errno, "mount the file system of a step");
+		return sw_fail_sys(err, saved_errno, "mount the file system of a build step");
 	}
 	return 0;
 }

@@ -1,7 +1,7 @@
 /**
  * A root is the file system that a build step (a Dockerfile instruction) sees, usually an overlay
- * mount of image layers. Every access is confined to it: no symbolic link in an image or a build
- * context can escape from it, whatever its target.
+ * mount of image layers. Every access is confined to the root: no symbolic link in an image or a
+ * build context can lead out of it.
  */
 #pragma once
 
@@ -12,7 +12,7 @@
 struct bld_root {
 	int fd; /* an O_PATH descriptor of the root */
 	char *path;
-	char *mount_point; /* the mount point, or NULL if nothing is mounted */
+	char *mount_point; /* NULL if nothing is mounted */
 	/* overlayfs's upper folder, which receives all changes; NULL if the root is read-only */
 	char *upper;
 	char *work;        /* overlayfs's work folder; NULL if the root is read-only */
@@ -40,14 +40,15 @@ void bld_root_close(struct bld_root *r, char **ret_upper);
 void bld_root_sweep(const char *mounts_dir);
 
 /**
- * Calls openat2 inside the root. On failure, returns -1 and sets errno. Pass O_PATH, because the
- * path may lead to a device, which must not be opened. To read a file, use sw_open_regular instead.
+ * Calls openat2 inside the root. On failure, returns -1 and sets errno. Always pass O_PATH, because
+ * the path may lead to a device, which must not be opened. To read a file, use sw_open_regular
+ * instead.
  */
 int bld_root_openat(const struct bld_root *r, const char *path, int flags);
 bool bld_root_stat(const struct bld_root *r, const char *path, struct stat *ret);
 /**
- * Opens the folder with O_PATH. Creates it and any missing parents with mode 0755, owned by uid and
- * gid.
+ * Creates a folder and its parents if they are missing, with mode 0755 and the owner uid:gid.
+ * Stores an O_PATH descriptor of the folder in *ret_fd.
  */
 int bld_root_mkdir(const struct bld_root *r, const char *path, uid_t uid, gid_t gid, int *ret_fd,
 		   struct sw_error *err) SW_MUST_CHECK;

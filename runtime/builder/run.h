@@ -29,7 +29,7 @@ struct run {
 	/* Used by run_mounts.c while the command runs: */
 	struct rt_mount *binds;
 	size_t n_binds, cap_binds;
-	struct bld_root *sources; /* the open trees that bind mounts come from */
+	struct bld_root *sources; /* the open sources of the bind mounts */
 	size_t n_sources;
 	struct run_stub *stubs; /* mount points that the image lacks */
 	size_t n_stubs, cap_stubs;

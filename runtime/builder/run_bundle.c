@@ -21,7 +21,10 @@ static int write_bundle_file(const struct run *r, const char *name, const char *
 	return sw_write_file_nosync(path, text, strlen(text), mode, r->step->err);
 }
 
-/* If the command is a heredoc with a #! line, mounts it at the same path as BuildKit does. */
+/*
+ * If the command is a heredoc with a #! line, writes it to a file and mounts that file at the path
+ * that BuildKit uses.
+ */
 static int write_script(struct run *r, const struct bld_root *root)
 {
 	sw_autofree char *path = sw_asprintf("%s/script", r->bundle);

@@ -368,8 +368,11 @@ void run_bind_add(struct run *r, const struct bld_root *root, char *takes_source
 		(struct rt_mount){takes_source, sw_strdup(target), read_only, NULL};
 }
 
-/* Resolves the path inside the source's root, so that a link can't lead the runtime out of it. */
-static int bind_source(struct run *r, const struct bld_root *root, const struct run_mount *m)
+/*
+ * Adds a type=bind mount. Its path is resolved inside the source's root, so that a symbolic link
+ * can't make the runtime mount something outside that root.
+ */
+static int bind_from_source(struct run *r, const struct bld_root *root, const struct run_mount *m)
 {
 	struct step *s = r->step;
 	struct bld_root *source_root;
@@ -402,8 +405,8 @@ static int bind_source(struct run *r, const struct bld_root *root, const struct 
 
 /*
  * Sorts by ID, so that all steps lock caches in the same order and can't deadlock. For equal IDs,
- * the strictest sharing mode comes first, because the cache is opened only once, in the first
- * mount's mode.
+ * the strictest sharing mode comes first, because a cache is opened only once, with the mode of its
+ * first mount.
  */
 static int compare_caches(const void *a, const void *b)
 {
@@ -469,7 +472,8 @@ static int bind_cache(struct run *r, const struct bld_root *root, const struct r
 	while (!sw_streq(c->id, cache_id(m)))
 		c++;
 	if (chown(c->dir, m->uid, m->gid) < 0 || chmod(c->dir, m->mode_given ? m->mode : 0755) < 0)
-		return sw_fail_sys(r->step->err, errno, "cache %s", c->id);
+		return sw_fail_sys(r->step->err, errno, "set the owner and mode of cache %s",
+				   c->id);
 	run_bind_add(r, root, sw_strdup(c->dir), m->target, m->read_only);
 	return 0;
 }
@@ -492,7 +496,8 @@ static int bind_secret(struct run *r, const struct bld_root *root, const struct 
 
 	if (secret == NULL && m->required)
 		return sw_fail(s->err, SW_ENOTFOUND,
-			       "secret %s: not given; use --secret id=%s,src=FILE", m->id, m->id);
+			       "secret %s was not provided: use --secret id=%s,src=FILE", m->id,
+			       m->id);
 	if (secret == NULL)
 		return 0;
 	if (m->env != NULL) {
@@ -524,7 +529,7 @@ int run_mounts_prepare(struct run *r, const struct bld_root *root, bool has_reso
 
 		switch (m->type) {
 		case MOUNT_BIND:
-			rc = bind_source(r, root, m);
+			rc = bind_from_source(r, root, m);
 			break;
 		case MOUNT_CACHE:
 			rc = bind_cache(r, root, m);

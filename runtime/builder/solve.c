@@ -15,12 +15,12 @@
 #include "runtime/image/manifest.h"
 #include "runtime/image/pack.h"
 
-enum { STAGES_MAX = 200, DEFAULT_SLOTS = 2 };
+enum { STAGES_MAX = 200, DEFAULT_PARALLEL_STEPS = 2 };
 
-void build_event(struct build *b, enum bld_event_kind kind, unsigned vertex, const char *name,
-		 const char *text, uint64_t duration_ms)
+void build_emit_event(struct build *b, enum bld_event_kind kind, unsigned step_number,
+		      const char *name, const char *text, uint64_t duration_ms)
 {
-	const struct bld_event e = {kind, vertex, name, text, duration_ms};
+	const struct bld_event e = {kind, step_number, name, text, duration_ms};
 
 	b->host->on_event(b->host->ctx, &e);
 }
@@ -136,10 +136,10 @@ static int build_target(struct build *b, char **ret_id, struct sw_error *err)
 		rc = err->code;
 	}
 	if (rc == 0 && bld_check_is_strict(&b->file) && b->warnings.n > 0)
-		rc = sw_fail(err, SW_EINVAL,
-			     "%zu warnings, which the file treats as errors "
-			     "(check=error=true)",
-			     b->warnings.n);
+		rc = sw_fail(
+			err, SW_EINVAL,
+			"the Dockerfile treats warnings as errors (check=error=true); found %zu",
+			b->warnings.n);
 	return rc == 0 ? write_image(b, &b->stages[target], ret_id, err) : rc;
 }
 
@@ -194,7 +194,7 @@ static void emit_warnings(struct build *b)
 			bld_format_diagnostic(b->options->file_name, b->options->text,
 					      b->options->text_len, w->pos, text);
 
-		build_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
+		build_emit_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
 	}
 }
 
@@ -210,7 +210,7 @@ static void emit_error(struct build *b, struct sw_error *err)
 		return;
 	diagnostic = bld_format_diagnostic(b->options->file_name, b->options->text,
 					   b->options->text_len, b->err_pos, err->msg);
-	build_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
+	build_emit_event(b, BLD_EV_WARNING, 0, NULL, diagnostic, 0);
 	sw_wrap(err, "%s:%d", b->options->file_name, b->err_pos.line);
 }
 
@@ -220,7 +220,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	struct build b = {.host = host,
 			  .options = options,
 			  .free_slots = host->max_parallel_steps != 0 ? host->max_parallel_steps
-								      : DEFAULT_SLOTS};
+								      : DEFAULT_PARALLEL_STEPS};
 	int rc;
 
 	pthread_mutex_init(&b.lock, NULL);
@@ -233,7 +233,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	if (rc == 0)
 		rc = bld_program_make(&b.file, &b.program, &b.err_pos, err);
 	if (rc == 0 && b.program.n_stages > STAGES_MAX)
-		rc = sw_fail(err, SW_ETOOBIG, "more than %d stages", STAGES_MAX);
+		rc = sw_fail(err, SW_ETOOBIG, "the Dockerfile has more than %d stages", STAGES_MAX);
 	if (rc == 0) {
 		bld_check(&b.file, &b.program, &b.warnings);
 		b.stages = sw_new_n(struct stage, b.program.n_stages);

@@ -24,12 +24,12 @@ enum bld_event_kind {
 	BLD_EV_CACHED,
 	BLD_EV_DONE,
 	BLD_EV_FAILED,
-	BLD_EV_WARNING, /* a warning about the Dockerfile; `vertex` is 0 */
+	BLD_EV_WARNING, /* a warning or error about the Dockerfile; belongs to no step */
 };
 
 struct bld_event {
 	enum bld_event_kind kind;
-	unsigned vertex;      /* the step's number in the whole build, starting at 1 */
+	unsigned vertex;      /* counted from 1 across the whole build; 0 for WARNING */
 	const char *name;     /* such as "[build 2/5] RUN make"; set for START and CACHED */
 	const char *text;     /* a line of output, or the reason for a failure */
 	uint64_t duration_ms; /* the step's duration; set for DONE and FAILED */
@@ -43,7 +43,7 @@ struct bld_host {
 	struct img_store *store;
 	const char *run_dir;        /* in /run; holds mounts, secrets and OCI runtime state */
 	const char *cache_dir;      /* for RUN --mount=type=cache */
-	const char *runtime, *shim; /* programs: the OCI runtime and swarm-shim */
+	const char *runtime, *shim; /* paths of the OCI runtime and swarm-shim */
 	const char *cgroup_parent;
 	unsigned max_parallel_steps; /* how many steps may run at once; 0 means 2 */
 	/** Finds the image in the store. Pulls it if it is missing, or if `pull` is set. */
@@ -94,7 +94,7 @@ int bld_build(const struct bld_host *host, const struct bld_options *options, ch
 	      struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Removes the processes, mounts and secrets left behind by a killed agent's builds. Call before the
- * first build.
+ * Removes the processes, mounts and secrets that builds left behind when the agent was killed. Call
+ * before the first build.
  */
 void bld_sweep(const char *run_dir, const char *runtime);

@@ -20,7 +20,9 @@ struct source {
  */
 int source_find(struct step *s, const char *name, struct source *ret) SW_MUST_CHECK;
 void source_fini(struct source *src);
-/** A digest of the files that match the pattern. Returns SW_ENOTFOUND if there are none. */
+/**
+ * Computes a digest of the files that match the pattern. Returns SW_ENOTFOUND if there are none.
+ */
 int source_digest(struct step *s, const struct source *src, const char *pattern,
 		  const struct bld_ignore *exclude, char hex[65]) SW_MUST_CHECK;
 /** Opens the source's tree. Close it with bld_root_close, which discards any changes. */

@@ -113,7 +113,7 @@ int stage_wait(struct build *b, size_t index, struct sw_error *err)
 	while (stage->state == STAGE_RUNNING)
 		pthread_cond_wait(&b->changed, &b->lock);
 	if (stage->state == STAGE_FAILED)
-		rc = sw_fail(err, SW_ECANCELED, "a stage that this one needs has failed");
+		rc = sw_fail(err, SW_ECANCELED, "a stage that this stage depends on has failed");
 	pthread_mutex_unlock(&b->lock);
 	return rc;
 }
@@ -154,8 +154,8 @@ int stage_load_image(struct step *s, const char *name, struct bld_state *ret)
 	}
 	if (rc == 0)
 		rc = bld_state_init(ret, config, config_len, NULL, s->err);
-	build_event(b, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s->number, NULL,
-		    rc == 0 ? NULL : s->err->msg, sw_mono_ms() - start_ms);
+	build_emit_event(b, rc == 0 ? BLD_EV_DONE : BLD_EV_FAILED, s->number, NULL,
+			 rc == 0 ? NULL : s->err->msg, sw_mono_ms() - start_ms);
 	img_image_free(image);
 	free(take_ptr(&s->name));
 	return rc;
@@ -268,10 +268,10 @@ static int execute_step(struct step *s)
 }
 
 /*
- * Warns about the unset variables that the instruction has used, except those with a modifier, as
+ * Warns about any unset variables that the instruction used, except those with a modifier, as
  * in ${x:-y}.
  */
-static void warn_unset(struct step *s)
+static void warn_unset_variables(struct step *s)
 {
 	for (char **name = s->image->unset_vars; name != NULL && *name != NULL; name++) {
 		sw_autofree char *with_colon = sw_asprintf("${%s:", *name),
@@ -315,7 +315,7 @@ static int run_instr(struct stage *stage, struct bld_state *image, const struct 
 			     parsed->name != NULL ? parsed->name : default_name, number, total,
 			     instr->node->original);
 	rc = execute_step(&s);
-	warn_unset(&s);
+	warn_unset_variables(&s);
 	sw_buf_fini(&s.key);
 	free(s.name);
 	return rc;
@@ -346,7 +346,7 @@ static int run_triggers(struct stage *stage, struct bld_state *image, struct sw_
 		}
 		bld_file_fini(&file);
 		if (rc < 0)
-			sw_wrap(err, "ONBUILD of the base image");
+			sw_wrap(err, "in the base image's ONBUILD trigger");
 	}
 	sw_strv_free(triggers);
 	return rc;
@@ -390,8 +390,8 @@ static void *stage_thread(void *ctx)
 }
 
 /*
- * Starts a stage and its dependencies. Only dependencies that are named literally are found,
- * because variables have not been expanded yet.
+ * Starts a stage and its dependencies. Variables have not been expanded yet, so a dependency that
+ * is named through a variable is missed here; stage_wait starts it later.
  */
 static void start_needed_stages(struct build *b, size_t index, bool *seen)
 {

@@ -37,7 +37,7 @@ int bld_state_init(struct bld_state *s, const char *config, size_t n, const char
 		json_object_set_new(doc, "config", json_object());
 	if (!json_is_array(json_object_get(doc, "history")))
 		json_object_set_new(doc, "history", json_array());
-	/* Drop the fields in which Docker's classic builder described its temporary containers. */
+	/* Drop the fields that describe the temporary containers of Docker's classic builder. */
 	json_object_del(doc, "container");
 	json_object_del(doc, "container_config");
 	s->doc = doc;
@@ -56,7 +56,7 @@ static char **clone_list(char *const *list)
 	return copy;
 }
 
-/* A stage inherits the image of its base stage, but not its ARGs. */
+/* A stage inherits its base stage's image, but not that stage's ARGs. */
 void bld_state_clone(struct bld_state *to, const struct bld_state *from)
 {
 	*to = (struct bld_state){.doc = json_deep_copy(from->doc),
@@ -215,13 +215,13 @@ static int check_args(struct apply *a)
 	int rc = 0;
 
 	for (char **arg = a->instr->node->args; rc == 0 && arg != NULL && *arg != NULL; arg++)
-		rc = check_utf8(a, *arg, "its text");
+		rc = check_utf8(a, *arg, "the text");
 	return rc;
 }
 
 static int expand_word(struct apply *a, const char *text, char **ret)
 {
-	return bld_shell_expand(&a->shell, text, ret, a->err) ?: check_utf8(a, *ret, "its value");
+	return bld_shell_expand(&a->shell, text, ret, a->err) ?: check_utf8(a, *ret, "the value");
 }
 
 static json_t *ensure_config_object(struct apply *a, const char *key)
@@ -445,7 +445,7 @@ static int apply_single_value(struct apply *a)
 	}
 	rc = expand_word(a, a->instr->node->args[0], &value);
 	if (rc == 0 && *value == 0)
-		rc = sw_fail(a->err, SW_EINVAL, "%s: its value is empty",
+		rc = sw_fail(a->err, SW_EINVAL, "%s: the value is empty",
 			     bld_kind_name(a->instr->kind));
 	if (rc == 0)
 		json_object_set_new(config, a->instr->kind == BLD_USER ? "User" : "StopSignal",
@@ -471,7 +471,7 @@ static int apply_onbuild(struct apply *a)
 	json_t *config = bld_state_config(a->state), *list = json_object_get(config, "OnBuild");
 	sw_autofree char *text = bld_instr_trigger_text(a->instr);
 
-	if (check_utf8(a, text, "its text") < 0)
+	if (check_utf8(a, text, "the text") < 0)
 		return a->err->code;
 	if (!json_is_array(list)) {
 		list = json_array();

@@ -15,7 +15,10 @@ struct bld_state {
 	char **unset_vars; /* names of variables that are used but not set */
 };
 
-/** Starts from an image's configuration or, if that is NULL, from an empty one for `arch`. */
+/**
+ * Initializes `s` from an image's configuration or, if `config` is NULL, as an empty image for
+ * `arch`.
+ */
 int bld_state_init(struct bld_state *s, const char *config, size_t n, const char *arch,
 		   struct sw_error *err) SW_MUST_CHECK;
 void bld_state_clone(struct bld_state *to, const struct bld_state *from);
@@ -26,8 +29,9 @@ json_t *bld_state_config(const struct bld_state *s);
 /** Returns a string field of "config", or "" if it is missing. */
 const char *bld_state_config_string(const struct bld_state *s, const char *key);
 /**
- * Looks the name up in the environment, then in the arguments. If it is unset, records the name for
- * a later warning and returns NULL. This function is the `get_var` callback of struct bld_shell.
+ * Looks a variable up in the image's environment, then in the ARGs. If it is unset, records the
+ * name for a later warning and returns NULL. This function is the `get_var` callback of struct
+ * bld_shell.
  */
 const char *bld_state_get_var(void *state, const char *name);
 /** These set and look up a variable in a NULL-terminated list of NAME=value strings. */

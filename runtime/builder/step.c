@@ -1,6 +1,6 @@
 /*
- * Builds the cache key and layer of a step (one Dockerfile instruction), and emits its output.
- * step_add_layer is the main function.
+ * Builds the cache key and the layer of a step (one Dockerfile instruction), and reports the step's
+ * progress. step_add_layer is the main function.
  */
 #include "runtime/builder/step.h"
 
@@ -17,7 +17,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-enum { SECRET_MASK_MIN = 3 }; /* shorter secrets are not masked in the output */
+enum { MASKED_SECRET_MIN_LEN = 3 }; /* shorter secrets are not masked in the output */
 
 void step_emit_line(struct step *s, const char *line)
 {
@@ -29,13 +29,13 @@ void step_emit_line(struct step *s, const char *line)
 
 		while (n > 0 && ((const char *)secret->data)[n - 1] == '\n')
 			n--;
-		if (n < SECRET_MASK_MIN)
+		if (n < MASKED_SECRET_MIN_LEN)
 			continue;
 		for (char *match = text;
 		     (match = memmem(match, strlen(match), secret->data, n)) != NULL; match += n)
 			memset(match, '*', n);
 	}
-	build_event(s->build, BLD_EV_LINE, s->number, NULL, text, 0);
+	build_emit_event(s->build, BLD_EV_LINE, s->number, NULL, text, 0);
 }
 
 void step_warn(struct step *s, const char *rule, const char *fmt, ...)
@@ -84,12 +84,12 @@ void step_begin(struct step *s, enum bld_event_kind kind)
 	pthread_mutex_lock(&s->build->lock);
 	s->number = ++s->build->last_step_number;
 	pthread_mutex_unlock(&s->build->lock);
-	build_event(s->build, kind, s->number, s->name, NULL, 0);
+	build_emit_event(s->build, kind, s->number, s->name, NULL, 0);
 }
 
 /*
- * Returns SOURCE_DATE_EPOCH if it is set, or else the creation time of the last layer. Unlike the
- * current time, this stays the same when all steps come from the cache.
+ * Returns SOURCE_DATE_EPOCH as a timestamp if it is set, or else the creation time of the last
+ * layer. Unlike the current time, this stays the same when all steps come from the cache.
  */
 const char *step_created_at(const struct step *s)
 {
@@ -213,11 +213,11 @@ int step_add_layer(struct step *s, bool from_scratch, const char *created_by,
 	if (rc == 0)
 		rc = img_store_step_add(store, key, diff_id, s->err);
 	if (rc < 0) {
-		build_event(s->build, BLD_EV_FAILED, s->number, NULL, s->err->msg,
-			    sw_mono_ms() - start_ms);
+		build_emit_event(s->build, BLD_EV_FAILED, s->number, NULL, s->err->msg,
+				 sw_mono_ms() - start_ms);
 		return rc;
 	}
-	build_event(s->build, BLD_EV_DONE, s->number, NULL, NULL, sw_mono_ms() - start_ms);
+	build_emit_event(s->build, BLD_EV_DONE, s->number, NULL, NULL, sw_mono_ms() - start_ms);
 	set_created_time(s, diff_id);
 	bld_state_add_step(s->image, created_by, step_created_at(s), diff_id);
 	return 0;

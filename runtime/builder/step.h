@@ -33,7 +33,7 @@ void step_key_add_list(struct step *s, const char *name, char *const *list);
 /** Expands the stage's variables in a word. The caller frees *ret. */
 int step_expand_word(struct step *s, const char *text, char **ret) SW_MUST_CHECK;
 
-/** Numbers the step and sends its first event. */
+/** Assigns the step its number and sends its first event. */
 void step_begin(struct step *s, enum bld_event_kind kind);
 /** Sends a line of the step's output, with asterisks in place of secrets. */
 void step_emit_line(struct step *s, const char *line);
@@ -46,7 +46,7 @@ bool step_cancelled(const struct step *s);
 const char *step_created_at(const struct step *s);
 
 /**
- * Looks s->key up in the cache. On a miss, runs `work` in a writable root on top of the stage's
+ * Looks up s->key in the cache. On a miss, runs `work` in a writable root on top of the stage's
  * layers (or in an empty root, if `from_scratch` is set), packs the changes into a layer, and
  * caches the layer. In either case, adds the layer to the image, with `created_by` as the text of
  * its history entry.

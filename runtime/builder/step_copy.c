@@ -103,7 +103,7 @@ static int parse_source(struct step *s, struct copy *c, size_t arg_index)
 		return sw_fail(
 			s->err, SW_EUNSUPP,
 			"ADD of a git repository is not supported: clone it in a RUN step, or "
-			"give it as a build context");
+			"pass it as a build context");
 	if (is_url(word) && s->instr->kind == BLD_ADD)
 		c->urls = sw_strv_add(c->urls, word);
 	else if (is_url(word))
@@ -222,7 +222,8 @@ static int verify_checksum(struct step *s, const struct download *download, cons
 	if (!img_digest_is_sha256(word))
 		return sw_fail(s->err, SW_EINVAL, "--checksum=%.100s: expected sha256:…", word);
 	if (!sw_streq(sw_sha256_hex(download->data, download->size, hex), word + strlen("sha256:")))
-		return sw_fail(s->err, SW_ECORRUPT, "%s is sha256:%s, not %s", url, hex, word);
+		return sw_fail(s->err, SW_ECORRUPT, "the checksum of %s is sha256:%s, not %s", url,
+			       hex, word);
 	return 0;
 }
 
@@ -240,7 +241,7 @@ static int fetch_urls(struct step *s, struct copy *c)
 
 		if (download.name == NULL && sw_ends_with(c->dest, "/"))
 			return sw_fail(s->err, SW_EINVAL,
-				       "%s has no file name: give one as the destination", *url);
+				       "%s has no file name: include one in the destination", *url);
 		rc = bld_fetch(*url, DOWNLOAD_MAX, s->build->host->cancel, &download.data,
 			       &download.size, s->err);
 		if (rc == 0)
@@ -312,10 +313,10 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
 	snprintf(fd_path, sizeof fd_path, "/proc/self/fd/%d", dest_fd);
 	n = readlink(fd_path, path, sizeof path - 1);
 	if (n < 0)
-		return sw_fail_sys(s->err, errno, "path of %s", dest);
+		return sw_fail_sys(s->err, errno, "resolve the path of %s", dest);
 	path[n] = 0;
 	rc = img_unpack_fd(fd, path, TAR_ARCHIVE, NULL, &result, s->err);
-	/* A compressed file that is not an archive is copied as it is. */
+	/* A compressed file that is not an archive is copied unchanged. */
 	if (rc == SW_ECORRUPT && strstr(s->err->msg, "not a readable tar") != NULL) {
 		if (!dest_existed)
 			rmdir(path);
@@ -330,12 +331,12 @@ static int unpack_if_archive(struct step *s, const struct bld_copy *copy, const 
  */
 static char *dest_with_parents(const char *pattern, const char *match, const char *dest)
 {
-	const char *pivot = strstr(pattern, "/./");
+	const char *marker = strstr(pattern, "/./");
 	size_t prefix_len = 0;
 	sw_autofree char *prefix = NULL;
 
-	if (pivot != NULL) {
-		sw_autofree char *head = sw_strndup(pattern, (size_t)(pivot - pattern));
+	if (marker != NULL) {
+		sw_autofree char *head = sw_strndup(pattern, (size_t)(marker - pattern));
 
 		prefix = bld_path_clean(*head == '/' ? head + 1 : head);
 		prefix_len = strncmp(match, prefix, strlen(prefix)) == 0 ? strlen(prefix) : 0;
@@ -452,7 +453,10 @@ int step_copy(struct step *s)
 		rc = fetch_urls(s, &c);
 	if (rc == 0)
 		rc = fill_cache_key(s, &c);
-	/* --link builds on an empty root, unless --chown needs the image's /etc/passwd. */
+	/*
+	 * With --link, the layer is built on an empty root, unless --chown needs the image's
+	 * /etc/passwd.
+	 */
 	if (rc == 0)
 		rc = step_add_layer(s,
 				    bld_instr_flag_is_true(s->instr, BLD_F_LINK) && c.owner == NULL,
@@ -490,8 +494,8 @@ int step_workdir(struct step *s)
 	if (rc < 0)
 		return rc;
 	if (*word == 0)
-		return sw_fail(s->err, SW_EINVAL, "WORKDIR: its value is empty");
-	rc = sw_utf8_check(word, "WORKDIR: its value", s->err);
+		return sw_fail(s->err, SW_EINVAL, "WORKDIR: the value is empty");
+	rc = sw_utf8_check(word, "WORKDIR: the value", s->err);
 	if (rc < 0)
 		return rc;
 	path = bld_path_join(bld_state_workdir(s->image), word);

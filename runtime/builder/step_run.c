@@ -20,7 +20,7 @@
 #include <stdio.h>
 
 enum {
-	LINE_MAX_LEN = 4096,
+	LINE_BYTES_MAX = 4096,
 	LINES_MAX = 100000, /* per step; further lines of output are dropped */
 	DELETE_TIMEOUT_MS = 30000,
 	POLL_MS = 50, /* how often a running command is checked for exit and cancellation */
@@ -32,7 +32,7 @@ enum {
  * With a bare "RUN <<EOF", the heredoc is the script. With "RUN cat <<EOF", the shell reads the
  * heredoc itself.
  */
-static void build_command(struct run *r)
+static void prepare_command(struct run *r)
 {
 	struct step *s = r->step;
 	const struct bld_node *node = s->instr->node;
@@ -134,7 +134,7 @@ static int fill_cache_key(struct run *r)
 /* ---- running ---- */
 
 struct output {
-	char line[LINE_MAX_LEN]; /* the line that is being collected */
+	char line[LINE_BYTES_MAX]; /* the line that is being collected */
 	size_t line_len, n_lines;
 	char last_line[200]; /* for the error message */
 };
@@ -157,7 +157,7 @@ static void flush_line(struct run *r, struct output *output)
 static void append_output(struct run *r, struct output *output, const char *p, size_t n)
 {
 	for (size_t k = 0; k < n; k++) {
-		if (p[k] == '\n' || p[k] == '\r' || output->line_len == LINE_MAX_LEN - 1)
+		if (p[k] == '\n' || p[k] == '\r' || output->line_len == LINE_BYTES_MAX - 1)
 			flush_line(r, output);
 		if (p[k] != '\n' && p[k] != '\r')
 			output->line[output->line_len++] = p[k];
@@ -237,8 +237,8 @@ static int forward_output(struct run *r, int fd, pid_t pid, struct output *outpu
 }
 
 /*
- * The message includes the last line of the output. If the build has secrets, that line is left
- * out, because it might reveal one.
+ * The error message includes the last line of the output. If the build has secrets, that line is
+ * left out, because it might reveal one.
  */
 static int fail_with_exit_code(struct run *r, const struct output *output, int exit_code)
 {
@@ -271,7 +271,7 @@ static int run_process(struct run *r)
 
 	if (pipe2(fds, O_CLOEXEC) < 0) {
 		free(output);
-		return sw_fail_sys(r->step->err, errno, "pipe");
+		return sw_fail_sys(r->step->err, errno, "create a pipe");
 	}
 	rc = spawn_runtime(r, fds[1], &pid);
 	close(fds[1]);
@@ -330,7 +330,7 @@ int step_run(struct step *s)
 		sw_strv_free(proxies);
 		return sw_fail(s->err, SW_EINVAL, "RUN needs a command");
 	}
-	build_command(&r);
+	prepare_command(&r);
 	r.env = bld_state_env(s->image);
 	snprintf(epoch, sizeof epoch, "%lld", (long long)s->build->options->epoch);
 	rc = select_network(&r);

@@ -65,7 +65,10 @@ bool bld_check_skips(const struct bld_file *f, const char *rule)
 
 enum letter_case { LOWER = 1, UPPER = 2 };
 
-/* Returns the letter cases that occur in the string, as a mask of enum letter_case. */
+/*
+ * Tells whether the string has lowercase letters, uppercase letters or both, as a mask of enum
+ * letter_case.
+ */
 static unsigned letter_cases(const char *s)
 {
 	unsigned found = 0;

@@ -1,4 +1,4 @@
-/** Implements those of Docker's build checks that need only the Dockerfile. Does no I/O. */
+/** Implements the Docker build checks that need nothing but the Dockerfile. Does no I/O. */
 #pragma once
 
 #include "runtime/builder/front/program.h"

@@ -83,7 +83,7 @@ void bld_file_fini(struct bld_file *f)
 
 /* ---- lines ---- */
 
-/* Reads the next line, with its newline. Returns false at the end. */
+/* Reads the next line, with its newline. Returns false at the end of the text. */
 static bool read_raw_line(struct line_reader *in, const char **ret, size_t *ret_n)
 {
 	const char *nl;
@@ -132,7 +132,7 @@ static bool is_comment(const char *line)
  * If the line continues on the next one, removes its trailing escape character and returns true. A
  * doubled escape character does not continue the line.
  */
-static bool cut_continuation(char *line, char escape)
+static bool strip_continuation(char *line, char escape)
 {
 	size_t n = strlen(line);
 
@@ -155,7 +155,7 @@ static int set_escape(struct parser *p, const char *value)
 	return 0;
 }
 
-/* Parses "# name=value". The directives end at the first line that is not a known one. */
+/* Parses "# name=value". The first line that is not a known directive ends the directives. */
 static int parse_directive(struct parser *p, const char *line)
 {
 	const char *s = skip_blank(line), *eq;
@@ -259,7 +259,8 @@ static int read_heredoc(struct parser *p, struct bld_heredoc *h)
 		sw_buf_add(&text, line, n);
 	}
 	sw_buf_fini(&text);
-	return sw_fail(p->err, SW_EINVAL, "unterminated heredoc: no line is \"%.100s\"", h->name);
+	return sw_fail(p->err, SW_EINVAL, "unterminated heredoc: missing the terminator \"%.100s\"",
+		       h->name);
 }
 
 static int read_heredocs(struct parser *p, struct bld_node *n)
@@ -320,7 +321,7 @@ static int join_lines(struct parser *p, struct sw_buf *b, bool *ret_has_blank_li
 			*ret_has_blank_line = true;
 			continue;
 		}
-		continues = cut_continuation(line, p->file->escape);
+		continues = strip_continuation(line, p->file->escape);
 		sw_buf_adds(b, line);
 	}
 	return b->overflow ? sw_fail(p->err, SW_ETOOBIG, "an instruction is too long") : 0;
@@ -333,7 +334,7 @@ static int add_node(struct parser *p, const char *line, int first_line, bool has
 	int rc;
 
 	if (f->n_nodes == BLD_INSTRUCTIONS_MAX)
-		return sw_fail(p->err, SW_ETOOBIG, "more than %d instructions",
+		return sw_fail(p->err, SW_ETOOBIG, "the Dockerfile has more than %d instructions",
 			       BLD_INSTRUCTIONS_MAX);
 	sw_grow(f->nodes, f->cap_nodes, f->n_nodes + 1);
 	node = &f->nodes[f->n_nodes++];
@@ -354,7 +355,7 @@ static int add_node(struct parser *p, const char *line, int first_line, bool has
 static int read_instruction(struct parser *p, char *line)
 {
 	struct sw_buf b = SW_BUF_INIT(BLD_FILE_MAX);
-	bool continues = cut_continuation(line, p->file->escape), has_blank_line = false;
+	bool continues = strip_continuation(line, p->file->escape), has_blank_line = false;
 	int first_line = p->in.line_number, rc = 0;
 
 	if (!continues && *line == 0)
@@ -407,7 +408,10 @@ int bld_file_parse(const char *text, size_t n, struct bld_file *ret, struct bld_
 	if (rc == 0 && f.n_nodes == 0)
 		rc = sw_fail(err, SW_EINVAL, "file with no instructions");
 	if (rc < 0) {
-		/* Blame the most recent instruction, unless the parser has read past it. */
+		/*
+		 * Report the position of the most recent instruction or, if the parser has read
+		 * past it, of the current line.
+		 */
 		if (ret_pos != NULL)
 			*ret_pos =
 				f.n_nodes > 0 && f.nodes[f.n_nodes - 1].pos.last_line >=

@@ -3,7 +3,7 @@
  * directives, splits flags and arguments, and reads heredocs. It does not expand variables or
  * interpret instructions.
  *
- * The parser does no I/O. It limits the size of the file and of each line, and the number of
+ * The parser does no I/O. It limits the size of the file, and the number of
  * instructions and heredocs.
  */
 #pragma once
