@@ -249,7 +249,7 @@ static void the_tree_is_built_from_the_pool_only_once(void **state)
 	assert_int_equal(bld_context_read_file(c, "a/b", 9, &text, NULL, &err), SW_ENOTFOUND);
 	assert_string_equal(err.msg, "the context has no file a/b");
 	assert_true(bld_context_tree(c, store, &tree, &err) < 0);
-	assert_non_null(strstr(err.msg, "content of a/b/c/file"));
+	assert_non_null(strstr(err.msg, "create a hard link for a/b/c/file"));
 	assert_int_equal(bld_context_put(c, 0, "x", 1, true, &err), 0);
 	set_age(content, 1000);
 	assert_int_equal(bld_context_tree(c, store, &tree, &err), 0);

@@ -706,7 +706,7 @@ static void a_server_needs_a_certificate_its_key_and_a_root(void **state)
 	assert_false(rpc_tls_can_serve(rootless));
 	rpc_tls_unref(rootless);
 	assert_null(rpc_tls_new(NULL, w->ca_key, w->ca, &err));
-	assert_string_equal(err.msg, "a certificate needs its key, and a key its certificate");
+	assert_string_equal(err.msg, "a certificate and its key must be given together");
 	assert_null(rpc_tls_new(w->ca, "damaged", w->ca, &err));
 	assert_int_equal(err.code, SW_EINVAL);
 }
@@ -723,7 +723,7 @@ static void an_anonymous_client_that_has_a_root_verifies_the_server(void **state
 	assert_int_equal(rpc_channel_peer(w->channel)->role, RPC_ROLE_NONE);
 	assert_int_equal(pki_new_root("cluster1", &other_ca, &other_key, NULL), 0);
 	REOPEN(.tls = rpc_tls_new(NULL, NULL, other_ca, NULL));
-	expect_call(w, OPEN, SW_EUNAVAIL, "the other end's certificate: ");
+	expect_call(w, OPEN, SW_EUNAVAIL, "cannot verify the other end's certificate: ");
 	w->second_server = rpc_server_new(&w->loop, &(struct rpc_server_options){0});
 	assert_int_equal(rpc_server_listen_tls(w->second_server, "127.0.0.1:0", tls, NULL), 0);
 	rpc_tls_unref(tls);
@@ -1403,7 +1403,7 @@ static void nothing_follows_the_end_of_a_reply(void **state)
 	expect_end(w, 2, SW_ECANCELED, "cancelled");
 	assert_int_equal(w->half_closes, 1);
 	UNTIL(w->server_ends == 2);
-	assert_string_equal(w->server_status.msg, "the caller has cancelled");
+	assert_string_equal(w->server_status.msg, "the caller has cancelled the call");
 }
 
 static void a_handler_learns_how_its_call_ended(void **state)
