@@ -78,7 +78,8 @@ static int digest_in_root(struct step *s, const struct bld_root *root, const cha
 		char digest[65];
 
 		rc = bld_copy_digest(root, *path, exclude, digest, s->err);
-		sw_buf_addf(&listing, "%s %s\n", digest, *path);
+		if (rc == 0)
+			sw_buf_addf(&listing, "%s %s\n", digest, *path);
 	}
 	if (rc == 0)
 		sw_sha256_hex(sw_buf_str(&listing), listing.len, hex);
