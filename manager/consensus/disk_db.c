@@ -502,7 +502,7 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 		      struct sw_error *err)
 {
 	sqlite3_stmt *s = NULL;
-	int rc = 0;
+	int rc = 0, step_rc;
 
 	*ret = NULL;
 	*ret_n = 0;
@@ -510,7 +510,8 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 	    SQLITE_OK)
 		return fail_db(d, err, "reading the state");
 	sqlite3_bind_int(s, 1, kind);
-	if (sqlite3_step(s) == SQLITE_ROW) {
+	step_rc = sqlite3_step(s);
+	if (step_rc == SQLITE_ROW) {
 		const uint8_t *p = sqlite3_column_blob(s, 0);
 		size_t n = (size_t)sqlite3_column_bytes(s, 0);
 		uint8_t *plain = sw_alloc(n + 1);
@@ -526,6 +527,8 @@ static int load_state(struct disk_db *d, int kind, uint8_t **ret, size_t *ret_n,
 			*ret = plain;
 			*ret_n = n - SEAL_OVERHEAD;
 		}
+	} else if (step_rc != SQLITE_DONE) {
+		rc = fail_db(d, err, "reading the state");
 	}
 	sqlite3_finalize(s);
 	return rc;

@@ -376,6 +376,19 @@ static void a_database_with_a_missing_table_is_refused(void **state)
 	}
 }
 
+static void a_read_error_is_not_taken_for_a_missing_row(void **state)
+{
+	(void)state;
+	create_populated_folder();
+	/* Reading from this view fails, because abs() overflows. */
+	edit_database("ALTER TABLE state RENAME TO kept;"
+		      "CREATE VIEW state AS SELECT k, abs(k - k - 9223372036854775807 - 1) AS b "
+		      "FROM kept;"
+		      "CREATE TRIGGER put INSTEAD OF INSERT ON state BEGIN SELECT 1; END");
+	assert_int_equal(reopen(), SW_EIO);
+	assert_non_null(strstr(fixture.err.msg, "overflow"));
+}
+
 static void a_failed_statement_rolls_its_transaction_back(void **state)
 {
 	struct cons_entry *entry = cons_entry_new(3, CONS_COMMAND, "x", 1);
@@ -902,6 +915,8 @@ int main(void)
 			teardown),
 		cmocka_unit_test_setup_teardown(an_edited_database_is_refused, setup, teardown),
 		cmocka_unit_test_setup_teardown(a_database_with_a_missing_table_is_refused, setup,
+						teardown),
+		cmocka_unit_test_setup_teardown(a_read_error_is_not_taken_for_a_missing_row, setup,
 						teardown),
 		cmocka_unit_test_setup_teardown(a_failed_statement_rolls_its_transaction_back,
 						setup, teardown),
