@@ -99,7 +99,7 @@ static void damage_is_detected(void **state)
 	write_damaged(intact, n, n - 1);
 	expect_refused("right", SW_ECORRUPT, "after 3 MiB");
 	write_damaged(intact, n - 1, n);
-	expect_refused("right", SW_ECORRUPT, "cut off");
+	expect_refused("right", SW_ECORRUPT, "truncated");
 	/*
 	 * Cut off the whole final chunk: its length, 4 + 4 bytes of content, and its tag. All the
 	 * remaining chunks are intact, but none of them is marked as the last.

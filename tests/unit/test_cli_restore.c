@@ -112,7 +112,7 @@ static void a_cluster_is_not_restored_while_one_of_its_first_16_managers_answers
 	assert_int_equal(check_prepare(&err), 0); /* nothing listens yet */
 	assert_int_equal(listen(listener, 8), 0);
 	assert_int_equal(check_prepare(&err), SW_EPRECOND);
-	assert_non_null(sw_skip_prefix(err.msg, address));
+	assert_non_null(strstr(err.msg, address));
 	is_forced = true;
 	assert_int_equal(check_prepare(&err), 0);
 	is_forced = false;

@@ -228,8 +228,8 @@ static void a_node_without_the_label_is_explained(void **state)
 	struct fixture *f = *state;
 
 	msg_set_str(&f->node->spec->labels[0]->key, "room");
-	expect_reason(f, "scheduling constraints not satisfied (node.labels.disk == ssd, the node "
-			 "has none)");
+	expect_reason(f, "scheduling constraints not satisfied (node.labels.disk == ssd, but the "
+			 "node has no such value)");
 }
 
 static void a_node_of_another_platform_is_explained(void **state)

@@ -84,7 +84,7 @@ check "one service finds the other by name" is 0 d wait c-client-1
 check "compose ps lists the server" says "c-server-1 .* Up" compose ps
 check "compose logs shows the client's output" says "client-1 .*Welcome" compose logs
 check "a second compose up leaves the server running" says "c-server-1 +Running" compose up -d
-check "--force-recreate is refused with advice" refused "down, then up" compose up -d --force-recreate
+check "--force-recreate is refused with advice" refused "down and then up" compose up -d --force-recreate
 check "the container is still running" is running d inspect -f '{{.State.Status}}' c-server-1
 check "compose down succeeds" compose down -v
 check "nothing is left behind" is "" echo "$(d ps -aq -f label=com.docker.compose.project)$(d network ls -q -f name=^c_)$(d volume ls -q)"
