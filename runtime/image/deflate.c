@@ -46,7 +46,7 @@ static int run_deflate(struct img_deflate *z, const void *p, size_t n, bool fini
 		z->stream.avail_out = OUT_SIZE;
 		rc = isal_deflate(&z->stream);
 		if (rc != COMP_OK)
-			return sw_fail(err, SW_EINTERNAL, "gzip: error %d", rc);
+			return sw_fail(err, SW_EINTERNAL, "gzip compression failed (error %d)", rc);
 		rc = z->stream.avail_out < OUT_SIZE
 			     ? z->sink(z->ctx, z->out, OUT_SIZE - z->stream.avail_out, err)
 			     : 0;

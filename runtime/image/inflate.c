@@ -73,7 +73,8 @@ static int decompress_gzip(struct img_inflate *z, const unsigned char *p, size_t
 			z->gzip.avail_out = OUT_SIZE;
 			rc = isal_inflate(&z->gzip);
 			if (rc != ISAL_DECOMP_OK && rc != ISAL_END_INPUT)
-				return sw_fail(err, SW_ECORRUPT, "gzip data is damaged (%d)", rc);
+				return sw_fail(err, SW_ECORRUPT, "gzip data is damaged (error %d)",
+					       rc);
 			if (z->gzip.avail_out < OUT_SIZE &&
 			    (rc = z->sink(z->ctx, z->out, OUT_SIZE - z->gzip.avail_out, err)) < 0)
 				return rc;

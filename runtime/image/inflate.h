@@ -11,8 +11,8 @@
 struct img_inflate;
 
 /**
- * Receives the next bytes of a stream. If it returns a negative value, the function that called it
- * fails with that code.
+ * Receives the next bytes of a stream. A negative return value is an error code, which the sink's
+ * caller passes on.
  */
 typedef int (*img_sink)(void *ctx, const void *p, size_t n, struct sw_error *err);
 

@@ -36,7 +36,7 @@ static json_t *pairs_json(char *const *list)
 }
 
 /* Converts a list to Docker's representation of a set, such as {"80/tcp": {}}. */
-static json_t *set_json(char *const *list)
+static json_t *string_set_json(char *const *list)
 {
 	json_t *object = json_object();
 
@@ -77,10 +77,10 @@ static json_t *config_json(const struct img_config *c)
 	json_t *object = json_object();
 
 	json_object_set_new(object, "User", string_or_empty(c->user));
-	json_object_set_new(object, "ExposedPorts", set_json(c->ports));
+	json_object_set_new(object, "ExposedPorts", string_set_json(c->ports));
 	json_object_set_new(object, "Env", list_json(c->env));
 	json_object_set_new(object, "Cmd", list_or_null(c->cmd));
-	json_object_set_new(object, "Volumes", set_json(c->volumes));
+	json_object_set_new(object, "Volumes", string_set_json(c->volumes));
 	json_object_set_new(object, "WorkingDir", string_or_empty(c->workdir));
 	json_object_set_new(object, "Entrypoint", list_or_null(c->entrypoint));
 	json_object_set_new(object, "Labels", pairs_json(c->labels));

@@ -9,13 +9,13 @@
 #include <sys/utsname.h>
 
 struct parse_ctx {
-	const char *path; /* the prefix of error messages, such as "image manifest: layers[3]" */
+	const char *prefix; /* starts each error message, such as "image manifest: layers[3]" */
 	struct sw_error *err;
 };
 
 static int fail_field(const struct parse_ctx *c, const char *field, const char *reason)
 {
-	return sw_fail(c->err, SW_EINVAL, "%s: %s: %s", c->path, field, reason);
+	return sw_fail(c->err, SW_EINVAL, "%s: %s: %s", c->prefix, field, reason);
 }
 
 static void json_free_p(json_t **doc)
@@ -31,15 +31,15 @@ static int parse_doc(const struct parse_ctx *c, const void *p, size_t n, json_t 
 	json_t *doc;
 
 	if (n > IMG_DOC_MAX)
-		return sw_fail(c->err, SW_ETOOBIG, "%s: %zu bytes, at most %d are allowed", c->path,
-			       n, IMG_DOC_MAX);
+		return sw_fail(c->err, SW_ETOOBIG, "%s has %zu bytes; at most %d are allowed",
+			       c->prefix, n, IMG_DOC_MAX);
 	doc = json_loadb(p, n, JSON_REJECT_DUPLICATES, &json_error);
 	if (doc == NULL)
-		return sw_fail(c->err, SW_EINVAL, "%s: not JSON: %s (line %d)", c->path,
+		return sw_fail(c->err, SW_EINVAL, "%s is not valid JSON: %s (line %d)", c->prefix,
 			       json_error.text, json_error.line);
 	if (!json_is_object(doc)) {
 		json_decref(doc);
-		return sw_fail(c->err, SW_EINVAL, "%s: not a JSON object", c->path);
+		return sw_fail(c->err, SW_EINVAL, "%s is not a JSON object", c->prefix);
 	}
 	*ret = doc;
 	return 0;
@@ -81,7 +81,7 @@ static int get_list(const struct parse_ctx *c, const json_t *object, const char 
 		return fail_field(c, key, "must be a list");
 	if (json_array_size(value) > IMG_LIST_MAX)
 		return fail_field(c, key, "has too many entries");
-	/* An empty list becomes an empty vector, because NULL means that the field is absent. */
+	/* Start with an empty but non-NULL vector, because NULL means that the field is absent. */
 	*ret = sw_strv_add(*ret, "");
 	free(take_ptr(&(*ret)[0]));
 	for (size_t i = 0; i < json_array_size(value); i++) {
@@ -208,7 +208,7 @@ static int parse_platform(const struct parse_ctx *c, const json_t *object, struc
 	    get_str(c, object, "variant", &p->variant) < 0)
 		return SW_EINVAL;
 	if (p->os == NULL || p->arch == NULL)
-		return fail_field(c, "platform", "needs os and architecture");
+		return fail_field(c, "platform", "must specify os and architecture");
 	return 0;
 }
 
@@ -293,13 +293,13 @@ static int parse_desc(const struct parse_ctx *c, const json_t *object, const cha
 		      struct img_desc *ret)
 {
 	struct img_desc d = {0};
-	char path[160];
+	char prefix[160];
 	int rc;
 
-	snprintf(path, sizeof path, "%s: %s", c->path, field);
+	snprintf(prefix, sizeof prefix, "%s: %s", c->prefix, field);
 	if (!json_is_object(object))
 		return fail_field(c, field, "missing or not an object");
-	rc = parse_desc_fields(&(struct parse_ctx){path, c->err}, object, &d);
+	rc = parse_desc_fields(&(struct parse_ctx){prefix, c->err}, object, &d);
 	if (rc < 0)
 		img_desc_fini(&d);
 	else
@@ -482,7 +482,7 @@ static int parse_run_config(const struct parse_ctx *c, const json_t *object,
 		return SW_EINVAL;
 	for (char **e = config->env; e != NULL && *e != NULL; e++)
 		if (strchr(*e, '=') == NULL || **e == '=')
-			return fail_field(c, "config.Env", "must contain NAME=value");
+			return fail_field(c, "config.Env", "entries must have the form NAME=value");
 	return parse_health(c, json_object_get(object, "Healthcheck"), config);
 }
 
@@ -626,5 +626,5 @@ int img_layer_type_check(const char *media_type, struct sw_error *err)
 	}
 	if (sw_streq(media_type, "application/octet-stream"))
 		return 0;
-	return sw_fail(err, SW_EUNSUPP, "layer of media type %s is not supported", media_type);
+	return sw_fail(err, SW_EUNSUPP, "layers of media type %s are not supported", media_type);
 }

@@ -26,7 +26,12 @@ enum {
 	TYPE_DIR = '5',
 	TYPE_FIFO = '6'
 };
-enum { PATH_LEN_MAX = 4096, XATTR_MAX = 64 << 10, DEPTH_MAX = 1000, BLOCK_BYTES = 256 << 10 };
+enum {
+	PATH_BYTES_MAX = 4096,
+	XATTR_BYTES_MAX = 64 << 10,
+	DEPTH_MAX = 1000,
+	BLOCK_BYTES = 256 << 10
+};
 
 struct pack {
 	struct img_tar tar;
@@ -59,7 +64,7 @@ static int write_outputs(void *ctx, const void *p, size_t n, struct sw_error *er
 struct xattrs {
 	struct img_tar_xattr *items;
 	size_t n, cap;
-	bool opaque; /* the folder hides the contents of lower layers */
+	bool opaque; /* the folder hides the folder of the same name in lower layers */
 };
 
 static void xattrs_free(struct xattrs *x)
@@ -85,15 +90,15 @@ static int compare_xattrs(const void *a, const void *b)
 static int read_xattrs(struct pack *pack, const char *proc_path, struct xattrs *x)
 {
 	char *names = pack->xattr_names, *value = pack->xattr_value;
-	ssize_t n = llistxattr(proc_path, names, XATTR_MAX);
+	ssize_t n = llistxattr(proc_path, names, XATTR_BYTES_MAX);
 
 	if (n < 0)
 		return errno == ENOTSUP || errno == EPERM
 			       ? 0
-			       : sw_fail_sys(pack->err, errno, "attributes of %s",
+			       : sw_fail_sys(pack->err, errno, "list the extended attributes of %s",
 					     sw_buf_str(&pack->path));
 	for (char *s = names; s < names + n; s += strlen(s) + 1) {
-		ssize_t len = lgetxattr(proc_path, s, value, XATTR_MAX);
+		ssize_t len = lgetxattr(proc_path, s, value, XATTR_BYTES_MAX);
 
 		if (sw_skip_prefix(s, "trusted.overlay.") != NULL) {
 			if (sw_streq(s, "trusted.overlay.opaque"))
@@ -133,12 +138,12 @@ static const char *first_link_name(struct pack *pack, const struct stat *st)
 	return first;
 }
 
-static int64_t clamp_time(const struct pack *pack, const struct stat *st)
+static int64_t clamped_mtime(const struct pack *pack, const struct stat *st)
 {
 	return st->st_mtime > pack->epoch ? pack->epoch : st->st_mtime > 0 ? st->st_mtime : 0;
 }
 
-static void set_time(int dir_fd, const char *name, int64_t seconds)
+static void set_mtime(int dir_fd, const char *name, int64_t seconds)
 {
 	const struct timespec ts[2] = {{.tv_sec = seconds}, {.tv_sec = seconds}};
 
@@ -158,8 +163,7 @@ static int put_content(struct pack *pack, int dir_fd, const char *name, uint64_t
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0)
-			return sw_fail(pack->err, SW_EIO,
-				       "%s became shorter while it was being read",
+			return sw_fail(pack->err, SW_EIO, "%s shrank while it was being read",
 				       sw_buf_str(&pack->path));
 		rc = img_tar_data(&pack->tar, pack->block, (size_t)n, pack->err);
 		if (rc < 0)
@@ -214,14 +218,14 @@ static char tar_type(mode_t mode)
 static int put_entry(struct pack *pack, int dir_fd, const char *name, const struct stat *st)
 {
 	sw_autofree char *proc_path = sw_asprintf("/proc/self/fd/%d/%s", dir_fd, name);
-	char target[PATH_LEN_MAX];
+	char target[PATH_BYTES_MAX];
 	struct xattrs xattrs = {0};
 	struct img_tar_entry e = {.path = sw_buf_str(&pack->path),
 				  .type = tar_type(st->st_mode),
 				  .mode = st->st_mode & 07777,
 				  .uid = st->st_uid,
 				  .gid = st->st_gid,
-				  .mtime = clamp_time(pack, st),
+				  .mtime = clamped_mtime(pack, st),
 				  .major = major(st->st_rdev),
 				  .minor = minor(st->st_rdev)};
 	const char *first_name = first_link_name(pack, st);
@@ -233,7 +237,7 @@ static int put_entry(struct pack *pack, int dir_fd, const char *name, const stru
 		ssize_t n = readlinkat(dir_fd, name, target, sizeof target - 1);
 
 		if (n < 0)
-			rc = sw_fail_sys(pack->err, errno, "read link %s", e.path);
+			rc = sw_fail_sys(pack->err, errno, "readlink %s", e.path);
 		target[n < 0 ? 0 : n] = 0;
 		e.target = target;
 	}
@@ -251,7 +255,7 @@ static int put_entry(struct pack *pack, int dir_fd, const char *name, const stru
 		rc = put_content(pack, dir_fd, name, e.size);
 	if (rc == 0 && e.type == TYPE_DIR)
 		rc = put_dir(pack, dir_fd, name, xattrs.opaque);
-	set_time(dir_fd, name, e.mtime);
+	set_mtime(dir_fd, name, e.mtime);
 	xattrs_free(&xattrs);
 	return rc;
 }
@@ -307,7 +311,7 @@ static int pack_tree(struct pack *pack, int fd)
 			sw_buf_addc(&pack->path, '/');
 		if (!sw_buf_adds(&pack->path, *name))
 			rc = sw_fail(pack->err, SW_ETOOBIG, "a path is longer than %d bytes",
-				     PATH_LEN_MAX);
+				     PATH_BYTES_MAX);
 		else
 			rc = put_entry(pack, fd, *name, &st);
 		pack->path.len = parent_len;
@@ -324,11 +328,11 @@ int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink si
 	struct pack pack = {.sink = sink,
 			    .ctx = ctx,
 			    .epoch = epoch,
-			    .path = SW_BUF_INIT(PATH_LEN_MAX - 1),
+			    .path = SW_BUF_INIT(PATH_BYTES_MAX - 1),
 			    .hash = sw_sha256_new(),
 			    .block = sw_alloc(BLOCK_BYTES),
-			    .xattr_names = sw_alloc(XATTR_MAX),
-			    .xattr_value = sw_alloc(XATTR_MAX),
+			    .xattr_names = sw_alloc(XATTR_BYTES_MAX),
+			    .xattr_value = sw_alloc(XATTR_BYTES_MAX),
 			    .err = err};
 	sw_autoclose int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	sw_autofree char *root = sw_asprintf("/proc/self/fd/%d", fd);
@@ -356,7 +360,7 @@ int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink si
 		rc = img_split_end(take_ptr(&pack.split), err);
 	img_split_abort(pack.split);
 	if (epoch != IMG_KEEP_TIMES)
-		set_time(fd, ".", epoch);
+		set_mtime(fd, ".", epoch);
 	sw_sha256_end(pack.hash, digest);
 	it = omap_begin(&pack.links);
 	for (char *path; (path = omap_next(&it)) != NULL;)

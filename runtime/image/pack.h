@@ -1,6 +1,6 @@
 /**
- * Turns the upper folder of an overlay mount into an image layer. It clamps timestamps, removes
- * overlayfs's own attributes, and writes the layer as a reproducible archive.
+ * Turns the upper folder of an overlay mount into an image layer. Packing clamps timestamps,
+ * removes overlayfs's own attributes, and writes the layer as a reproducible archive.
  */
 #pragma once
 
@@ -17,8 +17,8 @@ struct img_pack_result {
 #define IMG_KEEP_TIMES INT64_MAX /* pass this as `epoch` to clamp nothing */
 
 /**
- * Packs `dir`, and blocks while doing so. `split_path` (may be NULL) is where to write the layer's
- * split file (split.h). `sink` (may be NULL) receives the archive as well. Modification times later
+ * Packs `dir` into an archive. This call blocks. `split_path` (may be NULL) is where to write the
+ * layer's split file (split.h). `sink` (may be NULL) receives the archive. Modification times later
  * than `epoch` (in seconds) are clamped to it, both in the archive and on disk.
  */
 int img_pack(const char *dir, int64_t epoch, const char *split_path, img_sink sink, void *ctx,

@@ -14,19 +14,18 @@
 
 enum { BLOB_MIN_BYTES = 1 << 20, BLOCK_BYTES = 256 << 10 };
 /*
- * Free disk space needed, as a multiple of the part's size: for a compressed blob, and for an
- * uncompressed layer.
+ * The free disk space that a part requires, as a multiple of its size.
  */
-enum { SPACE_FACTOR_COMPRESSED = 4, SPACE_FACTOR_PLAIN = 8 };
+enum { SPACE_FACTOR_COMPRESSED = 4, SPACE_FACTOR_UNCOMPRESSED = 8 };
 
-struct img_part { /* holds the lock on the file until it is freed */
+struct img_part { /* the file stays locked until img_part_close */
 	int fd;
 	char *path;
 	int64_t stored, max_size; /* in bytes */
 	bool failed;              /* writing failed, and the file was deleted */
 };
 
-static int64_t size_limit(const char *store_dir, unsigned factor)
+static int64_t max_part_size(const char *store_dir, unsigned factor)
 {
 	struct statvfs s;
 
@@ -45,8 +44,8 @@ struct img_part *img_part_open(const char *store_dir, const char *digest, int64_
 	struct stat st;
 
 	if (size < 0)
-		size = size_limit(store_dir, SPACE_FACTOR_PLAIN);
-	else if (size >= size_limit(store_dir, SPACE_FACTOR_COMPRESSED))
+		size = max_part_size(store_dir, SPACE_FACTOR_UNCOMPRESSED);
+	else if (size >= max_part_size(store_dir, SPACE_FACTOR_COMPRESSED))
 		return NULL;
 	if (hex == NULL || size < BLOB_MIN_BYTES || sw_mkdir_p(dir, 0700, &ignored) < 0)
 		return NULL;

@@ -72,7 +72,7 @@ static void *layer_thread(void *ctx)
 	return NULL;
 }
 
-static int buf_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
+static int config_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 {
 	return sw_buf_add(ctx, p, n) ? 0 : sw_fail(err, SW_ETOOBIG, "image config is too large");
 }
@@ -93,7 +93,8 @@ static int fetch_manifest(struct img_registry *registry, const struct img_ref *r
 		rc = img_index_parse(doc, n, &index, err);
 		d = rc == 0 ? img_index_choose(&index, &host) : NULL;
 		if (rc == 0 && d == NULL)
-			rc = sw_fail(err, SW_ENOTFOUND, "no image for %s/%s", host.os, host.arch);
+			rc = sw_fail(err, SW_ENOTFOUND, "the image is not available for %s/%s",
+				     host.os, host.arch);
 		free(take_ptr(&doc));
 		free(take_ptr(&type));
 		if (rc == 0 && !img_digest_is_sha256(d->digest))
@@ -127,15 +128,17 @@ static int fetch_config(struct img_pull *pull, struct img_registry *registry, st
 	}
 	if (rc == 0)
 		rc = img_registry_get_blob(registry, pull->manifest.config.digest, 0,
-					   pull->manifest.config.size, buf_sink, config, err);
+					   pull->manifest.config.size, config_sink, config, err);
 	if (rc == 0 && !sw_streq(sw_sha256_hex(sw_buf_str(config), config->len, hex),
 				 pull->manifest.config.digest + strlen("sha256:")))
-		rc = sw_fail(err, SW_ECORRUPT, "config %s has the actual digest sha256:%s",
+		rc = sw_fail(err, SW_ECORRUPT, "config %s does not match its digest: got sha256:%s",
 			     pull->manifest.config.digest, hex);
 	if (rc == 0)
 		rc = img_config_parse(sw_buf_str(config), config->len, &pull->config, err);
 	if (rc == 0 && sw_strv_len(pull->config.diff_ids) != pull->manifest.n_layers)
-		rc = sw_fail(err, SW_EINVAL, "the manifest has %zu layers, the config %zu",
+		rc = sw_fail(err, SW_EINVAL,
+			     "the manifest and the config list different numbers of layers "
+			     "(%zu and %zu)",
 			     pull->manifest.n_layers, sw_strv_len(pull->config.diff_ids));
 	for (size_t i = 0; rc == 0 && i < pull->manifest.n_layers; i++)
 		rc = img_layer_type_check(pull->manifest.layers[i].media_type, err);
@@ -206,7 +209,7 @@ static int check_manifest(const struct img_pull *pull, const char *manifest, siz
 	int rc = img_manifest_parse(manifest, manifest_n, &m, err);
 
 	if (rc == 0 && !sw_streq(m.config.digest, pull->location.id))
-		rc = sw_fail(err, SW_ECORRUPT, "a node sent the manifest of %.19s with image %.19s",
+		rc = sw_fail(err, SW_ECORRUPT, "the manifest belongs to image %.19s, not to %.19s",
 			     m.config.digest, pull->location.id);
 	img_manifest_fini(&m);
 	return rc;
@@ -220,13 +223,15 @@ static int check_documents(struct img_pull *pull, const struct sw_buf *config, c
 
 	if (!sw_streq(sw_sha256_hex(sw_buf_str(config), config->len, hex),
 		      pull->location.id + strlen("sha256:")))
-		return sw_fail(err, SW_ECORRUPT, "image %.19s has the actual digest sha256:%.12s",
+		return sw_fail(err, SW_ECORRUPT,
+			       "config %.19s does not match its digest: got sha256:%.12s",
 			       pull->location.id, hex);
 	/* An image that has no manifest is referred to by the digest of its configuration. */
 	if (pull->ref.digest != NULL && !sw_streq(pull->ref.digest, pull->location.id) &&
 	    (manifest == NULL || !sw_streq(sw_sha256_hex(manifest, manifest_n, hex),
 					   pull->ref.digest + strlen("sha256:"))))
-		return sw_fail(err, SW_ECORRUPT, "a node sent a manifest other than %.19s",
+		return sw_fail(err, SW_ECORRUPT,
+			       "the manifest does not match the requested digest %.19s",
 			       pull->ref.digest);
 	if (manifest != NULL && check_manifest(pull, manifest, manifest_n, err) != 0)
 		return err->code;
@@ -259,7 +264,7 @@ static int pull_from_peers(struct img_pull *pull, struct sw_error *err)
 	struct sw_buf config = SW_BUF_INIT(IMG_DOC_MAX);
 	sw_autofree char *manifest = NULL;
 	size_t manifest_n = 0;
-	int rc = sw_fail(err, SW_ENOTFOUND, "no node has it");
+	int rc = sw_fail(err, SW_ENOTFOUND, "no node has the image");
 
 	for (char **peer = pull->location.peers;
 	     rc < 0 && rc != SW_ECANCELED && peer != NULL && *peer != NULL; peer++)
@@ -323,7 +328,7 @@ static int pull_from_any_source(struct img_pull *pull, struct img_registry *regi
 	reset_attempt(pull);
 	if ((!found && !img_pull_find_peers(pull)) || pull->location.peers == NULL)
 		return pull->puller->options.peers != NULL && is_source_error(rc)
-			       ? sw_wrap(err, "no node has it")
+			       ? sw_wrap(err, "no node has the image, and the download failed")
 			       : rc;
 	return pull_from_peers(pull, &fallback_err) == 0 ? 0 : rc;
 }
@@ -402,14 +407,14 @@ static void start_queued(struct img_puller *p)
 	}
 }
 
-static void wake_on_close(uv_handle_t *h)
+static void on_wake_closed(uv_handle_t *h)
 {
 	struct img_puller *p = container_of((uv_async_t *)h, struct img_puller, wake);
-	void (*closed)(void *) = p->on_closed;
+	void (*on_closed)(void *) = p->on_closed;
 	void *ctx = p->closed_ctx;
 
 	free(p);
-	closed(ctx);
+	on_closed(ctx);
 }
 
 static void puller_on_wake(uv_async_t *h)
@@ -439,7 +444,7 @@ static void puller_on_wake(uv_async_t *h)
 	if (!p->closing)
 		start_queued(p);
 	else if (sw_list_empty(&p->pulls) && !uv_is_closing((uv_handle_t *)h))
-		uv_close((uv_handle_t *)h, wake_on_close);
+		uv_close((uv_handle_t *)h, on_wake_closed);
 }
 
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,

@@ -43,16 +43,16 @@ struct img_peers {
 			 const atomic_bool *cancel, img_sink sink, void *sink_ctx,
 			 struct sw_error *err);
 	/**
-	 * Reports that `peer` sent a corrupt layer, so that its copy can be repaired. `peer` is
-	 * NULL if the bad bytes were left on disk by an earlier pull. The puller itself fetches the
-	 * layer again.
+	 * Reports that `peer` sent a corrupt layer, so that the peer's copy can be repaired. `peer`
+	 * is NULL if the bad bytes were left on disk by an earlier pull. The puller itself fetches
+	 * the layer again.
 	 */
 	void (*on_corrupt)(void *ctx, const char *peer, const char *diff_id,
 			   const struct sw_error *err);
 	void *ctx;
 };
 
-struct img_puller_options { /* its pointers must outlive the puller */
+struct img_puller_options { /* everything it points to must outlive the puller */
 	struct img_registries registries;
 	const struct img_peers *peers; /* if NULL, only registries are used */
 };
@@ -60,8 +60,7 @@ struct img_puller_options { /* its pointers must outlive the puller */
 struct img_puller *img_puller_new(uv_loop_t *loop, struct img_store *store,
 				  const struct img_puller_options *options);
 /**
- * Cancels running pulls (their callbacks get SW_ECANCELED), then calls cb. By then, the puller has
- * been freed.
+ * Cancels running pulls (their callbacks get SW_ECANCELED), frees the puller, and then calls `cb`.
  */
 void img_puller_close(struct img_puller *p, void (*cb)(void *ctx), void *ctx);
 
@@ -71,11 +70,11 @@ typedef void (*img_pull_done)(struct img_pull *p, const char *image_id, const st
 /**
  * Pulls an image: resolves, downloads, verifies and unpacks it, three layers at a time.
  *
- * An image that was built in the cluster or named by digest comes from nodes that have it; other
- * images come from their registry. If one source fails, the other is tried, layer by layer; an
- * interrupted layer is resumed, even from another node. Requests for the same reference share a
- * download. `auth` is as in img_registry_host, or NULL. `done` is called once, on a later turn of
- * the loop.
+ * An image that was built in the cluster or is named by digest is first requested from other nodes;
+ * any other image is first requested from its registry. If one source fails, the other is tried,
+ * layer by layer; an interrupted layer is resumed, even from another node. Requests for the same
+ * reference share a download. `auth` holds credentials in the format of img_registry_host.auth, or
+ * is NULL. `done` is called once, in a later iteration of the event loop.
  */
 int img_pull(struct img_puller *p, const char *name, const char *auth, img_pull_done done,
 	     void *ctx, struct sw_error *err) SW_MUST_CHECK;

@@ -38,8 +38,8 @@ bool img_pull_find_peers(struct img_pull *pull)
 {
 	const struct img_peers *peers = pull->puller->options.peers;
 	/*
-	 * Search by image ID as soon as the registry has supplied one: managers track every ID, but
-	 * only some names.
+	 * Search by image ID as soon as the registry has supplied one: managers know the ID of
+	 * every image in the cluster, but not all of its names.
 	 */
 	const char *image_id = pull->manifest.config.digest;
 	struct img_location found = {0};
@@ -85,7 +85,7 @@ static int unpack_and_store(struct img_pull *pull, const char *diff_id, const ch
 			img_unpack_abort(u);
 	}
 	if (rc == 0 && digest != NULL && !sw_streq(unpacked.digest, digest))
-		rc = sw_fail(err, SW_ECORRUPT, "has the actual digest %s", unpacked.digest);
+		rc = sw_fail(err, SW_ECORRUPT, "digest mismatch: got %s", unpacked.digest);
 	if (rc == 0 && !sw_streq(unpacked.diff_id, diff_id))
 		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
 			     unpacked.diff_id, diff_id);
@@ -146,7 +146,7 @@ static int stream_from_peer(struct fetch *f, struct img_unpack *u, struct sw_err
 		rc = peers->get_layer(peers->ctx, f->peer, f->diff_id, f->resume_offset,
 				      &f->pull->stop, download_sink, f, err);
 	if (rc == SW_ECANCELED && !atomic_load(&f->pull->stop)) /* cancelled by the peer */
-		rc = sw_fail(err, SW_EUNAVAIL, "the node has ended the transfer");
+		rc = sw_fail(err, SW_EUNAVAIL, "the other node cancelled the transfer");
 	return rc;
 }
 
@@ -167,15 +167,17 @@ struct sources { /* the nodes that one layer can be fetched from */
 	const char *diff_id;
 	char *const *peers;
 	size_t n_peers;
-	bool *excluded; /* for each node: whether to stop asking it */
-	/* the node that last added to the part, or NULL if an earlier pull did */
+	bool *excluded; /* for each node: true once it has sent a corrupt layer */
+	/*
+	 * the node whose bytes were last appended to the part; NULL if an earlier pull wrote them
+	 */
 	const char *last_peer;
 	int64_t high_water; /* the largest size that the part has reached */
 	bool progressed;    /* `high_water` rose in this round of attempts */
 	/*
 	 * These are set when a resumed download was corrupt; either the kept part or the new bytes
-	 * may be at fault. `suspect`, the node that supplied the kept part, is reported if a
-	 * download from the start succeeds.
+	 * may be at fault. `suspect`, the node that supplied the kept part, is blamed if the layer
+	 * is then downloaded successfully from the beginning.
 	 */
 	struct sw_error suspect_error;
 	const char *suspect;
@@ -241,8 +243,8 @@ static int try_peers(struct sources *src, size_t start, bool *ret_unavailable, s
 }
 
 /*
- * Gets the layer from the nodes that have the image. `may_retry` means that there is no other
- * source, so unreachable nodes are retried until there has been no progress for some time.
+ * Gets the layer from the nodes that have the image. The caller sets `may_retry` if there is no
+ * other source; unreachable nodes are then retried until there has been no progress for some time.
  */
 static int get_from_peers(struct img_pull *pull, size_t layer, bool may_retry, struct sw_error *err)
 {
@@ -286,7 +288,10 @@ static int get_from_registry(struct img_pull *pull, struct img_registry *registr
 					  stream_from_registry, &f, err);
 
 		img_part_close(f.part, is_resumable(rc));
-		/* The kept part may be what is corrupt, for example after a power failure. */
+		/*
+		 * If a resumed download is corrupt, start over: the kept part may have been
+		 * damaged, for example by a power failure.
+		 */
 		if (rc != SW_ECORRUPT || f.resume_offset == 0)
 			return rc;
 	}
@@ -337,7 +342,7 @@ int img_pull_layer(struct img_pull *pull, struct img_registry *registry, size_t 
 		retry_after_s = img_registry_retry_after_s(registry);
 		/*
 		 * The registry failed or asked us to wait. Other nodes may have pulled the image by
-		 * now, so try them, unless they have already failed.
+		 * now, so try them, unless an earlier attempt to fetch from them failed.
 		 */
 		if (peer_err.code == 0 && img_pull_find_peers(pull) &&
 		    get_from_peers(pull, layer, retry_after_s == 0, &peer_err) == 0)

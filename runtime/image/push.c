@@ -64,7 +64,7 @@ static int file_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 
 	sw_sha256_add(file->hash, p, n);
 	file->size += n;
-	return rc < 0 ? sw_fail_sys(err, -rc, "pack a layer") : 0;
+	return rc < 0 ? sw_fail_sys(err, -rc, "write the compressed layer") : 0;
 }
 
 static int deflate_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
@@ -164,7 +164,7 @@ static int push_config(struct push *p)
 		return sw_fail_sys(p->err, errno, "create a temporary file in %s", dir);
 	rc = sw_write_all(fd, p->config, p->config_n);
 	if (rc < 0)
-		return sw_fail_sys(p->err, -rc, "store the configuration");
+		return sw_fail_sys(p->err, -rc, "write the image config to a temporary file");
 	return img_registry_send_blob(p->registry, p->image->id, fd, p->config_n, p->err);
 }
 
@@ -209,7 +209,7 @@ static int push_manifest(struct push *p, const struct img_ref *ref, char **ret_d
 	return 0;
 }
 
-/* Returns another repository of the same registry in which this image has a name, or NULL. */
+/* Returns another repository, on the same registry, that occurs in the image's names, or NULL. */
 static char *sibling_repository(const struct img_image *image, const struct img_ref *ref)
 {
 	char *found = NULL;

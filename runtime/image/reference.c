@@ -260,7 +260,8 @@ int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err)
 	if (strlen(s) > REF_MAX_LEN)
 		return fail_reference(err, s, "longer than 1024 characters");
 	if (strlen(s) == 64 && is_lower_hex(s, 64))
-		return fail_reference(err, s, "64 hexadecimal digits are an ID, not a name");
+		return fail_reference(err, s,
+				      "a string of 64 hexadecimal digits is an ID, not a name");
 	name = sw_strdup(s);
 	rc = cut_suffixes(s, name, &r, err);
 	if (rc < 0)
@@ -284,7 +285,7 @@ int img_ref_parse(const char *s, struct img_ref *ret, struct sw_error *err)
 	else
 		r.path = sw_strdup(rest);
 	if (!is_valid_domain(r.domain))
-		rc = fail_reference(err, s, "invalid reference format (the host part)");
+		rc = fail_reference(err, s, "invalid reference format (bad registry host)");
 	else
 		rc = check_path(s, &r, err);
 	if (rc < 0)

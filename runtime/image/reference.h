@@ -1,5 +1,6 @@
 /**
- * Image names: the grammar of distribution/reference, and Docker's normalized form. Does no I/O.
+ * Parses and formats image names, following the grammar of Docker's distribution/reference package.
+ * Does no I/O.
  */
 #pragma once
 
@@ -11,7 +12,7 @@
  * given.
  */
 struct img_ref {
-	char *domain; /* "docker.io", "host:5000"; "" only from img_ref_parse_raw */
+	char *domain; /* "docker.io", "host:5000"; only img_ref_parse_raw leaves it empty */
 	char *path;   /* "library/redis" */
 	char *tag;
 	char *digest; /* "sha256:…" */

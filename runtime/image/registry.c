@@ -17,7 +17,7 @@
 enum {
 	ATTEMPTS_MAX = 5,
 	RETRY_AFTER_MAX_S = 60,  /* the longest Retry-After delay that we wait for */
-	RETRY_AFTER_SHORT_S = 5, /* the same limit, when there is another source */
+	RETRY_AFTER_SHORT_S = 5, /* the longest one if there is another source */
 };
 
 #define ACCEPT_MANIFESTS                                                             \
@@ -187,10 +187,10 @@ static char *url_host(const char *url)
 			       : sw_strndup(start, n);
 }
 
-static CURLcode registry_on_ssl_ctx(CURL *h, void *ctx, void *arg)
+static CURLcode registry_on_ssl_ctx(CURL *handle, void *ssl_ctx, void *certs)
 {
-	(void)h;
-	img_certs_offer(arg, ctx);
+	(void)handle;
+	img_certs_offer(certs, ssl_ctx);
 	return CURLE_OK;
 }
 
@@ -214,7 +214,7 @@ static int configure_certs(struct img_registry *r, const char *url, struct sw_er
 			return rc;
 		r->certs_host = take_ptr(&host);
 	}
-	if (r->certs.ca_pem != NULL) { /* in addition to curl's folder of the system's CAs */
+	if (r->certs.ca_pem != NULL) { /* trusted in addition to the system's CAs */
 		struct curl_blob blob = {r->certs.ca_pem, r->certs.ca_pem_len, CURL_BLOB_COPY};
 
 		r->lib->easy_setopt(r->curl, CURLOPT_CAINFO_BLOB, &blob);
@@ -316,7 +316,7 @@ static int send_request(struct call *c, const char *auth_header, const char *acc
 	if (rc == CURLE_ABORTED_BY_CALLBACK)
 		return sw_fail(err, SW_ECANCELED, "cancelled");
 	if (rc == CURLE_WRITE_ERROR)
-		return sw_fail(err, SW_ETOOBIG, "%s: the answer is too large", c->url);
+		return sw_fail(err, SW_ETOOBIG, "%s: the response is too large", c->url);
 	if (rc != CURLE_OK)
 		return fail_transport(c, *message != 0 ? message : lib->easy_strerror(rc), err);
 	return 0;
@@ -341,7 +341,10 @@ static bool is_transient(long status)
 	return status == 429 || status >= 500;
 }
 
-/* *ret_retry_after_s receives the number of seconds that the token server asks us to wait. */
+/*
+ * Fetches a bearer token into r->token. *ret_retry_after_s receives the number of seconds that the
+ * token server asks us to wait.
+ */
 static int get_token(struct img_registry *r, const char *challenge, bool with_auth,
 		     int64_t *ret_retry_after_s, struct sw_error *err)
 {
@@ -355,7 +358,8 @@ static int get_token(struct img_registry *r, const char *challenge, bool with_au
 	int rc;
 
 	if (realm == NULL)
-		return sw_fail(err, SW_EAUTH, "registry asks for a token but names no realm");
+		return sw_fail(err, SW_EAUTH,
+			       "the registry requires a token, but names no token server (realm)");
 	escaped_service = service != NULL ? r->lib->easy_escape(r->curl, service, 0) : NULL;
 	url = sw_asprintf("%s%cservice=%s&scope=repository:%s:pull%s%s%s%s", realm,
 			  strchr(realm, '?') != NULL ? '&' : '?',
@@ -457,7 +461,8 @@ int img_registry_request(struct call *c, size_t url_index, const char *accept, i
 }
 
 /*
- * Puts the registry's Retry-After delay at the start of the message, where it can't be cut off.
+ * Puts the registry's Retry-After delay at the start of the message, where truncation can't remove
+ * it.
  */
 static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw_error *err)
 {
@@ -470,10 +475,10 @@ static int prefix_retry_after(struct img_registry *r, int64_t seconds, struct sw
 }
 
 /*
- * Tries all URLs in order. Makes up to ATTEMPTS_MAX such rounds, as long as a retry can help.
- * `kind` is "manifests" or "blobs". A manifest request that gets no response fails at once, because
- * other nodes may have the image. A blob request is retried, because a registry that disappears in
- * the middle of a pull may be restarting.
+ * Tries each base URL in order, and repeats this up to ATTEMPTS_MAX times in all while a retry can
+ * help. `kind` is "manifests" or "blobs". A manifest request that gets no response fails at once,
+ * because other nodes may have the image. A blob request is retried, because a registry that
+ * disappears in the middle of a pull may be restarting.
  */
 static int fetch_with_retry(struct call *c, const char *kind, const char *reference,
 			    const char *accept, struct sw_error *err)
@@ -554,7 +559,7 @@ int img_registry_get_manifest(struct img_registry *r, const char *reference, cha
 	if (rc == 0 && expected_hex != NULL &&
 	    !sw_streq(sw_sha256_hex(sw_buf_str(&c.body), c.body.len, hex), expected_hex))
 		rc = sw_fail(err, SW_ECORRUPT,
-			     "registry %s: manifest %s has the actual digest sha256:%s",
+			     "registry %s: manifest %s does not match its digest: got sha256:%s",
 			     r->urls[r->current_url], reference, hex);
 	if (rc == 0) {
 		*ret_n = c.body.len;

@@ -12,10 +12,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-struct img_registry_host {    /* how to reach one registry; the lists are NULL-terminated or NULL */
-	const char *host;     /* as in references: "docker.io", "reg:5000" */
-	char *const *mirrors; /* base URLs to try first, in order: "http://10.0.0.1:5000" */
-	bool insecure;        /* skip TLS verification, and fall back to HTTP */
+struct img_registry_host { /* how to reach one registry */
+	const char *host;  /* as written in image names: "docker.io", "reg:5000" */
+	/* base URLs to try first, such as "http://10.0.0.1:5000"; NULL-terminated, or NULL */
+	char *const *mirrors;
+	bool insecure; /* skip TLS verification, and fall back to HTTP */
 	/* base64 of "user:password", as in ~/.docker/config.json, or NULL if there is none */
 	const char *auth;
 };
@@ -50,8 +51,8 @@ int img_registry_login(struct img_registry *r, struct sw_error *err) SW_MUST_CHE
 int img_registry_get_manifest(struct img_registry *r, const char *reference, char **ret,
 			      size_t *ret_n, char **ret_type, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns the digest that the tag currently points to (for a multi-platform image, its index). The
- * caller frees the result.
+ * Returns the digest that the tag currently points to. For a multi-platform image, this is the
+ * digest of the index. The caller frees the result.
  */
 int img_registry_resolve(struct img_registry *r, const char *tag, char **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
@@ -88,7 +89,7 @@ bool img_registry_has_blob(struct img_registry *r, const char *digest);
  */
 bool img_registry_mount(struct img_registry *r, const char *digest);
 /**
- * Sends the file from its beginning, in chunks. After an interruption, it resumes at the offset
+ * Uploads the whole file `fd` in chunks. After an interruption, the upload resumes at the offset
  * that the registry reports.
  */
 int img_registry_send_blob(struct img_registry *r, const char *digest, int fd, uint64_t size,

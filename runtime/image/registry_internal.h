@@ -1,4 +1,4 @@
-/* Shared by registry.c (reads) and registry_push.c (uploads). */
+/* Shared by registry.c (downloads) and registry_push.c (uploads). */
 #pragma once
 
 #include "base/buf.h"
@@ -14,12 +14,12 @@ struct img_registry {
 	size_t current_url;      /* index of the URL used most recently */
 	size_t first_origin_url; /* index of the first non-mirror URL; mirrors get no credentials */
 	bool insecure;
-	char *domain; /* as in references */
+	char *domain; /* as written in image names */
 	char *const *cert_dirs;
-	struct img_certs certs; /* loaded for `certs_host`, unless that is NULL */
-	char *certs_host;
-	char *auth;  /* base64 of "user:password", or NULL */
-	char *token; /* bearer token for the URL used most recently */
+	struct img_certs certs; /* the certificates for `certs_host` */
+	char *certs_host;       /* NULL until certificates have been loaded */
+	char *auth;             /* base64 of "user:password", or NULL */
+	char *token;            /* bearer token for the URL used most recently */
 	const atomic_bool *cancel;
 	const struct curl *lib; /* NULL before the first request */
 	CURL *curl;             /* NULL before the first request */

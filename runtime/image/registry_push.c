@@ -52,8 +52,8 @@ static int call_once(struct call *c, const char *path, struct sw_error *err)
 }
 
 /*
- * Waits after `c` has failed with `rc`. Returns 0 if the call should be retried, and an error
- * otherwise.
+ * Handles the error `rc` of the call `c`. If the call should be retried, sleeps until the retry is
+ * due and returns 0; otherwise returns an error.
  */
 static int wait_for_retry(const struct call *c, struct img_retry *retry, int rc,
 			  struct sw_error *err)
@@ -63,7 +63,7 @@ static int wait_for_retry(const struct call *c, struct img_retry *retry, int rc,
 
 	if (retry->delay_too_long)
 		return sw_wrap(err,
-			       "the registry asks to retry in %lld s, which is too long to wait",
+			       "the registry asks for a retry in %lld s, which is too long to wait",
 			       (long long)c->retry_after_s);
 	if (delay_ms < 0)
 		return rc;
@@ -142,7 +142,8 @@ static int read_chunk(int fd, char *buf, size_t n, uint64_t offset, struct sw_er
 		if (n_read < 0 && errno == EINTR)
 			continue;
 		if (n_read <= 0)
-			return sw_fail_sys(err, n_read < 0 ? errno : EIO, "read a packed layer");
+			return sw_fail_sys(err, n_read < 0 ? errno : EIO,
+					   "read the blob to upload");
 		total += (size_t)n_read;
 	}
 	return 0;
@@ -199,7 +200,7 @@ static int send_chunk(struct upload *u, struct sw_error *err)
 			free(u->location);
 			u->location = take_ptr(&c.location);
 		}
-	} else if (sw_code_is_retryable(rc)) { /* includes a rejected offset */
+	} else if (sw_code_is_retryable(rc)) { /* or the registry rejected the offset */
 		rc = wait_for_retry(&c, &u->retry, rc, err);
 		if (rc == 0)
 			rc = query_upload_offset(u, err);

@@ -1,7 +1,8 @@
 /**
  * Decides how long to keep retrying when a registry refuses a request or a node is unreachable. A
  * Retry-After delay is honored if it ends before the deadline, and reported as an error if not.
- * Without Retry-After, there are a few attempts with exponential backoff. Only img_sleep blocks.
+ * Without Retry-After, there are a few attempts with exponential backoff. None of these functions
+ * blocks, except img_sleep.
  */
 #pragma once
 
@@ -16,7 +17,7 @@ enum { IMG_RETRY_TIMEOUT_MS = 120000, IMG_RETRY_ATTEMPTS = 5 };
 struct img_retry { /* initialized by img_retry_begin */
 	struct sw_backoff backoff;
 	unsigned failures;    /* failed attempts without a Retry-After */
-	uint64_t deadline_ms; /* the deadline, on the same clock as `now_ms` */
+	uint64_t deadline_ms; /* on the same clock as the `now_ms` arguments */
 	bool delay_too_long; /* img_retry_next_delay gave up because of the registry's Retry-After */
 };
 

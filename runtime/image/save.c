@@ -70,7 +70,8 @@ static int put_layer(struct save *save, const char *diff_id, uint64_t *ret_size)
 	if (rc == 0)
 		rc = img_store_export_layer(save->store, diff_id, tar_sink, &save->tar, save->err);
 	if (rc == 0 && save->tar.remaining != 0)
-		rc = sw_fail(save->err, SW_ECORRUPT, "layer %.19s became shorter", diff_id);
+		rc = sw_fail(save->err, SW_ECORRUPT,
+			     "layer %.19s is shorter than its recorded size", diff_id);
 	return rc;
 }
 
@@ -160,17 +161,18 @@ static void keep_requested_name(struct img_image *image, const char *ref)
 
 static int save_image(struct save *save, const char *ref)
 {
-	sw_autofree char *config = NULL, *ignored = NULL, *manifest = NULL, *digest = NULL;
+	sw_autofree char *config = NULL, *original_manifest = NULL, *manifest = NULL,
+			 *digest = NULL;
 	json_t *layers = json_array(), *layer_paths = json_array();
 	struct img_image *image = NULL;
-	size_t config_n = 0, ignored_n;
+	size_t config_n = 0, original_manifest_n;
 	int rc = img_store_get(save->store, ref, &image, save->err);
 
 	if (rc == 0)
 		keep_requested_name(image, ref);
 	if (rc == 0)
-		rc = img_store_documents(save->store, image->id, &config, &config_n, &ignored,
-					 &ignored_n, save->err);
+		rc = img_store_documents(save->store, image->id, &config, &config_n,
+					 &original_manifest, &original_manifest_n, save->err);
 	for (char **diff_id = rc == 0 ? image->config.diff_ids : NULL;
 	     rc == 0 && diff_id != NULL && *diff_id != NULL; diff_id++) {
 		sw_autofree char *path = blob_path(*diff_id);
@@ -261,7 +263,7 @@ int img_save_rootfs(struct img_store *s, const char *id, img_sink sink, void *ct
 				     n_layers);
 		if (rc == 0 && n_layers > 0 &&
 		    mount("overlay", mount_point, "overlay", MS_RDONLY, sw_buf_str(&options)) < 0)
-			rc = sw_fail_sys(err, errno, "merge the image's layers");
+			rc = sw_fail_sys(err, errno, "mount the image's layers");
 		else if (rc == 0)
 			rc = img_pack(mount_point, IMG_KEEP_TIMES, NULL, sink, ctx, &ignored, err);
 		if (mount_point != NULL) {

@@ -41,6 +41,7 @@ static bool hash_set_insert(struct hash_set *s, uint64_t h)
 	return true;
 }
 
+/* Returns false if the path is already in the set. */
 static bool hash_set_add_path(struct hash_set *s, const char *path)
 {
 	if (s->n * 2 >= s->cap) {
@@ -90,10 +91,10 @@ struct img_split {
 	uint64_t remaining;   /* bytes left in the current payload or padding */
 	uint64_t padding;     /* bytes of padding after the current payload */
 	char meta_kind;       /* the tar type of the META payload, such as 'x' or 'L' */
-	struct sw_buf meta;   /* that payload, as far as it has been received */
+	struct sw_buf meta;   /* the bytes of that payload received so far */
 	char *next_path;      /* the next entry's path from a META payload, or NULL */
 	int64_t next_size;    /* the next entry's size from a pax header, or -1 */
-	bool sparse;          /* the next entry is sparse, and can't be split */
+	bool sparse;          /* the next entry is a sparse file, which is not supported */
 	bool unreproducible;  /* the archive can't be rebuilt */
 	int write_errno;      /* errno of a failed write */
 	struct hash_set seen; /* the files' names, to detect duplicates */
@@ -429,7 +430,7 @@ struct join {
 	ZSTD_DStream *zstd;
 	unsigned char compressed[64 << 10], plain[128 << 10];
 	ZSTD_inBuffer zstd_in;
-	size_t len, position; /* both refer to `plain` */
+	size_t len, position; /* bytes in `plain`, and the offset of the next one to read */
 	img_sink sink;
 	void *ctx;
 	struct sw_error *err;
@@ -485,7 +486,7 @@ static int read_varint(struct join *j, uint64_t *ret)
 	return fail_truncated(j);
 }
 
-static int join_raw(struct join *j, uint64_t n)
+static int copy_raw_record(struct join *j, uint64_t n)
 {
 	while (n > 0) {
 		int rc = refill(j);
@@ -523,7 +524,7 @@ static int read_path(struct join *j, char path[PATH_MAX_LEN])
 	return rc;
 }
 
-static int join_file(struct join *j, uint64_t size)
+static int copy_file_record(struct join *j, uint64_t size)
 {
 	sw_autoclose int fd = -1;
 	char block[64 << 10];
@@ -535,7 +536,7 @@ static int join_file(struct join *j, uint64_t size)
 		return rc;
 	fd = sw_open_regular(j->dir_fd, path, SW_LINKS_NOT_LAST);
 	if (fd < 0 ? errno != ENXIO : fstat(fd, &st) < 0)
-		return sw_fail_sys(j->err, errno, "layer file %s", path);
+		return sw_fail_sys(j->err, errno, "open layer file %s", path);
 	if (fd < 0 || (uint64_t)st.st_size != size)
 		return sw_fail(j->err, SW_ECORRUPT,
 			       "layer file %s was changed after it was unpacked", path);
@@ -545,7 +546,7 @@ static int join_file(struct join *j, uint64_t size)
 		if (n < 0 && errno == EINTR)
 			continue;
 		if (n <= 0 || (uint64_t)n > size)
-			return sw_fail(j->err, SW_EIO, "layer file %s can't be read", path);
+			return sw_fail(j->err, SW_EIO, "failed to read layer file %s", path);
 		rc = j->sink(j->ctx, block, (size_t)n, j->err);
 		if (rc < 0)
 			return rc;
@@ -554,7 +555,7 @@ static int join_file(struct join *j, uint64_t size)
 	return 0;
 }
 
-static int join_all(struct join *j)
+static int copy_records(struct join *j)
 {
 	int rc;
 
@@ -564,13 +565,13 @@ static int join_all(struct join *j)
 
 		rc = read_varint(j, &n);
 		if (rc == 0 && kind == 'R')
-			rc = join_raw(j, n);
+			rc = copy_raw_record(j, n);
 		else if (rc == 0 && kind == 'F')
-			rc = join_file(j, n);
+			rc = copy_file_record(j, n);
 		else if (rc == 0 && kind == 'X')
 			rc = sw_fail(j->err, SW_EUNSUPP,
-				     "the layer's archive can't be reproduced: it contains a name "
-				     "twice, or sparse files");
+				     "the layer's archive can't be rebuilt, because it contains "
+				     "duplicate names or sparse files");
 		else if (rc == 0)
 			rc = fail_truncated(j);
 		if (rc < 0)
@@ -594,7 +595,7 @@ int img_split_join(const char *path, const char *dir, img_sink sink, void *ctx,
 		rc = sw_fail_sys(err, errno, "open layer %s", dir);
 	j->zstd = ZSTD_createDStream();
 	if (rc == 0)
-		rc = join_all(j);
+		rc = copy_records(j);
 	if (j->in != NULL)
 		fclose(j->in);
 	sw_close_p(&j->dir_fd);

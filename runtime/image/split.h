@@ -3,10 +3,10 @@
  * the padding and the order of the entries. With this file and the folder, the archive can be
  * rebuilt byte for byte. A layer is thus stored only once, yet can still be sent as an archive.
  *
- * The file is one zstd stream of records, each consisting of a type letter, a varint size, and:
- *	R  that many bytes of the archive
- *	F  the path (a varint length and bytes) of a file of that size, whose content belongs here
- *	X  nothing (size 0); marks an archive that can't be rebuilt (duplicate names, sparse files)
+ * The file is one zstd stream of records, each with a type letter, a varint size and a payload:
+ *	R  raw bytes of the archive; the size says how many
+ *	F  a path (varint length, then bytes): insert the content of this file, which has that size
+ *	X  no payload; marks an archive that can't be rebuilt (duplicate names, sparse files)
  */
 #pragma once
 
@@ -25,9 +25,9 @@ int img_split_new(const char *path, struct img_split **ret, struct sw_error *err
  * img_split_end.
  */
 void img_split_add(struct img_split *s, const void *p, size_t n);
-/** Frees s. If this returns 0, the file is complete; otherwise it has been removed. */
+/** Frees `s`. If this returns 0, the file is complete; otherwise it has been removed. */
 int img_split_end(struct img_split *s, struct sw_error *err) SW_MUST_CHECK;
-/** Frees s (may be NULL) and removes the file. */
+/** Frees `s` (may be NULL) and removes the file. */
 void img_split_abort(struct img_split *s);
 
 /**

@@ -51,7 +51,7 @@ static void unlock_store(struct img_store *s)
 	pthread_mutex_unlock(&s->lock);
 }
 
-static void count_add(struct sw_strmap *counts, const char *key, intptr_t delta)
+static void add_to_count(struct sw_strmap *counts, const char *key, intptr_t delta)
 {
 	intptr_t n = (intptr_t)sw_strmap_get(counts, key) + delta;
 
@@ -79,7 +79,7 @@ const char *img_store_dir(const struct img_store *s)
 }
 
 /* Removes split files (split.h) whose layer no longer exists. */
-static int sweep_splits(const char *dir, struct sw_error *err)
+static int remove_orphaned_splits(const char *dir, struct sw_error *err)
 {
 	sw_autofree char *splits = sw_asprintf("%s/s", dir);
 	DIR *d = opendir(splits);
@@ -147,7 +147,7 @@ int img_store_open(const char *dir, struct img_store **ret, struct sw_error *err
 	if (rc == 0)
 		rc = img_db_sweep(s->db, layers_dir, boot_id, err);
 	if (rc == 0)
-		rc = sweep_splits(dir, err);
+		rc = remove_orphaned_splits(dir, err);
 	if (rc == 0)
 		rc = img_store_prune_unfinished(s, sw_wall_ms() - IMG_UNFINISHED_KEEP_MS, err);
 	img_reserve_acquire(dir);
@@ -175,8 +175,8 @@ void img_store_close(struct img_store *s)
 }
 
 /*
- * Returns the form in which a name is stored: a full reference with the digest if there is one,
- * otherwise with the tag.
+ * Returns the form in which a name is stored: a full reference that ends in the digest if there is
+ * one, and in the tag otherwise.
  */
 static int normalize_name(const char *name, char **ret, struct sw_error *err)
 {
@@ -313,8 +313,8 @@ static bool is_in_use(struct img_store *s, const struct sw_strmap *counts, const
 }
 
 /*
- * The folder's ctime shows when the layer was added: the rename sets it, and nothing changes it
- * while no image uses the layer.
+ * The folder's ctime shows when the layer was added: renaming the folder into place sets the ctime,
+ * and it does not change as long as the layer is unused.
  */
 static bool was_added_before(const char *path, int64_t before_ms)
 {
@@ -327,7 +327,7 @@ static bool was_added_before(const char *path, int64_t before_ms)
  * Collects the diff IDs of layers that nothing uses. They are leftovers of interrupted pulls and
  * builds, and the next attempt can reuse them.
  */
-static int collect_unused(struct img_store *s, struct sw_strmap *ret, struct sw_error *err)
+static int collect_unused_layers(struct img_store *s, struct sw_strmap *ret, struct sw_error *err)
 {
 	char **dir_names = NULL, **diff_ids = NULL;
 	int rc = img_db_unused_layers(s->db, &dir_names, &diff_ids, err);
@@ -345,8 +345,8 @@ static int collect_unused(struct img_store *s, struct sw_strmap *ret, struct sw_
  * orphaned folders, which img_db_sweep removes. This function just renames the folders and adds
  * them to *trash; empty_trash deletes them.
  */
-static int drop_unused(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
-		       char ***trash, struct sw_error *err)
+static int drop_unused_layers(struct img_store *s, int64_t before_ms, const struct sw_strmap *keep,
+			      char ***trash, struct sw_error *err)
 {
 	char **dir_names = NULL, **diff_ids = NULL;
 	int rc = img_db_unused_layers(s->db, &dir_names, &diff_ids, err);
@@ -393,7 +393,10 @@ static int empty_trash(struct img_store *s, char **trash, struct sw_error *err)
 	return rc;
 }
 
-/* Removes the image, and the layers that no other image uses. */
+/*
+ * Removes the image, and those of its layers that nothing else uses. Layers that were already
+ * unused belong to unfinished images, and are kept.
+ */
 static int remove_image(struct img_store *s, const char *id, char ***trash, struct sw_error *err)
 {
 	struct sw_strmap unfinished = {0};
@@ -401,12 +404,12 @@ static int remove_image(struct img_store *s, const char *id, char ***trash, stru
 
 	if (is_in_use(s, &s->pins, id))
 		return sw_fail(err, SW_EPRECOND, "image %.19s is used by a container", id);
-	rc = collect_unused(s, &unfinished, err);
+	rc = collect_unused_layers(s, &unfinished, err);
 	if (rc == 0)
 		rc = img_db_drop_image(s->db, id, err);
 	atomic_fetch_add(&s->changes, 1);
 	if (rc == 0)
-		rc = drop_unused(s, INT64_MAX, &unfinished, trash, err);
+		rc = drop_unused_layers(s, INT64_MAX, &unfinished, trash, err);
 	sw_strmap_fini(&unfinished, NULL);
 	return rc;
 }
@@ -440,7 +443,7 @@ static int prune_unfinished_locked(struct img_store *s, int64_t before_ms, char 
 	const struct sw_strmap none = {0};
 
 	img_parts_prune(s->dir, before_ms);
-	return drop_unused(s, before_ms, &none, trash, err);
+	return drop_unused_layers(s, before_ms, &none, trash, err);
 }
 
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
@@ -495,7 +498,7 @@ static void adjust_use_count(struct img_store *s, struct sw_strmap *counts, cons
 			     intptr_t delta)
 {
 	pthread_mutex_lock(&s->uses_lock);
-	count_add(counts, key, delta);
+	add_to_count(counts, key, delta);
 	pthread_mutex_unlock(&s->uses_lock);
 }
 
@@ -552,9 +555,9 @@ bool img_store_has_layer(struct img_store *s, const char *diff_id)
 }
 
 /*
- * Replaces a damaged layer, keeping its name and row. Running containers continue to use the old
- * folder. The folders are exchanged atomically. Split files of the same archive are equivalent, so
- * either split file works with either folder.
+ * Replaces a damaged layer, keeping its folder name and database row. Running containers continue
+ * to use the old folder. The folders are exchanged atomically. Split files of the same archive are
+ * equivalent, so either split file works with either folder.
  */
 static int replace_layer(struct img_store *s, const char *diff_id, const char *tmp,
 			 struct sw_error *err)
@@ -646,10 +649,11 @@ int img_store_export_layer(struct img_store *s, const char *diff_id, img_sink si
 	img_store_release_layer(s, diff_id);
 	sw_sha256_end(e.hash, digest);
 	if (rc == 0 && !sw_streq(sw_hex(digest, SW_SHA256_SIZE, hex), diff_id + strlen("sha256:")))
-		rc = sw_fail(err, SW_ECORRUPT,
-			     "layer %.19s on this node is damaged: its content is sha256:%.12s",
-			     diff_id, hex);
-	if (rc == SW_ECORRUPT) { /* mark it, so that the next pull replaces it */
+		rc = sw_fail(
+			err, SW_ECORRUPT,
+			"layer %.19s on this node is damaged: its content hashes to sha256:%.12s",
+			diff_id, hex);
+	if (rc == SW_ECORRUPT) { /* mark the layer, so that the next pull replaces it */
 		lock_store(s);
 		sw_strmap_set(&s->damaged, diff_id, s);
 		unlock_store(s);
@@ -741,11 +745,11 @@ int img_store_step_prune(struct img_store *s, int64_t before_ms, uint64_t keep_b
 
 	lock_store(s);
 	img_reserve_release(s->dir);
-	rc = collect_unused(s, &unfinished, err);
+	rc = collect_unused_layers(s, &unfinished, err);
 	if (rc == 0)
 		rc = img_db_step_prune(s->db, before_ms, keep_bytes, ret_n, err);
 	if (rc == 0)
-		rc = drop_unused(s, INT64_MAX, &unfinished, &trash, err);
+		rc = drop_unused_layers(s, INT64_MAX, &unfinished, &trash, err);
 	sw_strmap_fini(&unfinished, NULL);
 	unlock_store(s);
 	trash_rc = empty_trash(s, trash, rc == 0 ? err : &(struct sw_error){0});

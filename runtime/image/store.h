@@ -5,9 +5,9 @@
  *
  * Every function may be called from any thread. All of them block on the disk, except
  * img_store_change_count and the functions for pins and holds. After a crash, an image is either
- * complete or absent, because folders are renamed into place before their row is committed, and
- * folders without a row are removed when the store is opened. The layers of an unfinished image are
- * kept for a day, so that the next pull or build can reuse them. Format:
+ * complete or absent, because a layer's folder is renamed into place before its database row is
+ * committed, and folders without a row are removed when the store is opened. The layers of an
+ * unfinished image are kept for a day, so that the next pull or build can reuse them. Format:
  * docs/formats/image-store.md.
  */
 #pragma once
@@ -25,7 +25,7 @@ struct img_image {
 	char *id;          /* digest of the configuration */
 	char *digest;      /* digest of the manifest, or "" if the image was loaded without one */
 	char **names;      /* full references, with a tag or a digest; NULL if there are none */
-	char **layer_dirs; /* folders, lowest first; NULL if there are none */
+	char **layer_dirs; /* lowest layer first; NULL if there are none */
 	uint64_t size;     /* bytes in the layers, uncompressed */
 	bool local;        /* built or loaded on a node, rather than pulled from a registry */
 	int64_t added_ms;  /* wall-clock time when it entered the store */
@@ -42,7 +42,7 @@ const char *img_store_dir(const struct img_store *s);
 int img_store_get(struct img_store *s, const char *name, struct img_image **ret,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Like img_store_get, but also pins the image: its layers are not removed before img_store_unpin.
+ * Like img_store_get, but also pins the image: it can't be removed until img_store_unpin is called.
  */
 int img_store_get_pinned(struct img_store *s, const char *name, struct img_image **ret,
 			 struct sw_error *err) SW_MUST_CHECK;
@@ -50,19 +50,20 @@ int img_store_get_pinned(struct img_store *s, const char *name, struct img_image
 int img_store_list(struct img_store *s, struct img_image ***ret, size_t *ret_n,
 		   struct sw_error *err) SW_MUST_CHECK;
 
-/** Gives the image another name, removing that name from any other image. */
+/** Adds a name to the image. If another image has that name, it loses it. */
 int img_store_tag(struct img_store *s, const char *id, const char *name,
 		  struct sw_error *err) SW_MUST_CHECK;
 /**
- * Removes the name. The image is removed too if it has no other tag. Given an ID, removes the image
- * and all its names. Returns SW_EPRECOND if that would remove an image that a container uses.
+ * Removes a name from an image. The image is removed too if it has no other tag. Given an ID,
+ * removes the image and all its names. Returns SW_EPRECOND if that would remove an image that a
+ * container uses.
  */
 int img_store_remove(struct img_store *s, const char *name, struct sw_error *err) SW_MUST_CHECK;
 /**
  * Removes unused images that have no name or, with `all`, every unused image. Returns the number of
- * removed images in *ret_n, and the size of the removed layers in *ret_bytes. Also removes the
- * leftovers of interrupted pulls and builds that are older than IMG_UNFINISHED_KEEP_MS; with `all`,
- * their age does not matter.
+ * removed images in *ret_n, and the size of the removed layers in *ret_bytes. Also removes whatever
+ * interrupted pulls and builds left behind, if it is older than IMG_UNFINISHED_KEEP_MS or `all` is
+ * set.
  */
 int img_store_prune(struct img_store *s, bool all, size_t *ret_n, uint64_t *ret_bytes,
 		    struct sw_error *err) SW_MUST_CHECK;
@@ -95,7 +96,7 @@ uint64_t img_store_change_count(const struct img_store *s);
  * img_store_drop_tmp.
  */
 int img_store_create_tmp(struct img_store *s, char **ret_dir, struct sw_error *err) SW_MUST_CHECK;
-/** Removes the folder, and the split file (split.h) beside it. */
+/** Removes a temporary folder, and the split file (split.h) beside it. */
 void img_store_drop_tmp(const char *dir);
 
 /**
@@ -115,7 +116,7 @@ int img_store_add_layer(struct img_store *s, const char *diff_id, const char *tm
 
 /**
  * Returns the layer's folder, ready for an overlay mount, and the size of its archive. Either
- * output may be NULL. Hold the layer first. The caller frees *ret_dir.
+ * output may be NULL. Call img_store_hold_layer first. The caller frees *ret_dir.
  */
 int img_store_layer_info(struct img_store *s, const char *diff_id, char **ret_dir,
 			 uint64_t *ret_size, struct sw_error *err) SW_MUST_CHECK;

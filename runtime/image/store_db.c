@@ -36,6 +36,7 @@ static const char schema[] =
 	" key TEXT PRIMARY KEY, layer INTEGER REFERENCES layers(n), used_ms INTEGER NOT NULL)"
 	" WITHOUT ROWID;"
 	"CREATE INDEX IF NOT EXISTS by_step_layer ON steps(layer);"
+	/* A single row: the host's last boot ID, and the number of the last synced layer. */
 	"CREATE TABLE IF NOT EXISTS life("
 	" one INTEGER PRIMARY KEY CHECK (one = 1), boot TEXT NOT NULL, synced INTEGER NOT NULL);"
 	"INSERT OR IGNORE INTO life VALUES(1, '', 0);";
@@ -126,14 +127,14 @@ static int query_strings(struct img_db *db, sqlite3_stmt *st, char ***ret, struc
 	return 0;
 }
 
-static int query_one_string(struct img_db *db, sqlite3_stmt *st, char **ret, struct sw_error *err)
+static int query_one_image_id(struct img_db *db, sqlite3_stmt *st, char **ret, struct sw_error *err)
 {
 	char **rows = NULL;
 	int rc = query_strings(db, st, &rows, err);
 
 	if (rc == 0 && sw_strv_len(rows) != 1)
-		rc = sw_fail(err, SW_ENOTFOUND, "image: %s",
-			     rows == NULL ? "not found" : "the ID is ambiguous");
+		rc = sw_fail(err, SW_ENOTFOUND, "%s",
+			     rows == NULL ? "no such image" : "the image ID is ambiguous");
 	if (rc == 0)
 		*ret = sw_strdup(rows[0]);
 	sw_strv_free(rows);
@@ -201,8 +202,8 @@ void img_db_close(struct img_db *db)
 }
 
 /*
- * A folder's name is its row number in base 36. The names must be short so that many fit in one
- * mount option.
+ * A folder's name is its row number in base 36. The names must be short so that many of them fit in
+ * overlayfs's lowerdir option.
  */
 static char *layer_dir_name(int64_t n)
 {
@@ -289,7 +290,7 @@ int img_db_sweep(struct img_db *db, const char *layers_dir, const char *boot_id,
 int img_db_find_by_name(struct img_db *db, const char *full_name, char **ret_id,
 			struct sw_error *err)
 {
-	return query_one_string(
+	return query_one_image_id(
 		db, db_prepare(db, "SELECT image FROM names WHERE name = ?", "s", full_name),
 		ret_id, err);
 }
@@ -300,11 +301,11 @@ int img_db_find_by_id_prefix(struct img_db *db, const char *hex, char **ret_id,
 	sw_autofree char *lo = sw_asprintf("sha256:%s", hex);
 	sw_autofree char *hi = sw_asprintf("sha256:%sg", hex); /* 'g' sorts after all hex digits */
 
-	return query_one_string(db,
-				db_prepare(db,
-					   "SELECT id FROM images WHERE id >= ? AND id < ? LIMIT 2",
-					   "ss", lo, hi),
-				ret_id, err);
+	return query_one_image_id(
+		db,
+		db_prepare(db, "SELECT id FROM images WHERE id >= ? AND id < ? LIMIT 2", "ss", lo,
+			   hi),
+		ret_id, err);
 }
 
 int img_db_image_ids(struct img_db *db, char ***ret, struct sw_error *err)
@@ -352,7 +353,7 @@ int img_db_load_image(struct img_db *db, const char *store_dir, const char *id,
 		rc = img_config_parse(sqlite3_column_blob(st, 2),
 				      (size_t)sqlite3_column_bytes(st, 2), &image->config, err);
 	} else {
-		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no image %s", id)
+		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no such image: %s", id)
 				       : db_fail(db, err);
 	}
 	sqlite3_finalize(st);
@@ -554,7 +555,7 @@ int img_db_documents(struct img_db *db, const char *id, char **ret_config, size_
 		*ret_manifest = column_blob(st, 1, ret_manifest_n);
 		rc = 0;
 	} else {
-		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no image %.19s", id)
+		rc = rc == SQLITE_DONE ? sw_fail(err, SW_ENOTFOUND, "no such image: %.19s", id)
 				       : db_fail(db, err);
 	}
 	sqlite3_finalize(st);
@@ -638,7 +639,7 @@ int img_db_mark_local(struct img_db *db, const char *id, struct sw_error *err)
 int img_db_find_by_digest(struct img_db *db, const char *digest, char **ret_id,
 			  struct sw_error *err)
 {
-	return query_one_string(
+	return query_one_image_id(
 		db, db_prepare(db, "SELECT id FROM images WHERE digest = ? LIMIT 1", "s", digest),
 		ret_id, err);
 }

@@ -18,8 +18,8 @@ void img_db_close(struct img_db *db);
 int img_db_sweep(struct img_db *db, const char *layers_dir, const char *boot_id,
 		 struct sw_error *err) SW_MUST_CHECK;
 /**
- * Returns the newest layer's number. Read it before syncing the file system and pass it to
- * img_db_add_image, which records the layers up to that number as durable.
+ * Returns the newest layer's number. Call this before syncing the file system, and pass the result
+ * to img_db_add_image, which records the layers up to that number as durable.
  */
 int64_t img_db_last_layer(struct img_db *db);
 /** Returns the total size of all layers. */

@@ -138,7 +138,8 @@ int img_tar_entry(struct img_tar *t, const struct img_tar_entry *e, struct sw_er
 
 	build_pax(e, path, &pax);
 	if (pax.overflow)
-		rc = sw_fail(err, SW_ETOOBIG, "%s: its attributes are too large", e->path);
+		rc = sw_fail(err, SW_ETOOBIG, "the extended attributes of %s are too large",
+			     e->path);
 	if (rc == 0 && pax.len > 0)
 		rc = put_pax(t, &pax, err);
 	if (rc == 0)

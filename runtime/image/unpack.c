@@ -14,8 +14,8 @@
 #include <sys/socket.h>
 #include <sys/wait.h>
 
-/* STALL_MS is longer than a write should ever take, even on a busy disk. */
-enum { STALL_MS = 120000, SOCKET_BUFFER = 1 << 20 };
+/* STALL_TIMEOUT_MS is longer than a write should ever take, even on a busy disk. */
+enum { STALL_TIMEOUT_MS = 120000, SOCKET_BUFFER_BYTES = 1 << 20 };
 
 struct img_unpack {
 	pid_t child;
@@ -27,7 +27,7 @@ struct img_unpack {
 	uint64_t compressed_bytes, plain_bytes; /* before and after decompression */
 };
 
-/* Reports the exit status of a child that closed its socket without answering. */
+/* Reports the exit status of a child that closed its socket without sending a result. */
 static int report_child_death(const struct img_unpack *u, struct sw_error *err)
 {
 	siginfo_t info = {0};
@@ -35,10 +35,9 @@ static int report_child_death(const struct img_unpack *u, struct sw_error *err)
 	while (waitid(P_PID, (id_t)u->child, &info, WEXITED | WNOWAIT) < 0 && errno == EINTR)
 		;
 	if (info.si_code == CLD_EXITED)
-		return sw_fail(err, SW_EIO, "unpack: %s ended with status %d, without a message",
+		return sw_fail(err, SW_EIO, "%s exited with status %d without reporting a result",
 			       TAR_PROGRAM, info.si_status);
-	return sw_fail(err, SW_EIO, "unpack: %s was killed by signal %d", TAR_PROGRAM,
-		       info.si_status);
+	return sw_fail(err, SW_EIO, "%s was killed by signal %d", TAR_PROGRAM, info.si_status);
 }
 
 /* Waits until the socket is ready; fails when the child makes no progress. */
@@ -52,12 +51,12 @@ static int wait_for_child(const struct img_unpack *u, short events, struct sw_er
 	while (n < 0 && errno == EINTR);
 	if (n > 0)
 		return 0;
-	return sw_fail(err, SW_ETIMEOUT, "unpack: nothing was written in %u s; is the disk stuck?",
-		       u->limits.stall_ms / 1000);
+	return sw_fail(err, SW_ETIMEOUT, "%s made no progress for %u s; the disk may be stalled",
+		       TAR_PROGRAM, u->limits.stall_ms / 1000);
 }
 
 /* Reads the child's result. On failure, `err` holds the child's message or says how it ended. */
-static int read_child_answer(const struct img_unpack *u, struct sw_error *err)
+static int read_child_result(const struct img_unpack *u, struct sw_error *err)
 {
 	char msg[400];
 	size_t n = 0;
@@ -99,8 +98,11 @@ static int send_all(const struct img_unpack *u, const char *p, size_t n, struct 
 			continue;
 		}
 		if (written < 0) {
-			rc = read_child_answer(u, err);
-			return rc < 0 ? rc : sw_fail(err, SW_EIO, "unpack: ended too early");
+			rc = read_child_result(u, err);
+			return rc < 0 ? rc
+				      : sw_fail(err, SW_EIO,
+						"%s exited before the end of the archive",
+						TAR_PROGRAM);
 		}
 		p += written;
 		n -= (size_t)written;
@@ -117,7 +119,8 @@ static int child_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
 		img_split_add(u->split, p, n);
 	u->plain_bytes += n;
 	if (u->plain_bytes > u->limits.max_bytes)
-		return sw_fail(err, SW_ETOOBIG, "unpack: more than %llu bytes when decompressed",
+		return sw_fail(err, SW_ETOOBIG,
+			       "the archive has more than %llu bytes when decompressed",
 			       (unsigned long long)u->limits.max_bytes);
 	return send_all(u, p, n, err);
 }
@@ -128,7 +131,7 @@ static struct tar_limits limits_with_defaults(const struct tar_limits *requested
 
 	limits.max_bytes = limits.max_bytes != 0 ? limits.max_bytes : 64ull << 30;
 	limits.max_entries = limits.max_entries != 0 ? limits.max_entries : 4u << 20;
-	limits.stall_ms = limits.stall_ms != 0 ? limits.stall_ms : STALL_MS;
+	limits.stall_ms = limits.stall_ms != 0 ? limits.stall_ms : STALL_TIMEOUT_MS;
 	return limits;
 }
 
@@ -139,12 +142,12 @@ static int start_child(struct img_unpack *u, const char *dir, enum tar_mode mode
 	sw_autofree char *program = sw_sibling_path(TAR_PROGRAM);
 	char mode_text[4], bytes[24], entries[24];
 	char *argv[] = {program, (char *)"unpack", mode_text, bytes, entries, NULL};
-	int fds[2], size = SOCKET_BUFFER, rc;
+	int fds[2], size = SOCKET_BUFFER_BYTES, rc;
 
 	if (root < 0)
 		return sw_fail_sys(err, errno, "open %s", dir);
 	if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, fds) < 0)
-		return sw_fail_sys(err, errno, "socketpair for the unpacker");
+		return sw_fail_sys(err, errno, "create a socket pair for %s", TAR_PROGRAM);
 	setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &size, sizeof size);
 	snprintf(mode_text, sizeof mode_text, "%u", (unsigned)mode % TAR_MODES);
 	snprintf(bytes, sizeof bytes, "%llu", (unsigned long long)u->limits.max_bytes);
@@ -233,7 +236,7 @@ int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret, struct s
 	}
 	if (rc == 0) {
 		shutdown(u->sock, SHUT_WR);
-		rc = read_child_answer(u, err);
+		rc = read_child_result(u, err);
 	}
 	if (rc == 0 && u->split != NULL)
 		rc = img_split_end(take_ptr(&u->split), err);

@@ -3,8 +3,8 @@
  * target folder as its root, so no name in the archive can reach anything outside it.
  *
  * The caller passes compressed bytes as they arrive. Hashing and decompression happen in the
- * caller's thread, and swarm-tar, a child process, writes the files. The only buffer between the
- * two is that of their socket.
+ * caller's thread, and swarm-tar, a child process, writes the files. The two are connected by a
+ * socket, with no other buffering.
  */
 #pragma once
 
@@ -31,10 +31,10 @@ int img_unpack_start(const char *dir, enum tar_mode mode, const struct tar_limit
 		     struct img_unpack **ret, struct sw_error *err) SW_MUST_CHECK;
 int img_unpack_add(struct img_unpack *u, const void *p, size_t n,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Waits for the child. Always frees u. */
+/** Ends the input and waits for the child to finish. Always frees `u`. */
 int img_unpack_end(struct img_unpack *u, struct img_unpack_result *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
-/** Kills the child and frees u (may be NULL). The caller removes the folder. */
+/** Kills the child and frees `u` (may be NULL). The caller removes the folder. */
 void img_unpack_abort(struct img_unpack *u);
 
 /** Unpacks everything that can be read from `fd`. */

@@ -74,7 +74,7 @@ bool log_parse(const char *line, size_t n, struct log_record *ret)
 }
 
 /* Index 0 is the current log file; a higher index is an older, rotated file. */
-static char *file_name(const char *path, int i)
+static char *log_file_path(const char *path, int i)
 {
 	return i == 0 ? sw_strdup(path) : sw_asprintf("%s.%d", path, i);
 }
@@ -85,10 +85,10 @@ static int file_index(const char *path, ino_t inode)
 	int oldest = -1;
 
 	for (int i = 0; i < FILES_MAX; i++) {
-		sw_autofree char *name = file_name(path, i);
+		sw_autofree char *name = log_file_path(path, i);
 		struct stat st;
 
-		/* During a rotation the newest name may be missing. */
+		/* During a rotation, the current file (index 0) may be missing. */
 		if (stat(name, &st) < 0) {
 			if (i > 0)
 				break;
@@ -103,7 +103,7 @@ static int file_index(const char *path, ino_t inode)
 
 static bool open_file(struct log_reader *r, int i)
 {
-	sw_autofree char *name = file_name(r->path, i);
+	sw_autofree char *name = log_file_path(r->path, i);
 	struct stat st;
 
 	sw_close_p(&r->fd);
@@ -183,7 +183,7 @@ static bool find_tail_start(struct log_reader *r, char *chunk)
 			r->pos - r->min_offset > CHUNK_BYTES ? r->pos - CHUNK_BYTES : r->min_offset;
 		ssize_t n = read_at(r, chunk, (size_t)(r->pos - offset), offset);
 
-		/* The newline at the very end does not start another line. */
+		/* The log ends with a newline, so `tail` lines begin after newline `tail` + 1. */
 		for (ssize_t i = n; i > 0; i--)
 			if (chunk[i - 1] == '\n' && r->lines++ == r->options.tail) {
 				r->pos = offset + i;
@@ -196,7 +196,7 @@ static bool find_tail_start(struct log_reader *r, char *chunk)
 	return false;
 }
 
-/* Prepares the search in a file that was just opened. */
+/* Starts the search in a file that was just opened. */
 static void begin_search(struct log_reader *r, char *chunk, off_t end)
 {
 	r->min_offset = find_since_offset(r, chunk, end);
@@ -217,7 +217,7 @@ static bool open_newest(struct log_reader *r, char *chunk)
 	return true;
 }
 
-/* Returns LOG_RECORD once the start is found; reading begins at r->fd and r->pos. */
+/* Searches for the first record to return. Returns LOG_RECORD once r->fd and r->pos point to it. */
 static int seek_start(struct log_reader *r)
 {
 	sw_autofree char *chunk = sw_alloc(CHUNK_BYTES);

@@ -14,7 +14,7 @@ enum log_stream { LOG_STDOUT, LOG_STDERR };
 struct log_record {
 	int64_t time_ns; /* since 1970 */
 	enum log_stream stream;
-	bool partial;     /* the line continues in the stream's next record */
+	bool partial;     /* the line continues in the next record of the same stream */
 	const char *text; /* excludes the newline; valid until the next log_reader_next */
 	size_t len;
 };

@@ -31,7 +31,7 @@ static void drop_client(struct attach *a, int i)
 	memmove(a->pipes[i], a->pipes[a->n_clients], sizeof a->pipes[i]);
 }
 
-/* Even when no events are requested, poll reports a pipe whose reader is gone. */
+/* Even when no events are requested, poll reports an error for a pipe whose reader is gone. */
 static void drop_disconnected(struct attach *a)
 {
 	for (int i = a->n_clients; i-- > 0;)

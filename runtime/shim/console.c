@@ -7,7 +7,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-/* Uses a relative name, since the whole path may be too long for a socket address. */
+/* Binds to a relative path, since the absolute one may be too long for a socket address. */
 int console_listen(const char *dir)
 {
 	struct sockaddr_un addr = {.sun_family = AF_UNIX, .sun_path = CONSOLE_SOCKET};

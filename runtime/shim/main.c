@@ -8,7 +8,7 @@
  *
  *	swarm-shim run KEY=VALUE…    fd 3: one line back to the agent, "ok PID" or "err REASON"
  *	                             fd 4: a lock that is held until the shim exits
- *	swarm-shim init -- COMMAND…  process 1 of a container with init
+ *	swarm-shim init -- COMMAND…  runs as PID 1 in a container that has the init option
  *
  * Keys:
  *	dir                  the container's folder, for "exit" and the shim's other files
@@ -42,11 +42,11 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { STATUS_FD = 3, LOCK_FD = 4, DRAIN_MS = 200, LATE_READS = 64, RUNTIME_OUTPUT_MAX = 2000 };
+enum { STATUS_FD = 3, LOCK_FD = 4, DRAIN_MS = 200, LATE_READS_MAX = 64, RUNTIME_OUTPUT_MAX = 2000 };
 
 struct shim {
 	const char *dir, *bundle, *id, *runtime, *root, *overlay, *merged, *netns;
-	/* The shim stays in the host's mount namespace, so that mounts can propagate. */
+	/* whether to stay in the host's mount namespace, so that mounts can propagate */
 	bool shared_mounts;
 	bool tty, open_stdin, attachable;
 	struct attach attach;
@@ -149,7 +149,7 @@ static void parse_arguments(struct shim *s, char **argv)
 
 /*
  * Unmounts the network namespaces of all other containers. The runtime copies and reads the mount
- * table several times, and a table that grew with every container would slow down each start.
+ * table several times, so containers would otherwise start more slowly the more of them there are.
  * Nothing is done unless the namespaces' folder is a mount point (see ns_isolate_folder).
  */
 static int keep_only_netns(const char *path)
@@ -331,8 +331,8 @@ static bool handle_create_exit(struct shim *s, int status)
 		if (s->runtime_output_len == 0)
 			s->runtime_output_len =
 				(size_t)snprintf(s->runtime_output, RUNTIME_OUTPUT_MAX,
-						 "OCI runtime %s create ended with status %d",
-						 s->runtime, exit_code(status));
+						 "\"%s create\" exited with status %d", s->runtime,
+						 exit_code(status));
 		while (s->runtime_output_len > 0 &&
 		       s->runtime_output[s->runtime_output_len - 1] == '\n')
 			s->runtime_output_len--;
@@ -370,7 +370,7 @@ static bool reap_children(struct shim *s)
 /*
  * A grandchild may hold the pipes open forever, so after the container exits, the shim waits at
  * most DRAIN_MS for more output. On a busy host, output may still be unread by then; up to
- * LATE_READS more reads collect it.
+ * LATE_READS_MAX more reads collect it.
  */
 static void event_loop(struct shim *s)
 {
@@ -393,7 +393,7 @@ static void event_loop(struct shim *s)
 			long long remaining_ms = s->drain_deadline_ms - now_ms(CLOCK_MONOTONIC);
 
 			if ((s->out.fd < 0 && s->err.fd < 0) ||
-			    (remaining_ms <= 0 && ++late_reads > LATE_READS))
+			    (remaining_ms <= 0 && ++late_reads > LATE_READS_MAX))
 				return;
 			timeout_ms = remaining_ms > 0 ? (int)remaining_ms : 0;
 		}
@@ -482,7 +482,7 @@ int main(int argc, char **argv)
 	if (s.dir == NULL || s.bundle == NULL || s.id == NULL || s.runtime == NULL ||
 	    s.root == NULL) {
 		write_status_line("err",
-				  "swarm-shim: dir, bundle, id, runtime and root are needed");
+				  "swarm-shim: dir, bundle, id, runtime and root are required");
 		return 2;
 	}
 	return run_shim(&s);

@@ -1,6 +1,6 @@
 /**
- * Declares the parts of swarm-shim, the parent process of a container. It is linked only against
- * musl, so nothing from base/ is used here.
+ * Declares the parts of swarm-shim, the parent process of a container. The shim is linked only
+ * against musl, so nothing from base/ is used here.
  */
 #pragma once
 
@@ -46,7 +46,7 @@ int console_listen(const char *dir);
  */
 int console_receive(int listener);
 
-/* ---- attach.c: copies of the container's output for clients (runtime/shim/attach.h) ---- */
+/* ---- attach.c: forwarding the container's output to clients (runtime/shim/attach.h) ---- */
 
 enum { ATTACH_CLIENTS_MAX = 16 };
 
@@ -67,7 +67,7 @@ void attach_enlarge_pipes(const struct attach *a);
 /** Writes to all clients, and drops those that don't accept the data. */
 void attach_write(struct attach *a, bool is_stderr, const char *p, size_t n);
 
-/* ---- init.c: process 1 inside a container that asked for an init ---- */
+/* ---- init.c: PID 1 in a container that has the init option ---- */
 
 /** Runs argv, forwards signals, reaps orphans, and returns the command's exit code. */
 int init_main(char **argv);
