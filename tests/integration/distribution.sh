@@ -26,7 +26,7 @@ echo "== from a node to the others, without a registry"
 check "an image is built on one node" ctl n2 image build -q -t shop/app:1 "$work/ctx"
 image_id=$(id_of n2 shop/app)
 check "another node pulls it" within 5 ctl n3 image pull shop/app:1
-check "an unknown image name is reported" says 'no node has it.*registry' ctl n3 image pull shop/nothing:1
+check "an unknown image name is reported" says 'no node has the image.*registry' ctl n3 image pull shop/nothing:1
 check "both nodes have the same image ID" test "$(id_of n3 shop/app)" = "$image_id"
 printf 'services:\n  app:\n    image: shop/app:1\n    deploy: {mode: global}\n' >"$work/s.yml"
 check "a service using it runs on all nodes" ctl n1 stack deploy --timeout "$(scaled 30)s" -c "$work/s.yml" st

@@ -61,12 +61,13 @@ check_pull_error lying $reg/lying:1 "digest|compressed data" 20
 check_pull_error short $reg/short:1 "bytes|cut|end|closed|transfer" 60
 check_pull_error wrongsize $reg/wrongsize:1 "size|bytes" 20
 check_pull_error toolong $reg/toolong:1 "has [0-9]+ bytes, expected 100000" 20
-check_pull_error badconfig $reg/badconfig:1 "config .* has the actual digest"
+check_pull_error badconfig $reg/badconfig:1 "config .* does not match its digest"
 check_pull_error wrongdiff $reg/wrongdiff:1 "diff"
 check_pull_error climb $reg/climb:1 "\\.\\."
 check_pull_error hard $reg/hard:1 "\\.\\.|link"
 check_pull_error down 192.168.77.250:5009/x:1 "refused|connect" 30
-check "a manifest that does not match its digest is refused" says "manifest .* has the actual digest" not ctl n1 image pull "$reg/good@sha256:$(printf '%064d' 1)"
+check "a manifest that does not match its digest is refused" \
+	says "manifest .* does not match its digest" not ctl n1 image pull "$reg/good@sha256:$(printf '%064d' 1)"
 check "nothing was written outside the layer" test ! -e /tmp/swarm-escaped
 ctl n1 image pull $reg/link:1 >/dev/null 2>&1
 check "a symlink can't escape the layer" test ! -e /tmp/swarm-escaped
@@ -84,7 +85,8 @@ check "both nodes pull at once and one is rate-limited: n1's pull succeeds" \
 check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$rush_pid -f /dev/null
 check "n2's pull succeeds" wait $rush_pid
 check "an interrupted download resumes" ctl n1 image pull $reg/flaky:1
-check "a pull fails if the registry hangs up and no node has the image" says "no node has it" ctl n2 image pull $reg/noanswer:1
+check "a pull fails if the registry hangs up and no node has the image" \
+	says "no node has the image" ctl n2 image pull $reg/noanswer:1
 check "the request is not retried endlessly" is 1 registry_get seen/noanswer/x
 ctl n1 image tag busybox $reg/denied/mine:1
 check "a rejected push is reported" says "403 DENIED.*your plan ended" not ctl n1 image push $reg/denied/mine:1

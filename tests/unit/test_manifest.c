@@ -148,9 +148,9 @@ static void an_error_names_the_field(void **state)
 		assert_string_equal(err.msg + strlen("image manifest: "), rows[i][1]);
 	}
 	assert_int_equal(img_manifest_parse("[]", 2, &m, &err), SW_EINVAL);
-	assert_string_equal(err.msg, "image manifest: not a JSON object");
+	assert_string_equal(err.msg, "image manifest is not a JSON object");
 	assert_int_equal(img_manifest_parse("{", 1, &m, &err), SW_EINVAL);
-	assert_non_null(sw_skip_prefix(err.msg, "image manifest: not JSON: "));
+	assert_non_null(sw_skip_prefix(err.msg, "image manifest is not valid JSON: "));
 	assert_int_equal(img_layout_check("{}", 2, &err), SW_EINVAL);
 	assert_string_equal(err.msg, "oci-layout: imageLayoutVersion: must be \"1.0.0\"");
 }

@@ -315,7 +315,7 @@ static void the_retry_after_header_can_be_a_date(void **state)
 	(void)state;
 	refuse(PATCH_UPLOAD, UINT32_MAX, BUSY "Retry-After: Fri, 31 Dec 2060 23:59:59 GMT\r\n");
 	assert_int_equal(push(&err), SW_EUNAVAIL);
-	assert_non_null(strstr(err.msg, "asks to retry"));
+	assert_non_null(strstr(err.msg, "asks for a retry"));
 	assert_int_equal(registry.requests[PATCH_UPLOAD], 1);
 }
 

@@ -478,7 +478,7 @@ static void a_stalled_or_killed_unpacker_causes_an_error(void **state)
 		else
 			img_unpack_abort(u);
 		assert_int_equal(rc, stalls ? SW_ETIMEOUT : SW_EIO);
-		assert_non_null(strstr(err.msg, stalls ? "nothing was written" : "signal 9"));
+		assert_non_null(strstr(err.msg, stalls ? "made no progress" : "signal 9"));
 	}
 	free(packed.data);
 }
