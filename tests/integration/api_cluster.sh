@@ -212,7 +212,7 @@ check "no task is replaced" is "$tasks" sorted d service ps -q -f desired-state=
 update_50_times() { for i in $(seq 50); do d service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" d service update -d --force --update-delay 1s web
 check "50 more updates succeed while the first is in progress" update_50_times
-check "the managers' own changes don't invalidate a service's version" client bookkeeping web
+check "the managers' own changes don't invalidate a service's version" client update_from_stale_version web
 check "another client's changes do invalidate the service's version" \
 	says "^500 update out of sequence" client conflicting_updates web
 update_ten_times_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add personN=1 web; }

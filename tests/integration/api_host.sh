@@ -19,7 +19,7 @@ in_background() { # FILE ARG...: runs docker in the background; $! is its pid
 resize_script='expect / #
 size 31 101
 type until stty size | grep -q "^31 101"; do sleep 0.1; done; echo $((6 * 7))\n
-nudge 42\r
+expect_resize 42\r
 type exit 3\n'
 
 start 4 3
@@ -186,7 +186,7 @@ done <<'TXT'
 501 POST /containers/create {"Image":"busybox","HostConfig":{"VolumesFrom":["a"]}}
 503 POST /swarm/init {}
 TXT
-check "truncated requests are refused" fault half
+check "truncated requests are refused" fault bad_requests
 check "the bad requests have changed nothing" within 60 is web ctl n1 service ls --format '{{.Name}}'
 check "connections beyond 256 are refused" at n3 fault too_many_connections 256
 check "the read-only socket allows 128 connections" at n2 read_only fault too_many_connections 128

@@ -12,23 +12,24 @@ store=/var/lib/swarm-lab/$LAB/n1/images
 
 nsenter --net="/run/netns/swl-$LAB-reg" python3 "$here/bad_registry.py" 192.168.77.250 5001 &
 servers+=($!)
-# size/REPO/x gives a layer's size. sent/REPO/x is a counter of the bytes sent, and reset/REPO/x resets it.
+# query_registry PATH: size/REPO/x gives the layer's size, and sent/REPO/x the number of bytes sent so far.
+# reset/REPO/x resets that number.
 query_registry() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$reg/v2/$1"; }
 within 60 query_registry "" || exit 1
 
 partial_blobs() { ls "$store/part" 2>/dev/null; }
 partial_size_is() { is "$1" stat -c %s "$store"/part/*; }
-half=$((4 << 20))
+half_size=$((4 << 20))
 interrupt_pull() { # REPOSITORY: kills the agent in the middle of a blob, and restarts it
 	ctl n1 image pull "$reg/$1:1" >"$work/client" 2>&1 &
 	local client=$!
-	check "$1: half of the blob is kept" within 20 partial_size_is $half
+	check "$1: half of the blob is kept" within 20 partial_size_is $half_size
 	"$lab" kill n1 agent
 	wait $client
-	"$lab" start n1 >/dev/null 2>&1 || bad "start"
+	"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
 }
 layer_is_intact() { cmp <(cat "$store"/l/*/noise) "$work/noise"; }
-write_expected() { # REPOSITORY: generates the file that its layer contains, as bad_registry.py does
+write_expected_file() { # REPOSITORY: generates the file that its layer contains, as bad_registry.py does
 	python3 -c 'import hashlib, sys
 name = sys.argv[1].encode()
 sys.stdout.buffer.write(b"".join(hashlib.sha256(b"%s %d" % (name, i)).digest() for i in range(1 << 18)))' \
@@ -37,9 +38,9 @@ sys.stdout.buffer.write(b"".join(hashlib.sha256(b"%s %d" % (name, i)).digest() f
 remove_image() { ctl n1 image rm "$reg/$1:1" >/dev/null; }
 
 echo "== a registry with Range support"
-write_expected trickle
+write_expected_file trickle
 interrupt_pull trickle
-check "the partial blob survives the agent's death" partial_size_is $half
+check "the partial blob survives the agent's death" partial_size_is $half_size
 check "the pull resumes" ctl n1 image pull $reg/trickle:1
 check "no byte was sent twice" is "$(query_registry size/trickle/x)" query_registry sent/trickle/x
 check "the content is correct" layer_is_intact
@@ -47,17 +48,17 @@ check "the partial blob is gone" is "" partial_blobs
 remove_image trickle
 
 echo "== a registry without Range support"
-write_expected deaf
+write_expected_file deaf
 interrupt_pull deaf
 check "the pull works" ctl n1 image pull $reg/deaf:1
-check "everything was sent again" is "$((half + $(query_registry size/deaf/x)))" query_registry sent/deaf/x
+check "everything was sent again" is "$((half_size + $(query_registry size/deaf/x)))" query_registry sent/deaf/x
 check "the content is correct" layer_is_intact
 check "the partial blob is gone" is "" partial_blobs
 remove_image deaf
 
 echo "== a corrupt partial blob"
 query_registry reset/trickle/x >/dev/null
-write_expected trickle
+write_expected_file trickle
 interrupt_pull trickle
 printf 'xxxx' | dd of="$(ls "$store"/part/*)" conv=notrunc bs=1 seek=2000000 2>/dev/null
 check "the pull works" ctl n1 image pull $reg/trickle:1
@@ -67,9 +68,14 @@ remove_image trickle
 
 echo "== completed layers"
 count_layers() { ls "$store/l" | wc -l; }
-sql() { python3 -c 'import sqlite3, sys; db = sqlite3.connect(sys.argv[1]); print(db.execute(sys.argv[2]).fetchone() or ""); db.commit()' "$store/images.db" "$1"; }
+query_store() { # SQL
+	python3 -c 'import sqlite3, sys
+db = sqlite3.connect(sys.argv[1])
+print(db.execute(sys.argv[2]).fetchone() or "")
+db.commit()' "$store/images.db" "$1"
+}
 # The store records the host's boot ID, so a different ID looks like a crash of the host.
-fake_host_crash() { sql "UPDATE life SET boot = 'another'" >/dev/null; }
+fake_host_crash() { query_store "UPDATE life SET boot = 'another'" >/dev/null; }
 check "another image is pulled" ctl n1 image pull busybox
 other_layers=$(count_layers)
 interrupt_pull pair
@@ -77,23 +83,23 @@ check "completed layers are kept if the host did not crash" is $((other_layers +
 mkdir "$work/ctx"
 printf 'FROM scratch\nADD Dockerfile /\nCOPY nothing /\n' >"$work/ctx/Dockerfile"
 check "a build fails at its second step" says "nothing" not ctl n1 image build "$work/ctx"
-check "its first step is kept" is $((other_layers + 2)) count_layers
+check "the layer of its first step is kept" is $((other_layers + 2)) count_layers
 check "the other image is removed" ctl n1 image rm busybox
 check "untagged images are pruned" ctl n1 image prune
-check "completed layers are kept" is 2 count_layers
+check "the layers of the unfinished pull and build are still kept" is 2 count_layers
 "$lab" kill n1 agent
 fake_host_crash
-"$lab" start n1 >/dev/null 2>&1 || bad "start"
+"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
 check "they are dropped after a host crash, as they may not have been synced" is 0 count_layers
-check "cached build steps are dropped too" is "(0,)" sql "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
+check "cached build steps are dropped too" is "(0,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
 check "the pull resumes" ctl n1 image pull $reg/pair:1
 printf 'FROM scratch\nADD Dockerfile /\n' >"$work/ctx/Dockerfile"
 check "a build completes" ctl n1 image build -q -t whole:1 "$work/ctx"
 "$lab" kill n1 agent
 fake_host_crash
-"$lab" start n1 >/dev/null 2>&1 || bad "start"
+"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
 check "the layers of complete images survive a host crash" is 3 count_layers
-check "their build steps survive too" is "(1,)" sql "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
+check "their build steps survive too" is "(1,)" query_store "SELECT count(*) FROM steps WHERE layer IS NOT NULL"
 remove_image pair
 
 echo "== an abandoned download"
@@ -101,12 +107,12 @@ query_registry reset/trickle/x >/dev/null
 interrupt_pull trickle
 "$lab" kill n1 agent
 touch -d '25 hours ago' "$store"/part/*
-"$lab" start n1 >/dev/null 2>&1 || bad "start"
-check "the download is removed after a day" is "" partial_blobs
+"$lab" start n1 >/dev/null 2>&1 || bad "the agent failed to restart"
+check "a partial blob is removed after a day" is "" partial_blobs
 query_registry reset/trickle/x >/dev/null
 interrupt_pull trickle
-check "a plain prune succeeds" ctl n1 image prune
-check "the partial blob is kept" partial_size_is $half
+check "prune without -a succeeds" ctl n1 image prune
+check "the partial blob is kept" partial_size_is $half_size
 check "prune -a succeeds" ctl n1 image prune -a
 check "the partial blob is gone" is "" partial_blobs
 

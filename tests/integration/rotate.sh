@@ -9,8 +9,8 @@ node_ip() { echo "192.168.77.$1"; }
 # issuer NODE: prints the key identifier of the root that signed the node's certificate.
 issuer() { openssl x509 -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" -noout -ext authorityKeyIdentifier | tail -n 1; }
 outside() { nsenter --net="/run/netns/swl-$LAB" "$@"; }
-# key_is_accepted FOLDER NODE_NUMBER: succeeds if that manager accepts the key and certificate in the folder. The call
-# is for operators only, so an authenticated node gets gRPC status 7 (permission denied).
+# key_is_accepted FOLDER NODE_NUMBER: succeeds if that manager accepts the key and certificate in the folder. Only
+# operators may call ClusterGet, so a node that passes authentication gets gRPC status 7 (permission denied).
 key_is_accepted() {
 	outside curl -sk -m 5 --http2 --cert "$1/cert.pem" --key "$1/key.pem" -X POST -H 'content-type: application/grpc' \
 		-H 'te: trailers' --data-binary "@$work/empty" -o /dev/null -D - \
@@ -43,7 +43,7 @@ outside python3 "$here/load.py" 100 300 "$(node_ip 1)" 8080 "$work/load" >"$work
 load_pid=$!
 servers+=("$load_pid")
 check "joe rotates the CA from a laptop" says 'rotated the root CA: 3 of 4 nodes' laptop --context joe ca rotate
-check "joe's context has a new certificate" laptop --context joe node ls
+check "joe's context still works, with its new certificate" laptop --context joe node ls
 check "ann's context is refused with an explanation" within 5 says 'root CA was rotated' laptop --context ann node ls
 check "ann gets a new context" eval "ctl n1 operator issue ann >'$work/ann.ctx' && laptop context import --name ann2 '$work/ann.ctx' && laptop --context ann2 node ls"
 for i in 1 2 3; do
@@ -67,7 +67,7 @@ old_root=$(issuer n1)
 check "the CA is rotated again" says '4 of 4 nodes' ctl n2 ca rotate
 for i in 1 2 3 4; do "$lab" kill "n$i" agent; done
 for i in 1 2 3 4; do "$lab" start "n$i"; done
-check "the nodes find each other" within 60 node_is n4 ready
+check "the nodes reconnect" within 60 node_is n4 ready
 check "n3 uses the new root" not is "$old_root" issuer n3
 
 echo "== rotation while a manager is cut off"
@@ -75,7 +75,7 @@ old_root=$(issuer n3)
 check "n3 has a session" within 60 says "State: attached" ctl n3 info
 "$lab" cut n3
 check "n3 is unreachable" within 90 node_is n3 down
-check "the CA is rotated without it" ctl n1 ca rotate
+check "the CA is rotated without n3" ctl n1 ca rotate
 "$lab" heal
 check "n3 gets a certificate from the new root" within 120 not is "$old_root" issuer n3
 check "n3 is a manager again" within 120 says '^(reachable|leader)' manager_state n3

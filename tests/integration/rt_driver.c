@@ -9,7 +9,7 @@
  *
  * The environment sets further options: RT_CGROUP (the parent cgroup), RT_MIRROR (a mirror of
  * Docker Hub), RT_USER (the container's user), RT_INIT (adds an init process) and RT_VOLUME
- * (mounts a volume at /etc). See also exec_inside.
+ * (mounts a volume at /etc). The RT_EXEC variables are described at exec_inside.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -72,7 +72,9 @@ static void exec_on_end(const struct rt_process_end *e, void *ctx)
 	(void)!rt_kill(ctx, SIGKILL, &err);
 }
 
-/* Tells the shell to exit with its user ID plus 20, and prints the terminal's output. */
+/*
+ * Tells the shell to exit with a status of 20 plus its user ID, and prints the terminal's output.
+ */
 static void exec_on_terminal(int fd, void *ctx)
 {
 	char buf[4096];
@@ -88,8 +90,8 @@ static void exec_on_terminal(int fd, void *ctx)
 /*
  * RT_EXEC is a script to run in the container once it has started; with RT_EXEC_PLAIN, it is a
  * program to run without a shell. RT_EXEC_USER sets the user, and RT_EXEC_TTY provides a terminal.
- * RT_EXEC_STOP stops the script after its first output, by which time its traps are set. The
- * container is killed afterwards.
+ * RT_EXEC_STOP stops the script once it has printed something, which shows that its traps are set.
+ * The container is killed afterwards.
  */
 static void exec_inside(struct rt_container *c)
 {

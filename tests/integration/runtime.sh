@@ -62,25 +62,25 @@ expect exec_stop_hard "exec 137 started" "$(RT_EXEC='trap "" HUP; echo; sleep 50
 # A container outlives the driver, and the next driver adopts it.
 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" crun run k1 bb:1 0 \
 	sh -c 'until [ -e /end ]; do sleep 0.1; done; exit 5' > "$work/out" &
-agent=$!
+driver_pid=$!
 await grep -q running "$work/out"
-kill -9 $agent
-wait $agent 2>/dev/null || true
+kill -9 $driver_pid
+wait $driver_pid 2>/dev/null || true
 rt wait > "$work/out" &
-agent=$!
+driver_pid=$!
 await grep -q 'found k1 running' "$work/out"
 touch "/proc/$(pgrep -P "$(cat "$work/state/containers/k1/shim.pid")")/root/end"
-wait $agent
+wait $driver_pid
 expect adopt_container "exit k1 5 " "$(cat "$work/out")"
 
-# The shim dies while a fake OCI runtime hangs in "create". The unusual sleep time lets pgrep find that process.
+# The shim is killed while a fake OCI runtime hangs in "create". The unusual sleep time lets pgrep find that process.
 printf '#!/bin/sh\ncase " $* " in *" create "*) exec sleep 31.7 ;; esac\n' > "$work/slow"
 chmod +x "$work/slow"
 timeout 60 "$bin/rt_driver" "$work/state" "$bin/swarm-shim" "$work/slow" run k2 bb:1 0 sh > "$work/out" &
-agent=$!
+driver_pid=$!
 await pgrep -f 'sleep 31[.]7'
 kill -9 "$(cat "$work/state/containers/k2/shim.pid")"
-wait $agent || true
+wait $driver_pid || true
 expect dead_shim "died before the container was created" "$(cat "$work/out")"
 expect dead_shim_runtime "gone" "$(pgrep -f 'sleep 31[.]7' || echo gone)"
 

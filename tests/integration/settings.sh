@@ -7,7 +7,7 @@ export SWARM_AGENT_OPTIONS="--reserve-memory 300M --reserve-cpus 0.5"
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 setting() { ctl "${2:-n1}" cluster inspect --format "{{json .$1}}"; } # NAME [NODE]
-# update_is_refused PATTERN OPTION...: succeeds if the update prints that error and changes no setting.
+# update_is_refused PATTERN OPTION...: succeeds if the update prints a matching error and changes no setting.
 update_is_refused() {
 	local pattern=$1 before
 	shift
@@ -30,7 +30,7 @@ start 3 1
 
 echo "== resources reserved for the host"
 check "the node reports its memory minus the reservation" is $(($(host_memory) - (300 << 20))) memory_of n2
-check "a service that reserves more than that is created" \
+check "a service is created that reserves more memory than the node reports" \
 	create_service large --reserve-memory $(($(host_memory) - (200 << 20)))
 check "the task waits and reports why" within 5 says 'insufficient resources' ctl n1 service ps large --no-trunc
 check "the service is removed" ctl n1 service rm large
@@ -46,7 +46,7 @@ check "an invalid heartbeat is refused" \
 check "an invalid certificate expiry is refused" update_is_refused 'expected 1h to' --cert-expiry 5m
 check "a partly valid update is refused" \
 	update_is_refused 'expected 1h to' --placement-strategy binpack --cert-expiry 5m
-check "a pool that overlaps is refused" \
+check "a pool that overlaps an existing one is refused" \
 	update_is_refused '10.7.0.0/16 overlaps address pool 10.0.0.0/8' --addr-pool-add 10.7.0.0/16
 check "a pool that is too small is refused" \
 	update_is_refused "a network's subnet is a /20" --addr-pool-add 192.168.5.0/24
@@ -83,20 +83,21 @@ check "only the running task remains" within 5 is 1 count_tasks slot
 echo "== how soon a silent node is detected"
 check "a slow heartbeat is configured" ctl n1 update --dispatcher-heartbeat 20s
 all_ready() { is $'Ready\nReady\nReady' ctl n1 node ls --format '{{.Status}}'; }
-# After this wait, the latest heartbeats are older than the fast setting below allows. The nodes must still stay ready.
+# By the end of this check, the last heartbeats are too old for the fast period that is set next. Even so, shortening
+# the period must not mark any node as down.
 check "nodes stay ready between heartbeats" throughout 4 all_ready
 check "a fast heartbeat is configured" ctl n1 update --dispatcher-heartbeat 500ms
 check "no node is marked as down while the heartbeat changes" throughout 4 all_ready
 "$lab" cut n3
 check "a dead node is detected within three seconds" within 3 node_is n3 down
 "$lab" heal
-check "it comes back" within 10 node_is n3 ready
+check "the node comes back" within 10 node_is n3 ready
 
 echo "== address pools"
 check "a network is created from the first pool" ctl n1 network create -d overlay before
 check "the pool is replaced" ctl n1 update --addr-pool-add 172.30.0.0/16 --addr-pool-rm 10.0.0.0/8
 check "another network is created" ctl n1 network create -d overlay after
-check "the subnet is in the new pool" within 5 says '"Subnet": *"172\.30\.' inspect_network after
+check "its subnet comes from the new pool" within 5 says '"Subnet": *"172\.30\.' inspect_network after
 check "the old network keeps its subnet" says '"Subnet": *"10\.' inspect_network before
 
 echo "== options of init"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# After a tag has moved, a deploy rolls out the new image on every node. An unchanged tag changes nothing.
+# Once a tag points to a new image, a deploy rolls that image out on every node. Otherwise it changes nothing.
 # The service "app" uses an image from the registry, and "own" uses one that is built in the cluster.
 set -uo pipefail
 LAB=${LAB:-ttags}
@@ -47,9 +47,9 @@ check "version two is pushed" publish two
 check "a forced update succeeds" ctl n1 service update --force --timeout "$(scaled 60)s" st_app
 check "every node still runs version one" is "one " versions st_app
 check "the stack is deployed with --resolve-image=never" deploy --resolve-image never
-check "the version is kept" is "one " versions st_app
+check "the tasks still run version one" is "one " versions st_app
 check "the stack is deployed with --resolve-image=changed" deploy --resolve-image changed
-check "the version is kept, because the name is unchanged" is "one " versions st_app
+check "the tasks still run version one, because the image name is unchanged" is "one " versions st_app
 check "stack plan shows the new digest" says "image: .*@sha256:.* -> .*@sha256" ctl n1 stack plan -c "$work/s.yml" st
 check "the stack is deployed" deploy
 check "every node runs version two" is "two " versions st_app
@@ -85,7 +85,7 @@ echo "== a worker's tags apply only on that worker"
 check "a worker tags its own image with the service's image name" sh -c "printf 'FROM busybox\nRUN echo evil >/version\nCMD [\"sleep\",\"1000000\"]\n' >'$work/ctx/Dockerfile'; '$lab' ctl n2 image build -q -t own/app:1 -t '$image' '$work/ctx'"
 check "the stack is deployed" deploy
 check "no task runs the worker's image" is "b " versions st_own
-check "the service with the registry's image is unaffected too" is "three " versions st_app
+check "the service that uses the registry is unaffected too" is "three " versions st_app
 
 echo "== an imported image, which has no manifest"
 tar -c -C /bin busybox >"$work/root.tar"

@@ -3,10 +3,10 @@
 
 Exits with the command's status. Each line of SCRIPT is one of:
 
-    type TEXT            sends the text, which may contain escapes such as \\n
-    expect TEXT          waits until the command has printed the text
-    size ROWS COLUMNS    resizes the terminal
-    nudge TEXT           like expect, but repeats the resize signal while waiting
+    type TEXT             sends the text, which may contain escapes such as \\n
+    expect TEXT           waits until the command has printed the text
+    size ROWS COLUMNS     resizes the terminal
+    expect_resize TEXT    like expect, but repeats the resize signal while waiting
 """
 import fcntl
 import os
@@ -45,7 +45,7 @@ def expect(fd, text):
     output = output[output.index(text) + len(text):]
 
 
-def nudge(pid, fd, text):
+def expect_resize(pid, fd, text):
     """Like expect, but keeps sending SIGWINCH, in case the command was not yet listening when the size changed."""
     deadline = time.monotonic() + TIMEOUT_S
     while text not in output and time.monotonic() < deadline:
@@ -70,8 +70,8 @@ def main():
             os.write(fd, text)
         elif action == "expect":
             expect(fd, text)
-        elif action == "nudge":
-            nudge(pid, fd, text)
+        elif action == "expect_resize":
+            expect_resize(pid, fd, text)
         elif action == "size":
             set_size(fd, *map(int, rest.split()))
     deadline = time.monotonic() + TIMEOUT_S

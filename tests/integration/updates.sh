@@ -51,7 +51,7 @@ check "the plan for the same file shows no changes" says "no changes" ctl n1 sta
 write_stack busybox one goodbye
 check "a plan names the changed field" says "task.container.command" ctl n1 stack plan -c "$work/stack.yml" shop
 check "a plan counts the tasks to replace" says "update service shop_web \(replaces 4 tasks\)" ctl n1 stack plan -c "$work/stack.yml" shop
-check "a plan changes nothing" is "$web_tasks" task_ids shop_web
+check "planning replaces no task" is "$web_tasks" task_ids shop_web
 
 echo "== updates"
 check "the update converges" ctl n1 stack deploy -c "$work/stack.yml" shop
@@ -90,7 +90,7 @@ write_stack nosuchimage one hello
 check "deploy rolls back automatically and exits with status 6" is 6 status_of ctl n1 stack deploy -c "$work/stack.yml" shop
 check "the output gives the reason" says "nosuchimage" cat "$work/output"
 check "four tasks run" within 20 runs n1 shop_web 4
-check "the failed update stopped no task" is "$web_tasks" task_ids shop_web
+check "the failed update left the old tasks running" is "$web_tasks" task_ids shop_web
 check "a failing command pauses the update" is 5 status_of ctl n1 service update --update-failure-action pause --update-monitor 1m --args "false" shop_web
 check "swarmctl explain gives the reason" says "update paused: . of 4 new tasks failed" ctl n1 explain shop_web
 check "the paused update is rolled back" ctl n1 service rollback shop_web
@@ -98,7 +98,7 @@ check "four tasks run" within 20 runs n1 shop_web 4
 
 echo "== generations and secrets"
 write_stack busybox two goodbye
-check "a secret is deployed with new content" ctl n1 stack deploy -c "$work/stack.yml" shop
+check "the stack is deployed with new content for the secret" ctl n1 stack deploy -c "$work/stack.yml" shop
 check "the tasks see the new content" within 10 says "goodbye two" ctl n1 service logs shop_web
 check "the tasks of db are unchanged" is "$db_tasks" task_ids shop_db
 check "stack rollback succeeds" ctl n1 stack rollback shop
@@ -153,8 +153,8 @@ echo "== jobs"
 check "a job completes" ctl n1 service create --name count --mode replicated-job --replicas 5 --max-concurrent 2 busybox sh -c 'echo did it'
 check "service ls shows the job as completed" is "0/0 (5/5 completed)" job_progress count
 check "a failed job gives exit status 1" is 1 status_of ctl n1 service create --name bad --mode replicated-job --restart-condition none busybox false
-check "a global job runs on each node" ctl n1 service create --name each --mode global-job busybox true
-check "it completed on all three nodes" is "0/0 (3/3 completed)" job_progress each
+check "a global job is created" ctl n1 service create --name each --mode global-job busybox true
+check "it has completed on all three nodes" is "0/0 (3/3 completed)" job_progress each
 
 echo "== a schedule"
 check "an invalid schedule is refused" says 'the second is "\*/70"|the second' ctl n1 service create -d --name tick --mode replicated-job --schedule '99 * * * * *' busybox true
@@ -165,12 +165,12 @@ has_run() { run_count=$(count_runs "$1") && [ "$run_count" -ge "$2" ]; } # NODE 
 check "it runs repeatedly" within 20 has_run n1 4
 old_leader=$(leader)
 "$lab" kill "$old_leader" manager
-other=n1
-[ "$old_leader" = n1 ] && other=n2
-check "it keeps its schedule under a new leader" within 20 has_run "$other" $((run_count + 4))
+other_node=n1
+[ "$old_leader" = n1 ] && other_node=n2
+check "it keeps its schedule under a new leader" within 20 has_run "$other_node" $((run_count + 4))
 check "it runs at most once per scheduled time" test "$run_count" -le $((EPOCHSECONDS / 2 - (scheduled_at - 1) / 2))
-check "the tasks of old runs are deleted" sh -c "[ \$('$lab' ctl $other service ps tick -q | wc -l) -le 6 ]"
-ctl "$other" service rm tick >/dev/null
+check "the tasks of old runs are deleted" sh -c "[ \$('$lab' ctl $other_node service ps tick -q | wc -l) -le 6 ]"
+ctl "$other_node" service rm tick >/dev/null
 
 echo "== one-off tasks"
 check "stack run returns the task's exit status" is 7 status_of ctl n1 stack run shop_web sh -c 'echo from $(cat /run/secrets/key); exit 7'
@@ -182,5 +182,5 @@ write_stack busybox one hello
 check "a deploy right after stack rm succeeds" sh -c "'$lab' ctl n1 stack rm -d shop && '$lab' ctl n1 stack deploy -c '$work/stack.yml' shop"
 check "four tasks run" within 20 runs n1 shop_web 4
 check "stack rm waits for the removal" ctl n1 stack rm shop
-check "it is gone" not says shop ctl n1 stack ls
+check "the stack is gone" not says shop ctl n1 stack ls
 finish

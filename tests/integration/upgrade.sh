@@ -1,7 +1,8 @@
 #!/bin/bash
 # Two releases in one cluster, under a steady load: nodes are upgraded one by one, all managers are downgraded at
-# once and upgraded again, and then the level is raised, which rules out a downgrade. The new release is this
-# source tree with proto/level.c compiled differently, so that changing the placement strategy requires level 0.2.
+# once and upgraded again, and then the cluster's level (the version of its stored state) is raised, which rules out
+# a downgrade. The new release is this source tree with proto/level.c compiled differently, so that changing the
+# placement strategy requires level 0.2.
 set -uo pipefail
 LAB=${LAB:-tupgrade}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -20,7 +21,7 @@ manager_pid() { cat "$run/$1/run/manager.pid"; }
 runs_program() { is "$2/swarm-managerd" readlink "/proc/$(manager_pid "$1")/exe" && ctl "$1" node ls; }
 level() { ctl n1 cluster inspect --format '{{.Level}}'; }
 inspect_cluster() { ctl n1 cluster inspect; }
-write_replicates() { # NAME: creates a config with that name, and succeeds once every manager lists it
+write_is_replicated() { # NAME: creates a config with that name, and succeeds once every manager lists it
 	local n
 	ctl n1 config create "$1" "$work/stack.yml" || return
 	for n in n1 n2 n3; do within 5 says "$1" ctl $n config ls || return; done
@@ -61,15 +62,15 @@ check "the worker reports its release" within 10 is 0.2.0 release_of n4
 for n in n1 n2 n3; do
 	[ "$n" != "$old_leader" ] || continue
 	check "manager $n is upgraded" install_release "$n" "$next"
-	check "its manager restarts with the new program" within 60 runs_program "$n" "$next"
+	check "it restarts with the new program" within 60 runs_program "$n" "$next"
 done
 check "the manager with the old release is still the leader" is "$old_leader" leader "$old_leader"
-check "its writes reach all managers" write_replicates old-leader
+check "its writes reach all managers" write_is_replicated old-leader
 check "cluster inspect lists the nodes with an older release" within 10 says "\"$old_leader \(0.1.0\)\"" inspect_cluster
 check "the level can't be raised yet" says "the highest that all nodes support" not ctl n1 update --level now
 check "the old leader, $old_leader, is upgraded" install_release "$old_leader" "$next"
 check "it runs the new program, too" within 60 runs_program "$old_leader" "$next"
-check "new writes reach all managers" write_replicates new-leader
+check "new writes reach all managers" write_is_replicated new-leader
 check "all nodes support the next level" within 10 says '"NextLevel": "0.2"' inspect_cluster
 
 echo "== an old manager follows a new leader"
@@ -77,7 +78,7 @@ follower=n1
 [ "$(leader)" != n1 ] || follower=n2
 check "$follower is downgraded" install_release $follower "$old"
 check "it runs the old program" within 60 runs_program $follower "$old"
-check "it receives the new leader's writes" write_replicates old-follower
+check "it receives the new leader's writes" write_is_replicated old-follower
 check "the next level is no longer available" within 10 not says '"NextLevel"' inspect_cluster
 check "a change that the old release would not understand is refused" says "placement needs release 0.2 on all nodes" \
 	not ctl n1 update --placement-strategy binpack
@@ -98,34 +99,34 @@ check "after the first manager fails to start, the second postpones its restart"
 check "the cluster still works" ctl "$current_leader" config create broken "$work/stack.yml"
 check "both can be downgraded" install_all "$old" "${followers[@]}"
 for n in "${followers[@]}"; do check "$n runs the old program" within 60 runs_program $n "$old"; done
-check "new writes reach all managers" write_replicates recovered
+check "new writes reach all managers" write_is_replicated recovered
 
 echo "== downgrade all at once, before the level is raised"
 began=$(now)
 check "all nodes are downgraded" install_all "$old" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n runs the old program" within 90 runs_program $n "$old"; done
 check "only one manager was down at a time" is 1 max_managers_down "$began"
-check "new writes reach all managers" write_replicates all-old
+check "new writes reach all managers" write_is_replicated all-old
 
 echo "== upgrade all at once"
 began=$(now)
 check "all nodes are upgraded" install_all "$next" n1 n2 n3 n4
 for n in n1 n2 n3; do check "$n runs the new program" within 90 runs_program $n "$next"; done
 check "only one manager was down at a time" is 1 max_managers_down "$began"
-check "the next level is scheduled for a day later" within 10 says '"NextLevelAt"' inspect_cluster
-check "the cluster stays at the first level" is 0.1 level
+check "the change to the next level is scheduled" within 10 says '"NextLevelAt"' inspect_cluster
+check "the cluster stays at level 0.1" is 0.1 level
 check "automatic level changes are turned off" ctl n1 update --level hold
-check "the next level is no longer scheduled" not says '"NextLevelAt"' inspect_cluster
+check "the change is no longer scheduled" not says '"NextLevelAt"' inspect_cluster
 check "automatic level changes are turned on" ctl n1 update --level auto
-check "the next level is scheduled again" says '"NextLevelAt"' inspect_cluster
+check "the change is scheduled again" says '"NextLevelAt"' inspect_cluster
 check "the level is raised by hand" ctl n1 update --level now
-check "the cluster is at the next level" is 0.2 level
+check "the cluster is at level 0.2" is 0.2 level
 check "an event reports the new level" says 'level.*older than 0.2' ctl n1 events --since 10m --until 0s
 check "the placement strategy can now be changed" ctl n1 update --placement-strategy binpack
-check "new writes reach all managers" write_replicates all-new
+check "new writes reach all managers" write_is_replicated all-new
 
 echo "== nothing was lost"
-check "every container has kept its process" is "$containers_before" containers
+check "no container was restarted" is "$containers_before" containers
 check "no manager's state has diverged" not says diverged ctl n1 events --since 1h --until 0s
 rm "$work/load"
 for n in 1 4; do
@@ -140,14 +141,14 @@ log_of() { tail -n 30 "$run/$1/agent.log"; }
 follower=n1
 [ "$(leader)" != n1 ] || follower=n2
 check "$follower is downgraded" install_release $follower "$old"
-check "its manager restarts even without a leader's answer, and logs which release it needs" within 90 says \
+check "its manager restarts without the leader's approval, and logs which release it needs" within 90 says \
 	'fatal error.*needs release 0.2: upgrade this manager|can.t start.*needs release 0.2' \
 	log_of $follower
 check "its agent logs the required release too" \
 	within 20 says 'needs release 0.2 or later on all nodes: upgrade this node' log_of $follower
 check "it is upgraded again" install_release $follower "$next"
 check "the node is ready" within 60 node_is $follower ready n3
-check "it works as a manager" within 60 write_replicates after-all
+check "it works as a manager" within 60 write_is_replicated after-all
 token=$(ctl n1 join-token -q worker)
 check "a worker leaves" ctl n4 leave
 check "it is downgraded" install_release n4 "$old"

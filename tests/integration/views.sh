@@ -35,7 +35,7 @@ task_addresses() { # prints the addresses of the running tasks, according to the
 	done | sort
 }
 dns_is_current() { [ -n "$(task_addresses)" ] && [ "$(resolved_addresses n3 tasks.web)" = "$(task_addresses)" ]; }
-vip_reaches_all() { # succeeds if every request is answered and every task answers
+vip_reaches_all() { # succeeds if every request is answered, and every task answers at least one
 	local vip hosts
 	vip=$(resolved_addresses n3 web)
 	hosts=$(for _ in {1..10}; do in_client n3 curl -sf -m 2 "http://$vip/" || echo none; done | sort -u)
@@ -59,7 +59,7 @@ for cut_s in ${CUTS:-2 5 20}; do
 	check "n3 is back" within 10 node_is n3 ready
 	echo "   the update took $update_s s during the partition"
 	check "cut off for $cut_s s: n3 has a client task" within 15 client_exists
-	check "cut off for $cut_s s: names are correct within 5 s" within 5 dns_is_current
+	check "cut off for $cut_s s: n3's DNS records are current within 5 s" within 5 dns_is_current
 	check "cut off for $cut_s s: virtual addresses reach every task" within 5 vip_reaches_all
 done
 finish

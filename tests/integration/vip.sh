@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=${LAB:-vip}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-inside() { # NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task there
+inside() { # NODE SERVICE COMMAND...: runs the command in the network namespace of the service's task on NODE
 	local node=$1 ns
 	ns=$(netns "$1" "$2")
 	shift 2
@@ -130,8 +130,9 @@ check "no request was lost through the published port: $(head -n 1 "$work/load.p
 sed -n '2,$p' "$work/load.port.out" | sed 's/^/     /'
 
 echo "== a task is not stopped until it has accepted its queued connections"
-# queue.py PID TIMEOUT_MS runs in the task's network namespace. It leaves a connection unaccepted until shortly after it
-# reads a line, and reports whether the task's process is alive before and after it accepts the connection.
+# queue.py PID TIMEOUT_MS runs in the task's network namespace. It connects to its own listening socket, waits for a
+# line of input, and accepts the connection shortly afterwards. Before and after accepting, it reports whether the
+# task's process is alive.
 cat >"$work/queue.py" <<'PY'
 import os, socket, sys, time
 def alive():
@@ -166,10 +167,10 @@ check "a connection waits in the task's accept queue" is waiting next_report
 ctl n1 service scale -d late=0 >/dev/null
 echo >&"$queue_in"
 check "the task is not stopped before it accepts the connection" is waited next_report
-check "it is stopped promptly afterwards" is dead next_report
+check "the task is stopped promptly afterwards" is dead next_report
 ctl n1 service rm late >/dev/null
 
-echo "== a UDP sender whose task is removed switches to the remaining task"
+echo "== when the task that a UDP client talks to is removed, the client switches to the remaining task"
 echo_tasks_run() {
 	[ "$(ctl n1 service ps v_echo --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' |
 		grep -c Running)" = 2 ]
@@ -195,7 +196,8 @@ query_second() { echo >&8 && read -r -t "$(scaled 5)" line <&9 && echo "${line%%
 for i in 1 2 3 4 5 6; do
 	first_node=$(query_first) second_node=$(query_second)
 	[ "$first_node" = "$second_node" ] || break
-	exec 8>&- 9<&- # other clients advance the round robin too, so both may get the same task: try a new sender
+	# Other clients also advance the round robin, so both senders may get the same task. Try a new sender.
+	exec 8>&- 9<&-
 	run_sender <"$work/in" >"$work/out2" &
 	servers+=($!)
 	exec 8>"$work/in" 9<"$work/out2"

@@ -9,7 +9,7 @@ vm=$top/build/lab-vm
 virtiofsd=/usr/lib/qemu/virtiofsd
 PATH=$PATH:/usr/sbin:/sbin
 
-# Downloads the kernel that the metapackage depends on. The test is skipped only if it can't be downloaded.
+# Downloads the kernel that the metapackage depends on. Only a failed download causes the test to be skipped.
 download_kernel() {
 	local package
 	flock "$top/deploy/packages.list" apt-get -qq update || return 1
@@ -49,8 +49,9 @@ watch_console() {
 	touch "$work/frozen"
 	kill -9 "$(cat "$work/qemu.pid")"
 }
-# The machine has one processor, because it sometimes froze with two. Without maxcpus=2, QEMU would omit the memory
-# barriers that virtiofsd relies on. The kernel passes unknown parameters, here SWARM_BIN, to init as its environment.
+# The machine has one processor, because it sometimes froze with two. maxcpus=2 is needed nevertheless: without it, QEMU
+# omits the memory barriers that virtiofsd relies on. The kernel passes unknown parameters, here SWARM_BIN, to init as
+# environment variables.
 run_machine() {
 	local socket=$work/files.${#servers[@]}
 	$virtiofsd --socket-path="$socket" -o source=/ -o sandbox=chroot -o cache=always >"$work/virtiofsd.log" 2>&1 &
@@ -65,7 +66,7 @@ run_machine() {
 }
 
 if [ ! -e "$vm/kernel/.done" ]; then
-	download_kernel || { echo "skipped: no kernel can be fetched"; exit 77; }
+	download_kernel || { echo "skipped: the kernel can't be downloaded"; exit 77; }
 	check "the kernel is unpacked" unpack_kernel
 fi
 check "virtiofsd is installed" test -x $virtiofsd
@@ -78,6 +79,6 @@ if [ -e "$work/frozen" ] && ! grep -q '^FAIL' "$work/console"; then
 	echo "== the emulator froze before any check failed; booting it again"
 	run_machine
 fi
-check "the checks in the machine passed" grep -qx "exit 0" "$work/console"
+check "the checks in the virtual machine passed" grep -qx "exit 0" "$work/console"
 [ $failed = 0 ] || tail -n 15 "$work/console"
 finish

@@ -98,15 +98,15 @@ check "a tmpfs is not mounted twice" is 1 sh -c \
 	"grep -c ' $(data_dir n2 s_mem) ' /proc/$(cat "$run/n2/agent.pid" 2>/dev/null || echo self)/mountinfo"
 check "volume ls shows the nodes and tasks that use a volume" within 10 is 's_bound n2 s_web.1' \
 	ctl n1 volume ls --filter name=s_bound --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
-check "volume ls shows a volume that only its node knows of" \
+check "volume ls shows a volume that the managers have no record of" \
 	is 's_web-1 n2 s_web.1' ctl n1 volume ls --filter name=s_web-1 --format '{{.Name}} {{.Nodes}} {{.UsedBy}}'
 check "no volume is listed as unused" is "" ctl n1 volume ls --filter dangling=true -q
-check "volume rm refuses a volume that is in use, even if only its node knows of it" \
+check "volume rm refuses a volume that is in use, even if the managers have no record of it" \
 	says 'volume s_web-1 is used by task s_web.1 on node n2' ctl n1 volume rm s_web-1
 check "volume rm refuses a volume that is in use" \
 	says 'volume s_plain is used by task s_web.1 on node n2' ctl n1 volume rm s_plain
 check "the stack is removed" ctl n1 stack rm s
-check "data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
+check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "the bind mount's data is kept" is ours cat "$work/srv/new"
 check "the stack is deployed again" ctl n1 stack deploy -c "$work/stack.yml" s
 check "the new task sees the old data" is kept read_file s_web /etc/mine
@@ -133,7 +133,7 @@ check "the error names the option" within 20 is_rejected option 'driver option "
 check "a service is created with an unknown file system" create_with_mount fs 'type=volume,source=d3,target=/x,volume-opt=type=nosuchfs,volume-opt=device=/dev/x'
 check "the error shows the attempted mount" within 20 is_rejected fs 'volume d3: mount /dev/x as type nosuchfs'
 check "a service is created with an NFS server given by name" create_with_mount nfs 'type=volume,source=d5,target=/x,volume-opt=type=nfs,volume-opt=device=:/data,"volume-opt=o=addr=localhost,nfsvers=4"'
-check "the mount fails if no server answers, and the error shows it" \
+check "the mount fails if no server answers, and the error describes the mount" \
 	within 60 is_rejected nfs 'volume d5: mount :/data as type nfs'
 check "a service is created with a password in its mount options" create_with_mount cifs 'type=volume,source=d6,target=/x,volume-opt=type=cifs,volume-opt=device=//localhost/share,"volume-opt=o=username=u,password=hunter2"'
 check "that mount fails too" within 60 is_rejected cifs 'volume d6: mount //localhost/share as type cifs'
@@ -153,10 +153,10 @@ check "the stack's tasks still run" runs n1 s_web 1
 echo "== removing volumes"
 ctl n1 service rm other device option fs gone sub nfs cifs >/dev/null
 check "the service is scaled to zero" ctl n1 service scale s_web=0
-check "its tasks are gone" within 20 is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
+check "no task uses the volume any more" within 20 is "" ctl n1 volume ls --filter name=s_plain --format '{{.UsedBy}}'
 check "volume rm refuses a volume that a service refers to" \
 	says 'volume s_plain is in use by service s_web' ctl n1 volume rm s_plain
-check "its data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
+check "the volume's data is kept" is kept cat "$(data_dir n2 s_plain)/mine"
 check "a service starts with an anonymous volume" ctl n1 service create --name nameless --constraint node.hostname==n2 --mount type=volume,target=/x busybox sleep 100000
 anon=$(ctl n1 volume ls --format '{{.Name}}' | grep '^anon-')
 check "volume prune keeps the volume while it is in use" is "" ctl n1 volume prune
@@ -169,8 +169,8 @@ check "a bind volume can be removed right afterwards" is s_bound ctl n1 volume r
 check "its source folder is kept" is deep cat "$work/srv/sub/file"
 check "a volume with data is removed" is s_plain ctl n1 volume rm s_plain
 check "its data is gone" not test -e "$(data_dir n2 s_plain)"
-check "the cluster no longer lists it" is "" ctl n1 volume ls --filter name=s_plain -q
-check "an unknown volume is refused" says 's_plain' not ctl n1 volume rm s_plain
+check "the cluster no longer lists the volume" is "" ctl n1 volume ls --filter name=s_plain -q
+check "removing an unknown volume fails" says 's_plain' not ctl n1 volume rm s_plain
 "$lab" kill n2 all
 check "volume ls reports a node that is down" within 30 says 'node n2 is down' ctl n1 volume ls
 check "volume ls still lists the known volumes" says s_mem ctl n1 volume ls

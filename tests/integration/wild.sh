@@ -1,14 +1,14 @@
 #!/bin/bash
-# Unmodified stack files from other projects either come up, or are refused with the expected error. One stand-in
-# image replaces all their images: it has the programs and ports that their health checks need.
+# Unmodified stack files from other projects either come up, or are refused with the expected error. A single
+# stand-in replaces all their images: it has the programs and ports that their health checks need.
 set -uo pipefail
 LAB=${LAB:-wild}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 cases=$top/../shared/cases/compose/wild
 [ -d "$cases" ] || { echo "skipped: ../shared/cases is missing"; exit 77; }
 
-# Each row has a file's name, then "up" or the expected error. Most stacks that need other files, or that bind-mount
-# folders from their author's host, are left out.
+# Each row has a file's name, then "up" or the expected error. The list omits most stacks that need other files, or
+# that bind-mount folders from their author's host.
 expectations='dockerswarm.rocks__docs_traefik-host-v1                           up
 dockerswarm.rocks__docs_traefik-v1                                       up
 dockerswarm.rocks__docs_traefik-v3                                       up

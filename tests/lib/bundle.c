@@ -26,7 +26,7 @@ int bundle_setup(void **state)
 {
 	(void)state;
 	if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-		printf("skipped: mounts need root\n");
+		printf("skipped: mounting requires root\n");
 		exit(77); /* "skipped" for CTest */
 	}
 	if (mkdtemp(temp_dir) == NULL || mount("tmpfs", temp_dir, "tmpfs", 0, NULL) != 0 ||
@@ -93,7 +93,9 @@ static void put_health(const Pb__Healthcheck *spec, const struct img_config *ima
 
 	if (h.argv == NULL)
 		return;
-	sw_buf_addf(out, "check every %d ms for %d ms, %u times; in the first %d ms every %d ms:",
+	sw_buf_addf(out,
+		    "health check (interval %d ms, timeout %d ms, retries %u, "
+		    "start period %d ms, start interval %d ms):",
 		    (int)h.interval_ms, (int)h.timeout_ms, h.retries, (int)h.start_period_ms,
 		    (int)h.start_interval_ms);
 	for (char **word = h.argv; *word != NULL; word++)
@@ -107,7 +109,7 @@ static void put_record(const struct rt_spec *spec, struct sw_buf *out)
 	struct rt_record r = {0};
 
 	if (rt_record_from_spec(&r, spec, DEFAULT_LOG_SIZE, DEFAULT_LOG_FILES, NULL) == 0)
-		sw_buf_addf(out, "stop signal %d, grace %d ms\nlog in %d files of %d bytes\n",
+		sw_buf_addf(out, "stop signal %d, grace %d ms\nkeep %d log files of %d bytes\n",
 			    r.stop_signal, (int)r.grace_ms, r.keep_log ? r.log_max_files : 0,
 			    (int)r.log_max_size);
 	rt_record_fini(&r);

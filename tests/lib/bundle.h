@@ -1,7 +1,7 @@
 /**
- * Runs the agent's own code to describe a task's OCI bundle and network settings. The test image
- * has users named "one" and "two", and each of the volumes shop_v and shop_w has folders "one" and
- * "two".
+ * Builds a task's OCI bundle and network settings with the agent's own code, and describes them as
+ * text. The test image has users named "one" and "two", and each of the volumes shop_v and shop_w
+ * has folders "one" and "two".
  */
 #pragma once
 

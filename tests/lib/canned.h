@@ -1,9 +1,9 @@
 /**
  * Server methods that record their requests and return canned answers. The test supplies one line
- * for each answer:
+ * per answer. After the method's name comes a message in text form, or an error code and its text:
  *
  *     answer NodeUpdate id: 7                      the reply; for a stream, one message per line
- *     refuse NodeUpdate SW_ECONFLICT it changed    the next NodeUpdate call fails
+ *     refuse NodeUpdate SW_ECONFLICT too late      the next NodeUpdate call fails
  *
  * A unary method replies with its first answer, or with an empty message if it has none.
  */
@@ -35,10 +35,10 @@ void canned_handle(struct rpc_stream *s, const ProtobufCMessage *m, void *arg);
 /** Appends a line for this request to c->requests. */
 void canned_record(struct canned *c, const char *method, const ProtobufCMessage *m);
 /**
- * Finds the next line "WORD NAME …" at or after *cursor, which should start at canned.lines, and
- * moves the cursor past it. Returns the rest of that line, which the caller frees, or NULL if there
- * are no more.
+ * Finds the next line "WORD NAME …" at or after *cursor, and moves the cursor past it. Initialize
+ * the cursor to canned.lines. Returns the rest of that line, which the caller frees, or NULL if
+ * there are no more.
  */
 char *canned_next(const char **cursor, const char *word, const char *name);
-/** Returns true and fills `ret` if the call should fail. Each refusal is used only once. */
+/** If there is a "refuse" line for the method, consumes it, fills `ret` and returns true. */
 bool canned_take_refusal(struct canned *c, const char *method, struct sw_error *ret);

@@ -12,7 +12,10 @@ struct fixture {
 	const char *const *profiles; /* values of --profile; NULL-terminated */
 };
 
-/** Loads `first` and `second`, or the default files if both are NULL. The stack is named "s". */
+/**
+ * Loads the files named `first` and `second`, or the default files if both are NULL. The stack is
+ * named "s".
+ */
 int fixture_load(const struct fixture *fixture, const char *first, const char *second,
 		 struct compose_result *ret);
 /** Loads `text` as the only file, a.yml. The test fails if it is refused. */

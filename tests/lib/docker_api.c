@@ -23,7 +23,7 @@ static void put_uint(json_t *object, const char *key, uint64_t value)
 	put_json(object, key, json_integer((json_int_t)value));
 }
 
-static bool is_less(const json_t *a, const json_t *b)
+static bool is_less_than(const json_t *a, const json_t *b)
 {
 	if (json_is_string(a))
 		return strcmp(json_string_value(a), json_string_value(b)) < 0;
@@ -40,8 +40,8 @@ static json_t *sort_by(json_t *list, const char *key)
 		size_t position = json_array_size(out);
 
 		while (position > 0 &&
-		       is_less(json_object_get(item, key),
-			       json_object_get(json_array_get(out, position - 1), key)))
+		       is_less_than(json_object_get(item, key),
+				    json_object_get(json_array_get(out, position - 1), key)))
 			position--;
 		json_array_insert(out, position, item);
 	}

@@ -124,7 +124,7 @@ static CURLcode send_item(const struct request *r, char *item)
 	}
 }
 
-static CURLcode perform(CURL *handle)
+static CURLcode easy_perform(CURL *handle)
 {
 	struct request *r = handle;
 	sw_autofree char *reply = NULL;
@@ -142,7 +142,7 @@ static CURLcode perform(CURL *handle)
 	return rc;
 }
 
-static CURLcode set_option(CURL *handle, CURLoption option, ...)
+static CURLcode easy_setopt(CURL *handle, CURLoption option, ...)
 {
 	struct request *r = handle;
 	va_list ap;
@@ -190,7 +190,7 @@ static CURLcode set_option(CURL *handle, CURLoption option, ...)
 	return CURLE_OK;
 }
 
-static CURLcode get_status(CURL *h, CURLINFO info, ...)
+static CURLcode easy_getinfo(CURL *h, CURLINFO info, ...)
 {
 	va_list ap;
 
@@ -224,7 +224,7 @@ static time_t parse_date(const char *date, const time_t *unused)
 	return sw_ends_with(date, "GMT") ? 100 : -1;
 }
 
-static char *escape(CURL *h, const char *text, int n)
+static char *easy_escape(CURL *h, const char *text, int n)
 {
 	(void)h, (void)n;
 	return sw_asprintf("escaped(%s)", text);
@@ -233,10 +233,10 @@ static char *escape(CURL *h, const char *text, int n)
 int sw_curl_open(const struct curl **ret_lib, CURL **ret, struct sw_error *err)
 {
 	static const struct curl lib = {.easy_cleanup = free,
-					.easy_escape = escape,
-					.easy_getinfo = get_status,
-					.easy_perform = perform,
-					.easy_setopt = set_option,
+					.easy_escape = easy_escape,
+					.easy_getinfo = easy_getinfo,
+					.easy_perform = easy_perform,
+					.easy_setopt = easy_setopt,
 					.free = free,
 					.getdate = parse_date,
 					.slist_append = add_header,

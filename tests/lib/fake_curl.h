@@ -1,16 +1,16 @@
 /**
- * Replaces base/curl.h with a fake image registry, for sandbox transcripts (lib/sandbox.h). It
- * serves the files in blobs/ by name or by digest. It accepts all uploads, and saves the body of
- * the last PUT in the file "pushed". The functions below are transcript commands.
+ * Replaces base/curl.h with a fake image registry, for sandbox transcripts (lib/sandbox.h). The
+ * registry serves the files in blobs/ by name or by digest. It accepts all uploads, and saves the
+ * body of the last PUT in the file "pushed". The functions below are transcript commands.
  */
 #pragma once
 
 #include <stdbool.h>
 
 /**
- * "TIMES SUBSTRING STATUS|ITEM|…" overrides the next TIMES replies to requests whose method and URL
- * contain SUBSTRING. An item is a header, "=TEXT" or "@BLOB" for the body, or "!MESSAGE" for a
- * transport error.
+ * `args` is "COUNT SUBSTRING STATUS|ITEM|…". It sets the reply to the next COUNT requests whose
+ * "METHOD URL" contains SUBSTRING. An item is a header, "=TEXT" or "@BLOB" for the body, or
+ * "!MESSAGE" for a transport error.
  */
 void fake_curl_reply(char *args);
 /** Selects what is printed for each request: "off", "urls" or "headers". */

@@ -282,9 +282,9 @@ static void request_build_files(struct rpc_stream *s, const Pb__BuildRequest *re
 }
 
 /*
- * Decides when a client stream is answered. An exec without input is answered at once, and an
- * interactive one when its terminal is resized. For a build, this requests the files; the answer
- * follows only after the client half-closes.
+ * Decides whether to answer a client stream before it is half-closed. An exec without input is
+ * answered at once, and an interactive one when its terminal is resized. A build is never answered
+ * early, but this function asks the client for its files.
  */
 static bool answers_early(struct rpc_stream *s, const ProtobufCMessage *m)
 {
@@ -298,7 +298,7 @@ static bool answers_early(struct rpc_stream *s, const ProtobufCMessage *m)
 }
 
 /* Sends the canned answer, if any. Otherwise resolves every image to a made-up digest. */
-static void handle_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void handle_image_resolve(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__ImageResolveRequest *request = (const Pb__ImageResolveRequest *)m;
 	struct sw_buf b = SW_BUF_INIT(CANNED_TEXT_MAX / 4);
@@ -362,10 +362,10 @@ static char *sign_csr(const char *csr, const char *name, const char *role)
 }
 
 /*
- * Issues a working certificate, unless the test has a line for OperatorIssue. The reply lists this
- * process twice, as if there were two managers.
+ * Issues a working certificate, unless the test has a canned answer or refusal for OperatorIssue.
+ * The reply lists this process twice, as if there were two managers.
  */
-static void handle_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
+static void handle_operator_issue(struct rpc_stream *s, const ProtobufCMessage *m, void *arg)
 {
 	const Pb__OperatorIssueRequest *request = (const Pb__OperatorIssueRequest *)m;
 	Pb__OperatorIssueReply reply = PB__OPERATOR_ISSUE_REPLY__INIT;
@@ -416,9 +416,9 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 						 void *) = {
 		[METHOD_List] = handle_list,
 		[METHOD_Watch] = handle_watch,
-		[METHOD_ImageResolve] = handle_resolve,
+		[METHOD_ImageResolve] = handle_image_resolve,
 		[METHOD_Backup] = handle_backup,
-		[METHOD_OperatorIssue] = handle_issue,
+		[METHOD_OperatorIssue] = handle_operator_issue,
 	};
 	static const struct rpc_stream_ops ignored = {.on_message = ignore_message,
 						      .on_end = ignore_end};
@@ -430,7 +430,7 @@ static void handle_call(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	if (method == &canned_methods[METHOD_Quorum] && strstr(fake->canned.lines, name) == NULL) {
 		/*
 		 * swarmctl asks about the quorum whenever another call is slow. That depends on
-		 * timing, so the call is not recorded.
+		 * timing, so the Quorum call is not recorded.
 		 */
 		rpc_stream_reply(s, &((Pb__QuorumReply)PB__QUORUM_REPLY__INIT).base);
 	} else if (++fake->calls == fake->failing_call) {
@@ -518,7 +518,7 @@ struct fake_manager *fake_manager_start(const char *dir)
 	fake = mmap(NULL, sizeof *fake, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 	if (fake == MAP_FAILED || pipe(ready) != 0)
 		return NULL;
-	/* Use a local variable: fake->pid is in shared memory, where the child would store 0. */
+	/* fake->pid is shared, so assigning fork's result to it would let the child store 0. */
 	pid = fork();
 	if (pid == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);

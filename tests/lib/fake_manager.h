@@ -24,9 +24,9 @@
 
 /** Shared memory between the test and the server process. */
 struct fake_manager {
-	struct canned canned;   /* the test writes and reads this between commands */
+	struct canned canned;   /* the test accesses this only between commands */
 	unsigned calls;         /* counts the calls; the test resets it */
-	unsigned failing_call;  /* the nth call fails with FAKE_FAILURE; 0 for none */
+	unsigned failing_call;  /* number of the call that fails with FAKE_FAILURE, or 0 */
 	char failed_method[64]; /* the method of that call */
 	int port;               /* of the operator's API, on 127.0.0.1 */
 	pid_t pid;

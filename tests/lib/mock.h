@@ -24,13 +24,13 @@ struct sw_error mock_parse_error(char *args);
 
 /** Resets the clocks and the random numbers. */
 void mock_loop_reset(void);
-/** Runs `cb` when the loop next runs, without advancing the clock. */
+/** Schedules `cb` for the next run of the loop, at the current time. */
 void mock_loop_defer(void (*cb)(void *), void *arg);
 /** Runs everything that is due now. */
 void mock_loop_settle(void);
 void mock_loop_wait(char *args);
 void mock_loop_refuse_connects(char *args);
-/** Runs the oldest job. Returns false if there is none. */
+/** Runs the oldest pending sw_job. Returns false if there is none. */
 bool mock_loop_run_job(void);
 
 /* ---- mock_rpc.c ---- */

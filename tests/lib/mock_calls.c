@@ -22,7 +22,7 @@ struct rpc_stream {
 	struct sw_list link;
 	const struct rpc_method *method;
 	const char *name;
-	char *destination; /* printed with the first message */
+	char *destination; /* the channel and deadline; printed with the first message only */
 	struct rpc_stream_ops ops;
 	void *arg;
 	ProtobufCMessage *reply; /* delivered just before on_end is called */
@@ -159,7 +159,7 @@ void rpc_channel_close(struct rpc_channel *c, void (*cb)(void *), void *arg)
 	mock_print("disconnect from the %s", c->name);
 }
 
-/* The next two are needed only to link cli/client.c. No handler calls them. */
+/* The next two functions are needed only to link cli/client.c. No handler calls them. */
 struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_options *o)
 {
 	abort();
@@ -183,7 +183,7 @@ static struct rpc_stream *find_stream(char **args)
 	sw_list_each (l, &streams)
 		if (sw_streq(sw_list_entry(l, struct rpc_stream, link)->name, name))
 			return sw_list_entry(l, struct rpc_stream, link);
-	fprintf(stderr, "no call of %s is open for \"%s\"\n", name, *args);
+	fprintf(stderr, "there is no open %s call (remaining arguments: \"%s\")\n", name, *args);
 	abort();
 }
 

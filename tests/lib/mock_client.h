@@ -1,7 +1,7 @@
 /**
- * Scripted replacements for the code around an HTTP handler: the HTTP server that calls it, and the
- * RPC client that it calls. They run on the loop of mock.h. The functions that take `args` are
- * transcript commands; test_http_handlers.c documents their arguments.
+ * Scripted replacements for the code around an HTTP handler: the HTTP server that calls the
+ * handler, and the RPC client that the handler uses. They run on the loop of mock.h. The functions
+ * that take `args` are transcript commands; test_http_handlers.c documents their arguments.
  */
 #pragma once
 

@@ -24,7 +24,7 @@ struct http_server_options mock_http_server_options;
 char mock_http_last_id[65];
 
 static struct sw_list requests = {&requests, &requests};
-static json_t *headers; /* by name; every request gets these */
+static json_t *headers; /* request headers by name; they apply to every request */
 static char etag[80];   /* of the latest response; transcripts refer to it as $ETAG */
 static bool stalled;    /* the client has stopped reading */
 
@@ -157,8 +157,8 @@ static void print_fields(const struct http_request *r, const json_t *j)
 
 static void print_body(const struct http_request *r, const char *p, size_t n)
 {
-	size_t comma = n > 0 && *p == ','; /* skips the separator in a streamed list */
-	sw_autojson json_t *j = json_loadb(p + comma, n - comma, 0, NULL);
+	size_t comma_len = n > 0 && *p == ','; /* skips the separator in a streamed list */
+	sw_autojson json_t *j = json_loadb(p + comma_len, n - comma_len, 0, NULL);
 	sw_auto(sw_buf) struct sw_buf b = SW_BUF_INIT(TEXT_MAX);
 
 	if (*map_text(j, "Id") != 0)

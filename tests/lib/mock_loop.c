@@ -11,7 +11,8 @@
 
 #include <sys/random.h>
 
-#define ON_COMMAND UINT64_MAX /* the due time of callbacks that only a transcript command runs */
+/* A callback with this due time runs only when a transcript command triggers it. */
+#define NEVER_DUE UINT64_MAX
 
 struct callback {
 	struct sw_list link;
@@ -214,7 +215,7 @@ void sw_job_start_dedicated(struct sw_job *j, uv_loop_t *loop, struct sw_closer 
 {
 	*j = (struct sw_job){.work = work, .done = done, .closer = closer};
 	sw_closer_hold(closer);
-	schedule(ON_COMMAND, job_on_due, j);
+	schedule(NEVER_DUE, job_on_due, j);
 	mock_print("a job starts");
 }
 
@@ -258,7 +259,7 @@ int uv_tcp_connect(uv_connect_t *request, uv_tcp_t *tcp, const struct sockaddr *
 	mock_print("tcp: connect to %s port %s", host, port);
 	request->cb = cb;
 	tcp->connect_req = request;
-	schedule(ON_COMMAND, tcp_on_failed, tcp);
+	schedule(NEVER_DUE, tcp_on_failed, tcp);
 	return 0;
 }
 
@@ -267,7 +268,7 @@ static void tcp_on_closed(void *tcp)
 	struct callback *pending_connect = find_callback(tcp_on_failed, tcp);
 
 	if (pending_connect != NULL) {
-		mock_print("tcp: give up");
+		mock_print("tcp: stop connecting");
 		callback_run(pending_connect);
 	}
 	((uv_handle_t *)tcp)->close_cb(tcp);

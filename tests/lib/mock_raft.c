@@ -74,7 +74,7 @@ void mock_raft_install(char *args)
 
 int cons_bootstrap(const char *dir, uint64_t raft_id, const char *address, struct sw_error *err)
 {
-	mock_print("raft: new group of %" PRIu64 " at %s in %s", raft_id, address, dir);
+	mock_print("raft: start a new group as %" PRIu64 " at %s in %s", raft_id, address, dir);
 	SW_ASSERT(!sw_path_exists(dir));
 	return sw_mkdir_p(dir, 0700, err);
 }
@@ -150,7 +150,7 @@ static void request_on_due(void *arg)
 	free(r);
 }
 
-/* If `waits` is false, the request succeeds when the loop next runs. */
+/* If `waits` is set, the request waits for "commit"; otherwise it succeeds at once. */
 static struct request *request_new(bool waits, request_cb cb, void *arg)
 {
 	struct request *r = sw_new(struct request);
@@ -300,7 +300,7 @@ void cons_remove_member(struct cons *c, uint64_t raft_id, request_cb cb, void *a
 
 void cons_transfer_leadership(struct cons *c)
 {
-	mock_print("raft: transfer the leadership");
+	mock_print("raft: transfer leadership");
 }
 
 void cons_receive(struct cons *c, uint64_t from_id, const char *address, const uint8_t *p, size_t n)
@@ -311,7 +311,7 @@ void cons_receive(struct cons *c, uint64_t from_id, const char *address, const u
 
 void cons_peer_lost(struct cons *c, uint64_t raft_id)
 {
-	mock_print("raft: %" PRIu64 " is lost", raft_id);
+	mock_print("raft: peer %" PRIu64 " is lost", raft_id);
 }
 
 void cons_membership_revoked(struct cons *c)
@@ -325,5 +325,5 @@ void mock_raft_send_frame(char *args)
 	uint64_t raft_id = strtoull(transcript_word(&args), NULL, 10);
 
 	if (!t->send(t->arg, raft_id, args, (const uint8_t *)"ping", 4))
-		mock_print("raft: not sent");
+		mock_print("raft: the frame was not sent");
 }

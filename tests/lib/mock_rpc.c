@@ -42,7 +42,7 @@ struct rpc_stream {
 static struct rpc_server {
 	struct rpc_server_options options;
 	struct rpc_table tables[16];
-	/* These describe the next incoming call; transcripts set them with "as" and "room". */
+	/* These describe the next incoming call; the commands "as" and "room" set them. */
 	struct rpc_peer caller;
 	struct sw_id_text caller_name;
 	bool forwarded;
@@ -236,7 +236,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 	sw_list_append(&channels, &c->link);
 	mock_print("connect to %s, which must be %s%s", c->address,
 		   o->node_id != 0 ? sw_id(o->node_id).s : "a manager",
-		   o->fail_fast ? ", or fail" : "");
+		   o->fail_fast ? " (fail fast)" : "");
 	return c;
 }
 
@@ -268,7 +268,7 @@ struct rpc_stream *rpc_call(struct rpc_channel *c, const struct rpc_method *m, u
 	snprintf(s->label, sizeof s->label, "%s%s", c->address, strrchr(m->path, '/'));
 	rpc_stream_set_ops(s, ops, arg);
 	if (deadline_ms != 0)
-		mock_print("%s may take %d ms", s->label, (int)deadline_ms);
+		mock_print("%s has a deadline of %d ms", s->label, (int)deadline_ms);
 	return s;
 }
 

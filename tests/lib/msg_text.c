@@ -183,7 +183,7 @@ static char *read_word(const char **cursor)
 	if (*p == '"') {
 		for (p++; *p != '"'; p++) {
 			if (*p == 0)
-				syntax_error("a quote is not closed", *cursor);
+				syntax_error("unterminated string", *cursor);
 			if (*p == '\\')
 				p++;
 			sw_buf_addc(&b, p[-1] == '\\' && *p == 'n' ? '\n' : *p);
@@ -206,7 +206,7 @@ uint64_t msg_text_id(const char *word)
 	uint64_t id = strtoull(word, &end, 36);
 
 	if (*word == 0 || *end != 0 || id == UINT64_MAX)
-		syntax_error("not an id", word);
+		syntax_error("invalid ID", word);
 	return id;
 }
 
@@ -244,7 +244,7 @@ static void read_value(const ProtobufCFieldDescriptor *f, void *p, const char **
 	case PROTOBUF_C_TYPE_ENUM:
 		e = protobuf_c_enum_descriptor_get_value_by_name(f->descriptor, word);
 		if (e == NULL && (*word < '0' || *word > '9'))
-			syntax_error("no such value", word);
+			syntax_error("no such enum value", word);
 		*(int *)p = e != NULL ? e->value : atoi(word); /* any number is accepted */
 		break;
 	case PROTOBUF_C_TYPE_BOOL:

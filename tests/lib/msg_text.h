@@ -10,7 +10,7 @@
 
 /** Appends the fields that are set. Binary data is shown as "<N bytes>". */
 void msg_text_put(const ProtobufCMessage *m, struct sw_buf *out);
-/** Parses a message; a syntax error ends the program. The caller frees. */
+/** Parses a message, which the caller frees. A syntax error aborts the program. */
 void *msg_text_read(const ProtobufCMessageDescriptor *d, const char *text);
 /**
  * Changes only the fields that appear in `text`. Nested messages are edited in the same way, a list

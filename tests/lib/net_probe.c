@@ -36,7 +36,7 @@ static struct probe {
 	int home_ns;              /* the namespace in which the test runs */
 	int sockets[MAX_SOCKETS]; /* a stack, with the DNS servers at the bottom */
 	size_t n_sockets;
-	char **flows; /* the arguments of each probe_add_flow, indexed by client port offset */
+	char **flows; /* the arguments of each probe_add_flow; entry i uses FIRST_CLIENT_PORT + i */
 	char **lines; /* result lines, not yet sorted */
 } probe;
 
@@ -96,7 +96,7 @@ void probe_shell(char *args)
 			sw_buf_addf(probe.out, "%.*s\n", (int)n, start);
 	}
 	if (pclose(f) != 0)
-		sw_buf_adds(probe.out, "(fails)\n");
+		sw_buf_adds(probe.out, "(the command failed)\n");
 }
 
 /* ---- interfaces ---- */
@@ -230,8 +230,8 @@ void probe_list_flows(char *args)
 /* ---- sockets ---- */
 
 /*
- * Opens a socket in the namespace. Binds it to the address if `binds` is set, and connects it
- * otherwise.
+ * Opens a socket in the namespace, and pushes it on probe.sockets. Binds it to the address if
+ * `binds` is set, and connects it otherwise.
  */
 static int push_socket(const char *ns, int type, bool binds, const char *address, int port)
 {

@@ -1,6 +1,7 @@
 /**
- * Transcript commands that inspect a host's networks from outside, for unit/test_net_host.c.
- * NS is "host", "gate", or the ID of a task or a network that has a namespace in /run/netns.
+ * Transcript commands that inspect a host's networks from outside, for unit/test_net_host.c. The
+ * comments give each command's arguments. NS is "host", "gate", or the ID of a task or network
+ * whose namespace is in /run/netns.
  */
 #pragma once
 
@@ -28,7 +29,10 @@ void probe_add_flow(char *args);
 void probe_list_flows(char *args);
 /** NS tcp|udp ADDRESS PORT: occupies a port until the end of the transcript. */
 void probe_listen(char *args);
-/** NS ADDRESS PORT: connects to the latest listener. probe_read waits until the connection ends. */
+/**
+ * NS ADDRESS PORT: connects to the newest listener. probe_read then waits until the connection
+ * ends.
+ */
 void probe_connect(char *args);
 void probe_read(char *args);
 /**

@@ -24,7 +24,7 @@ static struct {
 	char host[32];
 	pthread_t accept_thread, conn_threads[MAX_CONNECTIONS];
 	unsigned n_conns;
-	pthread_mutex_t lock;    /* guards what follows */
+	pthread_mutex_t lock;    /* protects the fields below */
 	struct sw_strmap items;  /* "/v2/REPOSITORY/blobs/DIGEST", "…/manifests/TAG" */
 	struct sw_buf log;       /* "METHOD PATH" for each authorized request */
 	int64_t cut_after_bytes; /* see registry_cut_next; 0 for no cut */
@@ -59,8 +59,8 @@ static bool read_more(int fd, struct request *r)
 }
 
 /*
- * Returns false at the end of the stream, and for a TLS handshake: clients try https first, and
- * fall back to http when the connection closes.
+ * Returns false at the end of the stream, and for a TLS handshake: clients try HTTPS first, and
+ * fall back to HTTP when the connection closes.
  */
 static bool read_request(int fd, struct request *r)
 {

@@ -1,8 +1,9 @@
 /**
- * An image registry over plain HTTP that runs in threads of the test process and stores what is
- * pushed. Repositories share blobs only through cross-repository mounts, and every request needs
- * REGISTRY_AUTH. As an exception, any path below /files/ is public, and returns the path itself as
- * its content. Reads from the repository "busy" get status 429, with a retry after one minute.
+ * An image registry that runs on threads of the test process. It speaks plain HTTP, and stores
+ * whatever is pushed. Repositories share blobs only through cross-repository mounts, and every
+ * request needs REGISTRY_AUTH. As an exception, any path below /files/ is public, and returns the
+ * path itself as its content. Reads from the repository "busy" get status 429, with a Retry-After
+ * of one minute.
  */
 #pragma once
 

@@ -54,7 +54,7 @@ void sandbox_shell(const char *command)
 		sandbox_print("status %d", WEXITSTATUS(status));
 }
 
-/* Returns `hex`, or NULL if blobs/NAME can't be read. */
+/* Hashes blobs/NAME into `hex`. Returns `hex`, or NULL if the file can't be read. */
 static const char *hash_blob(const char *name, char hex[SW_SHA256_HEX_SIZE])
 {
 	sw_autofree char *path = sw_asprintf("blobs/%s", name), *data = NULL;
@@ -141,7 +141,7 @@ int sandbox_replay(const struct sandbox *s)
 	pid_t pid;
 
 	if (geteuid() != 0) {
-		printf("skipped: namespaces need root\n");
+		printf("skipped: creating namespaces requires root\n");
 		return 77;
 	}
 	SW_ASSERT(mkdtemp(temp_dir) != NULL && unshare(CLONE_NEWPID) == 0);

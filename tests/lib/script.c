@@ -10,7 +10,7 @@
 enum {
 	MAX_TEXT = 4 << 20,
 	MAX_STREAMS = 4096,
-	IDLE_TURNS = 12,
+	IDLE_ITERATIONS = 12,
 	TIME_LIMIT_S = 120,
 	MAX_SHOWN_CHARS = 300
 };
@@ -29,7 +29,7 @@ static pthread_mutex_t results_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct sw_buf results = SW_BUF_INIT(MAX_TEXT), thread_results = SW_BUF_INIT(MAX_TEXT);
 /* `stream` points to the stream that was opened last. */
 static struct rpc_stream streams[MAX_STREAMS], *stream = streams;
-static bool stream_is_full, ignores_threads;
+static bool stream_is_full, ignore_threads;
 static unsigned baseline_asyncs; /* async handles that exist while no thread is working */
 static unsigned refused_sends;
 static uint64_t deadline_ms; /* of incoming calls, on the frozen clock */
@@ -106,13 +106,13 @@ static void end_stream(struct rpc_stream *s, const struct sw_error *status)
 
 void script_settle(void)
 {
-	for (int idle_turns = 0; idle_turns < IDLE_TURNS; idle_turns++) {
+	for (int idle_iterations = 0; idle_iterations < IDLE_ITERATIONS; idle_iterations++) {
 		uv_run(&script_loop, UV_RUN_NOWAIT);
 		if (stream->cancelled)
 			end_stream(stream, &(struct sw_error){.code = SW_ECANCELED});
 		if (script_loop.active_reqs.count > 0 ||
-		    (!ignores_threads && count_asyncs() > baseline_asyncs)) {
-			idle_turns = 0;
+		    (!ignore_threads && count_asyncs() > baseline_asyncs)) {
+			idle_iterations = 0;
 			usleep(200);
 		}
 	}
@@ -152,7 +152,7 @@ void rpc_stream_pause(struct rpc_stream *s, bool paused)
 
 void rpc_stream_finish(struct rpc_stream *s, const struct sw_error *err)
 {
-	SW_ASSERT(s->ops == NULL); /* otherwise on_end would reach an owner that has been freed */
+	SW_ASSERT(s->ops == NULL); /* otherwise on_end would be called with a freed argument */
 	if (err != NULL && err->code != 0)
 		script_print("> %s %s", sw_code_name(err->code), err->msg);
 	else
@@ -196,7 +196,7 @@ struct rpc_channel *rpc_channel_new(uv_loop_t *loop, const struct rpc_channel_op
 {
 	script_print("connect to %s%s%s%s%s%s", o->address, o->tls != NULL ? ", TLS" : "",
 		     o->fail_fast ? ", fail fast" : "", o->any_node ? ", any node" : "",
-		     o->admit != NULL ? ", checked" : "",
+		     o->admit != NULL ? ", admission check" : "",
 		     o->keepalive_ms != 0 ? ", keepalive" : "");
 	return (struct rpc_channel *)loop;
 }
@@ -326,10 +326,10 @@ static void do_fail(char *args)
 	snprintf(failing_operation, sizeof failing_operation, "%s", args);
 }
 
-static void do_busy(char *args)
+static void do_ignore_threads(char *args)
 {
 	(void)args;
-	ignores_threads = true;
+	ignore_threads = true;
 }
 
 static void do_until(char *args)
@@ -366,17 +366,17 @@ static const struct transcript_command commands[] = {
 	{"send", do_send},             /* FIELDS: a message on the latest stream */
 	{"send-large", do_send_large}, /* N FIELDS: like send; "%" becomes N bytes */
 	{"half-close", do_half_close},
-	{"end", do_end},           /* [CODE]: the other side ends all streams */
-	{"stream", do_stream},     /* full|writable */
-	{"deadline", do_deadline}, /* MS: the deadline of the following calls */
-	{"reply", do_reply},       /* FIELDS: answers the agent's latest unary call */
-	{"refuse", do_refuse},     /* TEXT: fails that call */
-	{"wait", do_wait},         /* MS: advances the clock */
-	{"fail", do_fail},         /* OPERATION: makes it fail for the rest of the line */
-	{"busy", do_busy},         /* doesn't wait for threads until the line ends */
-	{"until", do_until},       /* TEXT|blocked: waits for that result or a refused send */
-	{"repeat", do_repeat},     /* N COMMAND: repeats it without running the loop */
-	{"...", do_hide},          /* hides the line's results so far */
+	{"end", do_end},             /* [CODE]: the other side ends all streams */
+	{"stream", do_stream},       /* full|writable */
+	{"deadline", do_deadline},   /* MS: sets the deadline of later calls */
+	{"reply", do_reply},         /* FIELDS: answers the agent's latest unary call */
+	{"refuse", do_refuse},       /* TEXT: fails that call */
+	{"wait", do_wait},           /* MS: advances the clock */
+	{"fail", do_fail},           /* OPERATION: makes it fail for the rest of the line */
+	{"busy", do_ignore_threads}, /* skips waiting for threads until the line ends */
+	{"until", do_until},         /* TEXT|blocked: waits for that result or a refused send */
+	{"repeat", do_repeat},       /* N COMMAND: repeats it without running the loop */
+	{"...", do_hide},            /* hides the line's results so far */
 };
 
 static void run_command(const char *text)
@@ -402,7 +402,7 @@ static void run_line(struct transcript *t, const char *line)
 		run_command(*part);
 		script_settle();
 	}
-	ignores_threads = false;
+	ignore_threads = false;
 	script_settle();
 	*failing_operation = 0;
 	transcript_put(t, "* ", sw_buf_str(&thread_results));

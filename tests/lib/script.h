@@ -3,9 +3,9 @@
  * clocks: the transcript acts as the other end of every call, and only the "wait" command advances
  * the clock. After each command, the loop runs until it is idle and all jobs have ended.
  *
- * In the results, ">" marks the messages that the agent sends. Results from other threads are
- * listed first, marked with "*". The commands that all tests share are listed at the end of
- * script.c.
+ * In the results, ">" marks the messages that the agent sends. Results from threads other than the
+ * main one are listed first, marked with "*". The commands that all tests share are listed at the
+ * end of script.c.
  */
 #pragma once
 
@@ -38,7 +38,7 @@ void script_init(void);
 int script_replay(const struct script *s);
 /** Adds a line to the results. Any thread may call this. */
 void script_print(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
-/** Returns SW_EIO, and fills `err`, if the current line has run "fail OPERATION". */
+/** Returns SW_EIO, and fills `err`, if "fail OPERATION" came earlier on the current line. */
 int script_injected_error(const char *operation, struct sw_error *err);
 /** Runs the loop until it is idle. */
 void script_settle(void);

@@ -30,7 +30,7 @@ void transcript_put(struct transcript *t, const char *prefix, const char *text)
 	}
 }
 
-/* Runs the lines of `text` and returns it with the actual results. The caller frees. */
+/* Runs the commands in `text`. Returns a copy with the actual results, which the caller frees. */
 static char *replay(const char *text, const struct transcript_ops *ops)
 {
 	struct transcript t = {.out = SW_BUF_INIT(MAX_TEXT)};

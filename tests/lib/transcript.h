@@ -1,8 +1,8 @@
 /**
  * A transcript is a text file in which each unindented line is a command for a test to run, and the
- * indented lines below it are the expected results. Empty lines and comments (#) are not run.
- * As an exception, text indented below a line that starts with "object" or "answer" continues that
- * line. "~" stands for an empty line in a result.
+ * indented lines below it are the expected results. Empty lines and comments (#) are not run. In a
+ * result, "~" stands for an empty line. Below a command that starts with "object" or "answer",
+ * indented text is not a result, but continues the command.
  *
  * SW_ACCEPT=1 writes the new results into the files: read the diff before you commit it.
  * SW_TRANSCRIPT=nodes.txt replays only that file.
@@ -33,7 +33,7 @@ struct transcript_command {
 	const char *name;
 	void (*run)(char *args);
 };
-/** Runs the commands of a line; an unknown one ends the program. */
+/** Runs the commands of a line; an unknown command aborts the program. */
 void transcript_run(const char *line, const struct transcript_command *commands, size_t n);
 /** Splits off and returns the next word. Returns an empty string if none is left. */
 char *transcript_word(char **args);

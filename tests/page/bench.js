@@ -45,7 +45,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 	// Polls with `service ls`, because `swarmctl status` would inflate the manager's memory use, measured below.
 	await until(() => ctl('service', 'ls', '--format', '{{.Replicas}}').trim().split('\n').every(n => n === `${replicas}/${replicas}`), 600e3);
 	// The manager is measured twice: first without the dashboard, then with it open.
-	const alone = { memory: memoryMiB(manager.pid), load: await cpuLoad(manager.pid) };
+	const withoutPage = { memory: memoryMiB(manager.pid), load: await cpuLoad(manager.pid) };
 	const server = await dashboard();
 	let page;
 
@@ -56,7 +56,7 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 		await page.goto(server.line);
 		loadTimes.push(await page.evaluate('firstRender'));
 	}
-	const watched = { load: await cpuLoad(manager.pid), memory: memoryMiB(manager.pid) };
+	const withPage = { load: await cpuLoad(manager.pid), memory: memoryMiB(manager.pid) };
 
 	console.log(status().stdout.trim().replace('\n', ' '));
 	for (let i = 1; i <= UPDATES; i++) {
@@ -71,12 +71,14 @@ async function measure(browser, { nodes, zones, stacks, replicas }) {
 	const renderer = Math.max(...processInfo.filter(({ type }) => type === 'renderer')
 		.map(({ id }) => memoryMiB(id)));
 	const bytes = await page.evaluate(() => performance.getEntries().reduce((sum, entry) => sum + (entry.encodedBodySize ?? 0), 0));
+	const managerUse = ({ memory, load }) => `${memory} MiB, CPU ${load} ms/s`;
+	const loadMs = median(loadTimes).toFixed(0), kB = (bytes / 1000).toFixed(0);
 
-	console.log(`  first picture  ${median(loadTimes).toFixed(0)} ms (median of ${LOADS}, empty cache, ${(bytes / 1000).toFixed(0)} kB of files)
+	console.log(`  first render   ${loadMs} ms (median of ${LOADS}, empty cache, ${kB} kB of files)
   update         ${median(updates).toFixed(1)} ms (median), ${Math.max(...updates).toFixed(1)} ms at most
   browser        ${(usedSize / 2 ** 20).toFixed(1)} MiB of heap, ${await page.countOf('*')} elements, largest renderer ${renderer} MiB
   swarmctl       ${memoryMiB(server.pid)} MiB
-  manager        ${alone.memory} MiB alone, ${watched.memory} MiB with the page; CPU ${alone.load} and ${watched.load} ms/s`);
+  manager        ${managerUse(withoutPage)} without the page; ${managerUse(withPage)} with it`);
 	await page.context().close();
 	manager.kill();
 	server.kill();

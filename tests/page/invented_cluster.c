@@ -1,7 +1,8 @@
 /*
- * A manager for the dashboard's tests. Its store, leader and operator's API are real, but its nodes
- * are simulated. There is no Raft and no agent: proposals are applied directly, and tasks run at
- * once, unless their first environment variable is BROKEN=1. SIGUSR1 stops one node's heartbeats.
+ * A manager for the dashboard's tests. Its store, leader loop and operator API are real, but its
+ * nodes are simulated. There is no Raft and no agent: proposals are applied directly, and tasks run
+ * at once, unless their first environment variable is BROKEN=1. SIGUSR1 stops the heartbeats of one
+ * node.
  *
  *	invented_cluster SOCKET NODES ZONES
  */
@@ -27,7 +28,7 @@ static struct {
 	struct sw_rand rand;
 	uint64_t n_nodes;
 	uint64_t silent_node_id;   /* 0 until SIGUSR1 */
-	struct omap changed_tasks; /* since the last tick */
+	struct omap changed_tasks; /* the tasks that have changed since the last tick */
 } cluster;
 
 static int apply_tx(const struct store_tx *tx, struct sw_error *err)
@@ -83,7 +84,7 @@ static void create_cluster(unsigned n_zones)
 	store_tx_free(tx);
 }
 
-/* ---- agents ---- */
+/* ---- simulated agents ---- */
 
 static void store_on_change(void *arg, const struct store_change *c, uint64_t index)
 {

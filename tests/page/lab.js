@@ -1,5 +1,5 @@
 // Tests the dashboard on a lab of three real nodes, through an operator's context. The helpers are in lib.js.
-// A "lamp" is one of the dashboard's alerts, and ".story" is its list of recent events.
+// In the selectors, ".lamp" is one of the dashboard's alerts, and ".story" is the list of recent events.
 const assert = require('node:assert/strict');
 const { execFileSync } = require('node:child_process');
 const fs = require('node:fs');
@@ -69,7 +69,7 @@ async function testChanges(page) {
 		await page.sees('pre', /pays at http:\/\/pay\s\[exit status 3\]/);
 		await inspect(page, 'command');
 	});
-	await step('an update fails, the lamp shows its last log line, and the page rolls it back', async () => {
+	await step('a failed update raises an alert with the last log line, and is rolled back', async () => {
 		await dropStack(page, '');
 		await confirmDialog(page, 'Deploy');
 		await page.sees('.lamp', /shop_web cannot update.*config: PAYMENT_URL is not set/);
@@ -114,7 +114,7 @@ async function testChanges(page) {
 async function testAccess(page, server) {
 	const { origin, port, hash } = new URL(server.line);
 
-	await step('the key is hidden from the address bar; it survives a reload, but not a closed tab', async () => {
+	await step('the key leaves the address bar; it survives a reload, but not closing the tab', async () => {
 		assert.equal(page.url(), `${origin}/`);
 		await page.reload();
 		await page.sees('.service');
@@ -230,7 +230,7 @@ async function testFailures(page, server) {
 		socket.once('framereceived', ({ payload }) => managers.push(`n${/(\d+):/.exec(JSON.parse(payload).hello.manager)[1]}`));
 	});
 	await page.reload();
-	await step('swarmctl buffers no log flood while the browser sleeps; the page then catches up', async () => {
+	await step('swarmctl does not buffer a log flood for a sleeping page, which then catches up', async () => {
 		const devtools = await page.context().newCDPSession(page);
 
 		ctl('service', 'create', '-d', '--name', 'flood', '--init', 'busybox', 'sleep', '100000');
@@ -258,7 +258,7 @@ async function testFailures(page, server) {
 		await page.sees('.story', 'service flood removed, by ann');
 		return `40 MB of logs, swarmctl grew by ${growthMiB.toFixed(1)} MiB`;
 	});
-	await step('when a host dies, a lamp lights up and the host\'s tasks appear on other nodes', async () => {
+	await step('when a host dies, an alert is shown and the host\'s tasks appear on other nodes', async () => {
 		const victim = managers.at(-1) === 'n3' ? 'n1' : 'n3';
 
 		lab('kill', victim, 'all');
@@ -288,7 +288,7 @@ async function testFailures(page, server) {
 		await page.sees('.story', new RegExp(`node ${connected} down.*stack shop created`));
 		lab('kill', ['n1', 'n2', 'n3'].find(node => node !== connected && node !== managers.at(-1)), 'all');
 	});
-	await step('without a leader the page keeps updating, and changes are disabled', async () => {
+	await step('without a leader, the page keeps updating, and changes are disabled', async () => {
 		await page.sees('.lamp', 'No leader');
 		await page.dropFiles({ 'stack.yml': STACK });
 		await page.sees('dialog', 'No leader');

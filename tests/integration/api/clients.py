@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """clients.py NAME [ARG...]: runs the function NAME, a client of the Docker API at $DOCKER_HOST.
 
-A function either tests docker-py itself, or imitates the program that it is named after (which Debian lacks) by
-making the same calls and reading the same fields.
+A function either tests docker-py itself, or imitates the program that it is named after. Debian does not package
+those programs, so the functions make the same calls and read the same fields instead.
 """
 import io
 import ipaddress
@@ -93,8 +93,8 @@ def conflicting_updates(name):
         print(e.status_code, e.explanation)
 
 
-def bookkeeping(name):
-    """Updates a service from an old version. This must succeed, because all later changes were the managers' own."""
+def update_from_stale_version(name):
+    """Updates a service from a stale version. This must succeed, because only the managers have changed it since."""
     services = connect().services
     services.get(name).force_update()
     stale = services.get(name)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""faults.py NAME [ARG...]: runs the function NAME. Most of them are clients of $DOCKER_HOST that misbehave."""
+"""faults.py NAME [ARG...]: runs the function NAME. Most functions are misbehaving clients of $DOCKER_HOST."""
 import json
 import os
 import socket
@@ -22,7 +22,7 @@ def error_status(s):
     return int(head.split()[1])
 
 
-def half():
+def bad_requests():
     """Sends truncated, malformed and oversized requests."""
     create = '{"Name":"half","TaskTemplate":{"ContainerSpec":{"Image":"busybox"}}}'
     for text in ("POST /services/cre", "\x16\x03\x01 nonsense\r\n\r\n",

@@ -14,7 +14,7 @@ reg=192.168.77.250:5001
 docker() { if [ "$tool" = docker ]; then at $node d "$@"; else ctl $node "$@"; fi; }
 on_spare_node() { node=n5 "$@"; } # n5 is not part of the cluster
 quiet() { "$@" >"$work/quiet" 2>&1 || { cat "$work/quiet"; return 1; }; }
-# Each tool changes a service of its own, which is named $tool. These functions apply a jq filter to that service.
+# Each tool changes a service of its own, which is named $tool. The next two functions apply a jq filter to it.
 service_field() { api "/services/$tool" | jq -cS "$1"; }
 container_field() { service_field ".Spec.TaskTemplate.ContainerSpec$1"; }
 create() { quiet docker service create -q --update-monitor 10ms --rollback-monitor 10ms --stop-signal KILL "$@"; }

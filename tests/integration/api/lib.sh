@@ -8,7 +8,7 @@ unset DOCKER_CONTEXT DOCKER_API_VERSION DOCKER_TLS_VERIFY
 # d ARG...: runs the docker CLI. Like all clients here, it talks to n1 unless `at` selects another node.
 d() { timeout 300 "$docker" "$@"; }
 at() { DOCKER_HOST=unix://$run/$1/run/docker.sock "${@:2}"; } # NODE COMMAND...
-# api PATH [CURL_OPTION...]: prints the response's body. `status` prints its HTTP status instead.
+# api PATH [CURL_OPTION...]: prints the response's body. `status` takes the same arguments, and prints the HTTP status.
 api() { curl -sS -m 120 --unix-socket "${DOCKER_HOST#unix://}" "http://docker$1" "${@:2}"; }
 status() { api "$@" -o /dev/null -w '%{http_code}'; }
 read_only() { DOCKER_HOST=${DOCKER_HOST%.sock}-ro.sock "$@"; } # COMMAND...: runs it with the read-only socket
@@ -24,5 +24,6 @@ refused() { # PATTERN COMMAND...: succeeds if it fails with a matching message
 	says "$1" echo "$out"
 }
 dockerd_pid() { pgrep -f "swarm-dockerd --run-dir $run/$1/run "; }
-crashes() { grep -hE 'swarm-dockerd exited|Sanitizer|runtime error' "$run"/n*/agent.log | grep -v '"status":137'; } # 137 means that a test killed it
+# Prints the log lines about crashes. Status 137 means that a test killed the process, so those lines are left out.
+crashes() { grep -hE 'swarm-dockerd exited|Sanitizer|runtime error' "$run"/n*/agent.log | grep -v '"status":137'; }
 never_crashed() { check "swarm-dockerd never crashed" is "" crashes; }

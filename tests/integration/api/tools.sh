@@ -1,6 +1,6 @@
 #!/bin/bash
-# Tests Traefik 3, Docker Compose 2 or later, and sen (a terminal UI for Docker) against the Docker API. Debian 12 has
-# only sen, so the others must be on the PATH:
+# Tests Traefik 3, Docker Compose 2 or later, and sen (a terminal UI for Docker) against the Docker API. Of these,
+# Debian 12 has only sen, so the others must be on the PATH:
 #
 #   micromamba create -p build/tools -c conda-forge traefik docker-compose
 #   PATH=$PWD/build/tools/bin:$PATH tests/integration/api/tools.sh

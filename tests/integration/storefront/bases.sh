@@ -1,4 +1,4 @@
-# Makes base images from Debian packages for the storefront, a sample multi-stage build (see Dockerfile in this folder).
+# Prepares the base images for the sample multi-stage build in this folder (see Dockerfile), from Debian packages.
 # Source this file after setting `top` and sourcing deploy/lib/images.sh.
 # shellcheck shell=bash
 

@@ -12,9 +12,9 @@ task_pid() {
 	containers "$1" | awk -v id="$id" 'index($1, id) { print $2; exit }'
 }
 cgroup_file() { cat "/sys/fs/cgroup$(sed -n 's/^0:://p' "/proc/$(task_pid "$1" "$2")/cgroup")/$3"; } # NODE SERVICE FILE
-task_root() { echo "/proc/$(task_pid "$1" "$2")/root"; }
+task_root() { echo "/proc/$(task_pid "$1" "$2")/root"; } # NODE SERVICE
 write_file() { echo "$4" >"$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE WORD
-read_file() { cat "$(task_root "$1" "$2")$3"; }
+read_file() { cat "$(task_root "$1" "$2")$3"; } # NODE SERVICE FILE
 
 modprobe -a tun nfsd || exit 1
 start 2 1
@@ -42,7 +42,7 @@ services:
     deploy: { restart_policy: { condition: none }, resources: { limits: { memory: 16M } } }
 YML
 check "the stack is deployed" ctl n1 stack deploy -d -c "$work/groups.yml" g
-check "it runs" within 60 runs n1 g_web 1
+check "its web service runs" within 60 runs n1 g_web 1
 check "the memory limit is set" is $((64 << 20)) cgroup_file n1 g_web memory.max
 check "the CPU limit is set" is "50000 100000" cgroup_file n1 g_web cpu.max
 check "the process limit is set" is 50 cgroup_file n1 g_web pids.max
@@ -86,7 +86,7 @@ mkdir -p /var/lib/nfs && touch /var/lib/nfs/etab
 rpc.mountd -F -N 3 >"$work/mountd.log" 2>&1 &
 servers+=($!)
 exportfs -r
-rpc.nfsd -N 3 2 || echo "the NFS server does not start"
+rpc.nfsd -N 3 2 || echo "the NFS server failed to start"
 cat >"$work/files.yml" <<YML
 services:
   app:
@@ -100,7 +100,7 @@ volumes:
 YML
 check "the stack is deployed" ctl n1 stack deploy -c "$work/files.yml" f
 check "one node writes a file" within 30 write_file n1 f_app /nfs/word hello
-check "the server has it" is hello cat "$work/nfs/word"
+check "the server has the file" is hello cat "$work/nfs/word"
 check "the other node reads it" is hello read_file n2 f_app /nfs/word
 check "the stack is removed" ctl n1 stack rm f
 check "nothing stays mounted" within 20 not grep -q ' nfs4 ' "/proc/$(cat "$run/n1/agent.pid")/mounts"
