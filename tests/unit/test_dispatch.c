@@ -567,6 +567,7 @@ static void changes_are_reported_again_after_a_failure_or_a_change_of_leader(voi
 	f->isolated = false;
 	settle(f);
 	dispatch_resend_reports(f->dispatch);
+	agent_sends(f, "heartbeat: true");
 	await_text(f, &f->reported_text, "second");
 	assert_non_null(strstr(f->reported_text.data, "renamed"));
 	agent_sends(f, "heartbeat: true");

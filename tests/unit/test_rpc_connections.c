@@ -1256,8 +1256,8 @@ static void the_status_from_a_third_party_grpc_server_is_understood(void **state
 		{{":status", "200", "grpc-status", ""}, SW_EINTERNAL, "without a status"},
 		{{":status", "200", "grpc-status", "ok"}, SW_EINTERNAL, "without a status"},
 		{{":status", "200", "grpc-status", "00000000"}, SW_EINTERNAL, "without a status"},
-		{{":status", "502"}, SW_EUNAVAIL, "HTTP 502"},
-		{{":status", "504"}, SW_EUNAVAIL, "HTTP 504"},
+		{{":status", "502"}, SW_EUNAVAIL, "HTTP status 502"},
+		{{":status", "504"}, SW_EUNAVAIL, "HTTP status 504"},
 	};
 	struct world *w = setup_connected(state, PKI_OU_WORKER);
 	nghttp2_nv nv[3];
