@@ -26,7 +26,8 @@ unsigned rt_parse_accept_queue_length(FILE *tcp)
 }
 
 /*
- * The file has one "Tcp:" line with names and another with values. PassiveOpens is the sixth value.
+ * The file has one "Tcp:" line with names and another with values. The sixth value, PassiveOpens,
+ * counts the incoming connections.
  */
 uint64_t rt_parse_accepted_count(FILE *snmp)
 {

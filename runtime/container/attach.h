@@ -11,8 +11,8 @@
 int rt_attach_input(const struct rt_container *c);
 /**
  * Asks the shim to copy the container's stdout and stderr to the pipes `out_fd` and `err_fd` from
- * now on. The caller still owns both descriptors. If `close_input` is set, the container reads end
- * of file once the descriptors from rt_attach_input are closed.
+ * now on. The caller still owns both descriptors. If `close_input` is set, the container's input
+ * reaches EOF once the descriptors from rt_attach_input are closed.
  */
 int rt_attach_output(const struct rt_container *c, int out_fd, int err_fd, bool close_input,
 		     struct sw_error *err) SW_MUST_CHECK;

@@ -96,7 +96,8 @@ static int check_available(char *const *add, size_t n_add, uint64_t host_caps, s
 		for (size_t c = 0; !has_all_keyword(&add[i], 1) && c < SW_COUNT(caps); c++)
 			if (enabled[c] && (host_caps >> c & 1) == 0)
 				return sw_fail(err, SW_EUNSUPP,
-					       "capability %s: this host does not have it", add[i]);
+					       "capability %s is not available on this host",
+					       add[i]);
 	}
 	return 0;
 }

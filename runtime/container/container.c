@@ -1,7 +1,8 @@
 /*
- * Implements the part of container management that runs on the event loop. Create, start, reset and
- * remove are blocking operations (ops.c). A container has exited once its shim (its parent process)
- * exits. The shim leaves the status in the file "exit" in the container's folder.
+ * Implements the part of container management that runs on the event loop. The blocking operations
+ * (create, start, reset and remove) are in ops.c. A container counts as exited once its shim (its
+ * parent process) has exited. The shim writes the exit status to the file "exit" in the container's
+ * folder.
  */
 #include "runtime/container/container_internal.h"
 
@@ -35,7 +36,7 @@ const char *rt_state_name(enum rt_state s)
 /* ---- container exit ---- */
 
 /*
- * Processes can remain for two reasons. A container outlives its shim if the shim is killed. And
+ * Processes can remain for two reasons: the container outlives its shim if the shim is killed, and
  * processes in the host's PID namespace can outlive the container's first process.
  */
 bool rt_kill_remaining(const struct rt_container *c, int pid_fd)
@@ -155,7 +156,7 @@ static void container_on_op_ended(struct rt_op *op)
 		c->state = op->rc == 0 ? RT_RUNNING : RT_CREATED;
 	bool was_reset = op->kind == RT_OP_RESET && op->rc == 0;
 	if (was_reset)
-		forget_container(c); /* the callback may reuse its ID */
+		forget_container(c); /* first, because the callback may reuse the ID */
 	op->done(was_reset ? NULL : c, err, op->ctx);
 	if (op->kind == RT_OP_REMOVE && op->rc == 0)
 		forget_container(c);
@@ -217,10 +218,12 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 	if (!is_valid_id(spec->id))
 		return sw_fail(err, SW_EINVAL, "container ID \"%.80s\" is not valid", spec->id);
 	if (spec->task->container == NULL)
-		return sw_fail(err, SW_EINVAL, "container %s: the task has no container", spec->id);
+		return sw_fail(err, SW_EINVAL, "container %s: the task has no container spec",
+			       spec->id);
 	/* Never fall back to the host's network when none is given. */
 	if (spec->netns == NULL)
-		return sw_fail(err, SW_EINVAL, "container %s: it has no network", spec->id);
+		return sw_fail(err, SW_EINVAL, "container %s: no network namespace was given",
+			       spec->id);
 	if (sw_strmap_has(&rt->containers, spec->id))
 		return sw_fail(err, SW_EEXIST, "container %s already exists", spec->id);
 	c = container_new(rt, spec->id);
@@ -241,8 +244,8 @@ int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx
 
 static int fail_wrong_state(const struct rt_container *c, const char *verb, struct sw_error *err)
 {
-	return sw_fail(err, SW_EPRECOND, "%s container %s: it is %s", verb, c->record.id,
-		       rt_state_name(c->state));
+	return sw_fail(err, SW_EPRECOND, "can't %s container %s: its state is \"%s\"", verb,
+		       c->record.id, rt_state_name(c->state));
 }
 
 int rt_start(struct rt_container *c, rt_done done, void *ctx, struct sw_error *err)
@@ -276,7 +279,7 @@ int rt_kill(struct rt_container *c, int signal, struct sw_error *err)
 {
 	if (c->pid_fd < 0)
 		return fail_wrong_state(c, "signal", err);
-	/* Uses a pidfd, because the PID may have been reused. */
+	/* Use a pidfd, because the PID may have been reused. */
 	if (syscall(SYS_pidfd_send_signal, c->pid_fd, signal, NULL, 0) < 0 && errno != ESRCH)
 		return sw_fail_sys(err, errno, "send signal %d to container %s", signal,
 				   c->record.id);
@@ -381,13 +384,13 @@ int rt_runtime_version(const char *runtime, char *buf, size_t n, struct sw_error
 	int code, rc = rt_run_program(argv, /* timeout_ms */ 10000, buf, n, &code, err);
 
 	if (rc == 0 && code != 0)
-		rc = sw_fail(err, SW_EPRECOND, "%s --version ended with status %d", runtime, code);
+		rc = sw_fail(err, SW_EPRECOND, "%s --version exited with status %d", runtime, code);
 	if (rc == 0)
 		buf[strcspn(buf, "\n")] = 0;
 	return rc;
 }
 
-/* ---- startup: taking over the containers of earlier agents ---- */
+/* ---- startup: taking over the containers from earlier runs of the agent ---- */
 
 static void adopt_container(struct rt *rt, const char *id)
 {
@@ -422,7 +425,7 @@ static void adopt_container(struct rt *rt, const char *id)
  * A container's record lists only its named volumes, so the owner of an anonymous volume is derived
  * from the volume's name.
  */
-static void hold_anonymous_volumes(struct rt *rt, char *const *volumes)
+static void mark_anonymous_volumes_used(struct rt *rt, char *const *volumes)
 {
 	for (; volumes != NULL && *volumes != NULL; volumes++) {
 		sw_autofree char *id = vol_anonymous_user(*volumes);
@@ -500,7 +503,7 @@ int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store 
 	}
 	for (char **id = ids; id != NULL && *id != NULL; id++)
 		adopt_container(rt, *id);
-	hold_anonymous_volumes(rt, volume_names);
+	mark_anonymous_volumes_used(rt, volume_names);
 	sw_strv_free(ids);
 	sw_later_schedule(&rt->report_exits);
 	*ret = rt;

@@ -39,7 +39,7 @@ struct rt_options {
 	const char *run_dir;       /* need not survive a reboot: runtime state and secrets */
 	const char *runtime;       /* the OCI runtime's name or path; NULL selects "crun" */
 	const char *shim;          /* path of swarm-shim */
-	const char *cgroup_parent; /* "/swarm-NODE"; differs between agents on one host */
+	const char *cgroup_parent; /* "/swarm-NODE"; unique to each agent on a host */
 	int64_t log_max_size;      /* bytes per file; 0 selects the default of 10 MiB */
 	int log_max_files;         /* 0 selects the default of 3 */
 	void *ctx;
@@ -57,10 +57,10 @@ struct rt_file {          /* a secret or config; kept on tmpfs and mounted read-
 	uint32_t uid, gid, mode;
 };
 
-/** The spec need not outlive the call to rt_create, which copies it. */
+/** Describes a container to create. rt_create copies the spec, so it need not outlive that call. */
 struct rt_spec {
 	const char *id;                  /* [a-z0-9][a-z0-9_.-]{0,63}: the task's ID as text */
-	const char *image;               /* reference or ID in the store */
+	const char *image;               /* a reference or ID in the image store */
 	const struct Pb__TaskSpec *task; /* with templates filled in */
 	/* If NULL, the task's hostname is used, or failing that, the ID's first 12 characters. */
 	const char *hostname;
@@ -77,8 +77,9 @@ struct rt_spec {
 };
 
 /**
- * Sets up container management, and takes over the containers of earlier agents. This blocks.
- * Containers that have already exited are passed to on_exit on a later turn of the loop.
+ * Sets up container management, and takes over the containers from earlier runs of the agent. This
+ * blocks. Containers that have already exited are passed to on_exit in a later iteration of the
+ * loop.
  */
 int rt_open(uv_loop_t *loop, const struct rt_options *options, struct img_store *images,
 	    struct vol_store *volumes, struct rt **ret, struct sw_error *err) SW_MUST_CHECK;
@@ -97,7 +98,7 @@ typedef void (*rt_done)(struct rt_container *c, const struct sw_error *err, void
 
 /**
  * Creates a container with its volumes, root file system, namespaces and cgroup. Its first process
- * waits for rt_start. If this fails (`err` is set in the callback), the container is EXITED and
+ * waits for rt_start. If creation fails (`err` is set in the callback), the container is EXITED and
  * must be removed like any other.
  */
 int rt_create(struct rt *rt, const struct rt_spec *spec, rt_done done, void *ctx,
@@ -123,7 +124,7 @@ int rt_remove(struct rt_container *c, rt_done done, void *ctx, struct sw_error *
 
 struct rt_exec_result {
 	int code;          /* exit code of the command, or 128 + the signal that killed it */
-	bool timed_out;    /* it was killed at its deadline */
+	bool timed_out;    /* the command was killed at its deadline */
 	char output[4097]; /* the first bytes of stdout and stderr, NUL-terminated */
 };
 struct rt_exec;
@@ -160,8 +161,8 @@ pid_t rt_pid(const struct rt_container *c); /* 0 before creation and after the e
 const char *rt_log_path(const struct rt_container *c);
 const char *rt_image_id(const struct rt_container *c);
 /**
- * The container's health check, from its spec and its image, or NULL if it has none. The result is
- * valid as long as `c` is.
+ * The container's health check, merged from its spec and its image, or NULL if it has none. The
+ * result is valid as long as `c` is.
  */
 const struct rt_health *rt_health(const struct rt_container *c);
 const char *rt_label(const struct rt_container *c, const char *key); /* NULL if it is not set */

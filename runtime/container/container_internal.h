@@ -8,13 +8,13 @@
 #include "runtime/container/filter.h"
 #include "runtime/container/record.h"
 
-/* The top of ops.c explains why there are two lanes. */
+/* The comment at the top of ops.c explains why there are two lanes. */
 enum rt_lane_kind { RT_LANE_RUNTIME, RT_LANE_FILES, RT_LANES };
 
 /** A queue of blocking operations. A limited number of them run at once, each on its own thread. */
 struct rt_lane {
 	struct sw_list queue;            /* list of struct rt_op */
-	unsigned n_running, max_running; /* counts of operations */
+	unsigned n_running, max_running; /* current and maximum number of running operations */
 };
 
 struct rt {
@@ -36,25 +36,25 @@ struct rt {
 	struct rt_sealed *sealed;
 	struct sw_strmap containers; /* ID -> struct rt_container */
 	struct rt_lane lanes[RT_LANES];
-	struct sw_list processes; /* list of struct rt_process */
-	unsigned n_processes;
+	struct sw_list processes;     /* list of struct rt_process */
+	unsigned n_processes;         /* length of that list */
 	struct sw_later report_exits; /* reports the exits that rt_open has found */
 };
 
 struct rt_container {
 	struct rt *rt;
-	struct rt_record record; /* the part that is also on disk */
+	struct rt_record record; /* the state that is also stored on disk */
 	char *dir, *log_path;    /* its folder and its log file */
 	char *files_dir;         /* the folder of its secrets and configs */
 	enum rt_state state;
 	struct rt_exit exit;
 	bool exit_unreported; /* on_exit has yet to be called */
-	pid_t pid;            /* of its first process */
+	pid_t pid;            /* the PID of its first process */
 	int pid_fd;
 	int lock_fd; /* its lock file; we hold the lock during creation, then the shim does */
 	struct sw_child shim;
 	struct sw_timer stop_timer; /* sends SIGKILL, or polls for remaining processes */
-	struct sw_closer closer;    /* counts the handles above */
+	struct sw_closer closer;    /* frees the container once the handles above are closed */
 	bool killing_remaining;     /* the shim has exited, but processes are still alive */
 	uint64_t poll_delay_ms;     /* delay until the next check for those processes */
 	const char *activity;       /* see rt_activity */
@@ -68,7 +68,7 @@ char *rt_container_path(const struct rt_container *c, const char *name);
 /* How long killed processes may take to exit, and the shortest and longest delay between checks. */
 enum { RT_KILL_TIMEOUT_MS = 10000, RT_POLL_MS = 20, RT_POLL_MAX_MS = 1000 };
 /**
- * Kills the container's remaining processes. Returns false if there are none. A helper thread must
+ * Kills the container's remaining processes. Returns false if there are none. A worker thread must
  * pass a duplicate of c->pid_fd, because the loop may close the original at any time, and its
  * number may then be reused for another container.
  */
@@ -106,5 +106,8 @@ void rt_op_free(struct rt_op *op);
 
 /* ---- process.c ---- */
 
-/** Part of rt_open: kills commands that a killed agent left behind, and removes their folders. */
+/**
+ * Part of rt_open: kills any commands that the previous agent left running, and removes their
+ * folders.
+ */
 int rt_processes_clean_up(struct rt *rt, struct sw_error *err) SW_MUST_CHECK;

@@ -99,7 +99,7 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_erro
 	if (!collect_output(fds[0], sw_mono_ms() + CREATE_TIMEOUT_MS, reply, sizeof reply)) {
 		kill(-shim_pid, SIGKILL); /* kill the runtime along with the shim */
 		rc = sw_fail(err, SW_ETIMEOUT,
-			     "the OCI runtime did not create the container in %d s",
+			     "the OCI runtime did not create the container within %d s",
 			     CREATE_TIMEOUT_MS / 1000);
 	}
 	close(fds[0]);
@@ -115,7 +115,8 @@ int rt_spawn_shim(char *const *argv, int lock_fd, pid_t *ret_pid, struct sw_erro
 	text = sw_skip_prefix(reply, "err ");
 	if (text == NULL)
 		return sw_fail(err, SW_EIO, "swarm-shim died before the container was created");
-	return sw_fail(err, SW_EPRECOND, "create: %s", rt_clean_message((char *)text));
+	return sw_fail(err, SW_EPRECOND, "OCI runtime create failed: %s",
+		       rt_clean_message((char *)text));
 }
 
 char *rt_clean_message(char *msg)
@@ -170,8 +171,8 @@ bool rt_has_cgroup_v2(void)
 	return sw_path_exists("/sys/fs/cgroup/cgroup.controllers");
 }
 
-/* `names` may list several controllers, as in "cpu,cpuacct". */
-static bool lists_controller(const char *names, const char *controller)
+/* Whether `controller` is in `names`, a comma-separated list such as "cpu,cpuacct". */
+static bool has_controller(const char *names, const char *controller)
 {
 	size_t n = strlen(controller);
 
@@ -196,7 +197,7 @@ char *rt_cgroup_parse(char *text, bool v2, const char *controller)
 		*dir++ = 0;
 		if (v2 && names[1] == 0)
 			return sw_asprintf("/sys/fs/cgroup%s", dir);
-		if (!v2 && lists_controller(names + 1, controller))
+		if (!v2 && has_controller(names + 1, controller))
 			return sw_asprintf("/sys/fs/cgroup/%s%s", controller, dir);
 	}
 	return NULL;

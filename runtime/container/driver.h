@@ -11,8 +11,8 @@
 #include <sys/types.h>
 
 /**
- * Runs argv until it exits. On a timeout, kills it and sets *ret_code to -1. `out` receives the
- * first bytes of stdout and stderr, NUL-terminated.
+ * Runs the command `argv` and waits for it to exit. On a timeout, kills the command and sets
+ * *ret_code to -1. `out` receives the first bytes of stdout and stderr, NUL-terminated.
  */
 int rt_run_program(char *const *argv, uint64_t timeout_ms, char *out, size_t out_size,
 		   int *ret_code, struct sw_error *err) SW_MUST_CHECK;
@@ -51,7 +51,7 @@ char *rt_cgroup_parse(char *text, bool v2, const char *controller);
  */
 bool rt_cgroup_kill(const char *folder);
 /**
- * The number of processes that the kernel has killed in the cgroup for lack of memory; 0 if it
- * can't be read.
+ * The number of processes in the cgroup that the OOM killer has killed, or 0 if the number can't be
+ * read.
  */
 uint64_t rt_cgroup_oom_kills(const char *folder);

@@ -1,7 +1,7 @@
 /*
  * Runs a command in a container with a deadline, and captures its output. The result is reported as
- * soon as the command exits, even if another process, such as a daemon that it started, still holds
- * the output pipe open.
+ * soon as the command exits, even if another process, such as a daemon started by the command,
+ * still holds the output pipe open.
  */
 #include "base/assert.h"
 #include "base/mem.h"

@@ -66,7 +66,7 @@ static bool parse_comparison(const char *name, enum scmp_compare *ret)
 	static const struct {
 		const char *name;
 		enum scmp_compare op;
-	} rows[] = {
+	} comparisons[] = {
 		{"SCMP_CMP_NE", SCMP_CMP_NE},
 		{"SCMP_CMP_LT", SCMP_CMP_LT},
 		{"SCMP_CMP_LE", SCMP_CMP_LE},
@@ -76,9 +76,9 @@ static bool parse_comparison(const char *name, enum scmp_compare *ret)
 		{"SCMP_CMP_MASKED_EQ", SCMP_CMP_MASKED_EQ},
 	};
 
-	for (size_t i = 0; i < SW_COUNT(rows); i++)
-		if (sw_streq(rows[i].name, name)) {
-			*ret = rows[i].op;
+	for (size_t i = 0; i < SW_COUNT(comparisons); i++)
+		if (sw_streq(comparisons[i].name, name)) {
+			*ret = comparisons[i].op;
 			return true;
 		}
 	return false;
@@ -124,8 +124,8 @@ static bool add_rule(scmp_filter_ctx ctx, const json_t *rule)
 			seccomp_syscall_resolve_name(json_string_value(json_array_get(names, i)));
 
 		/*
-		 * If this libseccomp does not know a name, the profile's default action applies, as
-		 * it would if the runtime compiled the profile.
+		 * If this version of libseccomp does not know the system call, the profile's
+		 * default action applies, just as it would if the runtime compiled the profile.
 		 */
 		if (syscall_nr != __NR_SCMP_ERROR &&
 		    seccomp_rule_add_array(ctx, action, syscall_nr, n_args, &cmp) < 0)

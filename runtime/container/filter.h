@@ -1,8 +1,8 @@
 /**
  * Compiles seccomp profiles in advance. By default, crun compiles the profile anew for every
- * container, which accounts for a third of the container's creation time. To avoid that, we pass it
- * a compiled profile in an annotation. Other runtimes ignore the annotation, so the profile itself
- * stays in the config.
+ * container, which accounts for a third of the container's creation time. To avoid that, we pass
+ * crun a compiled profile in an annotation. Other runtimes ignore the annotation, so the uncompiled
+ * profile also stays in config.json.
  */
 #pragma once
 

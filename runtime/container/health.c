@@ -9,7 +9,7 @@ enum { INTERVAL_MS = 30000, TIMEOUT_MS = 30000, START_INTERVAL_MS = 5000, RETRIE
 
 #define DURATION_MAX_MS (365ULL * 24 * 3600 * 1000) /* so that sums can't overflow */
 
-/* Returns the first nonzero value, capped at DURATION_MAX_MS. */
+/* Returns the first nonzero argument, capped at DURATION_MAX_MS. */
 static uint64_t choose_setting(uint64_t from_task, uint64_t from_image, uint64_t fallback)
 {
 	uint64_t value = from_task != 0 ? from_task : from_image != 0 ? from_image : fallback;

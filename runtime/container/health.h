@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-/** A health check with all defaults filled in. The `_ms` members are durations. */
+/** A health check with all defaults filled in. */
 struct rt_health {
 	char **argv; /* NULL if there is no health check */
 	uint64_t interval_ms, timeout_ms, start_period_ms, start_interval_ms;

@@ -12,7 +12,7 @@
 
 enum { TEXT_MAX = 4 << 20 };
 
-/* Opens a /proc file of the container's first process. */
+/* Opens /proc/PID/`name` for the container's first process. */
 static int open_proc_file(const struct rt_container *c, const char *name, int flags, int *ret_fd,
 			  struct sw_error *err)
 {

@@ -160,7 +160,10 @@ static int work_start(struct rt_op *op)
 	return run_runtime(op->container, "start", NULL, &op->err);
 }
 
-/* The shim writes the exit file, so wait for the shim to end before removing the folder. */
+/*
+ * The shim writes the file "exit" as it ends, so the container's folder must not be removed before
+ * then.
+ */
 static void wait_for_shim(const struct rt_op *op)
 {
 	struct pollfd p = {.fd = op->shim_fd, .events = POLLIN};
@@ -170,7 +173,8 @@ static void wait_for_shim(const struct rt_op *op)
 }
 
 /*
- * Removes the processes, runtime state and mounts that a run left behind. Files are left alone.
+ * Removes the processes, runtime state and mounts left over from the container's last run. Files
+ * are left alone.
  */
 static int work_clean_up(struct rt_op *op)
 {
@@ -183,9 +187,10 @@ static int work_clean_up(struct rt_op *op)
 	wait_for_shim(op);
 	for (int waited_ms = 0; rt_kill_remaining(c, op->pid_fd); waited_ms += RT_POLL_MS) {
 		if (waited_ms >= RT_KILL_TIMEOUT_MS)
-			return sw_fail(&op->err, SW_ETIMEOUT,
-				       "processes of the container can't be killed: they are "
-				       "waiting for a disk or a file server");
+			return sw_fail(
+				&op->err, SW_ETIMEOUT,
+				"some of the container's processes can't be killed: they are "
+				"waiting for a disk or a file server");
 		(void)poll(NULL, 0, RT_POLL_MS);
 	}
 	umount2(merged, MNT_DETACH);
@@ -195,8 +200,8 @@ static int work_clean_up(struct rt_op *op)
 }
 
 /*
- * Removes the secrets and configs, releases the volumes, and deletes the exit and shim.pid files,
- * which would mislead the next run.
+ * Removes the secrets and configs, releases the volumes, and deletes the files "exit" and
+ * "shim.pid", so that they are not mistaken for those of the container's next run.
  */
 static int work_reset(struct rt_op *op)
 {
@@ -218,7 +223,7 @@ static int work_reset(struct rt_op *op)
  * stopping. The lower priority applies only to this job's thread, and to the OCI runtime, which
  * inherits it.
  */
-static int work_clean_up_in_background(struct rt_op *op)
+static int work_clean_up_at_low_priority(struct rt_op *op)
 {
 	(void)!nice(REMOVAL_NICENESS);
 	return work_clean_up(op);
@@ -248,7 +253,7 @@ static const struct stage {
 	[RT_OP_RESET] = {{RT_LANE_RUNTIME, work_clean_up,
 			  "stopping processes left from the previous run"},
 			 {RT_LANE_FILES, work_reset, "unmounting its volumes"}},
-	[RT_OP_REMOVE] = {{RT_LANE_RUNTIME, work_clean_up_in_background,
+	[RT_OP_REMOVE] = {{RT_LANE_RUNTIME, work_clean_up_at_low_priority,
 			   "stopping processes left from the previous run"},
 			  {RT_LANE_FILES, work_remove, "removing its files"}},
 };

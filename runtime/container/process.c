@@ -1,12 +1,12 @@
 /*
- * Runs additional processes in a running container. Each runs under the OCI runtime's exec command,
- * which is our child. Each also has a folder for the exec command's files (process.json, pid, log,
+ * Runs additional processes in a running container. Each process runs under the OCI runtime's exec
+ * command, which is our child, and has a folder for that command's files (process.json, pid, log,
  * console.sock). If the process has a terminal, the runtime passes the terminal to us through
  * console.sock.
  *
- *	STARTING --pid file--> RUNNING --exec exits--> on_end
+ *	STARTING --PID file--> RUNNING --exec exits--> on_end
  *
- * If a stop is requested before the pid file exists, it is retried until the file appears.
+ * A request to stop a process that has no PID file yet is retried until the file appears.
  */
 #include "runtime/container/process.h"
 
@@ -168,11 +168,11 @@ static int write_process_json(const struct rt_process *p, const struct rt_contai
 	config = json_loads(config_text, 0, NULL);
 	process = json_object_get(config, "process");
 	if (!json_is_array(json_object_get(process, "env")))
-		rc = sw_fail(err, SW_ECORRUPT, "%s can't be read", config_path);
+		rc = sw_fail(err, SW_ECORRUPT, "%s is not a valid OCI configuration", config_path);
 	if (rc == 0)
 		rc = fill_process(process, c, spec, root_fd, err);
 	if (rc == 0 && (process_text = json_dumps(process, JSON_COMPACT)) == NULL)
-		rc = sw_fail(err, SW_EINVAL, "the command contains text that is not UTF-8");
+		rc = sw_fail(err, SW_EINVAL, "the command contains text that is not valid UTF-8");
 	if (rc == 0)
 		rc = sw_write_file_nosync(path, process_text, strlen(process_text), 0600, err);
 	json_decref(config);
@@ -231,7 +231,8 @@ static void read_exit_result(const struct rt_process *p, int status, struct rt_p
 		return;
 	if (sw_read_file(log_path, 65536, &text, NULL, &ignored) < 0 || *text == 0) {
 		free(text);
-		text = sw_asprintf("the OCI runtime's exec ended with status %d", end->code);
+		text = sw_asprintf("the OCI runtime's exec command exited with status %d",
+				   end->code);
 	}
 	snprintf(end->reason, sizeof end->reason, "%.290s", rt_clean_message(text));
 	not_found = strstr(text, "not found") != NULL || strstr(text, "No such file") != NULL ||
@@ -314,7 +315,7 @@ static int listen_for_console(struct rt_process *p, struct sw_error *err)
 	struct sockaddr_un address = {.sun_family = AF_UNIX};
 
 	if (strlen(path) >= sizeof address.sun_path)
-		return sw_fail(err, SW_ETOOBIG, "%s: too long for a socket path", path);
+		return sw_fail(err, SW_ETOOBIG, "the path %s is too long for a socket", path);
 	memcpy(address.sun_path, path, strlen(path) + 1);
 	p->listen_fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (p->listen_fd < 0 ||
@@ -348,9 +349,9 @@ static bool signal_process(const struct rt_process *p, int sig)
 	if (text == NULL || sscanf(text, ") %*c %ld %ld", &ppid, &pgid) != 2 || ppid != p->exec.pid)
 		return false;
 	/*
-	 * The process's whole group gets the signal; with crun, an intermediate process leads that
-	 * group. But if the runtime's exec command is in the same group, only the process itself is
-	 * signaled.
+	 * Signal the whole process group. (With crun, its leader is an intermediate process, so its
+	 * ID may differ from `pid`.) But if the runtime's exec command leads the group, signal only
+	 * the process itself.
 	 */
 	if (pgid > 1 && pgid != p->exec.pid)
 		(void)kill((pid_t)-pgid, sig);
@@ -482,7 +483,7 @@ int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 	int rc;
 
 	if (c->state != RT_RUNNING)
-		return sw_fail(err, SW_EPRECOND, "container %s is not running: it is %s",
+		return sw_fail(err, SW_EPRECOND, "container %s is not running: its state is \"%s\"",
 			       c->record.id, rt_state_name(c->state));
 	if (rt->n_processes >= PROCESSES_MAX)
 		return sw_fail(err, SW_EFULL,

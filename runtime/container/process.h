@@ -1,8 +1,8 @@
 /**
  * Additional processes in a running container: shells, probes, one-off commands.
  *
- * Each runs under the OCI runtime's `exec`, which is our child and exits with the process's status
- * as soon as the process does. Nothing blocks, and no thread waits for a process. Processes are
+ * Each runs under the OCI runtime's `exec`, which is our child and exits as soon as the process
+ * does, with the same status. Nothing blocks, and no thread waits for a process. Processes are
  * killed when their container exits, and when the agent shuts down gracefully.
  */
 #pragma once
@@ -33,7 +33,7 @@ struct rt_process_spec {
 struct rt_process_end {
 	bool started; /* the command was found and ran */
 	int code; /* 128 + signal if a signal killed it; 126 or 127 if it could not be started */
-	char reason[300]; /* why it could not be started; also written to `err` if that was given */
+	char reason[300]; /* why it could not be started; also written to the process's stderr */
 };
 
 struct rt_process_ops {
@@ -48,7 +48,7 @@ struct rt_process_ops {
 
 /**
  * Starts a process in the container. Returns SW_EPRECOND if the container is not running, or
- * SW_EFULL if this node already runs too many such processes.
+ * SW_EFULL if this node is already running too many such processes.
  */
 int rt_process_start(struct rt_container *c, const struct rt_process_spec *spec,
 		     const struct rt_process_ops *ops, void *ctx, struct rt_process **ret,

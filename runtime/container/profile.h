@@ -22,7 +22,7 @@ int rt_resolve_caps(char *const *add, size_t n_add, char *const *drop, size_t n_
 /** The capability bounding set of this process, as a bit mask. */
 uint64_t rt_host_caps(void);
 
-/** Returns the config's linux.seccomp object for these capabilities. */
+/** Returns the linux.seccomp object of config.json for a container with the capabilities `caps`. */
 json_t *rt_seccomp_profile(const json_t *caps);
 
 /**

@@ -63,8 +63,8 @@ static int parse_log_options(struct rt_record *r, const Pb__LogDriver *log, stru
 	return 0;
 }
 
-int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t log_size,
-			int log_files, struct sw_error *err)
+int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t default_log_size,
+			int default_log_files, struct sw_error *err)
 {
 	const Pb__ContainerSpec *c = s->task->container;
 	const Pb__LogDriver *log = s->task->log;
@@ -80,8 +80,8 @@ int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t lo
 				       c->stop_signal);
 	}
 	r->keep_log = log == NULL || !sw_streq(log->name, "none");
-	r->log_max_size = log_size;
-	r->log_max_files = log_files;
+	r->log_max_size = default_log_size;
+	r->log_max_files = default_log_files;
 	for (char *const *label = s->labels; label != NULL && *label != NULL; label++)
 		r->labels = sw_strv_add(r->labels, *label);
 	for (size_t i = 0; i < c->n_mounts; i++) {
@@ -133,13 +133,14 @@ int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *
 
 	json_decref(json);
 	if (text == NULL)
-		return sw_fail(err, SW_EINVAL, "a label, volume name or health check is not UTF-8");
+		return sw_fail(err, SW_EINVAL,
+			       "a label, volume name or health check is not valid UTF-8");
 	return sw_write_file_nosync(path, text, strlen(text), 0600, err);
 }
 
 /*
- * The cgroup's path has its own file, because replacing container.json just after writing it would
- * make the kernel flush it to disk.
+ * The cgroup's path is stored in a file of its own, because replacing container.json just after
+ * writing it would make the kernel flush that file to disk.
  */
 int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err)
 {
@@ -172,7 +173,7 @@ int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err)
 		return rc;
 	json = json_loadb(text, n, 0, NULL);
 	if (json == NULL)
-		return sw_fail(err, SW_ECORRUPT, "%s is not JSON", path);
+		return sw_fail(err, SW_ECORRUPT, "%s is not valid JSON", path);
 	r->image_id = sw_strdup(json_string_value(json_object_get(json, "image")));
 	r->memory_cgroup = load_memory_cgroup(dir, json);
 	r->boot_id = sw_strdup(json_string_value(json_object_get(json, "boot_id")));
@@ -209,7 +210,7 @@ pid_t rt_read_pid_file(const char *dir, const char *file)
 	return (pid_t)strtol(text, NULL, 10);
 }
 
-/* Until `start`, the first process is still the runtime's executable, blocked on a FIFO. */
+/* Until the container is started, its first process is still the OCI runtime, blocked on a FIFO. */
 bool rt_command_has_started(pid_t pid)
 {
 	sw_autofree char *path = sw_asprintf("/proc/%d/exe", (int)pid);
@@ -255,6 +256,6 @@ void rt_record_read_exit(const char *dir, const struct rt_record *r, struct rt_e
 	e->incomplete = !rebooted && rt_read_pid_file(dir, "pid") == 0;
 	snprintf(e->reason, sizeof e->reason, "lost: %s",
 		 rebooted        ? "the host was restarted"
-		 : e->incomplete ? "it was never created completely"
-				 : "its shim was killed, so its exit status is not known");
+		 : e->incomplete ? "its creation was interrupted"
+				 : "its shim was killed, so its exit status is unknown");
 }

@@ -26,18 +26,17 @@ struct rt_record {
 
 void rt_record_fini(struct rt_record *r);
 /**
- * Fills in the fields that come from the spec. `log_size` and `log_files` are defaults, which the
- * spec's log options override.
+ * Fills in the fields that come from the spec. The spec's log options override the two defaults.
  */
-int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t log_size,
-			int log_files, struct sw_error *err) SW_MUST_CHECK;
-/** Fills in settings that the spec leaves to the image. */
+int rt_record_from_spec(struct rt_record *r, const struct rt_spec *s, int64_t default_log_size,
+			int default_log_files, struct sw_error *err) SW_MUST_CHECK;
+/** Fills in the image's ID, and takes from the image any settings that the spec omits. */
 void rt_record_add_image(struct rt_record *r, const struct rt_spec *s,
 			 const struct img_image *image);
 int rt_record_save(const char *dir, const struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;
 /**
- * Stores memory_cgroup. rt_record_save omits it, because it becomes known later than the other
- * fields.
+ * Stores the path of the memory cgroup. rt_record_save omits this path, which is not known until
+ * the container has been created.
  */
 int rt_record_save_cgroup(const char *dir, const char *cgroup, struct sw_error *err) SW_MUST_CHECK;
 int rt_record_load(const char *dir, struct rt_record *r, struct sw_error *err) SW_MUST_CHECK;

@@ -19,8 +19,8 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 
-/* The folder of the temporary mount points for subfolders of volumes; see mount_subpath. */
-#define SUBPATHS "subpaths"
+/* The folder in which subfolders of volumes are temporarily mounted; see mount_subpath. */
+#define SUBPATHS_DIR "subpaths"
 
 enum {
 	PASSWD_FILE_MAX = 4 << 20, /* also applies to /etc/group */
@@ -117,8 +117,8 @@ static int build_overlay_options(const struct rt_prepare_args *p, char **ret, st
 		sw_buf_fini(&b);
 		return sw_fail(
 			err, SW_ETOOBIG,
-			"the image's %zu layers do not fit in one mount: use a shorter state "
-			"folder or fewer layers",
+			"the image's %zu layers do not fit in one mount: use fewer layers, or a "
+			"state folder with a shorter path",
 			sw_strv_len(p->image->layer_dirs));
 	}
 	*ret = sw_buf_take(&b);
@@ -195,7 +195,7 @@ static int populate_volume(const struct rt_prepare_args *p, const char *overlay,
 	int rc = 0;
 
 	if (mount("overlay", merged, "overlay", 0, overlay) < 0)
-		return sw_fail_sys(err, errno, "mount the image to fill a volume");
+		return sw_fail_sys(err, errno, "mount the image to populate a volume");
 	{
 		sw_autoclose int root_fd = open(merged, O_PATH | O_DIRECTORY | O_CLOEXEC);
 		sw_autoclose int fd = sw_openat2(root_fd, target, &how);
@@ -209,7 +209,10 @@ static int populate_volume(const struct rt_prepare_args *p, const char *overlay,
 	return rc;
 }
 
-/* A bind mount does not inherit its source's read-only flag, so the caller has to set it again. */
+/*
+ * A bind mount does not inherit its source's read-only flag, so the caller has to set the flag
+ * explicitly.
+ */
 static bool is_read_only_mount(const char *path)
 {
 	struct statvfs fs;
@@ -249,8 +252,8 @@ int rt_mount_volumes(struct vol_store *volumes, const struct rt_spec *s, struct 
 		if (m->type == PB__MOUNT_TYPE__MOUNT_VOLUME && *m->source != 0)
 			rc = use_volume(volumes, m, m->source, s->id, &path, err);
 		/*
-		 * Access the path now, so that a dead file server blocks this stage rather than a
-		 * later one.
+		 * Access the path now, so that an unresponsive file server blocks this stage of the
+		 * creation rather than a later one.
 		 */
 		if (rc == 0)
 			(void)is_read_only_mount(path != NULL ? path : m->source);
@@ -271,7 +274,7 @@ static int mount_subpath(const struct rt_prepare_args *p, const char *volume_nam
 				     .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS};
 	sw_autoclose int root_fd = open(*path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	sw_autoclose int fd = sw_openat2(root_fd, subpath, &how);
-	sw_autofree char *dir = sw_asprintf("%s/" SUBPATHS, p->dir);
+	sw_autofree char *dir = sw_asprintf("%s/" SUBPATHS_DIR, p->dir);
 	sw_autofree char *mount_point = sw_asprintf("%s/%zu", dir, mount_index);
 	char fd_path[48];
 	struct stat st;
@@ -293,7 +296,7 @@ static int mount_subpath(const struct rt_prepare_args *p, const char *volume_nam
 
 void rt_unmount_subpaths(const char *dir)
 {
-	sw_autofree char *subpaths = sw_asprintf("%s/" SUBPATHS, dir);
+	sw_autofree char *subpaths = sw_asprintf("%s/" SUBPATHS_DIR, dir);
 	DIR *d = opendir(subpaths);
 
 	for (struct dirent *e; d != NULL && (e = readdir(d)) != NULL;) {

@@ -18,8 +18,8 @@ struct rt_prepare_args {
 };
 
 /**
- * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay receives the options
- * for mounting the root as an overlay; the caller frees the string.
+ * Prepares folders, /etc files, secrets, volumes and config.json. *ret_overlay receives the
+ * overlayfs mount options for the container's root; the caller frees the string.
  */
 int rt_prepare(const struct rt_prepare_args *p, char **ret_overlay,
 	       struct sw_error *err) SW_MUST_CHECK;

@@ -24,7 +24,7 @@ struct rt_sealed {
 	char *link_path;      /* the symbolic link to the copy */
 	pthread_mutex_t lock; /* guards the fields below */
 	struct stat copied;   /* the installed file's status when it was copied */
-	int fd;               /* the copy; this number is in the link, so it must not change */
+	int fd;               /* the copy; the link points to this number, so it must not change */
 };
 
 static bool is_unchanged(const struct stat *a, const struct stat *b)
@@ -33,7 +33,10 @@ static bool is_unchanged(const struct stat *a, const struct stat *b)
 	       a->st_mtim.tv_sec == b->st_mtim.tv_sec && a->st_mtim.tv_nsec == b->st_mtim.tv_nsec;
 }
 
-/* Returns -1 if the file can't be read completely, or the kernel can't execute a memfd. */
+/*
+ * Returns a sealed memfd, or -1 if the file can't be read completely or the kernel can't execute a
+ * memfd.
+ */
 static int copy_to_memfd(const char *file, struct stat *st)
 {
 	sw_autoclose int source_fd = open(file, O_RDONLY | O_CLOEXEC);

@@ -11,9 +11,10 @@
 struct rt_sealed;
 
 /**
- * `program` is a name or a path. Creates the symbolic link `folder`/NAME, which points to the copy
- * for as long as this process lives. Returns NULL if that is impossible (no such program, or the
- * kernel can't run programs from memory); in that case, run the installed program instead.
+ * Copies `program` (a name or a path) into memory, and creates the symbolic link `folder`/NAME,
+ * which points to the copy for as long as this process lives. Returns NULL if that is impossible
+ * (no such program, or the kernel can't run programs from memory); in that case, run the installed
+ * program instead.
  */
 struct rt_sealed *rt_sealed_new(const char *program, const char *folder);
 

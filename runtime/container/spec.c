@@ -100,16 +100,16 @@ static void env_set(char ***env, const char *entry)
 
 static void env_unset(char **env, const char *name)
 {
-	size_t n = strlen(name), kept = 0;
+	size_t n = strlen(name), n_kept = 0;
 
 	for (char **e = env; e != NULL && *e != NULL; e++) {
 		if (strncmp(*e, name, n) == 0 && (*e)[n] == '=')
 			free(*e);
 		else
-			env[kept++] = *e;
+			env[n_kept++] = *e;
 	}
 	if (env != NULL)
-		env[kept] = NULL;
+		env[n_kept] = NULL;
 }
 
 static bool env_has_prefix(char *const *env, const char *prefix)
@@ -121,7 +121,7 @@ static bool env_has_prefix(char *const *env, const char *prefix)
 }
 
 /*
- * Variables come from the image, the spec and the caller, in that order. Later values replace
+ * Variables come from the image, the spec and d->plan->env, in that order. Later values replace
  * earlier ones.
  */
 static json_t *build_environment(const struct draft *d)
@@ -186,7 +186,7 @@ static int build_args(const struct draft *d, json_t **ret, struct sw_error *err)
 	if (json_array_size(args) == n_init_args) {
 		json_decref(args);
 		return sw_fail(err, SW_EINVAL,
-			       "no command: neither the service nor the image names one");
+			       "no command: neither the service nor the image specifies one");
 	}
 	*ret = args;
 	return 0;
@@ -199,7 +199,7 @@ static void add_rlimit(json_t *rlimits, const char *type, int64_t soft, int64_t 
 }
 
 /*
- * Unless the spec sets a limit on open files, applies systemd's default limits, which Docker's
+ * Unless the spec sets a limit on open files, this applies systemd's default limits, which Docker's
  * containers also get. Otherwise containers would inherit the agent's limit, and programs that
  * close all descriptors up to the limit would take seconds to start.
  */
@@ -339,9 +339,9 @@ static int add_tmpfs_mount(const struct draft *d, const Pb__Mount *m)
 }
 
 /*
- * Shallow targets are mounted first, so that /a does not cover /a/b. Only tmpfs mounts are taken
- * from the spec. The spec's other mounts also appear in the plan, so here they are merely
- * subtracted from `remaining` (at depth 0).
+ * Shallow targets are mounted first, so that /a does not hide /a/b. The tmpfs mounts come from
+ * d->spec, and the bind mounts from d->plan. The spec's volumes and bind mounts are duplicated in
+ * d->plan, so the first iteration just subtracts them from `remaining`.
  */
 static void add_user_mounts(const struct draft *d)
 {
@@ -446,7 +446,8 @@ static int add_device(const Pb__Device *device, json_t *devices, json_t *rules,
 			       "device %s: permissions \"%s\" may only contain r, w and m",
 			       device->source, access);
 	if (stat(device->source, &st) < 0 || (!S_ISCHR(st.st_mode) && !S_ISBLK(st.st_mode)))
-		return sw_fail(err, SW_ENOTFOUND, "device %s is not on this node", device->source);
+		return sw_fail(err, SW_ENOTFOUND, "device %s does not exist on this node",
+			       device->source);
 	type = S_ISCHR(st.st_mode) ? "c" : "b";
 	json_array_append_new(
 		devices, json_pack("{s:s, s:s, s:i, s:i, s:i, s:i, s:i}", "path", target, "type",
@@ -678,7 +679,7 @@ int rt_config_json(const struct rt_plan *p, char **ret, struct sw_error *err)
 		json_decref(config);
 		if (*ret == NULL)
 			rc = sw_fail(err, SW_EINVAL,
-				     "the container's spec contains text that is not UTF-8");
+				     "the container's spec contains text that is not valid UTF-8");
 	}
 	json_decref(caps);
 	json_decref(process);

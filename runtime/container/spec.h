@@ -24,7 +24,8 @@ struct rt_plan {
 	const struct rt_user *user;
 	const char *rootfs, *netns, *cgroup; /* netns as in struct rt_spec */
 	/*
-	 * The folder with the hostname file, plus hosts and resolv.conf if the flags below are set.
+	 * The folder that contains the file "hostname", as well as "hosts" and "resolv.conf" if the
+	 * flags below are set.
 	 */
 	const char *etc_dir;
 	bool has_hosts, has_resolv_conf;

@@ -13,8 +13,8 @@
 
 enum { TEXT_MAX = 1 << 20 };
 
-/* cgroup v1 reports "no limit" as the largest multiple of the page size. */
-#define NO_LIMIT (1ull << 62)
+/* cgroup v1 reports "no limit" as a huge number, just below 2^63. */
+#define UNLIMITED_MIN (1ull << 62)
 
 static char *read_text(const char *folder, const char *name)
 {
@@ -25,7 +25,7 @@ static char *read_text(const char *folder, const char *name)
 	return sw_read_file(path, TEXT_MAX, &text, NULL, &ignored) == 0 ? text : sw_strdup("");
 }
 
-/* Returns 0 if the file contains "max". */
+/* Returns the number in the file, or 0 if the file contains "max" or can't be read. */
 static uint64_t read_number(const char *folder, const char *name)
 {
 	sw_autofree char *text = read_text(folder, name);
@@ -80,7 +80,7 @@ static void read_memory(pid_t pid, bool v2, struct rt_usage *u)
 	u->memory = read_number(folder, v2 ? "memory.current" : "memory.usage_in_bytes");
 	u->memory -= cache < u->memory ? cache : u->memory;
 	u->memory_limit = read_number(folder, v2 ? "memory.max" : "memory.limit_in_bytes");
-	if (u->memory_limit >= NO_LIMIT)
+	if (u->memory_limit >= UNLIMITED_MIN)
 		u->memory_limit = 0;
 }
 

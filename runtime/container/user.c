@@ -47,7 +47,7 @@ static bool parse_id(const char *s, uint32_t *ret)
 }
 
 /* A lookup in the passwd or group file. */
-struct search {
+struct lookup {
 	const char *name;
 	bool by_id;  /* match `id` instead of `name` */
 	uint32_t id; /* the ID to match; match_group also stores its result here */
@@ -59,7 +59,7 @@ struct search {
 /* The fields are name:password:uid:gid:comment:home:shell. */
 static bool match_passwd(char **field, void *ctx)
 {
-	struct search *s = ctx;
+	struct lookup *s = ctx;
 	uint32_t uid, gid;
 
 	if (!parse_id(field[2], &uid) || !parse_id(field[3], &gid))
@@ -78,7 +78,7 @@ static bool match_passwd(char **field, void *ctx)
 /* The fields are name:password:gid:members. */
 static bool match_group(char **field, void *ctx)
 {
-	struct search *s = ctx;
+	struct lookup *s = ctx;
 
 	if (!sw_streq(field[0], s->name) || !parse_id(field[2], &s->id))
 		return false;
@@ -100,7 +100,7 @@ static void add_group(struct rt_user *u, uint32_t gid)
 /* Adds the group if it lists the user as a member. */
 static bool add_if_member(char **field, void *ctx)
 {
-	struct search *s = ctx;
+	struct lookup *s = ctx;
 	uint32_t gid;
 
 	if (field[3] == NULL || !parse_id(field[2], &gid))
@@ -120,7 +120,7 @@ static bool add_if_member(char **field, void *ctx)
 static int resolve_group(const char *name, const char *group_text, uint32_t *ret,
 			 struct sw_error *err)
 {
-	struct search s = {.name = name};
+	struct lookup s = {.name = name};
 
 	for_each_line(group_text, 3, match_group, &s);
 	if (s.found)
@@ -142,7 +142,7 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 		       const char *passwd_text, const char *group_text, struct rt_user *u,
 		       struct sw_error *err)
 {
-	struct search s = {.name = name, .user = u};
+	struct lookup s = {.name = name, .user = u};
 	int rc = 0;
 
 	/* As in Docker, a number is looked up as a name first. */
@@ -159,7 +159,7 @@ static int resolve_ids(const char *name, const char *group_name, char *const *ex
 	if (group_name != NULL) {
 		rc = resolve_group(group_name, group_text, &u->gid, err);
 	} else if (s.found_name != NULL) {
-		struct search membership = {.name = s.found_name, .user = u};
+		struct lookup membership = {.name = s.found_name, .user = u};
 
 		for_each_line(group_text, 4, add_if_member, &membership);
 	}

@@ -4,7 +4,7 @@
  *
  * These functions block and may change the process's working folder. On a node, swarm-tar runs them
  * after a chroot into the container, so that no path or symbolic link can escape from the
- * container. When they run in the command-line client, no link below the destination is followed.
+ * container. In the command-line client, they follow no symbolic links below the destination.
  */
 #pragma once
 
@@ -31,16 +31,16 @@ char *copy_top_name(const char *path);
  * contents, they go into `dest`, which is created if necessary. With `keep_owners`, the owners
  * recorded in the stream are kept; otherwise files belong to the caller.
  *
- * `source` is the path that was requested from the sender. This path, not the stream, determines
- * which name is created in `dest` and whether only a folder's contents are being copied. If
- * `source` is NULL, the sender is trusted to decide both.
+ * `source` is the path that was requested from the sender. This path, rather than the stream,
+ * determines which name is created in `dest` and whether only a folder's contents are being copied.
+ * If `source` is NULL, the sender is trusted to decide both.
  */
 int copy_in(int fd, const char *source, const char *dest, bool keep_owners,
 	    struct sw_error *err) SW_MUST_CHECK;
 
 /**
- * Unpacks an arbitrary tar archive, plain or gzipped, into the folder `dest`, preserving
- * ownership. It follows symbolic links, so it is safe only in swarm-tar, where no link can escape
+ * Unpacks an arbitrary tar archive, plain or gzipped, into the folder `dest`, preserving ownership.
+ * This function follows symbolic links, so it is safe only in swarm-tar, where no link can escape
  * from the root.
  */
 int copy_extract(int fd, const char *dest, struct sw_error *err) SW_MUST_CHECK;

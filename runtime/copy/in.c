@@ -20,7 +20,7 @@ struct copy_in {
 	bool keep_names;            /* for copy_extract: `prefix` is not used */
 };
 
-static int fail_extract(struct archive *a, const char *context, struct sw_error *err)
+static int fail_archive(struct archive *a, const char *context, struct sw_error *err)
 {
 	const char *reason = archive_error_string(a);
 
@@ -91,7 +91,8 @@ static int choose_destination(struct copy_in *in, const char *dest, struct archi
 	bool dest_exists = stat(dest, &st) == 0;
 
 	if (!is_safe_path(top_name))
-		return sw_fail(err, SW_EDENIED, "\"%.200s\" would leave the folder", top_name);
+		return sw_fail(err, SW_EDENIED, "\"%.200s\" points outside the destination folder",
+			       top_name);
 	in->dest_chosen = true;
 	if (contents_only && !dest_exists && mkdir(dest, 0755) != 0)
 		return sw_fail_sys(err, errno, "%s", dest);
@@ -100,7 +101,8 @@ static int choose_destination(struct copy_in *in, const char *dest, struct archi
 		return enter_dir(dest, err);
 	}
 	if (dest_exists && source_is_folder)
-		return sw_fail(err, SW_EINVAL, "%s is a file: a folder can't replace it", dest);
+		return sw_fail(err, SW_EINVAL, "%s is a file and can't be replaced by a folder",
+			       dest);
 	return enter_parent(in, dest, err);
 }
 
@@ -113,8 +115,8 @@ static int copy_content(struct copy_in *in, const char *name, struct sw_error *e
 
 	while ((rc = archive_read_data_block(in->tar, &p, &n, &offset)) == ARCHIVE_OK)
 		if (archive_write_data_block(in->disk, p, n, offset) < ARCHIVE_WARN)
-			return fail_extract(in->disk, name, err);
-	return rc == ARCHIVE_EOF ? 0 : fail_extract(in->tar, name, err);
+			return fail_archive(in->disk, name, err);
+	return rc == ARCHIVE_EOF ? 0 : fail_archive(in->tar, name, err);
 }
 
 static int copy_entry(struct copy_in *in, const char *dest, struct archive_entry *e,
@@ -127,7 +129,7 @@ static int copy_entry(struct copy_in *in, const char *dest, struct archive_entry
 	while (in->keep_names && name != NULL && *name == '/')
 		name = name[1] != 0 ? name + 1 : ".";
 	if (name == NULL || !is_safe_path(name) || (hardlink != NULL && !is_safe_path(hardlink)))
-		return sw_fail(err, SW_EDENIED, "\"%.200s\" would leave the folder",
+		return sw_fail(err, SW_EDENIED, "\"%.200s\" points outside the destination folder",
 			       name != NULL ? name : "?");
 	if (!in->dest_chosen && (rc = choose_destination(in, dest, e, err)) != 0)
 		return rc;
@@ -138,11 +140,11 @@ static int copy_entry(struct copy_in *in, const char *dest, struct archive_entry
 		archive_entry_set_hardlink(e, local_hardlink);
 	}
 	if (archive_write_header(in->disk, e) < ARCHIVE_WARN)
-		return fail_extract(in->disk, local_path, err);
+		return fail_archive(in->disk, local_path, err);
 	if (archive_entry_size(e) > 0)
 		rc = copy_content(in, local_path, err);
 	if (rc == 0 && archive_write_finish_entry(in->disk) < ARCHIVE_WARN)
-		rc = fail_extract(in->disk, local_path, err);
+		rc = fail_archive(in->disk, local_path, err);
 	return rc;
 }
 
@@ -155,8 +157,9 @@ static int read_entries(struct copy_in *in, const char *dest, struct sw_error *e
 		int status = archive_read_next_header(in->tar, &e);
 
 		if (status == ARCHIVE_EOF)
-			return in->dest_chosen ? 0 : sw_fail(err, SW_ENOTFOUND, "nothing was sent");
-		rc = status < ARCHIVE_WARN ? fail_extract(in->tar, "read the stream", err)
+			return in->dest_chosen ? 0
+					       : sw_fail(err, SW_ENOTFOUND, "the archive is empty");
+		rc = status < ARCHIVE_WARN ? fail_archive(in->tar, "read the stream", err)
 					   : copy_entry(in, dest, e, err);
 	}
 	return rc;
@@ -183,11 +186,11 @@ static int unpack_stream(int fd, const char *source, const char *dest, bool keep
 		flags |= ARCHIVE_EXTRACT_OWNER;
 	archive_write_disk_set_options(in.disk, flags);
 	if (archive_read_open_fd(in.tar, fd, BLOCK_BYTES) != ARCHIVE_OK)
-		rc = fail_extract(in.tar, "read the stream", err);
+		rc = fail_archive(in.tar, "read the stream", err);
 	if (rc == 0)
 		rc = read_entries(&in, dest, err);
 	if (archive_write_close(in.disk) != ARCHIVE_OK && rc == 0)
-		rc = fail_extract(in.disk, dest, err);
+		rc = fail_archive(in.disk, dest, err);
 	archive_write_free(in.disk);
 	archive_read_free(in.tar);
 	free(in.prefix);

@@ -59,7 +59,8 @@ static int fail_archive(struct archive *a, const char *context, struct sw_error 
 }
 
 /*
- * Files in kernel file systems such as /proc have no real content, and reading them may never end.
+ * Files in kernel file systems such as /proc have no real content, and reading one may never
+ * finish.
  */
 static bool is_kernel_fs(const char *dir)
 {
@@ -113,7 +114,7 @@ static int copy_entry(struct copy_out *out, struct archive_entry *e, struct sw_e
 	bool has_content;
 
 	if (archive_entry_filetype(e) == AE_IFSOCK)
-		return 0; /* tar can't represent it */
+		return 0; /* tar can't represent sockets */
 	archive_entry_set_pathname(e, name);
 	archive_entry_sparse_clear(e);
 	/* Additional hard links to a file are stored as links to its first entry. */
@@ -178,7 +179,7 @@ int copy_out(const char *path, bool follow_link, int fd, struct sw_error *err)
 		rc = walk_source(&out, err);
 	if (rc == 0 && archive_write_close(out.tar) != ARCHIVE_OK)
 		rc = fail_archive(out.tar, "write the stream", err);
-	if (rc != 0) /* omits the end-of-archive marker, so the receiver notices */
+	if (rc != 0) /* omit the end-of-archive marker, so that the receiver notices the failure */
 		archive_write_fail(out.tar);
 	archive_entry_linkresolver_free(out.links);
 	archive_write_free(out.tar);

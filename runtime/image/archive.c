@@ -1,7 +1,7 @@
 /*
- * Loads images from archives. Members may appear in any order, so the archive is first unpacked
- * into a temporary folder of the image store. The members are then opened in a way that keeps links
- * from escaping the folder.
+ * Loads images from archives. An archive's files ("members") may appear in any order, so the
+ * archive is first unpacked into a temporary folder of the image store. The members are then opened
+ * in a way that keeps links from escaping the folder.
  */
 #include "runtime/image/archive.h"
 
@@ -21,7 +21,7 @@
 struct loader {
 	struct img_store *store;
 	int dir_fd;       /* folder of the unpacked archive */
-	char **image_ids; /* of the images loaded so far */
+	char **image_ids; /* the images loaded so far */
 };
 
 static int open_member(const struct loader *l, const char *path, int *ret_fd, struct sw_error *err)
@@ -68,8 +68,8 @@ static int read_blob(const struct loader *l, const char *digest, char **ret, siz
 	rc = read_member(l, path, ret, ret_len, err);
 	if (rc == 0 && !sw_streq(sw_sha256_hex(*ret, *ret_len, hex), digest + strlen("sha256:"))) {
 		free(take_ptr(ret));
-		rc = sw_fail(err, SW_ECORRUPT, "blob %s has the actual digest sha256:%s", digest,
-			     hex);
+		rc = sw_fail(err, SW_ECORRUPT, "blob %s does not match its digest: got sha256:%s",
+			     digest, hex);
 	}
 	return rc;
 }
@@ -92,7 +92,7 @@ static int load_layer(const struct loader *l, const char *path, const char *dige
 		return rc;
 	rc = img_unpack_fd(fd, tmp_dir, TAR_LAYER, NULL, &unpacked, err);
 	if (rc == 0 && digest != NULL && !sw_streq(unpacked.digest, digest))
-		rc = sw_fail(err, SW_ECORRUPT, "has the actual digest %s", unpacked.digest);
+		rc = sw_fail(err, SW_ECORRUPT, "digest mismatch: got %s", unpacked.digest);
 	if (rc == 0 && !sw_streq(unpacked.diff_id, diff_id))
 		rc = sw_fail(err, SW_ECORRUPT, "unpacks to %s, but the image expects %s",
 			     unpacked.diff_id, diff_id);
@@ -115,7 +115,9 @@ static int load_layers(const struct loader *l, const struct img_config *c, char 
 	for (char **diff_id = c->diff_ids; diff_id != NULL && *diff_id != NULL; diff_id++)
 		img_store_hold_layer(l->store, *diff_id);
 	if (sw_strv_len(c->diff_ids) != sw_strv_len(paths))
-		return sw_fail(err, SW_EINVAL, "the manifest has %zu layers, the config %zu",
+		return sw_fail(err, SW_EINVAL,
+			       "the manifest and the config list different numbers of layers "
+			       "(%zu and %zu)",
 			       sw_strv_len(paths), sw_strv_len(c->diff_ids));
 	for (size_t i = 0; rc == 0 && paths != NULL && paths[i] != NULL; i++)
 		rc = load_layer(l, paths[i], digests != NULL ? digests[i] : NULL, c->diff_ids[i],
@@ -202,8 +204,8 @@ static int load_manifest(struct loader *l, const char *digest, const char *name,
 }
 
 /*
- * The entry is a manifest, or the index of a multi-platform image. Indexes nested any deeper are
- * not followed.
+ * The entry `d` is either a manifest or the index of a multi-platform image. Indexes nested any
+ * deeper are not followed.
  */
 static int load_index_entry(struct loader *l, const struct img_desc *d, const char *name,
 			    struct sw_error *err)
@@ -275,7 +277,8 @@ static int load_docker_image(struct loader *l, const json_t *entry, struct sw_er
 	sw_autofree char *config = NULL;
 	size_t config_len = 0;
 	int rc = config_path != NULL ? read_member(l, config_path, &config, &config_len, err)
-				     : sw_fail(err, SW_EINVAL, "manifest.json: Config is missing");
+				     : sw_fail(err, SW_EINVAL,
+					       "manifest.json: an image has no \"Config\" field");
 
 	if (rc == 0)
 		rc = img_config_parse(config, config_len, &c, err);
@@ -337,9 +340,10 @@ int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err)
 		else if (faccessat(l.dir_fd, "manifest.json", F_OK, 0) == 0)
 			rc = load_docker_archive(&l, err);
 		else
-			rc = sw_fail(err, SW_EINVAL,
-				     "the archive has neither oci-layout nor manifest.json: for a "
-				     "plain file system use image import");
+			rc = sw_fail(
+				err, SW_EINVAL,
+				"the archive has neither oci-layout nor manifest.json; to import a "
+				"plain file system, use \"image import\"");
 		sw_close_p(&l.dir_fd);
 	}
 	img_store_drop_tmp(tmp_dir);
@@ -373,7 +377,8 @@ int img_import(struct img_store *s, int fd, const char *name, char **ret_id, str
 	int rc;
 
 	if (name != NULL && full_name == NULL)
-		return sw_fail(err, SW_EINVAL, "image import: \"%s\" is not an image name", name);
+		return sw_fail(err, SW_EINVAL, "image import: \"%s\" is not a valid image name",
+			       name);
 	rc = img_store_create_tmp(s, &tmp_dir, err);
 	if (rc < 0)
 		return rc;

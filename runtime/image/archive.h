@@ -1,6 +1,6 @@
 /**
- * Loads images from files: `docker save` archives, OCI archives, and tars of a root file system.
- * All functions block.
+ * Loads images from files: `docker save` archives, OCI archives, and tarballs of a root file
+ * system. All functions block.
  */
 #pragma once
 
@@ -13,6 +13,6 @@
  */
 int img_load(struct img_store *s, int fd, char ***ret_ids, struct sw_error *err) SW_MUST_CHECK;
 
-/** Turns a tar of a root file system into an image with one layer. `name` may be NULL. */
+/** Turns a tarball of a root file system into an image with one layer. `name` may be NULL. */
 int img_import(struct img_store *s, int fd, const char *name, char **ret_id,
 	       struct sw_error *err) SW_MUST_CHECK;

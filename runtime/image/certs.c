@@ -46,7 +46,7 @@ static int add_ca(struct img_certs *c, const char *path, struct sw_error *err)
 	int rc = sw_read_file(path, FILE_MAX, &pem, &n, err);
 
 	if (rc == 0 && c->ca_pem_len + n > CA_BYTES_MAX)
-		rc = sw_fail(err, SW_ETOOBIG, "%s: the CA certificates take more than %d bytes",
+		rc = sw_fail(err, SW_ETOOBIG, "%s: the CA certificates exceed %d bytes in total",
 			     c->dir, CA_BYTES_MAX);
 	if (rc < 0)
 		return rc;
@@ -63,7 +63,8 @@ static int check_pair(const char *path, const char *suffix, const char *other_su
 		sw_asprintf("%.*s%s", (int)(strlen(path) - strlen(suffix)), path, other_suffix);
 
 	if (!sw_path_exists(other))
-		return sw_fail(err, SW_EPRECOND, "%s: the matching %s is missing", path, other);
+		return sw_fail(err, SW_EPRECOND, "%s: the matching file %s is missing", path,
+			       other);
 	if (ret_other != NULL)
 		*ret_other = take_ptr(&other);
 	return 0;
@@ -76,7 +77,7 @@ static int refuse_passphrase(char *buf, int size, int for_writing, void *arg)
 	return -1;
 }
 
-/* Returns a BIO that reads from *ret_text. The caller frees both. */
+/* Reads the file into *ret_text, and opens a BIO on that text. The caller frees both. */
 static int open_pem(const char *path, BIO **ret, char **ret_text, struct sw_error *err)
 {
 	size_t n;
@@ -103,7 +104,7 @@ static int load_cert(struct img_cert *cert, const char *path, struct sw_error *e
 	       (issuer = PEM_read_bio_X509(bio, NULL, refuse_passphrase, NULL)) != NULL)
 		sk_X509_push(cert->chain, issuer);
 	BIO_free(bio);
-	ERR_clear_error(); /* the end of the file counts as an error */
+	ERR_clear_error(); /* OpenSSL records the end of the file as an error */
 	return cert->leaf != NULL ? 0 : sw_fail(err, SW_EPRECOND, "%s: no certificate found", path);
 }
 

@@ -38,7 +38,8 @@ int img_certs_load(char *const *dirs, const char *host, struct img_certs *ret,
 
 /**
  * Offers the client certificates in TLS handshakes. Call this with a new `ctx` for each connection.
- * As in Docker, the connection presents the first client certificate, in file name order, whose CA
- * the registry accepts. If no certificate matches, it presents none. `c` must outlive ctx.
+ * As in Docker, the connection presents the first client certificate (by file name) that was issued
+ * by a CA that the registry accepts. If no certificate matches, it presents none. `c` must outlive
+ * `ctx`.
  */
 void img_certs_offer(const struct img_certs *c, SSL_CTX *ctx);

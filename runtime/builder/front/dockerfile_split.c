@@ -147,9 +147,7 @@ static int parse_json_list(const char *rest, struct bld_node *n, struct sw_error
 		const char *s = json_string_value(item);
 
 		if (s != NULL && strlen(s) != json_string_length(item))
-			rc = sw_fail(
-				err, SW_EINVAL,
-				"an argument contains a zero byte, which no program can receive");
+			rc = sw_fail(err, SW_EINVAL, "an argument must not contain a zero byte");
 		else if (s == NULL)
 			rc = sw_fail(err, SW_EINVAL,
 				     "when using JSON array syntax, arrays must be comprised of "
@@ -164,6 +162,7 @@ static int parse_json_list(const char *rest, struct bld_node *n, struct sw_error
 
 /* ---- splitters: each fills in `n` from `rest`, the text after the name and the flags ---- */
 
+/* The arguments of an unknown instruction are ignored; program.c reports the error. */
 static int split_unknown(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
 	(void)rest, (void)escape, (void)n, (void)err;
@@ -209,7 +208,7 @@ static int split_quoted_words(const char *rest, char escape, struct bld_node *n,
 	return 0;
 }
 
-/* The first word determines the form: "NAME=value ..." or "NAME value". */
+/* Accepts "NAME=value ..." or "NAME value", depending on whether the first word contains "=". */
 static int split_pairs(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
 	char **words = parse_quoted_words(rest, escape);
@@ -258,6 +257,7 @@ static int split_healthcheck(const char *rest, char escape, struct bld_node *n,
 	return split_command(skip_blank(end), escape, n, err);
 }
 
+/* Parses the instruction that follows ONBUILD into n->trigger. */
 static int split_trigger(const char *rest, char escape, struct bld_node *n, struct sw_error *err)
 {
 	sw_autofree char *keyword = sw_strndup(rest, (size_t)(skip_word(rest) - rest));
@@ -271,7 +271,7 @@ static int split_trigger(const char *rest, char escape, struct bld_node *n, stru
 		return sw_fail(err, SW_EINVAL,
 			       "Chaining ONBUILD via `ONBUILD ONBUILD` isn't allowed");
 	if (strlen(rest) > BLD_FILE_MAX)
-		return sw_fail(err, SW_ETOOBIG, "ONBUILD is too long");
+		return sw_fail(err, SW_ETOOBIG, "the ONBUILD instruction is too long");
 	n->trigger = sw_new(struct bld_node);
 	return bld_node_parse(rest, escape, n->trigger, err);
 }

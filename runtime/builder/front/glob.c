@@ -7,12 +7,12 @@
 enum { PATTERN_MAX = 4096 };
 
 enum token_kind {
-	LITERAL,  /* one character */
-	ANY_CHAR, /* any character but a slash */
-	STAR,     /* any number of characters other than a slash */
-	CLASS,    /* one character from a set, such as [a-z] */
-	FOLDERS,  /* the empty string, or any text that ends in a slash */
-	ANY_TEXT, /* anything at all */
+	LITERAL,     /* one character */
+	ANY_CHAR,    /* any character but a slash */
+	STAR,        /* any number of characters other than a slash */
+	CLASS,       /* one character from a set, such as [a-z] */
+	ANY_FOLDERS, /* the empty string, or any text that ends in a slash */
+	ANY_TEXT,    /* anything at all */
 };
 
 struct range {
@@ -68,7 +68,9 @@ static int fail_syntax(const char *pattern, struct sw_error *err)
 	return sw_fail(err, SW_EINVAL, "syntax error in pattern \"%.200s\"", pattern);
 }
 
-/* Reads one end of a range; dashes and brackets must be escaped. */
+/*
+ * Reads one character of a class. Returns false for an unescaped "-" or "]", or if the text ends.
+ */
 static bool read_class_char(const char **s, uint32_t *ret)
 {
 	if (**s == 0 || **s == '-' || **s == ']')
@@ -79,7 +81,7 @@ static bool read_class_char(const char **s, uint32_t *ret)
 	return **s != 0;
 }
 
-/* Parses a character class; the "[" has been read. */
+/* Parses a character class; the "[" has already been read. */
 static bool parse_class(struct bld_glob *g, const char **s)
 {
 	struct token *t = append_token(g, CLASS, 0);
@@ -109,7 +111,7 @@ static bool parse_class(struct bld_glob *g, const char **s)
 	return true;
 }
 
-/* Parses "*" or "**"; the first star has been read. */
+/* Parses "*" or "**"; the first star has already been read. */
 static void parse_stars(struct bld_glob *g, const char **s, bool at_start, bool globstar)
 {
 	if (!globstar || **s != '*') {
@@ -124,7 +126,7 @@ static void parse_stars(struct bld_glob *g, const char **s, bool at_start, bool 
 		append_token(g, ANY_TEXT, 0);
 		g->form = g->form == EXACT ? PREFIX : GENERAL;
 	} else {
-		append_token(g, FOLDERS, 0);
+		append_token(g, ANY_FOLDERS, 0);
 		g->form = GENERAL;
 	}
 	if (at_start)
@@ -184,11 +186,11 @@ void bld_glob_free(struct bld_glob *g)
 
 static bool in_class(const struct token *t, uint32_t c)
 {
-	bool in = false;
+	bool found = false;
 
-	for (size_t i = 0; i < t->n_ranges && !in; i++)
-		in = c >= t->ranges[i].lo && c <= t->ranges[i].hi;
-	return in != t->negated;
+	for (size_t i = 0; i < t->n_ranges && !found; i++)
+		found = c >= t->ranges[i].lo && c <= t->ranges[i].hi;
+	return found != t->negated;
 }
 
 /*
@@ -228,7 +230,7 @@ static void advance_position(const struct bld_glob *g, bool *next, size_t positi
 	case ANY_TEXT:
 		add_position(g, next, position);
 		return;
-	case FOLDERS:
+	case ANY_FOLDERS:
 		next[position] = true; /* only a slash can end this token */
 		if (c == '/')
 			add_position(g, next, position + 1);
@@ -289,7 +291,7 @@ char *bld_path_clean(const char *path)
 {
 	struct sw_buf b = SW_BUF_INIT(64 << 10);
 	bool absolute = *path == '/';
-	size_t min_len = absolute; /* length of the prefix that ".." can't remove */
+	size_t min_len = absolute; /* length of the prefix that a ".." can't remove */
 
 	if (absolute)
 		sw_buf_addc(&b, '/');

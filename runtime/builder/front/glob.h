@@ -1,7 +1,6 @@
 /**
  * File name patterns as in Docker: `*`, `?`, `[a-z]`, backslash escapes and, in .dockerignore,
- * `**` for any number of folders. The cost of a match is at most the length of the pattern times
- * that of the path.
+ * `**` for any number of folders. Matching takes O(pattern length * path length) time.
  */
 #pragma once
 

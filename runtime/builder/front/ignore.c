@@ -116,8 +116,9 @@ void bld_ignore_free(struct bld_ignore *ignore)
 /*
  * Returns whether `path` is excluded. This function is called for each parent folder in turn, and
  * then for the whole path. On entry, `matched` marks the patterns that matched a parent folder; new
- * matches are added to it. A pattern that could not change the result is skipped, and then counts
- * as not matching at deeper levels. Docker does the same, and some results depend on it.
+ * matches are added to it. A pattern that can't change the result at this level is not tried, so it
+ * is never marked as matching this folder. Docker takes the same shortcut, and some results depend
+ * on it.
  */
 static bool is_prefix_excluded(const struct bld_ignore *ignore, const char *path, bool *matched)
 {

@@ -14,13 +14,13 @@ struct bld_ignore;
 enum { BLD_IGNORE_FILE_MAX = 1 << 20, BLD_IGNORE_PATTERNS_MAX = 10000 };
 
 /*
- * On the client, these limit each build context. On the node that runs the build, the limit on
- * entries applies to all contexts together.
+ * On the client, these limits apply to each build context. On the node that runs the build, the
+ * limit on entries applies to all contexts together.
  */
 enum {
 	BLD_CONTEXT_ENTRIES_MAX = 2 << 20,
 	BLD_CONTEXT_PATH_MAX = 4095, /* the length of a single path */
-	BLD_CONTEXT_GIB_MAX = 64,    /* total size of the files' contents, including holes */
+	BLD_CONTEXT_GIB_MAX = 64,    /* total size of the files, including holes in sparse files */
 };
 
 /**
@@ -35,8 +35,9 @@ int bld_ignore_new(char *const *patterns, struct bld_ignore **ret,
 void bld_ignore_free(struct bld_ignore *ignore);
 
 /**
- * Whether the path ("src/a.c") is excluded. Of the patterns that match the path or a parent folder,
- * the last one wins. The cost is the depth of the path times the number of patterns.
+ * Whether `path`, such as "src/a.c", is excluded. Of the patterns that match the path or a parent
+ * folder, the last one wins. The cost is proportional to the depth of the path times the number of
+ * patterns.
  */
 bool bld_ignore_excludes(const struct bld_ignore *ignore, const char *path);
 /** Whether an excluded folder may contain paths that a "!" pattern re-includes. */

@@ -93,12 +93,15 @@ int bld_mode_parse(const char *text, struct bld_mode *ret, struct sw_error *err)
 		return 0;
 	*ret = (struct bld_mode){0};
 	return sw_fail(err, SW_EINVAL,
-		       "invalid chmod parameter: '%.40s'. it should be octal string and between 0 "
-		       "and 07777, or like u=rwX,go=rX",
+		       "invalid chmod parameter '%.40s': expected an octal number from 0 to 07777, "
+		       "or a symbolic mode such as u=rwX,go=rX",
 		       text);
 }
 
-/* For modes like "g=u": repeats the rwx bits of the user class `from` for all three classes. */
+/*
+ * For modes like "g=u": returns the rwx bits of the user class `from`, replicated in all three
+ * classes.
+ */
 static mode_t copied_bits(mode_t mode, char from)
 {
 	mode_t rwx = (from == 'u' ? mode >> 6 : from == 'g' ? mode >> 3 : mode) & 7;

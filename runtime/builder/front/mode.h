@@ -1,4 +1,4 @@
-/** Parses --chmod: an octal number, or symbolic modes as for chmod ("u=rwX,go=rX"). Does no I/O. */
+/** Parses --chmod: an octal number, or a symbolic mode such as "u=rwX,go=rX". Does no I/O. */
 #pragma once
 
 #include "base/error.h"
@@ -9,7 +9,7 @@ enum { BLD_MODE_OPS_MAX = 16 };
 
 /** One operation of a symbolic mode, such as "go+r". */
 struct bld_mode_op {
-	char op;               /* '=', '+', '-' */
+	char op;               /* '=', '+' or '-' */
 	mode_t who;            /* the bits that belong to the selected classes (u, g, o) */
 	mode_t bits;           /* the permissions named after the operator */
 	bool conditional_exec; /* "X": the execute bit, but only for folders and executable files */

@@ -7,8 +7,8 @@
 #include <limits.h>
 #include <stdio.h>
 
-/* A correction for a misspelled instruction is suggested if the edit distance is below this. */
-enum { SUGGEST_DISTANCE = 3 };
+/* For a misspelled instruction, we suggest a name whose edit distance is below this threshold. */
+enum { SUGGESTION_THRESHOLD = 3 };
 
 enum flag_type { FLAG_TEXT, FLAG_BOOL, FLAG_LIST };
 
@@ -135,7 +135,7 @@ static int parse_flag(struct bld_instr *instr, const char *text, struct sw_error
 	return 0;
 }
 
-/* ---- checks for each kind ---- */
+/* ---- checks for each kind of instruction ---- */
 
 static size_t n_args(const struct bld_instr *instr)
 {
@@ -362,7 +362,7 @@ static int fail_unknown_instruction(const char *name, struct sw_error *err)
 {
 	const char *best = NULL;
 	char suggestion[32] = "";
-	int best_distance = SUGGEST_DISTANCE;
+	int best_distance = SUGGESTION_THRESHOLD;
 
 	for (int k = 0; k < BLD_KIND_NR; k++) {
 		int d = edit_distance(name, kinds[k].name);

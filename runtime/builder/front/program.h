@@ -94,15 +94,15 @@ void bld_program_fini(struct bld_program *p);
  */
 int bld_program_make(const struct bld_file *f, struct bld_program *ret, struct bld_pos *ret_pos,
 		     struct sw_error *err) SW_MUST_CHECK;
-/** Interprets one instruction, which may be an ONBUILD trigger. */
+/** Interprets one instruction, which may be a trigger (the instruction after ONBUILD). */
 int bld_instr_make(const struct bld_node *n, struct bld_instr *ret,
 		   struct sw_error *err) SW_MUST_CHECK;
 
-/** The k-th value of a flag that may be repeated, or NULL if there are no more. */
+/** The k-th value of a repeatable flag, counting from 0, or NULL if there are no more. */
 const char *bld_instr_flag_at(const struct bld_instr *instr, enum bld_flag flag, size_t k);
 /** Whether a boolean flag was given and is true. */
 bool bld_instr_flag_is_true(const struct bld_instr *instr, enum bld_flag flag);
-/** The text of ONBUILD's trigger, with its heredocs. The caller frees the result. */
+/** The text of the instruction after ONBUILD, with its heredocs. The caller frees the result. */
 char *bld_instr_trigger_text(const struct bld_instr *instr);
 const char *bld_kind_name(enum bld_kind k);
 /**

@@ -1,7 +1,7 @@
 /*
  * Matches the patterns in variable substitutions such as ${x#p}. The matcher avoids backtracking by
- * tracking the set of pattern positions that are reachable at each character. The cost is at most
- * the length of the pattern times that of the value, and is capped at STEPS_MAX.
+ * tracking the set of pattern positions that are reachable at each character. A match takes
+ * O(pattern length * value length) steps, and fails after STEPS_MAX.
  */
 #include "runtime/builder/front/shellpattern.h"
 
@@ -13,13 +13,13 @@ enum { STEPS_MAX = 20000000, RESULT_MAX = 1 << 20 };
 enum { ANY_TEXT = 0x110000, ANY_CHAR }; /* wildcards; these values lie outside Unicode */
 enum { NO_MATCH = -1, TOO_MANY_STEPS = -2 };
 
-struct text { /* decoded characters; an invalid UTF-8 byte counts as one character */
+struct decoded_text { /* an invalid UTF-8 byte counts as one character */
 	uint32_t *chars;
 	size_t n;
 };
 
 struct matcher {
-	const struct text *pattern, *value;
+	const struct decoded_text *pattern, *value;
 	bool *current, *next; /* the reachable pattern positions, before and after a character */
 	uint64_t steps;
 };
@@ -42,9 +42,9 @@ static uint32_t decode_char(const char *s, size_t *ret_len)
 	return c;
 }
 
-static struct text decode_text(const char *s, bool is_pattern)
+static struct decoded_text decode_text(const char *s, bool is_pattern)
 {
-	struct text t = {sw_new_n(uint32_t, strlen(s) + 1), 0};
+	struct decoded_text t = {sw_new_n(uint32_t, strlen(s) + 1), 0};
 
 	while (*s != 0) {
 		size_t len;
@@ -62,7 +62,7 @@ static struct text decode_text(const char *s, bool is_pattern)
 	return t;
 }
 
-static void reverse_text(struct text *t)
+static void reverse_text(struct decoded_text *t)
 {
 	for (size_t i = 0; i < t->n / 2; i++) {
 		uint32_t c = t->chars[i];
@@ -126,7 +126,8 @@ static ssize_t match_at(struct matcher *m, size_t from, bool longest)
 	}
 }
 
-static struct matcher matcher_new(const struct text *value, const struct text *pattern)
+static struct matcher matcher_new(const struct decoded_text *value,
+				  const struct decoded_text *pattern)
 {
 	return (struct matcher){.pattern = pattern,
 				.value = value,
@@ -136,7 +137,7 @@ static struct matcher matcher_new(const struct text *value, const struct text *p
 
 static int fail_too_large(struct sw_error *err)
 {
-	return sw_fail(err, SW_ETOOBIG, "pattern and value of a substitution are too large");
+	return sw_fail(err, SW_ETOOBIG, "the pattern or value in a substitution is too large");
 }
 
 /* The offset in bytes of the n-th character of s. */
@@ -154,8 +155,8 @@ static size_t byte_offset(const char *s, size_t n)
 int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool longest, char **ret,
 		     struct sw_error *err)
 {
-	struct text value_text = decode_text(value, false),
-		    pattern_text = decode_text(pattern, true);
+	struct decoded_text value_text = decode_text(value, false),
+			    pattern_text = decode_text(pattern, true);
 	struct matcher m;
 	ssize_t end;
 	int rc = 0;
@@ -184,8 +185,8 @@ int bld_pattern_trim(const char *value, const char *pattern, bool suffix, bool l
 int bld_pattern_replace(const char *value, const char *pattern, const char *replacement, bool all,
 			char **ret, struct sw_error *err)
 {
-	struct text value_text = decode_text(value, false),
-		    pattern_text = decode_text(pattern, true);
+	struct decoded_text value_text = decode_text(value, false),
+			    pattern_text = decode_text(pattern, true);
 	struct matcher m = matcher_new(&value_text, &pattern_text);
 	struct sw_buf out = SW_BUF_INIT(RESULT_MAX);
 	bool stop_replacing = false;

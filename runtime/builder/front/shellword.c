@@ -1,7 +1,7 @@
 /*
  * Expands quotes, escapes and variables in one pass. The result is collected both as one string and
- * as a list of words. The string can't be split afterwards, because it no longer shows which blanks
- * were quoted.
+ * as a list of words. The string can't be split afterwards, because by then it no longer shows
+ * which blanks were quoted.
  */
 #include "runtime/builder/front/shellword.h"
 
@@ -10,11 +10,11 @@
 #include "base/str.h"
 #include "runtime/builder/front/shellpattern.h"
 
-struct lex {
+struct lexer {
 	const struct bld_shell *shell;
 	const char *cursor;
-	bool raw_escapes;
-	unsigned depth; /* of nested ${…} */
+	bool raw_escapes; /* escape characters stay in the result */
+	unsigned depth;   /* nesting depth of ${…} */
 	struct sw_error *err;
 };
 
@@ -80,13 +80,13 @@ static void append_with_splitting(struct output *o, const char *s, size_t n)
 	}
 }
 
-static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct output *o);
+static int lex_until(struct lexer *lex, char stop, bool raw_escapes, struct output *o);
 
 /*
  * Reads the variable name at the cursor: an identifier, a run of digits, or a special character.
  * The caller frees the result.
  */
-static char *read_name(struct lex *lex)
+static char *read_name(struct lexer *lex)
 {
 	const char *start = lex->cursor;
 
@@ -101,13 +101,13 @@ static char *read_name(struct lex *lex)
 	return sw_strndup(start, (size_t)(lex->cursor - start));
 }
 
-static const char *lookup_variable(const struct lex *lex, const char *name)
+static const char *lookup_variable(const struct lexer *lex, const char *name)
 {
 	return lex->shell->get_var != NULL ? lex->shell->get_var(lex->shell->ctx, name) : NULL;
 }
 
 /* Expands the text up to `stop` into one string. */
-static int expand_until(struct lex *lex, char stop, bool raw_escapes, char **ret)
+static int expand_until(struct lexer *lex, char stop, bool raw_escapes, char **ret)
 {
 	struct output o;
 	int rc;
@@ -121,7 +121,7 @@ static int expand_until(struct lex *lex, char stop, bool raw_escapes, char **ret
 }
 
 /* Implements ${name?message}. */
-static int require_value(const struct lex *lex, const char *name, const char *value,
+static int require_value(const struct lexer *lex, const char *name, const char *value,
 			 bool empty_is_unset, const char *message)
 {
 	if (value == NULL)
@@ -133,8 +133,8 @@ static int require_value(const struct lex *lex, const char *name, const char *va
 	return 0;
 }
 
-/* Expands ${name-word} and similar forms; the operator has been read. */
-static int expand_modifier(struct lex *lex, const char *name, char op, bool empty_is_unset,
+/* Expands ${name-word} and similar forms; the operator has already been read. */
+static int expand_modifier(struct lexer *lex, const char *name, char op, bool empty_is_unset,
 			   char **ret)
 {
 	const char *value;
@@ -165,8 +165,8 @@ static int expand_modifier(struct lex *lex, const char *name, char op, bool empt
 	}
 }
 
-/* Expands ${name/pattern/text} and ${name//pattern/text}; the first slash has been read. */
-static int expand_replacement(struct lex *lex, const char *name, char **ret)
+/* Expands ${name/pattern/text} and ${name//pattern/text}; the first slash has already been read. */
+static int expand_replacement(struct lexer *lex, const char *name, char **ret)
 {
 	sw_autofree char *pattern = NULL, *replacement = NULL;
 	bool all = *lex->cursor == '/';
@@ -188,13 +188,13 @@ static int expand_replacement(struct lex *lex, const char *name, char **ret)
 				   lex->err);
 }
 
-/* Expands any ${…} form; the opening brace has been read. */
-static int expand_braced(struct lex *lex, char **ret)
+/* Expands any ${…} form; the opening brace has already been read. */
+static int expand_braced(struct lexer *lex, char **ret)
 {
 	sw_autofree char *name = NULL;
 	const char *value;
-	bool colon;
-	char op[3] = {0}; /* such as "-" or ":-"; op[colon] skips the colon */
+	bool has_colon;
+	char op[3] = {0}; /* such as "-" or ":-"; op[has_colon] skips the colon */
 
 	if (*lex->cursor == 0)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
@@ -209,21 +209,21 @@ static int expand_braced(struct lex *lex, char **ret)
 			       : sw_strdup(value != NULL ? value : "");
 		return 0;
 	}
-	colon = *lex->cursor == ':';
-	memcpy(op, lex->cursor, colon && lex->cursor[1] != 0 ? 2 : *lex->cursor != 0);
+	has_colon = *lex->cursor == ':';
+	memcpy(op, lex->cursor, has_colon && lex->cursor[1] != 0 ? 2 : *lex->cursor != 0);
 	lex->cursor += strlen(op);
-	if (!colon && *op == '/')
+	if (!has_colon && *op == '/')
 		return expand_replacement(lex, name, ret);
-	if (op[colon] == 0 && !colon)
+	if (op[has_colon] == 0 && !has_colon)
 		return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '}'");
-	if (op[colon] == 0 || strchr(colon ? "+-?" : "+-?#%", op[colon]) == NULL)
+	if (op[has_colon] == 0 || strchr(has_colon ? "+-?" : "+-?#%", op[has_colon]) == NULL)
 		return sw_fail(lex->err, SW_EINVAL, "unsupported modifier (%s) in substitution",
 			       op);
-	return expand_modifier(lex, name, op[colon], colon, ret);
+	return expand_modifier(lex, name, op[has_colon], has_colon, ret);
 }
 
 /* Expands $name or ${…}; the cursor is on the dollar sign. */
-static int expand_dollar(struct lex *lex, char **ret)
+static int expand_dollar(struct lexer *lex, char **ret)
 {
 	sw_autofree char *name = NULL;
 	const char *value;
@@ -254,7 +254,7 @@ static int expand_dollar(struct lex *lex, char **ret)
  * Reads a quoted string; the cursor is on the opening quote. Some calls to append_literal pass a
  * bool as the length, so that the character is kept only if the bool is true.
  */
-static int lex_quoted(struct lex *lex, char quote, struct output *o)
+static int lex_quoted(struct lexer *lex, char quote, struct output *o)
 {
 	char escape = lex->shell->escape != 0 ? lex->shell->escape : '\\';
 
@@ -299,7 +299,7 @@ static int lex_quoted(struct lex *lex, char quote, struct output *o)
 }
 
 /* Reads one substitution, quoted string, escape sequence or plain character. */
-static int lex_next(struct lex *lex, struct output *o)
+static int lex_next(struct lexer *lex, struct output *o)
 {
 	char escape = lex->shell->escape != 0 ? lex->shell->escape : '\\';
 
@@ -324,8 +324,8 @@ static int lex_next(struct lex *lex, struct output *o)
 	return 0;
 }
 
-/* Reads up to and including `stop`, or to the end if stop is 0. */
-static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct output *o)
+/* Reads up to and including `stop`, or to the end if `stop` is 0. */
+static int lex_until(struct lexer *lex, char stop, bool raw_escapes, struct output *o)
 {
 	bool saved_raw_escapes = lex->raw_escapes;
 	int rc = 0;
@@ -335,7 +335,7 @@ static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct output
 		rc = lex_next(lex, o);
 	lex->raw_escapes = saved_raw_escapes;
 	if (rc == 0 && o->text.overflow)
-		rc = sw_fail(lex->err, SW_ETOOBIG, "a word is larger than %d bytes", BLD_WORD_MAX);
+		rc = sw_fail(lex->err, SW_ETOOBIG, "a word is longer than %d bytes", BLD_WORD_MAX);
 	if (rc == 0 && stop != 0) {
 		if (*lex->cursor == 0)
 			return sw_fail(lex->err, SW_EINVAL, "syntax error: missing '%c'", stop);
@@ -347,7 +347,7 @@ static int lex_until(struct lex *lex, char stop, bool raw_escapes, struct output
 static int lex_text(const struct bld_shell *s, const char *text, struct output *o,
 		    struct sw_error *err)
 {
-	struct lex lex = {.shell = s, .cursor = text, .err = err};
+	struct lexer lex = {.shell = s, .cursor = text, .err = err};
 	int rc;
 
 	output_init(o);

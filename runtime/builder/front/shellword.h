@@ -33,7 +33,7 @@ struct bld_shell {
 int bld_shell_expand(const struct bld_shell *s, const char *text, char **ret,
 		     struct sw_error *err) SW_MUST_CHECK;
 /**
- * Expands the text and splits it at unquoted blanks, even if they come from a variable's value.
+ * Expands the text and splits it at unquoted blanks, including those in a variable's value.
  * The result is NULL-terminated, or NULL if there are no words.
  */
 int bld_shell_expand_words(const struct bld_shell *s, const char *text, char ***ret,
