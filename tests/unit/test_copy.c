@@ -91,10 +91,10 @@ static void malicious_archives_are_refused(void **state)
 		size_t n_entries;
 		const char *message;
 	} cases[] = {
-		{{{"../outside/x", AE_IFREG, NULL, false}}, 1, "would leave"},
-		{{{"top/../../outside/x", AE_IFREG, NULL, false}}, 1, "would leave"},
-		{{{"top/..", AE_IFDIR, NULL, false}}, 1, "would leave"},
-		{{{"/outside/x", AE_IFREG, NULL, false}}, 1, "would leave"},
+		{{{"../outside/x", AE_IFREG, NULL, false}}, 1, "points outside"},
+		{{{"top/../../outside/x", AE_IFREG, NULL, false}}, 1, "points outside"},
+		{{{"top/..", AE_IFDIR, NULL, false}}, 1, "points outside"},
+		{{{"/outside/x", AE_IFREG, NULL, false}}, 1, "points outside"},
 		{{{"top", AE_IFDIR, NULL, false},
 		  {"top/l", AE_IFLNK, "../../outside", false},
 		  {"top/l/x", AE_IFREG, NULL, false}},
@@ -102,7 +102,7 @@ static void malicious_archives_are_refused(void **state)
 		 "symlink"},
 		{{{"top", AE_IFDIR, NULL, false}, {"top/h", AE_IFREG, "../../outside/there", true}},
 		 2,
-		 "would leave"},
+		 "points outside"},
 	};
 
 	for (size_t i = 0; i < SW_COUNT(cases); i++) {
