@@ -1,6 +1,6 @@
 """Makes HTTP requests on demand, as a program in a task would.
 
-Each line of input is "NAME PORT"; NAME may be an address. A name is looked up at 127.0.0.11; then a page is
+Each line of input is "NAME PORT"; NAME may be an address. A name is first resolved at 127.0.0.11, and then a page is
 fetched. Each line of output gives the elapsed milliseconds, preceded by the error if there was one.
 """
 import socket
@@ -20,7 +20,7 @@ def resolve(name):
         s.sendto(query, ("127.0.0.11", 53))
         answer = s.recv(4096)
     if answer[6:8] == b"\0\0":  # the number of answer records
-        raise ValueError("no address, code %d" % (answer[3] & 15))
+        raise ValueError("the name has no address (DNS response code %d)" % (answer[3] & 15))
     return socket.inet_ntoa(answer[len(query) + 12:len(query) + 16])
 
 
@@ -41,7 +41,7 @@ def request(name, port):
         s.sendall(b"GET / HTTP/1.0\r\n\r\n")
         status = s.recv(4096).split(b"\r\n")[0]
     if b" 200 " not in status:
-        raise ValueError("answer: %r" % status)
+        raise ValueError("unexpected response: %r" % status)
 
 
 for line in sys.stdin:

@@ -23,8 +23,8 @@ unpack_postgresql() {
 	touch "$debs/done"
 }
 pg=/usr/lib/postgresql/15
-# copy_programs ROOT NAME...: copies these PostgreSQL programs and their libraries
-copy_programs() {
+# copy_pg_programs ROOT NAME...: copies these PostgreSQL programs and their libraries
+copy_pg_programs() {
 	local root=$1 name lib
 	shift
 	mkdir -p "$root$pg/bin"
@@ -57,7 +57,7 @@ make_contexts() {
 
 	new_context database
 	root=$work/database/rootfs
-	copy_programs "$root" postgres initdb pg_ctl psql createdb
+	copy_pg_programs "$root" postgres initdb pg_ctl psql createdb
 	mkdir -p "$root$pg/lib" "$root/usr/share/postgresql" "$root/var/lib/postgresql/data" "$root/var/run/postgresql"
 	cp "$debs/root$pg/lib/"{plpgsql,dict_snowball}.so "$root$pg/lib/"
 	cp -r "$debs/root/usr/share/postgresql/15" "$root/usr/share/postgresql/"
@@ -67,7 +67,7 @@ make_contexts() {
 	pack_rootfs database
 
 	new_context appserver
-	copy_programs "$work/appserver/rootfs" psql
+	copy_pg_programs "$work/appserver/rootfs" psql
 	pack_rootfs appserver
 	cp -r "$here/atsea/gateway" "$here/atsea/visualizer" "$work/"
 }
@@ -76,7 +76,7 @@ build() { ctl n1 image build -q -t "$1" "$work/$2"; } # NAME FOLDER
 # ---- querying the shop ----
 
 fetch_page() { outside curl -sk -m 8 "https://192.168.77.${1#n}/${2:-}"; } # NODE [QUERY]
-servers_seen() { # NODE: prints how many application tasks answer
+count_answering_tasks() { # NODE: prints how many application tasks answer
 	for _ in $(seq 12); do fetch_page "$1" | sed -n 's/^served by //p'; done | sort -u | wc -l
 }
 lists_products() { [ "$(fetch_page "$1" | grep -c '^product ')" = 3 ]; }
@@ -85,9 +85,9 @@ export -f ctl fetch_page outside
 export lab LAB
 
 echo "== images"
-check "PostgreSQL is available" unpack_postgresql
+check "PostgreSQL's packages are unpacked" unpack_postgresql
 start 3 1
-make_contexts >"$work/out" 2>&1 || { cat "$work/out"; bad "the build contexts are created"; exit 1; }
+make_contexts >"$work/out" 2>&1 || { cat "$work/out"; bad "the build contexts could not be created"; exit 1; }
 samples=dockersamples
 check "the proxy's image is built" build $samples/atseasampleshopapp_reverse_proxy proxy
 check "the database image is built" build $samples/atsea_db database
@@ -110,7 +110,7 @@ for s in revprox_cert=cert revprox_key=key postgres_password=password staging_to
 done
 
 echo "== deploying the shop"
-check "Docker's CLI deploys the stack file as it is" d stack deploy -c "$shop_dir/docker-stack.yml" atsea
+check "Docker's CLI deploys the unmodified stack file" d stack deploy -c "$shop_dir/docker-stack.yml" atsea
 for s in reverse_proxy database visualizer; do check "$s runs" within 60 runs n1 atsea_$s 1; done
 check "appserver has two running tasks" within 60 runs n1 atsea_appserver 2
 for n in n1 n2 n3; do
@@ -118,7 +118,7 @@ for n in n1 n2 n3; do
 	check "HTTP on $n redirects to HTTPS" says "301 moved" outside curl -sI "http://192.168.77.${n#n}/"
 	check "the visualizer answers on $n" says visualizer outside curl -s -m 5 "http://192.168.77.${n#n}:8001/"
 done
-check "both application tasks answer" is 2 servers_seen n1
+check "both application tasks answer" is 2 count_answering_tasks n1
 check "the visualizer runs only on the manager" is n1 nodes_of atsea_visualizer
 if [ ! -e /var/run/docker.sock ]; then # otherwise the visualizer gets the socket of the host's Docker
 	root=/proc/$(d inspect -f '{{.State.Pid}}' "$(d ps -q -f name=atsea_visualizer)")/root
@@ -136,8 +136,8 @@ check "a worker is labelled" ctl n1 node update --label-add pcidss=yes n2
 check "the gateway runs" within 30 runs n1 atsea_payment_gateway 1
 check "it runs on the labelled worker" is n2 nodes_of atsea_payment_gateway
 digest=$(sha256sum <"$work/token" | cut -c 1-16)
-check "it has its secret, and the application reaches it" within 20 says "token $digest" fetch_page n1 '?pay'
-fetch_across_nodes() { # from the application's task on the other worker
+check "the gateway has its secret, and the application can reach it" within 20 says "token $digest" fetch_page n1 '?pay'
+fetch_across_nodes() { # calls the gateway from the application's task on the other worker
 	on n3 nsenter --net="$(netns n3 atsea_appserver)" curl -s -m 3 "http://$gateway:8080/"
 }
 gateway=$(on n2 nsenter --net="$(netns n2 atsea_payment_gateway)" ip -o -4 addr show dev eth0 | grep -oE '10(\.[0-9]+){3}' | head -n 1)
@@ -145,7 +145,7 @@ nsenter --net="/run/netns/swl-$LAB" tcpdump -U -i br0 -w "$work/pcap" >/dev/null
 servers+=($!)
 within 5 test -s "$work/pcap"
 check "the gateway is reachable from the other worker" within 10 says "token $digest" fetch_across_nodes
-check "both application tasks answer through the proxy" is 2 servers_seen n1
+check "both application tasks answer through the proxy" is 2 count_answering_tasks n1
 check "a capture shows the traffic on the unencrypted network" within 5 grep -qa "served by" "$work/pcap"
 check "the capture shows no plaintext from the payment network" not grep -qa "$digest" "$work/pcap"
 check "no disk holds the token in plaintext" not grep -rqsF -f "$work/token" "/var/lib/swarm-lab/$LAB"

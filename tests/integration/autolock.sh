@@ -26,15 +26,15 @@ check "cluster inspect does not show the unlock key" not says SWMKEY ctl n1 clus
 echo "== restarts"
 "$lab" kill n1 all
 "$lab" start n1
-check "restarted processes need no key" has_secret n1
+check "without a reboot, the restarted daemons need no unlock key" has_secret n1
 "$lab" reboot n1 n2
 check "a reboot locks the manager" state_is n1 locked
 check "commands explain how to unlock it" says 'swarmctl unlock' not ctl n1 node ls
 check "init does not overwrite its state" says 'swarmctl unlock' not ctl n1 init
 check "/healthz reports that it is locked" within 60 says locked on n1 curl -s http://127.0.0.1:9323/healthz
 check "a wrong key is refused" says "invalid key" not unlock n1 "${key}x"
-check "the right one is accepted" unlock n1 "$key"
-check "the state is back" has_secret n1
+check "the right key is accepted" unlock n1 "$key"
+check "the cluster's state is intact" has_secret n1
 check "the worker needed no key" state_is n2 attached
 
 echo "== a new key"
@@ -44,7 +44,7 @@ check "the new key reaches the disk" within 120 not cmp "$disks/n1/identity/disk
 "$lab" reboot n1
 check "the manager is locked" state_is n1 locked
 check "the old key is refused" says "invalid key" not unlock n1 "$key"
-check "the new one is accepted" unlock n1 "$new_key"
+check "the new key is accepted" unlock n1 "$new_key"
 
 echo "== promotion and demotion"
 check "n2 is promoted" within 120 ctl n1 node promote n2
@@ -57,8 +57,8 @@ echo "== turning autolock off"
 check "autolock is turned off" within 120 ctl n1 update --autolock=false
 check "the change is saved to disk" within 120 not is_encrypted n1/identity/disk-key
 "$lab" reboot n1 n2
-check "the manager starts by itself" has_secret n1
-check "the former manager starts by itself" state_is n2 attached
+check "the manager starts without a key" has_secret n1
+check "the former manager starts without a key" state_is n2 attached
 
 echo "== the key is lost"
 check "autolock is on again" ctl n1 update --autolock

@@ -1,4 +1,4 @@
-"""A misbehaving registry. The repository's name selects the fault; faults.sh lists most of the names.
+"""A misbehaving registry. The repository's name selects the fault; faults.sh explains most of the names.
 
 Usage: bad_registry.py ADDRESS PORT
 
@@ -108,8 +108,8 @@ def merge_manifests(first, second):
 
 
 # The large layers of these repositories stall halfway on the first request. "deaf" also ignores Range headers.
-STALLING = "trickle", "deaf", "pair", "stall"
-for name in STALLING:
+STALLING_REPOS = "trickle", "deaf", "pair", "stall"
+for name in STALLING_REPOS:
     noise = b"".join(hashlib.sha256(b"%s %d" % (name.encode(), i)).digest() for i in range(1 << 18))
     MANIFESTS[name] = make_manifest(make_tar(("noise", tarfile.REGTYPE, noise)))
 MANIFESTS["pair"] = merge_manifests(MANIFESTS["good"], MANIFESTS["pair"])
@@ -139,7 +139,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *args):
         pass
 
-    def answer(self, status, body=b"", content_type="application/json", **headers):
+    def respond(self, status, body=b"", content_type="application/json", **headers):
         self.send_response(status)
         self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(body)))
@@ -151,11 +151,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def fail(self, status, code, message, **headers):
         body = json.dumps({"errors": [{"code": code, "message": message}]}).encode()
-        self.answer(status, body, **headers)
+        self.respond(status, body, **headers)
 
     def do_GET(self):
         if self.path == "/v2/":
-            return self.answer(200, b"{}")
+            return self.respond(200, b"{}")
         if self.path.startswith("/token"):
             return self.fail(500, "UNKNOWN", "no tokens today")
         _, _, repo, section, digest = self.path.split("/", 4)
@@ -165,20 +165,20 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if repo == "tokens":
             host, port = self.server.server_address[:2]
             bearer = f'Bearer realm="http://{host}:{port}/token",service="x"'
-            return self.fail(401, "UNAUTHORIZED", "a token is wanted", WWW_Authenticate=bearer)
+            return self.fail(401, "UNAUTHORIZED", "a token is required", WWW_Authenticate=bearer)
         if repo == "noanswer":  # hangs up without a response
             self.close_connection = True
             return None
         if repo == "seen":  # /v2/seen/REPOSITORY/: the number of requests
-            return self.answer(200, str(REQUEST_COUNTS[section]).encode(), "text/plain")
+            return self.respond(200, str(REQUEST_COUNTS[section]).encode(), "text/plain")
         if repo == "sent":  # /v2/sent/REPOSITORY/: the number of blob bytes sent
-            return self.answer(200, str(BYTES_SENT[section]).encode(), "text/plain")
-        if repo == "reset":  # /v2/reset/REPOSITORY/: clears that number
+            return self.respond(200, str(BYTES_SENT[section]).encode(), "text/plain")
+        if repo == "reset":  # /v2/reset/REPOSITORY/: resets the number of blob bytes sent
             BYTES_SENT[section] = 0
-            return self.answer(200, b"")
+            return self.respond(200, b"")
         if repo == "size":  # /v2/size/REPOSITORY/: the size of the first layer
             size = json.loads(MANIFESTS[section])["layers"][0]["size"]
-            return self.answer(200, str(size).encode(), "text/plain")
+            return self.respond(200, str(size).encode(), "text/plain")
         if repo == "hurried" and section == "manifests" and REQUEST_COUNTS[repo] <= 2:
             return self.fail(429, "TOOMANYREQUESTS", "slow down", Retry_After="1")
         if repo == "later":
@@ -194,7 +194,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if repo not in MANIFESTS:
             return self.fail(404, "NAME_UNKNOWN", "repository name not known to registry")
         if section == "manifests":
-            return self.answer(200, MANIFESTS[repo], "application/vnd.oci.image.manifest.v1+json")
+            return self.respond(200, MANIFESTS[repo], "application/vnd.oci.image.manifest.v1+json")
         data = BLOBS.get(digest)
         if data is None:
             return self.fail(404, "BLOB_UNKNOWN", "blob unknown to registry")
@@ -225,12 +225,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if digest == FLAKY_DIGEST:
             start = int(self.headers["Range"].removeprefix("bytes=").removesuffix("-"))
             span = f"bytes {start}-{len(data) - 1}/{len(data)}"
-            return self.answer(206, data[start:], "application/octet-stream", Content_Range=span)
-        if repo in STALLING and len(data) > STALL_OFFSET:
+            return self.respond(206, data[start:], "application/octet-stream", Content_Range=span)
+        if repo in STALLING_REPOS and len(data) > STALL_OFFSET:
             return self.send_with_stall(repo, data)
         if repo == "slow":
             time.sleep(2)
-        return self.answer(200, data, "application/octet-stream")
+        return self.respond(200, data, "application/octet-stream")
 
     def send_with_stall(self, repo, data):
         start, byte_range = 0, self.headers.get("Range")

@@ -10,7 +10,11 @@ refused() { # TITLE PATTERN COMMAND...: checks that the command fails with outpu
 	local title=$1 pattern=$2
 	shift 2
 	if "$@" >"$work/out" 2>&1; then bad "$title: it was accepted"; return; fi
-	if grep -qE "$pattern" "$work/out"; then ok "$title"; else bad "$title: printed $(tail -n 1 "$work/out")"; fi
+	if grep -qE "$pattern" "$work/out"; then
+		ok "$title"
+	else
+		bad "$title: unexpected output: $(tail -n 1 "$work/out")"
+	fi
 }
 build() { # NODE ARGS... (with the context "-", the Dockerfile is read from stdin)
 	local node=$1
@@ -89,12 +93,13 @@ check "the build succeeds on another node with an empty cache" build n2 "${app_a
 if [ -n "$(image_index n1 app:1)" ] && [ "$(image_index n1 app:1)" = "$(image_index n2 app:1)" ]; then
 	ok "both nodes produce the same digests"
 else
-	bad "digests differ"
+	bad "the nodes produce different digests"
 fi
 echo 'int main2;' >"$work/ctx/src/main.c"
 check "the build succeeds after one file has changed" build n1 "${app_args[@]}"
 if grep -q 'base 1/2' "$work/out" && grep -A1 'back 3/5' "$work/out" | grep -q CACHED && ! grep -A1 'front 2/3' "$work/out" | grep -q CACHED; then ok "only the affected steps are rebuilt"; else bad "the wrong steps were rebuilt"; fi
-check "the result runs" sh -c "printf 'services:\n  app:\n    image: app:1\n    deploy: {placement: {constraints: [node.hostname == n1]}}\n' >'$work/s.yml' && '$lab' ctl n1 stack deploy --timeout $(scaled 20)s -c '$work/s.yml' st"
+echo 'services: {app: {image: "app:1", deploy: {placement: {constraints: [node.hostname == n1]}}}}' >"$work/s.yml"
+check "the built image is deployed" ctl n1 stack deploy --timeout "$(scaled 20)s" -c "$work/s.yml" st
 check "it prints the expected output" within 5 sh -c "'$lab' ctl n1 service logs st_app | grep -q 'started with x'"
 
 count_sandboxes() { ls "$run/n1/run/net/netns" | grep -c '^s-'; }
@@ -120,8 +125,9 @@ services:
   gone: { image: nowhere:1, build: web }
 YML
 plan() { ctl n1 stack plan -c "$work/stack/plan.yml" plan; }
-check "without --build: a missing image gets a hint to build it" says 'service plan_gone: to build its image, use .stack deploy --build' plan
-check "an existing image gets no hint" not says 'warning.*(app:1|plan_here)' plan
+check "without --build, the plan suggests building a missing image" \
+	says 'service plan_gone: to build its image, use .stack deploy --build' plan
+check "it makes no such suggestion for an existing image" not says 'warning.*(app:1|plan_here)' plan
 
 echo "== remote builds"
 check "a build with --on succeeds" ctl n1 image build -q --on n2 -t there:1 "$work/stack/web"
@@ -130,7 +136,7 @@ ctl n1 operator issue ann -o "$work/ann.ctx" >/dev/null 2>&1
 remote_ctl() { nsenter --net="/run/netns/swl-$LAB" env -i HOME="$work" PATH=/usr/bin:/bin SWARM_RUN_DIR=/nowhere "$(<"$run/bin")/swarmctl" "$@"; }
 remote_ctl context import "$work/ann.ctx" >/dev/null 2>&1
 remote_ctl context use ann >/dev/null 2>&1
-check "a build from a laptop succeeds with an operator's context" remote_ctl image build -q -t far:1 "$work/stack/web"
+check "an operator can build from outside the cluster" remote_ctl image build -q -t far:1 "$work/stack/web"
 refused "a build on an unknown node is refused" 'nosuch' remote_ctl image build -q --on nosuch "$work/stack/web"
 
 echo "== secrets"
@@ -147,7 +153,7 @@ check "history lists the steps" sh -c "'$lab' ctl n1 image history app:1 | grep 
 
 echo "== Dockerfiles that are refused"
 refused "an unknown instruction" 'did you mean ENTRYPOINT' build_inline 'FROM scratch\nFNTRYPOINT x\n'
-refused "no FROM" 'no build stage' build_inline 'RUN x\n'
+refused "a missing FROM" 'no build stage' build_inline 'RUN x\n'
 refused "an unknown stage" 'target stage "x"' build_inline 'FROM scratch\n' --target x
 refused "a missing file" 'Dockerfile:2: "nosuch": not found' build_inline 'FROM scratch\nCOPY nosuch /\n'
 refused "an invalid --chmod mode" 'chmod' build_inline 'FROM scratch\nCOPY --chmod=9 <<E /x\nE\n'
@@ -161,7 +167,7 @@ check "a build with a warning succeeds" build_inline 'FROM scratch\nENV a b\nCOP
 if output_has 'Dockerfile:2: LegacyKeyValueFormat'; then
 	ok "the warning names its rule and line"
 else
-	bad "the warning lacks its line"
+	bad "the warning does not name its rule and line"
 fi
 
 echo "== paths that try to escape the context"
@@ -197,9 +203,12 @@ check "a build has egress and DNS" build_inline 'FROM app:1\nUSER root\nRUN ip a
 check "a step with --network=none has no connectivity" \
 	build_inline 'FROM app:1\nUSER root\nRUN --network=none [ "$(ls /sys/class/net | wc -l)" = 1 ]\n'
 refused "a Dockerfile alone can't get the host's network" 'image build --network host' build_inline 'FROM app:1\nUSER root\nRUN --network=host true\n'
-check "--network host allows it" build_inline 'FROM app:1\nUSER root\nRUN --network=host [ "$(ls /sys/class/net | wc -l)" -gt 1 ]\n' --network host
+check "a step gets the host's network if the build has --network host" build_inline \
+	'FROM app:1\nUSER root\nRUN --network=host [ "$(ls /sys/class/net | wc -l)" -gt 1 ]\n' --network host
 refused "the memory limit is enforced" 'exit code' build_inline 'FROM app:1\nUSER root\nRUN dd if=/dev/zero of=/dev/null bs=200M count=1\n' --memory 50m
-check "the runtime leaves no files in the image" sh -c "printf 'FROM app:1\nUSER root\nRUN true\n' | '$lab' ctl n1 image build -q -o '$work/clean' - && [ ! -e '$work/clean/etc/hosts' ] && [ ! -e '$work/clean/.swarm' ]"
+check "a RUN step leaves none of the runtime's own files in the image" \
+	sh -c "printf 'FROM app:1\nUSER root\nRUN true\n' | '$lab' ctl n1 image build -q -o '$work/clean' - &&
+	[ ! -e '$work/clean/etc/hosts' ] && [ ! -e '$work/clean/.swarm' ]"
 
 echo "== a cancelled build"
 printf 'FROM app:1\nUSER root\nRUN sleep 4711\n' >"$work/slow"
@@ -215,10 +224,12 @@ for i in $(seq "${KILLS:-8}"); do
 	"$lab" kill n1 agent >/dev/null
 	wait $client 2>/dev/null
 	"$lab" start n1 >/dev/null || bad "the agent does not start after kill $i"
-	has_no_build_leftovers n1 || { bad "leftovers after kill $i"; ls -R /run/swarm-lab/"$LAB"/n1/run/build | head -20; }
+	has_no_build_leftovers n1 ||
+		{ bad "build leftovers remain after kill $i"; ls -R /run/swarm-lab/"$LAB"/n1/run/build | head -20; }
 done
 check "the next build works" build n1 "${app_args[@]}"
 [ "$(image_index n1 app:1)" = "$digest" ] && ok "its digests are correct" || bad "the digests have changed"
-[ -z "$(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp)" ] && ok "no partial results are on the disk" || bad "tmp: $(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp | head -3)"
+[ -z "$(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp)" ] && ok "no partial results are on the disk" ||
+	bad "partial results remain: $(ls /var/lib/swarm-lab/"$LAB"/n1/images/tmp | head -3)"
 
 finish

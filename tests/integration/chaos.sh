@@ -11,7 +11,7 @@ nodes=4 names=(ant bee cat dog eel)
 # deploy() builds the stack file from these arrays.
 declare -A replicas version removed
 for s in "${names[@]}"; do replicas[$s]=2 version[$s]=1 removed[$s]=; done
-deploy() { # NODE TIMEOUT-SECONDS OPTION
+deploy() { # NODE TIMEOUT-SECONDS DEPLOY-OPTION
 	local s i=0
 	{
 		echo "services:"
@@ -33,14 +33,14 @@ YML
 	} >"$work/c.yml"
 	timeout "${2:-15}" "$lab" ctl "$1" stack deploy -q $3 --prune -c "$work/c.yml" c
 }
-ports() { local s i=0; for s in "${names[@]}"; do i=$((i + 1)); echo "$s=$((8100 + i))"; done; }
+service_ports() { local s i=0; for s in "${names[@]}"; do i=$((i + 1)); echo "$s=$((8100 + i))"; done; }
 
 clients=()
 start_clients() { # FILE: the clients write to FILE.N until `stop_clients`
 	local i
 	for i in 1 2 3; do
 		# shellcheck disable=SC2046
-		python3 "$here/chaos_client.py" "$run" "/run/netns/swl-$LAB" $nodes $(ports) >"$1.$i" 2>&1 &
+		python3 "$here/chaos_client.py" "$run" "/run/netns/swl-$LAB" $nodes $(service_ports) >"$1.$i" 2>&1 &
 		clients+=($!)
 	done
 	servers+=("${clients[@]}")
@@ -93,7 +93,7 @@ done
 stop_clients
 heal >>"$work/actions" 2>&1
 ok "$actions actions ran, $(cat "$work"/chaos.* |
-	awk '/ asked$/ { n += $1 } / error / { e++ } END { print n " requests, " e + 0 " without an answer" }')"
+	awk '/ requests$/ { n += $1 } / error / { e++ } END { print n " requests, " e + 0 " without an answer" }')"
 check "no answer came from another service" is "" grep -h ' wrong ' "$work"/chaos.1 "$work"/chaos.2 "$work"/chaos.3
 
 echo "== after recovery"
@@ -106,5 +106,5 @@ start_clients "$work/calm"
 sleep 10 # no request may fail during this time
 stop_clients
 check "every request is answered" is "" grep -h ' error \| wrong ' "$work"/calm.1 "$work"/calm.2 "$work"/calm.3
-ok "$(cat "$work"/calm.* | awk '/ asked$/ { n += $1 } END { print n }') requests were sent"
+ok "$(cat "$work"/calm.* | awk '/ requests$/ { n += $1 } END { print n }') requests were sent"
 finish

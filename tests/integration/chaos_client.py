@@ -2,7 +2,7 @@
 It connects to published ports from outside, and to service names from inside containers. It prints "wrong ..." when
 another service answers, "error ..." when a request fails, and the number of requests at the end.
 
-chaos_client.py LAB-FOLDER SWITCH-NAMESPACE NODES SERVICE=PORT...
+Usage: chaos_client.py LAB-FOLDER SWITCH-NAMESPACE NODES SERVICE=PORT...
 """
 import ctypes
 import glob
@@ -73,12 +73,12 @@ def fetch(address, port):
                 break
             text += part
     if not text.startswith(b"HTTP/1.0 200") and not text.startswith(b"HTTP/1.1 200"):
-        raise OSError(f"answered {text[:40]!r}")
+        raise OSError(f"unexpected response: {text[:40]!r}")
     return text.split(b"\r\n\r\n", 1)[1].decode().strip()
 
 
 def enter_random_container(pids):
-    """Enters the network namespace of one of these processes. Some of them may have exited."""
+    """Enters the network namespace of a random one of these processes, skipping those that have exited."""
     while True:
         pid = random.choice(pids)
         try:
@@ -93,7 +93,7 @@ def enter_random_container(pids):
 def check_random_service():
     """Sends one request. Returns a description of what went wrong, or None."""
     service, port = random.choice(services)
-    target = "nowhere"
+    target = "an unresolved address"
     try:
         pids = container_pids() if random.random() < 0.5 else []
         if pids:
@@ -124,7 +124,7 @@ def main():
         if problem:
             print(f"{time.time():.3f} {problem}", flush=True)
         time.sleep(0.005)
-    print(f"{count} asked", flush=True)
+    print(f"{count} requests", flush=True)
 
 
 main()

@@ -43,10 +43,10 @@ check "its tasks run elsewhere" within 15 sh -c "! '$lab' ctl n1 service ps shop
 echo "     after $((SECONDS - cut_at)) s"
 "$lab" heal
 check "it is ready again" within 15 node_is n4 ready
-check "no duplicates remain" within 15 is 20 count_containers
+check "no duplicate containers remain" within 15 is 20 count_containers
 check "all tasks run" within 10 runs n1 shop_web 20
 
-echo "== drain, pause, active"
+echo "== draining and pausing nodes"
 check "a node is drained" ctl n1 node update --availability drain n5
 check "a drained node runs nothing" within 20 is 0 count_containers n5
 check "all tasks run elsewhere" within 20 runs n1 shop_web 20
@@ -56,7 +56,7 @@ check "no new task starts on a paused node" not says "^n[45]\$" sh -c "'$lab' ct
 check "the service is scaled down" ctl n1 service scale shop_web=20
 for n in n4 n5; do ctl n1 node update --availability active $n >/dev/null; done
 
-echo "== leaders are killed during writes for ${CHAOS_SECONDS:-20} s"
+echo "== for ${CHAOS_SECONDS:-20} s, leaders are killed during writes"
 # The writer keeps creating secrets. For each acknowledged write, it appends "NAME MILLISECONDS" to $work/acked.
 cat >"$work/writer" <<WRITER
 #!/bin/bash
@@ -79,8 +79,8 @@ writer=$!
 end=$((SECONDS + ${CHAOS_SECONDS:-20}))
 kills=0
 enough_kills_and_writes() { [ $kills -ge $((${CHAOS_SECONDS:-20} / 4)) ] && [ "$(wc -l <"$work/acked")" -ge $kills ]; }
-needs_longer() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled 10))) ]; }
-while [ $SECONDS -lt $end ] || needs_longer; do
+needs_more_time() { ! enough_kills_and_writes && [ $SECONDS -lt $((end + $(scaled 10))) ]; }
+while [ $SECONDS -lt $end ] || needs_more_time; do
 	victim=
 	for n in n1 n2 n3; do
 		victim=$(timeout 3 "$lab" ctl $n node ls --format '{{.Hostname}} {{.ManagerStatus}}' 2>/dev/null |
@@ -95,7 +95,7 @@ wait $writer
 slowest=$(sort -k2 -n "$work/acked" | tail -n 1 | cut -d' ' -f2)
 echo "     $kills leaders killed, $(wc -l <"$work/acked") writes acknowledged, slowest $slowest ms"
 check "leaders were killed and writes continued" enough_kills_and_writes
-check "every fail-over is quick" test "$slowest" -le "$(scaled 5000)"
+check "every failover is quick" test "$slowest" -le "$(scaled 5000)"
 within 15 ctl n1 node ls >/dev/null
 ctl n1 secret ls --format '{{.Name}}' | sort >"$work/stored"
 check "no acknowledged write is lost" is "" sh -c "cut -d' ' -f1 '$work/acked' | sort | comm -23 - '$work/stored'"
@@ -133,7 +133,7 @@ check "it runs nothing" within 10 is 0 count_containers n5
 check "a mistyped token is refused with an explanation" says token ctl n5 join --token SWMTKN-1-x 192.168.77.1:2377
 old_token=$(ctl n1 join-token -q worker)
 check "a token is rotated" ctl n1 join-token --rotate -q worker
-check "the old one is refused with an explanation" says "token" \
+check "the old token is refused with an explanation" says "token" \
 	ctl n5 join --token "$old_token" 192.168.77.1:2377
 check "the node joins again" ctl n5 join --token "$(ctl n1 join-token -q worker)" --advertise-addr 192.168.77.5 192.168.77.1:2377
 check "it is ready" within 15 node_is n5 ready
@@ -141,7 +141,7 @@ check "a node is removed by force" ctl n1 node rm --force n4
 check "its containers are gone" within 15 is 0 count_containers n4
 check "all tasks run elsewhere" within 15 runs n1 shop_web 20
 
-echo "== a manager that is stopped before it has joined"
+echo "== a manager is stopped before it has joined"
 cat >"$work/mute.py" <<'E' # accepts a connection, and never answers
 import socket, sys, time
 s = socket.create_server(("127.0.0.1", 2399))

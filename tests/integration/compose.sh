@@ -1,6 +1,6 @@
 #!/bin/bash
-# A typical `docker compose` project: .env, container names, missing bind folders, two YAML documents, a one-off
-# service, several image tags, an include and a profile.
+# A typical `docker compose` project: .env, container names, bind mounts of missing folders, two YAML documents, a
+# one-off service, several image tags, an include and a profile.
 set -uo pipefail
 LAB=${LAB:-tcompose}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -43,7 +43,7 @@ deploy() { ctl n1 stack deploy --build app; }
 migrate_log() { cat data/runs; }
 check "deploy finds the file without -c" sh -c "'$lab' ctl n1 stack deploy --build app >output 2>&1 || { cat output; false; }"
 check "an unset variable is reported" grep 'compose.yaml:.*"NOBODY_SET_THIS" variable is not set' output
-check "a warning says that a bind folder differs from node to node" \
+check "a warning says that a bind mount's source differs from node to node" \
 	grep 'compose.yaml:7:15: services.db.volumes\[0\]: this is a different folder on each node' output
 check "the web service runs" within 10 runs n1 app_web 1
 for name in app-migrate:latest app/once:1 app/once:2; do
@@ -56,9 +56,9 @@ printf 'FROM busybox\nCMD echo %s >>/data/runs\n' two >Once
 check "a changed job is deployed" deploy
 check "the job runs again" is "$(printf 'one\ntwo')" migrate_log
 check "the variables from env_file are set" is "two words two words" ctl n1 exec app_db sh -c 'echo $QUOTED $MORE'
-check "the missing bind folder was created" test -d "$work/app/data"
+check "the bind mount's missing source folder was created" test -d "$work/app/data"
 check "the included service runs" within 10 runs n1 app_cache 1
-check "the included service has its own folders" test -d "$work/app/infra/state"
+check "the included service's paths are relative to its own file" test -d "$work/app/infra/state"
 check "stack config prints an equivalent stack" says '^No changes' sh -c \
 	"'$lab' ctl n1 stack config | '$lab' ctl n1 stack deploy --build -c - app"
 check "a service with an inactive profile is not created" says 'no such' ctl n1 service ps app_debug

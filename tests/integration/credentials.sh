@@ -44,9 +44,9 @@ check "login succeeds" login gordon $password
 check "config.json is readable only by its owner" is 600 stat -c %a "$DOCKER_CONFIG/config.json"
 check "the stack is deployed" ctl n1 stack deploy -d --with-registry-auth -c "$work/stack.yml" s
 check "it runs on every node" within 60 runs n1 s_web 2
-check "one registry is known" is "$reg" ctl n1 registry ls --format '{{.Name}}'
+check "the cluster lists one registry" is "$reg" ctl n1 registry ls --format '{{.Name}}'
 check "the password is never shown" not says "$(auth_of $password)" ctl n1 registry inspect $reg
-check "no disk holds it in plaintext" \
+check "no disk holds the password in plaintext" \
 	not grep -rqsF -e "$(auth_of $password)" -e $password "/var/lib/swarm-lab/$LAB" "$run"
 "$lab" kill n2 agent
 "$lab" start n2
@@ -59,7 +59,7 @@ mkdir "$work/bin"
 cat >"$work/bin/docker-credential-lab" <<SH
 #!/bin/sh
 read -r server || [ -n "\$server" ]
-echo "\$1 \$server" >>$work/asked
+echo "\$1 \$server" >>$work/helper-calls
 echo '{"ServerURL": "'\$server'", "Username": "gordon", "Secret": "$password"}'
 SH
 chmod +x "$work/bin/docker-credential-lab"
@@ -67,7 +67,7 @@ echo '{"credHelpers": {"'$reg'": "lab"}}' >"$DOCKER_CONFIG/config.json"
 check "the credentials are removed from the cluster" ctl n1 registry rm $reg
 check "no registry is listed" is "" ctl n1 registry ls --format '{{.Name}}'
 check "a credential helper is called" env PATH="$work/bin:$PATH" timeout "$(scaled 60)" "$lab" ctl n1 stack deploy --with-registry-auth -c "$work/stack.yml" s
-check "the helper is called with Docker's protocol" is "get $reg" head -n 1 "$work/asked"
+check "the helper is called with Docker's protocol" is "get $reg" head -n 1 "$work/helper-calls"
 check "its credentials are sent to the nodes" is "$reg" ctl n1 registry ls --format '{{.Name}}'
 check "login --cluster works with a helper configured" login gordon $password --cluster
 check "logout succeeds" ctl n1 logout --cluster $reg

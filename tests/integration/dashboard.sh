@@ -28,7 +28,7 @@ check "a viewer reads logs" within 120 says hello with_context wall service logs
 check "status exits with 0" within 60 with_context wall status
 for command in "service rm web" "exec web true" "join-token manager" "operator issue other"; do
 	# shellcheck disable=SC2086
-	check "a viewer is refused: $command" within 60 says "is read-only" with_context wall $command
+	check "a viewer may not run: $command" within 60 says "is read-only" with_context wall $command
 done
 
 echo "== the dashboard's server"
@@ -37,7 +37,7 @@ check "a writable dashboard starts" serve write ann --write
 check "a writable dashboard with a viewer's context starts" serve wall wall --write
 check "all three listen on the loopback address only" \
 	is 3 sh -c "ip netns exec swl-$LAB ss -Hltnp | grep -c ' 127.0.0.1:.*swarmctl'"
-check "wrong hosts, origins, keys and frames are refused" within 180 browse readonly hostile
+check "requests with a bad Host, Origin, key or WebSocket frame are refused" within 180 browse readonly hostile
 check "a wrong key is reported in the terminal" grep -q "wrong key" "$work/readonly.log"
 check "the overview counts the tasks" within 60 says '"headline":"1 of 1 task is running."' \
 	browse readonly Overview '{"once":true}'
@@ -57,7 +57,8 @@ check "the event names the operator who removed it" within 120 says "service rem
 echo "== node failures"
 "$lab" kill n3 all
 for node in n1 n2; do
-	check "status on $node names the silent manager" within 120 says "No answer from n3\." ctl $node status
+	check "status on $node names the manager that does not answer" \
+		within 120 says "No answer from n3\." ctl $node status
 done
 check "status names the node that is down" within 120 says "^n3 is down" ctl n1 status
 check "status exits with 1" not ctl n1 status

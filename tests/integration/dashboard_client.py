@@ -16,7 +16,7 @@ UPGRADE = {"Origin": f"http://{link.netloc}", "Connection": "Upgrade", "Upgrade"
 
 
 class Request:
-    """An HTTP request and the head of its response. After an upgrade, it sends and receives WebSocket frames."""
+    """An HTTP request, with the status and headers of its response. After an upgrade, it carries WebSocket frames."""
 
     def __init__(self, line, headers):
         self.socket = socket.create_connection((link.hostname, link.port), timeout=120)

@@ -7,7 +7,7 @@ LAB=${LAB:-tdata}
 start 3 1
 task_node() { ctl n1 service ps "$1" --filter desired-state=running --format '{{.Node}}' | head -n 1; }
 # The tasks append a row to /data/rows each time they start, so the number of rows shows whether the data has survived.
-rows() { ctl n1 exec "$1" cat /data/rows 2>/dev/null | wc -l; }
+count_rows() { ctl n1 exec "$1" cat /data/rows 2>/dev/null | wc -l; }
 cat >"$work/s.yml" <<'Y'
 services:
   db:
@@ -28,7 +28,7 @@ Y
 check "the stack is deployed" ctl n1 stack deploy -c "$work/s.yml" s
 data_node=$(task_node s_db)
 check "services that share a volume are on one node" is "$data_node" task_node s_reader
-check "the database has a row" within 5 is 1 rows s_db
+check "the database has a row" within 5 is 1 count_rows s_db
 
 echo "== a volume shared by two services"
 cat >"$work/two.yml" <<'Y'
@@ -52,13 +52,13 @@ check "a service whose volume is only a cache moves to another node" within 15 r
 "$lab" start "$data_node"
 check "the database runs again when its node returns" within 30 runs n1 s_db 1
 check "it runs on its original node" is "$data_node" task_node s_db
-check "the database has its old row and a new one" within 5 is 2 rows s_db
+check "the database has its old row and a new one" within 5 is 2 count_rows s_db
 
 echo "== removing a stack keeps its data"
 check "the stack is removed" ctl n1 stack rm s
 check "the stack is deployed again" ctl n1 stack deploy -c "$work/s.yml" s
 check "it runs where the data is" is "$data_node" task_node s_db
-check "the database has three rows" within 5 is 3 rows s_db
+check "the database has three rows" within 5 is 3 count_rows s_db
 check "volume inspect shows the node" says "\"Node\": \"$data_node\"" ctl n1 volume inspect s_db
 check "volume inspect shows the last task that used it" \
 	says '"LastUsedBy": "s_(db|reader).1"' ctl n1 volume inspect s_db
@@ -67,12 +67,12 @@ echo "== the node is drained"
 check "draining prints the tasks that will have to wait" \
 	says "s_(db|reader).1 has its data .volume s_db. on this node, and will wait" \
 	ctl n1 node update --availability drain "$data_node"
-check "the node is empty" within 30 is 0 count_containers "$data_node"
+check "the node runs no containers" within 30 is 0 count_containers "$data_node"
 check "the task waits and reports why" within 30 says "is not accepting tasks .availability drain" \
 	ctl n1 service ps --no-trunc s_db
 ctl n1 node update --availability active "$data_node" >/dev/null 2>&1
 check "it runs again when the node is active" within 30 runs n1 s_db 1
-check "the database has four rows" within 5 is 4 rows s_db
+check "the database has four rows" within 5 is 4 count_rows s_db
 
 echo "== abandoning the data"
 "$lab" kill "$data_node" all
@@ -81,16 +81,16 @@ check "the task waits and reports why" within 10 says "swarmctl volume forget" c
 check "node rm names the volumes in use" says "has volumes that are in use: s_db" ctl n1 node rm "$data_node"
 check "volume forget succeeds" ctl n1 volume forget s_db
 check "the database starts on another node" within 20 runs n1 s_db 1
-check "its volume starts empty" within 5 is 1 rows s_db
+check "its volume starts empty" within 5 is 1 count_rows s_db
 
-echo "== slots"
+echo "== one volume per slot"
 check "a service starts with one volume per slot" ctl n1 service create --name q --replicas 3 --mount 'type=volume,source=q-{{.Task.Slot}},target=/data' busybox sh -c 'date >>/data/rows; sleep 1000000'
 before=$(ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort)
 ctl n1 service scale q=0 >/dev/null
 check "the service is scaled down and up again" ctl n1 service scale q=3
 check "each slot is on the same node as before" is "$before" \
 	sh -c "'$lab' ctl n1 service ps q --filter desired-state=running --format '{{.Name}} {{.Node}}' | sort"
-check "the slot has kept its rows" within 5 is 2 rows q.2
+check "a slot has kept its data" within 5 is 2 count_rows q.2
 
 echo "== anonymous volumes"
 check "a task with an anonymous volume starts" ctl n1 service create --name anon --mount type=volume,target=/x busybox sleep 1000000

@@ -4,7 +4,7 @@ set -uo pipefail
 LAB=demo
 SWARM_MONITOR= # use the default monitoring period, which gives the shop's servers time to start listening
 here=$(dirname "$(readlink -f "$0")")
-! LAB=$LAB "$here/../../deploy/lab" status >/dev/null 2>&1 || { echo "skipped: a demo is up on this host"; exit 77; }
+! LAB=$LAB "$here/../../deploy/lab" status >/dev/null 2>&1 || { echo "skipped: a demo is already running"; exit 77; }
 . "$here/lib.sh"
 
 check "the demo runs" sh -c "'$top/deploy/demo' >'$work/first'"
@@ -23,7 +23,7 @@ check "the README's build command works with a relative path" ctl n1 image build
 check "the README's deploy command works with a relative path" ctl n1 stack deploy -c deploy/shop/stack.yml shop
 
 echo "== the lab's processes are killed, but its files remain"
-# The file n1/holder has the pid of the process that keeps n1's namespaces alive. Overwrite it with the pid of an
+# The file n1/holder holds the pid of the process that keeps n1's namespaces alive. Overwrite it with the pid of an
 # unrelated process, as if that pid had been reused. The lab must not kill that process.
 sleep 1000 &
 bystander=$!

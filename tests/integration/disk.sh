@@ -13,8 +13,8 @@ mount -t tmpfs -o size=96m,mode=711 images "$images"
 
 build() { ctl "$1" image build --progress plain "${@:2}"; }
 build_inline() { printf '%b' "$2" | build "$1" "${@:3}" -; } # NODE DOCKERFILE ARGS...: builds without a context
-fails_disk_full() { says 'no space left|disk.*full|not enough disk' not "$@"; }
-not() { if "$@"; then echo "it worked"; return 1; fi; }
+fails_for_lack_of_space() { says 'no space left|disk.*full|not enough disk' not "$@"; }
+not() { if "$@"; then echo "unexpected success"; return 1; fi; }
 no_partial_files() { [ -z "$(ls "$images/tmp" "$run/n2/run/build/bundles" "$run/n2/run/build/mounts" | grep -v ':$' | grep .)" ]; }
 has_image() { ctl n2 image ls --format '{{.Repository}}:{{.Tag}}' | sed 's|^docker.io/library/||' | grep -x "$1"; }
 lacks_image() { ! has_image "$1"; }
@@ -34,26 +34,28 @@ start 2 1
 check "a small image is built" build n1 -q -t small "$work/small"
 build_noise_image big 110
 ctl n1 image tag big:1 "$registry/disk/big:1" && ctl n1 image push "$registry/disk/big:1" >/dev/null
-check "a copy is made that only the registry has" nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
+check "the image is copied to a name that only the registry knows" \
+	nsenter --net="/run/netns/swl-$LAB-reg" skopeo copy -q --src-tls-verify=false \
 	--dest-tls-verify=false "docker://$registry/disk/big:1" "docker://$registry/other/big:1"
 ctl n1 service create -q -d --name steady --constraint node.hostname==n2 small >/dev/null
 check "a service runs the small image" within 20 runs n1 steady 1
 
 echo "== operations that need more space than is free"
-check "a pull from a node fails" fails_disk_full ctl n2 image pull big:1
-check "a pull from a registry fails" fails_disk_full ctl n2 image pull "$registry/other/big:1"
+check "a pull from a node fails" fails_for_lack_of_space ctl n2 image pull big:1
+check "a pull from a registry fails" fails_for_lack_of_space ctl n2 image pull "$registry/other/big:1"
 ctl n1 image save big:1 >"$work/big.tar"
-check "a load fails" fails_disk_full sh -c "'$lab' ctl n2 image load <'$work/big.tar'"
-check "a build with a large context fails" fails_disk_full build n2 "$work/big"
+check "a load fails" fails_for_lack_of_space sh -c "'$lab' ctl n2 image load <'$work/big.tar'"
+check "a build with a large context fails" fails_for_lack_of_space build n2 "$work/big"
 check "the error is reported before the upload" says 'not enough disk space on the builder: .* 110 MiB, .* are free.*dockerignore' build n2 "$work/big"
-check "a RUN step fails" fails_disk_full build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
+check "a RUN step fails" \
+	fails_for_lack_of_space build_inline n2 'FROM small\nRUN dd if=/dev/zero of=/zeros bs=1M count=200\n'
 check "no partial result is kept" within 10 no_partial_files
 check "an image that fits is built" build_inline n2 'FROM small\nRUN echo fits > /fits\n' -t fits
 check "an image is built, to be pushed later" build_inline n2 'FROM small\nRUN head -c 12000000 /dev/urandom > /noise\n' -t "$registry/disk/noise:1"
 head -c 200000000 /dev/zero >"$images/filler" 2>/dev/null
-check "disk full: a build fails" fails_disk_full build_inline n2 'FROM small\nRUN echo more > /more\n'
-check "disk full: a push fails" fails_disk_full ctl n2 image push "$registry/disk/noise:1"
-check "disk full: a pull fails" fails_disk_full ctl n2 image pull "$registry/other/big:1"
+check "disk full: a build fails" fails_for_lack_of_space build_inline n2 'FROM small\nRUN echo more > /more\n'
+check "disk full: a push fails" fails_for_lack_of_space ctl n2 image push "$registry/disk/noise:1"
+check "disk full: a pull fails" fails_for_lack_of_space ctl n2 image pull "$registry/other/big:1"
 check "disk full: an image can still be saved" sh -c "'$lab' ctl n2 image save small | tar -tO >/dev/null"
 check "disk full: images can still be listed" has_image small:latest
 check "the service keeps running" runs n1 steady 1
@@ -67,17 +69,17 @@ check "a build works again" within 10 build_inline n2 'FROM small\nRUN echo more
 check "no partial result is kept" within 10 no_partial_files
 
 echo "== build cache folders"
-cached_file() { ls -d "$images"/cache/*/x; } # prints the path of the file that the builds below write to their cache
-not_cached() { ! cached_file; }
+find_cached_file() { ls -d "$images"/cache/*/x; } # prints the path of the file that the builds below cache
+not_cached() { ! find_cached_file; }
 prune_says() { says "$1" ctl n2 image prune --build-cache; }
 build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x; until [ -e /c/go ]; do sleep 0.1; done\n' >"$work/slow.log" 2>&1 &
 slow=$!
-check "a running build uses a cache folder" within 20 cached_file
-check "a prune does not remove it" prune_says 'and 0 cache folders'
-check "the folder still exists" cached_file
-touch "$(dirname "$(cached_file)")/go" # lets the build finish
+check "a running build uses a cache folder" within 20 find_cached_file
+check "a prune does not remove the folder" prune_says 'and 0 cache folders'
+check "the folder still exists" find_cached_file
+touch "$(dirname "$(find_cached_file)")/go" # lets the build finish
 check "the build completes" wait $slow
-check "then a prune removes it" prune_says 'and 1 cache folder$'
+check "now a prune removes the folder" prune_says 'and 1 cache folder$'
 check "it is gone" not_cached
 check "a build with a private cache succeeds" build_inline n2 'FROM small\nRUN --mount=type=cache,sharing=private,target=/c echo mine > /c/x\n'
 check "the build leaves no partial copy" within 10 no_partial_files
@@ -90,7 +92,7 @@ for i in one two three four; do build_noise_image $i 19; done
 ctl n1 service create -q -d --name kept --constraint node.hostname==n1 one:1 >/dev/null
 check "a service has two revisions" ctl n1 service update -d --image two:1 kept
 check "a build creates a cache folder" build_inline n2 'FROM small\nRUN --mount=type=cache,target=/c echo kept > /c/x\n'
-check "the cache folder is kept" cached_file
+check "the cache folder is kept" find_cached_file
 check "an image that no other node has is built" build_inline n2 'FROM small\nRUN head -c 3000000 /dev/urandom > /noise\n' -t own:1
 for i in one two three; do check "there is room for image $i:1" ctl n2 image pull $i:1; done
 for i in one two three; do check "image $i:1 is present" has_image $i:1; done
@@ -103,7 +105,8 @@ done
 check "the removed image is pulled again" ctl n2 image pull three:1
 check "now the other unreferenced image is removed" within 20 lacks_image four:1
 for i in one two three own; do check "image '$i' is kept" has_image $i:1; done
-check "the source node keeps all its images" is 4 sh -c "'$lab' ctl n1 image ls --format '{{.Repository}}' | grep -cE '(^|/)(one|two|three|four)\$'"
+check "n1, which built the images, keeps them all" \
+	is 4 sh -c "'$lab' ctl n1 image ls --format '{{.Repository}}' | grep -cE '(^|/)(one|two|three|four)\$'"
 check "the agent logged that the disk was above the watermark" grep -q 'above the watermark' "$run/n2/agent.log"
 
 finish

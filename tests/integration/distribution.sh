@@ -10,7 +10,10 @@ LAB=${LAB:-tdist}
 ctl() { "$lab" ctl "$@"; }
 registry=192.168.77.250:5000
 image_dir() { echo "/var/lib/swarm-lab/$LAB/$1/images"; }
-id_of() { ctl "$1" image ls --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}}' | awk -v n="$2" '$1 ~ n { print $2; exit }'; }
+image_id_on() { # NODE IMAGE
+	ctl "$1" image ls --no-trunc --format '{{.Repository}}:{{.Tag}} {{.ID}}' |
+		awk -v n="$2" '$1 ~ n { print $2; exit }'
+}
 remove_image() { ctl "$1" image rm "$2" >/dev/null 2>&1; ctl "$1" image prune -a --build-cache >/dev/null 2>&1; } # NODE IMAGE
 lacks_image() { ! ctl "$1" image ls --format '{{.Repository}}' | grep -q "$2"; }
 
@@ -20,14 +23,14 @@ dd if=/dev/urandom of="$work/root/noise" bs=1M count=24 2>/dev/null
 tar -C "$work/root" -cf "$work/ctx/rootfs.tar" .
 printf 'FROM scratch\nADD rootfs.tar /\nENV PATH=/bin\nCOPY <<E /etc/made\nhere\nE\nCMD ["sleep","100000"]\n' >"$work/ctx/Dockerfile"
 
-start 3 3 # all are managers, because only a tag set on a manager applies cluster-wide
+start 3 3 # all are managers, because a tag applies cluster-wide only if it is set on a manager
 
 echo "== from a node to the others, without a registry"
 check "an image is built on one node" ctl n2 image build -q -t shop/app:1 "$work/ctx"
-image_id=$(id_of n2 shop/app)
+image_id=$(image_id_on n2 shop/app)
 check "another node pulls it" within 5 ctl n3 image pull shop/app:1
 check "an unknown image name is reported" says 'no node has the image.*registry' ctl n3 image pull shop/nothing:1
-check "both nodes have the same image ID" test "$(id_of n3 shop/app)" = "$image_id"
+check "both nodes have the same image ID" test "$(image_id_on n3 shop/app)" = "$image_id"
 printf 'services:\n  app:\n    image: shop/app:1\n    deploy: {mode: global}\n' >"$work/s.yml"
 check "a service using it runs on all nodes" ctl n1 stack deploy --timeout "$(scaled 30)s" -c "$work/s.yml" st
 ctl n1 stack rm st >/dev/null 2>&1
@@ -41,7 +44,7 @@ bytes_received() { on n3 awk '/eth0:/ { print $2 }' /proc/net/dev; }
 # An incomplete download is kept in the folder "part".
 part_size() { stat -c %s "$(image_dir n3)"/part/* 2>/dev/null | sort -n | tail -n 1; }
 part_exceeds() { [ "$(part_size)" -gt "$1" ]; }
-begin_pull() { # TITLE: starts a pull on n3, waits until 8 MB have arrived, and sets $client to the pull's pid
+start_slow_pull() { # TITLE: starts a pull on n3, waits until 8 MB have arrived, and sets $client to the pull's pid
 	remove_image n3 shop/app:1
 	within 10 lacks_image n3 shop/app
 	before=$(bytes_received)
@@ -49,7 +52,7 @@ begin_pull() { # TITLE: starts a pull on n3, waits until 8 MB have arrived, and 
 	client=$!
 	check "$1: the transfer has started" within 20 part_exceeds 8000000
 }
-sent_once() { # succeeds if n3 has received only slightly more than the layer's size since begin_pull
+layer_was_sent_once() { # succeeds if n3 has received only slightly more than the layer's size since start_slow_pull
 	local got=$(($(bytes_received) - before))
 	echo "received $got bytes for a layer of $layer_size"
 	[ $got -gt "$layer_size" ] && [ $got -lt $((layer_size + layer_size / 10 + 1000000)) ]
@@ -59,27 +62,27 @@ layer_is_intact() { cmp "$work/root/noise" "$(image_dir n3)"/l/*/noise; }
 remove_image n1 loaded:1; remove_image n1 shop/app:1; remove_image n3 loaded:1
 on n2 tc qdisc add dev eth0 root tbf rate 24mbit burst 64kb latency 50ms
 
-begin_pull "the receiver is killed"
+start_slow_pull "the receiver is killed"
 "$lab" kill n3 agent
 wait $client
 "$lab" start n3 >/dev/null || bad "n3 does not start"
 check "the next pull resumes" within 20 ctl n3 image pull shop/app:1
-check "no byte was sent twice" sent_once
+check "no byte was sent twice" layer_was_sent_once
 check "the received image is correct" layer_is_intact
 
-begin_pull "the sender is killed"
+start_slow_pull "the sender is killed"
 "$lab" kill n2 agent
 "$lab" start n2 >/dev/null || bad "n2 does not start"
 check "the same pull resumes" wait $client
-check "no byte was sent twice" sent_once
+check "no byte was sent twice" layer_was_sent_once
 check "the received image is correct" layer_is_intact
 
-begin_pull "the connection is lost"
+start_slow_pull "the connection is lost"
 "$lab" cut n2 n3
 check "the receiver closes the connection" within 30 disconnected
 "$lab" heal
 check "the same pull resumes" wait $client
-check "no byte was sent twice" sent_once
+check "no byte was sent twice" layer_was_sent_once
 check "the received image is correct" layer_is_intact
 on n2 tc qdisc del dev eth0 root
 check "n1 pulls the image again" ctl n1 image pull shop/app:1
@@ -89,7 +92,7 @@ remove_image n3 shop/app:1; remove_image n3 loaded:1
 check "the image is removed from n3" within 10 lacks_image n3 shop/app
 for f in "$(image_dir n2)"/l/*/noise; do printf 'x' | dd of="$f" conv=notrunc bs=1 seek=4711 2>/dev/null; done
 check "another node is asked instead" within 10 ctl n3 image pull shop/app:1
-check "the received image is correct" test "$(id_of n3 shop/app)" = "$image_id"
+check "the received image is correct" test "$(image_id_on n3 shop/app)" = "$image_id"
 check "the content is correct" sh -c "cmp $work/root/noise $(image_dir n3)/l/*/noise"
 remove_image n1 shop/app:1; remove_image n1 loaded:1; remove_image n3 shop/app:1
 within 10 lacks_image n1 shop/app
@@ -98,7 +101,7 @@ check "the log names the node that sent the corrupt layer" \
 	grep -q 'a node sent a damaged layer.*192.168.77.2:' "$run/n3/agent.log"
 check "no corrupt data is kept" sh -c "[ -z \"\$(ls $(image_dir n3)/tmp)\" ]"
 
-echo "== registry and nodes"
+echo "== a registry and nodes as alternative sources"
 check "a rebuild repairs the corrupt layer" ctl n2 image build -q --no-cache -t "$registry/team/app:1" "$work/ctx"
 check "the image is pushed" ctl n2 image push "$registry/team/app:1"
 check "a second push sends nothing" says 'already exists' ctl n2 image push "$registry/team/app:1"
@@ -106,10 +109,11 @@ ctl n2 image tag "$registry/team/app:1" "$registry/team/copy:1"
 check "a push under another name reuses the layers" says 'Mounted|already exists' ctl n2 image push "$registry/team/copy:1"
 check "skopeo accepts the pushed image" \
 	nsenter --net="/run/netns/swl-$LAB-reg" skopeo inspect --tls-verify=false "docker://$registry/team/app:1"
-check "a node pulls from the registry when the source node is down" sh -c "'$lab' kill n2 agent; '$lab' ctl n1 image pull $registry/team/app:1; rc=\$?; '$lab' start n2; exit \$rc"
+check "the registry is used when the node that built the image is down" \
+	sh -c "'$lab' kill n2 agent; '$lab' ctl n1 image pull $registry/team/app:1; rc=\$?; '$lab' start n2; exit \$rc"
 kill -9 "$(cat "$run/registry.pid")" 2>/dev/null
 check "a node pulls from its peers when the registry is down" within 10 ctl n3 image pull "$registry/team/app:1"
-check "both nodes have the same image ID" test "$(id_of n3 team/app)" = "$(id_of n1 team/app)"
+check "both nodes have the same image ID" test "$(image_id_on n3 team/app)" = "$(image_id_on n1 team/app)"
 
 echo "== kill -9 during pulls"
 for i in $(seq "${KILLS:-6}"); do

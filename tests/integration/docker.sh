@@ -1,11 +1,11 @@
 #!/bin/bash
-# A Docker swarm and ours on the same hosts: neither harms the other. Docker's services publish their ports in host
-# mode, because its mesh needs IPVS, which not every kernel has.
+# A Docker swarm and our cluster run on the same hosts without harming each other. Docker's services publish their ports
+# in host mode, because its routing mesh needs IPVS, which not every kernel has.
 set -uo pipefail
 LAB=${LAB:-docker}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 # The arguments are sections of packages.list; Docker is in "peer". Exit status 77 marks the test as skipped.
-"$top/deploy/install-deps" build run lab peer || { echo "skipped: its packages can't be installed"; exit 77; }
+"$top/deploy/install-deps" build run lab peer || { echo "skipped: Docker can't be installed"; exit 77; }
 registry=192.168.77.250:5000
 outside_ip=192.168.77.254
 
@@ -88,7 +88,8 @@ check "Docker starts a service" create_docker_service first one 8000
 check "Docker's service works" within 20 docker_works first one 8000
 
 echo "== our cluster starts second"
-check "our manager listens on port 2387, because Docker's has 2377" says 'join --token [^ ]+ 192.168.77.1:2387' ctl n1 init --advertise-addr 192.168.77.1
+check "our manager listens on port 2387, because Docker's uses 2377" \
+	says 'join --token [^ ]+ 192.168.77.1:2387' ctl n1 init --advertise-addr 192.168.77.1
 check "a second node joins our cluster" ctl n2 join --advertise-addr 192.168.77.2 --token "$(ctl n1 join-token -q manager)" 192.168.77.1:2387
 cat >"$work/stack.yml" <<'YML'
 services:
@@ -116,20 +117,20 @@ services:
     deploy: { replicas: 0 }
 YML
 cat >"$work/clients.py" <<'PY'
-"""Asks both nodes in turn until a file appears; prints the numbers of requests and failures."""
+"""Sends requests to the two nodes in turn until a file appears, then prints the numbers of requests and failures."""
 import os, socket, sys, time
-asked = failed = 0
+sent = failed = 0
 end = time.monotonic() + 300
 while not os.path.exists(sys.argv[1]) and time.monotonic() < end:
-    asked += 1
+    sent += 1
     try:
-        with socket.create_connection((f"192.168.77.{1 + asked % 2}", 8000), timeout=3) as s:
+        with socket.create_connection((f"192.168.77.{1 + sent % 2}", 8000), timeout=3) as s:
             s.sendall(b"GET / HTTP/1.0\r\n\r\n")
             failed += not s.recv(1)
     except OSError:
         failed += 1
     time.sleep(0.005)
-print(asked, "asked,", failed, "failed")
+print(sent, "requests,", failed, "failed")
 PY
 check "our service is deployed with 0 replicas on the port that Docker publishes" ctl n1 stack deploy -c "$work/move.yml" m
 check "Docker still answers" within 5 docker_works first one 8000
@@ -139,7 +140,7 @@ check "our service is scaled to two tasks" ctl n1 service scale m_web=2
 check "Docker no longer answers" within 5 not docker_works first one 8000
 touch "$work/moved"
 wait $clients
-check "each client was answered: $(cat "$work/clients")" grep -q ' 0 failed' "$work/clients"
+check "every request was answered: $(cat "$work/clients")" grep -q ' 0 failed' "$work/clients"
 check "the stack is removed" ctl n1 stack rm m
 check "Docker answers again" within 10 docker_works first one 8000
 

@@ -6,7 +6,7 @@ LAB=${LAB:-tdfile}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 . "$top/deploy/lib/images.sh"
 
-# build_produces TITLE EXPECTATION... -- ARGS...: builds the Dockerfile on stdin and checks the resulting files.
+# build_produces TITLE EXPECTATION... -- ARGS...: builds the Dockerfile from stdin, and checks the resulting files.
 # An expectation is either "path=content" (the file has this content) or "path!" (the file does not exist).
 build_produces() {
 	local title=$1 expectations=() e got
@@ -21,7 +21,7 @@ build_produces() {
 	for e in "${expectations[@]}"; do
 		got=$(cat "$work/o/${e%%=*}" 2>&1)
 		case $e in
-		*!) [ -e "$work/o/${e%!}" ] && { bad "$title: ${e%!} is there"; return; } ;;
+		*!) [ -e "$work/o/${e%!}" ] && { bad "$title: ${e%!} should not exist"; return; } ;;
 		*) [ "$got" = "${e#*=}" ] || { bad "$title: ${e%%=*} contains '$got', expected '${e#*=}'"; return; } ;;
 		esac
 	done
@@ -34,7 +34,11 @@ refused() { # TITLE PATTERN ARGS...: expects the Dockerfile on stdin to be refus
 		bad "$title: it was accepted"
 		return
 	fi
-	if grep -qE "$pattern" "$work/out"; then ok "$title"; else bad "$title: printed $(tail -n 1 "$work/out")"; fi
+	if grep -qE "$pattern" "$work/out"; then
+		ok "$title"
+	else
+		bad "$title: unexpected output: $(tail -n 1 "$work/out")"
+	fi
 }
 
 ctx=$work/ctx
@@ -115,16 +119,16 @@ FROM base
 RUN --mount=type=cache,id=twice,sharing=locked,target=/c --mount=type=cache,id=twice,target=/d touch /c/x && ls /d > /out
 D
 # Prints the path of the file that hold_cache's build creates in its cache. Fails if there is none.
-hold_marker() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
-# hold_cache SHARING: starts a build that holds a cache in this mode until a file named "go" appears in the cache. The
-# build fails if none appears within 300 s. Sets $holder to the client's pid.
+find_marker_file() { ls /var/lib/swarm-lab/"$LAB"/n1/images/cache/*/in; }
+# hold_cache SHARING: starts a build that holds a cache in this sharing mode until a file named "go" appears there. The
+# build fails if that takes more than 300 s. Sets $holder to the client's pid.
 hold_cache() {
 	ctl n1 image build --no-cache --progress plain -f - "$work/other" >"$work/hold.log" 2>&1 <<D &
 FROM base
 RUN --mount=type=cache,id=of-$1,sharing=$1,target=/c touch /c/in; i=0; until [ -e /c/go ] || [ \$i = 3000 ]; do sleep 0.1; i=\$((i + 1)); done; rm /c/in /c/go
 D
 	holder=$!
-	check "a step holds a $1 cache" within 20 hold_marker
+	check "a step holds a $1 cache" within 20 find_marker_file
 }
 hold_cache shared
 build_produces "cache: two builds use a shared cache at once" out=in -- "$ctx" <<'D'
@@ -137,7 +141,7 @@ build_produces "cache: a second build gets its own private cache" out= -- "$ctx"
 FROM base
 RUN --mount=type=cache,id=of-private,sharing=private,target=/c ls /c > /out; touch /c/other
 D
-touch "$(dirname "$(hold_marker)")/go"
+touch "$(dirname "$(find_marker_file)")/go"
 check "the first build succeeds" wait $holder
 hold_cache locked
 ctl n1 image build --progress plain -f - "$ctx" >"$work/second.log" 2>&1 <<'D' &
@@ -147,7 +151,7 @@ D
 second=$!
 check "cache: a second build waits for a locked cache, and says so" \
 	within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
-touch "$(dirname "$(hold_marker)")/go"
+touch "$(dirname "$(find_marker_file)")/go"
 check "the first build succeeds" wait $holder
 check "then the second build succeeds" wait $second
 hold_cache locked
@@ -159,7 +163,7 @@ second=$!
 within 60 grep -q 'waiting for the cache of-locked' "$work/second.log"
 kill -TERM $(ps -o pid= --ppid $second)
 check "a waiting build can be cancelled" within 30 grep -q cancelled "$work/second.log"
-touch "$(dirname "$(hold_marker)")/go"
+touch "$(dirname "$(find_marker_file)")/go"
 check "the first build succeeds" wait $holder
 build_produces "several mounts work together for a non-root user" "out=one 6 9" -- --secret "id=key,src=$work/key" "$ctx" <<'D'
 FROM base
@@ -188,7 +192,7 @@ refused "a wrong checksum is refused" 'sha256:[0-9a-f]+' "$ctx" <<D
 FROM base
 ADD --checksum=sha256:$(printf '0%.0s' $(seq 64)) $url/file.txt /a
 D
-refused "a missing source is an error" '404' "$ctx" <<D
+refused "a URL that returns 404 is an error" '404' "$ctx" <<D
 FROM base
 ADD $url/nosuch /a
 D
@@ -197,7 +201,7 @@ FROM base
 ADD http://192.168.77.250:9/x /a
 D
 cp "$work/web/file.tgz" "$ctx/"
-build_produces "an archive from the context is unpacked, one from a URL is not" a/file.txt=fetched -- "$ctx" <<D
+build_produces "an archive from the context is unpacked, but one from a URL is not" a/file.txt=fetched -- "$ctx" <<D
 FROM base
 ADD file.tgz /a/
 ADD $url/file.tgz /b/
@@ -290,11 +294,11 @@ FROM base
 ONBUILD COPY src/1.txt /from-child
 ONBUILD RUN echo triggered > /ran
 D
-build_produces "ONBUILD runs in the child" from-child=one ran=triggered -- "$ctx" <<'D'
+build_produces "ONBUILD runs in a child image" from-child=one ran=triggered -- "$ctx" <<'D'
 FROM parent
 RUN test -f /ran
 D
-build_produces "ONBUILD does not run in the grandchild" ran! -- "$ctx" <<'D'
+build_produces "ONBUILD does not run in a grandchild image" ran! -- "$ctx" <<'D'
 FROM parent AS child
 RUN rm /ran /from-child
 FROM child
@@ -343,9 +347,9 @@ for i in range(200000):
 # Counts how often the agent has lost its session with the manager.
 count_detaches() { grep -c '"detached"' "$run/n1/agent.log"; }
 before=$(count_detaches)
-build_produces "200,000 different files are accepted" out=taken -- "$run/many" <<'D'
+build_produces "200,000 different files are accepted" out=accepted -- "$run/many" <<'D'
 FROM base
-RUN echo taken > /out
+RUN echo accepted > /out
 D
 check "the node stayed up throughout" is "$before" count_detaches
 rm -r "$run/many"
@@ -356,7 +360,8 @@ python3 -c 'import socket, sys; socket.socket(socket.AF_UNIX).bind(sys.argv[1])'
 touch "$work/odd/new
 line" "$work/odd/ü and space" "$work/odd/"$'\xff\xfe'
 ln -s nowhere "$work/odd/dangling"
-build_produces "odd names and dangling links are copied, but special files are not" out=4 x/fifo! x/device! x/socket! -- "$work/odd" <<'D'
+build_produces "unusual names and dangling links are copied, but special files are not" \
+	out=4 x/fifo! x/device! x/socket! -- "$work/odd" <<'D'
 FROM base
 COPY . /x
 RUN find /x -mindepth 1 -print0 | tr -dc '\0' | wc -c > /out

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Another program changes our nftables rules, links and sysctls. The host's rules are repaired quickly, because every
-# firewall reload removes them. Everything else is repaired within half a minute.
+# Another program changes our nftables rules, links and sysctls. Our rules on the host must be repaired quickly, because
+# every firewall reload removes them. Everything else is repaired within half a minute.
 set -uo pipefail
 LAB=${LAB:-drift}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -27,19 +27,19 @@ repeatedly() { for _ in 1 2 3 4; do "$@" || return 1; done; }
 fetch_port() { nsenter --net="/run/netns/swl-$LAB" curl -sf -o /dev/null -m 1 http://192.168.77.1:8080/; }
 vip=
 fetch_vip() { in_sandbox curl -sf -o /dev/null -m 1 "http://$vip/"; }
-rules() { "$@" nft list ruleset | grep -v handle | sort; }
+list_rules() { "$@" nft list ruleset | grep -v handle | sort; } # PREFIX...: the prefix selects a network namespace
 in_gate() { on n1 nsenter --net="$run/n1/run/net/netns/gate" "$@"; }
 
-ctl n1 stack deploy -q -c "$work/stack.yml" t >/dev/null || bad "the stack is not deployed"
+ctl n1 stack deploy -q -c "$work/stack.yml" t >/dev/null || bad "the stack could not be deployed"
 vip=$(in_sandbox busybox nslookup web 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
 check "the port answers" within 10 repeatedly fetch_port
 check "the virtual address answers" within 10 repeatedly fetch_vip
-before=$(rules on n1 && rules in_gate && rules in_sandbox)
+before=$(list_rules on n1 && list_rules in_gate && list_rules in_sandbox)
 
 echo "== the host's rules"
 has_our_rules() { on n1 nft list tables | grep -qv theirs; }
 firewall_reload='flush ruleset; add table inet theirs'
-on n1 nft "$firewall_reload" # the repair takes under a second, so we can't check that this closes the port
+on n1 nft "$firewall_reload" # the repair takes under a second, too fast for us to check that the port was closed
 check "the host's rules are soon restored" within 5 has_our_rules
 check "the port answers" within 5 repeatedly fetch_port
 
@@ -57,6 +57,6 @@ done
 check "the repair keeps the other program's table on the host" on n1 nft delete table inet theirs
 check "the repair keeps the other program's table in a sandbox" in_sandbox nft delete table inet theirs
 check "the original rules are restored" is "$before" \
-	sh -c "$(declare -f rules on in_gate in_sandbox netns ctl); lab='$lab' run='$run'
-		rules on n1 && rules in_gate && rules in_sandbox"
+	sh -c "$(declare -f list_rules on in_gate in_sandbox netns ctl); lab='$lab' run='$run'
+		list_rules on n1 && list_rules in_gate && list_rules in_sandbox"
 finish

@@ -67,7 +67,7 @@ echo "== packet sizes"
 mtu=$(on n1 nsenter --net="$(netns n1 e_secretclient)" ip -o link show eth0 | sed 's/.*mtu \([0-9]*\).*/\1/')
 check "the MTU leaves room for the VXLAN and WireGuard headers (got $mtu)" test "$mtu" = 1370
 check "a full-size packet is sent unfragmented" send_datagram 1342
-check "a larger one is refused by the sender instead of being lost" bash -c "! send_datagram 1343"
+check "sending a larger packet fails, so the packet is not silently lost" bash -c "! send_datagram 1343"
 
 echo "== no failure exposes plaintext"
 wg_link=$(on n1 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*wg\):.*/\1/p')
@@ -75,7 +75,7 @@ check "there is a WireGuard interface" test -n "$wg_link"
 "$lab" kill n1 agent
 on n1 ip link del "$wg_link"
 get e_secretclient "$secret_ip" >"$work/none" 2>&1
-check "nothing arrives without that interface" test ! -s "$work/none"
+check "nothing arrives once that interface is deleted" test ! -s "$work/none"
 check "nothing was sent in plaintext" bash -c "sleep 0.5; ! grep -q payload-of-secret $work/pcap && ! nsenter --net=/run/netns/swl-$LAB tcpdump -r $work/pcap -n udp port 4790 2>/dev/null | grep -q ."
 "$lab" start n1
 check "the agent recreates the interface" \
@@ -85,12 +85,12 @@ check "traffic flows while an agent is dead" bash -c "get e_secretclient $secret
 "$lab" start n2
 check "traffic flows when the agent is back" \
 	within 10 bash -c "get e_secretclient $secret_ip | grep -q payload-of-secret-network"
-check "the WireGuard key is not in any log or on disk" \
+check "the WireGuard key is neither in a log nor on disk" \
 	bash -c "k=\$(cat /run/swarm-lab/$LAB/n1/run/net/wire.key); [ \${#k} = 44 ] &&
 	! grep -rqF \"\$k\" /run/swarm-lab/$LAB/n1/*.log /var/lib/swarm-lab/$LAB/n1"
 
 echo "== behind a firewall with the documented rules"
-check "the firewall is on" on n2 nft -f - <<NFT
+check "the firewall is enabled" on n2 nft -f - <<NFT
 table inet host {
 	chain input {
 		type filter hook input priority filter; policy drop;

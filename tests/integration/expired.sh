@@ -1,6 +1,6 @@
 #!/bin/bash
-# A cluster is powered off for 100 days, so every certificate has expired when it comes back. libfaketime moves the clocks
-# of the daemons. One worker was removed beforehand and must not be readmitted.
+# A cluster is powered off for 100 days, so every certificate has expired when it comes back. libfaketime advances the
+# daemons' clocks. One worker was removed beforehand and must not be readmitted.
 set -uo pipefail
 LAB=${LAB:-expired}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -13,7 +13,7 @@ days_left() { # NODE: prints how many days its certificate has left on day 100
 	end=$(date -d "$(openssl x509 -noout -enddate -in "/var/lib/swarm-lab/$LAB/$1/identity/cert.pem" | cut -d= -f2)" +%s)
 	echo $(((end - $(date +%s)) / 86400 - 100))
 }
-renewed() { for n; do [ "$(days_left "$n")" -ge 88 ] || return 1; done; }
+are_renewed() { for n; do [ "$(days_left "$n")" -ge 88 ] || return 1; done; }
 # ready_nodes_are "NODE...": succeeds if exactly these nodes are ready
 ready_nodes_are() {
 	is "${1// /$'\n'}" \
@@ -51,7 +51,7 @@ check "node ls shows the days left" says '^(89|90)$' ctl n1 node ls --filter nam
 echo "== 100 days later"
 SWARM_AGENT_ENV=$future_env "$lab" reboot n1 n2 n3 n4 n5 n6
 check "all nodes are ready" within 30 ready_nodes_are "n1 n2 n3 n4 n5"
-check "their certificates are new" within 10 renewed n1 n2 n3 n4 n5
+check "their certificates have been renewed" within 10 are_renewed n1 n2 n3 n4 n5
 check "the stack runs" within 30 runs n1 t_web 5
 check "the task with a volume runs on the node that has its data" within 20 is n5 nodes_of t_data
 check "the published port answers" within 10 fetch http://192.168.77.4:8080/

@@ -14,7 +14,7 @@ registry_get() { nsenter --net="/run/netns/swl-$LAB-reg" curl -sf "http://$reg/v
 within 60 registry_get "" || exit 1
 
 ctl n1 service create -q --name steady --replicas 2 busybox sleep 100000 >/dev/null
-check "a steady service runs" within 10 runs n1 steady 2
+check "an unrelated service runs" within 10 runs n1 steady 2
 
 # check_pull_error NAME IMAGE REASON [SECONDS]: creates a service with that image, checks that `service ps` and
 # `explain` show the reason, and removes the service.
@@ -26,7 +26,7 @@ check_pull_error() {
 	ctl n1 service rm "$1" >/dev/null
 }
 
-# The name of an image selects how bad_registry.py misbehaves. Each row describes its names in order.
+# The name of an image selects how bad_registry.py misbehaves. Names and descriptions are in matching order.
 #   nothere, denied, locked, broken  answers 404, 403, 401, 500
 #   tokens                           its token server answers 500
 #   limited, later                   always answers 429, with a Retry-After of 1 s (limited) or 300 s (later)
@@ -80,7 +80,7 @@ check "one node pulls an image" ctl n1 image pull $reg/busy:1
 check "when rate-limited, a second node gets the layer from the first node" timeout "$(scaled 20)" "$lab" ctl n2 image pull $reg/busy:1
 ctl n2 image pull $reg/rush:1 >"$work/rush" 2>&1 &
 rush_pid=$!
-check "both nodes pull at once and one is rate-limited: n1's pull succeeds" \
+check "when both nodes pull at once and one is rate-limited, n1's pull succeeds" \
 	timeout "$(scaled 30)" "$lab" ctl n1 image pull $reg/rush:1
 check "n2's pull finishes without waiting for the registry" timeout "$(scaled 30)" tail --pid=$rush_pid -f /dev/null
 check "n2's pull succeeds" wait $rush_pid
@@ -142,7 +142,7 @@ ctl n1 stack rm more >/dev/null
 echo "== the runtime binary is missing"
 "$lab" kill n2 all
 SWARM_AGENT_OPTIONS="$SWARM_AGENT_OPTIONS --runtime $work/late-runtime" "$lab" start n2 >/dev/null 2>&1
-check "the steady service runs elsewhere" within 20 runs n1 steady 2
+check "the unrelated service moves to the other node" within 20 runs n1 steady 2
 ctl n1 service create -d --name late --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
 check "swarmctl explain names the missing runtime" within 10 says "late-runtime" ctl n1 explain late
 ln -s "$(command -v crun)" "$work/late-runtime"
@@ -153,6 +153,6 @@ check "the download resumes where it stopped" is "$(registry_get size/stall/x)" 
 check "a pull from a silent registry times out" within 60 says "too slow|time" ctl n1 service ps --no-trunc silent
 
 echo "== other work continues"
-check "the steady service runs" within 10 runs n1 steady 2
+check "the unrelated service still runs" within 10 runs n1 steady 2
 check "no process has crashed" not says "assert|sanitizer|signal" cat "$run"/n1/agent.log
 finish

@@ -5,14 +5,14 @@ LAB=${LAB:-ifiles}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
-# task_root SERVICE [SLOT]: prints its task's root folder, as this host sees it
+# task_root SERVICE [SLOT]: prints the path on this host of the task's root folder
 task_root() {
 	local id node
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.Name}} {{.ID}} {{.Node}}' |
 		awk -v n="$1.${2:-1}" '$1 == n { print $2, $3 }')
 	containers "$node" | awk -v id="$id" '$1 == id { print "/proc/" $2 "/root" }'
 }
-read_in() { cat "$(task_root "$1" "${3:-1}")$2"; } # SERVICE FILE [SLOT]
+read_task_file() { cat "$(task_root "$1" "${3:-1}")$2"; } # SERVICE FILE [SLOT]
 # file_attributes SERVICE FILE: prints "UID GID MODE FILESYSTEM"
 file_attributes() {
 	local p
@@ -26,7 +26,7 @@ env_of() { # SERVICE NAME [SLOT]
 	p=$(task_root "$1" "${3:-1}")
 	tr '\0' '\n' <"${p%/root}/environ" | sed -n "s/^$2=//p"
 }
-write_in() { # SERVICE FILE
+write_task_file() { # SERVICE FILE
 	local p
 	p=$(task_root "$1")
 	p=${p#/proc/}
@@ -79,33 +79,34 @@ check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 check "two tasks run" within 10 runs n1 s_web 2
 node1=$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Name}} {{.Node}}' | awk '$1 == "s_web.1" { print $2 }')
 task1=$(ctl n1 service ps s_web --no-trunc --filter desired-state=running --format '{{.Name}} {{.ID}}' | awk '$1 == "s_web.1" { print $2 }')
-check "the first task has its hostname" is s_web-1 read_in s_web /etc/hostname
-check "the second task has its hostname" is s_web-2 read_in s_web /etc/hostname 2
-check "the hostname is in the hosts file" says "s_web-1" read_in s_web /etc/hosts
+check "the first task has its hostname" is s_web-1 read_task_file s_web /etc/hostname
+check "the second task has its hostname" is s_web-2 read_task_file s_web /etc/hostname 2
+check "the hostname is in the hosts file" says "s_web-1" read_task_file s_web /etc/hosts
 check "the node's name, OS and architecture are expanded" is "$node1 linux $(uname -m)" env_of s_web WHERE
 check "the task's name is expanded" is "s_web.1.$task1" env_of s_web WHO
 check "a label is expanded" is front env_of s_web TIER
 check "text that is not a placeholder is unchanged" is '{ not one }' env_of s_web PLAIN
 check "each slot has its own volume" says "data-1" sh -c "ls /var/lib/swarm-lab/$LAB/$node1/volumes 2>/dev/null; find /var/lib/swarm-lab/$LAB/$node1 -maxdepth 3 -name 'data-*'"
 check "the mount path depends on the slot" test -d "$(task_root s_web 2)/data/2"
-check "a config template is expanded" is $'name=s_web slot=1\nfirst { not one }' read_in s_web /etc/app.conf
-check "the second task has its own config" is $'name=s_web slot=2\nlater { not one }' read_in s_web /etc/app.conf 2
-check "a secret can include another" is "db://u:hunter2unique@$node1" read_in s_web /run/url
+check "a config template is expanded" is $'name=s_web slot=1\nfirst { not one }' read_task_file s_web /etc/app.conf
+check "the second task has its own config" \
+	is $'name=s_web slot=2\nlater { not one }' read_task_file s_web /etc/app.conf 2
+check "a secret can include another" is "db://u:hunter2unique@$node1" read_task_file s_web /run/url
 
 echo "== files"
 check "a secret has the default path, owner and mode" is "0 0 444 tmpfs" file_attributes s_web /run/secrets/pw
 check "owner and mode are as set in the stack file" is "33 34 440 tmpfs" file_attributes s_web /etc/app.conf
 check "an absolute target is used as given" is "0 0 400 tmpfs" file_attributes s_web /run/url
-check "the secret is read-only" not write_in s_web /run/secrets/pw
-check "its content is correct" is hunter2unique read_in s_web /run/secrets/pw
+check "the secret is read-only" not write_task_file s_web /run/secrets/pw
+check "its content is correct" is hunter2unique read_task_file s_web /run/secrets/pw
 check "the secret is not on the worker's disk" is "" grep -rla hunter2unique "/var/lib/swarm-lab/$LAB/n2"
 web=$(task_ids s_web) other=$(task_ids s_other)
 printf 'hunter3' >"$work/pw"
 check "the stack is deployed with a changed secret" ctl n1 stack deploy -c "$work/stack.yml" s
 check "the tasks that use the secret are replaced" not says "$(head -n 1 <<<"$web")" task_ids s_web
 check "other tasks are kept" is "$other" task_ids s_other
-check "the new tasks see the new content" is hunter3 read_in s_web /run/secrets/pw
-check "templates that include the secret are updated" says "u:hunter3@" read_in s_web /run/url
+check "the new tasks see the new content" is hunter3 read_task_file s_web /run/secrets/pw
+check "templates that include the secret are updated" says "u:hunter3@" read_task_file s_web /run/url
 
 echo "== invalid templates"
 web=$(task_ids s_web)
@@ -115,7 +116,8 @@ check "an unknown field is refused" \
 	ctl n1 stack deploy -c "$work/stack.yml" s
 sed -i 's/{{.Task.Nome}}/{{.Task.Name}}/' "$work/stack.yml"
 printf 'a\nb {{if}}' >"$work/conf"
-check "a config that does not parse is refused" says 'config s_conf: template:2:7: expected a value' ctl n1 stack deploy -c "$work/stack.yml" s
+check "a config with a syntax error is refused" \
+	says 'config s_conf: template:2:7: expected a value' ctl n1 stack deploy -c "$work/stack.yml" s
 check "nothing was changed" is "$web" task_ids s_web
 check "a service is created with -e HOSTNAME, which is unset on the client" \
 	env -u HOSTNAME "$lab" ctl n1 service create -q --name bare -e HOSTNAME -e B=1 busybox sleep 100000

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Hosts with default-drop firewalls, set up by ufw, dockerd or an administrator. Published ports and egress
-# still work, other programs' rules and containers are untouched, and none of our rules is left behind.
+# Hosts with default-drop firewalls, set up by ufw, dockerd or an administrator. Published ports and egress must
+# still work, other programs' rules and containers must be untouched, and none of our rules may be left behind.
 set -uo pipefail
 LAB=${LAB:-firewall}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -55,7 +55,7 @@ start_docker_container() { # NODE
 }
 in_docker() { nsenter --net="/run/netns/swl-$LAB-docker" "$@"; }
 
-# Unpacks Debian's ufw and firewalld without installing them. overlay_system mounts them over /etc and /usr for one process.
+# Unpacks Debian's ufw and firewalld without installing them.
 unpack_firewalls() {
 	local d
 	mkdir -p "$work/debs" "$work/root" "$work/upper" &&
@@ -65,7 +65,8 @@ unpack_firewalls() {
 	cp -r "$work/root/lib/." "$work/root/usr/lib/" && rm -r "$work/root/lib"
 	cp "$work"/root/usr/share/ufw/{iptables/*.rules,ufw.conf,*.init} "$work/root/etc/ufw/"
 }
-overlay_system() { # NODE
+# Mounts the unpacked files over /etc and /usr in a private mount namespace, which in_overlay enters.
+mount_overlay() { # NODE
 	on "$1" unshare --mount sh -c "
 		mount -t tmpfs upper '$work/upper' && mkdir '$work/upper/etc' '$work/upper/usr' '$work/upper/w1' '$work/upper/w2' &&
 		mount -t overlay -o 'lowerdir=$work/root/etc:/etc,upperdir=$work/upper/etc,workdir=$work/upper/w1' etc /etc &&
@@ -75,9 +76,9 @@ overlay_system() { # NODE
 	within 10 test -s "$work/over" && overlay_pid=$(cat "$work/over")
 }
 in_overlay() { nsenter --target "$overlay_pid" --mount --net --uts -- "$@"; }
-# documented PREFIX: prints the commands in firewall.md that begin with PREFIX, adapted to the lab's subnet and port.
-# Fails if there are none.
-documented() {
+# documented_commands PREFIX: prints the commands in firewall.md that begin with PREFIX, adapted to the lab's subnet
+# and port. Fails if there are none.
+documented_commands() {
 	grep -E "^    $1" "$top/docs/operate/firewall.md" | sed 's|192.0.2.0/24|192.168.77.0/24|; s/8080/9000/; s/^ *//'
 }
 run_documented() { # PREFIX
@@ -86,7 +87,7 @@ run_documented() { # PREFIX
 		n=$((n + 1))
 		# shellcheck disable=SC2086
 		in_overlay $line || return 1
-	done < <(documented "$1")
+	done < <(documented_commands "$1")
 	[ $n -gt 0 ]
 }
 
@@ -139,8 +140,9 @@ fi
 
 echo "== other programs' restrictions"
 last_forward_rule() { on "$1" iptables-nft -S FORWARD | tail -n 1; }
-check "our rule comes last" within 5 says 'swarm' last_forward_rule n1
-check "iptables can list it" says '^-A FORWARD -m comment --comment "swarm: .*" -j swarm-[a-z0-9]*$' last_forward_rule n1
+check "our rule is the last in the FORWARD chain" within 5 says 'swarm' last_forward_rule n1
+check "iptables can display our rule" \
+	says '^-A FORWARD -m comment --comment "swarm: .*" -j swarm-[a-z0-9]*$' last_forward_rule n1
 check "an administrator blocks egress" on n1 iptables-nft -A FORWARD -d $client/32 -p tcp --dport 7000 -j REJECT
 check "egress is blocked" within 5 not egress_works n1
 check "the administrator allows egress again" on n1 iptables-nft -D FORWARD -d $client/32 -p tcp --dport 7000 -j REJECT
@@ -156,9 +158,9 @@ on n2 nft delete table inet filter
 uplink=$(on n2 ip -o link | sed -n 's/^[0-9]*: \([a-z0-9]*up\)@.*/\1/p')
 port_is_reachable() { says "^web $client " ask tcp 192.168.77.2 9000; }
 n2_is_reachable() { node_is n2 ready && says "^web $client " ask tcp 192.168.77.1 9000; }
-if unpack_firewalls && overlay_system n2; then
+if unpack_firewalls && mount_overlay n2; then
 	check "the documented ufw rules are applied" run_documented 'ufw allow'
-	check "ufw is on" in_overlay ufw --force enable
+	check "ufw is enabled" in_overlay ufw --force enable
 	check "it denies routed traffic" says 'deny \(routed\)' in_overlay ufw status verbose
 	check "n2 lets our traffic pass" within 5 traffic_passes n2
 	check "the other nodes reach n2" within 5 n2_is_reachable
@@ -166,7 +168,7 @@ if unpack_firewalls && overlay_system n2; then
 	check "all traffic passes" within 5 traffic_passes n2
 	check "a port is closed as documented" run_documented 'ufw route deny'
 	check "the port no longer answers" within 5 not port_is_reachable
-	check "ufw is off" in_overlay ufw disable
+	check "ufw is disabled" in_overlay ufw disable
 	check "our rule is gone too" within 5 not says 'swarm-' on n2 iptables-nft -S
 
 	cat >"$work/dbus.conf" <<-'XML'
@@ -210,11 +212,11 @@ table inet host {
 		type filter hook input priority filter; policy drop;
 		ct state established,related accept
 		iifname lo accept
-		$(documented 'ip saddr')
+		$(documented_commands 'ip saddr')
 	}
 }
 NFT
-check "three nftables rules are documented" test "$(documented 'ip saddr' | wc -l)" = 3
+check "three nftables rules are documented" test "$(documented_commands 'ip saddr' | wc -l)" = 3
 check "n3 stays ready with these rules" throughout 5 node_is n3 ready # a silent node is marked as down after 4 s
 check "net check passes between all nodes" ctl n1 net check
 

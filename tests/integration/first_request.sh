@@ -6,7 +6,7 @@ set -uo pipefail
 LAB=${LAB:-first}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 deploys=${1:-25}
-AT_MOST_MS=${AT_MOST_MS:-900} # scaled up on a busy machine; that hides no lost packet, since ask.py checks for those
+AT_MOST_MS=${AT_MOST_MS:-900} # scaled up on a busy machine; ask.py detects lost packets separately
 
 cat >"$work/caller.yml" <<'YML'
 services:
@@ -76,7 +76,7 @@ for ((i = 1; i <= deploys; i++)); do
 done
 exec 11>&- 12>&- 13>&- 14>&- # the clients exit
 sort -n "$work/latencies" | awk '{ v[NR] = $1; late += $1 > 100 } END {
-	if (NR) printf "%d answered: median %d ms, longest %d ms, %d after more than 100 ms\n",
+	if (NR) printf "%d answered: median %d ms, longest %d ms, %d slower than 100 ms\n",
 		NR, v[int((NR + 1) / 2)], v[NR], late
 }'
 check "$deploys deploys: each first request is answered within $AT_MOST_MS ms" is "" cat "$work/failures"

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Containers fill the disks of managers. One full disk out of three affects only task placement. When all are full,
-# removals still work, and the errors name the node whose disk is full and the task that filled it.
+# Containers fill the managers' disks. If one of three disks is full, only task placement is affected. If all are
+# full, removals still work, and the errors name the node whose disk is full and the task that filled it.
 # Set MANAGERS=1 to test a single node.
 set -uo pipefail
 LAB=${LAB:-ifull}
@@ -23,9 +23,9 @@ fill() { # NAME ARGS...: creates a service whose tasks keep filling the disk
 start "$managers" "$managers"
 all_nodes=$(seq -f 'n%g' "$managers")
 ctl n1 service create -q -d --name steady busybox sleep 100000 >/dev/null
-check "a steady service runs" within 10 runs n1 steady 1
+check "an unrelated service runs" within 10 runs n1 steady 1
 
-echo "== one disk"
+echo "== one disk is full"
 fill greedy --constraint node.hostname==n1
 check "a task fills the disk of n1" within 20 is_full n1
 check "the node reports its full disk" within 3 says "disk of node n1 is full: task greedy[.]1 holds" ctl n1 node inspect n1
@@ -35,10 +35,10 @@ if [ "$managers" -gt 1 ]; then
 	ctl n1 service rm more >/dev/null
 fi
 
-echo "== all disks"
+echo "== all disks are full"
 [ "$managers" = 1 ] || fill everywhere --mode global
 # shellcheck disable=SC2086
-check "all are full" within 30 is_full $all_nodes
+check "tasks fill all disks" within 30 is_full $all_nodes
 create_is_refused() {
 	says "disk of node n[1-3] is full: task (greedy|everywhere)" \
 		timeout "$(scaled 3)" "$lab" ctl n1 service create -q -d --name more busybox sleep 100000
@@ -50,6 +50,6 @@ check "the service that filled n1's disk is removed without delay" timeout "$(sc
 check "space is freed afterwards" within 15 has_room $all_nodes
 check "a new service is accepted" within 5 ctl n1 service create -q -d --name again busybox sleep 100000
 check "it runs" within 10 runs n1 again 1
-check "the steady service still runs" runs n1 steady 1
+check "the unrelated service still runs" runs n1 steady 1
 
 finish

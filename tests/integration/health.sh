@@ -8,7 +8,7 @@ LAB=${LAB:-ihealth}
 states() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.CurrentState}} {{.Error}}'; }
 all_states() { ctl n1 service ps "$1" --no-trunc --format '{{.CurrentState}} {{.Error}}'; }
 task_ids() { ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}}' | sort; }
-# node_and_pid SERVICE: prints "NODE PID" of its first task's container
+# node_and_pid SERVICE: prints "NODE PID" for the container of the service's first task
 node_and_pid() {
 	local id node
 	read -r id node < <(ctl n1 service ps "$1" --no-trunc --filter desired-state=running --format '{{.ID}} {{.Node}}')
@@ -16,21 +16,21 @@ node_and_pid() {
 }
 root_of() { local p; p=$(node_and_pid "$1"); echo "/proc/${p#* }/root"; }
 # touch_in SERVICE FILE: creates the file in the service's container. Fails while the container is being created,
-# because its root is then still the host's.
+# because until then the process's root is the host's.
 touch_in() {
 	local root
 	root=$(root_of "$1")
 	[ ! "$root" -ef / ] && touch "$root$2"
 }
 has_container() { [ -n "$(node_and_pid "$1")" ]; }
-status_of() { "$@" >"$work/output" 2>&1; echo $?; }
+exit_status_of() { "$@" >"$work/output" 2>&1; echo $?; }
 # count_addresses SERVICE CLIENT: prints how many addresses tasks.SERVICE resolves to in a task of the service CLIENT
 count_addresses() {
 	local p
 	p=$(node_and_pid "$2")
 	nsenter -t "${p#* }" -n -m busybox nslookup "tasks.$1" 127.0.0.11 2>/dev/null | awk '/^Address/ && !/127.0.0.11/ { print $NF }' | wc -l
 }
-count_commands() { # WORD: counts the processes in this lab's containers whose command line contains WORD
+count_processes() { # WORD: counts the processes in this lab's containers whose command line contains WORD
 	local n=0 p
 	for p in $(for p in $(cat "$run"/n*/run/cgroup); do cat /sys/fs/cgroup/pids/"$p"/*/cgroup.procs /sys/fs/cgroup/"$p"/*/cgroup.procs 2>/dev/null; done); do
 		tr '\0' ' ' <"/proc/$p/cmdline" 2>/dev/null | grep -qF -- "$1" && n=$((n + 1))
@@ -38,7 +38,7 @@ count_commands() { # WORD: counts the processes in this lab's containers whose c
 	echo $n
 }
 
-hanging_pid() { # prints the pid of the health check of service "long", if it is running
+hanging_check_pid() { # prints the pid of the health check of service "long", if it is running
 	local p prefix
 	prefix=$(cat "$run/n2/run/cgroup")
 	for p in $(cat /sys/fs/cgroup/pids/"$prefix"/*/cgroup.procs /sys/fs/cgroup/"$prefix"/*/cgroup.procs 2>/dev/null); do
@@ -94,7 +94,7 @@ node=${db% *}
 "$lab" start "$node"
 check "the node is back" within 20 node_is "$node" ready
 check "the container is the same" is "$db" node_and_pid h_db
-check "it did not go back to starting" not says starting all_states h_db
+check "the task did not go back to the state 'starting'" not says starting all_states h_db
 check "it is healthy" within 10 says '^running .*\(healthy\)' states h_db
 
 echo "== a task becomes unhealthy"
@@ -102,7 +102,8 @@ task=$(task_ids h_db)
 rm "/proc/${db#* }/root/ok"
 check "the failures are reported" within 20 says 'no file' states h_db
 check "the task is restarted in place" within 20 says '"restarts": *1' sh -c "'$lab' ctl n1 task inspect $task"
-check "it keeps its files and is not healthy yet" within 10 says '^restarting .*"health check failed: no file' states h_db
+check "it is shown as restarting, with the health check's output" \
+	within 10 says '^restarting .*"health check failed: no file' states h_db
 check "it has a container again" within 5 has_container h_db
 check "DNS does not return it" within 5 is 0 count_addresses db h_client
 within 10 touch_in h_db /ok
@@ -110,9 +111,9 @@ check "it recovers" within 10 says '^running .*\(healthy\)' states h_db
 check "it is still the same task" is "$task" task_ids h_db
 check "no new task was created" is 1 sh -c "'$lab' ctl n1 service ps h_db --format x | wc -l"
 
-echo "== checks that keep failing or hang"
+echo "== checks that hang or keep failing"
 check "service create fails if the health check fails and restarts are off" \
-	is 1 status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
+	is 1 exit_status_of ctl n1 service create --name bad --restart-condition none --stop-grace-period 1s \
 	--health-cmd 'echo the word; false' --health-interval 200ms --health-retries 2 busybox sleep 100000
 check "the failure is reported" says 'unhealthy: the word' cat "$work/output"
 check "the task has failed with that reason" within 15 says '^failed .*unhealthy: the word' all_states bad
@@ -126,18 +127,18 @@ check "the task is healthy at first" within 10 runs n1 slow 1
 touch_in slow /hang
 check "then its health check hangs" within 10 says 'no result within 1.0 s' states slow
 rm "$(root_of slow)/hang"
-check "a command that hung is killed with its children" within 5 is 0 count_commands 12347
+check "a check that hangs is killed along with its children" within 5 is 0 count_processes 12347
 
 check "a service is created with a check that hangs for a long time" ctl n1 service create -d --name long --stop-grace-period 1s --constraint node.hostname==n2 \
 	--health-cmd 'sleep 12348' --health-interval 1h --health-start-interval 1s --health-timeout 1h busybox sleep 100000
-check "the health check hangs" within 10 hanging_pid
-old_pid=$(hanging_pid)
+check "the health check hangs" within 10 hanging_check_pid
+old_pid=$(hanging_check_pid)
 "$lab" kill n2 agent
 "$lab" start n2
 check "a restarted agent kills the leftover check" within 5 test ! -e "/proc/$old_pid"
-check "the agent starts its own check" within 10 hanging_pid
+check "the agent starts its own check" within 10 hanging_check_pid
 ctl n1 service rm bad hangs slow long >/dev/null
-check "the check ends with its container" within 10 not hanging_pid
+check "the check ends with its container" within 10 not hanging_check_pid
 check "an event reports the unhealthy task" says 'unhealthy.*no file' ctl n1 events --since 10m --until now
 
 echo "== the image's health check"
@@ -177,7 +178,7 @@ for order in start-first stop-first; do
 	(until [ -e "$work/stop" ]; do running n1 w_web; sleep 0.1; done) >"$work/counts" &
 	watcher=$!
 	write_web_stack /never $order
-	check "$order: the deploy rolls back and says why" is 6 status_of ctl n1 stack deploy -c "$work/web.yml" w
+	check "$order: the deploy is rolled back" is 6 exit_status_of ctl n1 stack deploy -c "$work/web.yml" w
 	check "the reason names the health check" says "unhealthy|health check failed" cat "$work/output"
 	touch "$work/stop"
 	wait $watcher

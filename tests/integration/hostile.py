@@ -9,7 +9,7 @@ client would refuse to send them. hostile.sh checks the effects.
     hostile.py images KEY ADDRESS...           reports a million image names
     hostile.py impostor ADDRESS ROOT CERT      sends joining nodes the real root certificate followed by CERT
 
-KEY is a node's identity folder. The modes idle, unfinished, node and impostor run until they are killed.
+KEY is a node's identity folder. The modes "idle", "unfinished", "node" and "impostor" run until they are killed.
 """
 import os
 import select
@@ -96,7 +96,7 @@ class Connection:
                 self.flush()
                 self.incoming.write(self.socket.recv(65536))
         self.write_tls(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS) +
-                 frame(WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)) + first_data)
+                       frame(WINDOW_UPDATE, body=struct.pack(">I", 1 << 30)) + first_data)
 
     def flush(self):
         if self.outgoing.pending:
@@ -107,7 +107,7 @@ class Connection:
         self.flush()
 
     def receive(self, timeout):
-        """Reads pending data. Returns False when the other end has closed."""
+        """Reads pending data. Returns False when the peer has closed the connection."""
         if not select.select([self.socket], [], [], timeout)[0]:
             return True
         data = self.socket.recv(1 << 20)
@@ -254,7 +254,7 @@ def images(key, *addresses):
 
 
 def impostor(address, root, cert):
-    """Answers Ca.Root on the first connection of a joining node, and prints any join token that it sends later."""
+    """Answers Ca.Root on the first connection of a joining node, and prints any join token that the node sends."""
     ctx = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     ctx.load_cert_chain(cert)
     ctx.set_alpn_protocols(["h2"])

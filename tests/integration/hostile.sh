@@ -1,7 +1,7 @@
 #!/bin/bash
-# The attackers: a stranger on the network, a container, a demoted and a removed manager, a thief with a worker's key,
-# and a man in the middle during a join. No attack may succeed, take another node down, or make the leader lose its
-# role. n4 is the manager that is demoted and removed; n5 is the worker whose key is stolen.
+# The attackers: a stranger on the network, a container, a former manager, a thief with a worker's key, and a man in
+# the middle during a join. No attack may succeed, take another node down, or make the leader lose its role.
+# n4 is the manager that is demoted and removed; n5 is the worker whose key is stolen.
 set -uo pipefail
 LAB=${LAB:-ihostile}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -29,7 +29,7 @@ count_elections() { cat "$run"/n[123]/agent.log | grep -c '"event":"leading"'; }
 # So after an election, this function repeats the attacks, and fails only if a second election follows.
 same_leader() {
 	is "$elections" count_elections && return
-	echo "there was an election; a process waited up to $(cat "$work/max-delay") ms for a processor"
+	echo "there was an election; the longest scheduling delay on this machine was $(cat "$work/max-delay") ms"
 	[ -n "$repeat_attacks" ] || return
 	elections=$(count_elections)
 	$repeat_attacks
@@ -47,7 +47,7 @@ check_undisturbed() { # ATTACKER [FUNCTION]: FUNCTION repeats the attacks
 	check "no agent has died" \
 		is "$agent_pids" sh -c "cat $run/n[123]/agent.pid | xargs -n 1 sh -c 'kill -0 \$0 && echo \$0'"
 }
-# answers NODE-NUMBER: succeeds if that manager answers a call from n5. A worker gets status 7, PERMISSION_DENIED.
+# answers NODE-NUMBER: succeeds if that manager answers a call from n5. As a worker, n5 expects PERMISSION_DENIED.
 answers() {
 	says '^grpc-status: 7' "$lab" exec n5 curl -sk -m 3 --http2 --cert "$work/n5/cert.pem" --key "$work/n5/key.pem" -X POST \
 		-H 'content-type: application/grpc' -H 'te: trailers' --data-binary "@$work/empty" -o /dev/null -D - \
@@ -72,7 +72,7 @@ check "a service is created" ctl n1 service create -q --name web --replicas 3 --
 check "a container for the attacker starts" ctl n1 service create -q --name box --constraint node.hostname==n2 busybox sleep 100000
 record_baseline
 
-echo "== a stranger, and a container"
+echo "== attacks from a stranger and from a container"
 stranger_attacks() {
 	for launcher in "${outside[*]}" "$lab exec n2 nsenter --net=$(netns n2 box)"; do
 		# shellcheck disable=SC2086
@@ -110,7 +110,7 @@ for i in 1 2 3; do create_config_as n4 $i "demoted$i"; done
 "$lab" kill n4 all
 check "n4 is removed" ctl n1 node rm --force n4
 for i in 1 2 3; do create_config_as n4 $i "removed$i"; done
-check "n4's key was accepted neither after its demotion nor after its removal" \
+check "n4's key was refused both after its demotion and after its removal" \
 	is good ctl n1 config ls --format '{{.Name}}'
 check_undisturbed "a former manager"
 
@@ -143,7 +143,7 @@ worker_reports_images() {
 	check "managers still answer after the attacker reports a million image names" managers_keep_answering
 }
 worker_reports_images
-check "writes continue" ctl n1 config create after "$work/empty"
+check "writes still succeed" ctl n1 config create after "$work/empty"
 worker_attacks() { worker_sends_too_much && worker_reports_images; }
 check_undisturbed "a thief with a worker's key" worker_attacks
 

@@ -48,11 +48,11 @@ image_index() { ctl "$1" image save "$registry/kill/app:1" | tar -xOf - index.js
 now_ms() { echo $(($(date +%s%N) / 1000000)); }
 elapsed_ms() { local t; t=$(now_ms); "$@" >"$work/out" 2>&1 || { bad "$*"; cat "$work/out"; exit 1; }; echo $(($(now_ms) - t)); }
 
-# Prints one line per leftover.
+# Lists anything that a build on n2 has left behind, one item per line.
 build_leftovers() {
 	ls "$n2_run/build/bundles" "$n2_run/build/mounts" "$n2_run/build/secrets" "$n2_run/build/oci" 2>/dev/null |
 		grep -v ':$' | grep .
-	# One tmpfs for secrets stays mounted as long as the agent may build.
+	# One tmpfs for secrets stays mounted between builds, so it is not a leftover.
 	on n2 awk -v d="$n2_run/build/" \
 		'index($2, d) == 1 && ($2 != d "secrets" || n++) { print "mounted: " $2 }' /proc/mounts
 	containers n2
@@ -75,7 +75,7 @@ rows = {base36(n) for (n,) in db.execute("SELECT n FROM layers")}
 for kind in "l", "s":
     on_disk = set(os.listdir(f"{store}/{kind}"))
     for name in sorted(on_disk ^ rows):
-        print(f"{kind}/{name}: " + ("no row" if name in on_disk else "no folder"))
+        print(f"{kind}/{name}: " + ("not in the database" if name in on_disk else "not on disk"))
 for (n,) in db.execute("SELECT n FROM layers WHERE n NOT IN (SELECT layer FROM image_layers)"
                        " AND n NOT IN (SELECT layer FROM steps WHERE layer IS NOT NULL)"):
     print(f"layer {base36(n)}: not referenced")
@@ -85,9 +85,9 @@ PY
 start 2 1
 build_ms=$(elapsed_ms build n1)
 expected_index=$(image_index n1)
-ctl n1 image push "$registry/kill/app:1" >/dev/null || bad "the first push fails"
+ctl n1 image push "$registry/kill/app:1" >/dev/null || bad "the first push failed"
 pull_ms=$(elapsed_ms pull "$registry/kill/app:1")
-echo "a build takes $build_ms ms, a pull $pull_ms ms"
+echo "a build takes $build_ms ms, and a pull takes $pull_ms ms"
 
 ctl n1 image save "$registry/kill/app:1" >"$work/app.tar"
 operations=(build pull load pull-registry build push)

@@ -15,9 +15,9 @@ answers() {
 	address=$(on "$1" nsenter --net="$ns" ip -o -4 addr show dev eth1 2>/dev/null | awk '{ sub("/.*", "", $4); print $4 }')
 	on "$1" python3 "$here/echo.py" ask tcp "${address:-0.0.0.0}" "$4" | grep -q "^$3 "
 }
-# serve_again NODE SERVICE NAME PORT: like serve, but retries until the server answers, because `service ps` may still
-# show the old task right after a crash.
-serve_again() {
+# serve_with_retries NODE SERVICE NAME PORT: like serve, but retries until the server answers, because `service ps`
+# may still show the old task right after a crash.
+serve_with_retries() {
 	local try
 	for try in 1 2 3 4 5 6 7 8 9 10; do
 		serve "$@"
@@ -98,13 +98,13 @@ YML
 
 echo "== deploying the stack"
 start 3 3
-ipv6_everywhere() {
+add_ipv6_addresses() {
 	local n
 	for n in 1 2 3; do on n$n ip -6 address add fd77::$n/64 dev eth0 nodad || return 1; done
 	outside ip -6 address add $client6/64 \
 		dev "$(outside ip -o -4 addr show | awk -v a="$client" 'index($4, a "/") { print $2 }')" nodad
 }
-check "nodes and client have IPv6 addresses" ipv6_everywhere
+check "the nodes and the client get IPv6 addresses" add_ipv6_addresses
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
 serve n2 t_remote remote 9000
 for n in n1 n2 n3; do serve $n t_all $n 9000; done
@@ -203,7 +203,7 @@ check "a port bound to one node's address answers from outside" \
 check "the port is closed on another node" bash -c "! ask tcp 192.168.77.2 5433"
 check "a port bound to one node's IPv6 address answers from outside" \
 	bash -c "ask tcp fd77::1 5434 | grep -q '^bound6 $client6 '"
-check "the port is closed on another node, and also closed over IPv4" \
+check "the port is closed on another node, and over IPv4" \
 	bash -c "ask tcp fd77::2 5434 | grep -q Refused && ask tcp 192.168.77.1 5434 | grep -q Refused"
 check "a port bound to an interface answers over IPv4 and IPv6" \
 	bash -c "ask tcp 192.168.77.1 9700 | grep -q '^at $client ' && ask tcp fd77::3 9700 | grep -q '^at $client6 '"
@@ -238,7 +238,8 @@ check "it answers on another node" bash -c "ask tcp 192.168.77.1 ${auto:-1} | gr
 echo "== a service without tasks"
 check "TCP is refused at once" bash -c "ask tcp 192.168.77.1 9500 | grep -q Refused"
 check "UDP is refused at once" bash -c "ask udp 192.168.77.1 9500 | grep -q Refused"
-check "IPv6 is refused at once" bash -c "ask tcp fd77::1 9500 | grep -q Refused && ask udp fd77::1 9500 | grep -q Refused"
+check "both are refused at once over IPv6" \
+	bash -c "ask tcp fd77::1 9500 | grep -q Refused && ask udp fd77::1 9500 | grep -q Refused"
 check "the mesh refuses connections if the task is not listening" bash -c \
 	"ctl n1 service create -q --name closed -p 9600:9777 --constraint node.hostname==n2 busybox sleep 100000 &&
 	within 10 bash -c \"ask tcp 192.168.77.1 9600 | grep -q Refused\" && ask udp 192.168.77.1 9600 >/dev/null;
@@ -246,7 +247,7 @@ check "the mesh refuses connections if the task is not listening" bash -c \
 
 echo "== swarmctl net check probes the published ports"
 net_check() { ctl n1 net check "$@"; }
-fails() { # PATTERN COMMAND...: the output matches, and the exit status is 1
+fails() { # PATTERN COMMAND...: succeeds if the command exits with 1 and its output matches the pattern
 	local pattern=$1 out status
 	shift
 	out=$("$@" 2>&1)
@@ -318,7 +319,7 @@ check_udp_reply "the replacement task replies in host mode" second 9800
 check_udp_reply "the replacement task replies in ingress mode" second 9801
 
 echo "== conflicts"
-check "a second service on the same port is refused, and the error names the first" \
+check "a second service on the same port is refused, and the error names the port's owner" \
 	bash -c "ctl n1 service create --name two -p 9000:80 busybox 2>&1 | grep -q 't_remote'"
 
 echo "== packet sizes"
@@ -377,7 +378,7 @@ check "a connection to a dead node is reset (got: $line)" test "$line" = Connect
 "$lab" heal
 check "n2 is back" within 15 bash -c "ctl n1 node ls --format '{{.Hostname}} {{.Status}}' | grep -qi 'n2 ready'"
 check "everything converges again" within 20 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' | grep -c 'n2 Running')\" = 1 ]"
-serve_again n2 t_remote remote 9000
+serve_with_retries n2 t_remote remote 9000
 check "the port answers again via every node" within 5 bash -c \
 	"for n in 1 2 3; do ask tcp 192.168.77.\$n 9000 | grep -q '^remote $client ' &&
 	ask tcp fd77::\$n 9000 | grep -q '^remote $client6 ' || exit 1; done"
@@ -386,7 +387,7 @@ echo "== everything is killed"
 for n in n1 n2 n3; do "$lab" kill $n all; done
 for n in n1 n2 n3; do "$lab" start $n; done
 check "the tasks are back" within 40 bash -c "[ \"\$(ctl n1 service ps t_remote --filter desired-state=running --format '{{.CurrentState}}' | grep -c ^Running)\" = 1 ]"
-serve_again n2 t_remote remote 9000
+serve_with_retries n2 t_remote remote 9000
 check "the port answers via every node" within 10 bash -c \
 	"for n in 1 2 3; do ask tcp 192.168.77.\$n 9000 | grep -q '^remote $client ' &&
 	ask tcp fd77::\$n 9000 | grep -q '^remote $client6 ' || exit 1; done"
@@ -399,7 +400,7 @@ check "net check names the node whose agent hangs" \
 	fails '^- +- +n2 +- +node n2 (did not answer|is down)' net_check t_all
 check "net check waits only a few seconds for it (got: $((SECONDS - began)))" \
 	test $((SECONDS - began)) -le "$(scaled 15)"
-check "the other nodes run their probes" fails '^t_all +9100/tcp +n1 +n1 ' net_check --all t_all
+check "the other nodes still run their probes" fails '^t_all +9100/tcp +n1 +n1 ' net_check --all t_all
 kill -CONT "$pid"
 
 finish

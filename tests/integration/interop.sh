@@ -1,6 +1,6 @@
 #!/bin/bash
-# Images built here work with skopeo, umoci, podman and Docker. Images that those tools write, in each of their
-# formats, can be pulled or loaded here, and they run.
+# Images from our builder work with skopeo, umoci, podman and Docker. Images that those tools write, in each of their
+# formats, can be pulled or loaded by our nodes, and run there.
 set -uo pipefail
 LAB=${LAB:-tinter}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -29,13 +29,13 @@ start_docker() {
 	within 30 run_docker version
 }
 # Lists a folder: type, mode, owner, name, link target, content.
-listing() {
+list_tree() {
 	(cd "$1" && find . -mindepth 1 -printf '%y %m %U:%G %P -> %l\n' | sed 's/ -> $//' | sort &&
 		find . -type f -exec sha256sum {} + | sort)
 }
-same_tree() { diff <(listing "$1") <(listing "$2"); }
+same_tree() { diff <(list_tree "$1") <(list_tree "$2"); }
 run_count=0
-runs_here() { # NODE IMAGE: runs the image once as a service, and expects the line that all of this test's images print
+runs_on_node() { # NODE IMAGE: runs the image once, and expects the line that all of this test's images print
 	run_count=$((run_count + 1))
 	ctl "$1" service create -q -d --name "r$run_count" --restart-condition none \
 		--constraint "node.hostname==$1" "$2" >/dev/null &&
@@ -43,10 +43,10 @@ runs_here() { # NODE IMAGE: runs the image once as a service, and expects the li
 }
 pulls_and_runs() { # DESCRIPTION IMAGE
 	check "$1: pulled" ctl n2 image pull "$2"
-	check "$1: runs here" runs_here n2 "$2"
+	check "$1: runs on our node" runs_on_node n2 "$2"
 }
 
-"$top/deploy/install-deps" build run lab peer || { echo "skipped: its packages can't be installed"; exit 77; }
+"$top/deploy/install-deps" build run lab peer || { echo "skipped: the other tools can't be installed"; exit 77; }
 base_root "$work/root"
 echo gone >"$work/root/etc/gone"
 mkdir -p "$work/root/etc/emptied" "$work/root/data"
@@ -81,9 +81,9 @@ expected="^started as 7:8 in /work with x y, v=one two\$"
 start 2 2
 check "Docker's daemon starts" start_docker
 
-echo "== images built here"
+echo "== images from our builder"
 check "the image is built" ctl n1 image build -q -t "$registry/team/ours:1" "$work/ctx"
-check "it runs here" runs_here n1 "$registry/team/ours:1"
+check "it runs on our node" runs_on_node n1 "$registry/team/ours:1"
 check "its files are exported" ctl n1 image build -q -o "$work/local" "$work/ctx"
 check "the image is pushed" ctl n1 image push "$registry/team/ours:1"
 check "skopeo inspects it" outside skopeo inspect --tls-verify=false "docker://$registry/team/ours:1"
@@ -115,7 +115,7 @@ for format in "oci gzip" "oci zstd" "v2s2 gzip"; do
 done
 check "skopeo writes a Docker archive" outside skopeo copy -q "oci:$work/umoci:2" "docker-archive:$work/skopeo.tar:from/skopeo:1"
 check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/skopeo.tar'"
-check "the image runs here" runs_here n2 from/skopeo:1
+check "the image runs on our node" runs_on_node n2 from/skopeo:1
 
 echo "== images from podman"
 check "podman builds the image" run_podman build -q --isolation chroot --cap-add MKNOD --network host -t "$registry/podman/app:1" "$work/ctx"
@@ -136,7 +136,7 @@ for format in docker-archive oci-archive; do
 		run_podman save -q --format $format -o "$work/podman-$format.tar" "$registry/podman/app:1"
 	ctl n2 image rm "$registry/podman/app:1" >/dev/null 2>&1
 	check "the archive is loaded" sh -c "'$lab' ctl n2 image load <'$work/podman-$format.tar'"
-	check "the image runs here" runs_here n2 "$registry/podman/app:1"
+	check "the image runs on our node" runs_on_node n2 "$registry/podman/app:1"
 done
 
 echo "== images from Docker"
@@ -148,7 +148,7 @@ check "they match the files of our own build" same_tree "$work/docker-files" "$w
 run_docker tag "$registry/docker/app:1" saved/docker:1
 check "Docker saves the image" run_docker save -o "$work/docker.tar" saved/docker:1
 check "the archive is loaded" sh -c "'$lab' ctl n1 image load <'$work/docker.tar'"
-check "the image runs here" runs_here n1 saved/docker:1
+check "the image runs on our node" runs_on_node n1 saved/docker:1
 
 stop_docker
 finish

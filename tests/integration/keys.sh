@@ -1,6 +1,6 @@
 #!/bin/bash
-# Stack file keys that Docker silently ignores: here each one either takes effect or is reported with its file, line
-# and column. Also tests concurrent requests for one port, and one-off tasks.
+# Tests the stack file keys that Docker silently ignores: each must either take effect or be reported with its file,
+# line and column. Also tests concurrent requests for one port, and one-off tasks.
 set -uo pipefail
 LAB=${LAB:-ikeys}
 export SWARM_AGENT_OPTIONS="--allow unconfined"
@@ -116,7 +116,8 @@ services:
 networks:
   a: { ipam: { config: [ { subnet: 10.70.0.0/24, gateway: 10.9.0.1 } ] } }
 YML
-check "two services with one address are refused" refused '[23]:3: services\.[ab]: service r_[ab]: address 10\.70\.0\.9 is already requested by service r_[ab]' <<'YML'
+check "two services with the same address are refused" refused \
+	'[23]:3: services\.[ab]: service r_[ab]: address 10\.70\.0\.9 is already requested by service r_[ab]' <<'YML'
 services:
   a: { image: busybox, networks: { n: { ipv4_address: 10.70.0.9 } } }
   b: { image: busybox, networks: { n: { ipv4_address: 10.70.0.9 } } }
@@ -197,7 +198,7 @@ check "a named task starts in the background" ctl n1 run -d --name tool --networ
 check "it runs" within 10 runs n1 tool 1
 check "other tasks can resolve its name" within 5 ctl n1 exec a_web nslookup tool
 check "exec works in it" is here ctl n1 exec tool echo here
-check "it is removed like a service" ctl n1 service rm tool
+check "service rm removes it" ctl n1 service rm tool
 check "the other one-off tasks are gone" within 10 not says "run_" ctl n1 service ls
 ctl n1 stack rm a >/dev/null
 finish

@@ -1,10 +1,10 @@
 #!/bin/bash
-# Manages a stack from creation to removal, from a namespace that has only swarmctl and an operator's context.
+# Deploys, inspects and removes a stack from a simulated laptop, which has only swarmctl and an operator's context.
 set -uo pipefail
 LAB=${LAB:-ilaptop}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-# Run the programs from a folder that only root can enter, like a home directory. The manager does not run as root.
+# Run the programs from a folder that only root can enter. This must work although the manager does not run as root.
 mkdir -m 700 "$work/programs"
 cp "$(build_programs)"/swarm* "$work/programs/"
 export SWARM_BIN=$work/programs
@@ -62,7 +62,7 @@ stream_ended() { ! kill -0 "$stream_pid"; }
 check "the laptop's event stream is closed" within 5 stream_ended
 check "the laptop's context is refused" says "revoked" laptop node ls
 check "a new context with the same name is issued" ctl n1 operator issue ann -o "$work/ann2.ctx"
-check "the old one is still refused" says "revoked" laptop node ls
-check "the new one is imported" laptop context import --name new "$work/ann2.ctx"
+check "the old context is still refused" says "revoked" laptop node ls
+check "the new context is imported" laptop context import --name new "$work/ann2.ctx"
 check "the new context works" says n2 laptop --context new node ls
 finish

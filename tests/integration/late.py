@@ -1,4 +1,4 @@
-"""late.py FILE: measures how late this machine wakes a sleeping process. FILE holds the longest delay so far, in ms."""
+"""late.py FILE: measures this machine's scheduling delays, and keeps the longest so far in FILE, in ms."""
 import sys
 import time
 

@@ -13,14 +13,15 @@ top=$(dirname "$(dirname "$(dirname "$(readlink -f "${BASH_SOURCE[0]}")")")")
 . "$top/deploy/lib/common.sh"
 cores=$(nproc)
 export LAB cores
-export SWARM_MONITOR=${SWARM_MONITOR-0s} # tests of the monitoring period set it to ""
+export SWARM_MONITOR=${SWARM_MONITOR-0s} # how long updates monitor new tasks; a test sets "" to get the default
 lab=$top/deploy/lab
 run=/run/swarm-lab/$LAB # the lab's sockets, pids and logs, in one folder per node
 [ "$(id -u)" = 0 ] || { echo "skipped: not root"; exit 77; }
 [ ! -e "$run" ] || "$lab" down # an earlier run of this test was killed
 work=$(mktemp -d)
-failed=0 passed=0 # `passed` counts all checks, including those that fail
-servers=() # child processes that are killed when the test ends
+failed=0 # becomes 1 when a check fails
+n_checks=0
+servers=() # pids of servers and other background processes, which are killed when the test ends
 here=$top/tests/integration
 
 clean_up() {
@@ -38,8 +39,8 @@ clean_up() {
 trap clean_up EXIT
 
 start() { # NODES MANAGERS [OPTION...]
-	echo "== lab of $1 nodes, $2 managers"
-	"$lab" up --nodes "$1" --managers "$2" "${@:3}" || { echo "FAIL lab up"; failed=1; exit 1; }
+	echo "== starting the lab (nodes: $1, managers: $2)"
+	"$lab" up --nodes "$1" --managers "$2" "${@:3}" || { echo "FAIL the lab did not start"; failed=1; exit 1; }
 }
 # Lists anything that a stopped lab has left behind. The list should be empty.
 leftovers() { # CGROUP-PREFIX...
@@ -64,19 +65,19 @@ finish() {
 	"$lab" down
 	# shellcheck disable=SC2086
 	check "nothing is left behind" within 5 is "" leftovers $prefixes
-	if [ $failed = 0 ]; then echo "$passed checks passed"; else echo "some of $passed checks failed"; fi
+	if [ $failed = 0 ]; then echo "$n_checks checks passed"; else echo "some of the $n_checks checks failed"; fi
 	exit $failed
 }
 
-# `ok TITLE` and `bad TITLE` record a check that has passed or failed.
-ok() { passed=$((passed + 1)); printf 'ok   %s\n' "$*"; }
-bad() { passed=$((passed + 1)); printf 'FAIL %s\n' "$*"; failed=1; }
+# `ok TITLE` records a check that has passed, and `bad TITLE` one that has failed.
+ok() { n_checks=$((n_checks + 1)); printf 'ok   %s\n' "$*"; }
+bad() { n_checks=$((n_checks + 1)); printf 'FAIL %s\n' "$*"; failed=1; }
 check() { # TITLE COMMAND...: passes if the command succeeds; its output is left in $work/out
 	local title=$1
 	shift
 	if "$@" >"$work/out" 2>&1; then ok "$title"; else bad "$title"; sed 's/^/     /' "$work/out" | tail -n 8; fi
 }
-readonly -f ok bad check # a script that accidentally redefined one of these would always pass
+readonly -f ok bad check # a test that accidentally redefined one of these might always pass
 export -f scaled
 within() { # SECONDS COMMAND...: retries the command until it succeeds, for up to SECONDS (longer on a busy machine)
 	local began=$SECONDS limit=$1 tries=0
@@ -98,7 +99,7 @@ throughout() {
 	return 1
 }
 not() { ! "$@"; }
-# says PATTERN COMMAND...: succeeds if the command's stdout or stderr matches the pattern.
+# says PATTERN COMMAND...: succeeds if the command's stdout or stderr matches the pattern, ignoring case.
 says() {
 	local pattern=$1 out
 	shift
@@ -156,7 +157,7 @@ containers() {
 }
 count_containers() { containers "$@" | wc -l; }
 
-private_registry() { # ADDRESS USER PASSWORD: starts a second registry beside the lab's
+private_registry() { # ADDRESS USER PASSWORD: starts a second registry, which requires a password
 	mkdir "$work/blobs"
 	python3 -W ignore -c "import crypt; print('$2:' + crypt.crypt('$3', '\$2y\$05\$abcdefghijklmnopqrstuu'))" >"$work/htpasswd"
 	cat >"$work/registry.yml" <<YML

@@ -25,14 +25,14 @@ def request():
         s.settimeout(5 * max(1, os.getloadavg()[0] / os.cpu_count()))
         phase.name = "connect"
         s.connect((host, port))
-        phase.name = "answer"
+        phase.name = "read"
         s.sendall(b"GET / HTTP/1.0\r\nHost: x\r\n\r\n")
         data = b""
         while chunk := s.recv(65536):
             data += chunk
     head, sep, body = data.partition(b"\r\n\r\n")
     if not sep or b" 200 " not in head.split(b"\r\n")[0]:
-        raise ValueError("answer: " + repr(data[:60]))
+        raise ValueError("unexpected response: " + repr(data[:60]))
     return body.strip().decode(errors="replace")
 
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Tests exec, cp, port-forward, top and logs, including access control, from every manager and on every node.
+# Tests exec, cp, port-forward, top and logs, from every manager and on every node, as well as their access control.
 set -uo pipefail
 LAB=${LAB:-ilook}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -86,7 +86,7 @@ check "exec leaves standard input in blocking mode" is True eval 'echo | stdin_b
 check "input from a file reaches EOF" is "3000000" sh -c "LAB=$LAB $lab ctl n2 exec -i s_web.2 wc -c <$work/data"
 check "input is ignored without -i" is "" sh -c "echo no | LAB=$LAB $lab ctl n2 exec s_web.2 cat"
 check "a missing command gives status 127" exits 127 ctl n1 exec s_web.1 nosuch
-check "the error names it" says 'nosuch.* not found' ctl n1 exec s_web.1 nosuch
+check "the error names the command" says 'nosuch.* not found' ctl n1 exec s_web.1 nosuch
 check "an unknown task is reported" says 'no such task: nosuch' ctl n1 exec nosuch true
 check "an unknown slot is reported" says 'has no task s_web.9' ctl n1 exec s_web.9 true
 check "an unknown user is reported" says 'user "nosuch" is not in' ctl n1 exec -u nosuch s_web.1 true
@@ -120,14 +120,14 @@ check "the detached command keeps running" within 5 is 1 count_processes "sleep 
 ctl n1 exec s_web.1 sleep 7261 &
 check "a command runs" within 30 is 1 count_processes "sleep 7261 $"
 kill $(find_pids ".*swarmctl --run-dir $run/n1/run exec s_web.1 sleep 7261")
-check "it does not outlive its caller" within 10 is 0 count_processes "sleep 7261 $"
+check "the command does not outlive its caller" within 10 is 0 count_processes "sleep 7261 $"
 ctl n1 exec s_web.2 sleep 7263 >"$work/ended" 2>&1 &
 caller=$!
 check "a command runs in a task" within 30 is 1 count_processes "sleep 7263 $"
 ctl n1 service scale -d s_web=1 >/dev/null
 check "exec returns when the task ends" within 20 not kill -0 $caller
 check "the caller receives the reason" grep -q "task .* ended on node n4" "$work/ended"
-check "a task that has ended accepts no commands" says "has no task s_web.2|has ended" ctl n1 exec s_web.2 true
+check "exec is refused for a task that has ended" says "has no task s_web.2|has ended" ctl n1 exec s_web.2 true
 
 echo "== cp"
 mkdir -p "$work/tree/deep/er" "$work/local"
@@ -155,7 +155,7 @@ check "nothing was created" not ls "$work/local/nosuch"
 check "a missing folder is reported" says "/nosuch: No such file" ctl n1 cp "$work/data" s_web.1:/nosuch/x
 check "a folder can't overwrite a file" says "is a file" ctl n1 cp "$work/tree" s_web.1:/tmp/other
 check "a copy between two local paths is refused" says "must be TASK:PATH" ctl n1 cp /tmp/a /tmp/b
-# A link in the container is followed inside it, never on its host.
+# A symbolic link in the container is resolved within the container, never on the host.
 echo host >"$work/secret"
 ctl n1 exec s_web.1 sh -c "mkdir -p $work && ln -s $work/secret /tmp/escape && ln -s $work /tmp/outside && ln -s ../../../../../../../../.. /tmp/up"
 check "a link can't escape the container" says "No such file" ctl n1 cp -L s_web.1:/tmp/escape "$work/local/escaped"
@@ -181,7 +181,7 @@ ctl n2 port-forward s_serve 18080:80 127.0.0.1:18081:81 18082:9 >"$work/forward"
 check "port-forward listens" within 10 grep -q "127.0.0.1:18082 -> port 9" "$work/forward"
 fetch() { on n2 python3 -c 'import sys, urllib.request; sys.stdout.buffer.write(urllib.request.urlopen(sys.argv[1], timeout=20).read())' "$1"; }
 check "3 MB pass through intact" is "$(sha256sum <"$work/data")" sh -c "$(declare -f fetch on); lab=$lab LAB=$LAB; fetch http://127.0.0.1:18080/data | sha256sum"
-# send PORT BYTES: sends, half-closes, and prints the reply
+# send PORT BYTES: sends that many bytes, half-closes the connection, and prints the reply
 send() {
 	on n2 python3 -c 'import socket, sys
 s = socket.create_connection(("127.0.0.1", int(sys.argv[1])), 20)
@@ -277,7 +277,8 @@ call_method() {
 		rc=$?
 		[ $rc = 92 ] || break
 	done
-	tr -d '\r' <"$work/headers" | awk -v rc=$rc 'tolower($1) == "grpc-status:" { print $2; found = 1 } END { if (!found) print "refused, curl says " rc }'
+	tr -d '\r' <"$work/headers" | awk -v rc=$rc 'tolower($1) == "grpc-status:" { print $2; found = 1 }
+		END { if (!found) print "refused, curl exit status " rc }'
 	: >"$work/headers"
 }
 operator=('swarm-forwarded: 1' 'swarm-role: operator' 'swarm-caller: joe')
@@ -292,13 +293,15 @@ check "a manager is demoted" ctl n1 node demote n3
 check "its old certificate can't forward calls" within 10 is 7 call_method n3 Control/Exec empty "${operator[@]}"
 check "its old certificate can't request logs" is 7 call_method n3 Peer/Logs empty
 check "it is still accepted as a node" is 5 call_method n3 Peer/Image none
-check "commands still reach its tasks" says "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' | awk '$1 == "n3" { print $2 }' | cut -c1-6)" ctl n2 exec s_all.n3 hostname
+check "exec still reaches its tasks" \
+	says "^$(ctl n1 service ps s_all --no-trunc --format '{{.Node}} {{.ID}}' |
+	awk '$1 == "n3" { print $2 }' | cut -c1-6)" ctl n2 exec s_all.n3 hostname
 "$lab" kill n4 all
 check "a node is removed" ctl n1 node rm --force n4
 check "its certificate is refused" within 10 says ^refused call_method n4 Peer/Image none
 "$lab" kill n1 agent
 "$lab" start n1
 check "it is still refused after the agent restarts" within 15 says ^refused call_method n4 Peer/Image none
-check "other nodes are served again" within 15 is 5 call_method n3 Peer/Image none
+check "other nodes' calls are answered again" within 15 is 5 call_method n3 Peer/Image none
 check "exec works again" within 15 says . ctl n2 exec s_all.n1 hostname
 finish

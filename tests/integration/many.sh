@@ -1,6 +1,6 @@
 #!/bin/bash
 # Many replicas on one node: the agent survives, the first containers run without waiting for the rest, and the cost
-# per container stays constant. Usage: many.sh [REPLICAS]. tests/bench/thousand.sh measures the times.
+# per container stays constant. Usage: many.sh [REPLICAS]. For timings, see tests/bench/thousand.sh.
 set -uo pipefail
 LAB=${LAB:-many}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"

@@ -9,13 +9,13 @@ LAB=${LAB:-imembers}
 state=/var/lib/swarm-lab/$LAB
 raft_id() { cat "$state/$1/manager/raft-id"; }
 count_members() { ctl "$1" node ls --format '{{.ManagerStatus}}' | grep -cE '^(Leader|Reachable)'; }
-all_serve() { # NODE...: succeeds if each of them answers, and sees one live manager per argument
+all_are_serving() { # NODE...: succeeds if each node answers, and counts as many live managers as there are arguments
 	local n
 	for n; do is $# count_members "$n" || return; done
 }
 count_joins() { grep -c '"joined the managers"' "$run/$1/agent.log"; }
 has_joined_since() { [ "$(count_joins "$1")" -gt "$2" ]; } # NODE COUNT
-# rejoins NODE COMMAND...: succeeds if the command makes the node join again, as a voter.
+# rejoins NODE COMMAND...: succeeds if the command makes the node rejoin the Raft group as a voter.
 rejoins() {
 	local before
 	before=$(count_joins "$1")
@@ -25,13 +25,13 @@ demote_and_promote() { ctl "$2" node demote "$1" && within 60 ctl "$2" node prom
 find_leader() { leader_node=$(leader "$1") && [ -n "$leader_node" ]; }
 
 start 3 3
-check "three managers are serving" within 30 all_serve n1 n2 n3
+check "three managers are serving" within 30 all_are_serving n1 n2 n3
 
 echo "== a manager loses its state"
 "$lab" kill n3 all
 rm -r "$state/n3/manager"
 check "it joins as a new member" rejoins n3 "$lab" start n3
-check "all managers are serving" within 30 all_serve n1 n2 n3
+check "all managers are serving" within 30 all_are_serving n1 n2 n3
 
 echo "== a manager still has the state from before its demotion"
 "$lab" kill n3 all
@@ -43,7 +43,7 @@ rm -r "$state/n3/manager"
 cp -a "$work/old-state" "$state/n3/manager"
 check "it joins again" rejoins n3 "$lab" start n3
 check "it discards its old ID" within 60 not is "$(cat "$work/old-state/raft-id")" raft_id n3
-check "all managers are serving" within 60 all_serve n1 n2 n3
+check "all managers are serving" within 60 all_are_serving n1 n2 n3
 check "the old log is deleted" within 60 not test -e "$state/n3/manager/raft.removed"
 
 echo "== the leader is demoted and immediately promoted again"
@@ -51,7 +51,7 @@ for round in $(seq "${ROUNDS:-4}"); do
 	within 30 find_leader n1
 	if [ "$leader_node" = n1 ]; then other=n2; else other=n1; fi
 	check "round $round: $leader_node rejoins" rejoins "$leader_node" demote_and_promote "$leader_node" $other
-	check "all managers are serving" within 60 all_serve n1 n2 n3
+	check "all managers are serving" within 60 all_are_serving n1 n2 n3
 	[ $failed = 0 ] || break
 done
 

@@ -36,7 +36,7 @@ ctl n1 service ps m_web --no-trunc -q --filter desired-state=running | sort >"$w
 check "the update begins" ctl n1 service update -d -q --env-add N=2 m_web
 check "one task is updated" within 20 at_least 1 count_updated
 "$lab" kill n3 all
-check "the service answers meanwhile" within 10 answers n1
+check "the service keeps answering" within 10 answers n1
 check "the node is marked as down" within 15 node_is n3 down
 check "the update completes" within 60 says "completed" update_state
 check "six tasks run" within 20 runs n1 m_web 6
@@ -76,11 +76,12 @@ check "swarmctl explain shows what the service is waiting for" \
 check "other services still answer" answers n1
 "$lab" heal
 check "the service recovers when its node returns" within 30 runs n1 only 2
-check "the task is not duplicated" within 20 is 2 sh -c "'$lab' ctl n1 service ps only -q --filter desired-state=running | wc -l"
+check "no task is duplicated" \
+	within 20 is 2 sh -c "'$lab' ctl n1 service ps only -q --filter desired-state=running | wc -l"
 ctl n1 service rm only >/dev/null
 
 echo "== no task is rescheduled when managers stall, as they do on a paused machine"
-# pause_managers SECONDS NODE...: stops and resumes their managers
+# pause_managers SECONDS NODE...: suspends the nodes' managers for that long
 pause_managers() {
 	local n seconds=$1 pids=()
 	shift
@@ -157,7 +158,7 @@ check "a new service can take the port of a removed one immediately" \
 check "the new service answers on that port" within 4 fetch_port n2 8085
 check "the old service is still being removed" says "being removed" ctl n1 explain slow
 kill -9 "$slow_pid"
-check "its name can be reused once it is gone" create_slow_to_stop slow 1 --network way
+check "the old service's name can be reused once its task is gone" create_slow_to_stop slow 1 --network way
 check "the service that took the port runs" within 20 runs n1 next 1
 check "the service that reuses the name runs" within 10 runs n1 slow 1
 ctl n1 service rm slow >/dev/null 2>&1 &

@@ -14,9 +14,10 @@ has_line() { scrape | grep -xF -- "$1"; }
 reports() { within 120 has_line "$1"; } # LINE: waits until the metrics of a live node contain this line
 # events_at PATH: prints the events that webhook.py has received at /PATH
 events_at() { jq -r '.events[] | "\(.kind).\(.action) \(.name)"' "$work/$1" | sort -u; }
-# make_secret NODE NAME: is safe to retry. On a busy host, an election can leave the outcome of a write unknown.
+# make_secret NODE NAME: creates the secret unless it exists. This must be safe to retry, because on a busy host an
+# election can leave the outcome of a write unknown.
 make_secret() { ctl "$1" secret inspect "$2" || ctl "$1" secret create "$2" "$0"; }
-# promtool objects to gauges whose names end in _total. Ours come from Docker, so strip the suffix before linting.
+# promtool objects to gauges whose names end in _total. We took those names from Docker, so strip the suffix first.
 lint() {
 	get "$(leader)" /metrics >"$work/metrics"
 	grep -q '^swarm_manager_leader 1' "$work/metrics" &&
@@ -28,7 +29,8 @@ check "each alert fires when its condition is met, and no earlier" promtool test
 
 start 3 3
 echo "== metrics"
-check "a service is created with more replicas than fit" ctl n1 service create -d --name web --replicas 4 --replicas-max-per-node 1 busybox sleep 100000
+check "a service is created with more replicas than can be placed" \
+	ctl n1 service create -d --name web --replicas 4 --replicas-max-per-node 1 busybox sleep 100000
 check "a failing service is created" ctl n1 service create -d --name bad --restart-condition none busybox false
 check "replicas are counted" reports 'swarm_service_replicas{service="web",kind="running"} 3'
 check "blocked tasks are counted" reports 'swarm_tasks_blocked{reason="max_replicas"} 1'
@@ -39,7 +41,8 @@ echo "a long enough passphrase" >"$work/passphrase"
 check "a backup is made" within 120 ctl n2 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
 check "the backup is reported" within 120 says '^swarm_backup_timestamp_seconds [1-9]' scrape
 check "Prometheus accepts the metrics" within 120 lint
-check "rules and documents name only existing metrics" is "" unknown_metrics "$rules" "$top/docs/operate/monitoring.md"
+check "all metrics named in the alert rules and the docs exist" \
+	is "" unknown_metrics "$rules" "$top/docs/operate/monitoring.md"
 check "a node is healthy" within 120 is ok get n2 /healthz -f
 check "other hosts can't read the metrics" not on n1 curl -s -m 30 http://192.168.77.2:9323/metrics
 
@@ -64,13 +67,13 @@ check "there is a leader" within 120 find_leader
 "$lab" kill "$lost" all
 touch "$work/late" # webhook.py now accepts posts to /late
 alive=${alive/$lost/}
-read -r survivor next_lost <<<"$alive"
+read -r survivor second_victim <<<"$alive"
 check "the new leader posts the node.down event" within 180 says "node.down $lost" events_at all
 check "the new leader posts the pending events" within 120 is "secret.create first" events_at late
 check "the metrics show the unreachable manager" reports 'swarm_raft_members{state="unreachable"} 1'
 
 echo "== the majority is lost"
-"$lab" kill "$next_lost" all
+"$lab" kill "$second_victim" all
 alive=$survivor
 check "the last manager reports that it has no leader" reports 'swarm_raft_has_leader 0'
 check "the last manager is unhealthy" within 120 says "does not know of a leader" get "$survivor" /healthz

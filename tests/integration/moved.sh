@@ -1,13 +1,13 @@
 #!/bin/bash
-# Hosts change their addresses, as with DHCP. Each manager moves in turn while writes continue, two swap addresses, one
-# moves with only an agent restart, and then all move at once. They find each other again through a name in agent.conf,
-# or with `swarmctl rejoin`.
+# Hosts change their addresses, as with DHCP. First each manager moves (gets a new address) in turn, while writes
+# continue. Then two swap addresses, one moves without a reboot, and finally all move at once. They find each other
+# again through a host name in agent.conf, or with `swarmctl rejoin`.
 set -uo pipefail
 LAB=${LAB:-moved}
 export SWARM_ADVERTISE=eth0 # passed to init and join, not to the agents
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-count_managers() { # NODE: prints how many managers it sees
+count_managers() { # NODE: prints how many managers the node considers reachable
 	ctl "$1" node ls --format '{{.Hostname}} {{.ManagerStatus}}' | grep -cwiE 'leader|reachable'
 }
 is_listed_at() { # NODE LAST-OCTET [VIA-NODE]: succeeds if the cluster lists the node at that address

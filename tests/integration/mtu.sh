@@ -1,6 +1,6 @@
 #!/bin/bash
-# The nodes' links have different MTUs: full-size packets arrive in both directions. The nodes share one switch, which
-# drops packets that exceed a port's MTU.
+# Full-size packets arrive in both directions, even if the nodes' links have different MTUs. The nodes share one
+# switch, which drops packets that exceed a port's MTU.
 set -uo pipefail
 LAB=${LAB:-mtu}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -66,7 +66,8 @@ YML
 start 3 1
 check "the nodes get MTUs of 9,000, 1,500 and 1,400" apply_mtu n1 n2 n3
 restart_agents
-check "they are ready" within 20 bash -c "[ \"\$($lab ctl n1 node ls --format '{{.Status}}' | grep -ci ready)\" = 3 ]"
+check "the nodes are ready" \
+	within 20 bash -c "[ \"\$($lab ctl n1 node ls --format '{{.Status}}' | grep -ci ready)\" = 3 ]"
 check "stack deploy converges" ctl n1 stack deploy -c "$work/stack.yml" t
 for n in n1 n2 n3; do
 	for server in "$here/echo.py serve $n 9000" "$work/mirror.py"; do
@@ -75,7 +76,7 @@ for n in n1 n2 n3; do
 		servers+=($!)
 	done
 done
-check_mtu() { # SMALLEST-MTU: the VXLAN header takes 50 bytes of it, and WireGuard another 80
+check_mtu() { # SMALLEST-MTU: the VXLAN header takes up 50 bytes, and WireGuard's another 80
 	local n
 	for n in n1 n2 n3; do
 		check "$n: the overlay uses the smallest MTU" within 5 is $(($1 - 50)) mtu_in $n eth0

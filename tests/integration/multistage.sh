@@ -17,10 +17,10 @@ image_index() { ctl "$1" image save "$2" | tar -xOf - index.json; }
 uncached_steps() { # prints the uncached steps in $work/output, except FROM
 	awk '$2 == "FROM" { from[$1] = 1 } $2 == "DONE" && !($1 in from)' "$work/output"
 }
-runs_on_nodes() { # N: succeeds if each of N nodes runs a task of the service
+runs_on_nodes() { # N: succeeds if the service's tasks run on exactly N nodes
 	[ "$(nodes_of shop_app | wc -l)" = "$1" ]
 }
-tasks_printed() { # N: succeeds if at least N tasks printed the output of both stages
+tasks_have_printed() { # N: succeeds if at least N tasks printed the output of both stages
 	[ "$(ctl n1 service logs shop_app 2>/dev/null | grep -c 'profile postgres serves welcome to the storefront, 42$')" -ge "$1" ]
 }
 build_bases() { # NODE
@@ -28,7 +28,7 @@ build_bases() { # NODE
 	for b in node cc small; do build "$1" -q -t "$b" "$work/$b" || return 1; done
 }
 
-"$top/deploy/install-deps" build run lab peer || { echo "skipped: its packages can't be installed"; exit 77; }
+"$top/deploy/install-deps" build run lab peer || { echo "skipped: a dependency can't be installed"; exit 77; }
 check "the Debian packages for the base images are fetched" storefront_bases "$work"
 [ $failed = 0 ] || exit 1
 app=$work/app
@@ -53,8 +53,12 @@ check "the build is repeated" build n1 -t atsea:1 "$app"
 cp "$work/out" "$work/output"
 check "all steps are cached" is "" uncached_steps
 echo 'console.log("more");' >"$app/react-app/src/main.js"
-check "the build succeeds after one line of the front end changed" build n1 -t atsea:2 "$app"
-if grep -A3 'RUN make$' "$work/out" | grep -q CACHED; then bad "make was cached, although COPY . . reads the changed file"; else ok "the steps that read the changed file are rebuilt"; fi
+check "the build succeeds after a change to the front end" build n1 -t atsea:2 "$app"
+if grep -A3 'RUN make$' "$work/out" | grep -q CACHED; then
+	bad "the step 'RUN make' was cached, although it depends on the changed file"
+else
+	ok "the steps that read the changed file are rebuilt"
+fi
 echo 'console.log("shop");' >"$app/react-app/src/main.js"
 check "the build succeeds after the change is reverted" build n1 -t atsea:1 "$app"
 cp "$work/out" "$work/output"
@@ -63,7 +67,7 @@ check "every step comes from the cache" is "" uncached_steps
 echo "== five replicas"
 check "the tasks run" ctl n1 stack deploy --timeout "$(scaled 60)s" -c "$work/stack.yml" shop
 check "they run on all nodes" runs_on_nodes 3
-check "each has the output of both stages" within 10 tasks_printed 5
+check "each task prints the output of both stages" within 10 tasks_have_printed 5
 
 echo "== building on n2 with an empty cache"
 ctl n1 stack rm shop >/dev/null
@@ -75,7 +79,7 @@ for i in node cc small atsea:1; do
 	if [ -n "$(image_index n1 $i)" ] && [ "$(image_index n1 $i)" = "$(image_index n2 $i)" ]; then
 		ok "$i has the same digest as on n1"
 	else
-		bad "$i differs"
+		bad "$i has a different digest than on n1"
 	fi
 done
 

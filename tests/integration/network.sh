@@ -54,21 +54,25 @@ nsenter --net="/run/netns/swl-$LAB" tcpdump -i any -w "$work/wire.pcap" -U 2>/de
 tcpdump=$!
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" shop
 ctl n1 secret create word - <<<"verysecretword" >/dev/null
-check "a name resolves" within 10 in_task n3 shop_client nslookup server 127.0.0.11
-check "the full name resolves" within 5 in_task n3 shop_client nslookup shop_server 127.0.0.11
+check "a service's short name resolves" within 10 in_task n3 shop_client nslookup server 127.0.0.11
+check "its full name resolves" within 5 in_task n3 shop_client nslookup shop_server 127.0.0.11
 check "an alias resolves" within 5 in_task n3 shop_client nslookup shop 127.0.0.11
-check "tasks.server gives both tasks" within 5 is 2 sh -c "$(declare -f in_task ctl containers); lab=$lab run=$run; in_task n3 shop_client nslookup tasks.server 127.0.0.11 | grep -c 'Address.*10\\.'"
+check "tasks.server resolves to both tasks" within 5 is 2 \
+	sh -c "$(declare -f in_task ctl containers); lab=$lab run=$run
+	in_task n3 shop_client nslookup tasks.server 127.0.0.11 | grep -c 'Address.*10\\.'"
 check "a task's host name resolves" sh -c "'$lab' ctl n1 exec shop_client nslookup \$('$lab' ctl n1 exec shop_server.1 hostname | tr -d '\r') 127.0.0.11"
 check "a name qualified by its network resolves" says "Address.*10\." ctl n1 exec shop_client nslookup shop_server.shop_net 127.0.0.11
 check "non-root users may listen on port 80" \
 	is 0 ctl n1 exec shop_client cat /proc/sys/net/ipv4/ip_unprivileged_port_start
-check "an unknown name fails at once" says "NXDOMAIN|can't resolve|can't find" in_task n3 shop_client nslookup nosuchname 127.0.0.11
+check "looking up an unknown name fails at once" \
+	says "NXDOMAIN|can't resolve|can't find" in_task n3 shop_client nslookup nosuchname 127.0.0.11
 check "a request crosses the overlay to another node" within 10 says "[0-9a-z]{12}" in_task n3 shop_client wget -q -O- http://server/
 check "a container that is on two networks reaches the service" \
 	within 10 says "[0-9a-z]{12}" in_task n1 shop_both wget -q -O- http://server/
 address=$(in_task n3 shop_client nslookup tasks.server 127.0.0.11 | awk '/^Address/ && $NF ~ /^10\./ { print $NF; exit }')
-check "outside the network the name is unknown" says "NXDOMAIN|can't resolve|can't find" in_task n3 shop_stranger nslookup server 127.0.0.11
-check "outside the network the address does not answer" not in_task n3 shop_stranger wget -q -O- "http://$address/"
+check "the name does not resolve on another network" \
+	says "NXDOMAIN|can't resolve|can't find" in_task n3 shop_stranger nslookup server 127.0.0.11
+check "the address is unreachable from another network" not in_task n3 shop_stranger wget -q -O- "http://$address/"
 check "the host can't reach the address" not "$lab" exec n2 curl -sf --max-time 2 "http://$address/"
 check "an internal network has no egress" not in_task n3 shop_stranger ping -c 1 -W 1 192.168.77.254
 check "an ordinary network has egress" in_task n3 shop_client ping -c 1 -W 2 192.168.77.254

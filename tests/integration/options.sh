@@ -63,7 +63,8 @@ start 2 1
 SWARM_AGENT_OPTIONS=""
 "$lab" kill n2 agent
 "$lab" start n2 >/dev/null
-check "n2 is back, and allows nothing" within 10 is "[]" sh -c "'$lab' ctl n1 node inspect n2 | jq -c '.[0].Description.Allow // []'"
+check "n2 is back, and allows no privileges" \
+	within 10 is "[]" sh -c "'$lab' ctl n1 node inspect n2 | jq -c '.[0].Description.Allow // []'"
 check "the stack is deployed" ctl n1 stack deploy -c "$work/stack.yml" s
 
 echo "== options that need no permission"
@@ -73,13 +74,13 @@ check "shm_size is applied" task_says plain 'df -k /dev/shm' ' 32768 '
 check "sysctls are applied" \
 	task_says plain 'cat /proc/sys/net/ipv4/tcp_syncookies /proc/sys/net/core/somaxconn | tr "\n" ,' '^0,777,'
 check "a ulimit can have separate soft and hard values" task_says plain 'grep "open files" /proc/1/limits' '1111 +2222'
-check "a single number sets both limits" task_says plain 'grep processes /proc/1/limits' '333 +333'
+check "a ulimit with a single value sets both limits" task_says plain 'grep processes /proc/1/limits' '333 +333'
 check "oom_score_adj is applied" task_says plain 'cat /proc/1/oom_score_adj' '^321$'
 check "group_add accepts numbers and names" task_says plain 'grep Groups /proc/1/status' '1.*4321'
 check "init: the command is not PID 1" not task_says plain 'tr "\0" " " </proc/1/cmdline' '^sleep'
 check "no-new-privileges is applied" task_says plain 'grep NoNewPrivs /proc/1/status' '1$'
 check "read_only prevents writes" not in_task plain 'touch /x'
-check "its tmpfs is writable" in_task plain 'touch /scratch/x'
+check "the read-only container's tmpfs is writable" in_task plain 'touch /scratch/x'
 check "extra_hosts is applied" task_says plain 'cat /etc/hosts' '192\.0\.2\.1.*there'
 check "dns_search is applied" task_says plain 'cat /etc/resolv.conf' 'search.*example\.test'
 check "hostname is applied" task_says plain hostname '^box$'
@@ -92,7 +93,7 @@ check "a shell with open stdin waits for input" \
 echo "== privileges that a node must allow"
 for s in privileged fuse unconfined host; do check "$s runs on the node that allows it" is n1 nodes_of s_$s; done
 check "a privileged container has CAP_SYS_ADMIN" cap_bit_is privileged 21 1
-check "a device appears under another name" in_task fuse 'test -c /dev/f'
+check "a device appears at its target path" in_task fuse 'test -c /dev/f'
 check "seccomp=unconfined removes the filter" task_says unconfined 'grep Seccomp: /proc/1/status' '0$'
 check "other containers have a seccomp filter" task_says plain 'grep Seccomp: /proc/1/status' '2$'
 check "pid: host shows the host's processes" task_says host 'ls -d /proc/[0-9]* | wc -l' '[0-9]{2}'

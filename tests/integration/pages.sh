@@ -1,17 +1,17 @@
 #!/bin/bash
-# The commands in docs/operate work as written. firewall.sh covers the firewall page, and tests/machines/run covers the
+# The commands in docs/operate work as written. firewall.sh covers firewall.md, and tests/machines/run covers the
 # commands that need apt, ssh or systemd.
 set -uo pipefail
 LAB=${LAB:-pages}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
-examples() { # prints the indented lines of the pages: commands, and settings for agent.conf
+examples() { # prints the indented lines in docs/operate, which are commands or settings for agent.conf
 	local page
 	for page in "$top"/docs/operate/*.md; do
 		[[ $page == */firewall.md ]] || sed -nE '/^```/,/^```/d; s/ +# .*//; s/^ {4,}//p' "$page"
 	done
 }
-untested() { # prints the commands that appear neither in this file nor in tests/machines/run
+untested_commands() { # prints the commands that appear neither in this file nor in tests/machines/run
 	local line
 	examples | grep -v '^[a-z-]* = ' | while read -r line; do
 		grep -qF "'$line'" "$here/pages.sh" "$top/tests/machines/run" || echo "$line"
@@ -29,7 +29,7 @@ run_example() {
 check_example() { check "$2" within 120 run_example "$@"; }
 count_managers() { ctl n1 node ls --format '{{.ManagerStatus}}' | grep -cwiE 'leader|reachable'; }
 
-check "every documented command is tested" is "" untested
+check "every documented command is tested" is "" untested_commands
 SWARM_ADVERTISE=eth0 start 3 1 --empty
 cd "$work" || exit 1
 examples | grep '^[a-z-]* = ' >agent.conf
@@ -45,7 +45,7 @@ check_example n1 'swarmctl net check'
 check_example n1 'swarmctl operator issue --look -o wall.ctx wall'
 check_example n1 'swarmctl cluster inspect'
 check_example n1 'swarmctl update --level hold'
-check "update --level now fails, because the cluster is already at the highest level" \
+check "'update --level now' fails, because the cluster is already at the highest level" \
 	says "level 0" not run_example n1 'swarmctl update --level now'
 check_example n1 'swarmctl update --level auto'
 check_example n1 'curl -f http://127.0.0.1:9323/metrics'

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Nodes reboot, one at a time and all at once, and keep nothing but their disks. After each reboot, every published
 # port answers on every node, virtual addresses and names work everywhere, and volumes have kept their data.
-# Set ROUNDS=100 for a long run, or SEED to replay one.
+# Set ROUNDS=100 for a long run, or set SEED to repeat a run.
 set -uo pipefail
 LAB=${LAB:-reboots}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -32,7 +32,7 @@ volumes:
 YML
 
 fetch() { nsenter --net="/run/netns/swl-$LAB" curl -sf -m 2 "$@"; }
-inside() { # NODE COMMAND...: runs the command in the network of the node's global task
+in_task_netns() { # NODE COMMAND...: runs the command in the network of the node's global task
 	local node=$1 ns
 	ns=$(netns "$1" t_host)
 	shift
@@ -41,8 +41,9 @@ inside() { # NODE COMMAND...: runs the command in the network of the node's glob
 answers() { # NODE: succeeds if its ports answer, and names and virtual addresses work in its container
 	local i=${1#n}
 	fetch "http://192.168.77.$i:8080/" && fetch "http://192.168.77.$i:8081/" &&
-		inside "$1" curl -sf -m 2 "http://$(inside "$1" busybox nslookup web 127.0.0.11 | awk '/^Address/ { a = $NF } END { print a }')/" &&
-		[ "$(inside "$1" busybox nslookup tasks.web 127.0.0.11 | grep -c '^Address.* 10\.')" = 4 ]
+		in_task_netns "$1" curl -sf -m 2 "http://$(in_task_netns "$1" busybox nslookup web 127.0.0.11 |
+			awk '/^Address/ { a = $NF } END { print a }')/" &&
+		[ "$(in_task_netns "$1" busybox nslookup tasks.web 127.0.0.11 | grep -c '^Address.* 10\.')" = 4 ]
 }
 all_answer() { answers n1 && answers n2 && answers n3; }
 count_starts() { fetch -m "$(scaled 2)" "http://192.168.77.${1#n}:8081/" | wc -l; }
@@ -54,7 +55,7 @@ check "everything answers" within 10 all_answer
 echo "== a host is stopped and started"
 starts_before=$(count_starts n2)
 check "host stop succeeds" ctl n2 host stop
-check "it is idempotent" ctl n2 host stop
+check "a second host stop succeeds too" ctl n2 host stop
 check "no container is left" is 0 count_containers n2
 check "the manager has stopped" not test -e "$run/n2/run/manager.pid"
 check "the manager's state is kept" test -s "/var/lib/swarm-lab/$LAB/n2/manager/raft-id"
@@ -69,7 +70,7 @@ task_pid() { # prints the pid of the init process of the global task on n1
 	id=$(ctl n1 service ps t_host --no-trunc --filter desired-state=running --format '{{.Node}} {{.ID}}' | awk '$1 == "n1" { print $2; exit }')
 	containers n1 | awk -v id="$id" '$1 == id { print $2 }'
 }
-has_new_process() { # PID: succeeds if the task's pid has changed, and it is not on the host's network
+has_new_process() { # PID: succeeds if the task has a new process, outside the host's network namespace
 	local new_pid
 	new_pid=$(task_pid)
 	[ -n "$new_pid" ] && [ "$new_pid" != "$1" ] &&

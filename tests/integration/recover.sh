@@ -32,12 +32,12 @@ for round in $(seq "${ROUNDS:-1}"); do
 	surviving_containers >"$work/before"
 	for n in n2 n3; do "$lab" kill $n all; done
 	check "the last manager names the missing managers" within 20 says "n[23], n[23]" ctl n1 cluster recover --look
-	check "an ordinary command fails promptly, names them, and says what to do" \
+	check "an ordinary command fails promptly, names the missing managers, and says what to do" \
 		says 'no majority: n[23] and n[23] are not answering.*cluster recover' \
 		timeout "$(scaled 3)" "$lab" ctl n1 node ls
 	check "cluster recover does nothing unless it is confirmed" \
 		says "nothing was changed" not ctl n1 cluster recover </dev/null
-	check "with --force the manager continues alone" ctl n1 cluster recover --force
+	check "with --force, the manager recovers the cluster on its own" ctl n1 cluster recover --force
 	check "it is the only manager" is 1 count_managers
 	check "the join token is unchanged" is "$token" ctl n1 join-token -q worker
 	check "the secrets are kept" says key ctl n1 secret ls

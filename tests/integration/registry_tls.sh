@@ -1,5 +1,6 @@
 #!/bin/bash
-# A registry that uses a private CA and requires client certificates. The agent gets both from a Docker-style certs.d.
+# A registry that uses a private CA and requires client certificates. The agent finds the CA and its own certificate
+# in a Docker-style certs.d folder.
 set -uo pipefail
 LAB=${LAB:-ttls}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -42,18 +43,18 @@ check "an image is built" ctl n1 image build -q -t $reg/team/app:1 "$work/ctx"
 push() { ctl n1 image push $reg/team/app:1; }
 pull() { ctl n1 image pull $reg/team/app:1; }
 
-check "an unknown CA: the error says where to install it" says "certificate.*certs\.d/$reg/ca\.crt" not push
+check "the error for an unknown CA says where to install it" says "certificate.*certs\.d/$reg/ca\.crt" not push
 mkdir -p "$dir"
 cp "$work/pki/others.crt" "$dir/ca.crt"
 check "the push fails with the wrong CA" says "certificate" not push
 cp "$work/pki/servers.crt" "$dir/second.crt"
 check "with the right CA, the push still needs a client certificate" says "certificate" not push
 cp "$work/pki/agent.crt" "$dir/client.cert"
-check "a certificate without a key: the error names the missing file" says "client\.key is missing" not push
+check "the error for a missing key names the file" says "client\.key is missing" not push
 cp "$work/pki/stranger.key" "$dir/client.key"
-check "a mismatched key: the error names it" says "client\.key is not the key of .*client\.cert" not push
+check "the error for a mismatched key names both files" says "client\.key is not the key of .*client\.cert" not push
 cp "$work/ctx/Dockerfile" "$dir/client.cert"
-check "an invalid certificate: the error names it" says "client\.cert.*no certificate" not push
+check "the error for an invalid certificate names the file" says "client\.cert.*no certificate" not push
 cp "$work/pki/stranger.crt" "$dir/client.cert"
 check "the push fails if the registry rejects the certificate" says "certificate|tls" not push
 cp "$work/pki/agent.crt" "$dir/client.cert"
@@ -75,6 +76,6 @@ check "skopeo accepts the same folder" at_registry skopeo inspect --cert-dir "$d
 rm "$dir/second.crt"
 check "removing a CA takes effect immediately" says "certificate" not push
 mv "$work/certs.d/$reg" "$work/certs.d/$host:5004"
-check "another port's certificates are not used" says "certificate" not push
+check "certificates for another port are not used" says "certificate" not push
 
 finish

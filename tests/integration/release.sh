@@ -1,5 +1,5 @@
 #!/bin/bash
-# apt accepts the repository that deploy/release writes, unless it has been tampered with. See also tests/machines/run.
+# apt accepts the repository that deploy/release writes, but rejects a tampered one. See also tests/machines/run.
 set -uo pipefail
 LAB=${LAB:-release}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
@@ -24,7 +24,7 @@ check "a version can't be released again with different content" says "different
 sed -n '/^Types:/,/END PGP/p' www/install.sh >apt/etc/apt/sources.list.d/swarm.sources
 check "apt accepts the source that install.sh adds" update
 check "apt lists both versions" is 2 eval 'with_apt_config apt-cache madison sample | wc -l'
-check "the unfilled install.sh template refuses to run" says template not sh "$top/deploy/install.sh"
+check "install.sh refuses to run while it is still a template" says template not sh "$top/deploy/install.sh"
 sed -i s/second/hacked/ www/Packages
 check "a changed index is refused" says "Hash Sum mismatch" not update
 cp other-key.sources apt/etc/apt/sources.list.d/swarm.sources

@@ -1,12 +1,12 @@
 #!/bin/bash
-# When a task's node dies, its clients get a TCP reset rather than hanging, whether they use an overlay network or a
+# When a task's node dies, its clients get a TCP reset instead of hanging, whether they use an overlay network or a
 # published port.
 set -uo pipefail
 LAB=${LAB:-reset}
 . "$(dirname "$(readlink -f "$0")")/lib.sh"
 
 cat >"$work/wait.py" <<'PY'
-"""wait.py HOST PORT: opens a connection, prints "open", and then prints how it ended and after how many seconds."""
+"""wait.py HOST PORT: connects, prints "open", and later prints how the connection ended and after how many seconds."""
 import socket
 import sys
 import time

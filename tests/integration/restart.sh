@@ -14,7 +14,7 @@ before=$(tasks)
 echo "== an agent that is down for longer than the heartbeat timeout"
 "$lab" kill n2 agent
 "$lab" kill n3 agent
-check "its node is not down" throughout 8 node_is n2 ready
+check "its node is not marked as down" throughout 8 node_is n2 ready
 check "node inspect says that the agent is not running" within 5 says "its agent is not running" ctl n1 node inspect n2
 check "its tasks have not moved" is "$before" tasks
 "$lab" start n2
@@ -35,7 +35,7 @@ kill -TERM "$agent_pid"
 within 5 not kill -0 "$agent_pid"
 check "the manager runs without its agent" kill -0 "$old_pid"
 "$lab" start n1
-check "the next agent restarts it" within 10 manager_restarted "$old_pid"
+check "the new agent restarts the manager" within 10 manager_restarted "$old_pid"
 check "the new manager answers" within 10 ctl n1 node ls
 check "every container kept running" is 4 count_containers
 
@@ -55,7 +55,7 @@ check "the first query goes unanswered" within 10 query_was_unanswered
 check "the lookup succeeds when the agent is back" wait $lookup
 ctl n1 service rm asker >/dev/null
 
-echo "== a host without power"
+echo "== a host loses power"
 "$lab" kill "$task_node" all
 SECONDS=0
 check "its node is down" within 40 node_is "$task_node" down

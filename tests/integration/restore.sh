@@ -37,12 +37,12 @@ mkdir "$work/small"
 on n1 mount -t tmpfs -o size=4k none "$work/small"
 on n1 cp "$work/truncated" "$work/small/b"
 check "a full disk is reported" says "no space left" not backup n1 "$work/small/b"
-check "the old file is intact" on n1 cmp "$work/truncated" "$work/small/b"
+check "the file that the backup would have replaced is intact" on n1 cmp "$work/truncated" "$work/small/b"
 on n1 umount "$work/small"
 check "a secret is created after the backup" ctl n1 secret create late "$work/pass"
 check "a restore is refused while the cluster is running" \
 	says "answers" not ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass"
-check "a cluster member refuses to restore, even by force" \
+check "a cluster member refuses to restore a backup, even with --force" \
 	not ctl n1 init --from-backup "$work/backup" --passphrase-file "$work/pass" --force
 check "no decrypted data is left behind" is "" find "$run/n1" -name restore
 
