@@ -1,7 +1,7 @@
 /*
  * Docker's clients create and remove the objects of a stack one by one, and identify the stack only
- * by a label. The stack's row is created (at generation 0) with the first such object, and is
- * removed with the last.
+ * by a label on each one. The stack's row is created (at generation 0) along with the first such
+ * object, and is removed along with the last.
  *
  * ctl_join_stack and ctl_leave_stack edit the row even if nothing in it changes. Concurrent writes
  * to a stack therefore conflict and are retried, which prevents an object from joining a stack that

@@ -4,7 +4,7 @@
  * node's agent. This file only decides whether the node can be reached; the agent decides whether
  * the task is running.
  *
- * The method table also lists the calls that query many agents (usage.c, net_check.c).
+ * The method table below also lists the calls that query many agents (usage.c, net_check.c).
  */
 #include "manager/control/internal.h"
 
@@ -33,7 +33,7 @@ const struct rpc_method control_task_methods[] = {
 	{0},
 };
 
-/* Returns NULL if the stream does not begin with a start message. */
+/* Returns the task and node that a start message names, or NULL for any other message. */
 static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
 {
 	const Pb__ExecRequest *exec = (const Pb__ExecRequest *)m;
@@ -50,6 +50,7 @@ static const Pb__TaskLocation *task_location_of(const ProtobufCMessage *m)
 	return NULL;
 }
 
+/* The error messages lack a subject, because callers put the node's name in front of them. */
 struct rpc_channel *control_agent_channel(struct control *c, uint64_t node_id, struct sw_error *err)
 {
 	const Pb__Node *n = store_node(c->env.store, node_id);

@@ -1,6 +1,6 @@
 /*
  * Control.Usage and Control.Volumes query the agents and collect the answers that arrive within
- * QUERY_TIMEOUT_MS (REMOVE_TIMEOUT_MS if something is to be removed). For nodes that did not
+ * QUERY_TIMEOUT_MS (REMOVE_TIMEOUT_MS if volumes are to be removed). For nodes that did not
  * answer, the reply gives the reason.
  */
 #include "manager/control/internal.h"
@@ -42,8 +42,8 @@ static ProtobufCMessage *build_usage_request(struct ctl_ask *a, size_t index, co
 	return msg_clone(container_of(a, struct usage_query, ask)->request);
 }
 
-static void store_usage_reply(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
-			      const char *error)
+static void record_usage_reply(struct ctl_ask *a, size_t index, const ProtobufCMessage *m,
+			       const char *error)
 {
 	Pb__NodeUsage **entry = &((Pb__UsageReply *)a->reply)->nodes[index];
 	Pb__NodeUsage *answer;
@@ -61,7 +61,7 @@ static void store_usage_reply(struct ctl_ask *a, size_t index, const ProtobufCMe
 }
 
 static void query_nodes(struct control *c, struct rpc_stream *s, const struct rpc_method *method,
-			const ProtobufCMessage *request, uint64_t wait_ms)
+			const ProtobufCMessage *request, uint64_t timeout_ms)
 {
 	Pb__UsageReply *reply = sw_new(Pb__UsageReply);
 	struct usage_query *query = sw_new(struct usage_query);
@@ -69,10 +69,10 @@ static void query_nodes(struct control *c, struct rpc_stream *s, const struct rp
 	pb__usage_reply__init(reply);
 	query->request = request;
 	query->ask = (struct ctl_ask){.method = method,
-				      .timeout_ms = wait_ms,
+				      .timeout_ms = timeout_ms,
 				      .reply = &reply->base,
 				      .build_request = build_usage_request,
-				      .on_reply = store_usage_reply};
+				      .on_reply = record_usage_reply};
 	if (method == &usage_method) {
 		query->ask.node_ids = ((const Pb__UsageRequest *)request)->nodes;
 		query->ask.n_node_ids = ((const Pb__UsageRequest *)request)->n_nodes;

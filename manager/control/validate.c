@@ -23,8 +23,7 @@ static int check_service_name(const char *name, struct sw_error *err)
 	return ok ? 0
 		  : sw_fail(err, SW_EINVAL,
 			    "service name \"%s\": expected 1 to 63 letters, digits, hyphens or "
-			    "underscores, "
-			    "beginning and ending with a letter or digit",
+			    "underscores, beginning and ending with a letter or digit",
 			    name);
 }
 
@@ -39,8 +38,7 @@ int ctl_check_name(const char *kind_name, const char *name, struct sw_error *err
 	return ok ? 0
 		  : sw_fail(err, SW_EINVAL,
 			    "%s name \"%s\": expected 1 to 64 letters, digits, hyphens, "
-			    "underscores or dots, "
-			    "beginning and ending with a letter or digit",
+			    "underscores or dots, beginning and ending with a letter or digit",
 			    kind_name, name);
 }
 
@@ -51,13 +49,12 @@ static int check_resources(const char *service_name, const char *field, const Pb
 		return 0;
 	if (r->nano_cpus != 0 && r->nano_cpus < MIN_NANO_CPUS)
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: %s of %" PRIu64 " nano CPUs; at least "
-			       "0.001 CPU is needed",
-			       service_name, field, r->nano_cpus);
+			       "service %s: the CPU %s is %g: expected at least 0.001",
+			       service_name, field, (double)r->nano_cpus / 1e9);
 	if (r->memory != 0 && r->memory < MIN_MEMORY)
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: %s of %" PRIu64 " bytes of memory; at least 4 MiB are "
-			       "needed",
+			       "service %s: the memory %s is %" PRIu64
+			       " bytes: expected at least 4 MiB",
 			       service_name, field, r->memory);
 	return 0;
 }
@@ -88,8 +85,8 @@ static int check_ports(const Pb__ServiceSpec *s, struct sw_error *err)
 
 		if (p->target == 0 || p->target > 65535 || p->published > 65535)
 			return sw_fail(err, SW_EINVAL,
-				       "service %s: port %u:%u is out of range 1 to 65535", s->name,
-				       p->published, p->target);
+				       "service %s: port %u:%u is outside the range 1 to 65535",
+				       s->name, p->published, p->target);
 		if (p->host_ip[0] != 0 && inet_pton(AF_INET, p->host_ip, &address) != 1 &&
 		    inet_pton(AF_INET6, p->host_ip, &address) != 1)
 			return sw_fail(err, SW_EINVAL,
@@ -119,15 +116,15 @@ static int check_mode(const Pb__ServiceSpec *s, struct sw_error *err)
 {
 	if (s->replicas > MAX_REPLICAS)
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: %" PRIu64 " replicas; at most %d are allowed", s->name,
-			       s->replicas, MAX_REPLICAS);
+			       "service %s has %" PRIu64 " replicas; at most %d are allowed",
+			       s->name, s->replicas, MAX_REPLICAS);
 	if ((s->mode == PB__SERVICE_MODE__GLOBAL || s->mode == PB__SERVICE_MODE__GLOBAL_JOB) &&
 	    s->replicas != 0)
-		return sw_fail(err, SW_EINVAL, "service %s: a global service has no replicas",
-			       s->name);
+		return sw_fail(err, SW_EINVAL,
+			       "service %s: a global service can't have a replica count", s->name);
 	if (s->mode != PB__SERVICE_MODE__REPLICATED_JOB && s->max_concurrent != 0)
 		return sw_fail(err, SW_EINVAL,
-			       "service %s: max-concurrent is only for mode replicated-job",
+			       "service %s: max-concurrent applies only to mode replicated-job",
 			       s->name);
 	return 0;
 }
@@ -157,7 +154,7 @@ static int check_schedule(const struct control *c, const Pb__ServiceSpec *s, str
 	    c->env.find_zone(c->env.arg, zone) == NULL)
 		return sw_fail(err, SW_EINVAL,
 			       "service %s: unknown time zone \"%.64s\": expected a name such as "
-			       "Europe/Berlin (package tzdata)",
+			       "Europe/Berlin (is tzdata installed?)",
 			       s->name, zone);
 	return 0;
 }
@@ -168,7 +165,7 @@ static int check_update_config(const char *service_name, const char *field,
 	if (u == NULL || (u->max_failure_ratio >= 0 && u->max_failure_ratio <= 1))
 		return 0;
 	return sw_fail(err, SW_EINVAL,
-		       "service %s: the max_failure_ratio of %s is %g: expected 0 to 1",
+		       "service %s: %s.max_failure_ratio is %g: expected a value from 0 to 1",
 		       service_name, field, u->max_failure_ratio);
 }
 

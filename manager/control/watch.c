@@ -1,7 +1,7 @@
 /*
- * Control.Watch: as changes are applied, sends them to each watching stream. If a reader is too
- * slow, its stream ends with an error that asks it to start over, because the queue is bounded and
- * no change may be dropped silently.
+ * Control.Watch: as changes are applied, sends them to every client that is watching. If a reader
+ * is too slow, its stream ends with an error that asks it to start over, because the queue is
+ * bounded and no change may be dropped silently.
  *
  * A snapshot is sent in pages, as fast as the reader consumes them. Meanwhile, changes are sent
  * only for the objects that the snapshot has already covered, so the reader has a consistent state
@@ -21,8 +21,8 @@ struct watch {
 	struct rpc_stream *stream;
 	Pb__WatchRequest *request;
 	/*
-	 * The last object that the snapshot has covered. `cursor_kind` is STORE_KIND_NR once the
-	 * snapshot is complete.
+	 * The kind and ID of the last object that the snapshot has covered. `cursor_kind` is
+	 * STORE_KIND_NR once the snapshot is complete.
 	 */
 	Pb__Kind cursor_kind;
 	uint64_t cursor_id;
@@ -132,8 +132,7 @@ void ctl_watch_on_change(struct control *c, const struct store_change *change, u
 			continue;
 		if (is_watched(w, change->kind, head) &&
 		    !send_event(w, change->kind, action, head, index))
-			watch_abort(w, SW_EFULL,
-				    "the watch fell behind: read again from the start");
+			watch_abort(w, SW_EFULL, "the watch fell behind: start a new one");
 	}
 }
 
@@ -141,7 +140,7 @@ void ctl_watch_reset(struct control *c)
 {
 	sw_list_each_safe (l, &c->watches)
 		watch_abort(sw_list_entry(l, struct watch, link), SW_EUNAVAIL,
-			    "the state was replaced: read again from the start");
+			    "the manager's state was replaced: start a new watch");
 }
 
 static void send_page(struct watch *w)

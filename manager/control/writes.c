@@ -15,7 +15,9 @@
 enum {
 	MAX_TRIES = 20,
 	POLL_MS = 250, /* how often waiting writes are checked */
-	/* a waiting write fails this long before its deadline, so that the caller learns why */
+	/*
+	 * a waiting write fails this long before its deadline, so that the caller gets the reason
+	 */
 	DEADLINE_MARGIN_MS = 750,
 };
 
@@ -145,7 +147,7 @@ static void op_attempt(struct op *op)
 	if (exclusive)
 		c->exclusive_write = op;
 	else if (c->exclusive_write == op)
-		release_exclusivity(op); /* it is no longer exclusive */
+		release_exclusivity(op); /* the rebuilt transaction is not exclusive */
 	if ((rc == SW_EUNAVAIL || (exclusive && c->n_proposed > 0)) && !c->closer.closing) {
 		op->tries--; /* waiting does not count as a try */
 		if (rc == 0)
@@ -198,8 +200,8 @@ static void writes_on_later(struct sw_later *l)
 	struct sw_list to_retry;
 
 	/*
-	 * Writes that must keep waiting rejoin c->waiting_writes. A separate list ensures that each
-	 * is tried only once.
+	 * Writes that must keep waiting rejoin c->waiting_writes. Moving them all to a separate
+	 * list first ensures that each is tried only once.
 	 */
 	sw_list_init(&to_retry);
 	for (struct sw_list *link; (link = sw_list_pop(&c->waiting_writes)) != NULL;)

@@ -43,7 +43,7 @@ static void session_free(struct session *s)
 	free(s);
 }
 
-/* Every task that was ever placed on a node is sent to that node, until its row is removed. */
+/* Once placed, a task stays in its node's assignments until the task's row is removed. */
 static bool is_assigned(const Pb__Task *t)
 {
 	return t->node_id != 0 && t->state >= PB__TASK_STATE__TASK_ASSIGNED;
@@ -343,7 +343,7 @@ static void flush_logins(struct session *s, Pb__Assignments *m)
 
 /*
  * The agent keeps a revision, with its secrets and configs, while one of its tasks uses it. The
- * session counts those tasks too, and sends the revision only with the first of them.
+ * session keeps the same count, and sends the revision only with the first such task.
  */
 static void revision_ref(struct session *s, Pb__Assignments *m, uint64_t id)
 {
@@ -369,7 +369,7 @@ static void revision_unref(struct session *s, uint64_t id)
 }
 
 /*
- * A task that ended before the agent learned of it is still listed, so that the agent does not
+ * A task that ended before the agent learned of it is still sent, so that the agent does not
  * delete what the task left on the node. Such a task takes no reference to its revision, because
  * the agent does not keep the revision for it.
  */
@@ -414,7 +414,7 @@ static void add_removed_task(struct session *s, Pb__Assignments *m, uint64_t id)
 
 	if (revision == NULL)
 		return;
-	if (revision != s) /* `s` stands for "no reference" (add_task) */
+	if (revision != s) /* add_task stores `s` if the task holds no reference */
 		revision_unref(s, (uint64_t)(uintptr_t)revision);
 	append_id(&m->removed_tasks, &m->n_removed_tasks, id);
 }

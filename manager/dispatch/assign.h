@@ -31,7 +31,7 @@ void assign_set_wake_callback(struct assign *a, void (*on_wake)(void *arg, uint6
  * assign_attach starts a session for a node's agent, beginning with a snapshot. `seen_index` is the
  * Raft index of the newest state that the agent has received (Assignments.version). The agent is
  * sent nothing until this manager's store has reached that index: an older state would make the
- * agent stop tasks that were created since, and send connections to tasks that have been released.
+ * agent stop tasks that were created later, and send connections to tasks that have been released.
  *
  * An agent that does not know this index (because it or its host has just started) passes
  * ASSIGN_SEEN_UNKNOWN. It is sent nothing until assign_set_leader_index has supplied the leader's
@@ -53,7 +53,7 @@ uint64_t assign_next_node(const struct assign *a, uint64_t after);
 
 /**
  * Returns the next message, which the caller frees with msg_free, or NULL. The message's size is
- * bounded, so call this again for the rest. Call it periodically as well, because `on_wake` does
+ * bounded, so call this again for the rest. Also call it periodically, because `on_wake` does
  * not run when a lagging store catches up.
  */
 Pb__Assignments *assign_next(struct assign *a, uint64_t node_id);
@@ -61,7 +61,7 @@ Pb__Assignments *assign_next(struct assign *a, uint64_t node_id);
 /** Records that the node's kernel has applied this version of the network's view. */
 void assign_ack(struct assign *a, uint64_t node_id, uint64_t network_id, uint64_t version);
 /**
- * The Raft index up to which the node's kernel has applied its networks' views, or the store's
+ * The Raft index up to which the node's kernel has applied its network views, or the store's
  * index if the node has acknowledged everything. A task that began to drain at that index or
  * earlier gets no new connections from that node.
  */

@@ -1,4 +1,4 @@
-/* The state of struct assign: assign.c handles sessions and tasks, and views.c handles networks. */
+/* Shared by assign.c, which handles sessions and tasks, and views.c, which handles networks. */
 #pragma once
 
 #include "base/omap.h"

@@ -39,7 +39,7 @@ enum { REPORT_MAX_ROWS = 2000, REPORT_MAX_BYTES = 1 << 20 };
 
 struct task_report { /* a task, as last reported by its agent */
 	Pb__TaskStatus *status;
-	bool sent; /* it has been sent to the current leader */
+	bool sent; /* the status has been sent to the current leader */
 };
 
 struct session {
@@ -48,11 +48,11 @@ struct session {
 	uint64_t node_id;
 	uint64_t started_at_ms; /* monotonic time */
 	bool has_hello;         /* the agent's hello has arrived */
-	bool role_due;          /* a message about role and managers is due */
-	bool roster_due;        /* the list of managers and revocations is due */
+	bool role_due;          /* the node's role and the managers' addresses must be sent */
+	bool roster_due;        /* the managers' IDs and the revocations must be sent */
 	bool heartbeat_pending; /* the next report with heartbeats must include the node */
 	bool agent_is_active;   /* a message has arrived since the last report */
-	bool resend_due;        /* the agent's next message causes all statuses to be sent again */
+	bool resend_due;        /* resend all statuses when the agent's next message arrives */
 	bool in_report;         /* the node is included in the report that is in flight */
 	bool has_unsent;        /* a task status or the description has not been sent */
 	Pb__NodeDescription *description;
@@ -68,15 +68,15 @@ struct dispatch {
 	struct omap sessions; /* (node, 0) -> struct session */
 	struct store_watcher watcher;
 	struct sw_closer closer;
-	struct sw_later flush;           /* sends the statuses and assignments of this loop turn */
+	struct sw_later flush;           /* sends the pending statuses and assignments */
 	struct sw_timer heartbeat_timer; /* forwards heartbeats to the leader */
 	bool reporting;                  /* a report to the leader is in flight */
 	uint64_t reported_at_ms;         /* when the last report was sent */
 	uint64_t failing_since_ms; /* when reports began to fail, or 0 if the last one succeeded */
 	uint64_t first_node_id;    /* the node that the next report begins with */
 	Pb__StatusBatch *in_flight;
-	void (*closed)(void *);
-	void *closed_arg;
+	void (*on_closed)(void *);
+	void *on_closed_arg;
 };
 
 /* ---- messages to agents ---- */
@@ -104,7 +104,7 @@ static bool send_role(struct session *s)
 	return ok;
 }
 
-/* Omits the revocations of expired certificates, because those are refused anyway. */
+/* Omits the revocations of expired certificates, because such certificates are refused anyway. */
 static bool send_roster(const struct session *s)
 {
 	const struct store *st = s->dispatch->env.store;
@@ -231,7 +231,7 @@ static void dispatch_on_wake(void *arg, uint64_t node_id)
 
 /* ---- reports to the leader ---- */
 
-struct budget { /* the room that is left in a report */
+struct budget { /* the space left in a report */
 	size_t rows, bytes;
 };
 
@@ -263,7 +263,10 @@ static Pb__NodeReport *build_node_report(struct session *s, struct budget *budge
 	pb__node_report__init(r);
 	r->node_id = s->node_id;
 	r->applied = assign_applied_index(s->dispatch->assign, s->node_id);
-	/* A former leader may have lost the description, or a stale session overwritten it. */
+	/*
+	 * A former leader may have lost the description, or a stale session may have overwritten
+	 * it.
+	 */
 	if (s->agent_is_active && s->description != NULL && !is_description_stored(s))
 		s->description_sent = false;
 	if (!s->description_sent && s->description != NULL) {
@@ -329,7 +332,7 @@ static void dispatch_on_reported(void *arg, int rc, uint64_t leader_index)
 			assign_set_leader_index(d->assign, s->node_id, leader_index);
 		s->in_report = false;
 	}
-	/* After a failure, the heartbeat timer retries instead. */
+	/* Send the rest at once. After a failure, the retry is left to the heartbeat timer. */
 	if (any_unsent && rc == 0 && !d->closer.closing)
 		sw_later_schedule(&d->flush);
 	sw_closer_drop(&d->closer);
@@ -417,8 +420,8 @@ static void check_lagging_sessions(struct dispatch *d)
 
 /*
  * Ends the sessions if this manager can't reach a leader, because the other managers may still have
- * one. Even the local agent's session is ended: if the others have rotated the CA meanwhile, this
- * manager can't rejoin them until its agent has asked one of them for a new certificate.
+ * a leader. Even the local agent's session is ended: if the others have rotated the CA meanwhile,
+ * this manager can't rejoin them until its agent has asked one of them for a new certificate.
  */
 static void end_sessions_if_isolated(struct dispatch *d)
 {
@@ -611,7 +614,7 @@ static void dispatch_on_session(struct rpc_stream *stream, const ProtobufCMessag
 		return;
 	}
 	if (s != NULL)
-		end_session(s, SW_ECANCELED, "the agent attached again");
+		end_session(s, SW_ECANCELED, "the agent has opened a newer session");
 	s = sw_new(struct session);
 	s->dispatch = d;
 	s->stream = stream;
@@ -693,8 +696,9 @@ static bool advances_task_state(const struct dispatch *d, const Pb__TaskStatus *
 
 /*
  * A session may be stale: if a host changes its address, the old connection stays open here until
- * it times out, while the agent already reports to another manager. States only advance, so they
- * are always safe to repeat. Everything else waits for the agent's next message.
+ * it times out, while the agent already reports to another manager. Task states only advance, so a
+ * status that advances one is always safe to repeat. Everything else waits for the agent's next
+ * message.
  */
 void dispatch_resend_reports(struct dispatch *d)
 {
@@ -738,8 +742,8 @@ struct dispatch *dispatch_new(const struct dispatch_env *env)
 static void dispatch_on_closed(struct sw_closer *closer)
 {
 	struct dispatch *d = container_of(closer, struct dispatch, closer);
-	void (*cb)(void *) = d->closed;
-	void *arg = d->closed_arg;
+	void (*cb)(void *) = d->on_closed;
+	void *arg = d->on_closed_arg;
 
 	omap_fini(&d->sessions);
 	assign_free(d->assign);
@@ -749,8 +753,8 @@ static void dispatch_on_closed(struct sw_closer *closer)
 
 void dispatch_close(struct dispatch *d, void (*cb)(void *), void *arg)
 {
-	d->closed = cb;
-	d->closed_arg = arg;
+	d->on_closed = cb;
+	d->on_closed_arg = arg;
 	store_unwatch(d->env.store, &d->watcher);
 	for (;;) {
 		struct omap_iter it = omap_begin(&d->sessions);

@@ -1,5 +1,5 @@
 /**
- * Runs the agents' sessions on this manager, sending assignments and receiving reports. assign.h
+ * Runs the agents' sessions on this manager, sending assignments and receiving reports. assign.c
  * decides what to send.
  *
  * Each session remembers the last reported status of each task, so that agents need not repeat
@@ -19,7 +19,7 @@ struct dispatch_env {
 	/**
 	 * Sends the sessions' reports to the leader. `cb` is called once, on a later turn of the
 	 * event loop, with either the index of the leader's store or an error. After an error, the
-	 * report is repeated. `report` is not called again until `cb` has run.
+	 * reports are sent again. `report` is not called again until `cb` has run.
 	 */
 	void (*report)(void *arg, const Pb__StatusBatch *b,
 		       void (*cb)(void *cb_arg, int rc, uint64_t index), void *cb_arg);

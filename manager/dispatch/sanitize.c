@@ -30,7 +30,7 @@ int sanitize_description(const Pb__NodeDescription *reported, struct sw_error *e
 		return 0;
 	return sw_fail(
 		err, SW_ETOOBIG,
-		"the description of this host has %zu bytes; at most %d are allowed: use fewer or "
+		"the description of this host is %zu bytes long, but the limit is %d: use fewer or "
 		"shorter labels and resources in agent.conf",
 		size, AGENT_DESCRIPTION_MAX);
 }

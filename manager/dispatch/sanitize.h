@@ -15,8 +15,8 @@ enum {
 };
 
 /**
- * Returns a copy of the status, with its message cut to AGENT_TEXT_MAX. Returns NULL if the task
- * belongs to another node; a task that is not in this manager's store yet is accepted.
+ * Returns a copy of the status, with its message truncated to AGENT_TEXT_MAX bytes. Returns NULL if
+ * the task belongs to another node; a task that is not in this manager's store yet is accepted.
  */
 Pb__TaskStatus *sanitize_status(const struct store *s, uint64_t node_id,
 				const Pb__TaskStatus *reported);

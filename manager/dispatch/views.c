@@ -127,12 +127,12 @@ static void unindex_member(struct assign *a, uint64_t network_id, const Pb__Task
 		mark_dirty(a, network_id, PEER, t->node_id);
 }
 
-static void mark_endpoint(struct assign *a, uint64_t network_id, const Pb__Task *t)
+static void mark_endpoint_dirty(struct assign *a, uint64_t network_id, const Pb__Task *t)
 {
 	mark_dirty(a, network_id, ENDPOINT, t->id);
 }
 
-/* Whether the two versions of a task produce the same endpoint in the networks' views. */
+/* Whether two versions of a task produce the same endpoint in the networks' views. */
 static bool same_task_view(const Pb__Task *a, const Pb__Task *b)
 {
 	return a != NULL && b != NULL && task_uses_networks(a) == task_uses_networks(b) &&
@@ -150,7 +150,7 @@ void views_task_changed(struct assign *a, const Pb__Task *old, const Pb__Task *n
 	 * A placed task never changes its node, so it is enough to index it when it starts using
 	 * its networks, and to unindex it when it stops using them.
 	 */
-	for_each_network(a, next != NULL ? next : old, mark_endpoint);
+	for_each_network(a, next != NULL ? next : old, mark_endpoint_dirty);
 	if (next != NULL && task_uses_networks(next))
 		for_each_network(a, next, index_member);
 	else if (old != NULL && task_uses_networks(old))
@@ -243,7 +243,7 @@ static uint32_t mtu_of(const Pb__Node *n)
 	return n != NULL && n->description != NULL ? n->description->mtu : 0;
 }
 
-static void mark_peer(struct assign *a, uint64_t node_id)
+static void mark_peer_dirty(struct assign *a, uint64_t node_id)
 {
 	struct omap_iter counts = omap_begin(&a->member_counts);
 
@@ -253,8 +253,8 @@ static void mark_peer(struct assign *a, uint64_t node_id)
 			mark_dirty(a, counts.key.a, PEER, node_id);
 }
 
-static const Pb__Node *next_with_address(const struct store *s, const char *address,
-					 struct store_iter *it)
+static const Pb__Node *next_node_with_address(const struct store *s, const char *address,
+					      struct store_iter *it)
 {
 	const struct store_head *head;
 
@@ -265,15 +265,15 @@ static const Pb__Node *next_with_address(const struct store *s, const char *addr
 }
 
 /*
- * A reinstalled host has two rows with the same address. Views include only the row that is up
- * or, if both are down, the newer one.
+ * A reinstalled host appears as two nodes with the same address. Views include only the node that
+ * is up or, if both are down, the newer one.
  */
 static bool is_replaced(const struct store *s, const Pb__Node *n)
 {
 	struct store_iter it = {0};
 
 	for (const Pb__Node *other;
-	     is_down(n) && (other = next_with_address(s, address_of(n), &it)) != NULL;)
+	     is_down(n) && (other = next_node_with_address(s, address_of(n), &it)) != NULL;)
 		if (!is_down(other) || other->created_ms > n->created_ms)
 			return true;
 	return false;
@@ -284,9 +284,9 @@ static void mark_nodes_sharing_address(struct assign *a, const Pb__Node *n)
 	struct store_iter it = {0};
 
 	for (const Pb__Node *other;
-	     (other = next_with_address(a->store, address_of(n), &it)) != NULL;)
+	     (other = next_node_with_address(a->store, address_of(n), &it)) != NULL;)
 		if (other->id != n->id)
-			mark_peer(a, other->id);
+			mark_peer_dirty(a, other->id);
 }
 
 void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *next)
@@ -300,7 +300,7 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 	if (same_underlay && old->number == next->number && is_down(old) == is_down(next) &&
 	    sw_streq(wireguard_key_of(old), wireguard_key_of(next)))
 		return;
-	mark_peer(a, n->id);
+	mark_peer_dirty(a, n->id);
 	if (old != NULL)
 		mark_nodes_sharing_address(a, old);
 	if (next != NULL)
@@ -308,7 +308,7 @@ void views_node_changed(struct assign *a, const Pb__Node *old, const Pb__Node *n
 	for (const Pb__Task *t;
 	     address_changed && (t = store_next_node_task(a->store, n->id, &it)) != NULL;)
 		if (task_uses_networks(t))
-			for_each_network(a, t, mark_endpoint);
+			for_each_network(a, t, mark_endpoint_dirty);
 }
 
 /* ---- indexes ---- */
@@ -337,8 +337,8 @@ void views_rebuild_indexes(struct assign *a)
 /* ---- messages ---- */
 
 /*
- * Returns 0 for anything but the canonical spelling of an address. The leader finds nodes with the
- * same address by comparing text, so another spelling would evade that check.
+ * Returns 0 unless the address is in canonical form. The leader finds nodes with the
+ * same address by comparing text, so any other form would evade that check.
  */
 static uint32_t parse_ipv4(const char *s)
 {

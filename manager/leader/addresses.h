@@ -1,7 +1,7 @@
 /**
- * Resolves conflicts between nodes that report the same address. The address belongs to the node
- * that is up and has had it longest. So a reinstalled host gets its address as soon as its old row
- * is marked as down, and a node that is up never loses its address to another.
+ * Resolves conflicts between nodes that report the same address. Among the nodes that are up, the
+ * one that has had the address longest owns it. A reinstalled host therefore regains its address as
+ * soon as its old node is marked as down, and a node that is up never loses its address to another.
  */
 #pragma once
 

@@ -9,7 +9,9 @@ struct contact {
 	uint64_t last_heard_ms;
 	/* when its host last refused a connection, in listening time; a heartbeat resets it to 0 */
 	uint64_t refused_at_ms;
-	/* this leader has heard from it; if not, last_heard_ms is when the leader took over */
+	/*
+	 * this leader has heard from the node; if not, last_heard_ms is when the leader took over
+	 */
 	bool heard;
 };
 
@@ -20,8 +22,9 @@ struct alive {
 	uint64_t heartbeat_ms; /* the heartbeat interval at that time */
 	/* until this listening time, nodes count as alive even if they have not been heard from */
 	uint64_t reconnect_deadline_ms;
-	uint64_t listening_ms;    /* the listening time as of `mono_ms` */
-	uint64_t last_arrival_ms; /* listening time of the latest first contact from any node */
+	uint64_t listening_ms; /* the listening time as of `mono_ms` */
+	uint64_t
+		last_arrival_ms; /* the listening time when `heard` last became true for any node */
 };
 
 struct alive *alive_new(const struct store *s)

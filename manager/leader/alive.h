@@ -19,7 +19,7 @@ struct alive;
 
 enum {
 	ALIVE_GRACE_HEARTBEATS = 4, /* heartbeats that a node may miss */
-	ALIVE_MAX_GAP_MS = 500,     /* longer gaps between alive_set_time calls count as a pause */
+	ALIVE_MAX_GAP_MS = 500, /* a longer gap between alive_set_time calls counts as a pause */
 	/* how long a new leader waits for nodes while others are still arriving */
 	ALIVE_GATHER_MS = 60000,
 	ALIVE_RESTART_MS = 60000, /* enough for a package upgrade or a slow start */
@@ -31,8 +31,8 @@ struct alive *alive_new(const struct store *s);
 void alive_free(struct alive *a);
 
 /**
- * Call this when this manager becomes the leader. Every ready node counts as alive, though it has
- * not been heard from yet.
+ * Call this when this manager becomes the leader. Every ready node counts as alive, even though it
+ * has not been heard from yet.
  */
 void alive_begin(struct alive *a, uint64_t mono_ms);
 /**
@@ -59,7 +59,7 @@ void alive_forget_node(struct alive *a, uint64_t node_id);
 /** Whether the node was alive at the last alive_set_time. */
 bool alive_is_node_alive(const struct alive *a, uint64_t node_id);
 /**
- * The time in milliseconds from `mono_ms` until alive_set_time is due or a ready node's grace
- * period ends; UINT64_MAX if there are no nodes.
+ * The time in milliseconds from `mono_ms` until alive_set_time must be called again or a ready
+ * node's grace period ends, whichever comes first; UINT64_MAX if there are no nodes.
  */
 uint64_t alive_due_in(const struct alive *a, uint64_t mono_ms);

@@ -20,7 +20,7 @@ struct drain {
 	const struct store *store;
 	struct omap waiting;     /* (task, 0) -> struct waiter */
 	struct omap progress;    /* (node, 0) -> struct node_progress */
-	struct omap task_counts; /* (network, node) -> how many tasks use it there */
+	struct omap task_counts; /* (network, node) -> number of the node's tasks on that network */
 };
 
 static void free_with_values(struct omap *m)
@@ -195,7 +195,7 @@ static bool peers_have_applied(const struct drain *d, const struct store_tx *tx,
 	return true;
 }
 
-/* Whether the task has an ingress port, so that any node may send to it. */
+/* Whether the task has an ingress port, which means that any node may send traffic to it. */
 static bool publishes_ingress_port(const struct store_tx *tx, const Pb__Task *t)
 {
 	const Pb__Revision *r = store_tx_get(tx, PB__KIND__KIND_REVISION, t->revision_id);
@@ -241,7 +241,7 @@ static void end_wait(struct store_tx *tx, const Pb__Task *t)
 		edited->released = true;
 }
 
-/* Saves a log entry: if `tx` changes a task that need not wait, `tx` also ends the wait. */
+/* If `tx` changes a task that need not wait, ends the wait in `tx` too, to avoid a second entry. */
 static void end_waits_in_tx(struct store_tx *tx)
 {
 	struct store_iter it = {0};

@@ -27,12 +27,12 @@
 enum { MAX_ROWS = 2000 };
 /*
  * Reports of in-place restarts are batched, so that even many crash-looping tasks cause only a few
- * entries a second.
+ * Raft entries per second.
  */
 enum { BATCH_MS = 250 };
 /*
- * A pass reads all tasks of a changed service. So while a large service starts, its reports are
- * batched, for a time proportional to its number of replicas.
+ * A pass reads all tasks of a changed service, so the reports of a large service are batched while
+ * it starts, for a time proportional to its number of replicas.
  */
 enum { LARGE_SERVICE_REPLICAS = 200, REPLICAS_PER_MS = 10 };
 /* A pass that follows a failed one would most likely fail too, so there is a pause first. */
@@ -55,7 +55,7 @@ struct leader {
 	bool leading;
 	bool in_flight;        /* a pass has been proposed, and its result is pending */
 	bool needs_pass;       /* something has changed since the last pass */
-	bool urgent;           /* reports are waiting that must not be delayed for batching */
+	bool urgent;           /* some waiting reports must not be delayed for batching */
 	uint64_t mono_ms;      /* as of the last set_clock */
 	uint64_t batch_due_ms; /* when the batched reports are due, or UINT64_MAX */
 	struct leader_bug bug;
@@ -302,18 +302,19 @@ static void set_node_state(struct store_tx *tx, uint64_t id, Pb__NodeState state
 	msg_set_str(&n->message, reason);
 }
 
-static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64_t holder_id)
+static void mark_address_conflict(struct store_tx *tx, const Pb__Node *n, uint64_t owner_id)
 {
 	char reason[160];
 
-	snprintf(reason, sizeof reason,
-		 "its address %.64s belongs to node %s, which is up: give it another address",
-		 n->description->address, sw_id(holder_id).s);
+	snprintf(
+		reason, sizeof reason,
+		"its address %.64s belongs to node %s, which is up: give this node another address",
+		n->description->address, sw_id(owner_id).s);
 	if (!sw_streq(n->message, reason))
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, reason);
 }
 
-static void set_ready_message(struct store_tx *tx, const Pb__Node *n, bool host_is_refusing)
+static void update_ready_node_message(struct store_tx *tx, const Pb__Node *n, bool host_is_refusing)
 {
 	const char *reason =
 		host_is_refusing ? "its agent is not running, but its containers may still be up"
@@ -327,16 +328,16 @@ static void set_ready_message(struct store_tx *tx, const Pb__Node *n, bool host_
 static void update_liveness(struct leader *l, struct store_tx *tx, const Pb__Node *n)
 {
 	bool alive = alive_is_node_alive(l->alive, n->id);
-	uint64_t holder_id = alive ? addresses_conflicting_owner(l->addresses, n->id) : 0;
+	uint64_t owner_id = alive ? addresses_conflicting_owner(l->addresses, n->id) : 0;
 
-	if (holder_id != 0)
-		mark_address_conflict(tx, n, holder_id);
+	if (owner_id != 0)
+		mark_address_conflict(tx, n, owner_id);
 	else if (alive && n->state != PB__NODE_STATE__NODE_READY)
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_READY, "");
 	else if (!alive && n->state == PB__NODE_STATE__NODE_READY)
 		set_node_state(tx, n->id, PB__NODE_STATE__NODE_DOWN, "no heartbeat from its agent");
 	else if (alive)
-		set_ready_message(tx, n, alive_is_host_refusing(l->alive, n->id));
+		update_ready_node_message(tx, n, alive_is_host_refusing(l->alive, n->id));
 }
 
 /* Returns true if some changes had to be left for the next pass. */

@@ -7,8 +7,8 @@
  * tasks of a new service are created, given addresses and placed by a single Raft entry. The pass
  * also releases any stopping task once no node sends traffic to it. Only one pass is in flight at a
  * time, so each sees the outcome of the previous one. Other writers continue meanwhile, and a pass
- * that conflicts with them is simply computed again. This module does no I/O: it is given the time
- * and returns a transaction.
+ * that conflicts with them is simply computed again. This module does no I/O: it is given the
+ * current time and returns a transaction.
  *
  * Every manager keeps the derived state (free resources, addresses, draining tasks) up to date, so
  * that a new leader need not scan a million tasks before its first pass.
@@ -62,8 +62,8 @@ void leader_record_description(struct leader *l, uint64_t node_id, const Pb__Nod
 
 /**
  * Computes a pass and returns its transaction. The caller proposes it, and reports the outcome to
- * leader_finish_pass. Returns NULL if there is nothing to propose, although the next call may find
- * something if leader_has_work is true.
+ * leader_finish_pass. Returns NULL if there is nothing to propose. Even then, if leader_has_work is
+ * true, the next call may find something.
  */
 struct store_tx *leader_step(struct leader *l, int64_t wall_ms, uint64_t mono_ms);
 /**
@@ -76,11 +76,14 @@ struct leader_bug {
 	uint64_t id; /* of the offending object */
 };
 const struct leader_bug *leader_bug(const struct leader *l);
-/** `rc` is the result of the proposal. The caller frees the pass's transaction. */
+/**
+ * Ends the pass that is in flight. `rc` is the result of its proposal. The caller frees the pass's
+ * transaction.
+ */
 void leader_finish_pass(struct leader *l, int rc);
 /** Whether a pass might find something to do if it ran now. */
 bool leader_has_work(const struct leader *l);
-/** Whether reports are being held back for batching. leader_due_in allows for their deadline. */
+/** Whether reports are being held back for batching. leader_due_in accounts for their deadline. */
 bool leader_is_batching(const struct leader *l);
 /**
  * Returns the milliseconds until leader_step must be called, or UINT64_MAX if no call is scheduled

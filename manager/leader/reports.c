@@ -55,7 +55,7 @@ void reports_free(struct reports *r)
 	free(r);
 }
 
-/* States only advance, so a report with an earlier state is stale. */
+/* Task states only advance, so a report with an earlier state is stale. */
 static void add_report(struct reports *r, struct omap_key key, struct report *report)
 {
 	const struct report *old = omap_get(&r->waiting, key);

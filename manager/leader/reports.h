@@ -19,8 +19,8 @@ void reports_clear(struct reports *r);
 void reports_add_status(struct reports *r, uint64_t node_id, const Pb__TaskStatus *s);
 void reports_add_description(struct reports *r, uint64_t node_id, const Pb__NodeDescription *d);
 /**
- * Writes the waiting reports to `tx` until it has `max_rows` rows. Returns false if some are left
- * for the next pass.
+ * Writes the waiting reports to `tx` until the transaction has `max_rows` rows. Returns false if
+ * some are left for the next pass.
  */
 bool reports_apply(struct reports *r, struct store_tx *tx, size_t max_rows);
 /**

@@ -1,7 +1,7 @@
 /**
  * Completes a rotation of the certificate authority: the former CA is trusted until every node that
- * is up has a certificate from the new one. Nodes that are down get theirs when they return
- * (manager/ca/ca.c). Does no I/O.
+ * is up has a certificate from the new one. Nodes that are down get a new certificate when they
+ * return (manager/ca/ca.c). Does no I/O.
  */
 #pragma once
 

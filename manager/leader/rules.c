@@ -10,13 +10,13 @@ static const char *check_task(const struct store_head *old_head, const struct st
 	const Pb__Task *old = (const Pb__Task *)old_head, *next = (const Pb__Task *)next_head;
 
 	if (next->state < old->state)
-		return "a task's state does not go back";
+		return "a task's state must not move backwards";
 	if (next->desired < old->desired)
-		return "a task that was told to stop is not told to run again";
+		return "a task that was told to stop must not be told to run again";
 	if (next->service_id != old->service_id || next->slot != old->slot)
-		return "a task stays in its slot";
+		return "a task must stay in its slot";
 	if (old->node_id != 0 && next->node_id != old->node_id)
-		return "a task does not change nodes";
+		return "a task must not change nodes";
 	return NULL;
 }
 
@@ -32,7 +32,7 @@ static const char *check_service(const struct store_head *old_head,
 		for (size_t k = 0; k < next->n_vips; k++)
 			if (old->vips[i]->network_id == next->vips[k]->network_id &&
 			    old->vips[i]->address != next->vips[k]->address)
-				return "a service keeps its virtual address on a network";
+				return "a service must keep its virtual address on a network";
 	return NULL;
 }
 
@@ -40,7 +40,8 @@ static const char *check_node(const struct store_head *old_head, const struct st
 {
 	const Pb__Node *old = (const Pb__Node *)old_head, *next = (const Pb__Node *)next_head;
 
-	return old->number != 0 && next->number != old->number ? "a node keeps its number" : NULL;
+	return old->number != 0 && next->number != old->number ? "a node must keep its number"
+							       : NULL;
 }
 
 static const char *check_network(const struct store_head *old_head,
@@ -50,8 +51,8 @@ static const char *check_network(const struct store_head *old_head,
 	const Pb__Network *next = (const Pb__Network *)next_head;
 
 	if (old->prefix != 0 && (next->subnet != old->subnet || next->prefix != old->prefix))
-		return "a network keeps its subnet";
-	return old->vni != 0 && next->vni != old->vni ? "a network keeps its VNI" : NULL;
+		return "a network must keep its subnet";
+	return old->vni != 0 && next->vni != old->vni ? "a network must keep its VNI" : NULL;
 }
 
 static rule_check_fn *const checks[STORE_KIND_NR] = {

@@ -9,8 +9,8 @@ void turns_begin(struct turns *t, uint64_t mono_ms)
 
 /*
  * Whether all other managers are caught up, or at least enough of them to form a majority without
- * this one. Staying on the old release is better than losing the quorum if this manager fails to
- * start.
+ * this one. If too few are, this manager stays on the old release, because the cluster would lose
+ * its quorum if the new release failed to start.
  */
 static bool is_safe_to_restart(const struct turn_request *r)
 {
@@ -22,7 +22,7 @@ const char *turns_request(struct turns *t, const struct turn_request *r, uint64_
 	if (!r->is_leader || t->asked_at_ms == 0)
 		t->asked_at_ms = mono_ms;
 	if (!is_safe_to_restart(r))
-		return "too few of the other managers are up and have the whole log";
+		return "too few of the other managers are running and up to date";
 	if (r->n_others > 0 && r->node_id != t->node_id && mono_ms < t->until_ms)
 		return "another manager is restarting";
 	if (r->n_others > 0 && r->is_leader && mono_ms < t->asked_at_ms + TURN_LEADER_WAIT_MS)

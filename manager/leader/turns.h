@@ -3,8 +3,8 @@
  * new release fails to start, only one manager goes down. Each agent polls the leader until its
  * manager's turn comes. The leader restarts last.
  *
- * Only the leader knows whose turn it is. A new leader grants no turn at first, because its
- * predecessor may be restarting. This module does no I/O.
+ * Only the leader knows whose turn it is. A new leader waits before it grants the first turn,
+ * because its predecessor may be restarting. This module does no I/O.
  */
 #pragma once
 

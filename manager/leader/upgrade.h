@@ -20,7 +20,7 @@
 void upgrade_run(struct store_tx *tx);
 /**
  * The wall-clock time in ms at which the wait ends, or INT64_MAX if there is no wait or an operator
- * is holding the level.
+ * has put the upgrade on hold.
  */
 int64_t upgrade_due_ms(const struct store *s);
 /** The highest level that at least one node supports. */

@@ -4,7 +4,7 @@
 #include "manager/sched/sched.h"
 #include "proto/task_state.h"
 
-enum failure { FAILED, REJECTED, RESTARTED, FAILURE_NR };
+enum failure { FAILED, REJECTED, RESTARTED, FAILURE_COUNT };
 
 void census_fini(struct census *c)
 {
@@ -21,7 +21,7 @@ static void count_failure(struct census *c, const Pb__Task *t, enum failure reas
 	uint64_t *counts = omap_get(&c->failures, omap_id(t->service_id));
 
 	if (counts == NULL) {
-		counts = sw_new_n(uint64_t, FAILURE_NR);
+		counts = sw_new_n(uint64_t, FAILURE_COUNT);
 		omap_set(&c->failures, omap_id(t->service_id), counts);
 	}
 	counts[reason] += n;
@@ -148,7 +148,7 @@ static void write_paused_updates(const struct store *s, struct sw_buf *out)
  */
 static void write_failures(const struct census *c, const struct store *s, struct sw_buf *out)
 {
-	static const char *const reasons[FAILURE_NR] = {"failed", "rejected", "restarted"};
+	static const char *const reasons[FAILURE_COUNT] = {"failed", "rejected", "restarted"};
 	struct sw_metric m = sw_metric_begin(out, "swarm_task_failures_total", "counter",
 					     "Task failures since this manager became the leader.");
 	struct store_iter it = {0};
@@ -156,7 +156,7 @@ static void write_failures(const struct census *c, const struct store *s, struct
 	for (const Pb__Service *svc; (svc = next_service(s, &it)) != NULL;) {
 		const uint64_t *counts = omap_get(&c->failures, omap_id(svc->id));
 
-		for (size_t i = 0; i < FAILURE_NR; i++)
+		for (size_t i = 0; i < FAILURE_COUNT; i++)
 			sw_metric_add(m, counts != NULL ? (double)counts[i] : 0, "service",
 				      svc->spec->name, "reason", reasons[i], NULL);
 	}

@@ -11,7 +11,7 @@ struct census {
 
 /** Frees the counters and leaves the census empty. */
 void census_fini(struct census *c);
-/** Counts the change if it reports that a task has failed or restarted. */
+/** Updates the counters if the change shows that a task has failed or restarted. */
 void census_count_change(struct census *c, const struct store_change *change);
 /** Writes the metrics to `out`. Takes time in proportion to the number of tasks. */
 void census_write(const struct census *c, const struct store *s, struct sw_buf *out);

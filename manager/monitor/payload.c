@@ -19,8 +19,11 @@ static bool matches_filter(const Pb__Webhook *hook, const Pb__Event *e)
 	return hook->n_only == 0;
 }
 
-/* Names and messages come from nodes, and may not be UTF-8. */
-static json_t *to_json_string(const char *s)
+/*
+ * Names and messages come from nodes, and might not be valid UTF-8. In that case, every non-ASCII
+ * byte becomes '?'.
+ */
+static json_t *to_json_string_lossy(const char *s)
 {
 	json_t *j = json_string(s);
 	sw_autofree char *ascii = NULL;
@@ -39,7 +42,8 @@ static json_t *describe_event(const Pb__Event *e)
 	return json_pack("{s:s, s:I, s:s, s:s, s:s, s:o, s:o}", "id", sw_id(e->id).s, "time_ms",
 			 (json_int_t)e->created_ms, "kind", e->kind, "action", e->action, "object",
 			 e->object_id != 0 ? sw_id(e->object_id).s : "", "name",
-			 to_json_string(e->name), "message", to_json_string(e->message));
+			 to_json_string_lossy(e->name), "message",
+			 to_json_string_lossy(e->message));
 }
 
 static bool add_line(struct sw_buf *text, const Pb__Event *e)
@@ -82,7 +86,7 @@ char *payload_next(const struct store *s, const Pb__Webhook *hook, uint64_t *ret
 	if (omitted > 0)
 		sw_buf_addf(&text, "and %zu more\n", omitted);
 	/* Slack reads "text", and Discord reads "content". */
-	body = json_pack("{s:o, s:o, s:O}", "text", to_json_string(sw_buf_str(&text)), "content",
-			 to_json_string(sw_buf_str(&text)), "events", events);
+	body = json_pack("{s:o, s:o, s:O}", "text", to_json_string_lossy(sw_buf_str(&text)),
+			 "content", to_json_string_lossy(sw_buf_str(&text)), "events", events);
 	return json_dumps(body, JSON_COMPACT);
 }

@@ -11,7 +11,7 @@
 
 enum { BATCH_DELAY_MS = 2000, RETRY_MAX_MS = 60000, POST_TIMEOUT_S = 30 };
 
-/* Sender i serves webhook i of the cluster's row. */
+/* Sends posts (HTTP POST requests). Sender i serves webhook i in the cluster's row. */
 struct sender {
 	struct webhooks *owner;
 	struct sw_timer timer;
@@ -72,7 +72,7 @@ static void sender_on_recorded(void *arg, int rc, const struct sw_error *err)
 
 /*
  * Stores the webhook's progress. The webhook is looked up by URL, because it may have been removed
- * or moved in the list during the post.
+ * from the list, or moved within it, during the post.
  */
 static void record_delivery(struct sender *s)
 {

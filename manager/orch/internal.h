@@ -20,7 +20,7 @@ struct orch {
 	uint64_t sweep_cursor;      /* services up to this ID have been checked */
 	struct omap timers;         /* (wall-clock ms, service): scheduled checks */
 	struct omap dirty_stacks;   /* (stack, 0): stacks to check for unused objects */
-	struct omap dependents;     /* (hash of a dependency's name, service that waits for it) */
+	struct omap dependents;     /* (hash of a dependency's name, waiting service) */
 	orch_zone_fn find_zone;
 	void *zone_arg;
 };
@@ -71,9 +71,9 @@ static inline bool view_is_tx_full(struct view *v)
 void view_init(struct view *v, struct orch *o, struct store_tx *tx, struct sw_rand *r,
 	       const Pb__Service *s);
 void view_fini(struct view *v);
-/** Returns an editable copy of the task, which the view uses from then on. */
+/** Returns an editable copy of the task. The view uses that copy from then on. */
 Pb__Task *view_edit_task(struct view *v, const Pb__Task *t);
-/** Returns an editable copy of the service's row, which the view uses from then on. */
+/** Returns an editable copy of the service's row. The view uses that copy from then on. */
 Pb__Service *view_edit_service(struct view *v);
 /**
  * Whether the task's node is no longer available, because it has been removed, is down, or is past
@@ -94,9 +94,9 @@ bool view_has_current_family(const struct view *v, const Pb__Task *t);
 /** Like view_has_current_family, but the task must also be allowed to stay on its node. */
 bool view_is_current(const struct view *v, const Pb__Task *t);
 /**
- * Creates a task in the slot `key`. It does not start before the wall-clock time `not_before_ms`,
- * which may be 0. `attempt` counts the slot's consecutive restarts. With `wait_for_old`, the task
- * is only prepared, and starts when slot_promote is called.
+ * Creates a task in the slot `key`. The task does not start before the wall-clock time
+ * `not_before_ms`, which may be 0. `attempt` counts the slot's consecutive restarts. With
+ * `wait_for_old`, the task is only prepared, and starts when slot_promote is called.
  */
 Pb__Task *view_create_task(struct view *v, uint64_t key, int64_t not_before_ms, uint32_t attempt,
 			   bool wait_for_old);
@@ -136,9 +136,9 @@ void job_reconcile(struct view *v);
 Pb__JobRun *job_edit_run(struct view *v, uint64_t run);
 
 /* run.c */
-/** Creates and stops tasks of an active run, and ends the run when it is finished. */
+/** Creates and stops the tasks of an active run, and ends the run when it is finished. */
 void run_reconcile(struct view *v, const Pb__JobRun *run);
-/** Stops live tasks of a run that has ended. */
+/** Stops the live tasks of a run that has ended. */
 void run_stop(struct view *v, uint64_t run, Pb__TaskState desired);
 
 /* slot.c */
@@ -154,7 +154,7 @@ void slot_promote(struct view *v, const Pb__Task *t);
  * slots that the service should keep.
  */
 void slot_reconcile(struct view *v, const struct slot *s);
-/** Whether the slot has no live task and, under its restart policy, will get no new one. */
+/** Whether the slot has no live task, and the restart policy allows no new one. */
 bool slot_is_done(const struct view *v, const struct slot *s);
 /**
  * Whether a task of the current revision has died in this slot. The restart policy then decides on
@@ -162,8 +162,9 @@ bool slot_is_done(const struct view *v, const struct slot *s);
  */
 bool slot_is_restarting(const struct view *v, const struct slot *s);
 /**
- * Whether the old task keeps running until the new one runs, either because of the spec's update
- * order or because the task is only being moved to rebalance the service.
+ * Whether the slot is updated start-first (the old task keeps running until the new one runs),
+ * either because of the spec's update order or because the task is only being moved to rebalance
+ * the service.
  */
 bool slot_starts_first(const struct view *v, const struct slot *s);
 enum { SLOT_OUTDATED = false, SLOT_CURRENT = true }; /* values of `current` below */
@@ -175,8 +176,8 @@ const Pb__Task *slot_live_task(const struct view *v, const struct slot *s, bool 
 
 /* restart.c */
 /**
- * Whether `dead` gets a successor. If so, sets the successor's earliest start time and attempt
- * number. `dead` must be the newest task of its revision in the slot.
+ * Whether the task `dead` gets a successor. If so, sets the successor's earliest start time and
+ * attempt number. `dead` must be the newest task of its revision in the slot.
  */
 bool restart_is_needed(const struct view *v, const struct slot *s, const Pb__Task *dead,
 		       int64_t *ret_not_before_ms, uint32_t *ret_attempt);

@@ -17,9 +17,9 @@
 
 enum { KEEP_SUCCEEDED = 3, KEEP_FAILED = 1 }; /* runs kept in the history by default */
 enum { MAX_ACTIVE_RUNS = 100 };               /* the limit if the schedule lets runs overlap */
-enum { MAX_MISSED_TICKS = 10000 };            /* the most that are counted after a long outage */
+enum { MAX_MISSED_TICKS = 10000 };            /* limits the counting after a long outage */
 
-/* One-off services are kept this long after their run. */
+/* One-off services (`swarmctl run`) are kept this long after their run. */
 static const int64_t one_off_retention_ms = 3600 * 1000;
 
 static Pb__JobStatus *edit_job(struct view *v)
@@ -124,7 +124,9 @@ static int64_t next_tick_ms(const struct sw_cron *cron, const struct sw_zone *zo
 	return next_s == INT64_MAX ? INT64_MAX : next_s * 1000;
 }
 
-/* Only the last of several due ticks gets a run; the others are counted as missed. */
+/*
+ * Returns the last tick that is due. Only that one gets a run; earlier ones are counted as missed.
+ */
 static int64_t last_due_tick(struct view *v, const struct sw_cron *cron, const struct sw_zone *zone,
 			     int64_t tick_ms, int64_t *ret_next_ms)
 {
@@ -151,7 +153,7 @@ static char *skip_reason(struct view *v, int64_t tick_ms)
 	size_t n_active = count_active_runs(v->service->job);
 
 	if (s->start_deadline_ms > 0 && v->now_ms - tick_ms > (int64_t)s->start_deadline_ms)
-		return sw_asprintf("noticed %" PRId64 " s late, past its start deadline",
+		return sw_asprintf("the run was %" PRId64 " s late and missed its start deadline",
 				   (v->now_ms - tick_ms) / 1000);
 	if (s->overlap == PB__OVERLAP__OVERLAP_FORBID && n_active > 0)
 		return sw_strdup("the previous run was still in progress (overlap: forbid)");
@@ -198,8 +200,8 @@ static void follow_schedule(struct view *v)
 	const struct sw_zone *zone = schedule_zone(v, &zone_known);
 
 	if (!zone_known || sw_cron_parse(s->cron, &cron, NULL) != 0) {
-		sw_autofree char *reason = sw_asprintf(
-			"the leading manager does not know the time zone %s", s->timezone);
+		sw_autofree char *reason =
+			sw_asprintf("the leader does not know the time zone %s", s->timezone);
 
 		set_job_message(v, reason);
 		return;

@@ -7,7 +7,7 @@
 
 /*
  * The maximum number of services that one call of orch_run checks. A new leader has to check all
- * services, and this limit lets it accept writes in between.
+ * services, and this limit lets it accept writes between passes.
  */
 enum { MAX_SERVICES_PER_PASS = 128 };
 
@@ -75,7 +75,8 @@ static void mark_node_dependents(struct orch *o)
 }
 
 /*
- * Starts a check of all services, which is spread over several calls of orch_run (continue_sweep).
+ * Starts a check of all services. The work is spread over several calls of orch_run
+ * (continue_sweep).
  */
 static void start_sweep(struct orch *o)
 {
@@ -176,8 +177,8 @@ static void remove_service(struct view *v)
 
 /*
  * A standalone container (created by `docker run`) keeps its single task even if its node is down
- * or drained, since its files are there. If the task was rejected, the client that created the
- * container reads the reason and removes the container.
+ * or drained, because its files are on that node. If the task was rejected, the client that created
+ * the container reads the reason and removes the container.
  */
 static void standalone_reconcile(struct view *v)
 {

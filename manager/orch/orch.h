@@ -6,7 +6,7 @@
  * slots (replicas) a service has, and slot.c reconciles each slot. restart.c decides whether and
  * when a dead task is replaced. update.c rolls out new revisions and moves tasks off nodes. order.c
  * makes a service wait for its dependencies. jobs.c starts the runs of a job, and run.c creates
- * their tasks. balance.c evens out the nodes. reaper.c removes old tasks and revisions, and
+ * their tasks. balance.c evens out the nodes' loads. reaper.c removes old tasks and revisions, and
  * stacks.c removes the unused objects of stacks.
  */
 #pragma once
@@ -35,7 +35,8 @@ struct orch_placement {
  * Selects the running tasks that should move so that a replicated service is spread evenly, and
  * writes up to `max` IDs to `ret`. Tasks that have run for less than `min_run_ms` are not moved;
  * *ret_due_ms is lowered to the time when the first of them becomes old enough. Returns the number
- * of IDs. Skips bin-packed services, and services that are spread by placement preferences.
+ * of IDs. Selects nothing if the service is bin-packed, is spread by placement preferences, or has
+ * local data.
  */
 size_t orch_plan_moves(const struct store *s, const struct orch_placement *p,
 		       const Pb__Service *svc, int64_t now_ms, int64_t min_run_ms, uint64_t *ret,
@@ -53,7 +54,7 @@ void orch_set_zones(struct orch *o, orch_zone_fn zone, void *arg);
 
 /** Marks the services and stacks affected by a committed change, so that orch_run checks them. */
 void orch_on_change(struct orch *o, const struct store_change *c);
-/** Forgets all marks and timers, and schedules a check of every service and stack. */
+/** Forgets all pending checks and timers, and schedules a check of every service and stack. */
 void orch_reset(struct orch *o);
 
 /**

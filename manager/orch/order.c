@@ -45,7 +45,7 @@ static void count_satisfied(const struct view *v, const Pb__Service *s, Pb__Cond
 	*ret_satisfied = omap_count(&slots);
 }
 
-/* For a job, any successful run meets the condition. */
+/* If the dependency is a job, one successful run meets any condition. */
 static bool job_meets_condition(const struct view *v, const Pb__Service *s, Pb__Condition c)
 {
 	uint64_t satisfied, live;
@@ -111,7 +111,7 @@ bool order_is_satisfied(struct view *v)
 {
 	const Pb__ServiceSpec *s = v->service->spec;
 
-	/* `opened` records that the dependencies have been met before. */
+	/* The service's `opened` flag is set once its dependencies have been met. */
 	if (v->service->opened || v->n_tasks > 0 || s->n_depends_on == 0) {
 		set_blocked_reason(v, "");
 		return true;

@@ -48,8 +48,8 @@ static void remove_task(struct view *v, size_t i)
 }
 
 /*
- * In a job, a completed task does not count as history: if it were trimmed, the slot would run
- * again. run.c removes it together with the rest of its slot.
+ * In a job, a completed task does not count as history: if it were trimmed, its slot would run
+ * again. run.c removes such a task together with the rest of its slot.
  */
 static bool is_history(const Pb__Task *t)
 {

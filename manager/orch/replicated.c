@@ -17,8 +17,8 @@ static bool is_being_removed(const struct slot *s)
 
 struct candidate { /* a slot that may be removed when the service is scaled down */
 	const struct slot *slot;
-	const Pb__Task *live; /* NULL if there is nothing to stop */
-	/* its rank among the service's tasks on its node; the fullest node loses tasks first */
+	const Pb__Task *live; /* the slot's live task, or NULL */
+	/* that task's rank among the service's tasks on its node; see rank_by_node */
 	uint64_t rank_on_node;
 };
 
@@ -26,11 +26,11 @@ struct candidate { /* a slot that may be removed when the service is scaled down
 static int compare_for_removal(const void *pa, const void *pb)
 {
 	const struct candidate *a = pa, *b = pb;
-	bool a_runs = a->live != NULL && a->live->state == PB__TASK_STATE__TASK_RUNNING;
-	bool b_runs = b->live != NULL && b->live->state == PB__TASK_STATE__TASK_RUNNING;
+	bool a_running = a->live != NULL && a->live->state == PB__TASK_STATE__TASK_RUNNING;
+	bool b_running = b->live != NULL && b->live->state == PB__TASK_STATE__TASK_RUNNING;
 
-	if (a_runs != b_runs)
-		return a_runs ? 1 : -1;
+	if (a_running != b_running)
+		return a_running ? 1 : -1;
 	if (a->rank_on_node != b->rank_on_node)
 		return a->rank_on_node > b->rank_on_node ? -1 : 1;
 	return a->slot->key > b->slot->key ? -1 : 1;
@@ -40,7 +40,10 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 {
 	sw_auto(omap) struct omap counts = {0};
 
-	/* A node's k-th task has rank k. Removing the highest ranks first evens out the nodes. */
+	/*
+	 * A node's k-th task has rank k. The highest ranks are removed first, so the fullest nodes
+	 * lose tasks first.
+	 */
 	for (size_t i = 0; i < n; i++) {
 		uint64_t node_id = candidates[i].live != NULL ? candidates[i].live->node_id : 0;
 		uintptr_t k = (uintptr_t)omap_get(&counts, omap_id(node_id)) + 1;
@@ -52,7 +55,7 @@ static void rank_by_node(struct candidate *candidates, size_t n)
 	}
 }
 
-static void remove_slots(struct view *v, size_t excess)
+static void remove_slots(struct view *v, size_t n_excess)
 {
 	struct candidate *candidates = sw_new_n(struct candidate, v->n_slots);
 	size_t n = 0;
@@ -70,7 +73,7 @@ static void remove_slots(struct view *v, size_t excess)
 	}
 	rank_by_node(candidates, n);
 	qsort(candidates, n, sizeof *candidates, compare_for_removal);
-	for (size_t i = 0; i < excess && i < n && !view_is_tx_full(v); i++)
+	for (size_t i = 0; i < n_excess && i < n && !view_is_tx_full(v); i++)
 		for (size_t k = 0; k < candidates[i].slot->n_tasks; k++)
 			view_stop_task(v, candidates[i].slot->tasks[k],
 				       PB__TASK_STATE__TASK_REMOVE);
@@ -82,19 +85,19 @@ static void remove_slots(struct view *v, size_t excess)
  * If an old task is still stopping in such a slot, the agent waits for it to end, and the new task
  * takes over its volumes and its name. Relies on v->slots being sorted by number.
  */
-static void add_slots(struct view *v, uint64_t missing)
+static void add_slots(struct view *v, uint64_t n_missing)
 {
 	uint64_t number = 1;
 	size_t i = 0;
 
-	while (missing > 0 && !view_is_tx_full(v)) {
+	while (n_missing > 0 && !view_is_tx_full(v)) {
 		while (i < v->n_slots && v->slots[i].key < number)
 			i++;
 		if (i == v->n_slots || v->slots[i].key != number ||
 		    is_being_removed(&v->slots[i])) {
 			view_create_task(v, number, /* not_before_ms */ 0, /* attempt */ 0,
 					 /* wait_for_old */ false);
-			missing--;
+			n_missing--;
 		}
 		number++;
 	}

@@ -1,9 +1,10 @@
 /*
  * Decides whether and when a dead task is replaced.
  *
- * If the spec sets a delay, that delay is used unchanged. Otherwise, the delay starts at a second
- * and doubles up to five minutes while the slot keeps failing (Docker always waits five seconds); a
- * task that ran for a minute resets the delay. A task that died with its node is replaced at once.
+ * If the spec sets a delay, that delay is used unchanged. Otherwise, the delay starts at one second
+ * and doubles, up to five minutes, while the slot keeps failing (Docker always waits five seconds);
+ * a task that ran for a minute resets the delay. A task that died with its node is replaced at
+ * once.
  */
 #include "manager/orch/internal.h"
 
@@ -55,7 +56,9 @@ static int64_t lifetime_ms(const Pb__Task *t)
 	return t->state_ms - (t->running_ms != 0 ? t->running_ms : t->created_ms);
 }
 
-/* The number of consecutive early failures in this slot, not counting the first. */
+/*
+ * The number of consecutive tasks in this slot that died within STABLE_MS, not counting the first.
+ */
 static uint32_t failure_streak(const struct slot *s, const Pb__Task *dead)
 {
 	uint32_t n = 0;

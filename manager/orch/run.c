@@ -2,8 +2,8 @@
  * Creates and stops the tasks of one run of a job. A run has a slot for each completion that it
  * needs. A slot is done when one of its tasks has completed. A failed task is replaced as long as
  * the restart policy allows; after that, the slot is abandoned. At most max_concurrent slots are
- * active at a time. Only the newest few completed tasks are kept; the run keeps a count of the
- * rest.
+ * active at a time. Only the newest few completed tasks are kept; the others are only counted, in
+ * the run's `trimmed` field.
  */
 #include "manager/orch/internal.h"
 
@@ -133,7 +133,7 @@ static bool may_create_task(struct view *v, const struct tally *tally)
 	return tally->live == 0 || !view_is_tx_full(v);
 }
 
-/* New slots are numbered after all earlier ones. */
+/* New slots get higher numbers than all earlier ones. */
 static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
 		      struct tally *tally)
 {
@@ -156,8 +156,8 @@ static void add_slots(struct view *v, const struct run_view *r, const Pb__JobRun
 }
 
 /* If the run's total was lowered, removes the surplus slots that have not started yet. */
-static void drop_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
-		       const struct tally *tally)
+static void remove_surplus_slots(struct view *v, const struct run_view *r, const Pb__JobRun *run,
+				 const struct tally *tally)
 {
 	uint64_t remaining = run->total > tally->done ? run->total - tally->done : 0;
 	uint64_t excess = tally->live > remaining ? tally->live - remaining : 0;
@@ -242,9 +242,9 @@ static void reconcile_global(struct view *v, const Pb__JobRun *run, const struct
 
 		if (!completed && is_node_lost(v, s->key))
 			continue;
+		/* On an excluded node, a successor could not stay either, so none is created. */
 		if (!completed && find_live(v, s) == NULL && view_is_excluded(v, s->tasks[0]))
-			slot_retire_dead_tasks(
-				v, s); /* a successor could not stay on this node either */
+			slot_retire_dead_tasks(v, s);
 		else
 			reconcile_run_slot(v, &tally, s);
 	}
@@ -261,7 +261,7 @@ static void reconcile_replicated(struct view *v, const Pb__JobRun *run, const st
 
 	for (size_t i = 0; i < r->n_slots; i++)
 		reconcile_run_slot(v, &tally, &r->slots[i]);
-	drop_slots(v, r, run, &tally);
+	remove_surplus_slots(v, r, run, &tally);
 	add_slots(v, r, run, &tally);
 	trim_completed(v, r, run->run);
 	if (tally.done >= run->total && tally.live == 0)
@@ -284,7 +284,9 @@ void run_reconcile(struct view *v, const Pb__JobRun *run)
 	run_view_fini(&r);
 }
 
-/* Completed tasks keep their containers, so that their logs remain available. */
+/*
+ * Until they are removed, completed tasks keep their containers, so that their logs stay available.
+ */
 void run_stop(struct view *v, uint64_t run, Pb__TaskState desired)
 {
 	for (size_t i = 0; i < v->n_tasks && !view_is_tx_full(v); i++) {

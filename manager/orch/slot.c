@@ -128,9 +128,9 @@ static void promote_in_order(struct view *v, const struct slot *s, const Pb__Tas
 }
 
 /*
- * A slot needs at most one current and one old live task. Of each kind, the task that has
- * progressed furthest is kept. There are two old ones when an update begins before the previous one
- * has finished.
+ * A slot needs at most two live tasks: one current and one outdated. Of each kind, the task that
+ * has progressed furthest is kept. There are two outdated ones when an update begins before the
+ * previous one has finished.
  */
 static void stop_duplicates(struct view *v, const struct slot *s, bool current)
 {

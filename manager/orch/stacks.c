@@ -62,7 +62,7 @@ static bool is_used_by_revision(const struct view *v, uint64_t object_id)
 
 /*
  * Removes the stack's unused objects: all of them if the stack is being removed, and otherwise only
- * the retired ones. Returns false if one had to stay because it is in use.
+ * the retired ones. Returns false if an object had to stay because it is in use.
  */
 static bool remove_unused_objects(struct view *v, uint64_t stack_id, bool removing)
 {

@@ -8,11 +8,10 @@
  *	new     a current task is running
  *	failed  its current task failed within the monitor time, or did not start in time
  *
- * As many old slots are updated at once as parallelism allows. Start-first stops the old task when
- * the new one runs. Stop-first stops it when the new one is prepared, so that the service stays up
- * while the image is pulled. Stop-first also stops the old task if the new one can't be placed,
- * because the old one may be in the way. With stop-first, the new task always waits for the old one
- * to end.
+ * As many old slots are updated at once as parallelism allows. With start-first, the old task is
+ * stopped once the new one is running. With stop-first, it is stopped once the new one is prepared
+ * (so the service stays up while the image is pulled), or if the new one can't be placed (the old
+ * one may be in the way). The new task then waits for the old one to end.
  */
 #include "manager/orch/internal.h"
 
@@ -38,7 +37,7 @@ static bool is_rolling_back(const Pb__Service *s)
 				     s->update->state == PB__UPDATE_STATE__ROLLBACK_PAUSED);
 }
 
-/* Docker's default without an update_config: one task at a time. */
+/* Without an update_config, one task is updated at a time, as in Docker. */
 const Pb__UpdateConfig *update_config(const Pb__Service *s)
 {
 	static const Pb__UpdateConfig one_at_a_time = {
@@ -163,20 +162,20 @@ static void tally_slot(struct view *v, struct tally *tally, const struct slot *s
 	const Pb__Task *current = slot_live_task(v, s, SLOT_CURRENT),
 		       *old = slot_live_task(v, s, SLOT_OUTDATED);
 	bool is_running = current != NULL && is_up(current);
-	bool rolling = service_is_updating(v->service);
-	const Pb__Task *failed = rolling ? find_failed_task(v, s) : NULL;
+	bool updating = service_is_updating(v->service);
+	const Pb__Task *failed = updating ? find_failed_task(v, s) : NULL;
 
-	/* A task with a home_id is waiting for the node with its data to become available. */
+	/* A task with a home_id is waiting until the node that holds its data is available. */
 	if (is_node_ineligible(v, s) ||
 	    (failed == NULL && current == NULL && old == NULL && slot_is_done(v, s)) ||
 	    (current != NULL && current->home_id != 0))
 		return;
 	tally->total++;
-	if (failed != NULL || (rolling && !is_running && is_stuck(v, s))) {
+	if (failed != NULL || (updating && !is_running && is_stuck(v, s))) {
 		tally->failed++;
 		tally->failed_task = failed != NULL ? failed : tally->failed_task;
 	} else if (current == NULL && old != NULL && !slot_is_restarting(v, s)) {
-		tally->old += rolling || view_must_move(v, old);
+		tally->old += updating || view_must_move(v, old);
 	} else if (is_running) {
 		tally_running(v, tally, current);
 	} else {
@@ -206,8 +205,8 @@ static bool is_on_drained_node(const struct view *v, const Pb__Task *t)
 /*
  * With start-first, the old task stops when the new one runs; with stop-first, when the new one is
  * ready to run. If the new task can't be placed, the old one also stops if it may be blocking the
- * placement or must leave its node. The exception is an old task on a node that is being drained,
- * which keeps running.
+ * placement or must leave its node. However, if its node is being drained, the old task keeps
+ * running.
  */
 static bool should_stop_old(const struct view *v, const struct slot *s, const Pb__Task *old,
 			    const Pb__Task *current)
@@ -237,7 +236,7 @@ static void stop_replaced_tasks(struct view *v)
 /* While no update is in progress, only slots with a task that must move are replaced. */
 static void start_replacements(struct view *v, size_t max_slots)
 {
-	bool rolling = service_is_updating(v->service);
+	bool updating = service_is_updating(v->service);
 
 	for (size_t i = 0; i < v->n_slots && max_slots > 0 && !view_is_tx_full(v); i++) {
 		const struct slot *s = &v->slots[i];
@@ -245,10 +244,10 @@ static void start_replacements(struct view *v, size_t max_slots)
 
 		if (old == NULL || slot_live_task(v, s, SLOT_CURRENT) != NULL ||
 		    is_node_ineligible(v, s) || slot_is_restarting(v, s) ||
-		    (!rolling && !view_must_move(v, old)))
+		    (!updating && !view_must_move(v, old)))
 			continue;
 		bool wait_for_old = !slot_starts_first(v, s) && old->node_id != 0;
-		/* Tasks that never ran are replaced without waiting for them. */
+		/* An old task that never ran is stopped at once. */
 		if (old->state < PB__TASK_STATE__TASK_RUNNING)
 			view_stop_task(v, old, PB__TASK_STATE__TASK_SHUTDOWN);
 		else if (view_has_current_family(v, old) && !old->moving)
@@ -276,7 +275,7 @@ static void wake_for_drains(struct view *v)
 	}
 }
 
-static Pb__UpdateStatus *edit_status(struct view *v)
+static Pb__UpdateStatus *edit_update_status(struct view *v)
 {
 	return ((Pb__Service *)store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, v->service->id))
 		->update;
@@ -298,7 +297,7 @@ static void mark_generation_failed(struct view *v)
 			->failed = true;
 }
 
-/* A rollback can't itself be rolled back, because the version that it replaced has failed. */
+/* A rollback can't itself be rolled back, because that would restore the version that failed. */
 static void roll_back(struct view *v, const char *reason)
 {
 	Pb__Service *s = store_tx_edit(v->tx, PB__KIND__KIND_SERVICE, v->service->id);
@@ -316,15 +315,22 @@ static void roll_back(struct view *v, const char *reason)
 	msg_set_str(&s->update->message, text);
 }
 
+/* Says why a task counts as failed. `t` is NULL if no task started in time. */
+static const char *describe_failure(const Pb__Task *t)
+{
+	if (t == NULL)
+		return "not running when the progress deadline expired";
+	if (t->message[0] != 0)
+		return t->message;
+	return t->state == PB__TASK_STATE__TASK_RUNNING ? "a container had to be restarted"
+							: task_state_of(t->state)->name;
+}
+
 static void fail_update(struct view *v, const struct tally *tally)
 {
 	bool rollback = is_rolling_back(v->service);
-	sw_autofree char *reason = sw_asprintf(
-		"%zu of %zu new tasks failed: %.300s", tally->failed, tally->total,
-		tally->failed_task == NULL ? "not running when the progress deadline expired"
-		: tally->failed_task->message[0] != 0
-			? tally->failed_task->message
-			: task_state_of(tally->failed_task->state)->name);
+	sw_autofree char *reason = sw_asprintf("%zu of %zu new tasks failed: %.300s", tally->failed,
+					       tally->total, describe_failure(tally->failed_task));
 
 	if (update_config(v->service)->failure_action == PB__FAILURE_ACTION__FAILURE_ROLLBACK &&
 	    !rollback && v->service->prev_spec != NULL && v->service->prev_revision_id != 0) {
@@ -333,9 +339,9 @@ static void fail_update(struct view *v, const struct tally *tally)
 	}
 	sw_autofree char *text =
 		sw_asprintf("%s paused: %s", rollback ? "rollback" : "update", reason);
-	edit_status(v)->state =
+	edit_update_status(v)->state =
 		rollback ? PB__UPDATE_STATE__ROLLBACK_PAUSED : PB__UPDATE_STATE__UPDATE_PAUSED;
-	msg_set_str(&edit_status(v)->message, text);
+	msg_set_str(&edit_update_status(v)->message, text);
 }
 
 /*
@@ -355,7 +361,7 @@ static void mark_leftovers_moving(struct view *v)
 static void complete_update(struct view *v, const struct tally *tally)
 {
 	bool rollback = is_rolling_back(v->service);
-	Pb__UpdateStatus *u = edit_status(v);
+	Pb__UpdateStatus *u = edit_update_status(v);
 	const char *operation = rollback ? "rollback" : "update";
 	const char *reason = rollback ? sw_skip_prefix(u->message, "rolling back: ") : NULL;
 	sw_autofree char *text =

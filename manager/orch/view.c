@@ -31,7 +31,7 @@ static int compare_tasks(const void *pa, const void *pb)
 		return a->key < b->key ? -1 : 1;
 	if (a->task->created_ms != b->task->created_ms)
 		return a->task->created_ms < b->task->created_ms ? -1 : 1;
-	/* Of two tasks created in the same pass, the one not told to stop counts as newer. */
+	/* If two tasks were created in the same pass, the one that was told to stop sorts first. */
 	if (a->task->desired != b->task->desired)
 		return a->task->desired > b->task->desired ? -1 : 1;
 	return a->task->id < b->task->id ? -1 : a->task->id > b->task->id;

@@ -66,7 +66,7 @@ static void add_own_line(struct axis *a, size_t i)
 }
 
 /*
- * Adds a line for the fold, followed by a line for each of its items that is marked in
+ * Adds a line for the fold, followed by a line for each item in the span that is marked in
  * `has_own_line`.
  */
 static void add_fold(struct axis *a, struct span span, size_t number, const bool *has_own_line)

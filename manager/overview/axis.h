@@ -1,7 +1,8 @@
 /**
  * Arranges the items of one axis of the dashboard's grid (the nodes or the services) in a bounded
- * number of lines (columns or rows). If there are too many items, healthy ones share a line, called
- * a fold, and the others get their own lines while there is room. Does no I/O.
+ * number of lines (columns or rows). If there are too many items, the healthy ones are combined
+ * into shared lines, called folds, and the others get lines of their own as long as there is room.
+ * Does no I/O.
  */
 #pragma once
 
@@ -22,7 +23,7 @@ struct axis_item {
 };
 
 struct axis_line {
-	/* the item's ID; the keys of folds count down from UINT64_MAX - 1 */
+	/* the item's ID or, for a fold, a number that counts down from UINT64_MAX - 1 */
 	uint64_t key;
 	size_t first, last; /* indexes of its first and last items */
 	uint32_t count;     /* number of items, except those with lines of their own */

@@ -1,6 +1,6 @@
 /*
  * Builds the dashboard's grid for a picture (one OverviewReply): nodes are columns, services are
- * rows, and cells count tasks.
+ * rows, and each cell holds task counts.
  */
 #include "base/mem.h"
 #include "base/str.h"
@@ -110,7 +110,7 @@ static void count_revision_tasks(struct picture *p, const struct verdict *v,
 	struct omap_iter it = omap_seek(&p->overview->tally.cells, omap_id(revision->id));
 
 	for (const struct tally_cell *cell; (cell = omap_next_in(&it, revision->id)) != NULL;) {
-		/* A column's key is its node's ID; for a fold, `n` is NULL. */
+		/* A column's key is its node's ID. If the column combines nodes, `n` is NULL. */
 		const Pb__Node *n = store_node(p->overview->store, it.key.b);
 		bool down = n != NULL && node_is_down(n);
 		int index = cell_index(p->reply, it.key.b);
