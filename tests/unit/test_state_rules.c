@@ -24,7 +24,7 @@ static void the_state_of_a_task_only_advances(void **state)
 	} changes[] = {
 		{NULL, PB__TASK_STATE__TASK_FAILED, PB__TASK_STATE__TASK_SHUTDOWN, 3, 7},
 		{NULL, PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 3, 7},
-		{"go back", PB__TASK_STATE__TASK_READY, PB__TASK_STATE__TASK_RUNNING, 3, 7},
+		{"backwards", PB__TASK_STATE__TASK_READY, PB__TASK_STATE__TASK_RUNNING, 3, 7},
 		{"run again", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_READY, 3, 7},
 		{"slot", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 4, 7},
 		{"nodes", PB__TASK_STATE__TASK_STARTING, PB__TASK_STATE__TASK_RUNNING, 3, 8},
@@ -53,7 +53,7 @@ static void the_state_of_a_task_only_advances(void **state)
 	next = old;
 	next.service_id = 9;
 	assert_string_equal(broken_rule(PB__KIND__KIND_TASK, &old, &next),
-			    "a task stays in its slot");
+			    "a task must stay in its slot");
 	assert_null(broken_rule(PB__KIND__KIND_EVENT, &old, &next)); /* this kind has no rules */
 	old.node_id = 0;
 	next = old;
