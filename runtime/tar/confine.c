@@ -3,9 +3,9 @@
  * over this process through a malicious archive can only read and write files below one folder.
  *
  * The process must keep two capabilities that could allow an escape. CAP_SYS_ADMIN is needed to
- * mark a folder as opaque for overlayfs, so the filter blocks the system calls that mount, enter a
- * namespace or trace. CAP_MKNOD could create a device node for the host's disk, so a layer's folder
- * is mounted with "nodev".
+ * mark a folder as opaque for overlayfs, so the filter blocks the system calls for mounting,
+ * entering namespaces and tracing. CAP_MKNOD could be used to create a device node for the host's
+ * disk, so a layer's folder is mounted with "nodev".
  */
 #include "runtime/tar/tar.h"
 
@@ -154,7 +154,7 @@ static int install_seccomp_filter(struct sw_error *err)
 	if (rc == 0)
 		rc = seccomp_load(filter);
 	seccomp_release(filter);
-	return rc != 0 ? sw_fail_sys(err, -rc, "filter the system calls") : 0;
+	return rc != 0 ? sw_fail_sys(err, -rc, "install the seccomp filter") : 0;
 }
 
 static int restrict_capabilities(uint64_t keep, struct sw_error *err)
@@ -170,8 +170,8 @@ static int restrict_capabilities(uint64_t keep, struct sw_error *err)
 }
 
 /*
- * Clones the folder as a mount on which devices can't be opened. This does not work for a
- * container's root, which is in another mount namespace.
+ * Clones the folder as a mount on which devices can't be opened, and returns its descriptor. This
+ * does not work for a container's root, which is in another mount namespace.
  */
 static int clone_mount_nodev(int root_fd, struct sw_error *err)
 {
@@ -181,19 +181,19 @@ static int clone_mount_nodev(int root_fd, struct sw_error *err)
 			      AT_EMPTY_PATH | OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC);
 
 	if (fd < 0 || syscall(SYS_mount_setattr, fd, "", AT_EMPTY_PATH, &attr, sizeof attr) != 0)
-		return sw_fail_sys(err, errno, "mount the folder without devices");
+		return sw_fail_sys(err, errno, "mount the folder with nodev");
 	return fd;
 }
 
 int tar_confine(enum tar_job job, struct sw_error *err)
 {
-	/* This descriptor is never closed, because that would remove the cloned mount. */
+	/* This descriptor is never closed, because closing it would remove the cloned mount. */
 	int root_fd = job == TAR_JOB_UNPACK ? clone_mount_nodev(TAR_ROOT_FD, err) : TAR_ROOT_FD, rc;
 
 	if (root_fd < 0)
 		return root_fd;
 	if (fchdir(root_fd) != 0 || chroot(".") != 0 || chdir("/") != 0)
-		return sw_fail_sys(err, errno, "enter the folder");
+		return sw_fail_sys(err, errno, "chroot to the folder");
 	rc = restrict_capabilities(job_caps[job], err);
 	return rc != 0 ? rc : install_seccomp_filter(err);
 }

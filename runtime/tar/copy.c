@@ -8,30 +8,32 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-static int run_verb(const char *verb, const char *path, struct sw_error *err)
+static int run_command(const char *command, const char *path, struct sw_error *err)
 {
-	if (sw_streq(verb, "in"))
+	if (sw_streq(command, "in"))
 		return copy_in(STDIN_FILENO, NULL, path, /* owners */ true, err);
-	if (sw_streq(verb, "extract"))
+	if (sw_streq(command, "extract"))
 		return copy_extract(STDIN_FILENO, path, err);
-	if (sw_streq(verb, "out") || sw_streq(verb, "follow"))
-		return copy_out(path, sw_streq(verb, "follow"), STDOUT_FILENO, err);
-	if (sw_streq(verb, "stat"))
+	if (sw_streq(command, "out") || sw_streq(command, "follow"))
+		return copy_out(path, sw_streq(command, "follow"), STDOUT_FILENO, err);
+	if (sw_streq(command, "stat"))
 		return copy_stat(path, STDOUT_FILENO, err);
-	return sw_fail(err, SW_EINVAL, "expected in, extract, out, follow or stat, found \"%s\"",
-		       verb);
+	return sw_fail(err, SW_EINVAL,
+		       "unknown command \"%s\": expected in, extract, out, follow or stat",
+		       command);
 }
 
-int tar_copy(const char *verb, const char *path)
+int tar_copy(const char *command, const char *path)
 {
-	bool writes = sw_streq(verb, "in") || sw_streq(verb, "extract");
+	bool writes = sw_streq(command, "in") || sw_streq(command, "extract");
 	struct sw_error err;
 	int rc;
 
-	umask(sw_streq(verb, "extract") ? 022 : 0); /* for folders that the archive does not list */
+	umask(sw_streq(command, "extract") ? 022
+					   : 0); /* for folders that the archive does not list */
 	rc = tar_confine(writes ? TAR_JOB_IN : TAR_JOB_OUT, &err);
 	if (rc == 0)
-		rc = run_verb(verb, path, &err);
+		rc = run_command(command, path, &err);
 	if (rc != 0)
 		dprintf(STDERR_FILENO, "%s", err.msg);
 	return rc == 0 ? 0 : 1;

@@ -27,8 +27,9 @@ int main(int argc, char **argv)
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	signal(SIGPIPE, SIG_IGN);
 	/*
-	 * Names are bytes, but in the C locale libarchive would alter non-ASCII ones. The locale
-	 * must be set before the chroot, or the C library would look for locales in the new root.
+	 * File names must pass through unchanged, but in the C locale libarchive would alter
+	 * non-ASCII ones. The locale must be set before the chroot, or the C library would look for
+	 * locales in the new root.
 	 */
 	(void)setlocale(LC_CTYPE, "C.UTF-8");
 	if (argc == 5 && sw_streq(argv[1], "unpack"))
@@ -36,7 +37,7 @@ int main(int argc, char **argv)
 	if (argc == 3)
 		_exit(tar_copy(argv[1], argv[2]));
 	dprintf(STDERR_FILENO,
-		"usage: %s unpack MODE BYTES ENTRIES | in|extract|out|follow|stat PATH\n",
+		"usage: %s unpack MODE MAX_BYTES MAX_ENTRIES | in|extract|out|follow|stat PATH\n",
 		TAR_PROGRAM);
 	return 2;
 }

@@ -2,9 +2,9 @@
  * swarm-tar reads and writes untrusted archives. It is confined to one folder, passed as descriptor
  * 3, and to a few capabilities and system calls.
  *
- *	swarm-tar unpack MODE BYTES ENTRIES   fd 0: a socket for the stream and the answer
- *	swarm-tar out|follow|stat PATH        fd 1: the stream; fd 2: errors
- *	swarm-tar in|extract PATH             fd 0: the stream; fd 2: errors
+ *	swarm-tar unpack MODE MAX_BYTES MAX_ENTRIES   fd 0: a socket for the archive and the reply
+ *	swarm-tar out|follow|stat PATH                fd 1: the output; fd 2: errors
+ *	swarm-tar in|extract PATH                     fd 0: the archive; fd 2: errors
  *
  * It is a separate program rather than a fork, because the forked child of a multi-threaded process
  * can deadlock on a C library lock that another thread was holding.
@@ -28,13 +28,13 @@ enum tar_mode {
 };
 
 struct tar_limits {
-	uint64_t max_bytes; /* size limit for decompressed data and for the files; 0 means 64 GiB */
+	uint64_t max_bytes;   /* limits the decompressed archive and the files; 0 means 64 GiB */
 	uint64_t max_entries; /* limit on the number of entries; 0 means 4 million */
 	uint32_t stall_ms;    /* how long to wait for progress; 0 means two minutes */
 };
 
 /**
- * The first byte of the unpacker's answer. TAR_REFUSED and TAR_DISK_FULL are followed by a message.
+ * The first byte of the unpacker's reply. TAR_REFUSED and TAR_DISK_FULL are followed by a message.
  */
 enum { TAR_DONE = '+', TAR_REFUSED = '-', TAR_DISK_FULL = '!' };
 
@@ -55,4 +55,4 @@ int tar_confine(enum tar_job job, struct sw_error *err) SW_MUST_CHECK;
 
 /** Both functions return the exit status. */
 int tar_unpack(enum tar_mode mode, const struct tar_limits *limits);
-int tar_copy(const char *verb, const char *path);
+int tar_copy(const char *command, const char *path);

@@ -55,7 +55,9 @@ __attribute__((format(printf, 3, 4))) static int fail_sys(const struct unpacker 
 
 #define fail(u, ...) fail_sys(u, 0, __VA_ARGS__)
 
-/* libarchive's message names the operation but not always the cause, so errno is appended. */
+/*
+ * libarchive's message names the operation but not always the cause, so errno's text is appended.
+ */
 static int fail_write(const struct unpacker *u, const char *context)
 {
 	return fail_sys(u, archive_errno(u->out), "%s: %s", context, archive_error_string(u->out));
@@ -76,7 +78,7 @@ static int make_parents(const struct unpacker *u, char *path)
 static int set_opaque(const struct unpacker *u, const char *dir)
 {
 	if (setxattr(dir, "trusted.overlay.opaque", "y", 1, 0) < 0)
-		return fail_sys(u, errno, "mark %s opaque", dir);
+		return fail_sys(u, errno, "mark %s as opaque", dir);
 	return 0;
 }
 
@@ -87,7 +89,7 @@ static bool is_whiteout(const struct stat *st)
 
 /*
  * Applies a whiteout. `base` is the last component of u->path, and begins with ".wh.". A whiteout
- * applies only to lower layers, so if this layer has the file that it names, the file is kept.
+ * applies only to lower layers, so a file of the same name in this layer is kept.
  */
 static int apply_whiteout(struct unpacker *u, char *base)
 {
@@ -110,11 +112,13 @@ static int apply_whiteout(struct unpacker *u, char *base)
 	if (lstat(target, &st) == 0)
 		return S_ISDIR(st.st_mode) ? set_opaque(u, target) : 0;
 	if (mknod(target, S_IFCHR, makedev(0, 0)) < 0)
-		return fail_sys(u, errno, "whiteout %s", target);
+		return fail_sys(u, errno, "create the whiteout %s", target);
 	return 0;
 }
 
-/* Drops trusted.* and user.overlay.*, through which a layer could control overlayfs. */
+/*
+ * Drops the attributes trusted.* and user.overlay.*, through which a layer could control overlayfs.
+ */
 static void drop_trusted_xattrs(struct archive_entry *entry)
 {
 	struct {
@@ -160,8 +164,8 @@ static int copy_data(struct unpacker *u)
 			return fail(u, "%s: %s", u->path, archive_error_string(u->in));
 		u->n_bytes += n;
 		if (u->n_bytes > u->max_bytes)
-			return fail(u, "%s: more bytes than the limit of %llu", u->path,
-				    (unsigned long long)u->max_bytes);
+			return fail(u, "%s: the unpacked files exceed the limit of %llu bytes",
+				    u->path, (unsigned long long)u->max_bytes);
 		if (archive_write_data_block(u->out, p, n, offset) < 0)
 			return fail_write(u, u->path);
 	}
@@ -181,7 +185,7 @@ static int write_entry(struct unpacker *u, struct archive_entry *entry)
 		unlink(u->path);
 	}
 	if (archive_entry_size(entry) < 0 || (uint64_t)archive_entry_size(entry) > u->max_bytes)
-		return fail(u, "%s: size %lld is over the limit", u->path,
+		return fail(u, "%s: its size of %lld bytes exceeds the limit", u->path,
 			    (long long)archive_entry_size(entry));
 	if (archive_write_header(u->out, entry) != ARCHIVE_OK)
 		return fail_write(u, u->path);
@@ -214,11 +218,12 @@ static int unpack_entry(struct unpacker *u, struct archive_entry *entry)
 	char *base;
 
 	if (++u->n_entries > u->max_entries)
-		return fail(u, "more than %llu entries", (unsigned long long)u->max_entries);
+		return fail(u, "the archive has more than %llu entries",
+			    (unsigned long long)u->max_entries);
 	if (name == NULL)
 		return fail(u, "entry %llu has no readable name", (unsigned long long)u->n_entries);
 	if (!tar_normalize_name(name, u->path))
-		return fail(u, "invalid name (\"..\" or too long): %.200s", name);
+		return fail(u, "a name contains \"..\" or is too long: %.200s", name);
 	if (*u->path == 0) {
 		if (type != AE_IFDIR)
 			return fail(u, "an entry for the root is not a directory");
@@ -259,10 +264,9 @@ static int unpack_entries(struct unpacker *u)
 	}
 	/* libarchive defers setting the modes and times of folders until this call. */
 	if (archive_write_close(u->out) != ARCHIVE_OK)
-		return fail_write(u, "finish");
+		return fail_write(u, "set the folders' modes and times");
 	/*
-	 * Drain the trailing padding, which the parent sends too because it hashes the whole
-	 * stream.
+	 * Discard the trailing padding. The parent sends it because it hashes the whole stream.
 	 */
 	while (read(u->sock, padding, sizeof padding) > 0)
 		;

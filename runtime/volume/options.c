@@ -77,23 +77,22 @@ int vol_options_check(char *const *options, struct sw_error *err)
 
 	for (char *const *option = options; option != NULL && *option != NULL; option++) {
 		if (strchr(*option, '\n') != NULL)
-			return sw_fail(err, SW_EINVAL, "a volume's option contains a line break");
+			return sw_fail(err, SW_EINVAL, "a driver option contains a line break");
 		if (sw_skip_prefix(*option, "type=") == NULL &&
 		    sw_skip_prefix(*option, "o=") == NULL &&
 		    sw_skip_prefix(*option, "device=") == NULL)
-			return sw_fail(
-				err, SW_EINVAL,
-				"driver option \"%.60s\": the local driver accepts type, o and "
-				"device",
-				*option);
+			return sw_fail(err, SW_EINVAL,
+				       "unknown driver option \"%.60s\": the local driver accepts "
+				       "only type, o and device",
+				       *option);
 	}
 	if (options == NULL || *options == NULL)
 		return 0;
 	if (*device == 0 && !sw_streq(type, "tmpfs"))
-		return sw_fail(err, SW_EINVAL, "the driver options lack a device");
+		return sw_fail(err, SW_EINVAL, "the driver option \"device\" is required");
 	if (*type == 0 && !bind)
 		return sw_fail(err, SW_EINVAL,
-			       "the driver options lack a type, such as nfs or tmpfs");
+			       "the driver option \"type\" is required (such as nfs or tmpfs)");
 	return 0;
 }
 
@@ -145,7 +144,7 @@ static int parse_mount_options(struct mount_args *args, const char *mount_option
 				  err);
 	}
 	if (rc == 0 && args->data.overflow)
-		rc = sw_fail(err, SW_ETOOBIG, "the mount options are over %d bytes",
+		rc = sw_fail(err, SW_ETOOBIG, "the mount options are longer than %d bytes",
 			     MOUNT_DATA_MAX);
 	return rc;
 }
@@ -163,7 +162,7 @@ static int mount_volume(const struct mount_args *args, const char *path, const c
 		return sw_fail(err, SW_EINVAL, "device %s is not a folder", args->device);
 	if (mount(args->device, path, bind ? NULL : args->type, args->flags, bind ? NULL : data) <
 	    0)
-		/* The options are not logged, because they may contain a password. */
+		/* The message omits the options, because they may contain a password. */
 		return sw_fail_sys(err, errno, "mount %s as type %s", args->device,
 				   bind ? "bind" : args->type);
 	/* The kernel ignores flags such as "ro" when it creates a bind mount, so remount it. */

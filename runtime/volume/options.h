@@ -4,8 +4,8 @@
 #include "base/error.h"
 
 /**
- * `options` is NULL-terminated, or NULL for a plain folder. Returns SW_EINVAL if the options are
- * invalid.
+ * Returns SW_EINVAL if the options are invalid. `options` is a NULL-terminated list, or NULL for a
+ * plain folder.
  */
 int vol_options_check(char *const *options, struct sw_error *err) SW_MUST_CHECK;
 /** Mounts the volume at `path`. For a network file system, blocks until the server answers. */

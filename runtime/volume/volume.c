@@ -22,14 +22,14 @@ struct vol_store {
 	pthread_mutex_t lock;  /* never held during I/O */
 	struct sw_strmap uses; /* a set of "USER\tNAME" strings */
 	/*
-	 * The volumes that are claimed: a thread is creating, mounting, unmounting or removing
-	 * them.
+	 * The names of the claimed volumes. A thread claims a volume while it creates, mounts,
+	 * unmounts or removes it.
 	 */
 	struct sw_strmap claims;
 	pthread_cond_t claim_released;
 };
 
-#define TRASH_PREFIX ".gone-" /* marks a removed volume until its files are deleted */
+#define TRASH_PREFIX ".gone-" /* a removed volume has this prefix until its files are deleted */
 
 enum { COPY_DEPTH_MAX = 256, OPTIONS_MAX = 16384 };
 
@@ -113,8 +113,8 @@ static int read_options(const char *dir, char **ret, struct sw_error *err)
 }
 
 /*
- * Creates the volume if it is new, and returns its stored options in *ret. If `options` differ from
- * the stored ones, it fails rather than silently ignoring them.
+ * Creates the volume if it is new, and returns its stored options in *ret. Fails if `options`
+ * differ from the stored ones, rather than silently ignoring them.
  */
 static int ensure_volume(const char *dir, const char *name, char *const *options, char **ret,
 			 struct sw_error *err)
@@ -124,7 +124,7 @@ static int ensure_volume(const char *dir, const char *name, char *const *options
 	sw_autofree char *data_dir = sw_asprintf("%s/_data", dir);
 	/*
 	 * The options file is checked first: if it exists, _data may be mounted from a dead server.
-	 * access(2) on _data would then hang, although mkdir does not.
+	 * access(2) on _data would then hang, whereas the mkdir below would not.
 	 */
 	bool is_new = !sw_path_exists(options_path) && !sw_path_exists(data_dir);
 	int rc = vol_options_check(options, err);
@@ -205,7 +205,7 @@ static const char *find_use(const struct vol_store *s, const char *name)
 	return NULL;
 }
 
-/* The caller holds the lock, which is released while waiting for another thread's claim. */
+/* The caller holds the lock. It is released while this thread waits for another's claim to end. */
 static void claim_volume(struct vol_store *s, const char *name)
 {
 	while (sw_strmap_has(&s->claims, name))
@@ -329,7 +329,7 @@ static int copy_bytes(int from_fd, int to_fd)
 
 /*
  * A running container that shares the volume could replace any file with a symbolic link, so this
- * takes a descriptor instead of a path.
+ * function takes a descriptor instead of a path.
  */
 static int set_attributes(int fd, const struct stat *st)
 {
@@ -421,7 +421,8 @@ int vol_populate(const char *path, const char *from, struct sw_error *err)
 	if (rc == 0 &&
 	    (fchown(out, st.st_uid, st.st_gid) < 0 || fchmod(out, st.st_mode & 07777) < 0))
 		rc = -errno;
-	return rc < 0 ? sw_fail_sys(err, -rc, "fill the volume %s from the image", path) : 0;
+	return rc < 0 ? sw_fail_sys(err, -rc, "copy the image's files into the volume at %s", path)
+		      : 0;
 }
 
 int vol_list(struct vol_store *s, char ***ret, struct sw_error *err)
@@ -478,7 +479,7 @@ int vol_remove(struct vol_store *s, const char *name, struct sw_error *err)
 			     (int)strcspn(use, "\t"), use);
 	pthread_mutex_unlock(&s->lock);
 	if (rc == 0 && !sw_path_exists(path))
-		rc = sw_fail(err, SW_ENOTFOUND, "no volume %s on this node", name);
+		rc = sw_fail(err, SW_ENOTFOUND, "volume %s does not exist on this node", name);
 	/* Files on a mounted file system are not ours to remove. */
 	if (rc == 0 && is_mounted(data_dir))
 		rc = sw_fail(err, SW_EPRECOND, "volume %s: %s can't be unmounted", name, data_dir);

@@ -1,6 +1,6 @@
 /**
- * Manages this node's volumes, each a folder DIR/NAME/_data. A volume's "user" is the ID of a
- * container that uses it. The functions block and are thread-safe.
+ * Manages this node's volumes. Each is a folder, DIR/NAME/_data. A volume's "user" is the ID of a
+ * container that uses it. The functions may block, and are thread-safe.
  */
 #pragma once
 
@@ -43,7 +43,10 @@ bool vol_is_empty(const char *path);
  */
 int vol_populate(const char *path, const char *from, struct sw_error *err) SW_MUST_CHECK;
 
-/** The name of the anonymous volume for the container's i-th mount. The caller frees the result. */
+/**
+ * The name of the anonymous volume for the i-th mount of the container `user`. The caller frees the
+ * result.
+ */
 char *vol_anonymous_name(const char *user, size_t i);
 /**
  * Returns the user that an anonymous volume belongs to, or NULL for other volumes. The caller frees
