@@ -1,10 +1,10 @@
 """Simulates an application's users, and records their writes.
 
 client.py use PORT JOURNAL FLAG_FILE RATE ADDRESS...
-    Sends requests at a steady rate, each on a new connection to the next address, until FLAG_FILE is removed. It
-    writes rows and files, and reads /edition, the application's version. JOURNAL gets a line for each acknowledged
-    row and file. Prints "N requests, F failed" and each kind of failure, with where and when it was first and last
-    seen. Exits with 1 if any request failed.
+    Sends requests at a steady rate, each on a new connection to the next address, until FLAG_FILE is removed. It writes
+    rows and files, and reads /edition, the application's version. JOURNAL gets a line for each acknowledged row and
+    file. Prints "N requests, F failed" and each kind of failure, with the time and address of its first and last
+    occurrence. Exits with 1 if any request failed.
 client.py read PORT FLAG_FILE RATE ADDRESS...
     Like "use", but only reads the edition. As a user would, it retries once after a timeout or a lost connection; the
     first line also reports "R retried".
@@ -93,7 +93,7 @@ def send_traffic(port, journal, flag_file, rate, addresses):
     print(f"{total} requests, {sum(map(len, failures.values()))} failed", end="")
     print("" if journal else f", {next(retries)} retried")
     for error_text, occurrences in failures.items():
-        print(f"  {len(occurrences)} x {error_text}, sent from {min(occurrences)} until {max(occurrences)}")
+        print(f"  {len(occurrences)} x {error_text}; first at {min(occurrences)}, last at {max(occurrences)}")
     return 1 if failures or not total else 0
 
 

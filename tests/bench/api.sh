@@ -30,7 +30,7 @@ start 2 1 --empty
 ctl n1 init --skip-check clock >/dev/null
 d info >/dev/null
 print_row "swarm-dockerd when idle: its share of memory (PSS)" "$(dockerd_memory Pss)" "<= 4 MiB"
-print_row "with shared libraries counted in full (RSS)" "$(dockerd_memory VmRSS)"
+print_row "the same, with shared libraries counted in full (RSS)" "$(dockerd_memory VmRSS)"
 
 # No node matches the constraint, so no containers are started.
 d network create -d overlay --subnet 10.64.0.0/16 net >/dev/null
@@ -38,7 +38,7 @@ d service create -d --name many --replicas "$tasks" --network net -e A=1 --const
 count_pending() { lines ctl n1 service ps -q -f current-state=pending many; }
 within 120 is "$tasks" count_pending
 print_row "GET /tasks, $(api /tasks | jq length) tasks" "$(median_ms api /tasks)" "<= 1000 ms"
-print_row "peak memory" "$(dockerd_memory VmHWM)" "<= 60 MiB"
+print_row "swarm-dockerd's peak memory" "$(dockerd_memory VmHWM)" "<= 60 MiB"
 ctl n1 service rm many >/dev/null
 measure_service_ls swarm
 

@@ -115,7 +115,7 @@ int main(int argc, char **argv)
 	}
 	elapsed_us = sw_mono_us() - start_us;
 	printf("%llu nodes, %zu tasks of %llu services: %.2f s in %llu passes, %.0f placements/s; "
-	       "apply alone %.2f s; %.0f bytes per task\n",
+	       "%.2f s spent in store_apply; %.0f bytes per task\n",
 	       (unsigned long long)n_nodes, store_count(b.store, PB__KIND__KIND_TASK),
 	       (unsigned long long)n_services, (double)elapsed_us / 1e6, (unsigned long long)passes,
 	       (double)n_tasks * 1e6 / (double)elapsed_us, (double)apply_us / 1e6,
@@ -124,7 +124,7 @@ int main(int argc, char **argv)
 	start_us = sw_mono_us();
 	leader_begin(b.leader, 1);
 	tx = leader_step(b.leader, /* wall_ms */ 2000, /* mono_ms */ 1);
-	printf("a new leader's first pass: %.1f ms after it was elected\n",
+	printf("a new leader finishes its first pass %.1f ms after its election\n",
 	       (double)(sw_mono_us() - start_us) / 1e3);
 	store_tx_free(tx);
 	leader_free(b.leader);

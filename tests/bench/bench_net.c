@@ -1,10 +1,10 @@
 /*
  * Measures the cost of setting up a container's network. Usage: bench_net [COUNT [joined]]
  *
- * Runs in a private namespace, and creates sandboxes without containers. Reports the time until the
- * first is ready and until all are, and the processor time for each batch of a hundred. That time
- * should not grow from batch to batch. With "joined", the sandboxes are tasks of one service on one
- * network, and each is announced to all the others. Needs root.
+ * Runs in a private namespace, and creates sandboxes without containers. Reports how long it takes
+ * until the first sandbox is ready and until all are, and the processor time for each batch of a
+ * hundred. The processor time should not grow from batch to batch. With "joined", the sandboxes are
+ * tasks of one service on one network, and each is announced to all the others. Needs root.
  */
 #include "base/clock.h"
 #include "base/fs.h"
@@ -159,14 +159,15 @@ int main(int argc, char **argv)
 		request_sandbox();
 	while (n_created == 0)
 		uv_run(&loop, UV_RUN_ONCE);
-	printf("first ready after %llu ms\n", (unsigned long long)(sw_mono_ms() - start_ms));
+	printf("first sandbox ready after %llu ms\n",
+	       (unsigned long long)(sw_mono_ms() - start_ms));
 	while (n_created < n_sandboxes)
 		uv_run(&loop, UV_RUN_ONCE);
-	printf("all %u ready after %llu ms\n", n_sandboxes,
+	printf("all %u sandboxes ready after %llu ms\n", n_sandboxes,
 	       (unsigned long long)(sw_mono_ms() - start_ms));
 	start_ms = sw_mono_ms();
 	net_destroy(net, net_on_closed, NULL);
 	uv_run(&loop, UV_RUN_DEFAULT);
-	printf("removed after %llu ms\n", (unsigned long long)(sw_mono_ms() - start_ms));
+	printf("all removed after %llu ms\n", (unsigned long long)(sw_mono_ms() - start_ms));
 	return uv_loop_close(&loop) == 0 && sw_remove_tree(dir, NULL) == 0 ? 0 : 1;
 }

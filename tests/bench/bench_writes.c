@@ -1,7 +1,7 @@
 /*
- * Measures writes through a manager: for SECONDS, it keeps IN-FLIGHT requests open, each of which
- * creates a service with 0 replicas. Prints how many were accepted, and the longest gap between two
- * accepted writes.
+ * Measures writes through a manager: keeps IN-FLIGHT requests open for SECONDS seconds. Each
+ * request creates a service with 0 replicas. Prints how many were accepted, and the longest gap
+ * between two accepted writes.
  *
  *	bench_writes IN-FLIGHT SECONDS SOCKET...
  *

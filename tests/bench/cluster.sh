@@ -1,5 +1,5 @@
 #!/bin/bash
-# Measures deploys, removals, memory, writes and fail-over on three managers.
+# Measures deploys, removals, memory, writes and failover on three managers.
 # Each line shows a measurement, its design target and, for comparison, the figure for Docker's swarm mode.
 set -uo pipefail
 LAB=${LAB:-bench}
@@ -69,9 +69,9 @@ run_bare_runtime() { # COUNT
 start 3 3
 echo
 pids=("$(cat "$run/n1/agent.pid")" "$(cat "$run/n1/run/manager.pid")")
-print_row "memory idle: agent" "$(rss "${pids[0]}")"
-print_row "memory idle: manager (leader)" "$(rss "${pids[1]}")"
-print_row "memory idle: both, shared pages counted once" "$(combined_memory "${pids[@]}")" "<= 20 MiB; Docker: 131"
+print_row "memory when idle: agent" "$(rss "${pids[0]}")"
+print_row "memory when idle: manager (leader)" "$(rss "${pids[1]}")"
+print_row "memory when idle: both, shared pages counted once" "$(combined_memory "${pids[@]}")" "<= 20 MiB; Docker: 131"
 
 for n in 1 10 100; do
 	for net in overlay host; do
@@ -86,12 +86,12 @@ for n in 1 10 100; do
 		target=
 		[ $net$n = overlay1 ] && target="<= 150; Docker: 1140"
 		[ $net$n = overlay100 ] && target="<= 2500; Docker: 29300"
-		print_row "stack deploy, $n replicas, $net: all running" "$(median <"$work/up") ms" "$target"
+		print_row "stack deploy, replicas=$n, $net: until all run" "$(median <"$work/up") ms" "$target"
 		[ $net$n = overlay1 ] && target="<= 300; Docker: 5900"
 		[ $net$n = overlay100 ] && target="<= 2000; Docker: 15500"
-		print_row "stack rm, $n replicas, $net: nothing left" "$(median <"$work/down") ms" "$target"
+		print_row "stack rm, replicas=$n, $net: until nothing is left" "$(median <"$work/down") ms" "$target"
 	done
-	print_row "$runtime alone, $n containers (run, delete)" "$(elapsed_ms run_bare_runtime $n) ms"
+	print_row "$runtime alone, containers=$n: run and delete" "$(elapsed_ms run_bare_runtime $n) ms"
 done
 
 stack_file 100 x >"$work/s.yml"
@@ -119,7 +119,7 @@ ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
 began=$(now_ms)
 "$lab" kill n3 all
 until [ "$(ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}} {{.CurrentState}}' 2>/dev/null | grep -v '^n3 ' | grep -ci running)" = 20 ]; do sleep 0.05; done
-print_row "node dies: its share of 20 tasks runs elsewhere" "$(($(now_ms) - began)) ms" "<= 5000; Docker: 15500"
+print_row "node killed: time until all 20 tasks are running again" "$(($(now_ms) - began)) ms" "<= 5000; Docker: 15500"
 "$lab" start n3
 within 20 node_is n3 ready
 ctl n1 stack rm s >/dev/null

@@ -20,7 +20,7 @@ print_row "round trip" \
 node=$(leader) elections_before=$(count_elections) began=$SECONDS
 before=$(latency_sum_and_count "$node")
 for ((i = 0; i < writes; i++)); do ctl "$node" config create "c$i" "$0" >/dev/null; done
-print_row "commit of a write, mean of $writes" \
+print_row "time to commit a write, mean of $writes writes" \
 	"$(awk '{ printf "%.0f ms", ($3 - $1) / ($4 - $2) * 1000 }' <<<"$before $(latency_sum_and_count "$node")")" \
 	"one round trip"
 print_row "elections in those $((SECONDS - began)) s" $(($(count_elections) - elections_before)) 0

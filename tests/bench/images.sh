@@ -69,13 +69,13 @@ bare_pull() { # hashes, decompresses, hashes again and unpacks each layer, all l
 clear_bare() { rm -rf "$work/bare" "$work/copy" "$work/oci"; mkdir "$work/bare"; }
 prune_n2() { prune_images n2; }
 measure "pull from a registry, cold" "<= 1500" prune_n2 ctl n2 image pull "$registry/elsewhere/three:1"
-measure "  bare: gzip, sha256 twice, tar, three at once" "" clear_bare bare_pull
+measure "  bare: gzip, sha256sum (twice) and tar, layers in parallel" "" clear_bare bare_pull
 measure "  skopeo, without unpacking" "" clear_bare outside skopeo copy -q --src-tls-verify=false "docker://$registry/elsewhere/three:1" "dir:$work/copy"
 clear_bare
 mkdir -p "$work/dock"
 outside setsid dockerd --data-root "$work/dock/data" --exec-root "$work/dock/exec" --pidfile "$work/dock/pid" -H "unix://$work/dock/sock" \
 	--iptables=false --ip6tables=false --bridge=none --insecure-registry "$registry" >"$work/dock/log" 2>&1 </dev/null &
-within 30 run_docker version || echo "     Docker's daemon does not start: $(tail -n 1 "$work/dock/log")"
+within 30 run_docker version || echo "     Docker's daemon did not start: $(tail -n 1 "$work/dock/log")"
 prune_docker() { run_docker system prune -af; }
 measure "  docker pull" "" prune_docker run_docker pull -q "$registry/elsewhere/three:1"
 measure "pull from another node, cold" "" prune_n2 ctl n2 image pull "$registry/bench/three:1"
@@ -88,7 +88,7 @@ pull_on_five_nodes() {
 	wait "${pids[@]}"
 }
 prune_others() { prune_images n2 n3 n4 n5 n6; }
-measure "from one node to five at once ($(nproc) processors for all)" "" prune_others pull_on_five_nodes
+measure "pull from one node to five at once (sharing $(nproc) processors)" "" prune_others pull_on_five_nodes
 
 echo
 app=$work/app
@@ -110,7 +110,7 @@ reset_bare_build() {
 	rm -rf "$work/node-root/app" "$work/cc-root/app"
 	cp -a "$app/react-app" "$work/node-root/app" && cp -a "$app" "$work/cc-root/app"
 }
-measure "  bare: its commands in a chroot" "" reset_bare_build bare_build
+measure "  bare: the build's commands in a chroot" "" reset_bare_build bare_build
 for base in node cc small; do run_docker build -q --network none -t $base "$work/$base" >/dev/null 2>&1; done
 docker_build() { DOCKER_BUILDKIT=0 run_docker build -q --network none -t app:1 "$app"; }
 prune_docker_build() { run_docker image rm -f app:1; run_docker image prune -f; }
@@ -136,7 +136,7 @@ ctl n1 image push "$registry/bench/huge:1" >/dev/null
 agent=$(cat "$run/n2/agent.pid")
 echo 5 >"/proc/$agent/clear_refs" # resets the peak memory (VmHWM)
 elapsed_ms ctl n2 image pull "$registry/bench/huge:1" >"$work/ms"
-print_row "agent's peak memory in a pull of 1.2 GB ($(cat "$work/ms") ms)" \
+print_row "agent's peak memory while pulling 1.2 GB ($(cat "$work/ms") ms)" \
 	"$(awk '/^VmHWM/ { printf "%.1f MiB", $2 / 1024 }' "/proc/$agent/status")"
 stop_docker
 finish

@@ -11,7 +11,7 @@ duration_s=${SECONDS_EACH:-3}
 print_row() { printf '%-64s %18s   %s\n' "$1" "$2" "${3:-}"; }
 inside() { local n=$1 ns=$2; shift 2; on "$n" nsenter --net="$ns" "$@"; } # NODE NETNS COMMAND...
 gbits() { awk -v b="$1" 'BEGIN { printf "%.2f Gbit/s", b / 1e9 }'; }
-listens() { "$@" ss -ltn | grep -q :5201; }
+iperf_is_listening() { "$@" ss -ltn | grep -q :5201; }
 # measure LABEL TARGET ADDRESS SERVER-COMMAND-PREFIX -- CLIENT-COMMAND-PREFIX
 measure() {
 	local label=$1 target=$2 address=$3 server=() client rate rtt
@@ -20,7 +20,7 @@ measure() {
 	shift
 	client=("$@")
 	"${server[@]}" iperf3 -s -1 >/dev/null 2>&1 &
-	within 5 listens "${server[@]}"
+	within 5 iperf_is_listening "${server[@]}"
 	rate=$("${client[@]}" iperf3 -c "$address" -t "$duration_s" -J 2>/dev/null |
 		jq '.end.sum_received.bits_per_second // 0')
 	wait $!
@@ -51,7 +51,7 @@ networks:
   open:
   secret: { driver_opts: { encrypted: "" } }
 YML
-ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "deploy"
+ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "the deploy failed"
 client_ns=$(netns n1 s_client) server_ns=$(netns n2 s_server)
 addresses=$(inside n2 "$server_ns" ip -o -4 addr show | sed -n 's/.* inet \(10\.[0-9.]*\)\/.*/\1/p')
 
@@ -61,7 +61,7 @@ on n1 ip link add vx0 mtu 1450 type vxlan id 4242 remote 192.168.77.2 dstport 47
 on n2 ip link add vx0 mtu 1450 type vxlan id 4242 remote 192.168.77.1 dstport 4799 dev eth0
 on n1 ip addr add 10.99.99.1/24 dev vx0 && on n1 ip link set vx0 up
 on n2 ip addr add 10.99.99.2/24 dev vx0 && on n2 ip link set vx0 up
-measure "the kernel's VXLAN, by hand" "" 10.99.99.2 on n2 -- on n1
+measure "the kernel's VXLAN, set up by hand" "" 10.99.99.2 on n2 -- on n1
 on n1 ip link del vx0
 on n2 ip link del vx0
 for a in $addresses; do
@@ -81,12 +81,12 @@ vip=$(ctl n1 service inspect s_server | grep -oE '10\.[0-9]+\.[0-9]+\.[0-9]+' | 
 	done | head -n 1)
 # Connections in TIME_WAIT from one measurement would collide with the next one's, and delay them by milliseconds.
 inside n2 "$server_ns" sh -c 'echo 0 >/proc/sys/net/ipv4/tcp_max_tw_buckets'
-print_row "connections: the task itself" "$(connection_rate inside n1 "$client_ns" "http://$task_address/")"
-print_row "connections: the service's virtual address" \
-	"$(connection_rate inside n1 "$client_ns" "http://$vip/")" "<= 7 us more"
-print_row "connections: published, on the task's node" \
+print_row "connections: directly to the task" "$(connection_rate inside n1 "$client_ns" "http://$task_address/")"
+print_row "connections: to the service's virtual address" \
+	"$(connection_rate inside n1 "$client_ns" "http://$vip/")" "<= 7 us more than directly"
+print_row "connections: to the published port on the task's node" \
 	"$(connection_rate nsenter --net="/run/netns/swl-$LAB" http://192.168.77.2:8080/)"
-print_row "connections: published, on the other node" \
+print_row "connections: to the published port on the other node" \
 	"$(connection_rate nsenter --net="/run/netns/swl-$LAB" http://192.168.77.1:8080/)"
 ctl n1 stack rm s >/dev/null
 finish

@@ -32,7 +32,7 @@ print_row "all are running" "$(($(wait_until_running many "$replicas") - began))
 	"<= 25000 on 2 cores; Docker: 279000"
 print_row "processor time: agent, manager" \
 	"$(($(cpu_ms "$agent") - agent_before)), $(($(cpu_ms "$manager") - manager_before)) ms"
-print_row "descriptors of the agent" "$(find "/proc/$agent/fd" -type l | wc -l)"
+print_row "open file descriptors of the agent" "$(find "/proc/$agent/fd" -type l | wc -l)"
 print_row "memory of the agent" "$(awk '/^VmRSS/ { printf "%.0f MiB", $2 / 1024 }' "/proc/$agent/status")"
 
 for ((i = 1; i <= stacks; i++)); do
@@ -52,7 +52,7 @@ print_row "$stacks stacks with a network and a port each: all running" \
 if [ "$stacks" != 0 ]; then
 	began=$(now_ms)
 	ctl n1 stack rm $(seq -f 's%.0f' "$stacks") >/dev/null
-	print_row "they are removed" "$(($(now_ms) - began)) ms"
+	print_row "the $stacks stacks are removed" "$(($(now_ms) - began)) ms"
 fi
 began=$(now_ms)
 ctl n1 service rm many >/dev/null

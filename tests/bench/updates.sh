@@ -86,25 +86,25 @@ echo
 for kind in "3 stop-first" "1 start-first"; do
 	# shellcheck disable=SC2086
 	stack_file $kind >"$work/s.yml"
-	ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "deploy"
+	ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null || bad "the deploy failed"
 	within 10 runs n1 s_web "${kind% *}"
 	start_clients
 	began=$(now_ms)
 	for ((i = 1; i <= updates; i++)); do
 		ctl n1 service update -q --env-add "N=$i" s_web >/dev/null 2>"$work/err" || { echo "     update $i: $(tail -n 1 "$work/err")"; }
 	done
-	stop_clients "$updates updates, replicas and order: $kind ($(($(now_ms) - began)) ms)"
+	stop_clients "$updates updates, replicas=${kind% *}, ${kind#* } ($(($(now_ms) - began)) ms)"
 done
 
 stack_file 3 start-first >"$work/s.yml"
 ctl n1 stack deploy -q -c "$work/s.yml" s >/dev/null
 start_clients
-for n in 6 3 9 1 3; do ctl n1 service scale s_web=$n >/dev/null || bad "scale to $n"; done
-stop_clients "scaled to 6, 3, 9, 1, 3"
+for n in 6 3 9 1 3; do ctl n1 service scale s_web=$n >/dev/null || bad "scaling to $n failed"; done
+stop_clients "scaling to 6, 3, 9, 1 and 3 replicas"
 start_clients
 ctl n1 node update --availability drain --wait n2 >/dev/null 2>&1
 within 20 is "" sh -c "'$lab' ctl n1 service ps s_web --filter desired-state=running --format '{{.Node}}' | grep -x n2"
-stop_clients "a node is drained"
+stop_clients "draining a node"
 ctl n1 node update --availability active n2 >/dev/null 2>&1
 ctl n1 stack rm s >/dev/null
 

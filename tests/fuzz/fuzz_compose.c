@@ -41,8 +41,8 @@ static struct input split_input(const char *p, size_t n)
 }
 
 /*
- * Reads a fake file. The first character of its name selects a part of the input; .env always gets
- * the last part.
+ * Reads a fake file. The first character of the file's name selects a part of the input; .env
+ * always gets the last part.
  */
 static int fake_read(void *arg, const char *path, size_t max, char **ret, size_t *ret_n,
 		     struct sw_error *err)

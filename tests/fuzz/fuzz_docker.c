@@ -2,7 +2,8 @@
 /*
  * Fuzzes requests from Docker clients. The input is tried as a path, a filter and a header. Random
  * bytes are seldom JSON, so to fuzz request bodies, the input is read as a list of changes to a
- * valid body. A service that is accepted must be unchanged after it is rendered and parsed again.
+ * valid body. A service that is accepted must be unchanged after it is rendered as JSON and parsed
+ * again.
  */
 #include "base/assert.h"
 #include "base/mem.h"

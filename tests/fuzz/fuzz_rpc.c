@@ -54,7 +54,7 @@ static void handle_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	rpc_stream_set_ops(s, &ops, arg);
 }
 
-#define ROW(name, k, fn)                                                                   \
+#define METHOD_ROW(name, k, fn)                                                            \
 	{                                                                                  \
 		.path = (name), .in = &pb__issue_request__descriptor,                      \
 		.out = &pb__issue_reply__descriptor, .kind = (k), .roles = RPC_ROLE_LOCAL, \
@@ -62,8 +62,8 @@ static void handle_bidi(struct rpc_stream *s, const ProtobufCMessage *m, void *a
 	}
 
 static const struct rpc_method methods[] = {
-	ROW("/a/u", RPC_UNARY, handle_unary),
-	ROW("/a/b", RPC_BIDI, handle_bidi),
+	METHOD_ROW("/a/u", RPC_UNARY, handle_unary),
+	METHOD_ROW("/a/b", RPC_BIDI, handle_bidi),
 	{0},
 };
 

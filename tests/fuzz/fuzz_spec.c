@@ -27,12 +27,12 @@ static void try_ports(const char *s, struct sw_error *err)
 	free(ports);
 }
 
-#define TRY_PARSER(type, call)                   \
-	do {                                     \
-		type *parsed = NULL;             \
-                                                 \
-		if (call(s, &parsed, &err) == 0) \
-			msg_free(&parsed->base); \
+#define TRY_PARSER(type, parser)                   \
+	do {                                       \
+		type *parsed = NULL;               \
+                                                   \
+		if (parser(s, &parsed, &err) == 0) \
+			msg_free(&parsed->base);   \
 	} while (0)
 
 static const char *fake_getenv(void *arg, const char *name)

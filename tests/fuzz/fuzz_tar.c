@@ -18,7 +18,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-enum { BLOCK = 512, TAR_MAX = 256 << 10, NAME_SIZE = 100 };
+enum { BLOCK_BYTES = 512, MAX_TAR_BYTES = 256 << 10, NAME_SIZE = 100 };
 
 /* Offsets of the fields in a ustar header. */
 enum {
@@ -68,19 +68,19 @@ static void set_checksum(uint8_t *header)
 	unsigned sum = 0;
 
 	memset(header + CHECKSUM_OFFSET, ' ', 8);
-	for (size_t i = 0; i < BLOCK; i++)
+	for (size_t i = 0; i < BLOCK_BYTES; i++)
 		sum += header[i];
 	snprintf((char *)header + CHECKSUM_OFFSET, 8, "%06o", sum);
 }
 
-/* Writes an entry with its content; returns its size in the archive. */
+/* Writes an entry's header and content, and returns the number of bytes that they occupy. */
 static size_t add_entry(struct input *in, uint8_t *header)
 {
 	static const char types[] = "0012345567gxLKSA0V";
 	uint8_t flags = next_byte(in);
 	size_t size;
 
-	memset(header, 0, BLOCK);
+	memset(header, 0, BLOCK_BYTES);
 	read_name(in, header);
 	header[TYPE_OFFSET] = (uint8_t)types[(flags & TYPE_MASK) % (sizeof types - 1)];
 	if (header[TYPE_OFFSET] == '1' || header[TYPE_OFFSET] == '2') /* a hard or symbolic link */
@@ -91,11 +91,11 @@ static size_t add_entry(struct input *in, uint8_t *header)
 	memcpy(header + MAGIC_OFFSET, "ustar\00000", 8);
 	if ((flags & CORRUPT_HEADER) != 0)
 		for (uint8_t offset = next_byte(in), k = 0; k < 4; k++)
-			header[(offset * 2 + k) % BLOCK] = next_byte(in);
+			header[(offset * 2 + k) % BLOCK_BYTES] = next_byte(in);
 	set_checksum(header);
 	for (size_t i = 0; i < size; i++)
-		header[BLOCK + i] = in->n > 0 ? next_byte(in) : (uint8_t)i;
-	return BLOCK + (size + BLOCK - 1) / BLOCK * BLOCK;
+		header[BLOCK_BYTES + i] = in->n > 0 ? next_byte(in) : (uint8_t)i;
+	return BLOCK_BYTES + (size + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
 }
 
 static size_t make_tar(const uint8_t *p, size_t n, uint8_t *tar)
@@ -103,9 +103,9 @@ static size_t make_tar(const uint8_t *p, size_t n, uint8_t *tar)
 	struct input in = {p, n};
 	size_t offset = 0;
 
-	while (in.n > 0 && offset < TAR_MAX / 2)
+	while (in.n > 0 && offset < MAX_TAR_BYTES / 2)
 		offset += add_entry(&in, tar + offset);
-	return offset + 2 * BLOCK;
+	return offset + 2 * BLOCK_BYTES;
 }
 
 static int hash_sink(void *ctx, const void *p, size_t n, struct sw_error *err)
@@ -164,7 +164,7 @@ static void unpack_and_repack(const char *dir, const char *split_path, const uin
 
 int LLVMFuzzerTestOneInput(const uint8_t *p, size_t n)
 {
-	static uint8_t tar[TAR_MAX];
+	static uint8_t tar[MAX_TAR_BYTES];
 	static unsigned runs;
 	char temp_dir[] = "/tmp/fuzz-tar-XXXXXX";
 	struct sw_error err;

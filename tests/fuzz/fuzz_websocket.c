@@ -14,7 +14,8 @@ struct peer {
 };
 
 /*
- * Refuses some messages, as the server would refuse a wrong key. No message may follow a refusal.
+ * Refuses some messages, as the dashboard's server does when a client sends the wrong key. No
+ * message may follow a refusal.
  */
 static void peer_on_text(void *arg, const char *text, size_t n)
 {

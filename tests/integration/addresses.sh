@@ -37,7 +37,7 @@ YML
 slot_addresses() { for n in n1 n2; do address $n a_fixed; done | sort | tr '\n' ' '; }
 check "slots 1 and 2 get the requested address and the next one" is "10.77.0.50/24 10.77.0.51/24 " slot_addresses
 check "a task without a fixed address gets one in the subnet" says '^10\.77\.0\.' address n1 a_any
-check "the MTU is as requested" says 'mtu 1300 ' inside n1 a_any ip -o link show eth0
+check "the network has the requested MTU" says 'mtu 1300 ' inside n1 a_any ip -o link show eth0
 check "scaling to more tasks than the subnet can hold is refused" says "10.77.0" not ctl n1 service scale -d a_fixed=300
 check "the service is updated" ctl n1 service update --force a_fixed
 check "the addresses are unchanged" within 10 is "10.77.0.50/24 10.77.0.51/24 " slot_addresses
@@ -67,8 +67,8 @@ check "an IPv6 address causes a warning with its line and column" \
 	says 'r3.yml:5:[0-9]+.*ipv6_address' ctl n1 stack deploy -c "$work/r3.yml" r
 ctl n1 stack rm r >/dev/null 2>&1
 
-echo "== kinds of networks"
-check "a stack that uses internal, bridge, host and none is deployed" deploy k <<'YML'
+echo "== kinds of networks: internal, bridge, host and none"
+check "a stack that uses all four kinds is deployed" deploy k <<'YML'
 services:
   inner: { image: busybox, command: sleep 100000, networks: [in], deploy: { mode: global } }
   local: { image: busybox, command: sleep 100000, networks: [br], deploy: { mode: global } }

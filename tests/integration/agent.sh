@@ -20,7 +20,7 @@ failed_tasks() { # SERVICE
 
 start 2 1
 
-echo "== SIGTERM while tasks are created, SEED=$SEED"
+echo "== the agent gets SIGTERM while it creates tasks (SEED=$SEED)"
 for round in 1 2 3; do
 	ctl n1 service create -q -d --stop-grace-period 100ms --name "burst$round" --replicas 20 --constraint node.hostname==n2 busybox sleep 100000 >/dev/null
 	sleep "0.$((RANDOM % 10))" # the signal comes at a random moment
@@ -40,14 +40,14 @@ ctl n1 service create -q -d --stop-grace-period 100ms --name data --mount type=v
 check "a task with a volume runs" within 15 runs n1 data 1
 task=$(task_of data) old_pid=$(main_pid n2 "$(task_of data)")
 kill -9 "$(cat "$state/n2/containers/containers/$task/shim.pid")"
-replacement_runs() { local now; now=$(main_pid n2 "$(task_of data)"); [ -n "$now" ] && [ "$now" != "$old_pid" ]; }
-check "the task is replaced" within 15 replacement_runs
+replacement_is_running() { local now; now=$(main_pid n2 "$(task_of data)"); [ -n "$now" ] && [ "$now" != "$old_pid" ]; }
+check "the task is replaced" within 15 replacement_is_running
 check "the old process has exited by then" has_exited "$old_pid"
 task=$(task_of data) old_pid=$(main_pid n2 "$(task_of data)")
 "$lab" kill n2 agent
 kill -9 "$(cat "$state/n2/containers/containers/$task/shim.pid")"
 "$lab" start n2 >/dev/null 2>&1
-check "the task is replaced even if its shim was killed while the agent was down" within 15 replacement_runs
+check "the task is replaced even if its shim was killed while the agent was down" within 15 replacement_is_running
 check "the old process has exited by then" has_exited "$old_pid"
 
 echo "== a file server whose name does not resolve"
@@ -100,7 +100,7 @@ printf 'FROM busybox\nRUN sleep 9999%s; true\n' $$ | ctl n2 image build --progre
 build=$!
 check "the build's command is running" within 20 pgrep -xf "sleep 9999$$"
 pid=$(agent_pid n2)
-check "the node leaves" ctl n2 leave --force
+check "the node leaves the cluster" ctl n2 leave --force
 kill "$(pgrep -xf "sleep 9999$$")" # the build continues after the node has left
 wait $build
 check "the agent survives the end of the build" is_alive "$pid"
@@ -118,7 +118,7 @@ check "joining is refused while the node is still leaving" says 'still leaving' 
 touch "$work/end"
 wait $leaving
 on n2 ip addr add 192.168.77.102/24 dev eth0
-check "after leaving, the node joins at another address" join 192.168.77.102
+check "after leaving, the node joins with a different address" join 192.168.77.102
 task_is_reachable() { ctl n1 exec "$(task_of slow)" true; }
 check "the manager reaches the node's task at that address" within 15 task_is_reachable
 

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Checks that swarmctl's output and exit status can be trusted: no command may exit with 0 after a wrong answer.
+# Checks that swarmctl's output and exit status can be trusted: no command may exit with 0 if its output is wrong.
 # RUNS (60) sets how many times `swarmctl run` is repeated.
 set -uo pipefail
 LAB=${LAB:-tanswer}
@@ -41,7 +41,8 @@ output_digest() { ctl n1 run --rm busybox sh -c "$1" | cksum; }
 check "a line of 100 kB without a newline arrives unchanged" is "$(sh -c "$long_line" | cksum)" output_digest "$long_line"
 
 echo "== removing several objects at once"
-check "rm reports which of three services is missing" fails "no such service: nope" ctl n1 service rm up nope crash
+check "rm reports which of the three services does not exist" \
+	fails "no such service: nope" ctl n1 service rm up nope crash
 check "rm still removes the other two" is crash_web ctl n1 service ls --format '{{.Name}}'
 check "removing a missing stack succeeds" says "Nothing found in stack: nope" ctl n1 stack rm nope crash
 
@@ -51,7 +52,7 @@ check "the error says where to deploy" fails "not a manager: run this command on
 	ctl n3 stack deploy --build -c "$work/made.yml" made
 check "the worker has built nothing" not says made ctl n3 image ls
 
-echo "== an agent that exits between two connections"
+echo "== an agent that exits after accepting one connection"
 mkdir -p "$work/run"
 cat >"$work/once.py" <<'E'
 import socket, sys
@@ -65,9 +66,10 @@ within 60 says LISTEN ss -Hlx src "$work/run/agent.sock"
 check "the command fails instead of waiting for the agent" \
 	fails "no connection to" timeout 30 "$(cat "$run/bin")/swarmctl" --run-dir "$work/run" image pull busybox
 
-echo "== formats"
-check "an unknown field is an error in ls" fails 'can.t evaluate field Foo' ctl n1 node ls --format '{{.Foo}}'
-check "an unknown field is an error in inspect" fails 'can.t evaluate field Foo' ctl n1 node inspect n1 --format '{{.Spec.Foo}}'
+echo "== output formats"
+check "ls --format refuses an unknown field" fails 'can.t evaluate field Foo' ctl n1 node ls --format '{{.Foo}}'
+check "inspect --format refuses an unknown field" \
+	fails 'can.t evaluate field Foo' ctl n1 node inspect n1 --format '{{.Spec.Foo}}'
 check "an unset field prints nothing" is "" ctl n1 node inspect n1 --format '{{.Status.Message}}'
 for node in n1 n2; do
 	check "node ls on $node marks that node with a star" \

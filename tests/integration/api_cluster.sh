@@ -11,14 +11,14 @@ same_output() { # ARG...: succeeds if swarmctl and docker print the same output
 	ours=$(sorted ctl n1 "$@") && [ -n "$ours" ] && is "$ours" sorted d "$@"
 }
 task_ids() { sorted ctl n1 stack ps -q -f desired-state=running "$1"; }
-field() { ctl n1 service inspect "$1" | jq -cS ".[0]$2"; } # SERVICE JQ-PATH
+service_field() { ctl n1 service inspect "$1" | jq -cS ".[0]$2"; } # SERVICE JQ-PATH
 cli_has_detach() { d stack deploy --help | grep -q -e --detach; }
 
 registry=192.168.77.250:5001
 export SWARM_AGENT_OPTIONS="--insecure-registry $registry"
 start 5 3 --empty
 echo "== a host without a cluster"
-check "swarm-dockerd does not run before the first client" not dockerd_pid n1
+check "swarm-dockerd does not start until a client connects" not dockerd_pid n1
 check "info reports an inactive node" is "inactive false" d info -f '{{.Swarm.LocalNodeState}} {{.Swarm.ControlAvailable}}'
 check "the host has no containers" is "" d ps -q
 check "service ls explains how to create a cluster" refused 'not a swarm manager.*swarm init' d service ls
@@ -94,7 +94,7 @@ check "Portainer's calls work" client portainer
 check "docker-py's models work" client models
 addresses=$(read_only client traefik)
 check "Traefik's calls find a virtual address and two tasks" is 3 wc -w <<<"$addresses"
-for a in $addresses; do check "$a answers" within 60 is first ctl n1 exec shop_data wget -qO- "$a"; done
+for a in $addresses; do check "the address $a answers" within 60 is first ctl n1 exec shop_data wget -qO- "$a"; done
 
 for role in nodes services tasks; do
 	echo "- { job_name: $role, scrape_interval: 1h, dockerswarm_sd_configs: [{ host: 'unix://$run/n1/run/docker-ro.sock', role: $role, refresh_interval: 5s }] }"
@@ -132,35 +132,36 @@ check "it hides config data" is null jq '.[0].Spec.Data' <(read_only api /config
 check "it hides join tokens" is '"" ""' xargs -d '\n' < <(read_only api /swarm | jq '.JoinTokens[]')
 
 echo "== one stack, two tools"
-tasks=$(task_ids shop) spec=$(field shop_web .Spec)$(field shop_data .Spec)
+tasks=$(task_ids shop) spec=$(service_field shop_web .Spec)$(service_field shop_data .Spec)
 check "docker redeploys the stack that swarmctl deployed" d stack deploy -c "$work/stack.yml" shop
 check "no spec has changed, not even depends_on or shm_size" \
-	is "$spec" echo "$(field shop_web .Spec)$(field shop_data .Spec)"
+	is "$spec" echo "$(service_field shop_web .Spec)$(service_field shop_data .Spec)"
 check "no task has restarted" is "$tasks" task_ids shop
 check "swarmctl sets a progress deadline" ctl n1 service update -d --update-progress-deadline 7m shop_web
-spec=$(field shop_web '.Spec | del(.Mode)')
+spec=$(service_field shop_web '.Spec | del(.Mode)')
 check "service scale succeeds" d service scale shop_web=3
-check "scaling changes only the number of replicas" is "$spec" field shop_web '.Spec | del(.Mode)'
+check "scaling changes only the number of replicas" is "$spec" service_field shop_web '.Spec | del(.Mode)'
 check "docker removes the stack" d stack rm shop
 check "swarmctl no longer lists the stack" within 120 is "" ctl n1 stack ls -q
 sed -i /shm_size/d "$work/stack.yml"
 check "docker deploys a new stack" d stack deploy -c "$work/stack.yml" s2
 check "its services run" within 120 is "1/1 2/2" sorted d stack services s2 --format '{{.Replicas}}'
 check "swarmctl lists it" is s2 ctl n1 stack ls --format '{{.Name}}'
-tasks=$(task_ids s2) revisions=$(field s2_web .RevisionID)$(field s2_data .RevisionID)
+tasks=$(task_ids s2) revisions=$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)
 check "docker deploys it again" d stack deploy $(cli_has_detach && echo --detach=false) -c "$work/stack.yml" s2
 check "swarmctl deploys it" ctl n1 stack deploy -c "$work/stack.yml" s2
 check "docker deploys it a third time" d stack deploy -c "$work/stack.yml" s2
 check "no task has restarted" is "$tasks" task_ids s2
-check "no revision has changed" is "$revisions" echo "$(field s2_web .RevisionID)$(field s2_data .RevisionID)"
-check "depends_on is still there" is '"s2_data"' field s2_web '.Spec.DependsOn[0].Service'
+check "no revision has changed" \
+	is "$revisions" echo "$(service_field s2_web .RevisionID)$(service_field s2_data .RevisionID)"
+check "depends_on is still there" is '"s2_data"' service_field s2_web '.Spec.DependsOn[0].Service'
 web_tasks() { sorted d service ps -q s2_web; }
 tasks=$(web_tasks)
 sed 's/command: sleep 100000/command: sleep 200000\n    shm_size: 32m/' "$work/stack.yml" >"$work/changed.yml"
-data_settings() { field s2_data '.Spec.TaskTemplate.ContainerSpec | [.Args[1], .ShmSize]'; }
+data_settings() { service_field s2_data '.Spec.TaskTemplate.ContainerSpec | [.Args[1], .ShmSize]'; }
 check "swarmctl changes one service" ctl n1 stack deploy -c "$work/changed.yml" s2
 check "its command and shm_size have changed" is '["200000",33554432]' data_settings
-check "docker changes it back" d stack deploy -c "$work/stack.yml" s2
+check "docker reverts the change" d stack deploy -c "$work/stack.yml" s2
 check "the service keeps shm_size, which Docker's API lacks" is '["100000",33554432]' data_settings
 check "the update completes" within 120 is completed d service inspect -f '{{.UpdateStatus.State}}' s2_data
 check "the other service has kept its tasks" is "$tasks" web_tasks
@@ -182,10 +183,10 @@ check "the demo's image is built" d build -q -t shop/web "$top/deploy/shop/web"
 check "the demo's stack file is deployed, using the image built in the cluster" \
 	not says "could not be accessed|error" d stack deploy -c "$top/deploy/shop/stack.yml" s3
 check "the demo serves requests" within 120 outside curl -sf -m 5 192.168.77.2:8080
-revisions=$(field s3_web .RevisionID)$(field s3_data .RevisionID)
+revisions=$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)
 check "a second deploy succeeds" d stack deploy -c "$top/deploy/shop/stack.yml" s3
 check "the second deploy replaces no task" \
-	is "$revisions" echo "$(field s3_web .RevisionID)$(field s3_data .RevisionID)"
+	is "$revisions" echo "$(service_field s3_web .RevisionID)$(service_field s3_data .RevisionID)"
 check "stack rm waits if asked to" d stack rm $(cli_has_detach && echo --detach=false) s3
 check "the stack is gone" within 120 is "" ctl n1 stack ls -q
 
@@ -206,8 +207,8 @@ check "a rollback begins" d service rollback -d web
 check "the rollback completes" within 120 is rollback_completed d service inspect -f '{{.UpdateStatus.State}}' web
 check "the previous image is back" says ^busybox image_of web
 tasks=$(sorted d service ps -q -f desired-state=running web)
-check "a label is added" d service update -d --label-add short=lived web
-check "the label is rolled back" d service rollback -d web
+check "a label is added to the service" d service update -d --label-add short=lived web
+check "the label change is rolled back" d service rollback -d web
 check "no task is replaced" is "$tasks" sorted d service ps -q -f desired-state=running web
 update_50_times() { for i in $(seq 50); do d service update -d --label-add "a=$i" web || return; done; }
 check "an update begins" d service update -d --force --update-delay 1s web
@@ -217,7 +218,8 @@ check "another client's changes do invalidate the service's version" \
 	says "^500 update out of sequence" client conflicting_updates web
 update_ten_times_at_once() { seq 10 | xargs -P 10 -I N "$lab" ctl n1 service update -d --label-add personN=1 web; }
 check "ten concurrent updates by swarmctl succeed" update_ten_times_at_once
-check "none of their changes is lost" is 10 field web '.Spec.Labels | keys | map(select(startswith("person"))) | length'
+check "none of their changes is lost" \
+	is 10 service_field web '.Spec.Labels | keys | map(select(startswith("person"))) | length'
 check "a job runs to completion" says "job complete|3 out of 3 complete" d service create --name job --mode replicated-job --replicas 3 busybox true
 check "swarm-cronjob's calls work" client cronjob
 
@@ -241,13 +243,13 @@ check "the build uses the client's credentials" at n2 d build - <<<"FROM $regist
 check "a worker pulls the private image" d service create "${quick_options[@]}" \
 	--name app --with-registry-auth --constraint node.role==worker $registry/app sleep 100000
 check "the cluster has stored exactly one registry login" is $registry ctl n1 registry ls --format '{{.Name}}'
-app_revision=$(field app .RevisionID) web_revision=$(field web .RevisionID)
+app_revision=$(service_field app .RevisionID) web_revision=$(service_field web .RevisionID)
 # These are the commands that Shepherd, a tool for automatic image updates, runs for each service.
 shepherd() { for s in app web; do d service update -q --detach=false --with-registry-auth --image "$(image_of $s | cut -d @ -f 1)" $s || return; done; }
 check "a new image is pushed under the same tag" build_and_push 2
 check "Shepherd's commands work" shepherd
-check "the service with the new image is updated" not is "$app_revision" field app .RevisionID
-check "the other service is unchanged" is "$web_revision" field web .RevisionID
+check "the service with the new image is updated" not is "$app_revision" service_field app .RevisionID
+check "the other service is unchanged" is "$web_revision" service_field web .RevisionID
 
 echo "== the swarm's settings"
 swarm_version() { api /swarm | jq .Version.Index; }
@@ -258,7 +260,7 @@ set_history_limit() { # LIMIT [QUERY]
 echo "correct horse battery" >"$work/passphrase"
 check "a backup is made" ctl n1 cluster backup --passphrase-file "$work/passphrase" "$work/backup"
 check "the backup changes the version that GET /swarm reports" within 60 not is "$version" swarm_version
-check "an update that can't be completed is refused" is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
+check "an update with an impossible key rotation is refused" is 400 set_history_limit 6 '&rotateManagerUnlockKey=true'
 check "neither the backup nor the refused update invalidates the earlier version" is 200 set_history_limit 7
 check "changing a setting does invalidate that version" is 500 set_history_limit 8
 
@@ -275,7 +277,7 @@ check "the drain is reported as an event" within 60 says "node update .*availabi
 check "the node is promoted" d node promote n5
 check "its socket now answers requests about the cluster" \
 	within 120 says "reachable" at n5 d node inspect -f '{{.ManagerStatus.Reachability}}' self
-check "its keys are encrypted" within 120 grep -q SWLOCK "/var/lib/swarm-lab/$LAB/n5/identity/disk-key"
+check "the new manager's keys are encrypted" within 120 grep -q SWLOCK "/var/lib/swarm-lab/$LAB/n5/identity/disk-key"
 "$lab" kill n5 all
 "$lab" reboot n5
 check "after a reboot the node is locked" within 120 refused "docker swarm unlock" at n5 d node ls

@@ -40,8 +40,8 @@ check "exec -d succeeds" d exec -d "$id" touch /done
 check "the background command ran" within 60 d exec "$id" test -e /done
 check "exec reaches a container on another node" is "$(at n4 d exec "$remote_id" hostname)" d exec "$remote_id" hostname
 head -c 8M /dev/urandom >"$work/big"
-round_trips() { d "$@" <"$work/big" | cmp - "$work/big"; }
-check "8 MB of input comes back unchanged" round_trips exec -i "$remote_id" cat
+echoes_input_unchanged() { d "$@" <"$work/big" | cmp - "$work/big"; }
+check "exec passes 8 MB of input through unchanged" echoes_input_unchanged exec -i "$remote_id" cat
 check "logs --tail shows the last lines" within 60 is "5 6 7 8 9" sorted d logs --tail 5 "$id"
 check "logs -t works for a container on another node" says '^20[-0-9]+T[:0-9]+\.[0-9]{9}Z 9$' d logs -t "$remote_id"
 in_background follow logs -f -t --tail 5 "$id"
@@ -57,7 +57,7 @@ done
 check "cp of a missing file fails" refused "could not find|no such" d cp "$id:/nothing" "$work/"
 check "top lists the process" says " sleep 100000" d top "$id"
 check "stats shows CPU and memory usage" says '% [0-9.]+[kM]iB / [0-9.]+[MGT]iB' d stats --no-stream --format '{{.CPUPerc}} {{.MemUsage}}'
-check "the calls made by ctop and lazydocker work" client ctop web
+check "the API calls made by ctop and lazydocker work" client ctop web
 # via_mounted_socket NODE ID COMMAND...: runs the command against the docker.sock that is mounted in the container.
 via_mounted_socket() {
 	DOCKER_HOST=unix:///proc/$(at "$1" d inspect -f '{{.State.Pid}}' "$2")/root/docker.sock "${@:3}"
@@ -96,7 +96,7 @@ check "a failed build is reported" refused "exit|code" d build - <<<$'FROM busyb
 echo "== run"
 check "run prints the output" is hello d run --rm app
 check "run returns the exit status" exits 42 d run --rm busybox sh -c 'exit 42'
-check "run passes input through unchanged" round_trips run -i --rm busybox cat
+check "run passes input through unchanged" echoes_input_unchanged run -i --rm busybox cat
 check "run forwards a change of terminal size" exits 3 docker_in_terminal "$resize_script" run -it --rm busybox sh
 check "a missing command gives exit status 127" exits 127 d run --rm busybox nothing
 check "privileges that the node does not allow are refused" refused "not allowed by .*agent.conf" d run --rm --privileged busybox true
@@ -139,7 +139,7 @@ check "the container becomes healthy again" within 120 is sick d ps -f health=he
 check "kill succeeds" d kill sick
 check "docker wait prints the exit status" is 137 d wait sick
 check "system prune removes the stopped container" says "$(d inspect -f '{{.Id}}' sick)" d system prune -f
-check "the calls made by Testcontainers work" client testcontainers
+check "the API calls made by Testcontainers work" client testcontainers
 cat >"$work/compose.yml" <<'YML'
 services:
   server: { image: nginx, volumes: ["cache:/cache"] }
@@ -188,13 +188,13 @@ done <<'TXT'
 TXT
 check "truncated requests are refused" fault bad_requests
 check "the bad requests have changed nothing" within 60 is web ctl n1 service ls --format '{{.Name}}'
-check "connections beyond 256 are refused" at n3 fault too_many_connections 256
-check "the read-only socket allows 128 connections" at n2 read_only fault too_many_connections 128
+check "the full-access socket allows only 256 connections" at n3 fault too_many_connections 256
+check "the read-only socket allows only 128 connections" at n2 read_only fault too_many_connections 128
 check "connections are accepted again afterwards" within 60 is OK at n3 api /_ping
 check "a filter with too many patterns is refused" \
 	says "at most 32" read_only api "/networks?filters=$(jq -rn '{name: [range(33) | tostring]} | tojson | @uri')"
 check "large services are created" client create_large_services
-check "listings that read-only clients leave unread use a limited amount of memory" \
+check "memory stays bounded when read-only clients request listings and never read them" \
 	read_only fault unread_listings /services
 check "the listings are freed when their clients hang up" within 60 is 200 read_only status /services
 check "the large services are removed" ctl n1 service rm heavy{0..19}
@@ -238,7 +238,7 @@ in_background write secret create during "$work/app/text"
 write=$!
 in_background copy cp "$remote_id:/tmp/copy" "$work/late"
 copy=$!
-check "the node itself still answers" d ps
+check "the node still answers local requests while its manager is paused" d ps
 "$lab" kill "$leader_node" manager
 check "service ls is retried, and succeeds" wait $list
 if wait $write; then
@@ -266,7 +266,7 @@ run_idle_dockerd() { # SECONDS: exits with 124 if swarm-dockerd is still running
 	timeout "$1" python3 "$here/api/faults.py" activate "$work/idle$1" \
 		"$(cat "$run/bin")/swarm-dockerd" --run-dir "$run/n4/run" --state-dir "$work" --idle 10ms
 }
-check "it keeps running while a container has its socket mounted" exits 124 run_idle_dockerd 2
+check "swarm-dockerd keeps running while a container has its socket mounted" exits 124 run_idle_dockerd 2
 check "the service is removed" ctl n1 service rm web
 check "with no socket mounted, swarm-dockerd exits when it is idle" run_idle_dockerd 120
 finish

@@ -224,7 +224,7 @@ static void entries_that_cannot_be_created_fail_the_layer(void **state)
 		{{'h', "h", "missing"}, "h: Hard-link target"},
 		{{'f', "f/a/b", "x"}, "create f/a: Not a directory"},
 		{{'f', "f/a/.wh.b", ""}, "create f/a: Not a directory"},
-		{{'f', "f/.wh.b", ""}, "whiteout f/b: Not a directory"},
+		{{'f', "f/.wh.b", ""}, "create the whiteout f/b: Not a directory"},
 	};
 
 	(void)state;

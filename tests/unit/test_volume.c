@@ -31,10 +31,10 @@ static void volume_options_are_checked_before_mounting(void **state)
 		{"type=none", "o=bind", "device=/srv", NULL},
 		{"o=ro,rbind", "device=/srv", NULL, NULL},
 		{"type=nfs", "o=addr=10.0.0.1", "device=:/data", NULL},
-		{"type=nfs", "o=addr=10.0.0.1", NULL, "lack a device"},
-		{"device=/srv", NULL, NULL, "lack a type"},
-		{"device=/srv", "o=bindings", NULL, "lack a type"},
-		{"size=1G", NULL, NULL, "accepts type, o and device"},
+		{"type=nfs", "o=addr=10.0.0.1", NULL, "\"device\" is required"},
+		{"device=/srv", NULL, NULL, "\"type\" is required"},
+		{"device=/srv", "o=bindings", NULL, "\"type\" is required"},
+		{"size=1G", NULL, NULL, "accepts only type, o and device"},
 		{"type=tmpfs\no=x", NULL, NULL, "line break"},
 	};
 
@@ -76,7 +76,7 @@ static void a_volume_in_use_cannot_be_removed_or_reconfigured(void **state)
 	assert_int_equal(vol_remove(s, "data", &err), 0);
 	assert_false(sw_path_exists(path));
 	assert_int_equal(vol_remove(s, "data", &err), SW_ENOTFOUND);
-	assert_string_equal(err.msg, "no volume data on this node");
+	assert_string_equal(err.msg, "volume data does not exist on this node");
 	vol_close(s);
 	free(path);
 	free(second_path);

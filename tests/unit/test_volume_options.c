@@ -123,7 +123,7 @@ static void failed_mounts_are_explained_and_undone(void **state)
 		const char *message;
 		unsigned unmounts;
 	} rows[] = {
-		{{"type=tmpfs", long_option}, 0, "the mount options are over 4000 bytes"},
+		{{"type=tmpfs", long_option}, 0, "the mount options are longer than 4000 bytes"},
 		{{"device=/dev/null/a", "o=bind"}, 0, "device /dev/null/a does not exist"},
 		{{"type=tmpfs", "o=ro"}, MS_RDONLY, "mount tmpfs as type tmpfs: "},
 		{{"device=/", "o=bind"}, MS_BIND, "mount / as type bind: "},

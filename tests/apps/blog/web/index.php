@@ -1,5 +1,5 @@
 <?php
-// The blog's web service: stores the rows that ../../client.py sends in MariaDB, and the files in a volume.
+// The blog's web service: ../../client.py sends it rows, which go to MariaDB, and files, which go to a volume.
 const EDITION = 'edition 1';
 $path = parse_url($_SERVER['REQUEST_URI'], PHP_URL_PATH);
 $is_write = in_array($_SERVER['REQUEST_METHOD'], ['POST', 'PUT']);
